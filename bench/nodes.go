@@ -24,35 +24,24 @@ func startNodes(c contender, args ...string) (*process, error) {
 	}
 	var nodes []*process
 	for i, port := range ports {
-		of := []string{"--cluster-port", busPorts[i], "--cluster-nodes", strings.Join(all, ",")}
-		if !c.isHapax() {
-			if of = nil; i > 0 {
-				of = []string{"--replicaof", "127.0.0.1 " + ports[0]}
-			}
-		}
 		dir, err := leftovers.tempDir()
-		if err == nil {
-			var p *process
-			if p, err = launch(c, dir, port, append(of, args...)...); err == nil {
-				nodes = append(nodes, p)
-			}
-		}
 		if err != nil {
-			stopAll(nodes)
 			return nil, err
 		}
+		var group []string
+		switch {
+		case c.isHapax():
+			group = []string{"--cluster-port", busPorts[i], "--cluster-nodes", strings.Join(all, ",")}
+		case i > 0:
+			group = []string{"--replicaof", "127.0.0.1 " + ports[0]}
+		}
+		p, err := launch(c, dir, port, append(group, args...)...)
+		if err != nil {
+			return nil, err // the others are leftovers
+		}
+		nodes = append(nodes, p)
 	}
-	p, err := awaitNodes(nodes)
-	if err != nil {
-		stopAll(nodes)
-	}
-	return p, err
-}
-
-func stopAll(nodes []*process) {
-	for _, p := range nodes {
-		p.stop()
-	}
+	return awaitNodes(nodes)
 }
 
 // awaitNodes returns the node that accepts writes when the others follow it.
