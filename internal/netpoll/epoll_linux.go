@@ -25,7 +25,7 @@ type Poller struct {
 	// scheduler, unless all pollers together would leave none for the other goroutines.
 	Eager      bool
 	processors int
-	busy       bool // events came during the last wait
+	busy       bool // the last wait ended with an event. An idle poller is never eager
 
 	epfd, wakefd int
 	raw          []unix.EpollEvent
@@ -92,7 +92,7 @@ func mask(i Interest) uint32 {
 // interrupted wait returns no events.
 func (p *Poller) Wait(timeoutMilli int) ([]Event, error) {
 	n, err := 0, error(nil)
-	wasBusy := p.busy && timeoutMilli == 0 // a look without a wait says nothing about that
+	waits := timeoutMilli != 0
 	eager := p.Eager && p.busy && int(pollers.Load()) < p.processors
 	if eager {
 		n, err = p.waitEagerly(timeoutMilli)
@@ -103,7 +103,9 @@ func (p *Poller) Wait(timeoutMilli int) ([]Event, error) {
 	if n == 0 && err == nil && (timeoutMilli != 0 || !eager) {
 		n, err = unix.EpollWait(p.epfd, p.raw, timeoutMilli)
 	}
-	p.busy = n > 0 || wasBusy
+	if waits || n > 0 { // a look that finds nothing does not mean that the clients are idle
+		p.busy = n > 0
+	}
 	if err == unix.EINTR {
 		return nil, nil
 	}

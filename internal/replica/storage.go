@@ -33,7 +33,7 @@ type storage struct {
 	recentBytes int64
 	upTo        journal.LSN // the last record of the store in all entries
 	committed   uint64      // the last entry that is known to be committed
-	change      uint64      // the last entry that changes the members, or one that was there before
+	change      uint64      // the last entry that changes the members. It may have been replaced since
 	disk        diskReader
 }
 
@@ -59,7 +59,7 @@ type stored struct {
 
 const (
 	runEntries = 256 // at most so many entries are read to find one
-	entryBytes = 192 // what an entry takes in memory besides its data
+	entryBytes = 192 // what an entry takes in memory besides its data. On disk it takes less
 )
 
 // begin makes s continue after p. conf has the members at that time.
@@ -155,7 +155,7 @@ func (s *storage) truncate(index uint64) {
 	}
 }
 
-// changesMembers tells whether an entry after one, up to the other, changes the members.
+// changesMembers tells whether one of the entries after+1 to to may change the members.
 func (s *storage) changesMembers(after, to uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
