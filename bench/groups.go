@@ -19,6 +19,7 @@ const (
 	groupCollections   = "Hashes and sets"
 	groupOrdered       = "Lists and sorted sets"
 	groupStreams       = "Streams"
+	groupScripts       = "Scripts"
 	groupPauses        = "Pauses"
 	groupPubSub        = "Pub/Sub"
 	groupTLS           = "TLS"
@@ -62,6 +63,7 @@ type row struct {
 	size      int    // of each collection, whose elements are the keys
 	commands  string // about elements: one, or one and its opposite
 	prefix    string // of keys; "": the usual one
+	eval      *eval
 	aims      []Aim
 	tool      bool // CPU and rate are measured with redis-benchmark
 	snapshots bool // one after the other meanwhile
@@ -86,6 +88,7 @@ const (
 	claims                 // of messages that nobody has claimed, by DEDUP
 	elements               // of collections
 	messages               // one client publishes to all others
+	scripts                // by EVALSHA
 )
 
 const (
@@ -348,6 +351,8 @@ func allGroups(o options) []group {
 		{name: groupStreams, alone: streamMemory(o), rows: streamRows(o),
 			note: fmt.Sprintf("%d entries in streams of the same size, each with one field and a value of 0 to 32 bytes, persistence off. "+
 				"bytes: growth of the resident memory per entry. XRANGE: the first 10 entries", o.elements())},
+		{name: groupScripts, rows: evalRows(),
+			note: "EVALSHA from 50 clients, persistence off. lock release: every second request is the SET that takes the lock"},
 		{name: groupPauses, alone: []measurement{pauses(o)}, asked: true,
 			note: fmt.Sprintf("A set of %d members, persistence off. pause: the longest time that one client waited for a reply", o.keys)},
 		{name: groupPubSub, rows: pubSubRows(),

@@ -57,6 +57,9 @@ func (w *row) needs() []keySet {
 
 // prepare fills the server, unless it holds what the row needs.
 func (p *process) prepare(w *row) error {
+	if w.does == scripts {
+		return errors.Join(p.flush(), p.loadScript(w.eval.name, w.eval.text))
+	}
 	if w.fresh() {
 		return p.flush()
 	}
@@ -171,6 +174,8 @@ func (r *run) group(p *process, w *row) load.Group {
 		switch w.does {
 		case elements:
 			return w.elements(i)
+		case scripts:
+			return w.eval.source(p, i)
 		case begins:
 			return command.Each(fresh, load.Want{Head: "acquired"})
 		case claims:

@@ -78,11 +78,18 @@ func (p *process) loadScripts() error {
 		if p.isHapax() {
 			break
 		}
-		digest, err := p.ask("SCRIPT", "LOAD", text)
-		if err != nil || len(digest) != 40 {
-			return fmt.Errorf("SCRIPT LOAD on %s: %q, %v", p.name, digest, err)
+		if err := p.loadScript(verb, text); err != nil {
+			return err
 		}
-		p.scripts[verb] = digest
 	}
+	return nil
+}
+
+func (p *process) loadScript(name, text string) error {
+	digest, err := p.ask("SCRIPT", "LOAD", text)
+	if err != nil || len(digest) != 40 {
+		return fmt.Errorf("SCRIPT LOAD on %s: %q, %v", p.name, digest, err)
+	}
+	p.scripts[name] = digest
 	return nil
 }

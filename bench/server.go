@@ -71,7 +71,7 @@ type process struct {
 	dir     string
 	log     bytes.Buffer
 	done    chan struct{}
-	scripts map[string]string // digests by verb; empty for Hapax
+	scripts map[string]string // digests by name
 	others  []*process        // nodes with the same data
 	holds   []keySet          // what is there, as far as it is known
 	begun   uint64            // numbers of operations up to here are taken
