@@ -169,9 +169,12 @@ func (c *Collection) split(b []byte) (name, value []byte) {
 	return cutBytes(b)
 }
 
+// hasNumbers reports whether the present pack holds numbers instead of their digits.
+func (c *Collection) hasNumbers() bool { return c.typ == Set && !c.pack.Tagged() }
+
 // entry returns the name and value of element i of the present pack.
 func (c *Collection) entry(i int) (name, value []byte) {
-	if c.typ == Set && !c.pack.Tagged() {
+	if c.hasNumbers() {
 		return appendNumber(c.digits[:0], c.pack.At(i)), nil
 	}
 	return c.split(c.element(i))
@@ -201,15 +204,22 @@ func (c *Collection) From(rank int, backwards bool) iter.Seq2[[]byte, []byte] {
 }
 
 // Walk is From for a function that returns false to stop. It is for frequent commands: a loop over
-// From allocates four times more.
+// From allocates.
 func (c *Collection) Walk(rank int, backwards bool, yield func(name, value []byte) bool) {
 	if rank < 0 || rank >= c.Len() {
 		return
 	}
+	var name, value, digits []byte // with c.digits, yield would move all of c to the heap
 	i := c.choose(rank)
 	for {
 		for i >= 0 && i < c.pack.Len() {
-			if !yield(c.entry(i)) {
+			if c.hasNumbers() {
+				digits = appendNumber(digits[:0], c.pack.At(i))
+				name = digits
+			} else {
+				name, value = c.split(c.element(i))
+			}
+			if !yield(name, value) {
 				return
 			}
 			if backwards {

@@ -88,7 +88,7 @@ func (m *Machine) replyMarked(t *Table, depth int) bool {
 	return true
 }
 
-func oneLine(s string) string { return strings.NewReplacer("\r", " ", "\n", " ").Replace(s) }
+var oneLine = strings.NewReplacer("\r", " ", "\n", " ").Replace
 
 // count returns the number of keys.
 func (t *Table) count() int {
@@ -172,7 +172,10 @@ func (r *replyReader) wrap(field *text, v Value) Value {
 func (r *replyReader) value() Value {
 	m := r.m
 	kind, text := r.line()
-	n, _ := strconv.Atoi(stringOf(text))
+	n := 0
+	if kind != '+' { // the error for "OK" would be allocated
+		n, _ = strconv.Atoi(stringOf(text))
+	}
 	switch kind {
 	case ':':
 		return number(float64(n))

@@ -223,6 +223,7 @@ func TestHotCommandsAllocateNothing(t *testing.T) {
 	m.do("IDEM", "done", "BEGIN", "fp", "owner", "60000")
 	require.Equal(t, ":1\r\n", m.do("IDEM", "done", "COMPLETE", "fp", "owner", "result"))
 	held := claimed(t, m.do("DEDUP", "held", "CLAIM", "60000"))
+	m.ask("RPUSH list a b\r\nZADD sorted 1 a 2 b\r\nHSET hash a 1\r\n")
 	for name, text := range map[string]string{
 		"GET":            wire("GET", "key"),
 		"GET of nothing": wire("GET", "none"),
@@ -234,6 +235,11 @@ func TestHotCommandsAllocateNothing(t *testing.T) {
 		"DEDUP stale":    wire("DEDUP", "held", "ACCEPT", "other"),
 		"DEDUP RENEW":    wire("DEDUP", "held", "RENEW", held, "60000"),
 		"DEDUP INFO":     wire("DEDUP", "held", "INFO"),
+		"LRANGE":         wire("LRANGE", "list", "0", "-1"),
+		"LPOS":           wire("LPOS", "list", "b"),
+		"ZRANGE":         wire("ZRANGE", "sorted", "0", "-1"),
+		"HGETALL":        wire("HGETALL", "hash"),
+		"EVAL":           wire("EVAL", "return redis.call('SET', KEYS[1], redis.call('TIME')[1])", "1", "time"),
 		"pipeline":       strings.Repeat(wire("GET", "key")+wire("SET", "key", "other"), 20),
 	} {
 		b := []byte(text)
@@ -242,7 +248,9 @@ func TestHotCommandsAllocateNothing(t *testing.T) {
 				t.Fatal("no reply")
 			}
 		})
-		require.Zero(t, n, name)
+		if n > 0 {
+			t.Errorf("%s allocates %v times", name, n)
+		}
 	}
 }
 

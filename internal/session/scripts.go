@@ -134,7 +134,9 @@ func (c *scripts) stopMachine() {
 func (ex *Executor) known() *scripts {
 	c := &ex.common.scripts
 	c.startMachine(ex.tun.ScriptMemoryBytes)
-	ex.common.Engine.AtClose = c.stopMachine
+	if e := ex.common.Engine; e.AtClose == nil {
+		e.AtClose = c.stopMachine
+	}
 	return c
 }
 

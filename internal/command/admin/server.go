@@ -83,8 +83,9 @@ var Family = []command.Command{
 func serverTime(c *command.Ctx) error {
 	micro := c.Process.UnixMicro()
 	c.Out.Array(2)
-	c.Out.BulkString(strconv.FormatInt(micro/1e6, 10))
-	c.Out.BulkString(strconv.FormatInt(micro%1e6, 10))
+	var digits [20]byte
+	c.Out.Bulk(strconv.AppendInt(digits[:0], micro/1e6, 10))
+	c.Out.Bulk(strconv.AppendInt(digits[:0], micro%1e6, 10))
 	return nil
 }
 

@@ -45,10 +45,11 @@ func getAll(c *command.Ctx) error {
 		return err
 	}
 	c.Out.Map(hash.Len())
-	for field, value := range hash.All() {
+	hash.Walk(0, false, func(field, value []byte) bool {
 		c.Out.Bulk(field)
 		c.Out.Bulk(value)
-	}
+		return true
+	})
 	return nil
 }
 

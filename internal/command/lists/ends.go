@@ -87,16 +87,10 @@ func popFirst(c *command.Ctx, from side, count int64, head func(key []byte, n in
 
 // reply replies with n elements from this rank on.
 func reply(c *command.Ctx, list *shard.Collection, rank, n int, backwards bool) {
-	switch n {
-	case 0:
-		return
-	case 1:
-		value, _ := list.At(rank)
-		c.Out.Bulk(value)
+	if n == 0 {
 		return
 	}
-	many := *list // goes to the heap, which a single element does not need
-	many.Walk(rank, backwards, func(value, _ []byte) bool {
+	list.Walk(rank, backwards, func(value, _ []byte) bool {
 		c.Out.Bulk(value)
 		n--
 		return n > 0

@@ -139,20 +139,19 @@ func (s *search) each(list *shard.Collection, value []byte, visit func(rank int)
 		rank, step = list.Len()-1, -1
 	}
 	skip, count, most := s.skip, s.count, s.most
-	for other := range list.From(rank, s.backwards) {
+	list.Walk(rank, s.backwards, func(other, _ []byte) bool {
 		if bytes.Equal(other, value) {
 			if skip--; skip < 0 {
 				visit(rank)
 				if count--; count == 0 {
-					return
+					return false
 				}
 			}
 		}
-		if most--; most == 0 {
-			return
-		}
 		rank += step
-	}
+		most--
+		return most != 0
+	})
 }
 
 func positions(c *command.Ctx) error {
