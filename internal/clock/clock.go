@@ -12,6 +12,7 @@
 package clock
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -51,6 +52,7 @@ type Clock struct {
 
 	behindDivisor int64
 	followedMono  int64 // when Follow was called last
+	wrongNano     int64 // how far the wall clock is ahead of those of a cluster, see Compare
 }
 
 // New returns a clock. logf gets reports about jumps of the wall clock; nil discards
@@ -87,10 +89,10 @@ func (c *Clock) advance() int64 {
 	c.lastMono += passed
 	c.gapNano = wall - (c.lastMono + c.offsetNano)
 	var shift int64
-	if c.gapNano > 0 {
-		shift = min(c.gapNano, passed/aheadDivisor)
+	if gap := c.gapNano - c.wrongNano; gap > 0 {
+		shift = min(gap, passed/aheadDivisor)
 	} else {
-		shift = -min(-c.gapNano, passed/c.behindDivisor)
+		shift = -min(-gap, passed/c.behindDivisor)
 	}
 	c.offsetNano += shift
 	c.gapNano -= shift
@@ -165,6 +167,30 @@ func (c *Clock) Follow(tMilli int64) {
 	}
 	c.shift(behind)
 	c.followedMono = c.lastMono
+}
+
+// Compare makes T move towards the middle one of the wall clocks of a cluster, and no longer towards that
+// of this machine. So one wrong clock cannot drag T away. wallsMilli are the clocks that are known. T
+// counts in the place of each other one. It returns how far this machine's clock is ahead, 0 if it is right.
+func (c *Clock) Compare(wallsMilli []int64, clocks int) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.advance()
+	all := slices.Repeat([]int64{t}, clocks)
+	for i, wall := range wallsMilli {
+		all[i] = wall * int64(time.Millisecond)
+	}
+	slices.Sort(all)
+	if c.wrongNano = t + c.gapNano - all[(clocks-1)/2]; magnitude(c.wrongNano) <= toleranceNano {
+		c.wrongNano = 0
+	}
+	return time.Duration(c.wrongNano)
+}
+
+// WallMilli returns the wall clock of this machine, for Compare on other nodes.
+func (c *Clock) WallMilli() int64 {
+	wall, _ := c.src.Read()
+	return milli(wall)
 }
 
 // shift changes T by this much. The caller holds mu.

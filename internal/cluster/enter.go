@@ -39,7 +39,10 @@ var (
 
 // hello is what this node says about itself.
 func (n *Node) hello() peers.Hello {
-	h := peers.Hello{Node: n.id.Load(), Cluster: n.cluster.Load(), HasData: n.hasData.Load(), Milli: n.o.Clock.NowMilli(), Agreed: n.agreed.Load()}
+	h := peers.Hello{
+		Node: n.id.Load(), Cluster: n.cluster.Load(), HasData: n.hasData.Load(),
+		Agreed: n.agreed.Load(), Milli: n.o.Clock.NowMilli(), WallMilli: n.o.Clock.WallMilli(),
+	}
 	for _, m := range n.o.Nodes {
 		h.ClusterNodes = append(h.ClusterNodes, m.Bus)
 	}
@@ -145,12 +148,18 @@ func (n *Node) askAll(q peers.Hello) []peers.Hello {
 		}()
 	}
 	var out []peers.Hello
+	var cameNano []int64
 	addresses := map[uint64]string{}
 	for range n.o.Nodes {
 		if a := <-replies; a.Hello != nil {
-			out = append(out, *a.Hello)
+			out, cameNano = append(out, *a.Hello), append(cameNano, n.o.Clock.MonoNano())
 			addresses[a.Node] = a.from
 		}
+	}
+	for i := range out { // their clocks went on while this node waited for a silent one
+		ageMilli := (n.o.Clock.MonoNano() - cameNano[i]) / 1e6
+		out[i].Milli += ageMilli
+		out[i].WallMilli += ageMilli
 	}
 	if !n.member.Load() {
 		n.peers.SetMembers(addresses) // the leader is among them

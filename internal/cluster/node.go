@@ -10,10 +10,8 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,13 +68,14 @@ type Node struct {
 	promised atomic.Uint64                  // the node that may found a cluster with this one, see enter
 	hasData  atomic.Bool
 
-	formed    atomic.Bool  // enough nodes vote to serve clients
-	agreed    atomic.Bool  // on T with others, since the start
-	heardNano atomic.Int64 // when the leader was heard last, monotonic
-	lostNano  atomic.Int64 // since when no leader is known
-	handsOver atomic.Bool  // commands wait for the next leader
-	unlisted  sync.Once    // it has been logged that cluster-nodes lacks this node
-	removed   bool         // it has been logged that the others have removed this node
+	formed     atomic.Bool  // enough nodes vote to serve clients
+	agreed     atomic.Bool  // on T with others, since the start
+	heardNano  atomic.Int64 // when the leader was heard last, monotonic
+	lostNano   atomic.Int64 // since when no leader is known
+	handsOver  atomic.Bool  // commands wait for the next leader
+	unlisted   sync.Once    // it has been logged that cluster-nodes lacks this node
+	removed    bool         // it has been logged that the others have removed this node
+	wrongClock bool         // it has been logged that the clock of this machine is wrong
 
 	unanswered atomic.Pointer[error] // why a question to another node failed last
 
@@ -128,7 +127,8 @@ func (n *Node) tickNano() int64 { return int64(n.o.TimeoutMilli) * 1e6 / electio
 func (n *Node) Start(e *engine.Engine, s Server) {
 	n.eng, n.srv = e, s
 	n.lostNano.Store(n.o.Clock.MonoNano())
-	n.done.Go(n.run)
+	n.done.Go(func() { n.everyTick(n.tick) })
+	n.done.Go(func() { n.everyTick(n.askAround) })
 }
 
 // Close ends the connections to other nodes. Call it before the store is closed.
@@ -138,8 +138,8 @@ func (n *Node) Close() error {
 	return n.peers.Close()
 }
 
-// run is the clock of the consensus.
-func (n *Node) run() {
+// everyTick calls f at each tick, from when the store is loaded until Close. The ticks count from 0.
+func (n *Node) everyTick(f func(g *replica.Group, tick int)) {
 	ticks, stop := clock.NewTicker(time.Duration(n.tickNano()))
 	defer stop()
 	for i := 0; ; i++ {
@@ -148,42 +148,35 @@ func (n *Node) run() {
 			return
 		case <-ticks:
 		}
-		g := n.eng.Group()
-		if g == nil || !n.agreed.Load() && !n.agreeOnTime() {
-			continue
+		if g := n.eng.Group(); g != nil {
+			f(g, i)
 		}
+	}
+}
+
+// tick is the clock of the consensus.
+func (n *Node) tick(g *replica.Group, _ int) {
+	if n.agreed.Load() || n.agreeOnTime(g) {
 		g.Tick()
 		n.srv.CopiesGrew()
 		n.giveVotes(g)
-		if i%electionTicks == 0 || !n.member.Load() {
-			n.enlist(g)
-			n.makeWay(g)
-		}
-		if i%(10*electionTicks) == 0 {
-			n.explainSilence(g)
-		}
 	}
 }
 
-// agreeOnTime sets T to that of the nodes that have agreed on it before, or else to the middle of all
-// clocks. Without it, a node that has started with a wrong clock and leads next would let keys expire
-// too early. It returns false if too few nodes answer, but then none can lead either.
-func (n *Node) agreeOnTime() bool {
-	answers := n.askAll(peers.Hello{})
-	if len(answers) <= len(n.o.Nodes)/2 {
-		return false
+// askAround does the work that needs answers of other nodes. A silent node delays it by
+// cluster-node-timeout. In tick, this would delay the heartbeats, and so cause an election.
+func (n *Node) askAround(g *replica.Group, tick int) {
+	if !n.agreed.Load() {
+		return
 	}
-	n.o.Clock.Adopt(agreedTime(answers))
-	n.agreed.Store(true)
-	return true
-}
-
-func agreedTime(answers []peers.Hello) int64 {
-	if agreed := slices.DeleteFunc(slices.Clone(answers), func(a peers.Hello) bool { return !a.Agreed }); len(agreed) > 0 {
-		answers = agreed
+	if tick%electionTicks == 0 || !n.member.Load() {
+		n.enlist(g)
+		n.makeWay(g)
 	}
-	slices.SortFunc(answers, func(a, b peers.Hello) int { return cmp.Compare(a.Milli, b.Milli) })
-	return answers[(len(answers)-1)/2].Milli
+	if tick%(10*electionTicks) == 0 {
+		n.explainSilence(g)
+		n.compareClocks()
+	}
 }
 
 func (n *Node) receive(messages []*pb.Message) {

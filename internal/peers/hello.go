@@ -19,9 +19,10 @@ type Hello struct {
 	LeaderAddress string   `json:"leader_address,omitempty"` // of its cluster port
 	ClientHost    string   `json:"client_host,omitempty"`
 	ClientPort    int      `json:"client_port,omitempty"`
-	Milli         int64    `json:"milli,omitempty"`  // T of the node
-	Agreed        bool     `json:"agreed,omitempty"` // it has agreed on T with others
-	Opcode        int      `json:"opcode,omitempty"` // the greatest type of log record it can read
+	Milli         int64    `json:"milli,omitempty"`      // T of the node
+	WallMilli     int64    `json:"wall_milli,omitempty"` // the clock of its machine
+	Agreed        bool     `json:"agreed,omitempty"`     // it has agreed on T with others
+	Opcode        int      `json:"opcode,omitempty"`     // the greatest type of log record it can read
 	HasData       bool     `json:"has_data,omitempty"`
 	DiskFull      bool     `json:"disk_full,omitempty"`
 

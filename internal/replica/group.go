@@ -175,6 +175,7 @@ func (g *Group) Start(log *wal.Log) error {
 	term := max(s.state.GetTerm(), s.base.Term)
 	s.state.Commit, s.state.Term = &commit, &term
 	g.saved, g.written = promise{term, s.state.GetVote(), commit}, commit
+	g.inTerm.Store(term)
 	node, err := raft.NewRawNode(&raft.Config{
 		ID: g.o.ID, Storage: s, Applied: s.base.Index, Logger: logger{g.o.Logf},
 		ElectionTick: electionTicks, HeartbeatTick: 1,
@@ -383,7 +384,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 			// The next entry or heartbeat says it too. This saves a sixth of the processor time of a
 			// lone commit.
 		default:
-			out = append(out, m)
+			out = append(out, g.withTime(m))
 		}
 	}
 	return out

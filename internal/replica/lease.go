@@ -1,10 +1,6 @@
 package replica
 
-import (
-	"encoding/binary"
-
-	pb "go.etcd.io/raft/v3/raftpb"
-)
+import "encoding/binary"
 
 // A leader answers reads only while no other node can have become the leader. Once a tick it asks
 // all nodes whether it still leads. When a majority has confirmed, none of these votes for
@@ -12,31 +8,13 @@ import (
 // rules make this safe: ticks come from the monotonic clock, a node that has restarted does not vote
 // for electionTicks, and the lease ends before leadership is handed over.
 
-// renewLease asks the others. The question has its own time, so that no two are the same. It also has
-// T, which the others follow.
+// renewLease asks the others. The question has its own time, so that no two are the same.
 func (g *Group) renewLease() {
 	if !g.leads.Load() {
 		return
 	}
 	g.askedNano = max(g.askedNano+1, g.o.Clock.MonoNano())
-	question := binary.LittleEndian.AppendUint64(nil, uint64(g.askedNano))
-	g.node.ReadIndex(binary.LittleEndian.AppendUint64(question, uint64(g.o.Clock.NowMilli())))
-}
-
-// followClock keeps T near that of the leader, which m comes from. So if this node leads next, no key
-// expires early because its own clock is wrong.
-func (g *Group) followClock(m *pb.Message) {
-	question := m.GetContext()
-	if m.GetType() != pb.MsgHeartbeat || len(question) != 16 || m.GetTerm() < g.inTerm.Load() || g.leads.Load() {
-		return
-	}
-	t := int64(binary.LittleEndian.Uint64(question[8:]))
-	if m.GetTerm() == g.followed {
-		g.o.Clock.Follow(t)
-		return
-	}
-	g.followed = m.GetTerm()
-	g.o.Clock.Adopt(t)
+	g.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, uint64(g.askedNano)))
 }
 
 // confirmLease is called when a majority has answered the question.

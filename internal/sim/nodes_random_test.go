@@ -283,9 +283,7 @@ func (c *cluster) settle(p *promises) {
 		for _, n := range c.nodes {
 			n.tick()
 		}
-		for len(c.letters) > 0 {
-			c.deliver(0)
-		}
+		c.flush()
 		for _, n := range c.nodes {
 			n.answers(p)
 		}
@@ -328,9 +326,7 @@ func (n *node) contents() string {
 			n.c.fail("%v", err)
 		}
 		_ = s.Commit()
-		for len(n.c.letters) > 0 { // the reply may depend on a record that the others lack
-			n.c.deliver(0)
-		}
+		n.c.flush() // the reply may depend on a record that the others lack
 		lines := strings.Split(string(s.Output()), "\r\n")
 		if text[0] == 'K' {
 			slices.Sort(lines)

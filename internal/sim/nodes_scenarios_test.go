@@ -42,9 +42,7 @@ func (c *cluster) rounds(ticks int, nodes ...*node) {
 		for _, n := range nodes {
 			n.tick()
 		}
-		for len(c.letters) > 0 {
-			c.deliver(0)
-		}
+		c.flush()
 	}
 }
 
@@ -61,9 +59,7 @@ func (n *node) hear() string {
 		return "closed"
 	}
 	require.NoError(n.c.t, c.session.Commit())
-	for len(n.c.letters) > 0 {
-		n.c.deliver(0)
-	}
+	n.c.flush()
 	require.NoError(n.c.t, c.session.Commit())
 	return string(c.session.Output())
 }

@@ -36,6 +36,8 @@ type cluster struct {
 	realNano int64 // the true time
 	calm     bool  // all nodes have all data, so they may answer reads
 	events   []string
+
+	losesHeartbeats uint64 // id of a node that gets only other messages
 }
 
 // letter is a message on its way.
@@ -52,7 +54,8 @@ type node struct {
 	mem      *vfs.Mem
 	fs       *vfs.Faulty
 	source   *clock.Manual
-	tickNano int64          // true time of its last tick
+	tickNano int64 // true time of its last tick
+	ticks    int
 	timed    bool           // it has agreed with others on the time since its start
 	eng      *engine.Engine // nil while it is down
 	srv      *server.Server
@@ -252,25 +255,30 @@ func (c *cluster) deliver(i int) {
 	if err := proto.Unmarshal(l.text, m); err != nil {
 		c.fail("%v", err)
 	}
+	if n.id == c.losesHeartbeats && m.GetType() == pb.MsgHeartbeat {
+		return
+	}
 	n.eng.Group().Receive([]*pb.Message{m})
 	n.check()
+}
+
+// flush delivers all letters, and the answers to them.
+func (c *cluster) flush() {
+	for len(c.letters) > 0 {
+		c.deliver(0)
+	}
 }
 
 // check ends a node whose machine has stopped.
 func (n *node) check() {
 	switch {
 	case n.eng == nil:
-	case n.halted():
+	case n.fs.Halted():
 		n.c.note("%d: down", n.id)
 		n.stop()
 	case n.eng.Err() != nil:
 		n.c.fail("node %d fails: %v", n.id, n.eng.Err())
 	}
-}
-
-func (n *node) halted() bool {
-	_, err := n.fs.List(dataDir)
-	return err != nil
 }
 
 // pass lets time pass on all machines.
@@ -300,8 +308,19 @@ func (n *node) agreeOnTime() bool {
 		all = agreed
 	}
 	slices.Sort(all)
-	n.eng.Clock.Adopt(all[(len(all)-1)/2])
+	n.eng.Group().BeginAt(all[(len(all)-1)/2])
 	return true
+}
+
+// compareClocks does what cluster.Node does every ten seconds.
+func (n *node) compareClocks() {
+	var walls []int64
+	for _, other := range n.c.nodes {
+		if other.eng != nil && !n.c.cut[[2]uint64{other.id, n.id}] {
+			walls = append(walls, other.source.WallMilli())
+		}
+	}
+	n.eng.Clock.Compare(walls, len(n.c.nodes))
 }
 
 // tick is one tick of a node, with its background work.
@@ -309,6 +328,9 @@ func (n *node) tick() {
 	n.tickNano = n.c.realNano
 	if n.timed = n.timed || n.agreeOnTime(); !n.timed {
 		return
+	}
+	if n.ticks++; n.ticks%100 == 0 {
+		n.compareClocks()
 	}
 	n.eng.Group().Tick()
 	if n.check(); n.eng == nil {

@@ -106,6 +106,13 @@ func (f *Faulty) HaltAfter(n int) {
 	f.limit = f.changes + n
 }
 
+// Halted tells whether the limit of HaltAfter is reached.
+func (f *Faulty) Halted() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.limit >= 0 && f.changes >= f.limit
+}
+
 // Changes returns how many changing calls were allowed.
 func (f *Faulty) Changes() int {
 	f.mu.Lock()

@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const dayMilli = 24 * 60 * 60 * 1000
+
+// handOver makes the node to the leader.
+func (c *cluster) handOver(from, to *node) {
+	from.eng.Group().HandOver(to.id)
+	c.flush()
+	require.True(c.t, to.eng.Group().Leads())
+}
+
+// One clock is wrong by a day. Whichever node leads, T stays near the true time, and no key ends early or
+// comes back.
+func TestOneWrongClock(t *testing.T) {
+	for _, wrongMilli := range []int64{dayMilli, -dayMilli} {
+		c, leader, next, third := calmCluster(t)
+		next.source.StepWallMilli(wrongMilli)
+		for i := range 10 {
+			c.rounds(600, c.nodes...)
+			require.InDelta(t, startMilli+c.realNano/1e6, leader.eng.Clock.NowMilli(), 250)
+			key := strconv.Itoa(i)
+			require.Equal(t, "+OK\r\n", leader.say("SET gone 1 PX 50"))
+			require.Equal(t, ":1\r\n", leader.say("ONCE "+key+" 1020"))
+			c.rounds(1, c.nodes...)
+			require.Equal(t, "$-1\r\n", leader.say("GET gone"))
+			c.handOver(leader, next)
+			leader, next, third = next, third, leader
+			require.Equal(t, "$-1\r\n", leader.say("GET gone"))
+			c.rounds(9, c.nodes...)
+			require.Equal(t, ":0\r\n", leader.say("ONCE "+key+" 1020"), "take-over %d", i)
+			c.rounds(1, c.nodes...)
+			require.Equal(t, ":1\r\n", leader.say("ONCE "+key+" 1020"), "take-over %d", i)
+		}
+	}
+}
+
+// The T of a leader is behind that of the others, as after a late message. The next leader must count a
+// deadline in that T, even if it has heard nothing but entries.
+func TestNextLeaderContinuesALateTime(t *testing.T) {
+	c, first, second, third := calmCluster(t)
+	c.rounds(100, c.nodes...)
+	c.losesHeartbeats = third.id
+	first.eng.Group().HandOver(second.id)
+	second.eng.Clock.Adopt(second.eng.Clock.NowMilli() - 5000)
+	c.flush()
+	require.Contains(t, second.say("IDEM k BEGIN digest a 1000"), "acquired")
+	c.handOver(second, third)
+	c.rounds(9, c.nodes...)
+	require.Contains(t, third.say("IDEM k BEGIN digest b 1000"), "pending")
+}
