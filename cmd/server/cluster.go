@@ -23,8 +23,6 @@ func (p *process) joinCluster(cfg *config.Config, certificates *tlsSource, clk *
 		return nil, nil
 	case !cfg.Bool("appendonly") || cfg.Text("appendfsync") != "always":
 		return nil, errors.New("cluster-nodes needs appendonly yes and appendfsync always: a node must not forget what it has told the others")
-	case cfg.Text("audit-file") != "":
-		return nil, errors.New("cluster-nodes and audit-file do not work together yet")
 	}
 	o := cluster.Options{
 		Voters: int(cfg.Int("cluster-voters")), Slots: cfg.Bool("cluster-enabled"), MasterName: cfg.Text("cluster-master-name"),

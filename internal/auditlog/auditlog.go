@@ -23,7 +23,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,14 +30,13 @@ import (
 	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/vfs"
-	"github.com/hapaxkv/hapax/internal/wal"
 )
 
 // Options configures New.
 type Options struct {
 	FS   vfs.FS
 	Path string // of the audit file
-	Dir  string // the data directory, which holds the log and the position
+	Dir  string // the data directory, which holds the position
 
 	Durable     bool  // refuse transitions if lines cannot be written, and keep the log until they are
 	MaxLagBytes int64 // how far the file may be behind the log in durable mode
@@ -66,17 +64,18 @@ const closePatience = 10 * time.Second
 // else is safe from any goroutine.
 type Exporter struct {
 	o   Options
-	log *wal.Log // set by Begin, under judging
+	log journal.Source // set by Begin, under judging
 
 	// For the goroutine that exports.
-	began   journal.LSN   // the log's last record at Begin
-	resumed bool          // done was found, see resume
-	source  *wal.Follower // nil after a failure; the next one begins after done
-	file    vfs.File      // open during a Step
-	torn    bool          // a write failed, so there may be anything after done.size
-	begun   mark          // of a new file, if beginFile failed and it may exist
-	done    mark          // position of what is on disk
-	now     mark          // position including what is in buf
+	began   journal.LSN      // the log's last record at Begin
+	synced  journal.LSN      // its last synced record then. A node of a cluster learns later which others count
+	resumed bool             // done was found, see resume
+	source  journal.Follower // nil after a failure; the next one begins after done
+	file    vfs.File         // open during a Step
+	torn    bool             // a write failed, so there may be anything after done.size
+	begun   mark             // of a new file, if beginFile failed and it may exist
+	done    mark             // position of what is on disk
+	now     mark             // position including what is in buf
 	buf     []byte
 	reader  reader
 	unnoted span // transitions without a note, for which no line was written yet
@@ -123,17 +122,18 @@ func New(o Options) *Exporter {
 	if o.Warnf == nil {
 		o.Warnf = discard
 	}
-	return &Exporter{o: o, stop: make(chan struct{}), finished: make(chan struct{}), patience: closePatience}
+	return &Exporter{o: o, patience: closePatience}
 }
 
 // Begin finds the position to continue from, and starts to export. The log must have just
 // been opened, without a new transaction. A full disk is not an error here. Any other
-// error needs the operator's attention.
-func (x *Exporter) Begin(log *wal.Log) error {
+// error needs the operator's attention. After Close, it can be called again.
+func (x *Exporter) Begin(log journal.Source) error {
 	x.judging.Lock()
 	x.log = log
 	x.judging.Unlock()
-	x.began = log.Last()
+	x.synced, x.began, x.resumed = log.Synced(), log.Last(), false
+	x.stop, x.finished = make(chan struct{}), make(chan struct{})
 	lock, err := x.o.FS.Lock(x.o.Path + LockSuffix)
 	if errors.Is(err, vfs.ErrLocked) {
 		return fmt.Errorf("audit file %s: %w", x.o.Path, errShared)
@@ -284,5 +284,3 @@ func (x *Exporter) Stats() Stats {
 	}
 	return s
 }
-
-func (x *Exporter) walDir() string { return path.Join(x.o.Dir, "wal") }

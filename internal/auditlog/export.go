@@ -5,7 +5,6 @@ import (
 	"io/fs"
 
 	"github.com/hapaxkv/hapax/internal/journal"
-	"github.com/hapaxkv/hapax/internal/wal"
 )
 
 // batchBytes is about how much is written and synced at a time.
@@ -67,7 +66,7 @@ func (x *Exporter) forget() {
 
 func (x *Exporter) step() error {
 	x.ticks++
-	if x.log.Policy() == journal.Never && x.log.Synced() < x.log.Durable() && x.ticks%syncEvery == 0 {
+	if x.log.Policy() == journal.Never && x.log.Synced() < x.log.Last() && x.ticks%syncEvery == 0 {
 		if err := x.log.Sync(); err != nil {
 			return err
 		}
@@ -81,11 +80,23 @@ func (x *Exporter) step() error {
 	if err := x.provideFile(); err != nil {
 		return err
 	}
+	if err := x.export(); err != nil {
+		return err
+	}
+	if x.log.SegmentFor(x.saved.lsn+1) != x.log.SegmentFor(x.done.lsn+1) {
+		x.trySave()
+	}
+	return nil
+}
+
+// export does steps 3 and 4.
+func (x *Exporter) export() error {
 	to := x.log.Synced()
 	if to <= x.done.lsn {
 		return nil
 	}
-	if x.source == nil {
+	if x.source == nil || x.log.FirstLSN() > x.done.lsn+1 {
+		x.forget()
 		if err := x.findPlace(); err != nil {
 			return err
 		}
@@ -93,13 +104,7 @@ func (x *Exporter) step() error {
 	if err := x.source.Read(to, x.record); err != nil {
 		return err
 	}
-	if err := x.write(to); err != nil {
-		return err
-	}
-	if x.log.SegmentFor(x.saved.lsn+1) != x.log.SegmentFor(to+1) {
-		x.trySave()
-	}
-	return nil
+	return x.write(max(to, x.done.lsn)) // a snapshot of another node may have come in between
 }
 
 // findPlace begins to read the log after done. If those records were already removed from
@@ -115,7 +120,7 @@ func (x *Exporter) findPlace() error {
 		x.o.Warnf("The audit file %s has no lines for records %d to %d, which were already removed from the log", x.o.Path, from, first-1)
 		from = first
 	}
-	x.source = wal.Follow(x.o.FS, x.walDir(), from)
+	x.source = x.log.Follow(from)
 	return nil
 }
 

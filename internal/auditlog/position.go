@@ -119,7 +119,7 @@ func (x *Exporter) resume() error {
 		return err
 	}
 	id := x.log.ID()
-	x.done = mark{lsn: x.began, lineLSN: x.began, chain: noChain}
+	x.done = mark{lsn: x.synced, lineLSN: x.synced, chain: noChain}
 	if saved != nil {
 		x.done.file = saved.file
 	}
@@ -226,7 +226,9 @@ func (x *Exporter) tellsOfThisLog(e *existing) (bool, error) {
 	case told.LSN <= x.saved.lsn || told.LSN <= x.log.FirstLSN():
 		return true, nil // the line is older than the position, or its record is no longer in the log
 	}
-	for record, err := range Transitions(x.o.FS, x.walDir(), told.LSN-1, told.LSN) { // its note is the record before it
+	records := x.log.Follow(told.LSN - 1) // its note is the record before it
+	defer records.Close()
+	for record, err := range Transitions(func(f journal.Visit) error { return records.Read(told.LSN, f) }) {
 		return err == nil && record.Difference(&told) == "", err
 	}
 	return false, nil

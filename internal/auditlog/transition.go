@@ -6,7 +6,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/vfs"
-	"github.com/hapaxkv/hapax/internal/wal"
 )
 
 // Transition is what a line says about a record, or what it should say.
@@ -47,12 +46,11 @@ func (t *Transition) Difference(u *Transition) string {
 
 var errEnough = errors.New("enough")
 
-// Transitions reads records from..to of the log in dir, which must have been written, and
-// yields all transitions.
-func Transitions(fsys vfs.FS, dir string, from, to journal.LSN) iter.Seq2[Transition, error] {
+// Transitions yields all transitions among the records that read passes on.
+func Transitions(read func(journal.Visit) error) iter.Seq2[Transition, error] {
 	return func(yield func(Transition, error) bool) {
 		var r reader
-		err := wal.ReadRange(fsys, dir, from, to, func(lsn journal.LSN, tMilli int64, payload []byte) error {
+		err := read(func(lsn journal.LSN, tMilli int64, payload []byte) error {
 			l, _, err := r.take(lsn, tMilli, payload)
 			if err == nil && l != nil && !yield(l.transition(), nil) {
 				return errEnough

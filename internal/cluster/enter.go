@@ -53,7 +53,7 @@ func (n *Node) hello() peers.Hello {
 		return h
 	}
 	g := n.eng.Group()
-	h.Leader, h.DiskFull = g.Leader(), n.diskFull()
+	h.Leader, h.DiskFull, h.AuditRefuses = g.Leader(), n.diskFull(), n.eng.AuditRefuses()
 	for _, m := range g.Members().Members {
 		if m.ID == h.Leader {
 			h.LeaderAddress = m.Bus

@@ -70,14 +70,19 @@ func (n *Node) diskFull() bool {
 	return log != nil && log.SpaceErr() != nil
 }
 
-// makeWay lets another node lead if the disk of this one is full and that of the other one is not.
+// makeWay lets another node lead if this one must refuse writes that the other one can accept.
 func (n *Node) makeWay(g *replica.Group) {
-	if !g.Leads() || !n.diskFull() {
+	full, why := n.diskFull(), "The audit file of this node does not keep up"
+	if !g.Leads() || !full && !n.eng.AuditRefuses() {
 		return
 	}
+	if full {
+		why = "The disk of this node is full"
+	}
 	for _, a := range n.askAll(peers.Hello{}) {
-		if a.Node != n.id.Load() && a.Leader != 0 && !a.DiskFull && n.HandOver(a.Node) == nil {
-			n.o.Warnf("The disk of this node is full. Node %016x leads instead", a.Node)
+		better := !a.DiskFull && (full || !a.AuditRefuses)
+		if a.Node != n.id.Load() && a.Leader != 0 && better && n.HandOver(a.Node) == nil {
+			n.o.Warnf("%s. Node %016x leads instead", why, a.Node)
 			return
 		}
 	}

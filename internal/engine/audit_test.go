@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/journal"
-	"github.com/hapaxkv/hapax/internal/wal"
 )
 
 // slowAuditor has read the log up to a record, and records the state of the engine when
@@ -17,11 +16,11 @@ type slowAuditor struct {
 	err  error
 
 	eng    func() *Engine
-	log    *wal.Log
+	log    journal.Source
 	closed bool
 }
 
-func (a *slowAuditor) Begin(log *wal.Log) error {
+func (a *slowAuditor) Begin(log journal.Source) error {
 	if !a.eng().Loading() {
 		return errors.New("transactions may have begun")
 	}
@@ -30,6 +29,7 @@ func (a *slowAuditor) Begin(log *wal.Log) error {
 }
 
 func (a *slowAuditor) KeepFrom() journal.LSN { return a.read + 1 }
+func (a *slowAuditor) Refusal() error        { return nil }
 func (a *slowAuditor) Close()                { a.closed = a.log.Sync() == nil }
 
 // Records that are in both snapshots stay in the log until the auditor has read them.

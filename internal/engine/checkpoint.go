@@ -216,7 +216,10 @@ func (e *Engine) snapshotMakesRoom() bool {
 		return false
 	}
 	from := l.Last() + 1
-	if e.opts.Audit != nil {
+	switch g := e.group.Load(); {
+	case g != nil && e.AuditRefuses():
+		return false // the entries stay, see audit.go
+	case g == nil && e.opts.Audit != nil:
 		from = min(from, e.opts.Audit.KeepFrom())
 	}
 	if l.SegmentFor(from) == l.SegmentFor(l.FirstLSN()) {

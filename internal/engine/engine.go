@@ -80,8 +80,7 @@ type Options struct {
 	Inline bool
 	// Salt is wal.Options.Salt.
 	Salt func() uint64
-	// Cluster makes this store a node of a cluster. nil: it is alone. It needs Log, and has no
-	// Audit.
+	// Cluster makes this store a node of a cluster. nil: it is alone. It needs Log.
 	Cluster *Cluster
 }
 
@@ -89,9 +88,11 @@ type Options struct {
 type Auditor interface {
 	// Begin is called when the log is open, before the first transaction. An error stops
 	// the start.
-	Begin(log *wal.Log) error
+	Begin(log journal.Source) error
 	// KeepFrom returns the oldest record that the auditor still needs. It must not block.
 	KeepFrom() journal.LSN
+	// Refusal returns why transitions are refused at the moment, or nil.
+	Refusal() error
 	// Close is called after the last transaction, while the log is still open.
 	Close()
 }

@@ -74,12 +74,16 @@ func (r *recovery) asNode() error {
 	if r.loaded != nil {
 		at = *r.loaded.Entry
 	}
+	kept := at
+	if r.loaded != nil && e.opts.Audit != nil {
+		kept = *r.m.Snapshots[len(r.m.Snapshots)-1].Entry // see audit.go
+	}
 	g := replica.New(replica.Options{
 		ID: r.m.Identity.Node, FS: e.opts.FS, Dir: e.walDir(), Clock: e.Clock, Store: e.Store,
 		Host: nodeHost{e}, Send: e.opts.Cluster.Send, TickNano: e.opts.Cluster.TickNano,
 		BacklogBytes: e.opts.Cluster.BacklogBytes, Inline: e.opts.Inline, Logf: e.opts.Warnf,
-	}, at.Meta)
-	log, stopTick, err := r.openLog(r.logOptions(at.Position), g.Replay)
+	}, at.Meta, kept.Point)
+	log, stopTick, err := r.openLog(r.logOptions(kept.Position), g.Replay)
 	if err != nil {
 		return err
 	}
@@ -96,7 +100,11 @@ func (r *recovery) asNode() error {
 		}
 		err = g.Start(log)
 	}
+	if err == nil {
+		err = e.beginAudit(g)
+	}
 	if err != nil {
+		e.log.Store(nil)
 		stopTick()
 		return errors.Join(err, log.Close())
 	}
@@ -153,6 +161,9 @@ func (r *recovery) found(id Identity, self replica.Member) error {
 		return err
 	}
 	m := alone.manifest
+	if e.auditNeeds(&m) {
+		return errAuditBehind
+	}
 	m.Identity, m.ReachLSN = id, position-1
 	m.Snapshots = m.Snapshots[:1]
 	s := &m.Snapshots[0]
@@ -210,7 +221,11 @@ func (h nodeHost) Fetch(from uint64, m replica.Meta) error {
 	}
 	e.files.Lock()
 	e.fetched = m.ID
+	needed := e.auditNeeds(&e.manifest)
 	e.files.Unlock()
+	if needed {
+		return errAuditBehind
+	}
 	name := path.Join(dir, SnapshotName(m.ID))
 	if err := e.copySnapshot(from, m, name+vfs.TempSuffix); err != nil {
 		_ = e.opts.FS.Remove(name + vfs.TempSuffix) // err is the error to report

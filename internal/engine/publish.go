@@ -38,12 +38,14 @@ func (r *run) publish() error {
 	m := Manifest{FirstSegment: e.manifest.FirstSegment, ReachLSN: r.last, ReachT: r.info.LastT, Identity: e.manifest.Identity}
 	m.Snapshots = []SnapshotRef{ref}
 	var before *SnapshotRef
-	if len(e.manifest.Snapshots) > 0 {
-		before = &e.manifest.Snapshots[0]
+	if old := e.manifest.Snapshots; len(old) > 0 {
+		if before = &old[0]; g != nil && before.Entry.Index > ref.Entry.Index {
+			return ErrSnapshotCancelled // a newer one has come from another node
+		}
+		if g != nil && e.auditNeeds(&e.manifest) {
+			before = &old[len(old)-1] // see audit.go
+		}
 		m.Snapshots = append(m.Snapshots, *before)
-	}
-	if g != nil && before != nil && before.LastLSN > ref.LastLSN {
-		return ErrSnapshotCancelled // a newer one has come from another node
 	}
 	if log := e.log.Load(); log != nil {
 		m.LogID = log.ID()

@@ -9,6 +9,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/auditlog"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/journal"
+	"github.com/hapaxkv/hapax/internal/op"
+	"github.com/hapaxkv/hapax/internal/wal"
 )
 
 // AuditReport describes an audit file and the full files before it. Anything wrong with
@@ -108,7 +110,7 @@ func (c *auditCheck) visit(v *auditlog.Visited) {
 	}
 	if !c.started {
 		c.started, c.from = true, max(c.r.Log.oldest, v.LSN+1)
-		c.next, c.stop = iter.Pull2(auditlog.Transitions(c.t.FS, c.t.walDir(), c.from, c.r.Log.LastLSN))
+		c.next, c.stop = iter.Pull2(auditlog.Transitions(c.records))
 		c.advance()
 	}
 	c.exported = max(c.exported, v.LSN)
@@ -119,6 +121,21 @@ func (c *auditCheck) visit(v *auditlog.Visited) {
 	case !c.r.InUse: // a running server may have written it after the log was read
 		c.differs(v.File, int64(v.Line), "the line is about record %d, but the log ends with record %d", v.LSN, c.r.Log.LastLSN)
 	}
+}
+
+// records passes the records to f that lines are compared with.
+func (c *auditCheck) records(f journal.Visit) error {
+	log := c.r.Log
+	if log.Node == nil {
+		return wal.ReadRange(c.t.FS, c.t.walDir(), c.from, log.LastLSN, f)
+	}
+	_, err := c.t.eachRecord(c.t.logAfter(c.r.Manifest, log.BaseLSN), func(at *wal.Found, _ *op.Op) error {
+		if at.LSN < c.from || at.LSN > log.LastLSN {
+			return nil
+		}
+		return f(at.LSN, at.TMilli, at.Payload)
+	})
+	return err
 }
 
 // compare compares a line with its record, which must be in the log.

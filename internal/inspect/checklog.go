@@ -114,6 +114,9 @@ func (t *Target) followLog(r *CheckReport, b *base) (LogReport, error) {
 			out.oldest = s.FirstLSN
 		}
 	}
+	if out.Node != nil {
+		out.oldest = b.lsn + 1 // the files of a node count positions
+	}
 	out.Segments, out.Frames, out.LastT, out.TornTail = report.Segments, report.Frames, report.LastT, report.CutBytes
 	return out, err
 }

@@ -41,7 +41,7 @@ var allowed = map[string][]string{
 	"command":   {"acl", "glob", "pubsub", "latency", "tracking", "shard", "op", "idem", "dedup", "resp", "slot", "journal", "rdb"},
 	"tracking":  {"shard", "slot", "journal", "resp"},
 	"snapshot":  {"op", "vfs", "wal", "journal"},
-	"auditlog":  {"op", "vfs", "wal", "journal", "clock"},
+	"auditlog":  {"op", "vfs", "journal", "clock"},
 	"replica":   {"shard", "wal", "journal", "op", "vfs", "clock"},
 	"engine":    {"replica", "shard", "keyhash", "wal", "journal", "snapshot", "op", "slot", "vfs", "clock"},
 	"inspect":   {"engine", "replica", "wal", "journal", "snapshot", "op", "idem", "dedup", "vfs", "slot", "auditlog"},

@@ -25,6 +25,7 @@ type Hello struct {
 	Opcode        int      `json:"opcode,omitempty"`     // the greatest type of log record it can read
 	HasData       bool     `json:"has_data,omitempty"`
 	DiskFull      bool     `json:"disk_full,omitempty"`
+	AuditRefuses  bool     `json:"audit_refuses,omitempty"` // it cannot write its audit file, and must
 
 	// Request and Payload are for the packages above. A Payload has at most MaxPayloadBytes.
 	Request string `json:"request,omitempty"`

@@ -143,12 +143,13 @@ func (q *queue[T]) take() []T {
 }
 
 // New returns a group that continues after the snapshot that m describes, whose data the store
-// already has. Call Replay for the records of the node's own log, then Start.
-func New(o Options, m Meta) *Group {
+// already has. It keeps the entries after kept, which is m or an older snapshot. Call Replay for the
+// records of the node's own log from there on, then Start.
+func New(o Options, m Meta, kept Point) *Group {
 	g := &Group{o: o, bell: make(chan struct{}, 1), stop: make(chan struct{})}
 	g.own = ownLog{FS: o.FS, Dir: o.Dir}
 	g.storage.own, g.storage.keepBytes, g.storage.offer = &g.own, o.BacklogBytes, g.offer
-	g.storage.begin(m.Point, m.Conf)
+	g.storage.begin(kept, m.Conf)
 	g.members.begin(m)
 	g.Journal = newJournal(g)
 	g.Journal.follow(m.LSN, m.LastT)
@@ -171,13 +172,14 @@ func (g *Group) Start(log *wal.Log) error {
 	}
 	// The snapshot may be newer than the last promise that was written. A leader may have known that
 	// others have an entry, before it had written that entry itself.
-	commit := min(max(s.state.GetCommit(), s.base.Index), s.last())
+	applied := g.applier.index.Load()
+	commit := min(max(s.state.GetCommit(), applied), s.last())
 	term := max(s.state.GetTerm(), s.base.Term)
 	s.state.Commit, s.state.Term = &commit, &term
 	g.saved, g.written = promise{term, s.state.GetVote(), commit}, commit
 	g.inTerm.Store(term)
 	node, err := raft.NewRawNode(&raft.Config{
-		ID: g.o.ID, Storage: s, Applied: s.base.Index, Logger: logger{g.o.Logf},
+		ID: g.o.ID, Storage: s, Applied: applied, Logger: logger{g.o.Logf},
 		ElectionTick: electionTicks, HeartbeatTick: 1,
 		AsyncStorageWrites: true, CheckQuorum: true, PreVote: true,
 		DisableProposalForwarding: true, StepDownOnRemoval: true,

@@ -225,7 +225,7 @@ func (s *storage) read(lo, hi uint64, maxBytes uint64) ([]stored, error) {
 func (s *storage) positionAfter(p Point) (journal.LSN, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p.Index >= s.last() {
+	if p.Index >= s.last() || p.Index < s.base.Index { // a snapshot of another node has replaced it
 		return 0, nil
 	}
 	next, err := s.read(p.Index+1, p.Index+2, 0)
@@ -286,11 +286,16 @@ func (s *storage) has(lsn journal.LSN) bool {
 	return s.upTo >= lsn
 }
 
+// runWith returns the run that has record lsn of the store, -1 if it is older than all.
+func (s *storage) runWith(lsn journal.LSN) int {
+	return sort.Search(len(s.runs), func(i int) bool { return s.runs[i].before >= lsn }) - 1
+}
+
 // holding returns the first entry that may have record lsn of the store.
 func (s *storage) holding(lsn journal.LSN) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	run := sort.Search(len(s.runs), func(i int) bool { return s.runs[i].before >= lsn }) - 1
+	run := s.runWith(lsn)
 	if run < 0 {
 		return s.base.Index + 1
 	}
@@ -312,6 +317,9 @@ func (s *storage) each(from, to journal.LSN, f func(lsn journal.LSN, tMilli int6
 			e, err := wal.DecodeEntry(entries[i].entry.GetData())
 			if err != nil {
 				return fmt.Errorf("entry %d: %w", entries[i].index, err)
+			}
+			if e.Last() < from {
+				continue
 			}
 			err = e.Each(func(lsn journal.LSN, tMilli int64, payload []byte) error {
 				if lsn != from || lsn > to {
