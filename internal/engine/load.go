@@ -42,6 +42,10 @@ func (r *recovery) loadNewest() error {
 			why = err
 		}
 	}
+	if why != nil && r.m.Identity != (Identity{}) {
+		// The log of a node always begins with a snapshot. Without it, the node would vote with less than it has promised.
+		return fmt.Errorf("%w; no other snapshot is complete. Move the directory away, and start this node with an empty one", why)
+	}
 	if why != nil && (r.m.LogID == 0 || r.m.FirstSegment > 1) {
 		return fmt.Errorf("%w; no other snapshot is complete and the log does not reach back to its first record. "+
 			"Put a good copy of the file in its place, or restore a backup of it (hapax-server restore)", why)
