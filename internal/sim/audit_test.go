@@ -6,16 +6,17 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/auditlog"
 	"github.com/hapaxkv/hapax/internal/inspect"
+	"github.com/hapaxkv/hapax/internal/vfs"
 )
 
 // newAudit returns an exporter for the audit file. It rotates small files, so that this happens
 // often.
-func (w *world) newAudit() *auditlog.Exporter {
-	_ = w.fs.MkdirAll("audit") // if this fails, the exporter reports the missing directory
+func newAudit(fs vfs.FS, note func(format string, args ...any)) *auditlog.Exporter {
+	_ = fs.MkdirAll("audit") // if this fails, the exporter reports the missing directory
 	return auditlog.New(auditlog.Options{
-		FS: w.fs, Path: auditFile, Dir: dataDir, Durable: true, MaxLagBytes: 1 << 40, RotateBytes: 20 << 10, Inline: true,
-		Notef: func(format string, args ...any) { w.note("  audit: "+format, args...) },
-		Warnf: func(format string, args ...any) { w.note("  audit: "+format, args...) },
+		FS: fs, Path: auditFile, Dir: dataDir, Durable: true, MaxLagBytes: 1 << 40, RotateBytes: 20 << 10, Inline: true,
+		Notef: func(format string, args ...any) { note("  audit: "+format, args...) },
+		Warnf: func(format string, args ...any) { note("  audit: "+format, args...) },
 	})
 }
 

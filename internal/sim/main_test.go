@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -12,7 +13,7 @@ import (
 
 var (
 	seedFlag  = flag.Uint64("seed", 0, "run this seed alone")
-	seedsFlag = flag.Int("seeds", ordinarySeeds, "how many seeds the random tests run")
+	seedsFlag = flag.Int("seeds", 0, "how many seeds the random tests run, 0 for the usual number")
 	firstFlag = flag.Uint64("first", 1, "the first of them")
 	wholeFlag = flag.Bool("whole", false, "crash at every pair of operations, not at a sample")
 	showFlag  = flag.Bool("show", false, "print what happens, with -seed")
@@ -48,12 +49,14 @@ func (c *counts) String() string {
 }
 
 // seeds returns the seeds for the random tests.
-func seeds() []uint64 {
+func seeds() []uint64 { return seedsOr(ordinarySeeds) }
+
+func seedsOr(ordinary int) []uint64 {
 	if *seedFlag != 0 {
 		return []uint64{*seedFlag}
 	}
 	var out []uint64
-	for i := range uint64(*seedsFlag) {
+	for i := range uint64(cmp.Or(*seedsFlag, ordinary)) {
 		out = append(out, *firstFlag+i)
 	}
 	return out

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hapaxkv/hapax/internal/acl"
 	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/inspect"
 	"github.com/hapaxkv/hapax/internal/server"
 	"github.com/hapaxkv/hapax/internal/session"
-	"github.com/hapaxkv/hapax/internal/vfs"
 )
 
 // caller is a client of one node. It has at most one request on its way.
@@ -26,8 +26,9 @@ type caller struct {
 type question struct {
 	kind     string
 	key      string
-	least    int   // INCR, GET: the value must be at least this
-	realNano int64 // when it was sent
+	least    int        // INCR, GET: the value must be at least this
+	realNano int64      // when it was sent
+	op       *operation // if porcupine judges the reply
 }
 
 // promises are what clients rely on. They hold whatever fails.
@@ -37,10 +38,38 @@ type promises struct {
 	acquired map[string]bool  // IDEM: the operation has an owner, or may have one
 	first    map[string]int64 // ONCE: when the last first caller had asked
 	replies  int
+
+	seen   *Recorder    // for porcupine
+	open   []*operation // requests without a reply so far
+	moment int64        // counts their requests and replies
 }
 
 func newPromises() *promises {
-	return &promises{counters: map[string]int{}, given: map[string]bool{}, acquired: map[string]bool{}, first: map[string]int64{}}
+	return &promises{counters: map[string]int{}, given: map[string]bool{}, acquired: map[string]bool{}, first: map[string]int64{}, seen: NewRecorder()}
+}
+
+// begin notes a request for porcupine, and end its reply.
+func (p *promises) begin(args []string) *operation {
+	p.moment++
+	o := &operation{args: args, from: p.moment, till: endless}
+	p.open = append(p.open, o)
+	return o
+}
+
+func (p *promises) end(o *operation, reply string) {
+	p.moment++
+	p.open = slices.DeleteFunc(p.open, func(other *operation) bool { return other == o })
+	if o.reply, o.till = reply, p.moment; !refused(reply) && !strings.HasPrefix(reply, "-MISCONF") {
+		p.replies++
+		p.seen.add(*o)
+	}
+}
+
+func (p *promises) linearizable() bool {
+	for _, o := range p.open {
+		p.seen.add(*o)
+	}
+	return p.seen.Linearizable()
 }
 
 const onceMilli = 2000
@@ -61,7 +90,13 @@ func (c *cluster) ask(p *promises) {
 	key := strconv.Itoa(c.rnd.IntN(4))
 	q := &question{key: key, realNano: c.realNano}
 	text := ""
-	switch c.rnd.IntN(5) {
+	switch c.rnd.IntN(9) {
+	case 5, 6, 7, 8:
+		args := linearCommand(c.rnd, 0)
+		if c.rnd.IntN(3) == 0 {
+			args = p.seen.dedupCommand(c.rnd)
+		}
+		q.op, text = p.begin(args), strings.Join(args, " ")
 	case 0, 1:
 		q.kind, q.least, text = "INCR", p.counters[key]+1, "INCR n"+key
 	case 2:
@@ -71,9 +106,9 @@ func (c *cluster) ask(p *promises) {
 		if q.kind = "IDEM"; p.acquired[q.key] {
 			q.least = 1
 		}
-		text = fmt.Sprintf("IDEM i%s BEGIN digest owner%d 100000000", q.key, c.rnd.Uint64())
+		text = fmt.Sprintf("IDEM op%s BEGIN digest owner%d 100000000", q.key, c.rnd.Uint64())
 	default:
-		q.kind, text = "ONCE", fmt.Sprintf("ONCE o%s %d", key, onceMilli)
+		q.kind, text = "ONCE", fmt.Sprintf("ONCE once%s %d", key, onceMilli)
 	}
 	caller.asked = q
 	if err := caller.session.Feed([]byte(text + "\r\n")); err != nil {
@@ -101,6 +136,10 @@ func (n *node) answers(p *promises) {
 		}
 		q := caller.asked
 		caller.asked = nil
+		if q.op != nil {
+			p.end(q.op, out)
+			continue
+		}
 		p.replies++
 		if wrong := p.judge(n.c, q, strings.ReplaceAll(strings.TrimSpace(out), "\r\n", " ")); wrong != "" {
 			n.c.fail("node %d: %s of key %s, asked at %d ms: %s", n.id, q.kind, q.key, q.realNano/1e6, wrong)
@@ -145,7 +184,7 @@ func (p *promises) judge(c *cluster, q *question, reply string) string {
 		if value == 0 {
 			return ""
 		}
-		if before, ok := p.first[q.key]; ok && c.realNano-before < onceMilli*1e6*3/4 {
+		if before, ok := p.first[q.key]; ok && c.realNano-before < onceMilli*1e6*15/16 {
 			return fmt.Sprintf("first again after %d ms", (c.realNano-before)/1e6)
 		}
 		p.first[q.key] = q.realNano
@@ -190,6 +229,16 @@ func (c *cluster) happen(p *promises) {
 	case what < 9800:
 		if n.eng == nil {
 			n.comeBack()
+		}
+	case what < 9803:
+		if c.whole() {
+			c.note("%d: is to be removed", n.id)
+			n.leaves = true
+		}
+	case what < 9830:
+		if l := c.leader(); l != nil && l.Role().Serving && l.eng.Durable() == l.eng.Last() {
+			c.note("%d: hands over to %d", l.id, n.id)
+			l.eng.Group().HandOver(n.id)
 		}
 	default:
 		c.post()
@@ -242,9 +291,7 @@ func (n *node) comeBack() {
 	switch n.c.rnd.IntN(8) {
 	case 0:
 		if n.c.whole() {
-			n.mem = vfs.NewMem()
-			n.replaced, n.id = n.id, n.id+nodesAtFirst
-			n.c.note("%d: has lost its disk and is %d now", n.replaced, n.id)
+			n.loseDisk(n.id)
 			break
 		}
 		fallthrough
@@ -261,7 +308,7 @@ func (n *node) comeBack() {
 // may get lost at a time.
 func (c *cluster) whole() bool {
 	for _, n := range c.nodes {
-		if n.replaced != 0 {
+		if n.joins || n.leaves {
 			return false
 		}
 	}
@@ -313,7 +360,7 @@ func (c *cluster) settled() bool {
 			return false
 		}
 	}
-	return leaders == 1 && voters == len(c.nodes)
+	return leaders == 1 && voters == len(c.nodes) && c.whole()
 }
 
 // contents returns all data of a node.
@@ -321,7 +368,7 @@ func (n *node) contents() string {
 	var out strings.Builder
 	s := n.srv.NewSession()
 	defer s.Close()
-	for _, text := range []string{"KEYS i*", "MGET n0 n1 n2 n3"} {
+	for _, text := range []string{"KEYS op*", "MGET n0 n1 n2 n3 s0 s1"} {
 		if err := s.Feed([]byte(text + "\r\n")); err != nil {
 			n.c.fail("%v", err)
 		}
@@ -340,7 +387,11 @@ func (n *node) contents() string {
 func (n *node) prove(want string) {
 	n.stop()
 	mem := n.mem.Kill()
-	report, err := inspect.Check(filesOf(mem))
+	files := filesOf(mem)
+	if n.c.audited {
+		files.Audit = auditFile
+	}
+	report, err := inspect.Check(files)
 	if err != nil {
 		n.c.fail("check: %v", err)
 	}
@@ -348,6 +399,10 @@ func (n *node) prove(want string) {
 		var text strings.Builder
 		_ = report.WriteText(&text) // writing to a strings.Builder cannot fail
 		n.c.fail("check of node %d:\n%s", n.id, text.String())
+	}
+	if n.c.audited {
+		total.audited.Add(report.Audit.Transitions)
+		total.compared.Add(report.Audit.Compared)
 	}
 	o := engine.Options{FS: mem, Dir: dataDir, Shards: 4, Databases: databases, Clock: clock.New(n.source, nil), Inline: true}
 	if err := engine.LeaveCluster(o); err != nil {
@@ -358,7 +413,7 @@ func (n *node) prove(want string) {
 		err = n.eng.Recover()
 	}
 	if err == nil {
-		n.srv, err = server.New(server.Options{}, n.eng)
+		n.srv, err = server.New(server.Options{Users: acl.NewUsers(catalog)}, n.eng)
 	}
 	if err != nil {
 		n.c.fail("node %d does not start alone: %v", n.id, err)
@@ -371,28 +426,39 @@ func (n *node) prove(want string) {
 // TestRandomNodes runs three nodes that fail in every way. Nothing that a client was told may get
 // lost, no operation may get two owners, and in the end all nodes have the same data.
 func TestRandomNodes(t *testing.T) {
-	all := seeds()
-	for _, seed := range all[:(len(all)+3)/4] { // each takes longer than those of the other tests
+	for _, seed := range seedsOr(ordinaryNodeSeeds) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			c := newCluster(t, seed)
+			c := newCluster(t, seed, nodesAtFirst, seed%2 == 0)
 			p := newPromises()
 			c.settle(p)
 			for range 10_000 {
 				c.happen(p)
 			}
 			c.settle(p)
-			c.calm = true
-			want := c.nodes[0].contents()
-			for _, n := range c.nodes[1:] {
-				if got := n.contents(); got != want {
-					c.fail("node %d has %q, but node %d has %q", n.id, got, c.nodes[0].id, want)
-				}
+			if !p.linearizable() {
+				c.fail("no order explains what the clients saw")
 			}
-			for _, n := range c.nodes {
-				n.prove(want)
+			if c.audited {
+				c.compareAudits(p)
 			}
+			c.prove()
+			total.seeds.Add(1)
 			total.run.Add(int64(p.replies))
 			c.note("%d replies", p.replies)
 		})
+	}
+}
+
+// prove checks that all nodes have the same data, in memory and in their files. It ends the cluster.
+func (c *cluster) prove() {
+	c.calm = true
+	want := c.nodes[0].contents()
+	for _, n := range c.nodes[1:] {
+		if got := n.contents(); got != want {
+			c.fail("node %d has %q, but node %d has %q", n.id, got, c.nodes[0].id, want)
+		}
+	}
+	for _, n := range c.nodes {
+		n.prove(want)
 	}
 }

@@ -15,14 +15,17 @@ import (
 
 // calmCluster returns three nodes with a leader, and the other two.
 func calmCluster(t *testing.T) (c *cluster, leader, second, third *node) {
-	c = newCluster(t, 1)
+	return calmed(newCluster(t, 1, nodesAtFirst, false))
+}
+
+func calmed(c *cluster) (_ *cluster, leader, second, third *node) {
 	c.settle(newPromises())
 	for i, n := range c.nodes {
 		if n.eng.Group().Leads() {
 			return c, n, c.nodes[(i+1)%3], c.nodes[(i+2)%3]
 		}
 	}
-	t.Fatal("nobody leads")
+	c.t.Fatal("nobody leads")
 	return nil, nil, nil, nil
 }
 
@@ -40,7 +43,9 @@ func (c *cluster) rounds(ticks int, nodes ...*node) {
 	for range ticks {
 		c.pass(tickNano / 1e6)
 		for _, n := range nodes {
-			n.tick()
+			if n.eng != nil {
+				n.tick()
+			}
 		}
 		c.flush()
 	}
@@ -159,7 +164,7 @@ func TestLeaderWithUnreadableLog(t *testing.T) {
 	clear(c.cut)
 	leader.fs.Inject(vfs.Fault{Op: vfs.OpRead, Path: "wal", Err: errors.New("bad sector"), Sticky: true})
 	c.pass(tickNano / 1e6)
-	leader.tick()
+	leader.eng.Group().Tick()
 	for len(c.letters) > 0 && leader.eng.Err() == nil {
 		if l := c.letters[0]; l.to != leader.id {
 			c.deliver(0)

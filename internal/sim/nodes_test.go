@@ -12,8 +12,11 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hapaxkv/hapax/internal/acl"
+	"github.com/hapaxkv/hapax/internal/auditlog"
 	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/command/all"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/pubsub"
@@ -37,7 +40,10 @@ type cluster struct {
 	calm     bool  // all nodes have all data, so they may answer reads
 	events   []string
 
-	losesHeartbeats uint64 // id of a node that gets only other messages
+	audited         bool // the nodes write audit files
+	lostDisks       int
+	records         map[journal.LSN]string // all that any node has known to be committed
+	losesHeartbeats uint64                 // id of a node that gets only other messages
 }
 
 // letter is a message on its way.
@@ -50,7 +56,11 @@ type letter struct {
 type node struct {
 	c        *cluster
 	id       uint64
-	replaced uint64 // the id that it had before it lost its disk, until it is a member again
+	replaced uint64             // the id that it had before it lost its disk, until it is a member again
+	leaves   bool               // somebody wants it removed, as by CLUSTER FORGET
+	joins    bool               // it is a new machine, and not all nodes count its vote yet
+	compared journal.LSN        // with cluster.records, since its start
+	audit    *auditlog.Exporter // nil without an audit file
 	mem      *vfs.Mem
 	fs       *vfs.Faulty
 	source   *clock.Manual
@@ -70,21 +80,27 @@ const (
 	callers      = 2 // clients of each node
 )
 
+// catalog is made once, because that took an eighth of the time of a random run.
+var catalog = all.Commands.Catalog()
+
 // newCluster starts the nodes. The first one founds the cluster.
-func newCluster(t *testing.T, seed uint64) *cluster {
+func newCluster(t *testing.T, seed uint64, nodes int, audited bool) *cluster {
 	cryptotest.SetGlobalRandom(t, seed) // the library draws the time until an election from it
 	c := &cluster{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 1)), cut: map[[2]uint64]bool{}}
-	for i := range nodesAtFirst {
+	c.audited, c.records = audited, map[journal.LSN]string{}
+	for i := range nodes {
 		n := &node{c: c, id: uint64(i + 1), mem: vfs.NewMem(), source: clock.NewManual(startMilli)}
 		c.nodes = append(c.nodes, n)
 		n.start()
 	}
-	t.Cleanup(func() {
-		for _, n := range c.nodes {
-			n.stop()
-		}
-	})
+	t.Cleanup(c.stop)
 	return c
+}
+
+func (c *cluster) stop() {
+	for _, n := range c.nodes {
+		n.stop()
+	}
 }
 
 func (c *cluster) note(format string, args ...any) {
@@ -100,10 +116,11 @@ func (c *cluster) fail(format string, args ...any) {
 		strings.Join(c.events[max(0, len(c.events)-shownEvents):], "\n"), c.seed, strings.Split(c.t.Name(), "/")[0])
 }
 
-func (n *node) start() {
-	n.timed = false
+// open loads what the node has on its disk.
+func (n *node) open() (err error) {
+	n.timed, n.compared = false, 0
 	n.fs = vfs.NewFaulty(n.mem)
-	e, err := engine.Open(engine.Options{
+	o := engine.Options{
 		FS: n.fs, Dir: dataDir, Log: true, Shards: 4, Databases: databases, Clock: clock.New(n.source, nil),
 		SegmentBytes: 16 << 10, Inline: true, LoadWorkers: 1,
 		Logf: func(format string, args ...any) { n.c.note("%d: "+format, append([]any{n.id}, args...)...) },
@@ -112,15 +129,23 @@ func (n *node) start() {
 			Enter: n.enter, Known: func(engine.Identity) {}, Changed: n.changed, StepDown: n.stepDown,
 			Send: n.send, Copy: n.copy, TickNano: tickNano, BacklogBytes: 4 << 10,
 		},
-	})
-	if err == nil {
-		n.eng = e
-		err = e.Recover()
 	}
+	if n.c.audited {
+		n.audit = newAudit(n.fs, o.Logf)
+		o.Audit = n.audit
+	}
+	if n.eng, err = engine.Open(o); err != nil {
+		return err
+	}
+	return n.eng.Recover()
+}
+
+func (n *node) start() {
+	err := n.open()
 	if err != nil {
 		n.c.fail("node %d does not start: %v", n.id, err)
 	}
-	n.srv, err = server.New(server.Options{Cluster: n}, e)
+	n.srv, err = server.New(server.Options{Users: acl.NewUsers(catalog), Cluster: n, Audit: n.audit}, n.eng)
 	if err != nil {
 		n.c.fail("%v", err)
 	}
@@ -338,8 +363,29 @@ func (n *node) tick() {
 	}
 	n.background.Tick()
 	n.eng.StepSnapshot()
+	if n.audit != nil {
+		_ = n.audit.Step() // it tries again
+	}
+	if n.ticks%5 == 0 {
+		n.compareRecords()
+	}
 	n.manage()
 	n.check()
+}
+
+// compareRecords checks that a committed record is the same on all nodes, for ever.
+func (n *node) compareRecords() {
+	s := n.eng.Group().Source()
+	err := s.Follow(max(n.compared+1, s.FirstLSN())).Read(s.Synced(), func(lsn journal.LSN, _ int64, payload []byte) error {
+		if was, ok := n.c.records[lsn]; ok && was != string(payload) {
+			return fmt.Errorf("record %d is %q, but it was %q", lsn, payload, was)
+		}
+		n.c.records[lsn], n.compared = string(payload), lsn
+		return nil
+	})
+	if err != nil && !n.fs.Halted() {
+		n.c.fail("node %d: %v", n.id, err)
+	}
 }
 
 // allCount tells whether all nodes count the vote of node id. Until then another one must not get lost.
@@ -352,7 +398,7 @@ func (c *cluster) allCount(id uint64) bool {
 	return true
 }
 
-// manage takes in the nodes that are no members yet, one after the other.
+// manage takes in the nodes that are no members yet and removes those that leave, one after the other.
 func (n *node) manage() {
 	g := n.eng.Group()
 	if !g.Leads() {
@@ -367,11 +413,37 @@ func (n *node) manage() {
 	}
 	for _, other := range n.c.nodes {
 		switch voter, known := votes[other.id]; {
+		case other.leaves && known:
+			_ = g.Remove(other.id) // as above
+		case other.leaves:
+			if other != n && n.c.rnd.IntN(20) == 0 { // until then it runs on, and may not know that it was removed
+				other.stop()
+				other.loseDisk(0)
+				other.start()
+			}
 		case !known:
 			_ = g.Join(replica.Member{ID: other.id}, other.replaced) // as above
 			return
 		case voter && n.c.allCount(other.id):
-			other.replaced = 0
+			other.replaced, other.joins = 0, false
 		}
 	}
+}
+
+// loseDisk makes a stopped node a new machine. It takes the place of the member replaced, if that is not 0.
+func (n *node) loseDisk(replaced uint64) {
+	n.c.note("%d: has lost its disk and is %d now", n.id, n.id+nodesAtFirst)
+	n.c.lostDisks++
+	n.mem, n.id = vfs.NewMem(), n.id+nodesAtFirst
+	n.replaced, n.leaves, n.joins = replaced, false, true
+}
+
+// leader returns the node that leads in the latest term, nil if none does.
+func (c *cluster) leader() (leader *node) {
+	for _, n := range c.nodes {
+		if n.eng != nil && n.eng.Group().Leads() && (leader == nil || n.eng.Group().Term() > leader.eng.Group().Term()) {
+			leader = n
+		}
+	}
+	return leader
 }

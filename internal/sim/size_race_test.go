@@ -4,6 +4,7 @@ package sim
 
 // With the race detector fewer runs are enough, because most of these tests use one goroutine.
 const (
-	ordinarySeeds  = 20
-	ordinaryStride = 50
+	ordinarySeeds     = 20
+	ordinaryNodeSeeds = 5
+	ordinaryStride    = 50
 )

@@ -4,6 +4,7 @@ package sim
 
 // The size of a usual test run. `make sim` runs more.
 const (
-	ordinarySeeds  = 200
-	ordinaryStride = 10
+	ordinarySeeds     = 200
+	ordinaryNodeSeeds = 300
+	ordinaryStride    = 10
 )

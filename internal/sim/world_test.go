@@ -142,7 +142,7 @@ func (w *world) open() error {
 		Inline: true, Salt: w.nextSalt, LoadWorkers: 1, Rules: w.o.rules,
 	}
 	if w.audit = nil; w.o.audited {
-		w.audit = w.newAudit()
+		w.audit = newAudit(w.fs, w.note)
 		o.Audit = w.audit
 	}
 	e, err := engine.Open(o)
