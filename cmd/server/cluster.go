@@ -30,11 +30,14 @@ func (p *process) joinCluster(cfg *config.Config, certificates *tlsSource, clk *
 		Clock: clk, Logf: log.notice, Warnf: log.warning,
 		Announce: replica.Member{
 			Host: cmp.Or(cfg.Text("cluster-announce-hostname"), cfg.Text("cluster-announce-ip")),
-			Port: int(cfg.Int("cluster-announce-port")),
+			Port: int(cfg.Int("cluster-announce-port")), TLSPort: int(cfg.Int("cluster-announce-tls-port")),
 		},
 		Peers: peers.Options{
 			Secret: cfg.Text("cluster-secret"), Timeout: milliseconds(cfg.Int("cluster-node-timeout")), Logf: log.notice, Warnf: log.warning,
 		},
+	}
+	if cfg.Int("port") != 0 { // otherwise cluster-nodes has the TLS port
+		o.Announce.TLSPort = cmp.Or(o.Announce.TLSPort, int(cfg.Int("tls-port")))
 	}
 	if port := cfg.Int("cluster-announce-bus-port"); port != 0 {
 		o.Announce.Bus = ":" + strconv.FormatInt(port, 10)

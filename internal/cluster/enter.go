@@ -169,7 +169,7 @@ func (n *Node) askAll(q peers.Hello) []peers.Hello {
 
 // setSelf notes how others reach this node, whose address in the list is that of m.
 func (n *Node) setSelf(m replica.Member) {
-	m.ID = n.id.Load()
+	m.ID, m.TLSPort = n.id.Load(), n.o.Announce.TLSPort
 	m.Host, m.Port = cmp.Or(n.o.Announce.Host, m.Host), cmp.Or(n.o.Announce.Port, m.Port)
 	if _, port, err := net.SplitHostPort(n.o.Announce.Bus); err == nil {
 		host, _, _ := net.SplitHostPort(m.Bus)

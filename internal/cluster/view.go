@@ -53,7 +53,7 @@ func (n *Node) View() command.ClusterView {
 		_, port, _ := net.SplitHostPort(m.Bus)
 		bus, _ := strconv.Atoi(port)
 		node := command.ClusterNode{
-			ID: m.ID, Host: m.Host, Port: m.Port, BusPort: bus,
+			ID: m.ID, Host: m.Host, Port: m.Port, TLSPort: m.TLSPort, BusPort: bus,
 			Voter: slices.Contains(roster.Conf.GetVoters(), m.ID),
 			Up:    m.ID == v.Self || known == nil && (m.ID != v.Leader || v.Fresh),
 		}

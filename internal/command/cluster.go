@@ -1,7 +1,9 @@
 package command
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/journal"
@@ -62,11 +64,26 @@ type ClusterNode struct {
 	ID      uint64
 	Host    string // what clients connect to
 	Port    int
+	TLSPort int // 0: clients with TLS use Port too
 	BusPort int
 	Voter   bool        // its copy counts for the majority
 	Up      bool        // it answered within cluster-node-timeout
 	Synced  journal.LSN // it has the records up to this one on disk, at least; 0 if this node does not lead
 }
+
+// For returns the view of a client: one that uses TLS gets the TLS ports in Port.
+func (v ClusterView) For(tls bool) ClusterView {
+	if tls {
+		v.Nodes = slices.Clone(v.Nodes)
+		for i, n := range v.Nodes {
+			v.Nodes[i].Port = cmp.Or(n.TLSPort, n.Port)
+		}
+	}
+	return v
+}
+
+// ClusterView returns the cluster as this client reaches it.
+func (c *Ctx) ClusterView() ClusterView { return c.Cluster.View().For(c.Sess.TLS) }
 
 // Node returns the member with this id, nil if there is none.
 func (v *ClusterView) Node(id uint64) *ClusterNode {

@@ -29,6 +29,7 @@ type Session struct {
 	LibVer        string
 	User          *acl.User
 	Addr          string // address of the peer, for the audit
+	TLS           bool   // it never changes, so any goroutine may read it
 	Authenticated bool
 	Reply         ReplyMode
 	NoEvict       bool

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"strconv"
@@ -18,10 +19,11 @@ func clusterGroup() *group {
 			number("cluster-node-timeout", "1000", 100, 600_000, "Milliseconds after which a silent node counts as down, and another leader is chosen.").immutable(),
 			str("cluster-secret", "", "Password that the nodes ask of each other. Without it and without `tls-cluster`, nodes can only be on one machine.").immutable().concealed(),
 			yesNo("tls-cluster", "no", "Encrypt the connections between nodes, with the certificates of the group TLS. Each node then needs a certificate.").immutable(),
-			number("cluster-port", "0", 0, 65535, "Port to listen on for other nodes. 0: `port` plus 10000.").immutable(),
+			number("cluster-port", "0", 0, 65535, "Port to listen on for other nodes. 0: `port` plus 10000, or with `port 0`, `tls-port` plus 10000.").immutable(),
 			str("cluster-announce-ip", "", "Address of this node for clients. Empty: that in `cluster-nodes`.").immutable(),
 			str("cluster-announce-hostname", "", "The same as a host name. It counts more than the address.").checked(checkHostname).immutable(),
 			number("cluster-announce-port", "0", 0, 65535, "Port of this node for clients. 0: that in `cluster-nodes`.").immutable(),
+			number("cluster-announce-tls-port", "0", 0, 65535, "Port of this node for clients that use TLS. 0: `tls-port`, or with `port 0` the same as above.").immutable(),
 			number("cluster-announce-bus-port", "0", 0, 65535, "Port of this node for other nodes. 0: that in `cluster-nodes`.").immutable(),
 			str("cluster-master-name", "mymaster", "Name of the leader in Sentinel's commands.").immutable(),
 			size("repl-backlog-size", "67108864", 1<<20, maxInt64, "How much of the newest changes stays in memory, for nodes that were away for a moment. Older ones are read from disk.").immutable(),
@@ -81,5 +83,5 @@ func (c *Config) ClusterPort() int {
 	if p := int(c.Int("cluster-port")); p != 0 {
 		return p
 	}
-	return int(c.Int("port")) + busOffset
+	return int(cmp.Or(c.Int("port"), c.Int("tls-port"))) + busOffset
 }

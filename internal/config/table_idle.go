@@ -70,7 +70,6 @@ func idleCluster() *group {
 		yesNo("cluster-allow-reads-when-down", "no", ""),
 		yesNo("cluster-allow-pubsubshard-when-down", "yes", ""),
 		size("cluster-link-sendbuf-limit", "0", 0, maxInt64, ""),
-		number("cluster-announce-tls-port", "0", 0, 65535, ""),
 		str("cluster-announce-human-nodename", "", "").checked(checkHostname),
 		choice("cluster-preferred-endpoint-type", "ip", "", "ip", "hostname", "unknown-endpoint"),
 	}}

@@ -115,10 +115,19 @@ func (h *Hub) Publish(kind Kind, channel, payload []byte, need journal.LSN) (rec
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for t := range h.reached(kind, channel) {
-		t.deliver(channel, payload, need)
+		t.deliver(nil, channel, payload, need)
 		receivers += len(t.subscribers)
 	}
 	return receivers
+}
+
+// PublishTo sends a message that waits for no record to the chosen subscribers of a Channel.
+func (h *Hub) PublishTo(chosen func(Subscriber) bool, channel, payload []byte) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for t := range h.reached(Channel, channel) {
+		t.deliver(chosen, channel, payload, 0)
+	}
 }
 
 // Receivers returns what Publish would return. It is for a transaction, which publishes only when

@@ -34,9 +34,12 @@ func (t *topic) matches(channel []byte) bool {
 	return bytes.HasPrefix(channel, []byte(t.prefix)) && glob.Match([]byte(t.name), channel)
 }
 
-func (t *topic) deliver(channel, payload []byte, need journal.LSN) {
+func (t *topic) deliver(chosen func(Subscriber) bool, channel, payload []byte, need journal.LSN) {
 	var encoded [4][]byte // by version of the protocol
 	for who := range t.subscribers {
+		if chosen != nil && !chosen(who) {
+			continue
+		}
 		proto := who.Proto()
 		if encoded[proto] == nil {
 			encoded[proto] = t.encode(proto, channel, payload)

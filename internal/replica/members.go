@@ -17,10 +17,11 @@ import (
 
 // Member is a node of the cluster.
 type Member struct {
-	ID   uint64 `json:"id"`
-	Bus  string `json:"bus"`  // host:port for other nodes
-	Host string `json:"host"` // for clients
-	Port int    `json:"port"`
+	ID      uint64 `json:"id"`
+	Bus     string `json:"bus"`  // host:port for other nodes
+	Host    string `json:"host"` // for clients
+	Port    int    `json:"port"`
+	TLSPort int    `json:"tls_port,omitempty"` // 0: clients with TLS use Port too
 }
 
 // Roster is the members of a cluster after some entry.

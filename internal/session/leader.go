@@ -1,16 +1,18 @@
 package session
 
 import (
+	"cmp"
 	"strconv"
 	"sync"
 
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/pubsub"
 )
 
 // leader is the node that clients were told to be the leader.
 type leader struct {
 	mu         sync.Mutex
-	host, port string
+	plain, tls string // host and port
 }
 
 // ClusterChanged must be called after each change of what Cluster.Role returns, and after each change of
@@ -28,21 +30,28 @@ func (c *Common) announceLeader() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := c.Cluster.View()
-	now := v.Node(v.Leader)
-	if now == nil || v.Slots {
-		return
-	}
-	host, port := now.Host, strconv.Itoa(now.Port)
-	if l.host == host && l.port == port {
-		return
-	}
-	if l.host == "" {
-		l.host, l.port = host, port // the first leader that this node knows
-	}
-	message := v.MasterName + " " + l.host + " " + l.port + " " + host + " " + port
-	l.host, l.port = host, port
-	c.hub.Publish(pubsub.Channel, []byte("+switch-master"), []byte(message), 0)
+	c.announceTo(false, v, &l.plain)
+	c.announceTo(true, v, &l.tls)
 }
+
+// announceTo tells the clients with or without TLS, because they reach the leader at different ports.
+func (c *Common) announceTo(tls bool, v command.ClusterView, told *string) {
+	v = v.For(tls)
+	leader := v.Node(v.Leader)
+	if leader == nil || v.Slots {
+		return
+	}
+	now := leader.Host + " " + strconv.Itoa(leader.Port)
+	if *told == now {
+		return
+	}
+	message := v.MasterName + " " + cmp.Or(*told, now) + " " + now // the first leader follows itself
+	*told = now
+	c.hub.PublishTo(func(who pubsub.Subscriber) bool { return who.(*Session).state.TLS == tls }, []byte("+switch-master"), []byte(message))
+}
+
+// UseTLS says that the client uses TLS. Call it before Admit.
+func (s *Session) UseTLS() { s.state.TLS = true }
 
 // CopiesGrew must be called when more members may have a record on disk. It wakes the clients that
 // WAIT for them, and costs little while no client is blocked.

@@ -74,12 +74,12 @@ func (ex *Executor) route(s *Session, r *request) error {
 	case !slots.Any && s.ledHere && role.Fresh:
 		return errReplica
 	}
-	return ex.elsewhere(writes, slots)
+	return ex.elsewhere(s, writes, slots)
 }
 
 // elsewhere returns the reply to a request that this node may not run.
-func (ex *Executor) elsewhere(writes bool, slots command.Slots) error {
-	v := ex.common.Cluster.View()
+func (ex *Executor) elsewhere(s *Session, writes bool, slots command.Slots) error {
+	v := ex.common.Cluster.View().For(s.state.TLS)
 	leader := v.Node(v.Leader)
 	another := leader != nil && !v.Leads()
 	switch {

@@ -135,6 +135,9 @@ func (g *goroutines) startConn(conn net.Conn, config func() *tls.Config) {
 		addr, laddr = laddr+":0", laddr+":0"
 	}
 	c.Session.Init(g.common, c, addr, laddr, descriptor(conn), unixSocket)
+	if config != nil {
+		c.UseTLS()
+	}
 	if text := g.common.Admit(&c.Session); text != "" {
 		if config == nil {
 			_, _ = conn.Write([]byte(text))

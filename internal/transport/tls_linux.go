@@ -81,6 +81,7 @@ func (a *loops) startTLS(ln Listener, socket net.Conn) {
 	l := a.next()
 	c := &conn{loop: l, shaking: socket}
 	c.Session.Init(a.common, c, socket.RemoteAddr().String(), socket.LocalAddr().String(), fd, false)
+	c.UseTLS()
 	if a.common.Admit(&c.Session) != "" {
 		unix.Close(fd)
 		return

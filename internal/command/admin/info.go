@@ -40,6 +40,9 @@ func info(c *command.Ctx) error {
 	wanted := wantedSections(c.Args[1:])
 	w := infoWriter{}
 	s := c.Process.Stats()
+	if s.Cluster != nil {
+		*s.Cluster = s.Cluster.For(c.Sess.TLS)
+	}
 	for i := range infoSections {
 		if !wanted[i] {
 			continue

@@ -10,7 +10,7 @@ import (
 func role(c *command.Ctx) error {
 	var v command.ClusterView
 	if c.Cluster != nil {
-		v = c.Cluster.View()
+		v = c.ClusterView()
 	}
 	if c.Cluster != nil && !v.Leads() {
 		return roleOfReplica(c, &v)
@@ -44,7 +44,7 @@ func roleOfReplica(c *command.Ctx, v *command.ClusterView) error {
 func replicaOf(c *command.Ctx) error {
 	leads := c.Cluster == nil
 	if !leads {
-		v := c.Cluster.View()
+		v := c.ClusterView()
 		leads = v.Leads()
 	}
 	switch noOne := command.Is(c.Args[1], "no") && command.Is(c.Args[2], "one"); {
@@ -71,7 +71,7 @@ func failover(c *command.Ctx) error {
 	case c.Cluster == nil:
 		return command.Error("ERR FAILOVER requires connected replicas.")
 	}
-	v := c.Cluster.View()
+	v := c.ClusterView()
 	if !v.Leads() {
 		return command.Error("ERR FAILOVER is not valid when server is a replica.")
 	}
@@ -135,7 +135,7 @@ func clusterFailover(c *command.Ctx) error {
 	case len(c.Args) == 3 && !command.Is(c.Args[2], "force"):
 		return command.ErrSyntax
 	}
-	v := c.Cluster.View()
+	v := c.ClusterView()
 	if v.Leads() {
 		return command.Error("ERR You should send CLUSTER FAILOVER to a replica")
 	}

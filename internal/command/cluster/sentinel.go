@@ -75,7 +75,7 @@ func inReplicaSet(run func(*command.Ctx, *sentinel) error) func(*command.Ctx) er
 		if c.Cluster == nil || c.HasSlots() {
 			return command.Unknown(c.Args)
 		}
-		s := &sentinel{ClusterView: c.Cluster.View()}
+		s := &sentinel{ClusterView: c.ClusterView()}
 		s.master = s.Node(s.Leader)
 		return run(c, s)
 	}

@@ -19,8 +19,10 @@ type topology struct {
 // look returns the present topology. Without a leader, this node stands in its place. It answers
 // CLUSTERDOWN until there is one, and then MOVED. So clients have a node for each slot, and it is not
 // the one that has just died.
-func look(c *command.Ctx) *topology {
-	t := &topology{ClusterView: c.Cluster.View()}
+func look(c *command.Ctx) *topology { return topologyOf(c.ClusterView()) }
+
+func topologyOf(v command.ClusterView) *topology {
+	t := &topology{ClusterView: v}
 	t.master = t.Leader
 	if t.master == 0 {
 		t.master = t.Self
@@ -62,8 +64,9 @@ func slots(c *command.Ctx) error {
 	return nil
 }
 
+// shards names both ports of a node, whichever the client uses.
 func shards(c *command.Ctx) error {
-	t := look(c)
+	t := topologyOf(c.Cluster.View())
 	c.Out.Array(1)
 	c.Out.Map(2)
 	c.Out.BulkString("slots")
@@ -73,9 +76,13 @@ func shards(c *command.Ctx) error {
 	c.Out.BulkString("nodes")
 	c.Out.Array(len(t.Nodes))
 	for _, n := range t.masterFirst() {
-		c.Out.Map(7)
+		c.Out.Map(7 + min(n.TLSPort, 1))
 		c.Bulks("id", command.NodeName(n.ID), "port")
 		c.Out.Int(int64(n.Port))
+		if n.TLSPort != 0 {
+			c.Bulks("tls-port")
+			c.Out.Int(int64(n.TLSPort))
+		}
 		c.Bulks("ip", n.Host, "endpoint", n.Host, "role", roleOf(n.ID == t.master), "replication-offset")
 		c.Out.Int(int64(n.Synced))
 		health := "online"
@@ -195,7 +202,7 @@ func ownID(c *command.Ctx) error {
 	if c.Cluster == nil {
 		return errNoCluster
 	}
-	c.Out.BulkString(command.NodeName(c.Cluster.View().Self))
+	c.Out.BulkString(command.NodeName(c.ClusterView().Self))
 	return nil
 }
 
@@ -203,6 +210,6 @@ func shardID(c *command.Ctx) error {
 	if c.Cluster == nil {
 		return errNoCluster
 	}
-	c.Out.BulkString(command.NodeName(c.Cluster.View().ID))
+	c.Out.BulkString(command.NodeName(c.ClusterView().ID))
 	return nil
 }
