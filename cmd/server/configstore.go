@@ -54,6 +54,9 @@ func (s *configStore) Set(pairs [][2]string) error {
 	if err != nil {
 		return err
 	}
+	if len(next.ClusterNodes()) > 0 && next.Text("appendfsync") != "always" {
+		return config.Failed("appendfsync", "a node of a cluster needs appendfsync always")
+	}
 	if wanted := next.Int("maxclients"); wanted > s.cfg.Int("maxclients") {
 		if granted := raiseFileLimit(wanted); granted < wanted {
 			return config.Failed("maxclients", fmt.Sprintf("The operating system is not able to handle the specified number of clients, try with %d", granted))
