@@ -12,6 +12,7 @@ import (
 
 var (
 	errNoLeader   = command.Error("ERR No node leads at the moment. Try again later.")
+	errNotLeader  = command.Error("ERR Send CLUSTER FORGET to the leader.")
 	errNoTarget   = command.Error("ERR FAILOVER requires a connected replica that votes.")
 	errInProgress = command.Error("ERR FAILOVER already in progress.")
 )
@@ -122,8 +123,11 @@ func (n *Node) askToLead(to uint64) error {
 // Forget implements command.Cluster.
 func (n *Node) Forget(id uint64) error {
 	g := n.eng.Group()
-	if g == nil || !g.Leads() {
+	switch {
+	case g == nil || g.Leader() == 0:
 		return errNoLeader
+	case !g.Leads():
+		return errNotLeader
 	}
 	if err := g.Remove(id); err != nil {
 		return command.Error("ERR " + err.Error())

@@ -26,7 +26,7 @@ func (n *Node) Role() command.Role {
 		// While the nodes choose a leader, or this one has just started and does not know it, commands wait,
 		// but not for ever. If ledBy names one, changed has not learned yet that it is gone.
 		r.Waits = (leader == 0 || leader == n.id.Load()) && (n.ledBy.Load() != 0 || now-n.lostNano.Load() < timeoutNano)
-		r.Fresh = !n.eng.Loading() && !n.diskFull() && now-n.heardNano.Load() < timeoutNano
+		r.Fresh = g != nil && g.CaughtUp(now) && !n.eng.Loading() && !n.diskFull() && now-n.heardNano.Load() < timeoutNano
 	}
 	return r
 }
@@ -55,7 +55,7 @@ func (n *Node) View() command.ClusterView {
 		node := command.ClusterNode{
 			ID: m.ID, Host: m.Host, Port: m.Port, TLSPort: m.TLSPort, BusPort: bus,
 			Voter: slices.Contains(roster.Conf.GetVoters(), m.ID),
-			Up:    m.ID == v.Self || known == nil && (m.ID != v.Leader || v.Fresh),
+			Up:    m.ID == v.Self || known == nil && (m.ID != v.Leader || v.HeardMilli < int64(v.TimeoutMilli)),
 		}
 		for _, p := range known {
 			if p.ID == m.ID {

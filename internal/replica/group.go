@@ -109,6 +109,7 @@ type Group struct {
 
 	fetching atomic.Bool // a snapshot is coming from another node
 	applier  applier
+	pursuit  pursuit
 	bell     chan struct{}
 	stop     chan struct{}
 	done     sync.WaitGroup
@@ -263,6 +264,7 @@ func (g *Group) Receive(messages []*pb.Message) {
 				continue
 			}
 			g.followClock(m)
+			g.pursue(m)
 			_ = g.node.Step(m) // an error means that the message is of no use any more
 		}
 	})
@@ -386,7 +388,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 			// The next entry or heartbeat says it too. This saves a sixth of the processor time of a
 			// lone commit.
 		default:
-			out = append(out, g.withTime(m))
+			out = append(out, g.withTime(g.withCommit(m)))
 		}
 	}
 	return out

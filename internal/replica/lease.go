@@ -20,7 +20,9 @@ func (g *Group) renewLease() {
 // confirmLease is called when a majority has answered the question.
 func (g *Group) confirmLease(question []byte) {
 	if g.leads.Load() && g.handsOver == nil {
-		g.leaseUntil.Store(int64(binary.LittleEndian.Uint64(question)) + leaseTicks*g.o.TickNano)
+		askedNano := int64(binary.LittleEndian.Uint64(question))
+		g.pursuit.reached.Store(askedNano)
+		g.leaseUntil.Store(askedNano + leaseTicks*g.o.TickNano)
 		g.Journal.tell()
 	}
 }

@@ -80,7 +80,16 @@ func (g *Group) Promote(id uint64) error {
 
 // Remove removes a member.
 func (g *Group) Remove(id uint64) error {
+	if g.changing() {
+		return errors.New("another change of the members is in progress. Try again")
+	}
 	return g.change(change{Remove: id}, &pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &id})
+}
+
+// changing tells whether a change of the members is on its way. The library discards another one silently.
+func (g *Group) changing() bool {
+	last, _ := g.storage.LastIndex() // it cannot fail
+	return g.storage.changesMembers(g.applier.index.Load(), last) || len(g.Members().Conf.GetVotersOutgoing()) > 0
 }
 
 // ErrNotLeader means that only the leader can do this.

@@ -10,11 +10,21 @@ import (
 // A deadline counts in the T of the leader that set it. If the next leader's T were ahead of that, keys
 // would expire early (I10). So entries and heartbeats carry the leader's T, and a node takes this T before
 // it takes the entries. A late message makes T late, which only keeps keys longer.
-//
-// T is at the end of the message's context, where the library never sees it. The context of ReadIndex
-// cannot carry T: the library keeps it on the leader.
+// The context of ReadIndex cannot carry T: the library keeps it on the leader.
 
-const timeBytes = 8
+// attach adds a number to the context of m. detach removes the last one, before the library sees m.
+func attach(m *pb.Message, n uint64) {
+	m.Context = binary.LittleEndian.AppendUint64(slices.Clip(m.Context), n)
+}
+
+func detach(m *pb.Message) (n uint64, ok bool) {
+	at := len(m.Context) - 8
+	if at < 0 {
+		return 0, false
+	}
+	n, m.Context = binary.LittleEndian.Uint64(m.Context[at:]), m.Context[:at]
+	return n, true
+}
 
 func carriesTime(m *pb.Message) bool {
 	return m.GetType() == pb.MsgApp || m.GetType() == pb.MsgHeartbeat
@@ -23,26 +33,24 @@ func carriesTime(m *pb.Message) bool {
 // withTime adds T to a message of the leader.
 func (g *Group) withTime(m *pb.Message) *pb.Message {
 	if carriesTime(m) {
-		m.Context = binary.LittleEndian.AppendUint64(slices.Clip(m.Context), uint64(g.o.Clock.NowMilli()))
+		attach(m, uint64(g.o.Clock.NowMilli()))
 	}
 	return m
 }
 
 // followClock takes T out of a message of the leader, and follows it. g.mu is held.
 func (g *Group) followClock(m *pb.Message) {
-	at := len(m.Context) - timeBytes
-	if !carriesTime(m) || at < 0 {
+	if !carriesTime(m) {
 		return
 	}
-	t := int64(binary.LittleEndian.Uint64(m.Context[at:]))
-	m.Context = m.Context[:at]
+	t, ok := detach(m)
 	switch term := m.GetTerm(); {
-	case term < max(g.inTerm.Load(), g.followed): // from a former leader
+	case !ok, term < max(g.inTerm.Load(), g.followed): // from a former leader
 	case term == g.followed:
-		g.o.Clock.Follow(t)
+		g.o.Clock.Follow(int64(t))
 	default:
 		g.followed = term
-		g.o.Clock.Adopt(t)
+		g.o.Clock.Adopt(int64(t))
 	}
 }
 

@@ -267,6 +267,8 @@ func TestNodeReports(t *testing.T) {
 	require.NoError(t, l.srv.Unready(), "it answers reads")
 	f.Lead(0)
 	require.ErrorContains(t, l.srv.Unready(), "no node of the cluster leads")
+	f.Update(func(v *command.ClusterView) { v.Waits = true })
+	require.Error(t, l.srv.Unready(), "it has just started, so an update must not stop the next node yet")
 }
 
 // Clients of Sentinel learn the new leader by a message.

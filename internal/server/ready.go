@@ -22,8 +22,8 @@ func (s *Server) Unready() error {
 		return err
 	}
 	if c := s.opts.Cluster; c != nil {
-		if r := c.Role(); !r.Serving && !r.Waits && !r.Fresh {
-			return errors.New("no node of the cluster leads, or this one does not hear it")
+		if r := c.Role(); !r.Serving && !r.Fresh {
+			return errors.New("no node of the cluster leads, or this one does not hear it or has not caught up")
 		}
 	}
 	t := s.common.Tunables()

@@ -47,3 +47,19 @@ func TestFollowedChangesAreReported(t *testing.T) {
 	require.Equal(t, []Change{{1, []byte("a"), EventSet}, {1, []byte("a"), EventDel}, {2, nil, 0}}, heard)
 	require.EqualValues(t, 10, observed)
 }
+
+// A piece of a snapshot reads the last LSN under the lock of its shard. If a follower set it after it has
+// unlocked, the piece would have a record and say that it does not.
+func TestFollowerSetsTheLSNUnderItsLocks(t *testing.T) {
+	s, _ := newTestStore(t, 4, 3)
+	tx, key, free := s.NewTx(), []byte("a"), true
+	tx.Begin(1000, 0)
+	require.NoError(t, tx.Follow(1, []op.Op{{Code: op.Put, Key: key, Value: key}}, func() {
+		mu := &s.shardOf(MakeKey(key).Slot).mu
+		if free = mu.TryLock(); free {
+			mu.Unlock()
+		}
+	}))
+	tx.End()
+	require.False(t, free)
+}

@@ -199,3 +199,31 @@ func TestAnyTwoGoOnAfterAPowerCut(t *testing.T) {
 		}
 	}
 }
+
+// A follower that hears heartbeats, but gets no entries, knows that its data is old.
+func TestFollowerKnowsThatItIsBehind(t *testing.T) {
+	c, leader, second, third := calmCluster(t)
+	caughtUp := func(n *node) bool { return n.eng.Group().CaughtUp(n.source.MonoNano()) }
+	c.loses = func(m *pb.Message) bool { return m.GetTo() == third.id && m.GetType() == pb.MsgApp }
+	for range 15 {
+		leader.push(1)
+		c.rounds(1, c.nodes...)
+	}
+	require.True(t, caughtUp(second))
+	require.False(t, caughtUp(third))
+	c.loses = nil
+	c.rounds(3, c.nodes...)
+	require.True(t, caughtUp(third))
+}
+
+// A removal that would have no effect is refused.
+func TestOneChangeOfMembersAtATime(t *testing.T) {
+	c, leader, second, third := calmCluster(t)
+	g := leader.eng.Group()
+	require.NoError(t, g.Remove(second.id))
+	require.ErrorContains(t, g.Remove(third.id), "in progress")
+	c.flush()
+	require.NoError(t, g.Remove(third.id))
+	c.flush()
+	require.Len(t, g.Members().Members, 1)
+}

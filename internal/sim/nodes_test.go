@@ -40,10 +40,10 @@ type cluster struct {
 	calm     bool  // all nodes have all data, so they may answer reads
 	events   []string
 
-	audited         bool // the nodes write audit files
-	lostDisks       int
-	records         map[journal.LSN]string // all that any node has known to be committed
-	losesHeartbeats uint64                 // id of a node that gets only other messages
+	audited   bool // the nodes write audit files
+	lostDisks int
+	records   map[journal.LSN]string   // all that any node has known to be committed
+	loses     func(m *pb.Message) bool // nil, or which messages never arrive
 }
 
 // letter is a message on its way.
@@ -280,7 +280,7 @@ func (c *cluster) deliver(i int) {
 	if err := proto.Unmarshal(l.text, m); err != nil {
 		c.fail("%v", err)
 	}
-	if n.id == c.losesHeartbeats && m.GetType() == pb.MsgHeartbeat {
+	if c.loses != nil && c.loses(m) {
 		return
 	}
 	n.eng.Group().Receive([]*pb.Message{m})

@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 const dayMilli = 24 * 60 * 60 * 1000
 
-// handOver makes the node to the leader.
+// handOver changes the leader as planned.
 func (c *cluster) handOver(from, to *node) {
 	from.eng.Group().HandOver(to.id)
 	c.flush()
@@ -46,7 +47,7 @@ func TestOneWrongClock(t *testing.T) {
 func TestNextLeaderContinuesALateTime(t *testing.T) {
 	c, first, second, third := calmCluster(t)
 	c.rounds(100, c.nodes...)
-	c.losesHeartbeats = third.id
+	c.loses = func(m *pb.Message) bool { return m.GetTo() == third.id && m.GetType() == pb.MsgHeartbeat }
 	first.eng.Group().HandOver(second.id)
 	second.eng.Clock.Adopt(second.eng.Clock.NowMilli() - 5000)
 	c.flush()
