@@ -91,6 +91,7 @@ type Group struct {
 	proposed  []proposal // by this node in that term, not committed yet
 	answers   []*pb.Message
 	members   members
+	active    []uint64  // see noteActive
 	followed  uint64    // the term whose leader's clock this node follows
 	ticks     int       // since the start, up to electionTicks
 	offered   *Meta     // the snapshot for nodes that lack entries
@@ -232,14 +233,15 @@ func (g *Group) drivePushed() {
 func (g *Group) Tick() {
 	g.drive(func() {
 		g.ticks = min(g.ticks+1, electionTicks)
+		g.noteActive()
 		if !g.applier.reloading.Load() { // without its data this node must not become the leader
 			g.node.Tick()
 		}
 		if g.ticks == 1 && g.alone() {
 			_ = g.node.Campaign() // nobody else can lead, so there is nothing to wait for
 		}
-		if g.node.BasicStatus().LeadTransferee == raft.None {
-			g.endHandOver(false) // the other node did not take over in time
+		if g.handsOver != nil && g.node.BasicStatus().LeadTransferee == raft.None {
+			g.giveUpHandOver()
 		}
 		g.offerAgain()
 		g.renewLease()
@@ -279,8 +281,10 @@ func (g *Group) noRoomFor(m *pb.Message) bool {
 	return size > 0 && g.own.MayGrow(size) != nil
 }
 
+// asksForVote leaves out the election of a hand-over, which the library marks with a context. That leader
+// has ended its lease.
 func asksForVote(m *pb.Message) bool {
-	return m.GetType() == pb.MsgVote || m.GetType() == pb.MsgPreVote
+	return m.GetType() == pb.MsgVote && len(m.GetContext()) == 0 || m.GetType() == pb.MsgPreVote
 }
 
 // drive does what there is to do for the consensus:

@@ -1,6 +1,10 @@
 package replica
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+)
 
 // A leader answers reads only while no other node can have become the leader. Once a tick it asks
 // all nodes whether it still leads. When a majority has confirmed, none of these votes for
@@ -52,6 +56,15 @@ func (g *Group) HandOver(to uint64) <-chan bool {
 		g.node.TransferLeader(to)
 	})
 	return over
+}
+
+// giveUpHandOver is called when the other node has not taken over in time. It may still do so, and the others
+// would vote for it at once, in the middle of a lease. So this node hands over to itself, in a later term.
+// That voids the request. g.mu is held.
+func (g *Group) giveUpHandOver() {
+	g.endHandOver(false)
+	term := g.term + 1
+	_ = g.node.Step(&pb.Message{Type: pb.MsgTimeoutNow.Enum(), From: &g.o.ID, To: &g.o.ID, Term: &term}) // as in Receive
 }
 
 // endHandOver tells the caller of HandOver what came of it. g.mu is held.

@@ -188,11 +188,22 @@ func (g *Group) Peers() []Peer {
 	}
 	g.node.WithProgress(func(id uint64, t raft.ProgressType, p tracker.Progress) {
 		out = append(out, Peer{
-			ID: id, Voter: t == raft.ProgressTypePeer, Active: p.RecentActive || id == g.o.ID,
+			ID: id, Voter: t == raft.ProgressTypePeer, Active: p.RecentActive || id == g.o.ID || slices.Contains(g.active, id),
 			Index: p.Match, Synced: g.storage.upToEntry(p.Match),
 		})
 	})
 	return out
+}
+
+// noteActive remembers for one tick who has answered lately. The library forgets it every electionTicks, so
+// all nodes would seem down until their next answer. g.mu is held.
+func (g *Group) noteActive() {
+	g.active = g.active[:0]
+	g.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+		if p.RecentActive {
+			g.active = append(g.active, id)
+		}
+	})
 }
 
 // Ready tells whether p has everything that is committed, so that it can vote. It may lack the last

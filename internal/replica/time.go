@@ -27,7 +27,7 @@ func detach(m *pb.Message) (n uint64, ok bool) {
 }
 
 func carriesTime(m *pb.Message) bool {
-	return m.GetType() == pb.MsgApp || m.GetType() == pb.MsgHeartbeat
+	return m.GetType() == pb.MsgApp || m.GetType() == pb.MsgHeartbeat || m.GetType() == pb.MsgTimeoutNow
 }
 
 // withTime adds T to a message of the leader.

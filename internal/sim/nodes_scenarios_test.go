@@ -227,3 +227,43 @@ func TestOneChangeOfMembersAtATime(t *testing.T) {
 	c.flush()
 	require.Len(t, g.Members().Members, 1)
 }
+
+// The request to take over arrives when the leader has given up, and answers reads again. The others vote
+// at once for a node that was asked, so the request must not count any more.
+func TestLateHandOver(t *testing.T) {
+	c, old, second, _ := calmCluster(t)
+	c.rounds(10, c.nodes...)
+	handed := old.eng.Group().HandOver(second.id)
+	late := c.letters
+	c.letters = nil
+	c.rounds(12, c.nodes...)
+	require.False(t, <-handed)
+	c.letters = late
+	c.deliver(0)
+	c.isolate(old)
+	c.flush()
+	require.True(t, old.Role().Serving)
+	require.False(t, second.Role().Serving, "two nodes serve")
+}
+
+// A leader that hands over has ended its lease, so nodes that have just started may vote.
+func TestHandOverRightAfterAStart(t *testing.T) {
+	c, old, second, third := calmCluster(t)
+	second.powerCut()
+	third.powerCut()
+	c.rounds(1, c.nodes...)
+	c.loses = func(m *pb.Message) bool { return m.GetFrom() == old.id && m.GetType() == pb.MsgVoteResp }
+	c.handOver(old, second)
+}
+
+// Nodes that answer count as up at every moment. Otherwise a hand-over would now and then find no node.
+func TestNodesStayActive(t *testing.T) {
+	c, leader, _, _ := calmCluster(t)
+	for range 20 {
+		leader.tick()
+		for _, p := range leader.eng.Group().Peers() {
+			require.True(t, p.Active)
+		}
+		c.flush()
+	}
+}

@@ -49,6 +49,7 @@ func TestNextLeaderContinuesALateTime(t *testing.T) {
 	c.rounds(100, c.nodes...)
 	c.loses = func(m *pb.Message) bool { return m.GetTo() == third.id && m.GetType() == pb.MsgHeartbeat }
 	first.eng.Group().HandOver(second.id)
+	c.deliver(0)
 	second.eng.Clock.Adopt(second.eng.Clock.NowMilli() - 5000)
 	c.flush()
 	require.Contains(t, second.say("IDEM k BEGIN digest a 1000"), "acquired")
