@@ -6,6 +6,32 @@ import (
 	"testing"
 )
 
+// TestClusterPowerCut does the same as TestClusterUnderLoad with the power cuts of TestPowerCut: first of
+// the leader, then of all machines.
+func TestClusterPowerCut(t *testing.T) {
+	t.Parallel()
+	places, disks := loopback(t), map[string]*loopDisk{}
+	for i, p := range places {
+		disks[p.clientPort] = newLoopDisk(t, "ext4")
+		places[i].dir = disks[p.clientPort].mount
+	}
+	c := newClusterAt(t, places, "--wal-segment-size", "4mb")
+	cut := func(n *clusterNode) {
+		disks[n.clientPort].cut()
+		n.kill()
+	}
+	revive := func(n *clusterNode) {
+		n.dir = disks[n.clientPort].revive()
+		n.launch()
+	}
+	for range clusterCycles(t) {
+		l := loadCluster(c)
+		l.fail("without power", cut, revive)
+		l.failAll(cut, revive)
+		l.check()
+	}
+}
+
 // TestClusterWithHangingDisk lets a sync of the leader hang for four seconds. Another node takes over long
 // before the end, and no acknowledged write is lost.
 func TestClusterWithHangingDisk(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
-	"os"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -34,15 +34,46 @@ func TestClusterUnderLoad(t *testing.T) {
 				t.Errorf("exit code %d after SIGTERM", code)
 			}
 		}, (*clusterNode).launch)
-		l.fail("without its directory", func(leader *clusterNode) {
-			leader.kill()
-			if err := os.RemoveAll(leader.dir); err != nil {
-				t.Fatal(err)
-			}
-		}, (*clusterNode).launch)
-		l.failAll()
+		l.fail("without its directory", (*clusterNode).wipe, (*clusterNode).launch)
+		l.failAll((*clusterNode).kill, (*clusterNode).launch)
 		l.check()
 	}
+}
+
+// TestClusterMembersChange does the same while nodes are removed and new ones join.
+func TestClusterMembersChange(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	for range clusterCycles(t) {
+		l := loadCluster(c)
+		gone := ""
+		l.fail("replaced at another address", func(leader *clusterNode) {
+			gone = leader.id()
+			leader.wipe()
+		}, func(n *clusterNode) {
+			n.busPort = lastingPort(t)
+			n.launch()
+			waitFor(t, func() bool { return n.ask("EXISTS", "written") == "1" }, "the new node gets no data")
+			c.forget(gone)
+		})
+		n := c.leader().next()
+		c.forget(n.id()) // it runs on
+		l.awaitReplies()
+		n.wipe()
+		n.launch()
+		l.failAll((*clusterNode).kill, (*clusterNode).launch) // it may be joining still
+		l.check()
+	}
+}
+
+func (n *clusterNode) id() string { return strings.Trim(n.ask("CLUSTER", "MYID"), `"`) }
+
+// forget removes a member, and waits until the leader does not know it any more.
+func (c *cluster) forget(id string) {
+	c.t.Helper()
+	waitFor(c.t, func() bool {
+		return strings.Contains(c.leader().ask("CLUSTER", "FORGET", id), "Unknown node "+id)
+	}, "the node is not removed")
 }
 
 // clusterCycles is how often a cluster suffers each failure. One cycle has several of them.
@@ -113,15 +144,15 @@ func (l *clusterLoad) fail(how string, down, up func(n *clusterNode)) {
 	l.c.awaitAll()
 }
 
-// failAll kills all nodes at once and starts them again.
-func (l *clusterLoad) failAll() {
+// failAll lets all nodes fail at once, and then come back.
+func (l *clusterLoad) failAll(down, up func(n *clusterNode)) {
 	l.c.t.Helper()
 	l.awaitReplies()
 	for _, n := range l.c.nodes {
-		n.kill()
+		down(n)
 	}
 	for _, n := range l.c.nodes {
-		n.launch()
+		up(n)
 	}
 	l.c.awaitAll()
 }

@@ -2,10 +2,12 @@ package e2e
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -29,7 +31,6 @@ type clusterNode struct {
 	*server
 	c *cluster
 	place
-	dir string
 }
 
 // place is where a node runs.
@@ -37,13 +38,19 @@ type place struct {
 	host                string // for other nodes
 	clientPort, busPort string
 	run                 []string // starts a program there, if not empty
+	dir                 string   // "" for a temporary one
+	args                []string // of this node alone
 	dial                func() (net.Conn, error)
 }
 
 // newCluster starts a cluster on the loopback interface, and returns when all nodes vote.
 func newCluster(t *testing.T, args ...string) *cluster {
 	t.Helper()
-	var places [3]place
+	return newClusterAt(t, loopback(t), args...)
+}
+
+func loopback(t *testing.T) (places [3]place) {
+	t.Helper()
 	for i := range places {
 		port := lastingPort(t)
 		places[i] = place{
@@ -51,7 +58,7 @@ func newCluster(t *testing.T, args ...string) *cluster {
 			dial: func() (net.Conn, error) { return net.Dial("tcp", "127.0.0.1:"+port) },
 		}
 	}
-	return newClusterAt(t, places, args...)
+	return places
 }
 
 func newClusterAt(t *testing.T, places [3]place, args ...string) *cluster {
@@ -59,7 +66,8 @@ func newClusterAt(t *testing.T, places [3]place, args ...string) *cluster {
 	c := &cluster{t: t, args: args}
 	dir := t.TempDir()
 	for i, p := range places {
-		c.nodes[i] = &clusterNode{c: c, place: p, dir: filepath.Join(dir, strconv.Itoa(i))}
+		p.dir = cmp.Or(p.dir, filepath.Join(dir, strconv.Itoa(i)))
+		c.nodes[i] = &clusterNode{c: c, place: p}
 	}
 	for _, n := range c.nodes {
 		n.launch()
@@ -100,7 +108,7 @@ func (n *clusterNode) launch() {
 	if n.host != "127.0.0.1" {
 		args = append(args, "--bind", "127.0.0.1 "+n.host, "--cluster-secret", "of this test")
 	}
-	n.server = launchAt(t, n.clientPort, n.dir, nil, n.run, append(args, n.c.args...))
+	n.server = launchAt(t, n.clientPort, n.dir, nil, n.run, slices.Concat(args, n.c.args, n.args))
 }
 
 func (n *clusterNode) String() string { return n.host + ":" + n.clientPort }
@@ -110,6 +118,20 @@ func (n *clusterNode) signal(sig syscall.Signal) {
 	if err := n.cmd.Process.Signal(sig); err != nil {
 		n.c.t.Fatal(err)
 	}
+}
+
+// wipe kills the node and removes its directory.
+func (n *clusterNode) wipe() {
+	n.c.t.Helper()
+	n.kill()
+	if err := os.RemoveAll(n.dir); err != nil {
+		n.c.t.Fatal(err)
+	}
+}
+
+// next returns another node.
+func (n *clusterNode) next() *clusterNode {
+	return n.c.nodes[(slices.Index(n.c.nodes[:], n)+1)%len(n.c.nodes)]
 }
 
 // ask sends one request and returns the reply, or "" if none comes.

@@ -22,6 +22,14 @@ type tlsServer struct {
 
 func startTLS(t *testing.T, args ...string) *tlsServer {
 	t.Helper()
+	s := newCertificates(t)
+	s.server = start(t, t.TempDir(), append(s.flags(), args...)...)
+	return s
+}
+
+// newCertificates returns a tlsServer that is not started.
+func newCertificates(t *testing.T) *tlsServer {
+	t.Helper()
 	certs := t.TempDir()
 	authority, err := testcert.New(certs)
 	if err != nil {
@@ -31,9 +39,13 @@ func startTLS(t *testing.T, args ...string) *tlsServer {
 	for _, name := range []string{"server", "client"} {
 		s.issue(t, name)
 	}
-	s.server = start(t, t.TempDir(), append([]string{"--tls-port", s.tlsPort, "--tls-ca-cert-file", s.path("ca.crt"),
-		"--tls-cert-file", s.path("server.crt"), "--tls-key-file", s.path("server.key")}, args...)...)
 	return s
+}
+
+// flags are those of the server for TLS.
+func (s *tlsServer) flags() []string {
+	return []string{"--tls-port", s.tlsPort, "--tls-ca-cert-file", s.path("ca.crt"),
+		"--tls-cert-file", s.path("server.crt"), "--tls-key-file", s.path("server.key")}
 }
 
 func (s *tlsServer) issue(t *testing.T, name string) {

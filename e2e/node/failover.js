@@ -20,6 +20,7 @@ const clients = {
     ioredis: () => new Redis({
       sentinels: nodes,
       name: 'mymaster',
+      retryStrategy: (times) => Math.min(10 * times, 500),
       reconnectOnError: (err) => (err.message.startsWith('READONLY') ? 2 : false), // 2: send the command again
     }),
     'node-redis': () => createSentinel({ name: 'mymaster', sentinelRootNodes: nodes }),
