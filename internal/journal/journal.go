@@ -1,5 +1,5 @@
 // Package journal defines the words that the log shares with the store, the commands and
-// the server: LSN, sync policy, and the error for a full disk.
+// the server: LSN, sync policy, the error for a full disk, and what a reader sees of a log.
 package journal
 
 import "fmt"
