@@ -18,17 +18,16 @@ func TestClusterAudit(t *testing.T) {
 	dial(t, alone).want("1", "ONCE before 600000")
 	alone.kill()
 	c := newClusterAt(t, places, "--audit-file", "audit.jsonl")
-	file := func(n *clusterNode) string { return filepath.Join(n.dir, "audit.jsonl") }
 	once := func(key string, nodes ...*clusterNode) {
 		t.Helper()
 		waitFor(t, func() bool { return c.leader().ask("ONCE", key, "600000") == "0" }, "ONCE is refused")
 		for _, n := range nodes {
-			waitFor(t, func() bool { return strings.Contains(string(read(t, file(n))), key) }, "a line is missing")
+			waitFor(t, func() bool { return strings.Contains(string(read(t, n.auditFile())), key) }, "a line is missing")
 		}
 	}
 	mend := map[*clusterNode]func(){}
 	spoil := func(n *clusterNode) {
-		mend[n] = appendTo(t, file(n), "text of somebody else")
+		mend[n] = appendTo(t, n.auditFile(), "text of somebody else")
 	}
 
 	once("one-key", c.nodes[:]...)
@@ -46,22 +45,31 @@ func TestClusterAudit(t *testing.T) {
 	first.launch()
 	once("three-key", c.nodes[:]...)
 
-	for _, n := range c.nodes {
-		n.kill()
-		if code, out := hapax(t, nil, "check", "--audit", file(n), n.dir); code != 0 {
-			t.Errorf("check of %s: %s", n, out)
-		}
-	}
-	if got := auditTrail(t, file(c.nodes[0]))[0].Key; got != "before" {
+	c.checkAudits()
+	if got := auditTrail(t, c.nodes[0].auditFile())[0].Key; got != "before" {
 		t.Errorf("the file of the first server begins with %q", got)
 	}
-	want := transitionsIn(t, file(c.nodes[0]))[1:]
+	want := transitionsIn(t, c.nodes[0].auditFile())[1:]
 	for _, n := range c.nodes[1:] {
-		if got := transitionsIn(t, file(n)); !slices.Equal(got, want) {
+		if got := transitionsIn(t, n.auditFile()); !slices.Equal(got, want) {
 			t.Errorf("%s has %q instead of %q", n, got, want)
 		}
 	}
 }
+
+// checkAudits ends the nodes, and compares the audit file of each with its log.
+func (c *cluster) checkAudits() {
+	t := c.t
+	t.Helper()
+	for _, n := range c.nodes {
+		n.kill()
+		if code, out := hapax(t, nil, "check", "--audit", n.auditFile(), n.dir); code != 0 {
+			t.Errorf("check of %s: %s", n, out)
+		}
+	}
+}
+
+func (n *clusterNode) auditFile() string { return filepath.Join(n.dir, "audit.jsonl") }
 
 // appendTo appends text to a file. undo removes it.
 func appendTo(t *testing.T, name, text string) (undo func()) {

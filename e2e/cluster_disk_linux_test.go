@@ -15,7 +15,7 @@ func TestClusterPowerCut(t *testing.T) {
 		disks[p.clientPort] = newLoopDisk(t, "ext4")
 		places[i].dir = disks[p.clientPort].mount
 	}
-	c := newClusterAt(t, places, "--wal-segment-size", "4mb")
+	c := newClusterAt(t, places, "--wal-segment-size", "4mb", "--audit-file", "audit.jsonl", "--save", "1 1")
 	cut := func(n *clusterNode) {
 		disks[n.clientPort].cut()
 		n.kill()
@@ -30,6 +30,7 @@ func TestClusterPowerCut(t *testing.T) {
 		l.failAll(cut, revive)
 		l.check()
 	}
+	c.checkAudits()
 }
 
 // TestClusterWithHangingDisk lets a sync of the leader hang for four seconds. Another node takes over long

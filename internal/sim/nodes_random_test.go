@@ -195,6 +195,9 @@ func (p *promises) judge(c *cluster, q *question, reply string) string {
 // happen does one random thing.
 func (c *cluster) happen(p *promises) {
 	n := c.nodes[c.rnd.IntN(len(c.nodes))]
+	// With all failures, most of a run has no leader. So two of three seeds have fewer, and more replies.
+	// Their partitions last long enough for an election.
+	spared := c.seed%3 > 0 && c.rnd.IntN(3) > 0
 	switch what := c.rnd.IntN(10_000); {
 	case what < 5000:
 		c.post()
@@ -211,6 +214,7 @@ func (c *cluster) happen(p *promises) {
 		if n.eng != nil {
 			_, _ = n.eng.StartSnapshot("test") // one may be running
 		}
+	case what < 9730 && spared:
 	case what < 9660:
 		c.partition()
 	case what < 9700:
@@ -270,6 +274,9 @@ func (c *cluster) post() {
 // partition cuts one or more links, in one direction or both.
 func (c *cluster) partition() {
 	alone := c.nodes[c.rnd.IntN(len(c.nodes))].id
+	if l := c.leader(); l != nil && c.rnd.IntN(2) == 0 {
+		alone = l.id
+	}
 	way := c.rnd.IntN(3)
 	for _, n := range c.nodes {
 		if n.id == alone {

@@ -267,3 +267,16 @@ func TestNodesStayActive(t *testing.T) {
 		c.flush()
 	}
 }
+
+// Whoever begins with a snapshot applies the changes of members after it. So it must not have them already.
+func TestSnapshotHasTheMembersOfItsEntry(t *testing.T) {
+	c, leader, second, _ := calmCluster(t)
+	g := leader.eng.Group()
+	leader.push(2)
+	require.NoError(t, g.Remove(second.id))
+	c.flush()
+	require.Len(t, g.Members().Members, 2)
+	m, err := g.PointAfter(leader.eng.Last() - 1)
+	require.NoError(t, err)
+	require.Len(t, m.Members, 3)
+}

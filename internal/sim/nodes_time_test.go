@@ -50,10 +50,12 @@ func TestNextLeaderContinuesALateTime(t *testing.T) {
 	c.loses = func(m *pb.Message) bool { return m.GetTo() == third.id && m.GetType() == pb.MsgHeartbeat }
 	first.eng.Group().HandOver(second.id)
 	c.deliver(0)
-	second.eng.Clock.Adopt(second.eng.Clock.NowMilli() - 5000)
+	second.eng.Clock.Adopt(second.eng.Clock.NowMilli() - 9000)
 	c.flush()
-	require.Contains(t, second.say("IDEM k BEGIN digest a 1000"), "acquired")
-	c.handOver(second, third)
-	c.rounds(9, c.nodes...)
-	require.Contains(t, third.say("IDEM k BEGIN digest b 1000"), "pending")
+	c.isolate(first) // so only the third node can lead next
+	require.Contains(t, second.say("IDEM k BEGIN digest a 7000"), "acquired")
+	second.stop()
+	clear(c.cut)
+	c.rounds(60, c.nodes...)
+	require.Contains(t, third.say("IDEM k BEGIN digest b 7000"), "pending")
 }
