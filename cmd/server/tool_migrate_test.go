@@ -83,20 +83,34 @@ func TestRestoreRDB(t *testing.T) {
 	}
 }
 
-// What Hapax does not have is named. It is left out only if the user says so.
+// Libraries move from Redis to Hapax and back. What Hapax cannot take is named.
+// It is left out only if the user says so.
 func TestRestoreRDBWithFunctions(t *testing.T) {
 	redis := asker(t, commandtest.DialRedis(t))
 	require.Equal(t, "mylib", redis("FUNCTION", "LOAD", "#!lua name=mylib\nredis.register_function('f', function() return 1 end)"))
+	redis("FUNCTION", "LOAD", "#!lua name=huge\nredis.register_function('h', redis.log)"+strings.Repeat(" ", 5<<20))
+	const huge = `  function library that begins with "#!lua name=huge\nredis.register_function(" (ERR Error registering functions: ERR not enough memory)` + "\n"
 	redis("SET", "k", "v")
 	redis("SAVE")
 	dump := filepath.Join(redis("CONFIG", "GET", "dir").([]any)[1].(string), "dump.rdb")
 	dir := filepath.Join(t.TempDir(), "new")
 	code, stdout, stderr := run(t, nil, "restore", dump, "--dir", dir)
 	require.Equal(t, exitFailure, code)
-	require.Equal(t, "Hapax does not have:\n  function library mylib\n", stdout)
+	require.Equal(t, "Hapax does not have:\n"+huge, stdout)
 	require.Contains(t, stderr, "nothing was written. To leave these out, add --skip-unknown")
 	require.NoDirExists(t, dir)
 	code, stdout, stderr = run(t, nil, "restore", dump, "--dir", dir, "--skip-unknown")
 	require.Zero(t, code, stderr)
-	require.Equal(t, "left out:\n  function library mylib\n"+dir+": restored 1 keys from "+dump+"\n", stdout)
+	require.Equal(t, "left out:\n"+huge+dir+": restored 1 keys from "+dump+"\n", stdout)
+
+	conn, err := net.Dial("tcp", onDisk(t, dir).addr)
+	require.NoError(t, err)
+	defer conn.Close()
+	hapax := asker(t, conn)
+	require.Equal(t, int64(1), hapax("FCALL", "f", "0"))
+	require.Equal(t, "OK", redis("FUNCTION", "RESTORE", hapax("FUNCTION", "DUMP").(string), "FLUSH"))
+	require.Equal(t, redis("FUNCTION", "LIST", "WITHCODE"), hapax("FUNCTION", "LIST", "WITHCODE"))
+	redis("FUNCTION", "LOAD", "#!lua name=compressed\nredis.register_function('g', function() return 0"+strings.Repeat("+1", 100)+" end)")
+	require.Equal(t, "OK", hapax("FUNCTION", "RESTORE", redis("FUNCTION", "DUMP").(string), "REPLACE"))
+	require.Equal(t, int64(100), hapax("FCALL", "g", "0"))
 }

@@ -19,8 +19,8 @@ var restoreCommand = subcommand{
 and writes a manifest. Then you can start a server with --dir NEW. NEW must be empty or must
 not exist.
 
-It reads RDB files of Redis and Valkey, with all databases and times to live. Hapax has no
-functions and no types of modules. If the file has some, restore lists them and makes no
+It reads RDB files of Redis and Valkey, with all databases, times to live and functions.
+Hapax has no types of modules. If the file has some, restore lists them and makes no
 directory. With --skip-unknown it leaves them out.`,
 	setup: func(c *toolCall) func() error {
 		dir := c.flags.String("dir", "", "the new data `directory`")

@@ -92,7 +92,7 @@ type Command struct {
 	OwnAdmission bool
 
 	// Inner are the flags of the commands that this one may run, such as EVAL. They count for whatever
-	// is decided before it runs.
+	// is decided before it runs. Only a command that has some may run Lua.
 	Inner Flag
 
 	// OnlyReads reports whether this request changes nothing, although others of the command do.

@@ -9,7 +9,7 @@ const missingNames = `
 commandlog hotkeys migrate replconf restore-asking
 client|capa client|import-source memory|malloc-stats module|load module|loadex module|unload
 clusterscan
-fcall fcall_ro function script|debug
+script|debug
 blmovem himport lmovem
 
 xackdel xdelex xidmprecord xnack

@@ -3,6 +3,7 @@ package command
 import (
 	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/latency"
+	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/tracking"
 )
 
@@ -37,6 +38,8 @@ type Stats struct {
 	Cluster *ClusterView // nil for a server alone
 
 	Scripts, ScriptBytes int64 // that the server keeps, and the size of their texts
+	Libraries            shard.LibraryStats
+	LibraryBytes         int64 // what they keep in their machine
 
 	Channels, Patterns, ShardChannels int64 // that have subscribers
 

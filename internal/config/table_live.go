@@ -130,7 +130,7 @@ func clientsGroup() *group {
 			several("client-output-buffer-limit", "normal 268435456 1048576 60 slave 268435456 67108864 60 pubsub 33554432 8388608 60",
 				"Class, hard limit, soft limit, seconds. The connection of a `normal` client is closed if its unread replies are over the hard limit, or if they are over the soft limit and the client has read nothing for this many seconds. The last reply is not counted, so a client can read a reply of any length, even slowly. The limits for `pubsub` are for clients with subscriptions or `MONITOR`; they count every unread message. `replica` (or `slave`) has no effect yet.", readOutputLimits),
 			number("busy-reply-threshold", "5000", 0, 1<<40, "When a [script](commands/scripts.md) has run for so many milliseconds, commands that need its keys get the error `BUSY`. Before that they wait. 0: they always wait.").was("lua-time-limit"),
-			size("script-max-memory", "268435456", 1<<20, 1<<40, "Most memory that a [script](commands/scripts.md) may use."),
+			size("script-max-memory", "268435456", 1<<20, 1<<40, "Most memory that a [script](commands/scripts.md) may use. All libraries of functions together may keep as much between calls."),
 			number("tracking-table-max-keys", "1000000", 0, maxInt64, "How many keys the server remembers for [client-side caching](commands/connection.md#client-side-caching). Beyond that, clients get invalidations early. 0: no limit."),
 			several("notify-keyspace-events", "", "Classes of [key events](commands/pubsub.md#key-events) that are published, such as `KEA`. Empty: none.", readEvents),
 			size("output-pause-bytes", "1048576", 1<<10, 1<<40, "If a client has this many bytes of unread replies, the server runs no more of its commands until it reads."),

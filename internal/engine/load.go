@@ -154,6 +154,8 @@ func (s *loadSink) Pieces(pieces []snapshot.Piece) error {
 	return s.loader.Pieces(out)
 }
 
+func (s *loadSink) Library(o *op.Op) error { return s.e.Store.Apply(0, o) }
+
 func (s *loadSink) Record(lsn journal.LSN, _ int64, o *op.Op) error {
 	return s.loader.Apply(lsn, o)
 }

@@ -39,6 +39,9 @@ var everyCode = []entry{
 	{13, op.Op{Code: op.Note, Action: op.DedupTakeover, Key: []byte("alice"), Value: []byte("127.0.0.1:4711")}},
 	{14, op.Op{Code: op.Mark}},
 	{15, op.Op{Code: op.Take, DB: 2, Key: []byte("ü"), DB2: 1, Value: []byte("to\xff")}},
+	{16, op.Op{Code: op.Library, Key: []byte("lib"), Value: []byte("text"), Count: 2}},
+	{16, op.Op{Code: op.Library, Key: []byte("lib")}},
+	{16, op.Op{Code: op.Library}},
 }
 
 func dumpLines(t *testing.T, fsys vfs.FS, name string, source Source, f Filter, valueBytes int) []string {
@@ -73,6 +76,9 @@ func TestDumpLines(t *testing.T) {
 		`15 2027-01-15T08:00:00.013Z note action=dedup.claim outcome=takeover user="alice" peer="127.0.0.1:4711"`,
 		`16 2027-01-15T08:00:00.014Z mark`,
 		`17 2027-01-15T08:00:00.015Z take db=2 key="ü" copied=false to-db=1 to="to\xff"`,
+		`18 2027-01-15T08:00:00.016Z library name="lib" functions=2 code="text" bytes=4`,
+		`19 2027-01-15T08:00:00.016Z library name="lib" removed`,
+		`20 2027-01-15T08:00:00.016Z library all removed`,
 	}, dumpLines(t, fsys, dir, SourceAll, Filter{DB: -1}, 8))
 }
 
@@ -93,7 +99,7 @@ func TestDumpFilters(t *testing.T) {
 		{Filter{DB: -1, Match: hasPrefix("order:")}, []journal.LSN{7, 8, 9, 10, 11}},
 		{Filter{DB: -1, Codes: []op.Code{op.IdempotencyPut, op.Tick}}, []journal.LSN{7, 8, 12}},
 		{Filter{DB: -1, Key: []byte("ü"), Codes: []op.Code{op.Delete}}, []journal.LSN{6}},
-		{Filter{DB: -1, FirstLSN: 11}, []journal.LSN{11, 12, 13, 14, 15, 16, 17}},
+		{Filter{DB: -1, FirstLSN: 11}, []journal.LSN{11, 12, 13, 14, 15, 16, 17, 18, 19, 20}},
 		{Filter{DB: -1, Codes: []op.Code{op.DedupPut}}, []journal.LSN{13, 14}},
 		{Filter{DB: -1, LastLSN: 2}, []journal.LSN{1, 2}},
 		{Filter{DB: -1, FirstLSN: 3, LastLSN: 4}, []journal.LSN{3, 4}},
@@ -132,7 +138,11 @@ func TestDumpJSON(t *testing.T) {
 		require.EqualValues(t, startMilli+everyCode[i].at, got["t_ms"])
 		require.Equal(t, "wal/wal-0000000000000001.seg", got["file"])
 		require.Positive(t, got["offset"])
-		if o.Key != nil && o.Code != op.Note {
+		if o.Code == op.Library {
+			require.Equal(t, string(o.Key), bytesOf(t, got, "key"))
+			require.Equal(t, string(o.Value), bytesOf(t, got, "value"))
+			require.NotContains(t, got, "db")
+		} else if o.Key != nil && o.Code != op.Note {
 			require.Equal(t, string(o.Key), bytesOf(t, got, "key"))
 			require.EqualValues(t, o.DB, got["db"])
 		}

@@ -145,12 +145,16 @@ func AppendJSON(dst []byte, it *Item, valueBytes int) ([]byte, error) {
 	if it.Raft != nil {
 		out.LSN, out.Position = 0, out.LSN
 	}
-	if !o.Code.Silent() && o.Code != op.FlushAll && it.Raft == nil {
+	if !o.Code.Silent() && o.Code != op.FlushAll && o.Code != op.Library && it.Raft == nil {
 		out.DB = &o.DB
 	}
 	switch o.Code {
 	case op.RaftEntry, op.RaftState:
 		out.Raft = newJSONRaft(it.Raft)
+	case op.Library:
+		out.setKey(o)
+		out.setValue(o, valueBytes)
+		out.Count = int(o.Count)
 	case op.SwapDB:
 		out.With = &o.DB2
 	case op.Put, op.IdempotencyPut, op.DedupPut:

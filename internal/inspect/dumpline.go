@@ -28,6 +28,8 @@ func AppendLine(dst []byte, it *Item, valueBytes int) []byte {
 		return appendRaft(dst, it.Raft)
 	case op.Note:
 		return fmt.Appendf(dst, " action=%s outcome=%s user=%q peer=%q\n", o.Action.Command(), o.Action.Outcome(), o.Key, o.Value)
+	case op.Library:
+		return appendLibrary(dst, o, valueBytes)
 	case op.FlushDB:
 		return fmt.Appendf(dst, " db=%d\n", o.DB)
 	case op.SwapDB:
@@ -58,6 +60,17 @@ func AppendLine(dst []byte, it *Item, valueBytes int) []byte {
 		dst = appendDeadline(dst, o.DeadlineMilli)
 	}
 	return append(dst, '\n')
+}
+
+func appendLibrary(dst []byte, o *op.Op, valueBytes int) []byte {
+	switch {
+	case len(o.Key) == 0:
+		return append(dst, " all removed\n"...)
+	case len(o.Value) == 0:
+		return fmt.Appendf(dst, " name=%q removed\n", o.Key)
+	}
+	dst = fmt.Appendf(dst, " name=%q functions=%d", o.Key, o.Count)
+	return append(appendValue(dst, "code", o.Value, valueBytes), '\n')
 }
 
 // appendRaft shows an entry or a promise of a node of a cluster.

@@ -30,6 +30,7 @@ var codeNames = []struct {
 	{op.Place, "place"},
 	{op.FieldDeadline, "field-deadline"},
 	{op.Take, "take"},
+	{op.Library, "library"},
 	{op.IdempotencyPut, "idempotency-put"},
 	{op.DedupPut, "dedup-put"},
 	{op.Note, "note"},
@@ -86,7 +87,7 @@ func (f *Filter) takes(o *op.Op) bool {
 		return false
 	}
 	switch o.Code {
-	case op.Tick, op.Note, op.Mark, op.RaftEntry, op.RaftState:
+	case op.Tick, op.Note, op.Mark, op.Library, op.RaftEntry, op.RaftState:
 		return f.Key == nil && f.Match == nil && f.DB < 0
 	case op.FlushAll:
 		return true // it concerns every key

@@ -31,6 +31,7 @@ type snapshotJSON struct {
 	ID        uint64      `json:"id"`
 	LastLSN   journal.LSN `json:"last_lsn"`
 	Keys      int64       `json:"keys"`
+	Libraries int         `json:"libraries,omitempty"`
 	Records   int64       `json:"records"`
 	SizeBytes int64       `json:"size_bytes"`
 	TMilli    int64       `json:"t_ms"`
@@ -40,7 +41,7 @@ type snapshotJSON struct {
 }
 
 func newSnapshotJSON(file string, i *snapshot.Info) snapshotJSON {
-	s := snapshotJSON{File: file, ID: i.ID, LastLSN: i.LastLSN, Keys: i.Keys, Records: i.Records,
+	s := snapshotJSON{File: file, ID: i.ID, LastLSN: i.LastLSN, Keys: i.Keys, Libraries: i.Libraries, Records: i.Records,
 		SizeBytes: i.SizeBytes, TMilli: i.LastT, Fence: i.Fence, Elements: i.ElementBlocks}
 	if i.LastT > 0 {
 		s.T = milliTime(i.LastT)

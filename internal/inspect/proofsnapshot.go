@@ -43,6 +43,9 @@ func (s *snapshotProof) Elements(*op.Op) error { return nil }
 // Taken implements snapshot.Sink.
 func (s *snapshotProof) Taken(journal.LSN, *op.Op) error { return nil }
 
+// Library implements snapshot.Sink.
+func (s *snapshotProof) Library(*op.Op) error { return nil }
+
 // Pieces implements snapshot.Sink.
 func (s *snapshotProof) Pieces(p []snapshot.Piece) error {
 	s.pieces = slices.Clone(p)
@@ -61,7 +64,7 @@ func (s *snapshotProof) Record(lsn journal.LSN, tMilli int64, o *op.Op) error {
 	switch o.Code {
 	case op.FlushDB, op.FlushAll:
 		s.flushBefore(at, o, end)
-	case op.SwapDB, op.Tick, op.Note, op.Mark:
+	case op.SwapDB, op.Tick, op.Note, op.Mark, op.Library:
 		s.record(at, o)
 	case op.Take:
 		if s.placeOf(o.Value, &s.header.HashSecrets) < end {

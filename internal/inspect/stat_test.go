@@ -108,7 +108,7 @@ func TestStatOfALogAlone(t *testing.T) {
 	fsys := vfs.NewMem()
 	forge(t, fsys, append(everyCode[:len(everyCode):len(everyCode)], ofCollections...)...)
 	r := stat(t, fsys, dir)
-	require.Equal(t, "29 records of the log, up to record 29", r.Loads)
+	require.Equal(t, "32 records of the log, up to record 32", r.Loads)
 	require.Len(t, r.Codes, len(codeNames)-2, "all but those of a node of a cluster")
 	require.Equal(t, journal.LSN(1), r.Log.FirstLSN)
 }

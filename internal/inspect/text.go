@@ -111,6 +111,11 @@ func (p *Problem) text() string {
 func snapshotText(i *snapshot.Info) string {
 	text := fmt.Sprintf("%s as of record %d, %s, %s, T %s", counted(i.Keys, "key"), i.LastLSN,
 		counted(i.Records, "log record"), sizeText(i.SizeBytes), milliTime(i.LastT))
+	if i.Libraries == 1 {
+		text += ", 1 function library"
+	} else if i.Libraries > 1 {
+		text += fmt.Sprintf(", %d function libraries", i.Libraries)
+	}
 	if i.ElementBlocks > 0 {
 		text += fmt.Sprintf(", %s of elements", counted(i.ElementBlocks, "block"))
 	}

@@ -8,6 +8,10 @@ type Chunk struct {
 	source string // the name as Lua keeps it: "@user_script", or the text given to loadstring
 	main   *proto
 	sites  []site
+
+	task      func() Value // runs in place of main, in a machine for libraries
+	sizeBytes int          // if a run has compiled it
+	seen      seenBy
 }
 
 // node is a compiled expression or statement. An expression returns its value, or the signal
@@ -39,7 +43,7 @@ func (m *Machine) Compile(name, source string) (c *Chunk, err error) {
 		switch reason := recover().(type) {
 		case nil:
 		case syntaxError:
-			c, err = nil, &Error{Text: string(reason)}
+			c, err = nil, &Error{Text: string(reason), Syntax: true}
 		default:
 			c, err = nil, &Crash{reason, debug.Stack()}
 		}

@@ -65,7 +65,7 @@ func (c *compiler) fold(e expression) Value {
 	case *constantExpr:
 		return e.v
 	case *globalExpr:
-		if c.m.globals.readonly {
+		if c.m.globals.readonly && c.m.loadGlobals == nil { // a library has other globals while it loads
 			v = c.m.globals.getText(e.name)
 		}
 	case *indexExpr:

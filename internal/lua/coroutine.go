@@ -82,7 +82,7 @@ func (m *Machine) resume(t *thread, args []Value) (vs []Value, ok bool) {
 	}
 	t.stack = m.stack
 	if t.status == dead {
-		t.depth = 0
+		t.end()
 		m.room += threadUnits
 		m.forget(t)
 	} else {
@@ -93,6 +93,9 @@ func (m *Machine) resume(t *thread, args []Value) (vs []Value, ok bool) {
 	resumer.status = running
 	return m.results, !t.failed
 }
+
+// end drops what a coroutine holds, because a library may keep the coroutine.
+func (t *thread) end() { *t = thread{kind: kindThread, status: dead, failed: t.failed} }
 
 func (m *Machine) forget(t *thread) {
 	for i, other := range m.threads {
@@ -161,6 +164,7 @@ func (m *Machine) endRun() {
 	m.stopping = true
 	for _, t := range m.threads {
 		t.stop()
+		t.end()
 	}
 	m.stopping, m.throwing = false, false
 	clear(m.threads[:cap(m.threads)])

@@ -12,6 +12,7 @@ type Error struct {
 	Text   string // begins with a code word such as ERR
 	Source string // "@user_script"
 	Line   int
+	Syntax bool // the text cannot be compiled. Then Text has no code word
 }
 
 func (e *Error) Error() string { return e.Text }

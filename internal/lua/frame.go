@@ -16,6 +16,7 @@ const (
 // Function is a function of Lua, or one of the library.
 type Function struct {
 	kind     kind
+	seen     seenBy
 	proto    *proto
 	captured []*box
 	native   native

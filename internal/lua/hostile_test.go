@@ -41,6 +41,8 @@ func TestHostileScripts(t *testing.T) {
 		{"concat", "local t = {} for i = 1, 1e5 do t[i] = 'x' end return table.concat(t, string.rep('x', 1e5))", "not enough memory"},
 		{"format", "local s = string.rep('x', 3e6) return string.format(string.rep('%s', 20), s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s)", "not enough memory"},
 		{"nested arguments", "local function f(s) return string.rep('x', 5e6), f(string.rep('x', 5e6)) end f()", "not enough memory"},
+		{"reply with one string many times", "local s = ('x'):rep(1e7) return {s, s, {ok = s}, s, s}", "not enough memory"},
+		{"log of one string many times", "local s = ('x'):rep(1e7) redis.log(0, s, s, s, s, s)", "not enough memory"},
 		{"varargs", "local function f(...) return f(1, ...) end f()", ""},
 		{"loadstring", "local t = {} while true do t[#t + 1] = loadstring('return 1') end", ""},
 		{"coroutines", "local t = {} while true do t[#t + 1] = coroutine.wrap(function() coroutine.yield() end) t[#t]() end", ""},
@@ -90,5 +92,15 @@ func TestHostileScripts(t *testing.T) {
 				t.Errorf("at most %d MB, afterwards %d KB", most>>20, after>>10)
 			}
 		})
+	}
+}
+
+func TestPcallDoesNotCatchAKill(t *testing.T) {
+	host := newTestHost()
+	host.verdict = func(int) Verdict { return Kill }
+	m := New(host, DefaultLimits)
+	defer m.Close()
+	if got := eval(m, "pcall(function() while true do end end) return 1", 2); got != "! script killed" {
+		t.Errorf("the script returns %q", got)
 	}
 }

@@ -150,12 +150,23 @@ func loadString(m *Machine, args []Value) Value {
 // compiledBytes is what a byte of source costs when it is compiled, roughly.
 const compiledBytes = 64
 
-// compileIn compiles text inside a run. The chunk counts as memory of the run.
-func (m *Machine) compileIn(source, name string) Value {
+// compileCounted compiles text inside a run. The chunk counts as memory of the run.
+func (m *Machine) compileCounted(name, source string) (*Chunk, error) {
 	m.work(len(source))
-	m.mem.count((len(source) + 64) * compiledBytes)
+	size := (len(source) + 64) * compiledBytes
+	m.mem.count(size)
 	// The run's memory is used again after it, but the chunk has parts of its source.
-	c, err := m.Compile(chunkName(name), strings.Clone(source))
+	c, err := m.Compile(name, strings.Clone(source))
+	if err == nil {
+		c.sizeBytes = size
+	}
+	return c, err
+}
+
+// compileIn returns what load and loadstring return.
+func (m *Machine) compileIn(source, name string) Value {
+	m.mem.count(len(name))
+	c, err := m.compileCounted(chunkName(name), source)
 	if err != nil {
 		return m.returns(Value{}, m.newString(err.Error()))
 	}

@@ -35,7 +35,7 @@ func coroutineRunning(m *Machine, _ []Value) Value {
 
 func coroutineWrap(m *Machine, args []Value) Value {
 	t := m.newThread(m.functionArgument(args, 0))
-	return m.newNative(func(m *Machine, args []Value) Value {
+	return m.newHolder(func(m *Machine, args []Value) Value {
 		vs, ok := m.resume(t, args)
 		if !ok {
 			v := vs[0]
@@ -45,5 +45,5 @@ func coroutineWrap(m *Machine, args []Value) Value {
 			m.throw(v)
 		}
 		return many(len(vs))
-	})
+	}, t.value())
 }

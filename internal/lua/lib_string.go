@@ -151,10 +151,11 @@ func stringMatch(m *Machine, args []Value) Value {
 }
 
 func stringGmatch(m *Machine, args []Value) Value {
-	s, p := m.stringArgument(args, 0), m.stringArgument(args, 1)
+	subject, pattern := m.share(m.stringArgument(args, 0)), m.share(m.stringArgument(args, 1))
 	at := 0
-	return m.newNative(func(m *Machine, _ []Value) Value {
-		x := m.newMatcher(s, p)
+	return m.newHolder(func(m *Machine, _ []Value) Value {
+		s := subject.string()
+		x := m.newMatcher(s, pattern.string())
 		for ; at <= len(s); at++ {
 			x.level = 0
 			end := x.match(at, 0)
@@ -169,7 +170,7 @@ func stringGmatch(m *Machine, args []Value) Value {
 			return x.appendCaptures(start, end)
 		}
 		return Value{}
-	})
+	}, subject, pattern)
 }
 
 func stringGsub(m *Machine, args []Value) Value {

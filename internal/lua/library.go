@@ -13,6 +13,8 @@ type library struct {
 	resp3        bool // after redis.setresp(3)
 	json         jsonOptions
 	arguments    [][]byte // of redis.call
+	loadGlobals  *Table   // what a library of functions sees while it loads
+	registry     Registry // of the library that loads
 }
 
 type functions map[string]native

@@ -83,6 +83,7 @@ type job struct {
 	chunk      *Chunk
 	keys, argv [][]byte
 	out        Reply
+	replyBytes int // about what out has got
 	err        error
 }
 
@@ -142,8 +143,8 @@ func (m *Machine) execute() {
 		reason := recover()
 		switch err, _ := reason.(error); {
 		case reason == nil:
-		case err == ErrKilled:
-			m.job.err = ErrKilled
+		case err == ErrKilled, err == ErrKeepsTooMuch:
+			m.job.err = err
 		case err == errNoMemory:
 			m.job.err = m.errorOf(constant(err.Error()).value())
 		default:
@@ -155,11 +156,14 @@ func (m *Machine) execute() {
 	m.startRandom()
 	m.resp3, m.json = false, defaultJSON
 	v, ok := m.protect(func() Value {
-		m.setArguments(m.names.keys, m.job.keys)
-		m.setArguments(m.names.argv, m.job.argv)
+		if task := m.job.chunk.task; task != nil {
+			return task()
+		}
+		m.globals.setText(m.names.keys, m.listTable(m.job.keys))
+		m.globals.setText(m.names.argv, m.listTable(m.job.argv))
 		return m.first(m.call(m.closure(m.job.chunk.main, nil).value()))
 	})
-	if ok {
+	if ok && m.job.out != nil {
 		v, ok = m.protect(func() Value { m.reply(v, 0); return Value{} })
 	}
 	if !ok {

@@ -18,6 +18,12 @@ type memory struct {
 	isLarge    bool // the run needs more than the chunks
 	otherBytes int  // of Go's heap, in use before the run became large
 
+	// In a machine for libraries, objects outlive their run, so none lies in a chunk. See measure.go.
+	lasting    bool
+	keptBytes  int // what the last census has found
+	grownBytes int // what runs have allocated since
+	census     seenBy
+
 	bytes     slab[byte]
 	texts     slab[text]
 	tables    slab[Table]
@@ -69,7 +75,10 @@ func (s *slab[T]) giveBack(taken []T, n int) {
 
 // open begins the chunk, if that gives room for n values. If not, the run has become large.
 func (s *slab[T]) open(m *memory, n int) bool {
-	if s.chunk == nil && !m.isLarge {
+	if m.lasting && m.usedBytes+n*sizeOf[T]() < chunkBytes {
+		return false
+	}
+	if s.chunk == nil && !m.isLarge && !m.lasting {
 		s.chunk = make([]T, chunkBytes/sizeOf[T]())
 		s.free = s.chunk
 	}
@@ -143,6 +152,7 @@ func (m *memory) count(size int) {
 func (m *memory) collect() {
 	m.machine.clearFreeStack()
 	m.machine.steps = 0
+	m.grownBytes += m.usedBytes
 	runtime.GC()
 	m.usedBytes = max(liveBytes()-m.otherBytes, 0)
 }
@@ -158,5 +168,6 @@ func (m *memory) reset() {
 	m.boxes.reset()
 	m.captures.reset()
 	m.functions.reset()
+	m.grownBytes += m.usedBytes
 	m.usedBytes, m.isLarge = 0, false
 }

@@ -139,13 +139,14 @@ func redisLog(m *Machine, args []Value) Value {
 	case level.number() < 0 || level.number() > 3:
 		m.fail("ERR Invalid debug level.", true)
 	}
-	var words []string
+	line := m.newBuffer(0)
 	for i := 1; i < len(args); i++ {
 		if args[i].isString() || args[i].isNumber() {
-			words = append(words, m.stringArgument(args, i))
+			line.addByte(' ')
+			line.add(args[i])
 		}
 	}
-	m.host.Log(int(args[0].number()), strings.Join(words, " "))
+	m.host.Log(int(args[0].number()), strings.TrimPrefix(string(line.b), " "))
 	return none
 }
 

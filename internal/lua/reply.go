@@ -25,13 +25,30 @@ type Reply interface {
 // mostReplyDepth is how deep tables in a reply may nest.
 const mostReplyDepth = 1000
 
+// replyHeadBytes is about what a value takes in a reply, besides its text.
+const replyHeadBytes = 16
+
+// growReply limits the reply. A small table can contain the same value very often.
+func (m *Machine) growReply(bytes int) {
+	if m.job.replyBytes += bytes; m.job.replyBytes > m.limits.MemoryBytes {
+		m.endWithoutMemory()
+	}
+}
+
+// replyText returns a string that goes into the reply.
+func (m *Machine) replyText(v Value) string {
+	m.growReply(len(v.string()))
+	return v.string()
+}
+
 // reply writes v as Redis does. An error may leave an incomplete reply.
 func (m *Machine) reply(v Value, depth int) {
 	out := m.job.out
 	m.work(1)
+	m.growReply(replyHeadBytes)
 	switch v.kind() {
 	case kindString:
-		out.Bulk(bytesOf(v.string()))
+		out.Bulk(bytesOf(m.replyText(v)))
 	case kindNumber:
 		out.Int(int64(toInt(v.number())))
 	case kindBoolean:
@@ -63,9 +80,9 @@ func (m *Machine) replyMarked(t *Table, depth int) bool {
 	}
 	out := m.job.out
 	if v := t.getText(m.names.err); v.isString() {
-		out.Error(strings.TrimPrefix(v.string(), "-"))
+		out.Error(strings.TrimPrefix(m.replyText(v), "-"))
 	} else if v := t.getText(m.names.ok); v.isString() {
-		out.Simple(oneLine(v.string()))
+		out.Simple(oneLine(m.replyText(v)))
 	} else if v := t.getText(m.names.double); v.isNumber() {
 		out.Double(v.number())
 	} else if inner := t.getText(m.names.mapping).table(); inner != nil {
@@ -75,13 +92,13 @@ func (m *Machine) replyMarked(t *Table, depth int) bool {
 		out.Set(inner.count())
 		m.replyEntries(inner, depth, false)
 	} else if v := t.getText(m.names.bigNumber); v.isString() {
-		out.BigNumber(oneLine(v.string()))
+		out.BigNumber(oneLine(m.replyText(v)))
 	} else if inner := t.getText(m.names.verbatim).table(); inner != nil {
 		format, text := inner.getText(m.names.format), inner.getText(m.names.string)
 		if !format.isString() || !text.isString() {
 			return false
 		}
-		out.Verbatim(format.string(), text.string())
+		out.Verbatim(m.replyText(format), m.replyText(text))
 	} else {
 		return false
 	}
@@ -132,13 +149,13 @@ func (m *Machine) replyArray(t *Table, depth int) {
 	}
 }
 
-// setArguments sets KEYS or ARGV.
-func (m *Machine) setArguments(name *text, list [][]byte) {
+// listTable makes the table of keys or of other arguments.
+func (m *Machine) listTable(list [][]byte) Value {
 	t := m.newTable(len(list), 0)
 	for i, b := range list {
 		t.setIndex(i+1, m.newString(stringOf(b)))
 	}
-	m.globals.setText(name, t.value())
+	return t.value()
 }
 
 // replyReader makes Lua values of a reply in RESP2 or RESP3, which the host guarantees to be

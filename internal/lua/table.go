@@ -7,6 +7,7 @@ import "math"
 type Table struct {
 	kind     kind
 	readonly bool
+	seen     seenBy
 	machine  *Machine
 	meta     *Table
 

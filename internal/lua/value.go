@@ -89,6 +89,7 @@ func (v Value) number() float64 { return math.Float64frombits(v.n) }
 // text is a string object. Its bytes never change.
 type text struct {
 	kind kind
+	seen seenBy
 	hash uint32 // 0 until it is needed
 	s    string
 }

@@ -115,7 +115,7 @@ func (s *Store) Write(f vfs.File, id uint64, progress func(done, total int64)) (
 		}
 		p, more := walk.Next(pieceBytes, put)
 		if !more {
-			return w.Finish(s.nowMilli, 0)
+			return s.finish(w, walk.Libraries)
 		}
 		if err := w.EndPiece(snapshot.Piece{End: uint64(p.End), LSN: p.LSN}); err != nil {
 			return snapshot.Info{}, err

@@ -56,6 +56,7 @@ func (l *loaded) Elements(o *op.Op) error {
 	return nil
 }
 
+func (l *loaded) Library(*op.Op) error                    { return nil }
 func (l *loaded) Taken(journal.LSN, *op.Op) error         { return nil }
 func (l *loaded) Pieces([]snapshot.Piece) error           { return nil }
 func (l *loaded) Record(journal.LSN, int64, *op.Op) error { return nil }

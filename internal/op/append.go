@@ -78,6 +78,9 @@ func Append(dst []byte, o *Op) []byte {
 		}
 		dst = appendBytes(appendDB(append(dst, mode), o.DB), o.Key)
 		return appendBytes(appendDB(dst, o.DB2), o.Value)
+	case Library:
+		dst = binary.AppendUvarint(dst, uint64(o.Count))
+		return appendBytes(appendBytes(dst, o.Key), o.Value)
 	case FlushDB:
 		return appendDB(dst, o.DB)
 	case SwapDB:

@@ -24,6 +24,7 @@ var (
 	errNote     = errors.New("op: user or peer is too long")
 	errSameKey  = errors.New("op: a key takes its own collection")
 	errFence    = errors.New("op: fence is out of range")
+	errLibrary  = errors.New("op: a library lacks its name, its text or its functions")
 	errField    = errors.New("op: deadline of a field is out of range")
 )
 
@@ -116,6 +117,13 @@ func Decode(b []byte, o *Op) error {
 		o.Value = r.bytes()
 		if o.DB == o.DB2 && string(o.Key) == string(o.Value) {
 			r.fail(errSameKey)
+		}
+	case Library:
+		o.Count = r.offset()
+		o.Key = r.bytes()
+		o.Value = r.bytes()
+		if stores := len(o.Value) > 0; stores != (o.Count > 0) || stores && len(o.Key) == 0 {
+			r.fail(errLibrary)
 		}
 	case FlushDB:
 		o.DB = r.db()

@@ -27,6 +27,7 @@ const (
 	Place          Code = 12 // an element was inserted at a rank of a list, or replaced the one there
 	FieldDeadline  Code = 13 // fields of a hash got another deadline; 0 removes it
 	Take           Code = 14 // a key got the collection of another one, moved or copied
+	Library        Code = 15 // a library of functions was stored. Without a text it was removed, and without a name all were
 	IdempotencyPut Code = 53 // a whole IDEM record with its deadline
 	DedupPut       Code = 54 // a whole DEDUP record with its deadline and its fence
 	Note           Code = 55 // changes nothing. It tells who wrote the next record, and what it means
@@ -49,13 +50,13 @@ func (c Code) Silent() bool { return c == Tick || c == Note || c == Mark }
 type Op struct {
 	Code          Code
 	DB            int
-	DB2           int   // SwapDB. Take: the database of the second key
-	Type          uint8 // Put, and records about collections, 0..7
-	Raw           bool  // Put: the value was built by APPEND or SETRANGE. Add: at the head of a list. Place: replaces. Take: copied
-	Key           []byte
-	Value         []byte // of a collection: its Elements. Take: the second key
+	DB2           int    // SwapDB. Take: the database of the second key
+	Type          uint8  // Put, and records about collections, 0..7
+	Raw           bool   // Put: the value was built by APPEND or SETRANGE. Add: at the head of a list. Place: replaces. Take: copied
+	Key           []byte // Library: its name
+	Value         []byte // of a collection: its Elements. Take: the second key. Library: its text
 	Offset        int64  // Splice: in bytes. Cut and Place: the rank
-	Count         int64  // Cut only, at least 1
+	Count         int64  // Cut: at least 1. Library: how many functions it has
 	DeadlineMilli int64  // absolute Unix milliseconds, 0 for none
 	Action        Action // Note only. Key is then the user, Value the address of the client
 	Fence         int64  // DedupPut only, at least 1. Later fences of the shard are greater

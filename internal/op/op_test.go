@@ -63,6 +63,12 @@ var fixtures = []struct {
 		"0d 01 80 e8 96 d6 8d 37 01 68 04 01 66 01 67"},
 	{"remove the deadline of a field", Op{Code: FieldDeadline, Type: 4, Key: []byte("h"), Value: []byte("\x01f")},
 		"0d 00 00 01 68 02 01 66"},
+	{"library", Op{Code: Library, Count: 2, Key: []byte("a"), Value: []byte("bc")},
+		"0f 02 01 61 02 62 63"},
+	{"library removed", Op{Code: Library, Key: []byte("a")},
+		"0f 00 01 61 00"},
+	{"all libraries removed", Op{Code: Library},
+		"0f 00 00 00"},
 	{"take", Op{Code: Take, DB: 1, Key: []byte("a"), DB2: 200, Value: []byte("bc")},
 		"0e 00 01 01 61 c8 01 02 62 63"},
 	{"take a copy", Op{Code: Take, Raw: true, Key: []byte("a"), Value: []byte("b")},
@@ -159,6 +165,9 @@ func TestDecodeRefuses(t *testing.T) {
 		want      error
 	}{
 		{"nothing", "", errEmpty},
+		{"library without a name", "0f 01 00 01 62", errLibrary},
+		{"library without a text", "0f 01 01 61 00", errLibrary},
+		{"library without functions", "0f 00 01 61 01 62", errLibrary},
 		{"key longer than the record", "02 00 05 6b", errShort},
 		{"key of 2^63 bytes", "02 00 80 80 80 80 80 80 80 80 80 01 6b", errShort},
 		{"value of 2^64-1 bytes", "01 00 00 00 01 6b ff ff ff ff ff ff ff ff ff 01 76", errShort},
@@ -204,7 +213,7 @@ func TestUnknownOpcode(t *testing.T) {
 	for _, f := range fixtures {
 		known[f.op.Code] = true
 	}
-	require.Len(t, known, 18, "every opcode needs a fixture")
+	require.Len(t, known, 19, "every opcode needs a fixture")
 	known[RaftEntry], known[RaftState] = true, true
 	for c := range math.MaxUint8 + 1 {
 		code := Code(c)

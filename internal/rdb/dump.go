@@ -28,22 +28,31 @@ type Value struct {
 // ReadDump decodes a payload of DUMP. It adds the elements of a collection to e, at least one.
 // Compressed strings in it may have at most limitBytes.
 func ReadDump(payload []byte, e *op.Elements, limitBytes int64) (Value, error) {
-	if len(payload) < 1+footerBytes {
+	body, version, err := checkFooter(payload)
+	if err != nil || len(body) == 0 {
 		return Value{}, ErrPayload
 	}
-	at := len(payload) - footerBytes
-	version := int(binary.LittleEndian.Uint16(payload[at:]))
-	sum := binary.LittleEndian.Uint64(payload[at+versionBytes:])
-	if version > newestVersion || checksum(0, payload[:at+versionBytes]) != sum {
-		return Value{}, ErrPayload
-	}
-	v := values{reader: reader{b: payload[1:at], left: limitBytes}, version: version, e: e}
+	v := values{reader: reader{b: body[1:], left: limitBytes}, version: version, e: e}
 	as := encoding(payload[0])
 	out := Value{Type: typeOf(as), Bytes: v.value(as)}
 	if v.err == nil && (len(v.b) > 0 || out.Type != aString && e.Count == 0) {
 		v.fail(ErrFormat)
 	}
 	return out, v.err
+}
+
+// checkFooter returns what a payload has before its footer.
+func checkFooter(payload []byte) (body []byte, version int, err error) {
+	at := len(payload) - footerBytes
+	if at < 0 {
+		return nil, 0, ErrPayload
+	}
+	version = int(binary.LittleEndian.Uint16(payload[at:]))
+	sum := binary.LittleEndian.Uint64(payload[at+versionBytes:])
+	if version > newestVersion || checksum(0, payload[:at+versionBytes]) != sum {
+		return nil, 0, ErrPayload
+	}
+	return payload[:at], version, nil
 }
 
 // The versions that payloads get: the oldest that has the encoding, so that as many servers as
@@ -76,6 +85,11 @@ func AppendDump(dst []byte, typ uint8, value []byte) []byte {
 	case aSortedSet:
 		dst = appendMembers(append(dst, byte(plainSortedSet)), typ, value)
 	}
+	return appendFooter(dst, from, version)
+}
+
+// appendFooter ends the payload that begins at from.
+func appendFooter(dst []byte, from int, version uint16) []byte {
 	dst = binary.LittleEndian.AppendUint16(dst, version)
 	return binary.LittleEndian.AppendUint64(dst, checksum(0, dst[from:]))
 }

@@ -19,6 +19,8 @@ type Sink interface {
 	Value(o *op.Op) error
 	// Keys says about how many keys of a database follow.
 	Keys(n int64)
+	// Library gets the text of a library of functions.
+	Library(code []byte) error
 	// Unknown gets what package op has no records for. key is nil if it is no value of a key.
 	Unknown(db int, key []byte, what string) error
 }
@@ -195,7 +197,9 @@ func (f *file) next() bool {
 		f.string()
 		f.string()
 	case function:
-		f.unknown(nil, "function library "+libraryName(f.string()))
+		if code := f.string(); f.err == nil {
+			f.stopAt(f.sink.Library(code))
+		}
 	case moduleAux:
 		name := moduleName(f.count())
 		f.skipModule()

@@ -31,6 +31,11 @@ func (c *collector) Value(o *op.Op) error {
 
 func (c *collector) Keys(n int64) { c.lines = append(c.lines, fmt.Sprintf("%d keys", n)) }
 
+func (c *collector) Library(code []byte) error {
+	c.lines = append(c.lines, "library "+string(code))
+	return nil
+}
+
 func (c *collector) Unknown(db int, key []byte, what string) error {
 	c.lines = append(c.lines, fmt.Sprintf("unknown %d %s %s", db, key, what))
 	return nil
@@ -62,7 +67,7 @@ func TestWholeFile(t *testing.T) {
 	c, err := readFile(wholeFile + "\x00\x00\x00\x00\x00\x00\x00\x00")
 	require.NoError(t, err)
 	require.Equal(t, []string{
-		"unknown 0  function library mylib",
+		"library #!lua name=mylib engine=x\ncode\n",
 		"unknown 0  data of the module ReJSON-RL",
 		"5 keys",
 		"put 0 a x until 0",

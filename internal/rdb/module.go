@@ -1,7 +1,5 @@
 package rdb
 
-import "bytes"
-
 // What modules store is a row of numbers and strings, each with its kind before it. So it can be
 // skipped without the module.
 const (
@@ -43,15 +41,4 @@ func moduleName(id uint64) string {
 		id >>= 6
 	}
 	return string(name[:])
-}
-
-// libraryName returns the name in the first line of a function library: #!lua name=mylib.
-func libraryName(code []byte) string {
-	line, _, _ := bytes.Cut(code, []byte("\n"))
-	for _, word := range bytes.Fields(line) {
-		if name, ok := bytes.CutPrefix(word, []byte("name=")); ok {
-			return string(name)
-		}
-	}
-	return "without a name"
 }

@@ -138,3 +138,16 @@ func unescape(c byte) byte {
 	}
 	return c
 }
+
+// Words splits a line as an inline request is split. It returns false if the quotes are unbalanced.
+func Words(text string) (words []string, ok bool) {
+	line := []byte(text)
+	for at := skipSpace(line, 0); at < len(line); at = skipSpace(line, at) {
+		var word []byte
+		if word, at, ok = splitWord(line, at); !ok {
+			return nil, false
+		}
+		words = append(words, string(word))
+	}
+	return words, true
+}

@@ -173,7 +173,7 @@ func (a around) Shutdown(m command.ShutdownMode) (refused func() bool, err error
 		return nil, command.Error("ERR No shutdown in progress.")
 	}
 	if !m.NoSave && a.Server.eng.Store.Suspended() {
-		return nil, session.ErrBusy
+		return nil, a.Server.common.Busy()
 	}
 	goesOn := a.Stop(m)
 	return func() bool {

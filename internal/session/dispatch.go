@@ -101,7 +101,7 @@ func (ex *Executor) dispatch(s *Session, r *request) verdict {
 		if ex.awaitScript(s, cmd) {
 			return mustWait
 		}
-		ex.refuse(s, cmd, ErrBusy)
+		ex.refuse(s, cmd, ex.common.Busy())
 	}
 	if err == nil && cmd.Pushes {
 		mark = len(ex.out.Buf) // CLIENT REPLY does not concern messages

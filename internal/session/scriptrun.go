@@ -16,6 +16,7 @@ import (
 // scriptRun is one execution of a script. It is the server as the machine sees it (lua.Host).
 type scriptRun struct {
 	ex         *Executor
+	machine    *lua.Machine
 	onlyReads  bool
 	allowOOM   bool
 	refused    error // why writes are refused, as it was when the script began
@@ -39,17 +40,22 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	run := &c.run
 	*run = scriptRun{
 		ex: ex, onlyReads: onlyReads || sc.flags&noWrites != 0, allowOOM: sc.flags&allowOOM != 0,
-		refused: ex.ctx.Refused, reply: run.reply, keys: run.keys,
+		refused: ex.ctx.Refused, reply: run.reply, keys: run.keys, machine: c.machine,
+	}
+	if sc.function {
+		run.machine = c.libraries.Machine()
 	}
 	outer := ex.beginInside()
 	c.sinceMilli.Store(ex.nowMilli)
 	c.stage.Store(scriptReads)
 	mark := len(ex.out.Buf)
-	done, err := c.machine.Run(sc.chunk, keys, argv, &ex.out)
+	done, err := run.machine.Run(sc.chunk, keys, argv, &ex.out)
 	for !done {
-		ex.suspend()
-		run.sliceNano = 0
-		done, err = c.machine.Resume()
+		if sc.function {
+			c.showRunning(sc.sha, outer.args)
+		}
+		run.Suspend()
+		done, err = run.machine.Resume()
 	}
 	c.stage.Store(noScript)
 	ex.endInside(&outer)
@@ -108,7 +114,7 @@ func (ex *Executor) mayRun(sc *script, onlyReads bool) error {
 	case onlyReads:
 		return command.Error("ERR Can not execute a script with write flag using *_ro command.")
 	case refused == command.ErrOOM && sc.flags&allowOOM == 0:
-		return command.Error("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'")
+		return refused
 	}
 	return nil
 }
@@ -132,7 +138,12 @@ func (ex *Executor) scriptError(sc *script, err error) error {
 		panic(fmt.Sprintf("a command of a script: %v\n%s", crash.Reason, crash.Stack)) // see ReportPanic
 	case errors.As(err, &crash):
 		ex.common.Logf(loglevel.Warning, "=== BUG === script %s: %v. Only this script has failed.\n%s", sc.sha, crash, crash.Stack)
-		ex.common.scripts.stopMachine()
+		if sc.function {
+			ex.common.scripts.stopLibraries()
+		} else {
+			ex.common.scripts.stopMachine()
+		}
+		return command.Error("ERR " + crash.Error())
 	}
 	return err
 }
@@ -155,7 +166,7 @@ func (run *scriptRun) Call(args [][]byte, resp3 bool) []byte {
 		run.calling = false
 	}
 	if run.sliceNano != 0 && ex.tally.nowNano-run.sliceNano > sliceNano {
-		ex.common.scripts.machine.TickSoon()
+		run.machine.TickSoon()
 	}
 	run.reply, ex.out = ex.out.Buf, outer
 	return run.reply
@@ -243,6 +254,12 @@ func (run *scriptRun) Tick() lua.Verdict {
 	}
 	run.atFollower = true
 	return lua.Kill
+}
+
+// Suspend ends a slice, and returns when the next one begins.
+func (run *scriptRun) Suspend() {
+	run.ex.suspend()
+	run.sliceNano = 0
 }
 
 // followerNano is how long a script may run on a node that does not lead. It is never suspended there.

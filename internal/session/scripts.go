@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/library"
 	"github.com/hapaxkv/hapax/internal/loglevel"
 	"github.com/hapaxkv/hapax/internal/lua"
 )
@@ -18,6 +19,7 @@ type scripts struct {
 	machine     *lua.Machine // nil until the first script
 	run         scriptRun    // of the machine
 	memoryBytes int64        // the limit of the machine
+	libraries   *library.Set // with a machine of its own; nil until its first use
 	bySHA       map[string]*script
 	byText      map[string]*script
 	recent      list.List // scripts that came by EVAL, the last one used first
@@ -28,6 +30,7 @@ type scripts struct {
 type script struct {
 	sha, text string
 	flags     scriptFlags
+	function  bool          // it is a function of a library, and sha is its name
 	chunk     *lua.Chunk    // nil if the machine is a new one
 	place     *list.Element // in scripts.recent, or nil after SCRIPT LOAD
 }
@@ -135,7 +138,7 @@ func (ex *Executor) known() *scripts {
 	c := &ex.common.scripts
 	c.startMachine(ex.tun.ScriptMemoryBytes)
 	if e := ex.common.Engine; e.AtClose == nil {
-		e.AtClose = c.stopMachine
+		e.AtClose = c.stop
 	}
 	return c
 }
@@ -186,7 +189,12 @@ func (h scriptHost) Flush() {
 	c.textBytes.Store(0)
 }
 
-func (h scriptHost) Kill() error { return h.ex.common.scripts.kill() }
+func (h scriptHost) Kill(function bool) error {
+	if h.ex.common.scripts.runsOther(function) {
+		return h.ex.common.Busy()
+	}
+	return h.ex.common.scripts.kill()
+}
 
 // logLevels are those of redis.log.
 var logLevels = [...]loglevel.Level{loglevel.Debug, loglevel.Verbose, loglevel.Notice, loglevel.Warning}

@@ -14,6 +14,10 @@ type scriptState struct {
 	givenUp    atomic.Bool  // see GiveUpScript
 	count      atomic.Int64 // of the scripts that the server has
 	textBytes  atomic.Int64 // size of their texts
+
+	ofLibrary    atomic.Bool // what runs is a library or one of its functions
+	running      atomic.Pointer[command.RunningFunction]
+	libraryBytes atomic.Int64 // what the libraries keep in their machine
 }
 
 const (
@@ -27,11 +31,25 @@ const (
 	errNotBusy    = command.Error("NOTBUSY No scripts in execution right now.")
 	errUnkillable = command.Error("UNKILLABLE Sorry the script already executed write commands against the dataset. " +
 		"You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.")
-	ErrBusy   = command.Error("BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.")
-	errKilled = command.Error("ERR Script killed by user with SCRIPT KILL.")
+	errBusyFunction = command.Error("BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.")
+	errBusy         = command.Error("BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.")
+	errKilled       = command.Error("ERR Script killed by user with SCRIPT KILL...")
 )
 
-// begins returns false if the script was killed before it could write.
+// Busy returns the error for a request that a script keeps from running.
+func (c *Common) Busy() error {
+	if c.scripts.ofLibrary.Load() {
+		return errBusyFunction
+	}
+	return errBusy
+}
+
+// runsOther reports whether a script of EVAL runs where a function is meant, or the reverse.
+func (s *scriptState) runsOther(function bool) bool {
+	return s.ofLibrary.Load() != function && s.stage.Load() != noScript
+}
+
+// beginsToWrite returns false if the script was killed before it could write.
 func (s *scriptState) beginsToWrite() bool {
 	return s.stage.CompareAndSwap(scriptReads, scriptWrites) || s.stage.Load() == scriptWrites
 }

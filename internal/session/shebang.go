@@ -4,24 +4,21 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/lua"
 )
 
 // scriptFlags are the flags in the first line of a script, "#!lua flags=no-writes".
 type scriptFlags uint8
 
+// In the order of lua.FlagNames.
 const (
-	hasFlags scriptFlags = 1 << iota // the script has such a line. Without it, anything is allowed
-	noWrites
+	noWrites scriptFlags = 1 << iota
 	allowOOM
 	allowStale
 	noCluster
 	allowCrossSlot
+	hasFlags // the script has such a line, or is a function. Otherwise anything is allowed
 )
-
-var scriptFlagNames = map[string]scriptFlags{
-	"no-writes": noWrites, "allow-oom": allowOOM, "allow-stale": allowStale, "no-cluster": noCluster,
-	"allow-cross-slot-keys": allowCrossSlot,
-}
 
 // parseShebang reads the flags of a script.
 func parseShebang(text string) (scriptFlags, error) {
@@ -43,7 +40,7 @@ func parseShebang(text string) (scriptFlags, error) {
 			return 0, command.Error("ERR Unknown lua shebang option: " + word)
 		}
 		for name := range strings.SplitSeq(list, ",") {
-			flag := scriptFlagNames[name]
+			flag := scriptFlags(lua.FlagNamed(name))
 			if flag == 0 && list != "" {
 				return 0, command.Error("ERR Unexpected flag in script shebang: " + name)
 			}

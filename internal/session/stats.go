@@ -30,6 +30,7 @@ func (c *Common) AddStats(st *command.Stats) {
 		st.Cluster = &v
 	}
 	st.Scripts, st.ScriptBytes = c.scripts.count.Load(), c.scripts.textBytes.Load()
+	st.Libraries, st.LibraryBytes = c.Engine.Store.LibraryStats(), c.scripts.libraryBytes.Load()
 	c.clients.addStats(st)
 	c.totals.addStats(st)
 }

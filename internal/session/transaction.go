@@ -73,7 +73,7 @@ func (h host) Exec(m *command.Multi) error {
 	from := len(ex.out.Buf)
 	ex.out.Array(len(queue))
 	for i := range queue {
-		if cmd := queue[i].cmd; cmd.Flags&command.ReadOnly != 0 && int64(len(ex.out.Buf)-from) > ex.ctx.MaxBulk() {
+		if cmd := queue[i].cmd; (cmd.Flags|cmd.Inner)&command.ReadOnly != 0 && int64(len(ex.out.Buf)-from) > ex.ctx.MaxBulk() {
 			ex.fail(cmd, command.ErrReplyTooLong)
 			continue
 		}

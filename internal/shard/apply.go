@@ -70,6 +70,8 @@ func (s *Store) applyToAll(lsn journal.LSN, o *op.Op) error {
 	}
 	switch {
 	case o.Code.Silent():
+	case o.Code == op.Library:
+		s.libraries.apply(lsn, o)
 	case o.Code == op.Take:
 		return s.applyTake(lsn, o)
 	case o.Code == op.FlushDB, o.Code == op.FlushAll, o.Code == op.SwapDB:

@@ -22,7 +22,7 @@ import (
 // record about a key is applied if the L of the key's piece is smaller than the record's
 // LSN. A flush is applied to all places with a smaller L. Since L never decreases from
 // piece to piece, these are the places before one boundary. A swap is applied everywhere,
-// because Walk uses the database numbers of its beginning.
+// because Walk uses the database numbers of its beginning. So is a record about a library.
 //
 // A Take is about two keys, in two pieces:
 //
@@ -329,6 +329,7 @@ func (s *Store) Reset() {
 		}
 		sh.mu.Unlock()
 	}
+	s.Exclusive(func() { s.libraries.apply(0, &op.Op{Code: op.Library}) })
 	for s.pool.Step() {
 	}
 	s.peak.Store(0)

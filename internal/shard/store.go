@@ -35,6 +35,7 @@ type Store struct {
 	gate         atomic.Pointer[Tx] // the suspended transaction, or nil
 	peak         atomic.Int64
 	seeds        atomic.Uint64 // random seeds for new Txs
+	libraries    Libraries
 	expiry       expiryWalk
 	compaction   compaction
 	releaser     releaser

@@ -46,6 +46,8 @@ type Walk struct {
 	// OnLock, if set, is called whenever Next has locked a shard. The lock is
 	// held until Next returns.
 	OnLock func()
+	// Libraries are those at the first piece, so all records of the snapshot apply to them.
+	Libraries []*Library
 
 	store  *Store
 	at     Place
@@ -127,6 +129,9 @@ func (w *Walk) Next(limitBytes int, emit func(db int, key []byte, v Value)) (p P
 		w.OnLock()
 	}
 	p.LSN = w.lastLSN()
+	if w.at == 0 {
+		w.Libraries = w.store.libraries.All()
+	}
 	w.open(sh)
 	p.End = w.gather(sh, max(limitBytes, 1))
 	for i := range w.found {

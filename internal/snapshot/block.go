@@ -28,6 +28,8 @@ const (
 	kindElements kind = 4
 	// kindTaken is for one collection that no piece has, because a Take gave it to another key.
 	kindTaken kind = 5
+	// kindLibrary is for one library of functions.
+	kindLibrary kind = 6
 )
 
 // blockHeader is at the beginning of a block. Its checksum also covers payloadCRC. The
@@ -83,7 +85,7 @@ func decodeBlockHeader(b []byte, salt uint64, seq uint32) (blockHeader, error) {
 		return h, damaged(0, "block %d belongs to another snapshot", seq)
 	case h.seq != seq:
 		return h, damaged(40, "block %d is where block %d should be", h.seq, seq)
-	case h.kind < kindPieces || h.kind > kindTaken:
+	case h.kind < kindPieces || h.kind > kindLibrary:
 		return h, &fault{at: 48, reason: "unknown kind of block", newer: true}
 	case h.codec != codecNone:
 		return h, &fault{at: 49, reason: "unknown compression of a block", newer: true}

@@ -75,7 +75,7 @@ func TestNewerIsNotDamage(t *testing.T) {
 	f("version", 11, 1, "unknown version of the format")
 	f("flags", 12, 1, "unknown flags in the header")
 	f("field in the header", 123, 1, "unknown flags in the header")
-	f("kind", pieces+48, 6, "unknown kind of block")
+	f("kind", pieces+48, 7, "unknown kind of block")
 	f("kind", records+48, 0, "unknown kind of block")
 	f("codec", pieces+49, 1, "unknown compression of a block")
 	f("codec", records+49, 255, "unknown compression of a block")
@@ -133,6 +133,8 @@ func TestImpossibleContentIsRefused(t *testing.T) {
 	f("records as pieces", func(b []byte) { b[records+48] = byte(kindPieces) }, "block 2 does not follow")
 	f("pieces as records", func(b []byte) { b[pieces+48] = byte(kindRecords) }, "kind that does not belong there")
 	f("an index among the blocks", func(b []byte) { b[records+48] = byte(kindIndex) }, "kind that does not belong there")
+	f("records as a library", func(b []byte) { b[records+48] = byte(kindLibrary) }, "block 2 does not follow")
+	f("pieces as a library", func(b []byte) { b[pieces+48] = byte(kindLibrary) }, "kind that does not belong there")
 	f("no index", func(b []byte) { b[index+48] = byte(kindRecords) }, "the index does not match")
 	f("index of another length", add(index+8, less), "")
 	f("two lengths", add(pieces+16, 1), "has two lengths")
@@ -442,8 +444,9 @@ type recordsOnly struct {
 	w *Writer
 }
 
-func (s *recordsOnly) Entries([]op.Op) error { return nil }
-func (s *recordsOnly) Elements(*op.Op) error { return nil }
+func (s *recordsOnly) Entries([]op.Op) error  { return nil }
+func (s *recordsOnly) Elements(*op.Op) error  { return nil }
+func (s *recordsOnly) Library(o *op.Op) error { return s.w.Library(o) }
 func (s *recordsOnly) Record(lsn journal.LSN, tMilli int64, o *op.Op) error {
 	return s.w.Record(lsn, tMilli, op.Append(nil, o))
 }
@@ -454,6 +457,7 @@ func FuzzLoad(f *testing.F) {
 	f.Add(bytesOf(f, small()))
 	f.Add(bytesOf(f, &content{pieces: []piece{{Piece{End: PlaceEnd}, nil, nil}}}))
 	f.Add(bytesOf(f, fenced()))
+	f.Add(bytesOf(f, withLibraries()))
 	f.Add(bytesOf(f, collected()))
 	for _, c := range []*content{collected(), takenAway()} {
 		c.blockBytes = 0
@@ -471,7 +475,7 @@ func FuzzLoad(f *testing.F) {
 				require.True(t, errors.As(err, &damage), "%v", err)
 				continue
 			}
-			if r.pieces == 1 && r.elements+r.taken <= 1 && len(r.blocks) <= 2+r.elements+r.taken { // a writer's blocks are larger
+			if r.pieces == 1 && r.elements+r.taken <= 1 && len(r.blocks) <= 2+r.elements+r.taken+r.libraries { // a writer's blocks are larger
 				require.Equal(t, b, rewrite(t, r))
 			}
 		}

@@ -25,6 +25,7 @@ func fixtures() map[string]*content {
 		// one block for every few elements
 		"collected.hsnap": collected(),
 		"taken.hsnap":     takenAway(),
+		"libraries.hsnap": withLibraries(),
 	}
 }
 

@@ -18,12 +18,13 @@ import (
 
 // content is the content of a snapshot.
 type content struct {
-	header  Header
-	pieces  []piece
-	taken   []record // collections that no piece has, without their times. They come after the first piece
-	records []record
-	lastT   int64
-	fence   int64
+	header    Header
+	pieces    []piece
+	taken     []record // collections that no piece has, without their times. They come after the first piece
+	libraries []op.Op
+	records   []record
+	lastT     int64
+	fence     int64
 
 	blockBytes int // 0 is as usual
 }
@@ -65,6 +66,9 @@ func writeTo(t testing.TB, f vfs.File, c *content) Info {
 			}
 		}
 	}
+	for i := range c.libraries {
+		require.NoError(t, w.Library(&c.libraries[i]))
+	}
 	var buf []byte
 	for i := range c.records {
 		r := &c.records[i]
@@ -82,13 +86,14 @@ func writeTo(t testing.TB, f vfs.File, c *content) Info {
 // collector is a Sink that keeps copies. It sorts the entries by key, because workers
 // deliver them at the same time.
 type collector struct {
-	mu      sync.Mutex
-	entries map[string]op.Op // by database and key
-	added   map[string][]op.Op
-	taken   []record
-	pieces  []Piece
-	records []record
-	fail    func(what string) error
+	mu        sync.Mutex
+	entries   map[string]op.Op // by database and key
+	added     map[string][]op.Op
+	taken     []record
+	pieces    []Piece
+	records   []record
+	libraries []op.Op
+	fail      func(what string) error
 }
 
 func (c *collector) failing(what string) error {
@@ -132,6 +137,11 @@ func (c *collector) Elements(o *op.Op) error {
 func (c *collector) Taken(lsn journal.LSN, o *op.Op) error {
 	c.taken = append(c.taken, record{lsn: lsn, op: owned(o)})
 	return c.failing("taken")
+}
+
+func (c *collector) Library(o *op.Op) error {
+	c.libraries = append(c.libraries, owned(o))
+	return c.failing("library")
 }
 
 func (c *collector) Pieces(p []Piece) error {
@@ -179,6 +189,7 @@ func requireHolds(t testing.TB, c *content, got *collector) {
 		require.Equal(t, record{lsn: c.taken[i].lsn, op: owned(&c.taken[i].op)}, got.taken[i])
 	}
 	require.Equal(t, pieces, got.pieces)
+	require.Equal(t, c.libraries, got.libraries)
 	require.Len(t, got.records, len(c.records))
 	for i := range c.records {
 		want := c.records[i]
@@ -279,6 +290,16 @@ func fenced() *content {
 		lastT: 1_800_000_000_002,
 		fence: 300,
 	}
+}
+
+// withLibraries returns a snapshot with libraries of functions.
+func withLibraries() *content {
+	c := fenced()
+	c.libraries = []op.Op{
+		{Code: op.Library, Key: []byte("a"), Value: []byte("text"), Count: 1},
+		{Code: op.Library, Key: []byte("b"), Value: []byte("another text"), Count: 200},
+	}
+	return c
 }
 
 // collected returns a snapshot with large collections, in blocks of a few elements. One key's

@@ -26,6 +26,8 @@ type Sink interface {
 	Taken(lsn journal.LSN, o *op.Op) error
 	// Pieces gets all pieces in ascending order, after all entries and elements.
 	Pieces(p []Piece) error
+	// Library gets an op.Library for each library of functions, before the records.
+	Library(o *op.Op) error
 	// Record gets the records after the pieces, in order.
 	Record(lsn journal.LSN, tMilli int64, o *op.Op) error
 }
@@ -56,8 +58,8 @@ func (r *Reader) Load(s Sink, o LoadOptions) error {
 		return err
 	}
 	w := worker{load: l}
-	records := taken + r.taken
-	for i := range r.blocks[taken:records] {
+	libraries := taken + r.taken
+	for i := range r.blocks[taken:libraries] {
 		if err := w.takenOf(&r.blocks[taken+i]); err != nil {
 			return err
 		}
@@ -67,6 +69,12 @@ func (r *Reader) Load(s Sink, o LoadOptions) error {
 	}
 	if err := s.Pieces(pieces); err != nil {
 		return err
+	}
+	records := libraries + r.libraries
+	for i := libraries; i < records; i++ {
+		if err := w.library(&r.blocks[i]); err != nil {
+			return err
+		}
 	}
 	for i := range r.blocks[records:] {
 		if err := w.records(&r.blocks[records+i]); err != nil {

@@ -15,9 +15,9 @@ type Reader struct {
 	file   vfs.File
 	name   string
 	info   Info
-	blocks []block // in the order of a load: pieces, elements, taken collections, records; each in file order
+	blocks []block // in the order of a load: pieces, elements, taken collections, libraries, records; each in file order
 
-	pieces, elements, taken int // how many of blocks hold these
+	pieces, elements, taken, libraries int // how many of blocks hold these
 }
 
 // block is the place of a block and its entry in the index.
@@ -62,7 +62,7 @@ func Open(f vfs.File, name string) (*Reader, error) {
 	if foot.lastT < max(header.CreatedMilli, 0) {
 		return nil, r.damage(size-footerBytes, damaged(32, "the snapshot ends at an earlier time than it began"))
 	}
-	r.info = infoOf(header, &foot, len(r.blocks), r.elements, size)
+	r.info = infoOf(header, &foot, len(r.blocks), r.elements, r.libraries, size)
 	return r, nil
 }
 
@@ -127,23 +127,26 @@ func (r *Reader) listBlocks(f *footer, index []byte, indexAt int64) error {
 // arrange checks that blocks of each kind are where they belong, and brings the blocks into the
 // order of a load.
 func (r *Reader) arrange() error {
-	var pieces, elements, taken, records []block
+	var pieces, elements, taken, libraries, records []block
 	for _, b := range r.blocks {
+		keysEnded := len(libraries)+len(records) > 0
 		switch {
-		case b.kind == kindPieces && len(records) == 0:
+		case b.kind == kindPieces && !keysEnded:
 			pieces = append(pieces, b)
-		case b.kind == kindElements && len(pieces) > 0 && len(records) == 0:
+		case b.kind == kindElements && len(pieces) > 0 && !keysEnded:
 			elements = append(elements, b)
-		case b.kind == kindTaken && len(pieces) > 0 && len(records) == 0:
+		case b.kind == kindTaken && len(pieces) > 0 && !keysEnded:
 			taken = append(taken, b)
+		case b.kind == kindLibrary && len(pieces) > 0 && len(records) == 0:
+			libraries = append(libraries, b)
 		case b.kind == kindRecords && len(pieces) > 0:
 			records = append(records, b)
 		default:
 			return damaged(b.inIndex(), "block %d is of a kind that does not belong there", b.seq)
 		}
 	}
-	r.blocks = slices.Concat(pieces, elements, taken, records)
-	r.pieces, r.elements, r.taken = len(pieces), len(elements), len(taken)
+	r.blocks = slices.Concat(pieces, elements, taken, libraries, records)
+	r.pieces, r.elements, r.taken, r.libraries = len(pieces), len(elements), len(taken), len(libraries)
 	return nil
 }
 
@@ -175,6 +178,8 @@ func (r *Reader) fit(f *footer) error {
 				follows = (before.kind != kindTaken || b.begin > before.begin) && journal.LSN(b.begin) > f.firstLSN
 			}
 			follows = follows && b.items > 0 && journal.LSN(b.begin) <= f.lastLSN
+		case kindLibrary:
+			follows = b.items == 1 && b.begin == 0 && b.base == 0
 		case kindRecords:
 			next := f.firstLSN + 1 + journal.LSN(records)
 			follows = journal.LSN(b.begin) == next && b.items > 0 && int64(b.base) >= 0

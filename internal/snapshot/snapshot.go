@@ -4,8 +4,9 @@
 // pieces. Each piece has the LSN up to which it is complete. Of a large collection, the piece
 // has only the first element. The others are in blocks of elements between the pieces. Collections
 // that a Take gave to another key, so that no piece has them, are in blocks of their own. Then come
-// records of the log, from the first piece's LSN to the last one's or later. They bring
-// all pieces to the same LSN. The file needs no other file, so a backup is a copy of one file.
+// the libraries of functions, and records of the log, from the first piece's LSN to the last one's or
+// later. They bring all pieces to the same LSN. The file needs no other file, so a
+// backup is a copy of one file.
 //
 // What it promises: If Open and Load accept a file, it is byte for byte what a Writer
 // finished. Every byte is covered by a checksum, and every length is compared with the
@@ -45,6 +46,7 @@ type Info struct {
 	Blocks   int
 
 	ElementBlocks int // how many of Blocks have elements of large collections
+	Libraries     int // of functions, at the first piece
 	SizeBytes     int64
 }
 

@@ -44,6 +44,7 @@ type Writer struct {
 	open      bool      // entries were added since the last EndPiece
 
 	elementBlocks int         // written so far
+	libraries     int         // written so far
 	takenLSN      journal.LSN // of the last taken collection
 	takenItems    uint64      // of this collection so far
 
@@ -126,7 +127,7 @@ func (w *Writer) Elements(o *op.Op) error {
 		return w.err
 	case o.Code != op.Add:
 		return w.fail("elements have opcode %d", o.Code)
-	case w.open || w.end.pieces == 0 || w.end.records > 0:
+	case w.open || w.end.pieces == 0 || w.end.records > 0 || w.libraries > 0:
 		return w.fail("elements do not come after a piece")
 	}
 	e := &w.elements
@@ -151,7 +152,7 @@ func (w *Writer) Taken(lsn journal.LSN, o *op.Op) error {
 		return w.err
 	case !begins && (o.Code != op.Add || lsn != w.takenLSN):
 		return w.fail("opcode %d of the collection of record %d comes after the one of record %d", o.Code, lsn, w.takenLSN)
-	case w.open || w.end.pieces == 0 || w.end.records > 0:
+	case w.open || w.end.pieces == 0 || w.end.records > 0 || w.libraries > 0:
 		return w.fail("a taken collection does not come after a piece")
 	}
 	if begins {
@@ -255,7 +256,7 @@ func (w *Writer) Finish(lastT, fence int64) (Info, error) {
 		return Info{}, w.err
 	}
 	w.err = errors.New("snapshot: it is finished")
-	return infoOf(w.header, &w.end, blocks, w.elementBlocks, w.at), nil
+	return infoOf(w.header, &w.end, blocks, w.elementBlocks, w.libraries, w.at), nil
 }
 
 // writeBlock writes b, if it has anything, and begins the next block there.
@@ -311,10 +312,10 @@ func (w *Writer) SizeBytes() int64 {
 // Keys returns the number of entries so far. Only for the goroutine that writes.
 func (w *Writer) Keys() int64 { return w.end.keys }
 
-func infoOf(h Header, f *footer, blocks, elementBlocks int, size int64) Info {
+func infoOf(h Header, f *footer, blocks, elementBlocks, libraries int, size int64) Info {
 	return Info{
 		Header: h, FirstLSN: f.firstLSN, LastLSN: f.lastLSN, LastT: f.lastT, Fence: f.fence,
 		Pieces: f.pieces, Keys: f.keys, Records: f.records, Blocks: blocks, ElementBlocks: elementBlocks,
-		SizeBytes: size,
+		Libraries: libraries, SizeBytes: size,
 	}
 }

@@ -82,7 +82,7 @@ func memoryStats(c *command.Ctx) error {
 		{"cluster.links", 0},
 		{"aof.buffer", s.LogBuffer},
 		{"lua.caches", 0},
-		{"functions.caches", 0},
+		{"functions.caches", s.Libraries.CodeBytes},
 		{"overhead.total", s.Overhead},
 		{"keys.count", keys},
 		{"keys.bytes-per-key", per(s.UsedMemory, keys)},

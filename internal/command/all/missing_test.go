@@ -32,7 +32,7 @@ func TestMissingCommandSaysSo(t *testing.T) {
 		require.Equal(t, commandtest.ReplyError(want), h.Reply(args...))
 	}
 	f("ERR unknown command 'XNack', with args beginning with: 'k' 'v' (Hapax does not have XNACK yet)", "XNack", "k", "v")
-	f("ERR unknown command 'fcall', with args beginning with: (Hapax does not have FCALL yet)", "fcall")
+	f("ERR unknown command 'vadd', with args beginning with: (Hapax does not have VADD yet)", "vadd")
 	f("ERR unknown command 'JSON.SET', with args beginning with: 'k' (Hapax does not have JSON.SET yet)", "JSON.SET", "k")
 	f("ERR unknown command 'XDAD', with args beginning with: 'k' ", "XDAD", "k")
 	f("ERR unknown subcommand 'malloc-stats'. Try MEMORY HELP. (Hapax does not have MEMORY MALLOC-STATS yet)", "memory", "malloc-stats")

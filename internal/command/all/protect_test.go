@@ -40,6 +40,9 @@ func TestEveryWriteCommandLeavesRecords(t *testing.T) {
 		if c.Name == "xreadgroup" { // as in Redis, it only reads its keys, which are no records
 			continue
 		}
+		if strings.HasPrefix(c.FullName(), "function|") { // they write libraries, which are no keys
+			continue
+		}
 		names := strings.Split(c.FullName(), "|")
 		args, isSpecial := special[c.Name]
 		if !isSpecial {

@@ -22,7 +22,7 @@ var scriptSubcommands = []command.Command{
 		Complexity: "O(N) for N scripts", DocGroup: "scripting", Syntax: "[ASYNC | SYNC]",
 	},
 	{
-		Name: "kill", Arity: 2, Flags: command.NoScript | command.AllowBusy, Cats: "scripting", Run: kill,
+		Name: "kill", Arity: 2, Flags: command.NoScript | command.AllowBusy, Cats: "scripting", Run: kill(false),
 		Tips:    "request_policy:all_shards response_policy:one_succeeded",
 		Summary: "Ends the script that runs, unless it has written.", Since: "2.6.0",
 		Complexity: "O(1)", DocGroup: "scripting",
@@ -63,11 +63,13 @@ func flush(c *command.Ctx) error {
 	return c.Say("OK")
 }
 
-func kill(c *command.Ctx) error {
-	if err := c.Scripts.Kill(); err != nil {
-		return err
+func kill(function bool) func(*command.Ctx) error {
+	return func(c *command.Ctx) error {
+		if err := c.Scripts.Kill(function); err != nil {
+			return err
+		}
+		return c.Say("OK")
 	}
-	return c.Say("OK")
 }
 
 func help(c *command.Ctx) error {

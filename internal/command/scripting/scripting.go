@@ -1,7 +1,7 @@
-// Package scripting has EVAL and SCRIPT. The server runs the scripts; this package reads the
-// arguments.
+// Package scripting has EVAL, SCRIPT, FCALL and FUNCTION. The server runs the scripts; this package
+// reads the arguments.
 //
-// EVAL is grouped. This is safe: the reply waits until everything that the script saw is durable,
+// EVAL and FCALL are grouped. This is safe: the reply waits until everything that the script saw is durable,
 // and no command waits within a script. A script rolls nothing back. What it wrote before an error
 // stays, as in Redis. A script that takes long stops only its own connection.
 package scripting
@@ -43,6 +43,23 @@ var Family = []command.Command{
 	{
 		Name: "script", Arity: -2, Sub: scriptSubcommands,
 		Summary: "Contains the commands about the scripts that the server has.", Since: "2.6.0",
+		Complexity: "Depends on subcommand.", DocGroup: "scripting",
+	},
+	{
+		Name: "fcall", Arity: -3, Flags: ofEval | command.MayReplicate, Inner: mayWrite, Cats: "scripting", Run: fcall,
+		Keys: keysAfterNumber("RW access update"), Group: command.Grouped, Lock: command.LockEvery, OwnAdmission: true,
+		Summary: "Runs a function of a library.", Since: "7.0.0",
+		Complexity: "Depends on the function.", DocGroup: "scripting", Syntax: "function numkeys [key [key ...]] [arg [arg ...]]",
+	},
+	{
+		Name: "fcall_ro", Arity: -3, Flags: ofEval | command.ReadOnly, Inner: command.ReadOnly, Cats: "scripting", Run: fcall,
+		Keys: keysAfterNumber("RO access"), Group: command.Grouped, Lock: command.LockEvery,
+		Summary: "Runs a function that has the flag no-writes.", Since: "7.0.0",
+		Complexity: "Depends on the function.", DocGroup: "scripting", Syntax: "function numkeys [key [key ...]] [arg [arg ...]]",
+	},
+	{
+		Name: "function", Arity: -2, Sub: functionSubcommands,
+		Summary: "Contains the commands about libraries of functions.", Since: "7.0.0",
 		Complexity: "Depends on subcommand.", DocGroup: "scripting",
 	},
 }

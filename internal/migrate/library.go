@@ -1,0 +1,29 @@
+package migrate
+
+import (
+	"fmt"
+
+	"github.com/hapaxkv/hapax/internal/library"
+	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/snapshot"
+)
+
+// Library implements rdb.Sink. A library that does not load here is left out, such as one for
+// another engine than Lua.
+func (in *intake) Library(code []byte) error {
+	l, err := library.Examine(string(code))
+	if err != nil {
+		return in.Unknown(0, nil, fmt.Sprintf("function library that begins with %.40q (%v)", code, err))
+	}
+	return in.s.store.Apply(0, l.Op())
+}
+
+// finish ends a snapshot whose pieces are written.
+func (s *Store) finish(w *snapshot.Writer, libraries []*shard.Library) (snapshot.Info, error) {
+	for _, l := range libraries {
+		if err := w.Library(l.Op()); err != nil {
+			return snapshot.Info{}, err
+		}
+	}
+	return w.Finish(s.nowMilli, 0)
+}

@@ -1,0 +1,101 @@
+package session
+
+import (
+	"errors"
+
+	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/library"
+	"github.com/hapaxkv/hapax/internal/lua"
+)
+
+// WithLibraries runs like a script, because the text of a library may take long.
+func (h scriptHost) WithLibraries(use func(*command.Ctx, *library.Set) error) error {
+	ex, c := h.ex, &h.ex.common.scripts
+	c.startLibraries(ex)
+	c.run = scriptRun{ex: ex, reply: c.run.reply, keys: c.run.keys}
+	c.sinceMilli.Store(ex.nowMilli)
+	c.ofLibrary.Store(true)
+	c.stage.Store(scriptReads)
+	err := c.libraries.Update(ex.tx.Libraries())
+	if err == nil {
+		err = use(&ex.ctx, c.libraries)
+	}
+	c.stage.Store(noScript)
+	c.running.Store(nil)
+	c.ofLibrary.Store(false)
+	if c.libraries != nil {
+		c.libraryBytes.Store(int64(c.libraries.Machine().KeptBytes()))
+	}
+	if _, crashed := err.(*lua.Crash); crashed || errors.Is(err, lua.ErrKilled) {
+		return ex.scriptError(&script{sha: "user_function", function: true}, err)
+	}
+	return err
+}
+
+// startLibraries makes sure that there is a set with the present limit.
+func (c *scripts) startLibraries(ex *Executor) {
+	memoryBytes := int(ex.tun.ScriptMemoryBytes)
+	if c.libraries == nil || c.libraries.MemoryBytes() != memoryBytes {
+		c.stopLibraries()
+		c.libraries = library.NewSet(&c.run, memoryBytes)
+		ex.common.Engine.AtClose = c.stop
+	}
+}
+
+func (c *scripts) stopLibraries() {
+	if c.libraries != nil {
+		c.libraries.Close()
+		c.libraries = nil
+		c.libraryBytes.Store(0)
+	}
+}
+
+// stop ends both machines.
+func (c *scripts) stop() {
+	c.stopMachine()
+	c.stopLibraries()
+}
+
+func (h scriptHost) Call(f *lua.Registered, keys, argv [][]byte, onlyReads bool) error {
+	if h.ex.common.scripts.stage.Load() == scriptKilled {
+		return errKilled
+	}
+	sc := script{sha: f.Name, flags: hasFlags | scriptFlags(f.Flags), chunk: f.Chunk, function: true}
+	return h.ex.runScript(&sc, keys, argv, onlyReads)
+}
+
+func (h scriptHost) BeginToWrite() error {
+	if !h.ex.common.scripts.beginsToWrite() {
+		return errKilled
+	}
+	return nil
+}
+
+func (h scriptHost) PruneLibraries() {
+	c := &h.ex.common.scripts
+	if stats, _ := h.ex.tx.LibraryStats(); stats.Libraries == 0 {
+		c.stopLibraries()
+	} else if c.libraries != nil {
+		c.libraries.Prune(h.ex.tx.Libraries())
+	}
+}
+
+// showRunning notes a function for FUNCTION STATS, which can only see it while it is suspended.
+func (s *scriptState) showRunning(name string, args [][]byte) {
+	if s.running.Load() != nil {
+		return
+	}
+	r := &command.RunningFunction{Name: name, SinceMilli: s.sinceMilli.Load()}
+	for _, arg := range args {
+		r.Command = append(r.Command, string(arg))
+	}
+	s.running.Store(r)
+}
+
+func (h scriptHost) Running() (*command.RunningFunction, error) {
+	s := &h.ex.common.scripts.scriptState
+	if s.runsOther(true) {
+		return nil, errBusy
+	}
+	return s.running.Load(), nil
+}
