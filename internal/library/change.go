@@ -44,7 +44,7 @@ func (c *Change) Add(code string) error {
 	if c.names[name] {
 		return Exists(name)
 	}
-	c.set.host.limited = true
+	c.set.host.limited = c.set.machine
 	functions, err := c.set.run(code, c.added)
 	if err != nil {
 		return err

@@ -16,12 +16,13 @@ const loadSeconds = 0.5
 // timedHost ends a run that has a limit and takes longer.
 type timedHost struct {
 	Host
-	limited, late bool
-	untilSeconds  float64 // 0 before the first tick
+	limited      *lua.Machine // nil if there is no limit
+	late         bool
+	untilSeconds float64 // 0 before the first tick
 }
 
 func (h *timedHost) Tick() lua.Verdict {
-	if h.limited {
+	if h.limited != nil && h.limited.Registers() {
 		now := h.Seconds()
 		if h.untilSeconds == 0 {
 			h.untilSeconds = now + loadSeconds

@@ -34,28 +34,56 @@ type compiler struct {
 	size  int // registers in use, at most
 	level int // how deep the node is that is being compiled
 	depth int // the deepest level
+	nodes int // compiled so far
+	work  func(steps int)
+}
+
+// compileSteps is how many steps it counts to read a token or to compile a node, inside a run.
+const compileSteps = 4
+
+// A call or a round of a loop counts as one step. Code of longNodes or more counts more. Otherwise a loop
+// around 100,000 statements ran for 14 s between two ticks.
+const (
+	longNodes    = 256
+	nodesPerStep = 16
+)
+
+// stepsSince returns what the nodes count that were compiled after the first n, 0 if they are few.
+func (c *compiler) stepsSince(n int) int {
+	if c.nodes-n < longNodes {
+		return 0
+	}
+	return (c.nodes - n) / nodesPerStep
 }
 
 // Compile makes a chunk from source. name is how errors call it. The error's text is the one
 // of Lua: "user_script:1: …". After a *Crash the machine must not be used any more.
-func (m *Machine) Compile(name, source string) (c *Chunk, err error) {
+func (m *Machine) Compile(name, source string) (*Chunk, error) {
+	return m.compile(name, source, func(int) {})
+}
+
+// compile calls work often, which may suspend or kill a run.
+func (m *Machine) compile(name, source string, work func(steps int)) (c *Chunk, err error) {
 	defer func() {
 		switch reason := recover().(type) {
 		case nil:
 		case syntaxError:
 			c, err = nil, &Error{Text: string(reason), Syntax: true}
 		default:
+			if reason == ErrKilled {
+				panic(reason)
+			}
 			c, err = nil, &Crash{reason, debug.Stack()}
 		}
 	}()
-	tree := parse(name, source)
+	tree := parse(name, source, work)
 	c = &Chunk{name: name, source: "@" + name, sites: make([]site, 1)}
-	c.main = (&compiler{m: m, chunk: c}).function(tree)
+	c.main = (&compiler{m: m, chunk: c, work: work}).function(tree)
 	return c, nil
 }
 
 func (c *compiler) function(f *function) *proto {
-	inner := compiler{m: c.m, chunk: c.chunk, f: f, level: 2}
+	inner := compiler{m: c.m, chunk: c.chunk, f: f, level: 2, work: c.work}
 	p := &proto{chunk: c.chunk, parameters: len(f.parameters), vararg: f.vararg, line: f.line}
 	inner.take(firstParameter)
 	var start []node
@@ -125,6 +153,8 @@ func (c *compiler) fail(text string) {
 
 // enter counts how deep Go's calls nest when the function runs.
 func (c *compiler) enter() {
+	c.work(compileSteps)
+	c.nodes++
 	c.level++
 	c.depth = max(c.depth, c.level)
 	if c.level > mostDeep {

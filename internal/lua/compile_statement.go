@@ -42,8 +42,13 @@ func (c *compiler) statements(body []statement) []node {
 	c.enter()
 	defer c.leave()
 	var out []node
+	before := c.nodes
 	for _, s := range body {
+		c.nodes++
 		out = append(out, c.statement(s))
+	}
+	if m, steps := c.m, c.stepsSince(before); steps > 0 {
+		return append([]node{func(*registers) Value { m.work(steps); return next }}, out...)
 	}
 	return out
 }
@@ -189,8 +194,18 @@ func (c *compiler) localFunction(s *localFunction) node {
 	}
 }
 
+// loopCondition counts the steps of a long condition in each round.
+func (c *compiler) loopCondition(e expression) test {
+	before := c.nodes
+	condition := c.condition(e)
+	if m, steps := c.m, c.stepsSince(before); steps > 0 {
+		return func(r *registers) bool { m.work(steps); return condition(r) }
+	}
+	return condition
+}
+
 func (c *compiler) while(s *whileStatement) node {
-	m, condition, body := c.m, c.condition(s.condition), c.block(s.body)
+	m, condition, body := c.m, c.loopCondition(s.condition), c.block(s.body)
 	return func(r *registers) Value {
 		for condition(r) {
 			if m.steps--; m.steps < 0 {
@@ -210,7 +225,7 @@ func (c *compiler) while(s *whileStatement) node {
 func (c *compiler) repeat(s *repeatStatement) node {
 	outside := c.free
 	m, body := c.m, sequence(c.statements(s.body))
-	condition := c.condition(s.condition) // sees the variables of the body
+	condition := c.loopCondition(s.condition) // sees the variables of the body
 	c.free = outside
 	return func(r *registers) Value {
 		for {

@@ -90,6 +90,9 @@ func (m *Machine) Load(source string, into Registry) (done bool, err error) {
 	}}, nil, nil, nil)
 }
 
+// Registers reports whether the text of a library runs, after Load has compiled it.
+func (m *Machine) Registers() bool { return m.registry != nil }
+
 // require throws an error unless ok is true.
 func (m *Machine) require(ok bool, text string) {
 	if !ok {
@@ -104,7 +107,7 @@ func (m *Machine) requireString(v Value, text string) string {
 }
 
 func registerFunction(m *Machine, args []Value) Value {
-	m.require(m.registry != nil, "redis.register_function can only be called on FUNCTION LOAD command")
+	m.require(m.Registers(), "redis.register_function can only be called on FUNCTION LOAD command")
 	m.require(len(args) == 1 || len(args) == 2, "wrong number of arguments to redis.register_function")
 	f := &Registered{}
 	if len(args) == 1 {

@@ -156,7 +156,7 @@ func (m *Machine) compileCounted(name, source string) (*Chunk, error) {
 	size := (len(source) + 64) * compiledBytes
 	m.mem.count(size)
 	// The run's memory is used again after it, but the chunk has parts of its source.
-	c, err := m.Compile(name, strings.Clone(source))
+	c, err := m.compile(name, strings.Clone(source), m.work)
 	if err == nil {
 		c.sizeBytes = size
 	}

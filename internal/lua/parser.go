@@ -13,11 +13,18 @@ type parser struct {
 	f     *function
 	level int // of nested statements and expressions
 	texts map[string]*text
+	work  func(steps int)
+}
+
+// next counts the work for a token, and reads it.
+func (p *parser) next() {
+	p.work(compileSteps)
+	p.lexer.next()
 }
 
 // parse returns the tree of a chunk, or panics with a syntaxError.
-func parse(name, source string) *function {
-	p := &parser{lexer: lexer{name: name, s: source, line: 1}, texts: map[string]*text{}}
+func parse(name, source string, work func(steps int)) *function {
+	p := &parser{lexer: lexer{name: name, s: source, line: 1}, texts: map[string]*text{}, work: work}
 	if source != "" && source[0] == '#' { // a first line such as #!lua is for the system
 		for p.i < len(source) && source[p.i] != '\n' {
 			p.i++
