@@ -116,7 +116,7 @@ func TestLeftOut(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, s.LeftOut, 2)
 	require.Equal(t, `value of the module AAAAAAAAA (key "m" in database 0) and 1 more`, s.LeftOut[0].String())
-	require.Equal(t, "function library mine", s.LeftOut[1].String())
+	require.Equal(t, `function library that begins with "#!lua name=mine" (ERR Invalid library metadata)`, s.LeftOut[1].String())
 	info, _ := write(t, s)
 	require.EqualValues(t, 1, info.Keys)
 }
