@@ -166,11 +166,12 @@ func run(t *testing.T, name, source string) {
 // host has no commands.
 type host struct{}
 
-func (host) Call([][]byte, bool) []byte            { return []byte("-ERR no commands here\r\n") }
-func (host) Tick() lua.Verdict                     { return lua.GoOn }
-func (host) Allows([][]byte) (allowed, known bool) { return false, false }
-func (host) Log(int, string)                       {}
-func (host) Seconds() float64                      { return 0 }
+func (host) Call([][]byte, bool) []byte              { return []byte("-ERR no commands here\r\n") }
+func (host) Tick() lua.Verdict                       { return lua.GoOn }
+func (host) Allows([][]byte) (allowed, known bool)   { return false, false }
+func (host) Log(int, string)                         {}
+func (host) AppendDouble(b []byte, _ float64) []byte { return b }
+func (host) Seconds() float64                        { return 0 }
 
 type discard struct{}
 
@@ -184,5 +185,7 @@ func (discard) Map(int)                 {}
 func (discard) Set(int)                 {}
 func (discard) Double(float64)          {}
 func (discard) Bool(bool)               {}
+func (discard) Len() int                { return 0 }
+func (discard) MoveTo([]byte)           {}
 func (discard) BigNumber(string)        {}
 func (discard) Verbatim(string, string) {}

@@ -35,7 +35,7 @@ func (m *Machine) functionArgument(args []Value, i int) Value {
 }
 
 func (m *Machine) floatArgument(args []Value, i int) float64 {
-	f, ok := toNumber(argument(args, i))
+	f, ok := m.toNumber(argument(args, i))
 	if !ok {
 		m.throwType(args, i, "number")
 	}

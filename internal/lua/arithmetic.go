@@ -1,12 +1,15 @@
 package lua
 
-import "math"
+import (
+	"math"
+	"math/bits"
+)
 
 // arithmetic runs an operator whose operands are not both numbers: they are strings with numbers,
 // or have a metamethod.
 func (m *Machine) arithmetic(op token, a, b Value) Value {
-	x, okA := toNumber(a)
-	y, okB := toNumber(b)
+	x, okA := m.toNumber(a)
+	y, okB := m.toNumber(b)
 	if okA && okB {
 		return number(calculate(op, x, y))
 	}
@@ -75,15 +78,43 @@ func power(a, b float64) float64 {
 	if b == 2 {
 		return a * a
 	}
-	return math.Pow(a, b)
+	rough := math.Pow(a, b)
+	if size := math.Abs(rough); b == math.Trunc(b) && math.Abs(b) < 1<<20 && size > 1e-250 && size < 1e250 {
+		return wholePower(a, int(b))
+	}
+	return rough
+}
+
+// wholePower computes with twice the precision, as the sum of two floats. math.Pow rounds after each
+// multiplication, so its last two digits of 1.1^50 differ from those of Redis.
+func wholePower(a float64, n int) float64 {
+	high, low := 1.0, 0.0
+	times := func(h, l float64) {
+		product := float64(high * h)
+		rest := math.FMA(high, h, -product) + (high*l + low*h)
+		high = product + rest
+		low = rest - (high - product)
+	}
+	count := uint(max(n, -n))
+	for bit := bits.Len(count) - 1; bit >= 0; bit-- {
+		if times(high, low); count>>bit&1 == 1 {
+			times(a, 0)
+		}
+	}
+	if n >= 0 {
+		return high
+	}
+	inverse := 1 / high
+	return inverse + inverse*(math.FMA(-inverse, high, 1)-inverse*low)
 }
 
 // toNumber converts a number or a string with a number.
-func toNumber(v Value) (float64, bool) {
+func (m *Machine) toNumber(v Value) (float64, bool) {
 	if v.isNumber() {
 		return v.number(), true
 	}
 	if v.isString() {
+		m.work(len(v.string()) / 2)
 		return parseNumber(v.string())
 	}
 	return 0, false

@@ -1,27 +1,42 @@
 package lua
 
-// buffer builds a string in the memory of the run.
+// buffer builds a string in the memory of the run. It gives b room for one piece at a time, so
+// every loop that fills it counts steps.
 type buffer struct {
-	m *Machine
-	b []byte
+	m   *Machine
+	b   []byte
+	all []byte // the memory that b is the beginning of
 }
 
 func (m *Machine) newBuffer(size int) buffer {
-	return buffer{m, m.mem.bytes.take(&m.mem, size)[:0]}
+	all := m.mem.bytes.take(&m.mem, size)
+	return buffer{m, all[:0:min(size, pieceBytes)], all}
 }
 
-// room makes sure that n more bytes fit.
+// room makes sure that n more bytes fit, which are at most a piece.
 func (b *buffer) room(n int) {
-	if cap(b.b)-len(b.b) >= n {
-		return
+	if cap(b.b)-len(b.b) < n {
+		b.extend(n)
 	}
-	larger := b.m.mem.bytes.take(&b.m.mem, max(2*cap(b.b), len(b.b)+n, 32))
-	b.m.work(len(b.b) / bytesPerStep)
-	b.b = larger[:copy(larger, b.b)]
+}
+
+// extend gets memory for n more bytes, and gives b room for the next piece.
+func (b *buffer) extend(n int) {
+	if len(b.all)-len(b.b) < n {
+		larger := b.m.newBuffer(max(2*len(b.all), len(b.b)+n, 32))
+		larger.addString(stringOf(b.b))
+		*b = larger
+	}
+	b.b = b.all[:len(b.b):min(len(b.all), len(b.b)+pieceBytes)]
+	b.m.work((cap(b.b) - len(b.b)) / bytesPerStep)
 }
 
 func (b *buffer) addString(s string) {
-	b.room(len(s))
+	for len(s) > cap(b.b)-len(b.b) {
+		b.extend(len(s))
+		n := min(len(s), cap(b.b)-len(b.b))
+		b.b, s = append(b.b, s[:n]...), s[n:]
+	}
 	b.b = append(b.b, s...)
 }
 
@@ -42,7 +57,7 @@ func (b *buffer) add(v Value) {
 
 // text ends the buffer and returns its string.
 func (b *buffer) text() Value {
-	b.m.mem.bytes.giveBack(b.b[:cap(b.b)], cap(b.b)-len(b.b))
+	b.m.mem.bytes.giveBack(b.all, len(b.all)-len(b.b))
 	return b.m.share(stringOf(b.b))
 }
 
@@ -57,6 +72,11 @@ func (m *Machine) share(s string) Value {
 
 // newString copies s into the memory of the run.
 func (m *Machine) newString(s string) Value {
+	if len(s) > pieceBytes {
+		b := m.newBuffer(len(s))
+		b.addString(s)
+		return b.text()
+	}
 	b := m.mem.bytes.take(&m.mem, len(s))
 	copy(b, s)
 	return m.share(stringOf(b))

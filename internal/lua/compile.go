@@ -30,28 +30,58 @@ type compiler struct {
 	size  int // registers in use, at most
 	level int // how deep the node is that is being compiled
 	depth int // the deepest level
+	outer int // the levels of the functions around this one
+	nodes int // that count no steps (see stepsSince)
+	pacer *pacer
 }
 
 // Compile makes a chunk from source. name is how errors call it. The error's text is the one
 // of Lua: "user_script:1: …". After a *Crash the machine must not be used any more.
-func (m *Machine) Compile(name, source string) (c *Chunk, err error) {
+func (m *Machine) Compile(name, source string) (*Chunk, error) {
+	return m.CompileWithPauses(name, source, func() {})
+}
+
+// CompiledBytes is about how much memory the chunk of a source takes.
+func CompiledBytes(sourceBytes int) int { return (sourceBytes + 64) * 64 }
+
+// pacer calls pause after some tokens or nodes.
+type pacer struct {
+	pause func()
+	count uint
+}
+
+func (p *pacer) step() {
+	if p.count++; p.count%128 == 0 {
+		p.pause()
+	}
+}
+
+// CompileWithPauses is Compile for a caller who has other work. It calls pause about as often as a run ticks.
+func (m *Machine) CompileWithPauses(name, source string, pause func()) (c *Chunk, err error) {
+	if CompiledBytes(len(source)) > m.limits.MemoryBytes {
+		return nil, &Error{Text: errNoMemory.Error()}
+	}
 	defer func() {
 		switch reason := recover().(type) {
 		case nil:
 		case syntaxError:
 			c, err = nil, &Error{Text: string(reason)}
 		default:
+			if reason == ErrKilled { // in a pause of loadstring
+				panic(reason)
+			}
 			c, err = nil, &Crash{reason, debug.Stack()}
 		}
 	}()
-	tree := parse(name, source)
+	pace := &pacer{pause: pause}
+	tree := parse(name, source, pace)
 	c = &Chunk{name: name, source: "@" + name, sites: make([]site, 1)}
-	c.main = (&compiler{m: m, chunk: c}).function(tree)
+	c.main = (&compiler{m: m, chunk: c, pacer: pace}).function(tree)
 	return c, nil
 }
 
 func (c *compiler) function(f *function) *proto {
-	inner := compiler{m: c.m, chunk: c.chunk, f: f, level: 2}
+	inner := compiler{m: c.m, chunk: c.chunk, f: f, level: 2, outer: c.outer + c.level, pacer: c.pacer}
 	p := &proto{chunk: c.chunk, parameters: len(f.parameters), vararg: f.vararg, line: f.line}
 	inner.take(firstParameter)
 	var start []node
@@ -108,6 +138,7 @@ func (c *compiler) dotsRegister() uint8 { return uint8(firstParameter + len(c.f.
 func (c *compiler) take(n int) int {
 	i := c.free
 	c.free += n
+	c.nodes += n / 2
 	c.size = max(c.size, c.free)
 	if c.size > len(registers{})-2 {
 		c.fail("function or expression too complex")
@@ -121,9 +152,11 @@ func (c *compiler) fail(text string) {
 
 // enter counts how deep Go's calls nest when the function runs.
 func (c *compiler) enter() {
+	c.pacer.step()
+	c.nodes++
 	c.level++
 	c.depth = max(c.depth, c.level)
-	if c.level > mostDeep {
+	if c.outer+c.level > mostDeep {
 		c.fail("chunk has too many syntax levels")
 	}
 }

@@ -16,9 +16,23 @@ func (c *compiler) many(e expression) node {
 		return c.call(e)
 	case *dotsExpr:
 		m, dots := c.m, c.dotsRegister()
-		return func(r *registers) Value { return m.returns(r[dots].list()...) }
+		return func(r *registers) Value {
+			m.checkResults(len(r[dots].list()))
+			return m.returns(r[dots].list()...)
+		}
 	}
 	return c.expression(e)
+}
+
+// mostValues limits a list of arguments or results, which is copied at once and not counted as memory.
+const mostValues = 32_000
+
+// checkResults counts the steps for a list of n values.
+func (m *Machine) checkResults(n int) {
+	if n > mostValues {
+		m.throwText("stack overflow")
+	}
+	m.work(n / valuesPerStep)
 }
 
 // list compiles expressions of which the last can have many values. They are valid until the
@@ -34,6 +48,7 @@ func (c *compiler) list(values []expression) func(r *registers) []Value {
 	return func(r *registers) []Value {
 		fixed(r)
 		rest := m.all(last(r))
+		m.checkResults(len(rest) + n)
 		m.results = append(rest, r[first:first+n]...)
 		copy(m.results[n:], m.results[:len(rest)])
 		copy(m.results, r[first:first+n])

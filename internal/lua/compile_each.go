@@ -29,7 +29,7 @@ func (c *compiler) each(s *eachStatement) node {
 		switch {
 		case t != nil && iterator == m.nextFunction && r[uint8(control+2)].isNil():
 			v = m.eachEntry(r, t, use, body)
-		case t != nil && iterator == m.ipairsStep && t.meta == nil:
+		case t != nil && iterator == m.ipairsStep && t.meta == nil && r[uint8(control+2)] == number(0):
 			v = m.eachElement(r, t, use, body)
 		default:
 			v = m.eachCall(r, at, use, body)

@@ -6,6 +6,12 @@ func constantNode(v Value) node { return func(*registers) Value { return v } }
 
 // expression compiles an expression to exactly one value.
 func (c *compiler) expression(e expression) node {
+	mark := c.nodes
+	n := c.uncountedExpression(e)
+	return counted(c.m, c.stepsSince(mark), n)
+}
+
+func (c *compiler) uncountedExpression(e expression) node {
 	c.enter()
 	defer c.leave()
 	if v := c.fold(e); !v.isNil() {

@@ -143,6 +143,12 @@ func (c *compiler) arithmetic(e *binaryExpr) node {
 
 // condition compiles an expression of which only the truth matters.
 func (c *compiler) condition(e expression) test {
+	mark := c.nodes
+	t := c.uncountedCondition(e)
+	return counted(c.m, c.stepsSince(mark), t)
+}
+
+func (c *compiler) uncountedCondition(e expression) test {
 	c.enter()
 	defer c.leave()
 	switch e := e.(type) {

@@ -1,5 +1,7 @@
 package lua
 
+import "slices"
+
 // sequence runs statements in order until one of them returns or leaves a loop.
 func sequence(list []node) node {
 	switch len(list) {
@@ -42,8 +44,15 @@ func (c *compiler) statements(body []statement) []node {
 	c.enter()
 	defer c.leave()
 	var out []node
+	mark, first := c.nodes, 0 // out[first:] count no steps
 	for _, s := range body {
+		c.pacer.step()
+		c.nodes++
 		out = append(out, c.statement(s))
+		if steps := c.stepsSince(mark); steps > 0 {
+			out = append(out[:first], counted(c.m, steps, sequence(slices.Clone(out[first:]))))
+			mark, first = c.nodes, len(out)
+		}
 	}
 	return out
 }
@@ -290,7 +299,7 @@ func (c *compiler) count(s *countStatement) node {
 }
 
 func (m *Machine) loopNumber(v Value, what string) float64 {
-	f, ok := toNumber(v)
+	f, ok := m.toNumber(v)
 	if !ok {
 		if what == "initial" {
 			what = "initial value"

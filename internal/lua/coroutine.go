@@ -31,6 +31,9 @@ var statusNames = [...]string{"suspended", "running", "normal", "dead"}
 // gives it.
 const threadUnits = 50
 
+// resumeSteps is what it takes to change to another coroutine and back.
+const resumeSteps = 10
+
 func (m *Machine) newThread(body Value) *thread {
 	if m.room -= threadUnits; m.depth > m.room {
 		m.room += threadUnits
@@ -67,6 +70,8 @@ func (m *Machine) resume(t *thread, args []Value) (vs []Value, ok bool) {
 	if t.status != suspended {
 		return m.all(m.newString("cannot resume " + statusNames[t.status] + " coroutine")), false
 	}
+	m.work(resumeSteps + (len(args)+len(m.threads))/valuesPerStep)
+	m.mem.countStacks()
 	m.results = append(m.results[:0], args...)
 	here, resumer := m.stack, m.current
 	resumer.status, t.status = normal, running
@@ -139,9 +144,11 @@ func (m *Machine) workOn(s string) {
 
 // tick asks the host whether the run may go on.
 func (m *Machine) tick() {
-	m.steps = stepsPerTick
+	m.steps, m.mem.ticked = stepsPerTick, true
+	m.deepest = max(m.deepest, m.depth)
 	switch m.host.Tick() {
 	case Kill:
+		m.thrownAt = m.nearestPlace()
 		panic(ErrKilled)
 	case Yield:
 		m.suspendIn(m.current)
@@ -170,7 +177,10 @@ func (m *Machine) endRun() {
 	m.spare = nil
 	if m.mem.isLarge {
 		m.clearFreeStack()
-		m.results = nil
+		m.results, m.arguments = nil, nil
+		m.globals.setText(m.names.keys, Value{})
+		m.globals.setText(m.names.argv, Value{})
+		m.job.keys, m.job.argv = nil, nil
 	}
 	m.tail, m.thrown, m.thrownAt = Value{}, Value{}, place{}
 	m.mem.reset()

@@ -12,9 +12,34 @@ type Error struct {
 	Text   string // begins with a code word such as ERR
 	Source string // "@user_script"
 	Line   int
+	cause  error
 }
 
 func (e *Error) Error() string { return e.Text }
+func (e *Error) Unwrap() error { return e.cause }
+
+// mostErrorBytes limits a script's text in an error. Errors are copied several times, outside of the memory
+// that is counted.
+const mostErrorBytes = 64 << 10
+
+func shortened(s string) string { return s[:min(len(s), mostErrorBytes)] }
+
+// sprintf is fmt.Sprintf for errors.
+func sprintf(format string, args ...any) string {
+	for i, a := range args {
+		if s, ok := a.(string); ok {
+			args[i] = shortened(s)
+		}
+	}
+	return fmt.Sprintf(format, args...)
+}
+
+// killed returns the error of a run that the host has killed.
+func (m *Machine) killed() *Error {
+	e := m.errorOf(constant("Script killed by user with SCRIPT KILL...").value())
+	e.Line, e.cause = max(e.Line, 1), ErrKilled // a function has no line before its first site
+	return e
+}
 
 // place is a line of a chunk.
 type place struct {
@@ -31,8 +56,12 @@ type site struct {
 // operand is how an error names an operand: "global 'x'". It may be empty.
 type operand struct{ what, name string }
 
+// throwSteps is what a panic of Go takes.
+const throwSteps = 20
+
 // throw raises an error. Only protect catches it.
 func (m *Machine) throw(v Value) {
+	m.work(throwSteps)
 	m.thrown, m.thrownAt, m.throwing = v, m.nearestPlace(), true
 	panic(errThrown)
 }
@@ -42,7 +71,7 @@ var errThrown = errors.New("a Lua error")
 
 // throwText raises an error whose text begins with the place where the script is.
 func (m *Machine) throwText(format string, args ...any) {
-	m.throw(m.newString(m.where(1) + fmt.Sprintf(format, args...)))
+	m.throw(m.newString(m.where(1) + sprintf(format, args...)))
 }
 
 // throwPlain raises an error without a place.
@@ -52,7 +81,7 @@ func (m *Machine) throwPlain(text string) { m.throw(m.newString(text)) }
 // function of the library, uses the operator.
 func (m *Machine) throwOperation(format string, args ...any) {
 	if m.native {
-		m.throwPlain(fmt.Sprintf(format, args...))
+		m.throwPlain(sprintf(format, args...))
 	}
 	m.throwText(format, args...)
 }
@@ -96,6 +125,7 @@ func (r *registers) site() *site { return &r.script().chunk.sites[r[0].n] }
 func (m *Machine) where(level int) string {
 	r := m.frame
 	for ; level > 1 && r != nil; level-- {
+		m.steps--
 		caller := r[callerRegister]
 		if caller.n == 1 && r.script() != nil {
 			if level--; level == 1 { // the caller is a function of the library
@@ -117,7 +147,7 @@ func (m *Machine) nearestPlace() place {
 			return place{p.chunk, int(r.site().line)}
 		}
 	}
-	return place{}
+	return place{chunk: m.job.chunk, line: 1}
 }
 
 // throwOperand raises "attempt to index local 'x' (a nil value)". i is the operand's number at
@@ -145,7 +175,7 @@ func (m *Machine) throwArgument(i int, format string, args ...any) {
 	if callee.what == "method" {
 		i--
 	}
-	why := fmt.Sprintf(format, args...)
+	why := sprintf(format, args...)
 	switch {
 	case i < 0 && callee.what == "method":
 		m.throwText("calling '%s' on bad self (%s)", callee.name, why)
@@ -181,14 +211,14 @@ func (m *Machine) errorOf(v Value) *Error {
 	}
 	if t := v.table(); t != nil {
 		if text := t.getText(m.names.err); text.isString() {
-			e.Text = strings.Clone(text.string()) // the run's memory is used again
+			e.Text = strings.Clone(shortened(text.string())) // the run's memory is used again
 			return e
 		}
 	}
 	e.Text = "ERR"
 	text, _ := m.protect(func() Value { return m.toString(v) })
 	if text.isString() {
-		e.Text = "ERR " + text.string()
+		e.Text = "ERR " + shortened(text.string())
 	}
 	return e
 }

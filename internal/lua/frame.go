@@ -1,5 +1,7 @@
 package lua
 
+import "slices"
+
 // The registers of a function:
 //
 //	0       the function. Its n is the number of the site where the function is at the moment
@@ -129,7 +131,7 @@ func (m *Machine) run(f *Function, r *registers) Value {
 	if r.address() > m.end {
 		return m.runApart(f, r)
 	}
-	top := m.top
+	top, frame := m.top, m.frame
 	for {
 		p := f.proto
 		if m.depth += p.depth; m.depth > m.room {
@@ -142,7 +144,7 @@ func (m *Machine) run(f *Function, r *registers) Value {
 		m.top = r.at(p.size)
 		v := p.body(r)
 		m.depth -= p.depth
-		m.top = top
+		m.top, m.frame = top, frame // the registers of f get other values now, so no error may look at them
 		if !v.isTail() {
 			return v
 		}
@@ -159,6 +161,7 @@ func (m *Machine) run(f *Function, r *registers) Value {
 // place puts arguments into the registers of a function of Lua.
 func (m *Machine) place(f *Function, r *registers, args []Value) {
 	p := f.proto
+	m.top = r.at(p.size) // a collection clears what is above
 	n := copy(r[firstParameter:firstParameter+p.parameters], args)
 	clear(r[firstParameter+n : firstParameter+p.parameters])
 	if p.vararg {
@@ -177,7 +180,9 @@ func (m *Machine) keep(vs []Value) []Value {
 func (m *Machine) runApart(f *Function, r *registers) Value {
 	here := m.stack
 	if m.spare == nil {
+		arguments := slices.Clone(r[:firstParameter+f.proto.parameters+1]) // a collection clears those above the top
 		m.spare = m.mem.values.take(&m.mem, segmentValues)
+		copy(r[:], arguments)
 	}
 	m.stack, m.spare = stackOn(m.spare), nil
 	m.frame, m.depth = here.frame, here.depth
@@ -203,6 +208,7 @@ func (m *Machine) handle(f Value, args ...Value) Value {
 // callFrom calls f with the arguments args and rest, in a frame above all others. caller is what
 // the frame has in its register 1.
 func (m *Machine) callFrom(caller, f Value, args, rest []Value) Value {
+	m.work(1 + (len(args)+len(rest))/valuesPerStep)
 	here := m.stack
 	if m.top.address() > m.end {
 		m.stack = m.newStack(segmentValues)
@@ -228,6 +234,7 @@ func (m *Machine) callFrom(caller, f Value, args, rest []Value) Value {
 
 // callLong calls r[0] with more arguments than registers can hold.
 func (m *Machine) callLong(r *registers, args, rest []Value) Value {
+	m.top = r.at(firstParameter)
 	own := m.mem.values.take(&m.mem, 1+len(args)+len(rest))[:0]
 	f := r[0].function()
 	if f == nil {
@@ -235,7 +242,6 @@ func (m *Machine) callLong(r *registers, args, rest []Value) Value {
 		f, _ = m.callable(r, 0)
 	}
 	own = append(append(own, args...), rest...)
-	m.top = r.at(firstParameter)
 	if f.proto == nil {
 		m.enterNative(r)
 		return f.native(m, own)
@@ -269,6 +275,7 @@ func (m *Machine) call1(f Value, args ...Value) Value { return m.first(m.call(f,
 
 // returns is the result of a function of the library that returns several values.
 func (m *Machine) returns(vs ...Value) Value {
+	m.steps -= len(vs) / valuesPerStep
 	m.results = append(m.results[:0], vs...)
 	return many(len(vs))
 }

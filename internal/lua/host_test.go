@@ -67,6 +67,8 @@ func (h *testHost) Allows(args [][]byte) (allowed, known bool) {
 	return string(args[0]) != "set", string(args[0]) != "none"
 }
 
+func (h *testHost) AppendDouble(b []byte, f float64) []byte { return resp.AppendDouble(b, f) }
+
 func (h *testHost) Seconds() float64 { return 1.5 }
 
 // reply is a writer for Run. The server's writer has no big numbers yet.

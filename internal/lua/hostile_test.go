@@ -8,6 +8,9 @@ import (
 
 const hostileLimit = 32 << 20
 
+// manyTimes makes a table that is much larger than the limit, if its string is copied.
+const manyTimes = "local s, t = ('x'):rep(1e6), {} for i = 1, 200 do t[i] = s end "
+
 // heapBytes is what Go's heap uses at the moment.
 func heapBytes() int {
 	var s runtime.MemStats
@@ -41,6 +44,18 @@ func TestHostileScripts(t *testing.T) {
 		{"concat", "local t = {} for i = 1, 1e5 do t[i] = 'x' end return table.concat(t, string.rep('x', 1e5))", "not enough memory"},
 		{"format", "local s = string.rep('x', 3e6) return string.format(string.rep('%s', 20), s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s,s)", "not enough memory"},
 		{"nested arguments", "local function f(s) return string.rep('x', 5e6), f(string.rep('x', 5e6)) end f()", "not enough memory"},
+		{"no memory after a call has returned", "local function f() return type(1) end f() local a, b, c, t = 'aaaaaaaa', 1, 2 while true do t = {t} end", "not enough memory"},
+		{"reply with one string many times", manyTimes + "return t", "not enough memory"},
+		{"reply with one status many times", manyTimes + "for i = 1, #t do t[i] = {ok = s} end return {map = t}", "not enough memory"},
+		{"reply that contains itself twice", "local t = {} t[1], t[2] = t, t return t", "not enough memory"},
+		{"command with one string many times", manyTimes + "redis.call(unpack(t))", "not enough memory"},
+		{"log with one string many times", manyTimes + "redis.log(0, unpack(t))", "$-1"},
+		{"long error", "assert(false, ('x'):rep(2e7))", "xxx script"},
+		{"long source", strings.Repeat("a() ", 2e5), "not enough memory"},
+		{"struct.unpack", "return struct.unpack(('i0'):rep(1e6), '')", "too many results"},
+		{"growing results", "local function f(n) if n > 0 then return " + strings.Repeat("1, ", 100) + "f(n - 1) end end f(400)", "stack overflow"},
+		{"stacks of coroutines", "local function f(n) return n > 0 and f(n - 1)" + strings.Repeat("+1", 2000) + " or 0 end " +
+			"for i = 1, 60 do coroutine.wrap(function() f(10) coroutine.yield() end)() end", "$-1"},
 		{"varargs", "local function f(...) return f(1, ...) end f()", ""},
 		{"loadstring", "local t = {} while true do t[#t + 1] = loadstring('return 1') end", ""},
 		{"coroutines", "local t = {} while true do t[#t + 1] = coroutine.wrap(function() coroutine.yield() end) t[#t]() end", ""},
@@ -52,6 +67,7 @@ func TestHostileScripts(t *testing.T) {
 		{"recursion in coroutines", "local function f() return coroutine.wrap(f)() end f()", ""},
 		{"long chain of operators", "return 1" + strings.Repeat("+1", 1e5), "too many syntax levels"},
 		{"long chain of fields", "local a = {} return a" + strings.Repeat(".a", 1e5), "too many syntax levels"},
+		{"chains in nested functions", "return " + strings.Repeat("function() return ", 3) + strings.Repeat(" end"+strings.Repeat("+1", 1e4), 3), "too many syntax levels"},
 		{"nested parentheses", "return " + strings.Repeat("(", 1e5), "too many syntax levels"},
 		{"nested tables", "return " + strings.Repeat("{", 1e5), "too many syntax levels"},
 		{"nested JSON", "return cjson.decode(string.rep('[', 1e6))", "nested"},
@@ -65,17 +81,19 @@ func TestHostileScripts(t *testing.T) {
 			live, before, most := liveBytes(), heapBytes(), 0
 			host := newTestHost()
 			host.verdict = func(ticks int) Verdict {
-				if ticks%8 == 0 {
+				if ticks%32 == 0 {
 					most = max(most, heapBytes())
 				}
-				if ticks > 60 {
+				if ticks > 600 && (s.want == "killed" || s.want == "") {
 					return Kill
 				}
 				return GoOn
 			}
 			m := New(host, Limits{MemoryBytes: hostileLimit, Depth: DefaultLimits.Depth})
 			defer m.Close()
-			got := eval(m, s.source, 2)
+			result := make(chan string) // the stack of the compiler ends with its goroutine
+			go func() { result <- eval(m, s.source, 2) }()
+			got := <-result
 			if !strings.Contains(got, s.want) || strings.Contains(got, "failed") {
 				t.Errorf("%.200q instead of %q", got, s.want)
 			}

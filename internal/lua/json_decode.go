@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"strconv"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -45,6 +46,7 @@ func (r *jsonReader) failToken(problem string, at int) {
 // next reads a token.
 func (r *jsonReader) next() {
 	for r.i < len(r.s) && isSpace(r.s[r.i]) {
+		r.m.workAt(r.i)
 		r.i++
 	}
 	r.start, r.symbol = r.i, 0
@@ -89,7 +91,8 @@ func (r *jsonReader) readWord() {
 	case c != '-' && !isDigit(c):
 		return
 	}
-	n := numberLength(rest)
+	n := numberLength(rest[:min(len(rest), mostNumeral+3)]) // with the beginning of an exponent
+	r.m.work(n / 2)
 	f, ok := parseNumber(rest[:n])
 	if !ok || strict && !isStrictNumber(rest[:n]) {
 		if !isLetter(c) {
@@ -145,9 +148,9 @@ func (r *jsonReader) readString() {
 	r.i++
 	begin := r.i
 	for r.i < len(r.s) && r.s[r.i] != '"' && r.s[r.i] != '\\' {
+		r.m.workAt(r.i)
 		r.i++
 	}
-	r.m.workOn(r.s[begin:r.i])
 	if r.i < len(r.s) && r.s[r.i] == '"' {
 		r.value = r.m.share(r.s[begin:r.i])
 		r.i++
@@ -172,6 +175,7 @@ func (r *jsonReader) readString() {
 }
 
 func (r *jsonReader) readEscape(out *buffer) {
+	r.m.work(1)
 	c := byte(0)
 	if r.i+1 < len(r.s) {
 		c = r.s[r.i+1]
@@ -212,8 +216,8 @@ func (r *jsonReader) hex(i int) rune {
 	if i+6 > len(r.s) || r.s[i] != '\\' || r.s[i+1] != 'u' {
 		return -1
 	}
-	n, ok := parseBase(r.s[i+2:i+6], 16)
-	if !ok {
+	n, err := strconv.ParseUint(r.s[i+2:i+6], 16, 16)
+	if err != nil {
 		return -1
 	}
 	return rune(n)

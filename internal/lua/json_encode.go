@@ -60,6 +60,7 @@ func (m *Machine) encodeNumber(out *buffer, f float64) {
 func (m *Machine) arrayLength(t *Table) int {
 	most, count := len(t.array), t.count()
 	for i := range t.entries {
+		m.workAt(i)
 		if e := &t.entries[i]; !e.value.isNil() {
 			n := position(e.key) + 1
 			if n < 1 {
@@ -68,7 +69,6 @@ func (m *Machine) arrayLength(t *Table) int {
 			most = max(most, n)
 		}
 	}
-	m.work(len(t.entries) / valuesPerStep)
 	o := &m.json
 	if o.sparseRatio > 0 && most > o.sparseSafe && most > count*o.sparseRatio {
 		if !o.convertSparse {
@@ -125,6 +125,7 @@ func quoteJSON(out *buffer, s string) {
 	out.addByte('"')
 	plain := 0 // s[plain:i] needs no escape
 	for i := range len(s) {
+		out.m.workAt(i)
 		c := s[i]
 		if c >= ' ' && c != 0x7F && jsonEscapes[c] == 0 {
 			continue
@@ -142,7 +143,6 @@ func quoteJSON(out *buffer, s string) {
 	}
 	out.addString(s[plain:])
 	out.addByte('"')
-	out.m.workOn(s)
 }
 
 // jsonToken is the name of a token in errors of cjson.decode.

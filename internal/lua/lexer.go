@@ -69,10 +69,11 @@ type syntaxError string
 
 // lexer cuts a text into tokens.
 type lexer struct {
-	name string // of the chunk
-	s    string
-	i    int
-	line int
+	name  string // of the chunk
+	s     string
+	i     int
+	line  int
+	pacer *pacer
 
 	tok      token
 	start    int     // where tok begins in s
@@ -86,7 +87,7 @@ type lexer struct {
 func (l *lexer) fail(near, format string, args ...any) {
 	text := fmt.Sprintf("%s:%d: %s", l.name, l.line, fmt.Sprintf(format, args...))
 	if near != "" {
-		text += " near '" + near + "'"
+		text += " near '" + shortened(near) + "'"
 	}
 	panic(syntaxError(text))
 }
@@ -116,6 +117,7 @@ func (l *lexer) isAhead(t token) bool {
 
 // next reads the next token.
 func (l *lexer) next() {
+	l.pacer.step()
 	l.lastLine = l.tokLine
 	l.tok = l.scan()
 	l.tokLine = l.line

@@ -55,7 +55,7 @@ func collectGarbage(m *Machine, args []Value) Value {
 func baseError(m *Machine, args []Value) Value {
 	v, level := argument(args, 0), m.intOr(args, 1, 1)
 	if (v.isString() || v.isNumber()) && level > 0 {
-		v = m.newString(m.where(level) + m.stringArgument(args, 0))
+		v = m.join([]Value{m.newString(m.where(level)), v})
 	}
 	m.throw(v)
 	return none
@@ -147,15 +147,13 @@ func loadString(m *Machine, args []Value) Value {
 	return m.compileIn(source, name)
 }
 
-// compiledBytes is what a byte of source costs when it is compiled, roughly.
-const compiledBytes = 64
-
 // compileIn compiles text inside a run. The chunk counts as memory of the run.
 func (m *Machine) compileIn(source, name string) Value {
-	m.work(len(source))
-	m.mem.count((len(source) + 64) * compiledBytes)
+	name = shortened(name)
+	m.workOn(name)
+	m.mem.count(CompiledBytes(len(source)))
 	// The run's memory is used again after it, but the chunk has parts of its source.
-	c, err := m.Compile(chunkName(name), strings.Clone(source))
+	c, err := m.CompileWithPauses(chunkName(name), strings.Clone(source), m.tick)
 	if err != nil {
 		return m.returns(Value{}, m.newString(err.Error()))
 	}
@@ -185,7 +183,6 @@ func chunkName(name string) string {
 
 // pcall returns the text of an error that is a table with err, as Redis does.
 func pcall(m *Machine, args []Value) Value {
-	m.work(10) // what catching an error takes
 	v, ok := m.protect(func() Value { return m.call(argument(args, 0), args[min(1, len(args)):]...) })
 	if !ok {
 		if t := v.table(); t != nil {
@@ -254,12 +251,13 @@ func toNumberFunction(m *Machine, args []Value) Value {
 	base := m.intOr(args, 1, 10)
 	f, ok := 0.0, false
 	if base == 10 {
-		f, ok = toNumber(m.anyArgument(args, 0))
+		f, ok = m.toNumber(m.anyArgument(args, 0))
 	} else {
 		s := m.stringArgument(args, 0)
 		if base < 2 || base > 36 {
 			m.throwArgument(1, "base out of range")
 		}
+		m.work(len(s) / valuesPerStep)
 		f, ok = parseBase(s, base)
 	}
 	if !ok {

@@ -5,7 +5,7 @@ var coroutineFunctions functions
 func init() {
 	coroutineFunctions = functions{
 		"create": func(m *Machine, args []Value) Value {
-			return m.newThread(m.functionArgument(args, 0)).value()
+			return m.newThread(m.bodyArgument(args)).value()
 		},
 		"resume": func(m *Machine, args []Value) Value {
 			vs, ok := m.resume(m.threadArgument(args), args[1:])
@@ -16,6 +16,13 @@ func init() {
 		"running": coroutineRunning,
 		"wrap":    coroutineWrap,
 	}
+}
+
+func (m *Machine) bodyArgument(args []Value) Value {
+	if f := argument(args, 0).function(); f == nil || f.proto == nil {
+		m.throwArgument(0, "Lua function expected")
+	}
+	return args[0]
 }
 
 func (m *Machine) threadArgument(args []Value) *thread {
@@ -34,13 +41,13 @@ func coroutineRunning(m *Machine, _ []Value) Value {
 }
 
 func coroutineWrap(m *Machine, args []Value) Value {
-	t := m.newThread(m.functionArgument(args, 0))
+	t := m.newThread(m.bodyArgument(args))
 	return m.newNative(func(m *Machine, args []Value) Value {
 		vs, ok := m.resume(t, args)
 		if !ok {
 			v := vs[0]
 			if v.isString() {
-				v = m.newString(m.where(1) + v.string())
+				v = m.join([]Value{m.newString(m.where(1)), v})
 			}
 			m.throw(v)
 		}

@@ -26,6 +26,7 @@ func stringFormat(m *Machine, args []Value) Value {
 			out.addByte('%')
 			continue
 		}
+		m.work(2)
 		var d directive
 		d, i = m.parseDirective(format, i)
 		if next >= len(args) {
@@ -42,6 +43,7 @@ func (m *Machine) parseDirective(format string, i int) (directive, int) {
 	d := directive{precision: -1}
 	start := i
 	for ; i < len(format) && strings.IndexByte("-+ #0", format[i]) >= 0; i++ {
+		m.workAt(i)
 		switch format[i] {
 		case '-':
 			d.minus = true
@@ -159,6 +161,8 @@ func (d directive) formatFloat(out *buffer, b []byte, f float64) {
 		precision = 6
 	}
 	negative := math.Signbit(f)
+	_, exponent := math.Frexp(f)
+	out.m.work(max(exponent, -exponent) / 4) // Go may compute all digits
 	b = appendFloat(b, math.Abs(f), d.verb|0x20, precision)
 	if math.IsInf(f, 0) || f != f {
 		d.zero, d.alternate = false, false
@@ -196,12 +200,12 @@ func (d directive) withPoint(text string, precision int) string {
 func (d directive) pad(out *buffer, prefix, text string) {
 	n := max(d.width-len(prefix)-len(text), 0)
 	switch {
+	case n == 0 && prefix == "":
+		out.addString(text)
 	case d.minus:
 		out.addString(prefix + text + strings.Repeat(" ", n))
 	case d.zero:
 		out.addString(prefix + strings.Repeat("0", n) + text)
-	case n == 0 && prefix == "":
-		out.addString(text)
 	default:
 		out.addString(strings.Repeat(" ", n) + prefix + text)
 	}

@@ -19,7 +19,7 @@ func (m *Machine) openMath() {
 		"atan": oneFloat(math.Atan), "atan2": twoFloats(math.Atan2), "ceil": oneFloat(math.Ceil),
 		"cos": oneFloat(math.Cos), "cosh": oneFloat(math.Cosh), "exp": oneFloat(math.Exp),
 		"deg":   oneFloat(func(x float64) float64 { return x / (math.Pi / 180) }),
-		"floor": oneFloat(math.Floor), "fmod": twoFloats(math.Mod), "mod": twoFloats(math.Mod),
+		"floor": oneFloat(math.Floor), "fmod": mathMod, "mod": mathMod,
 		"frexp": func(m *Machine, args []Value) Value {
 			fraction, exponent := math.Frexp(m.floatArgument(args, 0))
 			return m.returns(number(fraction), number(float64(exponent)))
@@ -30,7 +30,7 @@ func (m *Machine) openMath() {
 		"log": oneFloat(math.Log), "log10": oneFloat(math.Log10),
 		"max":  extreme(func(a, b float64) bool { return a > b }),
 		"min":  extreme(func(a, b float64) bool { return a < b }),
-		"modf": mathModf, "pow": twoFloats(math.Pow),
+		"modf": mathModf, "pow": twoFloats(power),
 		"rad":    oneFloat(func(x float64) float64 { return x * (math.Pi / 180) }),
 		"random": mathRandom, "randomseed": mathRandomSeed,
 		"sin": oneFloat(math.Sin), "sinh": oneFloat(math.Sinh), "sqrt": oneFloat(math.Sqrt),
@@ -38,6 +38,14 @@ func (m *Machine) openMath() {
 	})
 	t.setText(constant("pi"), number(math.Pi))
 	t.setText(constant("huge"), number(math.Inf(1)))
+}
+
+func mathMod(m *Machine, args []Value) Value {
+	b, a := m.floatArgument(args, 1), m.floatArgument(args, 0)
+	_, high := math.Frexp(a)
+	_, low := math.Frexp(b)
+	m.work(max(high-low, 0) / 4) // Go subtracts once for each bit between them
+	return number(math.Mod(a, b))
 }
 
 // extreme makes math.max and math.min.
@@ -62,9 +70,10 @@ func mathModf(m *Machine, args []Value) Value {
 	return m.returns(number(whole), number(fraction))
 }
 
-// The generator is the one of POSIX's lrand48, as in Redis. Each run starts with the same seed.
+// The generator is the one of POSIX's lrand48, as in Redis. A run continues the sequence of the one
+// before, because scripts use it to make names unique.
 
-func (m *Machine) startRandom() { m.seed(0) }
+func (m *Machine) startRandom() { m.seed(0x1234ABCD) }
 
 func (m *Machine) seed(n int32) { m.random = uint64(uint32(n))<<16 | 0x330E }
 

@@ -1,7 +1,5 @@
 package lua
 
-import "strings"
-
 var stringFunctions functions
 
 func init() {
@@ -32,7 +30,7 @@ func stringMap(change func(byte) byte) native {
 		s := m.stringArgument(args, 0)
 		b := m.newBuffer(len(s))
 		for i := range len(s) {
-			b.b = append(b.b, change(s[i]))
+			b.addByte(change(s[i]))
 		}
 		return b.text()
 	}
@@ -66,6 +64,7 @@ func stringByte(m *Machine, args []Value) Value {
 	if to-from >= mostResults {
 		m.throwText("string slice too long")
 	}
+	m.work((to - from) / valuesPerStep)
 	m.results = m.results[:0]
 	for i := from; i < to; i++ {
 		m.results = append(m.results, number(float64(s[i])))
@@ -91,9 +90,9 @@ func stringRep(m *Machine, args []Value) Value {
 		m.endWithoutMemory()
 	}
 	b := m.newBuffer(len(s) * n)
-	b.b = b.b[:cap(b.b)]
-	for filled := copy(b.b, s); filled < len(b.b); filled *= 2 {
-		copy(b.b[filled:], b.b[:filled])
+	b.addString(s[:min(len(s), len(b.all))])
+	for len(b.b) < len(b.all) {
+		b.addString(stringOf(b.b[:min(len(b.b), len(b.all)-len(b.b))]))
 	}
 	return b.text()
 }
@@ -102,7 +101,7 @@ func stringReverse(m *Machine, args []Value) Value {
 	s := m.stringArgument(args, 0)
 	b := m.newBuffer(len(s))
 	for i := len(s) - 1; i >= 0; i-- {
-		b.b = append(b.b, s[i])
+		b.addByte(s[i])
 	}
 	return b.text()
 }
@@ -120,9 +119,8 @@ func stringFind(m *Machine, args []Value) Value {
 	s, p := m.stringArgument(args, 0), m.stringArgument(args, 1)
 	at := m.startOf(args, len(s))
 	x := m.newMatcher(s, p)
-	if !argument(args, 3).isFalse() || !strings.ContainsAny(x.p, "^$*+?.([%-") {
-		m.workOn(s)
-		i := strings.Index(s[at:], p)
+	if !argument(args, 3).isFalse() || x.isPlain() {
+		i := m.search(s[at:], p)
 		if i < 0 {
 			return Value{}
 		}
@@ -191,6 +189,7 @@ func stringGsub(m *Machine, args []Value) Value {
 	out := m.newBuffer(len(s))
 	n, at := 0, 0
 	for n < most {
+		m.work(1)
 		x.level = 0
 		end := x.match(at, 0)
 		if end >= 0 {
@@ -240,6 +239,7 @@ func (x *matcher) replace(out *buffer, by Value, start, end int) {
 
 func (x *matcher) expand(out *buffer, by string, start, end int) {
 	for i := 0; i < len(by); i++ {
+		x.m.work(1)
 		c := by[i]
 		if c != '%' {
 			out.addByte(c)

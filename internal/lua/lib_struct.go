@@ -3,7 +3,6 @@ package lua
 import (
 	"encoding/binary"
 	"math"
-	"strings"
 )
 
 var structFunctions functions
@@ -23,6 +22,7 @@ type layout struct {
 // next returns the next option with its size, and whether there is one.
 func (l *layout) next() (option byte, size int, ok bool) {
 	for l.format != "" {
+		l.m.work(1)
 		c := l.format[0]
 		l.format = l.format[1:]
 		switch c {
@@ -70,6 +70,7 @@ func (l *layout) number(otherwise int) int {
 	}
 	n := 0
 	for ; l.format != "" && isDigit(l.format[0]); l.format = l.format[1:] {
+		l.m.work(1)
 		n = n*10 + int(l.format[0]-'0')
 		if n > math.MaxInt32 {
 			l.m.throwText("integral size overflow")
@@ -171,7 +172,9 @@ func structUnpack(m *Machine, args []Value) Value {
 		if !ok {
 			break
 		}
-		m.work(1)
+		if len(values) >= mostResults {
+			m.throwText("stack overflow (too many results)")
+		}
 		if at >= 0 {
 			at += l.padding(option, size, at)
 		}
@@ -186,7 +189,7 @@ func structUnpack(m *Machine, args []Value) Value {
 			m.throwArgument(1, "data string too short")
 		}
 		if option == 's' {
-			if size = strings.IndexByte(s[at:], 0); size < 0 {
+			if size = m.search(s[at:], "\x00"); size < 0 {
 				m.throwText("unfinished string in data")
 			}
 		}

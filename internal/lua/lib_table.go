@@ -94,11 +94,11 @@ func tableMaxn(m *Machine, args []Value) Value {
 	t := m.tableArgument(args, 0)
 	most := float64(t.length())
 	for i := range t.entries {
+		m.workAt(i)
 		if e := &t.entries[i]; e.key.isNumber() && !e.value.isNil() {
 			most = max(most, e.key.number())
 		}
 	}
-	m.work(len(t.entries) / valuesPerStep)
 	return number(most)
 }
 
@@ -110,8 +110,7 @@ func tableRemove(m *Machine, args []Value) Value {
 		return none
 	}
 	v := t.array[at-1]
-	m.work((n - at) / valuesPerStep)
-	copy(t.array[at-1:], t.array[at:])
+	m.copyValues(t.array[at-1:], t.array[at:])
 	t.array[n-1] = Value{}
 	t.shrink()
 	return v

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"runtime/debug"
 )
 
@@ -12,12 +13,14 @@ type Host interface {
 	// Call runs a command and returns its reply in RESP2, or in RESP3 after redis.setresp(3).
 	// The reply is valid until the next call, args until Call returns.
 	Call(args [][]byte, resp3 bool) []byte
-	// Tick is called about every 10,000 steps.
+	// Tick is called about every 1,000 steps.
 	Tick() Verdict
 	// Allows tells whether the client may run a command, and whether the command exists.
 	Allows(args [][]byte) (allowed, known bool)
 	// Log is redis.log, with a level from 0 (debug) to 3 (warning).
 	Log(level int, message string)
+	// AppendDouble writes a number that is not an integer, as an argument of a command. It needs at most 32 bytes.
+	AppendDouble(b []byte, f float64) []byte
 	// Seconds is os.clock.
 	Seconds() float64
 }
@@ -44,10 +47,15 @@ type Limits struct {
 // DefaultLimits are for scripts of clients.
 var DefaultLimits = Limits{MemoryBytes: 256 << 20, Depth: 160_000}
 
-// ErrKilled is the error of a run that the host has killed.
+// ErrKilled is what the *Error of a run wraps if the host has killed it.
 var ErrKilled = errors.New("script killed")
 
-const stepsPerTick = 10_000
+const stepsPerTick = 1000
+
+const (
+	keptDepth = 4000 // the stack of a deeper run is freed after it
+	unitBytes = 256  // of stacks, for one unit of Limits.Depth
+)
 
 // Machine runs scripts, one at a time. It shares nothing with other machines and needs no locks.
 type Machine struct {
@@ -57,6 +65,7 @@ type Machine struct {
 	stack
 	spare   []Value // a segment for frames that do not fit into the current one
 	room    int     // what the current coroutine may use of Limits.Depth
+	deepest int     // the greatest depth that a tick has seen in this coroutine of Go
 	steps   int     // until the next Tick
 	results []Value // of a function that returned many
 	tail    Value   // the function of a tail call
@@ -88,12 +97,21 @@ type job struct {
 
 // New returns a machine. Close ends it.
 func New(host Host, limits Limits) *Machine {
-	m := &Machine{host: host, limits: limits, steps: stepsPerTick, room: limits.Depth}
+	m := &Machine{host: host, limits: limits, steps: math.MaxInt, room: limits.Depth}
 	// The library outlives all runs, so it may not lie in the chunks.
 	m.mem = memory{machine: m, limitBytes: limits.MemoryBytes, isLarge: true}
 	m.names = newNames()
 	m.openLibraries()
 	m.mem.reset()
+	m.steps = stepsPerTick
+	m.startRandom()
+	m.startMain()
+	m.stack = stackOn(make([]Value, segmentValues))
+	return m
+}
+
+// startMain starts the coroutine that runs the scripts.
+func (m *Machine) startMain() {
 	main := &thread{kind: kindThread, status: running}
 	main.next, main.stop = iter.Pull(func(yield func(bool) bool) {
 		main.yield = yield
@@ -102,8 +120,6 @@ func New(host Host, limits Limits) *Machine {
 		}
 	})
 	m.main, m.current = main, main
-	m.stack = stackOn(make([]Value, segmentValues))
-	return m
 }
 
 // Close ends the machine and a run that is suspended.
@@ -124,6 +140,12 @@ func (m *Machine) Run(c *Chunk, keys, argv [][]byte, out Reply) (done bool, err 
 // Resume continues a run that the host has suspended.
 func (m *Machine) Resume() (done bool, err error) {
 	done, _ = m.main.next()
+	if done && m.deepest > keptDepth { // Go would only halve the stack at each collection
+		m.mem.garbageBytes += m.deepest * unitBytes
+		m.deepest = 0
+		m.main.stop()
+		m.startMain()
+	}
 	return done, m.job.err
 }
 
@@ -143,7 +165,7 @@ func (m *Machine) execute() {
 		switch err, _ := reason.(error); {
 		case reason == nil:
 		case err == ErrKilled:
-			m.job.err = ErrKilled
+			m.job.err = m.killed()
 		case err == errNoMemory:
 			m.job.err = m.errorOf(constant(err.Error()).value())
 		default:
@@ -152,7 +174,6 @@ func (m *Machine) execute() {
 		m.stack = here
 		m.endRun()
 	}()
-	m.startRandom()
 	m.resp3, m.json = false, defaultJSON
 	v, ok := m.protect(func() Value {
 		m.setArguments(m.names.keys, m.job.keys)
@@ -160,7 +181,7 @@ func (m *Machine) execute() {
 		return m.first(m.call(m.closure(m.job.chunk.main, nil).value()))
 	})
 	if ok {
-		v, ok = m.protect(func() Value { m.reply(v, 0); return Value{} })
+		v, ok = m.protect(func() Value { m.replyWith(v); return Value{} })
 	}
 	if !ok {
 		m.job.err = m.errorOf(v)

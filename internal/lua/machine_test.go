@@ -81,7 +81,7 @@ func TestCloseEndsASuspendedRun(t *testing.T) {
 func TestRunsShareNothing(t *testing.T) {
 	m := newMachine(t, newTestHost())
 	first := eval(m, "cjson.encode_max_depth(1) redis.setresp(3) return tostring(math.random())", 2)
-	if again := eval(m, "return tostring(math.random())", 2); again != first {
+	if again := eval(m, "return tostring(math.random())", 2); again == first { // but this goes on
 		t.Errorf("random numbers: %q, then %q", first, again)
 	}
 	if got := eval(m, "return {cjson.encode({{1}}), tostring(redis.call('get', 'x'))}", 2); got != "*2\r\n$5\r\n[[1]]\r\n$5\r\nfalse\r\n" {

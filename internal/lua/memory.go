@@ -17,6 +17,11 @@ type memory struct {
 	usedBytes  int  // allocations since the last collection, and what was in use then
 	isLarge    bool // the run needs more than the chunks
 	otherBytes int  // of Go's heap, in use before the run became large
+	checked    bool // otherBytes was compared with a collection during this run
+	stackBytes int  // of all goroutines, when countStacks looked last. 0 before that
+	ticked     bool // since then
+
+	garbageBytes int // see Machine.TakeGarbage
 
 	bytes     slab[byte]
 	texts     slab[text]
@@ -51,11 +56,26 @@ func (s *slab[T]) one(m *memory) *T {
 // take returns n zero values. Nobody else gets the memory behind them.
 func (s *slab[T]) take(m *memory, n int) []T {
 	if n > len(s.free) && !s.open(m, n) {
-		m.count(n * sizeOf[T]())
-		return make([]T, n)
+		return allocate[T](m, n)
 	}
 	v := s.free[:n:n]
 	s.free = s.free[n:]
+	return v
+}
+
+// awaitedBytes is the size from which an allocation may take milliseconds. Go clears the memory, and lets
+// the caller help the collector.
+const awaitedBytes = 2 << 20
+
+// allocate returns n zero values outside of the chunks.
+func allocate[T any](m *memory, n int) []T {
+	size := n * sizeOf[T]()
+	m.count(size)
+	if size < awaitedBytes {
+		return make([]T, n)
+	}
+	var v []T
+	m.machine.await(func() { v = make([]T, n) })
 	return v
 }
 
@@ -67,19 +87,13 @@ func (s *slab[T]) giveBack(taken []T, n int) {
 	}
 }
 
-// open begins the chunk, if that gives room for n values. If not, the run has become large.
+// open begins the chunk, if that gives room for n values.
 func (s *slab[T]) open(m *memory, n int) bool {
 	if s.chunk == nil && !m.isLarge {
 		s.chunk = make([]T, chunkBytes/sizeOf[T]())
 		s.free = s.chunk
 	}
-	if n <= len(s.free) {
-		return true
-	}
-	if !m.isLarge {
-		m.becomeLarge()
-	}
-	return false
+	return n <= len(s.free)
 }
 
 // close ends the use of the chunk for this run.
@@ -108,9 +122,16 @@ func (m *memory) becomeLarge() {
 	m.functions.close()
 }
 
-// liveBytes returns how much of Go's heap was in use at its last collection.
-func liveBytes() int {
-	s := [1]metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+const (
+	heapMetric   = "/gc/heap/live:bytes"
+	stacksMetric = "/memory/classes/heap/stacks:bytes"
+)
+
+// liveBytes returns how much of Go's heap was in use at its last collection, plus the stacks.
+func liveBytes() int { return metric(heapMetric) + metric(stacksMetric) }
+
+func metric(name string) int {
+	s := [1]metrics.Sample{{Name: name}}
 	metrics.Read(s[:])
 	return int(s[0].Value.Uint64())
 }
@@ -125,6 +146,14 @@ func (m *memory) count(size int) {
 	if size > m.limitBytes {
 		m.machine.endWithoutMemory()
 	}
+	if !m.isLarge {
+		m.becomeLarge()
+	}
+	m.machine.work(1 + size/bytesPerStep)
+	if !m.checked && m.usedBytes+size > m.limitBytes/2 {
+		m.checkOthers()
+	}
+	m.garbageBytes += size
 	m.usedBytes += size
 	if m.usedBytes <= m.limitBytes {
 		return
@@ -139,12 +168,40 @@ func (m *memory) count(size int) {
 
 // collect runs Go's garbage collector to learn how much is still in use. What else the process has
 // allocated since the run became large counts too. That is little, because keys and values are not in
-// Go's heap. The collection takes long, so the host is asked soon whether the run may go on.
+// Go's heap.
 func (m *memory) collect() {
 	m.machine.clearFreeStack()
-	m.machine.steps = 0
-	runtime.GC()
+	m.machine.await(runtime.GC)
 	m.usedBytes = max(liveBytes()-m.otherBytes, 0)
+}
+
+// checkOthers corrects otherBytes. It comes from an earlier collection, which may have seen the run before this one
+// at its limit. Then each run could use more than the one before.
+func (m *memory) checkOthers() {
+	m.checked = true
+	if m.otherBytes > m.limitBytes/8 {
+		m.machine.await(runtime.GC)
+		m.otherBytes = min(m.otherBytes, max(liveBytes()-m.usedBytes, m.limitBytes/8))
+	}
+}
+
+// countStacks counts what the stacks of Go have grown. Limits.Depth does not bound them, because a
+// coroutine keeps its large stack after its calls have returned.
+func (m *memory) countStacks() {
+	if !m.ticked || len(m.machine.threads) < 2 {
+		return
+	}
+	before := m.stackBytes
+	m.stackBytes, m.ticked = metric(stacksMetric), false
+	if before > 0 && m.stackBytes > before {
+		m.count(m.stackBytes - before)
+	}
+}
+
+// TakeGarbage returns how many bytes runs have allocated outside of the chunks since the last call.
+func (m *Machine) TakeGarbage() (bytes int) {
+	bytes, m.mem.garbageBytes = m.mem.garbageBytes, 0
+	return bytes
 }
 
 // reset forgets all that a run created.
@@ -158,5 +215,5 @@ func (m *memory) reset() {
 	m.boxes.reset()
 	m.captures.reset()
 	m.functions.reset()
-	m.usedBytes, m.isLarge = 0, false
+	m.usedBytes, m.stackBytes, m.isLarge, m.checked = 0, 0, false, false
 }

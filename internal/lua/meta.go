@@ -47,6 +47,7 @@ func (m *Machine) metamethod(v Value, event *text) Value {
 // index is the expression o[key].
 func (m *Machine) index(o, key Value) Value {
 	for i := range mostIndirect {
+		m.steps--
 		t := o.table()
 		if t != nil {
 			if v := t.get(key); !v.isNil() || t.meta == nil {
@@ -71,6 +72,7 @@ func (m *Machine) index(o, key Value) Value {
 // setIndex is the statement o[key] = v.
 func (m *Machine) setIndex(o, key, v Value) {
 	for i := range mostIndirect {
+		m.steps--
 		t := o.table()
 		if t != nil && (t.meta == nil || !t.get(key).isNil()) {
 			m.rawSet(t, key, v)

@@ -9,7 +9,7 @@ import (
 
 type oneLiner struct{ script, reply string }
 
-// oneLiners returns the scripts of a file in testdata with the replies of Redis 7.0.15. A line with a
+// oneLiners returns the scripts of a file in testdata with the replies of Redis 7.2. A line with a
 // script is followed by a line with a tab and the reply, in the escapes of Go.
 func oneLiners(t testing.TB, file string) []oneLiner {
 	text, err := os.ReadFile("testdata/" + file)

@@ -1,5 +1,7 @@
 package lua
 
+import "strings"
+
 // Limits of Lua 5.1 for one function.
 const (
 	mostNested   = 200
@@ -16,9 +18,9 @@ type parser struct {
 }
 
 // parse returns the tree of a chunk, or panics with a syntaxError.
-func parse(name, source string) *function {
-	p := &parser{lexer: lexer{name: name, s: source, line: 1}, texts: map[string]*text{}}
-	if source != "" && source[0] == '#' { // a first line such as #!lua is for the system
+func parse(name, source string, pace *pacer) *function {
+	p := &parser{lexer: lexer{name: name, s: source, line: 1, pacer: pace}, texts: map[string]*text{}}
+	if strings.HasPrefix(source, "#!") { // a first line such as #!lua is for the system
 		for p.i < len(source) && source[p.i] != '\n' {
 			p.i++
 		}

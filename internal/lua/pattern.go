@@ -21,8 +21,22 @@ type matcher struct {
 
 // newMatcher returns a matcher. As in Lua 5.1, a pattern ends at a zero byte.
 func (m *Machine) newMatcher(s, p string) matcher {
-	p, _, _ = strings.Cut(p, "\x00")
+	if end := m.search(p, "\x00"); end >= 0 {
+		p = p[:end]
+	}
 	return matcher{m: m, s: s, p: p}
+}
+
+// isPlain returns true if the pattern has no special characters.
+func (x *matcher) isPlain() bool {
+	for i := range len(x.p) {
+		x.m.workAt(i)
+		switch x.p[i] {
+		case '^', '$', '*', '+', '?', '.', '(', '[', '%', '-':
+			return false
+		}
+	}
+	return true
 }
 
 // match matches the pattern from p.p[p] on against the string from s on. It returns where the match
@@ -115,9 +129,9 @@ func (x *matcher) items(s, p int) int {
 func (x *matcher) longest(s, p, end, least int) int {
 	n := 0
 	for s+n < len(x.s) && x.single(x.s[s+n], p, end) {
+		x.m.work(1)
 		n++
 	}
-	x.m.work(n)
 	for ; n >= least; n-- {
 		if e := x.match(s+n, end+1); e >= 0 {
 			return e
@@ -178,16 +192,15 @@ func (x *matcher) balance(s, p int) int {
 	}
 	open := 1
 	for i := s + 1; i < len(x.s); i++ {
+		x.m.workAt(i)
 		if x.s[i] == x.p[p+1] {
 			if open--; open == 0 {
-				x.m.work(i - s)
 				return i + 1
 			}
 		} else if x.s[i] == x.p[p] {
 			open++
 		}
 	}
-	x.m.work(len(x.s) - s)
 	return -1
 }
 
@@ -220,8 +233,9 @@ func (x *matcher) back(s int, digit byte) int {
 	if c.length == capturePosition {
 		return -1
 	}
-	if text := x.s[c.start : c.start+c.length]; strings.HasPrefix(x.s[s:], text) {
-		x.m.workOn(text)
+	text := x.s[c.start : c.start+c.length]
+	x.m.workOn(text)
+	if strings.HasPrefix(x.s[s:], text) {
 		return s + len(text)
 	}
 	return -1
@@ -229,7 +243,7 @@ func (x *matcher) back(s int, digit byte) int {
 
 // classEnd returns where the character class at p ends.
 func (x *matcher) classEnd(p int) int {
-	start, c := p, x.p[p]
+	c := x.p[p]
 	p++
 	switch c {
 	case '%':
@@ -242,6 +256,7 @@ func (x *matcher) classEnd(p int) int {
 			p++
 		}
 		for first := true; first || p < len(x.p) && x.p[p] != ']'; first = false {
+			x.m.work(1)
 			if p >= len(x.p) {
 				break
 			}
@@ -253,7 +268,6 @@ func (x *matcher) classEnd(p int) int {
 		if p >= len(x.p) {
 			x.m.throwText("malformed pattern (missing ']')")
 		}
-		x.m.work((p - start) / valuesPerStep)
 		return p + 1
 	}
 	return p
@@ -274,7 +288,6 @@ func (x *matcher) single(c byte, p, end int) bool {
 
 // inSet reports whether c is in the set [...] from p to its closing bracket at end.
 func (x *matcher) inSet(c byte, p, end int) bool {
-	x.m.work((end - p) / valuesPerStep)
 	in := true
 	p++
 	if x.p[p] == '^' {
@@ -282,6 +295,7 @@ func (x *matcher) inSet(c byte, p, end int) bool {
 		p++
 	}
 	for ; p < end; p++ {
+		x.m.work(1)
 		switch {
 		case x.p[p] == '%':
 			p++

@@ -3,6 +3,7 @@ package lua
 import (
 	"crypto/sha1"
 	"encoding/hex"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -34,7 +35,7 @@ func (m *Machine) openRedis() {
 
 // errorText makes the text of an error reply, which begins with a code word.
 func errorText(s string) string {
-	s = strings.TrimPrefix(s, "-")
+	s = strings.TrimPrefix(shortened(s), "-")
 	if !strings.Contains(s, " ") {
 		return "ERR " + s
 	}
@@ -66,7 +67,7 @@ func (m *Machine) fail(text string, throw bool) Value {
 }
 
 // callSteps is how many steps the shortest command counts.
-const callSteps = 50
+const callSteps = 10
 
 // TickSoon makes the machine call Host.Tick soon, because a command took long.
 func (m *Machine) TickSoon() { m.steps = 0 }
@@ -77,9 +78,9 @@ func (m *Machine) command(args []Value, throw bool) Value {
 	if wrong != "" {
 		return m.fail(wrong, throw)
 	}
-	m.work(callSteps + len(args))
 	reply := m.host.Call(list, m.resp3)
 	clear(list)
+	m.work(len(reply) / valuesPerStep)
 	if reply[0] == '-' {
 		return m.fail(string(reply[1:len(reply)-2]), throw)
 	}
@@ -92,17 +93,22 @@ func (m *Machine) commandArguments(args []Value) (list [][]byte, wrong string) {
 	if len(args) == 0 {
 		return nil, "ERR Please specify at least one argument for this redis lib call"
 	}
-	list = m.arguments[:0]
+	list, size := m.arguments[:0], 0
 	for _, v := range args {
 		switch {
 		case v.isString():
 			list = append(list, bytesOf(v.string()))
+			size += len(v.string())
 		case v.isNumber():
 			list = append(list, m.numberArgument(v.number()))
 		default:
 			return nil, "ERR Lua redis lib command arguments must be strings or integers"
 		}
 	}
+	if size > m.limits.MemoryBytes { // one string may be there thousands of times
+		m.endWithoutMemory()
+	}
+	m.work(callSteps + len(args) + size/bytesPerStep)
 	m.arguments = list
 	return list, ""
 }
@@ -110,11 +116,14 @@ func (m *Machine) commandArguments(args []Value) (list [][]byte, wrong string) {
 // numberArgument returns the text of a number for a command: whole numbers as integers, and others
 // as the shortest text that reads back as the same number.
 func (m *Machine) numberArgument(f float64) []byte {
-	b := m.mem.bytes.take(&m.mem, maxNumberBytes)[:0]
-	if i := int64(f); float64(i) == f && i > -1e17 && i < 1e17 && f != 0 {
+	b := m.mem.bytes.take(&m.mem, 32)[:0]
+	if i := int64(f); float64(i) == f && i >= -1<<62 && i <= 1<<62 {
 		return strconv.AppendInt(b, i, 10)
 	}
-	return appendFloat(b, f, 'g', -1)
+	if f != f {
+		return appendNumber(b, f) // with its sign
+	}
+	return m.host.AppendDouble(b, f)
 }
 
 func sha1Hex(m *Machine, args []Value) Value {
@@ -125,27 +134,38 @@ func sha1Hex(m *Machine, args []Value) Value {
 	if args[0].isString() || args[0].isNumber() {
 		s = m.stringArgument(args, 0)
 	}
-	m.workOn(s)
-	sum := sha1.Sum(bytesOf(s))
-	return m.newString(hex.EncodeToString(sum[:]))
+	h := sha1.New()
+	for piece := range slices.Chunk(bytesOf(s), pieceBytes) {
+		m.work(1 + len(piece)/bytesPerStep)
+		h.Write(piece)
+	}
+	return m.newString(hex.EncodeToString(h.Sum(nil)))
 }
 
+// mostLogBytes is the longest message of redis.log.
+const mostLogBytes = 4 << 10
+
 func redisLog(m *Machine, args []Value) Value {
-	switch level := argument(args, 0); {
+	f, isNumber := m.toNumber(argument(args, 0))
+	level := toInt(f)
+	switch {
 	case len(args) < 2:
 		m.fail("ERR redis.log() requires two arguments or more.", true)
-	case !level.isNumber():
+	case !isNumber:
 		m.fail("ERR First argument must be a number (log level).", true)
-	case level.number() < 0 || level.number() > 3:
+	case level < 0 || level > 3:
 		m.fail("ERR Invalid debug level.", true)
 	}
 	var words []string
-	for i := 1; i < len(args); i++ {
+	for i, room := 1, mostLogBytes; i < len(args) && room > 0; i++ {
 		if args[i].isString() || args[i].isNumber() {
-			words = append(words, m.stringArgument(args, i))
+			word := m.stringArgument(args, i)
+			words = append(words, word[:min(len(word), room)])
+			room -= len(word) + 1
 		}
 	}
-	m.host.Log(int(args[0].number()), strings.Join(words, " "))
+	m.host.Log(level, oneLine(strings.Join(words, " "))) // a second line could look like one of the server
+	m.tick()
 	return none
 }
 
@@ -153,7 +173,8 @@ func setResp(m *Machine, args []Value) Value {
 	if len(args) != 1 {
 		m.fail("ERR redis.setresp() requires one argument.", true)
 	}
-	version := m.intArgument(args, 0)
+	f, _ := m.toNumber(args[0])
+	version := toInt(f)
 	if version != 2 && version != 3 {
 		m.fail("ERR RESP version must be 2 or 3.", true)
 	}

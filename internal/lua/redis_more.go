@@ -19,7 +19,7 @@ const replAll = 3
 
 func setRepl(m *Machine, args []Value) Value {
 	if len(args) != 1 {
-		m.fail("ERR redis.set_repl() requires two arguments.", true)
+		m.fail("ERR redis.set_repl() requires one argument.", true)
 	}
 	if args[0].isNumber() && toInt(args[0].number())&^replAll != 0 {
 		m.fail("ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.", true)

@@ -8,6 +8,9 @@ import (
 
 // Reply receives what a script returns.
 type Reply interface {
+	// MoveTo continues the output in buf, which has room for the Len bytes that were written.
+	Len() int
+	MoveTo(buf []byte)
 	Null()
 	Simple(s string)
 	Error(s string)
@@ -25,12 +28,57 @@ type Reply interface {
 // mostReplyDepth is how deep tables in a reply may nest.
 const mostReplyDepth = 1000
 
+// replyWith writes the result of a run. A table or string may be in it many times, so a small value can
+// have a reply of any size. That is measured first, and counts as memory of the run.
+func (m *Machine) replyWith(v Value) {
+	if size := m.replyBytes(v, 0, 0); size > chunkBytes && size > m.job.out.Len() {
+		m.job.out.MoveTo(allocate[byte](&m.mem, m.job.out.Len()+size))
+	}
+	m.reply(v, 0)
+}
+
+// framingBytes is the most that an element of a reply needs besides its text.
+const framingBytes = 32
+
+// replyBytes adds the size of v's reply to size.
+func (m *Machine) replyBytes(v Value, depth, size int) int {
+	m.work(1)
+	size += framingBytes
+	t := v.table()
+	switch {
+	case size > m.limits.MemoryBytes:
+		m.endWithoutMemory()
+	case v.isString():
+		return size + len(v.string())
+	case t == nil || depth > mostReplyDepth:
+		return size
+	}
+	switch mark, inner := m.markOf(t); mark {
+	case nil:
+		for i := 0; i < len(t.array) && !t.array[i].isNil(); i++ {
+			size = m.replyBytes(t.array[i], depth+1, size)
+		}
+	case m.names.mapping, m.names.set:
+		for key, value, place := inner.table().step(0); place > 0; key, value, place = inner.table().step(place) {
+			if size = m.replyBytes(key, depth+1, size); mark == m.names.mapping {
+				size = m.replyBytes(value, depth+1, size)
+			}
+		}
+	case m.names.verbatim:
+		size = m.replyBytes(inner.table().getText(m.names.string), depth, size)
+	default:
+		size = m.replyBytes(inner, depth, size)
+	}
+	return size
+}
+
 // reply writes v as Redis does. An error may leave an incomplete reply.
 func (m *Machine) reply(v Value, depth int) {
 	out := m.job.out
 	m.work(1)
 	switch v.kind() {
 	case kindString:
+		m.workOn(v.string())
 		out.Bulk(bytesOf(v.string()))
 	case kindNumber:
 		out.Int(int64(toInt(v.number())))
@@ -48,58 +96,78 @@ func (m *Machine) reply(v Value, depth int) {
 			out.Error("ERR reached lua stack limit")
 			return
 		}
-		if !m.replyMarked(v.table(), depth) {
-			m.replyArray(v.table(), depth)
-		}
+		m.replyWithTable(v.table(), depth)
 	default:
 		out.Null()
 	}
 }
 
-// replyMarked writes a table that stands for another type, because of one of its fields.
-func (m *Machine) replyMarked(t *Table, depth int) bool {
+// markOf returns the field that makes a table stand for another type, with its value. It is nil for an array.
+func (m *Machine) markOf(t *Table) (*text, Value) {
 	if len(t.entries) == 0 {
-		return false
+		return nil, Value{}
 	}
-	out := m.job.out
-	if v := t.getText(m.names.err); v.isString() {
-		out.Error(strings.TrimPrefix(v.string(), "-"))
-	} else if v := t.getText(m.names.ok); v.isString() {
-		out.Simple(oneLine(v.string()))
-	} else if v := t.getText(m.names.double); v.isNumber() {
-		out.Double(v.number())
-	} else if inner := t.getText(m.names.mapping).table(); inner != nil {
-		out.Map(inner.count())
-		m.replyEntries(inner, depth, true)
-	} else if inner := t.getText(m.names.set).table(); inner != nil {
-		out.Set(inner.count())
-		m.replyEntries(inner, depth, false)
-	} else if v := t.getText(m.names.bigNumber); v.isString() {
-		out.BigNumber(oneLine(v.string()))
-	} else if inner := t.getText(m.names.verbatim).table(); inner != nil {
-		format, text := inner.getText(m.names.format), inner.getText(m.names.string)
-		if !format.isString() || !text.isString() {
-			return false
+	n := &m.names
+	kinds := [...]kind{kindString, kindString, kindNumber, kindString, kindTable, kindTable, kindTable}
+	for i, mark := range [...]*text{n.err, n.ok, n.double, n.bigNumber, n.verbatim, n.mapping, n.set} {
+		v := t.getText(mark)
+		if v.kind() != kinds[i] {
+			continue
 		}
-		out.Verbatim(format.string(), text.string())
-	} else {
-		return false
+		if mark != n.verbatim || v.table().getText(n.format).isString() && v.table().getText(n.string).isString() {
+			return mark, v
+		}
 	}
-	return true
+	return nil, Value{}
+}
+
+func (m *Machine) replyWithTable(t *Table, depth int) {
+	out := m.job.out
+	switch mark, v := m.markOf(t); mark {
+	case nil:
+		m.replyArray(t, depth)
+	case m.names.err:
+		out.Error(m.replyLine(v))
+	case m.names.ok:
+		out.Simple(oneLine(m.replyLine(v)))
+	case m.names.double:
+		out.Double(v.number())
+	case m.names.bigNumber:
+		m.workOn(v.string())
+		out.BigNumber(oneLine(v.string()))
+	case m.names.verbatim:
+		text := v.table().getText(m.names.string).string()
+		m.workOn(text)
+		out.Verbatim(v.table().getText(m.names.format).string(), text)
+	case m.names.mapping:
+		out.Map(v.table().count())
+		m.replyEntries(v.table(), depth, true)
+	default:
+		out.Set(v.table().count())
+		m.replyEntries(v.table(), depth, false)
+	}
+}
+
+// replyLine returns the text of an error or status. It ends at a zero byte, as in Redis.
+func (m *Machine) replyLine(v Value) string {
+	m.workOn(v.string())
+	line, _, _ := strings.Cut(v.string(), "\x00")
+	return line
 }
 
 var oneLine = strings.NewReplacer("\r", " ", "\n", " ").Replace
 
 // count returns the number of keys.
 func (t *Table) count() int {
-	t.machine.work((len(t.array) + len(t.entries)) / valuesPerStep)
 	n := 0
-	for _, v := range t.array {
+	for i, v := range t.array {
+		t.machine.workAt(i)
 		if !v.isNil() {
 			n++
 		}
 	}
 	for i := range t.entries {
+		t.machine.workAt(i)
 		if !t.entries[i].value.isNil() {
 			n++
 		}
@@ -216,6 +284,7 @@ func (r *replyReader) array(n int) Value {
 	t := r.m.newTable(n, 0)
 	t.array = t.array[:n]
 	for i := range t.array {
+		r.m.work(1)
 		t.array[i] = r.value()
 	}
 	t.shrink()
@@ -226,6 +295,7 @@ func (r *replyReader) array(n int) Value {
 func (r *replyReader) keyed(kind byte, n int) Value {
 	t := r.m.newTable(0, n)
 	for range n {
+		r.m.work(1)
 		key, value := r.value(), boolean(true)
 		if kind == '%' {
 			value = r.value()

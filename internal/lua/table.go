@@ -1,6 +1,9 @@
 package lua
 
-import "math"
+import (
+	"hash/maphash"
+	"math"
+)
 
 // Table is a table of Lua. Its order is the order of insertion, so that scripts are
 // deterministic.
@@ -44,8 +47,7 @@ func hashOf(key Value) uint32 {
 	if key.isString() {
 		return key.text().hashed()
 	}
-	h := (key.n ^ uint64(key.address())) * 0x9E3779B97F4A7C15
-	return uint32(h>>32) | 1
+	return uint32(maphash.Comparable(hashSeed, key.n^uint64(key.address())))
 }
 
 // getText returns the value of a string key.
@@ -177,6 +179,7 @@ func (t *Table) setPosition(i int, v Value) bool {
 // joinEntries moves the entries that now follow the array to its end.
 func (t *Table) joinEntries() {
 	for t.numbers > 0 {
+		t.machine.work(1)
 		v := t.move(len(t.array) + 1)
 		if v.isNil() {
 			break
@@ -197,7 +200,8 @@ func (t *Table) append(v Value) {
 	if len(t.array) == cap(t.array) {
 		mem := &t.machine.mem
 		larger := mem.values.take(mem, max(4, 2*len(t.array)))
-		t.array = larger[:copy(larger, t.array)]
+		t.machine.copyValues(larger, t.array)
+		t.array = larger[:len(t.array)]
 	}
 	t.array = append(t.array, v)
 }
@@ -218,6 +222,7 @@ func (t *Table) insert(key, v Value, hash uint32) {
 	if len(t.entries) == cap(t.entries) {
 		live := 0
 		for i := range t.entries {
+			t.machine.workAt(i)
 			if !t.entries[i].value.isNil() {
 				live++
 			}
@@ -245,24 +250,24 @@ func (t *Table) resize(n int) {
 	for size < n {
 		size *= 2
 	}
-	t.machine.work(len(t.entries))
-	old := t.entries
 	mem := &t.machine.mem
 	entries := mem.entries.take(mem, size)[:0]
 	var buckets []int32
 	if size > scannedEntries {
 		buckets = mem.buckets.take(mem, size)
 	}
-	t.entries, t.buckets, t.numbers = entries, buckets, 0
-	for _, e := range old {
+	larger := Table{entries: entries, buckets: buckets} // t stays complete, because a tick may end the run
+	for _, e := range t.entries {
+		t.machine.work(1)
 		if !e.value.isNil() {
 			e.older = 0
 			if position(e.key) >= 0 {
-				t.numbers++
+				larger.numbers++
 			}
-			t.link(e)
+			larger.link(e)
 		}
 	}
+	t.entries, t.buckets, t.numbers = larger.entries, larger.buckets, larger.numbers
 }
 
 // length is the operator #. The key after the array is never among the entries.

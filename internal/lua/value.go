@@ -99,7 +99,7 @@ var hashSeed = maphash.MakeSeed()
 // collide.
 func (t *text) hashed() uint32 {
 	if t.hash == 0 {
-		t.hash = uint32(maphash.String(hashSeed, t.s)) | 1
+		t.hash = uint32(maphash.String(hashSeed, t.s)) | 1<<31
 	}
 	return t.hash
 }

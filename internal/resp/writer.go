@@ -152,10 +152,17 @@ func (w *Writer) Add(from *Writer) {
 		w.Pieces = append(w.Pieces, p)
 	}
 	w.LentBytes += from.LentBytes
-	w.Buf = append(w.Buf, from.Buf...)
+	if len(w.Buf) == 0 && len(from.Buf) > cap(w.Buf) {
+		w.Buf, from.Buf = from.Buf, w.Buf // saves the copy of a large reply
+	} else {
+		w.Buf = append(w.Buf, from.Buf...)
+	}
 	clear(from.Pieces)
 	from.Buf, from.Pieces, from.LentBytes = from.Buf[:0], from.Pieces[:0], 0
 }
+
+// MoveTo continues the output in buf, so that a large reply is not copied again and again while it grows.
+func (w *Writer) MoveTo(buf []byte) { w.Buf = append(buf[:0], w.Buf...) }
 
 // Raw appends b, which must be an encoded reply.
 func (w *Writer) Raw(b []byte) { w.Buf = append(w.Buf, b...) }

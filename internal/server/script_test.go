@@ -123,7 +123,7 @@ func TestScriptWithoutMemory(t *testing.T) {
 	require.Contains(t, s.do("EVAL", "return redis.call('SET', 'a', 1)", "0"), "-OOM command not allowed")
 	require.Equal(t, ":0\r\n", s.do("EVAL", "return redis.call('DEL', 'a')", "0"))
 	require.Equal(t, "+OK\r\n", s.do("EVAL", "redis.call('DEL', 'a') return redis.call('SET', 'a', 1)", "0"))
-	require.Contains(t, s.do("EVAL", "#!lua\nreturn 1", "0"), "-OOM allow-oom flag is not set")
+	require.Contains(t, s.do("EVAL", "#!lua\nreturn 1", "0"), "-OOM command not allowed")
 	require.Equal(t, "+OK\r\n", s.do("EVAL", "#!lua flags=allow-oom\nreturn redis.call('SET', 'a', 1)", "0"))
 }
 

@@ -5,7 +5,6 @@ import (
 	"runtime"
 
 	"github.com/hapaxkv/hapax/internal/command"
-	"github.com/hapaxkv/hapax/internal/resp"
 )
 
 // aside runs the scripts of an event loop, and each EXEC that contains one, in a coroutine with an
@@ -52,10 +51,10 @@ func (ex *Executor) runAside(s *Session, r *request) bool {
 		ex.aside = ex.newAside()
 	}
 	a := ex.aside
-	if a.suspended {
+	if ex.common.Engine.Store.Barred() || a.suspended {
 		return false
 	}
-	if !a.begun {
+	if !a.begun || a.ex.tun != ex.tun { // CONFIG SET may have run in this round
 		a.ex.Begin()
 		a.begun = true
 	}
@@ -63,22 +62,57 @@ func (ex *Executor) runAside(s *Session, r *request) bool {
 	in := a.ex
 	in.cur, in.ctx.Sess, a.s = s, &s.state, s
 	in.ctx.Refused = ex.ctx.Refused
+	// With a reading of its own, time could run backwards within a pipeline (I10).
+	in.nowMilli, in.ctx.NowMilli, in.role = ex.nowMilli, ex.ctx.NowMilli, ex.role
+	in.tally.nowNano = ex.tally.nowNano
 	in.out.Buf, in.out.Proto = in.out.Buf[:0], s.state.Proto
 	a.slice()
 	ex.tally.nowNano = in.tally.nowNano
 	switch {
 	case a.suspended:
-		s.beginBlock(&command.Block{
-			Firm: true, Ready: func() bool { return !a.suspended },
-			Done: func(out *resp.Writer, _ command.Wake) error { out.Add(&in.out); return nil },
-		})
+		s.blockForScript(0, nil) // until finishAside
 	case !a.ran:
 		return false
 	default:
-		ex.observed = max(ex.observed, in.observed)
-		ex.out.Add(&in.out)
+		ex.takeReply(in)
 	}
 	return true
+}
+
+// takeReply moves the reply of the scripts' executor to ex.
+func (ex *Executor) takeReply(in *Executor) {
+	ex.observed = max(ex.observed, in.observed)
+	ex.out.Add(&in.out)
+	ex.out.Proto = in.out.Proto // EXEC may contain HELLO
+	in.out.GiveBack()
+}
+
+// finishAside does for a request that was suspended what dispatch does after others.
+func (ex *Executor) finishAside(a *aside) {
+	s := a.s
+	ex.enter(s)
+	defer ex.leave(s)
+	mark, before := len(ex.out.Buf), ex.out.Len()
+	ex.takeReply(a.ex)
+	if s.stop != stopBlocked { // the client has gone
+		ex.out.Truncate(mark)
+		ex.out.GiveBack()
+		s.stopListening() // EXEC may have subscribed since
+		return
+	}
+	ex.endReply(s, mark)
+	s.lastReply = ex.out.Len() - before
+	if s.state.Cache != nil {
+		s.state.EndCaching(a.request.cmd)
+	}
+	ex.ReadClock()
+	ex.readRole()
+	untilMilli := ex.nowMilli
+	if ex.common.Engine.Store.TakeTurnedAway() {
+		untilMilli += restMilli
+	}
+	s.dropBlock()
+	s.blockForScript(untilMilli, nil)
 }
 
 // take copies r, because the buffer that it was read into is used again before the script ends.
@@ -114,15 +148,26 @@ func (ex *Executor) ResumeScript() (ended bool) {
 		return false
 	}
 	ex.aside.slice()
-	ex.observed = max(ex.observed, ex.aside.ex.observed)
+	if !ex.aside.suspended {
+		ex.finishAside(ex.aside)
+	}
 	return !ex.aside.suspended
 }
 
 // endAside ends the round of the scripts' executor.
 func (ex *Executor) endAside() {
 	if a := ex.aside; a != nil && a.begun && !a.suspended {
+		a.dropLarge()
 		a.ex.End()
 		a.begun = false
+	}
+}
+
+// dropLarge frees the memory of a large request or reply.
+func (a *aside) dropLarge() {
+	if bytes := cap(a.bytes) + cap(a.ex.out.Buf); bytes > keptScratchBytes || cap(a.request.args) > keptKeys {
+		a.ex.Buffers.droppedBytes += int64(bytes)
+		a.bytes, a.request, a.ex.out.Buf, a.ex.ctx.Args = nil, request{}, nil, nil
 	}
 }
 
@@ -143,4 +188,6 @@ func (ex *Executor) suspend() {
 		runtime.Goexit()
 	}
 	ex.tx.Resume()
+	ex.slicing.sinceNano = ex.common.Engine.Clock.MonoNano()
+	ex.slicing.slowCalls, ex.slicing.suspended = true, true
 }

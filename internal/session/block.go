@@ -53,8 +53,11 @@ func (ex *Executor) EndBlock(s *Session, why command.Wake) {
 	done := s.block.Done
 	s.dropBlock()
 	s.stop = running
+	if s.state.CloseAfter { // after an EXEC that was suspended
+		s.end()
+	}
 	if done == nil {
-		return // the command waited for the end of CLIENT PAUSE, and is dispatched next
+		return // the command waited for the end of CLIENT PAUSE or of a script, and is dispatched next
 	}
 	again := s.keyWait != nil && (why == command.WakeReady || why == command.WakeTimeout)
 	later := ex.cur != s
@@ -133,7 +136,7 @@ func (s *Session) dropBlock() {
 	if s.block.DeadlineMilli > 0 {
 		s.common.clients.timed.Add(-1)
 	}
-	s.block = command.Block{}
+	s.block, s.forScript = command.Block{}, false
 	s.blocked.Store(notBlocked)
 	s.common.clients.waiting.Add(-1)
 }

@@ -109,7 +109,7 @@ func (ex *Executor) dispatch(s *Session, r *request) verdict {
 	if s.stop != stopBlocked {
 		ex.endReply(s, mark)
 	}
-	if s.state.Cache != nil {
+	if s.state.Cache != nil && !s.forScript {
 		s.state.EndCaching(cmd)
 	}
 	s.lastReply = ex.out.Len() - before
@@ -177,6 +177,9 @@ func (ex *Executor) run(s *Session, r *request) bool {
 	if len(ex.published) > 0 {
 		ex.publish(s)
 	}
+	if ex.slicing.sinceNano != 0 {
+		ex.endSlices()
+	}
 	return true
 }
 
@@ -228,6 +231,9 @@ func (ex *Executor) call(s *Session, r *request) {
 	}
 	if started != untimed {
 		ex.noteDuration(s, r, ex.tally.finish(started, row, ex.common.Engine.Clock))
+	}
+	if ex.slicing.firstNano != 0 && !c.Copies {
+		ex.noteTicks(s, r, started != untimed)
 	}
 }
 
@@ -282,6 +288,9 @@ func errorText(err error) string {
 // errorCode returns the first word of an error reply, for INFO errorstats.
 func errorCode(err error) string {
 	code, _, _ := strings.Cut(errorText(err), " ")
+	if len(code) > mostCodeBytes || strings.ContainsAny(code, "\r\n:#") { // a script has made it up
+		return "ERR"
+	}
 	return code
 }
 

@@ -27,10 +27,12 @@ type Executor struct {
 	queued          []request    // the commands of EXEC, whose shards are locked
 	inside          bool         // several commands run in one transaction, of EXEC or a script
 	published       []published  // by these commands
+	publishedBytes  int64        // memory of these messages
 	observed        journal.LSN  // the greatest LSN that this round's commands read or wrote
 
-	aside *aside          // runs the scripts; nil before the first one, and where no coroutine is needed
-	yield func(bool) bool // of the coroutine, if this is the executor for scripts
+	aside   *aside          // runs the scripts; nil before the first one, and where no coroutine is needed
+	yield   func(bool) bool // of the coroutine, if this is the executor for scripts
+	slicing slicing
 
 	tx  *shard.Tx // nil until the store is loaded
 	ctx command.Ctx

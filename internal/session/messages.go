@@ -125,6 +125,9 @@ type published struct {
 	channel, payload []byte
 }
 
+// publishedOverheadBytes is about what a published takes besides its text, in a list that grows.
+const publishedOverheadBytes = 256
+
 func (m messages) Subscribe(kind pubsub.Kind, name string) {
 	m.Hub.Subscribe(m.ex.cur, &m.ex.cur.state.Subscriptions, kind, name)
 	if !m.ex.cur.mayHear(kind, name) { // the rights changed after the request was checked
@@ -147,6 +150,11 @@ func (m messages) UnsubscribeAll() {
 }
 
 func (m messages) Publish(kind pubsub.Kind, channel, payload []byte) (receivers int) {
+	if m.ex.ctx.Copies { // the memory of a script is used again before its messages are sent
+		own := slices.Concat(channel, payload)
+		channel, payload = own[:len(channel)], own[len(channel):]
+		m.ex.publishedBytes += int64(len(own) + publishedOverheadBytes)
+	}
 	if m.ex.inside {
 		m.ex.published = append(m.ex.published, published{kind, channel, payload})
 		return m.Receivers(kind, channel)
@@ -160,7 +168,11 @@ func (ex *Executor) publish(s *Session) {
 		ex.common.publish(p.kind, p.channel, p.payload, s.need)
 	}
 	clear(ex.published)
-	ex.published = ex.published[:0]
+	if cap(ex.published) > keptKeys {
+		ex.common.trim.droppedBytes.Add(ex.publishedBytes)
+		ex.published = nil
+	}
+	ex.published, ex.publishedBytes = ex.published[:0], 0
 }
 
 // publish sends a message to the subscribers of all nodes. It returns how many of this one get it.

@@ -21,7 +21,7 @@ type scriptRun struct {
 	refused    error // why writes are refused, as it was when the script began
 	atFollower bool  // killed because it took too long for a node that does not lead
 	calling    bool  // a command runs
-	sliceNano  int64 // when the present slice began, 0 before its first tick
+	storeBytes int64 // memory of the store before its first write that needs some, 0 without maxmemory
 
 	reply []byte      // buffer for the replies to its calls
 	keys  []shard.Key // of the present call
@@ -48,19 +48,31 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	done, err := c.machine.Run(sc.chunk, keys, argv, &ex.out)
 	for !done {
 		ex.suspend()
-		run.sliceNano = 0
 		done, err = c.machine.Resume()
 	}
 	c.stage.Store(noScript)
 	ex.endInside(&outer)
-	if cap(run.reply) > keptScratchBytes {
-		run.reply = nil
+	run.dropLarge()
+	if err == nil && ex.inside && int64(mark) > ex.ctx.MaxBulk() && len(ex.out.Buf)-mark > shortReplyBytes {
+		err = command.ErrReplyTooLong // see Exec
 	}
 	if err != nil {
 		ex.out.Truncate(mark)
 		return ex.scriptError(sc, err)
 	}
 	return nil
+}
+
+// shortReplyBytes is the reply that a script may have in an EXEC whose reply is too long already.
+const shortReplyBytes = 256
+
+// dropLarge lets the system have the memory of a large run again.
+func (run *scriptRun) dropLarge() {
+	c := run.ex.common
+	if bytes := c.scripts.machine.TakeGarbage() + cap(run.reply); bytes > keptScratchBytes {
+		c.trim.droppedBytes.Add(int64(bytes))
+		run.reply, run.keys = nil, nil
+	}
 }
 
 // outerCall is what belongs to the command that runs a script, and is changed by the script's calls.
@@ -108,7 +120,7 @@ func (ex *Executor) mayRun(sc *script, onlyReads bool) error {
 	case onlyReads:
 		return command.Error("ERR Can not execute a script with write flag using *_ro command.")
 	case refused == command.ErrOOM && sc.flags&allowOOM == 0:
-		return command.Error("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'")
+		return command.ErrOOM
 	}
 	return nil
 }
@@ -120,8 +132,6 @@ func (ex *Executor) scriptError(sc *script, err error) error {
 	switch {
 	case ex.common.scripts.run.atFollower:
 		return errFollower
-	case errors.Is(err, lua.ErrKilled):
-		return command.Error(string(errKilled) + " script: " + sc.sha)
 	case errors.As(err, &mistake):
 		text := mistake.Text + " script: " + sc.sha
 		if mistake.Source != "" {
@@ -154,7 +164,7 @@ func (run *scriptRun) Call(args [][]byte, resp3 bool) []byte {
 		ex.callInside(&r)
 		run.calling = false
 	}
-	if run.sliceNano != 0 && ex.tally.nowNano-run.sliceNano > sliceNano {
+	if ex.slicing.slowCalls {
 		ex.common.scripts.machine.TickSoon()
 	}
 	run.reply, ex.out = ex.out.Buf, outer
@@ -172,6 +182,8 @@ func (run *scriptRun) prepare(r *request) error {
 		return command.Error("ERR Wrong number of args calling Redis command from script")
 	case r.cmd.Flags&command.NoScript != 0:
 		return command.Error("ERR This Redis command is not allowed from script")
+	case ex.publishedBytes+ex.tx.ChangeBytes() > ex.tun.ScriptMemoryBytes: // they wait for its end (I12)
+		return command.Error("ERR the messages and key events of the script exceed script-max-memory")
 	}
 	if !ex.cur.trusted() {
 		if err := ex.forbiddenInScript(ex.cur, r); err != nil {
@@ -209,6 +221,8 @@ func (run *scriptRun) admit(r *request) (refused error) {
 		refused = errSaveFailed
 	case run.refused == command.ErrOOM && grows && !wrote && !run.allowOOM:
 		refused = command.ErrOOM
+	case grows && ex.tun.MaxMemory > 0 && run.farOverMemory():
+		refused = command.ErrOOM
 	case bytes+ex.tx.GatheredBytes() > mostScriptBytes:
 		return command.Error("ERR the script writes more than 512 MB")
 	case ex.log != nil:
@@ -223,22 +237,29 @@ func (run *scriptRun) admit(r *request) (refused error) {
 	return refused
 }
 
+// farOverMemory returns true if the script has added mostScriptBytes beyond maxmemory. The limit on its
+// records does not prevent that: a short record, such as that of SETRANGE, can need much memory.
+func (run *scriptRun) farOverMemory() bool {
+	used := run.ex.common.Engine.Store.UsedBytes()
+	if run.storeBytes == 0 {
+		run.storeBytes = max(used, 1)
+	}
+	return used > max(run.storeBytes, run.ex.tun.MaxMemory)+mostScriptBytes
+}
+
 // Tick decides whether the script may go on. A client without a socket (Direct) waits for its script,
 // because nobody else could run it.
 func (run *scriptRun) Tick() lua.Verdict {
 	ex := run.ex
-	now := ex.common.Engine.Clock.MonoNano()
-	if run.sliceNano == 0 {
-		run.sliceNano = now
-	}
+	age := ex.sliceAge()
 	switch {
 	case ex.common.scripts.stage.Load() == scriptKilled:
 		return lua.Kill
-	case now-run.sliceNano < sliceNano || ex.path == ByCaller:
+	case age < sliceNano || ex.path == ByCaller:
 		return lua.GoOn
 	case ex.common.Cluster == nil || ex.common.Engine.Store.Suspended() || ex.common.Cluster.Role().Serving:
 		return lua.Yield
-	case now-run.sliceNano < followerNano: // the gate does not hold back the leader's records
+	case age < followerNano: // the gate does not hold back the leader's records
 		return lua.GoOn
 	}
 	run.atFollower = true
@@ -259,9 +280,7 @@ func (run *scriptRun) Allows(args [][]byte) (allowed, known bool) {
 	return why == acl.Allowed, true
 }
 
-func (run *scriptRun) Log(level int, message string) {
-	run.ex.common.Logf(logLevels[level], "%s", message)
-}
+func (run *scriptRun) AppendDouble(b []byte, f float64) []byte { return resp.AppendDouble(b, f) }
 
 func (run *scriptRun) Seconds() float64 {
 	return float64(run.ex.common.Engine.Clock.MonoNano()) / 1e9

@@ -22,13 +22,15 @@ type scripts struct {
 	byText      map[string]*script
 	recent      list.List // scripts that came by EVAL, the last one used first
 	recentBytes int       // size of their texts
+	chunkBytes  int       // about the memory of all chunks that were compiled since dropChunks
+	logged      [len(logLevels)]logBudget
 }
 
 // script is a text that was compiled once without an error.
 type script struct {
 	sha, text string
 	flags     scriptFlags
-	chunk     *lua.Chunk    // nil if the machine is a new one
+	chunk     *lua.Chunk    // nil after dropChunks
 	place     *list.Element // in scripts.recent, or nil after SCRIPT LOAD
 }
 
@@ -47,6 +49,9 @@ const (
 func (c *scripts) withText(text []byte) (*script, error) {
 	if sc := c.byText[string(text)]; sc != nil {
 		return sc, c.ready(sc)
+	}
+	if int64(lua.CompiledBytes(len(text))) > c.memoryBytes { // before it is hashed and copied
+		return nil, command.Error("ERR the script is too long to be compiled within script-max-memory")
 	}
 	sum := sha1.Sum(text)
 	sc := &script{sha: hex.EncodeToString(sum[:]), text: string(text)}
@@ -100,7 +105,14 @@ func (c *scripts) ready(sc *script) (err error) {
 	if sc.chunk != nil {
 		return nil
 	}
-	if sc.chunk, err = c.machine.Compile(scriptSourceName, sc.text); err != nil {
+	bytes := lua.CompiledBytes(len(sc.text))
+	if int64(c.chunkBytes+bytes) > c.memoryBytes { // chunks are much larger than what clients have sent (I12)
+		c.dropChunks()
+	}
+	if c.chunkBytes += bytes; bytes > keptScratchBytes {
+		c.run.ex.Buffers.droppedBytes += int64(bytes) // its tree
+	}
+	if sc.chunk, err = c.machine.CompileWithPauses(scriptSourceName, sc.text, c.pauseCompiler); err != nil {
 		return command.Error("ERR Error compiling script (new function): " + err.Error())
 	}
 	return nil
@@ -125,6 +137,12 @@ func (c *scripts) stopMachine() {
 	}
 	c.machine.Close()
 	c.machine = nil
+	c.dropChunks()
+}
+
+// dropChunks frees the compiled scripts. Each is compiled again at its next use.
+func (c *scripts) dropChunks() {
+	c.chunkBytes = 0
 	for _, sc := range c.bySHA {
 		sc.chunk = nil
 	}
@@ -133,6 +151,7 @@ func (c *scripts) stopMachine() {
 // known returns the scripts of the server, with a machine that can run them.
 func (ex *Executor) known() *scripts {
 	c := &ex.common.scripts
+	c.run.ex = ex // for pauseCompiler
 	c.startMachine(ex.tun.ScriptMemoryBytes)
 	if e := ex.common.Engine; e.AtClose == nil {
 		e.AtClose = c.stopMachine

@@ -28,7 +28,7 @@ const (
 	errUnkillable = command.Error("UNKILLABLE Sorry the script already executed write commands against the dataset. " +
 		"You can either wait the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.")
 	ErrBusy   = command.Error("BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.")
-	errKilled = command.Error("ERR Script killed by user with SCRIPT KILL.")
+	errKilled = command.Error("ERR Script killed by user with SCRIPT KILL...")
 )
 
 // begins returns false if the script was killed before it could write.
@@ -62,8 +62,14 @@ func (ex *Executor) awaitScript(s *Session, cmd *command.Command) bool {
 	}
 	s.lastCmd = cmd
 	store := ex.common.Engine.Store
-	s.beginBlock(&command.Block{Firm: true, DeadlineMilli: deadline, Ready: func() bool { return !store.Suspended() }})
+	s.blockForScript(deadline, func() bool { return !store.Suspended() })
 	return true
+}
+
+// blockForScript stops the session until the deadline, or until ready returns true. Either may be zero.
+func (s *Session) blockForScript(deadlineMilli int64, ready func() bool) {
+	s.beginBlock(&command.Block{Firm: true, DeadlineMilli: deadlineMilli, Ready: ready})
+	s.forScript = true
 }
 
 // EndScript returns when no script is suspended. It ends a script that has not written. One that has

@@ -65,6 +65,7 @@ type Session struct {
 	owesBytes   int64 // bytes that a write waiting for room must still evict, 0 for none
 	block       command.Block
 	keyWait     *keyWait // while the blocked command waits for keys
+	forScript   bool     // the block waits for a script, its own or another one
 	turnNano    int64    // start of this turn, 0 if the clock was not read yet
 	closing     bool     // close once out is sent
 	eof         bool     // the client will send no more
@@ -102,6 +103,10 @@ func (s *Session) TurnOver() bool { return s.stop == stopTurn }
 
 // Blocked returns true while a blocking command waits.
 func (s *Session) Blocked() bool { return s.stop == stopBlocked }
+
+// WaitsForScript returns true if the session is blocked by a script that takes long. The client did not
+// ask to wait, so its requests run and are answered even if it ends its input meanwhile.
+func (s *Session) WaitsForScript() bool { return s.forScript }
 
 // WaitsForKeys returns true while a command such as BLPOP waits.
 func (s *Session) WaitsForKeys() bool { return s.keyWait != nil }
@@ -143,16 +148,22 @@ func (s *Session) Release(b *Buffers) {
 		s.dropBlock()
 	}
 	s.stopWaitingForKeys()
+	s.stopListening()
+	s.cutOff()
+	s.dropOutput(b)
+	s.giveInput(b)
+	s.in, s.inAt = nil, 0
+}
+
+// stopListening ends everything that tells the session what others do.
+func (s *Session) stopListening() {
 	s.unwatch()
 	s.common.hub.Leave(s, &s.state.Subscriptions)
 	if s.state.Monitor {
 		s.common.monitors.remove(s)
 	}
 	s.common.caches.Off(s.state.Cache)
-	s.cutOff()
-	s.dropOutput(b)
-	s.giveInput(b)
-	s.in, s.inAt = nil, 0
+	s.state.Cache = nil
 }
 
 // InputEnded tells the session that its client will send nothing more. All received
@@ -164,7 +175,9 @@ func (s *Session) InputEnded() {
 	case running:
 		s.end()
 	case stopBlocked:
-		s.cutOff()
+		if !s.forScript {
+			s.cutOff()
+		}
 	}
 }
 

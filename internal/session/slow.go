@@ -8,6 +8,14 @@ import (
 // noteDuration remembers a timed command. The handler has replaced passwords in its arguments.
 func (ex *Executor) noteDuration(s *Session, r *request, nano int64) {
 	ex.common.totals.durations[r.cmd.ID()].Add(nano)
+	if nano > slowCallNano && ex.ctx.Copies {
+		ex.slicing.slowCalls = true
+	}
+	ex.noteSlow(s, r, nano)
+}
+
+// noteSlow remembers a command for SLOWLOG and LATENCY, if it took long enough.
+func (ex *Executor) noteSlow(s *Session, r *request, nano int64) {
 	micro, tun := nano/1000, ex.tun
 	slow := tun.SlowlogMicro >= 0 && micro >= tun.SlowlogMicro && tun.SlowlogMaxLen > 0
 	if r.cmd.Flags&command.Fast != 0 {

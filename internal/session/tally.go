@@ -91,8 +91,22 @@ func (t *tally) errorReply(code string) {
 	if t.errors == nil {
 		t.errors = make(map[string]int64)
 	}
-	t.errors[code]++
+	addErrors(t.errors, code, 1)
 	t.count[command.ErrorReplies]++
+}
+
+// Scripts can make up the codes of errors, so their number and length are limited (I12).
+const (
+	mostCodes     = 128
+	mostCodeBytes = 32
+)
+
+// addErrors counts errors by their code. If there are too many codes, a new one counts as ERR.
+func addErrors(counts map[string]int64, code string, n int64) {
+	if len(counts) >= mostCodes && counts[code] == 0 {
+		code = "ERR"
+	}
+	counts[code] += n
 }
 
 // totals are the sums of all executors.
@@ -135,7 +149,7 @@ func (t *totals) publish(from *tally, tx *shard.Tx) {
 	}
 	from.count = command.Counters{}
 	for code, n := range from.errors {
-		t.errors[code] += n
+		addErrors(t.errors, code, n)
 	}
 	clear(from.errors)
 

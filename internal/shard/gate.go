@@ -40,8 +40,18 @@ func (s *Store) Suspended() bool { return s.gate.Load() != nil }
 // bars returns true if tx may not use the shards that it has locked. tx is nil for other users.
 func (s *Store) bars(tx *Tx) bool {
 	by := s.gate.Load()
-	return by != nil && by != tx
+	if by == nil || by == tx {
+		return false
+	}
+	s.turnedAway.Store(true)
+	return true
 }
+
+// TakeTurnedAway returns true if somebody has found the gate closed since the last call.
+func (s *Store) TakeTurnedAway() bool { return s.turnedAway.Swap(false) }
+
+// Barred returns true if the gate is closed, to a caller that will come back later.
+func (s *Store) Barred() bool { return s.bars(nil) }
 
 // barred returns true if tx may use no shard. It is asked before a shard is locked, so that nobody
 // waits for the next slice of a script, and again afterwards, because the gate may have closed.

@@ -183,7 +183,14 @@ func (tx *Tx) heard(slot uint16) bool {
 // that is freed before End.
 func (tx *Tx) addChange(db int, key []byte, e Event) {
 	tx.changes = append(tx.changes, Change{db, append([]byte{}, key...), e})
+	tx.changeBytes += int64(len(key)) + changeOverheadBytes
 }
+
+// changeOverheadBytes is about what a Change takes besides its key.
+const changeOverheadBytes = 64
+
+// ChangeBytes returns the memory of the changes that End will pass to the listener.
+func (tx *Tx) ChangeBytes() int64 { return tx.changeBytes }
 
 // addDatabase adds a change of a whole database.
 func (tx *Tx) addDatabase(db int) {
@@ -274,7 +281,7 @@ func usualEvent(o *op.Op) Event {
 func (tx *Tx) notify() {
 	for len(tx.changes) > 0 {
 		changes := tx.changes
-		tx.changes, tx.earlierChanges = nil, 0
+		tx.changes, tx.earlierChanges, tx.changeBytes = nil, 0, 0
 		if l := tx.store.listener.Load(); l != nil {
 			l.f(tx, changes)
 		}

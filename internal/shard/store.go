@@ -41,6 +41,7 @@ type Store struct {
 	listener     atomic.Pointer[listener]
 	walk         atomic.Pointer[Walk] // the running one, or the last
 	misses       atomic.Bool          // whether the listener wants EventMiss
+	turnedAway   atomic.Bool          // see TakeTurnedAway
 }
 
 // shard is a range of consecutive slots with one lock.

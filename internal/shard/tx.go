@@ -54,6 +54,7 @@ type Tx struct {
 	records
 	elements       op.Elements // the buffer of Elements
 	changes        []Change    // for the store's listener
+	changeBytes    int64       // about their memory
 	event          Event       // set by Event
 	earlierChanges int         // how many changes are of earlier commands
 	followed       []Key       // the buffer of Follow

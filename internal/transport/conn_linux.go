@@ -222,7 +222,7 @@ func (l *loop) watch(c *conn) {
 	switch {
 	case c.Reads():
 		want = netpoll.Read
-	case c.Blocked():
+	case c.Blocked() && !c.WaitsForScript():
 		want = netpoll.HalfUp
 	}
 	if c.full {

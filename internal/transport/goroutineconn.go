@@ -111,14 +111,19 @@ func (c *goroutineConn) await() (r received, why command.Wake, over bool) {
 		c.g.setBlocked(c, true)
 		defer c.g.setBlocked(c, false)
 	}
+	reads := c.reads
+	if c.WaitsForScript() {
+		reads = nil // the end of the input does not end this wait
+	}
 	for {
 		select {
-		case r = <-c.reads:
+		case r = <-reads:
 			return r, 0, false
 		case <-c.poked:
 		}
-		if c.g.common.Err() != nil || c.WaitsFirmly() && c.g.halting() || c.TakeMail() && !c.commitAndSend(c.g.pool.take()) {
+		if c.Killed() || c.g.common.Err() != nil || c.WaitsFirmly() && c.g.halting() || c.TakeMail() && !c.commitAndSend(c.g.pool.take()) {
 			c.socket.Close() // this ends the read
+			reads = c.reads
 			continue
 		}
 		if !c.Blocked() {

@@ -227,7 +227,7 @@ func (l *loop) handle(e *netpoll.Event) {
 	case c.isReady && !e.Down: // its earlier requests run first
 	case e.Readable && c.Reads():
 		l.readable = append(l.readable, c)
-	case e.Down || e.HalfDown && c.Blocked():
+	case e.Down || e.HalfDown && c.Blocked() && !c.WaitsForScript():
 		l.close(c)
 	case e.Readable || e.HalfDown:
 		// The session has stopped, so new requests stay in the socket. It is watched

@@ -5,6 +5,7 @@ import "github.com/hapaxkv/hapax/internal/command"
 var scriptSubcommands = []command.Command{
 	{
 		Name: "load", Arity: 3, Flags: command.NoScript | command.Stale, Cats: "scripting", Run: load, Lock: command.LockEvery,
+		Inner:   command.NoScript, // with Inner it can be suspended like a script, while it compiles
 		Tips:    "request_policy:all_nodes response_policy:all_succeeded",
 		Summary: "Keeps a script, so that EVALSHA can run it.", Since: "2.6.0",
 		Complexity: "O(N) for N bytes of source", DocGroup: "scripting", Syntax: "script",

@@ -1,0 +1,85 @@
+package session
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/clock"
+	"github.com/hapaxkv/hapax/internal/loglevel"
+)
+
+// quietServer is a server whose clients need no signal.
+type quietServer struct{ Server }
+
+func (quietServer) Signal() {}
+
+// loopLab is a session that runs as in an event loop. Each redis.log takes a millisecond.
+type loopLab struct {
+	*lab
+	clock *clock.Manual
+	ex    *Executor
+	s     *Session
+}
+
+func newLoopLab(t *testing.T) *loopLab {
+	l := &loopLab{clock: clock.NewManual(1_800_000_000_000)}
+	l.clock.AdvanceMilli(1000)
+	l.lab = newLab(t, l.clock)
+	l.Server = quietServer{}
+	l.Logf = func(loglevel.Level, string, ...any) { l.clock.AdvanceMilli(1) }
+	l.Retune(Tunables{SlowlogMicro: 1000, SlowlogMaxLen: 10})
+	l.ex, l.s = l.NewExecutor(ByLoop), &l.session().s
+	t.Cleanup(l.ex.Close)
+	return l
+}
+
+func (l *loopLab) send(text string) { l.ex.serve(l.s, []byte(text)) }
+
+func takesMilli(n int) string { return wire("EVAL", strings.Repeat("redis.log(0, '') ", n), "0") }
+
+// Scripts have the time of the loop: never a later one, which the next command would take back, and never
+// an earlier one, at which their request was not sent yet (I10).
+func TestScriptsHaveTheTimeOfTheLoop(t *testing.T) {
+	l := newLoopLab(t)
+	both := wire("EVAL", "return redis.call('PTTL', 'k')", "0") + wire("PTTL", "k")
+	l.send(wire("SET", "k", "v", "PX", "100"))
+	l.clock.AdvanceMilli(10)
+	l.send(both)
+	l.clock.AdvanceMilli(10)
+	l.ex.ReadClock()
+	l.send(both)
+	require.Equal(t, "+OK\r\n:100\r\n:100\r\n:80\r\n:80\r\n", string(l.s.out))
+}
+
+// Only one EVAL in 16 is timed. A slow one among the others ends the turn of its pipeline, and is in SLOWLOG.
+func TestSlowScriptInAPipeline(t *testing.T) {
+	l := newLoopLab(t)
+	l.send(takesMilli(0) + strings.Repeat(takesMilli(2), 10))
+	require.Equal(t, "$-1\r\n$-1\r\n", string(l.s.out))
+	require.True(t, l.s.TurnOver())
+	require.Equal(t, ":1\r\n", l.session().ask(wire("SLOWLOG", "LEN")))
+}
+
+// An EXEC of short scripts is suspended like one long script.
+func TestExecOfShortScriptsIsSuspended(t *testing.T) {
+	l := newLoopLab(t)
+	l.send(wire("MULTI") + strings.Repeat(takesMilli(1), 10) + wire("EXEC"))
+	require.True(t, l.ex.HasScript())
+	for !l.ex.ResumeScript() {
+	}
+}
+
+// Compiled scripts take no more than script-max-memory. Those that were dropped still run.
+func TestChunksAreDropped(t *testing.T) {
+	l := newLab(t, clock.NewManual(1))
+	l.Retune(Tunables{ScriptMemoryBytes: 1 << 20})
+	s := l.session()
+	for _, spaces := range []int{0, 10_000, 10_001} {
+		s.ask(wire("SCRIPT", "LOAD", "return 1"+strings.Repeat(" ", spaces)))
+	}
+	first := l.scripts.byText["return 1"]
+	require.Nil(t, first.chunk)
+	require.Equal(t, ":1\r\n", s.ask(wire("EVALSHA", first.sha, "0")))
+}
