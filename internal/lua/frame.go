@@ -144,7 +144,7 @@ func (m *Machine) run(f *Function, r *registers) Value {
 		m.top = r.at(p.size)
 		v := p.body(r)
 		m.depth -= p.depth
-		m.top, m.frame = top, frame // the registers of f get other values now, so no error may look at them
+		m.top, m.frame = top, frame // the registers of f get other values now, so no error may read them
 		if !v.isTail() {
 			return v
 		}

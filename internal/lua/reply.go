@@ -31,6 +31,7 @@ const mostReplyDepth = 1000
 // replyWith writes the result of a run. A table or string may be in it many times, so a small value can
 // have a reply of any size. That is measured first, and counts as memory of the run.
 func (m *Machine) replyWith(v Value) {
+	// Earlier output is copied too. If that is the larger part, it is cheaper to let the buffer grow.
 	if size := m.replyBytes(v, 0, 0); size > chunkBytes && size > m.job.out.Len() {
 		m.job.out.MoveTo(allocate[byte](&m.mem, m.job.out.Len()+size))
 	}

@@ -115,9 +115,11 @@ func TestOthersRunBetweenLongScripts(t *testing.T) {
 // A deadline that is set after a long script does not count from the beginning of the script.
 func TestTimeGoesOnAfterAScript(t *testing.T) {
 	everywhere(t, func(t *testing.T, v variant) {
-		p := serve(t, v).dial()
-		p.send(wire("SET", "k", "v", "PX", "5") + wire("EVAL", takesMilli(20), "0") + wire("EXISTS", "k"))
-		p.expect("+OK\r\n$-1\r\n:0\r\n")
+		l := serve(t, v)
+		p, before := l.dial(), l.eng.Clock.NowMilli()
+		p.send(wire("EVAL", takesMilli(50), "0") + wire("SET", "k", "v", "PX", "1000000"))
+		p.expect("$-1\r\n+OK\r\n")
+		require.Greater(t, p.do("PEXPIRETIME", "k"), fmt.Sprint(":", before+1000000+40))
 	})
 }
 
