@@ -8,6 +8,10 @@ type Chunk struct {
 	source string // the name as Lua keeps it: "@user_script", or the text given to loadstring
 	main   *proto
 	sites  []site
+
+	task      func() Value // runs in place of main, in a machine for libraries
+	sizeBytes int          // if a run has compiled it
+	seen      seenBy
 }
 
 // node is a compiled expression or statement. An expression returns its value, or the signal
@@ -59,13 +63,13 @@ func (p *pacer) step() {
 // CompileWithPauses is Compile for a caller who has other work. It calls pause about as often as a run ticks.
 func (m *Machine) CompileWithPauses(name, source string, pause func()) (c *Chunk, err error) {
 	if CompiledBytes(len(source)) > m.limits.MemoryBytes {
-		return nil, &Error{Text: errNoMemory.Error()}
+		return nil, &Error{Text: errNoMemory.Error(), Syntax: true}
 	}
 	defer func() {
 		switch reason := recover().(type) {
 		case nil:
 		case syntaxError:
-			c, err = nil, &Error{Text: string(reason)}
+			c, err = nil, &Error{Text: string(reason), Syntax: true}
 		default:
 			if reason == ErrKilled { // in a pause of loadstring
 				panic(reason)

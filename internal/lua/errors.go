@@ -13,6 +13,7 @@ type Error struct {
 	Source string // "@user_script"
 	Line   int
 	cause  error
+	Syntax bool // the text cannot be compiled. Then Text has no code word
 }
 
 func (e *Error) Error() string { return e.Text }

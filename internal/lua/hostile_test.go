@@ -25,6 +25,9 @@ func TestHostileScripts(t *testing.T) {
 		{"loop", "while true do end", "killed"},
 		{"loop in pcall", "while true do pcall(function() while true do end end) end", "killed"},
 		{"loop in a coroutine", "coroutine.wrap(function() while true do end end)()", "killed"},
+		{"long body", "local a = 0 for i = 1, 1e4 do " + strings.Repeat("a = a + 1 ", 2000) + "end", "killed"},
+		{"long condition", "local a = 0 repeat a = a + 1 until a > 1e4" + strings.Repeat(" or a < 0", 2000), "killed"},
+		{"long text to compile", "loadstring(('a = a '):rep(6e4))", "killed"},
 		{"tail calls", "local function f() return f() end f()", "killed"},
 		{"recursion in pcall", "local function f() return pcall(f) end while true do f() end", "killed"},
 		{"pattern", "return string.find(string.rep('a', 1e5), string.rep('a*', 50) .. 'b')", "killed"},
@@ -108,5 +111,15 @@ func TestHostileScripts(t *testing.T) {
 				t.Errorf("at most %d MB, afterwards %d KB", most>>20, after>>10)
 			}
 		})
+	}
+}
+
+func TestPcallDoesNotCatchAKill(t *testing.T) {
+	host := newTestHost()
+	host.verdict = func(int) Verdict { return Kill }
+	m := New(host, DefaultLimits)
+	defer m.Close()
+	if got := eval(m, "pcall(function() while true do end end) return 1", 2); !strings.HasPrefix(got, "-ERR Script killed by user") {
+		t.Errorf("the script returns %q", got)
 	}
 }

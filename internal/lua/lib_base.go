@@ -147,13 +147,23 @@ func loadString(m *Machine, args []Value) Value {
 	return m.compileIn(source, name)
 }
 
-// compileIn compiles text inside a run. The chunk counts as memory of the run.
+// compileCounted compiles text inside a run. The chunk counts as memory of the run.
+func (m *Machine) compileCounted(name, source string) (*Chunk, error) {
+	size := CompiledBytes(len(source))
+	m.mem.count(size)
+	// The run's memory is used again after it, but the chunk has parts of its source.
+	c, err := m.CompileWithPauses(name, strings.Clone(source), m.tick)
+	if err == nil {
+		c.sizeBytes = size
+	}
+	return c, err
+}
+
+// compileIn returns what load and loadstring return.
 func (m *Machine) compileIn(source, name string) Value {
 	name = shortened(name)
-	m.workOn(name)
-	m.mem.count(CompiledBytes(len(source)))
-	// The run's memory is used again after it, but the chunk has parts of its source.
-	c, err := m.CompileWithPauses(chunkName(name), strings.Clone(source), m.tick)
+	m.mem.count(len(name))
+	c, err := m.compileCounted(chunkName(name), source)
 	if err != nil {
 		return m.returns(Value{}, m.newString(err.Error()))
 	}

@@ -166,6 +166,8 @@ func (m *Machine) execute() {
 		case reason == nil:
 		case err == ErrKilled:
 			m.job.err = m.killed()
+		case err == ErrKeepsTooMuch:
+			m.job.err = err
 		case err == errNoMemory:
 			m.job.err = m.errorOf(constant(err.Error()).value())
 		default:
@@ -176,11 +178,14 @@ func (m *Machine) execute() {
 	}()
 	m.resp3, m.json = false, defaultJSON
 	v, ok := m.protect(func() Value {
-		m.setArguments(m.names.keys, m.job.keys)
-		m.setArguments(m.names.argv, m.job.argv)
+		if task := m.job.chunk.task; task != nil {
+			return task()
+		}
+		m.globals.setText(m.names.keys, m.listTable(m.job.keys))
+		m.globals.setText(m.names.argv, m.listTable(m.job.argv))
 		return m.first(m.call(m.closure(m.job.chunk.main, nil).value()))
 	})
-	if ok {
+	if ok && m.job.out != nil {
 		v, ok = m.protect(func() Value { m.replyWith(v); return Value{} })
 	}
 	if !ok {

@@ -23,6 +23,12 @@ type memory struct {
 
 	garbageBytes int // see Machine.TakeGarbage
 
+	// In a machine for libraries, objects outlive their run, so none lies in a chunk. See measure.go.
+	lasting    bool
+	keptBytes  int // what the last census has found
+	grownBytes int // what runs have allocated since
+	census     seenBy
+
 	bytes     slab[byte]
 	texts     slab[text]
 	tables    slab[Table]
@@ -89,7 +95,7 @@ func (s *slab[T]) giveBack(taken []T, n int) {
 
 // open begins the chunk, if that gives room for n values.
 func (s *slab[T]) open(m *memory, n int) bool {
-	if s.chunk == nil && !m.isLarge {
+	if s.chunk == nil && !m.isLarge && !m.lasting {
 		s.chunk = make([]T, chunkBytes/sizeOf[T]())
 		s.free = s.chunk
 	}
@@ -146,7 +152,7 @@ func (m *memory) count(size int) {
 	if size > m.limitBytes {
 		m.machine.endWithoutMemory()
 	}
-	if !m.isLarge {
+	if !m.isLarge && (!m.lasting || m.usedBytes+size >= chunkBytes) {
 		m.becomeLarge()
 	}
 	m.machine.work(1 + size/bytesPerStep)
@@ -172,6 +178,7 @@ func (m *memory) count(size int) {
 func (m *memory) collect() {
 	m.machine.clearFreeStack()
 	m.machine.await(runtime.GC)
+	m.grownBytes += m.usedBytes
 	m.usedBytes = max(liveBytes()-m.otherBytes, 0)
 }
 
@@ -215,5 +222,6 @@ func (m *memory) reset() {
 	m.boxes.reset()
 	m.captures.reset()
 	m.functions.reset()
+	m.grownBytes += m.usedBytes
 	m.usedBytes, m.stackBytes, m.isLarge, m.checked = 0, 0, false, false
 }

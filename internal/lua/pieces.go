@@ -27,7 +27,7 @@ func (m *Machine) copyValues(to, from []Value) {
 		copy(to, from[:piece])
 		m.work(piece / valuesPerStep)
 	}
-	m.work(copy(to, from) / valuesPerStep)
+	m.steps -= copy(to, from) / valuesPerStep
 }
 
 // search is strings.Index. That takes quadratic time for some long texts, so it gets only their beginning.

@@ -201,13 +201,14 @@ func (m *Machine) replyArray(t *Table, depth int) {
 	}
 }
 
-// setArguments sets KEYS or ARGV.
-func (m *Machine) setArguments(name *text, list [][]byte) {
+// listTable makes the table of keys or of other arguments.
+func (m *Machine) listTable(list [][]byte) Value {
 	t := m.newTable(len(list), 0)
+	t.array = t.array[:len(list)]
 	for i, b := range list {
-		t.setIndex(i+1, m.newString(stringOf(b)))
+		t.array[i] = m.newString(stringOf(b))
 	}
-	m.globals.setText(name, t.value())
+	return t.value()
 }
 
 // replyReader makes Lua values of a reply in RESP2 or RESP3, which the host guarantees to be

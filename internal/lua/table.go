@@ -10,6 +10,7 @@ import (
 type Table struct {
 	kind     kind
 	readonly bool
+	seen     seenBy
 	machine  *Machine
 	meta     *Table
 

@@ -56,6 +56,7 @@ func (l *loaded) Elements(o *op.Op) error {
 	return nil
 }
 
+func (l *loaded) Library(*op.Op) error                    { return nil }
 func (l *loaded) Taken(journal.LSN, *op.Op) error         { return nil }
 func (l *loaded) Pieces([]snapshot.Piece) error           { return nil }
 func (l *loaded) Record(journal.LSN, int64, *op.Op) error { return nil }
@@ -115,7 +116,7 @@ func TestLeftOut(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, s.LeftOut, 2)
 	require.Equal(t, `value of the module AAAAAAAAA (key "m" in database 0) and 1 more`, s.LeftOut[0].String())
-	require.Equal(t, "function library mine", s.LeftOut[1].String())
+	require.Equal(t, `function library that begins with "#!lua name=mine" (ERR Invalid library metadata)`, s.LeftOut[1].String())
 	info, _ := write(t, s)
 	require.EqualValues(t, 1, info.Keys)
 }
