@@ -16,7 +16,7 @@ import (
 
 const limitBytes = 2 << 20
 
-// follower gets its libraries as records, and suspends each run as often as it can. A tick takes 10 ms.
+// follower gets its libraries as records, and suspends each run as often as it can. A tick takes 1 ms.
 type follower struct {
 	Host
 	t      *testing.T
@@ -24,17 +24,21 @@ type follower struct {
 	set    *Set
 	ticks  int
 	kills  bool
+	frozen bool // ticks take no time
 	logged string
 }
 
 func (f *follower) Tick() lua.Verdict {
-	if f.ticks++; f.kills {
+	if !f.frozen {
+		f.ticks++
+	}
+	if f.kills {
 		return lua.Kill
 	}
 	return lua.Yield
 }
 func (f *follower) Suspend()               {}
-func (f *follower) Seconds() float64       { return float64(f.ticks) / 100 }
+func (f *follower) Seconds() float64       { return float64(f.ticks) / 1000 }
 func (f *follower) Log(_ int, text string) { f.logged += text }
 
 func newFollower(t *testing.T) *follower {
@@ -114,8 +118,10 @@ func TestCoroutineEndsWithItsCall(t *testing.T) {
 }
 
 func TestHostileLibraryIsRefused(t *testing.T) {
-	c := newFollower(t).set.NewChange(Append)
+	f := newFollower(t)
+	c := f.set.NewChange(Append)
 	require.Equal(t, errTimeout, c.Add(text("f", "while true do end", "")))
+	f.frozen = true // a collection takes any number of ticks
 	for atLoad, want := range map[string]string{
 		"local s = 'x' while true do s = s .. s end":                  "not enough memory",
 		strings.Repeat("do end ", 10_000):                             "not enough memory",
