@@ -2,25 +2,25 @@ package main
 
 import "github.com/hapaxkv/hapax/bench/load"
 
-// eval is a script that every server runs, with one key.
+// eval is a script that every server runs.
 type eval struct {
 	name   string
 	cpu    float64  // the goal, as a part of the CPU time of Redis
 	keys   int      // among which each client chooses
 	before []string // a command that each call follows
-	args   []string
-	want   string // the first string or number of the reply
+	args   []string // of EVALSHA, from the number of keys on
+	want   string   // the first string or number of the reply
 	text   string
 }
 
 const evalKey = "eval:" + load.Number
 
 var evals = []eval{
-	{name: "return 1", cpu: 0.5, keys: 1, want: "1", text: `return 1`},
-	{name: "lock release", cpu: 0.6, keys: 1000, before: []string{"SET", evalKey, owner, "NX", "PX", lease}, args: []string{owner}, want: "1", text: `
+	{name: "return 1", cpu: 0.5, keys: 1, args: []string{"0"}, want: "1", text: `return 1`},
+	{name: "lock release", cpu: 0.6, keys: 1000, before: []string{"SET", evalKey, owner, "NX", "PX", lease}, args: []string{"1", evalKey, owner}, want: "1", text: `
 if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end
 return 0`},
-	{name: "GCRA limiter", cpu: 0.5, keys: 1000, args: []string{"1000000", "100", "60"}, want: "1", text: `
+	{name: "GCRA limiter", cpu: 0.5, keys: 1000, args: []string{"1", evalKey, "1000000", "100", "60"}, want: "1", text: `
 local burst, interval = tonumber(ARGV[1]), ARGV[3] / ARGV[2]
 local time = redis.call('TIME')
 local now = time[1] - 1700000000 + time[2] / 1000000
@@ -29,7 +29,7 @@ local left = burst - (due - now) / interval
 if left < 0 then return {0, 0, tostring(-left * interval)} end
 redis.call('SET', KEYS[1], due, 'EX', math.ceil(due - now))
 return {1, left, tostring(due - now)}`},
-	{name: "job in 20 calls", cpu: 0.7, keys: 1, args: []string{"\x82\xa4name\xa4mail\xa8attempts\x03", `{"to":"alice","order":42}`, owner}, want: "alice", text: `
+	{name: "job in 20 calls", cpu: 0.7, keys: 1, args: []string{"1", evalKey, "\x82\xa4name\xa4mail\xa8attempts\x03", `{"to":"alice","order":42}`, owner}, want: "alice", text: `
 local call, queue, options = redis.call, KEYS[1] .. ':', cmsgpack.unpack(ARGV[1])
 local function event(name, id) call('XADD', queue .. 'events', 'MAXLEN', '~', 1000, '*', 'event', name, 'job', id) end
 local id = call('INCR', queue .. 'id')
@@ -53,7 +53,7 @@ call('ZREMRANGEBYRANK', queue .. 'completed', 0, -101)
 event('completed', id)
 call('DEL', job)
 return {data.to, id}`},
-	{name: "computation", cpu: 1.2, keys: 1, want: "233", text: `
+	{name: "computation", cpu: 1.2, keys: 1, args: []string{"0"}, want: "233", text: `
 local function fib(n) if n < 2 then return n end return fib(n - 1) + fib(n - 2) end
 local numbers, words, sum = {}, {}, 0
 for i = 1, 200 do numbers[i] = i * 7919 % 1009 end
@@ -78,7 +78,7 @@ func evalRows() (rows []row) {
 func (e *eval) source(p *process, client int) load.Source {
 	share := load.Uniform(e.keys, uint64(client))
 	own := func() uint64 { return uint64(client*e.keys) + share() }
-	call := load.NewCommand(append([]string{"EVALSHA", p.scripts[e.name], "1", evalKey}, e.args...)...)
+	call := load.NewCommand(append([]string{"EVALSHA", p.scripts[e.name]}, e.args...)...)
 	if e.before == nil {
 		return call.Each(own, load.Want{Head: e.want})
 	}
