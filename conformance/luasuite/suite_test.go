@@ -150,7 +150,6 @@ func run(t *testing.T, name, source string) {
 	limits := lua.DefaultLimits
 	limits.WritableGlobals = true
 	m := lua.New(host{}, limits)
-	defer m.Close()
 	if name == "big.lua" { // it yields once
 		source = "local f = coroutine.wrap(function() " + source + "\nend) assert(f() == 'b' and f() == 'a')"
 	}
@@ -158,7 +157,7 @@ func run(t *testing.T, name, source string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Run(chunk, nil, nil, discard{}); err != nil {
+	if err := m.Run(chunk, nil, nil, discard{}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -168,6 +167,7 @@ type host struct{}
 
 func (host) Call([][]byte, bool) []byte              { return []byte("-ERR no commands here\r\n") }
 func (host) Tick() lua.Verdict                       { return lua.GoOn }
+func (host) Suspend()                                {}
 func (host) Allows([][]byte) (allowed, known bool)   { return false, false }
 func (host) Log(int, string)                         {}
 func (host) AppendDouble(b []byte, _ float64) []byte { return b }

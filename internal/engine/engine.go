@@ -101,9 +101,6 @@ type Engine struct {
 	Store *shard.Store
 	Clock *clock.Clock
 
-	// AtClose, if set, runs when Close begins. A user of the store can end there what it has started.
-	AtClose func()
-
 	opts     Options
 	lock     io.Closer
 	log      atomic.Pointer[wal.Log]
@@ -276,9 +273,6 @@ func (e *Engine) Err() error {
 // manifest, unlocks the directory and frees the memory. The caller must have stopped all
 // transactions.
 func (e *Engine) Close() error {
-	if e.AtClose != nil {
-		e.AtClose()
-	}
 	err := e.closeLog()
 	if e.lock != nil {
 		err = errors.Join(err, e.lock.Close())

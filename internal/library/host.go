@@ -2,20 +2,13 @@ package library
 
 import "github.com/hapaxkv/hapax/internal/lua"
 
-// Host is what a Set needs of the server.
-type Host interface {
-	lua.Host
-	// Suspend lets others have their turn, after Tick has returned lua.Yield.
-	Suspend()
-}
-
 // loadSeconds is how long a new library may run, as in Redis. A stored one has no limit: it has
 // ended once, and must not fail because the machine is busier now.
 const loadSeconds = 0.5
 
 // timedHost ends a run that has a limit and takes longer.
 type timedHost struct {
-	Host
+	lua.Host
 	limited      *lua.Machine // nil if there is no limit
 	late         bool
 	untilSeconds float64 // 0 before the first tick
@@ -43,7 +36,7 @@ func (h *timedHost) endLimit() (late bool) {
 
 // nobody is the host of Examine. A library that loads reaches only the methods below.
 type nobody struct {
-	Host
+	lua.Host
 	ticks int
 }
 

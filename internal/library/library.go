@@ -72,7 +72,7 @@ func NameIn(code string) (name string, err error) {
 // run runs the text of a library. others are the libraries that have run and are not in s yet.
 func (s *Set) run(code string, others []*Library) (lua.Registry, error) {
 	functions := lua.Registry{}
-	err := s.finish(s.machine.Load(code, functions))
+	err := s.machine.Load(code, functions)
 	late := s.host.endLimit()
 	if err == nil && s.machine.KeptBytes() > s.limits.MemoryBytes {
 		err = s.measure(append(slices.Clip(others), &Library{functions: functions}))
@@ -98,7 +98,6 @@ func (s *Set) run(code string, others []*Library) (lua.Registry, error) {
 // Examine runs a library without a server, and returns it as a store keeps it.
 func Examine(code string) (*shard.Library, error) {
 	s := NewSet(new(nobody), lua.DefaultLimits.MemoryBytes)
-	defer s.Close()
 	c := s.NewChange(Append)
 	if err := c.Add(code); err != nil {
 		return nil, err

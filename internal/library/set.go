@@ -10,7 +10,7 @@ import (
 )
 
 // Set is the libraries of a store in one machine. It is not safe for concurrent use. After a
-// *lua.Crash it can only be closed.
+// *lua.Crash it must not be used.
 type Set struct {
 	host      timedHost
 	limits    lua.Limits
@@ -22,7 +22,7 @@ type Set struct {
 }
 
 // NewSet returns an empty set. memoryBytes limits each run, and what all libraries keep between runs.
-func NewSet(host Host, memoryBytes int) *Set {
+func NewSet(host lua.Host, memoryBytes int) *Set {
 	s := &Set{host: timedHost{Host: host}, limits: lua.DefaultLimits}
 	s.limits.MemoryBytes = memoryBytes
 	s.start()
@@ -33,9 +33,6 @@ func (s *Set) start() {
 	s.machine = lua.NewForLibraries(&s.host, s.limits)
 	s.libraries, s.functions, s.version, s.called = map[string]*Library{}, lua.Registry{}, 0, false
 }
-
-// Close ends the machine.
-func (s *Set) Close() { s.machine.Close() }
 
 // MemoryBytes returns the limit that NewSet got.
 func (s *Set) MemoryBytes() int { return s.limits.MemoryBytes }
@@ -112,7 +109,6 @@ func (s *Set) add(l *Library) {
 func (s *Set) startAgain(why error) {
 	s.warn("All libraries of functions are loaded again, and lose their local variables: " + why.Error() +
 		". Keep less in these variables, or raise script-max-memory.")
-	s.Close()
 	s.start()
 }
 
@@ -130,14 +126,5 @@ func (s *Set) measure(others []*Library) error {
 	for _, l := range others {
 		all = append(all, l.functions)
 	}
-	return s.finish(s.machine.Measure(all))
-}
-
-// finish continues a run until it has ended.
-func (s *Set) finish(done bool, err error) error {
-	for !done {
-		s.host.Suspend()
-		done, err = s.machine.Resume()
-	}
-	return err
+	return s.machine.Measure(all)
 }

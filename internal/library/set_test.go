@@ -18,7 +18,7 @@ const limitBytes = 2 << 20
 
 // follower gets its libraries as records, and suspends each run as often as it can. A tick takes 1 ms.
 type follower struct {
-	Host
+	lua.Host
 	t      *testing.T
 	store  *shard.Store
 	set    *Set
@@ -44,7 +44,7 @@ func (f *follower) Log(_ int, text string) { f.logged += text }
 func newFollower(t *testing.T) *follower {
 	f := &follower{t: t, store: shard.NewStore(shard.Options{})}
 	f.set = NewSet(f, limitBytes)
-	t.Cleanup(func() { f.set.Close(); f.store.Close() })
+	t.Cleanup(func() { f.store.Close() })
 	return f
 }
 
@@ -67,7 +67,7 @@ func (f *follower) call(name string) string {
 		return "not found"
 	}
 	var out resp.Writer
-	require.NoError(f.t, f.set.finish(f.set.Machine().Run(function.Chunk, nil, nil, &out)))
+	require.NoError(f.t, f.set.Machine().Run(function.Chunk, nil, nil, &out))
 	return strings.TrimSpace(string(out.Buf))
 }
 

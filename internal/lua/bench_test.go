@@ -98,7 +98,6 @@ func BenchmarkScripts(b *testing.B) {
 		b.Run(s.name, func(b *testing.B) {
 			host := &benchHost{values: map[string][]byte{"lock": []byte("token")}}
 			m := New(host, DefaultLimits)
-			defer m.Close()
 			c, err := m.Compile("user_script", s.source)
 			if err != nil {
 				b.Fatal(err)
@@ -109,7 +108,7 @@ func BenchmarkScripts(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				out.Buf = out.Buf[:0]
-				if _, err := m.Run(c, keys, argv, &out); err != nil {
+				if err := m.Run(c, keys, argv, &out); err != nil {
 					b.Fatal(err)
 				}
 			}

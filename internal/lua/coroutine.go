@@ -158,10 +158,12 @@ func (m *Machine) tick() {
 	}
 }
 
-// suspendIn suspends the run. Only the coroutine of the machine can return to the host, so each
+// suspendIn suspends the run. Only the main thread may call the host for that, so each other
 // thread passes this on to the one that resumed it.
 func (m *Machine) suspendIn(t *thread) {
-	if !t.yield(false) {
+	if t == m.main {
+		m.host.Suspend()
+	} else if !t.yield(false) {
 		panic(ErrKilled)
 	}
 }

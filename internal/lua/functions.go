@@ -74,9 +74,9 @@ func NewForLibraries(host Host, limits Limits) *Machine {
 	return m
 }
 
-// Load begins a run that compiles a library and runs it, which adds its functions to into. The
-// results are those of Run.
-func (m *Machine) Load(source string, into Registry) (done bool, err error) {
+// Load compiles a library and runs it, which adds its functions to into. The
+// errors are those of Run.
+func (m *Machine) Load(source string, into Registry) error {
 	return m.Run(&Chunk{task: func() Value {
 		c, err := m.compileCounted("user_function", source)
 		if err != nil {

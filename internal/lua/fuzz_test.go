@@ -22,7 +22,6 @@ func FuzzScripts(f *testing.F) {
 			return GoOn
 		}
 		m := New(host, Limits{MemoryBytes: 16 << 20, Depth: 20_000})
-		defer m.Close()
 		got := eval(m, source, 3)
 		if strings.Contains(got, "script engine failed") || !strings.HasSuffix(got, "\n") && m.job.err != ErrKilled {
 			t.Errorf("%q", got)

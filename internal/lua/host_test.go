@@ -14,9 +14,12 @@ type testHost struct {
 	logged  []string
 	ticks   int
 	verdict func(ticks int) Verdict
+	suspend func()
 }
 
-func newTestHost() *testHost { return &testHost{data: map[string]string{}} }
+func newTestHost() *testHost { return &testHost{data: map[string]string{}, suspend: func() {}} }
+
+func (h *testHost) Suspend() { h.suspend() }
 
 func (h *testHost) Call(args [][]byte, resp3 bool) []byte {
 	w := resp.Writer{Proto: 2}
@@ -89,10 +92,7 @@ func eval(m *Machine, source string, proto int) string {
 	if err != nil {
 		return "-ERR Error compiling script (new function): " + err.Error() + "\r\n"
 	}
-	done, err := m.Run(c, [][]byte{[]byte("k1"), []byte("k2")}, [][]byte{[]byte("a1"), []byte("a2")}, &out)
-	for !done {
-		done, err = m.Resume()
-	}
+	err = m.Run(c, [][]byte{[]byte("k1"), []byte("k2")}, [][]byte{[]byte("a1"), []byte("a2")}, &out)
 	if e, ok := err.(*Error); ok {
 		out.Buf = nil
 		out.Error(fmt.Sprintf("%s script: SHA, on %s:%d.", e.Text, e.Source, e.Line))

@@ -93,8 +93,7 @@ func TestHostileScripts(t *testing.T) {
 				return GoOn
 			}
 			m := New(host, Limits{MemoryBytes: hostileLimit, Depth: DefaultLimits.Depth})
-			defer m.Close()
-			result := make(chan string) // the stack of the compiler ends with its goroutine
+			result := make(chan string) // the stack of the run ends with its goroutine
 			go func() { result <- eval(m, s.source, 2) }()
 			got := <-result
 			if !strings.Contains(got, s.want) || strings.Contains(got, "failed") {
@@ -106,6 +105,7 @@ func TestHostileScripts(t *testing.T) {
 			}
 			runtime.GC()
 			after := liveBytes() - live
+			runtime.KeepAlive(m)
 			t.Logf("%d ticks, at most %d MB, afterwards %d KB", host.ticks, most>>20, after>>10)
 			if most > 3*hostileLimit || after > 2<<20 {
 				t.Errorf("at most %d MB, afterwards %d KB", most>>20, after>>10)
@@ -118,7 +118,6 @@ func TestPcallDoesNotCatchAKill(t *testing.T) {
 	host := newTestHost()
 	host.verdict = func(int) Verdict { return Kill }
 	m := New(host, DefaultLimits)
-	defer m.Close()
 	if got := eval(m, "pcall(function() while true do end end) return 1", 2); !strings.HasPrefix(got, "-ERR Script killed by user") {
 		t.Errorf("the script returns %q", got)
 	}

@@ -3,7 +3,6 @@ package lua
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"math"
 	"runtime/debug"
 )
@@ -15,6 +14,8 @@ type Host interface {
 	Call(args [][]byte, resp3 bool) []byte
 	// Tick is called about every 1,000 steps.
 	Tick() Verdict
+	// Suspend lets others have their turn. It is always called in the goroutine that called Run.
+	Suspend()
 	// Allows tells whether the client may run a command, and whether the command exists.
 	Allows(args [][]byte) (allowed, known bool)
 	// Log is redis.log, with a level from 0 (debug) to 3 (warning).
@@ -30,7 +31,7 @@ type Verdict int
 
 const (
 	GoOn  Verdict = iota
-	Yield         // Run or Resume return, and Resume continues the run
+	Yield         // the machine calls Suspend
 	Kill          // the run ends with ErrKilled
 )
 
@@ -53,7 +54,7 @@ var ErrKilled = errors.New("script killed")
 const stepsPerTick = 1000
 
 const (
-	keptDepth = 4000 // the stack of a deeper run is freed after it
+	keptDepth = 4000 // the stack of a deeper run counts as garbage
 	unitBytes = 256  // of stacks, for one unit of Limits.Depth
 )
 
@@ -65,7 +66,7 @@ type Machine struct {
 	stack
 	spare   []Value // a segment for frames that do not fit into the current one
 	room    int     // what the current coroutine may use of Limits.Depth
-	deepest int     // the greatest depth that a tick has seen in this coroutine of Go
+	deepest int     // the greatest depth that a tick has seen in this run
 	steps   int     // until the next Tick
 	results []Value // of a function that returned many
 	tail    Value   // the function of a tail call
@@ -95,7 +96,7 @@ type job struct {
 	err        error
 }
 
-// New returns a machine. Close ends it.
+// New returns a machine.
 func New(host Host, limits Limits) *Machine {
 	m := &Machine{host: host, limits: limits, steps: math.MaxInt, room: limits.Depth}
 	// The library outlives all runs, so it may not lie in the chunks.
@@ -105,48 +106,26 @@ func New(host Host, limits Limits) *Machine {
 	m.mem.reset()
 	m.steps = stepsPerTick
 	m.startRandom()
-	m.startMain()
+	m.main = &thread{kind: kindThread, status: running}
+	m.current = m.main
 	m.stack = stackOn(make([]Value, segmentValues))
 	return m
 }
 
-// startMain starts the coroutine that runs the scripts.
-func (m *Machine) startMain() {
-	main := &thread{kind: kindThread, status: running}
-	main.next, main.stop = iter.Pull(func(yield func(bool) bool) {
-		main.yield = yield
-		for ok := true; ok; ok = yield(true) {
-			m.execute()
-		}
-	})
-	m.main, m.current = main, main
-}
-
-// Close ends the machine and a run that is suspended.
-func (m *Machine) Close() {
-	m.main.stop()
-}
-
-// Run runs a chunk and writes what it returns to out. It reports false if the host has suspended
-// the run. Then Resume continues it, and keys and argv must stay as they are.
+// Run runs a chunk and writes what it returns to out. keys and argv must not change meanwhile.
+//
+// It uses the stack of the calling goroutine, which Go only halves at each collection. So a caller
+// frees the memory of a large run (TakeGarbage) by ending that goroutine.
 //
 // An *Error is a mistake of the script. After a *Crash the machine must not be used any more. After any
 // error, out may have a part of a reply.
-func (m *Machine) Run(c *Chunk, keys, argv [][]byte, out Reply) (done bool, err error) {
-	m.job = job{chunk: c, keys: keys, argv: argv, out: out}
-	return m.Resume()
-}
-
-// Resume continues a run that the host has suspended.
-func (m *Machine) Resume() (done bool, err error) {
-	done, _ = m.main.next()
-	if done && m.deepest > keptDepth { // Go would only halve the stack at each collection
+func (m *Machine) Run(c *Chunk, keys, argv [][]byte, out Reply) error {
+	m.job, m.deepest = job{chunk: c, keys: keys, argv: argv, out: out}, 0
+	m.execute()
+	if m.deepest > keptDepth {
 		m.mem.garbageBytes += m.deepest * unitBytes
-		m.deepest = 0
-		m.main.stop()
-		m.startMain()
 	}
-	return done, m.job.err
+	return m.job.err
 }
 
 // Crash is a mistake of this package that a script has found.
@@ -157,7 +136,7 @@ type Crash struct {
 
 func (c *Crash) Error() string { return fmt.Sprintf("the script engine failed: %v", c.Reason) }
 
-// execute runs the script from beginning to end, in the coroutine of the machine.
+// execute runs the script from beginning to end.
 func (m *Machine) execute() {
 	here := m.stack
 	defer func() {

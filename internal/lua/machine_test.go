@@ -3,21 +3,18 @@ package lua
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 )
-
-func newMachine(t testing.TB, host *testHost) *Machine {
-	m := New(host, DefaultLimits)
-	t.Cleanup(m.Close)
-	return m
-}
 
 // TestSuspendedRunGoesOn suspends a run at every tick, also inside of coroutines.
 func TestSuspendedRunGoesOn(t *testing.T) {
 	host := newTestHost()
-	host.verdict = func(int) Verdict { return Yield }
-	m := newMachine(t, host)
+	pauses := 0
+	host.verdict, host.suspend = func(int) Verdict { return Yield }, func() { pauses++ }
+	m := New(host, DefaultLimits)
 	got := eval(m, `
 		local function count(n) local s = 0 for i = 1, n do s = s + 1 end return s end
 		local outer = coroutine.wrap(function()
@@ -29,8 +26,8 @@ func TestSuspendedRunGoesOn(t *testing.T) {
 	if got != ":130000\r\n" {
 		t.Errorf("got %q", got)
 	}
-	if host.ticks < 12 {
-		t.Errorf("only %d ticks", host.ticks)
+	if host.ticks < 12 || pauses != host.ticks {
+		t.Errorf("%d ticks, %d pauses", host.ticks, pauses)
 	}
 }
 
@@ -38,7 +35,7 @@ func TestSuspendedRunGoesOn(t *testing.T) {
 func TestKill(t *testing.T) {
 	host := newTestHost()
 	host.verdict = func(ticks int) Verdict { return Kill }
-	m := newMachine(t, host)
+	m := New(host, DefaultLimits)
 	for _, source := range []string{
 		"while true do end",
 		"while true do pcall(function() while true do end end) end",
@@ -49,8 +46,8 @@ func TestKill(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if done, err := m.Run(c, nil, nil, &reply{}); !done || !errors.Is(err, ErrKilled) {
-			t.Errorf("%s: %v, %v", source, done, err)
+		if err := m.Run(c, nil, nil, &reply{}); !errors.Is(err, ErrKilled) {
+			t.Errorf("%s: %v", source, err)
 		}
 	}
 	host.verdict = nil
@@ -59,19 +56,14 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// TestCloseEndsASuspendedRun closes a machine whose script waits inside a coroutine.
-func TestCloseEndsASuspendedRun(t *testing.T) {
+// The server stops while a script waits inside a coroutine.
+func TestGoroutineEndsDuringASuspendedRun(t *testing.T) {
 	host := newTestHost()
-	host.verdict = func(int) Verdict { return Yield }
+	host.verdict, host.suspend = func(int) Verdict { return Yield }, runtime.Goexit
 	m := New(host, DefaultLimits)
-	c, err := m.Compile("user_script", "coroutine.wrap(function() while true do end end)()")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if done, _ := m.Run(c, nil, nil, &reply{}); done {
-		t.Fatal("the run has ended")
-	}
-	m.Close()
+	var run sync.WaitGroup
+	run.Go(func() { t.Error(eval(m, "pcall(coroutine.wrap(function() while true do end end))", 2)) })
+	run.Wait()
 	if len(m.threads) != 0 {
 		t.Errorf("%d coroutines go on", len(m.threads))
 	}
@@ -79,7 +71,7 @@ func TestCloseEndsASuspendedRun(t *testing.T) {
 
 // TestRunsShareNothing checks that a run finds nothing of the one before.
 func TestRunsShareNothing(t *testing.T) {
-	m := newMachine(t, newTestHost())
+	m := New(newTestHost(), DefaultLimits)
 	first := eval(m, "cjson.encode_max_depth(1) redis.setresp(3) return tostring(math.random())", 2)
 	if again := eval(m, "return tostring(math.random())", 2); again == first { // but this goes on
 		t.Errorf("random numbers: %q, then %q", first, again)
@@ -92,7 +84,6 @@ func TestRunsShareNothing(t *testing.T) {
 // TestCoroutinesAreLimited keeps coroutines that have not ended. Ended ones do not count.
 func TestCoroutinesAreLimited(t *testing.T) {
 	m := New(newTestHost(), Limits{MemoryBytes: hostileLimit, Depth: 100*threadUnits + 1000})
-	defer m.Close()
 	const wrap = "for i = 1, %s do local f = coroutine.wrap(function() %s end) f() end return 1"
 	if got := eval(m, fmt.Sprintf(wrap, "1000", ""), 2); got != ":1\r\n" {
 		t.Errorf("got %q", got)
@@ -105,13 +96,13 @@ func TestCoroutinesAreLimited(t *testing.T) {
 // TestStackOfTheRunBefore needs a second segment of the stack in two runs. The first one takes it from memory
 // that the second one uses for KEYS.
 func TestStackOfTheRunBefore(t *testing.T) {
-	m := newMachine(t, newTestHost())
+	m := New(newTestHost(), DefaultLimits)
 	const deep = "local function f(n) if n == 0 then return 0 end return 1 + f(n - 1) end local n = f(1700) "
 	c, err := m.Compile("user_script", deep)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Run(c, nil, nil, &reply{}); err != nil {
+	if err := m.Run(c, nil, nil, &reply{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := eval(m, deep+"return KEYS[1] .. n", 2); got != "$6\r\nk11700\r\n" {
@@ -121,14 +112,14 @@ func TestStackOfTheRunBefore(t *testing.T) {
 
 // TestChunkRunsAgain runs one compiled chunk with other arguments.
 func TestChunkRunsAgain(t *testing.T) {
-	m := newMachine(t, newTestHost())
+	m := New(newTestHost(), DefaultLimits)
 	c, err := m.Compile("user_script", "return KEYS[1] .. ARGV[1]")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, arg := range []string{"a", "b"} {
 		var out reply
-		if _, err := m.Run(c, [][]byte{[]byte("k")}, [][]byte{[]byte(arg)}, &out); err != nil {
+		if err := m.Run(c, [][]byte{[]byte("k")}, [][]byte{[]byte(arg)}, &out); err != nil {
 			t.Fatal(err)
 		}
 		if got := string(out.Buf); got != "$2\r\nk"+arg+"\r\n" {
@@ -141,7 +132,6 @@ func TestChunkRunsAgain(t *testing.T) {
 func TestShortScriptsAllocateNothing(t *testing.T) {
 	host := &benchHost{values: map[string][]byte{"k": []byte("token")}}
 	m := New(host, DefaultLimits)
-	defer m.Close()
 	c, err := m.Compile("user_script", benchScripts[1].source)
 	if err != nil {
 		t.Fatal(err)
@@ -150,7 +140,7 @@ func TestShortScriptsAllocateNothing(t *testing.T) {
 	keys, argv := [][]byte{[]byte("k")}, [][]byte{[]byte("token"), []byte("30000")}
 	n := testing.AllocsPerRun(100, func() {
 		out.Buf = out.Buf[:0]
-		if _, err := m.Run(c, keys, argv, &out); err != nil || string(out.Buf) != ":1\r\n" {
+		if err := m.Run(c, keys, argv, &out); err != nil || string(out.Buf) != ":1\r\n" {
 			t.Fatalf("%q, %v", out.Buf, err)
 		}
 	})
@@ -181,7 +171,7 @@ func TestReplies(t *testing.T) {
 		{"~2\r\n$1\r\na\r\n:1\r\n", "return reply", "~2\r\n:1\r\n$1\r\na\r\n"},
 		{"~1\r\n$1\r\na\r\n", "return tostring(reply.set.a)", "$4\r\ntrue\r\n"},
 	} {
-		m := newMachine(t, newTestHost())
+		m := New(newTestHost(), DefaultLimits)
 		raw := strings.ReplaceAll(s.raw, "\r\n", `\r\n`)
 		source := "redis.setresp(3) local reply = redis.call('raw', '" + raw + "') " + s.script
 		if got := eval(m, source, 3); got != s.want {
@@ -193,7 +183,7 @@ func TestReplies(t *testing.T) {
 // TestLog checks redis.log.
 func TestLog(t *testing.T) {
 	host := newTestHost()
-	eval(newMachine(t, host), "redis.log(redis.LOG_WARNING, 'a', 5, 'b')", 2)
+	eval(New(host, DefaultLimits), "redis.log(redis.LOG_WARNING, 'a', 5, 'b')", 2)
 	if len(host.logged) != 1 || host.logged[0] != "3 a 5 b" {
 		t.Errorf("logged %q", host.logged)
 	}

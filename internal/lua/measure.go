@@ -22,8 +22,8 @@ func (m *Machine) ShouldMeasure() bool {
 	return m.mem.grownBytes > min(max(m.mem.keptBytes, leastBytes), m.mem.limitBytes/4)
 }
 
-// Measure begins a run that finds how much memory the libraries keep. The results are those of Run.
-func (m *Machine) Measure(libraries []Registry) (done bool, err error) {
+// Measure finds how much memory the libraries keep. The errors are those of Run.
+func (m *Machine) Measure(libraries []Registry) error {
 	return m.Run(&Chunk{task: func() Value {
 		m.clearFreeStack()
 		m.results, m.arguments = nil, nil

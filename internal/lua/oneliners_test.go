@@ -36,7 +36,6 @@ func oneLiners(t testing.TB, file string) []oneLiner {
 func TestOneLiners(t *testing.T) {
 	host := newTestHost()
 	m := New(host, DefaultLimits)
-	defer m.Close()
 	for _, s := range append(oneLiners(t, "oneliners.txt"), oneLiners(t, "strings.txt")...) {
 		clear(host.data)
 		if got := eval(m, s.script, 2); got != s.reply {

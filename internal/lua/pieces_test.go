@@ -19,7 +19,7 @@ func TestLongWorkTicks(t *testing.T) {
 		ticks += len(host.logged)
 		return GoOn
 	}
-	m := newMachine(t, host)
+	m := New(host, DefaultLimits)
 	for _, work := range []string{
 		"s:upper()", "s:reverse()", "s:rep(1)", "s = s .. 1", "s:format()", "('%q'):format(s)", "redis.sha1hex(s)",
 		"s:find('x')", "n:find(s)", "s:find('%s*')", "s:find('^%b x')", "('x'):find(set)", "('x'):gsub('', empty)",
@@ -40,7 +40,7 @@ func TestLongWorkTicks(t *testing.T) {
 
 // TestSearch finds texts that lie across the end of a piece.
 func TestSearch(t *testing.T) {
-	m := newMachine(t, newTestHost())
+	m := New(newTestHost(), DefaultLimits)
 	for _, text := range []string{"", "b", "ab", "b" + strings.Repeat("a", 50), strings.Repeat("a", 50) + "b", "c"} {
 		for n := pieceBytes - 2; n < pieceBytes+55; n++ {
 			s := strings.Repeat("a", n) + "b" + strings.Repeat("a", 50)
@@ -67,7 +67,6 @@ func TestKeysAreSpread(t *testing.T) {
 func TestCollectionKeepsArguments(t *testing.T) {
 	runtime.GC()
 	m := New(newTestHost(), Limits{MemoryBytes: 2 << 20, Depth: DefaultLimits.Depth})
-	defer m.Close()
 	const setup = `local t = {('x'):rep(1000):byte(1, -1)}
 		local function f(a, b, c, d, e, g, h, i, j, k, l, last, ...) return ..., assert(last) end
 		local function tail() return f(unpack(t, 1, 190)) end `
@@ -83,7 +82,6 @@ func TestLimitDoesNotGrow(t *testing.T) {
 	runtime.GC()
 	host := newTestHost()
 	m := New(host, Limits{MemoryBytes: 16 << 20, Depth: DefaultLimits.Depth})
-	defer m.Close()
 	for run := range 3 {
 		host.logged = nil
 		eval(m, "local t = {} while true do t[#t + 1] = ('x'):rep(2^20) redis.log(0, '') end", 2)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -19,6 +20,26 @@ const endless = "while true do end"
 func (l *lab) suspended(t *testing.T) {
 	t.Helper()
 	eventually(t, "a script is suspended", l.eng.Store.Suspended)
+}
+
+// Neither a loop nor a connection keeps the stack of a deep script. The variants run one at a time,
+// because the stacks of the whole process count.
+func TestStackOfAScriptIsFreed(t *testing.T) {
+	stackBytes := func() uint64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return m.StackInuse
+	}
+	for _, v := range variants() {
+		t.Run(v.String(), func(t *testing.T) {
+			p := serve(t, v).dial()
+			before := stackBytes()
+			require.Contains(t, p.do("EVAL", "local function f() return 1 + f() end f()", "0"), "stack overflow")
+			p.do("PING") // the round of the script has ended
+			require.Less(t, stackBytes(), before+1<<20)
+		})
+	}
 }
 
 // An endless script silences nobody, and anybody can end it.

@@ -10,7 +10,7 @@ import (
 // aside runs the scripts of an event loop, and each EXEC that contains one, in a coroutine with an
 // executor of its own. So a script that takes long can be suspended, while the loop serves others.
 //
-// Connections with a goroutine of their own need no coroutine: others run meanwhile.
+// Connections with a goroutine of their own need no aside: others run meanwhile.
 type aside struct {
 	ex        *Executor
 	begun     bool                // ex has begun the present round
@@ -34,21 +34,29 @@ func (s *Session) runsScript(r *request) bool {
 	return r.cmd.Inner != 0
 }
 
-func (ex *Executor) newAside() *aside {
-	a := &aside{ex: ex.common.NewExecutor(InCoroutine)}
+// start starts the coroutine.
+func (a *aside) start() {
 	a.goOn, a.stop = iter.Pull(func(yield func(bool) bool) {
 		a.ex.yield = yield
 		for more := true; more; more = yield(true) {
 			a.ran = a.ex.run(a.s, &a.request)
 		}
 	})
-	return a
+}
+
+// runOnNewStack is run for a script of a connection with its own goroutine, whose stack would stay
+// as large as the script has made it (I12).
+func (ex *Executor) runOnNewStack(s *Session, r request) (ran bool) {
+	next, _ := iter.Pull(func(yield func(bool) bool) { ran = ex.run(s, &r) })
+	next()
+	return ran
 }
 
 // runAside runs a request with a script. It returns false if it must be put back.
 func (ex *Executor) runAside(s *Session, r *request) bool {
 	if ex.aside == nil {
-		ex.aside = ex.newAside()
+		ex.aside = &aside{ex: ex.common.NewExecutor(InCoroutine)}
+		ex.aside.start()
 	}
 	a := ex.aside
 	if ex.common.Engine.Store.Barred() || a.suspended {
@@ -163,8 +171,13 @@ func (ex *Executor) endAside() {
 	}
 }
 
-// dropLarge frees the memory of a large request or reply.
+// dropLarge frees the memory of a large request, reply or stack.
 func (a *aside) dropLarge() {
+	if a.ex.ranLarge {
+		a.ex.ranLarge = false
+		a.stop()
+		a.start()
+	}
 	if bytes := cap(a.bytes) + cap(a.ex.out.Buf); bytes > keptScratchBytes || cap(a.request.args) > keptKeys {
 		a.ex.Buffers.droppedBytes += int64(bytes)
 		a.bytes, a.request, a.ex.out.Buf, a.ex.ctx.Args = nil, request{}, nil, nil

@@ -131,8 +131,13 @@ func (ex *Executor) endReply(s *Session, mark int) {
 // execute does steps 6 to 9. It returns false if nothing was done, because a suspended script has the
 // shards.
 func (ex *Executor) execute(s *Session, r *request) bool {
-	if ex.path == ByLoop && s.runsScript(r) {
-		return ex.runAside(s, r)
+	if s.runsScript(r) {
+		switch ex.path {
+		case ByLoop:
+			return ex.runAside(s, r)
+		case ByGoroutine:
+			return ex.runOnNewStack(s, *r)
+		}
 	}
 	if !ex.run(s, r) {
 		return false

@@ -30,9 +30,10 @@ type Executor struct {
 	publishedBytes  int64        // memory of these messages
 	observed        journal.LSN  // the greatest LSN that this round's commands read or wrote
 
-	aside   *aside          // runs the scripts; nil before the first one, and where no coroutine is needed
-	yield   func(bool) bool // of the coroutine, if this is the executor for scripts
-	slicing slicing
+	aside    *aside          // runs the scripts; nil before the first one, and where no coroutine is needed
+	yield    func(bool) bool // of the coroutine, if this is the executor for scripts
+	ranLarge bool            // a script may have left a large stack
+	slicing  slicing
 
 	tx  *shard.Tx // nil until the store is loaded
 	ctx command.Ctx

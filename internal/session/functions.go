@@ -24,6 +24,8 @@ func (h scriptHost) WithLibraries(use func(*command.Ctx, *library.Set) error) er
 	c.running.Store(nil)
 	c.ofLibrary.Store(false)
 	if c.libraries != nil {
+		c.run.machine = c.libraries.Machine()
+		c.run.dropLarge()
 		c.libraryBytes.Store(int64(c.libraries.Machine().KeptBytes()))
 	}
 	if _, crashed := err.(*lua.Crash); crashed || errors.Is(err, lua.ErrKilled) {
@@ -38,22 +40,12 @@ func (c *scripts) startLibraries(ex *Executor) {
 	if c.libraries == nil || c.libraries.MemoryBytes() != memoryBytes {
 		c.stopLibraries()
 		c.libraries = library.NewSet(&c.run, memoryBytes)
-		ex.common.Engine.AtClose = c.stop
 	}
 }
 
 func (c *scripts) stopLibraries() {
-	if c.libraries != nil {
-		c.libraries.Close()
-		c.libraries = nil
-		c.libraryBytes.Store(0)
-	}
-}
-
-// stop ends both machines.
-func (c *scripts) stop() {
-	c.stopMachine()
-	c.stopLibraries()
+	c.libraries = nil
+	c.libraryBytes.Store(0)
 }
 
 func (h scriptHost) Call(f *lua.Registered, keys, argv [][]byte, onlyReads bool) error {

@@ -24,6 +24,9 @@ type scriptRun struct {
 	calling    bool  // a command runs
 	storeBytes int64 // memory of the store before its first write that needs some, 0 without maxmemory
 
+	function string   // its name, if this is FCALL
+	request  [][]byte // of FCALL
+
 	reply []byte      // buffer for the replies to its calls
 	keys  []shard.Key // of the present call
 }
@@ -43,22 +46,16 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 		refused: ex.ctx.Refused, reply: run.reply, keys: run.keys, machine: c.machine,
 	}
 	if sc.function {
-		run.machine = c.libraries.Machine()
+		run.machine, run.function, run.request = c.libraries.Machine(), sc.sha, ex.ctx.Args
 	}
 	outer := ex.beginInside()
 	c.sinceMilli.Store(ex.nowMilli)
 	c.stage.Store(scriptReads)
 	mark := len(ex.out.Buf)
-	done, err := run.machine.Run(sc.chunk, keys, argv, &ex.out)
-	for !done {
-		if sc.function {
-			c.showRunning(sc.sha, outer.args)
-		}
-		run.Suspend()
-		done, err = run.machine.Resume()
-	}
+	err := run.machine.Run(sc.chunk, keys, argv, &ex.out)
 	c.stage.Store(noScript)
 	ex.endInside(&outer)
+	run.function, run.request = "", nil
 	run.dropLarge()
 	if err == nil && ex.inside && int64(mark) > ex.ctx.MaxBulk() && len(ex.out.Buf)-mark > shortReplyBytes {
 		err = command.ErrReplyTooLong // see Exec
@@ -77,7 +74,7 @@ const shortReplyBytes = 256
 func (run *scriptRun) dropLarge() {
 	if bytes := run.machine.TakeGarbage() + cap(run.reply); bytes > keptScratchBytes {
 		run.ex.common.trim.droppedBytes.Add(int64(bytes))
-		run.reply, run.keys = nil, nil
+		run.reply, run.keys, run.ex.ranLarge = nil, nil, true
 	}
 }
 
@@ -278,7 +275,12 @@ func (run *scriptRun) Tick() lua.Verdict {
 }
 
 // Suspend ends a slice, and returns when the next one begins.
-func (run *scriptRun) Suspend() { run.ex.suspend() }
+func (run *scriptRun) Suspend() {
+	if run.function != "" {
+		run.ex.common.scripts.showRunning(run.function, run.request)
+	}
+	run.ex.suspend()
+}
 
 // followerNano is how long a script may run on a node that does not lead. It is never suspended there.
 const followerNano = 100_000_000

@@ -135,10 +135,6 @@ func (c *scripts) startMachine(memoryBytes int64) {
 
 // stopMachine ends the machine. The next one compiles the scripts again.
 func (c *scripts) stopMachine() {
-	if c.machine == nil {
-		return
-	}
-	c.machine.Close()
 	c.machine = nil
 	c.dropChunks()
 }
@@ -156,9 +152,6 @@ func (ex *Executor) known() *scripts {
 	c := &ex.common.scripts
 	c.run.ex = ex // for pauseCompiler
 	c.startMachine(ex.tun.ScriptMemoryBytes)
-	if e := ex.common.Engine; e.AtClose == nil {
-		e.AtClose = c.stop
-	}
 	return c
 }
 
