@@ -59,10 +59,7 @@ func TestRestoreRDB(t *testing.T) {
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr, "the directory is not empty")
 
-	conn, err := net.Dial("tcp", onDisk(t, dir).addr)
-	require.NoError(t, err)
-	defer conn.Close()
-	hapax := asker(t, conn)
+	hapax := serverOn(t, dir)
 	for db, keys := range map[string]int64{"0": 13, "3": 1} {
 		redis("SELECT", db)
 		hapax("SELECT", db)

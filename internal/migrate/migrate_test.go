@@ -86,6 +86,12 @@ func TestSnapshot(t *testing.T) {
 	require.Equal(t, map[string]string{"0 a": `"x" until 0`, "0 soon": `"x" until 1001`, "21 a": `"y" until 0`}, l.entries)
 }
 
+func TestDeadlineZeroHasPassed(t *testing.T) {
+	s, err := read(t, "\xfc\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01a\x01x\xfd\x00\x00\x00\x00\x00\x01b\x01x")
+	require.NoError(t, err)
+	require.EqualValues(t, 2, s.Expired)
+}
+
 func TestEmptyFile(t *testing.T) {
 	s, err := read(t, "")
 	require.NoError(t, err)

@@ -69,6 +69,8 @@ const (
 	// MaxFieldDeadline is the latest deadline that a field of a hash can have, in Unix
 	// milliseconds. The earliest is 0, which means none.
 	MaxFieldDeadline = 1<<48 - 1
+	// LatestFieldMilli is the latest one that clients can set, as in Redis. It is in the year 4199.
+	LatestFieldMilli = 1<<46 - 1
 
 	// MaxNoteBytes limits the user and the address of a Note, each.
 	MaxNoteBytes = 255

@@ -59,6 +59,16 @@ type StreamCounts struct {
 	Repeats     uint64   // XADDs that only returned the id of an earlier entry
 }
 
+// How long a stream remembers message ids: by default, at most, and the latest time that it can store.
+const (
+	DefaultKeepSeconds = 100
+	MaxKeepSeconds     = 24 * 60 * 60
+	MaxMessageMilli    = 1<<56 - 1
+)
+
+// Seconds returns how long new message ids are remembered.
+func (c *StreamCounts) Seconds() uint64 { return cmp.Or(c.KeepSeconds, DefaultKeepSeconds) }
+
 // BeginEntry adds an entry of a stream without its fields, at least one. They must follow, each by
 // a call of Pair.
 func (e *Elements) BeginEntry(id StreamID, fields int) {

@@ -53,6 +53,7 @@ const (
 	versionOfStreams   = 10 // Redis 7.0
 	versionOfDeadlines = 12 // of fields: Redis 7.4
 	versionOfMessages  = 13 // of producers: Redis 8.6
+	versionOfSizes     = 14 // without a zero in front, see hasTwoForms: Redis 8.8
 )
 
 // AppendDump appends the payload of DUMP for a value: that of a string, or the elements of a

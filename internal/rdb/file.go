@@ -95,6 +95,9 @@ func ReadFile(in io.ReaderAt, size int64, sink Sink, progress func(done int64)) 
 }
 
 func (f *file) reason() string {
+	if f.err == ErrLongName {
+		return fmt.Sprintf("key %.64q in database %d: %v. Remove it, and write the file again", f.op.Key, f.op.DB, f.err)
+	}
 	if f.err != ErrFormat {
 		return f.err.Error()
 	}
@@ -175,10 +178,10 @@ func (f *file) next() bool {
 	case selectDB:
 		f.op.DB = int(min(f.count(), math.MaxInt32))
 	case expireMilli:
-		f.op.DeadlineMilli = f.time()
+		f.op.DeadlineMilli = max(f.time(), 1) // 0 would mean no deadline
 	case expireSecond:
 		if b := f.take(4); b != nil {
-			f.op.DeadlineMilli = int64(binary.LittleEndian.Uint32(b)) * 1000
+			f.op.DeadlineMilli = max(int64(binary.LittleEndian.Uint32(b))*1000, 1)
 		}
 	case idle:
 		f.count()

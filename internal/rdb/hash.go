@@ -1,6 +1,10 @@
 package rdb
 
-import "math"
+import (
+	"math"
+
+	"github.com/hapaxkv/hapax/internal/op"
+)
 
 // hash reads a hash. Redis has nine encodings for them, as of version 12 of the format.
 func (v *values) hash(as encoding) {
@@ -76,7 +80,7 @@ func (v *values) field(name, value []byte, deadlineMilli int64) {
 		v.fail(ErrFormat)
 		return
 	}
-	v.e.Field(name, value, deadlineMilli)
+	v.e.Field(name, value, min(deadlineMilli, op.LatestFieldMilli)) // Valkey allows later ones
 }
 
 // zipmap reads a hash as Redis up to 2.4 stored it: the number of fields, then each field and value

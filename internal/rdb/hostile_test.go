@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/op"
@@ -102,6 +103,56 @@ func TestMalformedValues(t *testing.T) {
 		require.Error(t, err, name)
 		require.NotErrorIs(t, err, rdb.ErrPayload, name)
 	}
+}
+
+// withGroups returns a stream without entries that has these groups.
+func withGroups(groups ...string) string {
+	return "\x0f\x00\x00\x00\x00" + string(rune(len(groups))) + strings.Join(groups, "")
+}
+
+func TestImpossibleStreams(t *testing.T) {
+	one, two, time := strings.Repeat("\x01", 16), strings.Repeat("\x02", 16), little(8, 5)
+	group := func(consumers ...string) string {
+		return "\x01g\x00\x00\x02" + one + time + "\x01" + two + time + "\x01\x02" + strings.Join(consumers, "")
+	}
+	owner := func(name, id string) string { return long(name) + time + "\x01" + id }
+	f := func(why, value string, want error) {
+		_, _, err := read(value, 14)
+		assert.Equal(t, want, err, why)
+	}
+	good := group(owner("a", one), owner("b", two))
+	f("nothing", withGroups(good), nil)
+	f("a group twice", withGroups(good, good), rdb.ErrFormat)
+	f("a consumer twice", withGroups(group(owner("a", one), owner("a", two))), rdb.ErrFormat)
+	f("an entry with two owners", withGroups(group(owner("a", one), owner("b", one))), rdb.ErrFormat)
+	f("a long name", withGroups(group(owner("a", one), owner(strings.Repeat("b", 401), two))), rdb.ErrLongName)
+	f("a wrong length", "\x0f\x00\x01\x00\x00\x00", rdb.ErrFormat)
+	f("no duration", strings.Replace(newStream, "\x0a\x00\x01\x01p", "\x00\x00\x01\x01p", 1), rdb.ErrFormat)
+	messages := long(strings.Repeat("p", 400)) + "\x4b\xb8" + strings.Repeat("\x01m\x05\x00", 3000)
+	f("a name that many share", strings.Replace(newStream, "\x01p\x01\x01m\x05\x00", messages, 1), rdb.ErrTooLong)
+}
+
+// Redis has changed how it writes some sizes. Servers that would misread a payload must refuse it.
+func TestVersionOfAStream(t *testing.T) {
+	for size, version := range map[int]int{16377: 10, 16378: 14, 16379: 10, 2097146: 14} {
+		var e, again op.Elements
+		id := op.StreamID{Milli: 1}
+		e.BeginEntry(id, 1)
+		e.Pair([]byte("f"), make([]byte, size))
+		e.Stream(&op.StreamElement{Part: op.StreamState, Last: id})
+		payload := rdb.AppendDump(nil, 5, e.Bytes)
+		require.EqualValues(t, version, payload[len(payload)-10], size)
+		_, err := rdb.ReadDump(payload, &again, testLimit)
+		require.NoError(t, err)
+		require.True(t, bytes.Equal(e.Bytes, again.Bytes))
+	}
+}
+
+// Valkey allows later deadlines of fields than the store can hold.
+func TestLateFieldOfValkey(t *testing.T) {
+	v, e, err := read("\x16\x01\x01f\x01v"+little(8, 1<<50), 80)
+	require.NoError(t, err)
+	require.Equal(t, []string{"f=v until 70368744177663"}, contents(v.Type, e.Bytes))
 }
 
 // Nothing is allocated for lengths that the payload only declares (I12).

@@ -3,6 +3,7 @@ package rdb
 import (
 	"encoding/binary"
 	"math"
+	"math/bits"
 	"strconv"
 	"unsafe"
 )
@@ -169,23 +170,19 @@ func nextOfListpack(b []byte, i *item) int {
 	if size == 0 {
 		return 0
 	}
+	if hasTwoForms(size) && size < len(b) && b[size] == 0 {
+		return size + 1 + sizeOfSize(size)
+	}
 	return size + sizeOfSize(size)
 }
 
 // sizeOfSize returns how many bytes a listpack needs for the size of an element.
-func sizeOfSize(size int) int {
-	switch {
-	case size <= 127:
-		return 1
-	case size < 16383:
-		return 2
-	case size < 2097151:
-		return 3
-	case size < 268435455:
-		return 4
-	}
-	return 5
-}
+func sizeOfSize(size int) int { return (bits.Len(uint(size)) + 6) / 7 }
+
+// hasTwoForms tells whether servers disagree on how to write this size of an element. Redis up to 8.6
+// writes a zero byte in front of it, Redis 8.8 and Valkey 9.1 do not. A server can crash if it reads
+// the other form.
+func hasTwoForms(size int) bool { return size == 1<<14-1 || size == 1<<21-1 || size == 1<<28-1 }
 
 func textAt(b []byte, at int, n uint64, i *item) int {
 	if at > len(b) || n > uint64(len(b)-at) {

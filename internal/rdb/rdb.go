@@ -4,11 +4,11 @@
 // What it promises: It reads every encoding of values that RESTORE of Redis accepts, from
 // version 1 of the format on, except for values of modules. It trusts no byte: each length is
 // compared with what is left before it is used, so memory is allocated only for bytes that exist.
-// Two things can be longer than their encoding: compressed strings, and entries of a stream that
-// share their field names. ReadDump has a limit for them.
+// Two things can be longer than their encoding: compressed strings, and elements of a stream that
+// share names. ReadDump has a limit for them.
 //
 // What it never does: It knows no store and reads no clock. It does not look for names that appear
-// twice in a collection. The store keeps the last one.
+// twice in a hash, set or sorted set. The store keeps the last one.
 //
 // Redis has no specification of the format. Its source code and the values that redis-server
 // returns define it.
@@ -17,6 +17,8 @@ package rdb
 import (
 	"errors"
 	"fmt"
+
+	"github.com/hapaxkv/hapax/internal/op"
 )
 
 // The types of values in records of package op, see coll.Type.
@@ -79,6 +81,9 @@ var ErrFormat = errors.New("rdb: malformed value")
 
 // ErrTooLong is returned by ReadDump for a value that exceeds its limit.
 var ErrTooLong = errors.New("rdb: the value is too long")
+
+// ErrLongName is returned for a stream with a name that records cannot hold.
+var ErrLongName = fmt.Errorf("the stream has a group, consumer, producer or message id of more than %d bytes", op.MaxStreamNameBytes)
 
 // UnknownError is returned for a well-formed value that package op has no records for.
 type UnknownError struct {

@@ -2,7 +2,6 @@ package rdb
 
 import (
 	"encoding/binary"
-	"math"
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/op"
@@ -11,13 +10,14 @@ import (
 // stream reads a stream: nodes with entries, then its state and its consumer groups. Later encodings
 // add something to earlier ones.
 func (v *values) stream(as encoding) {
-	v.last = op.StreamID{}
+	v.last, v.entries = op.StreamID{}, 0
 	for n := v.count(); n > 0 && v.err == nil; n-- {
 		v.streamNode()
 	}
 	state := op.StreamElement{Part: op.StreamState}
 	c := &state.Counts
-	c.Added = v.count()
+	c.Added = v.count() // the length
+	v.check(c.Added == v.entries)
 	state.Last = v.id()
 	if as >= stream2 {
 		v.id() // the first entry
@@ -26,13 +26,33 @@ func (v *values) stream(as encoding) {
 	if v.last.Compare(state.Last) > 0 {
 		v.fail(ErrFormat)
 	}
+	groups := map[string]bool{}
 	for n := v.count(); n > 0 && v.err == nil; n-- {
-		v.group(as, &state)
+		v.group(as, &state, groups)
 	}
 	if as >= stream4 {
 		v.messages(&state)
 	}
 	v.e.Stream(&state)
+}
+
+// named adds an element with names. Each element repeats the names of what it belongs to, so they count
+// against the limit.
+func (v *values) named(x *op.StreamElement) {
+	for _, name := range [...][]byte{x.Group, x.Consumer, x.Producer, x.Message} {
+		if len(name) > op.MaxStreamNameBytes {
+			v.fail(ErrLongName)
+		}
+		v.spend(len(name))
+	}
+	v.e.Stream(x)
+	v.added()
+}
+
+// unique fails if the name of a group or consumer was seen before. The store would mix the two.
+func (v *values) unique(seen map[string]bool, name []byte) {
+	v.check(!seen[string(name)])
+	seen[string(name)] = true
 }
 
 // id reads an id whose numbers are written like lengths.
@@ -82,7 +102,9 @@ const (
 // many of them are deleted, and then the field names of the first entry. The ids of entries are
 // counted from the id of the node.
 func (v *values) streamNode() {
-	base := idIn(v.string())
+	key := v.string()
+	v.check(len(key) == idBytes)
+	base := idIn(key)
 	p, ok := openListpack(v.string())
 	r := &nodeReader{packed: p, ok: ok && v.err == nil}
 	count, deleted := r.integer(), r.integer()
@@ -136,6 +158,7 @@ func (v *values) streamEntry(r *nodeReader, base op.StreamID, names [][]byte) {
 		return
 	}
 	v.last = id
+	v.entries++
 	v.e.BeginEntry(id, len(v.pairs)/2)
 	for i := 0; i < len(v.pairs); i += 2 {
 		v.e.Pair(v.pairs[i], v.pairs[i+1])
@@ -148,32 +171,31 @@ type pendingEntry struct {
 	id        op.StreamID
 	timeMilli int64
 	count     uint64
+	owned     bool // a consumer has it
 }
 
 // group reads a consumer group: all its pending entries, and then its consumers with the ids of
 // theirs.
-func (v *values) group(as encoding, state *op.StreamElement) {
+func (v *values) group(as encoding, state *op.StreamElement, seen map[string]bool) {
 	g := op.StreamElement{Part: op.StreamGroup, Group: v.string(), Last: v.id(), Read: -1}
 	if as >= stream2 {
 		g.Read = int64(v.count())
 	} else if g.Last == state.Last {
 		g.Read = int64(state.Counts.Added)
 	}
-	if g.Read < -1 {
-		v.fail(ErrFormat)
-	}
-	v.e.Stream(&g)
+	v.unique(seen, g.Group)
+	v.named(&g)
 	var all []pendingEntry
 	for n := v.count(); n > 0 && v.err == nil; n-- {
-		p := pendingEntry{v.rawID(), v.time(), v.count()}
+		p := pendingEntry{id: v.rawID(), timeMilli: v.time(), count: v.count()}
 		if len(all) > 0 && p.id.Compare(all[len(all)-1].id) <= 0 {
 			v.fail(ErrFormat)
 		}
 		all = append(all, p)
 	}
-	owned := 0
+	owned, consumers := 0, map[string]bool{}
 	for n := v.count(); n > 0 && v.err == nil; n-- {
-		owned += v.consumer(as, g.Group, all)
+		owned += v.consumer(as, g.Group, all, consumers)
 	}
 	if as >= stream5 {
 		owned += v.released(g.Group, all)
@@ -193,7 +215,7 @@ func (v *values) time() int64 {
 }
 
 // consumer reads a consumer and returns how many entries it has pending.
-func (v *values) consumer(as encoding, group []byte, all []pendingEntry) (owned int) {
+func (v *values) consumer(as encoding, group []byte, all []pendingEntry, seen map[string]bool) (owned int) {
 	c := op.StreamElement{Part: op.StreamConsumer, Group: group, Consumer: v.string(), TimeMilli: v.time()}
 	c.ActiveMilli = c.TimeMilli
 	if as >= stream3 {
@@ -201,7 +223,8 @@ func (v *values) consumer(as encoding, group []byte, all []pendingEntry) (owned 
 			v.fail(ErrFormat)
 		}
 	}
-	v.e.Stream(&c)
+	v.unique(seen, c.Consumer)
+	v.named(&c)
 	return v.pending(&c, all)
 }
 
@@ -213,7 +236,7 @@ func (v *values) released(group []byte, all []pendingEntry) (n int) {
 		return 0
 	}
 	c := op.StreamElement{Part: op.StreamConsumer, Group: group, ActiveMilli: -1}
-	v.e.Stream(&c)
+	v.named(&c)
 	return v.pending(&c, all)
 }
 
@@ -222,14 +245,14 @@ func (v *values) pending(c *op.StreamElement, all []pendingEntry) (n int) {
 	for left := v.count(); left > 0 && v.err == nil; left-- {
 		id := v.rawID()
 		at, found := slices.BinarySearchFunc(all, id, func(p pendingEntry, id op.StreamID) int { return p.id.Compare(id) })
-		if !found {
+		if !found || all[at].owned {
 			v.fail(ErrFormat)
 			break
 		}
-		v.e.Stream(&op.StreamElement{Part: op.StreamPending, Group: c.Group, ID: id, Consumer: c.Consumer,
+		all[at].owned = true
+		v.named(&op.StreamElement{Part: op.StreamPending, Group: c.Group, ID: id, Consumer: c.Consumer,
 			TimeMilli: all[at].timeMilli, Count: all[at].count})
 		n++
-		v.added()
 	}
 	return n
 }
@@ -238,20 +261,20 @@ func (v *values) pending(c *op.StreamElement, all []pendingEntry) (n int) {
 // them, but counts from the time in the id of the entry.
 func (v *values) messages(state *op.StreamElement) {
 	c := &state.Counts
-	c.KeepSeconds, c.MaxMessages = v.count(), v.count()
-	if c.KeepSeconds > math.MaxInt32 {
-		v.fail(ErrFormat)
+	seconds := v.count()
+	v.check(seconds >= 1 && seconds <= op.MaxKeepSeconds)
+	if seconds != op.DefaultKeepSeconds {
+		c.KeepSeconds = seconds
 	}
+	// IDMP-MAXSIZE is not taken over. Redis forgets message ids at this limit, which is 100 by default.
+	// Hapax would refuse entries there, and so stop every busy producer.
+	v.count()
 	for n := v.count(); n > 0 && v.err == nil; n-- {
 		producer := v.string()
 		for n := v.count(); n > 0 && v.err == nil; n-- {
 			m := op.StreamElement{Part: op.StreamMessage, Producer: producer, Message: v.string(), Last: v.id()}
-			if m.Last.Milli > math.MaxInt64/2 {
-				v.fail(ErrFormat)
-			}
-			m.TimeMilli = int64(m.Last.Milli + c.KeepSeconds*1000)
-			v.e.Stream(&m)
-			v.added()
+			m.TimeMilli = int64(min(m.Last.Milli, op.MaxMessageMilli-seconds*1000) + seconds*1000)
+			v.named(&m)
 		}
 	}
 	c.Messages, c.Repeats = v.count(), v.count()

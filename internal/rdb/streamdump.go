@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -31,8 +32,11 @@ func appendStream(dst, value []byte) (_ []byte, version uint16) {
 	}
 	w.end()
 	as, version, c := stream2, uint16(versionOfStreams), &state.Counts
-	if c.KeepSeconds|c.MaxMessages|c.Messages != 0 {
+	if c.KeepSeconds|c.MaxMessages|c.Messages != 0 || len(messages) > 0 {
 		as, version = stream4, versionOfMessages
+	}
+	if w.twoForms {
+		version = versionOfSizes // so that older servers refuse it
 	}
 	dst = appendLength(append(dst, byte(as)), w.nodes)
 	dst = append(dst, w.dst...)
@@ -92,7 +96,7 @@ func (g *groupsOfStream) add(x *op.StreamElement) {
 		group.consumers = append(group.consumers, consumerOfGroup{StreamElement: *x})
 		return
 	}
-	group.pending = append(group.pending, pendingEntry{x.ID, x.TimeMilli, x.Count})
+	group.pending = append(group.pending, pendingEntry{id: x.ID, timeMilli: x.TimeMilli, count: x.Count})
 	consumer := &group.consumers[group.byName[string(x.Consumer)]]
 	consumer.pending = append(consumer.pending, x.ID)
 }
@@ -124,10 +128,28 @@ func (g *groupsOfStream) appendTo(dst []byte, as encoding) []byte {
 	return dst
 }
 
-// appendMessages appends the message ids, sorted by producer.
+// secondsFor returns the duration that keeps all promises. The format has one for the whole stream, and
+// counts it from the id of each entry. But a message id may be from before XCFGSET made it shorter.
+func secondsFor(c *op.StreamCounts, messages []op.StreamElement) uint64 {
+	seconds := c.Seconds()
+	for i := range messages {
+		if from, until := messages[i].Last.Milli, uint64(messages[i].TimeMilli); until > from {
+			seconds = max(seconds, (until-from+999)/1000)
+		}
+	}
+	return min(seconds, op.MaxKeepSeconds)
+}
+
+// mostMessages is the greatest IDMP-MAXSIZE that Redis accepts. With it, Redis forgets as late as it can.
+const mostMessages = 10_000
+
+// appendMessages appends the message ids of each producer, the oldest first: Redis forgets them in
+// this order.
 func appendMessages(dst []byte, c *op.StreamCounts, all []op.StreamElement) []byte {
-	dst = appendLength(appendLength(dst, c.KeepSeconds), c.MaxMessages)
-	slices.SortStableFunc(all, func(a, b op.StreamElement) int { return bytes.Compare(a.Producer, b.Producer) })
+	dst = appendLength(appendLength(dst, secondsFor(c, all)), mostMessages)
+	slices.SortStableFunc(all, func(a, b op.StreamElement) int {
+		return cmp.Or(bytes.Compare(a.Producer, b.Producer), a.Last.Compare(b.Last))
+	})
 	var producers [][]op.StreamElement
 	for from, i := 0, 1; i <= len(all); i++ {
 		if i == len(all) || !bytes.Equal(all[i].Producer, all[from].Producer) {
@@ -153,10 +175,11 @@ const (
 
 // nodeWriter writes the nodes of a stream, see values.streamNode.
 type nodeWriter struct {
-	dst     []byte // complete nodes
-	nodes   uint64
-	entries uint64
-	first   op.StreamID // the first entry of the stream
+	dst      []byte // complete nodes
+	nodes    uint64
+	entries  uint64
+	first    op.StreamID // the first entry of the stream
+	twoForms bool        // of the size of some element
 
 	master op.StreamElement // the first entry of the present node
 	count  int64            // of its entries; 0 if there is no node
@@ -189,9 +212,9 @@ func (w *nodeWriter) add(x *op.StreamElement) {
 	for rest := x.Fields; len(rest) > 0; {
 		var name, value []byte
 		if name, value, rest = op.NextPair(rest); !same {
-			b = appendText(b, name)
+			b = w.appendText(b, name)
 		}
-		b = appendText(b, value)
+		b = w.appendText(b, value)
 	}
 	w.pack = appendInteger(b, elements)
 }
@@ -221,7 +244,7 @@ func (w *nodeWriter) end() {
 	for rest := w.master.Fields; len(rest) > 0; {
 		var name []byte
 		name, _, rest = op.NextPair(rest)
-		b = appendText(b, name)
+		b = w.appendText(b, name)
 	}
 	b = append(append(appendInteger(b, 0), w.pack...), endMark)
 	binary.LittleEndian.PutUint32(b, uint32(len(b)))
@@ -248,7 +271,7 @@ func appendInteger(b []byte, n int64) []byte {
 }
 
 // appendText appends a string to a listpack.
-func appendText(b, text []byte) []byte {
+func (w *nodeWriter) appendText(b, text []byte) []byte {
 	at, n := len(b), len(text)
 	switch {
 	case n < 1<<6:
@@ -259,6 +282,7 @@ func appendText(b, text []byte) []byte {
 		b = binary.LittleEndian.AppendUint32(append(b, 0xf0), uint32(n))
 	}
 	b = append(b, text...)
+	w.twoForms = w.twoForms || hasTwoForms(len(b)-at)
 	return appendSize(b, len(b)-at)
 }
 

@@ -20,9 +20,10 @@ type values struct {
 	items [2]item
 
 	// Of the present stream.
-	last  op.StreamID // of the entries so far
-	text  []byte      // the elements that pairs refers to
-	pairs [][]byte    // the present entry
+	last    op.StreamID // of the entries so far
+	entries uint64      // their number
+	text    []byte      // the elements that pairs refers to
+	pairs   [][]byte    // the present entry
 }
 
 // added is called after each element.

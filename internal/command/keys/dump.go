@@ -132,6 +132,8 @@ func restored(c *command.Ctx, payload []byte) (shard.Value, error) {
 		return shard.Value{}, errPayload
 	case errors.Is(err, rdb.ErrTooLong):
 		return shard.Value{}, command.ErrTooLong
+	case errors.Is(err, rdb.ErrLongName):
+		return shard.Value{}, command.Error("ERR " + err.Error())
 	case err != nil:
 		return shard.Value{}, errBadFormat
 	case v.Type == uint8(shard.String):
