@@ -78,6 +78,7 @@
 // the whole script, and come before its first command:
 //
 //	@local why          do not run it on redis-server
+//	@needs 8.4          do not run it on a redis-server that is older than this version
 //	@no-crash why       do not run it with a crash after every step, because it needs state
 //	                    that a new connection does not have
 //	@log why            do not run it with appendonly no
@@ -91,13 +92,14 @@
 //
 //	@skip-oracle why    do not send it to redis-server
 //	@since 7.2          do not send it to a redis-server that is older than this version
+//	@before 8.0         send it only to a redis-server that is older than this version
 //	@raw                the next line is "> " and one quoted string. Its bytes are sent
 //	                    unchanged, and get one reply
 //
 // These are steps of their own:
 //
 //	@clock +1500        move server time forward by 1500 milliseconds. With redis-server the
-//	                    test sleeps instead, so without @local the limit is 100
+//	                    test sleeps instead, so without @local or @needs the limit is 100
 //	@client b           send the next commands on connection b. It is opened at its first use.
 //	                    A script begins on connection main
 //	@closed             expect that the server closes the current connection, as after QUIT.

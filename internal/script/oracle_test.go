@@ -99,6 +99,13 @@ func awaitReady(t *testing.T, log *bufio.Scanner) (version string) {
 	return ""
 }
 
+// needs skips the test if redis-server is older than this version.
+func (o *oracle) needs(version string) {
+	if older(o.version, version) {
+		o.t.Skipf("it needs redis-server %s, and the one on PATH is %s", version, o.version)
+	}
+}
+
 func (o *oracle) Dial() (Conn, error) { return dial("unix", o.socket) }
 
 func dial(network, addr string) (Conn, error) {
@@ -131,6 +138,9 @@ func TestOracle(t *testing.T) {
 				o = startOracleCluster(t)
 			} else {
 				o = startOracle(t)
+			}
+			if s.Needs != "" {
+				o.needs(s.Needs)
 			}
 			r := Runner{Target: o, Proto: proto, Oracle: o.version}
 			require.NoError(t, r.Run(s))

@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,7 @@ func (g *generator) streamCommand() []string {
 		return g.of("0", fmt.Sprintf("%d-%d", g.rnd.IntN(12), g.rnd.IntN(3)), fmt.Sprint(g.rnd.IntN(12)), fmt.Sprintf("%d-%d", g.rnd.IntN(12), g.rnd.IntN(3)),
 			fmt.Sprint(g.rnd.IntN(12)), fmt.Sprintf("%d-%d", g.rnd.IntN(12), g.rnd.IntN(3)), g.of("x", "1-", "-", "+", "01", "1-x", "18446744073709551615"))
 	}
+	after := func() string { return strings.TrimPrefix(id(), "+") } // "+" is the last entry since Redis 7.4
 	bound := func() string { return g.of("-", "+", id(), id(), "("+id()) }
 	group := func() string { return g.of("g", "g", "g", "h") }
 	consumer := func() string { return g.of("ann", "bob", "eve") }
@@ -34,9 +36,9 @@ func (g *generator) streamCommand() []string {
 	case 8:
 		return cat([]string{"XTRIM", own()}, trim())
 	case 9, 10, 11, 12:
-		return cat([]string{"XREADGROUP", "GROUP", group(), consumer()}, count(), g.maybe("NOACK"), []string{"STREAMS", key(), g.of(">", ">", ">", "0", id(), "$")})
+		return cat([]string{"XREADGROUP", "GROUP", group(), consumer()}, count(), g.maybe("NOACK"), []string{"STREAMS", key(), g.of(">", ">", ">", "0", after(), "$")})
 	case 13:
-		return cat([]string{"XREAD"}, count(), []string{"STREAMS", key(), own(), id(), g.of(id(), "$", ">")})
+		return cat([]string{"XREAD"}, count(), []string{"STREAMS", key(), own(), after(), g.of(after(), "$", ">")})
 	case 14, 15:
 		return cat([]string{"XACK", key(), group(), id()}, g.maybe(id(), id()))
 	case 16:
@@ -62,19 +64,25 @@ func (g *generator) streamCommand() []string {
 // TestStreamsAsInRedis compares streams as TestDifferential does. It sends only commands about streams,
 // since groups, consumers and pending entries need many commands to affect each other.
 func TestStreamsAsInRedis(t *testing.T) {
+	compareFamily(t, "7.0", (*generator).streamCommand)
+}
+
+// compareFamily sends the commands of next to Hapax, and to a redis-server of at least this version.
+func compareFamily(t *testing.T, version string, next func(*generator) []string) {
 	seed := firstSeed(t)
 	for i := range uint64(differentialSeeds) {
 		t.Run(fmt.Sprintf("seed%d", seed+i), func(t *testing.T) {
 			t.Parallel()
-			redis, hapax := startOracle(t), startMemory(t, localOptions{shards: 4, systemClock: true})
-			p := dialPair(t, "a", int(2+i%2), hapax, redis)
+			redis := startOracle(t)
+			redis.needs(version)
+			p := dialPair(t, "a", int(2+(seed+i)%2), startMemory(t, localOptions{shards: 4, systemClock: true}), redis)
 			g := newGenerator(seed + i)
 			var past string
 			for range differentialSteps {
-				args := g.streamCommand()
+				args := next(g)
 				h, r, same := p.run(t, args)
-				past += fmt.Sprintf("%q\n", args)
-				require.True(t, same, "%q\nhapax: %s\nredis: %s\nbefore it:\n%s", args, h, r, past[max(0, len(past)-2500):])
+				past = past[max(0, len(past)-2500):] + fmt.Sprintf("%q\n", args)
+				require.True(t, same, "%q\nhapax: %s\nredis: %s\nbefore it:\n%s", args, h, r, past)
 			}
 		})
 	}

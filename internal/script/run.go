@@ -118,7 +118,7 @@ func (r *Runner) skips(st *Step) bool {
 	if r.Oracle == "" {
 		return false
 	}
-	return st.SkipOracle != "" || st.Since != "" && older(r.Oracle, st.Since)
+	return st.SkipOracle != "" || st.Since != "" && older(r.Oracle, st.Since) || st.Before != "" && !older(r.Oracle, st.Before)
 }
 
 // older reports whether a dotted version is older than another.

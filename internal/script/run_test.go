@@ -147,7 +147,7 @@ func TestRunnerClosed(t *testing.T) {
 }
 
 func TestRunnerSkipsForTheOracle(t *testing.T) {
-	const text = "@since 7.2\n> NEW\nOK\n@skip-oracle it is not Redis\n> OURS\nOK\n> OLD\nOK\n"
+	const text = "@since 7.2\n> NEW\nOK\n@skip-oracle it is not Redis\n> OURS\nOK\n@before 8.0\n> OLD\nOK\n"
 	f := func(version string, want ...string) {
 		t.Helper()
 		target := &fake{}
@@ -158,6 +158,7 @@ func TestRunnerSkipsForTheOracle(t *testing.T) {
 	f("7.0.15", "OLD")
 	f("7.2", "NEW", "OLD")
 	f("7.10.1", "NEW", "OLD")
+	f("8.0.0", "NEW")
 	f("6.9.9", "OLD")
 }
 

@@ -10,6 +10,7 @@ import (
 type Script struct {
 	Name    string
 	Local   string // reason if it runs on Hapax only, or ""
+	Needs   string // oldest redis-server that runs it, or ""
 	NoCrash string // reason if it does not run with crashes, or ""
 	Log     string // reason if it does not run with appendonly no, or ""
 	Alone   string // reason if it does not run while a test takes snapshots, or ""
@@ -38,6 +39,7 @@ type Step struct {
 	Commands   []Command
 	SkipOracle string // reason if redis-server does not run it, or ""
 	Since      string // oldest redis-server that runs it
+	Before     string // oldest redis-server that does not run it any more
 }
 
 // Command is one command with its expected reply.
@@ -78,8 +80,8 @@ const (
 
 // pending holds the directives for the next step.
 type pending struct {
-	skipOracle, since string
-	raw               bool
+	skipOracle, since, before string
+	raw                       bool
 }
 
 type parser struct {
@@ -118,12 +120,14 @@ func (p *parser) directive(l string) error {
 	if bare != (rest == "") {
 		return fmt.Errorf("%s: an argument is missing or too many", name)
 	}
-	if head := name == "@local" || name == "@no-crash" || name == "@log" || name == "@alone" || name == "@resp" || name == "@cluster" || name == "@replica-set"; head && len(p.s.Steps) > 0 {
+	if head := name == "@local" || name == "@needs" || name == "@no-crash" || name == "@log" || name == "@alone" || name == "@resp" || name == "@cluster" || name == "@replica-set"; head && len(p.s.Steps) > 0 {
 		return fmt.Errorf("%s belongs before the first command", name)
 	}
 	switch name {
 	case "@local":
 		p.s.Local = rest
+	case "@needs":
+		p.s.Needs = rest
 	case "@no-crash":
 		p.s.NoCrash = rest
 	case "@log":
@@ -144,6 +148,8 @@ func (p *parser) directive(l string) error {
 		p.pending.skipOracle = rest
 	case "@since":
 		p.pending.since = rest
+	case "@before":
+		p.pending.before = rest
 	case "@raw":
 		p.pending.raw = true
 	case "@client":
@@ -168,8 +174,8 @@ func (p *parser) clock(arg string) error {
 	if err != nil || d <= 0 || !strings.HasPrefix(arg, "+") {
 		return fmt.Errorf("@clock takes +milliseconds")
 	}
-	if p.s.Local == "" && d > maxSharedClockMilli {
-		return fmt.Errorf("@clock over +%d needs @local", maxSharedClockMilli)
+	if p.s.Local == "" && p.s.Needs == "" && d > maxSharedClockMilli {
+		return fmt.Errorf("@clock over +%d needs @local or @needs", maxSharedClockMilli)
 	}
 	p.add(Step{Kind: Advance, Milli: d})
 	return nil
@@ -177,7 +183,7 @@ func (p *parser) clock(arg string) error {
 
 func (p *parser) add(s Step) {
 	s.Line, s.Client = p.at+1, p.client
-	s.SkipOracle, s.Since = p.pending.skipOracle, p.pending.since
+	s.SkipOracle, s.Since, s.Before = p.pending.skipOracle, p.pending.since, p.pending.before
 	p.pending = pending{}
 	p.s.Steps = append(p.s.Steps, s)
 }

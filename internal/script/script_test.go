@@ -79,6 +79,7 @@ func TestParseRefuses(t *testing.T) {
 	f("> GET a\n5..4\n", "empty range")
 	f("> GET a\n2: nil\n", "2: without 3:")
 	f("> GET a\nnil\n@local late\n", "before the first command")
+	f("> GET a\nnil\n@needs 8.4\n", "before the first command")
 	f("@local\n> GET a\nnil\n", "argument is missing")
 	f("@nonsense x\n> GET a\nnil\n", "unknown directive")
 	f("@reopen\n> GET a\nnil\n", "needs @local")

@@ -23,21 +23,16 @@ func pExpireAt(c *command.Ctx) error { return setDeadline(c, 1, 0) }
 // setDeadline is the whole of HEXPIRE and its relatives. Args[2] counts units of unitMilli after
 // baseMilli.
 func setDeadline(c *command.Ctx, unitMilli, baseMilli int64) error {
+	var hash shard.Collection
+	if err := c.Tx.PeekCollection(&c.Keys[0], shard.Hash, &hash); err != nil {
+		return err
+	}
 	deadline, err := timeArg(c, c.Args[2], unitMilli, baseMilli)
 	if err != nil {
 		return err
 	}
-	rest := c.Args[3:]
-	cond := command.ExpireConditionOf(rest[0])
-	if cond != 0 {
-		rest = rest[1:]
-	}
-	fields, err := fieldsArg(rest, errFewToExpire)
+	cond, fields, err := expireArgs(c.Args[3:])
 	if err != nil {
-		return err
-	}
-	var hash shard.Collection
-	if err := c.Tx.PeekCollection(&c.Keys[0], shard.Hash, &hash); err != nil {
 		return err
 	}
 	success := int64(done)
@@ -80,12 +75,12 @@ func redate(c *command.Ctx, fields *op.Elements, deadlineMilli int64) (err error
 }
 
 func persist(c *command.Ctx) error {
-	fields, err := fieldsArg(c.Args[2:], errFewFields)
-	if err != nil {
-		return err
-	}
 	var hash shard.Collection
 	if err := c.Tx.PeekCollection(&c.Keys[0], shard.Hash, &hash); err != nil {
+		return err
+	}
+	fields, err := fieldsArg(c.Args[2:])
+	if err != nil {
 		return err
 	}
 	changed, before := c.Tx.Elements(), newRepeats(fields)
@@ -108,11 +103,11 @@ func persist(c *command.Ctx) error {
 // replyDeadlines is the whole of HTTL and its relatives. They count units of unitMilli from baseMilli
 // on, and round up.
 func replyDeadlines(c *command.Ctx, unitMilli, baseMilli int64) error {
-	fields, err := fieldsArg(c.Args[2:], errFewFields)
+	hash, err := c.ReadFirst(shard.Hash)
 	if err != nil {
 		return err
 	}
-	hash, err := c.ReadFirst(shard.Hash)
+	fields, err := fieldsArg(c.Args[2:])
 	if err != nil {
 		return err
 	}

@@ -7,43 +7,32 @@ import (
 
 // getEx reads fields, and can give them another deadline.
 func getEx(c *command.Ctx) error {
-	rest := c.Args[2:]
-	deadline, changes, err := timeOption(c, rest)
-	switch {
-	case err != nil:
-		return err
-	case changes:
-		rest = rest[2:]
-	case command.Is(rest[0], "persist"):
-		changes, rest = true, rest[1:]
-	}
-	if changes && len(rest) > 0 {
-		if _, again, _ := timeOption(c, rest); again || command.Is(rest[0], "persist") {
-			return errTimeOrNone
-		}
-	}
-	fields, err := fieldsArg(rest, errFewFields)
-	if err != nil {
-		return err
-	}
-	return getAnd(c, fields, changes, deadline)
-}
-
-// getDel reads fields and deletes them.
-func getDel(c *command.Ctx) error {
-	fields, err := fieldsArg(c.Args[2:], errFewFields)
-	if err != nil {
-		return err
-	}
-	return getAnd(c, fields, true, c.NowMilli)
-}
-
-// getAnd replies with the values of fields. If changes is set, they get this deadline then.
-func getAnd(c *command.Ctx, fields [][]byte, changes bool, deadlineMilli int64) error {
 	hash, err := c.ReadFirst(shard.Hash)
 	if err != nil {
 		return err
 	}
+	var o exOptions
+	if err := o.parse(c); err != nil {
+		return err
+	}
+	return getAnd(c, &hash, o.fields, o.timed || o.untimed, o.deadlineMilli)
+}
+
+// getDel reads fields and deletes them.
+func getDel(c *command.Ctx) error {
+	hash, err := c.ReadFirst(shard.Hash)
+	if err != nil {
+		return err
+	}
+	fields, err := fieldsArg(c.Args[2:])
+	if err != nil {
+		return err
+	}
+	return getAnd(c, &hash, fields, true, c.NowMilli)
+}
+
+// getAnd replies with the values of fields. If changes is set, they get this deadline then.
+func getAnd(c *command.Ctx, hash *shard.Collection, fields [][]byte, changes bool, deadlineMilli int64) error {
 	gone := deadlineMilli != 0 && deadlineMilli <= c.NowMilli
 	changed, before, from := c.Tx.Elements(), newRepeats(fields), len(c.Out.Buf)
 	c.Out.Array(len(fields))
@@ -56,7 +45,7 @@ func getAnd(c *command.Ctx, fields [][]byte, changes bool, deadlineMilli int64) 
 		if c.Out.Bulk(value); int64(len(c.Out.Buf)-from) > c.MaxBulk() {
 			return command.ErrReplyTooLong
 		}
-		if changes && present != deadlineMilli && !before.has(field) {
+		if changes && (present != 0 || deadlineMilli != 0) && !before.has(field) {
 			changed.Member(field)
 			before.note(field)
 		}
@@ -64,43 +53,57 @@ func getAnd(c *command.Ctx, fields [][]byte, changes bool, deadlineMilli int64) 
 	return redate(c, changed, deadlineMilli)
 }
 
-// setExOptions are the options of HSETEX.
-type setExOptions struct {
-	newKey, oldKey       bool  // NX, XX
-	newFields, oldFields bool  // FNX, FXX
-	keep                 bool  // KEEPTTL
-	timed                bool  // there is a deadline
-	deadlineMilli        int64 // 0 for none
-	pairs                [][]byte
+// exOptions are the options of HSETEX and HGETEX.
+type exOptions struct {
+	sets                 bool     // it is HSETEX
+	newKey, oldKey       bool     // NX, XX
+	newFields, oldFields bool     // FNX, FXX
+	untimed              bool     // KEEPTTL of HSETEX, or PERSIST of HGETEX
+	timed                bool     // there is a deadline
+	deadlineMilli        int64    // 0 for none
+	fields               [][]byte // in HSETEX, each is followed by its value
 }
 
-// parse reads the options. FIELDS comes last.
-func (o *setExOptions) parse(c *command.Ctx) error {
-	for args := c.Args[2:]; len(args) > 0; args = args[1:] {
+// parse reads the options and the fields, in any order.
+func (o *exOptions) parse(c *command.Ctx) (err error) {
+	for args := c.Args[2:]; len(args) > 0 && err == nil; {
 		if command.Is(args[0], "fields") {
-			return o.parseFields(c, args[1:])
-		}
-		deadline, timed, err := timeOption(c, args)
-		keep := command.Is(args[0], "keepttl")
-		switch {
-		case (timed || keep) && (o.timed || o.keep):
-			return errTimeOrKeep
-		case err != nil:
-			return err
-		case keep:
-			o.keep = true
-		case timed:
-			o.timed, o.deadlineMilli, args = true, deadline, args[1:]
-		default:
-			if err := o.parseCondition(args[0]); err != nil {
-				return err
-			}
+			args, err = o.parseFields(c, args[1:])
+		} else {
+			args, err = o.parseOption(c, args)
 		}
 	}
-	return errNoFields
+	if err == nil && o.fields == nil {
+		return errMissingFields
+	}
+	return err
 }
 
-func (o *setExOptions) parseCondition(arg []byte) error {
+// parseOption reads the option at the front of args.
+func (o *exOptions) parseOption(c *command.Ctx, args [][]byte) (rest [][]byte, err error) {
+	word, errTwice := "persist", errTimeOrNone
+	if o.sets {
+		word, errTwice = "keepttl", errTimeOrKeep
+	}
+	deadline, timed, err := timeOption(c, args)
+	switch untimed := command.Is(args[0], word); {
+	case (timed || untimed) && (o.timed || o.untimed):
+		return nil, errTwice
+	case err != nil:
+		return nil, err
+	case untimed:
+		o.untimed = true
+		return args[1:], nil
+	case timed:
+		o.timed, o.deadlineMilli = true, deadline
+		return args[2:], nil
+	case o.sets:
+		return args[1:], o.parseCondition(args[0])
+	}
+	return nil, unknownArgument(args[0])
+}
+
+func (o *exOptions) parseCondition(arg []byte) error {
 	switch {
 	case command.Is(arg, "fnx"), command.Is(arg, "fxx"):
 		if o.newFields || o.oldFields {
@@ -115,34 +118,34 @@ func (o *setExOptions) parseCondition(arg []byte) error {
 		o.newKey = command.Is(arg, "nx")
 		o.oldKey = !o.newKey
 	default:
-		return command.Error("ERR unknown argument: " + command.Echo(arg, len(arg)))
+		return unknownArgument(arg)
 	}
 	return nil
 }
 
-// parseFields reads the number of fields, and each field with its value.
-func (o *setExOptions) parseFields(c *command.Ctx, args [][]byte) error {
-	if len(args) == 0 {
-		return command.WrongArity(c.Cmd)
+// parseFields reads what follows FIELDS.
+func (o *exOptions) parseFields(c *command.Ctx, args [][]byte) (rest [][]byte, err error) {
+	width := int64(1)
+	switch {
+	case o.fields != nil:
+		return nil, errFieldsTwice
+	case len(args) == 0:
+		return nil, command.WrongArity(c.Cmd)
+	case o.sets:
+		width = 2
 	}
-	n, ok := command.ParseInt(args[0])
-	if !ok || n < 1 {
-		return errFewToSet
-	}
-	if o.pairs = args[1:]; len(o.pairs)%2 != 0 || int64(len(o.pairs)/2) != n {
-		return command.WrongArity(c.Cmd)
-	}
-	return nil
+	o.fields, rest, err = countedFields(args, width, errFewToSet)
+	return rest, err
 }
 
 // allows tells whether the fields may be set.
-func (o *setExOptions) allows(hash *shard.Collection) bool {
+func (o *exOptions) allows(hash *shard.Collection) bool {
 	if o.newKey && hash.Len() > 0 || o.oldKey && hash.Len() == 0 {
 		return false
 	}
 	if o.newFields || o.oldFields {
-		for i := 0; i < len(o.pairs); i += 2 {
-			if _, found := hash.Get(o.pairs[i]); found != o.oldFields {
+		for i := 0; i < len(o.fields); i += 2 {
+			if _, found := hash.Get(o.fields[i]); found != o.oldFields {
 				return false
 			}
 		}
@@ -152,7 +155,7 @@ func (o *setExOptions) allows(hash *shard.Collection) bool {
 
 // setEx sets fields with a deadline: all of them, or none because of a condition.
 func setEx(c *command.Ctx) error {
-	var o setExOptions
+	o := exOptions{sets: true}
 	if err := o.parse(c); err != nil {
 		return err
 	}
@@ -168,16 +171,16 @@ func setEx(c *command.Ctx) error {
 	}
 	c.Out.Int(1)
 	e, gone := c.Tx.Elements(), o.timed && o.deadlineMilli <= c.NowMilli
-	for i := 0; i < len(o.pairs); i += 2 {
+	for i := 0; i < len(o.fields); i += 2 {
 		if gone {
-			e.Member(o.pairs[i])
+			e.Member(o.fields[i])
 			continue
 		}
 		deadline := o.deadlineMilli
-		if o.keep {
-			_, deadline, _ = hash.Field(o.pairs[i])
+		if o.untimed {
+			_, deadline, _ = hash.Field(o.fields[i])
 		}
-		e.Field(o.pairs[i], o.pairs[i+1], deadline)
+		e.Field(o.fields[i], o.fields[i+1], deadline)
 	}
 	if gone {
 		_, err := c.Tx.Remove(k, shard.Hash, e)

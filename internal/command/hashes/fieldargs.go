@@ -1,42 +1,92 @@
 package hashes
 
 import (
+	"math"
+
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/op"
 )
 
 // This file reads the arguments of the commands for fields that expire. The errors and their order are
-// those of Redis 8.0.
+// those of Redis 8.8.
 
 var (
-	errNoFields     error = command.Error("ERR Mandatory argument FIELDS is missing or not at the right position")
-	errFieldCount   error = command.Error("ERR The `numfields` parameter must match the number of arguments")
-	errFewFields    error = command.Error("ERR Number of fields must be a positive integer")
-	errFewToExpire  error = command.Error("ERR Parameter `numFields` should be greater than 0")
-	errFewToSet     error = command.Error("ERR invalid number of fields")
-	errNegativeTime error = command.Error("ERR invalid expire time, must be >= 0")
-	errTimeOrKeep   error = command.Error("ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified")
-	errTimeOrNone   error = command.Error("ERR Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified")
-	errFieldsExist  error = command.Error("ERR Only one of FXX or FNX arguments can be specified")
-	errKeyExists    error = command.Error("ERR Only one of NX or XX arguments can be specified")
+	errNoFields      error = command.Error("ERR Mandatory argument FIELDS is missing or not at the right position")
+	errFieldCount    error = command.Error("ERR The `numfields` parameter must match the number of arguments")
+	errMissingFields error = command.Error("ERR missing FIELDS argument")
+	errFieldsTwice   error = command.Error("ERR FIELDS keyword specified multiple times")
+	errFieldsEnd     error = command.Error("ERR FIELDS requires at least numfields and one field argument")
+	errFewArgs       error = command.Error("ERR wrong number of arguments")
+	errConditions    error = command.Error("ERR Multiple condition flags specified")
+	errNoTime        error = command.Error("ERR missing expire time")
+	errFewFields     error = command.Error("ERR Number of fields must be a positive integer")
+	errFewToExpire   error = command.Error("ERR Parameter `numFields` should be greater than 0")
+	errFewToSet      error = command.Error("ERR invalid number of fields")
+	errNegativeTime  error = command.Error("ERR invalid expire time, must be >= 0")
+	errTimeOrKeep    error = command.Error("ERR Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified")
+	errTimeOrNone    error = command.Error("ERR Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified")
+	errFieldsExist   error = command.Error("ERR Only one of FXX or FNX arguments can be specified")
+	errKeyExists     error = command.Error("ERR Only one of NX or XX arguments can be specified")
 )
 
-// fieldsArg reads FIELDS, the number of fields, and the fields, which end the request. tooFew is the
-// error for a number below 1.
-func fieldsArg(args [][]byte, tooFew error) (fields [][]byte, err error) {
+// fieldsArg reads FIELDS, the number of fields, and the fields, which end the request.
+func fieldsArg(args [][]byte) (fields [][]byte, err error) {
 	if len(args) < 2 || !command.Is(args[0], "fields") {
 		return nil, errNoFields
 	}
 	switch n, ok := command.ParseInt(args[1]); {
 	case !ok || n < 1:
-		return nil, tooFew
+		return nil, errFewFields
 	case n != int64(len(args)-2):
 		return nil, errFieldCount
 	}
 	return args[2:], nil
 }
 
-// maxFieldMilli is the latest deadline that a client can give to a field, as in Redis.
-const maxFieldMilli = 1<<46 - 1
+// countedFields reads the number of fields at the front of args, and width arguments for each field.
+// Options may follow. wrongNumber is the error for a number that cannot be right.
+func countedFields(args [][]byte, width int64, wrongNumber error) (fields, rest [][]byte, err error) {
+	n, ok := command.ParseInt(args[0])
+	switch {
+	case !ok || n < 1 || n > math.MaxInt32:
+		return nil, nil, wrongNumber
+	case n*width >= int64(len(args)):
+		return nil, nil, errFewArgs
+	}
+	return args[1 : 1+n*width], args[1+n*width:], nil
+}
+
+func unknownArgument(arg []byte) error {
+	return command.Error("ERR unknown argument: " + command.Echo(arg, command.EchoBytes))
+}
+
+// expireArgs reads the condition and the fields of HEXPIRE and its relatives, in any order.
+func expireArgs(args [][]byte) (cond command.ExpireCondition, fields [][]byte, err error) {
+	several := false
+	for len(args) > 0 && err == nil {
+		switch next := command.ExpireConditionOf(args[0]); {
+		case next != 0:
+			several = several || cond != 0 && cond != next
+			cond, args = next, args[1:]
+		case !command.Is(args[0], "fields"):
+			err = unknownArgument(args[0])
+		case fields != nil:
+			err = errFieldsTwice
+		case len(args) < 3:
+			err = errFieldsEnd
+		default:
+			fields, args, err = countedFields(args[1:], 1, errFewToExpire)
+		}
+	}
+	switch {
+	case err != nil:
+	case fields == nil:
+		err = errMissingFields
+	case several:
+		err = errConditions
+	}
+	return cond, fields, err
+}
 
 // timeArg reads a time in units of unitMilli after baseMilli, as absolute milliseconds (I3).
 func timeArg(c *command.Ctx, arg []byte, unitMilli, baseMilli int64) (int64, error) {
@@ -46,7 +96,7 @@ func timeArg(c *command.Ctx, arg []byte, unitMilli, baseMilli int64) (int64, err
 		return 0, err
 	case n < 0:
 		return 0, errNegativeTime
-	case n > maxFieldMilli/unitMilli || n*unitMilli > maxFieldMilli-baseMilli:
+	case n > op.LatestFieldMilli/unitMilli || n*unitMilli > op.LatestFieldMilli-baseMilli:
 		return 0, c.InvalidExpire()
 	}
 	return max(n*unitMilli+baseMilli, 1), nil // 0 would mean no deadline
@@ -68,7 +118,7 @@ func timeOption(c *command.Ctx, args [][]byte) (milli int64, found bool, err err
 		return 0, false, nil
 	}
 	if len(args) < 2 {
-		return 0, true, command.WrongArity(c.Cmd)
+		return 0, true, errNoTime
 	}
 	milli, err = timeArg(c, args[1], unit, base)
 	return milli, true, err

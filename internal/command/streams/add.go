@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"bytes"
 	"math"
 
 	"github.com/hapaxkv/hapax/internal/command"
@@ -61,8 +62,8 @@ func parseAdd(c *command.Ctx, a *adding) error {
 
 func (a *adding) parseID(arg []byte) (err error) {
 	a.givenID, a.givenSeq = true, true
-	if n := len(arg); n > 2 && string(arg[n-2:]) == "-*" {
-		arg, a.givenSeq = arg[:n-2], false
+	if milli, seq, _ := bytes.Cut(arg, []byte("-")); string(seq) == "*" {
+		arg, a.givenSeq = milli, false
 	}
 	if a.id, err = idArg(arg, 0); err == nil && a.once.producer != nil {
 		err = errGivenID
@@ -120,7 +121,7 @@ func add(c *command.Ctx) error {
 		e.Pair(a.pairs[i], a.pairs[i+1])
 	}
 	if a.once.producer != nil {
-		a.once.remember(c, e, id, counts.KeepSeconds)
+		a.once.remember(c, e, id, counts.Seconds())
 	}
 	c.Tx.Event(shard.EventXAdd)
 	if _, err := c.Tx.Add(k, shard.Stream, e); err != nil {

@@ -19,8 +19,8 @@ type claiming struct {
 	last      op.StreamID
 }
 
-// claim gives a pending entry to a consumer, if it is old enough. It returns false if it is not.
-func (o *claiming) claim(c *command.Ctx, group, consumer []byte, p *shard.StreamPending, found bool, e *op.Elements) bool {
+// claim counts another delivery of a pending entry, if it is old enough. It returns false if it is not.
+func (o *claiming) claim(c *command.Ctx, p *shard.StreamPending, found bool) bool {
 	if found && o.idleMilli > 0 && c.NowMilli-p.TimeMilli < o.idleMilli {
 		return false
 	}
@@ -30,19 +30,21 @@ func (o *claiming) claim(c *command.Ctx, group, consumer []byte, p *shard.Stream
 	case !o.justID:
 		p.Deliveries++
 	}
-	e.Stream(&op.StreamElement{Part: op.StreamPending, Group: group, Consumer: consumer, ID: p.ID, TimeMilli: o.timeMilli, Count: p.Deliveries})
+	p.TimeMilli = o.timeMilli
 	return true
 }
 
-// reply replies with the entries that were claimed.
-func (o *claiming) reply(c *command.Ctx, s *shard.Collection, ids []op.StreamID) {
-	c.Out.Array(len(ids))
-	for _, id := range ids {
-		if o.justID {
-			replyID(c, id)
-		} else {
-			replyOne(c, s, id)
-		}
+// give adds the element that gives a pending entry to the consumer of the request.
+func give(c *command.Ctx, p *shard.StreamPending, e *op.Elements) {
+	e.Stream(&op.StreamElement{Part: op.StreamPending, Group: c.Args[2], Consumer: c.Args[3], ID: p.ID, TimeMilli: p.TimeMilli, Count: p.Deliveries})
+}
+
+// reply replies with an entry that was claimed.
+func (o *claiming) reply(c *command.Ctx, s *shard.Collection, id op.StreamID) {
+	if o.justID {
+		replyID(c, id)
+	} else {
+		replyOne(c, s, id)
 	}
 }
 
@@ -90,32 +92,51 @@ func claim(c *command.Ctx) error {
 	}
 
 	e, gone := c.Tx.Elements(), op.Elements{}
-	n, exists := attend(c, &s, &g, c.Args[3], false, e)
+	_, exists := attend(c, &s, &g, c.Args[3], false, e)
 	if o.last.Compare(g.Last) > 0 {
 		e.Stream(&op.StreamElement{Part: op.StreamGroup, Group: c.Args[2], Last: o.last, Read: g.Read})
 	}
-	claimed := ids[:0]
+	claimed := o.claimAll(c, &s, &g, ids, e, &gone)
+	from := len(c.Out.Buf)
+	c.Out.Array(len(claimed))
+	for _, id := range claimed {
+		if tooLong(c, from) {
+			return command.ErrReplyTooLong
+		}
+		o.reply(c, &s, id)
+	}
+	return storeClaims(c, exists, len(claimed) > 0, e, &gone)
+}
+
+// claimAll returns the ids that XCLAIM claims. An id that is named twice is claimed twice, but it is
+// written only once, to e or to gone (I12).
+func (o *claiming) claimAll(c *command.Ctx, s *shard.Collection, g *shard.StreamGroup, ids []op.StreamID, e, gone *op.Elements) (claimed []op.StreamID) {
+	changed := map[op.StreamID]shard.StreamPending{}
 	for _, id := range ids {
-		p, found := s.Pending(&g, id)
+		p, found := changed[id]
+		if !found {
+			p, found = s.Pending(g, id)
+		}
 		if !found {
 			p = shard.StreamPending{ID: id, Deliveries: 1} // claim counts one more, as in Redis
 		}
-		switch {
-		case !s.HasID(id):
-			if found {
-				gone.StreamName(&op.StreamElement{Part: op.StreamPending, Group: c.Args[2], ID: id})
-			}
-		case (found || o.force) && o.claim(c, c.Args[2], c.Args[3], &p, found, e):
-			claimed = append(claimed, id)
+		if (found || o.force) && s.HasID(id) && o.claim(c, &p, found) {
+			claimed, changed[id] = append(claimed, id), p
 		}
 	}
-	o.reply(c, &s, claimed)
-	return storeClaims(c, &n, exists, len(claimed) > 0, e, &gone)
+	for _, id := range distinct(ids) {
+		if p, found := changed[id]; found {
+			give(c, &p, e)
+		} else if _, found := s.Pending(g, id); found && !s.HasID(id) {
+			gone.StreamName(&op.StreamElement{Part: op.StreamPending, Group: c.Args[2], ID: id})
+		}
+	}
+	return claimed
 }
 
 // storeClaims stores what XCLAIM and XAUTOCLAIM have changed: pending entries that were claimed, and the
 // names of those that are gone.
-func storeClaims(c *command.Ctx, n *shard.StreamConsumer, exists, claimed bool, e, gone *op.Elements) error {
+func storeClaims(c *command.Ctx, exists, claimed bool, e, gone *op.Elements) error {
 	if claimed {
 		e.Stream(&op.StreamElement{Part: op.StreamConsumer, Group: c.Args[2], Consumer: c.Args[3], TimeMilli: c.NowMilli, ActiveMilli: c.NowMilli})
 	}
@@ -191,8 +212,8 @@ func autoClaim(c *command.Ctx) error {
 	for args := c.Args[6:]; len(args) > 0; args = args[1:] {
 		switch {
 		case command.Is(args[0], "count") && len(args) > 1:
-			if count, err = command.RangeArg(args[1], 1, maxAutoClaim, command.Error("ERR COUNT must be > 0")); err != nil {
-				return err
+			if count, err = command.RangeArg(args[1], 1, maxAutoClaim, nil); err != nil {
+				return command.Error("ERR COUNT must be > 0")
 			}
 			args = args[1:]
 		case command.Is(args[0], "justid"):
@@ -207,7 +228,7 @@ func autoClaim(c *command.Ctx) error {
 		return err
 	}
 	e, gone := c.Tx.Elements(), op.Elements{}
-	n, exists := attend(c, &s, &g, c.Args[3], false, e)
+	_, exists := attend(c, &s, &g, c.Args[3], false, e)
 	var claimed, deleted []op.StreamID
 	cursor := op.StreamID{}
 	tries := int(min(count, math.MaxInt32) * autoClaimTries)
@@ -223,16 +244,20 @@ func autoClaim(c *command.Ctx) error {
 		if !s.HasID(p.ID) {
 			deleted = append(deleted, p.ID)
 			gone.StreamName(&op.StreamElement{Part: op.StreamPending, Group: c.Args[2], ID: p.ID})
-		} else if o.claim(c, c.Args[2], c.Args[3], &p, true, e) {
+		} else if o.claim(c, &p, true) {
+			give(c, &p, e)
 			claimed = append(claimed, p.ID)
 		}
 	}
 	c.Out.Array(3)
 	replyID(c, cursor)
-	o.reply(c, &s, claimed)
+	c.Out.Array(len(claimed))
+	for _, id := range claimed {
+		o.reply(c, &s, id)
+	}
 	c.Out.Array(len(deleted))
 	for _, id := range deleted {
 		replyID(c, id)
 	}
-	return storeClaims(c, &n, exists, len(claimed) > 0, e, &gone)
+	return storeClaims(c, exists, len(claimed) > 0, e, &gone)
 }

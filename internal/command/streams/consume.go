@@ -38,29 +38,15 @@ func readGroup(c *command.Ctx) error {
 	}
 	after := make([]op.StreamID, len(r.ids))
 	found := make([]bool, len(r.ids))
-	n := 0
+	n, asked := 0, map[question]bool{}
 	for i, arg := range r.ids {
-		var s shard.Collection
-		if err := c.Tx.PeekCollection(c.Key(i), shard.Stream, &s); err != nil {
+		var err error
+		if after[i], found[i], err = r.look(c, c.Key(i), arg); err != nil {
 			return err
 		}
-		g, ok := s.Group(r.group)
-		if !ok {
-			return noGroup(c.Keys[i].Bytes, r.group, " in XREADGROUP with GROUP option")
-		}
-		switch string(arg) {
-		case "$":
-			return command.Error("ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by " +
-				"specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.")
-		case ">":
-			after[i] = greatestID
-			found[i] = s.Len() > 0 && s.IDAt(s.Len()-1).Compare(g.Last) > 0
-		default:
-			var err error
-			if after[i], err = idArg(arg, 0); err != nil {
-				return err
-			}
-			found[i] = after[i] != greatestID
+		if len(r.ids) > 1 {
+			q := question{string(c.Keys[i].Bytes), after[i] == greatestID}
+			found[i], asked[q] = found[i] && !asked[q], true
 		}
 		if found[i] {
 			n++
@@ -78,6 +64,36 @@ func readGroup(c *command.Ctx) error {
 		return wait(c, &r)
 	}
 	return nil
+}
+
+// question is what XREADGROUP wants of a stream: new entries, or pending ones. A request gets one answer
+// to each. Otherwise it could name a stream so often that reply and records fill the memory (I12).
+type question struct {
+	key   string
+	isNew bool
+}
+
+// look reads the id for one stream, and tells whether the reply will have this stream. For new entries,
+// after is greatestID.
+func (r *reading) look(c *command.Ctx, k *shard.Key, arg []byte) (after op.StreamID, found bool, err error) {
+	var s shard.Collection
+	if err := c.Tx.PeekCollection(k, shard.Stream, &s); err != nil {
+		return after, false, err
+	}
+	g, ok := s.Group(r.group)
+	if !ok {
+		return after, false, noGroup(k.Bytes, r.group, " in XREADGROUP with GROUP option")
+	}
+	switch string(arg) {
+	case "$", "+":
+		err = command.Error("ERR The " + string(arg) + " ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by " +
+			"specifying a proper ID, or use the > ID to get new messages. The " + string(arg) + " ID would just return an empty result set.")
+	case ">":
+		after = greatestID
+	default:
+		after, err = idArg(arg, 0)
+	}
+	return after, after != greatestID || hasAfter(&s, g.Last), err
 }
 
 // deliver does XREADGROUP for one stream. If found is not set, it has nothing for the consumer.
@@ -181,13 +197,13 @@ func acknowledge(c *command.Ctx) error {
 		c.Out.Int(0)
 		return nil
 	}
+	ids, err := idArgs(c.Args[3:])
+	if err != nil {
+		return err
+	}
 	e := c.Tx.Elements()
-	for i, arg := range c.Args[3:] {
-		id, err := idArg(arg, 0)
-		if err != nil {
-			return err
-		}
-		if _, found := s.Pending(&g, id); found && !repeats(c.Args[3:3+i], id) {
+	for _, id := range distinct(ids) {
+		if _, found := s.Pending(&g, id); found {
 			e.StreamName(&op.StreamElement{Part: op.StreamPending, Group: c.Args[2], ID: id})
 		}
 	}
@@ -196,16 +212,6 @@ func acknowledge(c *command.Ctx) error {
 		return nil
 	}
 	c.Tx.Event(shard.EventXGroupData)
-	_, err := c.Tx.Remove(&c.Keys[0], shard.Stream, e)
+	_, err = c.Tx.Remove(&c.Keys[0], shard.Stream, e)
 	return err
-}
-
-// repeats tells whether an id is among those before it.
-func repeats(before [][]byte, id op.StreamID) bool {
-	for _, arg := range before {
-		if other, _ := idArg(arg, 0); other == id {
-			return true
-		}
-	}
-	return false
 }

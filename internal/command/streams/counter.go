@@ -66,8 +66,11 @@ func (n *counter) deliver(g *shard.StreamGroup, id op.StreamID) {
 // lag returns how many entries the group has still to get, if this is known.
 func (n *counter) lag(g *shard.StreamGroup) (entries int64, known bool) {
 	read := g.Read
-	if n.added == 0 {
+	if n.added == 0 || n.length == 0 {
 		return 0, true
+	}
+	if g.Last.Compare(n.first) < 0 && n.deleted.Compare(n.first) < 0 { // all entries are ahead of the group
+		return n.length, true
 	}
 	if read == unknown || n.gapsFrom(g.Last) {
 		read = n.before(g.Last)

@@ -6,6 +6,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
+// The lengths of XGROUP CREATE and SETID with each option once.
+const (
+	maxCreateArgs = 8
+	maxSetIDArgs  = 7
+)
+
 // groupOptions are the options of XGROUP CREATE and SETID.
 type groupOptions struct {
 	create bool // MKSTREAM
@@ -80,6 +86,9 @@ func createGroup(c *command.Ctx) error {
 	if err := openGrouped(c, &s); err != nil && (err == command.ErrWrongType || !o.create) {
 		return err
 	}
+	if len(c.Args) > maxCreateArgs {
+		return c.WrongSubcommand()
+	}
 	last, err := lastArg(c.Args[4], &s)
 	if err == nil {
 		err = checkName(c.Args[3])
@@ -112,7 +121,13 @@ func moveGroup(c *command.Ctx) error {
 	if _, err := openGroup(c, &s); err != nil {
 		return err
 	}
-	last, _, err := boundArg(c.Args[4], 0) // as in Redis, also "-" and "+"
+	if len(c.Args) > maxSetIDArgs {
+		return c.WrongSubcommand()
+	}
+	last, excluded, err := boundArg(c.Args[4], 0) // as in Redis, also "-" and "+"
+	if excluded {
+		return errID
+	}
 	if string(c.Args[4]) == "$" {
 		last, err = lastArg(c.Args[4], &s)
 	}

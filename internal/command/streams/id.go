@@ -2,6 +2,7 @@ package streams
 
 import (
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/command"
@@ -15,6 +16,9 @@ var (
 
 	greatestID = op.StreamID{Milli: math.MaxUint64, Seq: math.MaxUint64}
 )
+
+// maxIDBytes is the length of the longest id that Redis accepts.
+const maxIDBytes = 127
 
 // idArg reads an id. If it has only milliseconds, its sequence number is seq.
 func idArg(arg []byte, seq uint64) (id op.StreamID, err error) {
@@ -30,7 +34,7 @@ func idArg(arg []byte, seq uint64) (id op.StreamID, err error) {
 	if id.Milli, ok = parseUint(milli); ok && len(milli) < len(arg) {
 		id.Seq, ok = parseUint(rest)
 	}
-	if !ok {
+	if !ok || len(arg) > maxIDBytes {
 		return id, errID
 	}
 	return id, nil
@@ -59,6 +63,12 @@ func idArgs(args [][]byte) ([]op.StreamID, error) {
 		ids[i] = id
 	}
 	return ids, nil
+}
+
+// distinct sorts ids in place, and returns each of them once.
+func distinct(ids []op.StreamID) []op.StreamID {
+	slices.SortFunc(ids, op.StreamID.Compare)
+	return slices.Compact(ids)
 }
 
 // boundArg reads one end of a range. "-" is the least id, "+" the greatest, and "(" excludes the id

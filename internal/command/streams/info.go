@@ -94,22 +94,21 @@ func infoGroups(c *command.Ctx) error {
 const fullCount = 10
 
 func infoStream(c *command.Ctx) error {
+	s, err := openInfo(c)
+	if err != nil {
+		return err
+	}
 	full, count := len(c.Args) > 3, int64(fullCount)
 	if full && (len(c.Args) != 4 && len(c.Args) != 6 || !command.Is(c.Args[3], "full") || len(c.Args) == 6 && !command.Is(c.Args[4], "count")) {
 		return c.WrongSubcommand()
 	}
 	if len(c.Args) == 6 {
-		var err error
 		if count, err = command.IntArg(c.Args[5]); err != nil {
 			return err
 		}
 		if count < 0 {
 			count = fullCount
 		}
-	}
-	s, err := openInfo(c)
-	if err != nil {
-		return err
 	}
 	if count == 0 {
 		count = math.MaxInt
@@ -152,11 +151,7 @@ func replyState(c *command.Ctx, s *shard.Collection) {
 
 // replyMessages writes what Redis 8.6 tells about message ids.
 func replyMessages(c *command.Ctx, s *shard.Collection, counts *op.StreamCounts) {
-	seconds := counts.KeepSeconds
-	if seconds == 0 {
-		seconds = keepSeconds
-	}
-	number(c, "idmp-duration", int64(seconds))
+	number(c, "idmp-duration", int64(counts.Seconds()))
 	number(c, "idmp-maxsize", int64(counts.MaxMessages))
 	number(c, "pids-tracked", int64(s.CountProducers()))
 	number(c, "iids-tracked", int64(s.CountMessages()))

@@ -17,9 +17,7 @@ import (
 // there are many. Here, an XADD is refused if the stream could not remember its message id.
 
 const (
-	keepSeconds    = 100 // default of IDMP-DURATION
-	maxKeepSeconds = 24 * 60 * 60
-	maxMessages    = 1 << 32
+	maxMessages = 1 << 32
 
 	// forgetFew message ids whose time is over are removed by each XADD, so they never pile up.
 	// forgetMany are looked at when a producer has no room left.
@@ -106,9 +104,6 @@ func (m *message) find(c *command.Ctx, s *shard.Collection, pairs [][]byte) (rep
 
 // remember adds the message id to the elements that XADD writes.
 func (m *message) remember(c *command.Ctx, e *op.Elements, id op.StreamID, seconds uint64) {
-	if seconds == 0 {
-		seconds = keepSeconds
-	}
 	e.Stream(&op.StreamElement{
 		Part: op.StreamMessage, Producer: m.producer, Message: m.id, Last: id,
 		TimeMilli: c.NowMilli + int64(seconds)*command.MilliPerSecond,
@@ -144,37 +139,46 @@ func contentID(pairs [][]byte) []byte {
 	return all[:size]
 }
 
+// setting is an option of XCFGSET.
+type setting struct {
+	name        string
+	least, most int64
+	outside     command.Error
+}
+
+var settings = [...]setting{
+	{"idmp-duration", 1, op.MaxKeepSeconds, "ERR IDMP-DURATION must be between 1 and 86400 seconds"},
+	{"idmp-maxsize", 0, maxMessages, "ERR IDMP-MAXSIZE must be between 0 (no limit) and 4294967296 entries"},
+}
+
 // configure is XCFGSET. A message id keeps the time that was promised when it came.
 func configure(c *command.Ctx) error {
 	var s shard.Collection
 	if err := c.Tx.PeekCollection(&c.Keys[0], shard.Stream, &s); err != nil {
 		return err
 	}
-	last, counts := s.State()
-	args := c.Args[2:]
-	if len(args) == 0 {
+	if !s.Exists() {
+		return command.ErrNoSuchKey
+	}
+	if len(c.Args) == 2 {
 		return command.Error("ERR At least one parameter must be specified")
 	}
-	for ; len(args) > 1; args = args[2:] {
-		to, most, outside := &counts.KeepSeconds, int64(maxKeepSeconds), "ERR IDMP-DURATION must be between 1 and 86400 seconds"
-		least := int64(1)
-		switch {
-		case command.Is(args[0], "idmp-maxsize"):
-			to, least, most, outside = &counts.MaxMessages, 0, maxMessages, "ERR IDMP-MAXSIZE must be between 0 (no limit) and 4294967296 entries"
-		case !command.Is(args[0], "idmp-duration"):
+	last, counts := s.State()
+	var given [len(settings)]bool
+	values := [...]*uint64{&counts.KeepSeconds, &counts.MaxMessages}
+	for args := c.Args[2:]; len(args) > 0; args = args[2:] {
+		i := slices.IndexFunc(settings[:], func(s setting) bool { return command.Is(args[0], s.name) })
+		if i < 0 || len(args) == 1 {
 			return command.ErrSyntax
 		}
-		n, err := command.RangeArg(args[1], least, most, command.Error(outside))
+		if given[i] {
+			return command.Error("ERR " + string(bytes.ToUpper(args[0])) + " specified multiple times")
+		}
+		n, err := command.RangeArg(args[1], settings[i].least, settings[i].most, settings[i].outside)
 		if err != nil {
 			return err
 		}
-		*to = uint64(n)
-	}
-	if len(args) > 0 {
-		return command.ErrSyntax
-	}
-	if !s.Exists() {
-		return command.ErrNoSuchKey
+		*values[i], given[i] = uint64(n), true
 	}
 	return setState(c, last, counts, shard.EventXGroupData)
 }

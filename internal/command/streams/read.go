@@ -179,6 +179,8 @@ func read(c *command.Ctx) error {
 			if r.waits { // it runs again, with the last id of now
 				r.ids[i] = appendID(nil, after[i])
 			}
+		case "+":
+			after[i] = beforeLast(&s)
 		case ">":
 			return command.Error("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.")
 		default:
@@ -187,7 +189,7 @@ func read(c *command.Ctx) error {
 				return err
 			}
 		}
-		if s.Len() > 0 && s.IDAt(s.Len()-1).Compare(after[i]) > 0 {
+		if hasAfter(&s, after[i]) {
 			found++
 		}
 	}
@@ -195,19 +197,45 @@ func read(c *command.Ctx) error {
 		return wait(c, &r)
 	}
 	replyStreams(c, found)
-	for i := range r.ids {
-		if c.Tx.PeekCollection(&c.Keys[i], shard.Stream, &s) != nil || s.Len() == 0 || after[i] == greatestID {
+	return r.replyAfter(c, after)
+}
+
+// beforeLast returns an id that only the last entry of a stream is behind.
+func beforeLast(s *shard.Collection) op.StreamID {
+	if s.Len() < 2 {
+		return op.StreamID{}
+	}
+	return s.IDAt(s.Len() - 2)
+}
+
+// hasAfter tells whether a stream has an entry behind id.
+func hasAfter(s *shard.Collection, id op.StreamID) bool {
+	return s.Len() > 0 && s.IDAt(s.Len()-1).Compare(id) > 0
+}
+
+// replyAfter replies with the entries of each stream that are behind its id.
+func (r *reading) replyAfter(c *command.Ctx, after []op.StreamID) error {
+	var s shard.Collection
+	begin := len(c.Out.Buf)
+	for i, id := range after {
+		if c.Tx.PeekCollection(&c.Keys[i], shard.Stream, &s) != nil || !hasAfter(&s, id) {
 			continue
 		}
-		from := s.RankOfID(next(after[i]))
-		if n := min(s.Len()-from, r.count); n > 0 {
-			replyStream(c, c.Keys[i].Bytes)
-			c.Out.Array(n)
-			replyEntries(c, &s, from, n, false)
+		if tooLong(c, begin) {
+			return command.ErrReplyTooLong
 		}
+		from := s.RankOfID(next(id))
+		n := min(s.Len()-from, r.count)
+		replyStream(c, c.Keys[i].Bytes)
+		c.Out.Array(n)
+		replyEntries(c, &s, from, n, false)
 	}
 	return nil
 }
+
+// tooLong tells whether the reply that begins at this offset must not grow any more. A short request can
+// name the same stream or entry many times (I12).
+func tooLong(c *command.Ctx, begin int) bool { return int64(len(c.Out.Buf)-begin) > c.MaxBulk() }
 
 // wait replies that there is nothing, or makes the command wait for an entry.
 func wait(c *command.Ctx, r *reading) error {

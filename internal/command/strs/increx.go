@@ -132,11 +132,33 @@ func (o *incrEXOptions) stringToAdd(c *command.Ctx) (old shard.Value, found bool
 		return old, false, 0, err
 	}
 	old, found, err = c.PeekString(&c.Keys[0])
-	keep := o.expire.kind == noExpire && !o.persist || o.onlyUnset && old.DeadlineMilli != 0
-	if keep {
+	if o.keeps(old.DeadlineMilli) {
 		deadlineMilli = old.DeadlineMilli
 	}
 	return old, found, deadlineMilli, err
+}
+
+// store stores the sum, and reports what happened to the deadline.
+func (o *incrEXOptions) store(c *command.Ctx, sum []byte, oldMilli, newMilli int64) error {
+	k := &c.Keys[0]
+	if newMilli != 0 && newMilli <= c.NowMilli {
+		c.Tx.Event(shard.EventDel)
+	}
+	if err := setUntil(c, k, sum, newMilli); err != nil {
+		return err
+	}
+	switch {
+	case o.persist && oldMilli != 0:
+		c.Tx.AlsoEvent(k, shard.EventPersist)
+	case !o.keeps(oldMilli) && newMilli > c.NowMilli:
+		c.Tx.AlsoEvent(k, shard.EventExpire)
+	}
+	return nil
+}
+
+// keeps tells whether a key keeps this deadline.
+func (o *incrEXOptions) keeps(deadlineMilli int64) bool {
+	return o.expire.kind == noExpire && !o.persist || o.onlyUnset && deadlineMilli != 0
 }
 
 // addWithin executes INCREX for integers.
@@ -182,7 +204,7 @@ func addWithin(c *command.Ctx, o *incrEXOptions) error {
 	c.Out.Int(applied)
 	c.Scratch = strconv.AppendInt(c.Scratch[:0], sum, 10)
 	c.Tx.Event(shard.EventIncrBy)
-	return setUntil(c, &c.Keys[0], c.Scratch, deadlineMilli)
+	return o.store(c, c.Scratch, old.DeadlineMilli, deadlineMilli)
 }
 
 // addFloatWithin executes INCREX for decimal numbers. It computes and prints them like
@@ -230,7 +252,7 @@ func addFloatWithin(c *command.Ctx, o *incrEXOptions) error {
 	c.Out.DoubleText(b)
 	c.Out.DoubleText(command.AppendExtended(nil, applied))
 	c.Tx.Event(shard.EventIncrByFloat)
-	err = setUntil(c, &c.Keys[0], b, deadlineMilli)
+	err = o.store(c, b, old.DeadlineMilli, deadlineMilli)
 	c.KeepScratch(b)
 	return err
 }
