@@ -58,6 +58,19 @@ func (c *Collection) State() (last op.StreamID, counts op.StreamCounts) {
 	return s.last, s.counts
 }
 
+// LastID returns the last id that a stream has given.
+func (c *Collection) LastID() op.StreamID {
+	if !c.isTree {
+		return op.StreamID{}
+	}
+	return lastIn(c.shared)
+}
+
+// lastIn returns the first field of the streamState in b.
+func lastIn(b []byte) op.StreamID {
+	return op.StreamID{Milli: binary.NativeEndian.Uint64(b), Seq: binary.NativeEndian.Uint64(b[8:])}
+}
+
 // Entry is an entry of a stream. It is valid until the stream changes.
 type Entry struct {
 	ID     op.StreamID

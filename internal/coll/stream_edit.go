@@ -123,18 +123,22 @@ func (e *Editor) addLeaf(id op.StreamID, entry []byte, far bool) {
 }
 
 func encodeEntry(dst []byte, x *op.StreamElement, list int, base op.StreamID) []byte {
-	head := byte(list)
-	if x.ID.Seq != 0 {
-		head |= 0x80
-	}
-	dst = binary.AppendUvarint(append(dst, head), x.ID.Milli-base.Milli)
-	if x.ID.Seq != 0 {
-		dst = binary.AppendUvarint(dst, x.ID.Seq)
-	}
-	if list == ownList {
+	if dst = appendHead(dst, x.ID, list, base); list == ownList {
 		dst = appendList(dst, x)
 	}
-	fields := x.Fields
+	return appendValues(dst, x.Fields)
+}
+
+// appendHead appends what an entry begins with: the number of its list, and its id.
+func appendHead(dst []byte, id op.StreamID, list int, base op.StreamID) []byte {
+	if id.Seq == 0 {
+		return binary.AppendUvarint(append(dst, byte(list)), id.Milli-base.Milli)
+	}
+	dst = binary.AppendUvarint(append(dst, byte(list)|0x80), id.Milli-base.Milli)
+	return binary.AppendUvarint(dst, id.Seq)
+}
+
+func appendValues(dst, fields []byte) []byte {
 	for {
 		var value []byte
 		if _, value, fields = op.NextPair(fields); len(fields) == 0 {
@@ -160,15 +164,8 @@ func appendList(dst []byte, x *op.StreamElement) []byte {
 
 // listOf returns the number of the list of x's field names. It adds the list if there is room.
 func (e *Editor) listOf(x *op.StreamElement) int {
-	n := 0
-	for rest := e.lists; len(rest) > 0; n++ {
-		end := listHeadBytes + int(binary.LittleEndian.Uint16(rest))
-		if uint64(binary.LittleEndian.Uint16(rest[2:])) == x.Count && hasNames(rest[listHeadBytes:end], x.Fields) {
-			return n
-		}
-		rest = rest[end:]
-	}
-	if n == ownList {
+	n, found := findList(e.lists, x.Count, x.Fields)
+	if found || n == ownList {
 		return n
 	}
 	before := len(e.lists)
@@ -179,6 +176,18 @@ func (e *Editor) listOf(x *op.StreamElement) int {
 	}
 	e.lists = lists
 	return n
+}
+
+// findList returns the number of the list with the names of these fields, or how many lists there are.
+func findList(lists []byte, count uint64, fields []byte) (n int, found bool) {
+	for ; len(lists) > 0; n++ {
+		end := listHeadBytes + int(binary.LittleEndian.Uint16(lists))
+		if uint64(binary.LittleEndian.Uint16(lists[2:])) == count && hasNames(lists[listHeadBytes:end], fields) {
+			return n, true
+		}
+		lists = lists[end:]
+	}
+	return n, false
 }
 
 // hasNames tells whether fields have these names. There are as many of them.

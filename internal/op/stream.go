@@ -171,9 +171,32 @@ func NextStreamName(b []byte, x *StreamElement) (rest []byte, ok bool) {
 
 // NextPair decodes the first name and value in the Fields of an entry, and returns what follows.
 func NextPair(fields []byte) (name, value, rest []byte) {
-	r := reader{b: fields}
-	name, value = r.bytes(), r.bytes()
-	return name, value, r.b
+	n, at := validUvarint(fields, 0)
+	end := at + int(n)
+	name = fields[at:end:end]
+	n, at = validUvarint(fields, end)
+	end = at + int(n)
+	return name, fields[at:end:end], fields[end:]
+}
+
+// OpenEntry is NextStream for an element that is known to be a valid entry, with nothing behind it.
+func OpenEntry(b []byte) (id StreamID, count uint64, fields []byte) {
+	at := 1
+	id.Milli, at = validUvarint(b, at)
+	id.Seq, at = validUvarint(b, at)
+	count, at = validUvarint(b, at)
+	return id, count, b[at:]
+}
+
+// validUvarint reads a number that was checked before, and returns where it ends.
+func validUvarint(b []byte, at int) (n uint64, end int) {
+	for shift := uint(0); ; shift += 7 {
+		c := b[at]
+		at++
+		if n |= uint64(c&0x7f) << (shift & 63); c < 0x80 {
+			return n, at
+		}
+	}
 }
 
 // MaxStreamNameBytes limits the names of groups, consumers and producers, and message ids, each.

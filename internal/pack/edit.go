@@ -39,6 +39,22 @@ func (p *Pack) Insert(i int, tag byte, size int, far bool) []byte {
 	return b[at : at+size : at+size]
 }
 
+// Append is Insert at the end of a pack without tags, which has trailerBytes of the caller behind its
+// elements. It is quicker, because it need not add up the sizes.
+func (p *Pack) Append(element []byte, trailerBytes int) {
+	p.widen(len(element), false)
+	end := len(p.b) - trailerBytes
+	b := p.b[:len(p.b)+p.wide+len(element)]
+	copy(b[len(b)-trailerBytes:], p.b[end:])
+	copy(b[p.data+p.wide:], b[p.data:end])
+	copy(b[end+p.wide:], element)
+	p.b = b
+	p.setSize(p.n, len(element), false)
+	p.n++
+	b[0]++
+	p.locate()
+}
+
 // Resize gives element i another size and returns its bytes for the caller to fill in.
 func (p *Pack) Resize(i, size int, far bool) []byte {
 	p.widen(size, far)

@@ -113,6 +113,10 @@ func (ks *keyspace) edit(k *Key, c *cell, o *op.Op, e op.Elements, clock uint32)
 	x := ks.parse(c.e)
 	t := Type(x.flags & flagType)
 	ed, added := ks.editor(), e
+	if t == Stream && o.Code == op.Add && e.Count == 1 && ed.AppendInPlace(ks.treesOf(x.value), x.value, e.Bytes) {
+		setClock(c.e, clock)
+		return 1, 0, true
+	}
 	switch o.Code {
 	case op.Remove: // e are names
 		added = op.Elements{}

@@ -110,8 +110,7 @@ func add(c *command.Ctx) error {
 			return err
 		}
 	}
-	last, counts := s.State()
-	id, err := a.nextID(last, c.NowMilli)
+	id, err := a.nextID(s.LastID(), c.NowMilli)
 	if err != nil {
 		return err
 	}
@@ -121,6 +120,7 @@ func add(c *command.Ctx) error {
 		e.Pair(a.pairs[i], a.pairs[i+1])
 	}
 	if a.once.producer != nil {
+		_, counts := s.State()
 		a.once.remember(c, e, id, counts.Seconds())
 	}
 	c.Tx.Event(shard.EventXAdd)

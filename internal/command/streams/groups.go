@@ -71,8 +71,7 @@ func groupNamed(c *command.Ctx, s *shard.Collection) (g shard.StreamGroup, err e
 // lastArg reads the id after which a group begins. "$" is the last one of the stream.
 func lastArg(arg []byte, s *shard.Collection) (op.StreamID, error) {
 	if string(arg) == "$" {
-		last, _ := s.State()
-		return last, nil
+		return s.LastID(), nil
 	}
 	return idArg(arg, 0)
 }

@@ -175,7 +175,7 @@ func read(c *command.Ctx) error {
 		}
 		switch string(arg) {
 		case "$":
-			after[i], _ = s.State()
+			after[i] = s.LastID()
 			if r.waits { // it runs again, with the last id of now
 				r.ids[i] = appendID(nil, after[i])
 			}
