@@ -79,6 +79,20 @@ func (tx *Tx) Add(k *Key, t Type, e *op.Elements) (added int, err error) {
 	return tx.ks.editor().Len(), nil // the editor has just built the collection
 }
 
+// AddToStream is Add for stream s. The last lookup of tx must be the PeekCollection of k that has opened s.
+// This saves XADD a second lookup.
+func (tx *Tx) AddToStream(k *Key, s *Collection, e *op.Elements) error {
+	if !s.Exists() || !tx.ks.appendInPlace(tx.ks.valueIn(tx.at.e), e) {
+		_, err := tx.Add(k, Stream, e)
+		return err
+	}
+	setClock(tx.at.e, tx.newClock(tx.at.e))
+	o := tx.record(op.Add)
+	o.Type, o.Key, o.Value = uint8(Stream), k.Bytes, e.Bytes
+	tx.changed(tx.ks, tx.rec, k)
+	return nil
+}
+
 // Push adds values (op.Elements.Member) to the list under k, one after the other, at its head
 // or its end. If the key does not exist, Push creates it. Errors are as for Add.
 func (tx *Tx) Push(k *Key, head bool, e *op.Elements) error {

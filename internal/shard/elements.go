@@ -104,6 +104,17 @@ func firstDeadline(x entry, ed *coll.Editor, code op.Code) int64 {
 	return earlier(x.fieldDeadline(), ed.AddedDeadline())
 }
 
+// valueIn returns the value of an entry.
+func (ks *keyspace) valueIn(e unsafe.Pointer) []byte {
+	_, behind := ks.keyOf(e)
+	return ks.valueAt(behind, flagsOf(e))
+}
+
+// appendInPlace tries the short way to add to the stream whose entry holds value.
+func (ks *keyspace) appendInPlace(value []byte, e *op.Elements) bool {
+	return e.Count == 1 && ks.editor().AppendInPlace(ks.treesOf(value), value, e.Bytes)
+}
+
 // edit changes the collection at c as record o says. e are the decoded elements or names of o. A Tick
 // removes the fields that have expired at its deadline. edit returns how many elements were added or
 // removed, and the entry that was replaced or removed, or 0. If it has removed the entry, c.e is nil,
@@ -113,7 +124,7 @@ func (ks *keyspace) edit(k *Key, c *cell, o *op.Op, e op.Elements, clock uint32)
 	x := ks.parse(c.e)
 	t := Type(x.flags & flagType)
 	ed, added := ks.editor(), e
-	if t == Stream && o.Code == op.Add && e.Count == 1 && ed.AppendInPlace(ks.treesOf(x.value), x.value, e.Bytes) {
+	if t == Stream && o.Code == op.Add && ks.appendInPlace(x.value, &e) {
 		setClock(c.e, clock)
 		return 1, 0, true
 	}

@@ -124,7 +124,7 @@ func add(c *command.Ctx) error {
 		a.once.remember(c, e, id, counts.Seconds())
 	}
 	c.Tx.Event(shard.EventXAdd)
-	if _, err := c.Tx.Add(k, shard.Stream, e); err != nil {
+	if err := c.Tx.AddToStream(k, &s, e); err != nil {
 		return err
 	}
 	replyID(c, id)

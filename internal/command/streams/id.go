@@ -126,11 +126,30 @@ func next(id op.StreamID) op.StreamID {
 
 // replyID replies with an id.
 func replyID(c *command.Ctx, id op.StreamID) {
-	var buf [2*20 + 1]byte
-	c.Out.Bulk(appendID(buf[:0], id))
+	var text idText
+	c.Out.Bulk(text.of(id))
 }
 
-func appendID(b []byte, id op.StreamID) []byte {
-	b = append(strconv.AppendUint(b, id.Milli, 10), '-')
-	return strconv.AppendUint(b, id.Seq, 10)
+// idText has room for any id.
+type idText [2*20 + 1]byte
+
+// of writes an id from its last digit to its first. strconv would copy both numbers once more.
+func (t *idText) of(id op.StreamID) []byte {
+	at := t.putBefore(len(t), id.Seq) - 1
+	t[at] = '-'
+	return t[t.putBefore(at, id.Milli):]
+}
+
+func (t *idText) putBefore(at int, n uint64) int {
+	for ; n >= 100; n /= 100 {
+		at -= 2
+		two := uint8(n % 100)
+		t[at], t[at+1] = '0'+two/10, '0'+two%10
+	}
+	at--
+	if t[at] = '0' + uint8(n)%10; n >= 10 {
+		at--
+		t[at] = '0' + uint8(n)/10
+	}
+	return at
 }

@@ -177,7 +177,7 @@ func read(c *command.Ctx) error {
 		case "$":
 			after[i] = s.LastID()
 			if r.waits { // it runs again, with the last id of now
-				r.ids[i] = appendID(nil, after[i])
+				r.ids[i] = new(idText).of(after[i])
 			}
 		case "+":
 			after[i] = beforeLast(&s)
