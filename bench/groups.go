@@ -23,6 +23,7 @@ const (
 	groupPauses        = "Pauses"
 	groupPubSub        = "Pub/Sub"
 	groupTLS           = "TLS"
+	groupImport        = "Import"
 	groupRestart       = "Restart"
 	groupDuring        = "During a snapshot"
 	groupDisk          = "Disk use"
@@ -362,6 +363,9 @@ func allGroups(o options) []group {
 			note: fmt.Sprintf("50 clients, %d-byte values, %d keys, persistence off, TLS 1.3. Handshakes are not counted", valueBytes, hot)},
 		{name: groupRestart, alone: restartRows(o),
 			note: fmt.Sprintf("From the start of the process to its first PONG, %d starts of each. %d keys, files in the page cache", restarts, o.keys)},
+		{name: groupImport, alone: importRows(o), asked: true,
+			note: fmt.Sprintf("An RDB file of redis-server with %d keys or %d elements, in the page cache. Hapax: restore, until its files are synced. "+
+				"Others: from the start of the process to its first PONG", o.keys, o.elements())},
 		{name: groupDuring, rows: duringRows(o), durable: true,
 			note: fmt.Sprintf("%d keys, appendfsync always, one snapshot after the other. snapshots: how many finished. "+
 				"quiet: the same load without snapshots. kept: the rate during snapshots over the quiet rate", o.keys*3/10)},

@@ -26,7 +26,6 @@ func (c *toolCall) restoreRDB(dir string, skipUnknown bool) error {
 	if err != nil {
 		return err
 	}
-	defer store.Close()
 	if len(store.LeftOut) > 0 && !skipUnknown {
 		c.printLeftOut("Hapax does not have:", store.LeftOut)
 		return errors.New("nothing was written. To leave these out, add --skip-unknown")

@@ -59,6 +59,9 @@ func TestRestoreRDB(t *testing.T) {
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr, "the directory is not empty")
 
+	code, stdout, _ = run(t, nil, "check", dir)
+	require.Zero(t, code, stdout)
+
 	hapax := serverOn(t, dir)
 	for db, keys := range map[string]int64{"0": 13, "3": 1} {
 		redis("SELECT", db)

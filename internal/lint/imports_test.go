@@ -45,7 +45,7 @@ var allowed = map[string][]string{
 	"replica":   {"shard", "wal", "journal", "op", "vfs", "clock"},
 	"engine":    {"replica", "shard", "keyhash", "wal", "journal", "snapshot", "op", "slot", "vfs", "clock"},
 	"inspect":   {"engine", "replica", "wal", "journal", "snapshot", "op", "idem", "dedup", "vfs", "slot", "auditlog"},
-	"migrate":   {"rdb", "shard", "snapshot", "journal", "keyhash", "op", "vfs"},
+	"migrate":   {"rdb", "shard", "snapshot", "keyhash", "op", "vfs"},
 	"loglevel":  {},
 	"latency":   {},
 	"metrics":   {"command"},

@@ -1,7 +1,6 @@
 // Package migrate makes a snapshot from an RDB file of Redis or Valkey.
 //
-// It loads the file into a store in memory, as a server would, and writes the snapshot from there.
-// So it needs as much memory as the server that will serve the keys. Keys that have expired are left
+// It keeps all keys and values in memory until it has written them. Keys that have expired are left
 // out. Types that Hapax does not have are counted in a Report. The caller decides what to do then.
 package migrate
 
@@ -12,23 +11,17 @@ import (
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/keyhash"
-	"github.com/hapaxkv/hapax/internal/op"
 	"github.com/hapaxkv/hapax/internal/rdb"
-	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/vfs"
 )
 
-const (
-	shards        = 16
-	mostDatabases = 1 << 10
-	pieceBytes    = 256 << 10 // nobody waits for the shard's lock
-)
+const mostDatabases = 1 << 10
 
 // Store is the content of an RDB file.
 type Store struct {
 	Report
-	store    *shard.Store
+	keys     sorter
 	nowMilli int64
 }
 
@@ -61,8 +54,8 @@ func (l LeftOut) String() string {
 
 // Read reads an RDB file. nowMilli is the time that decides which keys have expired. progress gets
 // numbers of bytes.
-func Read(fsys vfs.FS, name string, nowMilli int64, progress func(done, total int64)) (s *Store, err error) {
-	f, err := fsys.OpenRead(name)
+func Read(fsys vfs.FS, file string, nowMilli int64, progress func(done, total int64)) (s *Store, err error) {
+	f, err := fsys.OpenRead(file)
 	if err != nil {
 		return nil, err
 	}
@@ -71,57 +64,23 @@ func Read(fsys vfs.FS, name string, nowMilli int64, progress func(done, total in
 	if err != nil {
 		return nil, err
 	}
-	s = &Store{store: shard.NewStore(shard.Options{Shards: shards, Databases: mostDatabases}), nowMilli: nowMilli}
-	in := newIntake(s)
-	err = rdb.ReadFile(f, size, in, func(done int64) { progress(done, size) })
-	if last := in.finish(); err == nil {
-		err = last
-	}
-	if err != nil {
-		s.store.Close()
-		return nil, fmt.Errorf("%s: %w", name, err)
+	s = &Store{keys: sorter{secrets: keyhash.Secrets(), adds: map[name][][]byte{}}, nowMilli: nowMilli}
+	in := &intake{s: s, leftOut: map[string]LeftOut{}}
+	if err := rdb.ReadFile(f, size, in, func(done int64) { progress(done, size) }); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	s.LeftOut = slices.SortedFunc(maps.Values(in.leftOut), func(a, b LeftOut) int { return int(b.Count - a.Count) })
 	return s, nil
 }
 
-// Close frees the memory.
-func (s *Store) Close() { s.store.Close() }
-
-// Write writes the snapshot with this number to f. progress gets numbers of bytes, which are estimated.
+// Write writes the snapshot with this number to f. progress gets numbers of bytes.
 func (s *Store) Write(f vfs.File, id uint64, progress func(done, total int64)) (snapshot.Info, error) {
-	total, bytes := int64(0), s.store.Memory().EntryBytes
-	for db := range s.Databases {
-		total += s.store.DBStats(db).Keys
-	}
-	s.store.SetLog(new(noLog))
 	w := snapshot.NewWriter(f, snapshot.Header{
-		ID: id, HashSecrets: keyhash.Secrets(), Databases: s.Databases, CreatedMilli: s.nowMilli,
+		ID: id, HashSecrets: s.keys.secrets, Databases: s.Databases, CreatedMilli: s.nowMilli,
 	})
-	walk := s.store.NewWalk()
-	defer walk.Close()
-	var err error
-	put := func(db int, key []byte, v shard.Value) {
-		w.Entry(&op.Op{Code: op.Put, DB: db, Type: uint8(v.Type), Key: key, Value: v.Bytes, DeadlineMilli: v.DeadlineMilli})
+	p := pieces{w: w, keys: &s.keys, progress: progress}
+	if err := p.writeAll(); err != nil {
+		return snapshot.Info{}, err
 	}
-	add := func(db int, key []byte, t shard.Type, elements []byte) {
-		err = w.Elements(&op.Op{Code: op.Add, DB: db, Type: uint8(t), Key: key, Value: elements})
-	}
-	for {
-		for walk.Rest(pieceBytes, add) {
-			if err != nil {
-				return snapshot.Info{}, err
-			}
-		}
-		p, more := walk.Next(pieceBytes, put)
-		if !more {
-			return w.Finish(s.nowMilli, 0)
-		}
-		if err := w.EndPiece(snapshot.Piece{End: uint64(p.End), LSN: p.LSN}); err != nil {
-			return snapshot.Info{}, err
-		}
-		if total > 0 {
-			progress(bytes*w.Keys()/total, bytes)
-		}
-	}
+	return w.Finish(s.nowMilli, 0)
 }

@@ -1,6 +1,7 @@
 package migrate_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"sync"
@@ -24,11 +25,7 @@ func read(t *testing.T, content string) (*migrate.Store, error) {
 	require.NoError(t, err)
 	_, err = f.WriteAt([]byte("REDIS0011"+content+"\xff\x00\x00\x00\x00\x00\x00\x00\x00"), 0)
 	require.NoError(t, err)
-	s, err := migrate.Read(fsys, "dump.rdb", nowMilli, func(done, total int64) { require.LessOrEqual(t, done, total) })
-	if err == nil {
-		t.Cleanup(s.Close)
-	}
-	return s, err
+	return migrate.Read(fsys, "dump.rdb", nowMilli, func(done, total int64) { require.LessOrEqual(t, done, total) })
 }
 
 // loaded collects what a snapshot contains.
@@ -44,16 +41,25 @@ func (l *loaded) Entries(ops []op.Op) error {
 	for i := range ops {
 		o := &ops[i]
 		l.entries[fmt.Sprintf("%d %s", o.DB, o.Key)] = fmt.Sprintf("%q until %d", o.Value, o.DeadlineMilli)
+		if o.Type != 0 {
+			l.count(o)
+		}
 	}
 	return nil
 }
 
 func (l *loaded) Elements(o *op.Op) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.count(o)
+	return nil
+}
+
+func (l *loaded) count(o *op.Op) {
 	var x op.Element
 	for rest := o.Value; len(rest) > 0; l.members++ {
 		rest, _ = op.NextElement(o.Type, rest, &x)
 	}
-	return nil
 }
 
 func (l *loaded) Taken(journal.LSN, *op.Op) error         { return nil }
@@ -112,7 +118,7 @@ func TestLargeCollections(t *testing.T) {
 	require.EqualValues(t, 1, s.Expired)
 	info, l := write(t, s)
 	require.EqualValues(t, 2, info.Keys)
-	require.Equal(t, 2*members, l.members+len(l.entries)) // an entry has the first member
+	require.Equal(t, 2*members, l.members)
 }
 
 func TestLeftOut(t *testing.T) {
@@ -126,11 +132,41 @@ func TestLeftOut(t *testing.T) {
 	require.EqualValues(t, 1, info.Keys)
 }
 
+func TestKeyTwice(t *testing.T) {
+	s, err := read(t, "\x00\x01a\x01x\xfe\x01\x00\x01a\x01y\xfe\x00\x00\x01a\x01z")
+	require.NoError(t, err)
+	f, err := vfs.NewMem().Create("snap")
+	require.NoError(t, err)
+	_, err = s.Write(f, 1, func(int64, int64) {})
+	require.ErrorContains(t, err, `key "a" appears twice`)
+}
+
+// Many keys of all sizes with one hash tag, and large values under the same key in several databases.
+func TestKeysThatAreCloseTogether(t *testing.T) {
+	var content []byte
+	want := map[string]string{}
+	add := func(db int, key string, size int) {
+		value := strings.Repeat(key[len(key)-1:], size)
+		content = append(append(content, 0xfe, byte(db), 0, byte(len(key))), key...)
+		content = append(binary.BigEndian.AppendUint32(append(content, 0x80), uint32(size)), value...)
+		want[fmt.Sprintf("%d %s", db, key)] = fmt.Sprintf("%q until 0", value)
+	}
+	for i := range 1200 {
+		add(0, fmt.Sprint("{tag}", i), i)
+	}
+	for db := range 3 {
+		add(db, "large", 70_000)
+	}
+	s, err := read(t, string(content))
+	require.NoError(t, err)
+	_, l := write(t, s)
+	require.Equal(t, want, l.entries)
+}
+
 func TestRefused(t *testing.T) {
 	for content, want := range map[string]string{
-		"\x00\x01a\x01x\x00\x01a\x01y": `dump.rdb: key "a" appears twice`,
-		"\xfe\x44\x00\x00\x01a\x01x":   "dump.rdb: it has keys in database 1024, but",
-		"\x00\x01a\x05x":               "dump.rdb: offset 9: the file is damaged",
+		"\xfe\x44\x00\x00\x01a\x01x": "dump.rdb: it has keys in database 1024, but",
+		"\x00\x01a\x05x":             "dump.rdb: offset 9: the file is damaged",
 	} {
 		_, err := read(t, content)
 		require.ErrorContains(t, err, want)

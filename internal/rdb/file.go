@@ -15,10 +15,8 @@ import (
 // Sink receives the content of a file. An error ends the reading, and ReadFile returns it unchanged.
 type Sink interface {
 	// Value gets the Put of a key. Of a large collection, it then gets Adds with the other elements.
-	// The bytes of o stay valid, but o itself does not.
+	// o and its bytes are valid only during the call.
 	Value(o *op.Op) error
-	// Keys says about how many keys of a database follow.
-	Keys(n int64)
 	// Unknown gets what package op has no records for. key is nil if it is no value of a key.
 	Unknown(db int, key []byte, what string) error
 }
@@ -188,8 +186,8 @@ func (f *file) next() bool {
 	case frequency:
 		f.byte()
 	case resize:
-		f.sink.Keys(int64(min(f.count(), uint64(f.size)))) // a damaged file may claim any number
-		f.count()                                          // of keys with a deadline
+		f.count() // of keys
+		f.count() // of keys with a deadline
 	case slotInfo:
 		f.count()
 		f.count()
@@ -225,6 +223,7 @@ func (f *file) keyMeta() {
 
 // key reads a key and its value.
 func (f *file) key(as encoding) {
+	defer f.release(len(f.own))
 	o := &f.op
 	o.Code, o.Key = op.Put, f.string()
 	if as == module {
@@ -246,10 +245,9 @@ func (f *file) key(as encoding) {
 
 // deliver passes the elements that were read to the sink.
 func (f *file) deliver() {
-	f.op.Value = f.allocate(len(f.elements.Bytes))
-	copy(f.op.Value, f.elements.Bytes)
-	f.elements.Reset()
+	f.op.Value = f.elements.Bytes
 	f.emit()
+	f.elements.Reset()
 	f.op.Code = op.Add
 }
 

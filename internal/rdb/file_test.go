@@ -29,8 +29,6 @@ func (c *collector) Value(o *op.Op) error {
 	return c.fail
 }
 
-func (c *collector) Keys(n int64) { c.lines = append(c.lines, fmt.Sprintf("%d keys", n)) }
-
 func (c *collector) Unknown(db int, key []byte, what string) error {
 	c.lines = append(c.lines, fmt.Sprintf("unknown %d %s %s", db, key, what))
 	return nil
@@ -64,7 +62,6 @@ func TestWholeFile(t *testing.T) {
 	require.Equal(t, []string{
 		"unknown 0  function library mylib",
 		"unknown 0  data of the module ReJSON-RL",
-		"5 keys",
 		"put 0 a x until 0",
 		"put 0 b 5 until 1000",
 		"put 0 c x y until 2000",
@@ -121,7 +118,7 @@ func TestErrorsOfOthersAreReturned(t *testing.T) {
 	c := &collector{fail: errors.New("no room")}
 	err := rdb.ReadFile(strings.NewReader(wholeFile), int64(len(wholeFile)), c, func(int64) {})
 	require.Equal(t, c.fail, err)
-	require.Len(t, c.lines, 4)
+	require.Len(t, c.lines, 3)
 	err = rdb.ReadFile(brokenDisk{}, 1000, c, func(int64) {})
 	require.Equal(t, errDisk, err)
 }

@@ -204,6 +204,8 @@ func FuzzReadDump(f *testing.F) {
 		content := v.Bytes
 		if v.Type != 0 {
 			content = e.Bytes
+			record := op.Append(nil, &op.Op{Code: op.Put, Type: v.Type, Value: content})
+			require.NoError(t, op.Decode(record, new(op.Op)), "migrate writes the elements without another check")
 		}
 		again := new(op.Elements)
 		w, err := rdb.ReadDump(rdb.AppendDump(nil, v.Type, content), again, math.MaxInt64)

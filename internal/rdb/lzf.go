@@ -20,8 +20,13 @@ func decompress(in, out []byte) bool {
 			if n > len(in) || n > len(out)-done {
 				return false
 			}
-			done += copy(out[done:], in[:n])
-			in = in[n:]
+			if len(in) >= 2*stride && len(out)-done >= 2*stride {
+				copyStride(out[done:], in)
+				copyStride(out[done+stride:], in[stride:])
+			} else {
+				copy(out[done:], in[:n])
+			}
+			done, in = done+n, in[n:]
 			continue
 		}
 		n := control>>5 + 2
@@ -40,6 +45,11 @@ func decompress(in, out []byte) bool {
 		if from < 0 || n > len(out)-done {
 			return false
 		}
+		if from+n <= done && n <= stride && len(out)-done >= stride {
+			copyStride(out[done:], out[from:])
+			done += n
+			continue
+		}
 		if from+n <= done {
 			done += copy(out[done:done+n], out[from:])
 			continue
@@ -51,3 +61,9 @@ func decompress(in, out []byte) bool {
 	}
 	return done == len(out)
 }
+
+const stride = 16
+
+// copyStride copies stride bytes without a call. Most literals and copies are shorter, and the next one
+// overwrites the surplus. Calls of copy took a tenth of the time to import lists.
+func copyStride(to, from []byte) { *(*[stride]byte)(to) = [stride]byte(from) }

@@ -10,7 +10,7 @@ import (
 // callers check err only at the end, and in loops.
 //
 // It allocates nothing for a length that is only declared (I12). The bytes that it returns stay
-// valid, because no buffer is used twice.
+// valid, unless the caller gives them up with release.
 type reader struct {
 	b    []byte      // not read yet
 	more func(n int) // adds to b until it has n bytes, or calls fail. nil if b is all there is
@@ -183,3 +183,6 @@ func (r *reader) allocate(n int) []byte {
 	r.own = r.own[:at+n]
 	return r.own[at : at+n : at+n]
 }
+
+// release lets allocate use the bytes again that it has returned since own had this length.
+func (r *reader) release(length int) { r.own = r.own[:min(length, len(r.own))] }

@@ -11,9 +11,7 @@ import (
 // add something to earlier ones.
 func (v *values) stream(as encoding) {
 	v.last, v.entries = op.StreamID{}, 0
-	for n := v.count(); n > 0 && v.err == nil; n-- {
-		v.streamNode()
-	}
+	v.each(v.streamNode)
 	state := op.StreamElement{Part: op.StreamState}
 	c := &state.Counts
 	c.Added = v.count() // the length

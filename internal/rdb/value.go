@@ -87,7 +87,9 @@ func (v *values) value(as encoding) (text []byte) {
 // bytes.
 func (v *values) each(read func()) {
 	for n := v.count(); n > 0 && v.err == nil; n-- {
+		before := len(v.own)
 		read()
+		v.release(before) // e has copies
 		v.added()
 	}
 }

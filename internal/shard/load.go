@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"sort"
 	"sync"
-	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/arena"
 	"github.com/hapaxkv/hapax/internal/journal"
@@ -36,8 +35,7 @@ type Loader struct {
 	store   *Store
 	secrets [4]uint64
 	pieces  []Piece
-	perSlot atomic.Int64 // see Expect
-	aside   *shard       // has the collections of Taken, by the LSN of their Take
+	aside   *shard // has the collections of Taken, by the LSN of their Take
 }
 
 // LoadError means that the content of a snapshot is impossible. The snapshot is damaged
@@ -49,14 +47,6 @@ func (e *LoadError) Error() string { return "the snapshot cannot be loaded: " + 
 // NewLoader returns a loader for a snapshot that was made with these secrets.
 func (s *Store) NewLoader(secrets [4]uint64) *Loader {
 	return &Loader{store: s, secrets: secrets}
-}
-
-// Expect says about how many entries of a database Insert will get, if they come in any order. It
-// makes room for them when it meets a slot for the first time. Without it, a slot grows many times,
-// which took a third of the time to load an RDB file.
-func (l *Loader) Expect(keys int64) {
-	const spread = 16 // few slots have more than a sixteenth above the average
-	l.perSlot.Store((keys + keys/spread) / slot.Count)
 }
 
 // loadedKeys has the buffers of Insert. A pool within Loader would keep the whole store in memory
@@ -73,22 +63,9 @@ func (l *Loader) Insert(entries []op.Op) error {
 		keys = append(keys, MakeKey(entries[i].Key))
 	}
 	*held = keys
-	if l.perSlot.Load() > 0 {
-		l.prefetch(entries, keys)
-	}
 	err := l.insert(entries, keys)
 	clear(keys)
 	return err
-}
-
-// prefetch is for entries in any order, which are inserted all over the memory. It saves 15% of the
-// time to load an RDB file. Nearly always the entries are all of one database.
-func (l *Loader) prefetch(entries []op.Op, keys []Key) {
-	for len(keys) > 0 && entries[0].DB < l.store.databases {
-		n := min(len(keys), prefetchKeys)
-		l.store.prefetch(entries[0].DB, keys[:n])
-		keys = keys[n:]
-	}
 }
 
 // insert locks a shard once for consecutive entries of this shard, and makes room once
@@ -120,11 +97,7 @@ func (l *Loader) insertRun(sh *shard, entries []op.Op, keys []Key) error {
 	}
 	ks := l.store.keyspace(sh, entries[0].DB)
 	rec := ks.rec(keys[0].Slot)
-	n := len(keys)
-	if rec.word == 0 {
-		n = max(n, int(l.perSlot.Load()))
-	}
-	if n > 1 {
+	if n := len(keys); n > 1 {
 		ks.presize(rec, n)
 	}
 	for i := range keys {
