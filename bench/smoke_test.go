@@ -100,6 +100,7 @@ func TestSmoke(t *testing.T) {
 		{"GET over TLS P16", 1, loaded},
 		{"(RDB), 14-byte keys, 32-byte", 1, files},
 		{"(AOF), 14-byte keys, 107-byte", 1, files},
+		{"Import: hash: 100 ", 1, files},
 		{"snapshot: GET", 1, append(loaded, metricSnapshots, metricQuietRate, metricQuietP99, metricKept)},
 		{groupDisk, 1, []string{metricDisk, metricDiskLargest, metricDiskEnd, metricWritten, metricSnapshots}},
 		{"growth: keys: loaded", 1, []string{metricBytes, metricRSS}},
@@ -110,6 +111,9 @@ func TestSmoke(t *testing.T) {
 	} {
 		t.Run(test.only, func(t *testing.T) {
 			t.Parallel()
+			if _, err := exec.LookPath("redis-server"); err != nil && strings.HasPrefix(test.only, groupImport) {
+				t.Skip("redis-server is not installed: nobody writes the file")
+			}
 			r := tiny(t, test.only)
 			if err := r.runAll(); err != nil {
 				t.Fatal(err)

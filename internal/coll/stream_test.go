@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -212,4 +213,37 @@ func TestStreamView(t *testing.T) {
 		v.End()
 		k.check()
 	}
+}
+
+// The short way gives the same stream as the long one. It leaves alone what a view shows.
+func TestAppendInPlace(t *testing.T) {
+	k := newStreamKeeper(t, 1)
+	id, short := op.StreamID{Milli: 1 << 41}, 0
+	grow := func(entries, mostBytes int) {
+		for i := range entries {
+			id = op.StreamID{Milli: id.Milli + 1, Seq: uint64(i % 3)}
+			var fields, e op.Elements
+			fields.Pair([]byte{byte(i % 2)}, []byte(strings.Repeat("v", i*7%mostBytes)))
+			x := op.StreamElement{ID: id, Count: 1, Fields: fields.Bytes}
+			if e.Stream(&x); k.edit.AppendInPlace(k.space, k.value, e.Bytes) {
+				k.Add(x)
+				short++
+			} else {
+				k.add(x)
+			}
+			require.False(t, k.edit.AppendInPlace(k.space, k.value, e.Bytes), "the same id again")
+		}
+	}
+	for _, mostBytes := range []int{1, 30, 300, 1200} {
+		grow(400, mostBytes)
+		c, want := k.open(), k.Encode()
+		v := c.View(1, new(sync.Mutex))
+		grow(5, mostBytes)
+		var got op.Elements
+		v.AppendTo(&got)
+		require.True(t, want == streamtest.Sorted(got.Bytes))
+		v.End()
+		k.check()
+	}
+	require.Greater(t, short, 1000)
 }

@@ -18,7 +18,7 @@ const (
 )
 
 // sorter brings keys into the order of their places, which a snapshot needs. Values stay encoded: to build
-// them in a store, only to write them again, took up to four times as long.
+// them in a store, only to write them again, took three to eight times as long for collections.
 type sorter struct {
 	secrets   [4]uint64
 	buckets   [buckets]bucket   // each has an equal range of places

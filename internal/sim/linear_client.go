@@ -109,9 +109,11 @@ func (r *Recorder) ReadAll(c net.Conn) (complete bool) {
 		[]string{"GET", "s0"}, []string{"GET", "s1"}, append([]string{"MGET"}, accounts...), []string{"EXISTS", "o0"}, []string{"EXISTS", "o1"},
 		[]string{"HGETALL", "h0"}, []string{"HGETALL", "h1"}, []string{"SMEMBERS", "q0"}, []string{"SMEMBERS", "q1"}, []string{"SMEMBERS", "q2"},
 		[]string{"LRANGE", "b0", "0", "-1"}, []string{"LRANGE", "b1", "0", "-1"}, []string{"LRANGE", "b2", "0", "-1"},
+		[]string{"XRANGE", "x0", "-", "+"},
 	)) && r.ask(c, in, readerAsks(
 		[]string{"IDEM", "i0", "BEGIN", "f", "reader", "600000"}, []string{"IDEM", "i1", "BEGIN", "f", "reader", "600000"},
 		[]string{"DEDUP", "d0", "CLAIM", "600000"}, []string{"DEDUP", "d1", "CLAIM", "600000"},
+		consume("c0", "0-0"), consume("c1", "0-0"), consume("c0", ">"),
 	))
 }
 
@@ -170,7 +172,9 @@ func (r *Recorder) replace(c net.Conn, in *bufio.Reader, id int, rnd *rand.Rand)
 
 // command returns a command for one of a few keys, or a transaction on several.
 func (r *Recorder) command(rnd *rand.Rand, id int) []string {
-	switch rnd.IntN(13) {
+	switch rnd.IntN(15) {
+	case 13, 14:
+		return linearStreamCommand(rnd)
 	case 11, 12:
 		return linearListCommand(rnd)
 	case 8:
@@ -286,6 +290,30 @@ func linearListCommand(rnd *rand.Rand) []string {
 		return []string{"EXEC", key, "LMOVE " + key + " " + other + " LEFT LEFT", "RPOP " + key}
 	}
 	return []string{"RPUSH", key, strconv.Itoa(rnd.IntN(1000))}
+}
+
+// linearStreamCommand returns a command of a producer or consumer. The stream is deleted from time to
+// time, so that its ids stay small and XACK can guess them.
+func linearStreamCommand(rnd *rand.Rand) []string {
+	consumer := "c" + strconv.Itoa(rnd.IntN(2))
+	id := func() string { return "0-" + strconv.Itoa(1+rnd.IntN(8)) }
+	switch rnd.IntN(20) {
+	case 0:
+		return []string{"DEL", "x0"}
+	case 1, 2, 3:
+		return []string{"XGROUP", "CREATE", "x0", "g", "0-0", "MKSTREAM"}
+	case 4, 5, 6, 7:
+		return consume(consumer, ">")
+	case 8, 9:
+		return consume(consumer, "0-0")
+	case 10, 11, 12:
+		return []string{"XACK", "x0", "g", id(), id()}
+	}
+	return []string{"XADD", "x0", "0-*", "f", "v"}
+}
+
+func consume(consumer, id string) []string {
+	return []string{"XREADGROUP", "GROUP", "g", consumer, "COUNT", "2", "STREAMS", "x0", id}
 }
 
 // readReply returns the bytes of one reply.

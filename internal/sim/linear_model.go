@@ -35,6 +35,16 @@ func groupOf(key string) []string {
 	return nil
 }
 
+func firstKey(args []string) string {
+	switch args[0] {
+	case "XGROUP":
+		return args[2]
+	case "XREADGROUP":
+		return args[len(args)-2]
+	}
+	return args[1]
+}
+
 // operation is a command as a client saw it. For a transaction, args has EXEC, a key, and then
 // each queued command as one word.
 type operation struct {
@@ -133,7 +143,7 @@ var linearModel = (&porcupine.NondeterministicModel{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byKey := map[string][]porcupine.Operation{}
 		for _, o := range history {
-			key := o.Input.([]string)[1]
+			key := firstKey(o.Input.([]string))
 			if group := groupOf(key); group != nil {
 				key = group[0]
 			}
@@ -148,7 +158,7 @@ var linearModel = (&porcupine.NondeterministicModel{
 	Init: func() []any { return []any{nil} },
 	Step: func(s, input, output any) []any {
 		args, reply := input.([]string), output.(string)
-		if groupOf(args[1]) != nil {
+		if groupOf(firstKey(args)) != nil {
 			a, _ := s.(groupStates)
 			return a.steps(args, reply)
 		}
@@ -161,7 +171,7 @@ var linearModel = (&porcupine.NondeterministicModel{
 }).ToModel()
 
 func (k keyState) step(args []string, reply string) (bool, keyState) {
-	key := args[1]
+	key := firstKey(args)
 	if key[0] == 'd' {
 		ok, next := k.dedup.step(args, reply)
 		return ok, keyState{dedup: next}

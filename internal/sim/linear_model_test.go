@@ -21,6 +21,9 @@ func TestCheckerRefuses(t *testing.T) {
 	add, pop := []string{"SADD", "q0", "a", "b"}, []string{"SPOP", "q0"}
 	push, shift, await := []string{"RPUSH", "b0", "1", "2"}, []string{"LPOP", "b0"}, []string{"BLPOP", "b0", "1"}
 	members, fields := []string{"SMEMBERS", "q0"}, []string{"HGETALL", "h"}
+	group := operation{0, []string{"XGROUP", "CREATE", "x0", "g", "0-0", "MKSTREAM"}, "+OK\r\n", 1, 2}
+	added := operation{0, []string{"XADD", "x0", "0-*", "f", "v"}, bulk("0-1"), 3, 4}
+	delivered := array(array(bulk("x0"), array(array(bulk("0-1"), array(bulk("f"), bulk("v"))))))
 	for _, c := range []struct {
 		name    string
 		history []operation
@@ -42,6 +45,11 @@ func TestCheckerRefuses(t *testing.T) {
 		{"a consumer that ended with its element", []operation{{0, push, ":2\r\n", 1, 2}, {1, await, "", 1, endless}, {0, shift, bulk("2"), 3, 4}}, true},
 		{"an element that nobody took", []operation{{0, push, ":2\r\n", 1, 2}, {0, shift, bulk("2"), 3, 4}}, false},
 		{"a timeout although there was an element", []operation{{0, push, ":2\r\n", 1, 2}, {1, await, "*-1\r\n", 3, 4}}, false},
+		{"an entry for two consumers", []operation{group, added, {0, consume("a", ">"), delivered, 5, 8}, {1, consume("b", ">"), delivered, 5, 8}}, false},
+		{"an entry for no consumer", []operation{group, added, {0, consume("a", ">"), "*-1\r\n", 5, 8}}, false},
+		{"an entry that a dead consumer has pending", []operation{
+			group, added, {0, consume("a", ">"), "", 5, endless}, {1, consume("a", "0-0"), delivered, 6, 7},
+		}, true},
 		{"half a move", []operation{
 			{0, add, ":2\r\n", 1, 2}, {0, []string{"SMOVE", "q0", "q1", "a"}, ":1\r\n", 3, 6},
 			{1, []string{"SUNION", "q0", "q1"}, array(bulk("b")), 4, 5},
