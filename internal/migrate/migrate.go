@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/keyhash"
+	"github.com/hapaxkv/hapax/internal/op"
 	"github.com/hapaxkv/hapax/internal/rdb"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/vfs"
@@ -21,8 +22,9 @@ const mostDatabases = 1 << 10
 // Store is the content of an RDB file.
 type Store struct {
 	Report
-	keys     sorter
-	nowMilli int64
+	keys      sorter
+	libraries map[string]*op.Op // by name
+	nowMilli  int64
 }
 
 // Report says what a file contains.
@@ -65,6 +67,7 @@ func Read(fsys vfs.FS, file string, nowMilli int64, progress func(done, total in
 		return nil, err
 	}
 	s = &Store{keys: sorter{secrets: keyhash.Secrets(), adds: map[name][][]byte{}}, nowMilli: nowMilli}
+	s.libraries = map[string]*op.Op{}
 	in := &intake{s: s, leftOut: map[string]LeftOut{}}
 	if err := rdb.ReadFile(f, size, in, func(done int64) { progress(done, size) }); err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
@@ -82,5 +85,5 @@ func (s *Store) Write(f vfs.File, id uint64, progress func(done, total int64)) (
 	if err := p.writeAll(); err != nil {
 		return snapshot.Info{}, err
 	}
-	return w.Finish(s.nowMilli, 0)
+	return s.finish(w)
 }

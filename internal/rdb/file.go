@@ -17,6 +17,8 @@ type Sink interface {
 	// Value gets the Put of a key. Of a large collection, it then gets Adds with the other elements.
 	// o and its bytes are valid only during the call.
 	Value(o *op.Op) error
+	// Library gets the text of a library of functions.
+	Library(code []byte) error
 	// Unknown gets what package op has no records for. key is nil if it is no value of a key.
 	Unknown(db int, key []byte, what string) error
 }
@@ -196,7 +198,9 @@ func (f *file) next() bool {
 		f.string()
 		f.string()
 	case function:
-		f.unknown(nil, "function library "+libraryName(f.string()))
+		if code := f.string(); f.err == nil {
+			f.stopAt(f.sink.Library(code))
+		}
 	case moduleAux:
 		name := moduleName(f.count())
 		f.skipModule()
