@@ -57,7 +57,7 @@ func (n *counter) before(id op.StreamID) int64 {
 func (n *counter) deliver(g *shard.StreamGroup, id op.StreamID) {
 	if g.Read != unknown && g.Last.Compare(n.first) >= 0 && !n.gapsFrom(g.Last) {
 		g.Read++
-	} else if n.added > 0 {
+	} else if n.added != 0 {
 		g.Read = n.before(id)
 	}
 	g.Last = id
