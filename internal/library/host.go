@@ -52,4 +52,4 @@ func (n *nobody) Log(int, string)   {}
 
 // Seconds counts steps, so that a file has the same result on each machine. Half a second is 100
 // million of them.
-func (n *nobody) Seconds() float64 { return float64(n.ticks) / 20_000 }
+func (n *nobody) Seconds() float64 { return float64(n.ticks) / 200_000 }

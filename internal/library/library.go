@@ -81,6 +81,8 @@ func (s *Set) run(code string, others []*Library) (lua.Registry, error) {
 	switch {
 	case late:
 		return nil, errTimeout
+	case errors.Is(err, lua.ErrKilled):
+		return nil, err
 	case errors.Is(err, lua.ErrKeepsTooMuch):
 		return nil, errTooLarge
 	case errors.As(err, &mistake) && mistake.Syntax:

@@ -1,5 +1,7 @@
 package lua
 
+import "slices"
+
 // sequence runs statements in order until one of them returns or leaves a loop.
 func sequence(list []node) node {
 	switch len(list) {
@@ -42,13 +44,15 @@ func (c *compiler) statements(body []statement) []node {
 	c.enter()
 	defer c.leave()
 	var out []node
-	before := c.nodes
+	mark, first := c.nodes, 0 // out[first:] count no steps
 	for _, s := range body {
+		c.pacer.step()
 		c.nodes++
 		out = append(out, c.statement(s))
-	}
-	if m, steps := c.m, c.stepsSince(before); steps > 0 {
-		return append([]node{func(*registers) Value { m.work(steps); return next }}, out...)
+		if steps := c.stepsSince(mark); steps > 0 {
+			out = append(out[:first], counted(c.m, steps, sequence(slices.Clone(out[first:]))))
+			mark, first = c.nodes, len(out)
+		}
 	}
 	return out
 }
@@ -194,18 +198,8 @@ func (c *compiler) localFunction(s *localFunction) node {
 	}
 }
 
-// loopCondition counts the steps of a long condition in each round.
-func (c *compiler) loopCondition(e expression) test {
-	before := c.nodes
-	condition := c.condition(e)
-	if m, steps := c.m, c.stepsSince(before); steps > 0 {
-		return func(r *registers) bool { m.work(steps); return condition(r) }
-	}
-	return condition
-}
-
 func (c *compiler) while(s *whileStatement) node {
-	m, condition, body := c.m, c.loopCondition(s.condition), c.block(s.body)
+	m, condition, body := c.m, c.condition(s.condition), c.block(s.body)
 	return func(r *registers) Value {
 		for condition(r) {
 			if m.steps--; m.steps < 0 {
@@ -225,7 +219,7 @@ func (c *compiler) while(s *whileStatement) node {
 func (c *compiler) repeat(s *repeatStatement) node {
 	outside := c.free
 	m, body := c.m, sequence(c.statements(s.body))
-	condition := c.loopCondition(s.condition) // sees the variables of the body
+	condition := c.condition(s.condition) // sees the variables of the body
 	c.free = outside
 	return func(r *registers) Value {
 		for {
@@ -305,7 +299,7 @@ func (c *compiler) count(s *countStatement) node {
 }
 
 func (m *Machine) loopNumber(v Value, what string) float64 {
-	f, ok := toNumber(v)
+	f, ok := m.toNumber(v)
 	if !ok {
 		if what == "initial" {
 			what = "initial value"
