@@ -46,7 +46,7 @@ var allowed = map[string][]string{
 	"replica":   {"shard", "wal", "journal", "op", "vfs", "clock"},
 	"engine":    {"replica", "shard", "keyhash", "wal", "journal", "snapshot", "op", "slot", "vfs", "clock"},
 	"inspect":   {"engine", "replica", "wal", "journal", "snapshot", "op", "idem", "dedup", "vfs", "slot", "auditlog"},
-	"migrate":   {"library", "rdb", "shard", "snapshot", "journal", "keyhash", "op", "vfs"},
+	"migrate":   {"library", "rdb", "shard", "snapshot", "keyhash", "op", "vfs"},
 	"loglevel":  {},
 	"latency":   {},
 	"metrics":   {"command"},

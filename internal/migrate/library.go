@@ -2,9 +2,10 @@ package migrate
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/hapaxkv/hapax/internal/library"
-	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 )
 
@@ -15,13 +16,14 @@ func (in *intake) Library(code []byte) error {
 	if err != nil {
 		return in.Unknown(0, nil, fmt.Sprintf("function library that begins with %.40q (%v)", code, err))
 	}
-	return in.s.store.Apply(0, l.Op())
+	in.s.libraries[l.Name] = l.Op()
+	return nil
 }
 
 // finish ends a snapshot whose pieces are written.
-func (s *Store) finish(w *snapshot.Writer, libraries []*shard.Library) (snapshot.Info, error) {
-	for _, l := range libraries {
-		if err := w.Library(l.Op()); err != nil {
+func (s *Store) finish(w *snapshot.Writer) (snapshot.Info, error) {
+	for _, name := range slices.Sorted(maps.Keys(s.libraries)) {
+		if err := w.Library(s.libraries[name]); err != nil {
 			return snapshot.Info{}, err
 		}
 	}

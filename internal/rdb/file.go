@@ -15,10 +15,8 @@ import (
 // Sink receives the content of a file. An error ends the reading, and ReadFile returns it unchanged.
 type Sink interface {
 	// Value gets the Put of a key. Of a large collection, it then gets Adds with the other elements.
-	// The bytes of o stay valid, but o itself does not.
+	// o and its bytes are valid only during the call.
 	Value(o *op.Op) error
-	// Keys says about how many keys of a database follow.
-	Keys(n int64)
 	// Library gets the text of a library of functions.
 	Library(code []byte) error
 	// Unknown gets what package op has no records for. key is nil if it is no value of a key.
@@ -97,6 +95,9 @@ func ReadFile(in io.ReaderAt, size int64, sink Sink, progress func(done int64)) 
 }
 
 func (f *file) reason() string {
+	if f.err == ErrLongName {
+		return fmt.Sprintf("key %.64q in database %d: %v. Remove it, and write the file again", f.op.Key, f.op.DB, f.err)
+	}
 	if f.err != ErrFormat {
 		return f.err.Error()
 	}
@@ -177,18 +178,18 @@ func (f *file) next() bool {
 	case selectDB:
 		f.op.DB = int(min(f.count(), math.MaxInt32))
 	case expireMilli:
-		f.op.DeadlineMilli = f.time()
+		f.op.DeadlineMilli = max(f.time(), 1) // 0 would mean no deadline
 	case expireSecond:
 		if b := f.take(4); b != nil {
-			f.op.DeadlineMilli = int64(binary.LittleEndian.Uint32(b)) * 1000
+			f.op.DeadlineMilli = max(int64(binary.LittleEndian.Uint32(b))*1000, 1)
 		}
 	case idle:
 		f.count()
 	case frequency:
 		f.byte()
 	case resize:
-		f.sink.Keys(int64(min(f.count(), uint64(f.size)))) // a damaged file may claim any number
-		f.count()                                          // of keys with a deadline
+		f.count() // of keys
+		f.count() // of keys with a deadline
 	case slotInfo:
 		f.count()
 		f.count()
@@ -226,6 +227,7 @@ func (f *file) keyMeta() {
 
 // key reads a key and its value.
 func (f *file) key(as encoding) {
+	defer f.release(len(f.own))
 	o := &f.op
 	o.Code, o.Key = op.Put, f.string()
 	if as == module {
@@ -247,10 +249,9 @@ func (f *file) key(as encoding) {
 
 // deliver passes the elements that were read to the sink.
 func (f *file) deliver() {
-	f.op.Value = f.allocate(len(f.elements.Bytes))
-	copy(f.op.Value, f.elements.Bytes)
-	f.elements.Reset()
+	f.op.Value = f.elements.Bytes
 	f.emit()
+	f.elements.Reset()
 	f.op.Code = op.Add
 }
 

@@ -6,6 +6,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
+// The lengths of XGROUP CREATE and SETID with each option once.
+const (
+	maxCreateArgs = 8
+	maxSetIDArgs  = 7
+)
+
 // groupOptions are the options of XGROUP CREATE and SETID.
 type groupOptions struct {
 	create bool // MKSTREAM
@@ -65,8 +71,7 @@ func groupNamed(c *command.Ctx, s *shard.Collection) (g shard.StreamGroup, err e
 // lastArg reads the id after which a group begins. "$" is the last one of the stream.
 func lastArg(arg []byte, s *shard.Collection) (op.StreamID, error) {
 	if string(arg) == "$" {
-		last, _ := s.State()
-		return last, nil
+		return s.LastID(), nil
 	}
 	return idArg(arg, 0)
 }
@@ -79,6 +84,9 @@ func createGroup(c *command.Ctx) error {
 	var s shard.Collection
 	if err := openGrouped(c, &s); err != nil && (err == command.ErrWrongType || !o.create) {
 		return err
+	}
+	if len(c.Args) > maxCreateArgs {
+		return c.WrongSubcommand()
 	}
 	last, err := lastArg(c.Args[4], &s)
 	if err == nil {
@@ -112,7 +120,13 @@ func moveGroup(c *command.Ctx) error {
 	if _, err := openGroup(c, &s); err != nil {
 		return err
 	}
-	last, _, err := boundArg(c.Args[4], 0) // as in Redis, also "-" and "+"
+	if len(c.Args) > maxSetIDArgs {
+		return c.WrongSubcommand()
+	}
+	last, excluded, err := boundArg(c.Args[4], 0) // as in Redis, also "-" and "+"
+	if excluded {
+		return errID
+	}
 	if string(c.Args[4]) == "$" {
 		last, err = lastArg(c.Args[4], &s)
 	}
