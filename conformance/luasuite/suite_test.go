@@ -150,7 +150,6 @@ func run(t *testing.T, name, source string) {
 	limits := lua.DefaultLimits
 	limits.WritableGlobals = true
 	m := lua.New(host{}, limits)
-	defer m.Close()
 	if name == "big.lua" { // it yields once
 		source = "local f = coroutine.wrap(function() " + source + "\nend) assert(f() == 'b' and f() == 'a')"
 	}
@@ -158,7 +157,7 @@ func run(t *testing.T, name, source string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Run(chunk, nil, nil, discard{}); err != nil {
+	if err := m.Run(chunk, nil, nil, discard{}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -166,11 +165,13 @@ func run(t *testing.T, name, source string) {
 // host has no commands.
 type host struct{}
 
-func (host) Call([][]byte, bool) []byte            { return []byte("-ERR no commands here\r\n") }
-func (host) Tick() lua.Verdict                     { return lua.GoOn }
-func (host) Allows([][]byte) (allowed, known bool) { return false, false }
-func (host) Log(int, string)                       {}
-func (host) Seconds() float64                      { return 0 }
+func (host) Call([][]byte, bool) []byte              { return []byte("-ERR no commands here\r\n") }
+func (host) Tick() lua.Verdict                       { return lua.GoOn }
+func (host) Suspend()                                {}
+func (host) Allows([][]byte) (allowed, known bool)   { return false, false }
+func (host) Log(int, string)                         {}
+func (host) AppendDouble(b []byte, _ float64) []byte { return b }
+func (host) Seconds() float64                        { return 0 }
 
 type discard struct{}
 
@@ -184,5 +185,7 @@ func (discard) Map(int)                 {}
 func (discard) Set(int)                 {}
 func (discard) Double(float64)          {}
 func (discard) Bool(bool)               {}
+func (discard) Len() int                { return 0 }
+func (discard) MoveTo([]byte)           {}
 func (discard) BigNumber(string)        {}
 func (discard) Verbatim(string, string) {}

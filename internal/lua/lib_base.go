@@ -55,7 +55,7 @@ func collectGarbage(m *Machine, args []Value) Value {
 func baseError(m *Machine, args []Value) Value {
 	v, level := argument(args, 0), m.intOr(args, 1, 1)
 	if (v.isString() || v.isNumber()) && level > 0 {
-		v = m.newString(m.where(level) + m.stringArgument(args, 0))
+		v = m.join([]Value{m.newString(m.where(level)), v})
 	}
 	m.throw(v)
 	return none
@@ -147,16 +147,12 @@ func loadString(m *Machine, args []Value) Value {
 	return m.compileIn(source, name)
 }
 
-// compiledBytes is what a byte of source costs when it is compiled, roughly.
-const compiledBytes = 64
-
 // compileCounted compiles text inside a run. The chunk counts as memory of the run.
 func (m *Machine) compileCounted(name, source string) (*Chunk, error) {
-	m.work(len(source))
-	size := (len(source) + 64) * compiledBytes
+	size := CompiledBytes(len(source))
 	m.mem.count(size)
 	// The run's memory is used again after it, but the chunk has parts of its source.
-	c, err := m.compile(name, strings.Clone(source), m.work)
+	c, err := m.CompileWithPauses(name, strings.Clone(source), m.tick)
 	if err == nil {
 		c.sizeBytes = size
 	}
@@ -165,6 +161,7 @@ func (m *Machine) compileCounted(name, source string) (*Chunk, error) {
 
 // compileIn returns what load and loadstring return.
 func (m *Machine) compileIn(source, name string) Value {
+	name = shortened(name)
 	m.mem.count(len(name))
 	c, err := m.compileCounted(chunkName(name), source)
 	if err != nil {
@@ -196,7 +193,6 @@ func chunkName(name string) string {
 
 // pcall returns the text of an error that is a table with err, as Redis does.
 func pcall(m *Machine, args []Value) Value {
-	m.work(10) // what catching an error takes
 	v, ok := m.protect(func() Value { return m.call(argument(args, 0), args[min(1, len(args)):]...) })
 	if !ok {
 		if t := v.table(); t != nil {
@@ -265,12 +261,13 @@ func toNumberFunction(m *Machine, args []Value) Value {
 	base := m.intOr(args, 1, 10)
 	f, ok := 0.0, false
 	if base == 10 {
-		f, ok = toNumber(m.anyArgument(args, 0))
+		f, ok = m.toNumber(m.anyArgument(args, 0))
 	} else {
 		s := m.stringArgument(args, 0)
 		if base < 2 || base > 36 {
 			m.throwArgument(1, "base out of range")
 		}
+		m.work(len(s) / valuesPerStep)
 		f, ok = parseBase(s, base)
 	}
 	if !ok {

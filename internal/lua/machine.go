@@ -3,7 +3,7 @@ package lua
 import (
 	"errors"
 	"fmt"
-	"iter"
+	"math"
 	"runtime/debug"
 )
 
@@ -12,12 +12,16 @@ type Host interface {
 	// Call runs a command and returns its reply in RESP2, or in RESP3 after redis.setresp(3).
 	// The reply is valid until the next call, args until Call returns.
 	Call(args [][]byte, resp3 bool) []byte
-	// Tick is called about every 10,000 steps.
+	// Tick is called about every 1,000 steps.
 	Tick() Verdict
+	// Suspend lets others have their turn. It is always called in the goroutine that called Run.
+	Suspend()
 	// Allows tells whether the client may run a command, and whether the command exists.
 	Allows(args [][]byte) (allowed, known bool)
 	// Log is redis.log, with a level from 0 (debug) to 3 (warning).
 	Log(level int, message string)
+	// AppendDouble writes a number that is not an integer, as an argument of a command. It needs at most 32 bytes.
+	AppendDouble(b []byte, f float64) []byte
 	// Seconds is os.clock.
 	Seconds() float64
 }
@@ -27,7 +31,7 @@ type Verdict int
 
 const (
 	GoOn  Verdict = iota
-	Yield         // Run or Resume return, and Resume continues the run
+	Yield         // the machine calls Suspend
 	Kill          // the run ends with ErrKilled
 )
 
@@ -44,10 +48,15 @@ type Limits struct {
 // DefaultLimits are for scripts of clients.
 var DefaultLimits = Limits{MemoryBytes: 256 << 20, Depth: 160_000}
 
-// ErrKilled is the error of a run that the host has killed.
+// ErrKilled is what the *Error of a run wraps if the host has killed it.
 var ErrKilled = errors.New("script killed")
 
-const stepsPerTick = 10_000
+const stepsPerTick = 1000
+
+const (
+	keptDepth = 4000 // the stack of a deeper run counts as garbage
+	unitBytes = 256  // of stacks, for one unit of Limits.Depth
+)
 
 // Machine runs scripts, one at a time. It shares nothing with other machines and needs no locks.
 type Machine struct {
@@ -57,6 +66,7 @@ type Machine struct {
 	stack
 	spare   []Value // a segment for frames that do not fit into the current one
 	room    int     // what the current coroutine may use of Limits.Depth
+	deepest int     // the greatest depth that a tick has seen in this run
 	steps   int     // until the next Tick
 	results []Value // of a function that returned many
 	tail    Value   // the function of a tail call
@@ -83,49 +93,39 @@ type job struct {
 	chunk      *Chunk
 	keys, argv [][]byte
 	out        Reply
-	replyBytes int // about what out has got
 	err        error
 }
 
-// New returns a machine. Close ends it.
+// New returns a machine.
 func New(host Host, limits Limits) *Machine {
-	m := &Machine{host: host, limits: limits, steps: stepsPerTick, room: limits.Depth}
+	m := &Machine{host: host, limits: limits, steps: math.MaxInt, room: limits.Depth}
 	// The library outlives all runs, so it may not lie in the chunks.
 	m.mem = memory{machine: m, limitBytes: limits.MemoryBytes, isLarge: true}
 	m.names = newNames()
 	m.openLibraries()
 	m.mem.reset()
-	main := &thread{kind: kindThread, status: running}
-	main.next, main.stop = iter.Pull(func(yield func(bool) bool) {
-		main.yield = yield
-		for ok := true; ok; ok = yield(true) {
-			m.execute()
-		}
-	})
-	m.main, m.current = main, main
+	m.steps = stepsPerTick
+	m.startRandom()
+	m.main = &thread{kind: kindThread, status: running}
+	m.current = m.main
 	m.stack = stackOn(make([]Value, segmentValues))
 	return m
 }
 
-// Close ends the machine and a run that is suspended.
-func (m *Machine) Close() {
-	m.main.stop()
-}
-
-// Run runs a chunk and writes what it returns to out. It reports false if the host has suspended
-// the run. Then Resume continues it, and keys and argv must stay as they are.
+// Run runs a chunk and writes what it returns to out. keys and argv must not change meanwhile.
+//
+// It uses the stack of the calling goroutine, which Go only halves at each collection. So a caller
+// frees the memory of a large run (TakeGarbage) by ending that goroutine.
 //
 // An *Error is a mistake of the script. After a *Crash the machine must not be used any more. After any
 // error, out may have a part of a reply.
-func (m *Machine) Run(c *Chunk, keys, argv [][]byte, out Reply) (done bool, err error) {
-	m.job = job{chunk: c, keys: keys, argv: argv, out: out}
-	return m.Resume()
-}
-
-// Resume continues a run that the host has suspended.
-func (m *Machine) Resume() (done bool, err error) {
-	done, _ = m.main.next()
-	return done, m.job.err
+func (m *Machine) Run(c *Chunk, keys, argv [][]byte, out Reply) error {
+	m.job, m.deepest = job{chunk: c, keys: keys, argv: argv, out: out}, 0
+	m.execute()
+	if m.deepest > keptDepth {
+		m.mem.garbageBytes += m.deepest * unitBytes
+	}
+	return m.job.err
 }
 
 // Crash is a mistake of this package that a script has found.
@@ -136,14 +136,16 @@ type Crash struct {
 
 func (c *Crash) Error() string { return fmt.Sprintf("the script engine failed: %v", c.Reason) }
 
-// execute runs the script from beginning to end, in the coroutine of the machine.
+// execute runs the script from beginning to end.
 func (m *Machine) execute() {
 	here := m.stack
 	defer func() {
 		reason := recover()
 		switch err, _ := reason.(error); {
 		case reason == nil:
-		case err == ErrKilled, err == ErrKeepsTooMuch:
+		case err == ErrKilled:
+			m.job.err = m.killed()
+		case err == ErrKeepsTooMuch:
 			m.job.err = err
 		case err == errNoMemory:
 			m.job.err = m.errorOf(constant(err.Error()).value())
@@ -153,7 +155,6 @@ func (m *Machine) execute() {
 		m.stack = here
 		m.endRun()
 	}()
-	m.startRandom()
 	m.resp3, m.json = false, defaultJSON
 	v, ok := m.protect(func() Value {
 		if task := m.job.chunk.task; task != nil {
@@ -164,7 +165,7 @@ func (m *Machine) execute() {
 		return m.first(m.call(m.closure(m.job.chunk.main, nil).value()))
 	})
 	if ok && m.job.out != nil {
-		v, ok = m.protect(func() Value { m.reply(v, 0); return Value{} })
+		v, ok = m.protect(func() Value { m.replyWith(v); return Value{} })
 	}
 	if !ok {
 		m.job.err = m.errorOf(v)

@@ -9,7 +9,7 @@ import (
 
 type oneLiner struct{ script, reply string }
 
-// oneLiners returns the scripts of a file in testdata with the replies of Redis 7.0.15. A line with a
+// oneLiners returns the scripts of a file in testdata with the replies of Redis 7.2. A line with a
 // script is followed by a line with a tab and the reply, in the escapes of Go.
 func oneLiners(t testing.TB, file string) []oneLiner {
 	text, err := os.ReadFile("testdata/" + file)
@@ -36,7 +36,6 @@ func oneLiners(t testing.TB, file string) []oneLiner {
 func TestOneLiners(t *testing.T) {
 	host := newTestHost()
 	m := New(host, DefaultLimits)
-	defer m.Close()
 	for _, s := range append(oneLiners(t, "oneliners.txt"), oneLiners(t, "strings.txt")...) {
 		clear(host.data)
 		if got := eval(m, s.script, 2); got != s.reply {

@@ -29,8 +29,6 @@ func (c *collector) Value(o *op.Op) error {
 	return c.fail
 }
 
-func (c *collector) Keys(n int64) { c.lines = append(c.lines, fmt.Sprintf("%d keys", n)) }
-
 func (c *collector) Library(code []byte) error {
 	c.lines = append(c.lines, "library "+string(code))
 	return nil
@@ -69,7 +67,6 @@ func TestWholeFile(t *testing.T) {
 	require.Equal(t, []string{
 		"library #!lua name=mylib engine=x\ncode\n",
 		"unknown 0  data of the module ReJSON-RL",
-		"5 keys",
 		"put 0 a x until 0",
 		"put 0 b 5 until 1000",
 		"put 0 c x y until 2000",
@@ -126,7 +123,7 @@ func TestErrorsOfOthersAreReturned(t *testing.T) {
 	c := &collector{fail: errors.New("no room")}
 	err := rdb.ReadFile(strings.NewReader(wholeFile), int64(len(wholeFile)), c, func(int64) {})
 	require.Equal(t, c.fail, err)
-	require.Len(t, c.lines, 4)
+	require.Len(t, c.lines, 3)
 	err = rdb.ReadFile(brokenDisk{}, 1000, c, func(int64) {})
 	require.Equal(t, errDisk, err)
 }

@@ -109,7 +109,7 @@ func (ex *Executor) dispatch(s *Session, r *request) verdict {
 	if s.stop != stopBlocked {
 		ex.endReply(s, mark)
 	}
-	if s.state.Cache != nil {
+	if s.state.Cache != nil && !s.forScript {
 		s.state.EndCaching(cmd)
 	}
 	s.lastReply = ex.out.Len() - before
@@ -131,8 +131,13 @@ func (ex *Executor) endReply(s *Session, mark int) {
 // execute does steps 6 to 9. It returns false if nothing was done, because a suspended script has the
 // shards.
 func (ex *Executor) execute(s *Session, r *request) bool {
-	if ex.path == ByLoop && s.runsScript(r) {
-		return ex.runAside(s, r)
+	if s.runsScript(r) {
+		switch ex.path {
+		case ByLoop:
+			return ex.runAside(s, r)
+		case ByGoroutine:
+			return ex.runOnNewStack(s, *r)
+		}
 	}
 	if !ex.run(s, r) {
 		return false
@@ -176,6 +181,9 @@ func (ex *Executor) run(s *Session, r *request) bool {
 	}
 	if len(ex.published) > 0 {
 		ex.publish(s)
+	}
+	if ex.slicing.sinceNano != 0 {
+		ex.endSlices()
 	}
 	return true
 }
@@ -228,6 +236,9 @@ func (ex *Executor) call(s *Session, r *request) {
 	}
 	if started != untimed {
 		ex.noteDuration(s, r, ex.tally.finish(started, row, ex.common.Engine.Clock))
+	}
+	if ex.slicing.firstNano != 0 && !c.Copies {
+		ex.noteTicks(s, r, started != untimed)
 	}
 }
 
@@ -282,6 +293,9 @@ func errorText(err error) string {
 // errorCode returns the first word of an error reply, for INFO errorstats.
 func errorCode(err error) string {
 	code, _, _ := strings.Cut(errorText(err), " ")
+	if len(code) > mostCodeBytes || strings.ContainsAny(code, "\r\n:#") { // a script has made it up
+		return "ERR"
+	}
 	return code
 }
 

@@ -22,7 +22,10 @@ type scriptRun struct {
 	refused    error // why writes are refused, as it was when the script began
 	atFollower bool  // killed because it took too long for a node that does not lead
 	calling    bool  // a command runs
-	sliceNano  int64 // when the present slice began, 0 before its first tick
+	storeBytes int64 // memory of the store before its first write that needs some, 0 without maxmemory
+
+	function string   // its name, if this is FCALL
+	request  [][]byte // of FCALL
 
 	reply []byte      // buffer for the replies to its calls
 	keys  []shard.Key // of the present call
@@ -43,30 +46,36 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 		refused: ex.ctx.Refused, reply: run.reply, keys: run.keys, machine: c.machine,
 	}
 	if sc.function {
-		run.machine = c.libraries.Machine()
+		run.machine, run.function, run.request = c.libraries.Machine(), sc.sha, ex.ctx.Args
 	}
 	outer := ex.beginInside()
 	c.sinceMilli.Store(ex.nowMilli)
 	c.stage.Store(scriptReads)
 	mark := len(ex.out.Buf)
-	done, err := run.machine.Run(sc.chunk, keys, argv, &ex.out)
-	for !done {
-		if sc.function {
-			c.showRunning(sc.sha, outer.args)
-		}
-		run.Suspend()
-		done, err = run.machine.Resume()
-	}
+	err := run.machine.Run(sc.chunk, keys, argv, &ex.out)
 	c.stage.Store(noScript)
 	ex.endInside(&outer)
-	if cap(run.reply) > keptScratchBytes {
-		run.reply = nil
+	run.function, run.request = "", nil
+	run.dropLarge()
+	if err == nil && ex.inside && int64(mark) > ex.ctx.MaxBulk() && len(ex.out.Buf)-mark > shortReplyBytes {
+		err = command.ErrReplyTooLong // see Exec
 	}
 	if err != nil {
 		ex.out.Truncate(mark)
 		return ex.scriptError(sc, err)
 	}
 	return nil
+}
+
+// shortReplyBytes is the reply that a script may have in an EXEC whose reply is too long already.
+const shortReplyBytes = 256
+
+// dropLarge lets the system have the memory of a large run again.
+func (run *scriptRun) dropLarge() {
+	if bytes := run.machine.TakeGarbage() + cap(run.reply); bytes > keptScratchBytes {
+		run.ex.common.trim.droppedBytes.Add(int64(bytes))
+		run.reply, run.keys, run.ex.ranLarge = nil, nil, true
+	}
 }
 
 // outerCall is what belongs to the command that runs a script, and is changed by the script's calls.
@@ -126,8 +135,6 @@ func (ex *Executor) scriptError(sc *script, err error) error {
 	switch {
 	case ex.common.scripts.run.atFollower:
 		return errFollower
-	case errors.Is(err, lua.ErrKilled):
-		return command.Error(string(errKilled) + " script: " + sc.sha)
 	case errors.As(err, &mistake):
 		text := mistake.Text + " script: " + sc.sha
 		if mistake.Source != "" {
@@ -165,7 +172,7 @@ func (run *scriptRun) Call(args [][]byte, resp3 bool) []byte {
 		ex.callInside(&r)
 		run.calling = false
 	}
-	if run.sliceNano != 0 && ex.tally.nowNano-run.sliceNano > sliceNano {
+	if ex.slicing.slowCalls {
 		run.machine.TickSoon()
 	}
 	run.reply, ex.out = ex.out.Buf, outer
@@ -183,6 +190,8 @@ func (run *scriptRun) prepare(r *request) error {
 		return command.Error("ERR Wrong number of args calling Redis command from script")
 	case r.cmd.Flags&command.NoScript != 0:
 		return command.Error("ERR This Redis command is not allowed from script")
+	case ex.publishedBytes+ex.tx.ChangeBytes() > ex.tun.ScriptMemoryBytes: // they wait for its end (I12)
+		return command.Error("ERR the messages and key events of the script exceed script-max-memory")
 	}
 	if !ex.cur.trusted() {
 		if err := ex.forbiddenInScript(ex.cur, r); err != nil {
@@ -220,6 +229,8 @@ func (run *scriptRun) admit(r *request) (refused error) {
 		refused = errSaveFailed
 	case run.refused == command.ErrOOM && grows && !wrote && !run.allowOOM:
 		refused = command.ErrOOM
+	case grows && ex.tun.MaxMemory > 0 && run.farOverMemory():
+		refused = command.ErrOOM
 	case bytes+ex.tx.GatheredBytes() > mostScriptBytes:
 		return command.Error("ERR the script writes more than 512 MB")
 	case ex.log != nil:
@@ -234,22 +245,29 @@ func (run *scriptRun) admit(r *request) (refused error) {
 	return refused
 }
 
+// farOverMemory returns true if the script has added mostScriptBytes beyond maxmemory. The limit on its
+// records does not prevent that: a short record, such as that of SETRANGE, can need much memory.
+func (run *scriptRun) farOverMemory() bool {
+	used := run.ex.common.Engine.Store.UsedBytes()
+	if run.storeBytes == 0 {
+		run.storeBytes = max(used, 1)
+	}
+	return used > max(run.storeBytes, run.ex.tun.MaxMemory)+mostScriptBytes
+}
+
 // Tick decides whether the script may go on. A client without a socket (Direct) waits for its script,
 // because nobody else could run it.
 func (run *scriptRun) Tick() lua.Verdict {
 	ex := run.ex
-	now := ex.common.Engine.Clock.MonoNano()
-	if run.sliceNano == 0 {
-		run.sliceNano = now
-	}
+	age := ex.sliceAge()
 	switch {
 	case ex.common.scripts.stage.Load() == scriptKilled:
 		return lua.Kill
-	case now-run.sliceNano < sliceNano || ex.path == ByCaller:
+	case age < sliceNano || ex.path == ByCaller:
 		return lua.GoOn
 	case ex.common.Cluster == nil || ex.common.Engine.Store.Suspended() || ex.common.Cluster.Role().Serving:
 		return lua.Yield
-	case now-run.sliceNano < followerNano: // the gate does not hold back the leader's records
+	case age < followerNano: // the gate does not hold back the leader's records
 		return lua.GoOn
 	}
 	run.atFollower = true
@@ -258,8 +276,10 @@ func (run *scriptRun) Tick() lua.Verdict {
 
 // Suspend ends a slice, and returns when the next one begins.
 func (run *scriptRun) Suspend() {
+	if run.function != "" {
+		run.ex.common.scripts.showRunning(run.function, run.request)
+	}
 	run.ex.suspend()
-	run.sliceNano = 0
 }
 
 // followerNano is how long a script may run on a node that does not lead. It is never suspended there.
@@ -276,9 +296,7 @@ func (run *scriptRun) Allows(args [][]byte) (allowed, known bool) {
 	return why == acl.Allowed, true
 }
 
-func (run *scriptRun) Log(level int, message string) {
-	run.ex.common.Logf(logLevels[level], "%s", message)
-}
+func (run *scriptRun) AppendDouble(b []byte, f float64) []byte { return resp.AppendDouble(b, f) }
 
 func (run *scriptRun) Seconds() float64 {
 	return float64(run.ex.common.Engine.Clock.MonoNano()) / 1e9

@@ -80,8 +80,14 @@ func (ex *Executor) awaitScript(s *Session, cmd *command.Command) bool {
 	}
 	s.lastCmd = cmd
 	store := ex.common.Engine.Store
-	s.beginBlock(&command.Block{Firm: true, DeadlineMilli: deadline, Ready: func() bool { return !store.Suspended() }})
+	s.blockForScript(deadline, func() bool { return !store.Suspended() })
 	return true
+}
+
+// blockForScript stops the session until the deadline, or until ready returns true. Either may be zero.
+func (s *Session) blockForScript(deadlineMilli int64, ready func() bool) {
+	s.beginBlock(&command.Block{Firm: true, DeadlineMilli: deadlineMilli, Ready: ready})
+	s.forScript = true
 }
 
 // EndScript returns when no script is suspended. It ends a script that has not written. One that has

@@ -57,7 +57,7 @@ func (n *counter) before(id op.StreamID) int64 {
 func (n *counter) deliver(g *shard.StreamGroup, id op.StreamID) {
 	if g.Read != unknown && g.Last.Compare(n.first) >= 0 && !n.gapsFrom(g.Last) {
 		g.Read++
-	} else if n.added > 0 {
+	} else if n.added != 0 {
 		g.Read = n.before(id)
 	}
 	g.Last = id
@@ -66,8 +66,11 @@ func (n *counter) deliver(g *shard.StreamGroup, id op.StreamID) {
 // lag returns how many entries the group has still to get, if this is known.
 func (n *counter) lag(g *shard.StreamGroup) (entries int64, known bool) {
 	read := g.Read
-	if n.added == 0 {
+	if n.added == 0 || n.length == 0 {
 		return 0, true
+	}
+	if g.Last.Compare(n.first) < 0 && n.deleted.Compare(n.first) < 0 { // all entries are ahead of the group
+		return n.length, true
 	}
 	if read == unknown || n.gapsFrom(g.Last) {
 		read = n.before(g.Last)
