@@ -49,10 +49,10 @@ func (n *Node) hello() peers.Hello {
 	if self := n.self.Load(); self != nil {
 		h.ClientHost, h.ClientPort = self.Host, self.Port
 	}
-	if n.eng == nil || n.eng.Group() == nil {
+	g := n.group()
+	if g == nil {
 		return h
 	}
-	g := n.eng.Group()
 	h.Leader, h.DiskFull, h.AuditRefuses = g.Leader(), n.diskFull(), n.eng.AuditRefuses()
 	for _, m := range g.Members().Members {
 		if m.ID == h.Leader {

@@ -71,3 +71,11 @@ func TestAgreedTime(t *testing.T) {
 	require.EqualValues(t, 100, agreedTime([]peers.Hello{{Milli: 900_000}, {Milli: 100}}))
 	require.EqualValues(t, 500, agreedTime([]peers.Hello{{Milli: 900_000}, {Milli: 500, Agreed: true}, {Milli: 100}}))
 }
+
+// The cluster port is open before the node has a store.
+func TestCalledBeforeTheStart(t *testing.T) {
+	n := &Node{o: Options{Clock: clock.New(clock.NewManual(1), nil)}}
+	n.receive(nil)
+	require.Empty(t, n.answer(peers.Hello{Request: requestJoin, Payload: []byte("{}")}).Request)
+	require.Empty(t, n.answer(peers.Hello{Request: requestLead, Payload: []byte("1")}).Request)
+}

@@ -31,7 +31,7 @@ func (n *Node) HandOver(to uint64) error {
 //  3. The other node becomes the leader. The commands that waited are sent there, or run here if this
 //     node still leads.
 func (n *Node) handOver(to uint64) (over <-chan struct{}, err error) {
-	g := n.eng.Group()
+	g := n.group()
 	if g == nil {
 		return nil, errNoLeader
 	}
@@ -122,7 +122,7 @@ func (n *Node) askToLead(to uint64) error {
 
 // Forget implements command.Cluster.
 func (n *Node) Forget(id uint64) error {
-	g := n.eng.Group()
+	g := n.group()
 	switch {
 	case g == nil || g.Leader() == 0:
 		return errNoLeader
@@ -142,7 +142,7 @@ const farewell = time.Second
 // Leave hands leadership over before the server stops. It returns at once if no other node can lead, or
 // if this one does not.
 func (n *Node) Leave() {
-	g := n.eng.Group()
+	g := n.group()
 	if g == nil || !g.Leads() {
 		return
 	}

@@ -86,7 +86,7 @@ func (n *Node) takeIn(payload []byte) error {
 	if err := json.Unmarshal(payload, &m); err != nil {
 		return err
 	}
-	g := n.eng.Group()
+	g := n.group()
 	if g == nil || !g.Leads() {
 		return replica.ErrNotLeader
 	}

@@ -11,6 +11,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -60,6 +61,8 @@ type Node struct {
 	eng   *engine.Engine
 	srv   Server
 
+	started atomic.Bool // eng and srv are set. Other nodes can call before that
+
 	id       atomic.Uint64                  // of this node
 	self     atomic.Pointer[replica.Member] // how others reach it, nil before it knows
 	cluster  atomic.Uint64                  // 0 before it is a member of one
@@ -98,6 +101,9 @@ func New(o Options) (*Node, error) {
 	p := o.Peers
 	p.Self, p.Answer, p.Receive = n.hello, n.answer, n.receive
 	p.Snapshot = func(name string) (vfs.File, error) {
+		if !n.started.Load() {
+			return nil, errors.New("this node is starting")
+		}
 		n.snapshotsSent.Add(1)
 		return n.eng.SnapshotFile(name)
 	}
@@ -126,9 +132,18 @@ func (n *Node) tickNano() int64 { return int64(n.o.TimeoutMilli) * 1e6 / electio
 // Start connects the node with its store and its server. Call it before the store recovers.
 func (n *Node) Start(e *engine.Engine, s Server) {
 	n.eng, n.srv = e, s
+	n.started.Store(true)
 	n.lostNano.Store(n.o.Clock.MonoNano())
 	n.done.Go(func() { n.everyTick(n.tick) })
 	n.done.Go(func() { n.everyTick(n.askAround) })
+}
+
+// group returns nil until the store is loaded.
+func (n *Node) group() *replica.Group {
+	if !n.started.Load() {
+		return nil
+	}
+	return n.eng.Group()
 }
 
 // Close ends the connections to other nodes. Call it before the store is closed.
@@ -148,7 +163,7 @@ func (n *Node) everyTick(f func(g *replica.Group, tick int)) {
 			return
 		case <-ticks:
 		}
-		if g := n.eng.Group(); g != nil {
+		if g := n.group(); g != nil {
 			f(g, i)
 		}
 	}
@@ -180,8 +195,11 @@ func (n *Node) askAround(g *replica.Group, tick int) {
 }
 
 func (n *Node) receive(messages []*pb.Message) {
+	if !n.started.Load() {
+		return
+	}
 	messages = n.deliver(messages)
-	g := n.eng.Group()
+	g := n.group()
 	if g == nil {
 		return // the store is being loaded; they are sent again
 	}
@@ -206,7 +224,7 @@ func (n *Node) known(id engine.Identity) {
 
 // changed is called when the leader or the members are others than before.
 func (n *Node) changed() {
-	g := n.eng.Group()
+	g := n.group()
 	if g == nil {
 		return
 	}

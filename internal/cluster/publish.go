@@ -30,7 +30,7 @@ type publication struct {
 
 // Publish implements command.Cluster.
 func (n *Node) Publish(kind pubsub.Kind, channel, payload []byte, need journal.LSN) {
-	g := n.eng.Group()
+	g := n.group()
 	if g == nil {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 // Role implements command.Cluster.
 func (n *Node) Role() command.Role {
 	r := command.Role{Slots: n.o.Slots}
-	g, leader := n.eng.Group(), uint64(0) // no group before the store has been read
+	g, leader := n.group(), uint64(0) // no group before the store has been read
 	if g != nil {
 		leader = g.Leader()
 	}
@@ -36,7 +36,7 @@ func (n *Node) View() command.ClusterView {
 	v := command.ClusterView{
 		Role: n.Role(), ID: n.cluster.Load(), MasterName: n.o.MasterName, TimeoutMilli: n.o.TimeoutMilli, Self: n.id.Load(),
 	}
-	g := n.eng.Group()
+	g := n.group()
 	if g == nil {
 		return v
 	}
@@ -75,7 +75,7 @@ func (n *Node) View() command.ClusterView {
 
 // Copies implements command.Cluster.
 func (n *Node) Copies(lsn journal.LSN) int {
-	g := n.eng.Group()
+	g := n.group()
 	if g == nil {
 		return 0
 	}
