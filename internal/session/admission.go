@@ -67,12 +67,13 @@ func (ex *Executor) beginAdmission() {
 func (ex *Executor) ReadClock() {
 	ex.nowMilli = ex.common.Engine.Clock.NowMilli()
 	ex.ctx.NowMilli = ex.nowMilli
+	ex.holdTimeAtMark()
 	if ex.log == nil || ex.log.SpaceErr() == nil {
 		return
 	}
 	// A read at this T may need a record of the time. Is there room for it?
 	if ex.room(argBytes, false) != nil {
-		ex.ctx.NowMilli = min(ex.nowMilli, ex.log.LastT())
+		ex.ctx.NowMilli = min(ex.ctx.NowMilli, ex.log.LastT())
 	}
 }
 

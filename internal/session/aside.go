@@ -63,7 +63,7 @@ func (ex *Executor) runAside(s *Session, r *request) bool {
 		return false
 	}
 	if !a.begun || a.ex.tun != ex.tun { // CONFIG SET may have run in this round
-		a.ex.Begin()
+		a.ex.begin(ex.loading)
 		a.begun = true
 	}
 	a.take(r)

@@ -108,13 +108,17 @@ func (ex *Executor) tuneCommands() {
 }
 
 // Begin starts a round.
-func (ex *Executor) Begin() {
+func (ex *Executor) Begin() { ex.begin(ex.common.Engine.Loading()) }
+
+// begin is told whether the store is loading. A load waits for the end of the rounds that use the store, so
+// that answer holds for the whole round, and for the mark that is read after it.
+func (ex *Executor) begin(loading bool) {
 	ex.tun = ex.common.Tunables()
 	ex.tuneCommands()
 	ex.beginAdmission()
 	ex.observed = 0
 	ex.readRole()
-	if ex.loading = ex.common.Engine.Loading(); ex.loading {
+	if ex.loading = loading; loading {
 		ex.tx, ex.ctx.Tx = nil, nil
 	} else if ex.tx == nil {
 		ex.tx = ex.common.Engine.Store.NewTx()

@@ -30,8 +30,15 @@ func (ex *Executor) readRole() {
 	if c == nil {
 		return
 	}
-	if ex.role = c.Role(); !ex.role.Serving {
-		// A node that does not decide sees the time of the last mark (shard.Tx.Mark).
+	served := ex.role.Serving
+	if ex.role = c.Role(); ex.role.Serving != served {
+		ex.ReadClock() // a deadline that counts from the last mark may be over already (I10)
+	}
+}
+
+// holdTimeAtMark gives a node that does not decide the time of the last mark (shard.Tx.Mark).
+func (ex *Executor) holdTimeAtMark() {
+	if !ex.Decides() {
 		ex.ctx.NowMilli = min(ex.ctx.NowMilli, ex.common.Engine.Store.MarkedMilli())
 	}
 }

@@ -1,0 +1,50 @@
+package session
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/clustertest"
+	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/vfs"
+)
+
+// A node becomes the leader in the middle of a round. If a lease counted from the last mark, it would be
+// over at once, and the operation would get a second owner (I10).
+func TestNewLeaderLeavesTheTimeOfTheMark(t *testing.T) {
+	l, f := newLoopLab(t), clustertest.New(false)
+	l.Cluster = f
+	f.Lead(clustertest.NodeB)
+	l.ex.Begin()
+	f.Lead(clustertest.NodeA)
+	l.ex.readRole()
+	l.send(wire("IDEM", "k", "BEGIN", "digest", "first", "60000"))
+	require.Contains(t, string(l.s.out), "acquired")
+	require.Contains(t, l.session().ask(wire("IDEM", "k", "BEGIN", "digest", "second", "60000")), "pending")
+}
+
+// A loop reads the clock again within a round. The leader may still change a key that has expired by it.
+func TestFollowerKeepsTheTimeOfTheMark(t *testing.T) {
+	l, f := newLoopLab(t), clustertest.New(false)
+	l.send(wire("SET", "k", "v", "PX", "10"))
+	l.Cluster = f
+	f.Lead(clustertest.NodeB)
+	l.clock.AdvanceMilli(20)
+	l.ex.Begin()
+	l.ex.ReadClock()
+	l.ex.Expire(l.Engine.Clock.MonoNano())
+	require.Zero(t, l.ex.tx.Expired)
+}
+
+// A node says that it loads its store again, and then waits for the end of the round. Until then,
+// scripts use the store like other commands.
+func TestLoadingBeginsInTheRoundOfAScript(t *testing.T) {
+	l := newLoopLab(t)
+	loading, err := engine.Open(engine.Options{FS: vfs.NewMem(), Dir: "data", Shards: 4, Databases: 16, Clock: l.Engine.Clock})
+	require.NoError(t, err)
+	loading.Store = l.Engine.Store
+	l.Engine = loading
+	l.send(wire("EVAL_RO", "return redis.call('EXISTS', 'k')", "0") + wire("PING"))
+	require.Equal(t, ":0\r\n+PONG\r\n", string(l.s.out))
+}
