@@ -134,13 +134,15 @@ func (a *applier) follow(entry *pb.Entry) error {
 		return fmt.Errorf("it begins with record %d, but the store ends with record %d", e.First, j.Last())
 	}
 	a.records = a.records[:0]
-	marked := false
+	markMilli := int64(0)
 	err = e.Each(func(_ journal.LSN, tMilli int64, payload []byte) error {
 		a.records = append(a.records, op.Op{})
 		o := &a.records[len(a.records)-1]
 		a.lastT = tMilli
 		err := op.Decode(payload, o)
-		marked = marked || o.Code == op.Mark
+		if o.Code == op.Mark {
+			markMilli = tMilli
+		}
 		return err
 	})
 	if err != nil {
@@ -153,9 +155,7 @@ func (a *applier) follow(entry *pb.Entry) error {
 	if err != nil {
 		return err
 	}
-	if marked {
-		a.g.o.Store.Marked(a.lastT)
-	}
+	a.g.o.Store.Marked(markMilli)
 	j.advance(e.Last())
 	return nil
 }
