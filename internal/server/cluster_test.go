@@ -292,3 +292,20 @@ func TestSwitchMaster(t *testing.T) {
 	cluster.Update(func(v *command.ClusterView) { v.Nodes[2].Port = 8003 })
 	require.Contains(t, m.ask(""), "mymaster 127.0.0.1 7003 127.0.0.1 8003")
 }
+
+// Other nodes show a key until a mark has passed its deadline, even if the leader has no deadlines left.
+func TestMarkAfterTheLastDeadline(t *testing.T) {
+	l, _ := newNode(t, false)
+	m := l.session()
+	tick := func() {
+		l.clock.AdvanceMilli(markMilli)
+		l.srv.wholeTick(l.srv.common.NewExecutor(session.ByCaller))
+	}
+	m.do("SET", "k", "v", "PX", "10")
+	l.clock.AdvanceMilli(20)
+	require.Equal(t, ":0\r\n", m.do("EXISTS", "k"))
+	tick()
+	marked := l.eng.Clock.NowMilli()
+	tick() // an idle leader writes no further mark
+	require.Equal(t, marked, l.eng.Store.MarkedMilli())
+}

@@ -32,6 +32,9 @@ func (tx *Tx) Mark() journal.LSN {
 func (s *Store) Marked(tMilli int64) { s.marked.Store(max(s.marked.Load(), tMilli)) }
 func (s *Store) MarkedMilli() int64  { return s.marked.Load() }
 
+// Unmarked returns true if the log has a later T than the last mark. A key may have expired in between.
+func (s *Store) Unmarked() bool { return s.log.LastT() > s.marked.Load() }
+
 // notBeforeMark raises T of tx to that of the last mark. The shards are locked.
 func (tx *Tx) notBeforeMark() {
 	if t := tx.store.marked.Load(); t > tx.now {
