@@ -23,14 +23,16 @@ func (s *Server) Serve(ctx context.Context) error {
 		return err
 	}
 	s.transport.Store(&t)
-	recovered := make(chan error, 1)
-	if !s.eng.Loading() {
+	var recovered chan error
+	if s.eng.Loading() {
+		recovered = make(chan error, 1)
+	} else {
 		s.connectLog()
 	}
 	if err := t.Start(s.listeners); err != nil {
 		return err
 	}
-	if s.eng.Loading() {
+	if recovered != nil {
 		go func() { recovered <- s.recover() }()
 	}
 	err = s.await(ctx, recovered)
@@ -48,12 +50,14 @@ func (s *Server) Serve(ctx context.Context) error {
 	return s.eng.Err()
 }
 
-// await returns when the server must stop, with nil for an orderly stop.
+// await returns when the server must stop, with nil for an orderly stop. recovered is nil if no
+// recovery runs.
 func (s *Server) await(ctx context.Context, recovered chan error) error {
 	stop := false
 	for {
-		// The engine cannot be closed during recovery, so wait for its end.
-		if stop && !s.eng.Loading() {
+		// The engine cannot be closed during recovery, so wait for its end. If a node of a cluster loads
+		// its store again later, Close waits for that.
+		if stop && recovered == nil {
 			return nil
 		}
 		if stop {
@@ -65,6 +69,7 @@ func (s *Server) await(ctx context.Context, recovered chan error) error {
 		}
 		select {
 		case err := <-recovered:
+			recovered = nil
 			if stop && errors.Is(err, engine.ErrStopped) {
 				s.logf(loglevel.Notice, "Stopped while the log was being loaded; nothing was changed")
 				return nil

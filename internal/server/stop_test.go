@@ -201,3 +201,11 @@ func TestStopDeliversALargeReply(t *testing.T) {
 		require.Equal(t, fmt.Sprintf("%d\r\n%s\r\n", len(text), text), string(rest))
 	})
 }
+
+// A node of a cluster can load its store again at any time. No recovery reports the end of that.
+func TestStopWhileLoadingAgain(t *testing.T) {
+	l := newLab(t, func(s *setup) { s.loading = true })
+	l.srv.Stop(command.ShutdownMode{})
+	require.NoError(t, l.srv.await(t.Context(), nil))
+	require.False(t, l.eng.Stopping(), "a cancelled load counts as a failure of the node")
+}
