@@ -17,6 +17,9 @@ var (
 	errInProgress = command.Error("ERR FAILOVER already in progress.")
 )
 
+// scriptPatience is how long a hand-over waits for a script.
+const scriptPatience = time.Second
+
 // HandOver implements command.Cluster.
 func (n *Node) HandOver(to uint64) error {
 	_, err := n.handOver(to)
@@ -50,7 +53,7 @@ func (n *Node) handOver(to uint64) (over <-chan struct{}, err error) {
 	done := make(chan struct{})
 	n.done.Go(func() {
 		defer close(done)
-		n.srv.FinishCommands()
+		n.srv.FinishCommands(scriptPatience)
 		_ = g.Journal.Commit(g.Journal.Last()) // an error ends the server
 		handed := false
 		select {

@@ -50,7 +50,7 @@ type Server interface {
 	ClusterChanged()
 	CopiesGrew()
 	StepDown()
-	FinishCommands()
+	FinishCommands(patience time.Duration)
 	Deliver(kind pubsub.Kind, channel, payload []byte)
 }
 

@@ -146,15 +146,17 @@ func inMemory(s *setup) { s.memory = true }
 // serve starts the server with the variant's backend.
 func serve(t *testing.T, v variant, change ...func(s *setup)) *lab {
 	t.Helper()
-	l := newLab(t, append([]func(s *setup){func(s *setup) {
-		s.realTime = true
-		s.options.Backend, s.options.IOLoops = v.backend, v.loops
-		if v.backend == plain {
-			s.options.Backend, s.options.NoURing = "epoll", true
-		}
-	}}, change...)...)
+	l := newLab(t, append([]func(s *setup){v.choose}, change...)...)
 	l.start()
 	return l
+}
+
+func (v variant) choose(s *setup) {
+	s.realTime = true
+	s.options.Backend, s.options.IOLoops = v.backend, v.loops
+	if v.backend == plain {
+		s.options.Backend, s.options.NoURing = "epoll", true
+	}
 }
 
 func (l *lab) start() {

@@ -43,6 +43,7 @@ func (s *Server) Serve(ctx context.Context) error {
 		l.Close()
 	}
 	t.Halt()
+	s.halted.Store(true)
 	// The last commit may have failed.
 	if err := s.common.Err(); err != nil {
 		return err

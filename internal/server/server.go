@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/loglevel"
@@ -42,6 +43,7 @@ type Server struct {
 
 	listeners []transport.Listener
 	transport atomic.Pointer[transport.Transport] // nil before Serve
+	halted    atomic.Bool                         // the transport has ended. A suspended script never goes on
 	cron      cron
 	compactor compactor
 	snaps     snapshots
@@ -124,16 +126,43 @@ func (s *Server) Deliver(kind pubsub.Kind, channel, payload []byte) {
 // StepDown closes the connections that wait for something which this node, once the leader of its
 // cluster, does not decide any more. See session.Common.DropUndecided.
 func (s *Server) StepDown() {
-	s.common.DropScript()
-	s.paused(s.common.DropUndecided)
+	s.common.DropScripts(true)
+	defer s.common.DropScripts(false)
+	s.betweenScripts(s.common.DropUndecided)
 }
 
-// FinishCommands returns when all commands have ended that were running.
-// It does not wait for a script that takes longer than a second.
-func (s *Server) FinishCommands() {
-	until := s.eng.Clock.MonoNano() + int64(time.Second)
-	s.common.EndScript(func() bool { return s.eng.Clock.MonoNano() > until })
-	s.paused(func() {})
+// FinishCommands returns when all commands have ended that were running. It waits no longer than
+// patience for a script, which StepDown ends then.
+func (s *Server) FinishCommands(patience time.Duration) {
+	finished := make(chan struct{})
+	go func() { // a pause of the goroutine backend waits for a script, however long that takes
+		defer close(finished)
+		s.betweenScripts(func() {})
+	}()
+	ticks, stop := clock.NewTicker(patience)
+	defer stop()
+	for waits := true; waits; waits = !s.eng.Store.Suspended() {
+		select {
+		case <-finished:
+			return
+		case <-ticks:
+		}
+	}
+}
+
+// betweenScripts calls f while no command runs and no script is suspended, unless the server stops first.
+func (s *Server) betweenScripts(f func()) {
+	for called := false; !called && !s.halted.Load(); {
+		if s.eng.Store.Suspended() {
+			time.Sleep(time.Millisecond)
+			continue
+		}
+		s.paused(func() {
+			if called = !s.eng.Store.Suspended(); called {
+				f()
+			}
+		})
+	}
 }
 
 // paused calls f while no command runs.

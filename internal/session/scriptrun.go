@@ -20,7 +20,7 @@ type scriptRun struct {
 	onlyReads  bool
 	allowOOM   bool
 	refused    error // why writes are refused, as it was when the script began
-	atFollower bool  // killed because it took too long for a node that does not lead
+	notLeading error // the reply, if it was killed because this node does not lead
 	calling    bool  // a command runs
 	storeBytes int64 // memory of the store before its first write that needs some, 0 without maxmemory
 
@@ -133,8 +133,8 @@ func (ex *Executor) scriptError(sc *script, err error) error {
 	var mistake *lua.Error
 	var crash *lua.Crash
 	switch {
-	case ex.common.scripts.run.atFollower:
-		return errFollower
+	case ex.common.scripts.run.notLeading != nil:
+		return ex.common.scripts.run.notLeading
 	case errors.As(err, &mistake):
 		text := mistake.Text + " script: " + sc.sha
 		if mistake.Source != "" {
@@ -263,14 +263,17 @@ func (run *scriptRun) Tick() lua.Verdict {
 	switch {
 	case ex.common.scripts.stage.Load() == scriptKilled:
 		return lua.Kill
+	case ex.common.scripts.dropped.Load() && ex.Decides():
+		run.notLeading = errDropped
+		return lua.Kill
 	case age < sliceNano || ex.path == ByCaller:
 		return lua.GoOn
-	case ex.common.Cluster == nil || ex.common.Engine.Store.Suspended() || ex.common.Cluster.Role().Serving:
+	case ex.Decides(): // as when it began. During a hand-over, the log would take half a script
 		return lua.Yield
 	case age < followerNano: // the gate does not hold back the leader's records
 		return lua.GoOn
 	}
-	run.atFollower = true
+	run.notLeading = errFollower
 	return lua.Kill
 }
 
@@ -285,7 +288,10 @@ func (run *scriptRun) Suspend() {
 // followerNano is how long a script may run on a node that does not lead. It is never suspended there.
 const followerNano = 100_000_000
 
-const errFollower = command.Error("ERR the script took over 100 ms, which only the leader of the cluster allows. Run it there.")
+const (
+	errFollower = command.Error("ERR the script took over 100 ms, which only the leader of the cluster allows. Run it there.")
+	errDropped  = command.Error("READONLY This node stopped leading while the script ran. The script changed nothing")
+)
 
 func (run *scriptRun) Allows(args [][]byte) (allowed, known bool) {
 	cmd, err := all.Commands.Resolve(args)

@@ -12,6 +12,7 @@ type scriptState struct {
 	stage      atomic.Int32
 	sinceMilli atomic.Int64 // T at which it began
 	givenUp    atomic.Bool  // see GiveUpScript
+	dropped    atomic.Bool  // see DropScripts
 	count      atomic.Int64 // of the scripts that the server has
 	textBytes  atomic.Int64 // size of their texts
 
@@ -104,12 +105,6 @@ func (c *Common) EndScript(giveUp func() bool) {
 // Nothing of the script is in the log. The gate stays closed, so nobody sees its changes.
 func (c *Common) GiveUpScript() { c.scripts.givenUp.Store(true) }
 
-// DropScript ends a suspended script even if it has written. This node does not lead any more: the
-// log takes none of its records, and the store is loaded again.
-func (c *Common) DropScript() {
-	for c.Engine.Store.Suspended() {
-		c.scripts.stage.CompareAndSwap(scriptWrites, scriptReads)
-		_ = c.scripts.kill()
-		time.Sleep(time.Millisecond)
-	}
-}
+// DropScripts sets whether scripts end at their next tick, even if they have written. This node does not
+// lead any more: the log takes none of their records, and the store is loaded again.
+func (c *Common) DropScripts(on bool) { c.scripts.dropped.Store(on) }
