@@ -66,6 +66,22 @@ func TestClusterMembersChange(t *testing.T) {
 	}
 }
 
+// A working node cannot be removed while the majority needs it.
+func TestClusterKeepsItsMajority(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	leader := c.leader()
+	down, working := leader.next().id(), leader.next().next().id()
+	leader.next().kill()
+	waitFor(t, func() bool {
+		return strings.Contains(leader.ask("INFO", "hapax"), "cluster_nodes_up:2")
+	}, "the leader misses no node")
+	if got := leader.ask("CLUSTER", "FORGET", working); !strings.Contains(got, "too few nodes") {
+		t.Fatalf("CLUSTER FORGET returns %s", got)
+	}
+	c.forget(down)
+}
+
 func (n *clusterNode) id() string { return strings.Trim(n.ask("CLUSTER", "MYID"), `"`) }
 
 // forget removes a member, and waits until the leader does not know it any more.

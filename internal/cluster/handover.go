@@ -13,6 +13,7 @@ import (
 var (
 	errNoLeader   = command.Error("ERR No node leads at the moment. Try again later.")
 	errNotLeader  = command.Error("ERR Send CLUSTER FORGET to the leader.")
+	errNoMajority = command.Error("ERR Without this node, too few nodes are up for a majority. First start or remove the nodes that are down.")
 	errNoTarget   = command.Error("ERR FAILOVER requires a connected replica that votes.")
 	errInProgress = command.Error("ERR FAILOVER already in progress.")
 )
@@ -131,11 +132,28 @@ func (n *Node) Forget(id uint64) error {
 		return errNoLeader
 	case !g.Leads():
 		return errNotLeader
+	case !majorityWithout(g.Peers(), id):
+		return errNoMajority
 	}
 	if err := g.Remove(id); err != nil {
 		return command.Error("ERR " + err.Error())
 	}
 	return nil
+}
+
+// majorityWithout reports whether most of the voters other than id are up.
+func majorityWithout(members []replica.Peer, id uint64) bool {
+	up, down := 0, 0
+	for _, p := range members {
+		switch {
+		case !p.Voter || p.ID == id:
+		case p.Active:
+			up++
+		default:
+			down++
+		}
+	}
+	return up > down
 }
 
 // farewell is how long a former leader still answers before it stops. Its clients learn from it that
