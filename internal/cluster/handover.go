@@ -54,7 +54,9 @@ func (n *Node) handOver(to uint64) (over <-chan struct{}, err error) {
 	done := make(chan struct{})
 	n.done.Go(func() {
 		defer close(done)
-		n.srv.FinishCommands(scriptPatience)
+		ticks, stop := clock.NewTicker(scriptPatience)
+		defer stop()
+		n.srv.FinishCommands(ticks)
 		_ = g.Journal.Commit(g.Journal.Last()) // an error ends the server
 		handed := false
 		select {

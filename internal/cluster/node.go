@@ -50,7 +50,7 @@ type Server interface {
 	ClusterChanged()
 	CopiesGrew()
 	StepDown()
-	FinishCommands(patience time.Duration)
+	FinishCommands(ticks <-chan time.Time)
 	Deliver(kind pubsub.Kind, channel, payload []byte)
 }
 

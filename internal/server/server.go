@@ -21,7 +21,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/loglevel"
@@ -131,16 +130,14 @@ func (s *Server) StepDown() {
 	s.betweenScripts(s.common.DropUndecided)
 }
 
-// FinishCommands returns when all commands have ended that were running. It waits no longer than
-// patience for a script, which StepDown ends then.
-func (s *Server) FinishCommands(patience time.Duration) {
+// FinishCommands returns when all commands have ended that were running. It gives up if a script is
+// suspended at one of the ticks. StepDown ends that script.
+func (s *Server) FinishCommands(ticks <-chan time.Time) {
 	finished := make(chan struct{})
 	go func() { // a pause of the goroutine backend waits for a script, however long that takes
 		defer close(finished)
 		s.betweenScripts(func() {})
 	}()
-	ticks, stop := clock.NewTicker(patience)
-	defer stop()
 	for waits := true; waits; waits = !s.eng.Store.Suspended() {
 		select {
 		case <-finished:
