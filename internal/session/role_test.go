@@ -41,10 +41,30 @@ func TestFollowerKeepsTheTimeOfTheMark(t *testing.T) {
 // scripts use the store like other commands.
 func TestLoadingBeginsInTheRoundOfAScript(t *testing.T) {
 	l := newLoopLab(t)
-	loading, err := engine.Open(engine.Options{FS: vfs.NewMem(), Dir: "data", Shards: 4, Databases: 16, Clock: l.Engine.Clock})
-	require.NoError(t, err)
-	loading.Store = l.Engine.Store
-	l.Engine = loading
+	l.beginLoading()
 	l.send(wire("EVAL_RO", "return redis.call('EXISTS', 'k')", "0") + wire("PING"))
 	require.Equal(t, ":0\r\n+PONG\r\n", string(l.s.out))
+}
+
+// beginLoading makes the engine say that it loads the store.
+func (l *lab) beginLoading() (end func()) {
+	loaded := l.Engine
+	loading, err := engine.Open(engine.Options{FS: vfs.NewMem(), Dir: "data", Shards: 4, Databases: 16, Clock: l.Engine.Clock})
+	require.NoError(l.t, err)
+	loading.Store = l.Engine.Store
+	l.Engine = loading
+	return func() { l.Engine = loaded }
+}
+
+// The snapshot of another node may change any key, and no record reports that.
+func TestLoadingEndsWatchesAndCaches(t *testing.T) {
+	l := newLoopLab(t)
+	watcher, cacher := l.session(), l.session()
+	watcher.ask("WATCH k\r\n")
+	cacher.ask("HELLO 3\r\nCLIENT TRACKING ON\r\nGET k\r\n")
+	end := l.beginLoading()
+	l.DropUndecided()
+	end()
+	require.Equal(t, "+OK\r\n*-1\r\n", watcher.ask("MULTI\r\nEXEC\r\n"))
+	require.Contains(t, cacher.ask("PING\r\n"), "invalidate")
 }

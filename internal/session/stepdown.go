@@ -1,6 +1,9 @@
 package session
 
-import "github.com/hapaxkv/hapax/internal/journal"
+import (
+	"github.com/hapaxkv/hapax/internal/journal"
+	"github.com/hapaxkv/hapax/internal/shard"
+)
 
 // DropUndecided closes the connections that wait for records which are not durable, because this
 // node of a cluster does not lead any more. The next leader gives the same numbers to other records,
@@ -11,6 +14,10 @@ func (c *Common) DropUndecided() {
 		if s.need > durable || s.mail.need() > durable {
 			s.kill()
 		}
+	}
+	if c.Engine.Loading() { // a snapshot may change any key, and no record reports that
+		c.watches.markAll()
+		c.caches.Changed([]shard.Change{{Key: nil}}, nil, 0)
 	}
 }
 

@@ -133,6 +133,17 @@ func (w *watches) markChanged(tx *shard.Tx, changes []shard.Change) {
 	}
 }
 
+// markAll marks all sessions that watch a key.
+func (w *watches) markAll() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, all := range w.by {
+		for who := range all {
+			who.dirty.Store(true)
+		}
+	}
+}
+
 // peek returns the value of the key and a count: 0 if the key does not exist, the number of fields of
 // a hash, and 1 for all others. Without a write, the count changes only when something expires. The
 // caller has locked the key's shard.
