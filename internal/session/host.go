@@ -140,6 +140,9 @@ func (h host) Last() journal.LSN {
 }
 
 func (ex *Executor) observeAll(last journal.LSN) {
+	if ex.loading {
+		return // a former leader is discarding its last records, which never become durable
+	}
 	ex.observed = max(ex.observed, last)
 	if ex.cur != nil {
 		ex.cur.need = max(ex.cur.need, last)

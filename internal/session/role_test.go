@@ -68,3 +68,12 @@ func TestLoadingEndsWatchesAndCaches(t *testing.T) {
 	require.Equal(t, "+OK\r\n*-1\r\n", watcher.ask("MULTI\r\nEXEC\r\n"))
 	require.Contains(t, cacher.ask("PING\r\n"), "invalidate")
 }
+
+// The last records of a former leader never become durable, so INFO must not wait for them.
+func TestNoWaitForRecordsWhileLoading(t *testing.T) {
+	l := newLoopLab(t)
+	l.send(wire("SET", "k", "v"))
+	l.ex.begin(true)
+	host{ex: l.ex}.Last()
+	require.Zero(t, l.ex.Observed())
+}
