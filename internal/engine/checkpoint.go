@@ -101,7 +101,7 @@ func (e *Engine) StartSnapshot(cause string) (number int64, err error) {
 }
 
 func (e *Engine) start(cause string, automatic bool) (number int64, err error) {
-	if e.loading.Load() {
+	if e.Loading() {
 		return 0, ErrNotReady
 	}
 	if err := e.Err(); err != nil {
@@ -170,7 +170,7 @@ func (e *Engine) running() *run {
 // Cron starts a snapshot if the rules ask for one. The server calls it about every 100
 // ms.
 func (e *Engine) Cron(nowMilli int64) {
-	if e.loading.Load() || e.Err() != nil {
+	if e.Loading() || e.Err() != nil {
 		return
 	}
 	if cause := e.due(nowMilli); cause != "" {

@@ -216,8 +216,12 @@ func (e *Engine) Journal() Journal {
 // Log returns the log with its functions for files and disk space, or nil.
 func (e *Engine) Log() *wal.Log { return e.log.Load() }
 
-// Loading returns true until Recover has returned nil. Safe from any goroutine.
-func (e *Engine) Loading() bool { return e.loading.Load() }
+// Loading returns true until Recover has returned nil, and while a node of a cluster loads its store
+// again. Safe from any goroutine.
+func (e *Engine) Loading() bool {
+	g := e.group.Load()
+	return e.loading.Load() || g != nil && g.Reloading()
+}
 
 // Progress returns how many bytes of snapshot and log are loaded, and how many there are
 // in all. total is 0 until it is known, and grows when the log follows the snapshot. Safe

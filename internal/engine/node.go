@@ -192,8 +192,6 @@ func (h nodeHost) Fail(err error) {
 // meanwhile.
 func (h nodeHost) Reload() (replica.Meta, error) {
 	e := h.e
-	e.loading.Store(true)
-	defer e.loading.Store(false)
 	e.opts.Cluster.StepDown() // now every command sees that the store is loading
 	e.CancelSnapshot()
 	e.awaitSnapshot()

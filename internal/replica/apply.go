@@ -160,6 +160,9 @@ func (a *applier) follow(entry *pb.Entry) error {
 	return nil
 }
 
+// Reloading tells whether the store is being filled again, from the snapshot or from the entries after it.
+func (g *Group) Reloading() bool { return g.applier.reloading.Load() }
+
 // reload fills the store from the newest snapshot and the entries after it.
 func (a *applier) reload() error {
 	g := a.g

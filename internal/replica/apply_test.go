@@ -34,21 +34,3 @@ func TestFollowerTakesTheTimeOfTheMarkItself(t *testing.T) {
 	require.NoError(t, follower.applier.follow(&pb.Entry{Data: data}))
 	require.EqualValues(t, 1000, follower.o.Store.MarkedMilli())
 }
-
-// watchedHost calls a function when the snapshot is loaded.
-type watchedHost struct {
-	Host
-	loaded func()
-}
-
-func (h watchedHost) Reload() (Meta, error) { h.loaded(); return Meta{}, nil }
-func (h watchedHost) Changed()              {}
-
-// The snapshot that a former leader loads may be hours old.
-func TestNoReadsBetweenSnapshotAndEntries(t *testing.T) {
-	g := newGroup(t)
-	g.pursuit.reached.Store(1)
-	g.o.Host = watchedHost{loaded: func() { require.False(t, g.CaughtUp(2)) }}
-	require.NoError(t, g.applier.reload())
-	require.True(t, g.CaughtUp(2))
-}

@@ -47,5 +47,5 @@ func (g *Group) pursue(m *pb.Message) {
 // clock.
 func (g *Group) CaughtUp(monoNano int64) bool {
 	reached := g.pursuit.reached.Load()
-	return reached != 0 && monoNano-reached < electionTicks*g.o.TickNano && !g.applier.reloading.Load()
+	return reached != 0 && monoNano-reached < electionTicks*g.o.TickNano
 }

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/vfs"
 )
 
@@ -67,6 +68,19 @@ func (n *node) hear() string {
 	n.c.flush()
 	require.NoError(n.c.t, c.session.Commit())
 	return string(c.session.Output())
+}
+
+// The snapshot of a former leader may be hours old. So loading lasts until the entries after it are applied.
+func TestLoadingIncludesTheEntries(t *testing.T) {
+	c, old, _, _ := calmCluster(t)
+	require.Equal(t, "+OK\r\n", old.say("SET kept 1"))
+	c.isolate(old)
+	require.Empty(t, old.say("SET lost 1"))
+	loading := false
+	old.eng.Store.Listen(nil, func(*shard.Tx, []shard.Change) { loading = old.eng.Loading() })
+	c.rounds(30, old)
+	require.True(t, loading)
+	require.False(t, old.eng.Loading())
 }
 
 // A leader is cut off while a reply waits. The next one gives the same number to another record. When
