@@ -11,7 +11,7 @@ import (
 )
 
 // howToCopy tells the operator what to do about files that this command cannot read.
-const howToCopy = `To copy the keys, see docs/guides/moving-from-redis.md`
+const howToCopy = `To copy the keys, see docs/moving-from-redis.md`
 
 // warnOfRedis warns an operator whose data directory has files of Redis or Valkey that
 // their keys are not loaded. Once the directory also has a Hapax store, it stops warning.

@@ -114,3 +114,8 @@ func TestRestoreRDBWithFunctions(t *testing.T) {
 	require.Equal(t, "OK", hapax("FUNCTION", "RESTORE", redis("FUNCTION", "DUMP").(string), "REPLACE"))
 	require.Equal(t, int64(100), hapax("FCALL", "g", "0"))
 }
+
+func TestAdviceNamesADocumentThatExists(t *testing.T) {
+	words := strings.Fields(howToCopy)
+	require.FileExists(t, filepath.Join("..", "..", words[len(words)-1]))
+}

@@ -9,7 +9,7 @@ import (
 )
 
 // The model of lists and sorted sets, written from docs/commands/lists.md and
-// docs/commands/sortedsets.md.
+// docs/commands/sorted-sets.md.
 
 // ends are the two ends of a list, as LMOVE names them.
 const (
