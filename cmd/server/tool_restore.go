@@ -20,8 +20,8 @@ and writes a manifest. Then you can start a server with --dir NEW. NEW must be e
 not exist.
 
 It reads RDB files of Redis and Valkey, with all databases, times to live and functions.
-Hapax has no types of modules. If the file has some, restore lists them and makes no
-directory. With --skip-unknown it leaves them out.`,
+Hapax has no arrays and no types of modules. If the file has some, restore lists them and
+makes no directory. With --skip-unknown it leaves them out.`,
 	setup: func(c *toolCall) func() error {
 		dir := c.flags.String("dir", "", "the new data `directory`")
 		skip := c.flags.Bool("skip-unknown", false, "leave out what Hapax does not have")

@@ -230,11 +230,15 @@ func (f *file) key(as encoding) {
 	defer f.release(len(f.own))
 	o := &f.op
 	o.Code, o.Key = op.Put, f.string()
-	if as == module {
+	switch as {
+	case array:
+		f.skipArray()
+		f.unknown(o.Key, "array")
+	case module:
 		name := moduleName(f.count())
 		f.skipModule()
 		f.unknown(o.Key, "value of the module "+name)
-	} else {
+	default:
 		o.Type = typeOf(as)
 		if text := f.value(as); o.Type == aString {
 			o.Value = text

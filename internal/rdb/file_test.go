@@ -147,3 +147,19 @@ func FuzzReadFile(f *testing.F) {
 		require.True(t, err == nil || errors.As(err, &damage), "%v", err)
 	})
 }
+
+// An array of Redis 8.8 is named, and the keys after it are read. The values are from its DUMP.
+func TestArrayIsSkipped(t *testing.T) {
+	const (
+		plain    = "\x1c\x01a" + "\x01\x00\x00\x03\x01a"
+		allKinds = "\x1c\x01b" + "\x05\x01\x00\x00\x03\x01x\x05\x01\x0c\x00\x00\x00\x00\x00\x00\x00" +
+			"\x06\x02\x00\x00\x00\x00\x00\x00\xf8?\a\x03\x03abc\b\x00\x13aaaaaaaaaabcdefghij"
+		rest = "\x00\x01c\x01x\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+	)
+	c, err := readFile("REDIS0014" + plain + allKinds + rest)
+	require.NoError(t, err)
+	require.Equal(t, []string{"unknown 0 a array", "unknown 0 b array", "put 0 c x until 0"}, c.lines)
+
+	_, err = readFile("REDIS0014\x1c\x01a\x01\x00\x00\x04" + rest) // no element has the kind 4
+	require.ErrorContains(t, err, "the file is damaged")
+}

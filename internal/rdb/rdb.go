@@ -66,6 +66,8 @@ const (
 
 	stream4 encoding = 26 // has message ids of producers
 	stream5 encoding = 27 // has entries that XNACK has released
+
+	array encoding = 28
 )
 
 // newestVersion is the greatest version of the format that is accepted. Versions add new encodings,
