@@ -24,6 +24,10 @@ list-max-ziplist-size -2
 zset-max-ziplist-entries 128
 zset-max-ziplist-value 64
 `, nil},
+		{"Redis 8.8, lines that are comments at first", `
+cluster-slot-migration-write-pause-timeout 10000
+cluster-slot-migration-handoff-max-lag-bytes 1048576
+`, nil},
 		{"Redis 7.4", `
 repl-diskless-sync-max-replicas 0
 appenddirname "appendonlydir"

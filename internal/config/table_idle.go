@@ -168,6 +168,8 @@ func idleLater() *group {
 		"backup-sealed-ttl", "0",
 		"backupdirname", "backupdir",
 		"cluster-compatibility-sample-ratio", "0",
+		"cluster-slot-migration-handoff-max-lag-bytes", "1048576",
+		"cluster-slot-migration-write-pause-timeout", "10000",
 		"cluster-slot-stats-enabled", "no",
 		"hash-max-template-entries", "0",
 		"hash-min-template-entries", "0",
