@@ -231,6 +231,12 @@ ZADD scored 0.1 a -inf b
 		t.Errorf("copied:\n%s\nwant:\n%s", got, want)
 	}
 
+	cli(t, old, `FUNCTION LOAD "#!lua name=lib\nredis.register_function('one', function() return 1 end)"`+"\n")
+	typed(4, s.port)
+	if got := cli(t, s, "FCALL one 0\n"); got != "1\n" {
+		t.Errorf("the copied function returned %q", got)
+	}
+
 	empty := start(t, t.TempDir())
 	cli(t, empty, "SET user:hash old\n")
 	typed(3, empty.port)
