@@ -96,7 +96,7 @@ func fencedBlocks(text, tag string) []block {
 func runBlock(t *testing.T, s *server, parsed *script.Script, protocol int) {
 	t.Helper()
 	clean := dial(t, s)
-	for _, command := range []string{"CONFIG SET idem-protect no", "FLUSHALL", "CONFIG RESETSTAT", "ACL LOG RESET"} {
+	for _, command := range []string{"CONFIG SET idem-protect no", "FLUSHALL", "FUNCTION FLUSH", "CONFIG RESETSTAT", "ACL LOG RESET"} {
 		clean.want("+OK", command)
 	}
 	clean.do("ACL", "DELUSER", "payments", "report", "cleaner")
