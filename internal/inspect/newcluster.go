@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/hapaxkv/hapax/internal/auditlog"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/op"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -62,7 +63,12 @@ func (r *repair) planLeaving() error {
 	}
 	r.Kept = fmt.Sprintf("all that this node has, up to record %d (%s)", part.node.Last().LSN, milliTime(lastT))
 	r.Lost = "what the other nodes acknowledged after that without this one"
-	return nil
+	audit, err := auditlog.ReadPosition(r.FS, r.Path)
+	if audit != nil && audit.LSN < part.node.Last().LSN {
+		r.Lost += fmt.Sprintf(", and the lines that the audit file still lacks. "+
+			"To keep their facts, run before the repair: hapax-server dump %s --from log --lsn %d-", r.Path, audit.LSN+1)
+	}
+	return err
 }
 
 // takeOldFiles moves away what the new manifest does not name.

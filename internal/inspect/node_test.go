@@ -1,6 +1,8 @@
 package inspect
 
 import (
+	"fmt"
+	"hash/crc32"
 	"path"
 	"strings"
 	"testing"
@@ -8,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/hapaxkv/hapax/internal/auditlog"
 	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/op"
@@ -119,6 +122,25 @@ func TestDamagedNode(t *testing.T) {
 	s := start(t, fs)
 	require.EqualValues(t, 1, s.Last())
 	s.stop()
+}
+
+// Transitions that the audit file lacks do not disappear silently.
+func TestNewClusterWarnsAboutTheAuditFile(t *testing.T) {
+	t.Parallel()
+	lost := func(exported int) string {
+		fs := writeNode(t)
+		text := fmt.Appendf(nil, "hapax-audit 1\nlog-id %016x\nlsn %d\nfile 1\nline-lsn 1\nchain 00\n", 1, exported)
+		text = fmt.Appendf(text, "crc32c %08x\n", crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)))
+		require.NoError(t, vfs.Replace(fs, path.Join(dir, auditlog.PositionName), func(f vfs.File) error {
+			_, err := f.WriteAt(text, 0)
+			return err
+		}))
+		report, err := newClusterIn(fs, false)
+		require.NoError(t, err)
+		return report.Lost
+	}
+	require.NotContains(t, lost(4), "audit")
+	require.Regexp(t, "audit file still lacks.* dump data --from log --lsn 3-", lost(2))
 }
 
 // newClusterIn does what hapax-server repair --new-cluster --yes does.
