@@ -74,7 +74,7 @@ func TestClusterKeepsItsMajority(t *testing.T) {
 	down, working := leader.next().id(), leader.next().next().id()
 	leader.next().kill()
 	waitFor(t, func() bool {
-		return strings.Contains(leader.ask("INFO", "hapax"), "cluster_nodes_up:2")
+		return strings.Contains(leader.ask("INFO", "replication"), "connected_slaves:1")
 	}, "the leader misses no node")
 	if got := leader.ask("CLUSTER", "FORGET", working); !strings.Contains(got, "too few nodes") {
 		t.Fatalf("CLUSTER FORGET returns %s", got)
