@@ -353,13 +353,14 @@ func (g *Group) propose() {
 		if data == nil {
 			return
 		}
+		// Noted first: if the proposal fails, stepDown must know that only this store has the records (I14).
+		g.Journal.proposed.Add(int64(len(data)))
+		g.proposed = append(g.proposed, proposal{last: last, bytes: int64(len(data)), nano: g.o.Clock.MonoNano()})
 		if err := g.node.Propose(data); err != nil {
-			g.o.Logf("The leadership is being handed over, so records up to %d are not accepted: %v", last, err)
+			g.o.Logf("This node does not lead any more, so records up to %d are not accepted: %v", last, err)
 			g.stepDown()
 			return
 		}
-		g.Journal.proposed.Add(int64(len(data)))
-		g.proposed = append(g.proposed, proposal{last: last, bytes: int64(len(data)), nano: g.o.Clock.MonoNano()})
 	}
 }
 

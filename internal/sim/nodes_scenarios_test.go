@@ -294,3 +294,20 @@ func TestSnapshotHasTheMembersOfItsEntry(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, m.Members, 3)
 }
+
+// A leader learns of the next one between a command and its commit. If it kept that record, it would skip
+// the record that the next leader has acknowledged with the same number.
+func TestRecordThatWasNeverProposedIsDiscarded(t *testing.T) {
+	c, old, second, third := calmCluster(t)
+	c.isolate(old)
+	require.NoError(t, old.clients[0].session.Feed([]byte("SET k lost\r\n")))
+	c.rounds(40, second, third)
+	next := c.leader()
+	require.Equal(t, "+OK\r\n", next.say("SET k kept"))
+	require.Equal(t, "+OK\r\n", next.say("SET other 1"))
+	clear(c.cut)
+	c.rounds(5, second, third)
+	c.handOver(next, old)
+	c.rounds(2, c.nodes...)
+	require.Equal(t, "$4\r\nkept\r\n", old.say("GET k"))
+}
