@@ -170,7 +170,7 @@ func (g *Group) install(m *pb.Message) error {
 		return err
 	}
 	p := g.promiseOf(m)
-	p.commit = max(p.commit, meta.Index)
+	p.commit = g.saved.commit // a start before step 2 finds the old entries, which the snapshot does not commit
 	position := g.append(nil, p)
 	if err := g.own.Commit(position); err != nil {
 		return err

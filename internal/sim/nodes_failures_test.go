@@ -278,3 +278,25 @@ func TestNoAnswerOvertakesASlowSync(t *testing.T) {
 	require.Equal(t, "+OK\r\n", leader.hear())
 	require.Zero(t, early)
 }
+
+// A former leader has an entry that was never committed, and loses its power while a snapshot replaces it.
+func TestUnfinishedSnapshotCommitsNothing(t *testing.T) {
+	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {
+		c, old, second, third := calmCluster(t)
+		c.isolate(old)
+		require.Empty(t, old.say("SET lost 1"))
+		c.rounds(40, c.nodes...)
+		for range 2 {
+			c.leader().push(2)
+			c.leader().snapshot()
+		}
+		clear(c.cut)
+		old.fs.HaltAfter(operations)
+		c.rounds(5, second, third)
+		halted := old.fs.Halted()
+		old.powerCut()
+		c.calm = true
+		require.Equal(t, ":0\r\n", old.say("EXISTS lost"))
+		return halted
+	})
+}
