@@ -165,10 +165,28 @@ func (g *Group) Reloading() bool { return g.applier.reloading.Load() }
 
 // reload fills the store from the newest snapshot and the entries after it.
 func (a *applier) reload() error {
-	g := a.g
 	a.reloading.Store(true)
 	defer a.reloading.Store(false)
-	to := a.index.Load()
+	for to := a.index.Load(); ; {
+		first, _ := a.g.storage.FirstIndex() // it cannot fail
+		if err := a.load(to); err == nil || !a.g.replaced(first) {
+			return err
+		}
+	}
+}
+
+// replaced tells whether a newer snapshot has taken the place of entry index. It waits for one that is
+// being installed.
+func (g *Group) replaced(index uint64) bool {
+	g.writing.Lock()
+	defer g.writing.Unlock()
+	first, _ := g.storage.FirstIndex() // it cannot fail
+	return first > index
+}
+
+// load is one attempt of reload, up to entry to.
+func (a *applier) load(to uint64) error {
+	g := a.g
 	m, err := g.o.Host.Reload()
 	if err != nil {
 		return err

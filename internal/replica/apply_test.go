@@ -34,3 +34,27 @@ func TestFollowerTakesTheTimeOfTheMarkItself(t *testing.T) {
 	require.NoError(t, follower.applier.follow(&pb.Entry{Data: data}))
 	require.EqualValues(t, 1000, follower.o.Store.MarkedMilli())
 }
+
+// loadingHost loads what a function returns.
+type loadingHost struct {
+	Host
+	load func() Point
+}
+
+func (h loadingHost) Reload() (Meta, error) { return Meta{Point: h.load()}, nil }
+func (h loadingHost) Changed()              {}
+
+// While a former leader loads its own snapshot, that of the next leader replaces the entries after it.
+func TestSnapshotArrivesDuringAReload(t *testing.T) {
+	g := newGroup(t)
+	g.applier.index.Store(5)
+	g.o.Host = loadingHost{load: func() Point {
+		defer g.storage.begin(Point{Index: 9, Term: 2, LSN: 20}, nil)
+		return g.storage.base
+	}}
+	require.NoError(t, g.applier.reload())
+	require.EqualValues(t, 20, g.Journal.Last())
+
+	g.applier.index.Store(10)
+	require.ErrorContains(t, g.applier.reload(), "entry 10 is not stored")
+}
