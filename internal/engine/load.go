@@ -124,6 +124,9 @@ func (r *recovery) load(ref SnapshotRef) (info snapshot.Info, err error) {
 		return info, err
 	}
 	e.Store.RaiseFence(info.Fence)
+	if ref.Entry != nil {
+		e.Store.Marked(ref.Entry.MarkT)
+	}
 	e.opts.Logf("Snapshot read in %d ms: %d keys from %s", (e.Clock.MonoNano()-startNano)/1e6, info.Keys, name)
 	return info, nil
 }

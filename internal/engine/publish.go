@@ -26,7 +26,7 @@ func (r *run) publish() error {
 	ref := SnapshotRef{ID: r.id, LastLSN: r.info.LastLSN, SizeBytes: r.info.SizeBytes}
 	g := e.group.Load()
 	if r.needed = ref.LastLSN + 1; g != nil {
-		r.ends.LastT, r.ends.ID, r.ends.SizeBytes = r.info.LastT, r.id, r.info.SizeBytes
+		r.ends.LastT, r.ends.MarkT, r.ends.ID, r.ends.SizeBytes = r.info.LastT, r.markT, r.id, r.info.SizeBytes
 		var err error
 		if r.needed, err = g.PositionAfter(r.ends.Point); err != nil {
 			return err

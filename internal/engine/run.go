@@ -79,6 +79,7 @@ type run struct {
 	copied   journal.LSN // last record copied to the file
 	last     journal.LSN // X
 	lastT    int64
+	markT    int64 // of the last mark up to X. A later one could expire keys that records after X change
 	fence    int64 // greatest fence of the store, read after the last piece
 	pieces   int64
 	info     snapshot.Info
@@ -155,7 +156,7 @@ func (r *run) create() error {
 	}
 	r.w = snapshot.NewWriter(r.file, h)
 	r.walk = e.Store.NewWalk()
-	r.walk.OnLock = func() { r.lockNano = e.Clock.MonoNano() }
+	r.walk.OnLock = func() { r.lockNano, r.markT = e.Clock.MonoNano(), e.Store.MarkedMilli() }
 	e.opts.Logf("Snapshot %d started (%s), about %d keys", id, r.cause, r.keysTotal)
 	r.step = r.piece
 	return nil
@@ -348,6 +349,9 @@ func (r *run) record(lsn journal.LSN, tMilli int64, payload []byte) error {
 	}
 	if err := r.w.Record(lsn, tMilli, payload); err != nil {
 		return err
+	}
+	if op.Code(payload[0]) == op.Mark {
+		r.markT = tMilli
 	}
 	if r.copied = lsn; lsn%paceRecords == 0 {
 		r.pace()

@@ -35,8 +35,9 @@ type Roster struct {
 type Meta struct {
 	Point
 	Roster
-	LastT     int64  `json:"t"`    // of the last record
-	ID        uint64 `json:"file"` // number of the snapshot
+	LastT     int64  `json:"t"`              // of the last record
+	MarkT     int64  `json:"mark,omitempty"` // of the last mark
+	ID        uint64 `json:"file"`           // number of the snapshot
 	SizeBytes int64  `json:"size"`
 }
 

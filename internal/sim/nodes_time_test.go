@@ -59,3 +59,37 @@ func TestNextLeaderContinuesALateTime(t *testing.T) {
 	c.rounds(60, c.nodes...)
 	require.Contains(t, third.say("IDEM k BEGIN digest b 7000"), "pending")
 }
+
+// A snapshot may have keys that expired before its last mark, and no further mark may come.
+func TestSnapshotKeepsTheMark(t *testing.T) {
+	goneAfterAStart := func(n *node) {
+		n.stop()
+		n.c.rounds(40, n.c.nodes...)
+		n.powerCut()
+		n.c.rounds(3, n.c.nodes...)
+		n.c.calm = true
+		require.Equal(n.c.t, ":0\r\n", n.say("EXISTS k"))
+	}
+	t.Run("before the snapshot", func(t *testing.T) {
+		c, leader, second, _ := calmCluster(t)
+		require.Equal(t, "+OK\r\n", leader.say("SET k v PX 10"))
+		c.rounds(25, leader)
+		second.snapshot()
+		goneAfterAStart(second)
+	})
+	t.Run("after its last piece", func(t *testing.T) {
+		c, leader, _, _ := calmCluster(t)
+		leader.snapshot() // ends the one that runs
+		require.NoError(t, leader.clients[0].session.Feed([]byte("SET k v PX 10\r\n")))
+		_, err := leader.eng.StartSnapshot("test")
+		require.NoError(t, err)
+		for range 5 { // the file, and a piece for each shard
+			leader.eng.StepSnapshot()
+		}
+		c.pass(20)
+		leader.background.Tick()
+		c.flush()
+		c.rounds(25, c.nodes...)
+		goneAfterAStart(leader)
+	})
+}
