@@ -309,3 +309,21 @@ func TestMarkAfterTheLastDeadline(t *testing.T) {
 	tick() // an idle leader writes no further mark
 	require.Equal(t, marked, l.eng.Store.MarkedMilli())
 }
+
+// A node that started with a wrong clock sets its T back to that of the others.
+func TestBackgroundWorkAfterTimeWasSetBack(t *testing.T) {
+	everywhere(t, func(t *testing.T, v variant) {
+		l := serve(t, v, func(s *setup) { s.realTime, s.options.Tunables.TimeoutSec = false, 1 })
+		for range 2 {
+			require.Equal(t, "+PONG", l.dial().do("PING"))
+			eventually(t, "the idle client is closed", func() bool {
+				if l.stats().Clients == 0 {
+					return true
+				}
+				l.clock.AdvanceMilli(sweepMilli)
+				return false
+			})
+			l.srv.paused(func() { l.eng.Clock.Adopt(l.eng.Clock.NowMilli() - 24*3600*1000) })
+		}
+	})
+}

@@ -59,7 +59,7 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 		s.cron.sampleNano = now
 		s.common.Sample(now)
 	}
-	if ex.NowMilli()-s.cron.sweepMilli >= sweepMilli {
+	if passed := ex.NowMilli() - s.cron.sweepMilli; passed >= sweepMilli || passed < 0 { // see clock.Adopt
 		s.cron.sweepMilli = ex.NowMilli()
 		s.common.Sweep(ex)
 	}

@@ -50,6 +50,7 @@ type loop struct {
 	deadlineMilli int64        // the earliest deadline in blocked, 0 for none
 	lookAtBlocks  bool
 	tickAt        int64 // T of the next tick
+	tickedAt      int64 // T of the last one. A node of a cluster may set its T back (clock.Adopt)
 	acceptPaused  bool
 
 	wakes   atomic.Int64 // how often others wanted to wake the loop
@@ -188,7 +189,7 @@ func (l *loop) waitMilli() int {
 // tick runs the background work on the first loop. The other loops wake up as often, to
 // check their blocked clients.
 func (l *loop) tick() {
-	if l.ex.NowMilli() < l.tickAt {
+	if now := l.ex.NowMilli(); l.tickedAt <= now && now < l.tickAt {
 		return
 	}
 	next := l.ex.Tunables().TickMilli()
@@ -196,7 +197,8 @@ func (l *loop) tick() {
 		next = l.common.Server.Tick(l.ex)
 		l.resumeAccept()
 	}
-	l.tickAt = l.ex.NowMilli() + int64(next)
+	l.tickedAt = l.ex.NowMilli()
+	l.tickAt = l.tickedAt + int64(next)
 }
 
 func (l *loop) touch(c *conn) {
