@@ -1,6 +1,8 @@
 package session
 
 import (
+	"slices"
+
 	crand "crypto/rand"
 	"math/rand/v2"
 
@@ -174,7 +176,7 @@ func (ex *Executor) observe(s *Session) {
 	}
 }
 
-// Buffers keeps free buffers of one size. The last one used is reused first.
+// Buffers keeps free buffers of bufferBytes to keptBytes. The last one used is reused first.
 type Buffers struct {
 	free         [][]byte
 	droppedBytes int64 // size of the buffers dropped since the last round
@@ -193,6 +195,20 @@ func (b *Buffers) take() []byte {
 		return buf
 	}
 	return make([]byte, 0, bufferBytes)
+}
+
+// takeFor is take for up to keptBytes.
+func (b *Buffers) takeFor(sizeBytes int) []byte {
+	if sizeBytes <= bufferBytes {
+		return b.take()
+	}
+	for i, buf := range slices.Backward(b.free) {
+		if cap(buf) >= sizeBytes {
+			b.free = slices.Delete(b.free, i, i+1)
+			return buf
+		}
+	}
+	return make([]byte, 0, keptBytes)
 }
 
 func (b *Buffers) give(buf []byte) {

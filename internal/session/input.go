@@ -90,8 +90,8 @@ func (ex *Executor) keep(s *Session, rest []byte) {
 	}
 	if cap(s.in) < len(rest) {
 		s.giveInput(&ex.Buffers)
-		if len(rest) <= bufferBytes && s.parser.Want() <= ReadBytes {
-			s.in = ex.Buffers.take()
+		if len(rest) <= keptBytes && s.parser.Want() <= ReadBytes {
+			s.in = ex.Buffers.takeFor(len(rest))
 		} else {
 			s.in = s.roomFor(len(rest), s.parser.Want())
 		}

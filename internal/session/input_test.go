@@ -1,0 +1,24 @@
+package session
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/clock"
+)
+
+// The turn of a connection can end anywhere in a long pipeline, again and again.
+func TestRestOfAPipelineReusesItsBuffer(t *testing.T) {
+	l := newLab(t, clock.NewManual(1))
+	ex, s := l.NewExecutor(ByLoop), &Session{common: l.Common}
+	for _, size := range []int{100, bufferBytes + 1, ReadBytes} {
+		rest := make([]byte, size)
+		require.Zero(t, testing.AllocsPerRun(10, func() {
+			output := ex.Buffers.take()
+			ex.keep(s, rest)
+			ex.dropInput(s)
+			ex.Buffers.give(output)
+		}), "%d bytes", size)
+	}
+}
