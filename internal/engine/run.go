@@ -291,7 +291,9 @@ func (r *run) awaitMajority(g *replica.Group) error {
 		return ErrSnapshotCancelled // another node leads now
 	}
 	var err error
-	r.ends, err = g.PointAfter(r.last)
+	if r.ends, err = g.PointAfter(r.last); errors.Is(err, replica.ErrOvertaken) {
+		return ErrSnapshotCancelled
+	}
 	r.last = max(r.last, r.ends.LSN)
 	return err
 }

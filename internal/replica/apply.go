@@ -116,7 +116,7 @@ func (a *applier) apply(e *pb.Entry) error {
 		a.g.changeMembers(e)
 		a.g.mu.Unlock()
 	}
-	a.index.Store(e.GetIndex())
+	a.skipTo(e.GetIndex())
 	return nil
 }
 
@@ -223,5 +223,10 @@ func (a *applier) again(e *pb.Entry) error {
 	return nil
 }
 
-// skipTo says that the store has everything up to entry index, because this node leads.
-func (a *applier) skipTo(index uint64) { a.index.Store(max(a.index.Load(), index)) }
+// skipTo says that the store has everything up to entry index. After promote, the applier and the driver
+// both call it, and the index must not move back.
+func (a *applier) skipTo(index uint64) {
+	for old := a.index.Load(); old < index && !a.index.CompareAndSwap(old, index); {
+		old = a.index.Load()
+	}
+}

@@ -91,6 +91,7 @@ type Group struct {
 	proposed  []proposal // by this node in that term, not committed yet
 	answers   []*pb.Message
 	members   members
+	restored  uint64    // the last entry of the newest snapshot of another node. node has its members already
 	active    []uint64  // see noteActive
 	followed  uint64    // the term whose leader's clock this node follows
 	ticks     int       // since the start, up to electionTicks
@@ -375,6 +376,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 		g.stepDown()
 	}
 	g.numberProposals(rd.Entries)
+	g.restored = max(g.restored, rd.Snapshot.GetMetadata().GetIndex())
 	if !raft.IsEmptyHardState(state) {
 		g.inTerm.Store(state.GetTerm())
 		g.storage.commit(state.GetCommit())

@@ -137,7 +137,7 @@ func (m *members) forget(index uint64) {
 
 // changeMembers applies a committed change. Other entries do nothing. g.mu is held.
 func (g *Group) changeMembers(e *pb.Entry) {
-	if e.GetType() != pb.EntryConfChangeV2 || e.GetIndex() <= g.members.since[len(g.members.since)-1].index {
+	if e.GetType() != pb.EntryConfChangeV2 || e.GetIndex() <= max(g.restored, g.members.since[len(g.members.since)-1].index) {
 		return
 	}
 	var cc pb.ConfChangeV2

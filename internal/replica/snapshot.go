@@ -2,6 +2,7 @@ package replica
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -16,23 +17,37 @@ import (
 // of the consensus has only its Meta. The node fetches the file before it passes the message on.
 // Meanwhile it takes part as before.
 
+// ErrOvertaken means that this node cannot finish its snapshot: it has stopped leading, or gets a newer one.
+var ErrOvertaken = errors.New("the members at the end of the snapshot are not known")
+
 // PointAfter returns the meta data of a snapshot with all records up to lsn, and those behind it
 // in the same entry. A majority must have them.
 func (g *Group) PointAfter(lsn journal.LSN) (Meta, error) {
-	for g.leads.Load() && !g.storage.has(lsn) {
-		// The others were faster than this node's own disk.
+	g.awaitOwnDisk(func() bool { return g.storage.has(lsn) })
+	p, err := g.storage.pointAfter(lsn, g.applier.index.Load())
+	if err != nil {
+		return Meta{}, err
+	}
+	// If p itself is not applied yet, it holds records. So it does not change the members.
+	applied := func() bool { return g.applier.index.Load()+1 >= p.Index }
+	g.awaitOwnDisk(applied)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !applied() || p.Index < g.restored {
+		return Meta{}, ErrOvertaken
+	}
+	return Meta{Point: p, Roster: g.members.at(p.Index)}, nil
+}
+
+// awaitOwnDisk returns when done is true or this node does not lead. The others can commit an entry
+// before the leader has written it.
+func (g *Group) awaitOwnDisk(done func() bool) {
+	for g.leads.Load() && g.own.Err() == nil && !done() {
 		g.drive(nil)
 		g.writing.Lock()
 		//lint:ignore SA2001 this only waits for the write
 		g.writing.Unlock()
 	}
-	p, err := g.storage.pointAfter(lsn, g.applier.index.Load())
-	if err != nil {
-		return Meta{}, err
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return Meta{Point: p, Roster: g.members.at(p.Index)}, nil
 }
 
 // Records passes the records from..to of the store to f.
