@@ -121,7 +121,7 @@ func (c *goroutineConn) await() (r received, why command.Wake, over bool) {
 			return r, 0, false
 		case <-c.poked:
 		}
-		if c.Killed() || c.g.common.Err() != nil || c.WaitsFirmly() && c.g.halting() || c.TakeMail() && !c.commitAndSend(c.g.pool.take()) {
+		if c.Killed() || c.g.common.Err() != nil || c.WaitsFirmly() && c.g.halting() || !c.sendMail() {
 			c.socket.Close() // this ends the read
 			reads = c.reads
 			continue
@@ -133,6 +133,17 @@ func (c *goroutineConn) await() (r received, why command.Wake, over bool) {
 			return c.stopReading(), why, true
 		}
 	}
+}
+
+// sendMail returns false if the connection must close. It takes an executor before the messages, so that
+// a pause finds each of them either in the mailbox or in the output (session.Common.DropUndecided).
+func (c *goroutineConn) sendMail() bool {
+	ex := c.g.pool.take()
+	if !c.TakeMail() {
+		c.g.pool.give(ex)
+		return true
+	}
+	return c.commitAndSend(ex)
 }
 
 // stopReading ends the present read, and returns what it has received.
