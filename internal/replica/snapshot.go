@@ -88,11 +88,12 @@ func (g *Group) Offer(m Meta) {
 }
 
 // NeedsSnapshot tells whether a member cannot begin with the newest snapshot, because that is older
-// than its membership.
+// than its membership. A leader that does not serve yet needs one too: without it, no majority may get its
+// first entry.
 func (g *Group) NeedsSnapshot() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.leads.Load() && !g.offerFitsAll()
+	return g.Leader() == g.o.ID && !g.offerFitsAll()
 }
 
 func (g *Group) offerFitsAll() bool {

@@ -54,3 +54,15 @@ func TestOldChangeOfMembersAfterASnapshot(t *testing.T) {
 	_, err = g.PointAfter(0)
 	require.ErrorIs(t, err, ErrOvertaken)
 }
+
+// A new leader serves only after a majority has its first entry. A node of this majority may need a
+// snapshot first.
+func TestElectedLeaderMakesASnapshotBeforeItServes(t *testing.T) {
+	g := newGroup(t)
+	g.o.ID = 1
+	g.Offer(Meta{Roster: Roster{Conf: &pb.ConfState{Voters: []uint64{1, 2}}}})
+	g.members.begin(Meta{Roster: Roster{Conf: &pb.ConfState{Voters: []uint64{1, 2}, Learners: []uint64{3}}}})
+	require.False(t, g.NeedsSnapshot())
+	g.ready(raft.Ready{SoftState: &raft.SoftState{Lead: 1, RaftState: raft.StateLeader}}, nil)
+	require.True(t, g.NeedsSnapshot())
+}
