@@ -77,7 +77,7 @@ const onceMilli = 2000
 // ask sends a request to a node, which leads or not.
 func (c *cluster) ask(p *promises) {
 	n := c.nodes[c.rnd.IntN(len(c.nodes))]
-	if n.eng == nil {
+	if n.eng == nil || n.thawNano > 0 {
 		return
 	}
 	caller := n.clients[c.rnd.IntN(len(n.clients))]
@@ -114,12 +114,16 @@ func (c *cluster) ask(p *promises) {
 	if err := caller.session.Feed([]byte(text + "\r\n")); err != nil {
 		c.fail("%s: %v", text, err)
 	}
+	if n.Role().Serving && c.rnd.IntN(200) == 0 {
+		c.note("%d: the process stands still between a command and its commit", n.id)
+		n.thawNano = c.realNano + c.rnd.Int64N(40*tickNano)
+	}
 	n.answers(p)
 }
 
 // answers reads the replies that have left this node.
 func (n *node) answers(p *promises) {
-	if n.eng == nil {
+	if n.eng == nil || n.thawNano > 0 {
 		return
 	}
 	for _, caller := range n.clients {
@@ -331,6 +335,7 @@ func (c *cluster) settle(p *promises) {
 		}
 		n.fs.Clear()
 		n.fs.Full(false)
+		n.thawNano = 0
 	}
 	for range 600 {
 		c.pass(tickNano / 1e6)

@@ -65,6 +65,7 @@ type node struct {
 	fs       *vfs.Faulty
 	source   *clock.Manual
 	tickNano int64 // true time of its last tick
+	thawNano int64 // its process stands still until the first tick or message after this time. 0: it runs
 	ticks    int
 	timed    bool           // it has agreed with others on the time since its start
 	eng      *engine.Engine // nil while it is down
@@ -273,7 +274,7 @@ func (c *cluster) deliver(i int) {
 	l := c.letters[i]
 	c.letters = append(c.letters[:i], c.letters[i+1:]...)
 	n := c.byID(l.to)
-	if n == nil || n.eng == nil || c.cut[[2]uint64{l.from, l.to}] {
+	if n == nil || n.eng == nil || c.cut[[2]uint64{l.from, l.to}] || !n.thaw() {
 		return
 	}
 	m := &pb.Message{}
@@ -285,6 +286,14 @@ func (c *cluster) deliver(i int) {
 	}
 	n.eng.Group().Receive([]*pb.Message{m})
 	n.check()
+}
+
+// thaw lets a process go on that has stood still for long enough. It reports whether the process runs.
+func (n *node) thaw() bool {
+	if n.c.realNano >= n.thawNano {
+		n.thawNano = 0
+	}
+	return n.thawNano == 0
 }
 
 // flush delivers all letters, and the answers to them.
@@ -351,6 +360,9 @@ func (n *node) compareClocks() {
 // tick is one tick of a node, with its background work.
 func (n *node) tick() {
 	n.tickNano = n.c.realNano
+	if !n.thaw() {
+		return
+	}
 	if n.timed = n.timed || n.agreeOnTime(); !n.timed {
 		return
 	}
