@@ -98,6 +98,9 @@ var ErrNotLeader = errors.New("this node does not lead")
 
 // change proposes a change of the members. Nothing happens while another one is on its way.
 func (g *Group) change(c change, changes ...*pb.ConfChangeSingle) (err error) {
+	if g.Leads() && g.changing() {
+		return nil // the library would log an empty entry for each try
+	}
 	context, err := json.Marshal(c)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/vfs"
 )
@@ -310,4 +311,14 @@ func TestRecordThatWasNeverProposedIsDiscarded(t *testing.T) {
 	c.handOver(next, old)
 	c.rounds(2, c.nodes...)
 	require.Equal(t, "$4\r\nkept\r\n", old.say("GET k"))
+}
+
+// A new node asks again and again while its change cannot be committed. That must not fill the leader's disk.
+func TestRepeatedChangeOfMembersWritesNothing(t *testing.T) {
+	_, leader, _, _ := calmCluster(t)
+	g := leader.eng.Group()
+	require.NoError(t, g.Join(replica.Member{ID: 9}, 0))
+	written := leader.eng.Log().Last()
+	require.NoError(t, g.Join(replica.Member{ID: 9}, 0))
+	require.Equal(t, written, leader.eng.Log().Last())
 }
