@@ -117,10 +117,11 @@ func wantOf(verb, changed string) load.Want {
 
 func (p *process) fillCollections(s keySet) error { return p.fill(s.keys, 0, s.source()) }
 
-// elements is the load of one client on its own share of the elements.
-func (w *row) elements(client int) load.Source {
-	seed, share := uint64(client), load.Uniform(w.keys/w.clients, uint64(client))
-	own := func() uint64 { return share()*uint64(w.clients) + seed }
+// elements is the load of one client on its own share of the elements. Each repetition needs another
+// seed, or ZADD and HSET would write what is there already.
+func (w *row) elements(client int, seed uint64) load.Source {
+	share := load.Uniform(w.keys/w.clients, seed)
+	own := func() uint64 { return share()*uint64(w.clients) + uint64(client) }
 	all := w.needs()[0].collections()
 	first, second, both := strings.Cut(w.commands, " ")
 	switch {
@@ -173,7 +174,7 @@ func (r *run) group(p *process, w *row) load.Group {
 		}
 		switch w.does {
 		case elements:
-			return w.elements(i)
+			return w.elements(i, first+seed)
 		case scripts:
 			return w.eval.source(p, i)
 		case begins:
