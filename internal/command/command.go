@@ -53,6 +53,7 @@ const (
 	LockByKeys Lock = iota // shards of Ctx.Keys; none when there are no keys
 	LockEvery              // all shards: FLUSHDB, DBSIZE, RANDOMKEY ...
 	LockNone               // the handler's Tx calls lock by themselves: SCAN, KEYS
+	LockScript             // shards of Ctx.Keys, and the others when the script needs them
 )
 
 // KeySpec is a range of keys in the arguments. The first key is at Begin. Every Step-th

@@ -111,6 +111,25 @@ func TestNobodySeesHalfAScript(t *testing.T) {
 	})
 }
 
+// A script is one unit, also with keys that it did not declare. Each text runs twice, because its second
+// run locks in another way.
+func TestScriptWithUndeclaredKeys(t *testing.T) {
+	everywhere(t, func(t *testing.T, v variant) {
+		l := serve(t, v)
+		writer, reader := l.dial(), l.dial()
+		writer.do("MSET", "a", "0", "c", "0")
+		const runs, reads = 100, 100
+		for i := range runs {
+			writer.send(wire("EVAL", `redis.call('INCR', KEYS[1]) redis.call('INCR', 'c')
+				for i = 1, 100 do redis.call('GET', 'c') end
+				redis.call('DECR', 'c') return redis.call('DECR', KEYS[1]) --`+strconv.Itoa(i/2), "1", "a"))
+			reader.send(strings.Repeat(wire("GET", "ca"[i/2%2:][:1]), reads))
+			reader.expect(strings.Repeat("$1\r\n0\r\n", reads))
+			writer.expect(":0\r\n")
+		}
+	})
+}
+
 // Nothing of a script is in the log before all of it is. SHUTDOWN NOSAVE does not wait for the script.
 func TestCrashDuringAScript(t *testing.T) {
 	everywhere(t, func(t *testing.T, v variant) {

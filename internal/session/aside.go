@@ -202,5 +202,5 @@ func (ex *Executor) suspend() {
 	}
 	ex.tx.Resume()
 	ex.slicing.sinceNano = ex.common.Engine.Clock.MonoNano()
-	ex.slicing.slowCalls, ex.slicing.suspended = true, true
+	ex.slicing.slowCalls, ex.slicing.gated = true, true
 }

@@ -182,7 +182,7 @@ func (ex *Executor) run(s *Session, r *request) bool {
 	if len(ex.published) > 0 {
 		ex.publish(s)
 	}
-	if ex.slicing.sinceNano != 0 {
+	if ex.slicing.sinceNano != 0 || ex.slicing.gated {
 		ex.endSlices()
 	}
 	return true
@@ -193,7 +193,9 @@ func (ex *Executor) lock(s *Session, r *request) bool {
 	switch {
 	case s.state.Multi != nil && r.cmd.Name == "exec":
 		return ex.lockQueue(s.state.Multi)
-	case r.cmd.Lock == command.LockEvery:
+	case r.cmd.Lock == command.LockScript && ex.common.Cluster == nil: // the gate does not hold back a leader's records
+		return ex.tx.LockForScript(r.keys)
+	case r.cmd.Lock == command.LockEvery, r.cmd.Lock == command.LockScript:
 		return ex.tx.LockAll()
 	case r.cmd.Lock == command.LockByKeys && len(r.keys) > 0:
 		return ex.tx.LockKeys(r.keys)

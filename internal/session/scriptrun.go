@@ -21,6 +21,7 @@ type scriptRun struct {
 	allowOOM   bool
 	refused    error // why writes are refused, as it was when the script began
 	notLeading error // the reply, if it was killed because this node does not lead
+	strayed    bool  // see script.strays
 	calling    bool  // a command runs
 	storeBytes int64 // memory of the store before its first write that needs some, 0 without maxmemory
 
@@ -31,7 +32,7 @@ type scriptRun struct {
 	keys  []shard.Key // of the present call
 }
 
-// runScript runs a script in the open transaction, which has locked all shards, and writes its reply.
+// runScript runs a script in the open transaction, and writes its reply.
 func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) error {
 	if err := ex.mayRun(sc, onlyReads); err != nil {
 		return err
@@ -48,6 +49,9 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	if sc.function {
 		run.machine, run.function, run.request = c.libraries.Machine(), sc.sha, ex.ctx.Args
 	}
+	if sc.strays {
+		ex.tx.LockRest()
+	}
 	outer := ex.beginInside()
 	c.sinceMilli.Store(ex.nowMilli)
 	c.stage.Store(scriptReads)
@@ -55,6 +59,7 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	err := run.machine.Run(sc.chunk, keys, argv, &ex.out)
 	c.stage.Store(noScript)
 	ex.endInside(&outer)
+	sc.strays = sc.strays || run.strayed
 	run.function, run.request = "", nil
 	run.dropLarge()
 	if err == nil && ex.inside && int64(mark) > ex.ctx.MaxBulk() && len(ex.out.Buf)-mark > shortReplyBytes {
@@ -168,6 +173,7 @@ func (run *scriptRun) Call(args [][]byte, resp3 bool) []byte {
 		ex.out.Error(errorText(err))
 		ex.tally.errorReply(errorCode(err))
 	} else {
+		run.lock(&r)
 		run.calling = true
 		ex.callInside(&r)
 		run.calling = false
@@ -177,6 +183,17 @@ func (run *scriptRun) Call(args [][]byte, resp3 bool) []byte {
 	}
 	run.reply, ex.out = ex.out.Buf, outer
 	return run.reply
+}
+
+// lock locks all shards if r needs one that the script does not have. That turns other clients away, so
+// later runs of this script lock all shards before they begin.
+func (run *scriptRun) lock(r *request) {
+	ex := run.ex
+	if ex.tx.HoldsAll() || !r.needsAllShards() && ex.tx.Holds(r.keys) {
+		return
+	}
+	ex.tx.CloseGate()
+	run.strayed, ex.slicing.gated = true, true
 }
 
 // prepare does for a call of a script what steps 1 to 5 do for a request (see dispatch).

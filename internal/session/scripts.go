@@ -12,8 +12,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/lua"
 )
 
-// scripts are the scripts that the server has, and the machine that runs them. Every use locks all
-// shards, and these locks guard the fields.
+// scripts are the scripts that the server has, and the machine that runs them. Every use locks the
+// first shard, and this lock guards the fields.
 type scripts struct {
 	scriptState              // not guarded
 	machine     *lua.Machine // nil until the first script
@@ -33,6 +33,7 @@ type script struct {
 	sha, text string
 	flags     scriptFlags
 	function  bool          // it is a function of a library, and sha is its name
+	strays    bool          // it has needed more shards than those of KEYS
 	chunk     *lua.Chunk    // nil after dropChunks
 	place     *list.Element // in scripts.recent, or nil after SCRIPT LOAD
 }

@@ -12,7 +12,7 @@ type slicing struct {
 	firstNano int64 // first tick of the present command, 0 before it
 	sinceNano int64 // when the present slice began, 0 before the first tick
 	slowCalls bool  // the clock is read after each command of a script
-	suspended bool  // at least once
+	gated     bool  // it has closed the gate
 }
 
 // slowCallNano is how long a command of a script may take before each one is followed by a tick.
@@ -43,10 +43,10 @@ func (ex *Executor) noteTicks(s *Session, r *request, timed bool) {
 	ex.slicing.firstNano = 0
 }
 
-// endSlices ends a request whose scripts have ticked. The gate is open.
+// endSlices ends a request whose scripts have ticked or closed the gate, which is open now.
 func (ex *Executor) endSlices() {
-	suspended := ex.slicing.suspended
-	if ex.slicing = (slicing{}); !suspended {
+	gated := ex.slicing.gated
+	if ex.slicing = (slicing{}); !gated {
 		return
 	}
 	ex.common.Server.Signal()

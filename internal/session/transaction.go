@@ -114,15 +114,20 @@ func requestsOf(m *command.Multi) []request {
 	return queue
 }
 
-// lockQueue locks the keys of the commands that EXEC will run, and the watched keys. Commands that
-// find their keys themselves need all shards, such as SCAN, or IDEM where it names no key.
+// needsAllShards returns true for a command that finds its keys itself, such as SCAN, or IDEM where it
+// names no key.
+func (r *request) needsAllShards() bool {
+	return r.cmd.Lock != command.LockByKeys || len(r.cmd.Keys) > 0 && len(r.keys) == 0
+}
+
+// lockQueue locks the keys of the commands that EXEC will run, and the watched keys.
 func (ex *Executor) lockQueue(m *command.Multi) bool {
 	ex.queued = requestsOf(m)
 	every := false
 	keys := ex.cur.watching.appendKeys(nil)
 	for i := range ex.queued {
 		r := &ex.queued[i]
-		every = every || r.cmd.Lock != command.LockByKeys || len(r.cmd.Keys) > 0 && len(r.keys) == 0
+		every = every || r.needsAllShards()
 		keys = append(keys, r.keys...)
 	}
 	switch {

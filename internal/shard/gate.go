@@ -5,10 +5,43 @@ package shard
 // So it closes the gate before it unlocks the shards. Whoever has locked a shard looks at the gate,
 // and if it is closed, unlocks the shard again and comes back later. The gate opens at End.
 
-// Suspend closes the gate and unlocks the shards, which tx has locked with LockAll. Resume locks them
-// again. In between, tx must not be used. Call Next before.
-func (tx *Tx) Suspend() {
+// LockForScript is LockKeys for a transaction that may need more shards later. It also locks the first
+// shard. So there is only one such transaction at a time, and nobody else can close the gate.
+func (tx *Tx) LockForScript(keys []Key) bool { return tx.lockMany(1, keys) }
+
+// Holds returns true if LockForScript has locked the shards of keys. HoldsAll does so for all shards.
+func (tx *Tx) Holds(keys []Key) bool {
+	for i := range keys {
+		if n := int(keys[i].Slot) >> tx.store.shift; tx.locked[n/64]&(1<<(n%64)) == 0 {
+			return false
+		}
+	}
+	return true
+}
+
+func (tx *Tx) HoldsAll() bool { return tx.all }
+
+// LockRest locks all shards after LockForScript. To keep the order (I6), it unlocks those of the keys for a
+// moment. So tx must not have used them yet.
+func (tx *Tx) LockRest() {
+	if tx.all {
+		return
+	}
+	tx.locked[0] &^= 1
+	tx.unlock()
+	tx.locked[0] = 1
+	tx.lockFrom(1)
+}
+
+// CloseGate is LockRest for a transaction that has used its shards. Call Next before.
+func (tx *Tx) CloseGate() {
 	tx.store.gate.Store(tx)
+	tx.LockRest()
+}
+
+// Suspend closes the gate and unlocks the shards. Resume locks all of them. In between, tx must not be used.
+func (tx *Tx) Suspend() {
+	tx.CloseGate()
 	for i := range tx.store.shards {
 		tx.store.shards[i].mu.Unlock()
 	}

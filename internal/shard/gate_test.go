@@ -54,3 +54,37 @@ func TestNobodyPassesASuspendedTransaction(t *testing.T) {
 	require.Equal(t, "whole", string(v.Bytes))
 	other.End()
 }
+
+// A script that needs more shards gives up those of its keys while it waits. Nobody sees what it has
+// written there.
+func TestNobodyPassesAScriptThatWaitsForShards(t *testing.T) {
+	s, _ := newTestStore(t, 4, 1)
+	low, high := []Key{MakeKey([]byte("c"))}, []Key{MakeKey([]byte("a"))}
+	require.Same(t, &s.shards[1], s.shardOf(low[0].Slot))
+	require.Same(t, &s.shards[3], s.shardOf(high[0].Slot))
+	script, holder, reader := s.NewTx(), s.NewTx(), s.NewTx()
+	for _, tx := range []*Tx{script, holder, reader} {
+		tx.Begin(start, 0)
+	}
+	require.True(t, script.LockForScript(high))
+	require.True(t, script.Holds(high))
+	require.False(t, script.Holds(low))
+	require.NoError(t, script.Put(&high[0], Value{Bytes: []byte("half")}))
+	script.Next()
+	require.True(t, holder.LockKeys(low), "other shards are free")
+
+	locked := make(chan struct{})
+	go func() {
+		script.CloseGate()
+		close(locked)
+	}()
+	passed := reader.LockKeys(high)
+	reader.End()
+	holder.End()
+	<-locked
+	holds := script.Holds(low)
+	script.End()
+	require.False(t, passed)
+	require.True(t, holds)
+	require.False(t, s.Suspended())
+}

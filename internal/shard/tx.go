@@ -100,15 +100,20 @@ func (tx *Tx) Begin(nowMilli int64, db int) {
 // LockKeys locks the shards of keys in ascending order (I6). It returns false, and locks nothing, if
 // a suspended transaction has them.
 func (tx *Tx) LockKeys(keys []Key) bool {
-	s := tx.store
+	if len(keys) == 1 {
+		return tx.lockOne(tx.store.shardOf(keys[0].Slot))
+	}
+	return tx.lockMany(0, keys)
+}
+
+// lockMany is LockKeys, and also locks those of the first 64 shards that have a bit in also.
+func (tx *Tx) lockMany(also uint64, keys []Key) bool {
 	if tx.barred() {
 		return false
 	}
-	if len(keys) == 1 {
-		return tx.lockOne(s.shardOf(keys[0].Slot))
-	}
+	tx.locked[0] = also
 	for i := range keys {
-		n := int(keys[i].Slot) >> s.shift
+		n := int(keys[i].Slot) >> tx.store.shift
 		tx.locked[n/64] |= 1 << (n % 64)
 	}
 	tx.eachLocked(func(sh *shard) { sh.mu.Lock() })
@@ -120,12 +125,17 @@ func (tx *Tx) LockAll() bool {
 	if tx.barred() {
 		return false
 	}
+	tx.lockFrom(0)
+	return tx.enter()
+}
+
+// lockFrom locks the shards from this one on. tx has all before it.
+func (tx *Tx) lockFrom(first int) {
 	tx.all = true
-	for i := range tx.store.shards {
+	for i := first; i < len(tx.store.shards); i++ {
 		tx.locked[i/64] |= 1 << (i % 64)
 		tx.store.shards[i].mu.Lock()
 	}
-	return tx.enter()
 }
 
 func (tx *Tx) eachLocked(f func(sh *shard)) {

@@ -18,25 +18,25 @@ const mayWrite = command.Write | command.DenyOOM
 var Family = []command.Command{
 	{
 		Name: "eval", Arity: -3, Flags: ofEval | command.MayReplicate, Inner: mayWrite, Cats: "scripting", Run: eval,
-		Keys: keysAfterNumber("RW access update"), Group: command.Grouped, Lock: command.LockEvery, OwnAdmission: true,
+		Keys: keysAfterNumber("RW access update"), Group: command.Grouped, Lock: command.LockScript, OwnAdmission: true,
 		Summary: "Runs a script in Lua.", Since: "2.6.0",
 		Complexity: "Depends on the script.", DocGroup: "scripting", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]",
 	},
 	{
 		Name: "evalsha", Arity: -3, Flags: ofEval | command.MayReplicate, Inner: mayWrite, Cats: "scripting", Run: evalSHA,
-		Keys: keysAfterNumber("RW access update"), Group: command.Grouped, Lock: command.LockEvery, OwnAdmission: true,
+		Keys: keysAfterNumber("RW access update"), Group: command.Grouped, Lock: command.LockScript, OwnAdmission: true,
 		Summary: "Runs a script that the server has, by its SHA-1.", Since: "2.6.0",
 		Complexity: "Depends on the script.", DocGroup: "scripting", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]",
 	},
 	{
 		Name: "eval_ro", Arity: -3, Flags: ofEval | command.ReadOnly, Inner: command.ReadOnly, Cats: "scripting", Run: eval,
-		Keys: keysAfterNumber("RO access"), Group: command.Grouped, Lock: command.LockEvery,
+		Keys: keysAfterNumber("RO access"), Group: command.Grouped, Lock: command.LockScript,
 		Summary: "Runs a script that may only read.", Since: "7.0.0",
 		Complexity: "Depends on the script.", DocGroup: "scripting", Syntax: "script numkeys [key [key ...]] [arg [arg ...]]",
 	},
 	{
 		Name: "evalsha_ro", Arity: -3, Flags: ofEval | command.ReadOnly, Inner: command.ReadOnly, Cats: "scripting", Run: evalSHA,
-		Keys: keysAfterNumber("RO access"), Group: command.Grouped, Lock: command.LockEvery,
+		Keys: keysAfterNumber("RO access"), Group: command.Grouped, Lock: command.LockScript,
 		Summary: "Runs a script that the server has and that may only read, by its SHA-1.", Since: "7.0.0",
 		Complexity: "Depends on the script.", DocGroup: "scripting", Syntax: "sha1 numkeys [key [key ...]] [arg [arg ...]]",
 	},
