@@ -33,8 +33,12 @@ func score(b []byte) float64 {
 		return math.Float64frombits(binary.BigEndian.Uint64(b[1:]))
 	}
 	word := uint64(0)
-	for _, c := range b[:size] {
-		word = word<<8 | uint64(c)
+	if len(b) >= 8 {
+		word = binary.BigEndian.Uint64(b) >> (64 - 8*size)
+	} else {
+		for _, c := range b[:size] {
+			word = word<<8 | uint64(c)
+		}
 	}
 	folded := word & (1<<(7*size) - 1)
 	return float64(int64(folded>>1) ^ -int64(folded&1))

@@ -65,6 +65,7 @@ func (c *Collection) chooseScored(s float64, member []byte) {
 		}
 		return compareScored(first, s, member) <= 0
 	})
+	c.tree.Fetch()
 	c.pack.Open(c.tree.Leaf())
 }
 
@@ -126,6 +127,14 @@ func (c *Collection) Rank(member []byte) (rank int, s float64, found bool) {
 // findScored chooses the pack with a member and returns its index there and its score. It also
 // chooses the member's leaf in the index.
 func (c *Collection) findScored(hash uint64, member []byte) (i int, s float64, found bool) {
+	if c.isTree {
+		c.index.Seek(indexOrder(hash))
+	}
+	return c.findChosen(hash, member)
+}
+
+// findChosen is findScored after the member's leaf in the index was chosen.
+func (c *Collection) findChosen(hash uint64, member []byte) (i int, s float64, found bool) {
 	if !c.isTree {
 		if i = c.findTagged(hash, member); i < 0 {
 			return 0, 0, false
@@ -133,7 +142,6 @@ func (c *Collection) findScored(hash uint64, member []byte) (i int, s float64, f
 		return i, score(c.element(i)), true
 	}
 	var p pack.Pack
-	c.index.Seek(indexOrder(hash))
 	p.Open(c.index.Leaf())
 	for at := findIndexed(&p, hash, 0); at >= 0; at = findIndexed(&p, hash, at+1) {
 		s = score(p.At(at)[indexHashBytes:])
@@ -264,7 +272,7 @@ func (e *Editor) putScored(s float64, member, stub []byte) {
 	encoded := appendScore(buf[:0], s)
 	e.fetchFor(hash, s, member)
 	indexed := false // already with the new score
-	if i, old, found := e.findScored(hash, member); found {
+	if i, old, found := e.findChosen(hash, member); found {
 		if old == s {
 			if stub != nil {
 				e.space.DropFar(stub)
@@ -303,7 +311,7 @@ func (e *Editor) putScored(s float64, member, stub []byte) {
 	}
 }
 
-// fetchFor loads the two leaves that putScored needs whatever the member's old score is. The
+// fetchFor chooses and loads the two leaves that putScored needs whatever the member's old score is. The
 // processor waits for both at the same time, and not for one after the other. In pipelines, ZADD
 // to a million members took a quarter less CPU.
 func (e *Editor) fetchFor(hash uint64, s float64, member []byte) {

@@ -27,7 +27,7 @@ func (e *Editor) AppendInPlace(s *tree.Space, value, element []byte) bool {
 	if !found || id.Compare(lastIn(value[lastAt:])) <= 0 {
 		return false
 	}
-	leaf := s.Tail(value)
+	leaf := s.EndLeaf(value, false)
 	if leaf == nil {
 		return false
 	}
@@ -37,7 +37,7 @@ func (e *Editor) AppendInPlace(s *tree.Space, value, element []byte) bool {
 		return false
 	}
 	e.pack.Append(b, idBytes)
-	s.TailGrew(value, len(e.pack.Bytes()))
+	s.EndEdited(value, false, len(e.pack.Bytes()), 1)
 	native := binary.NativeEndian
 	native.PutUint64(value[lastAt:], id.Milli)
 	native.PutUint64(value[lastAt+8:], id.Seq)

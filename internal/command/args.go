@@ -122,6 +122,9 @@ func ParseLimit(b []byte) (float64, bool) {
 }
 
 func parseAnyFloat(b []byte) (float64, error) {
+	if n, ok := ParseInt(b); ok { // most scores are integers, and this is much quicker
+		return float64(n), nil
+	}
 	if !floatShape(b) {
 		return 0, strconv.ErrSyntax
 	}

@@ -54,7 +54,9 @@ func (m *memoryLog) Unlock() {
 
 func (m *memoryLog) Next(tMilli int64) []byte {
 	if !m.gathering {
-		m.t.Store(tMilli)
+		if m.t.Load() != tMilli { // a store would wait for all earlier writes to memory
+			m.t.Store(tMilli)
+		}
 		return nil
 	}
 	tMilli = max(tMilli, m.t.Load())

@@ -23,11 +23,9 @@ func (p *Pack) Insert(i int, tag byte, size int, far bool) []byte {
 	b := p.b[:old+head+size]
 	// Everything moves towards the end, so the last part moves first.
 	copy(b[at+head+size:], b[at:old])
-	copy(b[p.data+head:], b[p.data:at])
-	copy(b[sizeAt+head:], b[sizeAt:p.data])
-	copy(b[p.sizes+p.tags:], b[p.sizes:sizeAt])
+	copy(b[sizeAt+head:], b[sizeAt:at])
 	if p.tags != 0 {
-		copy(b[tagAt+1:], b[tagAt:p.sizes])
+		copy(b[tagAt+1:], b[tagAt:sizeAt])
 		b[tagAt] = tag
 	}
 	p.b = b
@@ -74,11 +72,9 @@ func (p *Pack) Remove(i int) {
 	sizeAt, tagAt := p.sizes+i*p.wide, headBytes+i*p.tags
 	// Everything moves towards the beginning, so the first part moves first.
 	if p.tags != 0 {
-		copy(b[tagAt:], b[tagAt+1:p.sizes])
+		copy(b[tagAt:], b[tagAt+1:sizeAt])
 	}
-	copy(b[p.sizes-p.tags:], b[p.sizes:sizeAt])
-	copy(b[sizeAt-p.tags:], b[sizeAt+p.wide:p.data])
-	copy(b[p.data-head:], b[p.data:at])
+	copy(b[sizeAt-p.tags:], b[sizeAt+p.wide:at])
 	copy(b[at-head:], b[at+size:])
 	p.b = b[:len(b)-head-size]
 	p.n--

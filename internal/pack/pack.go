@@ -121,7 +121,7 @@ func (p *Pack) offset(i int) int {
 	case 0:
 		return i * p.width
 	case 1:
-		return sum(p.b[p.sizes : p.sizes+i])
+		return sum(p.b[p.sizes:], i)
 	}
 	n := 0
 	for j := range i {
@@ -130,18 +130,18 @@ func (p *Pack) offset(i int) int {
 	return n
 }
 
-// sum adds up at most 127 bytes, eight at a time: four lanes of 16 bits hold the sums of
-// two bytes each.
-func sum(b []byte) (n int) {
+// sum adds up the first count bytes of b, at most 127. It takes eight at a time: four lanes of 16 bits hold
+// the sums of two bytes each.
+func sum(b []byte, count int) (n int) {
 	const low = 0x00FF00FF00FF00FF
 	lanes := uint64(0)
-	for ; len(b) >= 8; b = b[8:] {
-		w := binary.LittleEndian.Uint64(b)
+	for ; count > 0 && len(b) >= 8; b, count = b[8:], count-8 {
+		w := binary.LittleEndian.Uint64(b) &^ (^uint64(0) << (8 * uint(count)))
 		lanes += w&low + w>>8&low
 	}
 	n = int(lanes * 0x0001000100010001 >> 48)
-	for _, c := range b {
-		n += int(c)
+	for i := range count {
+		n += int(b[i])
 	}
 	return n
 }

@@ -35,17 +35,24 @@ func (tx *Tx) ReadCollection(k *Key, t Type, c *Collection) error {
 // the access clock.
 func (tx *Tx) PeekCollection(k *Key, t Type, c *Collection) error {
 	c.Clear(t)
+	value, err := tx.locateCollection(k, t)
+	if value != nil {
+		c.Open(tx.ks.treesOf(value), t, value)
+	}
+	return err
+}
+
+// locateCollection returns the value in the entry of k, or nil if there is no collection of type t.
+func (tx *Tx) locateCollection(k *Key, t Type) (value []byte, err error) {
 	behind, _ := tx.locateBehind(k)
 	if behind == nil {
-		return nil
+		return nil, nil
 	}
 	flags := flagsOf(tx.at.e)
 	if flags&flagType != byte(t) {
-		return ErrWrongType
+		return nil, ErrWrongType
 	}
-	value := tx.ks.valueAt(behind, flags)
-	c.Open(tx.ks.treesOf(value), t, value)
-	return nil
+	return tx.ks.valueAt(behind, flags), nil
 }
 
 // Elements returns an empty buffer for the elements that a command is going to write. Each
@@ -71,7 +78,7 @@ const keptElementsBytes = 64 << 10
 // changed.
 func (tx *Tx) Add(k *Key, t Type, e *op.Elements) (added int, err error) {
 	if tx.locate(k) {
-		return tx.edit(k, op.Op{Code: op.Add, Type: uint8(t), Value: e.Bytes}, *e)
+		return tx.edit(k, &op.Op{Code: op.Add, Type: uint8(t), Value: e.Bytes}, *e)
 	}
 	if err := tx.Put(k, Value{Type: t, Bytes: e.Bytes}); err != nil {
 		return 0, err
@@ -86,24 +93,16 @@ func (tx *Tx) AddToStream(k *Key, s *Collection, e *op.Elements) error {
 		_, err := tx.Add(k, Stream, e)
 		return err
 	}
-	setClock(tx.at.e, tx.newClock(tx.at.e))
-	o := tx.record(op.Add)
-	o.Type, o.Key, o.Value = uint8(Stream), k.Bytes, e.Bytes
-	tx.changed(tx.ks, tx.rec, k)
+	tx.record(op.Add).Value = e.Bytes
+	tx.editedInPlace(k, Stream)
 	return nil
 }
 
-// Push adds values (op.Elements.Member) to the list under k, one after the other, at its head
-// or its end. If the key does not exist, Push creates it. Errors are as for Add.
-func (tx *Tx) Push(k *Key, head bool, e *op.Elements) error {
-	if tx.locate(k) {
-		_, err := tx.edit(k, op.Op{Code: op.Add, Type: uint8(List), Raw: head, Value: e.Bytes}, *e)
-		return err
-	}
-	if head && e.Count > 1 {
-		e.Reverse()
-	}
-	return tx.Put(k, Value{Type: List, Bytes: e.Bytes})
+// editedInPlace completes the newest record, which is about the collection that locate has found.
+func (tx *Tx) editedInPlace(k *Key, t Type) {
+	setClock(tx.at.e, tx.newClock(tx.at.e))
+	tx.op.Type, tx.op.Key = uint8(t), k.Bytes
+	tx.changed(tx.ks, tx.rec, k)
 }
 
 // Remove removes the elements with these names (op.Elements.Member) from a hash, set or sorted
@@ -113,7 +112,7 @@ func (tx *Tx) Remove(k *Key, t Type, names *op.Elements) (removed int, err error
 	if !tx.locate(k) {
 		return 0, nil
 	}
-	return tx.edit(k, op.Op{Code: op.Remove, Type: uint8(t), Value: names.Bytes}, *names)
+	return tx.edit(k, &op.Op{Code: op.Remove, Type: uint8(t), Value: names.Bytes}, *names)
 }
 
 // Cut removes n elements of a list or sorted set, beginning with the one at this rank. The
@@ -123,7 +122,7 @@ func (tx *Tx) Cut(k *Key, t Type, rank, n int) error {
 	if n == 0 || !tx.locate(k) {
 		return nil
 	}
-	_, err := tx.edit(k, op.Op{Code: op.Cut, Type: uint8(t), Offset: int64(rank), Count: int64(n)}, op.Elements{})
+	_, err := tx.edit(k, &op.Op{Code: op.Cut, Type: uint8(t), Offset: int64(rank), Count: int64(n)}, op.Elements{})
 	return err
 }
 
@@ -133,17 +132,17 @@ func (tx *Tx) Place(k *Key, rank int, replaces bool, e *op.Elements) error {
 	if !tx.locate(k) {
 		return nil
 	}
-	_, err := tx.edit(k, op.Op{Code: op.Place, Type: uint8(List), Raw: replaces, Offset: int64(rank), Value: e.Bytes}, *e)
+	_, err := tx.edit(k, &op.Op{Code: op.Place, Type: uint8(List), Raw: replaces, Offset: int64(rank), Value: e.Bytes}, *e)
 	return err
 }
 
 // edit changes the collection that locate has found.
-func (tx *Tx) edit(k *Key, o op.Op, e op.Elements) (n int, err error) {
+func (tx *Tx) edit(k *Key, o *op.Op, e op.Elements) (n int, err error) {
 	if flagsOf(tx.at.e)&flagType != o.Type {
 		return 0, ErrWrongType
 	}
 	ks := tx.ks
-	n, old, ok := ks.edit(k, &tx.at, &o, e, tx.newClock(tx.at.e))
+	n, old, ok := ks.edit(k, &tx.at, o, e, tx.newClock(tx.at.e))
 	if !ok {
 		return 0, ErrNoMemory
 	}
@@ -155,8 +154,8 @@ func (tx *Tx) edit(k *Key, o op.Op, e op.Elements) (n int, err error) {
 	}
 	if n > 0 || o.Code == op.Place || ks.editor().Replaced() {
 		record := tx.record(o.Code)
-		o.DB, o.Key = record.DB, k.Bytes
-		*record = o
+		*record = *o
+		record.DB, record.Key = tx.db, k.Bytes
 		tx.changed(ks, tx.rec, k)
 		if (o.Code == op.Remove || o.Code == op.Cut) && tx.heard(k.Slot) && !tx.locate(k) {
 			tx.addChange(tx.db, k.Bytes, EventDel)

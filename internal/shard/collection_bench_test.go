@@ -87,7 +87,7 @@ func BenchmarkList(b *testing.B) {
 			tx.LockKeys(k)
 			e := tx.Elements()
 			e.Member(fmt.Appendf(nil, "element%d", n))
-			if err := tx.Push(&k[0], false, e); err != nil {
+			if _, err := tx.Push(&k[0], false, e); err != nil {
 				b.Fatal(err)
 			}
 			tx.End()

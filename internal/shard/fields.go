@@ -19,7 +19,7 @@ func (tx *Tx) SetFieldDeadline(k *Key, names *op.Elements, deadlineMilli int64) 
 		return nil
 	}
 	o := op.Op{Code: op.FieldDeadline, Type: uint8(Hash), Value: names.Bytes, DeadlineMilli: deadlineMilli}
-	_, err := tx.edit(k, o, *names)
+	_, err := tx.edit(k, &o, *names)
 	return err
 }
 

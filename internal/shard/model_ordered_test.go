@@ -27,7 +27,10 @@ func (m *model) list(db int, k *Key, want stored, exists bool) {
 	if exists && want.typ != List {
 		given := m.tx.Elements()
 		given.Member(nil)
-		require.ErrorIs(m.t, m.tx.Push(k, false, given), ErrWrongType)
+		_, err := m.tx.Push(k, false, given)
+		require.ErrorIs(m.t, err, ErrWrongType)
+		_, err = m.tx.Pop(k, false, nil)
+		require.ErrorIs(m.t, err, ErrWrongType)
 		return
 	}
 	all := want.values()
@@ -38,9 +41,11 @@ func (m *model) list(db int, k *Key, want stored, exists bool) {
 		given.Member([]byte(v))
 		values = append(values, v)
 	}
-	switch action := m.n(6); {
+	switch action := m.n(7); {
 	case len(all) == 0 || action < 3:
-		require.NoError(m.t, m.tx.Push(k, action == 0, given))
+		length, err := m.tx.Push(k, action == 0, given)
+		require.NoError(m.t, err)
+		require.Equal(m.t, len(all)+len(values), length)
 		if action == 0 {
 			slices.Reverse(values)
 			all = append(values, all...)
@@ -56,6 +61,15 @@ func (m *model) list(db int, k *Key, want stored, exists bool) {
 			all[at] = values[0]
 		} else {
 			all = slices.Insert(all, at, values[0])
+		}
+	case action == 4:
+		for range 1 + m.n(min(len(all), 30)) {
+			at, got := m.n(2)*(len(all)-1), ""
+			found, err := m.tx.Pop(k, at == 0, func(value []byte) { got = string(value) })
+			require.NoError(m.t, err)
+			require.True(m.t, found)
+			require.Equal(m.t, all[at], got)
+			all = slices.Delete(all, at, at+1)
 		}
 	default:
 		at := m.n(len(all))

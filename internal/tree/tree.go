@@ -275,8 +275,8 @@ func (t *Tree) End() (o Order, ok bool) {
 	return o, false
 }
 
-// fetchLines is how many cache lines Fetch loads: a leaf of 1 KiB.
-const fetchLines = 16
+// fetchLines is how many cache lines Fetch loads: an average leaf.
+const fetchLines = 12
 
 // Fetch asks the processor to load the chosen leaf, and does not wait for it.
 func (t *Tree) Fetch() {

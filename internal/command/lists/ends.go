@@ -48,21 +48,20 @@ func rightPushX(c *command.Ctx) error { return push(c, right, true) }
 
 func push(c *command.Ctx, to side, mustExist bool) error {
 	k := &c.Keys[0]
-	var list shard.Collection
-	if err := c.Tx.PeekCollection(k, shard.List, &list); err != nil {
-		return err
+	if mustExist {
+		if _, found := c.Tx.Peek(k); !found {
+			c.Out.Int(0)
+			return nil
+		}
 	}
-	if mustExist && list.Len() == 0 {
-		c.Out.Int(0)
-		return nil
-	}
-	c.Out.Int(int64(list.Len() + len(c.Args) - 2))
 	e := c.Tx.Elements()
 	for _, value := range c.Args[2:] {
 		e.Member(value)
 	}
 	c.Tx.Event(to.pushed())
-	return c.Tx.Push(k, bool(to), e)
+	length, err := c.Tx.Push(k, bool(to), e)
+	c.Out.Int(int64(length))
+	return err
 }
 
 // popFirst removes up to count elements at one side of the first list that is not empty, and
@@ -105,7 +104,8 @@ func pop(c *command.Ctx, from side) error {
 		return command.WrongArity(c.Cmd)
 	}
 	if len(c.Args) == 2 {
-		popped, err := popFirst(c, from, 1, func([]byte, int) {})
+		c.Tx.Event(from.popped())
+		popped, err := c.Tx.Pop(&c.Keys[0], bool(from), c.Out.Bulk)
 		if !popped {
 			c.Out.Null()
 		}
@@ -201,7 +201,7 @@ func move(c *command.Ctx, from, to side) (moved bool, err error) {
 	e := c.Tx.Elements()
 	e.Member(value)
 	c.Tx.Event(to.pushed())
-	if err := c.Tx.Push(destination, bool(to), e); err != nil {
+	if _, err := c.Tx.Push(destination, bool(to), e); err != nil {
 		return false, err
 	}
 	if to == left && bytes.Equal(source.Bytes, destination.Bytes) {
