@@ -18,7 +18,7 @@
 // to a block, so that compaction can move it. It has no lock of its own, except in Pool.
 //
 // The files, from the bottom up: memory (pages), pool (chunks), small and big (blocks),
-// loans, compact and release (memory that goes back to the system).
+// loans, clone, compact and release (memory that goes back to the system).
 package arena
 
 import "sync/atomic"

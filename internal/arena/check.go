@@ -56,7 +56,7 @@ func (a *Small) checkSlab(id uint32, s *slab, owned int) error {
 	}
 	free := 0
 	for f := s.free; f != 0; free++ {
-		f = *(*uint16)(a.At(Ref(id<<slabShift | uint32(f-1))))
+		f = *(*uint16)(a.Block(Ref(id<<slabShift | uint32(f-1))))
 	}
 	used := int(s.bump) / int(s.units)
 	if id == 0 {

@@ -167,7 +167,7 @@ func (a *Small) Move(r Ref) (to Ref, cost int) {
 		return r, moveCost
 	}
 	bytes := units * UnitBytes
-	copy(unsafe.Slice((*byte)(a.At(to)), bytes), unsafe.Slice((*byte)(a.At(r)), bytes))
+	copy(unsafe.Slice((*byte)(a.Block(to)), bytes), unsafe.Slice((*byte)(a.Block(r)), bytes))
 	a.Release(r)
 	return to, moveCost + bytes/bytesPerCost
 }

@@ -27,6 +27,8 @@ type Pool struct {
 	Map      func(sizeBytes int64) unsafe.Pointer // nil when there is no memory
 	GiveBack func(ranges []Range)
 
+	clonings clonings
+
 	mu      sync.Mutex
 	chunks  [2]struct{ dirty, clean []unsafe.Pointer } // first chunks of arenas, other chunks
 	toUnmap []extent                                   // mappings of big blocks that Step will unmap

@@ -48,6 +48,7 @@ func (s *slab) full() bool { return s.free == 0 && int(s.bump)+int(s.units) > sl
 // multiple of 64 bytes are aligned to 64 bytes.
 type Small struct {
 	bases     []unsafe.Pointer // by chunk
+	clonings  atomic.Int32     // in how many it takes part (see clone.go)
 	slabs     []*[chunkSlabs]slab
 	partial   [maxBlockUnits + 1]uint32 // by block size: first slab with room, +1
 	count     [maxBlockUnits + 1]uint32 // by block size: slabs
@@ -120,7 +121,7 @@ func (a *Small) Alloc(units int) (Ref, bool) {
 	var offset uint32
 	if s.free != 0 {
 		offset = uint32(s.free) - 1
-		s.free = *(*uint16)(a.At(Ref(id<<slabShift | offset)))
+		s.free = *(*uint16)(a.Block(Ref(id<<slabShift | offset)))
 	} else {
 		offset = uint32(s.bump)
 		s.bump += s.units
@@ -141,7 +142,7 @@ func (a *Small) Release(r Ref) {
 	id := uint32(r) >> slabShift
 	s := a.slab(id)
 	wasFull := s.full()
-	*(*uint16)(a.At(r)) = s.free
+	*(*uint16)(a.Block(r)) = s.free
 	s.free = uint16(uint32(r)&(slabUnits-1)) + 1
 	s.live--
 	if s.prev == leaving {
@@ -296,12 +297,6 @@ func (a *Small) Abandon() {
 	}
 }
 
-func (a *Small) giveChunks() {
-	for i, base := range a.bases {
-		a.pool.give(base, i)
-	}
-}
-
 // Chunks finds blocks for readers without the lock. The memory of chunks stays mapped
 // until Pool.Close, but what it holds may change at any moment.
 type Chunks []unsafe.Pointer
@@ -319,6 +314,10 @@ func (c *Chunks) At(r Ref) unsafe.Pointer {
 	return unsafe.Add((*c)[number], offset)
 }
 
-// Reader returns an arena that can only read, with At, the blocks that exist now. It needs
+// Reader returns an arena that can only read, with Block, the blocks that exist now. It needs
 // no lock. The caller makes sure that these blocks do not change.
-func (a *Small) Reader() *Small { return &Small{bases: a.bases} }
+func (a *Small) Reader() *Small {
+	r := &Small{bases: a.bases, pool: a.pool}
+	r.clonings.Store(a.clonings.Load())
+	return r
+}

@@ -9,7 +9,8 @@ import (
 // ReleasePages gives unused pages back to the system, for about a millisecond. more is
 // true if there may be more of them. These are the pages of free slabs, and memory of
 // flushed databases and deleted large values. Each arena keeps the pages of a few free
-// slabs, unless all is set. It also frees the blocks of large collections that were deleted.
+// slabs, unless all is set. It also frees the blocks of large collections that were deleted,
+// and completes those that were copied.
 //
 // It holds no lock during the system calls. Call it from its own goroutine, so that no
 // transaction has to wait for it. Only one call runs at a time.
@@ -20,7 +21,7 @@ func (s *Store) ReleasePages(all bool) (more bool) {
 	if c.closed {
 		return false
 	}
-	if s.pool.Step() {
+	if s.pool.Step() || s.pool.FillClones() {
 		return true
 	}
 	s.pool.Releasable.Store(false)
@@ -43,7 +44,9 @@ func (s *Store) ReleasePages(all bool) (more bool) {
 }
 
 // CanReleasePages tells whether ReleasePages has something to do.
-func (s *Store) CanReleasePages() bool { return s.pool.Releasable.Load() || s.pool.MappedBytes() > 0 }
+func (s *Store) CanReleasePages() bool {
+	return s.pool.Releasable.Load() || s.pool.MappedBytes() > 0 || s.pool.Cloning()
+}
 
 // releaser is the place where the last ReleasePages stopped.
 type releaser struct {

@@ -14,8 +14,7 @@ import (
 // large collection write a short record. The elements stay where they are if they have memory of their
 // own, or if both keys are in the same keyspace. Otherwise they are less than 4 MiB, and are copied.
 //
-// COPY copies the blocks of all elements, while both shards are locked. It could take constant time
-// only if two collections could share memory. Then neither could be deleted in constant time.
+// COPY clones memory that a collection has for itself. Its bytes follow later (arena/clone.go).
 
 // take gives the collection under key from to the key to in dst, whatever that had before. If copies is
 // set, from keeps it. Both shards are locked. It returns the entries that are no longer needed: that of
@@ -102,20 +101,26 @@ func (ks *keyspace) prepareGift(c *cell, dst *keyspace, to *Key, copies bool) (g
 		return g, false
 	}
 	ed := dst.editor()
-	if g.whole {
+	begin := func(m *memory) bool {
+		return ed.Begin(&m.trees, Type(x.flags&flagType), x.value, roomFor(to), op.Elements{}, 0)
+	}
+	switch {
+	case g.whole:
 		if g.is = g.was; ks != dst {
 			if g.is = dst.freeNumber(); g.is == 0 {
 				return g, false
 			}
 		}
-		ok = ed.Begin(&ks.memoryAt(g.was).trees, Type(x.flags&flagType), x.value, roomFor(to), op.Elements{}, 0)
-	} else {
-		if all.OutsideBytes() >= dst.shard().ownBytes {
-			g.is = dst.addOwn(to)
-		}
-		if ok = ed.Copy(&all, &dst.memoryAt(g.is).trees, roomFor(to)); !ok {
+		ok = begin(ks.memoryAt(g.was))
+	case g.was != 0 && dst.freeNumber() != 0:
+		g.is = dst.addOwn(to)
+		m := dst.memoryAt(g.is)
+		if ok = ks.memoryAt(g.was).trees.Clone(&m.trees) && begin(m); !ok {
 			dst.dropOwn(g.is)
 		}
+		m.sweepLater()
+	default:
+		ok = ed.Copy(&all, &dst.trees, roomFor(to))
 	}
 	if !ok {
 		return g, false

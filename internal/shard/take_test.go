@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
 	"testing"
 	"unsafe"
 
@@ -41,6 +44,12 @@ func TestLargeCollectionIsGivenAsAWhole(t *testing.T) {
 	require.Less(t, len(l.records[records]), 20)
 	require.Less(t, s.Memory().MappedBytes, before.MappedBytes+(1<<20), "the elements were copied")
 	require.NoError(t, s.Check())
+
+	withAll(tx, start, 1, func() { require.NoError(t, tx.Copy(&to, 1, &from, func(int) error { return nil })) })
+	require.True(t, s.pool.Cloning(), "COPY has waited for the bytes")
+	require.Greater(t, s.Memory().MappedBytes, 2*before.EntryBytes, "the copy counts at once")
+	withAll(tx, start, 1, func() { tx.Delete(&from) })
+	require.False(t, s.pool.Cloning(), "a deleted copy is still filled")
 
 	withAll(tx, start, 1, func() {
 		v, found := tx.Peek(&to)
@@ -146,4 +155,88 @@ func TestTakeWithoutMemory(t *testing.T) {
 			require.Equal(t, copies, len(contents(s, 0, start)) == 1)
 		}
 	}
+}
+
+// A copy gets its bytes later. Until then both collections can be changed, copied, read by a snapshot and
+// deleted, and neither notices the other.
+func TestCopiesAreIndependent(t *testing.T) {
+	for seed := range uint64(4) {
+		s, _ := newTestStore(t, 4, 1)
+		for i := range s.shards {
+			s.shards[i].limits = tinyLimits
+		}
+		c := copier{t, s.NewTx(), rand.New(rand.NewPCG(seed, 0)), map[string][]string{}}
+		var background sync.WaitGroup
+		for step := range 400 {
+			withAll(c.tx, start, 0, c.step)
+			if seed%2 == 1 {
+				background.Go(func() { s.ReleasePages(true) })
+				s.CompactStep(5000, CompactOptions{Purge: true})
+			}
+			if step%100 == 99 {
+				background.Wait()
+				require.NoError(t, s.Check())
+			}
+		}
+		for s.CanReleasePages() {
+			s.ReleasePages(true)
+		}
+		require.False(t, s.pool.Cloning())
+		for name := range c.want {
+			withAll(c.tx, start, 0, func() { c.compare(name) })
+		}
+	}
+}
+
+// copier copies and changes lists at random.
+type copier struct {
+	t    *testing.T
+	tx   *Tx
+	rnd  *rand.Rand
+	want map[string][]string
+}
+
+func (c *copier) step() {
+	name, other := fmt.Sprint(c.rnd.IntN(12)), fmt.Sprint(c.rnd.IntN(12))
+	k, to := MakeKey([]byte(name)), MakeKey([]byte(other))
+	all := c.want[name]
+	switch action := c.rnd.IntN(12); {
+	case len(all) == 0 || action < 2:
+		e := c.tx.Elements()
+		for range max(2000-len(all), 1) {
+			all = append(all, fmt.Sprintf("%0*d", c.rnd.IntN(1050), c.rnd.Int())) // a few are far
+			e.Member([]byte(all[len(all)-1]))
+		}
+		_, err := c.tx.Push(&k, false, e)
+		require.NoError(c.t, err)
+	case action < 4:
+		at := c.rnd.IntN(len(all))
+		n := min(len(all)-at, 1+c.rnd.IntN(200))
+		require.NoError(c.t, c.tx.Cut(&k, List, at, n))
+		all = slices.Delete(all, at, at+n)
+	case action == 4:
+		c.tx.Delete(&k)
+		all = nil
+	case action == 5:
+		c.compare(name)
+	case name != other:
+		require.NoError(c.t, c.tx.Copy(&k, 0, &to, func(int) error { return nil }))
+		c.want[other] = slices.Clone(all)
+	}
+	c.want[name] = all
+}
+
+// compare reads a list as a snapshot does.
+func (c *copier) compare(name string) {
+	k, list := MakeKey([]byte(name)), new(Collection)
+	require.NoError(c.t, c.tx.PeekCollection(&k, List, list))
+	if v := list.View(1, new(sync.Mutex)); v != nil {
+		defer v.End()
+		list = &v.Collection
+	}
+	var got []string
+	for value := range list.All() {
+		got = append(got, string(value))
+	}
+	require.True(c.t, slices.Equal(c.want[name], got), "list %s", name)
 }

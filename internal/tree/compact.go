@@ -105,7 +105,7 @@ func (s *Space) blocks(r arena.Ref, height int, block func(arena.Ref), far func(
 		FarHandles(s.leaf(r), far)
 		return
 	}
-	for _, c := range (*node)(s.Small.At(r)).children() {
+	for _, c := range (*node)(s.Small.Block(r)).children() {
 		s.blocks(c.ref, height-1, block, far)
 	}
 }

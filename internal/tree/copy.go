@@ -1,10 +1,21 @@
 package tree
 
 import (
+	"slices"
 	"unsafe"
 
 	"github.com/hapaxkv/hapax/internal/arena"
 )
+
+// Clone gives the unused space to all trees of s, under the same roots. It copies only far elements at once
+// (see arena.Small.Clone). If there is no memory, it returns false, and the caller must abandon to.
+func (s *Space) Clone(to *Space) bool {
+	to.round = s.round
+	for _, piece := range s.dead {
+		to.dead = append(to.dead, slices.Clone(piece))
+	}
+	return s.Big.Clone(to.Big) && s.Small.Clone(to.Small)
+}
 
 // Copy copies a tree to another space, which may be the same. It takes as long as the tree is
 // large. If there is no memory, it returns false, and nothing is left of the copy.
@@ -29,8 +40,8 @@ func (s *Space) copy(from arena.Ref, height int, to *Space) (r arena.Ref, ok boo
 	units := s.Small.Units(from)
 	r, _ = to.Small.Alloc(units) // Copy has reserved it
 	n := units * arena.UnitBytes
-	copy(unsafe.Slice((*byte)(to.Small.At(r)), n), unsafe.Slice((*byte)(s.Small.At(from)), n))
-	(*head)(to.Small.At(r)).born = to.round
+	copy(unsafe.Slice((*byte)(to.Small.Block(r)), n), unsafe.Slice((*byte)(s.Small.Block(from)), n))
+	(*head)(to.Small.Block(r)).born = to.round
 	if height == 0 {
 		if !s.CopyFar(to.leaf(r), to) {
 			to.Small.Release(r)
@@ -38,7 +49,7 @@ func (s *Space) copy(from arena.Ref, height int, to *Space) (r arena.Ref, ok boo
 		}
 		return r, true
 	}
-	x := (*node)(to.Small.At(r))
+	x := (*node)(to.Small.Block(r))
 	for i := range x.children() {
 		c := x.child(i)
 		if c.ref, ok = s.copy(c.ref, height-1, to); !ok {

@@ -29,7 +29,7 @@ func (t *Tree) Edit(size int) []byte {
 		have = want
 	}
 	n := len(t.Leaf())
-	p := unsafe.Add(t.space.Small.At(t.leaf), headBytes)
+	p := unsafe.Add(t.space.Small.Block(t.leaf), headBytes)
 	return unsafe.Slice((*byte)(p), have*arena.UnitBytes-headBytes)[:n]
 }
 
@@ -46,7 +46,7 @@ func (t *Tree) Edited(pack []byte, more int) {
 		t.drop()
 		return
 	}
-	(*head)(t.space.Small.At(t.leaf)).used = uint16(len(pack))
+	(*head)(t.space.Small.Block(t.leaf)).used = uint16(len(pack))
 	if want := leafUnits(len(pack)); more <= 0 && want*4 < t.space.Small.Units(t.leaf)*3 {
 		t.move(0, want)
 	}
@@ -100,7 +100,7 @@ func leafUnits(packBytes int) int {
 
 func (t *Tree) newLeaf(pack []byte) arena.Ref {
 	r := t.alloc(leafUnits(len(pack)))
-	p := t.space.Small.At(r)
+	p := t.space.Small.Block(r)
 	(*head)(p).used = uint16(len(pack))
 	copy(unsafe.Slice((*byte)(unsafe.Add(p, headBytes)), len(pack)), pack)
 	return r
@@ -112,8 +112,8 @@ func (t *Tree) move(h, units int) {
 	small, from := t.space.Small, *t.refAt(h)
 	to := t.alloc(units)
 	n := min(units, small.Units(from)) * arena.UnitBytes
-	copy(unsafe.Slice((*byte)(small.At(to)), n), unsafe.Slice((*byte)(small.At(from)), n))
-	(*head)(small.At(to)).born = t.space.round
+	copy(unsafe.Slice((*byte)(small.Block(to)), n), unsafe.Slice((*byte)(small.Block(from)), n))
+	(*head)(small.Block(to)).born = t.space.round
 	t.free(from)
 	t.moved(h, to)
 }
@@ -133,7 +133,7 @@ func (t *Tree) alloc(units int) arena.Ref {
 	if !ok {
 		panic("tree: a change needs more memory than was reserved")
 	}
-	*(*head)(t.space.Small.At(r)) = head{born: t.space.round}
+	*(*head)(t.space.Small.Block(r)) = head{born: t.space.round}
 	t.Bytes += int64(units * arena.UnitBytes)
 	return r
 }

@@ -34,11 +34,11 @@ func (s *Space) EndEdited(root []byte, first bool, packBytes, more int) {
 		c.count += uint32(more)
 		ref = c.ref
 	}
-	(*head)(s.Small.At(ref)).used = uint16(packBytes)
+	(*head)(s.Small.Block(ref)).used = uint16(packBytes)
 }
 
 func (s *Space) endChild(r arena.Ref, first bool) *child {
-	x := (*node)(s.Small.At(r))
+	x := (*node)(s.Small.Block(r))
 	if first {
 		return x.child(0)
 	}

@@ -81,7 +81,7 @@ const (
 
 // frozen tells whether a view may show block r, so that it must not change.
 func (s *Space) frozen(r arena.Ref) bool {
-	return s.views > 0 && (*head)(s.Small.At(r)).born != s.round
+	return s.views > 0 && (*head)(s.Small.Block(r)).born != s.round
 }
 
 func (s *Space) free(r arena.Ref) {
@@ -126,7 +126,7 @@ func (s *Space) bury(d dead) {
 		s.Big.Release(d.far)
 		return
 	case d.height > 0:
-		for _, c := range (*node)(s.Small.At(d.ref)).children() {
+		for _, c := range (*node)(s.Small.Block(d.ref)).children() {
 			s.dead.push(dead{ref: c.ref, height: d.height - 1})
 		}
 	case d.height == 0:

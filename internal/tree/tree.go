@@ -107,7 +107,7 @@ func (x *node) child(i int) *child {
 
 func (x *node) children() []child { return unsafe.Slice(x.child(0), int(x.used)) }
 
-func (t *Tree) node(r arena.Ref) *node { return (*node)(t.space.Small.At(r)) }
+func (t *Tree) node(r arena.Ref) *node { return (*node)(t.space.Small.Block(r)) }
 
 // span is the range of sort keys below a node, by their first words.
 type span struct{ from, to uint64 }
@@ -289,7 +289,7 @@ func (t *Tree) Leaf() []byte { return t.space.leaf(t.leaf) }
 
 // leaf returns the pack of a leaf.
 func (s *Space) leaf(r arena.Ref) []byte {
-	p := s.Small.At(r)
+	p := s.Small.Block(r)
 	n := int((*head)(p).used)
 	return unsafe.Slice((*byte)(unsafe.Add(p, headBytes)), n)
 }
