@@ -8,8 +8,8 @@ import (
 )
 
 // A clone is an arena with the same blocks under the same references. It gets its memory at once, but the
-// bytes later: a slab is copied before either arena uses it, and Pool.FillClones copies the others. After
-// that, the two arenas have nothing in common.
+// bytes later: a slab is copied before either arena uses it (I4), and Pool.FillClones copies the others.
+// After that, the two arenas have nothing in common.
 
 // cloning is a clone that does not have all of its bytes yet.
 type cloning struct {

@@ -22,13 +22,13 @@ import (
 
 var full = Hello{
 	Node: 1<<64 - 1, Cluster: 2, ClusterNodes: []string{"a:6379", "b:6379"}, Leader: 3, LeaderAddress: "a:16379",
-	ClientHost: "a", ClientPort: 6379, Milli: 1_700_000_000_000, Agreed: true, Opcode: 66, HasData: true,
+	ClientHost: "a", ClientPort: 6379, Milli: 1_700_000_000_000, Agreed: true, HasData: true,
 	Request: "join", Payload: []byte{0, 1, 255},
 }
 
 // Nodes of different versions talk to each other during an upgrade, so this text must stay readable.
 const fullText = `{"node":18446744073709551615,"cluster":2,"cluster_nodes":["a:6379","b:6379"],"leader":3,` +
-	`"leader_address":"a:16379","client_host":"a","client_port":6379,"milli":1700000000000,"agreed":true,"opcode":66,` +
+	`"leader_address":"a:16379","client_host":"a","client_port":6379,"milli":1700000000000,"agreed":true,` +
 	`"has_data":true,"request":"join","payload":"AAH/"}`
 
 func TestHelloOnTheWire(t *testing.T) {
