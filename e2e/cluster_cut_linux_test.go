@@ -11,7 +11,7 @@ import (
 )
 
 // TestClusterCutOff does the same as TestClusterUnderLoad with a network that loses everything between
-// some nodes, in one direction or both. Clients still reach all of them.
+// some nodes, in one direction or both, or that is congested. Clients still reach all of them.
 func TestClusterCutOff(t *testing.T) {
 	t.Parallel()
 	w := newNetwork(t)
@@ -20,6 +20,12 @@ func TestClusterCutOff(t *testing.T) {
 		l := loadCluster(c)
 		for _, way := range []string{"out", "in", "both"} {
 			l.fail("cut off ("+way+")", func(leader *clusterNode) { w.isolate(leader, way) }, w.mend)
+		}
+		if system("tc", append([]string{"-n", w.names[0], "qdisc", "replace", "dev", cable(1), "root"}, congested...)...) == nil {
+			l.fail("behind congested cables", func(*clusterNode) { w.queues("replace", congested...) },
+				func(*clusterNode) { w.queues("delete") })
+		} else {
+			t.Log("this kernel cannot slow a cable down")
 		}
 		l.check()
 	}
@@ -135,6 +141,21 @@ func (w *network) isolate(n *clusterNode, way string) {
 				if sends && way != "in" || gets && way != "out" {
 					w.sendTo(link[0], link[1], nobody)
 				}
+			}
+		}
+	}
+}
+
+// congested delays packets, and loses those that find its short queue full.
+var congested = []string{"tbf", "rate", "300kbit", "burst", "1600", "limit", "1600"}
+
+// queues replaces or deletes the queues at both ends of all cables.
+func (w *network) queues(verb string, kind ...string) {
+	w.t.Helper()
+	for i, name := range w.names {
+		for _, j := range []int{(i + 1) % 3, (i + 2) % 3} {
+			if err := system("tc", append([]string{"-n", name, "qdisc", verb, "dev", cable(j), "root"}, kind...)...); err != nil {
+				w.t.Fatal(err)
 			}
 		}
 	}
