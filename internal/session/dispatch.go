@@ -87,6 +87,9 @@ func (ex *Executor) dispatch(s *Session, r *request) verdict {
 			err = refused
 		}
 	}
+	if ex.tun.QuorumReads && err == nil && !queued {
+		err = ex.askQuorum(s, r)
+	}
 
 	mark, before := len(ex.out.Buf), ex.out.Len()
 	if s.state.Reply == command.ReplySkipNext {

@@ -60,15 +60,14 @@ func (ex *Executor) Mark() {
 // route returns nil if this node may run r, otherwise the reply. It returns errUndecided if r must
 // wait (see awaitRole).
 func (ex *Executor) route(s *Session, r *request) error {
-	role, flags := ex.role, s.flagsOf(r)
+	role := ex.role
 	var slots command.Slots
 	if role.Slots {
 		if slots = s.slotsOf(r); slots.Several {
 			return errCrossSlot
 		}
 	}
-	writes := flags&command.Write != 0
-	reads := flags&command.ReadOnly != 0 || len(r.cmd.Keys) > 0
+	reads, writes := s.usesData(r)
 	s.ledHere = s.ledHere || role.Serving
 	mayBeOld := s.state.ReadOnly || !slots.Any && !s.ledHere
 	switch {
@@ -82,6 +81,27 @@ func (ex *Executor) route(s *Session, r *request) error {
 		return errReplica
 	}
 	return ex.elsewhere(s, writes, slots)
+}
+
+func (s *Session) usesData(r *request) (reads, writes bool) {
+	flags := s.flagsOf(r)
+	return flags&command.ReadOnly != 0 || len(r.cmd.Keys) > 0, flags&command.Write != 0
+}
+
+// askQuorum makes the reply to r wait for a new record. Its commit proves without a clock that this node
+// still led after r had arrived. Writes need that too, because they may change nothing.
+func (ex *Executor) askQuorum(s *Session, r *request) error {
+	if reads, writes := s.usesData(r); !reads && !writes || !ex.role.Serving || ex.tx == nil {
+		return nil
+	}
+	if err := ex.room(argBytes, false); err != nil {
+		return err
+	}
+	ex.tx.Begin(ex.ctx.NowMilli, 0)
+	ex.tx.Tick()
+	ex.tx.End()
+	ex.observe(s)
+	return nil
 }
 
 // elsewhere returns the reply to a request that this node may not run.

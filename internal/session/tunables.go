@@ -33,6 +33,7 @@ type Tunables struct {
 	EvictionSamples    int
 	EvictRecords       bool // idem-evict
 	ProtectRecords     bool // idem-protect
+	QuorumReads        bool // cluster-reads
 	Fsync              journal.Policy
 	SyncPlace          string // "auto", "loop", "syncer"
 	SyncThresholdMicro int64

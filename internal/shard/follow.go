@@ -28,6 +28,16 @@ func (tx *Tx) Mark() journal.LSN {
 	return lsn
 }
 
+// Tick appends a record that changes nothing, so it need not wait for a suspended transaction. Call it as
+// Mark.
+func (tx *Tx) Tick() {
+	tx.follows = true
+	tx.lockOne(&tx.store.shards[0])
+	tx.log.Lock()
+	tx.observe(tx.append(&tick))
+	tx.log.Unlock()
+}
+
 // Marked notes the T of a mark that another node has logged. MarkedMilli returns the last one, 0 if
 // there was none.
 func (s *Store) Marked(tMilli int64) { s.marked.Store(max(s.marked.Load(), tMilli)) }

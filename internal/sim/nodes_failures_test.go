@@ -236,6 +236,30 @@ func TestLateAnswersGiveNoLease(t *testing.T) {
 	require.False(t, old.Role().Serving)
 }
 
+// A hypervisor stops the leader together with its clock. So it believes in its lease, and only a quorum
+// keeps it from answering with old data.
+func TestLeaderWhoseClockStoodStill(t *testing.T) {
+	for _, request := range []string{"EXISTS new", "DBSIZE", "SET new 2 XX", `EVAL "return redis.call('GET', 'new')" 0`} {
+		for _, quorum := range []bool{false, true} {
+			c, old, second, third := calmCluster(t)
+			if quorum {
+				c.readByQuorum()
+			}
+			old.noClock = true
+			c.isolate(old)
+			c.rounds(40, second, third)
+			require.Equal(t, "+OK\r\n", c.leader().say("SET new 1"))
+			require.Equal(t, ":1\r\n", c.leader().say("EXISTS new"))
+			clear(c.cut)
+			s := old.clients[0].session
+			require.NoError(t, s.Feed([]byte(request+"\r\n")))
+			require.NoError(t, s.Commit())
+			c.flush()
+			require.Equal(t, quorum, len(s.Output()) == 0, request)
+		}
+	}
+}
+
 // A node that is a majority by itself still waits for its own sync.
 func TestClusterOfOneUnderPowerCuts(t *testing.T) {
 	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {

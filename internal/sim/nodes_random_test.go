@@ -441,6 +441,9 @@ func TestRandomNodes(t *testing.T) {
 	for _, seed := range seedsOr(ordinaryNodeSeeds) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			c := newCluster(t, seed, nodesAtFirst, seed%2 == 0)
+			if seed%5 == 0 {
+				c.readByQuorum()
+			}
 			p := newPromises()
 			c.settle(p)
 			for range 10_000 {

@@ -42,6 +42,7 @@ type cluster struct {
 
 	audited   bool // the nodes write audit files
 	lostDisks int
+	tunables  session.Tunables
 	records   map[journal.LSN]string   // all that any node has known to be committed
 	loses     func(m *pb.Message) bool // nil, or which messages never arrive
 }
@@ -66,6 +67,7 @@ type node struct {
 	source   *clock.Manual
 	tickNano int64 // true time of its last tick
 	thawNano int64 // its process stands still until the first tick or message after this time. 0: it runs
+	noClock  bool  // its clocks stand still
 	ticks    int
 	timed    bool           // it has agreed with others on the time since its start
 	eng      *engine.Engine // nil while it is down
@@ -96,6 +98,14 @@ func newCluster(t *testing.T, seed uint64, nodes int, audited bool) *cluster {
 	}
 	t.Cleanup(c.stop)
 	return c
+}
+
+// readByQuorum sets cluster-reads quorum.
+func (c *cluster) readByQuorum() {
+	c.tunables.QuorumReads = true
+	for _, n := range c.nodes {
+		n.srv.Retune(c.tunables)
+	}
 }
 
 func (c *cluster) stop() {
@@ -146,7 +156,7 @@ func (n *node) start() {
 	if err != nil {
 		n.c.fail("node %d does not start: %v", n.id, err)
 	}
-	n.srv, err = server.New(server.Options{Users: acl.NewUsers(catalog), Cluster: n, Audit: n.audit}, n.eng)
+	n.srv, err = server.New(server.Options{Users: acl.NewUsers(catalog), Cluster: n, Audit: n.audit, Tunables: n.c.tunables}, n.eng)
 	if err != nil {
 		n.c.fail("%v", err)
 	}
@@ -319,7 +329,9 @@ func (n *node) check() {
 func (c *cluster) pass(milli int64) {
 	c.realNano += milli * 1e6
 	for _, n := range c.nodes {
-		n.source.AdvanceMilli(milli)
+		if !n.noClock {
+			n.source.AdvanceMilli(milli)
+		}
 	}
 }
 
