@@ -19,13 +19,22 @@ func importRows(o options) (all []measurement) {
 	for _, f := range fillings {
 		add(f.name, func(p *process) error { return f.fill(p, o.keys) })
 	}
-	for _, prefix := range []string{hashPrefix, setPrefix, sortedPrefix, listPrefix, streamPrefix} {
+	types := []string{hashPrefix, setPrefix, sortedPrefix, listPrefix, streamPrefix}
+	for _, prefix := range types {
 		for _, size := range []int{100, 10_000} {
 			add(prefix+" "+short(float64(size))+" elements", func(p *process) error {
 				return p.fillCollections(keySet{prefix: prefix, keys: o.elements(), size: size})
 			})
 		}
 	}
+	add("strings and all types of 100 elements", func(p *process) error {
+		for _, prefix := range types {
+			if err := p.fillCollections(keySet{prefix: prefix, keys: o.elements(), size: 100}); err != nil {
+				return err
+			}
+		}
+		return fillings[0].fill(p, o.elements())
+	})
 	return all
 }
 

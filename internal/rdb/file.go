@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"strconv"
+	"sync"
 
 	"github.com/hapaxkv/hapax/internal/op"
 )
@@ -64,6 +65,7 @@ type file struct {
 	in       io.ReaderAt
 	at, size int64 // what was read, and the size without the checksum at the end
 	sum      uint64
+	summing  sync.WaitGroup // the checksum is an eighth of the work, so another processor does it
 	ioErr    error
 	begins   int64 // offset of the present key or opcode
 	sink     Sink
@@ -83,6 +85,7 @@ func ReadFile(in io.ReaderAt, size int64, sink Sink, progress func(done int64)) 
 	f.head()
 	for f.err == nil && f.next() {
 	}
+	f.summing.Wait()
 	switch {
 	case f.sinkErr != nil:
 		return f.sinkErr
@@ -143,7 +146,8 @@ func (f *file) fill(n int) {
 		f.fail(err)
 		return
 	}
-	f.sum = checksum(f.sum, b[had:])
+	f.summing.Wait()
+	f.summing.Go(func() { f.sum = checksum(f.sum, b[had:]) })
 	f.at += int64(len(b) - had)
 	f.b = b
 	f.progress(f.at)
