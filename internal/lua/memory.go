@@ -110,6 +110,9 @@ func (s *slab[T]) close() {
 
 // reset makes the chunk empty. So a value that was kept by mistake shows at once.
 func (s *slab[T]) reset() {
+	if len(s.free) == cap(s.chunk) { // it was not used
+		return
+	}
 	clear(s.chunk[:len(s.chunk)-len(s.free)])
 	s.chunk = s.chunk[:cap(s.chunk)]
 	s.free = s.chunk

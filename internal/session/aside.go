@@ -126,7 +126,7 @@ func (ex *Executor) finishAside(a *aside) {
 // take copies r, because the buffer that it was read into is used again before the script ends.
 func (a *aside) take(r *request) {
 	a.bytes = a.bytes[:0]
-	a.request = request{cmd: r.cmd, args: a.request.args[:0], keys: a.request.keys[:0]}
+	a.request.cmd, a.request.args = r.cmd, a.request.args[:0]
 	size := 0
 	for _, arg := range r.args {
 		size += len(arg)
@@ -139,7 +139,7 @@ func (a *aside) take(r *request) {
 		a.bytes = append(a.bytes, arg...)
 		a.request.args = append(a.request.args, a.bytes[from:len(a.bytes):len(a.bytes)])
 	}
-	a.request.keys = command.AppendKeys(a.request.keys, r.cmd, a.request.args)
+	a.request.keys = command.AppendKeys(a.request.keys[:0], r.cmd, a.request.args)
 }
 
 func (a *aside) slice() {
@@ -194,6 +194,7 @@ func (ex *Executor) Close() {
 
 // suspend lets others have their turn, in the middle of a script.
 func (ex *Executor) suspend() {
+	ex.closeGate()
 	ex.tx.Suspend()
 	if ex.yield != nil {
 		ex.yield(false)
@@ -202,5 +203,5 @@ func (ex *Executor) suspend() {
 	}
 	ex.tx.Resume()
 	ex.slicing.sinceNano = ex.common.Engine.Clock.MonoNano()
-	ex.slicing.slowCalls, ex.slicing.gated = true, true
+	ex.slicing.slowCalls = true
 }

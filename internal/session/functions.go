@@ -13,7 +13,6 @@ func (h scriptHost) WithLibraries(use func(*command.Ctx, *library.Set) error) er
 	ex, c := h.ex, &h.ex.common.scripts
 	c.startLibraries(ex)
 	c.run = scriptRun{ex: ex, reply: c.run.reply, keys: c.run.keys}
-	c.sinceMilli.Store(ex.nowMilli)
 	c.ofLibrary.Store(true)
 	c.stage.Store(scriptReads)
 	err := c.libraries.Update(ex.tx.Libraries())
@@ -73,11 +72,11 @@ func (h scriptHost) PruneLibraries() {
 }
 
 // showRunning notes a function for FUNCTION STATS, which can only see it while it is suspended.
-func (s *scriptState) showRunning(name string, args [][]byte) {
+func (s *scriptState) showRunning(name string, args [][]byte, sinceMilli int64) {
 	if s.running.Load() != nil {
 		return
 	}
-	r := &command.RunningFunction{Name: name, SinceMilli: s.sinceMilli.Load()}
+	r := &command.RunningFunction{Name: name, SinceMilli: sinceMilli}
 	for _, arg := range args {
 		r.Command = append(r.Command, string(arg))
 	}

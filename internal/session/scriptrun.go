@@ -53,7 +53,6 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 		ex.tx.LockRest()
 	}
 	outer := ex.beginInside()
-	c.sinceMilli.Store(ex.nowMilli)
 	c.stage.Store(scriptReads)
 	mark := len(ex.out.Buf)
 	err := run.machine.Run(sc.chunk, keys, argv, &ex.out)
@@ -192,8 +191,8 @@ func (run *scriptRun) lock(r *request) {
 	if ex.tx.HoldsAll() || !r.needsAllShards() && ex.tx.Holds(r.keys) {
 		return
 	}
-	ex.tx.CloseGate()
-	run.strayed, ex.slicing.gated = true, true
+	ex.closeGate()
+	run.strayed = true
 }
 
 // prepare does for a call of a script what steps 1 to 5 do for a request (see dispatch).
@@ -297,7 +296,7 @@ func (run *scriptRun) Tick() lua.Verdict {
 // Suspend ends a slice, and returns when the next one begins.
 func (run *scriptRun) Suspend() {
 	if run.function != "" {
-		run.ex.common.scripts.showRunning(run.function, run.request)
+		run.ex.common.scripts.showRunning(run.function, run.request, run.ex.nowMilli)
 	}
 	run.ex.suspend()
 }

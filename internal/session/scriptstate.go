@@ -10,7 +10,7 @@ import (
 // scriptState is what other clients can learn of the script that runs, and do to it.
 type scriptState struct {
 	stage      atomic.Int32
-	sinceMilli atomic.Int64 // T at which it began
+	sinceMilli atomic.Int64 // T at which it began, if it has closed the gate
 	givenUp    atomic.Bool  // see GiveUpScript
 	dropped    atomic.Bool  // see DropScripts
 	count      atomic.Int64 // of the scripts that the server has

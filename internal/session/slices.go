@@ -43,6 +43,13 @@ func (ex *Executor) noteTicks(s *Session, r *request, timed bool) {
 	ex.slicing.firstNano = 0
 }
 
+// closeGate turns others away until the request ends, and locks all shards.
+func (ex *Executor) closeGate() {
+	ex.common.scripts.sinceMilli.Store(ex.nowMilli)
+	ex.slicing.gated = true
+	ex.tx.CloseGate()
+}
+
 // endSlices ends a request whose scripts have ticked or closed the gate, which is open now.
 func (ex *Executor) endSlices() {
 	gated := ex.slicing.gated
@@ -63,7 +70,6 @@ func (ex *Executor) endSlices() {
 // pauseCompiler lets others have their turn while a long script is compiled.
 func (c *scripts) pauseCompiler() {
 	if c.run.Tick() == lua.Yield {
-		c.sinceMilli.Store(c.run.ex.nowMilli)
 		c.run.ex.suspend()
 	}
 }

@@ -39,9 +39,8 @@ func (tx *Tx) CloseGate() {
 	tx.LockRest()
 }
 
-// Suspend closes the gate and unlocks the shards. Resume locks all of them. In between, tx must not be used.
+// Suspend unlocks the shards after CloseGate. Resume locks them again. In between, tx must not be used.
 func (tx *Tx) Suspend() {
-	tx.CloseGate()
 	for i := range tx.store.shards {
 		tx.store.shards[i].mu.Unlock()
 	}

@@ -20,6 +20,7 @@ func TestNobodyPassesASuspendedTransaction(t *testing.T) {
 	put(long, "expired", "v", 1500)
 	put(long, "k", "half", 0)
 	long.Next()
+	long.CloseGate()
 	long.Suspend()
 	require.True(t, s.Suspended())
 
