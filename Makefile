@@ -17,11 +17,14 @@ export CGO_ENABLED = 0
 export GOFLAGS    := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 race e2e-race: export CGO_ENABLED = 1
 
+# With its profile (see `make profile`), the server needs every package compiled a second time.
+race e2e-race lint vet cross: export GOFLAGS += -pgo=off
+
 # Most unit tests have a small heap, which Go would collect all the time.
 UNIT_TEST = GOGC=400 $(GO) test
 
 .DEFAULT_GOAL := build
-.PHONY: build run demo test race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench plots bench-compare image image-try release clean
+.PHONY: build run demo test race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench plots profile bench-compare image image-try release clean
 
 build: ## the server, static, in bin/
 	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/server
@@ -90,6 +93,9 @@ bench: build ## Hapax beside redis-server and valkey-server, or beside another b
 
 plots: ## tables and pictures of docs/performance.md from what JSON=FILE of bench left; FILE,FILE for several runs
 	cd bench && $(GO) build -o ../bin/bench . && cd .. && exec bin/bench -plot '$(or $(JSON),results.json)' -doc docs/performance.md
+
+profile: ## renew cmd/server/default.pgo, by which Go optimizes the server; some minutes
+	tools/profile.sh
 
 bench-compare: ## Go benchmarks of the working tree against REF: make bench-compare REF=main PKG=./internal/wal
 	tools/bench-compare.sh $(or $(REF),HEAD) $(or $(PKG),./internal/...)

@@ -51,8 +51,11 @@ func main() {
 		signals: signals,
 		exit:    os.Exit,
 	}
-	os.Exit(p.main())
+	exit(p.main())
 }
+
+// exit is replaced by profile.go.
+var exit = os.Exit
 
 // process holds everything that the program gets from its environment. Tests create their
 // own.

@@ -1,0 +1,17 @@
+#!/usr/bin/env bash
+# Writes cmd/server/default.pgo, a CPU profile of the benchmarks. Go optimizes the server by it.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+PROFILES=$(mktemp -d)
+export PROFILES
+trap 'rm -rf "$PROFILES"' EXIT
+server=$PROFILES/hapax-server
+go build -trimpath -pgo=off -tags profile -o "$server" ./cmd/server
+go -C bench build -o "$PROFILES/bench" .
+run() { "$PROFILES/bench" -hapax "$server" -before "$server" -reps 1 -keys 200000 -only "$1" -seconds "$2" >/dev/null; }
+run 'Persistence off' 0.5
+run 'appendfsync always: IDEM' 0.5
+run 'P16, 10' 0.5
+run Scripts 3
+run Import 1
+find "$PROFILES" -name '*.prof' -size +0 -exec go tool pprof -proto -output cmd/server/default.pgo {} +
