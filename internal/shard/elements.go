@@ -88,11 +88,12 @@ func (ks *keyspace) freeElements(t Type, value []byte) {
 	ks.sweepLater()
 }
 
-// fits tells whether a value of n bytes can replace value in the entry at c without a block of
-// another size.
+// fits tells whether a value of n bytes can replace value in the block of the entry at c. The block may be a
+// sixteenth too large, so that a queue does not move with each push and pop.
 func (ks *keyspace) fits(c *cell, value []byte, n int) bool {
 	head := int(uintptr(unsafe.Pointer(&value[0])) - uintptr(c.e))
-	return uvarintBytes(n) == uvarintBytes(len(value)) && entryUnits(head+n) == ks.arena.Units(c.r)
+	need, have := entryUnits(head+n), ks.arena.Units(c.r)
+	return uvarintBytes(n) == uvarintBytes(len(value)) && need <= have && have <= need+need/16
 }
 
 // firstDeadline returns when the first field of a hash expires after a change by a record with this

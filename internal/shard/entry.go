@@ -198,11 +198,10 @@ func writeDeadline(p unsafe.Pointer, milli, fieldMilli int64) unsafe.Pointer {
 }
 
 // parse splits e into its parts.
-func (ks *keyspace) parse(e unsafe.Pointer) entry {
-	flags := flagsOf(e)
-	key, p := ks.keyOf(e)
-	x := entry{flags: flags, key: key, deadlineAt: p}
-	x.value = ks.valueAt(p, flags)
+func (ks *keyspace) parse(e unsafe.Pointer) (x entry) {
+	x.flags = flagsOf(e)
+	x.key, x.deadlineAt = ks.keyOf(e)
+	x.value = ks.valueAt(x.deadlineAt, x.flags)
 	return x
 }
 

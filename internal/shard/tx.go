@@ -139,7 +139,7 @@ func (tx *Tx) lockFrom(first int) {
 }
 
 func (tx *Tx) eachLocked(f func(sh *shard)) {
-	for i, m := range tx.locked {
+	for i, m := range &tx.locked {
 		for ; m != 0; m &= m - 1 {
 			f(&tx.store.shards[i*64+bits.TrailingZeros64(m)])
 		}
@@ -172,11 +172,8 @@ func (tx *Tx) unlock() {
 		tx.one = nil
 		return
 	}
-	if tx.locked != [4]uint64{} {
-		tx.eachLocked(func(sh *shard) { sh.mu.Unlock() })
-		tx.locked = [4]uint64{}
-		tx.all = false
-	}
+	tx.eachLocked(func(sh *shard) { sh.mu.Unlock() })
+	tx.locked, tx.all = [4]uint64{}, false
 }
 
 // finish does everything that End does before it unlocks.
