@@ -120,7 +120,7 @@ func New(host Host, limits Limits) *Machine {
 // An *Error is a mistake of the script. After a *Crash the machine must not be used any more. After any
 // error, out may have a part of a reply.
 func (m *Machine) Run(c *Chunk, keys, argv [][]byte, out Reply) error {
-	m.job.chunk, m.job.keys, m.job.argv, m.job.out, m.job.err, m.deepest = c, keys, argv, out, nil, 0
+	m.job, m.deepest = job{chunk: c, keys: keys, argv: argv, out: out}, 0
 	m.execute()
 	if m.deepest > keptDepth {
 		m.mem.garbageBytes += m.deepest * unitBytes

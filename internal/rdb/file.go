@@ -8,7 +8,6 @@ import (
 	"io"
 	"math"
 	"strconv"
-	"sync"
 
 	"github.com/hapaxkv/hapax/internal/op"
 )
@@ -65,7 +64,6 @@ type file struct {
 	in       io.ReaderAt
 	at, size int64 // what was read, and the size without the checksum at the end
 	sum      uint64
-	summing  sync.WaitGroup // the checksum is an eighth of the work, so another processor does it
 	ioErr    error
 	begins   int64 // offset of the present key or opcode
 	sink     Sink
@@ -85,7 +83,6 @@ func ReadFile(in io.ReaderAt, size int64, sink Sink, progress func(done int64)) 
 	f.head()
 	for f.err == nil && f.next() {
 	}
-	f.summing.Wait()
 	switch {
 	case f.sinkErr != nil:
 		return f.sinkErr
@@ -146,8 +143,7 @@ func (f *file) fill(n int) {
 		f.fail(err)
 		return
 	}
-	f.summing.Wait()
-	f.summing.Go(func() { f.sum = checksum(f.sum, b[had:]) })
+	f.sum = checksum(f.sum, b[had:])
 	f.at += int64(len(b) - had)
 	f.b = b
 	f.progress(f.at)

@@ -12,7 +12,7 @@ import (
 func (h scriptHost) WithLibraries(use func(*command.Ctx, *library.Set) error) error {
 	ex, c := h.ex, &h.ex.common.scripts
 	c.startLibraries(ex)
-	c.run.begin(ex)
+	c.run = scriptRun{ex: ex, reply: c.run.reply, keys: c.run.keys}
 	c.ofLibrary.Store(true)
 	c.stage.Store(scriptReads)
 	err := c.libraries.Update(ex.tx.Libraries())

@@ -32,13 +32,6 @@ type scriptRun struct {
 	keys  []shard.Key // of the present call
 }
 
-// begin resets everything but the buffers.
-func (run *scriptRun) begin(ex *Executor) {
-	reply, keys := run.reply, run.keys
-	*run = scriptRun{}
-	run.ex, run.reply, run.keys = ex, reply, keys
-}
-
 // runScript runs a script in the open transaction, and writes its reply.
 func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) error {
 	if err := ex.mayRun(sc, onlyReads); err != nil {
@@ -49,17 +42,17 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	}
 	c := &ex.common.scripts
 	run := &c.run
-	run.begin(ex)
-	run.onlyReads, run.allowOOM = onlyReads || sc.flags&noWrites != 0, sc.flags&allowOOM != 0
-	run.refused, run.machine = ex.ctx.Refused, c.machine
+	*run = scriptRun{
+		ex: ex, onlyReads: onlyReads || sc.flags&noWrites != 0, allowOOM: sc.flags&allowOOM != 0,
+		refused: ex.ctx.Refused, reply: run.reply, keys: run.keys, machine: c.machine,
+	}
 	if sc.function {
 		run.machine, run.function, run.request = c.libraries.Machine(), sc.sha, ex.ctx.Args
 	}
 	if sc.strays {
 		ex.tx.LockRest()
 	}
-	var outer outerCall
-	ex.beginInside(&outer)
+	outer := ex.beginInside()
 	c.stage.Store(scriptReads)
 	mark := len(ex.out.Buf)
 	err := run.machine.Run(sc.chunk, keys, argv, &ex.out)
@@ -101,14 +94,14 @@ type outerCall struct {
 	db      int
 }
 
-func (ex *Executor) beginInside(o *outerCall) {
+func (ex *Executor) beginInside() outerCall {
 	c := &ex.ctx
-	o.cmd, o.args, o.keys, o.refused, o.near, o.copies = c.Cmd, c.Args, c.Keys, c.Refused, c.Near, c.Copies
-	o.inside, o.db = ex.inside, ex.cur.state.DB
+	outer := outerCall{c.Cmd, c.Args, c.Keys, c.Refused, c.Near, c.Copies, ex.inside, ex.cur.state.DB}
 	if !ex.inside {
 		ex.reservedBytes = [2]int64{}
 	}
 	ex.inside, c.Copies = true, true
+	return outer
 }
 
 func (ex *Executor) endInside(o *outerCall) {
