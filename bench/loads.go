@@ -117,8 +117,8 @@ func wantOf(verb, changed string) load.Want {
 
 func (p *process) fillCollections(s keySet) error { return p.fill(s.keys, 0, s.source()) }
 
-// elements is the load of one client on its own share of the elements. Each repetition needs another
-// seed, or ZADD and HSET would write what is there already.
+// elements returns the requests of one client. No two clients use the same element.
+// Pass a new seed for each repetition. Otherwise ZADD and HSET write the same values again, and change nothing.
 func (w *row) elements(client int, seed uint64) load.Source {
 	share := load.Uniform(w.keys/w.clients, seed)
 	own := func() uint64 { return share()*uint64(w.clients) + uint64(client) }

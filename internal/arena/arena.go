@@ -17,8 +17,8 @@
 // It assumes that one lock of the caller protects an arena, and that only one place refers
 // to a block, so that compaction can move it. It has no lock of its own, except in Pool.
 //
-// The files, from the bottom up: memory (pages), pool (chunks), small and big (blocks),
-// loans, clone, compact and release (memory that goes back to the system).
+// The files, from the bottom up: memory maps pages, and pool keeps chunks. small and big allocate blocks.
+// loans lends blocks, and clone copies arenas. compact and release return memory to the system.
 package arena
 
 import "sync/atomic"

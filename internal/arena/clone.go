@@ -7,9 +7,9 @@ import (
 	"unsafe"
 )
 
-// A clone is an arena with the same blocks under the same references. It gets its memory at once, but the
-// bytes later: a slab is copied before either arena uses it (I4), and Pool.FillClones copies the others.
-// After that, the two arenas have nothing in common.
+// A clone is a copy of an arena, in which each block has the same Ref. Clone only reserves the memory.
+// Each slab is copied before either arena uses it (I4). Pool.FillClones copies the unused slabs in the
+// background.
 
 // cloning is a clone that does not have all of its bytes yet.
 type cloning struct {
@@ -19,7 +19,7 @@ type cloning struct {
 	next     atomic.Uint32
 }
 
-// clonings are those of a pool.
+// clonings are the incomplete clones of one pool.
 type clonings struct {
 	mu      sync.Mutex                 // for changes
 	list    atomic.Pointer[[]*cloning] // the oldest first, because a later one may read its clone
@@ -36,7 +36,7 @@ func (cs *clonings) all() []*cloning {
 	return nil
 }
 
-// Block is At for an arena that may be a clone or have one.
+// Block returns the address of r. Unlike At, it first copies the slab of r to all clones that still lack it.
 func (a *Small) Block(r Ref) unsafe.Pointer {
 	if a.clonings.Load() != 0 {
 		a.pool.clonings.fill(r)
@@ -44,7 +44,7 @@ func (a *Small) Block(r Ref) unsafe.Pointer {
 	return a.At(r)
 }
 
-// fill copies the slab of r in all clonings. For those of other arenas, that is only earlier than necessary.
+// fill copies the slab of r for all incomplete clones, also unrelated ones. They need that slab later anyway.
 func (cs *clonings) fill(r Ref) {
 	for _, c := range cs.all() {
 		c.fill(uint32(r) >> slabShift)
@@ -65,7 +65,7 @@ func (c *cloning) fill(id uint32) {
 // skip makes sure that nobody copies this slab from now on.
 func (c *cloning) skip(id int) { c.slabs[id].Do(func() {}) }
 
-// Clone makes the unused arena to, of the same pool, a clone of a. The caller holds the locks of both. If
+// Clone copies a into an empty arena of the same pool. The caller holds the locks of both arenas. If
 // eight clones are incomplete, it first completes the oldest. If there is no memory, it returns false, and
 // the caller must abandon to.
 func (a *Small) Clone(to *Small) bool {
@@ -122,7 +122,8 @@ func (p *Pool) FillClones() bool {
 
 func (c *cloning) complete() bool { return int(c.next.Load()) >= len(c.slabs) }
 
-// giveChunks gives the chunks of an abandoned arena to the pool, as soon as no clone needs them.
+// giveChunks returns the chunks of an abandoned arena to the pool. If a clone still copies from them, prune
+// returns them later.
 func (a *Small) giveChunks() {
 	cs := &a.pool.clonings
 	cs.mu.Lock()
@@ -131,8 +132,8 @@ func (a *Small) giveChunks() {
 	cs.prune()
 }
 
-// prune ends the clonings that are complete or that nobody will read, and frees the orphans that are in
-// no other.
+// prune ends each cloning that is complete, or whose clone was abandoned and has no clone itself. Then it
+// frees the orphans that no cloning uses.
 func (cs *clonings) prune() {
 	for i, c := range slices.Backward(cs.all()) {
 		if unread := slices.Contains(cs.orphans, c.to) && c.to.clonings.Load() == 1; !unread && !c.complete() {

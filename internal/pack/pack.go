@@ -130,8 +130,8 @@ func (p *Pack) offset(i int) int {
 	return n
 }
 
-// sum adds up the first count bytes of b, at most 127. It takes eight at a time: four lanes of 16 bits hold
-// the sums of two bytes each.
+// sum returns the sum of b[:count]. count is at most 127.
+// It adds eight bytes at a time, into four counters of 16 bits in one word.
 func sum(b []byte, count int) (n int) {
 	const low = 0x00FF00FF00FF00FF
 	lanes := uint64(0)

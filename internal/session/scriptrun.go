@@ -184,8 +184,8 @@ func (run *scriptRun) Call(args [][]byte, resp3 bool) []byte {
 	return run.reply
 }
 
-// lock locks all shards if r needs one that the script does not have. That turns other clients away, so
-// later runs of this script lock all shards before they begin.
+// lock makes sure that the script holds the shards of r. If one is missing, it closes the gate and locks all
+// shards. A closed gate delays other clients, so later runs of this script begin with all shards.
 func (run *scriptRun) lock(r *request) {
 	ex := run.ex
 	if ex.tx.HoldsAll() || !r.needsAllShards() && ex.tx.Holds(r.keys) {

@@ -114,8 +114,7 @@ func requestsOf(m *command.Multi) []request {
 	return queue
 }
 
-// needsAllShards returns true for a command that finds its keys itself, such as SCAN, or IDEM where it
-// names no key.
+// needsAllShards returns true if r may use keys that are not among its arguments, as SCAN and IDEM SCAN do.
 func (r *request) needsAllShards() bool {
 	return r.cmd.Lock != command.LockByKeys || len(r.cmd.Keys) > 0 && len(r.keys) == 0
 }

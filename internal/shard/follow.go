@@ -28,8 +28,8 @@ func (tx *Tx) Mark() journal.LSN {
 	return lsn
 }
 
-// Tick appends a record that changes nothing, so it need not wait for a suspended transaction. Call it as
-// Mark.
+// Tick appends an empty record. It ignores the gate, because it neither reads nor changes a key.
+// Call it between Begin and End, and lock nothing before.
 func (tx *Tx) Tick() {
 	tx.follows = true
 	tx.lockOne(&tx.store.shards[0])

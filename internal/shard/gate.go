@@ -33,7 +33,7 @@ func (tx *Tx) LockRest() {
 	tx.lockFrom(1)
 }
 
-// CloseGate is LockRest for a transaction that has used its shards. Call Next before.
+// CloseGate closes the gate and locks all shards. The gate hides what tx has written so far. Call Next before.
 func (tx *Tx) CloseGate() {
 	tx.store.gate.Store(tx)
 	tx.LockRest()

@@ -56,8 +56,8 @@ func TestNobodyPassesASuspendedTransaction(t *testing.T) {
 	other.End()
 }
 
-// A script that needs more shards gives up those of its keys while it waits. Nobody sees what it has
-// written there.
+// While a script waits for more shards, it unlocks the shards of its keys. The gate must hide its writes
+// meanwhile.
 func TestNobodyPassesAScriptThatWaitsForShards(t *testing.T) {
 	s, _ := newTestStore(t, 4, 1)
 	low, high := []Key{MakeKey([]byte("c"))}, []Key{MakeKey([]byte("a"))}

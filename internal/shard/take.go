@@ -14,7 +14,7 @@ import (
 // large collection write a short record. The elements stay where they are if they have memory of their
 // own, or if both keys are in the same keyspace. Otherwise they are less than 4 MiB, and are copied.
 //
-// COPY clones memory that a collection has for itself. Its bytes follow later (arena/clone.go).
+// If a collection has its own arena, COPY clones that arena in the background (arena/clone.go).
 
 // take gives the collection under key from to the key to in dst, whatever that had before. If copies is
 // set, from keeps it. Both shards are locked. It returns the entries that are no longer needed: that of

@@ -106,7 +106,7 @@ func (tx *Tx) LockKeys(keys []Key) bool {
 	return tx.lockMany(0, keys)
 }
 
-// lockMany is LockKeys, and also locks those of the first 64 shards that have a bit in also.
+// lockMany locks the shards of keys, and shard n for each bit n that is set in also.
 func (tx *Tx) lockMany(also uint64, keys []Key) bool {
 	if tx.barred() {
 		return false
@@ -129,7 +129,7 @@ func (tx *Tx) LockAll() bool {
 	return tx.enter()
 }
 
-// lockFrom locks the shards from this one on. tx has all before it.
+// lockFrom locks the shards from number first on. tx must hold all lower ones.
 func (tx *Tx) lockFrom(first int) {
 	tx.all = true
 	for i := first; i < len(tx.store.shards); i++ {

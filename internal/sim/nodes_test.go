@@ -298,7 +298,7 @@ func (c *cluster) deliver(i int) {
 	n.check()
 }
 
-// thaw lets a process go on that has stood still for long enough. It reports whether the process runs.
+// thaw ends the pause of the process if its time is over. It returns false while the process is paused.
 func (n *node) thaw() bool {
 	if n.c.realNano >= n.thawNano {
 		n.thawNano = 0
