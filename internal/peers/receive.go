@@ -47,8 +47,8 @@ func (p *Peers) serve(tcp *net.TCPConn) {
 	from, _, _ := net.SplitHostPort(tcp.RemoteAddr().String())
 	conn, err := p.takeOver(tcp)
 	if err == nil {
+		defer conn.Close() // after the log line, so that the next connection cannot overtake it
 		err = p.serveConn(conn)
-		conn.Close()
 	}
 	if err == nil || isBroken(err) {
 		return // the other node says so too, if it is news
