@@ -43,13 +43,34 @@ func TestClusterTellsTLSPorts(t *testing.T) {
 	}
 }
 
+// A read adds a record to the shared log only with cluster-reads quorum.
+func TestClusterReadsSetting(t *testing.T) {
+	t.Parallel()
+	w := dial(t, onlyNode(t))
+	waitFor(t, func() bool { return leads(w.Conn) }, "the node does not lead")
+	for mode, want := range map[string]int64{"quorum": 1, "lease": 0} {
+		w.want("+OK", "CONFIG SET cluster-reads "+mode)
+		before := w.infoInt("master_repl_offset")
+		w.want("nil", "GET missing")
+		if got := w.infoInt("master_repl_offset") - before; got != want {
+			t.Errorf("%s: a read added %d records, want %d", mode, got, want)
+		}
+	}
+}
+
 // A node that does not sync could forget what it has told the others.
 func TestNodeKeepsSyncing(t *testing.T) {
 	t.Parallel()
-	port, bus := lastingPort(t), lastingPort(t)
-	s := launchAt(t, port, t.TempDir(), nil, nil, []string{"--port", port, "--cluster-port", bus, "--cluster-nodes", "127.0.0.1:" + port + "@" + bus})
-	s.ready()
+	s := onlyNode(t)
 	if got := askOn(dial(t, s), "CONFIG", "SET", "appendfsync", "no"); !strings.Contains(got, "needs appendfsync always") {
 		t.Errorf("CONFIG SET appendfsync no: %s", got)
 	}
+}
+
+// onlyNode starts a cluster of one node.
+func onlyNode(t *testing.T) *server {
+	port, bus := lastingPort(t), lastingPort(t)
+	s := launchAt(t, port, t.TempDir(), nil, nil, []string{"--port", port, "--cluster-port", bus, "--cluster-nodes", "127.0.0.1:" + port + "@" + bus})
+	s.ready()
+	return s
 }

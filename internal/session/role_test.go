@@ -7,6 +7,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/clustertest"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/vfs"
 )
 
@@ -76,4 +77,37 @@ func TestNoWaitForRecordsWhileLoading(t *testing.T) {
 	l.ex.begin(true)
 	host{ex: l.ex}.Last()
 	require.Zero(t, l.ex.Observed())
+}
+
+// The gate does not stop the records of a leader. So in a cluster, a script must never unlock its shards to
+// get more of them (I1).
+func TestScriptInAClusterBeginsWithAllShards(t *testing.T) {
+	const text = "return redis.call('DBSIZE')"
+	for _, alone := range []bool{true, false} {
+		l := newLoopLab(t)
+		if !alone {
+			l.Cluster = clustertest.New(false)
+			l.ex.Begin()
+		}
+		l.send(wire("EVAL_RO", text, "0"))
+		require.Equal(t, ":0\r\n", string(l.s.out))
+		require.Equal(t, alone, l.scripts.byText[text].strays)
+	}
+}
+
+// fullDisk has room only for deletes.
+type fullDisk struct{ disk }
+
+func (fullDisk) MayGrow(int64) error   { return &journal.SpaceError{Err: vfs.NoSpace("data", 1, 0)} }
+func (fullDisk) MayAppend(int64) error { return nil }
+
+// Each quorum read writes a record. On a full disk, reads must not use up the room for deletes.
+func TestQuorumReadsLeaveRoomForDeletes(t *testing.T) {
+	l := newLoopLab(t)
+	l.Cluster = clustertest.New(false)
+	l.Retune(Tunables{QuorumReads: true})
+	l.ex.Begin()
+	l.ex.log = fullDisk{l.ex.log}
+	l.send(wire("GET", "k") + wire("DEL", "k"))
+	require.Regexp(t, "^-MISCONF .*\r\n:0\r\n$", string(l.s.out))
 }

@@ -91,10 +91,11 @@ func (s *Session) usesData(r *request) (reads, writes bool) {
 // askQuorum makes the reply to r wait for a new record. Its commit proves without a clock that this node
 // still led after r had arrived. Writes need that too, because they may change nothing.
 func (ex *Executor) askQuorum(s *Session, r *request) error {
-	if reads, writes := s.usesData(r); !reads && !writes || !ex.role.Serving || ex.tx == nil {
+	reads, writes := s.usesData(r)
+	if !reads && !writes || !ex.role.Serving || ex.tx == nil {
 		return nil
 	}
-	if err := ex.room(argBytes, false); err != nil {
+	if err := ex.room(argBytes, !writes); err != nil { // reads must not use the reserve for deletes
 		return err
 	}
 	ex.tx.Begin(ex.ctx.NowMilli, 0)

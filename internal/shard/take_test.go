@@ -109,11 +109,14 @@ func TestFollowedTakeIsReported(t *testing.T) {
 
 // Whichever allocation the system refuses, a collection is moved or copied as a whole, or not at all.
 func TestTakeWithoutMemory(t *testing.T) {
-	for _, elementBytes := range []int{100, 5000} { // 5000 is stored outside of the trees
+	for _, c := range []struct {
+		elementBytes int // over 1024, elements are stored outside of the trees
+		limits       limits
+	}{{100, tinyLimits}, {5000, tinyLimits}, {15_000, usualLimits}} { // the last one has no arena to clone
 		for allowed, done := 0, false; !done; allowed++ {
 			s, l := newTestStore(t, 4, 2)
 			for i := range s.shards {
-				s.shards[i].limits = tinyLimits
+				s.shards[i].limits = c.limits
 			}
 			mapper, left := s.pool.Map, 1000
 			s.pool.Map = func(size int64) unsafe.Pointer {
@@ -127,7 +130,7 @@ func TestTakeWithoutMemory(t *testing.T) {
 			withAll(tx, start, 0, func() {
 				e := tx.Elements()
 				for i := range 200 {
-					e.Scored(float64(i), fmt.Appendf(nil, "%0*d", elementBytes, i))
+					e.Scored(float64(i), fmt.Appendf(nil, "%0*d", c.elementBytes, i))
 				}
 				_, err := tx.Add(&from, SortedSet, e)
 				require.NoError(t, err)
@@ -186,6 +189,32 @@ func TestCopiesAreIndependent(t *testing.T) {
 			withAll(c.tx, start, 0, func() { c.compare(name) })
 		}
 	}
+}
+
+// While a snapshot reads a list, pops must not change its leaves. A copy inherits the blocks that only the
+// snapshot needs, and must free them.
+func TestPopAndCopyDuringAView(t *testing.T) {
+	s, _ := newTestStore(t, 1, 1)
+	s.shards[0].limits = tinyLimits
+	tx, k, to := s.NewTx(), MakeKey([]byte("list")), MakeKey([]byte("copy"))
+	var want, got op.Elements
+	for i := range 1000 {
+		want.Member(fmt.Append(nil, i))
+	}
+	withAll(tx, start, 0, func() {
+		_, err := tx.Push(&k, false, &want)
+		require.NoError(t, err)
+		var list Collection
+		require.NoError(t, tx.PeekCollection(&k, List, &list))
+		v := list.View(1, new(sync.Mutex))
+		defer v.End()
+		_, err = tx.Pop(&k, true, func([]byte) {})
+		require.NoError(t, err)
+		require.NoError(t, tx.Copy(&k, 0, &to, func(int) error { return nil }))
+		v.AppendTo(&got)
+	})
+	require.Equal(t, want, got)
+	require.NoError(t, s.Check())
 }
 
 // copier copies and changes lists at random.
