@@ -55,7 +55,7 @@ func (n *Node) explainSilence(g *replica.Group) {
 	if self := n.self.Load(); self == nil || n.removed || g.Leader() != 0 || silentNano < 10*int64(n.o.TimeoutMilli)*1e6 {
 		return
 	}
-	if why := n.askToJoin(n.self.Load(), n.askAll(peers.Hello{})); why != "" {
+	if why := n.askToJoin(n.self.Load(), n.askAll(peers.Hello{})); why != "" && why != replica.ErrNotLeader.Error() {
 		n.o.Warnf("The leader does not talk to this node: %s", why)
 		n.removed = true
 	}

@@ -59,7 +59,7 @@ func (n *Node) View() command.ClusterView {
 		}
 		for _, p := range known {
 			if p.ID == m.ID {
-				node.Up, node.Synced = p.Active, p.Synced
+				node.Up, node.Informed, node.Synced = p.Active, p.Informed, p.Synced
 			}
 		}
 		v.Nodes = append(v.Nodes, node)

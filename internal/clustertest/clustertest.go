@@ -34,7 +34,7 @@ func New(slots bool) *Cluster {
 	f := &Cluster{changed: func() {}, view: command.ClusterView{ID: 0xd4d4d4d4d4d4d4d4, MasterName: "mymaster", TimeoutMilli: 1000, Self: NodeA}}
 	for i, id := range []uint64{NodeA, NodeB, NodeC} {
 		f.view.Nodes = append(f.view.Nodes, command.ClusterNode{
-			ID: id, Host: "127.0.0.1", Port: 7001 + i, BusPort: 17001 + i, Voter: true, Up: true,
+			ID: id, Host: "127.0.0.1", Port: 7001 + i, BusPort: 17001 + i, Voter: true, Up: true, Informed: true,
 		})
 	}
 	f.view.Slots = slots

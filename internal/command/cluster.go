@@ -61,14 +61,15 @@ type ClusterView struct {
 
 // ClusterNode is one member.
 type ClusterNode struct {
-	ID      uint64
-	Host    string // what clients connect to
-	Port    int
-	TLSPort int // 0: clients with TLS use Port too
-	BusPort int
-	Voter   bool        // its copy counts for the majority
-	Up      bool        // it answered within cluster-node-timeout
-	Synced  journal.LSN // it has the records up to this one on disk, at least; 0 if this node does not lead
+	ID       uint64
+	Host     string // what clients connect to
+	Port     int
+	TLSPort  int // 0: clients with TLS use Port too
+	BusPort  int
+	Voter    bool        // its copy counts for the majority
+	Up       bool        // it answered within cluster-node-timeout
+	Informed bool        // it knows who the members are now; false if this node does not lead
+	Synced   journal.LSN // it has the records up to this one on disk, at least; 0 if this node does not lead
 }
 
 // For returns the view of a client: one that uses TLS gets the TLS ports in Port.

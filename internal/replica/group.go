@@ -91,13 +91,14 @@ type Group struct {
 	proposed  []proposal // by this node in that term, not committed yet
 	answers   []*pb.Message
 	members   members
-	restored  uint64    // the last entry of the newest snapshot of another node. node has its members already
-	active    []uint64  // see noteActive
-	followed  uint64    // the term whose leader's clock this node follows
-	ticks     int       // since the start, up to electionTicks
-	offered   *Meta     // the snapshot for nodes that lack entries
-	askedNano int64     // when the others were asked last whether this node leads
-	handsOver chan bool // until another node leads, or nothing came of it
+	restored  uint64            // the last entry of the newest snapshot of another node. node has its members already
+	known     map[uint64]uint64 // by node, see informed.go
+	active    []uint64          // see noteActive
+	followed  uint64            // the term whose leader's clock this node follows
+	ticks     int               // since the start, up to electionTicks
+	offered   *Meta             // the snapshot for nodes that lack entries
+	askedNano int64             // when the others were asked last whether this node leads
+	handsOver chan bool         // until another node leads, or nothing came of it
 
 	writing sync.Mutex // held by the goroutine that writes to the node's own log
 	writes  queue[*pb.Message]
@@ -180,6 +181,7 @@ func (g *Group) Start(log *wal.Log) error {
 	term := max(s.state.GetTerm(), s.base.Term)
 	s.state.Commit, s.state.Term = &commit, &term
 	g.saved, g.written = promise{term, s.state.GetVote(), commit}, commit
+	g.known = map[uint64]uint64{g.o.ID: commit}
 	g.inTerm.Store(term)
 	node, err := raft.NewRawNode(&raft.Config{
 		ID: g.o.ID, Storage: s, Applied: applied, Logger: logger{g.o.Logf},
@@ -268,6 +270,7 @@ func (g *Group) Receive(messages []*pb.Message) {
 			}
 			g.followClock(m)
 			g.pursue(m)
+			g.takeKnown(m)
 			_ = g.node.Step(m) // an error means that the message is of no use any more
 		}
 	})
@@ -395,7 +398,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 			// The next entry or heartbeat says it too. This saves a sixth of the processor time of a
 			// lone commit.
 		default:
-			out = append(out, g.withTime(g.withCommit(m)))
+			out = append(out, g.withTime(g.withCommit(g.withKnown(m))))
 		}
 	}
 	return out
@@ -521,6 +524,7 @@ func (q *queue[T]) filled() bool {
 func (g *Group) answer(messages []*pb.Message) (out []*pb.Message) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.noteKnown(g.o.ID, g.written)
 	for _, m := range messages {
 		for _, r := range m.GetResponses() {
 			if r.GetTo() == g.o.ID {

@@ -131,6 +131,9 @@ func (m *members) at(index uint64) Roster {
 
 func (m *members) now() Roster { return m.since[len(m.since)-1].Roster }
 
+// index returns an entry since which the members have not changed.
+func (m *members) index() uint64 { return m.since[len(m.since)-1].index }
+
 // forget drops the rosters that no snapshot from index on needs.
 func (m *members) forget(index uint64) {
 	for len(m.since) > 1 && m.since[1].index <= index {
@@ -140,7 +143,7 @@ func (m *members) forget(index uint64) {
 
 // changeMembers applies a committed change. Other entries do nothing. g.mu is held.
 func (g *Group) changeMembers(e *pb.Entry) {
-	if e.GetType() != pb.EntryConfChangeV2 || e.GetIndex() <= max(g.restored, g.members.since[len(g.members.since)-1].index) {
+	if e.GetType() != pb.EntryConfChangeV2 || e.GetIndex() <= max(g.restored, g.members.index()) {
 		return
 	}
 	var cc pb.ConfChangeV2
@@ -175,11 +178,12 @@ func (r *Roster) remove(id uint64) {
 
 // Peer is what the leader knows about a member.
 type Peer struct {
-	ID     uint64
-	Voter  bool
-	Active bool        // it answered lately
-	Index  uint64      // the last entry that it has on disk
-	Synced journal.LSN // it has the records of the store up to this one at least
+	ID       uint64
+	Voter    bool
+	Active   bool        // it answered lately
+	Informed bool        // it knows who the members are now
+	Index    uint64      // the last entry that it has on disk
+	Synced   journal.LSN // it has the records of the store up to this one at least
 }
 
 // Peers returns what this node knows about the members. It knows something only while it leads.
@@ -193,7 +197,7 @@ func (g *Group) Peers() []Peer {
 	g.node.WithProgress(func(id uint64, t raft.ProgressType, p tracker.Progress) {
 		out = append(out, Peer{
 			ID: id, Voter: t == raft.ProgressTypePeer, Active: p.RecentActive || id == g.o.ID || slices.Contains(g.active, id),
-			Index: p.Match, Synced: g.storage.upToEntry(p.Match),
+			Informed: g.known[id] >= g.members.index(), Index: p.Match, Synced: g.storage.upToEntry(p.Match),
 		})
 	})
 	return out

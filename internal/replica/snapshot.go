@@ -197,6 +197,7 @@ func (g *Group) install(m *pb.Message) error {
 	g.storage.begin(meta.Point, meta.Conf)
 	g.mu.Lock()
 	g.members.begin(meta)
+	g.noteKnown(g.o.ID, meta.Index)
 	g.offered = &meta
 	g.mu.Unlock()
 	g.applier.put(task{reload: true})

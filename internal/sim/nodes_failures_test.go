@@ -95,6 +95,30 @@ func TestMembersChangeAtEveryCrashPoint(t *testing.T) {
 	}
 }
 
+// The founder is lost in the moment in which it reports that all nodes vote, and the others lose their power.
+// They must know already that the two of them are a majority.
+func TestFounderIsLostAsSoonAsAllVote(t *testing.T) {
+	c := newCluster(t, 1, nodesAtFirst, false)
+	founder := c.nodes[0]
+	for steps := 0; !founder.allVote(); steps++ {
+		require.Less(t, steps, 10_000, "not all nodes vote")
+		if len(c.letters) > 0 {
+			c.deliver(0)
+			continue
+		}
+		c.pass(tickNano / 1e6)
+		for _, n := range c.nodes {
+			n.tick()
+		}
+	}
+	founder.stop()
+	c.letters = nil
+	c.nodes[1].powerCut()
+	c.nodes[2].powerCut()
+	c.rounds(60, c.nodes...)
+	require.NotNil(t, c.leader())
+}
+
 // All nodes restart. After each message, each of them gets a read. The first answer has all data.
 func TestReadsFromTheFirstMomentOfATerm(t *testing.T) {
 	c, leader, _, _ := calmCluster(t)

@@ -358,21 +358,16 @@ func (c *cluster) settle(p *promises) {
 }
 
 func (c *cluster) settled() bool {
-	leaders, voters := 0, 0
+	leaders := 0
 	for _, n := range c.nodes {
 		if n.eng.Group().Leads() {
 			leaders++
-			for _, p := range n.eng.Group().Peers() {
-				if p.Voter {
-					voters++
-				}
-			}
 		}
 		if n.eng.Last() != c.nodes[0].eng.Last() || n.eng.Durable() != n.eng.Last() {
 			return false
 		}
 	}
-	return leaders == 1 && voters == len(c.nodes) && c.whole()
+	return leaders == 1 && c.leader().allVote() && c.whole()
 }
 
 // contents returns all data of a node.

@@ -412,14 +412,10 @@ func (n *node) compareRecords() {
 	}
 }
 
-// allCount tells whether all nodes count the vote of node id. Until then another one must not get lost.
-func (c *cluster) allCount(id uint64) bool {
-	for _, n := range c.nodes {
-		if n.eng == nil || !slices.Contains(n.eng.Group().Members().Conf.GetVoters(), id) {
-			return false
-		}
-	}
-	return true
+// allVote tells whether the leader n reports that any node may get lost, as min_slaves_good_slaves does.
+func (n *node) allVote() bool {
+	good := slices.DeleteFunc(n.eng.Group().Peers(), func(p replica.Peer) bool { return !p.Voter || !p.Informed })
+	return len(good) == len(n.c.nodes)
 }
 
 // manage takes in the nodes that are no members yet and removes those that leave, one after the other.
@@ -448,7 +444,7 @@ func (n *node) manage() {
 		case !known:
 			_ = g.Join(replica.Member{ID: other.id}, other.replaced) // as above
 			return
-		case voter && n.c.allCount(other.id):
+		case voter && n.allVote():
 			other.replaced, other.joins = 0, false
 		}
 	}

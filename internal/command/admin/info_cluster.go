@@ -36,7 +36,7 @@ func infoMaster(w *infoWriter, s *command.Stats) {
 	others := s.Cluster.Others()
 	voters := 0
 	for _, n := range others {
-		if n.Voter {
+		if n.Voter && n.Informed {
 			voters++
 		}
 	}
