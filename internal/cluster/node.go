@@ -10,6 +10,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -249,7 +250,7 @@ func (n *Node) changed() {
 		if leader == 0 {
 			n.o.Logf("No node leads")
 		} else {
-			n.o.Logf("Node %016x leads", leader)
+			n.o.Logf("Node %016x leads, at %s", leader, cmp.Or(addresses[leader], "an address that is not known yet"))
 		}
 	}
 	n.srv.ClusterChanged()

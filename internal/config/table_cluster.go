@@ -17,7 +17,7 @@ func clusterGroup() *group {
 			yesNo("cluster-enabled", "no", "What clients see if there are `cluster-nodes`. `yes`: a Redis Cluster, whose keys have slots. `no`: a leader with replicas, found through Sentinel's commands, with all databases.").immutable(),
 			number("cluster-voters", "3", 1, 9, "How many nodes decide. A write is acknowledged when a majority of them has it on disk. Further nodes only keep copies.").immutable(),
 			number("cluster-node-timeout", "1000", 100, 600_000, "Milliseconds after which a silent node counts as down, and another leader is chosen.").immutable(),
-			choice("cluster-reads", "lease", "How the leader knows that it still leads when it answers a read. `lease`: by its clock. `quorum`: a majority confirms each read, which then takes as long as a write. Use `quorum` if a hypervisor may stop a machine together with its clock.", "lease", "quorum"),
+			choice("cluster-reads", "lease", "How the leader knows that it still leads when it answers a read. `lease`: by its clock. `quorum`: a majority confirms each read, which then takes as long as a write. Use `quorum` if a hypervisor may stop a machine together with its clock. Other nodes may still answer with older data.", "lease", "quorum"),
 			str("cluster-secret", "", "Password that the nodes ask of each other. Without it and without `tls-cluster`, nodes can only be on one machine.").immutable().concealed(),
 			yesNo("tls-cluster", "no", "Encrypt the connections between nodes, with the certificates of the group TLS. Each node then needs a certificate.").immutable(),
 			number("cluster-port", "0", 0, 65535, "Port to listen on for other nodes. 0: `port` plus 10000, or with `port 0`, `tls-port` plus 10000.").immutable(),

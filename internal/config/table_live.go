@@ -59,7 +59,7 @@ func generalGroup() *group {
 			number("hz", "10", 0, maxInt32, "How many times a second background work runs. Values outside 1 to 500 are changed to the nearest of the two."),
 			shutdownWords("shutdown-on-sigterm", "What SIGTERM does. `default`: take a last snapshot if there are `save` rules. `save`: always take one. `nosave`: never take one. `force`: stop even if the snapshot fails. `now`: no effect."),
 			shutdownWords("shutdown-on-sigint", "The same for SIGINT."),
-			number("shutdown-timeout", "10", 0, maxInt32, "No effect, because there are no replicas. At a stop, clients have one second to read their last replies."),
+			number("shutdown-timeout", "10", 0, maxInt32, "No effect. At a stop, clients have one second to read their last replies."),
 		},
 	}
 }
