@@ -205,11 +205,12 @@ func (t *Tree) insert(h int, c child) {
 		return
 	}
 	r, y := t.newNode(maxChildren)
-	y.take(x, n/2)
-	if i < n/2 {
+	keep := t.keptBySplit(h)
+	y.take(x, keep)
+	if i < keep {
 		x.insert(i+1, c)
 	} else {
-		y.insert(i+1-n/2, c)
+		y.insert(i+1-keep, c)
 	}
 	moved := uint32(0)
 	for _, c := range y.children() {
@@ -224,6 +225,22 @@ func (t *Tree) insert(h int, c child) {
 		}
 	}
 	t.insert(h+1, c)
+}
+
+// keptBySplit returns how many children stay in the full node at height h on the path. Lists and streams
+// grow at their ends, so a half that is left behind there would never fill up.
+func (t *Tree) keptBySplit(h int) int {
+	first, last := true, true
+	for _, s := range t.path[h : t.height+1] {
+		first, last = first && s.i == 0, last && s.i == int(s.node.used)-1
+	}
+	switch {
+	case first:
+		return 1
+	case last:
+		return maxChildren - 1
+	}
+	return maxChildren / 2
 }
 
 // take moves the children of y from number from on to the empty node x.

@@ -51,8 +51,8 @@ func (r *Root) Open(b []byte) {
 	r.Bytes = int64(binary.LittleEndian.Uint64(b[16:]))
 }
 
-// maxHeight is the greatest number of nodes above a leaf. A node splits into halves of 32
-// children, and nodes never merge. So each level takes 32 times as many inserts as the one
+// maxHeight is the greatest number of nodes above a leaf. Except at the ends of the tree, a node
+// splits into halves of 32 children. So each level takes about 32 times as many inserts as the one
 // below, and eight levels take more than an arena can hold.
 const maxHeight = 8
 

@@ -191,6 +191,21 @@ func TestTreeIsASortedSlice(t *testing.T) {
 	}
 }
 
+func TestGrowthAtAnEndLeavesFullNodes(t *testing.T) {
+	for _, direction := range []int{1, -1} {
+		x := newSorted(t)
+		for i := range 1000 {
+			x.insert(Order{Hi: uint64(1000 + direction*i)})
+		}
+		x.check()
+		require.Equal(t, 2, x.tree.height)
+		nodes := x.tree.node(x.tree.ref).children()
+		for _, c := range nodes[1 : len(nodes)-1] {
+			require.EqualValues(t, maxChildren-1, x.tree.node(c.ref).used)
+		}
+	}
+}
+
 // Several views at once show what was there when each was taken, and all memory comes back.
 func TestViews(t *testing.T) {
 	x, rnd := newSorted(t), rand.New(rand.NewPCG(2, 0))
