@@ -18,9 +18,14 @@ func (c *toolCall) restoreRDB(dir string, skipUnknown bool) error {
 	if err := inspect.EmptyFor(vfs.OS(), dir, firstSnapshot); err != nil {
 		return err
 	}
+	content, unmap, err := vfs.Map(c.path)
+	if err != nil {
+		return err
+	}
+	defer unmap()
 	progress := c.p.progress()
 	now := clock.New(clock.System(), nil).NowMilli()
-	store, err := migrate.Read(vfs.ReadOnly(), c.path, now, func(done, total int64) {
+	store, err := migrate.Read(c.path, content, now, func(done, total int64) {
 		progress("reading "+path.Base(c.path), done, total)
 	})
 	if err != nil {

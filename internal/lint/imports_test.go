@@ -97,6 +97,7 @@ var libraries = map[string][]string{
 	"github.com/prometheus/*/*":         {"internal/metrics"},
 	"github.com/prometheus/*/*/*":       {"internal/metrics"},
 	"golang.org/x/sys/unix":             {"internal/arena", "internal/vfs", "internal/netpoll", "internal/transport", "internal/server", "internal/clock", "cmd/server"},
+	"golang.org/x/sys/cpu":              {"internal/rdb"},
 	"go.etcd.io/raft/v3":                {"internal/replica"},
 	"go.etcd.io/raft/v3/*":              {"internal/peers", "internal/replica", "internal/engine", "internal/cluster"},
 	"google.golang.org/protobuf/*":      {"internal/peers", "internal/replica"},

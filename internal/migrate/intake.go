@@ -3,38 +3,34 @@ package migrate
 import (
 	"fmt"
 
-	"github.com/hapaxkv/hapax/internal/op"
+	"github.com/hapaxkv/hapax/internal/rdb"
 )
 
-// intake takes what rdb.ReadFile finds.
+// intake takes what rdb.File.Scan finds.
 type intake struct {
-	s       *Store
-	leftOut map[string]LeftOut
-	skips   bool // the present key has expired
+	s        *Store
+	leftOut  map[string]LeftOut
+	progress func(done, total int64)
+	toldAt   int64 // the offset that progress got last
 }
 
-// Value implements rdb.Sink.
-func (in *intake) Value(o *op.Op) error {
-	if o.Code == op.Put {
-		in.skips = in.expired(o)
+// Key implements rdb.Sink.
+func (in *intake) Key(name []byte, k rdb.Key) error {
+	s := in.s
+	switch {
+	case k.DeadlineMilli != 0 && k.DeadlineMilli <= s.nowMilli:
+		s.Expired++
+	case k.DB >= mostDatabases:
+		return fmt.Errorf("it has keys in database %d, but Hapax reads only the first %d databases", k.DB, mostDatabases)
+	default:
+		s.Databases = max(s.Databases, k.DB+1)
+		s.add(name, k)
 	}
-	if in.skips {
-		return nil
+	if k.Offset-in.toldAt >= bucketBytes {
+		in.toldAt = k.Offset
+		in.progress(k.Offset, s.sizeBytes)
 	}
-	if o.DB >= mostDatabases {
-		return fmt.Errorf("it has keys in database %d, but Hapax reads only the first %d databases", o.DB, mostDatabases)
-	}
-	in.s.Databases = max(in.s.Databases, o.DB+1)
-	in.s.keys.add(o)
 	return nil
-}
-
-func (in *intake) expired(o *op.Op) bool {
-	if o.DeadlineMilli == 0 || o.DeadlineMilli > in.s.nowMilli {
-		return false
-	}
-	in.s.Expired++
-	return true
 }
 
 // Unknown implements rdb.Sink.

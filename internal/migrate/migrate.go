@@ -1,11 +1,12 @@
 // Package migrate makes a snapshot from an RDB file of Redis or Valkey.
 //
-// It keeps all keys and values in memory until it has written them. Keys that have expired are left
-// out. Types that Hapax does not have are counted in a Report. The caller decides what to do then.
+// A snapshot has its keys in the order of their places. So Read only finds out where each key is in the file,
+// and Write converts the values in that order, on all processors. Keys that have expired are left out. Types
+// that Hapax does not have are counted in a Report. The caller decides what to do then.
 package migrate
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -22,7 +23,11 @@ const mostDatabases = 1 << 10
 // Store is the content of an RDB file.
 type Store struct {
 	Report
-	keys      sorter
+	name      string
+	file      *rdb.File
+	sizeBytes int64
+	secrets   [4]uint64
+	buckets   []bucket          // each has an equal range of places
 	libraries map[string]*op.Op // by name
 	nowMilli  int64
 }
@@ -54,36 +59,47 @@ func (l LeftOut) String() string {
 	return text
 }
 
-// Read reads an RDB file. nowMilli is the time that decides which keys have expired. progress gets
-// numbers of bytes.
-func Read(fsys vfs.FS, file string, nowMilli int64, progress func(done, total int64)) (s *Store, err error) {
-	f, err := fsys.OpenRead(file)
+// Read finds the keys in the content of an RDB file, which must not change until Write has returned. name is for
+// errors. nowMilli is the time that decides which keys have expired. progress gets numbers of bytes.
+func Read(name string, content []byte, nowMilli int64, progress func(done, total int64)) (*Store, error) {
+	s := &Store{name: name, sizeBytes: int64(len(content)), secrets: keyhash.Secrets(), nowMilli: nowMilli}
+	s.buckets, s.libraries = make([]bucket, min(len(content)/bucketBytes+1, mostBuckets)), map[string]*op.Op{}
+	in := &intake{s: s, leftOut: map[string]LeftOut{}, progress: progress}
+	err := s.reading(func() (err error) {
+		if s.file, err = rdb.OpenFile(content); err == nil {
+			err = s.file.Scan(in)
+		}
+		if err == nil && len(in.leftOut) > 0 {
+			err = s.file.Check() // damage can look like an unknown type
+		}
+		return err
+	})
 	if err != nil {
 		return nil, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	size, err := f.Size()
-	if err != nil {
-		return nil, err
-	}
-	s = &Store{keys: sorter{secrets: keyhash.Secrets(), adds: map[name][][]byte{}}, nowMilli: nowMilli}
-	s.libraries = map[string]*op.Op{}
-	in := &intake{s: s, leftOut: map[string]LeftOut{}}
-	if err := rdb.ReadFile(f, size, in, func(done int64) { progress(done, size) }); err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	s.LeftOut = slices.SortedFunc(maps.Values(in.leftOut), func(a, b LeftOut) int { return int(b.Count - a.Count) })
 	return s, nil
 }
 
-// Write writes the snapshot with this number to f. progress gets numbers of bytes.
-func (s *Store) Write(f vfs.File, id uint64, progress func(done, total int64)) (snapshot.Info, error) {
-	w := snapshot.NewWriter(f, snapshot.Header{
-		ID: id, HashSecrets: s.keys.secrets, Databases: s.Databases, CreatedMilli: s.nowMilli,
-	})
-	p := pieces{w: w, keys: &s.keys, progress: progress}
-	if err := p.writeAll(); err != nil {
-		return snapshot.Info{}, err
+// reading runs a function that reads the content, and adds the name of the file to its error.
+func (s *Store) reading(read func() error) error {
+	if err := vfs.ReadMapped(read); err != nil {
+		return fmt.Errorf("%s: %w", s.name, err)
 	}
-	return s.finish(w)
+	return nil
+}
+
+// Write writes the snapshot with this number to f, which the caller syncs. Most damage of the RDB file is found
+// only now. Then f is no valid snapshot. progress gets numbers of bytes.
+func (s *Store) Write(f vfs.File, id uint64, progress func(done, total int64)) (info snapshot.Info, err error) {
+	checked := make(chan error)
+	go func() { checked <- s.reading(s.file.Check) }()
+	out := syncBehind(f)
+	w := snapshot.NewWriter(out, snapshot.Header{
+		ID: id, HashSecrets: s.secrets, Databases: s.Databases, CreatedMilli: s.nowMilli,
+	})
+	if err = cmp.Or(s.writePieces(w, progress), <-checked); err == nil {
+		info, err = s.finish(w)
+	}
+	return info, cmp.Or(err, out.wait())
 }

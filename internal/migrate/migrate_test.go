@@ -3,8 +3,13 @@ package migrate_test
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,12 +25,8 @@ const nowMilli = 1000
 
 // read reads an RDB file with this content between its first bytes and its end.
 func read(t *testing.T, content string) (*migrate.Store, error) {
-	fsys := vfs.NewMem()
-	f, err := fsys.Create("dump.rdb")
-	require.NoError(t, err)
-	_, err = f.WriteAt([]byte("REDIS0011"+content+"\xff\x00\x00\x00\x00\x00\x00\x00\x00"), 0)
-	require.NoError(t, err)
-	return migrate.Read(fsys, "dump.rdb", nowMilli, func(done, total int64) { require.LessOrEqual(t, done, total) })
+	file := "REDIS0011" + content + "\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+	return migrate.Read("dump.rdb", []byte(file), nowMilli, func(done, total int64) { require.LessOrEqual(t, done, total) })
 }
 
 // loaded collects what a snapshot contains.
@@ -133,13 +134,82 @@ func TestLeftOut(t *testing.T) {
 	require.EqualValues(t, 1, info.Keys)
 }
 
-func TestKeyTwice(t *testing.T) {
-	s, err := read(t, "\x00\x01a\x01x\xfe\x01\x00\x01a\x01y\xfe\x00\x00\x01a\x01z")
+// Read does not find this damage, so Write must.
+func TestDamageLeavesNoSnapshot(t *testing.T) {
+	const noSum = "\xff\x00\x00\x00\x00\x00\x00\x00\x00"
+	for content, want := range map[string]string{
+		"\x00\x01a\x01x\xfe\x01\x00\x01a\x01y\xfe\x00\x00\x01a\x01z" + noSum: `dump.rdb: the file is damaged: key "a" appears twice`,
+		"\x10\x01h\x03bad" + manyKeys(nil) + noSum:                           "dump.rdb: offset 9: the file is damaged",
+		"\x00\x01a\x01x\xff12345678":                                         "dump.rdb: offset 15: the file does not match its checksum",
+	} {
+		s, err := migrate.Read("dump.rdb", []byte("REDIS0011"+content), nowMilli, func(int64, int64) {})
+		require.NoError(t, err)
+		f, err := vfs.NewMem().Create("snap")
+		require.NoError(t, err)
+		_, err = s.Write(f, 1, func(int64, int64) {})
+		require.ErrorContains(t, err, want)
+		_, err = snapshot.Open(f, "snap")
+		require.Error(t, err)
+	}
+}
+
+// manyKeys returns 4 MB of keys with different values, and notes them in want unless it is nil.
+func manyKeys(want map[string]string) string {
+	var content strings.Builder
+	for i := range 4000 {
+		key := fmt.Sprintf("%04d", i)
+		value := strings.Repeat(key, 250)
+		content.WriteString("\x00\x04" + key + "\x43\xe8" + value)
+		if want != nil {
+			want["0 "+key] = fmt.Sprintf("%q until 0", value)
+		}
+	}
+	return content.String()
+}
+
+// With few processors, the memory of each batch is used several times. No key may get the value of another one.
+func TestMoreBucketsThanBatches(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	want := map[string]string{}
+	s, err := read(t, manyKeys(want))
+	require.NoError(t, err)
+	_, l := write(t, s)
+	require.True(t, maps.Equal(want, l.entries))
+}
+
+// failsOnce is a file whose first sync fails. Linux reports a lost write only once.
+type failsOnce struct {
+	vfs.File
+	err error
+}
+
+func (f *failsOnce) Sync() (err error) {
+	err, f.err = f.err, nil
+	return err
+}
+
+func TestFailedSyncIsReported(t *testing.T) {
+	s, err := read(t, manyKeys(nil))
 	require.NoError(t, err)
 	f, err := vfs.NewMem().Create("snap")
 	require.NoError(t, err)
+	_, err = s.Write(&failsOnce{f, syscall.EIO}, 1, func(int64, int64) {})
+	require.ErrorIs(t, err, syscall.EIO)
+}
+
+func TestFileIsCutWhileItIsRead(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "dump.rdb")
+	require.NoError(t, os.WriteFile(name, []byte("REDIS0011"+manyKeys(nil)+"\xff12345678"), 0o600))
+	content, unmap, err := vfs.Map(name)
+	require.NoError(t, err)
+	defer unmap()
+	s, err := migrate.Read(name, content, nowMilli, func(int64, int64) {})
+	require.NoError(t, err)
+	require.NoError(t, os.Truncate(name, 0))
+	f, err := vfs.NewMem().Create("snap")
+	require.NoError(t, err)
 	_, err = s.Write(f, 1, func(int64, int64) {})
-	require.ErrorContains(t, err, `key "a" appears twice`)
+	require.ErrorIs(t, err, vfs.ErrMapped)
 }
 
 // Many keys of all sizes with one hash tag, and large values under the same key in several databases.

@@ -7,61 +7,60 @@ import (
 
 const pieceBytes = 64 << 10
 
+// writePieces writes all keys.
+func (s *Store) writePieces(w *snapshot.Writer, progress func(done, total int64)) error {
+	p := pieces{w: w}
+	for i, b := range s.batches {
+		if b.err != nil {
+			return b.err
+		}
+		if err := p.write(b); err != nil {
+			return err
+		}
+		progress(s.sizeBytes*int64(i+1)/int64(len(s.buckets)), s.sizeBytes)
+	}
+	if p.ended == snapshot.PlaceEnd {
+		return nil
+	}
+	return p.end(snapshot.PlaceEnd, nil)
+}
+
 // pieces writes sorted keys to a snapshot. All of them are as of record 0.
 type pieces struct {
-	w    *snapshot.Writer
-	keys *sorter
-
-	place     uint64  // of the last key
-	adds      []op.Op // follow the present piece
-	sizeBytes int64   // of the present piece, with its Adds
-	doneBytes int64
-	progress  func(done, total int64)
+	w     *snapshot.Writer
+	ended uint64 // the place before which the last piece ended
 }
 
-func (p *pieces) writeAll() (err error) {
-	var all []placed
-	for i := range p.keys.buckets {
-		if all, err = p.keys.buckets[i].sorted(all); err != nil {
+// write divides a batch into pieces. Keys with the same place are in one piece.
+func (p *pieces) write(b *batch) error {
+	from, sizeBytes := 0, 0
+	for i := range b.records {
+		r := &b.records[i]
+		sizeBytes += len(r.Key) + len(r.Value)
+		if i+1 < len(b.records) && (sizeBytes < pieceBytes || b.places[i+1] == b.places[i]) {
+			continue
+		}
+		if err := p.end(b.places[i]+1, b.records[from:i+1]); err != nil {
 			return err
 		}
-		for _, x := range all {
-			if err := p.write(x); err != nil {
-				return err
-			}
-		}
-	}
-	return p.end(snapshot.PlaceEnd)
-}
-
-func (p *pieces) write(x placed) error {
-	if p.sizeBytes >= pieceBytes && x.place > p.place { // keys with the same place are in one piece
-		if err := p.end(x.place); err != nil {
-			return err
-		}
-	}
-	var o op.Op
-	nextPut(x.put, &o)
-	p.w.Entry(&o)
-	p.place = x.place
-	p.sizeBytes += int64(len(o.Key) + len(o.Value))
-	for _, elements := range p.keys.adds[name{o.DB, string(o.Key)}] {
-		p.adds = append(p.adds, op.Op{Code: op.Add, DB: o.DB, Type: o.Type, Key: o.Key, Value: elements})
-		p.sizeBytes += int64(len(o.Key) + len(elements))
+		from, sizeBytes = i+1, 0
 	}
 	return nil
 }
 
-// end ends the present piece before this place.
-func (p *pieces) end(place uint64) error {
-	err := p.w.EndPiece(snapshot.Piece{End: place})
-	for i := 0; i < len(p.adds) && err == nil; i++ {
-		err = p.w.Elements(&p.adds[i])
+// end writes a piece that ends before this place: first the Puts, then the Adds.
+func (p *pieces) end(place uint64, records []op.Op) error {
+	for i := range records {
+		if records[i].Code == op.Put {
+			p.w.Entry(&records[i])
+		}
 	}
-	p.doneBytes += p.sizeBytes
-	p.adds, p.sizeBytes = p.adds[:0], 0
-	if p.doneBytes > 0 {
-		p.progress(p.doneBytes, p.keys.sizeBytes)
+	p.ended = place
+	err := p.w.EndPiece(snapshot.Piece{End: place})
+	for i := 0; i < len(records) && err == nil; i++ {
+		if records[i].Code == op.Add {
+			err = p.w.Elements(&records[i])
+		}
 	}
 	return err
 }

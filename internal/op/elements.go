@@ -36,13 +36,14 @@ func (e *Elements) Reverse() {
 
 // Member adds a member of a set, a value of a list, or a name to remove.
 func (e *Elements) Member(member []byte) {
-	e.Bytes = appendBytes(e.Bytes, member)
+	e.text(member)
 	e.Count++
 }
 
 // Field adds a field of a hash with its value. A deadline of 0 means that it does not expire.
 func (e *Elements) Field(field, value []byte, deadlineMilli int64) {
-	e.Bytes = appendBytes(appendBytes(e.Bytes, field), value)
+	e.text(field)
+	e.text(value)
 	e.Bytes = binary.AppendUvarint(e.Bytes, uint64(deadlineMilli))
 	e.Count++
 }
@@ -51,6 +52,20 @@ func (e *Elements) Field(field, value []byte, deadlineMilli int64) {
 func (e *Elements) Scored(score float64, member []byte) {
 	e.Bytes = binary.LittleEndian.AppendUint64(e.Bytes, math.Float64bits(score))
 	e.Member(member)
+}
+
+// text is appendBytes. Where both slices have the capacity, it copies a short string as 16 bytes: for strings of
+// mixed sizes, the processor often guesses the branches of copy wrong.
+func (e *Elements) text(b []byte) {
+	const wide = 16
+	at := len(e.Bytes)
+	if len(b) > wide || cap(b) < wide || cap(e.Bytes)-at <= wide {
+		e.Bytes = appendBytes(e.Bytes, b)
+		return
+	}
+	to, padded := (*[1 + wide]byte)(e.Bytes[at:at+1+wide]), [wide]byte(b[:wide])
+	to[0], *(*[wide]byte)(to[1:]) = byte(len(b)), padded
+	e.Bytes = e.Bytes[:at+1+len(b)]
 }
 
 // Element is one decoded element. Its slices borrow from the encoding.

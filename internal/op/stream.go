@@ -79,7 +79,8 @@ func (e *Elements) BeginEntry(id StreamID, fields int) {
 
 // Pair adds a field to the entry that BeginEntry has begun.
 func (e *Elements) Pair(name, value []byte) {
-	e.Bytes = appendBytes(appendBytes(e.Bytes, name), value)
+	e.text(name)
+	e.text(value)
 }
 
 // Stream adds an element of a stream.

@@ -5,22 +5,27 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/op"
 )
 
-// Sink receives the content of a file. An error ends the reading, and ReadFile returns it unchanged.
+// Sink receives the content of a file. An error ends the reading, and Scan returns it unchanged.
 type Sink interface {
-	// Value gets the Put of a key. Of a large collection, it then gets Adds with the other elements.
-	// o and its bytes are valid only during the call.
-	Value(o *op.Op) error
+	// Key gets a key whose value a Decoder can read. name is valid only during the call.
+	Key(name []byte, k Key) error
 	// Library gets the text of a library of functions.
 	Library(code []byte) error
 	// Unknown gets what package op has no records for. key is nil if it is no value of a key.
 	Unknown(db int, key []byte, what string) error
+}
+
+// Key is where a key and its value are in a file, and what the opcodes before them have said.
+type Key struct {
+	Offset        int64
+	DB            int
+	DeadlineMilli int64 // 0 for none
 }
 
 // FileError says where and why a file cannot be read.
@@ -50,230 +55,194 @@ const (
 
 const (
 	headBytes = 9 // REDIS0011 or VALKEY080
-	// windowBytes is how much is read at a time, and partBytes the size from which on a collection
-	// is delivered in parts.
-	windowBytes = 1 << 20
-	partBytes   = 64 << 10
 	// firstWithSum is the first version whose files end with a checksum.
 	firstWithSum = 5
 )
 
-// file is a file that is being read.
-type file struct {
-	values
-	in       io.ReaderAt
-	at, size int64 // what was read, and the size without the checksum at the end
-	sum      uint64
-	ioErr    error
-	begins   int64 // offset of the present key or opcode
-	sink     Sink
-	sinkErr  error
-	progress func(done int64)
-	op       op.Op
-	elements op.Elements
+// File is the content of an RDB file. It is read in three steps, which may run at the same time: Scan finds
+// the keys, Decoders read their values in any order, and Check compares the checksum.
+type File struct {
+	body    []byte // without the checksum
+	version int
+	sum     uint64 // 0 if there is none
 }
 
-// ReadFile reads a whole file of this size and passes its content to sink. Before an error it may
-// have delivered values, and the checksum is known only at the end. progress gets the number of
-// bytes that were read.
-func ReadFile(in io.ReaderAt, size int64, sink Sink, progress func(done int64)) error {
-	f := &file{in: in, size: size, sink: sink, progress: progress}
-	f.left, f.more = math.MaxInt64, f.fill
-	f.e, f.partBytes, f.part = &f.elements, partBytes, f.deliver
-	f.head()
-	for f.err == nil && f.next() {
-	}
-	switch {
-	case f.sinkErr != nil:
-		return f.sinkErr
-	case f.ioErr != nil:
-		return f.ioErr
-	case f.err != nil:
-		return &FileError{f.begins, f.reason()}
-	}
-	return f.checkEnd()
-}
-
-func (f *file) reason() string {
-	if f.err == ErrLongName {
-		return fmt.Sprintf("key %.64q in database %d: %v. Remove it, and write the file again", f.op.Key, f.op.DB, f.err)
-	}
-	if f.err != ErrFormat {
-		return f.err.Error()
-	}
-	if f.at == f.size {
-		return "the file is damaged, or not complete"
-	}
-	return "the file is damaged"
-}
-
-// head reads the first bytes: REDIS and the version in four digits, or VALKEY and three digits. The
-// version says whether there is a checksum at the end, so nothing else is read before.
-func (f *file) head() {
-	size := f.size
-	f.size = min(size, headBytes)
-	b := f.take(headBytes)
-	f.size = size
-	digits, ok := bytes.CutPrefix(b, []byte("REDIS"))
+// OpenFile reads the first bytes: REDIS and the version in four digits, or VALKEY and three digits.
+func OpenFile(content []byte) (*File, error) {
+	head := content[:min(len(content), headBytes)]
+	digits, ok := bytes.CutPrefix(head, []byte("REDIS"))
 	if !ok {
-		digits, ok = bytes.CutPrefix(b, []byte("VALKEY"))
+		digits, ok = bytes.CutPrefix(head, []byte("VALKEY"))
 	}
-	var err error
-	if f.version, err = strconv.Atoi(string(digits)); !ok || err != nil || f.version < 1 {
-		f.fail(errors.New("this is not an RDB file"))
-	} else if f.version > newestVersion {
-		f.fail(fmt.Errorf("version %d of the format is not known", f.version))
-	} else if f.version >= firstWithSum {
-		f.size = max(size-checksumBytes, headBytes)
+	version, err := strconv.Atoi(string(digits))
+	switch at := len(content) - checksumBytes; {
+	case !ok || err != nil || version < 1 || len(head) < headBytes:
+		return nil, &FileError{0, "this is not an RDB file"}
+	case version > newestVersion:
+		return nil, &FileError{0, fmt.Sprintf("version %d of the format is not known", version)}
+	case version < firstWithSum:
+		return &File{content, version, 0}, nil
+	case at < headBytes:
+		return nil, &FileError{headBytes, damaged}
+	default:
+		return &File{content[:at], version, binary.LittleEndian.Uint64(content[at:])}, nil
 	}
 }
 
-// fill reads on. It uses a new buffer each time, because values still refer to the last one.
-func (f *file) fill(n int) {
-	had := len(f.b)
-	if int64(n-had) > f.size-f.at {
-		f.at = f.size
-		f.fail(ErrFormat)
-		return
-	}
-	b := make([]byte, max(int64(n), min(windowBytes, int64(had)+f.size-f.at)))
-	copy(b, f.b)
-	if _, err := f.in.ReadAt(b[had:], f.at); err != nil && !errors.Is(err, io.EOF) {
-		f.ioErr = err
-		f.fail(err)
-		return
-	}
-	f.sum = checksum(f.sum, b[had:])
-	f.at += int64(len(b) - had)
-	f.b = b
-	f.progress(f.at)
-}
+const damaged = "the file is damaged, or not complete"
 
-// checkEnd checks what follows the last opcode: only the checksum, which is 0 if the server was
-// told to write none.
-func (f *file) checkEnd() error {
-	if rest := int64(len(f.b)) + f.size - f.at; rest > 0 {
-		return &FileError{f.size - rest, fmt.Sprintf("%d bytes follow the end of the data. "+
-			"If this is an append-only file, use the file that SAVE writes", rest)}
-	}
-	if f.version < firstWithSum {
-		return nil
-	}
-	var b [checksumBytes]byte
-	if _, err := f.in.ReadAt(b[:], f.size); err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	if sum := binary.LittleEndian.Uint64(b[:]); sum != 0 && sum != f.sum {
-		return &FileError{f.size, "the file does not match its checksum"}
+// Check returns a FileError if the file does not match its checksum.
+func (f *File) Check() error {
+	if f.sum != 0 && f.sum != checksum(0, f.body) {
+		return &FileError{int64(len(f.body)), "the file does not match its checksum"}
 	}
 	return nil
 }
 
+// errorAt returns the FileError for what went wrong with a key or opcode.
+func errorAt(k Key, name []byte, err error) error {
+	switch err {
+	case ErrFormat:
+		return &FileError{k.Offset, damaged}
+	case ErrLongName:
+		return &FileError{k.Offset, fmt.Sprintf("key %.64q in database %d: %v. Remove it, and write the file again", name, k.DB, err)}
+	}
+	return &FileError{k.Offset, err.Error()}
+}
+
+// scanner goes through a file from its beginning.
+type scanner struct {
+	values
+	at      Key    // the present key or opcode
+	name    []byte // of the present key
+	sink    Sink
+	sinkErr error
+}
+
+// Scan passes the keys and libraries of the file to sink. It does not look into most values.
+func (f *File) Scan(sink Sink) error {
+	s := &scanner{values: f.values(new(op.Elements)), sink: sink}
+	s.b, s.skims, s.part = f.body[headBytes:], true, s.e.Reset
+	for more := true; more && s.err == nil; more = s.next() {
+		s.at.Offset = int64(len(f.body) - len(s.b))
+	}
+	switch {
+	case s.sinkErr != nil:
+		return s.sinkErr
+	case s.err != nil:
+		return errorAt(s.at, s.name, s.err)
+	case len(s.b) > 0:
+		return &FileError{s.at.Offset + 1, fmt.Sprintf("%d bytes follow the end of the data. "+
+			"If this is an append-only file, use the file that SAVE writes", len(s.b))}
+	}
+	return nil
+}
+
+func (f *File) values(e *op.Elements) values {
+	return values{reader: reader{left: math.MaxInt64}, version: f.version, e: e}
+}
+
 // next reads an opcode with what belongs to it, or a key. It returns false at the end.
-func (f *file) next() bool {
-	f.begins = f.at - int64(len(f.b))
-	switch code := f.byte(); code {
+func (s *scanner) next() bool {
+	switch code := s.byte(); code {
 	case end:
 		return false
 	case selectDB:
-		f.op.DB = int(min(f.count(), math.MaxInt32))
+		s.at.DB = int(min(s.count(), math.MaxInt32))
 	case expireMilli:
-		f.op.DeadlineMilli = max(f.time(), 1) // 0 would mean no deadline
+		s.at.DeadlineMilli = max(s.time(), 1) // 0 would mean no deadline
 	case expireSecond:
-		if b := f.take(4); b != nil {
-			f.op.DeadlineMilli = max(int64(binary.LittleEndian.Uint32(b))*1000, 1)
+		if b := s.take(4); b != nil {
+			s.at.DeadlineMilli = max(int64(binary.LittleEndian.Uint32(b))*1000, 1)
 		}
 	case idle:
-		f.count()
+		s.count()
 	case frequency:
-		f.byte()
+		s.byte()
 	case resize:
-		f.count() // of keys
-		f.count() // of keys with a deadline
+		s.count() // of keys
+		s.count() // of keys with a deadline
 	case slotInfo:
-		f.count()
-		f.count()
-		f.count()
+		s.count()
+		s.count()
+		s.count()
 	case aux:
-		f.string()
-		f.string()
+		s.string()
+		s.string()
 	case function:
-		if code := f.string(); f.err == nil {
-			f.stopAt(f.sink.Library(code))
+		if code := s.string(); s.err == nil {
+			s.stopAt(s.sink.Library(code))
 		}
 	case moduleAux:
-		name := moduleName(f.count())
-		f.skipModule()
-		f.unknown(nil, "data of the module "+name)
+		name := moduleName(s.count())
+		s.skipModule()
+		s.unknown(nil, "data of the module "+name)
 	case keyMeta:
-		if isValkey(f.version) {
-			f.fail(errors.New("slots were being moved to this node when the file was written, so their keys are not complete. " +
+		if isValkey(s.version) {
+			s.fail(errors.New("slots were being moved to this node when the file was written, so their keys are not complete. " +
 				"Write the file again when the migration has ended"))
 		}
-		f.keyMeta()
+		s.keyMeta()
 	default:
-		f.key(encoding(code))
+		s.key(encoding(code))
 	}
 	return true
 }
 
-func (f *file) keyMeta() {
+func (s *scanner) keyMeta() {
 	const specBytes = 4
-	for n := f.count(); n > 0 && f.err == nil; n-- {
-		f.take(specBytes)
-		f.skipModule()
+	for n := s.count(); n > 0 && s.err == nil; n-- {
+		s.take(specBytes)
+		s.skipModule()
 	}
 }
 
 // key reads a key and its value.
-func (f *file) key(as encoding) {
-	defer f.release(len(f.own))
-	o := &f.op
-	o.Code, o.Key = op.Put, f.string()
+func (s *scanner) key(as encoding) {
+	defer s.release(len(s.own))
+	s.name = s.string()
 	switch as {
 	case array:
-		f.skipArray()
-		f.unknown(o.Key, "array")
+		s.skipArray()
+		s.unknown(s.name, "array")
 	case module:
-		name := moduleName(f.count())
-		f.skipModule()
-		f.unknown(o.Key, "value of the module "+name)
+		name := moduleName(s.count())
+		s.skipModule()
+		s.unknown(s.name, "value of the module "+name)
 	default:
-		o.Type = typeOf(as)
-		if text := f.value(as); o.Type == aString {
-			o.Value = text
-			f.emit()
-		} else if f.elements.Count > 0 {
-			f.deliver()
+		if s.skip(as); s.err == nil {
+			s.stopAt(s.sink.Key(s.name, s.at))
 		}
 	}
-	f.elements.Reset()
-	o.DeadlineMilli = 0
+	s.at.DeadlineMilli = 0
 }
 
-// deliver passes the elements that were read to the sink.
-func (f *file) deliver() {
-	f.op.Value = f.elements.Bytes
-	f.emit()
-	f.elements.Reset()
-	f.op.Code = op.Add
-}
-
-func (f *file) emit() {
-	if f.err == nil {
-		f.stopAt(f.sink.Value(&f.op))
+// skip goes to the end of a value. Of encodings that are not listed, it reads the value and drops it.
+func (s *scanner) skip(as encoding) {
+	switch as {
+	case plainString, intsetSet, ziplistList, ziplistSorted, ziplistHash, listpackSet, listpackSorted, listpackHash:
+		s.skipString()
+	case plainList, plainSet, quicklist:
+		s.each(s.skipString)
+	case quicklist2:
+		s.each(func() { s.count(); s.skipString() })
+	case plainHash:
+		s.each(func() { s.skipString(); s.skipString() })
+	default:
+		s.value(as)
+		s.e.Reset()
 	}
 }
 
-func (f *file) unknown(key []byte, what string) {
-	if f.err == nil {
-		f.stopAt(f.sink.Unknown(f.op.DB, key, what))
+func (s *scanner) unknown(key []byte, what string) {
+	if s.err == nil {
+		s.stopAt(s.sink.Unknown(s.at.DB, key, what))
 	}
 }
 
-func (f *file) stopAt(err error) {
+func (s *scanner) stopAt(err error) {
 	if err != nil {
-		f.sinkErr = err
-		f.fail(err)
+		s.sinkErr = err
+		s.fail(err)
 	}
 }

@@ -2,6 +2,7 @@ package rdb_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,18 +16,29 @@ import (
 
 // collector is a Sink that writes down what it gets.
 type collector struct {
-	lines []string
-	fail  error
+	lines  []string
+	fail   error
+	values *rdb.Decoder
 }
 
-func (c *collector) Value(o *op.Op) error {
+func (c *collector) Key(name []byte, k rdb.Key) error {
+	records, err := c.values.Append(nil, k)
+	for i := range records {
+		if !bytes.Equal(name, records[i].Key) {
+			return fmt.Errorf("key %q has a record of %q", name, records[i].Key)
+		}
+		c.note(&records[i])
+	}
+	return cmp.Or(err, c.fail)
+}
+
+func (c *collector) note(o *op.Op) {
 	text := string(o.Value)
 	if o.Type != 0 {
 		text = strings.Join(contents(o.Type, o.Value), " ")
 	}
 	what := map[op.Code]string{op.Put: "put", op.Add: "add"}[o.Code]
 	c.lines = append(c.lines, fmt.Sprintf("%s %d %s %s until %d", what, o.DB, o.Key, text, o.DeadlineMilli))
-	return c.fail
 }
 
 func (c *collector) Library(code []byte) error {
@@ -41,7 +53,16 @@ func (c *collector) Unknown(db int, key []byte, what string) error {
 
 func readFile(content string) (*collector, error) {
 	c := new(collector)
-	return c, rdb.ReadFile(strings.NewReader(content), int64(len(content)), c, func(int64) {})
+	return c, c.read(content)
+}
+
+func (c *collector) read(content string) error {
+	f, err := rdb.OpenFile([]byte(content))
+	if err != nil {
+		return err
+	}
+	c.values = f.NewDecoder()
+	return cmp.Or(f.Scan(c), f.Check())
 }
 
 // moduleID is the name ReJSON-RL with version 3.
@@ -101,7 +122,7 @@ func TestDamagedFiles(t *testing.T) {
 	}
 }
 
-// A large collection comes in parts. Values that are longer than what is read at a time are complete.
+// A large collection comes in parts. Values that are longer than a decoder's chunk are complete.
 func TestLargeValues(t *testing.T) {
 	member := strings.Repeat("m", 1000)
 	long := strings.Repeat("v", 3<<20)
@@ -121,18 +142,10 @@ func TestLargeValues(t *testing.T) {
 
 func TestErrorsOfOthersAreReturned(t *testing.T) {
 	c := &collector{fail: errors.New("no room")}
-	err := rdb.ReadFile(strings.NewReader(wholeFile), int64(len(wholeFile)), c, func(int64) {})
+	err := c.read(wholeFile)
 	require.Equal(t, c.fail, err)
 	require.Len(t, c.lines, 3)
-	err = rdb.ReadFile(brokenDisk{}, 1000, c, func(int64) {})
-	require.Equal(t, errDisk, err)
 }
-
-var errDisk = errors.New("input/output error")
-
-type brokenDisk struct{}
-
-func (brokenDisk) ReadAt([]byte, int64) (int, error) { return 0, errDisk }
 
 // Any file is read or refused.
 func FuzzReadFile(f *testing.F) {
@@ -141,8 +154,7 @@ func FuzzReadFile(f *testing.F) {
 	f.Add([]byte("REDIS0014\x1b\x01s" + newStream[1:] + "\xff"))
 	f.Fuzz(func(t *testing.T, content []byte) {
 		content = append(content, make([]byte, 8)...)
-		c := new(collector)
-		err := rdb.ReadFile(bytes.NewReader(content), int64(len(content)), c, func(int64) {})
+		_, err := readFile(string(content))
 		var damage *rdb.FileError
 		require.True(t, err == nil || errors.As(err, &damage), "%v", err)
 	})

@@ -38,20 +38,15 @@ func (v *values) hash(as encoding) {
 
 // fields reads a packed hash: each field is followed by its value.
 func (v *values) fields(p packed, ok bool) {
-	for v.check(ok); v.err == nil && v.pair(&p); v.added() {
-		v.e.Field(v.items[0].bytes(), v.items[1].bytes(), 0)
+	for v.check(ok); v.more(&p); v.added() {
+		v.e.Field(v.textOf(&p, &v.items[0]), v.textOf(&p, &v.items[1]), 0)
 	}
 }
 
 // expiringFields is fields for a hash in which a deadline follows each value. 0 means none.
 func (v *values) expiringFields(p packed, ok bool) {
-	var deadline item
-	for v.check(ok); v.err == nil && v.pair(&p); v.added() {
-		if more, _ := p.read(&deadline); !more || deadline.text != nil {
-			v.fail(ErrFormat)
-			return
-		}
-		v.field(v.items[0].bytes(), v.items[1].bytes(), deadline.number)
+	for v.check(ok); v.more(&p); v.added() {
+		v.field(v.textOf(&p, &v.items[0]), v.textOf(&p, &v.items[1]), v.integer(&p))
 	}
 }
 

@@ -11,59 +11,41 @@ const mostGrowth = 264 / 3
 // and one more. Otherwise its high three bits are the length of a copy minus 2, where 7 means that
 // the next byte is added. The low five bits and the next byte are the distance minus 1.
 func decompress(in, out []byte) bool {
-	done := 0
-	for len(in) > 0 {
-		control := int(in[0])
-		in = in[1:]
+	at, done := 0, 0
+	for at+1 < len(in) {
+		control, n := int(in[at]), 0
+		source, from := in, at+1
 		if control < 32 {
-			n := control + 1
-			if n > len(in) || n > len(out)-done {
-				return false
+			n = control + 1
+			at = from + n
+		} else {
+			if n = control>>5 + 2; n == 9 {
+				if at++; at+1 == len(in) {
+					return false
+				}
+				n += int(in[at])
 			}
-			if len(in) >= 2*stride && len(out)-done >= 2*stride {
-				copyStride(out[done:], in)
-				copyStride(out[done+stride:], in[stride:])
-			} else {
-				copy(out[done:], in[:n])
-			}
-			done, in = done+n, in[n:]
-			continue
+			source, from = out, done-(control&31<<8|int(in[at+1]))-1
+			at += 2
 		}
-		n := control>>5 + 2
-		if n == 9 {
-			if len(in) == 0 {
-				return false
-			}
-			n += int(in[0])
-			in = in[1:]
-		}
-		if len(in) == 0 {
+		switch {
+		case from < 0 || at > len(in) || done+n > len(out):
 			return false
+		case control >= 32 && from+n > done: // the copy repeats what it has just written
+			for i := range n {
+				out[done+i] = out[from+i]
+			}
+		case n <= stride && from+stride <= len(source) && done+stride <= len(out):
+			piece := [stride]byte(source[from : from+stride])
+			*(*[stride]byte)(out[done : done+stride]) = piece
+		default:
+			copy(out[done:done+n], source[from:])
 		}
-		from := done - (control&31<<8 | int(in[0])) - 1
-		in = in[1:]
-		if from < 0 || n > len(out)-done {
-			return false
-		}
-		if from+n <= done && n <= stride && len(out)-done >= stride {
-			copyStride(out[done:], out[from:])
-			done += n
-			continue
-		}
-		if from+n <= done {
-			done += copy(out[done:done+n], out[from:])
-			continue
-		}
-		for range n { // the copy repeats what it has just written
-			out[done] = out[from]
-			done, from = done+1, from+1
-		}
+		done += n
 	}
-	return done == len(out)
+	return at == len(in) && done == len(out)
 }
 
+// stride bytes are copied without a call. Most literals and copies are shorter, and the next one overwrites the
+// surplus.
 const stride = 16
-
-// copyStride copies stride bytes without a call. Most literals and copies are shorter, and the next one
-// overwrites the surplus. Calls of copy took a tenth of the time to import lists.
-func copyStride(to, from []byte) { *(*[stride]byte)(to) = [stride]byte(from) }

@@ -26,13 +26,6 @@ func (i *item) bytes() []byte {
 	return strconv.AppendInt(i.digits[:0], i.number, 10)
 }
 
-func (i *item) score() (float64, bool) {
-	if i.text == nil {
-		return float64(i.number), true
-	}
-	return parseScore(i.text)
-}
-
 // parseScore reads a score in decimal text.
 func parseScore(text []byte) (float64, bool) {
 	score, err := strconv.ParseFloat(unsafe.String(unsafe.SliceData(text), len(text)), 64)
@@ -50,26 +43,56 @@ func (i *item) setNumber(n int64) { i.text, i.number = nil, n }
 
 // packed is a ziplist or listpack.
 type packed struct {
-	rest []byte // the elements that were not read, and the end mark
-	next func(b []byte, i *item) (size int)
+	b       []byte
+	at      int // of the next element, or of the end mark
+	ziplist bool
 }
 
 const endMark = 0xff
 
-// read reads the next element. more is false at the end, ok if the bytes are malformed.
-func (p *packed) read(i *item) (more, ok bool) {
-	if len(p.rest) == 0 {
-		return false, false
+// read reads the next element. It returns false if there is none, or if the bytes are malformed.
+func (p *packed) read(i *item) bool {
+	if n, ok := p.number(); ok {
+		i.setNumber(n)
+		return true
 	}
-	if p.rest[0] == endMark {
-		return false, len(p.rest) == 1
+	rest, size := p.b[p.at:], 0
+	switch {
+	case len(rest) == 0 || rest[0] == endMark:
+	case p.ziplist:
+		size = nextOfZiplist(rest, i)
+	default:
+		size = textOfListpack(rest, i)
 	}
-	size := p.next(p.rest, i)
-	if size <= 0 || size >= len(p.rest) { // at least the end mark must follow
-		return false, false
+	if size <= 0 || size >= len(rest) { // at least the end mark must follow
+		return false
 	}
-	p.rest = p.rest[size:]
-	return true, true
+	p.at += size
+	return true
+}
+
+// number reads the next element if it is a well-formed integer in a listpack.
+func (p *packed) number() (n int64, ok bool) {
+	b, size := p.b[p.at:], 0
+	if len(b) <= 2 || p.ziplist {
+		return 0, false
+	}
+	switch kind := b[0]; {
+	case kind < 0x80:
+		n, size = int64(kind), 2
+	case kind>>5 == 6 && len(b) > 3: // 13 bits
+		n, size = int64(int16(binary.BigEndian.Uint16(b)<<3)>>3), 3
+	case kind == 0xf1 && len(b) > 4:
+		n, size = int64(int16(binary.LittleEndian.Uint16(b[1:]))), 4
+	case kind == 0xf2 && len(b) > 5:
+		n, size = int64(int32(binary.LittleEndian.Uint32(b))>>8), 5
+	case kind == 0xf3 && len(b) > 6:
+		n, size = int64(int32(binary.LittleEndian.Uint32(b[1:]))), 6
+	case kind == 0xf4 && len(b) > 10:
+		n, size = int64(binary.LittleEndian.Uint64(b[1:])), 10
+	}
+	p.at += size
+	return n, size > 0
 }
 
 // openZiplist checks the header: the size in bytes, the offset of the last element, and the number
@@ -79,7 +102,7 @@ func openZiplist(b []byte) (packed, bool) {
 	if len(b) <= headerBytes || binary.LittleEndian.Uint32(b) != uint32(len(b)) {
 		return packed{}, false
 	}
-	return packed{b[headerBytes:], nextOfZiplist}, true
+	return packed{b, headerBytes, true}, true
 }
 
 // openListpack is openZiplist for a listpack, whose header has no offset.
@@ -88,7 +111,7 @@ func openListpack(b []byte) (packed, bool) {
 	if len(b) <= headerBytes || binary.LittleEndian.Uint32(b) != uint32(len(b)) {
 		return packed{}, false
 	}
-	return packed{b[headerBytes:], nextOfListpack}, true
+	return packed{b, headerBytes, false}, true
 }
 
 // nextOfZiplist reads the element at the beginning of b and returns its size, or 0 if it is
@@ -135,24 +158,14 @@ func nextOfZiplist(b []byte, i *item) int {
 	return 0
 }
 
-// nextOfListpack is nextOfZiplist for a listpack. There an element ends with its own size, in 1 to 5
+// textOfListpack is nextOfZiplist for a string in a listpack. There an element ends with its own size, in 1 to 5
 // bytes.
-func nextOfListpack(b []byte, i *item) int {
+func textOfListpack(b []byte, i *item) int {
 	size := 0
 	switch kind := b[0]; {
-	case kind < 0x80:
-		i.setNumber(int64(kind))
-		size = 1
-	case kind < 0xc0:
+	case kind>>6 == 2:
 		size = textAt(b, 1, uint64(kind&0x3f), i)
-	case kind < 0xe0:
-		if len(b) < 2 {
-			return 0
-		}
-		const bits = 13
-		i.setNumber(int64(int16(uint16(kind)<<8|uint16(b[1]))<<(16-bits)) >> (16 - bits))
-		size = 2
-	case kind < 0xf0:
+	case kind>>4 == 0xe:
 		if len(b) < 2 {
 			return 0
 		}
@@ -162,10 +175,6 @@ func nextOfListpack(b []byte, i *item) int {
 			return 0
 		}
 		size = textAt(b, 5, uint64(binary.LittleEndian.Uint32(b[1:])), i)
-	case kind <= 0xf3:
-		size = numberAt(b, 1, int(kind-0xf0)+1, i)
-	case kind == 0xf4:
-		size = numberAt(b, 1, 8, i)
 	}
 	if size == 0 {
 		return 0
@@ -189,7 +198,7 @@ func textAt(b []byte, at int, n uint64, i *item) int {
 		return 0
 	}
 	end := at + int(n)
-	i.setText(b[at:end:end])
+	i.setText(b[at:end])
 	return end
 }
 

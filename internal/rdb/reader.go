@@ -2,7 +2,6 @@ package rdb
 
 import (
 	"encoding/binary"
-	"math"
 	"strconv"
 )
 
@@ -12,10 +11,9 @@ import (
 // It allocates nothing for a length that is only declared (I12). The bytes that it returns stay
 // valid, unless the caller gives them up with release.
 type reader struct {
-	b    []byte      // not read yet
-	more func(n int) // adds to b until it has n bytes, or calls fail. nil if b is all there is
-	left int64       // how many bytes may still be made of shorter encodings
-	own  []byte      // the buffer of allocate
+	b    []byte // not read yet
+	left int64  // how many bytes may still be made of shorter encodings
+	own  []byte // the buffer of allocate
 	err  error
 }
 
@@ -23,20 +21,16 @@ func (r *reader) fail(err error) {
 	if r.err == nil {
 		r.err = err
 	}
-	r.b, r.more = nil, nil
+	r.b = nil
 }
 
-// has tells whether n more bytes can be read. They are then in r.b.
+// has fails unless n more bytes can be read.
 func (r *reader) has(n uint64) bool {
-	if n <= uint64(len(r.b)) {
-		return true
-	}
-	if r.more == nil || n > math.MaxInt {
+	if n > uint64(len(r.b)) {
 		r.fail(ErrFormat)
 		return false
 	}
-	r.more(int(n))
-	return r.err == nil
+	return true
 }
 
 func (r *reader) take(n uint64) []byte {
@@ -129,6 +123,17 @@ func (r *reader) string() []byte {
 		r.fail(ErrFormat)
 	}
 	return nil
+}
+
+// skipString is string without a result. It does not decompress.
+func (r *reader) skipString() {
+	if len(r.b) == 0 || r.b[0] != 0xc0|asCompressed {
+		r.string()
+		return
+	}
+	r.byte()
+	stored, _ := r.count(), r.count()
+	r.take(stored)
 }
 
 func (r *reader) compressed() []byte {

@@ -15,7 +15,7 @@ func (v *values) stream(as encoding) {
 	state := op.StreamElement{Part: op.StreamState}
 	c := &state.Counts
 	c.Added = v.count() // the length
-	v.check(c.Added == v.entries)
+	v.check(c.Added == v.entries || v.skims)
 	state.Last = v.id()
 	if as >= stream2 {
 		v.id() // the first entry
@@ -68,28 +68,6 @@ func idIn(b []byte) op.StreamID {
 	return op.StreamID{Milli: binary.BigEndian.Uint64(b), Seq: binary.BigEndian.Uint64(b[8:])}
 }
 
-// nodeReader reads the listpack of a node. After the first error it returns zeros.
-type nodeReader struct {
-	packed
-	item
-	ok bool
-}
-
-func (r *nodeReader) element() *item {
-	if r.ok {
-		r.ok, _ = r.read(&r.item)
-	}
-	return &r.item
-}
-
-func (r *nodeReader) integer() int64 {
-	if x := r.element(); r.ok && x.text == nil {
-		return x.number
-	}
-	r.ok = false
-	return 0
-}
-
 // Flags of an entry.
 const (
 	entryDeleted    = 1
@@ -102,65 +80,52 @@ const (
 func (v *values) streamNode() {
 	key := v.string()
 	v.check(len(key) == idBytes)
+	if v.skims {
+		v.skipString()
+		return
+	}
 	base := idIn(key)
 	p, ok := openListpack(v.string())
-	r := &nodeReader{packed: p, ok: ok && v.err == nil}
-	count, deleted := r.integer(), r.integer()
-	v.text = v.text[:0]
-	names := v.fieldNames(r)
-	r.integer() // ends the master entry
-	kept := len(v.text)
-	for n := uint64(count) + uint64(deleted); n > 0 && r.ok; n-- {
-		v.text = v.text[:kept]
-		v.streamEntry(r, base, names)
-	}
-	more, ok := r.read(&r.item)
-	v.check(r.ok && ok && !more)
-}
-
-// keep copies an element, because the next one is read into the same item.
-func (v *values) keep(x *item) []byte {
-	at := len(v.text)
-	v.text = append(v.text, x.bytes()...) // earlier elements stay where they are, even if text moves
-	return v.text[at:len(v.text):len(v.text)]
-}
-
-func (v *values) fieldNames(r *nodeReader) (names [][]byte) {
-	for n := r.integer(); n > 0 && r.ok; n-- {
-		names = append(names, v.keep(r.element()))
-	}
-	return names
-}
-
-func (v *values) streamEntry(r *nodeReader, base op.StreamID, names [][]byte) {
-	flags := r.integer()
-	id := op.StreamID{Milli: base.Milli + uint64(r.integer()), Seq: base.Seq + uint64(r.integer())}
-	v.pairs = v.pairs[:0]
-	if flags&entrySameFields != 0 {
-		for _, name := range names {
-			v.pairs = append(v.pairs, name, v.keep(r.element()))
-			r.ok = r.ok && v.spend(len(name))
-		}
-	} else {
-		for n := r.integer(); n > 0 && r.ok; n-- {
-			name := v.keep(r.element())
-			v.pairs = append(v.pairs, name, v.keep(r.element()))
+	v.check(ok)
+	count, deleted := v.integer(&p), v.integer(&p)
+	v.names = v.names[:0]
+	for n := v.integer(&p); n > 0 && v.err == nil; n-- {
+		if number, ok := p.number(); ok {
+			v.names = append(v.names, v.number(number)) // the digits of an item would not last
+		} else {
+			v.names = append(v.names, v.textOf(&p, &v.items[0]))
 		}
 	}
-	r.integer() // how many elements the entry has, for reading backwards
-	if !r.ok || flags&entryDeleted != 0 {
+	v.integer(&p) // ends the master entry
+	for n := uint64(count) + uint64(deleted); n > 0 && v.err == nil; n-- {
+		v.streamEntry(&p, base)
+	}
+	v.check(!v.more(&p))
+}
+
+func (v *values) streamEntry(p *packed, base op.StreamID) {
+	flags := v.integer(p)
+	id := op.StreamID{Milli: base.Milli + uint64(v.integer(p)), Seq: base.Seq + uint64(v.integer(p))}
+	fields, before := len(v.names), len(v.e.Bytes)
+	if flags&entrySameFields == 0 {
+		fields = int(v.integer(p))
+	}
+	v.e.BeginEntry(id, fields)
+	for i := 0; i < fields && v.err == nil; i++ {
+		if flags&entrySameFields == 0 {
+			v.e.Pair(v.textOf(p, &v.items[0]), v.textOf(p, &v.items[1]))
+		} else if v.spend(len(v.names[i])) {
+			v.e.Pair(v.names[i], v.textOf(p, &v.items[1]))
+		}
+	}
+	v.integer(p) // how many elements the entry has, for reading backwards
+	if flags&entryDeleted != 0 {
+		v.e.Bytes, v.e.Count = v.e.Bytes[:before], v.e.Count-1
 		return
 	}
-	if len(v.pairs) == 0 || id.Compare(v.last) <= 0 {
-		r.ok = false
-		return
-	}
+	v.check(fields > 0 && id.Compare(v.last) > 0)
 	v.last = id
 	v.entries++
-	v.e.BeginEntry(id, len(v.pairs)/2)
-	for i := 0; i < len(v.pairs); i += 2 {
-		v.e.Pair(v.pairs[i], v.pairs[i+1])
-	}
 	v.added()
 }
 

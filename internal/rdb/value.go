@@ -13,22 +13,22 @@ type values struct {
 	version int
 	e       *op.Elements
 
-	// partBytes is the size of e at which part is called. part takes the elements, and empties e.
-	partBytes int
-	part      func()
+	part  func() // nil, or takes the elements and empties e when it has partBytes
+	skims bool   // the entries of streams are skipped
 
 	items [2]item
 
 	// Of the present stream.
 	last    op.StreamID // of the entries so far
 	entries uint64      // their number
-	text    []byte      // the elements that pairs refers to
-	pairs   [][]byte    // the present entry
+	names   [][]byte    // the field names of the master entry
 }
+
+const partBytes = 64 << 10
 
 // added is called after each element.
 func (v *values) added() {
-	if len(v.e.Bytes) >= v.partBytes && v.part != nil && v.err == nil {
+	if len(v.e.Bytes) >= partBytes && v.part != nil {
 		v.part()
 	}
 }
@@ -107,39 +107,54 @@ func (v *values) node() {
 	}
 }
 
-// members reads a packed list or set.
-func (v *values) members(p packed, ok bool) {
-	x := &v.items[0]
-	for more := ok; more; {
-		if more, ok = p.read(x); more {
-			v.e.Member(x.bytes())
-			v.added()
-		}
-	}
-	v.check(ok)
+// more tells whether p has another element.
+func (v *values) more(p *packed) bool {
+	return v.err == nil && (p.at != len(p.b)-1 || p.b[p.at] != endMark)
 }
 
-// pair reads two elements of p into items. It returns false at the end, or if p is malformed.
-func (v *values) pair(p *packed) bool {
-	more, ok := p.read(&v.items[0])
-	if !more {
-		v.check(ok)
-		return false
+// textOf reads an element of p as a string. It is valid until x is used again.
+func (v *values) textOf(p *packed, x *item) []byte {
+	if b := p.b[p.at:]; len(b) > 1+63+1 && b[0]>>6 == 2 && !p.ziplist { // a short string, as most are
+		n := int(b[0] & 63)
+		p.at += n + 2
+		return b[1 : n+1]
 	}
-	more, _ = p.read(&v.items[1])
-	v.check(more)
-	return more
+	if !p.read(x) {
+		v.fail(ErrFormat)
+		return nil
+	}
+	return x.bytes()
+}
+
+// integer reads an element of a listpack that must be an integer.
+func (v *values) integer(p *packed) int64 {
+	if b := p.b[p.at:]; len(b) > 2 && b[0] < 0x80 { // a small one, as most are
+		p.at += 2
+		return int64(b[0])
+	}
+	n, ok := p.number()
+	v.check(ok)
+	return n
+}
+
+// members reads a packed list or set.
+func (v *values) members(p packed, ok bool) {
+	for v.check(ok); v.more(&p); v.added() {
+		v.e.Member(v.textOf(&p, &v.items[0]))
+	}
 }
 
 // scores reads a packed sorted set: each member is followed by its score.
 func (v *values) scores(p packed, ok bool) {
-	for v.check(ok); v.err == nil && v.pair(&p); v.added() {
-		score, ok := v.items[1].score()
+	for v.check(ok); v.more(&p); v.added() {
+		member := v.textOf(&p, &v.items[0])
+		whole, ok := p.number()
+		score := float64(whole)
 		if !ok {
-			v.fail(ErrFormat)
-			return
+			score, ok = parseScore(v.textOf(&p, &v.items[1]))
+			v.check(ok)
 		}
-		v.e.Scored(score, v.items[0].bytes())
+		v.e.Scored(score, member)
 	}
 }
 
