@@ -101,13 +101,40 @@ type fullDisk struct{ disk }
 func (fullDisk) MayGrow(int64) error   { return &journal.SpaceError{Err: vfs.NoSpace("data", 1, 0)} }
 func (fullDisk) MayAppend(int64) error { return nil }
 
-// Each quorum read writes a record. On a full disk, reads must not use up the room for deletes.
+// Each quorum read writes a record. On a full disk, reads and refused writes must not use up the room for
+// deletes.
 func TestQuorumReadsLeaveRoomForDeletes(t *testing.T) {
 	l := newLoopLab(t)
 	l.Cluster = clustertest.New(false)
 	l.Retune(Tunables{QuorumReads: true})
 	l.ex.Begin()
 	l.ex.log = fullDisk{l.ex.log}
-	l.send(wire("GET", "k") + wire("DEL", "k"))
-	require.Regexp(t, "^-MISCONF .*\r\n:0\r\n$", string(l.s.out))
+	l.send(wire("GET", "k") + wire("EVAL", "return 1", "0") + wire("IDEM", "k", "BEGIN", "digest", "owner", "1000"))
+	require.Zero(t, l.s.need)
+	l.send(wire("DEL", "k"))
+	require.Regexp(t, "^(-MISCONF .*\r\n){3}:0\r\n$", string(l.s.out))
 }
+
+// Even an empty EXEC says that the watched keys have not changed. Only the leader knows that.
+func TestExecReadsTheWatchedKeys(t *testing.T) {
+	l, f := newLoopLab(t), clustertest.New(false)
+	l.Cluster = f
+	l.Retune(Tunables{QuorumReads: true})
+	l.ex.Begin()
+	l.ex.log = emptyDisk{}
+	l.send(wire("WATCH", "k") + wire("MULTI"))
+	before := l.s.need
+	l.send(wire("EXEC"))
+	require.Greater(t, l.s.need, before, "EXEC has not asked the quorum")
+
+	l.send(wire("WATCH", "k") + wire("MULTI"))
+	f.Lead(clustertest.NodeB)
+	l.ex.readRole()
+	l.send(wire("EXEC"))
+	require.Contains(t, string(l.s.out), "READONLY")
+}
+
+type emptyDisk struct{ fullDisk }
+
+func (emptyDisk) MayGrow(int64) error { return nil }
+func (emptyDisk) SpaceErr() error     { return nil }

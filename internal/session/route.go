@@ -85,7 +85,8 @@ func (ex *Executor) route(s *Session, r *request) error {
 
 func (s *Session) usesData(r *request) (reads, writes bool) {
 	flags := s.flagsOf(r)
-	return flags&command.ReadOnly != 0 || len(r.cmd.Keys) > 0, flags&command.Write != 0
+	watches := s.state.Multi != nil && r.cmd.Name == "exec" && len(s.watching.keys) > 0
+	return flags&command.ReadOnly != 0 || len(r.cmd.Keys) > 0 || watches, flags&command.Write != 0
 }
 
 // askQuorum makes the reply to r wait for a new record. Its commit proves without a clock that this node
@@ -95,7 +96,8 @@ func (ex *Executor) askQuorum(s *Session, r *request) error {
 	if !reads && !writes || !ex.role.Serving || ex.tx == nil {
 		return nil
 	}
-	if err := ex.room(argBytes, !writes); err != nil { // reads must not use the reserve for deletes
+	// Only deletes may use the disk's reserve. Reads and retries of refused writes would soon fill it.
+	if err := ex.room(argBytes, !writes || s.flagsOf(r)&command.DenyOOM != 0); err != nil {
 		return err
 	}
 	ex.tx.Begin(ex.ctx.NowMilli, 0)
