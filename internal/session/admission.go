@@ -99,7 +99,7 @@ func (ex *Executor) refusal(s *Session, cmd *command.Command, args [][]byte) err
 			return err
 		}
 	}
-	if grows && ex.tun.MaxMemory > 0 && !ex.common.Engine.Store.Suspended() { // otherwise the command cannot run yet
+	if grows && ex.tun.MaxMemory > 0 {
 		return ex.admit(bytes)
 	}
 	return nil

@@ -50,20 +50,19 @@ func (s *Session) BlockOver(nowMilli int64) (command.Wake, bool) {
 // running this session at present, the reply goes to ex.out directly. A command that waits
 // for keys runs again, and may have to wait further.
 func (ex *Executor) EndBlock(s *Session, why command.Wake) {
-	done := s.block.Done
+	block := s.block
 	s.dropBlock()
 	s.stop = running
 	if s.state.CloseAfter { // after an EXEC that was suspended
 		s.end()
 	}
-	if done == nil {
+	if block.Done == nil {
 		return // the command waited for the end of CLIENT PAUSE or of a script, and is dispatched next
 	}
 	again := s.keyWait != nil && (why == command.WakeReady || why == command.WakeTimeout)
 	later := ex.cur != s
 	// A command that has just run is not held back, because the next one of its pipeline would overtake it.
-	barred := ex.common.Engine.Store.Suspended() // by a script
-	if again && later && (barred || ex.pauseFor(s, &s.keyWait.request) != nil || ex.mayNotGoOn(s)) {
+	if again && later && (ex.pauseFor(s, &s.keyWait.request) != nil || ex.mayNotGoOn(s)) {
 		if why == command.WakeReady { // it is dispatched anew
 			s.held = s.keyWait.request.args
 			s.stopWaitingForKeys()
@@ -76,28 +75,31 @@ func (ex *Executor) EndBlock(s *Session, why command.Wake) {
 		defer ex.leave(s)
 	}
 	mark := len(ex.out.Buf)
-	if again && !ex.runAgain(s) {
+	if again && !ex.runAgain(s, &block) {
 		if s.stop != stopBlocked {
 			ex.endReply(s, mark)
 		}
 		return
 	}
 	s.stopWaitingForKeys()
-	if err := done(&ex.out, why); err != nil {
+	if err := block.Done(&ex.out, why); err != nil {
 		ex.fail(s.lastCmd, err)
 	}
 	ex.endReply(s, mark)
 }
 
-// runAgain runs a command that waits for keys. It returns true if its time is over and it has
+// runAgain runs a command that has waited for keys as b says. It returns true if its time is over and it has
 // still found nothing.
-func (ex *Executor) runAgain(s *Session) (timeout bool) {
+func (ex *Executor) runAgain(s *Session, b *command.Block) (timeout bool) {
 	w := s.keyWait
 	w.ran = w.called.Swap(false) || w.ran // before it runs, so that no later value is missed
 	// The room that was there when the command began to wait may be gone. If eviction has to make
 	// room first, the command runs nevertheless, because it writes little.
 	refused := ex.refusal(s, w.request.cmd, w.request.args)
-	if refused == errNotYet {
+	switch refused {
+	case errBarred:
+		return ex.waitAtGate(s, b)
+	case errNotYet:
 		refused, s.owesBytes = nil, 0
 	}
 	ex.ctx.Refused = refused
@@ -113,22 +115,36 @@ func (ex *Executor) runAgain(s *Session) (timeout bool) {
 		return false
 	}
 	ex.ctx.Since = w.sinceMilli
-	if !ex.run(s, &w.request) { // a script was suspended a moment ago
-		ex.ctx.Since = 0
-		s.held = w.request.args
-		s.stopWaitingForKeys()
-		return false
-	}
+	ran := ex.run(s, &w.request)
 	ex.ctx.Since = 0
-	b := ex.ctx.Block
-	if b == nil {
+	switch {
+	case !ran:
+		return ex.waitAtGate(s, b)
+	case ex.ctx.Block == nil:
 		return false
-	}
-	if b.DeadlineMilli > 0 && ex.nowMilli >= b.DeadlineMilli {
+	case ex.timedOut(ex.ctx.Block):
 		return true
 	}
-	ex.startBlock(s, b)
+	ex.startBlock(s, ex.ctx.Block)
 	return false
+}
+
+// waitAtGate continues the wait of a command that a script has kept from its keys. The command keeps its
+// deadline, and its place in its pipeline and in the queues of its keys.
+func (ex *Executor) waitAtGate(s *Session, b *command.Block) (timeout bool) {
+	if ex.timedOut(b) {
+		return true
+	}
+	s.beginBlock(b)
+	ex.common.keyWaits.bar(s.keyWait)
+	if !ex.common.Engine.Store.Suspended() { // the script may have called the barred commands already
+		ex.common.keyWaits.callBarred()
+	}
+	return false
+}
+
+func (ex *Executor) timedOut(b *command.Block) bool {
+	return b.DeadlineMilli > 0 && ex.nowMilli >= b.DeadlineMilli
 }
 
 // dropBlock clears the session's wait condition.

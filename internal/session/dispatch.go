@@ -81,6 +81,10 @@ func (ex *Executor) dispatch(s *Session, r *request) verdict {
 		case refused == errNotYet:
 			s.stop = stopBarrier
 			return mustWait
+		case refused == errBarred && ex.awaitScript(s, cmd):
+			return mustWait
+		case refused == errBarred:
+			err = ex.common.Busy()
 		case cmd.OwnAdmission:
 			ex.ctx.Refused = refused
 		default:

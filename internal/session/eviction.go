@@ -32,13 +32,20 @@ const (
 // errNotYet means that a write must wait until eviction has made room.
 const errNotYet = command.Error("there is no room yet")
 
+// errBarred means that a write must wait for a script that has closed the gate. Until its end, nothing
+// can be evicted, and the used memory includes half of the script.
+const errBarred = command.Error("a script has the keys")
+
 // admit returns nil if a write of so many bytes may run now. Otherwise it returns
-// ErrOOM or errNotYet.
+// ErrOOM, errNotYet or errBarred.
 func (ex *Executor) admit(bytes int64) error {
 	owes := &ex.cur.owesBytes
 	if ex.roomFor(bytes) {
 		*owes = 0
 		return nil
+	}
+	if ex.common.Engine.Store.Barred() {
+		return errBarred
 	}
 	if *owes == 0 {
 		*owes = bytes
@@ -56,8 +63,8 @@ func (ex *Executor) roomFor(bytes int64) bool {
 }
 
 // evict makes room for so many bytes, or at least frees what the caller owes. It
-// returns errNotYet if it must continue in the next round, and ErrOOM if nothing can be
-// evicted.
+// returns errNotYet if it must continue in the next round, errBarred if the gate is closed,
+// and ErrOOM if nothing can be evicted.
 func (ex *Executor) evict(bytes int64, owes *int64) error {
 	if ex.tx == nil || ex.tun.Eviction == shard.NoEviction || bytes > ex.tun.MaxMemory {
 		return command.ErrOOM
@@ -85,6 +92,8 @@ func (ex *Executor) evict(bytes int64, owes *int64) error {
 		ex.tally.count[command.EvictedKeys] += int64(done.Keys)
 		*owes -= done.FreedBytes
 		switch {
+		case ex.tx.Barred:
+			return errBarred
 		case done.LogBytes > 0:
 			o.LogBytes = done.LogBytes // the next key has a very long name
 		case done.FreedBytes == 0:

@@ -27,8 +27,9 @@ type keyWait struct {
 // the locks of its keys' shards, so no value can come in between its look at the keys and its
 // place in the queue.
 type keyWaits struct {
-	mu sync.Mutex
-	by map[watchedKey]*list.List // of *keyWait, the longest wait first
+	mu     sync.Mutex
+	by     map[watchedKey]*list.List // of *keyWait, the longest wait first
+	barred map[*keyWait]struct{}     // they have found the gate closed
 }
 
 // count returns the number of keys that commands wait for.
@@ -49,7 +50,7 @@ func (ex *Executor) waitForKeys(s *Session, r *request, b *command.Block) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.by == nil {
-		q.by = make(map[watchedKey]*list.List)
+		q.by, q.barred = map[watchedKey]*list.List{}, map[*keyWait]struct{}{}
 	}
 	for i := range b.Keys {
 		k := watchedKey{s.state.DB, string(b.Keys[i].Bytes)}
@@ -75,6 +76,7 @@ func (s *Session) stopWaitingForKeys() {
 	q := &s.common.keyWaits
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	delete(q.barred, w)
 	for k, place := range w.places {
 		s.common.heard[k.slot()].Add(-1)
 		all := q.by[k]
@@ -154,6 +156,23 @@ func (q *keyWaits) callAll() {
 			e.Value.(*keyWait).call()
 		}
 	}
+}
+
+// bar notes that w has found the gate closed.
+func (q *keyWaits) bar(w *keyWait) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.barred[w] = struct{}{}
+}
+
+// callBarred makes the commands look again that have found the gate closed.
+func (q *keyWaits) callBarred() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for w := range q.barred {
+		w.call()
+	}
+	clear(q.barred)
 }
 
 func copyArgs(args [][]byte) [][]byte {

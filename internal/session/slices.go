@@ -56,6 +56,7 @@ func (ex *Executor) endSlices() {
 	if ex.slicing = (slicing{}); !gated {
 		return
 	}
+	ex.common.keyWaits.callBarred()
 	ex.common.Server.Signal()
 	if ex.path == InCoroutine {
 		return // see finishAside
