@@ -223,3 +223,27 @@ func TestCancelledSnapshotEndsItsViews(t *testing.T) {
 		w.leave()
 	}
 }
+
+// A client copies a set to a key that the snapshot has passed, more quickly than the snapshot writes these
+// copies. The snapshot must end nevertheless.
+func TestSnapshotEndsWhileASetIsCopied(t *testing.T) {
+	w := newWorld(t, 1, func(o *Options) { o.SegmentBytes = 1 << 20 })
+	require.NoError(t, w.open())
+	w.changeSet(replace)
+	for i := range 100 { // so that the set is not in the first piece
+		w.put(0, fmt.Sprint("k", i), strings.Repeat("v", inlinePieceBytes/4), 0)
+	}
+	steps := 0
+	w.snapshot(func() {
+		steps++
+		require.Less(t, steps, 500)
+		w.giveSet(0, "", true) // this key is in the first slot
+	})
+	w.commit()
+	require.NoError(t, w.err)
+	require.Len(t, w.manifest().Snapshots, 1)
+	after := w.killed()
+	require.NoError(t, after.open())
+	after.check("after the restart")
+	after.leave()
+}

@@ -205,8 +205,9 @@ func (e *Engine) roomForSnapshot(hasBytes, moreBytes int64) error {
 // suspendedRest is how long a snapshot waits before it looks again whether a script is still suspended.
 const suspendedRest = time.Millisecond
 
-// piece does step 2: it writes more elements of the large collections in the last piece, or of those that
-// no piece will have, or the next piece.
+// piece does step 2: it writes more elements of the large collections in the last piece. Or else it
+// writes some of those that no piece will have, and the next piece. The piece must not wait for all of
+// them: clients can add such collections more quickly than they are written, until the walk moves on.
 func (r *run) piece() error {
 	var err error
 	if r.walk.Rest(pieceBytes, func(db int, key []byte, t shard.Type, elements []byte) {
@@ -214,7 +215,8 @@ func (r *run) piece() error {
 	}) {
 		return err
 	}
-	if r.walk.Taken(pieceBytes, func(lsn journal.LSN, o *op.Op) { err = r.w.Taken(lsn, o) }) {
+	moreTaken := r.walk.Taken(pieceBytes, func(lsn journal.LSN, o *op.Op) { err = r.w.Taken(lsn, o) })
+	if err != nil {
 		return err
 	}
 	limit := pieceBytes
@@ -222,6 +224,9 @@ func (r *run) piece() error {
 		limit = inlinePieceBytes
 	}
 	p, more := r.walk.Next(limit, r.emit)
+	if !more && moreTaken {
+		return nil
+	}
 	if !more {
 		r.step = r.syncLog
 		return r.libraries()

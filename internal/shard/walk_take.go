@@ -98,7 +98,7 @@ func (w *Walk) add(lsn journal.LSN, h *heldTake) {
 
 // Taken emits elements of a collection that no piece has, about limitBytes at a time, and holds no lock
 // meanwhile. lsn is that of the Take. The first call for a collection emits an op.Put, the others an
-// op.Add. Call it until more is false, then call Next.
+// op.Add. Call it between pieces, and after the last piece until more is false.
 func (w *Walk) Taken(limitBytes int, emit func(lsn journal.LSN, o *op.Op)) (more bool) {
 	w.takes.mu.Lock()
 	if len(w.takes.queue) == 0 {
