@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"runtime"
 
 	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/inspect"
@@ -23,6 +24,8 @@ func (c *toolCall) restoreRDB(dir string, skipUnknown bool) error {
 		return err
 	}
 	defer unmap()
+	// A goroutine that waits for a sync keeps its processor for up to 10 ms, and here one nearly always does.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1))
 	progress := c.p.progress()
 	now := clock.New(clock.System(), nil).NowMilli()
 	store, err := migrate.Read(c.path, content, now, func(done, total int64) {

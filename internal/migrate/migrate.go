@@ -92,13 +92,14 @@ func (s *Store) reading(read func() error) error {
 // Write writes the snapshot with this number to f, which the caller syncs. Most damage of the RDB file is found
 // only now. Then f is no valid snapshot. progress gets numbers of bytes.
 func (s *Store) Write(f vfs.File, id uint64, progress func(done, total int64)) (info snapshot.Info, err error) {
-	checked := make(chan error)
-	go func() { checked <- s.reading(s.file.Check) }()
 	out := syncBehind(f)
 	w := snapshot.NewWriter(out, snapshot.Header{
 		ID: id, HashSecrets: s.secrets, Databases: s.Databases, CreatedMilli: s.nowMilli,
 	})
-	if err = cmp.Or(s.writePieces(w, progress), <-checked); err == nil {
+	if err = s.writePieces(w, progress); err == nil {
+		err = s.reading(s.file.Check) // last, because the disk is still busy
+	}
+	if err == nil {
 		info, err = s.finish(w)
 	}
 	return info, cmp.Or(err, out.wait())

@@ -115,7 +115,7 @@ func (w *Writer) EndPiece(p Piece) error {
 	if len(w.buf) >= blockHeaderBytes+w.blockBytes {
 		w.writeBlock(&w.unwritten)
 	}
-	w.buf = slices.Grow(w.buf, spareBytes)
+	w.spare(&w.unwritten)
 	return w.err
 }
 
@@ -140,7 +140,17 @@ func (w *Writer) Elements(o *op.Op) error {
 	if len(e.buf) >= blockHeaderBytes+w.blockBytes {
 		w.writeElements()
 	}
+	w.spare(e)
 	return w.err
+}
+
+// spare keeps spareBytes free. A buffer that fills up gets the size of a whole block at once: growing in small
+// steps would touch five times as much memory.
+func (w *Writer) spare(b *unwritten) {
+	if len(b.buf) > spareBytes/2 {
+		b.buf = slices.Grow(b.buf, max(blockHeaderBytes+w.blockBytes-len(b.buf), 0)+spareBytes)
+	}
+	b.buf = slices.Grow(b.buf, spareBytes)
 }
 
 // Taken adds elements of a collection that no piece has. lsn is that of the Take that gave it to another
