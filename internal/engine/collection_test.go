@@ -247,3 +247,41 @@ func TestSnapshotEndsWhileASetIsCopied(t *testing.T) {
 	after.check("after the restart")
 	after.leave()
 }
+
+// The snapshot keeps each copy that it would miss, although the next one replaces it. So it gives up before they
+// fill the memory (I12). New names for the same elements need no memory, so it goes on then.
+func TestTakenCollectionsAreLimited(t *testing.T) {
+	for copies, want := range map[bool]error{true: shard.ErrTooManyTakes, false: nil} {
+		w := newWorld(t, 1, func(o *Options) { o.SegmentBytes = 8 << 20 })
+		require.NoError(t, w.open())
+		for i := range 100 {
+			w.put(0, fmt.Sprint("k", i), strings.Repeat("v", inlinePieceBytes/4), 0)
+		}
+		late, early := shard.MakeKey([]byte("set")), shard.MakeKey(nil)
+		var e op.Elements
+		for range 1000 {
+			e.Member(make([]byte, 900))
+		}
+		do := func(f func(tx *shard.Tx) error) { w.do(0, f, func(state) {}) }
+		for range 6 {
+			do(func(tx *shard.Tx) error { _, err := tx.Add(&late, shard.List, &e); return err })
+		}
+		room, steps := func(int) error { return nil }, 0
+		w.snapshot(func() {
+			if steps++; steps != 3 {
+				return
+			}
+			for range 20 {
+				if copies {
+					do(func(tx *shard.Tx) error { return tx.Copy(&late, 0, &early, room) })
+					continue
+				}
+				do(func(tx *shard.Tx) error { return tx.Move(&late, 0, &early, room) })
+				do(func(tx *shard.Tx) error { return tx.Move(&early, 0, &late, room) })
+			}
+		})
+		require.NoError(t, w.err)
+		require.ErrorIs(t, w.eng.SnapshotStatus().LastErr, want)
+		w.leave()
+	}
+}

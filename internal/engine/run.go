@@ -224,8 +224,8 @@ func (r *run) piece() error {
 		limit = inlinePieceBytes
 	}
 	p, more := r.walk.Next(limit, r.emit)
-	if !more && moreTaken {
-		return nil
+	if err := r.walk.Err(); err != nil || !more && moreTaken {
+		return err
 	}
 	if !more {
 		r.step = r.syncLog

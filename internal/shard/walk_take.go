@@ -3,6 +3,7 @@ package shard
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"sync"
 
 	"github.com/hapaxkv/hapax/internal/coll"
@@ -19,14 +20,52 @@ type takes struct {
 	mu     sync.Mutex
 	queue  []*heldTake
 	closed bool
+
+	// What clients delete stays in memory until it is emitted. So there is a limit (I12).
+	heldBytes int64
+	mostUsed  int64            // the greatest size of the store at one of the Takes
+	shared    map[*memory]bool // arenas that count in heldBytes. Another name for the same arena costs nothing
+	err       error
+}
+
+// spareTakeBytes may be held besides twice the size of the store.
+const spareTakeBytes = 64 << 20
+
+// ErrTooManyTakes means that a walk lacks a collection.
+var ErrTooManyTakes = errors.New("clients made and renamed large collections more quickly than these were written, " +
+	"and they are too many to keep in memory")
+
+// Err returns ErrTooManyTakes or nil. After the last piece, the result does not change any more.
+func (w *Walk) Err() error {
+	w.takes.mu.Lock()
+	defer w.takes.mu.Unlock()
+	return w.takes.err
+}
+
+// admit counts h, which has sizeBytes. It returns false if that is too much.
+func (t *takes) admit(h *heldTake, sizeBytes, usedBytes int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.shared == nil {
+		t.shared = map[*memory]bool{}
+	}
+	if m := h.rest.in; !t.shared[m] {
+		h.sizeBytes, t.shared[m] = sizeBytes, m.trees.Own
+	}
+	t.heldBytes, t.mostUsed = t.heldBytes+h.sizeBytes, max(t.mostUsed, usedBytes, sizeBytes)
+	if t.heldBytes > 2*t.mostUsed+spareTakeBytes {
+		t.err = ErrTooManyTakes
+	}
+	return t.err == nil
 }
 
 // heldTake is a collection as it was when a Take moved or copied it.
 type heldTake struct {
-	lsn   journal.LSN
-	put   op.Op // with the first elements, or all of them
-	begun bool  // put was emitted
-	rest  large // without a view, if put has all elements
+	lsn       journal.LSN
+	put       op.Op // with the first elements, or all of them
+	sizeBytes int64 // its part of heldBytes
+	begun     bool  // put was emitted
+	rest      large // without a view, if put has all elements
 }
 
 // missed is a collection for a walk, while its Take is not in the log yet.
@@ -75,6 +114,9 @@ func (w *Walk) hold(ks *keyspace, db int, k *Key) *heldTake {
 	h := &heldTake{}
 	h.put = op.Op{Code: op.Put, DB: db, Type: uint8(t), Key: bytes.Clone(k.Bytes), DeadlineMilli: x.deadline()}
 	h.rest = large{db: db, key: h.put.Key, typ: t, in: ks.memoryOf(x.value)}
+	if !w.takes.admit(h, ks.entryBytesAt(at.r), w.store.UsedBytes()) {
+		return h
+	}
 	if h.rest.view = c.View(ks.shard().largeBytes, h.rest.in); h.rest.view == nil {
 		c.AppendTo(&e)
 	} else {
@@ -89,7 +131,7 @@ func (w *Walk) add(lsn journal.LSN, h *heldTake) {
 	h.lsn = lsn
 	w.takes.mu.Lock()
 	defer w.takes.mu.Unlock()
-	if !w.takes.closed {
+	if !w.takes.closed && w.takes.err == nil {
 		w.takes.queue = append(w.takes.queue, h)
 	} else if h.rest.view != nil {
 		h.rest.in.endView(h.rest.view)
@@ -124,6 +166,10 @@ func (w *Walk) Taken(limitBytes int, emit func(lsn journal.LSN, o *op.Op)) (more
 	}
 	w.takes.mu.Lock()
 	w.takes.queue = w.takes.queue[1:]
+	if h.sizeBytes > 0 {
+		w.takes.heldBytes -= h.sizeBytes
+		delete(w.takes.shared, l.in)
+	}
 	w.takes.mu.Unlock()
 	return true
 }
