@@ -9,6 +9,9 @@ type Chunk struct {
 	main   *proto
 	sites  []site
 
+	brief    bool     // see brief.go
+	commands []string // of a brief script
+
 	task      func() Value // runs in place of main, in a machine for libraries
 	sizeBytes int          // if a run has compiled it
 	seen      seenBy
@@ -80,6 +83,7 @@ func (m *Machine) CompileWithPauses(name, source string, pause func()) (c *Chunk
 	pace := &pacer{pause: pause}
 	tree := parse(name, source, pace)
 	c = &Chunk{name: name, source: "@" + name, sites: make([]site, 1)}
+	c.commands, c.brief = examineBrief(source, tree)
 	c.main = (&compiler{m: m, chunk: c, pacer: pace}).function(tree)
 	return c, nil
 }

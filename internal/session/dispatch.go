@@ -141,7 +141,7 @@ func (ex *Executor) execute(s *Session, r *request) bool {
 	if s.runsScript(r) {
 		switch ex.path {
 		case ByLoop:
-			return ex.runAside(s, r)
+			return ex.runIfBrief(s, r) || ex.runAside(s, r)
 		case ByGoroutine:
 			return ex.runOnNewStack(s, *r)
 		}
@@ -156,7 +156,7 @@ func (ex *Executor) execute(s *Session, r *request) bool {
 }
 
 // run runs a command in a transaction of its own. A command that waits for keys enters and leaves
-// their queues before their shards are unlocked. It returns false as execute does.
+// their queues before their shards are unlocked. It returns false as execute does, or for runIfBrief.
 func (ex *Executor) run(s *Session, r *request) bool {
 	ex.ctx.Block = nil
 	if tx := ex.tx; tx == nil {
@@ -164,6 +164,10 @@ func (ex *Executor) run(s *Session, r *request) bool {
 	} else {
 		tx.Begin(ex.ctx.NowMilli, s.state.DB)
 		if !ex.lock(s, r) {
+			return false
+		}
+		if r.cmd.Lock == command.LockScript && ex.path == ByLoop && !ex.common.scripts.hasBrief(r) {
+			tx.End()
 			return false
 		}
 		ex.ctx.NowMilli = tx.NowMilli()

@@ -34,6 +34,7 @@ type Executor struct {
 
 	aside    *aside          // runs the scripts; nil before the first one, and where no coroutine is needed
 	yield    func(bool) bool // of the coroutine, if this is the executor for scripts
+	ranBrief bool            // the last script was brief
 	ranLarge bool            // a script may have left a large stack
 	slicing  slicing
 

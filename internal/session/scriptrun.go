@@ -52,6 +52,7 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	if sc.strays {
 		ex.tx.LockRest()
 	}
+	ex.ranBrief = sc.brief
 	outer := ex.beginInside()
 	c.stage.Store(scriptReads)
 	mark := len(ex.out.Buf)
@@ -272,7 +273,7 @@ func (run *scriptRun) farOverMemory() bool {
 }
 
 // Tick decides whether the script may go on. A client without a socket (Direct) waits for its script,
-// because nobody else could run it.
+// because nobody else could run it. A loop itself runs only brief scripts.
 func (run *scriptRun) Tick() lua.Verdict {
 	ex := run.ex
 	age := ex.sliceAge()
@@ -282,7 +283,7 @@ func (run *scriptRun) Tick() lua.Verdict {
 	case ex.common.scripts.dropped.Load() && ex.Decides():
 		run.notLeading = errDropped
 		return lua.Kill
-	case age < sliceNano || ex.path == ByCaller:
+	case age < sliceNano || ex.path == ByCaller || ex.path == ByLoop:
 		return lua.GoOn
 	case ex.Decides(): // as when it began. During a hand-over, the log would take half a script
 		return lua.Yield

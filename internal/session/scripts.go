@@ -34,6 +34,7 @@ type script struct {
 	flags     scriptFlags
 	function  bool          // it is a function of a library, and sha is its name
 	strays    bool          // it has needed more shards than those of KEYS
+	brief     bool          // see brief.go
 	chunk     *lua.Chunk    // nil after dropChunks
 	place     *list.Element // in scripts.recent, or nil after SCRIPT LOAD
 }
@@ -66,6 +67,7 @@ func (c *scripts) withText(text []byte) (*script, error) {
 	if err := c.ready(sc); err != nil {
 		return nil, err
 	}
+	sc.brief = isBrief(sc.chunk)
 	if c.bySHA == nil {
 		c.bySHA, c.byText = map[string]*script{}, map[string]*script{}
 	}

@@ -61,7 +61,7 @@ func (ex *Executor) endSlices() {
 	if ex.path == InCoroutine {
 		return // see finishAside
 	}
-	if ex.common.Engine.Store.TakeTurnedAway() {
+	if ex.common.Engine.Store.TakeTurnedAway() && ex.path != ByLoop {
 		time.Sleep(restMilli * time.Millisecond)
 	}
 	ex.ReadClock() // others have gone on, and the next request may begin a lease
