@@ -13,6 +13,7 @@ run 'Persistence off' 0.5
 run 'appendfsync always: IDEM' 0.5
 run 'P16, 10' 0.5
 run Scripts 2
-run 'return 1' 8
+run 'return 1' 6
+run 'lock release' 8
 run Import 1
 find "$PROFILES" -name '*.prof' -size +0 -exec go tool pprof -proto -output cmd/server/default.pgo {} +
