@@ -47,6 +47,7 @@ type group struct {
 	tls     bool // the clients use TLS
 	nodes   bool // three servers have the same data
 	alone   []measurement
+	files   []rdbFile
 	rows    []row
 }
 
@@ -363,7 +364,7 @@ func allGroups(o options) []group {
 			note: fmt.Sprintf("50 clients, %d-byte values, %d keys, persistence off, TLS 1.3. Handshakes are not counted", valueBytes, hot)},
 		{name: groupRestart, alone: restartRows(o),
 			note: fmt.Sprintf("From the start of the process to its first PONG, %d starts of each. %d keys, files in the page cache", restarts, o.keys)},
-		{name: groupImport, alone: importRows(o), asked: true,
+		{name: groupImport, files: rdbFiles(o), asked: true,
 			note: fmt.Sprintf("An RDB file of redis-server with %d keys or %d elements, in the page cache. Hapax: restore, until its files are synced. "+
 				"Others: from the start of the process to its first PONG", o.keys, o.elements())},
 		{name: groupDuring, rows: duringRows(o), durable: true,

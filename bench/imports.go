@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// importRows take the time to read an RDB file that redis-server has written.
-func importRows(o options) (all []measurement) {
+// rdbFile is a file that redis-server writes and all servers read.
+type rdbFile struct {
+	row
+	fill func(p *process) error
+}
+
+func rdbFiles(o options) (all []rdbFile) {
 	add := func(name string, fill func(p *process) error) {
-		w := row{name: name, aims: []Aim{atMost(metricSeconds, 1)}}
-		all = append(all, measurement{[]row{w}, func(c contender) ([][]figures, error) {
-			times, err := importTimes(c, fill)
-			return [][]figures{times}, err
-		}})
+		all = append(all, rdbFile{row{name: name, aims: []Aim{atMost(metricSeconds, 1)}}, fill})
 	}
 	for _, f := range fillings {
 		add(f.name, func(p *process) error { return f.fill(p, o.keys) })
@@ -38,26 +39,38 @@ func importRows(o options) (all []measurement) {
 	return all
 }
 
-func importTimes(c contender, fill func(p *process) error) (times []figures, err error) {
+func (r *run) runImport(g group, f rdbFile) error {
+	if !r.wants(g, f.row) {
+		return nil
+	}
 	source, err := start(contender{name: reference, binary: "redis-server"}, inMemory...)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer source.stop()
-	if err := fill(source); err != nil {
-		return nil, err
+	if err := f.fill(source); err != nil {
+		return err
 	}
 	if err := source.mustAsk("+OK", "SAVE"); err != nil {
-		return nil, err
+		return err
 	}
 	source.end()
 	size, err := source.disk()
-	for i := 0; i < restarts && err == nil; i++ {
-		var took time.Duration
-		took, err = importTime(c, source.dir)
-		times = append(times, figures{metricSeconds: took.Seconds(), metricDisk: size})
+	if err != nil {
+		return err
 	}
-	return times, err
+	var names []string
+	for _, c := range r.all {
+		names = append(names, c.name)
+	}
+	results, err := r.inTurns(names, func(n int) (figures, error) {
+		took, err := importTime(r.all[n], source.dir)
+		return figures{metricSeconds: took.Seconds(), metricDisk: size}, err
+	})
+	if err == nil {
+		r.add(g, f.row, names, results)
+	}
+	return err
 }
 
 // importTime returns how long Hapax takes to make a data directory from the file in dir, or another

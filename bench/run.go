@@ -120,6 +120,11 @@ func (r *run) runGroup(g group) error {
 			return err
 		}
 	}
+	for _, f := range g.files {
+		if err := r.runImport(g, f); err != nil {
+			return fmt.Errorf("%s: %w", f.name, err)
+		}
+	}
 	var wanted []row
 	for _, w := range g.rows {
 		if r.wants(g, w) {
@@ -207,19 +212,32 @@ func (r *run) runAlone(g group, m measurement) error {
 	return nil
 }
 
-// compare has every server go through one repetition after the other. They take
+// inTurns has every server go through one repetition after the other. They take
 // turns, so that a slow spell of the machine hits all alike.
-func (r *run) compare(g group, w *row, servers []*process) error {
-	results, names := make([][]figures, len(servers)), make([]string, len(servers))
+func (r *run) inTurns(servers []string, once func(server int) (figures, error)) ([][]figures, error) {
+	results := make([][]figures, len(servers))
 	for rep := range r.reps {
 		for i := range servers {
 			n := (i + rep) % len(servers)
-			f, err := r.once(servers[n], w)
+			f, err := once(n)
 			if err != nil {
-				return fmt.Errorf("%s: %w", servers[n].name, err)
+				return nil, fmt.Errorf("%s: %w", servers[n], err)
 			}
-			results[n], names[n] = append(results[n], f), servers[n].name
+			results[n] = append(results[n], f)
 		}
+	}
+	return results, nil
+}
+
+// compare runs the load of w on all servers.
+func (r *run) compare(g group, w *row, servers []*process) error {
+	var names []string
+	for _, p := range servers {
+		names = append(names, p.name)
+	}
+	results, err := r.inTurns(names, func(n int) (figures, error) { return r.once(servers[n], w) })
+	if err != nil {
+		return err
 	}
 	for i, p := range servers {
 		if g.name == groupDurable && w.does != replays {
