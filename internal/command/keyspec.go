@@ -6,15 +6,27 @@ import "github.com/hapaxkv/hapax/internal/shard"
 // appends them to dst with their hashes. It is the only function that extracts keys (I11).
 // If a request does not fit the specification, such as MSET with a key but no value, it
 // returns the keys that are there, and the handler refuses the request.
-func AppendKeys(dst []shard.Key, c *Command, args [][]byte) []shard.Key {
+//
+// An argument that is the same memory as one of the known keys is not hashed again.
+func AppendKeys(dst []shard.Key, c *Command, args [][]byte, known ...shard.Key) []shard.Key {
 	for i := range c.Keys {
 		first, last, step := c.Keys[i].Positions(args)
 		for ; first <= last; first += step {
 			dst = append(dst, shard.Key{})
-			dst[len(dst)-1].Set(args[first])
+			setKey(&dst[len(dst)-1], args[first], known)
 		}
 	}
 	return dst
+}
+
+func setKey(k *shard.Key, name []byte, known []shard.Key) {
+	for i := range known {
+		if b := known[i].Bytes; len(b) == len(name) && len(b) > 0 && &b[0] == &name[0] {
+			*k = known[i]
+			return
+		}
+	}
+	k.Set(name)
 }
 
 // fetchKeys is how many keys a handler prefetches at a time.

@@ -28,8 +28,9 @@ type scriptRun struct {
 	function string   // its name, if this is FCALL
 	request  [][]byte // of FCALL
 
-	reply []byte      // buffer for the replies to its calls
-	keys  []shard.Key // of the present call
+	reply    []byte      // buffer for the replies to its calls
+	declared []shard.Key // the first of KEYS
+	keys     []shard.Key // of the present call
 }
 
 // runScript runs a script in the open transaction, and writes its reply.
@@ -45,6 +46,7 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	*run = scriptRun{
 		ex: ex, onlyReads: onlyReads || sc.flags&noWrites != 0, allowOOM: sc.flags&allowOOM != 0,
 		refused: ex.ctx.Refused, reply: run.reply, keys: run.keys, machine: c.machine,
+		declared: ex.ctx.Keys[:min(len(ex.ctx.Keys), searchedKeys)],
 	}
 	if sc.function {
 		run.machine, run.function, run.request = c.libraries.Machine(), sc.sha, ex.ctx.Args
@@ -60,7 +62,7 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	c.stage.Store(noScript)
 	ex.endInside(&outer)
 	sc.strays = sc.strays || run.strayed
-	run.function, run.request = "", nil
+	run.function, run.request, run.declared = "", nil, nil
 	run.dropLarge()
 	if err == nil && ex.inside && int64(mark) > ex.ctx.MaxBulk() && len(ex.out.Buf)-mark > shortReplyBytes {
 		err = command.ErrReplyTooLong // see Exec
@@ -71,6 +73,9 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	}
 	return nil
 }
+
+// searchedKeys is among how many of KEYS a call looks for its keys. To search more takes longer than to hash.
+const searchedKeys = 16
 
 // shortReplyBytes is the reply that a script may have in an EXEC whose reply is too long already.
 const shortReplyBytes = 256
@@ -218,7 +223,7 @@ func (run *scriptRun) prepare(r *request) error {
 	if err := run.admit(r); err != nil {
 		return err
 	}
-	run.keys = command.AppendKeys(run.keys[:0], r.cmd, r.args)
+	run.keys = command.AppendKeys(run.keys[:0], r.cmd, r.args, run.declared...)
 	r.keys = run.keys
 	return nil
 }
