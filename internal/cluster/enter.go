@@ -18,8 +18,8 @@ import (
 // A node that is in no cluster yet asks all nodes in its list:
 //
 //  1. If one of them is in a cluster, it joins that cluster.
-//  2. If all answer and none is in a cluster, the one with data founds it, or else the one with the
-//     lowest id. First, all others have to promise that they will join it. A node gives this promise to one
+//  2. If all have read their directories and none is in a cluster, the one with data founds it, or else the one
+//     with the lowest id. First, all others have to promise that they will join it. A node gives this promise to one
 //     other node at a time, and forgets it when that one is gone. So no two nodes found a cluster. The
 //     others learn of the cluster when its founder cannot forget it any more.
 //  3. Otherwise it waits and asks again.
@@ -40,7 +40,7 @@ var (
 // hello is what this node says about itself.
 func (n *Node) hello() peers.Hello {
 	h := peers.Hello{
-		Node: n.id.Load(), Cluster: n.cluster.Load(), HasData: n.hasData.Load(),
+		Node: n.id.Load(), Cluster: n.cluster.Load(), Entering: n.entering.Load(), HasData: n.hasData.Load(),
 		Agreed: n.agreed.Load(), Milli: n.o.Clock.NowMilli(), WallMilli: n.o.Clock.WallMilli(),
 	}
 	for _, m := range n.o.Nodes {
@@ -67,7 +67,7 @@ func (n *Node) answer(q peers.Hello) peers.Hello {
 	a := n.hello()
 	switch q.Request {
 	case requestFound:
-		if a.Cluster == 0 && (n.promised.CompareAndSwap(0, q.Node) || n.promised.Load() == q.Node) {
+		if a.Entering && a.Cluster == 0 && (n.promised.CompareAndSwap(0, q.Node) || n.promised.Load() == q.Node) {
 			a.Request = requestFound
 		}
 	case requestJoin:
@@ -88,6 +88,7 @@ func (n *Node) answer(q peers.Hello) peers.Hello {
 // enter is engine.Cluster.Enter.
 func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, founds *replica.Member, err error) {
 	n.hasData.Store(hasData)
+	n.entering.Store(true)
 	ticks, stopTicks := clock.NewTicker(askPause)
 	defer stopTicks()
 	for waited := false; !stopped() && n.stop.Err() == nil; <-ticks {
@@ -187,7 +188,7 @@ func (n *Node) keepPromise(answers []peers.Hello) {
 }
 
 // chooseFounder returns the node that founds the cluster: the one that has data, or else that with
-// the lowest id.
+// the lowest id. It returns 0 while a node has not read its directory, which may have data.
 func chooseFounder(answers []peers.Hello) (uint64, error) {
 	var founder *peers.Hello
 	for i := range answers {
@@ -196,6 +197,8 @@ func chooseFounder(answers []peers.Hello) (uint64, error) {
 			return 0, fmt.Errorf("cluster-nodes must name the same nodes everywhere, but one node has %q and another one %q", answers[0].ClusterNodes, a.ClusterNodes)
 		}
 		switch {
+		case !a.Entering:
+			return 0, nil
 		case founder == nil, a.HasData && !founder.HasData:
 			founder = a
 		case a.HasData && founder.HasData:
@@ -211,13 +214,17 @@ func sameNodes(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// allPromise asks all nodes whether this one may found a cluster.
+// allPromise asks all nodes whether this one may found a cluster. If not, it takes another id. That frees the nodes
+// that have promised, because another node may have to found it.
 func (n *Node) allPromise(founder uint64) bool {
 	answers := n.askAll(peers.Hello{Node: founder, Request: requestFound})
-	for _, a := range answers {
-		if a.Request != requestFound {
-			return false
+	refused := slices.ContainsFunc(answers, func(a peers.Hello) bool { return a.Request != requestFound })
+	if len(answers) == len(n.o.Nodes) && !refused {
+		if chosen, _ := chooseFounder(answers); chosen == founder { // a node may have started again, with data
+			return true
 		}
 	}
-	return len(answers) == len(n.o.Nodes)
+	n.self.Store(nil)
+	n.id.Store(newID())
+	return false
 }

@@ -2,18 +2,20 @@ package cluster
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/peers"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // All nodes choose the same founder from the same answers, whatever their order.
 func TestFounder(t *testing.T) {
 	list := []string{"a:1", "b:1", "c:1"}
 	hello := func(id uint64, hasData bool, nodes ...string) peers.Hello {
-		return peers.Hello{Node: id, HasData: hasData, ClusterNodes: nodes}
+		return peers.Hello{Node: id, Entering: true, HasData: hasData, ClusterNodes: nodes}
 	}
 	for _, c := range []struct {
 		name    string
@@ -52,6 +54,8 @@ func TestOnePromiseAtATime(t *testing.T) {
 	may := func(founder uint64) bool {
 		return n.answer(peers.Hello{Node: founder, Request: requestFound}).Request == requestFound
 	}
+	require.False(t, may(1), "it has not read its directory")
+	n.entering.Store(true)
 	require.True(t, may(1))
 	require.True(t, may(1))
 	require.False(t, may(2))
@@ -78,4 +82,51 @@ func TestCalledBeforeTheStart(t *testing.T) {
 	n.receive(nil)
 	require.Empty(t, n.answer(peers.Hello{Request: requestJoin, Payload: []byte("{}")}).Request)
 	require.Empty(t, n.answer(peers.Hello{Request: requestLead, Payload: []byte("1")}).Request)
+}
+
+// newNodes returns three nodes that answer each other, and have not looked into their directories yet. The first
+// one has the lowest id.
+func newNodes(t *testing.T) (nodes []*Node) {
+	list := make([]replica.Member, 3)
+	for i := range list {
+		n, err := New(Options{
+			Nodes: list, Bus: []string{"127.0.0.1:0"}, Clock: clock.New(clock.NewManual(1), nil), Logf: t.Logf,
+			Peers: peers.Options{Warnf: t.Logf, Logf: t.Logf, Timeout: time.Minute},
+		})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, n.Close()) })
+		n.id.Store(uint64(i + 1))
+		list[i].Bus, nodes = n.peers.Addrs()[0].String(), append(nodes, n)
+	}
+	return nodes
+}
+
+// founds lets a node ask the others once, and tells whether it founds a cluster.
+func founds(n *Node, hasData bool) bool {
+	rounds := 0
+	_, self, _ := n.enter(hasData, func() bool { rounds++; return rounds > 1 })
+	return self != nil
+}
+
+// An empty cluster would let operations run again that the third node has on its disk.
+func TestNobodyFoundsBeforeAllKnowTheirData(t *testing.T) {
+	t.Parallel()
+	nodes := newNodes(t)
+	require.False(t, founds(nodes[1], false))
+	require.False(t, founds(nodes[0], false))
+	require.True(t, founds(nodes[2], true))
+}
+
+// The first node gets only some promises, and then another one should found the cluster.
+func TestPromisesOfAFailedFoundingEnd(t *testing.T) {
+	t.Parallel()
+	nodes := newNodes(t)
+	require.False(t, founds(nodes[1], false))
+	require.False(t, founds(nodes[2], false))
+	nodes[2].promised.Store(99)
+	require.False(t, founds(nodes[0], false))
+	nodes[2].hasData.Store(true) // it was started again, with another directory
+	require.False(t, founds(nodes[0], false))
+	require.False(t, founds(nodes[1], false))
+	require.True(t, founds(nodes[2], true))
 }

@@ -71,6 +71,7 @@ type Node struct {
 	member   atomic.Bool                    // it has data of the cluster that names it as a member
 	promised atomic.Uint64                  // the node that may found a cluster with this one, see enter
 	hasData  atomic.Bool
+	entering atomic.Bool // see peers.Hello. It is set after hasData
 
 	formed     atomic.Bool  // enough nodes vote to serve clients
 	agreed     atomic.Bool  // on T with others, since the start

@@ -22,6 +22,7 @@ type Hello struct {
 	Milli         int64    `json:"milli,omitempty"`      // T of the node
 	WallMilli     int64    `json:"wall_milli,omitempty"` // the clock of its machine
 	Agreed        bool     `json:"agreed,omitempty"`     // it has agreed on T with others
+	Entering      bool     `json:"entering,omitempty"`   // it has read its directory, and was in no cluster
 	HasData       bool     `json:"has_data,omitempty"`
 	DiskFull      bool     `json:"disk_full,omitempty"`
 	AuditRefuses  bool     `json:"audit_refuses,omitempty"` // it cannot write its audit file, and must
