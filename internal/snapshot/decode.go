@@ -184,7 +184,11 @@ func (w *worker) records(b *block) error {
 		if err != nil {
 			return w.inBlock(b, payload, d.rest, err)
 		}
-		if err := w.sink.Record(journal.LSN(b.begin)+journal.LSN(i), d.t, &o); err != nil {
+		lsn := journal.LSN(b.begin) + journal.LSN(i)
+		if err := w.takenBy(lsn); err != nil {
+			return err
+		}
+		if err := w.sink.Record(lsn, d.t, &o); err != nil {
 			return err
 		}
 	}

@@ -21,8 +21,8 @@ type Sink interface {
 	// Elements gets an op.Add with more elements of a collection, after all entries. Several
 	// goroutines call it at once, but for one key always the same one, in order.
 	Elements(o *op.Op) error
-	// Taken gets the collections that no piece has, after all elements, in the order of their LSNs:
-	// an op.Put for each, and then op.Adds with more elements. lsn is that of the Take.
+	// Taken gets a collection that no piece has, just before the record of its Take, which has this lsn:
+	// an op.Put, and then op.Adds with more elements.
 	Taken(lsn journal.LSN, o *op.Op) error
 	// Pieces gets all pieces in ascending order, after all entries and elements.
 	Pieces(p []Piece) error
@@ -59,11 +59,7 @@ func (r *Reader) Load(s Sink, o LoadOptions) error {
 	}
 	w := worker{load: l}
 	libraries := taken + r.taken
-	for i := range r.blocks[taken:libraries] {
-		if err := w.takenOf(&r.blocks[taken+i]); err != nil {
-			return err
-		}
-	}
+	l.taken, l.taker = r.blocks[taken:libraries], worker{load: l}
 	if int64(len(pieces)) != r.info.Pieces {
 		return r.damage(r.info.SizeBytes-footerBytes, damaged(40, "there are %d pieces, not %d", len(pieces), r.info.Pieces))
 	}
@@ -89,10 +85,23 @@ type load struct {
 	r       *Reader
 	sink    Sink
 	options LoadOptions
+	taken   []block // of the collections that the sink does not have yet
+	taker   worker  // reads them, while the buffer of another worker has the records
 
 	mu     sync.Mutex
 	done   int64 // bytes
 	failed bool  // a worker failed, so the others can stop
+}
+
+// takenBy passes the collection of record lsn to the sink, if there is one. It must not come earlier: a collection
+// that was renamed a hundred times would be in memory a hundred times.
+func (l *load) takenBy(lsn journal.LSN) error {
+	for ; len(l.taken) > 0 && journal.LSN(l.taken[0].begin) == lsn; l.taken = l.taken[1:] {
+		if err := l.taker.takenOf(&l.taken[0]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // each runs the workers, each on a range of blocks, and joins the pieces that they found. read

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -178,6 +179,17 @@ func TestSplit(t *testing.T) {
 		require.Equal(t, r.blocks[:r.pieces], all)
 	}
 	require.Len(t, split(r.blocks[:r.pieces], 2), 2)
+}
+
+// All taken collections together may be far larger than the store ever was.
+func TestTakenCollectionsComeWithTheirRecords(t *testing.T) {
+	t.Parallel()
+	var calls []string
+	got := collector{fail: func(what string) error { calls = append(calls, what); return nil }}
+	r, err := Open(&bytesFile{b: bytesOf(t, takenAway())}, "snap")
+	require.NoError(t, err)
+	require.NoError(t, r.Load(&got, LoadOptions{}))
+	require.Equal(t, []string{"entries", "elements", "pieces", "taken", "record", "taken", "record"}, slices.Compact(calls))
 }
 
 func TestSinkErrorsEndTheLoad(t *testing.T) {
