@@ -23,6 +23,7 @@ func (s *Space) Copy(r Root, to *Space) (copied Root, ok bool) {
 	if r.Count == 0 {
 		return r, true
 	}
+	to.sweepFor(r.Bytes)
 	slabs := r.Bytes / (arena.SlabBytes - arena.MaxBlockBytes) // a full slab may have nearly a block of unused bytes
 	if !to.Small.Reserve(baseSlabs + int(slabs)) {
 		return r, false

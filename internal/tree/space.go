@@ -63,6 +63,7 @@ func (p *pile) pop() dead {
 // Reserve makes sure that there is memory to change this number of elements in a tree of
 // treeBytes, and to add dataBytes. It returns false if there is not enough.
 func (s *Space) Reserve(dataBytes, elements int, treeBytes int64) bool {
+	s.sweepFor(int64(dataBytes))
 	touched := min(int64(elements)*touchedBytes, 2*treeBytes)
 	return s.Small.Reserve(baseSlabs + int((int64(dataBytes)*growth+touched)/arena.SlabBytes))
 }
@@ -114,6 +115,15 @@ func (s *Space) Sweep(blocks int) (more bool) {
 		s.bury(s.dead.pop())
 	}
 	return false
+}
+
+// sweepFor frees more blocks of dropped trees than dataBytes will take. So these do not pile up while nobody
+// else calls Sweep, as during a start.
+func (s *Space) sweepFor(dataBytes int64) {
+	const blockBytes = 64 // far less than an average leaf has
+	if s.Unswept() {
+		s.Sweep(1 + int(dataBytes/blockBytes))
+	}
 }
 
 // Unswept tells whether Sweep has something to do now.
