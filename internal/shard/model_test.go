@@ -107,7 +107,7 @@ func (m *model) live(db int, key string) (stored, bool) {
 	}
 	if v, ok = v.at(m.now); !ok {
 		delete(m.dbs[db], key)
-		return v, false
+		return stored{}, false
 	}
 	m.dbs[db][key] = v
 	return v, true
