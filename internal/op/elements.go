@@ -54,18 +54,24 @@ func (e *Elements) Scored(score float64, member []byte) {
 	e.Member(member)
 }
 
-// text is appendBytes. Where both slices have the capacity, it copies a short string as 16 bytes: for strings of
-// mixed sizes, the processor often guesses the branches of copy wrong.
+// text is appendBytes, with AppendShort where both slices have the capacity.
 func (e *Elements) text(b []byte) {
-	const wide = 16
-	at := len(e.Bytes)
-	if len(b) > wide || cap(b) < wide || cap(e.Bytes)-at <= wide {
+	if len(b) <= ShortBytes && cap(b) >= ShortBytes && cap(e.Bytes)-len(e.Bytes) > ShortBytes {
+		e.Bytes = e.Bytes[:len(AppendShort(e.Bytes, b))]
+	} else {
 		e.Bytes = appendBytes(e.Bytes, b)
-		return
 	}
-	to, padded := (*[1 + wide]byte)(e.Bytes[at:at+1+wide]), [wide]byte(b[:wide])
-	to[0], *(*[wide]byte)(to[1:]) = byte(len(b)), padded
-	e.Bytes = e.Bytes[:at+1+len(b)]
+}
+
+// ShortBytes is the size of the longest member for AppendShort.
+const ShortBytes = 16
+
+// AppendShort appends a member to the Bytes of Elements. It always copies ShortBytes, because for members of mixed
+// sizes the processor often guesses the branches of copy wrong. So member needs this capacity, and dst one byte more.
+func AppendShort(dst, member []byte) []byte {
+	to, padded := dst[len(dst):len(dst)+1+ShortBytes], [ShortBytes]byte(member[:ShortBytes])
+	to[0], *(*[ShortBytes]byte)(to[1:]) = byte(len(member)), padded
+	return dst[:len(dst)+1+len(member)]
 }
 
 // Element is one decoded element. Its slices borrow from the encoding.

@@ -141,7 +141,25 @@ func (v *values) integer(p *packed) int64 {
 func (v *values) members(p packed, ok bool) {
 	for v.check(ok); v.more(&p); v.added() {
 		v.e.Member(v.textOf(&p, &v.items[0]))
+		if !p.ziplist {
+			v.shortMembers(&p)
+		}
 	}
+}
+
+// shortMembers reads on while the elements of a listpack are short strings. It calls nothing, so that all its
+// variables stay in registers.
+func (v *values) shortMembers(p *packed) {
+	in, at, out, count := p.b, p.at, v.e.Bytes, v.e.Count
+	for most := min(cap(out)-op.ShortBytes, partBytes); len(out) < most && at+op.ShortBytes+2 < len(in); count++ {
+		n := int(in[at] - 0x80)
+		if n > op.ShortBytes {
+			break
+		}
+		out = op.AppendShort(out, in[at+1:at+1+n])
+		at += n + 2
+	}
+	p.at, v.e.Bytes, v.e.Count = at, out, count
 }
 
 // scores reads a packed sorted set: each member is followed by its score.
