@@ -47,7 +47,7 @@ type rowTally struct {
 
 const (
 	sampleCalls  = 16
-	fewArguments = 8 // with more, even a short command may take long
+	fewArguments = 16 // with more, even a short command may take long
 	untimed      = 0
 )
 
