@@ -1,24 +1,34 @@
 // Compares how many jobs a second BullMQ adds and runs on two servers, in turns:
-// node bullmq_rate.js PORT OTHER_PORT.
+// node bullmq_rate.js PORT OTHER_PORT. With APART=1, the worker has a process of its own.
+const { fork } = require('child_process');
+const { once } = require('events');
 const { Queue, Worker } = require('bullmq');
 
 const jobs = 1000, turns = 31, concurrency = 50;
 
-function connect(port) {
-  const connection = { host: '127.0.0.1', port: Number(port) };
-  const queue = new Queue('rate', { connection, defaultJobOptions: { removeOnComplete: 100 } });
-  return { queue, worker: new Worker('rate', async (job) => job.data.n, { connection, concurrency }) };
+const connectionTo = (port) => ({ host: '127.0.0.1', port: Number(port) });
+
+// A worker emits 'message' after the last job of each turn.
+function work(port) {
+  let completed = 0;
+  const worker = new Worker('rate', async (job) => job.data.n, { connection: connectionTo(port), concurrency });
+  return worker.on('completed', () => ++completed % jobs === 0 && worker.emit('message'));
 }
 
-async function rate({ queue, worker }) {
-  let added = 0, completed = 0;
-  const done = new Promise((resolve) => worker.on('completed', () => ++completed === jobs && resolve()));
+function connect(port) {
+  const queue = new Queue('rate', { connection: connectionTo(port), defaultJobOptions: { removeOnComplete: 100 } });
+  return { queue, busy: [], worker: process.env.APART ? fork(__filename, [port]) : work(port) };
+}
+
+async function rate({ queue, worker, busy }) {
+  let added = 0;
+  const done = once(worker, 'message');
   const produce = async () => {
     while (added < jobs) await queue.add('job', { n: added++ });
   };
-  const begun = performance.now();
+  const begun = performance.now(), before = performance.eventLoopUtilization();
   await Promise.all([done, ...Array.from({ length: concurrency }, produce)]);
-  worker.removeAllListeners('completed');
+  busy.push(performance.eventLoopUtilization(before).utilization);
   return 1000 * jobs / (performance.now() - begun);
 }
 
@@ -33,7 +43,13 @@ async function main() {
   const median = (i) => quantile(pairs.map((pair) => pair[i]), 0.5).toFixed(0);
   console.log(`jobs a second: ${median(0)} and ${median(1)}`);
   console.log(`ratio: ${ratio(0.5)}, of half the turns ${ratio(0.25)} to ${ratio(0.75)}`);
-  await Promise.all(servers.flatMap(({ queue, worker }) => [queue.close(), worker.close()]));
+  console.log(`this process was busy: ${servers.map(({ busy }) => quantile(busy, 0.5).toFixed(2)).join(' and ')} of the time`);
+  process.exit();
 }
 
-main();
+if (process.send) {
+  work(process.argv[2]).on('message', () => process.send('done'));
+  process.on('disconnect', () => process.exit());
+} else {
+  main();
+}
