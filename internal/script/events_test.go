@@ -14,6 +14,12 @@ var eventsInOtherOrder = map[string]string{
 	"SMOVE": "it adds the member before it removes it, so that it cannot get lost when memory ends",
 }
 
+// consumersAsInRedis is the first version that creates a consumer at its first command, as Hapax does. Older ones
+// wait until it gets an entry. So they have other consumers to create and to delete.
+const consumersAsInRedis = "7.2"
+
+func aboutConsumer(event string) bool { return strings.Contains(event, "consumer ") }
+
 // TestEventsAsInRedis sends random commands to both servers, and compares the events of keys that
 // they publish.
 func TestEventsAsInRedis(t *testing.T) {
@@ -28,9 +34,10 @@ func TestEventsAsInRedis(t *testing.T) {
 		for range 3 * differentialSteps {
 			args := g.next()
 			h, r, _ := p.run(t, args)
-			// redis-server 7.0 creates a consumer only when it gets something, and 7.2 at its first command.
-			isConsumer := func(event string) bool { return strings.Contains(event, " xgroup-createconsumer ") }
-			want, got := slices.DeleteFunc(wanted(), isConsumer), slices.DeleteFunc(published(), isConsumer)
+			want, got := wanted(), published()
+			if older(redis.version, consumersAsInRedis) {
+				want, got = slices.DeleteFunc(want, aboutConsumer), slices.DeleteFunc(got, aboutConsumer)
+			}
 			if anyOrder = anyOrder || eventsInOtherOrder[strings.ToUpper(args[0])] != ""; anyOrder {
 				slices.Sort(want)
 				slices.Sort(got)
@@ -42,6 +49,37 @@ func TestEventsAsInRedis(t *testing.T) {
 			}
 		}
 		require.Greater(t, len(seen), 20, "%v", seen)
+	})
+}
+
+// A consumer has one event when it is created, also by a command that gets no entry, and one when it is deleted.
+func TestEventsOfConsumers(t *testing.T) {
+	check := func(t *testing.T, server Target) {
+		c, err := server.Dial()
+		require.NoError(t, err)
+		defer c.Close()
+		published := listen(t, server, "Et")
+		f := func(command string, want ...string) {
+			t.Helper()
+			_, err := Do(c, strings.Fields(command)...)
+			require.NoError(t, err)
+			require.Equal(t, want, published(), command)
+		}
+		f("XGROUP CREATE x g $ MKSTREAM", "0 xgroup-create x")
+		f("XGROUP DELCONSUMER x g ann")
+		for _, creates := range []string{
+			"XGROUP CREATECONSUMER x g ann", "XREADGROUP GROUP g ann STREAMS x >", "XCLAIM x g ann 0 1", "XAUTOCLAIM x g ann 0 0",
+		} {
+			f(creates, "0 xgroup-createconsumer x")
+			f(creates)
+			f("XGROUP DELCONSUMER x g ann", "0 xgroup-delconsumer x")
+		}
+	}
+	t.Run("hapax", func(t *testing.T) { check(t, startMemory(t, localOptions{shards: 4, systemClock: true})) })
+	t.Run("redis", func(t *testing.T) {
+		redis := startOracle(t)
+		redis.needs(consumersAsInRedis)
+		check(t, redis)
 	})
 }
 
