@@ -16,7 +16,7 @@ import (
 
 const (
 	bucketBytes = 128 << 10 // of the file, on average. So the values of a bucket stay in the processor's cache
-	mostBuckets = 1 << 14
+	mostBuckets = 1 << 14   // before they are divided
 )
 
 // bucket is the keys of a range of places.
@@ -31,6 +31,33 @@ func (s *Store) add(name []byte, k rdb.Key) {
 	place := uint64(shard.PlaceOf(name, &s.secrets))
 	b := &s.buckets[place*uint64(len(s.buckets))/snapshot.PlaceEnd]
 	*b = append(*b, placed{place, k})
+}
+
+func (b bucket) sort() {
+	slices.SortFunc(b, func(x, y placed) int { return cmp.Or(cmp.Compare(x.place, y.place), x.DB-y.DB) })
+}
+
+// divided returns the buckets, with those cut into parts that have far more keys than the average. Keys with one
+// hash tag all fall into one bucket. The other buckets are sorted later, while the disk is busy.
+func divided(buckets []bucket) (parts []bucket) {
+	keys := 0
+	for _, b := range buckets {
+		keys += len(b)
+	}
+	average := keys/len(buckets) + 1
+	for _, b := range buckets {
+		from := 0
+		if len(b) > 4*average {
+			b.sort()
+			for i := range b {
+				if i-from >= average && b[i].place != b[i-1].place { // a place is in one piece of the snapshot
+					parts, from = append(parts, b[from:i]), i
+				}
+			}
+		}
+		parts = append(parts, b[from:])
+	}
+	return parts
 }
 
 // batch is a bucket with its values. They stay encoded: to build them in a store, only to write them again, took
@@ -66,7 +93,7 @@ func (s *Store) batches(yield func(int, *batch) bool) {
 }
 
 func (b *batch) fill(keys bucket) (err error) {
-	slices.SortFunc(keys, func(x, y placed) int { return cmp.Or(cmp.Compare(x.place, y.place), x.DB-y.DB) })
+	keys.sort()
 	b.decoder.Reset()
 	b.records, b.places = b.records[:0], b.places[:0]
 	for _, k := range keys {

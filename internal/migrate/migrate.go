@@ -27,7 +27,7 @@ type Store struct {
 	file      *rdb.File
 	sizeBytes int64
 	secrets   [4]uint64
-	buckets   []bucket          // each has an equal range of places
+	buckets   []bucket          // in the order of their places
 	libraries map[string]*op.Op // by name
 	nowMilli  int64
 }
@@ -77,11 +77,13 @@ func Read(name string, content []byte, nowMilli int64, progress func(done, total
 	if err != nil {
 		return nil, err
 	}
+	s.buckets = divided(s.buckets)
 	s.LeftOut = slices.SortedFunc(maps.Values(in.leftOut), func(a, b LeftOut) int { return int(b.Count - a.Count) })
 	return s, nil
 }
 
-// reading runs a function that reads the content, and adds the name of the file to its error.
+// reading calls read, which uses the mapped file. If the file is cut meanwhile, that is an error and no crash.
+// Errors begin with the name of the file.
 func (s *Store) reading(read func() error) error {
 	if err := vfs.ReadMapped(read); err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)

@@ -222,7 +222,7 @@ func TestKeysThatAreCloseTogether(t *testing.T) {
 		content = append(binary.BigEndian.AppendUint32(append(content, 0x80), uint32(size)), value...)
 		want[fmt.Sprintf("%d %s", db, key)] = fmt.Sprintf("%q until 0", value)
 	}
-	for i := range 1200 {
+	for i := range 2000 {
 		add(0, fmt.Sprint("{tag}", i), i)
 	}
 	for db := range 3 {
@@ -242,4 +242,31 @@ func TestRefused(t *testing.T) {
 		_, err := read(t, content)
 		require.ErrorContains(t, err, want)
 	}
+}
+
+// nowhere is a file that forgets what is written.
+type nowhere struct{ vfs.File }
+
+func (nowhere) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
+func (nowhere) Sync() error                            { return nil }
+
+// Keys with one hash tag are all in one slot. Their values are still converted a part at a time.
+func TestOneHashTagTakesNoMoreMemory(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	allocatedBytes := func(format string) uint64 {
+		var content []byte
+		for i := range 200_000 {
+			content = fmt.Appendf(content, "\x00\x0b"+format+"\x20%032d", i, i)
+		}
+		s, err := read(t, string(content))
+		require.NoError(t, err)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		info, err := s.Write(nowhere{}, 1, func(int64, int64) {})
+		runtime.ReadMemStats(&after)
+		require.NoError(t, err)
+		require.EqualValues(t, 200_000, info.Keys)
+		return after.TotalAlloc - before.TotalAlloc
+	}
+	require.Less(t, allocatedBytes("{tag}%06d"), 2*allocatedBytes("(tag)%06d"))
 }
