@@ -158,8 +158,8 @@ func nextOfZiplist(b []byte, i *item) int {
 	return 0
 }
 
-// textOfListpack is nextOfZiplist for a string in a listpack. There an element ends with its own size, in 1 to 5
-// bytes.
+// textOfListpack reads the string element at the start of b into i. It returns the size of the element, or 0 if it
+// is damaged. In a listpack, each element ends with its own size, in 1 to 5 bytes.
 func textOfListpack(b []byte, i *item) int {
 	size := 0
 	switch kind := b[0]; {

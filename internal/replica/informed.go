@@ -6,8 +6,8 @@ import pb "go.etcd.io/raft/v3/raftpb"
 // lost before, the others go by the old members, of which they may be no majority. So they tell the leader
 // what they know, and only then does it report that a node may fail.
 
-// withKnown adds to the answer to a heartbeat up to which entry this node knows the members, even after a
-// power cut. g.mu is held.
+// withKnown adds an index to the answer to a heartbeat. This node knows all changes of the members up to that
+// entry, and will still know them after a power cut. g.mu is held.
 func (g *Group) withKnown(m *pb.Message) *pb.Message {
 	if m.GetType() == pb.MsgHeartbeatResp {
 		attach(m, g.known[g.o.ID])

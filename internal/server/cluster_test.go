@@ -258,6 +258,10 @@ func TestNodeReports(t *testing.T) {
 	require.Contains(t, m.ask("INFO hapax\r\n"), "cluster_leads:1\r\ncluster_term:1\r\ncluster_nodes:3\r\ncluster_snapshots_sent:7\r\n"+
 		"cluster_nodes_up:2\r\ncluster_behind_records:2\r\ncluster_commit_usec:450\r\n")
 	require.NoError(t, l.srv.Unready())
+	require.Contains(t, m.ask("INFO replication\r\n"), "connected_slaves:1\r\nmin_slaves_good_slaves:1\r\n")
+	f.Update(func(v *command.ClusterView) { v.Nodes[1].Informed = false })
+	require.Contains(t, m.ask("INFO replication\r\n"), "connected_slaves:1\r\nmin_slaves_good_slaves:0\r\n",
+		"a node that does not know the members yet cannot help to replace the leader")
 
 	f.Lead(clustertest.NodeB)
 	f.Update(func(v *command.ClusterView) { v.HeardMilli = 2500 })

@@ -14,7 +14,7 @@ import (
 func isBrief(chunk *lua.Chunk) bool {
 	names, brief := chunk.Brief()
 	for _, name := range names {
-		cmd, _ := all.Commands.Resolve([][]byte{[]byte(name)}) // the error is about its arguments
+		cmd := all.Commands.Lookup([]byte(name))
 		brief = brief && cmd != nil && (cmd.Flags&command.Fast != 0 || cmd.Name == "set" || cmd.Name == "del")
 	}
 	return brief

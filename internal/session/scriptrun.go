@@ -74,7 +74,8 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	return nil
 }
 
-// searchedKeys is among how many of KEYS a call looks for its keys. To search more takes longer than to hash.
+// A command in a script reuses the hash of its key if the key is one of the first searchedKeys of KEYS. A longer
+// search would be slower than hashing the key again.
 const searchedKeys = 16
 
 // shortReplyBytes is the reply that a script may have in an EXEC whose reply is too long already.
