@@ -16,6 +16,7 @@ import (
 	"iter"
 	"math"
 	"sync"
+	"unsafe"
 
 	"github.com/hapaxkv/hapax/internal/arena"
 	"github.com/hapaxkv/hapax/internal/op"
@@ -70,6 +71,15 @@ func (c *Collection) Open(s *tree.Space, t Type, value []byte) {
 		return
 	}
 	c.pack.Open(value)
+}
+
+// Fetch asks the processor to load a collection that is one pack, and does not wait for it. Otherwise a lookup waits
+// for the tags, then for the sizes, and then for the element. ZSCORE among 100 members took an eighth less CPU with this.
+func (c *Collection) Fetch() {
+	const mostBytes = 2048 // to load all of a larger pack took longer than to wait
+	if b := c.pack.Bytes(); len(b) > 0 {
+		arena.FetchBytes(unsafe.Pointer(&b[0]), min(len(b), mostBytes))
+	}
 }
 
 // Clear makes c an empty collection of type t.
@@ -212,20 +222,19 @@ func (c *Collection) Walk(rank int, backwards bool, yield func(name, value []byt
 	var name, value, digits []byte // with c.digits, yield would move all of c to the heap
 	i := c.choose(rank)
 	for {
-		for i >= 0 && i < c.pack.Len() {
-			if c.hasNumbers() {
-				digits = appendNumber(digits[:0], c.pack.At(i))
+		for at := c.pack.Cursor(i); at.I >= 0 && at.I < c.pack.Len(); {
+			far := c.pack.Far(at.I)
+			switch b := c.pack.Take(&at, backwards); {
+			case far:
+				name, value = c.split(c.space.Far(b))
+			case c.hasNumbers():
+				digits = appendNumber(digits[:0], b)
 				name = digits
-			} else {
-				name, value = c.split(c.element(i))
+			default:
+				name, value = c.split(b)
 			}
 			if !yield(name, value) {
 				return
-			}
-			if backwards {
-				i--
-			} else {
-				i++
 			}
 		}
 		if !c.isTree || !c.tree.Step(backwards) {

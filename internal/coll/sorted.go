@@ -65,7 +65,6 @@ func (c *Collection) chooseScored(s float64, member []byte) {
 		}
 		return compareScored(first, s, member) <= 0
 	})
-	c.tree.Fetch()
 	c.pack.Open(c.tree.Leaf())
 }
 
@@ -311,7 +310,7 @@ func (e *Editor) putScored(s float64, member, stub []byte) {
 	}
 }
 
-// fetchFor chooses and loads the two leaves that putScored needs whatever the member's old score is. The
+// fetchFor chooses and fetches the two leaves that putScored needs whatever the member's old score is. The
 // processor waits for both at the same time, and not for one after the other. In pipelines, ZADD
 // to a million members took a quarter less CPU.
 func (e *Editor) fetchFor(hash uint64, s float64, member []byte) {
@@ -319,9 +318,7 @@ func (e *Editor) fetchFor(hash uint64, s float64, member []byte) {
 		return
 	}
 	e.index.Seek(indexOrder(hash))
-	e.index.Fetch()
 	e.tree.Seek(e.sortKey(s, member))
-	e.tree.Fetch()
 }
 
 // removeScored removes element i of the present pack, which has this hash and score.

@@ -94,6 +94,27 @@ func (p *Pack) At(i int) []byte {
 	return p.b[from:to:to]
 }
 
+// Cursor reads the elements of a pack one after the other. It is quicker than At, which adds up the sizes each time.
+type Cursor struct {
+	I  int // index of the present element
+	at int // where it begins
+}
+
+// Cursor returns a cursor at element i.
+func (p *Pack) Cursor(i int) Cursor { return Cursor{i, p.data + p.offset(i)} }
+
+// Take returns the element at c, and moves c to the next or the previous one, which need not exist.
+func (p *Pack) Take(c *Cursor, backwards bool) []byte {
+	end := c.at + p.size(c.I)
+	b := p.b[c.at:end:end]
+	if !backwards {
+		c.I, c.at = c.I+1, end
+	} else if c.I--; c.I >= 0 {
+		c.at -= p.size(c.I)
+	}
+	return b
+}
+
 // Tag returns the tag of element i.
 func (p *Pack) Tag(i int) byte { return p.b[headBytes+i] }
 

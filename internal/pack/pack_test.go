@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -142,6 +143,29 @@ func FuzzPack(f *testing.F) {
 			p.check()
 		}
 	})
+}
+
+// From any element on, a cursor reads all that follow or all that come before.
+func TestCursor(t *testing.T) {
+	for _, elements := range [][]string{{"ab", "cd", "ef"}, {"a", "", "bcd", "ef"}, {"a", strings.Repeat("b", 300), "", "c"}} {
+		var p Pack
+		p.New(make([]byte, 0, room), true)
+		for i, e := range elements {
+			copy(p.Insert(i, 0, len(e), false), e)
+		}
+		read := func(from int, backwards bool) (all []string) {
+			for c := p.Cursor(from); c.I >= 0 && c.I < p.Len(); {
+				all = append(all, string(p.Take(&c, backwards)))
+			}
+			return all
+		}
+		for i := range elements {
+			require.Equal(t, elements[i:], read(i, false))
+			before := read(i, true)
+			slices.Reverse(before)
+			require.Equal(t, elements[:i+1], before)
+		}
+	}
 }
 
 func TestNoAllocation(t *testing.T) {

@@ -26,6 +26,7 @@ func (tx *Tx) ReadCollection(k *Key, t Type, c *Collection) error {
 		tx.missed(k)
 		return nil
 	}
+	c.Fetch()
 	tx.Hits++
 	tx.touch(tx.at.e)
 	return err

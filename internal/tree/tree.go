@@ -155,6 +155,7 @@ func (t *Tree) Seek(o Order) {
 		i := x.find(o, &s)
 		t.path[h] = step{x, i}
 		r = x.child(i).ref
+		t.fetch(r)
 	}
 	t.leaf = r
 }
@@ -175,6 +176,7 @@ func (t *Tree) SeekTied(o Order, before func(pack []byte) bool) {
 		}
 		t.path[h] = step{x, i}
 		r = x.child(i).ref
+		t.fetch(r)
 	}
 	t.leaf = r
 }
@@ -275,14 +277,13 @@ func (t *Tree) End() (o Order, ok bool) {
 	return o, false
 }
 
-// fetchLines is how many cache lines Fetch loads: an average leaf.
-const fetchLines = 12
+// fetchBytes is how much of a block fetch loads: an average leaf, or most of a node. A third more or less made no
+// difference.
+const fetchBytes = 768
 
-// Fetch asks the processor to load the chosen leaf, and does not wait for it.
-func (t *Tree) Fetch() {
-	at := [1]unsafe.Pointer{t.space.Small.At(t.leaf)}
-	arena.Fetch(at[:], fetchLines)
-}
+// fetch asks the processor to load a block, and does not wait for it. A lookup reads the head of a block to learn where
+// else to read, so it would wait for memory twice. ZSCORE in large sets took a fifth less CPU with this.
+func (t *Tree) fetch(r arena.Ref) { arena.FetchBytes(t.space.Small.At(r), fetchBytes) }
 
 // Leaf returns the pack of the chosen leaf. It is for reading only.
 func (t *Tree) Leaf() []byte { return t.space.leaf(t.leaf) }
