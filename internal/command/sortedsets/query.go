@@ -42,8 +42,17 @@ func list(c *command.Ctx, q query) error {
 	}
 	first, n := q.choose(c, &set)
 	beginMembers(c, n, q.withScores)
-	walk(&set, first, n, q.backwards, func(member []byte, score float64) {
-		replyMember(c, member, score, q.withScores)
+	if n == 0 {
+		return nil
+	}
+	set.Walk(first, q.backwards, func(member, value []byte) bool { // not walk: most requests need no scores
+		if q.withScores {
+			replyMember(c, member, set.ScoreIn(value), true)
+		} else {
+			c.Out.Bulk(member)
+		}
+		n--
+		return n > 0
 	})
 	return nil
 }

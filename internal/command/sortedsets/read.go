@@ -8,8 +8,8 @@ import (
 func size(c *command.Ctx) error { return c.ReplySize(shard.SortedSet) }
 
 func score(c *command.Ctx) error {
-	set, err := c.ReadFirst(shard.SortedSet)
-	if err != nil {
+	var set shard.Collection // ReadFirst would copy it
+	if err := c.Tx.ReadCollection(&c.Keys[0], shard.SortedSet, &set); err != nil {
 		return err
 	}
 	replyScore(c, &set, c.Args[2])
@@ -49,8 +49,8 @@ func replyRank(c *command.Ctx, backwards bool) error {
 	case withScore && !command.Is(c.Args[3], "withscore"):
 		return command.ErrSyntax
 	}
-	set, err := c.ReadFirst(shard.SortedSet)
-	if err != nil {
+	var set shard.Collection
+	if err := c.Tx.ReadCollection(&c.Keys[0], shard.SortedSet, &set); err != nil {
 		return err
 	}
 	n, s, found := set.Rank(c.Args[2])
