@@ -93,7 +93,7 @@ func (t *trimming) trim(c *command.Ctx, k *shard.Key, s *shard.Collection) int {
 	if t.about {
 		if t.limit > 0 && int64(n) > t.limit {
 			n = int(t.limit) / trimStep * trimStep
-		} else if n < s.Len() {
+		} else if n < s.Len() || t.by == byID && s.LastID().Compare(t.minID) >= 0 { // in Redis, a deleted last entry counts
 			n -= n % trimStep
 		}
 	}
