@@ -297,21 +297,38 @@ func TestSwitchMaster(t *testing.T) {
 	require.Contains(t, m.ask(""), "mymaster 127.0.0.1 7003 127.0.0.1 8003")
 }
 
-// Other nodes show a key until a mark has passed its deadline, even if the leader has no deadlines left.
-func TestMarkAfterTheLastDeadline(t *testing.T) {
+// Other nodes answer at the time of the last mark. So it must be recent even if no key has a deadline: the TTL of the
+// next key counts from it, and so does the idle time of a consumer.
+func TestMarksWithoutDeadlines(t *testing.T) {
 	l, _ := newNode(t, false)
-	m := l.session()
-	tick := func() {
+	for range 3 {
 		l.clock.AdvanceMilli(markMilli)
 		l.srv.wholeTick(l.srv.common.NewExecutor(session.ByCaller))
+		require.Equal(t, l.eng.Clock.NowMilli(), l.eng.Store.MarkedMilli())
 	}
-	m.do("SET", "k", "v", "PX", "10")
-	l.clock.AdvanceMilli(20)
-	require.Equal(t, ":0\r\n", m.do("EXISTS", "k"))
-	tick()
-	marked := l.eng.Clock.NowMilli()
-	tick() // an idle leader writes no further mark
-	require.Equal(t, marked, l.eng.Store.MarkedMilli())
+}
+
+func TestNoMarkOnAFullDisk(t *testing.T) {
+	l := newLab(t, inCluster(clustertest.New(false)), smallSegments)
+	l.fs.Full(true)
+	l.session().until(refusedForRoom+"the log cannot grow", "SET", "k", strings.Repeat("v", 5000))
+	l.session().until(refusedForRoom+"the log cannot grow", "SET", "k", "v")
+	last := l.eng.Last()
+	l.clock.AdvanceMilli(markMilli)
+	l.srv.wholeTick(l.srv.common.NewExecutor(session.ByCaller))
+	require.Equal(t, last, l.eng.Last())
+}
+
+// Before the first mark, a node that does not lead has no time from which TTLs could count.
+func TestAverageTTLBeforeTheFirstMark(t *testing.T) {
+	l, f := newNode(t, false)
+	m := l.session()
+	m.do("SET", "k", "v", "PX", "5000")
+	for _, leader := range []uint64{0, clustertest.NodeA} {
+		f.Lead(leader)
+		l.srv.wholeTick(l.srv.common.NewExecutor(session.ByCaller))
+	}
+	require.Contains(t, m.do("INFO", "keyspace"), "avg_ttl=5000,")
 }
 
 // A node that started with a wrong clock sets its T back to that of the others.

@@ -77,7 +77,7 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 	if err := s.eng.Err(); err != nil {
 		s.common.Fail(err) // an error of the data directory, which no commit reports
 	}
-	if s.opts.Cluster != nil && ex.Decides() && ex.NowMilli()-s.cron.markMilli >= markMilli && s.needsMark() {
+	if s.opts.Cluster != nil && ex.Decides() && ex.NowMilli()-s.cron.markMilli >= markMilli {
 		s.cron.markMilli = ex.NowMilli()
 		ex.Mark()
 	}
@@ -86,14 +86,4 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 		return soonMilli
 	}
 	return ex.Tunables().TickMilli()
-}
-
-// needsMark returns true if some key or field can expire, here or on a node that still has it.
-func (s *Server) needsMark() bool {
-	for db := range s.eng.Store.Databases() {
-		if d := s.eng.Store.DBStats(db); d.Expires+d.FieldExpires > 0 {
-			return true
-		}
-	}
-	return s.eng.Store.Unmarked()
 }

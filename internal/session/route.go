@@ -50,8 +50,12 @@ func (ex *Executor) Role() command.Role { return ex.role }
 // not even what no client asked for.
 func (ex *Executor) Decides() bool { return ex.common.Cluster == nil || ex.role.Serving }
 
-// Mark logs a mark, which lets the other nodes of a cluster remove expired keys.
+// Mark logs a mark. The other nodes of a cluster remove expired keys, and answer reads, at its time. It does not
+// use the disk's reserve, which is for deletes.
 func (ex *Executor) Mark() {
+	if ex.room(argBytes, true) != nil {
+		return
+	}
 	ex.tx.Begin(ex.ctx.NowMilli, 0)
 	ex.tx.Mark()
 	ex.tx.End()

@@ -33,9 +33,6 @@ func (tx *Tx) observeExpiry(ks *keyspace, rec *slotRec, deadline int64) {
 	lsn := tx.log.Last() // not before the record that contains such a T
 	tx.observe(lsn)
 	ks.stamp(rec, lsn)
-	if s := tx.store; !s.Unmarked() && deadline > s.MarkedMilli() {
-		s.unmarked.Store(true)
-	}
 }
 
 // expiryWalk is the place where the last ExpireStep stopped.

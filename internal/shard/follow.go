@@ -24,7 +24,6 @@ func (tx *Tx) Mark() journal.LSN {
 	lsn := tx.append(&mark)
 	tx.log.Unlock()
 	tx.store.marked.Store(tx.log.LastT())
-	tx.store.unmarked.Store(false)
 	return lsn
 }
 
@@ -42,9 +41,6 @@ func (tx *Tx) Tick() {
 // there was none.
 func (s *Store) Marked(tMilli int64) { s.marked.Store(max(s.marked.Load(), tMilli)) }
 func (s *Store) MarkedMilli() int64  { return s.marked.Load() }
-
-// Unmarked returns true if something has expired that the last mark does not cover.
-func (s *Store) Unmarked() bool { return s.unmarked.Load() }
 
 // notBeforeMark raises T of tx to that of the last mark. The shards are locked.
 func (tx *Tx) notBeforeMark() {

@@ -32,7 +32,6 @@ type Store struct {
 	evictRecords atomic.Bool
 	started      atomic.Int64       // T of the first Begin, for keys that recovery brought
 	marked       atomic.Int64       // T of the last mark, see Tx.Mark; 0 in a server alone
-	unmarked     atomic.Bool        // see Unmarked
 	gate         atomic.Pointer[Tx] // the suspended transaction, or nil
 	peak         atomic.Int64
 	seeds        atomic.Uint64 // random seeds for new Txs
