@@ -46,14 +46,17 @@ func TestClusterTellsTLSPorts(t *testing.T) {
 // A read adds a record to the shared log only with cluster-reads quorum.
 func TestClusterReadsSetting(t *testing.T) {
 	t.Parallel()
-	w := dial(t, onlyNode(t))
+	w := dial(t, onlyNode(t, t.TempDir()))
 	waitFor(t, func() bool { return leads(w.Conn) }, "the node does not lead")
 	for mode, want := range map[string]int64{"quorum": 1, "lease": 0} {
 		w.want("+OK", "CONFIG SET cluster-reads "+mode)
 		before := w.infoInt("master_repl_offset")
-		w.want("nil", "GET missing")
-		if got := w.infoInt("master_repl_offset") - before; got != want {
-			t.Errorf("%s: a read added %d records, want %d", mode, got, want)
+		const reads = 500 // far more than the marks, of which there is one each second
+		for range reads {
+			w.want("nil", "GET missing")
+		}
+		if got := w.infoInt("master_repl_offset") - before; got/reads != want {
+			t.Errorf("%s: %d reads added %d records, want %d for each", mode, reads, got, want)
 		}
 	}
 }
@@ -61,16 +64,33 @@ func TestClusterReadsSetting(t *testing.T) {
 // A node that does not sync could forget what it has told the others.
 func TestNodeKeepsSyncing(t *testing.T) {
 	t.Parallel()
-	s := onlyNode(t)
+	s := onlyNode(t, t.TempDir())
 	if got := askOn(dial(t, s), "CONFIG", "SET", "appendfsync", "no"); !strings.Contains(got, "needs appendfsync always") {
 		t.Errorf("CONFIG SET appendfsync no: %s", got)
 	}
 }
 
+// Clients of a Redis Cluster cannot select a database.
+func TestNodeWarnsOfOtherDatabases(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	alone := start(t, dir)
+	w := dial(t, alone)
+	w.want("+OK", "SET reached 1")
+	w.want("+OK", "SELECT 7")
+	w.want("+OK", "MSET a 1 b 2")
+	alone.kill()
+	s := onlyNode(t, dir, "--cluster-enabled", "yes")
+	waitFor(t, func() bool { return strings.Contains(s.log.String(), "clients cannot reach database 7 (keys: 2)") }, "no warning")
+	if strings.Contains(s.log.String(), "reach database 0") {
+		t.Error("a warning about database 0")
+	}
+}
+
 // onlyNode starts a cluster of one node.
-func onlyNode(t *testing.T) *server {
+func onlyNode(t *testing.T, dir string, args ...string) *server {
 	port, bus := lastingPort(t), lastingPort(t)
-	s := launchAt(t, port, t.TempDir(), nil, nil, []string{"--port", port, "--cluster-port", bus, "--cluster-nodes", "127.0.0.1:" + port + "@" + bus})
+	s := launchAt(t, port, dir, nil, nil, append(args, "--port", port, "--cluster-port", bus, "--cluster-nodes", "127.0.0.1:"+port+"@"+bus))
 	s.ready()
 	return s
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/cluster"
 	"github.com/hapaxkv/hapax/internal/config"
+	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/peers"
 	"github.com/hapaxkv/hapax/internal/replica"
 )
@@ -58,4 +59,14 @@ func (p *process) joinCluster(cfg *config.Config, certificates *tlsSource, clk *
 		o.Peers.TLS = func() *tls.Config { return certificates.current() }
 	}
 	return cluster.New(o)
+}
+
+// warnOfOtherDatabases names the keys that clients of a Redis Cluster cannot reach, because they cannot use SELECT.
+func warnOfOtherDatabases(eng *engine.Engine, log *logger) {
+	for db := 1; db < eng.Store.Databases(); db++ {
+		if keys := eng.Store.DBStats(db).Keys; keys > 0 {
+			log.warning("Warning: clients cannot reach database %d (keys: %d), because cluster-enabled yes allows only database 0. "+
+				"Set cluster-enabled no, or move these keys to database 0 first", db, keys)
+		}
+	}
 }

@@ -188,6 +188,9 @@ func (p *process) listen(settings *configStore, eng *engine.Engine, audit *audit
 		if node == nil && eng.Last() == 0 && all.Commands.Lookup([]byte("idem")) != nil { // only in an empty store: the example would add a record to real data
 			log.notice("Try: %s IDEM order:42 BEGIN request-digest attempt-token 60000", p.redisCLI(cfg))
 		}
+		if node != nil && cfg.Bool("cluster-enabled") {
+			warnOfOtherDatabases(eng, log)
+		}
 		systemd.tell("READY=1", "STATUS=Ready to accept connections")
 	}
 	if node != nil {
