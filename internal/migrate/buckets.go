@@ -10,13 +10,12 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/op"
 	"github.com/hapaxkv/hapax/internal/rdb"
-	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 )
 
 const (
 	bucketBytes = 128 << 10 // of the file, on average. So the values of a bucket stay in the processor's cache
-	mostBuckets = 1 << 14   // before they are divided
+	mostBuckets = 1 << 14   // before they are cut
 )
 
 // bucket is the keys of a range of places.
@@ -27,37 +26,61 @@ type placed struct {
 	rdb.Key
 }
 
-func (s *Store) add(name []byte, k rdb.Key) {
-	place := uint64(shard.PlaceOf(name, &s.secrets))
-	b := &s.buckets[place*uint64(len(s.buckets))/snapshot.PlaceEnd]
-	*b = append(*b, placed{place, k})
+// sorter puts the keys of a file into buckets, each of which has an equal range of places.
+type sorter struct {
+	buckets    []bucket
+	sizesBytes []int64 // of each bucket in the file
+	last       int     // the bucket of the last key
+	lastOffset int64
+}
+
+func newSorter(fileBytes int) sorter {
+	n := min(fileBytes/bucketBytes+1, mostBuckets)
+	return sorter{buckets: make([]bucket, n), sizesBytes: make([]int64, n)}
+}
+
+func (s *sorter) add(k placed) {
+	s.endKey(k.Offset)
+	s.last = int(k.place * uint64(len(s.buckets)) / snapshot.PlaceEnd)
+	s.buckets[s.last] = append(s.buckets[s.last], k)
+}
+
+// endKey counts the file up to offset as a part of the last key.
+func (s *sorter) endKey(offset int64) {
+	s.sizesBytes[s.last] += offset - s.lastOffset
+	s.lastOffset = offset
 }
 
 func (b bucket) sort() {
 	slices.SortFunc(b, func(x, y placed) int { return cmp.Or(cmp.Compare(x.place, y.place), x.DB-y.DB) })
 }
 
-// divided returns the buckets, with those cut into parts that have far more keys than the average. Keys with one
-// hash tag all fall into one bucket. The other buckets are sorted later, while the disk is busy.
-func divided(buckets []bucket) (parts []bucket) {
-	keys := 0
-	for _, b := range buckets {
-		keys += len(b)
-	}
-	average := keys/len(buckets) + 1
-	for _, b := range buckets {
-		from := 0
-		if len(b) > 4*average {
-			b.sort()
-			for i := range b {
-				if i-from >= average && b[i].place != b[i-1].place { // a place is in one piece of the snapshot
-					parts, from = append(parts, b[from:i]), i
-				}
-			}
+// finish returns the buckets, with those cut into parts that are far larger than the average. Keys with one hash
+// tag all fall into one bucket. The other buckets are sorted later, while the disk is busy.
+func (s *sorter) finish(fileBytes int64) (parts []bucket) {
+	s.endKey(fileBytes)
+	averageBytes := fileBytes/int64(len(s.buckets)) + 1
+	for i, b := range s.buckets {
+		if n := s.sizesBytes[i] / averageBytes; n >= 4 {
+			parts = append(parts, b.cut(len(b)/int(n))...)
+		} else {
+			parts = append(parts, b)
 		}
-		parts = append(parts, b[from:])
 	}
 	return parts
+}
+
+// cut sorts b and cuts it into parts of about this many keys. Keys with the same place stay together, because they
+// must be in one piece of the snapshot.
+func (b bucket) cut(keys int) (parts []bucket) {
+	b.sort()
+	from := 0
+	for i := 1; i < len(b); i++ {
+		if i-from >= keys && b[i].place != b[i-1].place {
+			parts, from = append(parts, b[from:i]), i
+		}
+	}
+	return append(parts, b[from:])
 }
 
 // batch is a bucket with its values. They stay encoded: to build them in a store, only to write them again, took

@@ -4,11 +4,13 @@ import (
 	"fmt"
 
 	"github.com/hapaxkv/hapax/internal/rdb"
+	"github.com/hapaxkv/hapax/internal/shard"
 )
 
 // intake takes what rdb.File.Scan finds.
 type intake struct {
 	s        *Store
+	keys     sorter
 	leftOut  map[string]LeftOut
 	progress func(done, total int64)
 	toldAt   int64 // the offset that progress got last
@@ -24,7 +26,7 @@ func (in *intake) Key(name []byte, k rdb.Key) error {
 		return fmt.Errorf("it has keys in database %d, but Hapax reads only the first %d databases", k.DB, mostDatabases)
 	default:
 		s.Databases = max(s.Databases, k.DB+1)
-		s.add(name, k)
+		in.keys.add(placed{uint64(shard.PlaceOf(name, &s.secrets)), k})
 	}
 	if k.Offset-in.toldAt >= bucketBytes {
 		in.toldAt = k.Offset

@@ -63,8 +63,8 @@ func (l LeftOut) String() string {
 // errors. nowMilli is the time that decides which keys have expired. progress gets numbers of bytes.
 func Read(name string, content []byte, nowMilli int64, progress func(done, total int64)) (*Store, error) {
 	s := &Store{name: name, sizeBytes: int64(len(content)), secrets: keyhash.Secrets(), nowMilli: nowMilli}
-	s.buckets, s.libraries = make([]bucket, min(len(content)/bucketBytes+1, mostBuckets)), map[string]*op.Op{}
-	in := &intake{s: s, leftOut: map[string]LeftOut{}, progress: progress}
+	s.libraries = map[string]*op.Op{}
+	in := &intake{s: s, keys: newSorter(len(content)), leftOut: map[string]LeftOut{}, progress: progress}
 	err := s.reading(func() (err error) {
 		if s.file, err = rdb.OpenFile(content); err == nil {
 			err = s.file.Scan(in)
@@ -77,7 +77,7 @@ func Read(name string, content []byte, nowMilli int64, progress func(done, total
 	if err != nil {
 		return nil, err
 	}
-	s.buckets = divided(s.buckets)
+	s.buckets = in.keys.finish(s.sizeBytes)
 	s.LeftOut = slices.SortedFunc(maps.Values(in.leftOut), func(a, b LeftOut) int { return int(b.Count - a.Count) })
 	return s, nil
 }
