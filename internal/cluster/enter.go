@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/clock"
@@ -17,7 +18,8 @@ import (
 
 // A node that is in no cluster yet asks all nodes in its list:
 //
-//  1. If one of them is in a cluster, it joins that cluster.
+//  1. If one of them is in a cluster, it joins that cluster as soon as it has a leader. A cluster without one may be
+//     lost for good, and then this node is needed for the next one.
 //  2. If all have read their directories and none is in a cluster, the one with data founds it, or else the one
 //     with the lowest id. First, all others have to promise that they will join it. A node gives this promise to one
 //     other node at a time, and forgets it when that one is gone. So no two nodes found a cluster. The
@@ -91,38 +93,70 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, fou
 	n.entering.Store(true)
 	ticks, stopTicks := clock.NewTicker(askPause)
 	defer stopTicks()
-	for waited := false; !stopped() && n.stop.Err() == nil; <-ticks {
+	var waitingForLeader, waitingForNodes sync.Once
+	for ; !stopped() && n.stop.Err() == nil; <-ticks {
 		answers := n.askAll(peers.Hello{})
-		for _, a := range answers {
-			if a.Cluster != 0 && hasData {
-				return id, nil, fmt.Errorf("this server has data of its own, but the other nodes are in cluster %016x already. "+
-					"To join it, start with an empty directory", a.Cluster)
-			}
-			if a.Cluster != 0 {
-				return engine.Identity{Cluster: a.Cluster, Node: n.id.Load()}, nil, nil
-			}
-		}
 		n.keepPromise(answers)
-		if len(answers) == len(n.o.Nodes) {
-			founder, err := chooseFounder(answers)
-			if err != nil {
+		switch cluster, led := clusterOf(answers); {
+		case cluster != 0 && hasData:
+			return id, nil, fmt.Errorf("this server has data of its own, but other nodes belong to cluster %016x. "+
+				"To join it without this data, move this directory away, and start with an empty one. "+
+				"If that cluster is lost and this is the data to keep, stop the other nodes, and move their directories away", cluster)
+		case led:
+			return engine.Identity{Cluster: cluster, Node: n.id.Load()}, nil, nil
+		case cluster != 0:
+			waitingForLeader.Do(func() { n.o.Logf("Waiting until cluster %016x has a leader, to join it", cluster) })
+		case len(answers) < len(n.o.Nodes):
+			waitingForNodes.Do(func() {
+				n.o.Logf("Waiting for the other nodes: %d of %d answer. %v", len(answers), len(n.o.Nodes), *n.unanswered.Load())
+			})
+		default:
+			if self, err := n.mayFound(answers); err != nil {
 				return id, nil, err
-			}
-			if founder == n.id.Load() && n.allPromise(founder) {
-				self := n.self.Load()
-				if self == nil {
-					return id, nil, errNotListed
-				}
-				id := engine.Identity{Cluster: newID(), Node: founder}
+			} else if self != nil {
 				n.o.Logf("Founding a cluster of %d nodes", len(n.o.Nodes))
-				return id, self, nil
+				return engine.Identity{Cluster: newID(), Node: self.ID}, self, nil
 			}
-		} else if !waited {
-			waited = true
-			n.o.Logf("Waiting for the other nodes: %d of %d answer. %v", len(answers), len(n.o.Nodes), *n.unanswered.Load())
 		}
 	}
 	return id, nil, errStopped
+}
+
+// clusterOf returns the cluster that the nodes belong to, or 0, and whether it has a leader.
+func clusterOf(answers []peers.Hello) (cluster uint64, led bool) {
+	for _, a := range answers {
+		if a.Cluster != 0 && a.Leader != 0 {
+			return a.Cluster, true
+		}
+		cluster = cmp.Or(cluster, a.Cluster)
+	}
+	return cluster, false
+}
+
+// mayFound returns this node if it has to found the cluster and all have promised to join it, otherwise nil.
+// answers are those of all nodes.
+func (n *Node) mayFound(answers []peers.Hello) (*replica.Member, error) {
+	founder, err := chooseFounder(answers)
+	if founder == 0 {
+		return nil, err
+	}
+	if founder != n.id.Load() {
+		// Another id frees the nodes that have promised. A new one for each attempt would not do: on a slow
+		// network, some node was always bound to an old id.
+		if n.askedToFound {
+			n.askedToFound = false
+			n.self.Store(nil)
+			n.id.Store(newID())
+		}
+		return nil, nil
+	}
+	if n.askedToFound = true; !n.allPromise(founder) {
+		return nil, nil
+	}
+	if self := n.self.Load(); self != nil {
+		return self, nil
+	}
+	return nil, errNotListed
 }
 
 // askAll asks all nodes in the list at once, this one too, and returns the answers. By its own answer
@@ -214,17 +248,13 @@ func sameNodes(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// allPromise asks all nodes whether this one may found a cluster. If not, it takes another id. That frees the nodes
-// that have promised, because another node may have to found it.
+// allPromise asks all nodes whether this one may found a cluster.
 func (n *Node) allPromise(founder uint64) bool {
 	answers := n.askAll(peers.Hello{Node: founder, Request: requestFound})
 	refused := slices.ContainsFunc(answers, func(a peers.Hello) bool { return a.Request != requestFound })
-	if len(answers) == len(n.o.Nodes) && !refused {
-		if chosen, _ := chooseFounder(answers); chosen == founder { // a node may have started again, with data
-			return true
-		}
+	if len(answers) < len(n.o.Nodes) || refused {
+		return false
 	}
-	n.self.Store(nil)
-	n.id.Store(newID())
-	return false
+	chosen, _ := chooseFounder(answers) // a node may have started again, with data
+	return chosen == founder
 }

@@ -103,9 +103,13 @@ func newNodes(t *testing.T) (nodes []*Node) {
 
 // founds lets a node ask the others once, and tells whether it founds a cluster.
 func founds(n *Node, hasData bool) bool {
-	rounds := 0
-	_, self, _ := n.enter(hasData, func() bool { rounds++; return rounds > 1 })
+	_, self, _ := n.enter(hasData, afterOneRound())
 	return self != nil
+}
+
+func afterOneRound() (stopped func() bool) {
+	rounds := 0
+	return func() bool { rounds++; return rounds > 1 }
 }
 
 // An empty cluster would let operations run again that the third node has on its disk.
@@ -125,8 +129,37 @@ func TestPromisesOfAFailedFoundingEnd(t *testing.T) {
 	require.False(t, founds(nodes[2], false))
 	nodes[2].promised.Store(99)
 	require.False(t, founds(nodes[0], false))
-	nodes[2].hasData.Store(true) // it was started again, with another directory
+	nodes[2].hasData.Store(true)              // it was started again, with another directory
+	require.False(t, founds(nodes[0], false)) // it takes another id
 	require.False(t, founds(nodes[0], false))
 	require.False(t, founds(nodes[1], false))
+	require.True(t, founds(nodes[2], true))
+}
+
+// The promises that the founder has stay good, however long the others take to ask again.
+func TestFounderTriesAgainWithItsPromises(t *testing.T) {
+	t.Parallel()
+	nodes := newNodes(t)
+	require.False(t, founds(nodes[1], false))
+	require.False(t, founds(nodes[2], false))
+	nodes[2].promised.Store(99)
+	require.False(t, founds(nodes[0], true))
+	nodes[2].promised.Store(0)
+	require.True(t, founds(nodes[0], true))
+}
+
+// Two of three disks are lost. The empty nodes must stay free for the cluster that the last one founds after a repair.
+func TestNobodyJoinsAClusterWithoutALeader(t *testing.T) {
+	t.Parallel()
+	nodes := newNodes(t)
+	nodes[2].cluster.Store(9)
+	for _, n := range nodes[:2] {
+		_, _, err := n.enter(false, afterOneRound())
+		require.ErrorIs(t, err, errStopped)
+	}
+	_, _, err := nodes[0].enter(true, afterOneRound())
+	require.ErrorContains(t, err, "this is the data to keep, stop the other nodes")
+	nodes[0].hasData.Store(false)
+	nodes[2].cluster.Store(0)
 	require.True(t, founds(nodes[2], true))
 }

@@ -73,6 +73,8 @@ type Node struct {
 	hasData  atomic.Bool
 	entering atomic.Bool // see peers.Hello. It is set after hasData
 
+	askedToFound bool // others may have promised to join this node. Only enter uses it
+
 	formed     atomic.Bool  // enough nodes vote to serve clients
 	agreed     atomic.Bool  // on T with others, since the start
 	heardNano  atomic.Int64 // when the leader was heard last, monotonic
