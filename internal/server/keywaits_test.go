@@ -155,6 +155,21 @@ func TestBlockedClientsAreServedInOrder(t *testing.T) {
 	})
 }
 
+// The first client in the queue has more messages than its socket takes, and does not read. It keeps nobody waiting.
+func TestWaiterThatDoesNotRead(t *testing.T) {
+	everywhere(t, func(t *testing.T, v variant) {
+		l := serve(t, v)
+		deaf, next, other := l.dial(), l.dial(), l.dial()
+		deaf.send(wire("HELLO", "3") + wire("SUBSCRIBE", "news") + wire("BLPOP", "queue", "0"))
+		l.waitUntilBlocked(t, 1)
+		next.send(wire("BLPOP", "queue", "0"))
+		l.waitUntilBlocked(t, 2)
+		require.Equal(t, ":1", other.do("PUBLISH", "news", strings.Repeat("x", 16<<20)))
+		require.Equal(t, ":2", other.do("RPUSH", "queue", "job", "job"))
+		require.Equal(t, "[queue job]", next.reply())
+	})
+}
+
 // Every element reaches exactly one of many consumers, which wait with short timeouts, so that
 // timeouts and elements come at the same time.
 func TestQueueLosesNothing(t *testing.T) {

@@ -21,6 +21,7 @@ type keyWait struct {
 	places     map[watchedKey]*list.Element // in the queues of keyWaits
 	called     atomic.Bool                  // there may be a value, and the command has not looked yet
 	ran        bool                         // it was called and has looked
+	sending    bool                         // see Session.Sending. keyWaits.mu guards it
 }
 
 // keyWaits holds a queue for each key that commands wait for. A command joins the queues under
@@ -89,6 +90,23 @@ func (s *Session) stopWaitingForKeys() {
 	}
 }
 
+// Sending is for a transport whose writes can block. A command that waits for keys cannot run during such a write,
+// which lasts for as long as the client does not read. So the next one in the queue is called too.
+func (s *Session) Sending(now bool) {
+	w := s.keyWait
+	if w == nil {
+		return
+	}
+	q := &s.common.keyWaits
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if w.sending = now; now && w.called.Load() {
+		for k := range w.places {
+			call(q.by[k], w.typ)
+		}
+	}
+}
+
 func (w *keyWait) call() {
 	if w.called.CompareAndSwap(false, true) {
 		w.s.owner.Poke()
@@ -106,7 +124,7 @@ func call(all *list.List, t shard.Type) {
 			continue
 		}
 		w.call()
-		if w.typ == t && !w.wakeAll {
+		if w.typ == t && !w.wakeAll && !w.sending {
 			return
 		}
 	}

@@ -224,7 +224,9 @@ func (c *goroutineConn) send() bool {
 		if releasable == 0 {
 			return true
 		}
+		c.Sending(true)
 		n, err := c.write()
+		c.Sending(false)
 		c.g.pool.markSent(&c.Session, n)
 		c.show()
 		if err != nil {
