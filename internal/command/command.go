@@ -87,6 +87,10 @@ type Command struct {
 	Lock  Lock
 	Run   func(c *Ctx) error
 
+	// Unbounded: a request with few arguments can read or remove any number of elements. So each call is
+	// timed, even if the command is grouped.
+	Unbounded bool
+
 	// OwnAdmission: the handler itself checks whether memory and disk have room, by looking
 	// at Ctx.Refused before its first write. It is for commands with outcomes that are
 	// allowed even without room.

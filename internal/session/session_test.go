@@ -34,6 +34,19 @@ func TestPanicStopsTheProcess(t *testing.T) {
 	require.Contains(t, l.logs.String(), "session_test.go")
 }
 
+// The size of a request for a range says nothing about its time, so no such call is left to the sample.
+func TestTurnEndsAfterEachSlowRange(t *testing.T) {
+	for _, request := range []string{"ZRANGE z 0 -1", "ZREMRANGEBYRANK z 0 -1", "LRANGE l 0 -1", "HGETALL h", "XRANGE x - +"} {
+		l := newLab(t, &slowMachine{})
+		m := l.session()
+		m.ex.Begin()
+		n := copy(m.s.Space(m.shared), strings.Repeat(wire(strings.Fields(request)...), 100))
+		m.ex.Receive(&m.s, m.shared, n)
+		m.ex.End()
+		require.EqualValues(t, 2, l.stats().Counters[command.CommandCalls], request)
+	}
+}
+
 // A pipeline of slow commands is interrupted in each round, so that other clients are
 // served.
 func TestTurnEnds(t *testing.T) {

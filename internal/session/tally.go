@@ -13,8 +13,8 @@ import (
 // tally holds the counters of one executor, without atomics. At the end of a round they
 // are added to the server's totals.
 //
-// Two clock readings per command would cost a tenth of a GET. So for grouped commands,
-// which are short, only one call in sampleCalls is timed, and the time of the others is
+// Two clock readings per command would cost a tenth of a GET. So for short grouped
+// commands, only one call in sampleCalls is timed, and the time of the others is
 // estimated from it. All other commands are timed. With slowlog-log-slower-than 0, all are.
 type tally struct {
 	rows    []rowTally // indexed by Command.ID
@@ -71,7 +71,8 @@ func (t *tally) begin(row *rowTally, cmd *command.Command, argc int, c *clock.Cl
 	t.touch(row, cmd.ID())
 	t.count[command.CommandCalls]++
 	row.calls++
-	if cmd.Group == command.Grouped && argc <= fewArguments && row.calls%sampleCalls != 1 && !t.everyCall {
+	short := cmd.Group == command.Grouped && !cmd.Unbounded && argc <= fewArguments
+	if short && row.calls%sampleCalls != 1 && !t.everyCall {
 		return untimed
 	}
 	t.nowNano = max(c.MonoNano(), 1)

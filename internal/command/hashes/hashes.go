@@ -53,7 +53,7 @@ var Family = []command.Command{
 	},
 	{
 		Name: "hgetall", Arity: 2, Flags: command.ReadOnly, Cats: "hash", Keys: hashRead,
-		Group: command.Grouped, Run: getAll,
+		Group: command.Grouped, Unbounded: true, Run: getAll,
 		Tips:    "nondeterministic_output_order",
 		Summary: "Reads all fields of a hash with their values.", Since: "2.0.0",
 		Complexity: "O(N) for a hash of N fields", DocGroup: "hash", Syntax: "key",

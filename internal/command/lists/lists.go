@@ -120,7 +120,7 @@ var Family = []command.Command{
 	},
 	{
 		Name: "lrange", Arity: 4, Flags: command.ReadOnly, Cats: "list", Keys: listAccess,
-		Group: command.Grouped, Run: elements,
+		Group: command.Grouped, Unbounded: true, Run: elements,
 		Summary: "Returns a range of a list.", Since: "1.0.0", Complexity: "O(log(N)+M) for N elements of which M are returned",
 		DocGroup: "list", Syntax: "key start stop",
 	},
@@ -154,7 +154,7 @@ var Family = []command.Command{
 		Complexity: "O(N+M*log(N)) for N elements of which M are removed", DocGroup: "list", Syntax: "key count element",
 	},
 	{
-		Name: "ltrim", Arity: 4, Flags: command.Write, Cats: "list", Keys: listDelete, Group: command.Grouped, Run: trim,
+		Name: "ltrim", Arity: 4, Flags: command.Write, Cats: "list", Keys: listDelete, Group: command.Grouped, Unbounded: true, Run: trim,
 		Summary: "Removes all elements of a list outside of a range.", Since: "1.0.0",
 		Complexity: "O(N) for N removed elements", DocGroup: "list", Syntax: "key start stop",
 	},

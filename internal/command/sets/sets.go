@@ -38,7 +38,7 @@ var Family = []command.Command{
 	},
 	{
 		Name: "smembers", Arity: 2, Flags: command.ReadOnly, Cats: "set", Keys: setAccess,
-		Group: command.Grouped, Run: members,
+		Group: command.Grouped, Unbounded: true, Run: members,
 		Tips:    "nondeterministic_output_order",
 		Summary: "Lists all members of a set.", Since: "1.0.0", Complexity: "O(N) for a set of N members",
 		DocGroup: "set", Syntax: "key",
@@ -64,7 +64,7 @@ var Family = []command.Command{
 	{
 		Name: "spop", Arity: -2, Flags: command.Write | command.Fast, Cats: "set",
 		Keys:  []command.KeySpec{{Begin: 1, Last: 1, Step: 1, Flags: "RW access delete"}},
-		Group: command.Grouped, Run: pop,
+		Group: command.Grouped, Unbounded: true, Run: pop,
 		Tips:    "nondeterministic_output",
 		Summary: "Removes random members from a set and returns them.", Since: "1.0.0",
 		Complexity: "O(N) for a count of N", DocGroup: "set", Syntax: "key [count]",

@@ -94,7 +94,7 @@ var Family = []command.Command{
 	},
 	{
 		Name: "zrange", Arity: -4, Flags: command.ReadOnly, Cats: "sortedset",
-		Keys: access, Group: command.Grouped, Run: zrange,
+		Keys: access, Group: command.Grouped, Unbounded: true, Run: zrange,
 		Summary: "Lists members in a range of ranks, scores or names.", Since: "1.2.0",
 		Complexity: rangeComplexity,
 		DocGroup:   "sorted-set", Syntax: "key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]",
@@ -108,7 +108,7 @@ var Family = []command.Command{
 	},
 	{
 		Name: "zrevrange", Arity: -4, Flags: command.ReadOnly, Cats: "sortedset",
-		Keys: access, Group: command.Grouped, Run: revRange,
+		Keys: access, Group: command.Grouped, Unbounded: true, Run: revRange,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with the `REV` argument",
 		Summary: "Lists members in a range of ranks, from the greatest score down.", Since: "1.2.0",
 		Complexity: rangeComplexity,
@@ -116,7 +116,7 @@ var Family = []command.Command{
 	},
 	{
 		Name: "zrangebyscore", Arity: -4, Flags: command.ReadOnly, Cats: "sortedset",
-		Keys: access, Group: command.Grouped, Run: scoreRange,
+		Keys: access, Group: command.Grouped, Unbounded: true, Run: scoreRange,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with the `BYSCORE` argument",
 		Summary: "Lists members with scores in a range.", Since: "1.0.5",
 		Complexity: rangeComplexity,
@@ -124,7 +124,7 @@ var Family = []command.Command{
 	},
 	{
 		Name: "zrevrangebyscore", Arity: -4, Flags: command.ReadOnly, Cats: "sortedset",
-		Keys: access, Group: command.Grouped, Run: revScoreRange,
+		Keys: access, Group: command.Grouped, Unbounded: true, Run: revScoreRange,
 		DeprecatedSince: "6.2.0", ReplacedBy: "`ZRANGE` with the `REV` and `BYSCORE` arguments",
 		Summary: "Lists members with scores in a range, from the greatest down.", Since: "2.2.0",
 		Complexity: rangeComplexity,
@@ -148,14 +148,14 @@ var Family = []command.Command{
 	},
 	{
 		Name: "zremrangebyrank", Arity: 4, Flags: command.Write, Cats: "sortedset",
-		Keys: deletes, Group: command.Grouped, Run: cutRanks,
+		Keys: deletes, Group: command.Grouped, Unbounded: true, Run: cutRanks,
 		Summary: "Removes the members in a range of ranks.", Since: "2.0.0",
 		Complexity: rangeComplexity,
 		DocGroup:   "sorted-set", Syntax: "key start stop",
 	},
 	{
 		Name: "zremrangebyscore", Arity: 4, Flags: command.Write, Cats: "sortedset",
-		Keys: deletes, Group: command.Grouped, Run: cutScores,
+		Keys: deletes, Group: command.Grouped, Unbounded: true, Run: cutScores,
 		Summary: "Removes the members with scores in a range.", Since: "1.2.0",
 		Complexity: rangeComplexity,
 		DocGroup:   "sorted-set", Syntax: "key min max",
@@ -169,14 +169,14 @@ var Family = []command.Command{
 	},
 	{
 		Name: "zpopmin", Arity: -2, Flags: command.Write | command.Fast, Cats: "sortedset",
-		Keys: pops, Group: command.Grouped, Run: popMin,
+		Keys: pops, Group: command.Grouped, Unbounded: true, Run: popMin,
 		Summary: "Removes the members with the least scores and returns them.", Since: "5.0.0",
 		Complexity: rangeComplexity,
 		DocGroup:   "sorted-set", Syntax: "key [count]",
 	},
 	{
 		Name: "zpopmax", Arity: -2, Flags: command.Write | command.Fast, Cats: "sortedset",
-		Keys: pops, Group: command.Grouped, Run: popMax,
+		Keys: pops, Group: command.Grouped, Unbounded: true, Run: popMax,
 		Summary: "Removes the members with the greatest scores and returns them.", Since: "5.0.0",
 		Complexity: rangeComplexity,
 		DocGroup:   "sorted-set", Syntax: "key [count]",

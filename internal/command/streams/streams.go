@@ -63,14 +63,14 @@ var Family = []command.Command{
 	},
 	{
 		Name: "xrange", Arity: -4, Flags: command.ReadOnly, Cats: "stream",
-		Keys: access, Group: command.Grouped, Run: forwards,
+		Keys: access, Group: command.Grouped, Unbounded: true, Run: forwards,
 		Summary: "Lists entries in a range of ids.", Since: "5.0.0",
 		Complexity: "O(log(N)+M) for N entries, M of them returned",
 		DocGroup:   "stream", Syntax: "key start end [COUNT count]",
 	},
 	{
 		Name: "xrevrange", Arity: -4, Flags: command.ReadOnly, Cats: "stream",
-		Keys: access, Group: command.Grouped, Run: backwards,
+		Keys: access, Group: command.Grouped, Unbounded: true, Run: backwards,
 		Summary: "Lists entries in a range of ids, the last one first.", Since: "5.0.0",
 		Complexity: "O(log(N)+M) for N entries, M of them returned",
 		DocGroup:   "stream", Syntax: "key end start [COUNT count]",
