@@ -85,6 +85,7 @@ var fullAuditDisk = vfs.Fault{Op: vfs.OpWrite, Path: auditFile, Err: syscall.ENO
 // remove no record that the file lacks.
 func TestEntriesStayForTheAudit(t *testing.T) {
 	c, leader, second, _ := calmed(newCluster(t, 1, nodesAtFirst, true))
+	_, joined := second.auditLines() // the leader's first mark came in the snapshot with which it joined
 	second.fs.Inject(fullAuditDisk)
 	for range 4 {
 		c.acquire(leader)
@@ -106,8 +107,8 @@ func TestEntriesStayForTheAudit(t *testing.T) {
 	require.Empty(t, notes)
 	got, notes := second.auditLines()
 	require.Equal(t, append(want[:40], want[70:]...), got, "the others came in a snapshot")
-	require.Len(t, notes, 1)
-	require.Contains(t, notes[0], "there are no lines for records")
+	require.Len(t, notes, len(joined)+1)
+	require.Contains(t, notes[len(joined)], "there are no lines for records")
 	c.prove()
 }
 
