@@ -209,8 +209,8 @@ func (l *clusterLoad) check() {
 			return leader == n && l.seen.ReadAll(c)
 		}, "a node does not lead and answer")
 	}
-	if !l.seen.Linearizable() {
-		t.Error("no order explains what the clients saw")
+	if commands := l.seen.Unexplained(); commands != "" {
+		t.Errorf("no order explains what the clients saw:\n%s", commands)
 	}
 	t.Logf("%d replies", l.seen.Replies())
 }

@@ -36,6 +36,10 @@ func NewRecorder() *Recorder { return &Recorder{start: time.Now(), tokens: map[s
 // Linearizable reports whether there is an order of all commands that explains all replies.
 func (r *Recorder) Linearizable() bool { return linearizable(r.history) }
 
+// Unexplained returns "" if there is an order of all commands that explains all replies. Otherwise it lists the
+// commands of one key for which there is none.
+func (r *Recorder) Unexplained() string { return unexplained(r.history) }
+
 // Replies returns how many commands were answered.
 func (r *Recorder) Replies() int64 { return r.replies.Load() }
 
@@ -124,11 +128,12 @@ func readerAsks(commands ...[]string) (batch []operation) {
 	return batch
 }
 
-// refused reports whether a node of a cluster says that it does not run a command.
+// refused reports whether a node of a cluster says that it does not run a command. MISCONF comes from a leader
+// whose disk has failed during a snapshot, in the moment before its log fails too.
 func refused(reply string) bool {
 	word, _, _ := strings.Cut(reply, " ")
 	switch word {
-	case "-MOVED", "-CLUSTERDOWN", "-READONLY", "-MASTERDOWN", "-LOADING", "-EXECABORT":
+	case "-MOVED", "-CLUSTERDOWN", "-READONLY", "-MASTERDOWN", "-LOADING", "-EXECABORT", "-MISCONF":
 		return true
 	}
 	return false

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bufio"
+	"fmt"
 	"math"
 	"strings"
 
@@ -187,12 +188,31 @@ func (k keyState) step(args []string, reply string) (bool, keyState) {
 
 // linearizable reports whether there is an order that explains all replies.
 func linearizable(history []operation) bool {
-	var ops []porcupine.Operation
+	return porcupine.CheckOperations(linearModel, checked(history))
+}
+
+// checked returns the operations for the checker.
+func checked(history []operation) (ops []porcupine.Operation) {
 	for _, o := range history {
 		if o.reply == "" && onlyReads[o.args[0]] {
 			continue // a read without a reply proves nothing
 		}
 		ops = append(ops, porcupine.Operation{ClientId: o.client, Input: o.args, Output: o.reply, Call: o.from, Return: o.till})
 	}
-	return porcupine.CheckOperations(linearModel, ops)
+	return ops
+}
+
+// unexplained lists the operations of a key whose replies no order explains. It returns "" if there is no such key.
+func unexplained(history []operation) string {
+	var text strings.Builder
+	for _, ops := range linearModel.Partition(checked(history)) {
+		if porcupine.CheckOperations(linearModel, ops) {
+			continue
+		}
+		for _, o := range ops {
+			fmt.Fprintf(&text, "client %d, %d to %d ns: %.20q got %.100q\n", o.ClientId, o.Call, o.Return, o.Input, o.Output)
+		}
+		break
+	}
+	return text.String()
 }

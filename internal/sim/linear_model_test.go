@@ -92,7 +92,7 @@ func TestCheckerRefuses(t *testing.T) {
 			{0, claim, claimed("t", 5), 1, 2}, {0, settle("ACCEPT", "t"), ":1\r\n", 3, 4}, {1, claim, inflight, 5, 6},
 		}, false},
 	} {
-		if got := linearizable(c.history); got != c.want {
+		if got := linearizable(c.history); got != c.want || got != (unexplained(c.history) == "") {
 			t.Errorf("%s: linearizable is %t", c.name, got)
 		}
 	}

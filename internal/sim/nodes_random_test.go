@@ -59,7 +59,7 @@ func (p *promises) begin(args []string) *operation {
 func (p *promises) end(o *operation, reply string) {
 	p.moment++
 	p.open = slices.DeleteFunc(p.open, func(other *operation) bool { return other == o })
-	if o.reply, o.till = reply, p.moment; !refused(reply) && !strings.HasPrefix(reply, "-MISCONF") {
+	if o.reply, o.till = reply, p.moment; !refused(reply) {
 		p.replies++
 		p.seen.add(*o)
 	}
