@@ -31,12 +31,15 @@ type question struct {
 	op       *operation // if porcupine judges the reply
 }
 
+// span is the time in which a request ran.
+type span struct{ askedNano, answeredNano int64 }
+
 // promises are what clients rely on. They hold whatever fails.
 type promises struct {
-	counters map[string]int   // the greatest value that any client has seen
-	given    map[string]bool  // INCR: values that clients got
-	acquired map[string]bool  // IDEM: the operation has an owner, or may have one
-	first    map[string]int64 // ONCE: when the last first caller had asked
+	counters map[string]int    // the greatest value that any client has seen
+	given    map[string]bool   // INCR: values that clients got
+	acquired map[string]bool   // IDEM: the operation has an owner, or may have one
+	firsts   map[string][]span // ONCE: the requests that came first
 	replies  int
 
 	seen   *Recorder    // for porcupine
@@ -45,7 +48,7 @@ type promises struct {
 }
 
 func newPromises() *promises {
-	return &promises{counters: map[string]int{}, given: map[string]bool{}, acquired: map[string]bool{}, first: map[string]int64{}, seen: NewRecorder()}
+	return &promises{counters: map[string]int{}, given: map[string]bool{}, acquired: map[string]bool{}, firsts: map[string][]span{}, seen: NewRecorder()}
 }
 
 // begin notes a request for porcupine, and end its reply.
@@ -188,10 +191,12 @@ func (p *promises) judge(c *cluster, q *question, reply string) string {
 		if value == 0 {
 			return ""
 		}
-		if before, ok := p.first[q.key]; ok && c.realNano-before < onceMilli*1e6*15/16 {
-			return fmt.Sprintf("first again after %d ms", (c.realNano-before)/1e6)
+		for _, other := range p.firsts[q.key] { // a reply that waited for its commit may come after a later one
+			if apart := max(c.realNano-other.askedNano, other.answeredNano-q.realNano); apart < onceMilli*1e6*15/16 {
+				return fmt.Sprintf("first again after at most %d ms", apart/1e6)
+			}
 		}
-		p.first[q.key] = q.realNano
+		p.firsts[q.key] = append(p.firsts[q.key], span{q.realNano, c.realNano})
 	}
 	return ""
 }
