@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/hapaxkv/hapax/internal/resp"
@@ -34,18 +35,10 @@ func (c *Ctx) TimeoutArg(arg []byte) (deadlineMilli int64, err error) {
 	return c.Start() + int64(milli), nil
 }
 
-// MilliTimeoutArg reads a timeout in whole milliseconds for a command that does not run again. It
-// counts from now.
+// MilliTimeoutArg is TimeoutArg for a timeout in whole milliseconds. It also works on a node that does
+// not lead, where c.NowMilli stands still.
 func (c *Ctx) MilliTimeoutArg(arg []byte) (deadlineMilli int64, err error) {
-	return milliTimeout(arg, c.Process.UnixMicro()/1000) // c.NowMilli may stand still
-}
-
-// BlockArg is TimeoutArg for a timeout in whole milliseconds.
-func (c *Ctx) BlockArg(arg []byte) (deadlineMilli int64, err error) {
-	return milliTimeout(arg, c.Start())
-}
-
-func milliTimeout(arg []byte, nowMilli int64) (deadlineMilli int64, err error) {
+	nowMilli := cmp.Or(c.Since, c.Process.UnixMicro()/1000)
 	timeoutMilli, ok := ParseInt(arg)
 	switch {
 	case !ok:

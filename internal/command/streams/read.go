@@ -105,7 +105,7 @@ func parseRead(c *command.Ctx, r *reading) (err error) {
 			}
 			i++
 			r.waits = true
-			if r.deadlineMilli, err = c.BlockArg(c.Args[i]); err != nil {
+			if r.deadlineMilli, err = c.MilliTimeoutArg(c.Args[i]); err != nil {
 				return err
 			}
 		case command.Is(arg, "count") && more > 0:
