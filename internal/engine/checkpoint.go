@@ -55,7 +55,7 @@ type SnapshotStatus struct {
 	RunningMilli  int64  // of the running one
 	KeysDone      int64  // of the running one
 	KeysTotal     int64  // estimate from its beginning
-	Changes       int64  // records since the newest snapshot
+	Changes       int64  // records since the newest snapshot, without the marks at the end
 	LastSizeBytes int64  // of the newest snapshot
 	LastKeys      int64
 	MaxPauseMicro int64 // longest time that a piece held a shard's lock, in the running or last one
@@ -181,7 +181,7 @@ func (e *Engine) Cron(nowMilli int64) {
 
 // due returns the cause why a snapshot should start now, or "".
 func (e *Engine) due(nowMilli int64) string {
-	last := e.Last()
+	last := e.Store.BeforeMarks(e.Last())
 	s := &e.snap
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -238,7 +238,7 @@ func (e *Engine) OnSnapshotEnd(f func()) {
 
 // SnapshotStatus returns the current numbers. Safe from any goroutine.
 func (e *Engine) SnapshotStatus() SnapshotStatus {
-	last := e.Last()
+	last := e.Store.BeforeMarks(e.Last())
 	s := &e.snap
 	s.mu.Lock()
 	defer s.mu.Unlock()

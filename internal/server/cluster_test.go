@@ -11,6 +11,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/commandtest"
 	"github.com/hapaxkv/hapax/internal/session"
+	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/transport"
 )
 
@@ -302,7 +303,7 @@ func TestSwitchMaster(t *testing.T) {
 func TestMarksWithoutDeadlines(t *testing.T) {
 	l, _ := newNode(t, false)
 	for range 3 {
-		l.clock.AdvanceMilli(markMilli)
+		l.clock.AdvanceMilli(shard.MarkMilli)
 		l.srv.wholeTick(l.srv.common.NewExecutor(session.ByCaller))
 		require.Equal(t, l.eng.Clock.NowMilli(), l.eng.Store.MarkedMilli())
 	}
@@ -314,7 +315,7 @@ func TestNoMarkOnAFullDisk(t *testing.T) {
 	l.session().until(refusedForRoom+"the log cannot grow", "SET", "k", strings.Repeat("v", 5000))
 	l.session().until(refusedForRoom+"the log cannot grow", "SET", "k", "v")
 	last := l.eng.Last()
-	l.clock.AdvanceMilli(markMilli)
+	l.clock.AdvanceMilli(shard.MarkMilli)
 	l.srv.wholeTick(l.srv.common.NewExecutor(session.ByCaller))
 	require.Equal(t, last, l.eng.Last())
 }
@@ -329,6 +330,20 @@ func TestAverageTTLBeforeTheFirstMark(t *testing.T) {
 		l.srv.wholeTick(l.srv.common.NewExecutor(session.ByCaller))
 	}
 	require.Contains(t, m.do("INFO", "keyspace"), "avg_ttl=5000,")
+}
+
+// A node that does not lead reads at the time of the last mark. A timeout must count from the true time.
+func TestTimeoutOfAReadOnAFollower(t *testing.T) {
+	l, f := newNode(t, false)
+	l.srv.wholeTick(l.srv.common.NewExecutor(session.ByCaller))
+	f.Lead(clustertest.NodeB)
+	l.clock.AdvanceMilli(900)
+	m := l.session()
+	require.Empty(t, m.ask("XREAD BLOCK 300 STREAMS s $\r\n"))
+	l.clock.AdvanceMilli(299)
+	require.Empty(t, m.ask(""))
+	l.clock.AdvanceMilli(1)
+	require.Equal(t, "*-1\r\n", m.ask(""))
 }
 
 // A node that started with a wrong clock sets its T back to that of the others.

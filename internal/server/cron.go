@@ -5,6 +5,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/latency"
 	"github.com/hapaxkv/hapax/internal/session"
+	"github.com/hapaxkv/hapax/internal/shard"
 )
 
 // cron is the state of the background work: expiry, eviction, timeouts and rates. One
@@ -20,7 +21,6 @@ type cron struct {
 const (
 	sampleNano = int64(100 * time.Millisecond)
 	sweepMilli = 1000
-	markMilli  = 1000
 )
 
 // soonMilli is the pause between two expiry slices while many keys have expired. With a
@@ -77,7 +77,7 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 	if err := s.eng.Err(); err != nil {
 		s.common.Fail(err) // an error of the data directory, which no commit reports
 	}
-	if s.opts.Cluster != nil && ex.Decides() && ex.NowMilli()-s.cron.markMilli >= markMilli {
+	if s.opts.Cluster != nil && ex.Decides() && ex.NowMilli()-s.cron.markMilli >= shard.MarkMilli {
 		s.cron.markMilli = ex.NowMilli()
 		ex.Mark()
 	}

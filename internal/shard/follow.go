@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"sync"
+
 	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/op"
 	"github.com/hapaxkv/hapax/internal/slot"
@@ -13,6 +15,9 @@ import (
 // that locks its shards after the mark decides at an earlier T. Followers remove what has expired at
 // the T of the last mark.
 
+// MarkMilli is the time between two marks.
+const MarkMilli = 1000
+
 var mark = op.Op{Code: op.Mark}
 
 // Mark appends a mark and returns its LSN. Call it between Begin and End, and lock nothing before.
@@ -24,6 +29,7 @@ func (tx *Tx) Mark() journal.LSN {
 	lsn := tx.append(&mark)
 	tx.log.Unlock()
 	tx.store.marked.Store(tx.log.LastT())
+	tx.store.lastMarks.add(lsn)
 	return lsn
 }
 
@@ -41,6 +47,32 @@ func (tx *Tx) Tick() {
 // there was none.
 func (s *Store) Marked(tMilli int64) { s.marked.Store(max(s.marked.Load(), tMilli)) }
 func (s *Store) MarkedMilli() int64  { return s.marked.Load() }
+
+// markRun is the newest marks that have no other record between them.
+type markRun struct {
+	mu          sync.Mutex
+	first, last journal.LSN // 0 if there is no mark
+}
+
+func (r *markRun) add(lsn journal.LSN) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.first == 0 || lsn != r.last+1 {
+		r.first = lsn
+	}
+	r.last = lsn
+}
+
+// BeforeMarks returns the last record that is no mark, given the last of all records.
+func (s *Store) BeforeMarks(last journal.LSN) journal.LSN {
+	r := &s.lastMarks
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if 0 < r.first && r.first <= last && last <= r.last {
+		return r.first - 1
+	}
+	return last
+}
 
 // notBeforeMark raises T of tx to that of the last mark. The shards are locked.
 func (tx *Tx) notBeforeMark() {
@@ -81,6 +113,9 @@ func (tx *Tx) Follow(first journal.LSN, records []op.Op, done func()) error {
 		}
 		if err != nil {
 			return err
+		}
+		if o.Code == op.Mark {
+			tx.store.lastMarks.add(lsn)
 		}
 		tx.observe(lsn)
 	}

@@ -306,6 +306,7 @@ func (s *Store) Reset() {
 	for s.pool.Step() {
 	}
 	s.peak.Store(0)
+	s.lastMarks.add(0) // other records may get the same LSNs
 	s.marked.Store(0)
 }
 

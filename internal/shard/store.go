@@ -30,8 +30,9 @@ type Store struct {
 	pool         *arena.Pool
 	policy       atomic.Uint32 // EvictionPolicy
 	evictRecords atomic.Bool
-	started      atomic.Int64       // T of the first Begin, for keys that recovery brought
-	marked       atomic.Int64       // T of the last mark, see Tx.Mark; 0 in a server alone
+	started      atomic.Int64 // T of the first Begin, for keys that recovery brought
+	marked       atomic.Int64 // T of the last mark, see Tx.Mark; 0 in a server alone
+	lastMarks    markRun
 	gate         atomic.Pointer[Tx] // the suspended transaction, or nil
 	peak         atomic.Int64
 	seeds        atomic.Uint64 // random seeds for new Txs

@@ -93,3 +93,24 @@ func TestSnapshotKeepsTheMark(t *testing.T) {
 		goneAfterAStart(leader)
 	})
 }
+
+// Marks are no changes. Otherwise a save rule would make an idle cluster write all its data again and again.
+func TestIdleNodesHaveNothingToSave(t *testing.T) {
+	c, leader, _, _ := calmCluster(t)
+	leader.push(1)
+	c.rounds(2, c.nodes...)
+	for _, n := range c.nodes {
+		n.snapshot()
+	}
+	before := leader.eng.Last()
+	c.rounds(50, c.nodes...)
+	require.Greater(t, leader.eng.Last(), before+3)
+	for _, n := range c.nodes {
+		require.Zero(t, n.eng.SnapshotStatus().Changes, "node %d", n.id)
+	}
+	leader.push(1)
+	c.rounds(50, c.nodes...)
+	for _, n := range c.nodes {
+		require.Positive(t, n.eng.SnapshotStatus().Changes, "node %d", n.id)
+	}
+}
