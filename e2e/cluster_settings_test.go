@@ -87,6 +87,21 @@ func TestNodeWarnsOfOtherDatabases(t *testing.T) {
 	}
 }
 
+// A script keeps the leader from writing marks. The others must not go on showing keys that have expired.
+func TestNoReadsWithAnOldMark(t *testing.T) {
+	t.Parallel()
+	leader := newCluster(t).leader()
+	other := leader.next()
+	waitFor(t, func() bool { return other.ask("EXISTS", "written") == "1" }, "the node answers no reads")
+	script := dial(t, leader.server)
+	go askOn(script, "EVAL", "while true do end", "0")
+	waitFor(t, func() bool { return strings.HasPrefix(other.ask("EXISTS", "written"), "-MASTERDOWN") }, "the node goes on reading")
+	if got := leader.ask("SCRIPT", "KILL"); got != "+OK" {
+		t.Fatalf("SCRIPT KILL: %s", got)
+	}
+	waitFor(t, func() bool { return other.ask("EXISTS", "written") == "1" }, "the node answers no reads again")
+}
+
 // onlyNode starts a cluster of one node.
 func onlyNode(t *testing.T, dir string, args ...string) *server {
 	port, bus := lastingPort(t), lastingPort(t)

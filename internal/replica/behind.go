@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/hapaxkv/hapax/internal/shard"
 )
 
 // A follower that hears the leader may still lack much, or everything. It must not answer reads then, or
@@ -48,4 +50,10 @@ func (g *Group) pursue(m *pb.Message) {
 func (g *Group) CaughtUp(monoNano int64) bool {
 	reached := g.pursuit.reached.Load()
 	return reached != 0 && monoNano-reached < electionTicks*g.o.TickNano
+}
+
+// RecentMark tells whether the time at which a follower answers reads is near the true one. It is not
+// after a start, or while a script keeps the leader busy. With hz 1, marks can be two seconds apart.
+func (g *Group) RecentMark() bool {
+	return g.o.Clock.NowMilli()-g.o.Store.MarkedMilli() < 2*shard.MarkMilli+electionTicks*g.o.TickNano/1e6
 }
