@@ -20,9 +20,9 @@ func (n *Node) giveVotes(g *replica.Group) {
 		}
 	}
 	for _, p := range peers {
-		if !p.Voter && voters < n.o.Voters && g.Ready(p) {
+		if !p.Voter && voters < n.o.Voters && g.Ready(p) && !g.Changing() {
 			n.o.Logf("Node %016x has caught up and votes from now on", p.ID)
-			_ = g.Promote(p.ID) // while another change is on its way, this is tried again
+			_ = g.Promote(p.ID) // if it fails, it is tried again
 			return
 		}
 	}
@@ -42,7 +42,7 @@ func (n *Node) enlist(g *replica.Group) {
 			n.o.Warnf("None of the addresses in cluster-nodes is this node, so the others cannot reach it. Add its address on all nodes, or correct port")
 		})
 	case g.Leads():
-		_ = g.Join(*self, 0) // as above
+		_ = g.Join(*self, 0) // as in giveVotes
 	default:
 		n.askToJoin(self, answers)
 	}
@@ -104,7 +104,7 @@ func (n *Node) takeIn(payload []byte) error {
 			return fmt.Errorf("node %016x has the address %s and still answers", replaced, m.Bus)
 		}
 	}
-	if replaced != 0 {
+	if replaced != 0 && !g.Changing() { // otherwise nothing happens, and the node asks again
 		n.o.Logf("Node %016x takes the place of node %016x at %s", m.ID, replaced, m.Bus)
 	}
 	return g.Join(m, replaced)

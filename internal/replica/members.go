@@ -81,14 +81,14 @@ func (g *Group) Promote(id uint64) error {
 
 // Remove removes a member.
 func (g *Group) Remove(id uint64) error {
-	if g.changing() {
+	if g.Changing() {
 		return errors.New("another change of the members is in progress. Try again")
 	}
 	return g.change(change{Remove: id}, &pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &id})
 }
 
-// changing tells whether a change of the members is on its way. The library discards another one silently.
-func (g *Group) changing() bool {
+// Changing tells whether a change of the members is on its way. The library discards another one silently.
+func (g *Group) Changing() bool {
 	last, _ := g.storage.LastIndex() // it cannot fail
 	return g.storage.changesMembers(g.applier.index.Load(), last) || len(g.Members().Conf.GetVotersOutgoing()) > 0
 }
@@ -98,7 +98,7 @@ var ErrNotLeader = errors.New("this node does not lead")
 
 // change proposes a change of the members. Nothing happens while another one is on its way.
 func (g *Group) change(c change, changes ...*pb.ConfChangeSingle) (err error) {
-	if g.Leads() && g.changing() {
+	if g.Leads() && g.Changing() {
 		return nil // the library would log an empty entry for each try
 	}
 	context, err := json.Marshal(c)
