@@ -14,7 +14,6 @@
 package replica
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -96,6 +95,7 @@ type Group struct {
 	active    []uint64          // see noteActive
 	followed  uint64            // the term whose leader's clock this node follows
 	ticks     int               // since the start, up to electionTicks
+	silence   int               // ticks since the last message of any leader
 	offered   *Meta             // the snapshot for nodes that lack entries
 	askedNano int64             // when the others were asked last whether this node leads
 	handsOver chan bool         // until another node leads, or nothing came of it
@@ -109,6 +109,9 @@ type Group struct {
 	leader     atomic.Uint64 // 0 if there is none
 	inTerm     atomic.Uint64 // the newest term that this node knows
 	leaseUntil atomic.Int64  // monotonic: no other node can lead before
+
+	unwrittenBytes atomic.Int64 // of the entries that wait for a write, see room.go
+	lacksBytes     atomic.Int64 // the room without which this node takes no part, or 0
 
 	fetching atomic.Bool // a snapshot is coming from another node
 	applier  applier
@@ -240,6 +243,9 @@ func (g *Group) Tick() {
 		if !g.applier.reloading.Load() { // without its data this node must not become the leader
 			g.node.Tick()
 		}
+		if g.silence++; g.silence%(2*electionTicks) == 0 {
+			_ = g.node.ForgetLeader() // a node without a vote would name a dead one for ever. A leader ignores it
+		}
 		if g.ticks == 1 && g.alone() {
 			_ = g.node.Campaign() // nobody else can lead, so there is nothing to wait for
 		}
@@ -260,7 +266,10 @@ func (g *Group) alone() bool {
 
 // Receive takes messages from other nodes.
 func (g *Group) Receive(messages []*pb.Message) {
-	messages = slices.DeleteFunc(g.withoutSnapshots(messages), g.noRoomFor)
+	if !g.hasRoomFor(messages) {
+		return
+	}
+	messages = g.withoutSnapshots(messages)
 	g.drive(func() {
 		for _, m := range messages {
 			if g.ticks < electionTicks && asksForVote(m) {
@@ -268,21 +277,15 @@ func (g *Group) Receive(messages []*pb.Message) {
 				// answer reads, relying on this node not to vote for another one.
 				continue
 			}
+			if carriesTime(m) {
+				g.silence = 0 // also for a new leader: its lease relies on this node remembering it
+			}
 			g.followClock(m)
 			g.pursue(m)
 			g.takeKnown(m)
 			_ = g.node.Step(m) // an error means that the message is of no use any more
 		}
 	})
-}
-
-// noRoomFor reports whether the disk is too full for the entries in m. The leader sends them again.
-func (g *Group) noRoomFor(m *pb.Message) bool {
-	size := int64(0)
-	for _, e := range m.GetEntries() {
-		size += int64(len(e.GetData())) + entryBytes
-	}
-	return size > 0 && g.own.MayGrow(size) != nil
 }
 
 // asksForVote leaves out the election of a hand-over, which the library marks with a context. That leader
@@ -391,6 +394,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 	for _, m := range rd.Messages {
 		switch {
 		case m.GetTo() == raft.LocalAppendThread:
+			g.unwrittenBytes.Add(entriesBytes(m))
 			g.writes.put(m)
 		case m.GetTo() == raft.LocalApplyThread:
 			g.apply(m)
@@ -500,6 +504,7 @@ func (g *Group) write() (answers bool) {
 			continue
 		}
 		err := g.store(messages)
+		g.unwrittenBytes.Add(-entriesBytes(messages...))
 		if err != nil {
 			g.writing.Unlock()
 			g.o.Host.Fail(err)

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/vfs"
@@ -321,4 +322,39 @@ func TestRepeatedChangeOfMembersWritesNothing(t *testing.T) {
 	written := leader.eng.Log().Last()
 	require.NoError(t, g.Join(replica.Member{ID: 9}, 0))
 	require.Equal(t, written, leader.eng.Log().Last())
+}
+
+// A node without a vote never stands for election. Still it must not name a dead leader to clients and new nodes.
+func TestNodeWithoutAVoteForgetsASilentLeader(t *testing.T) {
+	c, leader, _, _ := calmCluster(t)
+	spare := &node{c: c, id: nodesAtFirst + 1, mem: vfs.NewMem(), source: clock.NewManual(startMilli)}
+	c.nodes = append(c.nodes, spare)
+	spare.start()
+	require.NoError(t, leader.eng.Group().Join(replica.Member{ID: spare.id}, 0))
+	for i := range 60 {
+		leader.eng.Group().Tick() // tick would give the spare a vote
+		leader.background.Tick()
+		leader.eng.StepSnapshot()
+		if c.rounds(1, spare); i > 20 {
+			require.Equal(t, leader.id, spare.eng.Group().Leader())
+		}
+	}
+	require.Equal(t, []uint64{spare.id}, spare.eng.Group().Members().Conf.GetLearners())
+	c.rounds(25, spare)
+	require.Zero(t, spare.eng.Group().Leader())
+}
+
+// The lease of a leader relies on each node that has heard it, however long that node was alone before.
+func TestNodeKeepsALeaderThatItHasJustHeard(t *testing.T) {
+	c, leader, _, third := calmCluster(t)
+	for ticks := range 45 {
+		c.isolate(third)
+		c.rounds(ticks, c.nodes...)
+		clear(c.cut)
+		leader.eng.Group().Tick()
+		c.deliver(slices.IndexFunc(c.letters, func(l letter) bool { return l.to == third.id }))
+		third.tick()
+		require.Equal(t, leader.id, third.eng.Group().Leader(), "after %d ticks", ticks)
+		c.rounds(2, c.nodes...)
+	}
 }
