@@ -110,12 +110,10 @@ type Group struct {
 	inTerm     atomic.Uint64 // the newest term that this node knows
 	leaseUntil atomic.Int64  // monotonic: no other node can lead before
 
-	unwrittenBytes atomic.Int64 // of the entries that wait for a write, see room.go
-	lacksBytes     atomic.Int64 // the room without which this node takes no part, or 0
-
 	fetching atomic.Bool // a snapshot is coming from another node
 	applier  applier
 	pursuit  pursuit
+	room     room
 	bell     chan struct{}
 	stop     chan struct{}
 	done     sync.WaitGroup
@@ -158,6 +156,7 @@ func New(o Options, m Meta, kept Point) *Group {
 	g.storage.own, g.storage.keepBytes, g.storage.offer = &g.own, o.BacklogBytes, g.offer
 	g.storage.begin(kept, m.Conf)
 	g.members.begin(m)
+	g.room.full = map[uint64]bool{}
 	g.Journal = newJournal(g)
 	g.Journal.follow(m.LSN, m.LastT)
 	g.Journal.durable.Store(uint64(m.LSN))
@@ -240,6 +239,7 @@ func (g *Group) Tick() {
 	g.drive(func() {
 		g.ticks = min(g.ticks+1, electionTicks)
 		g.noteActive()
+		g.countRoom()
 		if !g.applier.reloading.Load() { // without its data this node must not become the leader
 			g.node.Tick()
 		}
@@ -282,6 +282,7 @@ func (g *Group) Receive(messages []*pb.Message) {
 			}
 			g.followClock(m)
 			g.pursue(m)
+			g.takeRoom(m)
 			g.takeKnown(m)
 			_ = g.node.Step(m) // an error means that the message is of no use any more
 		}
@@ -331,6 +332,7 @@ func (g *Group) consult(first func()) (out []*pb.Message) {
 			out = g.ready(g.node.Ready(), out)
 		}
 	}
+	g.room.takenBytes.Store(0)
 	return out
 }
 
@@ -349,6 +351,9 @@ func (g *Group) send(messages []*pb.Message) {
 	since := g.own.WritingSinceNano()
 	if len(messages) == 0 || since != 0 && g.o.Clock.MonoNano()-since > electionTicks*g.o.TickNano {
 		return
+	}
+	for _, m := range messages {
+		g.tellRoom(m)
 	}
 	g.o.Send(messages)
 }
@@ -394,7 +399,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 	for _, m := range rd.Messages {
 		switch {
 		case m.GetTo() == raft.LocalAppendThread:
-			g.unwrittenBytes.Add(entriesBytes(m))
+			g.room.unwrittenBytes.Add(entriesBytes(m))
 			g.writes.put(m)
 		case m.GetTo() == raft.LocalApplyThread:
 			g.apply(m)
@@ -504,7 +509,7 @@ func (g *Group) write() (answers bool) {
 			continue
 		}
 		err := g.store(messages)
-		g.unwrittenBytes.Add(-entriesBytes(messages...))
+		g.room.unwrittenBytes.Add(-entriesBytes(messages...))
 		if err != nil {
 			g.writing.Unlock()
 			g.o.Host.Fail(err)

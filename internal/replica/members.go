@@ -196,11 +196,16 @@ func (g *Group) Peers() []Peer {
 	}
 	g.node.WithProgress(func(id uint64, t raft.ProgressType, p tracker.Progress) {
 		out = append(out, Peer{
-			ID: id, Voter: t == raft.ProgressTypePeer, Active: p.RecentActive || id == g.o.ID || slices.Contains(g.active, id),
+			ID: id, Voter: t == raft.ProgressTypePeer, Active: g.isActive(id, p),
 			Informed: g.known[id] >= g.members.index(), Index: p.Match, Synced: g.storage.upToEntry(p.Match),
 		})
 	})
 	return out
+}
+
+// isActive tells whether a member has answered lately. g.mu is held.
+func (g *Group) isActive(id uint64, p tracker.Progress) bool {
+	return p.RecentActive || id == g.o.ID || slices.Contains(g.active, id)
 }
 
 // noteActive remembers for one tick who has answered lately. The library forgets it every electionTicks, so

@@ -1,27 +1,122 @@
 package replica
 
-import pb "go.etcd.io/raft/v3/raftpb"
+import (
+	"errors"
+	"sync/atomic"
 
-// The leader decides which writes a full disk refuses. So the others use the reserve of their logs for all that it
-// sends: a delete needs a majority too. A node that has no room even there ignores all messages until it has.
-// Then the others see it as down. If it went on answering, a leader that needs it would keep its lease, and
-// let all clients wait.
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/hapaxkv/hapax/internal/journal"
+)
+
+// Full disks, in the order in which things happen:
+//
+//  1. A node whose log cannot grow says so in its answers. It goes on storing entries, also in its reserve.
+//  2. If the logs of too few nodes can grow, the leader refuses writes as if its own disk were full. So a
+//     majority keeps room for deletes.
+//  3. A node that has no room for an entry ignores all messages until it has. The others see it as down. If it
+//     went on answering, a leader that needs it would keep its lease, and let all clients wait.
 
 // promisesBytes is the room that entries leave for some votes, which cannot be refused.
 const promisesBytes = 1 << 10
 
+var errOthersFull = &journal.SpaceError{Err: errors.New("the disks of other nodes have no space left, and too few nodes can store more")}
+
+// room is what a group knows about the disks.
+type room struct {
+	takenBytes     atomic.Int64 // of entries that have left the journal, until unwrittenBytes counts them
+	unwrittenBytes atomic.Int64 // of entries that wait for a write
+	lacksBytes     atomic.Int64 // without this much room the node takes no part. 0: it does
+
+	full       map[uint64]bool // by node, as it said last. Group.mu guards it
+	othersFull atomic.Bool     // see step 2
+}
+
+// MayGrow is wal.Log.MayGrow for the shared log.
+func (j *Journal) MayGrow(sizeBytes int64) error {
+	err := j.g.own.MayGrow(sizeBytes + j.comingBytes())
+	if err == nil && j.g.room.othersFull.Load() && j.g.Leads() {
+		return errOthersFull
+	}
+	return err
+}
+
+// MayAppend is wal.Log.MayAppend for the shared log.
+func (j *Journal) MayAppend(sizeBytes int64) error {
+	return j.g.own.MayAppend(sizeBytes + j.comingBytes())
+}
+
+// SpaceErr returns why the node's own log cannot grow, or nil.
+func (j *Journal) SpaceErr() error { return j.g.own.SpaceErr() }
+
+// comingBytes is the room for all that has not reached the node's own log yet. The places are read in the order in
+// which records pass them, so none is missed.
+func (j *Journal) comingBytes() int64 {
+	j.mu.Lock()
+	openBytes := int64(j.open.Bytes())
+	j.mu.Unlock()
+	return openBytes + j.g.room.takenBytes.Load() + j.g.room.unwrittenBytes.Load() + promisesBytes
+}
+
+func carriesRoom(m *pb.Message) bool {
+	return m.GetType() == pb.MsgAppResp || m.GetType() == pb.MsgHeartbeatResp
+}
+
+// tellRoom adds to an answer whether the log of this node cannot grow.
+func (g *Group) tellRoom(m *pb.Message) {
+	switch {
+	case !carriesRoom(m):
+	case g.own.SpaceErr() != nil:
+		attach(m, 1)
+	default:
+		attach(m, 0)
+	}
+}
+
+// takeRoom takes that number out again. g.mu is held.
+func (g *Group) takeRoom(m *pb.Message) {
+	if !carriesRoom(m) {
+		return
+	}
+	if n, _ := detach(m); g.room.full[m.GetFrom()] != (n == 1) {
+		g.room.full[m.GetFrom()] = n == 1
+		g.countRoom()
+	}
+}
+
+// countRoom decides step 2. Nodes that are only down do not make it a matter of disks. g.mu is held.
+func (g *Group) countRoom() {
+	voters, full, able := 0, 0, 0
+	g.node.WithProgress(func(id uint64, t raft.ProgressType, p tracker.Progress) {
+		if t != raft.ProgressTypePeer {
+			return
+		}
+		if voters++; g.room.full[id] {
+			full++
+		} else if g.isActive(id, p) {
+			able++
+		}
+	})
+	g.room.othersFull.Store(full > 0 && able <= voters/2)
+}
+
 // hasRoomFor reports whether the disk can take the entries in messages, and those that it could not take before.
 func (g *Group) hasRoomFor(messages []*pb.Message) bool {
-	lacked := g.lacksBytes.Load()
+	lacked := g.room.lacksBytes.Load()
 	need := max(entriesBytes(messages...), lacked)
 	if need == 0 {
 		return true
 	}
-	err := g.own.MayAppend(need + g.unwrittenBytes.Load() + promisesBytes)
+	err := g.Journal.MayGrow(need) // it waits for the next segment, and so spares the reserve
+	if err != nil {
+		err = g.Journal.MayAppend(need)
+	}
 	switch {
-	case err != nil && g.lacksBytes.CompareAndSwap(0, need):
+	case err != nil && g.room.lacksBytes.CompareAndSwap(0, need):
 		g.o.Logf("This node takes no part in the cluster until its disk has room: %v", err)
-	case err == nil && lacked > 0 && g.lacksBytes.CompareAndSwap(lacked, 0):
+	case err == nil && lacked > 0 && g.room.lacksBytes.CompareAndSwap(lacked, 0):
 		g.o.Logf("This node has room again, and takes part in the cluster")
 	}
 	return err == nil

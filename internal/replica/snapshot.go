@@ -64,6 +64,9 @@ func (g *Group) PositionAfter(p Point) (journal.LSN, error) {
 		return position, err
 	}
 	// No entry follows, so the newest promise would not be read.
+	if err := g.own.MayAppend(promisesBytes / 2); err != nil { // the other half is left for votes
+		return 0, err
+	}
 	position = g.append(nil, g.saved)
 	return position, g.own.Commit(position)
 }

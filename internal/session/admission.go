@@ -54,7 +54,9 @@ const errSaveFailed = command.Error("MISCONF Redis is configured to save RDB sna
 // beginAdmission prepares the admission checks of a new round.
 func (ex *Executor) beginAdmission() {
 	ex.admission = admission{saveFailed: ex.common.WritesFail.Load()}
-	if log := ex.common.Engine.Log(); log != nil {
+	if g := ex.common.Engine.Group(); g != nil {
+		ex.log = g.Journal
+	} else if log := ex.common.Engine.Log(); log != nil {
 		ex.log = log
 	}
 	if a := ex.common.Audit; a != nil {

@@ -1,17 +1,21 @@
 package sim
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/vfs"
 )
+
+var pushLarge = "RPUSH list " + strings.Repeat("x", 500)
 
 // fillUp pushes large elements until the leader does not acknowledge one. It returns how many it did, and that reply.
 func (n *node) fillUp() (elements int, reply string) {
 	for ; elements < 1000; elements++ {
-		if reply = n.say("RPUSH list " + strings.Repeat("x", 500)); !strings.HasPrefix(reply, ":") {
+		if reply = n.say(pushLarge); !strings.HasPrefix(reply, ":") {
 			return elements, reply
 		}
 	}
@@ -34,25 +38,78 @@ func TestDeletesOnThreeFullDisks(t *testing.T) {
 	c.allHave(elements - 1)
 }
 
-// A leader must not wait for ever for nodes that answer, but store nothing. All its clients would wait with it.
-func TestLeaderWithoutAMajorityThatHasRoom(t *testing.T) {
+// If the others fill up first, the leader must keep their reserves for deletes, although it has room itself.
+func TestLeaderRefusesWhatAMajorityCannotStore(t *testing.T) {
 	for _, thirdIsDown := range []bool{false, true} {
 		c, leader, second, third := calmCluster(t)
-		second.fs.Full(true)
 		if third.fs.Full(true); thirdIsDown {
 			third.stop()
+			c.rounds(25, c.nodes...)
 		}
+		second.fs.Full(true)
 		elements, reply := leader.fillUp()
-		require.Empty(t, reply)
-		c.rounds(25, c.nodes...)
-		for range 100 {
-			c.rounds(1, c.nodes...)
-			require.Nil(t, c.leader())
-		}
-		require.Regexp(t, "^-READONLY No node leads", leader.say("SET k 1"))
+		require.Regexp(t, "^-MISCONF .* other nodes", reply)
+		require.Regexp(t, `^\$500`, leader.say("LPOP list"))
 		second.fs.Full(false)
-		c.rounds(60, c.nodes...)
-		require.NotNil(t, c.leader())
-		require.Regexp(t, fmt.Sprintf(`^:(%d|%d)\r`, elements, elements+1), c.leader().say("LLEN list"))
+		c.rounds(3, c.nodes...)
+		leader.push(1)
+		c.allHave(elements)
 	}
+}
+
+// A leader must not wait for ever for a node that answers, but stores nothing. All its clients would wait with it.
+func TestNodeWithoutRoomCountsAsDown(t *testing.T) {
+	c, leader, second, third := calmCluster(t)
+	leader.outgrow(second)
+	third.stop()
+	require.Empty(t, leader.say("SET k 1"))
+	c.rounds(25, c.nodes...)
+	for range 100 {
+		c.rounds(1, c.nodes...)
+		require.Nil(t, c.leader())
+	}
+	require.Regexp(t, "^-READONLY No node leads", leader.say("SET k 1"))
+	second.fs.Full(false)
+	c.rounds(60, c.nodes...)
+	require.Equal(t, ":100\r\n", c.leader().say("LLEN list"))
+}
+
+// outgrow fills the disk of another node, and pushes 100 elements, which is more than that node can take.
+func (n *node) outgrow(other *node) {
+	other.fs.Full(true)
+	for range 100 {
+		require.Regexp(n.c.t, `^:\d`, n.say(pushLarge))
+		n.eng.Group().Tick() // the others learn that it is committed
+		n.c.flush()
+	}
+	require.Less(n.c.t, other.eng.Last(), n.eng.Last())
+}
+
+// Each snapshot adds a record to the node's own log. It must fail before the log does.
+func TestSnapshotsOfANodeWithoutRoom(t *testing.T) {
+	c, leader, second, _ := calmCluster(t)
+	leader.outgrow(second)
+	second.fs.Full(false)
+	second.fs.Inject(vfs.Fault{Op: vfs.OpCreate, Path: engine.WALDir, Err: vfs.NoSpace(dataDir, 1, 0), Sticky: true})
+	c.isolate(second)
+	for range 100 {
+		_, _ = second.eng.StartSnapshot("test") // one may be running
+		for !second.eng.StepSnapshot() {
+		}
+		require.NoError(t, second.eng.Err())
+	}
+	require.True(t, vfs.IsNoSpace(second.eng.SnapshotStatus().LastErr))
+}
+
+// Records that wait for their entry need room too.
+func TestPipelineOnFullDisks(t *testing.T) {
+	c, leader, _, _ := calmCluster(t)
+	require.Equal(t, "+OK\r\n", leader.say("SET k 1"))
+	for _, n := range c.nodes {
+		n.fs.Full(true)
+	}
+	leader.fillUp()
+	replies := leader.say(strings.Repeat("PEXPIRE k 100000\r\nPERSIST k\r\n", 2000))
+	require.NoError(t, leader.eng.Err())
+	require.Regexp(t, "^:1\r\n(?s:.*)its reserve is used up", replies)
 }
