@@ -305,3 +305,23 @@ func TestLoaderWithoutMemory(t *testing.T) {
 	require.ErrorIs(t, s.NewLoader(keyhash.Secrets()).Insert(entries), ErrNoMemory)
 	require.NoError(t, s.Check())
 }
+
+// busyLog has half of a transaction of another shard whenever it is read without its lock.
+type busyLog struct{ *memLog }
+
+func (l busyLog) Last() journal.LSN {
+	if l.locked {
+		return l.memLog.Last()
+	}
+	return l.memLog.Last() + 1
+}
+
+func TestPieceEndsBetweenTransactions(t *testing.T) {
+	s, l := newTestStore(t, 1, 1)
+	set(t, s.NewTx(), start, "k", "v", 0)
+	s.SetLog(busyLog{l})
+	w := s.NewWalk()
+	defer w.Close()
+	p, _ := w.Next(1<<20, func(int, []byte, Value) {})
+	require.Equal(t, l.Last(), p.LSN)
+}

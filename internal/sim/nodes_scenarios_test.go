@@ -216,6 +216,18 @@ func TestAnyTwoGoOnAfterAPowerCut(t *testing.T) {
 	}
 }
 
+// A node that counts by the new members still does after a power cut, even if no entry has followed.
+func TestMembersSurviveAPowerCut(t *testing.T) {
+	c, leader, second, third := calmCluster(t)
+	require.NoError(t, leader.eng.Group().Remove(third.id))
+	c.flush()
+	leader.eng.Group().Tick()
+	c.flush()
+	require.Len(t, second.eng.Group().Members().Members, 2)
+	second.powerCut()
+	require.Len(t, second.eng.Group().Members().Members, 2)
+}
+
 // A follower that hears heartbeats, but gets no entries, knows that its data is old.
 func TestFollowerKnowsThatItIsBehind(t *testing.T) {
 	c, leader, second, third := calmCluster(t)

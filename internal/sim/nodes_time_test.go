@@ -46,7 +46,7 @@ func TestOneWrongClock(t *testing.T) {
 // deadline in that T, even if it has heard nothing but entries.
 func TestNextLeaderContinuesALateTime(t *testing.T) {
 	c, first, second, third := calmCluster(t)
-	c.rounds(100, c.nodes...)
+	c.pass(10_000) // without marks, because T cannot be earlier than a record
 	c.loses = func(m *pb.Message) bool { return m.GetTo() == third.id && m.GetType() == pb.MsgHeartbeat }
 	first.eng.Group().HandOver(second.id)
 	c.deliver(0)
