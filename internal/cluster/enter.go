@@ -106,8 +106,8 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, fou
 			return engine.Identity{Cluster: cluster, Node: n.id.Load()}, nil, nil
 		case cluster != 0:
 			waitingForLeader.Do(func() {
-				n.o.Logf("Waiting until cluster %016x has a leader, to join it. If most of its nodes are lost, use repair --new-cluster on a node "+
-					"that is left. If it has never stored anything, start all nodes with empty directories instead", cluster)
+				n.o.Logf("Waiting until cluster %016x has a leader, to join it. Start its nodes that are down. "+
+					"If they are lost, see \"When something is broken\" in docs/replication.md", cluster)
 			})
 		case len(answers) < len(n.o.Nodes):
 			waitingForNodes.Do(func() {
