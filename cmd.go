@@ -70,6 +70,17 @@ func (c *call) Clone() redis.Cmder {
 	return &call{Cmd: redis.NewCmd(context.Background(), c.Args()...)}
 }
 
+// parseBool parses a reply that is 1 or 0.
+func parseBool(command string, reply any) (bool, error) {
+	switch reply {
+	case int64(1):
+		return true, nil
+	case int64(0):
+		return false, nil
+	}
+	return false, unexpected(command, reply)
+}
+
 // unexpected returns the error for a reply that the command's documentation does not list.
 func unexpected(command string, reply any) error {
 	return &uncertain{fmt.Errorf("%s answered %T, is the server a Hapax?: %w", command, reply, ErrReply)}

@@ -33,8 +33,8 @@ type Begin struct {
 // request. owner is a secret of this attempt ([NewToken]). Both have 1 to 128 bytes. ttl is how
 // long the server keeps the record, at most 7 days.
 //
-// After [ErrUncertain], do not run the operation. If the record was created, a repeat returns
-// Pending, even to the caller that created it.
+// After [ErrUncertain], do not run the operation yet. Repeat the call with the same owner. If the
+// first call has created the record, the repeat returns Pending, and [Client.IdemOwns] returns true.
 func (c *Client) IdemBegin(ctx context.Context, key, fingerprint, owner string, ttl time.Duration) (Begin, error) {
 	return idemBegin(ctx, c.on, key, fingerprint, owner, ttl).Result()
 }
@@ -70,6 +70,26 @@ func parseState(command string, never BeginState, reply any) (Begin, error) {
 	}
 	return Begin{}, unexpected(command, reply)
 }
+
+// IdemOwns sends IDEM key OWNS. It reports whether the record is pending, and has this fingerprint
+// and owner. It changes nothing, so it can be repeated after any error.
+//
+// Ask it after a BEGIN whose reply was lost, and only before the work has started: the server
+// cannot know that, and still answers true while the work runs.
+func (c *Client) IdemOwns(ctx context.Context, key, fingerprint, owner string) (bool, error) {
+	return idemOwns(ctx, c.on, key, fingerprint, owner).Result()
+}
+
+// IdemOwns adds the command of [Client.IdemOwns] to the pipeline.
+func (p Pipe) IdemOwns(ctx context.Context, key, fingerprint, owner string) *Cmd[bool] {
+	return idemOwns(ctx, p.on, key, fingerprint, owner)
+}
+
+func idemOwns(ctx context.Context, on sender, key, fingerprint, owner string) *Cmd[bool] {
+	return run(ctx, on, parseOwns, nil, "idem", key, "owns", fingerprint, owner)
+}
+
+func parseOwns(reply any) (bool, error) { return parseBool("IDEM OWNS", reply) }
 
 // IdemComplete sends IDEM key COMPLETE. It stores the result, of at most 4 MiB. From now on,
 // every BEGIN with the same fingerprint returns this result. [ErrNotOwner] means that the

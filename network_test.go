@@ -44,10 +44,15 @@ func TestLostReplyIsNotRepeated(t *testing.T) {
 			require.ErrorIs(t, second.Err(), hapax.ErrUncertain, word)
 		}
 
-		lost := network.LoseReply("begin")
-		_, err := c.IdemBegin(ctx, "begin", "f", hapax.NewToken(), time.Minute)
+		lost, owner := network.LoseReply("begin"), hapax.NewToken()
+		_, err := c.IdemBegin(ctx, "begin", "f", owner, time.Minute)
 		<-lost
 		require.ErrorIs(t, err, hapax.ErrUncertain)
+		for token, right := range map[string]bool{owner: true, hapax.NewToken(): false} {
+			owns, err := c.IdemOwns(ctx, "begin", "f", token)
+			require.NoError(t, err)
+			require.Equal(t, right, owns)
+		}
 		lost = network.LoseReply("claim")
 		_, err = c.DedupClaim(ctx, "claim", time.Minute, 0)
 		<-lost

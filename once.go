@@ -24,12 +24,4 @@ func onceCmd(ctx context.Context, on sender, key string, ttl time.Duration) *Cmd
 	return run(ctx, on, parseOnce, err, "once", key, ttlMilli)
 }
 
-func parseOnce(reply any) (bool, error) {
-	switch reply {
-	case int64(1):
-		return true, nil
-	case int64(0):
-		return false, nil
-	}
-	return false, unexpected("ONCE", reply)
-}
+func parseOnce(reply any) (bool, error) { return parseBool("ONCE", reply) }

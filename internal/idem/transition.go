@@ -50,6 +50,12 @@ func Begin(s *Stored, fingerprint []byte) (outcome Begun, result []byte, err err
 	return BeginCompleted, r.Result, nil
 }
 
+// Owns decides OWNS: whether the record is pending, and has this fingerprint and owner.
+func Owns(s *Stored, fingerprint, owner []byte) (bool, error) {
+	outcome, err := Complete(s, fingerprint, owner, nil)
+	return outcome == CompletePublished, err
+}
+
 // Publication is the outcome of COMPLETE.
 type Publication uint8
 

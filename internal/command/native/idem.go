@@ -29,27 +29,43 @@ func idemCommand(c *command.Ctx) error {
 	return err
 }
 
+// idemActions are the actions of IDEM that begin with a fingerprint. words includes the command's name.
+var idemActions = []struct {
+	word     string
+	words    int
+	hasOwner bool
+	run      func(c *command.Ctx) error
+}{
+	{"begin", 6, true, idemBegin},
+	{"complete", 6, true, idemComplete},
+	{"owns", 5, true, idemOwns},
+	{"await", 5, false, idemAwait},
+}
+
 func idemAction(c *command.Ctx) error {
-	begin, await := command.Is(c.Args[2], "begin"), command.Is(c.Args[2], "await")
-	switch {
-	case len(c.Keys) == 0:
+	if len(c.Keys) == 0 {
 		return idemScan(c)
+	}
+	for i := range idemActions {
+		switch a := &idemActions[i]; {
+		case !command.Is(c.Args[2], a.word):
+		case len(c.Args) != a.words:
+			return command.WrongArity(c.Cmd)
+		case !idem.TokenOK(c.Args[3]):
+			return errIdemFingerprint
+		case a.hasOwner && !idem.TokenOK(c.Args[4]):
+			return errIdemOwner
+		default:
+			return a.run(c)
+		}
+	}
+	switch {
 	case command.Is(c.Args[2], "info"):
 		return idemInfo(c)
-	case await && len(c.Args) != 5 || !await && len(c.Args) != 6:
+	case len(c.Args) != 6:
 		return command.WrongArity(c.Cmd)
-	case !begin && !await && !command.Is(c.Args[2], "complete"):
-		return unknownAction(c.Cmd)
-	case !idem.TokenOK(c.Args[3]):
-		return errIdemFingerprint
-	case await:
-		return idemAwait(c, c.Args[3], c.Args[4])
-	case !idem.TokenOK(c.Args[4]):
-		return errIdemOwner
-	case begin:
-		return idemBegin(c, c.Args[3], c.Args[4], c.Args[5])
 	}
-	return idemComplete(c, c.Args[3], c.Args[4], c.Args[5])
+	return unknownAction(c.Cmd)
 }
 
 // idemStored fills s with the live value of the key, for the transitions of package idem. It does
@@ -64,7 +80,8 @@ func idemStored(c *command.Ctx, s *idem.Stored) error {
 	return nil
 }
 
-func idemBegin(c *command.Ctx, fingerprint, owner, ttl []byte) error {
+func idemBegin(c *command.Ctx) error {
+	fingerprint, owner, ttl := c.Args[3], c.Args[4], c.Args[5]
 	ttlMilli, err := command.RangeArg(ttl, idem.MinTTLMilli, idem.MaxTTLMilli, errIdemTTL)
 	if err != nil {
 		return err
@@ -102,6 +119,25 @@ func idemBegin(c *command.Ctx, fingerprint, owner, ttl []byte) error {
 	return nil
 }
 
+// idemOwns writes nothing, but its caller starts the work after a 1. So it is not among onlyReads:
+// a node that does not lead could answer from a record that has been replaced.
+func idemOwns(c *command.Ctx) error {
+	var stored idem.Stored
+	if err := idemStored(c, &stored); err != nil {
+		return err
+	}
+	owns, err := idem.Owns(&stored, c.Args[3], c.Args[4])
+	switch {
+	case err != nil:
+		return errIdemRecord
+	case owns:
+		c.Out.Int(1)
+	default:
+		c.Out.Int(0)
+	}
+	return nil
+}
+
 // replyWord replies with an array of one word.
 func replyWord(c *command.Ctx, word string) { writeWord(c.Out, word) }
 
@@ -112,7 +148,8 @@ func writeWord(out *resp.Writer, word string) {
 
 // idemAwait waits until the operation is completed, its record expires or is deleted, or the
 // timeout ends.
-func idemAwait(c *command.Ctx, fingerprint, timeout []byte) error {
+func idemAwait(c *command.Ctx) error {
+	fingerprint, timeout := c.Args[3], c.Args[4]
 	timeoutMilli, err := command.RangeArg(timeout, 0, idem.MaxTTLMilli, errIdemTimeout)
 	if err != nil {
 		return err
@@ -152,7 +189,8 @@ func replyCompleted(c *command.Ctx, result []byte) {
 	c.ReplyBulk(&c.Keys[0], result)
 }
 
-func idemComplete(c *command.Ctx, fingerprint, owner, result []byte) error {
+func idemComplete(c *command.Ctx) error {
+	fingerprint, owner, result := c.Args[3], c.Args[4], c.Args[5]
 	switch {
 	case len(result) > idem.MaxResultBytes:
 		return errIdemResult

@@ -28,7 +28,7 @@ var Family = []command.Command{
 		Group: command.Grouped, OwnAdmission: true, KeepsRecords: true, OnlyReads: onlyReads, Run: idemCommand,
 		Summary: "Admits an operation once and replays its result.", Since: "0.1.0",
 		Complexity: "O(N) for tokens and a result of N bytes", DocGroup: command.HapaxGroup,
-		Syntax:        "key <BEGIN fingerprint owner ttl-ms | COMPLETE fingerprint owner result | AWAIT fingerprint timeout-ms | INFO [WITHTOKENS]>",
+		Syntax:        "key <BEGIN fingerprint owner ttl-ms | COMPLETE fingerprint owner result | OWNS fingerprint owner | AWAIT fingerprint timeout-ms | INFO [WITHTOKENS]>",
 		KeylessSyntax: "SCAN cursor [STATE pending|completed] [OLDER ms] [MATCH pattern] [COUNT count]",
 	},
 	{
