@@ -85,6 +85,7 @@ func tunables(cfg *config.Config) session.Tunables {
 		EvictionSamples:    int(cfg.Int("maxmemory-samples")),
 		EvictRecords:       cfg.Bool("idem-evict"),
 		ProtectRecords:     cfg.Bool("idem-protect"),
+		GraceMilli:         cfg.Int("dedup-grace-period"),
 		QuorumReads:        cfg.Text("cluster-reads") == "quorum",
 		Fsync:              fsyncPolicy(cfg),
 		SyncPlace:          cfg.Text("sync-place"),

@@ -34,6 +34,7 @@ type Ctx struct {
 	Unaudited error // why no transition is allowed at present, or nil
 
 	ProtectRecords bool // idem-protect
+	OutageRules    OutageRules
 
 	MaxBulkBytes      int64 // proto-max-bulk-len: the longest string that a command may build; 0 means the default
 	QueryBufferLimit  int64 // client-query-buffer-limit, for the memory of subscriptions; 0 means the default

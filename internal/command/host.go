@@ -25,6 +25,7 @@ type Host struct {
 	Users        *acl.Users
 	SlowLog      *latency.SlowLog
 	Delays       *latency.Events
+	Outages      *Outages
 	Cluster      Cluster // nil for a server alone
 
 	Databases int           // how many there are; for SELECT, MOVE, SWAPDB and COPY

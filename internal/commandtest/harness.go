@@ -85,6 +85,7 @@ func New(t testing.TB, table *command.Table) *Harness {
 	t.Cleanup(h.Store.Close)
 	h.Sess.Proto = 2
 	h.Ctx = command.Ctx{Table: table, Out: &h.Out, Tx: h.Store.NewTx(), Sess: &h.Sess, Count: &h.Count, Tokens: &command.Tokens{Fill: fillRandom}, NowMilli: StartMilli}
+	h.Ctx.Outages = new(command.Outages)
 	h.Host()
 	return h
 }

@@ -106,6 +106,7 @@ func memoryGroup() *group {
 			choice("maxmemory-policy", "noeviction", "Which keys are evicted. Records of IDEM, ONCE and DEDUP are not, unless `idem-evict` is `yes`.", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"),
 			yesNo("idem-evict", "no", "Whether records of IDEM, ONCE and DEDUP may be evicted like other keys. **Keep `no`**: without its record, an operation can run twice."),
 			yesNo("idem-protect", "no", "Let only IDEM and DEDUP replace, delete, move or re-date their live records. Other commands are refused, unless the user has the rule `skip-idem-protect`. See [Protecting records](operations.md#protecting-records)."),
+			number("dedup-grace-period", "10000", 0, 3600e3, "For so many milliseconds after an outage of the server, no earlier claim of DEDUP is taken over, so that owners that are alive can [renew their leases](commands/native.md#after-an-outage). 0: no grace period."),
 			number("maxmemory-samples", "5", 1, maxInt32, "How many keys are compared to find one to evict, at most 64."),
 			size("hll-sparse-max-bytes", "3000", 0, maxInt64, "Longest HyperLogLog in the sparse encoding. If it would get longer, it changes to the dense encoding, which always takes 12304 bytes."),
 			number("active-expire-effort", "1", 1, 10, "How much work the server does in the background to remove expired keys. 10 is the most."),

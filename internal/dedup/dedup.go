@@ -2,9 +2,9 @@
 // functions over it.
 //
 // A decision depends only on the stored bytes, the stored deadline, T, the greatest fence
-// that was given out, and the arguments. The package assumes that its caller passes an
-// expired record as absent, and draws a new random token for every claim. It reads no
-// clock and no random numbers, does no I/O, keeps no state and allocates nothing.
+// that was given out, the grace period, and the arguments. The package assumes that its caller
+// passes an expired record as absent, and draws a new random token for every claim. It reads
+// no clock and no random numbers, does no I/O, keeps no state and allocates nothing.
 package dedup
 
 import "errors"

@@ -13,6 +13,19 @@ type Stored struct {
 	DeadlineMilli int64 // 0 for none, which is invalid for a record (I3)
 	NowMilli      int64 // T
 	GreatestFence int64 // of the key's shard
+	Grace         Grace
+}
+
+// Grace is the time after an outage of the server in which the owners of earlier claims can renew
+// their leases. The zero value is none.
+type Grace struct{ FromMilli, UntilMilli int64 }
+
+// LeaseEndMilli returns from when on the claim r can be taken over.
+func (s *Stored) LeaseEndMilli(r *Record) int64 {
+	if r.SinceMilli() >= s.Grace.FromMilli {
+		return r.MomentMilli
+	}
+	return max(r.MomentMilli, min(s.Grace.UntilMilli, s.DeadlineMilli))
 }
 
 // Read decodes the live record into r. It returns ErrBadRecord or nil.
@@ -42,11 +55,11 @@ func Claim(s *Stored, leaseMilli, retainMilli int64, r *Record) (outcome Claimin
 		if err := s.Read(r); err != nil {
 			return 0, 0, err
 		}
-		switch {
+		switch endMilli := s.LeaseEndMilli(r); {
 		case r.State == Accepted:
 			return ClaimDuplicate, 0, nil
-		case s.NowMilli < r.MomentMilli:
-			return ClaimInFlight, r.MomentMilli - s.NowMilli, nil
+		case s.NowMilli < endMilli:
+			return ClaimInFlight, endMilli - s.NowMilli, nil
 		}
 		outcome, last = ClaimTakeover, r.Fence
 	}

@@ -67,6 +67,7 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 		return ex.Tunables().TickMilli()
 	}
 	ex.ReportSpace()
+	ex.NoteServing()
 	if log := s.eng.Log(); log != nil {
 		s.common.NoteDelay(latency.Sync, ex.NowMilli(), log.TakeLongestSyncMicro()/1000)
 	}

@@ -43,6 +43,7 @@ type Common struct {
 	totals   totals
 	slowLog  latency.SlowLog
 	delays   latency.Events
+	outages  command.Outages
 	requests requestBuffers
 	trim     trim
 

@@ -31,9 +31,10 @@ type Tunables struct {
 	MaxMemory          int64
 	Eviction           shard.EvictionPolicy
 	EvictionSamples    int
-	EvictRecords       bool // idem-evict
-	ProtectRecords     bool // idem-protect
-	QuorumReads        bool // cluster-reads
+	EvictRecords       bool  // idem-evict
+	ProtectRecords     bool  // idem-protect
+	GraceMilli         int64 // dedup-grace-period
+	QuorumReads        bool  // cluster-reads
 	Fsync              journal.Policy
 	SyncPlace          string // "auto", "loop", "syncer"
 	SyncThresholdMicro int64

@@ -85,7 +85,9 @@ func (s *Server) start() {
 	if err := eng.Recover(); err != nil { // so that no client gets LOADING
 		s.t.Fatalf("recovering the store: %v", errors.Join(err, eng.Close()))
 	}
-	srv, err := server.New(server.Options{Binds: []string{"127.0.0.1"}, Port: s.port, IOLoops: 1, Version: "test"}, eng)
+	options := server.Options{Binds: []string{"127.0.0.1"}, Port: s.port, IOLoops: 1, Version: "test"}
+	options.Tunables.GraceMilli = 10_000 // the default of dedup-grace-period
+	srv, err := server.New(options, eng)
 	if err == nil {
 		err = srv.Listen()
 	}

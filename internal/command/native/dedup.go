@@ -82,7 +82,7 @@ func dedupStored(c *command.Ctx, s *dedup.Stored) error {
 func dedupValue(c *command.Ctx, k *shard.Key, found bool, v *shard.Value) dedup.Stored {
 	return dedup.Stored{
 		Live: found, Bytes: v.Bytes, DeadlineMilli: v.DeadlineMilli,
-		NowMilli: c.NowMilli, GreatestFence: c.Tx.Fence(k),
+		NowMilli: c.NowMilli, GreatestFence: c.Tx.Fence(k), Grace: c.Outages.Grace(),
 	}
 }
 
@@ -117,6 +117,9 @@ func dedupClaim(c *command.Ctx) error {
 	leaseMilli, retainMilli, waitMilli, err := claimTimes(c.Args)
 	if err != nil {
 		return err
+	}
+	if refusedOutcome(c) == nil && c.Unaudited == nil {
+		c.Outages.Serving(c.NowMilli, c.OutageRules)
 	}
 	var stored dedup.Stored
 	if err := dedupStored(c, &stored); err != nil {

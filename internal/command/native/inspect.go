@@ -112,7 +112,7 @@ func dedupInfo(c *command.Ctx) error {
 	if stored.Read(&r) != nil {
 		return errDedupRecord
 	}
-	leaseMilli, acceptedMilli := max(r.MomentMilli-c.NowMilli, 0), int64(0)
+	leaseMilli, acceptedMilli := max(stored.LeaseEndMilli(&r)-c.NowMilli, 0), int64(0)
 	if r.State == dedup.Accepted {
 		leaseMilli, acceptedMilli = 0, r.MomentMilli
 	}
