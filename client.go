@@ -2,6 +2,7 @@ package hapax
 
 import (
 	"context"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -14,10 +15,50 @@ type Client struct {
 	waits waits
 }
 
-// New returns a Client that uses rdb: a single-node, sentinel, ring or cluster client. The
-// caller still owns rdb and must close it.
+// New returns a Client that uses rdb: a single-node, sentinel or cluster client. The caller
+// still owns rdb and must close it. With a ring of several servers, every call returns [ErrRing].
 func New(rdb redis.UniversalClient) *Client {
-	return &Client{rdb: rdb, on: rdb.Process, waits: newWaits(rdb)}
+	c := &Client{rdb: rdb, waits: newWaits(rdb)}
+	c.on = c.send
+	return c
+}
+
+// Err returns [ErrRing] if the Client refuses its go-redis client, otherwise nil. It sends
+// nothing, so a program can check it at its start.
+func (c *Client) Err() error {
+	// Options does not show the servers that SetAddrs has added, and Len does not count dead ones.
+	if ring, ok := c.rdb.(*redis.Ring); ok && (len(ring.Options().Addrs) != 1 || ring.Len() > 1) {
+		return ErrRing
+	}
+	return nil
+}
+
+// A change of the leader takes some milliseconds if it is planned, and a second or two otherwise.
+const (
+	leaderPatience = 2 * time.Second
+	firstPause     = 2 * time.Millisecond
+	longestPause   = 100 * time.Millisecond
+)
+
+// send sends cmd, and sends it again while the server refuses it because the leader is changing.
+// go-redis would do that too, but it cannot be told to repeat only after a refusal.
+func (c *Client) send(ctx context.Context, cmd redis.Cmder) error {
+	if err := c.Err(); err != nil {
+		cmd.SetErr(err)
+		return err
+	}
+	end := time.Now().Add(leaderPatience)
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		err := c.rdb.Process(ctx, cmd)
+		if !leaderChanges(err) || time.Until(end) < pause {
+			return err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return err // unlike the context's error, the refusal says that nothing ran
+		}
+	}
 }
 
 // Redis returns the go-redis client that was passed to New. Use it for all other commands.
@@ -28,6 +69,8 @@ type Pipe struct{ on sender }
 
 // On returns a Pipe that adds commands to p, a Pipeline or a TxPipeline. After p.Exec, each
 // [Cmd] holds its own reply. The error of p.Exec is the first error of any command.
+//
+// p must not come from a ring of several servers, see [ErrRing]. On cannot check that.
 func On(p redis.Pipeliner) Pipe { return Pipe{on: p.Process} }
 
 // sender sends a command, or adds it to a pipeline.

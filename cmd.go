@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -26,6 +27,9 @@ func (c *Cmd[T]) Result() (T, error) {
 		return none, c.err
 	}
 	reply, err := c.call.Result()
+	if c.call.resent.Load() && (hasCode(err, "MOVED", "ASK") || unconnected(err)) {
+		return none, &uncertain{fmt.Errorf("no reply came to the next try after: %w", err)}
+	}
 	if err != nil {
 		return none, translate(err)
 	}
@@ -59,9 +63,28 @@ func run[T any](ctx context.Context, on sender, parse func(any) (T, error), err 
 
 // call is a command that go-redis must not retry. A retry after a broken connection would get
 // the reply for a second caller.
-type call struct{ *redis.Cmd }
+type call struct {
+	*redis.Cmd
+
+	// A pipeline of a cluster client still sends a command again after a redirection or a failed
+	// dial. If the connection then breaks, the command keeps the old error, although it may have run.
+	failed atomic.Bool // the command has an error
+	resent atomic.Bool // the command may have been sent after that error
+}
 
 func (c *call) NoRetry() bool { return true }
+
+func (c *call) SetErr(err error) {
+	c.failed.Store(err != nil)
+	c.resent.Store(false)
+	c.Cmd.SetErr(err)
+}
+
+// Args is what go-redis calls to write the command.
+func (c *call) Args() []any {
+	c.resent.Store(c.failed.Load())
+	return c.Cmd.Args()
+}
 
 func (c *call) Clone() redis.Cmder {
 	if inner, ok := c.Cmd.Clone().(*redis.Cmd); ok {

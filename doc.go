@@ -15,9 +15,11 @@
 //		return replay(begin.Result)
 //	}
 //
-// The package sends each command at most once. By default, go-redis repeats a command after a
-// broken connection. If the first attempt took effect, the repeat of a BEGIN would get
+// The package never repeats a command that may have run. By default, go-redis repeats a command
+// after a broken connection. If the first attempt took effect, the repeat of a BEGIN would get
 // "pending" and the repeat of a CLAIM would get "inflight", as if another client had the work.
+// A [Client] does send a command again, for up to two seconds, if a node refuses it because it
+// does not lead or is loading (READONLY, MASTERDOWN, CLUSTERDOWN, LOADING).
 //
 // If it is unknown whether a command took effect, the error is [ErrUncertain]. The comment of
 // each method says what to do then. An undocumented reply is returned as an error, never as a

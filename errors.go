@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -37,6 +38,9 @@ var (
 	ErrNoCommand = errors.New("hapax: the server has no such command, is it a Hapax server?")
 	// ErrArgument: an argument is out of bounds. Nothing was sent.
 	ErrArgument = errors.New("hapax: argument out of bounds")
+	// ErrRing: the go-redis client is a *redis.Ring that does not have exactly one server. When a
+	// server fails, a ring sends its keys to another one, which has no record of them. Nothing was sent.
+	ErrRing = errors.New("hapax: a redis.Ring of several servers runs operations twice when one fails: use one server, or a cluster of Hapax nodes")
 	// ErrReply: the server sent an undocumented reply. It is unknown whether the command took
 	// effect, so the error is also ErrUncertain.
 	ErrReply = errors.New("hapax: unexpected reply")
@@ -64,16 +68,37 @@ type uncertain struct{ err error }
 func (u *uncertain) Error() string   { return ErrUncertain.Error() + ": " + u.err.Error() }
 func (u *uncertain) Unwrap() []error { return []error{ErrUncertain, u.err} }
 
-// translate converts an error of go-redis, for a command that was sent at most once.
+// hasCode reports whether err is an error of the server that begins with one of these words.
+func hasCode(err error, words ...string) bool {
+	var refused redis.Error
+	if !errors.As(err, &refused) {
+		return false
+	}
+	word, _, _ := strings.Cut(refused.Error(), " ")
+	return slices.Contains(words, word)
+}
+
+// leaderChanges reports whether a node has refused a command because it does not lead, or not yet.
+// The command did not run.
+func leaderChanges(err error) bool {
+	return hasCode(err, "READONLY", "MASTERDOWN", "CLUSTERDOWN", "LOADING")
+}
+
+// unconnected reports whether go-redis got no connection for a command.
+func unconnected(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial" || // a dial that timed out is also a DeadlineExceeded
+		errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrClosed) || errors.Is(err, redis.ErrPoolExhausted)
+}
+
+// translate converts an error of go-redis, for a command that ran at most once.
 func translate(err error) error {
 	var refused redis.Error
-	var op *net.OpError
 	switch {
 	case errors.Is(err, redis.Nil):
 		return ErrNoRecord
-	case errors.As(err, &op) && op.Op == "dial", // a dial that timed out is also a DeadlineExceeded
-		errors.Is(err, redis.ErrPoolTimeout), errors.Is(err, redis.ErrClosed), errors.Is(err, redis.ErrPoolExhausted):
-		return err // there was no connection, so nothing was sent
+	case unconnected(err), errors.Is(err, ErrRing):
+		return err // nothing was sent
 	case errors.Is(err, redis.TxFailedErr):
 		return err // a watched key had changed, so EXEC ran nothing
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):

@@ -3,6 +3,9 @@ package hapax_test
 import (
 	"context"
 	"net"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -87,6 +90,93 @@ func TestMoved(t *testing.T) {
 	got, err = piped.Result()
 	require.NoError(t, err)
 	require.Equal(t, hapax.InFlight, got.State, "the same server was asked")
+}
+
+// A cluster client's pipeline is sent again after a redirection or a failed dial. If the replies
+// are lost then, the first error says nothing about the commands.
+func TestPipelineThatWasSentAgain(t *testing.T) {
+	t.Parallel()
+	for _, first := range []string{"moved", "no connection"} {
+		t.Run(first, func(t *testing.T) {
+			t.Parallel()
+			addr := testserver.Start(t).Addr
+			old, leader := testserver.StartProxy(t, addr), testserver.StartProxy(t, addr)
+			var refuse atomic.Bool
+			home := map[string]string{"moved": old.Addr, "no connection": leader.Addr}[first]
+			all := []redis.ClusterSlot{{Start: 0, End: 16383, Nodes: []redis.ClusterNode{{Addr: home}}}}
+			rdb := redis.NewClusterClient(&redis.ClusterOptions{
+				ClusterSlots:  func(context.Context) ([]redis.ClusterSlot, error) { return all, nil },
+				DialerRetries: 1, DisableRoutingPolicies: true,
+				Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+					if refuse.Swap(false) {
+						return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+					}
+					return new(net.Dialer).DialContext(ctx, network, addr)
+				},
+			})
+			t.Cleanup(func() { require.NoError(t, rdb.Close()) })
+			ctx := t.Context()
+			require.NoError(t, rdb.Set(ctx, "warm", 1, 0).Err()) // go-redis asks for the table of commands first
+
+			old.Answer("once", strings.Repeat("-MOVED 1 "+leader.Addr+"\r\n", 2))
+			refuse.Store(first == "no connection")
+			lost := leader.LoseReply("once")
+			pipe := rdb.Pipeline()
+			a, b := hapax.On(pipe).Once(ctx, "a", time.Minute), hapax.On(pipe).Once(ctx, "b", time.Minute)
+			_, err := pipe.Exec(ctx)
+			require.Error(t, err)
+			<-lost
+			require.False(t, refuse.Load())
+			require.EqualValues(t, 1, rdb.Exists(ctx, "b").Val(), "the command has run")
+			require.ErrorIs(t, a.Err(), hapax.ErrUncertain)
+			require.ErrorIs(t, b.Err(), hapax.ErrUncertain)
+		})
+	}
+}
+
+// A node that does not lead has run nothing, so the command is sent again.
+func TestChangeOfTheLeader(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, c *hapax.Client, network *testserver.Proxy) {
+		for _, code := range []string{"READONLY", "MASTERDOWN", "CLUSTERDOWN", "LOADING"} {
+			network.Answer("begin", "-"+code+" not now\r\n")
+		}
+		got, err := c.IdemBegin(t.Context(), "k", "f", hapax.NewToken(), time.Minute)
+		require.NoError(t, err)
+		require.Equal(t, hapax.Acquired, got.State)
+	})
+}
+
+// If no node leads for long, the caller gets the refusal, and knows that nothing ran.
+func TestNoLeader(t *testing.T) {
+	t.Parallel()
+	network := testserver.StartProxy(t, testserver.Start(t).Addr)
+	rdb := clients["RESP3"](network.Addr)
+	t.Cleanup(func() { require.NoError(t, rdb.Close()) })
+	for range 100 {
+		network.Answer("once", "-READONLY No node leads\r\n")
+	}
+	_, err := hapax.New(rdb).Once(t.Context(), "k", time.Minute)
+	require.ErrorContains(t, err, "READONLY No node leads")
+	require.NotErrorIs(t, err, hapax.ErrUncertain)
+}
+
+// A ring would send the keys of a failed server to another one, which acquires them again.
+func TestRingOfSeveralServersIsRefused(t *testing.T) {
+	t.Parallel()
+	one := map[string]string{"a": testserver.Start(t).Addr}
+	two := map[string]string{"a": one["a"], "b": testserver.Start(t).Addr}
+	for _, first := range []map[string]string{two, one, nil} {
+		ring := redis.NewRing(&redis.RingOptions{Addrs: first})
+		t.Cleanup(func() { require.NoError(t, ring.Close()) })
+		c := hapax.New(ring)
+		ring.SetAddrs(two)
+		require.ErrorIs(t, c.Err(), hapax.ErrRing)
+		_, err := c.IdemBegin(t.Context(), "k", "f", hapax.NewToken(), time.Minute)
+		require.ErrorIs(t, err, hapax.ErrRing)
+		require.NotErrorIs(t, err, hapax.ErrUncertain)
+		require.Zero(t, ring.Exists(t.Context(), "k").Val())
+	}
 }
 
 // If the command was certainly not sent, the error is not ErrUncertain.
