@@ -62,3 +62,11 @@ with r.pipeline() as p:
     except redis.WatchError:
         pass
 assert r.get("counter") == "101"
+
+# redis-py writes a whole pipeline before it reads. This one is larger than the buffers of the sockets.
+patient = redis.Redis(port=int(sys.argv[1]), socket_timeout=60)
+texts = [b"%1000d" % i for i in range(20_000)]
+with patient.pipeline(transaction=False) as p:
+    for text in texts:
+        p.echo(text)
+    assert p.execute() == texts

@@ -61,3 +61,6 @@ func NewTicker(period time.Duration) (ticks <-chan time.Time, stop func()) {
 
 // In returns the moment after d, for deadlines of sockets.
 func In(d time.Duration) time.Time { return time.Now().Add(d) }
+
+// AfterFunc calls f in a goroutine after d, unless the timer is stopped before.
+func AfterFunc(d time.Duration, f func()) *time.Timer { return time.AfterFunc(d, f) }

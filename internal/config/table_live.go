@@ -127,7 +127,7 @@ func clientsGroup() *group {
 		rows: []directive{
 			number("maxclients", "10000", 1, maxUint32, "Largest number of connections. At the start it is lowered if the system allows fewer open files."),
 			size("proto-max-bulk-len", "536870912", 1<<20, maxInt64, "Longest argument, and so the longest value. Values above `2g` count as `2g`."),
-			size("client-query-buffer-limit", "1073741824", 1<<20, maxInt64, "If an incomplete request is longer than this, the connection is closed."),
+			size("client-query-buffer-limit", "1073741824", 1<<20, maxInt64, "If the requests of a client that have not run yet are longer than this, the connection is closed."),
 			several("client-output-buffer-limit", "normal 268435456 1048576 60 slave 268435456 67108864 60 pubsub 33554432 8388608 60",
 				"Class, hard limit, soft limit, seconds. The connection of a `normal` client is closed if its unread replies are over the hard limit, or if they are over the soft limit and the client has read nothing for this many seconds. The last reply is not counted, so a client can read a reply of any length, even slowly. The limits for `pubsub` are for clients with subscriptions or `MONITOR`; they count every unread message. `replica` (or `slave`) has no effect yet.", readOutputLimits),
 			number("busy-reply-threshold", "5000", 0, 1<<40, "When a [script](commands/scripts.md) has run for so many milliseconds, commands that need its keys get the error `BUSY`. Before that they wait. 0: they always wait.").was("lua-time-limit"),

@@ -109,7 +109,7 @@ func (s *Session) Publish() {
 	p := &s.shown
 	p.seenMilli, p.lastCmd = s.seenMilli, s.lastCmd
 	p.db, p.blocked, p.closing = s.state.DB, s.stop == stopBlocked, s.closing
-	p.input, p.inputFree = len(s.in)-s.inAt, cap(s.in)-len(s.in)
+	p.input, p.inputFree = s.inputBytes(), cap(s.in)-len(s.in)
 	p.outputLen, p.outputCap, p.lastReply = s.Unsent(), cap(s.out)+s.lentBytes, s.lastReply
 	p.dirty = s.watching.dirty.Load()
 	p.lent = len(s.pieces) - s.piecesSent

@@ -16,11 +16,22 @@ const bulkReadBytes = 256 << 10
 // Space returns the buffer for the session's next bytes. Usually that is the shared
 // buffer, after a copy of the unfinished request. For a large request it is the
 // session's own buffer, which grows with the bytes that have arrived, never with the
-// declared size (I12).
+// declared size (I12). A session that has stopped takes input too, and runs it later.
 func (s *Session) Space(shared []byte) []byte {
-	if s.fits(shared) {
+	switch {
+	case s.queues():
+		return shared
+	case s.fits(shared):
 		return shared[copy(shared, s.in[s.inAt:]):]
 	}
+	return s.ownSpace()
+}
+
+// queues returns true if new input must wait behind earlier input.
+func (s *Session) queues() bool { return s.stop != running || s.behind.sizeBytes > 0 }
+
+// ownSpace returns room at the end of in.
+func (s *Session) ownSpace() []byte {
 	s.grow(len(s.in) - s.inAt)
 	room := s.in[len(s.in):cap(s.in)]
 	return room[:min(len(room), bulkReadBytes)]
@@ -67,19 +78,45 @@ func (s *Session) roomFor(pending, want int) []byte {
 // Receive runs the requests that are complete after n new bytes were read into the
 // buffer from Space. shared must be the buffer that was passed to Space.
 func (ex *Executor) Receive(s *Session, shared []byte, n int) {
-	ex.tally.count[command.NetIn] += int64(n)
-	ex.tally.count[command.SocketReads]++
-	ex.tally.peaks.raise(len(s.in)-s.inAt+n, 0)
-	s.touch(ex.nowMilli)
+	ex.countInput(s, n)
 	ex.readRole()
-	if s.fits(shared) {
+	if !s.queues() && s.fits(shared) {
 		data := shared[:len(s.in)-s.inAt+n]
 		ex.keep(s, data[ex.serve(s, data):])
-	} else {
-		s.in = s.in[:len(s.in)+n]
+	} else if ex.store(s, shared, n); s.stop == running {
 		ex.Resume(s)
 	}
 	ex.checkInput(s)
+}
+
+// ReceiveLater is Receive for an owner that is sending the session's output at the same time. It runs
+// nothing, and ends the session's turn.
+func (ex *Executor) ReceiveLater(s *Session, shared []byte, n int) {
+	ex.countInput(s, n)
+	if ex.store(s, shared, n); s.stop == running {
+		s.stop = stopTurn
+	}
+	ex.checkInput(s)
+}
+
+func (ex *Executor) countInput(s *Session, n int) {
+	ex.tally.count[command.NetIn] += int64(n)
+	ex.tally.count[command.SocketReads]++
+	ex.tally.peaks.raise(s.inputBytes()+n, 0)
+	s.touch(ex.nowMilli)
+}
+
+// store adds n new bytes in the buffer from Space to the session's input.
+func (ex *Executor) store(s *Session, shared []byte, n int) {
+	switch {
+	case s.stop == stopEnd: // they were read only so that the client gets to read its last replies
+	case s.queues():
+		s.behind.write(shared[:n])
+	case s.fits(shared):
+		ex.keep(s, shared[:len(s.in)-s.inAt+n])
+	default:
+		s.in = s.in[:len(s.in)+n]
+	}
 }
 
 // keep stores the input that could not run yet.
@@ -119,24 +156,46 @@ func (s *Session) giveInput(small *Buffers) {
 }
 
 // backlog returns true if the session has input that did not run yet.
-func (s *Session) backlog() bool { return s.held != nil || len(s.in) > s.inAt }
+func (s *Session) backlog() bool { return s.held != nil || s.inputBytes() > 0 }
 
-// Resume runs the stored input.
+func (s *Session) inputBytes() int { return len(s.in) - s.inAt + s.behind.sizeBytes }
+
+// Resume runs the stored input. Of the queue, a turn takes as much as one read.
 func (ex *Executor) Resume(s *Session) {
 	s.inAt += ex.serve(s, s.in[s.inAt:])
 	if s.inAt >= len(s.in) {
 		ex.dropInput(s)
 	}
-	if s.eof && s.stop == running {
+	switch {
+	case s.stop != running:
+	case s.behind.sizeBytes > 0:
+		n := s.behind.read(s.ownSpace())
+		s.in, s.stop = s.in[:len(s.in)+n], stopTurn
+		ex.Buffers.droppedBytes += int64(n)
+	case s.eof:
 		s.end()
 	}
 }
 
-// checkInput closes a client whose unfinished request is over the limit.
+// barredInputBytes limits the input of a client that has not logged in, as in Redis.
+const barredInputBytes = 1 << 20
+
+// checkInput closes a client whose input is over the limit (I12).
 func (ex *Executor) checkInput(s *Session) {
-	if pending := len(s.in) - s.inAt; int64(pending) > ex.tun.QueryBufferLimit {
-		ex.tally.count[command.QueryLimitCloses]++
-		s.common.Logf(loglevel.Warning, "Closing client %s that reached max query buffer length (qbuf %d bytes)", s.addr, pending)
-		s.cutOff()
+	pending := s.inputBytes()
+	if int64(pending) <= ex.tun.QueryBufferLimit && (!s.barred || pending <= barredInputBytes) {
+		return
 	}
+	why := "Its request is longer than client-query-buffer-limit"
+	switch {
+	case s.barred:
+		why = "It has not logged in, and does not read its replies"
+	case s.stop == stopBlocked:
+		why = "It sent more than client-query-buffer-limit behind a command that waits"
+	case s.stop != running:
+		why = "It sent more than client-query-buffer-limit without reading its replies. Use shorter pipelines, or raise the limit"
+	}
+	ex.tally.count[command.QueryLimitCloses]++
+	s.common.Logf(loglevel.Warning, "Closing client %s that reached max query buffer length (qbuf %d bytes). %s", s.addr, pending, why)
+	s.cutOff()
 }

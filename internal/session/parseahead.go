@@ -107,7 +107,7 @@ func (ex *Executor) prepare(r *request) {
 // just arrived. shared must be the buffer that was passed to Space. PrefetchExpected prefetches
 // the memory for all of these lookups together.
 func (ex *Executor) Expect(s *Session, shared []byte, n int) {
-	if ex.tx == nil || len(s.in) > s.inAt || len(ex.expected) > 0 && s.state.DB != ex.expectedDB {
+	if ex.tx == nil || s.inputBytes() > 0 || len(ex.expected) > 0 && s.state.DB != ex.expectedDB {
 		return
 	}
 	if key, ok := resp.Peek(shared[:n]); ok {

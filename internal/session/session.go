@@ -43,10 +43,11 @@ type Session struct {
 	tuned  *Tunables // the tunables that the parser's limits come from
 	barred bool      // whether the client had to log in at that time
 
-	in   []byte // in[inAt:] has not run yet. It starts at a request's first byte
-	inAt int
-	held [][]byte // a waiting inline request. Parsing it again would unquote it twice
-	stop stopReason
+	in     []byte // in[inAt:] has not run yet. It starts at a request's first byte
+	inAt   int
+	behind inputQueue // what follows in
+	held   [][]byte   // a waiting inline request. Parsing it again would unquote it twice
+	stop   stopReason
 
 	out     []byte // replies: sent up to sent, may be sent up to upTo
 	sent    int
@@ -95,6 +96,15 @@ func (s *Session) Running() bool { return s.stop == running }
 // Reads returns true if the session is ready for more requests.
 func (s *Session) Reads() bool { return s.stop == running && !s.eof }
 
+// ReadsWhileBlocked returns true if a command waits, and the owner must read on to see whether the client
+// leaves: the end of the input comes behind all requests. A client that has not logged in gets no memory for that.
+func (s *Session) ReadsWhileBlocked() bool {
+	return s.stop == stopBlocked && !s.forScript && (!s.barred || s.behind.sizeBytes == 0)
+}
+
+// AtEOF returns true after InputEnded.
+func (s *Session) AtEOF() bool { return s.eof }
+
 // waitsForOutput returns true if the session stopped until its client has read more.
 func (s *Session) waitsForOutput() bool { return s.stop == stopBarrier || s.stop == stopOutput }
 
@@ -132,6 +142,8 @@ func (s *Session) hold(args [][]byte) {
 func (s *Session) end() {
 	s.stop, s.closing = stopEnd, true
 	s.inAt, s.held = len(s.in), nil // the running command may still read in, so in itself stays
+	s.common.trim.droppedBytes.Add(int64(s.behind.sizeBytes))
+	s.behind = inputQueue{}
 }
 
 // cutOff stops the session for good and discards its unsent replies.

@@ -212,24 +212,28 @@ func (l *loop) flushed(c *conn, durable journal.LSN) {
 	l.watch(c)
 }
 
-// watch chooses what epoll reports for c. A full socket is watched for room. A blocked
-// session is watched only for the end of its client's input, and a running one for
-// input. A session that stopped for another reason is still watched for input until
-// some arrives (see handle). Most stops end within the round, and every change is a
-// system call.
+// watch chooses what epoll reports for c. A full socket is watched for room, and a blocked
+// session for the end of its client's input. A session that takes no input at present is
+// still watched for input until some arrives (see handle). Most stops end within the round,
+// and every change is a system call.
 func (l *loop) watch(c *conn) {
 	want := c.has & netpoll.Read
-	switch {
-	case c.Reads():
+	if c.Reads() || c.readsAhead() {
 		want = netpoll.Read
-	case c.Blocked() && !c.WaitsForScript():
-		want = netpoll.HalfUp
+	}
+	if c.Blocked() && !c.WaitsForScript() {
+		want |= netpoll.HalfUp
 	}
 	if c.full {
 		want |= netpoll.Write
 	}
 	l.interest(c, want)
 }
+
+// readsAhead returns true if c must be read although its session has stopped. Many clients write a whole
+// pipeline before they read, so a full socket gets room only after that. A session that waits for its turn, for the
+// log or for a script continues without the client, and the requests stay in the socket.
+func (c *conn) readsAhead() bool { return (c.full || c.ReadsWhileBlocked()) && !c.AtEOF() }
 
 func (l *loop) interest(c *conn, want netpoll.Interest) {
 	if c.closed || want == c.has {

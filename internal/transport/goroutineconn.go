@@ -25,17 +25,26 @@ type goroutineConn struct {
 	mu     sync.Mutex    // guards shown
 	poked  chan struct{} // holds one token when the session must check its condition
 
-	buf   []byte        // read buffer; larger while the client sends much
-	reads chan received // the result of the present read
+	buf     []byte        // read buffer; larger while the client sends much
+	reads   chan received // the result of the present read
+	reading bool          // a read has begun, and its result was not taken yet
+
+	stall   *time.Timer   // starts readAhead if a write takes long
+	written chan struct{} // ends readAhead
+	ahead   chan struct{} // readAhead has ended
 
 	parts   [][]byte    // the parts of one write with lent values
 	writing net.Buffers // the parts not written yet
 }
 
 type received struct {
-	n   int
-	err error
+	n    int
+	err  error
+	full bool // the bytes fill their buffer
 }
+
+// broken returns true if the connection cannot continue.
+func (r received) broken() bool { return r.n == 0 && r.err != nil && !isEnd(r.err) }
 
 const (
 	idleReadBytes = 4 << 10   // read buffer of an idle connection
@@ -80,26 +89,33 @@ func (c *goroutineConn) run() {
 	}
 	c.buf = make([]byte, idleReadBytes)
 	c.reads = make(chan received, 1)
+	c.written, c.ahead = make(chan struct{}), make(chan struct{})
 	for {
-		room := c.Space(c.buf)
-		go func() {
-			n, err := c.conn.Read(room)
-			c.reads <- received{n, err}
-		}()
+		c.startReading()
 		r, why, over := c.await()
-		if r.n == 0 && r.err != nil && !isEnd(r.err) || !c.round(r, why, over) {
+		if r.broken() || !c.round(r, why, over) {
 			return
 		}
-		c.resize(r.n, len(room))
+		c.resize(r)
 	}
 }
 
+// startReading begins a read. No command may run until its result is taken.
+func (c *goroutineConn) startReading() {
+	room := c.Space(c.buf)
+	c.reading = true
+	go func() {
+		n, err := c.conn.Read(room)
+		c.reads <- received{n, err, n == len(room)}
+	}()
+}
+
 // resize adapts the read buffer: larger after a full read, smaller after a small one.
-func (c *goroutineConn) resize(n, room int) {
+func (c *goroutineConn) resize(r received) {
 	switch {
-	case n == room && len(c.buf) < session.ReadBytes:
+	case r.full && len(c.buf) < session.ReadBytes:
 		c.buf = make([]byte, session.ReadBytes)
-	case n < idleReadBytes && len(c.buf) > idleReadBytes:
+	case r.n < idleReadBytes && len(c.buf) > idleReadBytes:
 		c.buf = make([]byte, idleReadBytes)
 	}
 }
@@ -112,12 +128,13 @@ func (c *goroutineConn) await() (r received, why command.Wake, over bool) {
 		defer c.g.setBlocked(c, false)
 	}
 	reads := c.reads
-	if c.WaitsForScript() {
+	if c.Blocked() && !c.ReadsWhileBlocked() {
 		reads = nil // the end of the input does not end this wait
 	}
-	for {
+	for c.reading { // sendMail may end the read
 		select {
 		case r = <-reads:
+			c.reading = false
 			return r, 0, false
 		case <-c.poked:
 		}
@@ -126,13 +143,14 @@ func (c *goroutineConn) await() (r received, why command.Wake, over bool) {
 			reads = c.reads
 			continue
 		}
-		if !c.Blocked() {
+		if !c.Blocked() || !c.reading {
 			continue
 		}
 		if why, over = c.BlockOver(c.g.common.Engine.Clock.NowMilli()); over {
 			return c.stopReading(), why, true
 		}
 	}
+	return received{}, 0, false
 }
 
 // sendMail returns false if the connection must close. It takes an executor before the messages, so that
@@ -150,6 +168,7 @@ func (c *goroutineConn) sendMail() bool {
 func (c *goroutineConn) stopReading() received {
 	_ = c.conn.SetReadDeadline(past)
 	r := <-c.reads
+	c.reading = false
 	if errors.Is(r.err, os.ErrDeadlineExceeded) {
 		r.err = nil
 	}
@@ -225,7 +244,7 @@ func (c *goroutineConn) send() bool {
 			return true
 		}
 		c.Sending(true)
-		n, err := c.write()
+		n, err := c.writeAndRead()
 		c.Sending(false)
 		c.g.pool.markSent(&c.Session, n)
 		c.show()
@@ -233,6 +252,62 @@ func (c *goroutineConn) send() bool {
 			return false
 		}
 	}
+}
+
+// stallTime is how long a write may take before the connection is read meanwhile.
+const stallTime = 5 * time.Millisecond
+
+// writeAndRead is write. Many clients write a whole pipeline before they read, so it may end only after all
+// their requests were read.
+func (c *goroutineConn) writeAndRead() (int, error) {
+	if c.stall == nil {
+		c.stall = clock.AfterFunc(stallTime, c.readAhead)
+	} else {
+		c.stall.Reset(stallTime)
+	}
+	n, err := c.write()
+	if !c.stall.Stop() {
+		c.written <- struct{}{}
+		<-c.ahead
+	}
+	return n, err
+}
+
+// readAhead stores the client's requests until the present write ends. It changes nothing of the session's output.
+func (c *goroutineConn) readAhead() {
+	defer c.g.common.ReportPanic("connection")
+	for ended := false; !ended; {
+		if !c.reading && !c.AtEOF() && !c.Cut() {
+			c.startReading()
+		}
+		select {
+		case r := <-c.reads:
+			c.reading = false
+			c.store(r)
+		case <-c.written:
+			if ended = true; c.reading {
+				c.store(c.stopReading())
+			}
+		}
+	}
+	c.ahead <- struct{}{}
+}
+
+// store keeps the result of a read for later.
+func (c *goroutineConn) store(r received) {
+	if r.n > 0 {
+		ex := c.g.pool.take()
+		ex.ReceiveLater(&c.Session, c.buf, r.n)
+		c.g.pool.give(ex)
+	}
+	if r.err != nil {
+		c.InputEnded()
+	}
+	if r.broken() || c.Cut() {
+		c.socket.Close() // this ends the write
+	}
+	c.resize(r)
+	c.show()
 }
 
 // write sends the first durable replies, up to sendBytes.

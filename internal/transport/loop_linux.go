@@ -231,10 +231,14 @@ func (l *loop) handle(e *netpoll.Event) {
 		l.readable = append(l.readable, c)
 	case e.Down || e.HalfDown && c.Blocked() && !c.WaitsForScript():
 		l.close(c)
-	case e.Readable || e.HalfDown:
+	case e.Readable && c.readsAhead():
+		l.readable = append(l.readable, c)
+	case e.Readable && !e.Writable:
 		// The session has stopped, so new requests stay in the socket. It is watched
 		// for input again when it continues.
-		l.interest(c, c.has&netpoll.Write)
+		l.interest(c, c.has&^netpoll.Read)
+	case e.HalfDown:
+		l.interest(c, c.has&^netpoll.HalfUp)
 	}
 }
 

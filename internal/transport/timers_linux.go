@@ -34,9 +34,9 @@ func (t *timers) Pop() any {
 	return x
 }
 
-// startTimer begins the timer of a command that waits for keys, if it has a deadline.
+// startTimer begins the timer of a command that waits for keys, if it has a deadline and no timer yet.
 func (l *loop) startTimer(c *conn) {
-	if d := c.DeadlineMilli(); d > 0 {
+	if d := c.DeadlineMilli(); d > 0 && c.timer == 0 {
 		heap.Push(&l.timers, timer{d, c})
 	}
 }
