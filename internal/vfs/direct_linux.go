@@ -28,10 +28,29 @@ func (osFS) OpenDirect(name string) (DirectFile, error) {
 		return nil, err
 	}
 	block, err := directBlock(f)
+	if err == nil {
+		err = checkDirectSyncs(f)
+	}
 	if err != nil {
 		return nil, errors.Join(&fs.PathError{Op: "open", Path: name, Err: err}, f.Close())
 	}
 	return &osDirect{f, block}, nil
+}
+
+// checkDirectSyncs returns an error unless the file system is known to sync a direct write with
+// RWF_DSYNC. The kernel leaves that to each file system, and one that ignores the flag reports success:
+// FUSE does with direct_io. Those below call generic_write_sync, themselves or through iomap_dio_rw.
+// overlayfs passes the flag on, but does not tell to which file system.
+func checkDirectSyncs(f *os.File) error {
+	var st unix.Statfs_t
+	if err := unix.Fstatfs(int(f.Fd()), &st); err != nil {
+		return err
+	}
+	switch uint32(st.Type) {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC:
+		return nil
+	}
+	return fmt.Errorf("only ext4, XFS, Btrfs and F2FS are known to sync them: %w", errors.ErrUnsupported)
 }
 
 // directBlock returns the alignment that the file needs. Kernels before Linux 6.1 cannot
