@@ -122,6 +122,9 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(s))
 	}
 	labeled := func(desc *prometheus.Desc, kind prometheus.ValueType, n int64, labels ...string) {
+		for i := range labels {
+			labels[i] = label(labels[i])
+		}
 		to <- prometheus.MustNewConstMetric(desc, kind, float64(n), labels...)
 	}
 	labeled(infoDesc, prometheus.GaugeValue, 1, s.Version, s.Backend, s.FsyncPolicy, s.MaxMemoryPolicy)
@@ -129,7 +132,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		labeled(keysDesc, prometheus.GaugeValue, db.Keys, strconv.Itoa(db.DB))
 	}
 	for code, n := range s.ErrorStats {
-		labeled(errorsDesc, prometheus.CounterValue, n, strings.ToValidUTF8(code, "?"))
+		labeled(errorsDesc, prometheus.CounterValue, n, code)
 	}
 	if s.Cluster != nil {
 		for _, m := range ofNodes {
@@ -151,6 +154,13 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
+// label returns text as a label's value, which must be UTF-8. Different texts stay different, because
+// two metrics must not have the same labels.
+func label(text string) string {
+	quoted := strconv.Quote(text)
+	return quoted[1 : len(quoted)-1]
+}
+
 // durations returns the histogram of a command. Every second bucket is enough for a graph, and halves
 // what Prometheus has to store.
 func durations(cmd *command.CommandStat) prometheus.Metric {
@@ -160,5 +170,5 @@ func durations(cmd *command.CommandStat) prometheus.Metric {
 		buckets[float64(all[i].EndNano)/1e9] = uint64(all[i].Count)
 	}
 	total := uint64(all[len(all)-1].Count)
-	return prometheus.MustNewConstHistogram(durationDesc, total, float64(cmd.TimedNano)/1e9, buckets, cmd.Name)
+	return prometheus.MustNewConstHistogram(durationDesc, total, float64(cmd.TimedNano)/1e9, buckets, label(cmd.Name))
 }
