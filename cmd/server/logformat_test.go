@@ -38,3 +38,15 @@ func TestLogfmt(t *testing.T) {
 	s := serve(t, nil, "--log-format", "logfmt")
 	require.Regexp(t, `(?m)^time=\S+ level=INFO msg="Ready to accept connections" pid=\d+$`, s.stdout.String())
 }
+
+// Text of clients can neither control a terminal nor look like a message of the server.
+func TestTextStaysTextInTheLog(t *testing.T) {
+	t.Parallel()
+	s := serve(t, nil)
+	s.dial().do("EVAL", "redis.log(redis.LOG_WARNING, ARGV[1])", "0", "grün\x1b[2J\u009b\u202e\xff\a\x00.")
+	s.await(`# grün\x1b[2J\u009b\u202e\xff\a\x00.` + "\n")
+
+	var out strings.Builder
+	newLogger(&out, "", 0).warning("key %s", "a\r\n1:M forged")
+	require.True(t, strings.HasSuffix(out.String(), `# key a\r`+"\n  1:M forged\n"), out.String())
+}

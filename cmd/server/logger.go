@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/loglevel"
+	"github.com/hapaxkv/hapax/internal/quotes"
 )
 
 // levelMarks are the characters that Redis puts before a message: for debug, verbose,
@@ -44,7 +45,7 @@ func (l *logger) printf(level loglevel.Level, format string, args ...any) {
 	if uint32(level) < l.level.Load() {
 		return
 	}
-	line := l.line(level, fmt.Sprintf(format, args...))
+	line := l.line(level, harmless(fmt.Sprintf(format, args...)))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.path != "" {
@@ -55,6 +56,17 @@ func (l *logger) printf(level loglevel.Level, format string, args ...any) {
 	}
 	// If standard output fails too, there is no place left to report it.
 	_, _ = io.WriteString(l.out, line)
+}
+
+// harmless escapes a message, which may have text of clients. That text must not control the terminal
+// of whoever reads the log. Further lines, such as those of a stack, are indented, so that none looks like a
+// message of its own.
+func harmless(message string) string {
+	lines := strings.Split(strings.ReplaceAll(message, "\t", "    "), "\n")
+	for i := range lines {
+		lines[i] = quotes.Printable(lines[i])
+	}
+	return strings.Join(lines, "\n  ")
 }
 
 func (l *logger) line(level loglevel.Level, message string) string {
