@@ -22,9 +22,6 @@ import (
 	"syscall"
 )
 
-// version is set by the linker.
-var version = "unknown"
-
 // Exit codes.
 const (
 	exitOK          = 0

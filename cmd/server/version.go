@@ -1,0 +1,25 @@
+package main
+
+import (
+	"cmp"
+	"runtime/debug"
+)
+
+// version is set by the linker, if make builds the program.
+var version string
+
+func init() {
+	if version == "" {
+		info, _ := debug.ReadBuildInfo()
+		version = versionOf(info)
+	}
+}
+
+// versionOf returns the version that go install or go build has noted in the program. info may be nil.
+func versionOf(info *debug.BuildInfo) string {
+	const unknown = "unknown"
+	if info == nil || info.Main.Version == "(devel)" { // built without a repository
+		return unknown
+	}
+	return cmp.Or(info.Main.Version, unknown)
+}
