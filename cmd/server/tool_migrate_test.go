@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -81,6 +82,38 @@ func TestRestoreRDB(t *testing.T) {
 			redis("DEL", "copy")
 		}
 	}
+}
+
+// Other files that begin like an RDB file: what redis-cli --rdb - prints is complete, and a part of an append-only file is not.
+func TestRestoreRDBOfOtherOrigins(t *testing.T) {
+	t.Parallel()
+	redis := asker(t, commandtest.DialRedis(t, "--appendonly", "yes"))
+	redis("SET", "k", "v")
+	redis("SAVE")
+	from := redis("CONFIG", "GET", "dir").([]any)[1].(string)
+	read := func(name string) string {
+		content, err := os.ReadFile(filepath.Join(from, name))
+		require.NoError(t, err)
+		return string(content)
+	}
+	f := func(wantCode int, want, content string) {
+		t.Helper()
+		file, dir := filepath.Join(t.TempDir(), "file"), filepath.Join(t.TempDir(), "new")
+		require.NoError(t, os.WriteFile(file, []byte(content), 0o600))
+		code, stdout, stderr := run(t, nil, "restore", file, "--dir", dir)
+		require.Equal(t, wantCode, code, stderr)
+		require.Contains(t, stdout+stderr, want)
+		if wantCode != exitOK {
+			require.NoDirExists(t, dir)
+		}
+	}
+	const endMark, advice = "31b5ef9e84bf689043cee6c3ff7e8678b3b9544a", "later writes are not in that part. Start Redis"
+	dump, later := read("dump.rdb"), read("appendonlydir/appendonly.aof.1.incr.aof")
+	f(exitOK, "restored 1 keys", dump+endMark)
+	f(exitFailure, "damaged", dump[:len(dump)-10]+endMark)
+	f(exitFailure, advice, read("appendonlydir/appendonly.aof.1.base.rdb"))
+	f(exitFailure, advice, "REDIS0009\xfa\x0caof-preamble\xc0\x01\xff\x00\x00\x00\x00\x00\x00\x00\x00"+later)
+	f(exitFailure, "saved as text", "\xff\xfe"+strings.Join(strings.Split(dump, ""), "\x00"))
 }
 
 // Libraries move from Redis to Hapax and back. What Hapax cannot take is named.

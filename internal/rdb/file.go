@@ -69,6 +69,7 @@ type File struct {
 
 // OpenFile reads the first bytes: REDIS and the version in four digits, or VALKEY and three digits.
 func OpenFile(content []byte) (*File, error) {
+	content = withoutEndMark(content)
 	head := content[:min(len(content), headBytes)]
 	digits, ok := bytes.CutPrefix(head, []byte("REDIS"))
 	if !ok {
@@ -87,6 +88,17 @@ func OpenFile(content []byte) (*File, error) {
 	default:
 		return &File{content[:at], version, binary.LittleEndian.Uint64(content[at:])}, nil
 	}
+}
+
+// withoutEndMark removes the 40 hexadecimal digits that end a transfer to a replica. redis-cli --rdb cuts
+// them off a file, but not off its standard output. No file ends like this: its last 9 bytes have the opcode end.
+func withoutEndMark(content []byte) []byte {
+	const markBytes = 40
+	at := len(content) - markBytes
+	if at < 0 || len(bytes.Trim(content[at:], "0123456789abcdef")) > 0 {
+		return content
+	}
+	return content[:at]
 }
 
 const damaged = "the file is damaged, or not complete"
@@ -139,7 +151,7 @@ func (f *File) Scan(sink Sink) error {
 }
 
 func (f *File) values(e *op.Elements) values {
-	return values{reader: reader{left: math.MaxInt64}, version: f.version, e: e}
+	return values{reader: reader{left: math.MaxInt64}, version: f.version, e: e, inFile: true}
 }
 
 // next reads an opcode with what belongs to it, or a key. It returns false at the end.
@@ -167,8 +179,7 @@ func (s *scanner) next() bool {
 		s.count()
 		s.count()
 	case aux:
-		s.string()
-		s.string()
+		s.aux()
 	case function:
 		if code := s.string(); s.err == nil {
 			s.stopAt(s.sink.Library(code))
@@ -187,6 +198,17 @@ func (s *scanner) next() bool {
 		s.key(encoding(code))
 	}
 	return true
+}
+
+var errAppendOnly = errors.New("this is the first part of an append-only file, and the later writes are not in that part. " +
+	"Start Redis on its data directory with appendonly yes, run redis-cli --rdb dump.rdb, and restore that file")
+
+// aux reads a note about the file. Redis 7 has renamed aof-preamble to aof-base.
+func (s *scanner) aux() {
+	name, value := string(s.string()), string(s.string())
+	if (name == "aof-base" || name == "aof-preamble") && value != "0" {
+		s.fail(errAppendOnly)
+	}
 }
 
 func (s *scanner) keyMeta() {

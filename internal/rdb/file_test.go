@@ -122,6 +122,19 @@ func TestDamagedFiles(t *testing.T) {
 	}
 }
 
+// Valkey loads such a file. One stream must not make all other keys unreadable.
+func TestStreamWithAWrongLength(t *testing.T) {
+	lines := func(length string) []string {
+		stream := strings.Replace(newStream[1:], "\x02\x06\x00\x05", length+"\x06\x00\x05", 1)
+		c, err := readFile("REDIS0014\x1b\x01s" + stream + "\x00\x01a\x01x\xff" + strings.Repeat("\x00", 8))
+		require.NoError(t, err)
+		require.Len(t, c.lines, 2)
+		return c.lines
+	}
+	require.Equal(t, lines("\x02"), lines("\x07"))
+	require.Equal(t, lines("\x02"), lines("\x01"))
+}
+
 // A large collection comes in parts. Values that are longer than a decoder's chunk are complete.
 func TestLargeValues(t *testing.T) {
 	member := strings.Repeat("m", 1000)

@@ -14,8 +14,10 @@ func (v *values) stream(as encoding) {
 	v.each(v.streamNode)
 	state := op.StreamElement{Part: op.StreamState}
 	c := &state.Counts
-	c.Added = v.count() // the length
-	v.check(c.Added == v.entries || v.skims)
+	// Valkey loads a file in which the stated length is wrong, and writes it again. The entries are complete.
+	length := v.count()
+	v.check(length == v.entries || v.inFile)
+	c.Added = v.entries
 	state.Last = v.id()
 	if as >= stream2 {
 		v.id() // the first entry

@@ -11,6 +11,7 @@ import (
 type values struct {
 	reader
 	version int
+	inFile  bool // the values are not those of a DUMP
 	e       *op.Elements
 
 	part  func() // nil, or takes the elements and empties e when it has partBytes
