@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"runtime"
 	"strconv"
@@ -88,6 +89,7 @@ func newWorld(t *testing.T, seed uint64, store renewable) *world {
 		random: rand.New(rand.NewPCG(seed, 0)), messages: map[string]*message{},
 	}
 	w.consumer.Store, w.consumer.Audit, w.consumer.SettleTimeout = w, w, randomLease/3
+	w.consumer.Log = slog.New(slog.DiscardHandler)
 	for _, key := range randomKeys {
 		w.messages[key] = &message{running: map[int64]context.Context{}}
 	}

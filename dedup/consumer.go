@@ -21,6 +21,14 @@ type Handler func(ctx context.Context, claim Claim) error
 
 // Consumer runs a handler for each message that it can claim in a store. It is safe for
 // concurrent use. Do not change its fields after the first call.
+//
+// Use one Consumer for all messages of a subscriber in a process: it never takes over a message
+// that it is itself still handling or accepting, even if the lease has ended.
+//
+// Consumers with the same store and keys share the work: only one of them handles a message. If
+// two subscribers must both act on an event, give each its own Options.Prefix or Options.Table,
+// or put its name into [Message].Protocol. Otherwise the second one gets OutcomeDuplicate and
+// never runs.
 type Consumer struct {
 	// Store decides which consumer handles a message. Required.
 	Store Store
@@ -44,6 +52,7 @@ type Consumer struct {
 	// cancelled. Default: 10 s.
 	SettleTimeout time.Duration
 
+	busy     busyKeys
 	counting sync.Mutex
 	stats    Stats // under counting
 }
@@ -60,32 +69,33 @@ type Consumer struct {
 //  4. It accepts the key. If fn or the audit failed, panicked or called runtime.Goexit, it
 //     abandons the key instead. It does not recover panics.
 //
+// If fn succeeded and the store does not answer, the outcome is OutcomeUncertain. The Consumer
+// then goes on with steps 3 and 4 in the background, for up to a day.
+//
 // A nil error means that the message was accepted, now or earlier, and may be acknowledged. If
 // there is an error, acknowledge the message only if [Outcome.Done] returns true.
 func (c *Consumer) Handle(ctx context.Context, key string, record audit.Record, fn Handler) (Outcome, error) {
 	if err := c.prepare(key, &record, fn); err != nil {
 		return OutcomeUnclaimed, err
 	}
-	asked := time.Now() // the lease may have begun at any time after this
-	claim, err := c.Store.Claim(ctx, key)
+	own, other, err := c.busy.enter(ctx, key)
 	switch {
 	case err != nil:
 		c.count(&c.stats.ClaimErrors)
-		return OutcomeUnclaimed, fmt.Errorf("dedup: the handler did not run, because the claim failed: %w", err)
-	case claim.State == Duplicate:
-		c.count(&c.stats.Duplicates)
-		return OutcomeDuplicate, nil
-	case claim.State == InFlight:
+		return OutcomeUnclaimed, fmt.Errorf("dedup: the handler did not run: %w", err)
+	case other != nil:
 		c.count(&c.stats.InFlight)
-		return OutcomeInFlight, &InFlightError{Remaining: claim.Remaining}
-	case claim.State != Claimed || claim.Token == "":
-		c.count(&c.stats.ClaimErrors)
-		return OutcomeUnclaimed, fmt.Errorf("dedup: the handler did not run, because the store answered %v with a token of %d bytes", claim.State, len(claim.Token))
+		return OutcomeInFlight, &InFlightError{Remaining: other.remaining()}
 	}
-	c.count(&c.stats.Claimed)
-	record.Fence = claim.Fence
-	e := &exchange{consumer: c, key: key, claim: claim, record: record.Clone(), parent: ctx}
-	e.hold(asked)
+	e := &exchange{consumer: c, key: key, record: record.Clone(), parent: ctx}
+	if outcome, err := e.begin(own); e.lease == nil {
+		return outcome, err
+	}
+	defer func() {
+		if !e.later {
+			c.busy.leave(key)
+		}
+	}()
 	return e.run(fn)
 }
 

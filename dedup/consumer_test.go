@@ -220,7 +220,7 @@ func TestConsumersTogether(t *testing.T) {
 		group.Wait()
 		stats := consumer.Stats()
 		checkStats(t, stats)
-		require.EqualValues(t, messages, stats.Accepted)
+		require.EqualValues(t, messages, stats.Accepted+stats.AcceptedLater)
 		require.Zero(t, stats.Lost)
 		require.Positive(t, stats.Renewed)
 		require.Len(t, store.evidence.Records(), messages)

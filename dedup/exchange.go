@@ -16,7 +16,42 @@ type exchange struct {
 	claim    Claim
 	record   *audit.Record
 	parent   context.Context // the caller's context
-	lease    *heldLease
+	lease    *heldLease      // nil unless the claim was granted
+
+	unaudited bool // the audit failed while the store was away too
+	later     bool // acceptLater has the message
+}
+
+// begin claims the key and holds its lease. Otherwise it returns the result of Handle, and the
+// key is no longer busy.
+func (e *exchange) begin(busy *busyKey) (outcome Outcome, err error) {
+	c := e.consumer
+	defer func() {
+		if busy.lease = e.lease; e.lease == nil {
+			c.busy.leave(e.key)
+		}
+		close(busy.answered)
+	}()
+	asked := time.Now() // the lease may have begun at any time after this
+	claim, err := c.Store.Claim(e.parent, e.key)
+	switch {
+	case err != nil:
+		c.count(&c.stats.ClaimErrors)
+		return OutcomeUnclaimed, fmt.Errorf("dedup: the handler did not run, because the claim failed: %w", err)
+	case claim.State == Duplicate:
+		c.count(&c.stats.Duplicates)
+		return OutcomeDuplicate, nil
+	case claim.State == InFlight:
+		c.count(&c.stats.InFlight)
+		return OutcomeInFlight, &InFlightError{Remaining: claim.Remaining}
+	case claim.State != Claimed || claim.Token == "":
+		c.count(&c.stats.ClaimErrors)
+		return OutcomeUnclaimed, fmt.Errorf("dedup: the handler did not run, because the store answered %v with a token of %d bytes", claim.State, len(claim.Token))
+	}
+	c.count(&c.stats.Claimed)
+	e.claim, e.record.Fence = claim, claim.Fence
+	e.hold(asked)
+	return outcome, nil
 }
 
 // run runs the handler, writes the audit record, and accepts or abandons the claim.
@@ -38,12 +73,18 @@ func (e *exchange) run(fn Handler) (outcome Outcome, err error) {
 	}
 	if failed == nil {
 		failed = e.audit()
+		// Sink and store are often in one database. Its outage is no reason to run the handler again.
+		e.unaudited = failed != nil && unanswered(e.renewNow())
 	}
 	finishing = true
 	e.lease.release()
-	if failed != nil {
+	switch {
+	case e.unaudited:
+		e.acceptLater()
+		outcome, err = OutcomeUncertain, fmt.Errorf("dedup: the message is not accepted yet, because the store is away too: %w", failed)
+	case failed != nil:
 		outcome, err = e.abandon(failed)
-	} else {
+	default:
 		outcome, err = e.accept()
 	}
 	e.consumer.countOutcome(outcome)
@@ -57,7 +98,10 @@ func (e *exchange) audit() error {
 	if sink == nil {
 		return nil
 	}
-	if e.checkEnded(); e.lease.taken() != nil {
+	if e.lease.ended.Load() && e.lease.taken() == nil {
+		_ = e.renewNow() // to learn whether another claim has taken over
+	}
+	if e.lease.taken() != nil {
 		return nil
 	}
 	complete(e.record, e.key, e.claim.Fence) // again, because the handler may have replaced the record's fields
@@ -90,6 +134,7 @@ func (e *exchange) accept() (Outcome, error) {
 	case errors.Is(err, ErrStale):
 		return OutcomeLost, fmt.Errorf("dedup: the claim was lost before it was accepted: %w", err)
 	}
+	e.acceptLater()
 	return OutcomeUncertain, fmt.Errorf("dedup: it is unknown whether the message was accepted: %w", err)
 }
 
@@ -112,24 +157,23 @@ func (e *exchange) abandon(failed error) (Outcome, error) {
 	return OutcomeUncertain, errors.Join(failed, fmt.Errorf("dedup: abandon: %w", err))
 }
 
-// The pauses between attempts to accept or abandon a claim.
+// The pauses between attempts to reach the store.
 const (
 	firstPause = 50 * time.Millisecond
 	lastPause  = time.Second
 )
 
 // retry calls do until the store gives a definite answer. This is safe because a repeat with
-// the same token has the same effect. One attempt may take a third of the time, so that there
-// is time for another one if it hangs. uncertain means that an earlier attempt got no definite
+// the same token has the same effect. uncertain means that an earlier attempt got no definite
 // answer.
 func (e *exchange) retry(do func(ctx context.Context, key, token string) error) (uncertain bool, err error) {
 	ctx, cancel := e.finishContext()
 	defer cancel()
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
-		attempt, cancel := context.WithTimeout(ctx, e.consumer.settleTimeout()/3)
+	for pause := firstPause; ; pause = min(2*pause, e.lease.retryPause()) {
+		attempt, cancel := e.attemptContext(ctx)
 		err := do(attempt, e.key, e.claim.Token)
 		cancel()
-		if err == nil || errors.Is(err, ErrSettled) || errors.Is(err, ErrStale) {
+		if !unanswered(err) {
 			return uncertain, err
 		}
 		uncertain = true
@@ -139,6 +183,17 @@ func (e *exchange) retry(do func(ctx context.Context, key, token string) error) 
 		case <-time.After(pause):
 		}
 	}
+}
+
+// unanswered reports whether err is no definite answer of a store.
+func unanswered(err error) bool {
+	return err != nil && !errors.Is(err, ErrSettled) && !errors.Is(err, ErrStale)
+}
+
+// attemptContext limits one call to a third of the SettleTimeout, so that there is time for another
+// one if it hangs.
+func (e *exchange) attemptContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, e.consumer.settleTimeout()/3)
 }
 
 // finishContext returns a context that does not end with the caller's. A consumer that is told

@@ -18,9 +18,12 @@ func untilCancelled(ctx context.Context, _ dedup.Claim, _ *faulty, _ func()) err
 	return context.Cause(ctx)
 }
 
+// takeoverAt lies between two attempts to renew.
+const takeoverAt = lease + time.Second/2
+
 // takenOver returns after its lease has ended and another holder has claimed the key.
 func takenOver(ctx context.Context, _ dedup.Claim, f *faulty, _ func()) error {
-	time.Sleep(lease + time.Second)
+	time.Sleep(takeoverAt)
 	claimByOther(context.WithoutCancel(ctx), f.Memory)
 	return nil
 }
@@ -132,7 +135,7 @@ var leaseCases = []handleCase{
 	{
 		name: "a late success after a takeover leaves the evidence to the new holder",
 		faults: map[string]fault{"renew": func(ctx context.Context, _ int, do func() error) error {
-			if ctx.Err() != nil || time.Since(bubbleStart) <= lease {
+			if ctx.Err() != nil || time.Since(bubbleStart) < takeoverAt {
 				return errDown
 			}
 			return do()

@@ -108,7 +108,7 @@ func (c handleCase) run(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, c.then, next.State)
 	checkStats(t, consumer.Stats())
-	time.Sleep(2 * time.Hour) // until all goroutines that a fault lets sleep have ended
+	time.Sleep(25 * time.Hour) // until late accepts, and all goroutines that a fault lets sleep, have ended
 }
 
 // checkStats checks that every claim was counted with exactly one outcome.

@@ -13,9 +13,11 @@ type heldLease struct {
 	// lease is lost.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	// stop ends the renewals. They continue after the caller's context is cancelled, until the
-	// handler returns.
+	// stop ends the renewals. They continue until the handler returns, even after its context is
+	// cancelled or the lease has ended: nobody should take over while the handler runs.
 	stop     context.CancelFunc
+	length   time.Duration // 0 if it is unknown
+	ends     atomic.Pointer[time.Time]
 	watchdog *time.Timer // fires when the lease ends; nil if the length of the lease is unknown
 	ended    atomic.Bool // the watchdog has fired
 	stale    atomic.Pointer[error]
@@ -38,9 +40,11 @@ func (e *exchange) hold(asked time.Time) {
 	end := func() {
 		h.ended.Store(true)
 		h.cancel(ErrLeaseEnded)
-		stop()
 	}
-	left := time.Until(asked.Add(lease))
+	ends := asked.Add(lease)
+	h.length = lease
+	h.ends.Store(&ends)
+	left := time.Until(ends)
 	if left <= 0 { // the reply to the claim took too long, so the handler must not run
 		end()
 		return
@@ -52,7 +56,7 @@ func (e *exchange) hold(asked time.Time) {
 }
 
 // renew renews the lease whenever a third of it has passed, until the context renewing ends.
-// After a failure it tries again sooner: the claim is safe until the lease ends.
+// After a failure it tries again sooner.
 func (e *exchange) renew(renewing context.Context, r Renewer, lease time.Duration, began time.Time) {
 	c := e.consumer
 	next := began.Add(lease / 3)
@@ -63,7 +67,9 @@ func (e *exchange) renew(renewing context.Context, r Renewer, lease time.Duratio
 		case <-time.After(time.Until(next)):
 		}
 		sent := time.Now()
-		attempt, cancel := context.WithTimeout(renewing, lease/3)
+		// Near and after the end of the lease, a call that hangs must not use up the owner's turn.
+		patience := max(time.Until(*e.lease.ends.Load()), c.settleTimeout()/3)
+		attempt, cancel := context.WithTimeout(renewing, min(lease/3, patience))
 		err := r.Renew(attempt, e.key, e.claim.Token)
 		cancel()
 		switch {
@@ -73,7 +79,9 @@ func (e *exchange) renew(renewing context.Context, r Renewer, lease time.Duratio
 			c.count(&c.stats.Renewed)
 			// Counted from before the call was sent, so that the lease ends here before it ends
 			// in the store.
-			e.lease.watchdog.Reset(time.Until(sent.Add(lease)))
+			ends := sent.Add(lease)
+			e.lease.ends.Store(&ends)
+			e.lease.watchdog.Reset(time.Until(ends))
 			next = sent.Add(lease / 3)
 		case errors.Is(err, ErrSettled):
 			e.lease.watchdog.Stop() // the handler accepted the key in its own transaction
@@ -84,22 +92,34 @@ func (e *exchange) renew(renewing context.Context, r Renewer, lease time.Duratio
 			return
 		default:
 			c.count(&c.stats.RenewErrors)
-			next = time.Now().Add(lease / 12)
+			next = time.Now().Add(e.lease.retryPause())
 		}
 	}
 }
 
-// checkEnded renews a lease that has ended, to find out whether another claim has taken over.
-func (e *exchange) checkEnded() {
-	r, ok := e.consumer.Store.(Renewer)
-	if !ok || !e.lease.ended.Load() || e.lease.taken() != nil {
-		return
+// retryPause is the longest pause after a call that got no answer. After an outage, a store gives
+// owners only a short time before others may take over.
+func (h *heldLease) retryPause() time.Duration {
+	if h.length == 0 {
+		return lastPause
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(e.parent), e.consumer.settleTimeout()/3)
+	return min(max(h.length/12, time.Millisecond), lastPause)
+}
+
+// renewNow renews the lease once, to find out whether the store answers, and whether another claim
+// has taken over. If the store cannot renew, it returns nil.
+func (e *exchange) renewNow() error {
+	r, ok := e.consumer.Store.(Renewer)
+	if !ok {
+		return nil
+	}
+	ctx, cancel := e.attemptContext(context.WithoutCancel(e.parent))
 	defer cancel()
-	if err := r.Renew(ctx, e.key, e.claim.Token); errors.Is(err, ErrStale) {
+	err := r.Renew(ctx, e.key, e.claim.Token)
+	if errors.Is(err, ErrStale) {
 		e.lease.stale.Store(&err)
 	}
+	return err
 }
 
 // taken returns the store's error if the token no longer holds the key, otherwise nil.

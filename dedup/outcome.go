@@ -26,7 +26,8 @@ const (
 	// may be handled twice.
 	OutcomeLost
 	// OutcomeUncertain: the handler ran, but it is unknown whether the accept or abandon took
-	// effect. If it did not, the key is free when the lease ends.
+	// effect. If the handler succeeded, the Consumer goes on trying to accept the key. Otherwise
+	// the key is free when the lease ends, at the latest.
 	OutcomeUncertain
 )
 

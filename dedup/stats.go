@@ -5,13 +5,15 @@ package dedup
 type Stats struct {
 	Claimed     int64 // granted claims
 	Duplicates  int64 // messages that were accepted before
-	InFlight    int64 // messages that another consumer held
+	InFlight    int64 // messages that were held already
 	ClaimErrors int64 // claims that failed with an error or an invalid answer
 
 	Accepted  int64
 	Abandoned int64
 	Lost      int64
 	Uncertain int64
+
+	AcceptedLater int64 // of Uncertain: accepted after Handle had returned
 
 	Panics      int64 // handlers and sinks that panicked or called runtime.Goexit
 	Renewed     int64 // successful renewals
