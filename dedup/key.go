@@ -10,6 +10,10 @@ import (
 // Message identifies a message. All fields are used exactly as the protocol transmits them:
 // nothing is trimmed, normalised or converted to lower case. They may contain any bytes, also
 // NUL and invalid UTF-8. Only MessageID must not be empty.
+//
+// The key does not say who handles the message. Two subscribers of one event get the same key,
+// so in the same store the second one never runs. To keep them apart, put the subscriber's name
+// into Protocol, such as "orders/billing" and "orders/shipping".
 type Message struct {
 	Protocol   string // the name of the protocol or queue that delivered the message
 	SenderType string // the kind of identifier that SenderID is

@@ -26,7 +26,8 @@ type Options struct {
 	// their server's clock.
 	Now func() time.Time
 
-	// Prefix is put before every key of the Hapax store. Default: "dedup:".
+	// Prefix is put before every key of the Hapax store. Default: "dedup:". Subscribers that must
+	// each handle the same message need different prefixes, or different tables.
 	Prefix string
 
 	// Table is the table of the SQL store. Default: "hapax_dedup". The name has up to 48

@@ -79,6 +79,7 @@ func (s *station) next(ctx context.Context) ([]redis.XMessage, error) {
 // two entries with different ids.
 func (s *station) handle(ctx context.Context, e redis.XMessage) error {
 	order, _ := e.Values["order"].(string)
+	// Another group of this stream needs another Protocol. With the same key it would never run.
 	key, err := dedup.Message{Protocol: stream, MessageID: order}.Key()
 	if err != nil {
 		fmt.Fprintf(s.out, "entry %s names no order\n", e.ID)
