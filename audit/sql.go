@@ -25,8 +25,8 @@ const (
 const DefaultTable = "hapax_audit"
 
 // SQL is a sink that inserts one row per record. It declares itself Durable, because the
-// database's commits are durable. So do not set synchronous_commit to off in PostgreSQL, or
-// synchronous to less than FULL in SQLite.
+// database's commits are durable. So do not set synchronous_commit to off in PostgreSQL. In
+// SQLite, set journal_mode to WAL and synchronous to FULL.
 //
 // A row contains the ID, the database's time, and the record as JSON. The column has the type
 // text, because jsonb refuses some strings and does not keep the order.
@@ -60,7 +60,8 @@ func NewSQL(db *sql.DB, dialect Dialect, table string) *SQL {
 	return s
 }
 
-// CreateTable creates the table if it does not exist.
+// CreateTable creates the table if it does not exist. Otherwise it takes no lock and needs no
+// right to create tables, so you can call it at every start.
 func (s *SQL) CreateTable(ctx context.Context) error {
 	if s.err != nil {
 		return s.err
@@ -71,7 +72,7 @@ func (s *SQL) CreateTable(ctx context.Context) error {
 	}
 	create := "CREATE TABLE IF NOT EXISTS " + s.table +
 		" (record_id TEXT PRIMARY KEY, recorded_at " + recordedAt + ", record TEXT NOT NULL)"
-	if err := sqltable.Create(ctx, s.db, create); err != nil {
+	if err := sqltable.CreateTable(ctx, s.db, s.dialect, s.table, create); err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}
 	return nil

@@ -49,6 +49,7 @@ func (c *conn) Commit() error {
 
 func (c *conn) ExecContext(_ context.Context, q string, args []driver.NamedValue) (driver.Result, error) {
 	switch {
+	case strings.HasPrefix(q, "SET LOCAL lock_timeout"):
 	case strings.HasPrefix(q, "CREATE TABLE IF NOT EXISTS evidence (record_id TEXT PRIMARY KEY, "):
 		c.d.created = true
 	case !c.d.created:
@@ -75,6 +76,9 @@ func (d *table) insert(args []driver.NamedValue) {
 }
 
 func (c *conn) QueryContext(_ context.Context, q string, _ []driver.NamedValue) (driver.Rows, error) {
+	if strings.Contains(q, "pg_attribute") || strings.Contains(q, "pragma_table_info") {
+		return &rows{}, nil // the catalog does not have the table
+	}
 	if q != "SELECT record FROM evidence ORDER BY recorded_at, record_id" {
 		return nil, fmt.Errorf("unexpected: %s", q)
 	}

@@ -71,4 +71,6 @@ func TestPostgresCrash(t *testing.T) {
 	if want := (keys + 2) / 3; err != nil || len(records) != want {
 		t.Errorf("%d records of evidence after the crash, %v, want %d", len(records), err, want)
 	}
+
+	t.Run("owners go first", func(t *testing.T) { ownersGoFirstAfterACrash(t, p) }) // a new server would take seconds
 }

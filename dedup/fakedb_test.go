@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -48,6 +49,9 @@ func (f *fakeDB) next(text string, args []driver.NamedValue) (step, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.texts, f.args = append(f.texts, text), append(f.args, args)
+	if strings.Contains(text, "pg_stat_activity") { // there was no outage
+		return step{row: []driver.Value{int64(time.Hour / time.Millisecond)}}, nil
+	}
 	if len(f.steps) == 0 {
 		return step{}, errors.New("no step for " + text)
 	}

@@ -24,7 +24,8 @@ const (
 // SQL is a store in one table of your own database. It uses the database's clock, and is as
 // durable as the database's commits. It imports no driver: open db with the driver of your
 // choice. For SQLite, set a busy timeout, because otherwise a writer gets an error while
-// another one is writing.
+// another one is writing. Also set journal_mode to WAL and synchronous to FULL: with SQLite's
+// default journal, a power cut can undo a commit.
 type SQL struct {
 	db               *sql.DB
 	lease, retention time.Duration
@@ -54,7 +55,10 @@ func (s *SQL) Lease() time.Duration { return s.lease }
 // schema with another tool.
 func (s *SQL) Schema() ([]string, error) { return s.table.Schema(), s.err }
 
-// CreateTable creates the table and its index if they do not exist.
+// CreateTable creates the table and its index if they do not exist, and adds the columns that a
+// table of an earlier release lacks. If nothing is missing, it takes no lock and needs no right
+// to create tables, so you can call it at every start. If it cannot make a change, its error
+// contains the statements to run.
 func (s *SQL) CreateTable(ctx context.Context) error {
 	if s.err != nil {
 		return s.err

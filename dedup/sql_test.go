@@ -153,12 +153,12 @@ func TestSQLExpire(t *testing.T) {
 	require.EqualValues(t, 1000, deleted)
 }
 
-// If two processes create the table at the same time, PostgreSQL reports an error to one of
-// them. CreateTable then tries again.
-func TestSQLCreateTableTriesTwice(t *testing.T) {
-	db, _ := openFake(t,
-		step{begins: "CREATE TABLE", err: errDown}, step{begins: "CREATE TABLE"}, step{begins: "CREATE INDEX"},
-		step{begins: "CREATE TABLE", err: errDown}, step{begins: "CREATE TABLE", err: errDown})
+// If two processes create the table at the same time, one of them can get an error. CreateTable
+// then looks again at what is missing, but not forever.
+func TestSQLCreateTableTriesAgain(t *testing.T) {
+	fails := []step{{begins: "SELECT"}, {begins: "CREATE TABLE", err: errDown}}
+	works := []step{{begins: "SELECT"}, {begins: "CREATE TABLE"}, {begins: "CREATE INDEX"}}
+	db, _ := openFake(t, slices.Concat(fails, works, fails, fails, fails)...)
 	store := dedup.NewSQL(db, dedup.SQLite, dedup.Options{})
 	require.NoError(t, store.CreateTable(t.Context()))
 	require.ErrorIs(t, store.CreateTable(t.Context()), errDown)

@@ -147,6 +147,7 @@ func (w *witness) clients(firstKey int, instances ...http.Handler) {
 // ending checks that no operation is still in progress after the faults have ended.
 func (w *witness) ending(h http.Handler) {
 	w.calmDown()
+	w.send(w.Context(), h, "calm", "a") // after an outage, a SQL store waits from its first answer on
 	time.Sleep(2 * backgroundTime)
 	for key, op := range w.ops {
 		got := w.send(w.Context(), h, key, op.payload)

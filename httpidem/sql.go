@@ -25,6 +25,9 @@ const (
 // the driver of your choice. The strict and the lease backend share the table. The mode of the
 // request that runs an operation decides: if it is strict, no request takes the operation over,
 // even in lease mode.
+//
+// For SQLite, set a busy timeout, journal_mode WAL and synchronous FULL. With SQLite's default
+// journal, a power cut can undo a commit.
 type SQL struct {
 	db    *sql.DB
 	table *sqltable.Claims
@@ -52,7 +55,8 @@ func (s *SQL) Lease() Backend { return &sqlMode{SQL: s, leased: true} }
 // schema with another tool.
 func (s *SQL) Schema() ([]string, error) { return s.table.Schema(), s.err }
 
-// CreateTable creates the table and its index if they do not exist.
+// CreateTable creates the table and its index if they do not exist. Otherwise it takes no lock
+// and needs no right to create tables, so you can call it at every start.
 func (s *SQL) CreateTable(ctx context.Context) error {
 	if s.err != nil {
 		return s.err
@@ -124,6 +128,7 @@ type sqlAttempt struct {
 func (a *sqlAttempt) ask(ctx context.Context) (answer, error) {
 	conn, err := a.db.Conn(ctx)
 	if err != nil {
+		a.table.Failed(err)
 		return answer{}, fmt.Errorf("%w: %w", errUnreached, err)
 	}
 	defer conn.Close()

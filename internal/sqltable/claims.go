@@ -10,8 +10,10 @@ import (
 
 // Claims is a table of claims.
 type Claims struct {
-	db   *sql.DB
-	text statements
+	db      *sql.DB
+	dialect Dialect
+	text    statements
+	outages outages
 }
 
 // NewClaims returns the table with this name in db.
@@ -20,7 +22,7 @@ func NewClaims(db *sql.DB, d Dialect, table string) (*Claims, error) {
 		return &Claims{}, errors.New("no database")
 	}
 	text, err := newStatements(d, table)
-	return &Claims{db: db, text: text}, err
+	return &Claims{db: db, dialect: d, text: text}, err
 }
 
 // Claim holds the arguments of a claim.
@@ -54,6 +56,8 @@ type Answer struct {
 	Fence     int64         // if Claimed: grows with every granted claim of the key
 	Remaining time.Duration // if InFlight: the time until the other lease ends
 	Result    []byte        // if Accepted
+
+	leaseEnded bool // without a State: the row is free because its lease has ended, and it had no grace yet
 }
 
 var (
@@ -70,12 +74,6 @@ type Querier interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
-// Schema returns the statements that create the table and its index.
-func (t *Claims) Schema() []string { return append([]string(nil), t.text.create...) }
-
-// Create creates the table and its index if they do not exist.
-func (t *Claims) Create(ctx context.Context) error { return Create(ctx, t.db, t.text.create...) }
-
 // claimAttempts limits how often a claim starts again because another claim came first and has
 // released the key since.
 const claimAttempts = 8
@@ -83,7 +81,25 @@ const claimAttempts = 8
 // Claim tries to claim the key. After an error it is unknown whether the token holds the key:
 // repeat the call with the same token to find out. ErrStale means that this token held the key
 // and has abandoned it.
-func (t *Claims) Claim(ctx context.Context, on Querier, c Claim) (Answer, error) {
+func (t *Claims) Claim(ctx context.Context, on Querier, c Claim) (answer Answer, err error) {
+	began, key := time.Now(), c.Key
+	defer func() { t.observe(began, err) }()
+	if c.Key, err = t.rowName(ctx, on, key); err != nil {
+		return Answer{}, err
+	}
+	answer, err = t.claimRow(ctx, on, c, began)
+	if sqlState(err) == limitExceeded && len(c.Key) > alwaysFitsBytes {
+		c.Key = digest(key)
+		answer, err = t.claimRow(ctx, on, c, began)
+	}
+	if err != nil {
+		return Answer{}, t.explain(ctx, on, err)
+	}
+	return answer, nil
+}
+
+// claimRow claims the row with the name c.Key.
+func (t *Claims) claimRow(ctx context.Context, on Querier, c Claim, began time.Time) (Answer, error) {
 	arguments := []any{c.Key, c.Token, milli(c.Lease), milli(c.Retention), c.Fingerprint}
 	for range claimAttempts {
 		answer, err := t.grant(ctx, on, t.text.insert, arguments...)
@@ -93,6 +109,11 @@ func (t *Claims) Claim(ctx context.Context, on Querier, c Claim) (Answer, error)
 		answer, err = t.readBack(ctx, on, c)
 		if err != nil || answer.State != 0 {
 			return answer, err
+		}
+		if answer.leaseEnded {
+			if err := t.extendAfterOutage(ctx, on, c, answer.Fence, began); err != nil {
+				return Answer{}, err
+			}
 		}
 		answer, err = t.grant(ctx, on, t.text.take, append(arguments, answer.Fence)...)
 		if err != nil || answer.State != 0 {
@@ -155,7 +176,7 @@ func (t *Claims) readBack(ctx context.Context, on Querier, c Claim) (Answer, err
 		// it, or database/sql has done so by itself.
 		return Answer{State: Claimed, Fence: fence}, nil
 	case leaseLeft <= 0:
-		return Answer{Fence: fence}, nil
+		return Answer{Fence: fence, leaseEnded: len(result) == 0}, nil
 	}
 	return Answer{State: InFlight, Remaining: time.Duration(leaseLeft) * time.Millisecond}, nil
 }
@@ -179,7 +200,12 @@ func (t *Claims) Renew(ctx context.Context, on Querier, c Claim) error {
 
 // change runs a statement that changes the row of the token. If no row was changed, it finds
 // out why.
-func (t *Claims) change(ctx context.Context, on Querier, c Claim, text string, more ...any) error {
+func (t *Claims) change(ctx context.Context, on Querier, c Claim, text string, more ...any) (err error) {
+	began := time.Now()
+	defer func() { t.observe(began, err) }()
+	if c.Key, err = t.rowName(ctx, on, c.Key); err != nil {
+		return err
+	}
 	result, err := on.ExecContext(ctx, text, append([]any{c.Key, c.Token}, more...)...)
 	if err != nil {
 		return err

@@ -8,8 +8,11 @@ import (
 
 // statements contains the SQL statements for one table of claims in one dialect.
 type statements struct {
-	create                         []string
-	insert, read, take             string // the steps of a claim
+	table                          string // its quoted name
+	createTable, createIndex       string
+	addFingerprint, addResult      string
+	name                           string
+	insert, read, extend, take     string // the steps of a claim
 	accept, abandon, renew, holder string
 	expire                         string
 }
@@ -47,15 +50,21 @@ func newStatements(d Dialect, table string) (statements, error) {
 		return words.Replace(text)
 	}
 	return statements{
-		create:  []string{write(createTable), write(createIndex)},
-		insert:  write(insertRow, ":key", ":token", ":lease", ":retention", ":fingerprint"),
-		read:    write(readRow, ":key"),
-		take:    write(takeRow, ":key", ":token", ":lease", ":retention", ":fingerprint", ":seen"),
-		accept:  write(acceptRow, ":key", ":token", ":retention", ":result"),
-		abandon: write(abandonRow, ":key", ":token"),
-		renew:   write(renewRow, ":key", ":token", ":lease", ":retention"),
-		holder:  write(readHolder, ":key", ":token"),
-		expire:  write(deleteExpired),
+		table:          quoted,
+		createTable:    write(createTable),
+		createIndex:    write(createIndex),
+		addFingerprint: write(addFingerprint),
+		addResult:      strings.TrimSpace(write(addResult)),
+		name:           write(readName, ":key"),
+		extend:         write(extendRow, ":key", ":seen", ":lease", ":result"),
+		insert:         write(insertRow, ":key", ":token", ":lease", ":retention", ":fingerprint"),
+		read:           write(readRow, ":key"),
+		take:           write(takeRow, ":key", ":token", ":lease", ":retention", ":fingerprint", ":seen"),
+		accept:         write(acceptRow, ":key", ":token", ":retention", ":result"),
+		abandon:        write(abandonRow, ":key", ":token"),
+		renew:          write(renewRow, ":key", ":token", ":lease", ":retention"),
+		holder:         write(readHolder, ":key", ":token"),
+		expire:         write(deleteExpired),
 	}, nil
 }
 
@@ -78,6 +87,15 @@ const createTable = `CREATE TABLE IF NOT EXISTS {table} (
 )`
 
 const createIndex = `CREATE INDEX IF NOT EXISTS {index} ON {table} (expires_at_ms)`
+
+// The first release of package dedup made its table without two columns. The default lets its
+// processes go on inserting rows.
+const (
+	addFingerprint = `ALTER TABLE {table} ADD COLUMN fingerprint TEXT NOT NULL DEFAULT ''`
+	addResult      = `ALTER TABLE {table} ADD COLUMN result {blob}`
+)
+
+const readName = `SELECT key FROM {table} WHERE key = :key`
 
 // insertRow returns a row if the claim is granted, and none if the key already has a row. If
 // several claims arrive at the same time, the database lets one succeed. DO NOTHING locks
@@ -103,6 +121,10 @@ WHERE key = :key AND fence = :seen AND (expires_at_ms <= {now}
       AND (state = 'abandoned' OR state = 'claimed' AND lease_until_ms <= {now}))
 RETURNING fence`
 
+// extendRow gives a lease that has ended more time after an outage, and notes this in the row.
+const extendRow = `UPDATE {table} SET lease_until_ms = {now} + :lease, result = :result
+WHERE key = :key AND fence = :seen AND state = 'claimed' AND lease_until_ms <= {now} AND result IS NULL`
+
 // readRow finds out why a claim was not granted.
 const readRow = `SELECT CASE WHEN expires_at_ms > {now} THEN state ELSE 'expired' END,
   token, fence, lease_until_ms - {now}, fingerprint, result
@@ -118,7 +140,7 @@ WHERE key = :key AND token = :token AND state = 'claimed' AND expires_at_ms > {n
 const abandonRow = `UPDATE {table} SET state = 'abandoned'
 WHERE key = :key AND token = :token AND state = 'claimed' AND expires_at_ms > {now}`
 
-const renewRow = `UPDATE {table} SET lease_until_ms = {now} + :lease, expires_at_ms = {now} + :lease + :retention
+const renewRow = `UPDATE {table} SET lease_until_ms = {now} + :lease, expires_at_ms = {now} + :lease + :retention, result = NULL
 WHERE key = :key AND token = :token AND state = 'claimed' AND expires_at_ms > {now}`
 
 // readHolder returns a row if the key was accepted with this token.

@@ -7,8 +7,6 @@
 package sqltable
 
 import (
-	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"regexp"
@@ -42,7 +40,19 @@ type grammar struct {
 	// skip leaves out locked rows. Without it, two statements that delete many rows in
 	// different orders would wait for each other.
 	skip string
+	// columns returns the names of a table's columns, indexed those that an index begins with.
+	// The arguments are the names of the table and of its schema, which may be NULL.
+	columns, indexed string
+	// upMilli returns for how long the database is known to have served without a break.
+	upMilli string
 }
+
+// postgresTable finds a table without a lock. A name without a schema means the table that CREATE
+// TABLE would make, and not one of another tenant later in the search path. A user who cannot
+// create a table there gets the one that the search path finds.
+const postgresTable = `to_regclass(COALESCE(CAST($2 AS TEXT) || '.',
+  CASE WHEN has_schema_privilege(current_schema(), 'CREATE') THEN quote_ident(current_schema()) || '.' END,
+  '') || CAST($1 AS TEXT))`
 
 var grammars = map[Dialect]grammar{
 	Postgres: {
@@ -51,12 +61,23 @@ var grammars = map[Dialect]grammar{
 		argument: "$",
 		blob:     "BYTEA",
 		skip:     " FOR UPDATE SKIP LOCKED",
+		columns:  `SELECT attname FROM pg_attribute WHERE NOT attisdropped AND attrelid = ` + postgresTable,
+		indexed: `SELECT attname FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[0]
+WHERE indrelid = ` + postgresTable,
+		// This is the age of the oldest connection that the user can see. The start of the server
+		// says too little: recovery may take long, and a crash of a backend or a failover does
+		// not change it.
+		upMilli: `SELECT CAST(EXTRACT(EPOCH FROM clock_timestamp() - COALESCE(min(backend_start), pg_postmaster_start_time())) * 1000 AS BIGINT)
+FROM pg_stat_activity WHERE backend_type = 'client backend'`,
 	},
 	SQLite: {
 		nowMilli: "CAST(ROUND((julianday('now') - 2440587.5) * 86400000) AS BIGINT)",
 		greatest: "max",
 		argument: "?",
 		blob:     "BLOB ",
+		columns:  `SELECT name FROM pragma_table_info(?1, COALESCE(?2, 'main'))`,
+		indexed: `SELECT c.name FROM pragma_index_list(?1, COALESCE(?2, 'main')) i, pragma_index_info(i.name) c
+WHERE c.seqno = 0 AND c.name IS NOT NULL`,
 	},
 }
 
@@ -86,20 +107,20 @@ func quoteTable(d Dialect, table string) (quoted, index string, err error) {
 	return quoted, `"` + name + `_expires"`, nil
 }
 
-// Create runs CREATE statements. They must have IF NOT EXISTS.
-func Create(ctx context.Context, db *sql.DB, statements ...string) error {
-	for _, text := range statements {
-		_, first := db.ExecContext(ctx, text)
-		if first == nil {
-			continue
-		}
-		// If two PostgreSQL clients create the same table at the same moment, one gets an
-		// error, even with IF NOT EXISTS. Its second attempt succeeds.
-		if _, err := db.ExecContext(ctx, text); err != nil {
-			return fmt.Errorf("creating the table: %w", err)
-		}
+// Error codes of PostgreSQL, and beginnings of such codes.
+const (
+	classRollback    = "40"
+	limitExceeded    = "54000"
+	lockNotAvailable = "55P03"
+)
+
+// sqlState returns the error code of PostgreSQL, or "". The driver must provide it, as pgx does.
+func sqlState(err error) string {
+	var coded interface{ SQLState() string }
+	if errors.As(err, &coded) {
+		return coded.SQLState()
 	}
-	return nil
+	return ""
 }
 
 var errDialect = errors.New("no such SQL dialect")

@@ -1,0 +1,40 @@
+package sqltable
+
+import (
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// An index of PostgreSQL refuses a key that has more than about 2,700 bytes after compression.
+// The row of such a key is named by a digest instead. Every key that fits keeps its own name,
+// because earlier releases look for it there. Only the database knows which long keys fit.
+const (
+	alwaysFitsBytes = 2000
+	digestPrefix    = "\x1fhapax-long-key:"
+)
+
+func digest(key string) string {
+	return fmt.Sprintf("%s%x", digestPrefix, sha256.Sum256([]byte(key)))
+}
+
+// rowName returns the name of the key's row. For a long key without a row, that is the key itself.
+func (t *Claims) rowName(ctx context.Context, on Querier, key string) (string, error) {
+	switch {
+	case t.dialect != Postgres:
+		return key, nil
+	case strings.HasPrefix(key, digestPrefix): // it must not get the row of a long key
+		return digest(key), nil
+	case len(key) <= alwaysFitsBytes:
+		return key, nil
+	}
+	var name string
+	err := on.QueryRowContext(ctx, t.text.name, digest(key)).Scan(&name)
+	if errors.Is(err, sql.ErrNoRows) {
+		return key, nil
+	}
+	return name, err
+}
