@@ -101,14 +101,14 @@ func TestPipelineThatWasSentAgain(t *testing.T) {
 			t.Parallel()
 			addr := testserver.Start(t).Addr
 			old, leader := testserver.StartProxy(t, addr), testserver.StartProxy(t, addr)
-			var refuse atomic.Bool
+			var refusals atomic.Int32
 			home := map[string]string{"moved": old.Addr, "no connection": leader.Addr}[first]
 			all := []redis.ClusterSlot{{Start: 0, End: 16383, Nodes: []redis.ClusterNode{{Addr: home}}}}
 			rdb := redis.NewClusterClient(&redis.ClusterOptions{
 				ClusterSlots:  func(context.Context) ([]redis.ClusterSlot, error) { return all, nil },
-				DialerRetries: 1, DisableRoutingPolicies: true,
+				DialerRetries: 1, ConnMaxLifetime: time.Nanosecond,
 				Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-					if refuse.Swap(false) {
+					if refusals.Add(-1) >= 0 {
 						return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 					}
 					return new(net.Dialer).DialContext(ctx, network, addr)
@@ -119,14 +119,16 @@ func TestPipelineThatWasSentAgain(t *testing.T) {
 			require.NoError(t, rdb.Set(ctx, "warm", 1, 0).Err()) // go-redis asks for the table of commands first
 
 			old.Answer("once", strings.Repeat("-MOVED 1 "+leader.Addr+"\r\n", 2))
-			refuse.Store(first == "no connection")
+			if first == "no connection" {
+				refusals.Store(2) // a pipeline tries two pools
+			}
 			lost := leader.LoseReply("once")
 			pipe := rdb.Pipeline()
 			a, b := hapax.On(pipe).Once(ctx, "a", time.Minute), hapax.On(pipe).Once(ctx, "b", time.Minute)
 			_, err := pipe.Exec(ctx)
 			require.Error(t, err)
 			<-lost
-			require.False(t, refuse.Load())
+			require.ErrorContains(t, b.Err(), map[string]string{"moved": "MOVED", "no connection": "dial"}[first])
 			require.EqualValues(t, 1, rdb.Exists(ctx, "b").Val(), "the command has run")
 			require.ErrorIs(t, a.Err(), hapax.ErrUncertain)
 			require.ErrorIs(t, b.Err(), hapax.ErrUncertain)
