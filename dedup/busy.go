@@ -55,9 +55,6 @@ func (b *busyKeys) add(key string) (k *busyKey, fresh bool, err error) {
 	if b.unaccepted >= maxUnaccepted {
 		return nil, false, errUnaccepted
 	}
-	if b.keys == nil {
-		b.keys = map[string]*busyKey{}
-	}
 	k = &busyKey{answered: make(chan struct{})}
 	b.keys[key] = k
 	return k, true, nil

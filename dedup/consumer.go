@@ -52,7 +52,8 @@ type Consumer struct {
 	// cancelled. Default: 10 s.
 	SettleTimeout time.Duration
 
-	busy     busyKeys
+	first    sync.Once
+	busy     *busyKeys // made at the first call; a map here would make Consumer not comparable
 	counting sync.Mutex
 	stats    Stats // under counting
 }
@@ -78,6 +79,7 @@ func (c *Consumer) Handle(ctx context.Context, key string, record audit.Record, 
 	if err := c.prepare(key, &record, fn); err != nil {
 		return OutcomeUnclaimed, err
 	}
+	c.first.Do(func() { c.busy = &busyKeys{keys: map[string]*busyKey{}} })
 	own, other, err := c.busy.enter(ctx, key)
 	switch {
 	case err != nil:
