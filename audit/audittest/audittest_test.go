@@ -10,6 +10,7 @@ import (
 
 	"github.com/hapaxkv/hapax/audit"
 	"github.com/hapaxkv/hapax/audit/audittest"
+	"github.com/hapaxkv/hapax/audit/audittest/broken"
 )
 
 func TestBestEffortConforms(t *testing.T) {
@@ -43,7 +44,7 @@ func TestErrorsOfTheHarnessAreFailures(t *testing.T) {
 		require.Len(t, failures, len(audittest.Checks())-len(audittest.LeftOut(h)), name)
 	}
 
-	h := fault{}.harness()
+	h := broken.Whole()
 	whole := h.New
 	h.New = func(ctx context.Context) (audittest.Storage, error) {
 		s, err := whole(ctx)

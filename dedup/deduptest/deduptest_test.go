@@ -16,6 +16,7 @@ import (
 
 	"github.com/hapaxkv/hapax/dedup"
 	"github.com/hapaxkv/hapax/dedup/deduptest"
+	"github.com/hapaxkv/hapax/dedup/deduptest/broken"
 )
 
 // memory returns a harness for stores in memory, whose clock advances only when the kit waits.
@@ -244,7 +245,7 @@ func TestFailuresOfTheHarness(t *testing.T) {
 	refuse := errors.New("no such table")
 	all := deduptest.Checks()
 
-	h := fault{}.harness()
+	h := broken.Fault{}.Harness()
 	h.Open = func(context.Context) (dedup.Store, error) { return nil, refuse }
 	if got := deduptest.Conformance(t.Context(), h); len(got) != len(all) || !strings.Contains(got[0].Detail, refuse.Error()) {
 		t.Errorf("Open fails: %d of %d checks fail, the first with %v", len(got), len(all), got)
@@ -254,7 +255,7 @@ func TestFailuresOfTheHarness(t *testing.T) {
 		t.Errorf("Open returns nothing: %d of %d checks fail", len(got), len(all))
 	}
 
-	h = fault{}.harness()
+	h = broken.Fault{}.Harness()
 	h.Reopen = func(context.Context, dedup.Store) (dedup.Store, error) { return nil, refuse }
 	h.Broken = func(context.Context) (dedup.Store, error) { return nil, refuse }
 	for _, f := range deduptest.Conformance(t.Context(), h) {
@@ -265,7 +266,7 @@ func TestFailuresOfTheHarness(t *testing.T) {
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if got := deduptest.Conformance(ended, fault{}.harness()); len(got) != len(all) {
+	if got := deduptest.Conformance(ended, broken.Fault{}.Harness()); len(got) != len(all) {
 		t.Errorf("with an ended context %d of %d checks fail", len(got), len(all))
 	}
 }
@@ -338,7 +339,8 @@ func TestRunBroken(t *testing.T) {
 	if os.Getenv(inner) == "" {
 		t.Skip("it is there to fail; TestRunFails runs it")
 	}
-	h := fault{op: accept, decide: refuseLate}.harness()
+	faults := broken.Faults()
+	h := faults[slices.IndexFunc(faults, func(f broken.Fault) bool { return f.Name == "refuses a late accept" })].Harness()
 	h.Reopen = nil
 	deduptest.Run(t, h)
 }

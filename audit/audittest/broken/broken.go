@@ -1,4 +1,6 @@
-package audittest_test
+// Package broken has a sink for each check of package audittest that breaks the rule of this check
+// and keeps all others. They show that the checks find what they are for. Use them only in tests.
+package broken
 
 import (
 	"bytes"
@@ -7,14 +9,30 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"testing"
 	"time"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/audit"
 	"github.com/hapaxkv/hapax/audit/audittest"
 )
+
+// Case is a broken sink.
+type Case struct {
+	Check   string // the one check that finds it
+	Mistake string // what the sink does wrong
+	Harness audittest.Harness
+}
+
+// Cases returns one broken sink for each check, in the order of the checks.
+func Cases() []Case {
+	cases := make([]Case, len(faults))
+	for i, f := range faults {
+		cases[i] = Case{Check: f.fails, Mistake: f.what, Harness: f.harness()}
+	}
+	return cases
+}
+
+// Whole returns a harness for the same sink without a mistake. It passes every check.
+func Whole() audittest.Harness { return fault{}.harness() }
 
 // sink is a correct sink. A fault changes what it does when it is opened, or how it stores a
 // record.
@@ -76,12 +94,16 @@ func (f fault) harness() audittest.Harness {
 			s := newSink(false)
 			return audittest.Storage{
 				Open: func(context.Context) (audit.Sink, error) {
+					s.mu.Lock()
+					defer s.mu.Unlock()
 					if f.open != nil {
 						f.open(s)
 					}
 					return s, nil
 				},
 				Read: func(context.Context) (out []audit.Record, _ error) {
+					s.mu.Lock()
+					defer s.mu.Unlock()
 					for _, r := range s.records {
 						out = append(out, *r.Clone())
 					}
@@ -187,29 +209,4 @@ func changed(change func(*audit.Record)) func(context.Context, *sink, *audit.Rec
 		change(r)
 		return s.right(ctx, r)
 	}
-}
-
-func TestRightSinkConforms(t *testing.T) {
-	right := fault{}.harness()
-	audittest.Run(t, right)
-	require.Empty(t, audittest.Conformance(t.Context(), right))
-	require.Empty(t, audittest.LeftOut(right))
-}
-
-// Each fault makes exactly one check fail.
-func TestFaults(t *testing.T) {
-	var found []string
-	for _, f := range faults {
-		found = append(found, f.fails)
-		t.Run(f.fails, func(t *testing.T) {
-			t.Parallel()
-			var failed []string
-			for _, x := range audittest.Conformance(t.Context(), f.harness()) {
-				failed = append(failed, x.Check)
-				require.NotEmpty(t, x.Detail)
-			}
-			require.Equal(t, []string{f.fails}, failed, f.what)
-		})
-	}
-	require.Equal(t, audittest.Checks(), found)
 }

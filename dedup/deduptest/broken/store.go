@@ -1,16 +1,14 @@
-package deduptest_test
+package broken
 
 import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"strings"
 	"sync"
-	"testing"
+	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/dedup"
-	"github.com/hapaxkv/hapax/dedup/deduptest"
 )
 
 // The clock of these stores advances only when the kit waits. The times are so long that the
@@ -25,7 +23,8 @@ const (
 type store struct {
 	fault  fault
 	mu     sync.Mutex
-	now    time.Time
+	waited *atomic.Int64 // the clock: for how long the kit has waited
+	now    time.Time     // of the present call
 	rows   map[string]*row
 	down   bool        // its backend cannot be reached
 	claims int         // number of Claim calls so far
@@ -34,13 +33,14 @@ type store struct {
 
 // row is the state of a key.
 type row struct {
-	state    dedup.State // Claimed, Duplicate after Accept, or 0 if the key is free
-	token    string
-	former   string // token of the holder that the present one took over from
-	fence    int64
-	begun    time.Time // when the lease began; renewals do not change it
-	end      time.Time // end of the lease, or of the retention
-	renewals int
+	state     dedup.State // Claimed, Duplicate after Accept, or 0 if the key is free
+	token     string
+	former    string // token of the holder that the present one took over from
+	abandoned string // token of the last claim that was abandoned
+	fence     int64
+	begun     time.Time // when the lease began; renewals do not change it
+	end       time.Time // end of the lease, or of the retention
+	renewals  int
 }
 
 // op is a method of a store. Two have no context: length asks for the duration of a lease, and
@@ -88,7 +88,7 @@ func (s *store) right(c *call) {
 	case c.op == claim && r.state == dedup.Claimed && s.now.Before(r.end):
 		c.answer = dedup.Claim{State: dedup.InFlight, Remaining: r.end.Sub(s.now)}
 	case c.op == claim:
-		next := row{state: dedup.Claimed, token: c.token, fence: r.fence + 1, begun: s.now, end: s.now.Add(lease)}
+		next := row{state: dedup.Claimed, token: c.token, fence: r.fence + 1, begun: s.now, end: s.now.Add(lease), abandoned: r.abandoned}
 		if r.state == dedup.Claimed {
 			next.former = r.token
 		}
@@ -101,7 +101,7 @@ func (s *store) right(c *call) {
 	case c.op == accept:
 		r.state, r.end = dedup.Duplicate, s.now.Add(retention)
 	case c.op == abandon:
-		r.state = 0
+		r.state, r.abandoned = 0, r.token
 	case c.op == renew:
 		r.end = s.now.Add(lease)
 		r.renewals++
@@ -117,6 +117,7 @@ func (s *store) row(key string) *row {
 
 // decide answers a call as the fault says. The caller holds s.mu.
 func (s *store) decide(c *call) {
+	s.now = time.Unix(0, s.waited.Load())
 	c.row = s.row(c.key)
 	if f := s.fault; f.decide != nil && (f.op == c.op || f.op == "" && c.ctx != nil) {
 		f.decide(s, c)
@@ -167,67 +168,4 @@ func (s *store) Abandon(ctx context.Context, key, token string) error {
 
 func (s *store) Renew(ctx context.Context, key, token string) error {
 	return s.endClaim(ctx, renew, key, token)
-}
-
-// harness returns a harness for stores with this fault. The zero fault gives correct stores.
-func (f fault) harness() deduptest.Harness {
-	var s *store // one variable is enough, because the checks run one after the other
-	open := func(context.Context) (dedup.Store, error) {
-		s = &store{fault: f, now: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC), rows: map[string]*row{}}
-		return s, nil
-	}
-	return deduptest.Harness{
-		Open: open,
-		Reopen: func(_ context.Context, _ dedup.Store) (dedup.Store, error) {
-			for key := range s.rows {
-				s.decide(&call{op: reopen, key: key})
-			}
-			return s, nil
-		},
-		Broken: func(ctx context.Context) (dedup.Store, error) {
-			_, _ = open(ctx)
-			s.down = true
-			return s, nil
-		},
-		Lease: lease, Retention: retention,
-		Wait: func(d time.Duration) { s.now = s.now.Add(d) },
-	}
-}
-
-// The store passes every check as long as it has no fault. So each failure in TestFaults is
-// caused by the fault.
-func TestRightStore(t *testing.T) {
-	t.Parallel()
-	for _, r := range deduptest.Examine(t.Context(), fault{}.harness()) {
-		if r.Verdict != deduptest.Passed {
-			t.Errorf("%s: %v: %s", r.Check, r.Verdict, r.Detail)
-		}
-	}
-}
-
-// Each fault fails exactly the checks that it names, and each check finds at least one fault.
-func TestFaults(t *testing.T) {
-	t.Parallel()
-	found := map[string]bool{}
-	for _, f := range faults {
-		for _, check := range strings.Fields(f.fails) {
-			found[check] = true
-		}
-		t.Run(f.what, func(t *testing.T) {
-			t.Parallel()
-			failures := deduptest.Conformance(t.Context(), f.harness())
-			var failed []string
-			for _, x := range failures {
-				failed = append(failed, x.Check)
-			}
-			if got := strings.Join(failed, " "); got != f.fails {
-				t.Errorf("fails %q, want %q: %v", got, f.fails, failures)
-			}
-		})
-	}
-	for _, c := range deduptest.Checks() {
-		if !found[c.Name] {
-			t.Errorf("the check %s finds no fault", c.Name)
-		}
-	}
 }
