@@ -37,6 +37,8 @@ func (p *process) serverOptions(cfg *config.Config, settings *configStore, log *
 		Port:           int(cfg.Int("port")),
 		NoTCP:          cfg.Int("port") == 0,
 		TLSPort:        int(cfg.Int("tls-port")),
+		LeaderPort:     int(cfg.Int("leader-port")),
+		TLSLeaderPort:  int(cfg.Int("tls-leader-port")),
 		TLS:            settings.tls.current,
 		UnixSocket:     p.optionalPath(cfg.Text("unixsocket")),
 		UnixSocketPerm: uint32(cfg.Int("unixsocketperm")),

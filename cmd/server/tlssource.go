@@ -37,7 +37,7 @@ func (s *tlsSource) use(cfg *config.Config) error {
 	settings := newTLSSettings(cfg, s.path)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if cfg.Int("tls-port") == 0 && !cfg.Bool("tls-cluster") {
+	if cfg.Int("tls-port") == 0 && cfg.Int("tls-leader-port") == 0 && !cfg.Bool("tls-cluster") {
 		return nil
 	}
 	files, err := settings.files.read()

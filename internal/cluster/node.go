@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/hapaxkv/hapax/internal/clock"
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/peers"
 	"github.com/hapaxkv/hapax/internal/pubsub"
@@ -53,6 +55,9 @@ type Server interface {
 	StepDown()
 	FinishCommands(ticks <-chan time.Time)
 	Deliver(kind pubsub.Kind, channel, payload []byte)
+	Adopt(socket net.Conn, from *command.Origin)
+	HasTLS() bool
+	DropClientsOf(node uint64)
 }
 
 // Node implements command.Cluster.
@@ -89,6 +94,7 @@ type Node struct {
 	snapshotsSent atomic.Int64
 
 	publications publications
+	relay        relay
 	members      atomic.Pointer[map[uint64]string] // their addresses by id
 
 	stop context.Context
@@ -102,7 +108,9 @@ func New(o Options) (*Node, error) {
 	n.stop, n.end = context.WithCancel(context.Background())
 	n.id.Store(newID())
 	n.members.Store(&map[uint64]string{})
+	n.relay.leaders = map[uint64]*heardLeader{}
 	p := o.Peers
+	p.Client = n.takeClient
 	p.Self, p.Answer, p.Receive = n.hello, n.answer, n.receive
 	p.Snapshot = func(name string) (vfs.File, error) {
 		if !n.started.Load() {
@@ -140,6 +148,7 @@ func (n *Node) Start(e *engine.Engine, s Server) {
 	n.lostNano.Store(n.o.Clock.MonoNano())
 	n.done.Go(func() { n.everyTick(n.tick) })
 	n.done.Go(func() { n.everyTick(n.askAround) })
+	n.done.Go(func() { n.everyTick(n.watchRelays) })
 }
 
 // group returns nil until the store is loaded.

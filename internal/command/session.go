@@ -28,8 +28,9 @@ type Session struct {
 	LibName       string
 	LibVer        string
 	User          *acl.User
-	Addr          string // address of the peer, for the audit
-	TLS           bool   // it never changes, so any goroutine may read it
+	Addr          string  // address of the peer, for the audit
+	TLS           bool    // it never changes, so any goroutine may read it
+	Origin        *Origin // nil unless it is a client of leader-port in a cluster. It never changes either
 	Authenticated bool
 	Reply         ReplyMode
 	NoEvict       bool

@@ -14,6 +14,8 @@ func clusterGroup() *group {
 		intro: "Several servers that keep the same data. See [Three nodes](replication.md).",
 		rows: []directive{
 			several("cluster-nodes", "", "Addresses of all nodes, such as `a:6379,b:6379,c:6379`, the same list on each. Empty: the server is alone. The nodes reach each other at these ports plus 10000. For another port, write `a:6379@7000`.", readNodes).immutable(),
+			number("leader-port", "0", 0, 65535, "TCP port whose clients are served by the leader, whichever node they connect to. A server alone serves them itself. 0: none.").immutable(),
+			number("tls-leader-port", "0", 0, 65535, "The same for clients that use TLS. They see the certificate of the leader. 0: none.").immutable(),
 			yesNo("cluster-enabled", "no", "What clients see if there are `cluster-nodes`. `yes`: a Redis Cluster, whose keys have slots. `no`: a leader with replicas, found through Sentinel's commands, with all databases.").immutable(),
 			number("cluster-voters", "3", 1, 9, "How many nodes decide. A write is acknowledged when a majority of them has it on disk. Further nodes only keep copies.").immutable(),
 			number("cluster-node-timeout", "1000", 100, 600_000, "Milliseconds after which a silent node counts as down, and another leader is chosen.").immutable(),

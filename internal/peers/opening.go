@@ -37,6 +37,7 @@ const (
 	forQuestion byte = iota + 1 // a Hello and its answer
 	forMessages                 // the listener's Hello, then messages from the opener
 	forSnapshot                 // a wish and its answer, then the file
+	forClient                   // a Client and its verdict, then the bytes of this client
 )
 
 var errWrongSecret = errors.New("cluster-secret is not the same on both nodes")

@@ -1,5 +1,5 @@
 // Package peers carries data between the nodes of a cluster: raft's messages, questions of
-// nodes that look for a cluster, and snapshots.
+// nodes that look for a cluster, snapshots, and the clients of leader-port.
 //
 // What it promises: Messages between two nodes arrive unchanged, and in the order in which they
 // were sent, apart from those that were dropped. Send never waits. Each node has two connections
@@ -55,6 +55,8 @@ type Options struct {
 	Receive func(msgs []*raftpb.Message)
 	// Snapshot opens a complete snapshot for another node's Fetch. It must refuse names of other files.
 	Snapshot func(name string) (vfs.File, error)
+	// Client decides whether this node serves a client that another one introduces. serve gets its socket.
+	Client func(c Client) (serve func(socket net.Conn), refusal Refusal)
 
 	// TLS returns the settings for a new connection: the certificate of this node, for both
 	// directions, and in ClientCAs the authorities of all nodes. nil: no TLS.
@@ -76,6 +78,8 @@ type Peers struct {
 	all       sync.WaitGroup
 	incoming  chan struct{} // one for each connection that others opened
 
+	introducing chan struct{} // one for each running call of Introduce
+
 	mu      sync.Mutex // for changes of members
 	members atomic.Pointer[map[uint64]*peer]
 	refused atomic.Pointer[string] // why a connection of another node was closed, as logged last
@@ -85,7 +89,7 @@ type Peers struct {
 // ignored.
 func New(o Options, addrs ...string) (*Peers, error) {
 	o.Timeout = cmp.Or(o.Timeout, time.Second)
-	p := &Peers{o: o, incoming: make(chan struct{}, maxIncoming)}
+	p := &Peers{o: o, incoming: make(chan struct{}, maxIncoming), introducing: make(chan struct{}, maxIntroductions)}
 	p.running, p.end = context.WithCancel(context.Background())
 	p.members.Store(&map[uint64]*peer{})
 	for _, addr := range addrs {

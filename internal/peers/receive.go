@@ -47,8 +47,10 @@ func (p *Peers) serve(tcp *net.TCPConn) {
 	from, _, _ := net.SplitHostPort(tcp.RemoteAddr().String())
 	conn, err := p.takeOver(tcp)
 	if err == nil {
+		if err = p.serveConn(conn); err == errHandedOn {
+			return
+		}
 		defer conn.Close() // after the log line, so that the next connection cannot overtake it
-		err = p.serveConn(conn)
 	}
 	if err == nil || isBroken(err) {
 		return // the other node says so too, if it is news
@@ -92,6 +94,8 @@ func (p *Peers) serveConn(conn net.Conn) error {
 		return p.receive(conn)
 	case forSnapshot:
 		return p.provide(conn)
+	case forClient:
+		return p.takeClient(conn)
 	default:
 		return malformed("a connection for purpose %d", purpose)
 	}

@@ -18,7 +18,7 @@ import (
 type socket struct {
 	*net.TCPConn
 	raw     syscall.RawConn
-	timeout time.Duration
+	timeout time.Duration // 0: none
 	unhook  func() bool
 }
 
@@ -52,6 +52,9 @@ func (s *socket) Close() error {
 
 // Write writes b, however long that takes. It fails when nothing was taken for the timeout.
 func (s *socket) Write(b []byte) (done int, err error) {
+	if s.timeout == 0 {
+		return s.TCPConn.Write(b)
+	}
 	for {
 		if err = s.SetWriteDeadline(clock.In(s.timeout)); err != nil {
 			return done, err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -41,6 +42,25 @@ func (s *Server) Listen() error {
 	}
 	if len(s.listeners) == 0 {
 		return errors.New("nothing to listen on: no address could be bound and there is no unix socket; set port, tls-port or unixsocket")
+	}
+	return s.listenForLeader()
+}
+
+// listenForLeader binds leader-port and tls-leader-port. On a server alone they are ordinary ports.
+func (s *Server) listenForLeader() error {
+	ordinary := len(s.listeners)
+	if s.opts.LeaderPort != 0 {
+		if err := s.listenTCP(s.opts.LeaderPort, nil); err != nil {
+			return fmt.Errorf("leader-port: %w", err)
+		}
+	}
+	if s.opts.TLSLeaderPort != 0 {
+		if err := s.listenTCP(s.opts.TLSLeaderPort, s.opts.TLS); err != nil {
+			return fmt.Errorf("tls-leader-port: %w", err)
+		}
+	}
+	if s.relay() != nil {
+		s.listeners, s.forLeader = s.listeners[:ordinary], s.listeners[ordinary:]
 	}
 	return nil
 }
@@ -126,9 +146,9 @@ func (s *Server) closeListeners() {
 
 // Addrs returns the addresses that the server listens on.
 func (s *Server) Addrs() []net.Addr {
-	addrs := make([]net.Addr, len(s.listeners))
-	for i, l := range s.listeners {
-		addrs[i] = l.Addr()
+	var addrs []net.Addr
+	for _, l := range slices.Concat(s.listeners, s.forLeader) {
+		addrs = append(addrs, l.Addr())
 	}
 	return addrs
 }

@@ -16,6 +16,8 @@ type Options struct {
 	Port           int                // 0: Listen chooses a free port
 	NoTCP          bool               // do not listen on TCP, as with port 0 in the configuration. TLSPort counts nevertheless
 	TLSPort        int                // 0: no TLS. -1: Listen chooses a free port
+	LeaderPort     int                // 0: none. Its clients are served by the leader
+	TLSLeaderPort  int                // the same with TLS
 	TLS            func() *tls.Config // the settings for a new connection. It must be called for each one
 	UnixSocket     string
 	UnixSocketPerm uint32

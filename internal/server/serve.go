@@ -35,6 +35,7 @@ func (s *Server) Serve(ctx context.Context) error {
 	if recovered != nil {
 		go func() { recovered <- s.recover() }()
 	}
+	stopLeaderPort := transport.LeaderPort{Common: s.common, Cluster: s.relay(), Here: t}.Start(s.forLeader)
 	err = s.await(ctx, recovered)
 	if err != nil {
 		s.common.Fail(err)
@@ -42,6 +43,7 @@ func (s *Server) Serve(ctx context.Context) error {
 	for _, l := range s.listeners {
 		l.Close()
 	}
+	stopLeaderPort()
 	t.Halt()
 	s.halted.Store(true)
 	// The last commit may have failed.

@@ -41,6 +41,7 @@ type Server struct {
 	pausing  sync.Mutex // held during a pause of the transport
 
 	listeners []transport.Listener
+	forLeader []transport.Listener                // of leader-port, in a cluster
 	transport atomic.Pointer[transport.Transport] // nil before Serve
 	halted    atomic.Bool                         // the transport has ended. A suspended script never goes on
 	cron      cron

@@ -23,13 +23,16 @@ func (c *Common) Admit(s *Session) (refusal string) {
 		return refusal
 	}
 	c.register(s)
+	if s.state.Origin != nil && !c.leads() { // ClusterChanged came too early to see it
+		s.kill()
+	}
 	return ""
 }
 
 func (c *Common) refusal(of *client) string {
 	t := c.Tunables()
 	switch {
-	case c.clients.count.Load() >= int64(t.MaxClients):
+	case c.clients.count.Load()+c.passing.Load() >= int64(t.MaxClients):
 		return refusedFull
 	case t.ProtectedMode && c.Users.Default.Rights().NoPass && !of.local():
 		return refusedProtected

@@ -47,7 +47,8 @@ type Common struct {
 	requests requestBuffers
 	trim     trim
 
-	leader leader // that clients were told of
+	leader  leader       // that clients were told of
+	passing atomic.Int64 // clients of leader-port without a session on this node
 
 	space space // the state that ReportSpace logged last
 

@@ -44,11 +44,8 @@ func (ex *Executor) dispatch(s *Session, r *request) verdict {
 		err = ex.forbidden(s, r)
 	}
 	if err == nil && ex.common.Cluster != nil {
-		err = ex.route(s, r)
-		if (err == errReplica || err == errNoLeader) && s.ledHere {
-			// The client believes that this is the leader, which takes writes and whose replies are never old.
-			// When its connection closes, it looks for the new one. Sentinel closes such connections, too.
-			s.end()
+		if err = ex.route(s, r); err != nil && ex.dismiss(s, err) {
+			return answered
 		}
 	}
 	queued := s.state.Multi != nil && cmd != nil && !cmd.AtOnce

@@ -21,6 +21,23 @@ func (c *Common) DropUndecided() {
 	}
 }
 
+// dismiss ends the connection of a client that takes this node for the leader, after route has refused its
+// request. Then the client looks for the new leader. Sentinel closes such connections, too.
+//
+// It returns true if the request gets no reply. Clients of leader-port know nothing of leaders: their libraries
+// connect again by themselves, but pass READONLY on to the program.
+func (ex *Executor) dismiss(s *Session, refusal error) (silently bool) {
+	switch {
+	case refusal == errUndecided || ex.role.Serving:
+	case s.state.Origin != nil:
+		s.end()
+		return true
+	case (refusal == errReplica || refusal == errNoLeader) && s.ledHere:
+		s.end()
+	}
+	return false
+}
+
 // need returns the greatest LSN that a message in m depends on.
 func (m *mailbox) need() (lsn journal.LSN) {
 	m.mu.Lock()

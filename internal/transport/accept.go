@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/clock"
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/loglevel"
 	"github.com/hapaxkv/hapax/internal/session"
 )
@@ -13,6 +14,18 @@ import (
 // acceptPause is how long to wait after a failed accept, such as when the system has no
 // descriptors left.
 const acceptPause = 100 * time.Millisecond
+
+// ends returns both ends of a client's connection in the form of CLIENT LIST.
+func ends(socket net.Conn, from *command.Origin) (addr, laddr string, unixSocket bool) {
+	switch local := socket.LocalAddr(); {
+	case from != nil:
+		return from.Addr, from.LocalAddr, false
+	case local.Network() == "unix":
+		return local.String() + ":0", local.String() + ":0", true
+	default:
+		return socket.RemoteAddr().String(), local.String(), false
+	}
+}
 
 // acceptAll passes new connections to start until the listener is closed.
 func acceptAll(c *session.Common, l net.Listener, start func(net.Conn)) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/clock"
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/session"
 )
 
@@ -46,7 +47,7 @@ func (g *goroutines) Batched() bool     { return false }
 func (g *goroutines) Start(ls []Listener) error {
 	for _, l := range ls {
 		g.all.Go(func() {
-			acceptAll(g.common, l, func(conn net.Conn) { g.startConn(conn, l.TLS) })
+			acceptAll(g.common, l, func(conn net.Conn) { g.Adopt(conn, l.TLS, nil) })
 		})
 	}
 	g.all.Go(g.tickAll)
@@ -126,15 +127,12 @@ func (g *goroutines) halting() bool {
 	}
 }
 
-// startConn starts the goroutine of a new connection, or rejects the connection.
-func (g *goroutines) startConn(conn net.Conn, config func() *tls.Config) {
+// Adopt starts the goroutine of a new connection, or rejects the connection.
+func (g *goroutines) Adopt(conn net.Conn, config func() *tls.Config, from *command.Origin) {
 	c := &goroutineConn{g: g, conn: conn, socket: conn, poked: make(chan struct{}, 1)}
-	addr, laddr := conn.RemoteAddr().String(), conn.LocalAddr().String()
-	unixSocket := conn.LocalAddr().Network() == "unix"
-	if unixSocket {
-		addr, laddr = laddr+":0", laddr+":0"
-	}
+	addr, laddr, unixSocket := ends(conn, from)
 	c.Session.Init(g.common, c, addr, laddr, descriptor(conn), unixSocket)
+	c.ComesFrom(from)
 	if config != nil {
 		c.UseTLS()
 	}

@@ -58,7 +58,7 @@ func (a *loops) Batched() bool { return a.batched.Load() }
 func (a *loops) Start(ls []Listener) error {
 	for _, ln := range ls {
 		if ln.TLS != nil {
-			go acceptAll(a.common, ln, func(socket net.Conn) { go a.startTLS(ln, socket) })
+			go acceptAll(a.common, ln, func(socket net.Conn) { a.Adopt(socket, ln.TLS, nil) })
 			continue
 		}
 		if err := a.list[0].takeListener(ln); err != nil {

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/loglevel"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/tlsconn"
@@ -63,9 +65,13 @@ func (h *handshakes) end() {
 	h.all.Wait()
 }
 
-// startTLS does the handshake of a new connection and gives it to a loop. The loop has its own copy
-// of the descriptor, because that of socket belongs to the Go runtime.
-func (a *loops) startTLS(ln Listener, socket net.Conn) {
+func (a *loops) Adopt(socket net.Conn, config func() *tls.Config, from *command.Origin) {
+	go a.startConn(socket, config, from)
+}
+
+// startConn does the handshake of a new connection, if it has TLS, and gives it to a loop. The loop has its own
+// copy of the descriptor, because that of socket belongs to the Go runtime.
+func (a *loops) startConn(socket net.Conn, config func() *tls.Config, from *command.Origin) {
 	if !a.tls.begin(socket) {
 		socket.Close()
 		return
@@ -79,18 +85,28 @@ func (a *loops) startTLS(ln Listener, socket net.Conn) {
 		return
 	}
 	l := a.next()
-	c := &conn{loop: l, shaking: socket}
-	c.Session.Init(a.common, c, socket.RemoteAddr().String(), socket.LocalAddr().String(), fd, false)
-	c.UseTLS()
-	if a.common.Admit(&c.Session) != "" {
+	c := &conn{loop: l}
+	addr, laddr, unixSocket := ends(socket, from)
+	c.Session.Init(a.common, c, addr, laddr, fd, unixSocket)
+	c.ComesFrom(from)
+	if config != nil {
+		c.shaking = socket
+		c.UseTLS()
+	}
+	if text := a.common.Admit(&c.Session); text != "" {
+		if config == nil {
+			_, _ = unix.Write(fd, []byte(text))
+		}
 		unix.Close(fd)
 		return
 	}
-	if c.tls, err = a.tls.run.Run(socket, ln.TLS()); err != nil {
-		a.common.Logf(loglevel.Verbose, "TLS with client %s: %v", c.Addr(), err)
-		c.Release(&session.Buffers{})
-		unix.Close(fd)
-		return
+	if config != nil {
+		if c.tls, err = a.tls.run.Run(socket, config()); err != nil {
+			a.common.Logf(loglevel.Verbose, "TLS with client %s: %v", c.Addr(), err)
+			c.Release(&session.Buffers{})
+			unix.Close(fd)
+			return
+		}
 	}
 	tuneSocket(fd, a.common.Tunables().TCPKeepaliveSec)
 	socket.Close() // before the loop watches the copy, so that Go's runtime watches it no more

@@ -19,6 +19,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/session"
 )
 
@@ -28,6 +29,9 @@ type Transport interface {
 	// Start begins to accept connections. The caller may close the listeners afterwards, which
 	// ends that.
 	Start(ls []Listener) error
+	// Adopt serves a connection that the caller has accepted, with TLS if config is not nil. from is nil unless
+	// it is a client of leader-port. Adopt does not wait for the client.
+	Adopt(socket net.Conn, config func() *tls.Config, from *command.Origin)
 	// Wake makes connections continue whose replies waited for the log. Signal makes blocked
 	// commands check their conditions, for rarer events. Both are safe from any goroutine.
 	Wake()

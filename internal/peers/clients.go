@@ -1,0 +1,159 @@
+package peers
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"runtime"
+	"syscall"
+	"time"
+)
+
+// A node passes a client of its leader-port on to the leader, over a connection for this client alone. It
+// begins like every connection between nodes, so only a node can say who the client is. After a Client and
+// its verdict, the connection carries the client's bytes as they are. So the TLS of a client ends at the leader.
+
+// Client introduces a client to the leader.
+type Client struct {
+	Cluster   uint64         `json:"cluster"`
+	From      uint64         `json:"from"` // the node that the client has connected to
+	To        uint64         `json:"to"`   // the leader
+	Addr      netip.AddrPort `json:"addr"`
+	LocalAddr netip.AddrPort `json:"local_addr"`
+	TLS       bool           `json:"tls,omitempty"`
+}
+
+type verdict struct {
+	Refusal Refusal `json:"refusal,omitempty"`
+}
+
+// Refusal says why a node does not serve a client.
+type Refusal string
+
+func (r Refusal) Error() string { return string(r) }
+
+// errOlderLeader explains a connection that ends after its opening: older versions close one whose purpose they
+// do not know.
+const errOlderLeader = Refusal("the leader seems to run a version without leader-port. Update it, or send it FAILOVER")
+
+// errHandedOn says that a connection has a new owner, who closes it.
+var errHandedOn = errors.New("the connection is a client's now")
+
+// maxIntroductions is how many clients a node introduces at a time. All clients come back together after a
+// change of the leader, and must not take all of its maxIncoming places.
+const maxIntroductions = 16
+
+// Introduce returns a connection on which the member c.To serves the client. It is closed when ctx ends.
+func (p *Peers) Introduce(ctx context.Context, c Client) (Duplex, error) {
+	to := (*p.members.Load())[c.To]
+	if to == nil {
+		return nil, errors.New("the address of the leader is not known yet")
+	}
+	select {
+	case p.introducing <- struct{}{}:
+		defer func() { <-p.introducing }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	conn, err := p.dial(ctx, to.addr, forClient)
+	if err != nil {
+		return nil, err
+	}
+	var v verdict
+	switch err = exchange(conn, c, &v); {
+	case hasEnded(err):
+		err = errOlderLeader
+	case err == nil && v.Refusal != "":
+		err = v.Refusal
+	case err == nil:
+		return forOneClient(conn), nil
+	}
+	conn.Close()
+	return nil, err
+}
+
+// takeClient gives the connection to the server, if it serves the client that another node introduces.
+func (p *Peers) takeClient(conn net.Conn) error {
+	var c Client
+	if err := readNote(conn, &c); err != nil {
+		return err
+	}
+	if !c.Addr.IsValid() || !c.LocalAddr.IsValid() {
+		return malformed("a client without an address")
+	}
+	serve, refusal := p.o.Client(c)
+	if err := writeNote(conn, verdict{refusal}); err != nil || refusal != "" {
+		return err
+	}
+	remote := forOneClient(conn)
+	if p.o.TLS == nil {
+		remote.socket.unhook() // the server sends its last replies when it stops
+		serve(remote.socket.TCPConn)
+		return errHandedOn
+	}
+	// The server needs a socket, and that of the other node has the TLS of the nodes on it.
+	near, far, err := socketPair()
+	if err != nil {
+		return err
+	}
+	p.all.Go(func() {
+		defer context.AfterFunc(p.running, func() { near.Close() })()
+		Carry(remote, near)
+	})
+	serve(far)
+	return errHandedOn
+}
+
+// carrier is a connection between nodes that carries one client. It ends without an alert of TLS, which
+// would fail while the other side does not read.
+type carrier struct {
+	net.Conn
+	socket *socket
+}
+
+func (c carrier) CloseWrite() error { return c.socket.CloseWrite() }
+func (c carrier) Close() error      { return c.socket.Close() }
+
+// forOneClient takes the timeouts from a connection: a client may be silent, or not read, for as long as it
+// likes. The heartbeats of the nodes show whether the other side is still there.
+func forOneClient(conn net.Conn) carrier {
+	inner := conn
+	if t, ok := conn.(*tls.Conn); ok {
+		inner = t.NetConn()
+	}
+	s := inner.(*socket)
+	s.timeout = 0
+	_ = s.SetDeadline(time.Time{})
+	_ = s.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: time.Minute})
+	if runtime.GOOS == "linux" {
+		_ = s.raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout, 0) })
+	}
+	return carrier{conn, s}
+}
+
+// socketPair returns both ends of a connection within this process.
+func socketPair() (near, far *net.UnixConn, err error) {
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return nil, nil, os.NewSyscallError("socketpair", err)
+	}
+	var ends [2]*net.UnixConn
+	for i, fd := range fds {
+		file := os.NewFile(uintptr(fd), "client")
+		conn, problem := net.FileConn(file)
+		ends[i], _ = conn.(*net.UnixConn)
+		err = errors.Join(err, problem, file.Close())
+	}
+	if err != nil {
+		for _, end := range ends {
+			if end != nil {
+				end.Close()
+			}
+		}
+		return nil, nil, err
+	}
+	return ends[0], ends[1], nil
+}

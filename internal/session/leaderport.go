@@ -1,0 +1,39 @@
+package session
+
+import "github.com/hapaxkv/hapax/internal/command"
+
+// A client of leader-port has a session only on the leader, and only while that leads.
+
+// AdmitForLeader counts a client of leader-port for maxclients while it has no session here, until leave is
+// called. If the connection must be refused, it returns the error reply instead.
+func (c *Common) AdmitForLeader() (leave func(), refusal string) {
+	if c.clients.count.Load()+c.passing.Add(1) > int64(c.Tunables().MaxClients) {
+		c.passing.Add(-1)
+		c.totals.add(command.RejectedConnections)
+		return nil, refusedFull
+	}
+	return func() { c.passing.Add(-1) }, ""
+}
+
+// ComesFrom says where a client of leader-port has connected. It is nil for other clients. Call it before Admit.
+func (s *Session) ComesFrom(from *command.Origin) { s.state.Origin, s.ledHere = from, from != nil }
+
+// leads reports whether this node is the leader of its cluster.
+func (c *Common) leads() bool {
+	v := c.Cluster.View()
+	return v.Leads()
+}
+
+// DropClientsOf closes the connections that another node passes on.
+func (c *Common) DropClientsOf(node uint64) {
+	c.dropFrom(func(from *command.Origin) bool { return from.Node == node })
+}
+
+// dropFrom closes the chosen connections of leader-port.
+func (c *Common) dropFrom(chosen func(*command.Origin) bool) {
+	for _, s := range c.clients.all() {
+		if from := s.state.Origin; from != nil && chosen(from) {
+			s.kill()
+		}
+	}
+}
