@@ -16,6 +16,9 @@ import (
 type Catalog struct {
 	Commands   []Command
 	Categories []string // without the @
+	// Missing reports whether Redis or Valkey has a command or @category that is not among those above.
+	// name is in lower case.
+	Missing func(name string) bool
 }
 
 // Command is a command or subcommand. Its index in the Catalog is its number.

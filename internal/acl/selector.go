@@ -17,6 +17,8 @@ var (
 	errDeeperFirst error = redisError("Allowing first-arg of a subcommand is not supported")
 )
 
+var errDatabases error = redisError("Hapax cannot limit a user to some databases. Limit the keys instead, or allow only database 0 with -select -move -copy -swapdb -flushall")
+
 // selector is one set of rules for commands, keys and channels. A request must fit one selector
 // entirely.
 type selector struct {
@@ -65,6 +67,9 @@ func (s *selector) apply(rule string) error {
 		s.allChannels, s.channels = true, nil
 	case lower == "resetchannels":
 		s.allChannels, s.channels = false, nil
+	case lower == "alldbs": // Valkey writes it for every user
+	case lower == "resetdbs", strings.HasPrefix(lower, "db="):
+		return errDatabases
 	case lower == "allcommands", lower == "+@all":
 		s.startFrom(true)
 	case lower == "nocommands", lower == "-@all":
@@ -136,19 +141,22 @@ func hasSpaces(s string) bool { return strings.ContainsAny(s, " \t\n\v\f\r\x00")
 // lower case.
 func (s *selector) applyCommand(name string, allow bool) error {
 	c := s.catalog
-	if category, is := strings.CutPrefix(name, "@"); is {
-		if !slices.Contains(c.Categories, category) {
-			return errUnknown
-		}
+	category, isCategory := strings.CutPrefix(name, "@")
+	switch number := c.find(name); {
+	case number >= 0:
+		s.set(number, allow)
+	case isCategory && slices.Contains(c.Categories, category):
 		for i := range c.Commands {
 			if slices.Contains(c.Commands[i].Categories, category) {
 				s.set(i, allow)
 			}
 		}
-	} else if i := c.find(name); i >= 0 {
-		s.set(i, allow)
-	} else if err := s.allowFirstArg(name, allow); err != nil {
-		return err
+	case c.Missing(name):
+		// Nobody can run it. The rule stays in the text, for a server that has the command.
+	default:
+		if err := s.allowFirstArg(name, allow); err != nil {
+			return err
+		}
 	}
 	s.remember(name, allow)
 	return nil

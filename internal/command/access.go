@@ -11,7 +11,7 @@ import (
 // Catalog lists the commands and categories that access rules can name. Commands have their
 // original names, also after rename-command.
 func (t *Table) Catalog() *acl.Catalog {
-	c := &acl.Catalog{Categories: CategoryNames, Commands: make([]acl.Command, t.count)}
+	c := &acl.Catalog{Categories: CategoryNames, Commands: make([]acl.Command, t.count), Missing: missingInRules}
 	for _, row := range t.rows {
 		c.Commands[row.id] = row.forRules(-1)
 		for i := range row.Sub {

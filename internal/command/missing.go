@@ -1,6 +1,9 @@
 package command
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // missingNames are the commands of Redis up to 8.10 and of Valkey up to 9.1. Names that are
 // also in the table are ignored. A name that ends in a dot is a module of Redis 8 and
@@ -8,8 +11,15 @@ import "strings"
 const missingNames = `
 commandlog hotkeys migrate replconf restore-asking
 client|capa client|import-source memory|malloc-stats module|load module|loadex module|unload
-clusterscan
-script|debug
+clusterscan trimslots
+commandlog|get commandlog|help commandlog|len commandlog|reset
+hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop
+cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migration
+cluster|slot-stats cluster|syncslots
+sentinel|config sentinel|debug sentinel|flushconfig sentinel|info-cache sentinel|is-master-down-by-addr sentinel|monitor
+sentinel|pending-scripts sentinel|remove sentinel|reset sentinel|set sentinel|simulate-failure
+sentinel|get-primary-addr-by-name sentinel|is-primary-down-by-addr sentinel|primaries sentinel|primary
+script|debug script|show
 blmovem himport lmovem
 
 xackdel xdelex xidmprecord xnack
@@ -34,6 +44,16 @@ func Missing(name string) bool {
 	name = strings.ToLower(name)
 	module := name[:strings.IndexByte(name, '.')+1] // "" if there is no dot
 	return missing[name] || missing[module]
+}
+
+// missingCategories are the ACL categories of Redis 8 that have only missing commands.
+var missingCategories = []string{"@array", "@bloom", "@cms", "@cuckoo", "@json", "@search", "@tdigest", "@timeseries", "@topk"}
+
+// missingInRules is Missing for what an access rule names. That may also be a category, or a first argument
+// of a command without subcommands, as in replconf|ack.
+func missingInRules(name string) bool {
+	container, _, _ := strings.Cut(name, "|")
+	return Missing(name) || slices.Contains(missingCategories, name) || Missing(container) && !strings.Contains(missingNames, container+"|")
 }
 
 // missingNote tells the client that it made no typing error: the command exists in Redis,

@@ -2,11 +2,11 @@ package all
 
 import (
 	"bufio"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/acl"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/commandtest"
 )
@@ -44,10 +44,18 @@ func TestEveryCommandOfRedisIsKnown(t *testing.T) {
 	t.Parallel()
 	conn := commandtest.DialRedis(t)
 	for _, name := range commandtest.AskRedis(t, conn, bufio.NewReader(conn), "COMMAND", "LIST").([]any) {
-		container, _, _ := strings.Cut(name.(string), "|")
-		if command.Missing(container) {
-			continue
-		}
 		require.True(t, command.Missing(name.(string)) || Commands.Named([]byte(name.(string))) != nil, name)
+	}
+}
+
+// A rule may name what only Redis has. A typing mistake is an error, because it may leave a command allowed.
+func TestRulesNameMissingCommands(t *testing.T) {
+	t.Parallel()
+	users := acl.NewUsers(Commands.Catalog())
+	for _, rule := range []string{"+psync", "+replconf", "+replconf|ack", "-MIGRATE", "-module|load", "-hotkeys|get", "+json.get", "-@search", "+debug|sleep"} {
+		require.NoError(t, users.Set("bob", []string{rule}))
+	}
+	for _, rule := range []string{"+replcnof", "-module|laod", "-hotkeys|gte", "+jsno.get", "-@serach", "-flushal", "-conifg|set.", "+|"} {
+		require.ErrorContains(t, users.Set("bob", []string{rule}), "Unknown command or category", rule)
 	}
 }
