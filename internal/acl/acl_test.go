@@ -20,6 +20,7 @@ var small = &Catalog{
 		{Name: "auth", Container: -1, Always: true},
 		{Name: "publish", Container: -1},
 	},
+	Missing: func(name string) bool { return name == "replconf" || name == "config|later" || name == "@json" },
 }
 
 const (
@@ -59,6 +60,8 @@ func TestRulesAndTheirText(t *testing.T) {
 	f("skip-idem-protect", "off sanitize-payload skip-idem-protect resetchannels -@all")
 	f("SKIP-IDEM-PROTECT +@all Idem-Protect", "off sanitize-payload resetchannels +@all")
 	f("skip-idem-protect reset", "off sanitize-payload resetchannels -@all")
+	f("+replconf -@JSON +config -config|later", "off sanitize-payload resetchannels -@all +replconf -@json +config -config|later")
+	f("alldbs +get (alldbs)", "off sanitize-payload resetchannels -@all +get (resetchannels -@all)")
 	f("(~a) clearselectors", "off sanitize-payload resetchannels -@all")
 	const digestX = "2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881"
 	f("nopass >x >x #"+digestX, "off sanitize-payload #"+digestX+" resetchannels -@all")
@@ -79,6 +82,9 @@ func TestWrongRules(t *testing.T) {
 	}
 	for _, rule := range []string{"+x", "-x", "+@x", "-set|a", "+config|x", "+x|y"} {
 		f(errUnknown, rule)
+	}
+	for _, rule := range []string{"db=0,1", "resetdbs", "(db=1 +get)"} {
+		f(errDatabases, rule)
 	}
 	f(errKeysAfter, "~*", "~a")
 	f(errChansAfter, "&*", "&a")
@@ -238,24 +244,46 @@ func TestLog(t *testing.T) {
 func TestFailedLoginsSlowTheNextOnes(t *testing.T) {
 	t.Parallel()
 	var f Failures
-	require.Zero(t, f.WaitMilli("10.0.0.1:1", 0))
+	require.Zero(t, f.WaitMilli("10.0.0.1:1", "bob", 0))
 	for i := range freeFailures {
-		require.Zero(t, f.WaitMilli("10.0.0.1:1", 0))
-		f.Note("10.0.0.1:"+strconv.Itoa(i), 0)
+		require.Zero(t, f.WaitMilli("10.0.0.1:1", "bob", 0))
+		f.Note("10.0.0.1:"+strconv.Itoa(i), "bob", 0)
 	}
-	require.Equal(t, firstWaitMilli, f.WaitMilli("10.0.0.1:99", 0))
-	require.Zero(t, f.WaitMilli("10.0.0.2:99", 0), "others do not wait")
+	require.Equal(t, firstWaitMilli, f.WaitMilli("10.0.0.1:99", "bob", 0))
+	require.Zero(t, f.WaitMilli("10.0.0.2:99", "bob", 0), "others do not wait")
 	for range 100 {
-		f.Note("10.0.0.1:1", 1000)
+		f.Note("10.0.0.1:1", "bob", 1000)
 	}
-	require.Equal(t, longestWaitMilli, f.WaitMilli("10.0.0.1:1", 1000))
-	require.Zero(t, f.WaitMilli("10.0.0.1:1", 1001+forgottenMilli))
+	require.Equal(t, longestWaitMilli, f.WaitMilli("10.0.0.1:1", "bob", 1000))
+	require.Zero(t, f.WaitMilli("10.0.0.1:1", "eve", 1000), "other users behind the same proxy do not wait")
+	require.Zero(t, f.WaitMilli("10.0.0.1:1", "bob", 1001+forgottenMilli))
 
 	require.Equal(t, sourceOf("[2001:db8::1]:5"), sourceOf("[2001:db8::2]:6"))
 	require.NotEqual(t, sourceOf("[2001:db8::1]:5"), sourceOf("[2001:db8:0:1::1]:5"))
 	require.Equal(t, sourceOf("10.0.0.1:5"), sourceOf("[::ffff:10.0.0.1]:6"))
 	for i := range knownSources + 10 {
-		f.Note("10.1."+strconv.Itoa(i/256)+"."+strconv.Itoa(i%256)+":1", 1000)
+		f.Note("10.1."+strconv.Itoa(i/256)+"."+strconv.Itoa(i%256)+":1", "bob", 1000)
 	}
 	require.Len(t, f.from, knownSources)
+}
+
+// Failures with other names neither push out those of a user, nor are they quick or without a limit.
+func TestTryingManyNamesIsSlow(t *testing.T) {
+	t.Parallel()
+	const addr = "10.0.0.1:1"
+	var f Failures
+	for range 20 {
+		f.Note(addr, "bob", 0)
+	}
+	for i := range 1000 {
+		f.Note(addr, strconv.Itoa(i), 0)
+	}
+	require.Equal(t, longestWaitMilli, f.WaitMilli(addr, "bob", 0))
+	require.Equal(t, longestWaitMilli, f.WaitMilli(addr, "new", 0))
+	require.Len(t, f.from[sourceOf(addr)].names, knownNames)
+
+	f.Note(addr, "eve", forgottenMilli)
+	f.Note(addr, "eve", forgottenMilli+1)
+	require.Equal(t, longestWaitMilli, f.WaitMilli(addr, "eve", forgottenMilli+1), "a count of its own is no new beginning")
+	require.Zero(t, f.WaitMilli(addr, "new", 2*forgottenMilli+1))
 }

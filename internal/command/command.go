@@ -133,9 +133,9 @@ type Command struct {
 	// "pattern" if they are patterns.
 	AccessChannels []KeySpec
 
-	// Login is the least number of arguments with which the request has a password. 0 means that it
-	// never has one. After several failed logins from its address, such a request waits.
-	Login int
+	// Login returns the user whose password a request has, or false if it has none. It is nil for most
+	// commands. After several failed logins of this user from its address, such a request waits.
+	Login func(args [][]byte) (user string, ok bool)
 
 	// Tips are the hints of COMMAND INFO for clients and proxies, separated by spaces:
 	// "nondeterministic_output request_policy:all_shards".

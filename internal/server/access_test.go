@@ -109,6 +109,22 @@ func TestFailedLoginsWait(t *testing.T) {
 	require.NotContains(t, m.do("EXEC"), "+OK", "a transaction is no way around it")
 }
 
+// Behind a proxy, all clients have one address.
+func TestFailedLoginsOfOneUserLetOthersIn(t *testing.T) {
+	l := newLab(t)
+	m := l.session()
+	m.do("ACL", "SETUSER", "bob", "on", ">b")
+	m.do("ACL", "SETUSER", "eve", "on", ">e")
+	for range 5 {
+		require.Contains(t, m.do("AUTH", "bob", "wrong"), "-WRONGPASS")
+	}
+	require.Equal(t, "+OK\r\n", m.do("AUTH", "eve", "e"))
+	require.Contains(t, m.do("HELLO", "2", "AUTH", "eve", "e"), "standalone")
+	require.Empty(t, m.do("HELLO", "2", "AUTH", "eve", "e", "SETNAME", "n", "AUTH", "bob", "b"), "the last name counts")
+	l.clock.AdvanceMilli(50)
+	require.Contains(t, m.ask(""), "standalone")
+}
+
 // No secret is shown to those who watch the server.
 func TestSecretsAreNotShown(t *testing.T) {
 	l := newLab(t)

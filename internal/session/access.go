@@ -106,12 +106,12 @@ func (ex *Executor) noteDenial(e acl.Entry) {
 func (h host) Login(name, password string) bool {
 	s, users := h.ex.cur, h.ex.common.Users
 	// A command of EXEC cannot wait. If it should, it fails, so that a transaction is no place to guess.
-	refused := h.ex.inside && users.Failures.WaitMilli(s.addr, h.ex.nowMilli) > 0
+	refused := h.ex.inside && users.Failures.WaitMilli(s.addr, name, h.ex.nowMilli) > 0
 	if user := users.Login(name, password); user != nil && !refused {
 		s.state.User, s.state.Authenticated = user, true
 		return true
 	}
-	users.Failures.Note(s.addr, h.ex.nowMilli)
+	users.Failures.Note(s.addr, name, h.ex.nowMilli)
 	context := "toplevel"
 	if h.ex.inside {
 		context = "multi"
@@ -120,13 +120,17 @@ func (h host) Login(name, password string) bool {
 	return false
 }
 
-// loginWaits returns true if a request with a password must wait because of earlier failures from its
-// address. It is dispatched again after that, as after CLIENT PAUSE. Only this session waits.
+// loginWaits returns true if a request with a password must wait because of earlier failures of its
+// user from its address. It is dispatched again after that, as after CLIENT PAUSE. Only this session waits.
 func (ex *Executor) loginWaits(s *Session, r *request) bool {
-	if r.cmd.Login == 0 || len(r.args) < r.cmd.Login {
+	if r.cmd.Login == nil {
 		return false
 	}
-	waitMilli := ex.common.Users.Failures.WaitMilli(s.addr, ex.nowMilli)
+	user, ok := r.cmd.Login(r.args)
+	if !ok {
+		return false
+	}
+	waitMilli := ex.common.Users.Failures.WaitMilli(s.addr, user, ex.nowMilli)
 	if waitMilli == 0 || s.loginWaited {
 		s.loginWaited = false
 		return false

@@ -1,6 +1,8 @@
 package connection
 
 import (
+	"slices"
+
 	"github.com/hapaxkv/hapax/internal/acl"
 	"github.com/hapaxkv/hapax/internal/command"
 )
@@ -41,6 +43,21 @@ func auth(c *command.Ctx) error {
 		return errWrongPass
 	}
 	return c.Say("OK")
+}
+
+func userOfAuth(args [][]byte) (user string, ok bool) {
+	if len(args) == 3 {
+		return string(args[1]), true
+	}
+	return acl.DefaultUser, true
+}
+
+func userOfHello(args [][]byte) (user string, ok bool) {
+	h, err := parseHello(slices.Clone(args)) // it removes the password
+	if err != nil || h.user == nil {
+		return "", false
+	}
+	return *h.user, true
 }
 
 // helloArgs are the parsed arguments of HELLO. An absent option is nil.

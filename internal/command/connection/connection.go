@@ -33,13 +33,13 @@ var Family = []command.Command{
 		Complexity: "O(1)", DocGroup: "connection", Syntax: "message",
 	},
 	{
-		Name: "hello", Arity: -1, Flags: ofConnection | command.Fast | command.NoAuth | command.AllowBusy, Cats: "connection", Login: 5, Run: hello,
+		Name: "hello", Arity: -1, Flags: ofConnection | command.Fast | command.NoAuth | command.AllowBusy, Cats: "connection", Login: userOfHello, Run: hello,
 		Summary: "Greets the server, chooses the protocol version, authenticates and names the connection.",
 		Since:   "6.0.0", Complexity: "O(1)", DocGroup: "connection",
 		Syntax: "[protover [AUTH username password] [SETNAME clientname]]",
 	},
 	{
-		Name: "auth", Arity: -2, Flags: ofConnection | command.Fast | command.NoAuth | command.AllowBusy, Cats: "connection", Login: 2, Run: auth,
+		Name: "auth", Arity: -2, Flags: ofConnection | command.Fast | command.NoAuth | command.AllowBusy, Cats: "connection", Login: userOfAuth, Run: auth,
 		Summary: "Authenticates the connection.", Since: "1.0.0",
 		Complexity: "O(N) for a password of N bytes", DocGroup: "connection", Syntax: "[username] password",
 	},
