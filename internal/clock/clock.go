@@ -52,6 +52,7 @@ type Clock struct {
 
 	behindDivisor int64
 	followedMono  int64 // when Follow was called last
+	stampMicro    int64 // the last result of Stamp
 	wrongNano     int64 // how far the wall clock is ahead of those of a cluster, see Compare
 }
 
@@ -68,6 +69,20 @@ func New(src Source, logf func(format string, args ...any)) *Clock {
 // NowMilli advances T and returns it. NowMicro returns it in microseconds.
 func (c *Clock) NowMilli() int64 { return milli(c.now()) }
 func (c *Clock) NowMicro() int64 { return c.now() / int64(time.Microsecond) }
+
+// stampLeadMicro is how far a flood of calls can push Stamp ahead of T.
+const stampLeadMicro = 1000
+
+// Stamp returns readMicro, an earlier result of NowMicro, raised so that it is greater than the last stamp.
+// Programs name their requests by TIME, and many requests run at one reading of the clock. Stamps repeat
+// only if there are more of them than microseconds.
+func (c *Clock) Stamp(readMicro int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	limit := c.advance()/int64(time.Microsecond) + stampLeadMicro
+	c.stampMicro = max(c.stampMicro, min(max(readMicro, c.stampMicro+1), limit))
+	return c.stampMicro
+}
 
 func (c *Clock) now() (tNano int64) {
 	c.mu.Lock()
@@ -151,7 +166,7 @@ func (c *Clock) Raise(tMilli int64) {
 func (c *Clock) Adopt(tMilli int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.behindDivisor = clusterBehindDivisor
+	c.behindDivisor, c.stampMicro = clusterBehindDivisor, 0
 	c.shift(tMilli*int64(time.Millisecond) - c.advance())
 	c.followedMono = c.lastMono
 }

@@ -91,8 +91,10 @@ type Process interface {
 	// is allowed.
 	SleepMilli(ms int64)
 	DebugEnabled() bool
-	// UnixMicro is T in microseconds, for TIME.
+	// UnixMicro is T in microseconds.
 	UnixMicro() int64
+	// StampMicro is T for TIME. It grows with each call, but stands still within a script.
+	StampMicro() int64
 }
 
 // Snapshots starts and cancels snapshots. Only one runs at a time.

@@ -184,6 +184,7 @@ func (f *FakeHost) Over(number int64) (bool, error) {
 func (f *FakeHost) SleepMilli(ms int64) { f.SleptMS += ms }
 func (f *FakeHost) DebugEnabled() bool  { return f.Debug }
 func (f *FakeHost) UnixMicro() int64    { return HostMilli*1000 + 456 }
+func (f *FakeHost) StampMicro() int64   { return f.UnixMicro() }
 func (f *FakeHost) Synced() journal.LSN { return f.SyncedLSN }
 func (f *FakeHost) Last() journal.LSN   { return f.Report.LastLSN }
 

@@ -30,6 +30,8 @@ func (s *Server) Unready() error {
 	switch log := s.eng.Log(); {
 	case s.common.Sealed():
 		return errors.New("the server stops")
+	case s.common.IsBusy(s.eng.Clock.NowMilli()):
+		return s.common.Busy()
 	case log != nil && log.SpaceErr() != nil:
 		return log.SpaceErr()
 	case s.common.WritesFail.Load():

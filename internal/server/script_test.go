@@ -56,9 +56,9 @@ func TestEndlessScript(t *testing.T) {
 			l.suspended(t)
 			others = append(others, l.dial())
 			for _, p := range others {
-				require.Equal(t, "+PONG", p.do("PING"))
+				require.Equal(t, "here", p.do("ECHO", "here"))
 				eventually(t, "BUSY", func() bool { return strings.HasPrefix(p.do("GET", "k"), "-BUSY") })
-				for _, request := range []string{"SCAN 0", "SET k v", "EVAL return 0", "SHUTDOWN"} {
+				for _, request := range []string{"PING", "SCAN 0", "SET k v", "EVAL return 0", "SHUTDOWN"} {
 					require.Contains(t, p.do(strings.Fields(request)...), "-BUSY", request)
 				}
 			}

@@ -67,7 +67,8 @@ func (ex *Executor) beginAdmission() {
 
 // ReadClock sets T for the next commands.
 func (ex *Executor) ReadClock() {
-	ex.nowMilli = ex.common.Engine.Clock.NowMilli()
+	ex.nowMicro = ex.common.Engine.Clock.NowMicro()
+	ex.nowMilli = ex.nowMicro / 1000
 	ex.ctx.NowMilli = ex.nowMilli
 	ex.holdTimeAtMark()
 	if ex.log == nil || ex.log.SpaceErr() == nil {
@@ -91,9 +92,11 @@ func (ex *Executor) refusal(s *Session, cmd *command.Command, args [][]byte) err
 	writes := flags&command.Write != 0
 	grows := flags&command.DenyOOM != 0
 	switch {
+	case cmd.ProbesWrites && ex.common.IsBusy(ex.nowMilli):
+		return ex.common.Busy()
 	case ex.saveFailed && (writes || cmd.ProbesWrites):
 		return errSaveFailed
-	case !writes:
+	case !writes, !ex.Decides(): // a script may begin on any node
 		return nil
 	}
 	if ex.log != nil {

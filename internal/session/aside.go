@@ -71,7 +71,7 @@ func (ex *Executor) runAside(s *Session, r *request) bool {
 	in.cur, in.ctx.Sess, a.s = s, &s.state, s
 	in.ctx.Refused = ex.ctx.Refused
 	// With a reading of its own, time could run backwards within a pipeline (I10).
-	in.nowMilli, in.ctx.NowMilli, in.role = ex.nowMilli, ex.ctx.NowMilli, ex.role
+	in.nowMilli, in.nowMicro, in.ctx.NowMilli, in.role = ex.nowMilli, ex.nowMicro, ex.ctx.NowMilli, ex.role
 	in.tally.nowNano = ex.tally.nowNano
 	in.out.Buf, in.out.Proto = in.out.Buf[:0], s.state.Proto
 	a.slice()

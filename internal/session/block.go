@@ -64,7 +64,7 @@ func (ex *Executor) EndBlock(s *Session, why command.Wake) {
 	// A command that has just run is not held back, because the next one of its pipeline would overtake it.
 	if again && later && (ex.pauseFor(s, &s.keyWait.request) != nil || ex.mayNotGoOn(s)) {
 		if why == command.WakeReady { // it is dispatched anew
-			s.held = s.keyWait.request.args
+			s.held, s.heldSinceMilli = s.keyWait.request.args, s.keyWait.sinceMilli
 			s.stopWaitingForKeys()
 			return
 		}

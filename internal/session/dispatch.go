@@ -170,6 +170,9 @@ func (ex *Executor) run(s *Session, r *request) bool {
 		ex.ctx.NowMilli = tx.NowMilli()
 		writes, mark := tx.Writes, len(ex.out.Buf)
 		ex.call(s, r)
+		if tx.Barred || ex.ctx.Since != 0 { // it runs several times, and counts once
+			ex.tally.forgetCall(r.cmd)
+		}
 		if tx.Barred { // it locks by itself, and only reads
 			ex.out.Truncate(mark)
 			tx.End()
@@ -223,6 +226,10 @@ func (ex *Executor) call(s *Session, r *request) {
 	}
 	c := &ex.ctx
 	c.Cmd, c.Args, c.Keys, c.Near = cmd, r.args, r.keys, r.near
+	monitored := ex.common.monitors.count.Load() > 0
+	if monitored {
+		ex.showScript(s, r)
+	}
 	err := c.CheckRecords()
 	if err == nil {
 		err = cmd.Run(c)
@@ -234,7 +241,7 @@ func (ex *Executor) call(s *Session, r *request) {
 	if s.state.Cache != nil {
 		c.Remember()
 	}
-	if ex.common.monitors.count.Load() > 0 {
+	if monitored {
 		ex.showCall(s, r)
 	}
 	s.lastCmd = cmd

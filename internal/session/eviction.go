@@ -40,7 +40,7 @@ const errBarred = command.Error("a script has the keys")
 // ErrOOM, errNotYet or errBarred.
 func (ex *Executor) admit(bytes int64) error {
 	owes := &ex.cur.owesBytes
-	if ex.roomFor(bytes) {
+	if ex.roomFor(bytes) || ex.pauseNow() != nil { // a pause lets only scripts with no-writes come here
 		*owes = 0
 		return nil
 	}

@@ -23,6 +23,7 @@ type Executor struct {
 	loading         bool         // whether the store was loading when this round began
 	admission                    // of this round
 	nowMilli        int64        // T of this round
+	nowMicro        int64        // the same reading
 	role            command.Role // what this node may do with the requests that have arrived
 	unappendedBytes int64        // size of the queue that EXEC runs
 	reservedBytes   [2]int64     // room in the log for the present transaction: for deletes, and for all writes

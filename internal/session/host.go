@@ -127,7 +127,19 @@ func (c *client) local() bool {
 	return err == nil && ap.Addr().Unmap().IsLoopback()
 }
 
-func (h host) UnixMicro() int64 { return h.ex.nowMilli * 1000 }
+func (h host) UnixMicro() int64 { return h.ex.nowMicro }
+
+func (h host) StampMicro() int64 {
+	clock := h.ex.common.Engine.Clock
+	if !h.ex.ctx.Copies {
+		return clock.Stamp(h.ex.nowMicro)
+	}
+	run := &h.ex.common.scripts.run
+	if run.stampMicro == 0 {
+		run.stampMicro = clock.Stamp(h.ex.nowMicro)
+	}
+	return run.stampMicro
+}
 
 func (h host) Synced() journal.LSN { return h.ex.common.Engine.Synced() }
 

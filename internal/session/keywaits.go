@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"container/list"
 	"sync"
 	"sync/atomic"
@@ -43,7 +44,7 @@ func (q *keyWaits) count() int64 {
 // waitForKeys adds the session, which runs r, to the queues of b's keys. Their shards are
 // locked.
 func (ex *Executor) waitForKeys(s *Session, r *request, b *command.Block) {
-	w := &keyWait{s: s, sinceMilli: ex.nowMilli, typ: b.Type, wakeAll: b.WakeAll, wakeGone: b.WakeGone, places: map[watchedKey]*list.Element{}}
+	w := &keyWait{s: s, sinceMilli: cmp.Or(ex.ctx.Since, ex.nowMilli), typ: b.Type, wakeAll: b.WakeAll, wakeGone: b.WakeGone, places: map[watchedKey]*list.Element{}}
 	w.request = request{cmd: r.cmd, args: copyArgs(r.args)}
 	w.request.keys = command.AppendKeys(nil, r.cmd, w.request.args)
 	s.keyWait = w

@@ -54,11 +54,19 @@ func (h host) Unmonitor() {
 	h.ex.cur.takeMail(&h.ex.out, true) // so that no line follows the reply
 }
 
+// showScript shows the monitors a script before its calls, and also if it cannot start.
+func (ex *Executor) showScript(s *Session, r *request) {
+	if r.cmd.Inner != 0 && r.cmd.Flags&command.SkipMonitor != 0 {
+		ex.showMonitors(s, r.args)
+	}
+}
+
 // showCall shows the monitors a command that has just run. The handler has replaced passwords.
 func (ex *Executor) showCall(s *Session, r *request) {
 	hidden := r.cmd.Flags&(command.SkipMonitor|command.Admin) != 0
-	again := ex.ctx.Since != 0 // it waits for a key, and was shown when it ran first
-	if !hidden && !again {
+	again := ex.ctx.Since != 0             // it waits for a key, and was shown when it ran first
+	barred := ex.tx != nil && ex.tx.Barred // it will run again
+	if !hidden && !again && !barred {
 		ex.showMonitors(s, r.args)
 	}
 }

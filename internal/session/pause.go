@@ -51,10 +51,17 @@ func (ex *Executor) paused(s *Session, r *request) bool {
 	if p == nil {
 		return false
 	}
+	var onlyReads, barred bool
+	if !p.all {
+		onlyReads, barred = ex.declaresNoWrites(s, r)
+	}
+	if onlyReads {
+		return false
+	}
 	s.lastCmd = r.cmd
 	s.beginBlock(&command.Block{
 		DeadlineMilli: p.untilMilli, Firm: true,
-		Ready: func() bool { return s.common.pause.Load() != p },
+		Ready: func() bool { return s.common.pause.Load() != p || barred && !s.common.Engine.Store.Suspended() },
 	})
 	return true
 }

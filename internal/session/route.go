@@ -81,6 +81,8 @@ func (ex *Executor) route(s *Session, r *request) error {
 		return nil
 	case role.Waits:
 		return errUndecided
+	case role.Fresh && mayBeOld && s.flagsBesideScripts(r)&command.Write == 0:
+		return nil
 	case !slots.Any && s.ledHere && role.Fresh:
 		return errReplica
 	}

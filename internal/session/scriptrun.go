@@ -3,6 +3,7 @@ package session
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hapaxkv/hapax/internal/acl"
 	"github.com/hapaxkv/hapax/internal/command"
@@ -21,6 +22,8 @@ type scriptRun struct {
 	allowOOM   bool
 	refused    error // why writes are refused, as it was when the script began
 	notLeading error // the reply, if it was killed because this node does not lead
+	inExec     bool
+	stampMicro int64 // the reply to TIME, 0 before the first call
 	strayed    bool  // see script.strays
 	calling    bool  // a command runs
 	storeBytes int64 // memory of the store before its first write that needs some, 0 without maxmemory
@@ -38,14 +41,11 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	if err := ex.mayRun(sc, onlyReads); err != nil {
 		return err
 	}
-	if ex.common.monitors.count.Load() > 0 {
-		ex.showMonitors(ex.cur, ex.ctx.Args) // before the calls of the script
-	}
 	c := &ex.common.scripts
 	run := &c.run
 	*run = scriptRun{
 		ex: ex, onlyReads: onlyReads || sc.flags&noWrites != 0, allowOOM: sc.flags&allowOOM != 0,
-		refused: ex.ctx.Refused, reply: run.reply, keys: run.keys, machine: c.machine,
+		refused: ex.ctx.Refused, reply: run.reply, keys: run.keys, machine: c.machine, inExec: ex.inside,
 		declared: ex.ctx.Keys[:min(len(ex.ctx.Keys), searchedKeys)],
 	}
 	if sc.function {
@@ -57,13 +57,16 @@ func (ex *Executor) runScript(sc *script, keys, argv [][]byte, onlyReads bool) e
 	ex.ranBrief = sc.brief
 	outer := ex.beginInside()
 	c.stage.Store(scriptReads)
-	mark := len(ex.out.Buf)
+	mark, published := len(ex.out.Buf), len(ex.published)
 	err := run.machine.Run(sc.chunk, keys, argv, &ex.out)
 	c.stage.Store(noScript)
 	ex.endInside(&outer)
 	sc.strays = sc.strays || run.strayed
 	run.function, run.request, run.declared = "", nil, nil
 	run.dropLarge()
+	if run.notLeading != nil { // also if the script has caught the error. It runs again on the leader
+		err, ex.published = run.notLeading, slices.Delete(ex.published, published, len(ex.published))
+	}
 	if err == nil && ex.inside && int64(mark) > ex.ctx.MaxBulk() && len(ex.out.Buf)-mark > shortReplyBytes {
 		err = command.ErrReplyTooLong // see Exec
 	}
@@ -128,6 +131,8 @@ func (ex *Executor) mayRun(sc *script, onlyReads bool) error {
 		return command.Error("ERR Can not run script on cluster, 'no-cluster' flag is set.")
 	case sc.flags&noWrites != 0:
 		return nil
+	case !onlyReads && !ex.Decides():
+		return ex.refuseWriter(ex.ctx.Keys, ex.inside)
 	case refused == errSaveFailed:
 		return command.Error("MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. " +
 			"Writable scripts are blocked. Use 'no-writes' flag for read only scripts.")
@@ -247,7 +252,9 @@ func (run *scriptRun) admit(r *request) (refused error) {
 	grows, wrote := flags&command.DenyOOM != 0, state.stage.Load() == scriptWrites
 	switch bytes := requestBytes(r.args) + ex.noteBytes(); {
 	case !ex.Decides():
-		return errReplica
+		run.notLeading = ex.refuseWriter(run.declared, run.inExec)
+		run.machine.TickSoon()
+		return run.notLeading
 	case run.refused == errSaveFailed && !wrote:
 		refused = errSaveFailed
 	case run.refused == command.ErrOOM && grows && !wrote && !run.allowOOM:
@@ -284,7 +291,7 @@ func (run *scriptRun) Tick() lua.Verdict {
 	ex := run.ex
 	age := ex.sliceAge()
 	switch {
-	case ex.common.scripts.stage.Load() == scriptKilled:
+	case ex.common.scripts.stage.Load() == scriptKilled, run.notLeading != nil:
 		return lua.Kill
 	case ex.common.scripts.dropped.Load() && ex.Decides():
 		run.notLeading = errDropped

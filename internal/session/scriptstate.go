@@ -45,6 +45,15 @@ func (c *Common) Busy() error {
 	return errBusy
 }
 
+// IsBusy returns true if a script has had the keys for longer than busy-reply-threshold.
+func (c *Common) IsBusy(nowMilli int64) bool {
+	if !c.Engine.Store.Suspended() {
+		return false
+	}
+	limit := c.Tunables().BusyMilli
+	return limit > 0 && nowMilli >= c.scripts.sinceMilli.Load()+limit
+}
+
 // runsOther reports whether a script of EVAL runs where a function is meant, or the reverse.
 func (s *scriptState) runsOther(function bool) bool {
 	return s.ofLibrary.Load() != function && s.stage.Load() != noScript

@@ -63,10 +63,14 @@ func (ex *Executor) runHeld(s *Session) {
 	r := request{args: s.held}
 	s.held = nil
 	ex.prepare(&r)
-	if ex.dispatch(s, &r) == mustWait {
+	ex.ctx.Since = s.heldSinceMilli
+	verdict := ex.dispatch(s, &r)
+	ex.ctx.Since = 0
+	if verdict == mustWait {
 		s.held = r.args
 		return
 	}
+	s.heldSinceMilli = 0
 	ex.afterCommand(s)
 }
 

@@ -49,6 +49,8 @@ type Session struct {
 	held   [][]byte   // a waiting inline request. Parsing it again would unquote it twice
 	stop   stopReason
 
+	heldSinceMilli int64 // T at which held ran first, if it has waited for keys
+
 	out     []byte // replies: sent up to sent, may be sent up to upTo
 	sent    int
 	upTo    int

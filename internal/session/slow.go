@@ -7,7 +7,11 @@ import (
 
 // noteDuration remembers a timed command. The handler has replaced passwords in its arguments.
 func (ex *Executor) noteDuration(s *Session, r *request, nano int64) {
-	ex.common.totals.durations[r.cmd.ID()].Add(nano)
+	if ex.ctx.Since == 0 { // a command that waits for keys counts once
+		ex.common.totals.durations[r.cmd.ID()].Add(nano)
+	} else {
+		ex.tally.rows[r.cmd.ID()].timedCalls--
+	}
 	if nano > slowCallNano && ex.ctx.Copies {
 		ex.slicing.slowCalls = true
 	}

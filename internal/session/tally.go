@@ -79,6 +79,12 @@ func (t *tally) begin(row *rowTally, cmd *command.Command, argc int, c *clock.Cl
 	return t.nowNano
 }
 
+// forgetCall takes back the count of begin.
+func (t *tally) forgetCall(cmd *command.Command) {
+	t.count[command.CommandCalls]--
+	t.rows[cmd.ID()].calls--
+}
+
 // finish adds the duration of a timed call, and returns it.
 func (t *tally) finish(started int64, row *rowTally, c *clock.Clock) (nano int64) {
 	t.nowNano = max(c.MonoNano(), started)

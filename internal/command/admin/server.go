@@ -81,7 +81,7 @@ var Family = []command.Command{
 }
 
 func serverTime(c *command.Ctx) error {
-	micro := c.Process.UnixMicro()
+	micro := c.Process.StampMicro()
 	c.Out.Array(2)
 	var digits [20]byte
 	c.Out.Bulk(strconv.AppendInt(digits[:0], micro/1e6, 10))

@@ -176,6 +176,7 @@ var differsFromRedis7_0 = map[string]string{
 	"bzpopmin":                allowedInScripts,
 	"bzpopmax":                allowedInScripts,
 	"bzmpop":                  allowedInScripts,
+	"wait":                    allowedInScripts,
 	"zrank":                   "WITHSCORE of Redis 7.2",
 	"zrevrank":                "WITHSCORE of Redis 7.2",
 }

@@ -72,13 +72,13 @@ var Family = []command.Command{
 		Complexity: "O(1)", DocGroup: "server", Syntax: "replicationid offset",
 	},
 	{
-		Name: "wait", Arity: 3, Flags: command.NoScript, Cats: "connection", Run: wait,
+		Name: "wait", Arity: 3, Cats: "connection", Run: wait,
 		Tips:    "request_policy:all_shards response_policy:agg_min",
 		Summary: "Waits until other nodes have the connection's writes on disk.", Since: "3.0.0",
 		Complexity: "O(1)", DocGroup: "generic", Syntax: "numreplicas timeout",
 	},
 	{
-		Name: "waitaof", Arity: 4, Flags: command.NoScript, Cats: "connection", Run: waitAOF,
+		Name: "waitaof", Arity: 4, Cats: "connection", Run: waitAOF,
 		Tips:    "request_policy:all_shards response_policy:agg_min",
 		Summary: "Waits until the connection's writes are synced here and on other nodes.", Since: "7.2.0",
 		Complexity: "O(1)", DocGroup: "generic", Syntax: "numlocal numreplicas timeout",

@@ -100,9 +100,6 @@ func parseRead(c *command.Ctx, r *reading) (err error) {
 		arg, more := c.Args[i], len(c.Args)-i-1
 		switch {
 		case command.Is(arg, "block") && more > 0:
-			if c.Copies {
-				return command.Error("ERR " + string(c.Args[0]) + " command is not allowed with BLOCK option from scripts")
-			}
 			i++
 			r.waits = true
 			if r.deadlineMilli, err = c.MilliTimeoutArg(c.Args[i]); err != nil {
