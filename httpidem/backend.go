@@ -10,7 +10,7 @@ import (
 // call Strict, Lease, a method of SQL, Moving, Memory or MemoryLease.
 type Backend interface {
 	// begin tries to become the owner of an operation. After an error the caller must not run
-	// the operation. The error errUnreached also promises that nothing was claimed.
+	// the operation. The error errUnreached also promises that nothing was sent.
 	begin(ctx context.Context, b begin) (answer, error)
 }
 
@@ -19,8 +19,11 @@ type begin struct {
 	prefix      string
 	id          string // digest of scope and key, 64 hexadecimal digits
 	fingerprint string // digest of the request, 64 hexadecimal digits
+	older       string // the first release's digest of the request, if it may differ
 	retention   time.Duration
 	lease       time.Duration
+	timeout     time.Duration // Config.StoreTimeout
+	backlog     *backlog
 }
 
 // state is the state of an operation. The zero value is not a valid state.
@@ -60,6 +63,14 @@ var (
 	// took over. In strict mode, the record of the operation is about to expire.
 	ErrOwnershipLost = errors.New("httpidem: the operation is no longer owned by this request")
 
-	// errUnreached: the request did not reach the store, so nothing was claimed.
+	// errUnreached: no connection to the store could be made, so nothing was sent.
 	errUnreached = errors.New("httpidem: the store could not be reached")
 )
+
+// reached removes errUnreached from err, for a request that has had an answer from a store.
+func reached(err error) error {
+	if errors.Is(err, errUnreached) {
+		return errors.New(err.Error())
+	}
+	return err
+}

@@ -35,6 +35,8 @@ type capture struct {
 	streaming bool
 	// recordUnkept records that the operation is done without a stored response.
 	recordUnkept func(status int, why reason) error
+	// streams is called once, when the response has become a stream.
+	streams func()
 
 	status  int         // 0 until the handler sets it
 	sent    http.Header // a copy of header from that moment
@@ -43,9 +45,12 @@ type capture struct {
 	failed  error // error of recordUnkept; nothing was sent
 }
 
-func newCapture(w http.ResponseWriter, c *Config, recordUnkept func(int, reason) error) *capture {
+func newCapture(w http.ResponseWriter, c *Config, recordUnkept func(int, reason) error, streams func()) *capture {
 	outer := w.Header().Clone()
-	return &capture{w: w, outer: outer, header: outer.Clone(), maxBytes: c.MaxResponse, streaming: c.Streaming, recordUnkept: recordUnkept}
+	return &capture{
+		w: w, outer: outer, header: outer.Clone(), maxBytes: c.MaxResponse, streaming: c.Streaming,
+		recordUnkept: recordUnkept, streams: streams,
+	}
 }
 
 var errOver = errors.New("httpidem: the handler has returned")
@@ -140,7 +145,15 @@ func (c *capture) FlushError() error {
 	if err := c.passThrough(reasonStreamed); err != nil {
 		return err
 	}
+	c.becameStream()
 	return http.NewResponseController(c.w).Flush()
+}
+
+func (c *capture) becameStream() {
+	if c.streaming && c.streams != nil {
+		c.streams()
+		c.streams = nil
+	}
 }
 
 // Hijack implements http.Hijacker. It fails without Config.Streaming.
@@ -163,6 +176,7 @@ func (c *capture) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 		conn.Close()
 		return nil, nil, c.failed
 	}
+	c.becameStream()
 	return conn, rw, nil
 }
 
@@ -182,7 +196,7 @@ func (c *capture) SetWriteDeadline(t time.Time) error {
 // a complete response.
 func (c *capture) cutShort(method string) bool {
 	c.begin(http.StatusOK)
-	announced, err := strconv.Atoi(c.sent.Get("Content-Length"))
+	announced, err := strconv.Atoi(canonical(c.sent).Get("Content-Length"))
 	return err == nil && method != http.MethodHead && hasBody(c.status) && announced > len(c.body)
 }
 
@@ -190,11 +204,14 @@ func (c *capture) cutShort(method string) bool {
 // when it sends the response, so that a replay is the same.
 func (c *capture) finish(method string) {
 	c.begin(http.StatusOK)
-	_, typed := c.sent["Content-Type"]
-	encoding := c.sent["Content-Encoding"]
-	encoded := len(encoding) > 0 && !slices.Equal(encoding, c.outer["Content-Encoding"])
+	sent := canonical(c.sent)
+	_, typed := sent["Content-Type"]
+	encoding := sent["Content-Encoding"]
+	encoded := len(encoding) > 0 && !slices.Equal(encoding, canonical(c.outer)["Content-Encoding"])
 	if !typed && !encoded && len(c.body) > 0 {
 		c.sent.Set("Content-Type", http.DetectContentType(c.body))
+	} else if _, ok := c.sent["Content-Type"]; !ok && len(c.body) > 0 {
+		c.sent["Content-Type"] = nil // net/http overlooks other spellings, and would guess a type
 	}
 	if hasBody(c.status) && method != http.MethodHead && c.sent.Get("Content-Length") != strconv.Itoa(len(c.body)) {
 		c.sent.Del("Content-Length") // it is too small, and net/http would cut off the rest
@@ -203,7 +220,7 @@ func (c *capture) finish(method string) {
 
 // stored returns the response in the form that is stored.
 func (c *capture) stored(extra []string) *stored {
-	return &stored{status: c.status, header: storedHeader(ownHeader(c.outer, c.sent), extra), body: c.body}
+	return &stored{status: c.status, header: storedHeader(canonical(ownHeader(c.outer, c.sent)), extra), body: c.body}
 }
 
 // send writes the response as it is now. It makes the handler's changes to the header, and

@@ -2,8 +2,10 @@ package httpidem
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -126,7 +128,7 @@ func TestStreamUnrecorded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFaulty(Memory())
 		f.complete = func(int) error { return errStore }
-		h, events := wrapIn(t, f, Config{Streaming: true}, func(w http.ResponseWriter, _ *http.Request) {
+		h, events := wrapIn(t, f, Config{Streaming: true, Retention: time.Minute}, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-Secret", "1")
 			io.WriteString(w, "one")
 			require.ErrorIs(t, http.NewResponseController(w).Flush(), errStore)
@@ -378,4 +380,64 @@ func TestTimeoutHandlerOutside(t *testing.T) {
 			wantReply(t, send(h, post("k", "a")), 200, "done", true)
 		})
 	}
+}
+
+// A handler may spell the names of headers as it likes.
+func TestOtherSpellings(t *testing.T) {
+	h, _ := wrapIn(t, Memory(), Config{ReplayHeaders: []string{"X-Payment-ID"}}, func(w http.ResponseWriter, _ *http.Request) {
+		maps.Copy(w.Header(), http.Header{
+			"ETag": {`"1"`}, "X-Payment-ID": {"7"}, "content-type": {"application/json"},
+			"Link": {"</a>"}, "link": {"</b>"}, "set-cookie": {"secret"},
+		})
+		io.WriteString(w, "{}")
+	})
+	s := serve(t, h)
+	for _, cookies := range []int{1, 0} {
+		got := overTCP(t, s, "a").Header
+		assert.Equal(t, []string{`"1"`}, got["Etag"])
+		assert.Equal(t, []string{"7"}, got["X-Payment-Id"])
+		assert.Equal(t, []string{"application/json"}, got["Content-Type"])
+		assert.Equal(t, []string{"</a>", "</b>"}, got["Link"])
+		assert.Len(t, got["Set-Cookie"], cookies)
+	}
+}
+
+// A refusal stays a refusal if the handler flushes it.
+func TestFlushedRefusal(t *testing.T) {
+	refuses := func(status int) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			w.(http.Flusher).Flush()
+		}
+	}
+	lease, events := wrapIn(t, MemoryLease(), Config{Streaming: true}, refuses(429))
+	for range 2 {
+		wantReply(t, send(lease, post("k", "a")), 429, "", false)
+	}
+	assert.Equal(t, []Outcome{Released, Released}, events.take())
+
+	for status, why := range map[int]reason{429: reasonStatus, 402: reasonStreamed} {
+		strict, _ := wrapIn(t, Memory(), Config{Streaming: true}, refuses(status))
+		wantReply(t, send(strict, post("k", "a")), status, "", false)
+		got := wantProblem(t, problemUnreplayed, send(strict, post("k", "a")))
+		assert.Equal(t, status, got.Original)
+		assert.Equal(t, why.detail(), got.Detail)
+		assert.NotContains(t, got.Detail, "carried out")
+	}
+}
+
+// After the first byte of a stream no repeat can get the response, so nothing is gained by going on.
+func TestStreamEndsWhenItsClientLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, leave := context.WithCancel(t.Context())
+		h, _ := wrapIn(t, Memory(), Config{Streaming: true}, func(w http.ResponseWriter, r *http.Request) {
+			leave()
+			synctest.Wait()
+			assert.NoError(t, r.Context().Err(), "it is no stream yet")
+			w.(http.Flusher).Flush()
+			synctest.Wait()
+			assert.ErrorIs(t, r.Context().Err(), context.Canceled)
+		})
+		send(h, post("k", "a").WithContext(ctx))
+	})
 }

@@ -76,13 +76,15 @@ type Config struct {
 	// ReplayHeaders are additional response headers to store.
 	ReplayHeaders []string
 	// Streaming allows the handler to flush and hijack. Such a response is sent at once and
-	// cannot be replayed. Before its first byte is sent, the operation is recorded as done.
+	// cannot be replayed. Before its first byte is sent, the operation is recorded as done. From
+	// then on, the handler's context ends when the client disconnects.
 	Streaming bool
 
-	// FailOpen runs the handler without protection if the store is unreachable and certainly
-	// has not received the request. By default, the client gets 503. In strict mode, a silent
-	// host only counts as unreachable if the go-redis client gives up connecting (DialTimeout,
-	// DialerRetries) before StoreTimeout ends.
+	// FailOpen runs the handler without protection if no connection to the store can be made. By
+	// default, the client gets 503. A Hapax server that is slow does not count. A silent host only
+	// counts if the go-redis client gives up connecting (DialTimeout, DialerRetries) before
+	// StoreTimeout ends. FailOpen includes SendUnrecorded, because a client that is told to repeat
+	// its request during the outage would run the operation again.
 	FailOpen bool
 	// SendUnrecorded sends a response even if it could not be stored. By default, the client
 	// gets 503. A repeat of the request may then get another response.

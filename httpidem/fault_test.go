@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -195,6 +194,7 @@ func TestUnrecorded(t *testing.T) {
 	}{
 		"refused":                             {Config{}, 200, false},
 		"sent with SendUnrecorded":            {Config{SendUnrecorded: true}, 200, true},
+		"sent with FailOpen":                  {Config{FailOpen: true}, 200, true},
 		"a status that is not stored":         {Config{}, 500, false},
 		"too large":                           {Config{MaxResponse: 3}, 200, false},
 		"too large, even with SendUnrecorded": {Config{MaxResponse: 3, SendUnrecorded: true}, 200, false},
@@ -203,7 +203,7 @@ func TestUnrecorded(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFaulty(Memory())
 				f.complete = func(int) error { return errStore }
-				test.c.StoreTimeout = 3 * time.Second
+				test.c.StoreTimeout, test.c.Retention = 3*time.Second, time.Minute
 				h, events := wrapIn(t, f, test.c, says(test.status, "done"))
 				begun := time.Now()
 				got := send(h, post("k", "a"))
@@ -244,20 +244,6 @@ func TestRecordedAfterwards(t *testing.T) {
 			assert.Equal(t, []Outcome{Unrecorded, Replayed}, events.take())
 		})
 	}
-}
-
-// During a long outage, the number of responses that wait to be recorded is limited.
-func TestAfterwardsIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newFaulty(Memory())
-		f.complete = func(int) error { return errStore }
-		h, _ := wrapIn(t, f, Config{StoreTimeout: time.Millisecond}, says(200, "done"))
-		for i := range maxBackground + 10 {
-			wantProblem(t, problemUnrecorded, send(h, post(strconv.Itoa(i), "a")))
-		}
-		assert.LessOrEqual(t, runningInBackground.Load(), int64(maxBackground))
-		time.Sleep(2 * backgroundTime)
-	})
 }
 
 func TestReleaseFails(t *testing.T) {
@@ -408,16 +394,68 @@ func TestLateWithoutSuccessor(t *testing.T) {
 	})
 }
 
-// In strict mode, a handler that runs longer than the retention is no longer the owner, because
-// its record has expired.
+// A handler runs for longer than its record is kept. Its client must not be sent to a repeat that
+// runs the operation again.
 func TestStrictOutlivesRetention(t *testing.T) {
+	for name, test := range map[string]struct {
+		other   string // the body of a request that another instance gets meanwhile
+		first   func(*testing.T, *http.Response)
+		repeat  func(*testing.T, *http.Response)
+		outcome Outcome
+	}{
+		"alone":               {"", isReply("first", false), isReply("first", true), Ran},
+		"the same request":    {"a", isProblem(problemLost), isReply("other", true), Lost},
+		"a different request": {"b", isReply("first", false), isProblem(problemConflict), Lost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, c := Strict(calmNetwork(t).client()), Config{Retention: time.Minute}
+				other, _ := wrapIn(t, b, c, says(200, "other"))
+				var h http.Handler
+				h, events := wrapIn(t, b, c, func(w http.ResponseWriter, r *http.Request) {
+					<-r.Context().Done()
+					assert.ErrorIs(t, context.Cause(r.Context()), ErrOwnershipLost)
+					time.Sleep(time.Second)
+					wantProblem(t, problemInProgress, send(h, post("k", "a")))
+					if test.other != "" {
+						wantReply(t, send(other, post("k", test.other)), 200, "other", false)
+					}
+					io.WriteString(w, "first")
+				})
+				test.first(t, send(h, post("k", "a")))
+				assert.Equal(t, []Outcome{InProgress, test.outcome}, events.take())
+				test.repeat(t, send(h, post("k", "a")))
+			})
+		})
+	}
+}
+
+func isReply(body string, replayed bool) func(*testing.T, *http.Response) {
+	return func(t *testing.T, got *http.Response) { wantReply(t, got, 200, body, replayed) }
+}
+
+func isProblem(p problem) func(*testing.T, *http.Response) {
+	return func(t *testing.T, got *http.Response) { wantProblem(t, p, got) }
+}
+
+// The request that has taken over fails. The first one has paid, so its response prevents a third run.
+func TestSuccessorFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, events := wrapIn(t, Memory(), Config{Retention: time.Minute}, func(w http.ResponseWriter, r *http.Request) {
+		f := newFaulty(MemoryLease())
+		f.renew = func(int) error { return errStore }
+		second, _ := wrapIn(t, f.Backend, Config{}, func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(time.Minute)
+			w.WriteHeader(500)
+		})
+		h, _ := wrapIn(t, f, Config{}, func(w http.ResponseWriter, r *http.Request) {
 			<-r.Context().Done()
-			assert.ErrorIs(t, context.Cause(r.Context()), ErrOwnershipLost)
+			go send(second, post("k", "a"))
+			synctest.Wait()
+			io.WriteString(w, "first")
 		})
 		wantProblem(t, problemLost, send(h, post("k", "a")))
-		assert.Equal(t, []Outcome{Lost}, events.take())
+		time.Sleep(time.Minute + 2*maxPause)
+		wantReply(t, send(second, post("k", "a")), 200, "first", true)
 	})
 }
 

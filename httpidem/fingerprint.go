@@ -33,20 +33,28 @@ func (c *Config) operationID(r *http.Request, scope, key string) string {
 
 // fingerprint returns a digest of the request's content. The path is always included, even if
 // there is a route: requests for two accounts can match the same route.
-func (c *Config) fingerprint(r *http.Request, body []byte) string {
+// It also returns the first release's fingerprint, or "" if that cannot differ.
+func (c *Config) fingerprint(r *http.Request, body []byte) (current, older string) {
+	sent, boundary := sentURL(r), boundaryOf(r.Header.Get("Content-Type"))
+	if len(boundary) > 0 || !sameQuery(sent.RawQuery, r.URL.RawQuery) {
+		older = c.digestRequest(r, body, sent.EscapedPath(), r.URL.RawQuery, nil)
+	}
+	return c.digestRequest(r, body, sent.EscapedPath(), sent.RawQuery, boundary), older
+}
+
+func (c *Config) digestRequest(r *http.Request, body []byte, sentPath, sentQuery string, boundary []byte) string {
 	d := newDigest(fingerprintDomain)
 	d.text(r.Method)
 	d.text(c.route(r))
 	d.text(r.URL.EscapedPath())
-	sent := sentURL(r)
-	if path := sent.EscapedPath(); path != r.URL.EscapedPath() {
+	if sentPath != r.URL.EscapedPath() {
 		d.text("sent")
-		d.text(path)
+		d.text(sentPath)
 	}
 	addQuery(d, r.URL.RawQuery)
-	if !sameQuery(sent.RawQuery, r.URL.RawQuery) {
+	if !sameQuery(sentQuery, r.URL.RawQuery) {
 		d.text("sent")
-		addQuery(d, sent.RawQuery)
+		addQuery(d, sentQuery)
 	}
 	d.count(len(c.FingerprintHeaders))
 	for _, name := range c.FingerprintHeaders {
@@ -57,7 +65,7 @@ func (c *Config) fingerprint(r *http.Request, body []byte) string {
 			d.text(v)
 		}
 	}
-	c.addBody(d, r, body)
+	c.addBody(d, r, body, boundary)
 	return d.hex()
 }
 
@@ -74,9 +82,12 @@ func sentURL(r *http.Request) *url.URL {
 
 // sameQuery reports whether addQuery treats two queries as equal.
 func sameQuery(a, b string) bool {
+	if a == b {
+		return true
+	}
 	valuesA, errA := url.ParseQuery(a)
 	valuesB, errB := url.ParseQuery(b)
-	return a == b || errA == nil && errB == nil && maps.EqualFunc(valuesA, valuesB, slices.Equal)
+	return errA == nil && errB == nil && maps.EqualFunc(valuesA, valuesB, slices.Equal)
 }
 
 func (c *Config) route(r *http.Request) string {
@@ -111,7 +122,7 @@ func addQuery(d *digest, raw string) {
 // is set and the form is unambiguous. Multipart bodies are added without their boundary, and
 // all others as they are. It does not check whether the body is valid: that is the handler's
 // task.
-func (c *Config) addBody(d *digest, r *http.Request, body []byte) {
+func (c *Config) addBody(d *digest, r *http.Request, body, boundary []byte) {
 	if c.CanonicalJSON && isJSON(r.Header.Get("Content-Type")) {
 		if canonical, ok := canonicalJSON(body); ok {
 			d.text("json")
@@ -119,7 +130,6 @@ func (c *Config) addBody(d *digest, r *http.Request, body []byte) {
 			return
 		}
 	}
-	boundary := boundaryOf(r.Header.Get("Content-Type"))
 	if n := countDelimiters(body, boundary); n > 0 {
 		d.text("multipart")
 		d.count(n + 1)

@@ -24,7 +24,8 @@ func fingerprintOf(t *testing.T, c Config, method, target, body string, header .
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Add(header[i], header[i+1])
 	}
-	return c.fingerprint(r, []byte(body))
+	fingerprint, _ := c.fingerprint(r, []byte(body))
+	return fingerprint
 }
 
 // by8 puts the length before s, and count encodes a number, both as docs/http.md describes.
@@ -96,7 +97,7 @@ func TestFingerprintTellsRequestsApart(t *testing.T) {
 func TestPathChangedOutside(t *testing.T) {
 	c := Config{SharedScope: true}
 	var got string
-	inner := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = c.fingerprint(r, nil) })
+	inner := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got, _ = c.fingerprint(r, nil) })
 	http.StripPrefix("/eur", inner).ServeHTTP(nil, httptest.NewRequest("POST", "/eur/pay?a", nil))
 	assert.Equal(t, hexOf(by8("hapax-httpidem-fingerprint-v1"), by8("POST"), by8(""), by8("/pay"),
 		by8("sent"), by8("/eur/pay"), by8("sorted"), count(1), by8("a"), count(1), by8(""),

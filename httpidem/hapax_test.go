@@ -139,70 +139,6 @@ func TestModeIsNotChangedSilently(t *testing.T) {
 	}
 }
 
-// The reply to BEGIN or CLAIM is lost, so the handler does not run. In strict mode the
-// operation is recorded as not carried out, and the client is told so.
-func TestLostBegin(t *testing.T) {
-	for name, mode := range modes {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			network := testserver.StartProxy(t, testserver.Start(t).Addr)
-			c := connect(t, network.Addr)
-			lost := network.LoseReply(map[string]string{"strict": "begin", "lease": "claim"}[name])
-			ran := false
-			h, _ := wrapIn(t, mode(c), Config{Lease: 100 * time.Millisecond, FailOpen: true}, func(w http.ResponseWriter, _ *http.Request) {
-				ran = true
-				io.WriteString(w, "done")
-			})
-			got := send(h, post("k", "a"))
-			<-lost
-			assert.False(t, ran)
-			if name == "strict" {
-				assert.Equal(t, reasonNeverRan.detail(), wantProblem(t, problemUnreplayed, got).Detail)
-				assert.Equal(t, reasonNeverRan.detail(), wantProblem(t, problemUnreplayed, send(h, post("k", "a"))).Detail)
-				assert.False(t, ran)
-				return
-			}
-			wantProblem(t, problemUnavailable, got)
-			wantReply(t, until(t, func() *http.Response { return send(h, post("k", "a")) }, status(200)), 200, "done", false)
-		})
-	}
-}
-
-// The store loses the reply to BEGIN and then cannot be asked for a moment. The operation is
-// still recorded as not carried out. Otherwise it would be in progress until the retention
-// ends.
-func TestLostBeginOfARestart(t *testing.T) {
-	network := testserver.StartProxy(t, testserver.Start(t).Addr)
-	h, _ := wrapIn(t, Strict(connect(t, network.Addr)), Config{}, says(200, "never"))
-	network.LoseReply("begin")
-	for range 3 {
-		network.Answer("complete", "-LOADING not yet\r\n")
-	}
-	for range 2 {
-		assert.Equal(t, reasonNeverRan.detail(), wantProblem(t, problemUnreplayed, send(h, post("k", "a"))).Detail)
-	}
-}
-
-// A BEGIN is delayed in the network, and arrives after the middleware has asked the store for
-// it on another connection. The operation is still recorded as not carried out.
-func TestOvertakenBegin(t *testing.T) {
-	t.Parallel()
-	network := testserver.StartProxy(t, testserver.Start(t).Addr)
-	c := connect(t, network.Addr)
-	h, events := wrapIn(t, Strict(c), Config{}, says(200, "never"))
-	deliver := network.Delay("begin")
-	defer deliver()
-	wantProblem(t, problemUnavailable, send(h, post("k", "a")))
-	deliver()
-	key := recordKey(begin{prefix: defaultKeyPrefix, id: events.first().ID})
-	for c.Redis().Exists(t.Context(), key).Val() == 0 {
-		require.NoError(t, t.Context().Err())
-	}
-	got := until(t, func() *http.Response { return send(h, post("k", "a")) },
-		func(r *http.Response) bool { return r.Header.Get("Retry-After") == "" })
-	assert.Equal(t, reasonNeverRan.detail(), wantProblem(t, problemUnreplayed, got).Detail)
-}
-
 // If the store does not answer, the request is refused after StoreTimeout.
 func TestSilentStore(t *testing.T) {
 	for name, mode := range modes {
@@ -324,18 +260,6 @@ type outOfMemory struct{}
 
 func (outOfMemory) Error() string { return "OOM command not allowed when used memory > 'maxmemory'." }
 func (outOfMemory) RedisError()   {}
-
-// FailOpen applies only if no server has answered and the request was certainly not sent.
-func TestUnreached(t *testing.T) {
-	c := connect(t, testserver.Start(t).Addr)
-	answered := c.Redis().Do(t.Context(), "nosuch").Err()
-	require.Error(t, answered)
-	for _, err := range []error{answered, hapax.ErrUncertain, hapax.ErrOOM, hapax.ErrRefused, hapax.ErrBadRecord, hapax.ErrWrongType, hapax.ErrArgument} {
-		assert.NotErrorIs(t, unreached(err), errUnreached)
-	}
-	assert.ErrorIs(t, unreached(context.DeadlineExceeded), errUnreached)
-	assert.NotContains(t, unreached(context.DeadlineExceeded).Error(), "\n")
-}
 
 // While another request runs the operation, a request in strict mode sends only one command, IDEM
 // AWAIT, and gets the response as soon as it is stored.

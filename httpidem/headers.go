@@ -1,6 +1,7 @@
 package httpidem
 
 import (
+	"maps"
 	"net/http"
 	"net/textproto"
 	"slices"
@@ -44,6 +45,24 @@ func ownHeader(outer, sent http.Header) http.Header {
 		own[name] = values
 	}
 	return own
+}
+
+// canonical returns h with canonical names. A handler can choose another spelling, such as
+// w.Header()["ETag"]. Values keep the order in which net/http sends them. The result may be h itself.
+func canonical(h http.Header) http.Header {
+	same := true
+	for name := range h {
+		same = same && name == textproto.CanonicalMIMEHeaderKey(name)
+	}
+	if same {
+		return h
+	}
+	out := http.Header{}
+	for _, name := range slices.Sorted(maps.Keys(h)) {
+		key := textproto.CanonicalMIMEHeaderKey(name)
+		out[key] = append(out[key], h[name]...)
+	}
+	return out
 }
 
 // added returns the values that now has after those of before. It returns false when now

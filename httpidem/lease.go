@@ -24,46 +24,78 @@ import (
 //
 // The owner writes the response before ACCEPT, under the fence of its own claim. The DEDUP
 // record says which fence was accepted. So a response that a late owner writes is never read.
-func Lease(c *hapax.Client) Backend { return &lease{c} }
+func Lease(c *hapax.Client) Backend { return &lease{client: c, outages: outages{answered: time.Now()}} }
 
-type lease struct{ client *hapax.Client }
+type lease struct {
+	client  *hapax.Client
+	outages outages
+}
 
 // slack is how much longer the other keys are kept than the DEDUP record, so that they exist as
 // long as the record needs them.
 const slack = time.Hour
 
 func (l *lease) begin(ctx context.Context, b begin) (answer, error) {
-	switch bound, err := l.bind(ctx, b); {
+	first, err := l.bind(ctx, b)
+	switch {
 	case err != nil:
-		return answer{}, unreached(err) // nothing is claimed yet, even if this command took effect
-	case !bound:
+		return answer{}, err
+	case first != "" && first != b.fingerprint && first != b.older:
 		return answer{state: conflict}, nil
+	case first != "" && l.outages.inGrace():
+		// CLAIM cannot be told not to take over.
+		info, err := l.client.DedupInfo(ctx, recordKey(b))
+		if err != nil && !errors.Is(err, hapax.ErrNoRecord) {
+			return answer{}, err
+		}
+		if info.State == hapax.Claimed {
+			return answer{state: pending}, nil
+		}
 	}
 	// The record can expire between CLAIM and INFO. Then try again.
 	for range 3 {
 		a, again, err := l.claim(ctx, b)
 		if !again {
-			return a, err
+			return a, reached(err)
 		}
 	}
 	return answer{state: pending}, nil
 }
 
-// bind stores the fingerprint of the first request for this key. It is safe to repeat.
-func (l *lease) bind(ctx context.Context, b begin) (bool, error) {
-	rdb := l.client.Redis()
-	first, err := rdb.SetArgs(ctx, requestKey(b), b.fingerprint, redis.SetArgs{
-		Mode: "NX", Get: true, TTL: b.retention + b.lease + slack,
-	}).Result()
-	if redis.HasErrorPrefix(err, "OOM") || redis.HasErrorPrefix(err, "MISCONF") {
-		if known, readErr := rdb.Get(ctx, requestKey(b)).Result(); readErr == nil {
-			first, err = known, nil // the fingerprint is already stored, so the lack of memory does not matter
+// bind stores the fingerprint of the first request for this key. It returns the fingerprint that was
+// there before, or "". It is safe to repeat.
+func (l *lease) bind(ctx context.Context, b begin) (first string, err error) {
+	first, err = l.do(ctx, b, "set", requestKey(b), b.fingerprint, "px", (b.retention + b.lease + slack).Milliseconds(), "nx", "get")
+	if refused(err, "OOM", "MISCONF") {
+		if known, readErr := l.do(ctx, b, "get", requestKey(b)); readErr == nil {
+			return known, nil // the fingerprint is already stored, so the lack of memory does not matter
 		}
 	}
 	if errors.Is(err, redis.Nil) {
-		return true, nil
+		return "", nil
 	}
-	return err == nil && first == b.fingerprint, err
+	return first, err
+}
+
+// do sends a command that is safe to repeat. It repeats it after a broken connection, and while the
+// leader changes.
+func (l *lease) do(ctx context.Context, b begin, args ...any) (string, error) {
+	end := time.Now().Add(leaderPatience)
+	for pause := firstPause; ; pause = min(2*pause, maxLeaderPause) {
+		cmd := sentOnce{redis.NewCmd(ctx, args...)}
+		err := l.client.Redis().Process(ctx, cmd)
+		if !transient(err) {
+			l.outages.note(nil, b.lease)
+			return cmd.Text()
+		}
+		l.outages.note(err, b.lease)
+		if away := unreached(err); pause == firstPause && errors.Is(away, errUnreached) {
+			return "", away
+		}
+		if time.Now().After(end) || !sleep(ctx, pause) {
+			return "", err
+		}
+	}
 }
 
 func requestKey(b begin) string { return recordKey(b) + ":request" }
@@ -74,13 +106,14 @@ func responseKey(b begin, fence int64) string {
 
 func (l *lease) claim(ctx context.Context, b begin) (a answer, again bool, err error) {
 	since := time.Now()
-	c, err := l.client.DedupClaim(ctx, recordKey(b), b.lease, b.retention)
+	c, err := l.client.DedupClaim(ctx, recordKey(b), b.lease, markRetention(b.retention))
+	l.outages.note(err, b.lease)
 	if err != nil {
-		return answer{}, false, unreached(err)
+		return answer{}, false, err
 	}
 	switch c.State {
 	case hapax.Claimed:
-		at := &leaseAttempt{client: l.client, begin: b, token: c.Token, fence: c.Fence, since: since}
+		at := &leaseAttempt{client: l.client, outages: &l.outages, begin: b, token: c.Token, fence: c.Fence, since: since}
 		return answer{state: acquired, attempt: at, fence: c.Fence}, false, nil
 	case hapax.InFlight:
 		return answer{state: pending}, false, nil
@@ -101,7 +134,7 @@ func (l *lease) accepted(ctx context.Context, b begin) (a answer, again bool, er
 	case info.State != hapax.Duplicate:
 		return answer{}, true, nil
 	}
-	value, err := l.client.Redis().Get(ctx, responseKey(b, info.Fence)).Bytes()
+	value, err := l.response(ctx, b, info.Fence)
 	switch {
 	case errors.Is(err, redis.Nil):
 		return answer{state: completed}, false, nil
@@ -109,14 +142,29 @@ func (l *lease) accepted(ctx context.Context, b begin) (a answer, again bool, er
 		return answer{}, false, err
 	case len(value) < len(b.fingerprint):
 		return answer{}, false, errStored
-	case string(value[:len(b.fingerprint)]) != b.fingerprint:
-		return answer{state: conflict}, false, nil // the fingerprint was lost before the record
 	}
-	return answer{state: completed, response: value[len(b.fingerprint):]}, false, nil
+	fingerprint, response := value[:len(b.fingerprint)], value[len(b.fingerprint):]
+	if fingerprint != b.fingerprint && (fingerprint != b.older || hasMark(info)) {
+		return answer{state: conflict}, false, nil
+	}
+	return answer{state: completed, response: []byte(response)}, false, nil
+}
+
+// response reads the response of a claim. A node that has just stopped leading may not have it yet.
+// Only the leader answers GETEX, so it has the last word if the user has the right to ask it.
+func (l *lease) response(ctx context.Context, b begin, fence int64) (string, error) {
+	value, err := l.do(ctx, b, "get", responseKey(b, fence))
+	if errors.Is(err, redis.Nil) {
+		if value, err := l.do(ctx, b, "getex", responseKey(b, fence)); err == nil || transient(err) {
+			return value, err
+		}
+	}
+	return value, err
 }
 
 type leaseAttempt struct {
-	client *hapax.Client
+	client  *hapax.Client
+	outages *outages
 	begin
 	token string
 	fence int64
@@ -136,18 +184,20 @@ func (a *leaseAttempt) renew(ctx context.Context) error {
 		return nil
 	}
 	err := a.client.DedupRenew(ctx, recordKey(a.begin), a.token, a.lease)
+	a.outages.note(lost(err), a.lease)
 	if errors.Is(err, hapax.ErrStale) && a.acceptSent.Load() {
 		return nil // complete finds out whether the claim was lost
 	}
 	return lost(err)
 }
 
-func (a *leaseAttempt) complete(ctx context.Context, response []byte) error {
+func (a *leaseAttempt) complete(ctx context.Context, response []byte) (err error) {
+	defer func() { a.outages.note(err, a.lease) }()
 	if err := a.write(ctx, response); err != nil {
 		return err
 	}
 	a.acceptSent.Store(true)
-	err := a.client.DedupAccept(ctx, recordKey(a.begin), a.token)
+	err = a.client.DedupAccept(ctx, recordKey(a.begin), a.token)
 	if err != nil && !errors.Is(err, hapax.ErrSettled) {
 		return lost(err)
 	}

@@ -23,15 +23,29 @@ func New(b Backend, c Config) (func(http.Handler) http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	return func(next http.Handler) http.Handler {
-		return &middleware{Config: c, backend: b, next: next}
-	}, nil
+	if err := usable(b); err != nil {
+		return nil, err
+	}
+	in := &instance{Config: c, backend: b}
+	return func(next http.Handler) http.Handler { return &middleware{in, next} }, nil
+}
+
+// usable returns an error if package hapax refuses the go-redis client of a backend.
+func usable(b Backend) error {
+	switch b := b.(type) {
+	case *strict:
+		return b.client.Err()
+	case *lease:
+		return b.client.Err()
+	case moving:
+		return errors.Join(usable(b.from), usable(b.to))
+	}
+	return nil
 }
 
 type middleware struct {
-	Config
-	backend Backend
-	next    http.Handler
+	*instance
+	next http.Handler
 }
 
 // ServeHTTP implements http.Handler.
@@ -49,7 +63,12 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !q.identify(key, err) {
 		return
 	}
-	q.ask()
+	outer, nested := r.Context().Value(ownedKey{m.KeyPrefix, q.id}).(Backend)
+	if nested && sameRecords(outer, m.backend) {
+		q.run(w, q.r)
+		return
+	}
+	q.ask(nested)
 }
 
 // request is the state of one request in the middleware.
@@ -61,7 +80,8 @@ type request struct {
 	body        []byte
 	id          string
 	fingerprint string
-	taken       bool // another request was running the operation
+	older       string // see begin.older
+	taken       bool   // another request was running the operation
 }
 
 // identify computes the operation's id and fingerprint. If it cannot, it sends a problem and
@@ -88,7 +108,7 @@ func (q *request) identify(key string, keyErr error) bool {
 		return q.refuse(problemBody, err, "")
 	}
 	q.id = q.m.operationID(q.r, scope, key)
-	q.fingerprint = q.m.fingerprint(q.r, q.body)
+	q.fingerprint, q.older = q.m.fingerprint(q.r, q.body)
 	return true
 }
 
@@ -104,9 +124,13 @@ func (c *Config) scope(r *http.Request) (string, error) {
 }
 
 // ask calls the backend until the operation is acquired or done, or the waiting time is over.
-// Then it answers the request or runs the handler.
-func (q *request) ask() {
+// Then it answers the request or runs the handler. nested means that an outer middleware with another
+// backend owns a record with the same key.
+func (q *request) ask(nested bool) {
 	a, err := q.begin()
+	if err == nil && nested && (a.state == pending || a.state == conflict) {
+		err = errNested
+	}
 	wait := q.m.newWaiter()
 	if err == nil && a.state == pending {
 		a = q.await(wait.deadline)
@@ -141,13 +165,13 @@ func (q *request) begin() (answer, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(q.r.Context()), q.m.StoreTimeout)
 	defer cancel()
-	return q.m.backend.begin(ctx, q.arguments())
+	return q.m.begin(ctx, q.arguments())
 }
 
 func (q *request) arguments() begin {
 	return begin{
-		prefix: q.m.KeyPrefix, id: q.id, fingerprint: q.fingerprint,
-		retention: q.m.Retention, lease: q.m.Lease,
+		prefix: q.m.KeyPrefix, id: q.id, fingerprint: q.fingerprint, older: q.older,
+		retention: q.m.Retention, lease: q.m.Lease, timeout: q.m.StoreTimeout, backlog: &q.m.backlog,
 	}
 }
 
@@ -170,7 +194,7 @@ func (q *request) replay(response []byte) {
 }
 
 // unavailable answers that the store is unavailable. The handler runs only if Config.FailOpen
-// is set and it is certain that nothing was claimed.
+// is set and it is certain that the store was not reached.
 func (q *request) unavailable(err error) {
 	if q.m.FailOpen && !q.taken && errors.Is(err, errUnreached) {
 		q.observe(Unprotected, err)
@@ -185,6 +209,9 @@ func (q *request) unavailable(err error) {
 // the handler set in r: outer handlers read the Pattern, and net/http removes the files of
 // the MultipartForm.
 func (q *request) run(w http.ResponseWriter, r *http.Request) {
+	if len(q.body) == 0 {
+		r = r.WithContext(noResend{r.Context(), r.Header.Clone()})
+	}
 	r.Body = io.NopCloser(bytes.NewReader(q.body)) // Config.Route or Config.Observe may have read the old body
 	defer func() {
 		c := q.caller

@@ -32,11 +32,15 @@ func (m moving) begin(ctx context.Context, b begin) (answer, error) {
 	case a.state == acquired:
 		// Store the mark first. Once the new store has answered, no request may get the
 		// operation from the old store.
-		if err := persist(ctx, a.attempt, []byte(movedMark)); err != nil {
+		if err := b.persist(ctx, a.attempt, []byte(movedMark), func() {}); err != nil {
 			return answer{}, err
 		}
 	case a.state != completed || string(a.response) != movedMark:
 		return a, nil
 	}
-	return m.to.begin(ctx, b)
+	got, err := m.to.begin(ctx, b)
+	if a.state == completed { // an earlier request has left the mark, and may have run the operation
+		err = reached(err)
+	}
+	return got, err
 }

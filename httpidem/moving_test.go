@@ -65,14 +65,20 @@ func TestMovedAway(t *testing.T) {
 // An operation was marked as moved in the old store, but could not begin in the new one. It
 // runs when the new store is back.
 func TestMovingToStoreThatIsDown(t *testing.T) {
-	to := newFaulty(Memory())
+	from, to := Memory(), newFaulty(Memory())
 	to.beginErr = errStore
-	h, _ := wrapIn(t, Moving(Memory(), to), Config{}, says(201, "done"))
+	h, _ := wrapIn(t, Moving(from, to), Config{}, says(201, "done"))
 	wantProblem(t, problemUnavailable, send(h, post("k", "a")))
 	to.beginErr = nil
 	wantProblem(t, problemConflict, send(h, post("k", "b")))
 	wantReply(t, send(h, post("k", "a")), 201, "done", false)
 	wantReply(t, send(h, post("k", "a")), 201, "done", true)
+
+	// The mark shows that the operation may have run, so only a new one fails open.
+	to.beginErr = errUnreached
+	open, _ := wrapIn(t, Moving(from, to), Config{FailOpen: true}, says(201, "unprotected"))
+	wantProblem(t, problemUnavailable, send(open, post("k", "a")))
+	wantReply(t, send(open, post("l", "a")), 201, "unprotected", false)
 }
 
 // A server that is out of memory stores no responses. If the mark were lost in the same way, a

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"sync"
@@ -31,6 +32,7 @@ type network struct {
 
 	mu   sync.Mutex // also protects the server, which has one loop
 	down time.Time  // no connection succeeds before this time
+	cut  time.Time  // open connections break before this time
 }
 
 // bubbleClock reads the time of the synctest bubble.
@@ -64,9 +66,29 @@ func newNetwork(t *testing.T, d *dice) *network {
 	})
 	t.Cleanup(func() {
 		n.rdb.Close()
-		time.Sleep(time.Minute) // until every delayed request has arrived
+		time.Sleep(2 * backgroundTime) // until every delayed request has arrived, and nobody expects one
 	})
 	return n
+}
+
+// calmNetwork has only the faults that the test asks for. Its server gives no grace period.
+func calmNetwork(t *testing.T) *network {
+	time.Sleep(time.Until(time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC))) // fences count from 2026
+	return newNetwork(t, &dice{rnd: rand.New(rand.NewPCG(1, 0)), calm: true})
+}
+
+// breakFor breaks all connections, and lets no new one succeed for so long.
+func (n *network) breakFor(d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.down = time.Now().Add(d)
+	n.cut = n.down
+}
+
+func (n *network) broken() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Now().Before(n.cut)
 }
 
 func (n *network) client() *hapax.Client { return hapax.New(n.rdb) }
@@ -90,7 +112,7 @@ func (n *network) serve(c net.Conn) {
 	buf := make([]byte, 64<<10)
 	for {
 		size, err := c.Read(buf)
-		if err != nil {
+		if err != nil || n.broken() {
 			return
 		}
 		time.Sleep(n.upTo(10 * time.Millisecond))

@@ -6,26 +6,33 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"sync/atomic"
-	"time"
 )
 
 // owned is an operation that this request owns.
 type owned struct {
 	*request
-	attempt  attempt
-	out      *capture
-	recorded bool // the result is stored; the handler may still be running
+	attempt   attempt
+	ownership *ownership
+	out       *capture
+	recording bool // record was called, which also ends the ownership
+	recorded  bool // the result is stored; the handler may still be running
 }
 
 // own runs the handler and stores its response. The handler's context does not end when the
 // client disconnects: the operation is completed, and a repeat of the request gets the
-// response.
+// response. A stream is the exception, because no repeat can get it.
 func (q *request) own(a answer) {
-	o := &owned{request: q, attempt: a.attempt}
-	o.out = newCapture(q.w, &q.m.Config, o.recordUnkept)
+	ctx, leave := context.WithCancel(context.WithoutCancel(q.r.Context()))
+	defer leave()
+	o := &owned{request: q, attempt: a.attempt, ownership: q.m.own(q.arguments(), a.attempt)}
+	defer func() {
+		if !o.recording {
+			o.ownership.end()
+		}
+	}()
+	o.out = newCapture(q.w, &q.m.Config, o.recordUnkept, func() { context.AfterFunc(q.r.Context(), leave) })
 
-	ctx := context.WithoutCancel(q.r.Context())
+	ctx = context.WithValue(ctx, ownedKey{q.m.KeyPrefix, q.id}, q.m.backend)
 	ctx = context.WithValue(ctx, operationKey{}, Operation{ID: q.id, Fence: a.fence})
 	if q.m.MaxRun > 0 {
 		var cancel context.CancelFunc
@@ -58,8 +65,8 @@ func (q *request) own(a answer) {
 // announced. It is unknown whether the operation had its effect. In strict mode, this fact is
 // stored. In lease mode, the next request runs the operation again.
 func (o *owned) aborted() {
-	if o.recorded {
-		o.observe(Aborted, nil)
+	if o.recording {
+		o.observe(Aborted, o.out.failed)
 		return
 	}
 	var err error
@@ -85,7 +92,7 @@ func (o *owned) ended() {
 	}
 	out.finish(o.r.Method)
 	switch keep := out.stored(o.m.ReplayHeaders); {
-	case o.m.StoreStatus(out.status):
+	case o.stores(out.status):
 		o.answer(Ran, o.record(keep.orTooLarge()))
 	case o.attempt.canRelease():
 		err := o.release()
@@ -98,6 +105,17 @@ func (o *owned) ended() {
 	default:
 		o.answer(Released, o.record(&stored{status: out.status, reason: reasonStatus}))
 	}
+}
+
+// stores reports whether the response is stored. The problem in-progress, which a handler may pass on
+// from another service or an inner middleware, never is: each repeat would be told to ask again.
+func (o *owned) stores(status int) bool {
+	if status == problemInProgress.status {
+		if h := canonical(o.out.sent); h.Get("Content-Type") == problemType && h.Get("Retry-After") != "" {
+			return false
+		}
+	}
+	return o.m.StoreStatus(status)
 }
 
 // orTooLarge omits the response if its headers make it too long to store.
@@ -129,10 +147,17 @@ func (o *owned) answer(done Outcome, err error) {
 	case err == nil:
 		o.observe(done, nil)
 		o.out.send()
+	case errors.Is(err, errKeyReused): // a repeat would get 422, so this is the only response
+		o.observe(Lost, err)
+		if o.out.failed == nil {
+			o.out.send()
+		} else {
+			problemUnreplayed.write(o.w, &o.m.Config, reasonAborted.detail(), 0)
+		}
 	case errors.Is(err, ErrOwnershipLost):
 		o.observe(Lost, err)
-		problemLost.write(o.w, &o.m.Config, "The valid response is that of the other request. To get it, send the same request again with the same key.", 0)
-	case o.m.SendUnrecorded && o.out.failed == nil:
+		problemLost.write(o.w, &o.m.Config, "To get the response that counts, send the same request again with the same key.", 0)
+	case (o.m.SendUnrecorded || o.m.FailOpen) && o.out.failed == nil: // with FailOpen, a repeat could run unprotected
 		o.observe(Unrecorded, err)
 		o.out.send()
 	default:
@@ -146,7 +171,7 @@ func (o *owned) answer(done Outcome, err error) {
 // the response anyway and the operation can be released, it records nothing, and the operation
 // is released at the end.
 func (o *owned) recordUnkept(status int, why reason) error {
-	if why == reasonTooLarge && !o.m.StoreStatus(status) {
+	if hijacked := status == 0; !hijacked && !o.stores(status) {
 		if o.attempt.canRelease() {
 			return nil
 		}
@@ -159,61 +184,18 @@ func (o *owned) recordUnkept(status int, why reason) error {
 func (o *owned) record(s *stored) error {
 	ctx, cancel := o.storeContext()
 	defer cancel()
-	if err := persist(ctx, o.attempt, s.encode()); err != nil {
+	o.recording = true
+	if err := o.ownership.begin.persist(ctx, o.ownership, s.encode(), o.ownership.end); err != nil {
 		return fmt.Errorf("httpidem: recording the response: %w", err)
 	}
 	o.recorded = true
 	return nil
 }
 
-const (
-	// backgroundTime is how long persist continues after the client got its answer.
-	backgroundTime = time.Minute
-	// maxBackground is how many calls may do so at the same time in one process. The limit is
-	// for long outages, in which each request would add one. The first calls of an outage are
-	// the most important ones.
-	maxBackground = 256
-)
-
-var runningInBackground atomic.Int64
-
-// persist stores the result. It repeats this with the same bytes until the store confirms it,
-// the ownership is lost, or ctx ends. Then it continues in the background for a while, because
-// the store may be restarting. Otherwise a repeat of the request would wait for an owner that
-// has ended, or would run the operation again.
-func persist(ctx context.Context, a attempt, response []byte) error {
-	err := persistWithin(ctx, a, response)
-	if err != nil && !errors.Is(err, ErrOwnershipLost) {
-		persistInBackground(ctx, a, response)
-	}
-	return err
-}
-
-func persistInBackground(ctx context.Context, a attempt, response []byte) {
-	if runningInBackground.Add(1) > maxBackground {
-		runningInBackground.Add(-1)
-		return
-	}
-	go func() {
-		defer runningInBackground.Add(-1)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backgroundTime)
-		defer cancel()
-		_ = persistWithin(ctx, a, response) // an error changes nothing: the client was already told to ask again
-	}()
-}
-
-func persistWithin(ctx context.Context, a attempt, response []byte) error {
-	for pause := firstPause; ; pause = longer(pause) {
-		err := a.complete(ctx, response)
-		if err == nil || errors.Is(err, ErrOwnershipLost) || !sleep(ctx, pause) {
-			return err
-		}
-	}
-}
-
 func (o *owned) release() error {
 	ctx, cancel := o.storeContext()
 	defer cancel()
+	defer o.ownership.end()
 	return o.attempt.release(ctx)
 }
 
@@ -221,25 +203,6 @@ func (o *owned) release() error {
 // disconnects.
 func (o *owned) storeContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(o.r.Context()), o.m.StoreTimeout)
-}
-
-const (
-	firstPause = 10 * time.Millisecond
-	maxPause   = time.Second
-)
-
-func longer(pause time.Duration) time.Duration { return min(2*pause, maxPause) }
-
-// sleep returns false if the context ends during the pause.
-func sleep(ctx context.Context, pause time.Duration) bool {
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 var _ http.ResponseWriter = (*capture)(nil)

@@ -28,8 +28,10 @@ var (
 	problemUnreplayed  = problem{"not-replayable", http.StatusConflict, "The operation cannot run again, and has no stored response", false}
 	problemUnavailable = problem{"store-unavailable", http.StatusServiceUnavailable, "It is unknown whether this operation ran", true}
 	problemUnrecorded  = problem{"not-recorded", http.StatusServiceUnavailable, "The operation ran, but its response could not be stored", true}
-	problemLost        = problem{"ownership-lost", http.StatusServiceUnavailable, "The operation ran, but another request has taken it over", true}
+	problemLost        = problem{"ownership-lost", http.StatusServiceUnavailable, "The operation ran, but this request no longer owns it", true}
 )
+
+const problemType = "application/problem+json"
 
 // problemJSON is the body of the response.
 type problemJSON struct {
@@ -47,7 +49,7 @@ func (p problem) write(w http.ResponseWriter, c *Config, detail string, original
 		panic(err) // cannot happen: all fields are strings and integers
 	}
 	h := w.Header()
-	h.Set("Content-Type", "application/problem+json")
+	h.Set("Content-Type", problemType)
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Content-Type-Options", "nosniff")
 	if p.retry {
@@ -61,15 +63,15 @@ func (p problem) write(w http.ResponseWriter, c *Config, detail string, original
 func (r reason) detail() string {
 	switch r {
 	case reasonTooLarge:
-		return "The operation was carried out, but its response was too large to store."
+		return "The operation ended with original_status, but its response was too large to store."
 	case reasonStatus:
 		return "The operation ended with original_status. Responses with this status are not stored, and the operation does not run again. Unless the status means that nothing was done, check whether the operation took effect before you try again with a new key."
 	case reasonStreamed:
-		return "The operation was carried out, but its response was a stream, which is not stored."
+		return "The operation began, but its response was a stream, which is not stored. Check whether it took effect before you try again with a new key."
 	case reasonAborted:
 		return "The operation ended without a response. Check whether it took effect before you try again with a new key."
 	case reasonNeverRan:
 		return "The operation was not carried out, and cannot run with this key. Use a new key."
 	}
-	return "The operation was carried out, but its response is no longer stored."
+	return "The operation has ended, but its response is no longer stored. Check whether it took effect before you try again with a new key."
 }

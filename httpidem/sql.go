@@ -111,7 +111,7 @@ func (m *sqlMode) begin(ctx context.Context, b begin) (answer, error) {
 		return got, nil
 	}
 	if !m.leased { // otherwise no request could ever run the operation
-		persistInBackground(ctx, disowned{a}, nil)
+		b.persistInBackground(ctx, disowned{a}, nil, err, func() {})
 	}
 	return answer{}, err
 }

@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/hapaxkv/hapax"
 )
@@ -16,30 +15,58 @@ import (
 //
 // The record is stored at prefix{id}. If an owner dies, the record stays pending, and repeats
 // get 409 until Retention has passed.
-func Strict(c *hapax.Client) Backend { return &strict{c} }
+func Strict(c *hapax.Client) Backend { return &strict{client: c} }
 
-type strict struct{ client *hapax.Client }
+type strict struct {
+	client *hapax.Client
+	spare  sync.Map // by spareKey, each *strictAttempt that owns its operation but never ran it
+}
 
 type strictAttempt struct {
-	client                  *hapax.Client
-	key, fingerprint, owner string
-	forgotten               time.Time // the record exists at least until then, if both clocks run at the same speed
+	*strict
+	begin
+	key, owner string
+	forgotten  time.Time // the record exists at least until then, if both clocks run at the same speed
+	closing    bool      // the result "never ran" may be on its way, so the attempt must never run
 }
 
 func (s *strict) begin(ctx context.Context, b begin) (answer, error) {
-	a := &strictAttempt{
-		client: s.client, key: recordKey(b), fingerprint: b.fingerprint,
-		owner: hapax.NewToken(), forgotten: time.Now().Add(b.retention),
+	got, err := s.beginAs(ctx, b, newOwner())
+	if err != nil || got.state != conflict || b.older == "" {
+		return got, err
 	}
-	got, err := s.client.IdemBegin(ctx, a.key, a.fingerprint, a.owner, b.retention)
-	switch {
-	case errors.Is(err, hapax.ErrUncertain):
-		return a.disown(ctx, err)
-	case err != nil:
-		return answer{}, unreached(err)
+	if older, err := s.mayBeOlder(ctx, b); err != nil || !older {
+		return got, err
+	}
+	b.fingerprint = b.older
+	got, err = s.beginAs(ctx, b, hapax.NewToken())
+	return got, reached(err)
+}
+
+func (s *strict) beginAs(ctx context.Context, b begin, owner string) (answer, error) {
+	key := recordKey(b)
+	if a, ok := s.spare.LoadAndDelete(spareKey{key, b.fingerprint}); ok {
+		spare := *a.(*strictAttempt) // a copy, which the goroutine that offered it cannot take back
+		return spare.confirm(ctx, errSpare)
+	}
+	a := &strictAttempt{strict: s, begin: b, key: key, owner: owner, forgotten: time.Now().Add(b.retention)}
+	got, err := a.ask(ctx)
+	if errors.Is(err, hapax.ErrUncertain) {
+		return a.confirm(ctx, err)
+	}
+	return got, unreached(err)
+}
+
+// ask sends BEGIN.
+func (a *strictAttempt) ask(ctx context.Context) (answer, error) {
+	sent := time.Now()
+	got, err := a.client.IdemBegin(ctx, a.key, a.fingerprint, a.owner, a.retention)
+	if err != nil {
+		return answer{}, err
 	}
 	switch got.State {
 	case hapax.Acquired:
+		a.forgotten = sent.Add(a.retention)
 		return answer{state: acquired, attempt: a}, nil
 	case hapax.Pending:
 		return answer{state: pending}, nil
@@ -61,31 +88,6 @@ func (s *strict) await(ctx context.Context, b begin, timeout time.Duration) answ
 	return answer{state: pending}
 }
 
-// disown handles a BEGIN whose reply was lost. The handler must not run, because the record may
-// belong to another request, or may not exist. If the record belongs to this attempt, no
-// request would ever complete it. So disown completes it with the result that the operation
-// never ran, and the client learns that it needs a new key.
-func (a *strictAttempt) disown(ctx context.Context, cause error) (answer, error) {
-	never := (&stored{reason: reasonNeverRan}).encode()
-	err := persist(ctx, a, never)
-	if err == nil {
-		return answer{state: completed, response: never}, nil
-	}
-	if errors.Is(err, ErrOwnershipLost) {
-		persistInBackground(ctx, overtaken{a}, never)
-	}
-	return answer{}, cause
-}
-
-// overtaken is an attempt whose BEGIN may still arrive: after an outage, data of the old
-// connection can reach the server later than data of the new one. So its complete must be
-// repeated even if there is no record yet.
-type overtaken struct{ *strictAttempt }
-
-func (a overtaken) complete(ctx context.Context, response []byte) error {
-	return a.client.IdemComplete(ctx, a.key, a.fingerprint, a.owner, response)
-}
-
 func (a *strictAttempt) hold(ctx context.Context) (context.Context, func()) {
 	return untilForgotten(ctx, a.forgotten)
 }
@@ -103,27 +105,4 @@ func (a *strictAttempt) canRelease() bool { return false }
 // release is never called: IDEM cannot release an operation.
 func (a *strictAttempt) release(context.Context) error {
 	return errors.New("httpidem: a strict operation is not released")
-}
-
-// recordKey returns the key of an operation's record. Both modes use the same key on purpose.
-// If the mode changes, the server finds a record of the wrong kind and returns an error, and
-// the operation does not run again.
-func recordKey(b begin) string { return b.prefix + "{" + b.id + "}" }
-
-// unreached marks an error as errUnreached if the server did not answer and the command
-// certainly did not run.
-func unreached(err error) error {
-	var answered redis.Error
-	if errors.As(err, &answered) {
-		return err
-	}
-	for _, kind := range []error{
-		hapax.ErrUncertain, hapax.ErrArgument,
-		hapax.ErrOOM, hapax.ErrRefused, hapax.ErrBadRecord, hapax.ErrWrongType,
-	} {
-		if errors.Is(err, kind) {
-			return err
-		}
-	}
-	return fmt.Errorf("%w: %w", errUnreached, err)
 }

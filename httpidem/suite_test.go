@@ -137,9 +137,10 @@ func (b *bed) beginAs(c Config, r *http.Request, key string) answer {
 	require.NoError(b, err)
 	body, err := io.ReadAll(r.Body)
 	require.NoError(b, err)
+	fingerprint, _ := c.fingerprint(r, body)
 	a, err := b.view().begin(context.Background(), begin{
-		prefix: c.KeyPrefix, id: c.operationID(r, "", key), fingerprint: c.fingerprint(r, body),
-		retention: c.Retention, lease: c.Lease,
+		prefix: c.KeyPrefix, id: c.operationID(r, "", key), fingerprint: fingerprint,
+		retention: c.Retention, lease: c.Lease, backlog: &backlog{},
 	})
 	require.NoError(b, err)
 	return a

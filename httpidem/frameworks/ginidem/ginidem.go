@@ -10,6 +10,8 @@ package ginidem
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -34,7 +36,7 @@ func Middleware(once func(http.Handler) http.Handler) gin.HandlerFunc {
 				c.Next() // the request does not run as an operation
 				return
 			}
-			captured := &writer{ResponseWriter: w, status: outerWriter.Status(), sizeBytes: unwritten} // the status is 404 if there is no route
+			captured := &writer{ResponseWriter: w, ctx: r.Context(), status: outerWriter.Status(), sizeBytes: unwritten} // the status is 404 if there is no route
 			c.Writer = captured
 			defer func() { c.Writer = outerWriter }()
 			c.Next()
@@ -58,6 +60,7 @@ const unwritten = -1
 // the status until something is written.
 type writer struct {
 	http.ResponseWriter
+	ctx       context.Context // of the handler
 	status    int
 	sizeBytes int // size of the body; unwritten until the header is written
 }
@@ -104,9 +107,17 @@ func (w *writer) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	return http.NewResponseController(w.ResponseWriter).Hijack()
 }
 
-// CloseNotify returns a channel that never receives a value, because an operation continues
-// when its client disconnects.
-func (w *writer) CloseNotify() <-chan bool { return make(chan bool) }
+// CloseNotify reports that the client has disconnected only if the response is a stream. Any other
+// operation continues.
+func (w *writer) CloseNotify() <-chan bool {
+	gone := make(chan bool, 1)
+	context.AfterFunc(w.ctx, func() {
+		if errors.Is(context.Cause(w.ctx), context.Canceled) {
+			gone <- true
+		}
+	})
+	return gone
+}
 
 func (w *writer) Pusher() http.Pusher { return nil }
 

@@ -1,12 +1,14 @@
 package ginidem_test
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gin-gonic/gin"
 	"github.com/stretchr/testify/assert"
@@ -76,4 +78,23 @@ func TestStream(t *testing.T) {
 		assert.Equal(t, "part,part,part,end", w.Body.String())
 		assert.Equal(t, replayed, w.Header().Get(httpidem.ReplayedHeader))
 	}
+}
+
+func TestStreamEndsWhenItsClientLeaves(t *testing.T) {
+	gin.SetMode(gin.TestMode)
+	once, err := httpidem.New(httpidem.Memory(), httpidem.Config{SharedScope: true, Streaming: true})
+	require.NoError(t, err)
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	router := gin.New()
+	router.POST("/", ginidem.Middleware(once), func(c *gin.Context) {
+		begun := time.Now()
+		assert.True(t, c.Stream(func(io.Writer) bool {
+			leave()
+			return time.Since(begun) < 20*time.Second
+		}))
+	})
+	r := httptest.NewRequestWithContext(ctx, "POST", "/", strings.NewReader("a"))
+	r.Header.Set(httpidem.KeyHeader, "k")
+	router.ServeHTTP(httptest.NewRecorder(), r)
 }

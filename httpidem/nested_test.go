@@ -1,0 +1,50 @@
+package httpidem
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testserver"
+)
+
+// The middleware is around a router, and once more around a route.
+func TestTwiceAroundAHandler(t *testing.T) {
+	t.Parallel()
+	c, memory := connect(t, testserver.Start(t).Addr), Memory()
+	for name, backends := range map[string][2]Backend{
+		"memory":     {memory, memory},
+		"strict":     {Strict(c), Strict(c)},
+		"lease":      {Lease(c), Lease(c)},
+		"two-stores": {Memory(), Strict(c)},
+	} {
+		route := Config{Route: func(*http.Request) string { return "another fingerprint" }}
+		inner, _ := wrapIn(t, backends[1], route, says(201, "done"))
+		h, _ := wrapIn(t, backends[0], Config{}, inner.ServeHTTP)
+		wantReply(t, send(h, post(name, "a")), 201, "done", false)
+		wantReply(t, send(h, post(name, "a")), 201, "done", true)
+	}
+}
+
+// With two clients the inner middleware cannot tell whose record it finds, so it says what is wrong.
+func TestTwiceWithTwoClients(t *testing.T) {
+	t.Parallel()
+	s := testserver.Start(t)
+	inner, events := wrapIn(t, Strict(connect(t, s.Addr)), Config{}, says(201, "never"))
+	h, _ := wrapIn(t, Strict(connect(t, s.Addr)), Config{}, inner.ServeHTTP)
+	wantProblem(t, problemUnavailable, send(h, post("k", "a")))
+	assert.ErrorIs(t, events.first().Err, errNested)
+	wantProblem(t, problemUnreplayed, send(h, post("k", "a")))
+}
+
+// A gateway passes on the problem in-progress of the service behind it.
+func TestInProgressIsNotStored(t *testing.T) {
+	service := &bed{T: t, view: oneView(Memory())}
+	running := service.beginAs(Config{KeyPrefix: "service:"}, post("", "a"), "k")
+	gateway, _ := wrapIn(t, MemoryLease(), Config{}, service.wrap(Config{KeyPrefix: "service:"}, says(201, "never")).ServeHTTP)
+	wantProblem(t, problemInProgress, send(gateway, post("k", "a")))
+	require.NoError(t, running.attempt.complete(t.Context(), (&stored{status: 201, body: []byte("done")}).encode()))
+	wantReply(t, send(gateway, post("k", "a")), 201, "done", true)
+}
