@@ -77,7 +77,7 @@ func (a *strictAttempt) free(ctx context.Context, answered func()) {
 	a.backlog.repeat(ctx, a.timeout, try)
 	answered()
 	end := time.Now().Add(backgroundTime)
-	for pause := firstPause; !owns && time.Now().Before(end) && sleep(ctx, pause); pause = longer(pause) {
+	for pause := firstPause; !owns && time.Now().Before(end) && sleep(ctx, pause); pause = min(2*pause, oneTry) {
 		a.backlog.repeat(ctx, a.timeout, try)
 	}
 	if owns && a.offer(ctx) {

@@ -149,6 +149,8 @@ func (w *witness) ending(h http.Handler) {
 	w.calmDown()
 	w.send(w.Context(), h, "calm", "a") // after an outage, a SQL store waits from its first answer on
 	time.Sleep(2 * backgroundTime)
+	w.send(w.Context(), h, "after-the-faults", "a")
+	time.Sleep(2 * oneTry) // the grace period begins with the store's first answer
 	for key, op := range w.ops {
 		got := w.send(w.Context(), h, key, op.payload)
 		assert.Empty(w, got.Header.Get("Retry-After"), "operation %s has no end", key)
