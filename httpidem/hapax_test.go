@@ -71,6 +71,7 @@ func TestDeadAcrossRestart(t *testing.T) {
 			b := &bed{T: t, kind: kind{lease: name == "lease"}, view: func() Backend { return mode(connect(t, s.Addr)) }}
 			c := Config{Lease: 200 * time.Millisecond}
 			require.Equal(t, acquired, b.beginAs(c, post("", "a"), "k").state)
+			s.GraceMilli = 300
 			s.Restart()
 			h := b.wrap(c, says(200, "second"))
 			if !b.lease {

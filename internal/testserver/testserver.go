@@ -24,6 +24,8 @@ import (
 // Server is one server of a test.
 type Server struct {
 	Addr string // host:port, the same after Restart
+	// GraceMilli is dedup-grace-period from the next Restart on. Start sets that directive's default.
+	GraceMilli int64
 
 	t    testing.TB
 	dir  string
@@ -38,7 +40,7 @@ type Server struct {
 // Start runs a server with appendfsync always until t ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	s := &Server{t: t, dir: t.TempDir()}
+	s := &Server{t: t, dir: t.TempDir(), GraceMilli: 10_000}
 	s.start()
 	t.Cleanup(s.Stop)
 	return s
@@ -86,7 +88,7 @@ func (s *Server) start() {
 		s.t.Fatalf("recovering the store: %v", errors.Join(err, eng.Close()))
 	}
 	options := server.Options{Binds: []string{"127.0.0.1"}, Port: s.port, IOLoops: 1, Version: "test"}
-	options.Tunables.GraceMilli = 10_000 // the default of dedup-grace-period
+	options.Tunables.GraceMilli = s.GraceMilli
 	srv, err := server.New(options, eng)
 	if err == nil {
 		err = srv.Listen()
