@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -117,54 +116,5 @@ func setProtocols(c *tls.Config, value string) error {
 		return fmt.Errorf("tls-protocols %s: the versions between the oldest and the newest cannot be left out", value)
 	}
 	c.MinVersion, c.MaxVersion = tls.VersionTLS10+uint16(oldest), tls.VersionTLS10+uint16(newest)
-	return nil
-}
-
-// opensslCiphers are the ciphers for TLS 1.2 that crypto/tls regards as safe, with the names
-// of OpenSSL.
-var opensslCiphers = map[string]uint16{
-	"ECDHE-ECDSA-AES128-GCM-SHA256": tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
-	"ECDHE-RSA-AES128-GCM-SHA256":   tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
-	"ECDHE-ECDSA-AES256-GCM-SHA384": tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
-	"ECDHE-RSA-AES256-GCM-SHA384":   tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
-	"ECDHE-ECDSA-CHACHA20-POLY1305": tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
-	"ECDHE-RSA-CHACHA20-POLY1305":   tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
-	"ECDHE-ECDSA-AES128-SHA":        tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA,
-	"ECDHE-RSA-AES128-SHA":          tls.TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA,
-	"ECDHE-ECDSA-AES256-SHA":        tls.TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA,
-	"ECDHE-RSA-AES256-SHA":          tls.TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA,
-}
-
-// setCiphers allows the named ciphers. Like OpenSSL, it skips names that it does not know.
-// It refuses exclusions, because a skipped one would allow what the operator forbids.
-func setCiphers(c *tls.Config, value string) error {
-	if value == "" {
-		return nil
-	}
-	for _, name := range strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune(": ,", r) }) {
-		if strings.ContainsAny(name[:1], "!-+@") {
-			return fmt.Errorf("tls-ciphers: '%s' is not supported, list the names of ciphers instead", name)
-		}
-		if id, known := opensslCiphers[name]; known {
-			c.CipherSuites = append(c.CipherSuites, id)
-		}
-	}
-	if len(c.CipherSuites) == 0 {
-		return fmt.Errorf("tls-ciphers %s: none of these is available. Leave it empty to allow all safe ciphers, or use some of %s",
-			value, strings.Join(slices.Sorted(maps.Keys(opensslCiphers)), ":"))
-	}
-	return nil
-}
-
-// checkCipherSuites refuses to restrict the ciphers of TLS 1.3, because crypto/tls cannot.
-func checkCipherSuites(value string) error {
-	if value == "" {
-		return nil
-	}
-	for _, id := range []uint16{tls.TLS_AES_128_GCM_SHA256, tls.TLS_AES_256_GCM_SHA384, tls.TLS_CHACHA20_POLY1305_SHA256} {
-		if name := tls.CipherSuiteName(id); !slices.Contains(strings.Split(value, ":"), name) {
-			return fmt.Errorf("tls-ciphersuites %s: %s cannot be forbidden. Leave it empty", value, name)
-		}
-	}
 	return nil
 }

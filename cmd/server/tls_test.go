@@ -99,6 +99,7 @@ func TestTLSVersionsAndCiphers(t *testing.T) {
 		{"tls-ciphers", "ECDHE-ECDSA-AES256-GCM-SHA384", &tls.Config{
 			MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
 		}, 0, 0},
+		{"tls-ciphers", "DEFAULT:!MEDIUM", &tls.Config{MaxVersion: tls.VersionTLS12}, tls.VersionTLS12, 0},
 		{"tls-ciphersuites", "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256", &tls.Config{}, tls.VersionTLS13, 0},
 	} {
 		source, _ := newSource(dir)
@@ -128,8 +129,9 @@ func TestTLSSettingsThatFail(t *testing.T) {
 		{"tls-ca-cert-dir", "gone", "tls-ca-cert-dir: open"},
 		{"tls-protocols", "TLSv1.2 SSLv3", "there is no version 'sslv3'"},
 		{"tls-protocols", "TLSv1.1 TLSv1.3", "cannot be left out"},
-		{"tls-ciphers", "HIGH", "tls-ciphers HIGH: none of these is available"},
-		{"tls-ciphers", "ECDHE-ECDSA-AES128-SHA:!SHA1", "'!SHA1' is not supported"},
+		{"tls-ciphers", "MEDIUM", "tls-ciphers MEDIUM: none of these is available"},
+		{"tls-ciphers", "ECDHE-ECDSA-AES128-SHA:!SHA1", "none of these is available"},
+		{"tls-ciphers", "DEFAULT@SECLEVEL=3", "'@SECLEVEL=3' is not supported"},
 		{"tls-ciphersuites", "TLS_AES_256_GCM_SHA384", "TLS_AES_128_GCM_SHA256 cannot be forbidden"},
 	} {
 		source, _ := newSource(dir)
