@@ -77,7 +77,7 @@ func (s *configStore) Set(pairs [][2]string) error {
 	s.cfg = next
 	for _, w := range advice(next) {
 		if !slices.Contains(known, w) {
-			s.log.warning("Warning: %s", w)
+			s.log.warn(w)
 		}
 	}
 	s.log.setLevel(levels[next.Text("loglevel")])
@@ -105,12 +105,24 @@ func (s *configStore) Rewrite() error {
 	if s.cfg.File == "" {
 		return config.SetError("ERR The server is running without a config file")
 	}
-	if err := rewriteFile(s.cfg.File, func(old []byte) []byte {
-		return s.cfg.Rewrite(old, s.users.statements(s.cfg))
-	}); err != nil {
+	if err := rewriteFile(s.cfg.File, s.rewritten); err != nil {
 		s.log.printf(loglevel.Warning, "CONFIG REWRITE failed: %v", err)
 		return config.SetError("ERR Rewriting config file: " + err.Error())
 	}
 	s.log.printf(loglevel.Notice, "CONFIG REWRITE executed with success.")
 	return nil
+}
+
+// rewritten returns the new content of the configuration file, after it has read it as a start would. s.mu is held.
+func (s *configStore) rewritten(old []byte) ([]byte, error) {
+	statements, want, err := s.users.statements(s.cfg)
+	if err != nil {
+		return nil, err
+	}
+	content := s.cfg.Rewrite(old, statements)
+	users, err := s.cfg.ReadBack(content)
+	if err != nil {
+		return nil, err
+	}
+	return content, s.users.compare(users, want)
 }

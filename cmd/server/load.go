@@ -60,15 +60,16 @@ func (p *process) checkConfig() int {
 		printProblems(p.stderr, err)
 		return exitFailure
 	}
-	if err := p.newTLSSource(newLogger(p.stdout, "", loglevel.Warning+1)).use(cfg); err != nil {
+	if err := p.newTLSSource(newLogger(p.stdout, "", loglevel.Warning)).use(cfg); err != nil {
 		printProblems(p.stderr, err)
 		return exitFailure
 	}
-	if _, err := p.newUserSource(cfg); err != nil {
+	users, err := p.newUserSource(cfg)
+	if err != nil {
 		printProblems(p.stderr, err)
 		return exitFailure
 	}
-	for _, w := range append(cfg.Warnings, advice(cfg)...) {
+	for _, w := range slices.Concat(cfg.Warnings, users.warnings, advice(cfg)) {
 		fmt.Fprintf(p.stdout, "warning: %s\n", w)
 	}
 	fmt.Fprintln(p.stdout, "the configuration is valid")

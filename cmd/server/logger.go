@@ -93,6 +93,13 @@ func (l *logger) line(level loglevel.Level, message string) string {
 func (l *logger) notice(format string, args ...any)  { l.printf(loglevel.Notice, format, args...) }
 func (l *logger) warning(format string, args ...any) { l.printf(loglevel.Warning, format, args...) }
 
+// warn logs warnings about the configuration.
+func (l *logger) warn(all ...string) {
+	for _, text := range all {
+		l.warning("Warning: %s", text)
+	}
+}
+
 // tryLog checks at the start whether the log file can be written.
 func tryLog(path string) error {
 	if path == "" {

@@ -11,13 +11,17 @@ import (
 const newFileMode = 0o600
 
 // rewriteFile replaces a file atomically with the result of change: after a crash it has
-// the old content or the new. Its mode does not change.
-func rewriteFile(path string, change func(old []byte) []byte) error {
+// the old content or the new. Its mode does not change. If change fails, the file stays as it is.
+func rewriteFile(path string, change func(old []byte) ([]byte, error)) error {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target // replace the file that a link points to, not the link
 	}
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	content, err := change(old)
+	if err != nil {
 		return err
 	}
 	mode := fs.FileMode(newFileMode)
@@ -28,7 +32,7 @@ func rewriteFile(path string, change func(old []byte) []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := replaceBy(temp, change(old), mode, path); err != nil {
+	if err := replaceBy(temp, content, mode, path); err != nil {
 		return errors.Join(err, os.Remove(temp.Name()))
 	}
 	return syncDir(filepath.Dir(path))

@@ -340,5 +340,5 @@ func TestRewriteFileKeepsTheOld(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "old", string(content))
 
-	require.Error(t, rewriteFile(filepath.Join(dir, "none", "a.conf"), func([]byte) []byte { return nil }))
+	require.Error(t, rewriteFile(filepath.Join(dir, "none", "a.conf"), func([]byte) ([]byte, error) { return nil, nil }))
 }

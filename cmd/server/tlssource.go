@@ -49,6 +49,13 @@ func (s *tlsSource) use(cfg *config.Config) error {
 
 func (s *tlsSource) load(settings tlsSettings, files tlsFiles) error {
 	built, err := settings.build(files)
+	for _, flaw := range files.flaws() {
+		if err != nil {
+			err = fmt.Errorf("%w. %s", err, flaw)
+		} else {
+			s.log.warn(flaw)
+		}
+	}
 	if err != nil {
 		return err
 	}

@@ -149,7 +149,7 @@ func TestFullRightsKeepRecords(t *testing.T) {
 	require.False(t, user(t, "allcommands allkeys allchannels").SkipsIdemProtect)
 	require.NoError(t, u.Set(DefaultUser, []string{"skip-idem-protect"}))
 	require.True(t, u.Default.Rights().SkipsIdemProtect)
-	require.NoError(t, u.Load("f", ""))
+	load(t, u, "")
 	require.False(t, u.Default.Rights().SkipsIdemProtect, "a file that does not describe this user")
 }
 
@@ -181,26 +181,26 @@ func TestLoad(t *testing.T) {
 	u := NewUsers(small)
 	require.NoError(t, u.Set("bob", []string{"+get"}))
 	require.NoError(t, u.Set("eve", nil))
-	bob, eve, before := u.Get("bob"), u.Get("eve"), u.Text()
+	bob, eve, before := u.Get("bob"), u.Get("eve"), u.text()
 	const wrong = "user bob on\n\nuser bob off\nfoo\nuser eve +nosuch\nuser dan >secret <other\n"
-	err := u.Load("f", wrong)
+	_, err := u.Load("f", wrong)
 	require.EqualError(t, err, "f:3: Duplicate user found. A user can only be defined once in config files. "+
 		"f:4 should start with user keyword followed by the username. "+
 		"f:5: Error in applying operation '+nosuch': Unknown command or category name in ACL. "+
-		"f:6: "+errNoSuchPassword.Error()+". "+
+		"f:6: "+errNoSuchPassword.Error()+" (rule 2, which is not shown because it may be a password). "+
 		"WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
-	require.Equal(t, before, u.Text())
+	require.Equal(t, before, u.text())
 
 	u.Require("secret")
-	require.NoError(t, u.Load("f", "user bob on +set\n  user new ~a (~b +get)\r\n"))
+	load(t, u, "user bob on +set\n  user new ~a (~b +get)\r\n")
 	require.Same(t, bob, u.Get("bob"), "connections of this user stay")
 	require.True(t, eve.Rights().Deleted)
 	require.Nil(t, u.Get("eve"))
 	require.NotNil(t, u.Login("default", "secret"), "who is not in the file has the password of requirepass")
 	require.Nil(t, u.Login("default", "x"))
-	text := u.Text()
-	require.NoError(t, u.Load("f", text))
-	require.Equal(t, text, u.Text())
+	text := u.text()
+	load(t, u, text)
+	require.Equal(t, text, u.text())
 }
 
 func TestDelete(t *testing.T) {

@@ -1,6 +1,9 @@
 package acl
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Description is what ACL GETUSER shows.
 type Description struct {
@@ -39,52 +42,68 @@ func (r *Rights) flags() []string {
 }
 
 func (s *selector) describe() SelectorText {
+	join := func(rules []string) string { return strings.Join(rules, " ") }
+	return SelectorText{Commands: join(s.commandRules()), Keys: join(s.keyRules()), Channels: join(s.channelRules())}
+}
+
+func (s *selector) commandRules() []string {
 	start := "-@all"
 	if s.fromAll {
 		start = "+@all"
 	}
-	t := SelectorText{Commands: strings.Join(append([]string{start}, s.rules...), " "), Keys: "~*", Channels: "&*"}
-	if !s.allKeys {
-		var keys []string
-		for _, k := range s.keys {
-			sign := map[Access]string{Read: "%R~", Write: "%W~", Read | Write: "~"}[k.access]
-			keys = append(keys, sign+k.pattern)
-		}
-		t.Keys = strings.Join(keys, " ")
-	}
-	if !s.allChannels {
-		var channels []string
-		for _, pattern := range s.channels {
-			channels = append(channels, "&"+pattern)
-		}
-		t.Channels = strings.Join(channels, " ")
-	}
-	return t
+	return append([]string{start}, s.rules...)
 }
 
-// String returns the rules that give a new user the same rights, as ACL LIST shows them.
-func (r *Rights) String() string {
+func (s *selector) keyRules() (rules []string) {
+	if s.allKeys {
+		return []string{"~*"}
+	}
+	for _, k := range s.keys {
+		rule := map[Access]string{Read: "%R~", Write: "%W~", Read | Write: "~"}[k.access] + k.pattern
+		if rule == "~*" && len(s.keys) > 1 {
+			rule = "%RW~*" // ~* stands alone
+		}
+		rules = append(rules, rule)
+	}
+	return rules
+}
+
+func (s *selector) channelRules() (rules []string) {
+	if s.allChannels {
+		return []string{"&*"}
+	}
+	for _, pattern := range s.channels {
+		rules = append(rules, "&"+pattern)
+	}
+	return rules
+}
+
+func (s *selector) allRules() []string {
+	rules := s.keyRules()
+	if !s.allChannels {
+		rules = append(rules, "resetchannels")
+	}
+	return slices.Concat(rules, s.channelRules(), s.commandRules())
+}
+
+// Rules returns the rules that give a new user the same rights. A rule may contain any byte.
+func (r *Rights) Rules() []string {
 	words := r.flags()
 	for _, p := range r.passwords {
 		words = append(words, "#"+p)
 	}
-	for i := range r.selectors {
-		t := r.selectors[i].describe()
-		var rules []string
-		if t.Keys != "" {
-			rules = append(rules, t.Keys)
+	words = append(words, r.selectors[0].allRules()...)
+	for _, s := range r.selectors[1:] {
+		rules := s.allRules()
+		if slices.ContainsFunc(rules, func(rule string) bool { return strings.HasSuffix(rule, ")") }) {
+			rules = []string{strings.Join(rules, " ")} // as a word of its own, this rule would end the selector
 		}
-		if !r.selectors[i].allChannels {
-			rules = append(rules, "resetchannels")
-		}
-		if t.Channels != "" {
-			rules = append(rules, t.Channels)
-		}
-		text := strings.Join(append(rules, t.Commands), " ")
-		if i > 0 {
-			text = "(" + text + ")"
-		}
-		words = append(words, text)
+		rules[0] = "(" + rules[0]
+		rules[len(rules)-1] += ")"
+		words = append(words, rules...)
 	}
-	return strings.Join(words, " ")
+	return words
 }
+
+// String returns the rules as ACL LIST shows them.
+func (r *Rights) String() string { return joinWords(r.Rules()) }

@@ -122,9 +122,9 @@ func (r *Rights) apply(rule string, allChannels bool) error {
 		return r.changePassword(rule[0], rule[1:])
 	case rule[0] == '(' && rule[len(rule)-1] == ')':
 		s := newSelector(c, allChannels)
-		for inner := range strings.FieldsSeq(rule[1 : len(rule)-1]) {
+		for inner := range strings.FieldsFuncSeq(rule[1:len(rule)-1], isSpace) {
 			if err := s.apply(inner); err != nil {
-				return err
+				return ruleError{rule: rule, word: inner, why: err}
 			}
 		}
 		r.selectors = append(r.selectors, s)

@@ -132,8 +132,10 @@ func (u *Users) Set(name string, rules []string) error {
 
 // ruleError is the error for one rule of several.
 type ruleError struct {
-	rule string
-	why  error
+	rule   string
+	word   string // the rule itself, or the part of a selector that is wrong
+	number int    // of the rule, from 1
+	why    error
 }
 
 func (e ruleError) Error() string {
@@ -146,9 +148,14 @@ func (r *Rights) applyAll(rules []string, allChannels bool) error {
 	if err != nil {
 		return err
 	}
-	for _, rule := range rules {
+	for i, rule := range rules {
 		if err := r.apply(rule, allChannels); err != nil {
-			return ruleError{rule, err}
+			wrong, inSelector := err.(ruleError)
+			if !inSelector {
+				wrong = ruleError{rule: rule, word: rule, why: err}
+			}
+			wrong.number = i + 1
+			return wrong
 		}
 	}
 	return nil

@@ -68,6 +68,8 @@ dir /var/lib/hapax
 requirepass "a password with spaces"
 ~~~
 
+- The file is UTF-8 or UTF-16, with any line ends. ~CONFIG REWRITE~ writes UTF-8. A no-break space or a curly quote
+  counts as a part of its word, with a warning. If you mean it, write it with ~\xHH~.
 - In double quotes you can use ~\xHH \n \r \t \b \a \" \\~, in single quotes only ~\'~.
 - Sizes: ~k~, ~m~, ~g~ are powers of 1000, and ~kb~, ~mb~, ~gb~ are powers of 1024.
 - If a directive is repeated, the last line counts. There are two exceptions. The lines of
@@ -86,8 +88,7 @@ The stock files of Redis 6.2 to 8 and of Valkey work unchanged.
   command or a bundled module that Hapax does not have.
 - **Error**: an unknown name. The error suggests the name that you probably meant.
 - **Error**: a directive that is dangerous to ignore, which is ~replicaof~ or ~loadmodule~.
-- ~user~ lines and ~aclfile~ work as in Redis, see [Users and their rights](commands/acl.md). A rule
-  that names a command that Hapax does not have is an error.
+- ~user~ lines and ~aclfile~ work as in Redis, see [Users and their rights](commands/acl.md).
 
 ## Environment variables
 

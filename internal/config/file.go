@@ -1,8 +1,6 @@
 package config
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/hapaxkv/hapax/internal/textfile"
 )
 
 const (
@@ -60,27 +60,30 @@ func (l *loader) lines(name string, content []byte) {
 		l.problem(name, "larger than %d bytes, this is no configuration file", maxFileBytes)
 		return
 	}
-	scanner := bufio.NewScanner(bytes.NewReader(content))
-	scanner.Buffer(nil, maxFileBytes+1)
-	for number := 1; scanner.Scan(); number++ {
-		l.line(fmt.Sprintf("%s:%d", l.shown(name), number), scanner.Text())
+	number := 0
+	for line := range strings.Lines(textfile.Decode(content)) {
+		number++
+		l.line(fmt.Sprintf("%s:%d", l.shown(name), number), line)
 	}
 }
 
 func (l *loader) line(where, line string) {
-	line = strings.Trim(line, " \t\r\n")
-	if line == "" || line[0] == '#' {
+	if isComment(line) {
 		return
 	}
+	line = strings.Trim(line, " \t\r\n")
 	args, err := splitLine(line)
 	if err != nil {
-		l.problem(where, "%s", err)
+		l.problem(where, "%s%s", err, textfile.Hint(line))
 		return
 	}
-	if len(args) == 0 {
-		return
-	}
-	l.set(where, strings.ToLower(args[0]), args[1:])
+	l.setWritten(where, strings.ToLower(args[0]), args[1:], line)
+}
+
+// isComment is also true for an empty line.
+func isComment(line string) bool {
+	line = strings.TrimSpace(line)
+	return line == "" || line[0] == '#'
 }
 
 // shown returns a path as messages show it: relative if it is below the working directory.

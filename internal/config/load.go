@@ -3,9 +3,11 @@ package config
 import (
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/hapaxkv/hapax/internal/quotes"
+	"github.com/hapaxkv/hapax/internal/textfile"
 )
 
 // Input is everything that a configuration is loaded from. Files are read through it, so
@@ -87,30 +89,28 @@ type loader struct {
 func (l *loader) nextSource() { l.seen = map[*directive]bool{} }
 
 func (l *loader) problem(where, format string, args ...any) {
-	l.problems = append(l.problems, Problem{printable(where), printable(fmt.Sprintf(format, args...))})
-}
-
-// printable keeps a message on one line, whatever names and paths it contains.
-func printable(s string) string {
-	if strings.IndexFunc(s, unicode.IsControl) < 0 {
-		return s
-	}
-	q := strconv.Quote(s)
-	return q[1 : len(q)-1]
+	l.problems = append(l.problems, Problem{quotes.Printable(where), quotes.Printable(fmt.Sprintf(format, args...))})
 }
 
 func (l *loader) warn(format string, args ...any) {
-	l.cfg.Warnings = append(l.cfg.Warnings, printable(fmt.Sprintf(format, args...)))
+	l.cfg.Warnings = append(l.cfg.Warnings, quotes.Printable(fmt.Sprintf(format, args...)))
 }
 
-// set sets a directive, or runs a statement such as include.
-func (l *loader) set(where, name string, args []string) {
+// setWritten sets a directive, or runs a statement such as include. written is the text as somebody typed
+// it. If it has a character that looks like another one, the error or a warning says so.
+func (l *loader) setWritten(where, name string, args []string, written string) {
+	known := len(l.problems)
 	if !l.statement(where, name, args) {
 		l.apply(where, name, args)
 	}
+	if len(l.problems) > known && l.problems[known].Where == quotes.Printable(where) {
+		l.problems[known].Text += textfile.Hint(written)
+	} else if odd := textfile.Oddity(written); odd != "" {
+		l.warn("%s has %s, which counts as a part of the value", where, odd)
+	}
 }
 
-// setOutside is set for flags and variables. There, an empty value may still be in quotes
+// setOutside is setWritten for flags and variables. There, an empty value may still be in quotes
 // that a shell, a unit file or an env file left.
 func (l *loader) setOutside(where, name string, args []string) {
 	for i, a := range args {
@@ -118,7 +118,7 @@ func (l *loader) setOutside(where, name string, args []string) {
 			args[i] = ""
 		}
 	}
-	l.set(where, name, args)
+	l.setWritten(where, name, args, name+" "+strings.Join(args, " "))
 }
 
 // apply sets one directive.
@@ -128,6 +128,9 @@ func (l *loader) apply(where, name string, args []string) {
 		advice := "; if a newer Redis or Valkey has it, remove it here"
 		if near, _ := Nearest(as, names); near != "" {
 			advice = ", did you mean '" + near + "'?"
+		}
+		if space := strings.IndexFunc(name, unicode.IsSpace); space > 0 {
+			name = name[:space] // a password may follow
 		}
 		l.problem(where, "unknown directive '%s'%s", name, advice)
 		return
@@ -187,6 +190,9 @@ func (l *loader) warnIdle() {
 	if l.cfg.Bool("cluster-enabled") && l.cfg.Text("cluster-nodes") == "" {
 		l.warn("cluster-enabled yes: the server runs alone, because cluster-nodes does not name the other nodes")
 	}
+	if l.cfg.Bool("tls-replication") && !l.cfg.Bool("tls-cluster") && l.cfg.Text("cluster-nodes") != "" {
+		l.warn("tls-replication yes: the nodes send each other the data without encryption; set tls-cluster yes")
+	}
 	for _, w := range consequences {
 		if l.cfg.Text(w.name) != w.unless {
 			l.warn("%s", w.text)
@@ -198,5 +204,11 @@ func (l *loader) warnIdle() {
 // Redis.
 var consequences = []struct{ name, unless, text string }{
 	{"daemonize", "no", "daemonize yes: the server stays in the foreground; let systemd, a container or another supervisor run it in the background"},
+	{"tls-auth-clients-user", "off", "tls-auth-clients-user: a certificate logs nobody in; clients are the user default until they send AUTH"},
+	{"tls-expected-peer-name", "", "tls-expected-peer-name: the names in the certificates of other nodes are not checked; set cluster-secret"},
+	{"unixsocketgroup", "", "unixsocketgroup: the socket gets the group of the process, and unixsocketperm applies to that group"},
+	{"maxmemory-clients", "0", "maxmemory-clients: only each client has limits, not all together; see client-output-buffer-limit and maxclients"},
+	{"replica-priority", "100", "replica-priority: every node that votes can become the leader"},
+	{"cluster-replica-no-failover", "no", "cluster-replica-no-failover yes: every node that votes can become the leader"},
 	{"syslog-enabled", "no", "syslog-enabled yes: messages go to logfile or standard output only"},
 }

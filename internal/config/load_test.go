@@ -324,6 +324,12 @@ func TestWarnings(t *testing.T) {
 	require.Contains(t, warnings, "the server stays in the foreground")
 	require.NotContains(t, warnings, "port (a.conf:3)")
 
+	c, err = world{}.load("--tls-auth-clients-user", "CN", "--tls-replication", "yes", "--cluster-nodes", "a:1", "--replica-priority", "0")
+	require.NoError(t, err)
+	for _, want := range []string{"a certificate logs nobody in", "without encryption", "can become the leader"} {
+		require.Contains(t, strings.Join(c.Warnings, "\n"), want)
+	}
+
 	// Settings that belong to "appendonly no", and those that every Redis file has, cause
 	// no warning.
 	c, err = world{}.load("--appendonly", "no", "--save", "")

@@ -75,3 +75,23 @@ func TestRewriteReadsBack(t *testing.T) {
 	require.Equal(t, get(c, "*"), get(again, "*"))
 	require.Equal(t, string(first), string(again.Rewrite(first, nil)))
 }
+
+// Any value that CONFIG SET accepts is the same at the next start.
+func TestEveryValueReadsBack(t *testing.T) {
+	start, err := world{}.load()
+	require.NoError(t, err)
+	for _, value := range []string{"", "0", "1 2", "no", "1gb", "5%", "a\u00a0b", "a\nport 1", `"a b"`, `a'b`, `"`, "\ufeff#\r\xff\\"} {
+		c := start
+		for _, s := range config.Describe() {
+			for _, row := range s.Rows {
+				if next, err := c.Set([][2]string{{row.Name, value}}); err == nil {
+					c = next
+				}
+			}
+		}
+		_, err := c.ReadBack(c.Rewrite(nil, nil))
+		require.NoError(t, err, "%q", value)
+	}
+	_, err = start.ReadBack([]byte("port 1\n"))
+	require.EqualError(t, err, "port would have another value at the next start")
+}

@@ -113,6 +113,8 @@ type User struct {
 	Where string // file:line, flag or variable
 	Name  string
 	Rules []string
+	// Included is true if another file includes that of the statement. CONFIG REWRITE does not change such a file.
+	Included bool
 }
 
 func (l *loader) user(where string, args []string) {
@@ -120,5 +122,5 @@ func (l *loader) user(where string, args []string) {
 		l.problem(where, "user: %s", errArguments)
 		return
 	}
-	l.cfg.Users = append(l.cfg.Users, User{where, args[0], args[1:]})
+	l.cfg.Users = append(l.cfg.Users, User{where, args[0], args[1:], len(l.within) > 1})
 }

@@ -199,6 +199,7 @@ func idleLater() *group {
 		"cluster-announce-client-port", "0",
 		"cluster-announce-client-tls-port", "0",
 		"cluster-blacklist-ttl", "60",
+		"cluster-config-save-behavior", "sync",
 		"cluster-databases", "1",
 		"cluster-manual-failover-timeout", "5000",
 		"cluster-slot-migration-log-max-len", "1000",
@@ -211,6 +212,7 @@ func idleLater() *group {
 		"dual-channel-replication-enabled", "no",
 		"events-per-io-thread", "2",
 		"extended-redis-compatibility", "no",
+		"hash-seed", "",
 		"import-mode", "no",
 		"log-timestamp-format", "legacy",
 		"lua-enable-insecure-api", "no",
@@ -226,6 +228,7 @@ func idleLater() *group {
 		"repl-mptcp", "no",
 		"slot-migration-max-failover-repl-bytes", "0",
 		"tcp-keepalive-probes", "3",
+		"tls-auto-reload-interval", "0",
 		"unixsocketgroup", "",
 	}
 	g := &group{title: "Later versions", idle: true}

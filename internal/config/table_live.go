@@ -32,7 +32,7 @@ func tlsGroup() *group {
 			str("tls-ca-cert-dir", "", "Directory with more such files."),
 			choice("tls-auth-clients", "yes", "Whether clients need a certificate. `yes`: they do. `optional`: a client may have none, but a wrong one is refused. `no`: none is asked for.", "no", "yes", "optional"),
 			str("tls-protocols", "", "Versions that clients may use, from `TLSv1`, `TLSv1.1`, `TLSv1.2` and `TLSv1.3`, without a gap. Empty: `TLSv1.2 TLSv1.3`."),
-			str("tls-ciphers", "", "Ciphers for TLS 1.2 and older, with the names of OpenSSL, separated by colons. Groups such as `HIGH` are refused. Empty: all that are safe."),
+			str("tls-ciphers", "", "Ciphers for TLS 1.2 and older, as a list of OpenSSL such as `ECDHE+AESGCM:!AES128`. Empty: all that are safe."),
 			str("tls-ciphersuites", "", "Ciphers for TLS 1.3. They cannot be restricted: any value without all three of `TLS_AES_128_GCM_SHA256`, `TLS_AES_256_GCM_SHA384` and `TLS_CHACHA20_POLY1305_SHA256` is refused."),
 			yesNo("tls-session-caching", "yes", "Let clients resume a session, which makes their next connection cheaper."),
 			number("tls-session-cache-timeout", "300", 0, maxInt32, "Seconds for which a session can be resumed."),
@@ -76,7 +76,7 @@ func durabilityGroup() *group {
 			number("auto-aof-rewrite-percentage", "100", 0, maxInt32, "Start a snapshot when the log since the newest snapshot has reached this percentage of the snapshot's size, and `auto-aof-rewrite-min-size`. This keeps the log short. 0: never."),
 			yesNo("stop-writes-on-bgsave-error", "yes", "If there are `save` rules and a snapshot failed, refuse writes with MISCONF until a snapshot succeeds, as Redis does. With `appendonly yes` you can safely set `no`, because the log has every write."),
 			size("wal-segment-size", "67108864", 1<<20, 1<<40, "Size of each file of the log.").immutable(),
-			choice("wal-direct-io", "auto", "With `appendfsync always`, write and sync the log with one system call, without the kernel's page cache (O_DIRECT, RWF_DSYNC). `auto`: if the file system supports it. `no`: never.", "auto", "no").atStart(),
+			choice("wal-direct-io", "auto", "With `appendfsync always`, write and sync the log with one system call, without the kernel's page cache (O_DIRECT, RWF_DSYNC). `auto`: on ext4, XFS, Btrfs and F2FS, where such a write is known to sync. `no`: never.", "auto", "no").atStart(),
 			choice("sync-place", "auto", "Where the sync runs. `loop`: in the event loop. `syncer`: in the background. `auto`: where it delays the fewest clients, see [Where a sync runs](operations.md#where-a-sync-runs).", "auto", "loop", "syncer"),
 			number("sync-threshold-us", "300", 1, 1_000_000, "If a sync takes less than this many microseconds on average, `sync-place auto` runs it in the event loop. If it takes over four times as long, it runs in the background. In between, it runs in the background if it would delay clients that do not wait for it."),
 			// A working disk answers within a second under any load. The kernel gives a
