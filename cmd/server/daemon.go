@@ -111,6 +111,8 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	}
 	closed = errors.Join(closed, eng.Close())
 	switch {
+	case errors.As(poisoned, new(engine.HaltedError)):
+		return p.giveUp(log, poisoned)
 	case poisoned != nil:
 		// No reply was sent after the failure (I8), so no acknowledged write is lost.
 		return p.giveUp(log, fmt.Errorf("%w. Check that the disk works and has free space, then start again. "+
@@ -176,7 +178,7 @@ func belongsToStore(dir, name string) bool {
 	below, err := filepath.Rel(dir, name)
 	first, _, _ := strings.Cut(filepath.ToSlash(below), "/")
 	return err == nil && slices.Contains(
-		[]string{engine.ManifestName, engine.LockName, engine.WALDir, engine.SnapshotDir, auditlog.PositionName},
+		[]string{engine.ManifestName, engine.LockName, engine.WALDir, engine.SnapshotDir, engine.HaltedName, engine.TermsName, auditlog.PositionName},
 		strings.TrimSuffix(first, vfs.TempSuffix))
 }
 

@@ -66,6 +66,9 @@ func (r *recovery) asNode() error {
 			return err
 		}
 	}
+	if err := e.checkHalted(r.m.Identity.Node); err != nil {
+		return err
+	}
 	e.opts.Cluster.Known(r.m.Identity)
 	if err := r.loadNewest(); err != nil {
 		return err
@@ -80,8 +83,9 @@ func (r *recovery) asNode() error {
 	}
 	g := replica.New(replica.Options{
 		ID: r.m.Identity.Node, FS: e.opts.FS, Dir: e.walDir(), Clock: e.Clock, Store: e.Store,
-		Host: nodeHost{e}, Send: e.opts.Cluster.Send, TickNano: e.opts.Cluster.TickNano,
+		Host: nodeHost{e, r.m.Identity.Node}, Send: e.opts.Cluster.Send, TickNano: e.opts.Cluster.TickNano,
 		BacklogBytes: e.opts.Cluster.BacklogBytes, Inline: e.opts.Inline, Logf: e.opts.Warnf,
+		TermsFile: path.Join(e.opts.Dir, TermsName),
 	}, at.Meta, kept.Point)
 	log, stopTick, err := r.openLog(r.logOptions(kept.Position), g.Replay)
 	if err != nil {
@@ -179,12 +183,15 @@ func (r *recovery) found(id Identity, self replica.Member) error {
 }
 
 // nodeHost is what the group needs of the engine.
-type nodeHost struct{ e *Engine }
+type nodeHost struct {
+	e    *Engine
+	node uint64
+}
 
 func (h nodeHost) StepDown() { h.e.opts.Cluster.StepDown() }
 func (h nodeHost) Changed()  { h.e.opts.Cluster.Changed() }
 func (h nodeHost) Fail(err error) {
-	h.e.failed.CompareAndSwap(nil, &failure{err})
+	h.e.failed.CompareAndSwap(nil, &failure{h.e.halt(h.node, err)})
 	h.e.log.Load().Kick() // wakes the goroutines that check Err
 }
 

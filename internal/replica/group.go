@@ -45,8 +45,9 @@ type Options struct {
 	// TickNano is the time between two calls of Tick. A node without a leader tries to become the
 	// leader after electionTicks.
 	TickNano     int64
-	BacklogBytes int64 // how much of the shared log stays in memory
-	Inline       bool  // start no goroutines, for simulation
+	BacklogBytes int64  // how much of the shared log stays in memory
+	Inline       bool   // start no goroutines, for simulation
+	TermsFile    string // see terms.go
 	Logf         func(format string, args ...any)
 }
 
@@ -98,6 +99,7 @@ type Group struct {
 	silence   int               // ticks since the last message of any leader
 	offered   *Meta             // the snapshot for nodes that lack entries
 	askedNano int64             // when the others were asked last whether this node leads
+	ended     bool              // see end
 	handsOver chan bool         // until another node leads, or nothing came of it
 
 	writing sync.Mutex // held by the goroutine that writes to the node's own log
@@ -114,6 +116,7 @@ type Group struct {
 	applier  applier
 	pursuit  pursuit
 	room     room
+	terms    terms
 	bell     chan struct{}
 	stop     chan struct{}
 	done     sync.WaitGroup
@@ -172,6 +175,7 @@ func (g *Group) Replay(position journal.LSN, payload []byte) error {
 // Start begins to take part. log is the node's own log, which Replay has read.
 func (g *Group) Start(log *wal.Log) error {
 	g.own.Log = log
+	g.loadTerms()
 	s := &g.storage
 	if s.state == nil {
 		s.state = &pb.HardState{}
@@ -266,7 +270,7 @@ func (g *Group) alone() bool {
 
 // Receive takes messages from other nodes.
 func (g *Group) Receive(messages []*pb.Message) {
-	if !g.hasRoomFor(messages) {
+	if !g.agreesWith(messages) || !g.hasRoomFor(messages) {
 		return
 	}
 	messages = g.withoutSnapshots(messages)
@@ -316,7 +320,7 @@ func (g *Group) drive(first func()) {
 func (g *Group) consult(first func()) (out []*pb.Message) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.storage.readErr != nil {
+	if g.ended {
 		return nil
 	}
 	defer g.endAfterReadError()
@@ -341,9 +345,15 @@ func (g *Group) consult(first func()) (out []*pb.Message) {
 func (g *Group) endAfterReadError() {
 	if err := g.storage.readErr; err != nil {
 		_ = recover()
-		g.stepDown()
-		g.o.Host.Fail(err)
+		g.end(err)
 	}
+}
+
+// end ends the consensus on this node, and then the server. g.mu is held.
+func (g *Group) end(err error) {
+	g.ended = true
+	g.stepDown()
+	g.o.Host.Fail(err)
 }
 
 // send passes messages on, unless the disk hangs: the others must then choose another leader.
@@ -407,7 +417,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 			// The next entry or heartbeat says it too. This saves a sixth of the processor time of a
 			// lone commit.
 		default:
-			out = append(out, g.withTime(g.withCommit(g.withKnown(m))))
+			out = append(out, g.withHistory(g.withTime(g.withCommit(g.withKnown(m)))))
 		}
 	}
 	return out

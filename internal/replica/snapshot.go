@@ -28,6 +28,7 @@ func (g *Group) PointAfter(lsn journal.LSN) (Meta, error) {
 	if err != nil {
 		return Meta{}, err
 	}
+	g.keepTerms(g.storage.termsUpTo(p.Index))
 	// If p itself is not applied yet, it holds records. So it does not change the members.
 	applied := func() bool { return g.applier.index.Load()+1 >= p.Index }
 	g.awaitOwnDisk(applied)

@@ -43,7 +43,7 @@ type cluster struct {
 	audited   bool // the nodes write audit files
 	lostDisks int
 	tunables  session.Tunables
-	records   map[journal.LSN]string   // all that any node has known to be committed
+	records   map[journal.LSN]string   // all that any node has known to be committed. nil: they may differ
 	loses     func(m *pb.Message) bool // nil, or which messages never arrive
 }
 
@@ -68,6 +68,7 @@ type node struct {
 	tickNano int64 // true time of its last tick
 	thawNano int64 // its process stands still until the first tick or message after this time. 0: it runs
 	noClock  bool  // its clocks stand still
+	mayHalt  bool  // the test expects it to end by itself
 	ticks    int
 	timed    bool           // it has agreed with others on the time since its start
 	eng      *engine.Engine // nil while it is down
@@ -320,7 +321,7 @@ func (n *node) check() {
 	case n.fs.Halted():
 		n.c.note("%d: down", n.id)
 		n.stop()
-	case n.eng.Err() != nil:
+	case n.eng.Err() != nil && !n.mayHalt:
 		n.c.fail("node %d fails: %v", n.id, n.eng.Err())
 	}
 }
@@ -390,7 +391,7 @@ func (n *node) tick() {
 	if n.audit != nil {
 		_ = n.audit.Step() // it tries again
 	}
-	if n.ticks%5 == 0 {
+	if n.ticks%5 == 0 && n.c.records != nil {
 		n.compareRecords()
 	}
 	n.manage()
