@@ -20,6 +20,8 @@ const (
 var (
 	errNoAuth  error = command.Error("NOAUTH Authentication required.")
 	errLoading error = command.Error("LOADING Redis is loading the dataset in memory")
+
+	errHalfDone error = command.Error("OOM the system gave no memory. What the command or script has written so far stays.")
 )
 
 // The steps of a request, from parseAhead to its reply:
@@ -236,6 +238,9 @@ func (ex *Executor) call(s *Session, r *request) {
 	}
 	if err != nil {
 		ex.out.Truncate(mark)
+		if errors.Is(err, shard.ErrNoMemory) && (c.Copies || ex.tx.CommandWrote()) {
+			err = errHalfDone
+		}
 		ex.fail(cmd, err)
 	}
 	if s.state.Cache != nil {

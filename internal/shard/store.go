@@ -120,6 +120,9 @@ type Memory struct {
 	PeakBytes   int64 // greatest UsedBytes that any call has returned
 }
 
+// Pool returns where the store gets its memory, so that tests can refuse it.
+func (s *Store) Pool() *arena.Pool { return s.pool }
+
 // Memory may be called from any goroutine.
 func (s *Store) Memory() Memory {
 	m := Memory{MappedBytes: s.pool.MappedBytes()}

@@ -15,7 +15,7 @@ import (
 // Later reads of the same Tx see a write at once. Others see it when End has appended the
 // records of all writes and has unlocked the shards (I1). Recovery sees all writes of a
 // Tx or none. A command checks everything before its first write, because there is no
-// rollback.
+// rollback, except within PutAll.
 //
 // Each loop uses one Tx again and again. It is not safe for concurrent use. GET, SET of
 // an existing key, and IDEM calls that only read allocate nothing on the Go heap.
@@ -57,6 +57,8 @@ type Tx struct {
 	changeBytes    int64       // about their memory
 	event          Event       // set by Event
 	earlierChanges int         // how many changes are of earlier commands
+	earlierDepend  int         // the same for depend
+	replaced       arena.Ref   // by the last Put of a key that existed
 	followed       []Key       // the buffer of Follow
 	unwalked       []missed    // collections that a walk would miss
 	discarded      []discarded // entries to free after the command
@@ -84,7 +86,7 @@ func (tx *Tx) Begin(nowMilli int64, db int) {
 	s := tx.store
 	tx.log, tx.now, tx.db, tx.observed = s.log, nowMilli, db, 0
 	tx.noTouch, tx.Barred, tx.follows = false, false, false
-	tx.event = 0
+	tx.event, tx.earlierDepend = 0, 0
 	tx.note.Code = 0
 	tx.lfu = isLFU(EvictionPolicy(s.policy.Load()))
 	if s.started.Load() == 0 {
@@ -153,9 +155,12 @@ func (tx *Tx) Next() {
 		tx.encode()
 	}
 	tx.note.Code = 0
-	tx.event, tx.earlierChanges = 0, len(tx.changes)
+	tx.event, tx.earlierChanges, tx.earlierDepend = 0, len(tx.changes), len(tx.depend)
 	tx.free()
 }
+
+// CommandWrote returns true if the present command has written.
+func (tx *Tx) CommandWrote() bool { return len(tx.depend) > tx.earlierDepend }
 
 // End appends the records, frees what was replaced, and unlocks the shards.
 func (tx *Tx) End() {

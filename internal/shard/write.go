@@ -58,7 +58,8 @@ func (tx *Tx) put(k *Key, v *Value, tail []byte, code op.Code, fence int64) erro
 	o.Type, o.Raw, o.Fence = uint8(v.Type), v.Raw, fence
 	o.Key, o.Value, o.DeadlineMilli = k.Bytes, value, v.DeadlineMilli
 	if exists {
-		tx.discard(tx.ks, tx.ks.swap(k.Slot, &tx.at, r))
+		tx.replaced = tx.ks.swap(k.Slot, &tx.at, r)
+		tx.discard(tx.ks, tx.replaced)
 	} else {
 		tx.ks.insert(k, leaf, r)
 		if tx.heard(k.Slot) {

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/shard"
 )
 
 // A deadline is in absolute milliseconds from the moment it is computed (I3). A relative
@@ -52,29 +53,30 @@ func setDeadline(c *command.Ctx, unitMilli, baseMilli int64) error {
 		return c.InvalidExpire()
 	}
 	when += baseMilli
-	c.Out.Int(applyDeadline(c, cond, when))
-	return nil
+	n, err := applyDeadline(c, cond, when)
+	c.Out.Int(n)
+	return err
 }
 
 // applyDeadline returns 1 if the key got the deadline, or was deleted because the deadline
 // has passed.
-func applyDeadline(c *command.Ctx, cond command.ExpireCondition, deadlineMilli int64) int64 {
+func applyDeadline(c *command.Ctx, cond command.ExpireCondition, deadlineMilli int64) (int64, error) {
 	k := &c.Keys[0]
 	if !c.Tx.Touch(k) {
-		return 0
+		return 0, nil
 	}
 	if cond != 0 {
 		v, _ := c.Tx.Peek(k)
 		if !cond.Allows(v.DeadlineMilli, deadlineMilli) {
-			return 0
+			return 0, nil
 		}
 	}
 	if deadlineMilli <= c.NowMilli {
 		c.Tx.Delete(k)
-	} else {
-		c.Tx.SetDeadline(k, deadlineMilli)
+	} else if !c.Tx.SetDeadline(k, deadlineMilli) { // the key exists
+		return 0, shard.ErrNoMemory
 	}
-	return 1
+	return 1, nil
 }
 
 func persist(c *command.Ctx) error {
@@ -85,7 +87,9 @@ func persist(c *command.Ctx) error {
 		c.Out.Int(0)
 		return nil
 	}
-	c.Tx.SetDeadline(k, 0)
+	if !c.Tx.SetDeadline(k, 0) {
+		return shard.ErrNoMemory
+	}
 	c.Out.Int(1)
 	return nil
 }

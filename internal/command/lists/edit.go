@@ -106,9 +106,6 @@ func remove(c *command.Ctx) error {
 			r = runs[len(runs)-1-i]
 		}
 		if err := c.Tx.Cut(k, shard.List, r.rank, r.n); err != nil {
-			if removed > 0 {
-				break // an error would say that nothing has changed
-			}
 			return err
 		}
 		removed += r.n
@@ -137,10 +134,5 @@ func trim(c *command.Ctx) error {
 	if err := c.Tx.Cut(k, shard.List, rank+n, after); err != nil {
 		return err
 	}
-	if err = c.Tx.Cut(k, shard.List, 0, rank); err != nil && after > 0 {
-		return errHalfTrimmed
-	}
-	return err
+	return c.Tx.Cut(k, shard.List, 0, rank)
 }
-
-var errHalfTrimmed error = command.Error("OOM the system gave no memory, only the end of the list was trimmed")

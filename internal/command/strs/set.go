@@ -150,12 +150,10 @@ func putPairs(c *command.Ctx) error {
 	if len(c.Args)%2 == 0 {
 		return command.WrongArity(c.Cmd)
 	}
-	for i := range c.Keys {
-		if err := c.PutString(c.Key(i), c.Args[2+2*i], 0); err != nil {
-			return err
-		}
-	}
-	return nil
+	return c.Tx.PutAll(c.Keys, func(i int) shard.Value {
+		c.Key(i) // prefetches
+		return shard.Value{Type: shard.String, Bytes: c.Args[2+2*i]}
+	})
 }
 
 var (
@@ -189,16 +187,18 @@ func mSetEX(c *command.Ctx) error {
 		}
 	}
 	c.Out.Int(1)
-	for i := range c.Keys {
-		k := c.Key(i)
-		if o.keep {
+	if deadlineMilli != 0 && deadlineMilli <= c.NowMilli {
+		for i := range c.Keys {
+			c.Tx.Delete(c.Key(i))
+		}
+		return nil
+	}
+	return c.Tx.PutAll(c.Keys, func(i int) shard.Value {
+		if k := c.Key(i); o.keep {
 			old, _ := c.Tx.Peek(k)
 			deadlineMilli = old.DeadlineMilli
 			c.Tx.Event(shard.EventSet)
 		}
-		if err := setUntil(c, k, c.Args[3+2*i], deadlineMilli); err != nil {
-			return err
-		}
-	}
-	return nil
+		return shard.Value{Type: shard.String, Bytes: c.Args[3+2*i], DeadlineMilli: deadlineMilli}
+	})
 }

@@ -2,7 +2,7 @@
 // present value before its first write. Value and deadline are stored in one record (I3).
 //
 // Grouped are the commands that applications use most. This is safe: none blocks or
-// changes its session. The write comes last, so no write is ever rolled back. Each sends
+// changes its session. The write comes last, so nobody sees a write that is rolled back. Each sends
 // one reply in the order of the requests. The reply waits in the connection's buffer until
 // the log is durable, even if the command only read (I5). The other commands are rare, or
 // do much work for a short request (a range, a gap of zeros, LCS), so grouping them would
