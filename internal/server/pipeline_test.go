@@ -175,3 +175,14 @@ func TestPipelineBehindAWaitingCommand(t *testing.T) {
 		p.expect(replies + "*-1\r\n" + replies)
 	})
 }
+
+// The server has had the whole pipeline for longer than the timeout, but its client is reading the replies.
+func TestPipelineThatIsReadIsNotIdle(t *testing.T) {
+	l := newLab(t)
+	m := l.session()
+	requests, _ := echoes(3 << 20)
+	m.feed(requests)
+	l.clock.AdvanceMilli(10_000)
+	require.NoError(t, m.Commit())
+	require.Zero(t, l.clientSizes()[0]["idle"])
+}

@@ -162,6 +162,7 @@ func (s *Session) inputBytes() int { return len(s.in) - s.inAt + s.behind.sizeBy
 
 // Resume runs the stored input. Of the queue, a turn takes as much as one read.
 func (ex *Executor) Resume(s *Session) {
+	s.touch(ex.nowMilli) // a client that reads the replies to a long pipeline is not idle
 	s.inAt += ex.serve(s, s.in[s.inAt:])
 	if s.inAt >= len(s.in) {
 		ex.dropInput(s)
