@@ -49,9 +49,7 @@ func (p *process) daemon() int {
 // announce logs where the configuration came from, with its warnings and advice.
 func announce(cfg *config.Config, log *logger) {
 	log.notice("Configuration: %s", sources(cfg))
-	for _, w := range append(cfg.Warnings, advice(cfg)...) {
-		log.warning("Warning: %s", w)
-	}
+	log.warn(append(cfg.Warnings, advice(cfg)...)...)
 }
 
 // run opens the store, serves until a signal or a command stops the server, and closes the
@@ -65,6 +63,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	if err != nil {
 		return p.giveUp(log, err)
 	}
+	log.warn(users.warnings...)
 	clk := clock.New(clock.System(), log.warning)
 	audit, err := p.auditor(cfg, log)
 	if err != nil {
