@@ -32,7 +32,7 @@ var (
 	ErrWrongType = errors.New("hapax: wrong type")
 	// ErrOOM: the server has reached maxmemory.
 	ErrOOM = errors.New("hapax: the server is out of memory")
-	// ErrRefused: the server currently refuses writes (MISCONF).
+	// ErrRefused: the server currently refuses writes (MISCONF, NOREPLICAS).
 	ErrRefused = errors.New("hapax: the server refuses writes")
 	// ErrNoCommand: the server does not know the command. It may be a Redis server.
 	ErrNoCommand = errors.New("hapax: the server has no such command, is it a Hapax server?")
@@ -48,12 +48,13 @@ var (
 
 // codes maps the first word of a server error to the error above.
 var codes = map[string]error{
-	"STALE":     ErrStale,
-	"SETTLED":   ErrSettled,
-	"BADRECORD": ErrBadRecord,
-	"WRONGTYPE": ErrWrongType,
-	"OOM":       ErrOOM,
-	"MISCONF":   ErrRefused,
+	"STALE":      ErrStale,
+	"SETTLED":    ErrSettled,
+	"BADRECORD":  ErrBadRecord,
+	"WRONGTYPE":  ErrWrongType,
+	"OOM":        ErrOOM,
+	"MISCONF":    ErrRefused,
+	"NOREPLICAS": ErrRefused,
 }
 
 // marked makes errors.Is find one of the errors above in err, without a change of its text.

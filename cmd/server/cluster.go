@@ -2,14 +2,18 @@ package main
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"crypto/tls"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"net"
 	"strconv"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/cluster"
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/config"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/peers"
@@ -69,4 +73,30 @@ func warnOfOtherDatabases(eng *engine.Engine, log *logger) {
 				"Set cluster-enabled no, or move these keys to database 0 first", db, keys)
 		}
 	}
+}
+
+// minReplicas returns how many replicas a write needs. As in Redis, a lag of 0 turns the check off.
+func minReplicas(cfg *config.Config) int {
+	if cfg.Int("min-replicas-max-lag") == 0 {
+		return 0
+	}
+	return int(cfg.Int("min-replicas-to-write"))
+}
+
+// onlyNode returns nil unless a server alone has cluster-enabled yes. Its id is the same after each start.
+func onlyNode(cfg *config.Config) *command.OnlyNode {
+	if !cfg.Bool("cluster-enabled") || len(cfg.ClusterNodes()) > 0 {
+		return nil
+	}
+	n := &command.OnlyNode{
+		Host:    cmp.Or(cfg.Text("cluster-announce-hostname"), cfg.Text("cluster-announce-ip")),
+		Port:    int(cmp.Or(cfg.Int("cluster-announce-port"), cfg.Int("port"), cfg.Int("tls-port"))),
+		TLSPort: int(cfg.Int("cluster-announce-tls-port")),
+	}
+	if cfg.Int("port") != 0 {
+		n.TLSPort = cmp.Or(n.TLSPort, int(cfg.Int("tls-port")))
+	}
+	sum := sha256.Sum256(fmt.Append(nil, cfg.Text("dir"), n.Port))
+	n.ID = binary.BigEndian.Uint64(sum[:])
+	return n
 }

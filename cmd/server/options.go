@@ -88,6 +88,8 @@ func tunables(cfg *config.Config) session.Tunables {
 		EvictRecords:       cfg.Bool("idem-evict"),
 		ProtectRecords:     cfg.Bool("idem-protect"),
 		GraceMilli:         cfg.Int("dedup-grace-period"),
+		MinReplicas:        minReplicas(cfg),
+		OnlyNode:           onlyNode(cfg),
 		QuorumReads:        cfg.Text("cluster-reads") == "quorum",
 		Fsync:              fsyncPolicy(cfg),
 		SyncPlace:          cfg.Text("sync-place"),

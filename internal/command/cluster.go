@@ -84,7 +84,7 @@ func (v ClusterView) For(tls bool) ClusterView {
 }
 
 // ClusterView returns the cluster as this client reaches it.
-func (c *Ctx) ClusterView() ClusterView { return c.Cluster.View().For(c.Sess.TLS) }
+func (c *Ctx) ClusterView() ClusterView { return c.View().For(c.Sess.TLS) }
 
 // Node returns the member with this id, nil if there is none.
 func (v *ClusterView) Node(id uint64) *ClusterNode {

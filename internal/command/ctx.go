@@ -33,6 +33,8 @@ type Ctx struct {
 	Audited   bool  // transitions of IDEM, ONCE and DEDUP are noted in the log, see native.noteTransition
 	Unaudited error // why no transition is allowed at present, or nil
 
+	OnlyNode *OnlyNode // nil unless a server alone has cluster-enabled yes
+
 	ProtectRecords bool // idem-protect
 	OutageRules    OutageRules
 

@@ -36,6 +36,7 @@ type Stats struct {
 	URing                                                                        bool   // one system call serves many sockets
 
 	Cluster *ClusterView // nil for a server alone
+	Slots   bool         // clients see a cluster with slots
 
 	Scripts, ScriptBytes int64 // that the server keeps, and the size of their texts
 	Libraries            shard.LibraryStats

@@ -53,8 +53,6 @@ func idleReplication() *group {
 		number("repl-timeout", "60", 1, maxInt32, ""),
 		yesNo("repl-disable-tcp-nodelay", "no", ""),
 		number("repl-backlog-ttl", "3600", 0, maxInt64, ""),
-		number("min-replicas-to-write", "0", 0, maxInt32, "").was("min-slaves-to-write"),
-		number("min-replicas-max-lag", "10", 0, maxInt32, "").was("min-slaves-max-lag"),
 		choice("propagation-error-behavior", "ignore", "", "ignore", "panic", "panic-on-replicas"),
 	}}
 }

@@ -34,6 +34,8 @@ func (s *Server) Unready() error {
 		return s.common.Busy()
 	case log != nil && log.SpaceErr() != nil:
 		return log.SpaceErr()
+	case t.MinReplicas > 0 && (s.opts.Cluster == nil || s.opts.Cluster.Role().Serving) && s.common.GoodReplicas() < t.MinReplicas:
+		return errors.New("fewer other nodes answer than min-replicas-to-write asks for")
 	case s.common.WritesFail.Load():
 		return errors.New("the last snapshot failed, and stop-writes-on-bgsave-error is yes")
 	case t.MaxMemory > 0 && t.Eviction == shard.NoEviction && s.eng.Store.UsedBytes() > t.MaxMemory:

@@ -26,6 +26,7 @@ type admission struct {
 	mayGrow, mayAppend int64
 	growErr, appendErr error // why the log refused, if it did in this round
 	saveFailed         bool
+	replicas           replicaCount
 	evictUntilNano     int64 // end of this round's time for eviction, 0 before eviction begins
 }
 
@@ -98,6 +99,8 @@ func (ex *Executor) refusal(s *Session, cmd *command.Command, args [][]byte) err
 		return errSaveFailed
 	case !writes, !ex.Decides(): // a script may begin on any node
 		return nil
+	case ex.lacksReplicas():
+		return errNoReplicas
 	}
 	if ex.log != nil {
 		if err := ex.room(bytes+int64(notes)*ex.noteBytes(), grows); err != nil {
@@ -194,6 +197,8 @@ func (h host) ToDelete(keyBytes int) error {
 	switch {
 	case h.ex.saveFailed:
 		return errSaveFailed
+	case h.ex.lacksReplicas():
+		return errNoReplicas
 	case h.ex.log == nil:
 		return nil
 	}

@@ -104,6 +104,7 @@ func (ex *Executor) CountSent(n int) { ex.tally.sent(n) }
 
 // tuneCommands copies the tunables that commands read into their context.
 func (ex *Executor) tuneCommands() {
+	ex.ctx.OnlyNode = ex.tun.OnlyNode
 	ex.ctx.ProtectRecords = ex.tun.ProtectRecords
 	ex.ctx.OutageRules = ex.tun.outageRules()
 	ex.ctx.MaxBulkBytes = ex.tun.MaxBulkBytes

@@ -13,7 +13,7 @@ func (t *Tunables) outageRules() command.OutageRules {
 func (ex *Executor) NoteServing() {
 	switch {
 	case !ex.Decides(), ex.pauseNow() != nil, ex.common.Engine.Store.Suspended():
-	case ex.saveFailed, ex.ctx.Unaudited != nil, ex.log != nil && ex.room(1, true) != nil:
+	case ex.saveFailed, ex.lacksReplicas(), ex.ctx.Unaudited != nil, ex.log != nil && ex.room(1, true) != nil:
 	default:
 		ex.common.outages.Serving(ex.nowMilli, ex.ctx.OutageRules)
 	}

@@ -138,7 +138,7 @@ func (ex *Executor) mayRun(sc *script, onlyReads bool) error {
 			"Writable scripts are blocked. Use 'no-writes' flag for read only scripts.")
 	case onlyReads:
 		return command.Error("ERR Can not execute a script with write flag using *_ro command.")
-	case refused == command.ErrOOM && sc.flags&allowOOM == 0:
+	case refused == errNoReplicas, refused == command.ErrOOM && sc.flags&allowOOM == 0:
 		return refused
 	}
 	return nil
@@ -255,8 +255,8 @@ func (run *scriptRun) admit(r *request) (refused error) {
 		run.notLeading = ex.refuseWriter(run.declared, run.inExec)
 		run.machine.TickSoon()
 		return run.notLeading
-	case run.refused == errSaveFailed && !wrote:
-		refused = errSaveFailed
+	case (run.refused == errSaveFailed || run.refused == errNoReplicas) && !wrote:
+		refused = run.refused
 	case run.refused == command.ErrOOM && grows && !wrote && !run.allowOOM:
 		refused = command.ErrOOM
 	case grows && ex.tun.MaxMemory > 0 && run.farOverMemory():

@@ -29,6 +29,7 @@ func (c *Common) AddStats(st *command.Stats) {
 		v := c.Cluster.View()
 		st.Cluster = &v
 	}
+	st.Slots = c.Tunables().OnlyNode != nil || st.Cluster != nil && st.Cluster.Slots
 	st.Scripts, st.ScriptBytes = c.scripts.count.Load(), c.scripts.textBytes.Load()
 	st.Libraries, st.LibraryBytes = c.Engine.Store.LibraryStats(), c.scripts.libraryBytes.Load()
 	c.clients.addStats(st)

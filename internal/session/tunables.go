@@ -3,6 +3,7 @@ package session
 import (
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -31,10 +32,12 @@ type Tunables struct {
 	MaxMemory          int64
 	Eviction           shard.EvictionPolicy
 	EvictionSamples    int
-	EvictRecords       bool  // idem-evict
-	ProtectRecords     bool  // idem-protect
-	GraceMilli         int64 // dedup-grace-period
-	QuorumReads        bool  // cluster-reads
+	EvictRecords       bool              // idem-evict
+	ProtectRecords     bool              // idem-protect
+	MinReplicas        int               // min-replicas-to-write
+	OnlyNode           *command.OnlyNode // nil unless a server alone has cluster-enabled yes
+	GraceMilli         int64             // dedup-grace-period
+	QuorumReads        bool              // cluster-reads
 	Fsync              journal.Policy
 	SyncPlace          string // "auto", "loop", "syncer"
 	SyncThresholdMicro int64

@@ -90,5 +90,5 @@ func infoNode(w *infoWriter, s *command.Stats) {
 }
 
 func infoCluster(w *infoWriter, s *command.Stats) {
-	w.flag("cluster_enabled", s.Cluster != nil && s.Cluster.Slots)
+	w.flag("cluster_enabled", s.Slots)
 }

@@ -15,7 +15,7 @@ func infoServer(w *infoWriter, s *command.Stats) {
 	w.num("redis_git_dirty", 0)
 	w.str("redis_build_id", s.BuildID)
 	mode := "standalone"
-	if s.Cluster != nil && s.Cluster.Slots {
+	if s.Slots {
 		mode = "cluster"
 	}
 	w.str("redis_mode", mode)

@@ -1,5 +1,6 @@
 // Package cluster has the commands about the nodes of a cluster: who leads, where the copies are, and
-// how to hand leadership over. A server alone answers them as a redis-server alone does.
+// how to hand leadership over. A server alone answers them as a redis-server alone does, or
+// with cluster-enabled as a cluster of one node (command.OnlyNode).
 //
 // Clients see one of two things. With slots (cluster-enabled), it is a Redis Cluster with one shard.
 // Without, it is a master with replicas, and each node also answers what clients ask a Sentinel.
@@ -103,7 +104,7 @@ func readFromReplica(on bool) func(*command.Ctx) error {
 // withSlots returns a handler that fails unless clients see slots.
 func withSlots(run func(*command.Ctx) error) func(*command.Ctx) error {
 	return func(c *command.Ctx) error {
-		if !c.HasSlots() {
+		if !c.ShowsSlots() {
 			return errNoCluster
 		}
 		return run(c)

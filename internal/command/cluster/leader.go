@@ -124,7 +124,7 @@ func handOver(c *command.Ctx, to uint64) error {
 }
 
 func clusterFailover(c *command.Ctx) error {
-	if c.Cluster == nil {
+	if !c.InCluster() {
 		return errNoCluster
 	}
 	switch {
@@ -143,7 +143,7 @@ func clusterFailover(c *command.Ctx) error {
 }
 
 func forget(c *command.Ctx) error {
-	if c.Cluster == nil {
+	if !c.InCluster() {
 		return errNoCluster
 	}
 	t := look(c)

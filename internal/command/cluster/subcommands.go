@@ -122,7 +122,7 @@ func unneededSubcommands() (rows []command.Command) {
 
 // unneeded is also the handler of ASKING.
 func unneeded(c *command.Ctx) error {
-	if !c.HasSlots() {
+	if !c.ShowsSlots() {
 		return errNoCluster
 	}
 	return command.Error("ERR Hapax never needs " + strings.ToUpper(strings.ReplaceAll(c.Cmd.FullName(), "|", " ")) +

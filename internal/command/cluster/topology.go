@@ -66,7 +66,7 @@ func slots(c *command.Ctx) error {
 
 // shards names both ports of a node, whichever the client uses.
 func shards(c *command.Ctx) error {
-	t := topologyOf(c.Cluster.View())
+	t := topologyOf(c.View())
 	c.Out.Array(1)
 	c.Out.Map(2)
 	c.Out.BulkString("slots")
@@ -199,7 +199,7 @@ func links(c *command.Ctx) error {
 }
 
 func ownID(c *command.Ctx) error {
-	if c.Cluster == nil {
+	if !c.InCluster() {
 		return errNoCluster
 	}
 	c.Out.BulkString(command.NodeName(c.ClusterView().Self))
@@ -207,7 +207,7 @@ func ownID(c *command.Ctx) error {
 }
 
 func shardID(c *command.Ctx) error {
-	if c.Cluster == nil {
+	if !c.InCluster() {
 		return errNoCluster
 	}
 	c.Out.BulkString(command.NodeName(c.ClusterView().ID))

@@ -125,8 +125,8 @@ func parseHello(args [][]byte) (h helloArgs, err error) {
 // greet writes the reply of HELLO. The field "server" is redis, because clients check it.
 func greet(c *command.Ctx) {
 	mode, role := "standalone", "master"
-	if c.Cluster != nil {
-		v := c.Cluster.View()
+	if c.InCluster() {
+		v := c.View()
 		if v.Slots {
 			mode = "cluster"
 		}
