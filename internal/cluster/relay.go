@@ -45,23 +45,21 @@ type heardLeader struct {
 	end       context.CancelFunc
 }
 
-// Relay has the leader serve a client of leader-port. It returns true at once if that is this node. Otherwise it
-// returns when the connection has ended, or with the reason why no leader has taken it in time.
-func (n *Node) Relay(ctx context.Context, client *net.TCPConn, tls bool) (here bool, err error) {
+// Relay waits for a leader that serves a client of leader-port. It returns the connection for the client's bytes,
+// or nil if this node leads. When heard ends, the caller must close both connections. The error is for the client.
+func (n *Node) Relay(ctx context.Context, client *net.TCPConn, tls bool) (leader net.Conn, heard context.Context, err error) {
 	giveUpNano := n.o.Clock.MonoNano() + leaderPatience*int64(n.o.TimeoutMilli)*1e6
 	for pause := firstPause; !n.takesClients(); pause = min(2*pause, longestPause) {
-		leader, err := n.introduce(client, tls)
-		if err == nil {
-			peers.Carry(client, leader)
-			return false, nil
+		if leader, heard, err = n.introduce(client, tls); err == nil {
+			return leader, heard, nil
 		}
 		if n.o.Clock.MonoNano() >= giveUpNano || !sleep(ctx, pause) {
 			refusal := errUnserved // other errors name addresses, and the client has not logged in
 			errors.As(err, &refusal)
-			return false, refusal
+			return nil, nil, refusal
 		}
 	}
-	return true, nil
+	return nil, nil, nil
 }
 
 // sleep returns false if ctx ends first.
@@ -82,15 +80,16 @@ func (n *Node) takesClients() bool {
 }
 
 // introduce connects a client with another node that leads.
-func (n *Node) introduce(client *net.TCPConn, tls bool) (peers.Duplex, error) {
+func (n *Node) introduce(client *net.TCPConn, tls bool) (net.Conn, context.Context, error) {
 	leader := n.hearLeaders(n.group())
 	if leader == nil {
-		return nil, errUnserved
+		return nil, nil, errUnserved
 	}
-	return n.peers.Introduce(leader.lasts, peers.Client{
+	conn, err := n.peers.Introduce(leader.lasts, peers.Client{
 		Cluster: n.cluster.Load(), From: n.id.Load(), To: leader.id, TLS: tls,
 		Addr: client.RemoteAddr().(*net.TCPAddr).AddrPort(), LocalAddr: client.LocalAddr().(*net.TCPAddr).AddrPort(),
 	})
+	return conn, leader.lasts, err
 }
 
 // takeClient is peers.Options.Client.

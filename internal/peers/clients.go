@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"os"
 	"runtime"
 	"syscall"
 	"time"
@@ -46,8 +45,8 @@ var errHandedOn = errors.New("the connection is a client's now")
 // change of the leader, and must not take all of its maxIncoming places.
 const maxIntroductions = 16
 
-// Introduce returns a connection on which the member c.To serves the client. It is closed when ctx ends.
-func (p *Peers) Introduce(ctx context.Context, c Client) (Duplex, error) {
+// Introduce returns a connection on which the member c.To serves the client. It has CloseWrite.
+func (p *Peers) Introduce(ctx context.Context, c Client) (net.Conn, error) {
 	to := (*p.members.Load())[c.To]
 	if to == nil {
 		return nil, errors.New("the address of the leader is not known yet")
@@ -88,26 +87,11 @@ func (p *Peers) takeClient(conn net.Conn) error {
 	if err := writeNote(conn, verdict{refusal}); err != nil || refusal != "" {
 		return err
 	}
-	remote := forOneClient(conn)
-	if p.o.TLS == nil {
-		remote.socket.unhook() // the server sends its last replies when it stops
-		serve(remote.socket.TCPConn)
-		return errHandedOn
-	}
-	// The server needs a socket, and that of the other node has the TLS of the nodes on it.
-	near, far, err := socketPair()
-	if err != nil {
-		return err
-	}
-	p.all.Go(func() {
-		defer context.AfterFunc(p.running, func() { near.Close() })()
-		Carry(remote, near)
-	})
-	serve(far)
+	serve(forOneClient(conn))
 	return errHandedOn
 }
 
-// carrier is a connection between nodes that carries one client. It ends without an alert of TLS, which
+// carrier is a connection with TLS between nodes that carries one client. It ends without an alert, which
 // would fail while the other side does not read.
 type carrier struct {
 	net.Conn
@@ -117,43 +101,23 @@ type carrier struct {
 func (c carrier) CloseWrite() error { return c.socket.CloseWrite() }
 func (c carrier) Close() error      { return c.socket.Close() }
 
-// forOneClient takes the timeouts from a connection: a client may be silent, or not read, for as long as it
-// likes. The heartbeats of the nodes show whether the other side is still there.
-func forOneClient(conn net.Conn) carrier {
+// forOneClient returns conn for a new owner, without its timeouts: a client may be silent, or not read, for as
+// long as it likes. The heartbeats of the nodes show whether the other side is still there.
+func forOneClient(conn net.Conn) net.Conn {
 	inner := conn
 	if t, ok := conn.(*tls.Conn); ok {
 		inner = t.NetConn()
 	}
 	s := inner.(*socket)
+	s.unhook()
 	s.timeout = 0
 	_ = s.SetDeadline(time.Time{})
 	_ = s.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: time.Minute})
 	if runtime.GOOS == "linux" {
 		_ = s.raw.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout, 0) })
 	}
+	if inner == conn {
+		return s.TCPConn
+	}
 	return carrier{conn, s}
-}
-
-// socketPair returns both ends of a connection within this process.
-func socketPair() (near, far *net.UnixConn, err error) {
-	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		return nil, nil, os.NewSyscallError("socketpair", err)
-	}
-	var ends [2]*net.UnixConn
-	for i, fd := range fds {
-		file := os.NewFile(uintptr(fd), "client")
-		conn, problem := net.FileConn(file)
-		ends[i], _ = conn.(*net.UnixConn)
-		err = errors.Join(err, problem, file.Close())
-	}
-	if err != nil {
-		for _, end := range ends {
-			if end != nil {
-				end.Close()
-			}
-		}
-		return nil, nil, err
-	}
-	return ends[0], ends[1], nil
 }

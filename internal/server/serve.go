@@ -35,7 +35,7 @@ func (s *Server) Serve(ctx context.Context) error {
 	if recovered != nil {
 		go func() { recovered <- s.recover() }()
 	}
-	stopLeaderPort := transport.LeaderPort{Common: s.common, Cluster: s.relay(), Here: t}.Start(s.forLeader)
+	stopLeaderPort := transport.ServeLeaderPort(s.common, s.relay(), t, s.forLeader)
 	err = s.await(ctx, recovered)
 	if err != nil {
 		s.common.Fail(err)

@@ -13,29 +13,32 @@ import (
 	"github.com/hapaxkv/hapax/internal/session"
 )
 
-// Relay has the leader of a cluster serve a client. It is explained at cluster.Node.
+// Relay finds the leader for a client. It is explained at cluster.Node.
 type Relay interface {
-	Relay(ctx context.Context, client *net.TCPConn, tls bool) (here bool, err error)
+	Relay(ctx context.Context, client *net.TCPConn, tls bool) (leader net.Conn, heard context.Context, err error)
 }
 
-// LeaderPort accepts the clients of leader-port on a node of a cluster.
-type LeaderPort struct {
-	Common  *session.Common
-	Cluster Relay
-	Here    Transport // serves them if this node leads
+// leaderPort accepts the clients of leader-port on a node of a cluster.
+type leaderPort struct {
+	common  *session.Common
+	cluster Relay
+	here    Transport // serves them if this node leads
+	shuttle *shuttle  // nil: two goroutines carry each client
+	serving context.Context
 }
 
-// lastReplies is how long a client of leader-port may take to read a refusal, or its replies when this node stops.
+// lastReplies is how long a client of leader-port may take to read what was sent before its connection closes.
 const lastReplies = time.Second
 
-// Start accepts clients until stop is called, which closes the listeners.
-func (p LeaderPort) Start(ls []Listener) (stop func()) {
+// ServeLeaderPort has the leader serve the clients of these listeners, until stop is called. That closes them.
+func ServeLeaderPort(c *session.Common, cluster Relay, here Transport, ls []Listener) (stop func()) {
 	serving, end := context.WithCancel(context.Background())
+	p := leaderPort{common: c, cluster: cluster, here: here, shuttle: shuttleFor(here), serving: serving}
 	var all sync.WaitGroup
 	for _, l := range ls {
 		all.Go(func() {
-			acceptAll(p.Common, l, func(client net.Conn) {
-				all.Go(func() { p.relay(serving, l, client.(*net.TCPConn)) })
+			acceptAll(c, l, func(client net.Conn) {
+				all.Go(func() { p.serve(l, client.(*net.TCPConn)) })
 			})
 		})
 	}
@@ -55,11 +58,11 @@ func (p LeaderPort) Start(ls []Listener) (stop func()) {
 	}
 }
 
-// relay finds the leader for a new client.
-func (p LeaderPort) relay(serving context.Context, l Listener, client *net.TCPConn) {
-	defer p.Common.ReportPanic("leader-port")
+// serve finds the leader for a new client.
+func (p leaderPort) serve(l Listener, client *net.TCPConn) {
+	defer p.common.ReportPanic("leader-port")
 	tls := l.TLS != nil
-	leave, refusal := p.Common.AdmitForLeader()
+	leave, refusal := p.common.AdmitForLeader()
 	if refusal != "" {
 		if !tls {
 			_, _ = io.WriteString(client, refusal)
@@ -67,22 +70,42 @@ func (p LeaderPort) relay(serving context.Context, l Listener, client *net.TCPCo
 		client.Close()
 		return
 	}
-	tuneConn(client, p.Common.Tunables().TCPKeepaliveSec)
-	// When this node stops, the leader still answers the requests that it has got.
-	unhook := context.AfterFunc(serving, func() { _ = client.SetReadDeadline(clock.In(0)) })
-	here, err := p.Cluster.Relay(serving, client, tls)
-	unhook()
-	if err != nil {
-		p.Common.Logf(loglevel.Verbose, "Closing client %s of leader-port: %v", client.RemoteAddr(), err)
-		if !tls { // libraries try again after LOADING. Celery's worker ends at other errors
-			refuse(client, "-LOADING leader-port has no leader: "+err.Error()+"\r\n")
+	leader, heard, err := p.cluster.Relay(p.serving, client, tls)
+	if leader == nil && err == nil {
+		leave()
+		p.here.Adopt(client, l.TLS, &command.Origin{Addr: client.RemoteAddr().String(), LocalAddr: client.LocalAddr().String(), TLS: tls})
+		return
+	}
+	defer leave()
+	defer client.Close()
+	if err == nil {
+		tuneConn(client, p.common.Tunables().TCPKeepaliveSec)
+		p.passOn(heard, client, leader.(duplex))
+		return
+	}
+	p.common.Logf(loglevel.Verbose, "Closing client %s of leader-port: %v", client.RemoteAddr(), err)
+	if !tls { // libraries try again after LOADING. Celery's worker ends at other errors
+		refuse(client, "-LOADING leader-port has no leader: "+err.Error()+"\r\n")
+	}
+}
+
+// passOn carries bytes between a client and the leader, until one of them ends or the leader is not heard any more.
+func (p leaderPort) passOn(heard context.Context, socket *net.TCPConn, leader duplex) {
+	client := duplex(socket)
+	if plain, ok := leader.(*net.TCPConn); ok && p.shuttle != nil {
+		both, end := context.WithCancel(heard)
+		defer end()
+		defer context.AfterFunc(p.serving, end)()
+		var err error
+		if client, leader, err = p.shuttle.pass(both, socket, plain); err != nil {
+			p.common.Logf(loglevel.Warning, "Closing client %s of leader-port: %v", socket.RemoteAddr(), err)
+			return
 		}
-		client.Close()
 	}
-	leave()
-	if here {
-		p.Here.Adopt(client, l.TLS, &command.Origin{Addr: client.RemoteAddr().String(), LocalAddr: client.LocalAddr().String(), TLS: tls})
-	}
+	defer context.AfterFunc(heard, func() { closeAll(client, leader) })()
+	// When this node stops, the leader still answers the requests that it has got.
+	defer context.AfterFunc(p.serving, func() { _ = client.SetReadDeadline(past) })()
+	carry(client, leader)
 }
 
 // refuse sends a last reply. It reads the client's requests, because closing a socket with unread bytes resets

@@ -66,6 +66,13 @@ func (h *handshakes) end() {
 }
 
 func (a *loops) Adopt(socket net.Conn, config func() *tls.Config, from *command.Origin) {
+	if _, ok := socket.(syscall.Conn); !ok {
+		var err error
+		if socket, err = asSocket(socket.(duplex)); err != nil {
+			a.common.Logf(loglevel.Warning, "Accepting client connection: %v", err)
+			return
+		}
+	}
 	go a.startConn(socket, config, from)
 }
 

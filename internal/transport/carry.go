@@ -1,17 +1,16 @@
-package peers
+package transport
 
 import (
 	"errors"
 	"io"
 	"net"
 	"os"
-	"time"
 
 	"github.com/hapaxkv/hapax/internal/clock"
 )
 
-// Duplex is a connection whose directions can end one by one.
-type Duplex interface {
+// duplex is a connection whose directions can end one by one.
+type duplex interface {
 	net.Conn
 	CloseWrite() error
 }
@@ -19,13 +18,11 @@ type Duplex interface {
 const (
 	idleCarryBytes = 2 << 10 // buffer for one direction of a connection with small requests
 	busyCarryBytes = 64 << 10
-	// lastReplies is how long a client may take to read what a server has sent before it closed.
-	lastReplies = time.Second
 )
 
-// Carry passes bytes between a client and its server until the server ends or the client is gone. Then it
+// carry passes bytes between a client and its server until the server ends or the client is gone. Then it
 // closes both. If the client ends its input, or its read deadline passes, it still gets its replies.
-func Carry(client, server Duplex) {
+func carry(client, server duplex) {
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
@@ -39,8 +36,7 @@ func Carry(client, server Duplex) {
 		}
 	}()
 	_ = pass(client, server)
-	client.Close()
-	server.Close()
+	closeAll(client, server)
 	<-sent
 }
 
@@ -62,6 +58,15 @@ func pass(to io.Writer, from io.Reader) error {
 			buf = make([]byte, 2*len(buf))
 		case n < len(buf)/32 && len(buf) > idleCarryBytes:
 			buf = make([]byte, len(buf)/2)
+		}
+	}
+}
+
+// closeAll closes the connections that are not nil.
+func closeAll(conns ...duplex) {
+	for _, c := range conns {
+		if c != nil {
+			c.Close()
 		}
 	}
 }
