@@ -93,6 +93,9 @@ func (u *Users) Load(path, text string) (warnings []string, err error) {
 	if problems.Len() > 0 {
 		return nil, errors.New(problems.String() + "WARNING: ACL errors detected, no change to the previously active ACL rules was performed")
 	}
+	if len(d.rights) == 0 {
+		warnings = append(warnings, path+" has no users, so the user default may do everything")
+	}
 	d.Use()
 	return warnings, nil
 }

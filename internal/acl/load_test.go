@@ -29,6 +29,7 @@ func TestLinesAsPeopleWriteThem(t *testing.T) {
 	require.Equal(t, []string{"f:1 has a curly quote (U+201C), which counts as a part of a name, password or pattern"},
 		load(t, u, "user \"bob\" on >“x”"))
 	require.NotNil(t, u.Login(`"bob"`, "“x”"), "as in Redis")
+	require.Equal(t, []string{"f has no users, so the user default may do everything"}, load(t, u, "# user bob on"))
 }
 
 func TestErrorsNameTheWordButNoPassword(t *testing.T) {
