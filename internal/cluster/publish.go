@@ -3,11 +3,14 @@ package cluster
 import (
 	"encoding/binary"
 	"sync"
+	"sync/atomic"
+	"unsafe"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/pubsub"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // A published message goes to the subscribers of all nodes. It leaves this node when everything is
@@ -15,13 +18,39 @@ import (
 //
 // It travels as a proposal of the consensus. Nodes do not send each other any, because only the leader
 // proposes.
+//
+// A subscriber may read the data that the message is about, on the node where it has subscribed. So the message
+// names the last durable record, and each node holds it back until its store has that record.
 
 // publications are messages that wait for the journal.
 type publications struct {
 	mu      sync.Mutex
 	waiting []publication
 	hears   sync.Once // OnDurable is registered
+
+	arrivals arrivals
 }
+
+// arrivals are messages of other nodes that wait for the store of this one.
+type arrivals struct {
+	mu        sync.Mutex
+	waiting   []arrival
+	sizeBytes int
+	hears     sync.Once     // OnDurable is registered
+	overtaken atomic.Uint64 // a message has not waited for this record. Without it, the node answers no reads
+}
+
+type arrival struct {
+	kind             pubsub.Kind
+	channel, payload []byte
+	need             journal.LSN
+	sinceNano        int64
+}
+
+// maxArrivalsBytes limits them (I12). They also wait no longer than cluster-node-timeout.
+const maxArrivalsBytes = 64 << 20
+
+func (a *arrival) bytes() int { return len(a.channel) + len(a.payload) + int(unsafe.Sizeof(*a)) }
 
 type publication struct {
 	text []byte
@@ -59,7 +88,7 @@ func (n *Node) spread() {
 		entries := []*pb.Entry{{Data: p.waiting[sent].text}}
 		for id := range *n.members.Load() {
 			if id != self {
-				n.peers.Send([]*pb.Message{{Type: pb.MsgProp.Enum(), From: &self, To: &id, Entries: entries}})
+				n.peers.Send([]*pb.Message{{Type: pb.MsgProp.Enum(), From: &self, To: &id, Index: new(uint64(durable)), Entries: entries}})
 			}
 		}
 	}
@@ -89,9 +118,53 @@ func (n *Node) deliver(messages []*pb.Message) []*pb.Message {
 			}
 			size, used := binary.Uvarint(text[1:])
 			if rest := text[1+max(used, 0):]; used > 0 && size <= uint64(len(rest)) {
-				n.srv.Deliver(pubsub.Kind(text[0]), rest[:size], rest[size:])
+				n.arrive(arrival{kind: pubsub.Kind(text[0]), channel: rest[:size], payload: rest[size:], need: journal.LSN(m.GetIndex())})
 			}
 		}
 	}
 	return kept
+}
+
+// arrive delivers a message as soon as the store has the record that it needs.
+func (n *Node) arrive(m arrival) {
+	g, a := n.group(), &n.publications.arrivals
+	if g == nil {
+		n.srv.Deliver(m.kind, m.channel, m.payload) // a node that is loading answers no reads
+		return
+	}
+	a.hears.Do(func() {
+		g.Journal.OnDurable(func() { n.release(g, 0) })
+		go n.everyTick(n.release) // Close does not wait for it, because messages arrive until then
+	})
+	m.sinceNano = n.o.Clock.MonoNano()
+	a.mu.Lock()
+	a.waiting, a.sizeBytes = append(a.waiting, m), a.sizeBytes+m.bytes()
+	a.mu.Unlock()
+	if n.release(g, 0); g.Journal.Durable() < m.need {
+		g.Hurry(m.need)
+	}
+}
+
+// release delivers the messages that wait no longer, in their order. It is also called at each tick.
+func (n *Node) release(g *replica.Group, _ int) {
+	a := &n.publications.arrivals
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for len(a.waiting) > 0 {
+		m := &a.waiting[0]
+		if m.need > g.Journal.Durable() {
+			if a.sizeBytes <= maxArrivalsBytes && n.o.Clock.MonoNano()-m.sinceNano < electionTicks*n.tickNano() {
+				return
+			}
+			a.overtaken.Store(max(a.overtaken.Load(), uint64(m.need)))
+		}
+		n.srv.Deliver(m.kind, m.channel, m.payload)
+		a.sizeBytes -= m.bytes()
+		*m, a.waiting = arrival{}, a.waiting[1:]
+	}
+}
+
+// keepsUpWithMessages tells whether the store has all that was written before the messages that were delivered.
+func (n *Node) keepsUpWithMessages(g *replica.Group) bool {
+	return n.publications.arrivals.overtaken.Load() <= uint64(g.Journal.Durable())
 }

@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/command"
-	"github.com/hapaxkv/hapax/internal/journal"
 )
 
 // Role implements command.Cluster.
@@ -26,7 +25,8 @@ func (n *Node) Role() command.Role {
 		// While the nodes choose a leader, or this one has just started and does not know it, commands wait,
 		// but not for ever. If ledBy names one, changed has not learned yet that it is gone.
 		r.Waits = (leader == 0 || leader == n.id.Load()) && (n.ledBy.Load() != 0 || now-n.lostNano.Load() < timeoutNano)
-		r.Fresh = g != nil && g.CaughtUp(now) && g.RecentMark() && !n.eng.Loading() && !n.diskFull() && now-n.heardNano.Load() < timeoutNano
+		r.Fresh = g != nil && g.CaughtUp(now) && g.RecentMark() && !n.eng.Loading() && !n.diskFull() && now-n.heardNano.Load() < timeoutNano &&
+			n.keepsUpWithMessages(g)
 	}
 	return r
 }
@@ -71,19 +71,4 @@ func (n *Node) View() command.ClusterView {
 		return 1
 	})
 	return v
-}
-
-// Copies implements command.Cluster.
-func (n *Node) Copies(lsn journal.LSN) int {
-	g := n.group()
-	if g == nil {
-		return 0
-	}
-	copies := 0
-	for _, p := range g.Peers() {
-		if p.ID != n.id.Load() && p.Synced >= lsn {
-			copies++
-		}
-	}
-	return copies
 }

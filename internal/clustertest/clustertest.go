@@ -97,6 +97,11 @@ func (f *Cluster) Copies(lsn journal.LSN) (n int) {
 	return n
 }
 
+// CatchUp implements command.Cluster. It succeeds at once if a node leads.
+func (f *Cluster) CatchUp() func() (over, current bool) {
+	return func() (bool, bool) { return true, f.View().Leader != 0 }
+}
+
 // Leave implements command.Cluster. Nothing takes over.
 func (f *Cluster) Leave() {}
 

@@ -30,9 +30,12 @@ type Cluster interface {
 	Publish(kind pubsub.Kind, channel, payload []byte, need journal.LSN)
 	// Forget removes a member. The error is a complete error reply.
 	Forget(id uint64) error
-	// Copies returns how many other members have record lsn on disk, as far as the leader knows.
+	// Copies returns how many other members have record lsn on disk and in their stores, as far as the leader knows.
 	// When the number may have grown, session.Common.CopiesGrew is called.
 	Copies(lsn journal.LSN) int
+	// CatchUp begins to wait, for a limited time, until the store has every write that was acknowledged before. The
+	// function tells whether that wait is over, and whether it succeeded. At its end, CopiesGrew is called.
+	CatchUp() func() (over, current bool)
 }
 
 // Role is what a node may do at one moment.

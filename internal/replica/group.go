@@ -117,6 +117,8 @@ type Group struct {
 	pursuit  pursuit
 	room     room
 	terms    terms
+	hurry    hurry
+	answered answer
 	bell     chan struct{}
 	stop     chan struct{}
 	done     sync.WaitGroup
@@ -159,7 +161,7 @@ func New(o Options, m Meta, kept Point) *Group {
 	g.storage.own, g.storage.keepBytes, g.storage.offer = &g.own, o.BacklogBytes, g.offer
 	g.storage.begin(kept, m.Conf)
 	g.members.begin(m)
-	g.room.full = map[uint64]bool{}
+	g.room.full, g.hurry.applied = map[uint64]bool{}, map[uint64]journal.LSN{}
 	g.Journal = newJournal(g)
 	g.Journal.follow(m.LSN, m.LastT)
 	g.Journal.durable.Store(uint64(m.LSN))
@@ -288,6 +290,7 @@ func (g *Group) Receive(messages []*pb.Message) {
 			g.pursue(m)
 			g.takeRoom(m)
 			g.takeKnown(m)
+			g.takeHurry(m)
 			_ = g.node.Step(m) // an error means that the message is of no use any more
 		}
 	})
@@ -327,6 +330,7 @@ func (g *Group) consult(first func()) (out []*pb.Message) {
 	if first != nil {
 		first()
 	}
+	out = g.tellNews(out)
 	for g.propose(); len(g.answers) > 0 || g.node.HasReady(); g.propose() {
 		for _, m := range g.answers {
 			_ = g.node.Step(m) // as in Receive
@@ -404,7 +408,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 		g.release(state.GetCommit())
 	}
 	for _, s := range rd.ReadStates {
-		g.confirmLease(s.RequestCtx)
+		g.takeAnswer(s)
 	}
 	for _, m := range rd.Messages {
 		switch {
@@ -417,7 +421,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 			// The next entry or heartbeat says it too. This saves a sixth of the processor time of a
 			// lone commit.
 		default:
-			out = append(out, g.withHistory(g.withTime(g.withCommit(g.withKnown(m)))))
+			out = append(out, g.withHurry(g.withHistory(g.withTime(g.withCommit(g.withKnown(m))))))
 		}
 	}
 	return out
@@ -426,7 +430,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 // onlyCommits tells whether m says no more than what is committed. Without entries, m may also ask
 // whether the other node has earlier ones, which may be lost.
 func (g *Group) onlyCommits(m *pb.Message) bool {
-	if m.GetType() != pb.MsgApp || len(m.GetEntries()) > 0 || !g.leads.Load() {
+	if m.GetType() != pb.MsgApp || len(m.GetEntries()) > 0 || !g.leads.Load() || g.hurries(m.GetTo()) {
 		return false
 	}
 	has := false

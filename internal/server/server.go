@@ -118,6 +118,11 @@ func (s *Server) Signal() {
 func (s *Server) ClusterChanged() { s.common.ClusterChanged() }
 func (s *Server) CopiesGrew()     { s.common.CopiesGrew() }
 
+// HasSubscribers tells whether a client of this node would get a message.
+func (s *Server) HasSubscribers(kind pubsub.Kind, channel []byte) bool {
+	return s.common.HasSubscribers(kind, channel)
+}
+
 // Deliver passes on what a client of another node of the cluster has published.
 func (s *Server) Deliver(kind pubsub.Kind, channel, payload []byte) {
 	s.common.DeliverMessage(kind, channel, payload)

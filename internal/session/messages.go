@@ -183,6 +183,11 @@ func (c *Common) publish(kind pubsub.Kind, channel, payload []byte, need journal
 	return c.hub.Publish(kind, channel, payload, need)
 }
 
+// HasSubscribers tells whether a client of this node would get a message.
+func (c *Common) HasSubscribers(kind pubsub.Kind, channel []byte) bool {
+	return c.hub.Receivers(kind, channel) > 0
+}
+
 // DeliverMessage passes a message of another node of the cluster on to the subscribers.
 func (c *Common) DeliverMessage(kind pubsub.Kind, channel, payload []byte) {
 	c.hub.Publish(kind, channel, payload, 0)

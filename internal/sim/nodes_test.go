@@ -217,6 +217,12 @@ func (n *node) Forget(uint64) error    { return nil }
 func (n *node) Copies(journal.LSN) int { return 0 }
 func (n *node) Leave()                 {}
 
+func (n *node) CatchUp() func() (over, current bool) {
+	q, untilNano := n.eng.Group().Inquire(), n.c.realNano+30*tickNano
+	q.Ask()
+	return func() (bool, bool) { return q.Current() || n.c.realNano >= untilNano, q.Current() }
+}
+
 func (n *node) Publish(pubsub.Kind, []byte, []byte, journal.LSN) {}
 
 // stepDown closes the connections that must not get their replies. Their clients never learn what

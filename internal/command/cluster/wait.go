@@ -7,7 +7,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/resp"
 )
 
-// wait waits until so many other nodes have the connection's last write on disk, or until its timeout.
+// wait waits until so many other nodes have the connection's last write on disk and show it to reads, or
+// until its timeout.
 func wait(c *command.Ctx) error {
 	replicas, err := command.IntArg(c.Args[1])
 	if err != nil {

@@ -3,7 +3,8 @@
 // scheduled, as Redis does with its child processes. SAVE blocks only its own connection.
 //
 // None is grouped. A snapshot starts only when all earlier commands of the connection are
-// durable, so it contains their changes.
+// durable, so it contains their changes. In a cluster, SAVE and BGSAVE first wait until this node
+// has everything that was acknowledged, because users take their files as backups.
 package persistence
 
 import (
@@ -43,36 +44,89 @@ var Family = []command.Command{
 
 const errSaving = command.Error("ERR Background save already in progress")
 
-// save waits for a snapshot that starts now, or as soon as the running one has ended. If
-// the running one was started by BGSAVE, SAVE fails, as in Redis. A running snapshot that
-// shortens the log, or that another SAVE started, is no reason to fail: Redis too runs SAVE
-// beside or after these.
-func save(c *command.Ctx) error {
-	number, err := c.Snapshots.Start(command.CauseSave)
-	if errors.Is(err, command.ErrSnapshotRunning) {
-		view := c.Snapshots.View()
-		if view.Running == command.CauseBgSave {
-			return errSaving
+const errBehind = command.Error("ERR No snapshot was taken, because it could lack acknowledged writes: " +
+	"this node is behind, or reaches no leader with a majority. Try again, or use another node")
+
+const errBehindInMulti = command.Error("ERR In a transaction, only the leader can take a snapshot that has all acknowledged writes")
+
+// catchUp returns a function that tells whether the store has all acknowledged writes, or why not.
+func catchUp(cluster command.Cluster) func() (over bool, err error) {
+	if cluster == nil {
+		return func() (bool, error) { return true, nil }
+	}
+	outcome := cluster.CatchUp()
+	return func() (bool, error) {
+		over, current := outcome()
+		if over && !current {
+			return true, errBehind
 		}
-		c.Snapshots.Schedule(command.CauseSave)
-		number, err = view.Started+1, nil
+		return over, nil
 	}
-	if err != nil {
-		return snapshotError(err)
+}
+
+func save(c *command.Ctx) error {
+	s := &saving{snapshots: c.Snapshots, caughtUp: catchUp(c.Cluster)}
+	if s.over() && s.err != nil {
+		return s.err
 	}
-	snapshots := c.Snapshots
 	c.Block = &command.Block{
 		Firm:  true,
-		Ready: func() bool { over, _ := snapshots.Over(number); return over },
+		Ready: s.over,
 		Done: func(out *resp.Writer, _ command.Wake) error {
-			if _, err := snapshots.Over(number); err != nil {
-				return snapshotError(err)
+			if s.over() && s.err == nil {
+				out.Simple("OK")
 			}
-			out.Simple("OK")
-			return nil
+			return s.err
 		},
 	}
 	return nil
+}
+
+// saving is a SAVE that waits: first for the other nodes, then for its snapshot.
+type saving struct {
+	snapshots command.Snapshots
+	caughtUp  func() (over bool, err error)
+	number    int64 // of the snapshot; 0 until it is started or scheduled
+	err       error
+}
+
+// over does the next step if it can, and tells whether SAVE has its result.
+func (s *saving) over() bool {
+	if s.number == 0 && s.err == nil {
+		over, err := s.caughtUp()
+		if s.err = err; !over || err != nil {
+			return over
+		}
+		s.number, s.err = startSave(s.snapshots)
+	}
+	if s.err != nil {
+		return true
+	}
+	over, err := s.snapshots.Over(s.number)
+	if over && err != nil {
+		s.err = snapshotError(err)
+	}
+	return over
+}
+
+// startSave returns the number of a snapshot that starts now, or as soon as the running one has ended. If
+// the running one was started by BGSAVE, SAVE fails, as in Redis. A running snapshot that
+// shortens the log, or that another SAVE started, is no reason to fail: Redis too runs SAVE
+// beside or after these.
+func startSave(snapshots command.Snapshots) (number int64, err error) {
+	number, err = snapshots.Start(command.CauseSave)
+	if errors.Is(err, command.ErrSnapshotRunning) {
+		view := snapshots.View()
+		if view.Running == command.CauseBgSave {
+			return 0, errSaving
+		}
+		snapshots.Schedule(command.CauseSave)
+		return view.Started + 1, nil
+	}
+	if err != nil {
+		return 0, snapshotError(err)
+	}
+	return number, nil
 }
 
 // snapshotError is the error for a client whose snapshot failed.
@@ -91,18 +145,41 @@ func bgSave(c *command.Ctx) error {
 	default:
 		return command.ErrSyntax
 	}
-	_, err := c.Snapshots.Start(command.CauseBgSave)
-	if err == nil {
-		return c.Say("Background saving started")
+	cluster, snapshots := c.Cluster, c.Snapshots
+	if cluster == nil {
+		return startBgSave(snapshots, schedule, c.Out)
 	}
+	caughtUp := catchUp(cluster)
+	c.Block = &command.Block{
+		Firm:  true,
+		Ready: func() bool { over, _ := caughtUp(); return over },
+		Done: func(out *resp.Writer, why command.Wake) error {
+			if why == command.WakeDenied && !cluster.Role().Serving {
+				return errBehindInMulti
+			}
+			if _, err := caughtUp(); err != nil {
+				return err
+			}
+			return startBgSave(snapshots, schedule, out)
+		},
+	}
+	return nil
+}
+
+func startBgSave(snapshots command.Snapshots, schedule bool, out *resp.Writer) error {
+	_, err := snapshots.Start(command.CauseBgSave)
 	switch {
+	case err == nil:
+		out.Simple("Background saving started")
+		return nil
 	case !errors.Is(err, command.ErrSnapshotRunning):
 		return snapshotError(err)
-	case c.Snapshots.View().Running != command.CauseRewrite:
+	case snapshots.View().Running != command.CauseRewrite:
 		return errSaving
 	case schedule:
-		c.Snapshots.Schedule(command.CauseBgSave)
-		return c.Say("Background saving scheduled")
+		snapshots.Schedule(command.CauseBgSave)
+		out.Simple("Background saving scheduled")
+		return nil
 	}
 	return command.Error("ERR Another child process is active (AOF?): can't BGSAVE right now. " +
 		"Use BGSAVE SCHEDULE in order to schedule a BGSAVE whenever possible.")

@@ -1,0 +1,97 @@
+package e2e
+
+import (
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// readers returns a connection to the leader, and one to each other node, when all answer reads.
+func (c *cluster) readers() (leader *wire, others []*wire) {
+	n := c.leader()
+	for other := n.next(); other != n; other = other.next() {
+		other.awaitKey("written")
+		others = append(others, dial(c.t, other.server))
+	}
+	return dial(c.t, n.server), others
+}
+
+// patient keeps the leader on a busy machine. It also makes heartbeats rare, which would hide old reads.
+var patient = []string{"--cluster-node-timeout", "2000"}
+
+func TestFollowersShowWhatClientsKnow(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, patient...)
+	leader, others := c.readers()
+	publisher, subscriber := dial(t, c.leader().server), dial(t, c.leader().next().server)
+	subscriber.do("SUBSCRIBE", "news")
+	for i := range 30 {
+		v := "v" + strconv.Itoa(i)
+		leader.want("+OK", "SET waited "+v)
+		leader.want("2", "WAIT 2 0")
+		for _, other := range others {
+			other.want(strconv.Quote(v), "GET waited")
+		}
+		leader.want("+OK", "SET announced "+v)
+		publisher.do("PUBLISH", "news", v)
+		if got := subscriber.reply().String(); !strings.Contains(got, v) {
+			t.Fatalf("message %s, want %s", got, v)
+		}
+		others[0].want(strconv.Quote(v), "GET announced")
+	}
+}
+
+// newestSnapshot returns what dump shows of the file that users take as a backup.
+func (n *clusterNode) newestSnapshot() string {
+	names, err := filepath.Glob(filepath.Join(n.dir, "snapshot", "*.hsnap"))
+	if err != nil || len(names) == 0 {
+		n.c.t.Fatalf("no snapshot: %v", err)
+	}
+	_, out := hapax(n.c.t, nil, "dump", slices.Max(names))
+	return out
+}
+
+func TestBackupHasAllOrIsRefused(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	leader, others := c.readers()
+	n := c.leader()
+	for i, request := range []string{"SAVE", "BGSAVE", "SAVE", "BGSAVE SCHEDULE"} {
+		key := "last-" + strconv.Itoa(i)
+		leader.want("+OK", "SET "+key+" v")
+		if got := others[0].do(strings.Fields(request)...); got[0] != '+' {
+			t.Fatalf("%s: %s", request, got)
+		}
+		waitFor(t, func() bool { return others[0].info("rdb_bgsave_in_progress") == "0" }, "the snapshot does not end")
+		if !strings.Contains(n.next().newestSnapshot(), key) {
+			t.Errorf("the file of %s lacks the last write", request)
+		}
+	}
+	for w, want := range map[*wire]string{leader: "Background saving started", others[0]: "only the leader"} {
+		w.want("+OK", "MULTI")
+		w.want("+QUEUED", "BGSAVE")
+		if got := w.do("EXEC"); !strings.Contains(got, want) {
+			t.Errorf("BGSAVE in a transaction: %s, want %s", got, want)
+		}
+	}
+
+	// For all that these two know, the other nodes go on without them.
+	other := newCluster(t)
+	cutOff := []*clusterNode{n, other.leader().next()}
+	replies := make(chan string)
+	for _, alone := range cutOff {
+		alone.next().signal(syscall.SIGSTOP)
+		alone.next().next().signal(syscall.SIGSTOP)
+		for _, request := range []string{"SAVE", "BGSAVE"} {
+			go func() { replies <- alone.ask(request) }()
+		}
+	}
+	for range 2 * len(cutOff) {
+		if got := <-replies; !strings.Contains(got, "could lack acknowledged writes") {
+			t.Errorf("a node that is cut off says %q", got)
+		}
+	}
+}
