@@ -118,7 +118,7 @@ func (k *keeper) check() {
 		if cursor == 0 {
 			break
 		}
-		require.Less(k.t, cursor, uint64(1)<<48)
+		require.Less(k.t, cursor, uint64(1e14))
 	}
 	require.True(k.t, maps.Equal(k.want, seen))
 	k.checkMemory()

@@ -11,11 +11,11 @@ import (
 // Hashes and sets are sorted by the hash of their names. The elements of a pack are in no
 // order.
 
-// order returns the sort key of an element with this hash. It has 48 bits, because clients
-// store the cursor of a scan in a number that may be a double.
+// order returns the sort key of an element with this hash. It has 46 bits, so that the cursor of
+// a scan has at most 14 digits. Lua's tostring keeps no more of a number.
 func order(hash uint64) tree.Order { return tree.Order{Hi: hash &^ (1<<cursorShift - 1)} }
 
-const cursorShift = 16
+const cursorShift = 18
 
 // find chooses the pack that name belongs to. It returns the element's index there, or -1.
 func (c *Collection) find(hash uint64, name []byte) int {

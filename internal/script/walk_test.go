@@ -3,6 +3,7 @@ package script
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -49,6 +50,38 @@ func walk(t *testing.T, conn Conn, count string) map[string]bool {
 			return seen
 		}
 		require.Less(t, calls, 1_000_000, "the walk does not end")
+	}
+}
+
+// A cursor is the same after Lua has made a number of it and text again, which keeps 14 digits. So it also fits
+// into a number of JavaScript.
+func TestCursorsSurviveLua(t *testing.T) {
+	const n = 2000
+	const scan = `
+		local cursor, seen, n = '0', {}, 0
+		repeat
+			local args = {unpack(ARGV)}
+			args[#args + 1] = cursor
+			local reply = redis.call(unpack(args))
+			cursor = tostring(tonumber(reply[1]))
+			assert(cursor == reply[1], reply[1] .. ' became ' .. cursor)
+			for _, name in ipairs(reply[2]) do
+				if name:sub(1, 2) == 'n:' and not seen[name] then seen[name], n = true, n + 1 end
+			end
+		until cursor == '0'
+		return n`
+	conn, err := startMemory(t, localOptions{shards: 4}).Dial()
+	require.NoError(t, err)
+	for i := range n {
+		name := fmt.Sprintf("n:%d", i)
+		mustDo(t, conn, "HSET", "h", name, "v")
+		mustDo(t, conn, "SADD", "s", name)
+		mustDo(t, conn, "ZADD", "z", "1", name)
+		mustDo(t, conn, "DEDUP", name, "CLAIM", "60000")
+		mustDo(t, conn, "IDEM", name+":idem", "BEGIN", "fingerprint", "owner", "60000")
+	}
+	for command, want := range map[string]int64{"SCAN": 2 * n, "HSCAN h": n, "SSCAN s": n, "ZSCAN z": n, "IDEM SCAN": n, "DEDUP SCAN": n} {
+		require.Equal(t, want, mustDo(t, conn, append([]string{"EVAL", scan, "0"}, strings.Fields(command)...)...).Int, command)
 	}
 }
 
