@@ -45,13 +45,13 @@ func TestCheckConfig(t *testing.T) {
 	require.Contains(t, stdout, "warning: these directives have no effect in Hapax: rdbcompression ("+file+":1)\n")
 	require.Contains(t, stdout, "the configuration is valid\n")
 
-	require.NoError(t, os.WriteFile(file, []byte("rename-command XNACK \"\"\nrename-command NOSUCH x\nrdbcompression no\nrename-command get set\nhz x\n"), 0o600))
+	require.NoError(t, os.WriteFile(file, []byte("rename-command VADD \"\"\nrename-command NOSUCH x\nrdbcompression no\nrename-command get set\nhz x\n"), 0o600))
 	code, _, stderr = run(t, nil, "--check-config", file)
 	require.Equal(t, 1, code)
 	require.Contains(t, stderr, file+":2: rename-command: no such command: NOSUCH\n"+
 		file+":4: rename-command: target command name already exists: set\n"+
 		file+":5: hz: argument couldn't be parsed into an integer\n"+
-		"warning: Hapax does not have these, so their lines change nothing: command XNACK ("+file+":1)\n"+
+		"warning: Hapax does not have these, so their lines change nothing: command VADD ("+file+":1)\n"+
 		"warning: these directives have no effect in Hapax: rdbcompression ("+file+":3)\n")
 }
 

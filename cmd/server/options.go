@@ -61,6 +61,14 @@ func (p *process) serverOptions(cfg *config.Config, settings *configStore, log *
 // end the log.
 const maxBulkBytes = 2_000_000_000
 
+func encodings(cfg *config.Config) *command.Encodings {
+	return &command.Encodings{
+		IntsetEntries:     cfg.Int("set-max-intset-entries"),
+		StreamNodeEntries: cfg.Int("stream-node-max-entries"),
+		StreamNodeBytes:   cfg.Int("stream-node-max-bytes"),
+	}
+}
+
 // tunables returns the settings that may change while the server runs.
 func tunables(cfg *config.Config) session.Tunables {
 	return session.Tunables{
@@ -70,6 +78,7 @@ func tunables(cfg *config.Config) session.Tunables {
 		ProtectedMode:      cfg.Bool("protected-mode"),
 		MaxBulkBytes:       min(cfg.Int("proto-max-bulk-len"), maxBulkBytes),
 		HLLSparseMaxBytes:  max(cfg.Int("hll-sparse-max-bytes"), 1), // no value is so short, and 0 is the default
+		Encodings:          encodings(cfg),
 		QueryBufferLimit:   cfg.Int("client-query-buffer-limit"),
 		ScriptMemoryBytes:  cfg.Int("script-max-memory"),
 		BusyMilli:          cfg.Int("busy-reply-threshold"),

@@ -44,6 +44,30 @@ func TestConfigSetTakesEffect(t *testing.T) {
 	require.Equal(t, "-ERR The server is running without a config file", c.do("CONFIG", "REWRITE"))
 }
 
+// The settings of encodings work from the next command on.
+func TestEncodingSettings(t *testing.T) {
+	c := serve(t, nil).dial()
+	capped := func(value string) string {
+		c.do("DEL", "s")
+		for range 99 {
+			c.do("XADD", "s", "MAXLEN", "~", "5", "*", "f", value)
+			c.line() // the id
+		}
+		return c.do("XLEN", "s")
+	}
+	large := strings.Repeat("v", 5000)
+	require.Equal(t, ":5", capped(large))
+	require.Equal(t, ":99", capped("v"))
+	require.Equal(t, "+OK", c.do("CONFIG", "SET", "stream-node-max-entries", "10", "stream-node-max-bytes", "0"))
+	require.Equal(t, ":9", capped(large))
+
+	require.Equal(t, ":2", c.do("SADD", "numbers", "2", "1"))
+	require.Equal(t, "1 2", c.do("SMEMBERS", "numbers"))
+	require.Equal(t, "+OK", c.do("CONFIG", "SET", "set-max-intset-entries", "1"))
+	c.do("OBJECT", "ENCODING", "numbers")
+	require.Equal(t, "listpack", c.line())
+}
+
 // idem-protect and idem-evict work from the next command on.
 func TestRecordSettings(t *testing.T) {
 	r := serve(t, nil)

@@ -276,7 +276,7 @@ func (e *Editor) grow() {
 }
 
 // splitLeaf splits the present leaf. It returns false if that is not possible, because all
-// elements have the same hash. As hashes have 48 bits that no client can predict, only very
+// elements have the same hash. As hashes have 46 bits that no client can predict, only very
 // few elements can have the same.
 func (e *Editor) splitLeaf() bool {
 	n := e.pack.Len()
@@ -351,6 +351,7 @@ func (e *Editor) removeAt(i int) {
 
 // Cut removes the n elements from this rank on.
 func (e *Editor) Cut(rank, n int) {
+	e.state.note = 0
 	for n > 0 {
 		from := e.choose(rank)
 		to := min(from+n, e.pack.Len())

@@ -91,6 +91,9 @@ func (c *Collection) Consumers(g *Group) (all []Consumer) {
 // Owner returns the name of the consumer that has got a pending entry.
 func (c *Collection) Owner(p *Pending) []byte { return c.nameOf(p.consumer) }
 
+// Owns tells whether n has got a pending entry. The zero Consumer owns none.
+func (n *Consumer) Owns(p *Pending) bool { return n.number != 0 && n.number == p.consumer }
+
 // nameOf returns the name of the group or consumer with this number.
 func (c *Collection) nameOf(number uint64) []byte {
 	var key [8]byte
@@ -121,11 +124,17 @@ func (c *Collection) PendingFrom(g *Group, id op.StreamID, limit int) (all []Pen
 	if limit <= 0 {
 		return nil
 	}
-	c.parts(keyWithID(nil, kindPending, g.number, id), func(key, value []byte) bool {
-		all = append(all, openPending(key, value))
+	c.EachPending(g, id, func(p Pending) bool {
+		all = append(all, p)
 		return len(all) < limit
 	})
 	return all
+}
+
+// EachPending visits the pending entries of a group from id on, until visit returns false. visit may use c
+// only to look at entries.
+func (c *Collection) EachPending(g *Group, id op.StreamID, visit func(p Pending) bool) {
+	c.parts(keyWithID(nil, kindPending, g.number, id), func(key, value []byte) bool { return visit(openPending(key, value)) })
 }
 
 // PendingBounds returns the first and the last id that are pending for a group. There must be one.

@@ -43,6 +43,7 @@ type streamState struct {
 	last    op.StreamID
 	counts  op.StreamCounts
 	numbers uint64 // greatest number of a group or consumer so far, see parts.go
+	note    uint64 // see Note
 }
 
 // bytes returns the memory of s. It has only words, and nobody outside of this process sees it.
@@ -57,6 +58,15 @@ func (c *Collection) State() (last op.StreamID, counts op.StreamCounts) {
 	copy(s.bytes(), c.shared)
 	return s.last, s.counts
 }
+
+// Note returns what SetNote has stored, or 0 if an entry was removed since. It saves commands from looking at the
+// first entries again and again. No record has it, so only their speed may depend on it.
+func (c *Collection) Note() uint64 { return binary.NativeEndian.Uint64(c.shared[noteAt:]) }
+
+// SetNote writes into the value that the stream was opened with, which the caller has locked.
+func (c *Collection) SetNote(n uint64) { binary.NativeEndian.PutUint64(c.shared[noteAt:], n) }
+
+const noteAt = unsafe.Offsetof(streamState{}.note)
 
 // LastID returns the last id that a stream has given.
 func (c *Collection) LastID() op.StreamID {

@@ -208,6 +208,7 @@ func (e *Editor) removeEntry(id op.StreamID) {
 		return
 	}
 	e.removeAt(e.seekID(id))
+	e.state.note = 0
 	if id.Compare(e.state.counts.Deleted) > 0 {
 		e.state.counts.Deleted = id
 	}

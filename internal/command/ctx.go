@@ -41,6 +41,8 @@ type Ctx struct {
 	MaxBulkBytes      int64 // proto-max-bulk-len: the longest string that a command may build; 0 means the default
 	QueryBufferLimit  int64 // client-query-buffer-limit, for the memory of subscriptions; 0 means the default
 	HLLSparseMaxBytes int64 // hll-sparse-max-bytes; 0 means the default
+
+	GivenEncodings *Encodings // nil means the defaults; read them with Encodings
 }
 
 // RedisVersion is the version of Redis whose commands and replies Hapax follows. Clients

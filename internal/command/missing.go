@@ -22,7 +22,6 @@ sentinel|get-primary-addr-by-name sentinel|is-primary-down-by-addr sentinel|prim
 script|debug script|show
 blmovem himport lmovem
 
-xackdel xdelex xidmprecord xnack
 pfdebug pfselftest
 vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim
 arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop

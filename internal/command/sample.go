@@ -154,6 +154,12 @@ func (c *Ctx) replyRandom(all *shard.Collection, t shard.Type, count int64, with
 	if count < 0 {
 		return c.pickMany(all, n, reply)
 	}
+	if t == shard.Set && n == int64(all.Len()) {
+		for member := range c.Members(all) {
+			reply(member, nil)
+		}
+		return nil
+	}
 	c.Sample(all, int(n), reply)
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 type ScanOptions struct {
 	Count    int
 	Type     []byte // only of SCAN. nil for all; an unknown type matches nothing
-	noValues bool   // only of HSCAN
+	noValues bool   // only of HSCAN and ZSCAN
 	pattern  []byte // nil for all
 
 	// Only of IDEM SCAN and DEDUP SCAN.
@@ -36,12 +36,12 @@ const scanDefaultCount = 10
 const scanMaxCount = math.MaxInt32
 
 // ParseScan reads the options after the cursor. own is the option that only this command
-// has: "type" for SCAN, "novalues" for HSCAN, "state" for IDEM and DEDUP, which also have
-// "older".
+// has: "type" for SCAN, "novalues" for HSCAN, "noscores" for ZSCAN, "state" for IDEM and
+// DEDUP, which also have "older".
 func ParseScan(args [][]byte, own string) (ScanOptions, error) {
 	o := ScanOptions{Count: scanDefaultCount}
 	for ; len(args) > 0; args = args[1:] {
-		if own == "novalues" && Is(args[0], own) {
+		if (own == "novalues" || own == "noscores") && Is(args[0], own) {
 			o.noValues = true
 			continue
 		}
@@ -119,30 +119,41 @@ func (c *Ctx) ScanCollection(t shard.Type) error {
 		return nil
 	}
 	own := ""
-	if t == shard.Hash {
+	switch t {
+	case shard.Hash:
 		own = "novalues"
+	case shard.SortedSet:
+		own = "noscores"
 	}
 	o, err := ParseScan(c.Args[3:], own)
 	if err != nil {
 		return err
 	}
 	n := 0
-	next := all.Scan(cursor, o.Count, func(name, value []byte) {
+	visit := func(name, value []byte) {
 		if !o.Matches(name) {
 			return
 		}
 		c.Out.Bulk(name)
 		n++
 		switch {
+		case t == shard.Set || o.noValues:
+			return
 		case t == shard.SortedSet:
 			var digits [32]byte
 			value = resp.AppendDouble(digits[:0], all.ScoreIn(value))
-		case t == shard.Set || o.noValues:
-			return
 		}
 		c.Out.Bulk(value)
 		n++
-	})
+	}
+	next := uint64(0)
+	if t == shard.Set && c.IsIntset(&all) {
+		for member := range c.Members(&all) {
+			visit(member, nil)
+		}
+	} else {
+		next = all.Scan(cursor, o.Count, visit)
+	}
 	c.ScanReply(mark, next, n)
 	return nil
 }

@@ -76,6 +76,7 @@ type Block struct {
 	WakeAll       bool // a change wakes all connections that wait for the key, not only the first
 	WakeGone      bool // it also looks when the key is removed or gets another type
 	DeadlineMilli int64
+	Early         bool // at DeadlineMilli the command only runs again, its timeout is later
 	Firm          bool // CLIENT UNBLOCK does not wake the connection
 	Done          func(out *resp.Writer, why Wake) error
 }

@@ -49,6 +49,11 @@ type StreamElement struct {
 	Counts      StreamCounts
 }
 
+// Nobody is the name of the consumer that has the pending entries which XNACK has released. No client can use
+// it. In place of a time, these entries have their place in the order of release, from 1 on, and the consumer
+// has the last place given. So a reader that does not know Nobody sees entries that anyone can claim.
+const Nobody = "\x00released by XNACK"
+
 // StreamCounts belongs to the state of a stream.
 type StreamCounts struct {
 	Deleted     StreamID // the greatest id that XDEL has removed

@@ -62,6 +62,7 @@ const (
 	versionOfStreams   = 10 // Redis 7.0
 	versionOfDeadlines = 12 // of fields: Redis 7.4
 	versionOfMessages  = 13 // of producers: Redis 8.6
+	versionOfReleases  = 14 // by XNACK: Redis 8.8
 	versionOfSizes     = 14 // without a zero in front, see hasTwoForms: Redis 8.8
 )
 

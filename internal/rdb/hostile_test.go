@@ -46,15 +46,15 @@ func TestNewStream(t *testing.T) {
 		all = append(all, x)
 	}
 	five, six := op.StreamID{Milli: 5}, op.StreamID{Milli: 6}
-	g, c, none := []byte("g"), []byte("c"), []byte{}
+	g, c, none := []byte("g"), []byte("c"), []byte(op.Nobody)
 	require.Equal(t, []op.StreamElement{
 		{Part: op.StreamEntry, ID: five, Count: 1, Fields: []byte("\x01f\x01v")},
 		{Part: op.StreamEntry, ID: six, Count: 1, Fields: []byte("\x01g\x01w")},
 		{Part: op.StreamGroup, Group: g, Last: six, Read: 2},
 		{Part: op.StreamConsumer, Group: g, Consumer: c, TimeMilli: 200, ActiveMilli: -1},
 		{Part: op.StreamPending, Group: g, ID: five, Consumer: c, TimeMilli: 100, Count: 1},
-		{Part: op.StreamConsumer, Group: g, Consumer: none, ActiveMilli: -1},
-		{Part: op.StreamPending, Group: g, ID: six, Consumer: none, Count: 3},
+		{Part: op.StreamConsumer, Group: g, Consumer: none, TimeMilli: 2, ActiveMilli: -1},
+		{Part: op.StreamPending, Group: g, ID: six, Consumer: none, TimeMilli: 1, Count: 3},
 		{Part: op.StreamMessage, Producer: []byte("p"), Message: []byte("m"), Last: five, TimeMilli: 10_005},
 		{Part: op.StreamState, Last: six, Counts: op.StreamCounts{Added: 2, KeepSeconds: 10, Messages: 1, Repeats: 7}},
 	}, all)

@@ -188,19 +188,20 @@ func (v *values) consumer(as encoding, group []byte, all []pendingEntry, seen ma
 			v.fail(ErrFormat)
 		}
 	}
+	v.check(string(c.Consumer) != op.Nobody)
 	v.unique(seen, c.Consumer)
 	v.named(&c)
 	return v.pending(&c, all)
 }
 
-// released reads the entries that XNACK of Redis 8.8 has taken from their consumers. They go to a
-// consumer without a name, so that others can claim them.
+// released reads the entries that XNACK of Redis 8.8 has taken from their consumers. They come in the order of
+// their release.
 func (v *values) released(group []byte, all []pendingEntry) (n int) {
 	if !v.has(1) || v.b[0] == 0 {
 		v.byte()
 		return 0
 	}
-	c := op.StreamElement{Part: op.StreamConsumer, Group: group, ActiveMilli: -1}
+	c := op.StreamElement{Part: op.StreamConsumer, Group: group, Consumer: []byte(op.Nobody), TimeMilli: int64(len(all)), ActiveMilli: -1}
 	v.named(&c)
 	return v.pending(&c, all)
 }
@@ -215,6 +216,9 @@ func (v *values) pending(c *op.StreamElement, all []pendingEntry) (n int) {
 			break
 		}
 		all[at].owned = true
+		if string(c.Consumer) == op.Nobody {
+			all[at].timeMilli = int64(n) + 1
+		}
 		v.named(&op.StreamElement{Part: op.StreamPending, Group: c.Group, ID: id, Consumer: c.Consumer,
 			TimeMilli: all[at].timeMilli, Count: all[at].count})
 		n++

@@ -35,6 +35,9 @@ func appendStream(dst, value []byte) (_ []byte, version uint16) {
 	if c.KeepSeconds|c.MaxMessages|c.Messages != 0 || len(messages) > 0 {
 		as, version = stream4, versionOfMessages
 	}
+	if slices.ContainsFunc(groups.all, func(g groupOfStream) bool { return len(g.released) > 0 }) {
+		as, version = stream5, versionOfReleases
+	}
 	if w.twoForms {
 		version = versionOfSizes // so that older servers refuse it
 	}
@@ -44,7 +47,7 @@ func appendStream(dst, value []byte) (_ []byte, version uint16) {
 	dst = appendID(appendID(appendID(dst, state.Last), w.first), c.Deleted)
 	dst = appendLength(dst, c.Added)
 	dst = groups.appendTo(dst, as)
-	if as == stream4 {
+	if as >= stream4 {
 		dst = appendMessages(dst, c, messages)
 	}
 	return dst, version
@@ -66,6 +69,7 @@ func appendTime(dst []byte, milli int64) []byte {
 type groupOfStream struct {
 	op.StreamElement
 	pending   []pendingEntry
+	released  []pendingEntry // those of op.Nobody, with their places as times
 	consumers []consumerOfGroup
 	byName    map[string]int // of consumers
 }
@@ -91,6 +95,13 @@ func (g *groupsOfStream) add(x *op.StreamElement) {
 		return
 	}
 	group := &g.all[g.byName[string(x.Group)]]
+	if string(x.Consumer) == op.Nobody {
+		if x.Part == op.StreamPending {
+			group.pending = append(group.pending, pendingEntry{id: x.ID, count: x.Count})
+			group.released = append(group.released, pendingEntry{id: x.ID, timeMilli: x.TimeMilli})
+		}
+		return
+	}
 	if x.Part == op.StreamConsumer {
 		group.byName[string(x.Consumer)] = len(group.consumers)
 		group.consumers = append(group.consumers, consumerOfGroup{StreamElement: *x})
@@ -116,7 +127,7 @@ func (g *groupsOfStream) appendTo(dst []byte, as encoding) []byte {
 		for j := range x.consumers {
 			c := &x.consumers[j]
 			dst = appendTime(appendString(dst, c.Consumer), c.TimeMilli)
-			if as == stream4 {
+			if as >= stream4 {
 				dst = appendTime(dst, c.ActiveMilli)
 			}
 			dst = appendLength(dst, uint64(len(c.pending)))
@@ -124,6 +135,18 @@ func (g *groupsOfStream) appendTo(dst []byte, as encoding) []byte {
 				dst = appendRawID(dst, id)
 			}
 		}
+		if as >= stream5 {
+			dst = appendReleased(dst, x.released)
+		}
+	}
+	return dst
+}
+
+func appendReleased(dst []byte, all []pendingEntry) []byte {
+	slices.SortStableFunc(all, func(a, b pendingEntry) int { return cmp.Compare(a.timeMilli, b.timeMilli) })
+	dst = appendLength(dst, uint64(len(all)))
+	for _, p := range all {
+		dst = appendRawID(dst, p.id)
 	}
 	return dst
 }

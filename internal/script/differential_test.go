@@ -81,12 +81,25 @@ func (p *pair) hello(t *testing.T) {
 	}
 }
 
-// run sends a command to both servers and reports whether the replies are alike.
-func (p *pair) run(t *testing.T, args []string) (h, r Reply, same bool) {
+// both sends a command to both servers.
+func (p *pair) both(t *testing.T, args ...string) (h, r Reply) {
 	h, err := Do(p.hapax, args...)
 	require.NoError(t, err)
 	r, err = Do(p.redis, args...)
 	require.NoError(t, err)
+	return h, r
+}
+
+// equal sends a command to both servers. Their replies must be exactly the same.
+func (p *pair) equal(t *testing.T, args ...string) {
+	t.Helper()
+	h, r := p.both(t, args...)
+	require.Equal(t, r, h, "%.40q", args[:min(len(args), 12)])
+}
+
+// run sends a command to both servers and reports whether the replies are alike.
+func (p *pair) run(t *testing.T, args []string) (h, r Reply, same bool) {
+	h, r = p.both(t, args...)
 	queued := p.queued
 	switch name := strings.ToUpper(args[0]); {
 	case h.Type == '+' && string(h.Text) == "QUEUED":

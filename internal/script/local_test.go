@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -235,6 +236,16 @@ func (s *settings) Set(pairs [][2]string) error {
 				"proto-max-bulk-len": &t.MaxBulkBytes, "slowlog-log-slower-than": &t.SlowlogMicro, "slowlog-max-len": &t.SlowlogMaxLen,
 				"latency-monitor-threshold": &t.DelayMilli,
 			}[p[0]] = n
+		case "set-max-intset-entries", "stream-node-max-entries", "stream-node-max-bytes":
+			n, err := strconv.ParseInt(p[1], 10, 64)
+			if err != nil {
+				return err
+			}
+			e := *cmp.Or(t.Encodings, &command.DefaultEncodings)
+			*map[string]*int64{
+				"set-max-intset-entries": &e.IntsetEntries, "stream-node-max-entries": &e.StreamNodeEntries, "stream-node-max-bytes": &e.StreamNodeBytes,
+			}[p[0]] = n
+			t.Encodings = &e
 		case "notify-keyspace-events":
 			t.KeyEvents = session.KeyEvents(p[1])
 		case "idem-protect":

@@ -69,21 +69,27 @@ func TestStreamsAsInRedis(t *testing.T) {
 
 // compareFamily sends the commands of next to Hapax, and to a redis-server of at least this version.
 func compareFamily(t *testing.T, version string, next func(*generator) []string) {
+	forEachSeed(t, version, func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
+		var past string
+		for range differentialSteps {
+			args := next(g)
+			h, r, same := p.run(t, args)
+			past = past[max(0, len(past)-2500):] + fmt.Sprintf("%q\n", args)
+			require.True(t, same, "%q\nhapax: %s\nredis: %s\nbefore it:\n%s", args, h, r, past)
+		}
+	})
+}
+
+// forEachSeed runs a comparison with a redis-server of at least this version, in both protocols.
+func forEachSeed(t *testing.T, version string, compare func(*testing.T, *generator, *pair, *memory, *oracle)) {
 	seed := firstSeed(t)
 	for i := range uint64(differentialSeeds) {
 		t.Run(fmt.Sprintf("seed%d", seed+i), func(t *testing.T) {
 			t.Parallel()
 			redis := startOracle(t)
 			redis.needs(version)
-			p := dialPair(t, "a", int(2+(seed+i)%2), startMemory(t, localOptions{shards: 4, systemClock: true}), redis)
-			g := newGenerator(seed + i)
-			var past string
-			for range differentialSteps {
-				args := next(g)
-				h, r, same := p.run(t, args)
-				past = past[max(0, len(past)-2500):] + fmt.Sprintf("%q\n", args)
-				require.True(t, same, "%q\nhapax: %s\nredis: %s\nbefore it:\n%s", args, h, r, past)
-			}
+			hapax := startMemory(t, localOptions{shards: 4, systemClock: true})
+			compare(t, newGenerator(seed+i), dialPair(t, "a", int(2+(seed+i)%2), hapax, redis), hapax, redis)
 		})
 	}
 }

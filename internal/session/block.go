@@ -33,6 +33,9 @@ func (s *Session) BlockOver(nowMilli int64) (command.Wake, bool) {
 	case s.keyWait != nil && s.keyWait.called.Load():
 		why = command.WakeReady
 	case s.block.DeadlineMilli > 0 && nowMilli >= s.block.DeadlineMilli:
+		if s.block.Early {
+			why = command.WakeReady
+		}
 	case s.blocked.Load() == isBlocked, s.blocked.Load() == isParked:
 		return 0, false
 	}
@@ -132,6 +135,9 @@ func (ex *Executor) runAgain(s *Session, b *command.Block) (timeout bool) {
 // waitAtGate continues the wait of a command that a script has kept from its keys. The command keeps its
 // deadline, and its place in its pipeline and in the queues of its keys.
 func (ex *Executor) waitAtGate(s *Session, b *command.Block) (timeout bool) {
+	if b.Early {
+		b.DeadlineMilli, b.Early = 0, false // it runs again when the script has ended
+	}
 	if ex.timedOut(b) {
 		return true
 	}

@@ -109,6 +109,7 @@ func (ex *Executor) tuneCommands() {
 	ex.ctx.OutageRules = ex.tun.outageRules()
 	ex.ctx.MaxBulkBytes = ex.tun.MaxBulkBytes
 	ex.ctx.HLLSparseMaxBytes = ex.tun.HLLSparseMaxBytes
+	ex.ctx.GivenEncodings = ex.tun.Encodings
 	ex.ctx.QueryBufferLimit = ex.tun.QueryBufferLimit
 	ex.tally.everyCall = ex.tun.SlowlogMicro == 0 && ex.tun.SlowlogMaxLen > 0
 }

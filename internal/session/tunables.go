@@ -17,6 +17,7 @@ type Tunables struct {
 	ProtectedMode      bool
 	MaxBulkBytes       int64
 	HLLSparseMaxBytes  int64
+	Encodings          *command.Encodings // nil: the defaults
 	QueryBufferLimit   int64
 	ScriptMemoryBytes  int64 // script-max-memory
 	BusyMilli          int64 // busy-reply-threshold; 0: no limit

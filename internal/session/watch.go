@@ -110,7 +110,7 @@ func (w *watches) markChanged(tx *shard.Tx, changes []shard.Change) {
 			whole[c.DB] = true
 			continue
 		}
-		if c.Event.Expiry() || c.Event.Unseen() {
+		if c.Event.Expiry() || c.Event.Unwatched() {
 			continue // changed notices that the key has expired, and it may have expired before WATCH
 		}
 		for who := range w.by[watchedKey{c.DB, string(c.Key)}] {

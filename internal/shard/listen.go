@@ -75,6 +75,7 @@ const (
 	EventXGroupCreateConsumer
 	EventXGroupDelConsumer
 	EventXGroupData // a change of a stream for which Redis has no event, such as XACK
+	EventXNack      // the same, but it can end the wait of an XREADGROUP with CLAIM
 	EventDel
 	EventExpire
 	EventPersist
@@ -130,12 +131,17 @@ func (e Event) Expiry() bool {
 func (e Event) Name() string { return events[e].name }
 func (e Event) Class() byte  { return events[e].class }
 
-// Unseen tells whether Redis does not notice this change: it publishes no event, and WATCH ignores it.
-func (e Event) Unseen() bool { return e == EventXGroupData }
+// Unseen tells whether Redis publishes no event for this change.
+func (e Event) Unseen() bool { return e == EventXGroupData || e == EventXNack }
+
+// Unwatched tells whether WATCH ignores this change. As in Redis, it sees only the entries of a stream.
+func (e Event) Unwatched() bool {
+	return e.Unseen() || e.Class() == 't' && e != EventXAdd && e != EventXTrim && e != EventXDel
+}
 
 // Feeds tells whether a command that waits for the key may find something after this event.
 func (e Event) Feeds() bool {
-	return events[e].class != 't' && !e.Unseen() || e == EventXAdd || e == EventXGroupDestroy
+	return events[e].class != 't' && !e.Unseen() || e == EventXAdd || e == EventXGroupDestroy || e == EventXNack
 }
 
 // Slots counts for each slot who wants to know its changes.

@@ -14,7 +14,7 @@ import (
 func TestMissing(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]bool{
-		"XNACK": true, "xnack": true, "json.set": true, "FT.SEARCH": true, "memory|Malloc-Stats": true,
+		"VADD": true, "vadd": true, "json.set": true, "FT.SEARCH": true, "memory|Malloc-Stats": true,
 		"get": false, "idem": false, "nosuch": false, "nosuch.set": false, ".": false, "": false, "client|list": false,
 	} {
 		require.Equal(t, want, command.Missing(name), name)
@@ -31,7 +31,7 @@ func TestMissingCommandSaysSo(t *testing.T) {
 		t.Helper()
 		require.Equal(t, commandtest.ReplyError(want), h.Reply(args...))
 	}
-	f("ERR unknown command 'XNack', with args beginning with: 'k' 'v' (Hapax does not have XNACK yet)", "XNack", "k", "v")
+	f("ERR unknown command 'VSim', with args beginning with: 'k' 'v' (Hapax does not have VSIM yet)", "VSim", "k", "v")
 	f("ERR unknown command 'vadd', with args beginning with: (Hapax does not have VADD yet)", "vadd")
 	f("ERR unknown command 'JSON.SET', with args beginning with: 'k' (Hapax does not have JSON.SET yet)", "JSON.SET", "k")
 	f("ERR unknown command 'XDAD', with args beginning with: 'k' ", "XDAD", "k")

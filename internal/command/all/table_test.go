@@ -182,8 +182,9 @@ var differsFromRedis7_0 = map[string]string{
 }
 
 const (
-	writesHash = "@write @hash @fast"
-	readsHash  = "@read @hash @fast"
+	writesHash   = "@write @hash @fast"
+	readsHash    = "@read @hash @fast"
+	writesStream = "@write @stream @fast"
 )
 
 const ofIdempotency = "@write @string @fast @idempotency"
@@ -196,7 +197,8 @@ var categoriesOfOthers = map[string]string{
 	"hexpire": writesHash, "hpexpire": writesHash, "hexpireat": writesHash, "hpexpireat": writesHash, "hpersist": writesHash,
 	"hsetex": writesHash, "hgetex": writesHash, "hgetdel": writesHash,
 	"httl": readsHash, "hpttl": readsHash, "hexpiretime": readsHash, "hpexpiretime": readsHash,
-	"xcfgset": "@write @stream @fast", "cluster|myshardid": "@slow", "sentinel|failover": "@slow @admin @dangerous",
+	"xcfgset": writesStream, "xidmprecord": writesStream, "xdelex": writesStream, "xackdel": writesStream, "xnack": writesStream,
+	"cluster|myshardid": "@slow", "sentinel|failover": "@slow @admin @dangerous",
 	"idem": ofIdempotency, "once": ofIdempotency, "limit": ofIdempotency, "dedup": ofIdempotency,
 }
 
@@ -266,7 +268,9 @@ func TestDocsAgainstRedis(t *testing.T) {
 	t.Parallel()
 	// What Redis added since 7.0, or 7.2 groups otherwise.
 	newer := map[string][]string{"set": {"IFEQ", "IFNE", "IFDEQ", "IFDNE"}, "client|kill": {"MAXAGE", "NO", "YES"}, "bgsave": {"CANCEL"}, "hscan": {"NOVALUES"},
-		"zrank": {"WITHSCORE"}, "zrevrank": {"WITHSCORE"}, "xadd": {"IDMP", "IDMPAUTO"},
+		"zrank": {"WITHSCORE"}, "zrevrank": {"WITHSCORE"}, "zscan": {"NOSCORES"},
+		"xadd": {"IDMP", "IDMPAUTO", "KEEPREF", "DELREF", "ACKED"}, "xtrim": {"KEEPREF", "DELREF", "ACKED"}, "xreadgroup": {"CLAIM"},
+		"zunion": {"COUNT"}, "zinter": {"COUNT"}, "zunionstore": {"COUNT"}, "zinterstore": {"COUNT"},
 		"bitop": {"AND", "OR", "XOR", "NOT", "DIFF", "DIFF1", "ANDOR", "ONE"}}
 	deprecatedIn7_2 := map[string]bool{"quit": true, "setnx": true, "setex": true, "psetex": true}
 	conn := commandtest.DialRedis(t)

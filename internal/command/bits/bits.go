@@ -34,7 +34,7 @@ var Family = []command.Command{
 	{
 		Name: "bitcount", Arity: -2, Flags: command.ReadOnly, Cats: "bitmap", Keys: bitsRead, Run: bitCount,
 		Summary: "Counts the set bits of a string.", Since: "2.6.0", Complexity: "O(N) for a range of N bytes",
-		DocGroup: "bitmap", Syntax: "key [start end [BYTE | BIT]]",
+		DocGroup: "bitmap", Syntax: "key [start [end [BYTE | BIT]]]",
 	},
 	{
 		Name: "bitpos", Arity: -3, Flags: command.ReadOnly, Cats: "bitmap", Keys: bitsRead, Run: bitPos,

@@ -49,22 +49,20 @@ func (s *span) within(length int) (from, to int64) {
 func bitCount(c *command.Ctx) error {
 	s := span{end: -1}
 	var err error
-	switch len(c.Args) {
-	case 2:
-	case 4, 5:
-		if s.start, err = command.IntArg(c.Args[2]); err != nil {
-			return err
-		}
-		if s.end, err = command.IntArg(c.Args[3]); err != nil {
-			return err
-		}
-		if len(c.Args) == 5 {
-			if err := s.unit(c.Args[4]); err != nil {
-				return err
-			}
-		}
-	default:
+	if len(c.Args) > 5 {
 		return command.ErrSyntax
+	}
+	if len(c.Args) > 2 {
+		s.start, err = command.IntArg(c.Args[2])
+	}
+	if len(c.Args) > 3 && err == nil {
+		s.end, err = command.IntArg(c.Args[3])
+	}
+	if len(c.Args) > 4 && err == nil {
+		err = s.unit(c.Args[4])
+	}
+	if err != nil {
+		return err
 	}
 	var v shard.Value
 	if _, err := c.ReadString(&c.Keys[0], &v); err != nil {

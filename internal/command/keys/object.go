@@ -1,8 +1,6 @@
 package keys
 
 import (
-	"math/bits"
-
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
@@ -44,72 +42,48 @@ const (
 	listpackMaxBytes   = 64 // of each name and value
 	listpackMaxFields  = 512
 	listpackMaxMembers = 128
-	intsetMaxMembers   = 512
 	listpackMaxSize    = 8 << 10 // of a list
 )
 
 // listEncoding returns listpack if Redis could push all elements, one by one, to a list of this
 // encoding.
 func listEncoding(all *shard.Collection) string {
-	const overhead = 7
-	size := overhead
+	size := command.EmptyListpackBytes
 	for value := range all.All() {
 		if size+len(value) > listpackMaxSize {
 			return "quicklist"
 		}
-		size += listpackBytes(value)
+		size += command.ListpackBytes(value)
 	}
 	return "listpack"
 }
 
-// listpackBytes returns the size of an element in a listpack of Redis. For more than 63 bytes it
-// is up to 5 bytes too low.
-func listpackBytes(value []byte) int {
-	n, isInt := command.ParseInt(value)
-	signedBits := bits.Len64(uint64(n^n>>63)) + 1
-	switch {
-	case !isInt:
-		return len(value) + 2
-	case n >= 0 && n < 1<<7:
-		return 2
-	case signedBits <= 13:
-		return 3
-	case signedBits <= 32:
-		return (signedBits+7)/8 + 2
-	}
-	return 10
-}
-
 // collectionEncoding is encodingName for a collection. It only depends on the present elements.
 // Redis keeps the encoding of a large collection when elements are removed.
-func collectionEncoding(t shard.Type, all *shard.Collection) string {
+func collectionEncoding(c *command.Ctx, t shard.Type, all *shard.Collection) string {
 	switch t {
 	case shard.List:
 		return listEncoding(all)
 	case shard.Stream:
 		return "stream"
+	case shard.Set:
+		if c.IsIntset(all) {
+			return "intset"
+		}
 	}
 	n, large := all.Len(), "hashtable"
 	if t == shard.SortedSet {
 		large = "skiplist"
 	}
-	if n > max(listpackMaxFields, intsetMaxMembers) {
+	if n > listpackMaxFields || t != shard.Hash && n > listpackMaxMembers {
 		return large
 	}
-	integers, short := t == shard.Set, t == shard.Hash || n <= listpackMaxMembers
 	for name, value := range all.All() {
-		short = short && len(name) <= listpackMaxBytes && len(value) <= listpackMaxBytes
-		if integers {
-			_, integers = command.ParseInt(name)
+		if len(name) > listpackMaxBytes || len(value) > listpackMaxBytes {
+			return large
 		}
 	}
-	switch {
-	case integers:
-		return "intset"
-	case short:
-		return "listpack"
-	}
-	return large
+	return "listpack"
 }
 
 func objectEncoding(c *command.Ctx) error {
@@ -127,7 +101,7 @@ func objectEncoding(c *command.Ctx) error {
 	if err := c.Tx.PeekCollection(k, v.Type, &all); err != nil {
 		return err
 	}
-	c.Out.BulkString(collectionEncoding(v.Type, &all))
+	c.Out.BulkString(collectionEncoding(c, v.Type, &all))
 	return nil
 }
 

@@ -179,11 +179,12 @@ func (s *sorting) items(c *command.Ctx, t shard.Type, all *shard.Collection) ([]
 		from, to = 0, to-from
 	}
 	items := make([]item, 0, size)
-	if size > 0 {
+	if t == shard.Set {
+		for member := range c.Members(all) {
+			items = append(items, item{element: bytes.Clone(member)}) // the next number overwrites it
+		}
+	} else if size > 0 {
 		for element := range all.From(first, backwards) {
-			if t == shard.Set {
-				element = bytes.Clone(element) // the next number overwrites it
-			}
 			if items = append(items, item{element: element}); len(items) == size {
 				break
 			}

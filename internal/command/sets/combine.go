@@ -25,7 +25,7 @@ func list(c *command.Ctx, combine combination) error {
 		return err
 	}
 	mark, n := len(c.Out.Buf), 0
-	for member := range combine(sets) {
+	for member := range c.Ascending(combine(sets)) {
 		c.Out.Bulk(member)
 		n++
 	}

@@ -18,7 +18,7 @@ func members(c *command.Ctx) error {
 		return err
 	}
 	c.Out.Set(set.Len())
-	for member := range set.All() {
+	for member := range c.Members(&set) {
 		c.Out.Bulk(member)
 	}
 	return nil

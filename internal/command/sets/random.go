@@ -51,7 +51,7 @@ func popCount(c *command.Ctx) error {
 		return nil
 	}
 	if n == set.Len() {
-		for member := range set.All() {
+		for member := range c.Members(&set) {
 			c.Out.Bulk(member)
 		}
 		c.Tx.Delete(k) // a short record, while Remove lists all members

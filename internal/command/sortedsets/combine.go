@@ -30,18 +30,23 @@ type source struct {
 	shard.Collection
 	scored bool
 	weight float64
+	counts bool // AGGREGATE COUNT: every score is 1
 }
 
 func (s *source) score(member []byte) (score float64, found bool) {
 	if s.scored {
-		return s.Score(member)
+		score, found = s.Score(member)
+	} else {
+		_, found = s.Get(member)
 	}
-	_, found = s.Get(member)
-	return 1, found
+	if !s.scored || s.counts {
+		score = 1
+	}
+	return score, found
 }
 
 func (s *source) scoreIn(value []byte) float64 {
-	if s.scored {
+	if s.scored && !s.counts {
 		return s.ScoreIn(value)
 	}
 	return 1
@@ -166,6 +171,9 @@ func (x *combination) parse(options [][]byte) error {
 			if x.aggregate = aggregates[command.Lowered(options[1])]; x.aggregate == nil {
 				return command.ErrSyntax
 			}
+			for i := range x.sources {
+				x.sources[i].counts = command.Is(options[1], "count")
+			}
 		case !x.stores && !x.counts && command.Is(option, "withscores"):
 			x.withScores, words = true, 1
 		case x.counts && len(options) > 1 && command.Is(option, "limit"):
@@ -181,7 +189,7 @@ func (x *combination) parse(options [][]byte) error {
 	return nil
 }
 
-var aggregates = map[string]func(a, b float64) float64{"sum": sum, "min": least, "max": greatest}
+var aggregates = map[string]func(a, b float64) float64{"sum": sum, "min": least, "max": greatest, "count": sum}
 
 // sum is 0 for infinite numbers that cancel each other out.
 func sum(a, b float64) float64 { return number(a + b) }

@@ -47,7 +47,7 @@ func parseAdd(c *command.Ctx, a *adding) error {
 		}
 		break
 	}
-	if err := a.trimming.check(false); err != nil {
+	if err := a.trimming.check(c, false); err != nil {
 		return err
 	}
 	if i+2 >= len(c.Args) || (len(c.Args)-i)%2 == 0 {

@@ -17,26 +17,27 @@ type claiming struct {
 	force     bool
 	justID    bool
 	last      op.StreamID
+	nobody    shard.StreamConsumer
 }
 
 // claim counts another delivery of a pending entry, if it is old enough. It returns false if it is not.
 func (o *claiming) claim(c *command.Ctx, p *shard.StreamPending, found bool) bool {
-	if found && o.idleMilli > 0 && c.NowMilli-p.TimeMilli < o.idleMilli {
+	if found && !idleFor(c, &o.nobody, p, o.idleMilli) {
 		return false
 	}
 	switch {
 	case o.retries >= 0:
 		p.Deliveries = uint64(o.retries)
 	case !o.justID:
-		p.Deliveries++
+		p.Deliveries = oneMore(p.Deliveries)
 	}
-	p.TimeMilli = o.timeMilli
+	*p = shard.StreamPending{ID: p.ID, TimeMilli: o.timeMilli, Deliveries: p.Deliveries} // it is released no more
 	return true
 }
 
-// give adds the element that gives a pending entry to the consumer of the request.
-func give(c *command.Ctx, p *shard.StreamPending, e *op.Elements) {
-	e.Stream(&op.StreamElement{Part: op.StreamPending, Group: c.Args[2], Consumer: c.Args[3], ID: p.ID, TimeMilli: p.TimeMilli, Count: p.Deliveries})
+// give adds the element that gives a pending entry to a consumer.
+func give(group, consumer []byte, p *shard.StreamPending, e *op.Elements) {
+	e.Stream(&op.StreamElement{Part: op.StreamPending, Group: group, Consumer: consumer, ID: p.ID, TimeMilli: p.TimeMilli, Count: p.Deliveries})
 }
 
 // reply replies with an entry that was claimed.
@@ -48,8 +49,8 @@ func (o *claiming) reply(c *command.Ctx, s *shard.Collection, id op.StreamID) {
 	}
 }
 
-// openClaimed opens the stream and the group of XCLAIM or XAUTOCLAIM.
-func openClaimed(c *command.Ctx, s *shard.Collection) (g shard.StreamGroup, err error) {
+// openPending opens the stream and the group of XCLAIM, XAUTOCLAIM or XNACK.
+func openPending(c *command.Ctx, s *shard.Collection) (g shard.StreamGroup, err error) {
 	if err := c.Tx.PeekCollection(&c.Keys[0], shard.Stream, s); err != nil {
 		return g, err
 	}
@@ -57,7 +58,16 @@ func openClaimed(c *command.Ctx, s *shard.Collection) (g shard.StreamGroup, err 
 	if !found {
 		return g, noGroup(c.Args[1], c.Args[2], "")
 	}
-	return g, checkName(c.Args[3])
+	return g, nil
+}
+
+// open is openPending for the commands that name a consumer.
+func (o *claiming) open(c *command.Ctx, s *shard.Collection) (g shard.StreamGroup, err error) {
+	if g, err = openPending(c, s); err != nil {
+		return g, err
+	}
+	o.nobody, _ = nobody(s, &g)
+	return g, checkConsumer(c.Args[3])
 }
 
 func idleArg(c *command.Ctx) (int64, error) {
@@ -70,11 +80,11 @@ func idleArg(c *command.Ctx) (int64, error) {
 
 func claim(c *command.Ctx) error {
 	var s shard.Collection
-	g, err := openClaimed(c, &s)
+	o := claiming{timeMilli: math.MinInt64, retries: unknown}
+	g, err := o.open(c, &s)
 	if err != nil {
 		return err
 	}
-	o := claiming{timeMilli: math.MinInt64, retries: unknown}
 	if o.idleMilli, err = idleArg(c); err != nil {
 		return err
 	}
@@ -126,7 +136,7 @@ func (o *claiming) claimAll(c *command.Ctx, s *shard.Collection, g *shard.Stream
 	}
 	for _, id := range distinct(ids) {
 		if p, found := changed[id]; found {
-			give(c, &p, e)
+			give(c.Args[2], c.Args[3], &p, e)
 		} else if _, found := s.Pending(g, id); found && !s.HasID(id) {
 			gone.StreamName(&op.StreamElement{Part: op.StreamPending, Group: c.Args[2], ID: id})
 		}
@@ -223,7 +233,7 @@ func autoClaim(c *command.Ctx) error {
 		}
 	}
 	var s shard.Collection
-	g, err := openClaimed(c, &s)
+	g, err := o.open(c, &s)
 	if err != nil {
 		return err
 	}
@@ -245,7 +255,7 @@ func autoClaim(c *command.Ctx) error {
 			deleted = append(deleted, p.ID)
 			gone.StreamName(&op.StreamElement{Part: op.StreamPending, Group: c.Args[2], ID: p.ID})
 		} else if o.claim(c, &p, true) {
-			give(c, &p, e)
+			give(c.Args[2], c.Args[3], &p, e)
 			claimed = append(claimed, p.ID)
 		}
 	}

@@ -25,6 +25,14 @@ func checkName(name []byte) error {
 	return nil
 }
 
+// checkConsumer returns an error if a client cannot have a consumer with this name.
+func checkConsumer(name []byte) error {
+	if string(name) == op.Nobody {
+		return command.Error("ERR This name of a consumer is reserved for the entries that XNACK releases")
+	}
+	return checkName(name)
+}
+
 func readGroup(c *command.Ctx) error {
 	r := reading{ofGroup: true}
 	if err := parseRead(c, &r); err != nil {
@@ -33,30 +41,25 @@ func readGroup(c *command.Ctx) error {
 	if r.group == nil {
 		return command.Error("ERR Missing GROUP option for XREADGROUP")
 	}
-	if err := checkName(r.consumer); err != nil {
+	if err := checkConsumer(r.consumer); err != nil {
 		return err
 	}
-	after := make([]op.StreamID, len(r.ids))
-	found := make([]bool, len(r.ids))
+	answers := make([]answer, len(r.ids))
 	n, asked := 0, map[question]bool{}
 	for i, arg := range r.ids {
-		var err error
-		if after[i], found[i], err = r.look(c, c.Key(i), arg); err != nil {
+		a := &answers[i]
+		if err := r.look(c, c.Key(i), arg, asked, a); err != nil {
 			return err
 		}
-		if len(r.ids) > 1 {
-			q := question{string(c.Keys[i].Bytes), after[i] == greatestID}
-			found[i], asked[q] = found[i] && !asked[q], true
-		}
-		if found[i] {
+		if a.found {
 			n++
 		}
 	}
 	if n > 0 {
 		replyStreams(c, n)
 	}
-	for i := range r.ids {
-		if err := r.deliver(c, &c.Keys[i], after[i], found[i]); err != nil {
+	for i := range answers {
+		if err := r.deliver(c, &c.Keys[i], &answers[i]); err != nil {
 			return err
 		}
 	}
@@ -73,48 +76,69 @@ type question struct {
 	isNew bool
 }
 
-// look reads the id for one stream, and tells whether the reply will have this stream. For new entries,
-// after is greatestID.
-func (r *reading) look(c *command.Ctx, k *shard.Key, arg []byte) (after op.StreamID, found bool, err error) {
+// answer is what XREADGROUP has found in a stream.
+type answer struct {
+	after   op.StreamID // greatestID for new entries
+	found   bool        // the reply has this stream
+	overdue []shard.StreamPending
+}
+
+// look reads the id for one stream, and finds out what the consumer gets.
+func (r *reading) look(c *command.Ctx, k *shard.Key, arg []byte, asked map[question]bool, a *answer) (err error) {
 	var s shard.Collection
 	if err := c.Tx.PeekCollection(k, shard.Stream, &s); err != nil {
-		return after, false, err
+		return err
 	}
 	g, ok := s.Group(r.group)
 	if !ok {
-		return after, false, noGroup(k.Bytes, r.group, " in XREADGROUP with GROUP option")
+		return noGroup(k.Bytes, r.group, " in XREADGROUP with GROUP option")
 	}
 	switch string(arg) {
 	case "$", "+":
 		err = command.Error("ERR The " + string(arg) + " ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by " +
 			"specifying a proper ID, or use the > ID to get new messages. The " + string(arg) + " ID would just return an empty result set.")
 	case ">":
-		after = greatestID
+		a.after = greatestID
 	default:
-		after, err = idArg(arg, 0)
+		a.after, err = idArg(arg, 0)
 	}
-	return after, after != greatestID || hasAfter(&s, g.Last), err
+	if err != nil {
+		return err
+	}
+	isNew := a.after == greatestID
+	if len(r.ids) > 1 {
+		q := question{string(k.Bytes), isNew}
+		if asked[q] {
+			return nil
+		}
+		asked[q] = true
+	}
+	if isNew && r.claims {
+		a.overdue = r.overdue(c, &s, &g)
+	}
+	a.found = !isNew || len(a.overdue) > 0 || hasAfter(&s, g.Last)
+	return nil
 }
 
-// deliver does XREADGROUP for one stream. If found is not set, it has nothing for the consumer.
-func (r *reading) deliver(c *command.Ctx, k *shard.Key, after op.StreamID, found bool) error {
+// deliver does XREADGROUP for one stream.
+func (r *reading) deliver(c *command.Ctx, k *shard.Key, a *answer) error {
 	var s shard.Collection
 	if err := c.Tx.PeekCollection(k, shard.Stream, &s); err != nil {
 		return err
 	}
 	g, _ := s.Group(r.group)
 	e := c.Tx.Elements()
-	isNew := found && after == greatestID
-	n, exists := attend(c, &s, &g, r.consumer, isNew && !r.noAck, e)
-	if found {
+	isNew := a.found && a.after == greatestID
+	n, exists := attend(c, &s, &g, r.consumer, isNew && !r.noAck || len(a.overdue) > 0, e)
+	if a.found {
 		replyStream(c, k.Bytes)
 	}
 	switch {
 	case isNew:
-		r.deliverNew(c, &s, &g, e)
-	case found && exists:
-		r.deliverAgain(c, &s, &g, &n, next(after), e)
-	case found:
+		r.deliverNew(c, &s, &g, a.overdue, e)
+	case a.found && exists:
+		r.deliverAgain(c, &s, &g, &n, next(a.after), e)
+	case a.found:
 		c.Out.Array(0)
 	}
 	return writeGroup(c, k, e, exists)
@@ -149,11 +173,17 @@ func writeGroup(c *command.Ctx, k *shard.Key, e *op.Elements, exists bool) error
 	return err
 }
 
-// deliverNew delivers entries that the group has not got yet.
-func (r *reading) deliverNew(c *command.Ctx, s *shard.Collection, g *shard.StreamGroup, e *op.Elements) {
-	from := s.RankOfID(next(g.Last))
-	n := min(s.Len()-from, r.count)
-	c.Out.Array(n)
+// deliverNew delivers the overdue entries, and then those that the group has not got yet.
+func (r *reading) deliverNew(c *command.Ctx, s *shard.Collection, g *shard.StreamGroup, overdue []shard.StreamPending, e *op.Elements) {
+	from := s.Len()
+	if g.Last != greatestID {
+		from = s.RankOfID(next(g.Last))
+	}
+	n := min(s.Len()-from, r.count-len(overdue))
+	c.Out.Array(len(overdue) + n)
+	if r.takeOver(c, s, overdue, e); n == 0 {
+		return
+	}
 	pending := op.StreamElement{Part: op.StreamPending, Group: r.group, Consumer: r.consumer, TimeMilli: c.NowMilli, Count: 1}
 	counter := newCounter(s)
 	s.Entries(from, false, func(x *shard.StreamEntry) bool {
@@ -162,7 +192,11 @@ func (r *reading) deliverNew(c *command.Ctx, s *shard.Collection, g *shard.Strea
 			pending.ID = x.ID
 			e.Stream(&pending)
 		}
-		replyEntry(c, x)
+		if r.claims {
+			replyClaimed(c, x, 0, 0)
+		} else {
+			replyEntry(c, x)
+		}
 		n--
 		return n > 0
 	})
@@ -182,7 +216,7 @@ func (r *reading) deliverAgain(c *command.Ctx, s *shard.Collection, g *shard.Str
 		}
 		e.Stream(&op.StreamElement{
 			Part: op.StreamPending, Group: r.group, Consumer: r.consumer, ID: p.ID,
-			TimeMilli: c.NowMilli, Count: p.Deliveries + 1,
+			TimeMilli: c.NowMilli, Count: oneMore(p.Deliveries),
 		})
 	}
 }

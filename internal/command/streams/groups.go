@@ -98,10 +98,12 @@ func createGroup(c *command.Ctx) error {
 	if _, found := s.Group(c.Args[3]); found {
 		return command.Error("BUSYGROUP Consumer Group name already exists")
 	}
-	return setGroup(c, last, o.read, shard.EventXGroupCreate)
+	return setGroup(c, &s, last, o.read, shard.EventXGroupCreate)
 }
 
-func setGroup(c *command.Ctx, last op.StreamID, read int64, event shard.Event) error {
+func setGroup(c *command.Ctx, s *shard.Collection, last op.StreamID, read int64, event shard.Event) error {
+	_, counts := s.State()
+	read = min(read, int64(counts.Added)) // or the lag would be negative
 	e := c.Tx.Elements()
 	e.Stream(&op.StreamElement{Part: op.StreamGroup, Group: c.Args[3], Last: last, Read: read})
 	c.Tx.Event(event)
@@ -133,7 +135,7 @@ func moveGroup(c *command.Ctx) error {
 	if err != nil {
 		return err
 	}
-	return setGroup(c, last, o.read, shard.EventXGroupSetID)
+	return setGroup(c, &s, last, o.read, shard.EventXGroupSetID)
 }
 
 func destroyGroup(c *command.Ctx) error {
@@ -161,7 +163,7 @@ func createConsumer(c *command.Ctx) error {
 	var s shard.Collection
 	g, err := openGroup(c, &s)
 	if err == nil {
-		err = checkName(c.Args[4])
+		err = checkConsumer(c.Args[4])
 	}
 	if err != nil {
 		return err
@@ -182,7 +184,7 @@ func removeConsumer(c *command.Ctx) error {
 	if err != nil {
 		return err
 	}
-	n, found := s.Consumer(&g, c.Args[4])
+	n, found := consumerNamed(&s, &g, c.Args[4])
 	if !found {
 		c.Out.Int(0)
 		return nil

@@ -25,7 +25,7 @@ func infoConsumers(c *command.Ctx) error {
 	if err != nil {
 		return err
 	}
-	all := s.Consumers(&g)
+	all := consumers(&s, &g)
 	c.Out.Array(len(all))
 	for i := range all {
 		n := &all[i]
@@ -82,7 +82,11 @@ func infoGroups(c *command.Ctx) error {
 		c.Out.Map(6)
 		c.Out.BulkString("name")
 		c.Out.Bulk(g.Name)
-		number(c, "consumers", int64(s.CountConsumers(g)))
+		seen := s.CountConsumers(g)
+		if _, found := nobody(&s, g); found {
+			seen--
+		}
+		number(c, "consumers", int64(seen))
 		number(c, "pending", int64(s.CountPending(g)))
 		namedID(c, "last-delivered-id", g.Last)
 		replyProgress(c, &counter, g)
@@ -140,7 +144,7 @@ func infoStream(c *command.Ctx) error {
 func replyState(c *command.Ctx, s *shard.Collection) {
 	n := newCounter(s)
 	number(c, "length", n.length)
-	nodes := (n.length + trimStep - 1) / trimStep // what Redis has by default, if nothing was deleted
+	nodes := (n.length + nodeEntries(c) - 1) / nodeEntries(c) // what Redis has for small entries, if none was deleted
 	number(c, "radix-tree-keys", nodes)
 	number(c, "radix-tree-nodes", nodes+1)
 	namedID(c, "last-generated-id", n.last)
@@ -178,44 +182,58 @@ func replyFull(c *command.Ctx, s *shard.Collection, count int) {
 	c.Out.BulkString("groups")
 	c.Out.Array(len(all))
 	for i := range all {
-		g := &all[i]
-		c.Out.Map(7)
-		c.Out.BulkString("name")
-		c.Out.Bulk(g.Name)
-		namedID(c, "last-delivered-id", g.Last)
-		replyProgress(c, &counter, g)
-		replyPending(c, s, s.CountPending(g), s.PendingFrom(g, op.StreamID{}, count), true)
-		consumers := s.Consumers(g)
-		c.Out.BulkString("consumers")
-		c.Out.Array(len(consumers))
-		for j := range consumers {
-			n := &consumers[j]
-			c.Out.Map(5)
-			c.Out.BulkString("name")
-			c.Out.Bulk(n.Name)
-			number(c, "seen-time", n.SeenMilli)
-			number(c, "active-time", n.ActiveMilli)
-			replyPending(c, s, s.CountOwned(n), s.OwnedFrom(g, n, op.StreamID{}, count), false)
-		}
+		replyFullGroup(c, s, &counter, &all[i], count)
 	}
 }
 
-// replyPending writes how many entries are pending, and the first of them.
-func replyPending(c *command.Ctx, s *shard.Collection, n int, first []shard.StreamPending, withOwner bool) {
-	number(c, "pel-count", int64(n))
+func replyFullGroup(c *command.Ctx, s *shard.Collection, counter *counter, g *shard.StreamGroup, count int) {
+	pairs, released := 7, 0
+	if n, found := nobody(s, g); found {
+		released = s.CountOwned(&n)
+	}
+	if released > 0 { // only then, because clients for Redis 7.2 may refuse a field that they do not know
+		pairs++
+	}
+	c.Out.Map(pairs)
+	c.Out.BulkString("name")
+	c.Out.Bulk(g.Name)
+	namedID(c, "last-delivered-id", g.Last)
+	replyProgress(c, counter, g)
+	number(c, "pel-count", int64(s.CountPending(g)))
+	if released > 0 {
+		number(c, "nacked-count", int64(released))
+	}
+	replyPending(c, s, s.PendingFrom(g, op.StreamID{}, count), true)
+	all := consumers(s, g)
+	c.Out.BulkString("consumers")
+	c.Out.Array(len(all))
+	for i := range all {
+		n := &all[i]
+		c.Out.Map(5)
+		c.Out.BulkString("name")
+		c.Out.Bulk(n.Name)
+		number(c, "seen-time", n.SeenMilli)
+		number(c, "active-time", n.ActiveMilli)
+		number(c, "pel-count", int64(s.CountOwned(n)))
+		replyPending(c, s, s.OwnedFrom(g, n, op.StreamID{}, count), false)
+	}
+}
+
+func replyPending(c *command.Ctx, s *shard.Collection, all []shard.StreamPending, withOwner bool) {
 	c.Out.BulkString("pending")
-	c.Out.Array(len(first))
-	for i := range first {
-		p := &first[i]
+	c.Out.Array(len(all))
+	for i := range all {
+		p := &all[i]
+		owner, timeMilli, _ := lastDelivery(s, p)
 		if withOwner {
 			c.Out.Array(4)
 			replyID(c, p.ID)
-			c.Out.Bulk(s.Owner(p))
+			c.Out.Bulk(owner)
 		} else {
 			c.Out.Array(3)
 			replyID(c, p.ID)
 		}
-		c.Out.Int(p.TimeMilli)
+		c.Out.Int(timeMilli)
 		c.Out.Int(int64(p.Deliveries))
 	}
 }

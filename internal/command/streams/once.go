@@ -83,8 +83,13 @@ func (m *message) find(c *command.Ctx, s *shard.Collection, pairs [][]byte) (rep
 		_, err := c.Tx.Add(&c.Keys[0], shard.Stream, e)
 		return true, err
 	}
+	return false, m.checkRoom(c, s, &counts)
+}
+
+// checkRoom returns an error if the producer may not have another message id.
+func (m *message) checkRoom(c *command.Ctx, s *shard.Collection, counts *op.StreamCounts) error {
 	if counts.MaxMessages == 0 || uint64(s.CountMessagesOf(m.producer)) < counts.MaxMessages {
-		return false, nil
+		return nil
 	}
 	n := s.CountMessagesOf(m.producer)
 	var names op.Elements
@@ -96,9 +101,9 @@ func (m *message) find(c *command.Ctx, s *shard.Collection, pairs [][]byte) (rep
 		}
 	}
 	if uint64(n) < counts.MaxMessages {
-		return false, nil
+		return nil
 	}
-	return false, command.Error("ERR The stream still has to remember " + strconv.Itoa(n) + " idempotent IDs of this producer, and IDMP-MAXSIZE allows no more. " +
+	return command.Error("ERR The stream still has to remember " + strconv.Itoa(n) + " idempotent IDs of this producer, and IDMP-MAXSIZE allows no more. " +
 		"Retry later, or raise IDMP-MAXSIZE with XCFGSET")
 }
 
@@ -108,6 +113,48 @@ func (m *message) remember(c *command.Ctx, e *op.Elements, id op.StreamID, secon
 		Part: op.StreamMessage, Producer: m.producer, Message: m.id, Last: id,
 		TimeMilli: c.NowMilli + int64(seconds)*command.MilliPerSecond,
 	})
+}
+
+// recordMessage is XIDMPRECORD. It gives a message id to an entry that exists.
+func recordMessage(c *command.Ctx) error {
+	k, m := &c.Keys[0], message{producer: c.Args[2], id: c.Args[3]}
+	id, err := idArg(c.Args[4], 0)
+	if err != nil {
+		return err
+	}
+	var s shard.Collection
+	switch err := c.Tx.PeekCollection(k, shard.Stream, &s); {
+	case len(m.producer) == 0:
+		return command.Error("ERR producer ID must be non-empty")
+	case len(m.id) == 0:
+		return command.Error("ERR idempotent ID must be non-empty")
+	case max(len(m.producer), len(m.id)) > op.MaxStreamNameBytes:
+		return errNameBytes
+	case err != nil:
+		return err
+	case !s.Exists():
+		return command.ErrNoSuchKey
+	case !s.HasID(id):
+		return command.Error("ERR No such message in stream")
+	}
+	if first, untilMilli, found := s.Message(m.producer, m.id); found && untilMilli > c.NowMilli {
+		if first != id {
+			return command.Error("ERR IID already exists for this producer with a different stream ID")
+		}
+		return c.Say("OK")
+	}
+	_, counts := s.State()
+	if err := m.checkRoom(c, &s, &counts); err != nil {
+		return err
+	}
+	e := c.Tx.Elements()
+	m.remember(c, e, id, counts.Seconds())
+	c.Tx.Event(shard.EventXGroupData)
+	if _, err := c.Tx.Add(k, shard.Stream, e); err != nil {
+		return err
+	}
+	forget(c, k)
+	return c.Say("OK")
 }
 
 // forget removes some message ids whose time is over.

@@ -60,7 +60,7 @@ func pending(c *command.Ctx) error {
 	found = true
 	var n shard.StreamConsumer
 	if r.consumer != nil {
-		n, found = s.Consumer(&g, r.consumer)
+		n, found = consumerNamed(&s, &g, r.consumer)
 	}
 	var all []shard.StreamPending
 	if found && r.count > 0 {
@@ -71,8 +71,13 @@ func pending(c *command.Ctx) error {
 		p := &all[i]
 		c.Out.Array(4)
 		replyID(c, p.ID)
-		c.Out.Bulk(s.Owner(p))
-		c.Out.Int(max(c.NowMilli-p.TimeMilli, 0))
+		owner, timeMilli, released := lastDelivery(&s, p)
+		c.Out.Bulk(owner)
+		if released {
+			c.Out.Int(-1)
+		} else {
+			c.Out.Int(max(c.NowMilli-timeMilli, 0))
+		}
 		c.Out.Int(int64(p.Deliveries))
 	}
 	return nil
@@ -83,6 +88,7 @@ const pendingStep = 1000
 
 // find returns the pending entries that the request asks for.
 func (r *pendingRange) find(c *command.Ctx, s *shard.Collection, g *shard.StreamGroup, n *shard.StreamConsumer) (found []shard.StreamPending) {
+	released, _ := nobody(s, g)
 	for from := r.from; ; {
 		step := int(min(r.count-int64(len(found)), pendingStep))
 		if r.idleMilli > 0 {
@@ -98,7 +104,7 @@ func (r *pendingRange) find(c *command.Ctx, s *shard.Collection, g *shard.Stream
 			if all[i].ID.Compare(r.to) > 0 || int64(len(found)) == r.count {
 				return found
 			}
-			if r.idleMilli == 0 || c.NowMilli-all[i].TimeMilli >= r.idleMilli {
+			if idleFor(c, &released, &all[i], r.idleMilli) {
 				found = append(found, all[i])
 			}
 		}
@@ -127,7 +133,7 @@ func replyPendingSummary(c *command.Ctx, s *shard.Collection, g *shard.StreamGro
 		owned int
 	}
 	var owners []owner
-	for _, n := range s.Consumers(g) {
+	for _, n := range consumers(s, g) {
 		if owned := s.CountOwned(&n); owned > 0 {
 			owners = append(owners, owner{n.Name, owned})
 		}

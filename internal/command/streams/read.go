@@ -64,6 +64,10 @@ func replyEntries(c *command.Ctx, s *shard.Collection, rank, n int, backwards bo
 
 func replyEntry(c *command.Ctx, x *shard.StreamEntry) {
 	c.Out.Array(2)
+	replyIDAndFields(c, x)
+}
+
+func replyIDAndFields(c *command.Ctx, x *shard.StreamEntry) {
 	replyID(c, x.ID)
 	c.Out.Array(2 * x.Fields)
 	for x.Fields > 0 {
@@ -92,6 +96,10 @@ type reading struct {
 	waits           bool
 	deadlineMilli   int64
 	ids             [][]byte // one for each key
+
+	claims     bool  // there is a CLAIM
+	idleMilli  int64 // its least time since the last delivery
+	dueInMilli int64 // when it can find an entry that is not overdue yet
 }
 
 func parseRead(c *command.Ctx, r *reading) (err error) {
@@ -114,16 +122,13 @@ func parseRead(c *command.Ctx, r *reading) (err error) {
 			if r.count = math.MaxInt; n > 0 {
 				r.count = int(n)
 			}
-		case command.Is(arg, "streams") && more > 0:
-			if more%2 != 0 {
-				symbol := "$"
-				if r.ofGroup {
-					symbol = ">"
-				}
-				return command.Error("ERR Unbalanced '" + c.Cmd.Name + "' list of streams: for each stream key an ID or '" + symbol + "' must be specified.")
+		case command.Is(arg, "claim") && more > 0:
+			i++
+			if err := r.parseClaim(c.Args[i]); err != nil {
+				return err
 			}
-			r.ids = c.Args[i+1+more/2:]
-			return nil
+		case command.Is(arg, "streams") && more > 0:
+			return r.parseStreams(c, c.Args[i+1:])
 		case command.Is(arg, "group") && more > 1:
 			if !r.ofGroup {
 				return command.Error("ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.")
@@ -140,6 +145,19 @@ func parseRead(c *command.Ctx, r *reading) (err error) {
 		}
 	}
 	return command.ErrSyntax
+}
+
+// parseStreams reads the keys and their ids.
+func (r *reading) parseStreams(c *command.Ctx, args [][]byte) error {
+	if len(args)%2 == 0 {
+		r.ids = args[len(args)/2:]
+		return nil
+	}
+	wanted := "ID, '+', or '$'"
+	if r.ofGroup {
+		wanted = "ID or '>'"
+	}
+	return command.Error("ERR Unbalanced '" + c.Cmd.Name + "' list of streams: for each stream key an " + wanted + " must be specified.")
 }
 
 // replyStream begins the reply for one stream of several.
@@ -246,5 +264,8 @@ func wait(c *command.Ctx, r *reading) error {
 	c.Wait(shard.Stream, c.Keys, r.deadlineMilli, (*resp.Writer).NullArray)
 	c.Block.WakeAll = true // each may read the same entry, or that of another group
 	c.Block.WakeGone = r.ofGroup
+	if r.claims {
+		r.lookAgain(c)
+	}
 	return nil
 }

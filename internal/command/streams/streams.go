@@ -31,7 +31,7 @@ func firstStream(args [][]byte) int {
 		switch arg := args[i]; {
 		case command.Is(arg, "streams"):
 			return i + 1
-		case command.Is(arg, "block"), command.Is(arg, "count"):
+		case command.Is(arg, "block"), command.Is(arg, "count"), command.Is(arg, "claim"):
 			i++
 		case command.Is(arg, "group"):
 			i += 2
@@ -52,7 +52,7 @@ var Family = []command.Command{
 		Summary: "Appends an entry to a stream.", Since: "5.0.0",
 		Complexity: "O(1), and O(N) for N entries that are trimmed",
 		DocGroup:   "stream",
-		Syntax: "key [NOMKSTREAM] [IDMPAUTO producer-id | IDMP producer-id idempotent-id] " +
+		Syntax: "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [IDMPAUTO producer-id | IDMP producer-id idempotent-id] " +
 			"[< MAXLEN | MINID > [= | ~] threshold [LIMIT count]] < * | id > field value [field value ...]",
 	},
 	{
@@ -83,11 +83,18 @@ var Family = []command.Command{
 		DocGroup:   "stream", Syntax: "key id [id ...]",
 	},
 	{
+		Name: "xdelex", Arity: -5, Flags: command.Write | command.Fast, Cats: "stream",
+		Keys: deletes, Group: command.Grouped, Run: removeChecked,
+		Summary: "Removes entries from a stream, with regard to its consumer groups.", Since: "8.2.0",
+		Complexity: "O(G*log(N)) for each id, with N entries and G groups",
+		DocGroup:   "stream", Syntax: "key [KEEPREF | DELREF | ACKED] <IDS numids id [id ...]>",
+	},
+	{
 		Name: "xtrim", Arity: -4, Flags: command.Write, Cats: "stream",
 		Keys: deletes, Run: trim, Tips: anyOutput,
 		Summary: "Removes the oldest entries of a stream.", Since: "5.0.0",
 		Complexity: "O(N) for N entries that are removed",
-		DocGroup:   "stream", Syntax: "key < MAXLEN | MINID > [= | ~] threshold [LIMIT count]",
+		DocGroup:   "stream", Syntax: "key < MAXLEN | MINID > [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]",
 	},
 	{
 		Name: "xread", Arity: -4, Flags: command.ReadOnly | command.Blocking | command.MovableKeys, Cats: "stream",
@@ -100,8 +107,9 @@ var Family = []command.Command{
 		Name: "xreadgroup", Arity: -7, Flags: command.Write | command.Blocking | command.MovableKeys, Cats: "stream",
 		Keys: readKeys(4), Run: readGroup,
 		Summary: "Gives new entries of streams to a consumer of a group, and can wait for them.", Since: "5.0.0",
-		Complexity: "O(M*log(N)) for each stream of N entries, M of them returned",
-		DocGroup:   "stream", Syntax: "<GROUP group consumer> [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]",
+		Complexity: "O(M*log(N)) for each stream of N entries, M of them returned, and O(P) for P pending entries with CLAIM",
+		DocGroup:   "stream",
+		Syntax:     "<GROUP group consumer> [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]",
 	},
 	{
 		Name: "xack", Arity: -4, Flags: command.Write | command.Fast, Cats: "stream",
@@ -109,6 +117,21 @@ var Family = []command.Command{
 		Summary: "Acknowledges entries that a consumer has processed.", Since: "5.0.0",
 		Complexity: "O(log(N)) for each id, with N pending entries",
 		DocGroup:   "stream", Syntax: "key group id [id ...]",
+	},
+	{
+		Name: "xackdel", Arity: -6, Flags: command.Write | command.Fast, Cats: "stream",
+		Keys:  []command.KeySpec{{Begin: 1, Last: 1, Step: 1, Flags: "RW update delete"}},
+		Group: command.Grouped, Run: acknowledgeAndRemove,
+		Summary: "Acknowledges entries and removes them from the stream.", Since: "8.2.0",
+		Complexity: "O(G*log(N)) for each id, with N entries and G groups",
+		DocGroup:   "stream", Syntax: "key group [KEEPREF | DELREF | ACKED] <IDS numids id [id ...]>",
+	},
+	{
+		Name: "xnack", Arity: -7, Flags: command.Write | command.Fast, Cats: "stream",
+		Keys: updates, Run: release,
+		Summary: "Releases pending entries, so that other consumers can claim them at once.", Since: "8.8.0",
+		Complexity: "O(log(N)) for each id, with N pending entries",
+		DocGroup:   "stream", Syntax: "key group <SILENT | FAIL | FATAL> <IDS numids id [id ...]> [RETRYCOUNT count] [FORCE]",
 	},
 	{
 		Name: "xpending", Arity: -3, Flags: command.ReadOnly, Cats: "stream",
@@ -154,6 +177,12 @@ var Family = []command.Command{
 		Keys: updates, Run: configure,
 		Summary: "Sets how long a stream remembers the message ids of producers.", Since: "8.6.0",
 		Complexity: "O(1)", DocGroup: "stream", Syntax: "key [IDMP-DURATION seconds] [IDMP-MAXSIZE count]",
+	},
+	{
+		Name: "xidmprecord", Arity: 5, Flags: command.Write | command.DenyOOM | command.Fast, Cats: "stream",
+		Keys: updates, Run: recordMessage,
+		Summary: "Gives a message id to an entry. It is for tools that copy streams.", Since: "8.6.2",
+		Complexity: "O(log(N)) for N entries", DocGroup: "stream", Syntax: "key producer-id idempotent-id id",
 	},
 }
 

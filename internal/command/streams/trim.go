@@ -1,17 +1,13 @@
 package streams
 
 import (
+	"cmp"
+	"math"
+	"slices"
+
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/op"
 	"github.com/hapaxkv/hapax/internal/shard"
-)
-
-const (
-	// trimStep: a trimming with "~" removes entries by the hundred, or all of them. This is what Redis
-	// does with its default settings.
-	trimStep = 100
-	// trimMost is how many entries it removes at most if there is no LIMIT.
-	trimMost = 100 * trimStep
 )
 
 // strategy says which entries are too many.
@@ -31,11 +27,15 @@ type trimming struct {
 	about  bool  // "~"
 	limit  int64 // 0 for none
 	given  bool  // there is a LIMIT
+	refs   references
 }
 
 // parse reads the option at the beginning of args. It returns how many arguments that were, 0 if it
 // is not an option.
 func (t *trimming) parse(args [][]byte) (used int, err error) {
+	if t.refs.parse(args[0]) {
+		return 1, nil
+	}
 	if len(args) == 1 {
 		return 0, nil
 	}
@@ -70,7 +70,7 @@ func (t *trimming) parse(args [][]byte) (used int, err error) {
 }
 
 // check looks for options that exclude each other. XTRIM needs a strategy.
-func (t *trimming) check(needed bool) error {
+func (t *trimming) check(c *command.Ctx, needed bool) error {
 	switch {
 	case t.limit != 0 && t.by == noTrimming:
 		return command.Error("ERR syntax error, LIMIT cannot be used without specifying a trimming strategy")
@@ -78,33 +78,134 @@ func (t *trimming) check(needed bool) error {
 		return command.Error("ERR syntax error, XTRIM must be called with a trimming strategy")
 	case t.given && !t.about:
 		return command.Error("ERR syntax error, LIMIT cannot be used without the special ~ option")
-	case !t.given:
-		t.limit = trimMost
+	case !t.given && t.about:
+		t.limit = min(limitNodes*nodeEntries(c), maxLimit)
 	}
 	return nil
 }
 
-// trim removes the first entries of a stream as the options say, and returns how many.
+// trim removes the first entries of a stream as the options say, and returns how many. If there is no memory
+// for that, the next XADD tries again.
 func (t *trimming) trim(c *command.Ctx, k *shard.Key, s *shard.Collection) int {
 	n := max(s.Len()-int(t.maxLen), 0)
 	if t.by == byID {
 		n = s.RankOfID(t.minID)
 	}
-	if t.about {
-		if t.limit > 0 && int64(n) > t.limit {
-			n = int(t.limit) / trimStep * trimStep
-		} else if n < s.Len() || t.by == byID && s.LastID().Compare(t.minID) >= 0 { // in Redis, a deleted last entry counts
-			n -= n % trimStep
-		}
-	}
-	if n == 0 {
+	switch {
+	case n == 0:
 		return 0
+	case t.refs > keepRef:
+		return t.trimChecked(c, k, s, n)
+	case t.about:
+		n = t.wholeNodes(c, s, n)
 	}
 	c.Tx.Event(shard.EventXTrim)
-	if c.Tx.Cut(k, shard.Stream, 0, n) != nil { // no memory: the next XADD tries again
+	if c.Tx.Cut(k, shard.Stream, 0, n) != nil {
 		return 0
 	}
 	return n
+}
+
+func (t *trimming) most() int { return int(cmp.Or(t.limit, math.MaxInt)) }
+
+// wholeNodes returns how many of the first n entries "~" removes.
+func (t *trimming) wholeNodes(c *command.Ctx, s *shard.Collection, n int) (whole int) {
+	if n = min(n, t.most()); n == s.Len() {
+		if t.by == byLength || s.LastID().Compare(t.minID) < 0 {
+			return n
+		}
+		n-- // in Redis, a deleted last entry keeps its node
+	}
+	if inFirstNode(c, s, n) {
+		return 0
+	}
+	for whole < n {
+		entries := nodeLen(c, s, whole)
+		if whole+entries > n {
+			break
+		}
+		whole += entries
+	}
+	return whole
+}
+
+// run is a range of entries.
+type run struct{ rank, n int }
+
+// trimChecked is trim with DELREF or ACKED, for a stream with n entries too many.
+func (t *trimming) trimChecked(c *command.Ctx, k *shard.Key, s *shard.Collection, n int) (trimmed int) {
+	runs := []run{{0, n}}
+	if t.about || t.refs == acked {
+		runs = t.choose(c, s, n)
+	}
+	var names op.Elements
+	if t.refs == delRef && len(runs) > 0 {
+		pendingUpTo(s, s.IDAt(runs[0].n-1), &names)
+	}
+	c.Tx.Event(shard.EventXTrim)
+	for _, r := range slices.Backward(runs) { // so that the ranks stay valid
+		if c.Tx.Cut(k, shard.Stream, r.rank, r.n) != nil {
+			return trimmed
+		}
+		trimmed += r.n
+	}
+	if names.Count > 0 {
+		c.Tx.Event(shard.EventXGroupData)
+		c.Tx.Remove(k, shard.Stream, &names) // without memory they stay pending, as with KEEPREF
+	}
+	return trimmed
+}
+
+// choose returns the entries that trimChecked removes. As in Redis, it stops before a node that could exceed
+// the limit, and after a node that is not too old as a whole. With ACKED and MAXLEN, later entries go in
+// place of those that are still needed.
+func (t *trimming) choose(c *command.Ctx, s *shard.Collection, n int) (runs []run) {
+	var groups []shard.StreamGroup
+	end := s.Len() // of the entries that may go
+	if t.by == byID {
+		end = n
+	}
+	if t.refs == acked {
+		groups = s.Groups()
+	}
+	for i := range groups {
+		if groups[i].Last != greatestID {
+			end = min(end, s.RankOfID(next(groups[i].Last)))
+		}
+	}
+	for rank, chosen, whole := 0, 0, true; whole && rank < end && chosen < n; {
+		entries := nodeLen(c, s, rank)
+		if chosen+entries > t.most() {
+			break
+		}
+		whole = chosen+entries <= n
+		for nodeEnd := min(rank+entries, end); rank < nodeEnd && chosen < n; rank++ {
+			if needed(s, groups, s.IDAt(rank)) {
+				continue
+			}
+			if last := len(runs) - 1; last < 0 || runs[last].rank+runs[last].n < rank {
+				runs = append(runs, run{rank: rank})
+			}
+			runs[len(runs)-1].n++
+			chosen++
+		}
+	}
+	return runs
+}
+
+// pendingUpTo adds the names under which the entries up to last are pending, in all groups.
+func pendingUpTo(s *shard.Collection, last op.StreamID, names *op.Elements) {
+	for _, g := range s.Groups() {
+		s.EachPending(&g, s.IDAt(0), func(p shard.StreamPending) bool {
+			if p.ID.Compare(last) > 0 {
+				return false
+			}
+			if s.HasID(p.ID) {
+				names.StreamName(&op.StreamElement{Part: op.StreamPending, Group: g.Name, ID: p.ID})
+			}
+			return true
+		})
+	}
 }
 
 func trim(c *command.Ctx) error {
@@ -119,7 +220,7 @@ func trim(c *command.Ctx) error {
 		}
 		args = args[used:]
 	}
-	if err := t.check(true); err != nil {
+	if err := t.check(c, true); err != nil {
 		return err
 	}
 	var s shard.Collection
@@ -128,32 +229,4 @@ func trim(c *command.Ctx) error {
 	}
 	c.Out.Int(int64(t.trim(c, &c.Keys[0], &s)))
 	return nil
-}
-
-func remove(c *command.Ctx) error {
-	var s shard.Collection
-	if err := c.Tx.PeekCollection(&c.Keys[0], shard.Stream, &s); err != nil {
-		return err
-	}
-	if !s.Exists() {
-		c.Out.Int(0)
-		return nil
-	}
-	ids, err := idArgs(c.Args[2:])
-	if err != nil {
-		return err
-	}
-	e := c.Tx.Elements()
-	for _, id := range ids {
-		if s.HasID(id) {
-			e.StreamName(&op.StreamElement{Part: op.StreamEntry, ID: id})
-		}
-	}
-	n := 0
-	if e.Count > 0 {
-		c.Tx.Event(shard.EventXDel)
-		n, err = c.Tx.Remove(&c.Keys[0], shard.Stream, e) // an id can be there twice
-	}
-	c.Out.Int(int64(n))
-	return err
 }
