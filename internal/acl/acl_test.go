@@ -62,6 +62,7 @@ func TestRulesAndTheirText(t *testing.T) {
 	f("skip-idem-protect reset", "off sanitize-payload resetchannels -@all")
 	f("+replconf -@JSON +config -config|later", "off sanitize-payload resetchannels -@all +replconf -@json +config -config|later")
 	f("alldbs +get (alldbs)", "off sanitize-payload resetchannels -@all +get (resetchannels -@all)")
+	f("%R~* ~a %W~*", "off sanitize-payload %RW~* ~a resetchannels -@all")
 	f("(~a) clearselectors", "off sanitize-payload resetchannels -@all")
 	const digestX = "2d711642b726b04401627ca9fbac32f5c8530fb1903cc4db02258717921a4881"
 	f("nopass >x >x #"+digestX, "off sanitize-payload #"+digestX+" resetchannels -@all")

@@ -59,11 +59,8 @@ func (s *selector) keyRules() (rules []string) {
 		return []string{"~*"}
 	}
 	for _, k := range s.keys {
-		rule := map[Access]string{Read: "%R~", Write: "%W~", Read | Write: "~"}[k.access] + k.pattern
-		if rule == "~*" && len(s.keys) > 1 {
-			rule = "%RW~*" // ~* stands alone
-		}
-		rules = append(rules, rule)
+		sign := map[Access]string{Read: "%R~", Write: "%W~", Read | Write: "~"}[k.access]
+		rules = append(rules, sign+k.pattern)
 	}
 	return rules
 }
@@ -80,6 +77,9 @@ func (s *selector) channelRules() (rules []string) {
 
 func (s *selector) allRules() []string {
 	rules := s.keyRules()
+	if i := slices.Index(rules, "~*"); i >= 0 && len(rules) > 1 {
+		rules[i] = "%RW~*" // a pattern after ~* would be an error
+	}
 	if !s.allChannels {
 		rules = append(rules, "resetchannels")
 	}
