@@ -232,7 +232,7 @@ func TestNoRoom(t *testing.T) {
 	network := testserver.StartProxy(t, testserver.Start(t).Addr)
 	h, _ := wrapIn(t, Lease(connect(t, network.Addr)), Config{FailOpen: true}, says(201, "done"))
 	wantReply(t, send(h, post("k", "a")), 201, "done", false)
-	for _, full := range []string{"-OOM no memory\r\n", "-MISCONF no disk\r\n"} {
+	for _, full := range []string{"-OOM no memory\r\n", "-MISCONF no disk\r\n", "-NOREPLICAS no replica\r\n"} {
 		network.Answer(":request", full)
 		wantReply(t, send(h, post("k", "a")), 201, "done", true)
 		network.Answer(":request", full)

@@ -66,7 +66,7 @@ func (l *lease) begin(ctx context.Context, b begin) (answer, error) {
 // there before, or "". It is safe to repeat.
 func (l *lease) bind(ctx context.Context, b begin) (first string, err error) {
 	first, err = l.do(ctx, b, "set", requestKey(b), b.fingerprint, "px", (b.retention + b.lease + slack).Milliseconds(), "nx", "get")
-	if refused(err, "OOM", "MISCONF") {
+	if refused(err, "OOM", "MISCONF", "NOREPLICAS") {
 		if known, readErr := l.do(ctx, b, "get", requestKey(b)); readErr == nil {
 			return known, nil // the fingerprint is already stored, so the lack of memory does not matter
 		}

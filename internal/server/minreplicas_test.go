@@ -1,6 +1,7 @@
 package server
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -21,12 +22,14 @@ func TestNoWriteWithoutReplicas(t *testing.T) {
 	m, queued := l.session(), l.session()
 	m.do("SET", "a", "1")
 	m.do("IDEM", "i", "BEGIN", "f", "o", "60000")
+	token := strings.Fields(m.do("DEDUP", "d", "CLAIM", "60000"))[4]
 	queued.ask("MULTI\r\nSET a 2\r\n")
 	needReplicas(l, 1)
 	for _, write := range [][]string{
 		{"SET", "a", "2"}, {"DEL", "a"}, {"FLUSHALL"}, {"FUNCTION", "FLUSH"}, {"BLPOP", "l", "0"},
 		{"EVAL", "return redis.call('del', 'a')", "0"}, {"EVAL", "#!lua\nreturn 1", "0"},
 		{"IDEM", "new", "BEGIN", "f", "o", "60000"}, {"IDEM", "i", "COMPLETE", "f", "o", "result"}, {"ONCE", "new", "1000"},
+		{"DEDUP", "d", "ABANDON", token},
 	} {
 		require.Contains(t, m.do(write...), refused, write)
 	}
