@@ -27,6 +27,12 @@ type Hello struct {
 	DiskFull      bool     `json:"disk_full,omitempty"`
 	AuditRefuses  bool     `json:"audit_refuses,omitempty"` // it cannot write its audit file, and must
 
+	Voters       []uint64 `json:"voters,omitempty"`        // as far as it knows
+	FormerVoters []uint64 `json:"former_voters,omitempty"` // during a change, these must agree too
+	Empty        bool     `json:"empty,omitempty"`         // it is in a cluster, but has none of its data yet
+
+	Address string `json:"-"` // at which it was asked. The asking node may note it here
+
 	// Request and Payload are for the packages above. A Payload has at most MaxPayloadBytes.
 	Request string `json:"request,omitempty"`
 	Payload []byte `json:"payload,omitempty"`

@@ -95,8 +95,11 @@ func (p *Peers) reach(ctx context.Context, to *peer) (net.Conn, error) {
 	return conn, nil
 }
 
-// report logs that a member can be reached, or why not, if that is news.
+// report tells that a connection to a member has begun, ended or failed. It logs only what is news.
 func (p *Peers) report(to *peer, err error) {
+	if p.o.Interrupted != nil {
+		p.o.Interrupted(to.id)
+	}
 	var network *net.OpError
 	if errors.As(err, &network) {
 		err = network.Err // the same each time, without the changing port of this side

@@ -53,6 +53,8 @@ type Options struct {
 	// Receive gets the messages that one read of a connection brought. Until it returns, that
 	// connection is not read. It may keep the messages, but not the slice.
 	Receive func(msgs []*raftpb.Message)
+	// Interrupted is called when a connection to a member ends or begins. The member may have restarted. It may be nil.
+	Interrupted func(id uint64)
 	// Snapshot opens a complete snapshot for another node's Fetch. It must refuse names of other files.
 	Snapshot func(name string) (vfs.File, error)
 	// Client decides whether this node serves a client that another one introduces. serve gets its socket.
@@ -170,6 +172,17 @@ func (p *Peers) SetMembers(addresses map[uint64]string) {
 			was.leave()
 		}
 	}
+}
+
+// Unreached returns the other members to which there is no connection.
+func (p *Peers) Unreached() (ids []uint64) {
+	self := p.o.Self().Node
+	for id, to := range *p.members.Load() {
+		if id != self && to.urgent.Load() == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // Send sends each message to the member it is for. It never waits: what a slow or silent node

@@ -3,21 +3,34 @@ package replica
 import (
 	"sync/atomic"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
 // A follower that hears the leader may still lack much, or everything. It must not answer reads then, or
 // report that it is ready. The library's heartbeat does not tell it so, because its commit index is never
-// more than the follower has. So the leader adds the true one.
+// more than the follower has. So the leader adds the true one. The follower answers whether it has caught up,
+// because only then may the operator stop another node.
 
 // pursuit is how far a follower is behind.
 type pursuit struct {
-	index   uint64       // was committed at nano. Both are protected by Group.mu
-	nano    int64        // monotonic
 	reached atomic.Int64 // the store has all that was committed at this time; 0 if none is known
+	refetch refetch
+
+	// Group.mu protects the rest. All times are monotonic.
+	index     uint64 // was committed at nano
+	nano      int64
+	heardTerm uint64 // of the last heartbeat
+	heardNano int64
+	staleNano int64            // heartbeats until then may have waited long in the network
+	levelNano map[uint64]int64 // on the leader, by node: when it said last that it has caught up
 }
+
+// backlogTicks is how long a node needs at most to read the heartbeats that have waited for it.
+const backlogTicks = 2
 
 // withCommit adds the commit index to a heartbeat. g.mu is held.
 func (g *Group) withCommit(m *pb.Message) *pb.Message {
@@ -27,15 +40,40 @@ func (g *Group) withCommit(m *pb.Message) *pb.Message {
 	return m
 }
 
-// pursue takes the commit index out of a heartbeat. Under load the store never has the newest entry, so the
-// goal stays the same until it is reached. g.mu is held.
+// tellBehind adds to the answer to a heartbeat whether this node is behind. The library and older versions
+// ignore this field there.
+func (g *Group) tellBehind(m *pb.Message) {
+	m.Reject = new(!g.CaughtUp(g.o.Clock.MonoNano()) || g.Reloading())
+}
+
+// pursue reads what withCommit and tellBehind have added. g.mu is held.
 func (g *Group) pursue(m *pb.Message) {
-	if m.GetType() != pb.MsgHeartbeat {
-		return
+	switch m.GetType() {
+	case pb.MsgHeartbeat:
+		if commit, ok := detach(m); ok && m.GetTerm() >= g.inTerm.Load() && !g.mayBeStale(m.GetTerm()) {
+			g.aimAt(commit)
+		}
+	case pb.MsgHeartbeatResp:
+		g.noteLevel(m)
 	}
-	commit, ok := detach(m)
+}
+
+// mayBeStale tells whether a heartbeat may be old: after a pause of this process or of the network, the
+// first ones have the commit index from before the pause. g.mu is held.
+func (g *Group) mayBeStale(term uint64) bool {
+	p, now := &g.pursuit, g.o.Clock.MonoNano()
+	if term == p.heardTerm && !g.recent(p.heardNano, now) {
+		p.staleNano = now + backlogTicks*g.o.TickNano
+	}
+	p.heardTerm, p.heardNano = term, now
+	return now < p.staleNano
+}
+
+// aimAt notes what is committed now. Under load the store never has the newest entry, so the goal stays the
+// same until it is reached. g.mu is held.
+func (g *Group) aimAt(commit uint64) {
 	p, applied := &g.pursuit, g.applier.index.Load()
-	if !ok || m.GetTerm() < g.inTerm.Load() || applied < p.index {
+	if applied < p.index {
 		return
 	}
 	reached := p.nano
@@ -48,8 +86,42 @@ func (g *Group) pursue(m *pb.Message) {
 // CaughtUp tells whether the store has all that was committed electionTicks before this time of the monotonic
 // clock.
 func (g *Group) CaughtUp(monoNano int64) bool {
-	reached := g.pursuit.reached.Load()
-	return reached != 0 && monoNano-reached < electionTicks*g.o.TickNano
+	return g.recent(g.pursuit.reached.Load(), monoNano)
+}
+
+// recent tells whether thenNano is less than electionTicks ago. 0 is never.
+func (g *Group) recent(thenNano, nowNano int64) bool {
+	return thenNano != 0 && nowNano-thenNano < electionTicks*g.o.TickNano
+}
+
+// noteLevel notes whether the node that answers a heartbeat has caught up. g.mu is held.
+func (g *Group) noteLevel(m *pb.Message) {
+	p, from := &g.pursuit, m.GetFrom()
+	level := !m.GetReject()
+	if m.Reject == nil { // an older version does not say it, so its log must have reached the end once
+		level = g.isLevel(from)
+		g.node.WithProgress(func(id uint64, _ raft.ProgressType, at tracker.Progress) {
+			level = level || id == from && g.nearEnd(at.Match)
+		})
+	}
+	if p.levelNano == nil {
+		p.levelNano = map[uint64]int64{}
+	}
+	if delete(p.levelNano, from); level {
+		p.levelNano[from] = g.o.Clock.MonoNano()
+	}
+}
+
+// isLevel tells the leader whether a member has caught up. g.mu is held.
+func (g *Group) isLevel(id uint64) bool {
+	return id == g.o.ID || g.recent(g.pursuit.levelNano[id], g.o.Clock.MonoNano())
+}
+
+// Interrupted says that a member may have restarted. It counts as behind until it answers again.
+func (g *Group) Interrupted(id uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.pursuit.levelNano, id)
 }
 
 // RecentMark tells whether the time at which a follower answers reads is near the true one. It is not

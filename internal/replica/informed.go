@@ -7,10 +7,11 @@ import pb "go.etcd.io/raft/v3/raftpb"
 // what they know, and only then does it report that a node may fail.
 
 // withKnown adds an index to the answer to a heartbeat. This node knows all changes of the members up to that
-// entry, and will still know them after a power cut. g.mu is held.
+// entry, and will still know them after a power cut. It also adds whether this node is behind. g.mu is held.
 func (g *Group) withKnown(m *pb.Message) *pb.Message {
 	if m.GetType() == pb.MsgHeartbeatResp {
 		attach(m, g.known[g.o.ID])
+		g.tellBehind(m)
 	}
 	return m
 }

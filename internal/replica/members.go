@@ -74,15 +74,22 @@ func (g *Group) Join(m Member, replaced uint64) error {
 	return g.change(change{Add: &m, Remove: replaced}, changes...)
 }
 
-// Promote gives a member a vote.
-func (g *Group) Promote(id uint64) error {
-	return g.change(change{}, &pb.ConfChangeSingle{Type: pb.ConfChangeAddNode.Enum(), NodeId: &id})
+// Promote gives these members a vote, all in one change.
+func (g *Group) Promote(ids ...uint64) error {
+	var changes []*pb.ConfChangeSingle
+	for _, id := range ids {
+		changes = append(changes, &pb.ConfChangeSingle{Type: pb.ConfChangeAddNode.Enum(), NodeId: &id})
+	}
+	return g.change(change{}, changes...)
 }
+
+// ErrChanging means that the members cannot be changed at the moment.
+var ErrChanging = errors.New("another change of the members is in progress. Try again")
 
 // Remove removes a member.
 func (g *Group) Remove(id uint64) error {
 	if g.Changing() {
-		return errors.New("another change of the members is in progress. Try again")
+		return ErrChanging
 	}
 	return g.change(change{Remove: id}, &pb.ConfChangeSingle{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &id})
 }
@@ -182,6 +189,7 @@ type Peer struct {
 	Voter    bool
 	Active   bool        // it answered lately
 	Informed bool        // it knows who the members are now
+	KeepsUp  bool        // it has caught up, and has room for more
 	Index    uint64      // the last entry that it has on disk
 	Synced   journal.LSN // it has the records of the store up to this one at least
 }
@@ -194,10 +202,12 @@ func (g *Group) Peers() []Peer {
 	if !g.leads.Load() {
 		return nil
 	}
+	joint := len(g.members.now().Conf.GetVotersOutgoing()) > 0 // a majority of the former voters is still needed
 	g.node.WithProgress(func(id uint64, t raft.ProgressType, p tracker.Progress) {
 		out = append(out, Peer{
 			ID: id, Voter: t == raft.ProgressTypePeer, Active: g.isActive(id, p),
-			Informed: g.known[id] >= g.members.index(), Index: p.Match, Synced: g.storage.upToEntry(p.Match),
+			Informed: !joint && g.known[id] >= g.members.index(), KeepsUp: g.isLevel(id) && !g.room.full[id],
+			Index: p.Match, Synced: g.storage.upToEntry(p.Match),
 		})
 	})
 	return out
@@ -224,5 +234,10 @@ func (g *Group) noteActive() {
 func (g *Group) Ready(p Peer) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return p.Active && p.Index+maxOpen >= g.node.BasicStatus().HardState.GetCommit()
+	return p.Active && g.nearEnd(p.Index)
+}
+
+// nearEnd tells whether at most the last few committed entries come after entry index. g.mu is held.
+func (g *Group) nearEnd(index uint64) bool {
+	return index+maxOpen >= g.node.BasicStatus().HardState.GetCommit()
 }

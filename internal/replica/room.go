@@ -18,6 +18,7 @@ import (
 //     majority keeps room for deletes.
 //  3. A node that has no room for an entry ignores all messages until it has. The others see it as down. If it
 //     went on answering, a leader that needs it would keep its lease, and let all clients wait.
+//  4. No delete reaches such a node. But it takes a snapshot, which replaces its files, if the leader has a small one.
 
 // promisesBytes is the room that entries leave for some votes, which cannot be refused.
 const promisesBytes = 1 << 10
@@ -102,7 +103,28 @@ func (g *Group) countRoom() {
 	g.room.othersFull.Store(full > 0 && able <= voters/2)
 }
 
+// LacksRoom tells whether this node takes no part because of its disk, and returns its last entry.
+func (g *Group) LacksRoom() (lastEntry uint64, lacks bool) {
+	lastEntry, _ = g.storage.LastIndex() // it cannot fail
+	return lastEntry, g.room.lacksBytes.Load() > 0
+}
+
+// SendSnapshot does step 4 on the leader, if its snapshot ends after entry index and has at most maxBytes. The library
+// sends none to a silent node. For the receiver, it is like one that was delayed in the network.
+func (g *Group) SendSnapshot(to, index uint64, maxBytes int64) bool {
+	g.mu.Lock()
+	offered, err := g.offer()
+	helps := err == nil && g.leads.Load() && g.offered.Index > index && g.offered.SizeBytes <= maxBytes
+	m := g.withHistory(&pb.Message{Type: pb.MsgSnap.Enum(), From: &g.o.ID, To: &to, Term: new(g.term), Snapshot: offered})
+	g.mu.Unlock()
+	if helps {
+		g.send([]*pb.Message{m})
+	}
+	return helps
+}
+
 // hasRoomFor reports whether the disk can take the entries in messages, and those that it could not take before.
+// If not, it still begins to fetch a snapshot that they offer.
 func (g *Group) hasRoomFor(messages []*pb.Message) bool {
 	lacked := g.room.lacksBytes.Load()
 	need := max(entriesBytes(messages...), lacked)
@@ -115,9 +137,13 @@ func (g *Group) hasRoomFor(messages []*pb.Message) bool {
 	}
 	switch {
 	case err != nil && g.room.lacksBytes.CompareAndSwap(0, need):
-		g.o.Logf("This node takes no part in the cluster until its disk has room: %v", err)
+		g.o.Logf("This node takes no part in the cluster until its disk has room: %v. "+
+			"If you cannot make room, delete keys on the leader. If this node then stays out, start it with an empty directory", err)
 	case err == nil && lacked > 0 && g.room.lacksBytes.CompareAndSwap(lacked, 0):
 		g.o.Logf("This node has room again, and takes part in the cluster")
+	}
+	if err != nil && g.own.MayAppend(promisesBytes/4) == nil { // install writes a promise
+		g.withoutSnapshots(messages)
 	}
 	return err == nil
 }

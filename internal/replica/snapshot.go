@@ -164,15 +164,33 @@ func (g *Group) withoutSnapshots(messages []*pb.Message) []*pb.Message {
 	return messages[:n]
 }
 
+// refetch spaces out the attempts to get a snapshot that failed. Whoever has set Group.fetching uses it.
+type refetch struct {
+	id         uint64 // of the snapshot
+	pauseTicks int64  // doubles up to maxRefetchTicks
+	atNano     int64  // monotonic
+}
+
+const maxRefetchTicks = 5 * electionTicks
+
 // fetch gets the snapshot that m offers, and then passes m on.
 func (g *Group) fetch(m *pb.Message) {
 	defer g.fetching.Store(false)
 	var meta Meta
 	err := json.Unmarshal(m.GetSnapshot().GetData(), &meta)
+	again := &g.pursuit.refetch
+	if again.id != meta.ID {
+		*again = refetch{id: meta.ID}
+	}
+	if g.o.Clock.MonoNano() < again.atNano {
+		return
+	}
 	if err == nil {
 		err = g.o.Host.Fetch(m.GetFrom(), meta)
 	}
 	if err != nil {
+		again.pauseTicks = min(max(2*again.pauseTicks, 1), maxRefetchTicks)
+		again.atNano = g.o.Clock.MonoNano() + again.pauseTicks*g.o.TickNano
 		g.o.Logf("The snapshot of node %x could not be fetched, it is tried again: %v", m.GetFrom(), err)
 		return
 	}
