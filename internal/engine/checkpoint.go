@@ -23,6 +23,7 @@ const (
 	CauseDamage = "the newest one is damaged"
 	CauseRetry  = "the last one failed"
 	CauseMember = "a new node needs it"
+	CauseRelief = "a node with a full disk needs it"
 )
 
 // SaveRule starts a snapshot if there were at least Changes writes, and more than Seconds
@@ -76,6 +77,19 @@ type snapshots struct {
 	soon     string      // if not empty, the next Cron starts a snapshot with this cause
 	failures int         // consecutive failures
 	retryAt  int64       // T before which no snapshot starts automatically
+	offer    offer
+}
+
+func (s *snapshots) startSoon(cause string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.soon = cause
+}
+
+func (s *snapshots) isClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
 }
 
 // A failed snapshot is tried again after a pause that doubles each time, if it had

@@ -19,6 +19,7 @@
 //	MANIFEST     the files of the store, see docs/format/manifest.md
 //	wal/         the segments, see docs/format/wal.md
 //	snapshot/    the snapshots, see docs/format/snapshot.md
+//	damaged-N/   what a node of a cluster could not use any more, see aside.go
 package engine
 
 import (
@@ -122,6 +123,7 @@ type Engine struct {
 	bad         []string // snapshots that could not be loaded, see keepBad
 	keepAll     bool     // no file may be removed any more
 	fetched     uint64   // the snapshot that came from another node last. It may not be in the manifest yet
+	damaged     uint64   // a snapshot that was found damaged after the start, see checkOffer
 
 	snap       snapshots
 	watch      watchdog

@@ -44,7 +44,7 @@ func (r *recovery) loadNewest() error {
 	}
 	if why != nil && r.m.Identity != (Identity{}) {
 		// The log of a node always begins with a snapshot. Without it, the node would vote with less than it has promised.
-		return fmt.Errorf("%w; no other snapshot is complete. Move the directory away, and start this node with an empty one", why)
+		return errWithoutSnapshot(why)
 	}
 	if why != nil && (r.m.LogID == 0 || r.m.FirstSegment > 1) {
 		return fmt.Errorf("%w; no other snapshot is complete and the log does not reach back to its first record. "+

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -40,6 +41,11 @@ type Manifest struct {
 	ReachT       int64       // T was at least this
 	Identity     Identity    // of a node of a cluster
 	Snapshots    []SnapshotRef
+}
+
+// names tells whether m names snapshot id.
+func (m *Manifest) names(id uint64) bool {
+	return slices.ContainsFunc(m.Snapshots, func(s SnapshotRef) bool { return s.ID == id })
 }
 
 // SnapshotRef names a snapshot. The newest comes first. The second one is kept as a

@@ -29,6 +29,10 @@ type Cluster struct {
 	// member of, or founds. A node that joins must have no data. self is how the founder is
 	// reached. It waits for the other nodes, until StopRecovery is called.
 	Enter func(hasData bool, stopped func() bool) (id Identity, founds *replica.Member, err error)
+	// Damaged is called when the files of the node cannot be used. It returns nil when the others work without this
+	// node, which then enters as a new one. cluster is 0 if it is not known. lastResort says what to do if no other node
+	// is left. If Damaged is nil, the start fails.
+	Damaged func(cluster uint64, damage, lastResort string, stopped func() bool) error
 	// Known is called when the identity is known and before the node takes part.
 	Known func(id Identity)
 	// Send takes messages to other nodes, see replica.Options.
@@ -57,9 +61,20 @@ type entry struct {
 // asNode does steps 1 to 7 of Recover for a node of a cluster. The records after the snapshot are
 // applied later, when it is known that they are committed.
 func (r *recovery) asNode() error {
+	err := r.openNode()
+	if damage := (*nodeDamage)(nil); errors.As(err, &damage) && r.e.opts.Cluster.Damaged != nil {
+		if err = r.startAfresh(damage); err == nil {
+			err = r.openNode()
+		}
+	}
+	return err
+}
+
+// openNode is one attempt of asNode.
+func (r *recovery) openNode() error {
 	e := r.e
 	if err := r.findManifest(); err != nil {
-		return err
+		return r.orDamage(err)
 	}
 	if r.m.Identity == (Identity{}) {
 		if err := r.enter(); err != nil {
@@ -71,8 +86,9 @@ func (r *recovery) asNode() error {
 	}
 	e.opts.Cluster.Known(r.m.Identity)
 	if err := r.loadNewest(); err != nil {
-		return err
+		return r.orDamage(err)
 	}
+	e.removeUnfinished()
 	at := entry{Position: 1, Meta: replica.Meta{Roster: replica.Roster{Conf: &pb.ConfState{}}}}
 	if r.loaded != nil {
 		at = *r.loaded.Entry
@@ -89,7 +105,16 @@ func (r *recovery) asNode() error {
 	}, at.Meta, kept.Point)
 	log, stopTick, err := r.openLog(r.logOptions(kept.Position), g.Replay)
 	if err != nil {
-		return err
+		return r.orDamage(err)
+	}
+	return r.startNode(g, log, stopTick)
+}
+
+// startNode does steps 4 to 7.
+func (r *recovery) startNode(g *replica.Group, log *wal.Log, stopTick func()) (err error) {
+	e := r.e
+	if r.older != nil {
+		e.snap.startSoon(CauseDamage)
 	}
 	r.lastT = max(r.info.LastT, r.m.ReachT)
 	e.Clock.Raise(r.lastT)
@@ -262,11 +287,7 @@ func (e *Engine) copySnapshot(from uint64, m replica.Meta, name string) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	reader, err := snapshot.Open(f, name)
-	if err != nil {
-		return err
-	}
-	return reader.Load(unread{}, snapshot.LoadOptions{Workers: 1, Stopped: e.stopping.Load})
+	return e.verify(f, name, m.ID)
 }
 
 // unread checks a snapshot without loading it.
@@ -292,15 +313,11 @@ func (h nodeHost) Install(m replica.Meta, position journal.LSN) error {
 	if err := next.Write(e.opts.FS, e.opts.Dir); err != nil {
 		return err
 	}
+	before := e.manifest
 	e.manifest, e.hasManifest = next, true
 	e.removeOldSegments()
+	e.removeSnapshotFiles(func(id uint64, rest string) bool { // they may be what fills the disk
+		return rest == "" && id != m.ID && before.names(id) && !e.keepAll
+	})
 	return nil
-}
-
-// SnapshotFile opens a complete snapshot by its name, for a node that fetches it.
-func (e *Engine) SnapshotFile(name string) (vfs.File, error) {
-	if _, rest, ok := parseSnapshotName(name); !ok || rest != "" {
-		return nil, fmt.Errorf("%q is not the name of a snapshot", name)
-	}
-	return e.opts.FS.OpenRead(path.Join(e.snapshotDir(), name))
 }

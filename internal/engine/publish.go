@@ -42,10 +42,12 @@ func (r *run) publish() error {
 		if before = &old[0]; g != nil && before.Entry.Index > ref.Entry.Index {
 			return ErrSnapshotCancelled // a newer one has come from another node
 		}
-		if g != nil && e.auditNeeds(&e.manifest) {
-			before = &old[len(old)-1] // see audit.go
+		if g != nil && e.auditNeeds(&e.manifest) || before.ID == e.damaged {
+			before = &old[len(old)-1] // see audit.go. A damaged snapshot is no reserve
 		}
-		m.Snapshots = append(m.Snapshots, *before)
+		if before.ID != e.damaged || e.auditNeeds(&e.manifest) {
+			m.Snapshots = append(m.Snapshots, *before)
+		}
 	}
 	if log := e.log.Load(); log != nil {
 		m.LogID = log.ID()
@@ -77,6 +79,9 @@ func (r *run) publish() error {
 	r.step = r.removeSegments
 	if g == nil {
 		return nil
+	}
+	if e.damaged != 0 && !m.names(e.damaged) {
+		e.bad, e.damaged = append(e.bad, SnapshotName(e.damaged)), 0
 	}
 	g.Offer(r.ends)
 	if before == nil {
@@ -125,6 +130,10 @@ func (r *run) removeSnapshots() error {
 	r.e.files.Lock()
 	defer r.e.files.Unlock()
 	r.step = nil
+	if err := r.e.keepBad(); err != nil {
+		r.e.opts.Warnf("A damaged snapshot could not be renamed. The next snapshot tries again: %v", err)
+		return nil
+	}
 	r.e.removeOldSnapshots()
 	return nil
 }
@@ -156,7 +165,7 @@ func (e *Engine) removeOldSnapshots() {
 		return
 	}
 	e.removeSnapshotFiles(func(id uint64, rest string) bool {
-		named := id == e.fetched || slices.ContainsFunc(e.manifest.Snapshots, func(s SnapshotRef) bool { return s.ID == id })
+		named := id == e.fetched || e.manifest.names(id)
 		return rest == vfs.TempSuffix || rest == "" && !named
 	})
 }

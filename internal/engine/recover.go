@@ -133,6 +133,9 @@ func (r *recovery) fromDisk() error {
 // findManifest does step 1.
 func (r *recovery) findManifest() error {
 	e := r.e
+	if err := e.finishAside(); err != nil {
+		return err
+	}
 	m, err := ReadManifest(e.opts.FS, e.opts.Dir)
 	if err != nil {
 		return err
@@ -162,6 +165,9 @@ func (r *recovery) findManifest() error {
 		if _, rest, ok := parseSnapshotName(name); ok && rest == "" {
 			missing = fmt.Sprintf("there is %s", path.Join(SnapshotDir, name))
 		}
+	}
+	if missing == "" && len(segments) > 0 && e.opts.Cluster != nil && HasNodeLog(e.opts.FS, e.opts.Dir) {
+		missing = "its log is that of a node"
 	}
 	if missing != "" {
 		return &ManifestError{File: path.Join(e.opts.Dir, ManifestName),

@@ -159,11 +159,12 @@ func (t *Target) checkFile() *CheckReport {
 // DEDUP, and that snapshots and log contain the same records.
 func (t *Target) checkDir(r *CheckReport) {
 	m, err := engine.ReadManifest(t.FS, t.Path)
+	t.node = t.isNode(m)
 	if err != nil {
 		t.manifestProblem(r, err)
 		return
 	}
-	r.Manifest, t.node = m, ofCluster(m)
+	r.Manifest = m
 	if m == nil && !t.withoutManifest(r) {
 		return
 	}
@@ -174,10 +175,18 @@ func (t *Target) checkDir(r *CheckReport) {
 	t.findLeftovers(r)
 }
 
+// adviceForNode says what to do about damage in the directory of a node.
+const adviceForNode = "start the node: it fetches the data from the other nodes, and keeps the damaged files"
+
+// isNode reports whether the directory is that of a node of a cluster. m is nil if it has no intact manifest.
+func (t *Target) isNode(m *engine.Manifest) bool {
+	return ofCluster(m) || m == nil && engine.HasNodeLog(t.FS, t.Path)
+}
+
 // adviceToRepair says what to do if no undamaged copy of the file exists.
 func (t *Target) adviceToRepair() string {
 	if t.node {
-		return "move the directory away, and start this node with an empty one: the other nodes have its data"
+		return adviceForNode
 	}
 	return "restore a backup, or run hapax-server repair " + t.Path + " to see what can be kept"
 }
@@ -199,6 +208,10 @@ func (t *Target) withoutManifest(r *CheckReport) bool {
 	segments, err := list(t.FS, t.walDir())
 	if err != nil {
 		r.problem(engine.WALDir, -1, err.Error(), "make the directory readable")
+		return false
+	}
+	if t.node { // an older manifest would let it forget what it has promised
+		r.problem(engine.ManifestName, -1, "the manifest is missing", adviceForNode)
 		return false
 	}
 	if published := t.published(); len(published) > 0 {

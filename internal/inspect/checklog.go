@@ -125,11 +125,15 @@ func (t *Target) followLog(r *CheckReport, b *base) (LogReport, error) {
 func (t *Target) logProblem(r *CheckReport, b *base, err error) {
 	var damage *wal.DamageError
 	do := t.adviceToRepair()
-	if errors.As(err, &damage) && !t.node {
-		do = damage.Advice()
-		if damage.Kind != wal.DamageVersion && damage.Kind != wal.DamagePrepared {
-			do += ", or " + t.adviceToRepair()
+	switch {
+	case !errors.As(err, &damage):
+		if t.node { // a start heals only damage
+			do = "if the node does not start, start it with an empty directory: the other nodes have its data"
 		}
+	case damage.Kind == wal.DamageVersion || damage.Kind == wal.DamagePrepared:
+		do = damage.Advice()
+	case !t.node:
+		do = damage.Advice() + ", or " + do
 	}
 	if len(r.Snapshots) > 0 && r.Snapshots[0].Good && r.Snapshots[0].Info.LastLSN > b.lsn {
 		if _, err := wal.Inspect(t.logAfter(r.Manifest, r.Snapshots[0].Info.LastLSN).Options, skip, nil); err == nil {

@@ -21,6 +21,8 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 		return nil, err
 	}
 	switch {
+	case r.manifest == nil && t.isNode(nil):
+		return nil, fmt.Errorf("%s has no intact manifest: take the directory of another node. If none is left: %s", t.Path, engine.WithoutManifest(t.Path))
 	case !ofCluster(r.manifest):
 		return nil, fmt.Errorf("%s belongs to no node of a cluster. To make a cluster of a server alone, start it with cluster-nodes", t.Path)
 	case t.inUse():

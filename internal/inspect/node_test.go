@@ -108,7 +108,7 @@ func TestDamagedNode(t *testing.T) {
 	damage(t, fs, path.Join(dir, engine.WALDir, "wal-0000000000000001.seg"), 200)
 	text := check(t, fs, dir).text(t)
 	require.Contains(t, text, "DAMAGED: wal/wal-0000000000000001.seg, offset ")
-	require.Contains(t, text, "move the directory away, and start this node with an empty one")
+	require.Contains(t, text, "start the node: it fetches the data from the other nodes")
 	require.NotContains(t, text, "repair")
 	_, err := Repair(target(fs, dir), RepairOptions{Yes: true})
 	require.ErrorContains(t, err, "data belongs to a node of a cluster. Do not repair it")
@@ -122,6 +122,18 @@ func TestDamagedNode(t *testing.T) {
 	s := start(t, fs)
 	require.EqualValues(t, 1, s.Last())
 	s.stop()
+}
+
+// Without its manifest, the directory of a node must not pass for that of a server alone. A repair would cut its log.
+func TestNodeWithDamagedManifest(t *testing.T) {
+	t.Parallel()
+	fs := writeNode(t)
+	damage(t, fs, path.Join(dir, engine.ManifestName), 30)
+	require.NotContains(t, check(t, fs, dir).text(t), "repair")
+	_, err := Repair(target(fs, dir), RepairOptions{Yes: true})
+	require.ErrorContains(t, err, "Do not repair it")
+	_, err = newClusterIn(fs, true)
+	require.ErrorContains(t, err, "hapax-server restore with the newest file in data/snapshot")
 }
 
 // Transitions that the audit file lacks do not disappear silently.

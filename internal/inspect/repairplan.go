@@ -19,9 +19,9 @@ func (r *repair) plan() error {
 	if err := r.planManifest(); err != nil {
 		return err
 	}
-	if ofCluster(r.manifest) {
-		return fmt.Errorf("%s belongs to a node of a cluster. Do not repair it: move it away, and start the node with an empty directory. "+
-			"It gets its data from the other nodes. If most of them are lost for good, use --new-cluster", r.Path)
+	if r.isNode(r.manifest) {
+		return fmt.Errorf("%s belongs to a node of a cluster. Do not repair it. If it is damaged, %s. "+
+			"If most nodes are lost for good, use --new-cluster", r.Path, adviceForNode)
 	}
 	if err := r.planSnapshots(); err != nil {
 		return err
