@@ -32,7 +32,7 @@ func (p *process) joinCluster(cfg *config.Config, certificates *tlsSource, clk *
 	o := cluster.Options{
 		Voters: int(cfg.Int("cluster-voters")), Slots: cfg.Bool("cluster-enabled"), MasterName: cfg.Text("cluster-master-name"),
 		TimeoutMilli: int(cfg.Int("cluster-node-timeout")), BacklogBytes: cfg.Int("repl-backlog-size"),
-		Clock: clk, Logf: log.notice, Warnf: log.warning,
+		Clock: clk, Logf: log.notice, Warnf: log.warning, Waiting: newSupervisor(p.env, log).tellWaiting,
 		Announce: replica.Member{
 			Host: cmp.Or(cfg.Text("cluster-announce-hostname"), cfg.Text("cluster-announce-ip")),
 			Port: int(cfg.Int("cluster-announce-port")), TLSPort: int(cfg.Int("cluster-announce-tls-port")),

@@ -56,3 +56,9 @@ func (s *supervisor) tellLoading(done, total int64) {
 		s.tell(fmt.Sprintf("STATUS=Loading: %d of %d MB", done>>20, total>>20), moreTime)
 	}
 }
+
+// tellWaiting reports that a node of a cluster waits for others. That may take any time, and the operator may want to start
+// them when this start has returned. So it counts as started.
+func (s *supervisor) tellWaiting() {
+	s.tell("READY=1", "STATUS=Waiting for other nodes of the cluster. The log says why")
+}

@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"sync"
 	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/hapaxkv/hapax/internal/clock"
 	"github.com/hapaxkv/hapax/internal/engine"
@@ -18,8 +19,8 @@ import (
 
 // A node that is in no cluster yet asks all nodes in its list:
 //
-//  1. If one of them is in a cluster, it joins that cluster as soon as it has a leader. A cluster without one may be
-//     lost for good, and then this node is needed for the next one.
+//  1. If one of them is in a cluster, it asks the leader to take it in, and joins when the leader talks to it. That
+//     needs a majority. A cluster without one may be lost for good, and then this node is needed for the next one.
 //  2. If all have read their directories and none is in a cluster, the one with data founds it, or else the one
 //     with the lowest id. First, all others have to promise that they will join it. A node gives this promise to one
 //     other node at a time, and forgets it when that one is gone. So no two nodes found a cluster. The
@@ -29,14 +30,15 @@ import (
 const (
 	askPause = 200 * time.Millisecond
 
-	requestFound = "found" // may the asking node found a cluster? Yes, if the answer's Request is the same
-	requestJoin  = "join"  // take the node in the payload in. Only the leader does it
-	requestLead  = "lead"  // hand leadership over
+	requestFound  = "found"  // may the asking node found a cluster? Yes, if the answer's Request is the same
+	requestJoin   = "join"   // take the node in the payload in. Only the leader does it
+	requestLead   = "lead"   // hand leadership over
+	requestRelief = "relief" // the asking node has no room. The payload is an engine.Shortage
 )
 
 var (
 	errNotListed = errors.New("cluster-nodes does not have the address of this node")
-	errStopped   = errors.New("stopped before the node was in a cluster")
+	errStopped   = fmt.Errorf("the node is in no cluster yet: %w", engine.ErrStopped)
 )
 
 // hello is what this node says about itself.
@@ -56,7 +58,9 @@ func (n *Node) hello() peers.Hello {
 		return h
 	}
 	h.Leader, h.DiskFull, h.AuditRefuses = g.Leader(), n.diskFull(), n.eng.AuditRefuses()
-	for _, m := range g.Members().Members {
+	roster := g.Members()
+	h.Voters, h.FormerVoters, h.Empty = roster.Conf.GetVoters(), roster.Conf.GetVotersOutgoing(), len(roster.Members) == 0
+	for _, m := range roster.Members {
 		if m.ID == h.Leader {
 			h.LeaderAddress = m.Bus
 		}
@@ -83,6 +87,8 @@ func (n *Node) answer(q peers.Hello) peers.Hello {
 		if json.Unmarshal(q.Payload, &to) == nil && n.HandOver(to) == nil {
 			a.Request = requestLead
 		}
+	case requestRelief:
+		n.relieve(q)
 	}
 	return a
 }
@@ -93,26 +99,25 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, fou
 	n.entering.Store(true)
 	ticks, stopTicks := clock.NewTicker(askPause)
 	defer stopTicks()
-	var waitingForLeader, waitingForNodes sync.Once
-	for ; !stopped() && n.stop.Err() == nil; <-ticks {
+	w := n.beginWait()
+	for ; !stopped() && n.stop.Err() == nil; n.awaitInvitation(ticks) {
 		answers := n.askAll(peers.Hello{})
 		n.keepPromise(answers)
 		switch cluster, led := clusterOf(answers); {
 		case cluster != 0 && hasData:
-			return id, nil, fmt.Errorf("this server has data of its own, but other nodes belong to cluster %016x. "+
-				"To join it without this data, move this directory away, and start with an empty one. "+
-				"If that cluster is lost and this is the data to keep, stop the other nodes, and move their directories away", cluster)
-		case led:
+			return id, nil, errOwnData(cluster, led, answers)
+		case led && n.invited.Load() == n.id.Load():
 			return engine.Identity{Cluster: cluster, Node: n.id.Load()}, nil, nil
+		case led && n.self.Load() == nil:
+			w.sayLater(adviceUnlisted)
+		case led:
+			why := n.askToJoin(cluster, n.self.Load(), answers)
+			w.sayLater("Waiting until the leader of cluster %016x takes this node in: %s", cluster,
+				cmp.Or(why, "it must be able to reach "+n.self.Load().Bus))
 		case cluster != 0:
-			waitingForLeader.Do(func() {
-				n.o.Logf("Waiting until cluster %016x has a leader, to join it. Start its nodes that are down. "+
-					"If they are lost, see \"When something is broken\" in docs/replication.md", cluster)
-			})
+			w.explainNoLeader(cluster, answers)
 		case len(answers) < len(n.o.Nodes):
-			waitingForNodes.Do(func() {
-				n.o.Logf("Waiting for the other nodes: %d of %d answer. %v", len(answers), len(n.o.Nodes), *n.unanswered.Load())
-			})
+			w.say("Waiting for the other nodes: %d of %d answer. %v", len(answers), len(n.o.Nodes), *n.unanswered.Load())
 		default:
 			if self, err := n.mayFound(answers); err != nil {
 				return id, nil, err
@@ -120,9 +125,32 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, fou
 				n.o.Logf("Founding a cluster of %d nodes", len(n.o.Nodes))
 				return engine.Identity{Cluster: newID(), Node: self.ID}, self, nil
 			}
+			w.sayLater("Waiting until another node has read its directory and founds the cluster")
 		}
 	}
 	return id, nil, errStopped
+}
+
+// awaitInvitation returns at the next tick, or when a leader talks to this node for the first time.
+func (n *Node) awaitInvitation(ticks <-chan time.Time) {
+	select {
+	case <-ticks:
+	case <-n.invitation:
+	}
+}
+
+// addressed returns the messages for this node. After it has taken another id, those for the old one still arrive.
+func (n *Node) addressed(messages []*pb.Message) []*pb.Message {
+	id := n.id.Load()
+	messages = slices.DeleteFunc(messages, func(m *pb.Message) bool { return m.GetTo() != id })
+	if len(messages) > 0 && n.invited.Load() != id {
+		n.invited.Store(id)
+		select {
+		case n.invitation <- struct{}{}:
+		default:
+		}
+	}
+	return messages
 }
 
 // clusterOf returns the cluster that the nodes belong to, or 0, and whether it has a leader.
@@ -148,8 +176,7 @@ func (n *Node) mayFound(answers []peers.Hello) (*replica.Member, error) {
 		// network, some node was always bound to an old id.
 		if n.askedToFound {
 			n.askedToFound = false
-			n.self.Store(nil)
-			n.id.Store(newID())
+			n.takeNewID()
 		}
 		return nil, nil
 	}
@@ -162,36 +189,39 @@ func (n *Node) mayFound(answers []peers.Hello) (*replica.Member, error) {
 	return nil, errNotListed
 }
 
+// takeNewID makes this node another one.
+func (n *Node) takeNewID() {
+	n.self.Store(nil)
+	n.id.Store(newID())
+}
+
 // askAll asks all nodes in the list at once, this one too, and returns the answers. By its own answer
 // the node learns which address is its own.
 func (n *Node) askAll(q peers.Hello) []peers.Hello {
-	type reply struct {
-		from string
-		*peers.Hello
-	}
-	replies := make(chan reply, len(n.o.Nodes))
+	replies := make(chan *peers.Hello, len(n.o.Nodes))
 	for _, m := range n.o.Nodes {
 		go func() {
 			a, err := n.peers.Ask(n.stop, m.Bus, q)
 			if err != nil {
 				err = fmt.Errorf("%s: %w", m.Bus, err)
 				n.unanswered.Store(&err)
-				replies <- reply{}
+				replies <- nil
 				return
 			}
 			if a.Node == n.id.Load() {
 				n.setSelf(m)
 			}
-			replies <- reply{m.Bus, &a}
+			a.Address = m.Bus
+			replies <- &a
 		}()
 	}
 	var out []peers.Hello
 	var cameNano []int64
 	addresses := map[uint64]string{}
 	for range n.o.Nodes {
-		if a := <-replies; a.Hello != nil {
-			out, cameNano = append(out, *a.Hello), append(cameNano, n.o.Clock.MonoNano())
-			addresses[a.Node] = a.from
+		if a := <-replies; a != nil {
+			out, cameNano = append(out, *a), append(cameNano, n.o.Clock.MonoNano())
+			addresses[a.Node] = a.Address
 		}
 	}
 	for i := range out { // their clocks went on while this node waited for a silent one

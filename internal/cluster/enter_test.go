@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/hapaxkv/hapax/internal/clock"
+	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/peers"
 	"github.com/hapaxkv/hapax/internal/replica"
 )
@@ -90,7 +93,7 @@ func newNodes(t *testing.T) (nodes []*Node) {
 	list := make([]replica.Member, 3)
 	for i := range list {
 		n, err := New(Options{
-			Nodes: list, Bus: []string{"127.0.0.1:0"}, Clock: clock.New(clock.NewManual(1), nil), Logf: t.Logf,
+			Nodes: list, Bus: []string{"127.0.0.1:0"}, Clock: clock.New(clock.NewManual(1), nil), Logf: t.Logf, Warnf: t.Logf,
 			Peers: peers.Options{Warnf: t.Logf, Logf: t.Logf, Timeout: time.Minute},
 		})
 		require.NoError(t, err)
@@ -158,8 +161,61 @@ func TestNobodyJoinsAClusterWithoutALeader(t *testing.T) {
 		require.ErrorIs(t, err, errStopped)
 	}
 	_, _, err := nodes[0].enter(true, afterOneRound())
-	require.ErrorContains(t, err, "this is the data to keep, stop the other nodes")
+	require.ErrorContains(t, err, "still has the node at "+nodes[2].o.Nodes[2].Bus+". Keep this directory. If this is the data to keep, stop the other nodes")
 	nodes[0].hasData.Store(false)
 	nodes[2].cluster.Store(0)
 	require.True(t, founds(nodes[2], true))
+}
+
+// A leader that has just lost both followers still says that it leads. But it cannot take a node in.
+func TestNobodyJoinsBeforeTheLeaderTalksToIt(t *testing.T) {
+	t.Parallel()
+	nodes := newNodes(t)
+	leader, err := peers.New(peers.Options{
+		Answer: func(peers.Hello) peers.Hello { return peers.Hello{Node: 3, Cluster: 9, Leader: 3} },
+		Self:   func() peers.Hello { return peers.Hello{Node: 3} },
+		Logf:   t.Logf, Warnf: t.Logf, Timeout: time.Minute,
+	}, "127.0.0.1:0")
+	require.NoError(t, err)
+	defer leader.Close()
+	n := nodes[0]
+	n.o.Nodes[2].Bus = leader.Addrs()[0].String()
+	require.Empty(t, n.addressed([]*pb.Message{{To: new(uint64(77))}}), "it is for the node that had this address")
+	_, _, err = n.enter(false, afterOneRound())
+	require.ErrorIs(t, err, engine.ErrStopped)
+	require.Len(t, n.addressed([]*pb.Message{{To: new(n.id.Load())}}), 1)
+	id, _, err := n.enter(false, afterOneRound())
+	require.NoError(t, err)
+	require.Equal(t, engine.Identity{Cluster: 9, Node: 1}, id)
+}
+
+// A node advises to give up a cluster only if no node of it can ever lead.
+func TestAdviceWithoutALeader(t *testing.T) {
+	fresh := peers.Hello{Node: 8}
+	member := func(id uint64, voters ...uint64) peers.Hello {
+		return peers.Hello{Node: id, Cluster: 9, Address: fmt.Sprint("n", id), Voters: voters}
+	}
+	empty, joint := member(2), member(2, 1, 2, 3)
+	empty.Empty, joint.FormerVoters = true, []uint64{1}
+	for name, c := range map[string]struct {
+		answers []peers.Hello
+		advice  string
+	}{
+		"two disks are lost":           {[]peers.Hello{fresh, fresh, member(3, 1, 2, 3)}, "Its data is on the node at n3."},
+		"the founder is lost":          {[]peers.Hello{fresh, empty, member(3, 1)}, "Its data is on the node at n3."},
+		"it is lost during a change":   {[]peers.Hello{fresh, joint, member(3, 1)}, "Its data is on the nodes at n2 and n3."},
+		"nobody has copied its data":   {[]peers.Hello{fresh, fresh, empty}, "stop the node at n2, and start again with an empty directory"},
+		"a majority is there":          {[]peers.Hello{fresh, member(2, 1, 2, 3), member(3, 1, 2, 3)}, ""},
+		"a node is down":               {[]peers.Hello{fresh, member(3, 1, 2, 3)}, ""},
+		"a node loads, or is too old":  {[]peers.Hello{fresh, fresh, member(3)}, ""},
+		"one node has outdated voters": {[]peers.Hello{fresh, member(2, 1), member(3, 1, 2, 3)}, ""},
+	} {
+		var said []string
+		n := &Node{o: Options{Nodes: make([]replica.Member, 3), Clock: clock.New(clock.NewManual(1), nil)}}
+		n.o.Warnf = func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
+		n.beginWait().explainNoLeader(9, c.answers)
+		require.Contains(t, said[0], "Start its nodes that are down", name)
+		require.Equal(t, c.advice == "", len(said) == 1, name)
+		require.Contains(t, said[len(said)-1], c.advice, name)
+	}
 }

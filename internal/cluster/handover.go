@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/clock"
@@ -14,6 +15,7 @@ var (
 	errNoLeader   = command.Error("ERR No node leads at the moment. Try again later.")
 	errNotLeader  = command.Error("ERR Send CLUSTER FORGET to the leader.")
 	errNoMajority = command.Error("ERR Without this node, too few nodes are up for a majority. First start or remove the nodes that are down.")
+	errTooFew     = command.Error("ERR Without this node, too few nodes vote, and the cluster would stop. First start a new node with an empty directory.")
 	errNoTarget   = command.Error("ERR FAILOVER requires a connected replica that votes.")
 	errInProgress = command.Error("ERR FAILOVER already in progress.")
 )
@@ -128,14 +130,21 @@ func (n *Node) askToLead(to uint64) error {
 
 // Forget implements command.Cluster.
 func (n *Node) Forget(id uint64) error {
+	n.forgetting.Lock()
+	defer n.forgetting.Unlock()
 	g := n.group()
 	switch {
 	case g == nil || g.Leader() == 0:
 		return errNoLeader
 	case !g.Leads():
 		return errNotLeader
+	case g.Changing(): // first, because the next checks need the members after that change
+		return command.Error("ERR " + replica.ErrChanging.Error())
 	case !majorityWithout(g.Peers(), id):
 		return errNoMajority
+	}
+	if voters := g.Members().Conf.GetVoters(); slices.Contains(voters, id) && !n.enoughVote(len(voters)-1) {
+		return errTooFew
 	}
 	if err := g.Remove(id); err != nil {
 		return command.Error("ERR " + err.Error())

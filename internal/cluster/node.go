@@ -45,6 +45,7 @@ type Options struct {
 	Peers        peers.Options // TLS, Secret, Timeout, Logf and Warnf
 	Clock        *clock.Clock
 	Logf, Warnf  func(format string, args ...any)
+	Waiting      func() // the node cannot finish its start without other nodes. It may be nil
 }
 
 // Server is the server around the node.
@@ -79,6 +80,12 @@ type Node struct {
 	entering atomic.Bool // see peers.Hello. It is set after hasData
 
 	askedToFound bool // others may have promised to join this node. Only enter uses it
+	waitedTicks  int  // for stragglers, see giveVotes
+
+	invited    atomic.Uint64 // the id under which another node has talked to this one
+	invitation chan struct{} // invited has changed
+	forgetting sync.Mutex    // one CLUSTER FORGET at a time
+	detours    detours
 
 	formed     atomic.Bool  // enough nodes vote to serve clients
 	agreed     atomic.Bool  // on T with others, since the start
@@ -106,12 +113,14 @@ type Node struct {
 func New(o Options) (*Node, error) {
 	n := &Node{o: o}
 	n.stop, n.end = context.WithCancel(context.Background())
+	n.invitation, n.detours.byID = make(chan struct{}, 1), map[uint64]detour{}
 	n.id.Store(newID())
 	n.members.Store(&map[uint64]string{})
 	n.relay.leaders = map[uint64]*heardLeader{}
 	p := o.Peers
 	p.Client = n.takeClient
 	p.Self, p.Answer, p.Receive = n.hello, n.answer, n.receive
+	p.Interrupted = n.interrupted
 	p.Snapshot = func(name string) (vfs.File, error) {
 		if !n.started.Load() {
 			return nil, errors.New("this node is starting")
@@ -130,7 +139,7 @@ func newID() uint64 { return 1 + rand.Uint64N(1<<63) }
 // Engine returns the options for the store of this node.
 func (n *Node) Engine() *engine.Cluster {
 	return &engine.Cluster{
-		Enter: n.enter, Known: n.known, Send: n.peers.Send, Copy: n.fetch,
+		Enter: n.enter, Damaged: n.awaitOthers, Known: n.known, Send: n.peers.Send, Copy: n.fetch,
 		StepDown: n.stepDown, Changed: n.changed,
 		TickNano: n.tickNano(), BacklogBytes: n.o.BacklogBytes,
 	}
@@ -198,7 +207,9 @@ func (n *Node) askAround(g *replica.Group, tick int) {
 		return
 	}
 	if tick%electionTicks == 0 || !n.member.Load() {
+		n.findMembers(g)
 		n.enlist(g)
+		n.askForRelief()
 		n.makeWay(g)
 	}
 	if tick%(10*electionTicks) == 0 {
@@ -211,7 +222,7 @@ func (n *Node) receive(messages []*pb.Message) {
 	if !n.started.Load() {
 		return
 	}
-	messages = n.deliver(messages)
+	messages = n.deliver(n.addressed(messages))
 	g := n.group()
 	if g == nil {
 		return // the store is being loaded; they are sent again
@@ -241,18 +252,14 @@ func (n *Node) changed() {
 	if g == nil {
 		return
 	}
-	addresses := map[uint64]string{}
 	roster := g.Members()
-	for _, m := range roster.Members {
-		addresses[m.ID] = m.Bus
-	}
+	addresses := addressesOf(roster)
 	if addresses[n.id.Load()] != "" {
 		n.member.Store(true)
-		n.peers.SetMembers(addresses)
+		n.connect(g)
 	}
 	n.members.Store(&addresses)
-	// At the beginning there is one voter. What only that one has could get lost with it.
-	n.formed.Store(len(roster.Conf.GetVoters()) > min(n.o.Voters, len(n.o.Nodes))/2)
+	n.formed.Store(n.enoughVote(len(roster.Conf.GetVoters())))
 	leader := g.Leader()
 	if leader == 0 && n.ledBy.Load() != 0 {
 		n.lostNano.Store(n.o.Clock.MonoNano())

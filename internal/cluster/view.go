@@ -59,7 +59,7 @@ func (n *Node) View() command.ClusterView {
 		}
 		for _, p := range known {
 			if p.ID == m.ID {
-				node.Up, node.Informed, node.Synced = p.Active, p.Informed, p.Synced
+				node.Up, node.Informed, node.Synced = p.Active, p.Informed && p.KeepsUp, p.Synced
 			}
 		}
 		v.Nodes = append(v.Nodes, node)
@@ -71,4 +71,11 @@ func (n *Node) View() command.ClusterView {
 		return 1
 	})
 	return v
+}
+
+// interrupted is peers.Options.Interrupted.
+func (n *Node) interrupted(id uint64) {
+	if g := n.group(); g != nil {
+		g.Interrupted(id)
+	}
 }

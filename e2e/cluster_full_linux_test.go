@@ -1,0 +1,25 @@
+package e2e
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// A follower without room gets no deletes. After FLUSHALL, a small snapshot of the leader replaces its files.
+func TestFullFollowerComesBackAfterFlushall(t *testing.T) {
+	t.Parallel()
+	places := loopback(t)
+	places[0].dir, _ = smallDisk(t)
+	c := newClusterAt(t, places, "--wal-segment-size", "4mb")
+	small := c.nodes[0]
+	value := strings.Repeat("x", 100_000)
+	for i := 0; !strings.Contains(small.log.String(), "takes no part"); i++ {
+		if c.leader().ask("SET", strconv.Itoa(i), value); i > 2000 {
+			t.Fatal("the disk does not become full")
+		}
+	}
+	waitFor(t, func() bool { return c.leader().ask("FLUSHALL") == "+OK" }, "FLUSHALL is refused")
+	waitFor(t, func() bool { return c.leader().ask("SET", "paid", receipt) == "+OK" }, "the write is refused")
+	c.allHaveTheReceipt()
+}
