@@ -71,7 +71,7 @@ type ClusterNode struct {
 	BusPort  int
 	Voter    bool        // its copy counts for the majority
 	Up       bool        // it answered within cluster-node-timeout
-	Informed bool        // it knows who the members are now; false if this node does not lead
+	Informed bool        // it has caught up, and knows who the members are now; false if this node does not lead
 	Synced   journal.LSN // it has the records up to this one on disk, at least; 0 if this node does not lead
 }
 

@@ -199,24 +199,26 @@ func TestPowerCutAndALaggingNode(t *testing.T) {
 	require.Equal(t, ":5\r\n", c.leader().say("LLEN list"))
 }
 
-// A node with a flipped bit does not start, so it cannot vote with less than it has promised. The others go
-// on, and a new machine takes its place.
+// A node with a flipped bit must not vote with less than it has promised. It does not start while the others
+// have no leader. Then it joins as a new node.
 func TestFlippedBitInAMinority(t *testing.T) {
 	for _, dir := range []string{engine.WALDir, engine.SnapshotDir} {
-		c, leader, second, _ := calmCluster(t)
+		c, leader, second, third := calmCluster(t)
 		for range 2 {
 			leader.push(5)
 			second.snapshot()
 		}
 		leader.push(5)
-		second.stop()
-		second.mem = second.mem.Kill()
-		flipBits(t, second.mem, path.Join(dataDir, dir), "element")
+		second.spoil(dir)
+		c.isolate(third)
+		c.rounds(25, c.nodes...)
 		require.ErrorContains(t, second.open(), "damaged")
 		second.stop()
-		leader.push(5)
-		second.loseDisk(second.id)
+		clear(c.cut)
+		c.rounds(60, c.nodes...)
+		c.leader().push(5)
 		second.start()
+		require.NotZero(t, second.replaced)
 		c.allHave(20)
 	}
 }

@@ -76,6 +76,7 @@ type node struct {
 	clients  []*caller
 
 	background *session.Direct // runs what the server does on its own
+	opening    func()          // nil, or called before a start reads the disk
 }
 
 const (
@@ -131,14 +132,16 @@ func (c *cluster) fail(format string, args ...any) {
 // open loads what the node has on its disk.
 func (n *node) open() (err error) {
 	n.timed, n.compared = false, 0
-	n.fs = vfs.NewFaulty(n.mem)
+	if n.fs = vfs.NewFaulty(n.mem); n.opening != nil {
+		n.opening()
+	}
 	o := engine.Options{
 		FS: n.fs, Dir: dataDir, Log: true, Shards: 4, Databases: databases, Clock: clock.New(n.source, nil),
 		SegmentBytes: 16 << 10, Inline: true, LoadWorkers: 1,
 		Logf: func(format string, args ...any) { n.c.note("%d: "+format, append([]any{n.id}, args...)...) },
 		Salt: func() uint64 { n.c.salt++; return n.c.salt * 0x9E3779B97F4A7C15 },
 		Cluster: &engine.Cluster{
-			Enter: n.enter, Known: func(engine.Identity) {}, Changed: n.changed, StepDown: n.stepDown,
+			Enter: n.enter, Damaged: n.damaged, Known: func(engine.Identity) {}, Changed: n.changed, StepDown: n.stepDown,
 			Send: n.send, Copy: n.copy, TickNano: tickNano, BacklogBytes: 4 << 10,
 		},
 	}
