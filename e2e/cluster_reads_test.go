@@ -95,3 +95,21 @@ func TestBackupHasAllOrIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowersShowNothingThatHasExpired(t *testing.T) {
+	t.Parallel()
+	leader, others := newCluster(t, patient...).readers()
+	for range 5 {
+		leader.want("+OK", "SET short v PX 50")
+		leader.want("1", "HSETEX hash PX 50 FIELDS 1 f v")
+		leader.want("+OK", "SET long v PX 100000")
+		leader.want("2", "WAIT 2 0")
+		waitFor(t, func() bool { return leader.do("EXISTS", "short", "hash") == "0" }, "the keys do not expire")
+		for _, other := range others {
+			other.want("0", "EXISTS short hash")
+			if milli, err := strconv.Atoi(other.do("PTTL", "long")); err != nil || milli > 100000-50 {
+				t.Errorf("PTTL on a follower: %d, %v", milli, err)
+			}
+		}
+	}
+}

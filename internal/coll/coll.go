@@ -53,6 +53,9 @@ type Collection struct {
 	part   pack.Pack // the leaf of a stream's index that was chosen last
 	shared []byte    // the prefix that all members of that sorted set had when it became a tree; a stream's state and lists
 	digits [maxDigits]byte
+
+	expiredMilli int64  // see HideExpired; 0 if no field is hidden
+	live         *[]int // see RankLive
 }
 
 // Open opens the collection whose entry holds value.
@@ -86,6 +89,7 @@ func (c *Collection) Fetch() {
 func (c *Collection) Clear(t Type) {
 	c.typ, c.isTree, c.pack = t, false, pack.Pack{}
 	c.tree.Count, c.index.Count = 0, 0
+	c.expiredMilli, c.live = 0, nil
 }
 
 // Exists tells whether the key exists. A stream can be empty.
@@ -102,6 +106,9 @@ func (c *Collection) Size() int {
 
 // Len returns the number of elements, or of a stream's entries.
 func (c *Collection) Len() int {
+	if c.live != nil {
+		return len(*c.live)
+	}
 	if c.isTree {
 		return c.tree.Count
 	}
@@ -201,7 +208,12 @@ func (c *Collection) choose(rank int) int {
 
 // At returns the element with this rank, from 0 to Len()-1. Ranks of hashes and sets have no
 // meaning to clients, and stay the same only while the collection does not change.
-func (c *Collection) At(rank int) (name, value []byte) { return c.entry(c.choose(rank)) }
+func (c *Collection) At(rank int) (name, value []byte) {
+	if c.live != nil {
+		rank = (*c.live)[rank]
+	}
+	return c.entry(c.choose(rank))
+}
 
 // All iterates over all elements: names with their values, which lists and sets do not have. For a
 // stream, use Entries.
@@ -217,6 +229,10 @@ func (c *Collection) From(rank int, backwards bool) iter.Seq2[[]byte, []byte] {
 // From allocates.
 func (c *Collection) Walk(rank int, backwards bool, yield func(name, value []byte) bool) {
 	if rank < 0 || rank >= c.Len() {
+		return
+	}
+	if c.live != nil {
+		c.walkLive(rank, backwards, yield)
 		return
 	}
 	var name, value, digits []byte // with c.digits, yield would move all of c to the heap

@@ -85,7 +85,7 @@ func (c *Collection) Field(name []byte) (value []byte, deadlineMilli int64, foun
 		return nil, 0, false
 	}
 	i := c.find(keyhash.Of(name), name)
-	if i < 0 {
+	if i < 0 || c.hides(i) {
 		return nil, 0, false
 	}
 	_, value = c.entry(i)

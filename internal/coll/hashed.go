@@ -51,6 +51,9 @@ func (c *Collection) Get(name []byte) (value []byte, found bool) {
 	if i < 0 || c.typ == Set {
 		return nil, i >= 0
 	}
+	if c.hides(i) {
+		return nil, false
+	}
 	_, value = c.entry(i)
 	return value, true
 }
@@ -60,6 +63,7 @@ func (c *Collection) Get(name []byte) (value []byte, found bool) {
 // visited at least once. Any cursor is safe. A small collection is visited at once.
 func (c *Collection) Scan(cursor uint64, count int, visit func(name, value []byte)) (next uint64) {
 	if !c.isTree {
+		c.RankLive()
 		for name, value := range c.All() {
 			visit(name, value)
 		}
@@ -74,7 +78,7 @@ func (c *Collection) Scan(cursor uint64, count int, visit func(name, value []byt
 		c.pack.Open(c.tree.Leaf())
 		for i := range c.pack.Len() {
 			name, value := c.entry(i)
-			if from == 0 || keyhash.Of(name) >= from {
+			if (from == 0 || keyhash.Of(name) >= from) && !c.hides(i) {
 				visit(name, value)
 				n++
 			}

@@ -20,6 +20,7 @@ func (c *Ctx) ReplySize(t shard.Type) error {
 	if err != nil {
 		return err
 	}
+	all.RankLive()
 	c.Out.Int(int64(all.Len()))
 	return nil
 }

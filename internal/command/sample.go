@@ -97,6 +97,7 @@ func (c *Ctx) RandomElements(t shard.Type, withValues string) error {
 	if err := c.Tx.ReadCollection(&c.Keys[0], t, &all); err != nil {
 		return err
 	}
+	all.RankLive()
 	switch {
 	case all.Len() > 0 && one:
 		name, _ := c.Pick(&all)

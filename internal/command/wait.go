@@ -35,8 +35,8 @@ func (c *Ctx) TimeoutArg(arg []byte) (deadlineMilli int64, err error) {
 	return c.Start() + int64(milli), nil
 }
 
-// MilliTimeoutArg is TimeoutArg for a timeout in whole milliseconds. It also works on a node that does
-// not lead, where c.NowMilli stands still.
+// MilliTimeoutArg is TimeoutArg for a timeout in whole milliseconds. It also works while
+// c.NowMilli stands still.
 func (c *Ctx) MilliTimeoutArg(arg []byte) (deadlineMilli int64, err error) {
 	nowMilli := cmp.Or(c.Since, c.Process.UnixMicro()/1000)
 	timeoutMilli, ok := ParseInt(arg)

@@ -71,7 +71,6 @@ func (ex *Executor) ReadClock() {
 	ex.nowMicro = ex.common.Engine.Clock.NowMicro()
 	ex.nowMilli = ex.nowMicro / 1000
 	ex.ctx.NowMilli = ex.nowMilli
-	ex.holdTimeAtMark()
 	if ex.log == nil || ex.log.SpaceErr() == nil {
 		return
 	}

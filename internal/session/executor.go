@@ -129,7 +129,7 @@ func (ex *Executor) begin(loading bool) {
 		ex.tx, ex.ctx.Tx = nil, nil
 	} else if ex.tx == nil {
 		ex.tx = ex.common.Engine.Store.NewTx()
-		ex.tx.Owner = ex
+		ex.tx.Owner, ex.tx.Decides = ex, ex.Decides
 		ex.ctx.Tx = ex.tx
 	}
 }

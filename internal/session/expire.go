@@ -20,10 +20,9 @@ func (t *Tunables) expireSlice() time.Duration {
 }
 
 // Expire removes expired entries until it has visited all keys or its time is over. It
-// returns true if many more entries have probably expired. During CLIENT PAUSE it does nothing,
-// nor on a node that has seen no mark yet: the walk also measures TTLs, which would count from 1970.
+// returns true if many more entries have probably expired. During CLIENT PAUSE it does nothing.
 func (ex *Executor) Expire(startNano int64) bool {
-	if ex.pauseNow() != nil || ex.ctx.NowMilli == 0 {
+	if ex.pauseNow() != nil {
 		return false
 	}
 	limit := startNano + int64(ex.tun.expireSlice())

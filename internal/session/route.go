@@ -32,14 +32,7 @@ func (ex *Executor) readRole() {
 	}
 	served := ex.role.Serving
 	if ex.role = c.Role(); ex.role.Serving != served {
-		ex.ReadClock() // a deadline that counts from the last mark may be over already (I10)
-	}
-}
-
-// holdTimeAtMark gives a node that does not decide the time of the last mark (shard.Tx.Mark).
-func (ex *Executor) holdTimeAtMark() {
-	if !ex.Decides() {
-		ex.ctx.NowMilli = min(ex.ctx.NowMilli, ex.common.Engine.Store.MarkedMilli())
+		ex.ReadClock() // a new leader may have raised T (I10)
 	}
 }
 
@@ -50,7 +43,7 @@ func (ex *Executor) Role() command.Role { return ex.role }
 // not even what no client asked for.
 func (ex *Executor) Decides() bool { return ex.common.Cluster == nil || ex.role.Serving }
 
-// Mark logs a mark. The other nodes of a cluster remove expired keys, and answer reads, at its time. It does not
+// Mark logs a mark. The other nodes of a cluster remove expired keys at its time. It does not
 // use the disk's reserve, which is for deletes.
 func (ex *Executor) Mark() {
 	if ex.room(argBytes, true) != nil {

@@ -39,6 +39,9 @@ func (tx *Tx) PeekCollection(k *Key, t Type, c *Collection) error {
 	value, err := tx.locateCollection(k, t)
 	if value != nil {
 		c.Open(tx.ks.treesOf(value), t, value)
+		if t == Hash && tx.keepsExpiredFields(tx.ks) {
+			c.HideExpired(tx.now)
+		}
 	}
 	return err
 }

@@ -29,6 +29,9 @@ func (tx *Tx) locateExpiring(k *Key) (behind unsafe.Pointer, deadlineMilli int64
 		tx.ks.shrinkIndex(tx.rec, position(k.Hash))
 		return nil, 0
 	}
+	if tx.hides(tx.ks) {
+		return nil, 0
+	}
 	_, behind = tx.ks.keyOf(tx.at.e)
 	return behind, readDeadline(behind, flagsOf(tx.at.e))
 }
@@ -37,7 +40,8 @@ func (tx *Tx) locateExpiring(k *Key) (behind unsafe.Pointer, deadlineMilli int64
 // true if no entry is left. The caller then calls shrinkIndex when it no longer needs the segment. Of
 // a large hash, each step removes about 2000 fields.
 func (tx *Tx) expire(ks *keyspace, rec *slotRec, slot uint16, steps int) (removed bool) {
-	if deadline := ks.deadlineOf(tx.at.e); deadline != 0 && deadline <= tx.now {
+	untilMilli := tx.removalMilli()
+	if deadline := ks.deadlineOf(tx.at.e); deadline != 0 && deadline <= untilMilli {
 		tx.reclaim(ks, rec, slot, deadline)
 		return true
 	}
@@ -49,10 +53,10 @@ func (tx *Tx) expire(ks *keyspace, rec *slotRec, slot uint16, steps int) (remove
 	k := Key{key, slot, ks.hashOf(tx.at.e)}
 	for ; steps > 0 && tx.at.e != nil; steps-- {
 		x := ks.parse(tx.at.e)
-		if first := x.fieldDeadline(); first == 0 || first > tx.now {
+		if first := x.fieldDeadline(); first == 0 || first > untilMilli {
 			break
 		}
-		o := op.Op{Code: op.Tick, DeadlineMilli: tx.now, Count: coll.ExpireLeaves}
+		o := op.Op{Code: op.Tick, DeadlineMilli: untilMilli, Count: coll.ExpireLeaves}
 		n, old, ok := ks.edit(&k, &tx.at, &o, op.Elements{}, clockOf(tx.at.e))
 		if !ok {
 			break // the system refuses memory, so these fields expire later

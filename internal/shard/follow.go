@@ -13,7 +13,7 @@ import (
 // remove an expired key as soon as it can: the decider may have read its clock a moment earlier,
 // and may still log a change of this key. So the decider logs a mark now and then. No transaction
 // that locks its shards after the mark decides at an earlier T. Followers remove what has expired at
-// the T of the last mark.
+// the T of the last mark. What has expired since then stays in the store, but reads do not see it.
 
 // MarkMilli is the time between two marks.
 const MarkMilli = 1000
@@ -72,6 +72,39 @@ func (s *Store) BeforeMarks(last journal.LSN) journal.LSN {
 		return r.first - 1
 	}
 	return last
+}
+
+// removalMilli returns the time up to which expired keys and fields may be removed.
+func (tx *Tx) removalMilli() int64 {
+	if tx.Decides == nil || tx.Decides() {
+		return tx.now
+	}
+	return tx.store.marked.Load()
+}
+
+// hides tells whether the entry at tx.at has expired, although expire has left it.
+func (tx *Tx) hides(ks *keyspace) bool {
+	if deadline := ks.deadlineOf(tx.at.e); deadline != 0 && deadline <= tx.now {
+		return true
+	}
+	if !tx.keepsExpiredFields(ks) {
+		return false
+	}
+	var hash Collection
+	value := ks.valueIn(tx.at.e)
+	hash.Open(ks.treesOf(value), Hash, value)
+	hash.HideExpired(tx.now)
+	return !hash.HasLive()
+}
+
+// keepsExpiredFields tells the same of some fields of that entry.
+func (tx *Tx) keepsExpiredFields(ks *keyspace) bool {
+	if flagsOf(tx.at.e)&flagFields != flagFields || tx.removalMilli() == tx.now {
+		return false
+	}
+	x := ks.parse(tx.at.e)
+	first := x.fieldDeadline()
+	return first != 0 && first <= tx.now
 }
 
 // notBeforeMark raises T of tx to that of the last mark. The shards are locked.

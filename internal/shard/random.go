@@ -29,11 +29,12 @@ func (tx *Tx) Random(rnd uint64) ([]byte, bool) {
 		tx.observe(x.rec.lsn)
 		position := position(ks.hashOf(x.c.e))
 		tx.at = x.c
-		if !tx.expire(ks, x.rec, x.slot, math.MaxInt) {
+		if tx.expire(ks, x.rec, x.slot, math.MaxInt) {
+			ks.shrinkIndex(x.rec, position)
+		} else if !tx.hides(ks) {
 			key, _ := ks.keyOf(tx.at.e)
 			return key, true
 		}
-		ks.shrinkIndex(x.rec, position)
 	}
 	return tx.walkForLive(rnd)
 }

@@ -41,8 +41,10 @@ func (tx *Tx) locateBehind(k *Key) (behind unsafe.Pointer, deadlineMilli int64) 
 	}
 	deadlineMilli = readDeadline(behind, flags)
 	if deadlineMilli <= tx.now {
-		tx.reclaim(ks, rec, k.Slot, deadlineMilli)
-		ks.shrinkIndex(rec, position(k.Hash))
+		if deadlineMilli <= tx.removalMilli() {
+			tx.reclaim(ks, rec, k.Slot, deadlineMilli)
+			ks.shrinkIndex(rec, position(k.Hash))
+		}
 		return nil, 0
 	}
 	return behind, deadlineMilli

@@ -133,6 +133,9 @@ func (w *scan) visit(ks *keyspace, rec *slotRec, slot uint16, c cell) (removed b
 		if w.tx.expire(ks, rec, slot, math.MaxInt) {
 			return true
 		}
+		if w.tx.hides(ks) {
+			return false
+		}
 		c.e = w.tx.at.e
 	}
 	x := ks.parse(c.e)

@@ -27,6 +27,9 @@ type Tx struct {
 
 	Owner any // for the listener: who uses this Tx
 
+	// Decides returns false on a node that follows another one, see follow.go. It may be nil.
+	Decides func() bool
+
 	// Barred is set if a suspended transaction has kept this one from a shard. Then the call that
 	// wanted to lock it has done nothing. Begin resets it.
 	Barred bool

@@ -44,6 +44,7 @@ func getAll(c *command.Ctx) error {
 	if err != nil {
 		return err
 	}
+	hash.RankLive()
 	c.Out.Map(hash.Len())
 	hash.Walk(0, false, func(field, value []byte) bool {
 		c.Out.Bulk(field)
@@ -58,6 +59,7 @@ func fields(c *command.Ctx) error {
 	if err != nil {
 		return err
 	}
+	hash.RankLive()
 	c.Out.Array(hash.Len())
 	for field := range hash.All() {
 		c.Out.Bulk(field)
@@ -70,6 +72,7 @@ func values(c *command.Ctx) error {
 	if err != nil {
 		return err
 	}
+	hash.RankLive()
 	c.Out.Array(hash.Len())
 	for _, value := range hash.All() {
 		c.Out.Bulk(value)
