@@ -53,6 +53,7 @@ func (n *Node) Copies(lsn journal.LSN) int {
 	if g == nil {
 		return 0
 	}
+	n.copiesAwaited.Store(true) // first, so that no answer is missed
 	copies, members := 0, g.Peers()
 	for _, p := range members {
 		if p.ID != n.id.Load() && g.Applied(p) >= lsn {

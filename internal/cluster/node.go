@@ -55,6 +55,7 @@ type Server interface {
 	CopiesGrew()
 	StepDown()
 	FinishCommands(ticks <-chan time.Time)
+	HasSubscribers(kind pubsub.Kind, channel []byte) bool
 	Deliver(kind pubsub.Kind, channel, payload []byte)
 	Adopt(socket net.Conn, from *command.Origin)
 	HasTLS() bool
@@ -99,6 +100,7 @@ type Node struct {
 	unanswered atomic.Pointer[error] // why a question to another node failed last
 
 	snapshotsSent atomic.Int64
+	copiesAwaited atomic.Bool // a WAIT may want to know of the next answer
 
 	publications publications
 	relay        relay
@@ -157,6 +159,7 @@ func (n *Node) Start(e *engine.Engine, s Server) {
 	n.lostNano.Store(n.o.Clock.MonoNano())
 	n.done.Go(func() { n.everyTick(n.tick) })
 	n.done.Go(func() { n.everyTick(n.askAround) })
+	n.done.Go(func() { n.everyTick(n.release) })
 	n.done.Go(func() { n.everyTick(n.watchRelays) })
 }
 
@@ -234,6 +237,9 @@ func (n *Node) receive(messages []*pb.Message) {
 		}
 	}
 	g.Receive(messages)
+	if n.copiesAwaited.Load() && n.copiesAwaited.Swap(false) {
+		n.srv.CopiesGrew()
+	}
 }
 
 func (n *Node) fetch(from uint64, snapshot string, to func(offset int64, b []byte) error) (int64, error) {

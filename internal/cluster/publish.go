@@ -127,15 +127,15 @@ func (n *Node) deliver(messages []*pb.Message) []*pb.Message {
 
 // arrive delivers a message as soon as the store has the record that it needs.
 func (n *Node) arrive(m arrival) {
+	if !n.srv.HasSubscribers(m.kind, m.channel) {
+		return // so the leader need not hurry
+	}
 	g, a := n.group(), &n.publications.arrivals
 	if g == nil {
 		n.srv.Deliver(m.kind, m.channel, m.payload) // a node that is loading answers no reads
 		return
 	}
-	a.hears.Do(func() {
-		g.Journal.OnDurable(func() { n.release(g, 0) })
-		go n.everyTick(n.release) // Close does not wait for it, because messages arrive until then
-	})
+	a.hears.Do(func() { g.Journal.OnDurable(func() { n.release(g, 0) }) })
 	m.sinceNano = n.o.Clock.MonoNano()
 	a.mu.Lock()
 	a.waiting, a.sizeBytes = append(a.waiting, m), a.sizeBytes+m.bytes()
