@@ -23,6 +23,8 @@ type Source interface {
 	Report() *command.Stats
 	// Unready returns why the server cannot accept writes now, or nil.
 	Unready() error
+	// Leads reports whether the server runs the writes of its cluster now, or is alone and has loaded its store.
+	Leads() bool
 }
 
 const (
@@ -37,6 +39,7 @@ const (
 //	/metrics  the metrics
 //	/healthz  200 while the process answers
 //	/readyz   200 while the server accepts writes, otherwise 503 and the reason
+//	/leaderz  200 on the leader of a cluster and on a server alone, otherwise 503
 func NewServer(s Source) *http.Server {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collector{s}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -53,6 +56,13 @@ func NewServer(s Source) *http.Server {
 			return
 		}
 		_, _ = io.WriteString(w, "ready\n")
+	})
+	pages.HandleFunc("GET /leaderz", func(w http.ResponseWriter, _ *http.Request) {
+		if !s.Leads() {
+			http.Error(w, "not the leader", http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = io.WriteString(w, "leader\n")
 	})
 	return &http.Server{
 		Handler: pages, ConnState: limitConnections(),

@@ -13,6 +13,7 @@ import (
 type fixed command.Stats
 
 func (f *fixed) Report() *command.Stats { return (*command.Stats)(f) }
+func (f *fixed) Leads() bool            { return true }
 func (f *fixed) Unready() error         { return nil }
 
 // Scripts make up codes of errors, and operators name hosts.

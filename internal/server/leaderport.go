@@ -28,3 +28,9 @@ func (s *Server) HasTLS() bool { return s.opts.TLS != nil && s.opts.TLS() != nil
 
 // DropClientsOf closes the connections that another node passes on.
 func (s *Server) DropClientsOf(node uint64) { s.common.DropClientsOf(node) }
+
+// Leads reports whether the server runs the writes of its cluster now, or is alone and has loaded its store. A full
+// memory or disk does not count, because deletes must still reach it.
+func (s *Server) Leads() bool {
+	return !s.eng.Loading() && (s.opts.Cluster == nil || s.opts.Cluster.Role().Serving)
+}
