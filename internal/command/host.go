@@ -34,6 +34,7 @@ type Host struct {
 
 // Clients are the connections.
 type Clients interface {
+	SentinelClients
 	// Each calls f for every connection, in id order.
 	Each(f func(ci *ClientInfo))
 	// Own describes the client's own connection.

@@ -293,3 +293,9 @@ type fakeClient struct {
 func (c fakeClient) Deliver(message []byte, _ journal.LSN) { c.f.Delivered[c.id] += string(message) }
 func (c fakeClient) Proto() int                            { return c.proto }
 func (c fakeClient) Subscribed() bool                      { return true }
+
+// No client of a FakeHost takes it for a Sentinel.
+
+func (f *FakeHost) NoteMasters()           {}
+func (f *FakeHost) TakesForSentinel() bool { return false }
+func (f *FakeHost) Asker() command.Asker   { return nil }

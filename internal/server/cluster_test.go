@@ -129,7 +129,8 @@ func TestTransactionMeetsAnotherLeader(t *testing.T) {
 }
 
 // A client that has used the leader believes that it goes on to use it, so its connection closes when the
-// node has become a replica. Other clients may read there.
+// node has become a replica. Other clients may read there. One that writes was sent by a load balancer that
+// is late, so its connection closes too.
 func TestFormerLeaderSendsItsClientsAway(t *testing.T) {
 	for _, request := range []string{"GET a", "DBSIZE", "PING"} {
 		l, cluster := newNode(t, false)
@@ -145,7 +146,8 @@ func TestFormerLeaderSendsItsClientsAway(t *testing.T) {
 		cluster.Lead(clustertest.NodeB)
 		require.Equal(t, replicaOnly+"\r\n", writer.ask("SET a 1\r\nSET a 1\r\n"))
 		require.True(t, writer.Closed())
-		require.Equal(t, replicaOnly+"\r\n+PONG\r\n", replicaReader.ask("SET a 1\r\nPING\r\n"))
+		require.Equal(t, "$-1\r\n"+replicaOnly+"\r\n", replicaReader.ask("GET a\r\nSET a 1\r\nPING\r\n"))
+		require.True(t, replicaReader.Closed())
 	}
 	l, cluster := newNode(t, true) // after READONLY, the client expects old data
 	m := l.session()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strconv"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/pubsub"
@@ -13,6 +14,11 @@ import (
 type leader struct {
 	mu         sync.Mutex
 	plain, tls string // host and port
+	askers     askers
+
+	known, leads bool // whether ClusterChanged was called before, and whether this node led then
+	// ledMilli is when this node stopped leading, or started again and so may have led just before. 0: never.
+	ledMilli atomic.Int64
 }
 
 // ClusterChanged must be called after each change of what Cluster.Role returns, and after each change of
@@ -33,24 +39,38 @@ func (c *Common) announceLeader() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := c.Cluster.View()
-	c.announceTo(false, v, &l.plain)
-	c.announceTo(true, v, &l.tls)
+	subscribers := append(c.announceTo(false, v, &l.plain), c.announceTo(true, v, &l.tls)...)
+	switch restarted := !l.known && v.Node(v.Self) != nil; {
+	case v.Leads() && !l.leads:
+		l.askers.settle(subscribers)
+	case !v.Leads() && (l.leads || restarted):
+		l.ledMilli.Store(c.Engine.Clock.NowMilli())
+	}
+	l.known, l.leads = true, v.Leads()
 }
 
-// announceTo tells the clients with or without TLS, because they reach the leader at different ports.
-func (c *Common) announceTo(tls bool, v command.ClusterView, told *string) {
+// announceTo tells the clients with or without TLS, because they reach the leader at different ports. It
+// returns whom it has told.
+func (c *Common) announceTo(tls bool, v command.ClusterView, told *string) (subscribers []*Session) {
 	v = v.For(tls)
 	leader := v.Node(v.Leader)
 	if leader == nil || v.Slots {
-		return
+		return nil
 	}
 	now := leader.Host + " " + strconv.Itoa(leader.Port)
 	if *told == now {
-		return
+		return nil
 	}
 	message := v.MasterName + " " + cmp.Or(*told, now) + " " + now // the first leader follows itself
 	*told = now
-	c.hub.PublishTo(func(who pubsub.Subscriber) bool { return who.(*Session).state.TLS == tls }, []byte("+switch-master"), []byte(message))
+	c.hub.PublishTo(func(who pubsub.Subscriber) bool {
+		s := who.(*Session)
+		if s.state.TLS == tls {
+			subscribers = append(subscribers, s)
+		}
+		return s.state.TLS == tls
+	}, []byte("+switch-master"), []byte(message))
+	return subscribers
 }
 
 // UseTLS says that the client uses TLS. Call it before Admit.

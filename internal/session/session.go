@@ -77,6 +77,9 @@ type Session struct {
 	metaChanged bool     // what CLIENT LIST shows may have changed
 	ledHere     bool     // this node has led while it served the client
 	loginWaited bool     // the next login has waited because of failures before it
+
+	forSentinel  bool // the client takes this node for a Sentinel, and for nothing else
+	answeredLate bool // the leader has let it wait for the address of the master
 }
 
 // Init prepares s as a new session. addr and laddr are both ends of its connection, and fd is

@@ -32,10 +32,19 @@ func (ex *Executor) dismiss(s *Session, refusal error) (silently bool) {
 	case s.state.Origin != nil:
 		s.end()
 		return true
-	case (refusal == errReplica || refusal == errNoLeader) && s.ledHere:
+	case (refusal == errReplica || refusal == errNoLeader) && (s.ledHere || ex.common.ledJustBefore(s)):
 		s.end()
 	}
 	return false
+}
+
+// balancerMilli is how long a load balancer may still send new connections to a former leader.
+const balancerMilli = 120_000
+
+// ledJustBefore reports whether s may have been sent to this node because it was the leader.
+func (c *Common) ledJustBefore(s *Session) bool {
+	ledMilli := c.leader.ledMilli.Load()
+	return ledMilli != 0 && s.bornMilli < ledMilli+balancerMilli
 }
 
 // need returns the greatest LSN that a message in m depends on.

@@ -38,7 +38,7 @@ var infoSections = []infoSection{
 
 func info(c *command.Ctx) error {
 	wanted := wantedSections(c.Args[1:])
-	w := infoWriter{}
+	w := infoWriter{asSentinel: c.Clients.TakesForSentinel()}
 	s := c.Process.Stats()
 	if s.Cluster != nil {
 		*s.Cluster = s.Cluster.For(c.Sess.TLS)
@@ -73,7 +73,10 @@ func wantedSections(args [][]byte) []bool {
 }
 
 // infoWriter collects the lines of the reply.
-type infoWriter struct{ text []byte }
+type infoWriter struct {
+	text       []byte
+	asSentinel bool // the client takes this node for a Sentinel
+}
 
 func (w *infoWriter) str(name, value string) {
 	w.text = append(w.text, name...)

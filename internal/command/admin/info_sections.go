@@ -17,6 +17,8 @@ func infoServer(w *infoWriter, s *command.Stats) {
 	mode := "standalone"
 	if s.Slots {
 		mode = "cluster"
+	} else if w.asSentinel {
+		mode = "sentinel"
 	}
 	w.str("redis_mode", mode)
 	w.str("hapax_version", s.Version)

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/resp"
 )
 
 // What clients ask a Sentinel: who is the master of this name, and where else can I ask? Each node of a
@@ -91,17 +92,61 @@ func ofMaster(run func(*command.Ctx, *sentinel) error) func(*command.Ctx) error 
 	})
 }
 
+// lateMilli is how much later than the other nodes the leader answers a client that takes the fastest Sentinel.
+// It is no round number, so that it does not race with a client's timeout.
+const lateMilli = 220
+
 var masterAddress = inReplicaSet(func(c *command.Ctx, s *sentinel) error {
-	if s.master == nil || string(c.Args[2]) != s.MasterName {
+	switch asker := c.Clients.Asker(); {
+	case string(c.Args[2]) != s.MasterName:
 		c.Out.NullArray()
-		return nil
+	case asker == nil || !s.Leads():
+		writeAddress(c.Out, s.master)
+	default:
+		steer(c, s, asker)
 	}
-	c.Out.Array(2)
-	c.Bulks(s.master.Host, strconv.Itoa(s.master.Port))
 	return nil
 })
 
+// steer answers on the leader, so that the client prefers another Sentinel.
+func steer(c *command.Ctx, s *sentinel, asker command.Asker) {
+	cluster, tls := c.Cluster, c.Sess.TLS
+	// A client that is sent away asks all nodes, and waits until its timeout for one that is silent.
+	sendAway := func() bool {
+		v := cluster.View()
+		return v.Serving && len(v.Nodes) > 1 && len(v.Others()) == len(v.Nodes)-1 && asker.SendAway()
+	}
+	switch {
+	case sendAway():
+		c.Out.NullArray() // as during an election
+	case asker.Delay():
+		c.Block = &command.Block{DeadlineMilli: c.NowMilli + lateMilli, Ready: sendAway, Done: func(out *resp.Writer, why command.Wake) error {
+			asker.Answered()
+			if v := cluster.View().For(tls); why == command.WakeReady {
+				out.NullArray()
+			} else {
+				writeAddress(out, v.Node(v.Leader))
+			}
+			return nil
+		}}
+	default:
+		writeAddress(c.Out, s.master)
+	}
+}
+
+// writeAddress writes nil if there is no master.
+func writeAddress(out *resp.Writer, master *command.ClusterNode) {
+	if master == nil {
+		out.NullArray()
+		return
+	}
+	out.Array(2)
+	out.BulkString(master.Host)
+	out.BulkString(strconv.Itoa(master.Port))
+}
+
 var masters = inReplicaSet(func(c *command.Ctx, s *sentinel) error {
+	c.Clients.NoteMasters()
 	if s.master == nil {
 		c.Out.Array(0)
 		return nil
