@@ -157,7 +157,8 @@ func TestCommandDocsArguments(t *testing.T) {
 		"incrby":      "key:key@0 increment:integer",
 		"flushall":    "flush-type:oneof?(async:pure-token=ASYNC sync:pure-token=SYNC)",
 		"idem": "key:key@0 action:oneof(begin:block=BEGIN(fingerprint:string owner:string ttl-ms:integer) " +
-			"complete:block=COMPLETE(fingerprint:string owner:string result:string) await:block=AWAIT(fingerprint:string timeout-ms:integer) " +
+			"complete:block=COMPLETE(fingerprint:string owner:string result:string) owns:block=OWNS(fingerprint:string owner:string) " +
+			"await:block=AWAIT(fingerprint:string timeout-ms:integer) " +
 			"info:block=INFO(withtokens:pure-token=WITHTOKENS?))",
 		"dedup": "key:key@0 action:oneof(claim:block=CLAIM(lease-ms:integer retain-ms:integer=RETAIN? timeout-ms:integer=WAIT?) token:string=ACCEPT " +
 			"token:string=ABANDON renew:block=RENEW(token:string lease-ms:integer) info:block=INFO(withtokens:pure-token=WITHTOKENS?))",
