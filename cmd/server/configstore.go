@@ -7,9 +7,12 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/hapaxkv/hapax/internal/cluster"
 	"github.com/hapaxkv/hapax/internal/config"
+	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/glob"
 	"github.com/hapaxkv/hapax/internal/loglevel"
+	"github.com/hapaxkv/hapax/internal/server"
 	"github.com/hapaxkv/hapax/internal/session"
 )
 
@@ -24,6 +27,12 @@ type configStore struct {
 	users      *userSource
 	retune     func(t session.Tunables) // nil until the server exists
 	followWall func()
+
+	// In a cluster, see shared.go.
+	others        []map[string]string
+	borrowed      string       // the values of others that are in use
+	usedDatabases func() int64 // set with retune
+	tellOthers    func()       // likewise
 }
 
 // config returns the current configuration. A Config never changes; Set replaces it.
@@ -82,10 +91,22 @@ func (s *configStore) Set(pairs [][2]string) error {
 	}
 	s.log.setLevel(levels[next.Text("loglevel")])
 	s.users.tune(next)
-	if s.retune != nil {
-		s.retune(tunables(next))
+	s.tuneServer(true)
+	if s.tellOthers != nil {
+		s.tellOthers()
 	}
 	return nil
+}
+
+// connect makes later changes reach the server, and the other nodes if node is not nil.
+func (s *configStore) connect(srv *server.Server, eng *engine.Engine, node *cluster.Node) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.retune, s.usedDatabases = srv.Retune, func() int64 { return usedDatabases(eng) }
+	if node != nil {
+		s.tellOthers = node.SettingsChanged
+	}
+	s.tuneServer(false)
 }
 
 // firstTLS returns the first name in pairs that is a directive about TLS.

@@ -72,6 +72,7 @@ func encodings(cfg *config.Config) *command.Encodings {
 // tunables returns the settings that may change while the server runs.
 func tunables(cfg *config.Config) session.Tunables {
 	return session.Tunables{
+		Databases:          int(cfg.Int("databases")),
 		MaxClients:         int(cfg.Int("maxclients")),
 		TimeoutSec:         int(cfg.Int("timeout")),
 		TCPKeepaliveSec:    int(cfg.Int("tcp-keepalive")),

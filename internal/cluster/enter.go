@@ -46,6 +46,7 @@ func (n *Node) hello() peers.Hello {
 	h := peers.Hello{
 		Node: n.id.Load(), Cluster: n.cluster.Load(), Entering: n.entering.Load(), HasData: n.hasData.Load(),
 		Agreed: n.agreed.Load(), Milli: n.o.Clock.NowMilli(), WallMilli: n.o.Clock.WallMilli(),
+		Settings: *n.settings.own.Load(),
 	}
 	for _, m := range n.o.Nodes {
 		h.ClusterNodes = append(h.ClusterNodes, m.Bus)
@@ -70,6 +71,9 @@ func (n *Node) hello() peers.Hello {
 
 // answer answers the question of another node.
 func (n *Node) answer(q peers.Hello) peers.Hello {
+	if q.Settings != nil {
+		n.learn(q)
+	}
 	a := n.hello()
 	switch q.Request {
 	case requestFound:

@@ -43,6 +43,7 @@ type Options struct {
 	TimeoutMilli int // cluster-node-timeout
 	BacklogBytes int64
 	Peers        peers.Options // TLS, Secret, Timeout, Logf and Warnf
+	Settings     Settings      // nil: none are compared
 	Clock        *clock.Clock
 	Logf, Warnf  func(format string, args ...any)
 	Waiting      func() // the node cannot finish its start without other nodes. It may be nil
@@ -103,6 +104,8 @@ type Node struct {
 	copiesAwaited atomic.Bool // a WAIT may want to know of the next answer
 
 	publications publications
+	settings     settings
+	startNano    int64
 	relay        relay
 	members      atomic.Pointer[map[uint64]string] // their addresses by id
 
@@ -113,7 +116,9 @@ type Node struct {
 
 // New opens the cluster port.
 func New(o Options) (*Node, error) {
-	n := &Node{o: o}
+	n := &Node{o: o, startNano: o.Clock.MonoNano()}
+	n.o.Settings = cmp.Or[Settings](o.Settings, noSettings{})
+	n.settings.begin(n.o.Settings.Shared())
 	n.stop, n.end = context.WithCancel(context.Background())
 	n.invitation, n.detours.byID = make(chan struct{}, 1), map[uint64]detour{}
 	n.id.Store(newID())
@@ -121,7 +126,7 @@ func New(o Options) (*Node, error) {
 	n.relay.leaders = map[uint64]*heardLeader{}
 	p := o.Peers
 	p.Client = n.takeClient
-	p.Self, p.Answer, p.Receive = n.hello, n.answer, n.receive
+	p.Self, p.Answer, p.Met, p.Receive = n.hello, n.answer, n.learn, n.receive
 	p.Interrupted = n.interrupted
 	p.Snapshot = func(name string) (vfs.File, error) {
 		if !n.started.Load() {
@@ -160,6 +165,8 @@ func (n *Node) Start(e *engine.Engine, s Server) {
 	n.done.Go(func() { n.everyTick(n.tick) })
 	n.done.Go(func() { n.everyTick(n.askAround) })
 	n.done.Go(func() { n.everyTick(n.release) })
+	n.done.Go(n.tellSettings)
+	n.done.Go(n.keepShortLease)
 	n.done.Go(func() { n.everyTick(n.watchRelays) })
 }
 

@@ -11,10 +11,11 @@ import (
 
 // agreeOnTime sets T to that of the nodes that have agreed on it before, or else to the middle of all
 // clocks. Without it, a node that has started with a wrong clock and leads next would let keys expire
-// too early. It returns false if too few nodes answer, but then none can lead either.
+// too early. It returns false if too few nodes answer, but then none can lead either. It also does while
+// this node must not vote yet.
 func (n *Node) agreeOnTime(g *replica.Group) bool {
 	answers := n.askAll(peers.Hello{})
-	if len(answers) <= len(n.o.Nodes)/2 {
+	if len(answers) <= len(n.o.Nodes)/2 || n.mayBreakLease(answers) {
 		return false
 	}
 	g.BeginAt(agreedTime(answers))

@@ -18,7 +18,7 @@ func (n *Node) Role() command.Role {
 	now, timeoutNano := n.o.Clock.MonoNano(), int64(n.o.TimeoutMilli)*1e6
 	switch {
 	case g != nil && g.Leads():
-		r.Serving = g.Leased(now) && !n.handsOver.Load() && n.formed.Load()
+		r.Serving = n.leased(g, now) && !n.handsOver.Load() && n.formed.Load()
 		r.Waits = !r.Serving && n.formed.Load()
 		r.Fresh = r.Serving
 	default:
@@ -35,6 +35,7 @@ func (n *Node) Role() command.Role {
 func (n *Node) View() command.ClusterView {
 	v := command.ClusterView{
 		Role: n.Role(), ID: n.cluster.Load(), MasterName: n.o.MasterName, TimeoutMilli: n.o.TimeoutMilli, Self: n.id.Load(),
+		DifferentSettings: *n.settings.different.Load(),
 	}
 	g := n.group()
 	if g == nil {

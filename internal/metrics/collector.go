@@ -85,6 +85,9 @@ var ofNodes = []single{
 	gauge("cluster_commit_seconds", "Average duration of the latest commits, until a majority of the nodes has them. 0 if this node does not lead.", func(s *command.Stats) float64 {
 		return float64(s.Cluster.CommitMicro) / 1e6
 	}),
+	gauge("cluster_different_settings", "Settings for which another node has another value. The log and INFO name them.", func(s *command.Stats) int64 {
+		return int64(len(s.Cluster.DifferentSettings))
+	}),
 	counter("cluster_snapshots_sent", "Snapshots that other nodes fetched from this one.", func(s *command.Stats) int64 { return s.Cluster.SnapshotsSent }),
 }
 

@@ -33,6 +33,8 @@ type Hello struct {
 
 	Address string `json:"-"` // at which it was asked. The asking node may note it here
 
+	Settings map[string]string `json:"settings,omitempty"` // that should be the same on all nodes. No secrets
+
 	// Request and Payload are for the packages above. A Payload has at most MaxPayloadBytes.
 	Request string `json:"request,omitempty"`
 	Payload []byte `json:"payload,omitempty"`

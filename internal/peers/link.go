@@ -92,6 +92,9 @@ func (p *Peers) reach(ctx context.Context, to *peer) (net.Conn, error) {
 		conn.Close()
 		return nil, err
 	}
+	if p.o.Met != nil {
+		p.o.Met(other)
+	}
 	return conn, nil
 }
 

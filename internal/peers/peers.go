@@ -50,6 +50,8 @@ type Options struct {
 	Self func() Hello
 	// Answer answers the question that another node asked with Ask.
 	Answer func(q Hello) Hello
+	// Met gets what a member says about itself when this node connects to it, before any message is sent. It may be nil.
+	Met func(h Hello)
 	// Receive gets the messages that one read of a connection brought. Until it returns, that
 	// connection is not read. It may keep the messages, but not the slice.
 	Receive func(msgs []*raftpb.Message)

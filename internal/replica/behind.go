@@ -124,7 +124,7 @@ func (g *Group) Interrupted(id uint64) {
 	delete(g.pursuit.levelNano, id)
 }
 
-// RecentMark tells whether the time at which a follower answers reads is near the true one. It is not
+// RecentMark tells whether a follower has few keys that it hides, but cannot remove yet. It may have many
 // after a start, or while a script keeps the leader busy. With hz 1, marks can be two seconds apart.
 func (g *Group) RecentMark() bool {
 	return g.o.Clock.NowMilli()-g.o.Store.MarkedMilli() < 2*shard.MarkMilli+electionTicks*g.o.TickNano/1e6

@@ -12,6 +12,12 @@ import (
 // rules make this safe: ticks come from the monotonic clock, a node that has restarted does not vote
 // for electionTicks, and the lease ends before leadership is handed over.
 
+// LeaseTicks is how long a lease lasts.
+const LeaseTicks = leaseTicks
+
+// RenewLease asks the others between two ticks.
+func (g *Group) RenewLease() { g.drive(g.renewLease) }
+
 // renewLease asks the others. The question has its own time, so that no two are the same.
 func (g *Group) renewLease() {
 	if !g.leads.Load() {

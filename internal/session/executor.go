@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"slices"
 
 	crand "crypto/rand"
@@ -105,6 +106,7 @@ func (ex *Executor) CountSent(n int) { ex.tally.sent(n) }
 // tuneCommands copies the tunables that commands read into their context.
 func (ex *Executor) tuneCommands() {
 	ex.ctx.OnlyNode = ex.tun.OnlyNode
+	ex.ctx.Databases = cmp.Or(ex.tun.Databases, ex.common.Engine.Store.Databases())
 	ex.ctx.ProtectRecords = ex.tun.ProtectRecords
 	ex.ctx.OutageRules = ex.tun.outageRules()
 	ex.ctx.MaxBulkBytes = ex.tun.MaxBulkBytes

@@ -16,7 +16,7 @@ func (ex *Executor) host() command.Host {
 	return command.Host{
 		Clients: h, Access: h, Config: h, Process: h, Snapshots: ex.common.Server, Log: h, Room: h, Transactions: h, Scripts: scriptHost{ex}, PubSub: messages{&ex.common.hub, ex},
 		Tracking: ex.common.caches, Users: ex.common.Users, SlowLog: &ex.common.slowLog, Delays: &ex.common.delays, Cluster: ex.common.Cluster,
-		Databases: ex.common.Engine.Store.Databases(), Random64: ex.rnd.Uint64, Outages: &ex.common.outages,
+		Random64: ex.rnd.Uint64, Outages: &ex.common.outages,
 	}
 }
 

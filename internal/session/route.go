@@ -19,6 +19,8 @@ const (
 	errJoining    = command.Error("LOADING This node waits for the other nodes of the cluster")
 	errMasterDown = command.Error("MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.")
 
+	errNoSuchDatabase = command.Error("ERR DB index is out of range on another node of the cluster. Set databases to the same number on all nodes")
+
 	errUndecided = command.Error("the node will know soon whether it may run the request") // never sent
 )
 
@@ -68,6 +70,8 @@ func (ex *Executor) route(s *Session, r *request) error {
 	s.ledHere = s.ledHere || role.Serving
 	mayBeOld := s.state.ReadOnly || !slots.Any && !s.ledHere
 	switch {
+	case writes && role.Serving && s.state.DB >= ex.ctx.Databases: // it was selected before that node was known
+		return errNoSuchDatabase
 	case role.Serving, !writes && !reads:
 		return nil
 	case !writes && role.Fresh && mayBeOld:

@@ -11,6 +11,7 @@ import (
 
 // Tunables can change while the server runs (CONFIG SET), through Retune.
 type Tunables struct {
+	Databases          int // that commands may use. 0: all of the store
 	MaxClients         int
 	TimeoutSec         int
 	TCPKeepaliveSec    int

@@ -72,6 +72,7 @@ func infoNode(w *infoWriter, s *command.Stats) {
 	if v == nil {
 		return
 	}
+	w.str("cluster_different_settings", strings.Join(v.DifferentSettings, ","))
 	w.flag("cluster_leads", v.Leads())
 	w.num("cluster_term", int64(v.Term))
 	w.num("cluster_nodes", int64(len(v.Nodes)))
