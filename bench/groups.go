@@ -11,6 +11,7 @@ const (
 	groupPlain         = "Persistence off"
 	groupDurable       = "appendfsync always"
 	groupNodes         = "three nodes"
+	groupLeaderPort    = "leader-port"
 	groupMixed         = "Reads and writes mixed"
 	groupClients       = "Connections"
 	groupLarge         = "Large values beside small ones"
@@ -46,6 +47,7 @@ type group struct {
 	slow    bool // the disk takes longer
 	tls     bool // the clients use TLS
 	nodes   bool // three servers have the same data
+	ours    bool // only the measured build of Hapax takes part
 	alone   []measurement
 	files   []rdbFile
 	rows    []row
@@ -330,6 +332,9 @@ func allGroups(o options) []group {
 		{name: groupNodes, rows: nodesRows, durable: true, nodes: true,
 			note: fmt.Sprintf("%d-byte values, %d random keys. All three nodes and the client run on the same machine. cpu: of all nodes. "+
 				"With Redis and Valkey, WAIT 1 follows each SET, or 16 of them. It is not counted", valueBytes, hot)},
+		{name: groupLeaderPort, alone: leaderPortRows(o), ours: true,
+			note: "Three nodes and the client run on the same machine, and each write is synced. cpu: of all nodes. " +
+				"kept: the rate over that of the leader's own port just before"},
 		{name: groupMixed, rows: mixedRows,
 			note: fmt.Sprintf("50 clients, %d-byte values, %d keys, persistence off. Zipf with s = %v", valueBytes, hot, zipfExponent)},
 		{name: groupClients, rows: clientRows,

@@ -11,13 +11,14 @@ import (
 // startNodes runs three servers of a contender that have the same data. It returns the one that
 // accepts writes.
 func startNodes(c contender, args ...string) (*process, error) {
-	var ports, busPorts [3]string
+	var ports, busPorts, leaderPorts [3]string
 	var all []string
 	for i := range ports {
-		var err, busErr error
+		var err, busErr, leaderErr error
 		ports[i], err = freePort()
 		busPorts[i], busErr = freePort()
-		if err := errors.Join(err, busErr); err != nil {
+		leaderPorts[i], leaderErr = freePort()
+		if err := errors.Join(err, busErr, leaderErr); err != nil {
 			return nil, err
 		}
 		all = append(all, "127.0.0.1:"+ports[i]+"@"+busPorts[i])
@@ -35,10 +36,14 @@ func startNodes(c contender, args ...string) (*process, error) {
 		case i > 0:
 			group = []string{"--replicaof", "127.0.0.1 " + ports[0]}
 		}
+		if c.name == hapax { // an older build does not know it
+			group = append(group, "--leader-port", leaderPorts[i])
+		}
 		p, err := launch(c, dir, port, append(group, args...)...)
 		if err != nil {
 			return nil, err // the others are leftovers
 		}
+		p.leaderPort = leaderPorts[i]
 		nodes = append(nodes, p)
 	}
 	return awaitNodes(nodes)
@@ -54,7 +59,7 @@ func awaitNodes(nodes []*process) (*process, error) {
 	for range 1000 {
 		for _, p := range nodes {
 			if text, err := p.ask("INFO", "replication"); err == nil && strings.Contains(text, "role:master") &&
-				strings.Count(text, "state=online") == len(nodes)-1 {
+				strings.Count(text, "state=online") == len(nodes)-1 && (!p.isHapax() || strings.Contains(text, "min_slaves_good_slaves:2")) {
 				for _, other := range nodes {
 					if other != p {
 						p.others = append(p.others, other)

@@ -197,6 +197,9 @@ func (r *run) runAlone(g group, m measurement) error {
 	results := make([][][]figures, len(m.rows)) // by row and server
 	var servers []string
 	for _, c := range r.all {
+		if g.ours && c.name != hapax {
+			continue
+		}
 		all, err := m.run(c)
 		if err != nil {
 			return fmt.Errorf("%s: %s: %w", m.rows[0].name, c.name, err)

@@ -64,17 +64,18 @@ var (
 // process is a running server.
 type process struct {
 	contender
-	cmd     *exec.Cmd
-	pid     int // of the server: under strace, not of the command
-	port    string
-	tlsPort string // "": none
-	dir     string
-	log     bytes.Buffer
-	done    chan struct{}
-	scripts map[string]string // digests by name
-	others  []*process        // nodes with the same data
-	holds   []keySet          // what is there, as far as it is known
-	begun   uint64            // numbers of operations up to here are taken
+	cmd        *exec.Cmd
+	pid        int // of the server: under strace, not of the command
+	port       string
+	tlsPort    string // "": none
+	leaderPort string // "": none
+	dir        string
+	log        bytes.Buffer
+	done       chan struct{}
+	scripts    map[string]string // digests by name
+	others     []*process        // nodes with the same data
+	holds      []keySet          // what is there, as far as it is known
+	begun      uint64            // numbers of operations up to here are taken
 }
 
 // start runs a contender in a new directory.

@@ -297,3 +297,19 @@ func TestWants(t *testing.T) {
 		}
 	}
 }
+
+// The rows about leader-port have their figures, and only for Hapax.
+func TestLeaderPortRows(t *testing.T) {
+	for only, metric := range map[string]string{"through a follower": metricKept, "after SIGSTOP": metricSeconds} {
+		t.Run(only, func(t *testing.T) {
+			t.Parallel()
+			r := tiny(t, only)
+			if err := r.runAll(); err != nil {
+				t.Fatal(err)
+			}
+			if rows := r.report.Groups[0].Rows; len(rows) != 1 || len(rows[0].Metrics[metric].All) == 0 {
+				t.Errorf("no %s in %+v", metric, rows)
+			}
+		})
+	}
+}
