@@ -150,7 +150,7 @@ func TestDamagedNodeFetchesTheData(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func(n *clusterNode){
 		"log":         func(n *clusterNode) { n.flipBit("wal/*.seg", "after the snapshots") },
-		"snapshots":   func(n *clusterNode) { n.flipBit("snapshot/*.hsnap", receipt) },
+		"snapshots":   func(n *clusterNode) { n.flipBit("snapshot/*.hsnap", "") }, // an empty one may be kept for the audit file
 		"manifest":    func(n *clusterNode) { n.flipBit("MANIFEST", "reach-t") },
 		"no manifest": func(n *clusterNode) { remove(n.c.t, filepath.Join(n.dir, "MANIFEST")) },
 	} {

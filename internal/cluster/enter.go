@@ -59,6 +59,7 @@ func (n *Node) hello() peers.Hello {
 		return h
 	}
 	h.Leader, h.DiskFull, h.AuditRefuses = g.Leader(), n.diskFull(), n.eng.AuditRefuses()
+	h.Unconfirmed = !g.Leased(n.o.Clock.MonoNano())
 	roster := g.Members()
 	h.Voters, h.FormerVoters, h.Empty = roster.Conf.GetVoters(), roster.Conf.GetVotersOutgoing(), len(roster.Members) == 0
 	for _, m := range roster.Members {

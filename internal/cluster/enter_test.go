@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -218,4 +219,30 @@ func TestAdviceWithoutALeader(t *testing.T) {
 		require.Equal(t, c.advice == "", len(said) == 1, name)
 		require.Contains(t, said[len(said)-1], c.advice, name)
 	}
+}
+
+// A damaged node gives up its id only for a leader of its own cluster that a majority has confirmed.
+func TestDamagedNodeNeedsAConfirmedLeader(t *testing.T) {
+	t.Parallel()
+	var says atomic.Pointer[peers.Hello]
+	leader, err := peers.New(peers.Options{
+		Answer: func(peers.Hello) peers.Hello { return *says.Load() },
+		Logf:   t.Logf, Warnf: t.Logf, Timeout: time.Minute,
+	}, "127.0.0.1:0")
+	require.NoError(t, err)
+	defer leader.Close()
+	n, at := newNodes(t)[0], leader.Addrs()[0].String()
+	n.o.Nodes[2].Bus = at
+	heals := func(h peers.Hello) bool {
+		h.Node, h.LeaderAddress = 3, at
+		says.Store(&h)
+		rounds := 0
+		return n.awaitOthers(9, "damage", "advice", func() bool { rounds++; return rounds > 2 }) == nil
+	}
+	require.False(t, heals(peers.Hello{Cluster: 9, Leader: 3, Unconfirmed: true}))
+	require.False(t, heals(peers.Hello{Cluster: 8, Leader: 3}))
+	require.False(t, heals(peers.Hello{Cluster: 9, Leader: 2}))
+	require.EqualValues(t, 1, n.id.Load())
+	require.True(t, heals(peers.Hello{Cluster: 9, Leader: 3}))
+	require.NotEqualValues(t, 1, n.id.Load())
 }

@@ -232,8 +232,8 @@ func (n *Node) receive(messages []*pb.Message) {
 	if !n.started.Load() {
 		return
 	}
+	g := n.group() // first: when there is a group, the id does not change any more
 	messages = n.deliver(n.addressed(messages))
-	g := n.group()
 	if g == nil {
 		return // the store is being loaded; they are sent again
 	}

@@ -113,7 +113,8 @@ func errOwnData(cluster uint64, led bool, answers []peers.Hello) error {
 }
 
 // awaitOthers is engine.Cluster.Damaged. This node answers no leader meanwhile. So a leader that stays in
-// office has a majority without it, and all that was ever acknowledged.
+// office has a majority without it, and all that was ever acknowledged. A slow leader can be late to step down, so it
+// must have its lease too. Older versions do not tell that.
 func (n *Node) awaitOthers(cluster uint64, damage, lastResort string, stopped func() bool) error {
 	if len(n.o.Nodes) == 1 {
 		return fmt.Errorf("%s. Nothing was changed. No other node has the data. %s", damage, lastResort)
@@ -125,13 +126,13 @@ func (n *Node) awaitOthers(cluster uint64, damage, lastResort string, stopped fu
 	leader, sinceNano := uint64(0), int64(0)
 	for ; !stopped() && n.stop.Err() == nil; <-ticks {
 		switch now := n.leaderOf(cluster); {
-		case now == 0:
+		case now.Node == 0:
 			leader = 0
 			w.sayLater("The other nodes have no leader, so this node keeps its files. Start the nodes that are down. "+
 				"If most are lost for good, see "+lastNodePage+". If only this one is left, stop it. %s", lastResort)
-		case now != leader:
-			leader, sinceNano = now, n.o.Clock.MonoNano()
-		case n.settled(sinceNano):
+		case now.Node != leader:
+			leader, sinceNano = now.Node, n.o.Clock.MonoNano()
+		case n.settled(sinceNano) && !now.Unconfirmed:
 			n.takeNewID()
 			n.cluster.Store(0)
 			return nil
@@ -140,15 +141,15 @@ func (n *Node) awaitOthers(cluster uint64, damage, lastResort string, stopped fu
 	return errStopped
 }
 
-// leaderOf returns the node that says itself that it leads the cluster, or 0. Cluster 0 is any.
-func (n *Node) leaderOf(cluster uint64) uint64 {
+// leaderOf returns the answer of the node that says itself that it leads the cluster, or an empty one. Cluster 0 is any.
+func (n *Node) leaderOf(cluster uint64) peers.Hello {
 	for _, a := range n.askAll(peers.Hello{}) {
 		if a.LeaderAddress == "" || cluster != 0 && a.Cluster != cluster {
 			continue
 		}
 		if own, err := n.peers.Ask(n.stop, a.LeaderAddress, peers.Hello{}); err == nil && own.Node == a.Leader && own.Leader == own.Node {
-			return own.Node
+			return own
 		}
 	}
-	return 0
+	return peers.Hello{}
 }

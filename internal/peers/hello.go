@@ -29,6 +29,7 @@ type Hello struct {
 
 	Voters       []uint64 `json:"voters,omitempty"`        // as far as it knows
 	FormerVoters []uint64 `json:"former_voters,omitempty"` // during a change, these must agree too
+	Unconfirmed  bool     `json:"unconfirmed,omitempty"`   // it has no lease as the leader
 	Empty        bool     `json:"empty,omitempty"`         // it is in a cluster, but has none of its data yet
 
 	Address string `json:"-"` // at which it was asked. The asking node may note it here
