@@ -83,6 +83,7 @@ func TestAgreedTime(t *testing.T) {
 // The cluster port is open before the node has a store.
 func TestCalledBeforeTheStart(t *testing.T) {
 	n := &Node{o: Options{Clock: clock.New(clock.NewManual(1), nil)}}
+	n.settings.begin(nil)
 	n.receive(nil)
 	require.Empty(t, n.answer(peers.Hello{Request: requestJoin, Payload: []byte("{}")}).Request)
 	require.Empty(t, n.answer(peers.Hello{Request: requestLead, Payload: []byte("1")}).Request)
