@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,7 +65,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 		return p.giveUp(log, err)
 	}
 	log.warn(users.warnings...)
-	clk := clock.New(clock.System(), log.warning)
+	clk := clock.New(cmp.Or(p.clocks, clock.System()), log.warning)
 	audit, err := p.auditor(cfg, log)
 	if err != nil {
 		return p.giveUp(log, err)

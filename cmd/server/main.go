@@ -20,6 +20,8 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"github.com/hapaxkv/hapax/internal/clock"
 )
 
 // Exit codes.
@@ -63,6 +65,7 @@ type process struct {
 	stdout, stderr io.Writer
 	signals        <-chan os.Signal
 	exit           func(code int) // ends the process at once, if an orderly stop is impossible
+	clocks         clock.Source   // nil for those of the machine
 }
 
 // programNames may stand before the arguments, as in the commands of some containers.

@@ -63,6 +63,7 @@ var allowed = map[string][]string{
 
 	"clustertest": anything,
 	"commandtest": anything,
+	"releases":    anything,
 	"streamtest":  anything,
 	"testserver":  anything,
 	"testcert":    {},
@@ -86,6 +87,7 @@ var importers = map[string][]string{
 
 	"clustertest": nil,
 	"commandtest": nil,
+	"releases":    nil,
 	"streamtest":  nil,
 	"testserver":  nil,
 	"testcert":    nil,

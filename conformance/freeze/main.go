@@ -1,0 +1,184 @@
+// Command freeze lets a release write the data of package internal/releases. tools/freeze.sh
+// compiles it with the packages of that release, and runs it:
+//
+//	freeze SERVER-BINARY POSTGRES-URL OUTPUT-DIRECTORY
+//
+// It stops at the first error.
+package main
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"time"
+
+	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/redis/go-redis/v9"
+	_ "modernc.org/sqlite"
+
+	"github.com/hapaxkv/hapax/dedup"
+	"github.com/hapaxkv/hapax/internal/releases"
+)
+
+var (
+	ctx     = context.Background()
+	binary  string
+	started []*exec.Cmd
+)
+
+func main() {
+	if len(os.Args) != 4 {
+		log.Fatal("usage: freeze SERVER-BINARY POSTGRES-URL OUTPUT-DIRECTORY")
+	}
+	binary = os.Args[1]
+	defer killServers()
+	freeze := func(name string, store func(dir string) (ask func(releases.Answers))) {
+		dir := must(os.MkdirTemp("", "freeze"))
+		defer os.RemoveAll(dir)
+		ask := store(dir)
+		check(releases.Freeze(filepath.Join(os.Args[3], name), dir, func() releases.Answers {
+			a := releases.Answers{}
+			ask(a)
+			killServers()
+			return a
+		}))
+	}
+	freeze("server", server)
+	if strings.Contains(output("--help"), "cluster-nodes") {
+		freeze("cluster", cluster)
+	}
+	freeze("sqlite", sqlite)
+	freeze("postgres", postgres)
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func output(args ...string) string { return string(must(exec.Command(binary, args...).Output())) }
+
+func waitFor(what string, done func() bool) {
+	for end := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			panic("still waiting for " + what)
+		}
+	}
+}
+
+func freePort() string {
+	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer l.Close()
+	return fmt.Sprint(l.Addr().(*net.TCPAddr).Port)
+}
+
+func start(port string, args ...string) *redis.Client {
+	cmd := exec.Command(binary, append(args, "--bind", "127.0.0.1", "--port", port,
+		"--wal-segment-size", "1mb", "--auto-aof-rewrite-percentage", "0", "--save", "")...)
+	check(cmd.Start())
+	started = append(started, cmd)
+	return redis.NewClient(&redis.Options{Addr: "127.0.0.1:" + port, ContextTimeoutEnabled: true})
+}
+
+// killServers gives the servers no time to put their files in order.
+func killServers() {
+	for _, cmd := range started {
+		_ = cmd.Process.Kill() // it may have ended
+	}
+	for _, cmd := range started {
+		_ = cmd.Wait()
+	}
+	started = nil
+}
+
+// server stores a snapshot, a log after it, a full audit file and the current one.
+func server(dir string) func(releases.Answers) {
+	audit := filepath.Join(dir, "audit.jsonl")
+	check(os.Mkdir(filepath.Join(dir, "data"), 0o700))
+	serve := func() *redis.Client {
+		rdb := start(freePort(), "--dir", filepath.Join(dir, "data"), "--audit-file", audit)
+		waitFor("the server", func() bool { return rdb.DBSize(ctx).Err() == nil })
+		return rdb
+	}
+	rdb := serve()
+	check(releases.Fill(ctx, rdb, releases.Parts[0], false))
+	check(rdb.Save(ctx).Err())
+	waitFor("a line of the audit file", func() bool { return len(must(os.ReadFile(audit))) > 0 })
+	waitFor("a new audit file", func() bool {
+		check(started[0].Process.Signal(syscall.SIGHUP))
+		return len(must(filepath.Glob(audit+".[0-9]*"))) > 0
+	})
+	check(releases.Fill(ctx, rdb, releases.Parts[1], true))
+	check(releases.OnServer(rdb, dir).Store(ctx))
+	killServers()
+	return func(a releases.Answers) {
+		rdb := serve()
+		a.AskKeys(ctx, rdb)
+		releases.OnServer(rdb, dir).Ask(ctx, a)
+		a.AskNames(ctx, rdb)
+		a.AskInfo(ctx, rdb)
+		a.AskHelp(output)
+	}
+}
+
+// cluster stores the directories of three nodes. Two of them have the first part in a
+// snapshot.
+func cluster(dir string) func(releases.Answers) {
+	reservation := must(releases.ReserveNodes())
+	serve := func() (leader *redis.Client, nodes []*redis.Client) {
+		for _, port := range releases.Nodes {
+			check(os.MkdirAll(filepath.Join(dir, port), 0o700))
+			nodes = append(nodes, start(port, "--dir", filepath.Join(dir, port), "--cluster-nodes", releases.ClusterNodes))
+		}
+		if leader = releases.Leader(ctx, nodes); leader == nil {
+			panic("no node leads")
+		}
+		return leader, nodes
+	}
+	leader, nodes := serve()
+	check(releases.Fill(ctx, leader, releases.Parts[0], false))
+	for _, node := range nodes[:2] {
+		waitFor("a snapshot", func() bool { return node.Exists(ctx, "first_RENEW_token").Val() == 1 && node.Save(ctx).Err() == nil })
+	}
+	check(releases.Fill(ctx, leader, releases.Parts[1], false))
+	killServers()
+	return func(a releases.Answers) {
+		defer reservation.Close()
+		leader, _ := serve()
+		a.AskKeys(ctx, leader)
+		a.AskInfo(ctx, leader)
+	}
+}
+
+func sqlite(dir string) func(releases.Answers) {
+	db := must(sql.Open("sqlite", filepath.Join(dir, "tables.db")))
+	program := must(releases.OnDatabase(ctx, db, dedup.SQLite, dir))
+	check(program.Store(ctx))
+	return func(a releases.Answers) { program.Ask(ctx, a) }
+}
+
+// notSQL matches the comments of pg_dump, its commands for psql, and its settings.
+var notSQL = regexp.MustCompile(`(?m)^(--.*|\\.*|SET .*|SELECT pg_catalog.*|)\n`)
+
+func postgres(dir string) func(releases.Answers) {
+	db := must(sql.Open("pgx", os.Args[2]))
+	program := must(releases.OnDatabase(ctx, db, dedup.Postgres, dir))
+	check(program.Store(ctx))
+	dump := must(exec.Command("pg_dump", "--inserts", "--no-owner", "--no-privileges", os.Args[2]).Output())
+	check(os.WriteFile(filepath.Join(dir, "tables.sql"), notSQL.ReplaceAll(dump, nil), 0o600))
+	return func(a releases.Answers) { program.Ask(ctx, a) }
+}
