@@ -29,12 +29,19 @@ var fileCalls = map[string][]string{
 	"syscall":               {"Open", "Creat", "Rename", "Unlink", "Mkdir", "Fsync", "Fdatasync", "Pwrite", "Pread", "Ftruncate", "Fallocate"},
 }
 
-// exempt lists single calls that are allowed, because their files do not belong to the
-// store.
+// exempt lists single calls that are allowed, because their files or times do not belong to
+// the store.
 var exempt = map[string]string{
 	"internal/server/process_linux.go unix.Open": "memory figures from the proc file system, which is no storage",
 	"internal/testcert/testcert.go os.WriteFile": "certificates for tests",
+
+	"internal/sqltable/claims.go time.Now":   inClient,
+	"internal/sqltable/create.go time.After": inClient,
+	"internal/sqltable/outage.go time.Now":   inClient,
+	"internal/sqltable/outage.go time.Since": inClient,
 }
+
+const inClient = "pauses and outages in the user's program, which has no server time"
 
 func checkClock(t *tree) []finding {
 	return checkCalls(t, clockCalls, "internal/clock", "T comes from internal/clock (I10)")
