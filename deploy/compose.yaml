@@ -2,10 +2,11 @@
 #
 #   docker compose -f deploy/compose.yaml up
 #
-# Three servers that keep the same data:
+# Three servers that keep the same data. The leader serves the clients of ports 6381, 6382 and 6383, and other
+# containers at leader:6380:
 #
 #   docker compose -f deploy/compose.yaml up node1 node2 node3
-#   redis-cli -c -p 7001
+#   redis-cli -p 6381
 #
 # Every port is published on this machine only, because nothing here has a password.
 name: hapax
@@ -14,7 +15,8 @@ x-node: &node
   image: hapax
   build: ..
   profiles: [cluster] # it starts only if it is named
-  command: ["--cluster-secret", "for a try on one machine", "--cluster-enabled", "yes", "--cluster-announce-ip", "127.0.0.1", "--cluster-nodes", "node1:7001,node2:7002,node3:7003"]
+  command: ["--cluster-secret", "for a try on one machine", "--leader-port", "6380", "--cluster-announce-ip", "127.0.0.1", "--cluster-nodes", "node1:7001,node2:7002,node3:7003"]
+  networks: {default: {aliases: [leader]}}
   restart: unless-stopped
 
 services:
@@ -30,17 +32,17 @@ services:
     <<: *node
     environment: {HAPAX_PORT: 7001}
     volumes: ["node1:/data"]
-    ports: ["127.0.0.1:7001:7001"]
+    ports: ["127.0.0.1:6381:6380", "127.0.0.1:7001:7001"]
   node2:
     <<: *node
     environment: {HAPAX_PORT: 7002}
     volumes: ["node2:/data"]
-    ports: ["127.0.0.1:7002:7002"]
+    ports: ["127.0.0.1:6382:6380", "127.0.0.1:7002:7002"]
   node3:
     <<: *node
     environment: {HAPAX_PORT: 7003}
     volumes: ["node3:/data"]
-    ports: ["127.0.0.1:7003:7003"]
+    ports: ["127.0.0.1:6383:6380", "127.0.0.1:7003:7003"]
 
   payments: # examples/httpapi
     image: hapax-payments

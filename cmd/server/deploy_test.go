@@ -86,7 +86,9 @@ func TestCompose(t *testing.T) {
 		port := node.Environment["HAPAX_PORT"]
 		accepts(t, []string{"HAPAX_PORT=" + port}, node.Command...)
 		require.Contains(t, argument(t, node.Command, "--cluster-nodes"), name+":"+port)
-		require.Equal(t, []string{"127.0.0.1:" + port + ":" + port}, node.Ports)
+		require.Len(t, node.Ports, 2)
+		require.Regexp(t, ":"+argument(t, node.Command, "--leader-port")+"$", node.Ports[0])
+		require.Equal(t, "127.0.0.1:"+port+":"+port, node.Ports[1])
 	}
 
 	payments, err := os.ReadFile("../../examples/httpapi/main.go")
@@ -102,18 +104,35 @@ func TestCompose(t *testing.T) {
 	require.Contains(t, string(prometheus), `"hapax:`+argument(t, server, "--metrics-port")+`"`)
 }
 
-// The nodes in Kubernetes accept their arguments.
+// The nodes in Kubernetes accept their arguments, never share a machine, and have one address for clients.
 func TestKubernetesCluster(t *testing.T) {
-	var overlay struct{ Patches []struct{ Patch string } }
+	var overlay struct {
+		Resources []string
+		Patches   []struct{ Patch string }
+	}
 	readYAML(t, "kubernetes/cluster/kustomization.yaml", &overlay)
 	var set struct {
 		Spec struct {
 			Replicas int
 			Template struct {
 				Spec struct {
+					Affinity struct {
+						Apart struct {
+							Required []struct {
+								Key string `yaml:"topologyKey"`
+							} `yaml:"requiredDuringSchedulingIgnoredDuringExecution"`
+						} `yaml:"podAntiAffinity"`
+					}
 					Containers []struct {
-						Args []string
-						Env  []struct{ Name string }
+						Args  []string
+						Env   []struct{ Name string }
+						Ports []struct {
+							Name string
+							Port string `yaml:"containerPort"`
+						}
+						Readiness struct {
+							HTTPGet struct{ Path string } `yaml:"httpGet"`
+						} `yaml:"readinessProbe"`
 					}
 				}
 			}
@@ -123,6 +142,29 @@ func TestKubernetesCluster(t *testing.T) {
 	c := set.Spec.Template.Spec.Containers[0]
 	accepts(t, []string{c.Env[0].Name + "=secret"}, c.Args...)
 	require.Len(t, strings.Split(argument(t, c.Args, "--cluster-nodes"), ","), set.Spec.Replicas)
+	apart := set.Spec.Template.Spec.Affinity.Apart.Required
+	require.Len(t, apart, 1)
+	require.Equal(t, "kubernetes.io/hostname", apart[0].Key)
+
+	var service struct {
+		Spec struct {
+			Ports []struct {
+				Target string `yaml:"targetPort"`
+			}
+		}
+	}
+	require.Contains(t, overlay.Resources, "leader.yaml")
+	readYAML(t, "kubernetes/cluster/leader.yaml", &service)
+	require.Equal(t, c.Ports[0].Name, service.Spec.Ports[0].Target)
+	require.Equal(t, argument(t, c.Args, "--leader-port"), c.Ports[0].Port)
+
+	// Clients must still reach a store that refuses writes, to read and to delete.
+	port := freePort(t)
+	serve(t, nil, "--metrics-port", port, "--min-replicas-to-write", "1")
+	status, text := page(t, port, "/readyz")
+	require.Equal(t, http.StatusServiceUnavailable, status, text)
+	status, text = page(t, port, c.Readiness.HTTPGet.Path)
+	require.Equal(t, http.StatusOK, status, text)
 }
 
 // The server in Kubernetes accepts its arguments, and has the pages that the probes ask for.

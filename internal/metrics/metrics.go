@@ -23,6 +23,8 @@ type Source interface {
 	Report() *command.Stats
 	// Unready returns why the server cannot accept writes now, or nil.
 	Unready() error
+	// Unserving returns why it cannot even answer reads, or nil.
+	Unserving() error
 	// Leads reports whether the server runs the writes of its cluster now, or is alone and has loaded its store.
 	Leads() bool
 }
@@ -39,6 +41,7 @@ const (
 //	/metrics  the metrics
 //	/healthz  200 while the process answers
 //	/readyz   200 while the server accepts writes, otherwise 503 and the reason
+//	/servez   the same, but also 200 while it refuses only writes
 //	/leaderz  200 on the leader of a cluster and on a server alone, otherwise 503
 func NewServer(s Source) *http.Server {
 	registry := prometheus.NewRegistry()
@@ -50,13 +53,8 @@ func NewServer(s Source) *http.Server {
 	pages.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "alive\n")
 	})
-	pages.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := s.Unready(); err != nil {
-			http.Error(w, fmt.Sprintf("not ready: %v", err), http.StatusServiceUnavailable)
-			return
-		}
-		_, _ = io.WriteString(w, "ready\n")
-	})
+	pages.Handle("GET /readyz", readiness(s.Unready))
+	pages.Handle("GET /servez", readiness(s.Unserving))
 	pages.HandleFunc("GET /leaderz", func(w http.ResponseWriter, _ *http.Request) {
 		if !s.Leads() {
 			http.Error(w, "not the leader", http.StatusServiceUnavailable)
@@ -67,6 +65,16 @@ func NewServer(s Source) *http.Server {
 	return &http.Server{
 		Handler: pages, ConnState: limitConnections(),
 		ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: headerBytes,
+	}
+}
+
+func readiness(problem func() error) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		if err := problem(); err != nil {
+			http.Error(w, fmt.Sprintf("not ready: %v", err), http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = io.WriteString(w, "ready\n")
 	}
 }
 

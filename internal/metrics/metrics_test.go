@@ -14,6 +14,7 @@ type fixed command.Stats
 
 func (f *fixed) Report() *command.Stats { return (*command.Stats)(f) }
 func (f *fixed) Leads() bool            { return true }
+func (f *fixed) Unserving() error       { return nil }
 func (f *fixed) Unready() error         { return nil }
 
 // Scripts make up codes of errors, and operators name hosts.

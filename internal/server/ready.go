@@ -13,8 +13,8 @@ func (s *Server) Report() *command.Stats {
 	return around{s, &s.snaps}.Stats(s.eng.Clock.NowMilli())
 }
 
-// Unready returns why the server cannot accept writes now, or nil if it can.
-func (s *Server) Unready() error {
+// Unserving returns why the server cannot even answer reads now, or nil if it can.
+func (s *Server) Unserving() error {
 	if s.eng.Loading() {
 		return errors.New("the store is being loaded")
 	}
@@ -26,10 +26,19 @@ func (s *Server) Unready() error {
 			return errors.New("no node of the cluster leads, or this one does not hear it or has not caught up")
 		}
 	}
+	if s.common.Sealed() {
+		return errors.New("the server stops")
+	}
+	return nil
+}
+
+// Unready returns why the server cannot accept writes now, or nil if it can.
+func (s *Server) Unready() error {
+	if err := s.Unserving(); err != nil {
+		return err
+	}
 	t := s.common.Tunables()
 	switch log := s.eng.Log(); {
-	case s.common.Sealed():
-		return errors.New("the server stops")
 	case s.common.IsBusy(s.eng.Clock.NowMilli()):
 		return s.common.Busy()
 	case log != nil && log.SpaceErr() != nil:

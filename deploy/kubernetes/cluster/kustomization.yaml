@@ -3,7 +3,9 @@
 #   kubectl create secret generic hapax --from-literal=password="$(openssl rand -hex 32)" \
 #     --from-literal=cluster-secret="$(openssl rand -hex 32)"
 #   kubectl apply -k deploy/kubernetes/cluster
-resources: [../server, disruption.yaml]
+#
+# Clients connect to hapax-leader:6379.
+resources: [../server, disruption.yaml, leader.yaml]
 patches:
   - patch: |
       apiVersion: v1
@@ -22,12 +24,12 @@ patches:
         podManagementPolicy: Parallel # at the first start they wait for each other
         template:
           spec:
-            topologySpreadConstraints:
-              - maxSkew: 1
-                topologyKey: kubernetes.io/hostname
-                whenUnsatisfiable: DoNotSchedule
-                labelSelector:
-                  matchLabels: {app: hapax}
+            affinity:
+              podAntiAffinity: # with fewer than three machines, a server stays Pending
+                requiredDuringSchedulingIgnoredDuringExecution:
+                  - topologyKey: kubernetes.io/hostname
+                    labelSelector:
+                      matchLabels: {app: hapax}
             containers:
               - name: hapax
                 args:
@@ -39,6 +41,13 @@ patches:
                   - "*"
                   - --cluster-nodes
                   - hapax-0.hapax:6379,hapax-1.hapax:6379,hapax-2.hapax:6379
+                  - --leader-port
+                  - "6380"
+                ports:
+                  - {name: leader, containerPort: 6380}
+                readinessProbe: # /readyz would take all three out of hapax-leader when memory is full
+                  httpGet: {path: /servez, port: metrics}
+                  periodSeconds: 2
                 env:
                   - name: HAPAX_CLUSTER_SECRET
                     valueFrom:

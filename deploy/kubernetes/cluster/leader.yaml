@@ -1,0 +1,10 @@
+# The one address for clients. Whichever server gets a connection, the leader serves it.
+apiVersion: v1
+kind: Service
+metadata:
+  name: hapax-leader
+  labels: {app: hapax}
+spec:
+  selector: {app: hapax}
+  ports:
+    - {name: redis, port: 6379, targetPort: leader}

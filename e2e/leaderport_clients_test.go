@@ -1,0 +1,79 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// redis-cli, Celery and Sidekiq know one address and nothing of leaders. They go on after a planned change and
+// after a crash, and none of them is started again.
+func TestLeaderPortWithPlainClients(t *testing.T) {
+	t.Parallel()
+	python, ruby, cli := needPython(t, "celery, redis"), need(t, "ruby", requireRuby), need(t, "redis-cli", requireOracle)
+	if exec.Command(ruby, "-e", `require "sidekiq"`).Run() != nil {
+		missing(t, "the gem sidekiq", requireRuby)
+	}
+	c := newLeaderPortCluster(t, leaderPort)
+	first := c.leader()
+	through, second := first.next(), first.next().next()
+	port := through.portOf("--leader-port")
+	program(t, port, "python", python, "-m", "celery", "-A", "celery_tasks", "worker", "--pool", "solo", "--without-mingle")
+	program(t, port, "ruby", ruby, "-S", "sidekiq", "-r", "./sidekiq_jobs.rb", "-c", "1", "-e", "production")
+	// Each of these makes a job of a line. The job adds this line to the list "log".
+	producers := []io.Writer{
+		program(t, port, "python", python, "-c", "import sys, celery_tasks\nfor line in sys.stdin: celery_tasks.add.delay(line.strip(), '')"),
+		program(t, port, "ruby", ruby, "-r", "./sidekiq_jobs", "-e", "STDIN.each_line { |line| Note.perform_async(line.strip) }"),
+		// The first command after a change gets an error, and the next one connects again.
+		prefixed{"PING\nRPUSH log ", program(t, port, ".", cli, "-p", port)},
+	}
+	allWork := func(when string) {
+		t.Helper()
+		w := dial(t, c.leader().server)
+		for i, producer := range producers {
+			job := fmt.Sprint(when, i)
+			fmt.Fprintln(producer, job)
+			w.want(`["log" "`+job+`"]`, "BLPOP log 50")
+		}
+	}
+
+	allWork("before")
+	second.ask("CLUSTER", "FAILOVER")
+	waitFor(t, func() bool { return c.leader() == second }, "the node does not lead")
+	allWork("after-FAILOVER")
+	second.kill()
+	allWork("after-SIGKILL")
+}
+
+type prefixed struct {
+	prefix string
+	to     io.Writer
+}
+
+func (p prefixed) Write(b []byte) (int, error) { return p.to.Write(append([]byte(p.prefix), b...)) }
+
+// program runs a client of this port until the test ends, and returns its input.
+func program(t *testing.T, port, dir string, line ...string) io.Writer {
+	t.Helper()
+	cmd := exec.Command(line[0], line[1:]...)
+	var said logBuffer
+	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &said, &said
+	cmd.Env = cleanEnv("HAPAX_PORT="+port, "PYTHONDONTWRITEBYTECODE=1")
+	in, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+		if t.Failed() {
+			t.Logf("%s:\n%s", strings.Join(line, " "), tail(said.String(), 20))
+		}
+	})
+	return in
+}

@@ -1,0 +1,21 @@
+package e2e
+
+import (
+	"os/exec"
+	"slices"
+	"testing"
+)
+
+// Protected mode looks at the client, and not at the node that passes it on.
+func TestLeaderPortInProtectedMode(t *testing.T) {
+	t.Parallel()
+	cli := need(t, "redis-cli", requireOracle)
+	through := newClusterAt(t, newNetwork(t).places(), "--leader-port", "7001").leader().next()
+	ping := func(from *clusterNode, host string) string {
+		line := slices.Concat(from.run, []string{cli, "-h", host, "-p", "7001", "PING"})
+		out, _ := exec.Command(line[0], line[1:]...).CombinedOutput()
+		return string(out)
+	}
+	wantText(t, "a client on the node's machine", ping(through, "127.0.0.1"), "PONG")
+	wantText(t, "a client on another machine", ping(through.next(), through.host), "DENIED")
+}
