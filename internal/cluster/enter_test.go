@@ -228,6 +228,7 @@ func TestDamagedNodeNeedsAConfirmedLeader(t *testing.T) {
 	var says atomic.Pointer[peers.Hello]
 	leader, err := peers.New(peers.Options{
 		Answer: func(peers.Hello) peers.Hello { return *says.Load() },
+		Self:   func() peers.Hello { return peers.Hello{Node: 3} },
 		Logf:   t.Logf, Warnf: t.Logf, Timeout: time.Minute,
 	}, "127.0.0.1:0")
 	require.NoError(t, err)
