@@ -136,6 +136,12 @@ func (n *Node) arrive(m arrival) {
 		return
 	}
 	a.hears.Do(func() { g.Journal.OnDurable(func() { n.release(g, 0) }) })
+	n.hold(g, m)
+}
+
+// hold puts a message behind those that wait, and delivers all that need not.
+func (n *Node) hold(g *replica.Group, m arrival) {
+	a := &n.publications.arrivals
 	m.sinceNano = n.o.Clock.MonoNano()
 	a.mu.Lock()
 	a.waiting, a.sizeBytes = append(a.waiting, m), a.sizeBytes+m.bytes()

@@ -253,12 +253,15 @@ func (c *cluster) happen(p *promises) {
 			c.note("%d: hands over to %d", l.id, n.id)
 			l.eng.Group().HandOver(n.id)
 		}
+	case what < 9870:
+		n.inquire()
 	default:
 		c.post()
 	}
 	for _, n := range c.nodes {
 		n.check()
 		n.answers(p)
+		n.checkInquiry()
 	}
 }
 

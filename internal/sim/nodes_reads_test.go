@@ -5,8 +5,39 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/replica"
 )
+
+// inquiry is what SAVE does before its snapshot.
+type inquiry struct {
+	*replica.Inquiry
+	durable journal.LSN // the last record that any node had acknowledged at its beginning
+}
+
+// inquire is a step of a random run. The node also hurries the others, as WAIT and published messages do.
+func (n *node) inquire() {
+	if n.eng == nil || !n.thaw() {
+		return
+	}
+	g := n.eng.Group()
+	n.inquiry = &inquiry{Inquiry: g.Inquire()}
+	for _, other := range n.c.nodes {
+		if other.eng != nil {
+			n.inquiry.durable = max(n.inquiry.durable, other.eng.Durable())
+		}
+	}
+	n.inquiry.Ask()
+	g.Hurry(n.inquiry.durable)
+}
+
+func (n *node) checkInquiry() {
+	if q := n.inquiry; q != nil && q.Current() {
+		if n.inquiry = nil; n.eng.Last() < q.durable {
+			n.c.fail("node %d would take a backup up to record %d, but record %d was acknowledged", n.id, n.eng.Last(), q.durable)
+		}
+	}
+}
 
 // No tick passes here, so nothing waits for a heartbeat. Whichever node wants the record can ask for it.
 func TestHurriedRecordReachesTheStores(t *testing.T) {

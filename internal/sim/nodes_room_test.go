@@ -69,6 +69,7 @@ func TestNodeWithoutRoomCountsAsDown(t *testing.T) {
 		require.Nil(t, c.leader())
 	}
 	require.Regexp(t, "^-READONLY No node leads", leader.say("SET k 1"))
+	leader.clients[0].connect() // a former leader closes the connection after that reply
 	second.fs.Full(false)
 	c.rounds(60, c.nodes...)
 	require.Equal(t, ":100\r\n", c.leader().say("LLEN list"))

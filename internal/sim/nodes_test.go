@@ -75,6 +75,7 @@ type node struct {
 	srv      *server.Server
 	clients  []*caller
 
+	inquiry    *inquiry        // nil if there is none
 	background *session.Direct // runs what the server does on its own
 	opening    func()          // nil, or called before a start reads the disk
 }
@@ -188,7 +189,7 @@ func (n *node) stop() {
 	}
 	n.fs.HaltAfter(0)
 	e := n.eng
-	n.eng, n.srv, n.clients = nil, nil, nil
+	n.eng, n.srv, n.clients, n.inquiry = nil, nil, nil, nil
 	_ = e.Close() // the disk has stopped
 }
 
