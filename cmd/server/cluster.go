@@ -21,7 +21,8 @@ import (
 )
 
 // joinCluster opens the port for other nodes. It returns nil if there are none.
-func (p *process) joinCluster(cfg *config.Config, certificates *tlsSource, clk *clock.Clock, log *logger) (*cluster.Node, error) {
+func (p *process) joinCluster(settings *configStore, certificates *tlsSource, clk *clock.Clock, log *logger) (*cluster.Node, error) {
+	cfg := settings.config()
 	nodes := cfg.ClusterNodes()
 	switch {
 	case len(nodes) == 0:
@@ -32,7 +33,7 @@ func (p *process) joinCluster(cfg *config.Config, certificates *tlsSource, clk *
 	o := cluster.Options{
 		Voters: int(cfg.Int("cluster-voters")), Slots: cfg.Bool("cluster-enabled"), MasterName: cfg.Text("cluster-master-name"),
 		TimeoutMilli: int(cfg.Int("cluster-node-timeout")), BacklogBytes: cfg.Int("repl-backlog-size"),
-		Clock: clk, Logf: log.notice, Warnf: log.warning, Waiting: newSupervisor(p.env, log).tellWaiting,
+		Settings: settings, Clock: clk, Logf: log.notice, Warnf: log.warning, Waiting: newSupervisor(p.env, log).tellWaiting,
 		Announce: replica.Member{
 			Host: cmp.Or(cfg.Text("cluster-announce-hostname"), cfg.Text("cluster-announce-ip")),
 			Port: int(cfg.Int("cluster-announce-port")), TLSPort: int(cfg.Int("cluster-announce-tls-port")),

@@ -75,7 +75,8 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	if audit != nil {
 		options.Audit = audit
 	}
-	node, err := p.joinCluster(cfg, certificates, clk, log)
+	settings := &configStore{cfg: cfg, log: log, tls: certificates, users: users, followWall: clk.FollowWall}
+	node, err := p.joinCluster(settings, certificates, clk, log)
 	if err != nil {
 		return p.giveUp(log, err)
 	}
@@ -86,7 +87,6 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	if err != nil {
 		return p.giveUp(log, err)
 	}
-	settings := &configStore{cfg: cfg, log: log, tls: certificates, users: users, followWall: clk.FollowWall}
 	systemd := newSupervisor(p.env, log)
 	srv, err := p.listen(settings, eng, audit, node, systemd)
 	if err != nil {
@@ -202,10 +202,10 @@ func (p *process) listen(settings *configStore, eng *engine.Engine, audit *audit
 	if err != nil {
 		return nil, err
 	}
+	settings.connect(srv, eng, node)
 	if node != nil {
 		node.Start(eng, srv)
 	}
-	settings.retune = srv.Retune
 	if err := srv.Listen(); err != nil {
 		return nil, err
 	}
