@@ -23,7 +23,7 @@ const (
 	// Refused: the key or the scope is missing, the key is malformed, or the body is too long
 	// or unreadable.
 	Refused
-	// Unavailable: the store did not answer, and the handler did not run.
+	// Unavailable: the store did not answer, or too many responses wait for it. The handler did not run.
 	Unavailable
 	// Unprotected: the store was unreachable, and the handler ran without protection because of
 	// Config.FailOpen.

@@ -42,12 +42,11 @@ func (a *strictAttempt) askAgain(ctx context.Context) (answer, error) {
 			return got, err
 		}
 	}
-	switch closed, err := a.useUp(ctx); {
-	case closed:
+	closed, err := a.useUp(ctx)
+	if closed {
 		return answer{state: completed, response: neverRan}, nil
-	default:
-		return answer{state: pending}, err
 	}
+	return answer{state: pending}, err
 }
 
 var neverRan = (&stored{reason: reasonNeverRan}).encode()
@@ -69,18 +68,18 @@ func (a *strictAttempt) useUp(ctx context.Context) (closed bool, err error) {
 func (a *strictAttempt) free(ctx context.Context, answered func()) {
 	ctx, cancel := a.background(ctx)
 	defer cancel()
-	var owns bool // and the record is still there
+	var kept bool
 	try := func(ctx context.Context) (err error) {
-		owns, err = a.remove(ctx)
+		kept, err = a.remove(ctx)
 		return err
 	}
 	a.backlog.repeat(ctx, a.timeout, try)
 	answered()
 	end := time.Now().Add(backgroundTime)
-	for pause := firstPause; !owns && time.Now().Before(end) && sleep(ctx, pause); pause = min(2*pause, oneTry) {
+	for pause := firstPause; !kept && time.Now().Before(end) && sleep(ctx, pause); pause = min(2*pause, oneTry) {
 		a.backlog.repeat(ctx, a.timeout, try)
 	}
-	if owns && a.offer(ctx) {
+	if kept && a.offer(ctx) {
 		a.backlog.repeat(ctx, a.timeout, func(ctx context.Context) error {
 			_, err := a.useUp(ctx)
 			return err

@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -114,6 +115,22 @@ func TestLostBeginOfAnOutage(t *testing.T) {
 			assert.EqualValues(t, 1, b.runs.Load())
 		})
 	}
+}
+
+// The record may not be deleted, and no repeat comes to the instance that could use it. Other instances
+// must not say "in progress" until it expires.
+func TestUnusedRecordIsUsedUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := calmNetwork(t).client()
+		require.NoError(t, c.Redis().Do(t.Context(), "acl", "setuser", "default", "-delex").Err())
+		b := &bed{T: t, view: func() Backend { return Strict(c) }}
+		go b.beginAs(Config{}, post("", "a"), "k").attempt.(*strictAttempt).free(t.Context(), func() {})
+		other := b.wrap(Config{}, says(200, "never"))
+		time.Sleep(backgroundTime - time.Second)
+		wantProblem(t, problemInProgress, send(other, post("k", "a")))
+		time.Sleep(2 * time.Second)
+		assert.Equal(t, reasonNeverRan.detail(), wantProblem(t, problemUnreplayed, send(other, post("k", "a"))).Detail)
+	})
 }
 
 // A server without OWNS cannot say whose record it has. The key is used up, and the client is told so.

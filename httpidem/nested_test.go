@@ -1,6 +1,7 @@
 package httpidem
 
 import (
+	"database/sql"
 	"net/http"
 	"testing"
 
@@ -25,6 +26,22 @@ func TestTwiceAroundAHandler(t *testing.T) {
 		h, _ := wrapIn(t, backends[0], Config{}, inner.ServeHTTP)
 		wantReply(t, send(h, post(name, "a")), 201, "done", false)
 		wantReply(t, send(h, post(name, "a")), 201, "done", true)
+	}
+}
+
+func TestSameRecords(t *testing.T) {
+	db, other := sql.OpenDB(&failingDB{}), sql.OpenDB(&failingDB{})
+	defer db.Close()
+	defer other.Close()
+	table, memory := NewSQL(db, Postgres, "").Strict(), Memory()
+	assert.True(t, sameRecords(table, NewSQL(db, Postgres, "").Strict()))
+	assert.True(t, sameRecords(Moving(table, memory), Moving(table, memory)))
+	for _, b := range []Backend{
+		NewSQL(db, Postgres, "").Lease(), NewSQL(db, Postgres, "other").Strict(), NewSQL(other, Postgres, "").Strict(),
+		memory, Moving(table, memory),
+	} {
+		assert.False(t, sameRecords(table, b))
+		assert.False(t, sameRecords(b, table))
 	}
 }
 
