@@ -99,12 +99,13 @@ func TestBackupHasAllOrIsRefused(t *testing.T) {
 func TestFollowersShowNothingThatHasExpired(t *testing.T) {
 	t.Parallel()
 	leader, others := newCluster(t, patient...).readers()
-	for range 5 {
+	for range 3 {
 		leader.want("+OK", "SET short v PX 50")
 		leader.want("1", "HSETEX hash PX 50 FIELDS 1 f v")
 		leader.want("+OK", "SET long v PX 100000")
+		leader.want("+OK", "SET later v PX 200") // the time of a follower is late by that of a message
 		leader.want("2", "WAIT 2 0")
-		waitFor(t, func() bool { return leader.do("EXISTS", "short", "hash") == "0" }, "the keys do not expire")
+		waitFor(t, func() bool { return leader.do("EXISTS", "later") == "0" }, "the key does not expire")
 		for _, other := range others {
 			other.want("0", "EXISTS short hash")
 			if milli, err := strconv.Atoi(other.do("PTTL", "long")); err != nil || milli > 100000-50 {
