@@ -165,3 +165,31 @@ func TestNodesAsInRedis(t *testing.T) {
 		}
 	})
 }
+
+// TestCheckedTrimmingAsInRedis trims streams of many nodes, in which groups still need some entries.
+func TestCheckedTrimmingAsInRedis(t *testing.T) {
+	forEachSeed(t, "8.8", func(t *testing.T, g *generator, p *pair, hapax *memory, _ *oracle) {
+		const entries = 500
+		some := func() string { return strconv.Itoa(1 + g.rnd.IntN(entries)) }
+		for _, key := range strings.Fields("a b c d e f") {
+			for i := range entries {
+				p.equal(t, "XADD", key, strconv.Itoa(i+1), "f", strings.Repeat("v", g.rnd.IntN(1<<g.rnd.IntN(12))))
+			}
+			for _, group := range []string{"g", "h"} {
+				p.equal(t, "XGROUP", "CREATE", key, group, "0")
+				p.equal(t, "XREADGROUP", "GROUP", group, "ann", "COUNT", g.of(some(), "0", "0"), "STREAMS", key, ">")
+				ack := []string{"XACK", key, group}
+				for range entries << g.rnd.IntN(4) {
+					ack = append(ack, some())
+				}
+				p.equal(t, ack...)
+			}
+			threshold := g.ofTwo([]string{some()}, cat([]string{"~", some()}, g.maybe("LIMIT", some())))
+			p.equal(t, cat([]string{"XTRIM", key, g.of("ACKED", "ACKED", "DELREF"), g.of("MAXLEN", "MINID")}, threshold)...)
+			p.equal(t, "XADD", key, "1000", "f", "v")
+			p.equal(t, "XRANGE", key, "-", "+")
+			p.equal(t, "XPENDING", key, "h")
+		}
+		require.NoError(t, hapax.checkReplay())
+	})
+}
