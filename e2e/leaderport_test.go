@@ -197,6 +197,23 @@ func TestLeaderPortFollowsTheLeader(t *testing.T) {
 	}
 }
 
+// Package hapax cannot repeat a request whose reply is lost. So at a planned change, IDEM gets a reply that says that
+// nothing was done. Other requests get no reply from the former leader.
+func TestLeaderPortTellsIdemOfAPlannedChange(t *testing.T) {
+	t.Parallel()
+	c := newLeaderPortCluster(t, leaderPort, "--cluster-node-timeout", "2000")
+	leader := c.leader()
+	waiting, other := leader.next().toLeader(), leader.next().toLeader()
+	wantText(t, "BEGIN", other.do("IDEM", "order", "BEGIN", "digest", "owner", "600000"), "acquired")
+	waiting.send(encode("IDEM", "order", "AWAIT", "digest", "600000"))
+	awaitBlocked(other, 1)
+	other.want("+OK", "FAILOVER")
+	wantText(t, "AWAIT", waiting.closed(), "-READONLY")
+	if got := askOn(other.Conn, "ROLE"); got != "" {
+		t.Errorf("the former leader answers %s", got)
+	}
+}
+
 // A client that stays behind a silent node takes no job with it. Without a majority, clients learn why they fail.
 func TestLeaderPortWithoutOtherNodes(t *testing.T) {
 	t.Parallel()

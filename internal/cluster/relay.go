@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/clock"
@@ -16,7 +17,7 @@ import (
 
 // The clients of leader-port are served by the leader. Their connections end in one of three ways:
 //
-//   - A node that stops leading closes them, after the replies that it has sent.
+//   - A node that stops leading closes each at its next request, and idle ones a moment later.
 //   - A node that passes them on closes them when it has not heard that leader for cluster-node-timeout.
 //   - The leader closes those of a node that has fallen silent. Otherwise their BLPOP would still take elements.
 
@@ -26,6 +27,9 @@ const (
 	leaderPatience = 3
 	firstPause     = 2 * time.Millisecond // between two attempts. A planned change takes some milliseconds
 	longestPause   = 50 * time.Millisecond
+	// graceTicks is how long a former leader keeps idle connections. Busy ones have left by then, with a reply
+	// that says that their request did nothing.
+	graceTicks = electionTicks / 2
 )
 
 const errUnserved = peers.Refusal("no node leads, or this node does not reach the leader")
@@ -35,7 +39,11 @@ type relay struct {
 	mu      sync.Mutex
 	leaders map[uint64]*heardLeader
 
-	up []uint64 // the nodes that answered this leader at the last tick. Only watchRelays uses it
+	took atomic.Bool // this node has taken clients, and has not closed them all since
+
+	// Only watchRelays uses these.
+	up          []uint64 // the nodes that answered this leader at the last tick
+	formerTicks int      // since this node has led
 }
 
 type heardLeader struct {
@@ -76,7 +84,11 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 func (n *Node) takesClients() bool {
 	g := n.group()
-	return g != nil && g.Leads() && n.formed.Load() && !n.handsOver.Load()
+	takes := g != nil && g.Leads() && n.formed.Load() && !n.handsOver.Load()
+	if takes {
+		n.relay.took.Store(true)
+	}
+	return takes
 }
 
 // introduce connects a client with another node that leads.
@@ -133,19 +145,27 @@ func (n *Node) hearLeaders(g *replica.Group) *heardLeader {
 	return r.leaders[present]
 }
 
-// watchRelays closes the connections whose other node has fallen silent.
+// watchRelays closes the connections of a former leader, and those whose other node has fallen silent.
 func (n *Node) watchRelays(g *replica.Group, _ int) {
 	n.hearLeaders(g)
+	r, members := &n.relay, g.Peers()
+	if members == nil { // this node does not lead
+		r.up = nil
+		if r.formerTicks++; r.formerTicks > graceTicks && r.took.Swap(false) {
+			n.srv.DropClientsOf(0)
+		}
+		return
+	}
 	var up []uint64
-	for _, p := range g.Peers() { // none if this node does not lead
+	for _, p := range members {
 		if p.Active {
 			up = append(up, p.ID)
 		}
 	}
-	for _, id := range n.relay.up {
+	for _, id := range r.up {
 		if !slices.Contains(up, id) {
 			n.srv.DropClientsOf(id)
 		}
 	}
-	n.relay.up = up
+	r.up, r.formerTicks = up, 0
 }

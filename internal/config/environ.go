@@ -38,7 +38,7 @@ func (l *loader) environment() {
 }
 
 // isServiceLink recognises variables that Kubernetes adds to every pod if there is a
-// service named hapax: HAPAX_PORT=tcp://10.0.0.1:6379.
+// service named hapax or hapax-leader: HAPAX_PORT=tcp://10.0.0.1:6379.
 func isServiceLink(name, value string) bool {
-	return name == "port" && strings.Contains(value, "://")
+	return (name == "port" || name == "leader-port") && strings.Contains(value, "://")
 }

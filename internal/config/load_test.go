@@ -298,6 +298,7 @@ func TestEnvironment(t *testing.T) {
 	c, err := world{env: []string{
 		"HAPAX_BIND=* -::*", "HAPAX_REQUIREPASS=a b", "HAPAX_SAVE=", "HAPAX_PROTECTED_MODE= ", "HAPAX_MAXMEMORY_POLICY=allkeys-lru",
 		"HAPAX_PORT=tcp://10.0.0.1:6379", "HAPAX_PORT_6379_TCP_ADDR=10.0.0.1", "HAPAX_SERVICE_HOST=10.0.0.1", "HAPAX_MAXMEMROY=1",
+		"HAPAX_LEADER_PORT=tcp://10.0.0.2:6379",
 	}}.load()
 	require.NoError(t, err)
 	require.Equal(t, "* -::*", c.Text("bind"))

@@ -23,7 +23,7 @@ func (c *Common) Admit(s *Session) (refusal string) {
 		return refusal
 	}
 	c.register(s)
-	if s.state.Origin != nil && !c.leads() { // ClusterChanged came too early to see it
+	if s.state.Origin != nil && !c.leads() { // DropClientsOf may have come too early to see it
 		s.kill()
 	}
 	return ""

@@ -46,7 +46,7 @@ func (ex *Executor) dispatch(s *Session, r *request) verdict {
 		err = ex.forbidden(s, r)
 	}
 	if err == nil && ex.common.Cluster != nil {
-		if err = ex.route(s, r); err != nil && ex.dismiss(s, err) {
+		if err = ex.route(s, r); !ex.role.Serving && ex.dismiss(s, cmd, err) {
 			return answered
 		}
 	}

@@ -24,15 +24,10 @@ func (c *Common) leads() bool {
 	return v.Leads()
 }
 
-// DropClientsOf closes the connections that another node passes on.
+// DropClientsOf closes the connections of leader-port that have come through this node, or with 0 all of them.
 func (c *Common) DropClientsOf(node uint64) {
-	c.dropFrom(func(from *command.Origin) bool { return from.Node == node })
-}
-
-// dropFrom closes the chosen connections of leader-port.
-func (c *Common) dropFrom(chosen func(*command.Origin) bool) {
 	for _, s := range c.clients.all() {
-		if from := s.state.Origin; from != nil && chosen(from) {
+		if from := s.state.Origin; from != nil && (node == 0 || node == from.Node) {
 			s.kill()
 		}
 	}

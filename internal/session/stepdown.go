@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/journal"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
@@ -21,17 +22,18 @@ func (c *Common) DropUndecided() {
 	}
 }
 
-// dismiss ends the connection of a client that takes this node for the leader, after route has refused its
-// request. Then the client looks for the new leader. Sentinel closes such connections, too.
+// dismiss ends the connection of a client that wrongly takes this node for the leader. Then the client looks for
+// the new one. Sentinel closes such connections, too. refusal is what route has returned for its request.
 //
 // It returns true if the request gets no reply. Clients of leader-port know nothing of leaders: their libraries
-// connect again by themselves, but pass READONLY on to the program.
-func (ex *Executor) dismiss(s *Session, refusal error) (silently bool) {
+// connect again by themselves, but pass READONLY on to the program. Only our own commands get it, because their
+// clients cannot repeat them without knowing that nothing was done.
+func (ex *Executor) dismiss(s *Session, cmd *command.Command, refusal error) (silently bool) {
 	switch {
-	case refusal == errUndecided || ex.role.Serving:
+	case refusal == errUndecided, refusal == nil && ex.role.Waits:
 	case s.state.Origin != nil:
 		s.end()
-		return true
+		return refusal == nil || cmd.DocGroup != "hapax"
 	case (refusal == errReplica || refusal == errNoLeader) && (s.ledHere || ex.common.ledJustBefore(s)):
 		s.end()
 	}
