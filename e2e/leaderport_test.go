@@ -5,13 +5,17 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"io"
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/script"
 )
 
 // newLeaderPortCluster starts a cluster whose nodes each have a port of their own for each of these flags.
@@ -77,6 +81,7 @@ func TestLeaderPortServes(t *testing.T) {
 				}
 			}
 			answersAfterHalfClose(t, leader.next().toLeader(), 40<<20)
+			keepsClientsApart(t, leader.next())
 		})
 	}
 }
@@ -147,6 +152,29 @@ func answersAfterHalfClose(t *testing.T, w *wire, sizeBytes int) {
 	if got := w.closed(); got != string(want)+"+OK\r\n" {
 		t.Errorf("the replies differ: %d bytes, want %d", len(got), len(want)+5)
 	}
+}
+
+// keepsClientsApart lets more clients talk at once than one system call serves. Some requests overfill a socket.
+func keepsClientsApart(t *testing.T, n *clusterNode) {
+	var all sync.WaitGroup
+	for client := range 50 {
+		w := n.toLeader()
+		w.SetDeadline(time.Now().Add(wireTimeout))
+		all.Go(func() {
+			for i := range 20 {
+				text := fmt.Sprintf("request %d of client %d;", i, client)
+				if client%25 == 0 && i == 10 {
+					text = strings.Repeat(text, 250_000)
+				}
+				w.Write(encode("ECHO", text)) // an error shows in the reply
+				if got, err := script.ReadReply(w.r); err != nil || string(got.Text) != text {
+					t.Errorf("%.40s gets %.40s, %v", text, got.Text, err)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
 }
 
 // Whatever ends a leader, the connections through other nodes close without an error reply. The first new
