@@ -32,6 +32,7 @@ func TestLeaderPortWithPlainClients(t *testing.T) {
 	allWork := func(when string) {
 		t.Helper()
 		w := dial(t, c.leader().server)
+		defer w.Close()
 		for i, producer := range producers {
 			job := fmt.Sprint(when, i)
 			fmt.Fprintln(producer, job)
@@ -41,6 +42,8 @@ func TestLeaderPortWithPlainClients(t *testing.T) {
 
 	allWork("before")
 	second.ask("CLUSTER", "FAILOVER")
+	operator := dial(t, first.server)
+	waitFor(t, func() bool { return operator.infoInt("connected_clients") == 1 }, "clients stay on the former leader")
 	waitFor(t, func() bool { return c.leader() == second }, "the node does not lead")
 	allWork("after-FAILOVER")
 	second.kill()

@@ -226,19 +226,24 @@ func TestLeaderPortFollowsTheLeader(t *testing.T) {
 }
 
 // Package hapax cannot repeat a request whose reply is lost. So at a planned change, IDEM gets a reply that says that
-// nothing was done. Other requests get no reply from the former leader.
+// nothing was done. Other connections close at once, before their pool uses them again.
 func TestLeaderPortTellsIdemOfAPlannedChange(t *testing.T) {
 	t.Parallel()
-	c := newLeaderPortCluster(t, leaderPort, "--cluster-node-timeout", "2000")
-	leader := c.leader()
-	waiting, other := leader.next().toLeader(), leader.next().toLeader()
-	wantText(t, "BEGIN", other.do("IDEM", "order", "BEGIN", "digest", "owner", "600000"), "acquired")
+	through := newLeaderPortCluster(t, leaderPort, "--cluster-node-timeout", "4000").leader().next()
+	waiting, payments, mixed, idle, plain := through.toLeader(), through.toLeader(), through.toLeader(), through.toLeader(), through.toLeader()
+	for _, w := range []*wire{payments, mixed, idle} {
+		w.do("IDEM", "order", "BEGIN", "digest", "owner", "600000")
+	}
 	waiting.send(encode("IDEM", "order", "AWAIT", "digest", "600000"))
-	awaitBlocked(other, 1)
-	other.want("+OK", "FAILOVER")
+	awaitBlocked(plain, 1)
+	plain.send(encode("FAILOVER"))
+	plain.closed()
+	payments.send(encode("IDEM", "next", "BEGIN", "digest", "owner", "600000"))
+	wantText(t, "BEGIN", payments.closed(), "-READONLY")
 	wantText(t, "AWAIT", waiting.closed(), "-READONLY")
-	if got := askOn(other.Conn, "ROLE"); got != "" {
-		t.Errorf("the former leader answers %s", got)
+	mixed.send(encode("SET", "a", "1"))
+	if said := mixed.closed() + idle.closed(); said != "" {
+		t.Errorf("the former leader answers %q", said)
 	}
 }
 

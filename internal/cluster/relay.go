@@ -17,7 +17,7 @@ import (
 
 // The clients of leader-port are served by the leader. Their connections end in one of three ways:
 //
-//   - A node that stops leading closes each at its next request, and idle ones a moment later.
+//   - A node that stops leading closes them: most at once, the rest at their next request or after graceTicks.
 //   - A node that passes them on closes them when it has not heard that leader for cluster-node-timeout.
 //   - The leader closes those of a node that has fallen silent. Otherwise their BLPOP would still take elements.
 
@@ -27,8 +27,8 @@ const (
 	leaderPatience = 3
 	firstPause     = 2 * time.Millisecond // between two attempts. A planned change takes some milliseconds
 	longestPause   = 50 * time.Millisecond
-	// graceTicks is how long a former leader keeps idle connections. Busy ones have left by then, with a reply
-	// that says that their request did nothing.
+	// graceTicks is how long a former leader keeps connections that use IDEM and the like. Busy ones have left by
+	// then, with a reply that says that their request did nothing.
 	graceTicks = electionTicks / 2
 )
 

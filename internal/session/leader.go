@@ -25,6 +25,9 @@ type leader struct {
 // the leader or its address. Commands that wait for the decision go on. Those that wait for keys look
 // whether this node still serves them.
 func (c *Common) ClusterChanged() {
+	if !c.leads() {
+		c.dropPlainClients()
+	}
 	c.keyWaits.callAll()
 	c.Server.Signal()
 	c.announceLeader()

@@ -24,6 +24,21 @@ func (c *Common) leads() bool {
 	return v.Leads()
 }
 
+// mustKnowOutcome reports whether a client cannot repeat cmd unless it knows that nothing was done. Others repeat
+// or fail as with Redis.
+func mustKnowOutcome(cmd *command.Command) bool { return cmd != nil && cmd.DocGroup == "hapax" }
+
+// dropPlainClients closes connections of leader-port at once when this node has stopped leading. A pool notices
+// that before its next request. Clients of our own commands stay until their next request (dismiss) or
+// DropClientsOf, because that request may be on its way.
+func (c *Common) dropPlainClients() {
+	for _, s := range c.clients.all() {
+		if s.state.Origin != nil && !mustKnowOutcome(s.published().lastCmd) {
+			s.kill()
+		}
+	}
+}
+
 // DropClientsOf closes the connections of leader-port that have come through this node, or with 0 all of them.
 func (c *Common) DropClientsOf(node uint64) {
 	for _, s := range c.clients.all() {

@@ -26,14 +26,13 @@ func (c *Common) DropUndecided() {
 // the new one. Sentinel closes such connections, too. refusal is what route has returned for its request.
 //
 // It returns true if the request gets no reply. Clients of leader-port know nothing of leaders: their libraries
-// connect again by themselves, but pass READONLY on to the program. Only our own commands get it, because their
-// clients cannot repeat them without knowing that nothing was done.
+// connect again by themselves, but pass READONLY on to the program. Only our own commands get it.
 func (ex *Executor) dismiss(s *Session, cmd *command.Command, refusal error) (silently bool) {
 	switch {
 	case refusal == errUndecided, refusal == nil && ex.role.Waits:
 	case s.state.Origin != nil:
 		s.end()
-		return refusal == nil || cmd.DocGroup != "hapax"
+		return refusal == nil || !mustKnowOutcome(cmd)
 	case (refusal == errReplica || refusal == errNoLeader) && (s.ledHere || ex.common.ledJustBefore(s)):
 		s.end()
 	}
