@@ -50,9 +50,9 @@ func TestIdemAwait(t *testing.T) {
 
 // untilBlocked waits until so many clients wait on the server.
 func untilBlocked(t *testing.T, c *hapax.Client, many string) {
-	for !strings.Contains(c.Redis().Info(t.Context(), "clients").Val(), "blocked_clients:"+many+"\r\n") {
-		require.NoError(t, t.Context().Err())
-	}
+	require.Eventually(t, func() bool {
+		return strings.Contains(c.Redis().Info(t.Context(), "clients").Val(), "blocked_clients:"+many+"\r\n")
+	}, time.Minute, time.Millisecond, "%s clients wait", many)
 }
 
 // pendingOn returns a client with these options, on a server where operation k is pending.

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -220,10 +221,22 @@ func TestSystemSource(t *testing.T) {
 
 func TestTicker(t *testing.T) {
 	t.Parallel()
-	ticks, stop := clock.NewTicker(time.Millisecond)
-	<-ticks
-	<-ticks
-	stop()
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		ticks, stop := clock.NewTicker(time.Second)
+		require.Equal(t, time.Second, (<-ticks).Sub(start))
+
+		time.Sleep(5500 * time.Millisecond)
+		<-ticks
+		require.Equal(t, 7*time.Second, (<-ticks).Sub(start), "missed ticks do not pile up")
+
+		stop()
+		select {
+		case <-ticks:
+			t.Error("a tick after stop")
+		case <-time.After(time.Minute):
+		}
+	})
 }
 
 func BenchmarkNowMilli(b *testing.B) {
