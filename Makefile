@@ -24,7 +24,7 @@ race e2e-race lint vet cross: export GOFLAGS += -pgo=off
 UNIT_TEST = GOGC=400 $(GO) test
 
 .DEFAULT_GOAL := build
-.PHONY: build run demo test race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench plots profile bench-compare image image-try release clean
+.PHONY: build run demo test newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench plots profile bench-compare image image-try release clean
 
 build: ## the server, static, in bin/
 	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/server
@@ -44,6 +44,14 @@ test: ## every test of every module
 	cd bench && $(GO) test -count=1 ./...
 	cd conformance && $(GO) test -count=1 ./...
 	cd httpidem/frameworks && $(GO) test -count=1 ./...
+
+# The other scripts have replies of Redis 7.2 that later versions have changed.
+NEWER_SCRIPTS = TestOracle/(streams|hashes|strings|bits)|TestOracle/keys/dump_fields
+NEWER_RANDOM  = Test(Streams|Groups|Nodes|CheckedTrimming|Scores|ExpiringFields|NewerStrings)AsInRedis|TestEventsOfConsumers|TestWatchAsInRedis/newer
+
+newer-redis: ## the comparisons that need Redis 8.8, with the redis-server in the directory REDIS
+	@'$(REDIS)/redis-server' --version | grep -E 'v=(8\.([89]|[1-9][0-9])|9\.)' || { echo "set REDIS to a directory with redis-server 8.8 or later"; exit 1; }
+	PATH='$(abspath $(REDIS))':"$$PATH" $(UNIT_TEST) -count=1 ./internal/script -run '$(NEWER_SCRIPTS)|$(NEWER_RANDOM)'
 
 race: ## the unit tests and scripts under the race detector, RACE=PACKAGES for some
 	$(UNIT_TEST) -race $(or $(RACE),./...)
