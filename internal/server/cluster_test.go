@@ -92,6 +92,7 @@ func TestRouting(t *testing.T) {
 	}
 	for i, role := range roles {
 		l, cluster := newNode(t, role.slots)
+		cluster.OnChange(func() {}) // it leads between the rows, and must not act as a former leader because of that
 		for _, row := range table {
 			cluster.Lead(role.leader)
 			replies := l.session().ask(strings.ReplaceAll(row[0], ",", "\r\n") + "\r\n")
