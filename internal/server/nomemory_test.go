@@ -42,6 +42,7 @@ func TestSystemRefusesMemory(t *testing.T) {
 		"MSET {a}text new {a}new new {a}hash new {a}text again {b}new " + big, "MSETNX {a}new new {b}new " + big,
 		"MSETEX 2 {a}text new {b}text " + big + " KEEPTTL", "MSETEX 2 {a}new new {b}text " + big + " EX 5",
 		"EXPIRE {b}text 100", "PERSIST {b}ttl", "RENAME {a}hash {b}new",
+		"XTRIM {b}stream MAXLEN 0", "XTRIM {b}stream MINID ~ 2", "XTRIM {b}stream MAXLEN 0 DELREF",
 	} {
 		before, last := state(m), l.eng.Last()
 		require.Equal(t, nothingChanged, m.do(strings.Fields(request)...), "%.40s", request)

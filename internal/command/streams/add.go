@@ -130,7 +130,8 @@ func add(c *command.Ctx) error {
 	replyID(c, id)
 	if a.by != noTrimming {
 		if err := c.Tx.PeekCollection(k, shard.Stream, &s); err == nil {
-			a.trim(c, k, &s)
+			// Without memory, the next XADD trims. After an error, the client would add its entry again.
+			_, _ = a.trim(c, k, &s)
 		}
 	}
 	if a.once.producer != nil {

@@ -84,26 +84,22 @@ func (t *trimming) check(c *command.Ctx, needed bool) error {
 	return nil
 }
 
-// trim removes the first entries of a stream as the options say, and returns how many. If there is no memory
-// for that, the next XADD tries again.
-func (t *trimming) trim(c *command.Ctx, k *shard.Key, s *shard.Collection) int {
+// trim removes the first entries of a stream as the options say, and returns how many.
+func (t *trimming) trim(c *command.Ctx, k *shard.Key, s *shard.Collection) (int, error) {
 	n := max(s.Len()-int(t.maxLen), 0)
 	if t.by == byID {
 		n = s.RankOfID(t.minID)
 	}
 	switch {
 	case n == 0:
-		return 0
+		return 0, nil
 	case t.refs > keepRef:
 		return t.trimChecked(c, k, s, n)
 	case t.about:
 		n = t.wholeNodes(c, s, n)
 	}
 	c.Tx.Event(shard.EventXTrim)
-	if c.Tx.Cut(k, shard.Stream, 0, n) != nil {
-		return 0
-	}
-	return n
+	return n, c.Tx.Cut(k, shard.Stream, 0, n)
 }
 
 func (t *trimming) most() int { return int(cmp.Or(t.limit, math.MaxInt)) }
@@ -133,7 +129,7 @@ func (t *trimming) wholeNodes(c *command.Ctx, s *shard.Collection, n int) (whole
 type run struct{ rank, n int }
 
 // trimChecked is trim with DELREF or ACKED, for a stream with n entries too many.
-func (t *trimming) trimChecked(c *command.Ctx, k *shard.Key, s *shard.Collection, n int) (trimmed int) {
+func (t *trimming) trimChecked(c *command.Ctx, k *shard.Key, s *shard.Collection, n int) (trimmed int, err error) {
 	runs := []run{{0, n}}
 	if t.about || t.refs == acked {
 		runs = t.choose(c, s, n)
@@ -144,16 +140,16 @@ func (t *trimming) trimChecked(c *command.Ctx, k *shard.Key, s *shard.Collection
 	}
 	c.Tx.Event(shard.EventXTrim)
 	for _, r := range slices.Backward(runs) { // so that the ranks stay valid
-		if c.Tx.Cut(k, shard.Stream, r.rank, r.n) != nil {
-			return trimmed
+		if err := c.Tx.Cut(k, shard.Stream, r.rank, r.n); err != nil {
+			return trimmed, err
 		}
 		trimmed += r.n
 	}
 	if names.Count > 0 {
 		c.Tx.Event(shard.EventXGroupData)
-		c.Tx.Remove(k, shard.Stream, &names) // without memory they stay pending, as with KEEPREF
+		_, err = c.Tx.Remove(k, shard.Stream, &names)
 	}
-	return trimmed
+	return trimmed, err
 }
 
 // choose returns the entries that trimChecked removes. As in Redis, it stops before a node that could exceed
@@ -227,6 +223,7 @@ func trim(c *command.Ctx) error {
 	if err := c.Tx.PeekCollection(&c.Keys[0], shard.Stream, &s); err != nil {
 		return err
 	}
-	c.Out.Int(int64(t.trim(c, &c.Keys[0], &s)))
-	return nil
+	n, err := t.trim(c, &c.Keys[0], &s)
+	c.Out.Int(int64(n))
+	return err
 }
