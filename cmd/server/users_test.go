@@ -58,6 +58,31 @@ func TestUsersFile(t *testing.T) {
 }
 
 // A wrong rule stops the start. The message names its place, but never a password.
+// CONFIG REWRITE writes the users of flags and variables too. The next start may have these again, or not.
+func TestUserOfAFlagReplacesThatOfTheFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "a.conf")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	for _, start := range []struct {
+		flags []string
+		want  string
+	}{
+		{[]string{"--user", "bob on >first ~* +set"}, "first"},
+		{[]string{"--user", "bob on >second"}, "second"},
+		{nil, "second"},
+	} {
+		r := serve(t, nil, append([]string{file}, start.flags...)...)
+		c := r.dial()
+		require.Equal(t, "+OK", c.do("CONFIG", "REWRITE"))
+		for _, password := range []string{"first", "second"} {
+			require.Equal(t, password == start.want, c.do("AUTH", "bob", password) == "+OK", password)
+		}
+		r.stop()
+	}
+	code, stdout, _ := run(t, nil, file, "--user", "bob on", "--check-config")
+	require.Zero(t, code)
+	require.Regexp(t, `--user replaces the user bob of .*a\.conf:\d+`, stdout)
+}
+
 func TestWrongUsersStopTheStart(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users.acl")
 	require.NoError(t, os.WriteFile(file, []byte("user bob on !hidden\n"), 0o600))
@@ -70,6 +95,7 @@ func TestWrongUsersStopTheStart(t *testing.T) {
 	}
 	f("--user: user bob: Error in applying operation '+nosuch': Unknown command or category name in ACL", "--user", "bob on >hidden +nosuch")
 	f("--user: user bob: The password hash must be exactly 64 characters", "--user", "bob on #hidden")
+	f("--user: user bob: Duplicate user found", "--user", "bob on", "--user", "bob off")
 	f("users.acl:1: The password hash must be", "--aclfile", file)
 	f("--user: user: users are in aclfile too", "--aclfile", file, "--user", "bob on")
 }

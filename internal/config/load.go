@@ -83,10 +83,12 @@ type loader struct {
 	within []string            // the files that are being read, outermost first
 	files  int                 // number of files read
 
+	earlierUsers int // how many of cfg.Users are from earlier sources
+
 	missing []string // commands and modules that the configuration names and Hapax does not have
 }
 
-func (l *loader) nextSource() { l.seen = map[*directive]bool{} }
+func (l *loader) nextSource() { l.seen, l.earlierUsers = map[*directive]bool{}, len(l.cfg.Users) }
 
 func (l *loader) problem(where, format string, args ...any) {
 	l.problems = append(l.problems, Problem{quotes.Printable(where), quotes.Printable(fmt.Sprintf(format, args...))})

@@ -122,5 +122,13 @@ func (l *loader) user(where string, args []string) {
 		l.problem(where, "user: %s", errArguments)
 		return
 	}
+	// As with directives, the later source wins. CONFIG REWRITE may have written this very user into the file.
+	// It does not write into included files, so a user of these stays defined twice, which is an error.
+	earlier := l.cfg.Users[:l.earlierUsers]
+	if i := slices.IndexFunc(earlier, func(u User) bool { return u.Name == args[0] && !u.Included }); i >= 0 {
+		l.warn("%s replaces the user %s of %s", where, args[0], earlier[i].Where)
+		l.cfg.Users = slices.Delete(l.cfg.Users, i, i+1)
+		l.earlierUsers--
+	}
 	l.cfg.Users = append(l.cfg.Users, User{where, args[0], args[1:], len(l.within) > 1})
 }
