@@ -50,7 +50,7 @@ func (c *Client) send(ctx context.Context, cmd redis.Cmder) error {
 	end := time.Now().Add(leaderPatience)
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		err := c.rdb.Process(ctx, cmd)
-		if !leaderChanges(err) || time.Until(end) < pause {
+		if err == nil || time.Until(end) < pause || !leaderChanges(err) && !c.findsLeader(ctx, err) {
 			return err
 		}
 		select {
@@ -59,6 +59,20 @@ func (c *Client) send(ctx context.Context, cmd redis.Cmder) error {
 			return err // unlike the context's error, the refusal says that nothing ran
 		}
 	}
+}
+
+// findsLeader reports whether a command that got no connection would get one now. A cluster client
+// goes on dialling a leader that has died until it reads the slots again, by default for a minute.
+func (c *Client) findsLeader(ctx context.Context, err error) bool {
+	cluster, ok := c.rdb.(*redis.ClusterClient)
+	if !ok || !dialFailed(err) {
+		return false
+	}
+	// ForEachMaster reads the slots first.
+	err = cluster.ForEachMaster(ctx, func(ctx context.Context, leader *redis.Client) error {
+		return leader.Process(ctx, &call{Cmd: redis.NewCmd(ctx, "ping")})
+	})
+	return err == nil || hasCode(err, "NOPERM", "BUSY")
 }
 
 // Redis returns the go-redis client that was passed to New. Use it for all other commands.

@@ -87,9 +87,13 @@ func leaderChanges(err error) bool {
 
 // unconnected reports whether go-redis got no connection for a command.
 func unconnected(err error) bool {
-	var op *net.OpError
-	return errors.As(err, &op) && op.Op == "dial" || // a dial that timed out is also a DeadlineExceeded
+	return dialFailed(err) || // a dial that timed out is also a DeadlineExceeded
 		errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrClosed) || errors.Is(err, redis.ErrPoolExhausted)
+}
+
+func dialFailed(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial"
 }
 
 // translate converts an error of go-redis, for a command that ran at most once.

@@ -280,3 +280,29 @@ func TestNonsense(t *testing.T) {
 		}
 	})
 }
+
+// A cluster client still knows a leader that has died. The caller must not conclude that the store is away.
+func TestDeadLeaderOfAClusterClient(t *testing.T) {
+	t.Parallel()
+	old, next := testserver.Start(t), testserver.Start(t)
+	var leader atomic.Value
+	leader.Store(old.Addr)
+	rdb := redis.NewClusterClient(&redis.ClusterOptions{
+		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+			return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: leader.Load().(string)}}}}, nil
+		},
+		DialerRetries: 1, ConnMaxLifetime: time.Nanosecond,
+	})
+	t.Cleanup(func() { require.NoError(t, rdb.Close()) })
+	c := hapax.New(rdb)
+	_, err := c.Once(t.Context(), "before", time.Minute)
+	require.NoError(t, err)
+	old.Stop()
+	_, err = c.Once(t.Context(), "k", time.Minute)
+	require.ErrorIs(t, err, syscall.ECONNREFUSED)
+	require.NotErrorIs(t, err, hapax.ErrUncertain)
+	leader.Store(next.Addr)
+	first, err := c.Once(t.Context(), "k", time.Minute)
+	require.NoError(t, err)
+	require.True(t, first)
+}
