@@ -81,10 +81,10 @@ type Config struct {
 	Streaming bool
 
 	// FailOpen runs the handler without protection if no connection to the store can be made. By
-	// default, the client gets 503. A Hapax server that is slow does not count. A silent host only
-	// counts if the go-redis client gives up connecting (DialTimeout, DialerRetries) before
-	// StoreTimeout ends. FailOpen includes SendUnrecorded, because a client that is told to repeat
-	// its request during the outage would run the operation again.
+	// default, the client gets 503. A store that is slow, or has no free connection, does not count.
+	// A silent host only counts if go-redis (DialTimeout, DialerRetries) or the SQL driver gives up
+	// connecting before StoreTimeout ends. FailOpen includes SendUnrecorded, because a client that is
+	// told to repeat its request during the outage would run the operation again.
 	FailOpen bool
 	// SendUnrecorded sends a response even if it could not be stored. By default, the client
 	// gets 503. A repeat of the request may then get another response.

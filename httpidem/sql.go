@@ -103,7 +103,10 @@ func (m *sqlMode) begin(ctx context.Context, b begin) (answer, error) {
 		a.claim.Lease, a.claim.Retention = b.retention, 0
 	}
 	got, err := a.ask(ctx)
-	if err == nil || errors.Is(err, errUnreached) {
+	if errors.Is(err, errNoConnection) && ctx.Err() == nil && sqltable.Away(err) {
+		return answer{}, fmt.Errorf("%w: %w", errUnreached, err)
+	}
+	if err == nil || errors.Is(err, errNoConnection) {
 		return got, err
 	}
 	// The claim may have succeeded. Ask again with the same token to find out.
@@ -123,13 +126,15 @@ type sqlAttempt struct {
 	since time.Time // just before the claim was first sent
 }
 
-// ask claims the operation. Each statement is sent once. If there was no connection, nothing
-// was sent.
+// errNoConnection: nothing was sent. After a timeout, the database or the pool may only be busy.
+var errNoConnection = errors.New("httpidem: no connection to the database")
+
+// ask claims the operation. Each statement is sent once.
 func (a *sqlAttempt) ask(ctx context.Context) (answer, error) {
 	conn, err := a.db.Conn(ctx)
 	if err != nil {
 		a.table.Failed(err)
-		return answer{}, fmt.Errorf("%w: %w", errUnreached, err)
+		return answer{}, fmt.Errorf("%w: %w", errNoConnection, err)
 	}
 	defer conn.Close()
 	got, err := a.table.Claim(ctx, conn, a.claim)

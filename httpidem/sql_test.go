@@ -4,7 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -80,13 +82,18 @@ func askFailing(t *testing.T, f *failingDB, mode func(*SQL) Backend) (status int
 // too, the handler does not run, even with FailOpen. Strict mode later releases the claim if it
 // was made.
 func TestSQLFails(t *testing.T) {
+	refused := &net.OpError{Op: "dial", Err: errStore}
 	for name, test := range map[string]struct {
 		db     failingDB
 		mode   func(*SQL) Backend
 		status int
 		ran    string
 	}{
-		"no connection":  {failingDB{connect: errStore}, (*SQL).Strict, 201, ""},
+		"no connection":  {failingDB{connect: refused}, (*SQL).Strict, 201, ""},
+		"no such host":   {failingDB{connect: &net.DNSError{}}, (*SQL).Strict, 201, ""},
+		"starting up":    {failingDB{connect: refusal("57P03")}, (*SQL).Strict, 201, ""},
+		"too many":       {failingDB{connect: errors.Join(refused, refusal("53300"))}, (*SQL).Strict, 503, ""},
+		"other error":    {failingDB{connect: errStore}, (*SQL).Strict, 503, ""},
 		"one answer":     {failingDB{failures: 1}, (*SQL).Strict, 201, "INSERT INSERT UPDATE"},
 		"two, strict":    {failingDB{failures: 2}, (*SQL).Strict, 503, "INSERT INSERT INSERT UPDATE"},
 		"four, strict":   {failingDB{failures: 4}, (*SQL).Strict, 503, "INSERT INSERT INSERT INSERT INSERT UPDATE"},
@@ -100,22 +107,27 @@ func TestSQLFails(t *testing.T) {
 	}
 }
 
-// If the pool has no free connection, nothing was claimed, so FailOpen runs the request.
+// refusal is an error of PostgreSQL with this code.
+type refusal string
+
+func (r refusal) Error() string    { return "SQLSTATE " + string(r) }
+func (r refusal) SQLState() string { return string(r) }
+
+// A database that is only busy may know that the payment is done, so FailOpen does not run it.
 func TestSQLWithoutFreeConnection(t *testing.T) {
-	for failOpen, status := range map[bool]int{false: 503, true: 201} {
-		synctest.Test(t, func(t *testing.T) {
-			f := &failingDB{}
-			db := sql.OpenDB(f)
-			defer db.Close()
-			db.SetMaxOpenConns(1)
-			taken, err := db.Conn(t.Context())
-			require.NoError(t, err)
-			defer taken.Close()
-			h, _ := wrapIn(t, NewSQL(db, Postgres, "").Strict(), Config{FailOpen: failOpen}, says(201, "done"))
-			assert.Equal(t, status, send(h, post("k", "a")).StatusCode)
-			assert.Empty(t, f.ran)
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := &failingDB{}
+		db := sql.OpenDB(f)
+		defer db.Close()
+		db.SetMaxOpenConns(1)
+		taken, err := db.Conn(t.Context())
+		require.NoError(t, err)
+		h, _ := wrapIn(t, NewSQL(db, Postgres, "").Strict(), Config{FailOpen: true}, says(201, "done"))
+		wantProblem(t, problemUnavailable, send(h, post("k", "a")))
+		taken.Close()
+		time.Sleep(backgroundTime)
+		assert.Empty(t, f.ran, "nothing was sent, so there is nothing to release")
+	})
 }
 
 // Wrong options are reported before any statement is sent.

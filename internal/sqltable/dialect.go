@@ -112,6 +112,7 @@ const (
 	classRollback    = "40"
 	limitExceeded    = "54000"
 	lockNotAvailable = "55P03"
+	cannotConnectNow = "57P03" // the server starts, recovers or shuts down
 )
 
 // sqlState returns the error code of PostgreSQL, or "". The driver must provide it, as pgx does.

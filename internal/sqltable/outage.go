@@ -3,6 +3,7 @@ package sqltable
 import (
 	"context"
 	"errors"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -25,6 +26,17 @@ type outages struct {
 	mu     sync.Mutex
 	away   bool      // the last call failed
 	backAt time.Time // when a call first succeeded after a failure
+}
+
+// Away reports whether the error of a new connection shows that no database serves at its address.
+// One that has too many connections is not away.
+func Away(err error) bool {
+	if state := sqlState(err); state != "" {
+		return state == cannotConnectNow
+	}
+	var op *net.OpError
+	var name *net.DNSError
+	return errors.As(err, &op) && op.Op == "dial" || errors.As(err, &name)
 }
 
 // Failed notes that the database did not answer.
