@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/outage"
 )
 
 // Hapax is a store in a Hapax server. It uses the server's command DEDUP and the server's
@@ -16,6 +17,7 @@ type Hapax struct {
 	client           *hapax.Client
 	prefix           string
 	lease, retention time.Duration
+	outages          *outage.Watch
 	err              error // of the options; every call returns it
 }
 
@@ -25,7 +27,7 @@ func NewHapax(client *hapax.Client, o Options) *Hapax {
 	if o.Prefix == "" {
 		o.Prefix = "dedup:"
 	}
-	return &Hapax{client: client, prefix: o.Prefix, lease: o.Lease, retention: o.Retention, err: err}
+	return &Hapax{client: client, prefix: o.Prefix, lease: o.Lease, retention: o.Retention, outages: outage.NewWatch(), err: err}
 }
 
 // Lease returns how long a claim is held without a renewal.
@@ -36,7 +38,13 @@ func (h *Hapax) Claim(ctx context.Context, key string) (Claim, error) {
 	if err := h.check(key); err != nil {
 		return Claim{}, err
 	}
+	if wait, err := h.ownersTurn(ctx, key); err != nil {
+		return Claim{}, err
+	} else if wait > 0 {
+		return Claim{State: InFlight, Remaining: wait}, nil
+	}
 	c, err := h.client.DedupClaim(ctx, h.prefix+key, h.lease, h.retention)
+	h.note(err)
 	if err != nil {
 		return Claim{}, fmt.Errorf("dedup: claim: %w", err)
 	}
@@ -49,6 +57,30 @@ func (h *Hapax) Claim(ctx context.Context, key string) (Claim, error) {
 		return Claim{State: InFlight, Remaining: c.Remaining}, nil
 	}
 	return Claim{}, fmt.Errorf("dedup: claim: the client returned the state %v", c.State)
+}
+
+// ownersTurn returns how long the owner of the key has to come back after an outage, or 0. It asks
+// with INFO, because CLAIM cannot be told not to take over.
+func (h *Hapax) ownersTurn(ctx context.Context, key string) (time.Duration, error) {
+	if h.outages.Calm() {
+		return 0, nil
+	}
+	info, err := h.Info(ctx, key)
+	if err != nil && !errors.Is(err, hapax.ErrNoRecord) {
+		return 0, err
+	}
+	if grace := h.outages.Grace(); grace > 0 && info.State == hapax.Claimed {
+		return max(grace, info.Lease, time.Millisecond), nil
+	}
+	return 0, nil
+}
+
+// note takes the result of a call. A caller that gives up is no outage.
+func (h *Hapax) note(err error) {
+	if !errors.Is(err, context.Canceled) {
+		answered := err == nil || errors.Is(err, hapax.ErrStale) || errors.Is(err, hapax.ErrSettled) || errors.Is(err, hapax.ErrNoRecord)
+		h.outages.Note(answered, h.lease)
+	}
 }
 
 // Accept implements Store.
@@ -84,6 +116,7 @@ func (h *Hapax) call(key, what string, do func(key string) error) error {
 		return err
 	}
 	err := do(h.prefix + key)
+	h.note(err)
 	switch {
 	case err == nil:
 		return nil

@@ -241,3 +241,36 @@ func TestHandleOnHapax(t *testing.T) {
 	require.Len(t, evidence.Records(), messages)
 	checkStats(t, consumer.Stats())
 }
+
+// The server cannot see a broken network, so it gives no grace period. A store that has seen the outage
+// lets the owner go first, and takes over only from one that does not come back.
+func TestHapaxOwnerGoesFirstAfterABrokenNetwork(t *testing.T) {
+	t.Parallel()
+	server, ctx := testserver.Start(t), t.Context()
+	o := dedup.Options{Lease: 50 * time.Millisecond}
+	owner, _ := hapaxStore(t, server, o)
+	network := testserver.StartProxy(t, server.Addr)
+	rdb := redis.NewClient(&redis.Options{Addr: network.Addr})
+	t.Cleanup(func() { _ = rdb.Close() })
+	other := dedup.NewHapax(hapax.New(rdb), o)
+	claim := func(s dedup.Store, key string) dedup.Claim {
+		c, err := s.Claim(ctx, key)
+		require.NoError(t, err)
+		return c
+	}
+	alive := claim(owner, "alive")
+	claim(owner, "dead")
+
+	network.LoseReply("claim")
+	_, err := other.Claim(ctx, "during")
+	require.Error(t, err)
+	time.Sleep(time.Second) // the outage; the grace period is twice as long
+	waiting := claim(other, "alive")
+	require.Equal(t, dedup.InFlight, waiting.State)
+	require.Positive(t, waiting.Remaining)
+	require.Equal(t, dedup.Claimed, claim(other, "new").State)
+	require.NoError(t, owner.Accept(ctx, "alive", alive.Token))
+	require.Equal(t, dedup.Duplicate, claim(other, "alive").State)
+	time.Sleep(waiting.Remaining)
+	require.Equal(t, dedup.Claimed, claim(other, "dead").State)
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/outage"
 )
 
 // Lease returns a backend that uses the server's command DEDUP. If the owner of an operation
@@ -24,11 +25,11 @@ import (
 //
 // The owner writes the response before ACCEPT, under the fence of its own claim. The DEDUP
 // record says which fence was accepted. So a response that a late owner writes is never read.
-func Lease(c *hapax.Client) Backend { return &lease{client: c, outages: outages{answered: time.Now()}} }
+func Lease(c *hapax.Client) Backend { return &lease{client: c, outages: outage.NewWatch()} }
 
 type lease struct {
 	client  *hapax.Client
-	outages outages
+	outages *outage.Watch
 }
 
 // slack is how much longer the other keys are kept than the DEDUP record, so that they exist as
@@ -42,7 +43,7 @@ func (l *lease) begin(ctx context.Context, b begin) (answer, error) {
 		return answer{}, err
 	case first != "" && first != b.fingerprint && first != b.older:
 		return answer{state: conflict}, nil
-	case first != "" && l.outages.inGrace():
+	case first != "" && l.outages.Grace() > 0:
 		// CLAIM cannot be told not to take over.
 		info, err := l.client.DedupInfo(ctx, recordKey(b))
 		if err != nil && !errors.Is(err, hapax.ErrNoRecord) {
@@ -84,18 +85,32 @@ func (l *lease) do(ctx context.Context, b begin, args ...any) (string, error) {
 	for pause := firstPause; ; pause = min(2*pause, maxLeaderPause) {
 		cmd := sentOnce{redis.NewCmd(ctx, args...)}
 		err := l.client.Redis().Process(ctx, cmd)
+		l.outages.Note(!transient(err), b.lease)
 		if !transient(err) {
-			l.outages.note(nil, b.lease)
 			return cmd.Text()
 		}
-		l.outages.note(err, b.lease)
-		if away := unreached(err); pause == firstPause && errors.Is(away, errUnreached) {
+		if away := unreached(err); pause == firstPause && errors.Is(away, errUnreached) && !l.findsLeader(ctx, b) {
 			return "", away
 		}
 		if time.Now().After(end) || !sleep(ctx, pause) {
 			return "", err
 		}
 	}
+}
+
+// findsLeader reports whether a cluster client has only tried a leader that is gone. Package hapax
+// looks for the next one, but only for its own commands.
+func (l *lease) findsLeader(ctx context.Context, b begin) bool {
+	if _, cluster := l.client.Redis().(*redis.ClusterClient); !cluster {
+		return false
+	}
+	_, err := l.client.DedupInfo(ctx, recordKey(b))
+	return !errors.Is(unreached(err), errUnreached)
+}
+
+// answered reports whether a call shows that leases can be renewed.
+func answered(err error) bool {
+	return err == nil || errors.Is(err, ErrOwnershipLost) || foreignRecord(err)
 }
 
 func requestKey(b begin) string { return recordKey(b) + ":request" }
@@ -107,13 +122,13 @@ func responseKey(b begin, fence int64) string {
 func (l *lease) claim(ctx context.Context, b begin) (a answer, again bool, err error) {
 	since := time.Now()
 	c, err := l.client.DedupClaim(ctx, recordKey(b), b.lease, markRetention(b.retention))
-	l.outages.note(err, b.lease)
+	l.outages.Note(answered(err), b.lease)
 	if err != nil {
 		return answer{}, false, err
 	}
 	switch c.State {
 	case hapax.Claimed:
-		at := &leaseAttempt{client: l.client, outages: &l.outages, begin: b, token: c.Token, fence: c.Fence, since: since}
+		at := &leaseAttempt{client: l.client, outages: l.outages, begin: b, token: c.Token, fence: c.Fence, since: since}
 		return answer{state: acquired, attempt: at, fence: c.Fence}, false, nil
 	case hapax.InFlight:
 		return answer{state: pending}, false, nil
@@ -164,7 +179,7 @@ func (l *lease) response(ctx context.Context, b begin, fence int64) (string, err
 
 type leaseAttempt struct {
 	client  *hapax.Client
-	outages *outages
+	outages *outage.Watch
 	begin
 	token string
 	fence int64
@@ -184,7 +199,7 @@ func (a *leaseAttempt) renew(ctx context.Context) error {
 		return nil
 	}
 	err := a.client.DedupRenew(ctx, recordKey(a.begin), a.token, a.lease)
-	a.outages.note(lost(err), a.lease)
+	a.outages.Note(answered(lost(err)), a.lease)
 	if errors.Is(err, hapax.ErrStale) && a.acceptSent.Load() {
 		return nil // complete finds out whether the claim was lost
 	}
@@ -192,7 +207,7 @@ func (a *leaseAttempt) renew(ctx context.Context) error {
 }
 
 func (a *leaseAttempt) complete(ctx context.Context, response []byte) (err error) {
-	defer func() { a.outages.note(err, a.lease) }()
+	defer func() { a.outages.Note(answered(err), a.lease) }()
 	if err := a.write(ctx, response); err != nil {
 		return err
 	}

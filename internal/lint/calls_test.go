@@ -35,6 +35,8 @@ var exempt = map[string]string{
 	"internal/server/process_linux.go unix.Open": "memory figures from the proc file system, which is no storage",
 	"internal/testcert/testcert.go os.WriteFile": "certificates for tests",
 
+	"internal/outage/outage.go time.Now":     inClient,
+	"internal/outage/outage.go time.Until":   inClient,
 	"internal/sqltable/claims.go time.Now":   inClient,
 	"internal/sqltable/create.go time.After": inClient,
 	"internal/sqltable/outage.go time.Now":   inClient,

@@ -56,6 +56,7 @@ var allowed = map[string][]string{
 	"server":    {"acl", "pubsub", "transport", "latency", "session", "command", "engine", "shard", "journal", "auditlog", "loglevel"},
 	"lint":      {},
 	"sqltable":  {},
+	"outage":    {},
 	"peers":     {"clock", "vfs"},
 	"cluster":   {"command", "engine", "replica", "peers", "pubsub", "journal", "vfs", "clock"},
 	"script":    anything,
@@ -77,6 +78,7 @@ var anything = []string{"*"}
 // here.
 var importers = map[string][]string{
 	"sqltable": {"dedup", "httpidem", "audit"}, // the same SQL for all packages that use a table
+	"outage":   {"dedup", "httpidem"},
 	"config":   {"cmd/server"},
 	"cluster":  {"cmd/server"},
 	"script":   nil,
