@@ -9,7 +9,7 @@ import (
 // zeros after it or an exponent.
 const maxDoubleBytes = 32
 
-// maxExactInteger is the greatest double that is printed with all digits of an integer.
+// maxExactInteger is the greatest double that is printed with all digits of an integer, as in Redis.
 const maxExactInteger = 1 << 62
 
 // A number is printed without an exponent in three cases: fewer than plainZeros zeros
@@ -20,7 +20,7 @@ const (
 	plainPlaces = 4
 )
 
-// AppendDouble appends f as Redis does since 7.2: few digits that read back as
+// AppendDouble appends f in the form of Redis 7.2: the fewest digits that read back as
 // f, integers without a point, an exponent only for very large and very small numbers,
 // and the words inf, -inf and nan.
 func AppendDouble(dst []byte, f float64) []byte {
@@ -37,18 +37,40 @@ func AppendDouble(dst []byte, f float64) []byte {
 		return strconv.AppendInt(dst, int64(f), 10)
 	}
 
+	// d.ddde±xx holds the shortest digits and the decimal exponent.
 	var text [maxDoubleBytes]byte
-	digits, scale := appendDigits(text[:0], math.Abs(f))
+	sci := strconv.AppendFloat(text[:0], math.Abs(f), 'e', -1, 64)
+	digits, exponent := splitScientific(sci)
 	if math.Signbit(f) {
 		dst = append(dst, '-')
 	}
-	return appendDecimal(dst, digits, scale)
+	return appendDecimal(dst, digits, exponent)
 }
 
-// appendDecimal appends digits as a decimal number. The last digit has the weight
-// 10^scale.
-func appendDecimal(dst, digits []byte, scale int) []byte {
-	exponent := scale + len(digits) - 1 // of the first digit
+// splitScientific splits d.ddde±xx in place. It returns the digits without the point,
+// and the power of ten of the first digit.
+func splitScientific(sci []byte) (digits []byte, exponent int) {
+	e := len(sci) - 1
+	for sci[e] != 'e' {
+		e--
+	}
+	for _, c := range sci[e+2:] {
+		exponent = exponent*10 + int(c-'0')
+	}
+	if sci[e+1] == '-' {
+		exponent = -exponent
+	}
+	digits = sci[:1]
+	if e > 1 {
+		digits = append(digits, sci[2:e]...)
+	}
+	return digits, exponent
+}
+
+// appendDecimal appends digits as a decimal number. The first digit has the weight
+// 10^exponent.
+func appendDecimal(dst, digits []byte, exponent int) []byte {
+	scale := exponent - (len(digits) - 1) // weight of the last digit
 	switch {
 	case scale >= 0 && exponent < len(digits)+plainZeros:
 		dst = append(dst, digits...)

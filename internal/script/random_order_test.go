@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TestIntegerSetsAsInRedis compares the order of members, which TestDifferential ignores.
@@ -48,6 +51,37 @@ func (g *generator) score() string {
 	return strconv.FormatFloat(f, 'g', -1, 64)
 }
 
+// sameScores is equal, except where Redis has not found the fewest or closest digits of a double. That is so for
+// about one in a thousand.
+func (p *pair) sameScores(t *testing.T, args ...string) {
+	t.Helper()
+	var compare func(h, r Reply)
+	compare = func(h, r Reply) {
+		require.Equal(t, r.Type, h.Type)
+		require.Len(t, h.Items, len(r.Items))
+		for i := range h.Items {
+			compare(h.Items[i], r.Items[i])
+		}
+		ours, theirs := string(h.Text), string(r.Text)
+		if ours == theirs {
+			return
+		}
+		f, err := strconv.ParseFloat(theirs, 64)
+		require.NoError(t, err)
+		require.False(t, f == math.Trunc(f) && math.Abs(f) <= 1<<62, "%s instead of %s", ours, theirs)
+		require.NotEqual(t, digitsOf(theirs), digitsOf(ours), "%s instead of %s", ours, theirs)
+		back, err := strconv.ParseFloat(ours, 64)
+		require.NoError(t, err)
+		require.Equal(t, f, back)
+	}
+	compare(p.both(t, args...))
+}
+
+func digitsOf(double string) string {
+	mantissa, _, _ := strings.Cut(double, "e")
+	return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
+}
+
 func TestScoresAsInRedis(t *testing.T) {
 	forEachSeed(t, "8.8", func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
 		for range 10 {
@@ -56,10 +90,10 @@ func TestScoresAsInRedis(t *testing.T) {
 				add = append(add, g.score(), strconv.Itoa(i))
 			}
 			p.equal(t, add...)
-			p.equal(t, "ZRANGE", "z", "0", "-1", "WITHSCORES")
-			p.equal(t, "EVAL", "return {{double = tonumber(ARGV[1])}, redis.call('ECHO', tonumber(ARGV[1]))}", "0", g.score())
+			p.sameScores(t, "ZRANGE", "z", "0", "-1", "WITHSCORES")
+			p.sameScores(t, "EVAL", "return {{double = tonumber(ARGV[1])}, redis.call('ECHO', tonumber(ARGV[1]))}", "0", g.score())
 			p.equal(t, "SADD", "s", g.smallInt())
-			p.equal(t, g.of("ZUNION", "ZINTER"), "2", "z", "s", "WEIGHTS", g.of("1", "0", "2.5"), "3", "AGGREGATE", g.of("COUNT", "SUM"), "WITHSCORES")
+			p.sameScores(t, g.of("ZUNION", "ZINTER"), "2", "z", "s", "WEIGHTS", g.of("1", "0", "2.5"), "3", "AGGREGATE", g.of("COUNT", "SUM"), "WITHSCORES")
 		}
 	})
 }
