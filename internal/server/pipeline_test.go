@@ -186,3 +186,17 @@ func TestPipelineThatIsReadIsNotIdle(t *testing.T) {
 	require.NoError(t, m.Commit())
 	require.Zero(t, l.clientSizes()[0]["idle"])
 }
+
+// On a slow network, a client writes its pipeline for longer than the soft output limit lets a reply wait.
+func TestPipelineThatIsStillWrittenIsNotClosed(t *testing.T) {
+	l := newLab(t, tuned(func(t *session.Tunables) { t.Output = session.OutputLimit{SoftBytes: 1, SoftSec: 2} }))
+	m := l.session()
+	requests, _ := echoes(2 << 20)
+	for range 5 {
+		m.feed(requests)
+		m.runFor(l, 1000)
+	}
+	require.NotContains(t, l.logs.String(), "output buffer limits")
+	m.runFor(l, 3000)
+	require.Contains(t, l.logs.String(), "output buffer limits", "it neither writes nor reads")
+}

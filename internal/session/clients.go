@@ -47,6 +47,7 @@ type client struct {
 	// ---- used by the tick only
 	overSoftMilli int64
 	softLen       int
+	sweptInput    int // the input at the last sweep
 }
 
 // The values of client.blocked. Whoever changes the value from isBlocked or isParked

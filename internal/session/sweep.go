@@ -25,7 +25,8 @@ func (c *Common) closeIdle(ex *Executor) {
 		}
 		limit := t.outputLimit(p.getsMessages)
 		hard := limit.HardBytes > 0 && int64(p.outputLen-p.lastReply) > limit.HardBytes
-		soft := s.overSoftLimit(limit, p.outputLen, ex.nowMilli)
+		soft := s.overSoftLimit(limit, p.outputLen, !p.getsMessages && p.input > s.sweptInput, ex.nowMilli)
+		s.sweptInput = p.input
 		if (hard || soft) && s.kill() {
 			s.noteOutputLimit(int64(p.outputLen))
 		}
@@ -34,13 +35,14 @@ func (c *Common) closeIdle(ex *Executor) {
 
 // overSoftLimit returns true if unread output was over the soft limit for the
 // configured time and did not shrink. A client that reads slowly may take as long as it
-// needs for a large reply.
-func (c *client) overSoftLimit(limit *OutputLimit, outputLen int, nowMilli int64) bool {
+// needs for a large reply. So may one that is still writing a pipeline, which
+// client-query-buffer-limit ends.
+func (c *client) overSoftLimit(limit *OutputLimit, outputLen int, writes bool, nowMilli int64) bool {
 	if limit.SoftBytes <= 0 || int64(outputLen) <= limit.SoftBytes {
 		c.overSoftMilli = 0
 		return false
 	}
-	if c.overSoftMilli == 0 || outputLen < c.softLen {
+	if c.overSoftMilli == 0 || outputLen < c.softLen || writes {
 		c.overSoftMilli = nowMilli
 	}
 	c.softLen = outputLen
