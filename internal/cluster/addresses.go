@@ -52,7 +52,10 @@ func (n *Node) findMembers(g *replica.Group) {
 	if leader := g.Leader(); !n.member.Load() || len(unreached) == 0 && (leader == 0 || addressesOf(g.Members())[leader] != "") {
 		return
 	}
-	answers := membersOf(n.cluster.Load(), n.askAll(peers.Hello{}))
+	answers := n.askAll(peers.Hello{})
+	if advice := adviceOtherCluster(n.cluster.Load(), answers); advice != "" && g.Leader() == 0 && n.settled(n.lostNano.Load()) {
+		n.outlived.Do(func() { n.o.Warnf("%s", advice) })
+	}
 	roster, d := g.Members(), &n.detours
 	known := addressesOf(roster)
 	d.mu.Lock()
@@ -60,7 +63,7 @@ func (n *Node) findMembers(g *replica.Group) {
 	for _, id := range unreached {
 		delete(d.byID, id)
 	}
-	for _, a := range answers {
+	for _, a := range membersOf(n.cluster.Load(), answers) {
 		to := detour{a.Address, known[a.Node]}
 		missed := slices.Contains(unreached, a.Node) || to.insteadOf == "" && !slices.Contains(roster.Removed, a.Node)
 		if !missed || to.address == to.insteadOf {

@@ -95,6 +95,7 @@ type Node struct {
 	lostNano   atomic.Int64 // since when no leader is known
 	handsOver  atomic.Bool  // commands wait for the next leader
 	unlisted   sync.Once    // it has been logged that cluster-nodes lacks this node
+	outlived   sync.Once    // it has been logged that the other nodes are in another cluster
 	removed    bool         // it has been logged that the others have removed this node
 	wrongClock bool         // it has been logged that the clock of this machine is wrong
 

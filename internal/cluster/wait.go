@@ -112,6 +112,18 @@ func errOwnData(cluster uint64, led bool, answers []peers.Hello) error {
 		"If this is the data to keep, stop the other nodes, and move their directories away", cluster, others)
 }
 
+// adviceOtherCluster is for a node whose own cluster has no leader. It returns "" unless another one works at the
+// addresses in cluster-nodes, as after repair --new-cluster.
+func adviceOtherCluster(own uint64, answers []peers.Hello) string {
+	other, led := clusterOf(answers)
+	if own == 0 || other == own || !led {
+		return ""
+	}
+	return fmt.Sprintf("This directory belongs to cluster %016x, but cluster %016x runs on %s. "+
+		"If that one has replaced it, move this directory away, and start with an empty one. Otherwise correct cluster-nodes",
+		own, other, named(membersOf(other, answers)))
+}
+
 // awaitOthers is engine.Cluster.Damaged. This node answers no leader meanwhile. So a leader that stays in
 // office has a majority without it, and all that was ever acknowledged. A slow leader can be late to step down, so it
 // must have its lease too. Older versions do not tell that.
@@ -125,7 +137,11 @@ func (n *Node) awaitOthers(cluster uint64, damage, lastResort string, stopped fu
 	w.log(n.o.Warnf, "This node cannot use its files: %s. It fetches the data as soon as the other nodes have a leader without it", damage)
 	leader, sinceNano := uint64(0), int64(0)
 	for ; !stopped() && n.stop.Err() == nil; <-ticks {
-		switch now := n.leaderOf(cluster); {
+		answers := n.askAll(peers.Hello{})
+		switch now, advice := n.leaderOf(cluster, answers), adviceOtherCluster(cluster, answers); {
+		case now.Node == 0 && advice != "":
+			leader = 0
+			w.sayLater("%s", advice)
 		case now.Node == 0:
 			leader = 0
 			w.sayLater("The other nodes have no leader, so this node keeps its files. Start the nodes that are down. "+
@@ -142,8 +158,8 @@ func (n *Node) awaitOthers(cluster uint64, damage, lastResort string, stopped fu
 }
 
 // leaderOf returns the answer of the node that says itself that it leads the cluster, or an empty one. Cluster 0 is any.
-func (n *Node) leaderOf(cluster uint64) peers.Hello {
-	for _, a := range n.askAll(peers.Hello{}) {
+func (n *Node) leaderOf(cluster uint64, answers []peers.Hello) peers.Hello {
+	for _, a := range answers {
 		if a.LeaderAddress == "" || cluster != 0 && a.Cluster != cluster {
 			continue
 		}
