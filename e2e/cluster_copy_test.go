@@ -59,6 +59,9 @@ func TestOlderCopyOfADirectoryHalts(t *testing.T) {
 	for range 2 {
 		n.haltsWith("this directory is an older copy", "start the node with an empty one")
 	}
+	if code, out := hapax(t, nil, "check", n.dir); code == 0 || !strings.Contains(out, "this directory is an older copy") {
+		t.Errorf("check ends with %d and says: %s", code, out)
+	}
 	n.wipe()
 	n.launch()
 	n.awaitKey("k")

@@ -124,6 +124,9 @@ func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
 	if got := strings.Count(away.log.String(), "could not be fetched"); got < 1 || got > 20 {
 		t.Errorf("%d fetches have failed", got)
 	}
+	if strings.Contains(away.log.String(), "from a backup") {
+		t.Error("the node gives the advice for a server alone")
+	}
 }
 
 // The gate of a rolling restart stays closed until the node that came back has what it missed.
@@ -221,6 +224,36 @@ func TestTwoDisksAreLost(t *testing.T) {
 	}
 	last.launch()
 	c.allHaveTheReceipt()
+}
+
+// A node that was taken for lost comes back with its old directory, intact or damaged.
+func TestNodeOfAReplacedClusterIsTold(t *testing.T) {
+	t.Parallel()
+	c, last := paidCluster(t)
+	back := last.next()
+	putBack := back.copyDirectory()
+	back.wipe()
+	back.next().wipe()
+	last.kill()
+	if code, out := hapax(t, nil, "repair", "--new-cluster", "--yes", last.dir); code != 0 {
+		t.Fatal(out)
+	}
+	for _, n := range c.nodes {
+		n.launch()
+	}
+	c.allHaveTheReceipt()
+	putBack()
+	const advice = "If that one has replaced it, move this directory away"
+	back.launch()
+	back.awaitLog(advice)
+	back.kill()
+	back.flipBit("snapshot/*.hsnap", "")
+	back.launch()
+	back.awaitLog("cannot use its files")
+	waitFor(t, func() bool {
+		_, later, _ := strings.Cut(back.log.String(), "cannot use its files")
+		return strings.Contains(later, advice)
+	}, "the damaged node does not say what to do")
 }
 
 // A directory is lost as soon as a node logs this text.

@@ -56,15 +56,15 @@ func (e *Engine) halt(node uint64, err error) error {
 
 func haltedPrefix(node uint64) string { return fmt.Sprintf("node %016x: ", node) }
 
-// checkHalted returns the error with which this node has halted before, or nil. After repair --new-cluster, the
+// CheckHalted returns the error with which this node has halted before, or nil. After repair --new-cluster, the
 // directory belongs to another node, and the file does not count.
-func (e *Engine) checkHalted(node uint64) error {
-	text, err := vfs.ReadSmall(e.opts.FS, path.Join(e.opts.Dir, HaltedName), maxHaltedBytes)
+func CheckHalted(fsys vfs.FS, dir string, node uint64) error {
+	text, err := vfs.ReadSmall(fsys, path.Join(dir, HaltedName), maxHaltedBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if why, ok := strings.CutPrefix(string(text), haltedPrefix(node)); ok {
-		return HaltedError(e.opts.Dir + ": " + strings.TrimSpace(why))
+		return HaltedError(dir + ": " + strings.TrimSpace(why))
 	}
 	return nil
 }

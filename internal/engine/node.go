@@ -81,7 +81,7 @@ func (r *recovery) openNode() error {
 			return err
 		}
 	}
-	if err := e.checkHalted(r.m.Identity.Node); err != nil {
+	if err := CheckHalted(e.opts.FS, e.opts.Dir, r.m.Identity.Node); err != nil {
 		return err
 	}
 	e.opts.Cluster.Known(r.m.Identity)
@@ -287,7 +287,11 @@ func (e *Engine) copySnapshot(from uint64, m replica.Meta, name string) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return e.verify(f, name, m.ID)
+	err = e.verify(f, name, m.ID)
+	if damage := (*snapshot.DamageError)(nil); errors.As(err, &damage) && !damage.Newer { // its advice is for a server alone
+		return fmt.Errorf("it has arrived damaged: %s. The leader replaces it if its own file is damaged", reason(err))
+	}
+	return err
 }
 
 // unread checks a snapshot without loading it.

@@ -173,6 +173,17 @@ func (t *Target) checkDir(r *CheckReport) {
 	}
 	t.checkLog(r)
 	t.findLeftovers(r)
+	if ofCluster(m) {
+		t.checkHalted(r)
+	}
+}
+
+// checkHalted reports a node that refuses to start. It goes first, because other advice says to start it.
+func (t *Target) checkHalted(r *CheckReport) {
+	if err := engine.CheckHalted(t.FS, t.Path, r.Manifest.Identity.Node); err != nil {
+		p := Problem{File: engine.HaltedName, Offset: -1, What: "the node refuses to start", Do: err.Error()}
+		r.Problems = slices.Insert(r.Problems, 0, p)
+	}
 }
 
 // adviceForNode says what to do about damage in the directory of a node.
@@ -181,6 +192,24 @@ const adviceForNode = "start the node: it fetches the data from the other nodes,
 // isNode reports whether the directory is that of a node of a cluster. m is nil if it has no intact manifest.
 func (t *Target) isNode(m *engine.Manifest) bool {
 	return ofCluster(m) || m == nil && engine.HasNodeLog(t.FS, t.Path)
+}
+
+// advised returns err. For a damaged log or manifest of a node, it replaces the advice for a server alone:
+// with an older copy of a file, a node would forget what it has promised.
+func (t *Target) advised(m *engine.Manifest, err error) error {
+	var log *wal.DamageError
+	var manifest *engine.ManifestError
+	var what string
+	switch {
+	case errors.As(err, &log) && log.Kind != wal.DamageVersion && log.Kind != wal.DamagePrepared:
+		what = path.Join(log.Dir, log.Where()) + ": " + log.Reason
+	case errors.As(err, &manifest) && !manifest.Newer:
+		what = manifest.File + ": " + manifest.Reason
+	}
+	if what == "" || !t.isNode(m) {
+		return err
+	}
+	return fmt.Errorf("%s. To go on, %s", what, adviceForNode)
 }
 
 // adviceToRepair says what to do if no undamaged copy of the file exists.

@@ -57,10 +57,10 @@ func Dump(t *Target, source Source, f *Filter, show func(*Item) error) error {
 		return t.dumpSalvage(m, f, show) // even if the manifest is damaged
 	}
 	if err != nil {
-		return fmt.Errorf("%w; a snapshot can be shown by itself: hapax-server dump FILE", err)
+		return fmt.Errorf("%w; a snapshot can be shown by itself: hapax-server dump FILE", t.advised(nil, err))
 	}
 	if source == SourceNode {
-		return t.dumpNode(m, f, show)
+		return t.advised(m, t.dumpNode(m, f, show))
 	}
 	var refs []engine.SnapshotRef
 	if m != nil {
@@ -84,7 +84,7 @@ func Dump(t *Target, source Source, f *Filter, show func(*Item) error) error {
 		}
 		return nil
 	}
-	return t.dumpLog(m, first, f, show)
+	return t.advised(m, t.dumpLog(m, first, f, show))
 }
 
 func (t *Target) dumpLog(m *engine.Manifest, first journal.LSN, f *Filter, show func(*Item) error) error {

@@ -22,7 +22,7 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 	}
 	switch {
 	case r.manifest == nil && t.isNode(nil):
-		return nil, fmt.Errorf("%s has no intact manifest: take the directory of another node. If none is left: %s", t.Path, engine.WithoutManifest(t.Path))
+		return nil, fmt.Errorf("%s has no intact manifest: run this on another node. If none is left: %s", t.Path, engine.WithoutManifest(t.Path))
 	case !ofCluster(r.manifest):
 		return nil, fmt.Errorf("%s belongs to no node of a cluster. To make a cluster of a server alone, start it with cluster-nodes", t.Path)
 	case t.inUse():
@@ -32,7 +32,7 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 		return nil, err
 	}
 	if len(r.good) == 0 {
-		return nil, fmt.Errorf("%s has no complete snapshot: take the directory of another node, or restore a backup", t.Path)
+		return nil, fmt.Errorf("%s has no complete snapshot: run this on another node, or restore a backup", t.Path)
 	}
 	if err := r.planLeaving(); err != nil || !yes {
 		return &r.RepairReport, err
@@ -56,15 +56,17 @@ func (r *repair) planLeaving() error {
 		lastT = at.TMilli
 		return nil
 	})
+	kept, lost := "all that this node has", ""
 	if damage := (*wal.DamageError)(nil); errors.As(err, &damage) {
+		kept, lost = "what comes before the damage", "the later records of this node, and "
 		r.found("%s: %s", path.Join(engine.WALDir, damage.Where()), damage.Reason)
 		err = part.node.End()
 	}
 	if err != nil {
 		return err
 	}
-	r.Kept = fmt.Sprintf("all that this node has, up to record %d (%s)", part.node.Last().LSN, milliTime(lastT))
-	r.Lost = "what the other nodes acknowledged after that without this one"
+	r.Kept = fmt.Sprintf("%s, up to record %d (%s)", kept, part.node.Last().LSN, milliTime(lastT))
+	r.Lost = lost + "what the other nodes acknowledged after that without this one"
 	audit, err := auditlog.ReadPosition(r.FS, r.Path)
 	if audit != nil && audit.LSN < part.node.Last().LSN {
 		r.Lost += fmt.Sprintf(", and the lines that the audit file still lacks. "+

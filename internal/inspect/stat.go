@@ -68,7 +68,7 @@ func Stat(t *Target, nowMilli int64) (*StatReport, error) {
 	r.InUse = t.inUse()
 	t.statDisk(r)
 	if r.Manifest, err = engine.ReadManifest(t.FS, t.Path); err != nil {
-		r.Error = err.Error()
+		r.Error = t.advised(nil, err).Error()
 		return r, nil
 	}
 	if r.Manifest != nil {
@@ -145,7 +145,7 @@ func (t *Target) statLog(r *StatReport) {
 		return nil
 	})
 	if err != nil {
-		r.Error = err.Error()
+		r.Error = t.advised(r.Manifest, err).Error()
 	} else {
 		log.LastLSN = max(report.LastLSN, base) // the log may not exist yet
 	}
