@@ -150,7 +150,8 @@ func (e *Engine) finishAside() error {
 	if err := o.FS.Remove(aside + unfinishedSuffix); err != nil {
 		return err
 	}
-	o.Warnf("The damaged files are kept in %s, and this node joins as a new one. Check the disk. Delete the files when the node has caught up", aside)
+	o.Warnf("The damaged files are kept in %s, and this node joins as a new one. Check the disk. "+
+		"Delete the files when the node has caught up, or now if the disk has no room for a second copy", aside)
 	return o.FS.SyncDir(o.Dir)
 }
 
