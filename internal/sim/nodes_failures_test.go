@@ -319,6 +319,7 @@ func TestNoAnswerOvertakesASlowSync(t *testing.T) {
 	require.NoError(t, proto.Unmarshal(first.text, again))
 	require.NoError(t, proto.Unmarshal(first.text, empty))
 	empty.Index, empty.LogTerm, empty.Entries = again.Entries[0].Index, again.Term, nil
+	empty.RejectHint = nil // the fingerprint of the entry before, see replica.withHistory
 	early := -1
 	second.fs.Inject(vfs.Fault{Op: vfs.OpSync, Path: engine.WALDir, Before: func() {
 		second.eng.Group().Receive([]*pb.Message{again, empty})
