@@ -78,6 +78,7 @@ func TestKillUnderLoad(t *testing.T) {
 // Clients request more of them.
 var snapshotArgs = []string{
 	"--appendfsync", "always", "--wal-segment-size", "1mb",
+	"--dedup-grace-period", "200", // so that claims from before a crash are taken over within a cycle
 	"--auto-aof-rewrite-min-size", "1mb", "--auto-aof-rewrite-percentage", "10",
 }
 

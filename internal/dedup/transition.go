@@ -59,7 +59,8 @@ func Claim(s *Stored, leaseMilli, retainMilli int64, r *Record) (outcome Claimin
 		case r.State == Accepted:
 			return ClaimDuplicate, 0, nil
 		case s.NowMilli < endMilli:
-			return ClaimInFlight, endMilli - s.NowMilli, nil
+			// A grace period counts as renewals: callers may rely on never being told more than a lease.
+			return ClaimInFlight, min(endMilli-s.NowMilli, max(r.MomentMilli-s.NowMilli, leaseMilli)), nil
 		}
 		outcome, last = ClaimTakeover, r.Fence
 	}
