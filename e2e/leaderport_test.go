@@ -76,6 +76,11 @@ func TestLeaderPortServes(t *testing.T) {
 					waitsAndListens(connect)
 					answersAfterHalfClose(t, connect(), 1<<20)
 				}
+				for _, save := range []string{"SAVE", "BGSAVE"} {
+					if got := askOn(n.toLeader().Conn, save); !strings.Contains(got, "No snapshot was taken") {
+						t.Errorf("%s gets %s, and its client would copy an old file", save, got)
+					}
+				}
 				if got := askOn(n.toLeaderWithTLS(certs, "").Conn, "PING"); got != "" {
 					t.Errorf("a client without a certificate gets %s", got)
 				}

@@ -49,6 +49,10 @@ const errBehind = command.Error("ERR No snapshot was taken, because it could lac
 
 const errBehindInMulti = command.Error("ERR In a transaction, only the leader can take a snapshot that has all acknowledged writes")
 
+// A client of leader-port cannot know which node has served it. It would copy an old file of another one.
+const errLeaderPort = command.Error("ERR No snapshot was taken, because leader-port does not tell on which node the file would be. " +
+	"Use the port of the node whose file you copy")
+
 // catchUp returns a function that tells whether the store has all acknowledged writes, or why not.
 func catchUp(cluster command.Cluster) func() (over bool, err error) {
 	if cluster == nil {
@@ -65,6 +69,9 @@ func catchUp(cluster command.Cluster) func() (over bool, err error) {
 }
 
 func save(c *command.Ctx) error {
+	if c.Sess.Origin != nil {
+		return errLeaderPort
+	}
 	s := &saving{snapshots: c.Snapshots, caughtUp: catchUp(c.Cluster)}
 	if s.over() && s.err != nil {
 		return s.err
@@ -144,6 +151,9 @@ func bgSave(c *command.Ctx) error {
 		return cancelSave(c)
 	default:
 		return command.ErrSyntax
+	}
+	if c.Sess.Origin != nil {
+		return errLeaderPort
 	}
 	cluster, snapshots := c.Cluster, c.Snapshots
 	if cluster == nil {
