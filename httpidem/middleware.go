@@ -202,7 +202,7 @@ func (q *request) unavailable(err error) {
 		return
 	}
 	q.observe(Unavailable, err)
-	problemUnavailable.write(q.w, &q.m.Config, "This request did not run the operation.", 0)
+	problemUnavailable.write(q.w, &q.m.Config, "This request did not run the operation, but an earlier one may have. Send it again with the same key.", 0)
 }
 
 // run calls the handler with r, a copy of the caller's request. Then it copies back what

@@ -132,7 +132,7 @@ func (l *loader) apply(where, name string, args []string) {
 			advice = ", did you mean '" + near + "'?"
 		}
 		if space := strings.IndexFunc(name, unicode.IsSpace); space > 0 {
-			name = name[:space] // a password may follow
+			name, advice = name[:space], "" // a password may follow. problem names the space
 		}
 		l.problem(where, "unknown directive '%s'%s", name, advice)
 		return

@@ -173,9 +173,12 @@ func (r *recovery) findManifest() error {
 		return &ManifestError{File: path.Join(e.opts.Dir, ManifestName),
 			Reason: "the file is missing, but the directory is not new: " + missing}
 	}
-	if len(segments) == 0 {
+	switch {
+	case len(segments) == 0 && e.opts.Cluster != nil:
+		e.opts.Logf("No data of Hapax in %s yet: this node fetches the data if other nodes have any", e.opts.Dir)
+	case len(segments) == 0:
 		e.opts.Logf("No data of Hapax in %s yet: starting empty", e.opts.Dir)
-	} else {
+	default:
 		e.opts.Logf("No MANIFEST in %s yet, but the log is complete: reading the log", e.opts.Dir)
 	}
 	return nil
@@ -334,5 +337,9 @@ func (e *Engine) logRecovered(r *recovery, tookNano int64) {
 		e.opts.Warnf("The newest snapshot is damaged. Everything was loaded from %s instead, nothing is lost. "+
 			"A new snapshot starts soon", from)
 	}
-	e.opts.Logf("Ready in %d ms: %d keys", tookNano/1e6, keys)
+	more := ""
+	if e.opts.Cluster != nil {
+		more = " so far. The node adds the later records when it hears a leader"
+	}
+	e.opts.Logf("Ready in %d ms: %d keys%s", tookNano/1e6, keys, more)
 }
