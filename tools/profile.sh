@@ -16,4 +16,7 @@ run Scripts 2
 run 'return 1' 6
 run 'lock release' 8
 run Import 1
-find "$PROFILES" -name '*.prof' -size +0 -exec go tool pprof -proto -output cmd/server/default.pgo {} +
+# If pprof looks up the symbols again, it drops the first line of each function, and Go refuses the profile.
+find "$PROFILES" -name '*.prof' -size +0 -exec go tool pprof -symbolize=none -proto -output "$PROFILES/merged" {} +
+go tool preprofile -i "$PROFILES/merged" -o /dev/null
+cp "$PROFILES/merged" cmd/server/default.pgo
