@@ -21,6 +21,7 @@ func TestServerAloneServesClusterClients(t *testing.T) {
 	c := r.dial()
 	c.do("CLUSTER", "MYID")
 	id := c.line()
+	//lint:ignore SA1019 most clients still send it
 	slots := rdb.ClusterSlots(ctx).Val()
 	require.Len(t, slots, 1)
 	require.Equal(t, []any{0, 16383, id, r.addr}, []any{slots[0].Start, slots[0].End, slots[0].Nodes[0].ID, slots[0].Nodes[0].Addr})
