@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -42,7 +43,7 @@ func newNetwork(t *testing.T) *network {
 	need(t, "ip", requireRoot)
 	w := &network{t: t}
 	for i := range w.names {
-		w.names[i] = fmt.Sprintf("hapax-%d-%d", os.Getpid(), i)
+		w.names[i] = fmt.Sprintf("hapax-%d-%d", os.Getpid(), namespacesMade.Add(1))
 		switch err := system("ip", "netns", "add", w.names[i]); {
 		case err == nil:
 		case os.Getenv(requireRoot) == "1":
@@ -67,6 +68,9 @@ func newNetwork(t *testing.T) *network {
 	}
 	return w
 }
+
+// namespacesMade keeps the networks of parallel tests apart.
+var namespacesMade atomic.Int64
 
 // Each machine has one address, and the same hardware address on all of its cables.
 func address(i int) string { return fmt.Sprintf("10.77.0.%d", i+1) }
