@@ -58,15 +58,17 @@ func (w *worker) handle(ctx context.Context, m message) error {
 	outcome, err := w.consumer.Handle(ctx, key, record, func(ctx context.Context, _ dedup.Claim) error {
 		return w.pay(ctx, key, m.body)
 	})
+	if outcome.Done() {
+		if err := w.inbox.acknowledge(m); err != nil {
+			return err
+		}
+	}
 	if err != nil {
 		fmt.Fprintf(w.out, "%s: %v: %v\n", m.id, outcome, err)
 	} else {
 		fmt.Fprintf(w.out, "%s: %v\n", m.id, outcome)
 	}
-	if !outcome.Done() {
-		return nil
-	}
-	return w.inbox.acknowledge(m)
+	return nil
 }
 
 // pay sends the payment to the API. If a worker dies after the payment and before the accept,
