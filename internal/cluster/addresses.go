@@ -53,9 +53,6 @@ func (n *Node) findMembers(g *replica.Group) {
 		return
 	}
 	answers := n.askAll(peers.Hello{})
-	if advice := adviceOtherCluster(n.cluster.Load(), answers); advice != "" && g.Leader() == 0 && n.settled(n.lostNano.Load()) {
-		n.outlived.Do(func() { n.o.Warnf("%s", advice) })
-	}
 	roster, d := g.Members(), &n.detours
 	known := addressesOf(roster)
 	d.mu.Lock()

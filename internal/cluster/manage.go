@@ -65,6 +65,16 @@ func (n *Node) enlist(g *replica.Group) {
 	}
 }
 
+// explainOtherCluster tells a node without a leader that another cluster has replaced its own.
+func (n *Node) explainOtherCluster(g *replica.Group) {
+	if g.Leader() != 0 || !n.settled(n.lostNano.Load()) {
+		return
+	}
+	if advice := adviceOtherCluster(n.cluster.Load(), n.askAll(peers.Hello{})); advice != "" {
+		n.outlived.Do(func() { n.o.Warnf("%s", advice) })
+	}
+}
+
 // explainSilence logs why no leader talks to this member: it has been removed. Nobody has told it, because
 // the others talk only to members.
 func (n *Node) explainSilence(g *replica.Group) {

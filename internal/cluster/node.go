@@ -223,6 +223,9 @@ func (n *Node) askAround(g *replica.Group, tick int) {
 		n.askForRelief()
 		n.makeWay(g)
 	}
+	if tick%electionTicks == 0 {
+		n.explainOtherCluster(g)
+	}
 	if tick%(10*electionTicks) == 0 {
 		n.explainSilence(g)
 		n.compareClocks()
