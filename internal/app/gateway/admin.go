@@ -78,7 +78,7 @@ func (m *metrics) count(route, outcome string, status int, took time.Duration) {
 }
 
 // serveAdmin serves metrics and health checks on their own port, so that all paths belong to the service.
-func (g *Gateway) serveAdmin() (stop func(), err error) {
+func (g *generation) serveAdmin() (stop func(), err error) {
 	l, err := net.Listen("tcp", g.config.Admin)
 	if err != nil {
 		return nil, fmt.Errorf("%w. Choose another address with --admin", err)

@@ -86,7 +86,7 @@ func isPreflight(r *http.Request) bool {
 }
 
 // notePreflight remembers the service's answer to a preflight that has passed.
-func (g *Gateway) notePreflight(r *http.Request, res *http.Response) {
+func (g *generation) notePreflight(r *http.Request, res *http.Response) {
 	if !isPreflight(r) || res.StatusCode >= http.StatusInternalServerError {
 		return
 	}

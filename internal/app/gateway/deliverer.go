@@ -73,7 +73,7 @@ func (d *deliverer) run() {
 	defer d.rt.g.deliverers.Add(-1)
 	// A dead gateway takes up places until this lease ends. It can be short, because the operation has its own.
 	d.turn.Lease = min(d.rt.Lease, d.rt.service.Timeout)
-	timer, stopping := time.NewTimer(0), d.rt.g.stopping.Done()
+	timer, stopping := time.NewTimer(0), d.rt.g.retired.Done()
 	defer timer.Stop()
 	for stopping != nil || len(d.holding) > 0 {
 		woken := d.woken
@@ -103,7 +103,7 @@ func (d *deliverer) run() {
 
 func (d *deliverer) limits() (inbox.Limits, time.Duration) {
 	limits, wait := d.pacer.Limits(time.Now())
-	if d.rt.g.stopping.Err() != nil {
+	if d.rt.g.retired.Err() != nil {
 		limits.Running = 0
 	}
 	return limits, wait
@@ -112,7 +112,7 @@ func (d *deliverer) limits() (inbox.Limits, time.Duration) {
 // takeTurn returns when the next turn is due.
 func (d *deliverer) takeTurn() time.Duration {
 	g, t, limit := d.rt.g, &d.turn, turnLimit
-	if g.stopping.Err() != nil {
+	if g.retired.Err() != nil {
 		limit = d.rt.service.Timeout
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)

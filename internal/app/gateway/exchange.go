@@ -18,7 +18,7 @@ import (
 // exchange is one request, and the writer of its response. It limits how long a write may take, and
 // collects what the log says about the request.
 type exchange struct {
-	g       *Gateway
+	g       *generation
 	w       http.ResponseWriter
 	control *http.ResponseController
 	request *http.Request // its context has the exchange
@@ -53,7 +53,7 @@ type exchange struct {
 
 type exchangeKey struct{}
 
-func (g *Gateway) newExchange(w http.ResponseWriter, r *http.Request) *exchange {
+func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchange {
 	x := &exchange{g: g, w: w, control: http.NewResponseController(w), began: time.Now(), outcome: "passed"}
 	x.conn, x.path = r.Context().Value(connKey{}).(*clientConn), pathOf(r.URL)
 	x.users.Store(1)

@@ -24,19 +24,17 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// Gateway is the handler of all requests.
+// Gateway is the handler of all requests. It has what survives a reload, and its generation has the rest.
 type Gateway struct {
-	config  *settings.Gateway
+	current atomic.Pointer[generation]
 	store   *hapax.Client
 	log     *slog.Logger
 	runner  operation.Runner
 	metrics *metrics
 	permits permits
-	routes  map[*settings.Route]*route
 
-	inboxes     inbox.Store
-	inboxRoutes map[string]*deliverer // of all routes with webhooks, by the name of the inbox
-	deliverers  atomic.Int64          // that run
+	inboxes    inbox.Store
+	deliverers atomic.Int64 // that run
 
 	requests, operations, connections places
 
@@ -47,31 +45,28 @@ type Gateway struct {
 // places limits how many of something exist at a time.
 type places struct {
 	taken atomic.Int64
-	max   int
+	max   atomic.Int64
 }
 
 // take counts one more even if it returns false. Always call free after it.
-func (p *places) take() bool { return p.taken.Add(1) <= int64(p.max) }
+func (p *places) take() bool { return p.taken.Add(1) <= p.max.Load() }
 
-func (p *places) over() bool { return p.taken.Load() > int64(p.max) }
+func (p *places) over() bool { return p.taken.Load() > p.max.Load() }
 
 func (p *places) free() { p.taken.Add(-1) }
 
 // New returns a gateway that keeps its records in store. It does not use the network.
 func New(c *settings.Gateway, store *hapax.Client, log *slog.Logger) (*Gateway, error) {
-	g := &Gateway{config: c, store: store, log: log, routes: map[*settings.Route]*route{}}
-	g.inboxes, g.inboxRoutes = hapaxstore.New(store), map[string]*deliverer{}
-	g.requests.max, g.operations.max, g.connections.max = c.MaxRequests, c.MaxOperations, c.MaxConnections
+	g := &Gateway{store: store, log: log}
+	g.inboxes = hapaxstore.New(store)
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())
 	g.metrics = newMetrics(g)
-	for _, r := range c.Routes {
-		var err error
-		if g.routes[r], err = g.newRoute(r); err != nil {
-			return nil, err
-		}
-		g.metrics.begin(g.routes[r])
+	first, err := g.newGeneration(c)
+	if err != nil {
+		return nil, err
 	}
+	first.takeOver()
 	return g, nil
 }
 
@@ -90,14 +85,14 @@ func (x *exchange) serve(stages ...stage) {
 
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	x := g.newExchange(w, r)
+	x := g.current.Load().newExchange(w, r)
 	defer x.end()
 	defer g.requests.free()
-	x.serve(g.admit, g.dispatch)
+	x.serve(x.g.admit, x.g.dispatch)
 }
 
 // admit checks the limits. It finds the route first, because the route decides the form of an error.
-func (g *Gateway) admit(x *exchange) error {
+func (g *generation) admit(x *exchange) error {
 	room := g.requests.take()
 	err := g.findRoute(x)
 	switch {
@@ -110,7 +105,7 @@ func (g *Gateway) admit(x *exchange) error {
 }
 
 // findRoute sets the route of x.
-func (g *Gateway) findRoute(x *exchange) error {
+func (g *generation) findRoute(x *exchange) error {
 	r := x.request
 	// Django and Flask take post for POST. CONNECT would open a tunnel that no route checks.
 	if r.Method != strings.ToUpper(r.Method) || r.Method == http.MethodConnect {
@@ -139,7 +134,7 @@ func (g *Gateway) findRoute(x *exchange) error {
 }
 
 // dispatch lets a request pass, or runs the stages of its route if it needs a key or a signature.
-func (g *Gateway) dispatch(x *exchange) error {
+func (g *generation) dispatch(x *exchange) error {
 	switch {
 	case !x.route.needsProtection(x.request):
 		return x.route.pass(x)
@@ -151,7 +146,7 @@ func (g *Gateway) dispatch(x *exchange) error {
 	return nil
 }
 
-func (g *Gateway) protect(x *exchange) {
+func (g *generation) protect(x *exchange) {
 	defer g.operations.free()
 	defer x.cleanUp()
 	if g.operations.take() {
@@ -163,7 +158,7 @@ func (g *Gateway) protect(x *exchange) {
 
 // protectApart uses a goroutine of its own. An HTTP/2 response ends only when its handler returns, and
 // after a 504 the operation must go on.
-func (g *Gateway) protectApart(x *exchange) {
+func (g *generation) protectApart(x *exchange) {
 	x.left = make(chan struct{})
 	ended := make(chan any, 1)
 	x.users.Add(1)

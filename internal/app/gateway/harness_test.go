@@ -74,13 +74,13 @@ func held(t *testing.T) (s *service, arrived <-chan struct{}, release func()) {
 
 // running is a gateway in this process.
 type running struct {
-	*Gateway
-	t      *testing.T
-	url    string
-	dial   func(ctx context.Context, network, addr string) (net.Conn, error)
-	client *http.Client
-	out    *lockedText
-	stop   func()
+	*generation // the first
+	t           *testing.T
+	url         string
+	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
+	client      *http.Client
+	out         *lockedText
+	stop        func()
 }
 
 type lockedText struct {
@@ -161,8 +161,9 @@ func newGateway(t *testing.T, store *redis.Options, upstream, file string) *runn
 	rdb := redis.NewClient(store)
 	t.Cleanup(func() { rdb.Close() })
 	g := &running{t: t, out: &lockedText{}}
-	g.Gateway, err = New(config, hapax.New(rdb), NewLog(g.out, config.LogFormat).Logger)
+	gateway, err := New(config, hapax.New(rdb), NewLog(g.out, config.LogFormat).Logger)
 	require.NoError(t, err)
+	g.generation = gateway.current.Load()
 	return g
 }
 

@@ -35,7 +35,7 @@ var (
 )
 
 // cleanHeader removes what a client must not tell the service, and adds Via and the X-Forwarded headers.
-func (g *Gateway) cleanHeader(r *http.Request) {
+func (g *generation) cleanHeader(r *http.Request) {
 	h := r.Header
 	for name := range h {
 		meant := meaning(name)

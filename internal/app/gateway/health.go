@@ -21,7 +21,7 @@ const probeTimeout = 2 * time.Second
 // probe returns why the store would refuse a new operation. Only a write can tell, because memory, disk,
 // snapshots and replicas can each be the reason. SET with XX is checked like a write, but stores nothing.
 // If the store's user may not run it, LIMIT writes a key that lasts a millisecond.
-func (g *Gateway) probe(ctx context.Context) (err error) {
+func (g *generation) probe(ctx context.Context) (err error) {
 	const claimBytes, endless = 1 << 10, 1_000_000_000
 	denied := func() bool { return redis.HasErrorPrefix(err, "NOPERM") }
 	if i := slices.IndexFunc(g.config.Routes, func(r *settings.Route) bool { return r.Mode != "" }); i >= 0 {
@@ -43,7 +43,7 @@ func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
-	switch err := g.probe(ctx); {
+	switch err := g.current.Load().probe(ctx); {
 	case leader.Full(err):
 		http.Error(w, "the store is full, or refuses writes: "+err.Error(), http.StatusServiceUnavailable)
 	case err != nil:
@@ -85,7 +85,7 @@ func (m storeMetrics) Collect(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstMetric(storeFields[name], prometheus.GaugeValue, value)
 		}
 	}
-	err, number := m.g.probe(ctx), map[bool]float64{true: 1}
+	err, number := m.g.current.Load().probe(ctx), map[bool]float64{true: 1}
 	to <- prometheus.MustNewConstMetric(storeUp, prometheus.GaugeValue, number[err == nil || leader.Full(err)])
 	to <- prometheus.MustNewConstMetric(storeFull, prometheus.GaugeValue, number[leader.Full(err)])
 }

@@ -20,7 +20,7 @@ const (
 )
 
 // openInboxes returns an error if the store is unfit for them. Any other error may pass, and the watch tries again.
-func (g *Gateway) openInboxes() error {
+func (g *generation) openInboxes() error {
 	for name, d := range g.inboxRoutes {
 		if d.rt.Inbox.On {
 			if err := g.attend(d); errors.Is(err, inbox.ErrUnfit) {
@@ -31,15 +31,15 @@ func (g *Gateway) openInboxes() error {
 	return nil
 }
 
-func (g *Gateway) attend(d *deliverer) error {
-	ctx, cancel := context.WithTimeout(g.stopping, d.rt.service.Timeout)
+func (g *generation) attend(d *deliverer) error {
+	ctx, cancel := context.WithTimeout(g.retired, d.rt.service.Timeout)
 	defer cancel()
 	return g.inboxes.Attend(ctx, d.name)
 }
 
 // inboxWatch looks after all inboxes of the store, also those that the configuration no longer has.
 type inboxWatch struct {
-	*Gateway
+	*generation
 	tidied  map[string]time.Time
 	evicted map[string]int // by the last look
 	tidying sync.Mutex     // one at a time, and apart from the watch, because it can take minutes
@@ -47,8 +47,8 @@ type inboxWatch struct {
 }
 
 // watchInboxes starts the deliverers, and runs until a stop begins. It ends at once if neither the configuration nor the store has an inbox.
-func (g *Gateway) watchInboxes() {
-	w, configured := &inboxWatch{Gateway: g, tidied: map[string]time.Time{}, evicted: map[string]int{}}, false
+func (g *generation) watchInboxes() {
+	w, configured := &inboxWatch{generation: g, tidied: map[string]time.Time{}, evicted: map[string]int{}}, false
 	defer w.running.Wait()
 	for _, d := range g.inboxRoutes {
 		if d.rt.Inbox.On {
@@ -61,12 +61,12 @@ func (g *Gateway) watchInboxes() {
 		if !configured && len(w.tidied) == 0 && (err == nil || leader.HasCode(err, "NOPERM")) {
 			return
 		}
-		if err != nil && !failing && g.stopping.Err() == nil {
+		if err != nil && !failing && g.retired.Err() == nil {
 			g.log.Warn("Cannot look after the inboxes", "reason", err)
 		}
 		failing = err != nil
 		select {
-		case <-g.stopping.Done():
+		case <-g.retired.Done():
 			return
 		case <-time.After(watchPause):
 		}
@@ -79,7 +79,7 @@ func (w *inboxWatch) look() (err error) {
 			err = errors.Join(err, w.attend(d))
 		}
 	}
-	ctx, cancel := context.WithTimeout(w.stopping, watchPause)
+	ctx, cancel := context.WithTimeout(w.retired, watchPause)
 	defer cancel()
 	all, failed := w.inboxes.Routes(ctx)
 	for _, s := range all {
@@ -127,10 +127,10 @@ func (w *inboxWatch) tidyIfDue(s inbox.Status, d *deliverer) {
 func (w *inboxWatch) tidy(route string, retention time.Duration) {
 	w.tidying.Lock()
 	defer w.tidying.Unlock()
-	lost, err := w.inboxes.Tidy(w.stopping, route, retention)
+	lost, err := w.inboxes.Tidy(w.retired, route, retention)
 	if err == nil {
 		w.metrics.lostEvents.WithLabelValues(route).Set(float64(lost))
-	} else if w.stopping.Err() == nil {
+	} else if w.retired.Err() == nil {
 		w.log.Warn("Cannot tidy the inbox. Undelivered events expire if this fails for 14 days", "route", route, "reason", err)
 	}
 	if lost > 0 {

@@ -78,7 +78,7 @@ const (
 )
 
 // reconcileInBackground asks about the unknown outcomes that no retry comes for, until ctx ends.
-func (g *Gateway) reconcileInBackground(ctx context.Context) {
+func (g *generation) reconcileInBackground(ctx context.Context) {
 	var pause time.Duration
 	for _, r := range g.config.Routes {
 		if half := min(max(r.ReconcileAfter/2, 100*time.Millisecond), 30*time.Second); r.Reconciler.URL != nil && (pause == 0 || half < pause) {
@@ -99,7 +99,7 @@ func (g *Gateway) reconcileInBackground(ctx context.Context) {
 	}
 }
 
-func (g *Gateway) reconcileAll(ctx context.Context, shortestBackoff time.Duration) error {
+func (g *generation) reconcileAll(ctx context.Context, shortestBackoff time.Duration) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	places := make(chan struct{}, reconcilerCalls)
@@ -135,7 +135,7 @@ func (g *Gateway) reconcileAll(ctx context.Context, shortestBackoff time.Duratio
 }
 
 // routeOfRecord returns the route that has begun this attempt, if it has a reconciler, and the id of the operation.
-func (g *Gateway) routeOfRecord(key, attemptID string) (_ *route, id string) {
+func (g *generation) routeOfRecord(key, attemptID string) (_ *route, id string) {
 	for _, rt := range g.routes {
 		if rest, ok := strings.CutPrefix(key, rt.Prefix+"{"); ok && rt.Reconciler.URL != nil && operation.IsFrom(rt.service.Origin, attemptID) {
 			return rt, strings.TrimSuffix(rest, "}")

@@ -17,7 +17,7 @@ import (
 // route is what serves the requests of a settings.Route.
 type route struct {
 	*settings.Route
-	g     *Gateway
+	g     *generation
 	name  string // in metrics
 	plain *httputil.ReverseProxy
 
@@ -32,7 +32,7 @@ type route struct {
 	secretCaller bool // the name of the caller's header suggests a credential
 }
 
-func (g *Gateway) newRoute(c *settings.Route) (*route, error) {
+func (g *generation) newRoute(c *settings.Route) (*route, error) {
 	rt := &route{Route: c, g: g, name: strings.TrimSpace(strings.Join(c.Methods, ",") + " " + c.Host + c.Path)}
 	rt.plain = &httputil.ReverseProxy{
 		Rewrite: rt.rewrite, Transport: upstream.NewPlain(c.Upstream, g.config.MaxRequests), ErrorHandler: rt.passFailed,
@@ -109,7 +109,7 @@ func (rt *route) passFailed(_ http.ResponseWriter, r *http.Request, err error) {
 }
 
 // endStreamAtStop keeps an event stream from delaying a stop. It has no end, and its client connects again.
-func (g *Gateway) endStreamAtStop(res *http.Response) error {
+func (g *generation) endStreamAtStop(res *http.Response) error {
 	if strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") && res.Request.Method == http.MethodGet {
 		body := res.Body
 		forget := context.AfterFunc(g.stopping, func() { _ = body.Close() })

@@ -15,7 +15,7 @@ const idleTimeout = 15 * time.Minute
 
 // Serve listens until ctx ends. Then it waits for the running requests, at most for stop-timeout.
 func (g *Gateway) Serve(ctx context.Context) error {
-	port, err := net.Listen("tcp", g.config.Listen)
+	port, err := net.Listen("tcp", g.current.Load().config.Listen)
 	if err != nil {
 		return fmt.Errorf("%w. Choose another address with --listen", err)
 	}
@@ -23,7 +23,11 @@ func (g *Gateway) Serve(ctx context.Context) error {
 }
 
 // ServeOn is Serve on a port that is open already. It closes the port.
-func (g *Gateway) ServeOn(ctx context.Context, port net.Listener) (err error) {
+func (g *Gateway) ServeOn(ctx context.Context, port net.Listener) error {
+	return g.current.Load().serveOn(ctx, port)
+}
+
+func (g *generation) serveOn(ctx context.Context, port net.Listener) (err error) {
 	l := clientListener{port, g.config.ClientTimeout}
 	defer l.Close()
 	if err := g.openInboxes(); err != nil {
@@ -45,7 +49,7 @@ func (g *Gateway) ServeOn(ctx context.Context, port net.Listener) (err error) {
 	}
 	var background sync.WaitGroup
 	defer background.Wait()
-	background.Go(func() { g.reconcileInBackground(g.stopping) })
+	background.Go(func() { g.reconcileInBackground(g.retired) })
 	background.Go(g.watchInboxes)
 	g.log.Info("Ready", "url", scheme+"://"+l.Addr().String())
 	select {
@@ -55,7 +59,7 @@ func (g *Gateway) ServeOn(ctx context.Context, port net.Listener) (err error) {
 	return errors.Join(err, g.shutDown(srv))
 }
 
-func (g *Gateway) newServer() *http.Server {
+func (g *generation) newServer() *http.Server {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
@@ -72,7 +76,7 @@ func (g *Gateway) newServer() *http.Server {
 const tooManyConnections = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: 38\r\n\r\n" +
 	"The gateway has too many connections.\n"
 
-func (g *Gateway) countConnection(c net.Conn, state http.ConnState) {
+func (g *generation) countConnection(c net.Conn, state http.ConnState) {
 	switch {
 	case state == http.StateClosed, state == http.StateHijacked: // a WebSocket goes on counting as a request
 		g.connections.free()
@@ -89,7 +93,7 @@ func (g *Gateway) shutDown(srv *http.Server) error {
 	g.log.Info("Stopping", "requests", g.requests.taken.Load())
 	g.stop()
 	defer g.abort()
-	if g.drain(srv, g.config.StopTimeout) {
+	if g.drain(srv, g.current.Load().config.StopTimeout) {
 		return nil
 	}
 	g.log.Warn("Cancelling the running requests, because stop-timeout has passed. Find unknown outcomes with hapax ops list",

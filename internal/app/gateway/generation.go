@@ -1,0 +1,45 @@
+package gateway
+
+import (
+	"context"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+)
+
+// generation is the gateway under one configuration. It never changes: a reload makes a new one. A request or a
+// delivery keeps the generation in which it began. State that must survive a reload belongs into the Gateway.
+type generation struct {
+	*Gateway
+	config      *settings.Gateway
+	routes      map[*settings.Route]*route
+	inboxRoutes map[string]*deliverer // of all routes with webhooks, by the name of the inbox
+
+	retired context.Context // a reload has replaced it, or a stop has begun. Its work in the background ends
+	retire  context.CancelFunc
+}
+
+// newGeneration has no effect on the running gateway.
+func (g *Gateway) newGeneration(c *settings.Gateway) (*generation, error) {
+	next := &generation{Gateway: g, config: c, routes: map[*settings.Route]*route{}, inboxRoutes: map[string]*deliverer{}}
+	for _, r := range c.Routes {
+		var err error
+		if next.routes[r], err = next.newRoute(r); err != nil {
+			return nil, err
+		}
+	}
+	next.retired, next.retire = context.WithCancel(g.stopping)
+	return next, nil
+}
+
+// takeOver gives all new requests to g, and applies its limits to the counters that all generations share.
+func (g *generation) takeOver() {
+	g.requests.max.Store(int64(g.config.MaxRequests))
+	g.operations.max.Store(int64(g.config.MaxOperations))
+	g.connections.max.Store(int64(g.config.MaxConnections))
+	for _, rt := range g.routes {
+		g.metrics.begin(rt)
+	}
+	if previous := g.current.Swap(g); previous != nil {
+		previous.retire()
+	}
+}
