@@ -14,11 +14,15 @@ SYSTEMS  = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 # Everything is compiled with the same flags, so that tests, linters and builds share what is
 # in the compiler's cache. Only the race detector needs C.
 export CGO_ENABLED = 0
-export GOFLAGS    := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+USER_FLAGS := $(shell $(GO) env GOFLAGS)
+export GOFLAGS := $(filter-out -trimpath -pgo=%,$(USER_FLAGS)) -trimpath -pgo=off
 race e2e-race: export CGO_ENABLED = 1
 
-# With its profile (see `make profile`), the server needs every package compiled a second time.
-race e2e-race lint vet cross fuzz prove: export GOFLAGS += -pgo=off
+# With the profile (see `make profile`), every package is compiled a second time. So only the programs that
+# people run use it. A make that a test starts inherits -pgo=off.
+PGO   = $(or $(lastword $(filter -pgo=%,$(USER_FLAGS))),-pgo=auto)
+BUILD = $(GO) build $(PGO) -ldflags '$(LDFLAGS)'
+image image-try release: export GOFLAGS += $(PGO)
 
 # Most unit tests have a small heap, which Go would collect all the time.
 UNIT_TEST = GOGC=400 $(GO) test
@@ -30,21 +34,24 @@ PATIENT = -timeout 25m
 SERVERS = $(if $(REDIS),$(abspath $(REDIS)):)$(if $(VALKEY),$(abspath $(VALKEY)):)
 
 .DEFAULT_GOAL := build
-.PHONY: build run demo console pictures test test-units test-e2e test-python test-js test-conformance test-bench test-httpidem/frameworks long newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench profile bench-compare image image-try release clean
+.PHONY: build build-server run demo console pictures test test-units test-e2e test-python test-js test-conformance test-bench test-httpidem/frameworks long newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench profile bench-compare image image-try release clean
 
-build: ## the server and the program hapax, static, in bin/
-	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/server
-	$(GO) build -ldflags '$(LDFLAGS)' -o bin/hapax ./cmd/hapax
+build: build-server ## hapax-server and hapax, static, in bin/
+	$(BUILD) -o bin/hapax ./cmd/hapax
 
-run: build ## build and serve on 6379, data in ./data
+build-server:
+	$(BUILD) -o $(BIN) ./cmd/server
+
+run: build-server ## build and serve on 6379, data in ./data
 	@mkdir -p $(DATA)
 	$(BIN) --port $(PORT) --dir $(DATA)
 
-demo: build ## a payment, retries, a crash, and proof that it was made once: 20 seconds
+demo: build-server ## a payment, retries, a crash, and proof that it was made once: 20 seconds
 	$(BIN) demo
 	@echo 'To see live traffic and a stuck payment in a browser: make console'
 
-console: build ## the console, with a payment that needs a person, and webhooks whose service goes down
+console: ## the console, with a payment that needs a person, and webhooks whose service goes down
+	$(BUILD) -o bin/hapax ./cmd/hapax
 	bin/hapax console --demo
 
 pictures: ## every page of the console in bin/pictures, and the picture of the README; needs chromium, and 2 minutes
@@ -138,7 +145,7 @@ bench: build ## measure and rewrite docs/performance.md, with the servers in the
 	$(GO) -C bench build -o ../bin/bench .
 	PATH='$(SERVERS)'"$$PATH" exec bin/bench -hapax $(BIN) -page . -before '$(BEFORE)' -only '$(ONLY)' $(ARGS)
 
-profile: ## renew cmd/server/default.pgo, by which Go optimizes the server; some minutes
+profile: ## renew default.pgo, by which Go optimizes both programs; some minutes
 	tools/profile.sh
 
 bench-compare: ## Go benchmarks of the working tree against REF: make bench-compare REF=main PKG=./internal/wal

@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Writes cmd/server/default.pgo, a CPU profile of the benchmarks. Go optimizes the server by it.
+# Writes default.pgo, a CPU profile of the benchmarks. Go optimizes the server by it.
+# go install looks for it only beside the main package, and a module has no symbolic links. So each program has
+# a copy. Go's cache knows a profile by its content, so both programs share their compiled packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 PROFILES=$(mktemp -d)
@@ -20,3 +22,4 @@ run Import 1
 find "$PROFILES" -name '*.prof' -size +0 -exec go tool pprof -symbolize=none -proto -output "$PROFILES/merged" {} +
 go tool preprofile -i "$PROFILES/merged" -o /dev/null
 cp "$PROFILES/merged" cmd/server/default.pgo
+cp "$PROFILES/merged" cmd/hapax/default.pgo

@@ -1,4 +1,4 @@
-// Command hapax has the tools that people run beside the server. They are its clients.
+// Command hapax is all of Hapax in one program: the server, the gateway, and the tools for operators.
 //
 // Each command is a file here, with its flags and its output, and a package below internal/app, with
 // its logic. The file appends the command to commands in its init function.
@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/termtext"
+	"github.com/hapaxkv/hapax/internal/program"
 )
 
 // commands makes the commands below hapax.
@@ -45,6 +46,9 @@ func usageError(format string, args ...any) error {
 }
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == program.Subcommand { // the server has its own flags, signals and exit codes
+		os.Exit(program.MainInHapax(version, os.Args[2:]))
+	}
 	logging.Disable() // go-redis would print each failed try; the commands report the final error
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the program at once
@@ -52,7 +56,7 @@ func main() {
 }
 
 func newRoot() *cobra.Command {
-	root := group("hapax", "Tools that run beside a Hapax server")
+	root := group("hapax", "Make payments, webhooks and queue messages take effect once")
 	root.Version = programVersion()
 	root.SetVersionTemplate("hapax {{.Version}}\n")
 	root.SilenceErrors, root.SilenceUsage = true, true
@@ -71,7 +75,7 @@ func group(name, short string) *cobra.Command {
 	}
 }
 
-// serverTools are the commands of hapax-server. Users of the gateway look for them here.
+// serverTools are the commands of hapax server. Users of the gateway look for them here.
 var serverTools = []string{"backup", "restore", "check", "repair", "dump", "stat", "export"}
 
 // noArgs is cobra.NoArgs with advice.
@@ -83,7 +87,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	word := args[0]
 	switch near := cmd.SuggestionsFor(word); {
 	case !cmd.HasParent() && slices.Contains(serverTools, word):
-		return fmt.Errorf("%w. Use 'hapax-server %s', also for a gateway's own store", err, word)
+		return fmt.Errorf("%w. Use 'hapax server %s', also for a gateway's own store", err, word)
 	case word == "true" || word == "false":
 		return fmt.Errorf("%w. A flag that is on or off takes its value after '=', as in --NAME=%s", err, word)
 	case len(near) > 0:

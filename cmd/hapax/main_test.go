@@ -9,8 +9,8 @@ import (
 
 func TestAWrongWordGetsAdvice(t *testing.T) {
 	for line, want := range map[string]string{
-		"backup data backups":  "Use 'hapax-server backup'",
-		"restore backups":      "Use 'hapax-server restore'",
+		"backup data backups":  "Use 'hapax server backup'",
+		"restore backups":      "Use 'hapax server restore'",
 		"gatway":               "Did you mean gateway?",
 		"inbox replay evt_1":   "Did you mean retry?",
 		"inbox stat":           "Did you mean status?",

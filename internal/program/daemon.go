@@ -38,6 +38,7 @@ func (p *process) daemon() int {
 		return exitFailure
 	}
 	log := newLogger(p.stdout, logPath, levels[cfg.Text("loglevel")])
+	log.named = p.named
 	log.format = cfg.Text("log-format")
 	log.notice("Hapax %s starts, pid %d", version, os.Getpid())
 	announce(cfg, log)
@@ -285,7 +286,7 @@ func signalName(sig os.Signal) string {
 func (p *process) giveUp(log *logger, err error) int {
 	log.warning("Fatal: %v", err)
 	if log.path != "" {
-		fmt.Fprintf(p.stderr, "hapax-server: %v\n", err)
+		p.complain("hapax-server: %v", err)
 	}
 	return exitFailure
 }

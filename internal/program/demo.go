@@ -54,5 +54,8 @@ func (p *process) demo(o demo.Options) error {
 		case <-ctx.Done():
 		}
 	}()
+	if p.inHapax {
+		o.Subcommand = []string{Subcommand}
+	}
 	return demo.Play(ctx, p.stdout, o)
 }

@@ -23,7 +23,7 @@ func Embed(ctx context.Context, args []string, log io.Writer) (*Embedded, error)
 	e := &Embedded{signals: make(chan os.Signal, 1), done: make(chan struct{})}
 	ready := make(chan struct{})
 	p := process{
-		args: args, stdout: log, stderr: log, signals: e.signals, exit: os.Exit, ready: func() { close(ready) },
+		args: args, inHapax: true, stdout: log, stderr: log, signals: e.signals, exit: os.Exit, ready: func() { close(ready) },
 		dir: ".", // paths stay relative, because the path of a socket must be short
 	}
 	go func() {

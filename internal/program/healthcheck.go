@@ -15,7 +15,7 @@ import (
 func (p *process) healthCheck() int {
 	secure := p.takeTLSFlags()
 	if len(p.args) == 0 {
-		p.args = containerArgs()
+		p.args = p.containerArgs()
 	}
 	cfg, _, err := p.load()
 	if err != nil {
@@ -24,10 +24,10 @@ func (p *process) healthCheck() int {
 	}
 	address, err := health.Check(cfg, p.optionalPath, secure)
 	if err != nil {
-		fmt.Fprintf(p.stderr, "hapax-server at %s: %v\n", address, err)
+		p.complain("hapax-server at %s: %v", address, err)
 		return exitFailure
 	}
-	fmt.Fprintf(p.stdout, "hapax-server at %s: PONG\n", address)
+	fmt.Fprintf(p.stdout, p.named("hapax-server at %s: PONG\n"), address)
 	return exitOK
 }
 
@@ -57,12 +57,16 @@ func (p *process) takeValue(name string) string {
 // containerArgs returns the arguments with which the server of this container was started.
 // The health check is a separate process, started by the image's own command, and does not
 // have them.
-func containerArgs() []string {
+func (p *process) containerArgs() []string {
 	raw, err := os.ReadFile("/proc/1/cmdline")
 	if err != nil {
 		return nil
 	}
-	return serverArgs(strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00"), filepath.Base(os.Args[0]))
+	program := filepath.Base(os.Args[0])
+	if p.inHapax {
+		program = "hapax-server"
+	}
+	return serverArgs(strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00"), program)
 }
 
 // serverArgs finds the server's arguments in the command line of a container's first
@@ -71,6 +75,9 @@ func containerArgs() []string {
 // input.
 func serverArgs(argv []string, program string) []string {
 	at := slices.IndexFunc(argv, func(arg string) bool { return filepath.Base(arg) == program })
+	if i := slices.Index(argv, Subcommand); at < 0 && i > 0 && filepath.Base(argv[i-1]) == "hapax" {
+		at = i
+	}
 	if at < 0 || slices.Contains(argv, "-") {
 		return nil
 	}

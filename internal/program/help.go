@@ -33,8 +33,9 @@ const helpHead = `Usage: hapax-server [file | -] [--directive value...]
 Directives and their defaults:
 `
 
-func printHelp(w io.Writer) {
-	fmt.Fprint(w, helpHead)
+func (p *process) printHelp() {
+	w := p.stdout
+	fmt.Fprint(w, p.named(helpHead))
 	for _, s := range config.Describe() {
 		if s.Idle {
 			continue

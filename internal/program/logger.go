@@ -27,6 +27,7 @@ var slogLevels = [...]slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInf
 type logger struct {
 	format string // log-format
 	level  atomic.Uint32
+	named  func(message string) string // process.named
 
 	mu   sync.Mutex
 	out  io.Writer
@@ -34,7 +35,7 @@ type logger struct {
 }
 
 func newLogger(out io.Writer, path string, level loglevel.Level) *logger {
-	l := &logger{out: out, path: path}
+	l := &logger{out: out, path: path, named: func(message string) string { return message }}
 	l.setLevel(level)
 	return l
 }
@@ -45,7 +46,7 @@ func (l *logger) printf(level loglevel.Level, format string, args ...any) {
 	if uint32(level) < l.level.Load() {
 		return
 	}
-	line := l.line(level, harmless(fmt.Sprintf(format, args...)))
+	line := l.line(level, harmless(l.named(fmt.Sprintf(format, args...))))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.path != "" {

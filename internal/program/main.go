@@ -1,11 +1,10 @@
 // Package program is hapax-server without its function main: the daemon from its configuration to its
-// orderly stop, and the command lines of the tools for files. It is a package so that hapax gateway can
-// run the same daemon as its own store.
+// orderly stop, and the command lines of the tools for files. It is a package so that the program hapax can
+// be the server too, and run the same daemon as the gateway's own store.
 package program
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -25,7 +24,12 @@ const (
 
 // Main runs hapax-server with the arguments, files and signals of this process, and returns the exit
 // code. linkedVersion is "" unless the linker has set it.
-func Main(linkedVersion string) int {
+func Main(linkedVersion string) int { return start(linkedVersion, os.Args[1:], false) }
+
+// MainInHapax is Main for hapax server. args are the arguments after these two words.
+func MainInHapax(linkedVersion string, args []string) int { return start(linkedVersion, args, true) }
+
+func start(linkedVersion string, args []string, inHapax bool) int {
 	version = cmp.Or(linkedVersion, version)
 	dir, err := os.Getwd()
 	if err != nil {
@@ -36,7 +40,8 @@ func Main(linkedVersion string) int {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	p := process{
-		args:    os.Args[1:],
+		args:    args,
+		inHapax: inHapax,
 		env:     os.Environ(),
 		dir:     dir,
 		stdin:   os.Stdin,
@@ -52,6 +57,7 @@ func Main(linkedVersion string) int {
 // own.
 type process struct {
 	args, env      []string
+	inHapax        bool   // the program is hapax, not hapax-server
 	dir            string // working directory, absolute
 	stdin          io.Reader
 	stdout, stderr io.Writer
@@ -78,7 +84,7 @@ func (p *process) main() int {
 			printVersion(p.stdout)
 			return exitOK
 		case "-h", "help":
-			printHelp(p.stdout)
+			p.printHelp()
 			return exitOK
 		}
 	}
@@ -89,12 +95,12 @@ func (p *process) main() int {
 		return p.tool(s)
 	}
 	if what := p.unknownWord(); what != "" {
-		fmt.Fprintf(p.stderr, "hapax-server: %s\n", what)
+		p.complain("hapax-server: %s", what)
 		return exitUsage
 	}
 	switch {
 	case p.takeFlag("--help"):
-		printHelp(p.stdout)
+		p.printHelp()
 		return exitOK
 	case p.takeFlag("--check-config"):
 		return p.checkConfig()

@@ -172,6 +172,8 @@ func TestArgumentsOfTheContainersServer(t *testing.T) {
 		{"/sbin/docker-init -- /hapax-server /redis.conf", []string{"/redis.conf"}},
 		{"/hapax-server - --port 7000", nil},
 		{"/sbin/init splash", nil},
+		{"/usr/local/bin/hapax server --port 7000", []string{"--port", "7000"}},
+		{"hapax gateway --service server --listen :80", nil},
 	} {
 		require.Equal(t, c.want, serverArgs(strings.Fields(c.argv), "hapax-server"), c.argv)
 	}

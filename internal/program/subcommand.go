@@ -137,11 +137,11 @@ func (p *process) runTool(s *subcommand) int {
 	case errors.Is(err, context.Canceled):
 		return exitInterrupted
 	case errors.As(err, &usage):
-		fmt.Fprintf(p.stderr, "hapax-server %s: %v\nUsage: hapax-server %s %s\nSee hapax-server %s --help.\n",
+		p.complain("hapax-server %s: %v\nUsage: hapax-server %s %s\nSee hapax-server %s --help.",
 			s.name, err, s.name, s.args, s.name)
 		return exitUsage
 	}
-	fmt.Fprintf(p.stderr, "hapax-server %s: %v\n", s.name, err)
+	p.complain("hapax-server %s: %v", s.name, err)
 	return exitFailure
 }
 
@@ -207,7 +207,7 @@ func flagError(err error) error {
 }
 
 func (c *toolCall) help(w io.Writer, s *subcommand) {
-	fmt.Fprintf(w, "Usage: hapax-server %s %s\n\n%s\n\n", s.name, s.args, s.does)
+	fmt.Fprintf(w, c.p.named("Usage: hapax-server %s %s\n\n%s\n\n"), s.name, s.args, s.does)
 	c.flags.VisitAll(func(f *flag.Flag) {
 		value, text := flag.UnquoteUsage(f)
 		name := strings.TrimSpace("--" + f.Name + " " + value)
@@ -215,7 +215,7 @@ func (c *toolCall) help(w io.Writer, s *subcommand) {
 	})
 	fmt.Fprintf(w, "  %-18s %s\n", "--help", "print this help")
 	if s.more != "" {
-		fmt.Fprintf(w, "\n%s\n", s.more)
+		fmt.Fprintf(w, "\n%s\n", c.p.named(s.more))
 	}
 	fmt.Fprint(w, "\nExit code: 0 good, 1 damaged or failed, 2 wrong arguments. See docs/operating/tools.md for examples.\n")
 }

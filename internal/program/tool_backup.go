@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -56,7 +57,9 @@ func (c *toolCall) backup(o *backupOptions) error {
 	if made == nil {
 		return err
 	}
-	printBackup(c.p.stdout, dest.Path, made)
+	var text strings.Builder
+	printBackup(&text, dest.Path, made)
+	fmt.Fprint(c.p.stdout, c.p.named(text.String()))
 	if err := noteBackup(c.path, made.Generation); err != nil {
 		fmt.Fprintf(c.p.stdout, "note: the metric hapax_backup_age_seconds will not show this backup: %v\n", err)
 	}

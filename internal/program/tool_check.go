@@ -47,7 +47,7 @@ func (c *toolCall) check(asJSON bool) error {
 		if err := c.printJSON(report); err != nil {
 			return err
 		}
-	} else if err := report.WriteText(c.p.stdout); err != nil {
+	} else if err := c.p.printReport(report.WriteText); err != nil {
 		return err
 	}
 	if !report.Good() {

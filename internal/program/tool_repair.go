@@ -61,7 +61,7 @@ func (c *toolCall) newCluster(yes bool) error {
 // finishRepair prints what was done, or would be done.
 func (c *toolCall) finishRepair(report *tool.RepairReport, err error) error {
 	if report != nil {
-		if err := report.WriteText(c.p.stdout); err != nil {
+		if err := c.p.printReport(report.WriteText); err != nil {
 			return err
 		}
 	}

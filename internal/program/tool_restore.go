@@ -70,7 +70,7 @@ func (c *toolCall) restoreGeneration(o backup.RestoreOptions) error {
 		fmt.Fprintf(c.p.stdout, "DAMAGED: %s was damaged in the backup directory\n", file)
 	}
 	if len(r.Damaged) > 0 || r.Lost() > 0 {
-		fmt.Fprintf(c.p.stdout, "DAMAGED: some records are unreadable. Their keys stay, so their operations cannot run again. hapax-server check %s --json lists them\n", o.Dir)
+		fmt.Fprintf(c.p.stdout, c.p.named("DAMAGED: some records are unreadable. Their keys stay, so their operations cannot run again. hapax-server check %s --json lists them\n"), o.Dir)
 	}
 	_, err = fmt.Fprintf(c.p.stdout, "%s: restored generation %d of %s, as of record %d, from %s\n", o.Dir, r.Number, backup.TimeText(r.TimeMilli), r.LastLSN, c.path)
 	return err

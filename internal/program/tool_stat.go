@@ -25,7 +25,7 @@ func (c *toolCall) stat(asJSON bool) error {
 	if asJSON {
 		err = c.printJSON(report)
 	} else {
-		err = report.WriteText(c.p.stdout)
+		err = c.p.printReport(report.WriteText)
 	}
 	if err == nil && report.Error != "" {
 		return errFailed

@@ -21,6 +21,9 @@ type Options struct {
 	Forget  bool                                        // the server has no log
 	Cluster bool                                        // three servers, one of which is lost
 	PlaceOf func(key []byte, secrets *[4]uint64) uint64 // as in tool.Target
+
+	// Subcommand has the arguments that make the running program a server. hapax-server needs none.
+	Subcommand []string
 }
 
 // demo plays a customer's phone that repeats a request, and the shop that answers.
@@ -139,12 +142,21 @@ func (d *demo) say(text string) {
 	}
 }
 
+// sayCommand shows a command line of the server, as the user would type it.
+func (d *demo) sayCommand(args ...string) {
+	name := "hapax-server"
+	if d.Subcommand != nil {
+		name = "hapax " + strings.Join(d.Subcommand, " ")
+	}
+	d.say("  " + name + " " + strings.Join(args, " "))
+}
+
 func (d *demo) start() (err error) {
 	for _, s := range d.servers {
-		if err := s.start(d.ctx); err != nil {
+		if err := s.start(d.ctx, d.Subcommand); err != nil {
 			return err
 		}
-		d.say("  hapax-server " + strings.Join(s.args, " "))
+		d.sayCommand(s.args...)
 	}
 	d.server, err = awaitLeader(d.servers)
 	return err
@@ -209,7 +221,7 @@ func (d *demo) prove() error {
 	if err := d.server.stop(); err != nil {
 		return err
 	}
-	d.say("  hapax-server check " + d.server.dir)
+	d.sayCommand("check", d.server.dir)
 	report, err := tool.Check(&tool.Target{FS: vfs.ReadOnly(), Path: d.server.dir, PlaceOf: d.PlaceOf})
 	if err != nil {
 		return err

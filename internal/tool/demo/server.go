@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -70,12 +71,12 @@ func newCluster(dir string) (nodes []*server, err error) {
 const hangTimeout = 30 * time.Second
 
 // start starts the process and does not wait for it.
-func (s *server) start(ctx context.Context) error {
+func (s *server) start(ctx context.Context, subcommand []string) error {
 	program, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, program, s.args...)
+	cmd := exec.CommandContext(ctx, program, slices.Concat(subcommand, s.args)...)
 	for _, e := range os.Environ() {
 		if !strings.HasPrefix(e, "HAPAX_") { // these configure the user's server
 			cmd.Env = append(cmd.Env, e)

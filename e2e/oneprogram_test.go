@@ -1,0 +1,74 @@
+package e2e
+
+import (
+	"bytes"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+)
+
+// runHapax runs the program hapax to its end.
+func runHapax(t *testing.T, env []string, args ...string) (code int, output string) {
+	t.Helper()
+	cmd := exec.Command(hapaxProgram(t), args...)
+	cmd.Dir, cmd.Env = t.TempDir(), cleanEnv(env...)
+	out, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	return cmd.ProcessState.ExitCode(), string(out)
+}
+
+// hapax server answers as hapax-server does, but names itself. Variables for the gateway do not disturb it.
+func TestHapaxServerIsTheServer(t *testing.T) {
+	t.Parallel()
+	env := []string{"HAPAX_STORE=postgres://127.0.0.1:1/db", "HAPAX_STORE_PASSWORD=secret", "OTEL_TRACES_EXPORTER=nonsense"}
+	for _, line := range []string{
+		"--help", "-h", "help backup", "restore --help", "-v", "chekc", "check", "stat /no/such/dir", "demo --slow",
+		"--check-config", "--check-config --maxmemory much", "--no-such-flag 1", "--healthcheck --port " + testserver.FreePort(t),
+	} {
+		args := strings.Fields(line)
+		wantCode, want := hapax(t, env, args...)
+		code, got := runHapax(t, env, append([]string{"server"}, args...)...)
+		if want = strings.ReplaceAll(want, "hapax-server", "hapax server"); code != wantCode || got != want {
+			t.Errorf("%s: exit code %d\n%s\nwant %d\n%s", line, code, got, wantCode, want)
+		}
+	}
+	for line, want := range map[string]string{"help server": "Usage: hapax server [file", "--help": "\n  server "} {
+		if code, out := runHapax(t, nil, strings.Fields(line)...); code != 0 || !strings.Contains(out, want) {
+			t.Errorf("%s: exit code %d\n%s", line, code, out)
+		}
+	}
+	if code, out := runHapax(t, nil, "server", "demo"); code != 0 || !strings.Contains(out, "  hapax server --port ") {
+		t.Errorf("demo: exit code %d\n%s", code, out)
+	}
+}
+
+func TestHapaxServerHasTheSignalsOfTheServer(t *testing.T) {
+	t.Parallel()
+	dir, port := t.TempDir(), testserver.FreePort(t)
+	p := startWebProgram(t, dir, port, hapaxProgram(t), "server", "--port", port)
+	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
+		p.ready()
+		if err := p.cmd.Process.Signal(syscall.SIGHUP); err != nil {
+			t.Fatal(err)
+		}
+		dial(t, p.server).want("1", "HSET signals "+strings.Fields(sig.String())[0]+" 1")
+		if code := p.stop(sig); code != 0 {
+			t.Errorf("%v: exit code %d", sig, code)
+		}
+		p.start()
+	}
+	p.ready()
+	dial(t, p.server).want("2", "HLEN signals")
+}
+
+// With two different profiles, make build would compile every package twice.
+func TestBothProgramsHaveOneProfile(t *testing.T) {
+	if !bytes.Equal(read(t, "../cmd/server/default.pgo"), read(t, "../cmd/hapax/default.pgo")) {
+		t.Error("the two files default.pgo differ. Run make profile")
+	}
+}
