@@ -114,7 +114,7 @@ func serveGateway(ctx context.Context, config *settings.Gateway, target *store.T
 	if err != nil {
 		return err
 	}
-	defer client.Redis().Close()
+	defer client.Close()
 	// http.Transport has no logger of its own.
 	stdlog.SetFlags(0)
 	stdlog.SetOutput(gateway.LibraryLog(log.Logger).Writer())

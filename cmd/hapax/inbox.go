@@ -9,9 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/inbox/hapaxstore"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -47,8 +45,8 @@ func inboxCommand() *cobra.Command {
 
 // withInbox is withStore for the commands of hapax inbox.
 func withInbox(cmd *cobra.Command, where *storeFlags, do func(context.Context, inbox.Store) error) error {
-	return withStore(cmd, where, func(ctx context.Context, c *hapax.Client, _ *store.Target) error {
-		err := do(ctx, hapaxstore.New(c))
+	return withStore(cmd, where, func(ctx context.Context, s store.Store, _ *store.Target) error {
+		err := do(ctx, s.Inbox())
 		if errors.Is(err, inbox.ErrNotFound) || errors.Is(err, inbox.ErrNoRoute) {
 			return exitError{exitNotFound, err}
 		}

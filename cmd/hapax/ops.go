@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
@@ -49,8 +48,15 @@ func opsCommand() *cobra.Command {
 	return cmd
 }
 
+// withOperations is withStore for the commands of hapax ops.
+func withOperations(cmd *cobra.Command, where *storeFlags, do func(context.Context, ops.Store, *store.Target) error) error {
+	return withStore(cmd, where, func(ctx context.Context, s store.Store, target *store.Target) error {
+		return do(ctx, s.Operations(), target)
+	})
+}
+
 // withStore connects, calls do, and gives its error a hint and an exit code.
-func withStore(cmd *cobra.Command, where *storeFlags, do func(context.Context, *hapax.Client, *store.Target) error) error {
+func withStore(cmd *cobra.Command, where *storeFlags, do func(context.Context, store.Store, *store.Target) error) error {
 	target, err := where.target(cmd)
 	if err != nil {
 		return err
@@ -59,7 +65,7 @@ func withStore(cmd *cobra.Command, where *storeFlags, do func(context.Context, *
 	if err != nil {
 		return err
 	}
-	defer c.Redis().Close()
+	defer c.Close()
 	switch err := target.Explain(do(cmd.Context(), c, target)); {
 	case errors.Is(err, ops.ErrNotFound):
 		return exitError{exitNotFound, err}
@@ -89,7 +95,7 @@ func opsList(where *storeFlags) *cobra.Command {
 		if err := filter.Validate(); err != nil {
 			return exitError{exitUsage, err}
 		}
-		return withStore(cmd, where, func(ctx context.Context, c *hapax.Client, _ *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, _ *store.Target) error {
 			progress := newProgress(cmd.ErrOrStderr())
 			found, err := ops.List(ctx, c, *filter, progress.searching)
 			progress.clear()
@@ -174,7 +180,7 @@ func opsShow(where *storeFlags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withStore(cmd, where, func(ctx context.Context, c *hapax.Client, _ *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, _ *store.Target) error {
 			o, err := which.look(ctx, c, key)
 			switch {
 			case err != nil:
@@ -239,7 +245,7 @@ func (s *selector) key(cmd *cobra.Command, args []string) (string, error) {
 }
 
 // look reads the operation, and adds a hint if it is not found.
-func (s *selector) look(ctx context.Context, c *hapax.Client, key string) (o ops.Operation, err error) {
+func (s *selector) look(ctx context.Context, c ops.Store, key string) (o ops.Operation, err error) {
 	if s.IdempotencyKey == "" {
 		o, err = ops.LookByKeyOrID(ctx, c, key, s.Prefix)
 	} else {

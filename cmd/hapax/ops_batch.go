@@ -44,7 +44,7 @@ func (f *batchFlags) confirm(cmd *cobra.Command) (agreed bool, err error) {
 }
 
 // run asks, and applies a batch that was shown.
-func (a action) run(cmd *cobra.Command, f *batchFlags, c *hapax.Client, target *store.Target, b *ops.Batch) error {
+func (a action) run(cmd *cobra.Command, f *batchFlags, c ops.Store, target *store.Target, b *ops.Batch) error {
 	out, done := cmd.OutOrStdout(), strings.ToLower(a.done)
 	switch {
 	case len(b.Ready)+len(b.Refused) == 0:

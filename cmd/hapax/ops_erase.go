@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
@@ -45,7 +44,7 @@ func opsErase(where *storeFlags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withStore(cmd, where, func(ctx context.Context, c *hapax.Client, target *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *store.Target) error {
 			b, err := plan(ctx, c)
 			if err != nil {
 				return fmt.Errorf("%w\nNothing was changed", err)
@@ -58,11 +57,11 @@ func opsErase(where *storeFlags) *cobra.Command {
 }
 
 // erasePlanner checks the command line.
-func (s *selector) erasePlanner(cmd *cobra.Command, args []string) (func(context.Context, *hapax.Client) (*ops.Batch, error), error) {
+func (s *selector) erasePlanner(cmd *cobra.Command, args []string) (func(context.Context, ops.Store) (*ops.Batch, error), error) {
 	// An empty --idempotency-key, as from an unset variable of a script, must not select all operations.
 	if len(args) > 0 || cmd.Flags().Changed("idempotency-key") {
 		key, err := s.key(cmd, args)
-		return func(ctx context.Context, c *hapax.Client) (*ops.Batch, error) {
+		return func(ctx context.Context, c ops.Store) (*ops.Batch, error) {
 			o, err := s.look(ctx, c, key)
 			if damaged, ok := ops.Unreadable(key, err); ok && !ops.IsID(key) {
 				o, err = damaged, nil
@@ -76,7 +75,7 @@ func (s *selector) erasePlanner(cmd *cobra.Command, args []string) (func(context
 	if flag := firstChanged(cmd, "method", "stripe-context", "stripe-account", "path"); flag != "" {
 		return nil, usageError("--%s needs --idempotency-key. --caller alone erases all operations of the caller", flag)
 	}
-	return func(ctx context.Context, c *hapax.Client) (*ops.Batch, error) {
+	return func(ctx context.Context, c ops.Store) (*ops.Batch, error) {
 		cmd.PrintErrf("Searching under the prefix %s\n%s\n\n", ops.QuoteKey(s.Prefix), callerLimits)
 		progress := newProgress(cmd.ErrOrStderr())
 		defer progress.clear()

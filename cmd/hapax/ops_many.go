@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
@@ -62,7 +61,7 @@ func opsResolveMany(where *storeFlags) *cobra.Command {
 		if err != nil {
 			return exitError{exitUsage, err}
 		}
-		return withStore(cmd, where, func(ctx context.Context, c *hapax.Client, target *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *store.Target) error {
 			progress := newProgress(cmd.ErrOrStderr())
 			b, err := plan(ctx, c, progress.counting("Checking"))
 			progress.clear()
@@ -77,13 +76,13 @@ func opsResolveMany(where *storeFlags) *cobra.Command {
 }
 
 // planner checks the flags and reads the files that they name.
-func (f *manyFlags) planner(cmd *cobra.Command) (func(context.Context, *hapax.Client, ops.Report) (*ops.Batch, error), error) {
+func (f *manyFlags) planner(cmd *cobra.Command) (func(context.Context, ops.Store, ops.Report) (*ops.Batch, error), error) {
 	if cmd.Flags().Changed("file") {
 		if flag := firstChanged(cmd, slices.Concat(filterFlags, outcomeFlags, []string{"state"})...); flag != "" {
 			return nil, fmt.Errorf("--file has the operations and the decisions: leave out --%s", flag)
 		}
 		content, err := readFile(cmd, "file", f.file, ops.MaxFileBytes)
-		return func(ctx context.Context, c *hapax.Client, report ops.Report) (*ops.Batch, error) {
+		return func(ctx context.Context, c ops.Store, report ops.Report) (*ops.Batch, error) {
 			return ops.PlanFile(ctx, c, content, f.ownerIsDead, report)
 		}, err
 	}
@@ -99,7 +98,7 @@ func (f *manyFlags) planner(cmd *cobra.Command) (func(context.Context, *hapax.Cl
 		return nil, errors.New("--state must be unknown, lapsed or running")
 	}
 	d, err := f.decision(cmd)
-	return func(ctx context.Context, c *hapax.Client, report ops.Report) (*ops.Batch, error) {
+	return func(ctx context.Context, c ops.Store, report ops.Report) (*ops.Batch, error) {
 		return ops.PlanFilter(ctx, c, *f.filter, f.state, d, report)
 	}, errors.Join(f.filter.Validate(), err)
 }

@@ -81,7 +81,7 @@ func decideOne(cmd *cobra.Command, where *storeFlags, decide func() (ops.Decisio
 		if err != nil {
 			return exitError{exitUsage, err}
 		}
-		return withStore(cmd, where, func(ctx context.Context, c *hapax.Client, target *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *store.Target) error {
 			o, err := which.look(ctx, c, key)
 			if err == nil {
 				err = f.confirm(cmd, target, o, decision)
@@ -204,7 +204,7 @@ func ask(cmd *cobra.Command) error {
 	}
 }
 
-func resolve(cmd *cobra.Command, c *hapax.Client, o ops.Operation, d ops.Decision) error {
+func resolve(cmd *cobra.Command, c ops.Store, o ops.Operation, d ops.Decision) error {
 	switch err := ops.Resolve(cmd.Context(), c, o.Key, o.Version, d); {
 	case errors.Is(err, hapax.ErrUncertain):
 		return exitError{exitUncertain, fmt.Errorf("%w\nWhen the store is back, look with 'hapax ops show'", err)}

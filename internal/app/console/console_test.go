@@ -84,7 +84,7 @@ func (v visit) await(path, text string) (page string) {
 
 func (v visit) look(key string) ops.Operation {
 	v.t.Helper()
-	o, err := ops.Look(v.t.Context(), v.client, key)
+	o, err := ops.Look(v.t.Context(), ops.OnServer(v.client), key)
 	require.NoError(v.t, err)
 	return o
 }

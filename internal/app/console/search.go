@@ -88,7 +88,7 @@ func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
 	}
 	err := patiently(ctx, s.client.Redis(), func() error {
 		update(func(l *listing) { *l = fresh })
-		_, err := ops.List(ctx, s.client, ops.Filter{Label: fresh.Label}, func(p ops.Progress) {
+		_, err := ops.List(ctx, ops.OnServer(s.client), ops.Filter{Label: fresh.Label}, func(p ops.Progress) {
 			update(func(l *listing) { l.add(p) })
 		})
 		return err

@@ -42,8 +42,8 @@ func RunWebhooks(ctx context.Context, target *store.Target) error {
 	if err != nil {
 		return err
 	}
-	client := target.Client()
-	defer client.Redis().Close()
+	client := target.Open()
+	defer client.Close()
 	g, err := gateway.New(config, client, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err

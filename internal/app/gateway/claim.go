@@ -17,7 +17,7 @@ func (rt *route) describeService() error {
 	g, s := rt.g, &rt.service
 	*s = httpop.Service{
 		Runner: &g.runner, Prefix: rt.Prefix, Marks: g.config.UpgradeMarks, NoBodies: !rt.StoreBody,
-		Store: func(h compat.HTTP) operation.Store { return h.OnServer(g.store, s.Mode) },
+		Store: func(h compat.HTTP) operation.Store { return g.store.Records(h, s.Mode) },
 		Terms: operation.Terms{
 			Mode: operation.Mode(rt.Mode), Lease: rt.Lease, Retention: rt.Retention, UnknownRetention: rt.UnknownRetention,
 			Wait: rt.Wait, ReconcileAfter: rt.ReconcileAfter,

@@ -17,17 +17,16 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/inbox/hapaxstore"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
 // Gateway is the handler of all requests. It has what survives a reload, and its generation has the rest.
 type Gateway struct {
 	current atomic.Pointer[generation]
-	store   *hapax.Client
+	store   store.Store
 	log     *slog.Logger
 	runner  operation.Runner
 	metrics *metrics
@@ -56,9 +55,9 @@ func (p *places) over() bool { return p.taken.Load() > p.max.Load() }
 func (p *places) free() { p.taken.Add(-1) }
 
 // New returns a gateway that keeps its records in store. It does not use the network.
-func New(c *settings.Gateway, store *hapax.Client, log *slog.Logger) (*Gateway, error) {
+func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, error) {
 	g := &Gateway{store: store, log: log}
-	g.inboxes = hapaxstore.New(store)
+	g.inboxes = store.Inbox()
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())
 	g.metrics = newMetrics(g)

@@ -25,6 +25,7 @@ import (
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -76,6 +77,7 @@ func held(t *testing.T) (s *service, arrived <-chan struct{}, release func()) {
 type running struct {
 	*generation // the first
 	t           *testing.T
+	store       *hapax.Client // nil on PostgreSQL
 	url         string
 	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	client      *http.Client
@@ -149,7 +151,7 @@ func startInBubble(t *testing.T, s *service, passing http.HandlerFunc, file stri
 	return g
 }
 
-func newGateway(t *testing.T, store *redis.Options, upstream, file string) *running {
+func newGateway(t *testing.T, options *redis.Options, upstream, file string) *running {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "gateway.yaml")
 	require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(file, "UPSTREAM", `"`+upstream+`"`)), 0o600))
@@ -157,11 +159,11 @@ func newGateway(t *testing.T, store *redis.Options, upstream, file string) *runn
 		File: path, Flags: map[string][]string{"listen": {"127.0.0.1:0"}}, Getenv: func(string) string { return secret },
 	})
 	require.NoError(t, err)
-	store.ContextTimeoutEnabled, store.DialerRetries, store.MaxRetries = true, 1, -1
-	rdb := redis.NewClient(store)
+	options.ContextTimeoutEnabled, options.DialerRetries, options.MaxRetries = true, 1, -1
+	rdb := redis.NewClient(options)
 	t.Cleanup(func() { rdb.Close() })
-	g := &running{t: t, out: &lockedText{}}
-	gateway, err := New(config, hapax.New(rdb), NewLog(g.out, config.LogFormat).Logger)
+	g := &running{t: t, store: hapax.New(rdb), out: &lockedText{}}
+	gateway, err := New(config, store.OnServer(g.store), NewLog(g.out, config.LogFormat).Logger)
 	require.NoError(t, err)
 	g.generation = gateway.current.Load()
 	return g

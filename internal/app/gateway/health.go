@@ -2,38 +2,27 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/redis/go-redis/v9"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
 const probeTimeout = 2 * time.Second
 
-// probe returns why the store would refuse a new operation. Only a write can tell, because memory, disk,
-// snapshots and replicas can each be the reason. SET with XX is checked like a write, but stores nothing.
-// If the store's user may not run it, LIMIT writes a key that lasts a millisecond.
-func (g *generation) probe(ctx context.Context) (err error) {
-	const claimBytes, endless = 1 << 10, 1_000_000_000
-	denied := func() bool { return redis.HasErrorPrefix(err, "NOPERM") }
-	if i := slices.IndexFunc(g.config.Routes, func(r *settings.Route) bool { return r.Mode != "" }); i >= 0 {
-		key := g.config.Routes[i].Prefix + "ready"
-		if err = g.store.Redis().SetXX(ctx, key, make([]byte, claimBytes), time.Millisecond).Err(); denied() {
-			_, err = g.store.Limit(ctx, key, endless, time.Millisecond, 1)
-		}
-		if !denied() {
-			return err
+// probe returns why the store would refuse a new operation.
+func (g *generation) probe(ctx context.Context) error {
+	for _, r := range g.config.Routes {
+		if r.Mode != "" {
+			return g.store.Probe(ctx, r.Prefix)
 		}
 	}
-	return g.store.Redis().Ping(ctx).Err()
+	return g.store.Ping(ctx)
 }
 
 func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
@@ -44,7 +33,7 @@ func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
 	switch err := g.current.Load().probe(ctx); {
-	case leader.Full(err):
+	case errors.Is(err, store.ErrFull):
 		http.Error(w, "the store is full, or refuses writes: "+err.Error(), http.StatusServiceUnavailable)
 	case err != nil:
 		http.Error(w, "the store does not answer: "+err.Error(), http.StatusServiceUnavailable)
@@ -79,13 +68,13 @@ func (storeMetrics) Describe(chan<- *prometheus.Desc) {}
 func (m storeMetrics) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	for line := range strings.Lines(m.g.store.Redis().Info(ctx).Val()) {
-		name, text, _ := strings.Cut(strings.TrimSpace(line), ":")
+	info, _ := m.g.store.Info(ctx) // the probe shows the error
+	for name, text := range info {
 		if value, err := strconv.ParseFloat(text, 64); err == nil && storeFields[name] != nil {
 			to <- prometheus.MustNewConstMetric(storeFields[name], prometheus.GaugeValue, value)
 		}
 	}
 	err, number := m.g.current.Load().probe(ctx), map[bool]float64{true: 1}
-	to <- prometheus.MustNewConstMetric(storeUp, prometheus.GaugeValue, number[err == nil || leader.Full(err)])
-	to <- prometheus.MustNewConstMetric(storeFull, prometheus.GaugeValue, number[leader.Full(err)])
+	to <- prometheus.MustNewConstMetric(storeUp, prometheus.GaugeValue, number[err == nil || errors.Is(err, store.ErrFull)])
+	to <- prometheus.MustNewConstMetric(storeFull, prometheus.GaugeValue, number[errors.Is(err, store.ErrFull)])
 }

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -17,7 +16,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
-	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -103,28 +101,23 @@ func (g *generation) reconcileAll(ctx context.Context, shortestBackoff time.Dura
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	places := make(chan struct{}, reconcilerCalls)
-	for key, err := range g.store.DedupScan(ctx, hapax.Unknown, hapax.Search{}) {
-		var info hapax.InfoWithTokens
-		if err == nil {
-			info, err = g.store.DedupInfoWithTokens(ctx, key)
-		}
-		if err != nil && !errors.Is(err, hapax.ErrNoRecord) && !leader.HasCode(err, "NOPERM") || key == "" {
+	for u, err := range g.store.Unknown(ctx) {
+		if err != nil {
 			return err
 		}
-		rt, id := g.routeOfRecord(key, info.Attempt)
-		unknownFor := info.Retain - info.TTL
-		if rt == nil || unknownFor < rt.ReconcileAfter {
+		rt, id := g.routeOfRecord(u.Key, u.AttemptID)
+		if rt == nil || u.For < rt.ReconcileAfter {
 			continue
 		}
 		// One key gives this gateway its turn, and then delays the next question of any gateway.
 		places <- struct{}{}
-		turn := key + ":asked:" + strconv.FormatInt(info.Fence, 10)
-		mine, err := g.store.Redis().SetNX(ctx, turn, "", turnTime).Result()
+		turn := u.Key + ":asked:" + strconv.FormatInt(u.Fence, 10)
+		mine, err := g.store.Lock(ctx, turn, turnTime)
 		calls.Go(func() {
 			defer func() { <-places }()
 			if mine {
 				_, _ = operation.Reconcile(ctx, rt.service.Operation(id, compat.HTTP{})) // the next scan shows what is left
-				g.store.Redis().PExpire(context.WithoutCancel(ctx), turn, min(max(unknownFor/2, shortestBackoff), longestBackoff))
+				_ = g.store.Relock(context.WithoutCancel(ctx), turn, min(max(u.For/2, shortestBackoff), longestBackoff))
 			}
 		})
 		if err != nil {

@@ -51,6 +51,7 @@ func (g *generation) serveOn(ctx context.Context, port net.Listener) (err error)
 	defer background.Wait()
 	background.Go(func() { g.reconcileInBackground(g.retired) })
 	background.Go(g.watchInboxes)
+	background.Go(func() { g.store.Maintain(g.stopping, g.log) })
 	g.log.Info("Ready", "url", scheme+"://"+l.Addr().String())
 	select {
 	case err = <-failed:

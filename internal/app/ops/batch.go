@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 )
 
@@ -53,7 +52,7 @@ type Batch struct {
 type Report func(done, total int)
 
 // PlanFilter plans d for the open operations that f selects and that have this state, by its name for people.
-func PlanFilter(ctx context.Context, c *hapax.Client, f Filter, state string, d Decision, report Report) (*Batch, error) {
+func PlanFilter(ctx context.Context, c Store, f Filter, state string, d Decision, report Report) (*Batch, error) {
 	found, err := List(ctx, c, f, nil)
 	if err != nil {
 		return nil, err
@@ -69,7 +68,7 @@ func PlanFilter(ctx context.Context, c *hapax.Client, f Filter, state string, d 
 
 // PlanFile plans the decisions in a file. If one of them does not fit its operation, it refuses the whole
 // file with ErrDecision.
-func PlanFile(ctx context.Context, c *hapax.Client, content []byte, ownersAreDead bool, report Report) (*Batch, error) {
+func PlanFile(ctx context.Context, c Store, content []byte, ownersAreDead bool, report Report) (*Batch, error) {
 	items, undecided, err := readDecisions(content)
 	if err != nil {
 		return nil, err
@@ -97,7 +96,7 @@ func PlanFile(ctx context.Context, c *hapax.Client, content []byte, ownersAreDea
 }
 
 // plan reads and checks the operation of each item.
-func plan(ctx context.Context, c *hapax.Client, items []Item, left int, report Report) (*Batch, error) {
+func plan(ctx context.Context, c Store, items []Item, left int, report Report) (*Batch, error) {
 	if err := forEach(ctx, items, report, func(it *Item) error { return it.check(ctx, c) }); err != nil {
 		return nil, err
 	}
@@ -115,7 +114,7 @@ func (b *Batch) with(items []Item) *Batch {
 	return b
 }
 
-func (it *Item) check(ctx context.Context, c *hapax.Client) (err error) {
+func (it *Item) check(ctx context.Context, c Store) (err error) {
 	var now Operation
 	if it.Key != "" {
 		now, err = LookByKeyOrID(ctx, c, it.Key, "")
@@ -151,11 +150,11 @@ func (b *Batch) Plan() []string {
 
 // Apply resolves each operation that is ready, as Resolve does: only if it is still as it was planned. It
 // returns those that were not resolved, each with its Err. If ctx ends, it finishes those that it has begun.
-func (b *Batch) Apply(ctx context.Context, c *hapax.Client, report Report) (failed []Item) {
+func (b *Batch) Apply(ctx context.Context, c Store, report Report) (failed []Item) {
 	items := slices.Clone(b.Ready)
 	_ = forEach(ctx, items, report, func(it *Item) error { // each item has its error
 		if b.erases {
-			return erase(context.WithoutCancel(ctx), c, it.Operation)
+			return c.erase(context.WithoutCancel(ctx), it.Operation)
 		}
 		return Resolve(context.WithoutCancel(ctx), c, it.Key, it.Version, it.Decision)
 	})

@@ -44,7 +44,7 @@ func unreadable(err error) bool { return leader.HasCode(err, "UNREADABLE") }
 
 // PlanEraseCaller plans to erase the operations under r.Prefix whose default label names r.Caller. It reads
 // all records under that prefix.
-func PlanEraseCaller(ctx context.Context, c *hapax.Client, r Request, searching func(Progress), checking Report) (*Batch, error) {
+func PlanEraseCaller(ctx context.Context, c Store, r Request, searching func(Progress), checking Report) (*Batch, error) {
 	names := []string{"sha256:" + digest.OfCaller(r.Caller)}
 	for _, named := range r.names() {
 		names = append(names, named.Caller)
@@ -102,7 +102,7 @@ func (o *Operation) whyNotErasable() error {
 
 // erase removes the result and the label of o, and the keys that have copies of them. These go first: after a
 // failure, the label still leads the next search to them. Each step is safe to repeat.
-func erase(ctx context.Context, c *hapax.Client, o Operation) error {
+func (c server) erase(ctx context.Context, o Operation) error {
 	copies := []string{operation.NoteKey(o.Key)}
 	if o.HTTP() && o.Mode == Lease {
 		copies = append(copies, o.responseKey())

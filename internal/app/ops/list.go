@@ -29,15 +29,20 @@ type Progress struct {
 
 // List returns the open operations, the oldest first. If report is not nil, List calls it after each
 // step, one call at a time. If the search fails or ctx ends, List returns what it has found, and the error.
-func List(ctx context.Context, c *hapax.Client, f Filter, report func(Progress)) ([]Operation, error) {
+func List(ctx context.Context, c Store, f Filter, report func(Progress)) ([]Operation, error) {
 	s := &search{Filter: f, report: report, wants: func(o Operation) bool { return o.State.Open() && f.fits(o) }}
 	return s.run(ctx, c)
 }
 
-func (s *search) run(ctx context.Context, c *hapax.Client) ([]Operation, error) {
+func (s *search) run(ctx context.Context, c Store) ([]Operation, error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	s.stop, s.found = stop, map[string]Operation{}
+	c.scan(ctx, s)
+	return slices.SortedFunc(maps.Values(s.found), olderFirst), explain(context.Cause(ctx))
+}
+
+func (c server) scan(ctx context.Context, s *search) {
 	switch rdb := c.Redis().(type) {
 	case *redis.ClusterClient:
 		s.fail(rdb.ForEachMaster(ctx, func(ctx context.Context, node *redis.Client) error {
@@ -47,9 +52,8 @@ func (s *search) run(ctx context.Context, c *hapax.Client) ([]Operation, error) 
 	case *redis.Client:
 		s.node(ctx, rdb)
 	default:
-		return nil, fmt.Errorf("ops: cannot search with a %T", rdb)
+		s.fail(fmt.Errorf("ops: cannot search with a %T", rdb))
 	}
-	return slices.SortedFunc(maps.Values(s.found), olderFirst), explain(context.Cause(ctx))
 }
 
 // search is one scan of a whole store.

@@ -16,7 +16,9 @@ import (
 )
 
 // Look returns the operation with this key, including its result.
-func Look(ctx context.Context, c *hapax.Client, key string) (Operation, error) {
+func Look(ctx context.Context, c Store, key string) (Operation, error) { return c.look(ctx, key) }
+
+func (c server) look(ctx context.Context, key string) (Operation, error) {
 	o, err := look(ctx, c.Redis(), key)
 	return o, explain(err)
 }
@@ -28,20 +30,20 @@ func IsID(text string) bool { return operationID.MatchString(text) }
 
 // LookByKeyOrID returns the operation with this key. If there is none, it takes the text for the id of
 // an HTTP request or a webhook. prefix is that of the service, or empty for the default.
-func LookByKeyOrID(ctx context.Context, c *hapax.Client, text, prefix string) (Operation, error) {
+func LookByKeyOrID(ctx context.Context, c Store, text, prefix string) (Operation, error) {
 	o, err := Look(ctx, c, text)
-	if err == nil || !IsID(text) {
-		return o, err
-	}
-	missing := errors.Is(err, ErrNotFound)
-	if redis.IsPermissionError(err) { // an operator's ACL usually covers only the prefixes of the services
-		getErr := c.Redis().Get(ctx, text).Err()
-		missing = errors.Is(getErr, redis.Nil) || redis.IsPermissionError(getErr)
-	}
-	if !missing {
+	if err == nil || !IsID(text) || !c.lacks(ctx, text, err) {
 		return o, err
 	}
 	return Look(ctx, c, digest.RecordKey(cmp.Or(prefix, digest.DefaultPrefix), strings.ToLower(text)))
+}
+
+func (c server) lacks(ctx context.Context, key string, err error) bool {
+	if redis.IsPermissionError(err) { // an operator's ACL usually covers only the prefixes of the services
+		err = c.Redis().Get(ctx, key).Err()
+		return errors.Is(err, redis.Nil) || redis.IsPermissionError(err)
+	}
+	return errors.Is(err, ErrNotFound)
 }
 
 // look uses only pipelines, because package hapax has no other way to use a connection that watches a key.

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
@@ -57,7 +56,7 @@ func (r Request) Key() string { return r.keyOf(r.operation().ID()) }
 
 // Find returns the operation of a request, whatever the profile of the service is. If the request was
 // redirected, it returns the operation at the last URL.
-func Find(ctx context.Context, c *hapax.Client, r Request) (Operation, error) {
+func Find(ctx context.Context, c Store, r Request) (Operation, error) {
 	var candidates []digest.Operation
 	for _, named := range r.names() {
 		candidates = append(candidates, named, named.InStripeAccount(r.StripeContext, r.StripeAccount), named.AtPath(r.Path))
@@ -78,7 +77,7 @@ func (r Request) notFound() error {
 	return fmt.Errorf("%w: no record has the Idempotency-Key %s", ErrNotFound, QuoteKey(r.operation().Key))
 }
 
-func (r Request) lastHop(ctx context.Context, c *hapax.Client, id string) (Operation, error) {
+func (r Request) lastHop(ctx context.Context, c Store, id string) (Operation, error) {
 	o, err := Look(ctx, c, r.keyOf(id))
 	s, _ := stored.Decode(o.Result)
 	if s != nil && (s.Status == http.StatusTemporaryRedirect || s.Status == http.StatusPermanentRedirect) {
@@ -90,7 +89,7 @@ func (r Request) lastHop(ctx context.Context, c *hapax.Client, id string) (Opera
 }
 
 // findAtAnyPath finds an open operation of the profile acp by the path in its label.
-func (r Request) findAtAnyPath(ctx context.Context, c *hapax.Client) (Operation, error) {
+func (r Request) findAtAnyPath(ctx context.Context, c Store) (Operation, error) {
 	names := r.names()
 	open, err := List(ctx, c, Filter{Label: r.operation().Key}, nil)
 	open = slices.DeleteFunc(open, func(o Operation) bool {

@@ -29,7 +29,11 @@ const (
 //
 // If a reply is lost, Resolve looks at the record again and goes on from there. If the server stays
 // away, the error is hapax.ErrUncertain. After any other error, nothing was changed.
-func Resolve(ctx context.Context, c *hapax.Client, key, version string, d Decision) error {
+func Resolve(ctx context.Context, c Store, key, version string, d Decision) error {
+	return c.resolve(ctx, key, version, d)
+}
+
+func (c server) resolve(ctx context.Context, key, version string, d Decision) error {
 	r := &resolution{Decision: d, key: key, version: version}
 	var firstFailure time.Time
 	for patience := leaderPatience; ; {

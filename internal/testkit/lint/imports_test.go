@@ -78,7 +78,7 @@ var allowed = map[string][]string{
 	"operation":  {"leader", "stored"},
 	"httpop":     {"compat", "digest", "leader", "operation", "stored"},
 	"compat":     {"leader", "operation", "stored"},
-	"app":        {"alarm", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
+	"app":        {"alarm", "glob", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
 	"peers":      {"clock", "vfs"},
 	"node":       {"alarm", "command", "engine", "replica", "peers", "hub", "journal", "vfs", "clock"},
 	"program":    {"acl", "all", "auditfile", "backup", "clock", "command", "config", "demo", "engine", "fromrdb", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "quotes", "replica", "server", "session", "shard", "spelling", "textfile", "tlsfiles", "tool", "tordb", "rdb", "vfs", "snapshot", "op"},
@@ -108,8 +108,8 @@ var anything = []string{"*"}
 // "only tests". Public packages may import from internal/ only the packages that name them
 // here.
 var importers = map[string][]string{
-	"sqltable":   {"dedup", "httpidem", "audit", "internal/clientkit/sqlstore"}, // the same SQL for all packages that use a table
-	"sqlstore":   {"dedup", "httpidem"},
+	"sqltable":   {"dedup", "httpidem", "audit", "internal/clientkit/sqlstore", "internal/app/*", "internal/app/inbox/*"}, // the same SQL for all packages that use a table
+	"sqlstore":   {"dedup", "httpidem", "internal/app/*"},
 	"leader":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*"},
 	"alarm":      {"internal/*", "internal/*/*"},
 	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings"},
@@ -152,6 +152,8 @@ var libraries = map[string][]string{
 	"github.com/tidwall/redcon":           {"internal/resp"},
 	"github.com/redis/go-redis/*":         {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "examples/httpapi", "examples/queue", "examples/redisstream", "examples/internal/process"},
 	"github.com/redis/go-redis/*/logging": {"cmd/hapax"},
+	"github.com/jackc/pgx/v5":             {"internal/app/store", "internal/app/inbox/*"},
+	"github.com/jackc/pgx/v5/*":           {"internal/app/store", "internal/app/inbox/*"},
 	"github.com/spf13/cobra":              {"cmd/hapax"},
 	"golang.org/x/term":                   {"cmd/hapax"},
 	"golang.org/x/crypto/x509roots/*":     {"cmd/hapax"},

@@ -44,6 +44,9 @@ func NewPostgres(t testing.TB) *Postgres {
 	return &Postgres{bin: postgresBin(t), Dir: shortDir(t)}
 }
 
+// URL returns the URL of the database postgres.
+func (p *Postgres) URL() string { return "postgres://hapax@/postgres?host=" + p.Dir }
+
 // Create creates the database cluster and starts the server.
 func (p *Postgres) Create(t testing.TB) {
 	t.Helper()

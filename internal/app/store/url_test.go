@@ -44,7 +44,7 @@ func TestErrorsNameTheCauseAndNeverThePassword(t *testing.T) {
 		"redis://a?master=m":            "needs redis+sentinel",
 		"redis+cluster://a/1":           "only database 0",
 		"rediss://:s3cret@a?ca=none":    "option ca: open none",
-		"rediss://a?ca=store.go":        "no certificate",
+		"rediss://a?ca=target.go":       "no certificate",
 		"rediss://a?cert=c":             "both options",
 		"rediss://a?cert=none&key=none": "open none",
 		"unix://:s3cret@h.sock":         "absolute path",

@@ -1,0 +1,162 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/base/textfile"
+)
+
+const (
+	// URLVariable and PasswordVariable are environment variables. Unlike flags, ps does not show them.
+	URLVariable      = "HAPAX_STORE"
+	PasswordVariable = "HAPAX_STORE_PASSWORD"
+
+	// DefaultDir and SocketName say where the gateway's own store listens.
+	DefaultDir = "./data"
+	SocketName = "hapax.sock"
+
+	connectTimeout = 10 * time.Second
+)
+
+// Target says where a store is, and how to log in.
+type Target struct {
+	Connections int // at most, for each node; 0 for the default of go-redis
+
+	scheme         string
+	kind           kind
+	addrs          []string
+	db             int
+	master         string
+	user, password string
+	tls            *tls.Config
+}
+
+// InDir returns the store that a gateway runs in dir.
+func InDir(dir, password string) *Target {
+	return &Target{scheme: "unix", kind: socket, addrs: []string{filepath.Join(dir, SocketName)}, password: password}
+}
+
+// Default returns the store in DefaultDir if its socket exists, otherwise the server's default address.
+func Default(password string) *Target {
+	t := InDir(DefaultDir, password)
+	if _, err := os.Stat(t.addrs[0]); err == nil {
+		return t
+	}
+	return &Target{scheme: "redis", addrs: []string{"127.0.0.1:6379"}, password: password}
+}
+
+// String returns the address and the database, without user and password.
+func (t *Target) String() string {
+	text := t.scheme + "://" + strings.Join(t.addrs, ",")
+	switch {
+	case t.kind == socket && t.db == 0:
+		return t.addrs[0]
+	case t.kind == socket:
+		return t.addrs[0] + ", database " + strconv.Itoa(t.db)
+	case t.db != 0:
+		return text + "/" + strconv.Itoa(t.db)
+	}
+	return text
+}
+
+// User returns the name under which the server knows this client, also in its audit file.
+func (t *Target) User() string { return cmp.Or(t.user, "default") }
+
+// Client returns a client that connects when it is first used. The caller must close its Redis().
+func (t *Target) Client() *hapax.Client {
+	o := &redis.UniversalOptions{
+		Addrs: t.addrs, DB: t.db, MasterName: t.master, IsClusterMode: t.kind == cluster, TLSConfig: t.tls,
+		Username: t.user, Password: t.password, SentinelUsername: t.user, SentinelPassword: t.password,
+		ContextTimeoutEnabled: true, PoolSize: t.Connections,
+	}
+	if t.kind != socket {
+		return hapax.New(redis.NewUniversalClient(o))
+	}
+	simple := o.Simple()
+	simple.Network = "unix"
+	return hapax.New(redis.NewClient(simple))
+}
+
+// Open returns the store without using the network. The caller must close it.
+func (t *Target) Open() Store { return OnServer(t.Client()) }
+
+// Connect returns the store after it has answered.
+func (t *Target) Connect(ctx context.Context) (Store, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	c := t.Open()
+	err := c.Ping(ctx)
+	if err == nil || redis.HasErrorPrefix(err, "NOPERM") && t.kind != sentinel && t.kind != cluster { // logged in, but may not PING
+		return c, nil
+	}
+	_ = c.Close()
+	if t.tls == nil && t.kind != socket && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
+		err = fmt.Errorf("%w\nIf this port speaks TLS, begin the URL with rediss", err)
+	}
+	return nil, fmt.Errorf("cannot connect to the store at %s: %w", t, t.Explain(err))
+}
+
+// Explain adds the next step to an error that comes from a wrong URL. Other errors stay as they are.
+func (t *Target) Explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	if hint := t.hint(err); hint != "" {
+		return fmt.Errorf("%w\n%s", err, hint)
+	}
+	return err
+}
+
+func (t *Target) hint(err error) string {
+	// The Sentinel client of go-redis passes some errors on as text only.
+	says := func(text string) bool { return strings.Contains(err.Error(), text) }
+	var authority x509.UnknownAuthorityError
+	var notTLS tls.RecordHeaderError
+	switch {
+	case says("NOAUTH"):
+		return "The server needs a password. Set " + PasswordVariable + "."
+	case says("WRONGPASS"):
+		return "Check the user in the URL, and the password in the URL or in " + PasswordVariable + "." + passwordHint(t.password)
+	case says("NOPERM"):
+		return "The user lacks a permission. docs/commands/acl.md says what the gateway, hapax inbox and hapax ops need."
+	case errors.As(err, &authority):
+		return "Name the certificate of the authority in the URL: ?ca=FILE"
+	case says("certificate required"), says("bad certificate"):
+		return "The server needs a client certificate from its authority. Name it in the URL: cert=FILE&key=FILE"
+	case errors.As(err, &notTLS):
+		return "This port does not speak TLS. Use the server's tls-port, or redis://."
+	case says("READONLY ") && t.kind != sentinel && t.kind != cluster:
+		return "This node does not lead. Use its leader-port, or name all nodes with redis+sentinel://."
+	case says("MOVED ") && t.kind != cluster:
+		return "This node does not lead. Name all nodes with redis+cluster://."
+	case t.kind == socket && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
+		return "No server or gateway listens on this socket. Start it, or check the path."
+	}
+	return ""
+}
+
+// passwordHint names what a file of variables may have added to a password that the server has refused.
+func passwordHint(password string) string {
+	if odd := textfile.Oddity(password); odd != "" {
+		return " The password has " + odd + "."
+	}
+	if password != strings.Trim(password, "\"' \t\n") {
+		return " The password begins or ends with a quote or a space."
+	}
+	return ""
+}
