@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
@@ -32,6 +33,7 @@ type Batch struct {
 
 	states map[inbox.State]int
 	groups []*group
+	held   []string // why the events of a retry will not be delivered now
 }
 
 type group struct {
@@ -58,7 +60,26 @@ func Plan(ctx context.Context, store inbox.Store, a inbox.Action, s Selection, r
 		}
 		return true
 	})
+	if err == nil && a == inbox.Retry {
+		err = b.findHeld(ctx, store)
+	}
 	return b, err
+}
+
+var heldBecause = map[string]string{
+	Paused:      "The route %s is paused. Nothing is delivered until you resume it.",
+	NoGateway:   "No gateway has the route %s. Nothing is delivered until one starts.",
+	ServiceDown: "The service of the route %s is down. The events wait until it is back.",
+}
+
+func (b *Batch) findHeld(ctx context.Context, store inbox.Store) error {
+	routes, err := store.Routes(ctx)
+	for _, s := range routes {
+		if reason := heldBecause[Condition(s)]; reason != "" && slices.ContainsFunc(b.groups, func(g *group) bool { return g.route == s.Route }) {
+			b.held = append(b.held, fmt.Sprintf(reason, strconv.Quote(s.Route)))
+		}
+	}
+	return err
 }
 
 func (b *Batch) add(e Event) {
@@ -91,14 +112,14 @@ var consequences = map[inbox.Action]map[inbox.State]string{
 	},
 }
 
-// Consequences says what Apply will do, in one sentence or two for each state.
+// Consequences says what Apply will do, in one sentence or two for each state, and what delays a retry.
 func (b *Batch) Consequences() (lines []string) {
 	for _, state := range inbox.States {
 		if n := b.states[state]; n > 0 {
 			lines = append(lines, fmt.Sprintf(consequences[b.Action][state], Events(n, string(state))))
 		}
 	}
-	return lines
+	return append(lines, b.held...)
 }
 
 // Events returns a text such as "2 dead events". The adjective may be "".

@@ -97,3 +97,11 @@ func TestListsJoinTheRoutes(t *testing.T) {
 	_, _, err = List(t.Context(), b.Store, Selection{Route: "/other"}, 0, nil)
 	require.ErrorContains(t, err, "These routes have one: /hooks/")
 }
+
+func TestARetrySaysThatItsRouteIsPaused(t *testing.T) {
+	b, _ := open(t)
+	require.NoError(t, b.SetPaused(t.Context(), b.Route, true))
+	paused := fmt.Sprintf("The route %q is paused. Nothing is delivered until you resume it.", b.Route)
+	require.Contains(t, plan(b, inbox.Retry, Selection{}).Consequences(), paused)
+	require.NotContains(t, plan(b, inbox.Drop, Selection{}).Consequences(), paused)
+}
