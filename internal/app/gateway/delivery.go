@@ -30,6 +30,11 @@ func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {
 		return inbox.Result{Outcome: inbox.Blocked, Problem: err.Error()}
 	}
 	defer x.cleanUp()
+	// A connection can take seconds to fail. With a claim, a crash in this time would leave an unknown outcome.
+	began := time.Now()
+	if err := rt.once.StillDown(rt.g.aborted); err != nil {
+		return inbox.Result{Outcome: inbox.Unreachable, Attempt: inbox.Attempt{At: began, Took: time.Since(began), Answer: withoutQuotes(err.Error())}}
+	}
 	if err := rt.claim(x); err != nil {
 		return withoutRequest(err)
 	}

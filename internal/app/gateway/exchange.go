@@ -182,7 +182,7 @@ func (x *exchange) report() {
 	if x.claim.ID != "" {
 		line.AddAttrs(slog.String("operation", x.claim.ID))
 	}
-	if x.outcome == "stored" {
+	if x.claim.ID != "" && x.event.ID != "" { // the event is verified
 		line.AddAttrs(slog.String("sender_id", x.event.ID))
 	}
 	if x.err != nil {

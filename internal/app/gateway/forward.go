@@ -44,7 +44,11 @@ func (rt *route) forward(x *exchange) error {
 			}
 		}()
 	}
-	res, err := rt.once.Send(rt.outgoing(ctx, x), x.body, rt.MaxResponseBytes)
+	send := rt.once.Send
+	if x.fromInbox { // a crash while it waited would leave an unknown outcome
+		send = rt.once.SendNow
+	}
+	res, err := send(rt.outgoing(ctx, x), x.body, rt.MaxResponseBytes)
 	switch p := problemNoAnswer; {
 	case err == nil:
 		removeHopByHop(res.Header)

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -113,6 +114,7 @@ func TestTheInboxAnswersFirstAndDeliversOnce(t *testing.T) {
 	g.logged("The sender uses the header Authorization")
 	require.Equal(t, "late", entry.Attempts[0].Answer)
 	g.logged(`msg=delivery route=/ event=` + entry.ID + ` sender_id=a outcome=accepted attempt=1 status=200`)
+	g.logged(`msg=request .* outcome=duplicate .* sender_id=a\n`)
 }
 
 func TestEachSendersEventIsSignedAgain(t *testing.T) {
@@ -236,6 +238,18 @@ func TestABacklogWaitsForItsServiceInOrder(t *testing.T) {
 	s.Start()
 	g.settled(0, len(want), 0)
 	require.Equal(t, want, got)
+}
+
+func TestADeliveryHoldsNoClaimWhileItsServiceIsUnreachable(t *testing.T) {
+	down := &service{Server: &httptest.Server{URL: "http://127.0.0.1:" + testserver.FreePort(t)}}
+	synctest.Test(t, func(t *testing.T) {
+		g := startInBubble(t, down, nil, oneRoute(github+", inbox: true, mode: hold"))
+		g.accepts("a")
+		g.logged("outcome=unreachable attempt=1 status=0 us=0 ")
+		require.NoError(t, g.store.Redis().ConfigSet(t.Context(), "maxmemory", "1").Err()) // a claim would now fail
+		g.logged("outcome=unreachable attempt=3|outcome=stalled")
+		require.NotContains(t, g.out.String(), "outcome=stalled")
+	})
 }
 
 func TestConcurrencyCountsForAllGatewaysAndNoOtherRoute(t *testing.T) {

@@ -64,7 +64,28 @@ const (
 // body. So a response that breaks off before that is an error. The response's ContentLength is between 0 and
 // wholeBytes only if it is whole.
 func (o *Once) Send(r *http.Request, body []byte, wholeBytes int) (*http.Response, error) {
-	patience := min(maxPatience, o.options.Timeout/2)
+	return o.send(r, body, wholeBytes, min(maxPatience, o.options.Timeout/2))
+}
+
+// SendNow is Send for a caller that retries by itself. It does not wait for a service that is unreachable.
+func (o *Once) SendNow(r *http.Request, body []byte, wholeBytes int) (*http.Response, error) {
+	return o.send(r, body, wholeBytes, 0)
+}
+
+// StillDown returns an error if the last request has failed, and the service accepts no connection now.
+func (o *Once) StillDown(ctx context.Context) error {
+	var failed bool
+	if o.note(func(f *findings) { failed = !f.downSince.IsZero() }); !failed {
+		return nil
+	}
+	c, err := o.dial(ctx)
+	if err == nil {
+		_ = c.Close() // if it stayed open, a service with one thread could not answer the reconciler
+	}
+	return err
+}
+
+func (o *Once) send(r *http.Request, body []byte, wholeBytes int, patience time.Duration) (*http.Response, error) {
 	var firstFailure time.Time
 	for try := 1; ; try++ {
 		c, err := o.connection(r, len(body) > 0, try == 1)
