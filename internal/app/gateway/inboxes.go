@@ -89,7 +89,7 @@ func (w *inboxWatch) look() (err error) {
 			d.start()
 		}
 		if before, known := w.evicted[s.Route]; known && s.Evicted > before {
-			w.log.Warn("Forgot delivered events early, because the store's memory is nearly full. They cannot be replayed. Raise maxmemory or max-store-memory",
+			w.log.Warn("Forgot delivered events early, because the store's memory or disk is nearly full. They cannot be replayed. Raise maxmemory or max-store-memory, or enlarge the disk",
 				"route", s.Route, "events", s.Evicted-before)
 		}
 		w.evicted[s.Route] = s.Evicted
@@ -131,7 +131,7 @@ func (w *inboxWatch) tidy(route string, retention time.Duration) {
 	if err == nil {
 		w.metrics.lostEvents.WithLabelValues(route).Set(float64(lost))
 	} else if w.retired.Err() == nil {
-		w.log.Warn("Cannot tidy the inbox. Undelivered events expire if this fails for 14 days", "route", route, "reason", err)
+		w.log.Warn("Cannot tidy the inbox. On a Hapax server, undelivered events expire if this fails for 14 days", "route", route, "reason", err)
 	}
 	if lost > 0 {
 		w.log.Error("Undelivered events have lost their bodies: they have expired while no gateway ran, or are damaged. Let the sender send them again, or drop them",
@@ -150,7 +150,8 @@ var (
 	inboxEvents     = inboxDesc("events", "Events in the inbox.", "state")
 	inboxOldest     = inboxDesc("oldest_seconds", "Age of the oldest event that waits.")
 	inboxDropped    = inboxDesc("dropped_total", "Undelivered events that operators have dropped.")
-	inboxEvicted    = inboxDesc("evicted_total", "Delivered events that were forgotten early, because the store's memory was nearly full.")
+	inboxEvicted    = inboxDesc("evicted_total", "Delivered events that were forgotten early, because the store's memory or disk was nearly full.")
+	inboxOldStore   = inboxDesc("old_store_events", "Waiting and dead events that the old store still has, during a move.")
 	inboxPaused     = inboxDesc("paused", "1 while an operator has paused the deliveries.")
 	inboxDown       = inboxDesc("service_down", "1 while the service counts as down.")
 	inboxUnattended = inboxDesc("unattended", "1 if no gateway has this route.")
@@ -173,6 +174,9 @@ func (m inboxMetrics) Collect(to chan<- prometheus.Metric) {
 		}
 		for d, is := range map[*prometheus.Desc]bool{inboxPaused: s.Paused, inboxDown: s.Down, inboxUnattended: s.Unattended} {
 			gauge(d, map[bool]float64{true: 1}[is])
+		}
+		if s.Moving {
+			gauge(inboxOldStore, float64(s.InOldStore))
 		}
 		gauge(inboxOldest, s.OldestAge.Seconds())
 		to <- prometheus.MustNewConstMetric(inboxDropped, prometheus.CounterValue, float64(s.Dropped), s.Route)

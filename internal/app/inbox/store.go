@@ -87,6 +87,8 @@ type Status struct {
 	OldestAge                time.Duration // since the oldest waiting event was received; 0 if none waits
 	Dropped                  int           // undelivered events that operators have dropped so far
 	Evicted                  int           // delivered events that were forgotten early so far, to make room for new ones
+	InOldStore               int           // during a move to another store: the waiting and dead events that the old one still has
+	Moving                   bool          // there is an old store
 	Paused                   bool
 	Down                     bool // the service counts as down, and gets one probe at a time
 	Unattended               bool // no gateway has called Attend for UnattendedAfter

@@ -4,6 +4,7 @@ package inboxtest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -31,6 +32,8 @@ func Run(t *testing.T, store inbox.Store) {
 		"operators retry, drop and erase":     actions,
 		"pause":                               pause,
 		"lists":                               lists,
+		"any bytes in texts":                  anyBytes,
+		"gateways and operators at once":      crowd,
 		"tidy":                                tidy,
 	} {
 		t.Run(name, func(t *testing.T) { test(Open(t, store)) })
@@ -407,4 +410,77 @@ func tidy(b *Inbox) {
 		require.Equal(b, c.left, b.IDs(inbox.Filter{Type: "invoice paid"}, 10))
 	}
 	b.Put("done")
+}
+
+func anyBytes(b *Inbox) {
+	const odd = "\x00\xff\\'\"{,} %"
+	b.Route += odd
+	require.NoError(b, b.Attend(b.Context(), b.Route))
+	e := Event("a" + odd + ":" + odd)
+	e.Type, e.SenderID, e.URI = odd, odd, odd
+	_, err := b.Add(b.Context(), b.Route, e)
+	require.NoError(b, err)
+	b.Put("b")
+	w := b.Worker("w")
+	w.gets(e.ID, "b")
+	require.Equal(b, e, w.Held[e.ID].Event)
+	w.Report(e.ID, inbox.Dead, 0).Reports[0].Progress.Attempts[0].Answer = odd
+	w.gets()
+	entry, _ := b.Entry(e.ID)
+	require.Equal(b, []any{e.Summary(), odd}, []any{entry.Summary, entry.Attempts[0].Answer})
+	require.Equal(b, []string{e.ID}, b.IDs(inbox.Filter{Type: odd, SenderID: odd}, 1))
+	require.Equal(b, []string{e.ID, "b"}, b.IDs(inbox.Filter{}, 1))
+	require.Equal(b, 1, b.Status().Dead)
+	require.NoError(b, b.Do(inbox.Drop, e.ID))
+}
+
+// crowd lets senders add to short lines, and repeat their last event, while workers end these lines.
+// A deadlock is an error of a call, and a line that stops never ends.
+func crowd(b *Inbox) {
+	const senders, each = 4, 25
+	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
+	defer cancel()
+	var all sync.WaitGroup
+	var mu sync.Mutex
+	got, want := map[string][]string{}, map[string][]string{}
+	for sender := range senders {
+		var ids []string
+		for n := range each {
+			ids = append(ids, fmt.Sprint(n, ":", sender))
+		}
+		want[Event(ids[0]).Order] = ids
+		all.Go(func() {
+			for n, id := range ids {
+				for _, id := range []string{id, ids[max(0, n-1)]} {
+					_, err := b.Add(ctx, b.Route, Event(id))
+					assert.NoError(b, err)
+				}
+				if err := b.Apply(ctx, b.Route, inbox.Retry, inbox.Waiting, id)[0]; !errors.Is(err, inbox.ErrRunning) && !errors.Is(err, inbox.ErrChanged) {
+					assert.NoError(b, err)
+				}
+			}
+		})
+	}
+	var delivered atomic.Int64
+	for worker := range 3 {
+		all.Go(func() {
+			for t := b.Worker(fmt.Sprint(worker)).Turn; delivered.Load() < senders*each || t.Reports != nil; t.Number++ {
+				work, err := b.Exchange(ctx, b.Route, t)
+				if t.Reports = nil; !assert.NoError(b, err) {
+					cancel()
+					return
+				}
+				mu.Lock()
+				for _, d := range work.Deliveries {
+					got[d.Event.Order] = append(got[d.Event.Order], d.ID)
+					t.Reports = append(t.Reports, inbox.Report{ID: d.ID, Turn: d.Turn, State: inbox.Delivered})
+					delivered.Add(1)
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	all.Wait()
+	require.Equal(b, want, got)
+	require.Equal(b, inbox.Status{Route: b.Route, Delivered: senders * each}, b.Status())
 }

@@ -17,6 +17,7 @@ func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.St
 	if err := s.reserve(ctx, route, len(data)+overheadBytes); err != nil {
 		return "", err
 	}
+	s.spareDisk(ctx)
 	known, err := s.run(ctx, addScript, route, append([]any{e.ID, e.Order, labelOf(e.Summary())}, split(data)...)...).Text()
 	return inbox.State(known), err
 }
@@ -34,10 +35,8 @@ func (s *Store) Exchange(ctx context.Context, route string, t inbox.Turn) (w inb
 		args = append(args, id)
 	}
 	for _, r := range t.Reports {
-		if t.EraseDelivered && r.State == inbox.Delivered {
-			r.Progress = r.Progress.WithoutAnswers()
-		}
-		args = append(args, r.ID, r.Turn, string(r.State), r.Delay.Microseconds(), r.Progress.Encode())
+		_, progress := t.Erases(r)
+		args = append(args, r.ID, r.Turn, string(r.State), r.Delay.Microseconds(), progress.Encode())
 	}
 	reply, err := s.run(ctx, exchangeScript, route, args...).Slice()
 	if err != nil || len(reply) == 0 {
@@ -94,7 +93,7 @@ func (s *Store) Tidy(ctx context.Context, route string, retention time.Duration)
 		}
 	}
 	for forgotten := 1; forgotten > 0; {
-		if forgotten, err = s.run(ctx, forgetScript, route, retention.Microseconds()).Int(); err != nil {
+		if forgotten, err = s.run(ctx, forgetScript, route, retention.Microseconds(), forgetStep).Int(); err != nil {
 			return lost, err
 		}
 	}

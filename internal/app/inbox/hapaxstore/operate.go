@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -55,11 +54,12 @@ func (s *Store) SetPaused(ctx context.Context, route string, paused bool) error 
 	return err
 }
 
-// entry is an inbox.Entry with the texts that the store has.
+// entry is an inbox.Entry, and the stored values from which it was decoded.
 type entry struct {
 	inbox.Entry
-	received, progress string
-	first              record
+	received string // in Unix microseconds. The keys of the event's records contain it
+	progress string // still encoded. Apply changes the event only if the store still has these bytes
+	first    record // the first part of the request
 }
 
 // entries runs the script of that name. It reads no record.
@@ -72,9 +72,7 @@ func (s *Store) entries(ctx context.Context, route string, args ...any) (all []*
 	for _, row := range rows {
 		e := &entry{received: row[2], progress: row[3]}
 		e.ID, e.State, e.Received, e.Due, e.Running = row[0], inbox.State(row[1]), timeOf(row[2]), timeOf(row[4]), row[5] != ""
-		if e.Progress, err = inbox.DecodeProgress([]byte(row[3])); err != nil {
-			e.Problem, err = err.Error(), nil // the operator must still be able to list and drop it
-		}
+		e.Progress = inbox.ProgressOrProblem([]byte(row[3]))
 		all = append(all, e)
 	}
 	return all, err
@@ -126,18 +124,14 @@ const listStep = 200
 // List implements inbox.Store. The cursor is the time of arrival of the last event, which no other event has.
 func (s *Store) List(ctx context.Context, route string, f inbox.Filter, cursor string, limit int) (page []inbox.Entry, next string, err error) {
 	if _, err := strconv.ParseUint(cursor, 10, 63); cursor != "" && err != nil || limit < 1 {
-		return nil, "", errors.New("the cursor or the limit of the list is not valid")
+		return nil, "", inbox.ErrBadPage
 	}
-	step := listStep
-	if f.Type == "" && f.SenderID == "" {
-		step = min(limit+1, listStep)
-	}
+	step := f.Step(limit, listStep)
 	all, err := s.entries(ctx, route, rangeOf(f, cursor, step)...)
 	slices.SortFunc(all, func(a, b *entry) int { return a.Received.Compare(b.Received) })
 	if f.NewestFirst {
 		slices.Reverse(all)
 	}
-	more := len(all) >= step
 	all = all[:min(len(all), step)]
 	if err == nil {
 		err = s.describe(ctx, route, all, false)
@@ -145,17 +139,13 @@ func (s *Store) List(ctx context.Context, route string, f inbox.Filter, cursor s
 	if err != nil {
 		return nil, "", err
 	}
+	var read []inbox.Entry
 	for _, e := range all {
-		if f.Matches(e.Summary) {
-			if len(page) == limit {
-				return page, next, nil
-			}
-			page = append(page, e.Entry)
-		}
-		next = e.received
+		read = append(read, e.Entry)
 	}
-	if !more {
-		next = ""
+	page, last := f.Page(read, step, limit)
+	if last != nil {
+		next = strconv.FormatInt(last.Received.UnixMicro(), 10)
 	}
 	return page, next, nil
 }
@@ -203,7 +193,7 @@ func (s *Store) Apply(ctx context.Context, route string, a inbox.Action, seen in
 			}
 			e := found[at]
 			var after inbox.Progress
-			if after, errs[i] = progressAfter(a, seen, e.Entry); errs[i] == nil {
+			if after, errs[i] = e.ProgressAfter(a, seen, time.Now()); errs[i] == nil {
 				replies[i] = run(ctx, pipe, []string{keyOf(route)}, string(a), id, string(e.State), e.progress, after.Encode(), e.Order)
 				run = applyScript.EvalSha
 			}
@@ -216,21 +206,4 @@ func (s *Store) Apply(ctx context.Context, route string, a inbox.Action, seen in
 		}
 	}
 	return errs
-}
-
-// progressAfter returns an error if the action does not fit the event.
-func progressAfter(a inbox.Action, seen inbox.State, e inbox.Entry) (inbox.Progress, error) {
-	switch {
-	case e.State != seen:
-		return e.Progress, inbox.ErrChanged
-	case a == inbox.Retry && e.Erased:
-		return e.Progress, inbox.ErrNoBody
-	case a == inbox.Retry:
-		return e.AfterRetry(e.State, time.Now()), nil
-	case a == inbox.Erase && e.State != inbox.Delivered:
-		return e.Progress, inbox.ErrUndelivered
-	case a == inbox.Erase, a == inbox.Drop:
-		return e.WithoutAnswers(), nil
-	}
-	return e.Progress, fmt.Errorf("%q is no action", a)
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -41,6 +42,15 @@ func (s *Store) checkServer(ctx context.Context, route string) error {
 type memory struct {
 	usedBytes, maxBytes int64
 	policy              string
+
+	resultFilesBytes, diskFreeBytes, logReserveBytes int64
+}
+
+// diskIsLow reports whether records take three quarters of the disk space that they can have. That is earlier than with
+// memory, because space comes back only after two checkpoints. The end of the log's reserve is left to operations.
+func (m memory) diskIsLow() bool {
+	const leftBytes = 1 << 20
+	return m.diskFreeBytes < m.resultFilesBytes/3 && m.logReserveBytes > leftBytes
 }
 
 // memory returns inbox.ErrUnfit if the policy evicts keys without a TTL, such as the queues.
@@ -53,16 +63,18 @@ func (s *Store) memory(ctx context.Context, route string) (m memory, err error) 
 				return err
 			}
 		}
-		info, err = node.Info(ctx, "memory").Result()
+		info, err = node.Info(ctx, "memory", "persistence").Result()
 		return err
 	})
+	m.diskFreeBytes = math.MaxInt64 // the server may not know it
+	numbers := map[string]*int64{
+		"used_memory": &m.usedBytes, "maxmemory": &m.maxBytes,
+		"result_files_bytes": &m.resultFilesBytes, "disk_free_bytes": &m.diskFreeBytes, "log_reserve_bytes": &m.logReserveBytes,
+	}
 	for line := range strings.Lines(info) {
-		switch name, value, _ := strings.Cut(strings.TrimSpace(line), ":"); name {
-		case "used_memory":
-			m.usedBytes, _ = strconv.ParseInt(value, 10, 64)
-		case "maxmemory":
-			m.maxBytes, _ = strconv.ParseInt(value, 10, 64)
-		case "maxmemory_policy":
+		if name, value, _ := strings.Cut(strings.TrimSpace(line), ":"); numbers[name] != nil {
+			*numbers[name], _ = strconv.ParseInt(value, 10, 64)
+		} else if name == "maxmemory_policy" {
 			m.policy = value
 		}
 	}
@@ -77,6 +89,9 @@ type room struct {
 	mu    sync.Mutex
 	bytes int64
 	until time.Time
+
+	diskIsLow atomic.Bool
+	lowAdds   atomic.Int64 // events that have come while it was
 }
 
 var errFull = errors.New("the store's memory is nearly full, and the rest is kept for deliveries. Raise maxmemory or max-store-memory")
@@ -91,6 +106,7 @@ func (s *Store) reserve(ctx context.Context, route string, bytes int) error {
 		return nil
 	}
 	m, err := s.memory(ctx, route)
+	s.room.diskIsLow.Store(m.diskIsLow())
 	free := int64(math.MaxInt64) // also after a failure: the script will tell whether the store is there
 	if errors.Is(err, inbox.ErrUnfit) {
 		s.room.set(0)
@@ -104,13 +120,24 @@ func (s *Store) reserve(ctx context.Context, route string, bytes int) error {
 	return nil
 }
 
+// forgetStep is how many events one run of the script forget takes.
+const forgetStep = 50
+
+// spareDisk forgets two delivered events for each new one while the disk is low. To forget until there is space would
+// forget all, because the space comes back much later.
+func (s *Store) spareDisk(ctx context.Context) {
+	if s.room.diskIsLow.Load() && s.room.lowAdds.Add(1)%(forgetStep/2) == 0 {
+		s.evict(ctx)
+	}
+}
+
 // evict forgets a few of the oldest delivered events of any route, and reports whether there were any. A new event is worth
 // more than a replay, and the operations still know their duplicates.
 func (s *Store) evict(ctx context.Context) bool {
 	routes := s.rdb.SMembers(ctx, routesKey).Val()
 	rand.Shuffle(len(routes), func(i, j int) { routes[i], routes[j] = routes[j], routes[i] })
 	return slices.ContainsFunc(routes, func(route string) bool {
-		forgotten, _ := s.run(ctx, forgetScript, route, 0).Int()
+		forgotten, _ := s.run(ctx, forgetScript, route, 0, forgetStep).Int()
 		return forgotten > 0
 	})
 }

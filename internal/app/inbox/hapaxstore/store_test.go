@@ -110,6 +110,32 @@ func TestDeliveredEventsDoNotKeepNewOnesOut(t *testing.T) {
 	require.NotNil(t, event)
 }
 
+func TestDeliveredEventsMakeRoomOnALowDisk(t *testing.T) {
+	s, freeBytes := start(t, "--appendfsync", "no"), 1000
+	s.rdb.AddHook(between(func(cmd redis.Cmder) {
+		if info, ok := cmd.(*redis.StringCmd); ok && cmd.Name() == "info" {
+			info.SetVal(fmt.Sprintf("result_files_bytes:3000\r\ndisk_free_bytes:%d\r\nlog_reserve_bytes:5000000\r\n", freeBytes))
+		}
+	}))
+	b := inboxtest.Open(t, s)
+	w := b.Worker("w")
+	for i := range 80 {
+		b.Put(fmt.Sprint(i))
+	}
+	for _, id := range w.Take() {
+		w.Report(id, inbox.Delivered, 0)
+	}
+	w.Take()
+	require.Zero(t, b.Status().Evicted)
+	freeBytes--
+	s.room.set(0)
+	for i := range 30 {
+		b.Put(fmt.Sprint("new", i))
+	}
+	require.Equal(t, 50, b.Status().Evicted)
+	require.Equal(t, "50", b.IDs(inbox.Filter{}, 100)[0])
+}
+
 func TestALargeEventCountsBeforeItIsStored(t *testing.T) {
 	s := start(t, "--maxmemory", "8mb", "--results-on-disk", "no")
 	b := inboxtest.Open(t, s)

@@ -1,5 +1,5 @@
--- ARGV: the retention, or 0 to make room. The reply is how many delivered events were forgotten.
-local old = call('ZRANGEBYSCORE', route .. 'delivered', '-inf', digits(now - ARGV[1]), 'WITHSCORES', 'LIMIT', 0, 50)
+-- ARGV: the retention, or 0 to make room, and the most events to forget. The reply is how many delivered events were forgotten.
+local old = call('ZRANGEBYSCORE', route .. 'delivered', '-inf', digits(now - ARGV[1]), 'WITHSCORES', 'LIMIT', 0, ARGV[2])
 for i = 1, #old, 2 do
   if not call('ZSCORE', route .. 'waiting', old[i]) then
     erase(digits(old[i + 1]), true)

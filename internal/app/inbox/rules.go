@@ -1,0 +1,72 @@
+package inbox
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// This file has the rules that all implementations of Store share.
+
+// ProgressAfter returns the progress of e after an action, or an error if the action does not fit the event.
+func (e Entry) ProgressAfter(a Action, seen State, now time.Time) (Progress, error) {
+	switch {
+	case e.State != seen:
+		return e.Progress, ErrChanged
+	case a == Retry && e.Erased:
+		return e.Progress, ErrNoBody
+	case a == Retry:
+		return e.AfterRetry(e.State, now), nil
+	case a == Erase && e.State != Delivered:
+		return e.Progress, ErrUndelivered
+	case a == Erase, a == Drop:
+		return e.WithoutAnswers(), nil
+	}
+	return e.Progress, fmt.Errorf("%q is no action", a)
+}
+
+// ProgressOrProblem decodes the progress for an Entry. It never fails, because an operator must be able to list and drop a damaged event.
+func ProgressOrProblem(data []byte) Progress {
+	p, err := DecodeProgress(data)
+	if err != nil {
+		p.Problem = err.Error()
+	}
+	return p
+}
+
+// Erases reports whether the event of r loses its request, and returns the progress to store.
+func (t Turn) Erases(r Report) (bool, Progress) {
+	if t.EraseDelivered && r.State == Delivered {
+		return true, r.Progress.WithoutAnswers()
+	}
+	return false, r.Progress
+}
+
+// ErrBadPage is the error of List for a cursor that it has not returned, or a limit below 1.
+var ErrBadPage = errors.New("the cursor or the limit of the list is not valid")
+
+// Step returns how many events one call of List reads. It is at most largest.
+func (f Filter) Step(limit, largest int) int {
+	if f.Type == "" && f.SenderID == "" {
+		return min(limit+1, largest)
+	}
+	return largest
+}
+
+// Page returns up to limit matching events of those that one call of List has read. The next page begins after last.
+// last is nil at the end of the list.
+func (f Filter) Page(read []Entry, step, limit int) (page []Entry, last *Entry) {
+	for i, e := range read {
+		if f.Matches(e.Summary) {
+			if len(page) == limit {
+				return page, last
+			}
+			page = append(page, e)
+		}
+		last = &read[i]
+	}
+	if len(read) < step {
+		return page, nil
+	}
+	return page, last
+}
