@@ -33,7 +33,7 @@ func start(t *testing.T, flags ...string) *Store {
 func TestStore(t *testing.T) {
 	s := start(t)
 	inboxtest.Run(t, s)
-	open, err := ops.List(t.Context(), s.client, ops.Filter{}, nil)
+	open, err := ops.List(t.Context(), ops.OnServer(s.client), ops.Filter{}, nil)
 	require.NoError(t, err)
 	require.Empty(t, open, "events are no operations")
 }

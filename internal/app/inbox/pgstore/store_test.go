@@ -20,7 +20,7 @@ import (
 func connect(t *testing.T, url string, onNotice pgconn.NoticeHandler) *Store {
 	config, err := pgx.ParseConfig(url)
 	require.NoError(t, err)
-	config.DefaultQueryExecMode, config.OnNotice = pgx.QueryExecModeExec, onNotice
+	config.DefaultQueryExecMode, config.OnNotice = pgx.QueryExecModeCacheDescribe, onNotice
 	db := stdlib.OpenDB(*config)
 	db.SetMaxOpenConns(10)
 	db.SetMaxIdleConns(10)
