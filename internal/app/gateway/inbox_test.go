@@ -246,9 +246,10 @@ func TestADeliveryHoldsNoClaimWhileItsServiceIsUnreachable(t *testing.T) {
 		g := startInBubble(t, down, nil, oneRoute(github+", inbox: true, mode: hold"))
 		g.accepts("a")
 		g.logged("outcome=unreachable attempt=1 status=0 us=0 ")
-		require.NoError(t, g.store.Redis().ConfigSet(t.Context(), "maxmemory", "1").Err()) // a claim would now fail
-		g.logged("outcome=unreachable attempt=3|outcome=stalled")
-		require.NotContains(t, g.out.String(), "outcome=stalled")
+		entry, _ := g.entry()
+		require.NoError(t, g.store.Redis().Set(t.Context(), g.config.Routes[0].Prefix+entry.ID, "no record", 0).Err()) // a claim would now fail
+		g.logged("outcome=unreachable attempt=3|outcome=blocked")
+		require.NotContains(t, g.out.String(), "outcome=blocked")
 	})
 }
 
