@@ -141,9 +141,9 @@ cross: ## everything compiles for each system we name, its tests too, or for CRO
 
 check: fmt-check tidy-check lint build cross long race e2e-race fuzz ## everything beside `make test`; CI runs most of it
 
-bench: build ## measure and rewrite docs/performance.md, with the servers in the directories REDIS and VALKEY; BEFORE=BINARY beside another build; ONLY='GET P16' for other rows; ARGS for flags
+bench: build ## measure and rewrite docs/performance.md, with the servers in the directories REDIS and VALKEY; GROUP=Gateway for one group of it; BEFORE=BINARY beside another build; ONLY='GET P16' for other rows; ARGS for flags
 	$(GO) -C bench build -o ../bin/bench .
-	PATH='$(SERVERS)'"$$PATH" exec bin/bench -hapax $(BIN) -page . -before '$(BEFORE)' -only '$(ONLY)' $(ARGS)
+	PATH='$(SERVERS)'"$$PATH" exec bin/bench -hapax $(BIN) -page . -before '$(BEFORE)' -only '$(ONLY)' -group '$(GROUP)' $(ARGS)
 
 profile: ## renew default.pgo, by which Go optimizes both programs; some minutes
 	tools/profile.sh

@@ -56,7 +56,7 @@ func backupRows(o options) []measurement {
 type backupRun struct {
 	options
 	p          *process
-	all        []payment
+	all        payments
 	dest       string
 	storeBytes float64
 	rss, peak  float64 // of the server at rest, and of a usual start

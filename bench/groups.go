@@ -30,7 +30,7 @@ const (
 	groupRestart       = "Restart"
 	groupDuring        = "During a snapshot"
 	groupDisk          = "Disk use"
-	groupWeek          = "Completed operations"
+	groupLasting       = "Lasting loads"
 	groupSteady        = "Steady load"
 	groupBackups       = "Backups"
 	groupSlowDisk      = "Slow disk"
@@ -83,6 +83,8 @@ type row struct {
 	copies    bool     // each reply waits until two of three nodes have everything on disk
 	inSQL     bool     // PostgreSQL takes part
 	beside    *row     // runs at the same time
+
+	redisBenchmark bool // sends the requests, in place of our generator
 	// also changes the figures, which are those of the row itself, after a look at
 	// the results of the row and the one beside it.
 	also func(f figures, all []load.Result)
@@ -96,7 +98,7 @@ const (
 	begins                 // of operations that nobody has begun, by IDEM
 	operations             // whole ones: begun, completed, asked for again
 	idemPairs              // BEGIN and COMPLETE; the figures are per operation
-	dedupPairs             // CLAIM with all options and ACCEPT with a result; the same
+	dedupPairs             // CLAIM and ACCEPT in hold mode; the same
 	ownCommand             // the args of the row, with a new number each time
 	replays                // asks for results of completed ones
 	claims                 // of messages that nobody has claimed, by DEDUP
@@ -122,6 +124,8 @@ var (
 var plainRows = []row{
 	{name: "SET"},
 	{name: "GET", reads: 100},
+	{name: "SET, redis-benchmark", redisBenchmark: true},
+	{name: "GET, redis-benchmark", reads: 100, redisBenchmark: true},
 	{name: "SET P16", pipeline: 16},
 	{name: "GET P16", reads: 100, pipeline: 16},
 	{name: "GET P64", reads: 100, pipeline: 64},
@@ -314,6 +318,10 @@ func allGroups(o options) []group {
 	hot := o.hotKeys()
 	usual := fmt.Sprintf("%d-byte values, %d random keys. The client runs on the same machine.", valueBytes, hot)
 	return []group{
+		{name: groupLasting, alone: lastingRows(o), asked: true,
+			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, appendfsync always, default rules for rewriting the log. "+
+				"pause: the longest wait of another client. written: to files, since the start. Replays and the start find the files in the page cache",
+				wholeBatches(o.keys), responseBytes)},
 		{name: groupPlain, rows: plainRows, note: usual},
 		{name: groupDurable, rows: durableRows, durable: true, note: usual},
 		{name: groupNodes, rows: nodesRows, durable: true, nodes: true,
@@ -373,9 +381,6 @@ func allGroups(o options) []group {
 		{name: groupDisk, alone: []measurement{diskUse(o)},
 			note: fmt.Sprintf("%.2g minutes of overwrites at %d a second, %d keys, %d-byte values, appendfsync everysec. "+
 				"disk: mean size of all files. snapshots: how often the log was rewritten", o.seconds*diskSeconds/60, diskRate, hot, valueBytes)},
-		{name: groupWeek, alone: []measurement{week(o)}, asked: true,
-			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, appendfsync always, default rules for rewriting the log. "+
-				"written: to files, since the start. Replays and the start find the files in the page cache", o.operations(), responseBytes)},
 		{name: groupSteady, alone: []measurement{steadyLoad(o)}, asked: true,
 			note: "The same operations at a fixed rate. Each part lasts twice as long as the retention. rss and disk: the most in that part"},
 		{name: groupBackups, alone: backupRows(o), asked: true, ours: true,

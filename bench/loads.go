@@ -140,9 +140,6 @@ func (p *process) command(w *row) load.Command {
 	switch {
 	case w.does == ownCommand:
 		return load.NewCommand(w.args...)
-	case w.does == dedupPairs:
-		return load.NewCommand("DEDUP", operationPrefix+load.Number, "CLAIM", lease, "RETAIN", retention,
-			"FINGERPRINT", fingerprint, "ATTEMPT", owner, "HOLD", "LABEL", "alice POST /payments order-42")
 	case w.does == claims:
 		return p.claim()
 	case w.does != values:
@@ -187,10 +184,9 @@ func (r *run) group(p *process, w *row) load.Group {
 		case operations:
 			return whole.Source(fresh, max(w.pipeline, 1), seed)
 		case idemPairs:
-			return load.Pairs(command, whole.Complete, whole.Acquired, whole.Saved, fresh, max(w.pipeline, 1))
+			return load.Pairs([]load.Pair{{Begin: command, End: whole.Complete}}, whole.Acquired, whole.Saved, fresh, max(w.pipeline, 1))
 		case dedupPairs:
-			accept := load.NewCommand("DEDUP", operationPrefix+load.Number, "ACCEPT", load.Token, "RESULT", sized(w.bytes))
-			return load.Pairs(command, accept, load.Want{Head: "claimed"}, load.Want{Head: "1"}, fresh, max(w.pipeline, 1))
+			return load.Pairs([]load.Pair{held(operationPrefix+load.Number, fingerprint, owner, sized(w.bytes))}, claimed, accepted, fresh, max(w.pipeline, 1))
 		case ownCommand:
 			return command.Each(fresh, load.Want{})
 		case replays:
@@ -256,6 +252,8 @@ func (r *run) once(p *process, w *row) (figures, error) {
 	}
 	plan := r.plan(p, w)
 	switch {
+	case w.redisBenchmark:
+		return p.underRedisBenchmark(w, r.seconds)
 	case w.snapshots:
 		return p.besideSnapshots(w, plan)
 	case w.forget:

@@ -4,6 +4,7 @@
 // similar ratios, but other absolute figures.
 //
 //	make bench                       the rows of docs/performance.md
+//	make bench GROUP=Gateway         one group of them; the page keeps the others
 //	make bench BEFORE=/tmp/hapax-server
 //	make bench ONLY='off: GET P16'
 package main
@@ -13,7 +14,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"time"
 )
 
 // options are what the command line and the environment chose.
@@ -27,8 +27,8 @@ type options struct {
 	keys    int     // of the rows about memory, restarts and growth
 	stored  int     // operations in the store of the rows about backups
 	backlog int     // events in the rows about the inbox
-
-	patience time.Duration // what is left for repeats of unsteady rows
+	again   string  // of the page's groups, only those whose name contains this
+	page    string  // the root of the tree whose page gets the figures, or ""
 }
 
 // hotKeys is how many keys a load chooses from.
@@ -44,14 +44,15 @@ func main() {
 }
 
 func command() error {
-	o := options{reps: 5, seconds: 0.4, keys: 1_000_000, stored: 3_000_000, backlog: 1_000_000}
+	o := options{reps: 3, seconds: 0.5, keys: 1_000_000, stored: 3_000_000, backlog: 1_000_000}
 	flag.StringVar(&o.hapax, "hapax", "bin/hapax-server", "the server to measure")
 	flag.StringVar(&o.before, "before", "", "compare with this other build of Hapax, and not with Redis and Valkey")
 	flag.StringVar(&o.only, "only", "", "run the rows whose group or name contains this, and not those of the page")
+	flag.StringVar(&o.again, "group", "", "of the rows of the page, run those whose group contains this. The page keeps the others")
 	flag.StringVar(&o.json, "json", "", "write the report to this file")
 	flag.IntVar(&o.reps, "reps", o.reps, "repetitions of each row")
 	flag.Float64Var(&o.seconds, "seconds", o.seconds, "seconds of a repetition")
-	flag.IntVar(&o.keys, "keys", o.keys, "keys of the rows about memory, restarts and growth")
+	flag.IntVar(&o.keys, "keys", o.keys, "operations of a lasting load, and keys of the rows about memory, restarts and growth")
 	flag.IntVar(&o.stored, "operations", o.stored, "completed operations in the rows about backups")
 	flag.IntVar(&o.backlog, "backlog", o.backlog, "waiting events in the rows about the inbox")
 	page := flag.String("page", "", "the root of the tree: after a run beside Redis and Valkey, rewrite "+pageFile+" and "+resultFile+" there")
@@ -59,21 +60,17 @@ func command() error {
 	if o.reps < 1 || o.seconds <= 0 || o.keys < 1 || o.stored < 1 || o.backlog < 1 {
 		return errors.New("-reps, -seconds, -keys, -operations and -backlog must be greater than 0")
 	}
-	if o.patience = 60 * time.Second; o.before != "" {
-		o.patience = 30 * time.Second
-	}
 	leftovers.onInterrupt()
 	r, err := newRun(o, os.Stdout, os.Stderr)
 	if err != nil {
 		return err
 	}
-	rewrite := *page != "" && o.only == "" && o.before == ""
-	if rewrite && !r.report.besideNewest() {
-		fmt.Fprintln(os.Stderr, pageFile, "stays as it is: it needs Redis 8.8 and Valkey 9.1 or later. Name their directories with REDIS= and VALKEY=")
-		rewrite = false
+	if *page != "" && o.only == "" && o.before == "" {
+		if r.report.besideNewest() {
+			r.page = *page
+		} else {
+			fmt.Fprintln(os.Stderr, pageFile, "stays as it is: it needs Redis 8.8 and Valkey 9.1 or later. Name their directories with REDIS= and VALKEY=")
+		}
 	}
-	if err := r.runAll(); err != nil || !rewrite {
-		return err
-	}
-	return r.report.publish(*page)
+	return r.runAll()
 }

@@ -2,6 +2,9 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -57,15 +60,43 @@ func (p *process) goRuntime() (gcMicro, heapBytes float64, err error) {
 	return gcMicro, heapBytes, err
 }
 
-// cpuMicro is the CPU time of the server, and of the nodes that have the same data.
+// cpuMicro is the CPU time of the server with its children, and of the nodes that have the same data.
 func (p *process) cpuMicro() (float64, error) {
 	// This is the clock of clock_getcpuclockid(3). /proc/PID/stat counts in steps of 10 ms, too coarse for a short load.
 	var t unix.Timespec
 	err := unix.ClockGettime(^int32(p.pid)<<3|2, &t)
-	sum := float64(t.Nano()) / 1000
+	sum := float64(t.Nano())/1000 + childrenMicro(p.pid)
 	for _, other := range p.others {
 		more, otherErr := other.cpuMicro()
 		sum, err = sum+more, errors.Join(err, otherErr)
 	}
 	return sum, err
+}
+
+// childrenMicro is the CPU time of the running and the ended children of a process. Redis and Valkey rewrite their log in one.
+func childrenMicro(pid int) float64 {
+	for {
+		_, ended := statMicro(strconv.Itoa(pid))
+		sum := ended
+		for child := range strings.FieldsSeq(fileText(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))) {
+			own, _ := statMicro(child)
+			sum += own
+		}
+		if _, again := statMicro(strconv.Itoa(pid)); again == ended { // otherwise a child has ended meanwhile
+			return sum
+		}
+	}
+}
+
+// statMicro returns the CPU time of a process, and that of its ended children, from proc_pid_stat(5).
+func statMicro(pid string) (own, ended float64) {
+	const tickMicro, utime = 10_000, 11 // the fields are counted after the name
+	text := fileText("/proc/" + pid + "/stat")
+	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	var micro [4]float64
+	for i := 0; i < len(micro) && utime+i < len(fields); i++ {
+		ticks, _ := strconv.ParseFloat(fields[utime+i], 64)
+		micro[i] = ticks * tickMicro
+	}
+	return micro[0] + micro[1], micro[2] + micro[3]
 }

@@ -33,62 +33,54 @@ var (
 	rateColumn = column{metricRate, "per second"}
 	cpuColumn  = column{metricCPU, "CPU, µs"}
 	p99Column  = column{metricP99, "p99, ms"}
+
+	pauseColumn = column{metricPause, "longest wait, ms"}
 )
 
 // ratioWords name the metrics that have a ratio in any column.
 var ratioWords = map[string]string{metricCPU: "CPU", metricRSS: "memory", metricDisk: "files", metricWritten: "written"}
 
-// pageTables have the rows that `make bench` measures. A load takes about ten seconds for three servers.
+// pageTables have the rows that `make bench` measures. For three servers, the lasting loads take nine minutes, and a short one
+// about seven seconds.
 var pageTables = []pageTable{
+	{"lasting", []column{rateColumn, cpuColumn, p99Column, pauseColumn}, []pageRow{
+		{groupLasting, "IDEM, no pipeline", "`IDEM`"},
+		{groupLasting, "hold, no pipeline", "hold mode"},
+		{groupLasting, "IDEM P16", "`IDEM`, pipelined"},
+		{groupLasting, "hold P16", "hold mode, pipelined"},
+		{groupLasting, "IDEM P16, twice as many more", "`IDEM`, pipelined, on to three million"},
+		{groupLasting, "random replays", "replays of random ones of these"},
+	}},
+	{"store", []column{{metricRSS, "resident memory, MB"}, {metricDisk, "files, MB"}, {metricWritten, "written to disk, MB"}, {metricSeconds, "seconds"}}, []pageRow{
+		{groupLasting, "after the load", "when the last rewrite has ended"},
+		{groupLasting, "at rest", "when all background work has ended"},
+		{groupLasting, "start after SIGKILL", "start after SIGKILL"},
+	}},
 	{"synced", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
 		{groupDurable, "IDEM operation, 1 client", "`IDEM` operation, 1 client"},
 		{groupDurable, "IDEM operation, 50 clients", "`IDEM` operation"},
 		{groupDurable, "IDEM operation, 50 clients P16", "`IDEM` operation, pipelined"},
-		{groupDurable, "DEDUP operation, 50 clients", "`DEDUP` operation"},
 		{groupDurable, "DEDUP CLAIM, 50 clients", "`DEDUP CLAIM`"},
 		{groupDurable, "SET, 50 clients", "`SET`"},
-		{groupDurable, "SET, 50 clients P16", "`SET`, pipelined"},
 	}},
 	{"cpu", []column{cpuColumn, rateColumn}, []pageRow{
-		{groupPlain, "IDEM operation P16", "`IDEM` operation"},
-		{groupPlain, "DEDUP operation P16", "`DEDUP` operation"},
-		{groupPlain, "IDEM replay P16", "`IDEM BEGIN` that gets a stored result"},
-		{groupPlain, "INCR P16", "`INCR`"},
-		{groupPlain, "IDEM RUN INCR P16", "`IDEM key RUN ttl INCR`"},
-		{groupPlain, "SET P16", "`SET`"},
-		{groupPlain, "GET P16", "`GET`"},
-		{groupPlain, "GET P64", "`GET`, pipelines of 64"},
-		{groupPlain, "SET", "`SET`, no pipeline"},
-		{groupPlain, "GET", "`GET`, no pipeline"},
-		{groupTLS, "GET over TLS", "`GET` over TLS, no pipeline"},
-		{groupCollections, "HSET P16, 10k elements", "`HSET`, 10,000 fields"},
-		{groupOrdered, "ZADD P16, 10k elements", "`ZADD`, 10,000 members"},
-		{groupScripts, "job in 20 calls P16", "script of a job queue, 20 calls"},
-		{groupScripts, "tables, recursion, format, sort, 1 client", "script that fills tables, recurses, formats and sorts"},
+		{groupPlain, "SET", "`SET`"},
+		{groupPlain, "GET", "`GET`"},
+		{groupPlain, "SET, redis-benchmark", "`SET` from `redis-benchmark`"},
+		{groupPlain, "GET, redis-benchmark", "`GET` from `redis-benchmark`"},
+		{groupPlain, "SET P16", "`SET`, pipelined"},
+		{groupPlain, "GET P16", "`GET`, pipelined"},
+		{groupPlain, "IDEM replay P16", "replay from memory, pipelined"},
+		{groupScripts, "job in 20 calls P16", "script of a job queue, 20 calls, pipelined"},
 	}},
-	{"pauses", []column{{metricPause, "longest wait, ms"}}, []pageRow{
+	{"pauses", []column{pauseColumn}, []pageRow{
 		{groupPauses, "PING, a script grows its tables", "a script grows two tables to 500,000 elements"},
 		{groupPauses, "PING, a hash grows", "a hash grows to 400,000 fields"},
 	}},
-	{"memory", []column{{metricBytes, "bytes per key"}}, []pageRow{
-		{groupMemory, "completed IDEM records", "completed `IDEM` record"},
+	{"memory", []column{{metricBytes, "resident bytes per key"}}, []pageRow{
+		{groupMemory, "completed IDEM records", "completed `IDEM` record in memory"},
 		{groupMemory, "DEDUP claims", "`DEDUP` claim"},
 		{groupMemory, "14-byte keys, 32-byte values", "string of 32 bytes"},
-	}},
-	{"restart", []column{{metricSeconds, "seconds"}, {metricKeys, "records"}}, []pageRow{
-		{groupRestart, "from snapshot (RDB), completed IDEM records", "from a snapshot"},
-		{groupRestart, "from log (AOF), completed IDEM records", "from the log"},
-	}},
-	{"week", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
-		{groupWeek, "new operations P16", "new operations, pipelined"},
-		{groupWeek, "new operations", "new operations"},
-		{groupWeek, "random replays", "replays of random operations"},
-	}},
-	{"week-size", []column{{metricRSS, "resident memory, MB"}, {metricDisk, "files, MB"}, {metricWritten, "written to disk, MB"}}, []pageRow{
-		{groupWeek, "at rest", "after the last operation"},
-	}},
-	{"week-start", []column{{metricSeconds, "seconds"}}, []pageRow{
-		{groupWeek, "start after SIGKILL", "start after SIGKILL"},
 	}},
 	{"nodes", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
 		{groupNodes, "SET, 1 client", "`SET`, 1 client"},
@@ -105,6 +97,11 @@ var pageTables = []pageTable{
 		{groupGateway, "replays", "replays"},
 		{groupGateway, "requests that pass", "requests that need no key"},
 		{groupGateway, "new requests, 1 client", "new requests, 1 client"},
+	}},
+	{"inbox", []column{rateColumn, {metricKept, "× the route without an inbox"}, {metricP50, "p50, ms"}}, []pageRow{
+		{groupInbox, "accepted, service down (goal: kept 1)", "accepted while the service is down"},
+		{groupInbox, "accepted and delivered (goal: kept 0.6)", "accepted and delivered"},
+		{groupInbox, "from the 200 to the delivery (goal: p50 10 ms)", "from the 200 to the delivery"},
 	}},
 }
 
@@ -171,7 +168,7 @@ func (t pageTable) ratios(r *Report) (all []column) {
 	return all
 }
 
-// render leaves out the rows whose first ratio is no result, and those that the report lacks. It names both.
+// render has a line for every row, also for one that the report lacks.
 func (t pageTable) render(r *Report) string {
 	head, ratios := []string{"load"}, t.ratios(r)
 	for _, c := range t.columns {
@@ -184,15 +181,11 @@ func (t pageTable) render(r *Report) string {
 	if threads {
 		head = append(head, "with `io-threads`")
 	}
-	lines, notes := [][]string{head}, ""
+	lines := [][]string{head}
 	for _, w := range t.rows {
 		g := r.find(w)
 		if len(g.Rows) == 0 {
-			notes += "\nNot measured in this run: " + w.label + ".\n"
-			continue
-		}
-		if g.toBest(t.columns[0].metric).wide() {
-			notes += "\nLeft out, because its repetitions differed too much: " + w.label + ".\n"
+			lines = append(lines, append([]string{w.label, "not measured"}, slices.Repeat([]string{"–"}, len(head)-2)...))
 			continue
 		}
 		cells := []string{w.label}
@@ -207,7 +200,7 @@ func (t pageTable) render(r *Report) string {
 		}
 		lines = append(lines, cells)
 	}
-	return markdown(lines) + notes
+	return markdown(lines)
 }
 
 // fill puts the figures between the marks of the page.
@@ -231,8 +224,28 @@ func (r *Report) fill(page string) (string, error) {
 	return page, nil
 }
 
-// publish writes the result file and the page below root.
-func (r *Report) publish(root string) error {
+// withEarlier returns r with those groups of an earlier report that it lacks, and that are still on the page.
+func (r Report) withEarlier(earlier *Report) Report {
+	r.Groups = slices.Clone(r.Groups)
+	for _, g := range earlier.Groups {
+		if !slices.ContainsFunc(r.Groups, func(own Group) bool { return own.Name == g.Name }) &&
+			slices.ContainsFunc(g.Rows, func(w Row) bool { return pageMetric(g.Name, w.Name) != "" }) {
+			r.Groups = append(r.Groups, g)
+		}
+	}
+	for _, s := range earlier.Servers { // PostgreSQL takes part in some groups only
+		if !slices.ContainsFunc(r.Servers, func(own ServerInfo) bool { return own.Name == s.Name }) {
+			r.Servers = append(slices.Clip(r.Servers), s)
+		}
+	}
+	return r
+}
+
+// publish writes the result file and the page below root. They keep the groups that r lacks.
+func (r Report) publish(root string) error {
+	if earlier, err := readReport(filepath.Join(root, resultFile)); err == nil {
+		r = r.withEarlier(earlier)
+	}
 	if err := r.writeJSON(filepath.Join(root, resultFile)); err != nil {
 		return err
 	}

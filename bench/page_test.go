@@ -2,11 +2,9 @@ package main
 
 import (
 	"flag"
-	"io"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 var update = flag.Bool("update", false, "make the page again from the result file")
@@ -23,6 +21,9 @@ func TestPageShowsTheResults(t *testing.T) {
 	page := fileText("../" + pageFile)
 	if want, err := r.fill(page); err != nil || page != want {
 		t.Errorf("%s differs from %s (%v). Run make bench, or go test -run TestPageShows -update", pageFile, resultFile, err)
+	}
+	if lines := strings.Count(page, "\n"); lines > 180 {
+		t.Errorf("%s has %d lines. Leave rows of little worth to ONLY", pageFile, lines)
 	}
 	if !r.besideNewest() {
 		t.Errorf("the run was beside %v", r.Servers)
@@ -55,35 +56,31 @@ func TestRowsOfThePage(t *testing.T) {
 	}
 }
 
-func TestWideRatioIsLeftOut(t *testing.T) {
-	table := pageTable{columns: []column{rateColumn}, rows: []pageRow{{groupPlain, "GET P16", "get"}}}
+func TestNoRowIsLeftOut(t *testing.T) {
+	table := pageTable{columns: []column{rateColumn}, rows: []pageRow{{groupPlain, "GET P16", "get"}, {groupPlain, "SET", "set"}}}
 	r := sampleReport()
 	r.Groups[0].Rows[0].Metrics[metricRate] = newSample(300, 300, 300)
-	if got := table.render(r); !strings.HasSuffix(got, "| get | 300 / 100 / 150 | 2.00 [1.50–3.00] |\n") {
-		t.Errorf("a steady row:\n%s", got)
-	}
-	r.Groups[0].Rows[2].Metrics[metricRate] = newSample(100, 150, 201)
-	if got := table.render(r); strings.Contains(got, "300") || !strings.Contains(got, "differed too much: get") {
-		t.Errorf("an unsteady row:\n%s", got)
+	r.Groups[0].Rows[2].Metrics[metricRate] = newSample(30, 150, 600)
+	if got := table.render(r); !strings.HasSuffix(got, "| get | 300 / 100 / 150 | 2.00 [0.50–10.00] |\n| set | not measured | – |\n") {
+		t.Error(got)
 	}
 }
 
-func TestWideRatioIsMeasuredAgain(t *testing.T) {
-	for _, test := range []struct {
-		unsteady, want int // measurements
-		patience       time.Duration
-	}{{0, 1, time.Hour}, {1, 2, time.Hour}, {9, 3, time.Hour}, {9, 1, 0}} {
-		r, calls := &run{options: options{patience: test.patience}, progress: io.Discard}, 0
-		_, err := r.steadily(group{name: groupPlain}, row{name: "GET P16"}, func() ([][]figures, error) {
-			second := 1.0
-			if calls++; calls <= test.unsteady {
-				second = 447
-			}
-			return [][]figures{{{metricCPU: 1}, {metricCPU: second}}, {{metricCPU: 1}, {metricCPU: 1}}}, nil
-		})
-		if err != nil || calls != test.want {
-			t.Errorf("%+v: %d measurements, %v", test, calls, err)
+func TestRunOfOneGroupKeepsTheOthers(t *testing.T) {
+	of := func(commit string, rate float64, groups ...string) (r Report) {
+		for _, g := range groups {
+			r.Groups = append(r.Groups, Group{Name: g, Commit: commit, Rows: []Row{{Name: "SET, 50 clients", Metrics: summarize([]figures{{metricRate: rate}})}}})
 		}
+		r.Commit = commit
+		return r
+	}
+	earlier := of("old", 1, groupDurable, groupNodes, groupDuring)
+	got := of("new", 2, groupNodes).withEarlier(&earlier)
+	rate := func(group string) float64 {
+		return got.find(pageRow{group, "SET, 50 clients", ""}).Rows[0].Metrics[metricRate].Median
+	}
+	if len(got.Groups) != 2 || rate(groupDurable) != 1 || rate(groupNodes) != 2 || !strings.Contains(got.describe(), groupDurable+": commit `old`") {
+		t.Errorf("%+v\n%s", got, got.describe())
 	}
 }
 

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/bench/load"
@@ -116,4 +120,35 @@ func setPauses(o options) (m measurement) {
 		return all, nil
 	}
 	return m.times(min(o.reps, 3))
+}
+
+// watchPause is the time between a reply and the next PING of watch. So a stall looks shorter than it is by that much at most.
+const watchPause = 5 * time.Millisecond
+
+// watch sends PINGs on a connection of its own until stop is called, which returns the longest wait for a reply.
+func (p *process) watch() (stop func() (time.Duration, error), err error) {
+	c, err := net.Dial("tcp", p.addr())
+	if err != nil {
+		return nil, err
+	}
+	var stopped atomic.Bool
+	var longest time.Duration
+	ended := make(chan error)
+	go func() {
+		var err error
+		for reply := make([]byte, len("+PONG\r\n")); err == nil && !stopped.Load(); time.Sleep(watchPause) {
+			began := time.Now()
+			if _, err = io.WriteString(c, "*1\r\n$4\r\nPING\r\n"); err == nil {
+				_, err = io.ReadFull(c, reply)
+			}
+			longest = max(longest, time.Since(began))
+		}
+		ended <- errors.Join(err, c.Close())
+	}()
+	return func() (time.Duration, error) {
+		stopped.Store(true)
+		c.SetDeadline(time.Now().Add(time.Minute)) // the load may have ended because the server hangs
+		err := <-ended
+		return longest, err
+	}, nil
 }

@@ -41,9 +41,10 @@ type ServerInfo struct {
 
 // Group is one table.
 type Group struct {
-	Name string
-	Note string // holds for all rows
-	Rows []Row
+	Name   string
+	Note   string // holds for all rows
+	Commit string // differs from that of the report if the group is from an earlier run
+	Rows   []Row
 }
 
 // Row is what one server did under one load. The rows of a load follow each
@@ -212,12 +213,6 @@ func ratioOf(own, other Sample) Sample {
 	}
 	return s
 }
-
-// widest is how many times the lowest ratio of a row the highest may be.
-const widest = 2
-
-// wide says that a ratio is no result.
-func (s Sample) wide() bool { return s.Max > widest*s.Min }
 
 // numberList is a sample in the file. It gets one line.
 var numberList = regexp.MustCompile(`\[[-+.,e0-9\s]+\]`)

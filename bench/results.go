@@ -26,8 +26,11 @@ const (
 
 var keeping = []string{"--appendonly", "yes", "--appendfsync", "always"}
 
-// payment is an operation with its own fingerprint, owner and response.
-type payment struct{ begin, complete load.Command }
+// payments are operations with their own fingerprints, owners and responses, and the replies that they must get.
+type payments struct {
+	pairs        []load.Pair
+	begun, ended load.Want
+}
 
 func hexDigits(rnd *rand.Rand, n int) string {
 	b := make([]byte, n)
@@ -47,49 +50,65 @@ func response(rnd *rand.Rand) string {
 	return string(b[:responseBytes])
 }
 
-// payments returns the same operations for every server. Operation n is payments[n%responses].
-func (p *process) payments(ttlMilli string) []payment {
+// newPayments makes the same operations for every server.
+func newPayments(begun, ended load.Want, pair func(digest, token, result string) load.Pair) payments {
+	rnd, all := rand.New(rand.NewPCG(35, 1)), make([]load.Pair, responses)
+	for i := range all {
+		all[i] = pair(hexDigits(rnd, len(fingerprint)), hexDigits(rnd, len(owner)), response(rnd))
+	}
+	return payments{all, begun, ended}
+}
+
+// payments returns operations of IDEM, or of what the server has in its place.
+func (p *process) payments(ttlMilli string) payments {
 	command := func(verb string, args ...string) load.Command {
 		if p.isHapax() {
 			return load.NewCommand(append([]string{"IDEM", longKey, verb}, args...)...)
 		}
 		return load.NewCommand(append([]string{"EVALSHA", p.scripts[verb], "1", longKey}, args...)...)
 	}
-	rnd, all := rand.New(rand.NewPCG(35, 1)), make([]payment, responses)
-	for i := range all {
-		digest, token, result := hexDigits(rnd, len(fingerprint)), hexDigits(rnd, len(owner)), response(rnd)
+	replies := p.replies(responseBytes)
+	return newPayments(replies.Acquired, replies.Saved, func(digest, token, result string) load.Pair {
 		if pending := "p" + digest + token; p.hasIfEq { // as in process.begin
-			all[i] = payment{load.NewCommand("SET", longKey, pending, "NX", "GET", "PX", ttlMilli),
-				load.NewCommand("SET", longKey, "c"+digest+result, "IFEQ", pending, "KEEPTTL")}
-		} else {
-			all[i] = payment{command("BEGIN", digest, token, ttlMilli), command("COMPLETE", digest, token, result)}
+			return load.Pair{Begin: load.NewCommand("SET", longKey, pending, "NX", "GET", "PX", ttlMilli),
+				End: load.NewCommand("SET", longKey, "c"+digest+result, "IFEQ", pending, "KEEPTTL")}
 		}
-	}
-	return all
+		return load.Pair{Begin: command("BEGIN", digest, token, ttlMilli), End: command("COMPLETE", digest, token, result)}
+	})
+}
+
+func heldPayments() payments {
+	return newPayments(claimed, accepted, func(digest, attempt, result string) load.Pair { return held(longKey, digest, attempt, result) })
 }
 
 // pay begins and completes n new operations, with 50 clients. The figures are per operation.
-func (p *process) pay(all []payment, n, pipeline int) (figures, error) {
-	begun, replies := &p.begun, p.replies(responseBytes)
-	f, _, err := p.drive(load.Plan{Addr: p.addr(), Groups: []load.Group{{Clients: 50, Pipeline: pipeline, Requests: 2 * n, New: func(int) load.Source {
-		var number uint64
-		completes := true
-		return func(b []byte) ([]byte, load.Want) {
-			if completes = !completes; completes {
-				return all[number%responses].complete.Append(b, number), replies.Saved
-			}
-			number, *begun = *begun, *begun+1
-			return all[number%responses].begin.Append(b, number), replies.Acquired
-		}
-	}}}})
+func (p *process) pay(all payments, n, pipeline int) (figures, error) {
+	next := func() uint64 { p.begun++; return p.begun - 1 }
+	f, _, err := p.drive(load.Plan{Addr: p.addr(), Groups: []load.Group{{Clients: 50, Pipeline: pipeline, Requests: 2 * n,
+		New: func(int) load.Source { return load.Pairs(all.pairs, all.begun, all.ended, next, pipeline) }}}})
 	if err != nil {
 		return nil, err
 	}
 	return figures{metricRate: f[metricRate] / 2, metricCPU: f[metricCPU] * 2, metricP99: f[metricP99]}, nil
 }
 
+// payWatched is pay, and also measures how long another client waits.
+func (p *process) payWatched(all payments, n, pipeline int) (figures, error) {
+	stop, err := p.watch()
+	if err != nil {
+		return nil, err
+	}
+	f, err := p.pay(all, n, pipeline)
+	longest, watchErr := stop()
+	if err = errors.Join(err, watchErr); err != nil {
+		return nil, err
+	}
+	f[metricPause] = longest.Seconds() * 1000
+	return f, nil
+}
+
 // replay asks for the results of random operations.
-func (p *process) replay(all []payment, seconds float64) (figures, error) {
+func (p *process) replay(all payments, seconds float64) (figures, error) {
 	if err := p.cacheFiles(); err != nil {
 		return nil, err
 	}
@@ -98,15 +117,18 @@ func (p *process) replay(all []payment, seconds float64) (figures, error) {
 		next := load.Uniform(int(p.begun), uint64(i))
 		return func(b []byte) ([]byte, load.Want) {
 			n := next()
-			return all[n%responses].begin.Append(b, n), completed
+			return all.pairs[n%responses].Begin.Append(b, n), completed
 		}
 	}}}})
 	return figures{metricRate: f[metricRate], metricCPU: f[metricCPU], metricP99: f[metricP99]}, err
 }
 
 // settle waits until no rewrite of the log runs, and returns the memory and the files of the server then.
-func (p *process) settle(o options) (figures, error) {
-	for quiet := 0; quiet < 3; time.Sleep(o.poll()) {
+func (p *process) settle(o options) (figures, error) { return p.settleFor(3, o) }
+
+// settleFor is settle, and needs that many polls in a row without a rewrite.
+func (p *process) settleFor(polls int, o options) (figures, error) {
+	for quiet := 0; quiet < polls; time.Sleep(o.poll()) {
 		running, err := p.infoNumber("persistence", "aof_rewrite_in_progress")
 		if err != nil {
 			return nil, err
@@ -137,13 +159,53 @@ func (p *process) kill() {
 }
 
 // wholeBatches rounds a number of operations up, so that no client ends in the middle of one.
-func wholeBatches(n int) int { return (n + 399) / 400 * 400 }
+func wholeBatches(n int) int { return (n + 799) / 800 * 800 }
 
-// operations returns how many operations the rows have.
-func (o options) operations() int { return 2 * wholeBatches(o.keys*3/2) }
+// lasting makes the rows whose loads have o.keys operations each.
+type lasting struct {
+	options
+	// Redis and Valkey have no hold mode. Their two SET commands stand beside both modes, and are measured once.
+	strict map[lastingLoad]figures
+}
 
-func week(o options) measurement {
-	rows := []row{{name: "new operations P16"}, {name: "new operations"}, {name: "at rest"}, {name: "random replays"}, {name: "start after SIGKILL"}}
+type lastingLoad struct {
+	server   string
+	pipeline int
+}
+
+func lastingRows(o options) []measurement {
+	l := &lasting{o, map[lastingLoad]figures{}}
+	return []measurement{l.fromEmpty("IDEM, no pipeline", false, 1), l.fromEmpty("hold, no pipeline", true, 1),
+		l.growing(), l.fromEmpty("hold P16", true, 16)}
+}
+
+func (l *lasting) fromEmpty(name string, hold bool, pipeline int) measurement {
+	return measurement{[]row{{name: name}}, func(c contender) ([][]figures, error) {
+		if f := l.strict[lastingLoad{c.name, pipeline}]; f != nil && !c.isHapax() {
+			return [][]figures{{f}}, nil
+		}
+		p, err := start(c, keeping...)
+		if err != nil {
+			return nil, err
+		}
+		defer p.stop()
+		all := p.payments(retention)
+		if hold && c.isHapax() {
+			all = heldPayments()
+		}
+		f, err := p.payWatched(all, wholeBatches(l.keys), pipeline)
+		l.strict[lastingLoad{c.name, pipeline}] = f
+		return [][]figures{{f}}, err
+	}}
+}
+
+// quietPolls take 6 s by default. After 5 quiet seconds, Hapax compresses the files again that it wrote in a hurry.
+const quietPolls = 48
+
+// growing goes on to three times the operations, and then measures the store.
+func (l *lasting) growing() measurement {
+	o := l.options
+	rows := []row{{name: "IDEM P16"}, {name: "IDEM P16, twice as many more"}, {name: "after the load"}, {name: "at rest"}, {name: "random replays"}, {name: "start after SIGKILL"}}
 	return measurement{rows, func(c contender) ([][]figures, error) {
 		p, err := start(c, keeping...)
 		if err != nil {
@@ -151,23 +213,32 @@ func week(o options) measurement {
 		}
 		defer func() { p.stop() }() // the last one
 		all, results := p.payments(retention), make([][]figures, len(rows))
-		single := wholeBatches(o.operations() / 6)
-		for i, part := range []struct{ n, pipeline int }{{o.operations() - single, 16}, {single, 1}} {
-			paid, err := p.pay(all, part.n, part.pipeline)
+		for i := range 2 {
+			paid, err := p.payWatched(all, (1+i)*wholeBatches(o.keys), 16)
 			if err != nil {
 				return nil, err
 			}
 			results[i] = []figures{paid}
 		}
-		rest, err := p.settle(o)
-		if err == nil {
-			rest[metricWritten], err = p.written()
+		l.strict[lastingLoad{c.name, 16}] = results[0][0]
+		var rest figures
+		ended := time.Now()
+		for i, polls := range []int{3, quietPolls} {
+			if i == 0 || p.isHapax() { // the others have nothing more to do
+				if rest, err = p.settleFor(polls, o); err != nil {
+					return nil, err
+				}
+				if rest[metricWritten], err = p.written(); err != nil {
+					return nil, err
+				}
+				rest[metricSeconds] = max(time.Since(ended)-time.Duration(polls)*o.poll(), 0).Seconds()
+			}
+			results[2+i] = []figures{rest}
 		}
-		results[2] = []figures{rest}
 		for i := 0; i < o.reps && err == nil; i++ {
 			var f figures
-			f, err = p.replay(all, 2*o.seconds)
-			results[3] = append(results[3], f)
+			f, err = p.replay(all, 4*o.seconds)
+			results[4] = append(results[4], f)
 		}
 		if err != nil {
 			return nil, err
@@ -178,8 +249,8 @@ func week(o options) measurement {
 		if err != nil {
 			return nil, err
 		}
-		p, results[4] = next, []figures{{metricSeconds: time.Since(began).Seconds()}}
-		return results, p.mustAsk(fmt.Sprintf(":%d", o.operations()), "DBSIZE")
+		p, results[5] = next, []figures{{metricSeconds: time.Since(began).Seconds()}}
+		return results, p.mustAsk(fmt.Sprintf(":%d", 3*wholeBatches(o.keys)), "DBSIZE")
 	}}
 }
 

@@ -69,57 +69,48 @@ func (w row) title(g group) string { return strings.TrimSpace(w.name + " " + poi
 // that takes long are asked for by the beginning of the group's name.
 func (r *run) wants(g group, w row) bool {
 	if r.only == "" {
-		return pageMetric(g.name, w.name) != "" && (!g.ours || r.before == "")
+		return pageMetric(g.name, w.name) != "" && (!g.ours || r.before == "") && strings.Contains(strings.ToLower(g.name), strings.ToLower(r.again))
 	}
 	name, only := strings.ToLower(g.name+": "+w.title(g)), strings.ToLower(r.only)
 	return strings.Contains(name, only) && (!g.asked || strings.HasPrefix(name, only))
 }
 
-// steadily measures a row of the page again while one of its ratios is too wide, at most twice.
-// All repeats together end after r.patience, so that a busy machine does not make the run much longer.
-func (r *run) steadily(g group, w row, measure func() ([][]figures, error)) ([][]figures, error) {
-	metric := pageMetric(g.name, w.name)
-	results, err := measure()
-	for range 2 {
-		if err != nil || r.patience <= 0 || !slices.ContainsFunc(results[1:], func(other []figures) bool {
-			return ratioOf(summarize(results[0])[metric], summarize(other)[metric]).wide()
-		}) {
-			break
-		}
-		fmt.Fprintf(r.progress, "%s: %s is unsteady, and runs again\n", g.name, w.name)
-		began := time.Now()
-		results, err = measure()
-		r.patience -= time.Since(began)
-	}
-	return results, err
-}
-
-// runAll runs the groups, and prints each when it has ended.
-func (r *run) runAll() error {
+// runAll runs the groups, and prints each when it has ended. A group that fails has no figures, and the others go on.
+func (r *run) runAll() (failed error) {
 	for _, g := range allGroups(r.options) {
 		before := len(r.report.Groups)
-		err := r.runGroup(g)
+		if err := r.runGroup(g); err != nil {
+			fmt.Fprintf(r.progress, "%s has failed: %v\n", g.name, err)
+			r.report.Groups, failed = r.report.Groups[:before], errors.Join(failed, fmt.Errorf("%s: %w", g.name, err))
+		}
 		for _, done := range r.report.Groups[before:] {
 			fmt.Fprintf(r.out, "\n## %s\n\n%s", done.Name, done.table())
-		}
-		if r.json != "" { // after each group: an interrupted run keeps the others
-			err = errors.Join(err, r.report.writeJSON(r.json))
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", g.name, err)
+			if err := r.save(); err != nil { // after each group: an interrupted run keeps the others
+				return err
+			}
 		}
 	}
-	if len(r.report.Groups) == 0 {
-		return fmt.Errorf("no row's group or name contains %q", r.only)
+	if len(r.report.Groups) == 0 && failed == nil {
+		return fmt.Errorf("no row's group or name contains %q", r.only+r.again)
 	}
 	fmt.Fprintf(r.out, "\n%s", r.report.describe())
-	return nil
+	return failed
+}
+
+func (r *run) save() (err error) {
+	if r.json != "" {
+		err = r.report.writeJSON(r.json)
+	}
+	if r.page != "" {
+		err = errors.Join(err, r.report.publish(r.page))
+	}
+	return err
 }
 
 // add puts the figures of one row, by server, into the report.
 func (r *run) add(g group, w row, servers []string, results [][]figures) {
 	if n := len(r.report.Groups); n == 0 || r.report.Groups[n-1].Name != g.name {
-		r.report.Groups = append(r.report.Groups, Group{Name: g.name, Note: g.note})
+		r.report.Groups = append(r.report.Groups, Group{Name: g.name, Note: g.note, Commit: r.report.Commit})
 	}
 	to := &r.report.Groups[len(r.report.Groups)-1]
 	for i, server := range servers {
@@ -220,26 +211,19 @@ func (r *run) runAlone(g group, m measurement) error {
 		return nil
 	}
 	var servers []string
-	var results [][][]figures // by row and server
-	_, err := r.steadily(g, m.rows[0], func() ([][]figures, error) {
-		servers, results = nil, make([][][]figures, len(m.rows))
-		for _, c := range r.all {
-			if g.ours && c.name != hapax {
-				continue
-			}
-			all, err := m.run(c)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %s: %w", m.rows[0].name, c.name, err)
-			}
-			for i := range m.rows {
-				results[i] = append(results[i], all[i])
-			}
-			servers = append(servers, c.name)
+	results := make([][][]figures, len(m.rows)) // by row and server
+	for _, c := range r.all {
+		if g.ours && c.name != hapax {
+			continue
 		}
-		return results[0], nil
-	})
-	if err != nil {
-		return err
+		all, err := m.run(c)
+		if err != nil {
+			return fmt.Errorf("%s: %s: %w", m.rows[0].name, c.name, err)
+		}
+		for i := range m.rows {
+			results[i] = append(results[i], all[i])
+		}
+		servers = append(servers, c.name)
 	}
 	for i, w := range m.rows {
 		r.add(g, w, servers, results[i])
@@ -285,6 +269,10 @@ func (w *row) capable(servers []*process) (all []*process, err error) {
 
 // compare runs the load of w on all servers.
 func (r *run) compare(g group, w *row, servers []*process) error {
+	if _, err := exec.LookPath(redisBenchmark); err != nil && w.redisBenchmark {
+		fmt.Fprintf(r.progress, "no %s on the PATH: %q is not measured\n", redisBenchmark, w.name)
+		return nil
+	}
 	servers, err := w.capable(servers)
 	if err != nil {
 		return err
@@ -304,13 +292,11 @@ func (r *run) compare(g group, w *row, servers []*process) error {
 		defer database.stop()
 		names = append(names, postgresName)
 	}
-	results, err := r.steadily(g, *w, func() ([][]figures, error) {
-		return r.inTurns(names, func(n int) (figures, error) {
-			if n == len(servers) {
-				return database.once(w, r.seconds)
-			}
-			return r.once(servers[n], w)
-		})
+	results, err := r.inTurns(names, func(n int) (figures, error) {
+		if n == len(servers) {
+			return database.once(w, r.seconds)
+		}
+		return r.once(servers[n], w)
 	})
 	if err != nil {
 		return err

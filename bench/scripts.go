@@ -95,6 +95,19 @@ func (p *process) idem(verb, digest, last string) load.Command {
 	return load.NewCommand("EVALSHA", p.scripts[verb], "1", operationPrefix+load.Number, digest, owner, last)
 }
 
+// held is an operation in hold mode, as the gateway and the packages send it at their default settings (serverstore.go).
+func held(key, digest, attempt, result string) load.Pair {
+	const lease, unknownRetention = "30000", "2592000000"
+	return load.Pair{
+		Begin: load.NewCommand("DEDUP", key, "CLAIM", lease, "RETAIN", unknownRetention, "FINGERPRINT", digest, "ATTEMPT", attempt,
+			"HOLD", "LABEL", "alice POST /payments 7c9e6679-7425-40de-944b-e07fc1f90ae7"),
+		End: load.NewCommand("DEDUP", key, "ACCEPT", load.Token, "RESULT", result, "RETAIN", retention),
+	}
+}
+
+// The replies to the commands of held.
+var claimed, accepted = load.Want{Head: "claimed"}, load.Want{Head: "1"}
+
 func (p *process) claim() load.Command {
 	if p.isHapax() {
 		return load.NewCommand("DEDUP", messagePrefix+load.Number, "CLAIM", lease, "RETAIN", retention)

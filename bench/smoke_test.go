@@ -106,7 +106,9 @@ func TestSmoke(t *testing.T) {
 		{"(AOF), 14-byte keys, 107-byte", 1, files},
 		{"Import: hash: 100 ", 1, files},
 		{"snapshot: GET", 1, append(loaded, metricSnapshots, metricQuietRate, metricQuietP99, metricKept)},
-		{groupWeek, 5, nil},
+		{groupLasting + ": IDEM P16", 6, nil},
+		{groupLasting + ": hold", 2, []string{metricRate, metricCPU, metricPause}},
+		{"GET, redis-benchmark", 1, []string{metricRate, metricCPU}},
 		{groupDisk, 1, []string{metricDisk, metricDiskLargest, metricDiskEnd, metricWritten, metricSnapshots}},
 		{"growth: keys: loaded", 1, []string{metricBytes, metricRSS}},
 		{"growth: keys: IDEM BEGIN P16", 1, loaded},
@@ -118,6 +120,9 @@ func TestSmoke(t *testing.T) {
 			t.Parallel()
 			if _, err := exec.LookPath("redis-server"); err != nil && strings.HasPrefix(test.only, groupImport) {
 				t.Skip("redis-server is not installed: nobody writes the file")
+			}
+			if _, err := exec.LookPath(redisBenchmark); err != nil && strings.HasSuffix(test.only, redisBenchmark) {
+				t.Skip("redis-benchmark is not installed")
 			}
 			r := tiny(t, test.only)
 			if err := r.runAll(); err != nil {

@@ -49,10 +49,7 @@ func (g *Group) table() string {
 		for _, m := range []string{metricCPU, metricRate, metricP99, metricSeconds, metricBytes} {
 			if against != "" && g.has(m) {
 				head = append(head, m+" × "+strings.Replace(against, reference, "Redis", 1))
-				ratio := g.ratio(row, against, m)
-				if cells = append(cells, ratioCell(ratio)); ratio.wide() {
-					cells[len(cells)-1] = "unsteady"
-				}
+				cells = append(cells, ratioCell(g.ratio(row, against, m)))
 			}
 		}
 		if i == 0 {
@@ -147,9 +144,15 @@ func shortBytes(v float64) string {
 // describe says what was measured, and where.
 func (r *Report) describe() string {
 	m := r.Machine
-	text := fmt.Sprintf("- Commit `%s`, %s: %d repetitions of %g s, %s keys, load average %s before the run.\n"+
-		"- %s, %d CPUs (%s), %.0f GB, Linux %s.\n", r.Commit, r.StartedAt.Format(time.DateOnly), r.Repetitions, r.Seconds,
-		short(float64(r.Keys)), r.Load, m.OS, m.CPUs, m.CPU, float64(m.MemoryBytes)/(1<<30), m.Kernel)
+	earlier := ""
+	for _, g := range r.Groups {
+		if g.Commit != r.Commit {
+			earlier += fmt.Sprintf(" %s: commit `%s`.", g.Name, g.Commit)
+		}
+	}
+	text := fmt.Sprintf("- Commit `%s`, %s, %s keys, load average %s before the run. Short loads: %d repetitions of %g s.%s\n"+
+		"- %s, %d CPUs (%s), %.0f GB, Linux %s.\n", r.Commit, r.StartedAt.Format(time.DateOnly), short(float64(r.Keys)), r.Load,
+		r.Repetitions, r.Seconds, earlier, m.OS, m.CPUs, m.CPU, float64(m.MemoryBytes)/(1<<30), m.Kernel)
 	var versions []string
 	for _, s := range r.Servers {
 		version, _, _ := strings.Cut(s.Version, " sha=")

@@ -10,13 +10,15 @@ trap 'rm -rf "$PROFILES"' EXIT
 server=$PROFILES/hapax-server
 go build -trimpath -pgo=off -tags profile -o "$server" ./cmd/server
 go -C bench build -o "$PROFILES/bench" .
-run() { "$PROFILES/bench" -hapax "$server" -before "$server" -reps 1 -keys 200000 -only "$1" -seconds "$2" >/dev/null; }
-run 'Persistence off' 0.5
-run 'appendfsync always: IDEM' 0.5
-run 'P16, 10' 0.5
-run Scripts 2
-run 'return 1' 6
-run 'lock release' 8
+run() { "$PROFILES/bench" -hapax "$server" -before "$server" -reps 1 -keys "${3:-200000}" -only "$1" -seconds "$2" >/dev/null; }
+run 'Lasting loads: IDEM P16' 0.5 150000
+run 'Lasting loads: hold P16' 0.5 400000
+run 'Lasting loads: hold, no pipeline' 0.5 60000
+run 'Persistence off' 0.3
+run 'P16, 10k' 0.5
+run Scripts 1
+run 'return 1' 3
+run 'lock release' 4
 run Import 1
 # If pprof looks up the symbols again, it drops the first line of each function, and Go refuses the profile.
 find "$PROFILES" -name '*.prof' -size +0 -exec go tool pprof -symbolize=none -proto -output "$PROFILES/merged" {} +

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"bytes"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -18,6 +17,8 @@ type Command struct {
 	Args []string
 	text []byte
 	at   int // of the number's first digit; -1: there is none
+
+	tokenAt int // the same for a Token
 }
 
 // NewCommand makes a command of arguments. One of them may hold a Number.
@@ -27,7 +28,7 @@ func NewCommand(args ...string) Command {
 		text += "$" + strconv.Itoa(len(a)) + "\r\n" + a + "\r\n"
 	}
 	at := strings.Index(text, Number)
-	return Command{args, []byte(strings.Replace(text, Number, "000000000000", 1)), at}
+	return Command{args, []byte(strings.Replace(text, Number, "000000000000", 1)), at, strings.Index(text, Token)}
 }
 
 // Append adds the request with number n to b.
@@ -131,20 +132,22 @@ func (o Operations) Source(next Numbers, pipeline int, seed uint64) Source {
 // Token stands where a command repeats the token of an earlier reply. It is as long as a token of DEDUP.
 const Token = "__token_of_the_earlier_reply____"
 
-// Pairs begins a batch of operations, and ends them with the next batch. If end has a Token, it is
-// replaced by the second string of the reply to begin.
-func Pairs(begin, end Command, begun, ended Want, next Numbers, pipeline int) Source {
-	numbers, tokens := make([]uint64, pipeline), make([][]byte, pipeline)
-	tokenAt, sent := bytes.Index(end.text, []byte(Token)), -1
+// Pair is the two requests of an operation. If End has a Token, it is replaced by the second string of the reply to Begin.
+type Pair struct{ Begin, End Command }
+
+// Pairs begins a batch of operations, and ends them with the next batch. Operation n is all[n%len(all)].
+func Pairs(all []Pair, begun, ended Want, next Numbers, pipeline int) Source {
+	numbers, tokens, sent := make([]uint64, pipeline), make([][]byte, pipeline), -1
 	return func(b []byte) ([]byte, Want) {
 		sent++
 		i, at := sent%pipeline, len(b)
 		if sent/pipeline%2 == 0 {
 			numbers[i], begun.Token = next(), &tokens[i]
-			return begin.Append(b, numbers[i]), begun
+			return all[numbers[i]%uint64(len(all))].Begin.Append(b, numbers[i]), begun
 		}
-		if b = end.Append(b, numbers[i]); tokenAt >= 0 {
-			copy(b[at+tokenAt:][:len(Token)], tokens[i])
+		end := &all[numbers[i]%uint64(len(all))].End
+		if b = end.Append(b, numbers[i]); end.tokenAt >= 0 {
+			copy(b[at+end.tokenAt:][:len(Token)], tokens[i])
 		}
 		return b, ended
 	}
