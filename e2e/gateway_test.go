@@ -148,7 +148,7 @@ func TestGatewayWithItsOwnStore(t *testing.T) {
 		t.Errorf("the socket: %v, %v", info, err)
 	}
 	for dir, want := range map[string]string{"data": "in use by another server", strings.Repeat("d", 100): "Give --dir a shorter path"} {
-		second := exec.Command(g.command[0], append(slices.Clone(g.command[1:]), "--dir", dir)...)
+		second := exec.Command(g.command[0], append(slices.Clone(g.command[1:]), "--dir", dir, "--stop-timeout", "10ms")...) // it waits less for the lock
 		second.Dir, second.Env = g.dir, cleanEnv()
 		if out, err := second.CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("a second gateway in %s: %v\n%s", dir, err, out)

@@ -5,7 +5,11 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path"
 	"syscall"
+
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/engine"
 )
 
 // Embedded is a server that runs inside another program.
@@ -16,6 +20,15 @@ type Embedded struct {
 }
 
 var errEnded = errors.New("the store has ended with an error, which is in the log")
+
+// InUse reports whether a server holds the lock of a data directory.
+func InUse(dir string) bool {
+	lock, err := vfs.ReadOnly().Lock(path.Join(dir, engine.LockName))
+	if err == nil {
+		_ = lock.Close()
+	}
+	return errors.Is(err, vfs.ErrLocked)
+}
 
 // Embed starts the daemon with these arguments, and returns when it accepts connections. It reads no
 // environment variable and no signal. If a sync hangs, it ends the whole process, as it ends hapax-server.

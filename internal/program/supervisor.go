@@ -2,9 +2,10 @@ package program
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/base/systemd"
 )
 
 // supervisor reports the state of the server to systemd, if systemd asks for it: a unit
@@ -32,18 +33,8 @@ func newSupervisor(env []string, log *logger) *supervisor {
 	return s
 }
 
-// tell sends lines as sd_notify does. An @ at the beginning of the socket's name stands for
-// a zero byte. Package net handles this too.
 func (s *supervisor) tell(lines ...string) {
-	if s.socket == "" {
-		return
-	}
-	conn, err := net.Dial("unixgram", s.socket)
-	if err == nil {
-		_, err = conn.Write([]byte(strings.Join(lines, "\n")))
-		conn.Close()
-	}
-	if err != nil {
+	if err := systemd.Notify(s.socket, lines...); err != nil {
 		s.log.warning("could not send %s to systemd: %v", lines[0], err)
 	}
 }

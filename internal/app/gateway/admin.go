@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -22,7 +21,12 @@ type metrics struct {
 	deliveries         *prometheus.CounterVec
 	lostEvents         *prometheus.GaugeVec
 	refusedConnections prometheus.Counter
+	reloads            *prometheus.CounterVec
+	reloadOK           prometheus.Gauge
 }
+
+// The results of a reload.
+const reloadApplied, reloadRefused = "ok", "refused"
 
 const metricPrefix = "hapax_gateway_"
 
@@ -41,7 +45,14 @@ func newMetrics(g *Gateway) *metrics {
 		lostEvents: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: metricPrefix + "inbox_lost_events", Help: "Undelivered events whose bodies have expired or are damaged."},
 			[]string{"route"}),
 		refusedConnections: prometheus.NewCounter(prometheus.CounterOpts{Name: metricPrefix + "refused_connections_total", Help: "Connections over max-connections."}),
+		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "config_reloads_total", Help: "Reloads, after SIGHUP or a change of a secret file."},
+			[]string{"result"}),
+		reloadOK: prometheus.NewGauge(prometheus.GaugeOpts{Name: metricPrefix + "config_reload_ok", Help: "0 while a refused configuration or secret file keeps the old settings in use."}),
 	}
+	m.reloadOK.Set(1)
+	m.reloads.WithLabelValues(reloadApplied)
+	m.reloads.WithLabelValues(reloadRefused)
+	m.registry.MustRegister(m.reloads, m.reloadOK)
 	m.registry.MustRegister(m.requests, m.seconds, m.reconciled, m.deliveries, m.lostEvents, m.refusedConnections, storeMetrics{g}, inboxMetrics{g},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	for name, p := range map[string]*places{"connections": &g.connections, "requests": &g.requests, "operations": &g.operations} {
@@ -78,11 +89,7 @@ func (m *metrics) count(route, outcome string, status int, took time.Duration) {
 }
 
 // serveAdmin serves metrics and health checks on their own port, so that all paths belong to the service.
-func (g *generation) serveAdmin() (stop func(), err error) {
-	l, err := net.Listen("tcp", g.config.Admin)
-	if err != nil {
-		return nil, fmt.Errorf("%w. Choose another address with --admin", err)
-	}
+func (g *Gateway) serveAdmin(l net.Listener) (stop func()) {
 	pages := http.NewServeMux()
 	pages.Handle("GET /metrics", promhttp.HandlerFor(g.metrics.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	pages.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "alive\n") })
@@ -91,5 +98,5 @@ func (g *generation) serveAdmin() (stop func(), err error) {
 	srv := &http.Server{Handler: pages, ReadTimeout: timeout, WriteTimeout: timeout, MaxHeaderBytes: 8 << 10}
 	go func() { _ = srv.Serve(l) }()
 	g.log.Info("Metrics and health checks", "admin", "http://"+l.Addr().String())
-	return func() { _ = srv.Close() }, nil
+	return func() { _, _ = srv.Close(), l.Close() } // Serve may not have begun
 }

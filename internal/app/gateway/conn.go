@@ -17,6 +17,7 @@ type clientConn struct {
 	net.Conn
 	timeout time.Duration
 
+	used      atomic.Bool // its first request has arrived
 	uploading atomic.Bool // an HTTP/1 body is being read, and each byte renews the read deadline
 	unread    atomic.Bool // the client has its answer, but may still send its body
 	tunnel    atomic.Bool // a WebSocket, which has no timeout
@@ -40,10 +41,14 @@ func (l clientListener) Accept() (net.Conn, error) {
 type connKey struct{}
 
 func withConn(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, clientConnOf(c))
+}
+
+func clientConnOf(c net.Conn) *clientConn {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()
 	}
-	return context.WithValue(ctx, connKey{}, c)
+	return c.(*clientConn)
 }
 
 // Read implements net.Conn.

@@ -22,11 +22,11 @@ type deliverer struct {
 	log   *slog.Logger
 	woken chan struct{}
 	ended chan endedDelivery
+	pacer *sharedPacer
 
 	start, warnOfCredentials func() // they have no effect after their first call
 
 	// Only the goroutine uses these.
-	pacer   *inbox.Pacer
 	turn    inbox.Turn // has the reports that the store has not confirmed
 	holding map[string]bool
 	failing bool // the last turn
@@ -47,7 +47,7 @@ const (
 func newDeliverer(rt *route) *deliverer {
 	d := &deliverer{
 		rt: rt, name: rt.InboxName(), log: rt.g.log.With("route", rt.InboxName()), woken: make(chan struct{}, 1), ended: make(chan endedDelivery, rt.Inbox.Concurrency),
-		pacer: inbox.NewPacer(rt.Inbox.Rules), holding: map[string]bool{},
+		pacer: &sharedPacer{pacer: inbox.NewPacer(rt.Inbox.Rules)}, holding: map[string]bool{},
 		turn: inbox.Turn{Worker: rand.Text(), EraseDelivered: !rt.Inbox.KeepDelivered},
 	}
 	d.start = sync.OnceFunc(func() {
@@ -68,7 +68,7 @@ func (d *deliverer) wake() {
 	}
 }
 
-// run returns after a stop has begun, when the running deliveries have ended and the store was offered their reports.
+// run returns after its generation is retired, when the running deliveries have ended and the store was offered their reports.
 func (d *deliverer) run() {
 	defer d.rt.g.deliverers.Add(-1)
 	// A dead gateway takes up places until this lease ends. It can be short, because the operation has its own.

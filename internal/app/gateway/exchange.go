@@ -43,6 +43,7 @@ type exchange struct {
 
 	failed    error            // why the service gave no response
 	ending    operation.Ending // of the operation, once it is settled
+	usesStore bool             // it counts in storeUsers
 	fromInbox bool             // the gateway delivers a stored event, and no client waits
 
 	status  int
@@ -93,6 +94,9 @@ func (x *exchange) finishHeader(h http.Header) {
 	if x.answersEarly() {
 		h.Set("Connection", "close")
 		x.conn.unread.Store(true)
+	}
+	if x.g.leaving.Load() { // the client's next request goes to another gateway, and cannot cross our close
+		h.Set("Connection", "close")
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -37,6 +38,12 @@ type Gateway struct {
 
 	requests, operations, connections places
 
+	// A stop looks at these.
+	storeUsers       places       // operations and work in the background that still need the store
+	freshConnections atomic.Int64 // whose first request has not arrived
+	downloads        atomic.Int64 // GET and HEAD requests that pass
+	leaving          atomic.Bool  // the gateway is no longer ready
+
 	stopping, aborted context.Context // a stop has begun; its time is over
 	stop, abort       context.CancelFunc
 }
@@ -60,6 +67,7 @@ func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, er
 	g.inboxes = store.Inbox()
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())
+	g.storeUsers.max.Store(math.MaxInt64)
 	g.metrics = newMetrics(g)
 	first, err := g.newGeneration(c)
 	if err != nil {
@@ -85,6 +93,7 @@ func (x *exchange) serve(stages ...stage) {
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := g.current.Load().newExchange(w, r)
+	g.noteUse(x.conn)
 	defer x.end()
 	defer g.requests.free()
 	x.serve(x.g.admit, x.g.dispatch)
@@ -136,6 +145,10 @@ func (g *generation) findRoute(x *exchange) error {
 func (g *generation) dispatch(x *exchange) error {
 	switch {
 	case !x.route.needsProtection(x.request):
+		if method := x.request.Method; method == http.MethodGet || method == http.MethodHead {
+			g.downloads.Add(1)
+			defer g.downloads.Add(-1)
+		}
 		return x.route.pass(x)
 	case x.request.ProtoMajor == 1:
 		g.protect(x)
@@ -147,11 +160,24 @@ func (g *generation) dispatch(x *exchange) error {
 
 func (g *generation) protect(x *exchange) {
 	defer g.operations.free()
+	defer x.leaveStore()
 	defer x.cleanUp()
-	if g.operations.take() {
-		x.serve(x.route.stages...)
-	} else {
+	x.usesStore = true
+	switch room, open := g.operations.take(), g.storeUsers.take(); {
+	case !room:
 		x.fail(refusal(problemBusy, errors.New("max-operations is reached")))
+	case !open:
+		x.fail(refusal(problemNoStore, errors.New("the gateway is stopping")))
+	default:
+		x.serve(x.route.stages...)
+	}
+}
+
+// leaveStore lets a stop close the own store, while the client may still be reading a long response.
+func (x *exchange) leaveStore() {
+	if x.usesStore {
+		x.usesStore = false
+		x.g.storeUsers.free()
 	}
 }
 

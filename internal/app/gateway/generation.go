@@ -43,3 +43,44 @@ func (g *generation) takeOver() {
 		previous.retire()
 	}
 }
+
+// inherit lets each route go on with what its predecessor has counted and learned.
+func (g *generation) inherit(previous *generation) {
+	for _, rt := range g.routes {
+		for _, old := range previous.routes {
+			if rt.Mode != "" && old.Mode != "" && rt.name == old.name {
+				rt.inherit(old)
+			}
+		}
+	}
+}
+
+func (rt *route) inherit(old *route) {
+	if rt.quota != nil && old.quota != nil && rt.NewKeys == old.NewKeys { // otherwise the store's counter alone decides
+		rt.quota.allowances = old.quota.allowances
+	}
+	if rt.Upstream.URL.String() != old.Upstream.URL.String() {
+		return
+	}
+	rt.once.LearnFrom(old.once)
+	if rt.deliverer != nil && old.deliverer != nil {
+		rt.deliverer.pacer = old.deliverer.pacer
+		rt.deliverer.pacer.SetRules(rt.Inbox.Rules)
+	}
+}
+
+// startBackground starts the deliverers and reconcilers. Those of the previous generation may still be finishing
+// their work. The store keeps the two apart, as it does with two gateways.
+func (g *generation) startBackground() {
+	g.inBackground(g.watchInboxes)
+	g.inBackground(func() { g.reconcileInBackground(g.stopping) })
+}
+
+// inBackground runs work that needs the store, so a stop waits for it.
+func (g *Gateway) inBackground(work func()) {
+	g.storeUsers.take()
+	go func() {
+		defer g.storeUsers.free()
+		work()
+	}()
+}

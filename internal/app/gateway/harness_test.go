@@ -78,6 +78,8 @@ type running struct {
 	*generation // the first
 	t           *testing.T
 	store       *hapax.Client // nil on PostgreSQL
+	file        string
+	hangups     chan os.Signal
 	url         string
 	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	client      *http.Client
@@ -125,7 +127,7 @@ func startOn(t *testing.T, store *testserver.Server, upstream, file string) *run
 	for _, rt := range g.routes {
 		rt.service.Timeout = patience
 	}
-	g.run(new(net.Dialer).DialContext, g.Serve)
+	g.run(new(net.Dialer).DialContext, func(ctx context.Context) error { return g.Run(ctx, Host{Hangups: g.hangups}) })
 	return g
 }
 
@@ -162,7 +164,7 @@ func newGateway(t *testing.T, options *redis.Options, upstream, file string) *ru
 	options.ContextTimeoutEnabled, options.DialerRetries, options.MaxRetries = true, 1, -1
 	rdb := redis.NewClient(options)
 	t.Cleanup(func() { rdb.Close() })
-	g := &running{t: t, store: hapax.New(rdb), out: &lockedText{}}
+	g := &running{t: t, file: path, hangups: make(chan os.Signal), store: hapax.New(rdb), out: &lockedText{}}
 	gateway, err := New(config, store.OnServer(g.store), NewLog(g.out, config.LogFormat).Logger)
 	require.NoError(t, err)
 	g.generation = gateway.current.Load()

@@ -26,7 +26,7 @@ func (g *generation) probe(ctx context.Context) error {
 }
 
 func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
-	if g.stopping.Err() != nil {
+	if g.leaving.Load() {
 		http.Error(w, "stopping", http.StatusServiceUnavailable)
 		return
 	}

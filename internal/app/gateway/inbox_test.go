@@ -290,7 +290,7 @@ func TestAGatewayDoesNotStartOnAStoreThatEvictsEvents(t *testing.T) {
 	store := newStore(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
 	g := newGateway(t, &redis.Options{Addr: store.Addr, ReadTimeout: patience}, "http://127.0.0.1:1", oneRoute(withInbox))
 	g.inboxRoutes["/"].rt.service.Timeout = patience
-	require.ErrorIs(t, g.Serve(t.Context()), inbox.ErrUnfit)
+	require.ErrorIs(t, g.Run(t.Context(), Host{}), inbox.ErrUnfit)
 }
 
 func TestARouteChangesBetweenBothWays(t *testing.T) {

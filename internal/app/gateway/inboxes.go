@@ -25,6 +25,8 @@ func (g *generation) openInboxes() error {
 		if d.rt.Inbox.On {
 			if err := g.attend(d); errors.Is(err, inbox.ErrUnfit) {
 				return fmt.Errorf("route %s: %w", name, err)
+			} else if errors.Is(err, context.DeadlineExceeded) { // each further route would wait as long
+				return nil
 			}
 		}
 	}

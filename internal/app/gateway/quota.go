@@ -14,7 +14,11 @@ import (
 // of the quota at a time. What it has taken but not used is lost when it stops.
 type quota struct {
 	rt *route
+	*allowances
+}
 
+// allowances survive a reload that keeps the quota.
+type allowances struct {
 	mu      sync.Mutex
 	callers map[string]*allowance // by the key of the LIMIT
 }
@@ -29,7 +33,7 @@ type allowance struct {
 // maxAllowances bounds the memory, because with some scopes anybody can invent callers.
 const maxAllowances = 50_000
 
-func newQuota(rt *route) *quota { return &quota{rt: rt, callers: map[string]*allowance{}} }
+func newQuota(rt *route) *quota { return &quota{rt, &allowances{callers: map[string]*allowance{}}} }
 
 func (q *quota) of(caller string) *allowance {
 	id := digest.Of("hapax-gateway-quota-v1", q.rt.name, caller)

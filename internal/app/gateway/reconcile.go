@@ -75,7 +75,7 @@ const (
 	turnTime = 45 * time.Second
 )
 
-// reconcileInBackground asks about the unknown outcomes that no retry comes for, until ctx ends.
+// reconcileInBackground asks about the unknown outcomes that no retry comes for, until g is retired. ctx ends the calls that run.
 func (g *generation) reconcileInBackground(ctx context.Context) {
 	var pause time.Duration
 	for _, r := range g.config.Routes {
@@ -85,7 +85,7 @@ func (g *generation) reconcileInBackground(ctx context.Context) {
 	}
 	for failing := false; pause > 0; {
 		select {
-		case <-ctx.Done():
+		case <-g.retired.Done():
 			return
 		case <-time.After(pause):
 		}
@@ -102,7 +102,7 @@ func (g *generation) reconcileAll(ctx context.Context, shortestBackoff time.Dura
 	defer calls.Wait()
 	places := make(chan struct{}, reconcilerCalls)
 	for u, err := range g.store.Unknown(ctx) {
-		if err != nil {
+		if err != nil || g.retired.Err() != nil {
 			return err
 		}
 		rt, id := g.routeOfRecord(u.Key, u.AttemptID)

@@ -2,10 +2,12 @@ package gateway
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 )
@@ -13,107 +15,201 @@ import (
 // idleTimeout is longer than that of common load balancers, so that they close a connection first.
 const idleTimeout = 15 * time.Minute
 
-// Serve listens until ctx ends. Then it waits for the running requests, at most for stop-timeout.
-func (g *Gateway) Serve(ctx context.Context) error {
-	port, err := net.Listen("tcp", g.current.Load().config.Listen)
-	if err != nil {
-		return fmt.Errorf("%w. Choose another address with --listen", err)
-	}
-	return g.ServeOn(ctx, port)
+// Host is what the process around the gateway provides. Each field may be zero.
+type Host struct {
+	Ports  []net.Listener // in place of the setting listen
+	Admin  net.Listener   // in place of the setting admin
+	Queued func() bool    // whether connections wait at a port that outlives this process
+
+	Hangups    <-chan os.Signal           // each reloads the configuration
+	Interrupts <-chan os.Signal           // one ends stop-delay, because a person is waiting
+	Notify     func(message string) error // tells systemd
+
+	// Connect is set if the store has not answered yet. It tries once.
+	Connect func(context.Context) error
+
+	// The gateway's own store has these. StopStore may be called more than once.
+	ResizeStore func(maxBytes int) error
+	StopStore   func()
 }
 
-// ServeOn is Serve on a port that is open already. It closes the port.
+// server is a gateway on its ports.
+type server struct {
+	*Gateway
+	host       Host
+	http       *http.Server
+	accepting  sync.WaitGroup
+	closed     time.Time // when the ports were closed
+	closeAdmin func()
+}
+
+// ServeOn is Run on a port that is open already.
 func (g *Gateway) ServeOn(ctx context.Context, port net.Listener) error {
-	return g.current.Load().serveOn(ctx, port)
+	return g.Run(ctx, Host{Ports: []net.Listener{port}})
 }
 
-func (g *generation) serveOn(ctx context.Context, port net.Listener) (err error) {
-	l := clientListener{port, g.config.ClientTimeout}
-	defer l.Close()
-	if err := g.openInboxes(); err != nil {
+// Run serves until ctx ends, and then stops as stop-delay and stop-timeout say. It closes the ports.
+func (g *Gateway) Run(ctx context.Context, host Host) (err error) {
+	s := &server{Gateway: g, host: host, closeAdmin: func() {}}
+	defer func() { s.closeAdmin() }()
+	if err := s.open(); err != nil {
+		s.closePorts()
 		return err
 	}
-	if g.config.Admin != "" {
-		closeAdmin, err := g.serveAdmin()
-		if err != nil {
-			return err
-		}
-		defer closeAdmin()
+	failed := make(chan error, len(s.host.Ports)+1)
+	s.current.Load().startBackground()
+	g.inBackground(func() { g.store.Maintain(g.stopping, g.log) })
+	s.accept(failed)
+	s.notify("READY=1") // also without the store: systemd would otherwise end the gateway, and start it again
+	ctx, cancel := context.WithCancel(ctx)
+	go (&reloader{server: s}).run(ctx)
+	if host.Connect != nil {
+		go s.awaitStore(ctx, failed)
 	}
-	srv, failed, scheme := g.newServer(), make(chan error, 1), "http"
-	if g.config.TLS != nil {
-		scheme = "https"
-		go func() { failed <- srv.ServeTLS(l, "", "") }()
-	} else {
-		go func() { failed <- srv.Serve(l) }()
-	}
-	var background sync.WaitGroup
-	defer background.Wait()
-	background.Go(func() { g.reconcileInBackground(g.retired) })
-	background.Go(g.watchInboxes)
-	background.Go(func() { g.store.Maintain(g.stopping, g.log) })
-	g.log.Info("Ready", "url", scheme+"://"+l.Addr().String())
+	var delay time.Duration
 	select {
 	case err = <-failed:
 	case <-ctx.Done():
+		delay = g.current.Load().config.StopDelay
 	}
-	return errors.Join(err, g.shutDown(srv))
+	cancel()
+	s.leave(delay)
+	return errors.Join(err, s.shutDown())
 }
 
-func (g *generation) newServer() *http.Server {
+// open does the steps of a start that can fail.
+func (s *server) open() error {
+	first := s.current.Load()
+	if len(s.host.Ports) == 0 {
+		port, err := net.Listen("tcp", first.config.Listen)
+		if err != nil {
+			return fmt.Errorf("%w. Choose another address with --listen", err)
+		}
+		s.host.Ports = []net.Listener{port}
+	}
+	if s.host.Connect == nil {
+		if err := first.openInboxes(); err != nil {
+			return err
+		}
+	}
+	admin := s.host.Admin
+	if admin == nil && first.config.Admin != "" {
+		var err error
+		if admin, err = net.Listen("tcp", first.config.Admin); err != nil {
+			return fmt.Errorf("%w. Choose another address with --admin", err)
+		}
+	}
+	if admin != nil {
+		s.closeAdmin = s.serveAdmin(admin)
+	}
+	return nil
+}
+
+func (s *server) accept(failed chan<- error) {
+	c := s.current.Load().config
+	s.http = s.newServer()
+	for _, port := range s.host.Ports {
+		l, scheme := clientListener{port, c.ClientTimeout}, "http"
+		if c.TLS != nil {
+			scheme = "https"
+			s.accepting.Go(func() { failed <- s.http.ServeTLS(l, "", "") })
+		} else {
+			s.accepting.Go(func() { failed <- s.http.Serve(l) })
+		}
+		s.log.Info(map[bool]string{true: "Ready", false: "Listening"}[s.host.Connect == nil], "url", scheme+"://"+l.Addr().String())
+	}
+}
+
+// closePorts returns when each accepted connection is counted.
+func (s *server) closePorts() {
+	for _, port := range s.host.Ports {
+		_ = port.Close()
+	}
+	s.accepting.Wait()
+	s.closed = time.Now()
+}
+
+// awaitStore finishes a start at which the store was down. Requests need none of this: they use the store as soon as it answers.
+func (s *server) awaitStore(ctx context.Context, failed chan<- error) {
+	const pause, logPause = time.Second, 10 * time.Second
+	var logged time.Time
+	for err := s.host.Connect(ctx); err != nil; err = s.host.Connect(ctx) {
+		if time.Since(logged) >= logPause && ctx.Err() == nil {
+			logged = time.Now()
+			s.log.Error("Still not ready, and protected requests get 503. Start the store, or check its URL", "reason", err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+	}
+	if err := s.current.Load().openInboxes(); err != nil {
+		failed <- err
+		return
+	}
+	s.log.Info("Ready, because the store answers")
+}
+
+func (s *server) notify(message string) {
+	if s.host.Notify == nil {
+		return
+	}
+	if err := s.host.Notify(message); err != nil {
+		s.log.Warn("Cannot notify systemd", "reason", err)
+	}
+}
+
+func (g *Gateway) newServer() *http.Server {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	return &http.Server{
-		Handler: g, Protocols: &protocols, TLSConfig: g.config.TLS, ConnState: g.countConnection, ConnContext: withConn,
-		MaxHeaderBytes: g.config.MaxHeaderBytes, ReadHeaderTimeout: g.config.ClientTimeout, IdleTimeout: idleTimeout,
+	c := g.current.Load().config
+	srv := &http.Server{
+		Handler: g, Protocols: &protocols, ConnState: g.countConnection, ConnContext: withConn,
+		MaxHeaderBytes: c.MaxHeaderBytes, ReadHeaderTimeout: c.ClientTimeout, IdleTimeout: idleTimeout,
 		HTTP2:       &http.HTTP2Config{MaxReadFrameSize: 16 << 10},
 		BaseContext: func(net.Listener) context.Context { return g.aborted },
 		ErrorLog:    LibraryLog(g.log),
 	}
+	if c.TLS != nil {
+		srv.TLSConfig = &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return g.current.Load().config.TLS.GetCertificate(hello)
+		}}
+	}
+	return srv
 }
 
 const tooManyConnections = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: 38\r\n\r\n" +
 	"The gateway has too many connections.\n"
 
-func (g *generation) countConnection(c net.Conn, state http.ConnState) {
-	switch {
-	case state == http.StateClosed, state == http.StateHijacked: // a WebSocket goes on counting as a request
-		g.connections.free()
-	case state == http.StateNew && !g.connections.take():
-		g.metrics.refusedConnections.Inc()
-		if g.config.TLS == nil { // a handshake would delay the loop that accepts
-			_, _ = c.Write([]byte(tooManyConnections))
+func (g *Gateway) countConnection(c net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		g.freshConnections.Add(1)
+		if !g.connections.take() {
+			g.refuse(c)
 		}
-		_ = c.Close()
+	case http.StateIdle:
+		g.noteUse(clientConnOf(c))
+	case http.StateClosed, http.StateHijacked: // a WebSocket goes on counting as a request
+		g.noteUse(clientConnOf(c))
+		g.connections.free()
 	}
 }
 
-func (g *Gateway) shutDown(srv *http.Server) error {
-	g.log.Info("Stopping", "requests", g.requests.taken.Load())
-	g.stop()
-	defer g.abort()
-	if g.drain(srv, g.current.Load().config.StopTimeout) {
-		return nil
+// noteUse notes that a connection no longer waits for its first request.
+func (g *Gateway) noteUse(c *clientConn) {
+	if !c.used.Swap(true) {
+		g.freshConnections.Add(-1)
 	}
-	g.log.Warn("Cancelling the running requests, because stop-timeout has passed. Find unknown outcomes with hapax ops list",
-		"operations", g.operations.taken.Load())
-	g.abort()
-	const recordTime = 6 * time.Second // a little more than the runner waits for the store
-	g.drain(srv, recordTime)
-	return srv.Close()
 }
 
-// drain reports whether all requests, operations and deliveries have ended in time.
-func (g *Gateway) drain(srv *http.Server, limit time.Duration) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	if srv.Shutdown(ctx) != nil {
-		return false
+func (g *Gateway) refuse(c net.Conn) {
+	g.metrics.refusedConnections.Inc()
+	if _, secure := c.(*tls.Conn); !secure { // a handshake would delay the loop that accepts
+		_, _ = c.Write([]byte(tooManyConnections))
 	}
-	for g.operations.taken.Load()+g.deliverers.Load() > 0 && ctx.Err() == nil { // they can outlive their connections
-		time.Sleep(5 * time.Millisecond)
-	}
-	return ctx.Err() == nil && g.runner.Drain(ctx) == nil // a response that is not stored would become an unknown outcome
+	_ = c.Close()
 }

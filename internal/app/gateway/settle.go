@@ -46,6 +46,7 @@ func (rt *route) settle(x *exchange) error {
 		res.StatusCode = http.StatusServiceUnavailable // after a 2xx, the sender would never try again
 	}
 	x.err = errors.Join(x.err, err)
+	x.leaveStore()
 	return x.relay(res, body, whole)
 }
 

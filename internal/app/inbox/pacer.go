@@ -62,6 +62,14 @@ func NewPacer(r Rules) *Pacer {
 	return &Pacer{rules: r, window: r.Concurrency, suspicion: map[string]int{}}
 }
 
+// SetRules changes the rules, and keeps what is known about the service.
+func (p *Pacer) SetRules(r Rules) {
+	if p.window == p.rules.Concurrency && !p.Down() {
+		p.window = r.Concurrency
+	}
+	p.rules, p.window = r, min(p.window, r.Concurrency)
+}
+
 // outage is the suspicion from which the service counts as down.
 const outage = 30
 

@@ -32,6 +32,7 @@ var allowed = map[string][]string{
 	"quotes":     {},
 	"textfile":   {},
 	"spelling":   {},
+	"systemd":    {},
 	"tlsconn":    {"clock"},
 	"wal":        {"budget", "vfs", "journal"},
 	"acl":        {"glob", "quotes", "textfile"},
@@ -78,10 +79,10 @@ var allowed = map[string][]string{
 	"operation":  {"leader", "stored"},
 	"httpop":     {"compat", "digest", "leader", "operation", "stored"},
 	"compat":     {"leader", "operation", "stored"},
-	"app":        {"alarm", "glob", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
+	"app":        {"alarm", "systemd", "glob", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
 	"peers":      {"clock", "vfs"},
 	"node":       {"alarm", "command", "engine", "replica", "peers", "hub", "journal", "vfs", "clock"},
-	"program":    {"acl", "all", "auditfile", "backup", "clock", "command", "config", "demo", "engine", "fromrdb", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "quotes", "replica", "server", "session", "shard", "spelling", "textfile", "tlsfiles", "tool", "tordb", "rdb", "vfs", "snapshot", "op"},
+	"program":    {"acl", "all", "auditfile", "backup", "clock", "command", "config", "demo", "engine", "fromrdb", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "quotes", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "tordb", "rdb", "vfs", "snapshot", "op"},
 	"transcript": anything,
 	"sim":        anything,
 
@@ -159,7 +160,7 @@ var libraries = map[string][]string{
 	"golang.org/x/crypto/x509roots/*":     {"cmd/hapax"},
 	"github.com/prometheus/*/*":           {"internal/server/metrics", "internal/app/gateway"},
 	"github.com/prometheus/*/*/*":         {"internal/server/metrics", "internal/app/gateway"},
-	"golang.org/x/sys/unix":               {"internal/shard/arena", "internal/base/vfs", "internal/transport/netpoll", "internal/transport", "internal/server", "internal/base/clock", "internal/program", "internal/app/gateway/upstream"},
+	"golang.org/x/sys/unix":               {"internal/shard/arena", "internal/base/systemd", "internal/base/vfs", "internal/transport/netpoll", "internal/transport", "internal/server", "internal/base/clock", "internal/program", "internal/app/gateway/upstream"},
 	"go.etcd.io/raft/v3":                  {"internal/engine/replica"},
 	"go.etcd.io/raft/v3/*":                {"internal/node/peers", "internal/engine/replica", "internal/engine", "internal/node"},
 	"google.golang.org/protobuf/*":        {"internal/node/peers", "internal/engine/replica"},

@@ -15,8 +15,7 @@ var notForAuth = []string{
 
 // Ask sends the headers of each request to address with GET. An answer with 2xx names the caller in its
 // header answerHeader. 401 and 403 refuse the request.
-func Ask(address, answerHeader string) Func {
-	client := newClient()
+func (s *Services) Ask(address, answerHeader string) Func {
 	return func(r *http.Request) (string, error) {
 		question, err := http.NewRequestWithContext(r.Context(), http.MethodGet, address, nil)
 		if err != nil {
@@ -32,7 +31,7 @@ func Ask(address, answerHeader string) Func {
 		h.Set("X-Original-Method", r.Method)
 		h.Set("X-Original-Uri", r.URL.RequestURI())
 		question.Header = h
-		answer, err := client.Do(question)
+		answer, err := s.client.Do(question)
 		if err != nil {
 			return "", fmt.Errorf("%w: %w", ErrUnavailable, withoutURL(err))
 		}

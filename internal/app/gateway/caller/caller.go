@@ -47,6 +47,22 @@ func single(h http.Header, name string) (string, error) {
 
 const askTimeout = 5 * time.Second
 
+// Services has the connections to issuers and auth services, and the keys of the issuers. One value serves all routes,
+// so that the keys survive a reload. Make its Funcs in one goroutine at a time.
+type Services struct {
+	client *http.Client
+	keys   map[string]*keySet // by URL
+	now    func() time.Time
+}
+
+// NewServices does not use the network.
+func NewServices() *Services {
+	return &Services{client: newClient(), keys: map[string]*keySet{}, now: time.Now}
+}
+
+// CloseIdleConnections keeps the keys.
+func (s *Services) CloseIdleConnections() { s.client.CloseIdleConnections() }
+
 // newClient follows no redirect: a login page must not count as an answer.
 func newClient() *http.Client {
 	t := http.DefaultTransport.(*http.Transport).Clone()

@@ -76,7 +76,7 @@ func TestTheKeysOfCommonIssuers(t *testing.T) {
 		`{"jwks_uri":"https://a.example/keys"}`: "Set jwks to its jwks_uri", "<html>": "not a set of keys",
 	} {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, document) }))
-		check := JWT(Tokens{JWKS: s.URL, Issuers: []string{"us"}, Audiences: []string{"pay"}, Claim: "sub"})
+		check := NewServices().JWT(Tokens{JWKS: s.URL, Issuers: []string{"us"}, Audiences: []string{"pay"}, Claim: "sub"})
 		name, err := check(&http.Request{Header: http.Header{"Authorization": {"BEARER  " + token}}})
 		s.Close()
 		if mistake == "" {

@@ -25,10 +25,11 @@ var algorithms = []jose.SignatureAlgorithm{
 }
 
 // JWT returns a claim of a verified bearer token.
-func JWT(t Tokens) Func { return t.at(time.Now) }
-
-func (t Tokens) at(now func() time.Time) Func {
-	keys := &keySet{address: t.JWKS, client: newClient(), now: now}
+func (s *Services) JWT(t Tokens) Func {
+	if s.keys[t.JWKS] == nil {
+		s.keys[t.JWKS] = &keySet{address: t.JWKS, client: s.client, now: s.now}
+	}
+	keys := s.keys[t.JWKS]
 	return func(r *http.Request) (string, error) {
 		value, err := single(r.Header, "Authorization")
 		if err != nil {
@@ -43,7 +44,7 @@ func (t Tokens) at(now func() time.Time) Func {
 		if err != nil {
 			return "", err
 		}
-		name, err := t.callerIn(token, candidates, now())
+		name, err := t.callerIn(token, candidates, s.now())
 		if err != nil {
 			return "", fmt.Errorf("%w: %w", ErrRejected, err)
 		}

@@ -44,7 +44,9 @@ func newIssuer(t testing.TB, key *jose.JSONWebKey) *issuer {
 		}
 	}))
 	t.Cleanup(s.Close)
-	i.check = Tokens{JWKS: s.URL, Issuers: []string{"us"}, Audiences: []string{"pay"}, Claim: "sub"}.at(func() time.Time { return time.Unix(1000+i.seconds.Load(), 0) })
+	services := NewServices()
+	services.now = func() time.Time { return time.Unix(1000+i.seconds.Load(), 0) }
+	i.check = services.JWT(Tokens{JWKS: s.URL, Issuers: []string{"us"}, Audiences: []string{"pay"}, Claim: "sub"})
 	return i
 }
 

@@ -5,10 +5,18 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
+
+// finishStop delays a stop only where that helps: a load balancer can see /readyz, and has another gateway to turn to.
+func (g *Gateway) finishStop(s *section) {
+	if !s.has("stop-delay") && !g.input.OwnStore && (g.Admin != "" || g.input.HasAdmin) {
+		g.StopDelay = 5 * time.Second
+	}
+}
 
 // finish checks that the settings of a route fit together, and reads its files and secrets.
 func (r *Route) finish(s *section, getenv func(string) string) {
@@ -83,10 +91,10 @@ func (r *Route) finishKeys(s *section) {
 	case "authorization":
 		r.Caller = caller.Authorization
 	case "auth":
-		r.Caller = caller.Ask(detail, r.authHeader)
+		r.Caller = s.callers.Ask(detail, r.authHeader)
 	case "jwt":
 		r.tokens.Claim = detail
-		r.Caller = caller.JWT(r.tokens)
+		r.Caller = s.callers.JWT(r.tokens)
 	}
 	if r.CallerHeader == "Authorization" || r.CallerHeader == "Cookie" {
 		s.fail("scope", "would put credentials into the store, where operators can read them. Use authorization, jwt:CLAIM or auth:URL")

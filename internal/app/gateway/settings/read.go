@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
 	"github.com/hapaxkv/hapax/internal/base/spelling"
 	"github.com/hapaxkv/hapax/internal/base/textfile"
 )
@@ -22,6 +22,7 @@ type Input struct {
 	Getenv func(string) string
 
 	OwnStore bool // the gateway runs its own store, which no older gateway can share
+	HasAdmin bool // it has inherited a socket for admin
 }
 
 // section is the top level of a configuration, or a route.
@@ -32,6 +33,8 @@ type section struct {
 	wrong *[]error // all mistakes of the configuration
 
 	warnings *[]string
+	files    files
+	callers  *caller.Services
 }
 
 type entry struct {
@@ -41,10 +44,12 @@ type entry struct {
 
 // Read returns the configuration, or all its mistakes. It reads the files that it names, but does not
 // use the network.
-func Read(in Input) (*Gateway, error) {
-	g := &Gateway{UpgradeMarks: !in.OwnStore}
+func Read(in Input) (*Gateway, error) { return readWith(in, files{}, caller.NewServices()) }
+
+func readWith(in Input, known files, callers *caller.Services) (*Gateway, error) {
+	g := &Gateway{UpgradeMarks: !in.OwnStore, input: in, files: known, callers: callers}
 	var wrong []error
-	top := &section{table: g.table(), given: map[string]entry{}, wrong: &wrong, warnings: &g.Warnings}
+	top := &section{table: g.table(), given: map[string]entry{}, wrong: &wrong, warnings: &g.Warnings, files: known, callers: callers}
 	routes, err := in.routes(top)
 	if err != nil {
 		return nil, err
@@ -52,6 +57,7 @@ func Read(in Input) (*Gateway, error) {
 	top.addFlags(in.Flags)
 	if top.apply() {
 		g.finish(top)
+		g.finishStop(top)
 	}
 	sections := map[*Route]*section{}
 	for _, s := range routes {
@@ -88,7 +94,7 @@ func (in Input) routes(top *section) (all []*section, err error) {
 			only.fail(setting.Name, "belongs to a route. Put it into the file")
 		}
 	}
-	root, err := parseFile(in.File)
+	root, err := top.files.parse(in.File)
 	if err != nil {
 		return nil, err
 	}
@@ -108,8 +114,8 @@ func (in Input) routes(top *section) (all []*section, err error) {
 	return all, nil
 }
 
-func parseFile(name string) (*yaml.Node, error) {
-	content, err := os.ReadFile(name)
+func (known files) parse(name string) (*yaml.Node, error) {
+	content, err := known.read(name)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +165,7 @@ func resolved(node *yaml.Node) *yaml.Node {
 }
 
 func (s *section) newRoute(where string) *section {
-	return &section{where: where, table: new(Route).table(), given: map[string]entry{}, wrong: s.wrong, warnings: s.warnings}
+	return &section{where: where, table: new(Route).table(), given: map[string]entry{}, wrong: s.wrong, warnings: s.warnings, files: s.files, callers: s.callers}
 }
 
 func (s *section) addFlags(flags map[string][]string) {

@@ -20,7 +20,7 @@ func (h *hook) readSecrets(s *section, v *webhook.Verifier, getenv func(string) 
 		addSecret(s, "secret-env", v, []byte(getenv(name)))
 	}
 	for _, name := range h.secretFiles {
-		content, err := os.ReadFile(name)
+		content, err := s.files.read(name)
 		if err != nil { // without the name, which may be a misplaced secret
 			s.fail("secret-file", "cannot be read: %v%s", err.(*os.PathError).Err, hint(name))
 			continue

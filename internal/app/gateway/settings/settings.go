@@ -23,13 +23,18 @@ type Gateway struct {
 
 	MaxHeaderBytes, MaxStoreBytes              int
 	MaxConnections, MaxRequests, MaxOperations int
-	ClientTimeout, StopTimeout                 time.Duration
+	ClientTimeout, StopDelay, StopTimeout      time.Duration
 
 	Routes []*Route // the most specific one first
 
 	Warnings []string // about settings that are valid, but may be mistakes
 
 	certFile, keyFile string
+
+	// The next configuration begins with these.
+	input   Input
+	files   files
+	callers *caller.Services
 }
 
 // Route says what happens to some requests. It is of one of three kinds: it has a Scope, it has a

@@ -44,7 +44,8 @@ func (g *Gateway) table() []Setting {
 		{"max-operations", "1000", "`NUMBER` of protected requests at a time", count(&g.MaxOperations), 0},
 		{"max-store-memory", "1GB", "`SIZE` of the records in the gateway's own store", size(&g.MaxStoreBytes, 1<<50), 0},
 		{"client-timeout", "10s", "`TIME` that the gateway waits for a slow client", duration(&g.ClientTimeout, day), 0},
-		{"stop-timeout", "30s", "`TIME` that a stop waits for running requests", duration(&g.StopTimeout, day), 0},
+		{"stop-delay", "", "`TIME` for which the gateway is not ready, but still serves after SIGTERM (default 5s with --store and admin, otherwise 0s)", delay(&g.StopDelay), 0},
+		{"stop-timeout", "18s", "`TIME` that a stop then waits for running requests", duration(&g.StopTimeout, day), 0},
 	}
 }
 

@@ -128,6 +128,16 @@ func duration(field *time.Duration, longest time.Duration) value {
 	return one(field, func(s string) (time.Duration, error) { return parseDuration(s, longest) })
 }
 
+// delay is a duration that may be zero.
+func delay(field *time.Duration) value {
+	return one(field, func(s string) (time.Duration, error) {
+		if d, err := time.ParseDuration(s); err == nil && d == 0 {
+			return 0, nil
+		}
+		return parseDuration(s, day)
+	})
+}
+
 func quota(field *Quota) value {
 	return one(field, func(s string) (q Quota, err error) {
 		if s == "off" {

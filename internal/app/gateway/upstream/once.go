@@ -29,8 +29,13 @@ type Once struct {
 	transport    *http.Transport
 	probeTimeout time.Duration
 
+	*knowledge
+	idle []*connection // the last one was used last. mu guards it
+}
+
+// knowledge is what a Once has learned about its service.
+type knowledge struct {
 	mu       sync.Mutex
-	idle     []*connection // the last one was used last
 	findings findings
 	logged   map[string]bool
 }
@@ -49,8 +54,12 @@ func NewOnce(s Service, options Options) *Once {
 	t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		return ctx.Value(wireKey{}).(*wire).dial(ctx, network, address)
 	}
-	return &Once{service: s, options: options, transport: t, probeTimeout: probeTimeout, logged: map[string]bool{}}
+	return &Once{service: s, options: options, transport: t, probeTimeout: probeTimeout, knowledge: &knowledge{logged: map[string]bool{}}}
 }
+
+// LearnFrom makes o share the findings of other, which has the same URL. Call it before o is used. The connections stay
+// apart, because they may have other certificates.
+func (o *Once) LearnFrom(other *Once) { o.knowledge = other.knowledge }
 
 const (
 	// maxPatience is how long a request that has not begun is sent again. In a longer outage requests fail

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/base/systemd"
+	"github.com/hapaxkv/hapax/internal/program"
+)
+
+// gatewayProcess connects a gateway to its signals, its inherited sockets and its store.
+type gatewayProcess struct {
+	host     gateway.Host
+	warnings []string
+	config   *settings.Gateway
+	log      *gateway.Log
+}
+
+func newGatewayProcess() (*gatewayProcess, error) {
+	hangups, interrupts := make(chan os.Signal, 1), make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	signal.Notify(interrupts, os.Interrupt)
+	signal.Ignore(syscall.SIGPIPE) // the end of the log's reader must not end the gateway
+	p := &gatewayProcess{host: gateway.Host{
+		Hangups: hangups, Interrupts: firstOnly(interrupts),
+		Notify: func(message string) error { return systemd.Notify(os.Getenv("NOTIFY_SOCKET"), message) },
+	}}
+	sockets, err := systemd.Sockets()
+	p.inherit(sockets)
+	return p, err
+}
+
+// firstOnly stops listening after one signal, so that a second Ctrl-C still ends the program at once.
+func firstOnly(signals chan os.Signal) <-chan os.Signal {
+	first := make(chan os.Signal, 1)
+	go func() {
+		first <- <-signals
+		signal.Stop(signals)
+	}()
+	return first
+}
+
+// inherit serves clients on each socket named gateway, or else on the first one that is not named admin.
+func (p *gatewayProcess) inherit(sockets []systemd.Socket) {
+	named := slices.ContainsFunc(sockets, func(s systemd.Socket) bool { return s.Name == "gateway" })
+	var ports []systemd.Socket
+	for _, s := range sockets {
+		switch {
+		case s.Name == "admin" && p.host.Admin == nil:
+			p.host.Admin = s
+		case s.Name == "gateway", s.Name != "admin" && !named && ports == nil:
+			ports, p.host.Ports = append(ports, s), append(p.host.Ports, s)
+		default:
+			p.warnings = append(p.warnings, fmt.Sprintf("The inherited socket %s is not used. Set its FileDescriptorName to gateway or admin", s.Addr()))
+		}
+	}
+	p.host.Queued = func() bool { return slices.ContainsFunc(ports, systemd.Socket.Queued) }
+}
+
+// serveWithSharedStore starts also while the store is down. If the store answers and refuses, waiting would not help.
+func (p *gatewayProcess) serveWithSharedStore(ctx context.Context, target *store.Target) error {
+	connect := func(ctx context.Context) error {
+		s, err := target.Connect(ctx)
+		if err == nil {
+			_ = s.Close()
+		}
+		return err
+	}
+	const patience = 3 * time.Second // a health check must not wait for an address that drops packets
+	first, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := connect(first); store.IsDown(err) && ctx.Err() == nil {
+		p.log.Warn("Starting without the store. The gateway is not ready until the store answers", "reason", err)
+		p.host.Connect = connect
+	} else if err != nil {
+		return err
+	}
+	return p.serve(ctx, target)
+}
+
+func (p *gatewayProcess) serve(ctx context.Context, target *store.Target) error {
+	// Commands share a sync only if they are sent at the same time. The pool opens only the connections that it needs.
+	target.Connections = 256
+	s := target.Open()
+	defer s.Close()
+	p.log.Info("Using the store", "store", target.String())
+	g, err := gateway.New(p.config, s, p.log.Logger)
+	if err != nil {
+		return err
+	}
+	return g.Run(ctx, p.host)
+}
+
+// serveWithOwnStore runs the daemon of hapax-server in this process, without a TCP port.
+func (p *gatewayProcess) serveWithOwnStore(ctx context.Context, dir string, storeLog io.Writer) error {
+	socket := filepath.Join(dir, store.SocketName)
+	if longest := len(syscall.RawSockaddrUnix{}.Path) - 1; len(socket) > longest {
+		return usageError("the path of the socket %s has more than %d bytes. Give --dir a shorter path, or a relative one", socket, longest)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := p.awaitDirectory(ctx, dir); err != nil {
+		return err
+	}
+	own, err := program.Embed(ctx, []string{
+		"--dir", dir, "--port", "0", "--unixsocket", socket, "--unixsocketperm", "600",
+		"--appendonly", "yes", "--appendfsync", "always", "--maxmemory", strconv.Itoa(p.config.MaxStoreBytes), "--maxclients", "500",
+		"--loglevel", "warning", "--log-format", strings.Replace(p.config.LogFormat, "text", "logfmt", 1),
+	}, storeLog)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { // after a failed sync the store ends, and only a new start can recover it
+		<-own.Done()
+		cancel()
+	}()
+	target, stop := store.InDir(dir, ""), sync.OnceValue(own.Stop)
+	p.host.StopStore = func() { _ = stop() } // the call below returns the error
+	p.host.ResizeStore = func(maxBytes int) error {
+		rdb := target.Client().Redis()
+		defer rdb.Close()
+		return rdb.ConfigSet(ctx, "maxmemory", strconv.Itoa(maxBytes)).Err()
+	}
+	return errors.Join(p.serve(ctx, target), stop())
+}
+
+// awaitDirectory waits as long as a gateway with the same settings could need to stop. After that, the store reports the lock.
+func (p *gatewayProcess) awaitDirectory(ctx context.Context, dir string) error {
+	if !program.InUse(dir) {
+		return nil
+	}
+	limit := gateway.LongestStop(p.config.StopDelay, p.config.StopTimeout)
+	p.log.Warn("Waiting for the data directory, which is in use by another server. Unless that one is stopping, give this gateway another --dir",
+		"dir", dir, "limit", limit.String())
+	for began := time.Now(); program.InUse(dir) && time.Since(began) < limit; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+	return nil
+}

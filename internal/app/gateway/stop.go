@@ -1,0 +1,118 @@
+package gateway
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// recordTime is for storing the outcomes of cancelled operations. With the defaults of stop-delay and stop-timeout,
+	// a stop takes 28 s at most. Kubernetes kills a pod after 30 s.
+	recordTime = 5 * time.Second
+	// crossingTime lets a request arrive that its client has sent on an open connection just as the stop began.
+	crossingTime = 500 * time.Millisecond
+	// queueTime is how long downloads may go on while new connections wait for this process to end.
+	queueTime = 2 * time.Second
+)
+
+// LongestStop returns how long a gateway with these times can keep its own store after SIGTERM.
+func LongestStop(delay, timeout time.Duration) time.Duration {
+	const closeTime = 2 * time.Second
+	return delay + timeout + recordTime + closeTime
+}
+
+// leave turns unready, and serves on until the load balancers have noticed.
+func (s *server) leave(delay time.Duration) {
+	s.leaving.Store(true)
+	s.notify("STOPPING=1")
+	if delay > 0 && len(s.host.Interrupts) == 0 {
+		s.log.Info("Not ready, and stopping after stop-delay", "delay", delay.String())
+		select {
+		case <-time.After(delay):
+		case <-s.host.Interrupts:
+		}
+	}
+}
+
+// shutDown closes the ports, and ends all work.
+func (s *server) shutDown() error {
+	s.closePorts()
+	s.log.Info("Stopping", "requests", s.requests.taken.Load())
+	s.stop()
+	defer s.abort()
+	if !s.drain(s.current.Load().config.StopTimeout) {
+		s.log.Warn("Cancelling the running requests, because stop-timeout has passed. Find unknown outcomes with hapax ops list",
+			"operations", s.operations.taken.Load())
+		s.abort()
+		s.drain(recordTime)
+	}
+	s.releaseStore()
+	return s.http.Close()
+}
+
+// drain reports whether all requests, operations and deliveries have ended in time.
+func (s *server) drain(limit time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	await(ctx, func() bool { return s.connections.taken.Load() == 0 || time.Since(s.closed) >= crossingTime })
+	s.http.SetKeepAlivesEnabled(false)
+	if !s.awaitOperations(ctx) {
+		return false
+	}
+	s.releaseStore()
+	// Shutdown would drop the first request of a connection without an answer, even if it has arrived.
+	arrived := await(ctx, func() bool {
+		s.http.SetKeepAlivesEnabled(false) // also closes connections that have been silent for 5 s
+		return s.freshConnections.Load() == 0
+	})
+	return arrived && s.awaitResponses(ctx) && s.awaitOperations(ctx)
+}
+
+// awaitOperations waits until nothing needs the store. A response that is not stored would become an unknown outcome.
+func (s *server) awaitOperations(ctx context.Context) bool {
+	idle := func() bool {
+		return await(ctx, func() bool { return s.storeUsers.taken.Load()+s.deliverers.Load() == 0 }) && s.runner.Drain(ctx) == nil
+	}
+	if s.host.StopStore == nil || !idle() {
+		return idle()
+	}
+	s.storeUsers.max.Store(0) // an operation that began now would lose its store halfway
+	return idle()
+}
+
+// awaitResponses gives up downloads if they keep the next gateway out: systemd starts it only after this process has ended.
+func (s *server) awaitResponses(ctx context.Context) bool {
+	ended := make(chan error, 1)
+	go func() { ended <- s.http.Shutdown(ctx) }()
+	for served := time.Now(); time.Since(served) < queueTime || s.requests.taken.Load() > s.downloads.Load(); {
+		select {
+		case err := <-ended:
+			return err == nil
+		case <-time.After(20 * time.Millisecond):
+		}
+		if s.host.Queued == nil || !s.host.Queued() {
+			served = time.Now()
+		}
+	}
+	s.log.Warn("Ending GET requests, because new connections wait for the next gateway", "requests", s.downloads.Load())
+	return true
+}
+
+// releaseStore lets the next gateway have the own store, and the admin port that it needs too.
+func (s *server) releaseStore() {
+	if s.host.StopStore != nil {
+		s.closeAdmin()
+		s.host.StopStore()
+	}
+}
+
+// await reports whether something has happened before ctx ended.
+func await(ctx context.Context, happened func() bool) bool {
+	for !happened() {
+		if ctx.Err() != nil {
+			return false
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+	return true
+}
