@@ -125,10 +125,10 @@ type Engine struct {
 	files       sync.Mutex
 	manifest    Manifest // as on disk, or as it will be
 	hasManifest bool
-	bad         []string    // snapshots that could not be loaded, see keepBad
-	keepAll     bool        // no file may be removed any more
-	fetched     uint64      // the snapshot that came from another node last. It may not be in the manifest yet
-	damaged     SnapshotRef // a snapshot that was found damaged after the start, see checkOffer
+	bad         []string     // snapshots that could not be loaded, see keepBad
+	keepAll     bool         // no file may be removed any more
+	fetched     replica.Meta // the snapshot that came from another node last. It may not be in the manifest yet
+	damaged     SnapshotRef  // a snapshot that was found damaged after the start, see checkOffer
 	saved       savedCopy
 	mends       mends
 

@@ -26,7 +26,7 @@ func (h nodeHost) Fetch(from uint64, m replica.Meta) error {
 	}
 	d := &download{e: e, from: from, ref: refOf(m, 0)}
 	e.files.Lock()
-	e.fetched = m.ID
+	e.fetched = m
 	needed := e.auditNeeds(&e.manifest)
 	e.files.Unlock()
 	if needed && e.AuditRefuses() {

@@ -279,8 +279,8 @@ func (h nodeHost) Install(m replica.Meta, position journal.LSN) error {
 		return err
 	}
 	e.manifest, e.hasManifest = next, true
-	if e.fetched == m.ID {
-		e.fetched = 0 // the manifest keeps it from now on
+	if e.fetched.ID == m.ID {
+		e.fetched = replica.Meta{} // the manifest keeps it from now on
 	}
 	e.removeOldSegments()
 	e.removeOldSnapshots() // they may be what fills the disk

@@ -175,7 +175,10 @@ func (e *Engine) removeOldSnapshots() {
 // pinned returns a function that tells whether a file is being written, converted or fetched. A pinned checkpoint keeps its
 // result files (usedResults). Engine.files is held.
 func (e *Engine) pinned() func(name string, id uint64) bool {
-	ids := []uint64{e.fetched}
+	var ids []uint64
+	if g := e.group.Load(); g == nil || g.MayInstall(e.fetched) {
+		ids = append(ids, e.fetched.ID)
+	}
 	r, c := e.snap.active()
 	if r != nil {
 		ids = append(ids, r.id)

@@ -215,6 +215,10 @@ func (g *Group) fetch(m *pb.Message) {
 	g.drive(func() { _ = g.node.Step(m) }) // as in Receive
 }
 
+// MayInstall tells whether a snapshot that was fetched can still become this node's data. The consensus ignores one that
+// ends with an entry that is applied already, for example if the leader has repeated its offer.
+func (g *Group) MayInstall(m Meta) bool { return g.mending.Load() || m.Index > g.applier.index.Load() }
+
 // install makes a fetched snapshot the beginning of this node's data. g.writing is held.
 //
 //  1. The newest promise is written again, because earlier records will not be read any more.

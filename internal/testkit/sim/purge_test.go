@@ -1,12 +1,16 @@
 package sim
 
 import (
+	"path"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/testkit/residue"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // The node that loses power during a purge keeps every write, and purges when it is back.
@@ -17,7 +21,7 @@ func TestPurgeOfANodeAtEveryPowerCut(t *testing.T) {
 		require.Equal(t, ":1\r\n", leader.say("DEL a1"))
 		require.NoError(t, leader.clients[0].session.Feed([]byte("PURGE\r\n")))
 		c.rounds(2, c.nodes...)
-		second.fs.HaltAfter(operations * ordinaryStride / 5)
+		second.fs.HaltAfter(operations * testsize.Of(5, 2))
 		second.mayHalt = true
 		purged := func(n *node) bool { return n.eng != nil && n.eng.PurgeStatus().UpToMilli > 0 }
 		await := func(done func() bool) {
@@ -42,6 +46,35 @@ func TestPurgeOfANodeAtEveryPowerCut(t *testing.T) {
 		c.allHold("a2", "result-a2")
 		return halted
 	})
+}
+
+// The node fetches the snapshot a second time, but does not install it again. It must not keep that file for ever.
+func TestRepeatedOfferLeavesNoSnapshotBehind(t *testing.T) {
+	c, leader, _, third := farBehind(t)
+	var offer *pb.Message
+	c.loses = func(m *pb.Message) bool {
+		if m.GetType() == pb.MsgSnap {
+			offer = proto.CloneOf(m)
+		}
+		return false
+	}
+	clear(c.cut)
+	for i := 0; third.eng.Last() < leader.eng.Last(); i++ {
+		require.Less(t, i, 200)
+		c.rounds(1, c.nodes...)
+	}
+	third.eng.Group().Receive([]*pb.Message{offer})
+	installed, err := engine.ReadManifest(third.mem, dataDir)
+	require.NoError(t, err)
+	for range 2 {
+		leader.push(1)
+		c.rounds(2, c.nodes...)
+		third.checkpoint()
+	}
+	names, err := third.mem.List(path.Join(dataDir, engine.SnapshotDir))
+	require.NoError(t, err)
+	require.NotContains(t, names, installed.Snapshots[0].Name())
+	c.allHold("b1", "result-b1")
 }
 
 // purge requests a purge, and runs it with one of the actions after each of its steps. The model knows no PURGE.
