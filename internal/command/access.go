@@ -9,8 +9,10 @@ import (
 // The commands as access rules see them, and what a request names among its arguments.
 
 // Catalog lists the commands and categories that access rules can name. Commands have their
-// original names, also after rename-command.
-func (t *Table) Catalog() *acl.Catalog {
+// original names, also after rename-command. Callers share the catalog, and must not change it.
+func (t *Table) Catalog() *acl.Catalog { return t.catalog() }
+
+func (t *Table) newCatalog() *acl.Catalog {
 	c := &acl.Catalog{Categories: CategoryNames, Commands: make([]acl.Command, t.count), Missing: missingInRules}
 	for _, row := range t.rows {
 		c.Commands[row.id] = row.forRules(-1)

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"slices"
 	"strings"
+	"sync"
+
+	"github.com/hapaxkv/hapax/internal/acl"
 )
 
 // Table holds the commands of a server.
@@ -12,6 +15,8 @@ type Table struct {
 	count int        // with subcommands
 	names nameIndex
 
+	catalog func() *acl.Catalog // made once: tests start thousands of servers, and it took 15% of their time
+
 	runAlone *Command   // the rows of IDEM RUN, see cover.go
 	runWith  []*Command // by the id of the covered command
 }
@@ -19,6 +24,7 @@ type Table struct {
 // NewTable creates a table with the commands of all families, in this order.
 func NewTable(families ...[]Command) *Table {
 	t := &Table{}
+	t.catalog = sync.OnceValue(t.newCatalog)
 	for _, family := range families {
 		for _, row := range family {
 			t.rows = append(t.rows, &row)
