@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 )
 
 const hostileLimit = 32 << 20
@@ -81,7 +82,7 @@ func TestHostileScripts(t *testing.T) {
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			runtime.GC()
-			live, before, most := liveBytes(), heapBytes(), 0
+			live, before, most, goroutines := liveBytes(), heapBytes(), 0, runtime.NumGoroutine()
 			host := newTestHost()
 			host.verdict = func(ticks int) Verdict {
 				if ticks%32 == 0 {
@@ -102,6 +103,12 @@ func TestHostileScripts(t *testing.T) {
 			most = max(most, heapBytes()) - before
 			if got := eval(m, "return 1", 2); got != ":1\r\n" {
 				t.Errorf("the next script returns %q", got)
+			}
+			// An allocation in the background outlives a run that is killed while it waits for it.
+			for began := time.Now(); runtime.NumGoroutine() > goroutines; time.Sleep(time.Millisecond) {
+				if time.Since(began) > time.Minute {
+					t.Fatal("a goroutine of the run does not end")
+				}
 			}
 			runtime.GC()
 			after := liveBytes() - live
