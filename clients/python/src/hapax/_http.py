@@ -5,7 +5,7 @@ import enum
 import inspect
 import re
 import sys
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from dataclasses import KW_ONLY, dataclass, fields, replace
 from typing import Any, Generic, NamedTuple, TypeVar
 
@@ -76,6 +76,21 @@ class Owned(NamedTuple):
     request: Request
     raw: Any  # the scope or the environ
     name: str  # the record's key without what a profile or a redirect adds
+
+    @contextlib.contextmanager
+    def handling(self, environ: dict[str, Any]) -> Iterator[None]:
+        """Make this the current operation while a handler of WSGI or Django runs."""
+        accepted = environ.pop("HTTP_ACCEPT_ENCODING", None)  # a later client may not accept the same encoding
+        around = environ.get(OWNED, ())
+        environ[OWNED] = (*around, self)
+        outer = running.set(self.attempt.operation)
+        try:
+            yield
+        finally:
+            running.reset(outer)
+            environ[OWNED] = around
+            if accepted is not None:
+                environ["HTTP_ACCEPT_ENCODING"] = accepted
 
 
 @dataclass(eq=False)

@@ -28,8 +28,7 @@ from . import _django_request
 from ._client import Client
 from ._commands import Commands
 from ._connection import block
-from ._http import OWNED, Middleware, Owned, check_options, note_handled
-from ._operation import running
+from ._http import Middleware, Owned, check_options, note_handled
 from ._problems import Problem
 from ._stored import Reason, Response
 
@@ -172,7 +171,7 @@ class _Protection(Middleware[None, Client]):
 
     def _run(self, owned: Owned, request: Any, view: Callable[[], Any]) -> Any:
         try:
-            with _as_operation(owned, request.META):
+            with owned.handling(request.META):
                 response = _finished(request, owned, view)
                 body = _content(response, self.max_response)
         except _REFUSALS as error:
@@ -197,21 +196,6 @@ class _Protection(Middleware[None, Client]):
         unstored = Reason.STREAMED if body is None else None
         if refusal := block(self._end(owned, response.status_code, list(response.items()), body or b"", unstored)):
             _overwrite(response, refusal)
-
-
-@contextlib.contextmanager
-def _as_operation(owned: Owned, meta: dict[str, Any]) -> Iterator[None]:
-    accepted = meta.pop("HTTP_ACCEPT_ENCODING", None)  # a later client may not accept the same encoding
-    around = meta.get(OWNED, ())
-    meta[OWNED] = (*around, owned)
-    outer = running.set(owned.attempt.operation)
-    try:
-        yield
-    finally:
-        running.reset(outer)
-        meta[OWNED] = around
-        if accepted is not None:
-            meta["HTTP_ACCEPT_ENCODING"] = accepted
 
 
 @contextlib.contextmanager

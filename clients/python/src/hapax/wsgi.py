@@ -11,8 +11,7 @@ from . import _cors, _django
 from ._client import Client
 from ._commands import Commands
 from ._connection import block
-from ._http import OWNED, Middleware, Owned
-from ._operation import running
+from ._http import Middleware, Owned
 from ._problems import Problem
 from ._request import Request, escaped_paths, wire_bytes, wire_text
 from ._stored import Headers, Response
@@ -103,29 +102,16 @@ class IdempotencyMiddleware(Middleware[App, Client]):
         return bytes(body)
 
     def _run(self, owned: Owned, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        attempt, output = owned.attempt, _Output()
-        accepted = environ.pop("HTTP_ACCEPT_ENCODING", None)  # a later client may not accept the same encoding
-        around = environ.get(OWNED, ())
-        environ[OWNED] = (*around, owned)
-        outer = running.set(attempt.operation)
+        output = _Output()
         try:
-            status = output.collect(self.app(environ, output.start), self.max_response)
-        except BaseException as error:
-            block(attempt.fail(error))
-            output.close()
-            raise
-        finally:
-            running.reset(outer)
-            environ[OWNED] = around
-            if accepted is not None:
-                environ["HTTP_ACCEPT_ENCODING"] = accepted
-        try:
+            with owned.handling(environ):
+                status = output.collect(self.app(environ, output.start), self.max_response)
             if refusal := block(self._end(owned, status, output.headers, bytes(output.body))):
                 output.close()
                 return _send(start_response, refusal)
             start_response(output.status, output.headers)
         except BaseException as error:
-            block(attempt.fail(error))
+            block(owned.attempt.fail(error))
             output.close()
             raise
         return output
