@@ -9,10 +9,10 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// settings are the checked Options of a store of this package.
+// settings holds the validated Options. Every store in this package embeds it.
 type settings struct {
 	terms operation.Terms
-	err   error // of the options; every call returns it
+	err   error // says which option is invalid; every call returns it
 }
 
 // Lease returns how long a claim is held without a renewal.
