@@ -27,8 +27,12 @@ image image-try release: export GOFLAGS += $(PGO)
 # Most unit tests have a small heap, which Go would collect all the time.
 UNIT_TEST = GOGC=400 $(GO) test
 
+# The tests of clients keep their servers' files in memory. Those of the server use the disk.
+IN_MEMORY = TMPDIR='$(shell tools/memory-dir.sh)'
+
 # With an empty cache, a test that compiles a program shares the processors with all other compilers.
-PATIENT = -timeout 25m
+# go test would also run a part of vet, which is in `make lint`.
+PATIENT = -timeout 25m -vet=off
 
 # The beginning of a PATH. Redis is first, because Valkey installs a redis-server too.
 SERVERS = $(if $(REDIS),$(abspath $(REDIS)):)$(if $(VALKEY),$(abspath $(VALKEY)):)
@@ -61,7 +65,7 @@ pictures: ## every page of the console in bin/pictures, and the picture of the R
 
 # Some parts compute and others mostly wait, so three run at once, the longest first.
 test: ## every test of every module
-	$(MAKE) --no-print-directory -j3 test-units test-e2e test-conformance test-bench test-python test-js test-httpidem/frameworks
+	$(MAKE) --no-print-directory -j3 test-e2e test-units test-python test-js test-conformance test-bench test-httpidem/frameworks
 
 # The guides run make themselves, which must not inherit -j.
 test-units: ## the tests of the main module
@@ -72,20 +76,26 @@ test-e2e: ## the end-to-end tests
 	cd e2e && $(GO) test $(PATIENT) -count=1 -parallel 8 ./...
 
 test-conformance test-httpidem/frameworks:
-	cd $(@:test-%=%) && $(UNIT_TEST) $(PATIENT) -count=1 ./...
+	cd $(@:test-%=%) && $(IN_MEMORY) $(UNIT_TEST) $(PATIENT) -count=1 ./...
 
 test-bench:
 	cd bench && $(GO) test $(PATIENT) -count=1 ./...
 
 test-python: ## the tests of clients/python; it says what it skips
-	clients/python/check.sh test
+	$(IN_MEMORY) clients/python/check.sh test
 
 test-js: ## the tests of clients/js, and of all languages on one store; it says what it skips
-	clients/js/check.sh test
+	$(IN_MEMORY) clients/js/check.sh test
 
+# The packages whose tests ask for their size.
+SHORTENED = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | awk '/ .*testsize/ { print $$1 }')
+
+long: export HAPAX_LONG = 1
+long: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
 long: ## the tests that `make test` shortens, at their full size and with a new seed; LONG=PACKAGES for some
-	HAPAX_LONG=1 HAPAX_SEED=$${HAPAX_SEED:-$$(date +%s)} $(UNIT_TEST) $(PATIENT) $(or $(LONG),./httpidem $(addprefix ./internal/,command/... engine shard/... testkit/sim testkit/transcript))
-	$(if $(LONG),,cd conformance && HAPAX_LONG=1 $(UNIT_TEST) $(PATIENT) -count=1 -run TestHTTPIdem .)
+	$(UNIT_TEST) $(PATIENT) $(or $(LONG),$(SHORTENED))
+	$(if $(LONG),,cd conformance && $(UNIT_TEST) $(PATIENT) -count=1 -run TestHTTPIdem .)
+	$(if $(LONG),,cd e2e && $(GO) test $(PATIENT) -count=1 -parallel 8 .)
 
 # newer-redis runs all tests of its package, but for those without an oracle and those that expect Redis 7.
 NO_ORACLE = ^Test(TCP|Memory|Crash|CrashBehindSnapshots|SnapshotsBetweenSteps|ScanWalk)$$

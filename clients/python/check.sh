@@ -36,7 +36,7 @@ test)
 		export TEST_PROGRAMS=$here/../../bin/python
 		(cd ../.. && go build -o bin/python/ ./cmd/server ./cmd/hapax)
 	fi
-	"$python" -m compileall -q src # or each program that a test starts may compile the package again
+	unset PYTHONDONTWRITEBYTECODE # or each program that a test starts may compile all its libraries again
 	tests "$python" &
 	all=$! status=0
 	# Debian has the oldest redis-py that the package supports.

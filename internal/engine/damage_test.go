@@ -14,6 +14,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -122,7 +123,7 @@ func TestDamagedSnapshotFallsBackToTheOneBefore(t *testing.T) {
 	m := whole.manifest()
 	require.Len(t, m.Snapshots, 2)
 	newest := newestSnapshot(m)
-	for at := 0; int64(at) < m.Snapshots[0].SizeBytes; at += 1 + at%29 {
+	for at := 0; int64(at) < m.Snapshots[0].SizeBytes; at += 1 + at%testsize.Of(89, 29) {
 		w := whole.copied(t)
 		w.edit(newest, flip(at))
 		warned := &lines{}

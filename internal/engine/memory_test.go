@@ -76,7 +76,7 @@ func TestLogOffAndOnAgainAtEveryCrashPoint(t *testing.T) {
 	whole.leave()
 	points := whole.fs.Changes()
 	require.Greater(t, points, 60)
-	for at := 0; at < points; at += crashStride {
+	for at := 0; at < points; at += sampleStride() {
 		w := newWorld(t, seed)
 		w.fs.HaltAfter(at)
 		alternate(w)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -16,7 +17,7 @@ func workers(n int) func(o *Options) {
 
 // Several workers lead to the same store as one, also with records about whole databases.
 func TestReplayIsTheSameWithAnyNumberOfWorkers(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range testsize.Of[uint64](2, 6) {
 		w := newWorld(t, 60+seed)
 		w.opts.SegmentBytes = 1 << 20
 		require.NoError(t, w.open())

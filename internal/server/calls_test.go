@@ -16,6 +16,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/transport/netpoll"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // atOnce makes all requests that do sends reach the loops in the same round.
@@ -39,7 +40,7 @@ func TestManyReadyInOneRound(t *testing.T) {
 			peers[i] = l.dial()
 			require.Equal(t, "+PONG", peers[i].do("PING"))
 		}
-		for round := range 20 {
+		for round := range testsize.Of(10, 20) {
 			kind := func(i int) int { return (i + round) % 5 }
 			text := func(i int) string { return strings.Repeat("v", i*round) }
 			l.atOnce(func() {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/session"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 func message(channel, payload string) string { return wire("message", channel, payload) }
@@ -195,7 +196,7 @@ func TestMessageAtTheEndOfABlock(t *testing.T) {
 		l := serve(t, v, inMemory)
 		p, pusher, publisher := l.dial(), l.dial(), l.dial()
 		p.send(wire("HELLO", "3") + wire("SUBSCRIBE", "news"))
-		for range 500 {
+		for range testsize.Of(150, 500) {
 			p.send(wire("BLPOP", "queue", "0"))
 			l.waitUntilBlocked(t, 1)
 			pusher.send(wire("RPUSH", "queue", "element"))

@@ -446,7 +446,7 @@ func (m *model) finish(shards int) {
 }
 
 func TestModel(t *testing.T) {
-	steps := testsize.Of(2500, 8000)
+	steps := testsize.Of(1500, 8000)
 	for _, shards := range []int{1, 4, 16, 256} {
 		t.Run(fmt.Sprint(shards, " shards"), func(t *testing.T) {
 			t.Parallel()

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/wal/op"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // A collection with memory of its own is given to a key of another shard by a short record, and
@@ -163,7 +164,7 @@ func TestTakeWithoutMemory(t *testing.T) {
 // A copy gets its bytes later. Until then both collections can be changed, copied, read by a snapshot and
 // deleted, and neither notices the other.
 func TestCopiesAreIndependent(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range testsize.Of[uint64](2, 4) {
 		s, _ := newTestStore(t, 4, 1)
 		for i := range s.shards {
 			s.shards[i].limits = tinyLimits

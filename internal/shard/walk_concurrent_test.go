@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // Walks run while other goroutines write, flush, swap and expire keys. Loading each walk
@@ -20,7 +21,8 @@ func TestWalkBesideWriters(t *testing.T) {
 	for _, shards := range []int{1, 4, 16} {
 		t.Run(fmt.Sprint(shards, " shards"), func(t *testing.T) {
 			t.Parallel()
-			const databases, workers, walks = 2, 3, 4
+			const databases, workers = 2, 3
+			walks := testsize.Of(2, 4)
 			s, l := newTestStore(t, shards, databases)
 			for i := range s.shards {
 				s.shards[i].limits = tinyLimits

@@ -10,7 +10,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Redis } from 'ioredis';
-import { createClient } from 'redis';
 
 export { randomUUID as newKey } from 'node:crypto';
 export const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -53,6 +52,25 @@ export function steer(client, proxy) {
   client.connection.retry = (call, limitMs, ...rest) =>
     proxy?.isCut ? retry(call, 1, ...rest).finally(() => (skippedMs += limitMs)) : retry(call, limitMs, ...rest);
   return skip;
+}
+
+/** The time limit of the client's next command stands still until `proxy` is cut, and then passes. */
+export function timeOutWhenCut(client, proxy) {
+  const skip = steer(client);
+  const retry = client.connection.retry;
+  client.connection.retry = async (call, limitMs, ...rest) => {
+    client.connection.retry = retry;
+    for (;;) {
+      try {
+        return await retry(call, 500, ...rest);
+      } catch (error) {
+        if (error.name !== 'StoreUnavailableError') throw error;
+        if (!proxy.isCut) continue;
+        skip(limitMs);
+        throw error;
+      }
+    }
+  };
 }
 
 export function tempDir() {
@@ -137,6 +155,7 @@ export const libraries = {
     return redis;
   },
   async 'node-redis'(t, port, options) {
+    const { createClient } = await import('redis'); // only here, because it takes most of a second to load
     const redis = await createClient({ url: `redis://${host}:${port}`, ...options })
       .on('error', () => {})
       .connect();

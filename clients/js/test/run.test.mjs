@@ -17,6 +17,7 @@ import {
   startProxy,
   startServer,
   steer,
+  timeOutWhenCut,
   waiting,
 } from './kit.mjs';
 
@@ -356,10 +357,8 @@ describe('run', { concurrency: true }, () => {
     await assert.rejects(client.run('large', never), hapax.NotReplayableError);
 
     const dropped = proxy.drop('BEGIN', 'reply', proxy.cut);
-    await assert.rejects(
-      client.run('lost', never, { mode: 'strict', storeTimeoutMs: 500 }),
-      hapax.StoreUnavailableError,
-    );
+    timeOutWhenCut(client, proxy);
+    await assert.rejects(client.run('lost', never, { mode: 'strict' }), hapax.StoreUnavailableError);
     await dropped;
     proxy.restore();
     await client.drain();
@@ -544,10 +543,8 @@ describe('a broken connection', { concurrency: true }, () => {
       test(`${name}, ${mode}: a key that was claimed in an outage is freed`, async (t) => {
         const { proxy, client, other, key } = await setUp(t, mode);
         const dropped = proxy.drop(mode === 'strict' ? 'BEGIN' : 'CLAIM', 'reply', proxy.cut);
-        await Promise.all([
-          assert.rejects(client.run(key, never, { storeTimeoutMs: 500 }), hapax.StoreUnavailableError),
-          dropped,
-        ]);
+        timeOutWhenCut(client, proxy);
+        await Promise.all([assert.rejects(client.run(key, never), hapax.StoreUnavailableError), dropped]);
         await assert.rejects(other.run(key, never), hapax.InProgressError);
         proxy.restore();
         assert.equal((await other.run(key, () => 'ran', waiting)).value, 'ran');

@@ -9,8 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/shard/slot"
 	"github.com/hapaxkv/hapax/internal/testkit/clustertest"
 	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // Clients find the leader first, then the replicas that answer. Without a leader they find the node that
@@ -79,11 +81,14 @@ func TestKeysOfASlot(t *testing.T) {
 	t.Parallel()
 	h, _ := newNode(t, true)
 	want := map[any]bool{}
+	var counts [slot.Count]int
 	for i := range 3 * keysPerStep {
 		key := fmt.Sprintf("{a}%d", i)
 		h.Reply("SET", key, "v")
 		h.Reply("SET", fmt.Sprint(i), "v")
 		want[key] = true
+		counts[slot.Of([]byte(key))]++
+		counts[slot.Of(fmt.Append(nil, i))]++
 	}
 	require.Equal(t, int64(len(want)), h.Reply("CLUSTER", "COUNTKEYSINSLOT", "15495"))
 	for _, key := range h.Reply("CLUSTER", "GETKEYSINSLOT", "15495", "1000000").([]any) {
@@ -92,11 +97,9 @@ func TestKeysOfASlot(t *testing.T) {
 	}
 	require.Empty(t, want)
 	require.Len(t, h.Reply("CLUSTER", "GETKEYSINSLOT", "15495", "7"), 7)
-	total := int64(0)
-	for s := range 16384 {
-		total += h.Reply("CLUSTER", "COUNTKEYSINSLOT", strconv.Itoa(s)).(int64)
+	for s := 0; s < slot.Count; s += testsize.Of(13, 1) {
+		require.EqualValues(t, counts[s], h.Reply("CLUSTER", "COUNTKEYSINSLOT", strconv.Itoa(s)), "slot %d", s)
 	}
-	require.EqualValues(t, 6*keysPerStep, total)
 }
 
 func TestLeadershipIsHandedOver(t *testing.T) {

@@ -170,7 +170,7 @@ func (k *keeper) pair(among int) [2]string {
 }
 
 func TestCollectionIsAMap(t *testing.T) {
-	for seed := range testsize.Of[uint64](12, 24) {
+	for seed := range testsize.Of[uint64](6, 24) {
 		typ := []Type{Set, Hash}[seed%2]
 		t.Run(fmt.Sprint(typ, " ", seed), func(t *testing.T) {
 			t.Parallel()
@@ -230,7 +230,7 @@ func TestView(t *testing.T) {
 				k.put(k.pair(5000))
 			}
 			var readers sync.WaitGroup
-			for round := range 30 {
+			for round := range testsize.Of(10, 30) {
 				lock.Lock()
 				c := k.open()
 				v := c.View(1, &lock)
@@ -270,7 +270,7 @@ func TestNoMemory(t *testing.T) {
 		}
 		k.pool.Map = func(int64) unsafe.Pointer { return nil }
 		refused := 0
-		for range 3000 {
+		for range testsize.Of(600, 3000) {
 			var e op.Elements
 			for i := range 100 {
 				appendElement(&e, typ, []byte(strings.Repeat("x", k.rnd.IntN(3000))), []byte{byte(i)}, 0)

@@ -95,7 +95,7 @@ func (d *dated) checkDeadlines() {
 }
 
 func TestFieldsExpire(t *testing.T) {
-	for seed := range testsize.Of[uint64](6, 12) {
+	for seed := range testsize.Of[uint64](3, 12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			d := dated{newKeeper(t, Hash, seed), map[string]int64{}, 1}

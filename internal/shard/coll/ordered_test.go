@@ -54,7 +54,7 @@ func (k *keeper) score(among int) float64 {
 }
 
 func TestSortedSetIsASortedSlice(t *testing.T) {
-	for seed := range testsize.Of[uint64](8, 16) {
+	for seed := range testsize.Of[uint64](4, 16) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			k := newKeeper(t, SortedSet, seed)

@@ -182,7 +182,7 @@ func (k *streamKeeper) checkElements(c *Collection) {
 }
 
 func TestStream(t *testing.T) {
-	for seed := range testsize.Of[uint64](6, 12) {
+	for seed := range testsize.Of[uint64](3, 12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			k := newStreamKeeper(t, seed)

@@ -14,6 +14,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // A random test has several rounds. Each ends with a restart: after an orderly stop, a kill or
@@ -50,7 +51,7 @@ func TestRandomSecrets(t *testing.T) {
 // crash.
 func TestDeterminism(t *testing.T) {
 	t.Parallel()
-	for seed := uint64(1); seed <= 10; seed++ {
+	for seed := uint64(1); seed <= testsize.Of[uint64](3, 10); seed++ {
 		first, second := runRandom(t, seed, false), runRandom(t, seed, false)
 		if first != second {
 			t.Fatalf("seed %d gave two runs", seed)

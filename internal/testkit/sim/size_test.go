@@ -9,5 +9,5 @@ var ordinarySeeds, ordinaryNodeSeeds, ordinaryStride = func() (int, int, int) {
 	if testsize.Long() {
 		return 200, 300, 10
 	}
-	return 40, 50, 25
+	return 20, 20, 50
 }()

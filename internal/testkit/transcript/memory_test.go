@@ -14,6 +14,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/session"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // memory is a local Hapax without sockets. The test passes bytes in and out.
@@ -116,7 +117,7 @@ func (c *memoryConn) Close() error {
 // TestMemory runs every script in memory with one, several and many shards.
 func TestMemory(t *testing.T) {
 	forEachScript(t, func(t *testing.T, s *Script) {
-		for _, shards := range []int{1, 4, 16} {
+		for _, shards := range testsize.Of([]int{1, 16}, []int{1, 4, 16}) { // the other tests have 4
 			t.Run(fmt.Sprintf("shards%d", shards), func(t *testing.T) {
 				forEachProto(t, s, func(t *testing.T, proto int) {
 					target := startMemory(t, localOptions{shards: shards, role: s.Role})

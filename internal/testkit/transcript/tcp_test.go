@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // tcp is a local Hapax that is reached through a real socket.
@@ -79,6 +81,10 @@ func TestTCP(t *testing.T) {
 			{shards: 4, loops: 1, backend: "epoll", plain: true},
 			{shards: 4, loops: 1, backend: "goroutine"},
 		} {
+			// A usual run takes two of the four ways for each script.
+			if !testsize.Long() && (first>>8+uint64(i))%4 >= 2 {
+				continue
+			}
 			o.role = s.Role
 			o.systemClock = needsRealTime(s)
 			t.Run(fmt.Sprintf("%s%d-plain=%v", o.backend, o.loops, o.plain), func(t *testing.T) {

@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // TestScanWalk checks that SCAN returns every key that exists during the whole walk, while
 // others are added and deleted, for any COUNT, and that the walk ends.
 func TestScanWalk(t *testing.T) {
-	const kept = 3000
+	kept := testsize.Of(1500, 3000)
 	for _, shards := range []int{1, 4, 16} {
 		for _, count := range []string{"1", "10", "1000"} {
 			t.Run(fmt.Sprintf("shards%d/count%s", shards, count), func(t *testing.T) {
