@@ -55,7 +55,7 @@ func TestBackupsUnderLoad(t *testing.T) {
 	var before [5]int64
 	for i := range before {
 		least := paid.Load() + 30
-		waitFor(t, func() bool { return paid.Load() >= least }, "the load makes no progress")
+		waitForCount(t, paid.Load, least, "the load makes no progress")
 		before[i] = paid.Load()
 		mustRun(t, "backup", dir, dest)
 	}

@@ -14,6 +14,7 @@ import (
 // With large commits, the segments of the log are only allocated, so the disk gets each byte once. Their
 // room is certain all the same when another program fills the disk, and their data survives a power cut.
 func TestLargeCommitsAreWrittenOnce(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"ext4", "xfs"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()

@@ -24,6 +24,7 @@ import (
 // docs/operating/replication.md recommends, none of them sees an error when the change is planned. After the leader was
 // killed, all go on.
 func TestClientsFollowTheLeader(t *testing.T) {
+	t.Parallel()
 	t.Run("slots", func(t *testing.T) { followTheLeader(t, "slots", "yes", slotsClients) })
 	t.Run("sentinel", func(t *testing.T) { followTheLeader(t, "sentinel", "no", sentinelClients) })
 }

@@ -13,6 +13,7 @@ import (
 // fails, the process must end and say why, without a retry and without another reply (I8). If
 // only a snapshot fails, this is reported. The next start finds everything acknowledged.
 func TestFailingDisk(t *testing.T) {
+	t.Parallel()
 	for _, test := range []struct {
 		name, direct, calls, fault string
 		ends                       bool // the process must end

@@ -90,4 +90,6 @@ func checkGuideStep(t *testing.T, dir, prelude, command, want string) {
 
 // pacedTools builds hapax with one more file, which puts the gateway's own store on a paced clock. Otherwise the
 // store would take a stall for an outage, and its grace period would restart an ended lease.
-var pacedTools = sync.OnceValues(func() (string, error) { return buildTools("paced-tools", "-overlay=e2e/testdata/paced/overlay.json") })
+var pacedTools = sync.OnceValues(func() (string, error) {
+	return buildProgram("paced-tools/hapax", "-overlay=e2e/testdata/paced/overlay.json", "./cmd/hapax")
+})

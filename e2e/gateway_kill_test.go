@@ -206,31 +206,30 @@ func (l *gatewayLoad) client(prefix, path string) {
 }
 
 func (l *gatewayLoad) repeat(name, path string, gateway int) {
-	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); gateway++ {
-		status, body := post(l.urls[gateway%2]+path, name)
-		switch {
-		case !ended(status, body):
-			time.Sleep(10 * time.Millisecond)
-			continue
-		case status == http.StatusOK && path == "/":
-			l.paid.Add(1)
-			if first, _ := l.answers.LoadOrStore(name, body); first != body || !strings.Contains(body, `"`+name+`"`) {
-				l.t.Errorf("%s got %s and %s", name, first, body)
-			}
-		case status == http.StatusOK:
-			l.answers.Store(name, body)
-		case path != "/":
-			l.t.Errorf("the webhook %s got %s", name, body)
+	status, body := 0, ""
+	switch {
+	case !retryThroughFaults(l.t, &l.stop, func() bool {
+		status, body = post(l.urls[gateway%2]+path, name)
+		gateway++
+		return ended(status, body)
+	}):
+		l.t.Errorf("%s does not end", name)
+	case status == http.StatusOK && path == "/":
+		l.paid.Add(1)
+		if first, _ := l.answers.LoadOrStore(name, body); first != body || !strings.Contains(body, `"`+name+`"`) {
+			l.t.Errorf("%s got %s and %s", name, first, body)
 		}
-		return
+	case status == http.StatusOK:
+		l.answers.Store(name, body)
+	case path != "/":
+		l.t.Errorf("the webhook %s got %s", name, body)
 	}
-	l.t.Errorf("%s does not end", name)
 }
 
 func (l *gatewayLoad) awaitProgress() {
 	l.t.Helper()
 	enough := l.paid.Load() + 30
-	waitFor(l.t, func() bool { return l.paid.Load() >= enough }, "no payments succeed")
+	waitForCount(l.t, l.paid.Load, enough, "no payments succeed")
 }
 
 // Two gateways, the services and the leader of their store are killed under load. No payment runs twice or

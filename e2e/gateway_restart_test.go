@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -14,12 +13,16 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 const (
 	requireWebServers = "HAPAX_REQUIRE_WEB_SERVERS" // gunicorn, puma, uWSGI and socat
 	payingClients     = 8
 )
+
+// restarts is how often a test disturbs its service. Each time, the service is in the middle of payments.
+var restarts = testsize.Of(1, 3)
 
 // ledgerService is a real server with an application that notes each payment, and can hold back its answers.
 type ledgerService struct {
@@ -49,10 +52,7 @@ func startPuma(t *testing.T) *ledgerService {
 
 var ledgerBinary = sync.OnceValues(func() (string, error) {
 	bin := filepath.Join(workDir, "ledger")
-	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", bin, "./ledger").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("building the service: %w\n%s", err, out)
-	}
-	return bin, nil
+	return bin, testserver.Build(".", bin, "./ledger")
 })
 
 func startGoLedger(t *testing.T) *ledgerService {
@@ -121,7 +121,7 @@ func (s *ledgerService) payThrough(url string, times int, disturb func()) (block
 		clients.Go(func() {
 			for n := 0; !stop.Load(); n++ {
 				name := fmt.Sprint(client, "-", n)
-				status := payUntilEnded(t, g.url(), name)
+				status := payUntilEnded(t, &stop, g.url(), name)
 				if statuses.Store(name, status); status == http.StatusOK {
 					paid.Add(1)
 				}
@@ -136,7 +136,7 @@ func (s *ledgerService) payThrough(url string, times int, disturb func()) (block
 				disturb()
 			}
 			enough := paid.Load() + 60
-			waitFor(t, func() bool { return paid.Load() >= enough }, "no payments succeed")
+			waitForCount(t, paid.Load, enough, "no payments succeed")
 		}
 	}()
 	runs := s.effects()
@@ -159,17 +159,17 @@ func (s *ledgerService) payThrough(url string, times int, disturb func()) (block
 	return blocked, neverBegun
 }
 
-func payUntilEnded(t *testing.T, url, name string) int {
-	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		if status, body := post(url, name); ended(status, body) {
-			if status == http.StatusOK && body != name {
-				t.Errorf("%s got the answer %q", name, body)
-			}
-			return status
-		}
+func payUntilEnded(t *testing.T, faultsEnded *atomic.Bool, url, name string) (status int) {
+	body := ""
+	if !retryThroughFaults(t, faultsEnded, func() bool {
+		status, body = post(url, name)
+		return ended(status, body)
+	}) {
+		t.Errorf("%s does not end", name)
+	} else if status == http.StatusOK && body != name {
+		t.Errorf("%s got the answer %q", name, body)
 	}
-	t.Errorf("%s does not end", name)
-	return 0
+	return status
 }
 
 func (s *ledgerService) blocksNothing(url string, times int, disturb func()) {
@@ -189,7 +189,7 @@ func TestGatewayBlocksNothingInARestart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := start(t)
-			s.blocksNothing(s.url(), 3, func() { s.restart(0) })
+			s.blocksNothing(s.url(), restarts, func() { s.restart(0) })
 		})
 	}
 }
@@ -200,7 +200,7 @@ func TestGatewayBlocksNothingInAReloadOfUWSGI(t *testing.T) {
 	need(t, "uwsgi_python3", requireWebServers)
 	s := startLedger(t, 1, "gracefully killing workers", need(t, "uwsgi", requireWebServers), "--plugin", "python3", "--master",
 		"--http-socket", "ADDRESS", "--wsgi-file", "HERE/python/gateway_ledger.py")
-	s.blocksNothing(s.url(), 3, func() {
+	s.blocksNothing(s.url(), restarts, func() {
 		back := s.awaitMore("spawned uWSGI worker", 1)
 		s.signalWhileBusy(syscall.SIGHUP)
 		back()
@@ -227,11 +227,11 @@ func TestGatewayBlocksNothingBehindAForwarder(t *testing.T) {
 func TestGatewayDoesNotTrustTheReceiptsOfGo(t *testing.T) {
 	t.Parallel()
 	s := startGoLedger(t)
-	blocked, _ := s.payThrough(s.url(), 3, func() {
+	blocked, _ := s.payThrough(s.url(), restarts, func() {
 		s.whileBusy(s.kill)
 		s.start()
 	})
-	if blocked < 3*payingClients {
+	if blocked < restarts*payingClients {
 		t.Errorf("only %d payments are blocked", blocked)
 	}
 }

@@ -28,6 +28,7 @@ func hangUntil(t *testing.T, s *server, text string, writes int) (acknowledged [
 // the sync wait, and reads of other keys work. After sync-hang-fatal-ms the process ends. No
 // acknowledged write is lost.
 func TestHangingDisk(t *testing.T) {
+	t.Parallel()
 	t.Run("reported", func(t *testing.T) {
 		t.Parallel()
 		dir := t.TempDir()

@@ -28,12 +28,16 @@ func (r *inboxRun) fillDisk(dir string, kill bool) (breaks int) {
 	}
 	defer ballast.Close()
 	block := make([]byte, 256<<10)
-	enough := r.refused.Load() + 20
-	waitFor(r.t, func() bool {
+	enough, fillers := r.refused.Load()+20, int64(0)
+	const mostFillers = 1000 // far more than the disk takes
+	waitForWork(r.t, func() int64 { return min(fillers, mostFillers) + r.refused.Load() }, func() bool {
 		for full := error(nil); full == nil; { // the store can give space back
 			_, full = ballast.Write(block)
 		}
-		r.store.Redis().Set(r.t.Context(), "filler", block, 0) // small events would need minutes for the space that the log has taken
+		// Small events would need minutes for the space that the log has taken.
+		if r.store.Redis().Set(r.t.Context(), "filler", block, 0).Err() == nil {
+			fillers++
+		}
 		return r.refused.Load() >= enough
 	}, "the senders get no 503 on a full disk")
 	g := r.gateways[r.random.IntN(len(r.gateways))]

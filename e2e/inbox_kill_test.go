@@ -109,7 +109,7 @@ func (r *inboxRun) round(fault inboxFault) {
 	for sender := range r.sent {
 		random := rand.New(rand.NewPCG(r.random.Uint64(), 0))
 		senders.Go(func() {
-			for !stop.Load() && r.send(sender, random) {
+			for !stop.Load() && r.send(sender, random, &stop) {
 				time.Sleep(100 * time.Millisecond) // bounds the backlog on a fast machine
 			}
 		})
@@ -123,7 +123,9 @@ func (r *inboxRun) round(fault inboxFault) {
 	breaks := fault()
 	r.awaitIntake()
 	finish()
-	waitFor(r.t, func() bool {
+	// Repeats beyond this bound fail the check below, so they must not keep the wait alive.
+	most := r.accepted.Load() + int64(r.repeats+breaks*inboxConcurrency)
+	waitForWork(r.t, func() int64 { return min(r.arrived(), most) }, func() bool {
 		all, err := hapaxstore.New(r.store).Routes(r.t.Context())
 		return err == nil && len(all) == 1 && all[0] == inbox.Status{Route: "/", Delivered: int(r.accepted.Load()), Unattended: all[0].Unattended}
 	}, "the inbox does not deliver exactly the events that got 200")
@@ -135,9 +137,9 @@ func eventBody(sender, n int) string {
 }
 
 // send repeats a sender's next event until it gets 200. Some events are sent twice at once.
-func (r *inboxRun) send(sender int, random *rand.Rand) (ok bool) {
+func (r *inboxRun) send(sender int, random *rand.Rand, faultsEnded *atomic.Bool) (ok bool) {
 	body := eventBody(sender, r.sent[sender])
-	for deadline := time.Now().Add(2 * wireTimeout); time.Now().Before(deadline) && !r.t.Failed(); time.Sleep(10 * time.Millisecond) {
+	ok = retryThroughFaults(r.t, faultsEnded, func() bool {
 		var copies sync.WaitGroup
 		var accepted atomic.Bool
 		for range 1 + random.IntN(4)/3 {
@@ -154,14 +156,16 @@ func (r *inboxRun) send(sender int, random *rand.Rand) (ok bool) {
 				}
 			})
 		}
-		if copies.Wait(); accepted.Load() {
-			r.sent[sender]++
-			r.accepted.Add(1)
-			return true
-		}
+		copies.Wait()
+		return accepted.Load()
+	})
+	if !ok {
+		r.t.Errorf("%s is not accepted", body)
+		return false
 	}
-	r.t.Errorf("%s is not accepted", body)
-	return false
+	r.sent[sender]++
+	r.accepted.Add(1)
+	return true
 }
 
 // arrivals returns a line for each request that the service has got: the body and the operation's id.
@@ -171,17 +175,18 @@ func (r *inboxRun) arrivals() []string {
 	return lines[:len(lines)-1]
 }
 
+func (r *inboxRun) arrived() int64 { return int64(len(r.arrivals())) }
+
 // awaitArrivals returns just after an event has arrived, so its delivery probably still runs.
 func (r *inboxRun) awaitArrivals() {
 	r.t.Helper()
-	enough := len(r.arrivals()) + 10 + r.random.IntN(50)
-	waitFor(r.t, func() bool { return len(r.arrivals()) >= enough }, "the service gets no events")
+	waitForCount(r.t, r.arrived, r.arrived()+10+int64(r.random.IntN(50)), "the service gets no events")
 }
 
 func (r *inboxRun) awaitIntake() {
 	r.t.Helper()
 	enough := r.accepted.Load() + 20 + r.random.Int64N(40)
-	waitFor(r.t, func() bool { return r.accepted.Load() >= enough }, "no events are accepted")
+	waitForCount(r.t, r.accepted.Load, enough, "no events are accepted")
 }
 
 func (r *inboxRun) check(breaks int) {

@@ -33,6 +33,7 @@ const (
 //   - An element of mail is lost only if its consumer ended without a reply.
 //   - An element of jobs is never lost: it is in exactly one of the lists until it is done.
 func TestKillConsumers(t *testing.T) {
+	t.Parallel()
 	for _, backend := range []string{"epoll", "goroutine"} {
 		t.Run(backend, func(t *testing.T) {
 			t.Parallel()

@@ -55,6 +55,7 @@ func killCycles(t *testing.T) int {
 //     have such a file.
 //   - Data from before the first kill that nobody changes is still there.
 func TestKillUnderLoad(t *testing.T) {
+	t.Parallel()
 	for _, backend := range []string{"epoll", "goroutine"} {
 		for _, loops := range []string{"1", "4"} {
 			t.Run(backend+" "+loops, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"syscall"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,11 +30,39 @@ func needDescriptors(t *testing.T, n uint64) {
 // waitFor waits until the server has done something by itself.
 func waitFor(t *testing.T, happened func() bool, complaint string) {
 	t.Helper()
-	for began := time.Now(); !happened(); time.Sleep(pollPause(began)) {
-		if time.Since(began) > wireTimeout {
+	waitForWork(t, func() int64 { return 0 }, happened, complaint)
+}
+
+// waitForWork is waitFor for an event that takes many steps. The time limit starts again whenever steps grows.
+func waitForWork(t *testing.T, steps func() int64, happened func() bool, complaint string) {
+	t.Helper()
+	began, most := time.Now(), steps()
+	for moved := began; !happened(); time.Sleep(pollPause(began)) {
+		if now := steps(); now > most {
+			moved, most = time.Now(), now
+		} else if time.Since(moved) > wireTimeout {
 			t.Fatal(complaint)
 		}
 	}
+}
+
+// waitForCount waits until a growing count is large enough.
+func waitForCount(t *testing.T, count func() int64, enough int64, complaint string) {
+	t.Helper()
+	waitForWork(t, count, func() bool { return count() >= enough }, complaint)
+}
+
+// retryThroughFaults is a client that repeats its request until try returns true. The time limit starts when the
+// faults have ended, because until then every attempt of one client may meet the next fault.
+func retryThroughFaults(t *testing.T, faultsEnded *atomic.Bool, try func() bool) bool {
+	for began := time.Now(); !try(); time.Sleep(20 * time.Millisecond) {
+		if !faultsEnded.Load() {
+			began = time.Now()
+		} else if t.Failed() || time.Since(began) > wireTimeout {
+			return false
+		}
+	}
+	return true
 }
 
 // pollPause grows from 1 to 20 ms while a test waits, so that a long wait leaves the processors to other tests.

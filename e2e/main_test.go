@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// workDir has the built server and the Node packages, for all tests of the process.
+// workDir has the built programs and the Node programs, for all tests of the process.
 var workDir string
 
 func TestMain(m *testing.M) {
@@ -40,18 +42,16 @@ var pacedBinary = sync.OnceValues(func() (string, error) { return buildServer("p
 
 // buildServer uses the race detector if HAPAX_E2E_RACE is 1.
 func buildServer(name, pkg string) (string, error) {
-	bin := filepath.Join(workDir, name)
-	args := []string{"build", "-ldflags=-w", "-o", bin} // without DWARF, which takes long to link
 	if raceServer() {
-		args = append(args, "-race")
+		return buildProgram(name, "-race", pkg)
 	}
-	cmd := exec.Command("go", append(args, pkg)...)
-	cmd.Dir = ".."
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("building the server: %w\n%s", err, out)
-	}
-	return bin, nil
+	return buildProgram(name, pkg)
+}
+
+// buildProgram builds a package of the main module as workDir/name.
+func buildProgram(name string, args ...string) (string, error) {
+	bin := filepath.Join(workDir, name)
+	return bin, testserver.Build("..", bin, args...)
 }
 
 func raceServer() bool { return os.Getenv("HAPAX_E2E_RACE") == "1" }

@@ -1,24 +1,62 @@
 package e2e
 
 import (
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"testing"
 )
 
-// nodeDir installs the packages of node/package.json once, into a temporary directory.
+// nodeDir returns a copy of the directory node, with the packages of its package.json.
 var nodeDir = sync.OnceValues(func() (string, error) {
 	dir := filepath.Join(workDir, "node")
+	packages, err := nodePackages()
+	if err != nil {
+		return "", err
+	}
 	if err := os.CopyFS(dir, os.DirFS("node")); err != nil {
 		return "", err
 	}
-	cmd := exec.Command("npm", "install", "--prefer-offline", "--no-audit", "--no-fund", "--no-package-lock", "--loglevel=error")
-	cmd.Dir = dir
-	cmd.Stderr = os.Stderr
-	return dir, cmd.Run()
+	return dir, os.Symlink(filepath.Join(packages, "node_modules"), filepath.Join(dir, "node_modules"))
 })
+
+// nodePackages installs the packages into the user's cache directory, once for each content of package.json.
+// An installation takes half a minute of processor time.
+func nodePackages() (dir string, err error) {
+	manifest, err := os.ReadFile("node/package.json")
+	if err != nil {
+		return "", err
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		cache = workDir
+	}
+	cache = filepath.Join(cache, "hapax-e2e")
+	dir = filepath.Join(cache, fmt.Sprintf("node-%s-%.8x", runtime.GOARCH, sha256.Sum256(manifest)))
+	if _, err := os.Stat(dir); err == nil {
+		return dir, nil
+	}
+	unfinished := filepath.Join(cache, "unfinished-"+rand.Text())
+	defer os.RemoveAll(unfinished)
+	if err := errors.Join(os.MkdirAll(unfinished, 0o755), os.WriteFile(filepath.Join(unfinished, "package.json"), manifest, 0o644)); err != nil {
+		return "", err
+	}
+	cmd := exec.Command("npm", "install", "--prefer-offline", "--no-audit", "--no-fund", "--no-package-lock", "--loglevel=error")
+	cmd.Dir, cmd.Stderr = unfinished, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return "", err
+	}
+	if err := os.Rename(unfinished, dir); !errors.Is(err, os.ErrExist) { // another run may have been faster
+		return dir, err
+	}
+	return dir, nil
+}
 
 // runNode runs a program of the directory node against a new server, in parallel with other tests.
 func runNode(t *testing.T, program string, args ...string) {
@@ -40,6 +78,7 @@ func runNode(t *testing.T, program string, args ...string) {
 
 // TestNode runs ioredis and node-redis. node-redis runs in both protocols.
 func TestNode(t *testing.T) {
+	t.Parallel()
 	t.Run("ioredis", func(t *testing.T) { runNode(t, "ioredis.js") })
 	t.Run("node-redis/RESP2", func(t *testing.T) { runNode(t, "node-redis.js", "2") })
 	t.Run("node-redis/RESP3", func(t *testing.T) { runNode(t, "node-redis.js", "3") })

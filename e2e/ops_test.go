@@ -26,17 +26,7 @@ import (
 )
 
 // toolsBinary builds the program hapax once.
-var toolsBinary = sync.OnceValues(func() (string, error) { return buildTools("tools") })
-
-func buildTools(folder string, flags ...string) (string, error) {
-	bin := filepath.Join(workDir, folder, "hapax")
-	cmd := exec.Command("go", slices.Concat([]string{"build", "-ldflags=-w", "-o", bin}, flags, []string{"./cmd/hapax"})...)
-	cmd.Dir = ".."
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("building hapax: %w\n%s", err, out)
-	}
-	return bin, nil
-}
+var toolsBinary = sync.OnceValues(func() (string, error) { return buildProgram("tools/hapax", "./cmd/hapax") })
 
 // operator runs hapax ops with these environment variables, which name the store.
 type operator struct {

@@ -17,6 +17,7 @@ import (
 // the power cut the file system is shut down, so nothing from memory reaches the image any
 // more. The next start uses a copy of the image.
 func TestPowerCut(t *testing.T) {
+	t.Parallel()
 	for _, way := range []struct{ kind, direct string }{{"ext4", "auto"}, {"ext4", "no"}, {"xfs", "auto"}, {"xfs", "no"}} {
 		kind := way.kind
 		t.Run(kind+"-direct-"+way.direct, func(t *testing.T) {

@@ -2,12 +2,12 @@ package e2e
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -56,11 +56,8 @@ func (l *shopLoad) try(o order) bool {
 }
 
 func (l *shopLoad) retry(o order) {
-	for deadline := time.Now().Add(startTimeout); !l.try(o); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			l.t.Errorf("%v does not end: %v", o, l.send("/payments", o))
-			return
-		}
+	if !retryThroughFaults(l.t, &l.stop, func() bool { return l.try(o) }) {
+		l.t.Errorf("%v does not end: %v", o, l.send("/payments", o))
 	}
 }
 
@@ -110,9 +107,9 @@ func TestReconcilerWithRandomKills(t *testing.T) {
 		load.clients.Go(func() { load.client(i, rand.New(rand.NewPCG(seed, uint64(i)))) })
 	}
 	random := rand.New(rand.NewPCG(seed, 8))
-	for range 50 {
+	for range testsize.Of(15, 50) {
 		enough := load.paid.Load() + 1 + random.Int64N(20)
-		waitFor(t, func() bool { return load.paid.Load() >= enough }, "no payments succeed")
+		waitForCount(t, load.paid.Load, enough, "no payments succeed")
 		victims := [][]*webProgram{{service}, {g}, {service, g}}[random.IntN(3)]
 		for _, p := range victims {
 			p.kill()
@@ -125,7 +122,11 @@ func TestReconcilerWithRandomKills(t *testing.T) {
 	endTurns(t, store)
 
 	// No client sends requests now, so only the gateway's own questions can end the abandoned operations.
-	waitFor(t, func() bool { return len(operatorAt(t, store.addr).open()) == 0 }, "outcomes stay unknown")
+	open := math.MaxInt
+	waitForWork(t, func() int64 { return -int64(open) }, func() bool {
+		open = len(operatorAt(t, store.addr).open())
+		return open == 0
+	}, "outcomes stay unknown")
 	abandoned, blocked := 0, l.count("attempts WHERE response IS NULL")
 	for o := range load.abandoned.Range {
 		abandoned++

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -41,10 +42,23 @@ func build(pkg string) (path string, err error) {
 	return path, err
 }
 
+// Build is `go build -o file args...` in dir. It copies the program that `go run` keeps in Go's cache, because
+// `go build` would link it again in every run of the tests.
+func Build(dir, file string, args ...string) error {
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
+	}
+	_, err := goPrints(dir, slices.Concat([]string{"run", "-exec", "cp"}, args, []string{file})...)
+	return err
+}
+
 func goPrints(dir string, args ...string) (string, error) {
 	var complaints strings.Builder
 	cmd := exec.Command("go", args...)
-	cmd.Dir, cmd.Env, cmd.Stderr = dir, append(os.Environ(), "CGO_ENABLED=0"), &complaints
+	cmd.Dir, cmd.Stderr = dir, &complaints
+	if !slices.Contains(args, "-race") { // only the race detector needs C
+		cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0")
+	}
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("%s: %w\n%s", cmd, err, complaints.String())
