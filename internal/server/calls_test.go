@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hapaxkv/hapax/internal/session"
-	"github.com/hapaxkv/hapax/internal/transport/netpoll"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
+	"github.com/hapaxkv/hapax/internal/transport/netpoll"
 )
 
 // atOnce makes all requests that do sends reach the loops in the same round.

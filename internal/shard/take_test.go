@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/wal/op"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
+	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
 // A collection with memory of its own is given to a key of another shard by a short record, and

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
-	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
+	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
 // Walks run while other goroutines write, flush, swap and expire keys. Loading each walk

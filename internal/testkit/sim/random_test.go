@@ -12,9 +12,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
-	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // A random test has several rounds. Each ends with a restart: after an orderly stop, a kill or
