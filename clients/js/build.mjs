@@ -2,9 +2,16 @@
 // Powertools does have two copies of its classes, and NestJS 12 is an ES module, so their adapters are built both ways.
 // The tests pass --no-types, because the declarations take most of the time.
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname } from 'node:path';
+
+const changedMs = (file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+const sources = readdirSync('src', { recursive: true });
+const inputs = ['build.mjs', 'package-lock.json', 'src', ...sources.map((file) => `src/${file}`)];
+const withTypes = !process.argv.includes('--no-types');
+const builtMs = changedMs('dist/nestjs.mjs'); // it is written last
+if (!withTypes && inputs.every((file) => changedMs(file) < builtMs)) process.exit();
 
 const ts = createRequire(import.meta.url)('typescript'); // import would first scan 9 MB for its exports
 const bothWays = ['powertools', 'nestjs'];
@@ -17,12 +24,12 @@ function transpile(name, module, ending) {
 }
 
 rmSync('dist', { recursive: true, force: true });
-for (const file of readdirSync('src', { recursive: true })) {
+for (const file of sources) {
   if (file.endsWith('.ts')) transpile(file.slice(0, -3), 'commonjs', 'js');
 }
 for (const name of bothWays) transpile(name, 'es2022', 'mjs');
 
-if (!process.argv.includes('--no-types')) {
+if (withTypes) {
   execFileSync(process.execPath, ['node_modules/typescript/bin/tsc', '--emitDeclarationOnly'], { stdio: 'inherit' });
   for (const name of bothWays) copyFileSync(`dist/${name}.d.ts`, `dist/${name}.d.mts`);
 }

@@ -8,6 +8,7 @@ if (!process.env.TEST_PROGRAMS) {
     execFileSync('go', ['build', '-o', 'bin/js/', ...packages], { cwd: root, stdio: 'inherit' });
   }
 }
+delete process.env.NODE_EXTRA_CA_CERTS; // no test needs it, and each process would take 0.1 s to load all certificates
 const files = readdirSync('test')
   .filter((name) => name.endsWith('.test.mjs'))
   .map((name) => `test/${name}`);
