@@ -30,8 +30,8 @@ func Follow() (*Source, error) {
 		return nil, err
 	}
 	go func() {
-		for ; ; time.Sleep(reportPeriod) {
-			for waitsForDisk() {
+		for own := (threads{}); ; time.Sleep(reportPeriod) {
+			for own.waitsForDisk() {
 				time.Sleep(reportPeriod / 5)
 			}
 			s.seenNano[place].Store(s.nowNano())
@@ -58,12 +58,20 @@ func (s *Source) Read() (wallNano, monoNano int64) {
 	}
 }
 
+// threads has the file stat of each thread of this process. They stay open, because opening them for each report took
+// most of the processor time of an idle server.
+type threads map[string]*os.File
+
 // waitsForDisk reports whether a thread of this process is in uninterruptible sleep. Only Linux tells that.
-func waitsForDisk() bool {
-	threads, _ := os.ReadDir("/proc/self/task")
-	for _, thread := range threads {
-		stat, _ := os.ReadFile(filepath.Join("/proc/self/task", thread.Name(), "stat"))
-		if bytes.Contains(stat, []byte(") D ")) {
+func (open threads) waitsForDisk() bool {
+	var stat [64]byte // the state follows the number and the name
+	all, _ := os.ReadDir("/proc/self/task")
+	for _, thread := range all {
+		name := thread.Name()
+		if open[name] == nil {
+			open[name], _ = os.Open(filepath.Join("/proc/self/task", name, "stat"))
+		}
+		if n, _ := open[name].ReadAt(stat[:], 0); bytes.Contains(stat[:n], []byte(") D ")) { // nothing, if the thread has ended
 			return true
 		}
 	}
