@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,6 +23,13 @@ type browser struct {
 // newBrowser starts the chromium on PATH, or the program that HAPAX_CHROMIUM names.
 func newBrowser(t *testing.T) browser {
 	t.Helper()
+	return sharedBrowser(t)(t)
+}
+
+// sharedBrowser returns a function that opens a window for t or a subtest. Chromium starts with the first one, because it
+// uses the processor also while parallel subtests wait for their turn.
+func sharedBrowser(t *testing.T) (window func(*testing.T) browser) {
+	t.Helper()
 	program := os.Getenv("HAPAX_CHROMIUM")
 	if program == "" {
 		program = need(t, "chromium", requireChromium)
@@ -34,7 +42,16 @@ func newBrowser(t *testing.T) browser {
 	options = append(options, chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(stop)
-	return browser{t, ctx}.window(t)
+	ctx, closeFirst := chromedp.NewContext(ctx, chromedp.WithNewWindow(true))
+	t.Cleanup(closeFirst)
+	start := sync.OnceValue(func() error { return chromedp.Do(ctx) })
+	return func(t *testing.T) browser {
+		t.Helper()
+		if err := start(); err != nil {
+			t.Fatal(err)
+		}
+		return browser{t, ctx}.window(t)
+	}
 }
 
 // window opens another window. In a tab that is not in front, the console would stop asking.

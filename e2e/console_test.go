@@ -79,7 +79,7 @@ func (b browser) decide(fields ...string) {
 // The stories share one browser, because it takes longer to start than they take to run.
 func TestConsoleInBrowser(t *testing.T) {
 	t.Parallel()
-	shared := newBrowser(t)
+	window := sharedBrowser(t)
 	for name, story := range map[string]func(*testing.T, browser){
 		"from the link to a resolved payment": consoleResolves, "hostile text": consoleKeepsText,
 		"inbox":                          consoleInbox,
@@ -89,7 +89,7 @@ func TestConsoleInBrowser(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			story(t, shared.window(t))
+			story(t, window(t))
 		})
 	}
 }
