@@ -40,6 +40,7 @@ type httpLoad struct {
 	clients      int
 	keys         uint64 // how many the requests repeat; 0 if each is new
 
+	onPostgres       bool // the store is PostgreSQL at its default settings
 	proofs           bool // compare with a gateway that has upstream-probe: false, and not with a bare proxy
 	receipts, closes bool // the service sends 100 before its handler, as Node does; it closes each connection, as gunicorn does
 }
@@ -51,6 +52,8 @@ var httpLoads = []httpLoad{
 	{name: "proofs, service like Go", method: http.MethodPost, clients: 50, proofs: true},
 	{name: "proofs, service like Node", method: http.MethodPost, clients: 50, proofs: true, receipts: true},
 	{name: "proofs, service like gunicorn", method: http.MethodPost, clients: 50, proofs: true, receipts: true, closes: true},
+	{name: "new requests, on PostgreSQL", method: http.MethodPost, clients: 50, onPostgres: true},
+	{name: "replays, on PostgreSQL", method: http.MethodPost, clients: 50, keys: 200, onPostgres: true},
 	{name: "new requests, 1 client", method: http.MethodPost, clients: 1},
 }
 
@@ -75,17 +78,30 @@ func (l httpLoad) service() *httptest.Server {
 	}))
 }
 
-// measure compares a gateway that has its own store with a baseline: a bare proxy, or with l.proofs a gateway
+// measure compares a gateway with a baseline: a bare proxy, or with l.proofs a gateway
 // without the probe. It runs the load on one after the other in each repetition.
 func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
+	if l.onPostgres && postgresBin() == "" {
+		return [][]figures{{{}}}, nil // the row stays empty
+	}
 	service := l.service()
 	defer service.Close()
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	line := []string{filepath.Join(filepath.Dir(c.binary), "hapax"), "gateway", "--listen", "ADDRESS", "--dir", "data",
+	line := []string{filepath.Join(filepath.Dir(c.binary), "hapax"), "gateway", "--listen", "ADDRESS",
 		"--upstream", service.URL, "--scope", "header:X-Account", "--new-keys", "6000000/1m"}
+	if l.onPostgres {
+		db, err := startPostgres(postgresBin(), 1)
+		if err != nil {
+			return nil, err
+		}
+		defer db.stop()
+		line = append(line, "--store", db.url())
+	} else {
+		line = append(line, "--dir", "data")
+	}
 	otherLine := []string{self, bareProxyWord, "ADDRESS", service.Listener.Addr().String()}
 	if l.proofs {
 		otherLine = append(slices.Clone(line), "--upstream-probe=false")

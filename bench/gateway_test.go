@@ -21,8 +21,8 @@ func TestGatewayRows(t *testing.T) {
 	if len(rows) != len(httpLoads) || len(rows[len(rows)-1].Metrics[metricBeyondSyncs].All) == 0 {
 		t.Fatalf("%+v", rows)
 	}
-	for _, row := range rows {
-		if row.Metrics[metricKept].Median <= 0 {
+	for i, row := range rows {
+		if row.Metrics[metricKept].Median <= 0 && (!httpLoads[i].onPostgres || postgresBin() != "") {
 			t.Errorf("%s has no ratio", row.Name)
 		}
 	}

@@ -331,7 +331,7 @@ func allGroups(o options) []group {
 			note: "Three nodes and the client run on the same machine, and each write is synced. cpu: of all nodes. " +
 				"kept: the rate over that of the leader's own port just before"},
 		{name: groupGateway, alone: gatewayRows(o), ours: true,
-			note: "hapax gateway with its own store, 50 clients, responses of 1 KB. quiet: a bare httputil.ReverseProxy just before, " +
+			note: "hapax gateway with its own store or on PostgreSQL, 50 clients, responses of 1 KB. quiet: a bare httputil.ReverseProxy just before, " +
 				"or for the proofs a gateway with upstream-probe: false. " +
 				"kept: the rate over that. beyond_syncs: p50 without the time of two syncs"},
 		{name: groupInbox, alone: inboxRows(o), asked: true, ours: true,

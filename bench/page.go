@@ -94,7 +94,9 @@ var pageTables = []pageTable{
 	}},
 	{"gateway", []column{rateColumn, {metricKept, "× a bare proxy"}, {metricBeyondSyncs, "ms beyond two syncs"}}, []pageRow{
 		{groupGateway, "new requests", "new requests"},
+		{groupGateway, "new requests, on PostgreSQL", "new requests, on PostgreSQL"},
 		{groupGateway, "replays", "replays"},
+		{groupGateway, "replays, on PostgreSQL", "replays, on PostgreSQL"},
 		{groupGateway, "requests that pass", "requests that need no key"},
 		{groupGateway, "new requests, 1 client", "new requests, 1 client"},
 	}},

@@ -68,12 +68,20 @@ func (r *run) postgresFor(w *row) (*postgres, error) {
 	if info := (ServerInfo{postgresName, strings.TrimSpace(string(version))}); !slices.Contains(r.report.Servers, info) {
 		r.report.Servers = append(r.report.Servers, info)
 	}
+	return startPostgres(bin, w.clients)
+}
+
+func (p *postgres) url() string {
+	return "postgres://bench:" + p.password + "@" + p.addr() + "/postgres?sslmode=disable"
+}
+
+func startPostgres(bin string, clients int) (_ *postgres, err error) {
 	p := &postgres{password: rand.Text()}
 	if p.dir, err = leftovers.tempDir(); err != nil {
 		return nil, err
 	}
 	if err = p.start(bin); err == nil {
-		err = p.connect(w.clients)
+		err = p.connect(clients)
 	}
 	if err != nil {
 		p.stop()
@@ -137,7 +145,7 @@ func (p *postgres) connect(clients int) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for len(p.clients) < clients {
-		c, err := pgconn.Connect(ctx, "postgres://bench:"+p.password+"@"+p.addr()+"/postgres?sslmode=disable")
+		c, err := pgconn.Connect(ctx, p.url())
 		if err != nil {
 			select {
 			case <-p.done:

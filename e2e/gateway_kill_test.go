@@ -32,12 +32,13 @@ func ended(status int, body string) bool {
 // trap lies between a gateway and its store. It holds back the next command with a word, or its reply.
 type trap struct {
 	addr   string
+	spell  map[string]string // what the store receives for each command of a killStep
 	next   atomic.Pointer[killStep]
 	sprung atomic.Bool
 	marks  sync.Map // the keys of upgrade marks
 }
 
-var recordKey = regexp.MustCompile(`httpidem:\S+`)
+var recordKey = regexp.MustCompile(`httpidem:\{?[0-9a-f]{64}`)
 
 // springs tells whether a command is that of the step. The claim and the accept of an upgrade mark come before those of a webhook.
 func (p *trap) springs(step *killStep, command []byte) bool {
@@ -46,28 +47,28 @@ func (p *trap) springs(step *killStep, command []byte) bool {
 		p.marks.Store(key, true)
 	}
 	_, mark := p.marks.Load(key)
-	return step != nil && mark == step.mark && bytes.Contains(command, []byte("\n"+step.command+"\r"))
+	return step != nil && mark == step.mark && key != "" && bytes.Contains(command, []byte(p.spell[step.command]))
 }
 
-func newTrap(t *testing.T, store string) *trap {
+func newTrap(t *testing.T, network, store string, spell map[string]string) *trap {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	p := &trap{addr: l.Addr().String()}
+	p := &trap{addr: l.Addr().String(), spell: spell}
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			go p.relay(c, store)
+			go p.relay(c, network, store)
 		}
 	}()
 	return p
 }
 
 // relay assumes that each read returns whole commands or replies, as it does for short ones on loopback.
-func (p *trap) relay(gateway net.Conn, addr string) {
+func (p *trap) relay(gateway net.Conn, network, addr string) {
 	defer gateway.Close()
-	store, err := net.Dial("tcp", addr)
+	store, err := net.Dial(network, addr)
 	if err != nil {
 		return
 	}
@@ -114,9 +115,15 @@ func (s *killStep) paths() []string {
 // A gateway or the service is killed at each step of a payment and of a webhook. Another gateway gets the repeat.
 func TestGatewayKilledAtEachStep(t *testing.T) {
 	t.Parallel()
-	store, service := startPaced(t, t.TempDir()), startService(t, "node")
-	routes, trap := bothRoutes(t, service, service, "10m"), newTrap(t, store.addr)
-	doomed := startGateway(t, "--config", routes, "--store", trap.addr)
+	store := startPaced(t, t.TempDir())
+	trap := newTrap(t, "tcp", store.addr, map[string]string{"claim": "\nclaim\r", "accept": "\naccept\r"})
+	killAtEachStep(t, trap, trap.addr, store.addr, func() { endLeases(t, store) })
+}
+
+func killAtEachStep(t *testing.T, trap *trap, trappedStore, store string, endLeases func()) {
+	service := startService(t, "node")
+	routes := bothRoutes(t, service, service, "10m")
+	doomed := startGateway(t, "--config", routes, "--store", trappedStore)
 	steps := []killStep{
 		{name: "in-the-mark", command: "claim", mark: true, arrives: true, webhooks: 1},
 		{name: "after-the-mark", command: "accept", mark: true, arrives: true, webhooks: 1},
@@ -147,8 +154,8 @@ func TestGatewayKilledAtEachStep(t *testing.T) {
 			victim.start()
 		}
 	}
-	endLeases(t, store)
-	other := startGateway(t, "--config", routes, "--store", store.addr)
+	endLeases()
+	other := startGateway(t, "--config", routes, "--store", store)
 	for _, step := range steps {
 		for _, path := range step.paths() {
 			want := map[string][2]int{"/": {step.status, step.payments}, "/hook": {200, step.webhooks}}[path]
@@ -239,15 +246,16 @@ func TestGatewaysKilledUnderLoad(t *testing.T) {
 	for _, languages := range [][2]string{{"node", "python3"}, {"python3", "node"}} {
 		t.Run("payments in "+languages[0], func(t *testing.T) {
 			t.Parallel()
-			killUnderLoad(t, startService(t, languages[0]), startService(t, languages[1]))
+			c := newCluster(t, "--cluster-node-timeout", "500")
+			store := "redis+sentinel://" + strings.Join(c.addrs(), ",")
+			killUnderLoad(t, startService(t, languages[0]), startService(t, languages[1]), store, func() { c.leader().kill() })
 		})
 	}
 }
 
-func killUnderLoad(t *testing.T, payments, webhooks *webProgram) {
-	c := newCluster(t, "--cluster-node-timeout", "500")
+func killUnderLoad(t *testing.T, payments, webhooks *webProgram, store string, killStore func()) {
 	// No webhook gets through while a claim takes longer than its lease, and a busy cluster can need a second.
-	args := []string{"--config", bothRoutes(t, payments, webhooks, "3s"), "--store", "redis+sentinel://" + strings.Join(c.addrs(), ",")}
+	args := []string{"--config", bothRoutes(t, payments, webhooks, "3s"), "--store", store}
 	first, second := startGateway(t, args...), startGateway(t, args...)
 	load := &gatewayLoad{t: t, urls: [2]string{first.url(), second.url()}}
 	for i := range 6 {
@@ -262,7 +270,7 @@ func killUnderLoad(t *testing.T, payments, webhooks *webProgram) {
 	for _, victim := range []*webProgram{first, payments, nil, webhooks, second} {
 		load.awaitProgress()
 		if victim == nil {
-			c.leader().kill()
+			killStore()
 			continue
 		}
 		victim.kill()

@@ -31,7 +31,7 @@ const (
 // journal, a power cut can undo a commit.
 type SQL struct {
 	db    *sql.DB
-	table *sqlstore.Table
+	table sqlstore.Requests
 	err   error // of the arguments; every call returns it
 }
 
@@ -40,10 +40,9 @@ type SQL struct {
 // a digit. For PostgreSQL, a schema name of the same form and a dot may precede it.
 func NewSQL(db *sql.DB, dialect Dialect, table string) *SQL {
 	if table == "" {
-		table = "hapax_httpidem"
+		table = sqlstore.DefaultRequestTable
 	}
-	t, err := sqlstore.New(db, dialect, table)
-	t.RowKey = withoutBraces.Replace
+	t, err := sqlstore.NewRequests(db, dialect, table)
 	return &SQL{db: db, table: t, err: inSQL(err)}
 }
 
@@ -59,7 +58,7 @@ func (s *SQL) Hold() Backend { return s.backend(operation.Hold) }
 
 func (s *SQL) backend(mode operation.Mode) Backend {
 	schema, _ := s.Schema() // it has the table's name
-	return &backend{mode: mode, records: [...]any{s.db, strings.Join(schema, "")}, store: func(compat.HTTP) operation.Store { return sqlStore{s.table, s} }}
+	return &backend{mode: mode, records: [...]any{s.db, strings.Join(schema, "")}, store: func(compat.HTTP) operation.Store { return sqlStore{s.table, s.err} }}
 }
 
 // Schema returns the statements that create the table and its index. Use it if you manage your

@@ -141,7 +141,7 @@ func TestSQLMadeWrong(t *testing.T) {
 		"dialect":  NewSQL(db, 0, ""),
 		"table":    NewSQL(db, SQLite, "a;b"),
 	} {
-		_, beginErr := sqlStore{store.table, store}.Claim(t.Context(), &operation.Request{}, operation.Attempt{})
+		_, beginErr := sqlStore{store.table, store.err}.Claim(t.Context(), &operation.Request{}, operation.Attempt{})
 		_, expireErr := store.Expire(t.Context())
 		_, schemaErr := store.Schema()
 		for _, err := range []error{beginErr, expireErr, schemaErr, store.CreateTable(t.Context())} {

@@ -56,7 +56,7 @@ func (s *SQL) end(ctx context.Context, op UnknownOperation, result []byte) error
 	if s.err != nil {
 		return s.err
 	}
-	err := s.table.End(ctx, op.row, result)
+	err := s.table.End(ctx, op.row, result != nil, result)
 	if errors.Is(err, ErrOwnershipLost) {
 		return ErrChanged
 	}

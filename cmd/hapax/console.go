@@ -40,7 +40,7 @@ func consoleCommand() *cobra.Command {
 		if o.HostName, _, err = net.SplitHostPort(*listen); err != nil {
 			return usageError("--listen must be HOST:PORT, such as 127.0.0.1:6390")
 		}
-		if flag := firstChanged(cmd, "store", "dir"); o.Demo && flag != "" {
+		if flag := firstChanged(cmd, "store", "dir", "old-store"); o.Demo && flag != "" {
 			return usageError("--demo has a store of its own: leave out --%s", flag)
 		}
 		l, err := net.Listen("tcp", *listen)

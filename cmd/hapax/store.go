@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -18,14 +20,15 @@ Other users of this machine can read flags. Put the password into ` + store.Pass
 or the whole URL into ` + store.URLVariable + `.`
 
 // storeFlags are the flags that say where the store is.
-type storeFlags struct{ url, dir string }
+type storeFlags struct{ url, dir, old string }
 
-// addStoreFlags gives cmd and its subcommands --store and --dir.
+// addStoreFlags gives cmd and its subcommands --store, --dir and --old-store.
 func addStoreFlags(cmd *cobra.Command) *storeFlags {
 	f := &storeFlags{}
 	// The variable is not the flag's default, because help would print its password.
 	cmd.PersistentFlags().StringVar(&f.url, "store", "", "`URL` of the store, such as redis://host:6379 (default $"+store.URLVariable+")")
 	cmd.PersistentFlags().StringVar(&f.dir, "dir", "", "`DIR` in which hapax gateway runs its own store")
+	cmd.PersistentFlags().StringVar(&f.old, "old-store", "", "`URL` of the PostgreSQL from which the gateways move to --store (default $"+store.OldURLVariable+")")
 	_ = cmd.MarkPersistentFlagDirname("dir") // fails only for a flag that does not exist
 	return f
 }
@@ -36,20 +39,35 @@ func (f *storeFlags) remote(cmd *cobra.Command) (*store.Target, error) {
 	switch flags := cmd.Flags(); {
 	case flags.Changed("store") && flags.Changed("dir"):
 		return nil, usageError("--store and --dir name two stores: give one of them")
-	case flags.Changed("store") && f.url == "", flags.Changed("dir") && f.dir == "":
+	case flags.Changed("store") && f.url == "", flags.Changed("dir") && f.dir == "", flags.Changed("old-store") && f.old == "":
 		// An unset variable in a script must not select another store.
-		return nil, usageError("--store and --dir must not be empty")
+		return nil, usageError("--old-store, --store and --dir must not be empty")
 	case f.url == "" && f.dir == "":
 		url = os.Getenv(store.URLVariable)
 	}
-	if url == "" {
+	old := cmp.Or(f.old, os.Getenv(store.OldURLVariable))
+	switch {
+	case url == "" && old != "":
+		return nil, usageError("--old-store and %s need the URL of the new store, in --store or %s", store.OldURLVariable, store.URLVariable)
+	case url == "":
 		return nil, nil
 	}
 	target, err := store.Parse(url, os.Getenv(store.PasswordVariable))
+	if err == nil && old != "" {
+		err = moveFrom(old, target)
+	}
 	if err != nil {
 		return nil, exitError{exitUsage, err}
 	}
 	return target, nil
+}
+
+func moveFrom(url string, to *store.Target) error {
+	old, err := store.Parse(url, os.Getenv(store.OldPasswordVariable))
+	if err != nil {
+		return fmt.Errorf("--old-store: %w", err)
+	}
+	return to.MoveFrom(old)
 }
 
 // target returns the store to connect to. If the user has named none, it says which one it takes.

@@ -14,9 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/inbox/hapaxstore"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -44,7 +42,7 @@ type Options struct {
 type Console struct {
 	Options
 	target   *store.Target
-	client   *hapax.Client
+	store    store.Store
 	guard    *guard
 	monitor  *monitor
 	searches *searches
@@ -60,13 +58,13 @@ type Console struct {
 }
 
 // New returns a console for the store, which need not be up. The caller must Close it.
-func New(target *store.Target, o Options) *Console { return newConsole(target, target.Client(), o) }
+func New(target *store.Target, o Options) *Console { return newConsole(target, target.Open(), o) }
 
-func newConsole(target *store.Target, client *hapax.Client, o Options) *Console {
-	inboxes := hapaxstore.New(client)
+func newConsole(target *store.Target, s store.Store, o Options) *Console {
+	inboxes := s.Inbox()
 	c := &Console{
-		Options: o, target: target, client: client, guard: newGuard(o.HostName), withTimeout: context.WithTimeout,
-		monitor: &monitor{rdb: client.Redis(), inboxes: inboxes}, inboxes: inboxes, searches: &searches{client: client}, pages: http.NewServeMux(),
+		Options: o, target: target, store: s, guard: newGuard(o.HostName), withTimeout: context.WithTimeout,
+		monitor: &monitor{store: s}, inboxes: inboxes, searches: &searches{store: s}, pages: http.NewServeMux(),
 	}
 	c.pages.HandleFunc("GET /{$}", c.overview)
 	c.pages.HandleFunc("GET /operations", c.list)
@@ -94,7 +92,7 @@ func (c *Console) Link(hostPort string) string {
 }
 
 // Close closes the connections to the store.
-func (c *Console) Close() error { return c.client.Redis().Close() }
+func (c *Console) Close() error { return c.store.Close() }
 
 // Serve answers browsers until ctx ends. Then it waits for operations that are being resolved.
 func (c *Console) Serve(ctx context.Context, l net.Listener) error {
@@ -131,7 +129,7 @@ func patiently(ctx context.Context, rdb redis.UniversalClient, read func() error
 // away reports whether err says that no leader has answered.
 func away(err error) bool {
 	var network net.Error
-	return errors.As(err, &network) || leader.Changes(err) || says(err, "EOF", "sentinels", "LOADING")
+	return errors.As(err, &network) || leader.Changes(err) || says(err, "EOF", "sentinels", "LOADING", "SQLSTATE 57P", "SQLSTATE 08")
 }
 
 // findLeader makes a cluster client ask who leads. It notices a new leader only when a command has a key.

@@ -34,7 +34,7 @@ func newVisit(t *testing.T, o Options, flags ...string) visit {
 	target, err := store.Parse(addr, "")
 	require.NoError(t, err)
 	// The client and the pages have no deadlines, so that a machine that stalls fails no test.
-	v := visit{newConsole(target, hapax.New(redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, WriteTimeout: -1})), o), t}
+	v := visit{newConsole(target, store.OnServer(hapax.New(redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, WriteTimeout: -1}))), o), t}
 	v.withTimeout = func(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
@@ -44,7 +44,7 @@ func newVisit(t *testing.T, o Options, flags ...string) visit {
 
 func (v visit) do(args ...any) any {
 	v.t.Helper()
-	reply, err := v.client.Redis().Do(v.t.Context(), args...).Result()
+	reply, err := v.store.Redis().Do(v.t.Context(), args...).Result()
 	require.NoError(v.t, err)
 	return reply
 }
@@ -84,7 +84,7 @@ func (v visit) await(path, text string) (page string) {
 
 func (v visit) look(key string) ops.Operation {
 	v.t.Helper()
-	o, err := ops.Look(v.t.Context(), ops.OnServer(v.client), key)
+	o, err := ops.Look(v.t.Context(), v.store.Operations(), key)
 	require.NoError(v.t, err)
 	return o
 }
@@ -185,7 +185,7 @@ func TestShowsAFinishedWebhookByItsID(t *testing.T) {
 
 func TestOnlyAPersonStartsASearch(t *testing.T) {
 	v := newVisit(t, Options{})
-	pipe := v.client.Redis().Pipeline()
+	pipe := v.store.Redis().Pipeline()
 	pipe.Do(t.Context(), "idem", "oldest", "begin", "f", "o", 600000)
 	pipe.Do(t.Context(), "dedup", "labelled", "claim", 600000, "label", "acct_17")
 	for i := range maxRows {

@@ -42,7 +42,7 @@ func trouble(err error) notice {
 	case says(err, "NOPERM", "PROTECTED"):
 		n.Tone, n.Title = warn, "This user lacks a right in the store."
 		n.Advice = "The console can do only what its user may do. To look, the user needs the rules " + rights + "."
-	case says(err, "NOAUTH", "WRONGPASS"):
+	case says(err, "NOAUTH", "WRONGPASS", "SQLSTATE 28"):
 		n.Title, n.Advice = "The store has refused the login.", "Start the console again with the right user and password."
 	case says(err, "LOADING"):
 		return loading
@@ -53,6 +53,8 @@ func trouble(err error) notice {
 	case away(err):
 		n.Title = "The store does not answer."
 		n.Advice = "Check that the server runs, and that this machine can reach it. A cluster needs a few seconds to replace its leader."
+	case says(err, "SQLSTATE", "read only connection"):
+		n.Title, n.Advice = "PostgreSQL has refused the request.", "Its answer says why."
 	}
 	return n
 }
@@ -66,7 +68,7 @@ func health(samples []sample, nodes []node, rooms []room) []finding {
 	all.cluster(s, nodes)
 	all.storage(s, rooms)
 	all.inboxes(s.routes)
-	slices.SortStableFunc(all, func(a, b finding) int { return cmp.Compare(a.Tone, b.Tone) }) // bad before warn
+	all.sort()
 	switch {
 	case len(all) > 0:
 	case s.sum("records") == 0 && s.has("records"):
@@ -79,6 +81,11 @@ func health(samples []sample, nodes []node, rooms []room) []finding {
 }
 
 type findings []finding
+
+// sort puts bad before warn.
+func (f findings) sort() {
+	slices.SortStableFunc(f, func(a, b finding) int { return cmp.Compare(a.Tone, b.Tone) })
+}
 
 func (f *findings) add(t tone, title, advice string) {
 	*f = append(*f, finding{notice: notice{Tone: t, Title: title, Advice: advice}})

@@ -70,7 +70,7 @@ func (c *Console) many(w http.ResponseWriter, _ *http.Request) {
 
 // template sends the open operations as a file of decisions to fill in.
 func (c *Console) template(w http.ResponseWriter, r *http.Request) {
-	found, err := ops.List(r.Context(), ops.OnServer(c.client), ops.Filter{}, nil)
+	found, err := ops.List(r.Context(), c.store.Operations(), ops.Filter{}, nil)
 	if err != nil {
 		c.say(w, http.StatusBadGateway, trouble(c.target.Explain(err)))
 		return
@@ -106,7 +106,7 @@ func (c *Console) planOf(r *http.Request, p *manyPage) (err error) {
 		content, err := io.ReadAll(file)
 		if err == nil {
 			p.FromFile = true
-			p.Batch, err = ops.PlanFile(r.Context(), ops.OnServer(c.client), content, false, nil)
+			p.Batch, err = ops.PlanFile(r.Context(), c.store.Operations(), content, false, nil)
 		}
 		return err
 	}
@@ -117,7 +117,7 @@ func (c *Console) planOf(r *http.Request, p *manyPage) (err error) {
 	}
 	if err = errors.Join(filterErr, err); err == nil {
 		p.Planned = resultOf(d.Result, "")
-		p.Batch, err = ops.PlanFilter(r.Context(), ops.OnServer(c.client), f, r.PostForm.Get("state"), d, nil)
+		p.Batch, err = ops.PlanFilter(r.Context(), c.store.Operations(), f, r.PostForm.Get("state"), d, nil)
 	}
 	return err
 }
@@ -142,7 +142,7 @@ func (c *Console) resolveMany(w http.ResponseWriter, r *http.Request) {
 		c.say(w, http.StatusConflict, notice{neutral, "This plan was applied already, or is too old.", "Nothing was changed now. Look at the open operations, and review them again.", ""})
 		return
 	}
-	failed := b.Apply(context.WithoutCancel(r.Context()), ops.OnServer(c.client), nil) // also if the browser leaves
+	failed := b.Apply(context.WithoutCancel(r.Context()), c.store.Operations(), nil) // also if the browser leaves
 	o := outcome{Failed: append(failed, b.Refused...)}
 	all := len(b.Ready) + len(b.Refused)
 	o.Notice = notice{good, "Resolved " + count(all-len(o.Failed)) + " of " + counted(int64(all), "operation", "operations") + ".", "The customers can send the same requests again.", ""}

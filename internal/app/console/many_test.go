@@ -55,7 +55,7 @@ func TestResolvesOnlyTheManyThatWereShown(t *testing.T) {
 	require.NotContains(t, page, "<b>")
 
 	v.unknown("later", "POST /pay later")
-	require.NoError(t, ops.Resolve(t.Context(), ops.OnServer(v.client), "b", v.look("b").Version, ops.Decision{Happened: true}))
+	require.NoError(t, ops.Resolve(t.Context(), v.store.Operations(), "b", v.look("b").Version, ops.Decision{Happened: true}))
 	outcome := v.send("/operations/many/resolve", v.confirmation(page)).Body.String()
 	require.Contains(t, outcome, "Resolved 1 of 2 operations.")
 	require.Contains(t, outcome, "it is done now")

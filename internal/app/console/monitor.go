@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
 const (
@@ -29,16 +30,6 @@ type sample struct {
 	info    map[string]string
 	members []string // addresses of the nodes of a cluster, the leader first; nil if the user may not ask
 	routes  []inbox.Status
-}
-
-func parseInfo(text string) map[string]string {
-	info := map[string]string{}
-	for line := range strings.Lines(text) {
-		if name, value, found := strings.Cut(strings.TrimSpace(line), ":"); found {
-			info[name] = value
-		}
-	}
-	return info
 }
 
 // sum adds numeric fields. A missing one counts as 0.
@@ -60,8 +51,7 @@ func (s sample) sameRun(other sample) bool {
 
 // monitor takes samples for the browsers that ask. It has no timer, so it rests when nobody looks.
 type monitor struct {
-	rdb     redis.UniversalClient
-	inboxes inbox.Store
+	store store.Store
 
 	lacksPermission bool // for the inboxes. Asking again would fill the ACL log. Only take uses it
 
@@ -109,10 +99,10 @@ func (m *monitor) take(before sample) {
 	defer cancel()
 	s := m.ask(ctx, before)
 	if s.err != nil || s.follows() {
-		findLeader(context.Background(), m.rdb)
-	} else if s.has("hapax_version") && s.sum("loading") == 0 && !m.lacksPermission {
+		findLeader(context.Background(), m.store.Redis())
+	} else if (s.has("hapax_version") || s.has("postgres_version")) && s.sum("loading") == 0 && !m.lacksPermission {
 		var err error
-		s.routes, err = m.inboxes.Routes(ctx) // the page of the inbox shows the error
+		s.routes, err = m.store.Inbox().Routes(ctx) // the page of the inbox shows the error
 		m.lacksPermission = err != nil && says(err, "NOPERM")
 	}
 	m.mu.Lock()
@@ -123,31 +113,28 @@ func (m *monitor) take(before sample) {
 }
 
 func (m *monitor) ask(ctx context.Context, before sample) sample {
-	node := m.rdb
-	if cluster, ok := node.(*redis.ClusterClient); ok { // it would send INFO to any node
-		var err error
-		if node, err = cluster.MasterForKey(ctx, ""); err != nil {
-			return sample{at: time.Now(), err: err}
-		}
-	}
 	start := time.Now()
-	text, err := node.Info(ctx).Result()
-	s := sample{at: time.Now(), took: time.Since(start), err: err, info: parseInfo(text)}
+	info, err := m.store.Info(ctx)
+	s := sample{at: time.Now(), took: time.Since(start), err: err, info: info}
 	switch {
 	case !s.has("cluster_nodes_up"):
 	case s.sameRun(before) && s.sum("cluster_nodes") == before.sum("cluster_nodes") && s.sum("cluster_nodes_up") == before.sum("cluster_nodes_up"):
 		s.members = before.members
 	case s.sum("cluster_enabled") == 1:
-		s.members = clusterMembers(ctx, node)
+		s.members = clusterMembers(ctx, m.store.Redis())
 	default:
-		s.members = sentinelMembers(ctx, node)
+		s.members = sentinelMembers(ctx, m.store.Redis())
 	}
 	return s
 }
 
 // clusterMembers and sentinelMembers ask for the addresses that INFO lacks: the leader's, and those of
 // nodes that are down. After an error, the page shows these nodes without an address.
-func clusterMembers(ctx context.Context, node redis.UniversalClient) (members []string) {
+func clusterMembers(ctx context.Context, rdb redis.UniversalClient) (members []string) {
+	node, err := store.Leader(ctx, rdb)
+	if err != nil {
+		return nil
+	}
 	for line := range strings.Lines(node.ClusterNodes(ctx).Val()) {
 		if fields := strings.Fields(line); len(fields) > 2 {
 			address, _, _ := strings.Cut(fields[1], "@")
@@ -181,7 +168,7 @@ func sentinelMembers(ctx context.Context, node redis.UniversalClient) (members [
 func (s sample) followers() map[string]int64 {
 	offsets := map[string]int64{}
 	for i := 0; s.has("slave" + strconv.Itoa(i)); i++ {
-		fields := parseInfo(strings.NewReplacer(",", "\n", "=", ":").Replace(s.info["slave"+strconv.Itoa(i)]))
+		fields := store.ParseInfo(strings.NewReplacer(",", "\n", "=", ":").Replace(s.info["slave"+strconv.Itoa(i)]))
 		offsets[fields["ip"]+":"+fields["port"]], _ = strconv.ParseInt(fields["offset"], 10, 64)
 	}
 	return offsets

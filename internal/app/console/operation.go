@@ -101,11 +101,11 @@ func (c *Console) look(w http.ResponseWriter, r *http.Request, form url.Values) 
 	ctx, cancel := c.withTimeout(r.Context(), askTimeout)
 	defer cancel()
 	var missing error // its text has the key, which must not pass for an error of the server
-	err = patiently(ctx, c.client.Redis(), func() (err error) {
+	err = patiently(ctx, c.store.Redis(), func() (err error) {
 		if key == "" {
-			o, err = ops.Find(ctx, ops.OnServer(c.client), request)
+			o, err = ops.Find(ctx, c.store.Operations(), request)
 		} else {
-			o, err = ops.LookByKeyOrID(ctx, ops.OnServer(c.client), key, request.Prefix)
+			o, err = ops.LookByKeyOrID(ctx, c.store.Operations(), key, request.Prefix)
 		}
 		if errors.Is(err, ops.ErrNotFound) {
 			missing, err = err, nil
@@ -200,7 +200,7 @@ func (c *Console) resolve(w http.ResponseWriter, r *http.Request) {
 	if err = errors.Join(keyErr, err); err == nil {
 		ctx, cancel := c.withTimeout(context.WithoutCancel(r.Context()), resolveTimeout) // also if the browser leaves
 		defer cancel()
-		err = c.target.Explain(ops.Resolve(ctx, ops.OnServer(c.client), key, r.PostForm.Get("version"), d))
+		err = c.target.Explain(ops.Resolve(ctx, c.store.Operations(), key, r.PostForm.Get("version"), d))
 	}
 	status, o := http.StatusOK, outcome{Link: operationLink(key)}
 	switch {

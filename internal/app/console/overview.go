@@ -27,6 +27,8 @@ func (c *Console) overview(w http.ResponseWriter, _ *http.Request) {
 		o.Health.notice = notice{neutral, "Waiting for the store to answer.", "This page goes on by itself.", ""}
 	case s.err != nil:
 		o.Health.notice = trouble(c.target.Explain(s.err))
+	case s.has("postgres_version"):
+		o.describePostgres(s)
 	case !s.has("hapax_version"):
 		o.Health.notice = notice{bad, "This server is not Hapax.", "Start the console with the address of a Hapax server.", ""}
 	case s.sum("loading") == 1:

@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
 // watched returns samples of a healthy server, 2 seconds apart. Each text has fields that differ.
 func watched(texts ...string) (samples []sample) {
 	const healthy = "run_id:a role:master records:5 log_enabled:1 used_memory:100 maxmemory:1000000 maxmemory_policy:noeviction disk_free_bytes:9000000000 "
 	for i, text := range texts {
-		samples = append(samples, sample{at: time.Unix(int64(2*i), 0), info: parseInfo(strings.ReplaceAll(healthy+text, " ", "\n"))})
+		samples = append(samples, sample{at: time.Unix(int64(2*i), 0), info: store.ParseInfo(strings.ReplaceAll(healthy+text, " ", "\n"))})
 	}
 	return samples
 }

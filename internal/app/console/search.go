@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
 const (
@@ -46,7 +46,7 @@ type listing struct {
 
 // searches runs one search at a time, for all browsers. Only a person starts one, never the script.
 type searches struct {
-	client *hapax.Client
+	store store.Store
 
 	mu   sync.Mutex
 	now  listing
@@ -86,9 +86,9 @@ func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
 			change(&s.now)
 		}
 	}
-	err := patiently(ctx, s.client.Redis(), func() error {
+	err := patiently(ctx, s.store.Redis(), func() error {
 		update(func(l *listing) { *l = fresh })
-		_, err := ops.List(ctx, ops.OnServer(s.client), ops.Filter{Label: fresh.Label}, func(p ops.Progress) {
+		_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: fresh.Label}, func(p ops.Progress) {
 			update(func(l *listing) { l.add(p) })
 		})
 		return err

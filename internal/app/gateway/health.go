@@ -58,6 +58,11 @@ var (
 		"maxmemory":       storeGauge("memory_max_bytes", "The limit of that memory. 0: no limit."),
 		"disk_free_bytes": storeGauge("disk_free_bytes", "Free space on the store's disk."),
 		"backup_age_sec":  storeGauge("backup_age_seconds", "Time since the store's last successful backup began. Missing before the first one."),
+
+		"dedup_unknown_claims":        storeGauge("unknown_operations", "Operations in the store whose outcome is unknown."),
+		"postgres_table_bytes":        storeGauge("table_bytes", "Size of the table of requests in PostgreSQL, with its indexes."),
+		"postgres_connections_in_use": storeGauge("connections_in_use", "Connections to PostgreSQL that this gateway uses now."),
+		"postgres_connections_max":    storeGauge("connections_max", "The limit of those connections."),
 	}
 )
 
@@ -68,13 +73,15 @@ func (storeMetrics) Describe(chan<- *prometheus.Desc) {}
 func (m storeMetrics) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	info, _ := m.g.store.Info(ctx) // the probe shows the error
+	probed := make(chan error, 1)
+	go func() { probed <- m.g.current.Load().probe(ctx) }() // a slow Info must not use up its time
+	info, _ := m.g.store.Info(ctx)                          // the probe shows the error
 	for name, text := range info {
 		if value, err := strconv.ParseFloat(text, 64); err == nil && storeFields[name] != nil {
 			to <- prometheus.MustNewConstMetric(storeFields[name], prometheus.GaugeValue, value)
 		}
 	}
-	err, number := m.g.current.Load().probe(ctx), map[bool]float64{true: 1}
+	err, number := <-probed, map[bool]float64{true: 1}
 	to <- prometheus.MustNewConstMetric(storeUp, prometheus.GaugeValue, number[err == nil || errors.Is(err, store.ErrFull)])
 	to <- prometheus.MustNewConstMetric(storeFull, prometheus.GaugeValue, number[errors.Is(err, store.ErrFull)])
 }

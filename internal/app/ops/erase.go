@@ -90,7 +90,7 @@ func (o *Operation) isOfCaller(caller string) bool {
 
 func (o *Operation) whyNotErasable() error {
 	switch {
-	case o.Mode == Strict:
+	case o.Mode == Strict && o.row == nil:
 		return errEraseIdem
 	case compat.IsMark(o.Label), string(o.Result) == stored.MovedMark:
 		return errEraseMoved

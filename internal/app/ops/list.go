@@ -81,11 +81,16 @@ func (s *search) fail(err error) {
 	}
 }
 
+// begin counts scans, for the progress.
+func (s *search) begin(scans int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scans += scans
+}
+
 // node searches one server for both kinds of records, side by side.
 func (s *search) node(ctx context.Context, node *redis.Client) {
-	s.mu.Lock()
-	s.scans += 2
-	s.mu.Unlock()
+	s.begin(2)
 	var scans sync.WaitGroup
 	scans.Go(func() { s.fail(s.scan(ctx, node, "idem", "pending")) })
 	scans.Go(func() {

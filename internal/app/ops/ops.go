@@ -18,6 +18,7 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
@@ -55,7 +56,7 @@ const (
 // Open reports whether the operation has begun and not ended.
 func (s State) Open() bool { return s != Done && s != Released }
 
-// Operation is a record of IDEM or DEDUP, as it was at one moment.
+// Operation is a record of IDEM or DEDUP, or a row of a table, as it was at one moment.
 type Operation struct {
 	Key   string
 	Mode  Mode
@@ -80,7 +81,8 @@ type Operation struct {
 	owner       string // of IDEM, or the token of DEDUP
 	fingerprint string
 	retain      time.Duration
-	bound       string // the fingerprint in the other two keys, if there are three; see readThreeKeys
+	row         *sqlstore.Row // if it is in a table
+	bound       string        // the fingerprint in the other two keys, if there are three; see readThreeKeys
 }
 
 func fromIdem(key string, r hapax.IdemRecordWithTokens) Operation {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
 const (
@@ -35,9 +36,21 @@ func Resolve(ctx context.Context, c Store, key, version string, d Decision) erro
 
 func (c server) resolve(ctx context.Context, key, version string, d Decision) error {
 	r := &resolution{Decision: d, key: key, version: version}
+	findLeader := func() {
+		if cluster, ok := c.Redis().(*redis.ClusterClient); ok {
+			cluster.ReloadState(ctx)
+		}
+	}
+	return r.repeat(ctx, findLeader, func() error {
+		return c.Redis().Watch(ctx, func(tx *redis.Tx) error { return r.try(ctx, tx) }, key)
+	})
+}
+
+// repeat calls try until it has a final answer, or the store has been away for too long.
+func (r *resolution) repeat(ctx context.Context, afterFailure func(), try func() error) error {
 	var firstFailure time.Time
 	for patience := leaderPatience; ; {
-		err := c.Redis().Watch(ctx, func(tx *redis.Tx) error { return r.try(ctx, tx) }, key)
+		err := try()
 		if err == nil || refusal(err) {
 			return err
 		}
@@ -50,9 +63,7 @@ func (c server) resolve(ctx context.Context, key, version string, d Decision) er
 		if !passing(err) || time.Since(firstFailure) > patience || ctx.Err() != nil {
 			return r.failed(err)
 		}
-		if cluster, ok := c.Redis().(*redis.ClusterClient); ok {
-			cluster.ReloadState(ctx)
-		}
+		afterFailure()
 		time.Sleep(resolvePause)
 	}
 }
@@ -65,21 +76,26 @@ type resolution struct {
 	first        *Operation // the record before any transaction was sent
 }
 
-// try runs while tx watches the key. So a transaction that the network delays changes no later record.
-func (r *resolution) try(ctx context.Context, tx *redis.Tx) error {
-	o, err := look(ctx, tx, r.key)
+// examine takes the result of a look at the record. The decision may be written if it returns false and no error.
+func (r *resolution) examine(o Operation, err error) (reached bool, _ error) {
 	gone := errors.Is(err, ErrNotFound)
 	switch {
 	case err != nil && !gone:
-		return err
+		return false, err
 	case r.sent != nil && r.reached(o):
-		return nil
+		return true, nil
 	case gone:
-		return fmt.Errorf("%w: it is gone", ErrChanged)
+		return false, fmt.Errorf("%w: it is gone", ErrChanged)
 	case o.Version != r.version:
-		return fmt.Errorf("%w: it is %s now", ErrChanged, o.State)
+		return false, fmt.Errorf("%w: it is %s now", ErrChanged, o.State)
 	}
-	if err := r.Check(o); err != nil {
+	return false, r.Check(o)
+}
+
+// try runs while tx watches the key. So a transaction that the network delays changes no later record.
+func (r *resolution) try(ctx context.Context, tx *redis.Tx) error {
+	o, err := look(ctx, tx, r.key)
+	if reached, err := r.examine(o, err); reached || err != nil {
 		return err
 	}
 	r.first = cmp.Or(r.first, &o)
@@ -178,6 +194,9 @@ func refusal(err error) bool {
 
 // passing reports whether another try may succeed.
 func passing(err error) bool {
+	if code := sqltable.State(err); code != "" {
+		return passingState(code)
+	}
 	var answer redis.Error
 	if !errors.As(err, &answer) {
 		return !errors.Is(err, hapax.ErrNotOwner) && !errors.Is(err, hapax.ErrReply) // otherwise the network

@@ -11,7 +11,8 @@ import (
 var (
 	refusesLogin = regexp.MustCompile(`NOAUTH|WRONGPASS|NOPERM|tls: |x509: |SQLSTATE 28`)
 	// Class 08 is a failed connection, also in PgBouncer. 53300 is too many connections, and 57P0x a start or a stop.
-	notNow = regexp.MustCompile(`LOADING|CLUSTERDOWN|MASTERDOWN|TRYAGAIN|BUSY|max number of clients|sentinels .* unreachable|SQLSTATE (08|53300|57P0)`)
+	// During a failover, all servers can be read-only.
+	notNow = regexp.MustCompile(`LOADING|CLUSTERDOWN|MASTERDOWN|TRYAGAIN|BUSY|max number of clients|sentinels .* unreachable|read only connection|SQLSTATE (08|53300|57P0)`)
 )
 
 // IsDown reports whether an error of Connect can pass by itself: the store is unreachable, or is starting or stopping.

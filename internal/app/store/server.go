@@ -82,8 +82,20 @@ func (s server) Probe(ctx context.Context, prefix string) error {
 }
 
 func (s server) Info(ctx context.Context) (map[string]string, error) {
-	text, err := s.Redis().Info(ctx).Result()
+	node, err := Leader(ctx, s.Redis())
+	if err != nil {
+		return nil, err
+	}
+	text, err := node.Info(ctx).Result()
 	return ParseInfo(text), err
+}
+
+// Leader returns the node for a command without a key, which a cluster client would send to any node.
+func Leader(ctx context.Context, rdb redis.UniversalClient) (redis.UniversalClient, error) {
+	if cluster, ok := rdb.(*redis.ClusterClient); ok {
+		return cluster.MasterForKey(ctx, "")
+	}
+	return rdb, nil
 }
 
 // ParseInfo returns the fields of a reply to INFO.

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
@@ -43,6 +45,8 @@ type Store interface {
 	Info(ctx context.Context) (map[string]string, error)
 	// Maintain does the store's background work until ctx ends. Each gateway runs it once.
 	Maintain(ctx context.Context, log *slog.Logger)
+	// Redis returns the connection to a Hapax server, for questions about its nodes. It is nil for PostgreSQL.
+	Redis() redis.UniversalClient
 	// Close closes the connections.
 	Close() error
 }

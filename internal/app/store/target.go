@@ -25,6 +25,9 @@ const (
 	// URLVariable and PasswordVariable are environment variables. Unlike flags, ps does not show them.
 	URLVariable      = "HAPAX_STORE"
 	PasswordVariable = "HAPAX_STORE_PASSWORD"
+	// These are the same for the old store of a move.
+	OldURLVariable      = "HAPAX_OLD_STORE"
+	OldPasswordVariable = "HAPAX_OLD_STORE_PASSWORD"
 
 	// DefaultDir and SocketName say where the gateway's own store listens.
 	DefaultDir = "./data"
@@ -44,6 +47,8 @@ type Target struct {
 	master         string
 	user, password string
 	tls            *tls.Config
+	postgres       *database
+	old            *Target // see MoveFrom
 }
 
 // InDir returns the store that a gateway runs in dir.
@@ -62,8 +67,17 @@ func Default(password string) *Target {
 
 // String returns the address and the database, without user and password.
 func (t *Target) String() string {
+	if t.old != nil {
+		return t.address() + ", moving from " + t.old.address()
+	}
+	return t.address()
+}
+
+func (t *Target) address() string {
 	text := t.scheme + "://" + strings.Join(t.addrs, ",")
 	switch {
+	case t.kind == postgresql:
+		return "postgres://" + strings.Join(t.addrs, ",") + "/" + t.postgres.config.Database
 	case t.kind == socket && t.db == 0:
 		return t.addrs[0]
 	case t.kind == socket:
@@ -77,7 +91,7 @@ func (t *Target) String() string {
 // User returns the name under which the server knows this client, also in its audit file.
 func (t *Target) User() string { return cmp.Or(t.user, "default") }
 
-// Client returns a client that connects when it is first used. The caller must close its Redis().
+// Client returns a client of a Hapax server, which connects when it is first used. The caller must close its Redis().
 func (t *Target) Client() *hapax.Client {
 	o := &redis.UniversalOptions{
 		Addrs: t.addrs, DB: t.db, MasterName: t.master, IsClusterMode: t.kind == cluster, TLSConfig: t.tls,
@@ -93,7 +107,17 @@ func (t *Target) Client() *hapax.Client {
 }
 
 // Open returns the store without using the network. The caller must close it.
-func (t *Target) Open() Store { return OnServer(t.Client()) }
+func (t *Target) Open() (s Store) {
+	if t.kind == postgresql {
+		s = t.postgres.open()
+	} else {
+		s = OnServer(t.Client())
+	}
+	if t.old != nil {
+		return newMoving(t.old.postgres.open(), s)
+	}
+	return s
+}
 
 // Connect returns the store after it has answered.
 func (t *Target) Connect(ctx context.Context) (Store, error) {
@@ -105,7 +129,7 @@ func (t *Target) Connect(ctx context.Context) (Store, error) {
 		return c, nil
 	}
 	_ = c.Close()
-	if t.tls == nil && t.kind != socket && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
+	if _, ofPostgres := postgresHint(err); !ofPostgres && t.tls == nil && t.kind != socket && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
 		err = fmt.Errorf("%w\nIf this port speaks TLS, begin the URL with rediss", err)
 	}
 	return nil, fmt.Errorf("cannot connect to the store at %s: %w", t, t.Explain(err))
@@ -123,6 +147,9 @@ func (t *Target) Explain(err error) error {
 }
 
 func (t *Target) hint(err error) string {
+	if hint, ours := postgresHint(err); ours {
+		return hint
+	}
 	// The Sentinel client of go-redis passes some errors on as text only.
 	says := func(text string) bool { return strings.Contains(err.Error(), text) }
 	var authority x509.UnknownAuthorityError

@@ -19,7 +19,8 @@ const Forms = `  redis://[USER:PASSWORD@]HOST[:PORT][/DB]    one server, or a le
   redis+sentinel://HOST,HOST,HOST[/DB]        a cluster; ?master=NAME, default mymaster
   redis+cluster://HOST,HOST,HOST              a cluster with cluster-enabled yes
   rediss://HOST?ca=FILE&cert=FILE&key=FILE    TLS; also rediss+sentinel, rediss+cluster
-  unix://[USER:PASSWORD@]/PATH[?db=DB]        a Unix socket`
+  unix://[USER:PASSWORD@]/PATH[?db=DB]        a Unix socket
+  postgres://[USER:PASSWORD@]HOST/DATABASE    PostgreSQL, with the parameters of libpq`
 
 type kind int
 
@@ -28,12 +29,14 @@ const (
 	socket
 	sentinel
 	cluster
+	postgresql
 )
 
 var schemes = map[string]kind{
 	"redis": single, "rediss": single, "unix": socket,
 	"redis+sentinel": sentinel, "rediss+sentinel": sentinel,
 	"redis+cluster": cluster, "rediss+cluster": cluster,
+	"postgres": postgresql, "postgresql": postgresql,
 }
 
 // Parse reads a URL of one of the Forms. HOST:PORT alone means redis://HOST:PORT. password is used
@@ -48,7 +51,7 @@ func Parse(text, password string) (*Target, error) {
 	}
 	k, known := schemes[scheme]
 	if !known {
-		return nil, errors.New("the store's URL must begin with redis://, redis+sentinel://, redis+cluster://, the same with rediss for TLS, or unix://")
+		return nil, errors.New("the store's URL must begin with redis://, redis+sentinel://, redis+cluster://, the same with rediss for TLS, unix:// or postgres://")
 	}
 	t := &Target{scheme: scheme, kind: k, password: password}
 	if err := t.parse(rest); err != nil {
@@ -58,6 +61,9 @@ func Parse(text, password string) (*Target, error) {
 }
 
 func (t *Target) parse(rest string) error {
+	if t.kind == postgresql {
+		return t.parsePostgres(rest)
+	}
 	rest, err := t.cutUser(rest)
 	if err != nil {
 		return err
@@ -86,6 +92,8 @@ func (t *Target) parse(rest string) error {
 	return t.setOptions(query)
 }
 
+var errEscapes = errors.New("in a password, write / as %2F, ? as %3F and % as %25, or put the password into " + PasswordVariable + "; in a file name or an option, write @ as %40")
+
 // cutUser takes the user and the password from the start of rest.
 func (t *Target) cutUser(rest string) (string, error) {
 	at := strings.LastIndexByte(rest, '@')
@@ -96,7 +104,7 @@ func (t *Target) cutUser(rest string) (string, error) {
 	user, userErr := url.PathUnescape(rawUser)
 	password, passwordErr := url.PathUnescape(rawPassword)
 	if userErr != nil || passwordErr != nil || strings.ContainsAny(rest[:at], "/?") {
-		return "", errors.New("in a password, write / as %2F, ? as %3F and % as %25, or put the password into " + PasswordVariable + "; in a file name, write @ as %40")
+		return "", errEscapes
 	}
 	if t.user = user; password != "" {
 		t.password = password
@@ -123,7 +131,7 @@ func (t *Target) setHosts(hosts string) error {
 			addr += ":6379"
 		}
 		host, port, err := net.SplitHostPort(addr)
-		if n, portErr := strconv.ParseUint(port, 10, 16); err != nil || portErr != nil || n == 0 || host == "" {
+		if n, portErr := strconv.ParseUint(port, 10, 16); err != nil || portErr != nil || n == 0 || host == "" || strings.ContainsAny(host, " =") {
 			return errors.New("an address must be HOST, HOST:PORT or [IPv6]:PORT, with a port from 1 to 65535")
 		}
 		t.addrs = append(t.addrs, addr)

@@ -54,22 +54,24 @@ var stores = map[string]func(*testing.T) (store func() Store, lose func()){
 // A Runner plays each scenario on real stores, which must give the replies that the scenario claims.
 func TestScenariosOnStores(t *testing.T) {
 	for name, open := range stores {
-		t.Run(name, func(t *testing.T) {
-			eachScenario(t, func(t *testing.T, s *scenario) {
-				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
-					p := &play{T: t, terms: s.terms(), calls: make(chan *pending), outcomes: make(chan Outcome, 1), over: make(chan struct{})}
-					p.store, p.lose = open(t)
-					p.zero = time.Now()
-					defer func() { close(p.over); time.Sleep(time.Minute) }()
-					for i, st := range s.Steps {
-						p.where = fmt.Sprint("step ", i)
-						p.step(st)
-					}
-				})
-			})
-		})
+		t.Run(name, func(t *testing.T) { playScenarios(t, open) })
 	}
+}
+
+func playScenarios(t *testing.T, open func(*testing.T) (func() Store, func())) {
+	eachScenario(t, func(t *testing.T, s *scenario) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			p := &play{T: t, terms: s.terms(), calls: make(chan *pending), outcomes: make(chan Outcome, 1), over: make(chan struct{})}
+			p.store, p.lose = open(t)
+			p.zero = time.Now()
+			defer func() { close(p.over); time.Sleep(time.Minute) }()
+			for i, st := range s.Steps {
+				p.where = fmt.Sprint("step ", i)
+				p.step(st)
+			}
+		})
+	})
 }
 
 // play is the Store of the runner. It holds each call until the scenario says what becomes of it.

@@ -57,7 +57,7 @@ type Record struct {
 
 	// Only Look sets these.
 	Label, Fingerprint string
-	AttemptID          string // only of a server
+	AttemptID          string
 	Started            time.Time
 }
 

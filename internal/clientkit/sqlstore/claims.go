@@ -1,4 +1,4 @@
-// Package sqlstore keeps operations in a table of the user's own database, for dedup and httpidem.
+// Package sqlstore keeps operations in a table of the user's own database, for dedup, httpidem and the gateway.
 //
 // It promises that only one claim holds a key at a time, even if the claims come from different
 // processes. It only uses the database's clock.
@@ -9,7 +9,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -160,7 +159,6 @@ func (t *Table) look(ctx context.Context, q *operation.Request) (row Held, got o
 	if got.Kind = rowKinds[state]; got.Kind != operation.Done {
 		got.Result = nil
 	}
-	_, got.Label, _ = strings.Cut(strings.TrimPrefix(got.Token, "ended "), " ") // the text after the secret
 	got.Started = time.UnixMilli(got.Fence>>12 + operation.FenceEpochMilli)
 	got.UnknownFor = time.Duration(nowMilli-row.LeaseEndMilli) * time.Millisecond
 	got.LeaseLeft = -got.UnknownFor
@@ -226,8 +224,12 @@ const expireBatch = 1000
 // Expire deletes expired rows, 1000 per transaction. It returns the number of deleted rows,
 // even if it ends with an error. It may run at any time and in several processes at once.
 func (t *Table) Expire(ctx context.Context) (deleted int64, err error) {
+	return t.deleteInSteps(ctx, t.text.expire)
+}
+
+func (t *Table) deleteInSteps(ctx context.Context, text string) (deleted int64, err error) {
 	for {
-		n, err := t.exec(ctx, t.text.expire)
+		n, err := t.exec(ctx, text)
 		if err != nil {
 			return deleted, fmt.Errorf("expire: %w", err)
 		}

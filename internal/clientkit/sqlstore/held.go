@@ -20,7 +20,7 @@ const (
 	readUnknown = `SELECT key, token, ` + heldLeaseEnd + ` FROM {table} WHERE ` + isUnknown + ` ORDER BY 3, 1`
 
 	// The row expires one retention from now.
-	endUnknown = `UPDATE {table} SET state = :state, result = :result, token = 'ended ' || token,
+	endUnknown = `UPDATE {table} SET state = :state, result = :result, token = '` + endedMark + `' || token,
   expires_at_ms = {now} + lease_until_ms - expires_at_ms
 WHERE key = :key AND token = :token AND ` + heldLeaseEnd + ` = :lease AND ` + isUnknown
 )
@@ -49,23 +49,23 @@ func (t *Table) Unknown(ctx context.Context) ([]Held, error) {
 
 // Resolve implements operation.Store.
 func (t *Table) Resolve(ctx context.Context, q *operation.Request, seen operation.Record, v operation.Verdict) error {
-	if v.Kind == operation.Unknown {
+	if v.Kind != operation.Done && v.Kind != operation.NotDone {
 		return nil
 	}
 	row, _, err := t.look(ctx, q)
 	if row.Token = seen.Token; err != nil {
 		return err
 	}
-	return t.End(ctx, row, v.Result)
+	return t.End(ctx, row, v.Kind == operation.Done, v.Result)
 }
 
-// End accepts h with a result, or abandons it if the result is nil. It returns ErrOwnershipLost if the row has
+// End accepts h with a result if it has happened, and otherwise abandons it. It returns ErrOwnershipLost if the row has
 // changed since Unknown. It takes the token from the owner, who may still come back, and must then learn
 // that its own result does not count.
-func (t *Table) End(ctx context.Context, h Held, result []byte) error {
+func (t *Table) End(ctx context.Context, h Held, happened bool, result []byte) error {
 	state := "accepted"
-	if result == nil {
-		state = "abandoned"
+	if !happened {
+		state, result = "abandoned", nil
 	}
 	if changed, err := t.exec(ctx, t.text.end, h.Key, h.Token, h.LeaseEndMilli, state, result); err != nil || changed > 0 {
 		return err

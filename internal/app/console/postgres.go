@@ -1,0 +1,21 @@
+package console
+
+import "strings"
+
+// describePostgres fills the overview for a store in PostgreSQL, whose own tools show its load, its disk and its standbys.
+func (o *overview) describePostgres(s sample) {
+	var all findings
+	all.operations(s)
+	all.inboxes(s.routes)
+	for warning := range strings.Lines(s.info["postgres_warnings"]) {
+		title, advice, _ := strings.Cut(strings.TrimSpace(warning), ". ")
+		all.add(warn, title+".", advice)
+	}
+	if all.sort(); len(all) == 0 {
+		all.add(good, "All is well.", "PostgreSQL answers, and has no operation that has been open for more than "+span(longOpen)+".")
+	}
+	o.Health, o.More = all[0], all[1:]
+	o.Rooms = []room{{Name: "Table of requests", Amount: size(s.sum("postgres_table_bytes")), Of: "with its indexes", Percent: -1}}
+	o.Nodes = []node{{"PostgreSQL", "Serves", "Its own tools show its load, its disk and its standbys.", good}}
+	o.Server = "PostgreSQL " + s.info["postgres_version"]
+}

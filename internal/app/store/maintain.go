@@ -1,0 +1,77 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
+	"github.com/hapaxkv/hapax/internal/sqltable"
+)
+
+const (
+	maintainEvery = 30 * time.Second
+	maintainLimit = time.Minute // for one round, so that a lost connection does not end all later ones
+)
+
+// Maintain creates the tables, removes expired rows, and logs each warning when it begins to apply.
+func (p *postgres) Maintain(ctx context.Context, log *slog.Logger) {
+	var before []string
+	for {
+		warnings := p.maintainOnce(ctx)
+		for _, warning := range warnings {
+			if ctx.Err() == nil && !slices.Contains(before, warning) {
+				log.Warn(warning)
+			}
+		}
+		before = warnings
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(maintainEvery):
+		}
+	}
+}
+
+func (p *postgres) maintainOnce(ctx context.Context) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, maintainLimit)
+	defer cancel()
+	err := p.create(ctx)
+	if err == nil {
+		_, warnings, err = p.inspect(ctx)
+	}
+	if err != nil {
+		return []string{"Cannot use PostgreSQL: " + err.Error()}
+	}
+	if err := p.pool.restore(); err != nil {
+		warnings = append(warnings, err.Error())
+	}
+	if err := p.requests.CreateOpenIndex(ctx); errors.Is(err, sqlstore.ErrLarge) || sqltable.State(err) == insufficientPrivilege {
+		warnings = append(warnings, "An index is missing, so metrics, the reconciler and hapax ops read the whole table. Let its owner run: "+
+			strings.Replace(p.requests.OpenIndex(), "INDEX", "INDEX CONCURRENTLY", 1))
+	}
+	for _, expire := range []func(context.Context) (int64, error){p.notes.Expire, p.requests.Expire} {
+		if deleted, err := expire(ctx); err != nil && deleted == 0 { // the next round goes on with a backlog
+			return append(warnings, "Cannot remove expired rows from PostgreSQL: "+err.Error())
+		}
+	}
+	return warnings
+}
+
+// inspect returns the version of PostgreSQL, and a warning for each setting that can lose a commit.
+func (p *postgres) inspect(ctx context.Context) (version string, warnings []string, err error) {
+	var commit, fsync string
+	err = p.db.QueryRowContext(ctx, `SELECT current_setting('server_version'), current_setting('synchronous_commit'), current_setting('fsync')`).
+		Scan(&version, &commit, &fsync)
+	if commit == "off" {
+		warnings = append(warnings, "PostgreSQL has synchronous_commit = off. A crash can lose records and events, and a retry then runs again."+
+			" Run: ALTER ROLE CURRENT_USER SET synchronous_commit = on")
+	}
+	if fsync == "off" {
+		warnings = append(warnings, "PostgreSQL has fsync = off. A power cut can lose records and events, and a retry then runs again. Set fsync = on")
+	}
+	return version, warnings, err
+}

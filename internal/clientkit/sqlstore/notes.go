@@ -1,0 +1,92 @@
+package sqlstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/sqltable"
+)
+
+// Notes is a table of small values that expire, beside a table of requests in PostgreSQL. It has what the gateway
+// keeps in plain keys on a server: quotas, locks, and the answers of reconcilers. A row is named by the digest of
+// its key, so a key may have any bytes and any length.
+type Notes struct {
+	of    *Table
+	words *strings.Replacer
+}
+
+// Notes returns the notes of the table.
+func (r Requests) Notes() Notes {
+	table, _ := r.suffixed("_notes")
+	_, index := r.suffixed("_notes_expires")
+	return Notes{r.Table, strings.NewReplacer("{table}", table, "{index}", index, "{now}", `CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000000 AS BIGINT)`)}
+}
+
+// Schema returns the statements that create the table and its index.
+func (n Notes) Schema() []string {
+	return []string{n.words.Replace(`CREATE TABLE IF NOT EXISTS {table} (
+  key           BYTEA  NOT NULL PRIMARY KEY,
+  value         BYTEA,
+  expires_at_us BIGINT NOT NULL
+)`), n.words.Replace(`CREATE INDEX IF NOT EXISTS {index} ON {table} (expires_at_us)`)}
+}
+
+// Create creates the table unless it exists.
+func (n Notes) Create(ctx context.Context) error {
+	return sqltable.CreateTable(ctx, n.of.db, sqltable.Postgres, n.words.Replace("{table}"), strings.Join(n.Schema(), "; "))
+}
+
+func noteName(key string) []byte {
+	sum := sha256.Sum256([]byte(key))
+	return sum[:]
+}
+
+// Set stores a value for this time.
+func (n Notes) Set(ctx context.Context, key string, value []byte, ttl time.Duration) error {
+	_, err := n.of.exec(ctx, n.words.Replace(`INSERT INTO {table} VALUES ($1, $2, {now} + $3)
+ON CONFLICT (key) DO UPDATE SET value = excluded.value, expires_at_us = excluded.expires_at_us`), noteName(key), value, ttl.Microseconds())
+	return err
+}
+
+// Get returns the value of a key, or nil.
+func (n Notes) Get(ctx context.Context, key string) ([]byte, error) {
+	value, _, err := first[[]byte](ctx, n, `SELECT value FROM {table} WHERE key = $1 AND expires_at_us > {now}`, noteName(key))
+	return value, err
+}
+
+// Delete removes a key.
+func (n Notes) Delete(ctx context.Context, key string) error {
+	_, err := n.of.exec(ctx, n.words.Replace(`DELETE FROM {table} WHERE key = $1`), noteName(key))
+	return err
+}
+
+// Extend adds a step to the time that a key has left, unless the sum would be more than limit. This is the generic
+// cell rate algorithm of LIMIT. step must not be more than limit.
+func (n Notes) Extend(ctx context.Context, key string, step, limit time.Duration) (extended bool, left time.Duration, err error) {
+	leftMicro, extended, err := first[int64](ctx, n, `INSERT INTO {table} AS old VALUES ($1, NULL, {now} + $2)
+ON CONFLICT (key) DO UPDATE SET expires_at_us = GREATEST(old.expires_at_us, {now}) + $2
+WHERE GREATEST(old.expires_at_us - {now}, 0) + $2 <= $3
+RETURNING expires_at_us - {now}`, noteName(key), step.Microseconds(), limit.Microseconds())
+	if err == nil && !extended {
+		leftMicro, _, err = first[int64](ctx, n, `SELECT expires_at_us - {now} FROM {table} WHERE key = $1`, noteName(key))
+	}
+	return extended, time.Duration(max(leftMicro, 0)) * time.Microsecond, err
+}
+
+// first returns the value in the first row of a statement.
+func first[T any](ctx context.Context, n Notes, text string, arguments ...any) (value T, found bool, err error) {
+	all, err := sqltable.All(ctx, n.of.db, func(to *T) []any { return []any{to} }, n.words.Replace(text), arguments...)
+	if err != nil || len(all) == 0 {
+		return value, false, err
+	}
+	return all[0], true, nil
+}
+
+// Expire deletes expired rows, as Table.Expire does.
+func (n Notes) Expire(ctx context.Context) (deleted int64, err error) {
+	return n.of.deleteInSteps(ctx, n.words.Replace(fmt.Sprintf(`DELETE FROM {table} WHERE expires_at_us <= {now} AND key IN (
+  SELECT key FROM {table} WHERE expires_at_us <= (SELECT {now}) ORDER BY expires_at_us LIMIT %d FOR UPDATE SKIP LOCKED)`, expireBatch)))
+}

@@ -1,0 +1,60 @@
+package testserver
+
+import (
+	"bytes"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// StartBouncer runs PgBouncer in transaction mode, otherwise at its defaults, and returns the URL that leads through it.
+func (p *Postgres) StartBouncer(t testing.TB) string {
+	t.Helper()
+	program, err := exec.LookPath("pgbouncer")
+	if err != nil && os.Getenv(requirePostgres) == "" {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	port := FreePort(t)
+	for name, text := range map[string]string{
+		"users.txt": `"hapax" ""` + "\n",
+		"pgbouncer.ini": fmt.Sprintf("[databases]\npostgres = host=%s\n[pgbouncer]\npool_mode = transaction\n"+
+			"listen_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\nauth_type = trust\nauth_file = users.txt\n", p.Dir, port),
+	} {
+		if err := os.WriteFile(filepath.Join(p.Dir, name), []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var said bytes.Buffer
+	cmd := exec.Command(program, "pgbouncer.ini")
+	cmd.Dir, cmd.Stderr, cmd.SysProcAttr = p.Dir, &said, &syscall.SysProcAttr{Credential: p.owns}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan struct{})
+	go func() {
+		_ = cmd.Wait()
+		close(ended)
+	}()
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		<-ended
+	})
+	for {
+		if c, err := net.Dial("tcp", "127.0.0.1:"+port); err == nil {
+			_ = c.Close()
+			return "postgres://hapax@127.0.0.1:" + port + "/postgres"
+		}
+		select {
+		case <-ended:
+			t.Fatalf("pgbouncer has ended:\n%s", &said)
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+}
