@@ -115,7 +115,7 @@ func TestOperationThatHasRunStoresItsResultOnAFullDisk(t *testing.T) {
 	l := newLab(t, large)
 	m := l.session()
 	tokens := map[string]string{}
-	for _, key := range []string{"large", "script", "exec"} {
+	for _, key := range []string{"large", "script", "exec", "too many"} {
 		tokens[key] = claimed(t, m.do("DEDUP", key, "CLAIM", "600000", "HOLD"))
 	}
 	require.Contains(t, m.do("IDEM", "op", "BEGIN", "fp", "me", "60000"), "acquired")
@@ -124,13 +124,14 @@ func TestOperationThatHasRunStoresItsResultOnAFullDisk(t *testing.T) {
 	require.Contains(t, m.do("INFO", "hapax"), "\r\nalarms:disk_full\r\n")
 	l.srv.instance.WritesFail.Store(true) // as with save rules
 
-	result := strings.Repeat("r", 1<<20) // writes that outrun the next segment leave only a quarter of the live one
+	result := strings.Repeat("r", 4<<20)
 	require.Equal(t, ":1\r\n", m.do("DEDUP", "large", "ACCEPT", tokens["large"], "RESULT", result))
+	require.Contains(t, m.do("DEDUP", "too many", "ACCEPT", tokens["too many"], "RESULT", result), "-MISCONF")
 	require.Equal(t, ":1\r\n", m.do("IDEM", "op", "COMPLETE", "fp", "me", "result"))
 	require.Equal(t, ":1\r\n", m.do("EVAL", "redis.call('DEDUP', KEYS[1], 'ACCEPT', ARGV[1]) return redis.call('INCR', 'work')", "1", "script", tokens["script"]))
 	require.Contains(t, m.ask("MULTI\r\nDEDUP exec ACCEPT "+tokens["exec"]+"\r\nEXEC\r\n"), "*1\r\n:1\r\n")
 	require.Contains(t, m.do("DEL", "k"), "-MISCONF")
-	require.Contains(t, l.reopened(large).session().do("DEDUP", "large", "INFO"), ":1048576")
+	require.Contains(t, l.reopened(large).session().do("DEDUP", "large", "INFO"), ":4194304")
 }
 
 // Each result fits into the reserve, but no two do. The log would fail if two loops were given the same room.
@@ -251,14 +252,13 @@ func TestSnapshotLeavesRoomForARestart(t *testing.T) {
 	require.Equal(t, fmt.Sprintf(":%d\r\n", keys), m.do("DBSIZE"))
 
 	// A small snapshot may use it, because snapshots make room.
+	_ = l.eng.Log().MayGrow(l.eng.Log().ReserveBytes()) // it returns when the log has its next segment, or cannot get one
+	free, err := disk.FreeBytes("data")
+	require.NoError(t, err)
 	other, err := disk.Create("other")
 	require.NoError(t, err)
-	var usedBytes int64
-	for free, _ := disk.FreeBytes("data"); free > 100_000; free, _ = disk.FreeBytes("data") {
-		// In small steps, because the log may be preparing its next segment.
-		n, _ := other.WriteAt(make([]byte, min(free-100_000, 50_000)), usedBytes)
-		usedBytes += int64(n)
-	}
+	_, err = other.WriteAt(make([]byte, free-100_000), 0)
+	require.NoError(t, err)
 	require.Equal(t, "+OK\r\n", m.do("FLUSHALL"))
 	for range 2 {
 		_, err = l.eng.StartSnapshot(engine.CauseRule)

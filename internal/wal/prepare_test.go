@@ -23,10 +23,10 @@ func TestPreparingHurriesWhenItIsNeeded(t *testing.T) {
 	l.busy.wait.Store(1)
 	require.True(t, l.hurried(), "a caller waits for the segment")
 	l.busy.wait.Store(0)
-	require.NoError(t, l.Commit(appendRun(l, 1, strings.Repeat("x", 400_000))))
+	require.NoError(t, l.Commit(appendRun(l, 1, strings.Repeat("x", 300_000))))
 	require.False(t, l.hurried())
-	require.NoError(t, l.Commit(appendRun(l, 1, strings.Repeat("x", 200_000))))
-	require.True(t, l.hurried(), "the live segment is half full")
+	require.NoError(t, l.Commit(appendRun(l, 1, strings.Repeat("x", 100_000))))
+	require.True(t, l.hurried(), "new writes have used two thirds of their room")
 }
 
 // In a segment that may be only allocated, small frames get zeros ahead of them. A crash in between loses nothing.

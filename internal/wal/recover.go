@@ -358,10 +358,7 @@ func (r *recovery) newLog(live, next *segment) *Log {
 	l.covered, l.waiting = sync.NewCond(&l.commitMu), sync.NewCond(&l.commitMu)
 	l.prep.idle = sync.NewCond(&l.prep.mu)
 	l.prep.want = make(chan struct{}, 1)
-	l.prep.next, l.prep.after = next, &live.header
-	if next != nil {
-		l.prep.ahead = frameRoom(next.header.sizeBytes)
-	}
+	l.prep.after = &live.header
 	l.policy.Store(uint32(r.o.Policy))
 	l.w = writer{live: live, offset: r.end, nextFrame: max(r.want.frame, 1), prevCRC: r.want.crc,
 		lastT: r.lastT, sealed: r.sealed}
@@ -377,11 +374,11 @@ func (r *recovery) newLog(live, next *segment) *Log {
 	for _, s := range l.keep.starts {
 		l.stats.sizeBytes.Add(s.bytes)
 	}
-	l.roomLeft(live, r.end)
-	l.room.capacity.Store(l.room.live.Load())
+	l.becameLive(live, r.end)
 	l.stats.frames.Store(r.report.Frames)
 	l.stats.segments.Store(int64(r.report.Segments))
 	if next != nil {
+		l.prepared(next)
 		l.stats.segments.Add(-1) // counted when it is used
 	}
 	return l

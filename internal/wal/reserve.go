@@ -25,14 +25,8 @@ import (
 // and a frame must fit in one segment. If a batch is larger than the prepared segment,
 // that segment is enlarged.
 
-const (
-	// reserveBytes is the reserve of a segment of full size. A smaller segment reserves a
-	// quarter of the room that it had when it became the live one.
-	reserveBytes = budget.MostFinishBytes
-
-	// spareBytes is the room for an end frame and a seal.
-	spareBytes = 2 * controlFrameBytes
-)
+// spareBytes is the room for an end frame and a seal.
+const spareBytes = 2 * controlFrameBytes
 
 // roomLeft stores how much room s has after offset end. Only the leader and recovery call
 // it.
@@ -46,8 +40,16 @@ func frameRoom(sizeBytes uint64) int64 {
 	return int64(sizeBytes) - segmentHeaderBytes - frameHeaderBytes - spareBytes
 }
 
-// reserve returns the part of the live segment that MayGrow does not use.
-func (l *Log) reserve() int64 { return min(l.room.capacity.Load()/4, reserveBytes) }
+// becameLive stores the room of s, whose frames end at offset end. No segment follows it yet.
+func (l *Log) becameLive(s *segment, end int64) {
+	capacity := max(int64(s.header.sizeBytes)-end-spareBytes, 0)
+	l.room.capacity.Store(capacity)
+	l.room.reserve.Store(budget.Reserve(capacity)) // first, because ask reads it after the room
+	l.roomLeft(s, end)
+}
+
+// margin returns what MayGrow leaves beside sizeBytes for callers that ask at the same time.
+func margin(sizeBytes int64) int64 { return min(sizeBytes/4, budget.MostFinishBytes) }
 
 // ReserveBytes returns how much room is left in the live segment.
 func (l *Log) ReserveBytes() int64 { return l.room.live.Load() }
@@ -78,7 +80,7 @@ func (l *Log) MayAppend(sizeBytes int64) error { return l.ask(sizeBytes, false) 
 func (l *Log) ask(sizeBytes int64, grow bool) error {
 	// Normally it fits in the live segment. Only the locks below are expensive.
 	need := l.BufferBytes() + sizeBytes + 2*frameHeaderBytes
-	if !l.prep.failing.Load() && need <= l.room.live.Load()-l.reserve() && l.failed.Load() == nil {
+	if !l.prep.failing.Load() && need <= l.room.live.Load()-l.room.reserve.Load() && l.failed.Load() == nil {
 		return nil
 	}
 	err, broken := l.askPreparer(sizeBytes, grow)
@@ -117,7 +119,7 @@ func (l *Log) askPreparer(sizeBytes int64, grow bool) (no, broken error) {
 		if p.next == nil {
 			err = l.makeNext(l.closing)
 		} else {
-			err = l.enlargeNext(min(need+need/3+4, need+reserveBytes), grow)
+			err = l.enlargeNext(need, grow)
 		}
 		switch {
 		case err == nil || errors.Is(err, errStopped):
@@ -135,25 +137,24 @@ func (l *Log) askPreparer(sizeBytes int64, grow bool) (no, broken error) {
 func (l *Log) fits(need int64, grow bool) bool {
 	live, ahead := l.room.live.Load(), l.prep.ahead
 	if grow {
-		live -= l.reserve()
-		ahead -= min(ahead/4, reserveBytes)
+		live -= l.room.reserve.Load()
+		ahead -= l.prep.reserve
 	}
 	return need <= max(live, ahead)
 }
 
-// enlargeNext enlarges the prepared segment for a frame with roomBytes of records. The
+// enlargeNext enlarges the prepared segment for a frame with needBytes of records. The
 // header on disk keeps the smaller size. It is called and returns with prep.mu held, but
 // releases it during the write.
-func (l *Log) enlargeNext(roomBytes int64, grow bool) error {
+func (l *Log) enlargeNext(needBytes int64, grow bool) error {
 	p := &l.prep
 	next := p.next
 	had := int64(next.header.sizeBytes)
-	size := had + roomBytes - frameRoom(next.header.sizeBytes)
-	class := budget.Finish
+	size, class := had+needBytes+margin(needBytes)-frameRoom(next.header.sizeBytes), budget.Finish
 	if grow {
-		class = budget.Write
+		size, class = size+p.reserve, budget.Write
 	}
-	if err := l.refusal(class, size-had, size, size); err != nil {
+	if err := l.refusal(class, size-had, l.room.live.Load()+size, size); err != nil {
 		return err
 	}
 	p.making = true

@@ -137,6 +137,26 @@ func TestReserve(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
+// An inline log prepares no segment until a writer needs one. That is the worst that a burst can do.
+func TestBurstLeavesRoomForTheLargestResult(t *testing.T) {
+	t.Parallel()
+	for _, writeBytes := range []int{20_000, 1 << 20, 3 << 20} {
+		mem := vfstest.NewMem()
+		mem.SizeBytes = 48 << 20
+		faulty := vfstest.NewFaulty(mem)
+		o := testOptions(faulty)
+		o.SegmentBytes = 64 << 20
+		l, _, _ := mustOpen(t, o)
+		for appendAsked(l, l.MayGrow, writeBytes) == nil {
+			require.NoError(t, l.Commit(l.Last()))
+		}
+		require.Greater(t, l.Stats().SizeBytes, int64(16<<20), "writes of %d bytes get their part of the disk", writeBytes)
+		faulty.Full(true)
+		require.NoError(t, appendAsked(l, l.MayAppend, 4<<20+64<<10), "after writes of %d bytes", writeBytes)
+		require.NoError(t, l.Close())
+	}
+}
+
 // For a record that is larger than the prepared segment, the segment is enlarged first.
 // The record can be read back normally.
 func TestLargeRecordsAreAskedFor(t *testing.T) {

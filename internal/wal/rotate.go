@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -28,8 +29,9 @@ type preparer struct {
 	failing  atomic.Bool // err is not nil
 	// ahead is the room in next. It stays set during a rotation, until next is the live
 	// segment.
-	ahead int64
-	want  chan struct{}
+	ahead   int64
+	reserve int64 // the part of ahead that MayGrow does not use
+	want    chan struct{}
 	// endsEarly is the number of a segment that ends with the next frame, see EndSegment.
 	endsEarly atomic.Uint64
 	// bulk means that the next segment is only allocated. See allocate.go.
@@ -54,11 +56,17 @@ func (l *Log) mustRotate(frameBytes int) bool {
 }
 
 // EndSegment makes the log leave segment seq with one of its next frames, so that a snapshot can replace all of its records.
-// It returns an error if the disk has no room for the next segment.
+// It returns an error if the disk has no room for the next segment. That needs less room than usual, see nextBytes.
 func (l *Log) EndSegment(seq uint64) error {
+	p := &l.prep
+	p.endsEarly.Store(seq)
 	l.prepareOne()
-	l.prep.endsEarly.Store(seq)
-	return l.SpaceErr()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.making { // p.err is still that of the attempt before
+		p.idle.Wait()
+	}
+	return p.err
 }
 
 // rotate ends the live segment and continues in the next:
@@ -116,8 +124,7 @@ func (l *Log) nextSegment() (*segment, error) {
 func (l *Log) prepareAfter(live *segmentHeader) {
 	l.prep.mu.Lock()
 	l.prep.after = live
-	l.roomLeft(l.w.live, l.w.offset)
-	l.room.capacity.Store(l.room.live.Load())
+	l.becameLive(l.w.live, l.w.offset)
 	l.prep.ahead = 0
 	l.prep.idle.Broadcast()
 	l.prep.mu.Unlock()
@@ -150,13 +157,21 @@ func (l *Log) makeNext(stopped func() bool) error {
 	p.making, p.err = false, err
 	p.failing.Store(err != nil)
 	if err == nil {
-		p.next, p.ahead = next, frameRoom(h.sizeBytes)
+		l.prepared(next)
 		if content != nil {
 			next.unwrittenFrom = segmentHeaderBytes
 		}
 	}
 	p.idle.Broadcast()
 	return err
+}
+
+// prepared makes s the next segment. It has the reserve from now on. prep.mu is held.
+func (l *Log) prepared(s *segment) {
+	p := &l.prep
+	p.next, p.ahead = s, frameRoom(s.header.sizeBytes)
+	p.reserve = budget.Reserve(p.ahead)
+	l.room.reserve.Store(margin(l.room.capacity.Load()))
 }
 
 // wantSegment asks the goroutine that prepares segments for the next one.
@@ -204,7 +219,8 @@ func (l *Log) unhurried() (stopped func() bool) {
 
 // hurried tells whether the next segment is needed now or soon.
 func (l *Log) hurried() bool {
-	return l.o.Inline || l.busy.wait.Load() != 0 || l.room.live.Load() < l.room.capacity.Load()/2
+	reserve := l.room.reserve.Load()
+	return l.o.Inline || l.busy.wait.Load() != 0 || l.room.live.Load()-reserve < (l.room.capacity.Load()-reserve)/3
 }
 
 // tryPrepare creates the next segment if there is none. It returns only errors that

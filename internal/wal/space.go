@@ -24,8 +24,7 @@ func (l *Log) Budget() budget.Disk {
 	d := measure(l.o.FS, l.o.Dir, l.largestBytes())
 	liveBytes := l.room.used.Load() + l.room.live.Load()
 	d.NeedBytes[budget.Checkpoint] = l.o.CheckpointBytes(l.room.live.Load())
-	// Writes go on if the next segment can be created, and its records fit into a checkpoint too.
-	d.NeedBytes[budget.Write] = 2 * d.SegmentBytes(l.o.SegmentBytes, liveBytes)
+	d.NeedBytes[budget.Write] = d.WriteBytes(l.o.SegmentBytes, liveBytes)
 	return d
 }
 
@@ -60,15 +59,19 @@ func (l *Log) nextBytes(live *segmentHeader) (int64, error) {
 	d := measure(l.o.FS, l.o.Dir, liveBytes)
 	d.NeedBytes[budget.Checkpoint] = l.o.CheckpointBytes(0)
 	size := d.SegmentBytes(min(l.o.SegmentBytes, liveBytes*growth), liveBytes)
-	return size, l.refusal(budget.Write, size, size, max(size, liveBytes))
+	// The new segment gets records too, until the attempt to create the one after it has failed.
+	comingBytes := l.room.live.Load() + size
+	if live.seq == l.prep.endsEarly.Load() {
+		comingBytes = 0 // it only takes the place of the live one, so that a purge works while writes are refused
+	}
+	return size, l.refusal(budget.Write, size, comingBytes, max(size, liveBytes))
 }
 
-// refusal returns an error if class may not take moreBytes for a prepared segment of nextBytes. largestBytes is the
-// size of the largest segment that a restart may then have to copy.
-func (l *Log) refusal(class budget.Class, moreBytes, nextBytes, largestBytes int64) error {
+// refusal returns an error if class may not take moreBytes for the prepared segment. The next checkpoint may then have
+// comingBytes of further records, and a restart may have to copy a segment of largestBytes.
+func (l *Log) refusal(class budget.Class, moreBytes, comingBytes, largestBytes int64) error {
 	d := measure(l.o.FS, l.o.Dir, largestBytes)
-	// The new segment gets records too, until the attempt to create the one after it has failed.
-	d.NeedBytes[budget.Checkpoint] = l.o.CheckpointBytes(l.room.live.Load() + nextBytes)
+	d.NeedBytes[budget.Checkpoint] = l.o.CheckpointBytes(comingBytes)
 	if moreBytes > d.Grant(class) {
 		return vfs.NoSpace(l.o.Dir, d.KeptFrom(class)+moreBytes, d.FreeBytes)
 	}

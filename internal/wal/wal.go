@@ -157,6 +157,7 @@ type roomCounters struct {
 	live     atomic.Int64 // room for further frames
 	capacity atomic.Int64 // value of live when the segment became the live one
 	used     atomic.Int64 // bytes of its frames
+	reserve  atomic.Int64 // the part of live that MayGrow does not use. The preparer lowers it when the next segment is ready
 }
 
 // busySince holds the start times of the current write, sync and wait, by MonoNano. 0
