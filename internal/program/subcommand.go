@@ -234,7 +234,7 @@ const progressPeriod = time.Second
 func (p *process) progress() func(what string, done, total int64) {
 	last := time.Now()
 	return func(what string, done, total int64) {
-		if time.Since(last) < progressPeriod || total <= 0 {
+		if time.Since(last) < progressPeriod || total < 1<<20 { // a small step did not take that long: the time has passed before it
 			return
 		}
 		last = time.Now()

@@ -118,28 +118,26 @@ const checkTries = 5
 
 // Check verifies a data directory or a snapshot file, and an audit file if one is given. If
 // the target has no path, it verifies only the audit file. It returns an error only if it
-// cannot reach the target; everything that is wrong with the target is in the report. While
+// cannot reach or read the target; everything that is wrong with the target is in the report. While
 // a server uses the directory, a problem of the audit file is reported only if a second reading
 // finds it again.
 func Check(t *Target) (*CheckReport, error) {
 	if t.Path == "" {
-		r := &CheckReport{}
-		return r, t.checkAudit(r)
+		r, _, err := t.checkWith(func(*Target) *CheckReport { return &CheckReport{} })
+		return r, err
 	}
 	dir, err := t.isStoreDir()
 	if err != nil {
 		return nil, err
 	}
 	if !dir {
-		r := t.withLittleMemory((*Target).checkFile)
-		return r, t.checkAudit(r)
+		r, _, err := t.checkWith((*Target).checkFile)
+		return r, err
 	}
 	var before *CheckReport
 	for try := 1; ; try++ {
 		pinned, release := t.Pinned()
-		r := pinned.withLittleMemory((*Target).checkDir)
-		storeProblems := len(r.Problems)
-		err := pinned.checkAudit(r)
+		r, storeProblems, err := pinned.checkWith((*Target).checkDir)
 		switch release(); {
 		case err != nil:
 			return nil, err
@@ -151,6 +149,21 @@ func Check(t *Target) (*CheckReport, error) {
 		}
 		before = r
 	}
+}
+
+// checkWith runs check, and verifies the audit file. The problems of the store come first in the report.
+func (t *Target) checkWith(check func(t *Target) *CheckReport) (r *CheckReport, storeProblems int, err error) {
+	t, watch := t.watched()
+	if t.Path == "" {
+		r = check(t)
+	} else {
+		r = t.withLittleMemory(check)
+	}
+	storeProblems = len(r.Problems)
+	if err = t.checkAudit(r); watch.err() != nil && (err != nil || !r.Good()) {
+		return nil, 0, fmt.Errorf("the check could not read everything: %w", watch.err())
+	}
+	return r, storeProblems, err
 }
 
 // withLittleMemory lets check follow only the keys that records change. If a rule is broken, it checks again with all

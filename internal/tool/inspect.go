@@ -65,6 +65,8 @@ func (t *Target) Pinned() (pinned *Target, release func()) {
 func (t *Target) isDir() (bool, error) {
 	if _, err := t.FS.List(t.Path); err == nil {
 		return true, nil
+	} else if err := EnvironmentError(err); err != nil {
+		return false, err
 	}
 	f, err := t.FS.Open(t.Path)
 	if err != nil {

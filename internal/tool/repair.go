@@ -1,6 +1,7 @@
 package tool
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -92,11 +93,14 @@ func Repair(t *Target, o RepairOptions) (report *RepairReport, err error) {
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	own := *t
 	own.held = true
-	r := &repair{Target: &own}
+	r := &repair{}
 	r.Dir = t.Path
-	if err := r.plan(); err != nil {
-		return nil, err
+	var watch *watchedFS
+	r.Target, watch = own.watched()
+	if err := r.plan(); err != nil || watch.err() != nil {
+		return nil, cmp.Or(watch.err(), err)
 	}
+	r.Target = &own
 	if !r.Needed {
 		return &r.RepairReport, nil
 	}

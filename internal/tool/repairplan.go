@@ -94,8 +94,8 @@ func (r *repair) planSnapshot(ref engine.SnapshotRef) error {
 	case errors.Is(err, fs.ErrNotExist):
 		r.found("%s is missing", name)
 		return nil
-	case errors.Is(err, fs.ErrPermission):
-		return err
+	case EnvironmentError(err) != nil:
+		return EnvironmentError(err)
 	case err != nil:
 		r.found("%s: %v", name, err)
 	case r.manifest != nil && (info.ID != ref.ID || info.LastLSN != ref.LastLSN || info.SizeBytes != ref.SizeBytes):

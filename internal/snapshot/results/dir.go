@@ -139,6 +139,10 @@ func (d *Dir) acquire(id uint32) (*handle, error) {
 // openFile opens a file and checks its header.
 func (d *Dir) openFile(id uint32) (vfs.File, error) {
 	f, err := d.fs.OpenRead(d.PathOf(id))
+	if vfs.IsBusy(err) {
+		d.forgetAll()
+		f, err = d.fs.OpenRead(d.PathOf(id))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -179,6 +183,17 @@ func (d *Dir) forget(id uint32) {
 	}
 }
 
+// forgetAll closes each file as soon as nobody reads it.
+func (d *Dir) forgetAll() {
+	d.mu.Lock()
+	open := d.open
+	d.open = map[uint32]*handle{}
+	d.mu.Unlock()
+	for _, h := range open {
+		d.release(h)
+	}
+}
+
 // Remove removes file id.
 func (d *Dir) Remove(id uint32) error {
 	defer d.forget(id)
@@ -188,12 +203,9 @@ func (d *Dir) Remove(id uint32) error {
 // Close closes all files.
 func (d *Dir) Close() {
 	d.mu.Lock()
-	open := d.open
-	d.open, d.closed = nil, true
+	d.closed = true
 	d.mu.Unlock()
-	for _, h := range open {
-		d.release(h)
-	}
+	d.forgetAll()
 }
 
 // Check tells whether a file exists with the right header and size. It reads no block.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -185,6 +186,46 @@ func TestMissingFileCanBePutBack(t *testing.T) {
 	require.EqualError(t, err, "results/res-00000007.hres: the file is missing")
 	put(t, d, file)
 	require.Zero(t, rightOrError(t, d, records, refs))
+}
+
+// fewDescriptors is a file system with a limit of open files.
+type fewDescriptors struct {
+	vfs.FS
+	left int
+}
+
+type countedFile struct {
+	vfs.File
+	fs *fewDescriptors
+}
+
+func (f countedFile) Close() error { f.fs.left++; return f.File.Close() }
+
+func (d *fewDescriptors) OpenRead(name string) (vfs.File, error) {
+	if d.left == 0 {
+		return nil, syscall.EMFILE
+	}
+	f, err := d.FS.OpenRead(name)
+	d.left--
+	return countedFile{f, d}, err
+}
+
+func TestOpenFilesMakeWayWhenDescriptorsRunOut(t *testing.T) {
+	d := NewDir(&fewDescriptors{vfstest.NewMem(), 2}, "data")
+	require.NoError(t, d.fs.MkdirAll(d.Path()))
+	record := samples()[0]
+	for id := uint32(1); id < 6; id++ {
+		f, err := d.fs.Create(d.PathOf(id))
+		require.NoError(t, err)
+		w := NewWriter(f, id)
+		ref, err := w.Add(&record, Summarize(record.Key, record.Value, 1<<62))
+		require.NoError(t, err)
+		info, err := w.Finish()
+		require.NoError(t, err)
+		require.NoError(t, d.Check(info))
+		_, err = d.Read(ref, record.Key)
+		require.NoError(t, err)
+	}
 }
 
 // An intact file of another store has the same number, and records of the same length at the same place.

@@ -55,7 +55,7 @@ var allowed = map[string][]string{
 	"tordb":      {"results", "functions", "lua", "tool", "rdb", "shard", "snapshot", "journal", "op", "idem"},
 	"engine":     {"resultset", "budget", "results", "replica", "shard", "keyhash", "wal", "journal", "snapshot", "op", "slot", "vfs", "clock"},
 	"tool":       {"results", "engine", "replica", "wal", "journal", "snapshot", "op", "idem", "claim", "vfs", "slot", "auditfile"},
-	"backup":     {"tool", "results", "engine", "replica", "wal", "journal", "snapshot", "op", "vfs"},
+	"backup":     {"budget", "tool", "results", "engine", "replica", "wal", "journal", "snapshot", "op", "vfs"},
 	"fromrdb":    {"functions", "rdb", "shard", "snapshot", "keyhash", "op", "vfs"},
 	"loglevel":   {},
 	"latency":    {},

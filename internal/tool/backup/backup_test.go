@@ -280,10 +280,13 @@ func TestFullDirectory(t *testing.T) {
 func TestRunningServerKeepsItsDiskSpace(t *testing.T) {
 	t.Parallel()
 	s, fs := withTwoFiles(t), vfstest.NewMem()
-	fs.SizeBytes = 100 << 20
+	fs.SizeBytes = 3 << 20 // less than a restart and two segments need
 	_, err := in(fs).Create(s.store(), Options{SharesDisk: true})
 	require.True(t, vfs.IsNoSpace(err), err)
 	require.ErrorContains(t, err, "together with the server on the same disk")
+	small := vfstest.NewMem()
+	small.SizeBytes = 20 << 20
+	s.backUp(in(small), Options{SharesDisk: true})
 	s.stop()
 	s.backUp(in(fs), Options{SharesDisk: true})
 }

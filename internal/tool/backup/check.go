@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -46,7 +47,11 @@ func (d *Directory) Check() (*CheckReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, faults := &CheckReport{Path: d.Path}, d.verifyAll(all)
+	faults, err := d.verifyAll(all)
+	if err != nil {
+		return nil, err
+	}
+	r := &CheckReport{Path: d.Path}
 	for _, g := range all {
 		if _, err := d.readManifest(g.number); !errors.Is(err, fs.ErrNotExist) { // otherwise it was pruned meanwhile
 			r.add(g, faults)
@@ -60,7 +65,7 @@ func (d *Directory) Check() (*CheckReport, error) {
 }
 
 // verifyAll returns what is wrong with each file of these generations, or nil for it.
-func (d *Directory) verifyAll(all []listed) map[object]error {
+func (d *Directory) verifyAll(all []listed) (map[object]error, error) {
 	faults, m := map[object]error{}, d.meter("checking", 0)
 	for _, g := range all {
 		if g.err != nil {
@@ -74,8 +79,11 @@ func (d *Directory) verifyAll(all []listed) map[object]error {
 	}
 	for o := range faults {
 		faults[o] = d.verify(o, m)
+		if err := tool.EnvironmentError(faults[o]); err != nil {
+			return nil, err
+		}
 	}
-	return faults
+	return faults, nil
 }
 
 func (r *CheckReport) add(g listed, faults map[object]error) {

@@ -7,7 +7,10 @@ import (
 	"path"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -182,8 +185,8 @@ func (c *creation) writeLog() error {
 	w := newLogWriter(func(part []byte) error {
 		o, _ := contentIn(part).identify(io.Discard) // it is in memory
 		c.log = append(c.log, o)
-		if c.has(o, c.to.silentMeter()) {
-			return nil
+		if has, err := c.has(o, c.to.silentMeter()); has || err != nil {
+			return err
 		}
 		return c.add(o, contentIn(part))
 	})
@@ -231,12 +234,19 @@ func (c *creation) verifyLog(after journal.LSN) error {
 // copyFiles reads the copies that are there already. Otherwise one damaged copy would spoil all later generations.
 func (c *creation) copyFiles(files []storeFile) error {
 	comparing, copying := c.to.meter("verifying earlier copies", sizeOf(files)), c.to.meter("copying", 0)
-	files = slices.DeleteFunc(files, func(f storeFile) bool { return c.has(f.object, comparing) })
-	copying.totalBytes = sizeOf(files)
+	var lacking []storeFile
+	for _, f := range files {
+		if has, err := c.has(f.object, comparing); err != nil {
+			return err
+		} else if !has {
+			lacking = append(lacking, f)
+		}
+	}
+	copying.totalBytes = sizeOf(lacking)
 	if err := c.leaveRoom(copying.totalBytes); err != nil {
 		return err
 	}
-	for _, f := range files {
+	for _, f := range lacking {
 		if err := c.add(f.object, contentOf(f.fs, f.path, copying)); err != nil {
 			return err
 		}
@@ -245,12 +255,15 @@ func (c *creation) copyFiles(files []storeFile) error {
 }
 
 // has reports whether the backup directory has an intact copy of o. If it has a damaged one, the caller replaces that.
-func (c *creation) has(o object, m *meter) bool {
+func (c *creation) has(o object, m *meter) (bool, error) {
 	err := c.to.verify(o, m)
+	if err := tool.EnvironmentError(err); err != nil {
+		return false, err
+	}
 	if err != nil && (!errors.Is(err, errMissing) || c.wasWritten(o)) {
 		c.Replaced = append(c.Replaced, path.Join(filesDir, o.name()))
 	}
-	return err == nil
+	return err == nil, nil
 }
 
 func (c *creation) wasWritten(o object) bool {
@@ -265,15 +278,20 @@ func (c *creation) add(o object, from content) error {
 	return c.to.put(c.to.pathOf(o), o, from)
 }
 
-// leaveRoom returns an error if the backup would take space that the server needs: two segments of the log, and
-// about as much as the store takes in memory, for the next checkpoint.
+// leaveRoom returns an error if the backup would take space that the server needs.
 func (c *creation) leaveRoom(sizeBytes int64) error {
 	if !c.SharesDisk || !c.from.inUse || sizeBytes == 0 {
 		return nil
 	}
-	serverBytes := 2*wal.DefaultSegmentBytes + 3*c.chosen.info.SizeBytes + c.logBytes
-	if freeBytes, err := c.to.FS.FreeBytes(c.to.Path); err == nil && freeBytes < sizeBytes+serverBytes {
-		return vfs.NoSpace("together with the server on the same disk, the backup", sizeBytes+serverBytes, freeBytes)
+	d, err := wal.BudgetBeforeOpen(c.from, path.Join(c.from.dir, engine.WALDir)), error(nil)
+	if d.FreeBytes, err = c.to.FS.FreeBytes(c.to.Path); err != nil {
+		d.FreeBytes = budget.Unlimited
+	}
+	// The server keeps as much as its store takes in memory. Another process can only estimate that.
+	d.NeedBytes[budget.Checkpoint] = 3*c.chosen.info.SizeBytes + c.logBytes
+	d.NeedBytes[budget.Write] = d.WriteBytes(wal.DefaultSegmentBytes, d.NeedBytes[budget.Restart])
+	if sizeBytes > d.Grant(budget.Backup) {
+		return vfs.NoSpace("together with the server on the same disk, the backup", d.KeptFrom(budget.Backup)+sizeBytes, d.FreeBytes)
 	}
 	return nil
 }

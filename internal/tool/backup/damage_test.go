@@ -137,6 +137,45 @@ func TestSectorThatCannotBeRead(t *testing.T) {
 	require.ErrorIs(t, err, syscall.EACCES, "this is no damage, so no record is given up")
 }
 
+// The store has a damaged file, so the backup must also read the earlier copy and the older checkpoint.
+func TestErrorOfTheEnvironmentIsNoDamage(t *testing.T) {
+	t.Parallel()
+	s, mem := withTwoFiles(t), vfstest.NewMem()
+	s.backUp(in(mem), Options{})
+	s.stop()
+	require.NoError(t, s.fs.Remove(firstResults))
+	causes := []error{syscall.EMFILE, syscall.EACCES, syscall.ENFILE, syscall.ENOMEM}
+	for name, run := range map[string]func(dest, store vfs.FS) error{
+		"check": func(dest, _ vfs.FS) error {
+			r, err := in(dest).Check()
+			require.True(t, err != nil || r.Good(), "%+v", r)
+			return err
+		},
+		"restore": func(dest, _ vfs.FS) error {
+			r, err := in(dest).Restore(RestoreOptions{FS: vfstest.NewMem(), Dir: dataDir, AllowLoss: true})
+			require.True(t, err != nil || len(r.Damaged) == 0, "%+v", r)
+			return err
+		},
+		"backup": func(dest, store vfs.FS) error {
+			made, err := in(dest).Create(&Store{FS: store, Dir: dataDir, NowMilli: s.Clock.NowMilli}, Options{Keep: 1})
+			require.True(t, made == nil || made.Lost()+len(made.Replaced)+len(made.Unlisted) == 0 && len(made.Damaged) == 1, "%+v", made)
+			return err
+		},
+	} {
+		for faulty := range 2 {
+			for nth, reached := 1, true; reached; nth++ {
+				fs, cause := [2]*vfstest.Faulty{vfstest.NewFaulty(mem.Kill()), vfstest.NewFaulty(s.fs)}, causes[nth%len(causes)]
+				reached = false
+				fs[faulty].Inject(vfstest.Fault{Op: vfstest.OpOpen | vfstest.OpList, Nth: nth, Err: cause, Before: func() { reached = true }})
+				if err := run(fs[0], fs[1]); err != nil {
+					require.ErrorIs(t, err, cause, name)
+					require.NotRegexp(t, "is damaged|intact generations", err.Error(), name)
+				}
+			}
+		}
+	}
+}
+
 func TestEarlierCopyStandsInForADamagedFile(t *testing.T) {
 	t.Parallel()
 	for _, damage := range damages {

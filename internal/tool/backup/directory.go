@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/tool"
 )
 
 const (
@@ -79,6 +80,9 @@ func (d *Directory) generations() (all []listed, err error) {
 	for _, name := range names {
 		if number, ok := parseGenerationName(name); ok {
 			g, err := d.readManifest(number)
+			if err := tool.EnvironmentError(err); err != nil {
+				return nil, err
+			}
 			all = append(all, listed{number, g, err})
 		}
 	}

@@ -240,7 +240,9 @@ func requireNoLeftovers(t *testing.T, d *Directory) {
 	all, err := d.generations()
 	require.NoError(t, err)
 	require.Len(t, names(t, d.FS, destDir, generationsDir), len(all))
-	require.Len(t, names(t, d.FS, destDir, filesDir), len(d.verifyAll(all)))
+	needed, err := d.verifyAll(all)
+	require.NoError(t, err)
+	require.Len(t, names(t, d.FS, destDir, filesDir), len(needed))
 }
 
 func names(t *testing.T, fs vfs.FS, dir ...string) []string {

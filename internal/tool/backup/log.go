@@ -2,10 +2,12 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -79,7 +81,7 @@ func (d *Directory) readLog(g *Generation, after journal.LSN, m *meter, visit fu
 			err = fmt.Errorf("it begins with record %d, but comes after record %d", part.First, after)
 		}
 		if err != nil {
-			return &damageError{d.pathOf(o), err}
+			return readError(d.pathOf(o), err)
 		}
 		if err := visit(&part); err != nil {
 			return err
@@ -96,6 +98,11 @@ func (d *Directory) readLog(g *Generation, after journal.LSN, m *meter, visit fu
 type damageError struct {
 	file string
 	err  error
+}
+
+// readError returns a damageError, unless err is an error of the environment.
+func readError(file string, err error) error {
+	return cmp.Or[error](tool.EnvironmentError(err), &damageError{file, err})
 }
 
 func (e *damageError) Error() string { return e.file + ": " + e.err.Error() }

@@ -185,7 +185,7 @@ func (r *restore) copy(fsys vfs.FS, o object, name string) error {
 func (r *restore) copySnapshot(o object) (ref engine.SnapshotRef, err error) {
 	f, err := r.from.FS.OpenRead(r.from.pathOf(o))
 	if err != nil {
-		return ref, &damageError{r.from.pathOf(o), err}
+		return ref, readError(r.from.pathOf(o), err)
 	}
 	defer f.Close() // only read from
 	reader, err := snapshot.Open(f, o.name())

@@ -78,6 +78,9 @@ func (s *survey) choose() (best *selection, err error) {
 		if failed == nil && i > 0 {
 			failed = s.from.readLog(base, func(*wal.Found) error { return nil })
 		}
+		if err := tool.EnvironmentError(failed); err != nil {
+			return nil, err
+		}
 		if err = cmp.Or(err, failed); failed == nil && (best == nil || found.lost.Len() < best.lost.Len()) {
 			best = found
 		}
@@ -179,8 +182,14 @@ func (s *survey) intactCopies(info results.Info) (all []object) {
 func (s *survey) findLost(found *selection, reader *snapshot.Reader) error {
 	inStore := slices.Clone(found.results)
 	for i, info := range reader.Files() {
-		if copies := s.intactCopies(info); inStore[i].damaged && len(copies) > 0 && s.to.verify(copies[0], s.to.silentMeter()) == nil {
+		copies := s.intactCopies(info)
+		if !inStore[i].damaged || len(copies) == 0 {
+			continue
+		}
+		if err := s.to.verify(copies[0], s.to.silentMeter()); err == nil {
 			found.results[i] = storeFile{resultFile{id: info.ID, object: copies[0]}, s.to.FS, s.to.pathOf(copies[0])}
+		} else if err := tool.EnvironmentError(err); err != nil {
+			return err
 		}
 	}
 	for again := true; again; {
@@ -240,7 +249,9 @@ func (s *lostSink) Entries(ops []op.Op) error {
 			continue
 		}
 		if ref, ok := results.ParseRef(o.Value); ok && (s.doubtful[ref.File] || ref == ref.Lost()) {
-			if _, err := s.cache.Read(ref, o.Key); err != nil {
+			if _, err := s.cache.Read(ref, o.Key); tool.EnvironmentError(err) != nil {
+				return err
+			} else if err != nil {
 				s.lost.Add(o, resultName(ref.File))
 			}
 		}
