@@ -105,9 +105,6 @@ type Command struct {
 	// OnlyReads reports whether this request changes nothing, although others of the command do.
 	OnlyReads func(args [][]byte) bool
 
-	// Finishes reports whether this request may store the result of an operation, abandon it, or erase it.
-	Finishes func(args [][]byte) bool
-
 	// KeepsRecords: it changes a record of IDEM or DEDUP only as these commands promise, so
 	// idem-protect does not concern it.
 	KeepsRecords bool

@@ -39,8 +39,8 @@ func (ex *Executor) dispatch(s *Session, r *request) verdict {
 		}
 	}
 	if ex.tun.QuorumReads && !queued {
-		if err := ex.askQuorum(s, r); err != nil {
-			return ex.reject(s, cmd, err)
+		if v := ex.askQuorum(s, r); v != proceed {
+			return v
 		}
 	}
 	if !queued && ex.instance.Engine.Store.UsesDisk() && ex.awaitRecords(s, r) {

@@ -94,21 +94,30 @@ func (s *Session) usesData(r *request) (reads, writes bool) {
 
 // askQuorum makes the reply to r wait for a new record. Its commit proves without a clock that this node
 // still led after r had arrived. Writes need that too, because they may change nothing.
-func (ex *Executor) askQuorum(s *Session, r *request) error {
-	reads, writes := s.usesData(r)
-	if !reads && !writes || !ex.role.Serving || ex.tx == nil {
-		return nil
+//
+// On a full disk these records would soon fill the reserve, which is for results and deletes. So there r waits
+// before it runs, until a majority has confirmed the leader by messages. That is slower for pipelined requests.
+func (ex *Executor) askQuorum(s *Session, r *request) verdict {
+	if reads, writes := s.usesData(r); !reads && !writes || !ex.role.Serving || ex.tx == nil {
+		return proceed
 	}
-	// Only results and deletes may use the disk's reserve. Reads and retries of refused writes would soon fill it.
-	finishes := r.cmd.Finishes != nil && r.cmd.Finishes(r.args)
-	if err := ex.room(argBytes, !writes || s.flagsOf(r)&command.DenyOOM != 0 && !finishes); err != nil {
-		return err
+	if s.confirmed != nil {
+		if _, current := s.confirmed(); !current {
+			return ex.reject(s, r.cmd, errNoLeader)
+		}
+		return proceed
+	}
+	if ex.room(argBytes, true) != nil {
+		confirmed := ex.instance.Cluster.CatchUp()
+		s.confirmed = confirmed
+		s.blockForScript(0, func() bool { over, _ := confirmed(); return over })
+		return postponed
 	}
 	ex.tx.Begin(ex.ctx.NowMilli, 0)
 	ex.tx.Tick()
 	ex.tx.End()
 	ex.observe(s)
-	return nil
+	return proceed
 }
 
 // elsewhere returns the reply to a request that this node may not run.

@@ -75,17 +75,18 @@ type Session struct {
 	watching    keywatch.Watcher
 	owesBytes   int64 // bytes that a write waiting for room must still evict, 0 for none
 	block       command.Block
-	fetch       *fetch   // of the next request, see ondisk.go
-	keyWait     *keyWait // while the blocked command waits for keys
-	forScript   bool     // the block waits for a script, its own or another one, or for the disk
-	turnNano    int64    // start of this turn, 0 if the clock was not read yet
-	closing     bool     // close once out is sent
-	eof         bool     // the client will send no more
-	cut         bool     // close now and send nothing more: over a limit, or an attack
-	lastReply   int      // size of the last reply, which output limits do not count
-	metaChanged bool     // what CLIENT LIST shows may have changed
-	ledHere     bool     // this node has led while it served the client
-	loginWaited bool     // the next login has waited because of failures before it
+	fetch       *fetch                      // of the next request, see ondisk.go
+	confirmed   func() (over, current bool) // of the next request, see askQuorum
+	keyWait     *keyWait                    // while the blocked command waits for keys
+	forScript   bool                        // the block waits for a script, its own or another one, or for the disk
+	turnNano    int64                       // start of this turn, 0 if the clock was not read yet
+	closing     bool                        // close once out is sent
+	eof         bool                        // the client will send no more
+	cut         bool                        // close now and send nothing more: over a limit, or an attack
+	lastReply   int                         // size of the last reply, which output limits do not count
+	metaChanged bool                        // what CLIENT LIST shows may have changed
+	ledHere     bool                        // this node has led while it served the client
+	loginWaited bool                        // the next login has waited because of failures before it
 
 	forSentinel  bool // the client takes this node for a Sentinel, and for nothing else
 	answeredLate bool // the leader has let it wait for the address of the master

@@ -26,7 +26,7 @@ var scannedKey = []command.KeySpec{{Begin: 1, Last: 1, Step: 1, Flags: "RW acces
 var Family = []command.Command{
 	{
 		Name: "idem", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Cats: "string idempotency", Keys: scannedKey,
-		Group: command.Grouped, OwnAdmission: true, KeepsRecords: true, OnlyReads: onlyReads, Finishes: finishes, Run: idemCommand, RunCovering: idemRun,
+		Group: command.Grouped, OwnAdmission: true, KeepsRecords: true, OnlyReads: onlyReads, Run: idemCommand, RunCovering: idemRun,
 		Summary: "Admits an operation once and replays its result.", Since: "0.1.0",
 		Complexity: "O(N) for tokens and a result of N bytes", DocGroup: command.HapaxGroup,
 		Syntax:        "key <BEGIN fingerprint owner ttl-ms | COMPLETE fingerprint owner result | OWNS fingerprint owner | AWAIT fingerprint timeout-ms | RUN ttl-ms [command [argument ...]] | INFO [WITHTOKENS]>",
@@ -46,7 +46,7 @@ var Family = []command.Command{
 	},
 	{
 		Name: "dedup", Arity: -3, Flags: command.Write | command.DenyOOM | command.Fast, Cats: "string idempotency", Keys: scannedKey,
-		Group: command.Grouped, OwnAdmission: true, KeepsRecords: true, OnlyReads: onlyReads, Finishes: finishes, Run: dedupCommand,
+		Group: command.Grouped, OwnAdmission: true, KeepsRecords: true, OnlyReads: onlyReads, Run: dedupCommand,
 		Summary: "Claims a message for a time, to be accepted or abandoned.", Since: "0.1.0",
 		Complexity: "O(N) for options and a result of N bytes", DocGroup: command.HapaxGroup,
 		Syntax:        "key <CLAIM lease-ms [RETAIN retain-ms] [WAIT timeout-ms] [FINGERPRINT fingerprint] [ATTEMPT id] [HOLD] [LABEL text] | ACCEPT token [RESULT result] [RETAIN retain-ms] [RECONCILED] | ABANDON token [RETAIN retain-ms] [RECONCILED] | RENEW token lease-ms | ERASE | INFO [WITHTOKENS]>",

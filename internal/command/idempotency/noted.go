@@ -1,8 +1,6 @@
 package idempotency
 
 import (
-	"slices"
-
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -44,9 +42,4 @@ func refusedOutcome(c *command.Ctx, recordBytes int) error {
 		return nil
 	}
 	return c.Room.ToFinish(len(c.Keys[0].Bytes) + recordBytes)
-}
-
-// finishes is command.Command.Finishes.
-func finishes(args [][]byte) bool {
-	return slices.ContainsFunc([]string{"complete", "accept", "abandon", "erase"}, func(action string) bool { return command.Is(args[2], action) })
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -37,6 +38,31 @@ func TestDeletesOnThreeFullDisks(t *testing.T) {
 	}
 	require.Regexp(t, `^\$500`, leader.say("LPOP list"))
 	c.allHave(elements - 1)
+}
+
+func TestQuorumReadsOnFullDisks(t *testing.T) {
+	c, leader, _, _ := calmCluster(t)
+	c.readByQuorum()
+	ask := func(request string) string {
+		reply := leader.say(request)
+		c.rounds(1, c.nodes...)
+		return reply + leader.hear()
+	}
+	require.Contains(t, ask("IDEM op BEGIN f me 100000000"), "acquired")
+	for _, n := range c.nodes {
+		n.fs.Full(true)
+	}
+	elements, _ := leader.fillUp()
+	last, length := leader.eng.Last(), fmt.Sprintf(":%d\r\n", elements)
+	require.Equal(t, length, ask("LLEN list"))
+	require.Equal(t, length, ask(`EVAL "return redis.call('LLEN', 'list')" 0`))
+	require.Equal(t, "+OK\r\n+QUEUED\r\n*1\r\n"+length, ask("MULTI\r\nLLEN list\r\nEXEC"))
+	require.Regexp(t, "^-MISCONF", ask("IDEM new BEGIN f me 1000"))
+	require.Equal(t, last, leader.eng.Last(), "the reserve is for results and deletes")
+	require.Equal(t, "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n", ask("MULTI\r\nIDEM op COMPLETE f me result\r\nEXEC"))
+
+	c.isolate(leader)
+	require.Empty(t, ask("LLEN list"), "no majority has confirmed it")
 }
 
 // If the others fill up first, the leader must keep their reserves for deletes, although it has room itself.
