@@ -227,10 +227,8 @@ func (b *backupRun) startAfterSave() (figures, error) {
 	return f, err
 }
 
+// startFromFile uses the file of startAfterSave.
 func (b *backupRun) startFromFile() (figures, error) {
-	if err := b.save(); err != nil {
-		return nil, err
-	}
 	files, _ := filepath.Glob(filepath.Join(b.p.dir, "snapshot", "*.hsnap"))
 	if len(files) == 0 {
 		return nil, errors.New("SAVE has left no .hsnap file")
@@ -287,13 +285,14 @@ func (b *backupRun) payDuring(work func() error) (figures, error) {
 }
 
 // fetchingNode replaces a follower by an empty one. It has the most disk space that a node uses until that one votes.
+// The cluster gets a third of the operations, because three nodes on one machine take three times as long for each.
 func (o options) fetchingNode(c contender) ([][]figures, error) {
 	p, err := startNodes(c, keeping...)
 	if err != nil {
 		return nil, err
 	}
 	defer p.stop()
-	if _, err := p.pay(p.payments(retention), wholeBatches(o.stored), 16); err != nil {
+	if _, err := p.pay(p.payments(retention), wholeBatches(o.stored/3+1), 16); err != nil {
 		return nil, err
 	}
 	rest, err := p.settle(o)
