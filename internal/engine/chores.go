@@ -2,7 +2,8 @@ package engine
 
 import "sync/atomic"
 
-// chore is background work that Cron continues in short steps. A step may wait for the disk, so it gets a goroutine.
+// chore is a long background job, such as a purge. Each call of Cron runs one short step of it. The step runs in its own
+// goroutine, because it may wait for the disk. busy is true meanwhile, so two steps never overlap.
 type chore struct{ busy atomic.Bool }
 
 // do runs one step of c, unless the step before it still runs.

@@ -28,6 +28,8 @@ type conversion struct {
 	startNano int64 // of the checkpoint
 	pacer     pacer
 
+	purgesAtBegin int64 // see lastSave
+
 	cancelled atomic.Bool
 	keysDone  atomic.Int64
 	over      chan struct{} // closed at the end
@@ -57,7 +59,7 @@ func (e *Engine) OnlyBackupFails(err error) bool {
 // newConversion returns the conversion of the checkpoint that r has published.
 func newConversion(r *run) *conversion {
 	c := &conversion{e: r.e, number: r.number, cause: r.cause, from: r.ref, keysTotal: r.info.Keys, startNano: r.startNano,
-		loggedNano: r.e.Clock.MonoNano(), pacer: r.pacer, over: make(chan struct{})}
+		loggedNano: r.e.Clock.MonoNano(), pacer: r.pacer, purgesAtBegin: r.purgesAtBegin, over: make(chan struct{})}
 	c.step = c.create
 	c.cancelled.Store(r.cancelled.Load())
 	return c
@@ -166,6 +168,7 @@ func (c *conversion) rename() error {
 		return err
 	}
 	c.name, c.step = "", nil
+	e.noteFile(c.from.ID, c.cause, c.purgesAtBegin)
 	if err := e.opts.FS.SyncDir(e.snapshotDir()); err != nil {
 		return err
 	}

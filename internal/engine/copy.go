@@ -12,6 +12,9 @@ import (
 // While the newest snapshot is a checkpoint, the newest .hsnap file is kept although no start needs it, because a user may
 // be about to copy it. It goes when a newer one is complete, when the log has grown so much that two snapshots of its size
 // would have replaced it, or when the store needs its disk space. Until then, its space counts as that for the next checkpoint.
+//
+// Without checkpoints, the file of a save is a snapshot of the manifest, and goes after two more. The snapshots of a purge
+// follow each other at once, so they do not count, and the file is kept in the same way meanwhile.
 
 // savedCopy is that file. Engine.files guards it.
 type savedCopy struct {
@@ -21,6 +24,44 @@ type savedCopy struct {
 	sizeBytes atomic.Int64 // that its removal would free. Safe without the lock
 
 	nextBytes atomic.Int64 // the same for the file of the running conversion
+
+	last lastSave
+}
+
+// lastSave describes the last SAVE or BGSAVE. After a start it is the newest snapshot, which one of them may have written.
+type lastSave struct {
+	id                         uint64
+	purgesAtBegin, purgesAtEnd int64 // shard.Store.PurgeRequests
+	followers                  int   // later .hsnap files, without those of purges
+}
+
+// noteFile is called when the .hsnap file with this number is complete. Engine.files is held.
+func (e *Engine) noteFile(id uint64, cause Cause, purgesAtBegin int64) {
+	switch cause {
+	case CauseSave, CauseBgSave:
+		e.saved.last = lastSave{id: id, purgesAtBegin: purgesAtBegin, purgesAtEnd: e.Store.PurgeRequests()}
+	case CausePurge:
+	default:
+		e.saved.last.followers++
+	}
+}
+
+// newestSave returns the name of the file that a user may be about to copy, or "". m may name it. Engine.files is held.
+func (e *Engine) newestSave(m *Manifest, names []string) string {
+	c := &e.saved
+	for _, name := range slices.Backward(names) {
+		id, _, ok := parseSnapshotName(name)
+		if !ok || name != SnapshotName(id) || len(m.Snapshots) == 0 {
+			continue
+		}
+		if m.Snapshots[0].Checkpoint || id == c.last.id && c.last.followers < 2 {
+			if c.id != id {
+				c.id, c.logBytes, c.discarded = id, 0, false
+			}
+			return name
+		}
+	}
+	return ""
 }
 
 // keptCopy returns the name of that file, or "" if there is none to keep. names are those of all snapshots. Engine.files
@@ -28,26 +69,14 @@ type savedCopy struct {
 func (e *Engine) keptCopy(names []string) string { return e.keptCopyWith(&e.manifest, names) }
 
 func (e *Engine) keptCopyWith(m *Manifest, names []string) string {
-	c, keptBytes := &e.saved, int64(0)
-	defer func() { c.sizeBytes.Store(keptBytes) }()
-	if len(m.Snapshots) == 0 || !m.Snapshots[0].Checkpoint {
-		return ""
+	c, name := &e.saved, e.newestSave(m, names)
+	if name != "" && !c.discarded && !m.namesFile(name) {
+		if sizeBytes := e.sizeOf(name); sizeBytes == 0 || c.logBytes < e.snap.outlivedAfter(sizeBytes) {
+			c.sizeBytes.Store(sizeBytes)
+			return name
+		}
 	}
-	for _, name := range slices.Backward(names) {
-		id, _, ok := parseSnapshotName(name)
-		if !ok || name != SnapshotName(id) {
-			continue
-		}
-		if c.id != id {
-			c.id, c.logBytes, c.discarded = id, 0, false
-		}
-		sizeBytes := e.sizeOf(name)
-		if c.discarded || sizeBytes > 0 && c.logBytes >= e.snap.outlivedAfter(sizeBytes) || m.namesFile(name) {
-			return ""
-		}
-		keptBytes = sizeBytes
-		return name
-	}
+	c.sizeBytes.Store(0)
 	return ""
 }
 

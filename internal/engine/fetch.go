@@ -1,9 +1,11 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
@@ -35,6 +37,9 @@ func (h nodeHost) Fetch(from uint64, m replica.Meta) error {
 	if g := e.group.Load(); needed || g != nil && g.Mending() && e.auditLacks(m.LSN) {
 		return errors.New("this node first waits until its audit file has synced the lines for earlier records")
 	}
+	if err := e.makeRoomForFetch(&m); err != nil {
+		return err
+	}
 	err := d.snapshot()
 	if err == nil {
 		err = d.rename()
@@ -50,6 +55,46 @@ func (h nodeHost) Fetch(from uint64, m replica.Meta) error {
 		return fmt.Errorf("it has arrived damaged: %s. The leader replaces it if its own file is damaged", reason(err))
 	}
 	return err
+}
+
+// makeRoomForFetch returns an error if the files of m do not fit on the disk. A node that is far behind removes its own result
+// files if they are in the way, and others have all their records. Its keys stay. So if the fetch fails, it is like any
+// node with damaged files, and no operation runs twice (I15).
+func (e *Engine) makeRoomForFetch(m *replica.Meta) error {
+	d, needBytes := e.budget(), m.SizeBytes+m.ResultBytes
+	if needBytes <= d.GrantSnapshot(budget.Checkpoint) {
+		return nil
+	}
+	lack := e.makeRoom(d, budget.Checkpoint, needBytes)
+	if lack == nil {
+		return nil
+	}
+	ownBytes := e.results.RemovableBytes()
+	if needBytes > d.Grant(budget.Checkpoint)+e.saved.sizeBytes.Load()+ownBytes {
+		return fmt.Errorf("%w. Make room on the disk", lack)
+	}
+	if !e.othersHaveAll(m) {
+		return fmt.Errorf("%w. This node keeps its own result files, because they may be the only other copy. "+
+			"Make room on the disk, or start and repair all other nodes", lack)
+	}
+	e.opts.Warnf("This node removes its result files (%d MB), because the leader's do not fit beside them. "+
+		"It is far behind, and the other nodes have all its records", ownBytes>>20)
+	e.files.Lock()
+	err := e.results.GiveUpAll()
+	e.files.Unlock()
+	return cmp.Or(err, e.makeRoom(e.budget(), budget.Checkpoint, needBytes))
+}
+
+// othersHaveAll tells whether a majority without this node has all that m has. If this node lacks the last entry of m,
+// such a majority has committed it. It still has it if every voter answers, because a node that loses its files gets a new id.
+func (e *Engine) othersHaveAll(m *replica.Meta) bool {
+	g, ask := e.group.Load(), e.opts.Cluster.SoundNodes
+	if g == nil || ask == nil {
+		return false
+	}
+	others := slices.DeleteFunc(slices.Clone(m.Conf.GetVoters()), func(id uint64) bool { return id == g.ID() })
+	sound := ask()
+	return len(others) >= 2 && !slices.ContainsFunc(others, func(id uint64) bool { return !slices.Contains(sound, id) }) && g.Lacks(m.Point)
 }
 
 // download is the state of one Fetch.

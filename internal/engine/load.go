@@ -39,6 +39,9 @@ func (r *recovery) loadNewest() error {
 		info, err := r.load(ref)
 		if err == nil {
 			r.loaded, r.info, r.older = &r.m.Snapshots[i], info, why
+			if r.e.group.Load() == nil { // not when a node loads again
+				r.e.saved.last.id = ref.ID
+			}
 			return nil
 		}
 		name := ref.Name()

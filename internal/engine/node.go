@@ -36,6 +36,8 @@ type Cluster struct {
 	Send func(messages []*pb.Message)
 	// OlderNodes tells whether some member cannot fetch a checkpoint. It must not block. nil means false.
 	OlderNodes func() bool
+	// SoundNodes asks the nodes of the cluster, and returns those that answer and know of no damaged file. nil means none.
+	SoundNodes func() []uint64
 	// Copy copies a file from another node's SnapshotFile, and returns its size.
 	Copy func(from uint64, snapshot string, to func(offset int64, b []byte) error) (sizeBytes int64, err error)
 	// StepDown and Changed are those of replica.Host.
@@ -278,7 +280,7 @@ func (h nodeHost) Install(m replica.Meta, position journal.LSN) error {
 	if err := next.Write(e.opts.FS, e.opts.Dir); err != nil {
 		return err
 	}
-	e.manifest, e.hasManifest = next, true
+	e.manifest, e.hasManifest, e.saved.last = next, true, lastSave{}
 	if e.fetched.ID == m.ID {
 		e.fetched = replica.Meta{} // the manifest keeps it from now on
 	}

@@ -167,7 +167,7 @@ func (e *Engine) findsDamage(files []results.Info) (found bool) {
 		for s := e.results.Scan(f); err == nil && !s.Done() && !e.isEnding(); {
 			err = s.Next(func(*results.Record, results.Ref) {})
 		}
-		found = err != nil && e.results.Report(err) || found
+		found = err != nil && e.results.ReportDamage(err) || found
 	}
 	return found
 }

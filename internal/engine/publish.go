@@ -76,7 +76,9 @@ func (r *run) publish() error {
 		return err
 	}
 	e.manifest, r.published, r.ref = m, true, ref
-	e.saved.logBytes += r.logBytes
+	if e.saved.logBytes += r.logBytes; !r.checkpoint {
+		e.noteFile(r.id, r.cause, r.purgesAtBegin)
+	}
 	r.step = r.adopt
 	if g == nil {
 		return nil

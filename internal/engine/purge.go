@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"path"
 	"sync"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
@@ -52,14 +54,16 @@ type purge struct {
 	requests   int64
 	requested  bool // by PURGE
 	startMilli int64
+	upToMilli  int64        // startMilli, or the beginning of a save whose file it spares
 	step       func() error // nil when it is done
 
 	expiryRounds int64
 	stale        staleFiles
-	awaited      int64 // the snapshot that ran before step 2
-	ended        int64 // the last snapshot after which it has looked at the files
-	left         int64 // what was left then, see removeStale
-	idleRuns     int   // consecutive snapshots that have removed nothing
+	overlapping  string // the spared file of a save that began before PURGE
+	awaited      int64  // the snapshot that ran before step 2
+	ended        int64  // the last snapshot after which it has looked at the files
+	left         int64  // what was left then, see removeStale
+	idleRuns     int    // consecutive snapshots that have removed nothing
 }
 
 const (
@@ -106,7 +110,7 @@ func (e *Engine) stepPurge(nowMilli, withinMilli int64) {
 		if due := e.purgeIsDue(nowMilli, withinMilli); !due && !requested {
 			return
 		}
-		p.run = &purge{e: e, requests: requests, requested: requested, startMilli: nowMilli}
+		p.run = &purge{e: e, requests: requests, requested: requested, startMilli: nowMilli, upToMilli: nowMilli}
 		p.run.step = p.run.begin
 		p.set(func() { p.status.Running = true })
 	}
@@ -137,7 +141,7 @@ func (e *Engine) purgeIsDue(nowMilli, withinMilli int64) bool {
 		return false
 	}
 	// Otherwise a server that is restarted every few hours would never purge.
-	if !p.noted && nowMilli >= p.startMilli+min(withinMilli/8, 60_000) {
+	if !p.noted && nowMilli >= p.startMilli+min(withinMilli/8, 60_000) && e.hasFiles() {
 		p.noted = true
 		_ = e.writePurged(p.fromMilli) // a full disk only delays the purge after a restart
 	}
@@ -150,10 +154,10 @@ func (e *Engine) endPurge(err error) {
 	p.run, p.pauseMilli = nil, nowMilli
 	switch {
 	case err == nil:
-		p.fromMilli = r.upToMilli()
+		p.fromMilli = r.upToMilli
 		e.opts.Logf("Purge finished in %d ms: erased, deleted and expired data has left the data directory", nowMilli-r.startMilli)
 	case errors.As(err, new(keptFilesError)):
-		p.fromMilli = r.startMilli // an early retry would not help
+		p.fromMilli = r.upToMilli // an early retry would not help
 		fallthrough
 	default:
 		e.opts.Warnf("The purge has failed, so erased, deleted or expired data may still be in the data directory: %v", err)
@@ -166,10 +170,6 @@ func (e *Engine) endPurge(err error) {
 		}
 	})
 	e.notifyEnd()
-}
-
-func (r *purge) upToMilli() int64 {
-	return min(r.startMilli, cmp.Or(r.stale.sparedMilli, r.startMilli))
 }
 
 func (r *purge) begin() error {
@@ -205,15 +205,11 @@ func (r *purge) list() (err error) {
 	if r.awaited = cmp.Or(r.awaited, st.Started); st.Ended < r.awaited {
 		return errWait
 	}
-	sparedAfter := r.startMilli - e.purgeWithinMilli()/2
-	if r.requested {
-		sparedAfter = math.MaxInt64
-	}
-	if r.stale, err = e.listStale(sparedAfter); err != nil {
+	if r.stale, err = e.listStale(); err != nil {
 		return err
 	}
 	e.purger.set(func() { e.purger.copied = r.stale.results })
-	r.ended, r.left, r.step = -1, math.MaxInt64, r.endSegment
+	r.ended, r.step = -1, r.endSegment
 	return nil
 }
 
@@ -222,18 +218,19 @@ func (r *purge) endSegment() error {
 	e := r.e
 	log := e.log.Load()
 	if log == nil || log.LiveSegment() > r.stale.segment {
-		r.step = r.replace
-		return nil
+		return r.beginReplacing()
 	}
-	if err := log.EndSegment(r.stale.segment); err != nil {
+	before := e.SnapshotStatus()
+	if err := log.EndSegment(r.stale.segment); vfs.IsNoSpace(err) {
+		return r.makeRoom(&before, err)
+	} else if err != nil {
 		return err
 	}
 	if e.Group() != nil {
 		if e.Clock.NowMilli() < r.startMilli+2*markWaitMilli {
 			return errWait
 		}
-		r.step = r.replace // a snapshot writes a record too
-		return nil
+		return r.beginReplacing() // a snapshot writes a record too
 	}
 	tx := e.Store.NewTx()
 	tx.Begin(e.Clock.NowMilli(), 0)
@@ -245,6 +242,31 @@ func (r *purge) endSegment() error {
 	return errWait
 }
 
+// makeRoom takes snapshots as long as they free disk space. Then it returns lack.
+func (r *purge) makeRoom(st *SnapshotStatus, lack error) error {
+	if e := r.e; !st.Running && st.Ended != r.ended {
+		if r.failure(st) != nil || r.idleRuns == mostIdleRuns || !e.snapshotMakesRoom() && !e.canFreeResultsOnFullDisk() {
+			return lack
+		}
+		r.ended = st.Ended
+		r.idleRuns++
+	}
+	return r.askForSnapshot()
+}
+
+func (r *purge) beginReplacing() error {
+	r.ended, r.idleRuns, r.left, r.step = -1, 0, math.MaxInt64, r.replace
+	return nil
+}
+
+// failure returns the error of a snapshot that the purge has waited for.
+func (r *purge) failure(st *SnapshotStatus) error {
+	if r.ended < 0 || errors.Is(st.LastErr, ErrSnapshotCancelled) || r.e.OnlyBackupFails(st.LastErr) {
+		return nil
+	}
+	return st.LastErr
+}
+
 // replace does step 3.
 func (r *purge) replace() error {
 	e := r.e
@@ -252,10 +274,10 @@ func (r *purge) replace() error {
 		return errWait
 	}
 	if st := e.SnapshotStatus(); st.Ended != r.ended {
-		if r.ended >= 0 && st.LastErr != nil && !errors.Is(st.LastErr, ErrSnapshotCancelled) && !e.OnlyBackupFails(st.LastErr) {
-			return st.LastErr
+		if err := r.failure(&st); err != nil {
+			return err
 		}
-		name, left, err := e.removeStale(&r.stale)
+		name, left, err := e.removeStale(&r.stale, r.spares)
 		if err != nil || name == "" {
 			r.step = r.finish
 			return err
@@ -267,13 +289,32 @@ func (r *purge) replace() error {
 			return fmt.Errorf("snapshots do not replace %s. Check that the disk has space, and that the audit file is written", name)
 		}
 	}
-	s := &e.snap
+	return r.askForSnapshot()
+}
+
+// askForSnapshot makes one start, unless one runs, or has ended since the purge has looked at the files.
+func (r *purge) askForSnapshot() error {
+	s := &r.e.snap
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.run == nil && s.conversion == nil && s.status.Ended == r.ended {
 		s.planner.ask(CausePurge)
 	}
 	return errWait
+}
+
+// spares tells whether the stale file of the newest save must stay, because its user may be about to copy it. Only a PURGE
+// that came after the end of the save removes a young one. Engine.files is held.
+func (r *purge) spares(name string) bool {
+	last, beganMilli := r.e.saved.last, r.e.beganMilli(name)
+	if r.requested && (name != SnapshotName(last.id) || last.purgesAtEnd < r.requests) ||
+		!r.requested && beganMilli <= r.startMilli-r.e.purgeWithinMilli()/2 {
+		return false
+	}
+	if r.upToMilli = min(r.upToMilli, beganMilli); r.requested && last.purgesAtBegin < r.requests {
+		r.overlapping = name
+	}
+	return true
 }
 
 // finish does step 4.
@@ -286,5 +327,9 @@ func (r *purge) finish() error {
 		return err
 	}
 	r.e.purger.noted = true
-	return r.e.writePurged(r.upToMilli())
+	if err := r.e.writePurged(r.upToMilli); err != nil || r.overlapping == "" {
+		return err
+	}
+	return fmt.Errorf("all other files are purged, but a SAVE or BGSAVE was already writing %s. Run PURGE again when that file is copied",
+		path.Join(SnapshotDir, r.overlapping))
 }

@@ -2,8 +2,11 @@ package engine
 
 import (
 	"fmt"
+	"maps"
 	"path"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,10 +44,31 @@ func (w *world) passHours(n int) {
 
 // purge does what the command PURGE does.
 func (w *world) purge() error {
-	w.do(0, func(tx *shard.Tx) error { tx.RequestPurge(); return nil }, func(state) {})
-	w.commit()
+	w.requestPurge()
 	w.tick()
 	return w.eng.PurgeStatus().LastErr
+}
+
+func (w *world) requestPurge() {
+	w.do(0, func(tx *shard.Tx) error { tx.RequestPurge(); return nil }, func(state) {})
+	w.commit()
+}
+
+// save does what the command SAVE does, and returns the name of its file.
+func (w *world) save() string {
+	require.NoError(w.t, w.take(CauseSave))
+	return slices.Max(w.copies())
+}
+
+// inEachKindOfStore runs a test with the options of each kind of store.
+func inEachKindOfStore(t *testing.T, test func(t *testing.T, kind func(o *Options))) {
+	for name, kind := range map[string]func(o *Options){
+		"results on disk": func(*Options) {},
+		"all in memory":   noResultFiles,
+		"without a log":   func(o *Options) { o.Log, o.Rules.Save = false, []SaveRule{{Seconds: 1 << 30}} },
+	} {
+		t.Run(name, func(t *testing.T) { test(t, kind) })
+	}
 }
 
 func (w *world) residue() []string { return residue.Find(w.mem, "data", "secret") }
@@ -113,19 +137,126 @@ func TestQuietStorePurgesWithinADay(t *testing.T) {
 }
 
 func TestAutomaticPurgeSparesAFreshBackup(t *testing.T) {
-	w := stored(t, 8, purgesDaily)
+	inEachKindOfStore(t, func(t *testing.T, kind func(o *Options)) {
+		for _, restarts := range []bool{false, true} {
+			w := stored(t, 8, purgesDaily, kind)
+			w.tick()
+			w.passHours(17)
+			w.put(0, "k", "secret", 0)
+			saved := w.save()
+			if w.tick(); restarts {
+				w = w.killed(purgesDaily, kind)
+				w.clock.AdvanceMilli(startMilli + 17*hourMilli - w.clock.WallMilli())
+				require.NoError(t, w.open())
+				t.Cleanup(w.leave)
+			}
+			w.del(0, "k")
+			w.commit()
+			w.passHours(2)
+			require.Len(t, w.residue(), 1, "restarts: %v", restarts)
+			require.Contains(t, w.residue()[0], saved)
+			require.EqualValues(t, startMilli+17*hourMilli, w.eng.PurgeStatus().UpToMilli)
+			w.passHours(21)
+			require.Empty(t, w.residue())
+		}
+	})
+}
+
+// The client of a SAVE cannot know that a purge is running, or that a start has found an unfinished one.
+func TestPurgeSparesALaterSave(t *testing.T) {
+	inEachKindOfStore(t, func(t *testing.T, kind func(o *Options)) {
+		for steps, ended := 0, false; !ended; steps += 1 + steps/4 {
+			w := withSecrets(t, kind)
+			w.expire()
+			if w.requestPurge(); steps == 0 && w.opts.Log {
+				w = w.reopened(kind)
+			}
+			for range steps {
+				w.expire()
+				w.eng.Cron(w.eng.Clock.NowMilli())
+				w.eng.StepSnapshot()
+			}
+			w.eng.awaitSnapshot()
+			ended = w.eng.PurgeStatus().Served > 0
+			saved := w.save()
+			w.tick()
+			require.NoError(t, w.eng.PurgeStatus().LastErr)
+			require.Contains(t, w.copies(), saved, "after %d steps", steps)
+			require.Empty(t, w.residue())
+		}
+	})
+}
+
+// Such a file may have the erased data, but its client has not copied it yet.
+func TestPurgeNamesASaveThatWasRunning(t *testing.T) {
+	inEachKindOfStore(t, func(t *testing.T, kind func(o *Options)) {
+		w := withSecrets(t, kind)
+		_, err := w.eng.StartSnapshot(CauseBgSave)
+		require.NoError(t, err)
+		w.eng.StepSnapshot()
+		saved := SnapshotName(w.eng.running().id)
+		require.ErrorContains(t, w.purge(), saved)
+		require.Contains(t, w.copies(), saved)
+		require.NoError(t, w.purge())
+		require.NotContains(t, w.copies(), saved)
+		require.Empty(t, w.residue())
+	})
+}
+
+func TestSparedSaveGoesAfterTwoOtherSnapshots(t *testing.T) {
+	w := withSecrets(t, noResultFiles)
+	w.requestPurge()
+	saved := w.save()
 	w.tick()
-	w.passHours(17)
-	w.put(0, "k", "secret", 0)
-	require.NoError(t, w.take(CauseSave))
-	w.del(0, "k")
-	w.commit()
-	w.passHours(2)
-	require.Len(t, w.residue(), 1)
-	require.Contains(t, w.residue()[0], ".hsnap")
-	require.EqualValues(t, startMilli+17*hourMilli, w.eng.PurgeStatus().UpToMilli)
-	w.passHours(21)
-	require.Empty(t, w.residue())
+	require.NoError(t, w.take(CauseGrowth))
+	require.Contains(t, w.copies(), saved)
+	require.NoError(t, w.take(CauseGrowth))
+	require.NotContains(t, w.copies(), saved)
+}
+
+func TestLowerPurgeWithinTakesEffectAtOnce(t *testing.T) {
+	w := withSecrets(t, purgesDaily)
+	w.tick()
+	for range 2 { // the start and the end of a purge each begin a pause
+		w.put(0, "k", "secret", 0)
+		w.del(0, "k")
+		w.commit()
+		w.eng.SetCheckpointRules(CheckpointRules{PurgeWithinMilli: 60_000})
+		w.clock.AdvanceMilli(60_000)
+		w.tick()
+		require.Empty(t, w.residue())
+		w.eng.SetCheckpointRules(CheckpointRules{PurgeWithinMilli: dayMilli})
+		require.NoError(t, w.purge())
+	}
+}
+
+func TestPurgeOnADiskThatTheServerFilled(t *testing.T) {
+	for name, c := range map[string]struct {
+		kind    func(o *Options)
+		deleted func(i, n int) bool
+	}{
+		"a few results":       {func(*Options) {}, func(i, n int) bool { return i == n-1 }},
+		"most keys of memory": {noResultFiles, func(i, _ int) bool { return i%50 > 0 }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := stored(t, 0, c.kind)
+			w = w.reopened(c.kind, func(o *Options) { o.SegmentBytes = 1 << 20 })
+			w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 1 << 20, LogGrowthPercent: 100})
+			w.leaveFree(12 << 20)
+			n := w.fill()
+			w.put(0, "k", "secret", 0)
+			w.del(0, "k")
+			for i := range n {
+				if c.deleted(i, n) {
+					w.del(0, fmt.Sprint("r", i, "-0"))
+				}
+			}
+			w.eng.SetCheckpointRules(CheckpointRules{}) // the purge must make room by itself
+			require.NoError(t, w.purge(), w.log.text())
+			require.Empty(t, w.residue())
+			w.reopened(c.kind)
+		})
+	}
 }
 
 // Records with all lifetimes up to 30 days expire one after the other.
@@ -228,4 +359,19 @@ func TestBackgroundCheckReadsEachFileOnceAWeek(t *testing.T) {
 	require.NoError(t, w.mem.Remove(path.Join("data", results.DirName, results.Name(5))))
 	w.passHours(7 * 24)
 	require.Equal(t, []uint32{5}, w.eng.results.DamagedFiles())
+}
+
+func TestBackgroundCheckWaitsForADescriptor(t *testing.T) {
+	w := stored(t, 2, func(o *Options) { o.Rules.CheckEveryMilli = dayMilli })
+	w.checkpoints(1)
+	w.damageResults(1)
+	w.tick()
+	w.fs.Inject(vfstest.Fault{Op: vfstest.OpOpen, Path: ResultDir, Sticky: true, Err: syscall.EMFILE})
+	w.passHours(24)
+	st := w.eng.ResultStatus()
+	require.Zero(t, st.CheckedFiles+st.DamagedFiles)
+	require.False(t, w.eng.findsDamage(slices.Collect(maps.Values(w.eng.results.All()))))
+	w.fs.Clear()
+	w.tick()
+	require.EqualValues(t, 1, w.eng.ResultStatus().DamagedFiles, "the file has kept its turn")
 }

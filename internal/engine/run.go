@@ -59,7 +59,8 @@ type run struct {
 	startT    int64
 	startNano int64
 
-	logBytes int64 // of the log after the snapshot before it
+	logBytes      int64 // of the log after the snapshot before it
+	purgesAtBegin int64 // see lastSave
 	runResults
 
 	cancelled    atomic.Bool
@@ -97,7 +98,7 @@ type run struct {
 
 func newRun(e *Engine, p plan, automatic bool) *run {
 	r := &run{plan: p, e: e, pacer: e.newPacer(p.cause), automatic: automatic, over: make(chan struct{}),
-		startT: e.Clock.NowMilli(), startNano: e.Clock.MonoNano()}
+		startT: e.Clock.NowMilli(), startNano: e.Clock.MonoNano(), purgesAtBegin: e.Store.PurgeRequests()}
 	for db := range e.Store.Databases() {
 		r.keysTotal += e.Store.DBStats(db).Keys
 	}

@@ -21,10 +21,9 @@ import (
 
 // staleFiles are the files that may have data which was removed before some moment.
 type staleFiles struct {
-	snapshots   map[string]bool // by their names
-	results     map[uint32]bool // only those with a dead record
-	segment     uint64          // this one of the log, and all before it
-	sparedMilli int64           // when the save began whose file may stay. 0 if there is none
+	snapshots map[string]bool // by their names
+	results   map[uint32]bool // only those with a dead record
+	segment   uint64          // this one of the log, and all before it
 }
 
 func (e *Engine) hasFiles() bool {
@@ -33,9 +32,8 @@ func (e *Engine) hasFiles() bool {
 	return e.hasManifest
 }
 
-// listStale returns the stale files now. It spares the file of a save that began after sparedAfter, because its user
-// may be about to copy it.
-func (e *Engine) listStale(sparedAfter int64) (s staleFiles, err error) {
+// listStale returns the stale files now.
+func (e *Engine) listStale() (s staleFiles, err error) {
 	if log := e.log.Load(); log != nil {
 		err = log.Sync() // records in its buffer would reach the next segment
 		s.segment = log.LiveSegment()
@@ -52,12 +50,6 @@ func (e *Engine) listStale(sparedAfter int64) (s staleFiles, err error) {
 	s.snapshots = map[string]bool{}
 	for _, name := range names {
 		s.snapshots[strings.TrimSuffix(name, vfs.TempSuffix)] = true
-	}
-	if name := e.keptCopy(names); name != "" {
-		if began := e.beganMilli(name); began > sparedAfter {
-			s.sparedMilli = began
-			delete(s.snapshots, name)
-		}
 	}
 	return s, errors.Join(err, resultErr, listErr)
 }
@@ -87,14 +79,16 @@ func (e *Engine) beganMilli(name string) int64 {
 }
 
 // removeStale removes the stale files that snapshots leave although the store does not need them. It returns the name of
-// one that still exists, or "". left gets smaller as the purge gets on.
-func (e *Engine) removeStale(s *staleFiles) (name string, left int64, err error) {
+// one that still exists, or "". left gets smaller as the purge gets on. spares decides about the file of the newest save.
+func (e *Engine) removeStale(s *staleFiles, spares func(name string) bool) (name string, left int64, err error) {
 	e.files.Lock()
 	defer e.files.Unlock()
 	if e.keepAll {
 		return "", 0, errors.New("no file may be removed after an error of the data directory. Restart the server")
 	}
-	if s.snapshots[e.keptCopy(e.oldSnapshots())] {
+	if saved := e.newestSave(&e.manifest, e.oldSnapshots()); s.snapshots[saved] && spares(saved) {
+		delete(s.snapshots, saved)
+	} else if s.snapshots[saved] {
 		e.saved.discarded = true
 	}
 	e.snap.mu.Lock()

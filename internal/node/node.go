@@ -157,7 +157,8 @@ func newID() uint64 { return 1 + rand.Uint64N(1<<63) }
 func (n *Node) Engine() *engine.Cluster {
 	return &engine.Cluster{
 		Enter: n.enter, Damaged: n.awaitOthers, Known: n.known, Send: n.peers.Send, Copy: n.fetch, OlderNodes: n.needCopies,
-		StepDown: n.stepDown, Changed: n.changed,
+		SoundNodes: n.soundNodes,
+		StepDown:   n.stepDown, Changed: n.changed,
 		TickNano: n.tickNano(), BacklogBytes: n.o.BacklogBytes,
 	}
 }
@@ -260,6 +261,16 @@ func (n *Node) receive(messages []*pb.Message) {
 	if n.copiesAwaited.Load() && n.copiesAwaited.Swap(false) {
 		n.srv.CopiesGrew()
 	}
+}
+
+// soundNodes is engine.Cluster.SoundNodes.
+func (n *Node) soundNodes() (ids []uint64) {
+	for _, a := range n.askAll(peers.Hello{}) {
+		if a.Cluster == n.cluster.Load() && a.Leader != 0 && !a.Damaged { // a node that still loads knows no leader
+			ids = append(ids, a.Node)
+		}
+	}
+	return ids
 }
 
 func (n *Node) fetch(from uint64, snapshot string, to func(offset int64, b []byte) error) (int64, error) {

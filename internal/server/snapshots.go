@@ -33,7 +33,7 @@ type snapshots struct {
 	refusing  sync.Mutex    // held while WritesFail is decided
 }
 
-// engineCauses are the causes of the snapshots that clients ask for.
+// engineCauses translates the command that has asked for a snapshot (SAVE, BGSAVE or BGREWRITEAOF) into the engine's cause.
 var engineCauses = map[command.SnapshotCause]engine.Cause{
 	command.CauseSave:    engine.CauseSave,
 	command.CauseBgSave:  engine.CauseBgSave,

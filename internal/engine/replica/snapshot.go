@@ -89,6 +89,15 @@ func (g *Group) Release(p Point) error {
 	return nil
 }
 
+// ID returns the id of this node.
+func (g *Group) ID() uint64 { return g.o.ID }
+
+// Lacks tells whether this node does not have the committed entry p.
+func (g *Group) Lacks(p Point) bool {
+	term, err := g.storage.Term(p.Index)
+	return p.Index > g.applier.index.Load() && (err != nil || term != p.Term)
+}
+
 // Offer makes m the snapshot that nodes get which lack entries.
 func (g *Group) Offer(m Meta) {
 	g.mu.Lock()

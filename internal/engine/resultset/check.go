@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
@@ -33,6 +34,10 @@ func (s *Set) CheckSome(nowMilli, periodMilli int64) {
 	}
 	for leftBytes := int64(stepBytes); leftBytes > 0 && len(c.queue) > 0; {
 		readBytes, err := s.checkBlock(c.queue[0])
+		if vfs.IsBusy(err) { // the file keeps its turn
+			c.scanner = nil
+			return
+		}
 		if leftBytes -= readBytes; err != nil || c.scanner.Done() {
 			s.noteChecked(c.queue[0].ID, err)
 			c.queue, c.scanner = c.queue[1:], nil
@@ -67,7 +72,7 @@ func (s *Set) checkBlock(file results.Info) (readBytes int64, err error) {
 }
 
 func (s *Set) noteChecked(id uint32, err error) {
-	if err == nil || s.Report(err) {
+	if err == nil || s.ReportDamage(err) {
 		s.checked.Add(1)
 	}
 	if err == nil && !s.o.OfNode { // somebody has put a good copy in its place. A node gets new files instead

@@ -39,7 +39,8 @@ func (s *Set) ToCopy(live map[uint32]int64, stale map[uint32]bool, merge bool, r
 	return copied
 }
 
-// WithDeadRecords returns the files that may have a record which no key refers to. That includes unfinished ones.
+// WithDeadRecords returns the files that a purge must replace, because they have a record that was erased, deleted or has
+// expired. A file that is still being written counts too, because its contents are not known yet.
 func (s *Set) WithDeadRecords(live map[uint32]int64) (map[uint32]bool, error) {
 	ids, err := s.List()
 	files, found := s.All(), map[uint32]bool{}

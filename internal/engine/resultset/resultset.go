@@ -62,6 +62,8 @@ func (s *Set) IsDamage(e *results.Error) bool {
 // advice says what to do after e.
 func (s *Set) advice(e *results.Error) string {
 	switch {
+	case vfs.IsBusy(e):
+		return "The file is not damaged. Raise ulimit -n, or free memory"
 	case !s.IsDamage(e):
 		return "Make the file readable"
 	case s.o.OfNode:
@@ -112,6 +114,12 @@ func (s *Set) Report(err error) bool {
 		s.o.Warnf("A result file cannot be read: %v. Commands that need a lost record get an error, and no operation runs twice. %s", err, s.advice(e))
 	}
 	return known
+}
+
+// ReportDamage is Report, but returns true only if the file is damaged.
+func (s *Set) ReportDamage(err error) bool {
+	var e *results.Error
+	return s.Report(err) && errors.As(err, &e) && s.IsDamage(e)
 }
 
 // Note remembers files that exist, or should. Their numbers are not used again.
@@ -180,6 +188,29 @@ func (s *Set) Remove(id uint32) error {
 	s.mu.Unlock()
 	if err := s.Dir.Remove(id); !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	return nil
+}
+
+// RemovableBytes returns how much disk space GiveUpAll would free.
+func (s *Set) RemovableBytes() (sizeBytes int64) {
+	ids, _ := s.List() // after an error, nothing counts
+	files := s.All()
+	for _, id := range ids {
+		sizeBytes += files[id].SizeBytes
+	}
+	return sizeBytes
+}
+
+// GiveUpAll removes all files although keys refer to them. They count as damaged from now on.
+func (s *Set) GiveUpAll() error {
+	for _, id := range slices.Sorted(maps.Keys(s.All())) {
+		s.mu.Lock()
+		s.damaged[id] = true
+		s.mu.Unlock()
+		if err := s.Dir.Remove(id); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func (n *node) open() (err error) {
 		Salt: func() uint64 { n.c.salt++; return n.c.salt * 0x9E3779B97F4A7C15 },
 		Cluster: &engine.Cluster{
 			Enter: n.enter, Damaged: n.damaged, Known: func(engine.Identity) {}, Changed: n.changed, StepDown: n.stepDown,
-			Send: n.send, Copy: n.copy, OlderNodes: func() bool { return n.c.olderNodes }, TickNano: tickNano, BacklogBytes: 4 << 10,
+			SoundNodes: n.c.soundNodes, Send: n.send, Copy: n.copy, OlderNodes: func() bool { return n.c.olderNodes }, TickNano: tickNano, BacklogBytes: 4 << 10,
 		},
 	}
 	if n.c.audited {
@@ -286,6 +286,15 @@ func (n *node) copy(from uint64, snapshot string, to func(int64, []byte) error) 
 		return 0, err
 	}
 	return size, to(0, b)
+}
+
+func (c *cluster) soundNodes() (ids []uint64) {
+	for _, n := range c.nodes {
+		if n.eng != nil && !n.eng.Damaged() {
+			ids = append(ids, n.id)
+		}
+	}
+	return ids
 }
 
 func (c *cluster) byID(id uint64) *node {

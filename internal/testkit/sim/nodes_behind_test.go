@@ -1,0 +1,94 @@
+package sim
+
+import (
+	"encoding/hex"
+	"fmt"
+	"math"
+	"path"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/base/budget"
+	"github.com/hapaxkv/hapax/internal/engine"
+)
+
+// behindOnATightDisk returns a cluster whose second node is cut off, and needs the leader's checkpoint. Its disk has space for a
+// restart, its own files, and half as much again.
+func behindOnATightDisk(t *testing.T) (c *cluster, leader, second, third *node) {
+	c, leader, second, third = withResults(t, false)
+	noise := make([]byte, 16<<10)
+	for i := range 40 {
+		for j := range noise {
+			noise[j] = byte(c.rnd.Uint32())
+		}
+		require.Contains(t, leader.say(fmt.Sprintf("IDEM b%d BEGIN f me 100000000", i)), "acquired")
+		require.Equal(t, ":1\r\n", leader.say(fmt.Sprintf("IDEM b%d COMPLETE f me %s", i, hex.EncodeToString(noise))))
+	}
+	c.rounds(3, c.nodes...)
+	for range 3 {
+		second.checkpoint()
+	}
+	c.isolate(second)
+	for range 3 {
+		leader.push(1)
+		c.rounds(1, leader, third)
+		leader.checkpoint()
+		third.checkpoint()
+	}
+	second.mem.SizeBytes = math.MaxInt64
+	second.mem.SizeBytes -= second.eng.Log().Budget().Grant(budget.Checkpoint) - second.eng.ResultStatus().FileBytes/2
+	return c, leader, second, third
+}
+
+func (n *node) resultFiles() []string {
+	names, err := n.mem.List(path.Join(dataDir, engine.ResultDir))
+	require.NoError(n.c.t, err)
+	return names
+}
+
+func TestNodeFarBehindNeedsNoSpaceForTwoStores(t *testing.T) {
+	c, leader, second, _ := behindOnATightDisk(t)
+	clear(c.cut)
+	c.rounds(20, c.nodes...)
+	require.Equal(t, leader.eng.Last(), second.eng.Last())
+	require.False(t, second.eng.Damaged())
+	c.allHold("a1", "result-a1")
+}
+
+func TestPowerCutAfterANodeHasRemovedItsResults(t *testing.T) {
+	c, leader, second, third := behindOnATightDisk(t)
+	second.mayHalt = true
+	second.onFetch(func() { second.fs.HaltAfter(0) })
+	clear(c.cut)
+	c.rounds(20, c.nodes...)
+	require.Empty(t, second.resultFiles())
+	leader.stop()
+	second.powerCut()
+	second.mayHalt = false
+	c.rounds(80, second, third)
+	require.Same(t, third, c.leader())
+	c.allHave(3)
+	c.allHold("a1", "result-a1")
+}
+
+// Its files may be the only other copy of the old results, or removing them would not help.
+func TestNodeFarBehindKeepsItsResults(t *testing.T) {
+	for name, trouble := range map[string]func(second, third *node){
+		"another node is down":    func(_, third *node) { third.stop() },
+		"another node is damaged": func(_, third *node) { third.findDamage() },
+		"the disk is too small":   func(second, _ *node) { second.mem.SizeBytes -= second.eng.ResultStatus().FileBytes },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, leader, second, third := behindOnATightDisk(t)
+			trouble(second, third)
+			files := second.resultFiles()
+			second.onFetch(func() { t.Error("a fetch that cannot fit has begun") })
+			clear(c.cut)
+			c.rounds(20, leader, second)
+			require.Less(t, second.eng.Last(), leader.eng.Last())
+			require.Equal(t, files, second.resultFiles())
+			require.Contains(t, fmt.Sprint(c.events), "Make room on the disk")
+		})
+	}
+}
