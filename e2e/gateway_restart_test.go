@@ -194,6 +194,13 @@ func TestGatewayBlocksNothingInARestart(t *testing.T) {
 	}
 }
 
+func TestGatewayBlocksNothingInARestartOfGunicornOnASocket(t *testing.T) {
+	t.Parallel()
+	socket := "unix:" + filepath.Join(workDir, "gunicorn.sock")
+	s := startGunicorn(t, "--bind", socket) // its port shows when it is up
+	s.blocksNothing(socket, 3, func() { s.restart(0) })
+}
+
 // uWSGI closes each connection without saying so, and sends no receipts. Its reload keeps the listen queue.
 func TestGatewayBlocksNothingInAReloadOfUWSGI(t *testing.T) {
 	t.Parallel()

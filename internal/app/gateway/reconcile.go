@@ -143,7 +143,7 @@ func (rt *route) origin(machine string) string {
 	const digits = 16
 	service := []string{rt.name, rt.Service}
 	if rt.Service == "" {
-		service = append(service, machine, rt.Upstream.URL.String(), fmt.Sprint(rt.Reconciler.URL))
+		service = append(service, machine, rt.Upstream.URL.String()+rt.Upstream.Socket, fmt.Sprint(rt.Reconciler.URL))
 	}
 	return digest.Of("hapax-gateway-origin-v1", service...)[:digits]
 }

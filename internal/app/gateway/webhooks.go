@@ -68,7 +68,7 @@ func (rt *route) nameOperation(x *exchange) {
 }
 
 // sender is the caller of all webhooks of the route.
-func (rt *route) sender() string { return "webhook:" + rt.Host + rt.Path }
+func (rt *route) sender() string { return "webhook:" + rt.Host + rt.Stem() }
 
 // keyOf returns the key of the event within the route. It differs from every key of f33a9124, where an
 // upgrade mark may be.

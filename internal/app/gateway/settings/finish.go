@@ -20,7 +20,7 @@ func (g *Gateway) finishStop(s *section) {
 
 // finish checks that the settings of a route fit together, and reads its files and secrets.
 func (r *Route) finish(s *section, getenv func(string) string) {
-	r.looseRoot = strings.ToLower(r.Path)
+	r.pattern, r.loosePattern = patternOf(r.Path), patternOf(strings.ToLower(r.Path))
 	if r.Upstream.URL == nil {
 		s.fail("upstream", "is missing. It is the URL of the service, such as http://127.0.0.1:3000")
 	} else {

@@ -21,9 +21,9 @@ type Inbox struct {
 // InboxName returns the name of the route's inbox in the store.
 func (r *Route) InboxName() string {
 	if r.Prefix == digest.DefaultPrefix {
-		return r.Host + r.Path
+		return r.Host + r.Stem()
 	}
-	return r.Prefix + r.Host + r.Path
+	return r.Prefix + r.Host + r.Stem()
 }
 
 // rate reads a text such as 100/1s, 100/s or 100 into the time between two deliveries.

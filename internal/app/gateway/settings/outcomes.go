@@ -55,16 +55,17 @@ func (r *Route) finishOutcomes(s *section) {
 	case to == nil && s.has("reconcile-after"):
 		s.fail("reconcile-after", "needs reconcile")
 	case to != nil && r.Upstream.URL != nil:
-		r.finishReconciler(s, r.Upstream.URL.ResolveReference(to))
+		r.finishReconciler(s, to)
 	}
 }
 
 func (r *Route) finishReconciler(s *section, to *url.URL) {
-	if to.Host == r.Upstream.URL.Host {
-		r.Reconciler = r.Upstream // for its certificates
+	if to.Host == "" || to.Host == r.Upstream.Address() {
+		r.Reconciler = r.Upstream // for its certificates or its socket
 	}
+	to = r.Upstream.URL.ResolveReference(to)
 	r.Reconciler.URL = to
-	if r.looseReconciler, _ = Loose(to.EscapedPath()); below(r.looseRoot, r.looseReconciler, "/") {
+	if r.looseReconciler, _ = Loose(to.EscapedPath()); below(r.loosePattern.String(), r.looseReconciler, "/") {
 		s.fail("reconcile", "would hide this route, because clients cannot reach its path. Choose another path")
 	}
 	if r.ReconcileAfter >= max(r.Retention, r.UnknownRetention) {

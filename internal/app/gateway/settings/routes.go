@@ -3,6 +3,7 @@ package settings
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"path"
@@ -38,7 +39,7 @@ func (r *Route) KeyedMethods() []string {
 // Services differ in which paths they take for the same. Find refuses a path if a lenient service could take
 // it for one of another route, and the two routes differ in their protection of this method or in their service.
 func (g *Gateway) Find(host, escapedPath, method string) (*Route, error) {
-	exact := g.first(host, method, func(r *Route) bool { return below(escapedPath, r.Path, "/") })
+	exact := g.first(host, method, func(r *Route) bool { return r.pattern.matches(escapedPath) })
 	if g.Routes[0].Path != "/" && g.ambiguous(host, escapedPath, method, exact) { // otherwise no route depends on the path
 		return nil, ErrAmbiguous
 	}
@@ -51,9 +52,12 @@ func (g *Gateway) Find(host, escapedPath, method string) (*Route, error) {
 // ambiguous looks at each route whose path a service could read into escapedPath. exact may be nil.
 func (g *Gateway) ambiguous(host, escapedPath, method string, exact *Route) bool {
 	loose, ok := Loose(escapedPath)
+	read := reading{loose, agreedSegments(escapedPath)}
 	// rival returns the route that the request would take if its path were also below root.
 	rival := func(root string) *Route {
-		return g.first(host, method, func(r *Route) bool { return below(root, r.Path, "/") || ok && below(escapedPath, r.Path, "/") })
+		return g.first(host, method, func(r *Route) bool {
+			return r.pattern.matches(root) || ok && r.pattern.matches(escapedPath) && !r.pattern.restsOnDispute(read)
+		})
 	}
 	avoids := func(r *Route) bool { return r != exact && r != nil && r.Protects(method) }
 	differs := func(r *Route) bool {
@@ -61,15 +65,16 @@ func (g *Gateway) ambiguous(host, escapedPath, method string, exact *Route) bool
 	}
 	if !ok { // dot segments can lead up to the root, and down to any route whose name is in the path
 		plain, whole := decoded(escapedPath)
-		reaches := func(r *Route) bool { return !whole || strings.Contains(plain, path.Base(r.looseRoot)) }
+		reaches := func(r *Route) bool { return !whole || strings.Contains(plain, r.loosePattern.lastName()) }
 		return differs(rival("/")) || slices.ContainsFunc(g.Routes, func(r *Route) bool { return reaches(r) && differs(rival(r.Path)) })
 	}
 	return slices.ContainsFunc(g.Routes, func(r *Route) bool {
-		if below(loose, r.looseRoot, "/?#") { // a service that decodes first ends the path at ? and #
+		root, fits := r.loosePattern.fill(read)
+		if fits && below(loose, root, "/?#") { // a service that decodes first ends the path at ? and #
 			return differs(rival(r.Path))
 		}
 		// Rails takes /payments.json for /payments. But /checkout.js is a file, so only a change is refused.
-		return hasFormat(loose, r.looseRoot) && !slices.Contains(safeMethods, method) && avoids(rival(r.Path))
+		return fits && hasFormat(loose, root) && !slices.Contains(safeMethods, method) && avoids(rival(r.Path))
 	})
 }
 
@@ -86,7 +91,7 @@ func hasFormat(p, root string) bool {
 
 // sameService is false if other is nil.
 func (r *Route) sameService(other *Route) bool {
-	return other != nil && r.Upstream.URL.Host == other.Upstream.URL.Host && r.RewriteHost == other.RewriteHost
+	return other != nil && r.Upstream.Address() == other.Upstream.Address() && r.RewriteHost == other.RewriteHost
 }
 
 // first falls back on a route with a scope: it lets a method pass that no other route takes.
@@ -141,25 +146,54 @@ func decoded(p string) (plain string, whole bool) {
 // orderRoutes puts the most specific route first, so that the order in the file does not matter.
 func (g *Gateway) orderRoutes(sections map[*Route]*section) {
 	slices.SortStableFunc(g.Routes, func(a, b *Route) int {
-		return cmp.Or(len(b.Path)-len(a.Path), len(b.Host)-len(a.Host), min(len(b.Methods), 1)-min(len(a.Methods), 1))
+		return cmp.Or(a.pattern.compare(b.pattern), len(b.Host)-len(a.Host), min(len(b.Methods), 1)-min(len(a.Methods), 1))
 	})
 	for i, r := range g.Routes {
 		s := sections[r]
 		if j := slices.IndexFunc(g.Routes[:i], r.overlaps); j >= 0 {
 			s.failAt(s.where, "this route has the same host, path and methods as the one at "+sections[g.Routes[j]].where+". Remove one")
+		} else {
+			g.checkParameters(i, sections)
 		}
 		if r.Host == "" || r.pass {
 			continue
 		}
 		method := r.KeyedMethods()[0]
-		other := g.first("", method, func(o *Route) bool { return below(r.Path, o.Path, "/") })
-		if other != nil && other.Upstream.URL.Host == r.Upstream.URL.Host && (!other.Protects(method) || r.Webhook != nil && other.Webhook == nil) {
+		other := g.first("", method, func(o *Route) bool { return o.pattern.matches(r.Path) })
+		if other != nil && other.Upstream.Address() == r.Upstream.Address() && (!other.Protects(method) || r.Webhook != nil && other.Webhook == nil) {
 			s.fail("host", "lets requests with another Host avoid this route, and reach the same service by the route at %s. Give both routes a host, or neither", sections[other].where)
 		}
 	}
 }
 
+// checkParameters compares route i with those that have precedence over it.
+func (g *Gateway) checkParameters(i int, sections map[*Route]*section) {
+	r, s := g.Routes[i], sections[g.Routes[i]]
+	for _, other := range g.Routes[:i] {
+		if r.Webhook != nil && other.Webhook != nil && r.InboxName() == other.InboxName() {
+			s.failAt(s.where, fmt.Sprintf("this route would share its events with the one at %s, because both paths are %s up to their first parameter. "+
+				"Give the newer route its own prefix", sections[other].where, r.Stem()))
+		}
+		both := r.pattern.crossing(other.pattern)
+		decides := func(third *Route) bool {
+			return slices.Equal(third.pattern, both) && third.meets(r) && third.meets(other)
+		}
+		if both != nil && r.meets(other) && !slices.ContainsFunc(g.Routes, decides) {
+			s.fail("path", "is ambiguous: %s also matches the route at %s. Add a route for that path",
+				strings.ReplaceAll(both.String(), parameter, "{id}"), sections[other].where)
+		}
+	}
+}
+
+// meets reports whether one host and one method fit both routes.
+func (r *Route) meets(other *Route) bool {
+	return (r.Host == other.Host || r.Host == "" || other.Host == "") && (len(r.Methods) == 0 || len(other.Methods) == 0 || r.sharesMethod(other))
+}
+
+func (r *Route) sharesMethod(other *Route) bool {
+	return slices.ContainsFunc(r.Methods, func(m string) bool { return slices.Contains(other.Methods, m) })
+}
+
 func (r *Route) overlaps(other *Route) bool {
-	shared := slices.ContainsFunc(r.Methods, func(m string) bool { return slices.Contains(other.Methods, m) })
-	return r.Host == other.Host && r.looseRoot == other.looseRoot && (shared || len(r.Methods)+len(other.Methods) == 0)
+	return r.Host == other.Host && slices.Equal(r.loosePattern, other.loosePattern) && (r.sharesMethod(other) || len(r.Methods)+len(other.Methods) == 0)
 }

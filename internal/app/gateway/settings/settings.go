@@ -71,12 +71,13 @@ type Route struct {
 	ChallengeMethods []string // pass without a signature
 	Inbox            Inbox
 
-	looseRoot, looseReconciler string
-	pass                       bool
-	caFile, certFile, keyFile  string
-	tokens                     caller.Tokens
-	authHeader                 string
-	hook                       hook
+	pattern, loosePattern     pattern
+	looseReconciler           string
+	pass                      bool
+	caFile, certFile, keyFile string
+	tokens                    caller.Tokens
+	authHeader                string
+	hook                      hook
 }
 
 // Quota allows Keys new keys in each Window. The zero value allows any number.

@@ -52,14 +52,14 @@ func (g *Gateway) table() []Setting {
 func (r *Route) table() []Setting {
 	h := &r.hook
 	return []Setting{
-		{"upstream", "", "`URL` of the service, such as http://127.0.0.1:3000", service(&r.Upstream.URL), anyKind},
+		{"upstream", "", "`URL` of the service, such as http://127.0.0.1:3000 or unix:/run/app.sock", service(&r.Upstream), anyKind},
 		{"upstream-ca", "", "`FILE` with the authority of the service's certificate", text(&r.caFile), anyKind},
 		{"upstream-cert", "", "`FILE` with a client certificate for the service", text(&r.certFile), anyKind},
 		{"upstream-key", "", "`FILE` with its private key", text(&r.keyFile), anyKind},
 		{"upstream-probe", "", "in hold and strict mode, send OPTIONS requests and Expect to learn whether a request has begun (default true)", boolean(&r.Probe), guarded},
 		{"rewrite-host", "", "send the Host of the upstream URL, not the client's", boolean(&r.RewriteHost), anyKind},
 		{"host", "", "only requests for this `HOST`", host(&r.Host), anyKind},
-		{"path", "/", "only requests for this `PATH` and below", root(&r.Path), anyKind},
+		{"path", "/", "only requests for this `PATH` and below. A segment such as {id} matches any value", root(&r.Path), anyKind},
 		{"methods", "", "`METHODS` of the route. With a scope, they need a key (default POST,PATCH)", list(&r.Methods, method), keyed | passing},
 		{"pass", "", "do not protect the requests", boolean(&r.pass), anyKind},
 

@@ -7,13 +7,15 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/base/textfile"
 )
 
@@ -175,19 +177,34 @@ func webAddress(field *string) value {
 	})
 }
 
-func service(field **url.URL) value {
-	return one(field, func(s string) (*url.URL, error) {
+func service(field *upstream.Service) value {
+	return one(field, func(s string) (upstream.Service, error) {
+		if scheme, socket, _ := strings.Cut(s, ":"); socketSchemes[scheme] != "" {
+			return onSocket(socketSchemes[scheme], strings.TrimPrefix(socket, "//"))
+		}
+		if !strings.Contains(s, "://") {
+			return upstream.Service{}, must(false, "a URL that begins with http://, https:// or h2c://, or a socket such as unix:/run/app.sock")
+		}
 		u, err := parseURL(s, "http", "https", "h2c")
 		if err != nil {
-			return nil, err
+			return upstream.Service{}, err
 		}
-		return u, must((u.Path == "" || u.Path == "/") && u.RawQuery == "" && u.Fragment == "", "a URL without a path: requests keep their own")
+		return upstream.Service{URL: u}, must((u.Path == "" || u.Path == "/") && u.RawQuery == "" && u.Fragment == "", "a URL without a path: requests keep their own")
 	})
+}
+
+// socketSchemes has the protocol for each way to name a Unix socket.
+var socketSchemes = map[string]string{"unix": "http", "h2c+unix": "h2c"}
+
+func onSocket(scheme, socket string) (upstream.Service, error) {
+	longest := len(syscall.RawSockaddrUnix{}.Path) - 1
+	return upstream.Service{URL: &url.URL{Scheme: scheme, Host: "localhost"}, Socket: filepath.Clean(socket)},
+		must(filepath.IsAbs(socket) && !strings.HasSuffix(socket, "/") && !strings.Contains(socket, ":/") && len(socket) <= longest,
+			"the absolute path of a socket, of at most %d bytes, such as unix:/run/app.sock", longest)
 }
 
 var (
 	hostPattern     = regexp.MustCompile(`^[a-zA-Z0-9_-]+(\.[a-zA-Z0-9_-]+)*$`)
-	pathPattern     = regexp.MustCompile(`^/[a-zA-Z0-9_.~@!$&'()+,=/-]*$`)
 	headerPattern   = regexp.MustCompile(`^[a-zA-Z0-9_.-]+$`)
 	variablePattern = regexp.MustCompile(`^[A-Z_][A-Z0-9_]*$`)
 	methodPattern   = regexp.MustCompile(`^[A-Z-]+$`)
@@ -196,14 +213,6 @@ var (
 func host(field *string) value {
 	return one(field, func(s string) (string, error) {
 		return strings.ToLower(s), must(hostPattern.MatchString(s), "a name without a port or a wildcard, such as api.example.com")
-	})
-}
-
-func root(field *string) value {
-	return one(field, func(s string) (string, error) {
-		clean := path.Clean(s)
-		return clean, must(pathPattern.MatchString(s) && (s == clean || s == clean+"/"),
-			"a path without wildcards or escapes, such as /payments. It includes all paths below")
 	})
 }
 

@@ -28,12 +28,15 @@ type hook struct {
 
 func (r *Route) finishWebhook(s *section, getenv func(string) string) {
 	h := &r.hook
-	r.Webhook = &webhook.Verifier{Sender: h.sender(s), Tolerance: h.tolerance, Root: r.Path, PublicURL: h.publicURL}
+	r.Webhook = &webhook.Verifier{Sender: h.sender(s), Tolerance: h.tolerance, Root: r.Stem(), PublicURL: h.publicURL}
 	if r.Mode == Strict {
 		s.fail("mode", "must be lease or hold for webhooks. In strict mode a failed delivery would never run")
 	}
 	if s.has("public-url") && !r.Webhook.Schemes[0].SignsURL() {
 		s.fail("public-url", "is needed only if the sender signs the URL. Remove it")
+	}
+	if h.publicURL != nil && r.Stem() != r.Path && strings.Contains(h.publicURL.Path, "{") {
+		s.fail("public-url", "must end before the first parameter. It stands for the path %s", r.Stem())
 	}
 	if s.has("max-response") && !r.Webhook.StoresAnswers() {
 		s.fail("max-response", "needs duplicates: replay. Otherwise no response is stored")

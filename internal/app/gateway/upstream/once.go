@@ -51,8 +51,8 @@ type Options struct {
 func NewOnce(s Service, options Options) *Once {
 	t := s.transport(true)
 	t.ExpectContinueTimeout = receiptTimeout
-	t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		return ctx.Value(wireKey{}).(*wire).dial(ctx, network, address)
+	t.DialContext = func(ctx context.Context, _, hostPort string) (net.Conn, error) {
+		return ctx.Value(wireKey{}).(*wire).dial(ctx, s.Socket, hostPort)
 	}
 	return &Once{service: s, options: options, transport: t, probeTimeout: probeTimeout, knowledge: &knowledge{logged: map[string]bool{}}}
 }

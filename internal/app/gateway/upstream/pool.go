@@ -26,7 +26,7 @@ type wireKey struct{}
 // dial returns a new connection that is reserved for one request.
 func (o *Once) dial(ctx context.Context) (_ *connection, err error) {
 	c := &connection{wire: &wire{held: true}}
-	c.ClientConn, err = o.transport.NewClientConn(context.WithValue(ctx, wireKey{}, c.wire), o.service.Scheme(), o.service.address())
+	c.ClientConn, err = o.transport.NewClientConn(context.WithValue(ctx, wireKey{}, c.wire), o.service.Scheme(), o.service.hostPort())
 	if err != nil {
 		_ = c.wire.release()
 		return nil, err

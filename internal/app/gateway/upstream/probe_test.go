@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -49,6 +50,25 @@ func newFake(t *testing.T, secure bool, usual behaviour) *fake {
 		l = tls.NewListener(l, certified.TLS)
 		service.URL.Scheme, service.TLS = "https", certified.Client().Transport.(*http.Transport).TLSClientConfig
 	}
+	return fakeOn(l, service, usual)
+}
+
+func newFakeOnSocket(t *testing.T, usual behaviour) *fake {
+	l, service := listenOnSocket(t)
+	return fakeOn(l, service, usual)
+}
+
+func listenOnSocket(t *testing.T) (*net.UnixListener, Service) {
+	dir, err := os.MkdirTemp("", "") // the path of t.TempDir can be too long for a socket
+	require.NoError(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: dir + "/s"})
+	require.NoError(t, err)
+	t.Cleanup(func() { l.Close() })
+	return l, Service{URL: &url.URL{Scheme: "http", Host: "localhost"}, Socket: dir + "/s"}
+}
+
+func fakeOn(l net.Listener, service Service, usual behaviour) *fake {
 	f := &fake{Listener: l, next: make(chan behaviour, 1)}
 	f.usual.Store(&usual)
 	f.once = NewOnce(service, Options{Probe: true, Timeout: time.Hour, Log: slog.New(slog.NewTextHandler(&f.log, nil))})
@@ -106,7 +126,10 @@ func resetting(_ *fake, c net.Conn, _ *http.Request) bool {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()
 	}
-	_, _ = c.(*net.TCPConn).SetLinger(0), c.Close()
+	if tcp, ok := c.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0)
+	}
+	_ = c.Close()
 	return false
 }
 
@@ -152,9 +175,13 @@ func TestWhatIsSentAgain(t *testing.T) {
 		"Go has replaced gunicorn": {usual: likeGunicorn, failure: after(func(f *fake, _ net.Conn) { f.usual.Store(&likeGo) }, closing)},
 		"a forwarder dies":         {usual: likeGunicorn, failure: after(func(f *fake, _ net.Conn) { f.Close() }, closing)},
 	} {
-		for _, secure := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, ", TLS ", secure), func(t *testing.T) {
-				f, body := newFake(t, secure, c.usual), map[bool]string{false: "a"}[c.noBody]
+		for over, start := range map[string]func(t *testing.T) *fake{
+			"TCP":      func(t *testing.T) *fake { return newFake(t, false, c.usual) },
+			"TLS":      func(t *testing.T) *fake { return newFake(t, true, c.usual) },
+			"a socket": func(t *testing.T) *fake { return newFakeOnSocket(t, c.usual) },
+		} {
+			t.Run(name+", over "+over, func(t *testing.T) {
+				f, body := start(t), map[bool]string{false: "a"}[c.noBody]
 				require.NoError(t, send(f.once, body))
 				f.next <- c.failure
 				if err := send(f.once, body); c.again {

@@ -10,6 +10,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -22,6 +23,8 @@ import (
 type Service struct {
 	URL *url.URL    // the scheme is http, https, or h2c for HTTP/2 without TLS
 	TLS *tls.Config // nil for the defaults
+	// Socket, if set, is the path of a Unix socket. The host of the URL is then only a name for the header Host.
+	Socket string
 }
 
 const (
@@ -44,7 +47,10 @@ func (s Service) Scheme() string {
 	return "http"
 }
 
-func (s Service) address() string {
+// Address tells one service from another: it is the socket, or the host and port as they are written.
+func (s Service) Address() string { return cmp.Or(s.Socket, s.URL.Host) }
+
+func (s Service) hostPort() string {
 	port := s.URL.Port()
 	if port == "" {
 		port = s.Scheme() // the dialer knows the ports by these names
@@ -61,8 +67,8 @@ func (s Service) transport(http2 bool) *http.Transport {
 	return &http.Transport{
 		Protocols: &protocols, TLSClientConfig: s.TLS.Clone(), TLSHandshakeTimeout: connectTimeout,
 		DisableCompression: true, MaxResponseHeaderBytes: maxHeaderBytes, ExpectContinueTimeout: continueTimeout,
-		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			return new(wire).dial(ctx, network, address)
+		DialContext: func(ctx context.Context, _, hostPort string) (net.Conn, error) {
+			return new(wire).dial(ctx, s.Socket, hostPort)
 		},
 	}
 }

@@ -11,9 +11,10 @@ import (
 	"time"
 )
 
-// wire is a TCP connection to the service. It counts the bytes that the kernel has accepted.
+// wire is a connection to the service. It counts the bytes that the kernel has accepted.
 type wire struct {
 	net.Conn
+	unix bool
 	held bool // Close leaves the socket open until release, so that ending can examine it
 
 	closed atomic.Bool // by the gateway
@@ -28,11 +29,28 @@ type wire struct {
 
 var dialer = net.Dialer{Timeout: connectTimeout}
 
-func (w *wire) dial(ctx context.Context, network, address string) (_ net.Conn, err error) {
-	if w.Conn, err = dialer.DialContext(ctx, network, address); err != nil {
+func (w *wire) dial(ctx context.Context, socket, hostPort string) (_ net.Conn, err error) {
+	if w.unix = socket != ""; w.unix {
+		w.Conn, err = dialSocket(ctx, socket)
+	} else {
+		w.Conn, err = dialer.DialContext(ctx, "tcp", hostPort)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return w, nil
+}
+
+// dialSocket waits while the listen queue is full, as TCP does by itself.
+func dialSocket(ctx context.Context, socket string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	for try := 0; ; try++ {
+		c, err := dialer.DialContext(ctx, "unix", socket)
+		if !errors.Is(err, syscall.EAGAIN) || pause(ctx, try) != nil {
+			return c, err
+		}
+	}
 }
 
 // Write hides that the service has closed the connection. The service may have answered first, and after
@@ -105,6 +123,9 @@ func (w *wire) closeAndCount() int64 {
 // The peer's FIN acknowledges all that the peer had received. So a request that is still unacknowledged came
 // after the close. That is not enough, because a server may close only its own direction and read on. The
 // reset that follows shows that it has not.
+//
+// A Unix socket has no such proof. Its count is of unread bytes, which the peer may still read. But a write
+// after the peer's close fails at once, so such a request counts as not written.
 func (w *wire) ending(err error, sentBytes int64) ending {
 	if !w.eof.Load() && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) { // TLS has an EOF of its own
 		return endedOtherwise
@@ -116,7 +137,7 @@ func (w *wire) ending(err error, sentBytes int64) ending {
 			if errno, err := syscall.GetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_ERROR); err == nil {
 				w.note(syscall.Errno(errno))
 			}
-			late = unacknowledgedBytes(fd) >= sentBytes
+			late = !w.unix && unacknowledgedBytes(fd) >= sentBytes
 		})
 		switch {
 		case w.failed.Load():

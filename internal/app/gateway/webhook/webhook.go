@@ -64,7 +64,7 @@ type Verifier struct {
 	Secrets   [][]byte // any of them may have signed
 	Listed    [][]byte // one of Secrets for each file or variable, whose text may be read in two ways. nil means all
 	Tolerance time.Duration
-	Root      string   // the path of the route
+	Root      string   // the path of the route, up to its first parameter
 	PublicURL *url.URL // by which the sender knows Root. If it is nil, the request tells
 }
 
