@@ -17,6 +17,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/tracing"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/base/systemd"
 	"github.com/hapaxkv/hapax/internal/program"
@@ -101,6 +102,10 @@ func (p *gatewayProcess) serve(ctx context.Context, target *store.Target) error 
 	g, err := gateway.New(p.config, s, p.log.Logger)
 	if err != nil {
 		return err
+	}
+	if traces := tracing.Start(p.log.Logger); traces != nil {
+		defer traces.Stop()
+		g.Trace(traces.Provider, traces.Propagator)
 	}
 	return g.Run(ctx, p.host)
 }

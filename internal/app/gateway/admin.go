@@ -55,6 +55,8 @@ func newMetrics(g *Gateway) *metrics {
 	m.registry.MustRegister(m.reloads, m.reloadOK)
 	m.registry.MustRegister(m.requests, m.seconds, m.reconciled, m.deliveries, m.lostEvents, m.refusedConnections, storeMetrics{g}, inboxMetrics{g},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "buffer_bytes", Help: "The memory that max-buffer-memory limits."},
+		func() float64 { return float64(g.buffers.UsedBytes()) }))
 	for name, p := range map[string]*places{"connections": &g.connections, "requests": &g.requests, "operations": &g.operations} {
 		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "open_" + name, Help: "The number that max-" + name + " limits."},
 			func() float64 { return float64(p.taken.Load()) }))

@@ -79,13 +79,19 @@ func (x *exchange) answersEarly() bool {
 // read reads the body into memory.
 func (rt *route) read(x *exchange) (err error) {
 	r := x.request
-	if r.ContentLength != 0 && r.ContentLength <= int64(rt.MaxBodyBytes) {
-		x.body, err = io.ReadAll(io.LimitReader(x.beginUpload(), int64(rt.MaxBodyBytes)+1))
+	switch {
+	case r.ContentLength > int64(rt.MaxBodyBytes):
+	case r.ContentLength != 0:
+		x.body, err = rt.buffer(x)
+	case !x.hold(&x.bodyShare, 0, bodyCost, bufferPatience): // its response will need memory
+		err = errNoMemory
 	}
 	switch {
 	case max(r.ContentLength, int64(len(x.body))) > int64(rt.MaxBodyBytes):
 		return refusal(problem("body-too-large", http.StatusRequestEntityTooLarge, "The request's body is too large",
 			fmt.Sprintf("The body may have at most %d bytes.", rt.MaxBodyBytes)), nil)
+	case errors.Is(err, errNoMemory):
+		return refusal(problemBusy, err)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return refusal(problemSlow, nil)
 	case err != nil:

@@ -17,7 +17,7 @@ func (rt *route) describeService() error {
 	g, s := rt.g, &rt.service
 	*s = httpop.Service{
 		Runner: &g.runner, Prefix: rt.Prefix, Marks: g.config.UpgradeMarks, NoBodies: !rt.StoreBody,
-		Store: func(h compat.HTTP) operation.Store { return g.store.Records(h, s.Mode) },
+		Store: func(h compat.HTTP) operation.Store { return records{g.store.Records(h, s.Mode), rt} },
 		Terms: operation.Terms{
 			Mode: operation.Mode(rt.Mode), Lease: rt.Lease, Retention: rt.Retention, UnknownRetention: rt.UnknownRetention,
 			Wait: rt.Wait, ReconcileAfter: rt.ReconcileAfter,
@@ -56,6 +56,10 @@ func (rt *route) readKey(x *exchange) error {
 	if err != nil {
 		return refusal(httpop.KeyProblem(err), err)
 	}
+	if len(x.body) >= longBodyBytes {
+		parsers <- struct{}{}
+		defer func() { <-parsers }()
+	}
 	x.claim = httpop.Claim{
 		Service: &rt.service, Name: rt.service.NameOf(r, x.caller, key, x.body), Request: r, Label: httpop.Label(r, rt.shownCaller(x.caller), key),
 	}
@@ -77,8 +81,9 @@ func failureOf(o operation.Outcome, reason error) error {
 
 // claim lets the request go on only if the store grants its operation.
 func (rt *route) claim(x *exchange) error {
-	op, refused := x.claim.Begin()
-	if _, overQuota := refused.(*failure); overQuota {
+	x.addTraceToLabel()
+	op, refused := x.begin()
+	if _, overLimit := refused.(*failure); overLimit {
 		return refused
 	}
 	switch {
@@ -90,6 +95,7 @@ func (rt *route) claim(x *exchange) error {
 	case op.Outcome != operation.Replay:
 		return failureOf(op.Outcome, op.Err)
 	}
+	x.linkToFirstRequest()
 	switch s, err := httpop.Replay(op.Result); {
 	case err != nil:
 		return failureOf(operation.Unavailable, err)
@@ -101,6 +107,23 @@ func (rt *route) claim(x *exchange) error {
 		x.outcome = "replayed"
 		return x.replay(s)
 	}
+}
+
+// begin claims the operation. A stored response must not wait in memory. If it does not fit into the budget,
+// begin drops it, waits, and asks the store again.
+func (x *exchange) begin() (*operation.Operation, error) {
+	op, refused := x.claim.Begin()
+	if refused != nil || op.Outcome != operation.Replay || len(op.Result) <= smallBytes || x.fromInbox {
+		return op, refused
+	}
+	bytes := len(x.body) + len(op.Result) // in one share, so that a small budget does not let the request wait for itself
+	if x.hold(&x.bodyShare, bytes, storedCost, 0) {
+		return op, nil
+	}
+	if !x.hold(&x.bodyShare, bytes, storedCost, bufferPatience) {
+		return nil, refusal(problemBusy, errNoMemory)
+	}
+	return x.claim.Begin()
 }
 
 func (x *exchange) replay(s *stored.Response) error {
@@ -116,6 +139,8 @@ func (x *exchange) replay(s *stored.Response) error {
 
 // cleanUp is called after the stages of a protected request, also after a panic.
 func (x *exchange) cleanUp() {
+	defer x.bodyShare.ShrinkTo(0)
+	defer x.responseShare.ShrinkTo(0)
 	x.prepaid.refund()
 	if x.op != nil {
 		_, _ = x.op.End(operation.Aborted, nil) // the runner goes on trying

@@ -103,6 +103,7 @@ func (d *deliverer) run() {
 
 func (d *deliverer) limits() (inbox.Limits, time.Duration) {
 	limits, wait := d.pacer.Limits(time.Now())
+	limits.Running = min(limits.Running, max(len(d.holding)+d.rt.affordableEvents(), 1))
 	if d.rt.g.retired.Err() != nil {
 		limits.Running = 0
 	}

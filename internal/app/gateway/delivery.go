@@ -29,7 +29,10 @@ func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {
 	if err != nil {
 		return inbox.Result{Outcome: inbox.Blocked, Problem: err.Error()}
 	}
+	defer func() { x.endDelivery(result.Outcome) }()
 	defer x.cleanUp()
+	rt.largestEvent.note(len(x.body))
+	x.bodyShare.Force(len(x.body) * storedCost) // it is in memory already: see affordableEvents
 	// A connection can take seconds to fail. With a claim, a crash in this time would leave an unknown outcome.
 	began := time.Now()
 	if err := rt.once.StillDown(rt.g.aborted); err != nil {
@@ -82,7 +85,7 @@ func (rt *route) exchangeFor(d inbox.Delivery, w http.ResponseWriter) (*exchange
 	r.Header[attemptHeader] = []string{strconv.Itoa(d.Progress.Count + 1)}
 	r.Header[receivedHeader] = []string{d.Received.UTC().Format("2006-01-02T15:04:05.000Z")}
 	x.upload.ended.Store(true)
-	x.attach(rt.g.aborted, r)
+	x.attach(rt.beginDelivery(d), r)
 	rt.nameOperation(x)
 	if x.claim.ID, x.claim.NoWait = d.Progress.OperationID(d.ID), true; x.claim.ID != d.ID {
 		x.claim.Older = compat.Older{}

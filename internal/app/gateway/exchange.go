@@ -10,6 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -41,6 +44,10 @@ type exchange struct {
 	left     chan struct{}        // with HTTP/2, it is closed when the client has its 504
 	late     bool                 // the client has its 504, and gets nothing more
 
+	bodyShare, responseShare memory.Share // of max-buffer-memory
+
+	call trace.Span // of a request that passes, until the service answers
+
 	failed    error            // why the service gave no response
 	ending    operation.Ending // of the operation, once it is settled
 	usesStore bool             // it counts in storeUsers
@@ -58,7 +65,7 @@ func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchan
 	x := &exchange{g: g, w: w, control: http.NewResponseController(w), began: time.Now(), outcome: "passed"}
 	x.conn, x.path = r.Context().Value(connKey{}).(*clientConn), pathOf(r.URL)
 	x.users.Store(1)
-	x.attach(r.Context(), r)
+	x.attach(g.beginRequest(r), r)
 	g.cleanHeader(r)
 	if r.ContentLength != 0 && r.ProtoMajor == 1 { // net/http reads the body even of a refused request
 		_ = x.control.SetReadDeadline(x.began.Add(g.config.ClientTimeout))
@@ -67,6 +74,7 @@ func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchan
 }
 
 func (x *exchange) attach(ctx context.Context, r *http.Request) {
+	x.bodyShare.Budget, x.responseShare.Budget = &x.g.buffers, &x.g.buffers
 	x.request = r.WithContext(context.WithValue(ctx, exchangeKey{}, x))
 }
 
@@ -175,6 +183,7 @@ func (x *exchange) report() {
 	if x.route != nil {
 		name = x.route.name
 	}
+	x.endRequest()
 	x.g.metrics.count(name, x.outcome, x.status, took)
 	level := slog.LevelInfo
 	if x.status >= http.StatusInternalServerError || x.err != nil && x.outcome != "refused" {

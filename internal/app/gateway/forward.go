@@ -26,6 +26,7 @@ func (rt *route) forward(x *exchange) error {
 		forget()
 		cancel(cause)
 	}
+	giveUpAt := time.Now().Add(rt.MaxWait)
 	x.giveUp = time.AfterFunc(rt.MaxWait, func() { cancel(errGivenUp) })
 	x.op.Keep(func(error) {
 		if rt.Mode == settings.Lease { // otherwise no other attempt takes over, and the answer is still worth storing
@@ -48,7 +49,12 @@ func (rt *route) forward(x *exchange) error {
 	if x.fromInbox { // a crash while it waited would leave an unknown outcome
 		send = rt.once.SendNow
 	}
-	res, err := send(rt.outgoing(ctx, x), x.body, rt.MaxResponseBytes)
+	out := rt.outgoing(ctx, x)
+	span := rt.g.beginCall(out, rt.Upstream, out.Header)
+	res, err := send(out, x.body, upstream.Buffer{
+		WholeBytes: rt.MaxResponseBytes, Reserve: func(bytes int) { rt.holdResponse(ctx, x, bytes, giveUpAt) },
+	})
+	endCall(span, res)
 	switch p := problemNoAnswer; {
 	case err == nil:
 		removeHopByHop(res.Header)

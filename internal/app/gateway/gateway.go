@@ -18,6 +18,10 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -37,6 +41,10 @@ type Gateway struct {
 	deliverers atomic.Int64 // that run
 
 	requests, operations, connections places
+	buffers, replies                  memory.Budget // for bodies and responses; for the store's replies on their way
+
+	tracer     trace.Tracer // nil unless traces are on
+	propagator propagation.TextMapPropagator
 
 	// A stop looks at these.
 	storeUsers       places       // operations and work in the background that still need the store
@@ -68,6 +76,7 @@ func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, er
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())
 	g.storeUsers.max.Store(math.MaxInt64)
+	g.replies.SetMax(replyBytes)
 	g.metrics = newMetrics(g)
 	first, err := g.newGeneration(c)
 	if err != nil {

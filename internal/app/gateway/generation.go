@@ -35,6 +35,7 @@ func (g *Gateway) newGeneration(c *settings.Gateway) (*generation, error) {
 func (g *generation) takeOver() {
 	g.requests.max.Store(int64(g.config.MaxRequests))
 	g.operations.max.Store(int64(g.config.MaxOperations))
+	g.buffers.SetMax(g.config.MaxBufferBytes)
 	g.connections.max.Store(int64(g.config.MaxConnections))
 	for _, rt := range g.routes {
 		g.metrics.begin(rt)
@@ -59,7 +60,7 @@ func (rt *route) inherit(old *route) {
 	if rt.quota != nil && old.quota != nil && rt.NewKeys == old.NewKeys { // otherwise the store's counter alone decides
 		rt.quota.allowances = old.quota.allowances
 	}
-	if rt.Upstream.URL.String() != old.Upstream.URL.String() {
+	if rt.Upstream.URL.String() != old.Upstream.URL.String() || rt.Upstream.Socket != old.Upstream.Socket {
 		return
 	}
 	rt.once.LearnFrom(old.once)

@@ -24,8 +24,12 @@ func (rt *route) intake(x *exchange) error {
 	defer cancel()
 	defer rt.deliverer.wake() // after an error too: the store may have the event
 	e := rt.eventOf(x)
+	x.addTraceToEvent(e)
+	rt.largestEvent.note(len(e.Body))
+	_, span := beginStoreCall(x.request.Context(), "add")
 	known, err := rt.g.inboxes.Add(ctx, rt.deliverer.name, e)
-	if err == nil && known != "" {
+	if endSpan(span, err) == nil && known != "" {
+		x.linkToFirstEvent(ctx, e.ID)
 		err = rt.takeDuplicate(ctx, x, e, known)
 	}
 	switch {

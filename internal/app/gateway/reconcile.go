@@ -48,10 +48,13 @@ func (rc *reconciler) call(ctx context.Context, id string, seen operation.Record
 	to.Scheme = rc.Reconciler.Scheme()
 	r := &http.Request{Method: http.MethodPost, URL: &to, Header: http.Header{
 		operationHeader: {id}, fenceHeader: {strconv.FormatInt(seen.Fence, 10)}, startedHeader: {seen.Started.UTC().Format(time.RFC3339Nano)},
-		labelHeader:       {escapeBytes(seen.Label, func(c byte) bool { return c < ' ' || c > '~' || c == '%' })},
+		labelHeader:       {escapeBytes(withoutTrace(seen.Label), func(c byte) bool { return c < ' ' || c > '~' || c == '%' })},
 		"Accept-Encoding": {"identity"},
 	}}
-	res, err := rc.transport.RoundTrip(r.WithContext(ctx))
+	r = r.WithContext(ctx)
+	span := rc.g.beginCall(r, rc.Reconciler, r.Header)
+	res, err := rc.transport.RoundTrip(r)
+	endCall(span, res)
 	if err != nil {
 		return operation.Verdict{}, err
 	}

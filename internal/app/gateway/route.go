@@ -8,6 +8,7 @@ import (
 	"net/http/httputil"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
@@ -27,6 +28,9 @@ type route struct {
 	once    *upstream.Once
 	quota   *quota
 
+	largestResult, largestEvent peak
+	reads                       atomic.Int64 // of records
+
 	deliverer *deliverer // of a route with webhooks
 
 	secretCaller bool // the name of the caller's header suggests a credential
@@ -35,10 +39,11 @@ type route struct {
 func (g *generation) newRoute(c *settings.Route) (*route, error) {
 	rt := &route{Route: c, g: g, name: strings.TrimSpace(strings.Join(c.Methods, ",") + " " + c.Host + c.Path)}
 	rt.plain = &httputil.ReverseProxy{
-		Rewrite: rt.rewrite, Transport: upstream.NewPlain(c.Upstream, g.config.MaxRequests), ErrorHandler: rt.passFailed,
+		Rewrite: rt.rewriteTraced, Transport: upstream.NewPlain(c.Upstream, g.config.MaxRequests), ErrorHandler: rt.passFailed,
 		BufferPool: &buffers, ErrorLog: LibraryLog(g.log),
 	}
 	rt.plain.ModifyResponse = func(res *http.Response) error {
+		endCall(exchangeOf(res.Request).call, res)
 		g.notePreflight(exchangeOf(res.Request).request, res)
 		return g.endStreamAtStop(res)
 	}
@@ -71,6 +76,11 @@ func (rt *route) rewrite(p *httputil.ProxyRequest) {
 	}
 }
 
+func (rt *route) rewriteTraced(p *httputil.ProxyRequest) {
+	rt.rewrite(p)
+	exchangeOf(p.In).call = rt.g.beginCall(p.Out, rt.Upstream, p.Out.Header)
+}
+
 func (rt *route) needsProtection(r *http.Request) bool {
 	return rt.Protects(r.Method) && (!rt.Optional || r.Header[rt.KeyHeader] != nil)
 }
@@ -94,6 +104,9 @@ func (rt *route) pass(x *exchange) error {
 
 func (rt *route) passFailed(_ http.ResponseWriter, r *http.Request, err error) {
 	x := exchangeOf(r)
+	if x.call != nil {
+		endCall(x.call, nil)
+	}
 	cause, _ := errors.AsType[*net.OpError](err)
 	switch {
 	case x.upload.stalled.Load():

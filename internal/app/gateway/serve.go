@@ -10,6 +10,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 )
 
 // idleTimeout is longer than that of common load balancers, so that they close a connection first.
@@ -169,7 +171,7 @@ func (g *Gateway) newServer() *http.Server {
 	srv := &http.Server{
 		Handler: g, Protocols: &protocols, ConnState: g.countConnection, ConnContext: withConn,
 		MaxHeaderBytes: c.MaxHeaderBytes, ReadHeaderTimeout: c.ClientTimeout, IdleTimeout: idleTimeout,
-		HTTP2:       &http.HTTP2Config{MaxReadFrameSize: 16 << 10},
+		HTTP2:       &http.HTTP2Config{MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerStream: upstream.StreamWindowBytes},
 		BaseContext: func(net.Listener) context.Context { return g.aborted },
 		ErrorLog:    LibraryLog(g.log),
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
@@ -25,7 +26,7 @@ func (rt *route) settle(x *exchange) error {
 	}
 	how, why := rt.ending(x)
 	x.ending = how
-	body, whole := rt.wholeBody(res)
+	body, whole := x.wholeBody()
 	var result []byte
 	switch {
 	case how == operation.Finished:
@@ -85,14 +86,12 @@ func (rt *route) ending(x *exchange) (how operation.Ending, why stored.Reason) {
 }
 
 // wholeBody returns the body that upstream.Once has read, unless it is over max-response.
-func (rt *route) wholeBody(res *http.Response) (body []byte, whole bool) {
-	if res.ContentLength < 0 || res.ContentLength > int64(rt.MaxResponseBytes) {
-		return nil, false
+func (x *exchange) wholeBody() (body []byte, whole bool) {
+	if body, whole = upstream.Whole(x.response); whole {
+		x.responseShare.ShrinkTo(len(body) * storedCost)
+		foldTrailers(x.response)
 	}
-	body = make([]byte, res.ContentLength)
-	n, _ := io.ReadFull(res.Body, body) // it is in memory
-	foldTrailers(res)
-	return body[:n], true
+	return body, whole
 }
 
 // result returns what is stored of a response.
@@ -135,8 +134,11 @@ func (x *exchange) relay(res *http.Response, body []byte, whole bool) error {
 func (x *exchange) stream(body io.Reader) error {
 	part := buffers.Get()
 	defer buffers.Put(part)
-	for {
+	for sent := 0; ; {
 		n, err := body.Read(part)
+		if sent += n; sent > x.route.MaxResponseBytes+1 { // the rest was never in memory
+			x.responseShare.ShrinkTo(0)
+		}
 		x.giveUp.Stop()
 		if _, gone := x.Write(part[:n]); gone != nil || x.FlushError() != nil || err == io.EOF {
 			return nil

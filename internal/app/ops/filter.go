@@ -51,8 +51,8 @@ var (
 	// Use only the first match: the client chooses the key, and could put another route into it. The pattern
 	// needs the space after the path, because a long label may have been cut inside the path.
 	routeInLabel = regexp.MustCompile(`(?:^| )([A-Z]+) (/\S*) `)
-	// The gateway's label of a webhook is the sender, a digest of the endpoint, the event and the path.
-	webhookLabel = regexp.MustCompile(`(?s)^\S+ @[0-9a-f]{32} .* (/\S*)$`)
+	// The gateway's label of a webhook is the sender, a digest of the endpoint, the event, the path, and maybe a trace.
+	webhookLabel = regexp.MustCompile(`(?s)^\S+ @[0-9a-f]{32} .* (/\S*)(?: trace=[0-9a-f-]+)?$`)
 )
 
 // ParseRoute reads a route such as "POST /payments" or "/orders/*/refunds". {id} is the same as *.

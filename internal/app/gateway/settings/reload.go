@@ -99,7 +99,7 @@ func (r *Route) naming() []namedText {
 		scope = "auth:" + r.authHeader
 	}
 	if r.Webhook != nil {
-		sender = r.Host + r.Path
+		sender = r.Host + r.Stem()
 	}
 	return []namedText{
 		{"mode", r.Mode}, {"prefix", r.Prefix}, {"scope", scope}, {"profile", string(r.Profile)}, {"key-header", r.KeyHeader},

@@ -21,9 +21,9 @@ type Gateway struct {
 	LogFormat      string
 	UpgradeMarks   bool
 
-	MaxHeaderBytes, MaxStoreBytes              int
-	MaxConnections, MaxRequests, MaxOperations int
-	ClientTimeout, StopDelay, StopTimeout      time.Duration
+	MaxHeaderBytes, MaxStoreBytes, MaxBufferBytes int
+	MaxConnections, MaxRequests, MaxOperations    int
+	ClientTimeout, StopDelay, StopTimeout         time.Duration
 
 	Routes []*Route // the most specific one first
 

@@ -51,6 +51,7 @@ type Options struct {
 func NewOnce(s Service, options Options) *Once {
 	t := s.transport(true)
 	t.ExpectContinueTimeout = receiptTimeout
+	t.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: StreamWindowBytes}
 	t.DialContext = func(ctx context.Context, _, hostPort string) (net.Conn, error) {
 		return ctx.Value(wireKey{}).(*wire).dial(ctx, s.Socket, hostPort)
 	}
@@ -69,16 +70,15 @@ const (
 	minTries = 3
 )
 
-// Send sends r with this body. It returns when it has the whole response, or more than wholeBytes of its
-// body. So a response that breaks off before that is an error. The response's ContentLength is between 0 and
-// wholeBytes only if it is whole.
-func (o *Once) Send(r *http.Request, body []byte, wholeBytes int) (*http.Response, error) {
-	return o.send(r, body, wholeBytes, min(maxPatience, o.options.Timeout/2))
+// Send sends r with this body. It returns when it has the whole response, or more than b.WholeBytes of its
+// body. So a response that breaks off before that is an error. See Whole.
+func (o *Once) Send(r *http.Request, body []byte, b Buffer) (*http.Response, error) {
+	return o.send(r, body, b, min(maxPatience, o.options.Timeout/2))
 }
 
 // SendNow is Send for a caller that retries by itself. It does not wait for a service that is unreachable.
-func (o *Once) SendNow(r *http.Request, body []byte, wholeBytes int) (*http.Response, error) {
-	return o.send(r, body, wholeBytes, 0)
+func (o *Once) SendNow(r *http.Request, body []byte, b Buffer) (*http.Response, error) {
+	return o.send(r, body, b, 0)
 }
 
 // StillDown returns an error if the last request has failed, and the service accepts no connection now.
@@ -94,14 +94,14 @@ func (o *Once) StillDown(ctx context.Context) error {
 	return err
 }
 
-func (o *Once) send(r *http.Request, body []byte, wholeBytes int, patience time.Duration) (*http.Response, error) {
+func (o *Once) send(r *http.Request, body []byte, b Buffer, patience time.Duration) (*http.Response, error) {
 	var firstFailure time.Time
 	for try := 1; ; try++ {
 		c, err := o.connection(r, len(body) > 0, try == 1)
 		if err == nil {
 			res, v, failure := o.offer(c, r, body)
 			if failure == nil {
-				return o.read(c, res, wholeBytes)
+				return o.read(c, res, b)
 			}
 			if err = failure; v != notBegun {
 				return nil, err

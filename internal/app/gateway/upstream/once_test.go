@@ -29,7 +29,7 @@ func sendWith(ctx context.Context, o *Once, body string) error {
 	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+o.service.URL.Host, nil)
 	r.Header.Set("Idempotency-Key", "k")
 	r.ContentLength = int64(len(body))
-	_, err := o.Send(r, []byte(body), 1<<10)
+	_, err := o.Send(r, []byte(body), Buffer{WholeBytes: 1 << 10})
 	return err
 }
 

@@ -345,7 +345,7 @@ func TestACloseThatCrossesARequest(t *testing.T) {
 		"reset after":        {after: func(c *net.TCPConn) error { return errors.Join(c.SetLinger(0), c.Close()) }},
 	} {
 		w := &wire{held: true}
-		_, err := w.dial(t.Context(), "tcp", l.Addr().String())
+		_, err := w.dial(t.Context(), "", l.Addr().String())
 		require.NoError(t, err)
 		defer w.release()
 		peer, err := l.Accept()

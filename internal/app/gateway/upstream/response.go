@@ -8,14 +8,56 @@ import (
 	"net/http"
 )
 
-// read reads the body of res, up to wholeBytes, and then gives up c.
-func (o *Once) read(c *connection, res *http.Response, wholeBytes int) (*http.Response, error) {
+// Buffer says how much of a response is read into memory.
+type Buffer struct {
+	WholeBytes int
+	// Reserve is called before more than freeBytes are read, with the most that will be. It may wait.
+	Reserve func(bytes int)
+}
+
+const freeBytes = 16 << 10
+
+// StreamWindowBytes is what HTTP/2 may buffer for a stream that waits for memory. Go's defaults are 1 and 4 MiB.
+const StreamWindowBytes = 64 << 10
+
+// fill reads at most one byte more than WholeBytes.
+func (b Buffer) fill(res *http.Response) (*bytes.Buffer, error) {
+	length, body := int(min(res.ContentLength, int64(b.WholeBytes))), io.LimitReader(res.Body, int64(b.WholeBytes)+1)
+	head := bytes.NewBuffer(make([]byte, 0, min(max(length, 0), freeBytes)+bytes.MinRead))
+	if n, err := head.ReadFrom(io.LimitReader(body, freeBytes)); err != nil || n < freeBytes {
+		return head, err
+	}
+	if length < 0 {
+		b.Reserve(b.WholeBytes)
+	} else {
+		b.Reserve(length)
+		head.Grow(max(length-freeBytes, 0) + 1 + bytes.MinRead)
+	}
+	_, err := head.ReadFrom(body)
+	return head, err
+}
+
+// wholeBody is a body that is all in memory.
+type wholeBody struct{ *bytes.Buffer }
+
+func (wholeBody) Close() error { return nil }
+
+// Whole returns the body of a response from Send, unless that is longer than WholeBytes.
+func Whole(res *http.Response) (body []byte, whole bool) {
+	if b, ok := res.Body.(wholeBody); ok {
+		return b.Bytes(), true
+	}
+	return nil, false
+}
+
+// read reads the body of res as b says, and then gives up c.
+func (o *Once) read(c *connection, res *http.Response, b Buffer) (*http.Response, error) {
 	if res.StatusCode < http.StatusOK {
 		_, _ = res.Body.Close(), c.Close()
 		return nil, errors.New("the service switched protocols, although the request did not ask for it")
 	}
-	head := bytes.NewBuffer(make([]byte, 0, min(max(res.ContentLength, 0), int64(wholeBytes))+bytes.MinRead))
-	if _, err := head.ReadFrom(io.LimitReader(res.Body, int64(wholeBytes)+1)); err != nil {
+	head, err := b.fill(res)
+	if err != nil {
 		_, _ = res.Body.Close(), c.Close()
 		if c.receipts && c.wire.reset.Load() {
 			o.note((*findings).lostAnswer)
@@ -25,12 +67,12 @@ func (o *Once) read(c *connection, res *http.Response, wholeBytes int) (*http.Re
 		}
 		return refusalIn(res, head), nil
 	}
-	if head.Len() > wholeBytes {
+	if head.Len() > b.WholeBytes {
 		res.Body = &longBody{io.MultiReader(head, res.Body), res.Body, c}
 		return res, nil
 	}
 	_ = res.Body.Close()
-	res.Body, res.ContentLength = io.NopCloser(head), int64(head.Len())
+	res.Body, res.ContentLength = wholeBody{head}, int64(head.Len())
 	if res.Close || c.single {
 		_ = c.Close()
 	} else {
@@ -49,7 +91,7 @@ func refusalIn(res *http.Response, body *bytes.Buffer) *http.Response {
 			delete(res.Header, name)
 		}
 	}
-	res.Body, res.ContentLength, res.Trailer = io.NopCloser(body), int64(body.Len()), nil
+	res.Body, res.ContentLength, res.Trailer = wholeBody{body}, int64(body.Len()), nil
 	return res
 }
 

@@ -1,0 +1,137 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+)
+
+// What a byte counts against max-buffer-memory. Go's collector lets the heap grow to twice what is in use.
+const (
+	bodyCost   = 2
+	storedCost = 4 // the store's client has a second copy
+)
+
+const (
+	// smallBytes is the size up to which a body may use the last part of the budget.
+	smallBytes = 16 << 10
+	// bufferPatience is how long a request waits for memory, before it gets 503.
+	bufferPatience = 2 * time.Second
+	// responsePatience is how long a response waits in its connection. Then it overdraws the budget, because the
+	// operation must end. It is shorter than the time after which puma gives up a write, 10 s.
+	responsePatience = 8 * time.Second
+	// headStart is how long memory is reserved for the part of a body that has not arrived.
+	headStart = 250 * time.Millisecond
+)
+
+var errNoMemory = errors.New("max-buffer-memory is reached")
+
+// peak is the largest of some sizes.
+type peak struct{ bytes atomic.Int64 }
+
+func (p *peak) get() int { return int(p.bytes.Load()) }
+
+func (p *peak) note(bytes int) {
+	for old := p.bytes.Load(); int64(bytes) > old && !p.bytes.CompareAndSwap(old, int64(bytes)); {
+		old = p.bytes.Load()
+	}
+}
+
+// hold lets a share of a request that has not begun grow. It reports whether there was enough memory.
+func (x *exchange) hold(s *memory.Share, bytes, cost int, patience time.Duration) bool {
+	class := memory.Large
+	if bytes <= smallBytes {
+		class = memory.Small
+	}
+	return s.GrowTo(x.request.Context(), class, bytes*cost, patience)
+}
+
+// buffer reads the body of x, but at most one byte more than max-body.
+//
+// If all bodies grew step by step, a crowd would fill the budget with parts, and none could finish. If each
+// reserved its announced length, clients that send nothing could take it all. So a body reserves its length
+// after its first bytes, but keeps only what has arrived after headStart.
+func (rt *route) buffer(x *exchange) (body []byte, err error) {
+	const firstBytes, partBytes, guessBytes = 4 << 10, 256 << 10, 1 << 20
+	expected, most, cost := min(guessBytes, rt.MaxBodyBytes), rt.MaxBodyBytes+1, bodyCost
+	if length := int(x.request.ContentLength); length >= 0 {
+		expected, most = length, length+1
+	}
+	if rt.Webhook != nil {
+		cost = storedCost
+	}
+	var parts [][]byte
+	var allocated peak
+	from, total := x.beginUpload(), 0
+	for err == nil && total < most {
+		size := min(max(total, firstBytes), partBytes, most-total)
+		allocated.note(total + size)
+		if len(parts) == 1 {
+			if !x.hold(&x.bodyShare, expected, cost, bufferPatience) {
+				return nil, errNoMemory
+			}
+			defer time.AfterFunc(headStart, func() { x.bodyShare.ShrinkTo(allocated.get() * cost) }).Stop()
+		}
+		if !x.hold(&x.bodyShare, total+size, cost, bufferPatience) {
+			return nil, errNoMemory
+		}
+		var part []byte
+		part, err = readPart(from, size)
+		parts, total = append(parts, part), total+len(part)
+	}
+	if x.bodyShare.ShrinkTo(total * cost); err != nil && err != io.EOF {
+		return nil, err
+	}
+	if len(parts) == 1 {
+		return parts[0], nil
+	}
+	return bytes.Join(parts, nil), nil
+}
+
+// readPart is not io.ReadFull, which returns the same error for a short body as net/http does for one that broke off.
+func readPart(from io.Reader, size int) (part []byte, err error) {
+	part = make([]byte, 0, size)
+	for len(part) < size && err == nil {
+		var n int
+		n, err = from.Read(part[len(part):size])
+		part = part[:len(part)+n]
+	}
+	return part, err
+}
+
+// holdResponse returns when a long response may be read. The wait does not count against max-wait, because the
+// service has answered.
+func (rt *route) holdResponse(ctx context.Context, x *exchange, bytes int, giveUpAt time.Time) {
+	if left := time.Until(giveUpAt); x.giveUp.Stop() {
+		defer x.giveUp.Reset(left)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(rt.g.stopping, cancel)() // a stop must not run out of time for this
+	if !x.responseShare.GrowTo(ctx, memory.Begun, bytes*storedCost, responsePatience) {
+		x.responseShare.Force(bytes * storedCost)
+	}
+}
+
+// parsers limits how many long bodies are compared at a time. JSON takes up to 20 times its size meanwhile.
+var parsers = make(chan struct{}, 2)
+
+const longBodyBytes = 256 << 10
+
+// affordableEvents returns how many more events a deliverer may load from the store.
+func (rt *route) affordableEvents() int {
+	const guessBytes = 1 << 20
+	bytes := rt.largestEvent.get()
+	if bytes == 0 {
+		bytes = min(guessBytes, rt.MaxBodyBytes)
+	}
+	if bytes <= smallBytes {
+		return rt.Inbox.Concurrency
+	}
+	return rt.g.buffers.FreeBytes() / (bytes * storedCost)
+}

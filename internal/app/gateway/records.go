@@ -1,0 +1,85 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+)
+
+// records is the store of a route's operations. It traces each call, and limits the memory of replies on their way.
+type records struct {
+	operation.Store
+	rt *route
+}
+
+// read makes a call whose reply may have a stored response. Its size is known only when it is in memory, so the
+// call counts as much as the largest response of the route. A new route assumes max-response.
+func (s records) read(ctx context.Context, name string, call func(context.Context) (operation.Record, error)) (got operation.Record, err error) {
+	const readsToLearn, copies = 1000, 2
+	ctx, span := beginStoreCall(ctx, name)
+	defer func() {
+		if span.IsRecording() && err == nil {
+			span.SetAttributes(attribute.String("hapax.record.state", string(got.Kind)))
+		}
+		endSpan(span, err)
+	}()
+	bytes := s.rt.largestResult.get()
+	if s.rt.reads.Load() < readsToLearn {
+		bytes = max(bytes, s.rt.MaxResponseBytes)
+	}
+	if bytes > smallBytes {
+		share := &memory.Share{Budget: &s.rt.g.replies}
+		if !share.GrowTo(ctx, memory.Small, bytes*copies, s.rt.service.Timeout) {
+			return got, fmt.Errorf("%w: too many calls wait for it", operation.ErrRefused)
+		}
+		defer share.ShrinkTo(0)
+	}
+	if got, err = call(ctx); err == nil {
+		s.rt.largestResult.note(len(got.Result))
+		s.rt.reads.Add(1)
+	}
+	return got, err
+}
+
+// replyBytes is the budget for the replies that the store is sending.
+const replyBytes = 48 << 20
+
+// Claim implements operation.Store.
+func (s records) Claim(ctx context.Context, q *operation.Request, a operation.Attempt) (operation.Record, error) {
+	return s.read(ctx, "claim", func(ctx context.Context) (operation.Record, error) { return s.Store.Claim(ctx, q, a) })
+}
+
+// Look implements operation.Store.
+func (s records) Look(ctx context.Context, q *operation.Request, a operation.Attempt) (operation.Record, error) {
+	return s.read(ctx, "look", func(ctx context.Context) (operation.Record, error) { return s.Store.Look(ctx, q, a) })
+}
+
+// Renew implements operation.Store.
+func (s records) Renew(ctx context.Context, q *operation.Request, own operation.Record, lease time.Duration) error {
+	ctx, span := beginStoreCall(ctx, "renew")
+	return endSpan(span, s.Store.Renew(ctx, q, own, lease))
+}
+
+// Complete implements operation.Store.
+func (s records) Complete(ctx context.Context, q *operation.Request, own operation.Record, result []byte) error {
+	s.rt.largestResult.note(len(result))
+	ctx, span := beginStoreCall(ctx, "complete")
+	return endSpan(span, s.Store.Complete(ctx, q, own, result))
+}
+
+// Release implements operation.Store.
+func (s records) Release(ctx context.Context, q *operation.Request, own operation.Record) error {
+	ctx, span := beginStoreCall(ctx, "release")
+	return endSpan(span, s.Store.Release(ctx, q, own))
+}
+
+// Resolve implements operation.Store.
+func (s records) Resolve(ctx context.Context, q *operation.Request, seen operation.Record, v operation.Verdict) error {
+	ctx, span := beginStoreCall(ctx, "resolve")
+	return endSpan(span, s.Store.Resolve(ctx, q, seen, v))
+}
