@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"sync/atomic"
@@ -105,17 +104,28 @@ func readPart(from io.Reader, size int) (part []byte, err error) {
 }
 
 // holdResponse returns when a long response may be read. The wait does not count against max-wait, because the
-// service has answered.
-func (rt *route) holdResponse(ctx context.Context, x *exchange, bytes int, giveUpAt time.Time) {
+// service has answered. It ends when a stop begins.
+func (rt *route) holdResponse(x *exchange, bytes int, giveUpAt time.Time) {
 	if left := time.Until(giveUpAt); x.giveUp.Stop() {
 		defer x.giveUp.Reset(left)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(rt.g.stopping, cancel)() // a stop must not run out of time for this
-	if !x.responseShare.GrowTo(ctx, memory.Begun, bytes*storedCost, responsePatience) {
+	if !x.responseShare.GrowTo(rt.g.stopping, memory.Begun, bytes*storedCost, responsePatience) {
 		x.responseShare.Force(bytes * storedCost)
 	}
+}
+
+// writeBytes is the budget for the responses that are on their way to the store.
+const writeBytes = 4 << 20
+
+// takeWriteTurn lets long responses queue before the store's timeout begins. Sent all at once, they timed out
+// on a slow disk, and their retries filled the store's buffers.
+func (rt *route) takeWriteTurn(bytes int) (done func()) {
+	if bytes <= smallBytes {
+		return func() {}
+	}
+	turn := &memory.Share{Budget: &rt.g.writes}
+	turn.GrowTo(rt.g.stopping, memory.Small, bytes, rt.Timeout) // after that, the response is stored anyway
+	return func() { turn.ShrinkTo(0) }
 }
 
 // parsers limits how many long bodies are compared at a time. JSON takes up to 20 times its size meanwhile.

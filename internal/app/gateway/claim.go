@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -92,6 +93,8 @@ func (rt *route) claim(x *exchange) error {
 	case op.Outcome == operation.Run:
 		x.op, x.prepaid = op, nil
 		return nil
+	case errors.Is(op.Err, errManyReplies):
+		return refusal(problemBusy, op.Err)
 	case op.Outcome != operation.Replay:
 		return failureOf(op.Outcome, op.Err)
 	}

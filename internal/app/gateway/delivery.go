@@ -103,7 +103,7 @@ func withoutRequest(err error) inbox.Result {
 		return inbox.Result{Outcome: inbox.InProgress, Problem: "another attempt has the operation, until it ends or its lease does"}
 	case f.outcome == outcomes[operation.OutcomeUnknown]:
 		return inbox.Result{Outcome: inbox.Blocked, Problem: "the outcome of an attempt is unknown. Resolve it with hapax ops"}
-	case f.outcome == outcomes[operation.Unavailable] && !concernsRecord(f.reason):
+	case errors.Is(f.reason, errManyReplies), f.outcome == outcomes[operation.Unavailable] && !concernsRecord(f.reason):
 		return inbox.Result{Outcome: inbox.Stalled, Problem: f.Error()}
 	}
 	return inbox.Result{Outcome: inbox.Blocked, Problem: f.Error()}

@@ -41,7 +41,8 @@ type Gateway struct {
 	deliverers atomic.Int64 // that run
 
 	requests, operations, connections places
-	buffers, replies                  memory.Budget // for bodies and responses; for the store's replies on their way
+	buffers                           memory.Budget // for bodies and responses
+	replies, writes                   memory.Budget // for what is on its way from and to the store
 
 	tracer     trace.Tracer // nil unless traces are on
 	propagator propagation.TextMapPropagator
@@ -77,6 +78,7 @@ func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, er
 	g.aborted, g.abort = context.WithCancel(context.Background())
 	g.storeUsers.max.Store(math.MaxInt64)
 	g.replies.SetMax(replyBytes)
+	g.writes.SetMax(writeBytes)
 	g.metrics = newMetrics(g)
 	first, err := g.newGeneration(c)
 	if err != nil {

@@ -2,7 +2,7 @@ package gateway
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -20,7 +20,7 @@ type records struct {
 // read makes a call whose reply may have a stored response. Its size is known only when it is in memory, so the
 // call counts as much as the largest response of the route. A new route assumes max-response.
 func (s records) read(ctx context.Context, name string, call func(context.Context) (operation.Record, error)) (got operation.Record, err error) {
-	const readsToLearn, copies = 1000, 2
+	const readsToLearn, copies = 48, 2
 	ctx, span := beginStoreCall(ctx, name)
 	defer func() {
 		if span.IsRecording() && err == nil {
@@ -34,8 +34,8 @@ func (s records) read(ctx context.Context, name string, call func(context.Contex
 	}
 	if bytes > smallBytes {
 		share := &memory.Share{Budget: &s.rt.g.replies}
-		if !share.GrowTo(ctx, memory.Small, bytes*copies, s.rt.service.Timeout) {
-			return got, fmt.Errorf("%w: too many calls wait for it", operation.ErrRefused)
+		if !share.GrowTo(ctx, memory.Small, bytes*copies, bufferPatience) {
+			return got, operation.Marked{Mark: operation.ErrRefused, Err: errManyReplies}
 		}
 		defer share.ShrinkTo(0)
 	}
@@ -45,6 +45,8 @@ func (s records) read(ctx context.Context, name string, call func(context.Contex
 	}
 	return got, err
 }
+
+var errManyReplies = errors.New("too many long replies of the store are on their way")
 
 // replyBytes is the budget for the replies that the store is sending.
 const replyBytes = 48 << 20

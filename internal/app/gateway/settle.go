@@ -27,6 +27,7 @@ func (rt *route) settle(x *exchange) error {
 	how, why := rt.ending(x)
 	x.ending = how
 	body, whole := x.wholeBody()
+	done := rt.takeWriteTurn(len(body))
 	var result []byte
 	switch {
 	case how == operation.Finished:
@@ -36,6 +37,7 @@ func (rt *route) settle(x *exchange) error {
 		result = (&stored.Response{Status: res.StatusCode, Reason: why}).Encode()
 	}
 	outcome, err := op.End(how, result)
+	done()
 	switch x.outcome = endings[how]; {
 	case outcome == operation.KeyReused: // a retry would get 422, so this is the only response
 		x.outcome = "lost"

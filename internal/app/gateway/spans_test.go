@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -25,7 +26,7 @@ func startTraced(t *testing.T, s *service, file string) (*running, *tracetest.Sp
 		rt.service.Timeout = patience
 	}
 	g.Trace(sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)), propagation.TraceContext{})
-	g.run(new(net.Dialer).DialContext, g.Serve)
+	g.run(new(net.Dialer).DialContext, func(ctx context.Context) error { return g.Run(ctx, Host{}) })
 	return g, spans, func(name string, n int) sdk.ReadOnlySpan {
 		var named []sdk.ReadOnlySpan
 		until(t, func() bool {

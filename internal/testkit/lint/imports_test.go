@@ -173,6 +173,7 @@ var libraries = map[string][]string{
 	"go.opentelemetry.io/otel/sdk/*":      {"internal/app/gateway/tracing"},
 	"go.opentelemetry.io/otel/*/otlp/*":   {"internal/app/gateway/tracing"},
 	"go.opentelemetry.io/otel/*/otlp/*/*": {"internal/app/gateway/tracing"},
+	"go.opentelemetry.io/otel/sdk/*/*":    nil, // for tests
 	"github.com/go-logr/logr":             {"internal/app/gateway/tracing"},
 	"github.com/go-logr/logr/funcr":       {"internal/app/gateway/tracing"},
 	"github.com/go-jose/go-jose/*":        {"internal/app/gateway/caller"},
