@@ -1,12 +1,17 @@
 package e2e
 
 import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,48 +31,88 @@ func TestGatewayGuides(t *testing.T) {
 	})
 }
 
-// runGuide saves the program of a guide, and runs the commands of its blocks "console" on free ports.
-// Each command knows what the blocks "sh" define. In the output, … stands for any text,
-// and spaces for one or more. A command that only looks is repeated, because an inbox delivers in the background.
+// The README leaves the service to its reader.
+func TestGatewayInTheREADME(t *testing.T) {
+	t.Parallel()
+	var payments atomic.Int64
+	delivered := make(chan struct{}, 1)
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		switch r.URL.Path {
+		case "/payments":
+			fmt.Fprintln(w, "payment", payments.Add(1))
+		case "/stripe":
+			delivered <- struct{}{}
+		}
+	}))
+	t.Cleanup(service.Close)
+	text := strings.ReplaceAll(readGuide(t, "../README.md"), "http://127.0.0.1:3000", service.URL)
+	if checked := typeCommands(t, t.TempDir(), "", onFreePorts(t, text), ""); checked != 3 {
+		t.Errorf("%d commands were found", checked)
+	}
+	waitFor(t, func() bool { return len(delivered) == 1 }, "the webhook is not delivered")
+}
+
+// runGuide saves the program of a guide, and types its commands. Each command knows what the blocks "sh" define.
 func runGuide(t *testing.T, page, language, program string) {
 	t.Parallel()
-	need(t, "curl", requireNode)
-	raw, err := os.ReadFile(filepath.Join("../docs/guides", page))
+	dir, servicePort := t.TempDir(), testserver.FreePort(t)
+	text := onFreePorts(t, readGuide(t, filepath.Join("../docs/guides", page)), "3000", servicePort)
+	if err := os.WriteFile(filepath.Join(dir, program), []byte(fencedBlocks(text, language)[0].text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	prelude := ""
+	for _, b := range fencedBlocks(text, "sh") {
+		prelude += b.text
+	}
+	if checked := typeCommands(t, dir, prelude, text, servicePort); checked < 5 {
+		t.Errorf("only %d commands were found", checked)
+	}
+}
+
+func readGuide(t *testing.T, page string) string {
+	t.Helper()
+	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(text)
+}
+
+// onFreePorts replaces the ports of the gateways, and the pairs in more.
+func onFreePorts(t *testing.T, text string, more ...string) string {
+	return strings.NewReplacer(append(more, "8080", testserver.FreePort(t), "8081", testserver.FreePort(t))...).Replace(text)
+}
+
+var gatewayPort = regexp.MustCompile(`^hapax gateway --listen 127.0.0.1:(\d+)`)
+
+// typeCommands runs the commands of the blocks "console", and returns how many outputs it has compared. In an output, …
+// stands for any text, and spaces for one or more. A command that only looks is repeated, because an inbox delivers in the background.
+func typeCommands(t *testing.T, dir, prelude, text, servicePort string) (checked int) {
+	need(t, "curl", requireNode)
 	bin, err := pacedTools()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, prelude := t.TempDir(), "PATH='"+filepath.Dir(bin)+"':$PATH no_proxy=127.0.0.1; export no_proxy\n"
-	ports := []string{testserver.FreePort(t), testserver.FreePort(t)} // of the service, and of the gateway
-	text := strings.NewReplacer("3000", ports[0], "8080", ports[1]).Replace(string(raw))
-	if err := os.WriteFile(filepath.Join(dir, program), []byte(fencedBlocks(text, language)[0].text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, b := range fencedBlocks(text, "sh") {
-		prelude += b.text
-	}
-	checked := 0
+	prelude = "PATH='" + filepath.Dir(bin) + "':$PATH no_proxy=127.0.0.1; export no_proxy\n" + prelude
 	for _, b := range fencedBlocks(text, "console") {
 		for _, step := range strings.Split("\n"+b.text, "\n$ ")[1:] {
 			command, want, _ := strings.Cut(step, "\n")
-			if command, background := strings.CutSuffix(command, " &"); background {
-				port := ports[0]
-				if strings.HasPrefix(command, "hapax gateway") {
-					command, port = "env '"+pace.New(t).Join().Env()+"' "+command, ports[1]
-				}
-				startWebProgram(t, dir, port, "sh", "-c", prelude+"exec "+command)
-				continue
+			command, background := strings.CutSuffix(command, " &")
+			switch gateway := gatewayPort.FindStringSubmatch(command); {
+			case strings.HasPrefix(command, "export "):
+				prelude += command + "\n"
+			case gateway != nil:
+				startWebProgram(t, dir, gateway[1], "sh", "-c", prelude+"exec env '"+pace.New(t).Join().Env()+"' "+command)
+			case background:
+				startWebProgram(t, dir, servicePort, "sh", "-c", prelude+"exec "+command)
+			default:
+				checkGuideStep(t, dir, prelude, command, want)
+				checked++
 			}
-			checkGuideStep(t, dir, prelude, command, want)
-			checked++
 		}
 	}
-	if checked < 5 {
-		t.Errorf("only %d commands were found", checked)
-	}
+	return checked
 }
 
 var onlyLooks, spaces = regexp.MustCompile(`^(hapax inbox (status|list|show)|cat) `), regexp.MustCompile(` +`)

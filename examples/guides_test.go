@@ -227,7 +227,7 @@ func TestCode(t *testing.T) {
 	pages = slices.DeleteFunc(pages, runByE2E)
 	// The tests of the Python and Node packages run this one.
 	pages = slices.DeleteFunc(pages, func(page string) bool { return filepath.Base(page) == "agent-tools.md" })
-	for _, page := range append(pages, root+"/README.md", root+"/docs/http.md") {
+	for _, page := range append(pages, root+"/README.md", root+"/docs/httpidem.md") {
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
 		typed := strings.Contains(string(text), "```console\n")

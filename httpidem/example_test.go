@@ -135,7 +135,7 @@ func ExampleNothingDone() {
 			httpidem.NothingDone(r.Context()) // the next request runs
 			http.Error(w, "try again", http.StatusServiceUnavailable)
 		case err != nil:
-			httpidem.OutcomeUnknown(r.Context()) // repeats get 409 outcome-unknown
+			httpidem.OutcomeUnknown(r.Context()) // retries get 409 outcome-unknown
 			http.Error(w, "the bank did not answer", http.StatusBadGateway)
 		}
 	}))

@@ -9,7 +9,7 @@ import (
 
 // Moving returns a backend for a service that moves from one store to another while it runs.
 // First deploy Moving(from, to) on every instance. Then wait until Config.Retention has passed, and the
-// old store has no unknown outcome. Then deploy the backend to alone. docs/http.md says what clients may
+// old store has no unknown outcome. Then deploy the backend to alone. docs/httpidem.md says what clients may
 // see in the meantime.
 //
 // Only one store is responsible for an operation. An operation that the old store knows stays
