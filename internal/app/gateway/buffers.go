@@ -114,17 +114,17 @@ func (rt *route) holdResponse(x *exchange, bytes int, giveUpAt time.Time) {
 	}
 }
 
-// writeBytes is the budget for the responses that are on their way to the store.
+// writeBytes is the budget for the responses and events that are on their way to the store.
 const writeBytes = 4 << 20
 
-// takeWriteTurn lets long responses queue before the store's timeout begins. Sent all at once, they timed out
+// takeWriteTurn lets long responses and events queue before the store's timeout begins. Sent all at once, they timed out
 // on a slow disk, and their retries filled the store's buffers.
 func (rt *route) takeWriteTurn(bytes int) (done func()) {
 	if bytes <= smallBytes {
 		return func() {}
 	}
 	turn := &memory.Share{Budget: &rt.g.writes}
-	turn.GrowTo(rt.g.stopping, memory.Small, bytes, rt.Timeout) // after that, the response is stored anyway
+	turn.GrowTo(rt.g.stopping, memory.Small, bytes, rt.Timeout) // after that, it is stored anyway
 	return func() { turn.ShrinkTo(0) }
 }
 
