@@ -116,11 +116,15 @@ func (p *postgres) Unknown(ctx context.Context) iter.Seq2[Unknown, error] {
 }
 
 func (p *postgres) Lock(ctx context.Context, key string, ttl time.Duration) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, operation.DefaultTimeout)
+	defer cancel()
 	mine, _, err := p.notes.Extend(ctx, key, ttl, ttl)
 	return mine, err
 }
 
 func (p *postgres) Relock(ctx context.Context, key string, ttl time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, operation.DefaultTimeout)
+	defer cancel()
 	return p.notes.Set(ctx, key, nil, ttl)
 }
 

@@ -177,7 +177,10 @@ func retentionAtEnd(q *operation.Request) sql.NullInt64 {
 
 // Release implements operation.Store.
 func (t *Table) Release(ctx context.Context, q *operation.Request, own operation.Record) error {
-	return t.change(ctx, q, own, t.text.abandon, retentionAtEnd(q))
+	if q.Mode == operation.Strict { // as on a server, the key is then free for any request
+		return t.change(ctx, q, own, t.text.abandon, int64(0))
+	}
+	return t.change(ctx, q, own, t.text.abandon, milli(q.Retention))
 }
 
 // Renew implements operation.Store.

@@ -93,7 +93,7 @@ func (r Requests) Get(ctx context.Context, key string) (row Row, err error) {
 
 // Pages yields the rows in the order of their keys, without their results. It holds no connection between two pages.
 func (r Requests) Pages(ctx context.Context, onlyOpen bool) iter.Seq2[[]Row, error] {
-	const pageRows = 1000
+	const pageRows, pageTimeout = 1000, time.Minute // the driver would wait for a lost server for ever
 	which := ""
 	if onlyOpen {
 		which = ` AND state = 'claimed'`
@@ -101,7 +101,9 @@ func (r Requests) Pages(ctx context.Context, onlyOpen bool) iter.Seq2[[]Row, err
 	text := r.postgres(selectRows + ` FROM {table} WHERE key > $1 AND expires_at_ms > {now}` + which + ` ORDER BY key LIMIT $2`)
 	return func(yield func([]Row, error) bool) {
 		for after := ""; ; {
-			page, err := sqltable.All(ctx, r.db, (*Row).fields, text, after, pageRows)
+			limited, cancel := context.WithTimeout(ctx, pageTimeout)
+			page, err := sqltable.All(limited, r.db, (*Row).fields, text, after, pageRows)
+			cancel()
 			for i := range page {
 				page[i].derive()
 				after = page[i].name
