@@ -11,22 +11,29 @@
 # Every port is published on this machine only, because nothing here has a password.
 name: hapax
 
-x-node: &node
+x-hapax: &hapax
   image: hapax
-  build: ..
+  pull_policy: never
+  depends_on: {image: {condition: service_completed_successfully}}
+  restart: unless-stopped
+
+x-node: &node
+  <<: *hapax
   profiles: [cluster] # it starts only if it is named
   command: ["--cluster-secret", "for a try on one machine", "--leader-port", "6380", "--cluster-announce-ip", "127.0.0.1", "--cluster-nodes", "node1:7001,node2:7002,node3:7003"]
   networks: {default: {aliases: [leader]}}
-  restart: unless-stopped
 
 services:
-  hapax:
+  image: # builds the image for the others. Two builds of one image at the same time can fail
     image: hapax
     build: ..
+    command: ["--version"]
+
+  hapax:
+    <<: *hapax
     command: ["--maxmemory", "1gb", "--metrics-port", "9121", "--metrics-bind", "*"]
     volumes: ["data:/data"]
     ports: ["127.0.0.1:6379:6379"]
-    restart: unless-stopped
 
   node1:
     <<: *node
@@ -54,21 +61,20 @@ services:
     depends_on: [hapax]
 
   gateway: # protects any HTTP service: name yours in --upstream
-    image: hapax
-    build: ..
+    <<: *hapax
     entrypoint: ["hapax", "gateway"]
-    command: ["--listen", "0.0.0.0:8080", "--upstream", "http://payments:8080", "--scope", "authorization", "--store", "redis://hapax:6379", "--prefix", "gateway:"]
+    command: ["--listen", "0.0.0.0:8080", "--admin", "0.0.0.0:9090", "--upstream", "http://payments:8080", "--scope", "authorization", "--store", "redis://hapax:6379", "--prefix", "gateway:"]
     healthcheck: {disable: true} # the check of the image is for the server
     ports: ["127.0.0.1:8081:8080"]
     depends_on: [hapax, payments]
     stop_grace_period: 40s
-    restart: unless-stopped
 
   prometheus:
     image: prom/prometheus:v3.5.0
     volumes:
       - ./prometheus.yaml:/etc/prometheus/prometheus.yml:ro
       - ./alerts.yaml:/etc/prometheus/alerts.yaml:ro
+      - ./gateway-alerts.yaml:/etc/prometheus/gateway-alerts.yaml:ro
     ports: ["127.0.0.1:9090:9090"]
 
   grafana:
@@ -80,6 +86,7 @@ services:
       - ./grafana/datasource.yaml:/etc/grafana/provisioning/datasources/hapax.yaml:ro
       - ./grafana/dashboards.yaml:/etc/grafana/provisioning/dashboards/hapax.yaml:ro
       - ./grafana/hapax.json:/etc/grafana/dashboards/hapax.json:ro
+      - ./grafana/gateway.json:/etc/grafana/dashboards/gateway.json:ro
     ports: ["127.0.0.1:3000:3000"]
 
 volumes:

@@ -29,9 +29,48 @@ groups:
         annotations:
           summary: "The store's disk has less than 1 GB free, or will be full in three days. Then new events get 503, and deliveries stop."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md#the-disk-is-full
-      - alert: HapaxGatewayStoreUnusable
-        expr: hapax_gateway_store_up == 0 or hapax_gateway_store_full == 1
+      - alert: HapaxGatewayStoreDown
+        expr: hapax_gateway_store_up == 0
         for: 1m
         annotations:
-          summary: "The store of {{ $labels.instance }} is unreachable or full. New events and operations get 503."
+          summary: "{{ $labels.instance }} cannot reach its store. Protected requests and new events get 503."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#the-store
+      - alert: HapaxGatewayStoreFull
+        expr: hapax_gateway_store_full == 1
+        for: 1m
+        annotations:
+          summary: "The store of {{ $labels.instance }} is full, or refuses writes. New operations and events get 503. /readyz says why."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#the-store
+      - alert: HapaxGatewayDown
+        # A target counts as a gateway if it has had this metric, whatever its job is called.
+        expr: up == 0 and on (job, instance) last_over_time(hapax_gateway_store_up[1d])
+        for: 2m
+        annotations:
+          summary: "The gateway {{ $labels.instance }} does not answer."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#running-it
+      - alert: HapaxGatewayOutcomeUnknown
+        expr: max by (job) (hapax_gateway_store_unknown_operations) > 0
+        for: 5m # a reconciler may still settle it
+        annotations:
+          summary: "Operations with an unknown outcome: {{ $value }}. Their retries get 409 until somebody resolves them."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/stuck.md
+      - alert: HapaxGatewayResponseLost
+        # This also covers strict mode and lease mode, and a store whose user may not run INFO.
+        expr: sum by (job, route, outcome) (increase(hapax_gateway_requests_total{outcome=~"aborted|unknown|unrecorded|lost"}[15m])) > 0
+        annotations:
+          summary: "Requests to {{ $labels.route }} have ended as {{ $labels.outcome }}. They may have taken effect, but no response is stored. Run hapax ops list."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/stuck.md
+      - alert: HapaxGatewayReloadRefused
+        expr: hapax_gateway_config_reload_ok == 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} has refused its new configuration or secret, and uses the old one. It would not start again. Its log says why."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#running-it
+      - alert: HapaxGatewayOverloaded
+        expr: |
+          sum by (job, instance) (rate(hapax_gateway_requests_total{outcome="refused", status="503"}[3m]))
+          + sum by (job, instance) (rate(hapax_gateway_refused_connections_total[3m])) > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} answers 503 because it has reached a limit, or cannot verify callers. Its log says why."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#limits-and-errors

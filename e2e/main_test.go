@@ -77,11 +77,15 @@ func missing(t *testing.T, program, required string) {
 }
 
 const (
-	requireOracle  = "HAPAX_REQUIRE_ORACLE"
-	requireNode    = "HAPAX_REQUIRE_NODE"
-	requirePython  = "HAPAX_REQUIRE_PYTHON"  // with redis-py and Celery
-	requireRuby    = "HAPAX_REQUIRE_RUBY"    // with Sidekiq
-	requireRoot    = "HAPAX_REQUIRE_ROOT"    // to mount disks and make system calls fail
-	requireProxies = "HAPAX_REQUIRE_PROXIES" // nginx and HAProxy
-	requireRclone  = "HAPAX_REQUIRE_RCLONE"
+	requireOracle     = "HAPAX_REQUIRE_ORACLE"
+	requireNode       = "HAPAX_REQUIRE_NODE"
+	requirePython     = "HAPAX_REQUIRE_PYTHON"  // with redis-py and Celery
+	requireRuby       = "HAPAX_REQUIRE_RUBY"    // with Sidekiq
+	requireRoot       = "HAPAX_REQUIRE_ROOT"    // to mount disks and make system calls fail
+	requireProxies    = "HAPAX_REQUIRE_PROXIES" // nginx and HAProxy
+	requireRclone     = "HAPAX_REQUIRE_RCLONE"
+	requireHelm       = "HAPAX_REQUIRE_HELM"
+	requirePrometheus = "HAPAX_REQUIRE_PROMETHEUS" // with promtool
+	requireSystemd    = "HAPAX_REQUIRE_SYSTEMD"    // systemd-analyze
+	requireKubernetes = "HAPAX_REQUIRE_KUBERNETES" // kube-apiserver and etcd
 )

@@ -76,6 +76,9 @@ func (m *metrics) begin(rt *route) {
 	if rt.Reconciler.URL != nil {
 		m.reconciled.WithLabelValues(rt.name, "unsure")
 	}
+	for _, name := range []string{rt.name, ""} { // max-requests refuses a request before it has a route
+		m.requests.WithLabelValues(name, "refused", strconv.Itoa(http.StatusServiceUnavailable))
+	}
 	for outcome, status := range alarming {
 		m.requests.WithLabelValues(rt.name, outcome, strconv.Itoa(status))
 		m.requests.WithLabelValues(rt.name, outcome, strconv.Itoa(http.StatusGatewayTimeout))

@@ -1,0 +1,118 @@
+# For promtool test rules. Each test lists all alerts that fire.
+rule_files: [../../deploy/gateway-alerts.yaml]
+tests:
+  - name: a healthy gateway, beside another target that is down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="g"}', values: '1x60'}
+      - {series: 'up{job="g", instance="other"}', values: '0x60'}
+      - {series: 'hapax_gateway_store_up{job="g"}', values: '1x60'}
+      - {series: 'hapax_gateway_store_full{job="g"}', values: '0x60'}
+      - {series: 'hapax_gateway_config_reload_ok{job="g"}', values: '1x60'}
+      - {series: 'hapax_gateway_store_unknown_operations{job="g"}', values: '0x60'}
+      - {series: 'hapax_gateway_store_memory_used_bytes{job="g"}', values: '50x60'}
+      - {series: 'hapax_gateway_store_memory_max_bytes{job="g"}', values: '0x60'}
+      - {series: 'hapax_gateway_store_disk_free_bytes{job="g"}', values: '5000000000x60'}
+      - {series: 'hapax_gateway_inbox_events{job="g", state="waiting"}', values: '9x60'}
+      - {series: 'hapax_gateway_inbox_events{job="g", state="dead"}', values: '0x60'}
+      - {series: 'hapax_gateway_inbox_oldest_seconds{job="g"}', values: '60x60'}
+      - {series: 'hapax_gateway_inbox_lost_events{job="g"}', values: '0x60'}
+      - {series: 'hapax_gateway_requests_total{job="g", outcome="ran", status="503"}', values: '0+9x60'}
+      - {series: 'hapax_gateway_requests_total{job="g", outcome="refused", status="401"}', values: '0+9x60'}
+      - {series: 'hapax_gateway_requests_total{job="g", outcome="aborted"}', values: '3x60'}
+      - {series: 'hapax_gateway_requests_total{job="g", outcome="refused", status="503"}', values: '7x60'}
+      - {series: 'hapax_gateway_refused_connections_total{job="g"}', values: '2x60'}
+    promql_expr_test:
+      - expr: &firing count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples: []
+  - name: short troubles wake nobody
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_store_up{job="g"}', values: '1x9 0'}
+      - {series: 'hapax_gateway_store_unknown_operations{job="g"}', values: '0x7 1x2'}
+      - {series: 'hapax_gateway_requests_total{job="g", outcome="refused", status="503"}', values: '0x4 50x5'}
+      - {series: 'hapax_gateway_refused_connections_total{job="g"}', values: '0x10'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+  - name: the store is down, and the file is refused
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_store_up{job="g"}', values: '0x5'}
+      - {series: 'hapax_gateway_config_reload_ok{job="g"}', values: '0x5'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayStoreDown"}', value: 1}
+          - {labels: '{alertname="HapaxGatewayReloadRefused"}', value: 1}
+  - name: the store is full
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_store_full{job="g"}', values: '1x40'}
+      - {series: 'hapax_gateway_store_memory_used_bytes{job="g"}', values: '80x40'}
+      - {series: 'hapax_gateway_store_memory_max_bytes{job="g"}', values: '100x40'}
+      - {series: 'hapax_gateway_store_disk_free_bytes{job="g"}', values: '1000x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayStoreFull"}', value: 1}
+          - {labels: '{alertname="HapaxGatewayStoreMemoryLow"}', value: 1}
+          - {labels: '{alertname="HapaxGatewayStoreDiskLow"}', value: 1}
+  - name: the gateway has died
+    interval: 1m
+    input_series:
+      - {series: 'up{job="g"}', values: '1 1 0x60'}
+      - {series: 'hapax_gateway_store_up{job="g"}', values: '1 1 stale'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayDown"}', value: 1}
+  - name: one request is left unknown
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_requests_total{job="g", outcome="aborted"}', values: '0 0 1x60'}
+      - {series: 'hapax_gateway_store_unknown_operations{job="g"}', values: '0 0 1x60'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayResponseLost"}', value: 1}
+          - {labels: '{alertname="HapaxGatewayOutcomeUnknown"}', value: 1}
+  - name: requests are over a limit
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_requests_total{job="g", outcome="refused", status="503"}', values: '0+1x10'}
+      - {series: 'hapax_gateway_refused_connections_total{job="g"}', values: '0x10'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayOverloaded"}', value: 1}
+  - name: connections are over their limit
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_requests_total{job="g", outcome="refused", status="503"}', values: '0x10'}
+      - {series: 'hapax_gateway_refused_connections_total{job="g"}', values: '0+1x10'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayOverloaded"}', value: 1}
+  - name: the inbox is in trouble
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_inbox_oldest_seconds{job="g"}', values: '1000'}
+      - {series: 'hapax_gateway_inbox_events{job="g", state="dead"}', values: '1'}
+      - {series: 'hapax_gateway_inbox_lost_events{job="g"}', values: '1'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="HapaxInboxBehind"}', value: 1}
+          - {labels: '{alertname="HapaxInboxDeadLetters"}', value: 1}
+          - {labels: '{alertname="HapaxInboxLostEvents"}', value: 1}
