@@ -38,7 +38,7 @@ PATIENT = -timeout 25m -vet=off
 SERVERS = $(if $(REDIS),$(abspath $(REDIS)):)$(if $(VALKEY),$(abspath $(VALKEY)):)
 
 .DEFAULT_GOAL := build
-.PHONY: build build-server run demo console pictures test test-units test-e2e test-python test-js test-conformance test-bench test-httpidem/frameworks long newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench profile bench-compare image image-try release clean
+.PHONY: build build-server run demo console pictures test test-units test-e2e test-python test-js test-conformance test-bench test-httpidem/frameworks long newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench profile bench-compare manifests image image-try release clean
 
 build: build-server ## hapax-server and hapax, static, in bin/
 	$(BUILD) -o bin/hapax ./cmd/hapax
@@ -161,13 +161,16 @@ profile: ## renew default.pgo, by which Go optimizes both programs; some minutes
 bench-compare: ## Go benchmarks of the working tree against REF: make bench-compare REF=main PKG=./internal/wal
 	tools/bench-compare.sh $(or $(REF),HEAD) $(or $(PKG),./internal/...)
 
+manifests: ## write deploy/kubernetes anew from the Helm chart; needs helm
+	tools/manifests.sh deploy/kubernetes
+
 image: ## a container image from the local static binary, no registry needed
 	tools/image.sh $(VERSION)
 
 image-try: ## build the image and run it with buildah: flags, a file, health check, user
 	tools/image-try.sh
 
-release: ## in bin/release: archives for every system, Debian packages, the Python wheel, the npm archive, checksums, and the image if a builder is there
+release: ## in bin/release: archives for every system, Debian packages, the Helm chart, the Python wheel, the npm archive, checksums, and the image if a builder is there
 	tools/release.sh $(VERSION) $(SYSTEMS)
 
 clean:

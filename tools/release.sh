@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds a release in bin/release: an archive for each system, Debian packages, the wheel, the npm archive and
-# their checksums, and a container image if a builder is there. tools/release.sh VERSION linux/amd64 darwin/arm64 …
+# Builds a release in bin/release: an archive for each system, Debian packages, the Helm chart, the wheel, the npm
+# archive and their checksums, and a container image if a builder is there.
+#   tools/release.sh VERSION linux/amd64 darwin/arm64 …
 # The same commit and the same version of Go give the same bytes. Needs GNU tar and dpkg-deb.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -30,9 +31,9 @@ licenses() {
 licenses >"$stage/LICENSE"
 
 # A program for another system cannot run here, and the completions are the same for all.
-CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$stage/hapax" ./cmd/hapax
+CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$stage/completer" ./cmd/hapax
 for shell in bash zsh fish; do
-	"$stage/hapax" completion "$shell" >"$stage/completion.$shell"
+	"$stage/completer" completion "$shell" >"$stage/completion.$shell"
 done
 
 # The version of a Debian package begins with a number, and a candidate is older than its release.
@@ -48,7 +49,8 @@ debian() {
 	install -Dm 644 "$stage/completion.bash" "$root/usr/share/bash-completion/completions/hapax"
 	install -Dm 644 "$stage/completion.zsh" "$root/usr/share/zsh/vendor-completions/_hapax"
 	install -Dm 644 "$stage/completion.fish" "$root/usr/share/fish/vendor_completions.d/hapax.fish"
-	install -Dm 644 deploy/systemd/hapax.service "$root/usr/lib/systemd/system/hapax.service"
+	install -Dm 644 -t "$root/usr/lib/systemd/system" deploy/systemd/*
+	install -Dm 644 deploy/gateway.yaml "$root/usr/share/hapax/gateway.yaml"
 	install -Dm 644 "$stage/LICENSE" "$root/usr/share/doc/hapax/copyright"
 	install -dm 750 "$root/etc/hapax"
 	install -m 640 deploy/hapax.conf "$root/etc/hapax/hapax.conf"
@@ -56,6 +58,13 @@ debian() {
 	echo /etc/hapax/hapax.conf >"$root/DEBIAN/conffiles"
 	sed "s/@VERSION@/$debian_version/; s/@ARCH@/$1/" deploy/debian/control >"$root/DEBIAN/control"
 	dpkg-deb --root-owner-group --threads-max=1 --build "$root" "$out/hapax_${debian_version}_$1.deb"
+}
+
+# archive DIRECTORY FILE packs a directory of $stage.
+archive() {
+	tar -C "$stage" --sort=name --owner=0 --group=0 --numeric-owner --mode=go=u-w --mtime="@$SOURCE_DATE_EPOCH" -c "$1" |
+		gzip -9n >"$out/$2"
+	echo "built $out/$2"
 }
 
 for system; do
@@ -67,12 +76,18 @@ for system; do
 		GOOS=${system%/*} GOARCH=${system#*/} CGO_ENABLED=0 go build -trimpath -buildvcs=false \
 			-ldflags "-s -w -X main.version=$version" -o "$dir/${program#*:}" "./cmd/${program%:*}"
 	done
-	cp "$stage/LICENSE" README.md deploy/hapax.conf deploy/systemd/hapax.service "$dir"
-	tar -C "$stage" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" \
-		-c "$name" | gzip -9n >"$out/$name.tar.gz"
-	echo "built $out/$name.tar.gz"
+	cp "$stage/LICENSE" README.md deploy/hapax.conf deploy/gateway.yaml deploy/systemd/* "$dir"
+	archive "$name" "$name.tar.gz"
 	[[ $system != linux/* ]] || debian "${system#*/}"
 done
+
+# helm package would write the current time into the archive. A chart needs a semantic version.
+chart_version=${version#v}
+[[ $chart_version =~ ^[0-9]+\.[0-9]+\.[0-9]+ ]] || chart_version=0.0.0+$version
+cp -r deploy/helm/hapax "$stage"
+sed -i "/^#/d; s/^version:.*/version: $chart_version/; s/^appVersion:.*/appVersion: \"$version\"/" "$stage/hapax/Chart.yaml"
+archive hapax "hapax-chart-$chart_version.tgz"
+
 clients/python/check.sh wheel "$out" "$version"
 clients/js/check.sh pack "$out" "$version"
 (cd "$out" && sha256sum -- * >SHA256SUMS)

@@ -63,6 +63,8 @@ func argument(t *testing.T, args []string, flag string) string {
 func TestCompose(t *testing.T) {
 	var compose struct {
 		Services map[string]struct {
+			Image       string
+			Build       any
 			Command     []string
 			Volumes     []string
 			Ports       []string
@@ -72,7 +74,12 @@ func TestCompose(t *testing.T) {
 	readYAML(t, "compose.yaml", &compose)
 	server := compose.Services["hapax"].Command
 	accepts(t, nil, server...)
+	builders := map[string]string{}
 	for name, service := range compose.Services {
+		if service.Build != nil {
+			require.Empty(t, builders[service.Image], "%s builds the same image", name)
+			builders[service.Image] = name
+		}
 		for _, port := range service.Ports {
 			require.Regexp(t, `^127\.0\.0\.1:`, port, name)
 		}
@@ -104,15 +111,11 @@ func TestCompose(t *testing.T) {
 	prometheus, err := os.ReadFile(deployDir + "/prometheus.yaml")
 	require.NoError(t, err)
 	require.Contains(t, string(prometheus), `"hapax:`+argument(t, server, "--metrics-port")+`"`)
+	require.Contains(t, string(prometheus), strings.Replace(argument(t, compose.Services["gateway"].Command, "--admin"), "0.0.0.0", "gateway", 1))
 }
 
 // The nodes in Kubernetes accept their arguments, never share a machine, and have one address for clients.
 func TestKubernetesCluster(t *testing.T) {
-	var overlay struct {
-		Resources []string
-		Patches   []struct{ Patch string }
-	}
-	readYAML(t, "kubernetes/cluster/kustomization.yaml", &overlay)
 	var set struct {
 		Spec struct {
 			Replicas int
@@ -140,9 +143,9 @@ func TestKubernetesCluster(t *testing.T) {
 			}
 		}
 	}
-	require.NoError(t, yaml.Unmarshal([]byte(overlay.Patches[1].Patch), &set))
+	readYAML(t, "kubernetes/cluster/hapax.yaml", new(any), &set)
 	c := set.Spec.Template.Spec.Containers[0]
-	accepts(t, []string{c.Env[0].Name + "=secret"}, c.Args...)
+	accepts(t, []string{c.Env[0].Name + "=secret", c.Env[1].Name + "=secret"}, c.Args...)
 	require.Len(t, strings.Split(argument(t, c.Args, "--cluster-nodes"), ","), set.Spec.Replicas)
 	apart := set.Spec.Template.Spec.Affinity.Apart.Required
 	require.Len(t, apart, 1)
@@ -155,10 +158,9 @@ func TestKubernetesCluster(t *testing.T) {
 			}
 		}
 	}
-	require.Contains(t, overlay.Resources, "leader.yaml")
 	readYAML(t, "kubernetes/cluster/leader.yaml", &service)
-	require.Equal(t, c.Ports[0].Name, service.Spec.Ports[0].Target)
-	require.Equal(t, argument(t, c.Args, "--leader-port"), c.Ports[0].Port)
+	require.Equal(t, c.Ports[2].Name, service.Spec.Ports[0].Target)
+	require.Equal(t, argument(t, c.Args, "--leader-port"), c.Ports[2].Port)
 
 	// Clients must still reach a store that refuses writes, to read and to delete.
 	port := testserver.FreePort(t)

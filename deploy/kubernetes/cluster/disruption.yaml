@@ -1,3 +1,4 @@
+# make manifests writes this file from deploy/helm/hapax. See kustomization.yaml.
 # Two of three must run, so Kubernetes drains one machine at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -1,4 +1,5 @@
-# The one address for clients. Whichever server gets a connection, the leader serves it.
+# make manifests writes this file from deploy/helm/hapax. See kustomization.yaml.
+# The one address for clients. Whichever node gets a connection, the leader serves it.
 apiVersion: v1
 kind: Service
 metadata:

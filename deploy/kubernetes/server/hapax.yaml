@@ -1,7 +1,4 @@
-# One Hapax server with a disk of its own. It needs a Secret with the password:
-#
-#   kubectl create secret generic hapax --from-literal=password="$(openssl rand -hex 32)"
-#   kubectl apply -k deploy/kubernetes/server
+# make manifests writes this file from deploy/helm/hapax. See kustomization.yaml.
 apiVersion: v1
 kind: Service
 metadata:
@@ -34,18 +31,29 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532 # owns the disk
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       automountServiceAccountToken: false
       enableServiceLinks: false # Kubernetes would set HAPAX_PORT
       containers:
         - name: hapax
-          image: hapax:latest # or its name in your registry
+          image: hapax:latest
           imagePullPolicy: IfNotPresent
-          args: [--maxmemory, 1gb, --metrics-port, "9121", --metrics-bind, "*"]
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          args:
+            - --maxmemory
+            - "1gb"
+            - --metrics-port
+            - "9121"
+            - --metrics-bind
+            - "*"
           env:
             - name: HAPAX_REQUIREPASS
               valueFrom:
-                secretKeyRef: {name: hapax, key: password}
+                secretKeyRef: {name: "hapax", key: password}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: metrics, containerPort: 9121}
@@ -57,12 +65,11 @@ spec:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 5
           resources:
-            requests: {memory: 2Gi}
-            limits: {memory: 2Gi} # maxmemory counts keys and values only
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 250m
+              memory: 2Gi
           volumeMounts:
             - {name: data, mountPath: /data}
   volumeClaimTemplates:

@@ -1,0 +1,56 @@
+{{/* The mistakes that values.schema.json cannot explain. This file renders nothing. */}}
+{{- $gateway := .Values.gateway }}
+{{- $store := .Values.store }}
+
+{{- /* A StatefulSet's name has at most 52 characters, and the gateway's ends with -gateway. */}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,43}$" (include "hapax.name" .)) }}
+  {{- fail "The name of the release becomes a host name. Begin it with a letter, use no dot, and at most 38 characters" }}
+{{- end }}
+{{- if and (eq $store "external") (not .Values.externalStore.secret) }}
+  {{- fail "store: external needs externalStore.secret, the name of a Secret with the URL of the store" }}
+{{- end }}
+{{- if and (ne $store "external") .Values.externalStore.secret }}
+  {{- fail (printf "externalStore has no effect with store: %s. Set store: external" $store) }}
+{{- end }}
+{{- if and (ne $store "server") (gt (int .Values.server.nodes) 1) }}
+  {{- fail (printf "server.nodes has no effect with store: %s. Set store: server" $store) }}
+{{- end }}
+{{- range $kind, $suffix := dict "server" "" "own" "-gateway" }}
+  {{- $name := print (include "hapax.name" $) $suffix }}
+  {{- if and $.Release.IsUpgrade (ne $store $kind) (lookup "apps/v1" "StatefulSet" $.Release.Namespace $name) }}
+    {{- fail (printf "This release has its records in store: %s. Another store lacks them, so retries would run again. If you accept that, delete the StatefulSet %s first" $kind $name) }}
+  {{- end }}
+{{- end }}
+
+{{- if $gateway.enabled }}
+  {{- if not $gateway.config.routes }}
+    {{- fail "gateway.config.routes is empty. The gateway needs at least one route" }}
+  {{- end }}
+  {{- if and (eq $store "own") (gt (include "hapax.gatewayReplicas" . | int) 1) }}
+    {{- fail "store: own allows only one gateway. With gateway.replicas above 1, each would have its own records, and a retry could run again. Use store: server or store: external" }}
+  {{- end }}
+  {{- range list "listen" "admin" }}
+    {{- if hasKey $gateway.config . }}
+      {{- fail (printf "The chart sets gateway.config.%s. To change the port for clients, set gateway.service.port" .) }}
+    {{- end }}
+  {{- end }}
+  {{- range $gateway.env }}
+    {{- if eq .name "HAPAX_STORE" }}
+      {{- fail "The chart sets HAPAX_STORE. Remove it from gateway.env, and use store: external" }}
+    {{- end }}
+  {{- end }}
+  {{- range $gateway.config.routes }}
+    {{- if and .reconcile (not .service) (ne $store "own") }}
+      {{- fail "A route with reconcile needs service, a name that only this service has. Otherwise no gateway reconciles the operations of a pod that is gone" }}
+    {{- end }}
+  {{- end }}
+  {{- range append $gateway.config.routes $gateway.config }}
+    {{- range pick . "secret-file" "upstream-ca" "upstream-cert" "upstream-key" "tls-cert" "tls-key" | toJson | splitList "\"" }}
+      {{- if and (hasPrefix "/secrets/" .) (not (has (index (splitList "/" .) 2) $gateway.secrets)) }}
+        {{- fail (printf "gateway.config names the file %s. Add the name of its Secret to gateway.secrets" .) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- else if or (ne $store "server") $gateway.config.routes }}
+  {{- fail "These values are for a gateway. Set gateway.enabled: true" }}
+{{- end }}

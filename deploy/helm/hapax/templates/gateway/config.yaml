@@ -1,0 +1,13 @@
+{{- if .Values.gateway.enabled }}
+{{- $name := print (include "hapax.name" .) "-gateway" -}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: {app: {{ $name }}}
+data:
+  gateway.yaml: |
+    listen: ":8080"
+    admin: ":9090"
+    {{- toYaml .Values.gateway.config | nindent 4 }}
+{{- end }}

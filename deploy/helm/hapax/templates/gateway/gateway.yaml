@@ -1,0 +1,99 @@
+{{- if .Values.gateway.enabled }}
+{{- $name := print (include "hapax.name" .) "-gateway" }}
+{{- $gateway := .Values.gateway }}
+{{- $own := eq .Values.store "own" }}
+{{- $memory := $own | ternary "3Gi" "768Mi" -}}
+apiVersion: apps/v1
+kind: {{ $own | ternary "StatefulSet" "Deployment" }}
+metadata:
+  name: {{ $name }}
+spec:
+  replicas: {{ include "hapax.gatewayReplicas" . }}
+  {{- if $own }}
+  serviceName: {{ $name }}-admin
+  podManagementPolicy: Parallel # otherwise a pod that is not ready could not be replaced by a corrected one
+  {{- include "hapax.disk" $gateway.storage | nindent 2 }}
+  {{- else }}
+  strategy: # a gateway stops only when its successor is ready
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+  {{- end }}
+  selector:
+    matchLabels: {app: {{ $name }}}
+  template:
+    metadata:
+      labels: {app: {{ $name }}}
+      annotations:
+        checksum/config: {{ toYaml $gateway.config | sha256sum | quote }}
+        {{- with $gateway.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      {{- include "hapax.pod" (list . $gateway) | nindent 6 }}
+      terminationGracePeriodSeconds: {{ $gateway.terminationGracePeriodSeconds }}
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: {{ $name }}}
+      containers:
+        - name: gateway
+          {{- include "hapax.container" . | nindent 10 }}
+          command: [/usr/local/bin/hapax, gateway]
+          args: [--config, /etc/hapax/gateway.yaml{{ if $own }}, --dir, /data{{ end }}]
+          env:
+            {{- if eq .Values.store "server" }}
+            - name: HAPAX_STORE
+              value: redis://{{ include "hapax.serverAddress" . }}
+            - name: HAPAX_STORE_PASSWORD
+              valueFrom:
+                secretKeyRef: {name: {{ include "hapax.serverSecret" . | quote }}, key: password}
+            {{- else if not $own }}
+            - name: HAPAX_STORE
+              valueFrom:
+                secretKeyRef: {name: {{ quote .Values.externalStore.secret }}, key: {{ quote .Values.externalStore.key }}}
+            {{- end }}
+            {{- with $gateway.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - {name: gateway, containerPort: 8080}
+            - {name: admin, containerPort: 9090}
+          {{- if $own }}
+          startupProbe: # the store may load its data for an hour
+            httpGet: {path: /healthz, port: admin}
+            periodSeconds: 1
+            failureThreshold: 3600
+          {{- end }}
+          livenessProbe:
+            httpGet: {path: /healthz, port: admin}
+            timeoutSeconds: 3
+            failureThreshold: 6
+          readinessProbe: # it outlasts the election of a new leader
+            httpGet: {path: /readyz, port: admin}
+            periodSeconds: 2
+            timeoutSeconds: 3
+            failureThreshold: 5
+          resources:
+            {{- with $gateway.resources }}
+            {{- toYaml . | nindent 12 }}
+            {{- else }}
+            requests: {cpu: 250m, memory: {{ $memory }}}
+            limits: {memory: {{ $memory }}}
+            {{- end }}
+          volumeMounts: # without subPath, because Kubernetes would not update such a file
+            - {name: config, mountPath: /etc/hapax, readOnly: true}
+            {{- if $own }}
+            - {name: data, mountPath: /data}
+            {{- end }}
+            {{- range $i, $secret := $gateway.secrets }}
+            - {name: secret-{{ $i }}, mountPath: /secrets/{{ $secret }}, readOnly: true}
+            {{- end }}
+      volumes:
+        - name: config
+          configMap: {name: {{ $name }}}
+        {{- range $i, $secret := $gateway.secrets }}
+        - name: secret-{{ $i }}
+          secret: {secretName: {{ quote $secret }}, defaultMode: 288} # 0440
+        {{- end }}
+{{- end }}

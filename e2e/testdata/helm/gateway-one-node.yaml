@@ -1,0 +1,5 @@
+gateway:
+  enabled: true
+  replicas: 1
+  config:
+    routes: [{upstream: "http://127.0.0.1:1", scope: authorization}]
