@@ -50,7 +50,7 @@ run: build-server ## build and serve on 6379, data in ./data
 	@mkdir -p $(DATA)
 	$(BIN) --port $(PORT) --dir $(DATA)
 
-demo: build-server ## a payment, retries, a crash, and proof that it was made once: 20 seconds
+demo: build-server ## a payment, retries, a crash, and one charge
 	$(BIN) demo
 	@echo 'To see live traffic and a stuck payment in a browser: make console'
 

@@ -17,7 +17,7 @@ groups:
       - alert: HapaxResultFileDamaged
         expr: hapax_result_files_damaged > 0 # each node has its own files
         annotations:
-          summary: "Damaged or missing result files on {{ $labels.instance }}: {{ $value }}. Repeats of their operations get an error, and backups may lack their results."
+          summary: "Damaged or missing result files on {{ $labels.instance }}: {{ $value }}. Retries of their operations get an error, and backups may lack their results."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/results.md#a-damaged-file
       - alert: HapaxBackupOld
         # The metric exists from the first backup on. In a cluster, a backup of any node counts.

@@ -110,7 +110,7 @@ func picturesOfTrouble(b browser, dir string) {
 
 	leader.ask("ACL", "SETUSER", "guest", "on", ">guest")
 	b.open(startConsole(b.t, nil, "--store", "redis://guest:guest@"+leader.addr, "--read-only").link)
-	b.sees("lacks a right")
+	b.sees("lacks a permission")
 	b.pictures(dir, "no-rights")
 
 	c = startConsole(b.t, nil, "--store", leader.next().addr)

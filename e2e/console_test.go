@@ -166,7 +166,7 @@ func consoleKeepsText(t *testing.T, b browser) {
 	b.followOldest()
 	isText(strconv.Quote(key), "The reconciler last said")
 	b.decide("result", markup)
-	isText("Repeats will get")
+	isText("Retries will get")
 	b.follow("#confirm button")
 	b.follow("#look")
 	isText("Done", fmt.Sprint(len(markup), " bytes\n\n", markup))

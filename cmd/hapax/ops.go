@@ -36,7 +36,7 @@ Exit codes:
   2    the command line or the file of decisions is wrong
   3    there is no such operation
   4    nothing was changed: the record has changed or ended, its owner may be alive, or you said no
-  5    the reply was lost and the store stays away: show the operation when it is back
+  5    the reply was lost and the store is still unreachable: show the operation when it is back
   6    resolve-many or erase has left out some selected operations; it names each
   130  interrupted`
 

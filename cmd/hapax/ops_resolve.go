@@ -18,7 +18,7 @@ import (
 
 const resolveHelp = `End an open operation, after you have found out whether it took effect.
 
-  --happened         Repeats do not run. For an HTTP request, give the response that they get.
+  --happened         Retries do not run. For an HTTP request, give the response that they get.
                      For another operation, give its raw result, or none.
                      The packages for Python and Node can replay only JSON, such as '"pay_9"'.
   --did-not-happen   The next request runs the operation again.

@@ -138,7 +138,7 @@ func (u *Users) Text() (string, error) {
 		return "", fmt.Errorf("the users could not be read again: %w", err)
 	}
 	if again.text() != text {
-		return "", errors.New("the users would be read again with other rights")
+		return "", errors.New("the users would be read again with other permissions")
 	}
 	return text, nil
 }

@@ -101,5 +101,5 @@ func TestTextThatReadsBackDifferentlyIsRefused(t *testing.T) {
 	require.NoError(t, u.Set("bob", nil))
 	u.Get("bob").Rights().selectors[0].rules = []string{"nopass"}
 	_, err := u.Text()
-	require.ErrorContains(t, err, "other rights")
+	require.ErrorContains(t, err, "other permissions")
 }

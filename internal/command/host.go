@@ -55,7 +55,7 @@ type Clients interface {
 	Unmonitor()
 }
 
-// Access is what users and their rights have to do with connections and files. Host.Users has the
+// Access is what users and their permissions have to do with connections and files. Host.Users has the
 // users themselves.
 type Access interface {
 	// Login makes the client this user, if the password is right. It notes a failure.

@@ -119,7 +119,7 @@ func (e *Engine) makeRoom(d budget.Disk, class budget.Class, moreBytes int64) er
 	if lacks := moreBytes - d.Grant(class); lacks > e.saved.sizeBytes.Load() {
 		return vfs.NoSpace(e.snapshotDir(), d.KeptFrom(class)+moreBytes, d.FreeBytes)
 	} else if lacks > 0 {
-		e.discardCopy("the disk has no room for the next snapshot beside it")
+		e.discardCopy("the next snapshot needs its disk space")
 	}
 	return nil
 }

@@ -152,7 +152,7 @@ func (e *Engine) finishAside() error {
 		return err
 	}
 	o.Warnf("The damaged files are kept in %s, and this node joins as a new one. Check the disk. "+
-		"Delete the files when the node has caught up, or now if the disk has no room for a second copy", aside)
+		"Delete the files when the node has caught up, or now if the disk has no space for a second copy", aside)
 	return o.FS.SyncDir(o.Dir)
 }
 

@@ -71,11 +71,11 @@ func (e *Engine) makeRoomForFetch(m *replica.Meta) error {
 	}
 	ownBytes := e.results.RemovableBytes()
 	if needBytes > d.Grant(budget.Checkpoint)+e.saved.sizeBytes.Load()+ownBytes {
-		return fmt.Errorf("%w. Make room on the disk", lack)
+		return fmt.Errorf("%w. Free some disk space", lack)
 	}
 	if !e.othersHaveAll(m) {
 		return fmt.Errorf("%w. This node keeps its own result files, because they may be the only other copy. "+
-			"Make room on the disk, or start and repair all other nodes", lack)
+			"Free some disk space, or start and repair all other nodes", lack)
 	}
 	e.opts.Warnf("This node removes its result files (%d MB), because the leader's do not fit beside them. "+
 		"It is far behind, and the other nodes have all its records", ownBytes>>20)

@@ -54,7 +54,7 @@ func (e *Engine) damageShortage() (Shortage, bool) {
 	if need := e.transferBytes(); need > fits {
 		e.mends.noRoom.Do(func() {
 			e.opts.Warnf("This node cannot replace its damaged result file: the leader's data has about %d MB, "+
-				"and the disk has room for %d MB. Make room", need>>20, max(fits, 0)>>20)
+				"and %d MB of the disk are free. Free some space", need>>20, max(fits, 0)>>20)
 		})
 		return Shortage{}, false
 	}

@@ -145,7 +145,7 @@ func (n *Node) awaitOthers(cluster uint64, damage, lastResort string, stopped fu
 		case now.Node == 0:
 			leader = 0
 			w.sayLater("The other nodes have no leader, so this node keeps its files. Start the nodes that are down. "+
-				"If most are lost for good, see "+lastNodePage+". If only this one is left, stop it. %s", lastResort)
+				"If most are permanently lost, see "+lastNodePage+". If only this one is left, stop it. %s", lastResort)
 		case now.Node != leader:
 			leader, sinceNano = now.Node, n.o.Clock.MonoNano()
 		case n.settled(sinceNano) && !now.Unconfirmed:

@@ -20,7 +20,7 @@ var demoCommand = subcommand{
 		c.pathless = true
 		fast := c.flags.Bool("fast", false, "do not wait until each line is read")
 		forget := c.flags.Bool("forget", false, "see how a server without a log forgets the payment")
-		cluster := c.flags.Bool("cluster", false, "use three servers, and lose one of them for good")
+		cluster := c.flags.Bool("cluster", false, "use three servers, and lose one of them permanently")
 		return func() error {
 			if c.path != "" {
 				return usageError{errors.New("the demo needs no path")}

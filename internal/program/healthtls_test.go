@@ -67,7 +67,7 @@ func TestHealthCheckOverTLS(t *testing.T) {
 		{[]string{"--tls", "--port", port, "--cacert", path("ca.crt"), "--cert", path("client.crt"), "--key", path("client.key"), "--sni", "hapax"}, ""},
 		{[]string{"--tls", "--port", port, "--insecure", "--cert", path("client.crt"), "--key", path("client.key")}, ""},
 		{[]string{"--tls", "--port", port, "--cacert", path("ca.crt")}, "certificate required"},
-		{[]string{"--tls", "--port", port, "--cert", path("client.crt"), "--key", path("client.key")}, "unknown authority. Name the authority with --cacert"},
+		{[]string{"--tls", "--port", port, "--cert", path("client.crt"), "--key", path("client.key")}, "unknown authority. Name the CA with --cacert"},
 		{[]string{"--tls", "--port", port, "--cacert", path("client.crt")}, "unknown authority"},
 		{[]string{"--tls", "--port", port, "--cacert"}, "cacert"},
 		{[]string{"--port", port}, "add --tls"},

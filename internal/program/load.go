@@ -147,7 +147,7 @@ func advice(cfg *config.Config) []string {
 		out = append(out, "protected-mode no without requirepass: anyone who reaches the port can read and write. Set requirepass")
 	}
 	if minReplicas(cfg) > 0 && len(cfg.ClusterNodes()) == 0 {
-		out = append(out, "min-replicas-to-write on a server alone: every write is refused with NOREPLICAS. Set it to 0, or set cluster-nodes")
+		out = append(out, "min-replicas-to-write on a standalone server: every write is refused with NOREPLICAS. Set it to 0, or set cluster-nodes")
 	}
 	if cfg.Bool("idem-evict") && cfg.Text("maxmemory-policy") != "noeviction" && cfg.Int("maxmemory") > 0 {
 		out = append(out, "idem-evict yes: an evicted IDEM record is forgotten, and its operation can run twice. Set idem-evict no")

@@ -14,7 +14,8 @@ var checkCommand = subcommand{
 	args: "[flags] DIR | SNAPSHOT | BACKUP, or --audit FILE alone",
 	does: "Verify a data directory or a snapshot file, and the history of its IDEM and DEDUP records.",
 	more: `It reads the manifest, its snapshots and the log completely, with the same checks as
-a start, and names the first bad byte. It also proves from these files that
+a start, and names the first bad byte. It also verifies that, in the log since the
+older snapshot,
 
 - no IDEM record had two owners at once, changed a completed result or fingerprint,
   or moved its deadline

@@ -20,14 +20,14 @@ backup, use restore instead: it may lose less. Stop the server first.
 With --yes it cuts the log at the first damage, removes damaged snapshots, and writes a
 new manifest. Everything that it removes is kept in DIR/repair-N.
 
---new-cluster is for the last node of a cluster whose other nodes are lost for good. It makes
-DIR that of a server alone. Start it with cluster-nodes, and the new nodes with empty
+--new-cluster is for the last node of a cluster whose other nodes are permanently lost. It makes
+DIR a standalone store. Start it with cluster-nodes, and the new nodes with empty
 directories: then it founds a new cluster.`,
 	setup: func(c *toolCall) func() error {
 		o := tool.RepairOptions{}
 		c.flags.BoolVar(&o.Yes, "yes", false, "repair, and do not only report")
 		c.flags.BoolVar(&o.Empty, "empty", false, "with --yes: repair even if nothing can be kept and the store will be empty")
-		newCluster := c.flags.Bool("new-cluster", false, "go on with this node alone, if most nodes of its cluster are lost for good")
+		newCluster := c.flags.Bool("new-cluster", false, "go on with this node alone, if most nodes of its cluster are permanently lost")
 		return func() error {
 			if *newCluster {
 				return c.newCluster(o.Yes)

@@ -112,7 +112,7 @@ func (s *userSource) statements(cfg *config.Config) (all [][]string, lines []str
 func (s *userSource) compare(statements []config.User, lines []string) error {
 	defined, err := s.define(statements)
 	if err == nil && !slices.EqualFunc(statements, lines, func(u config.User, line string) bool { return defined.Line(u.Name) == line }) {
-		err = errors.New("the users would have other rights at the next start")
+		err = errors.New("the users would have other permissions at the next start")
 	}
 	return err
 }

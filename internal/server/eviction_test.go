@@ -73,7 +73,7 @@ func TestLargeWriteWaitsForItsRoom(t *testing.T) {
 	big := strings.Repeat("b", 700_000)
 	m.feed(wire("SET", "big", big))
 	require.Equal(t, "+PONG\r\n", other.do("PING"))
-	require.Equal(t, "$-1\r\n", other.do("GET", "big"), "there is no room yet")
+	require.Equal(t, "$-1\r\n", other.do("GET", "big"), "eviction has not freed enough memory yet")
 	require.NoError(t, m.Commit())
 	require.Equal(t, "+OK\r\n", string(m.Output()))
 	require.LessOrEqual(t, l.eng.Store.UsedBytes(), limit)

@@ -71,7 +71,7 @@ func TestFullDisk(t *testing.T) {
 	require.Equal(t, "$-1\r\n", m.do("GET", "soon"), "the reserve is for this too")
 
 	// The reserve is used up.
-	m.until(refusedForRoom+"the log has no room", "EXPIRE", "old", "100")
+	m.until(refusedForRoom+"the log has no disk space", "EXPIRE", "old", "100")
 	m.Tick()
 	require.Contains(t, l.logs.String(), "Refusing all writes, and no key expires: MISCONF")
 	last = l.eng.Last()
@@ -94,7 +94,7 @@ func TestFullDisk(t *testing.T) {
 	l.fs.Full(false)
 	eventually(t, "writes are accepted", func() bool { return m.do("SET", "k", "1") == "+OK\r\n" })
 	m.Tick()
-	require.Contains(t, l.logs.String(), "The disk has room again")
+	require.Contains(t, l.logs.String(), "There is disk space again")
 	require.Equal(t, "$-1\r\n", m.do("GET", "later"))
 	require.Equal(t, ":1\r\n", m.do("IDEM", "op", "COMPLETE", "fp", "me", "result"), "its time is not over")
 	require.Equal(t, ":1\r\n", m.do("DEDUP", "held", "ACCEPT", held))

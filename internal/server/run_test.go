@@ -56,7 +56,7 @@ func TestRunWhenWritesAreRefused(t *testing.T) {
 
 // A reply that cannot be saved goes to the first caller. The record still stops a second run.
 func TestRunWithoutItsReply(t *testing.T) {
-	const noRoom = "-NOREPLY The command has run, but there was no room to save its reply\r\n"
+	const noRoom = "-NOREPLY The command has run, but there was no space to save its reply\r\n"
 	for _, c := range []struct {
 		name       string
 		valueBytes int

@@ -232,7 +232,7 @@ func TestExecWaitsForItsRoom(t *testing.T) {
 	l.srv.Retune(session.Tunables{MaxMemory: limit, Eviction: shard.AllKeysLRU, EvictionSamples: 5})
 
 	m.feed(wire("EXEC"))
-	require.Equal(t, ":0\r\n", other.do("EXISTS", "big0"), "there is no room yet")
+	require.Equal(t, ":0\r\n", other.do("EXISTS", "big0"), "eviction has not freed enough memory yet")
 	require.NoError(t, m.Commit())
 	require.Equal(t, "*7\r\n"+strings.Repeat("+OK\r\n", 7), string(m.Output()))
 	require.LessOrEqual(t, l.eng.Store.UsedBytes(), limit)

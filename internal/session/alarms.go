@@ -38,7 +38,7 @@ func (ex *Executor) NoteAlarms() {
 	switch c.loggedAlarms = now & disks; {
 	case c.loggedAlarms == before:
 	case !now.Has(disks):
-		c.Logf(loglevel.Warning, "The disk has room again: all writes are accepted")
+		c.Logf(loglevel.Warning, "There is disk space again: all writes are accepted")
 	case now.Has(alarm.ReserveUsedUp):
 		c.Logf(loglevel.Warning, "Refusing all writes, and no key expires: %v", ex.room(argBytes, false))
 	case before == 0:

@@ -30,7 +30,7 @@ const (
 )
 
 // errNotYet means that a write must wait until eviction has made room.
-const errNotYet = command.Error("there is no room yet")
+const errNotYet = command.Error("eviction has not freed enough memory yet")
 
 // errBarred means that a write must wait for a script that has closed the gate. Until its end, nothing
 // can be evicted, and the used memory includes half of the script.

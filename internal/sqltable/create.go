@@ -93,7 +93,7 @@ func Ensure(ctx context.Context, db *sql.DB, d Dialect, missing func() ([]string
 			}
 		}
 		if failures++; failures == createAttempts || ctx.Err() != nil {
-			return fmt.Errorf("creating or changing the table: %w. If this user lacks the right, let the owner run: %s", err, Script(todo))
+			return fmt.Errorf("creating or changing the table: %w. If this user lacks the permission, let the owner run: %s", err, Script(todo))
 		}
 	}
 }

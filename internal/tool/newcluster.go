@@ -24,7 +24,7 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 	case r.manifest == nil && t.isNode(nil):
 		return nil, fmt.Errorf("%s has no intact manifest: run this on another node. If none is left: %s", t.Path, engine.WithoutManifest(t.Path))
 	case !ofCluster(r.manifest):
-		return nil, fmt.Errorf("%s belongs to no node of a cluster. To make a cluster of a server alone, start it with cluster-nodes", t.Path)
+		return nil, fmt.Errorf("%s belongs to no node of a cluster. To make a cluster of a standalone server, start it with cluster-nodes", t.Path)
 	case t.inUse():
 		return nil, lockError(t.Path, engine.ErrInUse)
 	}

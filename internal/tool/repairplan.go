@@ -21,7 +21,7 @@ func (r *repair) plan() error {
 	}
 	if r.isNode(r.manifest) {
 		return fmt.Errorf("%s belongs to a node of a cluster. Do not repair it. If it is damaged, %s. "+
-			"If most nodes are lost for good, use --new-cluster", r.Path, adviceForNode)
+			"If most nodes are permanently lost, use --new-cluster", r.Path, adviceForNode)
 	}
 	if err := r.planSnapshots(); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (r *repair) planSnapshot(ref engine.SnapshotRef) error {
 	case len(r.good) < keptSnapshots && info.ID == ref.ID && info.Checkpoint == ref.Checkpoint && (len(r.good) == 0 || info.LastLSN <= r.good[len(r.good)-1].LastLSN):
 		r.good = append(r.good, engine.SnapshotRef{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes, Checkpoint: info.Checkpoint})
 		if info.Checkpoint { // without it, the keys of a damaged result file would be lost too
-			r.Note = "repair does not read or mend result files. hapax-server check reads them"
+			r.Note = "repair does not read or repair result files. hapax-server check reads them"
 		}
 		r.infos = append(r.infos, info)
 		return nil

@@ -48,7 +48,7 @@ type line struct {
 
 func charts(samples []sample, now time.Time) []chart {
 	all := []chart{
-		{Title: "Operations", Unit: "per second", Note: "A replay is a repeat that gets the first result.", Lines: []line{
+		{Title: "Operations", Unit: "per second", Note: "A replay is a retry that gets the first result.", Lines: []line{
 			{Name: "New", Class: "first", measure: perSecond("idem_acquired", "idem_run_first", "dedup_claimed", "once_first")},
 			{Name: "Replays", Class: "second", measure: perSecond("idem_completed", "idem_run_repeat", "dedup_duplicate", "once_repeat")},
 		}},

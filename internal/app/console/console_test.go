@@ -215,7 +215,7 @@ func TestOverviewExplainsWhatItCannotAsk(t *testing.T) {
 	v := newVisit(t, Options{})
 	v.do("acl", "setuser", "guest", "on", ">pw")
 	for url, text := range map[string]string{
-		strings.Replace(v.target.String(), "//", "//guest:pw@", 1): "lacks a right",
+		strings.Replace(v.target.String(), "//", "//guest:pw@", 1): "lacks a permission",
 		strings.Replace(v.target.String(), "//", "//guest:no@", 1): "refused the login",
 		"unix://" + t.TempDir() + "/s":                             "The store does not answer.",
 	} {

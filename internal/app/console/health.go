@@ -40,7 +40,7 @@ func trouble(err error) notice {
 	n := notice{bad, "The store has refused the request.", "Check that the address is that of a Hapax server.", err.Error()}
 	switch {
 	case says(err, "NOPERM", "PROTECTED"):
-		n.Tone, n.Title = warn, "This user lacks a right in the store."
+		n.Tone, n.Title = warn, "This user lacks a permission in the store."
 		n.Advice = "The console can do only what its user may do. To look, the user needs the rules " + rights + "."
 	case says(err, "NOAUTH", "WRONGPASS", "SQLSTATE 28"):
 		n.Title, n.Advice = "The store has refused the login.", "Start the console again with the right user and password."
@@ -75,7 +75,7 @@ func health(samples []sample, nodes []node, rooms []room) []finding {
 		all.add(good, "The store is ready, and has no operations yet.",
 			"They appear when a service uses `IDEM`, `DEDUP`, the middleware or the gateway. `hapax console --demo` shows a store with traffic.")
 	default:
-		all.add(good, "All is well.", "The store answers and has room, and reports no operation that has been open for more than "+span(longOpen)+".")
+		all.add(good, "All is well.", "The store answers, has free memory and disk space, and reports no operation that has been open for more than "+span(longOpen)+".")
 	}
 	return all
 }
@@ -101,7 +101,7 @@ func (f *findings) writes(samples []sample) {
 	}
 	switch raised := alarms(s); {
 	case raised.Has(alarm.DiskFull):
-		f.add(bad, "The disk is full, and the store refuses new operations.", "Make room on the disk. Do not restart the server: a start needs room too. Nothing is lost.")
+		f.add(bad, "The disk is full, and the store refuses new operations.", "Free some disk space. Do not restart the server: a start needs disk space too. Nothing is lost.")
 	case raised.Has(alarm.MemoryFull):
 		f.add(bad, "Memory is full, and the store refuses new operations.", "Raise `maxmemory`, or keep records for a shorter time.")
 	case raised.Stops(alarm.Grow):
@@ -137,7 +137,7 @@ func (f *findings) operations(s sample) {
 	oldest := s.sum("idem_oldest_pending_msec")
 	if unknown := s.sum("dedup_unknown_claims"); unknown > 0 {
 		f.add(warn, counted(unknown, "operation is stuck: its outcome is", "operations are stuck: their outcome is")+" unknown.",
-			"Repeats are refused until a reconciler or you find out what happened, and resolve it."+elsewhere)
+			"Retries are refused until a reconciler or you find out what happened, and resolve it."+elsewhere)
 		(*f)[len(*f)-1].Operations = true
 		f.forgetting(s)
 	} else {
@@ -180,17 +180,17 @@ func (f *findings) cluster(s sample, nodes []node) {
 
 func (f *findings) storage(s sample, rooms []room) {
 	if s.info["audit_status"] == "err" {
-		f.add(bad, "The audit file cannot be written.", "The server's log says why. Check the disk and the rights of the file.")
+		f.add(bad, "The audit file cannot be written.", "The server's log says why. Check the disk and the permissions of the file.")
 	}
 	if n := s.sum("result_files_damaged"); n > 0 {
 		f.add(bad, counted(n, "result file is", "result files are")+" damaged or missing.",
-			"Repeats of the operations in such a file get an error, and backups may lack their results. No operation runs twice. The server's log names the file, and says what to do.")
+			"Retries of the operations in such a file get an error, and backups may lack their results. No operation runs twice. The server's log names the file, and says what to do.")
 	}
 	if s.sum("snapshot_failures") > 0 {
-		f.add(warn, "The last snapshot has failed.", "The log grows until one succeeds. Make room on the disk, and run `SAVE`.")
+		f.add(warn, "The last snapshot has failed.", "The log grows until one succeeds. Free some disk space, and run `SAVE`.")
 	}
 	if s.sum("log_enabled") == 0 {
-		f.add(warn, "The store keeps no log, so a crash loses records.", "Repeats would then run again. Set `appendonly yes`.")
+		f.add(warn, "The store keeps no log, so a crash loses records.", "Retries would then run again. Set `appendonly yes`.")
 	}
 	if len(*f) > 0 && (*f)[0].Tone == bad {
 		return // a forecast would only distract
@@ -202,6 +202,6 @@ func (f *findings) storage(s sample, rooms []room) {
 		f.add(warn, "At this rate, memory is full in about "+span(memory.lasts)+".", "Unless records expire before that, give the server more memory.")
 	}
 	if s.has("disk_free_bytes") && s.sum("disk_free_bytes") < lowDiskBytes+s.sum("snapshot_last_bytes") {
-		f.add(warn, "The disk has only "+disk.Amount+" free.", "The log and the next snapshot need room. Remove other files, or enlarge the disk.")
+		f.add(warn, "The disk has only "+disk.Amount+" free.", "The log and the next snapshot need disk space. Remove other files, or enlarge the disk.")
 	}
 }

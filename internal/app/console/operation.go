@@ -211,7 +211,7 @@ func (c *Console) resolve(w http.ResponseWriter, r *http.Request) {
 	case d.Reopen:
 		o = outcome{Notice: notice{good, "Reopened: the next request runs the operation again.", "Ask the client or the sender to retry.", ""}}
 	case d.Happened:
-		o.Notice = notice{good, "Resolved: the operation is done.", "Repeats do not run. The customer can send the same request again.", ""}
+		o.Notice = notice{good, "Resolved: the operation is done.", "Retries do not run. The customer can send the same request again.", ""}
 	default:
 		o = outcome{Notice: notice{good, "Resolved: the next request runs the operation.", "The customer can send the same request again.", ""}}
 	}

@@ -166,15 +166,15 @@ func (d Decision) Plan(o Operation) []string {
 	case !d.Happened:
 		plan = []string{"The claim will be released. The next request with this key RUNS THE OPERATION AGAIN."}
 	case d.Result == nil:
-		plan = []string{"The operation will be marked as done, without a result. Repeats will not run. This is final."}
+		plan = []string{"The operation will be marked as done, without a result. Retries will not run. This is final."}
 	default:
-		plan = []string{"The operation will be marked as done. Repeats will not run, and will get your result. This is final."}
+		plan = []string{"The operation will be marked as done. Retries will not run, and will get your result. This is final."}
 	}
 	if d.Happened && o.HTTP() && !d.isResponse() {
-		plan = append(plan, "The key looks like that of an HTTP request. If it is one, repeats need a response with a status.")
+		plan = append(plan, "The key looks like that of an HTTP request. If it is one, retries need a response with a status.")
 	}
 	if d.Result != nil && !d.isResponse() && !json.Valid(d.Result) { // programs in Go may store any bytes
-		plan = append(plan, "The result is NOT JSON. If the packages for Python or Node run this operation, repeats will get an error.")
+		plan = append(plan, "The result is NOT JSON. If the packages for Python or Node run this operation, retries will get an error.")
 	}
 	if !d.Happened && o.Result != nil {
 		plan = append(plan, "The owner has stored a response, so its handler HAS RUN.")

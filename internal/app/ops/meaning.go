@@ -5,9 +5,9 @@ import "time"
 var meanings = map[State]string{
 	Pending:  "strict mode has no lease, so its owner may be alive or dead",
 	Running:  "its owner holds a lease",
-	Unknown:  "its lease has ended; repeats are refused until it is resolved",
+	Unknown:  "its lease has ended; retries are refused until it is resolved",
 	Lapsed:   "its lease has ended; the next request runs it again",
-	Done:     "repeats do not run",
+	Done:     "retries do not run",
 	Released: "nothing was done; the next request runs it",
 }
 

@@ -47,7 +47,7 @@ type State string
 const (
 	Pending  State = "pending"  // strict: begun; the server cannot tell whether the owner lives
 	Running  State = "running"  // the owner's lease runs
-	Unknown  State = "unknown"  // hold: the lease has ended, and repeats are refused
+	Unknown  State = "unknown"  // hold: the lease has ended, and retries are refused
 	Lapsed   State = "lapsed"   // lease: the lease has ended, and the next request runs
 	Done     State = "done"     // repeats get the result
 	Released State = "released" // nothing was done, and the next request runs

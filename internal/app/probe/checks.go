@@ -52,7 +52,7 @@ func (p *prober) checkRepeat(ctx context.Context) (string, error) {
 		if err != nil {
 			return err
 		}
-		if err := same("a repeat", p.first, got); err != nil {
+		if err := same("a retry", p.first, got); err != nil {
 			return err
 		}
 		p.replay = &got
@@ -61,7 +61,7 @@ func (p *prober) checkRepeat(ctx context.Context) (string, error) {
 	if err != nil {
 		p.replay = nil
 	}
-	return "a repeat gets the first response, and does not run", cmp.Or(err, p.visible())
+	return "a retry gets the first response, and does not run", cmp.Or(err, p.visible())
 }
 
 func (p *prober) checkReplayHeader(context.Context) (string, error) {
@@ -72,7 +72,7 @@ func (p *prober) checkReplayHeader(context.Context) (string, error) {
 	case p.replay == nil:
 		return "", skipped("no repeat got a replay")
 	case !p.marked(*p.replay):
-		return "", fails("the response to a repeat lacks %s", header)
+		return "", fails("the response to a retry lacks %s", header)
 	}
 	p.marksReplays = true
 	return "a replay has " + header, nil
@@ -145,7 +145,7 @@ func (p *prober) checkInProgress(context.Context) (string, error) {
 	if p.busy == nil {
 		return "", skipped("none of the requests at once got 409")
 	}
-	const what = "a repeat of a running request"
+	const what = "a retry of a running request"
 	return fmt.Sprint(what, " gets ", p.profile.inProgress), p.profile.inProgress.check(what, *p.busy)
 }
 

@@ -103,7 +103,7 @@ func (p *prober) sendPatiently(ctx context.Context, r request) (response, error)
 			return got, err
 		}
 		if left == 0 {
-			return got, fails("for %v, repeats got no result, but %s", p.Timeout, got)
+			return got, fails("for %v, retries got no result, but %s", p.Timeout, got)
 		}
 		if err := pause(ctx, p.Timeout>>left); err != nil {
 			return got, err

@@ -122,7 +122,7 @@ func postgresHint(err error) (hint string, ours bool) {
 	case code == readOnlyTransaction, errors.Is(err, pgconn.ErrReadOnlyConnection):
 		hint = "This server is read-only. Name the primary, or all servers: postgres://HOST,HOST/DATABASE."
 	case connecting && strings.Contains(err.Error(), "x509: "):
-		hint = "Check the host, and name the certificate of the authority in the URL: ?sslrootcert=FILE"
+		hint = "Check the host, and name the CA's certificate in the URL: ?sslrootcert=FILE"
 	default:
 		return "", connecting || code != ""
 	}

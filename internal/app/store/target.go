@@ -162,9 +162,9 @@ func (t *Target) hint(err error) string {
 	case says("NOPERM"):
 		return "The user lacks a permission. docs/commands/acl.md says what the gateway, hapax inbox and hapax ops need."
 	case errors.As(err, &authority):
-		return "Name the certificate of the authority in the URL: ?ca=FILE"
+		return "Name the CA's certificate in the URL: ?ca=FILE"
 	case says("certificate required"), says("bad certificate"):
-		return "The server needs a client certificate from its authority. Name it in the URL: cert=FILE&key=FILE"
+		return "The server needs a client certificate from its CA. Name it in the URL: cert=FILE&key=FILE"
 	case errors.As(err, &notTLS):
 		return "This port does not speak TLS. Use the server's tls-port, or redis://."
 	case says("READONLY ") && t.kind != sentinel && t.kind != cluster:

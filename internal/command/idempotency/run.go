@@ -17,11 +17,11 @@ import (
 const (
 	errRunConflict = command.Error("CONFLICT The key has the record of a different request, so this command has not run")
 	errRunReply    = command.Error("NOREPLY The command has run, but its reply is not valid. This is a bug in Hapax")
-	errRunUnsaved  = command.Error("OOM the system gave no memory for the record of IDEM RUN. The command has run, and a repeat would run it again")
+	errRunUnsaved  = command.Error("OOM the system gave no memory for the record of IDEM RUN. The command has run, and a retry would run it again")
 
 	// These are saved in place of a reply.
 	replyTooLarge = "-NOREPLY The command has run, but its reply was too large to be saved\r\n"
-	replyNoRoom   = "-NOREPLY The command has run, but there was no room to save its reply\r\n"
+	replyNoRoom   = "-NOREPLY The command has run, but there was no space to save its reply\r\n"
 
 	// reservedReplyBytes is how much of a reply has room in the log for sure. The command has run when the size
 	// of its reply is known, and then the record must be written.

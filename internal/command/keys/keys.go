@@ -176,7 +176,7 @@ var Family = []command.Command{
 	{
 		Name: "persist", Arity: 2, Flags: command.Write | command.Fast, Cats: "keyspace", Keys: oneKeyUpdate,
 		Group: command.Grouped, Run: persist,
-		Summary: "Takes a key's deadline away.", Since: "2.2.0", Complexity: "O(1)",
+		Summary: "Removes a key's deadline.", Since: "2.2.0", Complexity: "O(1)",
 		DocGroup: "generic", Syntax: "key",
 	},
 	{

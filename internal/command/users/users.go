@@ -1,4 +1,4 @@
-// Package users has the commands about users and their rights. The rules themselves are in
+// Package users has the commands about users and their permissions. The rules themselves are in
 // package acl.
 package users
 
@@ -17,7 +17,7 @@ const (
 // Family has the command ACL.
 var Family = []command.Command{{
 	Name: "acl", Arity: -2, Sub: subcommands,
-	Summary: "A container for commands about users and their rights.", Since: "6.0.0",
+	Summary: "A container for commands about users and their permissions.", Since: "6.0.0",
 	Complexity: "Depends on subcommand.", DocGroup: "server",
 }}
 

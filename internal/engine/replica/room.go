@@ -143,10 +143,10 @@ func (g *Group) hasRoomFor(messages []*pb.Message) bool {
 	}
 	switch {
 	case err != nil && g.room.lacksBytes.CompareAndSwap(0, need):
-		g.o.Logf("This node takes no part in the cluster until its disk has room: %v. "+
-			"If you cannot make room, delete keys on the leader. If this node then stays out, start it with an empty directory", err)
+		g.o.Logf("This node takes no part in the cluster until it has free disk space: %v. "+
+			"If you cannot free disk space, delete keys on the leader. If this node then stays out, start it with an empty directory", err)
 	case err == nil && lacked > 0 && g.room.lacksBytes.CompareAndSwap(lacked, 0):
-		g.o.Logf("This node has room again, and takes part in the cluster")
+		g.o.Logf("This node has disk space again, and takes part in the cluster")
 	}
 	if err != nil && g.own.MayAppend(promisesBytes/4) == nil { // install writes a promise
 		g.withoutSnapshots(messages)

@@ -82,13 +82,13 @@ requirepass "a password with spaces"
 
 ## Files of Redis and Valkey
 
-The stock files of Redis 6.2 to 8 and of Valkey work unchanged.
+Hapax reads the stock files of Redis 6.2 to 8 and of Valkey. **They turn the log off**, so set ~appendonly yes~.
 
 - **Warning**: a directive that has no effect in Hapax and is not at its default, a renamed
   command or a bundled module that Hapax does not have.
 - **Error**: an unknown name. The error suggests the name that you probably meant.
 - **Error**: a directive that is dangerous to ignore, which is ~replicaof~ or ~loadmodule~.
-- ~user~ lines and ~aclfile~ work as in Redis, see [Users and their rights](commands/acl.md).
+- ~user~ lines and ~aclfile~ work as in Redis, see [Users and permissions](commands/acl.md).
 
 ## Environment variables
 

@@ -14,13 +14,13 @@ func clusterGroup() *group {
 		intro: "Several servers that keep the same data. See [Three nodes](operating/replication.md).",
 		rows: []directive{
 			several("cluster-nodes", "", "Addresses of all nodes, such as `a:6379,b:6379,c:6379`, the same list on each. Empty: the server is alone. The nodes reach each other at these ports plus 10000. For another port, write `a:6379@7000`.", readNodes).immutable(),
-			number("leader-port", "0", 0, 65535, "TCP port whose clients are served by the leader, whichever node they connect to. A server alone serves them itself. 0: none.").immutable(),
+			number("leader-port", "0", 0, 65535, "TCP port whose clients are served by the leader, whichever node they connect to. A standalone server serves them itself. 0: none.").immutable(),
 			number("tls-leader-port", "0", 0, 65535, "The same for clients that use TLS. They see the certificate of the leader. 0: none.").immutable(),
 			yesNo("cluster-enabled", "no", "What clients see. `yes`: a Redis Cluster, whose keys have slots. Without `cluster-nodes`, it has [one node](commands/cluster.md#a-standalone-server). `no`: a leader with replicas, found through Sentinel's commands, with all databases.").immutable(),
 			number("cluster-voters", "3", 1, 9, "How many nodes decide. A write is acknowledged when a majority of them has it on disk. Further nodes only keep copies.").immutable(),
 			number("cluster-node-timeout", "1000", 100, 600_000, "Milliseconds after which a silent node counts as down, and another leader is chosen.").immutable(),
 			choice("cluster-reads", "lease", "How the leader knows that it still leads when it answers a read. `lease`: by its clock. `quorum`: a majority confirms each read, which then takes as long as a write. Use `quorum` if a hypervisor may stop a machine together with its clock. Other nodes may still answer with older data.", "lease", "quorum"),
-			number("min-replicas-to-write", "0", 0, maxInt32, "Refuse writes with NOREPLICAS while fewer other nodes answer the leader. A server alone then refuses all writes. A write needs a majority of the nodes in any case.").was("min-slaves-to-write"),
+			number("min-replicas-to-write", "0", 0, maxInt32, "Refuse writes with NOREPLICAS while fewer other nodes answer the leader. A standalone server then refuses all writes. A write needs a majority of the nodes in any case.").was("min-slaves-to-write"),
 			number("min-replicas-max-lag", "10", 0, maxInt32, "0 turns `min-replicas-to-write` off. Other values make no difference: `cluster-node-timeout` says when a node counts as down.").was("min-slaves-max-lag"),
 			str("cluster-secret", "", "Password that the nodes ask of each other. Without it and without `tls-cluster`, nodes can only be on one machine.").immutable().concealed(),
 			yesNo("tls-cluster", "no", "Encrypt the connections between nodes, with the certificates of the group TLS. Each node then needs a certificate.").immutable(),
@@ -31,7 +31,7 @@ func clusterGroup() *group {
 			number("cluster-announce-tls-port", "0", 0, 65535, "Port of this node for clients that use TLS. 0: `tls-port`, or with `port 0` the same as above.").immutable(),
 			number("cluster-announce-bus-port", "0", 0, 65535, "Port of this node for other nodes. 0: that in `cluster-nodes`.").immutable(),
 			str("cluster-master-name", "mymaster", "Name of the leader in Sentinel's commands.").immutable(),
-			size("repl-backlog-size", "67108864", 1<<20, maxInt64, "How much of the newest changes stays in memory, for nodes that were away for a moment. Older ones are read from disk.").immutable(),
+			size("repl-backlog-size", "67108864", 1<<20, maxInt64, "How much of the newest changes stays in memory, for nodes that were briefly unreachable. Older ones are read from disk.").immutable(),
 		},
 	}
 }

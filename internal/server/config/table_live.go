@@ -28,7 +28,7 @@ func tlsGroup() *group {
 			str("tls-cert-file", "", "The server's certificate, with the intermediate certificates behind it (PEM)."),
 			str("tls-key-file", "", "Private key of the certificate (PEM)."),
 			str("tls-key-file-pass", "", "Password of the private key. Empty: the key is not encrypted."),
-			str("tls-ca-cert-file", "", "Certificates of the authorities that sign clients' certificates (PEM)."),
+			str("tls-ca-cert-file", "", "Certificates of the CAs that sign clients' certificates (PEM)."),
 			str("tls-ca-cert-dir", "", "Directory with more such files."),
 			choice("tls-auth-clients", "yes", "Whether clients need a certificate. `yes`: they do. `optional`: a client may have none, but a wrong one is refused. `no`: none is asked for.", "no", "yes", "optional"),
 			str("tls-protocols", "", "Versions that clients may use, from `TLSv1`, `TLSv1.1`, `TLSv1.2` and `TLSv1.3`, without a gap. Empty: `TLSv1.2 TLSv1.3`."),
@@ -180,7 +180,7 @@ func securityGroup() *group {
 		intro: "Who may do what.",
 		rows: []directive{
 			str("requirepass", "", "Password of the default user. Empty: none. If `user` or `aclfile` describes this user, the password there counts, until `CONFIG SET` changes `requirepass`."),
-			str("aclfile", "", "File with [users and their rights](commands/acl.md), one `user` line for each. Empty: users are in this file.").immutable(),
+			str("aclfile", "", "File with [users and their permissions](commands/acl.md), one `user` line for each. Empty: users are in this file.").immutable(),
 			choice("acl-pubsub-default", "resetchannels", "Whether new users may use all channels (`allchannels`) or none (`resetchannels`).", "allchannels", "resetchannels"),
 			number("acllog-max-len", "128", 0, maxInt64, "How many entries `ACL LOG` keeps."),
 			choice("enable-debug-command", "no", "Who may use DEBUG. `no`: nobody. `yes`: everybody. `local`: clients on this machine.", "no", "yes", "local").immutable(),

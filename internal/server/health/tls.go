@@ -48,7 +48,7 @@ func (h TLS) verify(state tls.ConnectionState, cfg *config.Config, path func(str
 		options.Intermediates.AddCert(c)
 	}
 	if _, err := state.PeerCertificates[0].Verify(options); err != nil {
-		return fmt.Errorf("%w. Name the authority with --cacert, or skip this check with --insecure", err)
+		return fmt.Errorf("%w. Name the CA with --cacert, or skip this check with --insecure", err)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ var singles = append(named(),
 	}),
 
 	gauge("log_size_bytes", "Size of the log.", func(s *command.Stats) int64 { return s.Log.SizeBytes }),
-	gauge("log_refuses_writes", "1 while the disk has no room for more log.", func(s *command.Stats) int64 { return truth(s.Alarms.Has(alarm.DiskFull)) }),
+	gauge("log_refuses_writes", "1 while there is no disk space for more log.", func(s *command.Stats) int64 { return truth(s.Alarms.Has(alarm.DiskFull)) }),
 	counter("log_records", "Records written to the log, the last LSN.", func(s *command.Stats) int64 { return int64(s.Log.LastLSN) }),
 	counter("log_frames", "Frames written to the log. One frame has all records of a commit.", func(s *command.Stats) int64 { return s.Log.Frames }),
 	counter("log_syncs", "Syncs of the log.", func(s *command.Stats) int64 { return s.Log.Syncs }),

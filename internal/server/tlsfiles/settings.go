@@ -60,7 +60,7 @@ func (s tlsSettings) build(files Files) (*tls.Config, error) {
 	if c.ClientAuth != tls.NoClientCert {
 		c.ClientCAs = x509.NewCertPool()
 		if !c.ClientCAs.AppendCertsFromPEM([]byte(files.Authorities)) {
-			return nil, fmt.Errorf("tls-auth-clients %s needs tls-ca-cert-file or tls-ca-cert-dir with certificates of authorities", s.authClients)
+			return nil, fmt.Errorf("tls-auth-clients %s needs tls-ca-cert-file or tls-ca-cert-dir with CA certificates", s.authClients)
 		}
 	}
 	limitSessions(c, s.resumeFor)

@@ -88,7 +88,7 @@ func TestNodeFarBehindKeepsItsResults(t *testing.T) {
 			c.rounds(20, leader, second)
 			require.Less(t, second.eng.Last(), leader.eng.Last())
 			require.Equal(t, files, second.resultFiles())
-			require.Contains(t, fmt.Sprint(c.events), "Make room on the disk")
+			require.Contains(t, fmt.Sprint(c.events), "Free some disk space")
 		})
 	}
 }

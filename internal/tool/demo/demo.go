@@ -85,7 +85,7 @@ func (d *demo) play() error {
 		after  string
 	}{
 		{
-			"Alice pays 25 euros in a web shop. Her phone loses the connection, so it repeats the request.\n" +
+			"Alice pays 25 euros in a web shop. Her phone loses the connection, so it retries the request.\n" +
 				"The shop must charge her card once.",
 			d.start,
 			started,
@@ -94,7 +94,7 @@ func (d *demo) play() error {
 			d.begin(1, "acquired"),
 			"This request is the first one for payment:42, so the shop charges the card.",
 		}, {
-			"Meanwhile the phone repeats the request, three times at once:",
+			"Meanwhile the phone retries the request, three times at once:",
 			d.begin(3, "pending"),
 			"The first request is not finished yet, so the shop does not charge the card again.",
 		}, {
@@ -102,7 +102,7 @@ func (d *demo) play() error {
 			d.crash,
 			after,
 		}, {
-			"The phone repeats the request:",
+			"The phone retries the request:",
 			d.begin(3, "pending"),
 			"Hapax still knows that the payment has begun.",
 		}, {
@@ -110,7 +110,7 @@ func (d *demo) play() error {
 			d.complete,
 			"From now on Hapax answers with this receipt.",
 		}, {
-			"The phone repeats the request:",
+			"The phone retries the request:",
 			d.begin(3, "completed receipt-1"),
 			"Alice has her receipt, and the shop has charged her card once.",
 		}, {

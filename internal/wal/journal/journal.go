@@ -35,7 +35,7 @@ type SpaceError struct {
 // Error implements error.
 func (e *SpaceError) Error() string {
 	if e.Exhausted {
-		return fmt.Sprintf("the log has no room, and its reserve is used up: %v", e.Err)
+		return fmt.Sprintf("the log has no disk space, and its reserve is used up: %v", e.Err)
 	}
 	return fmt.Sprintf("the log cannot grow: %v", e.Err)
 }
