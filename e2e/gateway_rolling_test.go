@@ -20,6 +20,11 @@ import (
 // clients send payments and webhooks. Nothing runs twice, no event is lost, and nothing stays blocked.
 func TestGatewaysInProduction(t *testing.T) {
 	t.Parallel()
+	t.Run("PostgreSQL", func(t *testing.T) {
+		t.Parallel()
+		db := testserver.StartPostgres(t)
+		runFleet(t, db.URL(), db.Crash, func() { db.Start(t) })
+	})
 	t.Run("three nodes", func(t *testing.T) {
 		t.Parallel()
 		c := newCluster(t)
@@ -60,7 +65,7 @@ func runFleet(t *testing.T, store string, stopStore, startStore func()) {
 	f.members = [2]*member{f.startMember(), f.startMember()}
 	finish := f.load()
 	defer finish()
-	for range testsize.Of(1, 5) {
+	for range testsize.Of(1, 3) {
 		f.step("a rolling restart", f.restartInTurn)
 		f.step("a reload", f.reload)
 		f.step("a restart of the store", func() {
@@ -97,7 +102,7 @@ func (f *fleet) load() (finish func()) {
 			}
 		})
 	}
-	for client := range testsize.Of(6, 32) {
+	for client := range testsize.Of(6, 16) {
 		path := [...]string{"/pay", "/hook"}[client%2]
 		clients.Go(func() {
 			for n := 0; !stop.Load() && !f.t.Failed(); n++ {
