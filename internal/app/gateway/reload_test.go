@@ -51,9 +51,9 @@ func TestABadFileChangesNothing(t *testing.T) {
 	g.reload(s, admin+oneRoute(shared+", prefix: other"))
 	g.logged(`Refused to reload.*cannot change prefix`)
 	g.pay("k").is(t, 201, "run 1")
-	metrics().is(t, 200, "config_reload_ok 0").is(t, 200, `config_reloads_total{result="refused"} 2`)
+	metrics().is(t, 200, "config_reload_ok 0\n").is(t, 200, `config_reloads_total{result="refused"} 2`)
 	g.reload(s, admin+oneRoute(shared))
-	metrics().is(t, 200, "config_reload_ok 1").is(t, 200, `config_reloads_total{result="ok"} 1`)
+	metrics().is(t, 200, "config_reload_ok 1\n").is(t, 200, `config_reloads_total{result="ok"} 1`)
 }
 
 func TestAReloadKeepsTheQuotaAndWhatTheServiceHasShown(t *testing.T) {
