@@ -67,7 +67,7 @@ func (g *Gateway) checkRecords(running *Gateway) (refused error) {
 				g.Warnings = append(g.Warnings, fmt.Sprintf("%s %s is no longer protected, so a retry of an earlier request runs again", method, place))
 			case changed == "":
 				continue
-			case before.Host == after.Host && before.Path == after.Path:
+			case before.Host == after.Host && slices.Equal(before.pattern, after.pattern):
 				refused = errors.Join(refused, fmt.Errorf("route %s: a reload cannot change %s, because retries would miss their records and could run again. "+
 					"Undo the change, or restart the gateway when no retries are due", place, changed))
 			default:

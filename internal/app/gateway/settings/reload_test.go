@@ -56,6 +56,13 @@ func TestAReloadKeepsTheNamesOfRecords(t *testing.T) {
 	}
 }
 
+func TestARenamedParameterIsTheSameRoute(t *testing.T) {
+	g, err := read(t, routes("path: '/orders/{id}', scope: shared"))
+	require.NoError(t, err)
+	_, err = reread(t, g, routes("path: '/orders/{order}', scope: authorization"))
+	require.ErrorContains(t, err, "cannot change scope")
+}
+
 func TestAReloadNamesWhatNeedsARestart(t *testing.T) {
 	g, err := read(t, routes("pass: true"))
 	require.NoError(t, err)
