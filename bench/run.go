@@ -38,8 +38,12 @@ func newRun(o options, out, progress io.Writer) (*run, error) {
 		Machine: thisMachine(), Commit: "unknown", StartedAt: time.Now().UTC().Truncate(time.Second),
 		Repetitions: o.reps, Seconds: o.seconds, Keys: o.keys, Load: average,
 	}
-	if text, err := exec.Command("git", "describe", "--always", "--dirty", "--abbrev=12").Output(); err == nil {
+	if text, err := exec.Command("git", "describe", "--always", "--abbrev=12").Output(); err == nil {
 		r.report.Commit = strings.TrimSpace(string(text))
+		// The figures of an earlier run are no change of the code.
+		if exec.Command("git", "diff", "--quiet", "HEAD", "--", ":/", ":/!"+pageFile, ":/!"+resultFile).Run() != nil {
+			r.report.Commit += "-dirty"
+		}
 	}
 	for _, c := range all {
 		version, err := exec.Command(c.binary, "--version").Output()
