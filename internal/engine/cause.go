@@ -20,6 +20,7 @@ const (
 	CauseLoaded
 	CauseReadBack
 	CausePurge
+	CauseHurried
 
 	// Another node needs one.
 	CauseMember
@@ -56,6 +57,7 @@ var causes = [...]struct {
 	CauseLoaded:   {forUpkeep, "the start had no recent checkpoint"},
 	CauseReadBack: {forUpkeep, "a new result file cannot be read"},
 	CausePurge:    {forUpkeep, "purge"},
+	CauseHurried:  {forUpkeep, "result files can be compressed better"},
 	CauseMember:   {forNode, "a new node needs it"},
 	CauseRelief:   {forNode, "a node with a full disk or a damaged file needs it"},
 	CauseDamage:   {forStart, "the newest one is damaged"},

@@ -228,7 +228,7 @@ func (e *Engine) cron(nowMilli int64, onlyBeside bool) {
 func (e *Engine) situation(nowMilli int64, last journal.LSN) *situation {
 	s := &e.snap
 	now := &situation{sizes: e.sizes(), nowMilli: nowMilli, changes: int64(last - min(s.newest, last)), logBytes: e.logBytesFrom(s.needed),
-		converting: s.conversion != nil, fits: s.planner.lackedRoom && e.hasRoomForSnapshot(),
+		hurriedBytes: e.results.HurriedBytes(), converting: s.conversion != nil, fits: s.planner.lackedRoom && e.hasRoomForSnapshot(),
 		freesLog: e.snapshotMakesRoom(), freesResults: e.canFreeResultsOnFullDisk()}
 	now.resultBytes, now.resultValueBytes = e.results.Totals()
 	if g := e.group.Load(); g != nil {
@@ -289,7 +289,7 @@ func (s *snapshots) ended(r *run, err error) {
 	e, cancelled := r.e, errors.Is(err, ErrSnapshotCancelled)
 	o := outcome{nowMilli: e.Clock.NowMilli(), automatic: r.automatic, cancelled: cancelled, failed: err != nil && !cancelled,
 		lackedRoom: vfs.IsNoSpace(err) && !e.hasRoomForSnapshot(),
-		sizeBytes:  r.info.SizeBytes, unmovableBytes: r.unmovableBytes, removedFiles: r.removedFiles}
+		sizeBytes:  r.info.SizeBytes, unmovableBytes: r.unmovableBytes, removedFiles: r.removedFiles, tookHurried: r.tookHurried}
 	if vfs.IsNoSpace(err) {
 		e.yieldCopy(true)
 	}

@@ -55,4 +55,9 @@ func (p *pacer) rest(hurries func() bool) {
 	p.restedNano = p.clock.MonoNano()
 }
 
-func (r *run) pace() { r.pacer.rest(func() bool { return r.cancelled.Load() || r.fallsBehind() }) }
+// pace does not slow a better compression down while nobody writes, because that is what it has waited for.
+func (r *run) pace() {
+	r.pacer.rest(func() bool {
+		return r.cancelled.Load() || r.fallsBehind() || r.cause == CauseHurried && r.e.Last() <= r.first
+	})
+}

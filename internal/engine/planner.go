@@ -26,6 +26,10 @@ type planner struct {
 
 	expiredRuns    int   // consecutive ones with CauseExpired that removed no file
 	unmovableBytes int64 // of records that the last checkpoint had to leave in memory
+
+	busyMilli    int64 // T when the log last grew quickly
+	busyLogBytes int64 // its length then
+	leftHurried  bool  // the last snapshot has copied hurried files. It takes another one to remove them
 }
 
 // sizes is what the store has in memory and on disk.
@@ -43,6 +47,7 @@ type situation struct {
 	logBytes int64 // after the newest snapshot
 
 	resultBytes, resultValueBytes int64 // of all result files, and of their records before compression
+	hurriedBytes                  int64 // see resultset/hurried.go
 
 	converting   bool // a conversion is running
 	fits         bool // the disk has room for a snapshot
@@ -75,7 +80,7 @@ type outcome struct {
 
 	// Only after a success.
 	sizeBytes, unmovableBytes int64
-	removedFiles              bool
+	removedFiles, tookHurried bool
 }
 
 // backoff is a pause that doubles after each failure.
@@ -91,6 +96,9 @@ const (
 	// These pauses after a snapshot keep one that does not help from running again and again.
 	memoryPauseMilli  = 200
 	expiredPauseMilli = 60_000 // only after two for dead files, because it takes two to remove one
+
+	// A server is quiet if its log has not grown by a quarter of LogMinBytes in this time. By default that is about 2,000 operations a second.
+	quietMilli = 5_000
 )
 
 func (b *backoff) fail(nowMilli int64) {
@@ -109,6 +117,9 @@ func (p *planner) ask(cause Cause) {
 // next returns why a snapshot should start now, or NoCause. None is running.
 func (p *planner) next(s *situation) Cause {
 	p.unmovableBytes = min(p.unmovableBytes, s.MovableBytes)
+	if s.logBytes > p.busyLogBytes+p.rules.LogMinBytes/4 {
+		p.busyMilli, p.busyLogBytes = s.nowMilli, s.logBytes
+	}
 	if p.soon.purpose() == forNode && !s.leads {
 		p.soon = NoCause // the node in need asks the new leader
 	}
@@ -159,8 +170,10 @@ func (p *planner) upkeep(s *situation) Cause {
 		return CauseMemory
 	case p.expiredRuns >= 2 && s.nowMilli < p.endedMilli+expiredPauseMilli:
 		return NoCause
+	case s.freesResults || s.resultBytes >= growthBytes && s.OnDiskBytes < s.resultValueBytes/resultset.SparseDivisor:
+		return CauseExpired
 	}
-	return when(s.freesResults || s.resultBytes >= growthBytes && s.OnDiskBytes < s.resultValueBytes/resultset.SparseDivisor, CauseExpired)
+	return when(s.nowMilli >= p.busyMilli+quietMilli && (s.hurriedBytes > growthBytes/4 || p.leftHurried), CauseHurried)
 }
 
 // saves tells whether a snapshot with this cause must leave one file with everything.
@@ -182,7 +195,10 @@ func (p *planner) begin(cause Cause, s sizes, olderNodes bool) plan {
 // there are save rules. With save rules, writes may be refused until a snapshot succeeds. Then there are no changes, so no
 // rule would start one.
 func (p *planner) ended(was plan, o outcome) {
-	p.endedMilli = o.nowMilli
+	p.endedMilli, p.busyLogBytes, p.leftHurried = o.nowMilli, 0, o.tookHurried
+	if was.cause != CauseHurried {
+		p.busyMilli = o.nowMilli // next has not seen the log meanwhile
+	}
 	if p.expiredRuns++; was.cause != CauseExpired || o.removedFiles {
 		p.expiredRuns = 0
 	}

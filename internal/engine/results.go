@@ -43,6 +43,11 @@ func (e *Engine) ReadResult(ref results.Ref, key []byte) ([]byte, error) {
 	return e.results.Read(ref, key)
 }
 
+// ReadCachedResult is ReadResult if that is quick and needs no disk. Otherwise it returns false.
+func (e *Engine) ReadCachedResult(ref results.Ref, key []byte) ([]byte, bool) {
+	return e.results.ReadCached(ref, key)
+}
+
 // ResultStatus returns the current numbers. Safe from any goroutine.
 func (e *Engine) ResultStatus() ResultStatus {
 	p := e.Store.Placement()

@@ -495,6 +495,36 @@ func TestManifestWithACheckpoint(t *testing.T) {
 	require.Equal(t, "snap-000000000000012c.hcheck", m.Snapshots[0].Name())
 }
 
+func TestQuietServerCompressesHurriedFilesOnce(t *testing.T) {
+	hurried := func(ttlMilli int64) *world {
+		w := stored(t, 0)
+		w.store("r", 300, ttlMilli)
+		w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 1 << 10, LogGrowthPercent: 10})
+		w.checkpoints(2)
+		return w
+	}
+	require.False(t, hurried(30*60_000).cron(quietMilli), "records that expire soon are not worth it")
+
+	w := hurried(dayMilli)
+	before := w.eng.ResultStatus().FileBytes
+	require.False(t, w.cron(quietMilli-1000))
+	w.put(0, "other", strings.Repeat("x", 400), 0)
+	w.commit()
+	require.False(t, w.cron(1000), "a write has ended the quiet")
+	require.True(t, w.cron(quietMilli), "the copy")
+	require.True(t, w.cron(memoryPauseMilli), "the checkpoint that removes the old file")
+	require.False(t, w.cron(quietMilli))
+	require.Less(t, w.eng.ResultStatus().FileBytes, before)
+	w.reopened()
+
+	w = hurried(dayMilli)
+	require.NoError(t, w.mem.Remove(w.eng.results.PathOf(w.resultFiles()[0])))
+	w.eng.results.Close()
+	require.True(t, w.cron(quietMilli))
+	require.True(t, w.cron(memoryPauseMilli))
+	require.False(t, w.cron(quietMilli), "a file that cannot be copied gets no second attempt")
+}
+
 func TestCheckpointThatFallsBehindSavesTimeRatherThanSpace(t *testing.T) {
 	fileBytes := func(logMinBytes int64) int64 {
 		w := stored(t, 300)

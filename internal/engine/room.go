@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"maps"
+
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -89,14 +91,15 @@ func (e *Engine) checkpointRoomBytes(comingBytes int64) int64 {
 }
 
 // filesToCopy returns the result files whose records a checkpoint should move, as far as there is room for the copies.
-// With all, that includes those whose copies free little space.
-func (e *Engine) filesToCopy(all bool) map[uint32]bool {
+// With all, that includes those whose copies free little space, and the hurried ones.
+func (e *Engine) filesToCopy(all bool, hurried map[uint32]bool) map[uint32]bool {
 	if e.log.Load() == nil || !e.movesResults() {
 		return nil
 	}
-	var stale map[uint32]bool
+	stale := map[uint32]bool{}
 	if all {
-		stale = e.purger.staleResults()
+		maps.Copy(stale, hurried)
+		maps.Copy(stale, e.purger.staleResults())
 	}
 	return e.results.ToCopy(e.Store.LiveBytes(), stale, all, e.budget().Grant(budget.Checkpoint)-e.checkpointBytes())
 }
@@ -104,5 +107,5 @@ func (e *Engine) filesToCopy(all bool) map[uint32]bool {
 // canFreeResultsOnFullDisk tells whether checkpoints would make room by removing a result file.
 func (e *Engine) canFreeResultsOnFullDisk() bool {
 	l := e.log.Load()
-	return l != nil && l.SpaceErr() != nil && (len(e.Store.LiveBytes()) < len(e.results.All()) || len(e.filesToCopy(false)) > 0)
+	return l != nil && l.SpaceErr() != nil && (len(e.Store.LiveBytes()) < len(e.results.All()) || len(e.filesToCopy(false, nil)) > 0)
 }

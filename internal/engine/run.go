@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -116,6 +117,9 @@ func newRun(e *Engine, p plan, automatic bool) *run {
 func (r *run) toEnd() {
 	for !r.once() {
 		r.pace()
+	}
+	if r.cause == CauseHurried && !r.tookHurried {
+		debug.FreeOSMemory() // the copies have needed up to 100 MB, and a quiet server has no reason to collect them
 	}
 }
 

@@ -36,6 +36,7 @@ type runResults struct {
 	mover          *resultset.Mover
 	used           map[uint32]bool // files that its entries refer to
 	sparse         map[uint32]bool // files whose records it moves
+	tookHurried    bool            // some of them are copied for a better compression
 	ended          []shard.Piece
 	secrets        [4]uint64
 	plannedBytes   int64 // Engine.checkpointBytes at the beginning
@@ -54,6 +55,8 @@ type stagedEntry struct {
 // store the limit is an eighth of the keys, or a purge would need hundreds of checkpoints.
 const mostOrigins = 1 << 19
 
+func (r *run) mostOrigins() int64 { return max(mostOrigins, r.keysTotal/8) }
+
 // beginResults prepares the run for its first piece.
 func (r *run) beginResults() {
 	r.walk.Reads = func(file uint32) bool { return r.sparse[file] }
@@ -63,7 +66,11 @@ func (r *run) beginResults() {
 	r.cache = r.e.results.NewCache()
 	r.mover = r.e.results.NewMover(results.Small)
 	r.secrets = keyhash.Secrets()
-	r.used, r.sparse = map[uint32]bool{}, r.e.filesToCopy(true)
+	var hurried map[uint32]bool
+	if r.cause == CauseHurried {
+		hurried = r.e.results.TakeHurried(r.mostOrigins())
+	}
+	r.used, r.sparse, r.tookHurried = map[uint32]bool{}, r.e.filesToCopy(true, hurried), len(hurried) > 0
 	if r.cause == CauseDamage && r.sparse != nil { // other nodes refuse a damaged file, even if no key needs the damaged part
 		for _, id := range r.e.results.DamagedFiles() {
 			r.sparse[id] = true
@@ -126,7 +133,7 @@ func (r *run) writeStaged() error {
 func (r *run) move(o *op.Op, from results.Ref) (err error) {
 	onDisk := from.File != 0
 	if onDisk {
-		if int64(len(r.mover.Origins)) >= max(mostOrigins, r.keysTotal/8) {
+		if int64(len(r.mover.Origins)) >= r.mostOrigins() {
 			r.writeRef(o, from)
 			return nil
 		}

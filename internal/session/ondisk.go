@@ -12,7 +12,7 @@ import (
 
 // A request whose keys have records on disk waits until other goroutines have read them. Then it is dispatched
 // again, and its transaction finds them in shard.Tx.Fetched. So the loop does not wait for the disk, and no lock
-// is held meanwhile.
+// is held meanwhile. The loop reads a single record from the page cache by itself, because the hand-over costs more.
 //
 // This is only about speed. A transaction reads by itself what was not fetched, such as an undeclared key
 // of a script, and it ignores what was fetched for a key that has changed since.
@@ -53,7 +53,10 @@ func (ex *Executor) awaitRecords(s *Session, r *request) bool {
 		return false
 	}
 	instance, owner := ex.instance, s.owner
-	if s.fetch = f; ex.path == ByCaller { // nobody else could read for it
+	if s.fetch = f; instance.readCached(f) {
+		return false
+	}
+	if ex.path == ByCaller { // nobody else could read for it
 		instance.read(f)
 		return false
 	}
@@ -101,6 +104,19 @@ func (ex *Executor) want(f *fetch, db int, r *request) *fetch {
 		f.valueBytes += int(ref.ValueBytes)
 	}
 	return f
+}
+
+// readCached does f at once if it is one record in the page cache.
+func (c *Instance) readCached(f *fetch) bool {
+	if len(f.wanted) > 1 {
+		return false
+	}
+	value, ok := c.Engine.ReadCachedResult(f.wanted[0].ref, f.wanted[0].key)
+	if ok {
+		f.outcomes = shard.Fetched{f.wanted[0].ref: {Value: value}}
+		f.done.Store(true)
+	}
+	return ok
 }
 
 // read does f. It may wait for the disk.

@@ -21,10 +21,16 @@ type Mover struct {
 	ValueBytes int64 // added so far
 
 	set     *Set
-	open    [lifeClasses]*results.Writer
+	open    [lifeClasses]openFile
 	created []uint32
 	scanner *results.Scanner
 	scanned int // files of Finished that were begun
+}
+
+// openFile is the file that a class of lifetimes is written to. The zero value is none.
+type openFile struct {
+	*results.Writer
+	records, hurried int64
 }
 
 // NewMover returns a mover that has no files yet.
@@ -52,20 +58,23 @@ func lifeClass(remainingMilli int64) int {
 // Add does step 1.
 func (m *Mover) Add(r *results.Record, s results.Summary, remainingMilli int64) (results.Ref, error) {
 	w := &m.open[lifeClass(remainingMilli)]
-	if *w != nil && (*w).Full() {
+	if w.Writer != nil && w.Full() {
 		if err := m.finishFile(w); err != nil {
 			return results.Ref{}, err
 		}
 	}
-	if *w == nil {
+	if w.Writer == nil {
 		var err error
-		if *w, err = m.create(); err != nil {
+		if w.Writer, err = m.create(); err != nil {
 			return results.Ref{}, err
 		}
 	}
 	m.ValueBytes += int64(len(r.Value))
-	(*w).Codec = m.Codec
-	return (*w).Add(r, s)
+	if w.records++; m.Codec == results.Quick && remainingMilli >= worthCompressingMilli {
+		w.hurried++
+	}
+	w.Codec = m.Codec
+	return w.Add(r, s)
 }
 
 func (m *Mover) create() (*results.Writer, error) {
@@ -85,18 +94,22 @@ func (m *Mover) create() (*results.Writer, error) {
 	return results.NewWriter(s.o.Budgeted(f), id), nil
 }
 
-func (m *Mover) finishFile(w **results.Writer) error {
-	info, err := (*w).Finish()
-	if *w = nil; err == nil {
+func (m *Mover) finishFile(w *openFile) error {
+	info, err := w.Finish()
+	if err == nil {
 		m.Finished = append(m.Finished, info)
+		if w.hurried > w.records/2 {
+			m.set.noteHurried(info.ID, w.records)
+		}
 	}
+	*w = openFile{}
 	return err
 }
 
 // Finish does step 2.
 func (m *Mover) Finish() error {
 	for i := range m.open {
-		if m.open[i] == nil {
+		if m.open[i].Writer == nil {
 			continue
 		}
 		if err := m.finishFile(&m.open[i]); err != nil {
@@ -127,9 +140,9 @@ func (m *Mover) Adopt(store *shard.Store) (done bool, err error) {
 // Discard removes the files. Neither a key nor a manifest may refer to them.
 func (m *Mover) Discard() {
 	for i, w := range m.open {
-		if w != nil {
+		if w.Writer != nil {
 			w.Abandon()
-			m.open[i] = nil
+			m.open[i] = openFile{}
 		}
 	}
 	for _, id := range m.created {

@@ -42,7 +42,8 @@ type Set struct {
 
 	mu      sync.Mutex // never held during input or output
 	known   map[uint32]results.Info
-	damaged map[uint32]bool // false for a file whose error may pass
+	damaged map[uint32]bool  // false for a file whose error may pass
+	hurried map[uint32]int64 // how many records each has
 	lastID  uint32
 }
 
@@ -50,7 +51,7 @@ type Set struct {
 func New(o Options) *Set {
 	dir := results.NewDir(o.FS, o.Dir)
 	dir.LimitOpenFiles(o.OpenFiles)
-	return &Set{Dir: dir, o: o, known: map[uint32]results.Info{}, damaged: map[uint32]bool{}}
+	return &Set{Dir: dir, o: o, known: map[uint32]results.Info{}, damaged: map[uint32]bool{}, hurried: map[uint32]int64{}}
 }
 
 // IsDamage tells whether a file counts as damaged after e. An error of the disk may pass, so a server alone, which
@@ -80,6 +81,14 @@ func (s *Set) Read(ref results.Ref, key []byte) ([]byte, error) {
 		s.readErrors.Add(1)
 	}
 	return value, err
+}
+
+// ReadCached is results.Dir.ReadCached, and counts the read.
+func (s *Set) ReadCached(ref results.Ref, key []byte) (value []byte, ok bool) {
+	if value, ok = s.Dir.ReadCached(ref, key); ok {
+		s.reads.Add(1)
+	}
+	return value, ok
 }
 
 // GivesUp is for shard.Store.SetSource. One damaged record must not keep all others from being served. But after an
@@ -184,6 +193,7 @@ func (s *Set) Remove(id uint32) error {
 	s.mu.Lock()
 	delete(s.known, id)
 	delete(s.damaged, id)
+	delete(s.hurried, id)
 	s.lastID = max(s.lastID, id)
 	s.mu.Unlock()
 	if err := s.Dir.Remove(id); !errors.Is(err, fs.ErrNotExist) {

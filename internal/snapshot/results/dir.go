@@ -111,13 +111,19 @@ func (d *Dir) List() (ids []uint32, err error) {
 	return ids, err
 }
 
-func (d *Dir) acquire(id uint32) (*handle, error) {
+// acquireOpen returns nil if the file is not open.
+func (d *Dir) acquireOpen(id uint32) *handle {
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	h := d.open[id]
 	if h != nil {
 		h.users++
 	}
-	d.mu.Unlock()
+	return h
+}
+
+func (d *Dir) acquire(id uint32) (*handle, error) {
+	h := d.acquireOpen(id)
 	if h != nil {
 		return h, nil
 	}

@@ -1,0 +1,8 @@
+//go:build unix && !linux
+
+package vfs
+
+import "errors"
+
+// ReadCached is only supported on Linux.
+func ReadCached(File, []byte, int64) (int, error) { return 0, errors.ErrUnsupported }
