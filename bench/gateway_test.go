@@ -34,7 +34,11 @@ func testInboxRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := r.report.Groups[0].Rows
-	for i, metric := range []string{metricKept, metricKept, metricP50, metricBytes, metricKept, metricSeconds, metricSeconds} {
+	metrics := []string{metricKept, metricKept, metricP50, metricBytes, metricKept, metricSeconds, metricSeconds}
+	if postgresBin() != "" {
+		metrics = append(metrics, metrics[:3]...)
+	}
+	for i, metric := range metrics {
 		if len(rows[i].Metrics[metric].All) == 0 {
 			t.Errorf("%s has no %s", rows[i].Name, metric)
 		}

@@ -20,7 +20,7 @@ import (
 	"time"
 )
 
-// The rows about the gateway's inbox. Each has a goal, which its name ends with.
+// The rows about the gateway's inbox. Those on its own store have a goal, which their name ends with.
 
 const (
 	eventBytes   = 5 << 10
@@ -37,15 +37,33 @@ func inboxRows(o options) []measurement {
 			b := &inboxRun{options: o, program: filepath.Join(filepath.Dir(c.binary), "hapax"), arrival: make(chan time.Time, 1)}
 			b.service = httptest.NewServer(http.HandlerFunc(b.serve))
 			defer b.service.Close()
+			defer func() {
+				for _, p := range b.databases {
+					p.stop()
+				}
+			}()
 			return run(b)
 		}
 		return m
 	}
+	onPostgres := func(run func(*inboxRun) ([][]figures, error)) func(*inboxRun) ([][]figures, error) {
+		return func(b *inboxRun) ([][]figures, error) {
+			if b.onPostgres = true; postgresBin() == "" {
+				return [][]figures{{{}}}, nil // the row stays empty
+			}
+			return run(b)
+		}
+	}
+	accepted := func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(false) }
+	delivered := func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(true) }
 	return []measurement{
-		rows(func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(false) }, "accepted, service down (goal: kept 1)"),
-		rows(func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(true) }, "accepted and delivered (goal: kept 0.6)"),
+		rows(accepted, "accepted, service down (goal: kept 1)"),
+		rows(delivered, "accepted and delivered (goal: kept 0.6)"),
 		rows((*inboxRun).delay, "from the 200 to the delivery (goal: p50 10 ms)"),
 		rows((*inboxRun).withBacklog, "backlog (goal: 500 bytes)", "backlog: accepted (goal: kept 0.8)", "backlog: start (goal: 5 s)", "backlog: start after SIGKILL"),
+		rows(onPostgres(accepted), "PostgreSQL: accepted, service down"),
+		rows(onPostgres(delivered), "PostgreSQL: accepted and delivered"),
+		rows(onPostgres((*inboxRun).delay), "PostgreSQL: from the 200 to the delivery"),
 	}
 }
 
@@ -53,6 +71,8 @@ func inboxRows(o options) []measurement {
 type inboxRun struct {
 	options
 	program       string
+	onPostgres    bool
+	databases     []*postgres // one for each gateway
 	service       *httptest.Server
 	sent, arrived atomic.Int64
 	arrival       chan time.Time // of the first event since it was last read
@@ -85,8 +105,25 @@ func (b *inboxRun) start(dir string, inbox, serviceUp bool) (p *process, err err
 		}
 		upstream = "http://127.0.0.1:" + closed
 	}
-	return startProxyIn(dir, b.program, "gateway", "--listen", "ADDRESS", "--dir", "data", "--upstream", upstream,
+	store, err := b.storeFlag()
+	if err != nil {
+		return nil, err
+	}
+	return startProxyIn(dir, b.program, "gateway", "--listen", "ADDRESS", store, "--upstream", upstream,
 		"--webhook", "github", "--secret-file", "secret", fmt.Sprint("--inbox=", inbox))
+}
+
+// storeFlag starts a database if the gateway needs one.
+func (b *inboxRun) storeFlag() (string, error) {
+	if !b.onPostgres {
+		return "--dir=data", nil
+	}
+	p, err := startPostgres(postgresBin(), 1)
+	if err != nil {
+		return "", err
+	}
+	b.databases = append(b.databases, p)
+	return "--store=" + p.url(), nil
 }
 
 // besideSynchronous measures a route without an inbox and one with it, in turns. With delivered, the time

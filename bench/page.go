@@ -102,8 +102,11 @@ var pageTables = []pageTable{
 	}},
 	{"inbox", []column{rateColumn, {metricKept, "× the route without an inbox"}, {metricP50, "p50, ms"}}, []pageRow{
 		{groupInbox, "accepted, service down (goal: kept 1)", "accepted while the service is down"},
+		{groupInbox, "PostgreSQL: accepted, service down", "accepted while the service is down, on PostgreSQL"},
 		{groupInbox, "accepted and delivered (goal: kept 0.6)", "accepted and delivered"},
+		{groupInbox, "PostgreSQL: accepted and delivered", "accepted and delivered, on PostgreSQL"},
 		{groupInbox, "from the 200 to the delivery (goal: p50 10 ms)", "from the 200 to the delivery"},
+		{groupInbox, "PostgreSQL: from the 200 to the delivery", "from the 200 to the delivery, on PostgreSQL"},
 	}},
 }
 

@@ -25,17 +25,22 @@ import (
 func TestInboxSurvivesKills(t *testing.T) {
 	t.Parallel()
 	onBothStores(t, func(t *testing.T, nodes bool) {
-		r := newInboxRun(t, t.TempDir(), nodes)
-		faults := []inboxFault{r.killGateway, r.killService}
-		if nodes {
-			faults = append(faults, r.killLeader)
-		}
-		for range testsize.Of(1, 6) {
-			for _, i := range r.random.Perm(len(faults)) {
-				r.round(faults[i])
-			}
+		if r := newInboxRun(t, t.TempDir(), nodes); nodes {
+			r.survive(r.killLeader)
+		} else {
+			r.survive()
 		}
 	})
+}
+
+// survive runs rounds with kills of gateways and of the service, and with these faults of the store.
+func (r *inboxRun) survive(faults ...inboxFault) {
+	faults = append(faults, r.killGateway, r.killService)
+	for range testsize.Of(1, 6) {
+		for _, i := range r.random.Perm(len(faults)) {
+			r.round(faults[i])
+		}
+	}
 }
 
 func onBothStores(t *testing.T, test func(t *testing.T, nodes bool)) {
@@ -54,8 +59,13 @@ type inboxRun struct {
 	service  *webProgram
 	gateways []*webProgram
 	urls     []string
-	cluster  *cluster // nil for the gateway's own store
-	store    *client.Client
+	cluster  *cluster       // nil for the gateway's own store
+	store    *client.Client // nil for PostgreSQL
+	inboxes  inbox.Store
+
+	// endLeases saves the test from waiting 30 s for what a dead gateway holds. It also hits deliveries that still run,
+	// as a long stall of their gateway would.
+	endLeases func()
 
 	sent              [8]int // by each sender: how many of its events have got 200
 	accepted, refused atomic.Int64
@@ -68,14 +78,19 @@ type inboxFault func() (breaks int)
 // inboxConcurrency is the default, and so the most deliveries that one kill can break off.
 const inboxConcurrency = 16
 
-func newInboxRun(t *testing.T, dir string, nodes bool) *inboxRun {
+// inboxRunWithoutGateways also returns the arguments of a gateway, but for its store.
+func inboxRunWithoutGateways(t *testing.T) (*inboxRun, []string) {
 	source, _ := filepath.Abs("node/inbox_service.js")
 	port := testserver.FreePort(t)
 	r := &inboxRun{
 		t: t, random: rand.New(rand.NewPCG(testsize.Seed(t), 0)),
 		service: startWebProgram(t, t.TempDir(), port, need(t, "node", requireNode), source, port, "arrivals"),
 	}
-	args := []string{"--upstream", r.service.url(), "--webhook", "github", "--secret-env", "SECRET", "--inbox", "--order-by", "body:customer"}
+	return r, []string{"--upstream", r.service.url(), "--webhook", "github", "--secret-env", "SECRET", "--inbox", "--order-by", "body:customer"}
+}
+
+func newInboxRun(t *testing.T, dir string, nodes bool) *inboxRun {
+	r, args := inboxRunWithoutGateways(t)
 	var rdb *redis.Client
 	if nodes {
 		places := loopback(t)
@@ -87,7 +102,7 @@ func newInboxRun(t *testing.T, dir string, nodes bool) *inboxRun {
 		r.gateways = []*webProgram{startGateway(t, args...), startGateway(t, args...)}
 		rdb = redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "mymaster", SentinelAddrs: r.cluster.addrs(), ReadTimeout: wireTimeout})
 	} else {
-		link := filepath.Join(workDir, port) // the path of a socket must be short
+		link := filepath.Join(workDir, r.service.port) // the path of a socket must be short
 		if err := os.Symlink(dir, link); err != nil {
 			t.Fatal(err)
 		}
@@ -96,6 +111,7 @@ func newInboxRun(t *testing.T, dir string, nodes bool) *inboxRun {
 	}
 	t.Cleanup(func() { rdb.Close() })
 	r.store = client.New(rdb)
+	r.inboxes, r.endLeases = hapaxstore.New(r.store), r.endServerLeases
 	for _, g := range r.gateways {
 		r.urls = append(r.urls, g.url())
 	}
@@ -126,8 +142,8 @@ func (r *inboxRun) round(fault inboxFault) {
 	// Repeats beyond this bound fail the check below, so they must not keep the wait alive.
 	most := r.accepted.Load() + int64(r.repeats+breaks*inboxConcurrency)
 	waitForWork(r.t, func() int64 { return min(r.arrived(), most) }, func() bool {
-		all, err := hapaxstore.New(r.store).Routes(r.t.Context())
-		return err == nil && len(all) == 1 && all[0] == inbox.Status{Route: "/", Delivered: int(r.accepted.Load()), Unattended: all[0].Unattended}
+		all, err := r.inboxes.Routes(r.t.Context())
+		return err == nil && len(all) == 1 && all[0] == inbox.Status{Route: "/", Delivered: int(r.accepted.Load()), Unattended: all[0].Unattended, Moving: all[0].Moving}
 	}, "the inbox does not deliver exactly the events that got 200")
 	r.check(breaks)
 }
@@ -218,7 +234,7 @@ func (r *inboxRun) check(breaks int) {
 	r.t.Logf("%d events so far; %d repeats in this round; %d answers 503 so far", len(ids), repeats, r.refused.Load())
 }
 
-// killService waits for a delivery to fail, because a gateway hides the first seconds of an outage.
+// killService waits for a delivery to fail.
 func (r *inboxRun) killService() (breaks int) {
 	failed := func() (deliveries int) {
 		for _, g := range r.gateways {
@@ -253,9 +269,7 @@ func (r *inboxRun) killGateway() (breaks int) {
 	return 1
 }
 
-// endLeases saves the test from waiting 30 s for what a dead gateway holds. It also hits deliveries that still run,
-// as a long stall of their gateway would.
-func (r *inboxRun) endLeases() {
+func (r *inboxRun) endServerLeases() {
 	r.t.Helper()
 	ctx := r.t.Context()
 	for key, err := range r.store.DedupScan(ctx, client.Claimed, client.Search{}) {

@@ -27,7 +27,11 @@ type inboxScene struct {
 }
 
 func newInboxScene(t *testing.T, routes ...string) *inboxScene {
-	s := &inboxScene{store: startPaced(t, t.TempDir()).addr}
+	return newInboxSceneOn(t, startPaced(t, t.TempDir()).addr, routes...)
+}
+
+func newInboxSceneOn(t *testing.T, store string, routes ...string) *inboxScene {
+	s := &inboxScene{store: store}
 	service := httptest.NewServer(s)
 	t.Cleanup(service.Close)
 	for i := range routes {
@@ -94,7 +98,11 @@ func (s *inboxScene) wantAccepted(n int) {
 
 func TestInboxCommands(t *testing.T) {
 	t.Parallel()
-	s := newInboxScene(t, "path: /stripe, webhook: stripe", "path: /github, webhook: github")
+	inboxCommands(t, startPaced(t, t.TempDir()).addr)
+}
+
+func inboxCommands(t *testing.T, store string) {
+	s := newInboxSceneOn(t, store, "path: /stripe, webhook: stripe", "path: /github, webhook: github")
 	s.sendHostile()
 	s.send("/stripe", "--id", "evt_1", "--type", "invoice.paid")
 	s.send("/github", "--id", "d-1", "--body", "bug\x01\xff")
@@ -122,6 +130,7 @@ func TestInboxCommands(t *testing.T) {
 
 	s.fix()
 	s.want(0, "Paused /stripe", "pause", "/stripe")
+	s.want(0, `The route "/stripe" is paused`, "retry", "--state", "dead", "--dry-run")
 	s.want(0, "Left alone, because of the state: 1 event", "retry", "--route", "/stripe", "--yes")
 	s.want(0, "paused", "status")
 	s.reaches(1, 0, 1)

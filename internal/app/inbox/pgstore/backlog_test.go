@@ -69,7 +69,8 @@ func backlog(t *testing.T, url string) {
 			_, _, err = s.List(t.Context(), b.Route, f, next, 100)
 			require.NoError(t, err)
 		}
-		b.Status()
+		_, err = s.Routes(t.Context())
+		require.NoError(t, err)
 		_, err = s.openLines(t.Context(), b.Route, []string{inbox.OrderOf("x"), inbox.OrderOf("y")})
 		require.NoError(t, err)
 		_, err = s.Tidy(t.Context(), b.Route, time.Since(time.UnixMicro(1e14)))

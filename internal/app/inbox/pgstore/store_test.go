@@ -41,7 +41,7 @@ func TestStore(t *testing.T) {
 	admin.must(t, Schema)
 	admin.must(t, `ALTER DATABASE postgres SET default_transaction_isolation = serializable`)
 	s := connect(t, url, nil)
-	t.Run("suite", func(t *testing.T) { inboxtest.Run(t, s) })
+	t.Run("the suite through PgBouncer", func(t *testing.T) { inboxtest.Run(t, connect(t, p.StartBouncer(t), nil)) })
 	t.Run("a line does not stop", func(t *testing.T) { aLineDoesNotStop(t, s) })
 	t.Run("a route that is gone", func(t *testing.T) { aRouteThatIsGone(t, s) })
 	t.Run("drain", func(t *testing.T) { drain(t, s) })
