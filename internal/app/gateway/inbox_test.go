@@ -22,6 +22,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -247,7 +248,7 @@ func TestADeliveryHoldsNoClaimWhileItsServiceIsUnreachable(t *testing.T) {
 		g.accepts("a")
 		g.logged("outcome=unreachable attempt=1 status=0 us=0 ")
 		entry, _ := g.entry()
-		require.NoError(t, g.store.Redis().Set(t.Context(), g.config.Routes[0].Prefix+entry.ID, "no record", 0).Err()) // a claim would now fail
+		require.NoError(t, g.store.Redis().Set(t.Context(), digest.RecordKey(digest.DefaultPrefix, entry.ID), "no record", 0).Err()) // a claim would now fail
 		g.logged("outcome=unreachable attempt=3|outcome=blocked")
 		require.NotContains(t, g.out.String(), "outcome=blocked")
 	})

@@ -17,8 +17,10 @@ func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.St
 	if err := s.reserve(ctx, route, len(data)+overheadBytes); err != nil {
 		return "", err
 	}
-	s.spareDisk(ctx)
 	known, err := s.run(ctx, addScript, route, append([]any{e.ID, e.Order, labelOf(e.Summary())}, split(data)...)...).Text()
+	if err == nil && known == "" { // on a full disk, the log's reserve is left to operations
+		s.spareDisk(ctx)
+	}
 	return inbox.State(known), err
 }
 

@@ -43,15 +43,12 @@ type memory struct {
 	usedBytes, maxBytes int64
 	policy              string
 
-	resultFilesBytes, diskFreeBytes, logReserveBytes int64
+	resultFilesBytes, diskFreeBytes int64
 }
 
 // diskIsLow reports whether records take three quarters of the disk space that they can have. That is earlier than with
-// memory, because space comes back only after two checkpoints. The end of the log's reserve is left to operations.
-func (m memory) diskIsLow() bool {
-	const leftBytes = 1 << 20
-	return m.diskFreeBytes < m.resultFilesBytes/3 && m.logReserveBytes > leftBytes
-}
+// memory, because space comes back only after two checkpoints.
+func (m memory) diskIsLow() bool { return m.diskFreeBytes < m.resultFilesBytes/3 }
 
 // memory returns inbox.ErrUnfit if the policy evicts keys without a TTL, such as the queues.
 func (s *Store) memory(ctx context.Context, route string) (m memory, err error) {
@@ -63,13 +60,13 @@ func (s *Store) memory(ctx context.Context, route string) (m memory, err error) 
 				return err
 			}
 		}
-		info, err = node.Info(ctx, "memory", "persistence").Result()
+		info, err = node.Info(ctx, "memory", "hapax").Result()
 		return err
 	})
 	m.diskFreeBytes = math.MaxInt64 // the server may not know it
 	numbers := map[string]*int64{
 		"used_memory": &m.usedBytes, "maxmemory": &m.maxBytes,
-		"result_files_bytes": &m.resultFilesBytes, "disk_free_bytes": &m.diskFreeBytes, "log_reserve_bytes": &m.logReserveBytes,
+		"result_files_bytes": &m.resultFilesBytes, "disk_free_bytes": &m.diskFreeBytes,
 	}
 	for line := range strings.Lines(info) {
 		if name, value, _ := strings.Cut(strings.TrimSpace(line), ":"); numbers[name] != nil {

@@ -3,6 +3,7 @@ package hapaxstore
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -114,7 +115,9 @@ func TestDeliveredEventsMakeRoomOnALowDisk(t *testing.T) {
 	s, freeBytes := start(t, "--appendfsync", "no"), 1000
 	s.rdb.AddHook(between(func(cmd redis.Cmder) {
 		if info, ok := cmd.(*redis.StringCmd); ok && cmd.Name() == "info" {
-			info.SetVal(fmt.Sprintf("result_files_bytes:3000\r\ndisk_free_bytes:%d\r\nlog_reserve_bytes:5000000\r\n", freeBytes))
+			for name, bytes := range map[string]int{"result_files_bytes": 3000, "disk_free_bytes": freeBytes} {
+				info.SetVal(regexp.MustCompile(`\n`+name+`:\d+`).ReplaceAllString(info.Val(), fmt.Sprint("\n", name, ":", bytes)))
+			}
 		}
 	}))
 	b := inboxtest.Open(t, s)
