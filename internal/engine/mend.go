@@ -52,6 +52,9 @@ func (e *Engine) damageShortage() (Shortage, bool) {
 		fits = fits / 8 * 5 // the load writes result files too
 	}
 	if need := e.transferBytes(); need > fits {
+		if e.awaitsFetched() { // the fetch uses the space, and logs it if there is too little
+			return Shortage{}, false
+		}
 		e.mends.noRoom.Do(func() {
 			e.opts.Warnf("This node cannot replace its damaged result file: the leader's data has about %d MB, "+
 				"and %d MB of the disk are free. Free some space", need>>20, max(fits, 0)>>20)
@@ -59,6 +62,13 @@ func (e *Engine) damageShortage() (Shortage, bool) {
 		return Shortage{}, false
 	}
 	return Shortage{max(g.FirstForMend(), 1) - 1, fits}, true
+}
+
+// awaitsFetched tells whether this node has begun to fetch a snapshot that it still needs.
+func (e *Engine) awaitsFetched() bool {
+	e.files.Lock()
+	defer e.files.Unlock()
+	return e.group.Load().MayInstall(e.fetched)
 }
 
 func (h nodeHost) Damaged() bool { return h.e.Damaged() }

@@ -56,6 +56,22 @@ func TestNodeFarBehindNeedsNoSpaceForTwoStores(t *testing.T) {
 	c.allHold("a1", "result-a1")
 }
 
+// The files that arrive fill the disk. That is no reason to ask for more space.
+func TestFetchingNodeDoesNotAskForSpace(t *testing.T) {
+	c, _, second, _ := behindOnATightDisk(t)
+	arrivedBytes, asked := second.eng.ResultStatus().FileBytes, false
+	second.onFetch(func() {
+		second.mem.SizeBytes -= arrivedBytes
+		_, _ = second.eng.Shortage() // only its log line matters
+		second.mem.SizeBytes += arrivedBytes
+		asked = true
+	})
+	clear(c.cut)
+	c.rounds(20, c.nodes...)
+	require.True(t, asked)
+	require.NotContains(t, fmt.Sprint(c.events), "cannot replace its damaged result file")
+}
+
 func TestPowerCutAfterANodeHasRemovedItsResults(t *testing.T) {
 	c, leader, second, third := behindOnATightDisk(t)
 	second.mayHalt = true
