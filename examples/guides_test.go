@@ -84,9 +84,10 @@ func lookAtTheTree(t *testing.T) {
 }
 
 // compileAll compiles all programs in advance. On a new machine this takes minutes, and the
-// programs of the guides would seem to hang.
+// programs of the guides would seem to hang. Only "go run" keeps the linked program in the cache.
 func compileAll(t *testing.T) {
-	cmd := exec.Command("bash", "-c", "make build-server BIN="+t.TempDir()+"/hapax-server && go build -o "+os.DevNull+" ./examples/...")
+	cmd := exec.Command("bash", "-c", "make build-server BIN="+t.TempDir()+"/hapax-server && go build -o "+os.DevNull+" ./examples/..."+
+		" && go run ./examples/httpapi -h && go run ./examples/queue -h")
 	cmd.Dir = root
 	output, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(output))
