@@ -18,6 +18,20 @@ func ExampleFile() {
 	defer os.RemoveAll(dir)
 	ctx, path := context.Background(), filepath.Join(dir, "evidence.jsonl")
 	key := "orders/acme/1" // the key of the message
+	receipt := &audit.Record{
+		ID:        audit.RecordID(key, "receipt"),
+		Time:      time.Date(2026, 3, 14, 9, 26, 53, 0, time.UTC),
+		Protocol:  "orders",
+		Direction: audit.Outbound,
+		MessageID: "receipt-1",
+		Sender:    audit.Party{Type: "name", ID: "warehouse"},
+		Receiver:  audit.Party{Type: "name", ID: "acme"},
+		References: []audit.Reference{
+			{Kind: "receipt-of", MessageID: "1"},
+		},
+		Signals: []audit.Signal{{Kind: "receipt", Bytes: []byte("signed")}},
+		Outcome: audit.Accepted,
+	}
 
 	write := func() error {
 		// docs: file
@@ -26,20 +40,6 @@ func ExampleFile() {
 			return err // audit.ErrLocked if another process has the file open
 		}
 		defer sink.Close()
-		receipt := &audit.Record{
-			ID:        audit.RecordID(key, "receipt"),
-			Time:      time.Date(2026, 3, 14, 9, 26, 53, 0, time.UTC),
-			Protocol:  "orders",
-			Direction: audit.Outbound,
-			MessageID: "receipt-1",
-			Sender:    audit.Party{Type: "name", ID: "warehouse"},
-			Receiver:  audit.Party{Type: "name", ID: "acme"},
-			References: []audit.Reference{
-				{Kind: "receipt-of", MessageID: "1"},
-			},
-			Signals: []audit.Signal{{Kind: "receipt", Bytes: []byte("signed")}},
-			Outcome: audit.Accepted,
-		}
 		if err := sink.Record(ctx, receipt); err != nil {
 			return err
 		}

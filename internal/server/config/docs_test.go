@@ -61,24 +61,16 @@ While the server runs, ~CONFIG SET~ changes the directives that have *yes* in th
 
 ## The file
 
-~~~text
-# One directive on each line
-maxmemory 2gb
-dir /var/lib/hapax
-requirepass "a password with spaces"
-~~~
+The syntax is that of ~redis.conf~: one directive on each line, with the same quotes, escapes and units, and ~rename-command~.
 
 - The file is UTF-8 or UTF-16, with any line ends. ~CONFIG REWRITE~ writes UTF-8. A no-break space or a curly quote
   counts as a part of its word, with a warning. If you mean it, write it with ~\xHH~.
-- In double quotes you can use ~\xHH \n \r \t \b \a \" \\~, in single quotes only ~\'~.
-- Sizes: ~k~, ~m~, ~g~ are powers of 1000, and ~kb~, ~mb~, ~gb~ are powers of 1024.
 - If a directive is repeated, the last line counts. There are two exceptions. The lines of
   ~save~ add up, and ~save ""~ removes the lines before it. ~client-output-buffer-limit~ changes
   only the classes that the line names.
 - ~include path~ reads another file. The path is relative to the file with the ~include~, or
   else to the working directory. It can be a pattern (~conf.d/*.conf~), which may match no file.
   Files can include each other up to 16 levels deep.
-- ~rename-command NAME OTHER~ renames a command. ~rename-command NAME ""~ disables it.
 
 ## Files of Redis and Valkey
 
@@ -120,7 +112,11 @@ func docsText() string {
 }
 
 func writeSection(b *strings.Builder, s Section) {
-	fmt.Fprintf(b, "\n## %s\n\n%s\n\n| directive | default | values | `CONFIG SET` | meaning |\n|---|---|---|---|---|\n", s.Title, s.Intro)
+	fmt.Fprintf(b, "\n## %s\n\n", s.Title)
+	if s.Intro != "" {
+		fmt.Fprintf(b, "%s\n\n", s.Intro)
+	}
+	b.WriteString("| directive | default | values | `CONFIG SET` | meaning |\n|---|---|---|---|---|\n")
 	for _, r := range s.Rows {
 		runtime := "no"
 		if r.Runtime {

@@ -5,7 +5,6 @@ package config
 func networkGroup() *group {
 	return &group{
 		title: "Network",
-		intro: "Where the server listens.",
 		rows: []directive{
 			several("bind", "127.0.0.1 -::1", "Addresses to listen on. `*` is every IPv4 address, `::*` every IPv6 address. An address with `-` in front is skipped if the machine does not have it.", readBind).atStart(),
 			number("port", "6379", 0, 65535, "TCP port. 0: no TCP.").atStart(),
@@ -46,7 +45,6 @@ func tlsGroup() *group {
 func generalGroup() *group {
 	return &group{
 		title: "General",
-		intro: "The process and what it prints.",
 		rows: []directive{
 			number("databases", "16", 1, maxInt32, "Number of databases for SELECT.").immutable(),
 			str("dir", ".", "Directory of the log and the snapshots. It is created if it does not exist. Only one server at a time can use it.").guarded().atStart(),
@@ -104,7 +102,6 @@ func shutdownWords(name, doc string) directive {
 func memoryGroup() *group {
 	return &group{
 		title: "Memory",
-		intro: "How much memory the keys may use, and which keys are evicted.",
 		rows: []directive{
 			size("maxmemory", "0", 0, maxInt64, "Memory limit for keys and values. 0: no limit. At the limit, keys are evicted or writes are refused with OOM, as `maxmemory-policy` says."),
 			choice("maxmemory-policy", "noeviction", "Which keys are evicted. Records of IDEM, ONCE and DEDUP are not, unless `idem-evict` is `yes`.", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"),
@@ -130,7 +127,6 @@ func memoryGroup() *group {
 func clientsGroup() *group {
 	return &group{
 		title: "Clients",
-		intro: "How much memory one client can use.",
 		rows: []directive{
 			number("maxclients", "10000", 1, maxUint32, "Largest number of connections. At the start it is lowered if the system allows fewer open files."),
 			size("proto-max-bulk-len", "536870912", 1<<20, maxInt64, "Longest argument, and so the longest value. Values above `2g` count as `2g`."),
@@ -177,7 +173,6 @@ func monitoringGroup() *group {
 func securityGroup() *group {
 	return &group{
 		title: "Security",
-		intro: "Who may do what.",
 		rows: []directive{
 			str("requirepass", "", "Password of the default user. Empty: none. If `user` or `aclfile` describes this user, the password there counts, until `CONFIG SET` changes `requirepass`."),
 			str("aclfile", "", "File with [users and their permissions](commands/acl.md), one `user` line for each. Empty: users are in this file.").immutable(),
