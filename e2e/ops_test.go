@@ -332,6 +332,7 @@ func TestOpsRefuses(t *testing.T) {
 	o.want(4, "has changed", "resolve", "k", "--did-not-happen", "--if-version", "0", "--yes")
 	o.want(3, "no record has the key", "resolve", "none", "--did-not-happen", "--yes")
 	o.want(3, "the whole key with its prefix", "show", "none")
+	o.want(3, "with --scope authorization", "show", "--caller", "alice", "--idempotency-key", "none")
 	o.want(4, "only an operation that is done", "reopen", "k", "--yes")
 	o.want(4, "its lease runs", "resolve-many", "--match", "*", "--state", "running", "--did-not-happen", "--yes")
 	o.want(3, "no operation is selected", "resolve-many", "--route", "/none", "--did-not-happen", "--yes")
@@ -348,6 +349,7 @@ func TestOpsRefuses(t *testing.T) {
 		"must not be empty":     "resolve k --yes --happened --if-version=",
 		"twice":                 "show k --caller c",
 		"name the operation":    "show --idempotency-key k",
+		"ops list --label":      "show --idempotency-key k",
 		"select the operation":  "resolve-many --did-not-happen --yes",
 		"--label must not be":   "resolve-many --label= --did-not-happen --yes",
 		"no terminal to ask":    "resolve-many --match * --did-not-happen",
@@ -370,6 +372,9 @@ func TestOpsRefuses(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	o.want(0, "| from a pipe", "show", "k")
+	request := "httpidem:{" + strings.Repeat("0", 64) + "}"
+	w.do("IDEM", request, "BEGIN", "f", "o", "600000")
+	o.want(2, "Give --status", "resolve", request, "--happened", "--owner-is-dead", "--yes")
 }
 
 func TestOpsResolvesAFileInPart(t *testing.T) {

@@ -197,9 +197,11 @@ func opsShow(where *storeFlags) *cobra.Command {
 
 const selectorHelp = `Name the operation by its KEY, as 'hapax ops list' prints it. Or by its ID: the 64 digits
 of the header Hapax-Operation-Id, or of operation= in the gateway's log, with --prefix if the service
-has its own. Or name an HTTP request by --idempotency-key and --caller, which is what the service's
-Scope returns. For a gateway with --scope authorization, give that header's value, such as
+has its own. Or name an HTTP request by --idempotency-key and --caller, which is the account that
+sent it. For a gateway with --scope authorization, the caller is that header's whole value, such as
 'Bearer abc', or its SHA-256 in hex.`
+
+const searchHint = "To find the KEY of an open request, run 'hapax ops list --label IDEMPOTENCY-KEY'"
 
 // selector has the flags that name an HTTP request.
 type selector struct {
@@ -212,12 +214,12 @@ func addSelector(cmd *cobra.Command) *selector {
 	flags.StringVar(&s.IdempotencyKey, "idempotency-key", "", "the request's Idempotency-Key")
 	flags.StringVar(&s.Caller, "caller", "", "who sent the request")
 	flags.BoolVar(&s.shared, "shared", false, "instead of --caller, if all callers share their keys")
-	flags.StringVar(&s.Method, "method", "", "the request's method, only if each route has its own keys (PerRoute)")
-	flags.StringVar(&s.Route, "route", "", "with --method: the route, as the service's Route returns it")
+	flags.StringVar(&s.Method, "method", "", "the request's method, only if each route has its own keys")
+	flags.StringVar(&s.Route, "route", "", "with --method: the route, as the service's middleware names it")
 	flags.StringVar(&s.StripeContext, "stripe-context", "", "with the profile stripe: the request's Stripe-Context, if it had one")
 	flags.StringVar(&s.StripeAccount, "stripe-account", "", "with the profile stripe: the request's Stripe-Account, if it had one")
 	flags.StringVar(&s.Path, "path", "", "with the profile acp: the request's path. Without it, only open operations are found")
-	flags.StringVar(&s.Prefix, "prefix", digest.DefaultPrefix, "the service's KeyPrefix")
+	flags.StringVar(&s.Prefix, "prefix", digest.DefaultPrefix, "the prefix of the service's keys in the store")
 	cmd.MarkFlagsRequiredTogether("method", "route")
 	cmd.MarkFlagsMutuallyExclusive("caller", "shared")
 	return s
@@ -227,7 +229,7 @@ func addSelector(cmd *cobra.Command) *selector {
 func (s *selector) key(cmd *cobra.Command, args []string) (string, error) {
 	switch {
 	case len(args) == 0 && (s.IdempotencyKey == "" || s.Caller == "" && !s.shared):
-		return "", usageError("name the operation: give its KEY or ID, or --idempotency-key with --caller or --shared")
+		return "", usageError("name the operation: give its KEY or ID, or --idempotency-key with --caller or --shared\n%s", searchHint)
 	case len(args) == 0:
 		return "", nil
 	}
@@ -256,10 +258,13 @@ func (s *selector) look(ctx context.Context, c ops.Store, key string) (o ops.Ope
 	case ops.IsID(key):
 		err = fmt.Errorf("%w\nIts retention has ended, or it was reopened. Or the service has another prefix: check --prefix", err)
 	case s.IdempotencyKey == "":
-		err = fmt.Errorf("%w\nGive the whole key with its prefix, such as hapax:order-7. 'hapax ops list' prints the keys of open operations", err)
+		err = fmt.Errorf("%w\nGive the whole key with its prefix, such as hapax:order-7.\n%s", err, searchHint)
 	default:
-		err = fmt.Errorf("%w\nThe request has not arrived, or its retention has ended. Or the service builds its keys differently:"+
-			" check --caller, --prefix, --method and --route, with the profile acp --path, and with stripe --stripe-context and --stripe-account. 'hapax ops list --label TEXT' searches the labels of open operations", err)
+		err = fmt.Errorf("%w\nThe request has not arrived, or its retention has ended. Or a flag is wrong or missing:\n"+
+			"  --caller: with --scope authorization, give that header's whole value, such as 'Bearer abc'\n"+
+			"  --prefix, --method and --route: if the service has its own prefix, or separate keys for each route\n"+
+			"  --path: with the profile acp\n"+
+			"  --stripe-context and --stripe-account: with the profile stripe\n%s", err, searchHint)
 	}
 	return o, err
 }

@@ -168,6 +168,8 @@ func (f *confirmFlags) confirm(cmd *cobra.Command, target *store.Target, o ops.O
 	}
 	if err := d.Check(o); errors.Is(err, ops.ErrAlive) && o.Mode == ops.Strict {
 		return fmt.Errorf("%w and say --owner-is-dead", err)
+	} else if errors.Is(err, ops.ErrNoResponse) {
+		return fmt.Errorf("%w. Give --status, and --body if the response has one", err)
 	} else if err != nil {
 		return err
 	}

@@ -95,7 +95,7 @@ func EmptyFor(fsys vfs.FS, dir string, id uint64) error {
 		switch {
 		case name == engine.SnapshotDir, name == engine.ManifestName+vfs.TempSuffix, slices.Contains(mayBeThere, name):
 		default:
-			return fmt.Errorf("%s: %w: there is %s", dir, ErrNotEmpty, name)
+			return fmt.Errorf("%s: %w: it contains %s. Name a new or empty directory", dir, ErrNotEmpty, name)
 		}
 	}
 	if names, err = list(fsys, path.Join(dir, engine.SnapshotDir)); err != nil {
@@ -104,7 +104,7 @@ func EmptyFor(fsys vfs.FS, dir string, id uint64) error {
 	own := engine.SnapshotName(id)
 	for _, name := range names {
 		if name != own && name != own+vfs.TempSuffix {
-			return fmt.Errorf("%s: %w: there is %s", dir, ErrNotEmpty, path.Join(engine.SnapshotDir, name))
+			return fmt.Errorf("%s: %w: it contains %s. Name a new or empty directory", dir, ErrNotEmpty, path.Join(engine.SnapshotDir, name))
 		}
 	}
 	return nil

@@ -131,7 +131,10 @@ func (d Decision) Check(o Operation) error {
 	return d.checkResult(o)
 }
 
-// checkResult refuses a result that repeats could not read: it can never be replaced.
+// ErrNoResponse is the ErrDecision for an HTTP request that has happened, if the decision has no response.
+var ErrNoResponse = fmt.Errorf("%w: it is an HTTP request, so it needs the status of its response", ErrDecision)
+
+// checkResult refuses a result that retries could not read: it can never be replaced.
 func (d Decision) checkResult(o Operation) error {
 	switch {
 	case !d.Happened && d.Result != nil:
@@ -141,7 +144,7 @@ func (d Decision) checkResult(o Operation) error {
 	case d.isResponse() && !o.HTTP():
 		return fmt.Errorf("%w: its key is not that of an HTTP request, so it needs a raw result, or none", ErrDecision)
 	case d.Happened && !d.isResponse() && o.HTTP() && (o.bound != "" || strings.HasPrefix(o.Key, digest.DefaultPrefix)):
-		return fmt.Errorf("%w: it is an HTTP request, so it needs the status of its response", ErrDecision)
+		return ErrNoResponse
 	}
 	return nil
 }
