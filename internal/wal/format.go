@@ -87,6 +87,13 @@ func decodeSegmentHeader(b []byte) (segmentHeader, error) {
 
 // frameHeader is at the beginning of a frame. A frame holds the records of one group
 // commit, or is a control frame without records.
+//
+//   - The header's own checksum shows that the length is right, before a reader uses it.
+//   - The salt distinguishes frames from bytes of another file, or from old contents of the same disk blocks. Only the
+//     server knows the salt, so a client cannot store a value that looks like a frame of the segment.
+//   - Frame number, LSN and the checksum of the frame before reveal missing, repeated and foreign frames.
+//   - syncedFrame distinguishes a torn tail from damage. It counts frames and not records, so that it also covers
+//     control frames.
 type frameHeader struct {
 	salt         uint64 // the segment's
 	payloadBytes uint64

@@ -4,13 +4,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// The program in docs/format/audit.md, which shares no code with Verify, accepts complete
+// The program to which docs/format/audit.md links shares no code with Verify. It accepts complete
 // files and finds changes.
 func TestProgramOfTheDocuments(t *testing.T) {
 	t.Parallel()
@@ -18,13 +17,11 @@ func TestProgramOfTheDocuments(t *testing.T) {
 	if err != nil {
 		t.Skip("there is no python3")
 	}
-	page, err := os.ReadFile("../../../docs/format/audit.md")
+	program, err := os.ReadFile("../../../tools/verify-audit.py")
 	require.NoError(t, err)
-	program := regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(page)
-	require.NotNil(t, program)
 	w, files, _ := verified(t)
 	dir := t.TempDir()
-	args := []string{"-c", string(program[1])}
+	args := []string{"-c", string(program)}
 	for _, name := range files {
 		out := filepath.Join(dir, filepath.Base(name))
 		require.NoError(t, os.WriteFile(out, []byte(w.content(name)), 0o600))
