@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 )
 
 // What a byte counts against max-buffer-memory. Go's collector lets the heap grow to twice what is in use.
@@ -21,8 +22,8 @@ const (
 	smallBytes = 16 << 10
 	// bufferPatience is how long a request waits for memory, before it gets 503.
 	bufferPatience = 2 * time.Second
-	// responsePatience is how long a response waits in its connection. Then it overdraws the budget, because the
-	// operation must end. It is shorter than the time after which puma gives up a write, 10 s.
+	// responsePatience is how long a response waits in its connection. Then it moves to a temporary file.
+	// It is shorter than the time after which puma gives up a write, 10 s.
 	responsePatience = 8 * time.Second
 	// headStart is how long memory is reserved for the part of a body that has not arrived.
 	headStart = 250 * time.Millisecond
@@ -103,14 +104,24 @@ func readPart(from io.Reader, size int) (part []byte, err error) {
 	return part, err
 }
 
-// holdResponse returns when a long response may be read. The wait does not count against max-wait, because the
-// service has answered. It ends when a stop begins.
-func (rt *route) holdResponse(x *exchange, bytes int, giveUpAt time.Time) {
-	if left := time.Until(giveUpAt); x.giveUp.Stop() {
-		defer x.giveUp.Reset(left)
-	}
-	if !x.responseShare.GrowTo(rt.g.stopping, memory.Begun, bytes*storedCost, responsePatience) {
-		x.responseShare.Force(bytes * storedCost)
+// responseBuffer lets a long response wait for memory. The wait does not count against max-wait, because the service
+// has answered. After it, the response overdraws the budget, because the operation must end. But it stays in its file
+// until the store can take it, so only a few do so at a time. A stop ends both waits.
+func (rt *route) responseBuffer(x *exchange, giveUpAt time.Time) upstream.Buffer {
+	return upstream.Buffer{
+		WholeBytes: rt.MaxResponseBytes,
+		Reserve: func(bytes int) bool {
+			if left := time.Until(giveUpAt); x.giveUp.Stop() {
+				defer x.giveUp.Reset(left)
+			}
+			return x.responseShare.GrowTo(rt.g.stopping, memory.Begun, bytes*storedCost, responsePatience)
+		},
+		Insist: func(bytes int, inFile bool) {
+			if inFile {
+				x.takeWriteTurn(bytes, rt.MaxWait)
+			}
+			x.responseShare.Force(bytes * storedCost)
+		},
 	}
 }
 
@@ -119,13 +130,11 @@ const writeBytes = 4 << 20
 
 // takeWriteTurn lets long responses and events queue before the store's timeout begins. Sent all at once, they timed out
 // on a slow disk, and their retries filled the store's buffers.
-func (rt *route) takeWriteTurn(bytes int) (done func()) {
-	if bytes <= smallBytes {
-		return func() {}
+func (x *exchange) takeWriteTurn(bytes int, patience time.Duration) (done func()) {
+	if bytes > smallBytes {
+		x.writeTurn.GrowTo(x.g.stopping, memory.Small, bytes, patience) // after that, it is stored anyway
 	}
-	turn := &memory.Share{Budget: &rt.g.writes}
-	turn.GrowTo(rt.g.stopping, memory.Small, bytes, rt.Timeout) // after that, it is stored anyway
-	return func() { turn.ShrinkTo(0) }
+	return func() { x.writeTurn.ShrinkTo(0) }
 }
 
 // parsers limits how many long bodies are compared at a time. JSON takes up to 20 times its size meanwhile.

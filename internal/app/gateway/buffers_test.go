@@ -53,6 +53,30 @@ func TestAFullBudgetRefusesOnlyLargeRequestsAndRunsNothing(t *testing.T) {
 	})
 }
 
+func TestAResponseWithoutMemoryWaitsInAFileForTheStore(t *testing.T) {
+	t.Parallel()
+	s := newService(t, echo)
+	synctest.Test(t, func(t *testing.T) {
+		g := startInBubble(t, s, nil, "max-buffer-memory: 4MB\n"+oneRoute(shared))
+		others, writers := &memory.Share{Budget: &g.buffers}, &memory.Share{Budget: &g.writes}
+		others.GrowTo(t.Context(), memory.Begun, 3<<20, 0)
+		writers.Force(writeBytes)
+		(&memory.Share{Budget: &g.writes}).Force(1)
+		first := make(chan answer)
+		go func() { first <- g.do("POST /long", "a", "Idempotency-Key: k") }()
+		time.Sleep(2 * responsePatience)
+		require.Less(t, g.buffers.UsedBytes(), 4<<20)
+		g.do("POST /pay", "a", "Idempotency-Key: short").is(t, 200, "a")
+
+		writers.ShrinkTo(0)
+		require.True(t, (<-first).is(t, 200, "").body == megabyte)
+		others.ShrinkTo(0)
+		until(t, func() bool { return g.buffers.UsedBytes() == 0 && g.writes.UsedBytes() == 1 })
+		require.True(t, g.do("POST /long", "a", "Idempotency-Key: k").is(t, 200, "").body == megabyte)
+		require.EqualValues(t, 2, s.runs.Load())
+	})
+}
+
 func TestClientsThatAnnounceBodiesDoNotStarveOthers(t *testing.T) {
 	t.Parallel()
 	s := newService(t, echo)

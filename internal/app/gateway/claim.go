@@ -144,6 +144,7 @@ func (x *exchange) replay(s *stored.Response) error {
 func (x *exchange) cleanUp() {
 	defer x.bodyShare.ShrinkTo(0)
 	defer x.responseShare.ShrinkTo(0)
+	defer x.writeTurn.ShrinkTo(0)
 	x.prepaid.refund()
 	if x.op != nil {
 		_, _ = x.op.End(operation.Aborted, nil) // the runner goes on trying

@@ -45,6 +45,7 @@ type exchange struct {
 	late     bool                 // the client has its 504, and gets nothing more
 
 	bodyShare, responseShare memory.Share // of max-buffer-memory
+	writeTurn                memory.Share // of writeBytes
 
 	call trace.Span // of a request that passes, until the service answers
 
@@ -74,7 +75,7 @@ func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchan
 }
 
 func (x *exchange) attach(ctx context.Context, r *http.Request) {
-	x.bodyShare.Budget, x.responseShare.Budget = &x.g.buffers, &x.g.buffers
+	x.bodyShare.Budget, x.responseShare.Budget, x.writeTurn.Budget = &x.g.buffers, &x.g.buffers, &x.g.writes
 	x.request = r.WithContext(context.WithValue(ctx, exchangeKey{}, x))
 }
 

@@ -51,9 +51,7 @@ func (rt *route) forward(x *exchange) error {
 	}
 	out := rt.outgoing(ctx, x)
 	span := rt.g.beginCall(out, rt.Upstream, out.Header)
-	res, err := send(out, x.body, upstream.Buffer{
-		WholeBytes: rt.MaxResponseBytes, Reserve: func(bytes int) { rt.holdResponse(x, bytes, giveUpAt) },
-	})
+	res, err := send(out, x.body, rt.responseBuffer(x, giveUpAt))
 	endCall(span, res)
 	switch p := problemNoAnswer; {
 	case err == nil:

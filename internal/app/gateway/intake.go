@@ -20,7 +20,7 @@ func (rt *route) intake(x *exchange) error {
 	if !rt.Inbox.On || x.event.Synchronous {
 		return nil
 	}
-	defer rt.takeWriteTurn(len(x.body))()
+	defer x.takeWriteTurn(len(x.body), rt.Timeout)()
 	ctx, cancel := context.WithTimeout(rt.g.aborted, rt.service.Timeout)
 	defer cancel()
 	defer rt.deliverer.wake() // after an error too: the store may have the event

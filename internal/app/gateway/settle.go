@@ -27,7 +27,7 @@ func (rt *route) settle(x *exchange) error {
 	how, why := rt.ending(x)
 	x.ending = how
 	body, whole := x.wholeBody()
-	done := rt.takeWriteTurn(len(body))
+	done := x.takeWriteTurn(len(body), rt.Timeout)
 	var result []byte
 	switch {
 	case how == operation.Finished:

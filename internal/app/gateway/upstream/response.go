@@ -6,13 +6,17 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 )
 
 // Buffer says how much of a response is read into memory.
 type Buffer struct {
 	WholeBytes int
-	// Reserve is called before more than freeBytes are read, with the most that will be. It may wait.
-	Reserve func(bytes int)
+	// Reserve is called before more than freeBytes are read, with the most that will be. It may wait a little. If it
+	// returns false, the body moves to a temporary file, so that the service can finish. Then Insist is called.
+	Reserve func(bytes int) bool
+	// Insist returns when the body may be read. inFile is false if the service still waits.
+	Insist func(bytes int, inFile bool)
 }
 
 const freeBytes = 16 << 10
@@ -21,16 +25,28 @@ const freeBytes = 16 << 10
 const StreamWindowBytes = 64 << 10
 
 // fill reads at most one byte more than WholeBytes.
-func (b Buffer) fill(res *http.Response) (*bytes.Buffer, error) {
-	length, body := int(min(res.ContentLength, int64(b.WholeBytes))), io.LimitReader(res.Body, int64(b.WholeBytes)+1)
+func (b Buffer) fill(c *connection, res *http.Response) (*bytes.Buffer, error) {
+	limited := &io.LimitedReader{R: res.Body, N: int64(b.WholeBytes) + 1}
+	length, body := int(min(res.ContentLength, int64(b.WholeBytes))), io.Reader(limited)
 	head := bytes.NewBuffer(make([]byte, 0, min(max(length, 0), freeBytes)+bytes.MinRead))
 	if n, err := head.ReadFrom(io.LimitReader(body, freeBytes)); err != nil || n < freeBytes {
 		return head, err
 	}
+	most, began := length, time.Now()
 	if length < 0 {
-		b.Reserve(b.WholeBytes)
-	} else {
-		b.Reserve(length)
+		most = b.WholeBytes
+	}
+	if !b.Reserve(most) {
+		spooled, inFile := spool(body)
+		defer spooled.Close()
+		body = spooled
+		// A body that is too long may still be in its connection, and the service would give up on it.
+		b.Insist(most, inFile && limited.N > 0)
+	}
+	if time.Since(began) > idleTime { // the service may have counted this time as idle, and be about to close
+		c.single = true
+	}
+	if length >= 0 {
 		head.Grow(max(length-freeBytes, 0) + 1 + bytes.MinRead)
 	}
 	_, err := head.ReadFrom(body)
@@ -56,7 +72,7 @@ func (o *Once) read(c *connection, res *http.Response, b Buffer) (*http.Response
 		_, _ = res.Body.Close(), c.Close()
 		return nil, errors.New("the service switched protocols, although the request did not ask for it")
 	}
-	head, err := b.fill(res)
+	head, err := b.fill(c, res)
 	if err != nil {
 		_, _ = res.Body.Close(), c.Close()
 		if c.receipts && c.wire.reset.Load() {

@@ -83,15 +83,17 @@ spec:
             {{- end }}
           volumeMounts: # without subPath, because Kubernetes would not update such a file
             - {name: config, mountPath: /etc/hapax, readOnly: true}
-            {{- if $own }}
             - {name: data, mountPath: /data}
-            {{- end }}
             {{- range $i, $secret := $gateway.secrets }}
             - {name: secret-{{ $i }}, mountPath: /secrets/{{ $secret }}, readOnly: true}
             {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
+        {{- if not $own }}
+        - name: data # the image's TMPDIR, where long responses wait for memory
+          emptyDir: {}
+        {{- end }}
         {{- range $i, $secret := $gateway.secrets }}
         - name: secret-{{ $i }}
           secret: {secretName: {{ quote $secret }}, defaultMode: 288} # 0440
