@@ -32,6 +32,7 @@ const readOnlyTransaction = "25006"
 
 var (
 	passwordInURL = regexp.MustCompile(`^[^:/?]*:[^/?]+@|[?&]password=[^&]`)
+	escapedColon  = regexp.MustCompile(`^[^:/?]*%3[aA][^:/?]*@`)
 	// libpqOnly matches the parameters of libpq that pgx would send to the server, which refuses them. Go turns
 	// keepalives on by itself, and each call has a deadline.
 	libpqOnly = regexp.MustCompile(`^(keepalives.*|tcp_user_timeout|sslcompression|gssencmode|load_balance_hosts|fallback_application_name)$`)
@@ -48,6 +49,13 @@ func (t *Target) parsePostgres(rest string) error {
 	config, err := pgx.ParseConfig("postgres://" + rest)
 	if err != nil {
 		return withoutURL(err)
+	}
+	// The log and the errors of pgx show the names of the database and the user.
+	if strings.Contains(strings.ToLower(config.Database), "password=") {
+		return errors.New("the options must follow a question mark: /DATABASE?password=PASSWORD")
+	}
+	if escapedColon.MatchString(rest) {
+		return errors.New("do not escape the colon before the password. If the user's name has a colon, give it as ?user=NAME")
 	}
 	if t.password != "" && !passwordInURL.MatchString(rest) {
 		config.Password = t.password
@@ -66,7 +74,7 @@ func (t *Target) parsePostgres(rest string) error {
 func withoutURL(err error) error {
 	parse, ok := errors.AsType[*pgconn.ParseConfigError](err)
 	if !ok || strings.Contains(err.Error(), "failed to parse as URL") {
-		return errors.New("write postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE&NAME=VALUE, with % as %25 and a space as %20")
+		return errors.New("write USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE&NAME=VALUE after the scheme, with % as %25 and a space as %20")
 	}
 	parse.ConnString = ""
 	return errors.New(strings.TrimPrefix(parse.Error(), "cannot parse ``: "))
