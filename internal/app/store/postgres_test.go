@@ -36,6 +36,7 @@ func TestPostgres(t *testing.T) {
 	for name, test := range map[string]func(*scene){
 		"creation": creation, "permissions": permissions, "first_table": firstTable, "read_only": readOnly, "crowded": crowded,
 		"limits": limits, "maintenance": maintenance, "operator": operator, "lost_replies": lostReplies, "move": move, "bouncer": bouncer,
+		"repeated_claim": repeatedClaim,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &scene{T: t, server: server, schema: name}
@@ -141,6 +142,24 @@ func (s *scene) together(n int, do func(int) error) {
 	}
 	all.Wait()
 	require.Equal(s, make([]error, n), errs)
+}
+
+// The first try may be visible although the standby lacks it. Only another write waits for the standby.
+func repeatedClaim(s *scene) {
+	for _, mode := range []operation.Mode{operation.Hold, operation.Lease, operation.Strict} {
+		q := request(s.owner, mode, string(mode))
+		claim := func() (fence, lastWriter int64) {
+			got, err := q.Store.Claim(s.Context(), q, operation.Attempt{ID: "first"})
+			require.NoError(s, err)
+			require.Equal(s, operation.Granted, got.Kind)
+			require.NoError(s, s.owner.db.QueryRow(`SELECT max(xmin::text::bigint) FROM hapax_httpidem`).Scan(&lastWriter))
+			return got.Fence, lastWriter
+		}
+		fence, writer := claim()
+		sameFence, nextWriter := claim()
+		require.Equal(s, fence, sameFence)
+		require.Greater(s, nextWriter, writer)
+	}
 }
 
 func creation(s *scene) {

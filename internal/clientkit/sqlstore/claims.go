@@ -80,8 +80,13 @@ func (t *Table) claimRow(ctx context.Context, q *operation.Request, name, token 
 		if err == nil && leaseEnded {
 			err = t.extendAfterOutage(ctx, q, name, got.Fence, began)
 		}
-		if err == nil && got.Kind == "" {
+		switch {
+		case err != nil:
+		case got.Kind == "":
 			got, err = t.grant(ctx, t.text.take, append(arguments, got.Fence)...)
+		case got.Kind == operation.Granted:
+			// The earlier statement is visible even if a synchronous standby lacks it. Only a write waits for the standby.
+			got, err = t.grant(ctx, t.text.renew+" RETURNING fence", name, token, leaseMilli, retentionMilli)
 		}
 		if err != nil || got.Kind != "" {
 			return got, err

@@ -96,6 +96,8 @@ func (s *Store) Attend(ctx context.Context, route string) error {
 // countSlots is how many rows count the new events of a route. With one row, each event would wait for the sync of the last.
 const countSlots = 64
 
+// addSQL writes a count also for a duplicate, so that its commit waits for the synchronous standby. The first copy is
+// visible even if its sender got 503 because the standby did not answer, and a failover would then lose it.
 const addSQL = `
 WITH added AS (
 	INSERT INTO hapax_inbox_events (id, route, state, received, line, place, queue, due, type, sender_id, body_bytes, request)
@@ -105,7 +107,8 @@ WITH added AS (
 		SELECT place FROM hapax_inbox_events WHERE $3::bytea <> '' AND route = $1::bytea AND line = $3 AND place > 0 ORDER BY place DESC LIMIT 1), 0) AS last) t
 	ON CONFLICT DO NOTHING RETURNING route
 )
-INSERT INTO hapax_inbox_counts AS c SELECT route, 'waiting', $8::int, 1 FROM added ON CONFLICT (route, name, slot) DO UPDATE SET events = c.events + 1`
+INSERT INTO hapax_inbox_counts AS c SELECT $1::bytea, 'waiting', $8::int, count(*) FROM added
+ON CONFLICT (route, name, slot) DO UPDATE SET events = c.events + excluded.events RETURNING EXISTS (SELECT FROM added)`
 
 // Add implements inbox.Store.
 func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.State, error) {
@@ -115,11 +118,8 @@ func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.St
 		if e.Order != "" {
 			lock(b, route, lineLock(line))
 		}
-		b.Queue(addSQL+` RETURNING true`, []byte(route), []byte(e.ID), line, []byte(summary.Type), []byte(summary.SenderID), summary.BodyBytes, e.Encode(), 1+rand.IntN(countSlots)).
-			Query(func(rows pgx.Rows) error {
-				added = rows.Next()
-				return nil
-			})
+		b.Queue(addSQL, []byte(route), []byte(e.ID), line, []byte(summary.Type), []byte(summary.SenderID), summary.BodyBytes, e.Encode(), 1+rand.IntN(countSlots)).
+			QueryRow(func(r pgx.Row) error { return r.Scan(&added) })
 		if err := s.commit(ctx, b); err != nil || added {
 			return "", err
 		}

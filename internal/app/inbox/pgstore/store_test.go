@@ -44,8 +44,25 @@ func TestStore(t *testing.T) {
 	t.Run("the suite through PgBouncer", func(t *testing.T) { inboxtest.Run(t, connect(t, p.StartBouncer(t), nil)) })
 	t.Run("a line does not stop", func(t *testing.T) { aLineDoesNotStop(t, s) })
 	t.Run("a route that is gone", func(t *testing.T) { aRouteThatIsGone(t, s) })
+	t.Run("a duplicate commits", func(t *testing.T) { aDuplicateCommits(t, s) })
 	t.Run("drain", func(t *testing.T) { drain(t, s) })
 	t.Run("backlog", func(t *testing.T) { backlog(t, url) })
+}
+
+// A commit that was given up while it waited for the standby is visible all the same. Only another write waits again.
+func aDuplicateCommits(t *testing.T, s *Store) {
+	b := inboxtest.Open(t, s)
+	add := func(want inbox.State) (lastWriter int64) {
+		known, err := s.Add(t.Context(), b.Route, inboxtest.Event("a"))
+		require.NoError(t, err)
+		require.Equal(t, want, known)
+		var events int
+		require.NoError(t, s.db.QueryRowContext(t.Context(), `SELECT max(xmin::text::bigint), sum(events) FROM hapax_inbox_counts WHERE route = $1`,
+			[]byte(b.Route)).Scan(&lastWriter, &events))
+		require.Equal(t, 1, events)
+		return lastWriter
+	}
+	require.Less(t, add(""), add(inbox.Waiting))
 }
 
 // An event joins its line while the one before it is being reported.
