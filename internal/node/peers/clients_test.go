@@ -53,12 +53,31 @@ func skipIfLate(t *testing.T, err error, began time.Time, timeout time.Duration)
 	require.NoError(t, err)
 }
 
-func TestClientsHaveNoTimeouts(t *testing.T) {
+// After a change of the leader all clients come at once, and their handshakes take longer than a heartbeat may.
+func TestSlowIntroductionSucceeds(t *testing.T) {
 	t.Parallel()
 	const timeout = 300 * time.Millisecond
-	short := func(o *Options) { o.Timeout = timeout }
+	leader, _ := leaderOfClients(t, func(o *Options) {
+		o.Timeout = timeout
+		o.Client = func(Client) (func(net.Conn), Refusal) {
+			time.Sleep(2 * timeout)
+			return func(socket net.Conn) { socket.Close() }, ""
+		}
+	})
+	n := start(t, 1, "127.0.0.1:0", func(o *Options) { o.Timeout = timeout })
+	n.SetMembers(map[uint64]string{2: leader.addr})
+	began := time.Now()
+	conn, err := n.Introduce(t.Context(), someClient)
+	skipIfLate(t, err, began, 10*timeout)
+	conn.Close()
+}
+
+func TestClientsHaveNoTimeouts(t *testing.T) {
+	t.Parallel()
+	short := func(o *Options) { o.Timeout = 100 * time.Millisecond }
 	leader, served := leaderOfClients(t, short)
 	n := start(t, 1, "127.0.0.1:0", short)
+	timeout := n.openingTimeout()
 	n.SetMembers(map[uint64]string{2: leader.addr})
 	began := time.Now()
 	conn, err := n.Introduce(t.Context(), someClient)
@@ -72,7 +91,7 @@ func TestClientsHaveNoTimeouts(t *testing.T) {
 		_, _ = conn.Write(make([]byte, sizeBytes)) // an error shows below
 		conn.Close()
 	}()
-	time.Sleep(4 * timeout)
+	time.Sleep(2 * timeout)
 	got, err := io.Copy(io.Discard, socket)
 	require.NoError(t, err)
 	require.EqualValues(t, sizeBytes, got)

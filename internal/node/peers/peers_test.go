@@ -250,7 +250,7 @@ func TestHungNode(t *testing.T) {
 // nothing. Between messages a node may be silent.
 func TestHalfAMessage(t *testing.T) {
 	t.Parallel()
-	b := start(t, 2, "", func(o *Options) { o.Timeout = time.Second })
+	b := start(t, 2, "", func(o *Options) { o.Timeout = 300 * time.Millisecond })
 	idle, half := b.opened(t, forMessages), b.opened(t, forMessages)
 	stranger, err := net.Dial("tcp", b.addr)
 	require.NoError(t, err)
@@ -293,9 +293,9 @@ func (n *node) opened(t *testing.T, purpose byte) net.Conn {
 	conn, err := net.Dial("tcp", n.addr)
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	skipIfLate(t, open(conn, n.o.Secret, purpose), began, n.o.Timeout)
+	skipIfLate(t, open(conn, n.o.Secret, purpose), began, n.openingTimeout())
 	if purpose == forMessages {
-		skipIfLate(t, readNote(conn, &Hello{}), began, n.o.Timeout)
+		skipIfLate(t, readNote(conn, &Hello{}), began, n.openingTimeout())
 	}
 	return conn
 }

@@ -80,7 +80,7 @@ func (p *Peers) takeOver(tcp *net.TCPConn) (net.Conn, error) {
 }
 
 func (p *Peers) serveConn(conn net.Conn) error {
-	if err := conn.SetDeadline(clock.In(p.o.Timeout)); err != nil {
+	if err := conn.SetDeadline(clock.In(p.openingTimeout())); err != nil {
 		return err
 	}
 	purpose, err := welcome(conn, p.o.Secret)

@@ -70,8 +70,16 @@ func (s *socket) Write(b []byte) (done int, err error) {
 	}
 }
 
-// dial opens a connection to another node. Until the caller changes its deadline, it is the timeout.
+// openingTimeout is for a handshake that shares the processor with those of many clients. If they all timed out and began
+// again, none would ever finish.
+func (p *Peers) openingTimeout() time.Duration { return 10 * p.o.Timeout }
+
+// dial opens a connection to another node. It has a deadline until the caller changes that.
 func (p *Peers) dial(ctx context.Context, addr string, purpose byte) (net.Conn, error) {
+	timeout := p.o.Timeout
+	if purpose == forClient { // ctx ends sooner if the leader hangs
+		timeout = p.openingTimeout()
+	}
 	dialer := net.Dialer{Timeout: p.o.Timeout}
 	tcp, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -87,7 +95,7 @@ func (p *Peers) dial(ctx context.Context, addr string, purpose byte) (net.Conn, 
 		config.ServerName, _, _ = net.SplitHostPort(addr)
 		conn = tls.Client(conn, config)
 	}
-	if err = conn.SetDeadline(clock.In(p.o.Timeout)); err == nil {
+	if err = conn.SetDeadline(clock.In(timeout)); err == nil {
 		err = open(conn, p.o.Secret, purpose)
 	}
 	if err != nil {
