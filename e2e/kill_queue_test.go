@@ -84,7 +84,7 @@ func (q *queue) load(s *server) {
 	for range queueConsumers {
 		all.Go(func() { q.consume(s.addr) })
 	}
-	waitFor(q.t, func() bool { return q.delivered.Load() >= queueReplies || s.ended() || q.t.Failed() }, "the consumers do not get enough elements")
+	waitForWork(q.t, q.delivered.Load, func() bool { return q.delivered.Load() >= queueReplies || s.ended() || q.t.Failed() }, "the consumers do not get enough elements")
 	s.kill()
 	all.Wait()
 }
@@ -130,13 +130,14 @@ func (q *queue) consume(addr string) {
 		if err != nil {
 			return
 		}
+		take := func() error { return []func(redis.Conn) error{q.pop, q.work}[rand.IntN(2)](c) }
+		// These come before the timer, because a slow server may answer nothing in its time.
+		for i := rand.IntN(8); i > 0 && err == nil; i-- {
+			err = take()
+		}
 		hangUp := time.AfterFunc(time.Duration(rand.Int64N(int64(100*time.Millisecond))), func() { _ = socket.Close() })
 		for err == nil {
-			if rand.IntN(2) == 0 {
-				err = q.pop(c)
-			} else {
-				err = q.work(c)
-			}
+			err = take()
 		}
 		hangUp.Stop()
 		_ = c.Close()
