@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"runtime"
 	"syscall"
 
+	"github.com/hapaxkv/hapax/internal/base/cpus"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -198,7 +198,7 @@ func (e *Engine) loadWorkers() int {
 	case e.opts.LoadWorkers > 0:
 		return e.opts.LoadWorkers
 	}
-	return runtime.GOMAXPROCS(0)
+	return cpus.Count()
 }
 
 // loadSink passes the contents of a snapshot to the store.

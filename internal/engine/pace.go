@@ -1,10 +1,10 @@
 package engine
 
 import (
-	"runtime"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/base/cpus"
 )
 
 // At full speed, a snapshot takes a whole processor and the full speed of the disk from
@@ -20,7 +20,7 @@ const (
 
 // restFactor returns how much longer a pause is than the work before it.
 func restFactor() int64 {
-	if runtime.GOMAXPROCS(0) <= 2 {
+	if cpus.Count() <= 2 {
 		return 3
 	}
 	return 1

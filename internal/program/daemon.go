@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/base/cpus"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/command/all"
 	"github.com/hapaxkv/hapax/internal/engine"
@@ -27,6 +28,7 @@ import (
 
 // daemon starts the server, waits until it ends, and returns the exit code.
 func (p *process) daemon() int {
+	cpus.EnsureProcessors()
 	cfg, renames, err := p.load()
 	if err != nil {
 		printProblems(p.stderr, err)

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"io"
 	"net"
-	"runtime"
 	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hapaxkv/hapax/internal/base/cpus"
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/session"
@@ -32,7 +32,7 @@ type handshakes struct {
 
 func newHandshakes() handshakes {
 	return handshakes{
-		run:     tlsconn.NewHandshakes(max(1, runtime.GOMAXPROCS(0)/2), handshakeTimeout),
+		run:     tlsconn.NewHandshakes(max(1, cpus.Count()/2), handshakeTimeout),
 		sockets: make(map[net.Conn]struct{}),
 	}
 }
