@@ -23,6 +23,8 @@ type compactor struct {
 	tickMilli int64 // T of the next complete tick
 	beganNano int64
 
+	refillTicks int // see refills
+
 	cooling    atomic.Bool                      // a goroutine returns pages to the system
 	purge      atomic.Bool                      // MEMORY PURGE was requested
 	shown      atomic.Int64                     // share while running, for INFO
@@ -36,12 +38,14 @@ const (
 	compactSliceNano = 100 * int64(time.Microsecond)
 	compactMaxSteps  = 64   // per slice, in case the clock stands still
 	compactRestMilli = 1000 // pause after a round that found nothing to move
+	refillTicks      = 20   // two seconds by default
 )
 
 // startDue begins a compaction round if enough memory is wasted. Each complete tick
 // calls it.
 func (c *compactor) startDue(ex *session.Executor) {
 	r := &ex.Tunables().Compaction
+	c.eng.Store.KeepPages(c.refills(c.eng.SnapshotStatus()))
 	c.coolMemory(false)
 	if c.running {
 		return
@@ -56,6 +60,15 @@ func (c *compactor) startDue(ex *session.Executor) {
 	c.running = true
 	c.beganNano = c.eng.Clock.MonoNano()
 	c.roundStart.Store(max(c.beganNano, 1))
+}
+
+// refills tells whether writes have caused a checkpoint in the last ticks. New records then soon take the memory that it frees.
+func (c *compactor) refills(st engine.SnapshotStatus) bool {
+	if st.Checkpoint && (st.Cause == engine.CauseGrowth || st.Cause == engine.CauseMemory) {
+		c.refillTicks = refillTicks
+	}
+	c.refillTicks = max(c.refillTicks-1, 0)
+	return c.refillTicks > 0
 }
 
 // coolMemory returns unused pages to the system. It does so in a goroutine, because the

@@ -8,8 +8,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/session"
 )
+
+func TestPagesAreKeptAfterCheckpointsUnderLoad(t *testing.T) {
+	var c compactor
+	require.False(t, c.refills(engine.SnapshotStatus{Checkpoint: true, Cause: engine.CauseExpired}))
+	require.True(t, c.refills(engine.SnapshotStatus{Checkpoint: true, Cause: engine.CauseGrowth}))
+	for ticks := 0; c.refills(engine.SnapshotStatus{}); ticks++ {
+		require.Less(t, ticks, refillTicks)
+	}
+}
 
 // fillAndDelete writes keys and deletes nine of ten, so that the slabs are mostly
 // empty.

@@ -410,6 +410,24 @@ func TestCompactionLeavesTheLent(t *testing.T) {
 	require.NoError(t, s.Check())
 }
 
+func TestPagesAreKeptOnlyForAWhile(t *testing.T) {
+	s, l := newTestStore(t, 1, 1)
+	l.keep = false
+	tx := s.NewTx()
+	mappedAfterRelease := func() int64 {
+		for s.CanReleasePages() && s.ReleasePages(false) {
+		}
+		return s.Memory().MappedBytes
+	}
+	s.KeepPages(true)
+	fillDrifting(t, tx, 40_000, 0, 100, 40)
+	full := s.Memory().MappedBytes
+	deleteMost(tx, 40_000, 40_001)
+	require.GreaterOrEqual(t, mappedAfterRelease(), full)
+	s.KeepPages(false)
+	require.Less(t, mappedAfterRelease(), full/2)
+}
+
 // If a database is flushed while its pages are being given back, its chunks go to the
 // pool only afterwards. Otherwise another database could already be using them.
 func TestFlushWhilePagesGoBack(t *testing.T) {

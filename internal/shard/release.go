@@ -43,6 +43,13 @@ func (s *Store) ReleasePages(all bool) (more bool) {
 	return false
 }
 
+// KeepPages says whether free slabs keep their pages, because they will soon be used again.
+func (s *Store) KeepPages(keep bool) {
+	if s.pool.Refills.Swap(keep) && !keep {
+		s.pool.Releasable.Store(true)
+	}
+}
+
 // CanReleasePages tells whether ReleasePages has something to do.
 func (s *Store) CanReleasePages() bool {
 	return s.pool.Releasable.Load() || s.pool.MappedBytes() > 0 || s.pool.Cloning()

@@ -22,6 +22,7 @@ const (
 type Pool struct {
 	Eager      atomic.Bool // recovery is running, so arenas get the pages of many slabs at once
 	Releasable atomic.Bool // an arena has more free slabs with pages than it may keep
+	Refills    atomic.Bool // free slabs will soon be used again, so arenas may keep all their pages
 
 	// Tests can replace the functions that take memory from the system and give pages back.
 	Map      func(sizeBytes int64) unsafe.Pointer // nil when there is no memory

@@ -239,8 +239,11 @@ func (a *Small) freeSlab(id uint32) {
 // fills several slabs, one for each size of its blocks. If only one slab kept its pages, a
 // task of Celery took a tenth more CPU, to give pages back and to get them again.
 func (a *Small) warmLimit(none bool) int {
-	if none {
+	switch {
+	case none:
 		return 0
+	case a.pool.Refills.Load():
+		return maxChunks * chunkSlabs
 	}
 	return warmSlabs
 }
