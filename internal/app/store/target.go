@@ -103,7 +103,9 @@ func (t *Target) Client() *hapax.Client {
 	}
 	simple := o.Simple()
 	simple.Network = "unix"
-	return hapax.New(redis.NewClient(simple))
+	rdb := redis.NewClient(simple)
+	rdb.AddHook(&batcher{rdb: rdb})
+	return hapax.New(rdb)
 }
 
 // Open returns the store without using the network. The caller must close it.
