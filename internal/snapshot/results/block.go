@@ -19,24 +19,30 @@ const (
 	fileHeaderBytes  = 16
 	blockHeaderBytes = 12
 
-	// blockBytes is the size of the records after which a block ends. A record with 1 KB of JSON took 286 bytes
-	// in blocks of 4 KiB, 240 in 8 KiB and 201 in 64 KiB. A read took 6, 9 and 49 µs.
-	blockBytes = 8 << 10
 	blockItems = 256
-	// maxBlockBytes is more than blockBytes and the largest record together.
+	// maxBlockBytes is more than Codec.blockBytes and the largest record together.
 	maxBlockBytes = 4<<20 + 64<<10
 	// firstReadBytes covers most compressed blocks, so that one system call reads them.
 	firstReadBytes = 4 << 10
 )
 
-// Codec says how a block is compressed. The numbers are part of the format. With 1 KB of JSON, a record took
-// 233 bytes with Small and 418 with Quick. To write it and read it back took 7.6 and 1.8 µs.
+// Codec says how a block is compressed. The numbers are part of the format. With 1 KB of JSON, a record takes
+// 305 bytes with Small and 410 with Quick. To write it and read it back takes 10 and 2 µs.
 type Codec uint8
 
 const (
 	Small Codec = 0 // zstd
 	Quick Codec = 1 // S2
 )
+
+// blockBytes returns the size of the records after which a block ends. A replay unpacks a whole block, which takes about
+// 5 µs with both sizes. With 8 KiB, Small would save a quarter of the space, and take 18 µs.
+func (c Codec) blockBytes() int {
+	if c == Small {
+		return 3 << 10
+	}
+	return 8 << 10
+}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

@@ -47,7 +47,7 @@ func (w *Writer) Add(r *Record, s Summary) (Ref, error) {
 		return Ref{}, errors.New("results: the value is no completed record")
 	}
 	w.info.ValueBytes += int64(len(r.Value))
-	if w.items++; w.items == blockItems || len(w.records) >= blockBytes {
+	if w.items++; w.items == blockItems || len(w.records) >= w.Codec.blockBytes() {
 		w.endBlock()
 	}
 	if len(w.ended) < writeBytes {
