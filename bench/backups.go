@@ -19,7 +19,7 @@ func backupRows(o options) []measurement {
 		name string
 		run  func(b *backupRun) (figures, error)
 	}{
-		{"store at rest", (*backupRun).fill},
+		{"store after the load", (*backupRun).fill},
 		{"first backup", (*backupRun).firstBackup},
 		{"second backup, after 1% more", (*backupRun).secondBackup},
 		{"check", (*backupRun).check},
@@ -59,7 +59,7 @@ type backupRun struct {
 	all        payments
 	dest       string
 	storeBytes float64
-	rss, peak  float64 // of the server at rest, and of a usual start
+	rss, peak  float64 // of the server after the load, and of a usual start
 }
 
 func (b *backupRun) fill() (figures, error) {

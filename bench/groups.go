@@ -385,7 +385,7 @@ func allGroups(o options) []group {
 			note: "The same operations at a fixed rate. Each part lasts twice as long as the retention. rss and disk: the most in that part"},
 		{name: groupBackups, alone: backupRows(o), asked: true, ours: true,
 			note: fmt.Sprintf("%d operations with %d bytes of JSON, appendfsync always, files in the page cache, backups on the same disk. "+
-				"disk of a backup: what it added. times: disk over that of the store at rest, or peak over the store's rss; after SAVE, over the usual start's peak. "+
+				"disk of a backup: what it added. times: disk over that of the store after the load, or peak over the store's rss; after SAVE, over the usual start's peak. "+
 				"kept: the rate of 50 clients over that just before. A refused operation ends the run. The cluster has a third of the operations", wholeBatches(o.stored), responseBytes)},
 		{name: groupSlowDisk, rows: slowRows, asked: true, durable: true, slow: true,
 			note: fmt.Sprintf("appendfsync always. strace makes every %s take %d µs longer. rate, p50 and p99: of the writers, "+
