@@ -89,7 +89,8 @@ func TestSQLClaimTakesOver(t *testing.T) {
 // If a connection turns out to be broken, database/sql repeats the statement. If the driver
 // reports that too late, the statement has run twice. The claim recognizes its own token.
 func TestSQLClaimRecognisesItself(t *testing.T) {
-	db, fake := openFake(t, step{begins: "INSERT"}, step{begins: "SELECT", row: keptRow("claimed", ownToken, 11, 1500)})
+	db, fake := openFake(t, step{begins: "INSERT"}, step{begins: "SELECT", row: keptRow("claimed", ownToken, 11, 1500)},
+		step{begins: "UPDATE", row: row(int64(11))}) // only a write waits for a synchronous standby
 	claim, err := dedup.NewSQL(db, dedup.Postgres, dedup.Options{}).Claim(t.Context(), "k")
 	require.NoError(t, err)
 	require.Equal(t, dedup.Claim{State: dedup.Claimed, Token: fake.token(), Fence: 11}, claim)
