@@ -308,7 +308,7 @@ func TestOpsFindsKeysPerRouteAndWithAPrefix(t *testing.T) {
 	shop.config.PerRoute, shop.config.KeyPrefix = true, "shop:"
 	shop.config.Route = func(r *http.Request) string { return r.URL.Path }
 	shop.wantAnswer("k", "200 ran")
-	o.want(3, "check --caller, --prefix, --method and --route", ofCustomer("show", "k")...)
+	o.want(3, "--prefix, --method and --route: if the service has its own prefix", ofCustomer("show", "k")...)
 	var got shown
 	if o.json(&got, ofCustomer("show", "k", "--prefix", "shop:", "--method", "post", "--route", "/payments")...); got.Response.Body != "ran" {
 		t.Errorf("got %+v", got)
