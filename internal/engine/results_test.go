@@ -461,6 +461,8 @@ func TestWrongManifestCostsNoResultFile(t *testing.T) {
 	w.put(0, "plain", "1", 0)
 	w.checkpoints(1)
 	old := w.eng.manifest
+	// A missing checkpoint alone would keep all result files, because it may need any of them.
+	old.Snapshots = []SnapshotRef{{ID: old.Snapshots[0].ID, LastLSN: old.Snapshots[0].LastLSN, SizeBytes: old.Snapshots[0].SizeBytes}}
 	for range 6 {
 		w.store("r", 100, dayMilli)
 		w.checkpoints(1)
