@@ -9,7 +9,7 @@ import (
 // TestClusterPowerCut does the same as TestClusterUnderLoad with the power cuts of TestPowerCut: first of
 // the leader, then of all machines.
 //
-// Reported for NATS 7567: a power cut of one node split the cluster.
+// Known bug in NATS #7567: a power cut of one node split the cluster.
 func TestClusterPowerCut(t *testing.T) {
 	t.Parallel()
 	places, disks := loopback(t), map[string]*loopDisk{}
@@ -37,7 +37,7 @@ func TestClusterPowerCut(t *testing.T) {
 
 // TestClusterWithHangingDisk lets a sync of the leader hang. Another node takes over, and no acknowledged write is lost.
 //
-// Reported for etcd 15247, hashicorp/raft 503: the leader's disk hung, and no election began.
+// Known bug in etcd #15247, hashicorp/raft #503: the leader's disk hung, and no election began.
 func TestClusterWithHangingDisk(t *testing.T) {
 	t.Parallel()
 	strace := need(t, "strace", requireRoot)

@@ -25,8 +25,8 @@ const (
 // of all commands that explains all replies: nothing that was acknowledged is lost, no read is old, and
 // no operation has two owners. That holds at any speed, so these nodes are the real program on the machine's clock.
 //
-// Reported for etcd 20418, 21387, TiKV 7971: old reads after pauses and retries.
-// Reported for etcd 3504, 21178: a member came back without its disk, and panicked or voted.
+// Known bug in etcd #20418, #21387, TiKV #7971: old reads after pauses and retries.
+// Known bug in etcd #3504, #21178: a member came back without its disk, and panicked or voted.
 func TestClusterUnderLoad(t *testing.T) {
 	t.Parallel()
 	for range clusterCycles(t) {
@@ -51,7 +51,7 @@ func TestClusterUnderLoad(t *testing.T) {
 
 // TestClusterMembersChange does the same while nodes are removed and new ones join.
 //
-// Reported for RedisRaft 17, 28, 44, NATS 7545: lost data or two leaders, when members changed during partitions and
+// Known bug in RedisRaft #17, #28, #44, NATS #7545: lost data or two leaders, when members changed during partitions and
 // kills.
 func TestClusterMembersChange(t *testing.T) {
 	t.Parallel()

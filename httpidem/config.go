@@ -42,7 +42,8 @@ type Config struct {
 	// is a *Problem. It must not change body.
 	Key func(r *http.Request, body []byte) (string, error)
 	// Label returns the text by which an operator recognises an operation. It is stored in the clear,
-	// and cut to 512 bytes, in strict mode on a server to 95. Default: caller, method, path and key.
+	// and cut to 512 bytes. With Strict on a Hapax server, the limit is 95 bytes.
+	// Default: caller, method, path and key.
 	Label func(r *http.Request, caller, key string) string
 	// Admit is called before an operation begins whose key is new, for example to enforce a quota. It is
 	// not called for a key that the store knows, which costs each request one more read. After an error

@@ -23,7 +23,7 @@ type compactor struct {
 	tickMilli int64 // T of the next complete tick
 	beganNano int64
 
-	refillTicks int // see refills
+	refillTicksLeft int // see refills
 
 	cooling    atomic.Bool                      // a goroutine returns pages to the system
 	purge      atomic.Bool                      // MEMORY PURGE was requested
@@ -62,13 +62,13 @@ func (c *compactor) startDue(ex *session.Executor) {
 	c.roundStart.Store(max(c.beganNano, 1))
 }
 
-// refills tells whether writes have caused a checkpoint in the last ticks. New records then soon take the memory that it frees.
+// refills reports whether writes caused a checkpoint within the last refillTicks. If so, new records will soon reuse the freed pages.
 func (c *compactor) refills(st engine.SnapshotStatus) bool {
 	if st.Checkpoint && (st.Cause == engine.CauseGrowth || st.Cause == engine.CauseMemory) {
-		c.refillTicks = refillTicks
+		c.refillTicksLeft = refillTicks
 	}
-	c.refillTicks = max(c.refillTicks-1, 0)
-	return c.refillTicks > 0
+	c.refillTicksLeft = max(c.refillTicksLeft-1, 0)
+	return c.refillTicksLeft > 0
 }
 
 // coolMemory returns unused pages to the system. It does so in a goroutine, because the

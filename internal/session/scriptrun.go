@@ -206,8 +206,8 @@ func (run *scriptRun) Call(args [][]byte, resp3 bool) []byte {
 }
 
 // lock makes sure that the script holds the shards of r. If one is missing, it closes the gate and locks all
-// shards. A closed gate delays other clients, so later runs of this script begin with all shards. So do functions
-// and scripts in a cluster. Other scripts begin with only the first shard and those of their KEYS.
+// shards. A closed gate delays other clients, so later runs of this script begin with all shards. Functions, and
+// scripts in a cluster, always lock all shards. Other scripts lock the first shard and the shards of their KEYS.
 func (run *scriptRun) lock(r *request) {
 	ex := run.ex
 	if ex.tx.HoldsAll() || !r.needsAllShards() && ex.tx.Holds(r.keys) {

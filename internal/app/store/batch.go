@@ -19,8 +19,8 @@ const (
 	batchedBytes = 8 << 10
 )
 
-// batcher is a hook of go-redis. It sends the claims and results of simultaneous requests as one pipeline, which saves most
-// of their system calls. A command never waits for others to arrive, and is never sent twice.
+// batcher is a go-redis hook that sends concurrent DEDUP commands as one pipeline, to save system calls.
+// At most maxBatches goroutines send at a time, and other commands queue behind them. No command is sent twice.
 //
 // It is only for a store on a Unix socket. Over a network, a command would wait for the round trips of others.
 type batcher struct {
@@ -89,7 +89,7 @@ func mayBatch(args []any) (sizeBytes int, ok bool) {
 	return sizeBytes, sizeBytes <= batchedBytes
 }
 
-// enqueue returns nil if the caller is now a sender, and sends its command itself.
+// enqueue queues the command. If a sender slot is free, it takes that and returns nil: the caller sends the command itself.
 func (b *batcher) enqueue(ctx context.Context, cmd redis.Cmder, sizeBytes int) *batched {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -113,7 +113,7 @@ func (b *batcher) handOver() {
 	}
 }
 
-// take returns the next batch. After nil, the caller is no longer a sender.
+// take removes the next batch from the queue. If there is none, it frees the caller's sender slot and returns nil.
 func (b *batcher) take() (batch []*batched) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -129,7 +129,7 @@ func (b *batcher) take() (batch []*batched) {
 	return batch
 }
 
-// send waits until the last deadline of the batch. With the first, one late command would fail all others.
+// send uses the latest deadline in the batch. With the earliest, one command that is nearly out of time would fail them all.
 func (b *batcher) send(batch []*batched) {
 	ctx, pipe, last := context.Background(), b.rdb.Pipeline(), time.Time{}
 	for _, c := range batch {

@@ -50,7 +50,7 @@ func (t *Target) parsePostgres(rest string) error {
 	if err != nil {
 		return withoutURL(err)
 	}
-	// The log and the errors of pgx show the names of the database and the user.
+	// After these two mistakes, the password would be part of the database or user name, which logs and errors show.
 	if strings.Contains(strings.ToLower(config.Database), "password=") {
 		return errors.New("the options must follow a question mark: /DATABASE?password=PASSWORD")
 	}

@@ -85,7 +85,7 @@ func (t *Table) claimRow(ctx context.Context, q *operation.Request, name, token 
 		case got.Kind == "":
 			got, err = t.grant(ctx, t.text.take, append(arguments, got.Fence)...)
 		case got.Kind == operation.Granted:
-			// The earlier statement is visible even if a synchronous standby lacks it. Only a write waits for the standby.
+			// Our earlier claim may not have reached a synchronous standby. Write again, because only a write waits for it.
 			got, err = t.grant(ctx, t.text.renew+" RETURNING fence", name, token, leaseMilli, retentionMilli)
 		}
 		if err != nil || got.Kind != "" {

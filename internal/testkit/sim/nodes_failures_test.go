@@ -15,8 +15,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine"
 )
 
-// Failures that other replicated stores have had. The comment of a test names the report. More such tests are
-// in other files and in e2e: search for "Reported for".
+// These tests check that Hapax does not have known bugs of other replicated stores. Each names the bug report.
+// For more of them, search this package and e2e for "Known bug".
 
 // powerCut loses what n has not synced, and starts it again.
 func (n *node) powerCut() {
@@ -53,7 +53,7 @@ func atEveryCrashPoint(t *testing.T, run func(t *testing.T, operations int) (hal
 	require.Greater(t, operations, 2)
 }
 
-// Reported for RedisRaft 14: all data was gone after a failover.
+// Known bug in RedisRaft #14: all data was gone after a failover.
 func TestTakeOverKeepsAllData(t *testing.T) {
 	for _, snapshots := range []bool{false, true} {
 		c, _, _, _ := calmCluster(t)
@@ -76,7 +76,7 @@ func TestTakeOverKeepsAllData(t *testing.T) {
 // A new machine takes the place of a lost one. One of the two others is cut off and loses its power, after
 // each of its writes in turn. So this also happens while the old and the new members both count.
 //
-// Reported for RedisRaft 17, 28, 44, NATS 7545: lost data or two leaders, when members changed during partitions and
+// Known bug in RedisRaft #17, #28, #44, NATS #7545: lost data or two leaders, when members changed during partitions and
 // kills.
 func TestMembersChangeAtEveryCrashPoint(t *testing.T) {
 	for victim := range 2 {
@@ -126,7 +126,7 @@ func TestFounderIsLostAsSoonAsAllVote(t *testing.T) {
 
 // All nodes restart. After each message, each of them gets a read. The first answer has all data.
 //
-// Reported for RedisRaft 18: empty reads after a restart.
+// Known bug in RedisRaft #18: empty reads after a restart.
 func TestReadsFromTheFirstMomentOfATerm(t *testing.T) {
 	c, leader, _, _ := calmCluster(t)
 	leader.push(5)
@@ -153,7 +153,7 @@ func TestReadsFromTheFirstMomentOfATerm(t *testing.T) {
 	t.Fatal("no node answers")
 }
 
-// Reported for RedisRaft 43: a gap between snapshot and log.
+// Known bug in RedisRaft #43: a gap between snapshot and log.
 func TestSnapshotArrivesAtEveryCrashPoint(t *testing.T) {
 	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {
 		c, leader, _, third := calmCluster(t)
@@ -177,7 +177,7 @@ func TestSnapshotArrivesAtEveryCrashPoint(t *testing.T) {
 
 // A follower takes a snapshot while entries arrive. After a power cut it has each of them once.
 //
-// Reported for etcd 13766: data and its index disagreed after a crash.
+// Known bug in etcd #13766: data and its index disagreed after a crash.
 func TestNothingIsAppliedTwice(t *testing.T) {
 	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {
 		c, leader, second, _ := calmCluster(t)
@@ -199,7 +199,7 @@ func TestNothingIsAppliedTwice(t *testing.T) {
 // Two nodes have the last writes. One of them stays away, and the other one has lost its power. The third
 // node must not become the leader with what it has.
 //
-// Reported for NATS 7567: a power cut of one node split the cluster.
+// Known bug in NATS #7567: a power cut of one node split the cluster.
 func TestPowerCutAndALaggingNode(t *testing.T) {
 	c, leader, second, third := calmCluster(t)
 	c.isolate(third)
@@ -214,7 +214,7 @@ func TestPowerCutAndALaggingNode(t *testing.T) {
 // A node with a flipped bit must not vote with less than it has promised. It does not start while the others
 // have no leader. Then it joins as a new node.
 //
-// Reported for NATS 7549: flipped bits in a minority lost acknowledged data.
+// Known bug in NATS #7549: flipped bits in a minority lost acknowledged data.
 func TestFlippedBitInAMinority(t *testing.T) {
 	for _, dir := range []string{engine.WALDir, engine.SnapshotDir} {
 		c, leader, second, third := calmCluster(t)
@@ -257,7 +257,7 @@ func flipBits(t *testing.T, mem *vfstest.Mem, dir, text string) {
 // The others confirm a leader, but their answers arrive after they have chosen the next one. They must not
 // count for a later question.
 //
-// Reported for etcd 20418, 21387, TiKV 7971: old reads after pauses and retries.
+// Known bug in etcd #20418, #21387, TiKV #7971: old reads after pauses and retries.
 func TestLateAnswersGiveNoLease(t *testing.T) {
 	c, old, second, third := calmCluster(t)
 	old.tick()
@@ -304,7 +304,7 @@ func TestLeaderWhoseClockStoodStill(t *testing.T) {
 
 // A node that is a majority by itself still waits for its own sync.
 //
-// Reported for etcd 14370: a single node acknowledged before its sync.
+// Known bug in etcd #14370: a single node acknowledged before its sync.
 func TestClusterOfOneUnderPowerCuts(t *testing.T) {
 	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {
 		c := newCluster(t, uint64(operations), 1, false)
@@ -328,7 +328,7 @@ func TestClusterOfOneUnderPowerCuts(t *testing.T) {
 // While a follower writes an entry, it gets that entry again, and an append without entries after it.
 // Neither needs a write, but no answer may leave before the sync.
 //
-// Reported for YugabyteDB 32875: an empty append acknowledged entries that were not synced.
+// Known bug in YugabyteDB #32875: an empty append acknowledged entries that were not synced.
 func TestNoAnswerOvertakesASlowSync(t *testing.T) {
 	c, leader, second, _ := calmCluster(t)
 	s := leader.clients[0].session

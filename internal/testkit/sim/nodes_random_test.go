@@ -441,7 +441,7 @@ func (n *node) prove(want string) {
 // TestRandomNodes runs three nodes that fail in every way. Nothing that a client was told may get
 // lost, no operation may get two owners, and in the end all nodes have the same data.
 //
-// Reported for RedisRaft 17, 28, 44, NATS 7545: lost data or two leaders, when members changed during partitions and
+// Known bug in RedisRaft #17, #28, #44, NATS #7545: lost data or two leaders, when members changed during partitions and
 // kills.
 func TestRandomNodes(t *testing.T) {
 	for _, seed := range seedsOr(ordinaryNodeSeeds) {

@@ -113,7 +113,7 @@ func TestReplyOfAFormerLeaderNeverLeaves(t *testing.T) {
 // A leader whose process was stopped for a while must not answer reads from old data, although it
 // does not know yet that another node leads.
 //
-// Reported for etcd 20418, 21387, TiKV 7971: old reads after pauses and retries.
+// Known bug in etcd #20418, #21387, TiKV #7971: old reads after pauses and retries.
 func TestStoppedLeaderDoesNotAnswer(t *testing.T) {
 	c, old, second, third := calmCluster(t)
 	require.Equal(t, "+OK\r\n", old.say("SET k 1"))
@@ -131,7 +131,7 @@ func TestStoppedLeaderDoesNotAnswer(t *testing.T) {
 // A node that has restarted has forgotten its leader. If it helped another node to lead at once, the
 // old leader would still answer reads, because it relies on the time that this takes.
 //
-// Reported for nebula 5352: a voter that had restarted broke the lease.
+// Known bug in nebula #5352: a voter that had restarted broke the lease.
 func TestRestartedNodeDoesNotVoteAtOnce(t *testing.T) {
 	c, _, second, third := calmCluster(t)
 	c.isolate(second)

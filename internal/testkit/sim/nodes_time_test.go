@@ -22,7 +22,7 @@ func (c *cluster) handOver(from, to *node) {
 // One clock is wrong by a day. Whichever node leads, T stays near the true time, and no key ends early or
 // comes back.
 //
-// Reported for Redis: keys came back or ended early on replicas.
+// Known bug in Redis: keys came back or ended early on replicas.
 func TestOneWrongClock(t *testing.T) {
 	for _, wrongMilli := range []int64{dayMilli, -dayMilli} {
 		c, leader, next, third := calmCluster(t)
@@ -49,7 +49,7 @@ func TestOneWrongClock(t *testing.T) {
 // The T of a leader is behind that of the others, as after a late message. The next leader must count a
 // deadline in that T, even if it has heard nothing but entries.
 //
-// Reported for Redis: keys came back or ended early on replicas.
+// Known bug in Redis: keys came back or ended early on replicas.
 func TestNextLeaderContinuesALateTime(t *testing.T) {
 	c, first, second, third := calmCluster(t)
 	c.pass(10_000) // without marks, because T cannot be earlier than a record

@@ -12,10 +12,10 @@ import (
 // Buffer says how much of a response is read into memory.
 type Buffer struct {
 	WholeBytes int
-	// Reserve is called before more than freeBytes are read, with the most that will be. It may wait a little. If it
-	// returns false, the body moves to a temporary file, so that the service can finish. Then Insist is called.
+	// Reserve asks for memory for a body longer than freeBytes, and may wait briefly. If it returns false, the body
+	// is copied to a temporary file, so that the service can finish its response.
 	Reserve func(bytes int) bool
-	// Insist returns when the body may be read. inFile is false if the service still waits.
+	// Insist follows a failed Reserve, and takes the memory anyway. It may wait only if the whole body is in the file.
 	Insist func(bytes int, inFile bool)
 }
 

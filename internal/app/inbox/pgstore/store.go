@@ -96,8 +96,8 @@ func (s *Store) Attend(ctx context.Context, route string) error {
 // countSlots is how many rows count the new events of a route. With one row, each event would wait for the sync of the last.
 const countSlots = 64
 
-// addSQL writes a count also for a duplicate, so that its commit waits for the synchronous standby. The first copy is
-// visible even if its sender got 503 because the standby did not answer, and a failover would then lose it.
+// addSQL writes even for a duplicate, because only a write waits for a synchronous standby. The first copy of the event
+// may not have reached the standby yet. If we acknowledged the duplicate without waiting, a failover could lose the event.
 const addSQL = `
 WITH added AS (
 	INSERT INTO hapax_inbox_events (id, route, state, received, line, place, queue, due, type, sender_id, body_bytes, request)
