@@ -38,7 +38,10 @@ func TestNodeFarBehindCatchesUpOnATightDisk(t *testing.T) {
 	}
 	complete(0, before)
 	tight.awaitKey(fmt.Sprint("op", before-1))
+	other.awaitKey(fmt.Sprint("op", before-1))
 	tight.dropLog()
+	// A founder that has lent its first snapshot would keep the log after it for a node that is behind.
+	leader.dropLog()
 	tight.kill()
 	complete(before, after)
 	leader.dropLog()
