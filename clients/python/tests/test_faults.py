@@ -373,9 +373,12 @@ import ctypes, os, sys
 if sys.argv[3] == "gevent":
     from gevent import monkey
     monkey.patch_all()
-import hapax, redis
+import hapax, redis, unittest.mock
 client, c = hapax.Client(redis.Redis.from_url(sys.argv[1]), timeout=60), ctypes.CDLL(None)
-client.run(sys.argv[2] + "first", lambda op: 0, lease=600)
+# A child inherits a renewer without its thread. Here the thread never starts, because after a fork in C with
+# a second thread, CPython's own locks can hang.
+with unittest.mock.patch("threading.Thread.start"):
+    client.run(sys.argv[2] + "first", lambda op: 0, lease=600)
 if sys.argv[3] == "fork in C" and ctypes.PyDLL(None).fork():  # as in uWSGI, Python's handlers do not run
     os.wait()
 client.run(sys.argv[2], lambda op: c.sleep(600), lease=0.3)
