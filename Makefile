@@ -34,11 +34,14 @@ IN_MEMORY = TMPDIR='$(shell tools/memory-dir.sh)'
 # go test would also run a part of vet, which is in `make lint`.
 PATIENT = -timeout 25m -vet=off
 
+# The lines of the file as one pattern for -run and -skip.
+SLOW = $(shell grep '^Test' tools/slow-tests.txt | sed 's,/,$$/^,g; s,.*,^&$$,' | paste -s -d '|' -)
+
 # The beginning of a PATH. Redis is first, because Valkey installs a redis-server too.
 SERVERS = $(if $(REDIS),$(abspath $(REDIS)):)$(if $(VALKEY),$(abspath $(VALKEY)):)
 
 .DEFAULT_GOAL := build
-.PHONY: build build-server run demo console pictures test test-units test-e2e test-python test-js test-conformance test-bench test-httpidem/frameworks long newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench profile bench-compare manifests image image-try release clean
+.PHONY: build build-server run demo console pictures test test-slow test-units test-e2e test-python test-js test-conformance test-bench test-httpidem/frameworks long newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench profile bench-compare manifests image image-try release clean
 
 build: build-server ## hapax-server and hapax, static, in bin/
 	$(BUILD) -o bin/hapax ./cmd/hapax
@@ -64,7 +67,7 @@ pictures: ## every page of the console in bin/pictures, and the picture of the R
 	cp bin/pictures/overview-wide-light.png docs/img/console.png
 
 # Some parts compute and others mostly wait, so three run at once, the longest first.
-test: ## every test of every module
+test: ## the tests of every module, but for those of test-slow
 	$(MAKE) --no-print-directory -j3 test-e2e test-units test-python test-js test-conformance test-bench test-httpidem/frameworks
 
 # The guides run make themselves, which must not inherit -j.
@@ -73,13 +76,18 @@ test-units: ## the tests of the main module
 
 # The other modules build the server themselves, which go test's cache can't see.
 test-e2e: ## the end-to-end tests
-	cd e2e && $(GO) test $(PATIENT) -count=1 -parallel 8 ./...
+	cd e2e && $(GO) test $(PATIENT) -count=1 -parallel 8 -skip '$(SLOW)' ./...
 
 test-conformance test-httpidem/frameworks:
 	cd $(@:test-%=%) && $(IN_MEMORY) $(UNIT_TEST) $(PATIENT) -count=1 ./...
 
 test-bench:
-	cd bench && $(GO) test $(PATIENT) -count=1 ./...
+	cd bench && $(GO) test $(PATIENT) -count=1 -skip '$(SLOW)' ./...
+
+test-slow: ## the tests in tools/slow-tests.txt, and the Python package with the oldest redis-py
+	cd e2e && $(GO) test $(PATIENT) -count=1 -parallel 6 -run '$(SLOW)' .
+	cd bench && $(GO) test $(PATIENT) -count=1 -run '$(SLOW)' .
+	$(IN_MEMORY) clients/python/check.sh test-oldest
 
 test-python: ## the tests of clients/python; it says what it skips
 	$(IN_MEMORY) clients/python/check.sh test
@@ -149,7 +157,7 @@ cross: ## everything compiles for each system we name, its tests too, or for CRO
 		GOOS=$${target%/*} GOARCH=$${target#*/} $(GO) vet ./... || exit 1; \
 	done
 
-check: fmt-check tidy-check lint build cross long race e2e-race fuzz ## everything beside `make test`; CI runs most of it
+check: fmt-check tidy-check lint build cross test-slow long race e2e-race fuzz ## everything beside `make test`; CI runs most of it
 
 bench: build ## measure and rewrite docs/performance.md, with the servers in the directories REDIS and VALKEY; GROUP=Gateway for one group of it; BEFORE=BINARY beside another build; ONLY='GET P16' for other rows; ARGS for flags
 	$(GO) -C bench build -o ../bin/bench .

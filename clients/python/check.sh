@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# check.sh test | lint | wheel DIRECTORY [VERSION] | install DIRECTORY
+# check.sh test | test-oldest | lint | wheel DIRECTORY [VERSION] | install DIRECTORY
 #
 # Uses the first Python on the PATH or in /usr/bin that has what it needs, and says what it skips.
 # With TEST_PYTHON, it uses that Python, and whatever is missing is an error.
@@ -21,33 +21,30 @@ find_python() {
 	return 1
 }
 
-# tests PYTHON ARGUMENT... Most tests wait for processes, so several run at once.
+# tests ARGUMENT... runs pytest with $python. Most tests wait for processes, so several run at once.
 tests() {
-	local workers=
-	! has "$1" xdist || workers='-n2 --dist=worksteal'
-	"$1" -m pytest -q -rfEs $workers "${@:2}"
-}
-
-case ${1:-} in
-test)
 	cd "$here"
-	find_python "all tests" pytest redis || exit 0
-	if [ -z "${TEST_PROGRAMS:-}" ]; then # built here, because two runs share them
+	if [ -z "${TEST_PROGRAMS:-}" ]; then # built here, because the workers share them
 		export TEST_PROGRAMS=$here/../../bin/python
 		(cd ../.. && go build -o bin/python/ ./cmd/server ./cmd/hapax)
 	fi
 	unset PYTHONDONTWRITEBYTECODE # or each program that a test starts may compile all its libraries again
-	tests "$python" &
-	all=$! status=0
-	# Debian has the oldest redis-py that the package supports.
-	if [ "$python" != /usr/bin/python3 ]; then
-		if has /usr/bin/python3 pytest redis; then
-			tests /usr/bin/python3 -p no:cacheprovider -k "not gevent and not memory" tests/test_{run,faults}.py || status=$?
-		else
-			echo "clients/python: skipped the tests with the system's redis-py, because /usr/bin/python3 lacks it or pytest" >&2
-		fi
+	local workers=
+	! has "$python" xdist || workers='-n2 --dist=worksteal'
+	"$python" -m pytest -q -rfEs $workers "$@"
+}
+
+case ${1:-} in
+test)
+	if find_python "all tests" pytest redis; then tests; fi
+	;;
+test-oldest) # Debian has the oldest redis-py that the package supports
+	python=/usr/bin/python3
+	if has "$python" pytest redis; then
+		tests -k "not gevent and not memory" tests/test_{run,faults}.py
+	else
+		echo "clients/python: skipped the tests with the system's redis-py, because $python lacks it or pytest" >&2
 	fi
-	wait "$all" && exit "$status"
 	;;
 lint)
 	cd "$here"
