@@ -40,7 +40,8 @@ func TestNodeFarBehindCatchesUpOnATightDisk(t *testing.T) {
 	tight.awaitKey(fmt.Sprint("op", before-1))
 	other.awaitKey(fmt.Sprint("op", before-1))
 	tight.dropLog()
-	// A founder that has lent its first snapshot would keep the log after it for a node that is behind.
+	// The leader may still have the snapshot that the others fetched when they joined. Drop it now. Once a node is
+	// behind, the leader keeps that snapshot and the log after it, and the node would have no files to fetch.
 	leader.dropLog()
 	tight.kill()
 	complete(before, after)

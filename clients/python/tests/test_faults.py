@@ -375,8 +375,8 @@ if sys.argv[3] == "gevent":
     monkey.patch_all()
 import hapax, redis, unittest.mock
 client, c = hapax.Client(redis.Redis.from_url(sys.argv[1]), timeout=60), ctypes.CDLL(None)
-# A child inherits a renewer without its thread. Here the thread never starts, because after a fork in C with
-# a second thread, CPython's own locks can hang.
+# A forked child inherits the renewer, but not its thread. We get that state by never starting the thread.
+# If a second thread exists during a fork in C, CPython itself can hang in the child.
 with unittest.mock.patch("threading.Thread.start"):
     client.run(sys.argv[2] + "first", lambda op: 0, lease=600)
 if sys.argv[3] == "fork in C" and ctypes.PyDLL(None).fork():  # as in uWSGI, Python's handlers do not run
