@@ -77,7 +77,7 @@ var outcomes = map[operation.Outcome]string{
 }
 
 func failureOf(o operation.Outcome, reason error) error {
-	return &failure{httpop.Problems[o], outcomes[o], reason}
+	return &operationFailure{&failure{httpop.Problems[o], outcomes[o], reason}, o}
 }
 
 // claim lets the request go on only if the store grants its operation.

@@ -96,14 +96,18 @@ func (rt *route) exchangeFor(d inbox.Delivery, w http.ResponseWriter) (*exchange
 // withoutRequest explains the error of the stage claim.
 func withoutRequest(err error) inbox.Result {
 	f, failed := errors.AsType[*failure](err)
+	is := func(state operation.Outcome) bool {
+		of, ok := errors.AsType[*operationFailure](err)
+		return ok && of.state == state
+	}
 	switch {
 	case !failed:
 		return inbox.Result{Outcome: inbox.Duplicate}
-	case f.outcome == outcomes[operation.InProgress]:
+	case is(operation.InProgress):
 		return inbox.Result{Outcome: inbox.InProgress, Problem: "another attempt has the operation, until it ends or its lease does"}
-	case f.outcome == outcomes[operation.OutcomeUnknown]:
+	case is(operation.OutcomeUnknown):
 		return inbox.Result{Outcome: inbox.Blocked, Problem: "the outcome of an attempt is unknown. Resolve it with hapax ops"}
-	case errors.Is(f.reason, errManyReplies), f.outcome == outcomes[operation.Unavailable] && !concernsRecord(f.reason):
+	case errors.Is(f.reason, errManyReplies), is(operation.Unavailable) && !concernsRecord(f.reason):
 		return inbox.Result{Outcome: inbox.Stalled, Problem: f.Error()}
 	}
 	return inbox.Result{Outcome: inbox.Blocked, Problem: f.Error()}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
 // failure is the error of a stage. The client gets the problem, and only the log gets the reason.
@@ -28,6 +29,14 @@ func (f *failure) cause() error {
 
 func (f *failure) Error() string { return cmp.Or(f.reason, error(&f.problem)).Error() }
 
+// operationFailure is a failure that the state of the operation has caused.
+type operationFailure struct {
+	*failure
+	state operation.Outcome
+}
+
+func (f *operationFailure) Unwrap() error { return f.failure }
+
 // refusal is the error for a request that does not reach the service.
 func refusal(p httpop.Problem, reason error) error { return &failure{p, "refused", reason} }
 
@@ -36,7 +45,7 @@ var errAnswered = errors.New("the request is answered")
 
 // fail ends a request with the error of a stage.
 func (x *exchange) fail(err error) {
-	if f, ok := err.(*failure); ok {
+	if f, ok := errors.AsType[*failure](err); ok {
 		x.outcome, x.err = cmp.Or(f.outcome, x.outcome), errors.Join(x.err, f.cause())
 		x.render(f.problem)
 	}

@@ -19,6 +19,7 @@ var errGivenUp = errors.New("max-wait has passed")
 
 // forward sends a request that the store has granted. It waits for the service's answer, also after the client
 // has left or has got 504. Whatever happens, the next stage must settle the operation.
+// It sets x.response, or else x.failed and x.ending: only the code that sends knows that a request never began.
 func (rt *route) forward(x *exchange) error {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(x.request.Context()))
 	forget := context.AfterFunc(rt.g.aborted, func() { cancel(nil) })
@@ -58,12 +59,12 @@ func (rt *route) forward(x *exchange) error {
 		removeHopByHop(res.Header)
 		x.response = res
 	case errors.Is(err, upstream.ErrNotBegun):
-		x.failed = &failure{problemNotSent, "released", err}
+		x.ending, x.failed = operation.NeverBegan, &failure{problemNotSent, "released", err}
 	default:
 		if errors.Is(context.Cause(ctx), errGivenUp) {
 			p.Status = http.StatusGatewayTimeout
 		}
-		x.failed = &failure{p, "aborted", err}
+		x.ending, x.failed = operation.Aborted, &failure{p, "aborted", err}
 	}
 	return nil
 }
