@@ -45,12 +45,16 @@ func (r *Route) finish(s *section, getenv func(string) string) {
 		r.finishWebhook(s, getenv)
 	}
 	r.Probe = (r.Mode == Hold || r.Mode == Strict) && (r.Probe || !s.has("upstream-probe"))
+	if r.Receipt != nil && *r.Receipt && !r.Probe {
+		s.fail("upstream-receipt", "needs hold or strict mode and upstream-probe, because the probe shows whether a server sends receipts")
+	}
 	r.StoreBody = r.StoreBody || !s.has("store-body")
 	if r.MaxWait = cmp.Or(r.MaxWait, 10*r.Timeout); r.MaxWait < r.Timeout {
 		s.fail("max-wait", "must be at least as long as timeout, %v", r.Timeout)
 	}
 	if k != passing {
 		r.finishOutcomes(s)
+		r.readReconcileSecret(s, getenv)
 	}
 	if r.Mode == Strict && (r.Retention > 7*day || r.Retention <= r.MaxWait) {
 		s.fail("retention", "must be longer than max-wait and at most 7d in strict mode")

@@ -35,7 +35,7 @@ var examples = map[string]string{
 	"stop-delay": "10s", "stop-timeout": "1m",
 
 	"upstream": "http://127.0.0.1:3000", "upstream-ca": "ca.pem; upstream: https://a", "upstream-cert": "cert.pem; " + withMTLS,
-	"upstream-key": "key.pem; " + withMTLS, "upstream-probe": "false", "rewrite-host": "true", "host": "api.example.com",
+	"upstream-key": "key.pem; " + withMTLS, "upstream-probe": "false", "upstream-receipt": "false", "rewrite-host": "true", "host": "api.example.com",
 	"path": "/orders/{id}/refunds", "methods": "[POST, PUT]", "pass": "true; scope: " + withoutName,
 
 	"scope": "authorization", "jwks": "https://login.example.com/jwks.json; " + withJWT, "issuer": "https://login.example.com/; " + withJWT,
@@ -55,7 +55,9 @@ var examples = map[string]string{
 
 	"mode": "lease", "lease": "1m", "retention": "7d", "unknown-retention": "14d", "wait": "10s", "nothing-done-on": "[503]", "unknown-on": "[502, 504]",
 	"reconcile": "/reconcile", "reconcile-after": "5m; reconcile: /r", "service": "payments", "timeout": "1m", "max-wait": "10m",
-	"prefix": `"payments:"`, "max-body": "10MB", "max-json-depth": "32",
+	"reconcile-secret-env": "RECONCILE_SECRET; reconcile: /r", "reconcile-secret-file": "reconcile.secret; reconcile: /r",
+	"reconcile-header": "X-Api-Key; reconcile: /r; reconcile-secret-env: S",
+	"prefix":           `"payments:"`, "max-body": "10MB", "max-json-depth": "32",
 }
 
 // chapters are the parts of the page, with the smallest route that can have their settings.
@@ -137,6 +139,7 @@ func TestTheReferenceHasValidExamples(t *testing.T) {
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certified.Certificate().Raw})
 	for name, content := range map[string][]byte{
 		"cert.pem": cert, "ca.pem": cert, "key.pem": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), "webhook.secret": []byte("a"),
+		"reconcile.secret": []byte("a"),
 	} {
 		require.NoError(t, os.WriteFile(name, content, 0o600))
 	}

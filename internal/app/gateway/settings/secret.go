@@ -20,26 +20,75 @@ func (h *hook) readSecrets(s *section, v *webhook.Verifier, getenv func(string) 
 		addSecret(s, "secret-env", v, []byte(getenv(name)))
 	}
 	for _, name := range h.secretFiles {
-		content, err := s.files.read(name)
-		if err != nil { // without the name, which may be a misplaced secret
-			s.fail("secret-file", "cannot be read: %v%s", err.(*os.PathError).Err, hint(name))
-			continue
+		if content, ok := s.readSecretFile("secret-file", name); ok {
+			addSecret(s, "secret-file", v, content)
 		}
-		addSecret(s, "secret-file", v, content)
 	}
+}
+
+func (r *Route) readReconcileSecret(s *section, getenv func(string) string) {
+	const variable, file = "reconcile-secret-env", "reconcile-secret-file"
+	setting, content := variable, []byte(nil)
+	switch {
+	case s.has(variable) && s.has(file):
+		s.fail(file, "and %s exclude each other. Remove one", variable)
+		return
+	case s.has(variable):
+		content = []byte(getenv(r.reconcileSecretVariable))
+	case s.has(file):
+		var ok bool
+		if content, ok = s.readSecretFile(file, r.reconcileSecretFile); !ok {
+			return
+		}
+		setting = file
+	case s.has("reconcile-header"):
+		s.fail("reconcile-header", "needs %s or %s", variable, file)
+		return
+	default:
+		return
+	}
+	line, ok := s.secretLine(setting, content)
+	switch {
+	case !ok:
+	case !s.has("reconcile"):
+		s.fail(setting, "needs reconcile")
+	case strings.ContainsFunc(line, func(c rune) bool { return c < ' ' || c > '~' }):
+		s.fail(setting, "names a secret that does not fit into a header. Use only printable ASCII%s", hint(line))
+	case slices.Contains(reconcilerHeaders, r.ReconcileHeader):
+		s.fail("reconcile-header", "cannot be %s, which the gateway sets itself", r.ReconcileHeader)
+	default:
+		r.ReconcileSecret = line
+	}
+}
+
+var reconcilerHeaders = []string{"Hapax-Operation-Id", "Hapax-Fence", "Hapax-Started", "Hapax-Label", "Accept-Encoding", "Content-Length", "Traceparent"}
+
+func (s *section) readSecretFile(setting, name string) (content []byte, ok bool) {
+	content, err := s.files.read(name)
+	if err != nil { // without the name, which may be a misplaced secret
+		s.fail(setting, "cannot be read: %v%s", err.(*os.PathError).Err, hint(name))
+	}
+	return content, err == nil
+}
+
+// secretLine returns the one line that a secret's file or variable must have.
+func (s *section) secretLine(setting string, content []byte) (line string, ok bool) {
+	switch lines := secretLines(textfile.Decode(content)); {
+	case len(lines) == 0:
+		s.fail(setting, "names a secret that is empty or not set")
+	case len(lines) > 1 || strings.ContainsAny(lines[0], "\r\x00") || !utf8.ValidString(lines[0]):
+		s.fail(setting, "must name one line of text in UTF-8. Give each secret its own file or variable")
+	default:
+		return lines[0], true
+	}
+	return "", false
 }
 
 // addSecret accepts a line both as it is, and without what people put around a secret. Nothing tells a
 // secret in quotes from a secret that has quotes, and only who knows the line can sign with either.
 func addSecret(s *section, setting string, v *webhook.Verifier, content []byte) {
-	lines := secretLines(textfile.Decode(content))
-	if len(lines) == 0 {
-		s.fail(setting, "names a secret that is empty or not set")
-		return
-	}
-	line := lines[0]
-	if len(lines) > 1 || strings.ContainsAny(line, "\r\x00") || !utf8.ValidString(line) {
-		s.fail(setting, "must name one line of text in UTF-8. Give each secret its own file or variable")
+	line, ok := s.secretLine(setting, content)
+	if !ok {
 		return
 	}
 	bare := unwrap(line)

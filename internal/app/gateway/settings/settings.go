@@ -44,7 +44,8 @@ type Route struct {
 	Methods     []string // empty for all
 	Upstream    upstream.Service
 	RewriteHost bool
-	Probe       bool // never in lease mode
+	Probe       bool  // never in lease mode
+	Receipt     *bool // nil lets the gateway choose
 
 	Service                            string // the same in all gateways of one service. It may be empty
 	Mode, Prefix                       string
@@ -53,6 +54,7 @@ type Route struct {
 	NothingDoneOn, UnknownOn           []int            // statuses
 	Reconciler                         upstream.Service // its URL is nil if there is none
 	ReconcileAfter                     time.Duration
+	ReconcileHeader, ReconcileSecret   string // the secret is empty if there is none
 	MaxBodyBytes, MaxResponseBytes     int
 	StoreBody                          bool
 	MaxJSONDepth                       int
@@ -78,6 +80,8 @@ type Route struct {
 	tokens                    caller.Tokens
 	authHeader                string
 	hook                      hook
+
+	reconcileSecretVariable, reconcileSecretFile string
 }
 
 // Quota allows Keys new keys in each Window. The zero value allows any number.

@@ -89,6 +89,14 @@ func boolean(field *bool) value {
 	return v
 }
 
+// optionalBoolean leaves its field nil unless the setting is given.
+func optionalBoolean(field **bool) value {
+	return value{Switch: true, set: func(text string) error {
+		*field = new(bool)
+		return boolean(*field).set(text)
+	}}
+}
+
 func oneOf[T ~string](field *T, words ...string) value {
 	return one(field, func(s string) (T, error) {
 		return T(s), must(slices.Contains(words, s), "one of %s", strings.Join(words, ", "))
