@@ -21,17 +21,21 @@ func (rt *route) identify(x *exchange) (err error) {
 	// A client cannot answer a challenge if a proxy in front names the caller.
 	header := cmp.Or(rt.CallerHeader, "Authorization")
 	missing := strings.Join(x.request.Header[header], "") == "" && secretHeader.MatchString(header) && !strings.HasPrefix(rt.Scope, "auth:")
+	p := problemNoCaller
 	switch {
 	case errors.Is(err, caller.ErrUnavailable):
-		return refusal(problemNoAuth, err)
+		p = problemNoAuth
 	case missing:
+		p = problemAnonymous
 		x.Header().Set("WWW-Authenticate", challenge(header, false))
-		return refusal(problemAnonymous, err)
 	case errors.Is(err, caller.ErrRejected):
+		p = problemRejected
 		x.Header().Set("WWW-Authenticate", challenge(header, x.request.Header[header] != nil))
-		return refusal(problemRejected, err)
 	}
-	return refusal(problemNoCaller, err)
+	if refused, ok := errors.AsType[*caller.Refusal](err); ok && strings.Join(refused.Challenges, "") != "" {
+		x.Header()["Www-Authenticate"] = refused.Challenges
+	}
+	return refusal(p, err)
 }
 
 // challenge asks for credentials in this header. It names an error only if some were sent (RFC 6750, section 3.1).

@@ -13,6 +13,15 @@ var notForAuth = []string{
 	"Content-Length", "Content-Type", "Content-Encoding", "Range", "If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since",
 }
 
+// Refusal is the error for a 401 or 403 of an auth service.
+type Refusal struct {
+	error
+	// Challenges are the lines of its WWW-Authenticate. They tell a client where to log in, or which scope it lacks.
+	Challenges []string
+}
+
+func (r *Refusal) Unwrap() error { return r.error }
+
 // Ask sends the headers of each request to address with GET. An answer with 2xx names the caller in its
 // header answerHeader. 401 and 403 refuse the request.
 func (s *Services) Ask(address, answerHeader string) Func {
@@ -44,9 +53,9 @@ func (s *Services) Ask(address, answerHeader string) Func {
 func callerIn(answer *http.Response, header string) (string, error) {
 	switch status := answer.StatusCode; {
 	case status == http.StatusUnauthorized:
-		return "", fmt.Errorf("%w: the auth service answered 401", ErrRejected)
+		return "", &Refusal{fmt.Errorf("%w: the auth service answered 401", ErrRejected), answer.Header.Values("WWW-Authenticate")}
 	case status == http.StatusForbidden:
-		return "", errors.New("the auth service answered 403")
+		return "", &Refusal{errors.New("the auth service answered 403"), answer.Header.Values("WWW-Authenticate")}
 	case status/100 != 2:
 		return "", fmt.Errorf("%w: the auth service answered %d", ErrUnavailable, status)
 	}
