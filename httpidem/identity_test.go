@@ -22,6 +22,7 @@ import (
 func init() {
 	behaviours["each Stripe account has its own keys"] = stripeAccounts
 	behaviours["each path of ACP has its own keys"] = acpPaths
+	behaviours["ACP repeats the headers of each request"] = acpEchoes
 	behaviours["a retry finds the record at its older id"] = olderRecords
 	behaviours["an older instance does not run a retry again"] = olderInstances
 	behaviours["an open upgrade mark is finished"] = unfinishedMarks
@@ -70,6 +71,20 @@ func acpPaths(t *testing.T, b *bed) {
 		assert.Equal(t, "2", bodyOf(t, send(h, postTo("/checkout_sessions/1/complete", "k", "b"))))
 	}
 	assert.Equal(t, 422, send(h, postTo("/checkout_sessions", "k", "b")).StatusCode)
+}
+
+func acpEchoes(t *testing.T, b *bed) {
+	h := b.wrap(Config{Profile: ACP, ReplayHeaders: []string{"Request-Id"}}, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Request-Id", r.Header.Get("Request-Id"))
+	})
+	echoed := func(body string, headers ...string) []any {
+		res := send(h, post("k", body, headers...))
+		return []any{res.StatusCode, res.Header.Get("Idempotency-Key"), strings.Join(res.Header["Request-Id"], ",")}
+	}
+	assert.Equal(t, []any{200, "", "1"}, echoed("a", "Request-Id", "1"), "the first response is the handler's")
+	assert.Equal(t, []any{200, "k", "2"}, echoed("a", "Request-Id", "2"))
+	assert.Equal(t, []any{200, "k", ""}, echoed("a"))
+	assert.Equal(t, []any{422, "k", "3"}, echoed("b", "Request-Id", "3"))
 }
 
 // The profile IETF has the ids that all profiles had in f33a9124, so it plays that release.

@@ -121,6 +121,7 @@ func (q *request) replay(result []byte) {
 		q.fail(Unreplayable, nil, q.claim.NotReplayed(s))
 	default:
 		q.observe(Replayed, nil)
+		q.claim.Profile.Echo(s.Header, q.r.Header)
 		replay(q.w, s, q.claim.Profile.ReplayedHeader())
 	}
 }

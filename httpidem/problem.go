@@ -37,5 +37,8 @@ func (q *request) fail(o Outcome, err error, p httpop.Problem) {
 	if q.observe(o, err); p.RetryAfter > 0 {
 		p.RetryAfter = q.m.RetryAfter
 	}
+	echoed := http.Header{} // apart, so that a value of an outer handler stays if the request has none
+	httpop.Profile(q.m.Profile).Echo(echoed, q.r.Header)
+	maps.Copy(q.w.Header(), echoed)
 	q.m.send(q.w, p.ForHeader(q.m.Header))
 }

@@ -14,5 +14,6 @@ const (
 	Stripe Profile = "stripe"
 	// ACP follows the Agentic Commerce Protocol. After a 5xx response, the next request runs again.
 	// Each path has its own keys.
+	// A replay or an error of the middleware repeats the Idempotency-Key and the Request-Id of its own request.
 	ACP Profile = "acp"
 )

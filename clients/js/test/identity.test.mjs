@@ -30,6 +30,19 @@ for (const mode of ['hold', 'lease', 'strict']) {
       acp: [{ path: '/refund' }],
     };
 
+    test('acp: a replay or an error repeats the headers of its own request', async (t) => {
+      const handler = (req, res) => res.set('request-id', req.get('request-id')).end();
+      const [port, key] = [await serve(t, { profile: 'acp', replayHeaders: ['Request-Id'] }, { handler }), newKey()];
+      const echoed = async (id, body) => {
+        const { status, headers } = await send(port, key, { body, headers: { 'request-id': id } });
+        return [status, headers['idempotency-key'], headers['request-id']];
+      };
+      assert.deepEqual(await echoed('1'), [200, undefined, '1']);
+      assert.deepEqual(await echoed('2'), [200, key, '2']);
+      assert.deepEqual(await echoed(undefined), [200, key, undefined]);
+      assert.deepEqual(await echoed('3', '{}'), [422, key, '3']);
+    });
+
     for (const profile of ['stripe', 'acp']) {
       test(`${profile}: each account or path has its own keys, which may be any text`, async (t) => {
         const [port, key] = [await serve(t, { profile }), `order 42, ${newKey()}`];

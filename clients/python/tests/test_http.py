@@ -595,6 +595,19 @@ def test_accounts_and_paths_have_their_own_keys(site, mode, profile, other):
     assert answers[0].body == answers[2].body != answers[1].body == answers[3].body
 
 
+def test_acp_repeats_the_headers_of_each_request(site):
+    s = site(lambda body: (200, [("Request-Id", "1")], b""), profile="acp", replay_headers=["Request-Id"])
+
+    def echoed(*ids, body=b"a"):
+        got = s.post(body=body, headers=[("request-id", id) for id in ids])
+        return got.status, got.headers.get("Idempotency-Key"), [v for name, v in got.lines if name == "Request-Id"]
+
+    assert echoed("1") == (200, None, ["1"])
+    assert echoed("2") == (200, "k", ["2"])
+    assert echoed() == echoed("a\r\n b") == (200, "k", [])
+    assert echoed("3", body=b"b") == (422, "k", ["3"])
+
+
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("profile", ["stripe", "acp"])
 def test_a_rolling_upgrade(site, key, mode, profile):

@@ -133,6 +133,7 @@ func (x *exchange) replay(s *stored.Response) error {
 	h := x.Header()
 	maps.Copy(h, s.Header)
 	h.Set(x.claim.Profile.ReplayedHeader(), "true")
+	x.claim.Profile.Echo(h, x.request.Header)
 	x.shareWithOrigin(h)
 	unfoldTrailers(h)
 	x.WriteHeader(s.Status)

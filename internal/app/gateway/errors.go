@@ -66,6 +66,7 @@ func (x *exchange) render(p httpop.Problem) {
 		s = asGRPC(s, x.request.Header.Get("Content-Type"))
 	}
 	maps.Copy(h, s.Header)
+	profile.Echo(h, x.request.Header)
 	if required, ok := requiredHeaders[status]; ok && h[required[0]] == nil {
 		h.Set(required[0], required[1])
 	}

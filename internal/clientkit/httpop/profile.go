@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,6 +27,19 @@ func (p Profile) ReplayedHeader() string {
 		return "Idempotency-Replayed"
 	}
 	return "Idempotent-Replayed"
+}
+
+// Echo changes the header of a replay or an error, which the service has not seen. In the Agentic Commerce Protocol, each
+// response repeats two headers of its own request. So stored values, which belong to the first request, are removed.
+func (p Profile) Echo(response, request http.Header) {
+	if p != ACP {
+		return
+	}
+	for _, name := range []string{"Idempotency-Key", "Request-Id"} {
+		if delete(response, name); request[name] != nil {
+			response[name] = slices.Clone(request[name])
+		}
+	}
 }
 
 // problemJSON is the body of an error in the profile IETF.

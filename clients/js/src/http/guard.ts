@@ -22,6 +22,7 @@ import {
 } from '../stored.js';
 import { releaseIfNothingDone } from '../thrown.js';
 import { corsHeaders, CorsMemory } from './cors.js';
+import { echo } from './echo.js';
 import {
   atId,
   type Body,
@@ -100,7 +101,7 @@ const askAgain = [401, 403, 407, 408, 411, 417, 419, 421, 425, 426, 428, 429, 43
 /** A property of the request. With a WeakMap, the garbage collector took much longer. */
 const running = Symbol('hapax');
 
-type Marked = { [running]?: { attempt: Attempt; keys: string[]; sent: Target } };
+type Marked = { [running]?: { attempt: Attempt; keys: string[]; sent: Target; header: (name: string) => string[] } };
 
 interface Identity {
   options: OperationOptions;
@@ -183,15 +184,16 @@ export class Guard<R extends object> {
           attempt: answer,
           keys: [...keys, identity.options.key, identity.older.key],
           sent: identity.sent,
+          header: incoming.header,
         };
         return answer;
       }
       answer.headers.set(this.#profile === 'ietf' ? 'idempotency-replayed' : 'idempotent-replayed', ['true']);
-      return this.cors.apply(incoming, outer, over(outer, answer));
+      return this.cors.apply(incoming, outer, over(outer, echo(this.#profile, incoming.header, answer)));
     } catch (error) {
-      if (error instanceof Problem)
-        return this.cors.apply(incoming, outer, over(outer, error.toReply(this.#profile, this.#header)));
-      throw error;
+      if (!(error instanceof Problem)) throw error;
+      const reply = echo(this.#profile, incoming.header, error.toReply(this.#profile, this.#header));
+      return this.cors.apply(incoming, outer, over(outer, reply));
     }
   }
 
@@ -369,7 +371,7 @@ export class Guard<R extends object> {
       if (stores)
         return over(
           new Map([...outer, ...[...headers].filter(([name]) => corsHeaders.includes(name))]),
-          problem.toReply(this.#profile, this.#header),
+          echo(this.#profile, (request as Marked)[running]?.header, problem.toReply(this.#profile, this.#header)),
         );
     }
     return undefined;

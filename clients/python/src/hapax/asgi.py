@@ -9,6 +9,7 @@ from urllib.parse import unquote, unquote_to_bytes
 from . import _cors
 from ._client import AsyncClient
 from ._commands import Commands
+from ._echo import echo
 from ._http import OWNED, Middleware, Owned, note_handled
 from ._log import log
 from ._operation import running
@@ -55,7 +56,7 @@ class IdempotencyMiddleware(Middleware[App, AsyncClient]):
         body = _Body(self, request, receive)
         begun = await self._prepare(scope, request, body.read)
         if isinstance(begun, Response):
-            return await _send(send, await self._readable(scope, request, begun))
+            return await _send(send, await self._readable(scope, request, echo(self.profile, request, begun)))
         if not begun:
             return await self.app(scope, body.receive(), send)
         exchange = _Exchange(self, scope, send)
@@ -217,7 +218,7 @@ class _Exchange:
         self._refused = refusal is not None
         with contextlib.suppress(OSError):  # the client has left, but the handler's background tasks must run
             if refusal:
-                await _send(self._client, refusal)
+                await _send(self._client, echo(self._middleware.profile, self.owned.request, refusal))
             else:
                 await self._client(self._start)
                 await self._client({"type": "http.response.body", "body": body, "more_body": not self._complete})

@@ -14,6 +14,7 @@ from starlette.exceptions import HTTPException
 
 from . import _stored, asgi
 from ._client import AsyncClient
+from ._echo import echo
 from ._http import SHARED, Owned, Shared, check_options
 from ._operation import running
 from ._problems import Problem
@@ -86,7 +87,8 @@ class _Request:
             self._key = key
         except Problem as problem:
             if problem.name not in ("missing-key", "malformed-key"):  # FastAPI could not read the body either
-                return await asgi._send(self._send, self._middleware._refusal(problem))
+                refusal = self._middleware._refusal(problem)
+                return await asgi._send(self._send, echo(self._middleware.profile, self._request, refusal))
             self._key = problem  # a 401 comes first
         _current.set(self if self._key else None)
         if isinstance(self._key, bytes):
@@ -111,7 +113,7 @@ class _Request:
         if not isinstance(begun, _stored.Response):
             return None
         response = Response(begun.body, begun.status)
-        response.raw_headers = asgi._wire_headers(begun.headers)
+        response.raw_headers = asgi._wire_headers(echo(middleware.profile, self._request, begun).headers)
         return response
 
     @contextlib.contextmanager

@@ -11,6 +11,7 @@ from . import _cors, _django
 from ._client import Client
 from ._commands import Commands
 from ._connection import block
+from ._echo import echo
 from ._http import Middleware, Owned
 from ._problems import Problem
 from ._request import Request, escaped_paths, wire_bytes, wire_text
@@ -64,7 +65,7 @@ class IdempotencyMiddleware(Middleware[App, Client]):
         with _django.request_cycle():  # the functions in the settings may use the ORM
             begun = block(self._prepare(environ, request, read))
         if isinstance(begun, Response):
-            return _send(start_response, block(self._readable(environ, request, begun)))
+            return _send(start_response, block(self._readable(environ, request, echo(self.profile, request, begun))))
         if body is not None:
             environ.update({"wsgi.input": io.BytesIO(body), "CONTENT_LENGTH": str(len(body))})
             environ.pop("HTTP_TRANSFER_ENCODING", None)
@@ -108,7 +109,7 @@ class IdempotencyMiddleware(Middleware[App, Client]):
                 status = output.collect(self.app(environ, output.start), self.max_response)
             if refusal := block(self._end(owned, status, output.headers, bytes(output.body))):
                 output.close()
-                return _send(start_response, refusal)
+                return _send(start_response, echo(self.profile, owned.request, refusal))
             start_response(output.status, output.headers)
         except BaseException as error:
             block(owned.attempt.fail(error))
