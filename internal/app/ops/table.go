@@ -148,8 +148,8 @@ func (t table) erase(ctx context.Context, planned Operation) error {
 	}
 }
 
-// passingState reports whether PostgreSQL's error code is that of a lost connection, a failover, a conflict between
-// transactions, too many connections, or a stop.
+// passingState reports whether PostgreSQL's error code is that of a cancelled wait for the standby, a lost connection, a
+// failover, a conflict between transactions, too many connections, or a stop.
 func passingState(code string) bool {
-	return slices.ContainsFunc([]string{"08", "25006", "40", "53300", "57P"}, func(start string) bool { return strings.HasPrefix(code, start) })
+	return slices.ContainsFunc([]string{"01000", "08", "25006", "40", "53300", "57P"}, func(start string) bool { return strings.HasPrefix(code, start) })
 }

@@ -1,10 +1,12 @@
 // Package sqlstore keeps operations in a table of the user's own database, for dedup, httpidem and the gateway.
 //
 // It promises that only one claim holds a key at a time, even if the claims come from different
-// processes. It only uses the database's clock.
+// processes. It only uses the database's clock. In PostgreSQL, a claim or a result counts only when
+// the synchronous standby has it.
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -19,6 +21,8 @@ import (
 type Table struct {
 	// RowKey returns what the table calls the key of a request. By default it is that key.
 	RowKey func(key string) string
+	// ReportsCancelledWaits says that the driver returns an error if a wait for the synchronous standby is cancelled.
+	ReportsCancelledWaits bool
 
 	db      *sql.DB
 	on      sqltable.Querier
@@ -56,7 +60,11 @@ func (t *Table) Claim(ctx context.Context, q *operation.Request, a operation.Att
 	}
 	got, err = t.claimRow(ctx, q, name, a.ID, began)
 	if sqltable.State(err) == sqltable.LimitExceeded && len(name) > alwaysFitsBytes {
-		got, err = t.claimRow(ctx, q, digest(name), a.ID, began)
+		name = digest(name)
+		got, err = t.claimRow(ctx, q, name, a.ID, began)
+	}
+	if err == nil && (got.Kind == operation.Granted || got.Kind == operation.Done) {
+		err = t.confirmIfSlow(ctx, name, began)
 	}
 	if err != nil {
 		return operation.Record{}, t.explain(ctx, err)
@@ -100,7 +108,7 @@ func milli(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / ti
 
 // grant runs a statement that returns a fence if it grants the claim. Otherwise the answer has no Kind.
 func (t *Table) grant(ctx context.Context, text string, arguments ...any) (got operation.Record, err error) {
-	fences, err := sqltable.All(ctx, t.on, func(fence *int64) []any { return []any{fence} }, text, arguments...)
+	fences, err := all(ctx, t, func(fence *int64) []any { return []any{fence} }, text, arguments...)
 	if err == nil && len(fences) > 0 {
 		got.Kind, got.Fence = operation.Granted, fences[0]
 	}
@@ -115,7 +123,7 @@ func (t *Table) readBack(ctx context.Context, name, token, fingerprint string) (
 		leaseLeftMilli       int64
 		result               []byte
 	)
-	err = t.on.QueryRowContext(ctx, t.text.read, name).Scan(&state, &holder, &got.Fence, &leaseLeftMilli, &first, &result)
+	err = t.scan(ctx, []any{&state, &holder, &got.Fence, &leaseLeftMilli, &first, &result}, t.text.read, name)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		err = nil
@@ -156,10 +164,15 @@ func (t *Table) look(ctx context.Context, q *operation.Request) (row Held, got o
 	}
 	var state string
 	var nowMilli int64
-	err = t.on.QueryRowContext(ctx, t.text.look, row.Key).Scan(&state, &got.Token, &got.Fence, &got.Fingerprint, &row.LeaseEndMilli, &nowMilli, &got.Result)
+	began := time.Now()
+	err = t.scan(ctx, []any{&state, &got.Token, &got.Fence, &got.Fingerprint, &row.LeaseEndMilli, &nowMilli, &got.Result}, t.text.look, row.Key)
+	if err == nil && state == "accepted" {
+		err = t.confirmIfSlow(ctx, row.Key, began)
+	}
 	if errors.Is(err, sql.ErrNoRows) {
-		got.Kind = operation.Absent
-		return row, got, nil
+		return row, operation.Record{Reply: operation.Reply{Kind: operation.Absent}}, nil
+	} else if err != nil {
+		return row, operation.Record{}, err
 	}
 	if got.Kind = rowKinds[state]; got.Kind != operation.Done {
 		got.Result = nil
@@ -203,26 +216,19 @@ func (t *Table) change(ctx context.Context, q *operation.Request, own operation.
 	if err != nil {
 		return err
 	}
-	if changed, err := t.exec(ctx, text, append([]any{name, own.Token}, more...)...); err != nil || changed > 0 {
+	if changed, err := t.exec(ctx, text, append([]any{name, own.Token}, more...)...); err != nil {
 		return err
+	} else if changed > 0 {
+		return t.confirmIfSlow(ctx, name, began)
 	}
-	var fence int64
-	err = t.on.QueryRowContext(ctx, t.text.holder, name, own.Token).Scan(&fence)
+	err = t.scan(ctx, []any{new(int64)}, t.text.holder, name, own.Token)
 	switch {
 	case err == nil:
-		return operation.ErrSettled
+		return cmp.Or(t.confirmIfSlow(ctx, name, began), operation.ErrSettled)
 	case errors.Is(err, sql.ErrNoRows):
 		return operation.ErrOwnershipLost
 	}
 	return err
-}
-
-func (t *Table) exec(ctx context.Context, text string, arguments ...any) (changedRows int64, err error) {
-	result, err := t.on.ExecContext(ctx, text, arguments...)
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
 }
 
 // expireBatch is how many rows a statement deletes at most, so that it does not hold many locks

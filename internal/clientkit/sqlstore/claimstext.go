@@ -27,7 +27,12 @@ func newStatements(d sqltable.Dialect, table string) (statements, error) {
 		return statements{}, err
 	}
 	g := sqltable.Grammars[d]
+	durable, replicated := "", ""
+	if d == sqltable.Postgres {
+		durable, replicated = "\n  AND "+sqltable.Durable, resultIsReplicated
+	}
 	words := strings.NewReplacer(
+		"{and durable}", durable,
 		"{table}", quoted,
 		"{index}", index,
 		"{now}", g.NowMilli,
@@ -40,6 +45,7 @@ func newStatements(d sqltable.Dialect, table string) (statements, error) {
 	// write replaces the named arguments by numbers, in the order in which the caller passes
 	// the arguments.
 	write := func(text string, arguments ...string) string {
+		text = strings.ReplaceAll(text, "{and replicated}", replicated)
 		for i, name := range arguments {
 			place := d.Argument(i + 1)
 			if name == ":lease" || name == ":retention" {
@@ -94,6 +100,10 @@ const (
 	addResult      = `ALTER TABLE {table} ADD COLUMN result {blob}`
 )
 
+// resultIsReplicated is always true. A read with it returns a result only when the synchronous standby has the result.
+const resultIsReplicated = `
+  AND (SELECT count(*) FROM (SELECT FROM {table} WHERE key = :key AND state = 'accepted'` + sqltable.Replicated + `) locked) >= 0`
+
 const readName = `SELECT key FROM {table} WHERE key = :key`
 
 // insertRow returns a row if the claim is granted, and none if the key already has a row. If
@@ -102,7 +112,7 @@ const readName = `SELECT key FROM {table} WHERE key = :key`
 const insertRow = `INSERT INTO {table} (key, state, token, fence, lease_until_ms, expires_at_ms, fingerprint)
 VALUES (:key, 'claimed', :token, {greatest}(1, {floor}), {now} + :lease, {now} + :lease + :retention, :fingerprint)
 ON CONFLICT (key) DO NOTHING
-RETURNING fence`
+RETURNING CASE WHEN fence > 0{and durable} THEN fence END`
 
 // takeRow claims a row that is free, and returns a row if it succeeded. It reads the clock
 // again after it has waited for the row.
@@ -117,41 +127,41 @@ const takeRow = `UPDATE {table} SET
   fingerprint = :fingerprint, result = NULL
 WHERE key = :key AND fence = :seen AND (expires_at_ms <= {now}
    OR fingerprint = :fingerprint
-      AND (state = 'abandoned' OR state = 'claimed' AND lease_until_ms <= {now}))
+      AND (state = 'abandoned' OR state = 'claimed' AND lease_until_ms <= {now})){and durable}
 RETURNING fence`
 
 // extendRow gives a lease that has ended more time after an outage, and notes this in the row.
 const extendRow = `UPDATE {table} SET lease_until_ms = {now} + :lease, result = :result
-WHERE key = :key AND fence = :seen AND state = 'claimed' AND lease_until_ms <= {now} AND result IS NULL`
+WHERE key = :key AND fence = :seen AND state = 'claimed' AND lease_until_ms <= {now} AND result IS NULL{and durable}`
 
 // readRow finds out why a claim was not granted.
 const readRow = `SELECT CASE WHEN ` + isUnknown + ` THEN 'unknown'
   WHEN expires_at_ms > {now} THEN state ELSE 'expired' END,
   token, fence, lease_until_ms - {now}, fingerprint, result
-FROM {table} WHERE key = :key`
+FROM {table} WHERE key = :key{and replicated}`
 
 // lookAtRow returns the real end of the lease, also of a held claim.
 const lookAtRow = `SELECT CASE WHEN ` + isUnknown + ` THEN 'unknown' ELSE state END, token, fence, fingerprint,
   CASE WHEN lease_until_ms > expires_at_ms AND result IS NULL THEN ` + heldLeaseEnd + ` ELSE lease_until_ms END, {now}, result
-FROM {table} WHERE key = :key AND expires_at_ms > {now}`
+FROM {table} WHERE key = :key AND expires_at_ms > {now}{and replicated}`
 
 // acceptRow does not change the row's expiry if the retention is NULL.
 const acceptRow = `UPDATE {table} SET state = 'accepted', result = :result,
   expires_at_ms = COALESCE({now} + :retention, expires_at_ms)
-WHERE key = :key AND token = :token AND state = 'claimed' AND expires_at_ms > {now}`
+WHERE key = :key AND token = :token AND state = 'claimed' AND expires_at_ms > {now}{and durable}`
 
 // abandonRow keeps the row because of its fence. After a DELETE, a new claim in the same
 // millisecond could get the same fence again.
 const abandonRow = `UPDATE {table} SET state = 'abandoned',
   expires_at_ms = COALESCE({now} + :retention, expires_at_ms)
-WHERE key = :key AND token = :token AND state = 'claimed' AND expires_at_ms > {now}`
+WHERE key = :key AND token = :token AND state = 'claimed' AND expires_at_ms > {now}{and durable}`
 
 const renewRow = `UPDATE {table} SET lease_until_ms = {now} + :lease, expires_at_ms = {now} + :lease + :retention, result = NULL
-WHERE key = :key AND token = :token AND state = 'claimed' AND expires_at_ms > {now}`
+WHERE key = :key AND token = :token AND state = 'claimed' AND expires_at_ms > {now}{and durable}`
 
 // readHolder returns a row if the key was accepted with this token.
 const readHolder = `SELECT fence FROM {table}
-WHERE key = :key AND token = :token AND state = 'accepted' AND expires_at_ms > {now}`
+WHERE key = :key AND token = :token AND state = 'accepted' AND expires_at_ms > {now}{and replicated}`
 
 // deleteExpired checks the expiry again when it deletes a row, because a claim may have taken
 // the row since the inner query. The inner query reads the clock once, in its own SELECT,

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
-	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
 // A held claim must not be taken over, not even by an earlier release, which looks only at
@@ -22,7 +21,7 @@ const (
 	// The row expires one retention from now.
 	endUnknown = `UPDATE {table} SET state = :state, result = :result, token = '` + endedMark + `' || token,
   expires_at_ms = {now} + lease_until_ms - expires_at_ms
-WHERE key = :key AND token = :token AND ` + heldLeaseEnd + ` = :lease AND ` + isUnknown
+WHERE key = :key AND token = :token AND ` + heldLeaseEnd + ` = :lease AND ` + isUnknown + `{and durable}`
 )
 
 // times returns the arguments :lease and :retention, which the statements add to the present time.
@@ -44,7 +43,7 @@ type Held struct {
 
 // Unknown returns all held claims whose lease has ended, the oldest first.
 func (t *Table) Unknown(ctx context.Context) ([]Held, error) {
-	return sqltable.All(ctx, t.on, func(h *Held) []any { return []any{&h.Key, &h.Token, &h.LeaseEndMilli} }, t.text.unknown)
+	return all(ctx, t, func(h *Held) []any { return []any{&h.Key, &h.Token, &h.LeaseEndMilli} }, t.text.unknown)
 }
 
 // Resolve implements operation.Store.
@@ -67,8 +66,11 @@ func (t *Table) End(ctx context.Context, h Held, happened bool, result []byte) e
 	if !happened {
 		state, result = "abandoned", nil
 	}
-	if changed, err := t.exec(ctx, t.text.end, h.Key, h.Token, h.LeaseEndMilli, state, result); err != nil || changed > 0 {
+	began := time.Now()
+	if changed, err := t.exec(ctx, t.text.end, h.Key, h.Token, h.LeaseEndMilli, state, result); err != nil {
 		return err
+	} else if changed > 0 {
+		return t.confirmIfSlow(ctx, h.Key, began)
 	}
 	return operation.ErrOwnershipLost
 }

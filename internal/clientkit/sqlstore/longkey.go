@@ -34,7 +34,7 @@ func (t *Table) rowName(ctx context.Context, key string) (string, error) {
 		return key, nil
 	}
 	var name string
-	err := t.on.QueryRowContext(ctx, t.text.name, digest(key)).Scan(&name)
+	err := t.scan(ctx, []any{&name}, t.text.name, digest(key))
 	if errors.Is(err, sql.ErrNoRows) {
 		return key, nil
 	}

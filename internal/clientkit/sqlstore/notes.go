@@ -47,7 +47,7 @@ func noteName(key string) []byte {
 // Set stores a value for this time.
 func (n Notes) Set(ctx context.Context, key string, value []byte, ttl time.Duration) error {
 	_, err := n.of.exec(ctx, n.words.Replace(`INSERT INTO {table} VALUES ($1, $2, {now} + $3)
-ON CONFLICT (key) DO UPDATE SET value = excluded.value, expires_at_us = excluded.expires_at_us`), noteName(key), value, ttl.Microseconds())
+ON CONFLICT (key) DO UPDATE SET value = excluded.value, expires_at_us = excluded.expires_at_us RETURNING `+sqltable.Durable), noteName(key), value, ttl.Microseconds())
 	return err
 }
 
@@ -59,7 +59,7 @@ func (n Notes) Get(ctx context.Context, key string) ([]byte, error) {
 
 // Delete removes a key.
 func (n Notes) Delete(ctx context.Context, key string) error {
-	_, err := n.of.exec(ctx, n.words.Replace(`DELETE FROM {table} WHERE key = $1`), noteName(key))
+	_, err := n.of.exec(ctx, n.words.Replace(`DELETE FROM {table} WHERE key = $1 AND `+sqltable.Durable), noteName(key))
 	return err
 }
 
@@ -78,11 +78,11 @@ RETURNING expires_at_us - {now}`, noteName(key), step.Microseconds(), limit.Micr
 
 // first returns the value in the first row of a statement.
 func first[T any](ctx context.Context, n Notes, text string, arguments ...any) (value T, found bool, err error) {
-	all, err := sqltable.All(ctx, n.of.db, func(to *T) []any { return []any{to} }, n.words.Replace(text), arguments...)
-	if err != nil || len(all) == 0 {
+	rows, err := all(ctx, n.of, func(to *T) []any { return []any{to} }, n.words.Replace(text), arguments...)
+	if err != nil || len(rows) == 0 {
 		return value, false, err
 	}
-	return all[0], true, nil
+	return rows[0], true, nil
 }
 
 // Expire deletes expired rows, as Table.Expire does.

@@ -76,7 +76,8 @@ func (r *Row) derive() {
 // Expires returns when the row expires, by the database's clock. Each renewal changes it.
 func (r Row) Expires() time.Time { return time.UnixMilli(r.expiresMilli) }
 
-// Get returns the row with its result, or sql.ErrNoRows.
+// Get returns the row with its result, or sql.ErrNoRows. It returns a row that has ended only when the synchronous
+// standby has it, because an operator takes it for proof of a decision. A user who cannot write cannot wait for that.
 func (r Requests) Get(ctx context.Context, key string) (row Row, err error) {
 	if !utf8.ValidString(key) || strings.ContainsRune(key, 0) { // no column of text has such a value
 		return row, sql.ErrNoRows
@@ -85,8 +86,13 @@ func (r Requests) Get(ctx context.Context, key string) (row Row, err error) {
 	if err != nil {
 		return row, err
 	}
-	text := r.postgres(selectRows + `, result FROM {table} WHERE key = $1 AND expires_at_ms > {now}`)
-	err = r.db.QueryRowContext(ctx, text, name).Scan(append(row.fields(), &row.Result)...)
+	text := r.postgres(selectRows + `, result, state <> 'claimed' AND current_setting('synchronous_standby_names') <> ''
+  AND current_setting('transaction_read_only') = 'off' AND has_table_privilege(tableoid, 'UPDATE')
+FROM {table} WHERE key = $1 AND expires_at_ms > {now}`)
+	var waits bool
+	if err = r.scan(ctx, append(row.fields(), &row.Result, &waits), text, name); err == nil && waits {
+		err = r.confirm(ctx, name)
+	}
 	row.derive()
 	return row, err
 }
@@ -102,7 +108,7 @@ func (r Requests) Pages(ctx context.Context, onlyOpen bool) iter.Seq2[[]Row, err
 	return func(yield func([]Row, error) bool) {
 		for after := ""; ; {
 			limited, cancel := context.WithTimeout(ctx, pageTimeout)
-			page, err := sqltable.All(limited, r.db, (*Row).fields, text, after, pageRows)
+			page, err := all(limited, r.Table, (*Row).fields, text, after, pageRows)
 			cancel()
 			for i := range page {
 				page[i].derive()
@@ -140,7 +146,7 @@ func (r Requests) Erase(ctx context.Context, seen Row, result []byte) error {
 // replace compares all that an owner can change. So a statement that the network delays changes no later claim.
 func (r Requests) replace(ctx context.Context, seen Row, state, token string, expiresMilli int64, result []byte) error {
 	changed, err := r.exec(ctx, r.postgres(`UPDATE {table} SET state = $1, token = $2, expires_at_ms = $3, result = $4
-WHERE key = $5 AND state = $6 AND token = $7 AND lease_until_ms = $8 AND expires_at_ms = $9 AND expires_at_ms > {now}`),
+WHERE key = $5 AND state = $6 AND token = $7 AND lease_until_ms = $8 AND expires_at_ms = $9 AND expires_at_ms > {now} AND `+sqltable.Durable),
 		state, token, expiresMilli, result, seen.name, seen.state, seen.token, seen.leaseMilli, seen.expiresMilli)
 	if err == nil && changed == 0 {
 		return ErrChanged
@@ -164,9 +170,9 @@ type Stats struct {
 
 // Stats reads all open rows.
 func (r Requests) Stats(ctx context.Context) (s Stats, err error) {
-	err = r.db.QueryRowContext(ctx, r.postgres(`SELECT pg_total_relation_size('{table}'), count(*) FILTER (WHERE `+isUnknown+`),
+	err = r.scan(ctx, []any{&s.Bytes, &s.Unknown, &s.OldestOpenMilli, &s.UnknownTTLMilli}, r.postgres(`SELECT pg_total_relation_size('{table}'), count(*) FILTER (WHERE `+isUnknown+`),
   COALESCE({now} - $1 - min(fence) / 4096, -1), COALESCE(min(expires_at_ms) FILTER (WHERE `+isUnknown+`) - {now}, -1)
-FROM {table} WHERE state = 'claimed' AND expires_at_ms > {now}`), int64(operation.FenceEpochMilli)).Scan(&s.Bytes, &s.Unknown, &s.OldestOpenMilli, &s.UnknownTTLMilli)
+FROM {table} WHERE state = 'claimed' AND expires_at_ms > {now}`), int64(operation.FenceEpochMilli))
 	return s, err
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
 // Schema creates the tables. A query can use only one of the indexes, so that old statistics cannot mislead the planner.
@@ -68,7 +69,7 @@ func begin() *pgx.Batch {
 	b := &pgx.Batch{}
 	b.Queue(`BEGIN ISOLATION LEVEL READ COMMITTED`)
 	b.Queue(`SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true),
-		set_config('idle_in_transaction_session_timeout', '10s', true)`)
+		set_config('idle_in_transaction_session_timeout', '10s', true), ` + sqltable.Durable)
 	return b
 }
 
@@ -129,9 +130,11 @@ func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.St
 	}
 }
 
+// stateOf returns when the synchronous standby has the event, because the sender gets an acknowledgement for it.
 func (s *Store) stateOf(ctx context.Context, route, id string) (inbox.State, error) {
 	b := begin()
 	found := selectIDs(b, route, []string{id})
+	b.Queue(`SELECT FROM hapax_inbox_events WHERE route = $1 AND id = $2`+sqltable.Replicated, []byte(route), []byte(id))
 	if err := s.commit(ctx, b); err != nil {
 		return "", err
 	} else if len(*found) == 0 {
