@@ -63,12 +63,15 @@ func (p *postgres) maintainOnce(ctx context.Context) (warnings []string) {
 
 // inspect returns the version of PostgreSQL, and a warning for each setting that can lose a commit.
 func (p *postgres) inspect(ctx context.Context) (version string, warnings []string, err error) {
-	var commit, fsync string
-	err = p.db.QueryRowContext(ctx, `SELECT current_setting('server_version'), current_setting('synchronous_commit'), current_setting('fsync')`).
-		Scan(&version, &commit, &fsync)
-	if commit == "off" {
-		warnings = append(warnings, "PostgreSQL has synchronous_commit = off. A crash can lose records and events, and a retry then runs again."+
-			" Run: ALTER ROLE CURRENT_USER SET synchronous_commit = on")
+	var fsync string
+	var onlyAsynchronous bool
+	// Every user sees who streams the log, but not in which state. Backups and logical replication are no standbys.
+	err = p.db.QueryRowContext(ctx, `SELECT current_setting('server_version'), current_setting('fsync'),
+  current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication r JOIN pg_stat_activity a USING (pid)
+    WHERE a.datid IS NULL AND r.application_name !~ '^(pg_basebackup|pg_receivewal|barman)')`).Scan(&version, &fsync, &onlyAsynchronous)
+	if onlyAsynchronous {
+		warnings = append(warnings, "PostgreSQL has standbys, but none is synchronous. A failover to one can lose records and events, and a retry"+
+			" then runs again. If you fail over to them, set synchronous_standby_names")
 	}
 	if fsync == "off" {
 		warnings = append(warnings, "PostgreSQL has fsync = off. A power cut can lose records and events, and a retry then runs again. Set fsync = on")

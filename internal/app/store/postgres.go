@@ -30,8 +30,9 @@ type postgres struct {
 }
 
 func (d *database) open() *postgres {
-	pool := newPool(d.config, d.poolSize)
-	t, _ := newTables(pool.db, d.table) // takeOptions has checked the name
+	pool := newPool(d)
+	t, _ := newTables(pool.db, d.table)     // takeOptions has checked the name
+	t.requests.ReportsCancelledWaits = true // see replies
 	return &postgres{t, pool, pgstore.New(pool.db)}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -36,7 +37,7 @@ func TestPostgres(t *testing.T) {
 	for name, test := range map[string]func(*scene){
 		"creation": creation, "permissions": permissions, "first_table": firstTable, "read_only": readOnly, "crowded": crowded,
 		"limits": limits, "maintenance": maintenance, "operator": operator, "lost_replies": lostReplies, "move": move, "bouncer": bouncer,
-		"repeated_claim": repeatedClaim,
+		"repeated_claim": repeatedClaim, "half_open": halfOpen, "silent_host": silentHost, "isolation": isolation, "bouncer_refuses": bouncerRefuses,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &scene{T: t, server: server, schema: name}
@@ -246,8 +247,8 @@ func limits(s *scene) {
 func maintenance(s *scene) {
 	s.begin(s.owner, operation.Hold, "stays", operation.Run)
 	s.exec(`INSERT INTO hapax_httpidem SELECT n::text, 'accepted', 't', 1, 1, 1, '' FROM generate_series(1, 2500) n;
-		INSERT INTO hapax_httpidem_notes VALUES ('old', NULL, 1), ('stays', NULL, 9e15); CREATE USER hasty SUPERUSER; ALTER USER hasty SET synchronous_commit = off`)
-	require.Regexp(s, `^\[PostgreSQL has synchronous_commit = off.*fsync = off`, fmt.Sprint(s.open("hasty").maintainOnce(s.Context())))
+		INSERT INTO hapax_httpidem_notes VALUES ('old', NULL, 1), ('stays', NULL, 9e15)`)
+	require.Regexp(s, `^\[PostgreSQL has fsync = off`, fmt.Sprint(s.owner.maintainOnce(s.Context())))
 	var rows, indexes int
 	require.NoError(s, s.owner.db.QueryRow(`SELECT (SELECT count(*) FROM hapax_httpidem) + (SELECT count(*) FROM hapax_httpidem_notes),
 		count(to_regclass('hapax_httpidem_open'))`).Scan(&rows, &indexes))
@@ -309,11 +310,11 @@ func lostReplies(s *scene) {
 	}
 	var op *operation.Operation
 	lose("INSERT", func() { op = s.begin(p, operation.Hold, "a", operation.Run) })
-	lose("UPDATE", func() { s.end(op, operation.Finished, []byte("paid")) })
+	lose("SET state", func() { s.end(op, operation.Finished, []byte("paid")) })
 	require.Equal(s, "paid", string(s.begin(p, operation.Hold, "a", operation.Replay).Result))
 	for name, d := range map[string]ops.Decision{"b": {}, "c": {Happened: true, Result: []byte("paid")}} {
 		s.end(s.begin(p, operation.Hold, name, operation.Run), operation.Aborted, nil)
-		lose("UPDATE", func() { require.NoError(s, s.resolve(p, s.look(p, name, ops.Unknown), d)) })
+		lose("SET state", func() { require.NoError(s, s.resolve(p, s.look(p, name, ops.Unknown), d)) })
 	}
 	s.begin(p, operation.Hold, "b", operation.Run)
 	s.begin(p, operation.Hold, "c", operation.Replay)
@@ -372,6 +373,50 @@ func bouncer(s *scene) {
 		return p.Probe(s.Context(), "shop:") // it does not repeat a statement that has failed
 	})
 	require.Len(s, p.maintainOnce(s.Context()), 1, "only fsync")
+}
+
+func bouncerRefuses(s *scene) {
+	url := s.server.StartBouncer(s, "auth_type = scram-sha-256") + "?connect_timeout=60"
+	for wrong, want := range map[[2]string]string{
+		{url, "wrong"}: PasswordVariable,
+		{strings.Replace(url, "hapax@", "nobody@", 1), "secret"}:  PasswordVariable,
+		{strings.Replace(url, "/postgres?", "/no?", 1), "secret"}: "no such database",
+		{url + "&search_path=shop", "secret"}:                     "ALTER ROLE",
+	} {
+		target, err := Parse(wrong[0], wrong[1])
+		require.NoError(s, err)
+		_, err = target.Connect(s.Context())
+		require.ErrorContains(s, err, want)
+		require.False(s, IsDown(err), err)
+	}
+
+	p := s.openURL(s.server.StartBouncer(s, "max_client_conn = 2") + "?connect_timeout=60&sslmode=disable")
+	s.await(func() bool { return p.Ping(s.Context()) == nil })
+	s.together(4*defaultPoolSize, func(int) error {
+		_, err := p.db.Exec(`SELECT pg_sleep(0.005)`)
+		return err
+	})
+	require.ErrorContains(s, p.pool.restore(), "max_client_conn")
+}
+
+// Under a stricter default, PostgreSQL aborts statements that meet on one row, or only on one page of an index.
+func isolation(s *scene) {
+	for user, level := range map[string]string{"serial": "serializable", "repeating": "repeatable read"} {
+		s.exec(`CREATE USER ` + user + ` SUPERUSER; ALTER USER ` + user + ` SET default_transaction_isolation = '` + level + `'`)
+		ctx, p := s.Context(), s.open(user)
+		var granted atomic.Int64
+		s.together(60, func(i int) error {
+			q := request(p, operation.Hold, fmt.Sprint(user, i/3))
+			got, err := q.Store.Claim(ctx, q, operation.Attempt{ID: fmt.Sprint("v", i)})
+			if got.Kind == operation.Granted {
+				granted.Add(1)
+				err = errors.Join(q.Store.Renew(ctx, q, got, time.Hour), q.Store.Complete(ctx, q, got, []byte("paid")))
+			}
+			_, limitErr := p.Limit(ctx, "quota", 1000, time.Hour, 1)
+			return errors.Join(err, limitErr, p.Probe(ctx, "shop:"))
+		})
+		require.EqualValues(s, 20, granted.Load())
+	}
 }
 
 func TestPostgresPasswords(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
+	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -23,7 +23,10 @@ import (
 
 // database says where a PostgreSQL is, and how to use it.
 type database struct {
-	config   *pgx.ConnConfig
+	url      string // without the scheme
+	password string // replaces that of the environment and of the password file
+
+	config   *pgx.ConnConfig // as it was at the start
 	table    string
 	poolSize int
 }
@@ -33,9 +36,6 @@ const readOnlyTransaction = "25006"
 var (
 	passwordInURL = regexp.MustCompile(`^[^:/?]*:[^/?]+@|[?&]password=[^&]`)
 	escapedColon  = regexp.MustCompile(`^[^:/?]*%3[aA][^:/?]*@`)
-	// libpqOnly matches the parameters of libpq that pgx would send to the server, which refuses them. Go turns
-	// keepalives on by itself, and each call has a deadline.
-	libpqOnly = regexp.MustCompile(`^(keepalives.*|tcp_user_timeout|sslcompression|gssencmode|load_balance_hosts|fallback_application_name)$`)
 )
 
 // parsePostgres reads what follows postgres:// in a URL of libpq.
@@ -46,28 +46,72 @@ func (t *Target) parsePostgres(rest string) error {
 		}
 		rest = strings.ReplaceAll(rest[:at], "@", "%40") + rest[at:]
 	}
-	config, err := pgx.ParseConfig("postgres://" + rest)
-	if err != nil {
-		return withoutURL(err)
+	d := &database{url: rest}
+	if !passwordInURL.MatchString(rest) {
+		d.password = t.password
+	}
+	var err error
+	if d.config, err = d.readConfig(); err != nil {
+		return err
 	}
 	// After these two mistakes, the password would be part of the database or user name, which logs and errors show.
-	if strings.Contains(strings.ToLower(config.Database), "password=") {
+	if strings.Contains(strings.ToLower(d.config.Database), "password=") {
 		return errors.New("the options must follow a question mark: /DATABASE?password=PASSWORD")
 	}
 	if escapedColon.MatchString(rest) {
 		return errors.New("do not escape the colon before the password. If the user's name has a colon, give it as ?user=NAME")
 	}
-	if t.password != "" && !passwordInURL.MatchString(rest) {
-		config.Password = t.password
+	t.postgres, t.user, t.password, t.addrs = d, d.config.User, d.config.Password, addresses(d.config)
+	return d.takeOptions()
+}
+
+func addresses(c *pgx.ConnConfig) (all []string) {
+	for _, h := range hostsOf(c) {
+		all = append(all, net.JoinHostPort(h[0].Host, strconv.Itoa(int(h[0].Port))))
 	}
-	t.postgres, t.user, t.password = &database{config: config}, config.User, config.Password
-	hosts := append([]*pgconn.FallbackConfig{{Host: config.Host, Port: config.Port}}, config.Fallbacks...)
-	for _, h := range hosts {
-		t.addrs = append(t.addrs, net.JoinHostPort(h.Host, strconv.Itoa(int(h.Port))))
+	return all
+}
+
+// readConfig reads the URL, the environment, and the files that they name.
+func (d *database) readConfig() (*pgx.ConnConfig, error) {
+	c, err := pgx.ParseConfig("postgres://" + d.url)
+	if err != nil {
+		return nil, withoutURL(err)
 	}
-	t.addrs = slices.Compact(t.addrs) // a host is there twice, with TLS and without
-	t.postgres.setDefaults(rest)
-	return t.postgres.takeOptions()
+	params := takeLibpqParameters(c.RuntimeParams)
+	if hosts := hostsOf(c); params["hostaddr"] != "" && len(hosts) == 1 && hosts[0].isSocket() {
+		// The URL names no host. pgx has chosen a socket, and has left out TLS.
+		separator := map[bool]string{false: "?", true: "&"}[strings.Contains(strings.TrimRight(d.url, "?"), "?")]
+		if c, err = pgx.ParseConfig("postgres://" + strings.TrimRight(d.url, "?&") + separator + "host=" + url.QueryEscape(params["hostaddr"])); err != nil {
+			return nil, withoutURL(err)
+		}
+		params = takeLibpqParameters(c.RuntimeParams)
+	}
+	hosts := hostsOf(c)
+	if err := params.apply(hosts); err != nil {
+		return nil, err
+	}
+	setHosts(c, hosts)
+	c.Password = cmp.Or(d.password, c.Password)
+	c.RuntimeParams["application_name"] = cmp.Or(c.RuntimeParams["application_name"], params["fallback_application_name"], "hapax")
+	d.setDefaults(c)
+	return c, nil
+}
+
+// currentConfig returns the configuration for a new connection. As libpq does, it reads the files again, so that
+// passwords and certificates can be rotated.
+func (d *database) currentConfig() (*pgx.ConnConfig, error) {
+	now, err := d.readConfig()
+	if err != nil {
+		return nil, err
+	}
+	if now.Database != d.config.Database || !slices.Equal(addresses(now), addresses(d.config)) {
+		return nil, errors.New("the service file now names another host or database, which may lack the records. Restart to use it")
+	}
+	c := d.config.Copy()
+	c.User, c.Password = now.User, now.Password
+	setHosts(c, hostsOf(now))
+	return c, nil
 }
 
 // withoutURL returns the cause in an error of pgx, which quotes the URL.
@@ -81,36 +125,25 @@ func withoutURL(err error) error {
 }
 
 // setDefaults sets what the URL leaves open.
-func (d *database) setDefaults(url string) {
-	c := d.config
+func (d *database) setDefaults(c *pgx.ConnConfig) {
 	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 3*time.Second) // for each host, so that a request has time for the next
-	c.RuntimeParams["application_name"] = cmp.Or(c.RuntimeParams["application_name"], c.RuntimeParams["fallback_application_name"], "hapax")
-	if !strings.Contains(url, "default_query_exec_mode=") { // PgBouncer before 1.24 loses named statements by default
+	if !strings.Contains(d.url, "default_query_exec_mode=") {  // PgBouncer before 1.24 loses named statements by default
 		c.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
-	if c.ValidateConnect == nil && !strings.Contains(url, "target_session_attrs=") && os.Getenv("PGTARGETSESSIONATTRS") == "" {
+	if c.ValidateConnect == nil && !strings.Contains(d.url, "target_session_attrs=") && os.Getenv("PGTARGETSESSIONATTRS") == "" {
 		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
-	}
-	// After a failover, a connection may lead to a standby. Closing it makes the next call look for the primary.
-	staysOpen := c.OnPgError
-	c.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
-		return err.Code != readOnlyTransaction && staysOpen(conn, err)
 	}
 }
 
 // takeOptions removes the parameters that are not for the server.
 func (d *database) takeOptions() (err error) {
 	params := d.config.RuntimeParams
-	if params["gssencmode"] == "require" {
-		return errors.New("gssencmode=require is not supported. Use sslmode=verify-full")
-	}
 	d.table = cmp.Or(params["table"], sqlstore.DefaultRequestTable)
 	if d.poolSize, err = strconv.Atoi(cmp.Or(params["pool_max_conns"], strconv.Itoa(defaultPoolSize))); err != nil || d.poolSize < 1 {
 		return errors.New("pool_max_conns must be a number from 1")
 	}
-	maps.DeleteFunc(params, func(name, _ string) bool {
-		return name == "table" || name == "pool_max_conns" || libpqOnly.MatchString(name)
-	})
+	delete(params, "table")
+	delete(params, "pool_max_conns")
 	if _, err = sqlstore.NewRequests(new(sql.DB), sqltable.Postgres, d.table); err != nil {
 		return fmt.Errorf("option table: %w", err)
 	}
@@ -119,10 +152,15 @@ func (d *database) takeOptions() (err error) {
 
 // postgresHint returns the next step after an error of PostgreSQL or its driver. It returns false for other errors.
 func postgresHint(err error) (hint string, ours bool) {
+	const checkLogin = "Check the user in the URL, the password in the URL or in " + PasswordVariable
 	_, connecting := errors.AsType[*pgconn.ConnectError](err)
 	switch code := sqltable.State(err); {
 	case strings.HasPrefix(code, "28"):
-		hint = "Check the user in the URL, the password in the URL or in " + PasswordVariable + ", and pg_hba.conf."
+		hint = checkLogin + ", and pg_hba.conf."
+	case connecting && bouncerRefusesLogin.MatchString(err.Error()):
+		hint = checkLogin + ", and PgBouncer's auth_file."
+	case connecting && (code == "42704" || strings.Contains(err.Error(), "unsupported startup parameter")):
+		hint = "Remove this parameter from the URL and from PGOPTIONS. To change a setting of PostgreSQL, use ALTER ROLE."
 	case code == "42P01", code == "42703":
 		hint = "Check the database and the option table in the URL. A gateway creates the tables, and 'hapax schema' prints their SQL."
 	case code == insufficientPrivilege:

@@ -9,6 +9,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
+	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -20,11 +21,13 @@ type Authority struct {
 	dir  string
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
+
+	issued map[string]*x509.Certificate
 }
 
 // New makes an authority whose certificate is dir/ca.crt.
 func New(dir string) (*Authority, error) {
-	a := &Authority{dir: dir}
+	a := &Authority{dir: dir, issued: map[string]*x509.Certificate{}}
 	return a, a.Issue("ca")
 }
 
@@ -40,11 +43,14 @@ func (a *Authority) Issue(name string) error {
 		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC),
 	}
 	if a.key == nil { // it signs itself
-		cert.IsCA, cert.BasicConstraintsValid, cert.KeyUsage = true, true, x509.KeyUsageCertSign
+		cert.IsCA, cert.BasicConstraintsValid, cert.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 		a.cert, a.key = cert, key
 	}
 	signed, err := x509.CreateCertificate(rand.Reader, cert, a.cert, &key.PublicKey, a.key)
 	if err != nil {
+		return err
+	}
+	if a.issued[name], err = x509.ParseCertificate(signed); err != nil {
 		return err
 	}
 	private, err := x509.MarshalPKCS8PrivateKey(key)
@@ -52,6 +58,17 @@ func (a *Authority) Issue(name string) error {
 		return err
 	}
 	return errors.Join(a.write(name+".crt", "CERTIFICATE", signed), a.write(name+".key", "PRIVATE KEY", private))
+}
+
+// RevocationList returns a list in PEM format that revokes the certificates with these names.
+func (a *Authority) RevocationList(names ...string) (string, error) {
+	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: a.cert.NotBefore, NextUpdate: a.cert.NotAfter}
+	for _, name := range names {
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries,
+			x509.RevocationListEntry{SerialNumber: a.issued[name].SerialNumber, RevocationTime: a.cert.NotBefore})
+	}
+	signed, err := x509.CreateRevocationList(rand.Reader, list, a.issued["ca"], a.key)
+	return string(pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: signed})), err
 }
 
 func (a *Authority) write(name, kind string, b []byte) error {

@@ -6,14 +6,15 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 )
 
 // StartBouncer runs PgBouncer in transaction mode, otherwise at its defaults, and returns the URL that leads through it.
-func (p *Postgres) StartBouncer(t testing.TB) string {
+// Each setting is a line NAME = VALUE. If one asks for passwords, that of the user is "secret".
+func (p *Postgres) StartBouncer(t testing.TB, settings ...string) string {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil && os.Getenv(requirePostgres) == "" {
@@ -22,17 +23,11 @@ func (p *Postgres) StartBouncer(t testing.TB) string {
 		t.Fatal(err)
 	}
 	port := FreePort(t)
-	for name, text := range map[string]string{
-		"users.txt": `"hapax" ""` + "\n",
-		"pgbouncer.ini": fmt.Sprintf("[databases]\npostgres = host=%s\n[pgbouncer]\npool_mode = transaction\n"+
-			"listen_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\nauth_type = trust\nauth_file = users.txt\n", p.Dir, port),
-	} {
-		if err := os.WriteFile(filepath.Join(p.Dir, name), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
+	p.WriteFile(t, "users.txt", `"hapax" "secret"`+"\n")
+	p.WriteFile(t, port+".ini", fmt.Sprintf("[databases]\npostgres = host=%s\n[pgbouncer]\npool_mode = transaction\n"+
+		"listen_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\nauth_type = trust\nauth_file = users.txt\n%s\n", p.Dir, port, strings.Join(settings, "\n")))
 	var said bytes.Buffer
-	cmd := exec.Command(program, "pgbouncer.ini")
+	cmd := exec.Command(program, port+".ini")
 	cmd.Dir, cmd.Stderr, cmd.SysProcAttr = p.Dir, &said, &syscall.SysProcAttr{Credential: p.owns}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

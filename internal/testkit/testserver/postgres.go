@@ -20,7 +20,8 @@ const requirePostgres = "HAPAX_REQUIRE_POSTGRES"
 // Postgres is a PostgreSQL server with the user hapax and the database postgres. It uses no network, and
 // runs as an unprivileged user if the test is root.
 type Postgres struct {
-	Dir string // has the socket and the data
+	Dir      string   // has the socket and the data
+	Settings []string // NAME=VALUE, for the next start
 
 	bin  string
 	owns *syscall.Credential // the user who runs it; nil if that is the user of the test
@@ -50,17 +51,33 @@ func (p *Postgres) URL() string { return "postgres://hapax@/postgres?host=" + p.
 // Create creates the database cluster and starts the server.
 func (p *Postgres) Create(t testing.TB) {
 	t.Helper()
-	if os.Getuid() == 0 {
-		p.owns = unprivileged(t)
-		if err := os.Chown(p.Dir, int(p.owns.Uid), int(p.owns.Gid)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	p.own(t, p.Dir)
 	initdb := p.command("initdb", "-D", p.data(), "-U", "hapax", "--auth=trust", "-E", "UTF8", "--locale=C", "--no-sync")
 	if out, err := initdb.CombinedOutput(); err != nil {
 		t.Fatalf("initdb: %v\n%s", err, out)
 	}
 	p.Start(t)
+}
+
+// own gives a file to the user who runs the server.
+func (p *Postgres) own(t testing.TB, path string) {
+	t.Helper()
+	if os.Getuid() == 0 {
+		p.owns = unprivileged(t)
+		if err := os.Chown(path, int(p.owns.Uid), int(p.owns.Gid)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// WriteFile writes a file into Dir that only the server can read.
+func (p *Postgres) WriteFile(t testing.TB, name, text string) {
+	t.Helper()
+	path := filepath.Join(p.Dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p.own(t, path)
 }
 
 // Start runs the server and returns when it accepts connections.
@@ -69,6 +86,9 @@ func (p *Postgres) Start(t testing.TB) {
 	p.said.Reset()
 	// A crash in these tests ends only the processes, so what they have written survives without a sync.
 	p.cmd = p.command("postgres", "-D", p.data(), "-k", p.Dir, "-c", "listen_addresses=", "-c", "max_connections=400", "-c", "fsync=off")
+	for _, setting := range p.Settings {
+		p.cmd.Args = append(p.cmd.Args, "-c", setting)
+	}
 	p.cmd.Stdout, p.cmd.Stderr = &p.said, &p.said
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
