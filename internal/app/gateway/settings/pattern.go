@@ -64,6 +64,12 @@ func (p pattern) matches(escapedPath string) bool {
 	return true
 }
 
+// lacksValue reports whether a path has all segments of p but the last, which is a parameter.
+func (p pattern) lacksValue(cleanPath string) bool {
+	last := len(p) - 1
+	return last > 0 && p[last] == parameter && strings.Count(cleanPath, "/") == last && p[:last].matches(cleanPath)
+}
+
 // compare is negative if p has precedence. From the left, a name wins over a parameter, and any segment over none.
 func (p pattern) compare(other pattern) int {
 	for i := range min(len(p), len(other)) {

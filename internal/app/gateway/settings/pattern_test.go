@@ -35,13 +35,13 @@ func TestRoutesWithParameters(t *testing.T) {
 			"/orders/1/refunds/a%2Fb": "/orders/{id}/refunds", "/orders/export/refunds": "/orders/export", "/acme/payments": "/{tenant}/payments",
 			"/orders/1": "/", "/orders/1/refunds2": "/", "/orders/1/2/refunds": "/", "/orders/refunds": "/", "/orders/a%2Fb": "/", "/files/a%2Frefunds": "/",
 			"/carts/1": "/carts", "/carts/1/preview": "/carts/{id}/preview", "/carts/payments": "/carts", "/carts/a%2Fb": "/carts",
-			"/users": "/", "/users/": "/", "/users/1": "/users/{id}", "/users/search": "/users/search",
+			"/users": "/", "/users/1": "/users/{id}", "/users/search": "/users/search",
 
 			"/Orders/1/refunds": ambiguous, "/orders/1/Refunds": ambiguous, "/orders/1/%72efunds": ambiguous, "/orders/1/refunds.json": ambiguous,
 			"/orders//refunds": ambiguous, "//orders/1/refunds": ambiguous, "/orders/1//refunds": ambiguous, "/orders/1%2Frefunds": ambiguous,
 			"/orders/a%2Fb/refunds": ambiguous, "/orders/a%2Fb/Refunds": ambiguous, "/orders/a%5Cb/Refunds": ambiguous, "/orders/;a/Refunds": ambiguous,
 			"/orders/1/refunds;a": ambiguous, "/orders/1/refunds%3Fa": ambiguous, "/orders/../refunds": ambiguous, "/orders/%2e/refunds": ambiguous,
-			"/a/../orders/1/refunds": ambiguous, "/users/Search": ambiguous, "/users//1": ambiguous,
+			"/a/../orders/1/refunds": ambiguous, "/users/Search": ambiguous, "/users//1": ambiguous, "/users/": ambiguous,
 			"/carts/a%2Fb/preview": ambiguous, "/carts/1%3F/preview": ambiguous, "/carts/%20/preview": ambiguous, "/carts/./preview": ambiguous,
 		} {
 			if r, err := g.Find("", path, http.MethodPost); want == ambiguous {
@@ -54,6 +54,27 @@ func TestRoutesWithParameters(t *testing.T) {
 		_, err = g.Find("", "/orders/a%2Fb/refunds", http.MethodGet)
 		require.NoError(t, err, "no route protects a GET")
 	}
+}
+
+func TestEmptyParameters(t *testing.T) {
+	const hook, ambiguous = " webhook: github, secret-env: SET", ""
+	g, err := read(t, routesWith("/ pass: true", "/t/{a}/{b} scope: shared", "/t/open pass: true", "/hooks/{tenant}"+hook,
+		"/orders scope: shared", "/orders/{id} scope: authorization", "/shop scope: shared", "/shop/{tenant}"+hook, "/files/{name} pass: true"))
+	require.NoError(t, err)
+	for path, want := range map[string]string{
+		"/t/a/": ambiguous, "/T/a/": ambiguous, "/%74/a/": ambiguous, "/t//": ambiguous, "/t//b": ambiguous, "/t///": ambiguous, "/t/a//": ambiguous,
+		"/t/a;b/": ambiguous, "/t/a%2Fb/": ambiguous, "/hooks/": ambiguous, "/shop/": ambiguous,
+		"/t/a": "/", "/t/": "/", "/t/a/b/": "/t/{a}/{b}", "/t/open/": "/t/open", "/orders/": "/orders", "/files/": "/", "/u/a/": "/",
+	} {
+		if r, err := g.Find("", path, http.MethodPost); want == ambiguous {
+			require.ErrorIs(t, err, ErrAmbiguous, path)
+		} else {
+			require.NoError(t, err, path)
+			require.Equal(t, want, r.Path, path)
+		}
+	}
+	_, err = g.Find("", "/t/a/", http.MethodGet)
+	require.NoError(t, err, "no route protects a GET")
 }
 
 func TestMistakesWithParameters(t *testing.T) {

@@ -69,6 +69,13 @@ func (g *Gateway) ambiguous(host, escapedPath, method string, exact *Route) bool
 		return differs(rival("/")) || slices.ContainsFunc(g.Routes, func(r *Route) bool { return reaches(r) && differs(rival(r.Path)) })
 	}
 	return slices.ContainsFunc(g.Routes, func(r *Route) bool {
+		// Fastify takes /orders/ for /orders/{id}, with an empty id. But Django's /orders/ is a path of its own,
+		// so it is refused only if it would lose its key or its signature.
+		if strings.HasSuffix(escapedPath, "/") && r.loosePattern.lacksValue(loose) {
+			if other := rival(r.Path); exact != nil && avoids(other) && !exact.protectsLike(other, method) {
+				return true
+			}
+		}
 		root, fits := r.loosePattern.fill(read)
 		if fits && below(loose, root, "/?#") { // a service that decodes first ends the path at ? and #
 			return differs(rival(r.Path))
@@ -87,6 +94,11 @@ func hasFormat(p, root string) bool {
 		rest = strings.TrimRight(rest[:end], "/")
 	}
 	return ok && strings.HasPrefix(rest, ".") && !strings.Contains(rest, "/")
+}
+
+// protectsLike reports whether r asks this method for the same as other does: a key or a signature.
+func (r *Route) protectsLike(other *Route, method string) bool {
+	return r.Protects(method) && (r.Webhook == nil) == (other.Webhook == nil)
 }
 
 // sameService is false if other is nil.
