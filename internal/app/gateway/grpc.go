@@ -87,13 +87,31 @@ func (rt *route) grpcRunsAgain(res *http.Response) bool {
 	if res.StatusCode != http.StatusOK || res.ContentLength != 0 || !isGRPC(res.Header) {
 		return false
 	}
-	field := func(name string) string { return cmp.Or(res.Trailer.Get(name), res.Header.Get(name)) }
-	switch code := field("Grpc-Status"); code {
+	switch code := grpcField(res, "Grpc-Status"); code {
 	case grpcUnauthenticated, grpcPermissionDenied:
 		return true
 	case grpcResourceExhausted:
-		return !aboutSize.MatchString(field("Grpc-Message"))
+		return !aboutSize.MatchString(grpcField(res, "Grpc-Message"))
 	default:
 		return rt.Mode == settings.Lease && slices.Contains([]string{grpcUnknown, grpcDeadlineExceeded, grpcInternal, grpcUnavailable, grpcDataLoss}, code)
 	}
+}
+
+func grpcField(res *http.Response, name string) string {
+	return cmp.Or(res.Trailer.Get(name), res.Header.Get(name))
+}
+
+// aboutReset matches what gRPC's libraries say about a stream that was reset. They make RESOURCE_EXHAUSTED and
+// PERMISSION_DENIED of some resets, and a proxy that is built on them passes that on.
+var aboutReset = regexp.MustCompile(`(?i)rst.stream|goaway|enhance.your.calm|too.many.pings|bandwidth.*exhausted`)
+
+// grpcDoubt is route.doubt for a call.
+func grpcDoubt(res *http.Response) string {
+	switch code := grpcField(res, "Grpc-Status"); code {
+	case grpcResourceExhausted, grpcPermissionDenied:
+		if aboutReset.MatchString(grpcField(res, "Grpc-Message")) {
+			return "the gRPC status " + code + " is about a stream that was reset, perhaps after the call had run"
+		}
+	}
+	return ""
 }

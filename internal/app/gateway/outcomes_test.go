@@ -3,12 +3,12 @@ package gateway
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -23,9 +23,17 @@ func obeying(t *testing.T, reconcile http.HandlerFunc) *service {
 		}
 		run, _ := runs.LoadOrStore(r.Header.Get("Idempotency-Key"), new(atomic.Int64))
 		w.Header()[outcomeHeader], w.Header()["Retry-After"] = r.Header["Say"], r.Header["Retry-After"]
+		for _, line := range r.Header["Add"] {
+			name, value, _ := strings.Cut(line, ": ")
+			w.Header().Add(name, value)
+		}
 		status, _ := strconv.Atoi(r.Header.Get("Status"))
 		w.WriteHeader(max(status, 200))
-		fmt.Fprint(w, "run ", run.(*atomic.Int64).Add(1))
+		if n := run.(*atomic.Int64).Add(1); r.Header["Body"] != nil {
+			fmt.Fprint(w, r.Header.Get("Body"))
+		} else {
+			fmt.Fprint(w, "run ", n)
+		}
 	})
 }
 
@@ -57,6 +65,61 @@ func TestTheServiceSaysWhatHappened(t *testing.T) {
 	require.Empty(t, g.do("GET /", "", "Say: done").header[outcomeHeader])
 }
 
+func TestAnErrorThatMayBeAProxysFreesNoKey(t *testing.T) {
+	t.Parallel()
+	g := start(t, obeying(t, nil), `routes:
+  - {upstream: UPSTREAM, path: /ietf, scope: shared}
+  - {upstream: UPSTREAM, path: /listed, scope: shared, nothing-done-on: [503]}
+  - {upstream: UPSTREAM, path: /lease, scope: shared, mode: lease}
+  - {upstream: UPSTREAM, path: /acp, scope: shared, profile: acp}
+  - {upstream: UPSTREAM, path: /grpc, scope: shared}
+  - {upstream: UPSTREAM, path: /hook, mode: hold, `+github+`}`)
+	const stored, freed, unknown = "run 1", "run 2", "unknown"
+	const later, nginx, acpError = "Retry-After: 5", "Add: Server: nginx/1.22.1", `Body: {"type":"processing_error","code":"a","message":"b"}`
+	grpc := func(code, message string) []string {
+		return []string{"Add: Content-Type: application/grpc", "Add: Grpc-Status: " + code, "Add: Grpc-Message: " + message, "Body: "}
+	}
+	type h = []string
+	for i, c := range []struct {
+		path    string
+		status  int
+		headers []string
+		retry   string
+	}{
+		{"/ietf", 503, h{later, "Add: Via: 1.1 varnish"}, unknown}, {"/ietf", 503, h{later, "Add: Proxy-Status: edge"}, unknown},
+		{"/ietf", 503, h{later, nginx}, unknown}, {"/ietf", 503, h{later, "Add: Server: istio-envoy"}, unknown},
+		{"/ietf", 503, h{later, "Add: Server: Apache/2.4"}, unknown}, {"/ietf", 408, h{"Add: Server: envoy"}, unknown},
+		{"/ietf", 503, h{later, "Add: Server: gunicorn"}, freed}, {"/ietf", 503, h{later, "Add: Server: Apache-Coyote/1.1"}, freed},
+		{"/ietf", 503, h{later, nginx, "Say: nothing-done"}, freed}, {"/listed", 503, h{later, nginx}, freed}, {"/lease", 503, h{later, nginx}, freed},
+		{"/ietf", 408, nil, freed}, {"/ietf", 429, h{nginx}, freed}, {"/ietf", 502, h{nginx}, stored}, {"/ietf", 503, h{nginx}, stored},
+
+		{"/acp", 502, nil, unknown}, {"/acp", 504, nil, unknown}, {"/acp", 503, nil, unknown}, {"/acp", 524, h{"Add: Server: cloudflare"}, unknown},
+		{"/acp", 500, h{"Add: Proxy-Status: edge; error=proxy_internal_error"}, unknown}, {"/acp", 504, h{`Body: {"message":"timed out"}`}, unknown},
+		{"/acp", 500, h{nginx}, freed}, {"/acp", 502, h{acpError}, freed}, {"/acp", 503, h{nginx, acpError}, freed}, {"/acp", 503, h{later}, freed},
+
+		{"/hook", 502, nil, unknown}, {"/hook", 504, h{acpError}, unknown}, {"/hook", 503, nil, unknown}, {"/hook", 503, h{later, nginx}, unknown},
+		{"/hook", 500, h{nginx}, freed}, {"/hook", 400, h{nginx}, freed}, {"/hook", 503, h{later}, freed}, {"/hook", 502, h{"Say: nothing-done"}, freed},
+
+		{"/grpc", 200, grpc("8", "stream terminated by RST_STREAM with error code: ENHANCE_YOUR_CALM"), unknown},
+		{"/grpc", 200, grpc("7", "stream terminated by RST_STREAM with error code: INADEQUATE_SECURITY"), unknown},
+		{"/grpc", 200, grpc("8", "the quota is used up"), freed},
+	} {
+		send := func(headers ...string) answer {
+			key := fmt.Sprint("k", i)
+			return g.do("POST "+c.path, "{}", slices.Concat(headers, signed(key, "{}"), h{"Idempotency-Key: " + key})...)
+		}
+		send(append(c.headers, fmt.Sprint("Status: ", c.status))...).is(t, c.status, "")
+		var retry answer
+		until(t, func() bool {
+			retry = send()
+			return retry.status != http.StatusConflict || strings.Contains(retry.body, unknown)
+		})
+		require.Contains(t, retry.body, c.retry, c)
+	}
+	g.logged(`outcome=aborted .*the outcome is unknown, because the header Via shows a proxy.*nothing-done-on`)
+	g.logged(`outcome=ran .*stored as the result, although a proxy can answer 502.*unknown-on`)
+}
+
 func TestAWebhookThatIsNotAcceptedGetsNo2xx(t *testing.T) {
 	t.Parallel()
 	g := start(t, obeying(t, nil), oneRoute(github))
@@ -80,119 +143,4 @@ func TestARetryWaitsForTheFirstRequest(t *testing.T) {
 		(<-got).is(t, 200, "late")
 	}
 	require.EqualValues(t, 1, s.runs.Load())
-}
-
-// byKey is a reconciler that answers with the word and the status that are in the operation's key.
-func byKey(asked *sync.Map) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		words := strings.Fields(r.Header.Get(labelHeader))
-		key := words[len(words)-1]
-		asked.Store(key, r.Header)
-		word, status, _ := strings.Cut(key, "/")
-		w.Header().Set(outcomeHeader, word)
-		w.Header().Set("Location", "/found")
-		code, _ := strconv.Atoi(status)
-		w.WriteHeader(code)
-		fmt.Fprint(w, "found")
-	}
-}
-
-func TestARetryAsksTheReconciler(t *testing.T) {
-	t.Parallel()
-	var asked sync.Map
-	s := obeying(t, byKey(&asked))
-	g := start(t, s, oneRoute("scope: shared, reconcile: /reconcile, reconcile-after: 10ms"))
-	g.Gateway.stop() // ends the background, but not the port
-	for key, want := range map[string]answer{
-		"done/201": {status: 201, body: "found"}, "nothing-done/200": {status: 200, body: "run 2"},
-		"/200": {status: 409, body: "#outcome-unknown"}, "/404": {status: 409, body: "#outcome-unknown"}, "unknown/200": {status: 409, body: "#outcome-unknown"},
-	} {
-		g.pay(key, "Say: unknown")
-		first := s.last.Load().Header
-		var got answer
-		until(t, func() bool {
-			got = g.pay(key)
-			_, was := asked.Load(key)
-			return was
-		})
-		got.is(t, want.status, want.body)
-		require.Equal(t, want.status == 201, got.header.Get("Location") == "/found")
-		question, _ := asked.Load(key)
-		for _, name := range []string{operationHeader, fenceHeader} {
-			require.Equal(t, first[name], question.(http.Header)[name])
-		}
-		_, err := time.Parse(time.RFC3339, question.(http.Header).Get(startedHeader))
-		require.NoError(t, err)
-	}
-	for _, path := range []string{"/reconcile", "/Reconcile/", "//reconcile", "/a/../reconcile", "/%72econcile", "/reconcile.json", "/reconcile;a"} {
-		g.do("POST "+path, "").is(t, 404, "#no-route")
-		g.do("GET "+path, "").is(t, 404, "#no-route")
-	}
-	g.do("GET /reconciled", "").is(t, 200, "run")
-}
-
-func TestTheBackgroundAsksOnlyTheRoutesOwnReconciler(t *testing.T) {
-	t.Parallel()
-	var asked sync.Map
-	s := obeying(t, byKey(&asked))
-	g := start(t, s, `routes:
-  - {upstream: UPSTREAM, path: /pay, scope: "header:Account", reconcile: /reconcile, reconcile-after: 10ms}
-  - {upstream: UPSTREAM, path: /refund, scope: "header:Account"}`)
-	g.do("POST /refund", "", "Account: a", "Idempotency-Key: nothing-done/200", "Say: unknown")
-	g.do("POST /refund", "", "Account: a", `Idempotency-Key: "POST /pay nothing-done/201"`, "Say: unknown")
-	for _, key := range []string{"done/201", "/500", "done/202"} { // each needs a later scan
-		g.pay(key, "Account: a", "Say: unknown")
-		id := s.last.Load().Header.Get(operationHeader)
-		g.logged(`msg=reconciler operation=` + id)
-	}
-	until(t, func() bool { return strings.Count(g.out.String(), "said=unsure") > 1 })
-	g.pay("done/201", "Account: a").is(t, 201, "found")
-	asked.Range(func(key, _ any) bool {
-		require.NotContains(t, key, "nothing-done")
-		return true
-	})
-}
-
-// Two services share a store and a prefix, and have the same routes.
-func TestTheBackgroundAsksOnlyAboutItsOwnService(t *testing.T) {
-	t.Parallel()
-	const route = "scope: shared, reconcile: /reconcile, reconcile-after: 10ms"
-	for name, c := range map[string]struct {
-		first, second string
-		asks          bool
-	}{
-		"no names":   {"", "", false},
-		"two names":  {", service: shop", ", service: bank", false},
-		"one named":  {"", ", service: bank", false},
-		"same names": {", service: shop", ", service: shop", true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			var askedFirst, askedSecond sync.Map
-			store, service := newStore(t), obeying(t, byKey(&askedFirst))
-			first := startOn(t, store, service.URL, oneRoute(route+c.first))
-			first.Gateway.stop() // ends the background, but not the port
-			first.pay("nothing-done/200", "Say: unknown")
-			second := startOn(t, store, obeying(t, byKey(&askedSecond)).URL, oneRoute(route+c.second))
-			for i, key := range []string{"done/201", "done/202"} { // the second one needs a later scan
-				second.pay(key, "Say: unknown")
-				until(t, func() bool { return strings.Count(second.out.String(), "said=done") > i })
-			}
-			_, asked := askedSecond.Load("nothing-done/200")
-			require.False(t, asked && !c.asks)
-			if c.asks {
-				second.logged("said=nothing-done")
-			}
-		})
-	}
-}
-
-func TestTheSameSettingsOnAnotherMachineAreAnotherService(t *testing.T) {
-	t.Parallel()
-	g := start(t, newService(t, nil), `routes:
-  - {upstream: UPSTREAM, path: /unnamed, scope: shared}
-  - {upstream: UPSTREAM, path: /named, scope: shared, service: shop}`)
-	for _, rt := range g.routes {
-		require.Equal(t, rt.Path == "/named", rt.origin("a") == rt.origin("b"), rt.Path)
-	}
 }

@@ -1,21 +1,21 @@
 package gateway
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
-	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
-	"github.com/hapaxkv/hapax/internal/clientkit/compat"
-	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -23,17 +23,57 @@ import (
 type reconciler struct {
 	*route
 	transport http.RoundTripper
+	retries   places // that wait for an answer
+	warning   sync.Once
 }
 
+// newReconciler lets retries that wait for a reconciler take a quarter of max-operations, in equal shares for the
+// routes. So a reconciler that hangs does not keep new requests out (E6).
 func newReconciler(rt *route) *reconciler {
-	return &reconciler{rt, upstream.NewPlain(rt.Reconciler, reconcilerCalls)}
+	rc, routes := &reconciler{route: rt, transport: upstream.NewPlain(rt.Reconciler, backgroundCalls)}, 0
+	for _, r := range rt.g.config.Routes {
+		if r.Reconciler.URL != nil {
+			routes++
+		}
+	}
+	rc.retries.max.Store(int64(max(rt.g.config.MaxOperations/4/routes, 1)))
+	return rc
 }
 
-var verdicts = map[operation.Ending]operation.Kind{operation.Finished: operation.Done, operation.NothingDone: operation.NotDone}
+// reconcilerAddress tells one reconciler from another.
+func (rt *route) reconcilerAddress() string {
+	return rt.Reconciler.Address() + rt.Reconciler.URL.RequestURI()
+}
 
-// ask implements httpop.Service.Reconcile.
+var errManyRetries = errors.New("the reconciler was not asked, because too many retries wait for it already. Their limit is a share of max-operations")
+
+// ask implements httpop.Service.Reconcile, which a retry calls.
 func (rc *reconciler) ask(ctx context.Context, id string, seen operation.Record) operation.Verdict {
+	defer rc.retries.free()
+	if !rc.retries.take() {
+		return rc.report(ctx, id, operation.Verdict{}, errManyRetries)
+	}
+	certain, err := parseOrigin(rc.service.Origin).sameService(originOf(seen.AttemptID))
+	if err != nil {
+		return rc.report(ctx, id, operation.Verdict{}, err)
+	}
+	if !certain {
+		rc.warning.Do(func() {
+			rc.g.log.Warn("Asking the reconciler about an attempt that does not name this service. If another service has begun it, it can run twice. "+
+				"Give each service its own prefix, and set service on all gateways", "route", rc.name, "operation", id)
+		})
+	}
+	return rc.verdict(ctx, id, seen)
+}
+
+// verdict asks about an attempt of the route's own service.
+func (rc *reconciler) verdict(ctx context.Context, id string, seen operation.Record) operation.Verdict {
 	v, err := rc.call(ctx, id, seen)
+	return rc.report(ctx, id, v, err)
+}
+
+// report counts and logs an answer. After an error, the verdict says nothing.
+func (rc *reconciler) report(ctx context.Context, id string, v operation.Verdict, err error) operation.Verdict {
 	answer, level := string(v.Kind), slog.LevelInfo
 	if err != nil {
 		v, answer, level = operation.Verdict{Detail: withoutQuotes(err.Error())}, "unsure", slog.LevelWarn
@@ -43,118 +83,87 @@ func (rc *reconciler) ask(ctx context.Context, id string, seen operation.Record)
 	return v
 }
 
-func (rc *reconciler) call(ctx context.Context, id string, seen operation.Record) (operation.Verdict, error) {
-	to := *rc.Reconciler.URL
-	to.Scheme = rc.Reconciler.Scheme()
-	r := &http.Request{Method: http.MethodPost, URL: &to, Header: http.Header{
-		operationHeader: {id}, fenceHeader: {strconv.FormatInt(seen.Fence, 10)}, startedHeader: {seen.Started.UTC().Format(time.RFC3339Nano)},
-		labelHeader:       {escapeBytes(withoutTrace(seen.Label), func(c byte) bool { return c < ' ' || c > '~' || c == '%' })},
-		"Accept-Encoding": {"identity"},
-	}}
-	r = r.WithContext(ctx)
+func (rc *reconciler) call(ctx context.Context, id string, seen operation.Record) (v operation.Verdict, _ error) {
+	r := rc.question(id, seen).WithContext(ctx)
 	span := rc.g.beginCall(r, rc.Reconciler, r.Header)
 	res, err := rc.transport.RoundTrip(r)
 	endCall(span, res)
 	if err != nil {
-		return operation.Verdict{}, err
+		return v, err
 	}
 	defer res.Body.Close()
-	v := operation.Verdict{Kind: verdicts[said(res.Header)], Detail: strconv.Itoa(res.StatusCode) + " " + http.StatusText(res.StatusCode)}
-	if v.Kind == "" || res.StatusCode < http.StatusOK {
-		return v, fmt.Errorf("%s, without %s: done or nothing-done", v.Detail, outcomeHeader)
+	v.Detail = strings.TrimSpace(strconv.Itoa(res.StatusCode) + " " + http.StatusText(res.StatusCode))
+	if v.Kind, err = verdictIn(res, id); err != nil {
+		return v, fmt.Errorf("%s, %w", v.Detail, err)
 	}
 	body, err := io.ReadAll(io.LimitReader(res.Body, int64(rc.MaxResponseBytes)+1))
-	if v.Kind == operation.Done {
-		foldTrailers(res)
-		v.Result = rc.result(res, body, len(body) <= rc.MaxResponseBytes)
+	if err != nil || v.Kind != operation.Done {
+		return v, err
 	}
-	return v, err
+	foldTrailers(res)
+	delete(res.Header, operationHeader)
+	if err := rc.removeSecret(res.Header, body); err != nil {
+		return v, fmt.Errorf("%s, %w", v.Detail, err)
+	}
+	v.Result = rc.result(res, body, len(body) <= rc.MaxResponseBytes)
+	return v, nil
 }
 
-const (
-	reconcilerCalls = 4 // at a time, in the background
-	longestBackoff  = 10 * time.Minute
-	// turnTime is how long a gateway may have an operation to itself. It is longer than a call of the reconciler.
-	turnTime = 45 * time.Second
-)
-
-// reconcileInBackground asks about the unknown outcomes that no retry comes for, until g is retired. ctx ends the calls that run.
-func (g *generation) reconcileInBackground(ctx context.Context) {
-	var pause time.Duration
-	for _, r := range g.config.Routes {
-		if half := min(max(r.ReconcileAfter/2, 100*time.Millisecond), 30*time.Second); r.Reconciler.URL != nil && (pause == 0 || half < pause) {
-			pause = half
-		}
+func (rc *reconciler) question(id string, seen operation.Record) *http.Request {
+	to := *rc.Reconciler.URL
+	to.Scheme = rc.Reconciler.Scheme()
+	h := http.Header{
+		operationHeader: {id}, fenceHeader: {strconv.FormatInt(seen.Fence, 10)}, startedHeader: {seen.Started.UTC().Format(time.RFC3339Nano)},
+		labelHeader:       {escapeBytes(withoutTrace(seen.Label), func(c byte) bool { return c < ' ' || c > '~' || c == '%' })},
+		"Accept-Encoding": {"identity"},
 	}
-	for failing := false; pause > 0; {
-		select {
-		case <-g.retired.Done():
-			return
-		case <-time.After(pause):
-		}
-		err := g.reconcileAll(ctx, pause)
-		if err != nil && !failing && ctx.Err() == nil {
-			g.log.Warn("Cannot reconcile in the background. Retries still ask the reconciler", "reason", err)
-		}
-		failing = err != nil
+	if rc.ReconcileSecret != "" {
+		h.Set(rc.ReconcileHeader, rc.ReconcileSecret)
 	}
+	return &http.Request{Method: http.MethodPost, URL: &to, Header: h}
 }
 
-func (g *generation) reconcileAll(ctx context.Context, shortestBackoff time.Duration) error {
-	var calls sync.WaitGroup
-	defer calls.Wait()
-	places := make(chan struct{}, reconcilerCalls)
-	for u, err := range g.store.Unknown(ctx) {
-		if err != nil || g.retired.Err() != nil {
-			return err
-		}
-		rt, id := g.routeOfRecord(u.Key, u.AttemptID)
-		if rt == nil || u.For < rt.ReconcileAfter {
-			continue
-		}
-		// One key gives this gateway its turn, and then delays the next question of any gateway.
-		places <- struct{}{}
-		turn := u.Key + ":asked:" + strconv.FormatInt(u.Fence, 10)
-		mine, err := g.store.Lock(ctx, turn, turnTime)
-		calls.Go(func() {
-			defer func() { <-places }()
-			if mine {
-				_, _ = operation.Reconcile(ctx, rt.service.Operation(id, compat.HTTP{})) // the next scan shows what is left
-				_ = g.store.Relock(context.WithoutCancel(ctx), turn, min(max(u.For/2, shortestBackoff), longestBackoff))
-			}
-		})
-		if err != nil {
-			return err
-		}
+var verdicts = map[operation.Ending]operation.Kind{operation.Finished: operation.Done, operation.NothingDone: operation.NotDone}
+
+// failedQuestion are the statuses, besides redirects, with which a proxy, a router or a login refuses the question itself.
+var failedQuestion = []int{
+	http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusTooManyRequests,
+	http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
+}
+
+// verdictIn returns what a response says about the operation with this id (E1). Hapax-Outcome alone may be about the
+// question: a proxy whose service is down says that this request has done nothing. An answer that repeats the id is
+// about the operation. Reconcilers that were written for a release do not repeat it, so their status must tell.
+func verdictIn(res *http.Response, id string) (operation.Kind, error) {
+	kind, status, ids := verdicts[said(res.Header)], res.StatusCode, listed(res.Header, operationHeader)
+	switch {
+	case kind == "" || status < http.StatusOK:
+		return "", errors.New("without " + outcomeHeader + ": done or nothing-done")
+	case slices.Equal(ids, []string{id}):
+	case len(ids) > 0:
+		return "", errors.New("with the " + operationHeader + " of another operation")
+	case kind == operation.NotDone && status/100 != 2, status/100 == 3, slices.Contains(failedQuestion, status):
+		return "", fmt.Errorf("so %s may be a proxy's word about the question. With this status, the reconciler must repeat the header %s", kind, operationHeader)
+	}
+	return kind, nil
+}
+
+// removeSecret keeps the secret from clients if the reconciler echoes its request. A body cannot be changed.
+func (rc *reconciler) removeSecret(h http.Header, body []byte) error {
+	const unmistakableBytes = 12 // a shorter text can be in an answer by chance
+	if rc.ReconcileSecret == "" {
+		return nil
+	}
+	secret := rc.ReconcileSecret
+	if _, token, _ := strings.Cut(secret, " "); len(token) >= unmistakableBytes { // as in Bearer TOKEN
+		secret = token
+	}
+	isIn := func(text string) bool {
+		return text == rc.ReconcileSecret || len(secret) >= unmistakableBytes && strings.Contains(text, secret)
+	}
+	maps.DeleteFunc(h, func(_ string, values []string) bool { return slices.ContainsFunc(values, isIn) })
+	if len(secret) >= unmistakableBytes && bytes.Contains(body, []byte(secret)) {
+		return errors.New("but the body has the reconciler's secret, and clients would get it. Remove it from the answer")
 	}
 	return nil
 }
-
-// routeOfRecord returns the route that has begun this attempt, if it has a reconciler, and the id of the operation.
-func (g *generation) routeOfRecord(key, attemptID string) (_ *route, id string) {
-	for _, rt := range g.routes {
-		if rest, ok := strings.CutPrefix(key, rt.Prefix+"{"); ok && rt.Reconciler.URL != nil && operation.IsFrom(rt.service.Origin, attemptID) {
-			return rt, strings.TrimSuffix(rest, "}")
-		}
-	}
-	return nil, ""
-}
-
-// origin returns a digest of the route and its service, which the gateway puts into each attempt. Keys and labels
-// cannot tell two services apart. Nor can the settings alone: each may be http://127.0.0.1:3000 on its own machine.
-func (rt *route) origin(machine string) string {
-	const digits = 16
-	service := []string{rt.name, rt.Service}
-	if rt.Service == "" {
-		service = append(service, machine, rt.Upstream.URL.String()+rt.Upstream.Socket, fmt.Sprint(rt.Reconciler.URL))
-	}
-	return digest.Of("hapax-gateway-origin-v1", service...)[:digits]
-}
-
-// machineName returns the host name. If that does not name one machine, it returns a name for this process alone.
-var machineName = sync.OnceValue(func() string {
-	if name, err := os.Hostname(); err == nil && name != "" && !strings.HasPrefix(name, "localhost") {
-		return name
-	}
-	return hapax.NewToken()
-})

@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -260,9 +259,9 @@ func ask(ctx context.Context, q *Request, seen Record) (v Verdict) {
 }
 
 // Reconcile asks about an operation that no retry has come for, and applies the answer. It never claims.
-// The verdict has no Kind if the reconciler was not asked. It is asked only about an attempt of the request's
-// Origin: about that of another service, it would say that nothing was done, and the work would run twice.
-func Reconcile(ctx context.Context, q *Request) (v Verdict, err error) {
+// The verdict has no Kind if the reconciler was not asked. It is asked only about an attempt that is ours:
+// about that of another service, it would say that nothing was done, and the work would run twice.
+func Reconcile(ctx context.Context, q *Request, ours func(attemptID string) bool) (v Verdict, err error) {
 	within := func(limit time.Duration, call func(context.Context)) {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
@@ -270,17 +269,12 @@ func Reconcile(ctx context.Context, q *Request) (v Verdict, err error) {
 	}
 	var seen Record
 	within(q.Timeout, func(ctx context.Context) { seen, err = q.Store.Look(ctx, q, Attempt{}) })
-	if err == nil && q.mayAsk(seen.Reply) && IsFrom(q.Origin, seen.AttemptID) {
+	if err == nil && q.mayAsk(seen.Reply) && ours(seen.AttemptID) {
 		within(askLimit, func(ctx context.Context) { v = ask(ctx, q, seen) })
 		via := cmp.Or(seen.Via, q)
 		within(q.Timeout, func(ctx context.Context) { err = via.Store.Resolve(ctx, via, seen, v) })
 	}
 	return v, err
-}
-
-// IsFrom reports whether the attempt with this id is known to have this origin.
-func IsFrom(origin, attemptID string) bool {
-	return origin != "" && strings.HasSuffix(attemptID, origin)
 }
 
 // NewID returns 128 random bits as 32 lower-case hexadecimal digits.

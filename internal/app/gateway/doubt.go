@@ -1,0 +1,66 @@
+package gateway
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+)
+
+// doubt says why a response may not be the service's own word, but that of something that has passed the request on
+// and then given up. It returns "" if there is no such reason.
+func (rt *route) doubt(res *http.Response) string {
+	status, h := res.StatusCode, res.Header
+	switch {
+	case isGRPC(h) && status == http.StatusOK:
+		return grpcDoubt(res)
+	case status < http.StatusInternalServerError && status != http.StatusRequestTimeout: // Envoy has sent 408 for a slow service
+		return ""
+	case proxyError.MatchString(strings.Join(h["Proxy-Status"], ",")):
+		return fmt.Sprintf("Proxy-Status says that a proxy has made this %d, perhaps after it sent the request", status)
+	case status == http.StatusInternalServerError, rt.Profile == httpop.ACP && isACPError(res):
+		return ""
+	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout: // HAProxy and many others leave no sign
+		return fmt.Sprintf("a proxy can answer %d after it has sent the request", status)
+	}
+	switch sign := signOfProxy(h); {
+	case sign != "":
+		return fmt.Sprintf("the header %s shows a proxy, which can answer %d after it has sent the request", sign, status)
+	case status == http.StatusServiceUnavailable && h["Retry-After"] == nil: // as from http.TimeoutHandler
+		return "a timeout middleware can answer 503 without Retry-After while its handler still runs"
+	}
+	return ""
+}
+
+var (
+	// proxyError matches the parameter by which a proxy says that it has met an error (RFC 9209, section 2.1.1).
+	proxyError = regexp.MustCompile(`;\s*error=`)
+	// proxyNames has no server that calls the handler in its own process, such as Tomcat's Apache-Coyote.
+	proxyNames = regexp.MustCompile(`(?i)proxy|gateway|nginx|openresty|tengine|angie|varnish|envoy|caddy|traefik|squid|kong|apisix|lighttpd|litespeed|` +
+		`microsoft-iis|big-?ip|awselb|cloudfront|cloudflare|akamai|fastly|google frontend|heroku|vercel|netlify|^(apache|ats|fly)($|[/ ])`)
+)
+
+// signOfProxy returns the name of a header which shows that a proxy has made or passed the response, or "".
+func signOfProxy(h http.Header) string {
+	for _, name := range [...]string{"Via", "Proxy-Status", "X-Varnish", "X-Envoy-Upstream-Service-Time"} {
+		if h[name] != nil {
+			return name
+		}
+	}
+	if slices.ContainsFunc(h["Server"], proxyNames.MatchString) {
+		return "Server"
+	}
+	return ""
+}
+
+// isACPError reports whether the body is an error of the Agentic Commerce Protocol. No proxy writes one.
+func isACPError(res *http.Response) bool {
+	var e struct{ Type, Code, Message string }
+	body, whole := upstream.Whole(res)
+	return whole && json.Unmarshal(body, &e) == nil && e.Type != "" && e.Code != "" && e.Message != ""
+}
