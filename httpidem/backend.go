@@ -22,6 +22,8 @@ type backend struct {
 	records any
 	// check, if set, returns an error if the store cannot work with the settings.
 	check func(*Config) error
+	// anyRetention is true if the store can keep a record for longer than a server does.
+	anyRetention bool
 }
 
 func (b *backend) parts() *backend { return b }

@@ -15,13 +15,15 @@ import (
 // Only one store is responsible for an operation. An operation that the old store knows stays
 // there until it is forgotten. For a new operation, Moving first stores a mark in the old
 // store, which says that the operation has moved, and then uses the new store. An instance that
-// still uses only the old store answers 503 when it finds the mark.
+// still uses only the old store answers 503 when it finds the mark. The mark lasts as long as an
+// unknown outcome. On a Hapax server that is at most 30 days, or 7 days in strict mode.
 func Moving(from, to Backend) Backend {
 	older, newer := from.parts(), to.parts()
 	b := &backend{
 		mode: newer.mode, records: [...]any{older.mode, older.records, newer.mode, newer.records},
 		store: func(h compat.HTTP) operation.Store {
-			return operation.Moving(operation.Side{Store: older.store(h), Mode: older.mode}, operation.Side{Store: newer.store(h), Mode: newer.mode})
+			old := operation.Side{Store: older.store(h), Mode: older.mode, AnyRetention: older.anyRetention}
+			return operation.Moving(old, operation.Side{Store: newer.store(h), Mode: newer.mode})
 		},
 		check: func(c *Config) error { return errors.Join(older.usable(c), newer.usable(c)) },
 	}

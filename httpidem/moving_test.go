@@ -2,6 +2,7 @@ package httpidem
 
 import (
 	"fmt"
+	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -100,4 +101,34 @@ func TestMovingWithoutRoomForMark(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 	})
+}
+
+// An instance that has only the old store must not run an operation whose outcome the new store does not know.
+func TestAMarkOutlastsAnUnknownOutcome(t *testing.T) {
+	for name, open := range map[string]func(*testing.T) Backend{
+		"hold": func(*testing.T) Backend { return MemoryHold() }, "lease": func(*testing.T) Backend { return MemoryLease() },
+		"strict":             func(*testing.T) Backend { return Memory() },
+		"hold on a server":   func(t *testing.T) Backend { return Hold(calmNetwork(t).client()) },
+		"lease on a server":  func(t *testing.T) Backend { return Lease(calmNetwork(t).client()) },
+		"strict on a server": func(t *testing.T) Backend { return Strict(calmNetwork(t).client()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				from, to, c := open(t), MemoryHold(), Config{Retention: time.Minute, UnknownRetention: time.Hour}
+				dies, _ := wrapIn(t, Moving(from, to), c, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+				between, _ := wrapIn(t, Moving(from, to), c, says(201, "done"))
+				before, _ := wrapIn(t, from, c, says(200, "never"))
+				assert.Panics(t, func() { send(dies, post("unknown", "a")) })
+				wantReply(t, send(between, post("done", "a")), 201, "done", false)
+
+				time.Sleep(time.Hour - time.Second)
+				wantProblem(t, httpop.StoreUnavailable, send(before, post("unknown", "a")))
+				wantProblem(t, httpop.OutcomeUnknown, send(between, post("unknown", "a")))
+				wantProblem(t, httpop.KeyReused, send(between, post("unknown", "b")))
+				// The mark does not bind a key that the new store has forgotten.
+				wantReply(t, send(between, post("done", "b")), 201, "done", false)
+				wantReply(t, send(between, post("done", "b")), 201, "done", true)
+			})
+		})
+	}
 }

@@ -58,7 +58,10 @@ func (s *SQL) Hold() Backend { return s.backend(operation.Hold) }
 
 func (s *SQL) backend(mode operation.Mode) Backend {
 	schema, _ := s.Schema() // it has the table's name
-	return &backend{mode: mode, records: [...]any{s.db, strings.Join(schema, "")}, store: func(compat.HTTP) operation.Store { return sqlStore{s.table, s.err} }}
+	return &backend{
+		mode: mode, records: [...]any{s.db, strings.Join(schema, "")}, anyRetention: true,
+		store: func(compat.HTTP) operation.Store { return sqlStore{s.table, s.err} },
+	}
 }
 
 // Schema returns the statements that create the table and its index. Use it if you manage your

@@ -46,7 +46,8 @@ func inOld(err error) error {
 }
 
 func (m moving) Records(h compat.HTTP, mode operation.Mode) operation.Store {
-	return operation.Moving(operation.Side{Store: m.old.Records(h, mode), Mode: mode}, operation.Side{Store: m.Store.Records(h, mode), Mode: mode})
+	old := operation.Side{Store: m.old.Records(h, mode), Mode: mode, AnyRetention: true}
+	return operation.Moving(old, operation.Side{Store: m.Store.Records(h, mode), Mode: mode})
 }
 
 func (m moving) Operations() ops.Store { return ops.Moving(m.old.Operations(), m.Store.Operations()) }
