@@ -13,7 +13,8 @@ func init() { commands = append(commands, schemaCommand) }
 func schemaCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "schema", Short: "Print the SQL of the gateway's tables in PostgreSQL", Args: noArgs,
-		Long:    "Print the SQL of the gateway's tables in PostgreSQL. A gateway creates them by itself if its user may.",
+		Long: "Print the SQL of the gateway's tables in PostgreSQL. A gateway creates them by itself if its user may.\n" +
+			"Give the same --table as in the store's URL. Without a schema in it, the tables go into the first schema of the search_path.",
 		Example: "  hapax schema | psql postgres://owner@host/database",
 	}
 	table := cmd.Flags().String("table", store.DefaultTable, "`NAME` of the table of requests, as in the option table of the store's URL")

@@ -52,8 +52,8 @@ func Script(statements []string) string { return strings.Join(statements, "; ") 
 // Catalog runs a query of the grammar that returns names of the table's columns.
 func Catalog(ctx context.Context, on Querier, d Dialect, query, table string) (names []string, err error) {
 	var schema sql.NullString
-	if before, name, qualified := strings.Cut(table, "."); qualified {
-		schema, table = sql.NullString{String: before, Valid: true}, name
+	if dot := strings.LastIndexByte(table, '.'); dot >= 0 { // a quoted schema can have a dot
+		schema, table = sql.NullString{String: table[:dot], Valid: true}, table[dot+1:]
 	}
 	if d == SQLite { // it takes names without quotes
 		table = strings.Trim(table, `"`)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
-	"strings"
 )
 
 // Dialect is the SQL dialect of a database.
@@ -43,11 +42,15 @@ type Grammar struct {
 	UpMilli string
 }
 
-// postgresTable finds a table without a lock. A name without a schema means the table that CREATE
-// TABLE would make, and not one of another tenant later in the search path. A user who cannot
-// create a table there gets the one that the search path finds.
+// postgresTable finds a table without a lock. A name without a schema means the table that the search path finds.
+//
+// The exception is a program with a schema for each tenant, which puts that schema first and then calls CreateTable. There the
+// name means the table that CREATE TABLE would make. A schema with the user's own name is no such choice: the default search
+// path has it first as soon as it exists. A table there must not hide one that the user has written to (E2).
 const postgresTable = `to_regclass(COALESCE(CAST($2 AS TEXT) || '.',
-  CASE WHEN has_schema_privilege(current_schema(), 'CREATE') THEN quote_ident(current_schema()) || '.' END,
+  CASE WHEN has_schema_privilege(current_schema(), 'CREATE')
+    AND (current_schema() <> current_user OR has_table_privilege(to_regclass(CAST($1 AS TEXT)), 'INSERT') IS NOT TRUE)
+  THEN quote_ident(current_schema()) || '.' END,
   '') || CAST($1 AS TEXT))`
 
 // Grammars has the grammar of each dialect.
@@ -92,10 +95,8 @@ func QuoteTable(d Dialect, table string) (quoted, index string, err error) {
 	if !d.Known() {
 		return "", "", errors.New("no such SQL dialect")
 	}
-	schema, name, qualified := strings.Cut(table, ".")
-	if !qualified {
-		schema, name = "", table
-	}
+	schema, name := Split(table)
+	qualified := name != table
 	if !tableName.MatchString(name) ||
 		qualified && (d != Postgres || !tableName.MatchString(schema)) {
 		return "", "", fmt.Errorf("%q is not the name of a table: want 1 to 48 of a-z, 0-9, _", table)

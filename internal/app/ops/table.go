@@ -20,10 +20,15 @@ import (
 )
 
 // table has the requests of gateways and of httpidem in PostgreSQL.
-type table struct{ rows sqlstore.Requests }
+type table struct {
+	rows   sqlstore.Requests
+	verify func(context.Context) error
+}
 
-// OnTable returns the operations in a table of PostgreSQL.
-func OnTable(rows sqlstore.Requests) Store { return table{rows} }
+// OnTable returns the operations in a table of PostgreSQL. verify returns why the table must not be used.
+func OnTable(rows sqlstore.Requests, verify func(context.Context) error) Store {
+	return table{rows, verify}
+}
 
 func fromRow(r sqlstore.Row) Operation {
 	o := Operation{
@@ -52,6 +57,9 @@ const tableTimeout = 10 * time.Second
 func (t table) look(ctx context.Context, key string) (Operation, error) {
 	ctx, cancel := context.WithTimeout(ctx, tableTimeout)
 	defer cancel()
+	if err := t.verify(ctx); err != nil {
+		return Operation{}, err
+	}
 	row, err := t.rows.Get(ctx, key)
 	if errors.Is(err, sql.ErrNoRows) {
 		return Operation{}, fmt.Errorf("%w: no record has the key %s", ErrNotFound, QuoteKey(key))
@@ -73,6 +81,12 @@ func (table) lacks(_ context.Context, _ string, err error) bool { return errors.
 
 func (t table) scan(ctx context.Context, s *search) {
 	s.begin(1)
+	limited, cancel := context.WithTimeout(ctx, tableTimeout)
+	defer cancel()
+	if err := t.verify(limited); err != nil {
+		s.fail(err)
+		return
+	}
 	slotsDone := 0
 	for page, err := range t.rows.Pages(ctx, !s.ended) {
 		s.fail(err)

@@ -46,6 +46,9 @@ func (p *postgres) maintainOnce(ctx context.Context) (warnings []string) {
 	if err != nil {
 		return []string{"Cannot use PostgreSQL: " + err.Error()}
 	}
+	if warnings = append(warnings, p.review(ctx)...); p.outdated.Load() != nil {
+		return warnings
+	}
 	if err := p.pool.restore(); err != nil {
 		warnings = append(warnings, err.Error())
 	}

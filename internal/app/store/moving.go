@@ -35,7 +35,10 @@ type moving struct {
 }
 
 func newMoving(old *postgres, to Store) moving {
-	return moving{to, old, inboxWithTables{old.inbox.DrainInto(to.Inbox()), old.tables}}
+	if next, ok := to.(*postgres); ok {
+		old.successor = next.tables
+	}
+	return moving{to, old, old.inbox.DrainInto(to.Inbox())}
 }
 
 func inOld(err error) error {

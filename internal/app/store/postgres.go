@@ -33,7 +33,7 @@ func (d *database) open() *postgres {
 	pool := newPool(d)
 	t, _ := newTables(pool.db, d.table)     // takeOptions has checked the name
 	t.requests.ReportsCancelledWaits = true // see replies
-	return &postgres{t, pool, pgstore.New(pool.db)}
+	return &postgres{t, pool, pgstore.In(pool.db, t.inboxTables)}
 }
 
 func (p *postgres) Records(compat.HTTP, operation.Mode) operation.Store {
@@ -77,15 +77,18 @@ func (r records) Resolve(ctx context.Context, q *operation.Request, seen operati
 	return nil
 }
 
-func (p *postgres) Operations() ops.Store { return ops.OnTable(p.requests) }
+func (p *postgres) Operations() ops.Store { return ops.OnTable(p.requests, p.verify) }
 
-func (p *postgres) Inbox() inbox.Store { return inboxWithTables{p.inbox, p.tables} }
+func (p *postgres) Inbox() inbox.Store { return p.inbox }
 
 func (*postgres) Redis() redis.UniversalClient { return nil }
 
 func (p *postgres) Limit(ctx context.Context, key string, limit int64, window time.Duration, cost int64) (hapax.Limit, error) {
 	if cost > limit {
 		return hapax.Limit{RetryAfter: -time.Millisecond}, nil
+	}
+	if err := p.create(ctx); err != nil {
+		return hapax.Limit{}, err
 	}
 	unit := float64(window) / float64(limit)
 	step := min(time.Duration(unit*float64(cost)), window)
@@ -119,6 +122,9 @@ func (p *postgres) Unknown(ctx context.Context) iter.Seq2[Unknown, error] {
 func (p *postgres) Lock(ctx context.Context, key string, ttl time.Duration) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, operation.DefaultTimeout)
 	defer cancel()
+	if err := p.create(ctx); err != nil {
+		return false, err
+	}
 	mine, _, err := p.notes.Extend(ctx, key, ttl, ttl)
 	return mine, err
 }
@@ -129,7 +135,13 @@ func (p *postgres) Relock(ctx context.Context, key string, ttl time.Duration) er
 	return p.notes.Set(ctx, key, nil, ttl)
 }
 
-func (p *postgres) Ping(ctx context.Context) error { return p.db.PingContext(ctx) }
+// Ping also fails for tables that must not be used, so that a start refuses them.
+func (p *postgres) Ping(ctx context.Context) error {
+	if err := p.db.PingContext(ctx); err != nil {
+		return err
+	}
+	return p.verify(ctx)
+}
 
 // Probe commits a note, because only a commit shows a full disk, or a synchronous standby that is missing.
 func (p *postgres) Probe(ctx context.Context, prefix string) error {
@@ -155,6 +167,9 @@ func (p *postgres) Info(ctx context.Context) (map[string]string, error) {
 	pool := p.db.Stats()
 	set("postgres_connections_in_use", int64(pool.InUse))
 	set("postgres_connections_max", int64(pool.MaxOpenConnections))
+	if err := p.create(ctx); err != nil {
+		return info, err
+	}
 	version, warnings, err := p.inspect(ctx)
 	if err != nil {
 		return info, err

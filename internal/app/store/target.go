@@ -39,6 +39,8 @@ const (
 // Target says where a store is, and how to log in.
 type Target struct {
 	Connections int // at most, for each node; 0 for the default of go-redis
+	// ForTool is set by a program that works on the records of gateways. It then creates no tables.
+	ForTool bool
 
 	scheme         string
 	kind           kind
@@ -77,7 +79,10 @@ func (t *Target) address() string {
 	text := t.scheme + "://" + strings.Join(t.addrs, ",")
 	switch {
 	case t.kind == postgresql:
-		return "postgres://" + strings.Join(t.addrs, ",") + "/" + t.postgres.config.Database
+		text = "postgres://" + strings.Join(t.addrs, ",") + "/" + t.postgres.config.Database
+		if t.postgres.table != DefaultTable {
+			text += "?table=" + t.postgres.table
+		}
 	case t.kind == socket && t.db == 0:
 		return t.addrs[0]
 	case t.kind == socket:
@@ -111,14 +116,22 @@ func (t *Target) Client() *hapax.Client {
 // Open returns the store without using the network. The caller must close it.
 func (t *Target) Open() (s Store) {
 	if t.kind == postgresql {
-		s = t.postgres.open()
+		s = t.openPostgres(t.postgres, asStore)
 	} else {
 		s = OnServer(t.Client())
 	}
 	if t.old != nil {
-		return newMoving(t.old.postgres.open(), s)
+		return newMoving(t.openPostgres(t.old.postgres, asOldStore), s)
 	}
 	return s
+}
+
+func (t *Target) openPostgres(d *database, as use) *postgres {
+	p := d.open()
+	if p.use = as; t.ForTool {
+		p.use = asTool
+	}
+	return p
 }
 
 // Connect returns the store after it has answered.

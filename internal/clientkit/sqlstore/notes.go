@@ -30,13 +30,9 @@ func (n Notes) Schema() []string {
 	return []string{n.words.Replace(`CREATE TABLE IF NOT EXISTS {table} (
   key           BYTEA  NOT NULL PRIMARY KEY,
   value         BYTEA,
-  expires_at_us BIGINT NOT NULL
+  expires_at_us BIGINT NOT NULL,
+  ` + sqltable.VersionConstraint + `
 )`), n.words.Replace(`CREATE INDEX IF NOT EXISTS {index} ON {table} (expires_at_us)`)}
-}
-
-// Create creates the table unless it exists.
-func (n Notes) Create(ctx context.Context) error {
-	return sqltable.CreateTable(ctx, n.of.db, sqltable.Postgres, n.words.Replace("{table}"), strings.Join(n.Schema(), "; "))
 }
 
 func noteName(key string) []byte {

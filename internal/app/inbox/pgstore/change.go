@@ -30,7 +30,7 @@ type shared struct {
 // change is a transaction that has the lock of a route. It collects its statements, and sends them in few round trips.
 type change struct {
 	*pgx.Batch
-	conn  *pgx.Conn
+	conn  connection
 	route string
 
 	nowMicro int64
@@ -46,7 +46,7 @@ type change struct {
 }
 
 // newChange queues the lock and the query for the route's row. The caller adds its own queries, and calls send.
-func newChange(conn *pgx.Conn, route string) *change {
+func newChange(conn connection, route string) *change {
 	c := &change{Batch: begin(), conn: conn, route: route, countsToChange: map[inbox.State]int64{}}
 	lock(c.Batch, route, 0)
 	c.Queue(`SELECT `+nowMicro+`, paused IS TRUE, down IS TRUE, coalesce(next, 0), coalesce(workers, '{}') FROM (SELECT) one LEFT JOIN hapax_inbox_routes ON route = $1`, []byte(route)).
@@ -64,7 +64,7 @@ func newChange(conn *pgx.Conn, route string) *change {
 func (c *change) send(ctx context.Context) error {
 	b := c.Batch
 	c.Batch = &pgx.Batch{}
-	return c.conn.SendBatch(ctx, b).Close()
+	return c.conn.send(ctx, b)
 }
 
 // runs reports whether a worker holds the event, and its lease has not ended.

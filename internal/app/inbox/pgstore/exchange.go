@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
@@ -29,7 +27,7 @@ func (s *Store) Exchange(ctx context.Context, route string, t inbox.Turn) (inbox
 
 // exchange also returns the limits that this store leaves for another one.
 func (s *Store) exchange(ctx context.Context, route string, asked inbox.Turn) (work inbox.Work, left inbox.Limits, err error) {
-	err = s.withConn(ctx, func(conn *pgx.Conn) (err error) {
+	err = s.withConn(ctx, func(conn connection) (err error) {
 		t := &turn{change: newChange(conn, route), Turn: asked}
 		work, err = t.run(ctx)
 		left = t.left()

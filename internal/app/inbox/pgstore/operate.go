@@ -121,7 +121,7 @@ ORDER BY received %[1]s, id %[1]s LIMIT $7`, direction), []byte(route), states, 
 // Apply implements inbox.Store.
 func (s *Store) Apply(ctx context.Context, route string, a inbox.Action, seen inbox.State, ids ...string) []error {
 	errs := slices.Repeat([]error{inbox.ErrNotFound}, len(ids))
-	err := s.withConn(ctx, func(conn *pgx.Conn) error {
+	err := s.withConn(ctx, func(conn connection) error {
 		c := newChange(conn, route)
 		found := selectIDs(c.Batch, route, ids)
 		if err := c.send(ctx); err != nil {

@@ -4,7 +4,8 @@ CREATE TABLE IF NOT EXISTS hapax_inbox_routes (
     paused   boolean NOT NULL DEFAULT false,
     down     boolean NOT NULL DEFAULT false,
     next     bigint NOT NULL DEFAULT 0,
-    workers  text NOT NULL DEFAULT '{}'
+    workers  text NOT NULL DEFAULT '{}',
+    CONSTRAINT hapax_version_2 CHECK (true)
 );
 CREATE TABLE IF NOT EXISTS hapax_inbox_counts (
     route  bytea,

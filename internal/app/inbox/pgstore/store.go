@@ -13,10 +13,10 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	_ "embed"
 	"errors"
 	"hash/crc32"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -26,22 +26,41 @@ import (
 	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
-// Schema creates the tables. A query can use only one of the indexes, so that old statistics cannot mislead the planner.
-// That is why the first two do not begin with the route.
-//
-//go:embed schema.sql
-var Schema string
-
 // Store implements inbox.Store.
-type Store struct{ db *sql.DB }
+type Store struct {
+	db     *sql.DB
+	tables func(context.Context) (Tables, error)
+}
 
 var _ inbox.Store = (*Store)(nil)
 
 // New returns the inboxes in a database that has the Schema. db must have the driver of pgx, without named prepared statements.
-func New(db *sql.DB) *Store { return &Store{db} }
+func New(db *sql.DB) *Store {
+	return In(db, func(context.Context) (Tables, error) { return Tables{Prefix: DefaultPrefix}, nil })
+}
+
+// In is New for other tables. Each call asks for them before it takes a connection.
+func In(db *sql.DB, tables func(context.Context) (Tables, error)) *Store { return &Store{db, tables} }
+
+// connection sends statements to the tables of one inbox.
+type connection struct {
+	conn   *pgx.Conn
+	prefix string
+}
+
+func (c connection) send(ctx context.Context, b *pgx.Batch) error {
+	for _, q := range b.QueuedQueries {
+		q.SQL = strings.ReplaceAll(q.SQL, DefaultPrefix, c.prefix)
+	}
+	return c.conn.SendBatch(ctx, b).Close()
+}
 
 // withConn gives use the driver's own connection, because database/sql cannot send several statements in one round trip.
-func (s *Store) withConn(ctx context.Context, use func(*pgx.Conn) error) error {
+func (s *Store) withConn(ctx context.Context, use func(connection) error) error {
+	tables, err := s.tables(ctx)
+	if err != nil {
+		return err
+	}
 	pooled, err := s.db.Conn(ctx)
 	if err != nil {
 		return err
@@ -49,7 +68,7 @@ func (s *Store) withConn(ctx context.Context, use func(*pgx.Conn) error) error {
 	defer pooled.Close()
 	rawErr := pooled.Raw(func(raw any) error {
 		conn := raw.(*stdlib.Conn).Conn()
-		if err = use(conn); conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
+		if err = use(connection{conn, tables.qualified()}); conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
 			return driver.ErrBadConn // the pool closes it, which ends the transaction
 		}
 		return nil
@@ -76,7 +95,7 @@ func begin() *pgx.Batch {
 // commit runs a whole transaction in one round trip.
 func (s *Store) commit(ctx context.Context, b *pgx.Batch) error {
 	b.Queue(`COMMIT`)
-	return s.withConn(ctx, func(conn *pgx.Conn) error { return conn.SendBatch(ctx, b).Close() })
+	return s.withConn(ctx, func(conn connection) error { return conn.send(ctx, b) })
 }
 
 // lock queues the advisory locks with these numbers. 0 is the route's lock, and the others come from lineLock.
