@@ -46,6 +46,8 @@ func gatewayCommand() *cobra.Command {
 		}
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		var storeWarnings []string
+		where.warn = func(text string) { storeWarnings = append(storeWarnings, text) }
 		target, err := where.remote(cmd)
 		if err != nil {
 			return err
@@ -60,7 +62,7 @@ func gatewayCommand() *cobra.Command {
 			return exitError{exitUsage, err}
 		}
 		if *onlyCheck {
-			for _, warning := range config.Warnings {
+			for _, warning := range slices.Concat(storeWarnings, config.Warnings) {
 				cmd.PrintErrln("warning:", warning)
 			}
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), "the configuration is valid")
@@ -71,7 +73,7 @@ func gatewayCommand() *cobra.Command {
 		// http.Transport has no logger of its own.
 		stdlog.SetFlags(0)
 		stdlog.SetOutput(gateway.LibraryLog(p.log.Logger).Writer())
-		for _, warning := range slices.Concat(config.Warnings, p.warnings) {
+		for _, warning := range slices.Concat(storeWarnings, config.Warnings, p.warnings) {
 			p.log.Warn(warning)
 		}
 		if target != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,11 +21,14 @@ Other users of this machine can read flags. Put the password into ` + store.Pass
 or the whole URL into ` + store.URLVariable + `.`
 
 // storeFlags are the flags that say where the store is.
-type storeFlags struct{ url, dir, old string }
+type storeFlags struct {
+	url, dir, old string
+	warn          func(text string)
+}
 
 // addStoreFlags gives cmd and its subcommands --store, --dir and --old-store.
 func addStoreFlags(cmd *cobra.Command) *storeFlags {
-	f := &storeFlags{}
+	f := &storeFlags{warn: func(text string) { cmd.PrintErrln("warning:", text) }}
 	// The variable is not the flag's default, because help would print its password.
 	cmd.PersistentFlags().StringVar(&f.url, "store", "", "`URL` of the store, such as redis://host:6379 (default $"+store.URLVariable+")")
 	cmd.PersistentFlags().StringVar(&f.dir, "dir", "", "`DIR` in which hapax gateway runs its own store")
@@ -33,19 +37,39 @@ func addStoreFlags(cmd *cobra.Command) *storeFlags {
 	return f
 }
 
+// refuseBlanks refuses a flag or variable that is set and has no value. An unset variable in a script or a template
+// must not select another store (E2).
+func (f *storeFlags) refuseBlanks(cmd *cobra.Command) error {
+	blank := func(text string) bool { return strings.TrimSpace(text) == "" }
+	if flags := cmd.Flags(); flags.Changed("store") && blank(f.url) || flags.Changed("dir") && blank(f.dir) || flags.Changed("old-store") && blank(f.old) {
+		return usageError("--old-store, --store and --dir must not be empty")
+	}
+	if url, set := os.LookupEnv(store.URLVariable); set && blank(url) && f.url == "" && f.dir == "" {
+		return usageError("%s is set but empty. The default store lacks the records of the one that was meant. Set the URL, unset the variable, or give --dir", store.URLVariable)
+	}
+	switch old, set := os.LookupEnv(store.OldURLVariable); {
+	case !set || !blank(old) || f.old != "":
+	case old != "":
+		return usageError("%s has only white space. Set the URL of the old store, or unset the variable", store.OldURLVariable)
+	default:
+		// A template often leaves it empty before and after a move. That is right, and has worked in earlier releases.
+		f.warn(store.OldURLVariable + " is set but empty, so no old store is used. During a move, retries would run again: set its URL. Otherwise unset the variable")
+	}
+	return nil
+}
+
 // remote returns the store that a URL names, or nil if there is no URL or --dir overrides it.
 func (f *storeFlags) remote(cmd *cobra.Command) (*store.Target, error) {
-	url := f.url
-	switch flags := cmd.Flags(); {
-	case flags.Changed("store") && flags.Changed("dir"):
+	if flags := cmd.Flags(); flags.Changed("store") && flags.Changed("dir") {
 		return nil, usageError("--store and --dir name two stores: give one of them")
-	case flags.Changed("store") && f.url == "", flags.Changed("dir") && f.dir == "", flags.Changed("old-store") && f.old == "":
-		// An unset variable in a script must not select another store.
-		return nil, usageError("--old-store, --store and --dir must not be empty")
-	case f.url == "" && f.dir == "":
+	}
+	if err := f.refuseBlanks(cmd); err != nil {
+		return nil, err
+	}
+	url, old := f.url, cmp.Or(f.old, os.Getenv(store.OldURLVariable))
+	if f.url == "" && f.dir == "" {
 		url = os.Getenv(store.URLVariable)
 	}
-	old := cmp.Or(f.old, os.Getenv(store.OldURLVariable))
 	switch {
 	case url == "" && old != "":
 		return nil, usageError("--old-store and %s need the URL of the new store, in --store or %s", store.OldURLVariable, store.URLVariable)
@@ -70,10 +94,13 @@ func moveFrom(url string, to *store.Target) error {
 	return to.MoveFrom(old)
 }
 
-// target returns the store to connect to. If the user has named none, it says which one it takes.
+// target returns the store for a tool. If the user has named none, it says which one it takes.
 func (f *storeFlags) target(cmd *cobra.Command) (*store.Target, error) {
-	if target, err := f.remote(cmd); target != nil || err != nil {
-		return target, err
+	if target, err := f.remote(cmd); err != nil {
+		return nil, err
+	} else if target != nil {
+		target.ForTool = true
+		return target, nil
 	}
 	password := os.Getenv(store.PasswordVariable)
 	if f.dir != "" {
