@@ -325,6 +325,7 @@ func move(s *scene) {
 	require.NoError(s, err)
 	ctx, to := s.Context(), target.Open()
 	defer to.Close()
+	require.NoError(s, s.owner.create(ctx))
 	both := newMoving(s.owner, to)
 	for name, in := range map[string]Store{"before": s.owner, "during": both, "after": to} {
 		s.end(s.begin(in, operation.Hold, name, operation.Run), operation.Finished, []byte(name))

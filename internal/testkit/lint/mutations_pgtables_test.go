@@ -1,0 +1,29 @@
+package lint
+
+// tableMutations let Hapax start from an empty store, or use the tables of another one (E2).
+var tableMutations = []mutation{
+	{0, "an empty HAPAX_STORE selects the default store", "cmd/hapax/store.go",
+		`set && blank(url) && f.url == ""`, `set && blank(url) && false && f.url == ""`,
+		"cmd/hapax.TestAnEmptyVariableSelectsNoStore", false},
+	{0, "a gateway creates tables that hide the real ones", "internal/app/store/layout.go",
+		"l.requests.Rank > 1 && !l.requests.Writable &&", "l.requests.Rank > 1 &&",
+		"store.TestTables", false},
+	{0, "CreateTable hides a table once the user has a schema", "internal/sqltable/dialect.go",
+		"(current_schema() <> current_user OR", "(true OR",
+		"conformance.TestCreateTableHidesNoTable", false},
+	{0, "a gateway replaces a lost table with an empty one", "internal/app/store/layout.go",
+		"missing, witnesses := t.loss(l)\n", "missing, witnesses := t.loss(l)\n\twitnesses = nil\n",
+		"store.TestTables", false},
+	{0, "a gateway creates tables in the old store", "internal/app/store/target.go",
+		"t.old.postgres, asOldStore)", "t.old.postgres, asStore)",
+		"store.TestTables", false},
+	{0, "an upgrade strands the events of an inbox of version 1", "internal/app/store/layout.go",
+		"if l.notes.Version != 1 ||", "if true ||",
+		"store.TestTables", false},
+	{0, "a gateway uses the tables of a later release", "internal/sqltable/locate.go",
+		"if l.Version > Version {", "if false {",
+		"store.TestTables", false},
+	{0, "the mark of a move expires before an unknown outcome", "internal/clientkit/operation/moving.go",
+		"mark.Retention = max(keep, q.Retention)", "mark.Retention = min(keep, q.Retention)",
+		"httpidem.TestAMarkOutlastsAnUnknownOutcome", false},
+}
