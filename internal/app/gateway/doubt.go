@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
@@ -56,6 +57,20 @@ func signOfProxy(h http.Header) string {
 		return "Server"
 	}
 	return ""
+}
+
+// warnOfProxy warns once if a proxy has passed a request of a kind that proxies send again by default: nginx a PUT or
+// a DELETE, and Varnish any request without a body. The gateway can neither see nor prevent that.
+func (rt *route) warnOfProxy(x *exchange) {
+	method := x.request.Method
+	repeatable := method == http.MethodPut || method == http.MethodDelete || x.request.ContentLength == 0
+	if !repeatable || rt.Mode == settings.Lease || rt.warnedOfProxy.Load() {
+		return
+	}
+	if sign := signOfProxy(x.response.Header); sign != "" && !rt.warnedOfProxy.Swap(true) {
+		rt.g.log.Warn("A proxy is between the gateway and the service. By default, some proxies send a failed PUT, DELETE or request without a body again. "+
+			"Check that its retries are off", "route", rt.name, "header", sign, "see", recipesURL)
+	}
 }
 
 // isACPError reports whether the body is an error of the Agentic Commerce Protocol. No proxy writes one.

@@ -58,6 +58,7 @@ func (rt *route) forward(x *exchange) error {
 	case err == nil:
 		removeHopByHop(res.Header)
 		x.response = res
+		rt.warnOfProxy(x)
 	case errors.Is(err, upstream.ErrNotBegun):
 		x.ending, x.failed = operation.NeverBegan, &failure{problemNotSent, "released", err}
 	default:

@@ -120,6 +120,23 @@ func TestAnErrorThatMayBeAProxysFreesNoKey(t *testing.T) {
 	g.logged(`outcome=ran .*stored as the result, although a proxy can answer 502.*unknown-on`)
 }
 
+func TestAProxyThatMayRetryGetsOneWarning(t *testing.T) {
+	t.Parallel()
+	g := start(t, obeying(t, nil), `routes:
+  - {upstream: UPSTREAM, path: /direct, scope: shared, methods: [PUT]}
+  - {upstream: UPSTREAM, path: /post, scope: shared}
+  - {upstream: UPSTREAM, path: /put, scope: shared, methods: [PUT]}
+  - {upstream: UPSTREAM, path: /empty, scope: shared}`)
+	const proxy = "Add: Via: 1.1 varnish"
+	g.do("PUT /direct", "a", "Idempotency-Key: 1")
+	g.do("POST /post", "a", "Idempotency-Key: 2", proxy)
+	g.do("PUT /put", "a", "Idempotency-Key: 3", proxy)
+	g.do("PUT /put", "a", "Idempotency-Key: 4", proxy)
+	g.do("POST /empty", "", "Idempotency-Key: 5", proxy)
+	g.logged(`(?s)retries are off" route="PUT /put".*retries are off" route=/empty`)
+	require.Equal(t, 2, strings.Count(g.out.String(), "retries are off"))
+}
+
 func TestAWebhookThatIsNotAcceptedGetsNo2xx(t *testing.T) {
 	t.Parallel()
 	g := start(t, obeying(t, nil), oneRoute(github))

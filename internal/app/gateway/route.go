@@ -33,6 +33,8 @@ type route struct {
 
 	deliverer *deliverer // of a route with webhooks
 
+	warnedOfProxy atomic.Bool
+
 	secretCaller bool // the name of the caller's header suggests a credential
 }
 
