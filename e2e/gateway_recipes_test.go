@@ -22,8 +22,10 @@ import (
 
 const recipesPage = "gateway-recipes.md"
 
-// proxyRecipes start a proxy on a port, in front of two servers. It waits for a response for timeoutMilli.
-var proxyRecipes = map[string]func(t *testing.T, port string, servers [2]string, timeoutMilli int) *webProgram{
+// startProxy starts a proxy on a port, in front of two servers. It waits for a response for timeoutMilli.
+type startProxy func(t *testing.T, port string, servers [2]string, timeoutMilli int) *webProgram
+
+var proxyRecipes = map[string]startProxy{
 	"nginx": func(t *testing.T, port string, servers [2]string, timeoutMilli int) *webProgram {
 		// In one process, so that SIGKILL leaves no worker. A request with X-Limit may come once a minute.
 		file := saveFile(t, "nginx.conf", fmt.Sprintf(`daemon off; master_process off; pid nginx.pid; events {}
@@ -56,11 +58,16 @@ type proxiedService struct {
 	addrs          [2]string
 	servers        [2]*http.Server
 	mu             sync.Mutex
-	runs           map[string]int // by key
+	runs           map[string]int // by key, of all requests but the reconciler's
 }
 
 func (s *proxiedService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodOptions {
+		return
+	}
+	if r.URL.Path == "/reconcile" { // as it was written for a release: it does not repeat the id
+		w.Header().Set("Hapax-Outcome", "done")
+		fmt.Fprint(w, "from the reconciler")
 		return
 	}
 	io.Copy(io.Discard, r.Body)
@@ -70,6 +77,8 @@ func (s *proxiedService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/crash":
 		panic(http.ErrAbortHandler)
+	case "/crash-for-good":
+		s.stopServers()
 	case "/crash-in-the-body":
 		fmt.Fprint(w, "half")
 		w.(http.Flusher).Flush()
@@ -85,6 +94,8 @@ func (s *proxiedService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *proxiedService) startServers() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for i, addr := range s.addrs {
 		l, err := net.Listen("tcp", addr)
 		if err != nil {
@@ -96,6 +107,8 @@ func (s *proxiedService) startServers() {
 }
 
 func (s *proxiedService) stopServers() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, server := range s.servers {
 		server.Close()
 	}
@@ -162,39 +175,129 @@ var proxyFailures = map[string]func(s *proxiedService){
 	},
 }
 
-func startProxiedService(t *testing.T, proxy string, timeoutMilli int) *proxiedService {
+// startProxiedService takes more settings of the route, each after a comma.
+func startProxiedService(t *testing.T, proxy startProxy, timeoutMilli int, settings string) *proxiedService {
 	s := &proxiedService{t: t, runs: map[string]int{}}
 	s.addrs = [2]string{"127.0.0.1:" + testserver.FreePort(t), "127.0.0.1:" + testserver.FreePort(t)}
 	s.startServers()
 	t.Cleanup(s.stopServers)
-	s.proxy = proxyRecipes[proxy](t, testserver.FreePort(t), s.addrs, timeoutMilli)
-	routes := writeRoutes(t, fmt.Sprintf("upstream: %q, scope: shared, methods: [POST, PUT]", s.proxy.url()))
+	s.proxy = proxy(t, testserver.FreePort(t), s.addrs, timeoutMilli)
+	routes := writeRoutes(t, fmt.Sprintf("upstream: %q, scope: shared, methods: [POST, PUT]", s.proxy.url())+settings)
 	s.gateway = startGateway(t, "--config", routes, "--store", startPaced(t, t.TempDir()).addr)
 	return s
 }
 
+const (
+	patientMilli   = 60_000
+	impatientMilli = 300 // for a service that never answers, so any value gives the same result
+)
+
 func TestProxyRecipes(t *testing.T) {
 	t.Parallel()
-	const patientMilli = 60_000
-	for proxy := range proxyRecipes {
+	for proxy, start := range proxyRecipes {
 		for name, check := range proxyFailures {
 			t.Run(proxy+"/"+name, func(t *testing.T) {
 				t.Parallel()
 				timeoutMilli := patientMilli
 				if name == "a timeout" {
-					timeoutMilli = 300 // the service never answers, so any value gives the same result
+					timeoutMilli = impatientMilli
 				}
-				check(startProxiedService(t, proxy, timeoutMilli))
+				check(startProxiedService(t, start, timeoutMilli, ""))
 			})
 		}
 	}
 	t.Run("nginx/a rate limit", func(t *testing.T) {
 		t.Parallel()
-		s := startProxiedService(t, "nginx", patientMilli)
+		s := startProxiedService(t, proxyRecipes["nginx"], patientMilli, "")
 		s.send(http.MethodPost, "/", "first", "X-Limit")
 		answer, runs := s.send(http.MethodPost, "/", "a", "X-Limit")
 		s.wantFree("a", answer, runs)
 	})
+}
+
+// The service pays, crashes and stays down. The proxy answers each question with nothing-done, about the question.
+func TestReconcilerBehindAProxy(t *testing.T) {
+	t.Parallel()
+	for proxy, start := range proxyRecipes {
+		t.Run(proxy, func(t *testing.T) {
+			t.Parallel()
+			s := startProxiedService(t, start, patientMilli, ", reconcile: /reconcile, reconcile-after: 10ms")
+			s.send(http.MethodPost, "/crash-for-good", "a")
+			waitFor(t, func() bool { return strings.Contains(s.gateway.log.String(), "nothing-done") }, "the proxy does not answer for the reconciler")
+			s.proxy.kill() // nginx would avoid the failed servers for 10 seconds
+			s.startServers()
+			s.proxy.start()
+			var retry webAnswer
+			var runs int
+			waitFor(t, func() bool {
+				retry, runs = s.send(http.MethodPost, "/crash-for-good", "a")
+				return retry.status != http.StatusConflict
+			}, "the reconciler is not asked again")
+			if retry.body != "from the reconciler" || runs != 1 {
+				t.Errorf("the retry got %v after %d runs", retry, runs)
+			}
+		})
+	}
+}
+
+// varnishWith has the default settings, but for the timeout and this VCL. It uses only the first server.
+func varnishWith(vcl string) startProxy {
+	return func(t *testing.T, port string, servers [2]string, timeoutMilli int) *webProgram {
+		file := saveFile(t, "shop.vcl", fmt.Sprintf("vcl 4.1;\nbackend shop { .host = %q; }\n%s", servers[0], vcl))
+		dir := t.TempDir()
+		p := startWebProgram(t, dir, port, need(t, "varnishd", requireProxies), "-F", "-j", "none", "-n", dir, "-T", "none", "-s", "malloc,8m",
+			"-a", "127.0.0.1:"+port, "-f", file, "-p", fmt.Sprint("first_byte_timeout=", float64(timeoutMilli)/1000))
+		t.Cleanup(func() { p.stop(syscall.SIGTERM) }) // so that its worker ends too
+		return p
+	}
+}
+
+// Varnish answers 503 with Retry-After, although it has sent the request.
+func TestGatewayBeforeVarnish(t *testing.T) {
+	t.Parallel()
+	s := startProxiedService(t, varnishWith(""), impatientMilli, "")
+	for _, path := range []string{"/hang", "/crash"} {
+		first, _ := s.send(http.MethodPost, path, path)
+		if retry, runs := s.send(http.MethodPost, path, path); first.status != http.StatusServiceUnavailable || !strings.Contains(retry.body, "#outcome-unknown") || runs > 1 {
+			t.Errorf("%s: got %v, then %v, after %d runs", path, first, retry, runs)
+		}
+	}
+	s.gateway.awaitLog("shows a proxy")
+}
+
+// Without the recipe, Varnish sends the second request twice.
+func TestVarnishRecipe(t *testing.T) {
+	t.Parallel()
+	s := startProxiedService(t, varnishWith(guideBlock(t, recipesPage, "vcl", 0)), patientMilli, "")
+	s.send(http.MethodPost, "/", "first")
+	exchange(http.MethodPost, s.gateway.url()+"/crash", "", http.Header{"Idempotency-Key": {"empty"}})
+	if _, runs := s.send(http.MethodPost, "/crash", "empty"); runs != 1 {
+		t.Errorf("%d runs", runs)
+	}
+}
+
+// Whichever path Fastify gives to a protected handler, a retry must not run it again.
+func TestFastifyWithEmptyParameters(t *testing.T) {
+	t.Parallel()
+	for _, options := range []string{"", "ignoreTrailingSlash: true, ignoreDuplicateSlashes: true, caseSensitive: false"} {
+		port, source := testserver.FreePort(t), withBlock(t, "testdata/fastify.js", `const app = Fastify({ routerOptions: { `+options+` } });
+			for (const path of ['/t/:a/:b', '/u/:a/pay']) app.post(path, async ({ body }) => (appendFileSync('effects', body + '\n'), 'paid'));`)
+		service := startWebProgram(t, t.TempDir(), port, "env", "NODE_PATH="+nodeModules(t), "node", source, port)
+		route := fmt.Sprintf("upstream: %q, ", service.url())
+		g := startGateway(t, "--config", writeRoutes(t, route+"pass: true", route+"path: '/t/{a}/{b}', scope: shared", route+"path: '/u/{a}/pay', scope: shared"))
+		send := func(to *webProgram, path, body string) {
+			exchange(http.MethodPost, to.url()+path, body, http.Header{"Idempotency-Key": {body}, "Content-Type": {"text/plain"}})
+		}
+		for _, path := range []string{"/t/a/b", "/t/a/", "/t/a/?q", "/T/a/", "/%74/a/", "/t/a", "/t/", "/t//", "/t//b", "/t/a//", "/t///", "/u//pay", "/u/pay", "/u/a/pay/"} {
+			send(g, path, path)
+			if send(g, path, path); service.effects()[path] > 1 {
+				t.Errorf("with the options {%s}, %s has run twice", options, path)
+			}
+		}
+		if send(service, "/t/a/", "direct"); service.effects()["/t/a/b"] != 1 || options == "" && service.effects()["direct"] != 1 {
+			t.Errorf("Fastify should take /t/a/b, and by default /t/a/, but has run %v", service.effects())
+		}
+	}
 }
 
 // A request arrives while Fastify shuts down, and its retry after the restart.

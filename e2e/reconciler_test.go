@@ -223,6 +223,12 @@ func TestReconcilerRacesTheWork(t *testing.T) {
 		}
 	}
 
+	question, _ := http.NewRequest(http.MethodPost, url+"/reconcile", nil)
+	question.Header = http.Header{"Hapax-Operation-Id": {"named"}, "Hapax-Fence": {"1"}}
+	if res, err := webClient.Do(question); err != nil || res.Body.Close() != nil || res.Header.Get("Hapax-Operation-Id") != "named" {
+		t.Errorf("the reconciler should repeat the id, but: %v, %v", res, err)
+	}
+
 	l.exec(`CREATE OR REPLACE FUNCTION reconcile(operation text, fence bigint) RETURNS json AS
 		'SELECT response FROM attempts WHERE operation = $1 AND fence = $2' LANGUAGE sql`)
 	if err := lateWork(shopRace{l, url, "unguarded"}); err == nil || !strings.HasPrefix(err.Error(), "2 payments") {

@@ -1,0 +1,28 @@
+package lint
+
+// These breaks let something else than the service's own word free a key, or ask a reconciler that cannot know.
+func init() {
+	mutations = append(mutations, []mutation{
+		{0, "a proxy's error page frees the key", "internal/app/gateway/ending.go",
+			"	case doubt == \"\":\n", "	case doubt == \"\", how == operation.NothingDone:\n",
+			"gateway.TestAnErrorThatMayBeAProxysFreesNoKey", false},
+		{0, "a proxy's nothing-done counts as the reconciler's", "internal/app/gateway/reconcile.go",
+			"	case slices.Equal(ids, []string{id}):\n", "	case slices.Equal(ids, []string{id}), len(ids) == 0:\n",
+			"gateway.TestARetryAsksTheReconciler", false},
+		{0, "a retry asks about the attempt of another service", "internal/app/gateway/origin.go",
+			"	return false, errOtherAddress\n", "	return false, nil\n",
+			"gateway.TestARetryAsksOnlyAboutItsOwnService", false},
+		{0, "all reconcilers share their callers in the background", "internal/app/gateway/reconcile.go",
+			"	return rt.Reconciler.Address() + rt.Reconciler.URL.RequestURI()\n", "	return \"\"\n",
+			"gateway.TestAHungReconcilerDelaysNoOther", false},
+		{0, "retries at a hung reconciler take all of max-operations", "internal/app/gateway/reconcile.go",
+			"max(rt.g.config.MaxOperations/4/routes, 1)", "max(rt.g.config.MaxOperations/routes, 1)",
+			"gateway.TestRetriesAtAHungReconcilerLeaveRoomForNewRequests", false},
+		{0, "clients get the secret that a reconciler echoes", "internal/app/gateway/reconcile.go",
+			"return slices.ContainsFunc(values, isIn) })", "return slices.ContainsFunc(values, isIn) && false })",
+			"gateway.TestTheReconcilerGetsItsSecretAndNobodyElse", false},
+		{0, "an empty parameter avoids its route", "internal/app/gateway/settings/pattern.go",
+			"	return last > 0 && p[last] == parameter", "	return last > 9 && p[last] == parameter",
+			"settings.TestEmptyParameters", false},
+	}...)
+}
