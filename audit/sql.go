@@ -25,7 +25,7 @@ const (
 const DefaultTable = "hapax_audit"
 
 // SQL is a sink that inserts one row per record. It declares itself Durable, because the
-// database's commits are durable. So do not set synchronous_commit to off in PostgreSQL. In
+// database's commits are durable. In PostgreSQL it turns synchronous_commit on for them. In
 // SQLite, set journal_mode to WAL and synchronous to FULL.
 //
 // A row contains the ID, the database's time, and the record as JSON. The column has the type
@@ -100,8 +100,12 @@ func (s *SQL) insert(ctx context.Context, on execer, r *Record) error {
 	if err != nil {
 		return err
 	}
-	return s.exec(ctx, on, "INSERT INTO "+s.table+" (record_id, record) VALUES ("+s.dialect.Argument(1)+", "+s.dialect.Argument(2)+
-		") ON CONFLICT (record_id) DO NOTHING", r.ID, string(line))
+	text := "INSERT INTO " + s.table + " (record_id, record) VALUES (" + s.dialect.Argument(1) + ", " + s.dialect.Argument(2) +
+		") ON CONFLICT (record_id) DO NOTHING"
+	if s.dialect == Postgres {
+		text += " RETURNING " + sqltable.AtLeastDurable
+	}
+	return s.exec(ctx, on, text, r.ID, string(line))
 }
 
 // Records returns all stored records, in the order in which they were stored. After an error,

@@ -54,7 +54,8 @@ func (c *conn) ExecContext(_ context.Context, q string, args []driver.NamedValue
 		c.d.created = true
 	case !c.d.created:
 		return nil, errors.New("no such table")
-	case q != "INSERT INTO evidence (record_id, record) VALUES ("+c.d.placeholders+") ON CONFLICT (record_id) DO NOTHING":
+	case !strings.HasPrefix(q, "INSERT INTO evidence (record_id, record) VALUES ("+c.d.placeholders+") ON CONFLICT (record_id) DO NOTHING"),
+		strings.Contains(q, "synchronous_commit") != strings.Contains(q, "$1"):
 		return nil, fmt.Errorf("unexpected: %s", q)
 	case c.open:
 		c.held = append(c.held, args...)

@@ -11,7 +11,11 @@ const (
 	// Durable is always true. It makes the transaction's commit wait for the disk and for the synchronous standby,
 	// whatever the defaults are. PostgreSQL reports a cancelled wait only in a warning, so it turns warnings on too.
 	// It is a part of each statement, because PgBouncer keeps no setting of a session.
-	Durable = `set_config('synchronous_commit', CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, true)
+	Durable = `set_config('synchronous_commit', 'on', true) <> set_config('client_min_messages', 'warning', true)`
+
+	// AtLeastDurable is Durable for a transaction that may be the user's: it keeps remote_apply and the notices.
+	// PostgreSQL takes about twice as long to plan it.
+	AtLeastDurable = `set_config('synchronous_commit', CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, true)
   <> set_config('client_min_messages', replace(current_setting('client_min_messages'), 'error', 'warning'), true)`
 
 	// Replicated ends a SELECT whose last clause is WHERE. Its commit then waits until the synchronous standby has the rows.

@@ -90,6 +90,10 @@ func TestOnlyWhatTheStandbyHasCounts(t *testing.T) {
 	}
 	require.Len(t, s.owner.maintainOnce(t.Context()), 1, "only fsync")
 	standby.Crash()
+	s.await(func() bool {
+		_, warnings, _ := s.owner.inspect(t.Context())
+		return strings.Contains(fmt.Sprint(warnings), "none is connected")
+	})
 
 	for name, p := range pools {
 		t.Run(name, func(t *testing.T) {
@@ -185,14 +189,44 @@ func (refusingInbox) Add(context.Context, string, *inbox.Event) (inbox.State, er
 	return "", errNewStore
 }
 
-// nothingSlowCounts uses a plain *sql.DB, as httpidem and dedup do. It hides the warning of a cancelled wait.
-func (s *scene) nothingSlowCounts() {
-	config, err := pgx.ParseConfig(s.server.URL())
+// tableOfUser uses a plain *sql.DB, as httpidem and dedup do. It hides the warning of a cancelled wait.
+func (s *scene) tableOfUser(params string) (*sql.DB, sqlstore.Requests) {
+	config, err := pgx.ParseConfig(s.server.URL() + params)
 	require.NoError(s, err)
 	db := stdlib.OpenDB(*config)
-	defer db.Close()
+	s.Cleanup(func() { db.Close() })
 	table, err := sqlstore.NewRequests(db, sqltable.Postgres, DefaultTable)
 	require.NoError(s, err)
+	return db, table
+}
+
+func ownDatabase(s *scene) {
+	ctx, q := s.Context(), request(s.owner, operation.Hold, "a")
+	require.NoError(s, s.owner.create(ctx))
+	for given, want := range map[string]string{"off": "on", "remote_apply": "remote_apply"} {
+		db, table := s.tableOfUser("&search_path=" + s.schema + "&synchronous_commit=" + given)
+		q.Key = given
+		own, err := table.Claim(ctx, q, operation.Attempt{ID: "mine"})
+		require.NoError(s, err)
+		tx, err := db.Begin()
+		require.NoError(s, err)
+		require.NoError(s, table.On(tx).Complete(ctx, q, own, nil))
+		var got string
+		require.NoError(s, errors.Join(tx.QueryRow(`SHOW synchronous_commit`).Scan(&got), tx.Commit()))
+		require.Equal(s, want, got, "in the user's transaction")
+	}
+
+	// A slow claim is gone when it is confirmed, as after a failover at that moment.
+	s.exec(`CREATE FUNCTION lose() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(1); DELETE FROM hapax_httpidem; RETURN NULL; END';
+		CREATE TRIGGER lose AFTER INSERT ON hapax_httpidem FOR EACH ROW EXECUTE FUNCTION lose()`)
+	_, table := s.tableOfUser("&search_path=" + s.schema)
+	q.Key = "lost"
+	_, err := table.Claim(ctx, q, operation.Attempt{ID: "mine"})
+	require.ErrorIs(s, err, operation.ErrNoReply)
+}
+
+func (s *scene) nothingSlowCounts() {
+	_, table := s.tableOfUser("")
 	q := request(s.owner, operation.Hold, "own database")
 	claim := func(ctx context.Context) error {
 		_, err := table.Table.Claim(ctx, q, operation.Attempt{ID: "mine"})

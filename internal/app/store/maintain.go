@@ -64,20 +64,33 @@ func (p *postgres) maintainOnce(ctx context.Context) (warnings []string) {
 	return warnings
 }
 
-// inspect returns the version of PostgreSQL, and a warning for each setting that can lose a commit.
+// dangers are the conditions under which PostgreSQL can lose a commit, or makes none. $1 is the table of requests.
+// Every user sees who streams the log, but not in which state. Backups and logical replication are no standbys.
+var dangers = []struct{ condition, warning string }{
+	{`current_setting('fsync') = 'off'`,
+		"PostgreSQL has fsync = off. A power cut can lose records and events, and a retry then runs again. Set fsync = on"},
+	{`EXISTS (SELECT FROM pg_class WHERE oid = to_regclass($1) AND relpersistence = 'u')`,
+		"The table of requests is UNLOGGED. A crash or a failover empties it, and each retry then runs again. Run ALTER TABLE with SET LOGGED"},
+	{`current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication r JOIN pg_stat_activity a USING (pid)
+  WHERE a.datid IS NULL AND r.application_name !~ '^(pg_basebackup|pg_receivewal|barman)')`,
+		"PostgreSQL has standbys, but none is synchronous. A failover to one can lose records and events, and a retry then runs again." +
+			" If you fail over to them, set synchronous_standby_names"},
+	{`current_setting('synchronous_standby_names') <> '' AND NOT pg_is_in_recovery() AND NOT EXISTS (SELECT FROM pg_stat_replication)`,
+		"PostgreSQL waits for a synchronous standby, and none is connected. Protected requests get 503. Start the standby"},
+}
+
+// inspect returns the version of PostgreSQL, and the warnings of the dangers that apply.
 func (p *postgres) inspect(ctx context.Context) (version string, warnings []string, err error) {
-	var fsync string
-	var onlyAsynchronous bool
-	// Every user sees who streams the log, but not in which state. Backups and logical replication are no standbys.
-	err = p.db.QueryRowContext(ctx, `SELECT current_setting('server_version'), current_setting('fsync'),
-  current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication r JOIN pg_stat_activity a USING (pid)
-    WHERE a.datid IS NULL AND r.application_name !~ '^(pg_basebackup|pg_receivewal|barman)')`).Scan(&version, &fsync, &onlyAsynchronous)
-	if onlyAsynchronous {
-		warnings = append(warnings, "PostgreSQL has standbys, but none is synchronous. A failover to one can lose records and events, and a retry"+
-			" then runs again. If you fail over to them, set synchronous_standby_names")
+	text, fields := `SELECT current_setting('server_version')`, []any{&version}
+	applies := make([]bool, len(dangers))
+	for i, d := range dangers {
+		text, fields = text+", "+d.condition, append(fields, &applies[i])
 	}
-	if fsync == "off" {
-		warnings = append(warnings, "PostgreSQL has fsync = off. A power cut can lose records and events, and a retry then runs again. Set fsync = on")
+	err = p.db.QueryRowContext(ctx, text, p.pool.database.table).Scan(fields...)
+	for i, d := range dangers {
+		if applies[i] {
+			warnings = append(warnings, d.warning)
+		}
 	}
 	return version, warnings, err
 }

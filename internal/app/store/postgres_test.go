@@ -37,7 +37,8 @@ func TestPostgres(t *testing.T) {
 	for name, test := range map[string]func(*scene){
 		"creation": creation, "permissions": permissions, "first_table": firstTable, "read_only": readOnly, "crowded": crowded,
 		"limits": limits, "maintenance": maintenance, "operator": operator, "lost_replies": lostReplies, "move": move, "bouncer": bouncer,
-		"repeated_claim": repeatedClaim, "half_open": halfOpen, "silent_host": silentHost, "isolation": isolation, "bouncer_refuses": bouncerRefuses,
+		"repeated_claim": repeatedClaim, "own_database": ownDatabase,
+		"half_open": halfOpen, "silent_host": silentHost, "isolation": isolation, "bouncer_refuses": bouncerRefuses,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &scene{T: t, server: server, schema: name}
@@ -253,6 +254,8 @@ func maintenance(s *scene) {
 	require.NoError(s, s.owner.db.QueryRow(`SELECT (SELECT count(*) FROM hapax_httpidem) + (SELECT count(*) FROM hapax_httpidem_notes),
 		count(to_regclass('hapax_httpidem_open'))`).Scan(&rows, &indexes))
 	require.Equal(s, []int{2, 1}, []int{rows, indexes})
+	s.exec(`ALTER TABLE hapax_httpidem SET UNLOGGED`)
+	require.Contains(s, fmt.Sprint(s.owner.maintainOnce(s.Context())), "UNLOGGED")
 }
 
 func operator(s *scene) {

@@ -63,8 +63,12 @@ func (t *Table) Claim(ctx context.Context, q *operation.Request, a operation.Att
 		name = digest(name)
 		got, err = t.claimRow(ctx, q, name, a.ID, began)
 	}
-	if err == nil && (got.Kind == operation.Granted || got.Kind == operation.Done) {
-		err = t.confirmIfSlow(ctx, name, began)
+	switch {
+	case err != nil:
+	case got.Kind == operation.Granted:
+		err = t.confirmIfSlow(ctx, fact{name: name, token: a.ID}, began)
+	case got.Kind == operation.Done:
+		err = t.confirmIfSlow(ctx, fact{name: name, accepted: true}, began)
 	}
 	if err != nil {
 		return operation.Record{}, t.explain(ctx, err)
@@ -167,7 +171,7 @@ func (t *Table) look(ctx context.Context, q *operation.Request) (row Held, got o
 	began := time.Now()
 	err = t.scan(ctx, []any{&state, &got.Token, &got.Fence, &got.Fingerprint, &row.LeaseEndMilli, &nowMilli, &got.Result}, t.text.look, row.Key)
 	if err == nil && state == "accepted" {
-		err = t.confirmIfSlow(ctx, row.Key, began)
+		err = t.confirmIfSlow(ctx, fact{name: row.Key, accepted: true}, began)
 	}
 	if errors.Is(err, sql.ErrNoRows) {
 		return row, operation.Record{Reply: operation.Reply{Kind: operation.Absent}}, nil
@@ -216,15 +220,16 @@ func (t *Table) change(ctx context.Context, q *operation.Request, own operation.
 	if err != nil {
 		return err
 	}
-	if changed, err := t.exec(ctx, text, append([]any{name, own.Token}, more...)...); err != nil {
+	switch changed, err := t.exec(ctx, text, append([]any{name, own.Token}, more...)...); {
+	case err != nil, changed > 0 && text == t.text.abandon: // a lost release lets nothing run twice
 		return err
-	} else if changed > 0 {
-		return t.confirmIfSlow(ctx, name, began)
+	case changed > 0:
+		return t.confirmIfSlow(ctx, fact{name, own.Token, text == t.text.accept}, began)
 	}
 	err = t.scan(ctx, []any{new(int64)}, t.text.holder, name, own.Token)
 	switch {
 	case err == nil:
-		return cmp.Or(t.confirmIfSlow(ctx, name, began), operation.ErrSettled)
+		return cmp.Or(t.confirmIfSlow(ctx, fact{name, own.Token, true}, began), operation.ErrSettled)
 	case errors.Is(err, sql.ErrNoRows):
 		return operation.ErrOwnershipLost
 	}

@@ -14,7 +14,7 @@ type statements struct {
 	table                          string // its quoted name
 	createTable, createIndex       string
 	addFingerprint, addResult      string
-	name, look                     string
+	name, look, confirm            string
 	insert, read, extend, take     string // the steps of a claim
 	accept, abandon, renew, holder string
 	unknown, end, expire           string
@@ -27,9 +27,9 @@ func newStatements(d sqltable.Dialect, table string) (statements, error) {
 		return statements{}, err
 	}
 	g := sqltable.Grammars[d]
-	durable, replicated := "", ""
+	durable, replicated, fence := "", "", "fence"
 	if d == sqltable.Postgres {
-		durable, replicated = "\n  AND "+sqltable.Durable, resultIsReplicated
+		durable, replicated, fence = "\n  AND "+sqltable.Durable, resultIsReplicated, "CASE WHEN "+sqltable.Durable+" THEN fence END"
 	}
 	words := strings.NewReplacer(
 		"{and durable}", durable,
@@ -45,7 +45,7 @@ func newStatements(d sqltable.Dialect, table string) (statements, error) {
 	// write replaces the named arguments by numbers, in the order in which the caller passes
 	// the arguments.
 	write := func(text string, arguments ...string) string {
-		text = strings.ReplaceAll(text, "{and replicated}", replicated)
+		text = strings.NewReplacer("{and replicated}", replicated, "{durable fence}", fence).Replace(text)
 		for i, name := range arguments {
 			place := d.Argument(i + 1)
 			if name == ":lease" || name == ":retention" {
@@ -63,6 +63,7 @@ func newStatements(d sqltable.Dialect, table string) (statements, error) {
 		addResult:      strings.TrimSpace(write(addResult)),
 		name:           write(readName, ":key"),
 		look:           write(lookAtRow, ":key"),
+		confirm:        write(confirmRow, ":key"),
 		extend:         write(extendRow, ":key", ":seen", ":lease", ":result"),
 		insert:         write(insertRow, ":key", ":token", ":lease", ":retention", ":fingerprint"),
 		read:           write(readRow, ":key"),
@@ -104,6 +105,10 @@ const (
 const resultIsReplicated = `
   AND (SELECT count(*) FROM (SELECT FROM {table} WHERE key = :key AND state = 'accepted'` + sqltable.Replicated + `) locked) >= 0`
 
+// confirmRow returns when the synchronous standby has the row, in any state. It is only for PostgreSQL.
+const confirmRow = `SELECT token, state FROM {table} WHERE key = :key
+  AND (SELECT count(*) FROM (SELECT FROM {table} WHERE key = :key` + sqltable.Replicated + `) locked) >= 0`
+
 const readName = `SELECT key FROM {table} WHERE key = :key`
 
 // insertRow returns a row if the claim is granted, and none if the key already has a row. If
@@ -112,7 +117,7 @@ const readName = `SELECT key FROM {table} WHERE key = :key`
 const insertRow = `INSERT INTO {table} (key, state, token, fence, lease_until_ms, expires_at_ms, fingerprint)
 VALUES (:key, 'claimed', :token, {greatest}(1, {floor}), {now} + :lease, {now} + :lease + :retention, :fingerprint)
 ON CONFLICT (key) DO NOTHING
-RETURNING CASE WHEN fence > 0{and durable} THEN fence END`
+RETURNING {durable fence}`
 
 // takeRow claims a row that is free, and returns a row if it succeeded. It reads the clock
 // again after it has waited for the row.

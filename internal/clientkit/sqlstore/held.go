@@ -67,10 +67,10 @@ func (t *Table) End(ctx context.Context, h Held, happened bool, result []byte) e
 		state, result = "abandoned", nil
 	}
 	began := time.Now()
-	if changed, err := t.exec(ctx, t.text.end, h.Key, h.Token, h.LeaseEndMilli, state, result); err != nil {
+	if changed, err := t.exec(ctx, t.text.end, h.Key, h.Token, h.LeaseEndMilli, state, result); err != nil || changed > 0 && !happened {
 		return err
 	} else if changed > 0 {
-		return t.confirmIfSlow(ctx, h.Key, began)
+		return t.confirmIfSlow(ctx, fact{name: h.Key, accepted: true}, began)
 	}
 	return operation.ErrOwnershipLost
 }

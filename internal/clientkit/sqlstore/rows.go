@@ -91,7 +91,7 @@ func (r Requests) Get(ctx context.Context, key string) (row Row, err error) {
 FROM {table} WHERE key = $1 AND expires_at_ms > {now}`)
 	var waits bool
 	if err = r.scan(ctx, append(row.fields(), &row.Result, &waits), text, name); err == nil && waits {
-		err = r.confirm(ctx, name)
+		err = r.confirm(ctx, fact{name, row.token, row.state == "accepted"})
 	}
 	row.derive()
 	return row, err

@@ -88,7 +88,7 @@ func begin() *pgx.Batch {
 	b := &pgx.Batch{}
 	b.Queue(`BEGIN ISOLATION LEVEL READ COMMITTED`)
 	b.Queue(`SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true),
-		set_config('idle_in_transaction_session_timeout', '10s', true), ` + sqltable.Durable)
+		set_config('idle_in_transaction_session_timeout', '10s', true), ` + sqltable.AtLeastDurable)
 	return b
 }
 
