@@ -106,6 +106,9 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 	if l.proofs {
 		otherLine = append(slices.Clone(line), "--upstream-probe=false")
 	}
+	if l.receipts { // the gateway would see that the service is written in Go
+		line = append(line, "--upstream-receipt=true")
+	}
 	other, err := startProxy(otherLine...)
 	if err != nil {
 		return nil, err

@@ -63,6 +63,10 @@ func startGoLedger(t *testing.T) *ledgerService {
 	return startLedger(t, payingClients, "stopping", bin, "ADDRESS")
 }
 
+func startNodeLedger(t *testing.T) *ledgerService {
+	return startLedger(t, payingClients, "stopping", need(t, "node", requireNode), "HERE/node/gateway_ledger.js", "ADDRESS")
+}
+
 // awaitMore returns a function that waits until the log has text n more times than now.
 func (s *ledgerService) awaitMore(text string, n int) func() {
 	want := strings.Count(s.log.String(), text) + n
@@ -201,6 +205,16 @@ func TestGatewayBlocksNothingInARestartOfGunicornOnASocket(t *testing.T) {
 	s.blocksNothing(socket, 3, func() { s.restart(0) })
 }
 
+// No payment is held here, so that Node finds connections idle and closes them.
+func TestGatewayBlocksNothingInARestartOfNode(t *testing.T) {
+	t.Parallel()
+	s := startNodeLedger(t)
+	s.blocksNothing(s.url(), 3, func() {
+		s.stop(syscall.SIGTERM)
+		s.start()
+	})
+}
+
 // uWSGI closes each connection without saying so, and sends no receipts. Its reload keeps the listen queue.
 func TestGatewayBlocksNothingInAReloadOfUWSGI(t *testing.T) {
 	t.Parallel()
@@ -218,7 +232,7 @@ func TestGatewayBlocksNothingInAReloadOfUWSGI(t *testing.T) {
 func TestGatewayBlocksNothingBehindAForwarder(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(t *testing.T) *ledgerService{
-		"gunicorn": func(t *testing.T) *ledgerService { return startGunicorn(t) }, "Go": startGoLedger,
+		"gunicorn": func(t *testing.T) *ledgerService { return startGunicorn(t) }, "Go": startGoLedger, "Node": startNodeLedger,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -226,6 +240,22 @@ func TestGatewayBlocksNothingBehindAForwarder(t *testing.T) {
 			s := start(t)
 			forwarder := startWebProgram(t, s.dir, port, socat, "TCP-LISTEN:"+port+",bind=127.0.0.1,reuseaddr,fork,backlog=128", "TCP:"+s.addr)
 			s.blocksNothing(forwarder.url(), 1, func() { s.restart(3 * time.Second) })
+		})
+	}
+}
+
+// Node sends receipts, and gets Expect only if the user asks for it. gunicorn gets none if the user says so.
+func TestGatewayFollowsTheChoiceOfReceipts(t *testing.T) {
+	t.Parallel()
+	for choice, start := range map[string]starter{"true": nodeServer("express", nil), "false": gunicornEcho()} {
+		t.Run(choice, func(t *testing.T) {
+			t.Parallel()
+			addr := start(t)
+			post("http://"+addr, "a") // a slow start must not time out the greeting
+			g := startGateway(t, "--upstream", "http://"+addr, "--scope", "shared", "--upstream-receipt="+choice)
+			if status, body := post(g.url(), "a"); status != http.StatusOK || expectLine.MatchString(body) != (choice == "true") {
+				t.Errorf("%d %s", status, body)
+			}
 		})
 	}
 }

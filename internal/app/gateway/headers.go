@@ -101,6 +101,16 @@ func pathOf(u *url.URL) string {
 	return escapeBytes(u.RawPath, func(c byte) bool { return c <= ' ' || c > '~' || strings.IndexByte("\"#<>\\^`{|}", c) >= 0 })
 }
 
+// sentPath returns the path for URL.Opaque, so that the service gets a character such as | as the client has sent it.
+// It may have signed that text. # and \ stay escaped, because a service would find another path in them than the
+// gateway has checked. Opaque cannot begin with two slashes.
+func sentPath(u *url.URL) string {
+	if strings.HasPrefix(u.RawPath, "//") {
+		return ""
+	}
+	return escapeBytes(u.RawPath, func(c byte) bool { return c <= ' ' || c > '~' || c == '#' || c == '\\' })
+}
+
 // lastHop counts down Max-Forwards, and reports whether the gateway itself must answer (RFC 9110, section 7.6.2).
 func lastHop(r *http.Request) bool {
 	if r.Method != http.MethodOptions && r.Method != http.MethodTrace {

@@ -271,7 +271,7 @@ func TestRulesForIntermediaries(t *testing.T) {
 	g.raw("GET /hints HTTP/1.0\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n").is(t, 200, "")
 	require.Equal(t, "1.0 hapax", got("Via")+got("Upgrade"))
 	g.raw("GET http://shop.example/a%2Fb|c? HTTP/1.1\r\nHost: other\r\n\r\n").is(t, 200, "")
-	require.Equal(t, "shop.example/a%2Fb%7Cc?", s.last.Load().Host+s.last.Load().RequestURI)
+	require.Equal(t, "shop.example/a%2Fb|c?", s.last.Load().Host+s.last.Load().RequestURI)
 
 	require.Equal(t, "7", g.do("HEAD /", "").header.Get("Content-Length"))
 	g.do("GET /", "", "Range: bytes=3-").is(t, 206, "tent")

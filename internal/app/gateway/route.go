@@ -56,7 +56,9 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		rt.stages, rt.deliverer = rt.webhookStages(), newDeliverer(rt)
 		g.inboxRoutes[rt.deliverer.name] = rt.deliverer
 	}
-	rt.once = upstream.NewOnce(c.Upstream, upstream.Options{Probe: c.Probe, Timeout: c.Timeout, Log: g.log.With("route", rt.name)})
+	rt.once = upstream.NewOnce(c.Upstream, upstream.Options{
+		Probe: c.Probe, Receipt: c.Receipt, Timeout: c.Timeout, Log: g.log.With("route", rt.name), SignOfProxy: signOfProxy,
+	})
 	return rt, rt.describeService()
 }
 
@@ -66,7 +68,7 @@ func (rt *route) rewrite(p *httputil.ProxyRequest) {
 	to := p.Out.URL
 	to.Scheme, to.Host, to.User, to.RawQuery = rt.Upstream.Scheme(), rt.Upstream.URL.Host, nil, p.In.URL.RawQuery
 	if to.RawPath != "" {
-		to.RawPath = exchangeOf(p.In).path
+		to.RawPath, to.Opaque = exchangeOf(p.In).path, sentPath(p.In.URL)
 	}
 	if rt.RewriteHost {
 		p.Out.Host = ""

@@ -8,18 +8,20 @@ import (
 // findings is what the answers from one address have shown, and the rules that follow from it. It has no
 // I/O, no clock and no lock.
 type findings struct {
-	habit    habit
-	receipts bool   // the last probe got 100 before its answer
-	server   string // the product that answered it
+	server *server // the last one that has answered a greeting
+	stale  bool    // a try has failed since, so another one may be there
+	habit  habit
 	// distrusted is never reset. One server without receipts may share the address with others, and a
 	// request on a new connection can reach any of them.
 	distrusted  bool
-	noExpect    bool // an answer was 417
-	probeWorked bool // ever
+	unwanted    bool    // the user has turned receipts off, and announcements with them
+	product     *string // in the header Server of the first answer after a receipt
+	probeWorked bool    // ever
 
-	answeredAt, probedAt time.Time
-	mutedUntil           time.Time // the service is up, but does not answer probes
-	downSince, failedAt  time.Time // the first and the last failure since an answer
+	answeredAt          time.Time
+	mutedUntil          time.Time // the service is up, but does not answer probes
+	limitedUntil        time.Time // it counts them in a rate limit
+	downSince, failedAt time.Time // the first and the last failure since an answer
 }
 
 // habit is what a server does with a connection after an answer.
@@ -32,85 +34,114 @@ const (
 )
 
 const (
-	probeInterval = 10 * time.Second // for a busy server that closes each connection
-	mutedTime     = time.Minute
-)
-
-// answer is what matters about a response.
-type answer struct {
-	status    int
-	asked     bool   // the request had Expect: 100-continue
-	continued bool   // 100 came first, over HTTP/1
-	server    string // the product in the header Server, in lower case
-}
-
-// The servers that need a rule of their own.
-const (
-	uvicorn = "uvicorn"
-	puma    = "puma" // it has no name, but hardly another server also leaves out Date
+	mutedTime   = time.Minute
+	limitedTime = time.Hour
 )
 
 // plan is how a new connection is prepared for a request.
 type plan struct {
-	probes           int
-	receipts, single bool // of the connection, if it gets no probe
+	probe     *probe
+	probes    int
+	receipts  bool // a request with a body asks for one
+	announces bool // each request is announced
+	single    bool // the connection carries only this request
 }
 
-func (f *findings) plan(hasBody bool, now time.Time) plan {
+// known returns the server at the address, or nil if it takes a greeting to find out. After a pause, a server that
+// gets no probes is greeted again: it may be down behind a forwarder, or have been replaced.
+func (f *findings) known(now time.Time) *server {
+	if f.stale || (f.trustsReceipts() || f.server == proxy) && now.Sub(f.answeredAt) >= idleTime {
+		return nil
+	}
+	return f.server
+}
+
+func (f *findings) muted(now time.Time) bool { return now.Before(f.mutedUntil) }
+
+// plan is for a connection to s.
+func (f *findings) plan(s *server, hasBody bool, now time.Time) plan {
+	p := plan{probe: s.probe, receipts: s.receipts && !f.distrusted && !f.unwanted}
 	switch {
-	case now.Before(f.mutedUntil):
-		return plan{}
-	case f.habit == keepsOpen && !f.needsUnusedConnection(hasBody):
-		return plan{probes: 1}
-	case f.habit != habitUnknown && now.Sub(f.answeredAt) < idleTime && now.Sub(f.probedAt) < probeInterval:
-		return f.withoutProbe()
-	}
-	f.probedAt = now       // other requests need not probe too
-	return plan{probes: 2} // only the second one shows a close that the server has not announced
-}
-
-// needsUnusedConnection reports whether a request must be the first on its connection. A puma that is stopping
-// sends 100 for a later request, and then closes without waiting for the body. That blocked 7 to 10 payments in 3 restarts.
-func (f *findings) needsUnusedConnection(hasBody bool) bool {
-	return hasBody && f.server == puma && f.trustsReceipts()
-}
-
-// withoutProbe is the plan for a connection that carries only the request, to a server that has just answered.
-func (f *findings) withoutProbe() plan { return plan{receipts: f.trustsReceipts(), single: true} }
-
-func (f *findings) trustsReceipts() bool { return f.receipts && !f.distrusted }
-
-// probed notes the answer to a probe. The probe has no body, so a server that sends 100 only when a handler
-// reads the body sends none. uvicorn is the exception: it does so if a middleware listens for a disconnect.
-func (f *findings) probed(a answer, now time.Time) {
-	f.receipts, f.server = a.continued && a.server != uvicorn, a.server
-	f.distrusted = f.distrusted || a.continued && !f.receipts
-	f.probeWorked, f.mutedUntil = true, time.Time{}
-	f.heard(a, now)
-}
-
-// answered notes the answer to a request. single says that its connection had no probe.
-func (f *findings) answered(a answer, single bool, now time.Time) {
-	// A handler that reads its body causes a 100 on most servers, so only the name shows another server.
-	// gunicorn leaves out its name in its own errors.
-	f.distrusted = f.distrusted || single && a.status < http.StatusBadRequest && a.server != f.server
-	f.downSince = time.Time{}
-	f.heard(a, now)
-}
-
-func (f *findings) heard(a answer, now time.Time) {
-	f.answeredAt = now
-	if !a.asked || a.continued {
-		return
-	}
-	switch a.status {
-	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong, http.StatusRequestHeaderFieldsTooLarge:
-		// A parser sends these before the receipt, and any client can cause them.
-	case http.StatusExpectationFailed:
-		f.noExpect, f.distrusted = true, true
+	case p.receipts && hasBody: // the receipt proves all that a probe would
+		p.single = s.dropsReused
+	case s == node && f.announces(): // and so does the announcement
+		p.announces = true
+	case p.probe == nil, f.muted(now), p.probe == pathProbe && now.Before(f.limitedUntil):
+	case f.habit == keepsOpen:
+		p.probes = 1
+	case f.habit == closes && now.Sub(f.answeredAt) < idleTime:
+		p.single = true
 	default:
-		f.distrusted = true
+		p.probes = 2 // only the second one shows a close that the server has not announced
 	}
+	return p
+}
+
+func (f *findings) trustsReceipts() bool {
+	return f.server != nil && f.server.receipts && !f.distrusted && !f.unwanted
+}
+
+func (f *findings) announces() bool { return f.server == node && f.habit == keepsOpen && !f.unwanted }
+
+// needsUnusedConnection reports whether a request must be the first on its connection.
+func (f *findings) needsUnusedConnection(hasBody bool) bool {
+	return hasBody && f.trustsReceipts() && f.server.dropsReused
+}
+
+// greeted notes the server that has answered the greeting.
+func (f *findings) greeted(s *server) {
+	f.server, f.stale, f.distrusted = s, false, f.distrusted || !s.receipts
+}
+
+// greetingDropped notes a close in place of an answer. A forwarder whose service is down does that. So it is the way of
+// the server only if that has answered probes before.
+func (f *findings) greetingDropped() {
+	if (f.server == nil || f.stale) && f.habit != habitUnknown {
+		f.greeted(otherServer)
+	}
+}
+
+// probed notes the answer to a probe.
+func (f *findings) probed(p *probe, a answer, now time.Time) {
+	f.probeWorked, f.answeredAt = true, now
+	counted := a.limited || a.forwarded
+	if counted {
+		f.limit(now)
+	}
+	if p == expectationProbe && a.status != http.StatusExpectationFailed || p == asteriskProbe && counted {
+		f.greeted(otherServer) // it has only looked like Node or Go, which answer these by themselves
+	}
+}
+
+// answered notes the answer to a request. afterProbe says that a probe has gone before it, and may have taken its place in a limit.
+func (f *findings) answered(a answer, afterProbe bool, now time.Time) {
+	f.answeredAt, f.downSince = now, time.Time{}
+	if afterProbe && a.status == http.StatusTooManyRequests {
+		f.limit(now)
+	}
+	if a.asked && !f.distrusted && f.showsAnotherServer(a) {
+		f.distrusted, f.stale = true, true
+	}
+}
+
+// showsAnotherServer checks the answer to a request that has asked for a receipt. A handler that reads its body
+// causes a 100 on most servers, so then only the name tells.
+func (f *findings) showsAnotherServer(a answer) bool {
+	switch {
+	case !a.continued:
+		return !refusedByParser(a.status)
+	case a.status >= http.StatusBadRequest && a.server == anonymous: // gunicorn leaves out its name in its own errors
+		return false
+	case f.product == nil:
+		f.product = new(a.server)
+	}
+	return a.server != *f.product
+}
+
+// refusedByParser reports whether a server may send this status before the receipt. Any client can cause it.
+func refusedByParser(status int) bool {
+	return status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge ||
+		status == http.StatusRequestURITooLong || status == http.StatusRequestHeaderFieldsTooLarge
 }
 
 // lostAnswer notes that a reset has cut off an answer after a receipt. Its handler has not read the body.
@@ -126,15 +157,18 @@ func (f *findings) closed(again bool) bool {
 	return f.habit == closes
 }
 
-// mute ends the probes for a while.
+// mute ends the greetings and probes for a while.
 func (f *findings) mute(now time.Time) { f.mutedUntil, f.habit = now.Add(mutedTime), habitUnknown }
 
-// failed notes a try without an answer. Another server may come next, so it is probed anew.
+// limit ends the probes that an application sees for a while.
+func (f *findings) limit(now time.Time) { f.limitedUntil = now.Add(limitedTime) }
+
+// failed notes a try without an answer. Another server may come next, so it is greeted anew.
 func (f *findings) failed(now time.Time) {
 	if f.downSince.IsZero() || now.Sub(f.failedAt) > maxPatience {
 		f.downSince = now
 	}
-	f.habit, f.failedAt, f.mutedUntil = habitUnknown, now, time.Time{}
+	f.stale, f.habit, f.failedAt, f.mutedUntil = true, habitUnknown, now, time.Time{}
 }
 
 // downFor reports whether all tries have failed for this long.
@@ -142,21 +176,28 @@ func (f *findings) downFor(d time.Duration, now time.Time) bool {
 	return !f.downSince.IsZero() && now.Sub(f.downSince) >= d
 }
 
-// summary returns a line for the log, or nothing while the findings are incomplete.
-func (f *findings) summary() string {
+// summary returns a line for the log, in two parts that cost no allocation. It is empty while the findings are incomplete.
+func (f *findings) summary() (line summary) {
 	switch {
-	case !f.mutedUntil.IsZero():
-		return "The service does not answer OPTIONS " + ProbePath + ", so a restart can leave unknown outcomes. Let it answer with any status, or set upstream-probe: false"
-	case f.habit == habitUnknown:
-		return ""
-	case f.needsUnusedConnection(true):
-		return "The service sends receipts, and looks like puma. The gateway sends Expect: 100-continue, each time on a new connection"
-	case f.habit == keepsOpen && f.trustsReceipts():
-		return "The service keeps connections open and sends receipts. The gateway probes each new connection, and sends Expect: 100-continue"
-	case f.habit == keepsOpen:
-		return "The service keeps connections open, and sends no reliable receipts. The gateway probes each new connection"
+	case f.mutedUntil.After(f.answeredAt):
+		return summary{"The service does not answer OPTIONS " + ProbePath + ", so a restart can leave unknown outcomes. Let it answer with any status, or set upstream-probe: false", "unknown"}
+	case f.server == nil, f.stale:
+		return summary{}
 	case f.trustsReceipts():
-		return "The service closes each connection and sends receipts. The gateway sends Expect: 100-continue"
+		line.text = "The service sends receipts. The gateway sends Expect: 100-continue with each body"
+	case f.announces():
+		line.text = "The service keeps connections open. The gateway sends a probe before each request, which only Node itself sees"
+	case f.server.probe == nil:
+		line.text = "The service is behind a proxy. The gateway sends neither probes nor Expect"
+	case f.server.probe == pathProbe && f.limitedUntil.After(f.answeredAt):
+		line.text = "The service has a rate limit or a proxy that may count probes, so they pause for an hour, and a restart can leave unknown outcomes. Exempt OPTIONS " + ProbePath + " from the limit"
+	case f.habit == keepsOpen:
+		line.text = "The service keeps connections open. The gateway probes each new connection, and sends no Expect"
+	case f.habit == closes:
+		line.text = "The service closes each connection, and the gateway sends no Expect. Requests in its listen queue get an unknown outcome when it stops"
 	}
-	return "The service closes each connection, and sends no reliable receipts. Requests in its listen queue get an unknown outcome when it stops"
+	line.server = f.server.name
+	return line
 }
+
+type summary struct{ text, server string }

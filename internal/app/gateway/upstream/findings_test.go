@@ -30,58 +30,72 @@ func TestVerdict(t *testing.T) {
 func TestPlan(t *testing.T) {
 	start := time.Unix(1e9, 0)
 	type step func(*findings)
-	first := func(status int, server string) answer {
-		return answer{status: status, asked: true, continued: true, server: server}
-	}
-	without := func(status int, server string) answer { return answer{status: status, asked: true, server: server} }
-	probe := func(a answer, h habit) step {
+	greet := func(s *server) step { return func(f *findings) { f.greeted(s) } }
+	probed := func(h habit) step {
 		return func(f *findings) {
-			f.plan(true, start)
-			f.probed(a, start)
+			f.probed(pathProbe, answer{status: 404}, start)
 			f.habit = h
 		}
 	}
-	request := func(a answer, after time.Duration) step {
-		return func(f *findings) { f.answered(a, true, start.Add(after)) }
+	request := func(status int, continued bool, server string) step {
+		return func(f *findings) {
+			f.answered(answer{status: status, asked: true, continued: continued, server: server}, false, start)
+		}
 	}
-	gunicorn, golang := probe(first(404, "gunicorn"), closes), probe(without(404, ""), keepsOpen)
-	failure, mute := func(f *findings) { f.failed(start) }, func(f *findings) { f.mute(start) }
-	withReceipt, withoutProof := plan{receipts: true, single: true}, plan{single: true}
+	failure, mute, limit := func(f *findings) { f.failed(start) }, func(f *findings) { f.mute(start) }, func(f *findings) { f.limit(start) }
+	paid, withReceipt, withProbes := request(200, true, "gunicorn"), plan{receipts: true}, plan{probes: 2}
 	for name, c := range map[string]struct {
+		server *server
 		steps  []step
 		after  time.Duration
 		noBody bool
 		want   plan
 	}{
-		"nothing is known":          {want: plan{probes: 2}},
-		"Go":                        {steps: []step{golang}, after: time.Hour, want: plan{probes: 1}},
-		"Go has failed":             {steps: []step{golang, failure}, want: plan{probes: 2}},
-		"uWSGI":                     {steps: []step{probe(without(404, ""), closes)}, want: withoutProof},
-		"uvicorn":                   {steps: []step{probe(first(404, uvicorn), closes)}, want: withoutProof},
-		"puma":                      {steps: []step{probe(first(404, puma), keepsOpen)}, want: withReceipt},
-		"puma, without a body":      {steps: []step{probe(first(404, puma), keepsOpen)}, noBody: true, want: plan{probes: 1}},
-		"gunicorn":                  {steps: []step{gunicorn}, want: withReceipt},
-		"gunicorn has failed":       {steps: []step{gunicorn, failure}, want: plan{probes: 2}},
-		"gunicorn is back":          {steps: []step{gunicorn, failure, gunicorn}, want: withReceipt},
-		"gunicorn was idle":         {steps: []step{gunicorn}, after: idleTime, want: plan{probes: 2}},
-		"gunicorn is busy":          {steps: []step{gunicorn, request(first(200, "gunicorn"), idleTime)}, after: idleTime, want: withReceipt},
-		"gunicorn is busy for long": {steps: []step{gunicorn, request(first(200, "gunicorn"), probeInterval)}, after: probeInterval, want: plan{probes: 2}},
-		"gunicorn's own 500":        {steps: []step{gunicorn, request(first(500, puma), 0)}, want: withReceipt},
-		"a client's bad request":    {steps: []step{gunicorn, request(without(431, puma), 0)}, want: withReceipt},
-		"Go has answered a probe":   {steps: []step{golang, gunicorn}, want: withoutProof},
-		"Go has read a body":        {steps: []step{gunicorn, request(first(200, ""), 0), gunicorn}, want: withoutProof},
-		"an answer without 100":     {steps: []step{gunicorn, request(without(402, "gunicorn"), 0), gunicorn}, want: withoutProof},
-		"417":                       {steps: []step{gunicorn, request(without(417, "gunicorn"), 0)}, want: withoutProof},
-		"a reset cut off an answer": {steps: []step{gunicorn, (*findings).lostAnswer}, want: withoutProof},
-		"muted":                     {steps: []step{gunicorn, mute}, want: plan{}},
-		"muted a while ago":         {steps: []step{mute}, after: mutedTime, want: plan{probes: 2}},
-		"muted, and then down":      {steps: []step{mute, failure}, want: plan{probes: 2}},
+		"nothing is known":          {server: otherServer, want: withProbes},
+		"Go":                        {server: golang, steps: []step{probed(keepsOpen)}, after: time.Hour, want: plan{probes: 1}},
+		"Go has failed":             {server: golang, steps: []step{probed(keepsOpen), failure}, want: withProbes},
+		"uWSGI":                     {server: otherServer, steps: []step{probed(closes)}, want: plan{single: true}},
+		"uWSGI was idle":            {server: otherServer, steps: []step{probed(closes)}, after: idleTime, want: withProbes},
+		"Node":                      {server: node, steps: []step{probed(keepsOpen)}, want: plan{announces: true}},
+		"Varnish":                   {server: node, steps: []step{probed(closes)}, want: plan{single: true}},
+		"a proxy":                   {server: proxy},
+		"puma":                      {server: puma, want: plan{receipts: true, single: true}},
+		"puma, without a body":      {server: puma, steps: []step{probed(keepsOpen)}, noBody: true, want: plan{probes: 1, receipts: true}},
+		"gunicorn":                  {server: gunicorn, steps: []step{paid, paid}, after: time.Hour, want: withReceipt},
+		"gunicorn is back":          {server: gunicorn, steps: []step{failure, greet(gunicorn)}, want: withReceipt},
+		"gunicorn's own 500":        {server: gunicorn, steps: []step{paid, request(500, true, anonymous)}, want: withReceipt},
+		"a client's bad request":    {server: gunicorn, steps: []step{request(431, false, anonymous)}, want: withReceipt},
+		"Go was greeted":            {server: gunicorn, steps: []step{greet(golang), greet(gunicorn)}, want: withProbes},
+		"Go has read a body":        {server: gunicorn, steps: []step{paid, request(200, true, "")}, want: withProbes},
+		"a proxy in Node fails":     {server: gunicorn, steps: []step{paid, request(500, true, "")}, want: withProbes},
+		"an answer without 100":     {server: gunicorn, steps: []step{request(402, false, "gunicorn")}, want: withProbes},
+		"417":                       {server: gunicorn, steps: []step{request(417, false, "gunicorn")}, want: withProbes},
+		"a reset cut off an answer": {server: gunicorn, steps: []step{(*findings).lostAnswer}, want: withProbes},
+		"muted":                     {server: otherServer, steps: []step{mute}},
+		"muted a while ago":         {server: otherServer, steps: []step{mute}, after: mutedTime, want: withProbes},
+		"muted, and then down":      {server: otherServer, steps: []step{mute, failure}, want: withProbes},
+		"limited, and then down":    {server: otherServer, steps: []step{limit, failure}},
+		"limited a while ago":       {server: otherServer, steps: []step{limit}, after: limitedTime, want: withProbes},
+		"no limit counts Node's":    {server: node, steps: []step{limit}, want: withProbes},
 	} {
-		var f findings
+		f := findings{server: c.server}
 		for _, step := range c.steps {
 			step(&f)
 		}
-		require.Equal(t, c.want, f.plan(!c.noBody, start.Add(c.after)), name)
+		c.want.probe = c.server.probe
+		require.Equal(t, c.want, f.plan(c.server, !c.noBody, start.Add(c.after)), name)
+	}
+}
+
+func TestWhoIsGreetedAgain(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	for s, afterPause := range map[*server]bool{gunicorn: true, puma: true, proxy: true, haproxy: false, node: false, golang: false, otherServer: false} {
+		f := findings{answeredAt: now}
+		f.greeted(s)
+		require.Same(t, s, f.known(now.Add(idleTime-1)))
+		require.Equal(t, afterPause, f.known(now.Add(idleTime)) == nil, s.name)
+		f.failed(now)
+		require.Nil(t, f.known(now), s.name)
 	}
 }
 

@@ -37,14 +37,17 @@ type Once struct {
 type knowledge struct {
 	mu       sync.Mutex
 	findings findings
-	logged   map[string]bool
+	logged   map[summary]bool
 }
 
 // Options are the settings of a route that concern Once.
 type Options struct {
 	Probe   bool          // use the probe and the receipt
+	Receipt *bool         // with Probe: whether to ask for receipts. nil leaves it to the kind of server
 	Timeout time.Duration // how long a client waits. A request that has not begun is sent again for at most half of it
 	Log     *slog.Logger  // needed with Probe
+	// SignOfProxy returns the name of a header of a response that shows a proxy, or "".
+	SignOfProxy func(http.Header) string
 }
 
 // NewOnce connects when it is first used.
@@ -55,12 +58,18 @@ func NewOnce(s Service, options Options) *Once {
 	t.DialContext = func(ctx context.Context, _, hostPort string) (net.Conn, error) {
 		return ctx.Value(wireKey{}).(*wire).dial(ctx, s.Socket, hostPort)
 	}
-	return &Once{service: s, options: options, transport: t, probeTimeout: probeTimeout, knowledge: &knowledge{logged: map[string]bool{}}}
+	k := &knowledge{logged: map[summary]bool{}, findings: findings{unwanted: options.Receipt != nil && !*options.Receipt}}
+	return &Once{service: s, options: options, transport: t, probeTimeout: probeTimeout, knowledge: k}
 }
 
 // LearnFrom makes o share the findings of other, which has the same URL. Call it before o is used. The connections stay
 // apart, because they may have other certificates.
-func (o *Once) LearnFrom(other *Once) { o.knowledge = other.knowledge }
+// With another choice of receipts, o finds out anew.
+func (o *Once) LearnFrom(other *Once) {
+	if a, b := o.options.Receipt, other.options.Receipt; a == b || a != nil && b != nil && *a == *b {
+		o.knowledge = other.knowledge
+	}
+}
 
 const (
 	// maxPatience is how long a request that has not begun is sent again. In a longer outage requests fail
@@ -101,6 +110,7 @@ func (o *Once) send(r *http.Request, body []byte, b Buffer, patience time.Durati
 		if err == nil {
 			res, v, failure := o.offer(c, r, body)
 			if failure == nil {
+				res.Request = r
 				return o.read(c, res, b)
 			}
 			if err = failure; v != notBegun {
@@ -147,6 +157,14 @@ func (o *Once) connection(r *http.Request, hasBody, reuse bool) (*connection, er
 
 // offer sends r once. After an error, c is closed and the verdict is notBegun or mayHaveBegun.
 func (o *Once) offer(c *connection, r *http.Request, body []byte) (*http.Response, verdict, error) {
+	if c.announces && !c.afterProbe && canAnnounce(r.Method) {
+		rest, err := announce(c, r)
+		if err != nil {
+			_ = c.Close()
+			return nil, notBegun, err
+		}
+		r = rest
+	}
 	if c.receipts {
 		o.note(func(f *findings) { c.receipts = !f.distrusted })
 	}
@@ -156,7 +174,8 @@ func (o *Once) offer(c *connection, r *http.Request, body []byte) (*http.Respons
 	res, err := c.RoundTrip(out)
 	if err == nil {
 		a := heard.answer(res, asked)
-		o.note(func(f *findings) { f.answered(a, c.single, time.Now()) })
+		o.note(func(f *findings) { f.answered(a, c.afterProbe, time.Now()) })
+		c.afterProbe = false
 		if asked && !a.continued && a.status == http.StatusExpectationFailed { // RFC 9110, section 10.1.1
 			_, _ = c.Close(), res.Body.Close()
 			return nil, notBegun, errors.New("the service has refused Expect: 100-continue")
@@ -202,8 +221,8 @@ func (o *Once) note(change func(*findings)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	change(&o.findings)
-	if line := o.findings.summary(); line != "" && !o.logged[line] {
+	if line := o.findings.summary(); line.text != "" && !o.logged[line] {
 		o.logged[line] = true
-		o.options.Log.Info(line)
+		o.options.Log.Info(line.text, "server", line.server)
 	}
 }

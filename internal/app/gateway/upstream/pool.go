@@ -2,17 +2,22 @@ package upstream
 
 import (
 	"context"
+	"crypto/tls"
 	"net/http"
+	"net/http/httptrace"
 	"time"
 )
 
 // connection carries one request at a time.
 type connection struct {
 	*http.ClientConn
-	wire     *wire
-	expiry   *time.Timer // runs while the connection is idle
-	receipts bool        // its server is expected to send 100 before it calls a handler
-	single   bool        // it has had no probe, and carries only one request
+	wire       *wire
+	expiry     *time.Timer // runs while the connection is idle
+	receipts   bool        // its server is expected to send 100 before it calls a handler
+	single     bool        // it carries only one request
+	announces  bool        // its server is Node
+	afterProbe bool        // its next request follows a probe
+	http2      bool
 }
 
 // Close also closes the socket, which net/http cannot do.
@@ -25,7 +30,10 @@ type wireKey struct{}
 
 // dial returns a new connection that is reserved for one request.
 func (o *Once) dial(ctx context.Context) (_ *connection, err error) {
-	c := &connection{wire: &wire{held: true}}
+	c := &connection{wire: &wire{held: true, firstRead: make(chan error, 1)}, http2: o.service.URL.Scheme == "h2c"}
+	ctx = httptrace.WithClientTrace(untraced{ctx}, &httptrace.ClientTrace{
+		TLSHandshakeDone: func(state tls.ConnectionState, _ error) { c.http2 = state.NegotiatedProtocol == "h2" },
+	})
 	c.ClientConn, err = o.transport.NewClientConn(context.WithValue(ctx, wireKey{}, c.wire), o.service.Scheme(), o.service.hostPort())
 	if err != nil {
 		_ = c.wire.release()

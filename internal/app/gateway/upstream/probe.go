@@ -1,13 +1,16 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 )
 
@@ -15,56 +18,120 @@ import (
 const ProbePath = "/.well-known/hapax-probe"
 
 const (
-	probeTimeout  = 5 * time.Second
-	maxProbeBytes = 1 << 20 // of its answer
+	probeTimeout   = 5 * time.Second
+	maxProbeBytes  = 1 << 20 // of its answer
+	keptProbeBytes = 1 << 10
 )
 
 var errSilent = errors.New("the probe timed out")
 
 // connect returns a new connection that is reserved for r. If the server allows it, the connection has answered a probe.
 func (o *Once) connect(r *http.Request, hasBody bool) (*connection, error) {
-	var p plan
-	if o.options.Probe {
-		o.note(func(f *findings) { p = f.plan(hasBody, time.Now()) })
+	c, err := o.dial(r.Context())
+	if err != nil || !o.options.Probe {
+		return c, err
 	}
-	for again := false; ; again = true {
-		c, err := o.dial(r.Context())
-		if err != nil {
+	var s *server
+	var muted bool
+	o.note(func(f *findings) { s, muted = f.known(time.Now()), f.muted(time.Now()) })
+	if c.http2 && muted {
+		return c, nil
+	} else if c.http2 {
+		return o.awaitSettings(c, r)
+	}
+	if s == nil && !muted {
+		if s, err = o.greet(c, r); errors.Is(err, errSilent) {
+			o.note(func(f *findings) { f.mute(time.Now()) })
+		} else if err != nil && r.Context().Err() == nil {
+			o.note((*findings).greetingDropped)
+		}
+		if c, err = o.dial(r.Context()); err != nil {
 			return nil, err
 		}
-		c.receipts, c.single = p.receipts, p.single
-		answers, err := o.prepare(c, r, p.probes)
-		var unfit bool
-		o.note(func(f *findings) { unfit = answers > 0 && f.needsUnusedConnection(hasBody) })
-		if err == nil && !unfit {
+	}
+	var p plan
+	o.note(func(f *findings) { p = f.plan(cmp.Or(s, otherServer), hasBody, time.Now()) })
+	return o.prepare(c, r, p)
+}
+
+// awaitSettings takes the place of the probe in HTTP/2, where a server speaks first. Over TLS the handshake has shown that.
+func (o *Once) awaitSettings(c *connection, r *http.Request) (_ *connection, err error) {
+	select {
+	case err = <-c.wire.firstRead:
+	case <-r.Context().Done():
+		err = context.Cause(r.Context())
+	case <-time.After(o.probeTimeout):
+		o.note(func(f *findings) { f.mute(time.Now()) })
+	}
+	if err != nil {
+		_ = c.Close()
+		return nil, fmt.Errorf("no settings of HTTP/2: %w", err)
+	}
+	return c, nil
+}
+
+// greet finds out which server has accepted c, and closes c.
+func (o *Once) greet(c *connection, r *http.Request) (*server, error) {
+	defer c.Close()
+	question, tell := greeting, recognize
+	switch wanted := o.options.Receipt; {
+	case c.http2:
+		return otherServer, nil
+	case wanted != nil && *wanted:
+		question, tell = receiptGreeting, recognizeByReceipt
+	case wanted != nil:
+		question = plainGreeting
+	}
+	a, err := o.ask(c, r, question)
+	if err != nil {
+		return nil, err
+	}
+	s := tell(a)
+	o.note(func(f *findings) {
+		f.greeted(s)
+		f.answeredAt = time.Now()
+	})
+	return s, nil
+}
+
+// prepare follows the plan for the new connection c. It returns another one if the server closes c after a probe.
+func (o *Once) prepare(c *connection, r *http.Request, p plan) (*connection, error) {
+	for again := false; ; again = true {
+		c.receipts, c.single, c.afterProbe = p.receipts, p.single, p.probes > 0 || again
+		answers, err := o.probe(c, r, p)
+		if err == nil {
+			o.note(func(f *findings) { c.announces = p.announces || answers > 0 && f.announces() })
 			return c, nil
 		}
 		_ = c.Close()
 		switch {
-		case err == nil:
-			o.note(func(f *findings) { p = f.withoutProbe() })
 		case answers > 0:
 			o.note(func(f *findings) {
 				if p.probes = 2; f.closed(again) {
-					p = f.withoutProbe()
+					p.probes, p.single = 0, true
 				}
 			})
 		case errors.Is(err, errSilent) || o.dropsProbes(r):
 			o.note(func(f *findings) { f.mute(time.Now()) })
-			p = plan{}
+			p.probes = 0
 		default:
 			return nil, fmt.Errorf("no answer to the probe: %w", err)
+		}
+		if c, err = o.dial(r.Context()); err != nil {
+			return nil, err
 		}
 	}
 }
 
-// prepare sends some probes on c, and reserves it again. It returns how many were answered.
-func (o *Once) prepare(c *connection, r *http.Request, probes int) (answers int, err error) {
-	for answers < probes {
-		if err := o.probe(c, r); err != nil {
+// probe sends the probes of p on c, and reserves it again. It returns how many were answered.
+func (o *Once) probe(c *connection, r *http.Request, p plan) (answers int, err error) {
+	for answers < p.probes {
+		a, err := o.ask(c, r, p.probe)
+		if err != nil {
 			return answers, err
 		}
 		answers++
+		o.note(func(f *findings) { f.probed(p.probe, a, time.Now()) })
 		if err := c.Reserve(); err != nil {
 			return answers, err
 		}
@@ -75,67 +142,57 @@ func (o *Once) prepare(c *connection, r *http.Request, probes int) (answers int,
 	return answers, nil
 }
 
-// probe sends one probe on c, which is reserved.
-func (o *Once) probe(c *connection, r *http.Request) error {
-	var expect bool
-	o.note(func(f *findings) { expect = !f.noExpect })
-	a, err := o.ask(c, r, ProbePath, expect)
-	if err == nil {
-		o.note(func(f *findings) {
-			f.probed(a, time.Now())
-			c.receipts = f.trustsReceipts()
-		})
-	}
-	return err
+// request has the host of r, and nothing else of it.
+func (p *probe) request(r *http.Request) *http.Request {
+	header := http.Header{"User-Agent": {"hapax-probe"}}
+	maps.Copy(header, p.header)
+	return &http.Request{Method: http.MethodOptions, URL: &url.URL{Scheme: r.URL.Scheme, Host: r.URL.Host, Path: p.target}, Host: r.Host, Header: header}
 }
 
-// ask sends OPTIONS with the host of r, and nothing else of it.
-//
-// It has no body even with Expect, although RFC 9110 wants one. Go closes the connection if the handler leaves
-// that body unread, Python's http.server takes it for the next request, and some servers wait for it in silence.
-func (o *Once) ask(c *connection, r *http.Request, path string, expect bool) (answer, error) {
+// ask sends p on c, which is reserved.
+func (o *Once) ask(c *connection, r *http.Request, p *probe) (answer, error) {
 	ctx, cancel := context.WithTimeoutCause(r.Context(), o.probeTimeout, errSilent)
 	defer cancel()
 	ctx, heard := listen(ctx)
-	probe := &http.Request{
-		Method: http.MethodOptions, URL: &url.URL{Scheme: r.URL.Scheme, Host: r.URL.Host, Path: path}, Host: r.Host,
-		Header: http.Header{"User-Agent": {"hapax-probe"}},
+	res, err := c.RoundTrip(p.request(r).WithContext(ctx))
+	if err != nil {
+		return answer{}, cmp.Or(context.Cause(ctx), err)
 	}
-	if expect {
-		probe.Header["Expect"] = expectContinue
+	defer res.Body.Close()
+	a := heard.answer(res, false)
+	a.limited, a.forwarded = showsRateLimit(res), o.options.SignOfProxy != nil && o.options.SignOfProxy(res.Header) != ""
+	a.body, _ = io.ReadAll(io.LimitReader(res.Body, keptProbeBytes)) // the status is answer enough
+	if _, err := io.CopyN(io.Discard, res.Body, maxProbeBytes); err != io.EOF {
+		_ = c.Close()
 	}
-	res, err := c.RoundTrip(probe.WithContext(ctx))
-	if err == nil {
-		defer res.Body.Close()
-		if _, err := io.CopyN(io.Discard, res.Body, maxProbeBytes); err != io.EOF {
-			_ = c.Close()
-		}
-		return heard.answer(res, expect), nil
-	}
-	if ctx.Err() != nil {
-		return answer{}, context.Cause(ctx)
-	}
-	if errors.As(err, new(streamError)) && !declined(err) { // a gRPC server may answer so
-		return answer{}, nil
-	}
-	return answer{}, err
+	return a, nil
 }
 
-// dropsProbes tells a service that closes the connection at a probe, as nginx does for "return 444", from a
+// showsRateLimit reports whether a limit has refused or counted the request, as in RateLimit-Policy or X-RateLimit-Remaining.
+func showsRateLimit(res *http.Response) bool {
+	for name := range res.Header {
+		if strings.Contains(name, "Ratelimit") || strings.Contains(name, "Rate-Limit") {
+			return true
+		}
+	}
+	return res.StatusCode == http.StatusTooManyRequests
+}
+
+// dropsProbes tells a service that closes the connection at a probe, as some do for an unknown path, from a
 // forwarder whose service is down. Most servers answer OPTIONS * without the application.
 func (o *Once) dropsProbes(r *http.Request) bool {
 	var suspect bool
 	o.note(func(f *findings) { suspect = !f.probeWorked || f.downFor(maxPatience, time.Now()) })
-	answers := func(path string) bool {
+	answers := func(p *probe) bool {
 		c, err := o.dial(r.Context())
 		if err != nil {
 			return false
 		}
 		defer c.Close()
-		_, err = o.ask(c, r, path, false)
+		_, err = o.ask(c, r, p)
 		return err == nil
 	}
-	return suspect && answers("*") && !answers(ProbePath) // the service may have come up just now
+	return suspect && answers(asteriskProbe) && !answers(pathProbe) // the service may have come up just now
 }
 
 // confirm returns nil if a missing receipt proves that r has not begun. A deploy may have put another kind of
@@ -155,13 +212,14 @@ func (o *Once) confirm(r *http.Request, end ending) error {
 		if err != nil {
 			continue
 		}
-		err = o.probe(c, r)
-		_ = c.Close()
-		switch {
-		case err == nil && c.receipts:
-			return nil
-		case err == nil:
+		s, err := o.greet(c, r)
+		if err != nil {
+			continue
+		}
+		var distrusted bool
+		if o.note(func(f *findings) { distrusted = f.distrusted }); distrusted || !s.receipts {
 			return errors.New("a server without receipts has answered at this address")
 		}
+		return nil
 	}
 }

@@ -28,11 +28,11 @@ import (
 // fake is a server whose behaviour a test can replace.
 type fake struct {
 	net.Listener
-	once         *Once
-	log          bytes.Buffer
-	next         chan behaviour // for one payment each
-	usual        atomic.Pointer[behaviour]
-	runs, probes atomic.Int64
+	once                             *Once
+	log                              bytes.Buffer
+	next                             chan behaviour // for one payment each
+	usual                            atomic.Pointer[behaviour]
+	runs, probes, greetings, expects atomic.Int64
 }
 
 // behaviour handles a request, and reports whether the connection stays open.
@@ -71,7 +71,10 @@ func listenOnSocket(t *testing.T) (*net.UnixListener, Service) {
 func fakeOn(l net.Listener, service Service, usual behaviour) *fake {
 	f := &fake{Listener: l, next: make(chan behaviour, 1)}
 	f.usual.Store(&usual)
-	f.once = NewOnce(service, Options{Probe: true, Timeout: time.Hour, Log: slog.New(slog.NewTextHandler(&f.log, nil))})
+	f.once = NewOnce(service, Options{
+		Probe: true, Timeout: time.Hour, Log: slog.New(slog.NewTextHandler(&f.log, nil)),
+		SignOfProxy: func(h http.Header) string { return h.Get("Via") },
+	})
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
 			go f.serve(c)
@@ -83,12 +86,14 @@ func fakeOn(l net.Listener, service Service, usual behaviour) *fake {
 func (f *fake) serve(c net.Conn) {
 	defer c.Close()
 	for in := bufio.NewReader(c); ; {
-		r, err := http.ReadRequest(in)
+		r, err := readRequest(in)
 		if err != nil {
 			return
 		}
 		b := *f.usual.Load()
-		if r.Method == http.MethodOptions {
+		if isGreeting(r) {
+			f.greetings.Add(1)
+		} else if r.Method == http.MethodOptions {
 			f.probes.Add(1)
 		} else if len(f.next) > 0 {
 			b = <-f.next
@@ -99,9 +104,45 @@ func (f *fake) serve(c net.Conn) {
 	}
 }
 
+// readRequest also reads the greeting, which net/http refuses.
+func readRequest(in *bufio.Reader) (*http.Request, error) {
+	if _, err := in.Peek(1); err != nil {
+		return nil, err
+	}
+	if head, _ := in.Peek(in.Buffered()); bytes.Contains(head, []byte("content-length: hapax-probe")) {
+		_, _ = in.Discard(len(head))
+		in = bufio.NewReader(bytes.NewReader(bytes.ReplaceAll(head, []byte("content-length"), []byte("Greeting"))))
+	}
+	return http.ReadRequest(in)
+}
+
+func isGreeting(r *http.Request) bool { return r.Header["Greeting"] != nil }
+
+// How real servers refuse the greeting. TestGatewayChangesNoAnswer has the servers themselves.
+const (
+	badRequest      = "HTTP/1.1 400 Bad Request\r\n"
+	gunicornRefusal = badRequest + "\r\n<h1><p>Bad Request</p></h1>"
+	pumaRefusal     = "HTTP/1.1 100 Continue\r\n\r\n" + badRequest + "\r\n"
+	nodeRefusal     = badRequest + "Connection: close\r\n\r\n"
+	goRefusal       = badRequest + "\r\n400 Bad Request"
+	proxyRefusal    = badRequest + "Via: 1.1 edge\r\n\r\n"
+	uvicornRefusal  = badRequest + "Server: uvicorn\r\n\r\n"
+)
+
 // serving answers with these header lines, and with a receipt if it is eager.
-func serving(eager, staysOpen bool, lines string) behaviour {
+func serving(refusal string, eager, staysOpen bool, lines string) behaviour {
 	return func(f *fake, c net.Conn, r *http.Request) bool {
+		if isGreeting(r) {
+			fmt.Fprint(c, refusal)
+			return false
+		}
+		if r.Header.Get("Expect") == "hapax-probe" && refusal == nodeRefusal && eager {
+			fmt.Fprint(c, "HTTP/1.1 417 Expectation Failed\r\nContent-Length: 0\r\n\r\n")
+			return staysOpen
+		}
+		if r.Header.Get("Expect") == "100-continue" {
+			f.expects.Add(1)
+		}
 		if r.Header["Expect"] != nil && (eager || r.ContentLength > 0) {
 			fmt.Fprint(c, "HTTP/1.1 100 Continue\r\n\r\n")
 		}
@@ -114,10 +155,13 @@ func serving(eager, staysOpen bool, lines string) behaviour {
 }
 
 var (
-	likeGunicorn = serving(true, false, "Server: gunicorn\r\nConnection: close\r\n")
-	likeNode     = serving(true, true, "Date: today\r\n")
-	likeGo       = serving(false, true, "Date: today\r\n")
-	likeUWSGI    = serving(false, false, "")
+	likeGunicorn = serving(gunicornRefusal, true, false, "Server: gunicorn\r\nConnection: close\r\n")
+	likeNode     = serving(nodeRefusal, true, true, "Date: today\r\n")
+	likeGo       = serving(goRefusal, false, true, "Date: today\r\n")
+	likeUWSGI    = serving("", false, false, "")
+	likePuma     = serving(pumaRefusal, true, true, "")
+	likeUvicorn  = serving(uvicornRefusal, true, true, "Server: uvicorn\r\n")
+	likeProxy    = serving(proxyRefusal, true, true, "Server: gunicorn\r\n")
 )
 
 func closing(*fake, net.Conn, *http.Request) bool { return false }
@@ -163,15 +207,17 @@ func TestWhatIsSentAgain(t *testing.T) {
 	}{
 		"gunicorn closes":          {usual: likeGunicorn, failure: closing, again: true},
 		"gunicorn resets":          {usual: likeGunicorn, failure: resetting, again: true},
-		"Node closes":              {usual: likeNode, failure: closing, again: true},
-		"417":                      {usual: likeNode, failure: after(writing("HTTP/1.1 417 No\r\nConnection: close\r\n\r\n"), closing), again: true},
+		"Node closes":              {usual: likeNode, failure: closing},
+		"puma closes":              {usual: likePuma, failure: closing, again: true},
+		"a proxy closes":           {usual: likeProxy, failure: closing},
+		"417":                      {usual: likeGunicorn, failure: after(writing("HTTP/1.1 417 No\r\nConnection: close\r\n\r\n"), closing), again: true},
 		"there is no body":         {usual: likeGunicorn, failure: closing, noBody: true},
 		"a reset after a receipt":  {usual: likeGunicorn, failure: after(writing("HTTP/1.1 100 Continue\r\n\r\n"), resetting)},
 		"one byte of a receipt":    {usual: likeGunicorn, failure: after(writing("H"), closing)},
 		"Go closes":                {usual: likeGo, failure: closing},
 		"Go resets":                {usual: likeGo, failure: resetting},
 		"uWSGI closes":             {usual: likeUWSGI, failure: closing},
-		"uvicorn closes":           {usual: serving(true, true, "Server: uvicorn\r\n"), failure: closing},
+		"uvicorn closes":           {usual: likeUvicorn, failure: closing},
 		"Go has replaced gunicorn": {usual: likeGunicorn, failure: after(func(f *fake, _ net.Conn) { f.usual.Store(&likeGo) }, closing)},
 		"a forwarder dies":         {usual: likeGunicorn, failure: after(func(f *fake, _ net.Conn) { f.Close() }, closing)},
 	} {
@@ -251,7 +297,7 @@ func TestAServiceThatIgnoresProbesStillGetsRequests(t *testing.T) {
 			if r.URL.Path == ProbePath {
 				return ignore(f, c, r)
 			}
-			return likeGunicorn(f, c, r)
+			return likeUvicorn(f, c, r)
 		})
 		if name == "it hangs" {
 			f.once.probeTimeout = time.Millisecond
@@ -265,11 +311,12 @@ func TestAServiceThatIgnoresProbesStillGetsRequests(t *testing.T) {
 func TestProbesAreFewAndTheLogHasOneLine(t *testing.T) {
 	const requests = 100
 	for line, usual := range map[string]behaviour{
-		"closes each connection and sends receipts":     likeGunicorn,
-		"keeps connections open and sends receipts":     likeNode,
-		"keeps connections open, and sends no reliable": likeGo,
-		"closes each connection, and sends no reliable": likeUWSGI,
-		"looks like puma": serving(true, true, ""),
+		`with each body" server=gunicorn`:          likeGunicorn,
+		`with each body" server=puma`:              likePuma,
+		`sends no Expect" server="another server"`: serving(nodeRefusal, false, true, ""), // it only looks like Node
+		`sends no Expect" server=Go`:               likeGo,
+		"closes each connection":                   likeUWSGI,
+		"behind a proxy":                           likeProxy,
 	} {
 		f := newFake(t, false, usual)
 		for range requests {
@@ -277,8 +324,106 @@ func TestProbesAreFewAndTheLogHasOneLine(t *testing.T) {
 		}
 		require.EqualValues(t, requests, f.runs.Load(), line)
 		require.Less(t, f.probes.Load(), int64(requests/2), line)
+		require.LessOrEqual(t, f.greetings.Load(), int64(requests/2), line)
 		require.Contains(t, f.log.String(), line)
 		require.Equal(t, 1, strings.Count(f.log.String(), "\n"), line)
+	}
+}
+
+func TestARequestThatIsOnlyAnnouncedIsSentAgain(t *testing.T) {
+	for name, failure := range map[string]behaviour{
+		"a close":             closing,
+		"a reset":             resetting,
+		"another server":      likeGo,
+		"a 417, then a close": after(writing("HTTP/1.1 417 No\r\nConnection: close\r\n\r\n"), closing),
+	} {
+		for _, body := range []string{"", "a"} {
+			for _, secure := range []bool{false, true} {
+				var fail atomic.Bool
+				f := newFake(t, secure, func(f *fake, c net.Conn, r *http.Request) bool {
+					if r.Method == http.MethodPost && r.Header["Content-Length"] == nil || fail.Swap(false) {
+						return failure(f, c, r)
+					}
+					return likeNode(f, c, r)
+				})
+				require.NoError(t, errors.Join(send(f.once, body), send(f.once, body)), name)
+				if c := f.once.takeIdle(); c != nil { // so that the next one is new on a machine of any speed
+					_ = c.Close()
+				}
+				fail.Store(true)
+				require.NoError(t, send(f.once, body), name)
+				require.EqualValues(t, 3, f.runs.Load(), name)
+			}
+		}
+	}
+}
+
+func TestWhoGetsExpect(t *testing.T) {
+	for name, c := range map[string]struct {
+		usual   behaviour
+		receipt *bool
+		want    bool
+	}{
+		"gunicorn":                  {likeGunicorn, nil, true},
+		"puma":                      {likePuma, nil, true},
+		"Node":                      {likeNode, nil, false},
+		"Node without Date":         {serving(nodeRefusal, true, true, ""), nil, false},
+		"gunicorn behind a proxy":   {likeProxy, nil, false},
+		"gunicorn, turned off":      {likeGunicorn, new(false), false},
+		"puma, turned off":          {likePuma, new(false), false},
+		"Node, turned on":           {likeNode, new(true), true},
+		"a proxy, turned on":        {likeProxy, new(true), true},
+		"Go has none to turn on":    {likeGo, new(true), false},
+		"uvicorn's only look alike": {likeUvicorn, new(true), false},
+	} {
+		f := newFake(t, false, c.usual)
+		f.once.options.Receipt = c.receipt
+		f.once = NewOnce(f.once.service, f.once.options)
+		require.NoError(t, send(f.once, "a"), name)
+		var asked atomic.Bool
+		f.next <- func(_ *fake, _ net.Conn, r *http.Request) bool {
+			asked.Store(r.Header["Expect"] != nil)
+			return false
+		}
+		require.Equal(t, c.want, send(f.once, "a") == nil, "%s: sent again", name)
+		require.Equal(t, c.want, asked.Load(), name)
+		if c.receipt == nil || !*c.receipt {
+			require.Equal(t, c.want, f.expects.Load() > 0, "%s: also in a probe", name)
+		}
+	}
+}
+
+func TestAReloadAppliesAnotherChoiceOfReceipts(t *testing.T) {
+	f := newFake(t, false, likeGunicorn)
+	for _, receipt := range []*bool{nil, new(false), new(false), nil} {
+		next, before := NewOnce(f.once.service, Options{Probe: true, Receipt: receipt, Log: f.once.options.Log}), f.expects.Load()
+		next.LearnFrom(f.once)
+		f.once = next
+		require.NoError(t, send(next, "a"))
+		require.Equal(t, receipt == nil, f.expects.Load() > before)
+	}
+}
+
+func TestProbesPauseIfALimitCountsThem(t *testing.T) {
+	for name, usual := range map[string]behaviour{
+		"a header of a limit": serving(uvicornRefusal, false, true, "X-RateLimit-Remaining: 9\r\n"),
+		"an unknown proxy":    serving(uvicornRefusal, false, true, "Via: 1.1 other\r\n"),
+		"429 after the probe": func(f *fake, c net.Conn, r *http.Request) bool {
+			if r.Method != http.MethodPost {
+				return likeUvicorn(f, c, r)
+			}
+			_, _ = io.ReadAll(r.Body)
+			fmt.Fprint(c, "HTTP/1.1 429 Too Many Requests\r\nContent-Length: 0\r\n\r\n")
+			return true
+		},
+	} {
+		f := newFake(t, false, usual)
+		require.NoError(t, send(f.once, "a"), name)
+		before := f.probes.Load()
+		_ = f.once.takeIdle().Close()
+		require.NoError(t, send(f.once, "a"), name)
+		require.Equal(t, before, f.probes.Load(), name)
+		require.Contains(t, f.log.String(), "rate limit", name)
 	}
 }
 
@@ -291,24 +436,43 @@ func TestWithoutProbesNothingIsAdded(t *testing.T) {
 	require.Zero(t, f.probes.Load())
 }
 
-func TestHTTP2IsProbedAndHasNoReceipts(t *testing.T) {
-	var probes atomic.Int64
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPost {
+func TestHTTP2NeedsNoProbeAndHasNoReceipts(t *testing.T) {
+	for _, scheme := range []string{"h2c", "https"} {
+		var requests atomic.Int64
+		s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			requests.Add(1)
 			panic(http.ErrAbortHandler)
+		}))
+		service := Service{URL: &url.URL{Scheme: scheme, Host: s.Listener.Addr().String()}}
+		if s.EnableHTTP2 = scheme == "https"; s.EnableHTTP2 {
+			s.StartTLS()
+			service.TLS = s.Client().Transport.(*http.Transport).TLSClientConfig
+		} else {
+			s.Config.Protocols = new(http.Protocols)
+			s.Config.Protocols.SetUnencryptedHTTP2(true)
+			s.Start()
 		}
-		probes.Add(1)
-		w.WriteHeader(http.StatusContinue)
-	}))
-	s.Config.Protocols = new(http.Protocols)
-	s.Config.Protocols.SetUnencryptedHTTP2(true)
-	s.Start()
-	defer s.Close()
-	o := onceFor("h2c", s.Listener)
-	o.options = Options{Probe: true, Log: slog.New(slog.DiscardHandler)}
-	requireUnknown(t, send(o, "a"))
-	require.Positive(t, probes.Load())
-	require.False(t, o.findings.trustsReceipts())
+		defer s.Close()
+		o := NewOnce(service, Options{Probe: true, Receipt: new(true), Log: slog.New(slog.DiscardHandler)})
+		requireUnknown(t, send(o, "a"))
+		require.EqualValues(t, 1, requests.Load(), scheme)
+	}
+}
+
+func TestHTTP2WaitsForTheServersSettings(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	go func() { // a forwarder whose service is down
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			_ = c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
+			_, _ = io.Copy(io.Discard, c)
+			c.Close()
+		}
+	}()
+	o := onceFor("h2c", l)
+	o.options, o.probeTimeout = Options{Probe: true, Log: slog.New(slog.DiscardHandler)}, time.Hour
+	require.ErrorIs(t, send(o, "a"), ErrNotBegun)
 }
 
 func TestARequestWaitsForAServiceThatStarts(t *testing.T) {

@@ -17,6 +17,8 @@ type wire struct {
 	unix bool
 	held bool // Close leaves the socket open until release, so that ending can examine it
 
+	firstRead chan error // if set, it gets the result of the first read
+
 	closed atomic.Bool // by the gateway
 	eof    atomic.Bool // the service has closed the connection
 	reset  atomic.Bool // it has done so without reading everything
@@ -74,6 +76,10 @@ func (w *wire) Read(p []byte) (int, error) {
 	n, err := w.Conn.Read(p)
 	if w.note(err); err == io.EOF && w.reset.Load() { // the kernel reports a reset once, and Write has got it
 		err = syscall.ECONNRESET
+	}
+	select {
+	case w.firstRead <- err:
+	default:
 	}
 	return n, err
 }
