@@ -66,6 +66,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has refused its new configuration or secret, and uses the old one. It would not start again. Its log says why."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#running-it
+      - alert: HapaxGatewayMisconfigured
+        expr: hapax_gateway_config_warnings > 0
+        for: 5m # old and new gateways differ during a deployment
+        annotations:
+          summary: "With the routes or the store of {{ $labels.instance }}, a retry can run again or reach another service. Its log and the console say why."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#changes-that-hide-records
       - alert: HapaxGatewayOverloaded
         expr: |
           sum by (job, instance) (rate(hapax_gateway_requests_total{outcome="refused", status="503"}[3m]))

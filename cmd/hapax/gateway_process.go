@@ -95,7 +95,7 @@ func (p *gatewayProcess) serveWithSharedStore(ctx context.Context, target *store
 
 func (p *gatewayProcess) serve(ctx context.Context, target *store.Target) error {
 	// Commands share a sync only if they are sent at the same time. The pool opens only the connections that it needs.
-	target.Connections = 256
+	target.Connections, target.ID = 256, p.config.StoreID
 	s := target.Open()
 	defer s.Close()
 	p.log.Info("Using the store", "store", target.String())

@@ -48,6 +48,15 @@ tests:
         exp_samples:
           - {labels: '{alertname="HapaxGatewayStoreDown"}', value: 1}
           - {labels: '{alertname="HapaxGatewayReloadRefused"}', value: 1}
+  - name: a change lets retries run again
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_config_warnings{job="g"}', values: '1x10'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayMisconfigured"}', value: 1}
   - name: the store is full
     interval: 1m
     input_series:

@@ -68,6 +68,7 @@ func health(samples []sample, nodes []node, rooms []room) []finding {
 	all.cluster(s, nodes)
 	all.storage(s, rooms)
 	all.inboxes(s.routes)
+	all.warnings(s.gatewayWarnings)
 	all.sort()
 	switch {
 	case len(all) > 0:
@@ -89,6 +90,14 @@ func (f findings) sort() {
 
 func (f *findings) add(t tone, title, advice string) {
 	*f = append(*f, finding{notice: notice{Tone: t, Title: title, Advice: advice}})
+}
+
+// warnings adds lines of a log. The first sentence of each is its title.
+func (f *findings) warnings(lines []string) {
+	for _, line := range lines {
+		title, advice, _ := strings.Cut(strings.TrimSpace(line), ". ")
+		f.add(warn, title+".", advice)
+	}
 }
 
 // writes finds the reasons for which the store refuses writes.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
@@ -30,6 +31,8 @@ type sample struct {
 	info    map[string]string
 	members []string // addresses of the nodes of a cluster, the leader first; nil if the user may not ask
 	routes  []inbox.Status
+
+	gatewayWarnings []string
 }
 
 // sum adds numeric fields. A missing one counts as 0.
@@ -53,7 +56,7 @@ func (s sample) sameRun(other sample) bool {
 type monitor struct {
 	store store.Store
 
-	lacksPermission bool // for the inboxes. Asking again would fill the ACL log. Only take uses it
+	inboxesDenied, registryDenied bool // only take uses these
 
 	mu      sync.Mutex
 	samples []sample      // the oldest first; elements never change
@@ -100,16 +103,25 @@ func (m *monitor) take(before sample) {
 	s := m.ask(ctx, before)
 	if s.err != nil || s.follows() {
 		findLeader(context.Background(), m.store.Redis())
-	} else if (s.has("hapax_version") || s.has("postgres_version")) && s.sum("loading") == 0 && !m.lacksPermission {
-		var err error
-		s.routes, err = m.store.Inbox().Routes(ctx) // the page of the inbox shows the error
-		m.lacksPermission = err != nil && says(err, "NOPERM")
+	} else if (s.has("hapax_version") || s.has("postgres_version")) && s.sum("loading") == 0 {
+		s.routes = unlessDenied(&m.inboxesDenied, func() ([]inbox.Status, error) { return m.store.Inbox().Routes(ctx) }) // the page of the inbox shows the error
+		s.gatewayWarnings = unlessDenied(&m.registryDenied, func() ([]string, error) { return registry.Warnings(ctx, m.store.Values()) })
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.samples = append(since(m.samples, s.at.Add(-keepFor)), s)
 	close(m.asking)
 	m.asking = nil
+}
+
+// unlessDenied stops asking after the user has lacked a permission, because that would fill the ACL log.
+func unlessDenied[T any](denied *bool, ask func() (T, error)) (answer T) {
+	if !*denied {
+		var err error
+		answer, err = ask()
+		*denied = err != nil && says(err, "NOPERM")
+	}
+	return answer
 }
 
 func (m *monitor) ask(ctx context.Context, before sample) sample {

@@ -103,3 +103,12 @@ func TestDiskUseHasTheResultFiles(t *testing.T) {
 	require.Contains(t, r.Of, "6.0 MiB")
 	require.EqualValues(t, 75, r.Percent)
 }
+
+func TestTheOverviewShowsTheWarningsOfGateways(t *testing.T) {
+	s := sample{info: map[string]string{"log_enabled": "1"}, gatewayWarnings: []string{"Two services share the prefix 'a:'. Give one its own"}}
+	want := notice{Tone: warn, Title: "Two services share the prefix 'a:'.", Advice: "Give one its own"}
+	require.Equal(t, want, health([]sample{s}, nil, make([]room, 2))[0].notice)
+	var o overview
+	o.describePostgres(s)
+	require.Equal(t, want, o.Health.notice)
+}

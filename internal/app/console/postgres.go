@@ -1,16 +1,17 @@
 package console
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // describePostgres fills the overview for a store in PostgreSQL, whose own tools show its load, its disk and its standbys.
 func (o *overview) describePostgres(s sample) {
 	var all findings
 	all.operations(s)
 	all.inboxes(s.routes)
-	for warning := range strings.Lines(s.info["postgres_warnings"]) {
-		title, advice, _ := strings.Cut(strings.TrimSpace(warning), ". ")
-		all.add(warn, title+".", advice)
-	}
+	all.warnings(s.gatewayWarnings)
+	all.warnings(slices.Collect(strings.Lines(s.info["postgres_warnings"])))
 	if all.sort(); len(all) == 0 {
 		all.add(good, "All is well.", "PostgreSQL answers, and has no operation that has been open for more than "+span(longOpen)+".")
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"log/slog"
 	"maps"
 	mathrand "math/rand/v2"
@@ -24,7 +25,9 @@ type deliverer struct {
 	ended chan endedDelivery
 	pacer *sharedPacer
 
-	start, warnOfCredentials func() // they have no effect after their first call
+	secretNames []string
+
+	start, warnOfCredentials, warnOfSecret func() // they have no effect after their first call
 
 	// Only the goroutine uses these.
 	turn    inbox.Turn // has the reports that the store has not confirmed
@@ -47,7 +50,7 @@ const (
 func newDeliverer(rt *route) *deliverer {
 	d := &deliverer{
 		rt: rt, name: rt.InboxName(), log: rt.g.log.With("route", rt.InboxName()), woken: make(chan struct{}, 1), ended: make(chan endedDelivery, rt.Inbox.Concurrency),
-		pacer: &sharedPacer{pacer: inbox.NewPacer(rt.Inbox.Rules)}, holding: map[string]bool{},
+		pacer: &sharedPacer{pacer: inbox.NewPacer(rt.Inbox.Rules)}, holding: map[string]bool{}, secretNames: rt.Webhook.SecretNames(),
 		turn: inbox.Turn{Worker: rand.Text(), EraseDelivered: !rt.Inbox.KeepDelivered},
 	}
 	d.start = sync.OnceFunc(func() {
@@ -56,6 +59,9 @@ func newDeliverer(rt *route) *deliverer {
 	})
 	d.warnOfCredentials = sync.OnceFunc(func() {
 		d.log.Warn("The sender uses the header Authorization, which the inbox does not store. If the service demands it, all deliveries fail. Let the service check only the signature")
+	})
+	d.warnOfSecret = sync.OnceFunc(func() {
+		d.log.Warn("A waiting event was verified with a secret that the route does not have. It is signed with a current one. If another service uses this inbox, give each its own prefix")
 	})
 	return d
 }
@@ -104,10 +110,28 @@ func (d *deliverer) run() {
 func (d *deliverer) limits() (inbox.Limits, time.Duration) {
 	limits, wait := d.pacer.Limits(time.Now())
 	limits.Running = min(limits.Running, max(len(d.holding)+d.rt.affordableEvents(), 1))
-	if d.rt.g.retired.Err() != nil {
+	if d.rt.g.retired.Err() != nil || d.isForeign() || d.rt.storeFault() != nil {
 		limits.Running = 0
 	}
 	return limits, wait
+}
+
+// isForeign reports whether the inbox is another service's (E3).
+func (d *deliverer) isForeign() bool {
+	return slices.Contains(d.rt.g.member.view.Load().ForeignInboxes, d.name)
+}
+
+// checkSecret refuses to sign another service's event (E3). Any other unknown secret has been rotated away.
+func (d *deliverer) checkSecret(e *inbox.Event) error {
+	name := d.rt.Webhook.SecretNameOf(e.Secret)
+	switch {
+	case slices.Contains(d.secretNames, name):
+	case slices.Contains(d.rt.g.member.view.Load().ForeignSecrets, name):
+		return errors.New("the event was verified with the secret of another service")
+	default:
+		d.warnOfSecret()
+	}
+	return nil
 }
 
 // takeTurn returns when the next turn is due.

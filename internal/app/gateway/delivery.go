@@ -69,6 +69,9 @@ func (rt *route) exchangeFor(d inbox.Delivery, w http.ResponseWriter) (*exchange
 	if e == nil {
 		return nil, d.Err
 	}
+	if err := rt.deliverer.checkSecret(e); err != nil {
+		return nil, err
+	}
 	target, err := url.ParseRequestURI(e.URI)
 	if err != nil {
 		return nil, inbox.ErrMalformed

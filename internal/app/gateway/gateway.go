@@ -36,6 +36,7 @@ type Gateway struct {
 	runner  operation.Runner
 	metrics *metrics
 	permits permits
+	member  membership
 
 	inboxes    inbox.Store
 	deliverers atomic.Int64 // that run
@@ -74,6 +75,7 @@ func (p *places) free() { p.taken.Add(-1) }
 func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, error) {
 	g := &Gateway{store: store, log: log}
 	g.inboxes = store.Inbox()
+	g.member.init(store.Values(), log)
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())
 	g.storeUsers.max.Store(math.MaxInt64)
@@ -174,11 +176,13 @@ func (g *generation) protect(x *exchange) {
 	defer x.leaveStore()
 	defer x.cleanUp()
 	x.usesStore = true
-	switch room, open := g.operations.take(), g.storeUsers.take(); {
+	switch room, open, fault := g.operations.take(), g.storeUsers.take(), x.route.storeFault(); {
 	case !room:
 		x.fail(refusal(problemBusy, errors.New("max-operations is reached")))
 	case !open:
 		x.fail(refusal(problemNoStore, errors.New("the gateway is stopping")))
+	case fault != nil:
+		x.fail(refusal(problemNoStore, fault))
 	default:
 		x.serve(x.route.stages...)
 	}

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 )
@@ -13,6 +14,8 @@ type generation struct {
 	config      *settings.Gateway
 	routes      map[*settings.Route]*route
 	inboxRoutes map[string]*deliverer // of all routes with webhooks, by the name of the inbox
+
+	unplaced atomic.Bool // the registry has not said yet which prefixes its webhooks must use
 
 	retired context.Context // a reload has replaced it, or a stop has begun. Its work in the background ends
 	retire  context.CancelFunc

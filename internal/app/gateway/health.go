@@ -17,6 +17,11 @@ const probeTimeout = 2 * time.Second
 
 // probe returns why the store would refuse a new operation.
 func (g *generation) probe(ctx context.Context) error {
+	for _, rt := range g.routes {
+		if err := rt.storeFault(); err != nil {
+			return err
+		}
+	}
 	for _, r := range g.config.Routes {
 		if r.Mode != "" {
 			return g.store.Probe(ctx, r.Prefix)
@@ -35,6 +40,8 @@ func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
 	switch err := g.current.Load().probe(ctx); {
 	case errors.Is(err, store.ErrFull):
 		http.Error(w, "the store is full, or refuses writes: "+err.Error(), http.StatusServiceUnavailable)
+	case errors.Is(err, store.ErrOtherStore):
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	case err != nil:
 		http.Error(w, "the store does not answer: "+err.Error(), http.StatusServiceUnavailable)
 	default:

@@ -87,8 +87,13 @@ func (w *inboxWatch) look() (err error) {
 	for _, s := range all {
 		d := w.inboxRoutes[s.Route]
 		if d != nil && !d.rt.Inbox.On && s.Waiting+s.Dead+s.Delivered > 0 {
-			err = errors.Join(err, w.attend(d))
-			d.start()
+			// The inbox can be that of a service which has joined only just now.
+			if w.renewRegistration() == nil && !d.isForeign() {
+				err = errors.Join(err, w.attend(d))
+				d.start()
+			} else {
+				d = nil
+			}
 		}
 		if before, known := w.evicted[s.Route]; known && s.Evicted > before {
 			w.log.Warn("Forgot delivered events early, because the store's memory or disk is nearly full. They cannot be replayed. Raise maxmemory or max-store-memory, or enlarge the disk",

@@ -60,7 +60,7 @@ func TestAnOperatorFindsAHiddenCaller(t *testing.T) {
 
 func TestAFullStoreShows(t *testing.T) {
 	t.Parallel()
-	g := startOn(t, newStore(t, "--maxmemory", "20000"), newService(t, nil).URL, "admin: 127.0.0.1:0\n"+oneRoute(shared))
+	g := startOn(t, newStore(t, "--maxmemory", "200000"), newService(t, nil).URL, "admin: 127.0.0.1:0\n"+oneRoute(shared))
 	admin := g.logged(`admin=(\S+)`)
 	shows := func(path string, status int, parts ...string) {
 		t.Helper()
@@ -72,7 +72,7 @@ func TestAFullStoreShows(t *testing.T) {
 		return fmt.Sprintf(`hapax_gateway_requests_total{outcome=%q,route="/",status="%d"} %d`, outcome, status, n)
 	}
 	shows("/readyz", 200, "ready")
-	shows("/metrics", 200, "store_full 0", "store_up 1", "store_memory_max_bytes 20000", "\nhapax_gateway_store_disk_free_bytes ",
+	shows("/metrics", 200, "store_full 0", "store_up 1", "store_memory_max_bytes 200000", "\nhapax_gateway_store_disk_free_bytes ",
 		series("aborted", 502, 0), series("aborted", 504, 0), series("unknown", 409, 0), series("unavailable", 503, 0), series("unrecorded", 503, 0))
 	tell := func(args ...any) { require.NoError(t, g.store.Redis().Do(context.Background(), args...).Err()) }
 	tell("SET", "filler", "x")

@@ -73,12 +73,20 @@ func (r *reloader) reloadSecrets() {
 
 // apply changes nothing if it fails.
 func (r *reloader) apply(c *settings.Gateway) error {
+	r.member.Lock()
+	defer r.member.Unlock()
 	previous := r.current.Load()
+	c, err := r.member.change(previous, c)
+	if err != nil {
+		return err
+	}
 	next, err := r.newGeneration(c)
 	if err != nil {
 		return err
 	}
-	err = next.openInboxes()
+	if next.unplaced.Store(previous.unplaced.Load()); !next.unplaced.Load() {
+		err = next.openInboxes()
+	}
 	if err == nil && r.host.ResizeStore != nil && c.MaxStoreBytes != previous.config.MaxStoreBytes {
 		err = r.host.ResizeStore(c.MaxStoreBytes)
 	}
@@ -88,7 +96,9 @@ func (r *reloader) apply(c *settings.Gateway) error {
 	}
 	next.inherit(previous)
 	next.takeOver()
-	next.startBackground()
+	if !next.unplaced.Load() {
+		next.startBackground()
+	}
 	c.CloseIdleConnections() // those to the upstreams end by themselves, after a second
 	for _, warning := range c.Warnings {
 		r.log.Warn(warning)

@@ -49,7 +49,7 @@ func TestABadFileChangesNothing(t *testing.T) {
 	g.reload(s, admin+oneRoute(shared+", mode: once"))
 	g.logged(`Refused to reload.*gateway.yaml:3: mode must be`)
 	g.reload(s, admin+oneRoute(shared+", prefix: other"))
-	g.logged(`Refused to reload.*cannot change prefix`)
+	g.logged(`Refused to reload.*prefix 'other' in place of`)
 	g.pay("k").is(t, 201, "run 1")
 	metrics().is(t, 200, "config_reload_ok 0\n").is(t, 200, `config_reloads_total{result="refused"} 2`)
 	g.reload(s, admin+oneRoute(shared))

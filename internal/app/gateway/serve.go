@@ -59,14 +59,16 @@ func (g *Gateway) Run(ctx context.Context, host Host) (err error) {
 		return err
 	}
 	failed := make(chan error, len(s.host.Ports)+1)
-	s.current.Load().startBackground()
-	g.inBackground(func() { g.store.Maintain(g.stopping, g.log) })
+	joined := !s.current.Load().unplaced.Load()
+	if joined {
+		s.useStore()
+	}
 	s.accept(failed)
 	s.notify("READY=1") // also without the store: systemd would otherwise end the gateway, and start it again
 	ctx, cancel := context.WithCancel(ctx)
 	go (&reloader{server: s}).run(ctx)
-	if host.Connect != nil {
-		go s.awaitStore(ctx, failed)
+	if !joined {
+		g.inBackground(func() { s.awaitStore(ctx, failed) })
 	}
 	var delay time.Duration
 	select {
@@ -89,8 +91,8 @@ func (s *server) open() error {
 		}
 		s.host.Ports = []net.Listener{port}
 	}
-	if s.host.Connect == nil {
-		if err := first.openInboxes(); err != nil {
+	if first.unplaced.Store(true); s.host.Connect == nil {
+		if err := s.join(s.stopping); isFatal(err) {
 			return err
 		}
 	}
@@ -131,12 +133,25 @@ func (s *server) closePorts() {
 	s.closed = time.Now()
 }
 
-// awaitStore finishes a start at which the store was down. Requests need none of this: they use the store as soon as it answers.
+// awaitStore finishes a start at which the store was down. Most requests need none of this: see storeFault.
 func (s *server) awaitStore(ctx context.Context, failed chan<- error) {
 	const pause, logPause = time.Second, 10 * time.Second
-	var logged time.Time
-	for err := s.host.Connect(ctx); err != nil; err = s.host.Connect(ctx) {
-		if time.Since(logged) >= logPause && ctx.Err() == nil {
+	for logged := (time.Time{}); ; {
+		var err error
+		if s.host.Connect != nil {
+			err = s.host.Connect(ctx)
+		}
+		if err == nil {
+			err = s.joinLate(ctx)
+		}
+		switch {
+		case err == nil:
+			s.log.Info("Ready, because the store answers")
+			return
+		case isFatal(err):
+			failed <- err
+			return
+		case time.Since(logged) >= logPause && ctx.Err() == nil:
 			logged = time.Now()
 			s.log.Error("Still not ready, and protected requests get 503. Start the store, or check its URL", "reason", err)
 		}
@@ -146,11 +161,24 @@ func (s *server) awaitStore(ctx context.Context, failed chan<- error) {
 		case <-time.After(pause):
 		}
 	}
-	if err := s.current.Load().openInboxes(); err != nil {
-		failed <- err
-		return
+}
+
+// joinLate keeps reloads out, which would otherwise start the same work in the background.
+func (s *server) joinLate(ctx context.Context) error {
+	s.member.Lock()
+	defer s.member.Unlock()
+	err := s.join(ctx)
+	if err == nil {
+		s.useStore()
 	}
-	s.log.Info("Ready, because the store answers")
+	return err
+}
+
+// useStore starts all work that must not touch the wrong store, or the wrong inbox.
+func (s *server) useStore() {
+	s.current.Load().startBackground()
+	s.inBackground(s.stayRegistered)
+	s.inBackground(func() { s.store.Maintain(s.stopping, s.log) })
 }
 
 func (s *server) notify(message string) {

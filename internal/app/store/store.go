@@ -27,6 +27,8 @@ type Store interface {
 	Operations() ops.Store
 	// Inbox returns the inboxes of all routes.
 	Inbox() inbox.Store
+	// Values returns the store's id, and what it remembers of its gateways.
+	Values() Values
 
 	// Limit spends a part of a quota, as the command LIMIT does.
 	Limit(ctx context.Context, key string, limit int64, window time.Duration, cost int64) (hapax.Limit, error)

@@ -41,6 +41,8 @@ type Target struct {
 	Connections int // at most, for each node; 0 for the default of go-redis
 	// ForTool is set by a program that works on the records of gateways. It then creates no tables.
 	ForTool bool
+	// ID is the setting store-id. If it is set, no connection to a store with another id is used.
+	ID string
 
 	scheme         string
 	kind           kind
@@ -102,6 +104,9 @@ func (t *Target) Client() *hapax.Client {
 		Addrs: t.addrs, DB: t.db, MasterName: t.master, IsClusterMode: t.kind == cluster, TLSConfig: t.tls,
 		Username: t.user, Password: t.password, SentinelUsername: t.user, SentinelPassword: t.password,
 		ContextTimeoutEnabled: true, PoolSize: t.Connections,
+	}
+	if t.ID != "" {
+		o.OnConnect = t.checkConnection
 	}
 	if t.kind != socket {
 		return hapax.New(redis.NewUniversalClient(o))

@@ -53,6 +53,17 @@ func (n Notes) Get(ctx context.Context, key string) ([]byte, error) {
 	return value, err
 }
 
+// Swap stores a value for good, if the key has the value old. With nil for old, the key must not exist.
+func (n Notes) Swap(ctx context.Context, key string, old, value []byte) (swapped bool, err error) {
+	const forever = "9223372036854775807"
+	if old == nil {
+		_, swapped, err = first[bool](ctx, n, `INSERT INTO {table} VALUES ($1, $2, `+forever+`) ON CONFLICT (key) DO NOTHING RETURNING `+sqltable.Durable, noteName(key), value)
+	} else {
+		_, swapped, err = first[bool](ctx, n, `UPDATE {table} SET value = $2 WHERE key = $1 AND value = $3 RETURNING `+sqltable.Durable, noteName(key), value, old)
+	}
+	return swapped, err
+}
+
 // Delete removes a key.
 func (n Notes) Delete(ctx context.Context, key string) error {
 	_, err := n.of.exec(ctx, n.words.Replace(`DELETE FROM {table} WHERE key = $1 AND `+sqltable.Durable), noteName(key))

@@ -112,10 +112,10 @@ var anything = []string{"*"}
 var importers = map[string][]string{
 	"sqltable":   {"dedup", "httpidem", "audit", "internal/clientkit/sqlstore", "internal/app/*", "internal/app/inbox/*"}, // the same SQL for all packages that use a table
 	"sqlstore":   {"dedup", "httpidem", "internal/app/*"},
-	"leader":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*"},
+	"leader":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "internal/app/gateway/registry"},
 	"alarm":      {"internal/*", "internal/*/*"},
 	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings"},
-	"operation":  {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*"},
+	"operation":  {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/gateway/registry"},
 	"httpop":     {"httpidem", "internal/app/*", "internal/app/gateway/settings"},
 	"compat":     {"httpidem", "internal/clientkit/httpop", "internal/app/*"},
 	"stored":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "cmd/hapax"},

@@ -25,6 +25,9 @@ type Input struct {
 	HasAdmin bool // it has inherited a socket for admin
 }
 
+// storeOwner stands in for the setting service with the own store. Attempts have its digest, so it must not change.
+const storeOwner = "the owner of the store"
+
 // section is the top level of a configuration, or a route.
 type section struct {
 	where string // of its beginning; "" for flags
@@ -66,7 +69,7 @@ func readWith(in Input, known files, callers *caller.Services) (*Gateway, error)
 			r.finish(s, in.Getenv)
 			r.checkSurroundings(s, g.TrustForwarded)
 			if in.OwnStore {
-				r.Service = cmp.Or(r.Service, "the owner of the store") // no other service can reach it
+				r.Service = cmp.Or(r.Service, storeOwner) // no other service can reach it
 			} else if s.has("reconcile") && !s.has("service") {
 				s.warn("reconcile", "is asked in the background only about requests that came through this machine. To include other gateways and new containers, set service")
 			}

@@ -30,7 +30,8 @@ const (
 // examples has a value for each setting, and after a semicolon the other settings that this value needs.
 var examples = map[string]string{
 	"listen": "0.0.0.0:8080", "admin": "127.0.0.1:9090", "tls-cert": "cert.pem; " + withTLS, "tls-key": "key.pem; " + withTLS,
-	"trust-forwarded": "true", "upgrade-marks": "false", "log-format": "json", "max-headers": "64KB", "max-connections": "2000",
+	"trust-forwarded": "true", "upgrade-marks": "false", "store-id": "K7Q2M4XWZ3TB6RJ5AFYDHNCE2L", "confirm-change": "[change-1f0c9a7e]",
+	"log-format": "json", "max-headers": "64KB", "max-connections": "2000",
 	"max-requests": "2000", "max-operations": "200", "max-buffer-memory": "64MB", "max-store-memory": "4GB", "client-timeout": "30s",
 	"stop-delay": "10s", "stop-timeout": "1m",
 
@@ -79,7 +80,7 @@ const referenceHead = "# Settings of the gateway\n\n" +
 	"Without a file, the flags describe one route. With a file, only the top-level settings may be flags, and a flag overrides the file.\n" +
 	"A `SIZE` is in bytes, `KB`, `MB` or `GB`, in steps of 1024. A `TIME` is in `ms`, `s`, `m`, `h` or `d`.\n\n" +
 	"The last column says whether SIGHUP applies a change. With *restart*, the old value stays until the gateway restarts.\n" +
-	"With *refused*, the whole reload fails, because retries would not find their records.\n"
+	"With *confirm*, retries can miss their records, so the reload fails until you [confirm the change](gateway.md#changes-that-hide-records).\n"
 
 func TestTheReference(t *testing.T) {
 	page, defaultInHelp := referenceHead, regexp.MustCompile(` \(default:? (.*)\)$`)
@@ -115,17 +116,17 @@ func TestTheReference(t *testing.T) {
 
 // atAReload asks the code that decides it.
 func atAReload(name string) string {
-	changed := &Gateway{Listen: "a", Admin: "a", LogFormat: "a", MaxHeaderBytes: 1, ClientTimeout: 1}
+	changed := &Gateway{Listen: "a", Admin: "a", StoreID: "a", LogFormat: "a", MaxHeaderBytes: 1, ClientTimeout: 1}
 	changed.keepFixed(&Gateway{})
 	switch {
 	case name == "tls-cert", name == "tls-key":
 		return "yes, but restart to turn TLS on or off"
-	case name == "path", name == "host":
-		return "yes, with a warning if retries could run again"
+	case name == "path", name == "host", name == "methods", name == "pass":
+		return "confirm, if protected requests get another route"
 	case slices.ContainsFunc(changed.Warnings, func(w string) bool { return strings.HasPrefix(w, name+" ") }):
 		return "restart"
-	case slices.ContainsFunc(new(Route).naming(), func(n namedText) bool { return n.name == name }):
-		return "refused"
+	case slices.Contains(slices.Collect(maps.Keys(new(Route).naming())), name):
+		return "confirm"
 	}
 	return "yes"
 }

@@ -29,38 +29,34 @@ func routes(all ...string) string {
 	return "routes:\n- {upstream: 'http://a', " + strings.Join(all, "}\n- {upstream: 'http://a', ") + "}\n"
 }
 
-func TestAReloadKeepsTheNamesOfRecords(t *testing.T) {
-	const keyed, hook = "scope: 'header:User'", "path: /h, webhook: github, inbox: false, secret-env: S"
-	for _, c := range []struct{ after, refusal, warning string }{
-		{after: routes("scope: 'header:user', retention: 2d, new-keys: off", hook+", tolerance: 1m")},
-		{after: routes(keyed, keyed+", path: /v2, timeout: 1m", hook)},
-		{after: routes(keyed+", mode: strict", hook), refusal: "route /: a reload cannot change mode,"},
-		{after: routes("scope: shared, prefix: 'p:'", hook), refusal: "cannot change prefix, scope,"},
-		{after: routes(keyed+", profile: acp, key-header: K, compare-headers: V", hook), refusal: "cannot change profile, key-header, compare-headers,"},
-		{after: routes(keyed, "scope: shared, methods: PATCH", hook), refusal: "cannot change scope,"},
-		{after: routes(keyed, hook+", id: digest, id-scope: route"), refusal: "route /h: a reload cannot change id, id-scope,"},
-		{after: routes(keyed, "path: /v2, scope: shared", hook), warning: "/v2 now has another route, which differs in scope."},
-		{after: routes(keyed, hook, strings.Replace(hook, "/h", "/h/a", 1)), warning: "/h/a now has another route, which differs in path."},
-		{after: routes("pass: true", hook), warning: "POST / is no longer protected"},
+func TestChangesThatHideRecords(t *testing.T) {
+	const keyed, hook = "path: '/o/{id}', scope: 'header:User'", "path: /h, webhook: github, inbox: false, secret-env: S"
+	for after, want := range map[string]string{
+		routes("path: '/o/{order}', scope: 'header:user', retention: 2d, new-keys: off", hook+", tolerance: 1m"): "",
+		routes(keyed, "path: /v2, scope: shared", strings.Replace(hook, "/h", "'/h/{tenant}'", 1)):               "",
+		routes("scope: 'header:User'"):                              "requests to /h change between a route with scope and one with webhook",
+		routes(keyed):                                               "",
+		routes(keyed+", mode: strict", hook):                        "requests to /o/{} have mode 'strict' in place of 'hold'",
+		routes(keyed+", prefix: 'p:', key-header: K", hook):         "requests to /o/{} have key-header 'K' in place of 'Idempotency-Key', and prefix 'p:' in place of 'httpidem:'",
+		routes(keyed, "path: /o/7, scope: shared", hook):            "requests to /o/7 have scope 'shared' in place of 'User'",
+		routes(keyed, hook+", id: digest"):                          "requests to /h have id 'digest' in place of ''",
+		routes(keyed, hook, strings.Replace(hook, "/h", "/h/a", 1)): "requests to /h/a have path '/h/a' in place of '/h'",
+		routes(keyed, strings.Replace(hook, "/h", "/github", 1)):    "requests to /h have path '/github' in place of '/h'",
+		routes("pass: true", hook):                                  "requests to /o/{} pass without protection",
+		routes(keyed+", methods: POST", hook):                       "requests to /o/{} pass without protection",
+		routes(keyed, "path: '/o/{id}/refund', pass: true", hook):   "requests to /o/{}/refund pass without protection",
 	} {
-		g, err := read(t, routes(keyed, hook))
+		before, err := read(t, routes(keyed, hook))
 		require.NoError(t, err)
-		next, err := reread(t, g, c.after)
-		if c.refusal != "" {
-			require.ErrorContains(t, err, c.refusal)
-			continue
+		next, err := reread(t, before, after)
+		require.NoError(t, err)
+		var texts []string
+		changes, _ := next.Layout().ChangesSince(before.Layout())
+		for _, c := range changes {
+			texts = append(texts, c.Text)
 		}
-		require.NoError(t, err)
-		require.Len(t, next.Warnings, min(len(c.warning), 1), c.after)
-		require.Contains(t, fmt.Sprint(next.Warnings), c.warning)
+		require.Equal(t, want, strings.Join(texts, "; "), after)
 	}
-}
-
-func TestARenamedParameterIsTheSameRoute(t *testing.T) {
-	g, err := read(t, routes("path: '/orders/{id}', scope: shared"))
-	require.NoError(t, err)
-	_, err = reread(t, g, routes("path: '/orders/{order}', scope: authorization"))
-	require.ErrorContains(t, err, "cannot change scope")
 }
 
 func TestAReloadNamesWhatNeedsARestart(t *testing.T) {

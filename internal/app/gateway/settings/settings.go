@@ -20,6 +20,8 @@ type Gateway struct {
 	TrustForwarded bool
 	LogFormat      string
 	UpgradeMarks   bool
+	StoreID        string   // empty for any store
+	Confirmed      []string // codes of changes
 
 	MaxHeaderBytes, MaxStoreBytes, MaxBufferBytes int
 	MaxConnections, MaxRequests, MaxOperations    int
@@ -80,6 +82,7 @@ type Route struct {
 	tokens                    caller.Tokens
 	authHeader                string
 	hook                      hook
+	givenInboxName            string // before WithPrefixesOf
 
 	reconcileSecretVariable, reconcileSecretFile string
 }

@@ -216,6 +216,8 @@ var (
 	headerPattern   = regexp.MustCompile(`^[a-zA-Z0-9_.-]+$`)
 	variablePattern = regexp.MustCompile(`^[A-Z_][A-Z0-9_]*$`)
 	methodPattern   = regexp.MustCompile(`^[A-Z-]+$`)
+	storeIDPattern  = regexp.MustCompile(`^[A-Z2-7]{26}$`)
+	codePattern     = regexp.MustCompile(`^change-[0-9a-f]{8}$`)
 )
 
 func host(field *string) value {
@@ -256,6 +258,14 @@ func variableName(s string) (string, error) {
 
 func method(s string) (string, error) {
 	return s, must(methodPattern.MatchString(s), "methods in capitals, such as POST")
+}
+
+func storeID(s string) (string, error) {
+	return s, must(storeIDPattern.MatchString(s), "the id that a gateway has logged for its store: 26 capitals and digits")
+}
+
+func changeCode(s string) (string, error) {
+	return s, must(codePattern.MatchString(s), "codes from the gateway's log, such as change-1f0c9a7e")
 }
 
 func keyPrefix(s string) (string, error) {

@@ -23,11 +23,13 @@ type hook struct {
 	duplicates                   string
 	pass                         []webhook.Condition
 	secretEncoding               string
+	idPlaces                     []string // as the user wrote them
 	secretVariables, secretFiles []string
 }
 
 func (r *Route) finishWebhook(s *section, getenv func(string) string) {
 	h := &r.hook
+	h.idPlaces, r.givenInboxName = splitAtCommas(s.given["id"].texts), r.InboxName()
 	r.Webhook = &webhook.Verifier{Sender: h.sender(s), Tolerance: h.tolerance, Root: r.Stem(), PublicURL: h.publicURL}
 	if r.Mode == Strict {
 		s.fail("mode", "must be lease or hold for webhooks. In strict mode a failed delivery would never run")

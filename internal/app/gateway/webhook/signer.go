@@ -40,6 +40,21 @@ func nameOf(secret []byte) string {
 	return hex.EncodeToString(mac.Sum(nil)[:nameBytes])
 }
 
+// SecretNames returns the name of each secret, sorted. A name may be stored and logged.
+func (v *Verifier) SecretNames() (names []string) {
+	for _, secret := range v.Secrets {
+		names = append(names, nameOf(secret))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// SecretNameOf returns the name of the secret that verified an event. signedBy is its Event.Signer.
+func (v *Verifier) SecretNameOf(signedBy string) string {
+	by, _ := v.parseSigner(signedBy) // SignAgain reports the error
+	return by.secretName
+}
+
 func (v *Verifier) listed() [][]byte {
 	if v.Listed == nil {
 		return v.Secrets

@@ -1,0 +1,108 @@
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+)
+
+// storeIDOf starts and stops a gateway, and returns the id that it has logged.
+func storeIDOf(t *testing.T, args ...string) string {
+	t.Helper()
+	g := startGateway(t, args...)
+	g.awaitLog("store_id=")
+	g.stop(syscall.SIGTERM)
+	if strings.Contains(g.log.String(), "level=WARN") {
+		t.Errorf("a first start warns:\n%s", g.log)
+	}
+	return regexp.MustCompile(`store_id=(\w+)`).FindStringSubmatch(g.log.String())[1]
+}
+
+func refusesToStart(t *testing.T, want string, args ...string) {
+	t.Helper()
+	g := exec.Command(hapaxProgram(t), append([]string{"gateway", "--listen", "127.0.0.1:0"}, args...)...)
+	g.Dir, g.Env = t.TempDir(), cleanEnv()
+	if out, _ := g.CombinedOutput(); g.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), want) {
+		t.Errorf("exit code %d, want 1 with %q:\n%s", g.ProcessState.ExitCode(), want, out)
+	}
+}
+
+func TestGatewayRefusesAnotherStore(t *testing.T) {
+	t.Parallel()
+	nodes := func(scheme, enabled, database string) func(*testing.T) []string {
+		return func(t *testing.T) []string {
+			leader := newCluster(t, "--cluster-enabled", enabled).leader()
+			return []string{"--store", scheme + leader.next().addr + "," + leader.next().next().addr + database}
+		}
+	}
+	for name, newStore := range map[string]func(*testing.T) []string{
+		"own":      func(t *testing.T) []string { return []string{"--dir", t.TempDir()} },
+		"postgres": func(t *testing.T) []string { return []string{"--store", testserver.StartPostgres(t).URL()} },
+		"sentinel": nodes("redis+sentinel://", "no", "/3"),
+		"cluster":  nodes("redis+cluster://", "yes", ""),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			args := append(newStore(t), "--upstream", startService(t, "python3").url(), "--scope", "shared")
+			const otherID = "K7Q2M4XWZ3TB6RJ5AFYDHNCE2L"
+			refusesToStart(t, "it has no id", append(args, "--store-id", otherID)...)
+			id := storeIDOf(t, args...)
+			refusesToStart(t, id, append(args, "--store-id", otherID)...)
+			if status, body := post(startGateway(t, append(args, "--store-id", id)...).url(), "a"); status != 200 {
+				t.Errorf("with the right id: %d %s", status, body)
+			}
+		})
+	}
+}
+
+// The retry comes before the gateway looks at the id by itself, and no request has seen the store fail.
+func TestGatewayNoticesAnEmptyStoreAtOnce(t *testing.T) {
+	t.Parallel()
+	dir, service := t.TempDir(), startService(t, "python3")
+	s := start(t, dir)
+	args := []string{"--store", s.addr, "--upstream", service.url(), "--scope", "shared"}
+	g := startGateway(t, append(args, "--store-id", storeIDOf(t, args...))...)
+	_, first := post(g.url(), "a")
+	restart := func(dir string) {
+		s.kill()
+		s = launchAt(t, s.port, dir, nil, nil, []string{"--port", s.port, "--dir", dir})
+		s.ready()
+	}
+	restart(t.TempDir())
+	for range 3 {
+		if status, body := post(g.url(), "a"); status != 503 {
+			t.Errorf("on an empty store: %d %s", status, body)
+		}
+	}
+	g.awaitLog("the store is not the one that store-id names")
+	restart(dir)
+	waitFor(t, func() bool { _, again := post(g.url(), "a"); return again == first }, "the gateway does not return to its store")
+	if runs := service.effects()["a"]; runs != 1 {
+		t.Errorf("%d runs", runs)
+	}
+}
+
+func TestGatewayWithThePermissionsOfTheManual(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../docs/commands/acl.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rules := regexp.MustCompile("\\| the gateway \\| `(.*?) (\\(.*?\\))`").FindStringSubmatch(string(page))
+	s, service := start(t, t.TempDir(), "--user", "now on >pw "+rules[1]+" "+rules[2], "--user", "released on >pw "+rules[1]), startService(t, "python3")
+	as := func(user string) []string {
+		return []string{"--store", "redis://" + user + ":pw@" + s.addr, "--upstream", service.url(), "--scope", "shared"}
+	}
+	id := storeIDOf(t, as("now")...)
+	g := startGateway(t, as("released")...)
+	g.awaitLog("Its user needs " + rules[2])
+	if status, body := post(g.url(), "a"); status != 200 {
+		t.Errorf("with the permissions of a release: %d %s", status, body)
+	}
+	refusesToStart(t, rules[2], append(as("released"), "--store-id", id)...)
+}

@@ -1,0 +1,122 @@
+package gateway
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+)
+
+const withAdmin = "admin: 127.0.0.1:0\nstop-delay: 0s\n"
+
+// withSecret returns the settings of a route for GitHub, whose secret differs from that of signed.
+func withSecret(t *testing.T, text string) string {
+	file := filepath.Join(t.TempDir(), "secret")
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	return "webhook: github, secret-file: " + file
+}
+
+// receives sends an event with the gateway's own secret.
+func (g *running) receives(id string) {
+	g.t.Helper()
+	r, _, err := g.config.Routes[0].Webhook.NewRequest(g.t.Context(), g.url+"/", webhook.Sample{ID: id}, time.Now())
+	require.NoError(g.t, err)
+	answerOf(g.client.Do(r)).is(g.t, http.StatusOK, "")
+}
+
+func TestAFileThatIsCutOff(t *testing.T) {
+	t.Parallel()
+	const cutOff = withAdmin + "routes:\n- {upstream: UPSTREAM, pass: true}\n"
+	shared, s := newStore(t), newService(t, nil)
+	g := startOn(t, shared, s.URL, cutOff+"- {upstream: UPSTREAM, path: /pay, scope: shared}")
+	g.pay("k").is(t, 201, "run 1")
+	g.reload(s, cutOff)
+	code := g.logged(`Refused to reload.*/pay pass without protection.*confirm-change: \[(.*)\]`)
+	g.pay("k").is(t, 201, "run 1")
+	require.Contains(t, g.scrape(), "config_warnings 0\n")
+	g.stop()
+
+	g = startOn(t, shared, s.URL, cutOff)
+	g.logged(`level=WARN msg="A change of the routes lets retries run again.*` + code)
+	require.Contains(t, g.scrape(), "config_warnings 1\n")
+	g.reload(s, "confirm-change: "+code+"\n"+cutOff)
+	require.Contains(t, g.scrape(), "config_warnings 0\n")
+}
+
+func TestEachServiceGetsOnlyItsOwnEvents(t *testing.T) {
+	t.Parallel()
+	for name, routes := range map[string][2]string{
+		"names":   {withInbox + ", service: production", withInbox + ", service: staging"},
+		"secrets": {withInbox, withSecret(t, "staging") + ", inbox: true"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			shared, real, test := newStore(t), newService(t, nil), newService(t, nil)
+			production := startOn(t, shared, real.URL, oneRoute(routes[0]))
+			production.setPaused(true)
+			production.receives("both")
+			production.receives("real")
+			production.stop()
+			production.setPaused(false)
+
+			staging := startOn(t, shared, test.URL, oneRoute(routes[1]))
+			staging.receives("both")
+			staging.logged("sender_id=both outcome=accepted")
+			staging.settled(2, 0, 0)
+			startOn(t, shared, real.URL, oneRoute(routes[0])).settled(0, 2, 0)
+			require.Equal(t, []int64{2, 1}, []int64{real.runs.Load(), test.runs.Load()})
+		})
+	}
+}
+
+func TestARouteWithoutAnInboxLeavesThatOfAnotherService(t *testing.T) {
+	t.Parallel()
+	shared, s := newStore(t), newService(t, nil)
+	staging := startOn(t, shared, s.URL, oneRoute(withSecret(t, "staging")))
+	production := startOn(t, shared, "http://127.0.0.1:"+testserver.FreePort(t), oneRoute(withInbox))
+	production.receives("real")
+	w := &inboxWatch{generation: staging.generation, tidied: map[string]time.Time{}, evicted: map[string]int{}}
+	require.NoError(t, w.look())
+	w.running.Wait()
+	require.Zero(t, staging.deliverers.Load())
+	staging.logged("Two services share the prefix")
+}
+
+// Under a release, two services have put their events into one inbox.
+func TestAnEventOfAnotherServiceIsNotSignedAgain(t *testing.T) {
+	t.Parallel()
+	shared, s := newStore(t), newService(t, nil)
+	production := startOn(t, shared, s.URL, oneRoute(withInbox))
+	production.setPaused(true)
+	production.receives("real")
+	production.stop()
+	require.NoError(t, production.store.Redis().Del(t.Context(), store.ValuePrefix+"routes").Err())
+
+	staging := startOn(t, shared, s.URL, oneRoute(withSecret(t, "staging")+", inbox: true"))
+	startOn(t, shared, s.URL, oneRoute(withInbox)).logged("belongs to another service")
+	require.NoError(t, staging.renewRegistration())
+	staging.setPaused(false)
+	staging.logged("outcome=blocked .*the secret of another service")
+	require.Zero(t, s.runs.Load())
+}
+
+func TestAStoreThatLosesItsID(t *testing.T) {
+	t.Parallel()
+	shared, s := newStore(t), newService(t, nil)
+	id := startOn(t, shared, s.URL, oneRoute("scope: shared")).logged(`store_id=(\w+)`)
+	g := startOn(t, shared, s.URL, withAdmin+"store-id: "+id+"\n"+oneRoute("scope: shared"))
+	g.pay("k").is(t, 201, "run 1")
+	require.NoError(t, g.store.Redis().FlushAll(t.Context()).Err())
+	require.ErrorIs(t, g.renewRegistration(), store.ErrOtherStore)
+	g.pay("k").is(t, 503, "store-unavailable")
+	answerOf(http.Get(g.logged(`admin=(\S+)`)+"/readyz")).is(t, 503, "store-id")
+	require.NoError(t, g.store.Redis().Set(t.Context(), store.IDKey, id, 0).Err())
+	require.NoError(t, g.renewRegistration())
+	g.pay("other").is(t, 201, "run 2")
+}

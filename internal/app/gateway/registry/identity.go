@@ -1,0 +1,43 @@
+package registry
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+
+	"github.com/hapaxkv/hapax/internal/app/store"
+)
+
+// identity is what a gateway knows about the id of its store (E2).
+type identity struct {
+	id      string
+	made    bool   // by this gateway
+	warning string // the id has changed while the gateway ran
+}
+
+// check reads the id, and gives the store one if it has none. required is the setting store-id.
+func (known *identity) check(ctx context.Context, values store.Values, required string) error {
+	found, err := values.Get(ctx, store.IDKey)
+	switch {
+	case required != "":
+		known.id = required
+		return store.CheckID(required, found, err)
+	case isUnfit(err): // the routes get the warning
+		return nil
+	case err != nil:
+		return err
+	case found == nil:
+		proposed := []byte(rand.Text())
+		_, _ = values.Swap(ctx, store.IDKey, nil, proposed) // the next check tries again
+		if found, err = values.Get(ctx, store.IDKey); err != nil {
+			return err
+		}
+		known.made = string(found) == string(proposed)
+	}
+	if known.id != "" && known.id != string(found) {
+		known.warning = fmt.Sprintf("The store was emptied or replaced while a gateway ran. Its id was %s, and retries of earlier requests run again. "+
+			"Bring that store back, and restart the gateways. With store-id, they refuse any other store", known.id)
+	}
+	known.id = string(found)
+	return nil
+}

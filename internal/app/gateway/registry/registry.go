@@ -1,0 +1,226 @@
+// Package registry lets a store remember its gateways: the routes of each service, and which service has which inbox.
+//
+// With it a gateway notices a change that lets retries run again (E2), and keeps out of another service's inbox (E3).
+// It is one JSON document, which gateways replace with compare-and-swap. No request reads it. It assumes that the
+// gateways' clocks differ by less than half a minute, and it cannot see gateways of a release without it.
+package registry
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+)
+
+// RenewEvery is how often a gateway calls Renew.
+const RenewEvery = livesFor / 6
+
+const routesKey = store.ValuePrefix + "routes"
+
+// Member is one gateway in the registry. Use it from one goroutine at a time.
+type Member struct {
+	values   store.Values
+	identity identity
+
+	known   []byte // the document as it was last seen. It stands in while the store is down
+	written entry
+	unfit   string // the warning if the store cannot have the document
+	view    View
+}
+
+// View is what a gateway has learned from the registry. It does not change.
+type View struct {
+	StoreID  string // empty if the store has not taken one yet
+	NewStore bool   // this gateway has given the store its id
+	Warnings []string
+
+	ForeignSecrets []string // the names of the secrets with which other services' events were verified
+	ForeignInboxes []string // of other services. This gateway has their routes, but without an inbox
+}
+
+// New does not use the network.
+func New(values store.Values) *Member { return &Member{values: values} }
+
+// View returns the result of the last call.
+func (m *Member) View() View { return m.view }
+
+// Join enters a gateway that starts. It returns c with the prefixes that its routes must use. After an error, the
+// gateway knows neither its store nor these prefixes. See store.ErrOtherStore.
+func (m *Member) Join(ctx context.Context, c *settings.Gateway) (placed *settings.Gateway, err error) {
+	if err := m.identity.check(ctx, m.values, c.StoreID); err != nil {
+		return nil, err
+	}
+	moved, err := m.fromOldStore(ctx)
+	if err != nil {
+		return nil, err
+	}
+	err = m.update(ctx, func(d *document) {
+		d.Entries = append(d.Entries, slices.DeleteFunc(slices.Clone(moved), func(e entry) bool { return d.find(e) >= 0 })...)
+		s := serviceOf(c)
+		d.place(s, nil)
+		placed = c.WithPrefixesOf(s.routes)
+		m.enter(d, s)
+	})
+	return placed, err
+}
+
+// fromOldStore returns the entries that a move must take along.
+func (m *Member) fromOldStore(ctx context.Context) ([]entry, error) {
+	old := m.values.Old()
+	if old == nil {
+		return nil, nil
+	}
+	text, err := old.Get(ctx, routesKey)
+	if d, unreadable := decode(text, time.Now()); err == nil && unreadable == nil {
+		return d.Entries, nil
+	}
+	return nil, err
+}
+
+// Change is Join for a reload. It refuses changes that let retries run again, unless they are confirmed or the running
+// configuration has them too. It works while the store is down, with what it has last seen there.
+func (m *Member) Change(ctx context.Context, running, next *settings.Gateway) (placed *settings.Gateway, refused error) {
+	_ = m.update(ctx, func(d *document) {
+		before, s := serviceOf(running), serviceOf(next)
+		tried, _ := decode(d.encode(), time.UnixMilli(d.nowMilli))
+		tolerated := tried.changes(before)
+		tried.end(m.written)
+		tried.place(s, before.routes)
+		changes, _ := s.changesSince(before.routes)
+		changes = append(changes, slices.DeleteFunc(tried.changes(s), func(c settings.Change) bool { return slices.Contains(tolerated, c) })...)
+		if placed, refused = nil, refusal(unique(changes)); refused == nil {
+			*d, placed = *tried, next.WithPrefixesOf(s.routes)
+			m.enter(d, s)
+		}
+	})
+	return placed, refused
+}
+
+// Compare is Change for a gateway that has not joined yet.
+func Compare(running, next *settings.Gateway) (refused error) {
+	changes, _ := serviceOf(next).changesSince(running.Layout())
+	return refusal(changes)
+}
+
+func refusal(changes []settings.Change) error {
+	var texts, codes []string
+	for _, c := range changes {
+		texts, codes = append(texts, c.Text), append(codes, c.Code)
+	}
+	if codes == nil {
+		return nil
+	}
+	return fmt.Errorf("retries would miss their records and run again, because %s. Undo that, or add this at the top of the file: confirm-change: [%s]",
+		strings.Join(texts, "; "), strings.Join(codes, ", "))
+}
+
+// Renew checks the store's id again, and keeps the gateway's entry alive.
+func (m *Member) Renew(ctx context.Context, running *settings.Gateway) error {
+	if err := m.identity.check(ctx, m.values, running.StoreID); err != nil {
+		return err
+	}
+	return m.update(ctx, func(d *document) { m.enter(d, serviceOf(running)) })
+}
+
+// Leave tells the next gateway that this one has stopped. If that fails, the entry dies a minute later.
+func (m *Member) Leave(ctx context.Context) {
+	_ = m.update(ctx, func(d *document) { d.end(m.written) })
+}
+
+func serviceOf(c *settings.Gateway) service { return service{c.Layout(), c.Confirmed, c.OwnsStore()} }
+
+// enter puts s into d, in place of what this gateway has written before.
+func (m *Member) enter(d *document, s service) {
+	own := entry{Routes: s.routes, Warnings: m.written.Warnings}
+	if d.find(own) != d.find(m.written) {
+		d.end(m.written)
+	}
+	own.Warnings = slices.DeleteFunc(append(d.warnings(s), m.identity.warning, m.unfit), func(w string) bool { return w == "" })
+	if !slices.Equal(own.Warnings, m.written.Warnings) {
+		d.end(m.written)
+	}
+	d.renew(own)
+	d.forgetOld()
+	m.view = View{StoreID: m.identity.id, NewStore: m.identity.made, Warnings: own.Warnings}
+	for _, p := range s.routes {
+		if p.Inbox == "" || s.alone {
+			continue
+		}
+		m.view.ForeignSecrets = append(m.view.ForeignSecrets, d.foreignSecrets(p)...)
+		if d.isForeign(p) {
+			m.view.ForeignInboxes = append(m.view.ForeignInboxes, p.Inbox)
+		}
+	}
+	m.written = own
+}
+
+// update lets change edit the document, again if another gateway was quicker. If the store does not answer, change
+// gets the known document, and update returns the error. A failed write is no error: a full store must not keep
+// a gateway from delivering its events, and the next Renew writes again.
+func (m *Member) update(ctx context.Context, change func(*document)) error {
+	for before := m.written; ; m.written = before {
+		text, err := m.values.Get(ctx, routesKey)
+		d, unreadable := decode(text, time.Now())
+		if err == nil {
+			err = unreadable
+		}
+		if err != nil {
+			return m.updateKnown(err, change)
+		}
+		m.unfit = ""
+		change(d)
+		if m.known = d.encode(); bytes.Equal(m.known, text) {
+			return nil
+		}
+		switch swapped, err := m.values.Swap(ctx, routesKey, text, m.known); {
+		case isUnfit(err):
+			return m.updateKnown(err, change)
+		case swapped, err != nil:
+			return nil
+		}
+	}
+}
+
+// updateKnown returns cause, unless waiting would not help.
+func (m *Member) updateKnown(cause error, change func(*document)) error {
+	if isUnfit(cause) {
+		m.unfit = fmt.Sprintf("The store cannot remember the routes. So the gateway notices neither a change at a restart, nor another service with its prefix. "+
+			"Its user needs (~%s* +get +set). The key %s gave: %v", store.ValuePrefix, routesKey, cause)
+		cause = nil
+	}
+	d, _ := decode(m.known, time.Now())
+	change(d)
+	m.known = d.encode()
+	return cause
+}
+
+// isUnfit reports whether an error lasts until an operator acts. Gateways of a release needed none of these permissions.
+func isUnfit(err error) bool {
+	return errors.Is(err, errUnreadable) || leader.HasCode(err, "NOPERM", "WRONGTYPE")
+}
+
+// Warnings returns those of all living gateways.
+func Warnings(ctx context.Context, values store.Values) (all []string, err error) {
+	text, err := values.Get(ctx, routesKey)
+	if err != nil {
+		return nil, err
+	}
+	d, err := decode(text, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range d.Entries {
+		if d.lives(e) {
+			all = append(all, e.Warnings...)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all), nil
+}

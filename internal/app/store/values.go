@@ -1,0 +1,125 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+	"github.com/hapaxkv/hapax/internal/sqltable"
+)
+
+// Values are a few keys that never expire. They describe the store and its gateways.
+type Values interface {
+	// Get returns nil if the key has no value. It changes nothing, not even in a database without tables.
+	Get(ctx context.Context, key string) ([]byte, error)
+	// Swap stores value if the key still has old, which is nil for no value.
+	Swap(ctx context.Context, key string, old, value []byte) (swapped bool, err error)
+	// Old returns the values of the old store during a move, and otherwise nil.
+	Old() Values
+}
+
+// ValuePrefix begins the keys of all Values, and IDKey has the id of the store.
+const (
+	ValuePrefix = "hapax-gateways:"
+	IDKey       = ValuePrefix + "store-id"
+)
+
+// ErrOtherStore is in the error for a store that lacks the id in the setting store-id.
+var ErrOtherStore = errors.New("the store is not the one that store-id names")
+
+// CheckID takes the result of reading IDKey, and returns nil if the store has the required id (E2).
+func CheckID(required string, found []byte, err error) error {
+	const advice = "Retries would run again there. Check the URL or the directory, or restore a backup. To begin anew, remove store-id"
+	switch {
+	case leader.HasCode(err, "NOPERM"):
+		return fmt.Errorf("%w, as far as its user can tell: %v. Give it (~%s* +get +set)", ErrOtherStore, err, ValuePrefix)
+	case err != nil:
+		return err
+	case found == nil:
+		return fmt.Errorf("%w: it has no id, so it is new or was emptied. %s", ErrOtherStore, advice)
+	case string(found) != required:
+		return fmt.Errorf("%w: its id is %q. %s", ErrOtherStore, found, advice)
+	}
+	return nil
+}
+
+// checkConnection keeps a new connection from being used if the store was replaced, as by a restart on an empty disk.
+func (t *Target) checkConnection(ctx context.Context, c *redis.Conn) error {
+	if t.kind == sentinel && t.db != 0 { // go-redis selects no database where it asks for the leader
+		if err := c.Select(ctx, t.db).Err(); err != nil {
+			return err
+		}
+	}
+	found, err := valueOf(c.Get(ctx, IDKey))
+	if leader.HasCode(err, "MOVED") { // a follower, whose connection takes no writes
+		return nil
+	}
+	return CheckID(t.ID, found, err)
+}
+
+type serverValues struct{ rdb redis.UniversalClient }
+
+func (s server) Values() Values { return serverValues{s.Redis()} }
+
+func valueOf(get *redis.StringCmd) ([]byte, error) {
+	value, err := get.Bytes()
+	if errors.Is(err, redis.Nil) {
+		return nil, nil
+	}
+	return value, err
+}
+
+func (s serverValues) Get(ctx context.Context, key string) (value []byte, err error) {
+	err = leader.Follow(ctx, s.rdb, func() error {
+		value, err = valueOf(s.rdb.Get(ctx, key))
+		return err
+	})
+	return value, err
+}
+
+func (s serverValues) Swap(ctx context.Context, key string, old, value []byte) (bool, error) {
+	set := []any{"set", key, value, "ifeq", old}
+	if old == nil {
+		set = []any{"set", key, value, "nx"}
+	}
+	err := leader.Follow(ctx, s.rdb, func() error { return s.rdb.Do(ctx, set...).Err() })
+	if errors.Is(err, redis.Nil) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (serverValues) Old() Values { return nil }
+
+type postgresValues struct{ *tables }
+
+func (p *postgres) Values() Values { return postgresValues{p.tables} }
+
+func (p postgresValues) Get(ctx context.Context, key string) ([]byte, error) {
+	value, err := p.notes.Get(ctx, key)
+	if sqltable.State(err) == "42P01" {
+		return nil, nil
+	}
+	return value, err
+}
+
+func (p postgresValues) Swap(ctx context.Context, key string, old, value []byte) (bool, error) {
+	if err := p.create(ctx); err != nil {
+		return false, err
+	}
+	return p.notes.Swap(ctx, key, old, value)
+}
+
+func (postgresValues) Old() Values { return nil }
+
+type movingValues struct {
+	Values
+	old Values
+}
+
+func (m moving) Values() Values { return movingValues{m.Store.Values(), m.old.Values()} }
+
+func (m movingValues) Old() Values { return m.old }
