@@ -15,11 +15,11 @@ import (
 func storeIDOf(t *testing.T, args ...string) string {
 	t.Helper()
 	g := startGateway(t, args...)
-	g.awaitLog("store_id=")
-	g.stop(syscall.SIGTERM)
+	g.awaitLog("msg=Ready")
 	if strings.Contains(g.log.String(), "level=WARN") {
 		t.Errorf("a first start warns:\n%s", g.log)
 	}
+	g.stop(syscall.SIGTERM)
 	return regexp.MustCompile(`store_id=(\w+)`).FindStringSubmatch(g.log.String())[1]
 }
 

@@ -30,18 +30,26 @@ const (
 // ErrOtherStore is in the error for a store that lacks the id in the setting store-id.
 var ErrOtherStore = errors.New("the store is not the one that store-id names")
 
+// otherStore wraps nothing, because go-redis passes on only what the error of a new connection wraps.
+type otherStore string
+
+func (why otherStore) Error() string    { return ErrOtherStore.Error() + string(why) }
+func (otherStore) Is(target error) bool { return target == ErrOtherStore }
+
 // CheckID takes the result of reading IDKey, and returns nil if the store has the required id (E2).
 func CheckID(required string, found []byte, err error) error {
 	const advice = "Retries would run again there. Check the URL or the directory, or restore a backup. To begin anew, remove store-id"
-	switch {
+	switch why, checked := errors.AsType[otherStore](err); {
+	case checked: // a Sentinel client calls the node unreachable
+		return why
 	case leader.HasCode(err, "NOPERM"):
-		return fmt.Errorf("%w, as far as its user can tell: %v. Give it (~%s* +get +set)", ErrOtherStore, err, ValuePrefix)
+		return otherStore(fmt.Sprintf(", as far as its user can tell: %v. Give it (~%s* +get +set)", err, ValuePrefix))
 	case err != nil:
 		return err
 	case found == nil:
-		return fmt.Errorf("%w: it has no id, so it is new or was emptied. %s", ErrOtherStore, advice)
+		return otherStore(": it has no id, so it is new or was emptied. " + advice)
 	case string(found) != required:
-		return fmt.Errorf("%w: its id is %q. %s", ErrOtherStore, found, advice)
+		return otherStore(fmt.Sprintf(": its id is %q. %s", found, advice))
 	}
 	return nil
 }
