@@ -31,6 +31,20 @@ func TestGatewayGuides(t *testing.T) {
 	})
 }
 
+func readmeParts(t *testing.T) (firstScreen, rest string) {
+	firstScreen, rest, _ = strings.Cut(readGuide(t, "../README.md"), "\n## ")
+	return firstScreen, rest
+}
+
+func TestFirstScreenOfTheREADME(t *testing.T) {
+	t.Parallel()
+	text, _ := readmeParts(t)
+	asInATerminal := fmt.Sprintf("$ '%s' --no-raw -p %s", need(t, "redis-cli", requireOracle), start(t, t.TempDir()).port)
+	if checked := typeCommands(t, t.TempDir(), "", strings.ReplaceAll(text, "$ redis-cli", asInATerminal), ""); checked != 3 {
+		t.Errorf("%d commands were found", checked)
+	}
+}
+
 // The README leaves the service to its reader.
 func TestGatewayInTheREADME(t *testing.T) {
 	t.Parallel()
@@ -46,7 +60,8 @@ func TestGatewayInTheREADME(t *testing.T) {
 		}
 	}))
 	t.Cleanup(service.Close)
-	text := strings.ReplaceAll(readGuide(t, "../README.md"), "http://127.0.0.1:3000", service.URL)
+	_, text := readmeParts(t)
+	text = strings.ReplaceAll(text, "http://127.0.0.1:3000", service.URL)
 	if checked := typeCommands(t, t.TempDir(), "", onFreePorts(t, text), ""); checked != 3 {
 		t.Errorf("%d commands were found", checked)
 	}
