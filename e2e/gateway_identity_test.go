@@ -61,30 +61,58 @@ func TestGatewayRefusesAnotherStore(t *testing.T) {
 }
 
 // The retry comes before the gateway looks at the id by itself, and no request has seen the store fail.
-func TestGatewayNoticesAnEmptyStoreAtOnce(t *testing.T) {
+func TestGatewayNoticesAnotherStoreAtOnce(t *testing.T) {
 	t.Parallel()
-	dir, service := t.TempDir(), startService(t, "python3")
-	s := start(t, dir)
-	args := []string{"--store", s.addr, "--upstream", service.url(), "--scope", "shared"}
-	g := startGateway(t, append(args, "--store-id", storeIDOf(t, args...))...)
-	_, first := post(g.url(), "a")
-	restart := func(dir string) {
-		s.kill()
-		s = launchAt(t, s.port, dir, nil, nil, []string{"--port", s.port, "--dir", dir})
-		s.ready()
-	}
-	restart(t.TempDir())
-	for range 3 {
-		if status, body := post(g.url(), "a"); status != 503 {
-			t.Errorf("on an empty store: %d %s", status, body)
+	try := func(t *testing.T, store string, replace, restore func()) {
+		service := startService(t, "python3")
+		args := []string{"--store", store, "--upstream", service.url(), "--scope", "shared"}
+		g := startGateway(t, append(args, "--store-id", storeIDOf(t, args...))...)
+		_, first := post(g.url(), "a")
+		replace()
+		for range 3 {
+			if status, body := post(g.url(), "a"); status != 503 {
+				t.Errorf("on the other store: %d %s", status, body)
+			}
+		}
+		g.awaitLog("the store is not the one that store-id names")
+		restore()
+		waitFor(t, func() bool { _, again := post(g.url(), "a"); return again == first }, "the gateway does not return to its store")
+		if runs := service.effects()["a"]; runs != 1 {
+			t.Errorf("%d runs", runs)
 		}
 	}
-	g.awaitLog("the store is not the one that store-id names")
-	restart(dir)
-	waitFor(t, func() bool { _, again := post(g.url(), "a"); return again == first }, "the gateway does not return to its store")
-	if runs := service.effects()["a"]; runs != 1 {
-		t.Errorf("%d runs", runs)
-	}
+	t.Run("a server with an empty disk", func(t *testing.T) {
+		t.Parallel()
+		dir := t.TempDir()
+		s := start(t, dir)
+		restart := func(dir string) {
+			s.kill()
+			s = launchAt(t, s.port, dir, nil, nil, []string{"--port", s.port, "--dir", dir})
+			s.ready()
+		}
+		try(t, s.addr, func() { restart(t.TempDir()) }, func() { restart(dir) })
+	})
+	t.Run("the tables of staging", func(t *testing.T) {
+		t.Parallel()
+		pg := testserver.StartPostgres(t)
+		db := openPostgres(t, pg)
+		run := func(statements ...string) {
+			for _, text := range statements {
+				if _, err := db.Exec(text); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		run("CREATE SCHEMA staging")
+		storeIDOf(t, "--store", pg.URL()+"&table=staging.hapax_httpidem", "--upstream", "http://127.0.0.1:1", "--scope", "shared")
+		lead := func(schema string) func() {
+			return func() {
+				run("ALTER ROLE hapax SET search_path = "+schema,
+					"SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = 'hapax' AND datname IS NOT NULL AND pid <> pg_backend_pid()")
+			}
+		}
+		try(t, pg.URL(), lead("staging"), lead("public"))
+	})
 }
 
 func TestGatewayWithThePermissionsOfTheManual(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/stdlib"
@@ -35,6 +36,8 @@ type pool struct {
 	database *database
 	db       *sql.DB
 	size     int
+
+	afterConnect func(context.Context, *pgx.Conn) error // its error refuses a new connection; nil for none
 
 	firstHost atomic.Int64 // the index of the host that a new connection tries first
 
@@ -94,6 +97,11 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 	setHosts(config, slices.Concat(hosts[first:], hosts[:first]))
 	began := time.Now()
 	conn, err := stdlib.GetConnector(*config, stdlib.OptionShouldPing(failsPing)).Connect(ctx)
+	if err == nil && p.afterConnect != nil {
+		if err = p.afterConnect(ctx, conn.(*stdlib.Conn).Conn()); err != nil {
+			_, conn = conn.Close(), nil
+		}
+	}
 	established.Store(err == nil)
 	// A host that drops packets would cost each new connection its connect_timeout, and a renewal may have less time.
 	if took := time.Since(began); (took >= config.ConnectTimeout || err != nil && took >= pingLimit) && config.ValidateConnect != nil {

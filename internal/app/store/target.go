@@ -121,7 +121,8 @@ func (t *Target) Client() *hapax.Client {
 // Open returns the store without using the network. The caller must close it.
 func (t *Target) Open() (s Store) {
 	if t.kind == postgresql {
-		s = t.openPostgres(t.postgres, asStore)
+		p := t.openPostgres(t.postgres, asStore)
+		s, p.pool.afterConnect = p, p.checkConnection(t.ID)
 	} else {
 		s = OnServer(t.Client())
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
@@ -30,6 +31,14 @@ const (
 // ErrOtherStore is in the error for a store that lacks the id in the setting store-id.
 var ErrOtherStore = errors.New("the store is not the one that store-id names")
 
+// IsDenied reports whether the store's user may not use the Values.
+func IsDenied(err error) bool {
+	return leader.HasCode(err, "NOPERM") || sqltable.State(err) == insufficientPrivilege
+}
+
+// ValuePermissions says what the store's user needs.
+const ValuePermissions = "(~" + ValuePrefix + "* +get +set) on a Hapax server, or the table of notes in PostgreSQL"
+
 // otherStore wraps nothing, because go-redis passes on only what the error of a new connection wraps.
 type otherStore string
 
@@ -42,8 +51,8 @@ func CheckID(required string, found []byte, err error) error {
 	switch why, checked := errors.AsType[otherStore](err); {
 	case checked: // a Sentinel client calls the node unreachable
 		return why
-	case leader.HasCode(err, "NOPERM"):
-		return otherStore(fmt.Sprintf(", as far as its user can tell: %v. Give it (~%s* +get +set)", err, ValuePrefix))
+	case IsDenied(err):
+		return otherStore(fmt.Sprintf(", as far as its user can tell: %v. Its user needs %s", err, ValuePermissions))
 	case err != nil:
 		return err
 	case found == nil:
@@ -107,11 +116,29 @@ type postgresValues struct{ *tables }
 func (p *postgres) Values() Values { return postgresValues{p.tables} }
 
 func (p postgresValues) Get(ctx context.Context, key string) ([]byte, error) {
-	value, err := p.notes.Get(ctx, key)
-	if sqltable.State(err) == "42P01" {
+	return noteOf(p.notes.Get(ctx, key))
+}
+
+func noteOf(value []byte, err error) ([]byte, error) {
+	const undefinedTable = "42P01"
+	if errors.Is(err, pgx.ErrNoRows) || sqltable.State(err) == undefinedTable {
 		return nil, nil
 	}
 	return value, err
+}
+
+// checkConnection returns the check of Target.checkConnection for PostgreSQL, or nil if no id is required.
+func (p *postgres) checkConnection(required string) func(context.Context, *pgx.Conn) error {
+	if required == "" {
+		return nil
+	}
+	return func(ctx context.Context, c *pgx.Conn) error {
+		var found []byte
+		text, name := p.notes.Query(IDKey)
+		err := c.QueryRow(ctx, text, name).Scan(&found)
+		found, err = noteOf(found, err)
+		return CheckID(required, found, err)
+	}
 }
 
 func (p postgresValues) Swap(ctx context.Context, key string, old, value []byte) (bool, error) {

@@ -49,8 +49,15 @@ ON CONFLICT (key) DO UPDATE SET value = excluded.value, expires_at_us = excluded
 
 // Get returns the value of a key, or nil.
 func (n Notes) Get(ctx context.Context, key string) ([]byte, error) {
-	value, _, err := first[[]byte](ctx, n, `SELECT value FROM {table} WHERE key = $1 AND expires_at_us > {now}`, noteName(key))
+	value, _, err := first[[]byte](ctx, n, getNote, noteName(key))
 	return value, err
+}
+
+const getNote = `SELECT value FROM {table} WHERE key = $1 AND expires_at_us > {now}`
+
+// Query returns the statement of Get and its argument, for a connection that is not in the pool yet.
+func (n Notes) Query(key string) (text string, argument any) {
+	return n.words.Replace(getNote), noteName(key)
 }
 
 // Swap stores a value for good, if the key has the value old. With nil for old, the key must not exist.

@@ -112,7 +112,7 @@ var anything = []string{"*"}
 var importers = map[string][]string{
 	"sqltable":   {"dedup", "httpidem", "audit", "internal/clientkit/sqlstore", "internal/app/*", "internal/app/inbox/*"}, // the same SQL for all packages that use a table
 	"sqlstore":   {"dedup", "httpidem", "internal/app/*"},
-	"leader":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "internal/app/gateway/registry"},
+	"leader":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*"},
 	"alarm":      {"internal/*", "internal/*/*"},
 	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings"},
 	"operation":  {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/gateway/registry"},

@@ -16,7 +16,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/store"
-	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
 
 // RenewEvery is how often a gateway calls Renew.
@@ -192,7 +191,7 @@ func (m *Member) update(ctx context.Context, change func(*document)) error {
 func (m *Member) updateKnown(cause error, change func(*document)) error {
 	if isUnfit(cause) {
 		m.unfit = fmt.Sprintf("The store cannot remember the routes. So the gateway notices neither a change at a restart, nor another service with its prefix. "+
-			"Its user needs (~%s* +get +set). The key %s gave: %v", store.ValuePrefix, routesKey, cause)
+			"Its user needs %s. The key %s gave: %v", store.ValuePermissions, routesKey, cause)
 		cause = nil
 	}
 	d, _ := decode(m.known, time.Now())
@@ -203,7 +202,7 @@ func (m *Member) updateKnown(cause error, change func(*document)) error {
 
 // isUnfit reports whether an error lasts until an operator acts. Gateways of a release needed none of these permissions.
 func isUnfit(err error) bool {
-	return errors.Is(err, errUnreadable) || leader.HasCode(err, "NOPERM", "WRONGTYPE")
+	return errors.Is(err, errUnreadable) || store.IsDenied(err)
 }
 
 // Warnings returns those of all living gateways.
