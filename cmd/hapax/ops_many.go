@@ -29,7 +29,8 @@ Or give a --file of decisions, in CSV. 'hapax ops list --csv' writes one to fill
   status, headers, body   the response of an HTTP request that happened
   result                  the raw result of another operation that happened
   version                 optional: change nothing unless the record still has this version
-  note                    your own text
+
+You may add columns of your own, unless a name looks like a misspelling of one of these.
 
 A file with a mistake is refused whole. The command shows what it will do, and asks. It then resolves
 each operation that has not changed meanwhile, and names each one that it has not resolved.`
@@ -117,6 +118,9 @@ func (f *manyFlags) show(out io.Writer, b *ops.Batch) {
 		}
 	}
 	resolving.printFailures(out, b.Refused)
+	if b.OwnColumns != nil {
+		fmt.Fprintf(out, "These columns are not read: %s.\n", termtext.Line(strings.Join(b.OwnColumns, ", ")))
+	}
 	switch {
 	case b.Left > 0 && f.file != "":
 		fmt.Fprintf(out, "Left alone, because the file has no outcome: %s.\n", operations(b.Left))

@@ -44,6 +44,8 @@ type Batch struct {
 	Ready   []Item
 	Refused []Item // these cannot be resolved now. Each has its Err
 	Left    int    // rows without an outcome, or operations that the filter has found in another state
+	// OwnColumns are the user's own columns in the file. Show them, because one may have been meant as one of ours.
+	OwnColumns []string
 
 	erases bool
 }
@@ -69,17 +71,19 @@ func PlanFilter(ctx context.Context, c Store, f Filter, state string, d Decision
 // PlanFile plans the decisions in a file. If one of them does not fit its operation, it refuses the whole
 // file with ErrDecision.
 func PlanFile(ctx context.Context, c Store, content []byte, ownersAreDead bool, report Report) (*Batch, error) {
-	items, undecided, err := readDecisions(content)
+	file, err := readDecisions(content)
 	if err != nil {
 		return nil, err
 	}
+	items := file.items
 	for i := range items {
 		items[i].Decision.OwnerIsDead = ownersAreDead
 	}
-	b, err := plan(ctx, c, items, undecided, report)
+	b, err := plan(ctx, c, items, file.undecided, report)
 	if err != nil {
 		return nil, err
 	}
+	b.OwnColumns = file.ownColumns
 	var problems fileProblems
 	lines := map[string]int{}
 	for _, it := range items {

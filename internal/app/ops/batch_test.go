@@ -130,6 +130,28 @@ func TestAFileAsPeopleSaveIt(t *testing.T) {
 	}
 }
 
+func TestAFileMayHaveColumnsOfItsOwn(t *testing.T) {
+	b := newBench(t)
+	b.unknown("job", "")
+	own := []string{"Remarks", "Remarks", "note", "Date", "Person", "Seller", "Session", "Reason", "Done", "#", "Geprüft von", "Bank status", "Response", "Result (bank)"}
+	file := "Ticket,key,state,outcome,result," + strings.Join(own, ",") + "\nT-1,job,,happened,7" + strings.Repeat(",did-not-happen", len(own)) + "\nT-2,later,,,,ask Ann\n"
+	batch, err := ops.PlanFile(t.Context(), ops.OnServer(b.operator), []byte(file), false, nil)
+	require.NoError(t, err)
+	require.Equal(t, []string{"job"}, keysOf(batch.Ready))
+	require.Equal(t, ops.Decision{Happened: true, Result: []byte("7")}, batch.Ready[0].Decision)
+	require.Equal(t, 1, batch.Left)
+	require.Equal(t, append([]string{"Ticket"}, own...), batch.OwnColumns)
+
+	for misspelt, meant := range map[string]string{
+		"boddy": "body", "Bdoy": "body", "vody": "body", "Body:": "body", "Response body": "body", "responseBody": "body", "Body (JSON)": "body",
+		"header": "headers", "HTTP status": "status", "Statuses": "status", "results": "result", "verison": "version", "vresoin": "version",
+		"caler": "caller", "IdempotencyKey": "idempotency-key", "idempotence key": "idempotency-key", "keys": "key", "outcomes": "outcome",
+	} {
+		_, err := ops.PlanFile(t.Context(), ops.OnServer(b.operator), []byte("key,outcome,"+misspelt+"\njob,happened\n"), false, nil)
+		require.ErrorContains(t, err, "Did you mean "+meant+"?", misspelt)
+	}
+}
+
 func TestABadFileIsRefusedWhole(t *testing.T) {
 	b := newBench(t)
 	request := b.unknown(ops.Request{IdempotencyKey: "k"}.Key(), "")

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/hapaxkv/hapax/internal/base/spelling"
 )
 
 // A file of decisions is CSV, because people fill it in with a spreadsheet. docs/operating/stuck.md describes it.
@@ -20,9 +22,9 @@ import (
 const MaxFileBytes = 64 << 20
 
 var (
-	// A column that is in neither list is refused: a misspelled "body" must not store a response without one.
-	columns        = []string{"key", "caller", "idempotency-key", "outcome", "status", "headers", "body", "result", "version"}
-	ignoredColumns = []string{"label", "state", "began", "expires", "reconciler", "note", "notes", "comment"}
+	columns = []string{"key", "caller", "idempotency-key", "outcome", "status", "headers", "body", "result", "version"}
+	// shownColumns are written for the reader. They and the user's own columns are not read.
+	shownColumns = []string{"label", "state", "began", "expires", "reconciler"}
 
 	outcomes = map[string]bool{"happened": true, "done": true, "did-not-happen": false, "nothing-done": false}
 )
@@ -109,15 +111,22 @@ func findHeader(text string) (rest string, separator rune, linesBefore int, err 
 	return "", 0, 0, fmt.Errorf("%w: no line has the names of the columns, such as key,outcome. 'hapax ops list --csv' writes a file to fill in", errBadFile)
 }
 
-// readDecisions returns the rows that have an outcome, and counts the others. It reports all mistakes at once.
-func readDecisions(content []byte) (items []Item, undecided int, err error) {
+// decisions is the content of a file.
+type decisions struct {
+	items      []Item // the rows that have an outcome
+	undecided  int    // the other rows
+	ownColumns []string
+}
+
+// readDecisions reports all mistakes at once.
+func readDecisions(content []byte) (d decisions, err error) {
 	text, err := textOf(content)
 	if err != nil {
-		return nil, 0, err
+		return d, err
 	}
 	text, separator, linesBefore, err := findHeader(text)
 	if err != nil {
-		return nil, 0, err
+		return d, err
 	}
 	r := csv.NewReader(strings.NewReader(text))
 	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
@@ -129,13 +138,13 @@ func readDecisions(content []byte) (items []Item, undecided int, err error) {
 			problems.add(linesBefore+malformed.StartLine, `its quotes are wrong. Put a cell with quotes into quotes, and double those inside: "{""id"":9}"`)
 		}
 		if err != nil {
-			return items, undecided, problems.err()
+			return d, problems.err()
 		}
 		line, _ := r.FieldPos(0)
 		if line += linesBefore; header == nil {
-			if header, err = readHeader(cells); err != nil {
+			if header, d.ownColumns, err = readHeader(cells); err != nil {
 				problems.add(line, "%v", err)
-				return nil, 0, problems.err()
+				return d, problems.err()
 			}
 			continue
 		}
@@ -144,28 +153,50 @@ func readDecisions(content []byte) (items []Item, undecided int, err error) {
 			problems.add(line, "%v", err)
 		case decided:
 			it.Line = line
-			items = append(items, it)
+			d.items = append(d.items, it)
 		case strings.TrimSpace(strings.Join(cells, "")) != "":
-			undecided++
+			d.undecided++
 		}
 	}
 }
 
-func readHeader(cells []string) (header []string, err error) {
+// readHeader also returns the user's own columns, as the file spells them.
+func readHeader(cells []string) (header, own []string, err error) {
 	for _, cell := range cells {
-		switch name := word(cell); {
-		case name != "" && !slices.Contains(columns, name) && !slices.Contains(ignoredColumns, name):
-			return nil, fmt.Errorf("the column %q is unknown. Use %s, or note for your own text", cell, strings.Join(columns, ", "))
-		case slices.Contains(columns, name) && slices.Contains(header, name):
-			return nil, fmt.Errorf("the column %s is there twice", name)
+		header = append(header, word(cell))
+	}
+	for i, name := range header {
+		switch meant := misspeltColumn(name, header); {
+		case slices.Contains(columns, name) && slices.Contains(header[:i], name):
+			return nil, nil, fmt.Errorf("the column %s is there twice", name)
+		case name == "" || slices.Contains(columns, name) || slices.Contains(shownColumns, name):
+		case meant != "":
+			return nil, nil, fmt.Errorf("the column %q is unknown. Did you mean %s? If the column is your own, give it another name", cells[i], meant)
 		default:
-			header = append(header, name)
+			own = append(own, strings.TrimSpace(cells[i]))
 		}
 	}
 	if !slices.Contains(header, "key") && !slices.Contains(header, "idempotency-key") {
-		return nil, errors.New("the column key or idempotency-key is missing")
+		return nil, nil, errors.New("the column key or idempotency-key is missing")
 	}
-	return header, nil
+	return header, own, nil
+}
+
+// decoration matches what people add to our names, as in "Response body" and "Body (JSON)".
+var decoration = regexp.MustCompile(`^(http-?)?(response-?)?|-?\(.*\)$`)
+
+// misspeltColumn returns the column that a name resembles, or "". If we ignored a misspelt "body", we would store
+// a response without one, and that is final.
+func misspeltColumn(name string, header []string) string {
+	bare := decoration.ReplaceAllString(name, "")
+	meant, edits := spelling.Nearest(bare, columns)
+	switch {
+	case meant == "", edits > 1 && bare[0] != meant[0]: // "Person" and "Seller" are two edits from version and caller
+		return ""
+	case bare != name && slices.Contains(header, meant): // such as "Status (bank)" beside status
+		return ""
+	}
+	return meant
 }
 
 func readRow(header, cells []string) (it Item, decided bool, err error) {
