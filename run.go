@@ -40,7 +40,7 @@ type RunOptions struct {
 	Lease time.Duration
 	// Retention is how long a finished operation is remembered. Choose it longer than any retry. Default 24 hours.
 	Retention time.Duration
-	// UnknownRetention is how long an unknown outcome is remembered. Default 30 days, or Retention if that is set.
+	// UnknownRetention is how long an unknown outcome is remembered. Default 30 days, whatever Retention is.
 	UnknownRetention time.Duration
 	// Wait is how long to wait for another attempt that runs, before ErrInProgress. Default 0.
 	Wait time.Duration

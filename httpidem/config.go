@@ -59,7 +59,7 @@ type Config struct {
 	// allows 7 days.
 	Retention time.Duration
 	// UnknownRetention is how long an unknown outcome is remembered in hold mode. After that, a retry
-	// runs again. At least Retention, at most 30 days. Default: 30 days, or Retention if that is set.
+	// runs again. At least Retention, at most 30 days. Default: 30 days, whatever Retention is.
 	UnknownRetention time.Duration
 	// Reconcile is called in hold mode when a retry meets an unknown outcome. It looks into your ledger, or
 	// asks your payment provider, within 30 s. After an error or the zero Verdict, the outcome stays unknown.

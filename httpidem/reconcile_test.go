@@ -57,7 +57,8 @@ func TestUnknownOutcomesOutlastFinishedOnes(t *testing.T) {
 		keptDays time.Duration
 	}{
 		"default":   {Config{}, 30},
-		"Retention": {Config{Retention: 48 * time.Hour}, 2},
+		"Retention": {Config{Retention: 48 * time.Hour}, 30},
+		"longest":   {Config{Retention: 30 * 24 * time.Hour}, 30},
 		"both":      {Config{Retention: 48 * time.Hour, UnknownRetention: 96 * time.Hour}, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -68,7 +69,7 @@ func TestUnknownOutcomesOutlastFinishedOnes(t *testing.T) {
 				send(h, post("finished", "a"))
 				time.Sleep(test.keptDays*24*time.Hour - time.Hour)
 				wantProblem(t, httpop.OutcomeUnknown, asTold(t, h, "unknown"))
-				wantReply(t, send(h, post("finished", "a")), 200, "done", name == "Retention")
+				wantReply(t, send(h, post("finished", "a")), 200, "done", name == "longest")
 				time.Sleep(2 * time.Hour)
 				wantReply(t, send(h, post("unknown", "a")), 200, "done", false)
 			})

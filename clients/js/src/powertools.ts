@@ -9,7 +9,7 @@ import { encodeValue } from './value.js';
 
 type Payload = Parameters<BasePersistenceLayer['saveInProgress']>[0];
 
-/** The default of `expiresAfterSeconds`, which does not count as a retention that the user has set. */
+/** The default of `expiresAfterSeconds`. */
 const defaultExpiryMs = 3_600_000;
 
 export interface PersistenceOptions extends Pick<
@@ -81,9 +81,8 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     const leaseMs = inProgressExpiryTimestamp
       ? Math.max(100, Math.ceil(inProgressExpiryTimestamp - Date.now()))
       : undefined;
-    const expiryMs = Math.ceil(this.getExpiresAfterSeconds() * 1000);
-    const base = { ...this.#settings, retentionMs: defaultExpiryMs };
-    const settings = withSettings(base, { leaseMs, retentionMs: expiryMs === defaultExpiryMs ? undefined : expiryMs });
+    const retentionMs = Math.ceil(this.getExpiresAfterSeconds() * 1000);
+    const settings = withSettings(this.#settings, { leaseMs, retentionMs });
     const reconciler = this.#reconcile && {
       reconcile: this.#reconcile,
       encode: (data: unknown) => encodeValue({ data, expiration: expiryTimestamp }).result,

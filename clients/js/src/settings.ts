@@ -30,8 +30,8 @@ export interface Settings {
   retentionMs?: number;
   /**
    * How long an unknown outcome is remembered in hold mode. After that, a retry runs again. 0 means `retentionMs`.
-   * Default: 30 days, or `retentionMs` if you set that.
-   * @example unknownRetentionMs: 30 * 86_400_000
+   * Default: 30 days, whatever `retentionMs` is.
+   * @example unknownRetentionMs: 14 * 86_400_000
    */
   unknownRetentionMs?: number;
   /**
@@ -98,9 +98,6 @@ export const detailsOf = ({ callerKey, id }: OperationOptions): ErrorDetails => 
 const dayMs = 86_400_000;
 export const maxRetentionMs = 30 * dayMs;
 
-/** The `unknownRetentionMs` of a user who has set no retention: as long as the server allows. */
-const unset = Infinity;
-
 /** The retention of a record until its operation ends. */
 export const claimRetentionMs = ({ mode, retentionMs, unknownRetentionMs }: Required<Settings>): number =>
   mode === 'hold' ? Math.min(Math.max(retentionMs, unknownRetentionMs), maxRetentionMs) : retentionMs;
@@ -110,7 +107,7 @@ export const defaults: Required<Settings> = {
   prefix: 'hapax:',
   leaseMs: 30_000,
   retentionMs: dayMs,
-  unknownRetentionMs: unset,
+  unknownRetentionMs: Infinity, // as long as the server allows
   reconcileAfterMs: 60_000,
   waitMs: 0,
   storeTimeoutMs: 5000,
@@ -131,10 +128,8 @@ export function withSettings<T extends Settings>(
   const time = (name: keyof Settings & `${string}Ms`, min: number, days: number) =>
     checkRange(name, given[name] ?? base[name], min, days * dayMs);
   const retentionMs = time('retentionMs', 1, mode === 'strict' ? 7 : 30);
-  let unknownRetentionMs = given.unknownRetentionMs ?? base.unknownRetentionMs;
-  if (unknownRetentionMs === unset) unknownRetentionMs = given.retentionMs ? 0 : unset;
-  else if (unknownRetentionMs !== 0 && unknownRetentionMs !== base.unknownRetentionMs)
-    time('unknownRetentionMs', retentionMs, 30);
+  const unknownRetentionMs = given.unknownRetentionMs ?? base.unknownRetentionMs;
+  if (![0, Infinity, base.unknownRetentionMs].includes(unknownRetentionMs)) time('unknownRetentionMs', retentionMs, 30);
   return {
     mode,
     prefix,

@@ -312,12 +312,12 @@ describe('Powertools', { concurrency: true }, () => {
     const pay = wrap(
       client,
       () => Promise.reject(new Error('timeout')),
-      {},
+      { expiresAfterSeconds: 7200 },
       { prefix, mode: 'hold', reconcile: () => happened({ paid: 5 }), reconcileAfterMs: 0 },
     );
     await assert.rejects(pay({ id }), /timeout/);
     const retentionMs = async () => (await client.dedupInfo((await server.db.keys(`${prefix}*==`))[0])).retain_ms;
     assert.equal(await retentionMs(), 30 * 86_400_000);
-    assert.deepEqual([await eventually(() => pay({ id })), await retentionMs()], [{ paid: 5 }, 3_600_000]);
+    assert.deepEqual([await eventually(() => pay({ id })), await retentionMs()], [{ paid: 5 }, 7_200_000]);
   });
 });

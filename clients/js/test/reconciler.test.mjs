@@ -132,12 +132,15 @@ describe('a reconciler', { concurrency: true }, () => {
   });
 });
 
-test('an unknown outcome is kept for 30 days, unless a retention is set', async (t) => {
+test('an unknown outcome is kept for 30 days, unless unknownRetentionMs is set', async (t) => {
   for (const [settings, options, unknownDays, doneDays] of [
     [{}, {}, 30, 1],
-    [{ retentionMs: 2 * dayMs }, {}, 2, 2],
-    [{}, { retentionMs: 2 * dayMs }, 2, 2],
-    [{ retentionMs: 3 * dayMs }, { retentionMs: 2 * dayMs }, 2, 2],
+    [{}, { retentionMs: 30 * dayMs }, 30, 30],
+    [{}, { retentionMs: 2 * dayMs, unknownRetentionMs: 0 }, 2, 2],
+    [{ unknownRetentionMs: 2 * dayMs }, { retentionMs: 9 * dayMs }, 9, 9],
+    [{ retentionMs: 2 * dayMs }, {}, 30, 2],
+    [{}, { retentionMs: 2 * dayMs }, 30, 2],
+    [{ retentionMs: 3 * dayMs }, { retentionMs: 2 * dayMs }, 30, 2],
     [{ retentionMs: 2 * dayMs }, { unknownRetentionMs: 9 * dayMs }, 9, 2],
     [{ unknownRetentionMs: 9 * dayMs }, { retentionMs: 2 * dayMs }, 9, 2],
   ]) {

@@ -39,7 +39,8 @@ def unknown(db, key):
     ("options", "open_days", "ended_days"),
     [
         ({}, 30, 1),
-        ({"retention": 86400}, 1, 1),
+        ({"retention": timedelta(days=7)}, 30, 7),
+        ({"retention": timedelta(days=30)}, 30, 30),
         ({"retention": timedelta(days=2), "unknown_retention": timedelta(days=9)}, 9, 2),
         ({"unknown_retention": timedelta(days=9)}, 9, 1),
         ({"mode": "lease"}, 1, 1),
@@ -194,7 +195,8 @@ def test_bad_options_send_nothing(proxy):
         {"reconcile": print, "mode": "lease"},
         {"reconcile": print, "mode": "strict"},
         {"reconcile_after": -1},
-        {"reconcile_after": 60, "reconcile": print, "retention": 60},
+        {"reconcile_after": 60, "reconcile": print, "retention": 60, "unknown_retention": 60},
+        {"retention": timedelta(days=31)},
         {"unknown_retention": 60},
         {"unknown_retention": timedelta(days=31)},
     ):

@@ -49,9 +49,7 @@ const (
 
 // Normal fills in the defaults, and checks the limits. An error begins with the name of the field.
 func (t *Terms) Normal() error {
-	if t.Retention == 0 && t.UnknownRetention == 0 {
-		t.UnknownRetention = MaxRetention
-	}
+	t.UnknownRetention = cmp.Or(t.UnknownRetention, MaxRetention) // no Retention is longer
 	t.Mode, t.Lease, t.Retention = cmp.Or(t.Mode, Hold), cmp.Or(t.Lease, DefaultLease), cmp.Or(t.Retention, DefaultRetention)
 	t.Timeout, t.ReconcileAfter = cmp.Or(t.Timeout, DefaultTimeout), cmp.Or(t.ReconcileAfter, DefaultReconcileAfter)
 	switch {
@@ -61,7 +59,7 @@ func (t *Terms) Normal() error {
 		return fmt.Errorf("%s is %v, not %v to %v", "Lease", t.Lease, MinLease, MaxLease)
 	case t.Retention < time.Millisecond || t.Retention > MaxRetention:
 		return fmt.Errorf("%s is %v, not 1 ms to %v", "Retention", t.Retention, MaxRetention)
-	case t.UnknownRetention != 0 && (t.UnknownRetention < t.Retention || t.UnknownRetention > MaxRetention):
+	case t.UnknownRetention < t.Retention || t.UnknownRetention > MaxRetention:
 		return fmt.Errorf("%s is %v, not Retention (%v) to %v", "UnknownRetention", t.UnknownRetention, t.Retention, MaxRetention)
 	case t.Wait < 0:
 		return fmt.Errorf("%s is negative", "Wait")
@@ -69,7 +67,7 @@ func (t *Terms) Normal() error {
 		return fmt.Errorf("%s is negative", "StoreTimeout")
 	case t.ReconcileAfter < 0:
 		return fmt.Errorf("%s is negative", "ReconcileAfter")
-	case t.Reconciles && t.ReconcileAfter >= max(t.Retention, t.UnknownRetention):
+	case t.Reconciles && t.ReconcileAfter >= t.UnknownRetention:
 		return fmt.Errorf("%s is %v, but an unknown outcome is forgotten before that", "ReconcileAfter", t.ReconcileAfter)
 	}
 	return nil

@@ -134,7 +134,7 @@ class Middleware(Generic[App, ClientT]):
     retention: Seconds = DEFAULT_RETENTION
     """How long a response is kept. After that, a retry runs again. The default is 24 hours."""
     unknown_retention: Seconds | None = None
-    """How long an unknown outcome is kept. The default is 30 days, or `retention` if you set that."""
+    """How long an unknown outcome is kept. The default is 30 days, whatever `retention` is."""
     reconcile: Reconcile | None = None
     """Gets a `hapax.Unresolved` when a retry meets an unknown outcome that is older than `reconcile_after`.
 

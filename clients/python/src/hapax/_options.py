@@ -13,14 +13,9 @@ ErrorClasses = type[BaseException] | Collection[type[BaseException]]
 
 _DAY_S = 86400
 
-
-class _Default(int):
-    """A number that the user has not set."""
-
-
 DEFAULT_MODE: Mode = "hold"
 DEFAULT_LEASE: Seconds = 30
-DEFAULT_RETENTION: Seconds = _Default(_DAY_S)
+DEFAULT_RETENTION: Seconds = _DAY_S
 DEFAULT_WAIT: Seconds = 0
 DEFAULT_RECONCILE_AFTER: Seconds = 60
 DEFAULT_PREFIX = "hapax:"
@@ -87,7 +82,7 @@ def checked_options(
         if not 0.001 <= seconds(value) <= days * _DAY_S:
             raise ValueError(f"{name} must be 1 ms to {days} days in {mode} mode, not {seconds(value)} s")
     if unknown_retention is None:
-        unknown_retention = 30 * _DAY_S if isinstance(retention, _Default) else retention
+        unknown_retention = 30 * _DAY_S
     if not seconds(retention) <= seconds(unknown_retention) <= 30 * _DAY_S:
         raise ValueError(
             f"unknown_retention must be between the retention ({seconds(retention)} s) and 30 days, "

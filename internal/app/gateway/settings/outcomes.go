@@ -39,10 +39,7 @@ func (r *Route) finishOutcomes(s *section) {
 	if s.has("nothing-done-on") && r.Mode == Strict {
 		s.warn("nothing-done-on", "frees no key in strict mode. A retry is only told to take a new key")
 	}
-	if !s.has("retention") {
-		r.UnknownRetention = cmp.Or(r.UnknownRetention, 30*day)
-	}
-	if r.UnknownRetention != 0 && r.UnknownRetention < r.Retention {
+	if r.UnknownRetention = cmp.Or(r.UnknownRetention, 30*day); r.UnknownRetention < r.Retention {
 		s.fail("unknown-retention", "must be at least as long as retention, %v", r.Retention)
 	}
 	if i := slices.IndexFunc(r.UnknownOn, func(status int) bool { return slices.Contains(r.NothingDoneOn, status) }); i >= 0 {
@@ -68,7 +65,7 @@ func (r *Route) finishReconciler(s *section, to *url.URL) {
 	if r.looseReconciler, _ = Loose(to.EscapedPath()); below(r.loosePattern.String(), r.looseReconciler, "/") {
 		s.fail("reconcile", "would hide this route, because clients cannot reach its path. Choose another path")
 	}
-	if r.ReconcileAfter >= max(r.Retention, r.UnknownRetention) {
+	if r.ReconcileAfter >= r.UnknownRetention {
 		s.fail("reconcile-after", "must be shorter than the time for which an unknown outcome is kept")
 	}
 }
