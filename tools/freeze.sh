@@ -2,14 +2,15 @@
 # Freezes a release: builds its programs and its packages for Go, Python and Node, lets them write the data of
 # internal/testkit/releases, and adds its exported names to conformance/api/api.txt.
 #
-#   FREEZE_POSTGRES=URL-OF-AN-EMPTY-DATABASE tools/freeze.sh COMMIT
+#   FREEZE_POSTGRES=URL tools/freeze.sh COMMIT
 #
+# The user of that PostgreSQL URL must be allowed to create databases.
 # It needs pg_dump, npm, and a Python with redis-py and Celery (TEST_PYTHON, or else python3).
 # Read the answers in the new JSON files before you commit them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 commit=$(git rev-parse --short=8 "${1:?usage: tools/freeze.sh COMMIT}^{commit}")
-: "${FREEZE_POSTGRES:?set it to the URL of an empty PostgreSQL database}"
+: "${FREEZE_POSTGRES:?set it to the URL of a PostgreSQL whose user may create databases}"
 frozen=internal/testkit/releases/testdata/$commit
 if [ -e "$frozen" ]; then
 	echo "$frozen exists, and must not change" >&2

@@ -13,10 +13,12 @@ import (
 	"fmt"
 	"log"
 	"net"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"syscall"
 	"time"
 
@@ -31,6 +33,7 @@ import (
 var (
 	ctx                  = context.Background()
 	tree, binary, outDir string
+	scratch              string // for files that are not frozen
 	started              []*exec.Cmd
 )
 
@@ -39,6 +42,8 @@ func main() {
 		log.Fatal("usage: freeze TREE POSTGRES-URL OUTPUT-DIRECTORY")
 	}
 	tree, binary, outDir = os.Args[1], filepath.Join(os.Args[1], "bin/server"), os.Args[3]
+	scratch = must(os.MkdirTemp("", "freeze"))
+	defer os.RemoveAll(scratch)
 	defer killServers()
 	freeze := func(name string, store func(dir string) (ask func(releases.Answers))) {
 		dir := must(os.MkdirTemp("", "freeze"))
@@ -50,8 +55,12 @@ func main() {
 	freeze("server", server)
 	freeze("results", results)
 	freeze("cluster", cluster)
+	freeze("backups", backups)
 	freeze("sqlite", sqlite)
 	freeze("postgres", postgres)
+	freeze("shop-server", shopOnServer)
+	freeze("shop-postgres", shopOnPostgres(""))
+	freeze("shop-postgres-schema", shopOnPostgres(releases.TableInSchema))
 	freezeGateway()
 	freezePackages()
 }
@@ -70,7 +79,7 @@ func must[T any](v T, err error) T {
 func output(args ...string) string { return string(must(exec.Command(binary, args...).Output())) }
 
 func waitFor(what string, done func() bool) {
-	for end := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); !done(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			panic("still waiting for " + what)
 		}
@@ -107,6 +116,23 @@ func checkpoint(rdb *redis.Client, dir string) {
 	waitFor("the checkpoint", ended)
 	if !bytes.Contains(must(os.ReadFile(filepath.Join(dir, "MANIFEST"))), []byte("\ncheckpoint ")) {
 		panic("the manifest names no checkpoint")
+	}
+}
+
+// killDuringPurge kills the servers while the log in dir has a request of PURGE. A purge that ends removes that log.
+func killDuringPurge(rdb *redis.Client, dir string) {
+	logged := func() bool {
+		return slices.ContainsFunc(must(filepath.Glob(filepath.Join(dir, "wal", "*"))), func(file string) bool {
+			content, _ := os.ReadFile(file) // the purge may have removed it
+			return bytes.Contains(content, []byte("\x01purge"))
+		})
+	}
+	conn := must(net.Dial("tcp", rdb.Options().Addr)) // a client would send it again
+	defer conn.Close()
+	must(conn.Write([]byte("PURGE\r\n")))
+	waitFor("PURGE in the log", logged)
+	if killServers(); !logged() {
+		panic("the purge was quicker than the kill: try again")
 	}
 }
 
@@ -149,7 +175,7 @@ func server(dir string) func(releases.Answers) {
 	}
 }
 
-// results stores two checkpoints, their result files, and a log after them.
+// results stores two checkpoints, their result files, a log after them, and the notes of a backup and a purge.
 func results(dir string) func(releases.Answers) {
 	data := filepath.Join(dir, "data")
 	check(os.Mkdir(data, 0o700))
@@ -163,11 +189,28 @@ func results(dir string) func(releases.Answers) {
 	check(releases.OnServer(rdb, dir).Store(ctx))
 	checkpoint(rdb, data)
 	check(releases.Fill(ctx, rdb, releases.Parts[1], false))
-	killServers()
+	output("backup", data, filepath.Join(scratch, "of-results"))
+	killDuringPurge(rdb, data)
 	return func(a releases.Answers) {
 		rdb := serve()
 		a.AskKeys(ctx, rdb)
 		releases.OnServer(rdb, dir).Ask(ctx, a)
+	}
+}
+
+// backups stores a backup directory. Generation 1 has the first part in a checkpoint and a result file, and
+// generation 2 adds the second part as a log.
+func backups(dir string) func(releases.Answers) {
+	data, restored, to := must(os.MkdirTemp(scratch, "")), filepath.Join(scratch, "restored"), filepath.Join(dir, "backups")
+	rdb := ready(start(freePort(), "--dir", data, "--results-on-disk-after", "0"))
+	check(releases.Fill(ctx, rdb, releases.Parts[0], false))
+	checkpoint(rdb, data)
+	output("backup", data, to)
+	check(releases.Fill(ctx, rdb, releases.Parts[1], false))
+	output("backup", data, to)
+	return func(a releases.Answers) {
+		output("restore", to, "--dir", restored)
+		a.AskKeys(ctx, ready(start(freePort(), "--dir", restored)))
 	}
 }
 
@@ -210,11 +253,27 @@ func sqlite(dir string) func(releases.Answers) {
 // notSQL matches the comments of pg_dump, its commands for psql, and its settings.
 var notSQL = regexp.MustCompile(`(?m)^(--.*|\\.*|SET .*|SELECT pg_catalog.*|)\n`)
 
+// newDatabase creates a database beside the one of the command line. The caller drops it.
+func newDatabase() (at *url.URL, db *sql.DB, drop func()) {
+	admin, name := must(sql.Open("pgx", os.Args[2])), fmt.Sprint("hapax_freeze_", time.Now().UnixNano())
+	must(admin.Exec("CREATE DATABASE " + name))
+	at = must(url.Parse(os.Args[2]))
+	at.Path = "/" + name
+	return at, must(sql.Open("pgx", at.String())), func() { must(admin.Exec("DROP DATABASE " + name + " WITH (FORCE)")) }
+}
+
+func dump(database *url.URL, dir string) {
+	text := must(exec.Command("pg_dump", "--inserts", "--no-owner", "--no-privileges", database.String()).Output())
+	check(os.WriteFile(filepath.Join(dir, "tables.sql"), notSQL.ReplaceAll(text, nil), 0o600))
+}
+
 func postgres(dir string) func(releases.Answers) {
-	db := must(sql.Open("pgx", os.Args[2]))
+	at, db, drop := newDatabase()
 	program := must(releases.OnDatabase(ctx, db, dedup.Postgres, dir))
 	check(program.Store(ctx))
-	dump := must(exec.Command("pg_dump", "--inserts", "--no-owner", "--no-privileges", os.Args[2]).Output())
-	check(os.WriteFile(filepath.Join(dir, "tables.sql"), notSQL.ReplaceAll(dump, nil), 0o600))
-	return func(a releases.Answers) { program.Ask(ctx, a) }
+	dump(at, dir)
+	return func(a releases.Answers) {
+		defer drop()
+		program.Ask(ctx, a)
+	}
 }

@@ -12,22 +12,10 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/testkit/pace"
 	"github.com/hapaxkv/hapax/internal/testkit/releases"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
-
-// setBack is a clock that is set back to the past.
-type setBack struct {
-	clock.Source
-	by time.Duration
-}
-
-func (s setBack) Read() (wallNano, monoNano int64) {
-	wall, mono := s.Source.Read()
-	return wall - int64(s.by), mono
-}
 
 // serveFrozen starts a server whose clock shows the time just after the files were frozen, so
 // that their deadlines never pass.
@@ -35,7 +23,7 @@ func serveFrozen(t *testing.T, f releases.Frozen, port string, args ...string) (
 	r := &running{t: t, signals: make(chan os.Signal, 4), exit: make(chan int, 1), stdout: newOutput(), stderr: newOutput()}
 	p := &process{
 		args: append(args, "--bind", "127.0.0.1", "--port", port, "--save", "", "--wal-segment-size", "1mb"), dir: f.Dir,
-		stdout: r.stdout, stderr: r.stderr, signals: r.signals, clocks: setBack{pace.New(t).Source(), time.Since(f.At)},
+		stdout: r.stdout, stderr: r.stderr, signals: r.signals, clocks: pace.NewSetBack(t, time.Since(f.At)).Source(),
 	}
 	go func() { r.exit <- p.main() }()
 	rdb := redis.NewClient(&redis.Options{Addr: net.JoinHostPort("127.0.0.1", port), ContextTimeoutEnabled: true, ReadTimeout: time.Minute})
@@ -120,17 +108,49 @@ func TestBackupOfARelease(t *testing.T) {
 		succeeds(t, "restore", snapshots(t, filepath.Join(f.Dir, "data"))[0], "--dir", restored)
 		r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", restored)
 		r.await("Ready to accept connections")
-		awaitEndOfGrace(t, rdb)
-		got := releases.Answers{}
-		got.AskKeys(t.Context(), rdb)
-		for question := range f.Answers {
-			// The snapshot has the first part. After it, the log swaps two databases again.
-			if !strings.Contains(question, " "+releases.Parts[0]+"_") || strings.Contains(question, "swapped") {
-				delete(f.Answers, question)
-			}
-		}
-		f.Compare(t, got)
+		askFirstPart(t, f, rdb)
 	})
+}
+
+// askFirstPart compares the keys of a store that has only the first part.
+func askFirstPart(t *testing.T, f releases.Frozen, rdb *redis.Client) {
+	awaitEndOfGrace(t, rdb)
+	got := releases.Answers{}
+	got.AskKeys(t.Context(), rdb)
+	for question := range f.Answers {
+		// The second part swaps two databases again.
+		if !strings.Contains(question, " "+releases.Parts[0]+"_") || strings.Contains(question, "swapped") {
+			delete(f.Answers, question)
+		}
+	}
+	f.Compare(t, got)
+}
+
+// Each generation in the backup directory of a release can be restored, also after today's backup has added one.
+func TestBackupDirectoryOfARelease(t *testing.T) {
+	t.Parallel()
+	for _, generation := range []string{"1", "2"} {
+		t.Run("generation "+generation, func(t *testing.T) {
+			t.Parallel()
+			releases.Each(t, "backups", func(t *testing.T, f releases.Frozen) {
+				backups, newest, restored := filepath.Join(f.Dir, "backups"), filepath.Join(f.Dir, "newest"), filepath.Join(f.Dir, "restored")
+				succeeds(t, "check", backups)
+				succeeds(t, "restore", backups, "--dir", newest)
+				require.Contains(t, succeeds(t, "backup", newest, backups), "generation 3")
+				succeeds(t, "check", backups)
+				succeeds(t, "restore", backups, "--dir", restored, "--generation", generation)
+				r, rdb := serveFrozen(t, f, testserver.FreePort(t), "--dir", restored, "--dedup-grace-period", "0")
+				r.await("Ready to accept connections")
+				if generation == "1" {
+					askFirstPart(t, f, rdb)
+					return
+				}
+				got := releases.Answers{}
+				got.AskKeys(t.Context(), rdb)
+				f.Compare(t, got)
+			})
+		})
+	}
 }
 
 // Three nodes of a release were killed. Their directories make a cluster again.

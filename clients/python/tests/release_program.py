@@ -6,14 +6,22 @@ and the records of the first run. Whatever runs returns TEXT. You may add calls,
 
 import asyncio
 import contextlib
+import dataclasses
+import datetime
+import enum
 import io
+import ipaddress
 import json
+import pathlib
 import sys
 import uuid
+import zoneinfo
 from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 import celery
+import celery.exceptions
 import redis
 import redis.asyncio
 
@@ -83,6 +91,62 @@ def ask_decorator(mode: str) -> None:
     note(f"decorator {mode} for asyncio", loop.run_until_complete, ship("1"))
 
 
+class Colour(enum.Enum):
+    RED = 1
+
+
+@dataclasses.dataclass(frozen=True)
+class Receipt:
+    amount: Decimal
+    colour: Colour
+
+
+@dataclasses.dataclass(frozen=True)
+class Bank:
+    name: str
+
+    @client.idempotent(key=lambda _, order: f"method-{order}")
+    def pay(self, order: str) -> str:
+        return TEXT
+
+
+def ask_tagged_values() -> None:
+    """Each value that JSON lacks is an argument, and so a part of the fingerprint. It is also in the result."""
+    values = {
+        "decimal": Decimal("1.10"),
+        "uuid": uuid.UUID(int=1),
+        "datetime": datetime.datetime(2026, 10, 25, 2, 30, fold=1, tzinfo=zoneinfo.ZoneInfo("Europe/Berlin")),
+        "datetime in UTC": datetime.datetime(2026, 1, 2, tzinfo=datetime.timezone.utc),
+        "date": datetime.date(2026, 1, 2),
+        "time": datetime.time(1, 2, 3, 4),
+        "timedelta": datetime.timedelta(1, 2, 3),
+        "bytes": b"\0\xff",
+        "bytearray": bytearray(b"\0\xff"),
+        "path": pathlib.Path("a/b"),
+        "posix path": pathlib.PurePosixPath("a/b"),
+        "addresses": [ipaddress.ip_address("192.0.2.1"), ipaddress.ip_address("2001:db8::1")],
+        "numbers": [2**70, float("inf")],
+        "collections": ({1, 2}, frozenset([3]), {4: "a"}, {"$type": "b"}),
+        "enum": Colour.RED,
+        "object": Receipt(Decimal("5.00"), Colour.RED),
+    }
+
+    @client.idempotent(key=lambda kind, _: f"tagged-{kind}")
+    def echo(kind: str, value: object) -> tuple[str, Receipt | Colour | Any]:
+        return TEXT, value
+
+    @client.idempotent(key=lambda order: f"named-{order}", name="shop.pay")
+    def named(order: str) -> str:
+        return TEXT
+
+    for kind, value in values.items():
+        note(f"tagged {kind}", echo, kind, value)
+        note(f"tagged {kind} with another value", echo, kind, None)
+    note("decorator with a name", named, "1")
+    note("decorator on a method", Bank("first").pay, "1")
+    note("decorator on a method of another object", Bank("second").pay, "1")
+
+
 def ask_celery() -> None:
     app = celery.Celery(broker="memory://")
 
@@ -103,6 +167,18 @@ def ask_celery() -> None:
     )
     note("celery with a fingerprint", own, uuid.UUID(int=1), 5)
     note("celery with another fingerprint", own, uuid.UUID(int=1), 6)
+
+    @app.task(base=hapax.celery.IdempotentTask, hapax=client, name="tagged", idempotency_key=lambda _, amount: "1")
+    def tagged(amount: Decimal) -> object:
+        return [TEXT, amount]
+
+    @app.task(base=hapax.celery.IdempotentTask, hapax=client, name="ignored")
+    def ignored() -> None:
+        if FIRST:
+            raise celery.exceptions.Ignore
+
+    note("celery with a tagged value", lambda: tagged.apply([Decimal("1.10")], throw=True).get())
+    note("celery that was ignored", lambda: ignored.apply(task_id="task-2").state)
 
 
 def wsgi(options: dict[str, Any], headers: dict[str, str], body: bytes, status: int) -> tuple[int, bytes]:
@@ -171,6 +247,7 @@ def ask_http(send: Callable[..., tuple[int, bytes]]) -> None:
 ask_run()
 for each in MODES:
     ask_decorator(each)
+ask_tagged_values()
 ask_celery()
 ask_http(wsgi)
 ask_http(asgi)

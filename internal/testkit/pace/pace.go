@@ -71,12 +71,19 @@ type Clock struct {
 // New returns a clock that runs until t ends.
 func New(t testing.TB) *Clock {
 	t.Helper()
+	return NewSetBack(t, 0)
+}
+
+// NewSetBack is like New, but the clock begins this much in the past.
+func NewSetBack(t testing.TB, by time.Duration) *Clock {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "clock")
 	s, unmap, err := mapFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.limitNano.Store(time.Now().UnixNano() + leadNano)
+	s.lostNano.Store(int64(by))
+	s.limitNano.Store(time.Now().Add(-by).UnixNano() + leadNano)
 	c := &Clock{file: file, shared: s, awaited: map[int]bool{}}
 	var ended atomic.Bool
 	var granting sync.WaitGroup

@@ -3,6 +3,7 @@ package releases
 import (
 	"crypto/ed25519"
 	"crypto/hmac"
+	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/sha512"
 	"encoding/base64"
@@ -40,7 +41,14 @@ var otherRoutes = []string{
 		"signature-prefix: h1=, timestamp: 'signature:ts=', signed: '{timestamp}:{body}'",
 	"path: /hooks/parts, webhook: custom, secret-env: SECRET, id: ['header:Event', 'body:kind'], signature-header: Signature, " +
 		"signature-encoding: base64, signature-hash: sha512",
+	"path: /payments, scope: shared",
+	"path: /no-body, scope: shared, store-body: false",
+	"path: /hooks/route, webhook: stripe, secret-env: SECRET, id-scope: route",
+	"path: /hooks/twilio, webhook: twilio, secret-env: SECRET, public-url: '" + twilioURL + "'",
+	"path: /hooks/adyen, webhook: adyen, secret-env: HEX_SECRET",
 }
+
+const twilioURL = "https://shop.example/sms"
 
 // gatewayRoutes returns the configuration. SERVICE stands for the URL of the service.
 func gatewayRoutes() string {
@@ -112,6 +120,14 @@ func payments() (all []delivery) {
 	add("auth-service", "/auth-service", nil, "Authorization", "Bearer carol")
 	add("jwt", "/jwt", nil).sign = signToken
 	add("settings", "/settings", nil, "Request-Id", "settings", "Api-Version", "2")
+	add("same-key-A", "/hold/stripe", accounts["context"], "Idempotency-Key", "same")
+	add("same-key-B", "/hold/stripe", accounts["account"], "Idempotency-Key", "same", firstAnswer, "202")
+	add("same-key-path-1", "/hold/acp/1", nil, "Idempotency-Key", "same")
+	add("same-key-path-2", "/hold/acp/2", nil, "Idempotency-Key", "same", firstAnswer, "202")
+	add("redirected", "/hold/ietf", nil, firstAnswer, "307")
+	add("after-redirect", "/payments/stored", nil, "Idempotency-Key", "redirected")
+	add("no-body", "/no-body", nil)
+	add("trailer", "/hold/ietf?trailer", nil)
 	return all
 }
 
@@ -148,7 +164,28 @@ func webhooks() []delivery {
 		{"custom with two parts", "", "/hooks/parts", `{"kind": "a \"b\""}`, header{"Event": "1"}, func(h http.Header, body, _ string) {
 			h.Set("Signature", base64.StdEncoding.EncodeToString(mac(sha512.New, signingSecret, body)))
 		}},
+		{"stripe on the whole route", "", "/hooks/route", `{"id": "evt_1"}`, nil, signStripe},
+		{"stripe at another endpoint of the route", "", "/hooks/route?other", `{"id": "evt_1"}`, nil, signStripe},
+		{"twilio", "", "/hooks/twilio", "Body=hi&MessageSid=SM1", header{"Content-Type": form["Content-Type"], "I-Twilio-Idempotency-Token": "1"}, signTwilio},
+		{"twilio without a token", "", "/hooks/twilio", "MessageSid=SM1&MessageStatus=sent", form, signTwilio},
+		{"adyen payment", "", "/hooks/adyen", fmt.Sprintf(adyenPayment, signedForAdyen("P1::Shop:order:5:EUR:CAPTURE:true")), nil, nil},
+		{"adyen with a header", "", "/hooks/adyen", `{"type": "transfer"}`, nil, func(h http.Header, body, _ string) {
+			h.Set("HmacSignature", signedForAdyen(body))
+		}},
 	}
+}
+
+const adyenPayment = `{"notificationItems": [{"NotificationRequestItem": {"pspReference": "P1", "merchantAccountCode": "Shop", "merchantReference": "order",
+	"amount": {"value": 5, "currency": "EUR"}, "eventCode": "CAPTURE", "success": "true", "additionalData": {"hmacSignature": %q}}}]}`
+
+func signedForAdyen(text string) string {
+	return base64.StdEncoding.EncodeToString(mac(sha256.New, "secret", text))
+}
+
+// signTwilio needs a form whose names are sorted.
+func signTwilio(h http.Header, body, _ string) {
+	signed := twilioURL + strings.NewReplacer("=", "", "&", "").Replace(body)
+	h.Set("X-Twilio-Signature", base64.StdEncoding.EncodeToString(mac(sha1.New, signingSecret, signed)))
 }
 
 func mac(digest func() hash.Hash, key, text string) []byte {

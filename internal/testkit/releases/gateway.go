@@ -24,13 +24,14 @@ import (
 type Gateway struct {
 	Program       string // the binary hapax
 	Dir           string // for its configuration and a secret
-	Store         string // the address of a server
+	Store         string // the address of a server, or a URL
 	Listen, Admin string // free addresses
 }
 
 const (
 	gatewayConfig = "gateway.yaml"
 	signingSecret = "whsec_c2VjcmV0" // in Standard Webhooks, the key is "secret"
+	hexSecret     = "736563726574"   // "secret"
 )
 
 var (
@@ -41,20 +42,23 @@ var (
 
 // Fill writes the configuration, and sends each request for the first time.
 func (g Gateway) Fill(ctx context.Context) error {
+	s := &service{text: "stored"}
 	return errors.Join(
 		os.WriteFile(filepath.Join(g.Dir, gatewayConfig), []byte(gatewayRoutes()), 0o600),
 		os.WriteFile(filepath.Join(g.Dir, "secret"), []byte(signingSecret+"\n"), 0o600),
-		g.serve(ctx, "stored", func(s *service) {
+		g.serve(ctx, s, func(*os.Process) error {
 			for _, d := range deliveries() {
 				g.send(ctx, d, s)
 			}
+			return nil
 		}))
 }
 
 // Ask sends each request again, and notes the names of metrics, subcommands and flags.
 func (g Gateway) Ask(ctx context.Context, a Answers) error {
 	a.askCommands(g.Program)
-	return g.serve(ctx, "run again", func(s *service) {
+	s := &service{text: "run again"}
+	return g.serve(ctx, s, func(*os.Process) error {
 		for _, d := range deliveries() {
 			if d.header["Idempotency-Key"] != "" { // first, because the retry may replace the record
 				other := d
@@ -70,6 +74,7 @@ func (g Gateway) Ask(ctx context.Context, a Answers) error {
 				a.Note("metric " + m[1])
 			}
 		}
+		return nil
 	})
 }
 
@@ -83,34 +88,49 @@ func (g Gateway) askAdmin(path string) (status int, page string) {
 	return res.StatusCode, string(text)
 }
 
-// serve calls use while the gateway runs. The responses of the service contain text.
-func (g Gateway) serve(ctx context.Context, text string, use func(*service)) error {
-	s := &service{text: text}
-	behind := httptest.NewServer(s)
+// patience is how long a broken program may keep a test waiting.
+const patience = 2 * time.Minute
+
+// errKilled is how the function of serve says that it has killed the gateway.
+var errKilled = errors.New("the gateway was killed")
+
+// serve calls use while the gateway runs before this service. edits are pairs of a text in the configuration and its replacement.
+func (g Gateway) serve(ctx context.Context, service http.Handler, use func(gateway *os.Process) error, edits ...string) error {
+	behind := httptest.NewServer(service)
 	defer behind.Close()
 	config, err := os.ReadFile(filepath.Join(g.Dir, gatewayConfig))
 	filled := filepath.Join(g.Dir, "running.yaml")
-	if err = errors.Join(err, os.WriteFile(filled, bytes.ReplaceAll(config, []byte("SERVICE"), []byte(behind.URL)), 0o600)); err != nil {
+	edited := strings.NewReplacer(append(edits, "SERVICE", behind.URL)...).Replace(string(config))
+	if err = errors.Join(err, os.WriteFile(filled, []byte(edited), 0o600)); err != nil {
 		return err
 	}
 	defer os.Remove(filled)
 	var log bytes.Buffer
 	cmd := exec.CommandContext(ctx, g.Program, "gateway", "--config", filled, "--store", g.Store, "--listen", g.Listen, "--admin", g.Admin)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = g.Dir, []string{"SECRET=" + signingSecret}, &log, &log
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = g.Dir, []string{"SECRET=" + signingSecret, "HEX_SECRET=" + hexSecret, "NEW_SECRET=whsec_bmV3"}, &log, &log
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
+	timeout := time.After(patience)
 	for status := 0; status != http.StatusOK; status, _ = g.askAdmin("/readyz") {
 		select {
+		case <-timeout:
+			_ = cmd.Process.Kill() // the next round reports that
 		case err := <-ended:
 			return fmt.Errorf("the gateway does not start (%v): %s", err, &log)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
-	use(s)
-	return errors.Join(cmd.Process.Signal(syscall.SIGTERM), <-ended)
+	if err = use(cmd.Process); err == errKilled {
+		<-ended
+		return nil
+	}
+	if err = errors.Join(err, cmd.Process.Signal(syscall.SIGTERM), <-ended); err != nil {
+		return fmt.Errorf("%w\n%s", err, &log)
+	}
+	return nil
 }
 
 // send returns the status, the problem or the body, and how often the service has run.
@@ -134,7 +154,7 @@ func (g Gateway) send(ctx context.Context, d delivery, s *service) string {
 	}
 	defer res.Body.Close()
 	body, _ := io.ReadAll(res.Body) // a part shows in the answers
-	return fmt.Sprintf("%s, runs: %d", showResponse(res.StatusCode, res.Header, string(body)), s.runs.Load()-before)
+	return fmt.Sprintf("%s, runs: %d", showResponse(res.StatusCode, res.Header, string(body)+" "+res.Trailer.Get("Checksum")), s.runs.Load()-before)
 }
 
 // showResponse leaves out the text of an error, which may get better.
@@ -175,4 +195,8 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Location", "/payments/"+strings.Fields(s.text)[0])
 	w.WriteHeader(status)
 	fmt.Fprint(w, s.text)
+	if r.URL.RawQuery == "trailer" {
+		_ = http.NewResponseController(w).Flush()
+		w.Header().Set(http.TrailerPrefix+"Checksum", s.text)
+	}
 }

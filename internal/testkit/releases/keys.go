@@ -52,6 +52,7 @@ IDEM @run RUN DAY INCRBY @counted 6; GET @counted; IDEM @large_result BEGIN prin
 DEDUP @result CLAIM DAY FINGERPRINT print; DEDUP @result CLAIM DAY FINGERPRINT other; DEDUP @empty_result CLAIM DAY HOLD
 DEDUP @long_result CLAIM DAY HOLD; DEDUP @unknown CLAIM DAY HOLD; DEDUP @released CLAIM DAY FINGERPRINT other
 DEDUP @released CLAIM DAY ATTEMPT 0123456789abcdef
+DEDUP @erased CLAIM DAY FINGERPRINT print; DEDUP @erased CLAIM DAY FINGERPRINT other; DEDUP @retained CLAIM DAY HOLD
 `
 
 func commands(text, part string) (all [][]any) {
@@ -107,6 +108,7 @@ func Fill(ctx context.Context, rdb *redis.Client, part string, large bool) error
 var endings = map[string]string{
 	"result": "ACCEPT RESULT BYTES", "empty_result": "ACCEPT RESULT EMPTY", "long_result": "ACCEPT RESULT LONG",
 	"released": "ABANDON", "unknown": "RENEW 1", "held": "RENEW DAY",
+	"erased": "ACCEPT RESULT BYTES", "retained": "ACCEPT RESULT BYTES RETAIN 172800000",
 }
 
 func fillWithOptions(ctx context.Context, c *redis.Conn, part string) error {
@@ -120,7 +122,7 @@ func fillWithOptions(ctx context.Context, c *redis.Conn, part string) error {
 			return fmt.Errorf("%s: %w", key, err)
 		}
 	}
-	return nil
+	return c.Do(ctx, "DEDUP", part+"_erased", "ERASE").Err()
 }
 
 // collections returns commands for collections that are trees.

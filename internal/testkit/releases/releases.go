@@ -4,7 +4,7 @@
 //
 // Each directory in testdata is one release. Never change it. To freeze the next release:
 //
-//	FREEZE_POSTGRES=postgres://user@host/empty-database tools/freeze.sh COMMIT
+//	FREEZE_POSTGRES=postgres://user@host/postgres tools/freeze.sh COMMIT
 //
 // The script compiles this package and conformance/freeze with the code of that commit. So both
 // may use only public packages. It also runs clients/python/tests/release_program.py and
