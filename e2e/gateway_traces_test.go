@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -82,11 +83,17 @@ func startTracedGateway(t *testing.T, variables ...string) *webProgram {
 
 func TestGatewayExportsTraces(t *testing.T) {
 	t.Parallel()
-	for _, protocol := range []string{"http/protobuf", "http/json", "grpc"} {
+	for _, protocol := range []string{"http/protobuf", "http/json", "grpc", "grpc without a scheme"} {
 		t.Run(filepath.Base(protocol), func(t *testing.T) {
 			t.Parallel()
 			c := &collector{spans: make(chan ptrace.Span, 100)}
-			g := startTracedGateway(t, "OTEL_EXPORTER_OTLP_ENDPOINT="+c.listen(t, protocol), "OTEL_EXPORTER_OTLP_PROTOCOL="+protocol, "OTEL_BSP_SCHEDULE_DELAY=10")
+			protocol, bare := strings.CutSuffix(protocol, " without a scheme")
+			endpoint := c.listen(t, protocol)
+			if bare {
+				endpoint = strings.TrimPrefix(endpoint, "http://")
+			}
+			g := startTracedGateway(t, "OTEL_EXPORTER_OTLP_ENDPOINT="+endpoint, "OTEL_EXPORTER_OTLP_PROTOCOL="+protocol,
+				"OTEL_EXPORTER_OTLP_INSECURE="+strconv.FormatBool(bare), "OTEL_BSP_SCHEDULE_DELAY=10")
 			post(g.url(), "a")
 			post(g.url(), "a")
 			requests := map[string]ptrace.Span{}

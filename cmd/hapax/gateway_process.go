@@ -105,7 +105,7 @@ func (p *gatewayProcess) serve(ctx context.Context, target *store.Target) error 
 	}
 	if traces := tracing.Start(p.log.Logger); traces != nil {
 		defer traces.Stop()
-		g.Trace(traces.Provider, traces.Propagator)
+		g.Trace(gateway.Traces{Provider: traces.Provider, Propagator: traces.Propagator, Methods: traces.Methods, Store: target.Location()})
 	}
 	return g.Run(ctx, p.host)
 }

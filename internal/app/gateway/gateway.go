@@ -18,9 +18,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"go.opentelemetry.io/otel/propagation"
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
@@ -45,8 +42,7 @@ type Gateway struct {
 	buffers                           memory.Budget // for bodies and responses
 	replies, writes                   memory.Budget // for what is on its way from and to the store
 
-	tracer     trace.Tracer // nil unless traces are on
-	propagator propagation.TextMapPropagator
+	tracer *tracer // nil unless traces are on
 
 	// A stop looks at these.
 	storeUsers       places       // operations and work in the background that still need the store

@@ -45,7 +45,7 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		BufferPool: &buffers, ErrorLog: LibraryLog(g.log),
 	}
 	rt.plain.ModifyResponse = func(res *http.Response) error {
-		endCall(exchangeOf(res.Request).call, res)
+		exchangeOf(res.Request).endPassedCall(res)
 		g.notePreflight(exchangeOf(res.Request).request, res)
 		return g.endStreamAtStop(res)
 	}

@@ -3,8 +3,10 @@ package gateway
 import (
 	"cmp"
 	"context"
-	"net"
+	"errors"
+	"io"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -16,9 +18,11 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.45.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -26,9 +30,30 @@ import (
 
 const tracerName = "github.com/hapaxkv/hapax/gateway"
 
+// Traces says how a gateway traces.
+type Traces struct {
+	Provider   trace.TracerProvider
+	Propagator propagation.TextMapPropagator
+	Methods    []string // that may name a span, so that clients cannot invent names. Nil for the standard ones
+	Store      store.Location
+}
+
+var standardMethods = strings.Split(usualMethods+", TRACE, CONNECT, QUERY", ", ")
+
+// tracer starts spans as the semantic conventions of OpenTelemetry describe them.
+type tracer struct {
+	trace.Tracer
+	Traces
+	ofStore []attribute.KeyValue
+}
+
 // Trace turns on traces. Call it before the gateway serves.
-func (g *Gateway) Trace(spans trace.TracerProvider, headers propagation.TextMapPropagator) {
-	g.tracer, g.propagator = spans.Tracer(tracerName), headers
+func (g *Gateway) Trace(t Traces) {
+	if t.Methods == nil {
+		t.Methods = standardMethods
+	}
+	ofStore := append(serverAt(t.Store.Host, t.Store.Port), semconv.DBSystemNameKey.String(t.Store.System), semconv.DBNamespace(t.Store.Database))
+	g.tracer = &tracer{t.Provider.Tracer(tracerName, trace.WithSchemaURL(semconv.SchemaURL)), t, slices.Clip(ofStore)}
 }
 
 // noSpan does nothing.
@@ -37,47 +62,89 @@ var noSpan = trace.SpanFromContext(context.Background())
 func spanOf(x *exchange) trace.Span { return trace.SpanFromContext(x.request.Context()) }
 
 // beginRequest returns the context of r, with the span of the request.
-func (g *Gateway) beginRequest(r *http.Request) context.Context {
-	if g.tracer == nil {
+func (g *generation) beginRequest(r *http.Request) context.Context {
+	t := g.tracer
+	if t == nil {
 		return r.Context()
 	}
-	name, method := methodOf(r)
-	scheme, version := "http", strings.TrimPrefix(r.Proto, "HTTP/")
+	name, about := t.methodOf(r)
+	peer, peerPort := splitAddress(r.RemoteAddr)
+	client, site, scheme := peer, r.Host, "http"
 	if r.TLS != nil {
 		scheme = "https"
 	}
-	if r.ProtoMajor > 1 {
-		version = strconv.Itoa(r.ProtoMajor)
+	if g.config.TrustForwarded { // these describe the request as its client has sent it
+		client, site = cmp.Or(firstItem(r, "X-Forwarded-For"), client), cmp.Or(firstItem(r, "X-Forwarded-Host"), site)
+		scheme = cmp.Or(firstItem(r, "X-Forwarded-Proto"), scheme)
 	}
-	client, _, _ := net.SplitHostPort(r.RemoteAddr)
-	ctx, _ := g.tracer.Start(g.propagator.Extract(r.Context(), propagation.HeaderCarrier(r.Header)), name,
-		trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(method, semconv.URLScheme(scheme), semconv.URLPath(pathOf(r.URL)),
-			semconv.ServerAddress(hostOf(r)), semconv.ClientAddress(client), semconv.NetworkProtocolVersion(version)))
-	return ctx
+	host, port := splitAddress(site)
+	about = append(about, serverAt(host, cmp.Or(port, usualPorts[scheme]))...)
+	about = append(about, semconv.URLScheme(scheme), semconv.URLPath(pathOf(r.URL)), semconv.ClientAddress(client),
+		semconv.NetworkPeerAddress(peer), semconv.NetworkPeerPort(peerPort), protocolVersion(r.ProtoMajor, r.ProtoMinor))
+	if agent := r.UserAgent(); agent != "" {
+		about = append(about, semconv.UserAgentOriginal(spanText(agent)))
+	}
+	ctx, _ := t.Start(t.Propagator.Extract(r.Context(), traceHeaders(r.Header)), name, trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(about...))
+	return caller.WithObserver(ctx, g.observeCall)
 }
 
-var knownMethods = strings.Split(usualMethods+", TRACE, CONNECT", ", ")
-
-// methodOf keeps clients from inventing names of spans.
-func methodOf(r *http.Request) (name string, _ attribute.KeyValue) {
-	if slices.Contains(knownMethods, r.Method) {
-		return r.Method, semconv.HTTPRequestMethodKey.String(r.Method)
+// methodOf returns the name of a span, and the attributes of the method.
+func (t *tracer) methodOf(r *http.Request) (name string, _ []attribute.KeyValue) {
+	if slices.Contains(t.Methods, r.Method) {
+		return r.Method, []attribute.KeyValue{semconv.HTTPRequestMethodKey.String(r.Method)}
 	}
-	return "HTTP", semconv.HTTPRequestMethodKey.String("_OTHER")
+	return "HTTP", []attribute.KeyValue{semconv.HTTPRequestMethodOther, semconv.HTTPRequestMethodOriginal(spanText(r.Method))}
 }
 
-// endRequest ends the span of beginRequest.
+// spanText bounds a text of the client. One invalid byte would make the exporter drop a whole batch of spans.
+func spanText(text string) string {
+	const maxBytes = 512
+	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxBytes)], "\uFFFD"))
+}
+
+// firstItem returns what the first of several proxies has written into a header.
+func firstItem(r *http.Request, header string) string {
+	first, _, _ := strings.Cut(r.Header.Get(header), ",")
+	return spanText(strings.TrimSpace(first))
+}
+
+// splitAddress returns the port 0 if the address has none.
+func splitAddress(address string) (host string, port int) {
+	u := url.URL{Host: address}
+	port, _ = strconv.Atoi(u.Port())
+	return u.Hostname(), port
+}
+
+// serverAt takes the port 0 for a Unix socket.
+func serverAt(host string, port int) []attribute.KeyValue {
+	switch {
+	case host == "":
+		return nil
+	case port == 0:
+		return []attribute.KeyValue{semconv.ServerAddress(host)}
+	}
+	return []attribute.KeyValue{semconv.ServerAddress(host), semconv.ServerPort(port)}
+}
+
+func protocolVersion(major, minor int) attribute.KeyValue {
+	if major > 1 {
+		return semconv.NetworkProtocolVersion(strconv.Itoa(major))
+	}
+	return semconv.NetworkProtocolVersion("1." + strconv.Itoa(minor))
+}
+
+// endRequest ends the span of beginRequest. A 4xx is never an error of a server's span, not even for an unknown outcome.
 func (x *exchange) endRequest() {
 	span := spanOf(x)
 	if !span.IsRecording() {
 		return
 	}
-	if name, _ := methodOf(x.request); x.route != nil {
+	if name, _ := x.g.tracer.methodOf(x.request); x.route != nil {
 		span.SetName(name + " " + x.route.Path)
 		span.SetAttributes(semconv.HTTPRoute(x.route.Path))
 	}
 	x.describe(span, x.outcome)
-	if _, alarms := alarming[x.outcome]; alarms && x.status < http.StatusInternalServerError {
+	if _, alarms := alarming[x.outcome]; alarms && x.status < http.StatusBadRequest || x.outcome == "left" {
 		markFailed(span, x.outcome)
 	}
 	endHTTP(span, x.status, http.StatusInternalServerError)
@@ -111,34 +178,62 @@ func (x *exchange) endDelivery(o inbox.Outcome) {
 	}
 }
 
-// beginCall starts the span of a request to the service or the reconciler, and names it in the header h as the parent.
+// beginCall starts the span of a request to another service, and names it in the header h as the parent.
 func (g *Gateway) beginCall(r *http.Request, to upstream.Service, h http.Header) trace.Span {
-	if g.tracer == nil {
+	t := g.tracer
+	if t == nil {
 		return noSpan
 	}
-	name, method := methodOf(r)
-	where := []attribute.KeyValue{method, semconv.URLFull(to.Scheme() + "://" + to.URL.Host + pathOf(r.URL))}
-	if to.Socket != "" {
-		where = append(where, semconv.ServerAddress(to.Socket), semconv.NetworkTransportUnix)
+	name, about := t.methodOf(r)
+	about = append(about, semconv.URLFull(to.Scheme()+"://"+to.URL.Host+pathOf(r.URL)))
+	if host, port := splitAddress(to.URL.Host); to.Socket == "" {
+		about = append(about, serverAt(host, cmp.Or(port, usualPorts[to.Scheme()]))...)
 	} else {
-		port, _ := strconv.Atoi(to.URL.Port())
-		where = append(where, semconv.ServerAddress(to.URL.Hostname()), semconv.ServerPort(cmp.Or(port, usualPorts[to.Scheme()])))
+		about = append(about, semconv.ServerAddress(to.Socket), semconv.NetworkTransportUnix)
 	}
-	ctx, span := g.tracer.Start(r.Context(), name, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(where...))
-	g.propagator.Inject(ctx, propagation.HeaderCarrier(h))
+	ctx, span := t.Start(r.Context(), name, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(about...))
+	inject(ctx, t.Propagator, h)
 	return span
 }
 
 var usualPorts = map[string]int{"http": 80, "https": 443}
 
+// observeCall traces a request to an auth service or an issuer.
+func (g *Gateway) observeCall(r *http.Request) (end func(*http.Response)) {
+	span := g.beginCall(r, upstream.Service{URL: r.URL}, r.Header)
+	return func(res *http.Response) { endCall(span, res) }
+}
+
 // endCall takes nil if there was no response.
 func endCall(span trace.Span, res *http.Response) {
-	if res != nil {
+	if res == nil {
+		markFailed(span, "no-response")
+		span.End()
+	} else if span.IsRecording() {
+		span.SetAttributes(protocolVersion(res.ProtoMajor, res.ProtoMinor))
 		endHTTP(span, res.StatusCode, http.StatusBadRequest)
-		return
 	}
-	markFailed(span, "no-response")
-	span.End()
+}
+
+// endPassedCall is endCall for a response that is streamed. If its body breaks off, the request has failed.
+func (x *exchange) endPassedCall(res *http.Response) {
+	endCall(x.call, res)
+	if span := spanOf(x); span.IsRecording() && res.StatusCode >= http.StatusOK { // the body of a 101 is a connection
+		res.Body = tracedBody{res.Body, span}
+	}
+}
+
+type tracedBody struct {
+	io.ReadCloser
+	request trace.Span
+}
+
+func (b tracedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil && err != io.EOF && !errors.Is(err, context.Canceled) { // a client may leave a stream at any time
+		markFailed(b.request, "aborted")
+	}
+	return n, err
 }
 
 func endHTTP(span trace.Span, status, firstError int) {
@@ -155,20 +250,29 @@ func markFailed(span trace.Span, errorType string) {
 	span.SetStatus(codes.Error, "")
 }
 
-// beginStoreCall starts a span only within another one, so work in the background makes none.
-func beginStoreCall(ctx context.Context, name string) (context.Context, trace.Span) {
-	parent := trace.SpanFromContext(ctx)
-	if !parent.IsRecording() {
+// beginStoreCall starts a span only within that of a request or a delivery, so work in the background makes none.
+func beginStoreCall(ctx context.Context, call string) (context.Context, trace.Span) {
+	if !trace.SpanFromContext(ctx).IsRecording() {
 		return ctx, noSpan
 	}
-	return parent.TracerProvider().Tracer(tracerName).Start(ctx, name, trace.WithSpanKind(trace.SpanKindClient),
-		trace.WithAttributes(semconv.DBSystemNameKey.String("hapax"), semconv.DBOperationName(name)))
+	x, ok := ctx.Value(exchangeKey{}).(*exchange)
+	if !ok {
+		return ctx, noSpan
+	}
+	t, name := x.g.tracer, call
+	if t.Store.System == store.PostgreSQL { // the number of a server's database would only confuse, as with Redis
+		name += " " + t.Store.Database
+	}
+	return t.Start(ctx, name, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(append(t.ofStore, semconv.DBOperationName(call))...))
 }
 
-// endSpan ends the span of a call to the store, and returns err.
+// endSpan ends the span of a call to the store, and returns err. The type of an error is the store's own code, if it has answered.
 func endSpan(span trace.Span, err error) error {
-	if err != nil {
-		markFailed(span, string(operation.KindOf(err)))
+	if err != nil && span.IsRecording() {
+		code := store.ErrorCode(err)
+		if markFailed(span, cmp.Or(code, string(operation.KindOf(err)))); code != "" {
+			span.SetAttributes(semconv.DBResponseStatusCode(code))
+		}
 	}
 	span.End()
 	return err
@@ -207,11 +311,11 @@ func (x *exchange) linkToFirstRequest() {
 	}
 }
 
-const traceHeader = "Traceparent"
-
 // addTraceToEvent lets the stored event name the span of its request.
 func (x *exchange) addTraceToEvent(e *inbox.Event) {
-	propagation.TraceContext{}.Inject(x.request.Context(), propagation.HeaderCarrier(e.Header))
+	if x.g.tracer != nil {
+		inject(x.request.Context(), propagation.TraceContext{}, e.Header)
+	}
 }
 
 // linkToFirstEvent is linkToFirstRequest for a duplicate in the inbox.
@@ -227,5 +331,5 @@ func linkTo(e *inbox.Event) trace.Link { return linkIn(e.Header) }
 
 // linkIn returns an empty link, which the SDK drops, if the header names no span.
 func linkIn(h http.Header) trace.Link {
-	return trace.LinkFromContext(propagation.TraceContext{}.Extract(context.Background(), propagation.HeaderCarrier(h)))
+	return trace.LinkFromContext(propagation.TraceContext{}.Extract(context.Background(), traceHeaders(h)))
 }

@@ -5,17 +5,17 @@
 package tracing
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/url"
 	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
 
 	"github.com/go-logr/logr"
 	"github.com/go-logr/logr/funcr"
@@ -33,6 +33,7 @@ import (
 type Traces struct {
 	Provider   *sdk.TracerProvider
 	Propagator propagation.TextMapPropagator
+	Methods    []string // the HTTP methods that spans know, or nil for the standard ones
 }
 
 const (
@@ -43,13 +44,12 @@ const (
 
 // Start returns nil if the environment does not ask for traces. It does not wait for the collector.
 func Start(log *slog.Logger) *Traces {
-	exporters, endpoint := words("OTEL_TRACES_EXPORTER"), option("ENDPOINT")
-	if slices.Contains(words("OTEL_SDK_DISABLED"), "true") || slices.Contains(exporters, "none") || len(exporters) == 0 && endpoint == "" {
+	if !wanted(log) {
 		return nil
 	}
 	reportTo(log)
-	protocol := strings.ToLower(cmp.Or(option("PROTOCOL"), "http/protobuf"))
-	exporter, err := newExporter(exporters, protocol, endpoint)
+	protocol := protocolOf(log)
+	exporter, err := newExporter(protocol)
 	if err != nil {
 		log.Warn("Traces are off", "reason", err)
 		return nil
@@ -60,7 +60,39 @@ func Start(log *slog.Logger) *Traces {
 		log.Warn("OTEL_RESOURCE_ATTRIBUTES is used only in part. Write it as name=value,name=value")
 	}
 	log.Info("Exporting traces", "protocol", protocol)
-	return &Traces{sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(self)), newPropagator(log)}
+	traces := &Traces{Provider: sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(self)), Propagator: newPropagator(log)}
+	traces.Methods = append(traces.Methods, list(os.Getenv("OTEL_INSTRUMENTATION_HTTP_KNOWN_METHODS"))...) // their case counts
+	return traces
+}
+
+// wanted reports whether the variables ask for an export by OTLP.
+func wanted(log *slog.Logger) bool {
+	exporters, disabled := words("OTEL_TRACES_EXPORTER"), strings.Join(words("OTEL_SDK_DISABLED"), ",")
+	_, endpoint := option("ENDPOINT")
+	if disabled == "true" || slices.Contains(exporters, "none") || len(exporters) == 0 && endpoint == "" {
+		return false
+	}
+	if disabled != "" && disabled != "false" {
+		log.Warn("OTEL_SDK_DISABLED is ignored, because it must be true or false")
+	}
+	for _, name := range exporters {
+		if name != "otlp" {
+			log.Warn("An exporter in OTEL_TRACES_EXPORTER is off, because it must be otlp or none", "exporter", name)
+		}
+	}
+	return len(exporters) == 0 || slices.Contains(exporters, "otlp")
+}
+
+func protocolOf(log *slog.Logger) string {
+	variable, protocol := option("PROTOCOL")
+	switch protocol = strings.ToLower(protocol); protocol {
+	case "http/protobuf", "http/json", "grpc":
+		return protocol
+	case "":
+	default:
+		log.Warn(variable + " is ignored, because it must be http/protobuf, http/json or grpc")
+	}
+	return "http/protobuf"
 }
 
 // Stop sends the spans that wait, for a short time.
@@ -72,34 +104,46 @@ func (t *Traces) Stop() {
 	}
 }
 
-func words(variable string) []string {
-	return strings.FieldsFunc(strings.ToLower(os.Getenv(variable)), func(c rune) bool { return c == ',' || c == ' ' })
+func list(text string) []string {
+	return strings.FieldsFunc(text, func(c rune) bool { return c == ',' || unicode.IsSpace(c) })
 }
 
-func option(name string) string {
-	return strings.TrimSpace(cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), os.Getenv("OTEL_EXPORTER_OTLP_"+name)))
+func words(variable string) []string { return list(strings.ToLower(os.Getenv(variable))) }
+
+// option returns a setting of the exporter, and the variable that has it. The one for traces overrides the one for all signals.
+func option(name string) (variable, value string) {
+	for _, variable = range []string{"OTEL_EXPORTER_OTLP_TRACES_" + name, "OTEL_EXPORTER_OTLP_" + name} {
+		if value = strings.TrimSpace(os.Getenv(variable)); value != "" {
+			break
+		}
+	}
+	return variable, value
 }
 
 // newExporter leaves all other variables to the exporters. Without an endpoint they would use TLS, unlike the specification.
-func newExporter(exporters []string, protocol, endpoint string) (*otlptrace.Exporter, error) {
-	if len(exporters) > 0 && !slices.Contains(exporters, "otlp") {
-		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER is %s, but must be otlp or none", strings.Join(exporters, ","))
+func newExporter(protocol string) (*otlptrace.Exporter, error) {
+	variable, endpoint := option("ENDPOINT")
+	if _, port, err := net.SplitHostPort(endpoint); protocol == "grpc" && err == nil && strings.Trim(port, "0123456789") == "" {
+		// The specification allows host:port for gRPC. The exporter reads the variable itself, and needs a URL.
+		scheme := "https://"
+		if _, insecure := option("INSECURE"); strings.EqualFold(insecure, "true") {
+			scheme = "http://"
+		}
+		endpoint = scheme + endpoint
+		_ = os.Setenv(variable, endpoint) // the name is valid
 	}
 	if u, err := url.Parse(endpoint); endpoint != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
-		return nil, errors.New("OTEL_EXPORTER_OTLP_ENDPOINT must begin with http:// or https://, as in http://collector:4318")
+		return nil, fmt.Errorf("%s must begin with http:// or https://, as in http://collector:4318", variable)
 	}
 	var overHTTP []otlptracehttp.Option
 	var overGRPC []otlptracegrpc.Option
 	if endpoint == "" {
 		overHTTP, overGRPC = append(overHTTP, otlptracehttp.WithInsecure()), append(overGRPC, otlptracegrpc.WithInsecure())
 	}
-	switch protocol {
-	case "http/protobuf", "http/json":
-		return otlptracehttp.New(context.Background(), overHTTP...)
-	case "grpc":
+	if protocol == "grpc" {
 		return otlptracegrpc.New(context.Background(), overGRPC...)
 	}
-	return nil, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL is %s, but must be http/protobuf, http/json or grpc", protocol)
+	return otlptracehttp.New(context.Background(), overHTTP...)
 }
 
 // newPropagator needs nothing for baggage: that header passes through the gateway like any other.

@@ -23,18 +23,18 @@ func TestWhatTheVariablesSay(t *testing.T) {
 		{endpoint + "OTEL_SDK_DISABLED=TRUE", "", false},
 		{endpoint + "OTEL_TRACES_EXPORTER=none", "", false},
 		{endpoint + "OTEL_TRACES_EXPORTER=zipkin", "must be otlp or none", false},
-		{endpoint + "OTEL_EXPORTER_OTLP_PROTOCOL=thrift", "must be http/protobuf, http/json or grpc", false},
+		{endpoint + "OTEL_EXPORTER_OTLP_PROTOCOL=thrift", "must be http/protobuf, http/json or grpc", true},
+		{endpoint + "OTEL_TRACES_EXPORTER=console,OTLP", "exporter=console", true},
+		{endpoint + "OTEL_SDK_DISABLED=1", "must be true or false", true},
+		{endpoint + "OTEL_EXPORTER_OTLP_PROTOCOL=http/json OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=GRPC", "protocol=grpc", true},
+		{endpoint + "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=hidden:4318", "TRACES_ENDPOINT must begin with http://", false},
 		{"OTEL_EXPORTER_OTLP_ENDPOINT=hidden", "must begin with http://", false},
 		{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=URL", "protocol=http/protobuf", true},
 		{endpoint + "OTEL_PROPAGATORS=b3,tracecontext", "format=b3", true},
 		{endpoint + "OTEL_EXPORTER_OTLP_HEADERS=hidden", "is malformed", true},
 	} {
 		t.Run(c.variables, func(t *testing.T) {
-			for _, variable := range os.Environ() {
-				if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "OTEL_") {
-					t.Setenv(name, "")
-				}
-			}
+			clearVariables(t)
 			for variable := range strings.FieldsSeq(c.variables) {
 				name, value, _ := strings.Cut(variable, "=")
 				t.Setenv(name, strings.ReplaceAll(value, "URL", collector.URL))
@@ -47,5 +47,26 @@ func TestWhatTheVariablesSay(t *testing.T) {
 			require.Contains(t, out.String(), c.logged)
 			require.NotContains(t, out.String(), "hidden")
 		})
+	}
+}
+
+func clearVariables(t *testing.T) {
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "OTEL_") {
+			t.Setenv(name, "")
+		}
+	}
+}
+
+func TestTheKnownMethodsCanBeReplaced(t *testing.T) {
+	collector := httptest.NewServer(http.NotFoundHandler())
+	defer collector.Close()
+	clearVariables(t)
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", collector.URL)
+	for value, want := range map[string][]string{"": nil, "PURGE, get": {"PURGE", "get"}} {
+		t.Setenv("OTEL_INSTRUMENTATION_HTTP_KNOWN_METHODS", value)
+		traces := Start(slog.New(slog.DiscardHandler))
+		traces.Stop()
+		require.Equal(t, want, traces.Methods)
 	}
 }

@@ -1,0 +1,29 @@
+package caller
+
+import (
+	"context"
+	"net/http"
+)
+
+// Observer learns of each request to an auth service or an issuer, and may change its headers. end gets the response, or nil.
+type Observer func(*http.Request) (end func(*http.Response))
+
+type observerKey struct{}
+
+// WithObserver returns a context for the requests that a Func gets.
+func WithObserver(ctx context.Context, o Observer) context.Context {
+	return context.WithValue(ctx, observerKey{}, o)
+}
+
+// observed calls the Observer in the context of a request.
+type observed struct{ *http.Transport }
+
+// RoundTrip implements http.RoundTripper.
+func (t observed) RoundTrip(r *http.Request) (res *http.Response, err error) {
+	if begin, ok := r.Context().Value(observerKey{}).(Observer); ok {
+		r = r.Clone(r.Context())
+		end := begin(r)
+		defer func() { end(res) }()
+	}
+	return t.Transport.RoundTrip(r)
+}
