@@ -156,6 +156,7 @@ describe('BullMQ', { concurrency: true }, () => {
     const { queue, ended } = work(t, newKey(), () => assert.fail('timeout'), {
       reconcile() {},
       retentionMs: 3_600_000,
+      unknownRetentionMs: 3_600_000,
       reconcileAfterMs: 1_800_000,
     });
     assert.match(await ended(await queue.add('pay', {}, { attempts: 2 })), /did not end/);
