@@ -184,11 +184,12 @@ func TestARetryAsksOnlyAboutItsOwnService(t *testing.T) {
 				second.pay("done/201")
 				return strings.Contains(second.out.String(), "msg=reconciler")
 			})
-			if second.logged(c.logs); c.logs == asks || c.logs == warns {
+			if c.logs == asks || c.logs == warns {
 				second.pay("done/201").is(t, 201, "found")
 			} else {
 				second.pay("done/201").is(t, 409, "#outcome-unknown")
 			}
+			second.logged(c.logs)
 			require.Equal(t, c.logs == warns, strings.Contains(second.out.String(), warns))
 		})
 	}
