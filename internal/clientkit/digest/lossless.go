@@ -11,7 +11,7 @@ import (
 
 // CheckJSON returns an error if json.Marshal silently drops a part of value, which it must have accepted. A
 // struct with some exported fields passes unless exact is set: a result often has private fields too,
-// but two fingerprints that differ only there would be equal.
+// but two fingerprints that differ only there would be equal (E7).
 func CheckJSON(value any, exact bool) error { return checkJSON(reflect.ValueOf(value), exact) }
 
 func checkJSON(v reflect.Value, exact bool) (err error) {

@@ -3,16 +3,32 @@ package lint
 import (
 	"fmt"
 	"go/ast"
+	"maps"
 	"path"
 	"regexp"
 	"sort"
-	"strconv"
 	"strings"
 	"testing"
 )
 
-// invariantCount is the number of invariants in ARCHITECTURE.md. They are numbered from I1.
-const invariantCount = 15
+// The invariants in ARCHITECTURE.md are I1 to I15 of the server, and then E1 to E7 at the edges.
+const (
+	e1 = 16 + iota
+	e2
+	e3
+	e4
+	e5
+	e6
+	e7
+	invariantCount = e7
+)
+
+func nameOf(invariant int) string {
+	if invariant >= e1 {
+		return fmt.Sprint("E", invariant-e1+1)
+	}
+	return fmt.Sprint("I", invariant)
+}
 
 const (
 	architecture   = "ARCHITECTURE.md"
@@ -20,22 +36,21 @@ const (
 )
 
 var (
-	citation   = regexp.MustCompile(`\bI([1-9][0-9]?)\b`)
-	definition = regexp.MustCompile(`(?m)^- \*\*I([1-9][0-9]?)\*\* `)
+	citation   = regexp.MustCompile(`\b[IE][1-9][0-9]?\b`)
+	definition = regexp.MustCompile(`(?m)^- \*\*([IE][1-9][0-9]?)\*\* `)
 	codeSpan   = regexp.MustCompile("`([^`]+)`")
 	testName   = regexp.MustCompile(`^([a-z0-9/]+)\.((?:Test|Fuzz)[A-Za-z0-9_]+)$`)
 	goFileName = regexp.MustCompile(`^[a-z0-9_/]+\.go$`)
 )
 
-// citedIn returns the invariants that the comments of a file cite.
-func citedIn(s *source) map[int]string {
-	cited := map[int]string{}
+// citedIn returns the invariants that the comments of a file cite, each with its first place.
+func citedIn(s *source) map[string]string {
+	cited := map[string]string{}
 	for _, group := range s.file.Comments {
 		for _, c := range group.List {
-			for _, m := range citation.FindAllStringSubmatch(c.Text, -1) {
-				n, _ := strconv.Atoi(m[1])
-				if cited[n] == "" {
-					cited[n] = s.at(c.Pos())
+			for _, name := range citation.FindAllString(c.Text, -1) {
+				if cited[name] == "" {
+					cited[name] = s.at(c.Pos())
 				}
 			}
 		}
@@ -47,30 +62,28 @@ func citedIn(s *source) map[int]string {
 // code cites each one where it keeps it, and that no citation names an unknown one.
 func checkCitations(t *tree) []finding {
 	var out []finding
-	defined := map[int]int{}
+	defined := map[string]int{}
 	for _, m := range definition.FindAllStringSubmatch(t.docs[architecture], -1) {
-		n, _ := strconv.Atoi(m[1])
-		defined[n]++
+		defined[m[1]]++
 	}
-	cited := map[int]bool{}
+	cited := map[string]string{}
 	for _, s := range t.production() {
-		if s.internalPackage() == "lint" {
-			continue
-		}
-		for n, place := range citedIn(s) {
-			cited[n] = true
-			if n > invariantCount {
-				out = append(out, find(place, "I%d is not an invariant", n))
-			}
+		if s.internalPackage() != "lint" {
+			maps.Copy(cited, citedIn(s))
 		}
 	}
 	for n := 1; n <= invariantCount; n++ {
-		if defined[n] != 1 {
-			out = append(out, find(architecture, "defines I%d %d times", n, defined[n]))
+		name := nameOf(n)
+		if defined[name] != 1 {
+			out = append(out, find(architecture, "defines %s %d times", name, defined[name]))
 		}
-		if !cited[n] {
-			out = append(out, find(fmt.Sprintf("I%d", n), "no production code says that it keeps this invariant"))
+		if cited[name] == "" {
+			out = append(out, find(name, "no production code says that it keeps this invariant"))
 		}
+		delete(cited, name)
+	}
+	for name, place := range cited {
+		out = append(out, find(place, "%s is not an invariant", name))
 	}
 	return out
 }
@@ -84,29 +97,26 @@ func checkInvariantTable(t *tree) []finding {
 		sources[s.path] = s
 	}
 	var out []finding
-	rows := map[int]bool{}
+	rows := map[string]bool{}
 	for i, line := range strings.Split(t.docs[invariantTable], "\n") {
 		cells := strings.Split(line, "|")
-		if len(cells) < 4 || citation.FindString(strings.TrimSpace(cells[1])) != strings.TrimSpace(cells[1]) {
+		if len(cells) < 4 || !citation.MatchString(cells[1]) {
 			continue
 		}
-		n, err := strconv.Atoi(strings.TrimPrefix(strings.TrimSpace(cells[1]), "I"))
-		if err != nil {
-			continue
-		}
+		n := strings.TrimSpace(cells[1])
 		rows[n] = true
 		place := fmt.Sprintf("%s:%d", invariantTable, i+1)
 		out = append(out, checkRow(place, n, cells[2], cells[3], sources, tests)...)
 	}
 	for n := 1; n <= invariantCount; n++ {
-		if !rows[n] {
-			out = append(out, find(invariantTable, "the table has no row for I%d", n))
+		if !rows[nameOf(n)] {
+			out = append(out, find(invariantTable, "the table has no row for %s", nameOf(n)))
 		}
 	}
 	return out
 }
 
-func checkRow(place string, n int, code, proof string, sources map[string]*source, tests map[string]bool) []finding {
+func checkRow(place, n, code, proof string, sources map[string]*source, tests map[string]bool) []finding {
 	var out []finding
 	files, proofs := 0, 0
 	for _, m := range codeSpan.FindAllStringSubmatch(code, -1) {
@@ -117,9 +127,9 @@ func checkRow(place string, n int, code, proof string, sources map[string]*sourc
 		s := sources[m[1]]
 		switch {
 		case s == nil:
-			out = append(out, find(place, "I%d: %s does not exist", n, m[1]))
+			out = append(out, find(place, "%s: %s does not exist", n, m[1]))
 		case citedIn(s)[n] == "":
-			out = append(out, find(place, "I%d: %s does not cite it", n, m[1]))
+			out = append(out, find(place, "%s: %s does not cite it", n, m[1]))
 		}
 	}
 	for _, m := range codeSpan.FindAllStringSubmatch(proof, -1) {
@@ -128,11 +138,11 @@ func checkRow(place string, n int, code, proof string, sources map[string]*sourc
 		}
 		proofs++
 		if !tests[m[1]] {
-			out = append(out, find(place, "I%d: there is no test %s", n, m[1]))
+			out = append(out, find(place, "%s: there is no test %s", n, m[1]))
 		}
 	}
 	if files == 0 || proofs == 0 {
-		out = append(out, find(place, "I%d: names %d files and %d tests, at least one of each", n, files, proofs))
+		out = append(out, find(place, "%s: names %d files and %d tests, at least one of each", n, files, proofs))
 	}
 	return out
 }
@@ -173,9 +183,9 @@ func TestInvariantsBroken(t *testing.T) {
 		var code, doc, table strings.Builder
 		code.WriteString("package wal\n")
 		for n := 1; n <= invariantCount; n++ {
-			fmt.Fprintf(&code, "\n// kept here (I%d)\nconst c%d = 0\n", n, n)
-			fmt.Fprintf(&doc, "- **I%d** holds.\n", n)
-			fmt.Fprintf(&table, "| I%d | `internal/wal/a.go` | `wal.TestAll` |\n", n)
+			fmt.Fprintf(&code, "\n// kept here (%s)\nconst c%d = 0\n", nameOf(n), n)
+			fmt.Fprintf(&doc, "- **%s** holds.\n", nameOf(n))
+			fmt.Fprintf(&table, "| %s | `internal/wal/a.go` | `wal.TestAll` |\n", nameOf(n))
 		}
 		files["internal/wal/a.go"] = code.String()
 		files[architecture] = doc.String()
@@ -210,7 +220,7 @@ func TestInvariantsBroken(t *testing.T) {
 // rowOf returns the beginning of a finding about the row of an invariant in the sample's
 // table.
 func rowOf(n int) string {
-	return fmt.Sprintf("%s:%d: I%d: ", invariantTable, 2+n, n)
+	return fmt.Sprintf("%s:%d: %s: ", invariantTable, 2+n, nameOf(n))
 }
 
 func manyTests() []string {

@@ -34,7 +34,7 @@ func checkMutations(t *tree, text func(file string) string, list []mutation) []f
 	tests := testFunctions(t)
 	proved := map[int]bool{}
 	for _, m := range list {
-		place := fmt.Sprintf("I%d, %s", m.invariant, m.what)
+		place := fmt.Sprintf("%s, %s", nameOf(m.invariant), m.what)
 		if n := strings.Count(text(m.file), m.old); n != 1 {
 			out = append(out, find(place, "the code to break is %d times in %s", n, m.file))
 		}
@@ -50,7 +50,7 @@ func checkMutations(t *tree, text func(file string) string, list []mutation) []f
 	}
 	for n := 1; n <= invariantCount; n++ {
 		if !proved[n] {
-			out = append(out, find(invariantTable, "I%d: no break shows that a test in its row sees one", n))
+			out = append(out, find(invariantTable, "%s: no break shows that a test in its row sees one", nameOf(n)))
 		}
 	}
 	return out
@@ -80,7 +80,7 @@ func TestMutationsBroken(t *testing.T) {
 	var table strings.Builder
 	for n := 1; n <= invariantCount; n++ {
 		list = append(list, mutation{n, "broken", "internal/wal/a.go", fmt.Sprintf("const c%d = 0", n), "", "wal.TestAll", false})
-		fmt.Fprintf(&table, "| I%d | `internal/wal/a.go` | `wal.TestAll` |\n", n)
+		fmt.Fprintf(&table, "| %s | `internal/wal/a.go` | `wal.TestAll` |\n", nameOf(n))
 	}
 	changed := func(n int, change func(m *mutation)) []mutation {
 		other := append([]mutation(nil), list...)
@@ -98,7 +98,7 @@ func TestMutationsBroken(t *testing.T) {
 	}{
 		{"in order", list, ""},
 		{"moved code", changed(2, func(m *mutation) { m.old = "const c = 0" }), "I2, broken: the code to break is 0 times"},
-		{"code twice", changed(2, func(m *mutation) { m.old = "const" }), "I2, broken: the code to break is 15 times"},
+		{"code twice", changed(2, func(m *mutation) { m.old = "const" }), "I2, broken: the code to break is 22 times"},
 		{"no break", changed(2, func(m *mutation) { m.new = m.old }), "I2, broken: nothing is broken"},
 		{"no test", changed(2, func(m *mutation) { m.test = "wal.TestNone" }), "I2, broken: there is no test wal.TestNone"},
 		{"not broken", list[1:], invariantTable + ": I1: no break shows"},
@@ -119,7 +119,7 @@ func TestMutationsBroken(t *testing.T) {
 
 func tableRow(doc string, invariant int) string {
 	for _, line := range strings.Split(doc, "\n") {
-		if strings.HasPrefix(line, fmt.Sprintf("| I%d |", invariant)) {
+		if strings.HasPrefix(line, "| "+nameOf(invariant)+" |") {
 			return line
 		}
 	}
@@ -153,7 +153,7 @@ func TestEveryBreakIsSeen(t *testing.T) {
 		if only != "1" && !strings.Contains(m.what+" "+m.file, only) {
 			continue
 		}
-		t.Run(fmt.Sprintf("I%d %s", m.invariant, m.what), func(t *testing.T) {
+		t.Run(nameOf(m.invariant)+" "+m.what, func(t *testing.T) {
 			if _, known := intact[m.test]; !known {
 				out, err := runTest(m.test, "-timeout=5m", "-v")
 				intact[m.test] = whyNotPassed(m.test, out, err)

@@ -31,7 +31,7 @@ func (r *Route) finish(s *section, getenv func(string) string) {
 		s.fail("scope", "is missing. A route needs scope (who the caller is), webhook (who the sender is) or pass")
 		return
 	}
-	for _, setting := range s.table {
+	for _, setting := range s.table { // a setting that would have no effect is an error (E4)
 		if s.has(setting.Name) && (setting.of&k == 0 || setting.Name == "pass" && r.pass && k != passing) {
 			s.fail(setting.Name, "does not fit a route with %s. Remove one of them", name)
 		}
