@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 )
 
 // upload is the body of a request. It may take any time, but must not stall.
@@ -22,23 +24,40 @@ type upload struct {
 	ended         atomic.Bool
 	stalled       atomic.Bool
 
+	// The body of a protected request must also keep a pace: owedBytes must arrive while reads wait for timeLeft.
+	owedBytes int
+	timeLeft  time.Duration
+
 	mu       sync.Mutex
 	detached bool // the body or the handler has ended
 }
 
 // beginUpload returns the body of the request.
 func (x *exchange) beginUpload() io.ReadCloser {
-	x.upload.ReadCloser, x.upload.x = x.request.Body, x
+	x.upload.ReadCloser, x.upload.x, x.upload.timeLeft = x.request.Body, x, x.g.config.ClientTimeout
 	if x.request.ProtoMajor == 1 {
-		x.conn.uploading.Store(true)
+		x.conn.renewBytes.Store(1)
 	}
 	return &x.upload
 }
 
+// pace demands paceBytes in each client-timeout. Call it before the first Read.
+func (u *upload) pace() {
+	if u.owedBytes = paceBytes; u.x.request.ProtoMajor == 1 {
+		u.x.conn.renewBytes.Store(paceBytes)
+	}
+}
+
 // Read implements io.Reader. The transport may call it after the handler has returned.
 func (u *upload) Read(p []byte) (int, error) {
-	u.setDeadline(time.Now().Add(u.x.g.config.ClientTimeout))
+	deadline := time.Now().Add(u.timeLeft)
+	u.setDeadline(deadline)
 	n, err := u.ReadCloser.Read(p)
+	if u.owedBytes > 0 && err == nil {
+		if u.owedBytes, u.timeLeft = u.owedBytes-n, time.Until(deadline); u.x.conn.renewed.Swap(false) || u.owedBytes <= 0 {
+			u.owedBytes, u.timeLeft = paceBytes, u.x.g.config.ClientTimeout
+		}
+	}
 	if u.x.request.ProtoMajor > 1 { // its deadline ends the body even while nothing is read
 		u.setDeadline(time.Time{})
 	}
@@ -63,7 +82,7 @@ func (u *upload) detach() {
 	defer u.mu.Unlock()
 	if u.x != nil && !u.detached {
 		u.detached = true
-		u.x.conn.uploading.Store(false)
+		u.x.conn.renewBytes.Store(0)
 	}
 }
 
@@ -76,15 +95,12 @@ func (x *exchange) answersEarly() bool {
 	return r.ProtoMajor == 1 && r.ContentLength != 0 && !x.upload.ended.Load() && !short
 }
 
-// read reads the body into memory.
+// read reads the body into memory, and takes a place of max-operations.
 func (rt *route) read(x *exchange) (err error) {
 	r := x.request
-	switch {
-	case r.ContentLength > int64(rt.MaxBodyBytes):
-	case r.ContentLength != 0:
+	x.owner = memory.Owner{Route: rt.owner.Route, Caller: x.caller}
+	if r.ContentLength != 0 && r.ContentLength <= int64(rt.MaxBodyBytes) {
 		x.body, err = rt.buffer(x)
-	case !x.hold(&x.bodyShare, 0, bodyCost, bufferPatience): // its response will need memory
-		err = errNoMemory
 	}
 	switch {
 	case max(r.ContentLength, int64(len(x.body))) > int64(rt.MaxBodyBytes):
@@ -98,6 +114,8 @@ func (rt *route) read(x *exchange) (err error) {
 		return refusal(problem("unreadable-body", http.StatusBadRequest, "The request's body could not be read", ""), err)
 	case tooDeep(r.Header, x.body, rt.MaxJSONDepth):
 		return refusal(problemDeep, nil)
+	case !x.takePlace():
+		return refusal(problemBusy, errNoPlace)
 	}
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(x.body)), int64(len(x.body))
 	r.TransferEncoding, r.Trailer = nil, nil

@@ -1,107 +1,135 @@
 package gateway
 
 import (
-	"bytes"
 	"errors"
-	"io"
+	"net/http"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 )
 
-// What a byte counts against max-buffer-memory. Go's collector lets the heap grow to twice what is in use.
 const (
-	bodyCost   = 2
-	storedCost = 4 // the store's client has a second copy
-)
-
-const (
-	// smallBytes is the size up to which a body may use the last part of the budget.
+	// smallBytes is the size up to which a body or a response needs no share, and so never waits for others (E6).
 	smallBytes = 16 << 10
+	// byteCost is what a byte counts against max-buffer-memory. Go's collector lets the heap grow to twice what is in use.
+	byteCost = 2
+	// operationBytes is what each place of max-operations counts: two connections, their goroutines, and small bodies.
+	operationBytes = 192 << 10
+
+	// The store's client makes copies, so these limit what is on its way from and to the store.
+	replyBytes = 48 << 20
+	writeBytes = 4 << 20
+	// filesPerBuffer is the disk space for slow clients, as a multiple of max-buffer-memory.
+	filesPerBuffer = 4
+
 	// bufferPatience is how long a request waits for memory, before it gets 503.
 	bufferPatience = 2 * time.Second
 	// responsePatience is how long a response waits in its connection. Then it moves to a temporary file.
 	// It is shorter than the time after which puma gives up a write, 10 s.
 	responsePatience = 8 * time.Second
-	// headStart is how long memory is reserved for the part of a body that has not arrived.
-	headStart = 250 * time.Millisecond
 )
 
-var errNoMemory = errors.New("max-buffer-memory is reached")
+var (
+	errNoMemory = errors.New("max-buffer-memory is reached, or the share of this caller or route")
+	errNoPlace  = errors.New("max-operations is reached, or the share of this caller or route")
+)
 
-// peak is the largest of some sizes.
-type peak struct{ bytes atomic.Int64 }
+// budgets has what protected requests compete for.
+type budgets struct {
+	buffers, files  memory.Budget
+	replies, writes memory.Budget
 
-func (p *peak) get() int { return int(p.bytes.Load()) }
+	// The first half of max-operations goes to whoever comes, without a lock. The second half is shared fairly.
+	operations, firstHalf places
+	secondHalf            memory.Budget
 
-func (p *peak) note(bytes int) {
-	for old := p.bytes.Load(); int64(bytes) > old && !p.bytes.CompareAndSwap(old, int64(bytes)); {
-		old = p.bytes.Load()
+	noFiles sync.Once // for the warning
+}
+
+func (b *budgets) open() {
+	b.buffers.Outside = func() int { return int(b.operations.taken.Load()) * operationBytes }
+	b.replies.SetMax(replyBytes)
+	b.writes.SetMax(writeBytes)
+}
+
+func (b *budgets) resize(c *settings.Gateway) {
+	b.buffers.SetMax(c.MaxBufferBytes)
+	b.files.SetMax(c.MaxBufferBytes * filesPerBuffer)
+	b.operations.max.Store(int64(c.MaxOperations))
+	b.firstHalf.max.Store(int64(c.MaxOperations - c.MaxOperations/2))
+	b.secondHalf.SetMax(c.MaxOperations / 2)
+}
+
+// holdings is what one request has of the budgets.
+type holdings struct {
+	owner                    memory.Owner
+	buffer, writeTurn, place memory.Share
+	counted, inFirstHalf     bool // in operations, and in firstHalf
+}
+
+func (x *exchange) share(of *memory.Budget) memory.Share {
+	return memory.Share{Budget: of, Owner: &x.owner}
+}
+
+// ownerName returns the name under which the route shares the budgets with other routes, if there are any.
+func (rt *route) ownerName() string {
+	if slices.ContainsFunc(rt.g.config.Routes, func(r *settings.Route) bool { return r.Mode != "" && r != rt.Route }) {
+		return rt.name
+	}
+	return ""
+}
+
+// takePlace is called when the body has arrived, so that a slow upload holds no place.
+func (x *exchange) takePlace() bool {
+	g := x.g
+	if x.counted = true; !g.operations.take() {
+		return false
+	}
+	if x.inFirstHalf = g.firstHalf.take(); x.inFirstHalf {
+		return true
+	}
+	if g.firstHalf.free(); !x.place.GrowTo(g.stopping, memory.New, 1, 0) {
+		x.freePlace()
+	}
+	return x.counted
+}
+
+func (x *exchange) freePlace() {
+	if x.place.ShrinkTo(0); x.inFirstHalf {
+		x.g.firstHalf.free()
+	}
+	if x.counted {
+		x.g.operations.free()
+	}
+	x.counted, x.inFirstHalf = false, false
+}
+
+// leave gives back what a protected request no longer needs when its response begins. A slow reader then holds no place,
+// and a stop can close the own store. A stopped timer can refer to x for seconds, so x must not refer to a body.
+func (x *exchange) leave() {
+	if x.usesStore {
+		x.usesStore, x.body, x.request.Body = false, nil, http.NoBody
+		x.freePlace()
+		x.g.storeUsers.free()
 	}
 }
 
-// hold lets a share of a request that has not begun grow. It reports whether there was enough memory.
-func (x *exchange) hold(s *memory.Share, bytes, cost int, patience time.Duration) bool {
-	class := memory.Large
+// costOf returns what a body or a response of this size counts.
+func costOf(bytes int) int {
 	if bytes <= smallBytes {
-		class = memory.Small
+		return 0
 	}
-	return s.GrowTo(x.request.Context(), class, bytes*cost, patience)
+	return bytes * byteCost
 }
 
-// buffer reads the body of x, but at most one byte more than max-body.
-//
-// If all bodies grew step by step, a crowd would fill the budget with parts, and none could finish. If each
-// reserved its announced length, clients that send nothing could take it all. So a body reserves its length
-// after its first bytes, but keeps only what has arrived after headStart.
-func (rt *route) buffer(x *exchange) (body []byte, err error) {
-	const firstBytes, partBytes, guessBytes = 4 << 10, 256 << 10, 1 << 20
-	expected, most, cost := min(guessBytes, rt.MaxBodyBytes), rt.MaxBodyBytes+1, bodyCost
-	if length := int(x.request.ContentLength); length >= 0 {
-		expected, most = length, length+1
-	}
-	if rt.Webhook != nil {
-		cost = storedCost
-	}
-	var parts [][]byte
-	var allocated peak
-	from, total := x.beginUpload(), 0
-	for err == nil && total < most {
-		size := min(max(total, firstBytes), partBytes, most-total)
-		allocated.note(total + size)
-		if len(parts) == 1 {
-			if !x.hold(&x.bodyShare, expected, cost, bufferPatience) {
-				return nil, errNoMemory
-			}
-			defer time.AfterFunc(headStart, func() { x.bodyShare.ShrinkTo(allocated.get() * cost) }).Stop()
-		}
-		if !x.hold(&x.bodyShare, total+size, cost, bufferPatience) {
-			return nil, errNoMemory
-		}
-		var part []byte
-		part, err = readPart(from, size)
-		parts, total = append(parts, part), total+len(part)
-	}
-	if x.bodyShare.ShrinkTo(total * cost); err != nil && err != io.EOF {
-		return nil, err
-	}
-	if len(parts) == 1 {
-		return parts[0], nil
-	}
-	return bytes.Join(parts, nil), nil
-}
-
-// readPart is not io.ReadFull, which returns the same error for a short body as net/http does for one that broke off.
-func readPart(from io.Reader, size int) (part []byte, err error) {
-	part = make([]byte, 0, size)
-	for len(part) < size && err == nil {
-		var n int
-		n, err = from.Read(part[len(part):size])
-		part = part[:len(part)+n]
-	}
-	return part, err
+// hold lets the buffer of a request that has not begun grow. It reports whether there was enough memory.
+func (x *exchange) hold(bytes int, patience time.Duration) bool {
+	return x.buffer.GrowTo(x.request.Context(), memory.New, costOf(bytes), patience)
 }
 
 // responseBuffer lets a long response wait for memory. The wait does not count against max-wait, because the service
@@ -114,25 +142,22 @@ func (rt *route) responseBuffer(x *exchange, giveUpAt time.Time) upstream.Buffer
 			if left := time.Until(giveUpAt); x.giveUp.Stop() {
 				defer x.giveUp.Reset(left)
 			}
-			return x.responseShare.GrowTo(rt.g.stopping, memory.Begun, bytes*storedCost, responsePatience)
+			return x.buffer.GrowTo(rt.g.stopping, memory.Begun, costOf(len(x.body)+bytes), responsePatience)
 		},
 		Insist: func(bytes int, inFile bool) {
 			if inFile {
 				x.takeWriteTurn(bytes, rt.MaxWait)
 			}
-			x.responseShare.Force(bytes * storedCost)
+			x.buffer.Force(costOf(len(x.body) + bytes))
 		},
 	}
 }
-
-// writeBytes is the budget for the responses and events that are on their way to the store.
-const writeBytes = 4 << 20
 
 // takeWriteTurn lets long responses and events queue before the store's timeout begins. Sent all at once, they timed out
 // on a slow disk, and their retries filled the store's buffers.
 func (x *exchange) takeWriteTurn(bytes int, patience time.Duration) (done func()) {
 	if bytes > smallBytes {
-		x.writeTurn.GrowTo(x.g.stopping, memory.Small, bytes, patience) // after that, it is stored anyway
+		x.writeTurn.GrowTo(x.g.stopping, memory.New, bytes, patience) // after that, it is stored anyway
 	}
 	return func() { x.writeTurn.ShrinkTo(0) }
 }
@@ -152,5 +177,16 @@ func (rt *route) affordableEvents() int {
 	if bytes <= smallBytes {
 		return rt.Inbox.Concurrency
 	}
-	return rt.g.buffers.FreeBytes() / (bytes * storedCost)
+	return rt.g.buffers.FreeBytes(rt.owner) / costOf(bytes)
+}
+
+// peak is the largest of some sizes.
+type peak struct{ bytes atomic.Int64 }
+
+func (p *peak) get() int { return int(p.bytes.Load()) }
+
+func (p *peak) note(bytes int) {
+	for old := p.bytes.Load(); int64(bytes) > old && !p.bytes.CompareAndSwap(old, int64(bytes)); {
+		old = p.bytes.Load()
+	}
 }

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -25,12 +26,17 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(body)
 }
 
+// someShare returns a share that belongs to no request.
+func someShare(of *memory.Budget) *memory.Share {
+	return &memory.Share{Budget: of, Owner: &memory.Owner{}}
+}
+
 func TestAFullBudgetRefusesOnlyLargeRequestsAndRunsNothing(t *testing.T) {
 	t.Parallel()
 	s := newService(t, echo)
 	synctest.Test(t, func(t *testing.T) {
 		g := startInBubble(t, s, nil, "max-buffer-memory: 4MB\n"+oneRoute(shared))
-		others := &memory.Share{Budget: &g.buffers}
+		others := someShare(&g.buffers)
 		others.Force(3 << 20)
 		chunked := func() answer {
 			r, _ := http.NewRequest(http.MethodPost, g.url, io.MultiReader(strings.NewReader(megabyte)))
@@ -58,10 +64,10 @@ func TestAResponseWithoutMemoryWaitsInAFileForTheStore(t *testing.T) {
 	s := newService(t, echo)
 	synctest.Test(t, func(t *testing.T) {
 		g := startInBubble(t, s, nil, "max-buffer-memory: 4MB\n"+oneRoute(shared))
-		others, writers := &memory.Share{Budget: &g.buffers}, &memory.Share{Budget: &g.writes}
+		others, writers := someShare(&g.buffers), someShare(&g.writes)
 		others.GrowTo(t.Context(), memory.Begun, 3<<20, 0)
 		writers.Force(writeBytes)
-		(&memory.Share{Budget: &g.writes}).Force(1)
+		someShare(&g.writes).Force(1)
 		first := make(chan answer)
 		go func() { first <- g.do("POST /long", "a", "Idempotency-Key: k") }()
 		time.Sleep(2 * responsePatience)
@@ -82,7 +88,7 @@ func TestClientsThatAnnounceBodiesDoNotStarveOthers(t *testing.T) {
 	s := newService(t, echo)
 	synctest.Test(t, func(t *testing.T) {
 		g := startInBubble(t, s, nil, "max-buffer-memory: 4MB\n"+oneRoute(shared))
-		for _, sent := range []int{0, 1, 5000, 5000} {
+		for _, sent := range []int{0, 1, 20_000, 20_000} {
 			g.open(postHead + "Content-Length: 1000000\r\n\r\n" + megabyte[:sent])
 		}
 		synctest.Wait()
@@ -106,4 +112,62 @@ func TestABodyMayBeLargerThanTheBudget(t *testing.T) {
 	g.logged(`msg=delivery .*status=200`)
 	idle()
 	require.EqualValues(t, 2, s.runs.Load())
+}
+
+func TestSmallRequestsNeedNoBudget(t *testing.T) {
+	t.Parallel()
+	s := newService(t, echo)
+	synctest.Test(t, func(t *testing.T) {
+		g := startInBubble(t, s, nil, oneRoute(shared))
+		g.do("POST /long", "a", "Idempotency-Key: long").is(t, 200, "")
+		fill(&g.buffers)
+		fill(&g.writes)
+		free := fill(&g.replies)
+		g.do("POST /long", "a", "Idempotency-Key: long").is(t, 503, "too-busy")
+		began, small := time.Now(), megabyte[:15<<10]
+		g.do("POST /pay", small, "Idempotency-Key: k").is(t, 200, small)
+		free()
+		g.do("POST /pay", small, "Idempotency-Key: k").is(t, 200, small)
+		require.Zero(t, time.Since(began))
+	})
+}
+
+func TestAHungServiceLeavesAShareToOthers(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		limit, body     string
+		ofCaller, ofAll int // how many requests may hang: of one caller, and of all callers of the route
+	}{
+		{"max-operations: 16", "a", 14, 15},
+		{"max-buffer-memory: 4MB", megabyte[:127<<10], 12, 14},
+	} {
+		arrived, released := make(chan answer), make(chan struct{})
+		s := newService(t, func(_ http.ResponseWriter, r *http.Request) {
+			if _, _ = io.Copy(io.Discard, r.Body); r.Header["Hang"] != nil {
+				arrived <- answer{}
+				<-released
+			}
+		})
+		g := start(t, s, c.limit+`
+routes: [{upstream: UPSTREAM, scope: 'header:Name'}, {upstream: UPSTREAM, path: /other, scope: 'header:Name'}]`)
+		g.buffers.Outside = nil
+		t.Cleanup(func() { close(released) })
+		hung := 0
+		hangUntilRefused := func(name func() string) int {
+			for ; ; hung++ {
+				headers := []string{"Hang: yes", "Name: " + name(), fmt.Sprint("Idempotency-Key: ", hung)}
+				select {
+				case <-arrived:
+				case a := <-g.inBackground(func() answer { return g.do("POST /", c.body, headers...) }):
+					a.is(t, 503, "too-busy")
+					return hung
+				}
+			}
+		}
+		require.Equal(t, c.ofCaller, hangUntilRefused(func() string { return "ann" }), c.limit)
+		g.do("POST /", c.body, "Name: bob", "Idempotency-Key: k").is(t, 200, "")
+		until(t, func() bool { return g.requests.taken.Load() == int64(hung) })
+		require.Equal(t, c.ofAll, hangUntilRefused(func() string { return fmt.Sprint("caller", hung) }), c.limit)
+		g.do("POST /other", c.body, "Name: cat", "Idempotency-Key: k").is(t, 200, "")
+	}
 }

@@ -39,6 +39,7 @@ func (rt *route) describeService() error {
 	if rt.Reconciler.URL != nil {
 		s.Reconcile = newReconciler(rt).ask
 	}
+	rt.owner.Route = rt.ownerName()
 	rt.secretCaller = secretHeader.MatchString(rt.CallerHeader)
 	return s.Normal()
 }
@@ -119,11 +120,11 @@ func (x *exchange) begin() (*operation.Operation, error) {
 	if refused != nil || op.Outcome != operation.Replay || len(op.Result) <= smallBytes || x.fromInbox {
 		return op, refused
 	}
-	bytes := len(x.body) + len(op.Result) // in one share, so that a small budget does not let the request wait for itself
-	if x.hold(&x.bodyShare, bytes, storedCost, 0) {
+	bytes := len(x.body) + len(op.Result)
+	if x.hold(bytes, 0) {
 		return op, nil
 	}
-	if !x.hold(&x.bodyShare, bytes, storedCost, bufferPatience) {
+	if !x.hold(bytes, bufferPatience) {
 		return nil, refusal(problemBusy, errNoMemory)
 	}
 	return x.claim.Begin()
@@ -137,14 +138,13 @@ func (x *exchange) replay(s *stored.Response) error {
 	x.shareWithOrigin(h)
 	unfoldTrailers(h)
 	x.WriteHeader(s.Status)
-	_, _ = x.Write(s.Body)
+	_ = x.send(s.Body, 0)
 	return errAnswered
 }
 
 // cleanUp is called after the stages of a protected request, also after a panic.
 func (x *exchange) cleanUp() {
-	defer x.bodyShare.ShrinkTo(0)
-	defer x.responseShare.ShrinkTo(0)
+	defer x.buffer.ShrinkTo(0)
 	defer x.writeTurn.ShrinkTo(0)
 	x.prepaid.refund()
 	if x.op != nil {
@@ -152,6 +152,7 @@ func (x *exchange) cleanUp() {
 	}
 	if x.response != nil {
 		_ = x.response.Body.Close()
+		x.response.Body, x.response.Request = http.NoBody, nil // see leave
 	}
 	if x.cancel != nil {
 		x.giveUp.Stop()

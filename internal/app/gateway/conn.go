@@ -17,11 +17,15 @@ type clientConn struct {
 	net.Conn
 	timeout time.Duration
 
-	used      atomic.Bool // its first request has arrived
-	uploading atomic.Bool // an HTTP/1 body is being read, and each byte renews the read deadline
-	unread    atomic.Bool // the client has its answer, but may still send its body
-	tunnel    atomic.Bool // a WebSocket, which has no timeout
-	stalled   atomic.Bool // a write has timed out
+	used    atomic.Bool // its first request has arrived
+	unread  atomic.Bool // the client has its answer, but may still send its body
+	tunnel  atomic.Bool // a WebSocket, which has no timeout
+	stalled atomic.Bool // a write has timed out
+	paced   atomic.Bool // an HTTP/1 client is reading the long response of a protected request
+
+	renewBytes   atomic.Int64 // while an HTTP/1 body is being read, so many bytes renew the read deadline. Otherwise 0
+	arrivedBytes int64        // since the last renewal
+	renewed      atomic.Bool  // since upload has looked. Buffers can keep bytes from it that have arrived
 }
 
 type clientListener struct {
@@ -54,28 +58,32 @@ func clientConnOf(c net.Conn) *clientConn {
 // Read implements net.Conn.
 func (c *clientConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if n > 0 && c.uploading.Load() {
-		_ = c.SetReadDeadline(time.Now().Add(c.timeout))
+	if enough := c.renewBytes.Load(); enough > 0 && n > 0 {
+		if c.arrivedBytes += int64(n); c.arrivedBytes >= enough {
+			c.arrivedBytes = 0
+			c.renewed.Store(true)
+			_ = c.SetReadDeadline(time.Now().Add(c.timeout))
+		}
 	}
 	return n, err
 }
 
-// Write fails if the client takes no byte for a whole timeout. One deadline cannot tell that: Linux wakes
-// a writer only when a third of the send buffer is free, which can be over 1 MB. But a new write takes
+// Write fails if the client takes no byte for a whole timeout, or less than paceBytes if it is paced. One deadline cannot
+// tell that: Linux wakes a writer only when a third of the send buffer is free, which can be over 1 MB. But a new write takes
 // whatever space there is. So Write tries several times in each timeout.
 func (c *clientConn) Write(p []byte) (written int, err error) {
 	const tries = 8
 	if c.tunnel.Load() {
 		return c.Conn.Write(p)
 	}
-	for idle := 0; idle < tries && !c.stalled.Load(); idle++ {
+	for idle, counted := 0, 0; idle < tries && !c.stalled.Load(); idle++ {
 		_ = c.SetWriteDeadline(time.Now().Add(c.timeout / tries))
 		n, err := c.Conn.Write(p[written:])
 		if written += n; !errors.Is(err, os.ErrDeadlineExceeded) {
 			return written, err
 		}
-		if n > 0 {
-			idle = -1
+		if n > 0 && !c.paced.Load() || written-counted >= paceBytes {
+			idle, counted = -1, written
 		}
 	}
 	c.stalled.Store(true) // TLS must not wait again, to send its last alert

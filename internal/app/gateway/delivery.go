@@ -32,7 +32,8 @@ func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {
 	defer func() { x.endDelivery(result.Outcome) }()
 	defer x.cleanUp()
 	rt.largestEvent.note(len(x.body))
-	x.bodyShare.Force(len(x.body) * storedCost) // it is in memory already: see affordableEvents
+	x.owner = rt.owner
+	x.buffer.Force(costOf(len(x.body))) // it is in memory already: see affordableEvents
 	// A connection can take seconds to fail. With a claim, a crash in this time would leave an unknown outcome.
 	began := time.Now()
 	if err := rt.once.StillDown(rt.g.aborted); err != nil {

@@ -12,7 +12,6 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -44,8 +43,7 @@ type exchange struct {
 	left     chan struct{}        // with HTTP/2, it is closed when the client has its 504
 	late     bool                 // the client has its 504, and gets nothing more
 
-	bodyShare, responseShare memory.Share // of max-buffer-memory
-	writeTurn                memory.Share // of writeBytes
+	holdings
 
 	call trace.Span // of a request that passes, until the service answers
 
@@ -75,7 +73,7 @@ func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchan
 }
 
 func (x *exchange) attach(ctx context.Context, r *http.Request) {
-	x.bodyShare.Budget, x.responseShare.Budget, x.writeTurn.Budget = &x.g.buffers, &x.g.buffers, &x.g.writes
+	x.buffer, x.writeTurn, x.place = x.share(&x.g.buffers), x.share(&x.g.writes), x.share(&x.g.secondHalf)
 	x.request = r.WithContext(context.WithValue(ctx, exchangeKey{}, x))
 }
 
@@ -87,7 +85,9 @@ func (x *exchange) Header() http.Header { return x.w.Header() }
 // WriteHeader implements http.ResponseWriter.
 func (x *exchange) WriteHeader(status int) {
 	if status >= http.StatusOK {
-		x.finishHeader(x.w.Header())
+		if x.finishHeader(x.w.Header()); x.op == nil { // after a 504, the operation goes on
+			x.leave()
+		}
 	} else if !x.request.ProtoAtLeast(1, 1) { // HTTP/1.0 has no 1xx
 		return
 	}

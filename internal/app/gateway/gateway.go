@@ -18,7 +18,6 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -38,9 +37,8 @@ type Gateway struct {
 	inboxes    inbox.Store
 	deliverers atomic.Int64 // that run
 
-	requests, operations, connections places
-	buffers                           memory.Budget // for bodies and responses
-	replies, writes                   memory.Budget // for what is on its way from and to the store
+	requests, connections places
+	budgets
 
 	tracer *tracer // nil unless traces are on
 
@@ -75,8 +73,7 @@ func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, er
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())
 	g.storeUsers.max.Store(math.MaxInt64)
-	g.replies.SetMax(replyBytes)
-	g.writes.SetMax(writeBytes)
+	g.budgets.open()
 	g.metrics = newMetrics(g)
 	first, err := g.newGeneration(c)
 	if err != nil {
@@ -168,27 +165,16 @@ func (g *generation) dispatch(x *exchange) error {
 }
 
 func (g *generation) protect(x *exchange) {
-	defer g.operations.free()
-	defer x.leaveStore()
+	defer x.leave()
 	defer x.cleanUp()
 	x.usesStore = true
-	switch room, open, fault := g.operations.take(), g.storeUsers.take(), x.route.storeFault(); {
-	case !room:
-		x.fail(refusal(problemBusy, errors.New("max-operations is reached")))
+	switch open, fault := g.storeUsers.take(), x.route.storeFault(); {
 	case !open:
 		x.fail(refusal(problemNoStore, errors.New("the gateway is stopping")))
 	case fault != nil:
 		x.fail(refusal(problemNoStore, fault))
 	default:
 		x.serve(x.route.stages...)
-	}
-}
-
-// leaveStore lets a stop close the own store, while the client may still be reading a long response.
-func (x *exchange) leaveStore() {
-	if x.usesStore {
-		x.usesStore = false
-		x.g.storeUsers.free()
 	}
 }
 

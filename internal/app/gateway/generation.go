@@ -37,8 +37,7 @@ func (g *Gateway) newGeneration(c *settings.Gateway) (*generation, error) {
 // takeOver gives all new requests to g, and applies its limits to the counters that all generations share.
 func (g *generation) takeOver() {
 	g.requests.max.Store(int64(g.config.MaxRequests))
-	g.operations.max.Store(int64(g.config.MaxOperations))
-	g.buffers.SetMax(g.config.MaxBufferBytes)
+	g.budgets.resize(g.config)
 	g.connections.max.Store(int64(g.config.MaxConnections))
 	for _, rt := range g.routes {
 		g.metrics.begin(rt)

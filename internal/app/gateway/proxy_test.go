@@ -153,14 +153,14 @@ func TestASteadyClientHasAnyTime(t *testing.T) {
 		return answer{status: res.StatusCode}
 	}
 	upload := func(g *running) answer {
-		r, _ := http.NewRequest(http.MethodPost, g.url, steady{strings.NewReader(long[:20]), 1, pause})
+		r, _ := http.NewRequest(http.MethodPost, g.url, steady{strings.NewReader(long[:20*paceBytes]), paceBytes, pause})
 		r.Header.Set("Idempotency-Key", "k")
 		return answerOf(g.client.Do(r))
 	}
 	for name, client := range map[string]func(*running) answer{
 		"upload": func(g *running) answer { // even a single chunk may take long
-			c, r := g.open(postHead + "Transfer-Encoding: chunked\r\n\r\n14\r\n")
-			_, _ = io.Copy(c, steady{strings.NewReader(long[:20]), 1, pause})
+			c, r := g.open(postHead + "Transfer-Encoding: chunked\r\n\r\n14000\r\n")
+			_, _ = io.Copy(c, steady{strings.NewReader(long[:0x14000]), paceBytes, pause})
 			fmt.Fprint(c, "\r\n0\r\n\r\n")
 			return answerOf(http.ReadResponse(r, nil))
 		},

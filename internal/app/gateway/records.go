@@ -19,7 +19,7 @@ type records struct {
 
 // read makes a call whose reply may have a stored response. Its size is known only when it is in memory, so the
 // call counts as much as the largest response of the route. A new route assumes max-response.
-func (s records) read(ctx context.Context, name string, call func(context.Context) (operation.Record, error)) (got operation.Record, err error) {
+func (s records) read(ctx context.Context, name, key string, call func(context.Context) (operation.Record, error)) (got operation.Record, err error) {
 	const readsToLearn, copies = 48, 2
 	ctx, span := beginStoreCall(ctx, name)
 	defer func() {
@@ -33,8 +33,12 @@ func (s records) read(ctx context.Context, name string, call func(context.Contex
 		bytes = max(bytes, s.rt.MaxResponseBytes)
 	}
 	if bytes > smallBytes {
-		share := &memory.Share{Budget: &s.rt.g.replies}
-		if !share.GrowTo(ctx, memory.Small, bytes*copies, bufferPatience) {
+		share := &memory.Share{Budget: &s.rt.g.replies, Owner: &s.rt.owner}
+		if x, ok := ctx.Value(exchangeKey{}).(*exchange); ok {
+			share.Owner = &x.owner
+		}
+		grow := func(patience time.Duration) bool { return share.GrowTo(ctx, memory.New, bytes*copies, patience) }
+		if !grow(0) && !s.isNew(ctx, key) && !grow(bufferPatience) {
 			return got, operation.Marked{Mark: operation.ErrRefused, Err: errManyReplies}
 		}
 		defer share.ShrinkTo(0)
@@ -46,19 +50,27 @@ func (s records) read(ctx context.Context, name string, call func(context.Contex
 	return got, err
 }
 
-var errManyReplies = errors.New("too many long replies of the store are on their way")
+// isNew reports whether a server has no record with this key. The reply is then short, so a new request need not wait
+// behind long replays (E6). A wrong answer costs only memory.
+func (s records) isNew(ctx context.Context, key string) bool {
+	rdb := s.rt.g.store.Redis()
+	if rdb == nil {
+		return false
+	}
+	found, err := rdb.Exists(ctx, key).Result()
+	return err == nil && found == 0
+}
 
-// replyBytes is the budget for the replies that the store is sending.
-const replyBytes = 48 << 20
+var errManyReplies = errors.New("too many long replies of the store are on their way")
 
 // Claim implements operation.Store.
 func (s records) Claim(ctx context.Context, q *operation.Request, a operation.Attempt) (operation.Record, error) {
-	return s.read(ctx, "claim", func(ctx context.Context) (operation.Record, error) { return s.Store.Claim(ctx, q, a) })
+	return s.read(ctx, "claim", q.Key, func(ctx context.Context) (operation.Record, error) { return s.Store.Claim(ctx, q, a) })
 }
 
 // Look implements operation.Store.
 func (s records) Look(ctx context.Context, q *operation.Request, a operation.Attempt) (operation.Record, error) {
-	return s.read(ctx, "look", func(ctx context.Context) (operation.Record, error) { return s.Store.Look(ctx, q, a) })
+	return s.read(ctx, "look", q.Key, func(ctx context.Context) (operation.Record, error) { return s.Store.Look(ctx, q, a) })
 }
 
 // Renew implements operation.Store.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
@@ -27,6 +28,8 @@ type route struct {
 	service httpop.Service
 	once    *upstream.Once
 	quota   *quota
+
+	owner memory.Owner // of what the route holds for no caller
 
 	largestResult, largestEvent peak
 	reads                       atomic.Int64 // of records

@@ -21,8 +21,10 @@ func (rt *route) settle(x *exchange) error {
 	}
 	how, why := rt.ending(x)
 	x.ending = how
-	body, whole := x.wholeBody()
-	done := x.takeWriteTurn(len(body), rt.Timeout)
+	body, whole := x.takeBody()
+	if whole {
+		x.takeWriteTurn(len(body), rt.Timeout)
+	}
 	var result []byte
 	switch {
 	case how == operation.Finished:
@@ -32,7 +34,7 @@ func (rt *route) settle(x *exchange) error {
 		result = (&stored.Response{Status: res.StatusCode, Reason: why}).Encode()
 	}
 	outcome, err := op.End(how, result)
-	done()
+	x.writeTurn.ShrinkTo(0)
 	switch x.outcome = endings[how]; {
 	case outcome == operation.KeyReused: // a retry would get 422, so this is the only response
 		x.outcome = "lost"
@@ -44,14 +46,13 @@ func (rt *route) settle(x *exchange) error {
 		res.StatusCode = http.StatusServiceUnavailable // after a 2xx, the sender would never try again
 	}
 	x.err = errors.Join(x.err, err)
-	x.leaveStore()
 	return x.relay(res, body, whole)
 }
 
-// wholeBody returns the body that upstream.Once has read, unless it is over max-response.
-func (x *exchange) wholeBody() (body []byte, whole bool) {
-	if body, whole = upstream.Whole(x.response); whole {
-		x.responseShare.ShrinkTo(len(body) * storedCost)
+// takeBody returns what upstream.Once has read of the response: all of it, or the start of one that is over max-response.
+func (x *exchange) takeBody() (body []byte, whole bool) {
+	if body, whole = upstream.Take(x.response); whole {
+		x.buffer.ShrinkTo(costOf(len(x.body) + len(body)))
 		foldTrailers(x.response)
 	}
 	return body, whole
@@ -78,14 +79,20 @@ func (x *exchange) relay(res *http.Response, body []byte, whole bool) error {
 	h := x.Header()
 	maps.Copy(h, res.Header)
 	unfoldTrailers(h)
+	requestBytes := len(x.body)
 	x.WriteHeader(res.StatusCode)
 	if whole {
-		_, _ = x.Write(body)
+		res.Request = nil // it refers to the request's body
+		_ = x.send(body, 0)
+		return nil
+	}
+	x.giveUp.Stop()
+	if gone := x.send(body, requestBytes); gone != nil { // the connection to the service keeps the request's body
 		return nil
 	}
 	if err := x.stream(res.Body); err != nil {
-		x.outcome, x.err = "aborted", errors.Join(x.err, err)
-		panic(http.ErrAbortHandler) // so that the client notices that a part is missing
+		x.outcome = "aborted"
+		x.breakOff(err)
 	}
 	for name, values := range res.Trailer {
 		h[http.TrailerPrefix+name] = values
@@ -93,21 +100,20 @@ func (x *exchange) relay(res *http.Response, body []byte, whole bool) error {
 	return nil
 }
 
-// stream sends a body that is too long to store. max-wait limits each wait for the service, not that for a slow client.
+// stream sends the rest of a body that is too long to store. max-wait limits each wait for the service, not that for a slow client.
 func (x *exchange) stream(body io.Reader) error {
 	part := buffers.Get()
 	defer buffers.Put(part)
-	for sent := 0; ; {
+	defer x.paceReader()()
+	for gone := x.FlushError(); gone == nil; {
+		x.giveUp.Reset(x.route.MaxWait)
 		n, err := body.Read(part)
-		if sent += n; sent > x.route.MaxResponseBytes+1 { // the rest was never in memory
-			x.responseShare.ShrinkTo(0)
-		}
 		x.giveUp.Stop()
-		if _, gone := x.Write(part[:n]); gone != nil || x.FlushError() != nil || err == io.EOF {
-			return nil
+		if _, gone = x.Write(part[:n]); gone != nil || x.FlushError() != nil || err == io.EOF {
+			break
 		} else if err != nil {
 			return err
 		}
-		x.giveUp.Reset(x.route.MaxWait)
 	}
+	return nil
 }

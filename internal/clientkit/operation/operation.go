@@ -160,6 +160,8 @@ func (o *Operation) detach() {
 	o.runner.account(o)
 	if _, ok := o.machine.Due(); ok {
 		go o.background()
+	} else {
+		o.result = nil // a stopped timer can refer to o for seconds
 	}
 }
 

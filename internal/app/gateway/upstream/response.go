@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 )
 
 // Buffer says how much of a response is read into memory.
@@ -25,45 +27,83 @@ const freeBytes = 16 << 10
 const StreamWindowBytes = 64 << 10
 
 // fill reads at most one byte more than WholeBytes.
-func (b Buffer) fill(c *connection, res *http.Response) (*bytes.Buffer, error) {
+func (b Buffer) fill(c *connection, res *http.Response) ([]byte, error) {
 	limited := &io.LimitedReader{R: res.Body, N: int64(b.WholeBytes) + 1}
 	length, body := int(min(res.ContentLength, int64(b.WholeBytes))), io.Reader(limited)
-	head := bytes.NewBuffer(make([]byte, 0, min(max(length, 0), freeBytes)+bytes.MinRead))
-	if n, err := head.ReadFrom(io.LimitReader(body, freeBytes)); err != nil || n < freeBytes {
-		return head, err
-	}
 	most, began := length, time.Now()
 	if length < 0 {
-		most = b.WholeBytes
+		head, err := readAll(io.LimitReader(body, freeBytes+1), 0)
+		if err != nil || len(head) <= freeBytes {
+			return head, err
+		}
+		most, body = b.WholeBytes, io.MultiReader(bytes.NewReader(bytes.Clone(head)), body) // head has twice the capacity
+	} else if length <= freeBytes {
+		return readAll(body, length)
 	}
 	if !b.Reserve(most) {
-		spooled, inFile := spool(body)
-		defer spooled.Close()
-		body = spooled
+		var file memory.File
+		defer file.Close()
+		rest, err := file.Append(body)
+		body = file.Then(rest)
 		// A body that is too long may still be in its connection, and the service would give up on it.
-		b.Insist(most, inFile && limited.N > 0)
+		b.Insist(most, err == nil && limited.N > 0)
 	}
 	if time.Since(began) > idleTime { // the service may have counted this time as idle, and be about to close
 		c.single = true
 	}
-	if length >= 0 {
-		head.Grow(max(length-freeBytes, 0) + 1 + bytes.MinRead)
+	if length < 0 {
+		return io.ReadAll(body) // its result has no spare capacity. A bytes.Buffer took 2 MB for a body of 1 MB
 	}
-	_, err := head.ReadFrom(body)
-	return head, err
+	return readAll(body, length+1)
 }
 
-// wholeBody is a body that is all in memory.
-type wholeBody struct{ *bytes.Buffer }
+// readAll allocates only once if r has at most this many bytes.
+func readAll(r io.Reader, expectedBytes int) ([]byte, error) {
+	all := bytes.NewBuffer(make([]byte, 0, expectedBytes+bytes.MinRead))
+	_, err := all.ReadFrom(r)
+	return all.Bytes(), err
+}
 
-func (wholeBody) Close() error { return nil }
+// buffered is a body whose start is in memory.
+type buffered struct {
+	start      []byte
+	rest       io.ReadCloser // nil if start is the whole body
+	connection io.Closer     // of rest
+}
+
+func (b *buffered) Read(p []byte) (int, error) {
+	switch {
+	case len(b.start) > 0:
+		n := copy(p, b.start)
+		b.start = b.start[n:]
+		return n, nil
+	case b.rest == nil:
+		return 0, io.EOF
+	}
+	return b.rest.Read(p)
+}
+
+func (b *buffered) Close() error {
+	if b.rest == nil {
+		return nil
+	}
+	return errors.Join(b.rest.Close(), b.connection.Close())
+}
 
 // Whole returns the body of a response from Send, unless that is longer than WholeBytes.
 func Whole(res *http.Response) (body []byte, whole bool) {
-	if b, ok := res.Body.(wholeBody); ok {
-		return b.Bytes(), true
+	if b, ok := res.Body.(*buffered); ok && b.rest == nil {
+		return b.start, true
 	}
 	return nil, false
+}
+
+// Take removes what is in memory from the body of a response from Send, so that res does not keep it alive.
+// If that is not the whole body, res.Body has the rest.
+func Take(res *http.Response) (start []byte, whole bool) {
+	b := res.Body.(*buffered)
+	start, b.start = b.start, nil
+	return start, b.rest == nil
 }
 
 // read reads the body of res as b says, and then gives up c.
@@ -83,12 +123,12 @@ func (o *Once) read(c *connection, res *http.Response, b Buffer) (*http.Response
 		}
 		return refusalIn(res, head), nil
 	}
-	if head.Len() > b.WholeBytes {
-		res.Body = &longBody{io.MultiReader(head, res.Body), res.Body, c}
+	if len(head) > b.WholeBytes {
+		res.Body = &buffered{head, res.Body, c}
 		return res, nil
 	}
 	_ = res.Body.Close()
-	res.Body, res.ContentLength = wholeBody{head}, int64(head.Len())
+	res.Body, res.ContentLength = &buffered{start: head}, int64(len(head))
 	if res.Close || c.single {
 		_ = c.Close()
 	} else {
@@ -100,21 +140,13 @@ func (o *Once) read(c *connection, res *http.Response, b Buffer) (*http.Response
 // refusalIn returns an error response after which the service has reset the connection. It does so by closing
 // with a part of the request unread, and its kernel then drops what it has not sent. The status is the
 // answer all the same. A body that is known to be incomplete is left out.
-func refusalIn(res *http.Response, body *bytes.Buffer) *http.Response {
+func refusalIn(res *http.Response, body []byte) *http.Response {
 	if res.ContentLength >= 0 || len(res.TransferEncoding) > 0 || res.ProtoMajor > 1 {
-		body.Reset()
+		body = nil
 		for _, name := range []string{"Content-Length", "Content-Type", "Content-Encoding"} {
 			delete(res.Header, name)
 		}
 	}
-	res.Body, res.ContentLength, res.Trailer = wholeBody{body}, int64(body.Len()), nil
+	res.Body, res.ContentLength, res.Trailer = &buffered{start: body}, int64(len(body)), nil
 	return res
 }
-
-// longBody is a body of which a part is still on the connection.
-type longBody struct {
-	io.Reader
-	rest, connection io.Closer
-}
-
-func (b *longBody) Close() error { return errors.Join(b.rest.Close(), b.connection.Close()) }
