@@ -18,10 +18,10 @@ type findings struct {
 	product     *string // in the header Server of the first answer after a receipt
 	probeWorked bool    // ever
 
-	answeredAt          time.Time
-	mutedUntil          time.Time // the service is up, but does not answer probes
-	limitedUntil        time.Time // it counts them in a rate limit
-	downSince, failedAt time.Time // the first and the last failure since an answer
+	answeredAt, greetedAt time.Time
+	mutedUntil            time.Time // the service is up, but does not answer probes
+	limitedUntil          time.Time // it counts them in a rate limit
+	downSince, failedAt   time.Time // the first and the last failure since an answer
 }
 
 // habit is what a server does with a connection after an answer.
@@ -34,8 +34,9 @@ const (
 )
 
 const (
-	mutedTime   = time.Minute
-	limitedTime = time.Hour
+	mutedTime     = time.Minute
+	limitedTime   = time.Hour
+	greetingLasts = time.Hour
 )
 
 // plan is how a new connection is prepared for a request.
@@ -47,13 +48,20 @@ type plan struct {
 	single    bool // the connection carries only this request
 }
 
-// known returns the server at the address, or nil if it takes a greeting to find out. After a pause, a server that
-// gets no probes is greeted again: it may be down behind a forwarder, or have been replaced.
+// known returns the server at the address, or nil if it takes a greeting to find out. A server that gets Expect may have
+// been replaced during a pause. But it reports each greeting as an error, so it gets few.
 func (f *findings) known(now time.Time) *server {
-	if f.stale || (f.trustsReceipts() || f.server == proxy) && now.Sub(f.answeredAt) >= idleTime {
+	if f.stale || f.trustsReceipts() && f.paused(now) && now.Sub(f.greetedAt) >= greetingLasts {
 		return nil
 	}
 	return f.server
+}
+
+func (f *findings) paused(now time.Time) bool { return now.Sub(f.answeredAt) >= idleTime }
+
+// needsKnock reports whether a proxy must show that it is up. It gets no probes, and may be down behind a forwarder.
+func (f *findings) needsKnock(now time.Time) bool {
+	return f.known(now) == proxy && f.paused(now) && !f.muted(now) && !now.Before(f.limitedUntil)
 }
 
 func (f *findings) muted(now time.Time) bool { return now.Before(f.mutedUntil) }
@@ -69,7 +77,7 @@ func (f *findings) plan(s *server, hasBody bool, now time.Time) plan {
 	case p.probe == nil, f.muted(now), p.probe == pathProbe && now.Before(f.limitedUntil):
 	case f.habit == keepsOpen:
 		p.probes = 1
-	case f.habit == closes && now.Sub(f.answeredAt) < idleTime:
+	case f.habit == closes && !f.paused(now):
 		p.single = true
 	default:
 		p.probes = 2 // only the second one shows a close that the server has not announced

@@ -89,11 +89,12 @@ func TestPlan(t *testing.T) {
 
 func TestWhoIsGreetedAgain(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	for s, afterPause := range map[*server]bool{gunicorn: true, puma: true, proxy: true, haproxy: false, node: false, golang: false, otherServer: false} {
-		f := findings{answeredAt: now}
+	for s, again := range map[*server]bool{gunicorn: true, puma: true, proxy: false, haproxy: false, node: false, golang: false, otherServer: false} {
+		f := findings{answeredAt: now, greetedAt: now}
 		f.greeted(s)
-		require.Same(t, s, f.known(now.Add(idleTime-1)))
-		require.Equal(t, afterPause, f.known(now.Add(idleTime)) == nil, s.name)
+		require.Same(t, s, f.known(now.Add(greetingLasts-1)))
+		require.Equal(t, again, f.known(now.Add(greetingLasts)) == nil, s.name)
+		require.Equal(t, s == proxy, f.needsKnock(now.Add(idleTime)), s.name)
 		f.failed(now)
 		require.Nil(t, f.known(now), s.name)
 	}

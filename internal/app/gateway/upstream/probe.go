@@ -32,12 +32,17 @@ func (o *Once) connect(r *http.Request, hasBody bool) (*connection, error) {
 		return c, err
 	}
 	var s *server
-	var muted bool
-	o.note(func(f *findings) { s, muted = f.known(time.Now()), f.muted(time.Now()) })
+	var muted, knocks bool
+	o.note(func(f *findings) {
+		s, muted, knocks = f.known(time.Now()), f.muted(time.Now()), f.needsKnock(time.Now())
+	})
 	if c.http2 && muted {
 		return c, nil
 	} else if c.http2 {
 		return o.awaitSettings(c, r)
+	}
+	if knocks {
+		return o.knock(c, r)
 	}
 	if s == nil && !muted {
 		if s, err = o.greet(c, r); errors.Is(err, errSilent) {
@@ -70,6 +75,22 @@ func (o *Once) awaitSettings(c *connection, r *http.Request) (_ *connection, err
 	return c, nil
 }
 
+// knock sends OPTIONS * to a proxy, which answers that by itself. It returns a new connection, because nginx closes c.
+// A greeting would do, but a firewall may ban an address that keeps sending invalid requests.
+func (o *Once) knock(c *connection, r *http.Request) (*connection, error) {
+	a, err := o.ask(c, r, asteriskProbe)
+	_ = c.Close()
+	if err != nil && !errors.Is(err, errSilent) {
+		return nil, fmt.Errorf("no answer to the probe: %w", err)
+	}
+	o.note(func(f *findings) {
+		if f.answeredAt = time.Now(); err != nil || a.limited {
+			f.limit(time.Now())
+		}
+	})
+	return o.dial(r.Context())
+}
+
 // greet finds out which server has accepted c, and closes c.
 func (o *Once) greet(c *connection, r *http.Request) (*server, error) {
 	defer c.Close()
@@ -89,7 +110,7 @@ func (o *Once) greet(c *connection, r *http.Request) (*server, error) {
 	s := tell(a)
 	o.note(func(f *findings) {
 		f.greeted(s)
-		f.answeredAt = time.Now()
+		f.answeredAt, f.greetedAt = time.Now(), time.Now()
 	})
 	return s, nil
 }

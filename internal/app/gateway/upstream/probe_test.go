@@ -291,6 +291,20 @@ func TestAForwarderWithoutAServiceGetsNoRequest(t *testing.T) {
 	require.EqualValues(t, 1, f.runs.Load())
 }
 
+func TestAProxyShowsThatItIsUpAfterAPause(t *testing.T) {
+	f := newFake(t, false, serving(proxyRefusal, true, false, "Connection: close\r\n"))
+	sendAfterPause := func() error {
+		f.once.note(func(f *findings) { f.answeredAt = time.Time{} })
+		return send(f.once, "a")
+	}
+	require.NoError(t, errors.Join(sendAfterPause(), sendAfterPause(), sendAfterPause()))
+	require.EqualValues(t, 1, f.greetings.Load(), "a firewall counts invalid requests")
+	var down behaviour = closing
+	f.usual.Store(&down)
+	f.once.options.Timeout = 0
+	require.ErrorIs(t, sendAfterPause(), ErrNotBegun)
+}
+
 func TestAServiceThatIgnoresProbesStillGetsRequests(t *testing.T) {
 	for name, ignore := range map[string]behaviour{"it closes": closing, "it hangs": silent} {
 		f := newFake(t, false, func(f *fake, c net.Conn, r *http.Request) bool {

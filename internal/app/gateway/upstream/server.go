@@ -23,7 +23,7 @@ var (
 	golang = &server{name: "Go", probe: asteriskProbe}
 	// A proxy would count a probe in its rate limits, and it answers by itself while its service is down.
 	proxy = &server{name: "a proxy"}
-	// HAProxy can also count connections and bad requests, so it is not greeted again after a pause.
+	// HAProxy can also count connections and bad requests, so it gets nothing after a pause.
 	haproxy     = &server{name: "HAProxy"}
 	otherServer = &server{name: "another server", probe: pathProbe}
 	otherEager  = &server{name: "a server that sends receipts", probe: pathProbe, receipts: true}
