@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -17,11 +18,21 @@ const (
 	maintainLimit = time.Minute // for one round, so that a lost connection does not end all later ones
 )
 
-// Maintain creates the tables, removes expired rows, and logs each warning when it begins to apply.
+// Maintain creates the tables, removes expired rows, and warns of settings that lose records.
 func (p *postgres) Maintain(ctx context.Context, log *slog.Logger) {
+	maintain(ctx, log, p.maintainOnce)
+}
+
+// Maintain only warns, because a server removes its expired records.
+func (s server) Maintain(ctx context.Context, log *slog.Logger) { maintain(ctx, log, s.warnings) }
+
+// maintain runs a round now and then, and logs each of its warnings when it begins to apply.
+func maintain(ctx context.Context, log *slog.Logger, round func(context.Context) (warnings []string)) {
 	var before []string
 	for {
-		warnings := p.maintainOnce(ctx)
+		limited, cancel := context.WithTimeout(ctx, maintainLimit)
+		warnings := round(limited)
+		cancel()
 		for _, warning := range warnings {
 			if ctx.Err() == nil && !slices.Contains(before, warning) {
 				log.Warn(warning)
@@ -36,9 +47,23 @@ func (p *postgres) Maintain(ctx context.Context, log *slog.Logger) {
 	}
 }
 
+// warnings names the settings with which a server loses records. It is silent about those that its user may not read.
+func (s server) warnings(ctx context.Context) (warnings []string) {
+	info, _ := s.Info(ctx)
+	switch fsync := info["log_fsync"]; {
+	case info["log_enabled"] == "0":
+		warnings = append(warnings, "The store has appendonly no. A crash loses records and events, and a retry then runs again. Set appendonly yes")
+	case fsync != "" && fsync != "always":
+		warnings = append(warnings, "The store has appendfsync "+fsync+". A power cut can lose records and events, and a retry then runs again. Set appendfsync always")
+	}
+	evicts := cmp.Or(info["maxmemory"], "0") != "0" && info["maxmemory_policy"] != "noeviction"
+	if evicts && s.Redis().ConfigGet(ctx, "idem-evict").Val()["idem-evict"] == "yes" {
+		warnings = append(warnings, "The store has idem-evict yes. When its memory is full it evicts records, and a retry then runs again. Set idem-evict no")
+	}
+	return warnings
+}
+
 func (p *postgres) maintainOnce(ctx context.Context) (warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, maintainLimit)
-	defer cancel()
 	err := p.create(ctx)
 	if err == nil {
 		_, warnings, err = p.inspect(ctx)

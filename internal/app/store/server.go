@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"log/slog"
 	"strings"
 	"time"
 
@@ -108,8 +107,5 @@ func ParseInfo(text string) map[string]string {
 	}
 	return info
 }
-
-// Maintain has nothing to do, because a server removes its expired records.
-func (server) Maintain(context.Context, *slog.Logger) {}
 
 func (s server) Close() error { return s.Redis().Close() }
