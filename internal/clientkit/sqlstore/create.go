@@ -23,6 +23,7 @@ func (t *Table) Schema() []string {
 // missing, it needs no right and no lock of the table. It logs the Doubts.
 func (t *Table) Create(ctx context.Context) error {
 	if t.dialect != sqltable.Postgres {
+		t.warnIfNotDurable(ctx)
 		return t.ensure(ctx, t.text.table)
 	}
 	schema, name := t.names()
@@ -41,6 +42,18 @@ func (t *Table) Create(ctx context.Context) error {
 		slog.WarnContext(ctx, "hapax: "+doubt)
 	}
 	return err
+}
+
+// warnIfNotDurable checks the settings of SQLite. With a journal that it deletes, only EXTRA syncs that deletion.
+func (t *Table) warnIfNotDurable(ctx context.Context) {
+	const full, extra = 2, 3
+	var journal string
+	var synchronous int
+	err := t.db.QueryRowContext(ctx, `SELECT * FROM pragma_journal_mode, pragma_synchronous`).Scan(&journal, &synchronous)
+	if err == nil && (synchronous < full || journal == "delete" && synchronous < extra || journal == "memory" || journal == "off") {
+		slog.WarnContext(ctx, "hapax: SQLite can lose its last commits in a power cut, and a retry then runs again. Set journal_mode = WAL and synchronous = FULL",
+			"journal_mode", journal, "synchronous", synchronous)
+	}
 }
 
 // Upgrade adds what the table lacks, which the caller has found.
