@@ -26,6 +26,9 @@ const (
 	idleTime        = 5 * time.Minute
 	lifetime        = 30 * time.Minute // so that a connection follows a change in DNS
 
+	// A pool without a connection waits for another client to leave. database/sql makes three such rounds.
+	crowdedTries, crowdedPause = 5, 100 * time.Millisecond
+
 	pingAfter = time.Second // without use
 	pingLimit = time.Second // leaves the caller time for a new connection
 )
@@ -61,7 +64,16 @@ func (*pool) Driver() driver.Driver { return stdlib.GetDefaultDriver() }
 // that it has. ErrBadConn makes database/sql try again, so the caller waits for one of them.
 func (p *pool) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := p.connect(ctx)
-	if err == nil || !tooManyConnections.MatchString(err.Error()) {
+	refused := func() bool { return err != nil && tooManyConnections.MatchString(err.Error()) }
+	for try := 0; try < crowdedTries && refused() && p.db.Stats().OpenConnections == 1; try++ { // it has none to wait for
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(crowdedPause):
+			conn, err = p.connect(ctx)
+		}
+	}
+	if !refused() {
 		return conn, err
 	}
 	p.mu.Lock()

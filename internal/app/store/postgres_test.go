@@ -220,6 +220,18 @@ func crowded(s *scene) {
 	require.Less(s, p.db.Stats().MaxOpenConnections, defaultPoolSize)
 	require.ErrorContains(s, p.pool.restore(), "max_connections")
 	require.Equal(s, defaultPoolSize, p.db.Stats().MaxOpenConnections)
+
+	s.exec(`CREATE USER late CONNECTION LIMIT 0`)
+	target, tries := s.target("late"), 0
+	target.postgres.config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if tries++; tries == 4 { // database/sql alone gives up after three
+			s.exec(`ALTER USER late CONNECTION LIMIT 1`)
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	late := target.postgres.open()
+	defer late.Close()
+	require.NoError(s, late.db.PingContext(s.Context()), "a pool without a connection waits for one")
 }
 
 func limits(s *scene) {
@@ -394,7 +406,7 @@ func bouncerRefuses(s *scene) {
 		require.False(s, IsDown(err), err)
 	}
 
-	p := s.openURL(s.server.StartBouncer(s, "max_client_conn = 2") + "?connect_timeout=60&sslmode=disable")
+	p := s.openURL(s.server.StartBouncer(s, "max_client_conn = 2") + "?connect_timeout=60")
 	s.await(func() bool { return p.Ping(s.Context()) == nil })
 	s.together(4*defaultPoolSize, func(int) error {
 		_, err := p.db.Exec(`SELECT pg_sleep(0.005)`)
