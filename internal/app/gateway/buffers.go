@@ -18,7 +18,8 @@ const (
 	smallBytes = 16 << 10
 	// byteCost is what a byte counts against max-buffer-memory. Go's collector lets the heap grow to twice what is in use.
 	byteCost = 2
-	// operationBytes is what each place of max-operations counts: two connections, their goroutines, and small bodies.
+	// operationBytes is about what an operation takes without a share: two connections, their goroutines, and small bodies.
+	// Long responses get so much less.
 	operationBytes = 192 << 10
 
 	// The store's client makes copies, so these limit what is on its way from and to the store.

@@ -150,7 +150,6 @@ func TestAHungServiceLeavesAShareToOthers(t *testing.T) {
 		})
 		g := start(t, s, c.limit+`
 routes: [{upstream: UPSTREAM, scope: 'header:Name'}, {upstream: UPSTREAM, path: /other, scope: 'header:Name'}]`)
-		g.buffers.Outside = nil
 		t.Cleanup(func() { close(released) })
 		hung := 0
 		hangUntilRefused := func(name func() string) int {

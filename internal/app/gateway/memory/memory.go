@@ -30,7 +30,8 @@ type Owner struct{ Route, Caller string }
 
 // Budget is safe from any goroutine. Call SetMax before it is used.
 type Budget struct {
-	// Outside, if set, returns what is in use without a share. It takes at most three quarters of the budget.
+	// Outside, if set, returns what is in use without a share. It takes at most three quarters of the budget, and only
+	// from the class Begun. That class is never refused, so an owner cannot use Outside to keep others out.
 	Outside func() int
 
 	mu                  sync.Mutex
@@ -93,14 +94,14 @@ func (b *Budget) Overdrawn() bool {
 func (b *Budget) FreeBytes(o Owner) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return max(b.room(o, b.free(), -1), 0)
+	return max(b.room(o, b.free(New), -1), 0)
 }
 
 // largest is what one share counts at most. So a request of any size fits, one at a time and beside smaller ones.
 func (b *Budget) largest() int { return b.maxBytes - b.maxBytes/4 }
 
-func (b *Budget) free() int {
-	if b.Outside == nil {
+func (b *Budget) free(c Class) int {
+	if b.Outside == nil || c != Begun {
 		return b.maxBytes - b.usedBytes
 	}
 	return b.maxBytes - b.usedBytes - min(b.Outside(), b.largest())
@@ -122,13 +123,13 @@ func (b *Budget) missing(s *Share, toBytes int) int {
 	return max(min(toBytes, b.largest())-s.size(), 0)
 }
 
-func (b *Budget) fits(s *Share, c Class, toBytes, free int) bool {
-	more := b.missing(s, toBytes)
+func (b *Budget) fits(s *Share, c Class, toBytes int) bool {
+	more, free := b.missing(s, toBytes), b.free(c)
 	return more == 0 || b.usedBytes == s.size() || c == Begun && b.begun == 0 || more <= free && more <= b.room(*s.Owner, free, s.size())
 }
 
 func (b *Budget) tryToGrow(s *Share, c Class, toBytes int) bool {
-	ok := b.fits(s, c, toBytes, b.free())
+	ok := b.fits(s, c, toBytes)
 	if ok {
 		b.grow(s, c, toBytes)
 	}
@@ -153,9 +154,8 @@ func (b *Budget) wake() {
 	held := func(w *waiter) int { return b.routes[w.Owner.Route] + b.callers[w.Owner.Caller] }
 	for {
 		var next *waiter
-		free := b.free()
 		for _, w := range b.waiters {
-			if b.fits(w.Share, w.class, w.toBytes, free) && (next == nil || w.class > next.class || w.class == next.class && held(w) < held(next)) {
+			if b.fits(w.Share, w.class, w.toBytes) && (next == nil || w.class > next.class || w.class == next.class && held(w) < held(next)) {
 				next = w
 			}
 		}

@@ -45,11 +45,14 @@ func TestNoOwnerGetsAll(t *testing.T) {
 	require.Equal(t, 50, fill(t, &b, Owner{}))
 }
 
-func TestUseOutsideOfSharesCounts(t *testing.T) {
+func TestUseOutsideOfSharesLimitsOnlyWorkThatHasBegun(t *testing.T) {
 	for outside, want := range map[int]int{300: 500, 9000: 200} {
 		b := Budget{Outside: func() int { return outside }}
 		b.SetMax(800)
-		require.Equal(t, want, fill(t, &b, Owner{}))
+		for share(&b, Owner{}).GrowTo(t.Context(), Begun, 1, 0) {
+		}
+		require.Equal(t, want, b.UsedBytes())
+		require.Equal(t, 800-want, fill(t, &b, Owner{}))
 	}
 }
 
