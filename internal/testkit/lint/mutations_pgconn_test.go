@@ -14,7 +14,7 @@ func init() {
 			"|| !doubtful() {\n		return nil", "|| true {\n		return nil", standby, false},
 		{0, "a serialization failure is not repeated", "internal/sqltable/commit.go",
 			"if State(err) != serializationFailure {", "if true {", "store.TestPostgres", false},
-		{0, "half-open connections are tried one by one", "internal/app/store/pool.go",
+		{e6, "half-open connections are tried one by one", "internal/app/store/pool.go",
 			"	p.db.SetMaxIdleConns(0)\n", "", "store.TestPostgres", false},
 		{0, "a rotated password is not read", "internal/app/store/postgresurl.go",
 			"	c.User, c.Password = now.User, now.Password\n", "", "store.TestPostgresCredentialsAreReadAgain", false},

@@ -146,7 +146,8 @@ func TestEveryBreakIsSeen(t *testing.T) {
 	dir := copyTree(t)
 	runTest := func(name string, flags ...string) (string, error) {
 		pkg, test, _ := strings.Cut(name, ".")
-		return goIn(dir, append([]string{"test", "./" + dirs[pkg], "-trimpath", "-vet=off", "-count=1", "-run", "^" + test + "$"}, flags...)...)
+		// In the package's own directory, because some are modules of their own.
+		return goIn(filepath.Join(dir, dirs[pkg]), append([]string{"test", ".", "-trimpath", "-vet=off", "-count=1", "-run", "^" + test + "$"}, flags...)...)
 	}
 	intact := map[string]string{} // by test: what is wrong without a break, or ""
 	for _, m := range partFor(os.Getenv("HAPAX_PROVE_COMMIT"), mutations) {
