@@ -225,6 +225,8 @@ def test_vectors_of_problems(site, db, proxy, clock):
     for v in VECTORS["problems"]:
         got = provoke(site, db, proxy, clock, v["problem"], v["profile"])
         assert got.headers.pop("Content-Length") == str(len(got.body))
+        if v["profile"] == "acp":
+            got.headers.pop("Idempotency-Key", None)  # it comes from the request, and has a test of its own
         assert (got.status, got.headers, json.loads(got.body)) == (v["status"], v["headers"], v["body"])
 
 
