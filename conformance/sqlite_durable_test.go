@@ -3,12 +3,11 @@ package conformance
 import (
 	"bytes"
 	"database/sql"
+	"errors"
 	"log"
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/dedup"
 )
@@ -24,10 +23,14 @@ func TestCreateTableWarnsIfSQLiteCanLoseCommits(t *testing.T) {
 	} {
 		logged.Reset()
 		db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "db")+settings)
-		require.NoError(t, err)
-		store := dedup.NewSQL(db, dedup.SQLite, dedup.Options{})
-		require.NoError(t, store.CreateTable(t.Context()))
-		require.Equal(t, warns, strings.Contains(logged.String(), "SQLite can lose"), settings)
-		require.NoError(t, db.Close())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(dedup.NewSQL(db, dedup.SQLite, dedup.Options{}).CreateTable(t.Context()), db.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(logged.String(), "SQLite can lose") != warns {
+			t.Errorf("with %q, the log has %q", settings, logged.String())
+		}
 	}
 }

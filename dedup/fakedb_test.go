@@ -52,6 +52,9 @@ func (f *fakeDB) next(text string, args []driver.NamedValue) (step, error) {
 	if strings.Contains(text, "pg_stat_activity") { // there was no outage
 		return step{row: []driver.Value{int64(time.Hour / time.Millisecond)}}, nil
 	}
+	if strings.Contains(text, "pragma_journal_mode") { // SQLite is durable
+		return step{row: []driver.Value{"wal", int64(2)}}, nil
+	}
 	if strings.HasPrefix(text, "SELECT token, state") { // on a slow machine, the store confirms a call
 		return step{row: []driver.Value{f.token(), "accepted"}}, nil
 	}

@@ -270,6 +270,9 @@ func TestVectorsOfProblems(t *testing.T) {
 	for _, v := range vectors[problemVector](t, "problems") {
 		got := provoke(t, v.Profile, v.Problem)
 		assert.Equal(t, v.Status, got.StatusCode, "%s %s", v.Profile, v.Problem)
+		if v.Profile == "acp" {
+			got.Header.Del("Idempotency-Key") // it comes from the request, and has a test of its own
+		}
 		assert.Len(t, got.Header, len(v.Headers))
 		for name, value := range v.Headers {
 			assert.Equal(t, value, got.Header.Get(name), "%s %s", v.Profile, v.Problem)

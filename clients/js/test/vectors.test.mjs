@@ -129,6 +129,7 @@ each('problems', async (v) => {
     sentKey || v.problem === 'not-replayable'
       ? (await ask({ sentKey }, { profile: v.profile }, { state: 'done', result: encodeDone(201, 1) })).reply
       : new Problem(v.problem, detail).toReply(v.profile, 'Idempotency-Key');
+  if (v.profile === 'acp') reply.headers.delete('idempotency-key'); // it comes from the request, and has a test of its own
   assert.deepEqual([reply.status, reply.headers, JSON.parse(reply.body)], [v.status, lowered(v.headers), v.body]);
 });
 
