@@ -22,6 +22,8 @@ type layout struct {
 	requests, notes sqltable.Located
 	inbox           pgstore.Tables
 	borrowed        bool // the inbox is not named after the table of requests, or not beside it
+
+	pinned // once the tables are ready
 }
 
 // ownInbox returns the inbox that belongs to a table of requests. Two tables never have the same.

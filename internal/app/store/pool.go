@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -103,12 +104,19 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 			dead()
 			return false
 		}
+		if strings.Contains(err.Message, otherStoreMark) {
+			err.Message = ErrOtherStore.Error() // pgx returns this error only if the connection ends
+			return false
+		}
 		return err.File != syncRepFile && staysOpen(conn, err) // more replies follow a cancelled wait than an error
 	}
 	hosts, first := hostsOf(config), p.firstHost.Load()
 	setHosts(config, slices.Concat(hosts[first:], hosts[:first]))
 	began := time.Now()
 	conn, err := stdlib.GetConnector(*config, stdlib.OptionShouldPing(failsPing)).Connect(ctx)
+	if pgconn.Timeout(err) && strings.Contains(err.Error(), "ValidateConnect") {
+		err = fmt.Errorf("%w. The login has worked, but no backend is free. If this is PgBouncer, set pool_mode = transaction", err)
+	}
 	if err == nil && p.afterConnect != nil {
 		if err = p.afterConnect(ctx, conn.(*stdlib.Conn).Conn()); err != nil {
 			_, conn = conn.Close(), nil

@@ -38,6 +38,7 @@ type tables struct {
 
 	given, schema, name string // the option table, and its parts
 	use                 use
+	id                  string  // the setting store-id
 	successor           *tables // the new store of a move, if that is PostgreSQL too
 
 	ready    atomic.Pointer[layout]
@@ -50,6 +51,7 @@ func newTables(db *sql.DB, table string) (*tables, error) {
 	requests, err := sqlstore.NewRequests(db, sqltable.Postgres, table)
 	t := &tables{db: db, requests: requests, notes: requests.Notes(), given: table, creating: make(chan struct{}, 1)}
 	t.schema, t.name = sqltable.Split(table)
+	t.requests.Rewrite = t.rewrite
 	return t, err
 }
 
@@ -111,6 +113,7 @@ func (t *tables) create(ctx context.Context) error {
 		return fmt.Errorf("the tables are missing or old, and this user may not create them: %w. Let the owner run the SQL that 'hapax schema' prints", refusal)
 	}
 	if err == nil {
+		l.pinned = t.pin(l)
 		t.ready.Store(l)
 	}
 	return err
@@ -163,5 +166,8 @@ func (t *tables) inboxTables(ctx context.Context) (pgstore.Tables, error) {
 	if err := t.create(ctx); err != nil {
 		return pgstore.Tables{}, err
 	}
-	return t.ready.Load().inbox, nil
+	l := t.ready.Load()
+	inbox := l.inbox
+	inbox.Check = l.idCheck
+	return inbox, nil
 }

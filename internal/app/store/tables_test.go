@@ -35,6 +35,7 @@ func TestTables(t *testing.T) {
 		{"a schema appears", site.aSchemaAppears}, {"duplicates", site.duplicates}, {"out of sight", site.outOfSight}, {"lost tables", site.lostTables},
 		{"first start", site.firstStart}, {"own inboxes", site.ownInboxes}, {"version 1", site.version1}, {"version 1 is shared", site.version1IsShared},
 		{"version 1 had no inbox", site.version1HadNoInbox}, {"later version", site.laterVersion}, {"old store", site.oldStore}, {"marks", site.marks},
+		{"behind a pooler", site.behindAPooler},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := site{&scene{T: t, server: s.server}, s.admin}
@@ -372,4 +373,28 @@ func (s site) marks() {
 	var outlasts bool
 	require.NoError(s, s.admin.QueryRow(`SELECT mark.expires_at_ms > new.expires_at_ms FROM hapax_httpidem mark, new`).Scan(&outlasts))
 	require.True(s, outlasts)
+}
+
+// A pooler can lead an open connection to a backend with another search path, or in another database.
+func (s site) behindAPooler() {
+	const id = "K7Q2"
+	_, err := s.as("hapax", "").Values().Swap(s.Context(), IDKey, nil, []byte(id))
+	require.NoError(s, err)
+	s.fill(s.as("hapax", "&table=shop.hapax_httpidem"), "staging")
+	target := s.url("hapax", "&pool_max_conns=1")
+	target.ID = id
+	p := s.opened(target).(*postgres)
+	s.fill(p, "a")
+
+	_, err = p.db.Exec(`SET search_path = shop`)
+	require.NoError(s, err)
+	s.begin(p, operation.Hold, "a", operation.Replay)
+	s.wantFilled(p, "a")
+
+	s.sql(`UPDATE public.hapax_httpidem_notes SET value = 'another id'`)
+	q := request(p, operation.Hold, "b")
+	_, err = q.Store.Claim(s.Context(), q, operation.Attempt{ID: operation.NewID()})
+	require.ErrorContains(s, err, ErrOtherStore.Error())
+	_, err = p.Inbox().Add(s.Context(), "/", &inbox.Event{ID: "b"})
+	require.ErrorContains(s, err, ErrOtherStore.Error())
 }

@@ -122,7 +122,7 @@ func (t *Target) Client() *hapax.Client {
 func (t *Target) Open() (s Store) {
 	if t.kind == postgresql {
 		p := t.openPostgres(t.postgres, asStore)
-		s, p.pool.afterConnect = p, p.checkConnection(t.ID)
+		s, p.id, p.pool.afterConnect = p, t.ID, p.checkConnection(t.ID)
 	} else {
 		s = OnServer(t.Client())
 	}

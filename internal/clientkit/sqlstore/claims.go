@@ -23,6 +23,8 @@ type Table struct {
 	RowKey func(key string) string
 	// ReportsCancelledWaits says that the driver returns an error if a wait for the synchronous standby is cancelled.
 	ReportsCancelledWaits bool
+	// Rewrite, if set, changes the text of each statement before it is sent.
+	Rewrite func(text string) string
 
 	db      *sql.DB
 	on      sqltable.Querier

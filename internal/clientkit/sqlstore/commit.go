@@ -19,6 +19,9 @@ func (t *Table) inTransaction() bool {
 
 // run sends one statement. After a serialization failure in the caller's transaction, only the caller can start again.
 func (t *Table) run(ctx context.Context, text string, send func(text string) error) error {
+	if t.Rewrite != nil {
+		text = t.Rewrite(text)
+	}
 	if t.inTransaction() {
 		return send(strings.ReplaceAll(text, sqltable.Durable, sqltable.AtLeastDurable))
 	}

@@ -60,6 +60,11 @@ func (n Notes) Query(key string) (text string, argument any) {
 	return n.words.Replace(getNote), noteName(key)
 }
 
+// Condition returns SQL that is true if the key has this value.
+func (n Notes) Condition(key string, value []byte) string {
+	return n.words.Replace(fmt.Sprintf(`EXISTS (SELECT FROM {table} WHERE key = decode('%x', 'hex') AND value = decode('%x', 'hex'))`, noteName(key), value))
+}
+
 // Swap stores a value for good, if the key has the value old. With nil for old, the key must not exist.
 func (n Notes) Swap(ctx context.Context, key string, old, value []byte) (swapped bool, err error) {
 	const forever = "9223372036854775807"

@@ -46,11 +46,15 @@ func In(db *sql.DB, tables func(context.Context) (Tables, error)) *Store { retur
 type connection struct {
 	conn   *pgx.Conn
 	prefix string
+	check  string
 }
 
 func (c connection) send(ctx context.Context, b *pgx.Batch) error {
 	for _, q := range b.QueuedQueries {
 		q.SQL = strings.ReplaceAll(q.SQL, DefaultPrefix, c.prefix)
+		if strings.HasSuffix(q.SQL, sqltable.AtLeastDurable) {
+			q.SQL += c.check
+		}
 	}
 	return c.conn.SendBatch(ctx, b).Close()
 }
@@ -68,7 +72,7 @@ func (s *Store) withConn(ctx context.Context, use func(connection) error) error 
 	defer pooled.Close()
 	rawErr := pooled.Raw(func(raw any) error {
 		conn := raw.(*stdlib.Conn).Conn()
-		if err = use(connection{conn, tables.qualified()}); conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
+		if err = use(connection{conn, tables.qualified(), tables.Check}); conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
 			return driver.ErrBadConn // the pool closes it, which ends the transaction
 		}
 		return nil

@@ -19,7 +19,11 @@ var Schema string
 const DefaultPrefix = "hapax_inbox_"
 
 // Tables names the tables of an inbox. Without a Schema, the search path decides. Prefix has only a-z, 0-9 and _.
-type Tables struct{ Schema, Prefix string }
+type Tables struct {
+	Schema, Prefix string
+	// Check is "", or AND and a condition that raises an error in the wrong database. Each transaction begins with it.
+	Check string
+}
 
 // Names returns the names of all tables, without the schema.
 func (t Tables) Names() []string { return []string{t.Routes(), t.Prefix + "counts", t.Events()} }
