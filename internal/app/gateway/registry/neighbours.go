@@ -128,7 +128,12 @@ func (d *document) isForeign(p settings.Place) (foreign bool) {
 // neighbours returns the warnings about other services that have the prefix of the route p.
 func (d *document) neighbours(s service, p settings.Place) (warnings []string) {
 	for holder := range d.holders(p.Inbox) {
-		if p.Service == "" && p.Stores && holder.Prefix() != p.Prefix() && strings.HasPrefix(p.Prefix(), holder.Prefix()) {
+		switch {
+		case !p.Stores || holder.Prefix() == p.Prefix() || !strings.HasPrefix(p.Prefix(), holder.Prefix()):
+		case p.Service != "":
+			warnings = append(warnings, fmt.Sprintf("The inbox %s belongs to another service. This one uses the prefix '%s'. If it has used that inbox before, "+
+				"under another name or an earlier release, its events wait there, and their duplicates run again. Otherwise, set this prefix on the route", p.Inbox, p.Prefix()))
+		default:
 			warnings = append(warnings, fmt.Sprintf("The inbox %s belongs to another service. Its gateways share no secret with this one, which leaves their events alone, and uses the prefix '%s'. "+
 				"Give each service its own name in the setting service. If it is the same service with a new secret, list the old secret too", p.Inbox, p.Prefix()))
 		}
@@ -149,8 +154,5 @@ func sharesRecords(a, b settings.Place) bool {
 
 // differs reports whether the route other, which is one of theirs, belongs to another service than our route p.
 func (s service) differs(p, other settings.Place, theirs settings.Layout) bool {
-	if p.Inbox != "" {
-		return !sameService(p, other)
-	}
-	return !s.owns(theirs)
+	return p.Inbox != "" && !sameService(p, other) || !s.owns(theirs)
 }

@@ -203,6 +203,7 @@ func TestTwoServicesWithOnePrefixAreWarned(t *testing.T) {
 		{"{path: /a, scope: shared, service: a}", "{path: /b, scope: shared, service: b}"},
 		{"{scope: shared}", "{upstream: 'http://staging', scope: shared}"},
 		{"{webhook: stripe, secret-env: A}", "{webhook: stripe, secret-env: B}"},
+		{"{webhook: stripe, secret-env: A}", "{upstream: 'http://staging', webhook: stripe, secret-env: A}"},
 	} {
 		m := newMemory()
 		a, b := start(t, m, pair[0]), start(t, m, pair[1])
@@ -219,21 +220,23 @@ func hook(settings string) string {
 
 func TestWhoSharesAnInbox(t *testing.T) {
 	const elsewhere = ", upstream: 'http://staging'"
+	const noName, otherPrefix = "Give each service its own name in the setting service", "their duplicates run again"
 	for _, c := range []struct {
 		first, second string
 		stopped       bool // the first, before the second starts
-		shared, warns bool
+		shared        bool
+		warning       string
 	}{
 		{first: "secret-env: A", second: "secret-env: A", shared: true},
-		{first: "secret-env: A", second: "secret-env: [B, A]" + elsewhere, shared: true},
+		{first: "secret-env: A", second: "secret-env: [B, A]" + elsewhere, shared: true, warning: "Two services share the prefix"},
 		{first: "secret-env: A", second: "secret-env: A, service: shop", shared: true},
 		{first: "secret-env: A, service: shop", second: "secret-env: B, service: shop", shared: true},
 		{first: "secret-env: A", second: "secret-env: B", stopped: true, shared: true},
-		{first: "secret-env: A", second: "secret-env: B", warns: true},
-		{first: "secret-env: A", second: "secret-env: B" + elsewhere, stopped: true, warns: true},
-		{first: "secret-env: A", second: "secret-env: B, service: staging", stopped: true},
-		{first: "secret-env: A, service: shop", second: "secret-env: A, service: staging"},
-		{first: "secret-env: A, service: shop", second: "secret-env: A, service: staging", stopped: true},
+		{first: "secret-env: A", second: "secret-env: B", warning: noName},
+		{first: "secret-env: A", second: "secret-env: B" + elsewhere, stopped: true, warning: noName},
+		{first: "secret-env: A", second: "secret-env: B, service: staging", stopped: true, warning: otherPrefix},
+		{first: "secret-env: A, service: shop", second: "secret-env: A, service: staging", warning: otherPrefix},
+		{first: "secret-env: A, service: shop", second: "secret-env: A, service: staging", stopped: true, warning: otherPrefix},
 	} {
 		m := newMemory()
 		first := start(t, m, hook(c.first))
@@ -243,8 +246,8 @@ func TestWhoSharesAnInbox(t *testing.T) {
 		second := start(t, m, hook(c.second))
 		require.Equal(t, "/h", first.inbox())
 		require.Equal(t, c.shared, second.inbox() == "/h", "%+v", c)
-		if c.warns {
-			require.Contains(t, second.warnings(), "Give each service its own name in the setting service", "%+v", c)
+		if c.warning != "" {
+			require.Contains(t, second.warnings(), c.warning, "%+v", c)
 		} else {
 			require.Empty(t, second.warnings(), "%+v", c)
 		}
@@ -268,6 +271,23 @@ func TestTwoServicesStartAtOnce(t *testing.T) {
 	require.Equal(t, []string{"/h", "httpidem:b:/h"}, []string{quick.inbox(), slow.inbox()})
 }
 
+func TestTheWarningEndsWhenTheRouteHasItsPrefix(t *testing.T) {
+	m := newMemory()
+	start(t, m, hook("secret-env: A, service: a"))
+	b := start(t, m, hook("secret-env: B, service: b"))
+	require.Contains(t, b.warnings(), "set this prefix on the route")
+	require.NoError(t, b.reload(hook("secret-env: B, service: b, prefix: 'httpidem:b:'")))
+	require.Empty(t, b.warnings())
+	require.Equal(t, "httpidem:b:/h", b.inbox())
+}
+
+func TestANewSenderNeedsNoConfirmation(t *testing.T) {
+	const api = "{scope: shared}"
+	g := start(t, newMemory(), api)
+	require.NoError(t, g.reload(api, hook("secret-env: A")))
+	require.ErrorContains(t, g.reload(api, hook("secret-env: A"), "{path: /g, webhook: github, id: 'header:Idempotency-Key', secret-env: A}"), "between a route with scope and one with webhook")
+}
+
 func TestAnInboxStaysWithItsService(t *testing.T) {
 	m := newMemory()
 	production, staging := start(t, m, hook("secret-env: A")), start(t, m, hook("secret-env: S"))
@@ -275,7 +295,7 @@ func TestAnInboxStaysWithItsService(t *testing.T) {
 	require.NoError(t, production.reload(hook("secret-env: B")))
 	require.NoError(t, staging.reload(hook("secret-env: T")))
 	require.NoError(t, staging.reload(hook("secret-env: T, service: staging")))
-	require.Empty(t, production.warnings()+staging.warnings())
+	require.Empty(t, production.warnings())
 	require.Equal(t, []string{"/h", own}, []string{production.inbox(), staging.inbox()})
 	require.Subset(t, production.View().ForeignSecrets, staging.config.Routes[0].Webhook.SecretNames())
 	require.ErrorContains(t, staging.reload(hook("secret-env: T, service: renamed")), "have prefix 'httpidem:renamed:'")

@@ -113,6 +113,7 @@ func (l Layout) ChangesSince(earlier Layout) (changes []Change, lost bool) {
 				c, lost = l.movedWebhook(*before, earlier), true
 			case !protected:
 				c = newChange("requests to %s pass without protection", at.Host+at.Path)
+			case after.hasNewSender(*before):
 			default:
 				c = namingChange(at, *before, *after)
 			}
@@ -122,6 +123,13 @@ func (l Layout) ChangesSince(earlier Layout) (changes []Change, lost bool) {
 		}
 	}
 	return changes, lost
+}
+
+// hasNewSender reports whether p takes webhooks at a path that was only a part of the route before. That route has refused
+// a sender without its key, so the sender has no records there.
+func (p Place) hasNewSender(before Place) bool {
+	hasKey := strings.Contains(strings.ToLower(p.Naming["id"]), strings.ToLower(before.Naming["key-header"]))
+	return p.Inbox != "" && before.Inbox == "" && p.Path != before.Path && !hasKey
 }
 
 // movedWebhook looks for a new route of the same sender, to which the sender's retries would go.

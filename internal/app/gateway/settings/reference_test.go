@@ -123,9 +123,11 @@ func atAReload(name string) string {
 		return "yes, but restart to turn TLS on or off"
 	case name == "path", name == "host", name == "methods", name == "pass":
 		return "confirm, if protected requests get another route"
+	case name == "service":
+		return "confirm, if the route has an inbox"
 	case slices.ContainsFunc(changed.Warnings, func(w string) bool { return strings.HasPrefix(w, name+" ") }):
 		return "restart"
-	case slices.Contains(slices.Collect(maps.Keys(new(Route).naming())), name):
+	case slices.Contains(slices.Collect(maps.Keys(new(Route).naming())), name), name == "auth-header":
 		return "confirm"
 	}
 	return "yes"
