@@ -265,14 +265,22 @@ func TestGatewayBeforeVarnish(t *testing.T) {
 	s.gateway.awaitLog("shows a proxy")
 }
 
-// Without the recipe, Varnish sends the second request twice.
-func TestVarnishRecipe(t *testing.T) {
+func startCaddy(t *testing.T, port string, servers [2]string, _ int) *webProgram {
+	file, dir := saveFile(t, "Caddyfile", "{\nadmin off\n}\n"+guideBlock(t, recipesPage, "caddyfile", 0, ":8000", ":"+port, "10.0.0.1:3000", servers[0])), t.TempDir()
+	return startWebProgram(t, dir, port, "env", "HOME="+dir, need(t, "caddy", requireProxies), "run", "--config", file)
+}
+
+// Without their recipes, these proxies send the second request twice.
+func TestRecipesAgainstReusedConnections(t *testing.T) {
 	t.Parallel()
-	s := startProxiedService(t, varnishWith(guideBlock(t, recipesPage, "vcl", 0)), patientMilli, "")
-	s.send(http.MethodPost, "/", "first")
-	exchange(http.MethodPost, s.gateway.url()+"/crash", "", http.Header{"Idempotency-Key": {"empty"}})
-	if _, runs := s.send(http.MethodPost, "/crash", "empty"); runs != 1 {
-		t.Errorf("%d runs", runs)
+	for _, proxy := range []startProxy{varnishWith(guideBlock(t, recipesPage, "vcl", 0)), startCaddy} {
+		s := startProxiedService(t, proxy, patientMilli, "")
+		s.send(http.MethodPost, "/", "first")
+		exchange(http.MethodPost, s.gateway.url()+"/crash", "", http.Header{"Idempotency-Key": {"empty"}})
+		if _, runs := s.send(http.MethodPost, "/crash", "empty"); runs != 1 {
+			t.Errorf("%d runs", runs)
+		}
+		s.wantUnknown(http.MethodPost, "/crash")
 	}
 }
 

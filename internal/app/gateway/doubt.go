@@ -24,8 +24,10 @@ func (rt *route) doubt(res *http.Response) string {
 		return ""
 	case proxyError.MatchString(strings.Join(h["Proxy-Status"], ",")):
 		return fmt.Sprintf("Proxy-Status says that a proxy has made this %d, perhaps after it sent the request", status)
-	case status == http.StatusInternalServerError, rt.Profile == httpop.ACP && isACPError(res):
+	case rt.Profile == httpop.ACP && isACPError(res):
 		return ""
+	case status == http.StatusInternalServerError:
+		return rt.doubtOf500(res)
 	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout: // HAProxy and many others leave no sign
 		return fmt.Sprintf("a proxy can answer %d after it has sent the request", status)
 	}
@@ -38,7 +40,19 @@ func (rt *route) doubt(res *http.Response) string {
 	return ""
 }
 
+// doubtOf500 exists because proxies in Node answer 500 when their connection breaks.
+func (rt *route) doubtOf500(res *http.Response) string {
+	if rt.Profile == httpop.ACP {
+		return "this 500 is not an error of the Agentic Commerce Protocol, so a proxy may have made it"
+	}
+	if body, _ := upstream.Whole(res); nodeProxyError.Match(body) {
+		return "this 500 says that a connection of Node has broken"
+	}
+	return ""
+}
+
 var (
+	nodeProxyError = regexp.MustCompile(`"code":"(UND_ERR_|FST_REPLY_FROM_|ECONNRESET)`)
 	// proxyError matches the parameter by which a proxy says that it has met an error (RFC 9209, section 2.1.1).
 	proxyError = regexp.MustCompile(`;\s*error=`)
 	// proxyNames has no server that calls the handler in its own process, such as Tomcat's Apache-Coyote.
@@ -60,7 +74,7 @@ func signOfProxy(h http.Header) string {
 }
 
 // warnOfProxy warns once if a proxy has passed a request of a kind that proxies send again by default: nginx a PUT or
-// a DELETE, and Varnish any request without a body. The gateway can neither see nor prevent that.
+// a DELETE, and Varnish and those in Go any request without a body. The gateway can neither see nor prevent that.
 func (rt *route) warnOfProxy(x *exchange) {
 	method := x.request.Method
 	repeatable := method == http.MethodPut || method == http.MethodDelete || x.request.ContentLength == 0

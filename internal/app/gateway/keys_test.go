@@ -38,6 +38,7 @@ func TestWhichAnswersAreReplayed(t *testing.T) {
 	s := newService(t, func(w http.ResponseWriter, r *http.Request) {
 		status, _ := strconv.Atoi(r.Header.Get("Idempotency-Key"))
 		w.WriteHeader(status)
+		fmt.Fprint(w, `{"type":"processing_error","code":"a","message":"b"}`)
 	})
 	g := start(t, s, `routes: [{upstream: UPSTREAM, scope: shared}, {upstream: UPSTREAM, scope: shared, path: /acp, profile: acp, prefix: "acp:"}]`)
 	for path, runs := range map[string]map[int]int64{"/": {204: 1, 402: 1, 500: 1, 401: 2, 429: 2}, "/acp": {402: 1, 500: 2}} {

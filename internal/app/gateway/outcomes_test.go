@@ -95,9 +95,10 @@ func TestAnErrorThatMayBeAProxysFreesNoKey(t *testing.T) {
 
 		{"/acp", 502, nil, unknown}, {"/acp", 504, nil, unknown}, {"/acp", 503, nil, unknown}, {"/acp", 524, h{"Add: Server: cloudflare"}, unknown},
 		{"/acp", 500, h{"Add: Proxy-Status: edge; error=proxy_internal_error"}, unknown}, {"/acp", 504, h{`Body: {"message":"timed out"}`}, unknown},
-		{"/acp", 500, h{nginx}, freed}, {"/acp", 502, h{acpError}, freed}, {"/acp", 503, h{nginx, acpError}, freed}, {"/acp", 503, h{later}, freed},
+		{"/acp", 500, nil, unknown}, {"/acp", 500, h{nginx, acpError}, freed}, {"/acp", 502, h{acpError}, freed}, {"/acp", 503, h{nginx, acpError}, freed}, {"/acp", 503, h{later}, freed},
 
 		{"/hook", 502, nil, unknown}, {"/hook", 504, h{acpError}, unknown}, {"/hook", 503, nil, unknown}, {"/hook", 503, h{later, nginx}, unknown},
+		{"/hook", 500, h{`Body: {"statusCode":500,"code":"UND_ERR_SOCKET"}`}, unknown},
 		{"/hook", 500, h{nginx}, freed}, {"/hook", 400, h{nginx}, freed}, {"/hook", 503, h{later}, freed}, {"/hook", 502, h{"Say: nothing-done"}, freed},
 
 		{"/grpc", 200, grpc("8", "stream terminated by RST_STREAM with error code: ENHANCE_YOUR_CALM"), unknown},

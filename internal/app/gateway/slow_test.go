@@ -149,8 +149,9 @@ func TestSlowUploadsHoldNoMemoryAndNoPlace(t *testing.T) {
 func TestAClientMustKeepAPace(t *testing.T) {
 	t.Parallel()
 	forEachProtocol(t, newService(t, echo), oneRoute(shared), func(t *testing.T, g *running) {
-		upload := func(key string, bytesPerSecond int) answer {
-			return answerOf(g.post(key, steady{strings.NewReader(longText[:20_000]), bytesPerSecond, time.Second}))
+		upload := func(key string, bytesPerStep int) answer {
+			const step = 990 * time.Millisecond // a write at the moment of the timeout could fail before the answer is read
+			return answerOf(g.post(key, steady{strings.NewReader(longText[:20_000]), bytesPerStep, step}))
 		}
 		upload("a", 500).is(t, 200, "")
 		upload("b", 300).is(t, 408, "slow-client")

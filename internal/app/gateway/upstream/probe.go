@@ -132,7 +132,7 @@ func (o *Once) prepare(c *connection, r *http.Request, p plan) (*connection, err
 					p.probes, p.single = 0, true
 				}
 			})
-		case errors.Is(err, errSilent) || o.dropsProbes(r):
+		case errors.Is(err, errSilent) || o.drops(r, p.probe):
 			o.note(func(f *findings) { f.mute(time.Now()) })
 			p.probes = 0
 		default:
@@ -199,9 +199,9 @@ func showsRateLimit(res *http.Response) bool {
 	return res.StatusCode == http.StatusTooManyRequests
 }
 
-// dropsProbes tells a service that closes the connection at a probe, as some do for an unknown path, from a
+// drops tells a service that closes the connection at a probe, as some do for an unknown path, from a
 // forwarder whose service is down. Most servers answer OPTIONS * without the application.
-func (o *Once) dropsProbes(r *http.Request) bool {
+func (o *Once) drops(r *http.Request, dropped *probe) bool {
 	var suspect bool
 	o.note(func(f *findings) { suspect = !f.probeWorked || f.downFor(maxPatience, time.Now()) })
 	answers := func(p *probe) bool {
@@ -213,7 +213,7 @@ func (o *Once) dropsProbes(r *http.Request) bool {
 		_, err = o.ask(c, r, p)
 		return err == nil
 	}
-	return suspect && answers(asteriskProbe) && !answers(pathProbe) // the service may have come up just now
+	return suspect && answers(asteriskProbe) && !answers(dropped) // the service may have come up just now
 }
 
 // confirm returns nil if a missing receipt proves that r has not begun. A deploy may have put another kind of

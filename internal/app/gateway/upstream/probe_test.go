@@ -328,7 +328,7 @@ func TestProbesAreFewAndTheLogHasOneLine(t *testing.T) {
 		`with each body" server=gunicorn`:          likeGunicorn,
 		`with each body" server=puma`:              likePuma,
 		`sends no Expect" server="another server"`: serving(nodeRefusal, false, true, ""), // it only looks like Node
-		`sends no Expect" server=Go`:               likeGo,
+		`without a body again" server=Go`:          likeGo,
 		"closes each connection":                   likeUWSGI,
 		"behind a proxy":                           likeProxy,
 	} {
