@@ -10,14 +10,9 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 )
 
 const (
-	// smallBytes is the size up to which a body or a response needs no share, and so never waits for others (E6).
-	smallBytes = 16 << 10
-	// byteCost is what a byte counts against max-buffer-memory. Go's collector lets the heap grow to twice what is in use.
-	byteCost = 2
 	// operationBytes is about what an operation takes without a share: two connections, their goroutines, and small bodies.
 	// Long responses get so much less.
 	operationBytes = 192 << 10
@@ -30,9 +25,6 @@ const (
 
 	// bufferPatience is how long a request waits for memory, before it gets 503.
 	bufferPatience = 2 * time.Second
-	// responsePatience is how long a response waits in its connection. Then it moves to a temporary file.
-	// It is shorter than the time after which puma gives up a write, 10 s.
-	responsePatience = 8 * time.Second
 )
 
 var (
@@ -120,46 +112,14 @@ func (x *exchange) leave() {
 	}
 }
 
-// costOf returns what a body or a response of this size counts.
-func costOf(bytes int) int {
-	if bytes <= smallBytes {
-		return 0
-	}
-	return bytes * byteCost
-}
-
 // hold lets the buffer of a request that has not begun grow. It reports whether there was enough memory.
 func (x *exchange) hold(bytes int, patience time.Duration) bool {
-	return x.buffer.GrowTo(x.request.Context(), memory.New, costOf(bytes), patience)
+	return x.buffer.GrowTo(x.request.Context(), memory.New, memory.CostOf(bytes), patience)
 }
 
-// responseBuffer lets a long response wait for memory. The wait does not count against max-wait, because the service
-// has answered. After it, the response overdraws the budget, because the operation must end. But it stays in its file
-// until the store can take it, so only a few do so at a time. A stop ends both waits.
-func (rt *route) responseBuffer(x *exchange, giveUpAt time.Time) upstream.Buffer {
-	return upstream.Buffer{
-		WholeBytes: rt.MaxResponseBytes,
-		Reserve: func(bytes int) bool {
-			if left := time.Until(giveUpAt); x.giveUp.Stop() {
-				defer x.giveUp.Reset(left)
-			}
-			return x.buffer.GrowTo(rt.g.stopping, memory.Begun, costOf(len(x.body)+bytes), responsePatience)
-		},
-		Insist: func(bytes int, inFile bool) {
-			if inFile {
-				x.takeWriteTurn(bytes, rt.MaxWait)
-			}
-			x.buffer.Force(costOf(len(x.body) + bytes))
-		},
-	}
-}
-
-// takeWriteTurn lets long responses and events queue before the store's timeout begins. Sent all at once, they timed out
-// on a slow disk, and their retries filled the store's buffers.
+// takeWriteTurn waits until the store may get an event of this size.
 func (x *exchange) takeWriteTurn(bytes int, patience time.Duration) (done func()) {
-	if bytes > smallBytes {
-		x.writeTurn.GrowTo(x.g.stopping, memory.New, bytes, patience) // after that, it is stored anyway
-	}
+	x.writeTurn.AwaitTurn(x.g.stopping, bytes, patience)
 	return func() { x.writeTurn.ShrinkTo(0) }
 }
 
@@ -175,10 +135,10 @@ func (rt *route) affordableEvents() int {
 	if bytes == 0 {
 		bytes = min(guessBytes, rt.MaxBodyBytes)
 	}
-	if bytes <= smallBytes {
+	if bytes <= memory.SmallBytes {
 		return rt.Inbox.Concurrency
 	}
-	return rt.g.buffers.FreeBytes(rt.owner) / costOf(bytes)
+	return rt.g.buffers.FreeBytes(rt.owner) / memory.CostOf(bytes)
 }
 
 // peak is the largest of some sizes.

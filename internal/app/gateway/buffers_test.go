@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 )
 
@@ -70,7 +71,7 @@ func TestAResponseWithoutMemoryWaitsInAFileForTheStore(t *testing.T) {
 		someShare(&g.writes).Force(1)
 		first := make(chan answer)
 		go func() { first <- g.do("POST /long", "a", "Idempotency-Key: k") }()
-		time.Sleep(2 * responsePatience)
+		time.Sleep(2 * attempt.ResponsePatience)
 		require.Less(t, g.buffers.UsedBytes(), 4<<20)
 		g.do("POST /pay", "a", "Idempotency-Key: short").is(t, 200, "a")
 

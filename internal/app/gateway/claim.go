@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -48,7 +50,7 @@ func (rt *route) describeService() error {
 func (rt *route) site(r *http.Request) string { return cmp.Or(rt.Host, siteOf(r)) }
 
 func (rt *route) keyedStages() []stage {
-	return []stage{rt.pinHeaders, rt.identify, rt.read, rt.readKey, rt.claim, rt.forward, rt.settle}
+	return []stage{rt.pinHeaders, rt.identify, rt.read, rt.readKey, rt.run}
 }
 
 // readKey names the operation.
@@ -77,57 +79,75 @@ var outcomes = map[operation.Outcome]string{
 	operation.Unavailable: "unavailable", operation.NotRecorded: "unrecorded", operation.OwnershipLost: "lost",
 }
 
+var endings = map[operation.Ending]string{operation.Finished: "ran", operation.NothingDone: "released", operation.Aborted: "aborted"}
+
 func failureOf(o operation.Outcome, reason error) error {
-	return &operationFailure{&failure{httpop.Problems[o], outcomes[o], reason}, o}
+	return &failure{httpop.Problems[o], outcomes[o], reason}
 }
 
-// claim lets the request go on only if the store grants its operation.
-func (rt *route) claim(x *exchange) error {
-	x.addTraceToLabel()
-	op, refused := x.begin()
-	if _, overLimit := refused.(*failure); overLimit {
-		return refused
+// run makes the attempt, and answers the client.
+func (rt *route) run(x *exchange) error {
+	addTraceToLabel(&x.claim)
+	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: x, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
+	o := x.attempt.Run(x.body)
+	// A stored response must not wait in memory. If it does not fit into the budget, drop it, wait, and ask the store again.
+	if bytes := len(x.body) + o.StoredBytes; o.StoredBytes > memory.SmallBytes && !x.hold(bytes, 0) {
+		if !x.hold(bytes, bufferPatience) {
+			return refusal(problemBusy, errNoMemory)
+		}
+		o = x.attempt.Run(x.body)
 	}
+	if x.err = o.Remark; o.Ending != "" {
+		x.prepaid = nil
+	}
+	switch o.Kind {
+	case attempt.Replayed:
+		return rt.answerRetry(x, o.Stored)
+	case attempt.Answered:
+		if x.outcome, x.err = endings[o.Ending], errors.Join(x.err, o.Err); o.State == operation.KeyReused {
+			x.outcome = "lost"
+		}
+		if rt.Webhook != nil && o.Ending != operation.Finished && o.Response.StatusCode/100 == 2 {
+			o.Response.StatusCode = http.StatusServiceUnavailable // after a 2xx, the sender would never try again
+		}
+		return x.relay(o.Response)
+	}
+	return failureOfAttempt(o)
+}
+
+// failureOfAttempt is for an attempt that has no response for the client.
+func failureOfAttempt(o attempt.Outcome) error {
+	_, overQuota := o.Err.(*failure)
+	switch p := problemNoAnswer; {
+	case overQuota:
+		return o.Err
+	case o.Kind == attempt.Refused: // the quota is in the store too
+		return failureOf(operation.Unavailable, o.Err)
+	case o.Kind == attempt.Denied && errors.Is(o.Err, errManyReplies):
+		return refusal(problemBusy, o.Err)
+	case o.Kind == attempt.Denied, o.Kind == attempt.Unrecorded:
+		return failureOf(o.State, o.Err)
+	case o.Ending == operation.NeverBegan:
+		return &failure{problemNotSent, "released", o.Err}
+	default:
+		if o.Kind == attempt.TimedOut {
+			p.Status = http.StatusGatewayTimeout
+		}
+		return &failure{p, "aborted", o.Err}
+	}
+}
+
+// answerRetry answers a request whose operation has the stored response s.
+func (rt *route) answerRetry(x *exchange, s *stored.Response) error {
+	linkToFirstRequest(&x.claim)
 	switch {
-	case refused != nil: // the quota is in the store too
-		return failureOf(operation.Unavailable, refused)
-	case op.Outcome == operation.Run:
-		x.op, x.prepaid = op, nil
-		return nil
-	case errors.Is(op.Err, errManyReplies):
-		return refusal(problemBusy, op.Err)
-	case op.Outcome != operation.Replay:
-		return failureOf(op.Outcome, op.Err)
-	}
-	x.linkToFirstRequest()
-	switch s, err := httpop.Replay(op.Result); {
-	case err != nil:
-		return failureOf(operation.Unavailable, err)
 	case rt.Webhook != nil:
 		return rt.answerDuplicate(x, s)
 	case s.Reason != 0:
 		return &failure{rt.service.NotReplayed(s), "unreplayable", nil}
-	default:
-		x.outcome = "replayed"
-		return x.replay(s)
 	}
-}
-
-// begin claims the operation. A stored response must not wait in memory. If it does not fit into the budget,
-// begin drops it, waits, and asks the store again.
-func (x *exchange) begin() (*operation.Operation, error) {
-	op, refused := x.claim.Begin()
-	if refused != nil || op.Outcome != operation.Replay || len(op.Result) <= smallBytes || x.fromInbox {
-		return op, refused
-	}
-	bytes := len(x.body) + len(op.Result)
-	if x.hold(bytes, 0) {
-		return op, nil
-	}
-	if !x.hold(bytes, bufferPatience) {
-		return nil, refusal(problemBusy, errNoMemory)
-	}
-	return x.claim.Begin()
+	x.outcome = "replayed"
+	return x.replay(s)
 }
 
 func (x *exchange) replay(s *stored.Response) error {
@@ -136,7 +156,7 @@ func (x *exchange) replay(s *stored.Response) error {
 	h.Set(x.claim.Profile.ReplayedHeader(), "true")
 	x.claim.Profile.Echo(h, x.request.Header)
 	x.shareWithOrigin(h)
-	unfoldTrailers(h)
+	attempt.UnfoldTrailers(h)
 	x.WriteHeader(s.Status)
 	_ = x.send(s.Body, 0)
 	return errAnswered
@@ -147,15 +167,5 @@ func (x *exchange) cleanUp() {
 	defer x.buffer.ShrinkTo(0)
 	defer x.writeTurn.ShrinkTo(0)
 	x.prepaid.refund()
-	if x.op != nil {
-		_, _ = x.op.End(operation.Aborted, nil) // the runner goes on trying
-	}
-	if x.response != nil {
-		_ = x.response.Body.Close()
-		x.response.Body, x.response.Request = http.NoBody, nil // see leave
-	}
-	if x.cancel != nil {
-		x.giveUp.Stop()
-		x.cancel(nil)
-	}
+	x.attempt.Close()
 }

@@ -132,7 +132,7 @@ func (x *exchange) sendPreflight() *http.Response {
 	if x.route != nil && r.Header[x.route.KeyHeader] != nil {
 		out.Header.Set("Access-Control-Request-Headers", strings.ToLower(x.route.KeyHeader))
 	}
-	rt.rewrite(&httputil.ProxyRequest{In: r, Out: out})
+	rt.rewrite(httputil.ProxyRequest{In: r, Out: out})
 	res, err := rt.plain.Transport.RoundTrip(out)
 	if err != nil {
 		return nil

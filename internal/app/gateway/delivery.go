@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -9,112 +10,117 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
-// deliver takes a stored event through the stages that a webhook without an inbox goes through.
+// deliver makes one attempt with a stored event.
 func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {
 	defer func() {
 		if cause := recover(); cause != nil { // otherwise this event would end each gateway that starts
 			result = inbox.Result{Outcome: inbox.Blocked, Problem: fmt.Sprint("panic: ", cause)}
 		}
 	}()
-	answer := &answerStart{header: http.Header{}}
-	x, err := rt.exchangeFor(d, answer)
+	claim, body, err := rt.requestFor(d)
 	if err != nil {
 		return inbox.Result{Outcome: inbox.Blocked, Problem: err.Error()}
 	}
-	defer func() { x.endDelivery(result.Outcome) }()
-	defer x.cleanUp()
-	rt.largestEvent.note(len(x.body))
-	x.owner = rt.owner
-	x.buffer.Force(costOf(len(x.body))) // it is in memory already: see affordableEvents
+	defer func() { endDelivery(claim, result.Outcome) }()
+	a := attempt.Attempt{
+		Route: &rt.attempts, Claim: claim,
+		Buffer: &memory.Share{Budget: &rt.g.buffers, Owner: &rt.owner}, WriteTurn: &memory.Share{Budget: &rt.g.writes, Owner: &rt.owner},
+	}
+	defer a.Buffer.ShrinkTo(0)
+	defer a.WriteTurn.ShrinkTo(0)
+	defer a.Close()
+	rt.largestEvent.note(len(body))
+	a.Buffer.Force(memory.CostOf(len(body))) // it is in memory already: see affordableEvents
 	// A connection can take seconds to fail. With a claim, a crash in this time would leave an unknown outcome.
 	began := time.Now()
-	if err := rt.once.StillDown(rt.g.aborted); err != nil {
+	if err := rt.attempts.Once.StillDown(rt.g.aborted); err != nil {
 		return inbox.Result{Outcome: inbox.Unreachable, Attempt: inbox.Attempt{At: began, Took: time.Since(began), Answer: withoutQuotes(err.Error())}}
 	}
-	if err := rt.claim(x); err != nil {
-		return withoutRequest(err)
+	addTraceToLabel(claim)
+	o := a.Run(body)
+	switch o.Kind {
+	case attempt.Replayed:
+		linkToFirstRequest(claim)
+		return inbox.Result{Outcome: inbox.Duplicate}
+	case attempt.Denied:
+		return withoutRequest(o)
 	}
-	result = inbox.Result{Outcome: inbox.Failed, Attempt: inbox.Attempt{At: time.Now()}}
-	_ = rt.forward(x) // it never fails
-	result.Attempt.Took = time.Since(result.Attempt.At)
-	if res := x.response; res != nil {
-		result.Attempt.Status, result.RetryAfter = res.StatusCode, retryAfter(res.Header, time.Now())
-	}
-	_ = rt.settle(x) // if the store fails, the runner goes on trying
-	result.Attempt.Answer = string(answer.body)
-	if f, failed := x.failed.(*failure); failed {
-		result.Attempt.Answer = withoutQuotes(f.Error())
+	return rt.resultOf(o)
+}
+
+// resultOf is for an attempt that has called the service.
+func (rt *route) resultOf(o attempt.Outcome) inbox.Result {
+	result := inbox.Result{Outcome: inbox.Failed, Attempt: inbox.Attempt{At: o.Began, Took: o.Took}}
+	if res := o.Response; res != nil {
+		body, _ := upstream.Take(res)
+		result.Attempt.Status, result.Attempt.Answer = res.StatusCode, string(body[:min(len(body), inbox.MaxAnswerBytes)])
+		result.RetryAfter = retryAfter(res.Header, time.Now())
+	} else {
+		result.Attempt.Answer = withoutQuotes(o.Err.Error())
 	}
 	switch {
-	case x.ending == operation.Finished:
+	case o.Ending == operation.Finished: // if the store has failed, the runner goes on trying
 		result.Outcome = inbox.Accepted
-	case x.response == nil && rt.g.aborted.Err() != nil:
+	case o.Response == nil && rt.g.aborted.Err() != nil:
 		result.Outcome = inbox.Stalled
-	case x.ending == operation.NeverBegan:
+	case o.Kind == attempt.Unreachable:
 		result.Outcome = inbox.Unreachable
 	}
 	return result
 }
 
-// exchangeFor returns the stored request with a new signature. The gateway itself is its client.
-func (rt *route) exchangeFor(d inbox.Delivery, w http.ResponseWriter) (*exchange, error) {
+// requestFor returns the stored request with a new signature.
+func (rt *route) requestFor(d inbox.Delivery) (_ *httpop.Claim, body []byte, _ error) {
 	e := d.Event
 	if e == nil {
-		return nil, d.Err
+		return nil, nil, d.Err
 	}
 	if err := rt.deliverer.checkSecret(e); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	target, err := url.ParseRequestURI(e.URI)
 	if err != nil {
-		return nil, inbox.ErrMalformed
+		return nil, nil, inbox.ErrMalformed
 	}
 	r := &http.Request{Method: e.Method, Host: e.Host, URL: target, Header: e.Header, ProtoMajor: 1, ProtoMinor: 1}
-	x := &exchange{
-		g: rt.g, w: w, control: http.NewResponseController(w), path: pathOf(target), route: rt, fromInbox: true,
-		event: webhook.Event{Key: e.Key, OlderKey: e.OlderKey, Target: e.Target},
+	if body, err = rt.Webhook.SignAgain(r, e.Body, e.Secret, time.Now()); err != nil {
+		return nil, nil, err
 	}
-	if x.body, err = rt.Webhook.SignAgain(r, e.Body, e.Secret, time.Now()); err != nil {
-		return nil, err
-	}
-	r.ContentLength = int64(len(x.body))
+	r.ContentLength = int64(len(body))
 	r.Header[attemptHeader] = []string{strconv.Itoa(d.Progress.Count + 1)}
 	r.Header[receivedHeader] = []string{d.Received.UTC().Format("2006-01-02T15:04:05.000Z")}
-	x.upload.ended.Store(true)
-	x.attach(rt.beginDelivery(d), r)
-	rt.nameOperation(x)
-	if x.claim.ID, x.claim.NoWait = d.Progress.OperationID(d.ID), true; x.claim.ID != d.ID {
-		x.claim.Older = compat.Older{}
+	c := rt.claimOf(r.WithContext(rt.beginDelivery(d)), &webhook.Event{Key: e.Key, OlderKey: e.OlderKey, Target: e.Target})
+	if c.ID, c.NoWait = d.Progress.OperationID(d.ID), true; c.ID != d.ID {
+		c.Older = compat.Older{}
 	}
-	return x, nil
+	return &c, body, nil
 }
 
-// withoutRequest explains the error of the stage claim.
-func withoutRequest(err error) inbox.Result {
-	f, failed := errors.AsType[*failure](err)
-	is := func(state operation.Outcome) bool {
-		of, ok := errors.AsType[*operationFailure](err)
-		return ok && of.state == state
-	}
+// withoutRequest explains why the store has denied an attempt.
+func withoutRequest(o attempt.Outcome) inbox.Result {
+	problem := httpop.Problems[o.State]
+	reason := cmp.Or(o.Err, error(&problem)).Error()
 	switch {
-	case !failed:
-		return inbox.Result{Outcome: inbox.Duplicate}
-	case is(operation.InProgress):
+	case o.State == operation.InProgress:
 		return inbox.Result{Outcome: inbox.InProgress, Problem: "another attempt has the operation, until it ends or its lease does"}
-	case is(operation.OutcomeUnknown):
+	case o.State == operation.OutcomeUnknown:
 		return inbox.Result{Outcome: inbox.Blocked, Problem: "the outcome of an attempt is unknown. Resolve it with hapax ops"}
-	case errors.Is(f.reason, errManyReplies), is(operation.Unavailable) && !concernsRecord(f.reason):
-		return inbox.Result{Outcome: inbox.Stalled, Problem: f.Error()}
+	case errors.Is(o.Err, errManyReplies), o.State == operation.Unavailable && !concernsRecord(o.Err):
+		return inbox.Result{Outcome: inbox.Stalled, Problem: reason}
 	}
-	return inbox.Result{Outcome: inbox.Blocked, Problem: f.Error()}
+	return inbox.Result{Outcome: inbox.Blocked, Problem: reason}
 }
 
 // retryAfter returns 0 unless the header has seconds, or a date in the future.
@@ -127,21 +133,6 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 		return max(0, at.Sub(now))
 	}
 	return 0
-}
-
-// answerStart is the http.ResponseWriter of a delivery. It cannot flush, which ends a long answer after its first part.
-type answerStart struct {
-	header http.Header
-	body   []byte
-}
-
-func (a *answerStart) Header() http.Header { return a.header }
-
-func (a *answerStart) WriteHeader(int) {}
-
-func (a *answerStart) Write(p []byte) (int, error) {
-	a.body = append(a.body, p[:min(len(p), inbox.MaxAnswerBytes-len(a.body))]...)
-	return len(p), nil
 }
 
 // concernsRecord reports whether the store works, and only this operation's record is at fault. That must not stall other events.

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/grpcstatus"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
-	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
 // failure is the error of a stage. The client gets the problem, and only the log gets the reason.
@@ -29,14 +29,6 @@ func (f *failure) cause() error {
 
 func (f *failure) Error() string { return cmp.Or(f.reason, error(&f.problem)).Error() }
 
-// operationFailure is a failure that the state of the operation has caused.
-type operationFailure struct {
-	*failure
-	state operation.Outcome
-}
-
-func (f *operationFailure) Unwrap() error { return f.failure }
-
 // refusal is the error for a request that does not reach the service.
 func refusal(p httpop.Problem, reason error) error { return &failure{p, "refused", reason} }
 
@@ -47,23 +39,22 @@ var errAnswered = errors.New("the request is answered")
 func (x *exchange) fail(err error) {
 	if f, ok := errors.AsType[*failure](err); ok {
 		x.outcome, x.err = cmp.Or(f.outcome, x.outcome), errors.Join(x.err, f.cause())
-		x.render(f.problem)
+		if !x.late {
+			x.render(f.problem)
+		}
 	}
 }
 
 // render is the only function that writes an error to a client.
 func (x *exchange) render(p httpop.Problem) {
-	if x.late {
-		return
-	}
 	profile := httpop.IETF
 	if rt := x.route; rt != nil && rt.Scope != "" {
 		profile, p = rt.Profile, p.ForHeader(rt.KeyHeader)
 	}
 	s := profile.Render(p)
 	status, h := s.Status, x.Header()
-	if isGRPC(x.request.Header) {
-		s = asGRPC(s, x.request.Header.Get("Content-Type"))
+	if grpcstatus.IsCall(x.request.Header) {
+		s = grpcstatus.OfError(s, x.request.Header.Get("Content-Type"))
 	}
 	maps.Copy(h, s.Header)
 	profile.Echo(h, x.request.Header)

@@ -12,9 +12,9 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
-	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
 // exchange is one request, and the writer of its response. It limits how long a write may take, and
@@ -31,26 +31,21 @@ type exchange struct {
 	began   time.Time
 
 	// A protected request has these.
-	body     []byte
-	caller   string
-	event    webhook.Event
-	claim    httpop.Claim
-	prepaid  *allowance           // has paid for a new key, which the request has not used yet
-	op       *operation.Operation // from the grant until the operation is settled
-	response *http.Response       // of the service; nil if it gave none
-	cancel   func(error)          // ends the request to the service
-	giveUp   *time.Timer          // calls cancel after max-wait
-	left     chan struct{}        // with HTTP/2, it is closed when the client has its 504
-	late     bool                 // the client has its 504, and gets nothing more
+	body    []byte
+	caller  string
+	event   webhook.Event
+	claim   httpop.Claim
+	prepaid *allowance // has paid for a new key, which the request has not used yet
+	attempt attempt.Attempt
+	left    chan struct{} // with HTTP/2, it is closed when the client has its 504
+	late    bool          // the client has its 504, and gets nothing more
 
 	holdings
 
 	call trace.Span // of a request that passes, until the service answers
 
-	failed    error            // why the service gave no response
-	ending    operation.Ending // of the operation, once it is settled
-	usesStore bool             // it counts in storeUsers
-	fromInbox bool             // the gateway delivers a stored event, and no client waits
+	failed    error // why a request that passes got no response
+	usesStore bool  // it counts in storeUsers
 
 	status  int
 	outcome string
@@ -64,17 +59,13 @@ func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchan
 	x := &exchange{g: g, w: w, control: http.NewResponseController(w), began: time.Now(), outcome: "passed"}
 	x.conn, x.path = r.Context().Value(connKey{}).(*clientConn), pathOf(r.URL)
 	x.users.Store(1)
-	x.attach(g.beginRequest(r), r)
+	x.buffer, x.writeTurn, x.place = x.share(&g.buffers), x.share(&g.writes), x.share(&g.secondHalf)
+	x.request = r.WithContext(context.WithValue(g.beginRequest(r), exchangeKey{}, x))
 	g.cleanHeader(r)
 	if r.ContentLength != 0 && r.ProtoMajor == 1 { // net/http reads the body even of a refused request
 		_ = x.control.SetReadDeadline(x.began.Add(g.config.ClientTimeout))
 	}
 	return x
-}
-
-func (x *exchange) attach(ctx context.Context, r *http.Request) {
-	x.buffer, x.writeTurn, x.place = x.share(&x.g.buffers), x.share(&x.g.writes), x.share(&x.g.secondHalf)
-	x.request = r.WithContext(context.WithValue(ctx, exchangeKey{}, x))
 }
 
 func exchangeOf(r *http.Request) *exchange { return r.Context().Value(exchangeKey{}).(*exchange) }
@@ -85,7 +76,7 @@ func (x *exchange) Header() http.Header { return x.w.Header() }
 // WriteHeader implements http.ResponseWriter.
 func (x *exchange) WriteHeader(status int) {
 	if status >= http.StatusOK {
-		if x.finishHeader(x.w.Header()); x.op == nil { // after a 504, the operation goes on
+		if x.finishHeader(x.w.Header()); !x.late { // after a 504, the operation goes on
 			x.leave()
 		}
 	} else if !x.request.ProtoAtLeast(1, 1) { // HTTP/1.0 has no 1xx
@@ -154,17 +145,16 @@ func (x *exchange) endWrite() {
 	}
 }
 
-// answerLate sends 504 while the operation goes on. The operation must not use x during this call.
-func (x *exchange) answerLate() {
-	if x.left == nil {
+// AnswerLate implements attempt.Client. It sends 504 while the operation goes on.
+func (x *exchange) AnswerLate() {
+	if x.late = true; x.left == nil {
 		x.Header().Set("Connection", "close") // a next request on this connection would have to wait
 		x.render(problemLate)
 		_ = x.FlushError()
 	} else {
 		x.render(problemLate) // no flush: gRPC needs the headers to end the stream
-		defer close(x.left)
+		close(x.left)
 	}
-	x.late = true
 }
 
 // end is called when the handler returns.

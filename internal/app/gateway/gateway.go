@@ -6,7 +6,7 @@
 // would need. It assumes that nobody can reach the service in another way.
 //
 // A request goes through a row of stages: admit and dispatch, and if it is protected, those of its route,
-// such as identify, read, claim, forward and settle. A stage returns its error, and exchange.render writes it.
+// such as identify, read and run. Package attempt does the work of run. A stage returns its error, and exchange.render writes it.
 package gateway
 
 import (

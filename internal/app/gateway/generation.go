@@ -65,7 +65,7 @@ func (rt *route) inherit(old *route) {
 	if rt.Upstream.URL.String() != old.Upstream.URL.String() || rt.Upstream.Socket != old.Upstream.Socket {
 		return
 	}
-	rt.once.LearnFrom(old.once)
+	rt.attempts.Once.LearnFrom(old.attempts.Once)
 	if rt.deliverer != nil && old.deliverer != nil {
 		rt.deliverer.pacer = old.deliverer.pacer
 		rt.deliverer.pacer.SetRules(rt.Inbox.Rules)

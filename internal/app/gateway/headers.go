@@ -10,13 +10,15 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 )
 
 // The headers that tell the service which operation it runs.
 const (
-	operationHeader = "Hapax-Operation-Id"
-	fenceHeader     = "Hapax-Fence"
+	operationHeader = attempt.OperationHeader
+	fenceHeader     = attempt.FenceHeader
 	startedHeader   = "Hapax-Started" // only for a reconciler, like the next
 	labelHeader     = "Hapax-Label"
 	attemptHeader   = "Hapax-Attempt" // only from the inbox, like the next
@@ -24,7 +26,7 @@ const (
 )
 
 // outcomeHeader is how a service or its reconciler says what happened. Clients never see it.
-const outcomeHeader = "Hapax-Outcome"
+const outcomeHeader = attempt.OutcomeHeader
 
 var (
 	// neverFromClients are ours, or make IIS and some PHP frameworks route by another path than the gateway.
@@ -98,7 +100,7 @@ func pathOf(u *url.URL) string {
 	if u.RawPath == "" {
 		return cmp.Or(u.EscapedPath(), "/")
 	}
-	return escapeBytes(u.RawPath, func(c byte) bool { return c <= ' ' || c > '~' || strings.IndexByte("\"#<>\\^`{|}", c) >= 0 })
+	return upstream.Escape(u.RawPath, func(c byte) bool { return c <= ' ' || c > '~' || strings.IndexByte("\"#<>\\^`{|}", c) >= 0 })
 }
 
 // sentPath returns the path for URL.Opaque, so that the service gets a character such as | as the client has sent it.
@@ -108,7 +110,7 @@ func sentPath(u *url.URL) string {
 	if strings.HasPrefix(u.RawPath, "//") {
 		return ""
 	}
-	return escapeBytes(u.RawPath, func(c byte) bool { return c <= ' ' || c > '~' || c == '#' || c == '\\' })
+	return upstream.Escape(u.RawPath, func(c byte) bool { return c <= ' ' || c > '~' || c == '#' || c == '\\' })
 }
 
 // lastHop counts down Max-Forwards, and reports whether the gateway itself must answer (RFC 9110, section 7.6.2).

@@ -27,7 +27,7 @@ func (rt *route) intake(x *exchange) error {
 	e := rt.eventOf(x)
 	x.addTraceToEvent(e)
 	rt.largestEvent.note(len(e.Body))
-	_, span := beginStoreCall(x.request.Context(), "add")
+	_, span := rt.g.beginStoreCall(x.request.Context(), "add")
 	known, err := rt.g.inboxes.Add(ctx, rt.deliverer.name, e)
 	if endSpan(span, err) == nil && known != "" {
 		x.linkToFirstEvent(ctx, e.ID)

@@ -235,7 +235,7 @@ func TestTrailersAreSentAndReplayed(t *testing.T) {
 		r, _ := http.NewRequest(http.MethodPost, g.url, strings.NewReader(body))
 		r.Header.Set("Idempotency-Key", body[:3])
 		res, err := g.client.Do(r)
-		require.NotContains(t, answerOf(res, err).is(t, 200, body).header, storedTrailer+"Sum")
+		require.NotContains(t, answerOf(res, err).is(t, 200, body).header, "Hapax-Trailer-Sum")
 		require.Equal(t, http.Header{"Sum": {"1"}, "Late": {"2"}}, res.Trailer, body)
 	}
 	require.EqualValues(t, 2, s.runs.Load())

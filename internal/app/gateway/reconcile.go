@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -85,9 +86,9 @@ func (rc *reconciler) report(ctx context.Context, id string, v operation.Verdict
 
 func (rc *reconciler) call(ctx context.Context, id string, seen operation.Record) (v operation.Verdict, _ error) {
 	r := rc.question(id, seen).WithContext(ctx)
-	span := rc.g.beginCall(r, rc.Reconciler, r.Header)
+	endSpan := rc.attempts.Trace(r, rc.Reconciler)
 	res, err := rc.transport.RoundTrip(r)
-	endCall(span, res)
+	endSpan(res)
 	if err != nil {
 		return v, err
 	}
@@ -100,12 +101,12 @@ func (rc *reconciler) call(ctx context.Context, id string, seen operation.Record
 	if err != nil || v.Kind != operation.Done {
 		return v, err
 	}
-	foldTrailers(res)
+	attempt.FoldTrailers(res)
 	delete(res.Header, operationHeader)
 	if err := rc.removeSecret(res.Header, body); err != nil {
 		return v, fmt.Errorf("%s, %w", v.Detail, err)
 	}
-	v.Result = rc.result(res, body, len(body) <= rc.MaxResponseBytes)
+	v.Result = rc.attempts.Result(res, body, len(body) <= rc.MaxResponseBytes)
 	return v, nil
 }
 
@@ -114,7 +115,7 @@ func (rc *reconciler) question(id string, seen operation.Record) *http.Request {
 	to.Scheme = rc.Reconciler.Scheme()
 	h := http.Header{
 		operationHeader: {id}, fenceHeader: {strconv.FormatInt(seen.Fence, 10)}, startedHeader: {seen.Started.UTC().Format(time.RFC3339Nano)},
-		labelHeader:       {escapeBytes(withoutTrace(seen.Label), func(c byte) bool { return c < ' ' || c > '~' || c == '%' })},
+		labelHeader:       {upstream.Escape(withoutTrace(seen.Label), func(c byte) bool { return c < ' ' || c > '~' || c == '%' })},
 		"Accept-Encoding": {"identity"},
 	}
 	if rc.ReconcileSecret != "" {
@@ -135,7 +136,7 @@ var failedQuestion = []int{
 // question: a proxy whose service is down says that this request has done nothing. An answer that repeats the id is
 // about the operation. Reconcilers that were written for a release do not repeat it, so their status must tell.
 func verdictIn(res *http.Response, id string) (operation.Kind, error) {
-	kind, status, ids := verdicts[said(res.Header)], res.StatusCode, listed(res.Header, operationHeader)
+	kind, status, ids := verdicts[attempt.Said(res.Header)], res.StatusCode, attempt.Listed(res.Header, operationHeader)
 	switch {
 	case kind == "" || status < http.StatusOK:
 		return "", errors.New("without " + outcomeHeader + ": done or nothing-done")

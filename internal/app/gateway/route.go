@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
@@ -24,10 +25,10 @@ type route struct {
 	plain *httputil.ReverseProxy
 
 	// A route that protects has these.
-	stages  []stage
-	service httpop.Service
-	once    *upstream.Once
-	quota   *quota
+	stages   []stage
+	service  httpop.Service
+	attempts attempt.Route
+	quota    *quota
 
 	owner memory.Owner // of what the route holds for no caller
 
@@ -35,8 +36,6 @@ type route struct {
 	reads                       atomic.Int64 // of records
 
 	deliverer *deliverer // of a route with webhooks
-
-	warnedOfProxy atomic.Bool
 
 	secretCaller bool // the name of the caller's header suggests a credential
 }
@@ -59,19 +58,22 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		rt.stages, rt.deliverer = rt.webhookStages(), newDeliverer(rt)
 		g.inboxRoutes[rt.deliverer.name] = rt.deliverer
 	}
-	rt.once = upstream.NewOnce(c.Upstream, upstream.Options{
-		Probe: c.Probe, Receipt: c.Receipt, Timeout: c.Timeout, Log: g.log.With("route", rt.name), SignOfProxy: signOfProxy,
+	once := upstream.NewOnce(c.Upstream, upstream.Options{
+		Probe: c.Probe, Receipt: c.Receipt, Timeout: c.Timeout, Log: g.log.With("route", rt.name), SignOfProxy: attempt.SignOfProxy,
 	})
+	rt.attempts = attempt.Route{
+		Route: c, Name: rt.name, Operations: &rt.service, Once: once, Log: g.log, Stopping: g.stopping, Aborted: g.aborted, Rewrite: rt.rewrite, Trace: g.traceCall,
+	}
 	return rt, rt.describeService()
 }
 
 // rewrite changes where a request goes. It puts back what ReverseProxy has removed from the query and
 // from the headers that cleanHeader has checked.
-func (rt *route) rewrite(p *httputil.ProxyRequest) {
+func (rt *route) rewrite(p httputil.ProxyRequest) {
 	to := p.Out.URL
 	to.Scheme, to.Host, to.User, to.RawQuery = rt.Upstream.Scheme(), rt.Upstream.URL.Host, nil, p.In.URL.RawQuery
 	if to.RawPath != "" {
-		to.RawPath, to.Opaque = exchangeOf(p.In).path, sentPath(p.In.URL)
+		to.RawPath, to.Opaque = pathOf(p.In.URL), sentPath(p.In.URL)
 	}
 	if rt.RewriteHost {
 		p.Out.Host = ""
@@ -84,7 +86,7 @@ func (rt *route) rewrite(p *httputil.ProxyRequest) {
 }
 
 func (rt *route) rewriteTraced(p *httputil.ProxyRequest) {
-	rt.rewrite(p)
+	rt.rewrite(*p)
 	exchangeOf(p.In).call = rt.g.beginCall(p.Out, rt.Upstream, p.Out.Header)
 }
 

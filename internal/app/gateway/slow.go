@@ -55,8 +55,8 @@ func (rt *route) buffer(x *exchange) ([]byte, error) {
 		expected, a.mostBytes = length, length+1
 	}
 	x.upload.pace()
-	for a.open() && a.totalBytes <= smallBytes {
-		a.readPart(min(a.nextBytes(), smallBytes+1-a.totalBytes), nil)
+	for a.open() && a.totalBytes <= memory.SmallBytes {
+		a.readPart(min(a.nextBytes(), memory.SmallBytes+1-a.totalBytes), nil)
 	}
 	if a.open() {
 		var fits bool
@@ -64,7 +64,7 @@ func (rt *route) buffer(x *exchange) ([]byte, error) {
 			return nil, errNoMemory
 		}
 	}
-	if x.buffer.ShrinkTo(costOf(a.totalBytes)); a.err != nil && a.err != io.EOF {
+	if x.buffer.ShrinkTo(memory.CostOf(a.totalBytes)); a.err != nil && a.err != io.EOF {
 		return nil, a.err
 	}
 	if len(a.parts) == 1 {
@@ -94,7 +94,7 @@ func (x *exchange) bufferLong(a arriving, expectedBytes int) (_ arriving, fits b
 		return a, false
 	}
 	defer time.AfterFunc(slowAfter, func() {
-		x.buffer.ShrinkTo(costOf(allocated.get()))
+		x.buffer.ShrinkTo(memory.CostOf(allocated.get()))
 		slow.Store(true)
 	}).Stop()
 	if fits = readOn(&slow); !fits || !a.open() {
@@ -171,9 +171,9 @@ func (d *departing) moveToFile(g *Gateway) (left bool) {
 
 // send writes a response body from memory, and then shrinks the buffer of x to keptBytes. Nothing else may refer to body.
 func (x *exchange) send(body []byte, keptBytes int) (gone error) {
-	x.buffer.ShrinkTo(costOf(keptBytes + len(body)))
-	defer x.buffer.ShrinkTo(costOf(keptBytes))
-	if len(body) <= smallBytes || x.fromInbox {
+	x.buffer.ShrinkTo(memory.CostOf(keptBytes + len(body)))
+	defer x.buffer.ShrinkTo(memory.CostOf(keptBytes))
+	if len(body) <= memory.SmallBytes {
 		_, gone = x.Write(body)
 		return gone
 	}
@@ -182,7 +182,7 @@ func (x *exchange) send(body []byte, keptBytes int) (gone error) {
 	defer x.paceReader()()
 	defer time.AfterFunc(slowAfter, func() {
 		if d.moveToFile(x.g.Gateway) {
-			x.buffer.ShrinkTo(costOf(keptBytes))
+			x.buffer.ShrinkTo(memory.CostOf(keptBytes))
 		}
 	}).Stop()
 	part := buffers.Get() // a write that waits must not refer to body
@@ -199,7 +199,7 @@ func (x *exchange) send(body []byte, keptBytes int) (gone error) {
 
 // paceReader demands paceBytes in each client-timeout until end is called. A stream of HTTP/2 always has such a limit: see Write.
 func (x *exchange) paceReader() (end func()) {
-	if x.fromInbox || x.request.ProtoMajor > 1 {
+	if x.request.ProtoMajor > 1 {
 		return func() {}
 	}
 	x.conn.paced.Store(true)

@@ -19,10 +19,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -143,16 +143,16 @@ func (x *exchange) endRequest() {
 		span.SetName(name + " " + x.route.Path)
 		span.SetAttributes(semconv.HTTPRoute(x.route.Path))
 	}
-	x.describe(span, x.outcome)
+	describe(span, x.outcome, x.claim.ID)
 	if _, alarms := alarming[x.outcome]; alarms && x.status < http.StatusBadRequest || x.outcome == "left" {
 		markFailed(span, x.outcome)
 	}
 	endHTTP(span, x.status, http.StatusInternalServerError)
 }
 
-func (x *exchange) describe(span trace.Span, outcome string) {
-	if span.SetAttributes(attribute.String("hapax.outcome", outcome)); x.claim.ID != "" {
-		span.SetAttributes(attribute.String("hapax.operation.id", x.claim.ID))
+func describe(span trace.Span, outcome, operationID string) {
+	if span.SetAttributes(attribute.String("hapax.outcome", outcome)); operationID != "" {
+		span.SetAttributes(attribute.String("hapax.operation.id", operationID))
 	}
 }
 
@@ -169,9 +169,9 @@ func (rt *route) beginDelivery(d inbox.Delivery) context.Context {
 	return ctx
 }
 
-func (x *exchange) endDelivery(o inbox.Outcome) {
-	if span := spanOf(x); span.IsRecording() {
-		if x.describe(span, string(o)); o != inbox.Accepted && o != inbox.Duplicate {
+func endDelivery(c *httpop.Claim, o inbox.Outcome) {
+	if span := trace.SpanFromContext(c.Request.Context()); span.IsRecording() {
+		if describe(span, string(o), c.ID); o != inbox.Accepted && o != inbox.Duplicate {
 			markFailed(span, string(o))
 		}
 		span.End()
@@ -200,7 +200,15 @@ var usualPorts = map[string]int{"http": 80, "https": 443}
 
 // observeCall traces a request to an auth service or an issuer.
 func (g *Gateway) observeCall(r *http.Request) (end func(*http.Response)) {
-	span := g.beginCall(r, upstream.Service{URL: r.URL}, r.Header)
+	return g.traceCall(r, upstream.Service{URL: r.URL})
+}
+
+// traceCall is beginCall and endCall for other packages.
+func (g *Gateway) traceCall(r *http.Request, to upstream.Service) (end func(*http.Response)) {
+	if g.tracer == nil {
+		return func(*http.Response) {}
+	}
+	span := g.beginCall(r, to, r.Header)
 	return func(res *http.Response) { endCall(span, res) }
 }
 
@@ -251,15 +259,11 @@ func markFailed(span trace.Span, errorType string) {
 }
 
 // beginStoreCall starts a span only within that of a request or a delivery, so work in the background makes none.
-func beginStoreCall(ctx context.Context, call string) (context.Context, trace.Span) {
-	if !trace.SpanFromContext(ctx).IsRecording() {
+func (g *Gateway) beginStoreCall(ctx context.Context, call string) (context.Context, trace.Span) {
+	if g.tracer == nil || !trace.SpanFromContext(ctx).IsRecording() {
 		return ctx, noSpan
 	}
-	x, ok := ctx.Value(exchangeKey{}).(*exchange)
-	if !ok {
-		return ctx, noSpan
-	}
-	t, name := x.g.tracer, call
+	t, name := g.tracer, call
 	if t.Store.System == store.PostgreSQL { // the number of a server's database would only confuse, as with Redis
 		name += " " + t.Store.Database
 	}
@@ -283,29 +287,29 @@ func endSpan(span trace.Span, err error) error {
 var traceInLabel = regexp.MustCompile(` trace=([0-9a-f]{32})-([0-9a-f]{16})$`)
 
 // addTraceToLabel never displaces a part of the label, because operators search by it.
-func (x *exchange) addTraceToLabel() {
-	id := spanOf(x).SpanContext()
+func addTraceToLabel(c *httpop.Claim) {
+	id := trace.SpanContextFromContext(c.Request.Context())
 	if !id.IsSampled() {
 		return
 	}
 	maxBytes := 512
-	if x.route.Mode == settings.Strict { // see operation.Attempt.Owner
+	if c.Mode == operation.Strict { // see operation.Attempt.Owner
 		maxBytes = 95
 	}
-	if label := x.claim.Label + " trace=" + id.TraceID().String() + "-" + id.SpanID().String(); len(label) <= maxBytes {
-		x.claim.Label = label
+	if label := c.Label + " trace=" + id.TraceID().String() + "-" + id.SpanID().String(); len(label) <= maxBytes {
+		c.Label = label
 	}
 }
 
 func withoutTrace(label string) string { return traceInLabel.ReplaceAllLiteralString(label, "") }
 
 // linkToFirstRequest needs one more call, because the reply to a claim has no label.
-func (x *exchange) linkToFirstRequest() {
-	span := spanOf(x)
+func linkToFirstRequest(c *httpop.Claim) {
+	span := trace.SpanFromContext(c.Request.Context())
 	if !span.IsRecording() {
 		return
 	}
-	first, _ := x.claim.Look(x.claim.ID) // a link is not worth an error
+	first, _ := c.Look(c.ID) // a link is not worth an error
 	if ids := traceInLabel.FindStringSubmatch(first.Label); ids != nil {
 		span.AddLink(linkIn(http.Header{traceHeader: {"00-" + ids[1] + "-" + ids[2] + "-01"}}))
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func (rt *route) webhookStages() []stage {
-	return []stage{rt.pinHeaders, rt.checkEndpoint, rt.read, rt.verify, rt.intake, rt.claim, rt.forward, rt.settle}
+	return []stage{rt.pinHeaders, rt.checkEndpoint, rt.read, rt.verify, rt.intake, rt.run}
 }
 
 // checkEndpoint refuses a method or a path that the sender does not use.
@@ -54,17 +54,23 @@ func (rt *route) verify(x *exchange) (err error) {
 		rt.plain.ServeHTTP(x, x.request)
 		return cmp.Or(x.failed, errAnswered)
 	}
-	rt.nameOperation(x)
+	x.claim = rt.claimOf(x.request, &x.event)
 	return nil
 }
 
-func (rt *route) nameOperation(x *exchange) {
-	x.caller = rt.sender()
-	x.claim = httpop.Claim{
-		Service: &rt.service, Name: rt.service.NameOf(x.request, x.caller, rt.keyOf(x), nil), Request: x.request,
-		Label: labelStart(x) + x.event.Key + " " + x.request.URL.EscapedPath(),
+// claimOf names the operation of an event.
+func (rt *route) claimOf(r *http.Request, e *webhook.Event) httpop.Claim {
+	caller, start := rt.sender(), rt.labelStart(r, e)
+	c := httpop.Claim{
+		Service: &rt.service, Name: rt.service.NameOf(r, caller, rt.keyOf(r, e), nil), Request: r, Label: start + e.Key + " " + r.URL.EscapedPath(),
 	}
-	rt.nameOlderRecord(x)
+	if e.OlderKey != "" { // lets the claim find what f33a9124 stored, which had one id for the whole route
+		c.Older.ID = digest.Operation{Caller: caller, Key: e.OlderKey}.ID()
+	}
+	if rt.IDScope == settings.PerEndpoint {
+		c.Older.Ours = func(label string) bool { return isOfEndpoint(label, start) }
+	}
+	return c
 }
 
 // sender is the caller of all webhooks of the route.
@@ -72,45 +78,35 @@ func (rt *route) sender() string { return "webhook:" + rt.Host + rt.Stem() }
 
 // keyOf returns the key of the event within the route. It differs from every key of f33a9124, where an
 // upgrade mark may be.
-func (rt *route) keyOf(x *exchange) string {
+func (rt *route) keyOf(r *http.Request, e *webhook.Event) string {
 	if rt.IDScope == settings.PerRoute {
-		return "@route " + x.event.Key
+		return "@route " + e.Key
 	}
-	return endpointOf(x) + " " + x.event.Key
+	return endpointOf(r, e) + " " + e.Key
 }
 
 // endpointOf returns a digest of the URL, because a label is short and a query can hold a secret.
-func endpointOf(x *exchange) string {
+func endpointOf(r *http.Request, e *webhook.Event) string {
 	const digits = 32
-	return "@" + digest.Of("hapax-gateway-endpoint-v1", siteOf(x.request), x.event.Target)[:digits]
+	return "@" + digest.Of("hapax-gateway-endpoint-v1", siteOf(r), e.Target)[:digits]
 }
 
-func labelStart(x *exchange) string { return x.caller + " " + endpointOf(x) + " " }
-
-// isOfEndpoint reports whether a record was made at the URL of x. An older server keeps no label.
-func isOfEndpoint(x *exchange, label string) bool {
-	return label == "" || strings.HasPrefix(label, labelStart(x))
+func (rt *route) labelStart(r *http.Request, e *webhook.Event) string {
+	return rt.sender() + " " + endpointOf(r, e) + " "
 }
 
-// nameOlderRecord lets the claim find what f33a9124 stored, which had one id for the whole route.
-func (rt *route) nameOlderRecord(x *exchange) {
-	if x.event.OlderKey != "" {
-		x.claim.Older.ID = digest.Operation{Caller: x.caller, Key: x.event.OlderKey}.ID()
-	}
-	if rt.IDScope == settings.PerEndpoint {
-		x.claim.Older.Ours = func(label string) bool { return isOfEndpoint(x, label) }
-	}
-}
+// isOfEndpoint reports whether a record was made at the URL that labelStart has named. An older server keeps no label.
+func isOfEndpoint(label, start string) bool { return label == "" || strings.HasPrefix(label, start) }
 
 // answerDuplicate tells the sender that the service has accepted the event, with the answer s.
 func (rt *route) answerDuplicate(x *exchange, s *stored.Response) error {
 	// At another URL, 200 would hide that a second endpoint never gets the event. The URL cannot be the fingerprint:
 	// a record keeps that after a failure, so an event that was first sent to a wrong URL could never be delivered.
-	if rt.IDScope == settings.PerRoute && !x.fromInbox {
+	if rt.IDScope == settings.PerRoute {
 		switch accepted, err := x.claim.Look(x.claim.ID); {
 		case err != nil:
 			return &failure{problemNoStore, "unavailable", err}
-		case !isOfEndpoint(x, accepted.Label):
+		case !isOfEndpoint(accepted.Label, rt.labelStart(x.request, &x.event)):
 			return &failure{problemEndpoint, "conflict", &problemEndpoint}
 		}
 	}

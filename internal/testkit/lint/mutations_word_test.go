@@ -3,7 +3,7 @@ package lint
 // These breaks let something else than the service's own word free a key, or ask a reconciler that cannot know.
 func init() {
 	mutations = append(mutations, []mutation{
-		{e1, "a proxy's error page frees the key", "internal/app/gateway/ending.go",
+		{e1, "a proxy's error page frees the key", "internal/app/gateway/attempt/ending.go",
 			"	case doubt == \"\":\n", "	case doubt == \"\", how == operation.NothingDone:\n",
 			"gateway.TestAnErrorThatMayBeAProxysFreesNoKey", false},
 		{e1, "a proxy's nothing-done counts as the reconciler's", "internal/app/gateway/reconcile.go",

@@ -1,4 +1,4 @@
-package gateway
+package attempt
 
 import (
 	"encoding/json"
@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/grpcstatus"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
@@ -15,11 +16,11 @@ import (
 
 // doubt says why a response may not be the service's own word, but that of something that has passed the request on
 // and then given up. It returns "" if there is no such reason.
-func (rt *route) doubt(res *http.Response) string {
+func (rt *Route) doubt(res *http.Response) string {
 	status, h := res.StatusCode, res.Header
 	switch {
-	case isGRPC(h) && status == http.StatusOK:
-		return grpcDoubt(res)
+	case grpcstatus.IsCall(h) && status == http.StatusOK:
+		return grpcstatus.Doubt(res)
 	case status < http.StatusInternalServerError && status != http.StatusRequestTimeout: // Envoy has sent 408 for a slow service
 		return ""
 	case proxyError.MatchString(strings.Join(h["Proxy-Status"], ",")):
@@ -31,7 +32,7 @@ func (rt *route) doubt(res *http.Response) string {
 	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout: // HAProxy and many others leave no sign
 		return fmt.Sprintf("a proxy can answer %d after it has sent the request", status)
 	}
-	switch sign := signOfProxy(h); {
+	switch sign := SignOfProxy(h); {
 	case sign != "":
 		return fmt.Sprintf("the header %s shows a proxy, which can answer %d after it has sent the request", sign, status)
 	case status == http.StatusServiceUnavailable && h["Retry-After"] == nil: // as from http.TimeoutHandler
@@ -60,8 +61,8 @@ var (
 		`microsoft-iis|big-?ip|awselb|cloudfront|cloudflare|akamai|fastly|google frontend|heroku|vercel|netlify|^(apache|ats|fly)($|[/ ])`)
 )
 
-// signOfProxy returns the name of a header which shows that a proxy has made or passed the response, or "".
-func signOfProxy(h http.Header) string {
+// SignOfProxy returns the name of a header which shows that a proxy has made or passed the response, or "".
+func SignOfProxy(h http.Header) string {
 	for _, name := range [...]string{"Via", "Proxy-Status", "X-Varnish", "X-Envoy-Upstream-Service-Time"} {
 		if h[name] != nil {
 			return name
@@ -75,15 +76,15 @@ func signOfProxy(h http.Header) string {
 
 // warnOfProxy warns once if a proxy has passed a request of a kind that proxies send again by default: nginx a PUT or
 // a DELETE, and Varnish and those in Go any request without a body. The gateway can neither see nor prevent that.
-func (rt *route) warnOfProxy(x *exchange) {
-	method := x.request.Method
-	repeatable := method == http.MethodPut || method == http.MethodDelete || x.request.ContentLength == 0
+func (rt *Route) warnOfProxy(r *http.Request, res *http.Response) {
+	method := r.Method
+	repeatable := method == http.MethodPut || method == http.MethodDelete || r.ContentLength == 0
 	if !repeatable || rt.Mode == settings.Lease || rt.warnedOfProxy.Load() {
 		return
 	}
-	if sign := signOfProxy(x.response.Header); sign != "" && !rt.warnedOfProxy.Swap(true) {
-		rt.g.log.Warn("A proxy is between the gateway and the service. By default, some proxies send a failed PUT, DELETE or request without a body again. "+
-			"Check that its retries are off", "route", rt.name, "header", sign, "see", recipesURL)
+	if sign := SignOfProxy(res.Header); sign != "" && !rt.warnedOfProxy.Swap(true) {
+		rt.Log.Warn("A proxy is between the gateway and the service. By default, some proxies send a failed PUT, DELETE or request without a body again. "+
+			"Check that its retries are off", "route", rt.Name, "header", sign, "see", recipesURL)
 	}
 }
 

@@ -1,4 +1,4 @@
-package gateway
+package attempt
 
 import (
 	"net/http"
@@ -11,8 +11,8 @@ import (
 // frozen and has no trailers, but every release reads such a header.
 const storedTrailer = "Hapax-Trailer-"
 
-// foldTrailers turns the trailers of a whole response into headers, so that they are stored.
-func foldTrailers(res *http.Response) {
+// FoldTrailers turns the trailers of a whole response into headers, so that they are stored.
+func FoldTrailers(res *http.Response) {
 	for name, values := range res.Trailer {
 		if len(values) > 0 && !stored.NeverReplayed(name) {
 			res.Header[storedTrailer+name] = values
@@ -21,8 +21,8 @@ func foldTrailers(res *http.Response) {
 	res.Trailer = nil
 }
 
-// unfoldTrailers undoes foldTrailers in the header of a response that is about to be sent.
-func unfoldTrailers(h http.Header) {
+// UnfoldTrailers undoes FoldTrailers in the header of a response that is about to be sent.
+func UnfoldTrailers(h http.Header) {
 	for folded, values := range h {
 		if name, ok := strings.CutPrefix(folded, storedTrailer); ok {
 			h[http.TrailerPrefix+name] = values

@@ -1,0 +1,148 @@
+// Package attempt takes one request through claim, forward and settle, and returns what became of it. The proxy
+// does that for a client, and the inbox for a stored event.
+//
+// A request reaches the service only after the store has granted it, and at most once for each grant. The package
+// decides what the service may have done, and tells the store before it returns. It never writes to a client.
+package attempt
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/httputil"
+	"sync/atomic"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/clientkit/stored"
+)
+
+// The headers between the gateway and a service or its reconciler. Clients neither send nor see them.
+const (
+	OperationHeader = "Hapax-Operation-Id"
+	FenceHeader     = "Hapax-Fence"
+	OutcomeHeader   = "Hapax-Outcome" // the service says what happened
+)
+
+// Route is what all attempts of a route share.
+type Route struct {
+	*settings.Route
+	Name       string // in the log and the metrics
+	Operations *httpop.Service
+	Once       *upstream.Once
+	Log        *slog.Logger
+
+	Stopping, Aborted context.Context // a stop has begun; its time is over
+
+	// Rewrite addresses a request to the service.
+	Rewrite func(httputil.ProxyRequest)
+	// Trace begins the span of a call. end takes nil if there was no response.
+	Trace func(*http.Request, upstream.Service) (end func(*http.Response))
+
+	warnedOfProxy atomic.Bool
+}
+
+// Client is somebody who waits for an attempt.
+type Client interface {
+	// AnswerLate is called from another goroutine when the route's timeout has passed. The attempt goes on.
+	AnswerLate()
+}
+
+// Attempt is one request. Set the exported fields, call Run, and always call Close.
+type Attempt struct {
+	Route *Route
+	Claim *httpop.Claim // has the request
+	// Client is nil if the caller retries by itself. The attempt then does not wait for a service that is unreachable.
+	Client Client
+	// Buffer holds the memory of the request's body and of the response. WriteTurn is a share of what may be on its way to the store.
+	Buffer, WriteTurn *memory.Share
+
+	op       *operation.Operation // from the grant until the operation is settled
+	response *http.Response
+	cancel   func(error) // ends the request to the service
+	giveUp   *time.Timer // calls cancel after max-wait
+}
+
+// Kind says how far an attempt has come.
+type Kind int
+
+// With the first three kinds, the store has not granted the operation, and the service got nothing.
+const (
+	Replayed    Kind = iota + 1 // an earlier attempt has finished
+	Denied                      // State says why
+	Refused                     // by Claim.Admit, whose error is Err
+	Unreachable                 // no byte of the request was sent
+	Broken                      // the connection has ended without a whole answer
+	TimedOut                    // max-wait has passed
+	Answered                    // Ending says what the answer means
+	Unrecorded                  // as Answered, but nobody may rely on the answer. State says why
+)
+
+// Outcome is what became of an attempt.
+type Outcome struct {
+	Kind   Kind
+	State  operation.Outcome // what the store has said last
+	Ending operation.Ending  // empty if the store has not granted the operation
+	Err    error             // why there is no answer, or why it is not recorded
+	Remark error             // what else belongs into the log
+
+	Stored      *stored.Response // Replayed
+	StoredBytes int
+
+	// Response is set with Answered and Unrecorded. Get its body with upstream.Take, and the rest of a long one with ReadOn.
+	Response *http.Response
+	Began    time.Time // of the call to the service
+	Took     time.Duration
+}
+
+// Run makes the attempt with this body. It may be called again after Replayed.
+func (a *Attempt) Run(body []byte) Outcome {
+	if o, granted := a.claim(); !granted {
+		return o
+	}
+	return a.settle(a.forward(body), len(body))
+}
+
+func (a *Attempt) claim() (_ Outcome, granted bool) {
+	op, refused := a.Claim.Begin()
+	switch {
+	case refused != nil:
+		return Outcome{Kind: Refused, Err: refused}, false
+	case op.Outcome == operation.Run:
+		a.op = op
+		return Outcome{}, true
+	case op.Outcome != operation.Replay:
+		return Outcome{Kind: Denied, State: op.Outcome, Err: op.Err}, false
+	}
+	s, err := httpop.Replay(op.Result)
+	if err != nil {
+		return Outcome{Kind: Denied, State: operation.Unavailable, Err: err}, false
+	}
+	return Outcome{Kind: Replayed, State: op.Outcome, Stored: s, StoredBytes: len(op.Result)}, false
+}
+
+// ReadOn reads the rest of a response that is too long to store. max-wait limits each call, not the time between two.
+func (a *Attempt) ReadOn(p []byte) (int, error) {
+	a.giveUp.Reset(a.Route.MaxWait)
+	defer a.giveUp.Stop()
+	return a.response.Body.Read(p)
+}
+
+// Close ends the call to the service. After a panic in Run, it also settles the operation.
+func (a *Attempt) Close() {
+	if a.op != nil {
+		_, _ = a.op.End(operation.Aborted, nil) // the runner goes on trying
+	}
+	if a.response != nil {
+		_ = a.response.Body.Close()
+		a.response.Body, a.response.Request = http.NoBody, nil // a stopped timer can refer to a for seconds
+	}
+	if a.cancel != nil {
+		a.giveUp.Stop()
+		a.cancel(nil)
+	}
+}

@@ -1,0 +1,74 @@
+package attempt
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/grpcstatus"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/clientkit/stored"
+)
+
+// Listed returns the different values of a header. A handler and its middleware may both set it.
+func Listed(h http.Header, name string) []string {
+	return slices.Compact(strings.FieldsFunc(strings.ToLower(strings.Join(h[name], ",")), func(c rune) bool { return c == ',' || c == ' ' }))
+}
+
+// Said returns the word in Hapax-Outcome. Its values are those of operation.Ending.
+func Said(h http.Header) operation.Ending {
+	return operation.Ending(strings.Join(Listed(h, OutcomeHeader), " "))
+}
+
+// ending decides from the service's response how the operation has ended. The header Hapax-Outcome decides if it is
+// there. Otherwise unknown-on and nothing-done-on do, and last the rules for statuses. If the response is not
+// stored, strict mode stores the reason why instead.
+func (rt *Route) ending(c *httpop.Claim, res *http.Response) (_ operation.Ending, why stored.Reason, remark error) {
+	switch status, word := res.StatusCode, Said(res.Header); {
+	case word == operation.Finished:
+		return operation.Finished, 0, nil
+	case word == operation.NothingDone, word == "" && slices.Contains(rt.NothingDoneOn, status):
+		return operation.NothingDone, stored.NeverRan, nil
+	case word == operation.Aborted, word == "" && slices.Contains(rt.UnknownOn, status):
+		return operation.Aborted, stored.Aborted, nil
+	case word != "":
+		return operation.Aborted, stored.Aborted, errors.New("the header " + OutcomeHeader + " is not done, nothing-done or unknown")
+	}
+	how, why := rt.endingByStatus(c, res)
+	if rt.Mode != settings.Hold { // lease mode runs again after any failure, and strict mode never does
+		return how, why, nil
+	}
+	switch doubt := rt.doubt(res); {
+	case doubt == "":
+	case how == operation.NothingDone: // only the service's own word frees a key (E1)
+		remark = fmt.Errorf("the outcome is unknown, because %s. If the service has done nothing, let it send %s: nothing-done. "+
+			"If this status always means that, list it in nothing-done-on. For a proxy, see %s", doubt, OutcomeHeader, recipesURL)
+		return operation.Aborted, stored.Aborted, remark
+	default: // no retry runs, and a service's own 502 must stay its result
+		remark = fmt.Errorf("this error is stored as the result, although %s. To leave the outcome unknown instead, list the status in unknown-on. "+
+			"For a proxy, see %s", doubt, recipesURL)
+	}
+	return how, why, remark
+}
+
+const recipesURL = "https://github.com/hapaxkv/hapax/blob/main/docs/guides/gateway-recipes.md"
+
+// endingByStatus takes the response for the service's own.
+func (rt *Route) endingByStatus(c *httpop.Claim, res *http.Response) (operation.Ending, stored.Reason) {
+	status, h := res.StatusCode, res.Header
+	stores := rt.Profile.Stores(c.Mode, status)
+	if rt.Webhook != nil {
+		stores = status/100 == 2
+	}
+	switch {
+	case grpcstatus.RunsAgain(res, rt.Mode == settings.Lease):
+		return operation.NothingDone, stored.NeverRan
+	case !stores, c.NeverStores(status, h), status == http.StatusServiceUnavailable && h["Retry-After"] != nil:
+		return operation.NothingDone, stored.Excluded
+	}
+	return operation.Finished, 0
+}

@@ -1,0 +1,125 @@
+package attempt
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httputil"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+)
+
+// ResponsePatience is how long a response waits in its connection for memory. Then it moves to a temporary file.
+// It is shorter than the time after which puma gives up a write, 10 s.
+const ResponsePatience = 8 * time.Second
+
+var errGivenUp = errors.New("max-wait has passed")
+
+// forward sends a request that the store has granted. It waits for the service's answer, also after the client
+// has left or has got 504. Without an answer it sets the ending: only the code that sends knows that a request never began.
+func (a *Attempt) forward(body []byte) Outcome {
+	rt, o := a.Route, Outcome{Began: time.Now()}
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.Claim.Request.Context()))
+	forget := context.AfterFunc(rt.Aborted, func() { cancel(nil) })
+	a.cancel = func(cause error) {
+		forget()
+		cancel(cause)
+	}
+	a.giveUp = time.AfterFunc(rt.MaxWait, func() { cancel(errGivenUp) })
+	a.op.Keep(func(error) {
+		if rt.Mode == settings.Lease { // otherwise no other attempt takes over, and the answer is still worth storing
+			cancel(operation.ErrOwnershipLost)
+		}
+	})
+	if rt.Timeout < rt.MaxWait && a.Client != nil {
+		answered := make(chan struct{})
+		late := time.AfterFunc(rt.Timeout, func() {
+			defer close(answered)
+			a.Client.AnswerLate()
+		})
+		defer func() {
+			if !late.Stop() {
+				<-answered
+			}
+		}()
+	}
+	send := rt.Once.Send
+	if a.Client == nil {
+		send = rt.Once.SendNow
+	}
+	out := a.outgoing(ctx)
+	endSpan := rt.Trace(out, rt.Upstream)
+	a.response, o.Err = send(out, body, a.responseBuffer(len(body), o.Began.Add(rt.MaxWait)))
+	endSpan(a.response)
+	switch o.Took = time.Since(o.Began); {
+	case o.Err == nil:
+		removeHopByHop(a.response.Header)
+		rt.warnOfProxy(out, a.response)
+		o.Kind, o.Response = Answered, a.response
+	case errors.Is(o.Err, upstream.ErrNotBegun):
+		o.Kind, o.Ending = Unreachable, operation.NeverBegan
+	case errors.Is(context.Cause(ctx), errGivenUp):
+		o.Kind, o.Ending = TimedOut, operation.Aborted
+	default:
+		o.Kind, o.Ending = Broken, operation.Aborted
+	}
+	return o
+}
+
+// responseBuffer lets a long response wait for memory. The wait does not count against max-wait, because the service
+// has answered. After it, the response overdraws the budget, because the operation must end. But it stays in its file
+// until the store can take it, so only a few do so at a time. A stop ends both waits.
+func (a *Attempt) responseBuffer(requestBytes int, giveUpAt time.Time) upstream.Buffer {
+	rt := a.Route
+	return upstream.Buffer{
+		WholeBytes: rt.MaxResponseBytes,
+		Reserve: func(bytes int) bool {
+			if left := time.Until(giveUpAt); a.giveUp.Stop() {
+				defer a.giveUp.Reset(left)
+			}
+			return a.Buffer.GrowTo(rt.Stopping, memory.Begun, memory.CostOf(requestBytes+bytes), ResponsePatience)
+		},
+		Insist: func(bytes int, inFile bool) {
+			if inFile {
+				a.WriteTurn.AwaitTurn(rt.Stopping, bytes, rt.MaxWait)
+			}
+			a.Buffer.Force(memory.CostOf(requestBytes + bytes))
+		},
+	}
+}
+
+// outgoing returns the request for the service.
+func (a *Attempt) outgoing(ctx context.Context) *http.Request {
+	out := a.Claim.Request.Clone(ctx)
+	out.RequestURI, out.Close, out.Body = "", false, nil
+	h := out.Header
+	wantsTrailers := strings.Contains(strings.ToLower(strings.Join(h["Te"], ",")), "trailers")
+	if removeHopByHop(h); wantsTrailers {
+		h["Te"] = []string{"trailers"}
+	}
+	if h["User-Agent"] == nil {
+		h["User-Agent"] = []string{""} // net/http would add its own
+	}
+	a.Route.Rewrite(httputil.ProxyRequest{In: a.Claim.Request, Out: out})
+	h[OperationHeader], h[FenceHeader] = []string{a.Claim.ID}, []string{strconv.FormatInt(a.op.Fence, 10)}
+	h["Accept-Encoding"] = []string{"identity"} // a later client may not accept the encodings of this one
+	delete(h, "Grpc-Accept-Encoding")
+	delete(h, "Grpc-Timeout") // the service would stop halfway, and no retry could get the answer
+	return out
+}
+
+// removeHopByHop removes the headers that concern only one connection (RFC 9110, section 7.6.1).
+func removeHopByHop(h http.Header) {
+	for _, name := range append(httpop.ConnectionListed(h), hopByHop...) {
+		delete(h, name)
+	}
+}
+
+var hopByHop = []string{"Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization", "Te", "Trailer", "Transfer-Encoding", "Upgrade"}

@@ -1,0 +1,61 @@
+package attempt
+
+import (
+	"net/http"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/clientkit/stored"
+)
+
+// settle ends the operation as the outcome of forward says.
+func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
+	rt, op, res := a.Route, a.op, o.Response
+	if a.op = nil; res == nil {
+		o.State, o.Remark = op.End(o.Ending, nil)
+		return o
+	}
+	var why stored.Reason
+	o.Ending, why, o.Remark = rt.ending(a.Claim, res)
+	body, whole := upstream.Whole(res)
+	if whole {
+		a.Buffer.ShrinkTo(memory.CostOf(requestBytes + len(body)))
+		FoldTrailers(res)
+		a.WriteTurn.AwaitTurn(rt.Stopping, len(body), rt.Timeout)
+	}
+	var result []byte
+	switch {
+	case o.Ending == operation.Finished:
+		result = rt.Result(res, body, whole)
+		httpop.NoteStatus(op, res.StatusCode)
+	case op.Mode == operation.Strict:
+		result = (&stored.Response{Status: res.StatusCode, Reason: why}).Encode()
+	}
+	o.State, o.Err = op.End(o.Ending, result)
+	a.WriteTurn.ShrinkTo(0)
+	switch {
+	case o.State == operation.KeyReused: // a retry would get 422, so this is the only response
+	case o.Ending == operation.Aborted, o.State == operation.NotRecorded && result == nil: // nobody relies on this response
+	case o.Err != nil:
+		o.Kind = Unrecorded
+	}
+	if !whole { // see ReadOn
+		a.giveUp.Stop()
+	}
+	return o
+}
+
+// Result returns what is stored of a response.
+func (rt *Route) Result(res *http.Response, body []byte, whole bool) []byte {
+	delete(res.Header, OutcomeHeader)
+	more := []string{"*"}
+	if rt.Webhook != nil { // these records stay for 30 days, and most duplicates need no body
+		more, whole = nil, whole && (len(body) == 0 || rt.Webhook.StoresAnswers())
+	}
+	if !whole {
+		return (&stored.Response{Status: res.StatusCode, Reason: stored.TooLarge}).Encode()
+	}
+	return rt.Operations.Result(&stored.Response{Status: res.StatusCode, Header: httpop.StoredHeader(res.Header, more), Body: body})
+}
