@@ -147,7 +147,7 @@ func (d *deliverer) takeTurn() time.Duration {
 	default:
 	}
 	var wait time.Duration
-	t.Number, t.Holding = t.Number+1, slices.Collect(maps.Keys(d.holding))
+	t.Number, t.Holding = max(t.Number+1, time.Now().UnixMicro()), slices.Collect(maps.Keys(d.holding))
 	t.Limits, wait = d.limits()
 	work, err := g.inboxes.Exchange(ctx, d.name, *t)
 	if err != nil && !d.failing {

@@ -61,6 +61,18 @@ func DecodeEvent(data []byte) (*Event, error) {
 	return e, nil
 }
 
+// URLIn returns the URL of the event whose encoding begins with start. It returns false if start is too short.
+func URLIn(start []byte) (url string, ok bool) {
+	r, e := newReader(start, eventStart), &Event{}
+	for _, text := range e.texts() {
+		*text = string(r.bytes())
+	}
+	if r.failed {
+		return "", false
+	}
+	return e.URL(), true
+}
+
 // Encode returns the bytes to store.
 func (p Progress) Encode() []byte {
 	w, retried := writer(progressStart), int64(0)

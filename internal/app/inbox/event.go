@@ -27,6 +27,7 @@ type Event struct {
 type Summary struct {
 	ID             string
 	Type, SenderID string
+	URL            string // the host, the path and the query
 	Order          string
 	BodyBytes      int
 }
@@ -34,12 +35,16 @@ type Summary struct {
 const (
 	maxTypeBytes     = 80
 	maxSenderIDBytes = 200
+	maxURLBytes      = 200
 )
 
 // Summary cuts long texts.
 func (e *Event) Summary() Summary {
-	return Summary{e.ID, cut(e.Type, maxTypeBytes), cut(e.SenderID, maxSenderIDBytes), e.Order, len(e.Body)}
+	return Summary{e.ID, cut(e.Type, maxTypeBytes), cut(e.SenderID, maxSenderIDBytes), e.URL(), e.Order, len(e.Body)}
 }
+
+// URL returns the URL for a Summary. It has no parameter that changes with each of the sender's attempts.
+func (e *Event) URL() string { return cut(e.Host+e.Target, maxURLBytes) }
 
 // OrderOf returns a short name for the events with this value at the place of order-by. Without a value, an event has no order.
 func OrderOf(value string) string {

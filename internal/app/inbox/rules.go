@@ -11,7 +11,7 @@ import (
 // ProgressAfter returns the progress of e after an action, or an error if the action does not fit the event.
 func (e Entry) ProgressAfter(a Action, seen State, now time.Time) (Progress, error) {
 	switch {
-	case e.State != seen:
+	case e.State != seen && (seen != Running || e.State != Waiting):
 		return e.Progress, ErrChanged
 	case a == Retry && e.Erased:
 		return e.Progress, ErrNoBody
@@ -24,6 +24,9 @@ func (e Entry) ProgressAfter(a Action, seen State, now time.Time) (Progress, err
 	}
 	return e.Progress, fmt.Errorf("%q is no action", a)
 }
+
+// Interrupts reports whether an action may change an event that is being delivered. The operator must have seen that it runs.
+func (a Action) Interrupts(seen State) bool { return a == Drop && seen == Running }
 
 // ProgressOrProblem decodes the progress for an Entry. It never fails, because an operator must be able to list and drop a damaged event.
 func ProgressOrProblem(data []byte) Progress {
@@ -47,7 +50,7 @@ var ErrBadPage = errors.New("the cursor or the limit of the list is not valid")
 
 // Step returns how many events one call of List reads. It is at most largest.
 func (f Filter) Step(limit, largest int) int {
-	if f.Type == "" && f.SenderID == "" {
+	if f.Type+f.SenderID+f.URL+f.Status == "" {
 		return min(limit+1, largest)
 	}
 	return largest
@@ -57,7 +60,7 @@ func (f Filter) Step(limit, largest int) int {
 // last is nil at the end of the list.
 func (f Filter) Page(read []Entry, step, limit int) (page []Entry, last *Entry) {
 	for i, e := range read {
-		if f.Matches(e.Summary) {
+		if f.Matches(e) {
 			if len(page) == limit {
 				return page, last
 			}

@@ -61,6 +61,9 @@ const (
 	Waiting   State = "waiting" // also while it is being delivered
 	Delivered State = "delivered"
 	Dead      State = "dead" // retry-for is used up. It stays until an operator retries or drops it
+
+	// Running is a part of Waiting, and is never stored. Use it in a Filter, and in Apply to drop an event during its delivery.
+	Running State = "running"
 )
 
 // States has all states.
@@ -73,7 +76,7 @@ const (
 	// Retry makes an event due now, with all of retry-for before it. A delivered event is replayed as a new
 	// operation. With order-by, a dead or delivered event goes behind those that wait. It can fail with ErrNoBody.
 	Retry Action = "retry"
-	// Drop erases an event in any state, and forgets its id.
+	// Drop erases an event in any state, and forgets its id. It does not end a request that the service has got.
 	Drop Action = "drop"
 	// Erase removes the request and the answers of a delivered event. Its id stays. It can fail with ErrUndelivered.
 	Erase Action = "erase"
@@ -84,6 +87,8 @@ type Status struct {
 	Route                    string
 	Waiting, Delivered, Dead int
 	Running                  int           // those of the waiting events that are being delivered
+	LongestRun               time.Duration // of those deliveries, so far
+	Throttled                bool          // rate allows no delivery just now
 	OldestAge                time.Duration // since the oldest waiting event was received; 0 if none waits
 	Dropped                  int           // undelivered events that operators have dropped so far
 	Evicted                  int           // delivered events that were forgotten early so far, to make room for new ones
@@ -99,26 +104,40 @@ const UnattendedAfter = time.Minute
 
 // Entry is what a store knows about an event, without its request.
 type Entry struct {
-	Summary // only its ID if the body is erased
+	Summary // only its ID if it was erased on purpose
 	Progress
 	State    State
 	Received time.Time
 	Due      time.Time // of a waiting event. It is zero while the event runs, or waits for an earlier one of its order
+	Behind   string    // the id of the first event of its order, while it waits for that one
 	Running  bool
-	Erased   bool
+	Started  time.Time // of the delivery that runs, on its gateway's clock. It may be zero
+	Erased   bool      // or expired
 }
 
-// Filter selects events. The zero value selects all, the oldest first.
-type Filter struct {
-	State          State
-	Since, Before  time.Time // of the arrival. Since is included
-	Type, SenderID string    // exactly these
-	NewestFirst    bool
+// Standing returns the state, or Running.
+func (e Entry) Standing() State {
+	if e.Running {
+		return Running
+	}
+	return e.State
 }
 
-// Matches compares the type and the sender's id.
-func (f Filter) Matches(s Summary) bool {
-	return (f.Type == "" || cut(f.Type, maxTypeBytes) == s.Type) && (f.SenderID == "" || cut(f.SenderID, maxSenderIDBytes) == s.SenderID)
+// StartOf returns when a worker took the turn with this number. It is zero for the turns of earlier releases, which count from 1.
+func StartOf(turn int64) time.Time {
+	const year2001Micro = 1e15
+	if turn < year2001Micro {
+		return time.Time{}
+	}
+	return time.UnixMicro(turn)
+}
+
+// RunningFor returns how long the delivery of a turn has taken so far, or 0 if that is unknown.
+func RunningFor(turn, nowMicro int64) time.Duration {
+	if StartOf(turn).IsZero() {
+		return 0
+	}
+	return time.Duration(max(0, nowMicro-turn)) * time.Microsecond
 }
 
 // Turn is one call of a worker, which is the deliverer of one route in one gateway.
@@ -127,7 +146,7 @@ func (f Filter) Matches(s Summary) bool {
 // it names neither in Holding nor in Reports, so a lost reply blocks nothing.
 type Turn struct {
 	Worker  string        // random, without spaces
-	Number  int64         // grows with each turn. A turn that arrives after a later one has no effect
+	Number  int64         // grows with each turn, and is its time: see StartOf. A turn that arrives after a later one has no effect
 	Lease   time.Duration // from now, for all that the worker holds
 	Holding []string      // ids
 	Reports []Report

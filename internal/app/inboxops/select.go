@@ -117,7 +117,7 @@ func each(ctx context.Context, store inbox.Store, s Selection, limit int, report
 	}
 	if found := byWholeIDs(ctx, store, routes, s); found != nil {
 		for _, e := range found {
-			if s.matches(e.Entry) {
+			if s.Matches(e.Entry) {
 				visit(e)
 			}
 		}
@@ -161,10 +161,6 @@ func byWholeIDs(ctx context.Context, store inbox.Store, routes []inbox.Status, s
 	}
 	slices.SortStableFunc(found, func(a, b Event) int { return a.Received.Compare(b.Received) })
 	return found
-}
-
-func (s Selection) matches(e inbox.Entry) bool {
-	return (s.State == "" || s.State == e.State) && s.Matches(e.Summary) && !e.Received.Before(s.Since) && (s.Before.IsZero() || e.Received.Before(s.Before))
 }
 
 // isNamed reports whether name is the id of e, the start of it, that of its replay, or the sender's id.

@@ -23,18 +23,20 @@ import (
 // Run runs all tests on one store. Each test has a route of its own.
 func Run(t *testing.T, store inbox.Store) {
 	for name, test := range map[string]func(*Inbox){
-		"an event comes back whole":           wholeEvent,
-		"of two copies at once one is stored": twoCopies,
-		"a retry waits for its time":          delays,
-		"limits count for all workers":        limits,
-		"a lost reply or a dead worker":       lostWork,
-		"one order is delivered in order":     order,
-		"operators retry, drop and erase":     actions,
-		"pause":                               pause,
-		"lists":                               lists,
-		"any bytes in texts":                  anyBytes,
-		"gateways and operators at once":      crowd,
-		"tidy":                                tidy,
+		"an event comes back whole":            wholeEvent,
+		"of two copies at once one is stored":  twoCopies,
+		"a retry waits for its time":           delays,
+		"limits count for all workers":         limits,
+		"a lost reply or a dead worker":        lostWork,
+		"one order is delivered in order":      order,
+		"operators retry, drop and erase":      actions,
+		"pause":                                pause,
+		"lists":                                lists,
+		"any bytes in texts":                   anyBytes,
+		"gateways and operators at once":       crowd,
+		"lists by URL and status":              searches,
+		"a running event is shown and dropped": running,
+		"tidy":                                 tidy,
 	} {
 		t.Run(name, func(t *testing.T) { test(Open(t, store)) })
 	}

@@ -35,12 +35,12 @@ func (s *Store) Routes(ctx context.Context) (all []inbox.Status, err error) {
 
 func (s *Store) status(ctx context.Context, route string) (inbox.Status, error) {
 	n, err := s.run(ctx, statusScript, route).Int64Slice()
-	if err != nil || len(n) != 10 {
+	if err != nil || len(n) != 13 {
 		return inbox.Status{}, cmp.Or(err, hapax.ErrReply)
 	}
 	return inbox.Status{
 		Route: route, Waiting: int(n[0]), Delivered: int(n[1]), Dead: int(n[2]), Running: int(n[3]), OldestAge: time.Duration(n[4]) * time.Microsecond,
-		Dropped: int(n[5]), Evicted: int(n[9]),
+		Dropped: int(n[5]), Evicted: int(n[9]), LongestRun: inbox.RunningFor(n[10], n[11]), Throttled: n[12] > n[11] && n[0] > n[3],
 		Paused: n[6] == 1, Down: n[7] == 1 && n[0] > 0, Unattended: n[8] > inbox.UnattendedAfter.Microseconds(),
 	}, nil
 }
@@ -59,6 +59,7 @@ type entry struct {
 	inbox.Entry
 	received string // in Unix microseconds. The keys of the event's records contain it
 	progress string // still encoded. Apply changes the event only if the store still has these bytes
+	label    string // of an undelivered event. It outlasts the records
 	first    record // the first part of the request
 }
 
@@ -68,11 +69,12 @@ func (s *Store) entries(ctx context.Context, route string, args ...any) (all []*
 	if err != nil {
 		return nil, err
 	}
-	rows, err := texts(reply, 6)
+	rows, err := texts(reply, 8)
 	for _, row := range rows {
-		e := &entry{received: row[2], progress: row[3]}
+		e := &entry{received: row[2], progress: row[3], label: row[7]}
 		e.ID, e.State, e.Received, e.Due, e.Running = row[0], inbox.State(row[1]), timeOf(row[2]), timeOf(row[4]), row[5] != ""
-		e.Progress = inbox.ProgressOrProblem([]byte(row[3]))
+		turn, _ := strconv.ParseInt(row[5], 10, 64)
+		e.Progress, e.Started, e.Behind = inbox.ProgressOrProblem([]byte(row[3])), inbox.StartOf(turn), row[6]
 		all = append(all, e)
 	}
 	return all, err
@@ -80,16 +82,35 @@ func (s *Store) entries(ctx context.Context, route string, args ...any) (all []*
 
 // describe adds what the first record of each event says.
 func (s *Store) describe(ctx context.Context, route string, all []*entry, withValues bool) error {
-	var received []string
+	records, err := s.records(ctx, route, arrivalsOf(all), 0, withValues)
+	for i, first := range records {
+		e := all[i]
+		e.first, e.Summary, e.Erased = first, summaryOf(e.ID, cmp.Or(first.label, e.label)), errors.Is(first.err, inbox.ErrNoBody)
+	}
+	return err
+}
+
+// addURLs reads the events whose labels have no URL.
+func (s *Store) addURLs(ctx context.Context, route string, all []*entry) error {
+	const eventsAtOnce = 20 // each may have a megabyte
+	lacking := slices.DeleteFunc(slices.Clone(all), func(e *entry) bool { return e.URL != "" || e.first.err != nil })
+	for some := range slices.Chunk(lacking, eventsAtOnce) {
+		records, err := s.records(ctx, route, arrivalsOf(some), 0, true)
+		if err != nil {
+			return err
+		}
+		for i, first := range records {
+			some[i].URL, _ = inbox.URLIn([]byte(first.value))
+		}
+	}
+	return nil
+}
+
+func arrivalsOf(all []*entry) (received []string) {
 	for _, e := range all {
 		received = append(received, e.received)
 	}
-	records, err := s.records(ctx, route, received, 0, withValues)
-	for i, first := range records {
-		e := all[i]
-		e.first, e.Summary, e.Erased = first, summaryOf(e.ID, first.label), errors.Is(first.err, inbox.ErrNoBody)
-	}
-	return err
+	return received
 }
 
 func (s *Store) find(ctx context.Context, route string, ids []string, withValues bool) ([]*entry, error) {
@@ -114,6 +135,8 @@ func (s *Store) Get(ctx context.Context, route, id string) (inbox.Entry, *inbox.
 	event, fault, err := s.event(ctx, route, id, e.received, e.first)
 	if e.Erased = errors.Is(fault, inbox.ErrNoBody); e.Erased {
 		fault = nil
+	} else if event != nil {
+		e.URL = event.URL()
 	}
 	return e.Entry, event, cmp.Or(err, fault)
 }
@@ -132,9 +155,16 @@ func (s *Store) List(ctx context.Context, route string, f inbox.Filter, cursor s
 	if f.NewestFirst {
 		slices.Reverse(all)
 	}
+	if cursor != "" { // the script returns all events that run
+		last := timeOf(cursor)
+		all = slices.DeleteFunc(all, func(e *entry) bool { return e.Received.Equal(last) || e.Received.After(last) == f.NewestFirst })
+	}
 	all = all[:min(len(all), step)]
 	if err == nil {
 		err = s.describe(ctx, route, all, false)
+	}
+	if err == nil {
+		err = s.addURLs(ctx, route, all)
 	}
 	if err != nil {
 		return nil, "", err
@@ -166,6 +196,9 @@ func rangeOf(f inbox.Filter, cursor string, limit int) []any {
 		from = "(" + cursor
 	}
 	args := []any{command, from, to, limit}
+	if f.State == inbox.Running {
+		return append(args, string(inbox.Running))
+	}
 	for _, state := range inbox.States {
 		if f.State == "" || f.State == state {
 			args = append(args, string(state))
@@ -194,7 +227,7 @@ func (s *Store) Apply(ctx context.Context, route string, a inbox.Action, seen in
 			e := found[at]
 			var after inbox.Progress
 			if after, errs[i] = e.ProgressAfter(a, seen, time.Now()); errs[i] == nil {
-				replies[i] = run(ctx, pipe, []string{keyOf(route)}, string(a), id, string(e.State), e.progress, after.Encode(), e.Order)
+				replies[i] = run(ctx, pipe, []string{keyOf(route)}, string(a), id, string(e.State), e.progress, after.Encode(), e.Order, e.first.label, a.Interrupts(seen))
 				run = applyScript.EvalSha
 			}
 		}

@@ -26,14 +26,24 @@ func split(data []byte) (parts []any) {
 	return append(parts, data)
 }
 
-// labelOf returns the label of an event's first record, from which lists are made. It has at most 512 bytes.
+var escapeSpaces = strings.NewReplacer("%", "%25", " ", "%20")
+
+// labelOf returns the label of an event's first record, from which lists are made. It has the URL only if that fits.
+// Earlier releases wrote none, and ignore the first word.
 func labelOf(s inbox.Summary) string {
-	return fmt.Sprintf("inbox %d %s %s %s", s.BodyBytes, s.Order, url.QueryEscape(s.Type), s.SenderID)
+	const maxLabelBytes = 512
+	rest := fmt.Sprintf(" %d %s %s %s", s.BodyBytes, s.Order, url.QueryEscape(s.Type), s.SenderID)
+	if label := "inbox:" + escapeSpaces.Replace(s.URL) + rest; len(label) <= maxLabelBytes {
+		return label
+	}
+	return "inbox" + rest
 }
 
 func summaryOf(id, label string) inbox.Summary {
 	s := inbox.Summary{ID: id}
 	if words := strings.SplitN(label, " ", 5); len(words) == 5 {
+		_, escaped, _ := strings.Cut(words[0], ":")
+		s.URL, _ = url.PathUnescape(escaped)
 		s.BodyBytes, _ = strconv.Atoi(words[1])
 		s.Type, _ = url.QueryUnescape(words[3])
 		s.Order, s.SenderID = words[2], words[4]

@@ -295,6 +295,12 @@ func TestUndeliveredEventsOutliveTheirRecords(t *testing.T) {
 		}
 
 		require.Equal(t, 7, tidyAfter(31*day), "no gateway ran for a month")
+		for _, id := range ids {
+			entry, event := b.Entry(id)
+			require.True(t, entry.Erased && event == nil)
+			require.Equal(t, inboxtest.Event(id).Summary(), entry.Summary, "an operator must know what to ask the sender for")
+		}
+		require.Equal(t, []string{"dead"}, b.IDs(inbox.Filter{SenderID: "evt dead", URL: "/hooks"}, 10))
 		other := b.Worker("other")
 		require.Len(t, other.Take(), 6)
 		require.ErrorIs(t, other.Held["1"].Err, inbox.ErrNoBody)

@@ -118,6 +118,7 @@ func (d *draining) Routes(ctx context.Context) ([]inbox.Status, error) {
 		s := &all[i]
 		s.Waiting, s.Delivered, s.Dead, s.Running, s.Dropped = s.Waiting+o.Waiting, s.Delivered+o.Delivered, s.Dead+o.Dead, s.Running+o.Running, s.Dropped+o.Dropped
 		s.Paused, s.Down, s.Unattended = s.Paused || o.Paused, s.Down || o.Down, s.Unattended && o.Unattended
+		s.LongestRun, s.Throttled = max(s.LongestRun, o.LongestRun), s.Throttled || o.Throttled
 		s.OldestAge, s.Moving, s.InOldStore = max(s.OldestAge, o.OldestAge), true, o.Waiting+o.Dead
 	}
 	return all, nil

@@ -17,6 +17,7 @@ import (
 const routesSQL = `
 SELECT route, waiting, delivered, dead, dropped, paused, down AND waiting > 0, now - attended > $1::bigint,
 	(SELECT count(*) FROM hapax_inbox_events WHERE route = r.route AND worker <> ''),
+	(SELECT coalesce(min(turn), 0) FROM hapax_inbox_events WHERE route = r.route AND worker <> '' AND turn > 1e15), now, next,
 	coalesce((SELECT greatest(1, now - received) FROM hapax_inbox_events WHERE state = 'waiting' AND route = r.route ORDER BY received LIMIT 1), 0)
 FROM hapax_inbox_routes r, (SELECT ` + nowMicro + ` AS now) clock, LATERAL (
 	SELECT coalesce(sum(events) FILTER (WHERE name = 'waiting'), 0)::bigint AS waiting, coalesce(sum(events) FILTER (WHERE name = 'delivered'), 0)::bigint AS delivered,
@@ -30,8 +31,9 @@ func (s *Store) Routes(ctx context.Context) (all []inbox.Status, err error) {
 	b.Queue(routesSQL, inbox.UnattendedAfter.Microseconds()).Query(func(rows pgx.Rows) (err error) {
 		all, err = pgx.AppendRows(all, rows, func(r pgx.CollectableRow) (s inbox.Status, err error) {
 			var route []byte
-			var ageMicro int64
-			err = r.Scan(&route, &s.Waiting, &s.Delivered, &s.Dead, &s.Dropped, &s.Paused, &s.Down, &s.Unattended, &s.Running, &ageMicro)
+			var firstTurn, nowMicro, allowedMicro, ageMicro int64
+			err = r.Scan(&route, &s.Waiting, &s.Delivered, &s.Dead, &s.Dropped, &s.Paused, &s.Down, &s.Unattended, &s.Running, &firstTurn, &nowMicro, &allowedMicro, &ageMicro)
+			s.LongestRun, s.Throttled = inbox.RunningFor(firstTurn, nowMicro), allowedMicro > nowMicro && s.Waiting > s.Running
 			s.Route, s.OldestAge = string(route), time.Duration(ageMicro)*time.Microsecond
 			return s, err
 		})
@@ -58,12 +60,14 @@ func (s *Store) SetPaused(ctx context.Context, route string, paused bool) error 
 // Get implements inbox.Store.
 func (s *Store) Get(ctx context.Context, route, id string) (inbox.Entry, *inbox.Event, error) {
 	b := begin()
-	found, requests := selectIDs(b, route, []string{id}), selectRequests(b, route, []string{id})
+	found := selectEntries(b, `SELECT `+columns+` FROM hapax_inbox_events WHERE route = $1 AND id = $2`, "", []byte(route), []byte(id))
+	requests := selectRequests(b, route, []string{id})
 	if err := s.commit(ctx, b); err != nil {
 		return inbox.Entry{}, nil, err
 	} else if len(*found) == 0 {
 		return inbox.Entry{}, nil, inbox.ErrNotFound
 	}
+	(*found)[0].url, _ = inbox.URLIn(requests[id])
 	entry := (*found)[0].entry()
 	if entry.Erased = requests[id] == nil; entry.Erased {
 		return entry, nil, nil
@@ -102,13 +106,19 @@ func (s *Store) List(ctx context.Context, route string, f inbox.Filter, cursor s
 		return nil, "", inbox.ErrBadPage
 	}
 	states := slices.DeleteFunc(column(inbox.States, func(s inbox.State) string { return string(s) }), func(s string) bool { return f.State != "" && s != string(f.State) })
-	b, step := begin(), f.Step(limit, listStep)
-	read := selectRows(b, fmt.Sprintf(`
+	source := "hapax_inbox_events"
+	if f.State == inbox.Running { // OFFSET makes the planner use their index, and not go through the whole backlog
+		states, source = []string{string(inbox.Waiting)}, `(SELECT * FROM hapax_inbox_events WHERE route = $1 AND worker <> '' OFFSET 0) running`
+	}
+	b, step, order := begin(), f.Step(limit, listStep), fmt.Sprintf("ORDER BY received %[1]s, id %[1]s", direction)
+	read := selectEntries(b, fmt.Sprintf(`
 SELECT e.* FROM unnest($2::text[]) s, LATERAL (
-	SELECT `+columns+` FROM hapax_inbox_events WHERE state = s AND route = $1 AND (received, id) > ($3::bigint, $4::bytea) AND (received, id) < ($5::bigint, $6::bytea)
-	ORDER BY received %[1]s, id %[1]s LIMIT $7) e
-ORDER BY received %[1]s, id %[1]s LIMIT $7`, direction), []byte(route), states, low.micro, []byte(low.id), high.micro, []byte(high.id), step)
+	SELECT `+columns+` FROM %[2]s WHERE state = s AND route = $1 AND (received, id) > ($3::bigint, $4::bytea) AND (received, id) < ($5::bigint, $6::bytea)
+	%[1]s LIMIT $7) e
+%[1]s LIMIT $7`, order, source), order, []byte(route), states, low.micro, []byte(low.id), high.micro, []byte(high.id), step)
 	if err := s.commit(ctx, b); err != nil {
+		return nil, "", err
+	} else if err := s.addURLs(ctx, route, *read); err != nil {
 		return nil, "", err
 	}
 	page, last := f.Page(column(*read, (*row).entry), step, limit)
@@ -116,6 +126,22 @@ ORDER BY received %[1]s, id %[1]s LIMIT $7`, direction), []byte(route), states, 
 		next = fmt.Sprint(last.Received.UnixMicro(), "-", last.ID)
 	}
 	return page, next, nil
+}
+
+// addURLs reads the whole request of an event only if its start is too short.
+func (s *Store) addURLs(ctx context.Context, route string, rows []*row) error {
+	for _, r := range rows {
+		var ok bool
+		if r.url, ok = inbox.URLIn(r.start); !ok && !r.erased {
+			b := begin()
+			requests := selectRequests(b, route, []string{string(r.id)})
+			if err := s.commit(ctx, b); err != nil {
+				return err
+			}
+			r.url, _ = inbox.URLIn(requests[string(r.id)])
+		}
+	}
+	return nil
 }
 
 // Apply implements inbox.Store.
@@ -145,7 +171,7 @@ func (c *change) apply(a inbox.Action, seen inbox.State, r *row, nowMicro int64)
 	progress, err := r.entry().ProgressAfter(a, seen, time.UnixMicro(nowMicro))
 	if err != nil {
 		return err
-	} else if c.runs(r) {
+	} else if c.runs(r) && !a.Interrupts(seen) {
 		return inbox.ErrRunning
 	}
 	switch r.progress = progress.Encode(); {

@@ -26,6 +26,9 @@ type row struct {
 	kind, senderID     []byte
 	bodyBytes          int
 	erased             bool
+
+	start, firstOfLine []byte // only selectEntries reads these. start is that of the request
+	url                string
 }
 
 const columns = `id, line, progress, state, received, queue, due, worker, turn, type, sender_id, coalesce(body_bytes, 0), request IS NULL`
@@ -36,11 +39,22 @@ func selectRows(b *pgx.Batch, sql string, args ...any) *[]*row {
 	b.Queue(sql, args...).Query(func(rows pgx.Rows) (err error) {
 		*all, err = pgx.CollectRows(rows, func(from pgx.CollectableRow) (*row, error) {
 			r := &row{}
-			return r, from.Scan(&r.id, &r.line, &r.progress, &r.state, &r.received, &r.queue, &r.due, &r.worker, &r.turn, &r.kind, &r.senderID, &r.bodyBytes, &r.erased)
+			fields := []any{&r.id, &r.line, &r.progress, &r.state, &r.received, &r.queue, &r.due, &r.worker, &r.turn, &r.kind, &r.senderID, &r.bodyBytes, &r.erased,
+				&r.start, &r.firstOfLine}
+			return r, from.Scan(fields[:len(from.FieldDescriptions())]...)
 		})
 		return err
 	})
 	return all
+}
+
+// selectEntries is selectRows for an operator. The query must return the columns, and have the route in $1. The URL has no column,
+// so it comes from the start of the request.
+func selectEntries(b *pgx.Batch, sql, order string, args ...any) *[]*row {
+	return selectRows(b, `
+SELECT e.*, (SELECT substring(request FOR 2000) FROM hapax_inbox_events WHERE route = $1 AND id = e.id),
+	(SELECT id FROM hapax_inbox_events WHERE e.state = 'waiting' AND e.line <> '' AND route = $1 AND line = e.line AND place > 0 ORDER BY place LIMIT 1) AS first_of_line
+FROM (`+sql+`) e `+order, args...)
 }
 
 func selectIDs(b *pgx.Batch, route string, ids []string) *[]*row {
@@ -87,6 +101,13 @@ func (r *row) entry() inbox.Entry {
 	}
 	if !r.erased {
 		e.Type, e.SenderID, e.Order, e.BodyBytes = string(r.kind), string(r.senderID), string(r.line), r.bodyBytes
+		e.URL = r.url
+	}
+	if e.Running {
+		e.Started = inbox.StartOf(r.turn)
+	}
+	if string(r.firstOfLine) != e.ID {
+		e.Behind = string(r.firstOfLine)
 	}
 	if r.due > 0 {
 		e.Due = time.UnixMicro(r.due)

@@ -8,8 +8,10 @@ local stored, failure = pcall(function()
   for part = 1, #ARGV - 4 do
     if not record(recordKey(received, part, 'a'), '', ARGV[4 + part]) then error('the key of a part of the event is taken') end
   end
+  call('HSET', route .. 'labels', received, ARGV[3])
   if known then -- this copy replaces a lost body, and the event keeps its place in the queue
     call('ZADD', route .. known, received, id)
+    call('HDEL', route .. 'labels', before)
   else
     beginToWait(id, received, ARGV[2], 'new', received)
   end

@@ -1,10 +1,11 @@
--- ARGV: the action, the id, the state and the progress that the caller has seen, the new progress, the order.
+-- ARGV: the action, the id, the state and the progress that the caller has seen, the new progress, the order, the label, and
+-- 1 if the event may be running.
 local action, id = ARGV[1], ARGV[2]
 local state, received = find(id)
 if not state then return 'missing' end
 local run = call('HGET', route .. 'running', id) -- if the route is gone, no turn takes back what a dead worker held
 local lease = run and call('HGET', route .. 'workers', string.match(run, '%S+'))
-if lease and tonumber(string.match(lease, ' (%d+)')) > now then return 'running' end
+if ARGV[8] ~= '1' and lease and tonumber(string.match(lease, ' (%d+)')) > now then return 'running' end
 if state ~= ARGV[3] then return 'changed' end
 
 if action == 'drop' then
@@ -26,6 +27,7 @@ if action == 'erase' then
   call('HSET', route .. 'progress', id, ARGV[5])
 elseif state ~= 'waiting' then
   if not keep(received) then return 'erased' end
+  call('HSET', route .. 'labels', received, ARGV[7])
   call('HSET', route .. 'progress', id, ARGV[5])
   beginToWait(id, received, ARGV[6], 'retry', digits(now))
   call('ZREM', route .. state, id)

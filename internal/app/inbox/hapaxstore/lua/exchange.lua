@@ -34,6 +34,7 @@ local function giveBack(id, state, due)
     call('ZADD', route .. (due and 'retry' or running[id].queue), due or received, id)
   elseif received then
     call('ZADD', route .. state, received, id)
+    if state == 'delivered' then call('HDEL', route .. 'labels', digits(received)) end
     if erases and state == 'delivered' then erase(digits(received)) end
     endWaiting(id)
   end

@@ -1,5 +1,6 @@
 -- erase empties the records of an event. If the event is forgotten too, it deletes them, unless idem-protect forbids that.
 local function erase(received, forgotten)
+  call('HDEL', route .. 'labels', received)
   for part = 0, math.huge do
     local found = false
     for _, copy in ipairs({'a', 'b'}) do
@@ -28,6 +29,7 @@ local function keep(received)
       for i = 1, #info, 2 do fields[info[i]] = info[i + 1] end
       if (fields.result_bytes or -1) < 0 then return nil end -- a damaged record must not stop the others
       record(to, fields.label, fields.result)
+      if part == 0 then call('HSET', route .. 'labels', received, fields.label) end -- an earlier release has not set it
       copied = copied + 1
     end
   end
