@@ -88,7 +88,7 @@ func failureOf(o operation.Outcome, reason error) error {
 // run makes the attempt, and answers the client.
 func (rt *route) run(x *exchange) error {
 	addTraceToLabel(&x.claim)
-	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: x, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
+	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: x, Question: x.event.Question, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
 	o := x.attempt.Run(x.body)
 	// A stored response must not wait in memory. If it does not fit into the budget, drop it, wait, and ask the store again.
 	if bytes := len(x.body) + o.StoredBytes; o.StoredBytes > memory.SmallBytes && !x.hold(bytes, 0) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"log/slog"
 	"maps"
 	mathrand "math/rand/v2"
@@ -25,9 +24,7 @@ type deliverer struct {
 	ended chan endedDelivery
 	pacer *sharedPacer
 
-	secretNames []string
-
-	start, warnOfCredentials, warnOfSecret func() // they have no effect after their first call
+	start, warnOfCredentials func() // they have no effect after their first call
 
 	// Only the goroutine uses these.
 	turn    inbox.Turn // has the reports that the store has not confirmed
@@ -50,7 +47,7 @@ const (
 func newDeliverer(rt *route) *deliverer {
 	d := &deliverer{
 		rt: rt, name: rt.InboxName(), log: rt.g.log.With("route", rt.InboxName()), woken: make(chan struct{}, 1), ended: make(chan endedDelivery, rt.Inbox.Concurrency),
-		pacer: &sharedPacer{pacer: inbox.NewPacer(rt.Inbox.Rules)}, holding: map[string]bool{}, secretNames: rt.Webhook.SecretNames(),
+		pacer: &sharedPacer{pacer: inbox.NewPacer(rt.Inbox.Rules)}, holding: map[string]bool{},
 		turn: inbox.Turn{Worker: rand.Text(), EraseDelivered: !rt.Inbox.KeepDelivered},
 	}
 	d.start = sync.OnceFunc(func() {
@@ -58,10 +55,7 @@ func newDeliverer(rt *route) *deliverer {
 		go d.run()
 	})
 	d.warnOfCredentials = sync.OnceFunc(func() {
-		d.log.Warn("The sender uses the header Authorization, which the inbox does not store. If the service demands it, all deliveries fail. Let the service check only the signature")
-	})
-	d.warnOfSecret = sync.OnceFunc(func() {
-		d.log.Warn("A waiting event was verified with a secret that the route does not have. It is signed with a current one. If another service uses this inbox, give each its own prefix")
+		d.log.Warn("The sender uses the header Authorization, which the inbox does not store. If the service demands it, all deliveries fail. Give the route the credentials in upstream-secret-env or upstream-secret-file")
 	})
 	return d
 }
@@ -119,19 +113,6 @@ func (d *deliverer) limits() (inbox.Limits, time.Duration) {
 // isForeign reports whether the inbox is another service's (E3).
 func (d *deliverer) isForeign() bool {
 	return slices.Contains(d.rt.g.member.view.Load().ForeignInboxes, d.name)
-}
-
-// checkSecret refuses to sign another service's event (E3). Any other unknown secret has been rotated away.
-func (d *deliverer) checkSecret(e *inbox.Event) error {
-	name := d.rt.Webhook.SecretNameOf(e.Secret)
-	switch {
-	case slices.Contains(d.secretNames, name):
-	case slices.Contains(d.rt.g.member.view.Load().ForeignSecrets, name):
-		return errors.New("the event was verified with the secret of another service")
-	default:
-		d.warnOfSecret()
-	}
-	return nil
 }
 
 // takeTurn returns when the next turn is due.

@@ -29,6 +29,9 @@ func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {
 			result = inbox.Result{Outcome: inbox.Blocked, Problem: fmt.Sprint("panic: ", cause)}
 		}
 	}()
+	if rt, result = rt.routeFor(d); rt == nil {
+		return result
+	}
 	claim, body, err := rt.requestFor(d)
 	if err != nil {
 		return inbox.Result{Outcome: inbox.Blocked, Problem: err.Error()}
@@ -65,7 +68,7 @@ func (rt *route) resultOf(o attempt.Outcome) inbox.Result {
 	result := inbox.Result{Outcome: inbox.Failed, Attempt: inbox.Attempt{At: o.Began, Took: o.Took}}
 	if res := o.Response; res != nil {
 		body, _ := upstream.Take(res)
-		result.Attempt.Status, result.Attempt.Answer = res.StatusCode, string(body[:min(len(body), inbox.MaxAnswerBytes)])
+		result.Attempt.Status, result.Attempt.Answer = res.StatusCode, rt.startOfAnswer(body)
 		result.RetryAfter = retryAfter(res.Header, time.Now())
 	} else {
 		result.Attempt.Answer = withoutQuotes(o.Err.Error())
@@ -87,7 +90,7 @@ func (rt *route) requestFor(d inbox.Delivery) (_ *httpop.Claim, body []byte, _ e
 	if e == nil {
 		return nil, nil, d.Err
 	}
-	if err := rt.deliverer.checkSecret(e); err != nil {
+	if err := rt.checkSecret(e); err != nil {
 		return nil, nil, err
 	}
 	target, err := url.ParseRequestURI(e.URI)
@@ -99,6 +102,7 @@ func (rt *route) requestFor(d inbox.Delivery) (_ *httpop.Claim, body []byte, _ e
 		return nil, nil, err
 	}
 	r.ContentLength = int64(len(body))
+	rt.addCredentials(r.Header)
 	r.Header[attemptHeader] = []string{strconv.Itoa(d.Progress.Count + 1)}
 	r.Header[receivedHeader] = []string{d.Received.UTC().Format("2006-01-02T15:04:05.000Z")}
 	c := rt.claimOf(r.WithContext(rt.beginDelivery(d)), &webhook.Event{Key: e.Key, OlderKey: e.OlderKey, Target: e.Target})

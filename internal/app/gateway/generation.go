@@ -11,9 +11,10 @@ import (
 // delivery keeps the generation in which it began. State that must survive a reload belongs into the Gateway.
 type generation struct {
 	*Gateway
-	config      *settings.Gateway
-	routes      map[*settings.Route]*route
-	inboxRoutes map[string]*deliverer // of all routes with webhooks, by the name of the inbox
+	config       *settings.Gateway
+	routes       map[*settings.Route]*route
+	inboxRoutes  map[string]*deliverer // of all routes with webhooks, by the name of the inbox
+	earlierLines map[string]*lines     // of the inboxes of all earlier routes
 
 	unplaced atomic.Bool // the registry has not said yet which prefixes its webhooks must use
 
@@ -23,12 +24,15 @@ type generation struct {
 
 // newGeneration has no effect on the running gateway.
 func (g *Gateway) newGeneration(c *settings.Gateway) (*generation, error) {
-	next := &generation{Gateway: g, config: c, routes: map[*settings.Route]*route{}, inboxRoutes: map[string]*deliverer{}}
+	next := &generation{Gateway: g, config: c, routes: map[*settings.Route]*route{}, inboxRoutes: map[string]*deliverer{}, earlierLines: map[string]*lines{}}
 	for _, r := range c.Routes {
 		var err error
 		if next.routes[r], err = next.newRoute(r); err != nil {
 			return nil, err
 		}
+	}
+	if err := next.addEarlierRoutes(); err != nil {
+		return nil, err
 	}
 	next.retired, next.retire = context.WithCancel(g.stopping)
 	return next, nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -89,10 +88,7 @@ func meaning(name string) string {
 	return http.CanonicalHeaderKey(strings.ReplaceAll(name, "_", "-"))
 }
 
-// hostOf returns the name in the header Host, in the form that routes have.
-func hostOf(r *http.Request) string {
-	return strings.ToLower(strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), "."))
-}
+func hostOf(r *http.Request) string { return settings.HostOf(r.Host) }
 
 // pathOf returns the path with the client's own escapes. If the client has left a character such as | without
 // one, URL.EscapedPath decodes all the others, and %2F would become a slash.
@@ -125,15 +121,7 @@ func lastHop(r *http.Request) bool {
 	return err == nil && hops == 0
 }
 
-// siteOf returns the host as a part of the request, so that one site never gets the response of another.
-// An address is left out: it names one of several gateways.
-func siteOf(r *http.Request) string {
-	host := hostOf(r)
-	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" {
-		return ""
-	}
-	return host
-}
+func siteOf(r *http.Request) string { return settings.SiteOf(r.Host) }
 
 // overrides returns the methods that a framework may use in place of the request's own.
 func overrides(r *http.Request) (methods []string) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -55,6 +56,7 @@ func (g *generation) watchInboxes() {
 	for _, d := range g.inboxRoutes {
 		if d.rt.Inbox.On {
 			configured = true
+			g.log.Info("The inbox is on", "route", d.name, "secrets", strings.Join(d.rt.Webhook.ListedNames(), ","))
 			d.start()
 		}
 	}
@@ -117,10 +119,15 @@ func (w *inboxWatch) tidyIfDue(s inbox.Status, d *deliverer) {
 	}
 	w.tidied[s.Route] = time.Now()
 	log := w.log.With("route", s.Route, "waiting", s.Waiting, "dead", s.Dead)
-	switch {
+	if d != nil && !known && s.Waiting+s.Dead > 0 {
+		w.running.Go(func() { d.rt.warnOfGoneSecrets(w.retired) })
+	}
+	switch earlier := w.inboxRoutes[s.Route] != nil && w.inboxRoutes[s.Route].rt.IsEarlier(); {
 	case s.Waiting+s.Dead == 0:
+	case earlier && (d == nil || s.Dead == 0):
+		log.Info("Other routes have the URLs of this inbox now. They deliver its events when no gateway has the old route")
 	case d == nil && (!known || s.Unattended): // at a start, the gateway that attended last may be the one that we replace
-		log.Warn("The store has undelivered events of a route that this gateway lacks. Unless another gateway has the route, add it again, or drop them with hapax inbox")
+		log.Warn("The store has undelivered events of a route that this gateway lacks. Unless another gateway has the route, add it again, or move or drop them with hapax inbox")
 	case d != nil && s.Dead > 0:
 		log.Warn("The inbox has dead letters. Retry or drop them with hapax inbox")
 	case d != nil && !d.rt.Inbox.On:

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
 // credentials are never stored.
@@ -40,9 +39,10 @@ func (rt *route) intake(x *exchange) error {
 		return &failure{problemNoStore, "unavailable", err}
 	case known != "":
 		x.outcome = "duplicate"
-		return x.replay(&stored.Response{Status: http.StatusOK, Body: []byte(x.event.Ack)})
+		return x.replay(acknowledgement(x.event.Ack))
 	}
 	x.outcome = "stored"
+	maps.Copy(x.Header(), acknowledgement(x.event.Ack).Header)
 	x.WriteHeader(http.StatusOK)
 	_, _ = io.WriteString(x, x.event.Ack)
 	return errAnswered
@@ -54,7 +54,8 @@ func (rt *route) eventOf(x *exchange) *inbox.Event {
 		ID: x.claim.ID, Type: x.event.Type, SenderID: x.event.ID, Method: r.Method, Host: r.Host, URI: r.RequestURI, Header: maps.Clone(r.Header), Body: x.body,
 		Key: x.event.Key, OlderKey: x.event.OlderKey, Target: x.event.Target, Secret: x.event.Signer,
 	}
-	if r.Header["Authorization"] != nil && !rt.Webhook.SignsInAuthorization() {
+	delete(e.Header, rt.UpstreamHeader)
+	if r.Header["Authorization"] != nil && rt.UpstreamSecret == "" && !rt.Webhook.SignsInAuthorization() {
 		rt.deliverer.warnOfCredentials()
 	}
 	for _, name := range credentials {

@@ -37,7 +37,8 @@ type route struct {
 
 	deliverer *deliverer // of a route with webhooks
 
-	secretCaller bool // the name of the caller's header suggests a credential
+	goneSecrets  sync.Map // the names of those that the log has warned of
+	secretCaller bool     // the name of the caller's header suggests a credential
 }
 
 func (g *generation) newRoute(c *settings.Route) (*route, error) {

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
@@ -40,7 +41,9 @@ func (rt *route) isChallenge(r *http.Request) bool {
 // verify checks the signature, and names the operation. What is no event passes.
 func (rt *route) verify(x *exchange) (err error) {
 	if !rt.isChallenge(x.request) {
-		x.event, err = rt.Webhook.Verify(x.request, x.body, time.Now())
+		if x.event, err = rt.Webhook.Verify(x.request, x.body, time.Now()); err == nil {
+			rt.addCredentials(x.request.Header)
+		}
 	}
 	switch {
 	case errors.Is(err, webhook.ErrProbe): // it is not signed, so it must not reach the service
@@ -60,9 +63,10 @@ func (rt *route) verify(x *exchange) (err error) {
 
 // claimOf names the operation of an event.
 func (rt *route) claimOf(r *http.Request, e *webhook.Event) httpop.Claim {
-	caller, start := rt.sender(), rt.labelStart(r, e)
+	name := rt.nameOf(r, e)
+	caller, start := name.Caller, labelStart(name)
 	c := httpop.Claim{
-		Service: &rt.service, Name: rt.service.NameOf(r, caller, rt.keyOf(r, e), nil), Request: r, Label: start + e.Key + " " + r.URL.EscapedPath(),
+		Service: &rt.service, Name: rt.service.NameOf(r, caller, name.Key, nil), Request: r, Label: start + e.Key + " " + r.URL.EscapedPath(),
 	}
 	if e.OlderKey != "" { // lets the claim find what f33a9124 stored, which had one id for the whole route
 		c.Older.ID = digest.Operation{Caller: caller, Key: e.OlderKey}.ID()
@@ -73,30 +77,25 @@ func (rt *route) claimOf(r *http.Request, e *webhook.Event) httpop.Claim {
 	return c
 }
 
-// sender is the caller of all webhooks of the route.
-func (rt *route) sender() string { return "webhook:" + rt.Host + rt.Stem() }
-
-// keyOf returns the key of the event within the route. It differs from every key of f33a9124, where an
-// upgrade mark may be.
-func (rt *route) keyOf(r *http.Request, e *webhook.Event) string {
-	if rt.IDScope == settings.PerRoute {
-		return "@route " + e.Key
-	}
-	return endpointOf(r, e) + " " + e.Key
+func (rt *route) nameOf(r *http.Request, e *webhook.Event) settings.EventName {
+	return rt.EventName(settings.Endpoint{Host: r.Host, Path: pathOf(r.URL), Target: e.Target}, e.Key)
 }
 
-// endpointOf returns a digest of the URL, because a label is short and a query can hold a secret.
-func endpointOf(r *http.Request, e *webhook.Event) string {
-	const digits = 32
-	return "@" + digest.Of("hapax-gateway-endpoint-v1", siteOf(r), e.Target)[:digits]
-}
-
-func (rt *route) labelStart(r *http.Request, e *webhook.Event) string {
-	return rt.sender() + " " + endpointOf(r, e) + " "
-}
+func labelStart(n settings.EventName) string { return n.Caller + " " + n.Digest + " " }
 
 // isOfEndpoint reports whether a record was made at the URL that labelStart has named. An older server keeps no label.
 func isOfEndpoint(label, start string) bool { return label == "" || strings.HasPrefix(label, start) }
+
+// acknowledgement is the gateway's own answer to an event.
+func acknowledgement(body string) *stored.Response {
+	s := &stored.Response{Status: http.StatusOK, Body: []byte(body)}
+	if json.Valid(s.Body) {
+		s.Header = http.Header{"Content-Type": {"application/json"}}
+	} else if body != "" {
+		s.Header = http.Header{"Content-Type": {"text/plain; charset=utf-8"}}
+	}
+	return s
+}
 
 // answerDuplicate tells the sender that the service has accepted the event, with the answer s.
 func (rt *route) answerDuplicate(x *exchange, s *stored.Response) error {
@@ -106,7 +105,7 @@ func (rt *route) answerDuplicate(x *exchange, s *stored.Response) error {
 		switch accepted, err := x.claim.Look(x.claim.ID); {
 		case err != nil:
 			return &failure{problemNoStore, "unavailable", err}
-		case !isOfEndpoint(accepted.Label, rt.labelStart(x.request, &x.event)):
+		case !isOfEndpoint(accepted.Label, labelStart(rt.nameOf(x.request, &x.event))):
 			return &failure{problemEndpoint, "conflict", &problemEndpoint}
 		}
 	}
@@ -114,7 +113,7 @@ func (rt *route) answerDuplicate(x *exchange, s *stored.Response) error {
 		return &failure{httpop.Unreplayed(s), "unreplayable", nil}
 	}
 	if !x.event.Replay || s.Reason != 0 {
-		s = &stored.Response{Status: http.StatusOK, Body: []byte(x.event.Ack)}
+		s = acknowledgement(x.event.Ack)
 	}
 	x.outcome = "duplicate"
 	return x.replay(s)

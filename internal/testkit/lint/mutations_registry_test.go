@@ -28,7 +28,7 @@ var registryMutations = []mutation{
 	{e3, "a route without an inbox delivers another service's events", "internal/app/gateway/inboxes.go",
 		"w.renewRegistration() == nil && !d.isForeign()", "!d.isForeign()",
 		"gateway.TestARouteWithoutAnInboxLeavesThatOfAnotherService", false},
-	{e3, "another service's event is signed again", "internal/app/gateway/deliverer.go",
+	{e3, "another service's event is signed again", "internal/app/gateway/secrets.go",
 		"		return errors.New(\"the event was verified with the secret of another service\")\n", "		return errors.Join()\n",
 		"gateway.TestAnEventOfAnotherServiceIsNotSignedAgain", false},
 	{e4, "pass beside scope is ignored", "internal/app/gateway/settings/finish.go",

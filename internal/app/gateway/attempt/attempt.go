@@ -58,6 +58,8 @@ type Attempt struct {
 	Claim *httpop.Claim // has the request
 	// Client is nil if the caller retries by itself. The attempt then does not wait for a service that is unreachable.
 	Client Client
+	// Question says that a duplicate of this webhook needs the whole response, unlike others of its route.
+	Question bool
 	// Buffer holds the memory of the request's body and of the response. WriteTurn is a share of what may be on its way to the store.
 	Buffer, WriteTurn *memory.Share
 

@@ -42,7 +42,7 @@ func (rt *Route) doubt(res *http.Response) string {
 }
 
 // doubtOf500 exists because proxies in Node answer 500 when their connection breaks.
-func (rt *route) doubtOf500(res *http.Response) string {
+func (rt *Route) doubtOf500(res *http.Response) string {
 	if rt.Profile == httpop.ACP {
 		return "this 500 is not an error of the Agentic Commerce Protocol, so a proxy may have made it"
 	}

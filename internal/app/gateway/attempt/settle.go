@@ -28,7 +28,7 @@ func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
 	var result []byte
 	switch {
 	case o.Ending == operation.Finished:
-		result = rt.Result(res, body, whole)
+		result = rt.result(res, body, whole, a.Question)
 		httpop.NoteStatus(op, res.StatusCode)
 	case op.Mode == operation.Strict:
 		result = (&stored.Response{Status: res.StatusCode, Reason: why}).Encode()
@@ -49,9 +49,13 @@ func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
 
 // Result returns what is stored of a response.
 func (rt *Route) Result(res *http.Response, body []byte, whole bool) []byte {
+	return rt.result(res, body, whole, false)
+}
+
+func (rt *Route) result(res *http.Response, body []byte, whole, question bool) []byte {
 	delete(res.Header, OutcomeHeader)
 	more := []string{"*"}
-	if rt.Webhook != nil { // these records stay for 30 days, and most duplicates need no body
+	if rt.Webhook != nil && !question { // these records stay for 30 days, and most duplicates need no body
 		more, whole = nil, whole && (len(body) == 0 || rt.Webhook.StoresAnswers())
 	}
 	if !whole {

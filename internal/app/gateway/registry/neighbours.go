@@ -31,11 +31,13 @@ func (s service) takesOver(p settings.Place) bool {
 }
 
 // holders yields each route that has stored events under the inbox's configured name, and whether its gateways live.
+// A route also holds the names of its earlier routes, because its ids have them.
 func (d *document) holders(inbox string) iter.Seq2[*settings.Place, bool] {
 	return func(yield func(*settings.Place, bool) bool) {
 		for _, e := range d.Entries {
 			for i, p := range e.Routes {
-				if p.Stores && p.Inbox == inbox && !yield(&e.Routes[i], d.lives(e)) {
+				holds := p.Inbox == inbox || slices.Contains(givenInboxes(p), inbox) && !hasInbox(e.Routes, inbox)
+				if p.Stores && holds && !yield(&e.Routes[i], d.lives(e)) {
 					return
 				}
 			}
@@ -49,7 +51,7 @@ func (d *document) place(s service, running settings.Layout) {
 		if p.Inbox == "" || s.alone {
 			continue
 		}
-		prefix := d.prefixFor(p, running)
+		prefix := d.prefixFor(s, p, running)
 		p.Naming["prefix"] = prefix
 		for holder, lives := range d.holders(p.Inbox) {
 			if !lives && holder.Prefix() == prefix && p.Stores && !sameService(p, *holder) {
@@ -60,7 +62,7 @@ func (d *document) place(s service, running settings.Layout) {
 	}
 }
 
-func (d *document) prefixFor(p settings.Place, running settings.Layout) string {
+func (d *document) prefixFor(s service, p settings.Place, running settings.Layout) string {
 	for _, before := range running { // a reload may replace all secrets at once
 		if before.Inbox == p.Inbox && before.Service == p.Service {
 			return before.Prefix()
@@ -84,11 +86,13 @@ func (d *document) prefixFor(p settings.Place, running settings.Layout) string {
 		}
 	}
 	ours, abandoned = without(ours, named), without(abandoned, slices.Concat(named, living))
-	switch {
+	switch earlier := d.earlierPrefix(s, p, running); {
 	case len(ours) > 0:
 		return ours[0]
 	case len(abandoned) == 1: // a restart has replaced all secrets at once
 		return abandoned[0]
+	case earlier != "" && !slices.Contains(all, earlier):
+		return earlier
 	case !p.Stores, !slices.Contains(all, p.Prefix()):
 		return p.Prefix()
 	}
@@ -104,9 +108,11 @@ func without(prefixes, taken []string) []string {
 // foreignSecrets returns the names of the secrets that other services have for the route p. Its inbox can have their
 // events, because the services have shared it under a release.
 func (d *document) foreignSecrets(p settings.Place) (names []string) {
-	for holder, lives := range d.holders(p.Inbox) {
-		if !sameService(p, *holder) && (lives || holder.Prefix() != p.Prefix()) {
-			names = append(names, holder.Secrets...)
+	for _, inbox := range givenInboxes(p) {
+		for holder, lives := range d.holders(inbox) {
+			if !sameService(p, *holder) && (lives || holder.Prefix() != p.Prefix()) {
+				names = append(names, holder.Secrets...)
+			}
 		}
 	}
 	return names

@@ -41,7 +41,7 @@ type View struct {
 	Warnings []string
 
 	ForeignSecrets []string // the names of the secrets with which other services' events were verified
-	ForeignInboxes []string // of other services. This gateway has their routes, but without an inbox
+	ForeignInboxes []string // of other services. This gateway has their routes, but without an inbox. Also those of earlier routes that other gateways still have
 }
 
 // New does not use the network.
@@ -50,7 +50,7 @@ func New(values store.Values) *Member { return &Member{values: values} }
 // View returns the result of the last call.
 func (m *Member) View() View { return m.view }
 
-// Join enters a gateway that starts. It returns c with the prefixes that its routes must use. After an error, the
+// Join enters a gateway that starts. It returns c with the prefixes and the heritage that its routes must use. After an error, the
 // gateway knows neither its store nor these prefixes. See store.ErrOtherStore.
 func (m *Member) Join(ctx context.Context, c *settings.Gateway) (placed *settings.Gateway, err error) {
 	if err := m.identity.check(ctx, m.values, c.StoreID); err != nil {
@@ -63,11 +63,18 @@ func (m *Member) Join(ctx context.Context, c *settings.Gateway) (placed *setting
 	err = m.update(ctx, func(d *document) {
 		d.Entries = append(d.Entries, slices.DeleteFunc(slices.Clone(moved), func(e entry) bool { return d.find(e) >= 0 })...)
 		s := serviceOf(c)
-		d.place(s, nil)
-		placed = c.WithPrefixesOf(s.routes)
+		m.place(d, s, nil)
+		placed = c.Placed(s.routes)
 		m.enter(d, s)
 	})
 	return placed, err
+}
+
+// place gives the routes of s their prefixes and their heritage.
+func (m *Member) place(d *document, s service, running settings.Layout) {
+	if d.place(s, running); m.unfit == "" { // otherwise a restart would forget the heritage, and change the ids without a word
+		d.inherit(s, running)
+	}
 }
 
 // fromOldStore returns the entries that a move must take along.
@@ -91,11 +98,11 @@ func (m *Member) Change(ctx context.Context, running, next *settings.Gateway) (p
 		tried, _ := decode(d.encode(), time.UnixMilli(d.nowMilli))
 		tolerated := tried.changes(before)
 		tried.end(m.written)
-		tried.place(s, before.routes)
+		m.place(tried, s, before.routes)
 		changes, _ := s.changesSince(before.routes)
 		changes = append(changes, slices.DeleteFunc(tried.changes(s), func(c settings.Change) bool { return slices.Contains(tolerated, c) })...)
 		if placed, refused = nil, refusal(unique(changes)); refused == nil {
-			*d, placed = *tried, next.WithPrefixesOf(s.routes)
+			*d, placed = *tried, next.Placed(s.routes)
 			m.enter(d, s)
 		}
 	})
@@ -153,6 +160,7 @@ func (m *Member) enter(d *document, s service) {
 			continue
 		}
 		m.view.ForeignSecrets = append(m.view.ForeignSecrets, d.foreignSecrets(p)...)
+		m.view.ForeignInboxes = append(m.view.ForeignInboxes, d.leftToOthers(s, p)...)
 		if d.isForeign(p) {
 			m.view.ForeignInboxes = append(m.view.ForeignInboxes, p.Inbox)
 		}
@@ -207,6 +215,24 @@ func isUnfit(err error) bool {
 
 // Warnings returns those of all living gateways.
 func Warnings(ctx context.Context, values store.Values) (all []string, err error) {
+	entries, err := living(ctx, values)
+	for _, e := range entries {
+		all = append(all, e.Warnings...)
+	}
+	slices.Sort(all)
+	return slices.Compact(all), err
+}
+
+// Layouts returns the routes of all living gateways.
+func Layouts(ctx context.Context, values store.Values) (all []settings.Layout, err error) {
+	entries, err := living(ctx, values)
+	for _, e := range entries {
+		all = append(all, e.Routes)
+	}
+	return all, err
+}
+
+func living(ctx context.Context, values store.Values) ([]entry, error) {
 	text, err := values.Get(ctx, routesKey)
 	if err != nil {
 		return nil, err
@@ -215,11 +241,5 @@ func Warnings(ctx context.Context, values store.Values) (all []string, err error
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range d.Entries {
-		if d.lives(e) {
-			all = append(all, e.Warnings...)
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all), nil
+	return slices.DeleteFunc(d.Entries, func(e entry) bool { return !d.lives(e) }), nil
 }

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -20,10 +21,35 @@ type Inbox struct {
 
 // InboxName returns the name of the route's inbox in the store.
 func (r *Route) InboxName() string {
-	if r.Prefix == digest.DefaultPrefix {
-		return r.Host + r.Stem()
+	return inboxName(r.Prefix, cmp.Or(r.earlierName, r.Host+r.Stem()))
+}
+
+// EarlierRoutes returns copies of r that have the EarlierInboxes. They get no requests, and store no events.
+func (r *Route) EarlierRoutes() (all []*Route) {
+	for _, name := range r.Heritage.Earlier {
+		earlier := *r
+		earlier.earlierName, earlier.Inbox.On = name, false
+		all = append(all, &earlier)
 	}
-	return r.Prefix + r.Host + r.Stem()
+	return all
+}
+
+// IsEarlier reports whether r is from EarlierRoutes.
+func (r *Route) IsEarlier() bool { return r.earlierName != "" }
+
+// EarlierInboxes returns those of the routes that had some of its URLs before.
+func (r *Route) EarlierInboxes() (names []string) {
+	for _, name := range r.Heritage.Earlier {
+		names = append(names, inboxName(r.Prefix, name))
+	}
+	return names
+}
+
+func inboxName(prefix, route string) string {
+	if prefix == digest.DefaultPrefix {
+		return route
+	}
+	return prefix + route
 }
 
 // rate reads a text such as 100/1s, 100/s or 100 into the time between two deliveries.

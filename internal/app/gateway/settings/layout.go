@@ -29,6 +29,7 @@ type Place struct {
 	Inbox   string   `json:"inbox,omitempty"`   // the name of its inbox under the configured prefix
 	Stores  bool     `json:"stores,omitempty"`  // its inbox is on
 	Secrets []string `json:"secrets,omitempty"` // their names
+	Heritage
 }
 
 // Prefix is empty if the requests pass.
@@ -47,21 +48,22 @@ func (g *Gateway) Layout() Layout {
 		}
 		if r.Webhook != nil {
 			p.Inbox, p.Stores, p.Secrets = r.givenInboxName, r.Inbox.On, r.Webhook.SecretNames()
+			p.Heritage = r.Heritage
 		}
 		layout[i] = p
 	}
 	return layout
 }
 
-// WithPrefixesOf returns a configuration whose routes have the prefixes of l, which is a changed g.Layout().
+// Placed returns a configuration whose routes have the prefixes and the heritage of l, which is a changed g.Layout().
 // If they have them already, it returns g.
-func (g *Gateway) WithPrefixesOf(l Layout) *Gateway {
+func (g *Gateway) Placed(l Layout) *Gateway {
 	next, result := *g, g
 	next.Routes = slices.Clone(g.Routes)
 	for i, r := range g.Routes {
-		if r.Mode != "" && r.Prefix != l[i].Prefix() {
+		if r.Mode != "" && (r.Prefix != l[i].Prefix() || !r.Heritage.equal(l[i].Heritage)) {
 			moved := *r
-			moved.Prefix, next.Routes[i], result = l[i].Prefix(), &moved, &next
+			moved.Prefix, moved.Heritage, next.Routes[i], result = l[i].Prefix(), l[i].Heritage, &moved, &next
 		}
 	}
 	return result
@@ -101,7 +103,7 @@ func newChange(format string, args ...any) Change {
 // runs nothing again, so it is no Change.
 func (l Layout) ChangesSince(earlier Layout) (changes []Change, lost bool) {
 	had, has := earlier.finder(), l.finder()
-	for _, at := range slices.Concat(earlier, l) {
+	for _, at := range slices.Concat(earlier, l, l.crossings(earlier)) {
 		for _, method := range at.route().KeyedMethods() {
 			before, protected := had(at, method)
 			if !protected {
@@ -132,11 +134,28 @@ func (p Place) hasNewSender(before Place) bool {
 	return p.Inbox != "" && before.Inbox == "" && p.Path != before.Path && !hasKey
 }
 
+// crossings returns the URLs that a route with webhooks shares with an earlier one. Neither needs to have all URLs of the other.
+func (l Layout) crossings(earlier Layout) (all Layout) {
+	for _, p := range l {
+		for _, old := range earlier {
+			if both, _ := p.area().meet(old.area()); p.Overlaps(old) {
+				all = append(all, Place{Host: both.Host, Path: both.Path})
+			}
+		}
+	}
+	return all
+}
+
 // movedWebhook looks for a new route of the same sender, to which the sender's retries would go.
 func (l Layout) movedWebhook(gone Place, earlier Layout) Change {
-	for _, p := range l {
-		isNew := !slices.ContainsFunc(earlier, func(old Place) bool { return old.Inbox == p.Inbox })
-		if gone.Inbox != "" && isNew && p.Naming["webhook"] == gone.Naming["webhook"] {
+	added := slices.DeleteFunc(slices.Clone(l), func(p Place) bool {
+		return slices.ContainsFunc(earlier, func(old Place) bool { return old.Inbox == p.Inbox })
+	})
+	if slices.ContainsFunc(added, gone.Overlaps) { // they go to the same URL, which ChangesSince compares
+		return Change{}
+	}
+	for _, p := range added {
+		if gone.Inbox != "" && p.Naming["webhook"] == gone.Naming["webhook"] {
 			return namingChange(gone, gone, p)
 		}
 	}
@@ -149,8 +168,13 @@ func namingChange(at, before, after Place) Change {
 	}
 	var differences []string
 	for _, name := range slices.Sorted(maps.Keys(before.Naming)) {
-		if now, known := after.Naming[name]; known && now != before.Naming[name] {
-			differences = append(differences, fmt.Sprintf("%s '%s' in place of '%s'", name, now, before.Naming[name]))
+		was := before.Naming[name]
+		now, known := after.Naming[name]
+		if name == "path" {
+			was, now = before.nameAt(at.area(), was), after.nameAt(at.area(), now)
+		}
+		if known && now != was {
+			differences = append(differences, fmt.Sprintf("%s '%s' in place of '%s'", name, now, was))
 		}
 	}
 	if differences == nil {

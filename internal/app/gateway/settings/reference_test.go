@@ -51,6 +51,9 @@ var examples = map[string]string{
 	"secret-encoding": "hex", "signed": `"{timestamp}.{body}"; timestamp: header:T`, "event-type": "header:X-Event",
 	"timestamp": `header:X-Timestamp; signed: "{timestamp}.{body}"`, "items": `events.*; signature: body:sig; signed: "{body:id}"; signature-header: ` + withoutName,
 
+	"ack-body": "Hello API Event Received", "upstream-secret-env": "SERVICE_AUTH", "upstream-secret-file": "service.secret",
+	"upstream-header": "X-Api-Key; upstream-secret-env: S",
+
 	"inbox": "true", "retry-delay": "5s; " + withInbox, "retry-for": "7d; " + withInbox, "concurrency": "4; " + withInbox, "rate": "100/1s; " + withInbox,
 	"order-by": "body:data.object.customer; " + withInbox, "keep-delivered": "false; " + withInbox,
 
@@ -142,7 +145,7 @@ func TestTheReferenceHasValidExamples(t *testing.T) {
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certified.Certificate().Raw})
 	for name, content := range map[string][]byte{
 		"cert.pem": cert, "ca.pem": cert, "key.pem": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), "webhook.secret": []byte("a"),
-		"reconcile.secret": []byte("a"),
+		"reconcile.secret": []byte("a"), "service.secret": []byte("a"),
 	} {
 		require.NoError(t, os.WriteFile(name, content, 0o600))
 	}

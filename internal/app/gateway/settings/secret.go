@@ -26,40 +26,59 @@ func (h *hook) readSecrets(s *section, v *webhook.Verifier, getenv func(string) 
 	}
 }
 
-func (r *Route) readReconcileSecret(s *section, getenv func(string) string) {
-	const variable, file = "reconcile-secret-env", "reconcile-secret-file"
-	setting, content := variable, []byte(nil)
+// secretSource has the settings NAME-secret-env and NAME-secret-file.
+type secretSource struct{ variable, file string }
+
+// headerSecret returns the secret for the header in the setting NAME-header, and the setting that it is from. It returns "" if there is none.
+func (s *section) headerSecret(name string, from secretSource, getenv func(string) string) (secret, setting string) {
+	variable, file := name+"-secret-env", name+"-secret-file"
+	setting, content, ok := variable, []byte(nil), false
 	switch {
 	case s.has(variable) && s.has(file):
 		s.fail(file, "and %s exclude each other. Remove one", variable)
-		return
 	case s.has(variable):
-		content = []byte(getenv(r.reconcileSecretVariable))
+		content, ok = []byte(getenv(from.variable)), true
 	case s.has(file):
-		var ok bool
-		if content, ok = s.readSecretFile(file, r.reconcileSecretFile); !ok {
-			return
-		}
 		setting = file
-	case s.has("reconcile-header"):
-		s.fail("reconcile-header", "needs %s or %s", variable, file)
-		return
-	default:
-		return
+		content, ok = s.readSecretFile(file, from.file)
+	case s.has(name + "-header"):
+		s.fail(name+"-header", "needs %s or %s", variable, file)
 	}
-	line, ok := s.secretLine(setting, content)
-	switch {
-	case !ok:
+	if ok {
+		secret, _ = s.secretLine(setting, content)
+	}
+	if strings.ContainsFunc(secret, func(c rune) bool { return c < ' ' || c > '~' }) {
+		s.fail(setting, "names a secret that does not fit into a header. Use only printable ASCII%s", hint(secret))
+		return "", ""
+	}
+	return secret, setting
+}
+
+func (r *Route) readReconcileSecret(s *section, getenv func(string) string) {
+	switch secret, setting := s.headerSecret("reconcile", r.reconcileSecret, getenv); {
+	case secret == "":
 	case !s.has("reconcile"):
 		s.fail(setting, "needs reconcile")
-	case strings.ContainsFunc(line, func(c rune) bool { return c < ' ' || c > '~' }):
-		s.fail(setting, "names a secret that does not fit into a header. Use only printable ASCII%s", hint(line))
 	case slices.Contains(reconcilerHeaders, r.ReconcileHeader):
 		s.fail("reconcile-header", "cannot be %s, which the gateway sets itself", r.ReconcileHeader)
 	default:
-		r.ReconcileSecret = line
+		r.ReconcileSecret = secret
 	}
 }
+
+func (r *Route) readUpstreamSecret(s *section, getenv func(string) string) {
+	switch secret, setting := s.headerSecret("upstream", r.upstreamSecret, getenv); {
+	case secret == "":
+	case r.Webhook.ReadsHeader(r.UpstreamHeader):
+		s.fail(setting, "would replace the header %s, which the sender uses. Name another one in upstream-header", r.UpstreamHeader)
+	case gatewayHeader.MatchString(r.UpstreamHeader):
+		s.fail("upstream-header", "cannot be %s, which the gateway sets or removes itself", r.UpstreamHeader)
+	default:
+		r.UpstreamSecret = secret
+	}
+}
+
+var gatewayHeader = regexp.MustCompile(`^((Hapax|Content|Proxy|X-Forwarded)-.*|Host|Via|Forwarded|Connection|Keep-Alive|Te|Trailer|Transfer-Encoding|Upgrade|Expect|Accept-Encoding|Traceparent)$`)
 
 var reconcilerHeaders = []string{"Hapax-Operation-Id", "Hapax-Fence", "Hapax-Started", "Hapax-Label", "Accept-Encoding", "Content-Length", "Traceparent"}
 

@@ -74,6 +74,9 @@ type Route struct {
 	IDScope          string   // PerEndpoint or PerRoute
 	ChallengeMethods []string // pass without a signature
 	Inbox            Inbox
+	Heritage         Heritage // from the registry
+
+	UpstreamHeader, UpstreamSecret string // the secret is empty if there is none
 
 	pattern, loosePattern     pattern
 	looseReconciler           string
@@ -82,9 +85,10 @@ type Route struct {
 	tokens                    caller.Tokens
 	authHeader                string
 	hook                      hook
-	givenInboxName            string // before WithPrefixesOf
+	givenInboxName            string // before Placed
+	earlierName               string
 
-	reconcileSecretVariable, reconcileSecretFile string
+	reconcileSecret, upstreamSecret secretSource
 }
 
 // Quota allows Keys new keys in each Window. The zero value allows any number.

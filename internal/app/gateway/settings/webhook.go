@@ -40,7 +40,7 @@ func (r *Route) finishWebhook(s *section, getenv func(string) string) {
 	if h.publicURL != nil && r.Stem() != r.Path && strings.Contains(h.publicURL.Path, "{") {
 		s.fail("public-url", "must end before the first parameter. It stands for the path %s", r.Stem())
 	}
-	if s.has("max-response") && !r.Webhook.StoresAnswers() {
+	if s.has("max-response") && !r.Webhook.StoresAnswers() && r.Webhook.Schemes[0].Questions == nil {
 		s.fail("max-response", "needs duplicates: replay. Otherwise no response is stored")
 	}
 	if slices.ContainsFunc(r.ChallengeMethods, func(m string) bool { return slices.Contains(r.Webhook.Methods, m) }) {
@@ -53,6 +53,7 @@ func (r *Route) finishWebhook(s *section, getenv func(string) string) {
 		r.MaxJSONDepth = math.MaxInt32
 	}
 	h.readSecrets(s, r.Webhook, getenv)
+	r.readUpstreamSecret(s, getenv)
 	r.finishInbox(s)
 }
 

@@ -140,7 +140,7 @@ func (s *Scheme) mapItems(line, prefix string, change func(string) string) strin
 func (d delivery) meetsAny(conditions []Condition) bool {
 	return slices.ContainsFunc(conditions, func(c Condition) bool {
 		value := d.value(c.Source)
-		return value == c.Value || value != "" && c.Value == "*"
+		return value == c.Value || value != "" && c.Value == "*" || c.Start && strings.HasPrefix(value, c.Value)
 	})
 }
 

@@ -6,7 +6,7 @@ import "strings"
 // have accepted it. It had no qualifiers. Never change what this returns.
 func (d delivery) olderKey() string {
 	s := d.scheme
-	if !s.Signature.Only(InHeader) || !s.Signed.Has(InBody) || s.SignsURL() || s.Ack != "" { // only Adyen has an Ack
+	if !s.Signature.Only(InHeader) || !s.Signed.Has(InBody) || s.SignsURL() || s.Newer {
 		return ""
 	}
 	var parts []string

@@ -16,8 +16,8 @@ import (
 )
 
 // SignAgain makes a request that Verify has accepted look as if its sender had sent it at the time now. It
-// changes the headers and the query of r, and returns the new body. r must have the Host, the URL and the
-// X-Forwarded-Host that Verify saw. signedBy is its Event.Signer.
+// changes the headers and the query of r, and returns the new body. If the URL is signed, the new signature is for the Host,
+// the URL and the X-Forwarded-Host of r. signedBy is its Event.Signer.
 //
 // Only signatures and the signed time change. The time stays if the event's key depends on it. A signature in
 // Authorization is written anew, because that header is never stored.
@@ -29,7 +29,7 @@ func (v *Verifier) SignAgain(r *http.Request, body []byte, signedBy string, now 
 	d := newDelivery(r, body, &v.Schemes[by.scheme])
 	if slices.ContainsFunc(d.scheme.Signature, isAuthorization) && len(d.signatures()) == 0 {
 		r.Header.Set("Authorization", d.scheme.blankSignature(now))
-	} else if _, same := v.secretOf(by); same && d.scheme.Timestamp == nil {
+	} else if _, same := v.secretOf(by); same && d.scheme.Timestamp == nil && !d.scheme.signsAddress() {
 		return body, nil
 	}
 	if body, err = v.signItems(d, by, now); err != nil {
@@ -45,6 +45,9 @@ func (v *Verifier) SignAgain(r *http.Request, body []byte, signedBy string, now 
 	}
 	return body, nil
 }
+
+// signsAddress reports whether an event that an operator has moved to another URL needs a new signature.
+func (s *Scheme) signsAddress() bool { return s.SignsURL() || s.Signed.Has(InQuery) }
 
 func isAuthorization(f Field) bool {
 	return f.Place == InHeader && strings.EqualFold(f.Name, "Authorization")

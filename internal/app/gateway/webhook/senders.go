@@ -26,11 +26,14 @@ func NewSender(schemes ...Scheme) Sender {
 }
 
 // stripe leaves the body out of the id, because that of a retry can differ, for example in pending_webhooks.
+// The hooks of its agentic checkout pass, because nothing says that each of their requests has its own id.
 func stripe() Sender {
 	s := signs("header:Stripe-Signature", "v1=", "hex", "{timestamp}.{body}")
 	s.Timestamp = source("signature:t=")
 	s.ID, s.Qualifiers = sources("body:id"), sources("body:object body:account body:context")
+	s.Questions = conditions("body:type=issuing_authorization.request")
 	sender := NewSender(s)
+	sender.Pass = conditions("body:type=v1.delegated_checkout.* body:type=delegated_commerce.*")
 	sender.SecretPrefix = "whsec_"
 	sender.Example = Sample{Type: "payment_intent.succeeded", Body: `{"object":"event","livemode":false,"data":{"object":{}}}`}
 	return sender
@@ -50,17 +53,22 @@ func github() Sender {
 	return sender
 }
 
+// standard is also how Supabase signs the hooks that decide about a sign-up, a sign-in or a token. Older versions do not
+// name the hook, so their fields tell.
 func standard() Sender {
 	s := signs("header:Webhook-Signature|header:Svix-Signature", "v1,", "base64", "{id}.{timestamp}.{body}")
 	s.Timestamp = source("header:Webhook-Timestamp|header:Svix-Timestamp")
 	s.ID = sources("header:Webhook-Id|header:Svix-Id")
+	s.Questions = conditions("body:metadata.name=before-user-created body:metadata.name=send-sms body:metadata.name=send-email " +
+		"body:claims.aal=* body:valid=true body:valid=false")
 	sender := NewSender(s)
 	sender.SecretEncoding, sender.SecretPrefix = "base64", "whsec_"
 	return sender
 }
 
 // shopify can send one event under several topics with the same body, and once for each subscription, with
-// its own webhook id. Its newer Events have the same headers without X-.
+// its own webhook id. Its newer Events have the same headers without X-. Requests for shipping rates and actions of Flow
+// have the same signature, but are no webhooks. Flow sends an action again after a 202, and needs a new answer then.
 func shopify() Sender {
 	both := func(name string) string { return "header:X-Shopify-" + name + "|header:Shopify-" + name }
 	s := signs(both("Hmac-Sha256"), "", "base64", "{body}")
@@ -68,6 +76,7 @@ func shopify() Sender {
 	s.Qualifiers = []Source{source(both("Webhook-Id")), source(both("Shop-Domain")), source("header:X-Shopify-Name|header:Shopify-Handle")}
 	s.Name, s.Type = source(both("Webhook-Id")+"|"+both("Event-Id")), s.ID[1]
 	sender := NewSender(s)
+	sender.Calls = conditions("body:rate.origin.country=* body:action_run_id=*")
 	sender.Example = Sample{Type: "orders/create", Body: `{"id":1,"test":true}`, Header: http.Header{
 		"X-Shopify-Shop-Domain": {"example.myshopify.com"}, "X-Shopify-Api-Version": {"2026-01"},
 	}}
@@ -120,7 +129,8 @@ func adyen() Sender {
 	}
 	items, other := payment("body:", "amount."), signs("header:HmacSignature", "", "base64", "{body}")
 	items.Items = "notificationItems.*.NotificationRequestItem"
-	other.ID, other.Replay, other.Ack = sources("digest"), true, items.Ack
+	other.ID, other.Replay, other.Ack, other.Newer = sources("digest"), true, items.Ack, true
+	other.Questions = conditions("body:authorisationDecision.status=* body:type=balancePlatform.authorisation.relayed body:type=balancePlatform.authentication.relayed")
 	sender := NewSender(items, payment("form:", ""), other)
 	sender.SecretEncoding = "hex"
 	sender.Example = Sample{Type: "AUTHORISATION", Body: `{"live":"false","notificationItems":[{"NotificationRequestItem":` +
@@ -144,9 +154,14 @@ func sources(words string) (all []Source) {
 	return all
 }
 
+// conditions takes a value that ends in .* for all that begin like it.
 func conditions(words string) (all []Condition) {
 	for word := range strings.FieldsSeq(words) {
-		all = append(all, must(ParseCondition(word)))
+		c := must(ParseCondition(word))
+		if c.Start = strings.HasSuffix(c.Value, ".*"); c.Start {
+			c.Value = strings.TrimSuffix(c.Value, "*")
+		}
+		all = append(all, c)
 	}
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // signer says how an event was signed. Its text is stored with the event, so the format must never change.
@@ -50,9 +51,21 @@ func (v *Verifier) SecretNames() (names []string) {
 }
 
 // SecretNameOf returns the name of the secret that verified an event. signedBy is its Event.Signer.
-func (v *Verifier) SecretNameOf(signedBy string) string {
+func SecretNameOf(signedBy string) string { return signedBy[strings.LastIndexByte(signedBy, '.')+1:] }
+
+// ListedNames returns one name for each file or variable, in their order.
+func (v *Verifier) ListedNames() (names []string) {
+	for _, secret := range v.listed() {
+		names = append(names, nameOf(secret))
+	}
+	return names
+}
+
+// SignerNameOf returns the name of the secret with which SignAgain signs an event.
+func (v *Verifier) SignerNameOf(signedBy string) string {
 	by, _ := v.parseSigner(signedBy) // SignAgain reports the error
-	return by.secretName
+	secret, _ := v.secretOf(by)
+	return nameOf(secret)
 }
 
 func (v *Verifier) listed() [][]byte {

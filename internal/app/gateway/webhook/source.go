@@ -69,6 +69,7 @@ func ParseSource(text string) (s Source, err error) {
 type Condition struct {
 	Source Source
 	Value  string
+	Start  bool // more may follow Value
 }
 
 // ParseCondition reads a text such as body:type=ping.
@@ -78,5 +79,5 @@ func ParseCondition(text string) (Condition, error) {
 	if err != nil || value == "" {
 		return Condition{}, errors.New("must be a place and its value, such as body:type=ping")
 	}
-	return Condition{source, value}, nil
+	return Condition{Source: source, Value: value}, nil
 }

@@ -26,6 +26,7 @@ type Sender struct {
 	Example        Sample // for test events
 
 	Pass  []Condition // signed requests that are no events, and must reach the service each time
+	Calls []Condition // like Pass, but only for a request without an id
 	Probe []Condition // unsigned requests that need only the status 200
 }
 
@@ -48,14 +49,24 @@ type Scheme struct {
 	Replay bool   // a duplicate needs the service's answer
 	Ack    string // otherwise it gets 200 with this body
 
-	Notices []Condition // despite Replay, the sender ignores the answer to these requests
-	Name    Source      // the id that the sender shows to people. If it is nil, ID is that id
-	Type    Source      // the type of the event. If it is nil, the usual fields of JSON are tried
+	Notices   []Condition // despite Replay, the sender ignores the answer to these requests
+	Questions []Condition // even without Replay, the sender reads its decision from the answer to these requests
+	Newer     bool        // f33a9124 did not have this scheme, although it could have described it
+	Name      Source      // the id that the sender shows to people. If it is nil, ID is that id
+	Type      Source      // the type of the event. If it is nil, the usual fields of JSON are tried
 }
 
-// StoresAnswers reports whether any duplicate needs the service's answer.
+// StoresAnswers reports whether duplicates need the service's answer. Those of a question always do.
 func (s *Sender) StoresAnswers() bool {
 	return slices.ContainsFunc(s.Schemes, func(s Scheme) bool { return s.Replay })
+}
+
+// ReadsHeader reports whether this header has a signature, an id or a signed value.
+func (s *Sender) ReadsHeader(name string) bool {
+	return slices.ContainsFunc(slices.Concat(s.Schemes, s.Extra), func(s Scheme) bool {
+		fields := slices.Concat(s.Signature, s.Timestamp, slices.Concat(s.ID...), slices.Concat(s.Qualifiers...))
+		return s.Signed.Covers(Field{InHeader, name}) || slices.ContainsFunc(fields, func(f Field) bool { return f.Place == InHeader && strings.EqualFold(f.Name, name) })
+	})
 }
 
 // Verifier accepts the webhooks of one sender.
@@ -75,6 +86,7 @@ type Event struct {
 	Target   string // the path and the query, without a signature or a time in it
 	Replay   bool   // as in Scheme
 	Ack      string
+	Question bool // see Scheme.Questions. It implies Replay and Synchronous
 
 	// Synchronous says that the sender needs the service's own answer, so the request cannot be delivered later.
 	// If Key is "", the request is synchronous too, and all other fields are empty.
@@ -115,14 +127,17 @@ func (v *Verifier) eventOf(d delivery, items []delivery, by signer) (Event, erro
 	if d.meetsAny(v.Pass) {
 		return Event{}, nil
 	}
-	e := Event{OlderKey: d.olderKey(), Target: d.target(), Replay: d.scheme.Replay, Ack: d.scheme.Ack}
-	e.Synchronous = e.Replay && !d.meetsAny(d.scheme.Notices)
+	e := Event{OlderKey: d.olderKey(), Target: d.target(), Ack: d.scheme.Ack, Question: d.meetsAny(d.scheme.Questions)}
+	e.Replay = e.Question || d.scheme.Replay
+	e.Synchronous = e.Question || e.Replay && !d.meetsAny(d.scheme.Notices)
 	e.ID, e.Type, e.Signer = shortened(items[0].name()), shortened(items[0].value(d.scheme.typeSource())), by.String()
 	var keys []string
 	for _, item := range items {
 		key, err := item.key()
 		if err != nil && d.scheme.Commands {
 			key, e.Synchronous = digestOf(d.body), true
+		} else if err != nil && d.meetsAny(v.Calls) {
+			return Event{}, nil
 		} else if err != nil {
 			return Event{}, err
 		}

@@ -1,0 +1,107 @@
+package registry
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+)
+
+// at returns a route with an inbox for each path. Settings may follow the path.
+func at(paths ...string) (routes []string) {
+	for _, path := range paths {
+		if !strings.Contains(path, "secret-env") {
+			path += ", secret-env: A"
+		}
+		routes = append(routes, "{webhook: stripe, inbox: true, path: "+path+"}")
+	}
+	return routes
+}
+
+// caller returns the name in the id of an event that is sent to a path of the host a, or "".
+func (g *gateway) caller(path string) string {
+	r, err := g.config.Find("a", path, "POST")
+	if err != nil {
+		return ""
+	}
+	return r.EventName(settings.Endpoint{Host: "a", Path: path, Target: path}, "key").Caller
+}
+
+func TestAURLKeepsItsIDsThroughAllChangesOfTheRoutes(t *testing.T) {
+	layouts := [][]string{
+		at("/"), at("/h"), at("/h/a", "/h/b"), at("/h", "/h/a"), at("'/h/{tenant}'"), at("'/{x}/a'"), at("/h, host: a"), at("/h/a/live", "/x"),
+	}
+	paths := []string{"/h", "/h/a", "/h/b", "/h/a/live", "/x/a"}
+	for i := range len(layouts) * len(layouts) {
+		for _, reloads := range []bool{false, true} {
+			m, callers := newMemory(), map[string]string{}
+			steps := [][]string{layouts[i/len(layouts)], layouts[i%len(layouts)], layouts[i*3%7], layouts[i*3%7]}
+			g := start(t, m, steps[0]...)
+			for _, routes := range steps {
+				if !reloads || g.reload(routes...) != nil { // it is refused if a sender has to change its URL
+					g.stop()
+					g = start(t, m, routes...)
+				}
+				for _, path := range paths {
+					if caller := g.caller(path); callers[path] == "" {
+						callers[path] = caller
+					} else if caller != "" {
+						require.Equal(t, callers[path], caller, "%s in %v", path, steps)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestWhoTakesOverAURL(t *testing.T) {
+	for _, c := range []struct {
+		first, second string
+		follows       bool
+	}{
+		{"/", "/h", true},
+		{"/", "/h, service: shop", true},
+		{"/, service: shop", "/h, service: shop, secret-env: B, upstream: 'http://new'", true},
+		{"/", "/h, secret-env: B", false},
+		{"/", "/h, upstream: 'http://other'", false},
+		{"/, service: shop", "/h, service: staging", false},
+		{"/", "/h, prefix: other", false},
+		{"/x", "/h", false},
+	} {
+		m := newMemory()
+		first, second := start(t, m, at(c.first)...), start(t, m, at(c.second)...)
+		require.Equal(t, c.follows, second.caller("/h") == "webhook:/", "%+v", c)
+		require.Equal(t, c.follows, len(second.config.Routes[0].EarlierInboxes()) > 0, "%+v", c)
+		if c.follows {
+			require.Equal(t, []string{"/"}, second.View().ForeignInboxes, "the first still runs")
+			first.stop()
+			require.Empty(t, second.warnings())
+			require.Empty(t, second.View().ForeignInboxes)
+		}
+	}
+}
+
+func TestEachServiceTakesItsOwnInboxAlong(t *testing.T) {
+	m := newMemory()
+	production, staging := start(t, m, at("/, service: p")...), start(t, m, at("/, service: s")...)
+	require.NoError(t, staging.reload(at("/h, service: s")...))
+	production.stop()
+	production = start(t, m, at("/h, service: p")...)
+	require.Empty(t, production.warnings()+staging.warnings())
+	require.Equal(t, []string{"/"}, production.config.Routes[0].EarlierInboxes())
+	require.Equal(t, []string{"httpidem:s:/"}, staging.config.Routes[0].EarlierInboxes())
+
+	delete(m.values, routesKey) // as after 30 days, when only the heirs remember
+	require.Empty(t, production.warnings())
+	require.Equal(t, "httpidem:new:/", start(t, m, at("/, service: new")...).inbox())
+}
+
+func TestAChangeThatEventsCannotFollowIsRefused(t *testing.T) {
+	g := start(t, newMemory(), at("/, id-scope: route")...)
+	require.ErrorContains(t, g.reload(at("/h, id-scope: route")...), "requests to /h have path '/h' in place of '/'")
+	newer := newMemory()
+	newer.values[routesKey] = []byte(`{"version":2}`)
+	require.ErrorContains(t, start(t, newer, at("/")...).reload(at("/h")...), "in place of '/'")
+}

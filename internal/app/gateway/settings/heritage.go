@@ -1,0 +1,177 @@
+package settings
+
+import (
+	"cmp"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+)
+
+// Heritage is what a route with webhooks has taken over from the routes that had its URLs before. The store keeps it as JSON.
+//
+// The id of an operation has the name of a route in it. So a URL keeps the name of its first route for good. Then no request
+// must look under two ids, and gateways with the old and the new configuration can run side by side.
+type Heritage struct {
+	Earlier []string    `json:"earlier,omitempty"` // the names of routes whose inboxes can have its events
+	Names   []NamedArea `json:"names,omitempty"`   // the first match counts. Other URLs have the route's own name
+}
+
+// Area is a set of URLs: those of a route with this host and path.
+type Area struct {
+	Host string `json:"host,omitempty"`
+	Path string `json:"path"`
+}
+
+// NamedArea has the name that is in the ids of its events.
+type NamedArea struct {
+	Area
+	Name string `json:"name"`
+}
+
+func (a Area) covers(b Area) bool {
+	return (a.Host == "" || a.Host == b.Host) && patternOf(a.Path).matches(b.Path)
+}
+
+// meet returns the URLs that are in both areas.
+func (a Area) meet(b Area) (both Area, exist bool) {
+	long, short := patternOf(a.Path), patternOf(b.Path)
+	if len(long) < len(short) {
+		long, short = short, long
+	}
+	for i, segment := range short {
+		if long[i] == parameter {
+			long[i] = segment
+		}
+	}
+	both = Area{cmp.Or(a.Host, b.Host), long.String()}
+	return both, a.covers(both) && b.covers(both)
+}
+
+func (h Heritage) nameAt(at Area, own string) string {
+	if i := slices.IndexFunc(h.Names, func(n NamedArea) bool { return n.covers(at) }); i >= 0 {
+		return h.Names[i].Name
+	}
+	return own
+}
+
+func (h Heritage) equal(other Heritage) bool {
+	return slices.Equal(h.Earlier, other.Earlier) && slices.Equal(h.Names, other.Names)
+}
+
+// Name returns the host and the path of a route with webhooks, up to the first parameter.
+func (p Place) Name() string { return p.Naming["path"] }
+
+func (p Place) area() Area { return Area{p.Host, p.Path} }
+
+// Overlaps reports whether both routes have webhooks of one sender, and a URL fits both.
+func (p Place) Overlaps(other Place) bool {
+	_, shared := p.area().meet(other.area())
+	return shared && p.Inbox != "" && p.Naming["webhook"] == other.Naming["webhook"]
+}
+
+// InboxName is Route.InboxName. name is that of the route, or of an earlier one.
+func (p Place) InboxName(name string) string { return inboxName(p.Prefix(), name) }
+
+// GivenInbox returns what the field Inbox would be for a route with this name.
+func (p Place) GivenInbox(name string) string { return strings.TrimSuffix(p.Inbox, p.Name()) + name }
+
+// takes reports whether one of the routes gets all requests to an area.
+func (l Layout) takes(a Area) bool {
+	return slices.ContainsFunc(l, func(p Place) bool { return len(p.Methods) == 0 && p.area().covers(a) })
+}
+
+// Inherit lets route i take over its URLs from those routes of an earlier layout that are ours. Call it for the newest
+// layout first, and then call Settle.
+func (l Layout) Inherit(i int, earlier Layout, ours func(Place) bool) {
+	p := &l[i]
+	for j, old := range earlier {
+		shared, _ := p.area().meet(old.area())
+		if !p.Overlaps(old) || p.Prefix() != old.Prefix() || l[:i].takes(shared) || earlier[:j].takes(shared) || !ours(old) {
+			continue
+		}
+		p.Earlier = slices.Concat(p.Earlier, old.Earlier, []string{old.Name()})
+		if p.Naming["id-scope"] != PerEndpoint { // the route itself is the scope, so two routes must not share a name
+			continue
+		}
+		for _, n := range append(slices.Clone(old.Names), NamedArea{old.area(), old.Name()}) {
+			a, exists := shared.meet(n.Area)
+			if exists && !l[:i].takes(a) && !slices.ContainsFunc(p.Names, func(known NamedArea) bool { return known.covers(a) }) {
+				p.Names = append(p.Names, NamedArea{a, n.Name})
+			}
+		}
+	}
+}
+
+// Settle removes from the heritage of each route what would be so without it.
+func (l Layout) Settle() {
+	for i := range l {
+		p := &l[i]
+		p.Earlier = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(p.Earlier))), func(name string) bool { return name == p.Name() })
+		for len(p.Names) > 0 && p.Names[len(p.Names)-1].Name == p.Name() {
+			p.Names = p.Names[:len(p.Names)-1]
+		}
+	}
+}
+
+// Find returns the route with webhooks that a request gets, or nil. The arguments are those of Gateway.Find.
+func (l Layout) Find(host, escapedPath, method string) *Place {
+	if p, _ := l.finder()(Place{Host: host, Path: escapedPath}, method); p != nil && p.Inbox != "" {
+		return p
+	}
+	return nil
+}
+
+// HostOf returns the name in the header Host, in the form that routes have.
+func HostOf(header string) string {
+	return strings.ToLower(strings.TrimSuffix((&url.URL{Host: header}).Hostname(), "."))
+}
+
+// SiteOf returns the host as a part of a request, so that one site never gets the response of another.
+// An address is left out: it names one of several gateways.
+func SiteOf(header string) string {
+	host := HostOf(header)
+	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" {
+		return ""
+	}
+	return host
+}
+
+// Endpoint is the URL of an event.
+type Endpoint struct {
+	Host   string // the header
+	Path   string // escaped
+	Target string // as in webhook.Event
+}
+
+// EventName has the parts of the id and the label of an event's operation.
+type EventName struct {
+	Caller string
+	Key    string // it differs from every key of f33a9124, where an upgrade mark may be
+	Digest string // of the URL, because a label is short and a query can hold a secret
+}
+
+// EventName names the event with this key of webhook.Event.
+func (r *Route) EventName(at Endpoint, key string) EventName {
+	return r.Heritage.eventName(r.Host+r.Stem(), r.IDScope, at, key)
+}
+
+// EventID returns the id of the operation that the route gives to the event with this key of webhook.Event.
+func (p Place) EventID(at Endpoint, key string) string {
+	n := p.eventName(p.Name(), p.Naming["id-scope"], at, key)
+	return digest.Operation{Caller: n.Caller, Key: n.Key}.ID()
+}
+
+func (h Heritage) eventName(own, scope string, at Endpoint, key string) EventName {
+	const digits = 32
+	n := EventName{
+		Caller: "webhook:" + h.nameAt(Area{HostOf(at.Host), at.Path}, own), Key: "@route " + key,
+		Digest: "@" + digest.Of("hapax-gateway-endpoint-v1", SiteOf(at.Host), at.Target)[:digits],
+	}
+	if scope != PerRoute {
+		n.Key = n.Digest + " " + key
+	}
+	return n
+}
