@@ -151,6 +151,9 @@ func (rt *route) answerRetry(x *exchange, s *stored.Response) error {
 }
 
 func (x *exchange) replay(s *stored.Response) error {
+	if x.late { // another attempt has finished while this one connected
+		return errAnswered
+	}
 	h := x.Header()
 	maps.Copy(h, s.Header)
 	h.Set(x.claim.Profile.ReplayedHeader(), "true")

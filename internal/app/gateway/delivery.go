@@ -46,11 +46,6 @@ func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {
 	defer a.Close()
 	rt.largestEvent.note(len(body))
 	a.Buffer.Force(memory.CostOf(len(body))) // it is in memory already: see affordableEvents
-	// A connection can take seconds to fail. With a claim, a crash in this time would leave an unknown outcome.
-	began := time.Now()
-	if err := rt.attempts.Once.StillDown(rt.g.aborted); err != nil {
-		return inbox.Result{Outcome: inbox.Unreachable, Attempt: inbox.Attempt{At: began, Took: time.Since(began), Answer: withoutQuotes(err.Error())}}
-	}
 	addTraceToLabel(claim)
 	o := a.Run(body)
 	switch o.Kind {

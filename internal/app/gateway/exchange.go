@@ -147,6 +147,9 @@ func (x *exchange) endWrite() {
 
 // AnswerLate implements attempt.Client. It sends 504 while the operation goes on.
 func (x *exchange) AnswerLate() {
+	if x.late {
+		return
+	}
 	if x.late = true; x.left == nil {
 		x.Header().Set("Connection", "close") // a next request on this connection would have to wait
 		x.render(problemLate)

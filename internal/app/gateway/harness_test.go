@@ -168,6 +168,9 @@ func newGateway(t *testing.T, options *redis.Options, upstream, file string) *ru
 	gateway, err := New(config, store.OnServer(g.store), NewLog(g.out, config.LogFormat).Logger)
 	require.NoError(t, err)
 	g.generation = gateway.current.Load()
+	for _, rt := range g.routes {
+		rt.attempts.ConnectPatience = patience
+	}
 	return g
 }
 

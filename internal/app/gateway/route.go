@@ -64,6 +64,7 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 	})
 	rt.attempts = attempt.Route{
 		Route: c, Name: rt.name, Operations: &rt.service, Once: once, Log: g.log, Stopping: g.stopping, Aborted: g.aborted, Rewrite: rt.rewrite, Trace: g.traceCall,
+		ConnectPatience: attempt.ConnectPatience,
 	}
 	return rt, rt.describeService()
 }

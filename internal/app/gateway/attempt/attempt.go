@@ -36,6 +36,9 @@ type Route struct {
 	Once       *upstream.Once
 	Log        *slog.Logger
 
+	// ConnectPatience is how long an attempt keeps its claim while it has no connection.
+	ConnectPatience time.Duration
+
 	Stopping, Aborted context.Context // a stop has begun; its time is over
 
 	// Rewrite addresses a request to the service.
@@ -63,7 +66,8 @@ type Attempt struct {
 	// Buffer holds the memory of the request's body and of the response. WriteTurn is a share of what may be on its way to the store.
 	Buffer, WriteTurn *memory.Share
 
-	op       *operation.Operation // from the grant until the operation is settled
+	op       *operation.Operation // from the grant until the operation is settled or released
+	permit   permit
 	response *http.Response
 	cancel   func(error) // ends the request to the service
 	giveUp   *time.Timer // calls cancel after max-wait
@@ -72,12 +76,13 @@ type Attempt struct {
 // Kind says how far an attempt has come.
 type Kind int
 
-// With the first three kinds, the store has not granted the operation, and the service got nothing.
+// Only with the kinds from Broken on may the request have had an effect.
 const (
 	Replayed    Kind = iota + 1 // an earlier attempt has finished
 	Denied                      // State says why
 	Refused                     // by Claim.Admit, whose error is Err
 	Unreachable                 // no byte of the request was sent
+	Declined                    // the service has ended the connection or the stream for this request, and provably has not begun it
 	Broken                      // the connection has ended without a whole answer
 	TimedOut                    // max-wait has passed
 	Answered                    // Ending says what the answer means
@@ -88,7 +93,7 @@ const (
 type Outcome struct {
 	Kind   Kind
 	State  operation.Outcome // what the store has said last
-	Ending operation.Ending  // empty if the store has not granted the operation
+	Ending operation.Ending  // empty with the first three kinds
 	Err    error             // why there is no answer, or why it is not recorded
 	Remark error             // what else belongs into the log
 
@@ -103,28 +108,40 @@ type Outcome struct {
 
 // Run makes the attempt with this body. It may be called again after Replayed.
 func (a *Attempt) Run(body []byte) Outcome {
-	if o, granted := a.claim(); !granted {
-		return o
+	for connectFirst := a.Client == nil && a.Route.Mode != settings.Lease; ; connectFirst = false { // see permit.go
+		if !connectFirst {
+			if o := a.claim(); a.op == nil {
+				return o
+			}
+		}
+		o := a.forward(body)
+		if a.op != nil {
+			return a.settle(o, len(body))
+		}
+		if o.State != operation.InProgress && o.State != operation.OutcomeUnknown {
+			return o
+		}
+		a.Close() // without the connection, the claim may wait and ask the reconciler
 	}
-	return a.settle(a.forward(body), len(body))
 }
 
-func (a *Attempt) claim() (_ Outcome, granted bool) {
+// claim sets a.op, or returns why not.
+func (a *Attempt) claim() Outcome {
 	op, refused := a.Claim.Begin()
 	switch {
 	case refused != nil:
-		return Outcome{Kind: Refused, Err: refused}, false
+		return Outcome{Kind: Refused, Err: refused}
 	case op.Outcome == operation.Run:
 		a.op = op
-		return Outcome{}, true
+		return Outcome{}
 	case op.Outcome != operation.Replay:
-		return Outcome{Kind: Denied, State: op.Outcome, Err: op.Err}, false
+		return Outcome{Kind: Denied, State: op.Outcome, Err: op.Err}
 	}
 	s, err := httpop.Replay(op.Result)
 	if err != nil {
-		return Outcome{Kind: Denied, State: operation.Unavailable, Err: err}, false
+		return Outcome{Kind: Denied, State: operation.Unavailable, Err: err}
 	}
-	return Outcome{Kind: Replayed, State: op.Outcome, Stored: s, StoredBytes: len(op.Result)}, false
+	return Outcome{Kind: Replayed, State: op.Outcome, Stored: s, StoredBytes: len(op.Result)}
 }
 
 // ReadOn reads the rest of a response that is too long to store. max-wait limits each call, not the time between two.

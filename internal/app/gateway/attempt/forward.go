@@ -5,12 +5,10 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httputil"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -22,7 +20,7 @@ const ResponsePatience = 8 * time.Second
 
 var errGivenUp = errors.New("max-wait has passed")
 
-// forward sends a request that the store has granted. It waits for the service's answer, also after the client
+// forward sends the request, once the store has granted it. It waits for the service's answer, also after the client
 // has left or has got 504. Without an answer it sets the ending: only the code that sends knows that a request never began.
 func (a *Attempt) forward(body []byte) Outcome {
 	rt, o := a.Route, Outcome{Began: time.Now()}
@@ -33,11 +31,6 @@ func (a *Attempt) forward(body []byte) Outcome {
 		cancel(cause)
 	}
 	a.giveUp = time.AfterFunc(rt.MaxWait, func() { cancel(errGivenUp) })
-	a.op.Keep(func(error) {
-		if rt.Mode == settings.Lease { // otherwise no other attempt takes over, and the answer is still worth storing
-			cancel(operation.ErrOwnershipLost)
-		}
-	})
 	if rt.Timeout < rt.MaxWait && a.Client != nil {
 		answered := make(chan struct{})
 		late := time.AfterFunc(rt.Timeout, func() {
@@ -50,21 +43,32 @@ func (a *Attempt) forward(body []byte) Outcome {
 			}
 		}()
 	}
+	p := &a.permit
+	if *p = (permit{Attempt: a, out: a.outgoing(ctx)}); a.op != nil {
+		p.use()
+	}
+	defer func() {
+		p.stopTimer()
+		*p = permit{} // it refers to a stored response
+	}()
 	send := rt.Once.Send
 	if a.Client == nil {
 		send = rt.Once.SendNow
 	}
-	out := a.outgoing(ctx)
-	endSpan := rt.Trace(out, rt.Upstream)
-	a.response, o.Err = send(out, body, a.responseBuffer(len(body), o.Began.Add(rt.MaxWait)))
-	endSpan(a.response)
+	if a.response, o.Err = send(p.out, body, a.responseBuffer(len(body), o.Began.Add(rt.MaxWait)), p); p.endSpan != nil {
+		p.endSpan(a.response)
+	}
 	switch o.Took = time.Since(o.Began); {
 	case o.Err == nil:
 		removeHopByHop(a.response.Header)
-		rt.warnOfProxy(out, a.response)
+		rt.warnOfProxy(p.out, a.response)
 		o.Kind, o.Response = Answered, a.response
-	case errors.Is(o.Err, upstream.ErrNotBegun):
+	case errors.Is(o.Err, errNotGranted):
+		return p.denied
+	case errors.Is(o.Err, upstream.ErrUnreachable):
 		o.Kind, o.Ending = Unreachable, operation.NeverBegan
+	case errors.Is(o.Err, upstream.ErrNotBegun):
+		o.Kind, o.Ending = Declined, operation.NeverBegan
 	case errors.Is(context.Cause(ctx), errGivenUp):
 		o.Kind, o.Ending = TimedOut, operation.Aborted
 	default:
@@ -108,7 +112,6 @@ func (a *Attempt) outgoing(ctx context.Context) *http.Request {
 		h["User-Agent"] = []string{""} // net/http would add its own
 	}
 	a.Route.Rewrite(httputil.ProxyRequest{In: a.Claim.Request, Out: out})
-	h[OperationHeader], h[FenceHeader] = []string{a.Claim.ID}, []string{strconv.FormatInt(a.op.Fence, 10)}
 	h["Accept-Encoding"] = []string{"identity"} // a later client may not accept the encodings of this one
 	delete(h, "Grpc-Accept-Encoding")
 	delete(h, "Grpc-Timeout") // the service would stop halfway, and no retry could get the answer

@@ -12,9 +12,9 @@ func TestVerdict(t *testing.T) {
 		failedRequest
 		want verdict
 	}{
-		"nothing was written":             {failedRequest{}, notBegun},
+		"nothing was written":             {failedRequest{}, notSent},
 		"declined":                        {failedRequest{written: true, declined: true, heard: true}, notBegun},
-		"closed before it arrived":        {failedRequest{written: true, ending: endedBefore}, notBegun},
+		"closed before it arrived":        {failedRequest{written: true, ending: endedBefore}, notSent},
 		"answered before it arrived":      {failedRequest{written: true, heard: true, ending: endedBefore}, mayHaveBegun},
 		"closed after the body":           {failedRequest{written: true, ending: endedByClose}, mayHaveBegun},
 		"reset after the body":            {failedRequest{written: true, ending: endedByReset}, mayHaveBegun},

@@ -17,6 +17,17 @@ import (
 // ErrNotBegun is in the error of a request that has provably had no effect.
 var ErrNotBegun = errors.New("the service has not begun the request")
 
+// ErrUnreachable is an ErrNotBegun for a request of which the service has got no byte. So the request cannot be the cause.
+var ErrUnreachable = fmt.Errorf("%w", ErrNotBegun)
+
+// Permit is the right to send a request.
+type Permit interface {
+	// Connecting is called before each new connection, which can take seconds.
+	Connecting()
+	// Connected is called before each try. After an error, Send closes the connection and returns that error.
+	Connected() error
+}
+
 // Once sends the requests that the gateway protects.
 //
 // http.Transport cannot do this. It repeats requests by itself, over HTTP/2 even after the service has
@@ -81,40 +92,33 @@ const (
 
 // Send sends r with this body. It returns when it has the whole response, or more than b.WholeBytes of its
 // body. So a response that breaks off before that is an error. See Whole.
-func (o *Once) Send(r *http.Request, body []byte, b Buffer) (*http.Response, error) {
-	return o.send(r, body, b, min(maxPatience, o.options.Timeout/2))
+func (o *Once) Send(r *http.Request, body []byte, b Buffer, p Permit) (*http.Response, error) {
+	return o.send(r, body, b, p, min(maxPatience, o.options.Timeout/2))
 }
 
 // SendNow is Send for a caller that retries by itself. It does not wait for a service that is unreachable.
-func (o *Once) SendNow(r *http.Request, body []byte, b Buffer) (*http.Response, error) {
-	return o.send(r, body, b, 0)
+func (o *Once) SendNow(r *http.Request, body []byte, b Buffer, p Permit) (*http.Response, error) {
+	return o.send(r, body, b, p, 0)
 }
 
-// StillDown returns an error if the last request has failed, and the service accepts no connection now.
-func (o *Once) StillDown(ctx context.Context) error {
-	var failed bool
-	if o.note(func(f *findings) { failed = !f.downSince.IsZero() }); !failed {
-		return nil
-	}
-	c, err := o.dial(ctx)
-	if err == nil {
-		_ = c.Close() // if it stayed open, a service with one thread could not answer the reconciler
-	}
-	return err
-}
-
-func (o *Once) send(r *http.Request, body []byte, b Buffer, patience time.Duration) (*http.Response, error) {
+func (o *Once) send(r *http.Request, body []byte, b Buffer, p Permit, patience time.Duration) (*http.Response, error) {
 	var firstFailure time.Time
-	for try := 1; ; try++ {
-		c, err := o.connection(r, len(body) > 0, try == 1)
+	for try, kind := 1, ErrUnreachable; ; try++ {
+		c, err := o.connection(r, len(body) > 0, try == 1, p)
 		if err == nil {
+			if err := p.Connected(); err != nil {
+				_ = c.Close()
+				return nil, err
+			}
 			res, v, failure := o.offer(c, r, body)
 			if failure == nil {
 				res.Request = r
 				return o.read(c, res, b)
 			}
-			if err = failure; v != notBegun {
+			if err = failure; v == mayHaveBegun {
 				return nil, err
+			} else if v == notBegun {
+				kind = ErrNotBegun
 			}
 		}
 		now, overdue := time.Now(), false
@@ -126,7 +130,7 @@ func (o *Once) send(r *http.Request, body []byte, b Buffer, patience time.Durati
 			overdue = f.downFor(patience, now) || now.Sub(firstFailure) >= patience
 		})
 		if overdue && (c == nil || try >= minTries) || permanent(err) || pause(r.Context(), try-1) != nil {
-			return nil, fmt.Errorf("%w: %w", ErrNotBegun, err)
+			return nil, fmt.Errorf("%w: %w", kind, err)
 		}
 	}
 }
@@ -142,7 +146,7 @@ func pause(ctx context.Context, earlierPauses int) error {
 }
 
 // connection returns a connection that is reserved for r.
-func (o *Once) connection(r *http.Request, hasBody, reuse bool) (*connection, error) {
+func (o *Once) connection(r *http.Request, hasBody, reuse bool, p Permit) (*connection, error) {
 	if err := context.Cause(r.Context()); err != nil {
 		return nil, err
 	}
@@ -152,16 +156,17 @@ func (o *Once) connection(r *http.Request, hasBody, reuse bool) (*connection, er
 			return c, nil
 		}
 	}
+	p.Connecting()
 	return o.connect(r, hasBody)
 }
 
-// offer sends r once. After an error, c is closed and the verdict is notBegun or mayHaveBegun.
+// offer sends r once. After an error, c is closed and the verdict is notSent, notBegun or mayHaveBegun.
 func (o *Once) offer(c *connection, r *http.Request, body []byte) (*http.Response, verdict, error) {
 	if c.announces && !c.afterProbe && canAnnounce(r.Method) {
 		rest, err := announce(c, r)
 		if err != nil {
 			_ = c.Close()
-			return nil, notBegun, err
+			return nil, notSent, err
 		}
 		r = rest
 	}
@@ -185,7 +190,7 @@ func (o *Once) offer(c *connection, r *http.Request, body []byte) (*http.Respons
 	o.note(func(f *findings) { f.failed(time.Now()) })
 	sentBytes := c.wire.closeAndCount() - before
 	f := failedRequest{
-		written: sentBytes > 0, declined: declined(err) || certificateRefused(err),
+		written: sentBytes > 0 && !certificateRefused(err), declined: declined(err),
 		withheld: asked && unsent.Len() == len(body), heard: heard.anyByte.Load(),
 	}
 	if f.written && r.Context().Err() == nil {

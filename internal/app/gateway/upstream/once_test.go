@@ -29,9 +29,14 @@ func sendWith(ctx context.Context, o *Once, body string) error {
 	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+o.service.URL.Host, nil)
 	r.Header.Set("Idempotency-Key", "k")
 	r.ContentLength = int64(len(body))
-	_, err := o.Send(r, []byte(body), Buffer{WholeBytes: 1 << 10})
+	_, err := o.Send(r, []byte(body), Buffer{WholeBytes: 1 << 10}, granted{})
 	return err
 }
+
+type granted struct{}
+
+func (granted) Connecting()      {}
+func (granted) Connected() error { return nil }
 
 func onceFor(scheme string, l net.Listener) *Once {
 	return NewOnce(Service{URL: &url.URL{Scheme: scheme, Host: l.Addr().String()}}, Options{})
@@ -39,7 +44,7 @@ func onceFor(scheme string, l net.Listener) *Once {
 
 func TestARefusedConnectionHasBegunNothing(t *testing.T) {
 	nobody := &url.URL{Scheme: "http", Host: "127.0.0.1:" + testserver.FreePort(t)}
-	require.ErrorIs(t, send(NewOnce(Service{URL: nobody}, Options{}), "a"), ErrNotBegun)
+	require.ErrorIs(t, send(NewOnce(Service{URL: nobody}, Options{}), "a"), ErrUnreachable)
 }
 
 func TestAnIdleConnectionThatTheServiceClosedIsNoFailure(t *testing.T) {
@@ -79,7 +84,7 @@ func TestARefusedCertificateHasBegunNothing(t *testing.T) {
 	}()
 	service := Service{URL: &url.URL{Scheme: "https", Host: l.Addr().String()}, TLS: certified.Client().Transport.(*http.Transport).TLSClientConfig}
 	err = send(NewOnce(service, Options{}), "a")
-	require.ErrorIs(t, err, ErrNotBegun)
+	require.ErrorIs(t, err, ErrUnreachable)
 	require.ErrorContains(t, err, "certificate required")
 }
 
@@ -175,6 +180,7 @@ func TestHTTP2RepeatsOnlyWhatTheServiceHasDeclined(t *testing.T) {
 			err = send(onceFor("h2c", l), body)
 			require.Equal(t, c.ok, err == nil, "%s: %v", name, err)
 			require.Equal(t, c.notBegun, errors.Is(err, ErrNotBegun), "%s: %v", name, err)
+			require.NotErrorIs(t, err, ErrUnreachable, name)
 			require.Equal(t, c.sends, sends.Load(), name)
 		}
 	}

@@ -19,8 +19,8 @@ const (
 
 // failedRequest is what is known about a request that got no answer.
 type failedRequest struct {
-	written  bool // the kernel has accepted a byte of it
-	declined bool // by HTTP/2, or in the handshake of TLS
+	written  bool // the kernel has accepted a byte of it, and the handshake of TLS has not failed
+	declined bool // by HTTP/2
 	withheld bool // it asked for a receipt, and no byte of its body was sent
 	heard    bool // a byte of a response has arrived, such as the receipt
 	ending   ending
@@ -30,18 +30,21 @@ type verdict int
 
 const (
 	mayHaveBegun   verdict = iota
+	notSent                // no byte of it has reached the service
 	notBegun               // whatever the server is
 	receiptMissing         // not begun, if the server that got it sends receipts. See Once.confirm
 )
 
 func (f failedRequest) verdict() verdict {
 	switch {
-	case !f.written, f.declined:
+	case !f.written:
+		return notSent
+	case f.declined:
 		return notBegun
 	case f.heard:
 		return mayHaveBegun
 	case f.ending == endedBefore:
-		return notBegun
+		return notSent
 	case f.withheld && f.ending != endedOtherwise: // silence proves nothing
 		return receiptMissing
 	}

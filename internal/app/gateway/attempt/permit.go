@@ -1,0 +1,88 @@
+package attempt
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+)
+
+// A connection to a silent host takes 10 s to fail, and a request waits up to 5 s for a service that restarts. With a claim,
+// a crash in this time would leave an unknown outcome although nothing was sent. So an attempt does not wait with a claim:
+// it releases the claim, and claims again when it has a connection. A delivery connects before its first claim. A request
+// cannot do that, because a replay must not wait for the service. Lease mode needs neither, because it runs again after a crash.
+
+// ConnectPatience is the usual value of Route.ConnectPatience. It is enough for a handshake and a probe in most networks.
+const ConnectPatience = 250 * time.Millisecond
+
+var errNotGranted = errors.New("the store has not granted the operation")
+
+// permit is the claim of an attempt during one call to the service. It implements upstream.Permit.
+type permit struct {
+	*Attempt
+	out     *http.Request
+	endSpan func(*http.Response) // nil until the first grant
+	denied  Outcome              // after errNotGranted
+
+	slow     *time.Timer // runs while the attempt connects
+	released chan struct{}
+}
+
+// use lets the request name the operation that the store has granted, and renews its lease.
+func (p *permit) use() {
+	rt, cancel := p.Route, p.cancel
+	p.op.Keep(func(error) {
+		if rt.Mode == settings.Lease { // otherwise no other attempt takes over, and the answer is still worth storing
+			cancel(operation.ErrOwnershipLost)
+		}
+	})
+	p.out.Header[OperationHeader], p.out.Header[FenceHeader] = []string{p.Claim.ID}, []string{strconv.FormatInt(p.op.Fence, 10)}
+	if p.endSpan == nil {
+		p.endSpan = rt.Trace(p.out, rt.Upstream)
+	}
+}
+
+// Connecting implements upstream.Permit.
+func (p *permit) Connecting() {
+	if p.slow != nil || p.op == nil || p.Route.Mode == settings.Lease {
+		return
+	}
+	a, released := p.Attempt, make(chan struct{})
+	p.released, p.slow = released, time.AfterFunc(p.Route.ConnectPatience, func() {
+		defer close(released)
+		_, _ = a.op.End(operation.NeverBegan, nil) // the runner goes on trying
+		a.op = nil
+	})
+}
+
+// stopTimer returns when the attempt either keeps its claim, or has released it.
+func (p *permit) stopTimer() {
+	if p.slow != nil && !p.slow.Stop() {
+		<-p.released
+	}
+	p.slow = nil
+}
+
+// Connected implements upstream.Permit. Its claim waits for no other attempt and asks no reconciler: a service with
+// one thread could answer neither while this connection is open.
+func (p *permit) Connected() error {
+	if p.stopTimer(); p.op != nil {
+		return nil
+	}
+	c, quick := p.Claim, *p.Claim.Service
+	quick.Wait, quick.Reconcile = 0, nil
+	defer func(usual *httpop.Service, r *http.Request) { c.Service, c.Request = usual, r }(c.Service, c.Request)
+	c.Service, c.Request = &quick, c.Request.WithContext(context.WithoutCancel(c.Request.Context())) // its client may have left
+	if p.denied = p.claim(); p.op == nil {
+		return errNotGranted
+	}
+	p.out.Header = maps.Clone(p.out.Header) // the connection of an earlier try may still read it
+	p.use()
+	return nil
+}
