@@ -39,14 +39,18 @@ func inboxCommand() *cobra.Command {
 	cmd.Long = inboxHelp
 	where := addStoreFlags(cmd)
 	cmd.AddCommand(inboxStatus(where), inboxList(where), inboxShow(where), inboxPause(where, true), inboxPause(where, false), inboxSend())
-	cmd.AddCommand(inboxRetry(where), inboxDrop(where), inboxErase(where))
+	cmd.AddCommand(inboxRetry(where), inboxDrop(where), inboxErase(where), inboxMove(where))
 	return cmd
 }
 
 // withInbox is withStore for the commands of hapax inbox.
 func withInbox(cmd *cobra.Command, where *storeFlags, do func(context.Context, inbox.Store) error) error {
+	return withInboxStore(cmd, where, func(ctx context.Context, s store.Store) error { return do(ctx, s.Inbox()) })
+}
+
+func withInboxStore(cmd *cobra.Command, where *storeFlags, do func(context.Context, store.Store) error) error {
 	return withStore(cmd, where, func(ctx context.Context, s store.Store, _ *store.Target) error {
-		err := do(ctx, s.Inbox())
+		err := do(ctx, s)
 		if errors.Is(err, inbox.ErrNotFound) || errors.Is(err, inbox.ErrNoRoute) {
 			return exitError{exitNotFound, err}
 		}
@@ -188,9 +192,9 @@ func inboxShow(where *storeFlags) *cobra.Command {
 		if which.Names = args; which.Validate() != nil {
 			return exitError{exitUsage, which.Validate()}
 		}
-		return withInbox(cmd, where, func(ctx context.Context, s inbox.Store) error {
+		return withInboxStore(cmd, where, func(ctx context.Context, s store.Store) error {
 			progress := newProgress(cmd.ErrOrStderr())
-			e, request, err := inboxops.Find(ctx, s, which, progress.finding)
+			e, request, err := inboxops.Find(ctx, s.Inbox(), which, progress.finding)
 			progress.clear()
 			switch out := cmd.OutOrStdout(); {
 			case errors.Is(err, inboxops.ErrAmbiguous):
@@ -203,7 +207,7 @@ func inboxShow(where *storeFlags) *cobra.Command {
 			case *onlyBody:
 				err = printBody(out, request)
 			default:
-				_, err = io.WriteString(out, describeEvent(e, request))
+				_, err = io.WriteString(out, describeEvent(e, request, layoutsIn(ctx, s)))
 			}
 			return err
 		})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
@@ -20,7 +21,8 @@ func inboxRetry(where *storeFlags) *cobra.Command {
 		Long: `Deliver dead or waiting events now. Their retry-for begins anew.
 
 A delivered event is replayed only if you give its ID, or say --state delivered. The service then
-gets it a second time, with a new Hapax-Operation-Id.`,
+gets it a second time, with a new Hapax-Operation-Id. If a sender's id also names an undelivered event,
+only that one is selected.`,
 		Example: "  hapax inbox retry --state dead\n  hapax inbox retry evt_1\n  hapax inbox retry --state delivered --type invoice.paid --since 2h --dry-run",
 	})
 }
@@ -56,8 +58,8 @@ func changeEvents(where *storeFlags, a inbox.Action, cmd *cobra.Command) *cobra.
 		if len(args) == 0 && firstChanged(cmd, eventFlags...) == "" {
 			return usageError("select the events by their IDs, or with --%s", strings.Join(eventFlags, ", --"))
 		}
-		return withInbox(cmd, where, func(ctx context.Context, s inbox.Store) error {
-			progress := newProgress(cmd.ErrOrStderr())
+		return withInboxStore(cmd, where, func(ctx context.Context, whole store.Store) error {
+			s, progress := whole.Inbox(), newProgress(cmd.ErrOrStderr())
 			b, err := inboxops.Plan(ctx, s, a, which, progress.finding)
 			progress.clear()
 			if err == nil && len(b.Missing) > 0 {
@@ -66,6 +68,7 @@ func changeEvents(where *storeFlags, a inbox.Action, cmd *cobra.Command) *cobra.
 			if err != nil {
 				return fmt.Errorf("%w\nNothing was changed", err)
 			}
+			b.CheckSecrets(ctx, s, layoutsIn(ctx, whole))
 			if showEventBatch(cmd.OutOrStdout(), b); b.Total == 0 {
 				return exitError{exitNotFound, errors.New("no event is selected. Nothing was changed")}
 			}

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
@@ -48,7 +49,7 @@ func printEvents(out io.Writer, events []inboxops.Event) error {
 }
 
 // describeEvent returns an event for people. request is nil if it is erased.
-func describeEvent(e inboxops.Event, request *inbox.Event) string {
+func describeEvent(e inboxops.Event, request *inbox.Event, layouts []settings.Layout) string {
 	var out strings.Builder
 	field := func(name string, value any) { fmt.Fprintf(&out, "%-12s %v\n", name+":", value) }
 	field("ID", cell(e.ID))
@@ -65,6 +66,11 @@ func describeEvent(e inboxops.Event, request *inbox.Event) string {
 	}
 	if e.Problem != "" {
 		field("Problem", termtext.Line(e.Problem))
+	}
+	if request != nil && inboxops.SecretIsGone(layouts, e.Route, request) {
+		field("Secret", cell(inboxops.SecretOf(request))+" (the route no longer has it, so another secret will sign this event)")
+	} else if request != nil {
+		field("Secret", cell(inboxops.SecretOf(request)))
 	}
 	field("Attempts", e.Count)
 	for i, a := range e.Attempts {
@@ -140,6 +146,7 @@ type (
 		Method     string      `json:"method"`
 		Host       string      `json:"host"`
 		URI        string      `json:"uri"`
+		Secret     string      `json:"secret"` // its name
 		Header     http.Header `json:"header"`
 		Body       *string     `json:"body,omitempty"`
 		BodyBase64 []byte      `json:"body_base64,omitempty"` // instead, if it is not UTF-8
@@ -165,7 +172,7 @@ func wholeEventForJSON(e inboxops.Event, r *inbox.Event) eventJSON {
 	if r == nil {
 		return whole
 	}
-	whole.Request = &requestJSON{Method: r.Method, Host: r.Host, URI: r.URI, Header: r.Header, BodyBase64: r.Body}
+	whole.Request = &requestJSON{Method: r.Method, Host: r.Host, URI: r.URI, Secret: inboxops.SecretOf(r), Header: r.Header, BodyBase64: r.Body}
 	if utf8.Valid(r.Body) {
 		whole.Request.Body, whole.Request.BodyBase64 = new(string(r.Body)), nil
 	}

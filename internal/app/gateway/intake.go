@@ -83,7 +83,7 @@ func (rt *route) takeDuplicate(ctx context.Context, x *exchange, e *inbox.Event,
 		return nil
 	}
 	err := store.Apply(ctx, name, inbox.Retry, known, e.ID)[0]
-	if errors.Is(err, inbox.ErrRunning) || errors.Is(err, inbox.ErrChanged) { // another copy was quicker
+	if errors.Is(err, inbox.ErrRunning) || errors.Is(err, inbox.ErrChanged) || errors.Is(err, inbox.ErrMoved) { // another copy was quicker, or an operator
 		return nil
 	}
 	return err

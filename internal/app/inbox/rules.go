@@ -10,9 +10,11 @@ import (
 
 // ProgressAfter returns the progress of e after an action, or an error if the action does not fit the event.
 func (e Entry) ProgressAfter(a Action, seen State, now time.Time) (Progress, error) {
-	switch {
+	switch _, moved := e.MovedTo(); {
 	case e.State != seen && (seen != Running || e.State != Waiting):
 		return e.Progress, ErrChanged
+	case a == Retry && moved:
+		return e.Progress, ErrMoved
 	case a == Retry && e.Erased:
 		return e.Progress, ErrNoBody
 	case a == Retry:

@@ -38,6 +38,9 @@ type Store interface {
 	// Apply changes these events in this order, and returns nil or an error for each. Pass some hundred at a time.
 	// An event that is not in the state seen gets ErrChanged: a retry must not replay what was delivered meanwhile.
 	Apply(ctx context.Context, route string, a Action, seen State, ids ...string) []error
+	// SetAside makes an undelivered event Dead, or Delivered and erased, for the steps of a move. It can fail with
+	// ErrNotFound, ErrRunning or ErrChanged.
+	SetAside(ctx context.Context, route, id string, seen, next Mark) error
 	// SetPaused stops or resumes the deliveries of all gateways. Those that run go on, and events are still accepted.
 	// It returns ErrNoRoute if the route has no inbox.
 	SetPaused(ctx context.Context, route string, paused bool) error
@@ -74,7 +77,7 @@ type Action string
 
 const (
 	// Retry makes an event due now, with all of retry-for before it. A delivered event is replayed as a new
-	// operation. With order-by, a dead or delivered event goes behind those that wait. It can fail with ErrNoBody.
+	// operation. With order-by, a dead or delivered event goes behind those that wait. It can fail with ErrNoBody or ErrMoved.
 	Retry Action = "retry"
 	// Drop erases an event in any state, and forgets its id. It does not end a request that the service has got.
 	Drop Action = "drop"

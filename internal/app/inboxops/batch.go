@@ -49,18 +49,20 @@ func Plan(ctx context.Context, store inbox.Store, a inbox.Action, s Selection, r
 	}
 	b := &Batch{Action: a, Missing: slices.Clone(s.Names), states: map[inbox.State]int{}}
 	s.NewestFirst = false
+	later := replays{Selection: s, undelivered: map[string]bool{}}
 	err := each(ctx, store, s, 0, report, func(e Event) bool {
 		b.Missing = slices.DeleteFunc(b.Missing, func(name string) bool { return isNamed(e.Entry, name) })
 		switch {
 		case a == inbox.Erase && e.Erased && s.Names == nil:
 		case s.State == "" && s.Names == nil && s.SenderID == "" && !slices.Contains(usualStates[a], e.State):
 			b.Left++
+		case a == inbox.Retry && later.holdsBack(e):
 		default:
 			b.add(e)
 		}
 		return true
 	})
-	if err == nil && a == inbox.Retry {
+	if later.addTo(b); err == nil && a == inbox.Retry {
 		err = b.findHeld(ctx, store)
 	}
 	return b, err
@@ -105,6 +107,7 @@ var consequences = map[inbox.Action]map[inbox.State]string{
 		inbox.Dead:      "%s will be deleted, and NEVER DELIVERED. The inbox may have the only copy.",
 		inbox.Delivered: "%s will be deleted, and can no longer be replayed.",
 	},
+	Move: {inbox.Waiting: "%s will be moved.", inbox.Dead: "%s will be moved, and tried again."},
 	inbox.Erase: {
 		inbox.Waiting:   "%s will stay. Only a delivered event can be erased: drop the others.",
 		inbox.Dead:      "%s will stay. Only a delivered event can be erased: drop the others.",
@@ -146,7 +149,11 @@ type Outcome struct {
 	Err     error     // why Apply has stopped. Some of the events that are not counted may have changed
 }
 
-var refusals = []error{inbox.ErrNotFound, inbox.ErrRunning, inbox.ErrChanged, inbox.ErrNoBody, inbox.ErrUndelivered}
+var refusals = []error{inbox.ErrNotFound, inbox.ErrRunning, inbox.ErrChanged, inbox.ErrNoBody, inbox.ErrUndelivered, inbox.ErrMoved, ErrUnsettled, ErrDestination}
+
+func isRefusal(err error) bool {
+	return slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(err, refusal) })
+}
 
 // Apply changes each event that still has the state of the plan. When ctx ends, it leaves the rest alone.
 func (b *Batch) Apply(ctx context.Context, store inbox.Store, report func(done, total int)) (o Outcome) {
@@ -174,7 +181,7 @@ func (o *Outcome) note(f Failure) {
 	switch {
 	case f.Err == nil:
 		o.Done++
-	case slices.ContainsFunc(refusals, func(refusal error) bool { return errors.Is(f.Err, refusal) }):
+	case isRefusal(f.Err):
 		o.Refused = append(o.Refused, f)
 	default:
 		o.Err = f.Err

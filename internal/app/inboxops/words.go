@@ -16,6 +16,7 @@ type Verbs struct{ Do, Doing, Done string }
 func VerbsOf(a inbox.Action) Verbs {
 	return map[inbox.Action]Verbs{
 		inbox.Retry: {"Retry", "Retrying", "Retried"}, inbox.Drop: {"Drop", "Dropping", "Dropped"}, inbox.Erase: {"Erase", "Erasing", "Erased"},
+		Move: {"Move", "Moving", "Moved"},
 	}[a]
 }
 
@@ -57,7 +58,11 @@ func (e Event) Last() string {
 
 // Meaning says where the event stands.
 func (e Event) Meaning() string {
-	switch {
+	switch to, moved := e.MovedTo(); {
+	case moved && e.State == inbox.Dead:
+		return fmt.Sprintf("its move to the route %q was interrupted. Run hapax inbox move again", to.Route)
+	case moved:
+		return fmt.Sprintf("it was moved to the route %q", to.Route)
 	case e.State == inbox.Delivered:
 		return "the service has accepted it"
 	case e.State == inbox.Dead:

@@ -30,6 +30,7 @@ func Run(t *testing.T, store inbox.Store) {
 		"a lost reply or a dead worker":        lostWork,
 		"one order is delivered in order":      order,
 		"operators retry, drop and erase":      actions,
+		"the steps of a move":                  setAside,
 		"pause":                                pause,
 		"lists":                                lists,
 		"any bytes in texts":                   anyBytes,
