@@ -22,7 +22,7 @@ type deliverer struct {
 	log   *slog.Logger
 	woken chan struct{}
 	ended chan endedDelivery
-	pacer *sharedPacer
+	pacer *inbox.Pacer
 
 	start, warnOfCredentials func() // they have no effect after their first call
 
@@ -30,6 +30,7 @@ type deliverer struct {
 	turn    inbox.Turn // has the reports that the store has not confirmed
 	holding map[string]bool
 	failing bool // the last turn
+	full    bool // the last turn has left no place, so a new event changes nothing
 }
 
 type endedDelivery struct {
@@ -47,7 +48,7 @@ const (
 func newDeliverer(rt *route) *deliverer {
 	d := &deliverer{
 		rt: rt, name: rt.InboxName(), log: rt.g.log.With("route", rt.InboxName()), woken: make(chan struct{}, 1), ended: make(chan endedDelivery, rt.Inbox.Concurrency),
-		pacer: &sharedPacer{pacer: inbox.NewPacer(rt.Inbox.Rules)}, holding: map[string]bool{},
+		pacer: inbox.NewPacer(rt.Inbox.Rules), holding: map[string]bool{},
 		turn: inbox.Turn{Worker: rand.Text(), EraseDelivered: !rt.Inbox.KeepDelivered},
 	}
 	d.start = sync.OnceFunc(func() {
@@ -77,7 +78,7 @@ func (d *deliverer) run() {
 	defer timer.Stop()
 	for stopping != nil || len(d.holding) > 0 {
 		woken := d.woken
-		if limits, _ := d.limits(); d.failing || len(d.holding) >= limits.Running {
+		if d.failing || d.full {
 			woken = nil
 		}
 		select {
@@ -101,13 +102,13 @@ func (d *deliverer) run() {
 	}
 }
 
-func (d *deliverer) limits() (inbox.Limits, time.Duration) {
-	limits, wait := d.pacer.Limits(time.Now())
+func (d *deliverer) limits() inbox.Limits {
+	limits := d.pacer.Limits(time.Now())
 	limits.Running = min(limits.Running, max(len(d.holding)+d.rt.affordableEvents(), 1))
 	if d.rt.g.retired.Err() != nil || d.isForeign() || d.rt.storeFault() != nil {
 		limits.Running = 0
 	}
-	return limits, wait
+	return limits
 }
 
 // isForeign reports whether the inbox is another service's (E3).
@@ -127,9 +128,8 @@ func (d *deliverer) takeTurn() time.Duration {
 	case <-d.woken: // this turn will see the event
 	default:
 	}
-	var wait time.Duration
 	t.Number, t.Holding = max(t.Number+1, time.Now().UnixMicro()), slices.Collect(maps.Keys(d.holding))
-	t.Limits, wait = d.limits()
+	t.Limits = d.limits()
 	work, err := g.inboxes.Exchange(ctx, d.name, *t)
 	if err != nil && !d.failing {
 		d.log.Warn("Deliveries wait for the store", "reason", err)
@@ -139,15 +139,14 @@ func (d *deliverer) takeTurn() time.Duration {
 	if d.failing = err != nil; d.failing {
 		return pollPause
 	}
-	t.Reports = nil
+	t.Reports, d.full = nil, len(work.Running) >= t.Running
 	for _, delivery := range work.Deliveries {
 		if !d.holding[delivery.ID] { // if our lease had ended, the event can come again while it still runs here
 			d.holding[delivery.ID] = true
-			d.pacer.Took(delivery)
 			go func() { d.ended <- endedDelivery{delivery, d.rt.deliver(delivery)} }()
 		}
 	}
-	return cmp.Or(wait, work.Next, pollPause)
+	return cmp.Or(d.pacer.Took(time.Now(), work), pollPause)
 }
 
 // report decides what becomes of an event, for the next turn.
@@ -159,7 +158,7 @@ func (d *deliverer) report(e endedDelivery) {
 	d.rt.g.metrics.deliveries.WithLabelValues(d.name, string(e.Outcome)).Inc()
 	d.logDelivery(e, report)
 	if down := d.pacer.Down(); down && !wasDown {
-		d.log.Warn("The service is down. It gets one event at a time until it accepts one. Events wait, and use up none of retry-for")
+		d.log.Warn("The service is down. It is unreachable, and gets one event every few seconds. Events wait, and use up none of retry-for")
 	} else if wasDown && !down {
 		d.log.Info("The service is back")
 	}

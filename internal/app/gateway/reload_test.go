@@ -3,13 +3,15 @@ package gateway
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // reload returns when the gateway has applied or refused the file. In it, UPSTREAM stands for s.
@@ -89,20 +91,13 @@ func TestDeliveriesFollowAReload(t *testing.T) {
 
 func TestAServiceStaysDownAcrossAReload(t *testing.T) {
 	t.Parallel()
-	var well atomic.Bool
-	s := newService(t, func(w http.ResponseWriter, _ *http.Request) {
-		if !well.Load() {
-			w.WriteHeader(http.StatusBadGateway)
-		}
-	})
-	g := start(t, s, oneRoute(withInbox))
-	for i := range 5 {
-		g.do("POST /", "a", signed(fmt.Sprint(i), "a")...).is(t, 200, "")
-	}
+	down := &service{Server: &httptest.Server{URL: "http://127.0.0.1:" + testserver.FreePort(t)}}
+	g := start(t, down, oneRoute(withInbox))
+	g.accepts("a")
 	g.logged("The service is down")
-	g.reload(s, oneRoute(withInbox))
+	g.reload(down, oneRoute(withInbox))
 	require.True(t, g.current.Load().inboxRoutes["/"].pacer.Down())
-	well.Store(true)
+	g.reload(newService(t, nil), oneRoute(withInbox))
 	g.logged("The service is back")
 }
 

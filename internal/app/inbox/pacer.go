@@ -1,7 +1,9 @@
 package inbox
 
 import (
-	"net/http"
+	"cmp"
+	"slices"
+	"sync"
 	"time"
 )
 
@@ -19,7 +21,7 @@ const (
 	Accepted    Outcome = "accepted"
 	Duplicate   Outcome = "duplicate"   // the service had accepted it before
 	Failed      Outcome = "failed"      // the service got it, and has not accepted it
-	Unreachable Outcome = "unreachable" // the service did not get it
+	Unreachable Outcome = "unreachable" // no byte of it was sent
 	Blocked     Outcome = "blocked"     // it cannot be sent: an earlier outcome is unknown, or the event is damaged
 	InProgress  Outcome = "in-progress" // another attempt has its operation
 	Stalled     Outcome = "stalled"     // the store did not grant the operation, or the gateway is stopping
@@ -34,106 +36,136 @@ type Result struct {
 }
 
 // Pacer decides how many events a worker takes, and when a failed one comes again. It reads no clock.
+// It is safe for concurrent use, because after a reload the old deliverer still reports to it.
 //
-// Each gateway finds out by itself that the service is down. They need not agree, because the store
-// compares each one's limit with the deliveries of all.
+// A failure belongs to its event. Only an unreachable service stops the route. Each gateway finds that out by itself.
+// They need not agree, because the store compares each one's limits with the deliveries of all.
 type Pacer struct {
-	rules    Rules
-	window   int // deliveries at a time. After an outage, each success adds one
-	newTaken int // since the last retry
+	mu sync.Mutex
+	health
+	cursor Cursor
 
-	unreachable bool           // by the last request
-	suspicion   map[string]int // by the ids of the events that have failed since the last success
-	probe       string         // the id of the event that was taken during an outage
-	probes      int            // that have failed in this outage
-	notBefore   time.Time
+	down      bool // the last request did not reach the service
+	downTries int  // in this outage
+	notBefore time.Time
+	uptime    []span // in which the route was delivering, the oldest first
 }
+
+type span struct{ from, to time.Time }
 
 const (
 	longestDelay        = 10 * time.Minute
 	longestBlockedDelay = time.Minute // an operator may resolve the outcome at any time
-	longestProbePause   = 5 * time.Second
+	longestDownPause    = 5 * time.Second
 	shortPause          = time.Second
-	newPerRetry         = 3
 )
 
-// NewPacer returns a pacer that takes the service for healthy.
-func NewPacer(r Rules) *Pacer {
-	return &Pacer{rules: r, window: r.Concurrency, suspicion: map[string]int{}}
-}
+// NewPacer returns a pacer that takes the service for reachable.
+func NewPacer(r Rules) *Pacer { return &Pacer{health: newHealth(r)} }
 
 // SetRules changes the rules, and keeps what is known about the service.
 func (p *Pacer) SetRules(r Rules) {
-	if p.window == p.rules.Concurrency && !p.Down() {
-		p.window = r.Concurrency
-	}
-	p.rules, p.window = r, min(p.window, r.Concurrency)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.rules = r
 }
 
-// outage is the suspicion from which the service counts as down.
-const outage = 30
-
-// suspicionOf says how strongly a failure suggests an outage. An event counts once, so it can never make
-// an outage alone. A 4xx says that the service runs, and a 500 of a retry is no news.
-func suspicionOf(d Delivery, status int) int {
-	switch status {
-	case 0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return outage / 5
-	}
-	if status >= http.StatusInternalServerError && !d.Retry {
-		return 1
-	}
-	return 0
-}
-
-// Down reports whether the service counts as down.
+// Down reports whether the service is unreachable.
 func (p *Pacer) Down() bool {
-	sum := 0
-	for _, weight := range p.suspicion {
-		sum += weight
-	}
-	return p.unreachable || sum >= outage
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.down
 }
 
-// Limits returns those of the next turn. If they allow no event, wait says for how long.
-func (p *Pacer) Limits(now time.Time) (l Limits, wait time.Duration) {
-	l = Limits{Running: p.window, RetriesFirst: p.newTaken / newPerRetry, Interval: p.rules.Interval, Down: p.Down()}
-	if l.Down { // if the oldest events are all bad ones, only a newer one can show that the service is well
-		l.Running, l.Newest = 1, !p.unreachable && p.probes%2 == 1
-	}
-	if wait = max(0, p.notBefore.Sub(now)); wait > 0 {
+// Limits returns those of the next turn.
+func (p *Pacer) Limits(now time.Time) Limits {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l := p.limits(now)
+	if l.Cursor, l.Down = p.cursor, p.down; now.Before(p.notBefore) {
 		l.Running = 0
 	}
-	l.Retries = max(1, l.Running*3/4) // slow retries leave places for new events
-	return l, wait
+	return l
 }
 
-// Took notes an event that a turn has got.
-func (p *Pacer) Took(d Delivery) {
-	if d.Retry {
-		p.newTaken = max(0, p.newTaken-newPerRetry)
+// Took notes the answer to a turn. It returns when the next turn can take an event, or 0 if it does not know.
+func (p *Pacer) Took(now time.Time, w Work) (next time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cursor = w.Cursor
+	p.see(now, w)
+	if !p.down && !w.Paused {
+		p.noteUptime(now)
+		p.probe(now)
+	} else if p.down && len(w.Deliveries) > 0 { // the next try does not wait for this one, which may hang
+		p.downTries++
+		p.pauseWhileDown(now)
+	}
+	if now.Before(p.notBefore) {
+		return p.notBefore.Sub(now)
+	}
+	next = w.Next
+	for _, name := range w.RetryQueues {
+		if q := p.queues[name]; q != nil && now.Before(q.restUntil) {
+			rest := q.restUntil.Sub(now)
+			next = min(cmp.Or(next, rest), rest)
+		}
+	}
+	return next
+}
+
+func (p *Pacer) pauseWhileDown(now time.Time) {
+	const mostDoublings = 10
+	p.notBefore = now.Add(min(min(p.rules.RetryDelay, shortPause)<<min(p.downTries, mostDoublings), longestDownPause))
+}
+
+// noteUptime takes a long time without a turn for an outage of the store.
+func (p *Pacer) noteUptime(now time.Time) {
+	const longestGap, mostSpans = time.Second, 1000
+	if last := len(p.uptime) - 1; last >= 0 && now.Sub(p.uptime[last].to) <= longestGap {
+		p.uptime[last].to = now
 	} else {
-		p.newTaken = min(p.newTaken+1, max(newPerRetry, p.window))
+		p.uptime = append(p.uptime[max(0, len(p.uptime)-mostSpans):], span{now, now})
 	}
-	if p.Down() {
-		p.probe = d.ID
+}
+
+// uptimeIn returns for how much of this time the route is known to have been delivering.
+func (p *Pacer) uptimeIn(from, to time.Time) (sum time.Duration) {
+	for _, s := range slices.Backward(p.uptime) {
+		if s.to.Before(from) {
+			break
+		}
+		sum += max(0, min(s.to.Sub(from), to.Sub(from))-max(0, s.from.Sub(from)))
 	}
+	return sum
 }
 
 // Report decides what becomes of an event. jitter is a random number from 0 to 1.
 func (p *Pacer) Report(now time.Time, d Delivery, r Result, jitter float64) Report {
-	report := Report{ID: d.ID, Turn: d.Turn, State: Waiting, Progress: d.Progress}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	report := Report{ID: d.ID, Turn: d.Turn, State: Waiting, Queue: TimedQueue(d.lane()), Progress: d.Progress}
 	progress := &report.Progress
 	if !r.Attempt.At.IsZero() {
 		*progress = progress.With(r.Attempt)
-		p.observe(now, d, r)
 	}
 	progress.Problem = cut(r.Problem, MaxAnswerBytes)
+	if began := now.Add(-r.Attempt.Took); progress.Failures > 0 { // its whole delay was charged in advance
+		progress.Spent = max(0, progress.Spent+min(d.Late, p.uptimeIn(began.Add(-d.Late), began)))
+	}
 	delay := p.backoff(progress.Failures, jitter)
 	switch r.Outcome {
-	case Accepted, Duplicate:
+	case Accepted:
+		report.State = Delivered
+		p.reached()
+		p.succeed(now, d)
+	case Duplicate:
 		report.State = Delivered
 	case Unreachable: // it keeps its place, so the backlog stays in order
+		if p.miss(now, d); !p.down {
+			p.down = true
+			p.pauseWhileDown(now)
+		}
 	case Stalled:
 		p.notBefore = now.Add(shortPause)
 	case InProgress:
@@ -141,15 +173,26 @@ func (p *Pacer) Report(now time.Time, d Delivery, r Result, jitter float64) Repo
 	case Blocked:
 		p.charge(&report, min(delay, longestBlockedDelay), Result{})
 	default:
-		if report.Delay = max(delay, min(r.RetryAfter, p.rules.RetryFor)); !p.Down() {
-			p.charge(&report, delay, r)
+		if r.RetryAfter == 0 && progress.Failures > 0 { // the first retry is never early, so that a passing fault can pass
+			report.Queue = RetryQueue(d.lane())
 		}
+		p.charge(&report, delay, r)
+		p.reached()
+		p.fail(now, d, r.Attempt.Took, report)
+	}
+	if p.down && r.Attempt.At.IsZero() && r.Outcome != Stalled { // this event could not show whether the service is back
+		p.notBefore = time.Time{}
 	}
 	return report
 }
 
-// charge counts a failure against retry-for. Only attempts and the delays between them use up that time, so an outage,
-// a pause or a long queue uses none.
+func (p *Pacer) reached() {
+	if p.down {
+		p.down, p.downTries, p.notBefore = false, 0, time.Time{}
+	}
+}
+
+// charge counts a failure, its duration and the delay that follows against retry-for.
 func (p *Pacer) charge(report *Report, delay time.Duration, r Result) {
 	progress := &report.Progress
 	progress.Failures, progress.Spent = progress.Failures+1, progress.Spent+r.Attempt.Took
@@ -167,33 +210,4 @@ func (p *Pacer) backoff(failures int, jitter float64) time.Duration {
 	delay := min(p.rules.RetryDelay, longestDelay) << min(failures, mostDoublings)
 	delay = max(min(delay, longestDelay*4/5), p.rules.RetryDelay)
 	return delay + time.Duration(jitter*float64(delay/4))
-}
-
-// observe follows the health of the service after a request.
-func (p *Pacer) observe(now time.Time, d Delivery, r Result) {
-	wasDown := p.Down()
-	p.unreachable = r.Outcome == Unreachable
-	if weight := suspicionOf(d, r.Attempt.Status); r.Outcome == Accepted {
-		clear(p.suspicion)
-		p.window = min(p.window+1, p.rules.Concurrency)
-	} else if r.Outcome == Failed && weight > 0 && !p.Down() {
-		p.suspicion[d.ID] = weight
-	}
-	switch {
-	case !p.Down():
-		if wasDown {
-			p.probe, p.probes, p.notBefore = "", 0, time.Time{}
-		}
-		return
-	case d.ID == p.probe:
-		p.probes++
-	}
-	const mostDoublings = 10
-	pause := min(min(p.rules.RetryDelay, shortPause)<<min(p.probes, mostDoublings), longestProbePause)
-	if !d.Retry { // otherwise the answer may concern only this event
-		pause = max(pause, min(r.RetryAfter, longestDelay))
-	}
-	if p.window = 1; now.Add(pause).After(p.notBefore) {
-		p.notBefore = now.Add(pause)
-	}
 }

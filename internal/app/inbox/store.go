@@ -6,6 +6,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -98,7 +99,7 @@ type Status struct {
 	InOldStore               int           // during a move to another store: the waiting and dead events that the old one still has
 	Moving                   bool          // there is an old store
 	Paused                   bool
-	Down                     bool // the service counts as down, and gets one probe at a time
+	Down                     bool // the service is unreachable
 	Unattended               bool // no gateway has called Attend for UnattendedAfter
 }
 
@@ -158,33 +159,39 @@ type Turn struct {
 	EraseDelivered bool // erase the bodies of the events that Reports has as delivered
 }
 
-// Limits say which events a turn takes. A new event is one that has not failed, and that no operator has retried. All
-// others are retries. A turn takes RetriesFirst retries, then new events, and then more retries.
-type Limits struct {
-	Running      int           // events that all workers together may hold. With 0, the turn takes none
-	Retries      int           // how many of those may be retries
-	RetriesFirst int           // keeps new events from starving the retries
-	Interval     time.Duration // between two events, for all workers together; 0 for none
-	Newest       bool          // take the newest of the new events, not the oldest
-	Down         bool          // for Status. It stays set until a turn reports a delivery
-}
-
 // Work is the answer to a turn.
 type Work struct {
 	Deliveries []Delivery
 	Next       time.Duration // until a retry is due, or Interval allows the next event; 0 if neither is ahead
+
+	// For the pacer:
+	Running     []Run   // of all workers, with the Deliveries
+	RetryQueues []Queue // that the turn has looked at
+	Cursor      Cursor
+	Paused      bool
+}
+
+// Run is a delivery that has a place.
+type Run struct {
+	ID    string
+	Turn  int64
+	Queue Queue
 }
 
 // Delivery is an event that a worker holds.
 type Delivery struct {
 	ID       string
-	Turn     int64 // in which the worker got it
-	Retry    bool  // it is no new event
+	Turn     int64         // in which the worker got it
+	Queue    Queue         // from which it was taken
+	Late     time.Duration // since the end of its delay, and below 0 before that. 0 if it had no delay
 	Received time.Time
 	Progress Progress
 	Event    *Event
 	Err      error // why Event is nil. It is ErrNoBody, or another fault of this one event
 }
+
+// lane puts all events that cannot be read into one lane.
+func (d Delivery) lane() string { return cmp.Or(d.Event, &Event{}).Lane() }
 
 // Report gives an event back. It has no effect unless the worker still holds the event from that turn.
 type Report struct {
@@ -192,5 +199,6 @@ type Report struct {
 	Turn     int64
 	State    State
 	Delay    time.Duration // Waiting: until the retry. With 0, the event gets its place in the queue back
+	Queue    Queue         // in which it waits for the Delay
 	Progress Progress
 }

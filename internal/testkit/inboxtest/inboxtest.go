@@ -37,6 +37,8 @@ func Run(t *testing.T, store inbox.Store) {
 		"gateways and operators at once":       crowd,
 		"lists by URL and status":              searches,
 		"a running event is shown and dropped": running,
+		"turns take what Pick chooses":         picks,
+		"more lanes than a turn looks at":      manyLanes,
 		"tidy":                                 tidy,
 	} {
 		t.Run(name, func(t *testing.T) { test(Open(t, store)) })
@@ -67,6 +69,9 @@ func Event(name string) *inbox.Event {
 		Header: http.Header{"A": {"1", "\xff"}}, Body: []byte("body\x00" + name), Key: "key", OlderKey: "older", Target: "/hooks", Secret: "first",
 	}
 }
+
+// lane is that of each Event.
+var lane = Event("").Lane()
 
 // Put adds new events.
 func (b *Inbox) Put(names ...string) {
@@ -107,6 +112,7 @@ type Worker struct {
 	inbox.Turn
 	Held map[string]inbox.Delivery
 	Next time.Duration
+	Work inbox.Work // of the last turn
 	b    *Inbox
 }
 
@@ -124,7 +130,7 @@ func (w *Worker) Take() (ids []string) {
 	}
 	work, err := w.b.Exchange(w.b.Context(), w.b.Route, w.Turn)
 	require.NoError(w.b, err)
-	w.Reports, w.Next = nil, work.Next
+	w.Reports, w.Next, w.Work = nil, work.Next, work
 	for _, d := range work.Deliveries {
 		w.Held[d.ID], ids = d, append(ids, d.ID)
 	}
@@ -137,7 +143,7 @@ func (w *Worker) Report(id string, state inbox.State, delay time.Duration) *Work
 	delete(w.Held, id)
 	p := d.Progress.With(inbox.Attempt{At: time.UnixMilli(1e12), Took: time.Second, Status: http.StatusTeapot, Answer: "the answer"})
 	p.Failures, p.Spent = p.Failures+1, p.Spent+time.Minute
-	w.Reports = append(w.Reports, inbox.Report{ID: id, Turn: d.Turn, State: state, Delay: delay, Progress: p})
+	w.Reports = append(w.Reports, inbox.Report{ID: id, Turn: d.Turn, State: state, Delay: delay, Queue: inbox.RetryQueue(lane), Progress: p})
 	return w
 }
 
@@ -169,7 +175,7 @@ func wholeEvent(b *Inbox) {
 		require.Equal(b, inbox.Entry{Summary: e.Summary(), State: inbox.Waiting, Received: entry.Received, Due: entry.Received}, entry)
 		require.WithinDuration(b, time.Now(), entry.Received, time.Hour)
 		w.gets(e.ID)
-		require.True(b, assert.ObjectsAreEqual(inbox.Delivery{ID: e.ID, Turn: w.Number, Received: entry.Received, Event: e}, w.Held[e.ID]))
+		require.True(b, assert.ObjectsAreEqual(inbox.Delivery{ID: e.ID, Turn: w.Number, Queue: inbox.NewQueue(lane), Received: entry.Received, Event: e}, w.Held[e.ID]))
 	}
 	_, _, err := b.Get(b.Context(), b.Route, "other")
 	require.ErrorIs(b, err, inbox.ErrNotFound)
@@ -213,22 +219,23 @@ func delays(b *Inbox) {
 	b.Put("a", "b", "c")
 	w := b.Worker("w")
 	w.gets("a", "b", "c")
-	w.Down = true
+	w.Down = true // a turn takes one event
 	w.Report("a", inbox.Waiting, time.Hour).Report("b", inbox.Waiting, 0).gets("b")
-	require.False(b, w.Held["b"].Retry)
-	require.InDelta(b, time.Hour, w.Next, float64(time.Minute))
 	require.True(b, b.Status().Down)
+	w.Down = false
+	w.gets()
+	require.Equal(b, inbox.NewQueue(lane), w.Held["b"].Queue)
+	require.InDelta(b, time.Hour, w.Next, float64(time.Minute))
 	entry, _ := b.Entry("a")
 	require.WithinDuration(b, entry.Received.Add(time.Hour), entry.Due, 10*time.Minute)
 	for range 2 * inbox.MaxAttempts {
 		w.Report("c", inbox.Waiting, time.Microsecond).getsSoon("c")
 	}
 	c := w.Held["c"]
-	require.True(b, c.Retry)
+	require.True(b, c.Queue == inbox.RetryQueue(lane) && c.Late >= 0)
 	require.Equal(b, 2*inbox.MaxAttempts, c.Progress.Count)
 	require.Len(b, c.Progress.Attempts, inbox.MaxAttempts)
 	require.Equal(b, inbox.Attempt{At: time.UnixMilli(1e12), Took: time.Second, Status: http.StatusTeapot, Answer: "the answer"}, c.Progress.Attempts[0])
-	w.Down = false
 	w.Report("c", inbox.Delivered, 0).gets()
 	require.False(b, b.Status().Down)
 }
@@ -237,17 +244,15 @@ func limits(b *Inbox) {
 	b.Put("r1", "r2", "r3")
 	one, two := b.Worker("one"), b.Worker("two")
 	one.gets("r1", "r2", "r3")
-	one.Report("r1", inbox.Dead, 0).Report("r2", inbox.Dead, 0).Report("r3", inbox.Dead, 0).gets()
-	require.Equal(b, make([]error, 3), b.Apply(b.Context(), b.Route, inbox.Retry, inbox.Dead, "r1", "r2", "r3"))
+	one.Report("r1", inbox.Waiting, time.Hour).Report("r2", inbox.Waiting, 2*time.Hour).Report("r3", inbox.Waiting, 3*time.Hour).gets()
 	b.Put("a", "b", "c", "d", "e")
-	one.Limits, two.Limits = inbox.Limits{Running: 2, Retries: 1}, inbox.Limits{Running: 4, Retries: 1, RetriesFirst: 2}
+	one.Limits, two.Limits = inbox.Limits{Running: 2, Retries: 1}, inbox.Limits{Running: 4, Retries: 1, Rules: []inbox.QueueRule{{Queue: inbox.RetryQueue(lane), Early: 3}}}
 	one.gets("a", "b")
-	two.gets("r1", "c")
+	two.gets("c", "r1")
+	require.InDelta(b, -time.Hour, two.Held["r1"].Late, float64(10*time.Minute))
 	one.Report("a", inbox.Delivered, 0).gets()
-	two.Newest = true
-	two.gets("e")
 	two.Running = 10
-	two.gets("d")
+	two.gets("d", "e")
 	two.Report("r1", inbox.Delivered, 0).gets("r2")
 
 	b.Put("f", "g")
@@ -425,7 +430,7 @@ func anyBytes(b *Inbox) {
 	require.NoError(b, err)
 	b.Put("b")
 	w := b.Worker("w")
-	w.gets(e.ID, "b")
+	require.ElementsMatch(b, []string{e.ID, "b"}, w.Take())
 	require.Equal(b, e, w.Held[e.ID].Event)
 	w.Report(e.ID, inbox.Dead, 0).Reports[0].Progress.Attempts[0].Answer = odd
 	w.gets()

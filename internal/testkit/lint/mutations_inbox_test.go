@@ -9,6 +9,6 @@ var inboxMutations = []mutation{
 		"      record(to, fields.label, fields.result)\n", "",
 		"hapaxstore.TestUndeliveredEventsOutliveTheirRecords", false},
 	{3, "the inbox takes an event for delivered while its service is down", "internal/app/inbox/pacer.go",
-		"	case Accepted, Duplicate:\n		report.State = Delivered\n	case Unreachable:", "	case Accepted, Duplicate, Unreachable:\n		report.State = Delivered\n	case \"\":",
+		"	case Duplicate:\n		report.State = Delivered\n	case Unreachable:", "	case Duplicate, Unreachable:\n		report.State = Delivered\n	case \"\":",
 		"e2e.TestInboxSurvivesKills", false},
 }

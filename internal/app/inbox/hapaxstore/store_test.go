@@ -197,7 +197,7 @@ func TestTidyLetsOthersWorkBetweenItsSteps(t *testing.T) {
 func TestAScriptMayFailAtAnyWrite(t *testing.T) {
 	s := start(t, "--appendfsync", "no")
 	for script, names := range map[**redis.Script][]string{
-		&addScript: {"queue", "records", "add"}, &exchangeScript: {"queue", "records", "exchange"}, &applyScript: {"queue", "records", "apply"},
+		&addScript: {"queue", "records", "add"}, &exchangeScript: {"queue", "records", "pick", "exchange"}, &applyScript: {"queue", "records", "apply"},
 	} {
 		whole := *script
 		t.Cleanup(func() { *script = whole })

@@ -43,7 +43,7 @@ func backlog(t *testing.T, url string) {
 	// A third each is delivered, queued, and in one long line.
 	admin.must(t, fmt.Sprintf(`INSERT INTO hapax_inbox_events (id, route, state, received, line, place, queue, due, request)
 		SELECT md5(n::text)::bytea, '%s', CASE n %% 3 WHEN 0 THEN 'delivered' ELSE 'waiting' END, CASE WHEN n < 1500 THEN n ELSE 1e15 + n END,
-			CASE n %% 3 WHEN 1 THEN '%s' ELSE '' END::bytea, CASE n %% 3 WHEN 1 THEN n ELSE 0 END, CASE n %% 2 WHEN 0 THEN 'new' ELSE 'retry' END,
+			CASE n %% 3 WHEN 1 THEN '%s' ELSE '' END::bytea, CASE n %% 3 WHEN 1 THEN n ELSE 0 END, CASE n %% 2 WHEN 0 THEN 'new' ELSE 'retry' END || CASE WHEN n %% 5 > 0 THEN ':' || n %% 7 ELSE '' END,
 			CASE WHEN n %% 3 = 2 OR n = 1 THEN n ELSE 0 END, 'x'
 		FROM generate_series(1, %d) n`, b.Route, inbox.OrderOf("x"), events))
 	for round := range 2 {
@@ -53,9 +53,10 @@ func backlog(t *testing.T, url string) {
 		require.NoError(t, err)
 		b.Entry(id)
 		w := b.Worker("w")
-		w.RetriesFirst, w.EraseDelivered, w.Newest = 50, true, round == 1
+		w.EraseDelivered = true
 		taken := w.Take()
 		require.Len(t, taken, w.Running)
+		require.Contains(t, taken, fmt.Sprint(round), "its lane does not wait behind the backlog")
 		for _, id := range taken {
 			w.Report(id, inbox.Dead, 0)
 		}

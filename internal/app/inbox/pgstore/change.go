@@ -3,6 +3,7 @@ package pgstore
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -48,6 +49,7 @@ type change struct {
 // newChange queues the lock and the query for the route's row. The caller adds its own queries, and calls send.
 func newChange(conn connection, route string) *change {
 	c := &change{Batch: begin(), conn: conn, route: route, countsToChange: map[inbox.State]int64{}}
+	c.Queue(`SELECT set_config('lock_timeout', $1, true)`, fmt.Sprint(conn.patience.Milliseconds()/2)) // see endSilentSessions
 	lock(c.Batch, route, 0)
 	c.Queue(`SELECT `+nowMicro+`, paused IS TRUE, down IS TRUE, coalesce(next, 0), coalesce(workers, '{}') FROM (SELECT) one LEFT JOIN hapax_inbox_routes ON route = $1`, []byte(route)).
 		QueryRow(func(r pgx.Row) error {
@@ -103,7 +105,7 @@ func (c *change) flush() {
 	}
 	if c.lines != nil {
 		c.Queue(`
-UPDATE hapax_inbox_events SET due = received, queue = CASE WHEN progress = '' THEN 'new' ELSE 'retry' END
+UPDATE hapax_inbox_events SET due = received
 WHERE route = $1 AND due = 0 AND worker = '' AND id = ANY (ARRAY(
 	SELECT (SELECT id FROM hapax_inbox_events WHERE route = $1 AND line = l AND place > 0 ORDER BY place LIMIT 1) FROM unnest($2::bytea[]) l))`, route, c.lines)
 	}

@@ -3,6 +3,7 @@ package pgstore
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"slices"
 	"strings"
@@ -41,10 +42,14 @@ func (d *draining) Add(ctx context.Context, route string, e *inbox.Event) (inbox
 
 // Exchange gives all reports to both stores. Each ignores those about events that it has not given out.
 func (d *draining) Exchange(ctx context.Context, route string, t inbox.Turn) (inbox.Work, error) {
-	old, left, err := d.old.exchange(ctx, route, t)
+	// The turn's cursor is that of the new store. A random one is fair too.
+	first, lane := t, (&inbox.Event{Type: rand.Text()}).Lane()
+	first.Cursor.New, first.Cursor.Retry, first.Cursor.Group = inbox.NewQueue(lane), inbox.RetryQueue(lane), int(t.Number%3)
+	old, left, err := d.old.exchange(ctx, route, first)
 	if err != nil {
 		return inbox.Work{}, err
 	}
+	left.Cursor = t.Cursor
 	t.Limits = left
 	work, err := d.to.Exchange(ctx, route, t)
 	if err == nil {
@@ -53,7 +58,10 @@ func (d *draining) Exchange(ctx context.Context, route string, t inbox.Turn) (in
 	if err != nil {
 		return inbox.Work{}, err
 	}
-	return inbox.Work{Deliveries: append(old.Deliveries, work.Deliveries...), Next: min(cmp.Or(old.Next, work.Next), cmp.Or(work.Next, old.Next))}, nil
+	work.Deliveries, work.Running = append(old.Deliveries, work.Deliveries...), append(old.Running, work.Running...)
+	work.RetryQueues, work.Paused = append(old.RetryQueues, work.RetryQueues...), old.Paused || work.Paused
+	work.Next = min(cmp.Or(old.Next, work.Next), cmp.Or(work.Next, old.Next))
+	return work, nil
 }
 
 // linePause is how soon an event looks again whether the old store still has an earlier one of its order.
@@ -71,7 +79,7 @@ func (d *draining) postpone(ctx context.Context, route string, t inbox.Turn, wor
 	work.Deliveries, work.Next = nil, time.Millisecond // other events can have their places
 	for _, e := range all {
 		if slices.Contains(open, orderOf(e)) {
-			t.Reports = append(t.Reports, inbox.Report{ID: e.ID, Turn: e.Turn, State: inbox.Waiting, Delay: linePause, Progress: e.Progress})
+			t.Reports = append(t.Reports, inbox.Report{ID: e.ID, Turn: e.Turn, State: inbox.Waiting, Delay: linePause, Queue: inbox.TimedQueue(e.Event.Lane()), Progress: e.Progress})
 		} else {
 			work.Deliveries, t.Holding = append(work.Deliveries, e), append(t.Holding, e.ID)
 		}

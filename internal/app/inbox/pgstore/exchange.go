@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
@@ -13,10 +15,10 @@ import (
 type turn struct {
 	*change
 	inbox.Turn
-	running, retries int   // events that all workers hold
-	holds            bool  // this worker
-	allowedMicro     int64 // when rate allows the next event
-	taken            []*row
+	work    inbox.Work
+	holds   bool // this worker
+	limited bool // rate allows no more events
+	picked  []inbox.Queued
 }
 
 // Exchange implements inbox.Store.
@@ -27,48 +29,66 @@ func (s *Store) Exchange(ctx context.Context, route string, t inbox.Turn) (inbox
 
 // exchange also returns the limits that this store leaves for another one.
 func (s *Store) exchange(ctx context.Context, route string, asked inbox.Turn) (work inbox.Work, left inbox.Limits, err error) {
-	err = s.withConn(ctx, func(conn connection) (err error) {
+	s.endSilentSessions(ctx, route)
+	err = s.withConn(ctx, func(conn connection) error {
 		t := &turn{change: newChange(conn, route), Turn: asked}
-		work, err = t.run(ctx)
-		left = t.left()
+		err := t.run(ctx)
+		work, left = t.work, t.left()
 		return err
 	})
-	return work, left, err
+	if err != nil {
+		return inbox.Work{}, left, err
+	}
+	return work, left, nil
 }
 
-func (t *turn) run(ctx context.Context) (work inbox.Work, err error) {
+func (t *turn) run(ctx context.Context) error {
 	held := selectRows(t.Batch, `SELECT `+columns+` FROM hapax_inbox_events WHERE route = $1 AND worker <> ''`, []byte(t.route))
 	if err := t.send(ctx); err != nil {
-		return work, err
+		return err
 	}
+	t.work.Cursor, t.work.Paused = t.Cursor, t.paused
 	if t.workers[t.Worker].Turn > t.Number {
 		t.Running = 0
 		t.finish()
-		return work, t.send(ctx)
+		return t.send(ctx)
 	}
 	t.giveBack(*held)
 	if !t.paused {
-		if work.Next, err = t.take(ctx); err != nil {
-			return work, err
+		if err := t.pick(ctx); err != nil {
+			return err
 		}
 	}
 	t.renewLease()
+	if t.picked == nil {
+		t.finish()
+		return t.send(ctx)
+	}
+	ids := column(t.picked, func(e inbox.Queued) string { return e.ID })
+	taken := selectRows(t.Batch, `UPDATE hapax_inbox_events SET due = 0, worker = $3, turn = $4 WHERE route = $1 AND id = ANY ($2::bytea[]) RETURNING `+columns,
+		[]byte(t.route), asBytes(ids), t.Worker, t.Number)
 	t.finish()
-	var requests map[string][]byte
-	if t.taken != nil { // after the commit, so that no other gateway waits while large events travel
-		requests = selectRequests(t.Batch, t.route, column(t.taken, func(r *row) string { return string(r.id) }))
-	}
+	requests := selectRequests(t.Batch, t.route, ids) // after the commit, so that no other gateway waits while large events travel
 	if err := t.send(ctx); err != nil {
-		return work, err
+		return err
 	}
-	for _, r := range t.taken {
-		d := inbox.Delivery{ID: string(r.id), Turn: t.Number, Retry: r.queue == retryQueue, Received: time.UnixMicro(r.received)}
-		if d.Progress, d.Err = inbox.DecodeProgress(r.progress); d.Err == nil {
-			d.Event, d.Err = decodeRequest(requests[d.ID])
+	for _, e := range t.picked {
+		if i := slices.IndexFunc(*taken, func(r *row) bool { return string(r.id) == e.ID }); i >= 0 {
+			t.work.Deliveries = append(t.work.Deliveries, t.delivery(e, (*taken)[i], requests[e.ID]))
 		}
-		work.Deliveries = append(work.Deliveries, d)
 	}
-	return work, nil
+	return nil
+}
+
+func (t *turn) delivery(e inbox.Queued, r *row, request []byte) inbox.Delivery {
+	d := inbox.Delivery{ID: e.ID, Turn: t.Number, Queue: e.Queue, Received: time.UnixMicro(r.received)}
+	if e.Queue.IsRetry() && t.nowMicro+e.DueIn.Microseconds() != r.received {
+		d.Late = -e.DueIn
+	}
+	if d.Progress, d.Err = inbox.DecodeProgress(r.progress); d.Err == nil {
+		d.Event, d.Err = decodeRequest(request)
+	}
+	return d
 }
 
 // giveBack stores the reports, and takes back the events that no living worker holds.
@@ -80,7 +100,8 @@ func (t *turn) giveBack(held []*row) {
 		case mine && i >= 0:
 			t.report(r, t.Reports[i])
 		case mine && slices.Contains(t.Holding, string(r.id)), !mine && t.runs(r):
-			t.count(r)
+			t.holds = t.holds || mine
+			t.work.Running = append(t.work.Running, inbox.Run{ID: string(r.id), Turn: r.turn, Queue: r.queue})
 		default:
 			t.set(r, inbox.Waiting, r.received)
 		}
@@ -97,60 +118,75 @@ func (t *turn) report(r *row, report inbox.Report) {
 	case report.State != inbox.Waiting:
 		t.set(r, report.State, 0)
 	case report.Delay > 0:
-		r.queue = retryQueue
+		r.queue = report.Queue
 		t.set(r, inbox.Waiting, t.nowMicro+report.Delay.Microseconds())
 	default:
 		t.set(r, inbox.Waiting, r.received)
 	}
-	t.down = report.State != inbox.Delivered && (t.down || t.Down)
+	t.down = t.Down
 }
 
-func (t *turn) count(r *row) {
-	if t.running++; r.queue == retryQueue {
-		t.retries++
-	}
-	t.holds = t.holds || r.worker == t.Worker
-}
-
-// take takes events from the queues, and returns Work.Next.
-func (t *turn) take(ctx context.Context) (next time.Duration, err error) {
-	const queued = `SELECT ` + columns + ` FROM hapax_inbox_events WHERE route = $1 AND queue = $2 AND due > 0 ORDER BY due `
-	free, direction := max(0, t.Running-t.running), map[bool]string{true: "DESC"}[t.Newest]
-	fresh := selectRows(t.Batch, queued+direction+` LIMIT $3`, []byte(t.route), newQueue, free)
-	retries := selectRows(t.Batch, queued+` LIMIT $3`, []byte(t.route), retryQueue, free+1) // one more tells when the next is due
-	if err := t.send(ctx); err != nil {
-		return 0, err
-	}
-	// A turn that comes up to 10 ms late catches up, because a timer is not exact.
-	intervalMicro := t.Interval.Microseconds()
-	t.allowedMicro = max(t.nextMicro, t.nowMicro-min(intervalMicro*100, 10_000))
-	if intervalMicro == 0 || t.allowedMicro > t.nowMicro+intervalMicro { // the rate has changed
-		t.allowedMicro = t.nowMicro
-	}
-	t.takeFrom(retries, min(t.RetriesFirst, t.Retries-t.retries))
-	t.takeFrom(fresh, free)
-	t.takeFrom(retries, t.Retries-t.retries)
-	if t.taken != nil && intervalMicro > 0 {
-		t.nextMicro = t.allowedMicro
-	}
-	dueMicro := t.allowedMicro
-	if dueMicro <= t.nowMicro && len(*retries) > 0 {
-		dueMicro = (*retries)[0].due
-	}
-	return time.Duration(max(0, dueMicro-t.nowMicro)) * time.Microsecond, nil
-}
-
-func (t *turn) takeFrom(queue *[]*row, most int) {
-	for ; most > 0 && len(*queue) > 0 && t.running < t.Running && t.allowedMicro <= t.nowMicro; most-- {
-		r := (*queue)[0]
-		if r.queue == retryQueue && r.due > t.nowMicro {
-			return
+// pick chooses events from the queues.
+func (t *turn) pick(ctx context.Context) error {
+	most, fromMicro := t.Allowance(t.nowMicro, t.nextMicro)
+	if free := min(most, t.Running-len(t.work.Running)); free > 0 {
+		fresh, retries := t.selectWindow("new", "o", t.Cursor.New, free), t.selectWindow("retry", "s", t.Cursor.Retry, free)
+		if err := t.send(ctx); err != nil {
+			return err
 		}
-		r.due, r.worker, r.turn = 0, t.Worker, t.Number
-		*queue, t.taken, t.updated = (*queue)[1:], append(t.taken, r), append(t.updated, r)
-		t.allowedMicro += t.Interval.Microseconds()
-		t.count(r)
+		choice := t.Pick(t.work.Running, *fresh, *retries, most)
+		t.picked, t.work.Cursor, t.work.Next = choice.Taken, choice.Cursor, choice.Next
+		t.work.RetryQueues = column(*retries, func(f inbox.Front) inbox.Queue { return f.Queue })
 	}
+	for _, e := range t.picked {
+		t.holds, t.work.Running = true, append(t.work.Running, inbox.Run{ID: e.ID, Turn: t.Number, Queue: e.Queue})
+	}
+	allowedMicro := fromMicro + int64(len(t.picked))*t.Interval.Microseconds()
+	if t.picked != nil && t.Interval > 0 {
+		t.nextMicro = allowedMicro
+	}
+	if t.limited = allowedMicro > t.nowMicro; t.limited {
+		t.work.Next = time.Duration(allowedMicro-t.nowMicro) * time.Microsecond
+	}
+	return nil
+}
+
+// windowSQL finds the queues with names from $2 to $3, first those after $4. It jumps from name to name in the index,
+// so the length of a queue costs nothing. The more queues there are, the fewer events it reads of each.
+const windowSQL = `
+WITH RECURSIVE later (queue) AS (
+	SELECT min(queue) FROM hapax_inbox_events WHERE route = $1 AND due > 0 AND queue > $4::text AND queue >= $2::text AND queue < $3::text
+	UNION ALL
+	SELECT (SELECT min(queue) FROM hapax_inbox_events WHERE route = $1 AND due > 0 AND queue > l.queue AND queue < $3) FROM later l WHERE l.queue IS NOT NULL
+), earlier (queue) AS (
+	SELECT min(queue) FROM hapax_inbox_events WHERE route = $1 AND due > 0 AND queue >= $2 AND queue <= $4
+	UNION ALL
+	SELECT (SELECT min(queue) FROM hapax_inbox_events WHERE route = $1 AND due > 0 AND queue > l.queue AND queue <= $4) FROM earlier l WHERE l.queue IS NOT NULL
+), names (queues) AS MATERIALIZED (
+	SELECT ARRAY(SELECT queue FROM (SELECT queue FROM later UNION ALL SELECT queue FROM earlier) q WHERE queue IS NOT NULL LIMIT $5)
+)
+SELECT q.name, e.id, e.due FROM names, unnest(queues) WITH ORDINALITY q (name, n), LATERAL (
+	SELECT id, due FROM hapax_inbox_events WHERE route = $1 AND queue = q.name AND due > 0 ORDER BY due LIMIT least($6::int, 1 + 2 * $6::int / cardinality(queues) + 200 / cardinality(queues))) e
+ORDER BY n, due`
+
+// selectWindow queues the query for a window of queues, with up to most events of each.
+func (t *turn) selectWindow(from, below string, after inbox.Queue, most int) *[]inbox.Front {
+	window := new([]inbox.Front)
+	t.Queue(windowSQL, []byte(t.route), from, below, string(after), inbox.WindowQueues, most).Query(func(rows pgx.Rows) error {
+		var name inbox.Queue
+		var id []byte
+		var dueMicro int64
+		_, err := pgx.ForEachRow(rows, []any{&name, &id, &dueMicro}, func() error {
+			if len(*window) == 0 || (*window)[len(*window)-1].Queue != name {
+				*window = append(*window, inbox.Front{Queue: name})
+			}
+			f := &(*window)[len(*window)-1]
+			f.Events = append(f.Events, inbox.Queued{ID: string(id), Queue: name, DueIn: time.Duration(dueMicro-t.nowMicro) * time.Microsecond})
+			return nil
+		})
+		return err
+	})
+	return window
 }
 
 func (t *turn) renewLease() {
@@ -162,8 +198,12 @@ func (t *turn) renewLease() {
 
 func (t *turn) left() inbox.Limits {
 	l := t.Limits
-	l.Running, l.Retries = max(0, l.Running-t.running), max(0, l.Retries-t.retries)
-	if t.paused || t.allowedMicro > t.nowMicro {
+	for _, run := range t.work.Running {
+		if l.Running = max(0, l.Running-1); run.Queue.IsRetry() {
+			l.Retries = max(0, l.Retries-1)
+		}
+	}
+	if t.paused || t.limited || t.Down && t.picked != nil {
 		l.Running = 0
 	}
 	return l

@@ -183,10 +183,13 @@ func (c *change) apply(a inbox.Action, seen inbox.State, r *row, nowMicro int64)
 	case a == inbox.Erase:
 		c.erased = append(c.erased, r.id)
 		c.set(r, r.state, 0)
-	case r.state == inbox.Waiting && r.worker == "": // it keeps its place in its queue or line
-		c.set(r, r.state, min(r.due, nowMicro))
+	case r.state == inbox.Waiting && r.worker == "": // it keeps its place in its line
+		if r.queue = inbox.Requested; r.due > 0 {
+			r.due = nowMicro
+		}
+		c.set(r, r.state, r.due)
 	default:
-		r.queue = retryQueue
+		r.queue = inbox.Requested
 		c.set(r, inbox.Waiting, nowMicro)
 	}
 	return nil

@@ -8,18 +8,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
-// The values of the column queue.
-const (
-	newQueue   = "new"
-	retryQueue = "retry"
-)
-
 // row is an event without its request. Times are Unix microseconds.
 type row struct {
 	id, line, progress []byte
 	state              inbox.State
 	received           int64
-	queue              string
+	queue              inbox.Queue
 	due                int64 // 0 unless it is in its queue
 	worker             string
 	turn               int64
@@ -124,6 +118,6 @@ UPDATE hapax_inbox_events e SET state = u.state, queue = u.queue, due = u.due, w
 FROM unnest($2::bytea[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::bigint[], $8::bytea[]) WITH ORDINALITY u (id, state, queue, due, worker, turn, progress, n)
 WHERE e.route = $1 AND e.id = u.id`,
 		[]byte(route), column(rows, func(r *row) []byte { return r.id }), column(rows, func(r *row) string { return string(r.state) }),
-		column(rows, func(r *row) string { return r.queue }), column(rows, func(r *row) int64 { return r.due }),
+		column(rows, func(r *row) string { return string(r.queue) }), column(rows, func(r *row) int64 { return r.due }),
 		column(rows, func(r *row) string { return r.worker }), column(rows, func(r *row) int64 { return r.turn }), column(rows, func(r *row) []byte { return r.progress }))
 }

@@ -17,6 +17,7 @@ import (
 	"hash/crc32"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -30,6 +31,9 @@ import (
 type Store struct {
 	db     *sql.DB
 	tables func(context.Context) (Tables, error)
+
+	patience    time.Duration // with a session that is silent within a transaction
+	lookedMicro atomic.Int64  // for such sessions, on this process's clock
 }
 
 var _ inbox.Store = (*Store)(nil)
@@ -40,13 +44,16 @@ func New(db *sql.DB) *Store {
 }
 
 // In is New for other tables. Each call asks for them before it takes a connection.
-func In(db *sql.DB, tables func(context.Context) (Tables, error)) *Store { return &Store{db, tables} }
+func In(db *sql.DB, tables func(context.Context) (Tables, error)) *Store {
+	return &Store{db: db, tables: tables, patience: 10 * time.Second}
+}
 
 // connection sends statements to the tables of one inbox.
 type connection struct {
-	conn   *pgx.Conn
-	prefix string
-	check  string
+	conn     *pgx.Conn
+	prefix   string
+	check    string
+	patience time.Duration
 }
 
 func (c connection) send(ctx context.Context, b *pgx.Batch) error {
@@ -72,7 +79,7 @@ func (s *Store) withConn(ctx context.Context, use func(connection) error) error 
 	defer pooled.Close()
 	rawErr := pooled.Raw(func(raw any) error {
 		conn := raw.(*stdlib.Conn).Conn()
-		if err = use(connection{conn, tables.qualified(), tables.Check}); conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
+		if err = use(connection{conn, tables.qualified(), tables.Check, s.patience}); conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
 			return driver.ErrBadConn // the pool closes it, which ends the transaction
 		}
 		return nil
@@ -87,12 +94,12 @@ const nowMicro = `(extract(epoch FROM clock_timestamp()) * 1000000)::bigint`
 //
 // A statement after a lock must see what the last holder wrote, whatever the database's default isolation is. A backlog
 // grows faster than the statistics, and the planner would then read and sort all of it to find its first event. The timeout
-// frees the locks of a gateway that froze, or lost its network, within a transaction.
+// frees the locks of a gateway that froze, or lost its network, between two round trips. For the rest, see endSilentSessions.
 func begin() *pgx.Batch {
 	b := &pgx.Batch{}
 	b.Queue(`BEGIN ISOLATION LEVEL READ COMMITTED`)
 	b.Queue(`SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true),
-		set_config('idle_in_transaction_session_timeout', '10s', true), ` + sqltable.AtLeastDurable)
+		set_config('idle_in_transaction_session_timeout', '10s', true), pg_advisory_xact_lock_shared(` + markKey + `, 0), ` + sqltable.AtLeastDurable)
 	return b
 }
 
@@ -104,8 +111,10 @@ func (s *Store) commit(ctx context.Context, b *pgx.Batch) error {
 
 // lock queues the advisory locks with these numbers. 0 is the route's lock, and the others come from lineLock.
 func lock(b *pgx.Batch, route string, numbers ...int32) {
-	b.Queue(`SELECT pg_advisory_xact_lock($1::int, n) FROM unnest($2::int[]) n`, int32(crc32.ChecksumIEEE([]byte("hapax-inbox "+route))), numbers)
+	b.Queue(`SELECT pg_advisory_xact_lock($1::int, n) FROM unnest($2::int[]) n`, int32(lockKey(route)), numbers)
 }
+
+func lockKey(route string) uint32 { return crc32.ChecksumIEEE([]byte("hapax-inbox " + route)) }
 
 // lineLock lets lines share locks, because PostgreSQL has room for only some thousand.
 func lineLock(line []byte) int32 { return 1 + int32(crc32.ChecksumIEEE(line)%256) }
@@ -125,7 +134,7 @@ const countSlots = 64
 const addSQL = `
 WITH added AS (
 	INSERT INTO hapax_inbox_events (id, route, state, received, line, place, queue, due, type, sender_id, body_bytes, request)
-	SELECT $2::bytea, $1::bytea, 'waiting', now, $3::bytea, CASE WHEN $3 = '' THEN 0 ELSE last + 1 END, 'new', CASE WHEN last = 0 THEN now ELSE 0 END,
+	SELECT $2::bytea, $1::bytea, 'waiting', now, $3::bytea, CASE WHEN $3 = '' THEN 0 ELSE last + 1 END, $9::text, CASE WHEN last = 0 THEN now ELSE 0 END,
 		$4::bytea, $5::bytea, $6::bigint, $7::bytea
 	FROM (SELECT ` + nowMicro + ` AS now, coalesce((
 		SELECT place FROM hapax_inbox_events WHERE $3::bytea <> '' AND route = $1::bytea AND line = $3 AND place > 0 ORDER BY place DESC LIMIT 1), 0) AS last) t
@@ -142,7 +151,7 @@ func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.St
 		if e.Order != "" {
 			lock(b, route, lineLock(line))
 		}
-		b.Queue(addSQL, []byte(route), []byte(e.ID), line, []byte(summary.Type), []byte(summary.SenderID), summary.BodyBytes, e.Encode(), 1+rand.IntN(countSlots)).
+		b.Queue(addSQL, []byte(route), []byte(e.ID), line, []byte(summary.Type), []byte(summary.SenderID), summary.BodyBytes, e.Encode(), 1+rand.IntN(countSlots), string(inbox.NewQueue(e.Lane()))).
 			QueryRow(func(r pgx.Row) error { return r.Scan(&added) })
 		if err := s.commit(ctx, b); err != nil || added {
 			return "", err

@@ -17,6 +17,14 @@ local function find(id)
   end
 end
 
+-- dueOf returns when an event is due, and its queue. It returns nothing if the event is in no queue.
+local function dueOf(id)
+  for _, queue in ipairs({call('HGET', route .. 'queues', id) or 'new', 'new', 'retry'}) do
+    local due = call('ZSCORE', route .. queue, id)
+    if due then return due, queue end
+  end
+end
+
 -- recordKey has the same result as the function in Go.
 local function recordKey(received, part, copy) return route .. received .. copy .. part end
 

@@ -6,7 +6,7 @@ local function firstOfLine(id)
 end
 
 local function entry(id, state, received)
-  local due = state == 'waiting' and (call('ZSCORE', route .. 'new', id) or call('ZSCORE', route .. 'retry', id))
+  local due = state == 'waiting' and dueOf(id)
   local run = state == 'waiting' and call('HGET', route .. 'running', id)
   return {
     id, state, digits(received), call('HGET', route .. 'progress', id) or '', digits(due or 0), run and string.match(run, ' (%d+)') or '',

@@ -4,6 +4,7 @@ for i = 1, #old, 2 do
   if not call('ZSCORE', route .. 'waiting', old[i]) then
     erase(digits(old[i + 1]), true)
     call('HDEL', route .. 'progress', old[i])
+    call('HDEL', route .. 'queues', old[i]) -- a gateway without lanes leaves it
   end
   call('ZREM', route .. 'delivered', old[i])
 end

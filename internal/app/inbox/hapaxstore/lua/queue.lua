@@ -7,7 +7,26 @@ local function firstOf(line)
   end
 end
 
-local function leaveQueues(id) return call('ZREM', route .. 'new', id) + call('ZREM', route .. 'retry', id) end
+-- namesOf returns the key of the sorted names of all queues of this kind that have events.
+local function namesOf(queue) return route .. string.match(queue, '%a+') .. '-queues' end
+
+local function leave(queue, id)
+  local left = call('ZREM', route .. queue, id)
+  if left > 0 and call('EXISTS', route .. queue) == 0 then call('ZREM', namesOf(queue), queue) end
+  return left
+end
+
+-- A gateway without lanes puts events into the plain queues, and does not note that.
+local function leaveQueues(id)
+  local noted = call('HGET', route .. 'queues', id)
+  return (noted and leave(noted, id) or 0) + leave('new', id) + leave('retry', id)
+end
+
+local function enqueue(id, queue, due)
+  call('ZADD', namesOf(queue), 0, queue)
+  call('ZADD', route .. queue, due, id)
+  call('HSET', route .. 'queues', id, queue)
+end
 
 -- beginToWait puts an event into a queue, or behind the others of its order.
 local function beginToWait(id, received, order, queue, due)
@@ -19,7 +38,8 @@ local function beginToWait(id, received, order, queue, due)
     local last = call('ZRANGE', line, -1, -1, 'WITHSCORES')[2] or 0
     call('ZADD', line, digits(math.max(now, last + 1)), id) -- ahead of the first one, it would stop the line for good
   end
-  if behind then leaveQueues(id) else call('ZADD', route .. queue, due, id) end
+  leaveQueues(id)
+  if behind then call('HSET', route .. 'queues', id, queue) else enqueue(id, queue, due) end
   call('ZADD', route .. 'waiting', received, id)
 end
 
@@ -33,7 +53,7 @@ local function endWaiting(id)
         local follower = call('ZRANGE', line, rank, rank)[1]
         local received = call('ZSCORE', route .. 'waiting', follower)
         if received then
-          call('ZADD', route .. (call('HEXISTS', route .. 'progress', follower) == 1 and 'retry' or 'new'), received, follower)
+          enqueue(follower, call('HGET', route .. 'queues', follower) or 'new', received)
           break
         end
       end
@@ -42,4 +62,6 @@ local function endWaiting(id)
     call('HDEL', route .. 'orders', id)
   end
   call('ZREM', route .. 'waiting', id)
+  leaveQueues(id)
+  call('HDEL', route .. 'queues', id)
 end

@@ -1,0 +1,257 @@
+package inbox
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// health is what one gateway has seen of the queues of a route. It makes the rules for them:
+//
+//   - A queue whose deliveries succeed may have nearly all places.
+//   - Queues whose deliveries hang leave places for the others.
+//   - A queue whose retries fail gets one at a time, with a pause. Each success pays for two more, which need not be due.
+//   - While nothing succeeds, one retry is taken early now and then. After an outage, each queue gets one.
+type health struct {
+	rules     Rules
+	queues    map[Queue]*queueHealth
+	runs      map[Run]time.Time // when each was first seen. Zero once it has marked its queue as hung
+	successes int
+	crowded   time.Time // until then, the queues that succeed need the places
+
+	failingSince time.Time // the first failure of a new event since the last success
+	lastProbe    time.Time
+	probed       map[string]bool // the ids that were taken early since a new event has failed
+	repeats      int             // of those ids
+}
+
+type queueHealth struct {
+	touched, served, listed time.Time
+	hung                    bool // the last delivery took long, and is not known to have succeeded
+	succeeded               time.Time
+	success                 int // the value of health.successes then
+
+	// For retries:
+	failed      bool // the last one
+	restUntil   time.Time
+	credit      int // how many may fail before it rests
+	creditUntil time.Time
+
+	// For a RetryQueue:
+	failingSince time.Time // as in health, for its lane
+	probed       time.Time
+	revived      time.Time
+	revivals     int // since its last success
+}
+
+const (
+	hangTime   = time.Second
+	trustTime  = time.Second
+	mostQueues = 1000 // bounds the memory, and the size of a turn
+)
+
+func newHealth(r Rules) health {
+	// The last gateway may have stopped in an outage, so the first success counts as a recovery.
+	return health{rules: r, queues: map[Queue]*queueHealth{}, runs: map[Run]time.Time{}, probed: map[string]bool{}, failingSince: time.Unix(0, 0)}
+}
+
+// probePause is also how long failures must last to be an outage. After a shorter one, all retries are due soon anyway.
+func (h *health) probePause() time.Duration { return 5 * h.rules.RetryDelay }
+
+func (h *health) queue(now time.Time, name Queue) *queueHealth {
+	q := h.queues[name]
+	if q == nil {
+		if len(h.queues) >= mostQueues {
+			h.forget()
+		}
+		q = &queueHealth{}
+		h.queues[name] = q
+	}
+	q.touched = now
+	return q
+}
+
+// forget drops half of the queues. It keeps the hung ones if it can, because it takes max-wait to find them again.
+func (h *health) forget() {
+	names := make([]Queue, 0, len(h.queues))
+	for name := range h.queues {
+		names = append(names, name)
+	}
+	worth := func(name Queue) time.Time {
+		if q := h.queues[name]; !q.hung {
+			return q.touched
+		}
+		return h.queues[name].touched.Add(time.Hour)
+	}
+	slices.SortFunc(names, func(a, b Queue) int { return cmp.Or(worth(a).Compare(worth(b)), cmp.Compare(a, b)) })
+	for _, name := range names[:len(names)/2] {
+		delete(h.queues, name)
+	}
+}
+
+// trusts only the queues of the latest successes, because no more of them can use a place.
+func (h *health) trusts(now time.Time, q *queueHealth) bool {
+	return now.Sub(q.succeeded) < trustTime && h.successes-q.success < h.rules.Concurrency
+}
+
+func (h *health) limits(now time.Time) Limits {
+	places := h.rules.Concurrency
+	l := Limits{Running: places, Retries: max(1, places/2), Hung: max(1, places*3/4), Share: places, Interval: h.rules.Interval}
+	if now.Before(h.crowded) {
+		l.Hung, l.Share = max(1, places/4), max(1, places/8)
+	}
+	for name, q := range h.queues {
+		if now.After(q.creditUntil) {
+			q.credit = 0
+		}
+		rule := QueueRule{Queue: name, Most: l.Share, Early: q.credit, Hung: q.hung}
+		switch {
+		case q.failed && q.credit == 0 && now.Before(q.restUntil):
+			rule.Most = 0
+		case q.failed && q.credit <= 1:
+			rule.Most = 1
+		case h.trusts(now, q):
+			rule.Most, rule.Trusted, rule.Hung = places, true, false
+		}
+		if rule.Early > 0 && name != RetryQueue(name.Lane()) {
+			rule.Early = 0
+		}
+		if now.Sub(q.touched) > 2*longestDelay && !q.hung {
+			delete(h.queues, name)
+		} else if rule != (QueueRule{Queue: name, Most: l.Share}) {
+			l.Rules = append(l.Rules, rule)
+		}
+	}
+	slices.SortFunc(l.Rules, func(a, b QueueRule) int {
+		return cmp.Or(h.queues[a.Queue].served.Compare(h.queues[b.Queue].served), cmp.Compare(a.Queue, b.Queue))
+	})
+	return l
+}
+
+// see notes what a turn has found. It includes the deliveries of other gateways, so all learn of a hung queue at once.
+func (h *health) see(now time.Time, w Work) {
+	runs, trusted := make(map[Run]time.Time, len(w.Running)), 0
+	for _, run := range w.Running {
+		q := h.queue(now, run.Queue)
+		since, known := h.runs[run]
+		if !known {
+			since, q.served = now, now
+		} else if !since.IsZero() && now.Sub(since) >= hangTime {
+			since, q.hung = time.Time{}, true
+		}
+		if runs[run] = since; h.trusts(now, q) {
+			trusted++
+		}
+	}
+	if h.runs = runs; trusted > max(1, h.rules.Concurrency/4) {
+		h.crowded = now.Add(trustTime)
+	}
+	for _, name := range w.RetryQueues {
+		h.queue(now, name).listed = now
+	}
+	for _, d := range w.Deliveries {
+		if d.Late < 0 && !h.failingSince.IsZero() && len(h.probed) < mostQueues {
+			if h.probed[d.ID] {
+				h.repeats++
+			}
+			h.probed[d.ID] = true
+		}
+	}
+}
+
+// probe lets one queue have an early retry, if it is time for that. The pause grows once the same events come again,
+// because they may be what crashes the service.
+func (h *health) probe(now time.Time) {
+	const mostDoublings = 4
+	if h.failingSince.IsZero() || h.lastProbe.IsZero() {
+		h.lastProbe = now
+	}
+	if now.Sub(h.lastProbe) < h.probePause()<<min(h.repeats, mostDoublings) {
+		return
+	}
+	var next Queue
+	for name, q := range h.queues {
+		if q.listed.After(h.lastProbe) && name == RetryQueue(name.Lane()) &&
+			(next == "" || cmp.Or(q.probed.Compare(h.queues[next].probed), cmp.Compare(name, next)) < 0) {
+			next = name
+		}
+	}
+	if h.lastProbe = now; next != "" {
+		h.queues[next].probed = now
+		h.grant(now, h.queues[next], 1)
+	}
+}
+
+func (h *health) grant(now time.Time, q *queueHealth, credit int) {
+	q.credit, q.creditUntil = max(q.credit, credit), now.Add(max(h.probePause(), trustTime))
+}
+
+// revive gives a queue early retries after an outage. If that is in vain, it does so ever more seldom: its events may have caused the outage.
+func (h *health) revive(now time.Time, q *queueHealth, credit int) {
+	const mostDoublings = 7
+	if q.revivals == 0 || now.Sub(q.revived) >= h.probePause()<<min(q.revivals, mostDoublings) {
+		q.revived, q.revivals = now, q.revivals+1
+		h.grant(now, q, credit)
+	}
+}
+
+// endsOutage clears since.
+func (h *health) endsOutage(now time.Time, since *time.Time) bool {
+	lasted := !since.IsZero() && now.Sub(*since) >= h.probePause()
+	*since = time.Time{}
+	return lasted
+}
+
+func (h *health) succeed(now time.Time, d Delivery) {
+	h.successes++
+	q := h.queue(now, d.Queue)
+	q.hung, q.failed, q.succeeded, q.success, q.revivals = false, false, now, h.successes, 0
+	if d.Queue.IsRetry() {
+		h.grant(now, q, min(q.credit+2, 2*h.rules.Concurrency))
+	}
+	lane := d.lane()
+	retries, timed := h.queues[RetryQueue(lane)], h.queues[TimedQueue(lane)]
+	if timed != nil {
+		timed.restUntil = time.Time{}
+	}
+	if retries != nil {
+		if retries.restUntil = (time.Time{}); h.endsOutage(now, &retries.failingSince) {
+			h.revive(now, retries, h.rules.Concurrency)
+		}
+	}
+	if h.endsOutage(now, &h.failingSince) {
+		for _, other := range h.queues {
+			if other != retries {
+				h.revive(now, other, 1)
+			}
+		}
+	}
+}
+
+// fail notes a request that the service has got, and what becomes of its event.
+func (h *health) fail(now time.Time, d Delivery, took time.Duration, report Report) {
+	q := h.queue(now, d.Queue)
+	if q.hung = took >= hangTime; q.hung && report.State == Waiting {
+		h.queue(now, report.Queue).hung = true
+	}
+	if d.Queue.IsRetry() {
+		if q.failed, q.credit = true, max(0, q.credit-1); report.State == Waiting { // a dead letter causes no more load
+			q.restUntil = now.Add(min(h.rules.RetryDelay, shortPause))
+		}
+		return
+	}
+	for _, since := range []*time.Time{&h.failingSince, &h.queue(now, RetryQueue(d.lane())).failingSince} {
+		if since.IsZero() {
+			*since = now
+		}
+	}
+	clear(h.probed)
+	h.repeats = 0
+}
+
+// miss notes that the service was unreachable. That says nothing about the queue, however long it took.
+func (h *health) miss(now time.Time, d Delivery) {
+	if h.queue(now, d.Queue).hung = false; h.failingSince.IsZero() {
+		h.failingSince = now
+	}
+}
