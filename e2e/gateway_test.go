@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -35,8 +36,7 @@ func startWebProgram(t *testing.T, dir, port string, command ...string) *webProg
 	return p
 }
 
-// start returns when the port accepts connections.
-func (p *webProgram) start() {
+func (p *webProgram) launch() {
 	p.t.Helper()
 	s := &server{t: p.t, port: p.port, addr: p.addr, log: &logBuffer{}, done: make(chan struct{})}
 	s.cmd = exec.Command(p.command[0], p.command[1:]...)
@@ -50,6 +50,15 @@ func (p *webProgram) start() {
 	}()
 	p.server = s
 	p.t.Cleanup(s.cleanup)
+}
+
+var servesAt = regexp.MustCompile(`(Ready|Listening)(",")? ?url`)
+
+// start returns when the port accepts connections. A gateway with an inbox opens it before its store, so its log must tell.
+func (p *webProgram) start() {
+	p.t.Helper()
+	p.launch()
+	s, isGateway := p.server, strings.Contains(strings.Join(p.command, " "), " gateway ")
 	waitFor(p.t, func() bool {
 		c, err := net.Dial("tcp", s.addr)
 		if err == nil {
@@ -57,7 +66,7 @@ func (p *webProgram) start() {
 		} else if s.ended() {
 			p.t.Fatalf("%s has ended", p.command[0])
 		}
-		return err == nil
+		return err == nil && (!isGateway || s.ended() || servesAt.MatchString(s.log.String()))
 	}, "the program does not listen")
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net"
 	"context"
 	"errors"
 	"fmt"
@@ -146,8 +147,19 @@ func (p *gatewayProcess) serveWithOwnStore(ctx context.Context, dir string, stor
 	return errors.Join(p.serve(ctx, target), stop())
 }
 
+// listenEarly takes the port as soon as it is free. Webhooks then wait while the old store closes and the new one loads.
+// After an error, the gateway tries again, and reports it.
+func (p *gatewayProcess) listenEarly() {
+	if len(p.host.Ports) == 0 && gateway.HasInbox(p.config) {
+		if port, err := net.Listen("tcp", p.config.Listen); err == nil {
+			p.host.Ports = []net.Listener{port}
+		}
+	}
+}
+
 // awaitDirectory waits as long as a gateway with the same settings could need to stop. After that, the store reports the lock.
 func (p *gatewayProcess) awaitDirectory(ctx context.Context, dir string) error {
+	defer p.listenEarly()
 	if !program.InUse(dir) {
 		return nil
 	}
@@ -155,10 +167,11 @@ func (p *gatewayProcess) awaitDirectory(ctx context.Context, dir string) error {
 	p.log.Warn("Waiting for the data directory, which is in use by another server. Unless that one is stopping, give this gateway another --dir",
 		"dir", dir, "limit", limit.String())
 	for began := time.Now(); program.InUse(dir) && time.Since(began) < limit; {
+		p.listenEarly()
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(time.Millisecond): // a connection is refused until the next try
 		}
 	}
 	return nil

@@ -87,15 +87,18 @@ func failureOf(o operation.Outcome, reason error) error {
 
 // run makes the attempt, and answers the client.
 func (rt *route) run(x *exchange) error {
+	if rt.g.onlyEvents.Load() {
+		return refusal(problemStopping, nil)
+	}
 	addTraceToLabel(&x.claim)
 	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: x, Question: x.event.Question, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
-	o := x.attempt.Run(x.body)
+	o := x.runCounted()
 	// A stored response must not wait in memory. If it does not fit into the budget, drop it, wait, and ask the store again.
 	if bytes := len(x.body) + o.StoredBytes; o.StoredBytes > memory.SmallBytes && !x.hold(bytes, 0) {
 		if !x.hold(bytes, bufferPatience) {
 			return refusal(problemBusy, errNoMemory)
 		}
-		o = x.attempt.Run(x.body)
+		o = x.runCounted()
 	}
 	if x.err = o.Remark; o.Ending != "" {
 		x.prepaid = nil

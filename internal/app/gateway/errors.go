@@ -87,6 +87,7 @@ var (
 	problemSlow     = problem("slow-client", http.StatusRequestTimeout, "The request's body did not arrive in time", "")
 	problemHeaders  = problem("too-many-headers", http.StatusRequestHeaderFieldsTooLarge, "The request has too many headers", "")
 	problemNoStore  = retry(problem("store-unavailable", http.StatusServiceUnavailable, "The store does not answer", sendAgain))
+	problemStopping = retry(problem("stopping", http.StatusServiceUnavailable, "The gateway is stopping", sendAgain))
 	problemDeep     = problem("json-too-deep", http.StatusBadRequest, "The JSON has too many levels", "")
 	problemQuota    = problem("too-many-keys", http.StatusTooManyRequests, "The caller has used too many new keys", sendAgain)
 

@@ -47,6 +47,9 @@ type Gateway struct {
 	freshConnections atomic.Int64 // whose first request has not arrived
 	downloads        atomic.Int64 // GET and HEAD requests that pass
 	leaving          atomic.Bool  // the gateway is no longer ready
+	onlyEvents       atomic.Bool  // the ports are still open only for the inboxes
+
+	earlyAttempts, lateAttempts atomic.Int64 // of requests, which began before and after the stop did
 
 	stopping, aborted context.Context // a stop has begun; its time is over
 	stop, abort       context.CancelFunc
@@ -154,6 +157,8 @@ func (g *generation) dispatch(x *exchange) error {
 		if method := x.request.Method; method == http.MethodGet || method == http.MethodHead {
 			g.downloads.Add(1)
 			defer g.downloads.Add(-1)
+		} else if g.onlyEvents.Load() {
+			return refusal(problemStopping, nil)
 		}
 		return x.route.pass(x)
 	case x.request.ProtoMajor == 1:

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
@@ -54,7 +55,7 @@ func (g *Gateway) ServeOn(ctx context.Context, port net.Listener) error {
 func (g *Gateway) Run(ctx context.Context, host Host) (err error) {
 	s := &server{Gateway: g, host: host, closeAdmin: func() {}}
 	defer func() { s.closeAdmin() }()
-	if err := s.open(); err != nil {
+	if err := s.open(ctx); err != nil {
 		s.closePorts()
 		return err
 	}
@@ -82,10 +83,10 @@ func (g *Gateway) Run(ctx context.Context, host Host) (err error) {
 }
 
 // open does the steps of a start that can fail.
-func (s *server) open() error {
+func (s *server) open(ctx context.Context) error {
 	first := s.current.Load()
 	if len(s.host.Ports) == 0 {
-		port, err := net.Listen("tcp", first.config.Listen)
+		port, err := s.listen(ctx, first.config.Listen)
 		if err != nil {
 			return fmt.Errorf("%w. Choose another address with --listen", err)
 		}
@@ -99,7 +100,7 @@ func (s *server) open() error {
 	admin := s.host.Admin
 	if admin == nil && first.config.Admin != "" {
 		var err error
-		if admin, err = net.Listen("tcp", first.config.Admin); err != nil {
+		if admin, err = s.listen(ctx, first.config.Admin); err != nil {
 			return fmt.Errorf("%w. Choose another address with --admin", err)
 		}
 	}
@@ -107,6 +108,22 @@ func (s *server) open() error {
 		s.closeAdmin = s.serveAdmin(admin)
 	}
 	return nil
+}
+
+// listen waits for a port if the gateway has an inbox, because then its predecessor keeps the port while it stops.
+func (s *server) listen(ctx context.Context, address string) (port net.Listener, err error) {
+	free := func() bool {
+		port, err = net.Listen("tcp", address)
+		return !errors.Is(err, syscall.EADDRINUSE)
+	}
+	if c := s.current.Load().config; !free() && HasInbox(c) {
+		limit := LongestStop(c.StopDelay, c.StopTimeout)
+		s.log.Warn("Waiting for the port, which is in use. Unless a gateway is stopping there, choose another address", "address", address, "limit", limit.String())
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		await(ctx, free)
+	}
+	return port, err
 }
 
 func (s *server) accept(failed chan<- error) {

@@ -2,7 +2,11 @@ package gateway
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 )
 
 const (
@@ -13,6 +17,9 @@ const (
 	crossingTime = 500 * time.Millisecond
 	// queueTime is how long downloads may go on while new connections wait for this process to end.
 	queueTime = 2 * time.Second
+	// admitTime is how long new operations may begin while the ports stay open for an inbox. Most stops are over by then.
+	// A later operation could be cancelled at stop-timeout, and get an unknown outcome.
+	admitTime = 2 * time.Second
 )
 
 // LongestStop returns how long a gateway with these times can keep its own store after SIGTERM.
@@ -34,13 +41,21 @@ func (s *server) leave(delay time.Duration) {
 	}
 }
 
-// shutDown closes the ports, and ends all work.
+// shutDown ends all work, and closes the ports.
 func (s *server) shutDown() error {
-	s.closePorts()
-	s.log.Info("Stopping", "requests", s.requests.taken.Load())
+	c := s.current.Load().config
+	deadline, hasInbox := time.Now().Add(c.StopTimeout), HasInbox(c)
+	if !hasInbox {
+		s.closePorts()
+	}
 	s.stop()
+	s.log.Info("Stopping", "requests", s.requests.taken.Load())
 	defer s.abort()
-	if !s.drain(s.current.Load().config.StopTimeout) {
+	if hasInbox {
+		s.takeEvents(deadline.Add(-crossingTime)) // the last ones need this time to be stored
+		s.closePorts()
+	}
+	if !s.drain(time.Until(deadline)) {
 		s.log.Warn("Cancelling the running requests, because stop-timeout has passed. Find unknown outcomes with hapax ops list",
 			"operations", s.operations.taken.Load())
 		s.abort()
@@ -48,6 +63,37 @@ func (s *server) shutDown() error {
 	}
 	s.releaseStore()
 	return s.http.Close()
+}
+
+// HasInbox reports whether a restart must take care to refuse no webhook.
+func HasInbox(c *settings.Gateway) bool {
+	return slices.ContainsFunc(c.Routes, func(r *settings.Route) bool { return r.Inbox.On })
+}
+
+// takeEvents keeps the ports open while deliveries and operations delay the stop. Some senders, such as GitHub, never
+// send a refused event again. The next gateway delivers these events.
+func (s *server) takeEvents(deadline time.Time) {
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	admitting, cancel := context.WithTimeout(ctx, admitTime)
+	defer cancel()
+	if await(admitting, func() bool { return s.deliverers.Load()+s.earlyAttempts.Load() == 0 }) || ctx.Err() != nil {
+		return
+	}
+	s.onlyEvents.Store(true)
+	s.log.Info("Still storing webhooks, until the running deliveries and operations have ended. Other requests get 503, except GET and HEAD")
+	await(ctx, func() bool { return s.deliverers.Load()+s.earlyAttempts.Load()+s.lateAttempts.Load() == 0 })
+}
+
+// runCounted lets a stop know of the attempt.
+func (x *exchange) runCounted() attempt.Outcome {
+	counter := &x.g.earlyAttempts
+	if x.g.stopping.Err() != nil {
+		counter = &x.g.lateAttempts
+	}
+	counter.Add(1)
+	defer counter.Add(-1)
+	return x.attempt.Run(x.body)
 }
 
 // drain reports whether all requests, operations and deliveries have ended in time.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -103,4 +104,27 @@ func TestAnAcceptedConnectionGetsAnAnswerDuringAStop(t *testing.T) {
 		g.stop()
 		(<-late).is(t, 200, "")
 	})
+}
+
+// With a shared store, no directory makes the next gateway wait.
+func TestTheNextGatewayWaitsForAPortThatStillTakesWebhooks(t *testing.T) {
+	t.Parallel()
+	s, arrived, release := held(t)
+	store, file := newStore(t), "stop-timeout: 1d\nroutes: [{upstream: UPSTREAM, path: /pay, "+shared+"}, {upstream: UPSTREAM, "+withInbox+"}]"
+	old := startOn(t, store, s.URL, file)
+	payment := old.inBackground(func() answer { return old.pay("k") })
+	<-arrived
+	go old.stop()
+	old.logged("msg=Stopping")
+	old.accepts("a")
+
+	next := newGateway(t, &redis.Options{Addr: store.Addr, ReadTimeout: patience, DialTimeout: patience}, s.URL, file)
+	next.config.Listen = strings.TrimPrefix(old.url, "http://")
+	go func() {
+		next.logged("Waiting for the port")
+		release()
+	}()
+	next.run(new(net.Dialer).DialContext, func(ctx context.Context) error { return next.Run(ctx, Host{}) })
+	(<-payment).is(t, 200, "late")
+	next.settled(0, 1, 0)
 }
