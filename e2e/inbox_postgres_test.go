@@ -78,6 +78,7 @@ func TestInboxOnPostgres(t *testing.T) {
 func TestInboxCommandsOnPostgres(t *testing.T) {
 	t.Parallel()
 	url := testserver.StartPostgres(t).URL()
+	inboxMoves(t, url+"&table=moves")
 	inboxCommands(t, url)
 	c := startConsole(t, nil, "--store", url)
 	jar, _ := cookiejar.New(nil)
