@@ -34,7 +34,7 @@ func testInboxRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := r.report.Groups[0].Rows
-	metrics := []string{metricKept, metricKept, metricP50, metricBytes, metricKept, metricSeconds, metricSeconds}
+	metrics := []string{metricKept, metricKept, metricP50, metricBytes, metricKept, metricSeconds, metricSeconds, metricKept}
 	if postgresBin() != "" {
 		metrics = append(metrics, metrics[:3]...)
 	}

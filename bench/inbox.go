@@ -61,6 +61,7 @@ func inboxRows(o options) []measurement {
 		rows(delivered, "accepted and delivered (goal: kept 0.6)"),
 		rows((*inboxRun).delay, "from the 200 to the delivery (goal: p50 10 ms)"),
 		rows((*inboxRun).withBacklog, "backlog (goal: 500 bytes)", "backlog: accepted (goal: kept 0.8)", "backlog: start (goal: 5 s)", "backlog: start after SIGKILL"),
+		rows((*inboxRun).besideFailures, "a tenth of all events fail or hang (goal: kept 0.8)"),
 		rows(onPostgres(accepted), "PostgreSQL: accepted, service down"),
 		rows(onPostgres(delivered), "PostgreSQL: accepted and delivered"),
 		rows(onPostgres((*inboxRun).delay), "PostgreSQL: from the 200 to the delivery"),
@@ -76,9 +77,31 @@ type inboxRun struct {
 	service       *httptest.Server
 	sent, arrived atomic.Int64
 	arrival       chan time.Time // of the first event since it was last read
+
+	withFailures bool // a tenth of the events go to failingPath and hangingPath
+	bad          atomic.Int64
+	ended        chan struct{} // closing it ends the requests that hang
 }
 
-func (b *inboxRun) serve(_ http.ResponseWriter, r *http.Request) {
+const failingPath, hangingPath = "/fails", "/hangs"
+
+// pathOf counts the bad events.
+func (b *inboxRun) pathOf(id int64) string {
+	if !b.withFailures || id%10 != 0 {
+		return "/"
+	}
+	return []string{failingPath, hangingPath}[b.bad.Add(1)%2]
+}
+
+func (b *inboxRun) serve(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == hangingPath {
+		<-b.ended
+	}
+	if r.URL.Path == hangingPath || r.URL.Path == failingPath {
+		io.Copy(io.Discard, r.Body)
+		w.WriteHeader(http.StatusInternalServerError)
+		return
+	}
 	select {
 	case b.arrival <- time.Now():
 	default:
@@ -149,6 +172,36 @@ func (b *inboxRun) besideSynchronous(delivered bool) ([][]figures, error) {
 		if err != nil {
 			return nil, err
 		}
+		f[metricQuietRate], f[metricKept] = quiet[metricRate], f[metricRate]/quiet[metricRate]
+		all = append(all, f)
+	}
+	return [][]figures{all[1:]}, nil
+}
+
+// besideFailures measures the good events of two gateways, in turns. Only the second also gets bad events, and keeps them.
+func (b *inboxRun) besideFailures() ([][]figures, error) {
+	var gateways [2]*process
+	for i := range gateways {
+		p, err := b.start("", true, true)
+		if err != nil {
+			return nil, err
+		}
+		defer p.stop()
+		gateways[i] = p
+	}
+	b.ended = make(chan struct{})
+	defer close(b.ended)
+	var all []figures
+	for range 1 + b.reps { // the first one opens connections
+		var both [2]figures
+		for i, p := range gateways {
+			var err error
+			b.withFailures = i == 1
+			if both[i], err = b.drive(p, true); err != nil {
+				return nil, err
+			}
+		}
+		quiet, f := both[0], both[1]
 		f[metricQuietRate], f[metricKept] = quiet[metricRate], f[metricRate]/quiet[metricRate]
 		all = append(all, f)
 	}
@@ -307,11 +360,12 @@ func (b *inboxRun) sender(addr string, more func() bool) (waits []time.Duration,
 	var body []byte
 	for r, mac := bufio.NewReader(c), hmac.New(sha256.New, []byte(eventSecret)); len(waits) == 0 || more(); mac.Reset() {
 		id := b.sent.Add(1)
+		path := b.pathOf(id)
 		body = appendEvent(body[:0])
 		mac.Write(body)
 		began := time.Now()
-		fmt.Fprintf(c, "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nX-GitHub-Event: push\r\nX-GitHub-Delivery: %036d\r\n"+
-			"X-Hub-Signature-256: sha256=%x\r\nContent-Length: %d\r\n\r\n%s", id, mac.Sum(nil), len(body), body)
+		fmt.Fprintf(c, "POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nX-GitHub-Event: push\r\nX-GitHub-Delivery: %036d\r\n"+
+			"X-Hub-Signature-256: sha256=%x\r\nContent-Length: %d\r\n\r\n%s", path, id, mac.Sum(nil), len(body), body)
 		res, err := http.ReadResponse(r, nil)
 		if err != nil {
 			return nil, err
@@ -319,7 +373,9 @@ func (b *inboxRun) sender(addr string, more func() bool) (waits []time.Duration,
 		if answer, err := io.ReadAll(res.Body); err != nil || res.StatusCode != http.StatusOK {
 			return nil, fmt.Errorf("event %d: status %d, %s, %v", id, res.StatusCode, answer, err)
 		}
-		waits = append(waits, time.Since(began))
+		if path == "/" { // only good events count
+			waits = append(waits, time.Since(began))
+		}
 	}
 	return waits, nil
 }

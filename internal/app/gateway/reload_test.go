@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -91,13 +92,19 @@ func TestDeliveriesFollowAReload(t *testing.T) {
 
 func TestAServiceStaysDownAcrossAReload(t *testing.T) {
 	t.Parallel()
-	down := &service{Server: &httptest.Server{URL: "http://127.0.0.1:" + testserver.FreePort(t)}}
+	addr := "127.0.0.1:" + testserver.FreePort(t)
+	down := &service{Server: &httptest.Server{URL: "http://" + addr}}
 	g := start(t, down, oneRoute(withInbox))
 	g.accepts("a")
 	g.logged("The service is down")
 	g.reload(down, oneRoute(withInbox))
 	require.True(t, g.current.Load().inboxRoutes["/"].pacer.Down())
-	g.reload(newService(t, nil), oneRoute(withInbox))
+	s := unstartedService(t, nil)
+	require.NoError(t, s.Listener.Close())
+	listener, err := net.Listen("tcp", addr)
+	require.NoError(t, err)
+	s.Listener = listener
+	s.Start()
 	g.logged("The service is back")
 }
 

@@ -17,19 +17,20 @@ type health struct {
 	queues    map[Queue]*queueHealth
 	runs      map[Run]time.Time // when each was first seen. Zero once it has marked its queue as hung
 	successes int
+	ticks     int
 	crowded   time.Time // until then, the queues that succeed need the places
 
 	failingSince time.Time // the first failure of a new event since the last success
 	lastProbe    time.Time
-	probed       map[string]bool // the ids that were taken early since a new event has failed
-	repeats      int             // of those ids
+	lastFailure  time.Time // of a new event
 }
 
 type queueHealth struct {
-	touched, served, listed time.Time
-	hung                    bool // the last delivery took long, and is not known to have succeeded
-	succeeded               time.Time
-	success                 int // the value of health.successes then
+	touched, listed time.Time
+	served          int  // the value of health.ticks when a delivery last began
+	hung            bool // the last delivery took long, and is not known to have succeeded
+	succeeded       time.Time
+	success         int // the value of health.successes then
 
 	// For retries:
 	failed      bool // the last one
@@ -47,12 +48,13 @@ type queueHealth struct {
 const (
 	hangTime   = time.Second
 	trustTime  = time.Second
-	mostQueues = 1000 // bounds the memory, and the size of a turn
+	memoryTime = time.Hour // for a queue without a delivery or a retry
+	mostQueues = 1000      // bounds the memory, and the size of a turn
 )
 
 func newHealth(r Rules) health {
 	// The last gateway may have stopped in an outage, so the first success counts as a recovery.
-	return health{rules: r, queues: map[Queue]*queueHealth{}, runs: map[Run]time.Time{}, probed: map[string]bool{}, failingSince: time.Unix(0, 0)}
+	return health{rules: r, queues: map[Queue]*queueHealth{}, runs: map[Run]time.Time{}, failingSince: time.Unix(0, 0)}
 }
 
 // probePause is also how long failures must last to be an outage. After a shorter one, all retries are due soon anyway.
@@ -64,7 +66,8 @@ func (h *health) queue(now time.Time, name Queue) *queueHealth {
 		if len(h.queues) >= mostQueues {
 			h.forget()
 		}
-		q = &queueHealth{}
+		h.ticks++
+		q = &queueHealth{served: h.ticks}
 		h.queues[name] = q
 	}
 	q.touched = now
@@ -91,7 +94,7 @@ func (h *health) forget() {
 
 // trusts only the queues of the latest successes, because no more of them can use a place.
 func (h *health) trusts(now time.Time, q *queueHealth) bool {
-	return now.Sub(q.succeeded) < trustTime && h.successes-q.success < h.rules.Concurrency
+	return q.success > 0 && h.successes-q.success < h.rules.Concurrency && now.Sub(q.succeeded) < trustTime
 }
 
 func (h *health) limits(now time.Time) Limits {
@@ -100,32 +103,46 @@ func (h *health) limits(now time.Time) Limits {
 	if now.Before(h.crowded) {
 		l.Hung, l.Share = max(1, places/4), max(1, places/8)
 	}
+	type hungRule struct {
+		QueueRule
+		served int
+	}
+	var hung []hungRule
+	forgetBefore := now.Add(-memoryTime)
 	for name, q := range h.queues {
-		if now.After(q.creditUntil) {
-			q.credit = 0
-		}
-		rule := QueueRule{Queue: name, Most: l.Share, Early: q.credit, Hung: q.hung}
-		switch {
-		case q.failed && q.credit == 0 && now.Before(q.restUntil):
-			rule.Most = 0
-		case q.failed && q.credit <= 1:
-			rule.Most = 1
-		case h.trusts(now, q):
-			rule.Most, rule.Trusted, rule.Hung = places, true, false
-		}
-		if rule.Early > 0 && name != RetryQueue(name.Lane()) {
-			rule.Early = 0
-		}
-		if now.Sub(q.touched) > 2*longestDelay && !q.hung {
+		switch rule := h.ruleFor(now, name, q, l); {
+		case q.touched.Before(forgetBefore):
 			delete(h.queues, name)
-		} else if rule != (QueueRule{Queue: name, Most: l.Share}) {
+		case rule.Hung:
+			hung = append(hung, hungRule{rule, q.served})
+		case rule != QueueRule{Queue: name, Most: l.Share}:
 			l.Rules = append(l.Rules, rule)
 		}
 	}
-	slices.SortFunc(l.Rules, func(a, b QueueRule) int {
-		return cmp.Or(h.queues[a.Queue].served.Compare(h.queues[b.Queue].served), cmp.Compare(a.Queue, b.Queue))
-	})
+	slices.SortFunc(hung, func(a, b hungRule) int { return a.served - b.served })
+	for _, rule := range hung {
+		l.Rules = append(l.Rules, rule.QueueRule)
+	}
 	return l
+}
+
+func (h *health) ruleFor(now time.Time, name Queue, q *queueHealth, l Limits) QueueRule {
+	if q.credit > 0 && !q.hung && now.After(q.creditUntil) { // a hung queue may wait long for a place
+		q.credit = 0
+	}
+	rule := QueueRule{Queue: name, Most: l.Share, Hung: q.hung}
+	if q.credit > 0 && name.mayBeEarly() {
+		rule.Early = q.credit
+	}
+	switch {
+	case q.failed && q.credit == 0 && now.Before(q.restUntil):
+		rule.Most = 0
+	case q.failed && q.credit <= 1:
+		rule.Most = 1
+	case h.trusts(now, q):
+		rule.Most, rule.Trusted, rule.Hung = l.Running, true, false
+	}
+	return rule
 }
 
 // see notes what a turn has found. It includes the deliveries of other gateways, so all learn of a hung queue at once.
@@ -135,7 +152,8 @@ func (h *health) see(now time.Time, w Work) {
 		q := h.queue(now, run.Queue)
 		since, known := h.runs[run]
 		if !known {
-			since, q.served = now, now
+			h.ticks++
+			since, q.served = now, h.ticks
 		} else if !since.IsZero() && now.Sub(since) >= hangTime {
 			since, q.hung = time.Time{}, true
 		}
@@ -149,29 +167,22 @@ func (h *health) see(now time.Time, w Work) {
 	for _, name := range w.RetryQueues {
 		h.queue(now, name).listed = now
 	}
-	for _, d := range w.Deliveries {
-		if d.Late < 0 && !h.failingSince.IsZero() && len(h.probed) < mostQueues {
-			if h.probed[d.ID] {
-				h.repeats++
-			}
-			h.probed[d.ID] = true
-		}
-	}
 }
 
-// probe lets one queue have an early retry, if it is time for that. The pause grows once the same events come again,
-// because they may be what crashes the service.
+// probe lets one queue have an early retry, if it is time for that. Without new events that fail, the pause grows,
+// because a quiet route with a bad event looks the same as an outage.
 func (h *health) probe(now time.Time) {
-	const mostDoublings = 4
-	if h.failingSince.IsZero() || h.lastProbe.IsZero() {
+	if h.lastProbe.IsZero() {
+		h.lastProbe, h.lastFailure = now, now
+	} else if h.failingSince.IsZero() {
 		h.lastProbe = now
 	}
-	if now.Sub(h.lastProbe) < h.probePause()<<min(h.repeats, mostDoublings) {
+	if now.Sub(h.lastProbe) < min(max(h.probePause(), now.Sub(h.lastFailure)/20), 12*h.probePause()) {
 		return
 	}
 	var next Queue
 	for name, q := range h.queues {
-		if q.listed.After(h.lastProbe) && name == RetryQueue(name.Lane()) &&
+		if q.listed.After(h.lastProbe) && name.mayBeEarly() &&
 			(next == "" || cmp.Or(q.probed.Compare(h.queues[next].probed), cmp.Compare(name, next)) < 0) {
 			next = name
 		}
@@ -211,17 +222,18 @@ func (h *health) succeed(now time.Time, d Delivery) {
 	}
 	lane := d.lane()
 	retries, timed := h.queues[RetryQueue(lane)], h.queues[TimedQueue(lane)]
-	if timed != nil {
-		timed.restUntil = time.Time{}
-	}
-	if retries != nil {
-		if retries.restUntil = (time.Time{}); h.endsOutage(now, &retries.failingSince) {
-			h.revive(now, retries, h.rules.Concurrency)
+	recovered := retries != nil && h.endsOutage(now, &retries.failingSince)
+	for _, own := range []*queueHealth{retries, timed} {
+		if own != nil {
+			own.restUntil, own.hung = time.Time{}, own.hung && !recovered
 		}
+	}
+	if recovered {
+		h.revive(now, retries, h.rules.Concurrency)
 	}
 	if h.endsOutage(now, &h.failingSince) {
 		for _, other := range h.queues {
-			if other != retries {
+			if other != retries || !recovered {
 				h.revive(now, other, 1)
 			}
 		}
@@ -245,8 +257,7 @@ func (h *health) fail(now time.Time, d Delivery, took time.Duration, report Repo
 			*since = now
 		}
 	}
-	clear(h.probed)
-	h.repeats = 0
+	h.lastFailure = now
 }
 
 // miss notes that the service was unreachable. That says nothing about the queue, however long it took.

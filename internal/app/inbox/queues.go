@@ -44,6 +44,8 @@ func TimedQueue(lane string) Queue { return Queue("retry:" + lane + ":timed") }
 // IsRetry reports whether the events of q use the places for retries.
 func (q Queue) IsRetry() bool { return strings.HasPrefix(string(q), "retry") }
 
+func (q Queue) mayBeEarly() bool { return q.IsRetry() && strings.Count(string(q), ":") == 1 }
+
 // Lane returns "" for a plain queue.
 func (q Queue) Lane() string {
 	_, rest, _ := strings.Cut(string(q), ":")
@@ -180,7 +182,7 @@ type places struct {
 }
 
 func newPlaces(l Limits, running []Run) *places {
-	p := &places{Limits: l, ranks: map[Queue]int{}, ofQueue: map[Queue]int{}, ofLane: map[string]int{}}
+	p := &places{Limits: l, ranks: make(map[Queue]int, len(l.Rules)), ofQueue: map[Queue]int{}, ofLane: map[string]int{}}
 	for i, rule := range l.Rules {
 		p.ranks[rule.Queue] = i
 	}
@@ -224,7 +226,7 @@ func (p *places) allow(q Queue) bool {
 		return free > 0
 	case p.Running >= fewestForASpare && p.ofLane[q.Lane()] >= p.Running-1: // even a trusted lane can begin to hang
 		return false
-	case rule.Hung && (p.hung >= p.Hung || q.IsRetry() && 2*p.hungRetries >= p.Hung):
+	case rule.Hung && (p.hung >= p.Hung || q.IsRetry() && p.hungRetries >= max(1, p.Hung/2)):
 		return false
 	}
 	return has < rule.Most && (rule.Trusted || has < free)

@@ -50,7 +50,7 @@ local function pick(limits, cursor, running, most, take)
     if isRetry(queue) then free = math.min(free, limits.retries - retries) end
     if free <= 0 or limits.share == 0 then return free > 0 end
     if limits.running >= 4 and (ofLane[laneOf(queue)] or 0) >= limits.running - 1 then return false end
-    if rule(queue).hung and (hung >= limits.hung or isRetry(queue) and 2 * hungRetries >= limits.hung) then return false end
+    if rule(queue).hung and (hung >= limits.hung or isRetry(queue) and hungRetries >= math.max(1, math.floor(limits.hung / 2))) then return false end
     return has < rule(queue).most and (rule(queue).trusted or has < free)
   end
 
