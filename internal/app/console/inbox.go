@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
@@ -107,6 +109,9 @@ func (c *Console) searchEvents(ctx context.Context, p *inboxPage) {
 type eventPage struct {
 	inboxops.Event
 	Request *result // nil if it is erased
+
+	Secret       string // its name
+	SecretIsGone bool
 }
 
 func (c *Console) showEvent(w http.ResponseWriter, r *http.Request) {
@@ -125,8 +130,15 @@ func (c *Console) showEvent(w http.ResponseWriter, r *http.Request) {
 	p := eventPage{Event: inboxops.Event{Route: route, Entry: entry}}
 	if request != nil {
 		p.Request = &result{Summary: counted(int64(len(request.Body)), "byte", "bytes"), Headers: inboxops.Head(request), Body: termtext.Body(request.Body)}
+		p.Secret, p.SecretIsGone = inboxops.SecretOf(request), inboxops.SecretIsGone(c.layouts(ctx), route, request)
 	}
 	c.page(w, http.StatusOK, "event", frame{Title: "Event", Tab: "inbox", Body: p})
+}
+
+// layouts returns the routes of the running gateways, for warnings. The console's user may lack the permission to read them.
+func (c *Console) layouts(ctx context.Context) []settings.Layout {
+	layouts, _ := registry.Layouts(ctx, c.monitor.store.Values())
+	return layouts
 }
 
 func eventLink(route, id string) string {

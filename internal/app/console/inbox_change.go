@@ -41,6 +41,7 @@ func (c *Console) confirmEvents(w http.ResponseWriter, r *http.Request) {
 		c.sayInInbox(w, http.StatusConflict, inboxOutcome{Notice: notice{neutral, "No event is selected.",
 			"Nothing was changed. The events may have another state by now. To replay delivered events, select that state.", ""}})
 	default:
+		b.CheckSecrets(r.Context(), c.inboxes, c.layouts(r.Context()))
 		c.page(w, http.StatusOK, "confirm-events", frame{Title: "Confirm", Tab: "inbox", Body: eventsPlan{b, inboxops.VerbsOf(b.Action), c.eventBatches.keep(b)}})
 	}
 }

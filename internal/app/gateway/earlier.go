@@ -54,7 +54,10 @@ func (rt *route) routeFor(d inbox.Delivery) (*route, inbox.Result) {
 	if heir == nil {
 		return nil, inbox.Result{Outcome: inbox.Blocked, Problem: "no route of this sender has the event's URL now. Add one, or use hapax inbox move"}
 	}
-	if d.Event == nil || d.Event.Order == "" {
+	if d.Event == nil {
+		return heir, inbox.Result{}
+	}
+	if rt.warnOfSecret(heir, d.Event); d.Event.Order == "" {
 		return heir, inbox.Result{}
 	}
 	for _, name := range heir.EarlierInboxes() {

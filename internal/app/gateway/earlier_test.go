@@ -85,6 +85,15 @@ func TestADuplicateRunsOnceDuringAChangeOfTheRoute(t *testing.T) {
 	before.hookAt("/stripe", "b").is(t, 200, "")
 }
 
+func TestARouteThatTheRegistryHasNotSeenIsNamed(t *testing.T) {
+	t.Parallel()
+	g := start(t, newService(t, nil), oneRoute(withInbox))
+	w := &inboxWatch{generation: g.generation, tidied: map[string]time.Time{}}
+	w.tidyIfDue(inbox.Status{Route: "/old", Delivered: 1, Unattended: true}, nil)
+	w.running.Wait()
+	g.logged("level=WARN .*these run again. route=/old")
+}
+
 func TestAGoneSecretIsNamedBeforeAnotherOneSigns(t *testing.T) {
 	t.Parallel()
 	shared, s, file := newStore(t), newService(t, nil), filepath.Join(t.TempDir(), "b")

@@ -124,6 +124,10 @@ func (w *inboxWatch) tidyIfDue(s inbox.Status, d *deliverer) {
 	}
 	switch earlier := w.inboxRoutes[s.Route] != nil && w.inboxRoutes[s.Route].rt.IsEarlier(); {
 	case s.Waiting+s.Dead == 0:
+		// The registry lacks a route that only a release without it has had.
+		if d == nil && !earlier && !known && s.Delivered > 0 && (s.Unattended || w.config.OwnsStore()) {
+			log.Warn("The store has delivered events of a route that this gateway lacks. If another route now gets their duplicates, these run again")
+		}
 	case earlier && (d == nil || s.Dead == 0):
 		log.Info("Other routes have the URLs of this inbox now. They deliver its events when no gateway has the old route")
 	case d == nil && (!known || s.Unattended): // at a start, the gateway that attended last may be the one that we replace

@@ -13,18 +13,23 @@ import (
 
 // checkSecret refuses to sign another service's event (E3). Any other unknown secret has been rotated away.
 func (rt *route) checkSecret(e *inbox.Event) error {
-	name, signer := webhook.SecretNameOf(e.Secret), rt.Webhook.SignerNameOf(e.Secret)
-	if name == signer {
-		return nil
-	}
-	if slices.Contains(rt.g.member.view.Load().ForeignSecrets, name) {
+	name := webhook.SecretNameOf(e.Secret)
+	if slices.Contains(rt.g.member.view.Load().ForeignSecrets, name) && name != rt.Webhook.SignerNameOf(e.Secret) {
 		return errors.New("the event was verified with the secret of another service")
+	}
+	return nil
+}
+
+// warnOfSecret warns once for each secret that has gone, if heir would sign an event of rt's inbox with another one.
+func (rt *route) warnOfSecret(heir *route, e *inbox.Event) {
+	name, signer := webhook.SecretNameOf(e.Secret), heir.Webhook.SignerNameOf(e.Secret)
+	if name == signer || heir.checkSecret(e) != nil {
+		return
 	}
 	if _, warned := rt.goneSecrets.LoadOrStore(name, true); !warned {
 		rt.g.log.Warn("Stored events were verified with a secret that the route does not have. Another one will sign them. "+
 			"If the old secret was stolen, or was another sender's, pause the route and drop them", "route", rt.InboxName(), "secret", name, "signed_with", signer, "event", e.ID)
 	}
-	return nil
 }
 
 // warnOfGoneSecrets does not wait for a delivery, so that the operator can act while a route is paused or its service is
@@ -35,7 +40,7 @@ func (rt *route) warnOfGoneSecrets(ctx context.Context) {
 		page, _, _ := rt.g.inboxes.List(ctx, rt.InboxName(), inbox.Filter{State: state}, "", events) // each delivery checks again
 		for _, entry := range page {
 			if _, e, _ := rt.g.inboxes.Get(ctx, rt.InboxName(), entry.ID); e != nil && rt.heirOf(e) != nil {
-				_ = rt.heirOf(e).checkSecret(e)
+				rt.warnOfSecret(rt.heirOf(e), e)
 			}
 		}
 	}

@@ -212,6 +212,20 @@ func TestWhereAnEventGoes(t *testing.T) {
 	}
 }
 
+func TestThePlanSaysThatAnotherSecretWillSign(t *testing.T) {
+	m := openMoves(t)
+	m.receive("/a", "e")
+	layouts := []settings.Layout{m.layout}
+	retry, err := Plan(t.Context(), m.Store, inbox.Retry, Selection{}, nil)
+	require.NoError(t, err)
+	retry.CheckSecrets(t.Context(), m.Store, layouts)
+	require.Contains(t, strings.Join(retry.Consequences(), " "), `The route "/a" lacks the secret "first"`)
+	move, err := (&Mover{Store: m.Store, Layouts: layouts, To: Destination{Route: "/b"}}).Plan(t.Context(), Selection{}, nil)
+	require.NoError(t, err)
+	require.Contains(t, strings.Join(move.Consequences(), " "), `The route "/b" lacks the secret "first"`)
+	require.False(t, SecretIsGone(layouts, "/a", &inbox.Event{Secret: "0.0.0." + m.layout[0].Secrets[0]}))
+}
+
 func TestARetryOfASendersIDReplaysNoTwin(t *testing.T) {
 	b, w := open(t)
 	twin := inboxtest.Event(strings.Repeat("ab", 32))

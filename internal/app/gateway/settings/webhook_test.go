@@ -101,6 +101,12 @@ func TestTheSendersOfTheManual(t *testing.T) {
 		{"/lemonsqueezy", "X-Signature: HEX", "{}", "BODY", "DIGEST"},
 		{"/meta", "X-Hub-Signature-256: sha256=HEX", "{}", "BODY", "DIGEST"},
 		{"/dropbox", "X-Dropbox-Signature: HEX", "{}", "BODY", ""},
+		{
+			"/dropbox-sign", "Content-Type: multipart/form-data; boundary=b",
+			"--b\r\nContent-Disposition: form-data; name=json\r\n\r\n" +
+				`{"event":{"event_time":"1","event_type":"sent","event_hash":"HEX"},"signature_request":{"signature_request_id":"r"}}` + "\r\n--b--\r\n",
+			"1sent", "1 sent r sent",
+		},
 	} {
 		path, _, _ := strings.Cut(s.target, "?")
 		r, err := g.Find("", path, http.MethodPost)

@@ -1,0 +1,14 @@
+package lint
+
+// eventMutations strand, double or misdirect events when their routes change.
+var eventMutations = []mutation{
+	{e2, "a URL gets other ids with a new route", "internal/app/gateway/settings/heritage.go",
+		"		return h.Names[i].Name\n", "		return own\n",
+		"gateway.TestADuplicateRunsOnceDuringAChangeOfTheRoute", false},
+	{e3, "a route takes over the URLs of another service", registryDir + "heritage.go",
+		"		return sameUpstream || p.Inbox == old.Inbox\n", "		return true\n",
+		"registry.TestWhoTakesOverAURL", false},
+	{3, "a move takes the mark of an earlier move for the event", "internal/app/inboxops/move.go",
+		"	if err != nil || known == \"\" {\n", "	if err != nil || known != inbox.Dead {\n",
+		"inboxops.TestAnEventMovesInACircle", false},
+}
