@@ -158,7 +158,7 @@ func (d *deliverer) report(e endedDelivery) {
 	d.rt.g.metrics.deliveries.WithLabelValues(d.name, string(e.Outcome)).Inc()
 	d.logDelivery(e, report)
 	if down := d.pacer.Down(); down && !wasDown {
-		d.log.Warn("The service is down. It is unreachable, and gets one event every few seconds. Events wait, and use up none of retry-for")
+		d.log.Warn("The service is down. It gets one event every few seconds, until it is reachable. Events wait, and use up none of retry-for")
 	} else if wasDown && !down {
 		d.log.Info("The service is back")
 	}

@@ -302,13 +302,13 @@ func (s *simulation) timely() bool {
 }
 
 // waitForAPlace is the promise for one attempt. One hanging lane leaves a place, if there are at least four. Lanes that
-// are not yet known to hang get their turn like any other, so each set of them that fills the places costs one max-wait.
+// are not yet known to hang get their turn like any other, in the quarter of the places that the known ones leave.
 func (s *simulation) waitForAPlace() time.Duration {
 	hanging := s.count(hangs)
 	if hanging == 0 || hanging == 1 && s.Concurrency >= 4 {
 		return soon
 	}
-	return soon + s.MaxWait*time.Duration(1+(hanging-1)/s.Concurrency)
+	return soon + s.MaxWait*time.Duration(1+max(0, hanging-s.Concurrency)/max(1, s.Concurrency/4))
 }
 
 // recovery is the promise for the backlog of an outage.
