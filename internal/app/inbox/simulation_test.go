@@ -226,7 +226,7 @@ func (s *simulation) begin(g *gateway, d inbox.Delivery) {
 		if d.Queue.IsRetry() && s.inOutage() {
 			s.retriesInOutage++
 		}
-		e.attempts, e.first = e.attempts+1, cmp.Or(e.first, s.now)
+		e.attempts, e.first = e.attempts+1, cmp.Or(e.first, s.now, 1) // 0 means none
 	}
 	s.calls, s.starts = append(s.calls, &call{g, d, s.now, s.now + r.Attempt.Took, r}), append(s.starts, s.now)
 	s.demand(len(s.calls) <= s.Concurrency, "4: %d deliveries run", len(s.calls))
