@@ -9,6 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -36,10 +37,13 @@ func (rt *route) describeService() error {
 		rt.quota = newQuota(rt)
 	}
 	if s.Mode == operation.Hold {
-		s.Origin = rt.origin(machineName())
+		s.Origin = reconcile.Origin(&rt.attempts)
 	}
 	if rt.Reconciler.URL != nil {
-		s.Reconcile = newReconciler(rt).ask
+		rc := reconcile.New(&rt.attempts, g.config, func(answer string) { g.metrics.reconciled.WithLabelValues(rt.name, answer).Inc() })
+		if s.Reconcile = rc.Ask; !rt.IsEarlier() { // the route that it copies has the same operations
+			g.reconcilers = append(g.reconcilers, rc)
+		}
 	}
 	rt.owner.Route = rt.ownerName()
 	rt.secretCaller = secretHeader.MatchString(rt.CallerHeader)

@@ -7,10 +7,13 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
@@ -21,6 +24,33 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
+
+// deliverer is the inbox of a route.
+type deliverer struct {
+	*delivery.Deliverer
+	rt                *route
+	name              string
+	warnOfCredentials func() // it has no effect after its first call
+}
+
+func newDeliverer(rt *route) *deliverer {
+	g, d := rt.g, &deliverer{rt: rt, name: rt.InboxName()}
+	d.Deliverer = delivery.New(rt.Route, delivery.Host{
+		Store: g.inboxes, Terms: &rt.service.Terms, Log: g.log, Running: &g.deliverers, Deliver: rt.deliver, Affordable: rt.affordableEvents,
+		Barred: func() bool { return d.isForeign() || rt.storeFault() != nil },
+		Count:  func(o inbox.Outcome) { g.metrics.deliveries.WithLabelValues(d.name, string(o)).Inc() },
+	})
+	d.warnOfCredentials = sync.OnceFunc(func() {
+		g.log.Warn("The sender uses the header Authorization, which the inbox does not store. If the service demands it, all deliveries fail. "+
+			"Give the route the credentials in upstream-secret-env or upstream-secret-file", "route", d.name)
+	})
+	return d
+}
+
+// isForeign reports whether the inbox is another service's (E3).
+func (d *deliverer) isForeign() bool {
+	return slices.Contains(d.rt.g.member.view.Load().ForeignInboxes, d.name)
+}
 
 // deliver makes one attempt with a stored event.
 func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {

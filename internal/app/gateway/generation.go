@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 )
 
@@ -15,6 +16,7 @@ type generation struct {
 	routes       map[*settings.Route]*route
 	inboxRoutes  map[string]*deliverer // of all routes with webhooks, by the name of the inbox
 	earlierLines map[string]*lines     // of the inboxes of all earlier routes
+	reconcilers  []*reconcile.Reconciler
 
 	unplaced atomic.Bool // the registry has not said yet which prefixes its webhooks must use
 
@@ -71,8 +73,7 @@ func (rt *route) inherit(old *route) {
 	}
 	rt.attempts.Once.LearnFrom(old.attempts.Once)
 	if rt.deliverer != nil && old.deliverer != nil {
-		rt.deliverer.pacer = old.deliverer.pacer
-		rt.deliverer.pacer.SetRules(rt.Inbox.Rules)
+		rt.deliverer.LearnFrom(old.deliverer.Deliverer)
 	}
 }
 
@@ -80,7 +81,7 @@ func (rt *route) inherit(old *route) {
 // their work. The store keeps the two apart, as it does with two gateways.
 func (g *generation) startBackground() {
 	g.inBackground(g.watchInboxes)
-	g.inBackground(func() { g.reconcileInBackground(g.stopping) })
+	g.inBackground(func() { reconcile.Sweep(g.stopping, g.retired, g.store, g.reconcilers, g.log) })
 }
 
 // inBackground runs work that needs the store, so a stop waits for it.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 )
@@ -18,8 +19,8 @@ import (
 const (
 	operationHeader = attempt.OperationHeader
 	fenceHeader     = attempt.FenceHeader
-	startedHeader   = "Hapax-Started" // only for a reconciler, like the next
-	labelHeader     = "Hapax-Label"
+	startedHeader   = reconcile.StartedHeader
+	labelHeader     = reconcile.LabelHeader
 	attemptHeader   = "Hapax-Attempt" // only from the inbox, like the next
 	receivedHeader  = "Hapax-Received"
 )

@@ -57,7 +57,7 @@ func (g *generation) watchInboxes() {
 		if d.rt.Inbox.On {
 			configured = true
 			g.log.Info("The inbox is on", "route", d.name, "secrets", strings.Join(d.rt.Webhook.ListedNames(), ","))
-			d.start()
+			d.Start(d.rt.g.retired)
 		}
 	}
 	for failing := false; ; {
@@ -92,7 +92,7 @@ func (w *inboxWatch) look() (err error) {
 			// The inbox can be that of a service which has joined only just now.
 			if w.renewRegistration() == nil && !d.isForeign() {
 				err = errors.Join(err, w.attend(d))
-				d.start()
+				d.Start(d.rt.g.retired)
 			} else {
 				d = nil
 			}

@@ -22,7 +22,7 @@ func (rt *route) intake(x *exchange) error {
 	defer x.takeWriteTurn(len(x.body), rt.Timeout)()
 	ctx, cancel := context.WithTimeout(rt.g.aborted, rt.service.Timeout)
 	defer cancel()
-	defer rt.deliverer.wake() // after an error too: the store may have the event
+	defer rt.deliverer.Wake() // after an error too: the store may have the event
 	e := rt.eventOf(x)
 	x.addTraceToEvent(e)
 	rt.largestEvent.note(len(e.Body))

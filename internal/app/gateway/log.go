@@ -4,10 +4,11 @@ import (
 	"io"
 	"log"
 	"log/slog"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 )
 
 // Log writes lines in batches, so that a request neither makes a system call for its line nor waits for a
@@ -69,11 +70,7 @@ func (l *Log) Flush() {
 	}
 }
 
-var quoted = regexp.MustCompile(`"(\\.|[^"\\])*"`)
-
-// withoutQuotes removes what net/http has quoted. Its errors quote the bytes of a broken request or
-// response, which can hold secrets.
-func withoutQuotes(text string) string { return quoted.ReplaceAllLiteralString(text, "[removed]") }
+var withoutQuotes = upstream.WithoutQuotes
 
 // LibraryLog returns a logger for net/http, whose lines go to to as warnings.
 func LibraryLog(to *slog.Logger) *log.Logger { return log.New(warnings{to}, "", 0) }

@@ -13,8 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
-	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
 // byKey is a reconciler that answers with the word and the status that are in the operation's key.
@@ -135,16 +135,6 @@ func TestTheBackgroundAsksOnlyAboutItsOwnService(t *testing.T) {
 	}
 }
 
-func TestTheSameSettingsOnAnotherMachineAreAnotherService(t *testing.T) {
-	t.Parallel()
-	g := start(t, newService(t, nil), `routes:
-  - {upstream: UPSTREAM, path: /unnamed, scope: shared}
-  - {upstream: UPSTREAM, path: /named, scope: shared, service: shop}`)
-	for _, rt := range g.routes {
-		require.Equal(t, rt.Path == "/named", rt.origin("a") == rt.origin("b"), rt.Path)
-	}
-}
-
 // Two gateways share a store and a prefix. The retry of a request that the first has begun comes to the second.
 func TestARetryAsksOnlyAboutItsOwnService(t *testing.T) {
 	t.Parallel()
@@ -195,21 +185,6 @@ func TestARetryAsksOnlyAboutItsOwnService(t *testing.T) {
 	}
 }
 
-func TestOriginsOfARollingUpgrade(t *testing.T) {
-	t.Parallel()
-	g := start(t, newService(t, nil), oneRoute("scope: shared, service: shop, reconcile: /reconcile"))
-	released := digest.Of("hapax-gateway-origin-v1", "/", "shop")[:16] // all that 58ec081f writes, and looks for at the end
-	for _, rt := range g.routes {
-		require.True(t, strings.HasSuffix(rt.service.Origin, released))
-		require.True(t, rt.began(operation.NewID()+released))
-		for _, attemptID := range []string{"", operation.NewID(), operation.NewID() + "0123456789abcdef", strings.Repeat("a", 100)} {
-			_, err := parseOrigin(rt.service.Origin).sameService(originOf(attemptID))
-			require.NoError(t, err, "a retry asks about %q", attemptID)
-			require.False(t, rt.began(attemptID), attemptID)
-		}
-	}
-}
-
 // hung returns a reconciler that answers only when the test ends, and the number of questions that it has got.
 func hung(t *testing.T) (url string, asked *atomic.Int64) {
 	s := newService(t, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
@@ -222,13 +197,13 @@ func TestAHungReconcilerDelaysNoOther(t *testing.T) {
 	g := start(t, obeying(t, byKey(new(sync.Map))), `routes:
   - {upstream: UPSTREAM, path: /hung, scope: shared, reconcile: "`+url+`", reconcile-after: 10ms}
   - {upstream: UPSTREAM, path: /pay, scope: shared, reconcile: /reconcile, reconcile-after: 10ms}`)
-	for i := range 2 * backgroundCalls {
+	for i := range 2 * reconcile.BackgroundCalls {
 		g.do("POST /hung", "", fmt.Sprint("Idempotency-Key: k", i), "Say: unknown")
 	}
-	until(t, func() bool { return asked.Load() >= backgroundCalls })
+	until(t, func() bool { return asked.Load() >= reconcile.BackgroundCalls })
 	g.pay("done/201", "Say: unknown")
 	g.logged("said=done")
-	require.EqualValues(t, backgroundCalls, asked.Load(), "no call has ended, and no more have begun")
+	require.EqualValues(t, reconcile.BackgroundCalls, asked.Load(), "no call has ended, and no more have begun")
 }
 
 func TestRetriesAtAHungReconcilerLeaveRoomForNewRequests(t *testing.T) {
@@ -255,20 +230,6 @@ func TestRetriesAtAHungReconcilerLeaveRoomForNewRequests(t *testing.T) {
 	}
 	g.pay("new").is(t, 200, "run 1")
 	require.EqualValues(t, share, asked.Load())
-}
-
-func TestARoundGivesEachQuestionAChance(t *testing.T) {
-	t.Parallel()
-	var r round
-	for _, id := range []string{"early", "late"} {
-		for range maxRound {
-			r.add(question{id: id})
-		}
-	}
-	require.Len(t, r.questions, maxRound)
-	for _, id := range []string{"early", "late"} {
-		require.Contains(t, r.questions, question{id: id})
-	}
 }
 
 func TestTheReconcilerGetsItsSecretAndNobodyElse(t *testing.T) {

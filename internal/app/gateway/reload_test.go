@@ -98,7 +98,7 @@ func TestAServiceStaysDownAcrossAReload(t *testing.T) {
 	g.accepts("a")
 	g.logged("The service is down")
 	g.reload(down, oneRoute(withInbox))
-	require.True(t, g.current.Load().inboxRoutes["/"].pacer.Down())
+	require.True(t, g.current.Load().inboxRoutes["/"].Down())
 	s := unstartedService(t, nil)
 	require.NoError(t, s.Listener.Close())
 	listener, err := net.Listen("tcp", addr)

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.45.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
@@ -282,10 +282,6 @@ func endSpan(span trace.Span, err error) error {
 	return err
 }
 
-// traceInLabel is how a record names the request that has begun it. The label is the only part of a record that
-// every release keeps in every mode, and never sends to a client.
-var traceInLabel = regexp.MustCompile(` trace=([0-9a-f]{32})-([0-9a-f]{16})$`)
-
 // addTraceToLabel never displaces a part of the label, because operators search by it.
 func addTraceToLabel(c *httpop.Claim) {
 	id := trace.SpanContextFromContext(c.Request.Context())
@@ -301,8 +297,6 @@ func addTraceToLabel(c *httpop.Claim) {
 	}
 }
 
-func withoutTrace(label string) string { return traceInLabel.ReplaceAllLiteralString(label, "") }
-
 // linkToFirstRequest needs one more call, because the reply to a claim has no label.
 func linkToFirstRequest(c *httpop.Claim) {
 	span := trace.SpanFromContext(c.Request.Context())
@@ -310,7 +304,7 @@ func linkToFirstRequest(c *httpop.Claim) {
 		return
 	}
 	first, _ := c.Look(c.ID) // a link is not worth an error
-	if ids := traceInLabel.FindStringSubmatch(first.Label); ids != nil {
+	if ids := attempt.TraceInLabel.FindStringSubmatch(first.Label); ids != nil {
 		span.AddLink(linkIn(http.Header{traceHeader: {"00-" + ids[1] + "-" + ids[2] + "-01"}}))
 	}
 }

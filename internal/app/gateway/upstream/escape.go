@@ -1,6 +1,9 @@
 package upstream
 
-import "fmt"
+import (
+	"fmt"
+	"regexp"
+)
 
 // Escape writes some bytes of text as a percent sign and two hexadecimal digits.
 func Escape(text string, escaped func(byte) bool) string {
@@ -14,3 +17,9 @@ func Escape(text string, escaped func(byte) bool) string {
 	}
 	return string(out)
 }
+
+var quoted = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+
+// WithoutQuotes removes what net/http has quoted. Its errors quote the bytes of a broken request or
+// response, which can hold secrets.
+func WithoutQuotes(text string) string { return quoted.ReplaceAllLiteralString(text, "[removed]") }

@@ -1,4 +1,4 @@
-package gateway
+package reconcile
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
@@ -28,19 +29,21 @@ const (
 	unset         = "00000000"
 )
 
-// origin returns the end of the id of each attempt that the route begins.
-func (rt *route) origin(machine string) string {
+// Origin returns the end of the id of each attempt that the route begins.
+func Origin(rt *attempt.Route) string { return originOn(machineName(), rt) }
+
+func originOn(machine string, rt *attempt.Route) string {
 	of := func(setting ...string) string {
 		return digest.Of("hapax-gateway-setting-v1", setting...)[:settingDigits]
 	}
-	o, service := origin{name: unset, upstream: of(rt.Upstream.Address()), reconciler: unset}, []string{rt.name, rt.Service}
+	o, service := origin{name: unset, upstream: of(rt.Upstream.Address()), reconciler: unset}, []string{rt.Name, rt.Service}
 	if rt.Service == "" {
 		service = append(service, machine, rt.Upstream.URL.String()+rt.Upstream.Socket, fmt.Sprint(rt.Reconciler.URL))
 	} else {
 		o.name = of(rt.Service)
 	}
 	if rt.Reconciler.URL != nil {
-		o.reconciler = of(rt.reconcilerAddress())
+		o.reconciler = of(addressOf(rt))
 	}
 	return o.name + o.upstream + o.reconciler + digest.Of("hapax-gateway-origin-v1", service...)[:routeDigits]
 }
@@ -63,8 +66,8 @@ func parseOrigin(text string) origin {
 
 // began reports whether this very route has begun the attempt. The background needs that, because it has no request
 // that would show the route.
-func (rt *route) began(attemptID string) bool {
-	return rt.service.Origin != "" && originOf(attemptID).route == parseOrigin(rt.service.Origin).route
+func (rc *Reconciler) began(attemptID string) bool {
+	return rc.Operations.Origin != "" && originOf(attemptID).route == parseOrigin(rc.Operations.Origin).route
 }
 
 var (

@@ -1,4 +1,6 @@
-package gateway
+// Package delivery takes the events of an inbox from the store, has them delivered, and reports the results. The pacer of
+// package inbox decides which events, and when. It never reads an event's body, and sends no request itself.
+package delivery
 
 import (
 	"cmp"
@@ -9,22 +11,40 @@ import (
 	mathrand "math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// deliverer delivers the stored events of one route. One goroutine takes turns at the store: each reports the
+// Host is what the gateway provides.
+type Host struct {
+	Store   inbox.Store
+	Terms   *operation.Terms // of the route's operations
+	Log     *slog.Logger
+	Running *atomic.Int64 // counts the deliverers that run
+
+	Deliver    func(inbox.Delivery) inbox.Result // makes one attempt
+	Affordable func() int                        // how many more events fit into memory
+	Barred     func() bool                       // no event may be taken now
+	Count      func(inbox.Outcome)
+}
+
+// Deliverer delivers the stored events of one route. One goroutine takes turns at the store: each reports the
 // deliveries that have ended and takes new events, so a busy route needs few syncs.
-type deliverer struct {
-	rt    *route
+type Deliverer struct {
+	rt    *settings.Route
+	host  Host
 	name  string // of the inbox
 	log   *slog.Logger
 	woken chan struct{}
 	ended chan endedDelivery
 	pacer *inbox.Pacer
 
-	start, warnOfCredentials func() // they have no effect after their first call
+	started sync.Once
+	retired context.Context
 
 	// Only the goroutine uses these.
 	turn    inbox.Turn // has the reports that the store has not confirmed
@@ -45,36 +65,47 @@ const (
 	turnLimit = time.Minute
 )
 
-func newDeliverer(rt *route) *deliverer {
-	d := &deliverer{
-		rt: rt, name: rt.InboxName(), log: rt.g.log.With("route", rt.InboxName()), woken: make(chan struct{}, 1), ended: make(chan endedDelivery, rt.Inbox.Concurrency),
+// New returns a deliverer that waits for Start.
+func New(rt *settings.Route, host Host) *Deliverer {
+	return &Deliverer{
+		rt: rt, host: host, name: rt.InboxName(), log: host.Log.With("route", rt.InboxName()), woken: make(chan struct{}, 1), ended: make(chan endedDelivery, rt.Inbox.Concurrency),
 		pacer: inbox.NewPacer(rt.Inbox.Rules), holding: map[string]bool{},
 		turn: inbox.Turn{Worker: rand.Text(), EraseDelivered: !rt.Inbox.KeepDelivered},
 	}
-	d.start = sync.OnceFunc(func() {
-		rt.g.deliverers.Add(1)
-		go d.run()
-	})
-	d.warnOfCredentials = sync.OnceFunc(func() {
-		d.log.Warn("The sender uses the header Authorization, which the inbox does not store. If the service demands it, all deliveries fail. Give the route the credentials in upstream-secret-env or upstream-secret-file")
-	})
-	return d
 }
 
-// wake tells the deliverer that there is a new event.
-func (d *deliverer) wake() {
+// LearnFrom lets d go on with what its predecessor knows about the service. Call it before Start.
+func (d *Deliverer) LearnFrom(old *Deliverer) {
+	d.pacer = old.pacer
+	d.pacer.SetRules(d.rt.Inbox.Rules)
+}
+
+// Down reports whether the service is unreachable.
+func (d *Deliverer) Down() bool { return d.pacer.Down() }
+
+// Start delivers until retired ends. It has no effect after its first call.
+func (d *Deliverer) Start(retired context.Context) {
+	d.started.Do(func() {
+		d.retired = retired
+		d.host.Running.Add(1)
+		go d.run()
+	})
+}
+
+// Wake tells the deliverer that there is a new event.
+func (d *Deliverer) Wake() {
 	select {
 	case d.woken <- struct{}{}:
 	default:
 	}
 }
 
-// run returns after its generation is retired, when the running deliveries have ended and the store was offered their reports.
-func (d *deliverer) run() {
-	defer d.rt.g.deliverers.Add(-1)
+// run returns after it is retired, when the running deliveries have ended and the store was offered their reports.
+func (d *Deliverer) run() {
+	defer d.host.Running.Add(-1)
 	// A dead gateway takes up places until this lease ends. It can be short, because the operation has its own.
-	d.turn.Lease = min(d.rt.Lease, d.rt.service.Timeout)
-	timer, stopping := time.NewTimer(0), d.rt.g.retired.Done()
+	d.turn.Lease = min(d.rt.Lease, d.host.Terms.Timeout)
+	timer, stopping := time.NewTimer(0), d.retired.Done()
 	defer timer.Stop()
 	for stopping != nil || len(d.holding) > 0 {
 		woken := d.woken
@@ -102,25 +133,20 @@ func (d *deliverer) run() {
 	}
 }
 
-func (d *deliverer) limits() inbox.Limits {
+func (d *Deliverer) limits() inbox.Limits {
 	limits := d.pacer.Limits(time.Now())
-	limits.Running = min(limits.Running, max(len(d.holding)+d.rt.affordableEvents(), 1))
-	if d.rt.g.retired.Err() != nil || d.isForeign() || d.rt.storeFault() != nil {
+	limits.Running = min(limits.Running, max(len(d.holding)+d.host.Affordable(), 1))
+	if d.retired.Err() != nil || d.host.Barred() {
 		limits.Running = 0
 	}
 	return limits
 }
 
-// isForeign reports whether the inbox is another service's (E3).
-func (d *deliverer) isForeign() bool {
-	return slices.Contains(d.rt.g.member.view.Load().ForeignInboxes, d.name)
-}
-
 // takeTurn returns when the next turn is due.
-func (d *deliverer) takeTurn() time.Duration {
-	g, t, limit := d.rt.g, &d.turn, turnLimit
-	if g.retired.Err() != nil {
-		limit = d.rt.service.Timeout
+func (d *Deliverer) takeTurn() time.Duration {
+	t, limit := &d.turn, turnLimit
+	if d.retired.Err() != nil {
+		limit = d.host.Terms.Timeout
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -130,7 +156,7 @@ func (d *deliverer) takeTurn() time.Duration {
 	}
 	t.Number, t.Holding = max(t.Number+1, time.Now().UnixMicro()), slices.Collect(maps.Keys(d.holding))
 	t.Limits = d.limits()
-	work, err := g.inboxes.Exchange(ctx, d.name, *t)
+	work, err := d.host.Store.Exchange(ctx, d.name, *t)
 	if err != nil && !d.failing {
 		d.log.Warn("Deliveries wait for the store", "reason", err)
 	} else if err == nil && d.failing {
@@ -143,19 +169,19 @@ func (d *deliverer) takeTurn() time.Duration {
 	for _, delivery := range work.Deliveries {
 		if !d.holding[delivery.ID] { // if our lease had ended, the event can come again while it still runs here
 			d.holding[delivery.ID] = true
-			go func() { d.ended <- endedDelivery{delivery, d.rt.deliver(delivery)} }()
+			go func() { d.ended <- endedDelivery{delivery, d.host.Deliver(delivery)} }()
 		}
 	}
 	return cmp.Or(d.pacer.Took(time.Now(), work), pollPause)
 }
 
 // report decides what becomes of an event, for the next turn.
-func (d *deliverer) report(e endedDelivery) {
+func (d *Deliverer) report(e endedDelivery) {
 	wasDown := d.pacer.Down()
 	report := d.pacer.Report(time.Now(), e.Delivery, e.Result, mathrand.Float64())
 	delete(d.holding, e.ID)
 	d.turn.Reports = append(d.turn.Reports, report)
-	d.rt.g.metrics.deliveries.WithLabelValues(d.name, string(e.Outcome)).Inc()
+	d.host.Count(e.Outcome)
 	d.logDelivery(e, report)
 	if down := d.pacer.Down(); down && !wasDown {
 		d.log.Warn("The service is down. It gets one event every few seconds, until it is reachable. Events wait, and use up none of retry-for")
@@ -165,7 +191,7 @@ func (d *deliverer) report(e endedDelivery) {
 }
 
 // logDelivery leaves out the service's answer, which can hold secrets.
-func (d *deliverer) logDelivery(e endedDelivery, report inbox.Report) {
+func (d *Deliverer) logDelivery(e endedDelivery, report inbox.Report) {
 	line, level := append(make([]slog.Attr, 0, 9), slog.String("event", e.ID)), slog.LevelWarn
 	if e.Event != nil {
 		line = append(line, slog.String("sender_id", e.Event.SenderID))

@@ -1,4 +1,6 @@
-package gateway
+// Package reconcile asks a service's reconciler what became of operations whose outcome is unknown: when a retry comes,
+// and in the background. It asks only about attempts of the route's own service, and only a clear answer counts (E1, E3).
+package reconcile
 
 import (
 	"bytes"
@@ -13,80 +15,90 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// reconciler asks the user's code what became of the operations of a route.
-type reconciler struct {
-	*route
-	transport http.RoundTripper
-	retries   places // that wait for an answer
-	warning   sync.Once
+// Only a reconciler gets these headers.
+const (
+	StartedHeader = "Hapax-Started"
+	LabelHeader   = "Hapax-Label"
+)
+
+// Reconciler asks the user's code what became of the operations of a route.
+type Reconciler struct {
+	*attempt.Route
+	transport  http.RoundTripper
+	count      func(answer string)
+	retries    atomic.Int64 // that wait for an answer
+	maxRetries int64
+	warning    sync.Once
 }
 
-// newReconciler lets retries that wait for a reconciler take a quarter of max-operations, in equal shares for the
+// New lets retries that wait for a reconciler take a quarter of max-operations, in equal shares for the
 // routes. So a reconciler that hangs does not keep new requests out (E6).
-func newReconciler(rt *route) *reconciler {
-	rc, routes := &reconciler{route: rt, transport: upstream.NewPlain(rt.Reconciler, backgroundCalls)}, 0
-	for _, r := range rt.g.config.Routes {
+func New(rt *attempt.Route, c *settings.Gateway, count func(answer string)) *Reconciler {
+	rc, routes := &Reconciler{Route: rt, transport: upstream.NewPlain(rt.Reconciler, BackgroundCalls), count: count}, 0
+	for _, r := range c.Routes {
 		if r.Reconciler.URL != nil {
 			routes++
 		}
 	}
-	rc.retries.max.Store(int64(max(rt.g.config.MaxOperations/4/routes, 1)))
+	rc.maxRetries = int64(max(c.MaxOperations/4/routes, 1))
 	return rc
 }
 
-// reconcilerAddress tells one reconciler from another.
-func (rt *route) reconcilerAddress() string {
+// addressOf tells one reconciler from another.
+func addressOf(rt *attempt.Route) string {
 	return rt.Reconciler.Address() + rt.Reconciler.URL.RequestURI()
 }
 
 var errManyRetries = errors.New("the reconciler was not asked, because too many retries wait for it already. Their limit is a share of max-operations")
 
-// ask implements httpop.Service.Reconcile, which a retry calls.
-func (rc *reconciler) ask(ctx context.Context, id string, seen operation.Record) operation.Verdict {
-	defer rc.retries.free()
-	if !rc.retries.take() {
+// Ask implements httpop.Service.Reconcile, which a retry calls.
+func (rc *Reconciler) Ask(ctx context.Context, id string, seen operation.Record) operation.Verdict {
+	defer rc.retries.Add(-1)
+	if rc.retries.Add(1) > rc.maxRetries {
 		return rc.report(ctx, id, operation.Verdict{}, errManyRetries)
 	}
-	certain, err := parseOrigin(rc.service.Origin).sameService(originOf(seen.AttemptID))
+	certain, err := parseOrigin(rc.Operations.Origin).sameService(originOf(seen.AttemptID))
 	if err != nil {
 		return rc.report(ctx, id, operation.Verdict{}, err)
 	}
 	if !certain {
 		rc.warning.Do(func() {
-			rc.g.log.Warn("Asking the reconciler about an attempt that does not name this service. If another service has begun it, it can run twice. "+
-				"Give each service its own prefix, and set service on all gateways", "route", rc.name, "operation", id)
+			rc.Log.Warn("Asking the reconciler about an attempt that does not name this service. If another service has begun it, it can run twice. "+
+				"Give each service its own prefix, and set service on all gateways", "route", rc.Name, "operation", id)
 		})
 	}
 	return rc.verdict(ctx, id, seen)
 }
 
 // verdict asks about an attempt of the route's own service.
-func (rc *reconciler) verdict(ctx context.Context, id string, seen operation.Record) operation.Verdict {
+func (rc *Reconciler) verdict(ctx context.Context, id string, seen operation.Record) operation.Verdict {
 	v, err := rc.call(ctx, id, seen)
 	return rc.report(ctx, id, v, err)
 }
 
 // report counts and logs an answer. After an error, the verdict says nothing.
-func (rc *reconciler) report(ctx context.Context, id string, v operation.Verdict, err error) operation.Verdict {
+func (rc *Reconciler) report(ctx context.Context, id string, v operation.Verdict, err error) operation.Verdict {
 	answer, level := string(v.Kind), slog.LevelInfo
 	if err != nil {
-		v, answer, level = operation.Verdict{Detail: withoutQuotes(err.Error())}, "unsure", slog.LevelWarn
+		v, answer, level = operation.Verdict{Detail: upstream.WithoutQuotes(err.Error())}, "unsure", slog.LevelWarn
 	}
-	rc.g.metrics.reconciled.WithLabelValues(rc.name, answer).Inc()
-	rc.g.log.Log(ctx, level, "reconciler", "operation", id, "said", answer, "detail", v.Detail)
+	rc.count(answer)
+	rc.Log.Log(ctx, level, "reconciler", "operation", id, "said", answer, "detail", v.Detail)
 	return v
 }
 
-func (rc *reconciler) call(ctx context.Context, id string, seen operation.Record) (v operation.Verdict, _ error) {
+func (rc *Reconciler) call(ctx context.Context, id string, seen operation.Record) (v operation.Verdict, _ error) {
 	r := rc.question(id, seen).WithContext(ctx)
-	endSpan := rc.attempts.Trace(r, rc.Reconciler)
+	endSpan := rc.Trace(r, rc.Reconciler)
 	res, err := rc.transport.RoundTrip(r)
 	endSpan(res)
 	if err != nil {
@@ -102,20 +114,20 @@ func (rc *reconciler) call(ctx context.Context, id string, seen operation.Record
 		return v, err
 	}
 	attempt.FoldTrailers(res)
-	delete(res.Header, operationHeader)
+	delete(res.Header, attempt.OperationHeader)
 	if err := rc.removeSecret(res.Header, body); err != nil {
 		return v, fmt.Errorf("%s, %w", v.Detail, err)
 	}
-	v.Result = rc.attempts.Result(res, body, len(body) <= rc.MaxResponseBytes)
+	v.Result = rc.Result(res, body, len(body) <= rc.MaxResponseBytes)
 	return v, nil
 }
 
-func (rc *reconciler) question(id string, seen operation.Record) *http.Request {
+func (rc *Reconciler) question(id string, seen operation.Record) *http.Request {
 	to := *rc.Reconciler.URL
 	to.Scheme = rc.Reconciler.Scheme()
 	h := http.Header{
-		operationHeader: {id}, fenceHeader: {strconv.FormatInt(seen.Fence, 10)}, startedHeader: {seen.Started.UTC().Format(time.RFC3339Nano)},
-		labelHeader:       {upstream.Escape(withoutTrace(seen.Label), func(c byte) bool { return c < ' ' || c > '~' || c == '%' })},
+		attempt.OperationHeader: {id}, attempt.FenceHeader: {strconv.FormatInt(seen.Fence, 10)}, StartedHeader: {seen.Started.UTC().Format(time.RFC3339Nano)},
+		LabelHeader:       {upstream.Escape(attempt.TraceInLabel.ReplaceAllLiteralString(seen.Label, ""), func(c byte) bool { return c < ' ' || c > '~' || c == '%' })},
 		"Accept-Encoding": {"identity"},
 	}
 	if rc.ReconcileSecret != "" {
@@ -136,21 +148,21 @@ var failedQuestion = []int{
 // question: a proxy whose service is down says that this request has done nothing. An answer that repeats the id is
 // about the operation. Reconcilers that were written for a release do not repeat it, so their status must tell.
 func verdictIn(res *http.Response, id string) (operation.Kind, error) {
-	kind, status, ids := verdicts[attempt.Said(res.Header)], res.StatusCode, attempt.Listed(res.Header, operationHeader)
+	kind, status, ids := verdicts[attempt.Said(res.Header)], res.StatusCode, attempt.Listed(res.Header, attempt.OperationHeader)
 	switch {
 	case kind == "" || status < http.StatusOK:
-		return "", errors.New("without " + outcomeHeader + ": done or nothing-done")
+		return "", errors.New("without " + attempt.OutcomeHeader + ": done or nothing-done")
 	case slices.Equal(ids, []string{id}):
 	case len(ids) > 0:
-		return "", errors.New("with the " + operationHeader + " of another operation")
+		return "", errors.New("with the " + attempt.OperationHeader + " of another operation")
 	case kind == operation.NotDone && status/100 != 2, status/100 == 3, slices.Contains(failedQuestion, status):
-		return "", fmt.Errorf("so %s may be a proxy's word about the question. With this status, the reconciler must repeat the header %s", kind, operationHeader)
+		return "", fmt.Errorf("so %s may be a proxy's word about the question. With this status, the reconciler must repeat the header %s", kind, attempt.OperationHeader)
 	}
 	return kind, nil
 }
 
 // removeSecret keeps the secret from clients if the reconciler echoes its request. A body cannot be changed.
-func (rc *reconciler) removeSecret(h http.Header, body []byte) error {
+func (rc *Reconciler) removeSecret(h http.Header, body []byte) error {
 	const unmistakableBytes = 12 // a shorter text can be in an answer by chance
 	if rc.ReconcileSecret == "" {
 		return nil
