@@ -7,6 +7,31 @@ groups:
         annotations:
           summary: "An event of {{ $labels.route }} has waited for {{ $value | humanizeDuration }}. Run hapax inbox status."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/inbox.md#when-the-service-is-down
+      - alert: HapaxInboxRefusesWebhooks
+        # Strangers cause a few refusals too. Wrong methods come from browsers and crawlers.
+        expr: |
+          sum by (job, route) (increase(hapax_gateway_inbox_refused_total{reason!="wrong-method"}[1h])) >= 3
+          > sum by (job, route) (increase(hapax_gateway_inbox_deliveries_total{outcome="accepted"}[1h])) / 10
+        annotations:
+          summary: "{{ $labels.route }} has refused {{ $value | humanize }} webhooks in an hour. They are not stored. hapax inbox status has the reasons."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#the-state-of-a-route
+      - alert: HapaxInboxDeliveryHangs
+        expr: max by (job, route) (hapax_gateway_inbox_longest_run_seconds) > 2 * 60
+        annotations:
+          summary: "A delivery of {{ $labels.route }} has waited {{ $value | humanizeDuration }} for the service. Run hapax inbox list --state running."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#the-state-of-a-route
+      - alert: HapaxInboxBlocked
+        expr: sum by (job, route) (increase(hapax_gateway_inbox_deliveries_total{outcome="blocked"}[3m])) > 0
+        for: 5m # a reconciler may still settle an unknown outcome
+        annotations:
+          summary: "Events of {{ $labels.route }} cannot be sent. hapax inbox status says why."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#the-state-of-a-route
+      - alert: HapaxInboxSettingMatchesNothing
+        expr: max by (job, route, setting) (hapax_gateway_inbox_unmatched_setting) > 0
+        for: 15m # the first events may be of a type without the field
+        annotations:
+          summary: "{{ $labels.setting }} has found a value in no event of {{ $labels.route }}, so it has no effect."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#settings-that-match-nothing
       - alert: HapaxInboxDeadLetters
         expr: max by (job, route) (hapax_gateway_inbox_events{state="dead"}) > 0
         annotations:

@@ -49,7 +49,7 @@ func TestGatewayAlertsAndDashboardFindTheirSeries(t *testing.T) {
 	admin := "127.0.0.1:" + testserver.FreePort(t)
 	g := startGateway(t, "--admin", admin, "--config", writeRoutes(t,
 		"upstream: '"+service.URL+"', scope: shared, reconcile: /reconcile",
-		"upstream: '"+service.URL+"', path: /hook, webhook: github, secret-env: SECRET, inbox: true"))
+		"upstream: '"+service.URL+"', path: /hook, webhook: github, secret-env: SECRET, inbox: true, order-by: 'body:id'"))
 	for _, path := range []string{"/pay", "/hook"} {
 		if status, body := post(g.url()+path, "first"); status/100 != 2 {
 			t.Fatalf("%s: %d %s", path, status, body)

@@ -117,6 +117,20 @@ func inboxCommands(t *testing.T, store string) {
 	shortID := strings.Fields(strings.Split(s.want(0, "evt_1", "list", "--type", "invoice.paid", "--since", "1h"), "\n")[1])[0]
 	s.want(0, "Attempt 1 at", "show", shortID)
 
+	s.want(0, `No event has the type "invoice". Events have `, "list", "--type", "invoice")
+	s.want(0, "d-1", "list", "--url", "/github", "--status", "4xx", "--since", "3d", "--route", "/github/{tenant}")
+	s.want(2, "a class such as 5xx", "list", "--status", "bad")
+	firstPage := strings.Fields(s.want(0, "For the next page", "list", "--limit", "2"))
+	if rest := s.want(0, "d-1", "list", "--after", firstPage[slices.Index(firstPage, "--after")+1]); strings.Contains(rest, "evt_1") {
+		t.Errorf("the second page repeats the first: %s", rest)
+	}
+	s.want(1, "401", "send", s.gateway+"/stripe", "--webhook", "github", "--secret-env", "SECRET")
+	waitFor(t, func() bool {
+		return strings.Contains(s.want(0, "dead letters", "status"), "Refused webhooks: 1 so far")
+	}, "the refusal has left no trace")
+	s.want(0, `400 Bad Request: "\x1b[2J\u202e`, "status")
+	s.want(0, "header:Stripe-Signature is missing", "status", "--json")
+
 	s.want(2, "select the events", "retry", "--yes")
 	s.want(2, "must not be empty", "drop", "--type", "", "--yes")
 	s.want(2, "waiting, delivered or dead", "list", "--state", "failed")
@@ -133,6 +147,7 @@ func inboxCommands(t *testing.T, store string) {
 	s.want(0, `The route "/stripe" is paused`, "retry", "--state", "dead", "--dry-run")
 	s.want(0, "Left alone, because of the state: 1 event", "retry", "--route", "/stripe", "--yes")
 	s.want(0, "paused", "status")
+	s.want(0, `"waits_for": "resume"`, "list", "--json")
 	s.reaches(1, 0, 1)
 	s.want(0, "Resumed /stripe", "resume", "--all")
 	s.reaches(0, 0, 2)

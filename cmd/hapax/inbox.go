@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
 func init() { commands = append(commands, inboxCommand) }
@@ -69,22 +72,25 @@ func textFlag[T ~string](cmd *cobra.Command, to *T, name, help string) {
 }
 
 func addRouteFlag(cmd *cobra.Command, route *string) {
-	textFlag(cmd, route, "route", "only this `ROUTE`, as 'hapax inbox status' prints it")
+	textFlag(cmd, route, "route", "only this `ROUTE`, as 'hapax inbox status' prints it, or as its path is set")
 }
 
 // eventFlags are the flags that select events.
-var eventFlags = []string{"route", "state", "type", "sender-id", "since", "until", "older"}
+var eventFlags = []string{"route", "state", "url", "type", "status", "sender-id", "since", "until", "older"}
 
 // addSelection returns a function that reads the flags and the arguments.
 func addSelection(cmd *cobra.Command) func(ids []string) (inboxops.Selection, error) {
 	var s inboxops.Selection
 	addRouteFlag(cmd, &s.Route)
-	textFlag(cmd, &s.State, "state", "only events in this `STATE`: waiting, delivered or dead")
+	textFlag(cmd, &s.State, "state", "only events in this `STATE`: waiting, delivered or dead, or running for those that are being delivered")
+	textFlag(cmd, &s.URL, "url", "only events for this `URL` or path and those below it, such as /hooks/acme or /hooks/{tenant}/orders")
+	textFlag(cmd, &s.Status, "status", "only events whose last attempt got this `STATUS`, such as 500, 5xx, or none for no answer")
 	textFlag(cmd, &s.Type, "type", "only events of this `TYPE`, such as invoice.paid")
 	textFlag(cmd, &s.SenderID, "sender-id", "only events to which the sender gave this `ID`")
-	cmd.Flags().Func("since", "only events that arrived at this `TIME` or later, such as 2027-01-15T08:00Z or 2h", intoMoment(&s.Since))
+	cmd.Flags().Func("since", "only events that arrived at this `TIME` or later, such as 2027-01-15T08:00Z, 2h or 3d", intoMoment(&s.Since))
 	cmd.Flags().Func("until", "only events that arrived before this `TIME`", intoMoment(&s.Before))
-	older := cmd.Flags().Duration("older", 0, "only events that arrived at least so long ago, such as 90s or 5m")
+	older := new(time.Duration)
+	cmd.Flags().Func("older", "only events that arrived at least this `TIME` ago, such as 90s, 5m or 7d", intoSpan(older))
 	cmd.MarkFlagsMutuallyExclusive("until", "older")
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	return func(ids []string) (inboxops.Selection, error) {
@@ -103,10 +109,24 @@ func addSelection(cmd *cobra.Command) func(ids []string) (inboxops.Selection, er
 	}
 }
 
+// intoSpan reads a duration. Like the gateway's settings, it also takes days.
+func intoSpan(d *time.Duration) func(string) error {
+	return func(text string) (err error) {
+		days, ok := strings.CutSuffix(text, "d")
+		if n, notDays := strconv.ParseInt(days, 10, 16); ok && notDays == nil {
+			*d = time.Duration(n) * 24 * time.Hour
+		} else if *d, err = time.ParseDuration(text); err != nil {
+			return errors.New("it must be a time such as 90s, 5m, 2h or 7d")
+		}
+		return nil
+	}
+}
+
 // intoMoment reads a time, or how long ago it was.
 func intoMoment(t *time.Time) func(string) error {
 	return func(text string) error {
-		ago, err := time.ParseDuration(text)
+		var ago time.Duration
+		err := intoSpan(&ago)(text)
 		if *t = time.Now().Add(-ago); err != nil || ago <= 0 {
 			*t, err = ops.ParseTime(text)
 		}
@@ -118,12 +138,12 @@ func (p *progress) finding(found int) { p.show("Searching: %d found", found) }
 
 func inboxStatus(where *storeFlags) *cobra.Command {
 	var route string
-	cmd := &cobra.Command{Use: "status", Short: "Show the backlog and the dead letters of each route", Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: "status", Short: "Show the backlog of each route, what fails, and what was refused", Args: cobra.NoArgs}
 	addRouteFlag(cmd, &route)
 	asJSON := cmd.Flags().Bool("json", false, "print a JSON array")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return withInbox(cmd, where, func(ctx context.Context, s inbox.Store) error {
-			routes, err := inboxops.Routes(ctx, s, route)
+		return withInboxStore(cmd, where, func(ctx context.Context, s store.Store) error {
+			routes, err := inboxops.NewSurveyor(s.Inbox(), s.Values()).Survey(ctx, route)
 			switch {
 			case err != nil:
 				return err
@@ -142,16 +162,20 @@ func inboxStatus(where *storeFlags) *cobra.Command {
 func inboxList(where *storeFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list [ID...]", Short: "List events, the oldest first", Long: "List events, the oldest first.\n\n" + idHelp,
-		Example: "  hapax inbox list --state dead\n  hapax inbox list --route /stripe --type invoice.paid --since 2h --json\n  hapax inbox list --newest-first --limit 20",
+		Example: "  hapax inbox list --state dead\n  hapax inbox list --route /stripe --type invoice.paid --since 2h --json\n  hapax inbox list --url /hooks/acme --status 5xx\n  hapax inbox list --newest-first --limit 20",
 	}
 	selection := addSelection(cmd)
+	var after inboxops.Cursor
+	textFlag(cmd, &after, "after", "begin after this `CURSOR`, which a list with --limit prints")
 	asJSON := cmd.Flags().Bool("json", false, "print a JSON array")
 	limit := cmd.Flags().Uint32("limit", 0, "list at most this `NUMBER` of events")
 	newestFirst := cmd.Flags().Bool("newest-first", false, "begin with the newest event")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		which, err := selection(args)
-		if which.NewestFirst = *newestFirst; err != nil {
+		if which.NewestFirst, which.After = *newestFirst, after; err != nil {
 			return err
+		} else if err := which.Validate(); err != nil {
+			return exitError{exitUsage, err}
 		}
 		return withInbox(cmd, where, func(ctx context.Context, s inbox.Store) error {
 			progress := newProgress(cmd.ErrOrStderr())
@@ -162,7 +186,9 @@ func inboxList(where *storeFlags) *cobra.Command {
 			} else if err != nil {
 				err = fmt.Errorf("the list is incomplete: %w", err)
 			} else if more {
-				defer cmd.PrintErrln("There are more events than --limit.")
+				defer cmd.PrintErrf("There are more events than --limit. For the next page, add --after %s\n", found[len(found)-1].Cursor())
+			} else if len(found) == 0 && !*asJSON {
+				defer explainNone(ctx, cmd, s, which)
 			}
 			switch {
 			case *asJSON:
@@ -175,6 +201,13 @@ func inboxList(where *storeFlags) *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+// explainNone names the filters that match nothing.
+func explainNone(ctx context.Context, cmd *cobra.Command, s inbox.Store, which inboxops.Selection) {
+	for _, line := range inboxops.WhyNone(ctx, s, which) {
+		cmd.PrintErrln(termtext.Line(line))
+	}
 }
 
 func inboxShow(where *storeFlags) *cobra.Command {

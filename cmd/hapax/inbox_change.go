@@ -41,7 +41,7 @@ func inboxErase(where *storeFlags) *cobra.Command {
 		Long: `Remove the stored request and the service's answers from delivered events. A duplicate is still
 recognised, but you can no longer find the event by its type or by the sender's id. To remove an event
 that is not delivered, drop it.`,
-		Example: "  hapax inbox erase evt_1\n  hapax inbox erase --route /stripe --older 168h",
+		Example: "  hapax inbox erase evt_1\n  hapax inbox erase --route /stripe --older 7d",
 	})
 }
 
@@ -70,6 +70,9 @@ func changeEvents(where *storeFlags, a inbox.Action, cmd *cobra.Command) *cobra.
 			}
 			b.CheckSecrets(ctx, s, layoutsIn(ctx, whole))
 			if showEventBatch(cmd.OutOrStdout(), b); b.Total == 0 {
+				if b.Left == 0 {
+					explainNone(ctx, cmd, s, which)
+				}
 				return exitError{exitNotFound, errors.New("no event is selected. Nothing was changed")}
 			}
 			if agreed, err := f.confirm(cmd); !agreed {

@@ -84,6 +84,7 @@ func planMove(ctx context.Context, cmd *cobra.Command, m *inboxops.Mover, which 
 	case len(b.Missing) > 0:
 		err = fmt.Errorf("%w: %s", inbox.ErrNotFound, termtext.Line(strings.Join(b.Missing, ", ")))
 	case b.Total == 0:
+		explainNone(ctx, cmd, m.Store, which)
 		return nil, exitError{exitNotFound, errors.New("no waiting or dead event is selected. Nothing was changed")}
 	default:
 		showEventBatch(cmd.OutOrStdout(), b)

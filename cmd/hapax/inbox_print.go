@@ -25,25 +25,12 @@ func cell(text string) string {
 	return cmp.Or(text, "-")
 }
 
-func printRoutes(out io.Writer, routes []inbox.Status) error {
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "ROUTE\tWAITING\tOLDEST\tDEAD\tDELIVERED\tSTATE")
-	for _, s := range routes {
-		oldest := "-"
-		if s.Waiting > 0 {
-			oldest = s.OldestAge.Round(time.Second).String()
-		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%d\t%s\n", cell(s.Route), s.Waiting, oldest, s.Dead, s.Delivered, inboxops.Condition(s))
-	}
-	return table.Flush()
-}
-
 func printEvents(out io.Writer, events []inboxops.Event) error {
-	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "ID\tRECEIVED\tSTATE\tATTEMPTS\tLAST\tROUTE\tTYPE\tSENDER'S ID")
-	for _, e := range events {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\n",
-			cell(e.ShortID()), e.Received.UTC().Format(time.RFC3339), e.State, e.Count, cmp.Or(e.Last(), "-"), cell(e.Route), cell(e.Type), cell(e.SenderID))
+	table, urls := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0), inboxops.ShortURLs(events)
+	fmt.Fprintln(table, "ID\tRECEIVED\tSTATE\tATTEMPTS\tLAST\tROUTE\tURL\tTYPE\tSENDER'S ID\tWAITS FOR")
+	for i, e := range events {
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", cell(e.ShortID()), e.Received.UTC().Format(time.RFC3339), e.Standing(), e.Count,
+			cmp.Or(e.Last(), "-"), cell(e.Route), cell(urls[i]), cell(e.Type), cell(e.SenderID), cmp.Or(termtext.Line(e.Wait().Short), "-"))
 	}
 	return table.Flush()
 }
@@ -54,9 +41,10 @@ func describeEvent(e inboxops.Event, request *inbox.Event, layouts []settings.La
 	field := func(name string, value any) { fmt.Fprintf(&out, "%-12s %v\n", name+":", value) }
 	field("ID", cell(e.ID))
 	field("Route", cell(e.Route))
+	field("URL", cell(e.URL))
 	field("Type", cell(e.Type))
 	field("Sender's id", cell(e.SenderID))
-	field("State", fmt.Sprintf("%s (%s)", e.State, e.Meaning()))
+	field("State", fmt.Sprintf("%s (%s)", e.Standing(), termtext.Line(e.Meaning())))
 	field("Received", moment(time.Until(e.Received)))
 	if e.State == inbox.Waiting && !e.Due.IsZero() {
 		field("Due", moment(time.Until(e.Due)))
@@ -78,7 +66,7 @@ func describeEvent(e inboxops.Event, request *inbox.Event, layouts []settings.La
 		out.WriteString(indented(termtext.Lines(a.Answer)))
 	}
 	if request == nil {
-		return out.String() + "\nThe request is erased.\n"
+		return out.String() + "\n" + e.WhyNoRequest() + "\n"
 	}
 	head := strings.Join(mapped(inboxops.Head(request), termtext.Line), "\n")
 	return out.String() + "\nRequest:\n" + indented(head+"\n\n"+termtext.Body(request.Body))
@@ -107,28 +95,20 @@ func mapped[From, To any](all []From, convert func(From) To) []To {
 
 // Scripts read these, so their names never change.
 type (
-	statusJSON struct {
-		Route          string `json:"route"`
-		Waiting        int    `json:"waiting"`
-		Running        int    `json:"running"`
-		OldestAgeMilli int64  `json:"oldest_age_ms"`
-		Dead           int    `json:"dead"`
-		Delivered      int    `json:"delivered"`
-		Dropped        int    `json:"dropped"`
-		Paused         bool   `json:"paused"`
-		ServiceDown    bool   `json:"service_down"`
-		NoGateway      bool   `json:"no_gateway"`
-	}
 	eventJSON struct {
 		ID           string        `json:"id"`
 		OperationID  string        `json:"operation_id"`
 		Route        string        `json:"route"`
+		URL          string        `json:"url"`
 		Type         string        `json:"type"`
 		SenderID     string        `json:"sender_id"`
 		State        inbox.State   `json:"state"`
 		Received     time.Time     `json:"received"`
 		Due          time.Time     `json:"due,omitzero"`
 		Running      bool          `json:"running"`
+		Started      time.Time     `json:"running_since,omitzero"`
+		WaitsFor     string        `json:"waits_for,omitempty"`
+		Behind       string        `json:"behind,omitempty"`
 		Erased       bool          `json:"erased"`
 		BodyBytes    int           `json:"body_bytes"`
 		Problem      string        `json:"problem,omitempty"`
@@ -153,17 +133,13 @@ type (
 	}
 )
 
-func statusForJSON(s inbox.Status) statusJSON {
-	return statusJSON{s.Route, s.Waiting, s.Running, s.OldestAge.Milliseconds(), s.Dead, s.Delivered, s.Dropped, s.Paused, s.Down, s.Unattended}
-}
-
 func eventForJSON(e inboxops.Event) eventJSON {
 	attempts := mapped(e.Attempts, func(a inbox.Attempt) attemptJSON {
 		return attemptJSON{a.At.UTC(), a.Took.Milliseconds(), a.Status, a.Answer}
 	})
 	return eventJSON{
-		e.ID, e.OperationID(e.ID), e.Route, e.Type, e.SenderID, e.State, e.Received.UTC(), e.Due.UTC(),
-		e.Running, e.Erased, e.BodyBytes, e.Problem, e.Count, attempts, nil,
+		e.ID, e.OperationID(e.ID), e.Route, e.URL, e.Type, e.SenderID, e.State, e.Received.UTC(), e.Due.UTC(),
+		e.Running, e.Started.UTC(), e.Wait().Code, e.Behind, e.Erased, e.BodyBytes, e.Problem, e.Count, attempts, nil,
 	}
 }
 

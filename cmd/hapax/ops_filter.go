@@ -22,7 +22,7 @@ func addFilter(cmd *cobra.Command) *ops.Filter {
 		func(text string) (err error) { f.Route, err = ops.ParseRoute(text); return err })
 	flags.Func("since", "only operations that began at this `TIME` or later, such as 2027-01-15T08:00Z", into(&f.Since))
 	flags.Func("until", "only operations that began before this `TIME`", into(&f.Until))
-	flags.DurationVar(&f.Older, "older", 0, "only operations that began at least so long ago, such as 90s or 5m")
+	flags.Func("older", "only operations that began at least this `TIME` ago, such as 90s, 5m or 7d", intoSpan(&f.Older))
 	flags.StringVar(&f.Match, "match", "", "only keys that match this `PATTERN`, such as 'httpidem:*'")
 	flags.StringVar(&f.Label, "label", "", "only operations whose label contains this `TEXT`")
 	return f

@@ -17,6 +17,11 @@ tests:
       - {series: 'hapax_gateway_inbox_events{job="g", state="dead"}', values: '0x60'}
       - {series: 'hapax_gateway_inbox_oldest_seconds{job="g"}', values: '60x60'}
       - {series: 'hapax_gateway_inbox_lost_events{job="g"}', values: '0x60'}
+      - {series: 'hapax_gateway_inbox_longest_run_seconds{job="g"}', values: '5x60'}
+      - {series: 'hapax_gateway_inbox_unmatched_setting{job="g"}', values: '1x3 0x57'}
+      - {series: 'hapax_gateway_inbox_refused_total{job="g", reason="wrong-method"}', values: '0+50x60'}
+      - {series: 'hapax_gateway_inbox_refused_total{job="g", reason="invalid-signature"}', values: '0+1x60'}
+      - {series: 'hapax_gateway_inbox_deliveries_total{job="g", outcome="accepted"}', values: '0+20x60'}
       - {series: 'hapax_gateway_requests_total{job="g", outcome="ran", status="503"}', values: '0+9x60'}
       - {series: 'hapax_gateway_requests_total{job="g", outcome="refused", status="401"}', values: '0+9x60'}
       - {series: 'hapax_gateway_requests_total{job="g", outcome="aborted"}', values: '3x60'}
@@ -26,6 +31,22 @@ tests:
       - expr: &firing count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 1h
         exp_samples: []
+  - name: a wrong secret, a hang, a blocked event and a wrong order-by
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_inbox_refused_total{job="g", route="/a", reason="invalid-signature"}', values: '0x5 20x15'}
+      - {series: 'hapax_gateway_inbox_deliveries_total{job="g", route="/a", outcome="accepted"}', values: '0x20'}
+      - {series: 'hapax_gateway_inbox_deliveries_total{job="g", route="/b", outcome="blocked"}', values: '0+1x20'}
+      - {series: 'hapax_gateway_inbox_longest_run_seconds{job="g", route="/b"}', values: '0x15 60+60x4'}
+      - {series: 'hapax_gateway_inbox_unmatched_setting{job="g", route="/b"}', values: '1x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="HapaxInboxRefusesWebhooks"}', value: 1}
+          - {labels: '{alertname="HapaxInboxDeliveryHangs"}', value: 1}
+          - {labels: '{alertname="HapaxInboxBlocked"}', value: 1}
+          - {labels: '{alertname="HapaxInboxSettingMatchesNothing"}', value: 1}
   - name: short troubles wake nobody
     interval: 1m
     input_series:

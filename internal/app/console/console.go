@@ -47,6 +47,7 @@ type Console struct {
 	monitor  *monitor
 	searches *searches
 	inboxes  inbox.Store
+	surveyor *inboxops.Surveyor
 	pages    *http.ServeMux
 
 	batches      batches[ops.Batch]
@@ -62,9 +63,10 @@ func New(target *store.Target, o Options) *Console { return newConsole(target, t
 
 func newConsole(target *store.Target, s store.Store, o Options) *Console {
 	inboxes := s.Inbox()
+	surveyor := inboxops.NewSurveyor(inboxes, s.Values())
 	c := &Console{
 		Options: o, target: target, store: s, guard: newGuard(o.HostName), withTimeout: context.WithTimeout,
-		monitor: &monitor{store: s}, inboxes: inboxes, searches: &searches{store: s}, pages: http.NewServeMux(),
+		monitor: &monitor{store: s, surveyor: surveyor}, inboxes: inboxes, surveyor: surveyor, searches: &searches{store: s}, pages: http.NewServeMux(),
 	}
 	c.pages.HandleFunc("GET /{$}", c.overview)
 	c.pages.HandleFunc("GET /operations", c.list)

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -20,12 +21,11 @@ const (
 	maxEventRows  = 50
 	maxDeadRows   = 5
 	searchTimeout = 30 * time.Second
-	longWaiting   = 5 * time.Minute // an event that waits for longer is worth a look
 )
 
 // inboxPage is the body of the page with all routes and a list of events.
 type inboxPage struct {
-	Routes    []inbox.Status
+	Routes    []inboxops.Route
 	DeadCount int
 	Dead      []inboxops.Event // the newest
 	Problem   *notice          // with these
@@ -33,7 +33,8 @@ type inboxPage struct {
 	Form        url.Values
 	Filtered    bool
 	Events      []inboxops.Event
-	More        bool
+	First, Next string // links to other pages
+	WhyNone     []string
 	ListProblem *notice
 }
 
@@ -41,6 +42,7 @@ type inboxPage struct {
 func selectionOf(form url.Values) (s inboxops.Selection, err error) {
 	field := func(name string) string { return strings.TrimSpace(form.Get(name)) }
 	s.Route, s.State, s.Type = field("route"), inbox.State(field("state")), field("type")
+	s.URL, s.Status, s.After = field("url"), strings.ToLower(field("status")), inboxops.Cursor(field("after"))
 	if field("id") != "" {
 		s.Names = []string{field("id")}
 	}
@@ -74,7 +76,7 @@ func (c *Console) showInbox(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := c.withTimeout(r.Context(), askTimeout)
 	defer cancel()
 	var err error
-	if p.Routes, err = c.inboxes.Routes(ctx); err == nil {
+	if p.Routes, err = c.surveyor.Survey(ctx, ""); err == nil {
 		for _, s := range p.Routes {
 			p.DeadCount += s.Dead
 		}
@@ -97,12 +99,31 @@ func (c *Console) searchEvents(ctx context.Context, p *inboxPage) {
 	ctx, cancel := c.withTimeout(ctx, searchTimeout)
 	defer cancel()
 	p.Filtered, s.NewestFirst = s.Route != "" || s.Names != nil || s.Filter != inbox.Filter{}, true
-	switch p.Events, p.More, err = inboxops.List(ctx, c.inboxes, s, maxEventRows, nil); {
+	if s.After != "" {
+		p.First = pageLink(p.Form, "")
+	}
+	var more bool
+	switch p.Events, more, err = inboxops.List(ctx, c.inboxes, s, maxEventRows, nil); {
 	case err != nil && ctx.Err() != nil:
 		p.ListProblem = &notice{warn, "The search was stopped after " + span(searchTimeout) + ".", "Choose a route, a state or a period, or use `hapax inbox list`.", ""}
 	case err != nil:
 		p.ListProblem = new(c.inboxTrouble(err))
+	case more:
+		p.Next = pageLink(p.Form, p.Events[len(p.Events)-1].Cursor())
+	case p.Events == nil:
+		p.WhyNone = inboxops.WhyNone(ctx, c.inboxes, s)
 	}
+}
+
+// pageLink returns the link to the same search from another event on.
+func pageLink(form url.Values, after inboxops.Cursor) string {
+	form = maps.Clone(form)
+	form.Set("after", string(after))
+	return "/inbox?" + form.Encode() + "#events"
+}
+
+func failuresLink(route string, f inboxops.Failures, state string) string {
+	return "/inbox?" + url.Values{"route": {route}, "url": {f.URL}, "type": {f.Type}, "state": {state}}.Encode() + "#events"
 }
 
 // eventPage is the body of the page of one event.
@@ -128,6 +149,9 @@ func (c *Console) showEvent(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p := eventPage{Event: inboxops.Event{Route: route, Entry: entry}}
+	if routes, err := inboxops.Routes(ctx, c.inboxes, route); err == nil && route != "" { // otherwise the page says less about the wait
+		p.Of = &routes[0]
+	}
 	if request != nil {
 		p.Request = &result{Summary: counted(int64(len(request.Body)), "byte", "bytes"), Headers: inboxops.Head(request), Body: termtext.Body(request.Body)}
 		p.Secret, p.SecretIsGone = inboxops.SecretOf(request), inboxops.SecretIsGone(c.layouts(ctx), route, request)
@@ -146,31 +170,37 @@ func eventLink(route, id string) string {
 }
 
 func toneOfEvent(s inbox.State) tone {
-	return map[inbox.State]tone{inbox.Waiting: neutral, inbox.Delivered: good, inbox.Dead: bad}[s]
+	return map[inbox.State]tone{inbox.Waiting: neutral, inbox.Running: neutral, inbox.Delivered: good, inbox.Dead: bad}[s]
 }
 
-func toneOfRoute(s inbox.Status) tone {
-	if inboxops.Condition(s) == inboxops.Delivering {
+func toneOfRoute(r inboxops.Route) tone {
+	if r.Condition() == inboxops.Delivering {
 		return good
 	}
 	return warn
 }
 
-// inboxes finds dead letters, and backlogs that do not shrink by themselves.
-func (f *findings) inboxes(routes []inbox.Status) {
-	var dead, late int64
+// inboxes finds dead letters, backlogs that do not shrink by themselves, refused webhooks and settings without effect.
+func (f *findings) inboxes(routes []inboxops.Route) {
+	var dead, late, refusing, unmatched int64
 	var oldest time.Duration
-	for _, s := range routes {
-		if dead += int64(s.Dead); s.Waiting > 0 && (s.OldestAge > longWaiting || toneOfRoute(s) != good) {
-			late, oldest = late+int64(s.Waiting), max(oldest, s.OldestAge)
+	for _, r := range routes {
+		if dead += int64(r.Dead); r.Waiting > 0 && r.IsHeldUp() {
+			late, oldest = late+int64(r.Waiting), max(oldest, r.OldestAge)
+		}
+		if unmatched += int64(len(r.Intake.Unmatched())); r.Refuses {
+			refusing++
 		}
 	}
-	if dead > 0 {
-		f.add(warn, counted(dead, "webhook is a dead letter.", "webhooks are dead letters."), "The service has refused each attempt. Fix the cause, and retry them in the inbox.")
-		(*f)[len(*f)-1].Inbox = true
+	add := func(n int64, one, many, advice string) {
+		if n > 0 {
+			f.add(warn, counted(n, one, many), advice)
+			(*f)[len(*f)-1].Inbox = true
+		}
 	}
-	if late > 0 {
-		f.add(warn, counted(late, "webhook waits", "webhooks wait")+" for delivery, the oldest for "+span(oldest)+".", "They are stored. The inbox says why they wait.")
-		(*f)[len(*f)-1].Inbox = true
-	}
+	add(refusing, "route refuses webhooks.", "routes refuse webhooks.", "They are not stored, and some senders never retry. The inbox has the reasons.")
+	add(dead, "webhook is a dead letter.", "webhooks are dead letters.", "The service has refused each attempt. Fix the cause, and retry them in the inbox.")
+	since := " for delivery, the oldest for " + span(oldest) + "."
+	add(late, "webhook waits"+since, "webhooks wait"+since, "They are stored. The inbox says why they wait.")
+	add(unmatched, "setting matches no webhook.", "settings match no webhook.", "Such a setting has no effect. The inbox names it.")
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
-	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
@@ -30,7 +30,7 @@ type sample struct {
 	err     error
 	info    map[string]string
 	members []string // addresses of the nodes of a cluster, the leader first; nil if the user may not ask
-	routes  []inbox.Status
+	routes  []inboxops.Route
 
 	gatewayWarnings []string
 }
@@ -54,7 +54,8 @@ func (s sample) sameRun(other sample) bool {
 
 // monitor takes samples for the browsers that ask. It has no timer, so it rests when nobody looks.
 type monitor struct {
-	store store.Store
+	store    store.Store
+	surveyor *inboxops.Surveyor
 
 	inboxesDenied, registryDenied bool // only take uses these
 
@@ -104,7 +105,7 @@ func (m *monitor) take(before sample) {
 	if s.err != nil || s.follows() {
 		findLeader(context.Background(), m.store.Redis())
 	} else if (s.has("hapax_version") || s.has("postgres_version")) && s.sum("loading") == 0 {
-		s.routes = unlessDenied(&m.inboxesDenied, func() ([]inbox.Status, error) { return m.store.Inbox().Routes(ctx) }) // the page of the inbox shows the error
+		s.routes = unlessDenied(&m.inboxesDenied, func() ([]inboxops.Route, error) { return m.surveyor.Survey(ctx, "") }) // the page of the inbox shows the error
 		s.gatewayWarnings = unlessDenied(&m.registryDenied, func() ([]string, error) { return registry.Warnings(ctx, m.store.Values()) })
 	}
 	m.mu.Lock()

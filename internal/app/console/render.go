@@ -33,7 +33,7 @@ var (
 		"atCode":     func(text string) []string { return strings.Split(text, "`") },
 		"events":     func(n int) string { return counted(int64(n), "event", "events") },
 		"attempts":   func(n int) string { return counted(int64(n), "attempt", "attempts") },
-		"eventLink":  eventLink, "eventTone": toneOfEvent, "routeTone": toneOfRoute, "condition": inboxops.Condition, "answer": inboxops.Result,
+		"eventLink":  eventLink, "eventTone": toneOfEvent, "routeTone": toneOfRoute, "shortURLs": inboxops.ShortURLs, "failuresLink": failuresLink, "answer": inboxops.Result,
 		"now": time.Now, "words": strings.Fields, "trim": strings.TrimSpace,
 	}).ParseFS(pageFiles, "pages/*.html"))
 )

@@ -20,6 +20,8 @@ type metrics struct {
 	reconciled         *prometheus.CounterVec
 	deliveries         *prometheus.CounterVec
 	lostEvents         *prometheus.GaugeVec
+	refusedWebhooks    *prometheus.CounterVec
+	unmatchedSettings  *prometheus.GaugeVec
 	refusedConnections prometheus.Counter
 	reloads            *prometheus.CounterVec
 	reloadOK           prometheus.Gauge
@@ -44,6 +46,10 @@ func newMetrics(g *Gateway) *metrics {
 			[]string{"route", "outcome"}),
 		lostEvents: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: metricPrefix + "inbox_lost_events", Help: "Undelivered events whose bodies have expired or are damaged."},
 			[]string{"route"}),
+		refusedWebhooks: prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "inbox_refused_total", Help: "Requests that an inbox has not taken."},
+			[]string{"route", "reason"}),
+		unmatchedSettings: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: metricPrefix + "inbox_unmatched_setting", Help: "1 if a setting has found a value in no event so far."},
+			[]string{"route", "setting"}),
 		refusedConnections: prometheus.NewCounter(prometheus.CounterOpts{Name: metricPrefix + "refused_connections_total", Help: "Connections over max-connections."}),
 		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "config_reloads_total", Help: "Reloads, after SIGHUP or a change of a secret file."},
 			[]string{"result"}),
@@ -52,7 +58,7 @@ func newMetrics(g *Gateway) *metrics {
 	m.reloadOK.Set(1)
 	m.reloads.WithLabelValues(reloadApplied)
 	m.reloads.WithLabelValues(reloadRefused)
-	m.registry.MustRegister(m.reloads, m.reloadOK)
+	m.registry.MustRegister(m.refusedWebhooks, m.unmatchedSettings, m.reloads, m.reloadOK)
 	m.registry.MustRegister(m.requests, m.seconds, m.reconciled, m.deliveries, m.lostEvents, m.refusedConnections, storeMetrics{g}, inboxMetrics{g},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "buffer_bytes", Help: "The memory that max-buffer-memory limits."},
@@ -76,6 +82,9 @@ var alarming = map[string]int{
 // begin creates the alarming series of a route with 0. Prometheus sees no increase in a series that begins with 1.
 func (m *metrics) begin(rt *route) {
 	m.seconds.WithLabelValues(rt.name)
+	if rt.Inbox.On {
+		m.beginInbox(rt)
+	}
 	if rt.Reconciler.URL != nil {
 		m.reconciled.WithLabelValues(rt.name, "unsure")
 	}

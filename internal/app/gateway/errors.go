@@ -39,6 +39,7 @@ var errAnswered = errors.New("the request is answered")
 func (x *exchange) fail(err error) {
 	if f, ok := errors.AsType[*failure](err); ok {
 		x.outcome, x.err = cmp.Or(f.outcome, x.outcome), errors.Join(x.err, f.cause())
+		x.noteRefusal(f)
 		if !x.late {
 			x.render(f.problem)
 		}

@@ -16,6 +16,7 @@ import (
 	"math"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
@@ -35,6 +36,7 @@ type Gateway struct {
 	member  membership
 
 	inboxes    inbox.Store
+	intakeLogs sync.Map     // an *intakelog.Writer for the name of each inbox
 	deliverers atomic.Int64 // that run
 
 	requests, connections places

@@ -81,6 +81,7 @@ func (rt *route) inherit(old *route) {
 // their work. The store keeps the two apart, as it does with two gateways.
 func (g *generation) startBackground() {
 	g.inBackground(g.watchInboxes)
+	g.inBackground(g.writeIntakeLogs)
 	g.inBackground(func() { reconcile.Sweep(g.stopping, g.retired, g.store, g.reconcilers, g.log) })
 }
 

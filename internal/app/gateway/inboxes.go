@@ -167,6 +167,8 @@ func inboxDesc(name, help string, labels ...string) *prometheus.Desc {
 var (
 	inboxEvents     = inboxDesc("events", "Events in the inbox.", "state")
 	inboxOldest     = inboxDesc("oldest_seconds", "Age of the oldest event that waits.")
+	inboxRunning    = inboxDesc("running", "Deliveries that run, on all gateways.")
+	inboxLongestRun = inboxDesc("longest_run_seconds", "Time for which the oldest of those has waited for the service.")
 	inboxDropped    = inboxDesc("dropped_total", "Undelivered events that operators have dropped.")
 	inboxEvicted    = inboxDesc("evicted_total", "Delivered events that were forgotten early, because the store's memory or disk was nearly full.")
 	inboxOldStore   = inboxDesc("old_store_events", "Waiting and dead events that the old store still has, during a move.")
@@ -196,6 +198,8 @@ func (m inboxMetrics) Collect(to chan<- prometheus.Metric) {
 		if s.Moving {
 			gauge(inboxOldStore, float64(s.InOldStore))
 		}
+		gauge(inboxRunning, float64(s.Running))
+		gauge(inboxLongestRun, s.LongestRun.Seconds())
 		gauge(inboxOldest, s.OldestAge.Seconds())
 		to <- prometheus.MustNewConstMetric(inboxDropped, prometheus.CounterValue, float64(s.Dropped), s.Route)
 		to <- prometheus.MustNewConstMetric(inboxEvicted, prometheus.CounterValue, float64(s.Evicted), s.Route)

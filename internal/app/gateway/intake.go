@@ -24,6 +24,7 @@ func (rt *route) intake(x *exchange) error {
 	defer cancel()
 	defer rt.deliverer.Wake() // after an error too: the store may have the event
 	e := rt.eventOf(x)
+	rt.noteLookups(e.Order, e.Type)
 	x.addTraceToEvent(e)
 	rt.largestEvent.note(len(e.Body))
 	_, span := rt.g.beginStoreCall(x.request.Context(), "add")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -32,6 +33,7 @@ type Batch struct {
 	Missing []string // names that no selected event has
 
 	states map[inbox.State]int
+	waits  map[string]int // events of a retry, by the sentence that says what still holds them back
 	groups []*group
 	held   []string // why the events of a retry will not be delivered now
 }
@@ -72,6 +74,7 @@ var heldBecause = map[string]string{
 	Paused:      "The route %s is paused. Nothing is delivered until you resume it.",
 	NoGateway:   "No gateway has the route %s. Nothing is delivered until one starts.",
 	ServiceDown: "The service of the route %s is down. The events wait until it is back.",
+	Hanging:     "Deliveries of the route %s hang. If they have taken all places, the events wait until one ends. To free a place, drop a running event.",
 }
 
 func (b *Batch) findHeld(ctx context.Context, store inbox.Store) error {
@@ -84,11 +87,38 @@ func (b *Batch) findHeld(ctx context.Context, store inbox.Store) error {
 	return err
 }
 
+// noteWait notes what a retry does not overcome.
+func (b *Batch) noteWait(e Event) {
+	var sentence string
+	switch {
+	case b.Action != inbox.Retry || e.Running:
+		return
+	case e.Behind != "":
+		sentence = "%s must still wait for an earlier one with the same order-by value. Retry or drop that one."
+	case e.Problem != "":
+		sentence = "%s could not be sent last time, and a retry does not remove the cause. 'hapax inbox show' names it."
+	case e.State != inbox.Waiting && e.Order != "":
+		sentence = "%s will go behind any that wait with the same order-by value."
+	case e.Of != nil && e.Of.Throttled:
+		sentence = "%s must still keep to the route's rate."
+	default:
+		return
+	}
+	if b.waits == nil {
+		b.waits = map[string]int{}
+	}
+	b.waits[sentence]++
+}
+
 func (b *Batch) add(e Event) {
 	if b.Total++; b.Total <= MaxShown {
 		b.Shown = append(b.Shown, e)
 	}
-	b.states[e.State]++
+	b.states[e.Standing()]++
+	b.noteWait(e)
+	if b.Action == inbox.Drop { // the store drops an event that runs only if the person was told so
+		e.State = e.Standing()
+	}
 	i := slices.IndexFunc(b.groups, func(g *group) bool { return g.route == e.Route && g.state == e.State })
 	if i < 0 {
 		i, b.groups = len(b.groups), append(b.groups, &group{route: e.Route, state: e.State})
@@ -98,17 +128,20 @@ func (b *Batch) add(e Event) {
 
 var consequences = map[inbox.Action]map[inbox.State]string{
 	inbox.Retry: {
-		inbox.Waiting:   "%s will be tried now.",
+		inbox.Running:   "%s will be left alone, unless the delivery ends first.",
+		inbox.Waiting:   "%s will be due now.",
 		inbox.Dead:      "%s will be tried again, and retry-for begins anew.",
 		inbox.Delivered: "%s will be replayed with a new Hapax-Operation-Id. The effect HAPPENS TWICE, unless the service checks the sender's id.",
 	},
 	inbox.Drop: {
+		inbox.Running:   "%s will be deleted, and never tried again. The service has the request, so IT MAY STILL TAKE EFFECT, also after the next event of its order.",
 		inbox.Waiting:   "%s will be deleted, and NEVER DELIVERED. The inbox may have the only copy.",
 		inbox.Dead:      "%s will be deleted, and NEVER DELIVERED. The inbox may have the only copy.",
 		inbox.Delivered: "%s will be deleted, and can no longer be replayed.",
 	},
-	Move: {inbox.Waiting: "%s will be moved.", inbox.Dead: "%s will be moved, and tried again."},
+	Move: {inbox.Running: "%s will stay, unless the delivery ends first.", inbox.Waiting: "%s will be moved.", inbox.Dead: "%s will be moved, and tried again."},
 	inbox.Erase: {
+		inbox.Running:   "%s will stay. Only a delivered event can be erased: drop the others.",
 		inbox.Waiting:   "%s will stay. Only a delivered event can be erased: drop the others.",
 		inbox.Dead:      "%s will stay. Only a delivered event can be erased: drop the others.",
 		inbox.Delivered: "%s will lose the request and the answers, and can no longer be replayed. A duplicate is still recognised.",
@@ -117,10 +150,13 @@ var consequences = map[inbox.Action]map[inbox.State]string{
 
 // Consequences says what Apply will do, in one sentence or two for each state, and what delays a retry.
 func (b *Batch) Consequences() (lines []string) {
-	for _, state := range inbox.States {
+	for _, state := range append([]inbox.State{inbox.Running}, inbox.States...) {
 		if n := b.states[state]; n > 0 {
 			lines = append(lines, fmt.Sprintf(consequences[b.Action][state], Events(n, string(state))))
 		}
+	}
+	for _, sentence := range slices.Sorted(maps.Keys(b.waits)) {
+		lines = append(lines, fmt.Sprintf(sentence, Events(b.waits[sentence], "")))
 	}
 	return append(lines, b.held...)
 }

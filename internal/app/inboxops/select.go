@@ -30,13 +30,18 @@ type Selection struct {
 	Route string
 	Names []string // an event's id, the start of it, or the sender's own id
 	inbox.Filter
+	After Cursor // for List
 }
 
 // Validate returns an error if s can select nothing.
 func (s Selection) Validate() error {
 	switch {
-	case s.State != "" && !slices.Contains(inbox.States, s.State):
-		return errors.New("the state must be waiting, delivered or dead")
+	case s.State != "" && s.State != inbox.Running && !slices.Contains(inbox.States, s.State):
+		return errors.New("the state must be running, waiting, delivered or dead")
+	case s.Status != "" && !statusPattern.MatchString(s.Status):
+		return errors.New("the status must be a number such as 500, a class such as 5xx, or none for no answer")
+	case s.After != "" && !cursorPattern.MatchString(string(s.After)):
+		return errors.New("the start of the page must be as the previous page gave it")
 	case !s.Before.IsZero() && !s.Before.After(s.Since):
 		return errors.New("the end of the period must be after its start")
 	case slices.Contains(s.Names, ""):
@@ -49,6 +54,7 @@ func (s Selection) Validate() error {
 type Event struct {
 	Route string
 	inbox.Entry
+	Of *inbox.Status // of its route, if that is known
 }
 
 // Report hears how many events a search has found so far. It may be nil.
@@ -62,10 +68,12 @@ func Routes(ctx context.Context, store inbox.Store, route string) ([]inbox.Statu
 	}
 	var names []string
 	for _, status := range all {
-		if status.Route == route {
-			return []inbox.Status{status}, nil
-		}
 		names = append(names, status.Route)
+	}
+	for _, name := range []string{route, stemOf(route)} {
+		if i := slices.Index(names, name); i >= 0 {
+			return all[i : i+1], nil
+		}
 	}
 	if names == nil {
 		return nil, fmt.Errorf("%s: %w. No route in this store has one", route, inbox.ErrNoRoute)
@@ -73,21 +81,28 @@ func Routes(ctx context.Context, store inbox.Store, route string) ([]inbox.Statu
 	return nil, fmt.Errorf("%s: %w. These routes have one: %s", route, inbox.ErrNoRoute, strings.Join(names, ", "))
 }
 
+// stemOf returns the name of the inbox for a route's path as its setting has it, such as /hooks/{tenant} or /hooks/.
+func stemOf(route string) string {
+	stem, _, _ := strings.Cut(route, "/{")
+	if stem = strings.TrimSuffix(stem, "/"); !strings.Contains(stem, "/") {
+		return stem + "/"
+	}
+	return stem
+}
+
 // List returns the first limit events of all selected routes in the order of their arrival, or all for 0.
 // After an error it returns those that it has found.
 func List(ctx context.Context, store inbox.Store, s Selection, limit int, report Report) (found []Event, more bool, err error) {
 	perRoute := map[string]int{}
-	err = each(ctx, store, s, limit, report, func(e Event) bool {
+	err = each(ctx, store, s.fromCursor(), limit, report, func(e Event) bool {
+		if s.After != "" && s.compare(e.Cursor(), s.After) <= 0 {
+			return true
+		}
 		found = append(found, e)
 		perRoute[e.Route]++
 		return limit == 0 || perRoute[e.Route] <= limit
 	})
-	slices.SortStableFunc(found, func(a, b Event) int {
-		if s.NewestFirst {
-			return b.Received.Compare(a.Received)
-		}
-		return a.Received.Compare(b.Received)
-	})
+	slices.SortStableFunc(found, func(a, b Event) int { return s.compare(a.Cursor(), b.Cursor()) })
 	if more = limit > 0 && len(found) > limit; more {
 		found = found[:limit]
 	}
@@ -106,7 +121,7 @@ func Find(ctx context.Context, store inbox.Store, s Selection, report Report) (E
 		return Event{}, nil, ErrAmbiguous
 	}
 	entry, request, err := store.Get(ctx, found[0].Route, found[0].ID)
-	return Event{found[0].Route, entry}, request, err
+	return Event{found[0].Route, entry, found[0].Of}, request, err
 }
 
 // each visits the selected events, route by route. If visit returns false, it goes on with the next route.
@@ -128,7 +143,7 @@ func each(ctx context.Context, store inbox.Store, s Selection, limit int, report
 		search.pageEvents = min(limit+1, pageEvents)
 	}
 	for _, route := range routes {
-		if err := search.scan(ctx, route.Route, visit); err != nil {
+		if err := search.scan(ctx, &route, visit); err != nil {
 			return err
 		}
 	}
@@ -136,8 +151,9 @@ func each(ctx context.Context, store inbox.Store, s Selection, limit int, report
 }
 
 var (
-	wholeID = regexp.MustCompile(`^[0-9a-f]{64}$`)
-	idStart = regexp.MustCompile(fmt.Sprintf(`^[0-9a-f]{%d,64}$`, ShortIDDigits))
+	statusPattern = regexp.MustCompile(`^([1-9](\d\d|xx)|` + inbox.NoAnswer + `)$`)
+	wholeID       = regexp.MustCompile(`^[0-9a-f]{64}$`)
+	idStart       = regexp.MustCompile(fmt.Sprintf(`^[0-9a-f]{%d,64}$`, ShortIDDigits))
 )
 
 // byWholeIDs saves the scan if each name is the id of an event. Otherwise it returns nil. It does so after an error too,
@@ -150,7 +166,7 @@ func byWholeIDs(ctx context.Context, store inbox.Store, routes []inbox.Status, s
 		before := len(found)
 		for _, route := range routes {
 			if entry, _, err := store.Get(ctx, route.Route, name); err == nil {
-				found = append(found, Event{route.Route, entry})
+				found = append(found, Event{route.Route, entry, &route})
 			} else if !errors.Is(err, inbox.ErrNotFound) {
 				return nil
 			}
@@ -165,7 +181,7 @@ func byWholeIDs(ctx context.Context, store inbox.Store, routes []inbox.Status, s
 
 // isNamed reports whether name is the id of e, the start of it, that of its replay, or the sender's id.
 func isNamed(e inbox.Entry, name string) bool {
-	return name == e.SenderID || name == e.OperationID(e.ID) || strings.HasPrefix(e.ID, name) && idStart.MatchString(name)
+	return (inbox.Filter{SenderID: name}).Matches(e) || name == e.OperationID(e.ID) || strings.HasPrefix(e.ID, name) && idStart.MatchString(name)
 }
 
 type search struct {
@@ -175,14 +191,14 @@ type search struct {
 	report            Report
 }
 
-func (s *search) scan(ctx context.Context, route string, visit func(Event) bool) error {
+func (s *search) scan(ctx context.Context, route *inbox.Status, visit func(Event) bool) error {
 	for cursor := ""; ; {
-		page, next, err := s.store.List(ctx, route, s.Filter, cursor, s.pageEvents)
+		page, next, err := s.store.List(ctx, route.Route, s.Filter, cursor, s.pageEvents)
 		for _, e := range page {
 			if s.Names != nil && !slices.ContainsFunc(s.Names, func(name string) bool { return isNamed(e, name) }) {
 				continue
 			}
-			if s.found++; !visit(Event{route, e}) {
+			if s.found++; !visit(Event{route.Route, e, route}) {
 				return nil
 			}
 		}

@@ -20,27 +20,6 @@ func VerbsOf(a inbox.Action) Verbs {
 	}[a]
 }
 
-// The conditions of a route's deliveries.
-const (
-	Delivering  = "delivering"
-	Paused      = "paused"
-	ServiceDown = "service down"
-	NoGateway   = "no gateway"
-)
-
-// Condition says whether the events of a route are being delivered, or why not.
-func Condition(s inbox.Status) string {
-	switch {
-	case s.Paused:
-		return Paused
-	case s.Unattended:
-		return NoGateway
-	case s.Down:
-		return ServiceDown
-	}
-	return Delivering
-}
-
 // ShortID is enough to name the event.
 func (e Event) ShortID() string { return e.ID[:min(len(e.ID), ShortIDDigits)] }
 
@@ -67,12 +46,8 @@ func (e Event) Meaning() string {
 		return "the service has accepted it"
 	case e.State == inbox.Dead:
 		return "its time for retries has ended. It stays until you retry or drop it"
-	case e.Running:
-		return "it is being delivered"
-	case e.Due.IsZero():
-		return "an earlier event with the same order-by value goes first"
 	}
-	return "it will be delivered"
+	return e.Wait().Long
 }
 
 // NumberOf returns the number of the attempt with this index. Earlier attempts may be forgotten.

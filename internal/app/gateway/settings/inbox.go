@@ -52,6 +52,20 @@ func inboxName(prefix, route string) string {
 	return prefix + route
 }
 
+// EventType returns the setting event-type, or nil.
+func (r *Route) EventType() webhook.Source { return r.hook.scheme.Type }
+
+// warnOfJSONPath finds places in the notation of JSONPath or jq. It is only a warning, because a field may have such a name.
+func warnOfJSONPath(s *section) {
+	for _, name := range []string{"id", "pass-if", "signature", "timestamp", "event-type", "order-by"} {
+		for _, text := range s.given[name].texts {
+			if plain := strings.NewReplacer("body:$.", "body:", "body:.", "body:").Replace(text); plain != text {
+				s.warn(name, "probably matches nothing, because a field begins with neither $ nor a dot. Write %s", plain)
+			}
+		}
+	}
+}
+
 // rate reads a text such as 100/1s, 100/s or 100 into the time between two deliveries.
 func rate(interval *time.Duration) value {
 	return one(interval, func(s string) (time.Duration, error) {

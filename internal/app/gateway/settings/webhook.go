@@ -54,6 +54,7 @@ func (r *Route) finishWebhook(s *section, getenv func(string) string) {
 	}
 	h.readSecrets(s, r.Webhook, getenv)
 	r.readUpstreamSecret(s, getenv)
+	warnOfJSONPath(s)
 	r.finishInbox(s)
 }
 

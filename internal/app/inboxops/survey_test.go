@@ -1,0 +1,103 @@
+package inboxops
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/inbox/intakelog"
+	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/testkit/inboxtest"
+)
+
+// oneValue is a store with one key, for one writer.
+type oneValue struct {
+	store.Values
+	value []byte
+}
+
+func (v *oneValue) Get(context.Context, string) ([]byte, error) { return v.value, nil }
+
+func (v *oneValue) Swap(_ context.Context, _ string, _, value []byte) (bool, error) {
+	v.value = value
+	return true, nil
+}
+
+func TestARouteIsGreenOnlyWhileNothingNeedsAPerson(t *testing.T) {
+	other, _ := open(t)
+	b, values := inboxtest.Open(t, other.Store), &oneValue{}
+	is := func(condition string) Route {
+		t.Helper()
+		routes, err := NewSurveyor(b.Store, values).Survey(t.Context(), b.Route+"/{tenant}")
+		require.NoError(t, err)
+		require.Equal(t, condition, routes[0].Condition())
+		return routes[0]
+	}
+	waits := func() map[string]string {
+		found, _, err := List(t.Context(), b.Store, Selection{Route: b.Route}, 0, nil)
+		require.NoError(t, err)
+		codes := map[string]string{}
+		for _, e := range found {
+			codes[e.ID] = e.Wait().Code
+		}
+		return codes
+	}
+	log := intakelog.NewWriter(values, b.Route)
+	for _, c := range []struct {
+		status    int
+		condition string
+	}{{405, Delivering}, {401, Refusing}} {
+		log.Refuse(c.status, "code", c.condition, "/")
+		_, err := log.Flush(t.Context())
+		require.NoError(t, err)
+		is(c.condition)
+	}
+	b.Put("a:x", "b:x", "c")
+	is(Delivering)
+
+	w := b.Worker("w")
+	w.Take()
+	w.Report("a:x", inbox.Waiting, time.Hour).Report("c", inbox.Dead, 0).Take()
+	f := is(Failing).Failures
+	require.Equal(t, []any{1, "/hooks", "invoice paid", 1, 1, "the answer"}, []any{len(f), f[0].ShortURL, f[0].Type, f[0].Waiting, f[0].Dead, f[0].Detail})
+
+	b.Put("blocked")
+	w.Take()
+	w.Report("blocked", inbox.Waiting, time.Hour).Reports[0].Progress.Problem = "the outcome is unknown"
+	w.Take()
+	is(Blocked)
+
+	b.Put("hangs")
+	w.Number = time.Now().Add(-time.Minute).UnixMicro()
+	w.Take()
+	b.Put("new")
+	is(Hanging)
+	require.Equal(t, map[string]string{"a:x": "retry", "b:x": "order", "c": "", "blocked": "blocked", "hangs": "answer", "new": "place"}, waits())
+	require.Contains(t, plan(b, inbox.Retry, Selection{Names: []string{"evt b:x"}}).Consequences()[1], "must still wait for an earlier one")
+
+	unseen, seen := plan(b, inbox.Drop, Selection{Names: []string{"evt new"}}), plan(b, inbox.Drop, Selection{Names: []string{"evt hangs"}})
+	require.Equal(t, []string{"new"}, w.Take())
+	require.Equal(t, inbox.ErrRunning, unseen.Apply(t.Context(), b.Store, nil).Refused[0].Err)
+	require.Contains(t, seen.Consequences()[0], "MAY STILL TAKE EFFECT")
+	require.Equal(t, Outcome{Done: 1}, seen.Apply(t.Context(), b.Store, nil))
+}
+
+func TestPagesJoinTheRoutesAndSkipNothing(t *testing.T) {
+	b, _ := open(t)
+	inboxtest.Open(t, b.Store).Put("other")
+	b.Put("last")
+	for newestFirst, want := range map[bool][]string{false: {"dead", "delivered", "waiting", "other", "last"}, true: {"last", "other", "waiting", "delivered", "dead"}} {
+		var got []string
+		for s, more := (Selection{Filter: inbox.Filter{NewestFirst: newestFirst}}), true; more && len(got) < 10; {
+			page, hasMore, err := List(t.Context(), b.Store, s, 2, nil)
+			require.NoError(t, err)
+			got, more, s.After = append(got, idsOf(page)...), hasMore, page[len(page)-1].Cursor()
+		}
+		require.Equal(t, want, got)
+	}
+	require.Equal(t, []string{`No event has the URL "/hook". Events have "/hooks".`},
+		WhyNone(t.Context(), b.Store, Selection{Filter: inbox.Filter{URL: "/hook", Type: "invoice paid"}}))
+}
