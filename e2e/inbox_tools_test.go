@@ -102,7 +102,7 @@ func TestInboxCommands(t *testing.T) {
 }
 
 func inboxCommands(t *testing.T, store string) {
-	s := newInboxSceneOn(t, store, "path: /stripe, webhook: stripe", "path: /github, webhook: github")
+	s := newInboxSceneOn(t, store, "path: /stripe, webhook: stripe", "path: /github, webhook: github, order-by: 'body:$.id'")
 	s.sendHostile()
 	s.send("/stripe", "--id", "evt_1", "--type", "invoice.paid")
 	s.send("/github", "--id", "d-1", "--body", "bug\x01\xff")
@@ -129,6 +129,9 @@ func inboxCommands(t *testing.T, store string) {
 		return strings.Contains(s.want(0, "dead letters", "status"), "Refused webhooks: 1 so far")
 	}, "the refusal has left no trace")
 	s.want(0, `400 Bad Request: "\x1b[2J\u202e`, "status")
+	waitFor(t, func() bool {
+		return strings.Contains(s.want(0, "", "status"), `"order-by: body:$.id" has found no value in 1 event`)
+	}, "the setting is not named")
 	s.want(0, "header:Stripe-Signature is missing", "status", "--json")
 
 	s.want(2, "select the events", "retry", "--yes")

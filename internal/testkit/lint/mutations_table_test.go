@@ -610,4 +610,4 @@ var mutations = append([]mutation{
 		"		return min(s.LastLSN+1, e.opts.Audit.KeepFrom())\n",
 		"		_ = e.opts.Audit.KeepFrom()\n",
 		"engine.TestLogStaysForTheAudit", false},
-}, slices.Concat(clusterMutations, registryMutations, eventMutations, upgradeMutations, upstreamMutations, diskMutations, backupMutations, runMutations, dedupMutations, inboxMutations, tableMutations)...)
+}, slices.Concat(clusterMutations, registryMutations, eventMutations, oncallMutations, upgradeMutations, upstreamMutations, diskMutations, backupMutations, runMutations, dedupMutations, inboxMutations, tableMutations)...)
