@@ -145,7 +145,7 @@ func keepsFailuresApart(t *testing.T, store []string) {
 	s.fixed = true
 	s.mu.Unlock()
 	for _, id := range throttled {
-		s.operator.want(0, "", append([]string{"retry", id}, store...)...)
+		s.operator.want(0, "", append([]string{"retry", "--yes", id}, store...)...)
 	}
 	s.reaches("/hooks", 100, 45, 0)
 

@@ -178,11 +178,11 @@ type places struct {
 	ranks                           map[Queue]int // in Rules
 	all, retries, hung, hungRetries int
 	ofQueue                         map[Queue]int
-	ofLane                          map[string]int
+	ofLane, retriesOfLane           map[string]int
 }
 
 func newPlaces(l Limits, running []Run) *places {
-	p := &places{Limits: l, ranks: make(map[Queue]int, len(l.Rules)), ofQueue: map[Queue]int{}, ofLane: map[string]int{}}
+	p := &places{Limits: l, ranks: make(map[Queue]int, len(l.Rules)), ofQueue: map[Queue]int{}, ofLane: map[string]int{}, retriesOfLane: map[string]int{}}
 	for i, rule := range l.Rules {
 		p.ranks[rule.Queue] = i
 	}
@@ -208,6 +208,7 @@ func (p *places) add(q Queue) {
 		p.hung++
 	}
 	if q.IsRetry() {
+		p.retriesOfLane[q.Lane()]++
 		if p.retries++; hung {
 			p.hungRetries++
 		}
@@ -219,7 +220,7 @@ func (p *places) allow(q Queue) bool {
 	const fewestForASpare = 4 // with fewer places, a spare one would cost too much of the rate
 	rule, has, free := p.rule(q), p.ofQueue[q], p.Running-p.all
 	if q.IsRetry() {
-		free = min(free, p.Retries-p.retries)
+		has, free = p.retriesOfLane[q.Lane()], min(free, p.Retries-p.retries) // its two queues count together
 	}
 	switch {
 	case free <= 0 || p.Share == 0:
@@ -229,5 +230,5 @@ func (p *places) allow(q Queue) bool {
 	case rule.Hung && (p.hung >= p.Hung || q.IsRetry() && p.hungRetries >= max(1, p.Hung/2)):
 		return false
 	}
-	return has < rule.Most && (rule.Trusted || has < free)
+	return p.ofQueue[q] < rule.Most && (rule.Trusted || has < free)
 }

@@ -50,7 +50,7 @@ type Deliverer struct {
 	turn    inbox.Turn // has the reports that the store has not confirmed
 	holding map[string]bool
 	failing bool // the last turn
-	full    bool // the last turn has left no place, so a new event changes nothing
+	full    bool // the last turn has left at most the spare place, so a new event can wait for the next one
 }
 
 type endedDelivery struct {
@@ -165,7 +165,7 @@ func (d *Deliverer) takeTurn() time.Duration {
 	if d.failing = err != nil; d.failing {
 		return pollPause
 	}
-	t.Reports, d.full = nil, len(work.Running) >= t.Running
+	t.Reports, d.full = nil, len(work.Running) >= min(t.Running, max(1, t.Running-1))
 	for _, delivery := range work.Deliveries {
 		if !d.holding[delivery.ID] { // if our lease had ended, the event can come again while it still runs here
 			d.holding[delivery.ID] = true

@@ -29,14 +29,13 @@ func (s *Store) Exchange(ctx context.Context, route string, t inbox.Turn) (inbox
 
 // exchange also returns the limits that this store leaves for another one.
 func (s *Store) exchange(ctx context.Context, route string, asked inbox.Turn) (work inbox.Work, left inbox.Limits, err error) {
-	s.endSilentSessions(ctx, route)
 	err = s.withConn(ctx, func(conn connection) error {
 		t := &turn{change: newChange(conn, route), Turn: asked}
 		err := t.run(ctx)
 		work, left = t.work, t.left()
 		return err
 	})
-	if err != nil {
+	if s.endSilentSessions(ctx, route, err); err != nil {
 		return inbox.Work{}, left, err
 	}
 	return work, left, nil

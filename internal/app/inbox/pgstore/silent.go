@@ -2,7 +2,10 @@ package pgstore
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // markKey is the first number of a shared advisory lock that each transaction of an inbox takes. It tells them from all others.
@@ -16,11 +19,16 @@ WHERE datname = current_database() AND usename = session_user AND wait_event IN 
 
 // endSilentSessions frees the locks of a gateway that lost its network in the middle of a round trip. No timeout of
 // PostgreSQL covers that: the session is neither idle, nor does it run a statement. TCP keepalives take two hours, and
-// end at a proxy. So the other gateways end the session. They wait for a lock only briefly, and then come here again.
-func (s *Store) endSilentSessions(ctx context.Context, route string) {
+// end at a proxy. So the other gateways end the session: when a turn has waited for a lock in vain, and now and then,
+// because a lock may block only new events.
+func (s *Store) endSilentSessions(ctx context.Context, route string, turnErr error) {
+	const lockNotAvailable = "55P03"
+	refusal, _ := errors.AsType[*pgconn.PgError](turnErr)
+	blocked := refusal != nil && refusal.Code == lockNotAvailable
 	now, last := time.Now().UnixMicro(), s.lookedMicro.Load()
-	if time.Duration(now-last).Abs()*time.Microsecond < s.patience/2 || !s.lookedMicro.CompareAndSwap(last, now) {
+	if !blocked && time.Duration(now-last).Abs()*time.Microsecond < s.patience/2 {
 		return
 	}
+	s.lookedMicro.Store(now)
 	_, _ = s.db.ExecContext(ctx, endSilentSQL, int64(lockKey(route)), s.patience.Milliseconds()) // a user without this permission can still deliver
 }
