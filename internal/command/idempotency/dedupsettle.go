@@ -13,7 +13,7 @@ type settleArgs struct {
 	hasResult bool
 }
 
-// parse reads the token and the options. Only ACCEPT takes a result.
+// parse reads the token and the options. Only ACCEPT takes a result, and only ABANDON takes FORGET.
 func (a *settleArgs) parse(c *command.Ctx, takesResult bool) (err error) {
 	var retain []byte
 	hasRetain, options := false, c.Args[4:]
@@ -21,6 +21,8 @@ func (a *settleArgs) parse(c *command.Ctx, takesResult bool) (err error) {
 		switch hasValue := len(options) > 1; {
 		case command.Is(options[0], "reconciled") && !a.OnlyUnknown:
 			a.OnlyUnknown, options = true, options[1:]
+		case command.Is(options[0], "forget") && !takesResult && !a.Forget:
+			a.Forget, options = true, options[1:]
 		case command.Is(options[0], "retain") && hasValue && !hasRetain:
 			retain, hasRetain, options = options[1], true, options[2:]
 		case command.Is(options[0], "result") && hasValue && takesResult && !a.hasResult:

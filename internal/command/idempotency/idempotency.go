@@ -49,7 +49,7 @@ var Family = []command.Command{
 		Group: command.Grouped, OwnAdmission: true, KeepsRecords: true, OnlyReads: onlyReads, Run: dedupCommand,
 		Summary: "Claims a message for a time, to be accepted or abandoned.", Since: "0.1.0",
 		Complexity: "O(N) for options and a result of N bytes", DocGroup: command.HapaxGroup,
-		Syntax:        "key <CLAIM lease-ms [RETAIN retain-ms] [WAIT timeout-ms] [FINGERPRINT fingerprint] [ATTEMPT id] [HOLD] [LABEL text] | ACCEPT token [RESULT result] [RETAIN retain-ms] [RECONCILED] | ABANDON token [RETAIN retain-ms] [RECONCILED] | RENEW token lease-ms | ERASE | INFO [WITHTOKENS]>",
+		Syntax:        "key <CLAIM lease-ms [RETAIN retain-ms] [WAIT timeout-ms] [FINGERPRINT fingerprint] [ATTEMPT id] [HOLD] [LABEL text] | ACCEPT token [RESULT result] [RETAIN retain-ms] [RECONCILED] | ABANDON token [RETAIN retain-ms] [RECONCILED] [FORGET] | RENEW token lease-ms | ERASE | INFO [WITHTOKENS]>",
 		KeylessSyntax: "SCAN cursor [STATE claimed|unknown|open|accepted|released] [OLDER ms] [MATCH pattern] [COUNT count]",
 	},
 }

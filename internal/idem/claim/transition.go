@@ -127,6 +127,7 @@ type Settlement struct {
 	Token       []byte
 	RetainMilli int64 // from now on. 0 keeps the retention of the claim
 	OnlyUnknown bool  // a reconciler must not settle a claim whose owner has come back
+	Forget      bool  // only ABANDON: the next claim may have another fingerprint
 }
 
 // settle reads the record into r, and tells whether q may end its claim.
@@ -155,6 +156,9 @@ func Accept(s *Stored, q *Settlement, r *Record) (TokenState, error) {
 // the key otherwise.
 func Abandon(s *Stored, q *Settlement, r *Record) (TokenState, error) {
 	outcome, err := settle(s, q, r)
+	if outcome == TokenHolds && q.Forget {
+		r.Fingerprint = nil
+	}
 	if outcome == TokenHolds && r.remembers() {
 		r.State, r.MomentMilli = Released, s.NowMilli
 	}

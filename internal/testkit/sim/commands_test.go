@@ -200,7 +200,7 @@ func (g *generator) dedup() []string {
 	case 0, 1, 2:
 		return cat([]string{"DEDUP", k, "ACCEPT", token}, g.settleOptions(), g.result())
 	case 3, 6:
-		return cat([]string{"DEDUP", k, "ABANDON", token}, g.settleOptions())
+		return cat([]string{"DEDUP", k, "ABANDON", token}, g.settleOptions(), g.maybe("FORGET"))
 	case 4:
 		return []string{"DEDUP", k, "RENEW", token, g.lease()}
 	case 5:

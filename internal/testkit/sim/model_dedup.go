@@ -228,6 +228,9 @@ func (c *call) grant(r dedupRecord, lease int64) {
 func (c *call) settle(live bool, r dedupRecord) {
 	action := c.args[2]
 	r.retain = c.retainOr(r.retain)
+	if slices.Contains(c.args, "FORGET") {
+		r.fingerprint = ""
+	}
 	switch {
 	case !live || !c.secrets.is(r.claim, c.args[3]), r.state == isReleased, r.state == isAccepted && action == "RENEW":
 		c.fail(staleToken)
