@@ -127,10 +127,11 @@ func (c *knownRecord) brokenEndRule(ended string, next *knownRecord, tMilli int6
 
 // changedField returns which field changed that must stay the same during one claim.
 func (c *knownRecord) changedField(next *knownRecord) string {
+	forgotten := next.dedup.state == claim.Released && next.fingerprint == 0 // ABANDON with FORGET
 	switch {
 	case c.dedup.fence != next.dedup.fence:
 		return fmt.Sprintf("its fence changed from %d to %d", c.dedup.fence, next.dedup.fence)
-	case c.fingerprint != next.fingerprint:
+	case c.fingerprint != next.fingerprint && !forgotten:
 		return "its fingerprint changed"
 	case c.dedup.hold != next.dedup.hold:
 		return "its HOLD changed"

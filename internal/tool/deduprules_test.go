@@ -102,6 +102,7 @@ func TestBrokenRulesOfDedup(t *testing.T) {
 		{"a fingerprint lost after ABANDON", "claimed with another fingerprint", []entry{bound, abandoned, {20, next}}, 2},
 		{"a late copy of an attempt", "one attempt got two claims", []entry{bound, abandoned, {20, extended(next, fingerprint("f"), attempt)}}, 2},
 		{"the result of another request", "its fingerprint changed", []entry{bound, {10, extended(done.op, fingerprint("g"))}}, 1},
+		{"abandoned for another request", "its fingerprint changed", []entry{bound, {10, extended(done.op, fingerprint("g"), attempt, released)}}, 1},
 		{"two results", "accepted twice", []entry{begun, {10, extended(done.op, result("a"))}, {10, extended(done.op, result("b"))}}, 2},
 		{"renewed without its attempt", "its attempt changed", []entry{bound, {5, extended(begun.op, fingerprint("f"))}}, 1},
 		{"renewed after ABANDON", "an abandoned claim went back to claimed", []entry{bound, abandoned, {20, bound.op}}, 2},

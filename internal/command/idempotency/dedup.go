@@ -52,7 +52,7 @@ var dedupActions = []struct {
 }{
 	{"claim", 4, 15, dedupClaim},
 	{"accept", 4, 9, dedupAccept},
-	{"abandon", 4, 7, dedupAbandon},
+	{"abandon", 4, 8, dedupAbandon},
 	{"renew", 5, 5, dedupRenew},
 	{"erase", 3, 3, dedupErase},
 	{"info", 3, 4, dedupInfo},
