@@ -5,7 +5,7 @@ import type { AnyClient } from './client.js';
 import { completeWithValue, replay } from './execute.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
 import { settingNames, type Settings, type OperationOptions, optionsOf, withSettings } from './settings.js';
-import { encodeValue } from './value.js';
+import { checkSerializer, encodeValue, type Serializer } from './value.js';
 
 type Payload = Parameters<BasePersistenceLayer['saveInProgress']>[0];
 
@@ -20,6 +20,8 @@ export interface PersistenceOptions extends Pick<
   mode?: 'lease' | 'hold';
   /** Finds out what became of an earlier call whose outcome is unknown. Its value takes the place of the function's. */
   reconcile?: Reconcile<unknown>;
+  /** Stores values that JSON cannot hold. Default: that of the client. */
+  serializer?: Serializer;
 }
 
 /**
@@ -34,6 +36,9 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
   readonly #client: AnyClient;
   readonly #settings: Required<Settings>;
   readonly #reconcile?: Reconcile<unknown>;
+  readonly #serializer?: Serializer;
+  /** The base class computes the key again after the function, which may have changed its event. */
+  readonly #begun = new WeakMap<object, IdempotencyRecord>();
   readonly #owned = new Map<string, { attempt: Attempt; payload: Payload }>();
   /** The base class does not pass the payload on. It calls us without an await in between. */
   #payload: Payload = null;
@@ -45,7 +50,10 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     if ((options.mode as string) === 'strict') throw new TypeError('mode is strict, not lease or hold');
     this.#client = client;
     const base: Required<Settings> = { ...client.settings, mode: 'lease', waitMs: 0, retentionMs: defaultExpiryMs };
-    this.#settings = withSettings<Settings & { reconcile?: unknown }>(base, options, [...settingNames, 'reconcile']);
+    const names = [...settingNames, 'reconcile', 'serializer'] as const;
+    this.#settings = withSettings<Settings & Omit<PersistenceOptions, 'mode'>>(base, options, names);
+    checkSerializer(options.serializer);
+    this.#serializer = options.serializer ?? client.serializer;
     checkReconcile(options.reconcile, this.#settings.mode);
     this.#reconcile = options.reconcile;
   }
@@ -67,9 +75,26 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     );
   }
 
+  override async saveSuccess(payload: Payload, responseData: Payload): Promise<void> {
+    const begun = this.#begun.get(payload as object);
+    if (!begun) return super.saveSuccess(payload, responseData);
+    const { idempotencyKey, payloadHash } = begun;
+    const expiryTimestamp = Math.round(Date.now() / 1000 + this.getExpiresAfterSeconds());
+    const done = new IdempotencyRecord({
+      idempotencyKey,
+      payloadHash,
+      status: 'COMPLETED',
+      expiryTimestamp,
+      responseData,
+    });
+    await this._updateRecord(done);
+    this.processExistingRecord(done, done); // fills the local cache
+  }
+
   override deleteRecord(payload: Payload): Promise<void> {
     this.#payload = payload;
-    return super.deleteRecord(payload);
+    const begun = this.#begun.get(payload as object);
+    return begun ? this._deleteRecord(begun) : super.deleteRecord(payload);
   }
 
   #options({
@@ -85,7 +110,8 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     const settings = withSettings(this.#settings, { leaseMs, retentionMs });
     const reconciler = this.#reconcile && {
       reconcile: this.#reconcile,
-      encode: (data: unknown) => encodeValue({ data, expiration: expiryTimestamp }).result,
+      forgets: true,
+      encode: (data: unknown) => encodeValue({ data, expiration: expiryTimestamp }, this.#serializer).result,
     };
     return optionsOf(settings, id, settings.prefix + id, payloadHash ?? '', id, reconciler);
   }
@@ -94,9 +120,22 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     const payload = this.#payload;
     const options = this.#options(record);
     const answer = await this.#client.runner.begin(options);
+    const earlier = this.#begun.get(payload as object);
+    const isInUse = earlier !== undefined && this.#owned.get(earlier.idempotencyKey)?.payload === payload;
+    if (!isInUse && typeof payload === 'object' && payload) this.#begun.set(payload, record);
     if (answer.state !== 'owned') {
       const message = `The idempotency key ${record.idempotencyKey} has a record`;
-      throw new IdempotencyItemAlreadyExistsError(message, toRecord(options, answer, record.payloadHash));
+      throw new IdempotencyItemAlreadyExistsError(
+        message,
+        toRecord(options, answer, record.payloadHash, this.#serializer),
+      );
+    }
+    if (isInUse) {
+      // Only the event tells which call has ended, so one call could store its value under the key of the other.
+      await answer.cancel();
+      throw new TypeError(
+        'A call that still runs has the same event object with another key. Pass a copy of the event',
+      );
     }
     this.#owned.set(record.idempotencyKey, { attempt: answer, payload });
   }
@@ -107,8 +146,12 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     // A durable function that is resumed has no claim in this process.
     const answer = owned?.attempt ?? (await this.#client.runner.begin(this.#options(record)));
     if (answer.state === 'owned')
-      await completeWithValue(answer, { data: record.responseData, expiration: record.expiryTimestamp });
-    else replay(this.#options(record), answer);
+      await completeWithValue(
+        answer,
+        { data: record.responseData, expiration: record.expiryTimestamp },
+        this.#serializer,
+      );
+    else replay(this.#options(record), answer, this.#serializer);
   }
 
   protected async _deleteRecord({ idempotencyKey }: IdempotencyRecord): Promise<void> {
@@ -128,17 +171,23 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
       options,
       kind === 'done' ? { state: kind, result } : { state: kind === 'unknown' ? kind : 'running' },
       fingerprint,
+      this.#serializer,
     );
   }
 }
 
-function toRecord(options: OperationOptions, answer: Refusal, payloadHash?: string): IdempotencyRecord {
+function toRecord(
+  options: OperationOptions,
+  answer: Refusal,
+  payloadHash?: string,
+  serializer?: Serializer,
+): IdempotencyRecord {
   const idempotencyKey = options.id;
   if (answer.state === 'running') return new IdempotencyRecord({ idempotencyKey, status: 'INPROGRESS', payloadHash });
   // Powertools compares the hash, and throws its IdempotencyValidationError.
   if (answer.state === 'conflict')
     return new IdempotencyRecord({ idempotencyKey, status: 'INPROGRESS', payloadHash: 'another' });
-  const { data, expiration = 0 } = replay(options, answer) as { data?: Payload; expiration?: number };
+  const { data, expiration = 0 } = replay(options, answer, serializer) as { data?: Payload; expiration?: number };
   // The server says that the record is valid, whatever this machine's clock says.
   const expiryTimestamp = Math.max(expiration, Date.now() / 1000 + 1);
   return new IdempotencyRecord({
