@@ -70,6 +70,8 @@ export class Attempt {
   verdict?: 'nothing-done' | 'unknown';
   /** How the operation's code has ended. */
   ending?: Ending;
+  /** A job has taken a step, so its key stays bound to its fingerprint. */
+  keepsFingerprint = false;
   readonly #runner: Runner;
   readonly #machine: Machine;
   readonly #lost = new AbortController();
@@ -80,6 +82,7 @@ export class Attempt {
   #finding: Finding = { kind: 'unknown' };
   #result: Buffer | undefined;
   #keepsLonger = false;
+  #forgets = false;
   #error: unknown;
   #renewal?: Call;
   #cancelRenewal?: Cancel;
@@ -94,6 +97,11 @@ export class Attempt {
   ) {
     this.#runner = runner;
     this.#machine = new Machine(options, runner.outages, runner.clock.now(), waitMs);
+  }
+
+  /** The store knows how this attempt has ended. */
+  get isRecorded(): boolean {
+    return this.#machine.outcome === 'recorded';
   }
 
   /** Claims the operation. Throws if the store cannot say whether it may run. */
@@ -125,6 +133,12 @@ export class Attempt {
   /** Lets the next attempt run. Strict mode stores the reason instead. */
   async release(status = 0, reason: number = Reason.neverRan): Promise<void> {
     await this.#endWithoutResult('nothing-done', encodeDone(status, reason));
+  }
+
+  /** Releases the operation, and lets the next attempt have another fingerprint, such as another card. */
+  async withdraw(): Promise<void> {
+    this.#forgets = !this.keepsFingerprint;
+    await this.release();
   }
 
   /** Ends an attempt that may have had its effect. */
@@ -233,6 +247,8 @@ export class Attempt {
           this.#record,
           this.#finding,
         );
+      case 'release':
+        return store.release(this.options, call, this.#record, this.#forgets);
       default:
         return store[step](this.options, call, this.#record);
     }
@@ -283,6 +299,11 @@ export class Attempt {
 
 /** A mistake, such as a missing permission, keeps its own error, because trying again does not help. */
 export function whyUnavailable(error: unknown, options: OperationOptions): unknown {
+  if (hasCode(error, 'BADRECORD'))
+    return new ServerError(
+      `${(error as Error).message}. ${options.key} may have a record of another mode: strict mode cannot read the records of hold and lease mode, nor they its records. Use the earlier mode until its records have expired`,
+      detailsOf(options),
+    );
   if (!hasCode(error, ...unavailableCodes) && error) return addDetails(error, detailsOf(options));
   return new StoreUnavailableError(
     `The store cannot begin an operation now: ${error instanceof ServerError ? error.message : 'its replies take too long for leaseMs'}`,

@@ -1,7 +1,5 @@
 import type { Operation } from './attempt.js';
 import type { AnyClient, Client } from './client.js';
-import { digest, runFingerprint } from './digest.js';
-import { beginOrOlder } from './earlier.js';
 import {
   KeyReusedError,
   InProgressError,
@@ -12,32 +10,25 @@ import {
   StoreUnavailableError,
 } from './errors.js';
 import { execute, functionOptionNames, type FunctionOptions, functionOptionsOf, replay } from './execute.js';
+import { beginJob, identify, type JobLike, named } from './jobs/identity.js';
+import { JobReconciler } from './jobs/reconciler.js';
 import { checkFunction, checkRange } from './options.js';
-import { checkReconcile, type Reconcile, type Reconciler } from './reconciler.js';
-import { type OperationOptions, optionsOf, settingNames, type Settings, withSettings } from './settings.js';
-import { Steps } from './steps.js';
+import { checkReconcile, type Reconcile } from './reconciler.js';
+import { settingNames, type Settings, withSettings } from './settings.js';
 import { encodeValue, type Serializer, type Value } from './value.js';
 
-/** What the wrapper uses of BullMQ's Job. */
-export interface JobLike {
-  id?: string;
-  name?: string;
-  data: unknown;
-  timestamp: number;
-  queueQualifiedName: string;
-  moveToDelayed(timestamp: number, token?: string): Promise<void>;
-  updateData?(data: never): Promise<void>;
-}
+export type { JobLike };
 
 export interface JobOptions<J> extends Settings, FunctionOptions {
   /**
-   * Jobs of a queue with the same key are one operation. By default each job is one, however often it is delivered.
+   * Jobs of a queue with the same key are one operation. Default: the `jobId` that you gave the job, also after
+   * BullMQ has removed it. Any other job is one operation, however often it is delivered.
    * @example key: (job) => job.data.orderId
    */
   key?: (job: J) => string;
   /**
    * What must be equal in jobs with one key, besides their name. Otherwise the later job fails.
-   * Default: `job.data` if there is a `key`.
+   * Default: `job.data` if there is a `key` or a `jobId`.
    * @example fingerprint: (job) => job.data.cents
    */
   fingerprint?: (job: J) => unknown;
@@ -49,10 +40,16 @@ export interface JobOptions<J> extends Settings, FunctionOptions {
   /**
    * Finds out what became of an earlier delivery whose outcome is unknown. Its value takes the place of the processor's.
    * Until it knows, a job that has an attempt left is delayed by `reconcileAfterMs` each time. After half of
-   * `unknownRetentionMs`, the job fails.
+   * `unknownRetentionMs`, the job fails. From its first job on, a worker also asks in the background about jobs that are
+   * not delivered again. For that, the store keeps a job's data until its outcome is known.
    * @example reconcile: async ({ id }, job) => ((await bank.hasCharge(id)) ? happened('paid') : didNotHappen())
    */
   reconcile?: Reconcile<unknown, [job: J]>;
+  /**
+   * Saves a job with a `jobId` its second record, which keeps workers of earlier releases from running it again. Set this
+   * only if none shares the queue. Their records are found either way.
+   */
+  noUpgradeMarks?: boolean;
 }
 
 const optionNames = [
@@ -62,6 +59,7 @@ const optionNames = [
   'fingerprint',
   'retryDelayMs',
   'reconcile',
+  'noUpgradeMarks',
 ] as const;
 
 type Processor<J, T> = (job: J, operation: Operation, token?: string, signal?: AbortSignal) => T;
@@ -111,9 +109,14 @@ export function idempotent<J extends JobLike>(
   checkReconcile(options.reconcile, settings.mode);
   const retryDelayMs = checkRange('retryDelayMs', Math.ceil(options.retryDelayMs ?? 1000), 0, Number.MAX_SAFE_INTEGER);
   const reconcileDelayMs = Math.max(retryDelayMs, settings.reconcileAfterMs);
+  const { runner } = client;
+  const { reconcile, noUpgradeMarks = false } = options;
+  if (typeof noUpgradeMarks !== 'boolean') throw new TypeError('noUpgradeMarks must be true or false');
+  const encode = (value: unknown) => encodeValue(value, serializer).result;
+  const background = reconcile && new JobReconciler(runner, settings, reconcile, encode);
   return async (job, token, signal) => {
-    const [own, olderFingerprint] = identify(job, options, settings, serializer);
-    const steps = own.fingerprint === olderFingerprint ? undefined : new Steps(client.runner, own, instanceOf(job));
+    const identity = identify(job, options, settings, background?.reconcilerOf(job));
+    background?.watch(job);
     let threw = false;
     let awaitsReconciler = false;
     const run = async (operation: Operation) => {
@@ -126,14 +129,13 @@ export function idempotent<J extends JobLike>(
       }
     };
     try {
-      const answer = await (steps
-        ? steps.begin(() => beginOrOlder(client.runner, own, olderFingerprint))
-        : client.runner.begin(own));
+      const { own, answer, steps } = await beginJob(runner, job, identity, !noUpgradeMarks);
       // A job that still waited when the record expires would run again.
       const { ttlMs = 0, unknownForMs = 0 } = (answer.state === 'unknown' && answer.seen) || {};
       awaitsReconciler = ttlMs > unknownForMs + 2 * reconcileDelayMs;
       if (answer.state !== 'owned') return replay(own, answer, serializer);
-      const work = () => execute(answer, run, functionOptions);
+      const perform = () => execute(answer, run, functionOptions);
+      const work = () => (background ? background.withNote(job, answer, perform) : perform());
       return await (steps ? steps.watch(job, answer, work) : work());
     } catch (error) {
       const isOneOf = (...kinds: (new () => Error)[]) => !threw && kinds.some((kind) => error instanceof kind);
@@ -146,34 +148,3 @@ export function idempotent<J extends JobLike>(
     }
   };
 }
-
-/** With the timestamp, because ids begin again when a queue is obliterated. */
-const instanceOf = (job: JobLike): string => `${job.id}:${job.timestamp}`;
-
-/** Returns the operation of a job, and the fingerprint that release f33a9124 gave it. */
-function identify<J extends JobLike>(
-  job: J,
-  config: JobOptions<J>,
-  settings: Required<Settings>,
-  serializer?: Serializer,
-): [OperationOptions, string] {
-  const key = config.key ? config.key(job) : instanceOf(job);
-  if (typeof key !== 'string' || key === '')
-    throw named('UnrecoverableError', new TypeError('key must return text, and not an empty one'));
-  const content = runFingerprint(config.fingerprint ? config.fingerprint(job) : config.key && job.data);
-  const fingerprint =
-    config.key || config.fingerprint
-      ? digest(['hapax-job-v1', job.queueQualifiedName, job.name ?? '', content])
-      : content;
-  const id = `${job.queueQualifiedName}:${key}`;
-  const { reconcile } = config;
-  const reconciler: Reconciler | undefined = reconcile && {
-    reconcile: (attempt) => reconcile(attempt, job),
-    encode: (value) => encodeValue(value, serializer).result,
-  };
-  return [optionsOf(settings, id, settings.prefix + id, fingerprint, id, reconciler, key), content];
-}
-
-/** BullMQ acts on the name. The error keeps the `key`, `operationId` and `retryable` of its cause. */
-const named = (name: string, cause: Error): Error =>
-  Object.assign(new Error(cause.message, { cause }), cause, { name });

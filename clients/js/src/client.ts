@@ -4,6 +4,7 @@ import { Commands } from './commands.js';
 import { runFingerprint } from './digest.js';
 import { execute, functionOptionNames, type FunctionOptions, functionOptionsOf, replay } from './execute.js';
 import type { RedisLike } from './library.js';
+import { warnOfLostId } from './lost-id.js';
 import { checkFunction } from './options.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
 import { Runner } from './runner.js';
@@ -22,9 +23,9 @@ export interface ClientOptions<S extends Serializer | undefined = undefined> ext
 
 export interface RunOptions extends Settings, FunctionOptions {
   /**
-   * Everything that makes this call different from another one: text, bytes or plain JSON. A call with the same key
-   * and another fingerprint throws KeyReusedError.
-   * @example fingerprint: { account, cents, dueAt: dueAt.toISOString() }
+   * Everything that makes this call different from another one: bytes, or JSON with bigints and Dates. A call with
+   * the same key and another fingerprint throws KeyReusedError, unless the earlier call has said that nothing was done.
+   * @example fingerprint: { account, cents, dueAt }
    */
   fingerprint?: unknown;
   /**
@@ -105,6 +106,7 @@ export class Client<S extends Serializer | undefined = undefined> extends Comman
   async run(key: string, fn: (operation: Operation) => unknown, options: RunOptions = {}): Promise<RunResult<unknown>> {
     if (typeof key !== 'string' || key === '')
       throw new TypeError('The key of an operation must be text, and not empty');
+    warnOfLostId(key);
     checkFunction('The operation', fn);
     const settings = withSettings(this.settings, options, runOptionNames);
     const functionOptions = functionOptionsOf(options, this.serializer);
@@ -112,7 +114,11 @@ export class Client<S extends Serializer | undefined = undefined> extends Comman
     const [{ reconcile }, { serializer }] = [options, functionOptions];
     checkReconcile(reconcile, settings.mode);
     const fingerprint = runFingerprint(options.fingerprint);
-    const reconciler = reconcile && { reconcile, encode: (value: unknown) => encodeValue(value, serializer).result };
+    const reconciler = reconcile && {
+      reconcile,
+      forgets: true,
+      encode: (value: unknown) => encodeValue(value, serializer).result,
+    };
     const own = optionsOf(settings, key, settings.prefix + key, fingerprint, options.label ?? key, reconciler);
     const answer = await this.runner.begin(own);
     const value = await (answer.state === 'owned'

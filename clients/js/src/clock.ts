@@ -33,9 +33,14 @@ export const sleep = (clock: Clock, delayMs: number, keepsAlive: boolean): Promi
   new Promise((resolve) => clock.after(delayMs, resolve, keepsAlive));
 
 /** Waits for the promise, or returns undefined when the time is over. */
-export function within<T>(clock: Clock, limitMs: number, promise: Promise<T>): Promise<T | undefined> {
+export function within<T>(
+  clock: Clock,
+  limitMs: number,
+  promise: Promise<T>,
+  keepsAlive = true,
+): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
-    const cancel = clock.after(limitMs, () => resolve(undefined), true);
+    const cancel = clock.after(limitMs, () => resolve(undefined), keepsAlive);
     void promise.then(resolve, reject).then(cancel);
   });
 }

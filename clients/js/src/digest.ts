@@ -1,4 +1,6 @@
 import { hash } from 'node:crypto';
+import { types } from 'node:util';
+import { warnOnce } from './options.js';
 
 /** Text and bytes follow their length. A number is a count. */
 export type Part = string | Uint8Array | number;
@@ -24,7 +26,8 @@ export function digest(parts: Part[]): string {
 export function runFingerprint(value: unknown): string {
   if (value === undefined) return digest(['hapax-run-v1', 'none']);
   if (typeof value === 'string') return digest(['hapax-run-v1', 'text', unicode(value)]);
-  if (value instanceof Uint8Array) return digest(['hapax-run-v1', 'bytes', value]);
+  if (isDate(value)) return runFingerprint(value.toISOString());
+  if (types.isUint8Array(value)) return digest(['hapax-run-v1', 'bytes', value]);
   return digest(['hapax-run-v1', 'json', canonical(value)]);
 }
 
@@ -34,20 +37,45 @@ export function unicode(text: string): string {
   return text;
 }
 
-/** Writes a value as RFC 8785 does. It refuses what JSON.stringify would drop or change. */
+/**
+ * Writes a value as RFC 8785 does, and refuses what that would lose. A Date is its text, and a property that is undefined
+ * is absent, so that a retry has the same fingerprint after its arguments have been through JSON.
+ */
 export function canonical(value: unknown, depth = 0): string {
   if (depth > 128) throw new TypeError('A fingerprint must not contain itself, or be nested deeper than 128');
   if (typeof value === 'string') return JSON.stringify(unicode(value));
   if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return JSON.stringify(value);
-  if (Array.isArray(value)) return `[${Array.from(value, (item) => canonical(item, depth + 1)).join()}]`;
+  if (typeof value === 'bigint') return integerForm(value);
+  if (isDate(value)) return JSON.stringify(value.toISOString());
+  if (Array.isArray(value)) {
+    // Releases have accepted such an array, so their records have this fingerprint.
+    if (Object.keys(value).length > value.length)
+      warnOnce('A fingerprint has an array with named properties, which do not count. Put them into an object');
+    return `[${Array.from(value, (item) => canonical(item, depth + 1)).join()}]`;
+  }
   if (isPlain(value)) {
     const members = Object.keys(value)
+      .filter((name) => value[name] !== undefined)
       .sort()
       .map((name) => `${canonical(name)}:${canonical(value[name], depth + 1)}`);
     return `{${members.join()}}`;
   }
   const kind = typeof value === 'object' ? value.constructor?.name : typeof value === 'number' ? value : typeof value;
-  throw new TypeError(`A fingerprint must be text, bytes or plain JSON, also with a serializer, but it has ${kind}`);
+  throw new TypeError(
+    `A fingerprint must be bytes, or JSON with bigints and valid Dates, also with a serializer. But it has ${kind}`,
+  );
+}
+
+/** A subclass with fields of its own, such as a time zone, would lose them. */
+const isDate = (value: unknown): value is Date =>
+  types.isDate(value) && !Number.isNaN(value.getTime()) && Object.keys(value).length === 0;
+
+/** A bigint has the form of the number that equals it, and never that of another number. */
+function integerForm(value: bigint): string {
+  const nearest = Number(value);
+  if (Number.isFinite(nearest) && BigInt(nearest) === value) return String(nearest);
+  // 2 ** 63 is written 9223372036854776000, although it ends with 5808.
+  return String(nearest) === String(value) ? `${value}n` : String(value);
 }
 
 /**

@@ -45,7 +45,7 @@ export async function execute(
 ): Promise<unknown> {
   // The caller needs the function's own error or value. If the store fails here, the attempt goes on trying.
   const endWithoutValue = () =>
-    (attempt.verdict === 'nothing-done' ? attempt.release() : attempt.giveUp()).catch(() => undefined);
+    (attempt.verdict === 'nothing-done' ? attempt.withdraw() : attempt.giveUp()).catch(() => undefined);
   let value: unknown;
   try {
     value = await fn(attempt.operation);

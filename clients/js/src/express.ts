@@ -2,7 +2,7 @@ import type { Request, RequestHandler } from 'express';
 import type { AnyClient } from './client.js';
 import { Exchange } from './http/capture.js';
 import { Guard } from './http/guard.js';
-import { watchErrors } from './http/layers.js';
+import { placementOf, watchErrors } from './http/layers.js';
 import { toHeaderMap } from './http/node.js';
 import type { HttpOptions } from './http/options.js';
 
@@ -12,15 +12,15 @@ import type { HttpOptions } from './http/options.js';
  *
  * A NothingDoneError frees the key. In hold mode, an error that is no deliberate refusal never does. The 5xx of your error
  * handler is stored, unless `reconcile` is set or that handler calls `operationOf(req)?.outcomeUnknown()`. Express has no
- * hook for errors, so the middleware wraps one method of its router to see them.
+ * hook for errors, so the middleware wraps two methods of its router to see them.
  *
  * @example
  * app.use(authenticate, express.json(), idempotency(client, { scope: (req) => req.user.id }));
  */
 export function idempotency(client: AnyClient, options: HttpOptions<Request>): RequestHandler {
   const guard = new Guard(client, options);
-  return (req, res, next) => {
-    const exchange = new Exchange(guard, req, req, res);
+  return function hapax(req, res, next) {
+    const exchange = new Exchange(guard, req, req, res, placementOf(req, hapax));
     if (!exchange.isProtected) {
       exchange.learnCors();
       return next();

@@ -3,7 +3,7 @@ import type { FastifyInstance, FastifyPluginCallback, FastifyReply, FastifyReque
 import type { Attempt } from './attempt.js';
 import type { AnyClient } from './client.js';
 import { collect, discard } from './http/collect.js';
-import { Guard, type Thrown } from './http/guard.js';
+import { Guard } from './http/guard.js';
 import type { HttpOptions } from './http/options.js';
 import type { Body } from './http/identity.js';
 import {
@@ -17,11 +17,11 @@ import {
   toHeaderMap,
 } from './http/node.js';
 import { type HeaderMap, Reason, type Reply } from './stored.js';
-import { isAnswer, isRefusal } from './thrown.js';
+import { describeError, isNewFailure, type Thrown } from './thrown.js';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** With false, the route needs no key. */
+    /** With false, the route needs no key. With true, a PUT or DELETE that has a key is protected too. */
     idempotency?: boolean;
   }
 }
@@ -65,6 +65,7 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
     target: request.originalUrl,
     header: (name: string) => headerLines(request.raw, request.headers, name),
     sentHeader: (name: string) => sentLines(request.raw, name),
+    placement: request.routeOptions.config.idempotency ? { name: request.routeOptions.url ?? '' } : undefined,
   });
   const protects = (request: FastifyRequest) =>
     !request.is404 && request.routeOptions.config.idempotency !== false && guard.protects(describe(request));
@@ -113,7 +114,15 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
 
   app.addHook('onError', (request, reply, error, done) => {
     const running = slots(request)[slot]?.running;
-    if (running) running.thrown = { error, chosen: isAnswer(error), refused: isRefusal(error, reply.statusCode) };
+    if (!running) return done();
+    running.thrown = { error, ...describeError(error, reply.statusCode) };
+    // No hook runs when an error handler throws. Fastify sends that error.
+    const send = reply.send.bind(reply);
+    reply.send = (payload?: unknown) => {
+      if (payload instanceof Error && reply.statusCode < 400 && isNewFailure(payload, error))
+        running.thrown = { chosen: false };
+      return send(payload);
+    };
     done();
   });
 

@@ -17,8 +17,9 @@ export function idempotency<R extends Request = Request>(client: AnyClient, opti
   const guard = new Guard(client, options);
   return <Q extends R, A extends unknown[]>(handler: (request: Q, ...rest: A) => Response | Promise<Response>) => {
     checkFunction('The handler', handler);
+    const placement = { name: handler.name, mayServeMore: true };
     return async (request: Q, ...rest: A): Promise<Response> => {
-      if (!guard.protects(describe(request))) {
+      if (!guard.protects(describe(request, placement))) {
         const response = await handler(request, ...rest);
         learnCors(guard, request, response);
         return response;
@@ -26,6 +27,7 @@ export function idempotency<R extends Request = Request>(client: AnyClient, opti
       return serve<R>(guard, {
         context: request,
         request,
+        placement,
         outer: new Map(),
         body: (maxBytes) => readBody(request, maxBytes),
         handle: async () => ({ response: await handler(request, ...rest) }),

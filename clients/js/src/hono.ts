@@ -1,5 +1,6 @@
 import type { AnyClient } from './client.js';
 import { Guard } from './http/guard.js';
+import type { Placement } from './http/methods.js';
 import type { HttpOptions } from './http/options.js';
 import { Problem } from './http/problem.js';
 import { describe, learnCors, readBody, serve, toHeaderMap, whole } from './http/web.js';
@@ -25,7 +26,8 @@ export function idempotency<C extends HonoContext = HonoContext>(client: AnyClie
   const guard = new Guard(client, options);
   return async (c: C, next: () => Promise<void>): Promise<void> => {
     const request = c.req.raw;
-    if (!guard.protects(describe(request))) {
+    const placement = placementOf(c);
+    if (!guard.protects(describe(request, placement))) {
       await next();
       return learnCors(guard, request, c.finalized ? c.res : undefined);
     }
@@ -38,6 +40,7 @@ export function idempotency<C extends HonoContext = HonoContext>(client: AnyClie
     const response = await serve(guard, {
       context: c,
       request,
+      placement,
       sentTarget: (c.env as { incoming?: { url?: string } } | undefined)?.incoming?.url, // app.mount() cuts the path
       outer: toHeaderMap(c.res.headers),
       body: (maxBytes) => (request.bodyUsed ? remembered() : readBody(request, maxBytes)),
@@ -50,4 +53,14 @@ export function idempotency<C extends HonoContext = HonoContext>(client: AnyClie
     c.res = undefined; // or Hono would copy the headers of the old response to the new one
     c.res = response;
   };
+}
+
+/** `app.use` and `app.all` put middleware on the method ALL. */
+function placementOf({ req }: HonoContext): Placement | undefined {
+  const { matchedRoutes, routeIndex = 0 } = req as {
+    matchedRoutes?: { method: string; path: string }[];
+    routeIndex?: number;
+  };
+  const route = matchedRoutes?.[routeIndex];
+  return route?.method === req.raw.method ? { name: route.path } : undefined;
 }

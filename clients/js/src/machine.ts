@@ -62,7 +62,7 @@ const maxWatchPauseMs = 5000;
 const lateCallMs = 60_000;
 /** Short, so that a dead connection does not use up a grace period. */
 const quietCallMs = 5000;
-const askLimitMs = 30_000;
+export const askLimitMs = 30_000;
 
 const failed = ({ kind }: Reply): boolean => kind === 'no-reply' || kind === 'refused' || kind === 'broken';
 

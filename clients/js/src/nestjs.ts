@@ -13,8 +13,11 @@ import { Observable, type Subscriber } from 'rxjs';
 import { type AnyClient, Client } from './client.js';
 import { type Capture, Exchange, type NodeRequest } from './http/capture.js';
 import { Guard, operationOf } from './http/guard.js';
+import type { Placement } from './http/methods.js';
+import { type Ending, watchHandler } from './http/nest-handler.js';
 import { toHeaderMap } from './http/node.js';
 import { checkHttpOptions, type HttpOptions } from './http/options.js';
+import { warnOnce } from './options.js';
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in NestJS, because guards add their own properties
 type AnyRequest = any;
@@ -60,17 +63,23 @@ export class IdempotencyInterceptor<R = AnyRequest> implements NestInterceptor {
   }
 
   intercept(context: ExecutionContext, next: CallHandler): Observable<unknown> {
-    if (context.getType() !== 'http' || this.isSkipped(context)) return next.handle();
+    if (this.isSkipped(context)) return next.handle();
+    const placement = this.placementOf?.(context);
+    if (context.getType() !== 'http') {
+      if (placement)
+        warnOnce(`${placement.name} runs unprotected, because Idempotent is only for HTTP. Use client.run`);
+      return next.handle();
+    }
     const request = context.switchToHttp().getRequest<PlatformRequest>();
     const response = context.switchToHttp().getResponse<PlatformResponse>();
     const [req, res] = [(request.raw ?? request) as IncomingMessage, (response.raw ?? response) as ServerResponse];
-    const exchange = new Exchange(this.guard, request, req, res);
+    const exchange = new Exchange(this.guard, request, req, res, placement);
     if (!exchange.isProtected) return next.handle();
     return new Observable((subscriber) => {
       const begin = async () => {
         const begun = await exchange.begin(toHeaderMap(response.getHeaders()), () => subscriber.closed);
         if (begun === 'unprotected') return subscriber.add(next.handle().subscribe(subscriber));
-        if (typeof begun === 'object') return handle(begun, next, subscriber);
+        if (typeof begun === 'object') return handle(begun, context.getHandler(), next, subscriber);
         if (begun === 'dropped' && !subscriber.closed && !res.headersSent) res.destroy(); // the client has left
         await discardFurtherResponses(response, res);
         subscriber.next(undefined);
@@ -80,6 +89,8 @@ export class IdempotencyInterceptor<R = AnyRequest> implements NestInterceptor {
     });
   }
 
+  protected placementOf?(context: ExecutionContext): Placement;
+
   protected isSkipped(context: ExecutionContext): boolean {
     return skipsOuter(context.getHandler()) || skipsOuter(context.getClass());
   }
@@ -87,7 +98,8 @@ export class IdempotencyInterceptor<R = AnyRequest> implements NestInterceptor {
 
 /**
  * Protects one route or controller, as IdempotencyInterceptor does. Its module needs a provider for `Client`.
- * It replaces a global interceptor, and on a route also the `Idempotent` of the controller.
+ * It replaces a global interceptor, and on a route also the `Idempotent` of the controller. A PUT or DELETE is protected
+ * if it has a key, and so is a method that overrides this one.
  *
  * @example
  * @Post()
@@ -98,25 +110,61 @@ export class IdempotencyInterceptor<R = AnyRequest> implements NestInterceptor {
  */
 export function Idempotent<R = AnyRequest>(options: HttpOptions<R>): MethodDecorator & ClassDecorator {
   checkHttpOptions(options, true);
-  return (target: object, _?: unknown, method?: PropertyDescriptor) => {
-    class RouteInterceptor extends IdempotencyInterceptor<R> {
-      constructor(client: AnyClient) {
-        super(client, options);
-      }
-
-      protected override isSkipped(context: ExecutionContext): boolean {
-        return !method && skipsOuter(context.getHandler());
-      }
-    }
-    Inject(Client)(RouteInterceptor, undefined, 0);
-    // NestJS shows this name if the provider is missing. It must stay unique, because older versions use it as a token.
-    Object.defineProperty(RouteInterceptor, 'name', { value: `Idempotent_${mixin(RouteInterceptor).name}` });
+  return (target: object, name?: string | symbol, method?: PropertyDescriptor) => {
     const owner = (method?.value ?? target) as object;
-    const others = (metadata.getMetadata(interceptorsKey, owner) ?? []) as unknown[];
-    // UseInterceptors would put it last. But it must see the body before an interceptor for uploads has read it.
-    metadata.defineMetadata(interceptorsKey, [RouteInterceptor, ...others], owner);
     metadata.defineMetadata(skipKey, true, owner);
+    if (!method || name === undefined)
+      return addInterceptor(owner, options, { mayServeMore: true }, (context) => !skipsOuter(context.getHandler()));
+    addInterceptor(
+      owner,
+      options,
+      {},
+      () => true,
+      () => warnOfProvider(target.constructor, name, owner),
+    );
+    // A subclass inherits the interceptors of a class. But its method, or a decorator's wrapper, has none of this method's.
+    const isOverride = (context: ExecutionContext) =>
+      context.getHandler() === Reflect.get(context.getClass().prototype as object, name) &&
+      !skipsOuter(context.getHandler());
+    addInterceptor(target.constructor, options, { isOverride: true }, isOverride);
   };
+}
+
+function addInterceptor<R>(
+  owner: object,
+  options: HttpOptions<R>,
+  placement: Omit<Placement, 'name'>,
+  applies: (context: ExecutionContext) => boolean,
+  atStart?: () => void,
+): void {
+  class RouteInterceptor extends IdempotencyInterceptor<R> {
+    constructor(client: AnyClient) {
+      super(client, options);
+      atStart?.();
+    }
+
+    protected override placementOf(context: ExecutionContext): Placement {
+      return { name: `${context.getClass().name}.${context.getHandler().name}`, ...placement };
+    }
+
+    protected override isSkipped(context: ExecutionContext): boolean {
+      return !applies(context);
+    }
+  }
+  Inject(Client)(RouteInterceptor, undefined, 0);
+  // NestJS shows this name if the provider is missing. It must stay unique, because older versions use it as a token.
+  Object.defineProperty(RouteInterceptor, 'name', { value: `Idempotent_${mixin(RouteInterceptor).name}` });
+  const others = (metadata.getMetadata(interceptorsKey, owner) ?? []) as unknown[];
+  // UseInterceptors would put it last. But it must see the body before an interceptor for uploads has read it.
+  metadata.defineMetadata(interceptorsKey, [RouteInterceptor, ...others], owner);
+}
+
+/** NestJS creates the interceptors of a provider, but never calls them. */
+function warnOfProvider(provider: { name: string }, name: string | symbol, method: object): void {
+  if (metadata.getMetadata('__injectable__', provider) && metadata.getMetadata('path', method) === undefined)
+    warnOnce(
+      `${provider.name}.${String(name)} runs unprotected, because Idempotent is only for routes. Use client.run`,
+    );
 }
 
 /** Exempts a route or controller, such as the login, from an interceptor that would protect it. */
@@ -128,7 +176,12 @@ export const CurrentOperation: () => ParameterDecorator = createParamDecorator((
 );
 
 /** Runs the pipes and the handler, and tells the capture how they have ended. */
-function handle(capture: Capture<PlatformRequest>, next: CallHandler, subscriber: Subscriber<unknown>): void {
+function handle(
+  capture: Capture<PlatformRequest>,
+  handler: object,
+  next: CallHandler,
+  subscriber: Subscriber<unknown>,
+): void {
   let isRunning = true;
   const showDisconnect = hideDisconnect(capture.req);
   subscriber.add(() => {
@@ -136,7 +189,12 @@ function handle(capture: Capture<PlatformRequest>, next: CallHandler, subscriber
     // An outer interceptor, such as a timeout, has stopped waiting. Its response says nothing about the handler.
     if (isRunning) capture.attempt.operation.outcomeUnknown();
   });
-  const subscription = next.handle().subscribe({
+  let hasSucceeded = false;
+  const ended = (ending: Ending) => {
+    hasSucceeded = !ending;
+    if (ending) capture.noteError(ending.error, false);
+  };
+  const observer = {
     next(value: unknown) {
       isRunning = false;
       // A handler with @Res() returns nothing, and may still choose its status.
@@ -145,15 +203,16 @@ function handle(capture: Capture<PlatformRequest>, next: CallHandler, subscriber
     },
     error(error: unknown) {
       isRunning = false;
-      capture.noteError(error, false);
+      if (hasSucceeded) capture.noteLateError();
+      else capture.noteError(error, false);
       subscriber.error(error);
     },
     complete() {
       isRunning = false;
       subscriber.complete();
     },
-  });
-  subscriber.add(subscription);
+  };
+  subscriber.add(watchHandler(handler, ended, () => next.handle().subscribe(observer)));
 }
 
 /**

@@ -3,6 +3,14 @@ import { inspect, types } from 'node:util';
 
 const warned = new Set<string>();
 
+export const warn = (message: string): void => process.emitWarning(message, 'HapaxWarning');
+
+/** Each message is remembered, so it must not contain a key or another value without bounds. */
+export function warnOnce(message: string): void {
+  if (!warned.has(message)) warn(message);
+  warned.add(message);
+}
+
 /**
  * Refuses an unknown option that resembles a real one, because an ignored `fingerPrint` would answer one call with the
  * value of another. Any other gets a warning, because programs written for release f33a9124 pass objects that also
@@ -19,8 +27,7 @@ export function checkNames<T extends object>(given: T, names: readonly (keyof T 
     if (given[name] === undefined) continue;
     const message = `There is no option ${name} here. The options are ${names.join(', ')}`;
     if (strict) throw new TypeError(message);
-    if (!warned.has(message)) process.emitWarning(`${message}. Hapax ignores ${name}`, 'HapaxWarning');
-    warned.add(message);
+    warnOnce(`${message}. Hapax ignores ${name}`);
   }
 }
 

@@ -57,6 +57,10 @@ export type Reconcile<T, Context extends unknown[] = []> = (
 export interface Reconciler {
   reconcile(attempt: Unresolved): unknown;
   encode(value: unknown): Buffer | Promise<Buffer>;
+  /** If nothing was done, the next attempt may have another fingerprint. The key of a request stays bound to it. */
+  forgets?: boolean;
+  /** The store has applied a verdict. */
+  resolved?(options: OperationOptions, seen: Answer): void;
   /** Reports whether this result is kept for as long as an unknown outcome. */
   keepsLonger?(result: Buffer): boolean;
 }
@@ -79,6 +83,7 @@ export async function ask(
   seen: Answer,
   clock: Clock,
   limitMs: number,
+  keepsAlive = true,
 ): Promise<Finding> {
   const timeout = new AbortController();
   const find = async (): Promise<Finding> => {
@@ -99,7 +104,7 @@ export async function ask(
       : { kind: 'nothing-done' };
   };
   try {
-    const finding = await within(clock, limitMs, find());
+    const finding = await within(clock, limitMs, find(), keepsAlive);
     if (finding) return finding;
     timeout.abort(new Error(`reconcile has not answered within ${limitMs} ms`));
     throw timeout.signal.reason;

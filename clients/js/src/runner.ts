@@ -3,7 +3,7 @@ import { type Clock, sleep, systemClock, within } from './clock.js';
 import { StoreUnavailableError } from './errors.js';
 import { Outages } from './outages.js';
 import { detailsOf, type OperationOptions } from './settings.js';
-import type { Answer, Store } from './store.js';
+import type { Answer, Notes, Store } from './store.js';
 
 const maxBacklogBytes = 64 * 1024 * 1024;
 
@@ -28,7 +28,7 @@ export class Runner {
   #calls = 0;
 
   constructor(
-    readonly store: Store,
+    readonly store: Store & Notes,
     readonly clock: Clock = systemClock,
   ) {}
 

@@ -5,11 +5,12 @@ import { type Argument, type Connection, isTransient } from './connection.js';
 import { hasCode, ServerError, StoreUnavailableError } from './errors.js';
 import type { Finding } from './reconciler.js';
 import { claimRetentionMs, type OperationOptions } from './settings.js';
-import type { Answer, Call, Store } from './store.js';
+import type { Answer, Call, Notes, Store } from './store.js';
 import { decodeReply, encodeDone, Reason } from './stored.js';
 
-/** No text has the byte FF, so no operation has the key of a reconciler's note. */
-const noteSuffix = Buffer.from('\xffreconciler', 'latin1');
+/** No text has the byte FF, so no operation has the key of a note. */
+const noteKey = (key: string, name: string): Buffer =>
+  Buffer.concat([Buffer.from(key), Buffer.from(`\xff${name}`, 'latin1')]);
 
 /** By the state in a reply to INFO. */
 const kinds: Record<string, Answer['kind'] | undefined> = {
@@ -25,11 +26,11 @@ const okIf = (applied: boolean): Answer => ({ kind: applied ? 'ok' : 'stale' });
 
 const says = (error: unknown, pattern: RegExp): boolean => error instanceof ServerError && pattern.test(error.message);
 
-/** How a server of f33a9124 refuses RETAIN and RECONCILED. */
+/** How an older server refuses RETAIN, RECONCILED and FORGET. */
 const isUnknownOption = (error: unknown): boolean => says(error, /^ERR (syntax error|wrong number of arguments)/);
 
 /** Sends the calls of docs/protocol.md to a server: IDEM in strict mode, and DEDUP otherwise. */
-export class ServerStore implements Store {
+export class ServerStore implements Store, Notes {
   readonly #to: Connection;
   readonly #clock: Clock;
   /**
@@ -132,11 +133,11 @@ export class ServerStore implements Store {
     return okIf(!Buffer.isBuffer(stored) || stored.equals(result));
   }
 
-  release(options: OperationOptions, call: Call, { token = '' }: Answer): Promise<Answer> {
+  release(options: OperationOptions, call: Call, { token = '' }: Answer, forgets = false): Promise<Answer> {
     return this.#send(call, async () =>
       options.mode === 'strict'
         ? this.#remove(options, token)
-        : okIf((await this.#end(options, 'ABANDON', token)) === 'done'),
+        : okIf((await this.#abandon(options, forgets, token)) === 'done'),
     );
   }
 
@@ -163,22 +164,17 @@ export class ServerStore implements Store {
     return answer;
   }
 
-  async resolve(
-    options: OperationOptions,
-    call: Call,
-    { token = '', fence }: Answer,
-    finding: Finding,
-  ): Promise<Answer> {
+  async resolve(options: OperationOptions, call: Call, seen: Answer, finding: Finding): Promise<Answer> {
+    const { token = '', fence } = seen;
     const isSure = finding.kind !== 'unknown';
-    const [action, ...args] =
-      finding.kind === 'done' ? (['ACCEPT', 'RESULT', finding.result] as const) : (['ABANDON'] as const);
+    const end = () =>
+      finding.kind === 'done'
+        ? this.#end(options, 'ACCEPT', token, 'RESULT', finding.result, 'RECONCILED')
+        : this.#abandon(options, options.reconciler?.forgets ?? false, token, 'RECONCILED');
     const startedAt = performance.now();
-    const answer = isSure
-      ? await this.#send(call, async () =>
-          okIf((await this.#end(options, action, token, ...args, 'RECONCILED')) === 'done'),
-        )
-      : okIf(true);
+    const answer = isSure ? await this.#send(call, async () => okIf((await end()) === 'done')) : okIf(true);
     if (answer.kind === 'stale') return answer; // another retry was quicker, or the owner is back
+    if (isSure && answer.kind === 'ok') options.reconciler?.resolved?.(options, seen);
     const detail = isUnknownOption(answer.error)
       ? 'the server is too old to apply this answer'
       : (finding.detail ?? '');
@@ -191,7 +187,7 @@ export class ServerStore implements Store {
     const write = () =>
       this.#to.send(
         'SET',
-        Buffer.concat([Buffer.from(options.key), noteSuffix]),
+        noteKey(options.key, 'reconciler'),
         note,
         'PX',
         isSure ? options.retentionMs : claimRetentionMs(options),
@@ -199,6 +195,50 @@ export class ServerStore implements Store {
     // The note is only for the operator, and the user may lack the permission.
     await this.#to.retry(write, Math.max(startedAt + call.limitMs - performance.now(), 1)).catch(() => undefined);
     return answer;
+  }
+
+  async *unknownKeys(prefix: string, limitMs: number): AsyncIterable<string> {
+    const whole = Buffer.from(this.#to.prefixed(prefix));
+    const pattern = Buffer.from(`${whole.toString('latin1').replace(/[\\*?[\]]/g, '\\$&')}*`, 'latin1');
+    let cursor = '0';
+    do {
+      // The leader of a cluster has all slots, so any key leads to it.
+      const scan = () =>
+        this.#to.sendTo(whole, ['DEDUP', 'SCAN', cursor, 'STATE', 'unknown', 'MATCH', pattern, 'COUNT', 1000]);
+      const [next, keys] = (await this.#to.retry(scan, limitMs)) as [Buffer, Buffer[]];
+      for (const key of keys) yield prefix + key.subarray(whole.length).toString();
+      cursor = String(next);
+    } while (cursor !== '0');
+  }
+
+  async writeNote(
+    options: OperationOptions,
+    name: string,
+    text: string,
+    ttlMs: number,
+    onlyNew = false,
+  ): Promise<boolean> {
+    const write = () =>
+      this.#to.send('SET', noteKey(options.key, name), text, 'PX', Math.ceil(ttlMs), ...(onlyNew ? ['NX'] : []));
+    return (await this.#to.retry(write, options.storeTimeoutMs)) !== null;
+  }
+
+  async readNote({ key, storeTimeoutMs }: OperationOptions, name: string): Promise<string | undefined> {
+    const note = await this.#to.retry(() => this.#to.send('GET', noteKey(key, name)), storeTimeoutMs);
+    return (note as Buffer | null)?.toString();
+  }
+
+  async #abandon(options: OperationOptions, forgets: boolean, ...args: Argument[]): ReturnType<typeof sendAsOwner> {
+    if (forgets) {
+      // Not through #end, which would take the refusal of FORGET for one of RETAIN.
+      const retain = claimRetentionMs(options) > options.retentionMs ? ['RETAIN', options.retentionMs] : [];
+      try {
+        return await sendAsOwner(this.#to, options.key, 'ABANDON', ...args, ...retain, 'FORGET');
+      } catch (error) {
+        if (!isUnknownOption(error)) throw error;
+      }
+    }
+    return this.#end(options, 'ABANDON', ...args);
   }
 
   /** Sends ACCEPT or ABANDON, with the final retention if the claim has a longer one. */

@@ -37,10 +37,19 @@ export interface Store {
   renew(options: OperationOptions, call: Call, own: Answer): Promise<Answer>;
   /** Stores the result that every later attempt gets. */
   complete(options: OperationOptions, call: Call, own: Answer, result: Buffer): Promise<Answer>;
-  /** Lets the next attempt run. */
-  release(options: OperationOptions, call: Call, own: Answer): Promise<Answer>;
+  /** Lets the next attempt run, with `forgets` whatever its fingerprint is. */
+  release(options: OperationOptions, call: Call, own: Answer, forgets?: boolean): Promise<Answer>;
   /** Ends a held lease at once, which leaves the outcome unknown. */
   fail(options: OperationOptions, call: Call, own: Answer): Promise<Answer>;
   /** Applies what the reconciler has found, but only if the outcome of the claim that was seen is still unknown. */
   resolve(options: OperationOptions, call: Call, seen: Answer, finding: Finding): Promise<Answer>;
+}
+
+/** What reconciling in the background needs besides. These calls throw if they fail. */
+export interface Notes {
+  /** The keys with this prefix whose outcome is unknown. */
+  unknownKeys(prefix: string, limitMs: number): AsyncIterable<string>;
+  /** A note is a text beside the record of an operation. With `onlyNew`, it returns false if the note exists. */
+  writeNote(options: OperationOptions, name: string, text: string, ttlMs: number, onlyNew?: boolean): Promise<boolean>;
+  readNote(options: OperationOptions, name: string): Promise<string | undefined>;
 }

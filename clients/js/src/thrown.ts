@@ -18,9 +18,10 @@ export function releaseIfNothingDone(attempt: Attempt, error: unknown, listed: r
 }
 
 /** The properties by which frameworks know their own. */
-interface Thrown {
+interface Fields {
   digest?: unknown;
   getResponse?: () => unknown;
+  getStatus?: () => unknown;
   res?: Response;
   status?: unknown;
   statusCode?: unknown;
@@ -35,7 +36,7 @@ interface Thrown {
 
 /** Returns the digest of redirect(), permanentRedirect(), notFound(), forbidden() or unauthorized() of Next.js. */
 export function nextDigest(error: unknown): string | undefined {
-  const digest = (error as Thrown | undefined)?.digest;
+  const digest = (error as Fields | undefined)?.digest;
   return typeof digest === 'string' &&
     /^NEXT_(REDIRECT;\w+;.*;30\d;|HTTP_ERROR_FALLBACK;4\d\d|NOT_FOUND)$/s.test(digest)
     ? digest
@@ -47,24 +48,48 @@ const isOwnResponse = (value: unknown): value is Response =>
   Object.prototype.toString.call(value) === '[object Response]' && !(value as Response).url;
 
 /** Reports whether code has thrown this to answer its request, and has not failed. */
-export const isAnswer = (error: unknown): boolean =>
-  isOwnResponse(error) || typeof (error as Thrown | undefined)?.getResponse === 'function';
+const isAnswer = (error: unknown): boolean =>
+  isOwnResponse(error) || typeof (error as Fields | undefined)?.getResponse === 'function';
+
+/** The handler has thrown. */
+export interface Thrown {
+  /** Express leaves it out, and looks for a NothingDoneError itself. */
+  error?: unknown;
+  /** It has thrown a response or an HTTPException. */
+  chosen: boolean;
+  /** The status with which it has refused the request on purpose. An error handler may send another one. */
+  refusedWith?: number;
+  /** Without a reconciler, a 5xx counts like one that the handler has sent. Express did so in release f33a9124. */
+  keeps5xx?: boolean;
+  /** The handler had finished, and sending its value has failed. So the response ends the operation, whatever its status. */
+  afterHandler?: boolean;
+}
 
 /**
- * Reports whether code has thrown this to refuse its request. A status alone does not show that, because the errors of
- * a provider's SDK have one too. `statusSoFar` is the status of the response when the error was thrown.
+ * Tells a refusal from a failure. A status alone does not show that, because the errors of a provider's SDK have one
+ * too. `statusSoFar` is the status of the response when the error was thrown.
  */
-export function isRefusal(error: unknown, statusSoFar = 200): boolean {
-  const { expose, code, status, statusCode } = Object(error) as Thrown;
+export function describeError(error: unknown, statusSoFar = 200): Thrown {
+  const fields = Object(error) as Fields;
+  const { expose, code, status = fields.statusCode } = fields;
+  const chosen = isAnswer(error);
   const isOfFastify = typeof code === 'string' && code.startsWith('FST_');
-  const hasSetStatus = statusSoFar >= 400 && statusSoFar < 500 && (status ?? statusCode) === undefined;
   // http-errors sets `expose`.
-  return expose === true || isOfFastify || hasSetStatus || isAnswer(error);
+  if (chosen || expose === true || isOfFastify)
+    return { chosen, refusedWith: Number(typeof fields.getStatus === 'function' ? fields.getStatus() : status) };
+  const hasSetStatus = statusSoFar >= 400 && statusSoFar < 500 && status === undefined;
+  return { chosen, refusedWith: hasSetStatus ? statusSoFar : undefined };
+}
+
+/** Reports whether an error handler has failed, and has not just given the error a status. It may have tried the work in another way. */
+export function isNewFailure(error: unknown, handled: unknown): boolean {
+  const { expose } = Object(error) as Fields;
+  return error !== handled && expose === undefined && describeError(error).refusedWith === undefined;
 }
 
 /** Returns the response that a framework sends for what was thrown, or undefined after a failure. It reads only copies of bodies. */
 export function responseOf(error: unknown, request: Request): Response | undefined {
-  const thrown = Object(error) as Thrown;
+  const thrown = Object(error) as Fields;
   const digest = nextDigest(error);
   try {
     if (digest) return responseOfNext(digest, request);

@@ -7,7 +7,8 @@ import { idempotent } from '@hapaxkv/client/bullmq';
 import { HapaxPersistenceLayer } from '@hapaxkv/client/powertools';
 import middy from '@middy/core';
 import { DelayedError, Queue, RateLimitError, WaitingChildrenError, Worker } from 'bullmq';
-import { endLease, eventually, gate, host, libraries, newKey, patient, start, startServer } from './kit.mjs';
+import superjson from 'superjson';
+import { endLease, eventually, fieldOf, gate, host, libraries, newKey, patient, start, startServer } from './kit.mjs';
 
 const server = await startServer();
 after(server.stop);
@@ -181,6 +182,57 @@ describe('BullMQ', { concurrency: true }, () => {
     await eventually(async () => (await days()) === 1);
   });
 
+  test('a worker of an earlier release does not run a job with a jobId again', async (t) => {
+    const { queue, ended } = work(t, newKey(), () => 'paid');
+    const job = await queue.add('pay', {}, { jobId: 'order-7' });
+    await ended(job);
+    await assert.rejects(connect(t).run(`bull:${queue.name}:order-7:${job.timestamp}`, assert.fail), {
+      name: 'NotReplayableError',
+    });
+  });
+
+  test('a job with a jobId may change its data, and so may an operator', async (t) => {
+    const processor = async (job, op, token) => {
+      if (job.data.card === 'amex') return 'paid';
+      if (job.data.card) assert.fail('declined');
+      await job.updateData({ card: 'amex' });
+      await job.moveToDelayed(Date.now(), token);
+      throw new DelayedError();
+    };
+    const { queue, ended } = work(t, newKey(), processor, { mode: 'lease' });
+    assert.equal(await ended(await queue.add('pay', {}, { jobId: 'steps' })), 'paid');
+    const job = await queue.add('pay', { card: 'visa' }, { jobId: 'edited' });
+    assert.equal(await ended(job), 'declined');
+    await job.updateData({ card: 'amex' });
+    await job.retry();
+    assert.equal(await ended(job), 'paid');
+  });
+
+  test('in the background, a reconciler is asked only about the jobs of its processor, until its worker closes', async (t) => {
+    const [client, queue] = [connect(t), new Queue(newKey(), { connection })];
+    const [asked, fails] = [[], () => assert.fail('timeout')];
+    const processorOf = (name) =>
+      idempotent(client, fails, {
+        reconcileAfterMs: 0,
+        reconcile: (_, job) => (asked.push(`${name} ${job.name}`), didNotHappen()),
+      });
+    const processors = { pay: processorOf('pay'), refund: processorOf('refund') };
+    const { mock } = t.mock.method(client.runner.store, 'unknownKeys');
+    const worker = new Worker(queue.name, (job, token) => processors[job.name](job, token), { connection });
+    t.after(() => Promise.all([worker.close(true), queue.close()]));
+    const names = ['pay', 'refund', 'pay', 'refund'];
+    for (const [i, name] of names.entries()) await queue.add(name, {}, { jobId: `job-${i}` });
+    for (const i of names.keys())
+      await eventually(
+        async () => (await fieldOf(server.db, `hapax:bull:${queue.name}:job-${i}`, 'state')) === 'released',
+      );
+    assert.deepEqual([...new Set(asked)].sort(), ['pay pay', 'refund refund']);
+    await worker.close();
+    const searches = mock.callCount();
+    await new Promise((resolve) => setTimeout(resolve, 300)); // three pauses
+    assert.equal(mock.callCount(), searches);
+  });
+
   test("another library's RateLimitError does not free the key", async (t) => {
     const { queue, ended } = work(t, newKey(), () =>
       Promise.reject(Object.assign(new Error('429'), { name: 'RateLimitError' })),
@@ -212,7 +264,7 @@ describe('BullMQ', { concurrency: true }, () => {
         new Queue('${name}', { connection }).add('pay', {}, { jobId: 'job' });`,
       ]);
       await killed.says(/dying/);
-      if (when === 'during') await endLease(server.db, (await server.db.keys(`hapax:bull:${name}:*`))[0]);
+      if (when === 'during') await endLease(server.db, `hapax:bull:${name}:job`);
       assert.match(await work(t, name, () => 'second', { mode }).ended({ id: 'job' }), want);
     });
   }
@@ -246,6 +298,36 @@ describe('Powertools', { concurrency: true }, () => {
     );
     await assert.rejects(layer.getRecord({ id: newKey() }), powertools.IdempotencyItemNotFoundError);
     assert.throws(() => layer.configure({ config: config(), keyPrefix: 'other' }), /cannot share/);
+  });
+
+  test("uses the client's serializer", async (t) => {
+    const client = new Client(libraries.ioredis(t, server.port), { ...patient, serializer: superjson });
+    const [id, value] = [newKey(), { cents: 5n, at: new Date(7) }];
+    for (const fn of [() => value, assert.fail]) assert.deepEqual(await wrap(client, fn)({ id }), value);
+  });
+
+  test('a function may change its event', async (t) => {
+    let runs = 0;
+    const change = async (event) => {
+      event.id += ' changed';
+      return ++runs === 1 ? assert.fail('declined') : runs;
+    };
+    for (const useLocalCache of [false, true]) {
+      const [id, pay] = [newKey(), wrap(connect(t), change, { useLocalCache })];
+      runs = 0;
+      await assert.rejects(pay({ id }), /declined/);
+      assert.deepEqual([await pay({ id }), await pay({ id }), await pay({ id: `${id} changed` })], [2, 2, 3]);
+    }
+  });
+
+  test('two calls cannot share an event object that has changed between them', async (t) => {
+    const [event, started, done] = [{ id: newKey() }, gate(), gate()];
+    const pay = wrap(connect(t), () => (started.open(), done));
+    const first = pay(event);
+    await started;
+    await assert.rejects(pay(Object.assign(event, { id: newKey() })), ({ cause }) => /Pass a copy/.test(cause.message));
+    done.open('paid');
+    assert.equal(await first, 'paid');
   });
 
   test('a call without a Lambda context is no orphan', async (t) => {

@@ -25,10 +25,15 @@ export const patient = { storeTimeoutMs: 60_000, leaseMs: hourMs };
 /** Also waits for another attempt. After a stall, the server's grace period makes an ended lease look alive. */
 export const waiting = { ...patient, waitMs: 60_000 };
 
+/** Returns a field of a record, also of one that is released and has no fingerprint. */
+export async function fieldOf(db, key, name) {
+  const info = await db.call('DEDUP', key, 'INFO', 'WITHTOKENS');
+  return info[info.indexOf(name) + 1];
+}
+
 /** Ends the lease of a record, as if its owner had died. */
 export async function endLease(db, key) {
-  const info = await db.call('DEDUP', key, 'INFO', 'WITHTOKENS');
-  await db.call('DEDUP', key, 'RENEW', info[info.indexOf('token') + 1], 1);
+  await db.call('DEDUP', key, 'RENEW', await fieldOf(db, key, 'token'), 1);
 }
 
 /** Returns a function that moves the clock of a client forward. While `proxy` is cut, each time limit passes at once. */

@@ -294,12 +294,6 @@ describe('the scope', () => {
     assert.deepEqual(seen, Array(6).fill('unknown-caller'));
     assert.equal(errors.filter((message) => message.includes('Return the id')).length, 6);
   });
-
-  test('is reported once if it may have lost its id', async (t) => {
-    assert.deepEqual((await answers(t, ['annulled'])).errors, []);
-    const { seen, errors } = await answers(t, ['user:undefined', 'user:undefined']);
-    assert.deepEqual([seen, errors.length], [['run 1', 'run 1'], 1]);
-  });
 });
 
 test('a server that is not Hapax', async (t) => {

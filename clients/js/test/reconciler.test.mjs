@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { Client, didNotHappen, happened, OutcomeUnknownError } from '@hapaxkv/client';
-import { eventually, gate, libraries, newKey, startServer, steer, waiting } from './kit.mjs';
+import { eventually, fieldOf, gate, libraries, newKey, startServer, steer, waiting } from './kit.mjs';
 
 const server = await startServer();
 after(server.stop);
@@ -147,7 +147,7 @@ test('an unknown outcome is kept for 30 days, unless unknownRetentionMs is set',
     const [client, done, released] = [connect(t, settings), newKey(), newKey()];
     await client.run(done, () => 0, options);
     await client.run(released, (op) => op.release(), options);
-    const days = async (key) => (await client.dedupInfo(`hapax:${key}`)).retain_ms / dayMs;
+    const days = async (key) => (await fieldOf(server.db, `hapax:${key}`, 'retain_ms')) / dayMs;
     assert.deepEqual(
       [await days((await unknown(client, options)).key), await days(done), await days(released)],
       [unknownDays, doneDays, doneDays],

@@ -183,6 +183,35 @@ describe('run', { concurrency: true }, () => {
     });
   }
 
+  test('after nothing was done, another fingerprint runs, unless the server is too old', async (t) => {
+    for (const mode of ['hold', 'lease']) {
+      const older = connect(t, { mode });
+      const send = older.connection.send.bind(older.connection);
+      older.connection.send = (...args) => send(...args.map((word) => (word === 'FORGET' ? 'NEWER' : word)));
+      for (const client of [connect(t, { mode }), new MemoryStore().client({ mode }), older]) {
+        const [declined, failed] = [newKey(), newKey()];
+        await assert.rejects(client.run(declined, fail, { fingerprint: 'visa', nothingDoneOn: [Error] }), /declined/);
+        await assert.rejects(client.run(failed, fail, { fingerprint: 'visa' }), /declined/);
+        await assert.rejects(client.run(failed, never, { fingerprint: 'amex' }), hapax.KeyReusedError);
+        if (client === older)
+          await assert.rejects(client.run(declined, never, { fingerprint: 'amex' }), hapax.KeyReusedError);
+        const fingerprint = client === older ? 'visa' : 'amex';
+        assert.equal((await client.run(declined, () => 'paid', { fingerprint })).value, 'paid');
+      }
+    }
+  });
+
+  test('a record of another mode is named as such', async (t) => {
+    for (const [before, after] of [
+      ['hold', 'strict'],
+      ['strict', 'hold'],
+    ]) {
+      const key = newKey();
+      await connect(t).run(key, () => 1, { mode: before });
+      await assert.rejects(connect(t).run(key, never, { mode: after }), { code: 'BADRECORD', message: /another mode/ });
+    }
+  });
+
   test('a value is refused if JSON would lose a part of it', async (t) => {
     const client = connect(t);
     class Account {
@@ -375,11 +404,10 @@ describe('run', { concurrency: true }, () => {
     const bad = [
       new Map(),
       { a: [new Set([1])] },
-      new Date(),
+      new Date(NaN),
+      Object.assign(new Date(), { zone: 'CET' }),
       new (class Order {})(),
       NaN,
-      1n,
-      { a: undefined },
       Array(1),
       '\ud800',
       { a: Buffer.alloc(1) },

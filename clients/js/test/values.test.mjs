@@ -103,10 +103,12 @@ test('errors have the key, the id, and whether a retry can help', async () => {
     'NothingDoneError',
     true,
   );
+  await client.run('used', () => 1);
   await check(
-    client.run('outer', () => client.run('k', never, { fingerprint: 1 })),
+    client.run('outer', () => client.run('used', never, { fingerprint: 1 })),
     'KeyReusedError',
     false,
+    'used',
   );
   store.makeNextOutcomeUnknown();
   await check(

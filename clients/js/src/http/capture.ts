@@ -2,9 +2,10 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Attempt } from '../attempt.js';
 import { hasBody, type HeaderMap, Reason, type Reply } from '../stored.js';
-import { isAnswer, isRefusal, releaseIfNothingDone, saysNothingDone } from '../thrown.js';
-import type { Guard, Incoming, Thrown } from './guard.js';
+import { describeError, releaseIfNothingDone, saysNothingDone, type Thrown } from '../thrown.js';
+import type { Guard, Incoming } from './guard.js';
 import type { Body } from './identity.js';
+import type { Placement } from './methods.js';
 import {
   headerLines,
   hideAcceptEncoding,
@@ -32,8 +33,10 @@ export class Exchange<R extends NodeRequest> {
     readonly request: R,
     readonly req: IncomingMessage,
     readonly res: ServerResponse,
+    placement?: Placement,
   ) {
     this.#incoming = {
+      placement,
       request,
       method: request.method,
       target: request.originalUrl,
@@ -189,16 +192,18 @@ export class Capture<R extends NodeRequest> {
     this.#hasSucceeded = this.res.statusCode < 400;
   }
 
+  /** An interceptor has thrown after the handler's success, so its error cannot say that nothing was done. */
+  noteLateError(): void {
+    this.#thrown = { chosen: false };
+  }
+
   noteError(error: unknown, keeps5xx: boolean): void {
     this.#error = this.attempt.verdict === 'unknown' && error !== this.#error ? undefined : error;
     if (error === 'route' || error === 'router') return; // these only skip handlers
     // A failure stays one if the error handler of an inner router passes on another error.
-    const { chosen = true, refused = true } = this.#thrown ?? {};
-    this.#thrown = {
-      chosen: chosen && isAnswer(error),
-      refused: refused && isRefusal(error, this.res.statusCode),
-      keeps5xx,
-    };
+    const now = describeError(error, this.res.statusCode);
+    const { chosen, refusedWith } = this.#thrown ?? now;
+    this.#thrown = { chosen: chosen && now.chosen, refusedWith: now.refusedWith && refusedWith, keeps5xx };
   }
 
   #writeHead([status, ...rest]: unknown[]): ServerResponse {
@@ -279,8 +284,7 @@ export class Capture<R extends NodeRequest> {
       this.attempt.verdict = undefined; // error handlers call outcomeUnknown() for all errors, but the thrower knows better
       releaseIfNothingDone(this.attempt, this.#error);
     }
-    if (this.#hasSucceeded && head.status >= 400)
-      this.#thrown ??= { chosen: false, refused: false, afterHandler: true };
+    if (this.#hasSucceeded && head.status >= 400) this.#thrown ??= { chosen: false, afterHandler: true };
     this.guard
       .end(this.request, this.attempt, this.outer, head, body, this.#thrown)
       .then((problem) => this.#send(head, problem))

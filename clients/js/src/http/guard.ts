@@ -7,20 +7,8 @@ import { OwnershipLostError } from '../errors.js';
 import { checkRange } from '../options.js';
 import { checkReconcile, type Reconciler } from '../reconciler.js';
 import { type Settings, type OperationOptions, optionsOf, withSettings } from '../settings.js';
-import {
-  canonicalName,
-  decode,
-  decodeReply,
-  encodeDone,
-  encodeReply,
-  hasBody,
-  type HeaderMap,
-  maxResultBytes,
-  neverReplayed,
-  Reason,
-  type Reply,
-} from '../stored.js';
-import { releaseIfNothingDone } from '../thrown.js';
+import { canonicalName, decode, decodeReply, type HeaderMap, maxResultBytes, Reason, type Reply } from '../stored.js';
+import { releaseIfNothingDone, type Thrown } from '../thrown.js';
 import { corsHeaders, CorsMemory } from './cors.js';
 import { echo } from './echo.js';
 import {
@@ -36,10 +24,12 @@ import {
   splitTarget,
   type Target,
 } from './identity.js';
+import { Methods, type Placement } from './methods.js';
 import { checkHttpOptions, httpOptionNames, type HttpOptions } from './options.js';
 import { bodyNotStored, Problem, type Profile, whyNotReplayable } from './problem.js';
 import { toReply } from './reconciled.js';
 import { followRedirects, isRedirect, redirectsToItself } from './redirect.js';
+import { over, ResponseEncoder } from './replay.js';
 import { ScopeReader } from './scope.js';
 
 /** A request, as each framework's adapter describes it. */
@@ -56,44 +46,9 @@ export interface Incoming<R> {
   sentHeader?: (name: string) => string[];
   body(maxBytes: number): Body | Promise<Body>;
   left(): boolean;
+  /** Undefined if the adapter is on a whole application. */
+  placement?: Placement;
 }
-
-/** The handler has thrown. */
-export interface Thrown {
-  /** Express leaves it out, and looks for a NothingDoneError itself. */
-  error?: unknown;
-  /** It has thrown a response or an HTTPException. */
-  chosen: boolean;
-  /** It has refused the request on purpose. */
-  refused: boolean;
-  /** Without a reconciler, a 5xx counts like one that the handler has sent. Express did so in release f33a9124. */
-  keeps5xx?: boolean;
-  /** The handler had finished, and sending its value has failed. So the response ends the operation, whatever its status. */
-  afterHandler?: boolean;
-}
-
-const replayable = [
-  'allow',
-  'cache-control',
-  'content-disposition',
-  'content-encoding',
-  'content-language',
-  'content-location',
-  'content-type',
-  'etag',
-  'expires',
-  'last-modified',
-  'link',
-  'location',
-  'retry-after',
-  'vary',
-  'www-authenticate',
-  'x-content-type-options',
-  ...corsHeaders,
-];
-
-/** Outer middleware and the handler each add values to these. */
-const cumulative = ['link', 'vary'];
 
 /** These statuses ask the client to send the same request again. */
 const askAgain = [401, 403, 407, 408, 411, 417, 419, 421, 425, 426, 428, 429, 431];
@@ -119,16 +74,16 @@ export class Guard<R extends object> {
   readonly maxBodyBytes: number;
   readonly maxResponseBytes: number;
   readonly cors = new CorsMemory();
-  readonly #scopeReader = new ScopeReader();
+  readonly #scopeReader: ScopeReader<R>;
   readonly #client: AnyClient;
   readonly #config: HttpOptions<R>;
   readonly #settings: Required<Settings>;
   readonly #profile: Profile;
   readonly #header: string;
   readonly #optional: boolean;
-  readonly #methods: string[];
+  readonly #methods: Methods;
   readonly #fingerprintHeaders: string[];
-  readonly #replayHeaders: Set<string>;
+  readonly #encoder: ResponseEncoder;
 
   constructor(client: AnyClient, options: HttpOptions<R>) {
     if (!client?.runner) throw new TypeError('The middleware needs a Client of Hapax: new Client(redis)');
@@ -139,9 +94,9 @@ export class Guard<R extends object> {
     this.#profile = options.profile ?? 'ietf';
     this.#header = options.header ?? 'Idempotency-Key';
     this.#optional = options.optional ?? (this.#profile === 'stripe' && !options.key);
-    this.#methods = (options.methods ?? ['POST', 'PATCH']).map((method) => method.toUpperCase());
+    this.#methods = new Methods(options.methods, this.#optional);
+    this.#scopeReader = new ScopeReader(options, (error, request) => this.report(error, request));
     this.#fingerprintHeaders = [...new Set(options.fingerprintHeaders?.map(canonicalName))].sort();
-    this.#replayHeaders = new Set([...replayable, ...(options.replayHeaders ?? [])].map((name) => name.toLowerCase()));
     this.maxBodyBytes = checkRange('maxBodyBytes', options.maxBodyBytes ?? 2 ** 20, 0, 2 ** 28);
     this.maxResponseBytes = checkRange(
       'maxResponseBytes',
@@ -149,13 +104,17 @@ export class Guard<R extends object> {
       0,
       maxResultBytes - 2 ** 16,
     );
+    this.#encoder = new ResponseEncoder(options.storeBody ?? true, this.maxResponseBytes, options.replayHeaders);
     if (/[{}]/.test(this.#settings.prefix)) throw new TypeError('prefix has a brace, which would change the hash tag');
     checkReconcile(options.reconcile, this.#settings.mode);
   }
 
-  protects(incoming: Pick<Incoming<R>, 'method' | 'header'>): boolean {
-    const mayHaveKey = () => this.#config.key !== undefined || incoming.header(this.#header.toLowerCase()).length > 0;
-    return this.#methods.includes(incoming.method) && (!this.#optional || mayHaveKey());
+  protects(incoming: Pick<Incoming<R>, 'method' | 'target' | 'header' | 'placement'>): boolean {
+    const hasHeader = () => incoming.header(this.#header.toLowerCase()).length > 0;
+    const need = this.#methods.needOf(incoming);
+    if (need === 'required' || (need !== 'none' && (this.#config.key || hasHeader()))) return true;
+    this.#methods.warnUnprotected(incoming, hasHeader);
+    return false;
   }
 
   /**
@@ -212,9 +171,9 @@ export class Guard<R extends object> {
     const { request, method, header, sentHeader = header } = incoming;
     const config = this.#config;
     let body = config.key && (await incoming.body(this.maxBodyBytes));
-    const key = body ? await this.#ownKey(request, body) : parseKey(header(this.#header.toLowerCase()), this.#profile);
+    const key = body ? await this.#ownKey(incoming, body) : parseKey(header(this.#header.toLowerCase()), this.#profile);
     if (!key) return undefined;
-    const caller = await this.#caller(request);
+    const caller = await this.#scopeReader.callerOf(incoming);
     body ??= await incoming.body(this.maxBodyBytes);
     const target = splitTarget(incoming.target);
     const sent = incoming.sentTarget ? splitTarget(incoming.sentTarget) : target;
@@ -269,7 +228,7 @@ export class Guard<R extends object> {
         reconcile: (attempt) => reconcile(attempt, request),
         encode: async (value) => {
           const { status, headers, body } = await toReply(value);
-          return this.#encode(status, this.#ownHeaders(new Map(), headers), body);
+          return this.#encoder.encode(new Map(), { status, headers }, body);
         },
         keepsLonger: (result) => isRedirect(decodeReply(result)?.status),
       }
@@ -277,17 +236,19 @@ export class Guard<R extends object> {
   }
 
   /** Returns the bytes of the key that the user's function finds, one in each character, as a header has them. */
-  async #ownKey(request: R, body: Body): Promise<string> {
-    let key;
+  async #ownKey(incoming: Incoming<R>, body: Body): Promise<string> {
+    const [{ request }, need] = [incoming, this.#methods.needOf(incoming)];
+    let key = '';
     try {
       key = unicode(
         textFrom('key', await this.#config.key?.(request, Buffer.isBuffer(body) ? body : Buffer.from(body.json))),
       );
     } catch (error) {
       this.report(error, request);
-      throw new Problem('malformed-key', 'the key of the request could not be read');
+      if (need !== 'implied') throw new Problem('malformed-key', 'the key of the request could not be read');
     }
-    if (!key && !this.#optional) throw new Problem('missing-key', 'the request has no key');
+    if (!key && need === 'required') throw new Problem('missing-key', 'the request has no key');
+    if (!key) this.#methods.warnUnprotected(incoming, () => false);
     return Buffer.from(key).toString('latin1');
   }
 
@@ -297,18 +258,6 @@ export class Guard<R extends object> {
     if (typeof own !== 'string' && !(own instanceof Uint8Array))
       throw new TypeError('fingerprint must return text or bytes');
     return digest(['hapax-httpidem-own-fingerprint-v1', own]);
-  }
-
-  async #caller(request: R): Promise<string> {
-    const { scope } = this.#config;
-    if (scope === 'shared') return '';
-    try {
-      const caller = this.#scopeReader.textOf(await scope(request), (warning) => this.report(warning, request));
-      if (caller) return caller;
-    } catch (error) {
-      this.report(error, request);
-    }
-    throw new Problem('unknown-caller');
   }
 
   /** Reports whether a response ends the operation. */
@@ -321,6 +270,10 @@ export class Guard<R extends object> {
       headers.has('retry-after') &&
       (this.#profile !== 'ietf' || headers.get('content-type')?.[0] === 'application/problem+json');
     if (attempt.verdict || passedOn || (sent && redirectsToItself(sent, head))) return false;
+    return this.#storesStatus(status);
+  }
+
+  #storesStatus(status: number): boolean {
     if (this.#config.storeStatus) return this.#config.storeStatus(status);
     if (status < 500) return !askAgain.includes(status);
     return this.#profile === 'stripe' || (this.#profile === 'ietf' && this.#settings.mode === 'hold');
@@ -357,8 +310,7 @@ export class Guard<R extends object> {
     }
     try {
       // Only a redirect leads to the operation after it, so it must stay while that outcome can be unknown.
-      if (stores)
-        await attempt.complete(this.#encode(status, this.#ownHeaders(outer, headers), body), isRedirect(status));
+      if (stores) await attempt.complete(this.#encoder.encode(outer, head, body), isRedirect(status));
       else if (attempt.verdict === 'unknown') await attempt.giveUp();
       else await attempt.release(status, attempt.verdict ? Reason.neverRan : Reason.excluded);
     } catch (error) {
@@ -378,11 +330,14 @@ export class Guard<R extends object> {
   }
 
   /** The response to an error is not the handler's word that nothing was done. */
-  #leavesUnknown({ chosen, refused, keeps5xx }: Thrown, status: number, stores: boolean): boolean {
+  #leavesUnknown({ chosen, refusedWith, keeps5xx }: Thrown, status: number, stores: boolean): boolean {
+    // An error handler may turn one refusal into another, such as 403 into 401, but not a 404 into a 429.
+    const refused =
+      refusedWith !== undefined && (refusedWith === status || (refusedWith < 500 && !this.#storesStatus(refusedWith)));
     if (!stores && !refused && this.#settings.mode === 'hold') return true;
     if (status < 500 || (keeps5xx && !this.#config.reconcile)) return false;
     // A 5xx counts only if the handler chose it, and if it is not the 504 of a timeout.
-    return !(stores && chosen && status !== 504);
+    return !(stores && chosen && (refusedWith ?? 0) >= 500 && status !== 504);
   }
 
   /** Ends an operation whose handler has failed without a whole response. Never throws. */
@@ -391,41 +346,6 @@ export class Guard<R extends object> {
     await (attempt.verdict === 'nothing-done' ? attempt.release() : attempt.giveUp()).catch((error: unknown) =>
       this.report(error, request),
     );
-  }
-
-  #encode(status: number, headers: HeaderMap, body: Buffer | number): Buffer {
-    if (this.#config.storeBody === false) {
-      const location = isRedirect(status) && headers.get('location');
-      // The stored format has no reason of its own for this.
-      if (!location) return encodeDone(status, Reason.tooLarge);
-      return encodeReply({ status, headers: new Map([['location', location]]), body: Buffer.alloc(0) });
-    }
-    if (typeof body === 'number') return encodeDone(status, body);
-    const result =
-      body.length <= this.maxResponseBytes &&
-      encodeReply({ status, headers, body: hasBody(status) ? body : Buffer.alloc(0) });
-    return result && result.length <= maxResultBytes - 256 ? result : encodeDone(status, Reason.tooLarge);
-  }
-
-  /** Leaves out what outer middleware has set, because it sets that again for each retry. */
-  #ownHeaders(outer: HeaderMap, sent: HeaderMap): HeaderMap {
-    const hopByHop = sent
-      .get('connection')
-      ?.join()
-      .toLowerCase()
-      .split(',')
-      .map((name) => name.trim());
-    const own: HeaderMap = new Map();
-    for (const [name, values] of sent) {
-      const wanted = this.#replayHeaders.has(name) || (this.#replayHeaders.has('*') && !neverReplayed.has(name));
-      if (!wanted || hopByHop?.includes(name)) continue;
-      const before = name === 'content-type' ? [] : (outer.get(name) ?? []);
-      const kept = before.every((value, i) => value === values[i]);
-      const added =
-        kept && (cumulative.includes(name) || before.length === values.length) ? values.slice(before.length) : values;
-      if (added.length > 0) own.set(name, added);
-    }
-    return own;
   }
 
   #problem(kind: Problem['kind'], error: unknown, request: R): Problem {
@@ -467,13 +387,4 @@ function readAnswer(answer: Attempt | Refusal, storesBody: boolean): Attempt | R
   if (!('reason' in stored)) return stored;
   const detail = stored.reason === Reason.tooLarge && !storesBody ? bodyNotStored : whyNotReplayable[stored.reason];
   throw new Problem('not-replayable', detail, stored.status);
-}
-
-/** Returns the reply with the headers of outer middleware below its own. */
-function over(outer: HeaderMap, reply: Reply): Reply {
-  const headers = new Map(outer);
-  for (const [name, values] of reply.headers) {
-    headers.set(name, cumulative.includes(name) ? [...(outer.get(name) ?? []), ...values] : values);
-  }
-  return { ...reply, headers };
 }

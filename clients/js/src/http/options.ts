@@ -15,12 +15,19 @@ type MaybeText = string | null | undefined;
 export interface HttpOptions<R> extends Settings {
   /**
    * The caller that authentication has proven, because two callers can use the same key. Without one, the request
-   * gets 403. With `shared`, anybody who knows a key and its request can read the response.
+   * gets 403, and if the function meets an outage, 503. If each host has its own users, return the host too.
+   * With `shared`, anybody who knows a key and its request can read the response.
    * @example scope: (req) => req.user.id
    */
   scope: 'shared' | ((request: R) => Caller | Promise<Caller>);
   /**
-   * The methods that need a key. Default: POST and PATCH.
+   * Accepts a scope that looks as if it had lost its id, such as `user:undefined`. Otherwise such a request gets 403.
+   * @example verbatimScope: true // `alice:null` is a user without an organization
+   */
+  verbatimScope?: boolean;
+  /**
+   * The methods that need a key. Default: POST and PATCH. On one route, the default also protects a PUT or DELETE that
+   * has a key.
    * @example methods: ['POST', 'PATCH', 'DELETE']
    */
   methods?: string[];
@@ -123,6 +130,7 @@ export interface HttpOptions<R> extends Settings {
 export const httpOptionNames = [
   ...settingNames,
   'scope',
+  'verbatimScope',
   'methods',
   'optional',
   'profile',
@@ -156,7 +164,14 @@ export function checkHttpOptions<R>(options: HttpOptions<R>, strict = false): vo
     options?.scope !== 'shared' && typeof options?.scope !== 'function',
     "scope is required: a function that returns the caller, or 'shared'",
   );
-  for (const name of ['optional', 'canonicalJSON', 'perRoute', 'storeBody', 'noUpgradeMarks'] as const) {
+  for (const name of [
+    'verbatimScope',
+    'optional',
+    'canonicalJSON',
+    'perRoute',
+    'storeBody',
+    'noUpgradeMarks',
+  ] as const) {
     refuse(typeof (options[name] ?? false) !== 'boolean', `${name} must be true or false`);
   }
   for (const name of ['key', 'route', 'fingerprint', 'storeStatus', 'label', 'onError'] as const) {

@@ -1,8 +1,9 @@
 // What Hono and other handlers of Request share.
 import { hasBody, type HeaderMap, Reason, type Reply } from '../stored.js';
-import { isAnswer, isRefusal, responseOf } from '../thrown.js';
+import { describeError, responseOf, type Thrown } from '../thrown.js';
 import { collect, discard } from './collect.js';
-import type { Guard, Thrown } from './guard.js';
+import type { Guard } from './guard.js';
+import type { Placement } from './methods.js';
 import { Problem, tooLarge } from './problem.js';
 
 export function toHeaderMap(headers: Headers): HeaderMap {
@@ -42,13 +43,15 @@ export interface Exchange<R> {
   context: R;
   request: Request;
   sentTarget?: string;
+  placement?: Placement;
   outer: HeaderMap;
   body: (maxBytes: number) => Promise<Buffer>;
   /** Returns the response, and the error if an error handler has made it. */
   handle: () => Promise<{ response: Response; error?: unknown }>;
 }
 
-export const describe = (request: Request) => ({
+export const describe = (request: Request, placement?: Placement) => ({
+  placement,
   method: request.method,
   target: request.url,
   header: (name: string) => [request.headers.get(name)].filter((value) => value !== null),
@@ -62,11 +65,11 @@ export function learnCors<R extends object>(guard: Guard<R>, request: Request, r
 
 export async function serve<R extends object>(
   guard: Guard<R>,
-  { context, request, sentTarget, outer, body, handle }: Exchange<R>,
+  { context, request, sentTarget, placement, outer, body, handle }: Exchange<R>,
 ): Promise<Response> {
   const left = () => request.signal.aborted;
   const attempt = await guard.begin(
-    Object.assign(describe(request), { request: context, sentTarget, body, left }),
+    Object.assign(describe(request, placement), { request: context, sentTarget, body, left }),
     outer,
   );
   if (!attempt) return (await handle()).response;
@@ -90,11 +93,7 @@ export async function serve<R extends object>(
     response = handled.response;
     const { error } = handled;
     if (error !== undefined)
-      thrown = {
-        error,
-        chosen: rethrow !== undefined || isAnswer(error),
-        refused: rethrow !== undefined || isRefusal(error),
-      };
+      thrown = { error, ...(rethrow ? { chosen: true, refusedWith: response.status } : describeError(error)) };
     if (!rethrow) learnCors(guard, request, response);
     headers = toHeaderMap(response.headers);
     sent = response.body ? await collect(response.body, guard.maxResponseBytes) : Buffer.alloc(0);

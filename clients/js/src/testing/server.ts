@@ -35,6 +35,7 @@ interface Strict {
 type Entry =
   | Claim
   | Strict
+  | { type: 'NOTE'; expiresAt: number; text: Word }
   | { type: 'ONCE'; expiresAt: number }
   | { type: 'LIMIT'; expiresAt: number; fullAt: bigint; limit: bigint };
 
@@ -54,6 +55,7 @@ export class MemoryServer {
   execute([name, key = '', ...args]: Word[]): Response {
     this.#now = Math.floor(this.clock.now());
     const [action = '', ...rest] = args;
+    if (name === 'DEDUP' && key === 'SCAN' && action === '0') return ['0', this.#unknownKeys(parseOptions(rest).MATCH)];
     switch (name === 'DEDUP' || name === 'IDEM' ? `${name} ${action}` : name) {
       case 'DEDUP CLAIM':
         return this.#claim(key, rest);
@@ -70,12 +72,12 @@ export class MemoryServer {
         return this.#strict(key, action, rest);
       case 'IDEM INFO':
         return this.#strictInfo(key, rest.length > 0);
-      case 'GET': // only a strict release sends this and DELEX, and it compares the owner
-        return this.#find(key, 'IDEM')?.owner ?? null;
+      case 'GET': // a strict release sends this and DELEX, and compares the owner
+        return (key.includes('\xff') ? this.#find(key, 'NOTE')?.text : this.#find(key, 'IDEM')?.owner) ?? null;
       case 'DELEX':
         return Number(this.#find(key, 'IDEM')?.owner === rest[0] && this.#entries.delete(key));
-      case 'SET': // the reconciler's note, which only operators read
-        return 'OK';
+      case 'SET':
+        return this.#note(key, action, parseOptions(rest));
       case 'ONCE':
         return this.#once(key, integer(action, 1, 366 * dayMs));
       case 'LIMIT':
@@ -99,6 +101,19 @@ export class MemoryServer {
 
   #stateOf({ state, hold, endsAt }: Claim): Claim['state'] | 'unknown' {
     return state === 'claimed' && hold && endsAt <= this.#now ? 'unknown' : state;
+  }
+
+  /** The pattern is an escaped prefix and a star. */
+  #unknownKeys(pattern = '*'): Word[] {
+    const prefix = pattern.slice(0, -1).replace(/\\(.)/gs, '$1');
+    const isUnknown = (entry: Entry) => entry.type === 'DEDUP' && this.#stateOf(entry) === 'unknown';
+    return [...this.#entries].filter(([key, entry]) => key.startsWith(prefix) && isUnknown(entry)).map(([key]) => key);
+  }
+
+  #note(key: Word, text: Word, options: Record<Word, Word | undefined>): Response {
+    if ('NX' in options && this.#find(key, 'NOTE')) return null;
+    this.#entries.set(key, { type: 'NOTE', text, expiresAt: this.#now + Number(options.PX) });
+    return 'OK';
   }
 
   #claim(key: Word, [lease, ...rest]: Word[]): Response {
@@ -151,6 +166,7 @@ export class MemoryServer {
     const options = parseOptions(rest);
     if ('RECONCILED' in options && this.#stateOf(claim) !== 'unknown')
       throw new Error('STALE The outcome of this claim is not unknown');
+    if ('FORGET' in options) claim.fingerprint = '';
     claim.state = action === 'ACCEPT' ? 'accepted' : 'released';
     [claim.result, claim.endsAt, claim.retainMs] = [
       options.RESULT,
@@ -236,7 +252,8 @@ function integer(word: Word | number | undefined, min: number, max: number): num
 
 function parseOptions(words: Word[]): Record<Word, Word | undefined> {
   const options: Record<Word, Word | undefined> = {};
-  for (let name; (name = words.shift());) options[name] = name === 'HOLD' || name === 'RECONCILED' ? '' : words.shift();
+  for (let name; (name = words.shift());)
+    options[name] = ['HOLD', 'RECONCILED', 'FORGET', 'NX'].includes(name) ? '' : words.shift();
   return options;
 }
 

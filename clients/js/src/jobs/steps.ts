@@ -1,8 +1,8 @@
-import type { Attempt, Refusal } from './attempt.js';
-import { sleep } from './clock.js';
-import { digest } from './digest.js';
-import type { Runner } from './runner.js';
-import { claimRetentionMs, maxRetentionMs, type OperationOptions } from './settings.js';
+import type { Attempt, Refusal } from '../attempt.js';
+import { sleep } from '../clock.js';
+import { digest } from '../digest.js';
+import type { Runner } from '../runner.js';
+import { claimRetentionMs, maxRetentionMs, type OperationOptions } from '../settings.js';
 
 interface Updatable {
   updateData?(data: never): Promise<void>;
@@ -56,9 +56,12 @@ export class Steps {
     this.#fingerprint = (this.#resumed && record?.fingerprint?.slice(this.#job.length)) || options.fingerprint;
     if (answer.state === 'conflict') {
       if (!this.#resumed) return answer;
-      const resumed = await this.#runner.begin({ ...options, fingerprint: this.#fingerprint });
-      // A reconciler or an operator may have ended the operation, and the record must not outlast it by weeks.
-      if (resumed.state === 'done') void this.#write(options.retentionMs);
+      const resumed = await this.#runner.begin({
+        ...options,
+        fingerprint: this.#fingerprint,
+        reconciler: options.reconciler && { ...options.reconciler, forgets: false },
+      });
+      if (resumed.state === 'done') void this.shorten(); // a reconciler or an operator may have ended it
       return resumed;
     }
     if (!record || this.#resumed) return answer;
@@ -66,14 +69,27 @@ export class Steps {
     return { state: 'running' };
   }
 
+  /** Reports whether this job has taken a step in an earlier delivery. */
+  async load(): Promise<boolean> {
+    const { fingerprint = '' } = (await this.#runner.look(this.#record)) ?? {};
+    this.#fingerprint = fingerprint.slice(this.#job.length);
+    return (this.#resumed = fingerprint.startsWith(this.#job));
+  }
+
+  /** The outcome is no longer unknown, and the record must not outlast the operation by weeks. */
+  async shorten(): Promise<void> {
+    if (this.#resumed) await this.#write(this.options.retentionMs);
+  }
+
   /** Runs the job's code, and writes the record if the job changes its data. */
   async watch<T>(job: Updatable, attempt: Attempt, run: () => Promise<T>): Promise<T> {
     // If the process dies, the record must last as long as the unknown outcome.
     const openMs = claimRetentionMs(this.options);
     if (this.#resumed && openMs > this.options.retentionMs) void this.#write(openMs);
+    attempt.keepsFingerprint = this.#resumed;
     const updateData = job.updateData?.bind(job);
     const value = async (data: never) => {
-      this.#resumed = true;
+      this.#resumed = attempt.keepsFingerprint = true;
       await Promise.all([this.#write(openMs), updateData?.(data)]);
     };
     if (updateData)

@@ -1,0 +1,69 @@
+// Which requests are protected, and a warning about those that the user may expect to be (E4).
+import { warn } from '../options.js';
+import { splitTarget } from './identity.js';
+
+/** Where an adapter is that is not on a whole application. */
+export interface Placement {
+  /** The handler's name, or the pattern of its route. */
+  name: string;
+  /** The adapter may also get other methods, so a GET is no mistake. */
+  mayServeMore?: boolean;
+  /** The handler has taken the place of the one that had the adapter. */
+  isOverride?: boolean;
+}
+
+/** `implied` is like `optional`, but the user has not chosen it: earlier releases let these requests pass. */
+type Need = 'required' | 'optional' | 'implied' | 'none';
+
+interface Placed {
+  method: string;
+  target: string;
+  placement?: Placement;
+}
+
+const putOrDelete = (method: string): boolean => method === 'PUT' || method === 'DELETE';
+
+export class Methods {
+  readonly #listed: string[];
+  readonly #isDefault: boolean;
+  readonly #optional: boolean;
+  readonly #warned = new Set<string>();
+
+  constructor(listed: string[] | undefined, optional: boolean) {
+    this.#listed = (listed ?? ['POST', 'PATCH']).map((method) => method.toUpperCase());
+    this.#isDefault = !listed;
+    this.#optional = optional;
+  }
+
+  /** Says whether a request needs a key. */
+  needOf({ method, placement }: Placed): Need {
+    if (this.#listed.includes(method))
+      return this.#optional ? 'optional' : placement?.isOverride ? 'implied' : 'required';
+    return this.#isDefault && placement && putOrDelete(method) ? 'implied' : 'none';
+  }
+
+  /** Warns once for each handler and method, unless the options ask for a request like this one to pass. */
+  warnUnprotected(request: Placed, hasKey: () => boolean): void {
+    const { method, target, placement } = request;
+    const place = `${method} ${placement?.name ?? ''}`;
+    const why = !this.#warned.has(place) && this.#whyUnprotected(request, hasKey);
+    if (!why) return;
+    this.#warned.add(place);
+    warn(
+      `${method} ${splitTarget(target).path}${placement?.name ? ` (${placement.name})` : ''} runs unprotected, ${why}`,
+    );
+  }
+
+  #whyUnprotected(request: Placed, hasKey: () => boolean): string | false {
+    const { method, placement } = request;
+    if (this.needOf(request) === 'implied') {
+      const remedy = placement?.isOverride
+        ? 'put Idempotent on this method too'
+        : `add ${method} to the option methods`;
+      return !this.#optional && `because it has no key. To require one, ${remedy}`;
+    }
+    const isExpected =
+      method === 'GET' ? placement && (!placement.mayServeMore || hasKey()) : putOrDelete(method) && hasKey();
+    return this.#isDefault && Boolean(isExpected) && `because the option methods does not list ${method}`;
+  }
+}

@@ -1,0 +1,94 @@
+// Which parts of a response are stored, and how a replay gets the others from outer middleware.
+import {
+  encodeDone,
+  encodeReply,
+  hasBody,
+  type HeaderMap,
+  maxResultBytes,
+  neverReplayed,
+  Reason,
+  type Reply,
+} from '../stored.js';
+import { corsHeaders } from './cors.js';
+import { isRedirect } from './redirect.js';
+
+const replayable = [
+  'allow',
+  'cache-control',
+  'content-disposition',
+  'content-encoding',
+  'content-language',
+  'content-location',
+  'content-type',
+  'etag',
+  'expires',
+  'last-modified',
+  'link',
+  'location',
+  'retry-after',
+  'vary',
+  'www-authenticate',
+  'x-content-type-options',
+  ...corsHeaders,
+];
+
+/** Outer middleware and the handler each add values to these. */
+const cumulative = ['link', 'vary'];
+
+export class ResponseEncoder {
+  readonly #replayHeaders: Set<string>;
+
+  constructor(
+    readonly storesBody: boolean,
+    readonly maxResponseBytes: number,
+    replayHeaders: string[] = [],
+  ) {
+    this.#replayHeaders = new Set([...replayable, ...replayHeaders].map((name) => name.toLowerCase()));
+  }
+
+  /** `outer` are the headers that the response had before the handler. `body` is a Reason if it cannot be kept. */
+  encode(outer: HeaderMap, { status, headers: sent }: Omit<Reply, 'body'>, body: Buffer | number): Buffer {
+    const headers = this.#ownHeaders(outer, sent);
+    if (!this.storesBody) {
+      const location = isRedirect(status) && headers.get('location');
+      // The stored format has no reason of its own for this.
+      if (!location) return encodeDone(status, Reason.tooLarge);
+      return encodeReply({ status, headers: new Map([['location', location]]), body: Buffer.alloc(0) });
+    }
+    if (typeof body === 'number') return encodeDone(status, body);
+    const result =
+      body.length <= this.maxResponseBytes &&
+      encodeReply({ status, headers, body: hasBody(status) ? body : Buffer.alloc(0) });
+    return result && result.length <= maxResultBytes - 256 ? result : encodeDone(status, Reason.tooLarge);
+  }
+
+  /** Leaves out what outer middleware has set, because it sets that again for each retry. */
+  #ownHeaders(outer: HeaderMap, sent: HeaderMap): HeaderMap {
+    const hopByHop = sent
+      .get('connection')
+      ?.join()
+      .toLowerCase()
+      .split(',')
+      .map((name) => name.trim());
+    const own: HeaderMap = new Map();
+    for (const [name, values] of sent) {
+      const wanted = this.#replayHeaders.has(name) || (this.#replayHeaders.has('*') && !neverReplayed.has(name));
+      if (!wanted || hopByHop?.includes(name)) continue;
+      const before = name === 'content-type' ? [] : (outer.get(name) ?? []);
+      const kept = before.every((value, i) => value === values[i]);
+      const added =
+        kept && (cumulative.includes(name) || before.length === values.length) ? values.slice(before.length) : values;
+      if (added.length > 0) own.set(name, added);
+    }
+    return own;
+  }
+}
+
+/** Returns the reply with the headers of outer middleware below its own. */
+export function over(outer: HeaderMap, reply: Reply): Reply {
+  const headers = new Map(outer);
+  for (const [name, values] of reply.headers) {
+    headers.set(name, cumulative.includes(name) ? [...(outer.get(name) ?? []), ...values] : values);
+  }
+  return { ...reply, headers };
+}

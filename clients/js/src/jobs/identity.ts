@@ -1,0 +1,92 @@
+// Which operation a job of BullMQ is.
+import type { Attempt, Refusal } from '../attempt.js';
+import { digest, parsedForm, runFingerprint } from '../digest.js';
+import { beginOrOlder, chooseId } from '../earlier.js';
+import { warnOfLostId } from '../lost-id.js';
+import type { Reconciler } from '../reconciler.js';
+import type { Runner } from '../runner.js';
+import { type OperationOptions, optionsOf, type Settings } from '../settings.js';
+import { Steps } from './steps.js';
+
+/** What the wrapper uses of BullMQ's Job. */
+export interface JobLike {
+  id?: string;
+  name?: string;
+  data: unknown;
+  opts?: { jobId?: string };
+  timestamp: number;
+  processedOn?: number;
+  repeatJobKey?: string;
+  queueQualifiedName: string;
+  moveToDelayed(timestamp: number, token?: string): Promise<void>;
+  updateData?(data: never): Promise<void>;
+}
+
+interface Identity {
+  options: OperationOptions;
+  /** The fingerprint in release f33a9124. If it is the same, the job's data does not count. */
+  olderFingerprint: string;
+  /** Earlier releases took each job with a `jobId` for an operation of its own. */
+  older?: Identity;
+}
+
+/** With the timestamp, because ids begin again when a queue is obliterated. */
+export const instanceOf = (job: JobLike): string => `${job.id}:${job.timestamp}`;
+
+export function identify<J extends JobLike>(
+  job: J,
+  config: { key?: (job: J) => string; fingerprint?: (job: J) => unknown },
+  settings: Required<Settings>,
+  reconciler?: Reconciler,
+): Identity {
+  const key = config.key ? config.key(job) : instanceOf(job);
+  if (typeof key !== 'string' || key === '')
+    throw named('UnrecoverableError', new TypeError('key must return text, and not an empty one'));
+  if (config.key || job.opts?.jobId) warnOfLostId(key);
+  const at = (key: string, fingerprint: string, labelEnd = '') => {
+    const id = `${job.queueQualifiedName}:${key}`;
+    return optionsOf(settings, id, settings.prefix + id, fingerprint, id + labelEnd, reconciler, key);
+  };
+  const withName = (content: string) => digest(['hapax-job-v1', job.queueQualifiedName, job.name ?? '', content]);
+  const content = runFingerprint(config.fingerprint ? config.fingerprint(job) : config.key && job.data);
+  const own = {
+    options: at(key, config.key || config.fingerprint ? withName(content) : content),
+    olderFingerprint: content,
+  };
+  // A scheduler chooses the ids of its jobs, and may use one again when its template changes.
+  if (config.key || !job.opts?.jobId || job.repeatJobKey) return own;
+  // parsedForm takes all that JSON.parse can return, as earlier releases did here.
+  const chosen = config.fingerprint ? content : digest([parsedForm(job.data ?? null)]);
+  const options = at(job.opts.jobId, withName(chosen), ` added at ${job.timestamp}`);
+  return { options, olderFingerprint: chosen, older: own };
+}
+
+interface Begun {
+  own: OperationOptions;
+  answer: Attempt | Refusal;
+  steps?: Steps;
+}
+
+export async function beginJob(runner: Runner, job: JobLike, identity: Identity, mark: boolean): Promise<Begun> {
+  const { options: own, olderFingerprint, older } = identity;
+  if (older && (await chooseId(runner, own, older.options, mark)) !== own) return beginJob(runner, job, older, mark);
+  if (own.fingerprint === olderFingerprint) return { own, answer: await runner.begin(own) };
+  const steps = new Steps(runner, own, instanceOf(job));
+  const answer = await steps.begin(() =>
+    older ? beginOrEdited(runner, own) : beginOrOlder(runner, own, olderFingerprint),
+  );
+  return { own, answer, steps };
+}
+
+/** An operator may change the data of a job that has failed, and retry it. The label shows that it is the same job. */
+async function beginOrEdited(runner: Runner, own: OperationOptions): Promise<[Attempt | Refusal, OperationOptions]> {
+  const answer = await runner.begin(own);
+  const record = answer.state === 'conflict' ? await runner.look(own) : undefined;
+  if (!record?.fingerprint || record.kind === 'done' || record.label !== own.label) return [answer, own];
+  const first = { ...own, fingerprint: record.fingerprint };
+  return [await runner.begin(first), first];
+}
+
+/** BullMQ acts on the name. The error keeps the `key`, `operationId` and `retryable` of its cause. */
+export const named = (name: string, cause: Error): Error =>
+  Object.assign(new Error(cause.message, { cause }), cause, { name });

@@ -1,0 +1,86 @@
+// Searches the store for unknown outcomes, as the gateway does. It never keeps the process alive between two searches.
+import { sleep } from '../clock.js';
+import { askLimitMs } from '../machine.js';
+import { warn } from '../options.js';
+import { ask } from '../reconciler.js';
+import type { Runner } from '../runner.js';
+import type { OperationOptions, Settings } from '../settings.js';
+import type { Answer } from '../store.js';
+
+/** Longer than a question and its verdict can take. */
+const turnMs = 45_000;
+const maxTurnMs = 600_000;
+
+const pauseMsOf = ({ reconcileAfterMs }: Required<Settings>): number =>
+  Math.min(Math.max(reconcileAfterMs / 2, 100), 30_000);
+
+export class Sweeper {
+  #isRunning = false;
+  #hasWarned = false;
+
+  /** It ends when `isOver` returns true, or the Redis client is closed. */
+  constructor(
+    readonly runner: Runner,
+    readonly settings: Required<Settings>,
+    readonly prefix: string,
+    readonly visit: (key: string) => Promise<void>,
+    readonly isOver: () => boolean,
+  ) {}
+
+  start(): void {
+    if (!this.#isRunning) void this.#run();
+  }
+
+  get #hasEnded(): boolean {
+    return this.isOver() || this.runner.store.closed;
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    while (!this.#hasEnded) {
+      const errors = await this.#search();
+      if (errors.length > 0 && !this.#hasWarned && !this.#hasEnded)
+        warn(`Cannot reconcile in the background. Retries still ask the reconciler. ${String(errors[0])}`);
+      this.#hasWarned = errors.length > 0;
+      await sleep(this.runner.clock, pauseMsOf(this.settings), false);
+    }
+    this.#isRunning = false;
+  }
+
+  /** An error with one operation does not keep the others waiting. */
+  async #search(): Promise<unknown[]> {
+    const errors: unknown[] = [];
+    try {
+      for await (const key of this.runner.store.unknownKeys(this.prefix, this.settings.storeTimeoutMs)) {
+        if (this.#hasEnded) break;
+        await this.visit(key).catch((error: unknown) => errors.push(error));
+      }
+    } catch (error) {
+      errors.push(error);
+    }
+    return errors;
+  }
+}
+
+/** Asks the reconciler, unless another worker has the turn. Returns the verdict if the store has applied it. */
+export async function askInTurn(
+  runner: Runner,
+  options: OperationOptions,
+  seen: Answer,
+): Promise<'done' | 'nothing-done' | undefined> {
+  const { store, clock } = runner;
+  const turn = `asked:${seen.fence}`;
+  if (runner.guarded(options.key) || !(await store.writeNote(options, turn, '', turnMs, true))) return undefined;
+  const finding = await ask(options, seen, clock, askLimitMs, false);
+  const call = { attemptId: '', limitMs: options.storeTimeoutMs };
+  const answer = await runner.track(store.resolve(options, call, seen, finding));
+  // The longer an outcome is unknown, the less often the reconciler is asked.
+  await store.writeNote(
+    options,
+    turn,
+    '',
+    Math.min(Math.max((seen.unknownForMs ?? 0) / 2, pauseMsOf(options)), maxTurnMs),
+  );
+  if (answer.error instanceof Error) throw answer.error;
+  return answer.kind === 'ok' && finding.kind !== 'unknown' ? finding.kind : undefined;
+}

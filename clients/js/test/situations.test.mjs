@@ -1,0 +1,481 @@
+// Each adapter runs the situations of conformance/testdata/situations.json in its framework.
+import 'reflect-metadata';
+import assert from 'node:assert/strict';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import net from 'node:net';
+import { after, describe, test } from 'node:test';
+import { Client, happened, NothingDoneError } from '@hapaxkv/client';
+import { idempotent } from '@hapaxkv/client/bullmq';
+import * as forExpress from '@hapaxkv/client/express';
+import * as forFastify from '@hapaxkv/client/fastify';
+import * as forFetch from '@hapaxkv/client/fetch';
+import * as forHono from '@hapaxkv/client/hono';
+import { IdempotencyInterceptor, Idempotent } from '@hapaxkv/client/nestjs';
+import { MemoryStore } from '@hapaxkv/client/testing';
+import { serve } from '@hono/node-server';
+import * as nest from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { ExpressAdapter } from '@nestjs/platform-express';
+import { FastifyAdapter } from '@nestjs/platform-fastify';
+import { Queue, UnrecoverableError, Worker } from 'bullmq';
+import express5 from 'express';
+import express4 from 'express4';
+import fastify from 'fastify';
+import { Hono } from 'hono';
+import { HTTPException } from 'hono/http-exception';
+import createError from 'http-errors';
+import { catchError, map } from 'rxjs';
+import { eventually, freePort, host, libraries, newKey, patient, root, send, startServer, waiting } from './kit.mjs';
+
+const table = JSON.parse(readFileSync(`${root}conformance/testdata/situations.json`, 'utf8'));
+const warnings = [];
+process.emitWarning = (message) => warnings.push(String(message));
+
+/** `cells` has a function for each row, which returns the result, or the reason why the situation cannot occur. */
+function runTable(rows, cells, context) {
+  assert.deepEqual(Object.keys(cells).sort(), rows.map(({ name }) => name).sort());
+  for (const { name, allowed } of rows) {
+    if (typeof cells[name] === 'string') continue;
+    test(name, async (t) => {
+      const result = (await cells[name](await context(t))) ?? 'protects';
+      assert.ok(allowed.includes(result), result);
+    });
+  }
+}
+
+async function listen(t, server) {
+  if (!server.listening) await once(server, 'listening');
+  t.after(() => server.close().closeAllConnections());
+  return server.address().port;
+}
+
+// `start` serves `handle`, which returns a status and a body. `on` is where the adapter is: `application`, `handler` or
+// `both`. `statusOf` is the error handler, which may also throw. `around` changes the handler's data.
+const withExpress = (express) => ({
+  httpError: createError,
+  // Without a reconciler, Express has always stored the 5xx of an error. The handler does not run again.
+  storesErrorPages: true,
+  start(t, { client, options, on, method, nested, handle, statusOf }) {
+    const [app, router, protect] = [
+      express().set('env', 'test'),
+      express.Router(),
+      forExpress.idempotency(client, options),
+    ];
+    if (on !== 'handler') app.use(protect);
+    (nested ? router : app)[method]('/pay', on === 'application' ? [] : protect, (req, res) => {
+      const { status, body } = handle();
+      res.status(status).json(body);
+    });
+    app.use(express.Router().use(router));
+    if (statusOf) app.use((error, req, res, next) => (error ? res.sendStatus(statusOf(error)) : next()));
+    return listen(t, app.listen(0, host));
+  },
+});
+
+const withNest = (Adapter) => ({
+  httpError: (status) => new nest.HttpException('no', status),
+  hasClasses: true,
+  async start(t, { client, options, on, method, nested, subclass, handle, statusOf, inner, around }) {
+    function pay() {
+      const { status, body } = handle();
+      if (status !== 201) throw new nest.HttpException(body, status); // how a handler of NestJS chooses a status
+      return body;
+    }
+    const decorate = (Class, ...more) => {
+      const descriptor = { value: pay.bind(), configurable: true };
+      const route = nest[method[0].toUpperCase() + method.slice(1)]('pay');
+      Object.defineProperty(
+        Class.prototype,
+        'pay',
+        Reflect.decorate([route, nest.HttpCode(201), ...more], Class.prototype, 'pay', descriptor),
+      );
+    };
+    class Base {}
+    class Payments extends Base {}
+    const interceptors = inner ? [nest.UseInterceptors({ intercept: (_, next) => next.handle().pipe(inner) })] : [];
+    decorate(Base, ...interceptors, ...(on === 'application' ? [] : [Idempotent(options)]));
+    if (subclass) decorate(Payments);
+    nest.Controller()(Payments);
+    class Shop {}
+    class Outer {}
+    nest.Module({ controllers: [Payments], providers: [{ provide: Client, useValue: client }] })(Shop);
+    nest.Module({ imports: [Shop] })(Outer);
+    const app = await NestFactory.create(nested ? Outer : Shop, new Adapter(), {
+      logger: false,
+      abortOnError: false,
+      forceCloseConnections: true,
+    });
+    t.after(() => app.close());
+    if (around) app.useGlobalInterceptors({ intercept: (_, next) => next.handle().pipe(map(around)) });
+    if (on !== 'handler') app.useGlobalInterceptors(new IdempotencyInterceptor(client, options));
+    if (statusOf)
+      app.useGlobalFilters({
+        catch: (error, context) => context.switchToHttp().getResponse().status(statusOf(error)).send('no'),
+      });
+    if (Adapter === FastifyAdapter)
+      app
+        .getHttpAdapter()
+        .getInstance()
+        .addContentTypeParser('multipart/form-data', { parseAs: 'buffer', bodyLimit: 4e6 }, async (_, body) => body);
+    await app.listen(0, host);
+    return app.getHttpServer().address().port;
+  },
+});
+
+const respond = ({ status, body }) => Response.json(body, { status });
+
+const frameworks = {
+  'Express 5': withExpress(express5),
+  'Express 4': withExpress(express4),
+  'NestJS on Express': withNest(ExpressAdapter),
+  'NestJS on Fastify': withNest(FastifyAdapter),
+  Fastify: {
+    httpError: createError,
+    hasSerializers: true,
+    async start(t, { client, options, on, method, nested, handle, statusOf, around }) {
+      const app = fastify({ forceCloseConnections: true, bodyLimit: 4e6 });
+      t.after(() => app.close());
+      app.addContentTypeParser('multipart/form-data', { parseAs: 'buffer' }, async (_, body) => body);
+      if (statusOf) app.setErrorHandler((error, request, reply) => reply.code(statusOf(error)).send('no'));
+      if (around) app.addHook('preSerialization', async (request, reply, data) => around(data));
+      const route = async (scope) => {
+        if (on === 'both') scope.register(forFastify.idempotency(client, options));
+        scope[method]('/pay', { config: on === 'application' ? {} : { idempotency: true } }, (request, reply) => {
+          const { status, body } = handle();
+          return reply.code(status).send(body);
+        });
+      };
+      // The plugin also protects a context that was registered before it.
+      app.register(nested ? async (child) => void child.register(route) : route);
+      await app.register(forFastify.idempotency(client, options)).listen({ port: 0, host });
+      return app.server.address().port;
+    },
+  },
+  Hono: {
+    httpError: (status) => new HTTPException(status),
+    start(t, { client, options, on, method, nested, handle, statusOf }) {
+      const [app, child, protect] = [new Hono(), new Hono(), forHono.idempotency(client, options)];
+      const owner = nested ? child : app;
+      owner.onError((error, c) => c.text('no', statusOf?.(error) ?? error.status ?? 500));
+      if (on !== 'handler') app.use(protect);
+      owner[method]('/pay', ...(on === 'application' ? [] : [protect]), () => respond(handle()));
+      return listen(t, serve({ fetch: app.route('/', child).fetch, port: 0, hostname: host }));
+    },
+  },
+  fetch: {
+    httpError: (status) => new Response('no', { status }),
+    // The wrapper is always on a handler, and the error handler is outside it.
+    isAlwaysInside: true,
+    start(t, { client, options, on, handle, statusOf = (error) => error.status ?? 500 }) {
+      const protect = forFetch.idempotency(client, options);
+      const handler = protect(on === 'both' ? protect(() => respond(handle())) : () => respond(handle()));
+      const fetch = (request) => handler(request).catch((error) => new Response('no', { status: statusOf(error) }));
+      return listen(t, serve({ fetch, port: 0, hostname: host }));
+    },
+  },
+};
+
+const header = (request, name) => request.req?.header?.(name) ?? request.headers.get?.(name) ?? request.headers[name];
+
+/** Returns a function that starts a service. `first` is what the handler does in its first run. */
+const shopsOf =
+  (framework) =>
+  (t) =>
+  async ({ first, options, method = 'post', ...where } = {}) => {
+    const shop = { runs: 0, logged: [] };
+    const handle = () => (++shop.runs === 1 && first?.()) || { status: 201, body: { run: shop.runs, card: 4242 } };
+    const all = {
+      scope: (request) => header(request, 'x-account'),
+      onError: (error) => shop.logged.push(error),
+      ...options,
+    };
+    const port = await framework.start(t, {
+      client: new MemoryStore().client(patient),
+      options: all,
+      on: 'application',
+      method,
+      handle,
+      ...where,
+    });
+    const noBody = ['get', 'delete'].includes(method) && { body: '', headers: { 'content-type': undefined } };
+    warnings.length = 0;
+    shop.send = (request, key = 'k') =>
+      send(port, key ?? undefined, { method: method.toUpperCase(), ...noBody, ...request });
+    shop.twice = async (...args) => [await shop.send(...args), await shop.send(...args)];
+    return shop;
+  };
+
+function assertWarnsOnce() {
+  assert.equal(warnings.length, 1, String(warnings));
+  assert.match(warnings[0], /\/pay/);
+}
+
+async function resultOf(shop, request) {
+  const [one, again] = await shop.twice(request);
+  assert.equal(one.status, 201, one.text);
+  if (shop.runs > 1) return (assertWarnsOnce(), 'warns');
+  assert.deepEqual([again.replayed, again.text, warnings], [true, one.text, []]);
+  return 'protects';
+}
+
+const throws = (error) => () => {
+  throw error;
+};
+
+function httpCells({ httpError, storesErrorPages, hasClasses, hasSerializers, isAlwaysInside }) {
+  const plain = (where, request) => async (start) => resultOf(await start(where), request);
+  const otherMethod = (method) => async (start) => {
+    assert.equal(await plain({ method, on: 'handler' })(start), 'protects');
+    return plain({ method })(start);
+  };
+  const refusedCaller = (scope, status) => async (start) => {
+    const shop = await start({ options: { scope } });
+    assert.deepEqual([(await shop.send()).status, shop.runs, shop.logged.length], [status, 0, 1]);
+  };
+  const afterError = (error, status, more) => async (start) => {
+    for (const nested of hasClasses ? [false] : [false, true]) {
+      const shop = await start({ first: throws(error), statusOf: status && (() => status), nested, ...more });
+      const [one, again] = await shop.twice();
+      const isStored = one.status === 402 ? !isAlwaysInside : storesErrorPages && one.status >= 500;
+      assert.deepEqual(
+        [one.status, again.problem ?? again.status, shop.runs],
+        [status ?? 500, isStored ? one.status : 'outcome-unknown', 1],
+      );
+    }
+  };
+  const runsAgain = (where) => async (start) =>
+    assert.deepEqual(
+      (await (await start(where)).twice()).map(({ status }) => status),
+      [429, 201],
+    );
+  return {
+    post: plain(),
+    patch: plain({ method: 'patch' }),
+    put: otherMethod('put'),
+    delete: otherMethod('delete'),
+    async 'put-without-key'(start) {
+      const shop = await start({ method: 'put', on: 'handler' });
+      await shop.twice({}, null);
+      assert.equal(shop.runs, 2);
+      assertWarnsOnce();
+    },
+    'listed-method': plain({ method: 'delete', options: { methods: ['DELETE'] } }),
+    get: plain({ method: 'get', on: 'handler' }),
+    async 'other-request'(start) {
+      const shop = await start();
+      await shop.send();
+      assert.equal((await shop.send({ body: '{}' })).problem, 'key-reused');
+    },
+    'nested-router': isAlwaysInside ? 'There is no router' : plain({ nested: true }),
+    subclass: hasClasses ? plain({ on: 'handler', subclass: true }) : 'Handlers are functions',
+    'applied-twice': plain({ on: 'both' }),
+    async 'two-callers'(start) {
+      const [shop, runs] = [await start(), []];
+      for (const name of ['ann', 'bob', 'ann', 'bob'])
+        runs.push(JSON.parse((await shop.send({ headers: { 'x-account': name } })).text).run);
+      assert.deepEqual(runs, [1, 2, 1, 2]);
+    },
+    // The adapter never chooses the caller. So it protects if the scope has the host, and otherwise warns.
+    async tenants(start) {
+      const runsAt = async (options) => {
+        const [shop, runs] = [await start({ options }), []];
+        for (const host of ['a.test', 'b.test', 'a.test', 'b.test'])
+          runs.push(JSON.parse((await shop.send({ headers: { host } })).text).run);
+        return runs;
+      };
+      assert.deepEqual(
+        [await runsAt({ scope: (request) => `${header(request, 'host')} 1` }), warnings],
+        [[1, 2, 1, 2], []],
+      );
+      await runsAt({});
+      assertWarnsOnce();
+    },
+    'missing-caller': refusedCaller(() => undefined, 403),
+    'lost-id': refusedCaller((request) => `user:${request.userId}`, 403),
+    'caller-refused': refusedCaller(throws(new Error('The token has expired')), 403),
+    async 'caller-outage'(start) {
+      let closedPort = await freePort();
+      const scope = async () => (closedPort && (await once(net.connect(closedPort, host), 'connect')), 'ann');
+      const shop = await start({ options: { scope } });
+      assert.deepEqual([(await shop.send()).status, shop.runs, shop.logged[0].code], [503, 0, 'ECONNREFUSED']);
+      closedPort = undefined;
+      return resultOf(shop);
+    },
+    'error-unhandled': afterError(new Error('the mail')),
+    'error-to-429': afterError(new Error('the mail'), 429),
+    'error-to-403': afterError(new Error('the mail'), 403),
+    'error-to-503': afterError(new Error('the mail'), 503),
+    'error-to-402': afterError(new Error('the mail'), 402),
+    'http-error-to-429': isAlwaysInside
+      ? 'The 404 is stored before the error handler runs'
+      : afterError(httpError(404), 429),
+    'own-429': runsAgain({ first: () => ({ status: 429, body: {} }) }),
+    'own-http-error-429': runsAgain({ first: throws(httpError(429)) }),
+    'nothing-done-to-429': runsAgain({ first: () => throws(new NothingDoneError())(), statusOf: () => 429 }),
+    // An interceptor is where NestJS commits a transaction.
+    'commit-fails': !hasClasses
+      ? 'The framework has no transactions'
+      : async (start) => {
+          const shop = await start({ inner: map(throws(new Error('the commit'))) });
+          assert.deepEqual(
+            (await shop.twice()).map((got) => got.problem ?? got.status),
+            [500, 'outcome-unknown'],
+          );
+        },
+    'changed-response': !(hasClasses || hasSerializers)
+      ? 'A handler returns bytes'
+      : async (start) => {
+          const shop = await start({ around: (data) => data && { run: data.run } });
+          assert.deepEqual(
+            (await shop.twice()).map(({ text }) => text),
+            ['{"run":1}', '{"run":1}'],
+          );
+        },
+    async 'large-upload'(start) {
+      const shop = await start({ options: { maxBodyBytes: 4e6 } });
+      const body = `--b\r\nContent-Disposition: form-data; name="f"; filename="f"\r\n\r\n${'x'.repeat(3e6)}\r\n--b--\r\n`;
+      return resultOf(shop, { body, headers: { 'content-type': 'multipart/form-data; boundary=b' } });
+    },
+  };
+}
+
+for (const [name, framework] of Object.entries(frameworks)) {
+  describe(name, () => {
+    runTable(table.http, httpCells(framework), shopsOf(framework));
+    const answers = async (t, where) =>
+      (await (await shopsOf(framework)(t)(where)).twice()).map((got) => got.problem ?? got.status);
+
+    if (framework.hasClasses) {
+      test("an inner interceptor's 429 frees no key after the handler has run", async (t) => {
+        const refuse = throws(framework.httpError(429));
+        for (const where of [
+          { first: throws(new Error('the mail')), inner: catchError(refuse) },
+          { inner: map(refuse), on: 'both' },
+        ])
+          assert.deepEqual(await answers(t, where), [429, 'outcome-unknown']);
+      });
+    } else if (!framework.isAlwaysInside) {
+      test('an error handler that fails at a second bank frees no key', async (t) => {
+        const where = { first: throws(new NothingDoneError()), statusOf: throws(new Error('the second bank')) };
+        if (name === 'Hono') t.mock.method(console, 'error', () => {});
+        assert.deepEqual(await answers(t, where), [500, framework.storesErrorPages ? 500 : 'outcome-unknown']);
+      });
+    }
+    if (!framework.isAlwaysInside) {
+      test('an error handler may turn one refusal into another', async (t) =>
+        assert.deepEqual(
+          await answers(t, { first: throws(framework.httpError(403)), statusOf: () => 401 }),
+          [401, 201],
+        ));
+    }
+  });
+}
+
+test('callers', async () => {
+  const statusOf = async (caller, verbatimScope) => {
+    const protect = forFetch.idempotency(new MemoryStore().client(), {
+      scope: () => caller,
+      verbatimScope,
+      onError() {},
+    });
+    return (
+      await protect(() => new Response())(
+        new Request('http://shop/', { method: 'POST', headers: { 'idempotency-key': 'k' } }),
+      )
+    ).status;
+  };
+  const { words, refused, accepted } = table.callers;
+  for (const caller of words.node.flatMap((word) => refused.map((text) => text.replaceAll('$', word))))
+    assert.deepEqual([await statusOf(caller), await statusOf(caller, true)], [403, 200], caller);
+  for (const caller of accepted) assert.equal(await statusOf(caller), 200, caller);
+});
+
+test('NestJS warns of Idempotent on a provider', async () => {
+  class Wallet {
+    pay() {}
+  }
+  class Shop {}
+  Idempotent({ scope: 'shared' })(Wallet.prototype, 'pay', Object.getOwnPropertyDescriptor(Wallet.prototype, 'pay'));
+  nest.Injectable()(Wallet);
+  nest.Module({ providers: [Wallet, { provide: Client, useValue: new MemoryStore().client() }] })(Shop);
+  await (await NestFactory.createApplicationContext(Shop, { logger: false, abortOnError: false })).close();
+  assert.match(warnings.at(-1), /Wallet.pay runs unprotected/);
+});
+
+const server = await startServer();
+after(server.stop);
+
+describe('BullMQ', () => {
+  class BankBusy extends Error {}
+  const connection = { host, port: server.port };
+  const forgotten = { jobId: 'order-7', removeOnComplete: true, removeOnFail: true };
+
+  /** `add` returns the value of a job, or the message of its error. */
+  const workersOf =
+    (t) =>
+    ({ first, Class = Worker, ...options } = {}) => {
+      const [queue, shop] = [new Queue(newKey(), { connection }), { runs: 0 }];
+      const client = new Client(libraries.ioredis(t, server.port), waiting);
+      const pay = () => (++shop.runs === 1 && first?.()) || `run ${shop.runs}`;
+      const worker = new Class(queue.name, idempotent(client, pay, { nothingDoneOn: [BankBusy], ...options }), {
+        connection,
+      });
+      t.after(() => Promise.all([worker.close(true), queue.close()]));
+      shop.after = (start) =>
+        new Promise((resolve) => {
+          worker.removeAllListeners('completed').once('completed', (_, value) => resolve(value));
+          worker.removeAllListeners('failed').once('failed', (_, error) => resolve(error.message));
+          start();
+        });
+      shop.add = (data = { order: '7' }, opts = forgotten) => shop.after(() => queue.add('pay', data, opts));
+      return Object.assign(shop, { queue, client });
+    };
+  const second = (options, want) => async (start) => {
+    const shop = start(options);
+    await shop.add();
+    assert.match(await shop.add(), want);
+  };
+  const context = new AsyncLocalStorage();
+  class InContext extends Worker {
+    callProcessJob(...args) {
+      return context.run('the context', () => super.callProcessJob(...args));
+    }
+  }
+
+  const cells = {
+    async redelivery(start) {
+      const shop = start();
+      await shop.add({}, {});
+      assert.equal(await shop.after(async () => (await shop.queue.getJob('1')).retry('completed')), 'run 1');
+    },
+    'same-id-again': second({}, /run 1/),
+    async 'same-id-other-arguments'(start) {
+      const shop = start();
+      await shop.add();
+      assert.match(await shop.add({ order: '8' }), /another fingerprint/);
+    },
+    async 'own-key'(start) {
+      const shop = start({ key: (job) => job.data.order });
+      for (const jobId of ['a', 'b']) assert.equal(await shop.add(undefined, { jobId }), 'run 1');
+    },
+    subclass: second({ Class: InContext, first: () => context.getStore() }, /the context/),
+    'error-unhandled': second({ first: throws(new Error('the mail')) }, /did not end/),
+    'nothing-done': second({ first: throws(new BankBusy()) }, /run 2/),
+    'handled-error': second(
+      { first: throws(Object.assign(new UnrecoverableError('paid'), { cause: new BankBusy() })) },
+      /did not end/,
+    ),
+    async 'not-retried'(start) {
+      const reconcile = (_, job) => happened(`found ${job.id} ${job.data.order}`);
+      const shop = start({ first: throws(new Error('timeout')), reconcile, reconcileAfterMs: 0 });
+      await shop.add();
+      const key = `hapax:bull:${shop.queue.name}:order-7`;
+      await eventually(async () => (await shop.client.dedupInfo(key)).state === 'accepted');
+      assert.equal(await shop.add(), 'found order-7 7');
+      await eventually(async () => (await server.db.keys(`${key}?job*`)).length === 0);
+    },
+  };
+  runTable(table.jobs, cells, workersOf);
+});
