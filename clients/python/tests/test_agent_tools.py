@@ -1,5 +1,6 @@
 """The MCP server of docs/guides/agent-tools.md, with the client of the official SDK."""
 
+import asyncio
 import re
 import sys
 from types import ModuleType, SimpleNamespace
@@ -11,12 +12,15 @@ def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
     need("mcp")
     from mcp.shared.memory import create_connected_server_and_client_session as connect
 
-    transfers = []
+    transfers, bank_has_it, bank_answers = [], asyncio.Event(), asyncio.Event()
 
     async def transfer(invoice, amount, reference):
         transfers.append(reference)
         if invoice == 9:
             raise TimeoutError
+        if invoice == 10:
+            bank_has_it.set()
+            await bank_answers.wait()
         return f"transfer-{len(transfers)}"
 
     guide = ModuleType("guide")
@@ -35,6 +39,12 @@ def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
         assert (await pay(8, 5))["id"] == "transfer-2"  # a new key is a new request
         await pay(9, 5)
         assert "pay-9 may have been made. Do not pay again" in await pay(9, 5)
+        impatient = asyncio.create_task(guide.server.call_tool("pay_invoice", {"invoice": 10, "amount": 5}))
+        await bank_has_it.wait()
+        impatient.cancel()  # as the SDK does when its client gives up
+        await asyncio.wait([impatient])
+        bank_answers.set()
+        assert await pay(10, 5) == {"id": "transfer-4", "amount": "5"}
 
     loop.run_until_complete(agent())
-    assert transfers == ["pay-7", "pay-8", "pay-9"]
+    assert transfers == ["pay-7", "pay-8", "pay-9", "pay-10"]

@@ -4,15 +4,19 @@ import contextlib
 import dataclasses
 import enum
 import functools
+import gc
+import json
 import os
 import subprocess
 import sys
+import time
+import uuid
 from datetime import timedelta
 from decimal import Decimal
 
 import pytest
 import redis.asyncio
-from kit import MODES, PACKAGE, never, patient, store_as_released
+from kit import MODES, PACKAGE, ROOT, never, patient, store_as_released
 
 import hapax
 
@@ -136,11 +140,103 @@ def test_an_object_that_has_changed_or_has_a_name(once):
 
 def test_an_object_for_each_request(once):
     def handle(request_id):
-        gateway = Gateway(request_id)
+        gateway = Gateway([request_id])
         gateway.pay = once()(gateway.pay)  # a cycle, which outlives the request
         return gateway.pay("o")
 
-    assert handle("first") == handle("retry") == "first"
+    assert handle("first") == handle("retry") == "['first']"
+
+
+class Wallet:
+    def __init__(self, name, balance=10, timeout=5):
+        self.owner, self.balance = name, balance
+        self.deadline, self.session = time.monotonic() + timeout, uuid.uuid4()
+
+    def pay(self, order):
+        self.balance -= 1
+        return "first" if self.owner in ("ann", 1) or getattr(self.owner, "name", "") == "ann" else "other"
+
+
+@dataclasses.dataclass
+class Purse:
+    owner: object
+    balance: int = 10
+    session: uuid.UUID = dataclasses.field(default_factory=uuid.uuid4)
+    pay = Wallet.pay
+
+
+def as_method(once, kind):
+    return type("Sub", (kind,), {"pay": once()(kind.pay)})
+
+
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("owners", [("ann", "bob"), (1, 2), (Slotted("ann"), Slotted("bob"))], ids=str)
+@pytest.mark.parametrize(
+    "bind",
+    [
+        lambda once, *args: as_method(once, Wallet)(*args).pay,
+        lambda once, *args: as_method(once, Purse)(*args).pay,
+        lambda once, *args: once()(Wallet(*args).pay),
+        lambda once, *args: (lambda wallet: once()(lambda order: wallet.pay(order)))(Wallet(*args)),
+    ],
+    ids=["method", "dataclass", "bound method", "closure"],
+)
+def test_another_object_never_gets_the_value_of_one_that_is_gone(store, bind, owners, mode):
+    def pay(*args):  # each call is in another process
+        return bind(functools.partial(store.client().idempotent, key=lambda *_: "k" * 600, mode=mode), *args)("o")
+
+    assert pay(owners[0]) == pay(owners[0], 9) == "first"
+    with pytest.raises(hapax.KeyReused, match=r"other \w+\.owner"):
+        pay(owners[1])
+
+
+def test_objects_that_make_a_retry(store, caplog):
+    def service(key, parameters):
+        body = "".join(f"\n  self.{name} = {name}" for name in parameters.split(", "))
+        kind = define(
+            f"class Service:\n KIND = 'pay'\n def __init__(self, {parameters}):{body}\n def pay(self): return 1"
+        )
+        kind.pay = store.client().idempotent(key=key)(kind.pay)
+        return kind
+
+    def by_user(self):
+        return self.user
+
+    def by_class(self):
+        return self.KIND
+
+    assert service(by_user, "user, request")("ann", 1).pay() == service(by_user, "user, request")("ann", 2).pay()
+    first = service(by_class, "user")("ann")
+    assert first.pay() == service(by_class, "user, timeout")("ann", 5).pay()
+    with pytest.raises(hapax.KeyReused):
+        first.user = "bob"
+        first.pay()
+    row = service(lambda self: "row", "id, seen")
+    assert row(7, "monday").pay() == service(lambda self: "row", "id, seen")(7, "friday").pay()
+    assert not caplog.text
+
+
+def test_objects_that_differ_only_in_a_dict_get_a_warning(store, caplog):
+    kind = as_method(functools.partial(store.client().idempotent, key=lambda *_: "k"), Gateway)
+    kind({"owner": "ann"}).pay("o")
+    gc.collect()
+    kind({"owner": "bob"}).pay("o")
+    assert "put their id into the key" in caplog.text
+
+
+@pytest.mark.parametrize("verbatim", [False, True])
+def test_a_key_that_has_lost_its_id(store, verbatim):
+    callers = json.loads((ROOT / "conformance/testdata/situations.json").read_bytes())["callers"]
+    client = store.client()
+    decorated = client.idempotent(key=lambda key: key, verbatim_key=verbatim, fingerprint=lambda key: 1)(lambda key: 1)
+    for call in lambda key: client.run(key, lambda op: 1, verbatim_key=verbatim).value, decorated:
+        for key in (text.replace("$", word) for text in callers["refused"] for word in callers["words"]["python"]):
+            with contextlib.nullcontext() if verbatim else pytest.raises(ValueError, match="verbatim_key"):
+                call(key)
+        assert all(map(call, callers["accepted"]))
+        store.advance(timedelta(days=2))
+    with pytest.raises(ValueError, match="None"):
+        store.client(prefix="user:None:").run("order-7", never)
 
 
 def test_lambdas(once):

@@ -17,7 +17,7 @@ AT_ONCE = {"reconcile_after": 0, "wait": 60}
 
 
 def record(db, key):
-    return patient(db).dedup_info("hapax:" + key)
+    return patient(db).dedup_info("hapax:" + key, tokens=True)
 
 
 def note_key(key):
@@ -107,7 +107,7 @@ def test_everything_else_means_that_it_does_not_know(client, db, key, unknown):
 
 
 def test_silence_means_that_it_does_not_know(client, db, key, unknown, monkeypatch):
-    monkeypatch.setattr("hapax._machine._ASK_LIMIT_MS", 10)
+    monkeypatch.setattr("hapax._machine.ASK_LIMIT_MS", 10)
     answer = threading.Event()
     try:
         with pytest.raises(hapax.OutcomeUnknown):
@@ -127,7 +127,7 @@ def test_a_coroutine(server, key, unknown, loop, monkeypatch):
         return hapax.Happened(1)
 
     with monkeypatch.context() as patch, pytest.raises(hapax.OutcomeUnknown):
-        patch.setattr("hapax._machine._ASK_LIMIT_MS", 10)
+        patch.setattr("hapax._machine.ASK_LIMIT_MS", 10)
         loop.run_until_complete(client.run(key, never, reconcile=silent, **AT_ONCE))
     call = client.run(key, never, reconcile=lambda attempt: happened(attempt), **AT_ONCE)
     assert loop.run_until_complete(call) == (1, True)

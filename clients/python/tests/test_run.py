@@ -118,7 +118,7 @@ def test_nothing_done_releases_only_the_inner_operation(db, key):
     client = patient(db)
     with pytest.raises(hapax.NothingDone):
         client.run(key, lambda op: client.run(key + "inner", raising(hapax.NothingDone())))
-    assert client.dedup_info(f"hapax:{key}inner")["state"] == "released"
+    assert client.dedup_info(f"hapax:{key}inner", tokens=True)["state"] == "released"
     eventually(lambda: client.dedup_info("hapax:" + key)["state"] == "unknown")
 
 
@@ -395,3 +395,54 @@ def test_a_server_that_is_not_hapax():
                 hapax.Client(redis.Redis(*server.server_address), timeout=60).run("k", never)
         finally:
             server.shutdown()
+
+
+class Declined(Exception):
+    pass
+
+
+def charge(client, key, card, **options):
+    def work(operation):
+        if card != "good":
+            raise Declined if card == "declined" else TimeoutError
+        return card
+
+    return client.run(key, work, fingerprint=card, nothing_done_on=Declined, **options).value
+
+
+@pytest.mark.parametrize("mode", ["hold", "lease"])
+def test_another_card_after_one_was_declined(any_client, key, mode):
+    with pytest.raises(Declined):
+        charge(any_client, key, "declined", mode=mode)
+    assert charge(any_client, key, "good", mode=mode) == "good"
+    with pytest.raises(hapax.KeyReused):
+        charge(any_client, key, "declined", mode=mode)
+    with pytest.raises(TimeoutError):
+        charge(any_client, key + "2", "slow", mode=mode)
+    with pytest.raises(hapax.KeyReused):  # the first card may have paid
+        charge(any_client, key + "2", "good", mode=mode)
+
+
+def test_a_server_that_cannot_forget_still_releases(connect, proxy, key):
+    proxy.fault = lambda request: "old" if b"FORGET" in request else None
+    for _ in range(2):
+        with pytest.raises(Declined):
+            charge(connect(proxy), key, "declined")
+
+
+@pytest.mark.parametrize("modes", [("hold", "strict"), ("strict", "lease")])
+def test_a_record_of_another_mode(any_client, key, modes):
+    any_client.run(key, lambda op: 1, mode=modes[0])
+    with pytest.raises(hapax.StoreUnavailable, match=r"another mode.*Use the earlier mode"):
+        any_client.run(key, never, mode=modes[1])
+
+
+def test_no_thread_is_left_after_close(client, library, key):
+    before = set(threading.enumerate())
+    client.run(key, lambda op: op.outcome_unknown(), lease=3600)
+    for _ in range(2):  # a closed client can be used again
+        client.run(key, never, reconcile=lambda attempt: hapax.Happened(1), reconcile_after=0)
+        client.run(key + str(_), lambda op: 1, lease=3600)
+        assert set(threading.enumerate()) - before
+        client.close() if library is redis else client.aclose()
+        assert not [thread for thread in set(threading.enumerate()) - before if thread.name.startswith("hapax")]

@@ -163,7 +163,10 @@ def test_the_stored_form_never_changes(client, db, key):
         b'{"$type":"bytes","value":"/w=="}]'
     )
     fingerprint = patient(db).dedup_info("hapax:" + key, tokens=True)["fingerprint"]
-    assert fingerprint == b"69ac55e8ba330001ac8779ccab154a60af16fb0da30fa70f8acf9b653cfe8a04"
+    assert fingerprint == b"ea6e9c35b2c144006c18885ac456eafc4fdd2553a4601a32039be22ac6694a88"
+    released = "69ac55e8ba330001ac8779ccab154a60af16fb0da30fa70f8acf9b653cfe8a04"  # it had the time with its zone
+    store_as_released(db, f"hapax:{key}old", released, b'"old"')
+    assert client.run(key + "old", never, fingerprint=value).value == "old"
 
 
 def test_a_constructor_does_not_run_again(store):

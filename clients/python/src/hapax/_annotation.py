@@ -11,7 +11,7 @@ import sys
 import types
 import typing
 import warnings
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from datetime import timedelta
 from decimal import Decimal
 from typing import Any, NamedTuple
@@ -36,6 +36,18 @@ class Hint(NamedTuple):
 
     annotation: Any
     names: Names
+
+
+class Doubt(enum.Enum):
+    """Why plain JSON may not give the same value in each replay."""
+
+    AMBIGUOUS = enum.auto()  # it fits several classes of a union
+    CONSTRUCTED = enum.auto()  # a constructor has run, which may make up an id or a time
+
+
+class Conformed(NamedTuple):
+    value: Any
+    doubts: frozenset[Doubt] = frozenset()
 
 
 def return_hint(function: Any) -> Hint:
@@ -79,6 +91,7 @@ class Annotation:
         self._shapes: dict[object, tuple[Hint, _Shape]] = {}  # the hint keeps the ids in its key in use
         self._classes: dict[type, None] = {}
         self._shape = self._compile(hint)
+        self._named = {shape.kind for _, shape in self._shapes.values()}
         for kind in self._classes:
             if not (_can_hold_a_value(kind) or also(kind)):
                 warnings.warn(
@@ -94,6 +107,12 @@ class Annotation:
             self._compile(Hint(kind, {}))  # a subclass may have further fields
         return kind in self._classes
 
+    def names(self, kind: type) -> bool:
+        """Whether the annotation promises that an object of this class comes back as one."""
+        if kind in self._named and kind in _BUILT_IN:
+            return True
+        return bool(_objects.has_fields(kind) or _objects.scalar_base(kind)) and self.knows(kind)
+
     def find_class(self, name: str) -> type:
         """Return the class of this name in the annotation, or its subclass. It may have moved to another module."""
         kinds = list(self._classes)
@@ -105,12 +124,13 @@ class Annotation:
         self.knows(found[0])
         return found[0]
 
-    def conform(self, data: object) -> object:
+    def conform(self, data: object) -> Conformed:
         """Give plain JSON the annotated type, such as a tuple. If it does not fit, return it as it is."""
+        doubts: set[Doubt] = set()
         try:
-            return _conform(data, self._shape)
+            return Conformed(_conform(data, self._shape, doubts), frozenset(doubts))
         except Exception:  # a constructor may raise anything
-            return data
+            return Conformed(data)
 
     def _compile(self, hint: Hint) -> _Shape:
         annotation, names = hint
@@ -225,28 +245,56 @@ def _with_subclasses(kinds: list[type]) -> list[type]:
     return list(dict.fromkeys(found))
 
 
-def _conform(data: Any, shape: _Shape) -> Any:
+def _conform(data: Any, shape: _Shape, doubts: set[Doubt]) -> Any:
     """Raise an error if the data does not fit."""
     kind = shape.kind
     if kind is None:
-        # Text that may be text stays text, also if it looks like a Decimal.
-        for choice in sorted(shape.items, key=_needs_conversion):
-            with contextlib.suppress(Exception):
-                return _conform(data, choice)
-        raise TypeError
+        return _conform_union(data, shape, doubts)
     if kind is object or getattr(kind, "_is_protocol", False):
         return data
     if issubclass(kind, enum.Enum):
         return kind(data)
     if isinstance(data, list):
-        return _conform_list(data, shape)
+        return _conform_list(data, shape, doubts)
     if isinstance(data, dict):
-        return _conform_dict(data, shape)
+        return _conform_dict(data, shape, doubts)
+    if (base := _objects.scalar_base(kind)) and not _objects.is_pydantic_scalar(kind):
+        return _objects.build_scalar(kind, _conform(data, _Shape(base), doubts), {})
     if isinstance(data, kind) or issubclass(kind, type(data)) or (kind is float and isinstance(data, int)):
         return data
     if kind in _JSON or not (isinstance(data, str) or kind is Decimal):
         raise TypeError
     return _LOADERS[kind](str(data))
+
+
+def _conform_union(data: Any, shape: _Shape, doubts: set[Doubt]) -> Any:
+    """Text that may be text stays text, also if it looks like a Decimal. Otherwise the first choice that fits wins."""
+    found: list[Conformed] = []
+    for choice in sorted(shape.items, key=_needs_conversion):
+        own: set[Doubt] = set()
+        with contextlib.suppress(Exception):
+            found.append(Conformed(_conform(data, choice, own), frozenset(own)))
+            if len(shape.items) > 1 and not any(differences(data, found[-1].value)):
+                return data
+    first, *others = found  # without one, the data does not fit
+    doubts |= first.doubts
+    if any(any(differences(first.value, other.value)) for other in others):
+        doubts.add(Doubt.AMBIGUOUS)
+    return first.value
+
+
+def differences(value: Any, copy: Any) -> Iterator[tuple[object, object]]:
+    """Yield each part of `value` that has another class or other attributes in `copy`, which has the same JSON."""
+    if value is copy:
+        return
+    if type(value) is not type(copy) or (_objects.scalar_base(type(value)) and _objects.attributes(value)):
+        yield value, copy
+    if isinstance(value, dict) and isinstance(copy, dict):
+        for one, other in zip(value.items(), copy.items(), strict=False):
+            yield from differences(one, other)
+    elif isinstance(value, (list, tuple)) and isinstance(copy, (list, tuple)):
+        for one, other in zip(value, copy, strict=False):
+            yield from differences(one, other)
 
 
 def _needs_conversion(shape: _Shape) -> bool:
@@ -257,13 +305,15 @@ def _needs_conversion(shape: _Shape) -> bool:
     )
 
 
-def _conform_list(data: list[Any], shape: _Shape) -> Any:
+def _conform_list(data: list[Any], shape: _Shape, doubts: set[Doubt]) -> Any:
     kind = shape.kind
     if _objects.is_named_tuple(kind):
-        return kind._make(_conform(item, field) for item, field in zip(data, shape.fields.values(), strict=True))
+        return kind._make(
+            _conform(item, field, doubts) for item, field in zip(data, shape.fields.values(), strict=True)
+        )
     if shape.fixed:
-        return tuple(_conform(item, one) for item, one in zip(data, shape.items, strict=True))
-    items = [_conform(item, shape.items[0]) for item in data] if shape.items else data
+        return tuple(_conform(item, one, doubts) for item, one in zip(data, shape.items, strict=True))
+    items = [_conform(item, shape.items[0], doubts) for item in data] if shape.items else data
     if kind in (tuple, set, frozenset):
         return kind(items)
     if issubclass(kind, (list, tuple)) or issubclass(list, kind):
@@ -271,26 +321,33 @@ def _conform_list(data: list[Any], shape: _Shape) -> Any:
     raise TypeError
 
 
-def _conform_dict(data: dict[str, Any], shape: _Shape) -> Any:
+def _conform_dict(data: dict[str, Any], shape: _Shape, doubts: set[Doubt]) -> Any:
     kind = shape.kind
     if _objects.is_model(kind):
+        doubts.add(Doubt.CONSTRUCTED)
         return kind.model_validate(data)
     if _is_typed_dict(kind) or dataclasses.is_dataclass(kind):
-        fields = {name: _conform(item, shape.fields.get(name, _Shape())) for name, item in data.items()}
-        return fields if _is_typed_dict(kind) else kind(**fields)
+        fields = {name: _conform(item, shape.fields.get(name, _Shape()), doubts) for name, item in data.items()}
+        if _is_typed_dict(kind):
+            return fields
+        doubts.add(Doubt.CONSTRUCTED)
+        return kind(**fields)
     if not (issubclass(kind, dict) or issubclass(dict, kind)):
         raise TypeError
     if len(shape.items) != 2:
         return data
-    converted = {_conform_key(name, shape.items[0]): _conform(item, shape.items[1]) for name, item in data.items()}
+    converted = {
+        _conform_key(name, shape.items[0], doubts): _conform(item, shape.items[1], doubts)
+        for name, item in data.items()
+    }
     if len(converted) != len(data):
         raise ValueError
     return converted
 
 
-def _conform_key(name: str, shape: _Shape) -> Any:
+def _conform_key(name: str, shape: _Shape, doubts: set[Doubt]) -> Any:
     """JSON has made text of a key that was a number."""
     try:
-        return _conform(name, shape)
+        return _conform(name, shape, doubts)
     except Exception:
-        return _conform(json.loads(name), shape)
+        return _conform(json.loads(name), shape, doubts)

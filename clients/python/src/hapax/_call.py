@@ -1,12 +1,14 @@
 """What makes two calls of a decorated function or of a task the same."""
 
+import contextlib
 import inspect
 import itertools
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
-from ._digest import Canonical, canonical, digest, is_json
+from ._digest import Canonical, canonical, digest, is_json, run_fingerprint
 from ._function import describe, full_name
+from ._marks import NO_MARKS, Marks
 from ._objects import is_model
 from ._tagged import OtherEncoder
 
@@ -20,8 +22,20 @@ class Fingerprint(NamedTuple):
     """The fingerprint for a new record, and the others that a record of the same call may have."""
 
     current: str
-    earlier: Callable[[], Iterable[str]]
+    earlier: Callable[[], Iterable[str]]  # it may end with TypeError or ValueError, for a call that a release refused
     hint: str = ""  # for the message of KeyReused
+    marks: Marks = NO_MARKS
+
+    @classmethod
+    def of(cls, value: object, other: OtherEncoder | None = None) -> "Fingerprint":
+        return cls(run_fingerprint(value, other), lambda: [run_fingerprint(value, other, released=True)])
+
+    def others(self) -> list[str]:
+        found: dict[str, None] = {}
+        with contextlib.suppress(TypeError, ValueError):
+            for one in self.earlier():
+                found[one] = None
+        return [one for one in found if one != self.current]
 
 
 class Call:
@@ -30,14 +44,21 @@ class Call:
     Defaults count, because a call is another call after a default has changed. `receiver` is the name of `self`.
     """
 
-    def __init__(self, bound: inspect.BoundArguments, receiver: str = "", other: OtherEncoder | None = None) -> None:
+    def __init__(
+        self,
+        bound: inspect.BoundArguments,
+        receiver: str = "",
+        other: OtherEncoder | None = None,
+        released: bool = False,
+    ) -> None:
         bound.apply_defaults()
+        self._bound, self._receiver, self._released = bound, receiver, released
         self.parameters, self._other = bound.signature.parameters, other
         self.values = {name: value for name, value in bound.arguments.items() if name != receiver}
         self.json: dict[str, Canonical] = {}  # lacks the defaults that cannot be encoded
         for name, value in self.values.items():
             try:
-                self.json[name] = canonical(value, other)
+                self.json[name] = self._canonical(value)
             except (TypeError, ValueError) as error:
                 if value is not self.parameters[name].default:
                     raise (TypeError if isinstance(error, TypeError) else ValueError)(
@@ -52,7 +73,7 @@ class Call:
             if name not in self.json:
                 parts.append(("default", name, describe(self.values[name])))
             elif kind is Parameter.VAR_KEYWORD:
-                parts += (("named", word, canonical(one, self._other).text) for word, one in self.values[name].items())
+                parts += (("named", word, self._canonical(one).text) for word, one in self.values[name].items())
             else:
                 positional = kind in (Parameter.POSITIONAL_ONLY, Parameter.VAR_POSITIONAL)
                 parts.append(("positional" if positional else "named", name, self.json[name].text))
@@ -68,11 +89,18 @@ class Call:
         last = (tuple(names[start:]) for start in range(len(names)))
         yield from dict.fromkeys(itertools.chain(itertools.islice(subsets, _MAX_SUBSETS), last))
 
+    def as_released(self) -> "Call":
+        """The call as 58ec081f and earlier releases saw it. Raise TypeError or ValueError if they refused it."""
+        return Call(self._bound, self._receiver, self._other, released=True)
+
+    def _canonical(self, value: object) -> Canonical:
+        return canonical(value, self._other, self._released)
+
     def _has_default(self, name: str) -> bool:
         parameter = self.parameters[name]
         try:
-            return name not in self.json or self.json[name] == canonical(
-                _VARIABLE.get(parameter.kind, parameter.default), self._other
+            return name not in self.json or self.json[name] == self._canonical(
+                _VARIABLE.get(parameter.kind, parameter.default)
             )
         except (TypeError, ValueError):  # it has no default, or one that cannot be encoded
             return False

@@ -32,6 +32,7 @@ from ._options import (
 from ._reconcile import Reconcile
 from ._result import Result
 from ._run import Run
+from ._sweep import Sweep
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -53,6 +54,7 @@ class RunOptions(TypedDict, total=False):
     reconcile_after: Seconds
     nothing_done_on: ErrorClasses
     returns: object
+    verbatim_key: bool
 
 
 def _check_options(client: Commands, options: RunOptions) -> None:
@@ -101,6 +103,7 @@ class Client:
             raise TypeError("this client is of redis.asyncio: use hapax.AsyncClient")
         self._commands = Commands(redis, prefix, timeout)
         self._runs = Runs()
+        self._sweep = Sweep(self._commands)
 
     def __set_name__(self, owner: type, name: str) -> None:
         """Celery makes a class of the options of `@app.task`, and accepts `hapax=` also without our base class."""
@@ -124,6 +127,7 @@ class Client:
         reconcile_after: Seconds = DEFAULT_RECONCILE_AFTER,
         nothing_done_on: ErrorClasses = (),
         returns: object = None,
+        verbatim_key: bool = False,
     ) -> Result[T]:
         """Call `fn` once for this key, and give its value to every caller until `retention` has passed.
 
@@ -154,8 +158,11 @@ class Client:
                 seconds without an answer leave the outcome unknown.
             reconcile_after: How long an outcome must be unknown before `reconcile` is asked: 60 seconds.
             nothing_done_on: Exceptions that prove that `fn` has had no effect, as `NothingDone` does. The next call
-                then runs, except in strict mode. Example: `(CardDeclined,)`. A timeout proves nothing.
+                then runs, also with another fingerprint, except in strict mode. Example: `(CardDeclined,)`.
+                A timeout proves nothing.
             returns: The type of the value, in place of the annotation. Use it with a lambda: `returns=Receipt`.
+            verbatim_key: Accept a key such as `user:None:7`. Without it, ValueError is raised, because a missing id
+                would give callers each other's values.
         """
         run = Run(
             self._commands,
@@ -169,6 +176,7 @@ class Client:
             reconcile_after=reconcile_after,
             nothing_done_on=nothing_done_on,
             returns=returns,
+            verbatim_key=verbatim_key,
         )
         attempt = block(run.begin(key, fn, fingerprint))
         if isinstance(attempt, Result):
@@ -206,15 +214,16 @@ class Client:
           moved or gained a field.
         - The function's module and qualified name. An inherited method also counts the class of `self`.
         - `self`, and what a closure captures, if it cannot change: text, numbers, times, enums, tuples, frozen
-          dataclasses, functions and classes. Any other object counts only by its class.
+          dataclasses, functions and classes.
+        - Of any other such object, unless `key` uses it: the attributes that your constructor takes from its
+          arguments and that no method assigns, such as the owner of `Wallet("bob")`. Of a row, only the primary key.
 
-        So if two objects do different things, as two accounts do, put what tells them apart into the key. Otherwise
-        only the client that has run the key notices: it raises KeyReused if the first object still exists and holds
-        other values. It remembers 10,000 keys. Another process replays the first value.
+        Lists, dicts and the objects of libraries may change between attempts, so only the client that has run the
+        key compares them. If only those tell two accounts apart, put the account's id into the key.
 
         Args:
             key: Gets the function's arguments, with `self`, and returns the key.
-            fingerprint: Gets the same arguments, and returns the value that counts in their place.
+            fingerprint: Gets the same arguments, and returns the value that counts in place of them and of `self`.
             name: Counts in place of the module, the name and what is captured. When you move or rename a function
                 without one, set it to the old full name, such as "billing.pay". Set it also if a captured value differs
                 between attempts.
@@ -236,8 +245,12 @@ class Client:
         return decorate
 
     def close(self) -> None:
-        """Close the idle connections. Results that wait for the server are still sent: see `drain`."""
-        block(self._commands._connection.close())
+        """Close the idle connections, and wait until this client's threads are gone, so that a fork is safe.
+
+        Running operations and results that wait for the server keep their thread: call `drain` first.
+        """
+        self._sweep.stop()
+        block(self._commands._close())
 
     drain = _blocking(Commands.drain)
     once = _blocking(Commands.once)
@@ -310,6 +323,7 @@ class AsyncClient(Commands):
         reconcile_after: Seconds = DEFAULT_RECONCILE_AFTER,
         nothing_done_on: ErrorClasses = (),
         returns: object = None,
+        verbatim_key: bool = False,
     ) -> Result[Any]:
         """See `Client.run`. The value of `fn` is awaited if it can be. Cancelling `fn` counts as an exception.
 
@@ -329,6 +343,7 @@ class AsyncClient(Commands):
             reconcile_after=reconcile_after,
             nothing_done_on=nothing_done_on,
             returns=returns,
+            verbatim_key=verbatim_key,
         )
         attempt = await run.begin(key, fn, fingerprint)
         if isinstance(attempt, Result):
@@ -374,5 +389,5 @@ class AsyncClient(Commands):
         return decorate
 
     async def aclose(self) -> None:
-        """Close the idle connections of the running event loop."""
-        await self._connection.close()
+        """Close the idle connections of the running event loop, and end the threads as `Client.close` does."""
+        await self._close()

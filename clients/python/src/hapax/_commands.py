@@ -99,6 +99,10 @@ class Commands:
             if reply[0] not in (b"inflight", b"pending") or _clock.now_s() >= deadline:
                 return reply
 
+    async def _close(self) -> None:
+        await self._runner.process.renewer.close()
+        await self._connection.close()
+
     async def drain(self, timeout: Seconds = 30) -> bool:
         """Wait until no operation of this client runs, and every result is stored. Call it before the process ends.
 

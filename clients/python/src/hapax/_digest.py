@@ -7,7 +7,7 @@ import math
 from decimal import Decimal
 from typing import Any, NamedTuple
 
-from ._tagged import FingerprintWriter, OtherEncoder
+from ._tagged import FingerprintWriter, OtherEncoder, ReleasedWriter, class_counts
 
 _MAX_DEPTH = 128
 _TAGGED = "tagged "  # no JSON begins so
@@ -17,6 +17,9 @@ class Canonical(NamedTuple):
     """A value that is already in canonical form, so that many fingerprints can contain it at little cost."""
 
     text: str
+
+
+_PLAIN = frozenset((type(None), bool, int, float, str, list, tuple, dict, Canonical))
 
 
 def digest(*parts: str | bytes | int) -> str:
@@ -31,21 +34,22 @@ def digest(*parts: str | bytes | int) -> str:
     return hashlib.sha256(b"".join(pieces)).hexdigest()
 
 
-def run_fingerprint(value: object, other: OtherEncoder | None = None) -> str:
+def run_fingerprint(value: object, other: OtherEncoder | None = None, released: bool = False) -> str:
     if value is None:
         return digest("hapax-run-v1", "none")
-    if isinstance(value, str):
+    if isinstance(value, str) and (released or not class_counts(value)):
         return digest("hapax-run-v1", "text", value)
     if isinstance(value, (bytes, bytearray, memoryview)):
         return digest("hapax-run-v1", "bytes", bytes(value))
-    return digest("hapax-run-v1", "json", canonical(value, other).text)
+    return digest("hapax-run-v1", "json", canonical(value, other, released).text)
 
 
-def canonical(value: object, other: OtherEncoder | None = None) -> Canonical:
-    """A value that is not JSON gets a form that only Python computes."""
+def canonical(value: object, other: OtherEncoder | None = None, released: bool = False) -> Canonical:
+    """A value that is not JSON gets a form that only Python computes. `released` gives the form of 58ec081f."""
     with contextlib.suppress(TypeError, ValueError):
-        return Canonical(_canonical(value, 0))
-    return Canonical(_TAGGED + json.dumps(FingerprintWriter(other).write(value), sort_keys=True, allow_nan=False))
+        return Canonical(_canonical(value, 0, not released))
+    writer = (ReleasedWriter if released else FingerprintWriter)(other)
+    return Canonical(_TAGGED + json.dumps(writer.write(value), sort_keys=True, allow_nan=False))
 
 
 def is_json(value: object) -> bool:
@@ -64,7 +68,9 @@ def canonical_body(body: bytes) -> bytes | None:
         return None
 
 
-def _canonical(value: object, depth: int) -> str:
+def _canonical(value: object, depth: int, exact: bool = False) -> str:
+    if exact and type(value) not in _PLAIN and class_counts(value):
+        raise TypeError(f"a {type(value).__name__} is more than its JSON")
     if value is None or isinstance(value, (bool, str)):
         return json.dumps(value, ensure_ascii=False)
     if isinstance(value, int):
@@ -76,12 +82,13 @@ def _canonical(value: object, depth: int) -> str:
     if depth >= _MAX_DEPTH:
         raise ValueError(f"a fingerprint may be nested at most {_MAX_DEPTH} deep")
     if isinstance(value, (list, tuple)):
-        return "[" + ",".join(_canonical(item, depth + 1) for item in value) + "]"
+        return "[" + ",".join(_canonical(item, depth + 1, exact) for item in value) + "]"
     if isinstance(value, dict):
         if not all(isinstance(name, str) for name in value):
             raise TypeError("the keys of a dict in a fingerprint must be text")
         names = sorted(value, key=lambda name: name.encode("utf-16-be"))
-        return "{" + ",".join(f"{_canonical(name, 0)}:{_canonical(value[name], depth + 1)}" for name in names) + "}"
+        pairs = (f"{_canonical(name, 0, exact)}:{_canonical(value[name], depth + 1, exact)}" for name in names)
+        return "{" + ",".join(pairs) + "}"
     raise TypeError(f"a fingerprint must be text, bytes or JSON, but this one has a {type(value).__name__}")
 
 

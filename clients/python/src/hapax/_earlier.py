@@ -65,7 +65,7 @@ async def _write_mark(client: Commands, mark: Spec) -> bool:
 
 def decorator_fingerprint(function: object, content: object) -> str:
     """It had the name of the function without its module."""
-    return run_fingerprint([getattr(function, "__qualname__", None), content])
+    return run_fingerprint([getattr(function, "__qualname__", None), content], released=True)
 
 
 def decorator_fingerprints(function: object, call: Call, without: tuple[str, ...]) -> Iterator[str]:
@@ -81,7 +81,7 @@ def task_fingerprints(call: Call) -> Iterator[str]:
             continue
         for count in range(len(names) + 1):  # of the arguments that were sent by position
             if sent := _as_sent(call, names[:count], [name for name in names[count:] if name not in without]):
-                yield run_fingerprint(sent)
+                yield run_fingerprint(sent, released=True)
             if count < len(names) and names[count] in without:
                 break
 

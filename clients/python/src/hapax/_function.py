@@ -14,7 +14,7 @@ from typing import Any
 from uuid import UUID
 
 MAX_DEPTH = 6  # closures can refer to each other
-_IMMUTABLE = (type(None), str, bytes, int, float, Decimal, UUID, PurePath, datetime.date, datetime.timedelta)
+IMMUTABLE = (type(None), str, bytes, int, float, Decimal, UUID, PurePath, datetime.date, datetime.timedelta)
 _NOT_PLAIN = inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 
 
@@ -69,7 +69,7 @@ def describe(value: Any, depth: int = 0) -> str:
     kind = type(value)  # isinstance would evaluate a lazy proxy, such as Flask's request
     if issubclass(kind, enum.Enum):
         return f"{full_name(kind)}.{value.name}"
-    if issubclass(kind, _IMMUTABLE):
+    if issubclass(kind, IMMUTABLE):
         return repr(value)
     if issubclass(kind, ModuleType):
         return _module_name(vars(value))

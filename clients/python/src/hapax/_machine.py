@@ -16,7 +16,7 @@ _MAX_RETRY_PAUSE_MS = 1000
 _MAX_WATCH_PAUSE_MS = 5000
 _LATE_CALL_MS = 60_000  # for how long a call on a broken connection may still arrive
 _QUIET_CALL_LIMIT_MS = 5000  # short, so that a dead connection does not use up a grace period
-_ASK_LIMIT_MS = 30_000
+ASK_LIMIT_MS = 30_000
 _MAX_GRACE_MS = 10_000  # long enough for an owner to give up one call that hangs, and to make another
 
 
@@ -232,7 +232,7 @@ class Machine:
     def _limit_ms(self, now: float) -> float:
         lease_ms = self._options.lease_ms
         if self._step is Step.ASK:
-            return _ASK_LIMIT_MS
+            return ASK_LIMIT_MS
         if self._phase is _Phase.WORKING:
             return min(lease_ms / 3, max(self._lease_from + lease_ms - now, _QUIET_CALL_LIMIT_MS))
         if self.outcome:

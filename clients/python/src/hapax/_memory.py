@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from redis.exceptions import ResponseError
 
 _DEFAULT_RETAIN_MS = 7 * 86_400_000
-_FLAGS = (b"HOLD", b"RECONCILED")
+_FLAGS = (b"HOLD", b"RECONCILED", b"FORGET")
 _STALE = "STALE The token does not hold this claim"
 
 
@@ -203,7 +203,9 @@ class Records:
         return 1
 
     def _do_dedup_abandon(self, key: bytes, token: bytes, *words: bytes) -> int:
-        self._settle(key, token, b"released", _options(words))
+        record = self._settle(key, token, b"released", options := _options(words))
+        if b"FORGET" in options:
+            record.fingerprint = b""
         return 1
 
     def _settle(self, key: bytes, token: bytes, state: bytes, options: dict[bytes, bytes]) -> _Dedup:

@@ -12,11 +12,13 @@ import weakref
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from itertools import islice
-from types import FunctionType, MemberDescriptorType, MethodType, ModuleType
+from types import FunctionType, MethodType, ModuleType
 from typing import Any, NamedTuple
 
 from ._errors import KeyReused
 from ._function import MAX_DEPTH, captured, describe
+from ._log import log
+from ._objects import attributes
 
 _MAX_KEYS = 10_000
 _MAX_VALUES = 500  # a closure may be decorated for each request, and may reach the whole application
@@ -50,13 +52,19 @@ class Namesake:
         if len(self._runs) > _MAX_KEYS:
             self._runs.popitem(last=False)
 
-    def check_replay(self, key: str) -> None:
-        """Raise KeyReused if the value is that of another function or object which is still in use."""
+    def check_replay(self, key: str, told_apart: bool) -> None:
+        """Raise KeyReused if the value is that of another function or object which is still in use.
+
+        `told_apart` says that the key or the marks depend on the object.
+        """
         run = self._runs.get((self._name, key))
-        if not run or not self._differs(run.subject(), run.first_state):
+        if not run:
             return
-        gc.collect()  # the function of an earlier request may be garbage, and then this call is its retry
-        if run.subject() is not None:
+        if differs := self._differs(run.subject(), run.first_state):
+            gc.collect()  # the function of an earlier request may be garbage, and then this call is its retry
+        if run.subject() is None and run.first_state != self._first_state and not told_apart:
+            _warn_of_another_object(self._name)
+        elif differs and run.subject() is not None:
             raise KeyReused(
                 f"{key!r} has the value of another {self._name}, which is bound to another object or captures one. "
                 "Give each its own keys. If they do the same, give both functions one name=, or the method a "
@@ -76,6 +84,15 @@ class Namesake:
         if other is None or other is self._subject or first_state == self._first_state:
             return False
         return _state(other) != _state(self._subject) and not _same_entity(other, self._subject)
+
+
+@functools.lru_cache(maxsize=1000)
+def _warn_of_another_object(name: str) -> None:
+    log.warning(
+        "%s has replayed a value to an object that holds other data than the one that ran. If such objects stand for "
+        "different callers, put their id into the key. If not, give the method a fingerprint=, or the function a name=",
+        name,
+    )
 
 
 def _same_entity(one: object, other: object) -> bool:
@@ -121,9 +138,4 @@ def _parts(value: Any) -> Iterable[object]:
     elif kind in (set, frozenset):
         yield from sorted(islice(value, _MAX_VALUES), key=_hash)
     else:
-        with contextlib.suppress(AttributeError):
-            yield from _parts(object.__getattribute__(value, "__dict__"))
-        for slot in (one for base in kind.__mro__ if "__slots__" in vars(base) for one in vars(base).values()):
-            if type(slot) is MemberDescriptorType:
-                with contextlib.suppress(AttributeError):  # the slot has no value yet
-                    yield slot.__get__(value)
+        yield from _parts(attributes(value))

@@ -1,16 +1,23 @@
 """Takes dataclasses, named tuples and pydantic's objects apart, and builds them again. It imports no pydantic."""
 
+import contextlib
 import dataclasses
 import functools
 import inspect
 import sys
+from collections.abc import Callable
+from decimal import Decimal
+from types import MemberDescriptorType
 from typing import Any
 
-_FIELDS_SET, _EXTRA, _PRIVATE = "__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__"
+from ._log import log
+
+FIELDS_SET, _EXTRA, _PRIVATE = "__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__"
+_SCALARS = (str, int, float, Decimal)
 
 
 def is_model(kind: type) -> bool:
-    return hasattr(kind, _FIELDS_SET) and hasattr(kind, "model_construct")
+    return hasattr(kind, FIELDS_SET) and hasattr(kind, "model_construct")
 
 
 def is_named_tuple(kind: type) -> bool:
@@ -38,7 +45,7 @@ def fields_of(value: Any) -> dict[str, Any]:
     """A model's own JSON will not do: it masks secrets, and leaves out excluded fields and those of subclasses."""
     fields = {name: getattr(value, name) for name in field_names(type(value)) if hasattr(value, name)}
     if is_model(type(value)):
-        fields |= {_EXTRA: value.model_extra, _FIELDS_SET: sorted(value.model_fields_set)}
+        fields |= {_EXTRA: value.model_extra, FIELDS_SET: sorted(value.model_fields_set)}
     return fields
 
 
@@ -55,6 +62,39 @@ def other_attributes(value: Any) -> dict[str, Any]:
     }
 
 
+def attributes(value: object) -> dict[str, Any]:
+    """The attributes of any object. This runs no code of its class, because that would evaluate a lazy proxy."""
+    found: dict[str, Any] = {}
+    with contextlib.suppress(AttributeError):
+        found |= object.__getattribute__(value, "__dict__")
+    for base in type(value).__mro__:
+        for name, slot in vars(base).items() if "__slots__" in vars(base) else ():
+            if type(slot) is MemberDescriptorType:
+                with contextlib.suppress(AttributeError):  # the slot has no value yet
+                    found[name] = slot.__get__(value)
+    return found
+
+
+def scalar_base(kind: type) -> Any:
+    """Return str, int, float or Decimal for a subclass of one of them, such as `Cents(int)`, and otherwise None."""
+    if kind in _SCALARS or kind is bool or not issubclass(kind, _SCALARS):
+        return None
+    return next(base for base in _SCALARS if issubclass(kind, base))
+
+
+def base_value(value: Any) -> Any:
+    """Return the text or the number in an object of such a subclass."""
+    base = scalar_base(type(value))
+    return Decimal(value) if base is Decimal else base.__getnewargs__(value)[0]
+
+
+def build_scalar(kind: Any, data: object, others: dict[str, Any]) -> object:
+    value = scalar_base(kind).__new__(kind, data)
+    for name, item in others.items():
+        object.__setattr__(value, name, item)
+    return value
+
+
 def as_plain(value: Any) -> object:
     """Return the data of an object without its class."""
     if isinstance(value, tuple):
@@ -69,7 +109,7 @@ def build(kind: Any, stored: dict[str, Any], others: dict[str, Any]) -> object:
         return kind._make(fields.values())
     value = kind.__new__(kind)
     if is_model(kind):
-        object.__setattr__(value, _FIELDS_SET, set(stored[_FIELDS_SET]) & {*fields, *(stored[_EXTRA] or ())})
+        object.__setattr__(value, FIELDS_SET, set(stored[FIELDS_SET]) & {*fields, *(stored[_EXTRA] or ())})
         if not kind.__pydantic_root_model__:
             object.__setattr__(value, _EXTRA, stored[_EXTRA])
         if others or not kind.__pydantic_root_model__:
@@ -85,15 +125,21 @@ def _default(kind: Any, name: str) -> object:
     """The class has gained this field since the object was stored."""
     if is_model(kind):
         if not (field := kind.model_fields[name]).is_required():
-            return field.get_default(call_default_factory=True)
+            return _made_up(kind, name, lambda: field.get_default(call_default_factory=True))
     elif is_named_tuple(kind):
         if name in kind._field_defaults:
             return kind._field_defaults[name]
     elif (field := kind.__dataclass_fields__[name]).default is not dataclasses.MISSING:
         return field.default
     elif field.default_factory is not dataclasses.MISSING:
-        return field.default_factory()
+        return _made_up(kind, name, field.default_factory)
     raise ValueError(f"the stored {kind.__name__} has no field {name!r}: give the field a default")
+
+
+def _made_up(kind: type, name: str, factory: Callable[[], object]) -> object:
+    if (value := factory()) != factory():
+        log.warning("The stored %s has no field %r, so each replay makes up another value for it", kind.__name__, name)
+    return value
 
 
 def dump_pydantic_scalar(value: Any) -> object:

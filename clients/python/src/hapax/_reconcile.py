@@ -2,7 +2,9 @@
 
 import asyncio
 import concurrent.futures
+import contextlib
 import contextvars
+import copy
 import inspect
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -14,6 +16,7 @@ from . import _django
 from ._function import check_body
 from ._log import log
 from ._machine import Kind
+from ._marks import without_marks
 from ._operation import running
 from ._store import Record, Resolution, Spec
 
@@ -64,23 +67,34 @@ class Reconciler:
         except TypeError as error:
             raise TypeError(f"reconcile cannot be called with a hapax.Unresolved: {error}") from None
         self._function, self._encode, self._is_async = function, encode, is_async
+        self._check: Callable[[str], None] = lambda label: None
+
+    def checking(self, check: Callable[[str], None]) -> "Reconciler":
+        """Return a reconciler that first passes the attempt's label to `check`, whose error the caller gets."""
+        other = copy.copy(self)
+        other._check = check
+        return other
 
     async def ask(self, spec: Spec, seen: Record, limit_ms: float) -> Resolution:
         """Only a clear verdict counts. An exception or silence means that the reconciler does not know."""
+        self._check(seen.label)
         started = datetime.fromtimestamp(seen.claimed_at_unix_ms / 1000, timezone.utc)
-        attempt = Unresolved(spec.id, seen.fence, started, seen.label)
+        attempt = Unresolved(spec.id, seen.fence, started, without_marks(seen.label))
         answer: asyncio.Future[object] | concurrent.futures.Future[object]
+        threads: list[threading.Thread] = []
         if self._is_async:
-            answer = task = asyncio.ensure_future(self._call_in_task(attempt))
+            answer = task = asyncio.ensure_future(self._call_in_task(attempt, threads))
             try:
                 await asyncio.wait([task], timeout=limit_ms / 1000)
             finally:
                 task.cancel()
         else:
-            answer = self._call_in_thread(attempt)
+            answer = self._call_in_thread(attempt, threads)
             concurrent.futures.wait([answer], limit_ms / 1000)
         if not answer.done() or answer.cancelled():
             return _unsure(spec, TimeoutError(f"no verdict has come in {limit_ms / 1000:.0f} s"))
+        for thread in threads:  # it has answered, so this takes no time. It must not outlive `close`
+            thread.join()
         if error := answer.exception():
             return _unsure(spec, error)
         try:
@@ -100,18 +114,20 @@ class Reconciler:
             verdict.close()
         raise TypeError(f"expected hapax.Happened(...), hapax.DidNotHappen() or None, not {type(verdict).__name__}")
 
-    async def _call_in_task(self, attempt: Unresolved) -> object:
+    async def _call_in_task(self, attempt: Unresolved, threads: list[threading.Thread]) -> object:
         running.set(None)  # the reconciler is no part of an operation around this one
         if inspect.iscoroutinefunction(self._function):
             verdict: Any = self._function(attempt)
         else:
-            verdict = await asyncio.wrap_future(self._call_in_thread(attempt))
+            verdict = await asyncio.wrap_future(self._call_in_thread(attempt, threads))
         if inspect.isawaitable(verdict):
             async with _django.async_request_cycle():
                 return await verdict
         return verdict
 
-    def _call_in_thread(self, attempt: Unresolved) -> concurrent.futures.Future[object]:
+    def _call_in_thread(
+        self, attempt: Unresolved, threads: list[threading.Thread]
+    ) -> concurrent.futures.Future[object]:
         """A blocking call cannot be interrupted. An executor will not do: the process would wait for it at its end."""
         answer: concurrent.futures.Future[object] = concurrent.futures.Future()
         answer.set_running_or_notify_cancel()
@@ -119,14 +135,19 @@ class Reconciler:
         def call() -> None:
             running.set(None)
             try:
-                answer.set_result(self._function(attempt))
+                try:
+                    verdict = self._function(attempt)
+                finally:
+                    with contextlib.suppress(Exception):
+                        _django.close_connections()
+                answer.set_result(verdict)
             except BaseException as error:
                 answer.set_exception(error if isinstance(error, Exception) else RuntimeError(repr(error)))
-            finally:
-                _django.close_connections()
 
         context = contextvars.copy_context()
-        threading.Thread(target=context.run, args=[call], name="hapax-reconciler", daemon=True).start()
+        thread = threading.Thread(target=context.run, args=[call], name="hapax-reconciler", daemon=True)
+        thread.start()
+        threads.append(thread)
         return answer
 
 

@@ -13,6 +13,7 @@ from ._connection import block, gevent_monkey
 
 ThreadContext = Callable[[], AbstractAsyncContextManager[None]]
 
+_POLL_S = 0.001
 _BATCH = 20  # after so many jobs, the thread looks for renewals again
 
 
@@ -35,6 +36,9 @@ class Renewer:
         self._alarm = new_lock()  # the thread sleeps by waiting for it
         self._jobs: set[Job] = set()
         self._wakes_at: float | None = None  # None: there is no thread
+        self._threads: list[threading.Thread] = []  # the last may start while an earlier one is ending
+        self._running = 0  # threads that have not closed their connections yet
+        self._closing = False  # the thread does not wait for further jobs
 
     def add(self, job: Job) -> None:
         with self._lock:
@@ -42,22 +46,44 @@ class Renewer:
                 if self._gevent:
                     self._gevent.get_original("_thread", "start_new_thread")(self._main, ())
                 else:
-                    threading.Thread(target=self._main, name="hapax", daemon=True).start()
-                self._wakes_at = job.due_ms
-            elif job.due_ms < self._wakes_at:
-                self._wakes_at = job.due_ms
-                if self._alarm.locked():
-                    self._alarm.release()
+                    thread = threading.Thread(target=self._main, name="hapax", daemon=True)
+                    thread.start()
+                    self._threads = [*filter(threading.Thread.is_alive, self._threads), thread]
+                self._wakes_at, self._running, self._closing = job.due_ms, self._running + 1, False
+            else:
+                self._wake(job.due_ms)
             self._jobs.add(job)
 
     def remove(self, job: Job) -> None:
         with self._lock:
             self._jobs.discard(job)
+            if self._closing and not self._jobs:
+                self._wake(0)
+
+    async def close(self) -> None:
+        """Wait until the thread is gone. If it still has jobs, return at once: it then ends with the last one."""
+        while True:
+            with self._lock:
+                self._closing = True
+                self._wake(0)
+                if self._jobs or not (self._running or any(thread.is_alive() for thread in self._threads)):
+                    return
+            await _clock.sleep(_POLL_S, self._is_async)
+
+    def _wake(self, at_ms: float) -> None:
+        if self._wakes_at is not None and at_ms < self._wakes_at:
+            self._wakes_at = at_ms
+            if self._alarm.locked():
+                self._alarm.release()
 
     def _main(self) -> None:
-        (asyncio.run if self._is_async else block)(self._work())
-        if self._gevent:
-            sys.modules["gevent"].get_hub().destroy(destroy_loop=True)  # each thread gets its own
+        try:
+            (asyncio.run if self._is_async else block)(self._work())
+            if self._gevent:
+                sys.modules["gevent"].get_hub().destroy(destroy_loop=True)  # each thread gets its own
+        finally:
+            with self._lock:
+                self._running -= 1
 
     async def _work(self) -> None:
         async with self._context():

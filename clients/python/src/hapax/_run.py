@@ -9,10 +9,12 @@ from . import _django, _value
 from ._annotation import Annotation, Hint, return_hint
 from ._call import Fingerprint
 from ._commands import Commands
-from ._digest import run_fingerprint
 from ._errors import HapaxError, KeyReused, NotReplayable, ReturnTypeWarning
 from ._function import check_body
-from ._log import callers_stack_level
+from ._log import callers_stack_level, log
+from ._lost_id import check_key
+from ._machine import ASK_LIMIT_MS, Kind
+from ._marks import Marks
 from ._options import ErrorClasses, Mode, checked_errors, checked_options
 from ._reconcile import Happened, Reconcile, Reconciler
 from ._record import Forbidden, read_record
@@ -29,6 +31,7 @@ class RawResult(NamedTuple):
 
 
 _ANY = Annotation(Hint(Any, {}))
+_MAX_GUESSES = 4  # claims with earlier fingerprints, if the user may not read the record
 
 
 class Run:
@@ -42,11 +45,12 @@ class Run:
         reconcile: Reconcile | None,
         nothing_done_on: ErrorClasses,
         returns: object,
+        verbatim_key: bool,
         **times: Any,
     ) -> None:
         if label and not isinstance(label, str):
             raise TypeError(f"label must be text, not {label!r}")
-        self._client, self._label = client, label
+        self._client, self._label, self._verbatim_key = client, label, verbatim_key
         self._options = checked_options(**times, reconciles=reconcile is not None)
         self._nothing_done_on = checked_errors(nothing_done_on)
         self._annotation = _ANY if returns is None else annotation_of(returns)
@@ -59,13 +63,18 @@ class Run:
         if not isinstance(key, str) or not key:
             raise (ValueError if key == "" else TypeError)(f"the key must be text that is not empty, not {key!r}")
         key.encode()  # fails now for half of a surrogate pair
+        if not self._verbatim_key:
+            check_key(key, "verbatim_key", self._client.prefix)
         check_body(fn, self._client._connection.is_async)
         if self._annotation is _ANY and getattr(fn, "__name__", "") != "<lambda>":
             self._annotation = Annotation(return_hint(fn))
         _django.warn_in_transaction()
+        checked = _checked_fingerprint(fingerprint)
         with about(key):
-            begun = await self._claim(key, fingerprint)
+            begun = await self._claim(key, checked)
             if isinstance(begun, Replay):
+                if checked.marks.texts:
+                    await self._check_replay(key, checked.marks)
                 return Result(self._decode(key, begun.result), True)
         begun.operation._nothing_done_on = self._nothing_done_on
         return begun
@@ -91,19 +100,44 @@ class Run:
                 )
             return Result(value if isinstance(value, RawResult) else self._decode(key, result), False)
 
-    async def _claim(self, key: str, fingerprint: object) -> Attempt | Replay:
-        async def claim(content: str) -> Attempt | Replay:
-            spec = Spec(self._client.prefix + key, key, content, self._label or key, self._options)
-            return await self._client._runner.begin(spec, self._reconciler)
+    async def reconcile(self, key: str, fence: int) -> Kind | None:
+        """Ask about this attempt without a claim. Return the verdict, or None if its outcome is not unknown."""
+        assert self._reconciler
+        spec, runner = self._spec(key, "", key), self._client._runner
+        seen = await runner.store.look(spec, "", runner.timeout_ms)
+        if seen.reply.kind is not Kind.UNKNOWN or seen.fence != fence:
+            return None
+        resolution = await self._reconciler.ask(spec, seen, ASK_LIMIT_MS)
+        await runner.store.resolve(spec, seen, resolution, runner.timeout_ms)
+        return resolution.kind
 
-        if not isinstance(fingerprint, Fingerprint):
-            return await claim(_checked_fingerprint(fingerprint))
+    def _spec(self, key: str, fingerprint: str, label: str) -> Spec:
+        return Spec(self._client.prefix + key, key, fingerprint, label, self._options, forgets=True)
+
+    async def _claim(self, key: str, fingerprint: Fingerprint) -> Attempt | Replay:
+        marks = fingerprint.marks
+        label = marks.added_to(self._label or key, self._options.mode)
+        reconciler = self._reconciler and self._reconciler.checking(lambda seen: _check_marks(key, marks, seen))
+
+        async def claim(content: str) -> Attempt | Replay:
+            return await self._client._runner.begin(self._spec(key, content, label), reconciler)
+
         try:
             return await claim(fingerprint.current)
         except KeyReused as error:
-            if not (stored := await _earlier_fingerprint(self._client, self._options.mode, key, fingerprint)):
-                raise KeyReused(f"{error}{fingerprint.hint}") from None
-        return await claim(stored)
+            refusal = KeyReused(f"{error}{fingerprint.hint}")
+        for earlier in await _earlier_fingerprints(self._client, self._options.mode, key, fingerprint):
+            with contextlib.suppress(KeyReused):
+                return await claim(earlier)
+        raise refusal
+
+    async def _check_replay(self, key: str, marks: Marks) -> None:
+        try:
+            record = await read_record(self._client, self._options.mode, self._client.prefix + key, whole=False)
+        except Forbidden as error:
+            log.warning("The value of %r may be that of another call: %s", key, error)
+        else:
+            _check_marks(key, marks, record.label if record else "")
 
     def _encode(self, value: object) -> _value.Encoded:
         return _value.Encoded(value.result) if isinstance(value, RawResult) else _value.encode(value, self._annotation)
@@ -143,19 +177,26 @@ def about(key: str) -> Iterator[None]:
         raise
 
 
-def _checked_fingerprint(value: object) -> str:
+def _checked_fingerprint(value: object) -> Fingerprint:
     try:
-        return run_fingerprint(value)
+        return value if isinstance(value, Fingerprint) else Fingerprint.of(value)
     except TypeError as error:
         raise TypeError(f"this value cannot be a fingerprint: {error}") from None
 
 
-async def _earlier_fingerprint(client: Commands, mode: Mode, key: str, fingerprint: Fingerprint) -> str | None:
+def _check_marks(key: str, marks: Marks, label: str) -> None:
+    if names := marks.differences(label):
+        raise KeyReused(f"{key!r} was first used with other {', '.join(names)}. {marks.advice}")
+
+
+async def _earlier_fingerprints(client: Commands, mode: Mode, key: str, fingerprint: Fingerprint) -> list[str]:
     """Return the fingerprint of the record if an earlier version of the same call has made it."""
+    if not (others := fingerprint.others()):
+        return []
     try:
         record = await read_record(client, mode, client.prefix + key)
     except Forbidden:
-        return next(iter(fingerprint.earlier()), None)  # the most likely one
-    if record is None:  # it has just expired
-        return fingerprint.current
-    return record.fingerprint if record.fingerprint in fingerprint.earlier() else None
+        return others[:_MAX_GUESSES]
+    if record is None or not record.fingerprint:  # it has just expired, or was released
+        return [fingerprint.current]
+    return [record.fingerprint] if record.fingerprint in others else []

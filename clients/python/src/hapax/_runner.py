@@ -137,6 +137,7 @@ class Attempt:
         self._record = Record(Reply(Kind.ABSENT))  # the last answer to a claim or a look
         self._resolution: Resolution | None = None
         self._result = b""
+        self._forget = False  # the release drops the fingerprint
         self._failure: Exception | None = None  # of the last call
         self._renewal: Job | None = None
 
@@ -178,6 +179,7 @@ class Attempt:
     async def end(self, reason: Reason, status: int = 0) -> None:
         """End the attempt without a result, as the mode says. If the store is unreachable, that happens later."""
         how = Ending.UNKNOWN if reason is Reason.ABORTED else Ending.NOTHING_DONE
+        self._forget = self.spec.forgets and how is Ending.NOTHING_DONE
         result = encode_done(reason, status) if self.spec.options.mode == "strict" else b""
         if error := await self._settle(how, result):
             log.warning("%s", error)
@@ -247,7 +249,7 @@ class Attempt:
             case Step.COMPLETE:
                 await store.complete(spec, self._record, self._result, limit_ms)
             case Step.RELEASE:
-                await store.release(spec, self._record, limit_ms)
+                await store.release(spec, self._record, limit_ms, self._forget)
             case Step.FAIL:
                 await store.fail(spec, self._record, limit_ms)
         return Reply(Kind.OK)

@@ -18,6 +18,10 @@ _MAX_LABEL_BYTES = 512
 _MAX_OWNER_LABEL_BYTES = 95
 _RETAIN_RETRY_MS = 60_000
 _TOO_LARGE = encode_done(Reason.TOO_LARGE)
+_OTHER_MODE = (
+    "it has a record of another mode, or of another program. Strict mode cannot read the records of hold and lease "
+    "mode, nor can they read its records. Use the earlier mode until its records have expired"
+)
 _KIND_OF_CLAIM = {
     b"claimed": Kind.GRANTED,
     b"acquired": Kind.GRANTED,
@@ -48,9 +52,17 @@ class ServerStore:
         self._retain_refused_at: float | None = None
 
     async def claim(self, spec: Spec, attempt: str, resent: bool, limit_ms: float) -> Record:
+        try:
+            if spec.options.mode == "strict":
+                return await self._begin(spec, _owner(spec, attempt), resent, limit_ms)
+            return await self._claim(spec, attempt, limit_ms)
+        except CallFailed as error:
+            if has_code(error, "BADRECORD"):
+                raise CallFailed(error.kind, f"{_OTHER_MODE} ({error})") from error.__cause__
+            raise
+
+    async def _claim(self, spec: Spec, attempt: str, limit_ms: float) -> Record:
         options = spec.options
-        if options.mode == "strict":
-            return await self._begin(spec, _owner(spec, attempt), resent, limit_ms)
         retention_ms = options.claim_retention_ms if self._retain_refused_at is None else options.retention_ms
         state, *rest = await self._send(
             limit_ms,
@@ -118,9 +130,9 @@ class ServerStore:
         if stored not in (None, result):
             raise CallFailed(Kind.STALE, "an operator has stored another result")
 
-    async def release(self, spec: Spec, own: Record, limit_ms: float) -> None:
+    async def release(self, spec: Spec, own: Record, limit_ms: float, forget: bool = False) -> None:
         if spec.options.mode != "strict":
-            await self._end(spec, limit_ms, b"ABANDON", own.token)
+            await self._abandon(spec, limit_ms, forget, own.token)
             return
         try:
             # IDEM cannot release. Its record ends with its owner, so a late DELEX removes no other record.
@@ -145,7 +157,7 @@ class ServerStore:
             if resolution.kind is Kind.DONE:
                 await self._end(spec, limit_ms, b"ACCEPT", seen.token, b"RESULT", resolution.result, b"RECONCILED")
             elif resolution.kind is Kind.NOTHING_DONE:
-                await self._end(spec, limit_ms, b"ABANDON", seen.token, b"RECONCILED")
+                await self._abandon(spec, limit_ms, spec.forgets, seen.token, b"RECONCILED")
         except CallFailed as error:
             if error.kind is Kind.NO_REPLY:  # the note would cost the caller another timeout
                 raise
@@ -166,6 +178,17 @@ class ServerStore:
             await self._send(limit_ms, b"SET", note_key, json.dumps(note), b"PX", keep_ms)
         if failure:
             raise failure
+
+    async def _abandon(self, spec: Spec, limit_ms: float, forget: bool, *words: bytes) -> None:
+        if forget:
+            retain = b"RETAIN", spec.options.retention_ms  # each server that knows FORGET knows this too
+            try:
+                await self._send(limit_ms, b"DEDUP", spec.key, b"ABANDON", *words, *retain, b"FORGET")
+                return
+            except CallFailed as error:
+                if not _is_unknown_form(error):
+                    raise
+        await self._end(spec, limit_ms, b"ABANDON", *words)
 
     async def _end(self, spec: Spec, limit_ms: float, *action: bytes) -> None:
         """Send ACCEPT or ABANDON, with the final retention if the claim has a longer one."""

@@ -16,6 +16,7 @@ class Spec:
     fingerprint: str
     label: str
     options: Options
+    forgets: bool = False  # after nothing was done, the next attempt may have another fingerprint
 
 
 class Record(NamedTuple):
@@ -64,8 +65,8 @@ class Store(Protocol):
     async def complete(self, spec: Spec, own: Record, result: bytes, limit_ms: float) -> None:
         """Store the result that every later attempt gets."""
 
-    async def release(self, spec: Spec, own: Record, limit_ms: float) -> None:
-        """Let the next attempt run."""
+    async def release(self, spec: Spec, own: Record, limit_ms: float, forget: bool = False) -> None:
+        """Let the next attempt run, with `forget` also if it has another fingerprint."""
 
     async def fail(self, spec: Spec, own: Record, limit_ms: float) -> None:
         """End a held lease at once, which leaves the outcome unknown."""

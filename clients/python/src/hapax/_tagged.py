@@ -8,9 +8,10 @@ import enum
 import json
 import math
 from collections.abc import Callable, Mapping
+from datetime import datetime, timezone
 from decimal import Decimal
 from types import MappingProxyType
-from typing import Any
+from typing import Any, get_args
 
 from . import _django, _objects
 from ._function import full_name
@@ -22,6 +23,7 @@ _TAG = "$type"
 _MAX_DEPTH = 100
 _MAX_EXACT_INT = 2**53
 _COLLECTIONS: dict[str, Any] = {"tuple": tuple, "set": set, "frozenset": frozenset}
+_EQUAL_KINDS: dict[type, Any] = {frozenset: set, bytearray: bytes}
 
 
 class Writer:
@@ -38,6 +40,8 @@ class Writer:
         kind = type(value)
         if isinstance(value, enum.Enum) or _objects.has_fields(kind) or _objects.is_pydantic_scalar(kind):
             return self._write_object(value, depth + 1)
+        if self._is_own_scalar(value):
+            return self._write_own_scalar(value, depth + 1)
         if _is_json_scalar(value):
             return value
         if tag := tag_of(value):
@@ -51,6 +55,27 @@ class Writer:
                 items = [self.write(item, depth + 1) for item in value]
                 return _tagged(tag, items if collection is tuple else _sorted(items))
         return self._write_other(value)
+
+    def _is_own_scalar(self, value: object) -> bool:
+        """Whether this is text or a number whose subclass comes back."""
+        kind = type(value)
+        if _objects.scalar_base(kind) and not self._known(kind) and _objects.attributes(value):
+            self.lost_classes.add(kind.__name__)
+        return bool(_objects.scalar_base(kind)) and self._known(kind)
+
+    def _write_own_scalar(self, value: Any, depth: int) -> Any:
+        named = {"class": full_name(type(value))} | self._write_others(_objects.attributes(value), depth)
+        return _tagged("scalar", self.write(_objects.base_value(value), depth)) | named
+
+    def _write_others(self, attributes: dict[str, Any], depth: int) -> dict[str, Any]:
+        others = {}
+        for name, item in attributes.items():
+            with contextlib.suppress(TypeError, ValueError):  # a lock or a connection is no part of the value
+                others[name] = self.write(item, depth)
+        return {"others": others} if others else {}
+
+    def _fields_of(self, value: Any) -> dict[str, Any]:
+        return _objects.fields_of(value)
 
     def _write_dict(self, value: Mapping[Any, Any], depth: int) -> Any:
         check_single_values(value)
@@ -77,16 +102,12 @@ class Writer:
             return _tagged("enum", value.name if value.name in kind.__members__ else value.value) | named
         if not _objects.has_fields(kind):
             return _tagged("pydantic", self.write(_objects.dump_pydantic_scalar(value), depth)) | named
-        others = {}
-        for name, item in _objects.other_attributes(value).items():
-            with contextlib.suppress(TypeError, ValueError):  # a lock or a connection is no part of the value
-                others[name] = self.write(item, depth)
-        fields = {name: self.write(item, depth) for name, item in _objects.fields_of(value).items()}
-        return _tagged("object", fields) | named | ({"others": others} if others else {})
+        fields = {name: self.write(item, depth) for name, item in self._fields_of(value).items()}
+        return _tagged("object", fields) | named | self._write_others(_objects.other_attributes(value), depth)
 
 
-class FingerprintWriter(Writer):
-    """Gives equal amounts and dicts the same form in every process."""
+class ReleasedWriter(Writer):
+    """Makes the fingerprints of 58ec081f, so it may not change. Equal amounts and dicts have the same form."""
 
     def __init__(self, other: OtherEncoder | None) -> None:
         super().__init__(lambda kind: True)
@@ -94,6 +115,9 @@ class FingerprintWriter(Writer):
 
     def write(self, value: Any, depth: int = 0) -> Any:
         return super().write(shortest(value) if type(value) is Decimal else value, depth)
+
+    def _is_own_scalar(self, value: object) -> bool:
+        return False
 
     def _write_pairs(self, pairs: list[Any]) -> Any:
         return super()._write_pairs(_sorted(pairs))
@@ -103,6 +127,56 @@ class FingerprintWriter(Writer):
             with contextlib.suppress(TypeError):
                 return _tagged("other", self._other(value)) | {"class": full_name(type(value))}
         return super()._write_other(value)
+
+
+class FingerprintWriter(ReleasedWriter):
+    """Gives equal values one form. Wherever that of 58ec081f is right, it is kept, so that old processes find it."""
+
+    def write(self, value: Any, depth: int = 0) -> Any:
+        return super().write(_representative(value), depth)
+
+    def _is_own_scalar(self, value: object) -> bool:
+        return bool(_objects.scalar_base(type(value))) and class_counts(value)
+
+    def _fields_of(self, value: Any) -> dict[str, Any]:
+        fields = super()._fields_of(value)
+        if _objects.is_model(type(value)):  # after a trip through JSON, each field is set, and each default validated
+            fields[_objects.FIELDS_SET] = sorted({*type(value).model_fields, *(value.model_extra or ())})
+            for name, field in type(value).model_fields.items():
+                kinds = get_args(field.annotation) or [field.annotation]
+                if type(fields.get(name)) in (int, float) and Decimal in kinds and not (int in kinds or float in kinds):
+                    fields[name] = Decimal(str(fields[name]))
+        return fields
+
+    def _write_dict(self, value: Any, depth: int) -> Any:
+        if has_several_values(value):
+            return _tagged("lists", self.write({name: value.getlist(name) for name in value}, depth))
+        return super()._write_dict({_representative(name): item for name, item in value.items()}, depth)
+
+
+def class_counts(value: object) -> bool:
+    """Whether a fingerprint would lose something if it took this value for the JSON that it extends.
+
+    The class of a named tuple says what its items mean, and that of a number is its unit. Text speaks for itself.
+    """
+    kind = type(value)
+    if isinstance(value, str):
+        return not (kind is str or isinstance(value, enum.Enum)) and bool(_objects.attributes(value))
+    if _objects.scalar_base(kind):
+        return kind.__module__ != "numpy"
+    return _objects.has_fields(kind) or has_several_values(value)
+
+
+def _representative(value: Any) -> Any:
+    """Return one of all the values that are equal to this one."""
+    if _objects.scalar_base(type(value)) and not class_counts(value):
+        value = _objects.base_value(value)
+    if type(value) is float and value.is_integer():
+        return int(value)
+    if isinstance(value, datetime):
+        with contextlib.suppress(OverflowError):  # in the year 1 or 9999
+            return value.replace(fold=0) if value.utcoffset() is None else value.astimezone(timezone.utc)
+    return _EQUAL_KINDS[type(value)](value) if type(value) in _EQUAL_KINDS else value
 
 
 def read(data: Any, find_class: Callable[[str], Any]) -> Any:
@@ -127,14 +201,20 @@ def read(data: Any, find_class: Callable[[str], Any]) -> Any:
         return kind[content] if isinstance(content, str) else kind(content)
     if tag == "pydantic" and _objects.is_pydantic_scalar(kind):
         return _objects.load_pydantic_scalar(kind, read(content, find_class))
+    if tag == "scalar" and _objects.scalar_base(kind):
+        return _objects.build_scalar(kind, read(content, find_class), each(data.get("others", {})))
     if tag == "object" and _objects.has_fields(kind):
         return _objects.build(kind, each(content), each(data.get("others", {})))
     raise ValueError(f"{kind.__name__} is no longer the kind of class that it was")
 
 
-def check_single_values(value: Any) -> None:
+def has_several_values(value: Any) -> bool:
     """Werkzeug's MultiDict and Django's QueryDict show only one of the values of a key."""
-    if hasattr(type(value), "getlist") and any(len(value.getlist(name)) > 1 for name in value):
+    return hasattr(type(value), "getlist") and any(len(value.getlist(name)) > 1 for name in value)
+
+
+def check_single_values(value: Any) -> None:
+    if has_several_values(value):
         raise ValueError(f"a {type(value).__name__} has several values for a key: use dict(value.lists())")
 
 

@@ -1,15 +1,18 @@
 """The value of a function as it is stored: docs/protocol.md, "Functions"."""
 
 import contextlib
+import enum
 import json
 from typing import Any, NamedTuple
 
-from . import _tagged
-from ._annotation import Annotation
+from . import _objects, _tagged
+from ._annotation import Annotation, Doubt, differences
+from ._log import log
 from ._stored import MAX_RESULT_BYTES
 
 # Without it, an older process or another language would replay the tags as the value.
 TAGGED_PREFIX = b"hapax-python-json-v1 "
+_JSON = (type(None), bool, int, float, str, list, dict)
 
 
 class Encoded(NamedTuple):
@@ -19,8 +22,30 @@ class Encoded(NamedTuple):
 
 def encode(value: object, annotation: Annotation) -> Encoded:
     """Raise an error if a part of the value would be lost."""
-    with contextlib.suppress(TypeError, ValueError):
-        return Encoded(encode_plain(value))
+    try:
+        plain = encode_plain(value)
+    except (TypeError, ValueError):
+        return _encode_tagged(value, annotation)
+    back = annotation.conform(json.loads(plain))
+    changes = list(differences(value, back.value))
+    if any(annotation.names(type(part)) for part, copy in changes if not _stands_for(part, copy)):
+        return _encode_tagged(value, annotation)
+    if back.doubts:  # decide now, so that every replay has the same classes and the same defaults
+        with contextlib.suppress(TypeError, ValueError):
+            return _encode_tagged(back.value, annotation)
+    return Encoded(plain, frozenset(type(part).__name__ for part, _ in changes if _has_attributes(part)))
+
+
+def _stands_for(part: object, copy: object) -> bool:
+    """Whether this is JSON for the annotated type, as a reconciler may return it, and so has no class to lose."""
+    return type(part) in _JSON and type(copy) not in _JSON
+
+
+def _has_attributes(part: object) -> bool:
+    return not isinstance(part, enum.Enum) and bool(_objects.scalar_base(type(part)) and _objects.attributes(part))
+
+
+def _encode_tagged(value: object, annotation: Annotation) -> Encoded:
     writer = _tagged.Writer(annotation.knows)
     return Encoded(_within_limit(TAGGED_PREFIX + _dumps(writer.write(value))), frozenset(writer.lost_classes))
 
@@ -36,7 +61,13 @@ def encode_plain(value: object) -> bytes:
 def decode(result: bytes, annotation: Annotation) -> Any:
     if result.startswith(TAGGED_PREFIX):
         return _tagged.read(json.loads(result.removeprefix(TAGGED_PREFIX).decode()), annotation.find_class)
-    return annotation.conform(json.loads(result.decode()))
+    value, doubts = annotation.conform(json.loads(result.decode()))
+    # Only a release, an operator or another language stores such JSON. To refuse it would leave the caller no value.
+    if Doubt.AMBIGUOUS in doubts:
+        log.warning("A stored value fits several classes of the return type, so it gets the first, which may be wrong")
+    if Doubt.CONSTRUCTED in doubts and value != annotation.conform(json.loads(result.decode())).value:
+        log.warning("A stored value lacks a field of its class, so each replay makes up another value for that field")
+    return value
 
 
 def check_nothing_lost(value: Any, decoded: Any) -> None:

@@ -10,19 +10,24 @@ from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 from uuid import NAMESPACE_OID, UUID, uuid5
 
-from celery import Task
+from celery import Task, current_app, signals
+from celery.concurrency.prefork import TaskPool as PreforkPool
 from celery.exceptions import Ignore, Reject, Retry
 from kombu.utils import json as celery_json
 
-from . import _earlier, _value
-from ._annotation import Annotation, return_hint
+from . import _celery_call, _earlier, _value
+from ._annotation import Annotation, Conformed, return_hint
 from ._call import Call, Fingerprint
 from ._client import Client, RunOptions
 from ._connection import block
 from ._digest import run_fingerprint
-from ._errors import HapaxError, InProgress, NotReplayable
-from ._function import check_arguments, check_body, check_kind
-from ._log import callers_stack_level
+from ._errors import HapaxError, InProgress, NothingDone, NotReplayable, StoreUnavailable
+from ._function import check_arguments, check_body, check_kind, describe
+from ._log import callers_stack_level, log
+from ._lost_id import check_key
+from ._machine import Kind
+from ._marks import Marks
+from ._objects import attributes
 from ._operation import Operation
 from ._options import (
     DEFAULT_LEASE,
@@ -34,21 +39,29 @@ from ._options import (
     Seconds,
     check_names,
     checked_errors,
+    seconds,
 )
 from ._reconcile import Happened, Reconcile, Unresolved
-from ._record import read_record
-from ._run import RawResult, about
+from ._record import Forbidden, read_record
+from ._run import RawResult, Run, about
 from ._stored import MAX_RESULT_BYTES
+from ._sweep import Question
 
 __all__ = ["IdempotentTask"]
 
 _END_PREFIX = "hapax-celery-v1"
 _VALUE_PREFIX = b"hapax-celery-json-v1 "  # without it, an older process would replay the type tags as the value
 _NESTING = "replaced_task_nesting"
+_FIRST_ARGUMENTS = "hapax_first_arguments"  # a header of a retry, which may have other arguments
+_FUNCTIONS = ("key", "fingerprint")  # options of @app.task, as the decorator has them
+_NOTE_KEEP_MS = 31 * 86_400_000  # the longest retention, and a day for the work
 
 
 class IdempotentTask(Task):  # type: ignore[misc]
     """Runs a task once, however often its message is delivered: `@app.task(base=IdempotentTask, hapax=client)`.
+
+    The key is the task's id, unless you pass `key=lambda order, amount: order` or override `idempotency_key`. The same
+    key with other arguments raises KeyReused. `fingerprint=` chooses what is compared in their place.
 
     A copy gets the stored value. While another attempt runs or the server is away, the copy goes back into the
     queue, which does not count as a retry. Arguments and values may be whatever Celery's JSON can carry, and
@@ -72,9 +85,11 @@ class IdempotentTask(Task):  # type: ignore[misc]
     hapax_reconcile: Callable[..., Any] | None = None
     """A method, `(self, attempt)`, that answers as the `reconcile` of `Client.run` does. It may use `self.request`.
 
-    A copy that meets an unknown outcome goes back into the queue until `hapax_reconcile_after` has passed.
+    A copy that meets an unknown outcome goes back into the queue until `hapax_reconcile_after` has passed. If no
+    copy comes, a worker asks in the background. For that, the request is stored until the outcome is known.
     """
     hapax_reconcile_after: Seconds = DEFAULT_RECONCILE_AFTER
+    hapax_verbatim_key: bool = False
     hapax_requeue_delay: float = 1  # seconds
     nothing_done_on: ErrorClasses = ()
     """Exceptions that prove that the task has had no effect, also as the `exc` of `self.retry()`."""
@@ -92,10 +107,21 @@ class IdempotentTask(Task):  # type: ignore[misc]
         public = (name for name in vars(cls) if name.startswith(("hapax", "nothing")))
         check_names((name for name in public if difflib.get_close_matches(name, like, cutoff=0.82)), known, "a task")
         checked_errors(cls.nothing_done_on)
-        for name in vars(cls) if "_decorated" in vars(cls) else ():  # only the options of @app.task
+        if not hasattr(cls.__call__, "_hapax_watched"):
+            cls.__call__ = _celery_call.watched(cls.__call__)  # type: ignore[method-assign]
+        for name, value in vars(cls).items() if "_decorated" in vars(cls) else ():  # only the options of @app.task
             if f"hapax_{name}" in known:
-                message = f"Hapax ignores {name}=: did you mean hapax_{name}=?"
-                warnings.warn(message, RuntimeWarning, stacklevel=callers_stack_level())
+                advice = f"did you mean hapax_{name}=?"
+            elif name in RunOptions.__annotations__ and name not in known:
+                advice = "a task has no such option"
+            elif (short := name.removeprefix("hapax_")) in _FUNCTIONS and value is not None:
+                if callable(value) != _overrides(cls, short):  # an overriding method may read a constant
+                    continue
+                advice = f"pass a function of the task's arguments, or override idempotency_{short}, but not both"
+            else:
+                continue
+            message = f"the task {cls.__name__} ignores {name}=: {advice}"
+            warnings.warn(message, RuntimeWarning, stacklevel=callers_stack_level())
 
     def idempotency_key(self, *args: Any, **kwargs: Any) -> str | None:
         """Return a key if different messages can mean the same operation. By default the task's id is the key."""
@@ -108,34 +134,52 @@ class IdempotentTask(Task):  # type: ignore[misc]
         """
         return [args, kwargs]
 
-    def __call__(self, *args: Any, **kwargs: Any) -> Any:
-        request, own_key = self.request, self.idempotency_key(*args, **kwargs)
-        if own_key is not None and (own_key == "" or not isinstance(own_key, (str, int, UUID))):
-            raise TypeError(f"idempotency_key must return text that is not empty, an int or a UUID, not {own_key!r}")
-        key = f"celery:{self.name}:{request.id if own_key is None else own_key}"
+    @_celery_call.watched
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        return _celery_call.call_next(self, IdempotentTask, args, kwargs)
+
+    def __getattribute__(self, name: str) -> Any:
+        found = super().__getattribute__(name)
+        return _celery_call.protected_run(self, found) if name == "run" else found
+
+    def _hapax_call(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        request = self.request
+        if question := request.get("hapax_question"):  # from the background: the work must not run
+            return self._hapax_ask(*question)
+        own_key = self._hapax_own_key(args, kwargs)
         # A task that calls itself still sees the request of the outer call.
         delivered = bool(request.id) and not getattr(request, "hapax_inside", False)
-        call = self.run if delivered else super().__call__
+        if own_key is not None and delivered and self._hapax_option("key") and self._hapax_ran_by_id():
+            own_key = None
+        key = f"celery:{self.name}:{request.id if own_key is None else own_key}"
+        call = self.run if delivered else functools.partial(Task.__call__, self)
         if (own_key is None and not delivered) or (delivered and self._hapax_is_eager_replacement()):
             return call(*args, **kwargs)
         function: Any = getattr(self, "_orig_run", self.run)  # without the wrapper of autoretry_for
         check_kind(function, may_be_async=False)
         check_arguments(function, args, kwargs)
-        if not isinstance(client := getattr(self, "hapax", None), Client):
-            raise TypeError(f"the task {self.name} needs hapax=hapax.Client(...), not {client!r}")
-        fingerprint = None if own_key is None else self._hapax_fingerprint(args, kwargs)
+        fingerprint = self._hapax_id_fingerprint() if own_key is None else self._hapax_fingerprint(args, kwargs)
         if delivered and not request.is_eager:
             _fix_ids(request.callbacks, f"{self.name} {request.id} {_nesting(request)}")
-        body = _Body(lambda: call(*args, **kwargs), request, delivered, self.hapax_mode)
+        noted: list[tuple[str, int]] = []
+
+        def work(operation: Operation) -> Any:
+            if self.hapax_reconcile and delivered and not request.is_eager:
+                noted.append((operation.id, operation.fence))
+                self._hapax_write_note(operation)
+            return call(*args, **kwargs)
+
+        body = _Body(work, request, delivered, self.hapax_mode)
         try:
-            return self._hapax_run(self._hapax_key(key) if delivered else key, body, fingerprint)
+            return self._hapax_run(self._hapax_key(key) if delivered else key, body, fingerprint, noted)
         except HapaxError as error:
             # If the reconciler does not know, the task fails. A copy that stayed would run when the record expires.
             if not error.retryable or error is body.error or not delivered or request.is_eager:
                 raise
-            again = self.signature_from_request(countdown=self.hapax_requeue_delay, retries=request.retries)
-            again.apply_async()
-            raise Retry(exc=error, when=self.hapax_requeue_delay, sig=again) from error
+            raise self._hapax_requeue(error) from error
+        finally:
+            for attempt in noted:
+                self._hapax_client._sweep.remove_note(*attempt)
 
     def replace(self, sig: Any) -> Any:
         self.request.hapax_replaced = True
@@ -146,24 +190,112 @@ class IdempotentTask(Task):  # type: ignore[misc]
         signature = super().signature_from_request(request, *args, **kwargs)
         if nesting := _nesting(request or self.request):
             _send_nesting(signature, nesting)
+        if first := (request or self.request).get(_FIRST_ARGUMENTS):
+            signature.options["headers"] = {**(signature.options.get("headers") or {}), _FIRST_ARGUMENTS: first}
         return signature
 
-    def _hapax_run(self, key: str, body: "_Body", fingerprint: object) -> Any:
+    @property
+    def _hapax_client(self) -> Client:
+        if not isinstance(client := getattr(self, "hapax", None), Client):
+            raise TypeError(f"the task {self.name} needs hapax=hapax.Client(...), not {client!r}")
+        return client
+
+    def _hapax_option(self, name: str) -> Any:
+        """Return the function of `key=` or `fingerprint=`. It gets the task only if its first parameter is `self`."""
+        options = vars(type(self))
+        function = options.get(f"hapax_{name}", options.get(name))
+        if "_decorated" not in options or not callable(function) or _overrides(type(self), name):
+            return None
+        with contextlib.suppress(ValueError):  # a function in C has no signature
+            if next(iter(inspect.signature(function).parameters), "") == "self":
+                return functools.partial(function, self)
+        return function
+
+    def _hapax_own_key(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> object:
+        key = (self._hapax_option("key") or self.idempotency_key)(*args, **kwargs)
+        if key is not None and (key == "" or not isinstance(key, (str, int, UUID))):
+            raise TypeError(f"idempotency_key must return text that is not empty, an int or a UUID, not {key!r}")
+        if key is not None and not self.hapax_verbatim_key:
+            check_key(str(key), "hapax_verbatim_key")
+        return key
+
+    def _hapax_ran_by_id(self) -> bool:
+        """58ec081f ignored `key=`, so it has the record of this message under the task's id."""
+        commands = self._hapax_client._commands
+        key = f"{commands.prefix}celery:{self.name}:{self.request.id}"
+        try:
+            return bool(block(read_record(commands, self.hapax_mode, key, whole=False)))
+        except StoreUnavailable as error:
+            if self.request.is_eager or isinstance(error, Forbidden):
+                raise
+            raise self._hapax_requeue(error) from error
+
+    def _hapax_requeue(self, error: HapaxError) -> Exception:
+        """Put the message back into the queue, which does not count as a retry. Return what the task raises."""
+        again = self.signature_from_request(countdown=self.hapax_requeue_delay, retries=self.request.retries)
+        again.apply_async()
+        return Retry(exc=error, when=self.hapax_requeue_delay, sig=again)  # type: ignore[no-any-return]
+
+    def _hapax_id_fingerprint(self) -> Fingerprint:
+        """Releases compared no arguments. With marks in place of a fingerprint, their workers can share the records."""
+        request = self.request
+        first = request.get(_FIRST_ARGUMENTS) or (request.headers or {}).get(_FIRST_ARGUMENTS)
+        if not first:
+            args, kwargs = list(request.args or ()), request.kwargs or {}
+            forms: list[object] = [[args, kwargs]]
+            with contextlib.suppress(TypeError):  # a decorator adds arguments, so their names are unknown
+                forms.append(inspect.signature(self.run).bind(*args, **kwargs).arguments)
+            if own := self._hapax_option("fingerprint"):
+                forms = [own(*args, **kwargs)]
+            try:
+                first = " ".join(run_fingerprint(form, _as_sent_or_pickled) for form in forms)
+            except (TypeError, ValueError, RecursionError) as error:
+                first = ""
+                log.warning("The arguments of task %s are not compared with those of its copies: %r", self.name, error)
+        setattr(request, _FIRST_ARGUMENTS, first)
+        marks = Marks.of((("arguments", one) for one in first.split()), "Use a new task_id for a new task")
+        return Fingerprint.of(None)._replace(marks=marks)
+
+    def _hapax_write_note(self, operation: Operation) -> None:
+        client, request = self._hapax_client, self.request
+        if not client._sweep.is_running:  # the application has closed the client, as many do after a fork
+            _reconcile_in_background(self.app, client)
+        fields = {name: item for name, item in vars(request).items() if not name.startswith(("_", "hapax_inside"))}
+        try:
+            note = celery_json.dumps(
+                _as_json(fields) | {"task": self.name, "args": request.args, "kwargs": request.kwargs}
+            )
+        except Exception as error:  # only pickle can send the arguments
+            client._sweep.warn(error)
+        else:
+            client._sweep.write_note(operation.id, operation.fence, note.encode(), _NOTE_KEEP_MS)
+
+    def _hapax_ask(self, key: str, fence: int) -> None:
+        self.push_request(**vars(self.request) | {"hapax_question": None})  # the one that the reconciler sees
+        try:
+            run = Run(self._hapax_client._commands, wait=0, label=None, **self._hapax_options([]))
+        finally:
+            self.pop_request()
+        if block(run.reconcile(key, fence)) is Kind.NOTHING_DONE:
+            log.warning("The reconciler says that %r did not happen. The task runs if you send it again", key)
+
+    def _hapax_options(self, noted: list[tuple[str, int]]) -> dict[str, Any]:
+        return {
+            "mode": self.hapax_mode,
+            "lease": self.hapax_lease,
+            "retention": self.hapax_retention,
+            "unknown_retention": self.hapax_unknown_retention,
+            "reconcile": self._hapax_reconciler(noted),
+            "reconcile_after": self.hapax_reconcile_after,
+            "nothing_done_on": self.nothing_done_on,
+            "returns": self._hapax_annotation,
+            "verbatim_key": True,  # only the user's part of it is checked
+        }
+
+    def _hapax_run(self, key: str, body: "_Body", fingerprint: object, noted: list[tuple[str, int]]) -> Any:
         """Return the task's value. If the task has ended without one, end each copy in the same way."""
         try:
-            value = self.hapax.run(
-                key,
-                body,
-                fingerprint=fingerprint,
-                mode=self.hapax_mode,
-                lease=self.hapax_lease,
-                retention=self.hapax_retention,
-                unknown_retention=self.hapax_unknown_retention,
-                reconcile=self._hapax_reconciler(),
-                reconcile_after=self.hapax_reconcile_after,
-                nothing_done_on=self.nothing_done_on,
-                returns=self._hapax_annotation,
-            ).value
+            value = self._hapax_client.run(key, body, fingerprint=fingerprint, **self._hapax_options(noted)).value
         except NotReplayable as error:
             if error is not body.error and error._result and error._result.startswith(_VALUE_PREFIX):
                 return _decode(error._result)
@@ -184,7 +316,7 @@ class IdempotentTask(Task):  # type: ignore[misc]
     def _hapax_annotation(self) -> Annotation:
         return _TaskAnnotation(return_hint(getattr(self, "_orig_run", self.run)), also=_celery_can_send)
 
-    def _hapax_reconciler(self) -> Reconcile | None:
+    def _hapax_reconciler(self, noted: list[tuple[str, int]]) -> Reconcile | None:
         method, request = self.hapax_reconcile, self.request
         if method is None:
             return None
@@ -194,6 +326,8 @@ class IdempotentTask(Task):  # type: ignore[misc]
             raise TypeError(f"hapax_reconcile must be a method that takes (self, attempt): {error}") from None
 
         def reconcile(attempt: Unresolved) -> Any:
+            if not request.is_eager:
+                noted.append((attempt.id, attempt.fence))
             self.request_stack.push(request)  # the reconciler has its own thread, and so its own stack
             try:
                 verdict = method(attempt)
@@ -206,18 +340,21 @@ class IdempotentTask(Task):  # type: ignore[misc]
         return reconcile
 
     def _hapax_fingerprint(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> object:
+        if own := self._hapax_option("fingerprint"):
+            return Fingerprint.of(own(*args, **kwargs), _as_sent)
         if getattr(self.idempotency_fingerprint, "__func__", None) is not IdempotentTask.idempotency_fingerprint:
-            return _own_fingerprint(self.idempotency_fingerprint(*args, **kwargs))
+            return Fingerprint.of(self.idempotency_fingerprint(*args, **kwargs), _as_sent)
         try:
             bound = inspect.signature(self.run).bind(*args, **kwargs)
         except TypeError:  # a decorator adds arguments, so their names are unknown
-            return _own_fingerprint([args, kwargs])
+            return Fingerprint.of([args, kwargs], _as_sent)
         call = Call(bound, other=_as_sent)
 
         def earlier() -> Iterator[str]:
-            yield run_fingerprint([args, kwargs], _as_sent)
-            yield from (call.fingerprint(self.name, without) for without in call.additions())
-            yield from _earlier.task_fingerprints(call)
+            yield run_fingerprint([args, kwargs], _as_sent, released=True)
+            for version in (released := call.as_released()), call:
+                yield from (version.fingerprint(self.name, without) for without in version.additions())
+            yield from _earlier.task_fingerprints(released)
 
         return Fingerprint(call.fingerprint(self.name), earlier)
 
@@ -226,7 +363,9 @@ class IdempotentTask(Task):  # type: ignore[misc]
         if not (nesting := _nesting(self.request)):
             return key
         with about(key):
-            record = block(read_record(self.hapax._commands, self.hapax_mode, self.hapax._commands.prefix + key))
+            record = block(
+                read_record(self._hapax_client._commands, self.hapax_mode, self._hapax_client._commands.prefix + key)
+            )
             if record and record.running:
                 raise InProgress(f"another attempt runs {key!r}: try again later")
         end = _End.decode(record.result) if record else None
@@ -261,7 +400,7 @@ class _End(NamedTuple):
 class _Body:
     """Calls the task as the function of an operation, and tells Celery's signals from failures."""
 
-    def __init__(self, call: Callable[[], Any], request: Any, delivered: bool, mode: Mode) -> None:
+    def __init__(self, call: Callable[[Operation], Any], request: Any, delivered: bool, mode: Mode) -> None:
         self._call, self._request, self._delivered, self._mode = call, request, delivered, mode
         self.error: Exception | None = None
 
@@ -269,10 +408,10 @@ class _Body:
         try:
             if self._delivered:
                 self._request.hapax_inside = True
-            return _storable(self._call())
+            return _storable(self._call(operation))
         except Exception as error:
             self.error = error
-            cause = _cause(error)
+            cause = _cause(error, operation)
             if operation._did_nothing(cause):
                 operation._note(cause)
             elif how := self._ending(error, cause):
@@ -296,9 +435,16 @@ class _Body:
 
 
 class _TaskAnnotation(Annotation):
-    def conform(self, data: object) -> object:
+    def conform(self, data: object) -> Conformed:
         """Celery must be able to send the value. With `pydantic=True`, it has made a dict of the annotated model."""
-        return data
+        return Conformed(data)
+
+    def names(self, kind: type) -> bool:
+        return False
+
+
+def _overrides(task: type, name: str) -> bool:
+    return getattr(task, f"idempotency_{name}") is not getattr(IdempotentTask, f"idempotency_{name}")
 
 
 def _celery_can_send(kind: type) -> bool:
@@ -311,8 +457,21 @@ def _as_sent(value: object) -> str:
     return str(celery_json.dumps(value, sort_keys=True))
 
 
-def _own_fingerprint(content: object) -> Fingerprint:
-    return Fingerprint(run_fingerprint(content, _as_sent), lambda: ())
+def _as_sent_or_pickled(value: object) -> str:
+    """The serializer pickle can send any object."""
+    try:
+        return _as_sent(value)
+    except TypeError:
+        return run_fingerprint([describe(value), attributes(value)], _as_sent_or_pickled)
+
+
+def _as_json(items: dict[str, Any]) -> dict[str, Any]:
+    kept = {}
+    for name, item in items.items():
+        with contextlib.suppress(Exception):
+            celery_json.dumps(item)
+            kept[name] = item
+    return kept
 
 
 def _storable(value: object) -> object:
@@ -332,13 +491,22 @@ def _decode(result: bytes) -> Any:
     return celery_json.loads(result.removeprefix(_VALUE_PREFIX))
 
 
-def _cause(error: Exception) -> BaseException | None:
-    """The exception for which a task has raised one of Celery's signals."""
+def _cause(error: Exception, operation: Operation) -> BaseException | None:
+    """The exception for which a task has raised one of Celery's signals.
+
+    A task may catch BankBusy, pay at another bank, and raise Ignore. So an error that the task has handled proves
+    nothing (E1), unless the task names it as its reason to run again.
+    """
     if isinstance(error, Retry):
         return error.exc if isinstance(error.exc, BaseException) else None
+    if not isinstance(error, (Ignore, Reject)):
+        return None
     if isinstance(error, Reject) and isinstance(error.reason, BaseException):
         return error.reason
-    return error.__cause__ or error.__context__ if isinstance(error, (Ignore, Reject)) else None
+    if isinstance(error.__cause__, NothingDone) or (error.__cause__ and isinstance(error, Reject) and error.requeue):
+        return error.__cause__
+    handled = error.__cause__ or error.__context__
+    return None if operation._did_nothing(handled) else handled
 
 
 def _nesting(request: Any) -> int:
@@ -372,3 +540,51 @@ def _fix_ids(signatures: Any, seed: str) -> None:
                 _fix_ids(signature["kwargs"].get(part), f"{seed} {n} {part}")
         elif not options.get("task_id"):
             options["task_id"] = str(uuid5(NAMESPACE_OID, f"{seed} {n}"))
+
+
+def _reconcile_in_background(app: Any, client: Client) -> None:
+    tasks = {
+        task.name: task
+        for task in app.tasks.values()
+        if isinstance(task, IdempotentTask) and task.hapax_reconcile and getattr(task, "hapax", None) is client
+    }
+
+    def prepare(key: str, fence: int, note: bytes) -> Question | None:
+        fields = celery_json.loads(note)
+        if not (task := tasks.get(fields["task"])):  # it is another application's
+            return None
+
+        def ask() -> None:
+            task.push_request(**fields | {"hapax_question": (key, fence)})
+            try:
+                task(*fields["args"], **fields["kwargs"])  # for the context that its class provides
+            finally:
+                task.pop_request()
+
+        return Question(seconds(task.hapax_reconcile_after) * 1000, ask)
+
+    if tasks:
+        pause_s = min(max(seconds(task.hapax_reconcile_after) / 2, 0.1) for task in tasks.values())
+        client._sweep.start("celery", min(pause_s, 30), prepare)
+
+
+def _clients(app: Any) -> set[Client]:
+    return {task.hapax for task in app.tasks.values() if isinstance(getattr(task, "hapax", None), Client)}
+
+
+def _start_asking(sender: Any = None, **_: Any) -> None:
+    """Each process that runs tasks asks. The parent of a prefork pool does not, because it must be able to fork."""
+    if sender is None or not isinstance(sender.pool, PreforkPool):
+        app = current_app if sender is None else sender.app
+        for client in _clients(app):
+            _reconcile_in_background(app, client)
+
+
+def _stop_asking(sender: Any, **_: Any) -> None:
+    for client in _clients(sender.app):
+        client._sweep.stop()
+
+
+signals.worker_process_init.connect(_start_asking)
+signals.worker_ready.connect(_start_asking)
+signals.worker_shutdown.connect(_stop_asking)
