@@ -5,11 +5,13 @@ import re
 import sys
 from types import ModuleType, SimpleNamespace
 
+import pytest
 from kit import ROOT, need
 
 
 def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
     need("mcp")
+    from mcp import McpError, types
     from mcp.shared.memory import create_connected_server_and_client_session as connect
 
     transfers, bank_has_it, bank_answers = [], asyncio.Event(), asyncio.Event()
@@ -39,10 +41,13 @@ def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
         assert (await pay(8, 5))["id"] == "transfer-2"  # a new key is a new request
         await pay(9, 5)
         assert "pay-9 may have been made. Do not pay again" in await pay(9, 5)
-        impatient = asyncio.create_task(guide.server.call_tool("pay_invoice", {"invoice": 10, "amount": 5}))
-        await bank_has_it.wait()
-        impatient.cancel()  # as the SDK does when its client gives up
-        await asyncio.wait([impatient])
+        async with connect(guide.server) as session:
+            impatient = asyncio.create_task(session.call_tool("pay_invoice", {"invoice": 10, "amount": 5}))
+            await bank_has_it.wait()
+            timeout = types.CancelledNotification(params=types.CancelledNotificationParams(requestId=1))
+            await session.send_notification(types.ClientNotification(timeout))
+            with pytest.raises(McpError, match="cancelled"):
+                await impatient
         bank_answers.set()
         assert await pay(10, 5) == {"id": "transfer-4", "amount": "5"}
 

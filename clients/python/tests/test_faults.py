@@ -45,7 +45,7 @@ def test_one_lost_message_is_not_noticed(connect, proxy, key, mode, step, what):
 def test_a_lost_end_without_a_value(connect, proxy, db, key, what, word, state):
     proxy.lose(what, word)
     connect(proxy).run(key, lambda op: op.release() if word == "ABANDON" else op.outcome_unknown())
-    eventually(lambda: info(db, key)["state"] == state)
+    eventually(lambda: patient(db).dedup_info("hapax:" + key, tokens=True)["state"] == state)
 
 
 @pytest.mark.parametrize("what", ["request", "reply"])
