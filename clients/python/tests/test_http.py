@@ -497,12 +497,9 @@ def test_a_caller_that_has_lost_its_id(site, caplog, caller):
     assert "Return the id" in caplog.text
 
 
-def test_a_caller_that_may_have_lost_its_id(site, caplog):
-    callers = iter(["Nonesuch", "user:None", "user:None"])
-    s = site(caller=lambda request: next(callers))
-    assert (s.post().replayed, caplog.text) == (False, "")
+def test_a_caller_without_an_organization(site):
+    s = site(caller=lambda request: "alice:None", verbatim_caller=True)
     assert [s.post().replayed for _ in range(2)] == [False, True]
-    assert caplog.text.count("share their keys") == 1
 
 
 def test_callers_that_print_the_same(site):

@@ -23,7 +23,7 @@ from ._errors import (
     StoreUnavailable,
     TransactionWarning,
 )
-from ._http import SHARED
+from ._http_options import SHARED
 from ._operation import Operation, current_operation
 from ._options import Mode
 from ._reconcile import DidNotHappen, Happened, Unresolved

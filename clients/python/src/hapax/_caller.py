@@ -1,55 +1,72 @@
 """What the value of the function `caller` means, or its exception."""
 
 import re
+from typing import Protocol
 from uuid import UUID
 
 from ._log import log
+from ._lost_id import lost_id
 from ._problems import Problem
+from ._request import Request
 
 # Database drivers and HTTP clients have no common base class, but they agree on these names.
 _OUTAGE = re.compile(
     r"Connect(ion)?Error|Timeout|Unavailable|^(Operational|Interface|Transport|URL)Error$|^gaierror$"
     r"|^SynchronousOnlyOperation$"
 )
-# Formatting makes these of a missing id, and of an object in place of its id.
-_NONE = re.compile(r"\bNone\b")
+# Formatting makes this of an object in place of its id.
 _ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+>")
 _ADVICE = "Return the id as it is, or None if there is none"
 
 
-class CallerReader:
-    """Makes text of what one function `caller` returns. Errors do not show the text, because it may be a secret."""
+class Tenancy(Protocol):
+    """Tells apart the users who have the same id in different databases."""
 
-    _has_warned = False
+    key_space: list[str]
+    """What the tenant adds to the id of an operation."""
 
-    def text_of(self, caller: object) -> str:
-        """Return "" if there is no caller."""
-        if not caller:
-            return ""
-        if type(caller) is int or isinstance(caller, UUID):
-            return str(caller)
-        if not isinstance(caller, str):  # str() of an object may be the same for all callers
-            raise TypeError(f"caller must return text, an int or a UUID, not {type(caller).__name__}")
-        if _ADDRESS.search(caller):
-            raise ValueError(f"caller has returned an object's address, so a retry would run again. {_ADVICE}")
-        rest, missing = _NONE.subn("", caller)
-        if missing and not any(map(str.isalnum, rest)):
-            raise ValueError(f"caller has returned 'None' as text, so callers would share their keys. {_ADVICE}")
-        # "user:None" is a mistake, but "alice:None" may be a user without an organization.
-        if missing and not self._has_warned:
-            self._has_warned = True
-            log.warning(
-                "caller has returned text with 'None'. If an id is missing, callers share their keys. %s", _ADVICE
-            )
-        return caller
+    def owner(self, salt: str) -> str:
+        """Return the text that is stored with this user's response."""
+
+    def is_other(self, owner: str, salt: str) -> bool:
+        """Whether that text is of another user."""
+
+    def has_namesake(self) -> bool:
+        """Whether another user may have the same id. Responses of earlier releases have no owner."""
 
 
-def problem_of(error: Exception) -> Problem:
+class _NoCaller(Exception):
+    """The message does not show the caller's text, because that may be a secret."""
+
+
+def text_of(caller: object, verbatim: bool) -> str:
+    """Raise an error for `problem_of` unless the value names one caller."""
+    if not caller:
+        raise _NoCaller("has returned no caller")
+    if type(caller) is int or isinstance(caller, UUID):
+        return str(caller)
+    if not isinstance(caller, str):  # str() of an object may be the same for all callers
+        raise TypeError(f"caller must return text, an int or a UUID, not {type(caller).__name__}")
+    if _ADDRESS.search(caller):
+        raise _NoCaller(f"has returned an object's address, so a retry would run again. {_ADVICE}")
+    if not verbatim and (lost := lost_id(caller)):
+        raise _NoCaller(
+            f"has returned text with {lost} in place of an id, so callers would share their keys. {_ADVICE}. "
+            "If the text does name one caller, set verbatim_caller=True"
+        )
+    return caller
+
+
+def problem_of(error: Exception, request: Request) -> Problem:
     """An exception refuses the caller, as a bad token does, unless it shows that the check itself has failed."""
-    if _is_outage(error):
-        log.error("A request gets 503, because its caller could not be checked", exc_info=error)
+    target = request.method, request.paths[0]
+    if isinstance(error, _NoCaller):
+        log.warning("%s %s is refused, because `caller` %s", *target, error)
+    elif _is_outage(error):
+        log.error("%s %s gets 503, because its caller could not be checked", *target, exc_info=error)
         return Problem("store-unavailable")
-    log.warning("The caller of a request is unknown", exc_info=error)
+    else:
+        log.warning("%s %s is refused, because its caller is unknown", *target, exc_info=error)
     return Problem("unknown-caller")
 
 

@@ -2,15 +2,16 @@
 
 import copy
 import hashlib
+import io
 import json
 from typing import Any
 
-from django.core.exceptions import RequestDataTooBig
 from django.core.files import File
 from django.http import RawPostDataException
 from django.urls import Resolver404, resolve
 from django.utils.datastructures import MultiValueDict
 
+from ._django_tenants import User
 from ._problems import Problem
 from ._request import Request
 from .wsgi import _describe
@@ -39,18 +40,33 @@ def announced_bytes(request: Any) -> int:
     return int(length) if length.isascii() and length.isdigit() and len(length) < 20 else 0
 
 
-def body(request: Any) -> bytes:
+def body(request: Any, limit_bytes: int) -> bytes:
     """A check for CSRF parses the body, and keeps only its data. Then this is that data as JSON."""
     try:
-        return _parsed_body(request) if _was_parsed(request) else bytes(plain(request).body)
-    except RequestDataTooBig:
-        raise Problem("body-too-large") from None
+        return _parsed_body(request) if _was_parsed(request) else _sent_body(plain(request), limit_bytes)
     except (OSError, RawPostDataException) as error:
         raise Problem("unreadable-body") from error
 
 
 def _was_parsed(request: Any) -> bool:
-    return plain(request)._read_started and not hasattr(plain(request), "_body")
+    request = plain(request)
+    return request._read_started and not hasattr(request, "_body") and not hasattr(request, "_hapax_body")
+
+
+def _sent_body(request: Any, limit_bytes: int) -> bytes:
+    """Read the stream and put it back. `request.body` would refuse a file above DATA_UPLOAD_MAX_MEMORY_SIZE."""
+    if hasattr(request, "_body"):
+        return bytes(request._body)
+    if not hasattr(request, "_hapax_body"):
+        request._hapax_body = request.read(limit_bytes + 1)
+        _rewind(request)
+    return bytes(request._hapax_body)
+
+
+def _rewind(request: Any) -> Any:
+    if hasattr(request, "_hapax_body"):
+        request._stream, request._read_started = io.BytesIO(request._hapax_body), False
+    return request
 
 
 def _parsed_body(request: Any) -> bytes:
@@ -88,6 +104,7 @@ def user(request: Any) -> str | None:
     found = (view.request if view else request).user
     if found is None or not found.is_authenticated or found.pk is None:
         return None
+    plain(request)._hapax_user = User(found, request.META.get("HTTP_HOST", ""))
     return f"{found._meta.label_lower if hasattr(found, '_meta') else found.__class__.__name__}:{found.pk}"
 
 
@@ -96,19 +113,22 @@ def challenge(request: Any) -> str:
     return (view.get_authenticate_header(view.request) or "") if (view := _api_view(request)) else ""
 
 
-def _api_view(request: Any) -> Any:
-    """If a view of the REST framework has yet to authenticate this request, return such a view that is ready to."""
-    if request is not plain(request):
-        return None
+def api_match(request: Any) -> Any:
+    """Return the ResolverMatch of the request if its view is one of the REST framework."""
     try:
         match = request.resolver_match or resolve(request.path_info, getattr(request, "urlconf", None))
     except Resolver404:
         return None
-    if not hasattr(getattr(match.func, "cls", None), "initialize_request"):
+    return match if hasattr(getattr(match.func, "cls", None), "initialize_request") else None
+
+
+def _api_view(request: Any) -> Any:
+    """If a view of the REST framework has yet to authenticate this request, return such a view that is ready to."""
+    if request is not plain(request) or not (match := api_match(request)):
         return None
     view = match.func.cls(**match.func.initkwargs)
     view.action_map = getattr(match.func, "actions", {})
     # With a copy, the view's own authentication does not take the user of a token for that of a session.
-    view.setup(copy.copy(request), *match.args, **match.kwargs)
+    view.setup(_rewind(copy.copy(request)), *match.args, **match.kwargs)
     view.request = view.initialize_request(view.request, *match.args, **match.kwargs)
     return view

@@ -20,6 +20,7 @@ class Operation:
         self.id, self.fence = id, 0
         self._safe_until_ms = -math.inf
         self._said: Reason | None = None
+        self._handled: list[BaseException] = []  # errors of which a web framework may have made the response
         self._nothing_done_on: tuple[type[BaseException], ...] = ()
 
     @property

@@ -58,6 +58,7 @@ WHY_NOT_REPLAYED = {
     Reason.NEVER_RAN: "The operation was not carried out, and cannot run with this key. Use a new key.",
 }
 BODY_NOT_STORED = "The operation ended with original_status. This service does not store its responses."
+OF_ANOTHER_USER = f"An operation with this key has ended, but its response may belong to another user. Check {_CHECK}"
 _OWN_CODES = {
     ("stripe", "in-progress"): "idempotency_key_in_use",
     ("acp", "missing-key"): "idempotency_key_required",

@@ -2,15 +2,19 @@
 
 import asyncio
 import contextlib
+import sys
 from collections.abc import Awaitable, Callable, MutableMapping
+from contextvars import ContextVar
 from typing import Any
 from urllib.parse import unquote, unquote_to_bytes
 
-from . import _cors
+from . import _cors, _handled
 from ._client import AsyncClient
 from ._commands import Commands
 from ._echo import echo
-from ._http import OWNED, Middleware, Owned, note_handled
+from ._hooks import run_before
+from ._http import OWNED, Middleware, Owned
+from ._http_options import OTHER_UNSAFE_METHODS
 from ._log import log
 from ._operation import running
 from ._problems import Problem
@@ -32,6 +36,8 @@ _OF_THE_SERVER = ("type", "asgi", "http_version", "scheme", "server", "client", 
 _OF_THE_URL = ("root_path", "path", "raw_path", "query_string")
 
 _handlers: set[asyncio.Task[None]] = set()  # the event loop keeps only weak references to tasks
+_exchanges: "ContextVar[tuple[_Exchange, ...]]" = ContextVar("hapax_exchanges", default=())  # the innermost first
+_DEPENDENCIES = "fastapi_inner_astack"  # the entry of the scope with the dependencies that end after the response
 
 
 class IdempotencyMiddleware(Middleware[App, AsyncClient]):
@@ -50,7 +56,11 @@ class IdempotencyMiddleware(Middleware[App, AsyncClient]):
         return client
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or scope["method"].upper() not in self.methods:
+        if scope["type"] != "http":
+            return await self.app(scope, receive, send)
+        if (method := scope["method"].upper()) not in self.methods:
+            if method in OTHER_UNSAFE_METHODS:
+                self._warn_if_unprotected(_describe(scope))
             return await self.app(scope, receive, send)
         request = _describe(scope)
         body = _Body(self, request, receive)
@@ -128,11 +138,15 @@ class _Body:
 
 
 class _Exchange:
-    """Runs the handler. From the call of `own` on, it holds the response back until the operation has ended."""
+    """Runs the handler. From the call of `own` on, it holds the response back until the operation has ended.
+
+    FastAPI sends the response, runs the background tasks, and only then ends the dependencies, which may commit.
+    So its response is stored at the very end. If tasks or a long stream come before that, the client gets it first.
+    """
 
     def __init__(self, middleware: IdempotencyMiddleware, scope: Message, send: Send) -> None:
         self.owned: Owned | None = None
-        self.handled: Exception | None = None  # the application may have made its response of this
+        self.has_returned = False  # the endpoint of a route has returned, so a later exception is not its word
         # A later client may not accept the same encoding. And extensions would send what is not stored.
         self.scope = {
             **scope,
@@ -142,7 +156,9 @@ class _Exchange:
         self._middleware, self._outer_scope, self._outer = middleware, scope, send
         self._start: Message | None = None
         self._body = bytearray()
-        self._complete = self._ended = self._refused = False
+        self._complete = self._forwarding = self._refused = False
+        self._awaits_dependencies: bool | None = None  # known when the background tasks begin
+        self._outer_error: BaseException | None = None
         self._sent = asyncio.Event()
 
     def own(self, owned: Owned) -> None:
@@ -159,17 +175,22 @@ class _Exchange:
     async def _run(self, app: App, body: bytes) -> None:
         if self.owned:
             running.set(self.owned.attempt.operation)
+        _exchanges.set((self, *_exchanges.get()))
+        run_before("starlette.background", "BackgroundTask.__call__", _begin_background)
+        self._outer_error = sys.exc_info()[1]
         try:
             await app(self.scope, _again(body, self._disconnect), self._send)
         except BaseException as error:
             if self.owned:
                 self.owned.attempt.operation._note(error)
+            if self._start and self._start["status"] < 400:
+                self._complete = False  # the success is not sent, and the server answers 500
             raise
         finally:
             # The application has added entries such as the route.
             self._outer_scope.update({k: v for k, v in self.scope.items() if k not in (OWNED, "headers", "extensions")})
             try:
-                if self._complete and not self._ended:
+                if self._complete and self.owned and not self.owned.attempt.ended:
                     await self._end()
             finally:
                 if self.owned:
@@ -177,53 +198,93 @@ class _Exchange:
                 self._sent.set()
 
     async def _client(self, message: Message) -> None:
-        inner = running.set(None)  # the server may start the connection's next request in this context
+        # The server may start the connection's next request in this context.
+        operation, exchanges = running.set(None), _exchanges.set(())
         try:
             await self._outer(message)
         finally:
-            running.reset(inner)
+            running.reset(operation)
+            _exchanges.reset(exchanges)
 
     async def _disconnect(self) -> Message:
         await self._sent.wait()
         return {"type": "http.disconnect"}
 
     async def _send(self, message: Message) -> None:
-        if self._ended or not self.owned:
+        is_last = message["type"] != "http.response.start" and not message.get("more_body")
+        if self._forwarding or not self.owned:
+            self._complete = self._complete or is_last
             if self._refused:
                 return
             await self._client(message)
-            if message["type"] != "http.response.start" and not message.get("more_body"):
+            if is_last:
                 self._sent.set()
         elif message["type"] == "http.response.start" and not self._start:
             self._start = {**message, "headers": list(message.get("headers", ()))}
+            # An error handler sends its response inside an except clause.
+            if (error := sys.exc_info()[1]) and error is not self._outer_error:
+                self.owned.attempt.operation._handled.append(error)
+                if self.has_returned:
+                    _handled.note_replaced(self.owned.attempt.operation)
         elif message["type"] == "http.response.body" and self._start and not self._complete:
             self._body += message.get("body", b"")
-            self._complete = not message.get("more_body")
-            # Starlette sends 500 first, and raises the handler's exception afterwards.
-            if (self._complete and self._start["status"] != 500) or len(self._body) > self._middleware.max_response:
-                await self._end()
-            elif self._complete:
-                self._sent.set()
+            self._complete = is_last
+            await self._advance()
         else:
             raise RuntimeError(f"unexpected ASGI message {message['type']!r}")
 
+    async def _advance(self) -> None:
+        """End the operation, unless the application can still fail."""
+        if not self._start or self._forwarding:
+            return
+        if len(self._body) <= self._middleware.max_response:
+            if not self._complete:
+                return
+            # Starlette sends 500 first, and raises the handler's exception afterwards.
+            if self._start["status"] == 500 or (self._awaits_dependencies is None and self._is_fastapi()):
+                return self._sent.set()
+        if self._awaits_dependencies or self._has_open_dependencies():
+            await self._forward(None)
+        else:
+            await self._end()
+
+    def _is_fastapi(self) -> bool:
+        application = getattr(sys.modules.get("fastapi"), "FastAPI", ())
+        return _DEPENDENCIES in self.scope or isinstance(self.scope.get("app"), application)
+
+    def _has_open_dependencies(self) -> bool:
+        return bool(getattr(self.scope.get(_DEPENDENCIES), "_exit_callbacks", None))
+
     async def _end(self) -> None:
         assert self._start and self.owned
-        if self.handled:
-            note_handled(self.owned, self.handled, self._start["status"])
-        body = bytes(self._body)
         headers = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in self._start["headers"]]
-        self._ended = self._refused = True
-        refusal = await self._middleware._end(self.owned, self._start["status"], headers, body)
-        self._refused = refusal is not None
+        is_sent, self._forwarding, self._refused = self._forwarding, True, True
+        refusal = await self._middleware._end(self.owned, self._start["status"], headers, bytes(self._body))
+        if not is_sent:
+            await self._forward(refusal and echo(self._middleware.profile, self.owned.request, refusal))
+
+    async def _forward(self, refusal: Response | None) -> None:
+        """Send what was held back, or the refusal in its place."""
+        assert self._start
+        self._forwarding, self._refused = True, refusal is not None
         with contextlib.suppress(OSError):  # the client has left, but the handler's background tasks must run
             if refusal:
-                await _send(self._client, echo(self._middleware.profile, self.owned.request, refusal))
+                await _send(self._client, refusal)
             else:
+                rest = {"body": bytes(self._body), "more_body": not self._complete}
                 await self._client(self._start)
-                await self._client({"type": "http.response.body", "body": body, "more_body": not self._complete})
+                await self._client({"type": "http.response.body", **rest})
         if self._complete or refusal:
             self._sent.set()
+
+
+async def _begin_background(task: object) -> None:
+    """The client must not wait for a background task. ASGI has no message that says when one begins."""
+    exchanges = _exchanges.get()
+    is_open = any(exchange._has_open_dependencies() for exchange in exchanges)
+    for exchange in exchanges:
+        exchange._awaits_dependencies = is_open
+        await exchange._advance()
 
 
 def _describe(scope: Message) -> Request:

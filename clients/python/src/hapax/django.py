@@ -5,7 +5,8 @@ The setting `HAPAX` has the client, and the options of `hapax.wsgi.IdempotencyMi
 >>> HAPAX = {"client": hapax.Client(redis.Redis()), "retention": timedelta(days=7)}
 
 Their functions get the request, and may use the ORM. `caller` is by default the authenticated user, such as
-"auth.user:7", and an anonymous request gets 403. Use a `hapax.Client` also for async views.
+"auth.user:7", and an anonymous request gets 403. The users of each database or schema have their own keys. If you set
+`caller` in a project with tenants, it must also name the tenant. Use a `hapax.Client` also for async views.
 """
 
 import asyncio
@@ -20,23 +21,32 @@ from asgiref.sync import async_to_sync, iscoroutinefunction, markcoroutinefuncti
 from django.conf import settings
 from django.core.exceptions import BadRequest, ImproperlyConfigured, PermissionDenied, SuspiciousOperation
 from django.core.handlers.exception import response_for_exception
-from django.db import connections
+from django.db import connections, router
 from django.http import Http404, HttpRequest, HttpResponse
 from django.http.multipartparser import MultiPartParserError
 
-from . import _django_request
+from . import _django_request, _django_tenants, _handled, _rest_framework
+from ._caller import Tenancy
 from ._client import Client
 from ._commands import Commands
 from ._connection import block
-from ._http import Middleware, Owned, check_options, note_handled
+from ._http import Middleware, Owned, ReadBody
+from ._http_options import OTHER_UNSAFE_METHODS, check_options
+from ._log import log
 from ._problems import Problem
+from ._request import Request
 from ._stored import Reason, Response
 
 __all__ = ["IdempotencyMiddleware", "idempotent"]
 
 View = TypeVar("View", bound=Callable[..., Any])
+P = TypeVar("P", bound="_Protection")
 
 _REFUSALS = (Http404, PermissionDenied, BadRequest, SuspiciousOperation, MultiPartParserError)  # Django answers 4xx
+_HANDLERS = ("get", "post", "put", "patch", "delete")  # of a class-based view
+_DECORATED = "hapax.decorated"  # the entry of META for a request that has reached the decorator
+
+_warnings: set[str] = set()  # method_decorator applies the decorator anew for each request
 
 
 class IdempotencyMiddleware:
@@ -51,7 +61,7 @@ class IdempotencyMiddleware:
     sync_capable = async_capable = True
 
     def __init__(self, get_response: Callable[[Any], Any]) -> None:
-        self._protection, self._get_response = _protection({}), get_response
+        self._protection, self._get_response = _protection(_Protection, {}), get_response
         if iscoroutinefunction(get_response):
             markcoroutinefunction(self)
 
@@ -78,16 +88,22 @@ def idempotent(view: Callable[..., Any] | None = None, /, **options: Any) -> Any
     Put it below `@login_required` or `@api_view`, so that authentication and permissions come first, also for a retry.
     Inside a transaction, as with ATOMIC_REQUESTS, the response is stored after the commit.
 
+    Unless `methods` is set, it also protects a PUT or DELETE that has a key. One without a key runs.
+
     Args:
         options: They replace those of the setting `HAPAX`. The middleware's options count if it has the same key.
     """
-    protection = _protection(options)
+    protection = _protection(_ViewProtection, options)
+    protection.has_own_methods = "methods" in options
 
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
         if not callable(view) or isinstance(view, type):
             raise TypeError(f"expected a view or a method such as post, not {view!r}")
         if hasattr(view, "cls") and hasattr(view, "initkwargs"):
             raise TypeError("put @idempotent below @api_view, or on the view's method: it must follow authentication")
+        owner, _, name = getattr(view, "__qualname__", "").rpartition(".")
+        if owner and not owner.endswith(">") and name in _HANDLERS and not protection.covers(name.upper()):
+            _warn_once(f"@idempotent does not protect {owner}.{name}: add {name.upper()!r} to `methods`, or remove it")
 
         def call(*args: Any, **kwargs: Any) -> Any:
             return protection.serve(_request_in(args, kwargs), functools.partial(view, *args, **kwargs))
@@ -107,13 +123,21 @@ def _request_in(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
     raise TypeError("a view with @idempotent must get the request as its first argument")
 
 
-def _protection(options: dict[str, Any]) -> "_Protection":
-    options = {"caller": _django_request.user, **getattr(settings, "HAPAX", {}), **options}
+def _warn_once(text: str) -> None:
+    if text not in _warnings:
+        _warnings.add(text)
+        log.warning("%s", text)
+
+
+def _protection(kind: type[P], options: dict[str, Any]) -> P:
+    options = {**getattr(settings, "HAPAX", {}), **options}
     if "client" not in options:
         raise ImproperlyConfigured('Hapax has no client: add HAPAX = {"client": hapax.Client(...)} to the settings')
+    if "caller" not in options:
+        options |= {"caller": _django_request.user, "verbatim_caller": True}
     client = options.pop("client")
     check_options(options, "HAPAX or idempotent()")
-    return _Protection(None, client, **options)
+    return kind(None, client, **options)
 
 
 class _Protection(Middleware[None, Client]):
@@ -130,15 +154,29 @@ class _Protection(Middleware[None, Client]):
         request.META = {**raw.META, "HTTP_HOST": host}
         return request
 
+    def _tenancy(self, raw: Any) -> Tenancy | None:
+        return _django_request.plain(raw)._hapax_user if self.caller is _django_request.user else None
+
+    def covers(self, method: str) -> bool:
+        return method in self.methods
+
+    def _passed(self, request: Any) -> None:
+        """The view has run, with a method that is not protected."""
+        if request.method in OTHER_UNSAFE_METHODS and _DECORATED not in request.META:
+            self._warn_if_unprotected(_django_request.describe(request))
+
     async def serve_async(self, request: Any, view: Callable[[], Awaitable[Any]]) -> Any:
         """The steps around the view run in the request's thread, where `request.user` may query the database."""
 
         async def call() -> Any:
             return await view()
 
-        if request.method not in self.methods:
-            return await view()
-        task = asyncio.ensure_future(sync_to_async(self.serve)(request, async_to_sync(call)))
+        if not self.covers(request.method):
+            try:
+                return await view()
+            finally:
+                self._passed(request)
+        task = asyncio.ensure_future(sync_to_async(self.serve)(request, async_to_sync(call), is_async=True))
         try:
             return await asyncio.shield(task)
         except asyncio.CancelledError:  # the client has left, but the view must go on, and its retry gets the response
@@ -146,44 +184,73 @@ class _Protection(Middleware[None, Client]):
             task.exception()
             raise
 
-    def serve(self, request: Any, view: Callable[[], Any]) -> Any:
-        if request.method not in self.methods:
-            return view()
+    def serve(self, request: Any, view: Callable[[], Any], is_async: bool = False) -> Any:
+        if not self.covers(request.method):
+            try:
+                return view()
+            finally:
+                self._passed(request)
         begun = block(self._prepare(request, _django_request.describe(request), functools.partial(self._read, request)))
-        if isinstance(begun, Response):
+        if not begun:
+            return view()
+        # An async view goes on in the event loop, where the response cannot be stored.
+        dispatching = None if is_async else _rest_framework.dispatching_view(request)
+        if isinstance(begun, Owned):
+            return self._run(begun, request, view, dispatching)
+        if not _rest_framework.serves(request):
             return _overwrite(HttpResponse(), begun)
-        return self._run(begun, request, view) if begun else view()
+        return _rest_framework.answer(functools.partial(_overwrite, response=begun), dispatching)
 
     async def _read(self, request: Any) -> bytes:
         self._check_size(_django_request.announced_bytes(request))
-        self._check_size(len(body := _django_request.body(request)))
+        self._check_size(len(body := _django_request.body(request, self.max_body)))
         return body
 
-    async def _caller(self, raw: Any) -> str:
+    async def _caller(self, raw: Any, request: Request) -> str:
         """The authentication of the REST framework may parse the body, so Django must keep it first."""
         await self._read(raw)
         try:
-            return await super()._caller(raw)
+            caller = await super()._caller(raw, request)
         except Problem as problem:
             if problem.name == "unknown-caller":  # a client renews its token only after a 401
                 problem.challenge = _django_request.challenge(raw)
             raise
+        if router.routers and not self._tenancy(raw) and _django_tenants.is_in_two_tenants(caller):
+            _warn_once("`caller` is the same in two tenants, which so share their responses: let it name the tenant")
+        return caller
 
-    def _run(self, owned: Owned, request: Any, view: Callable[[], Any]) -> Any:
-        try:
-            with owned.handling(request.META):
-                response = _finished(request, owned, view)
-                body = _content(response, self.max_response)
-        except _REFUSALS as error:
-            # Django answers later, after it has rolled back. The response that it will make is stored now.
-            with _failing(owned):
+    def _run(self, owned: Owned, request: Any, view: Callable[[], Any], dispatching: Any) -> Any:
+        if not dispatching:
+            return self._finish(owned, request, lambda: _finalized(request, _answer_of(request, view)))
+        with self._handling(owned, request):
+            response = _answer_of(request, view)
+        _fail_at_close(owned, _django_request.plain(request))
+        _rest_framework.defer(dispatching, response, owned, functools.partial(self._finish, owned, request))
+        return response
+
+    @contextlib.contextmanager
+    def _handling(self, owned: Owned, request: Any) -> Iterator[None]:
+        """Run the application's code. An exception ends the operation."""
+        with _failing(owned):
+            try:
+                with owned.handling(request.META):
+                    yield
+            except _REFUSALS as error:
+                # Django answers later, after it has rolled back. The response that it will make is stored now.
+                owned.attempt.operation._handled.append(error)
                 response = response_for_exception(_django_request.plain(request), error)
                 self._store(owned, response, response.content)
-            raise
-        except BaseException as error:
-            block(owned.attempt.fail(error))
-            raise
+                raise
+
+    def _finish(self, owned: Owned, request: Any, make_response: Callable[[], Any]) -> Any:
+        with self._handling(owned, request):
+            response = make_response()
+            if callable(getattr(response, "render", None)):  # Django would do this only after the decorator
+                response = response.render()
+            body = _content(response, self.max_response)
         with _failing(owned):
+            if request is not _django_request.plain(request):
+                _rest_framework.follow_data(response)
             if response.status_code < 400 and (transaction := _open_transaction()):
                 # If the response were stored first, a failed commit would leave a replay without its rows.
                 transaction.on_commit(lambda: self._store(owned, response, body))
@@ -196,6 +263,39 @@ class _Protection(Middleware[None, Client]):
         unstored = Reason.STREAMED if body is None else None
         if refusal := block(self._end(owned, response.status_code, list(response.items()), body or b"", unstored)):
             _overwrite(response, refusal)
+            _rest_framework.ignore_data(response)
+
+
+class _ViewProtection(_Protection):
+    """The user has named this view, so each of its methods is protected, or the log says that it is not."""
+
+    has_own_methods = False
+
+    def covers(self, method: str) -> bool:
+        return method in self.methods or (self._has_default_methods and method in OTHER_UNSAFE_METHODS)
+
+    def _passed(self, request: Any) -> None:
+        request.META[_DECORATED] = True
+        if not self.has_own_methods and self.header in request.headers and request.method.lower() in _HANDLERS:
+            _warn_once(f"@idempotent ignores the key of {_name(request)}: add the method to `methods`")
+
+    async def _key(self, raw: Any, request: Request, read: ReadBody) -> bytes | None:
+        """Earlier releases have left PUT and DELETE alone, so their clients may send no key."""
+        raw.META[_DECORATED] = True
+        try:
+            return await super()._key(raw, request, read)
+        except Problem as problem:
+            if request.method in self.methods or not (self.key or problem.name == "missing-key"):
+                raise
+        _warn_once(
+            f"{_name(raw)} has no key, and runs without protection: set `methods` to require one, or to allow it"
+        )
+        return None
+
+
+def _name(request: Any) -> str:
+    """The method and the view. A path may have an id, and so would be warned of without end."""
+    return f"{request.method} {request.resolver_match.view_name if request.resolver_match else 'a view'}"
 
 
 @contextlib.contextmanager
@@ -208,22 +308,23 @@ def _failing(owned: Owned) -> Iterator[None]:
         raise
 
 
-def _finished(request: Any, owned: Owned, view: Callable[[], Any]) -> Any:
-    """Call the view, and do now what the REST framework and Django would do to its response afterwards."""
-    api_view = getattr(request, "parser_context", {}).get("view")
+def _answer_of(request: Any, view: Callable[[], Any]) -> Any:
+    """Call the view. In the REST framework, its exception handler also runs as a part of the operation."""
     try:
         response = view()
     except Exception as error:
-        if api_view is None:
+        if not (api_view := _rest_framework.view_of(request)):
             raise
+        _handled.note_own(error)
         response = api_view.handle_exception(error)
-        if not hasattr(error, "default_code"):  # an APIException is the view's own answer
-            note_handled(owned, error, response.status_code)
     if not hasattr(response, "status_code"):
         raise TypeError(f"the view has returned {type(response).__name__}, not a response")
-    if api_view is not None:
-        response = api_view.finalize_response(request, response)
-    return response.render() if callable(getattr(response, "render", None)) else response
+    return response
+
+
+def _finalized(request: Any, response: Any) -> Any:
+    api_view = _rest_framework.view_of(request)
+    return api_view.finalize_response(request, response) if api_view else response
 
 
 def _content(response: Any, limit_bytes: int) -> bytes | None:

@@ -10,12 +10,14 @@ from typing import Any
 import anyio.from_thread
 from fastapi import Depends, Header, Request, Response
 from fastapi.routing import APIRoute
-from starlette.exceptions import HTTPException
 
-from . import _stored, asgi
+from . import _handled, _stored, asgi
 from ._client import AsyncClient
 from ._echo import echo
-from ._http import SHARED, Owned, Shared, check_options
+from ._hooks import run_before
+from ._http import Owned
+from ._http_options import OTHER_UNSAFE_METHODS, SHARED, Shared, check_options
+from ._log import log
 from ._operation import running
 from ._problems import Problem
 
@@ -34,8 +36,11 @@ def idempotent_route(client: AsyncClient, *, caller: Callable[..., Any] | Shared
     >>> payments = APIRouter(route_class=idempotent_route(client, caller=account))
 
     All dependencies and the validation run first, also for a retry. So a request that they refuse does not use its
-    key, and gets no replay. Only the endpoint runs once: keep effects out of dependencies. If a dependency commits
-    after its `yield`, give it `scope="function"`. Otherwise the response is stored before that commit.
+    key, and gets no replay. Only the endpoint runs once: keep effects out of dependencies. A dependency may commit
+    after its `yield`: the response is stored after that.
+
+    FastAPI does not pass a class of routes on to an included router, so give each router the class. Otherwise the
+    log has a warning for each of its routes.
 
     Args:
         caller: A dependency that returns who has sent the request: text, an int or a UUID. Or `hapax.SHARED`.
@@ -48,7 +53,12 @@ def idempotent_route(client: AsyncClient, *, caller: Callable[..., Any] | Shared
     if caller is not SHARED:
         dependencies.append(Depends(_remember(caller)))
 
+    run_before("fastapi.routing", "APIRouter.include_router", _check_included)
+    run_before("fastapi.routing", "APIRouter.mount", _check_mounted)
+
     class IdempotentRoute(APIRoute):
+        _hapax_methods = middleware.methods
+
         def __init__(self, path: str, endpoint: Callable[..., Any], **settings: Any) -> None:
             self._is_protected = any(method.upper() in middleware.methods for method in settings.get("methods") or ())
             if self._is_protected and not hasattr(endpoint, "_hapax_endpoint"):  # include_router makes a route again
@@ -62,11 +72,33 @@ def idempotent_route(client: AsyncClient, *, caller: Callable[..., Any] | Shared
                 if self._is_protected and scope["method"].upper() in middleware.methods:
                     await _Request(middleware, scope, send).serve(super().handle, receive)
                 else:
+                    if scope["method"].upper() in OTHER_UNSAFE_METHODS:
+                        middleware._warn_if_unprotected(asgi._describe(scope))
                     await super().handle(scope, receive, send)
             finally:
                 _current.reset(outer)
 
     return IdempotentRoute
+
+
+def _check_included(parent: Any, router: Any, *_: Any, **__: Any) -> None:
+    """To protect these routes would break a program that has its login among them."""
+    if not (methods := getattr(parent.route_class, "_hapax_methods", None)):
+        return
+    for route in getattr(router, "routes", ()):
+        exposed = methods & set(getattr(route, "methods", None) or ())
+        if exposed and not hasattr(route, "_hapax_methods"):
+            log.warning(
+                "%s %s (%s) runs without protection, although its router is added to a protected one. Give its router "
+                "the same route_class, or add it to a router without protection",
+                ", ".join(sorted(exposed)),
+                route.path,
+                route.name,
+            )
+
+
+def _check_mounted(parent: Any, path: str, app: Any, *_: Any, **__: Any) -> None:
+    _check_included(parent, app)
 
 
 class _Request:
@@ -104,7 +136,7 @@ class _Request:
             if not isinstance(self._key, bytes):
                 raise self._key or Problem("missing-key")
             begun = await middleware._begin(
-                scope, self._request, await middleware._caller(scope), self._key, self._body
+                scope, self._request, await middleware._caller(scope, self._request), self._key, self._body
             )
         except Problem as problem:
             begun = middleware._refusal(problem)
@@ -118,16 +150,15 @@ class _Request:
 
     @contextlib.contextmanager
     def as_operation(self) -> Iterator[None]:
-        """The application's exception handlers run inside the route, so only this place sees their exceptions."""
+        """A dependency may turn the endpoint's exception into another, so this place notes the original."""
         if self.exchange.owned:
             running.set(self.exchange.owned.attempt.operation)
         try:
             yield
-        except HTTPException:
-            raise
         except Exception as error:
-            self.exchange.handled = error
+            _handled.note_own(error)
             raise
+        self.exchange.has_returned = True
 
 
 def _after_claim(endpoint: Callable[..., Any]) -> Callable[..., Any]:

@@ -7,12 +7,13 @@ from http.client import responses
 from typing import Any
 from urllib.parse import urlsplit
 
-from . import _cors, _django
+from . import _cors, _django, _handled
 from ._client import Client
 from ._commands import Commands
 from ._connection import block
 from ._echo import echo
 from ._http import Middleware, Owned
+from ._http_options import OTHER_UNSAFE_METHODS
 from ._problems import Problem
 from ._request import Request, escaped_paths, wire_bytes, wire_text
 from ._stored import Headers, Response
@@ -37,7 +38,8 @@ class IdempotencyMiddleware(Middleware[App, Client]):
     Django's ORM. The options are the fields of the base class.
 
     - A middleware outside that reads the body must put it back. Otherwise the client gets 400.
-    - Your own error handlers hide exceptions, so call `hapax.current_operation().outcome_unknown()` in them.
+    - A response that an error handler of Flask, Django or Starlette has made does not free the key, unless the error
+      is in `nothing_done_on`. With other frameworks, call `hapax.current_operation().outcome_unknown()` in it.
     - The response of a timeout inside the middleware counts, although the handler may still run. After a 408 the
       outcome is unknown, unless you call `release()`. In lease mode, and after a 5xx with the profile acp, a retry
       may run beside the handler.
@@ -52,7 +54,9 @@ class IdempotencyMiddleware(Middleware[App, Client]):
         return client._commands
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        if environ["REQUEST_METHOD"].upper() not in self.methods:  # Django and Flask take "post" for POST
+        if (method := environ["REQUEST_METHOD"].upper()) not in self.methods:  # Django and Flask take "post" for POST
+            if method in OTHER_UNSAFE_METHODS:
+                self._warn_if_unprotected(_describe(environ))
             return self.app(environ, start_response)
         request = _describe(environ)
         body = None
@@ -131,6 +135,8 @@ class _Output:
     def start(self, status: str, headers: Headers, exc_info: Any = None) -> Callable[[bytes], None]:
         if exc_info and self.body:
             raise exc_info[1]
+        if exc_info:
+            _handled.note(exc_info[1])
         self.status, self.headers = status, headers
         return self.body.extend
 

@@ -1,0 +1,191 @@
+"""The options of the adapters for HTTP, and their checks."""
+
+import enum
+import inspect
+import re
+from collections.abc import Callable, Collection
+from dataclasses import KW_ONLY, dataclass, fields
+from typing import Any, Generic, TypeVar
+
+from . import _stored
+from ._options import (
+    DEFAULT_LEASE,
+    DEFAULT_MODE,
+    DEFAULT_RECONCILE_AFTER,
+    DEFAULT_RETENTION,
+    DEFAULT_WAIT,
+    ErrorClasses,
+    Mode,
+    Seconds,
+    check_names,
+    checked_errors,
+)
+from ._problems import Profile
+from ._reconcile import Reconcile
+from ._stored import canonical_name
+
+App = TypeVar("App")
+ClientT = TypeVar("ClientT")
+
+DEFAULT_METHODS = ("POST", "PATCH")
+OTHER_UNSAFE_METHODS = ("PUT", "DELETE")
+
+_KEY_HEADER = "Idempotency-Key"
+_MAX_RESPONSE_BYTES = 4_128_768
+_NAME = re.compile(r"[\w!#$%&'*+.^`|~-]+", re.ASCII)  # of a method or a header
+_STORED_HEADERS = frozenset(
+    {"Allow", "Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Content-Location"}
+    | {"Content-Type", "Etag", "Expires", "Last-Modified", "Link", "Location", "Retry-After", "Vary"}
+    | {"Www-Authenticate", "X-Content-Type-Options"}
+)
+
+
+class Shared(enum.Enum):
+    SHARED = enum.auto()
+
+
+SHARED = Shared.SHARED
+"""As `caller`: all callers share their keys. Anybody who knows a key and its request can read the response."""
+
+
+@dataclass(eq=False)
+class HttpOptions(Generic[App, ClientT]):
+    """The options of all adapters for HTTP. docs/http.md has their rules.
+
+    Functions get the request: the ASGI scope, the WSGI environ, or Django's request. Times are seconds or timedeltas.
+    """
+
+    app: App
+    client: ClientT
+    _: KW_ONLY
+    caller: Callable[[Any], Any] | Shared
+    """Returns the identity that authentication has proven: text, an int or a UUID. None or an exception gives 403.
+
+    An exception that shows an outage, such as a database's OperationalError or a timeout, gives 503.
+    """
+    verbatim_caller: bool = False
+    """Accepts a caller such as "alice:None" or "alice:". Otherwise it gets 403, because its id seems to be missing."""
+    mode: Mode = DEFAULT_MODE
+    """What a retry gets if the handler raises or its process dies: 409 in "hold" and "strict", a run in "lease"."""
+    profile: Profile = "ietf"
+    """The convention that your clients expect for errors and headers: "ietf", "stripe" or "acp"."""
+    methods: Collection[str] = DEFAULT_METHODS
+    """Other methods run without protection. Unless you set this, a key on PUT or DELETE is logged once."""
+    skip: Callable[[Any], bool] | None = None
+    """Returns True for requests that the middleware leaves alone, such as those for a login."""
+    label: Callable[[Any], str] | None = None
+    """Returns the text that operators see. Set it if `caller` returns a secret, because the default has the caller."""
+    optional: bool = False
+    """Lets a request without a key run without protection. Otherwise it gets 400."""
+    header: str = _KEY_HEADER
+    """The header that has the key."""
+    key: Callable[[Any, bytes], str | None] | None = None
+    """Returns the key in place of `header`, or None if there is none. After an exception, the client gets 400.
+
+    It gets the request and its body, before `caller` does: `key=lambda request, body: json.loads(body)["id"]`.
+    """
+    prefix: str = "httpidem:"
+    """Begins the keys in the server. Services that share their records need the same prefix."""
+    lease: Seconds = DEFAULT_LEASE
+    """After so long without a renewal, the process counts as dead. The default is 30 seconds."""
+    retention: Seconds = DEFAULT_RETENTION
+    """How long a response is kept. After that, a retry runs again. The default is 24 hours."""
+    unknown_retention: Seconds | None = None
+    """How long an unknown outcome is kept. The default is 30 days, whatever `retention` is."""
+    reconcile: Reconcile | None = None
+    """Gets a `hapax.Unresolved` when a retry meets an unknown outcome that is older than `reconcile_after`.
+
+    Returns `hapax.Happened(status=..., headers=..., body=...)`, `hapax.DidNotHappen()`, or None if it does not know.
+    """
+    reconcile_after: Seconds = DEFAULT_RECONCILE_AFTER
+    """How long an outcome must be unknown before `reconcile` is asked. The default is 60 seconds."""
+    wait: Seconds = DEFAULT_WAIT
+    """How long a retry waits for a running attempt before it gets 409. The default is 0."""
+    max_body: int = 1 << 20
+    """A request with more bytes gets 413."""
+    max_response: int = 1 << 20
+    """A response with more bytes is sent, but not stored. A retry gets 409 `not-replayable`."""
+    store_body: bool = True
+    """With False, only the status is stored. A retry gets 409 `not-replayable`, with that as `original_status`.
+
+    A 307 or 308 also keeps its Location, because the request that follows it is found by that.
+    """
+    route: Callable[[Any], str] | None = None
+    """Returns a name that counts in the fingerprint, such as the tenant's host."""
+    per_route: bool = False
+    """Gives each method and `route` its own keys."""
+    canonical_json: bool = False
+    """Ignores spaces and the order of names in a JSON body."""
+    fingerprint_headers: Collection[str] = ()
+    """Headers that must be the same in a retry, such as `["Api-Version"]`."""
+    fingerprint: Callable[[Any, bytes], bytes] | None = None
+    """Gets the request and its body. Returns what must be the same in a retry, in place of method, URL and body."""
+    replay_headers: Collection[str] = ()
+    """Further headers of the response to store, or `["*"]` for all. Cookies are never stored."""
+    store_status: Callable[[int], bool] | None = None
+    """Says whether a response with this status is stored. If not, the key is free again, except in strict mode."""
+    nothing_done_on: ErrorClasses = ()
+    """Exceptions that prove that the handler has had no effect, as `hapax.NothingDone` does. They free the key."""
+    no_upgrade_marks: bool = False
+    """Saves two writes with the profiles stripe and acp, and in Django with several databases.
+
+    Set it when no instance of an earlier release is left.
+    """
+
+    def __post_init__(self) -> None:
+        if self.caller is not SHARED and not callable(self.caller):
+            raise TypeError("caller must be a function that returns who has sent the request, or hapax.SHARED")
+        if self.profile not in ("ietf", "stripe", "acp"):
+            raise ValueError(f"profile must be 'ietf', 'stripe' or 'acp', not {self.profile!r}")
+        if "{" in self.prefix or "}" in self.prefix:
+            raise ValueError(f"prefix must have no braces, but is {self.prefix!r}")
+        if self.max_body < 0 or not 0 <= self.max_response <= _MAX_RESPONSE_BYTES:
+            raise ValueError(f"max_body must be 0 or more, and max_response 0 to {_MAX_RESPONSE_BYTES}")
+        for name in "methods", "fingerprint_headers", "replay_headers":
+            if isinstance(getattr(self, name), str):
+                raise TypeError(f"{name} must be a list of names, not one text")
+        for name in "optional", "per_route", "canonical_json", "store_body", "no_upgrade_marks", "verbatim_caller":
+            if not isinstance(value := getattr(self, name), bool):  # the text "false" would count as True
+                raise TypeError(f"{name} must be True or False, not {value!r}")
+        # A name that no request has would turn the protection off.
+        methods = list(self.methods)
+        if not methods or not all(map(is_name, methods)):
+            raise ValueError(f"methods must have one or more names such as 'POST', but is {methods!r}")
+        if not is_name(self.header):
+            raise ValueError(f"header must be the name of a header, not {self.header!r}")
+        if self.key and self.header != _KEY_HEADER:
+            raise ValueError("key and header exclude each other: read the header in the function")
+        for name in "skip", "label", "key", "route", "fingerprint", "store_status":
+            if function := getattr(self, name):
+                setattr(self, name, _plain(name, function))
+        self._nothing_done_on = checked_errors(self.nothing_done_on)
+        self._has_default_methods = self.methods is DEFAULT_METHODS
+        self.methods = frozenset(method.upper() for method in methods)
+        self._fingerprint_headers = sorted(set(map(canonical_name, self.fingerprint_headers)))
+        self._stored_headers = _STORED_HEADERS | set(map(canonical_name, self.replay_headers))
+        if never := self._stored_headers & _stored.NEVER_STORED:
+            raise ValueError(f"replay_headers has {', '.join(sorted(never))}, which is never stored")
+
+
+def check_options(options: Collection[str], owner: str) -> None:
+    check_names(options, [field.name for field in fields(HttpOptions) if field.kw_only], owner)
+
+
+def is_name(value: object) -> bool:
+    return isinstance(value, str) and bool(_NAME.fullmatch(value))
+
+
+def _plain(name: str, function: Callable[..., Any]) -> Callable[..., Any]:
+    """A coroutine counts as True, so an async `skip` would let every request run unprotected."""
+    refusal = f"{name} must be a plain function: only caller and reconcile may be async"
+    if not callable(function):
+        raise TypeError(f"{name} must be a function, not {function!r}")
+    if inspect.iscoroutinefunction(function):
+        raise TypeError(refusal)
+
+    def call(*arguments: Any) -> Any:
+        if hasattr(answer := function(*arguments), "__await__"):
+            raise TypeError(refusal)
+        return answer
+
+    return call

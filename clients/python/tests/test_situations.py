@@ -1,0 +1,288 @@
+"""Each adapter for HTTP in each situation of conformance/testdata/situations.json."""
+
+import asyncio
+import contextlib
+import json
+
+import adapters
+import pytest
+from adapters import Django, DjangoMiddleware, FastApiRoute, Flask, RestFramework, RestFrameworkMiddleware, Starlette
+from kit import ROOT, need
+from test_django import shop  # noqa: F401, because the fixture configures Django
+
+TABLE = json.loads((ROOT / "conformance/testdata/situations.json").read_text(encoding="utf-8"))
+ADAPTERS = Flask, Starlette, FastApiRoute, Django, DjangoMiddleware, RestFramework, RestFrameworkMiddleware
+NEW, REPLAY = (201, False), (201, True)
+
+CANNOT_OCCUR = {
+    "get": {
+        (Flask, Starlette, FastApiRoute, DjangoMiddleware, RestFrameworkMiddleware): "it is never on only one handler"
+    },
+    "subclass": {(Flask, Starlette, FastApiRoute): "it is on an application or a router, not on a handler's class"},
+    "tenants": {(Flask, Starlette, FastApiRoute): "it has no default for `caller`"},
+    "commit-fails": {(Flask,): "Flask has no transaction for a request"},
+    "changed-response": {(Flask, Starlette, FastApiRoute, Django, DjangoMiddleware): "its responses have only bytes"},
+}
+
+
+@pytest.fixture
+def site(request, adapter, store, monkeypatch):
+    need(*adapter.needs)
+    if issubclass(adapter, Django):
+        request.getfixturevalue("shop")
+        monkeypatch.setattr("hapax.django._warnings", set())
+        monkeypatch.setitem(pytest.importorskip("django.db").connection.settings_dict, "ATOMIC_REQUESTS", True)
+    return lambda *args, **options: adapter(store, *args, **options)
+
+
+def twice(method="POST", key="k", upload=None, **options):
+    def run(site, log):
+        s = site(**options)
+        answers = [s.send(method, key, upload=upload) for _ in range(2)]
+        if (answers, s.runs) == ([NEW, REPLAY], 1):
+            return "protects"
+        (warning,) = log()
+        assert (answers, "pay" in warning.lower() or "changes" in warning.lower()) == ([NEW, NEW], True)
+        return "warns"
+
+    return run
+
+
+def ends(how, handled_as, first, retry):
+    def run(site, log):
+        s = site(how, handled_as)
+        assert [s.send(), s.send()] == [(first, False), retry]
+        assert s.runs == 1 + (retry == (first, False))
+
+    return run
+
+
+def put_without_key(site, log):
+    s = site()
+    assert [s.send("PUT", None) for _ in range(2)] == [NEW, NEW]
+
+
+def other_request(site, log):
+    s = site()
+    assert [s.send(), s.send(amount=6)] == [NEW, "key-reused"]
+
+
+def each_gets_its_own(s, become):
+    for expected in NEW, REPLAY:
+        for run, name in enumerate(("default", "other"), 1):
+            become(name)
+            assert (s.send(), s.body()["run"]) == (expected, run)
+
+
+def two_callers(site, log):
+    s = site()
+    each_gets_its_own(s, lambda name: setattr(s, "user", lambda: name))
+
+
+class ByHost:
+    def db_for_write(self, model, **hints):
+        return Django.current.host
+
+
+@contextlib.contextmanager
+def with_tenants(site, routers=(), other_name="bob"):
+    """Each host has its own database, and in it a user with the key 1000."""
+    from django.contrib.auth.models import User
+    from django.db import connections
+    from django.test import override_settings
+
+    s = site(caller=None)
+    s.user = lambda: User.objects.using(s.host).get(pk=1000)
+    with pytest.MonkeyPatch.context() as patch, override_settings(DATABASE_ROUTERS=routers):
+        own = {"NAME": ":memory:", "ATOMIC_REQUESTS": False}
+        patch.setitem(connections.settings, "other", connections.settings["default"] | own)
+        try:
+            with connections["other"].schema_editor() as editor:
+                editor.create_model(User)
+            for alias, name in ("default", "ann"), ("other", other_name):
+                User.objects.using(alias).update_or_create(
+                    pk=1000, defaults={"username": name, "date_joined": "2020-01-01T00:00Z"}
+                )
+            yield s
+        finally:
+            del connections["other"]
+
+
+def tenants(site, log):
+    with with_tenants(site, [ByHost()]) as s:
+        each_gets_its_own(s, lambda name: setattr(s, "host", name))
+
+
+def refused(s, log, caller):
+    lines, s.user = len(log()), lambda: caller
+    assert (s.send(), s.runs, len(log())) == ("unknown-caller", 0, lines + 1), caller
+
+
+def lost_id(site, log):
+    s, callers = site(), TABLE["callers"]
+    for word in callers["words"]["python"]:
+        for caller in callers["refused"]:
+            refused(s, log, caller.replace("$", word))
+    for caller in callers["accepted"]:
+        s.user = lambda caller=caller: caller
+        assert s.send() == NEW, caller
+
+
+def caller_fails(site, error):
+    def fail():
+        raise error
+
+    s = site()
+    s.user = fail
+    return s, s.send()
+
+
+def caller_refused(site, log):
+    s, answer = caller_fails(site, Starlette.http_error(None, 401))
+    assert (answer in ("unknown-caller", (401, False)), s.runs) == (True, 0)
+
+
+def caller_outage(site, log):
+    s, answer = caller_fails(site, ConnectionRefusedError())
+    # A dependency's exception goes to the server, which logs it.
+    assert (answer, len(log())) == (((500, False), 0) if isinstance(s, FastApiRoute) else ("store-unavailable", 1))
+    s.user = lambda: "alice"
+    assert (s.send(), s.runs) == (NEW, 1)
+
+
+def error_to_402(site, log):
+    s = site("raise", 402)
+    assert (s.send(), s.send() in [(402, True), "outcome-unknown"], s.runs) == ((402, False), True, 1)
+
+
+def changed_response(site, log):
+    for shape in "caller", "finalize", "middleware":
+        s = site(shape=shape)
+        assert [(s.send(key=shape), s.body()) for _ in range(2)] == [(NEW, {"run": 1}), (REPLAY, {"run": 1})], shape
+        assert s.send(key=shape, amount=6) == "key-reused"
+
+
+SITUATIONS = {
+    "post": twice(),
+    "patch": twice("PATCH"),
+    "put": twice("PUT"),
+    "delete": twice("DELETE"),
+    "put-without-key": put_without_key,
+    "listed-method": twice("DELETE", methods=["DELETE"]),
+    "get": twice("GET"),
+    "other-request": other_request,
+    "nested-router": twice(shape="nested"),
+    "subclass": twice(shape="subclass"),
+    "applied-twice": twice(shape="twice"),
+    "two-callers": two_callers,
+    "tenants": tenants,
+    "missing-caller": lambda site, log: refused(site(), log, None),
+    "lost-id": lost_id,
+    "caller-refused": caller_refused,
+    "caller-outage": caller_outage,
+    "error-unhandled": ends("raise", None, 500, "outcome-unknown"),
+    "error-to-429": ends("raise", 429, 429, "outcome-unknown"),
+    "error-to-403": ends("raise", 403, 403, "outcome-unknown"),
+    "error-to-503": ends("raise", 503, 503, "outcome-unknown"),
+    "error-to-402": error_to_402,
+    "http-error-to-429": ends(404, 429, 429, "outcome-unknown"),
+    "own-429": ends("refuse", None, 429, (429, False)),
+    "own-http-error-429": ends(429, None, 429, (429, False)),
+    "nothing-done-to-429": ends("nothing", 429, 429, (429, False)),
+    "commit-fails": ends("bad-commit", None, 500, "outcome-unknown"),
+    "changed-response": changed_response,
+    "large-upload": twice(upload=b"x" * 3_000_000, max_body=4_000_000),
+}
+
+
+def cells():
+    for row in TABLE["http"]:
+        exempt = [one for some, why in CANNOT_OCCUR.get(row["name"], {}).items() if why for one in some]
+        for adapter in ADAPTERS:
+            if adapter not in exempt:
+                yield pytest.param(adapter, row, id=f"{adapter.__name__}-{row['name']}")
+
+
+def test_the_table_has_each_situation():
+    assert SITUATIONS.keys() | CANNOT_OCCUR.keys() == {row["name"] for row in TABLE["http"]}
+
+
+@pytest.mark.parametrize(("adapter", "row"), list(cells()))
+def test_a_situation(site, caplog, row):
+    def log():
+        return [record.getMessage() for record in caplog.records if record.name == "hapax"]
+
+    assert (SITUATIONS[row["name"]](site, log) or "protects") in row["allowed"]
+
+
+@pytest.mark.parametrize("adapter", [Django, RestFramework])
+def test_the_decorator_protects_put_and_delete(site):
+    s = site()
+    assert [s.send(method, method) for method in ("PUT", "DELETE") for _ in range(2)] == [NEW, REPLAY] * 2
+
+
+@pytest.mark.parametrize("adapter", ADAPTERS)
+def test_an_error_that_is_listed_frees_the_key(site):
+    s = site("raise", 429, nothing_done_on=(adapters.BankBusy,))
+    assert [s.send(), s.send()] == [(429, False)] * 2
+
+
+@pytest.mark.parametrize("adapter", [Starlette, FastApiRoute])
+@pytest.mark.parametrize(("how", "retry"), [("pay", REPLAY), ("bad-commit", "outcome-unknown")])
+def test_a_commit_after_a_background_task(site, how, retry):
+    s = site(how)
+    seen = []
+
+    async def task():
+        for _ in range(100):  # the response passes through other tasks of the loop
+            await asyncio.sleep(0)
+        seen.extend(s.events)
+
+    s.background = task
+    assert (s.send(), "http.response.body" in seen) == (NEW, True)
+    assert (s.send(), s.runs) == (retry, 1)
+
+
+@pytest.mark.parametrize("adapter", [Django])
+@pytest.mark.parametrize(
+    ("other_name", "retry"), [("ann", REPLAY), ("bob", "not-replayable")], ids=["replica", "tenant"]
+)
+def test_a_response_of_an_earlier_release(site, other_name, retry):
+    assert site(caller=lambda request: "auth.user:1000").send() == NEW  # the same id, and no owner
+    with with_tenants(site, other_name=other_name) as s:
+        for s.host in "default", "other":
+            assert (s.send(), s.runs) == (retry, 0)
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_an_earlier_release_does_not_run_what_a_tenant_has_run(site):
+    with with_tenants(site) as s:
+        assert s.send() == NEW
+    assert site(caller=lambda request: "auth.user:1000").send() == "store-unavailable"
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_tenants_that_no_router_shows(site):
+    from django.contrib.auth.models import User
+
+    s, ann, bob = site(caller=None), User(pk=1, username="ann"), User(pk=1, username="bob")
+    for s.host, user, answer in ("a", ann, NEW), ("www.a", ann, REPLAY), ("b", bob, "not-replayable"):
+        s.user = lambda user=user: user
+        assert s.send() == answer
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_a_caller_of_the_project_without_its_tenant(site, caplog):
+    with with_tenants(site, [ByHost()]):
+        s = site()
+        for s.host, warnings in ("default", 0), ("other", 1), ("other", 1):
+            s.send()
+            assert caplog.text.count("name the tenant") == warnings
+
+
+@pytest.mark.parametrize("adapter", [FastApiRoute, RestFramework])
+def test_code_after_a_success_does_not_free_the_key(site):
+    s = site("late-429")
+    assert s.send() == (429, False)
+    s.how = "pay"
+    assert (s.send(), s.runs) == ("outcome-unknown", 1)
