@@ -85,6 +85,13 @@ for (const [name, connect] of Object.entries(variants)) {
     assert.deepEqual(await server.db.mget(`${keyPrefix}a`, `${keyPrefix}b`), ['b', 'a']);
     const keys = (await server.db.keys(`${keyPrefix}*`)).map((key) => key.slice(keyPrefix.length));
     assert.equal(keys.sort().join(' '), 'a b d hapax:k i l n o r1 r2 r3');
+
+    for (const key of ['[a]*:é', 'ab:1']) await client.run(key, (op) => op.outcomeUnknown());
+    await eventually(async () => {
+      const unknown = [];
+      for await (const key of client.runner.store.unknownKeys('hapax:[a]*:', 60_000)) unknown.push(key);
+      assert.deepEqual(unknown, ['hapax:[a]*:é']);
+    });
   });
 }
 
