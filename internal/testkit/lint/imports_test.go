@@ -114,7 +114,7 @@ var importers = map[string][]string{
 	"sqlstore":   {"dedup", "httpidem", "internal/app/*"},
 	"leader":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*"},
 	"alarm":      {"internal/*", "internal/*/*"},
-	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile"},
+	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile", "internal/app/inbox/intakelog"},
 	"operation":  {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/gateway/registry", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
 	"httpop":     {"httpidem", "internal/app/*", "internal/app/gateway/settings", "internal/app/gateway/attempt", "internal/app/gateway/reconcile"},
 	"compat":     {"httpidem", "internal/clientkit/httpop", "internal/app/*", "internal/app/gateway/reconcile"},
