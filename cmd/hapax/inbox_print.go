@@ -55,10 +55,8 @@ func describeEvent(e inboxops.Event, request *inbox.Event, layouts []settings.La
 	if e.Problem != "" {
 		field("Problem", termtext.Line(e.Problem))
 	}
-	if request != nil && inboxops.SecretIsGone(layouts, e.Route, request) {
-		field("Secret", cell(inboxops.SecretOf(request))+" (the route no longer has it, so another secret will sign this event)")
-	} else if request != nil {
-		field("Secret", cell(inboxops.SecretOf(request)))
+	if request != nil {
+		field("Secret", strings.TrimSuffix(cell(inboxops.SecretOf(request))+". "+inboxops.SecretNote(layouts, e.Route, request), ". "))
 	}
 	field("Attempts", e.Count)
 	for i, a := range e.Attempts {

@@ -131,8 +131,7 @@ type eventPage struct {
 	inboxops.Event
 	Request *result // nil if it is erased
 
-	Secret       string // its name
-	SecretIsGone bool
+	Secret, SecretNote string // its name, and what happens if the route lacks it
 }
 
 func (c *Console) showEvent(w http.ResponseWriter, r *http.Request) {
@@ -154,7 +153,7 @@ func (c *Console) showEvent(w http.ResponseWriter, r *http.Request) {
 	}
 	if request != nil {
 		p.Request = &result{Summary: counted(int64(len(request.Body)), "byte", "bytes"), Headers: inboxops.Head(request), Body: termtext.Body(request.Body)}
-		p.Secret, p.SecretIsGone = inboxops.SecretOf(request), inboxops.SecretIsGone(c.layouts(ctx), route, request)
+		p.Secret, p.SecretNote = inboxops.SecretOf(request), inboxops.SecretNote(c.layouts(ctx), route, request)
 	}
 	c.page(w, http.StatusOK, "event", frame{Title: "Event", Tab: "inbox", Body: p})
 }

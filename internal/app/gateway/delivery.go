@@ -115,9 +115,6 @@ func (rt *route) requestFor(d inbox.Delivery) (_ *httpop.Claim, body []byte, _ e
 	if e == nil {
 		return nil, nil, d.Err
 	}
-	if err := rt.checkSecret(e); err != nil {
-		return nil, nil, err
-	}
 	target, err := url.ParseRequestURI(e.URI)
 	if err != nil {
 		return nil, nil, inbox.ErrMalformed

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/url"
@@ -33,7 +34,7 @@ func (g *generation) addEarlierRoutes() error {
 
 // heirOf returns the route that delivers an event of rt's inbox, or nil if there is none.
 func (rt *route) heirOf(e *inbox.Event) *route {
-	if len(rt.g.earlierLines) == 0 || e == nil {
+	if len(rt.g.earlierLines) == 0 {
 		return rt
 	}
 	if target, err := url.ParseRequestURI(e.URI); err == nil {
@@ -50,14 +51,16 @@ func (rt *route) heirOf(e *inbox.Event) *route {
 
 // routeFor returns the route that makes this delivery. If that is nil, the result says why the event waits.
 func (rt *route) routeFor(d inbox.Delivery) (*route, inbox.Result) {
-	heir := rt.heirOf(d.Event)
-	if heir == nil {
-		return nil, inbox.Result{Outcome: inbox.Blocked, Problem: "no route of this sender has the event's URL now. Add one, or use hapax inbox move"}
-	}
 	if d.Event == nil {
-		return heir, inbox.Result{}
+		return rt, inbox.Result{}
 	}
-	if rt.warnOfSecret(heir, d.Event); d.Event.Order == "" {
+	heir := rt.heirOf(d.Event)
+	switch err := cmp.Or(heir, rt).checkSecret(rt.InboxName(), d.Event); {
+	case err != nil:
+		return nil, inbox.Result{Outcome: inbox.Blocked, Foreign: true, Problem: err.Error()}
+	case heir == nil:
+		return nil, inbox.Result{Outcome: inbox.Blocked, Problem: "no route of this sender has the event's URL now. Add one, or use hapax inbox move"}
+	case d.Event.Order == "":
 		return heir, inbox.Result{}
 	}
 	for _, name := range heir.EarlierInboxes() {

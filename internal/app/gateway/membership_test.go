@@ -88,22 +88,27 @@ func TestARouteWithoutAnInboxLeavesThatOfAnotherService(t *testing.T) {
 	staging.logged("Two services share the prefix")
 }
 
-// Under a release, two services have put their events into one inbox.
+// The registry knows nothing of a release. Its event may be another service's, or have a secret that was rotated since.
 func TestAnEventOfAnotherServiceIsNotSignedAgain(t *testing.T) {
 	t.Parallel()
 	shared, s := newStore(t), newService(t, nil)
-	production := startOn(t, shared, s.URL, oneRoute(withInbox))
-	production.setPaused(true)
-	production.receives("real")
-	production.stop()
-	require.NoError(t, production.store.Redis().Del(t.Context(), store.ValuePrefix+"routes").Err())
+	release := startOn(t, shared, s.URL, oneRoute(withInbox))
+	release.setPaused(true)
+	release.receives("real")
+	release.stop()
+	require.NoError(t, release.store.Redis().Del(t.Context(), store.ValuePrefix+"routes", store.IDKey).Err())
 
-	staging := startOn(t, shared, s.URL, oneRoute(withSecret(t, "staging")+", inbox: true"))
-	startOn(t, shared, s.URL, oneRoute(withInbox)).logged("belongs to another service")
-	require.NoError(t, staging.renewRegistration())
-	staging.setPaused(false)
-	staging.logged("outcome=blocked .*the secret of another service")
+	file := oneRoute(withSecret(t, "other") + ", inbox: true")
+	g := startOn(t, shared, s.URL, file)
+	code := g.logged(`level=WARN .*They may be another service's.*confirm-change: (secret-\w+)`)
+	g.setPaused(false)
+	g.logged("outcome=blocked .*" + code)
+	until(t, func() bool { return g.store.Redis().ZCard(t.Context(), "hapax-inbox:{/}retry").Val() == 1 }) // where a release finds it
+	g.retry()
+	g.logged("(?s)outcome=blocked.*outcome=blocked")
 	require.Zero(t, s.runs.Load())
+	g.reload(s, "confirm-change: "+code+"\n"+file)
+	g.settled(0, 1, 0)
 }
 
 func TestAStoreThatLosesItsID(t *testing.T) {

@@ -35,7 +35,9 @@ type route struct {
 	largestResult, largestEvent peak
 	reads                       atomic.Int64 // of records
 
-	deliverer *deliverer // of a route with webhooks
+	// A route with webhooks has these.
+	deliverer *deliverer
+	place     settings.Place
 
 	goneSecrets  sync.Map // the names of those that the log has warned of
 	secretCaller bool     // the name of the caller's header suggests a credential
@@ -56,7 +58,7 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		return rt, nil
 	}
 	if rt.stages = rt.keyedStages(); c.Webhook != nil {
-		rt.stages, rt.deliverer = rt.webhookStages(), newDeliverer(rt)
+		rt.stages, rt.deliverer, rt.place = rt.webhookStages(), newDeliverer(rt), g.config.PlaceOf(c)
 		g.inboxRoutes[rt.deliverer.name] = rt.deliverer
 	}
 	once := upstream.NewOnce(c.Upstream, upstream.Options{

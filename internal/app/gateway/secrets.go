@@ -1,35 +1,38 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
-// checkSecret refuses to sign another service's event (E3). Any other unknown secret has been rotated away.
-func (rt *route) checkSecret(e *inbox.Event) error {
+// checkSecret returns an error if rt must not sign an event of this inbox (E3). It warns once for each secret that rt lacks.
+func (rt *route) checkSecret(inboxName string, e *inbox.Event) error {
 	name := webhook.SecretNameOf(e.Secret)
-	if slices.Contains(rt.g.member.view.Load().ForeignSecrets, name) && name != rt.Webhook.SignerNameOf(e.Secret) {
-		return errors.New("the event was verified with the secret of another service")
+	if slices.Contains(rt.place.Secrets, name) {
+		return nil
 	}
-	return nil
-}
-
-// warnOfSecret warns once for each secret that has gone, if heir would sign an event of rt's inbox with another one.
-func (rt *route) warnOfSecret(heir *route, e *inbox.Event) {
-	name, signer := webhook.SecretNameOf(e.Secret), heir.Webhook.SignerNameOf(e.Secret)
-	if name == signer || heir.checkSecret(e) != nil {
-		return
+	_, warned := rt.goneSecrets.LoadOrStore(name, true)
+	log, code := rt.g.log.With("route", inboxName, "event", e.ID, "secret", name), settings.SecretCode(name)
+	if rt.place.MaySign(name) {
+		if !warned {
+			log.Warn("Stored events were verified with a secret that the route does not have. Another one will sign them. "+
+				"If the old secret was stolen, or was another sender's, pause the route and drop them", "signed_with", rt.Webhook.SignerNameOf(e.Secret))
+		}
+		return nil
 	}
-	if _, warned := rt.goneSecrets.LoadOrStore(name, true); !warned {
-		rt.g.log.Warn("Stored events were verified with a secret that the route does not have. Another one will sign them. "+
-			"If the old secret was stolen, or was another sender's, pause the route and drop them", "route", rt.InboxName(), "secret", name, "signed_with", signer, "event", e.ID)
+	if !warned {
+		log.Warn("Stored events were verified with a secret that this service is not known to have had. They may be another service's, so this gateway does not deliver them. " +
+			"If another service has this route in the store, give this one its own prefix. If the events are yours, list that secret again, or set confirm-change: " + code)
 	}
+	return errors.New("its secret may be another service's. If the event is yours, list that secret again, or start the gateway with confirm-change: " + code)
 }
 
 // warnOfGoneSecrets does not wait for a delivery, so that the operator can act while a route is paused or its service is
@@ -39,8 +42,8 @@ func (rt *route) warnOfGoneSecrets(ctx context.Context) {
 	for _, state := range []inbox.State{inbox.Waiting, inbox.Dead} {
 		page, _, _ := rt.g.inboxes.List(ctx, rt.InboxName(), inbox.Filter{State: state}, "", events) // each delivery checks again
 		for _, entry := range page {
-			if _, e, _ := rt.g.inboxes.Get(ctx, rt.InboxName(), entry.ID); e != nil && rt.heirOf(e) != nil {
-				rt.warnOfSecret(rt.heirOf(e), e)
+			if _, e, _ := rt.g.inboxes.Get(ctx, rt.InboxName(), entry.ID); e != nil {
+				_ = cmp.Or(rt.heirOf(e), rt).checkSecret(rt.InboxName(), e)
 			}
 		}
 	}

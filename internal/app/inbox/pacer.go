@@ -33,6 +33,7 @@ type Result struct {
 	Attempt    Attempt       // zero if no request was made
 	Problem    string        // if no request was made
 	RetryAfter time.Duration // from the service's answer
+	Foreign    bool          // it is Blocked, because it may be another service's event
 }
 
 // Pacer decides how many events a worker takes, and when a failed one comes again. It reads no clock.
@@ -171,7 +172,11 @@ func (p *Pacer) Report(now time.Time, d Delivery, r Result, jitter float64) Repo
 	case InProgress:
 		report.Delay = min(p.rules.RetryDelay, shortPause)
 	case Blocked:
-		p.charge(&report, min(delay, longestBlockedDelay), Result{})
+		if r.Foreign { // its owner may be a gateway without lanes, and decides when it is a dead letter
+			report.Queue, report.Delay, progress.Spent = PlainRetry, min(max(now.Sub(d.Received)/10, shortPause), longestBlockedDelay), d.Progress.Spent
+		} else {
+			p.charge(&report, min(delay, longestBlockedDelay), Result{})
+		}
 	default:
 		if r.RetryAfter == 0 && progress.Failures > 0 { // the first retry is never early, so that a passing fault can pass
 			report.Queue = RetryQueue(d.lane())

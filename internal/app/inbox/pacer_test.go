@@ -114,6 +114,8 @@ func TestWithoutARequest(t *testing.T) {
 	timed := TimedQueue(d.lane())
 	r := p.Report(p.now, d, Result{Outcome: Blocked, Problem: "unknown"}, 0)
 	require.Equal(t, Report{State: Waiting, Queue: timed, Delay: time.Minute, Progress: Progress{Failures: 51, Spent: time.Minute, Problem: "unknown"}}, r)
+	r = p.Report(p.now, d, Result{Outcome: Blocked, Foreign: true}, 0)
+	require.Equal(t, Report{State: Waiting, Queue: PlainRetry, Delay: time.Minute, Progress: d.Progress}, r)
 	require.Equal(t, Report{State: Waiting, Queue: timed, Delay: time.Second, Progress: d.Progress}, p.Report(p.now, d, Result{Outcome: InProgress}, 0))
 	require.Equal(t, Report{State: Waiting, Queue: timed, Progress: d.Progress}, p.Report(p.now, d, Result{Outcome: Stalled}, 0))
 	require.True(t, p.Took(p.now, Work{}) == time.Second && !p.Down())

@@ -19,7 +19,7 @@ import (
 type Queue string
 
 const (
-	// PlainNew and PlainRetry have the events that a gateway without lanes has queued.
+	// PlainNew and PlainRetry have the events that a gateway without lanes has queued. It reads no other queue.
 	PlainNew   Queue = "new"
 	PlainRetry Queue = "retry"
 	// Requested has the events that an operator has retried. They do not wait behind the backlog of their lane.

@@ -212,18 +212,21 @@ func TestWhereAnEventGoes(t *testing.T) {
 	}
 }
 
-func TestThePlanSaysThatAnotherSecretWillSign(t *testing.T) {
+func TestThePlanSaysWhatHappensWithoutTheSecret(t *testing.T) {
 	m := openMoves(t)
 	m.receive("/a", "e")
 	layouts := []settings.Layout{m.layout}
+	m.layout[0].FormerSecrets = []string{"first"}
 	retry, err := Plan(t.Context(), m.Store, inbox.Retry, Selection{}, nil)
 	require.NoError(t, err)
 	retry.CheckSecrets(t.Context(), m.Store, layouts)
-	require.Contains(t, strings.Join(retry.Consequences(), " "), `The route "/a" lacks the secret "first"`)
+	require.Regexp(t, `The route "/a" lacks the secret "first".*ANOTHER SECRET`, strings.Join(retry.Consequences(), " "))
 	move, err := (&Mover{Store: m.Store, Layouts: layouts, To: Destination{Route: "/b"}}).Plan(t.Context(), Selection{}, nil)
 	require.NoError(t, err)
-	require.Contains(t, strings.Join(move.Consequences(), " "), `The route "/b" lacks the secret "first"`)
-	require.False(t, SecretIsGone(layouts, "/a", &inbox.Event{Secret: "0.0.0." + m.layout[0].Secrets[0]}))
+	require.Regexp(t, `The route "/b" lacks the secret "first".*NOT DELIVER.*secret-first`, strings.Join(move.Consequences(), " "))
+	for secret, want := range map[string]string{m.layout[0].Secrets[0]: "^$", "first": "another secret will sign", "other": "do not deliver.*secret-other"} {
+		require.Regexp(t, want, SecretNote(layouts, "/a", &inbox.Event{Secret: "0.0.0." + secret}))
+	}
 }
 
 func TestARetryOfASendersIDReplaysNoTwin(t *testing.T) {

@@ -3,6 +3,7 @@ package inboxops
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
@@ -13,33 +14,43 @@ import (
 // SecretOf returns the name of the secret that has verified an event. The gateway logs these names at its start.
 func SecretOf(e *inbox.Event) string { return webhook.SecretNameOf(e.Secret) }
 
-// SecretIsGone reports whether the running gateways of this route would sign the event with another secret.
-func SecretIsGone(layouts []settings.Layout, route string, e *inbox.Event) bool {
-	return lackSecret(placesOf(layouts, route), e)
+// SecretNote says what the running gateways of this route do with the event, if they lack its secret. Otherwise it is "".
+func SecretNote(layouts []settings.Layout, route string, e *inbox.Event) string {
+	switch lacks, signs := lackSecret(placesOf(layouts, route), e); {
+	case signs:
+		return "The route no longer has it, so another secret will sign this event."
+	case lacks:
+		return "The route is not known to have had it, so its gateways do not deliver this event. If it is theirs, " + adviceFor(e)
+	}
+	return ""
 }
 
-func lackSecret(places []settings.Place, e *inbox.Event) bool {
-	return len(places) > 0 && !slices.ContainsFunc(places, func(p settings.Place) bool { return slices.Contains(p.Secrets, SecretOf(e)) })
+func adviceFor(e *inbox.Event) string {
+	return fmt.Sprintf("list that secret again, or start them with confirm-change: %q.", settings.SecretCode(SecretOf(e)))
 }
 
-// goneSecrets has the pairs of a route and a secret that it lacks.
-type goneSecrets map[[2]string]bool
+// lackSecret reports whether all places lack the event's secret, and whether one of them then signs with another.
+func lackSecret(places []settings.Place, e *inbox.Event) (lack, signs bool) {
+	name := SecretOf(e)
+	lack = len(places) > 0 && !slices.ContainsFunc(places, func(p settings.Place) bool { return slices.Contains(p.Secrets, name) })
+	return lack, lack && slices.ContainsFunc(places, func(p settings.Place) bool { return p.MaySign(name) })
+}
+
+// goneSecrets has a warning for each pair of a route and a secret that it lacks.
+type goneSecrets map[string]bool
 
 func (g goneSecrets) note(places []settings.Place, route string, e *inbox.Event) {
-	if lackSecret(places, e) {
-		g[[2]string{route, SecretOf(e)}] = true
+	start := fmt.Sprintf("The route %q lacks the secret %q, which has verified selected events. ", route, SecretOf(e))
+	if lack, signs := lackSecret(places, e); signs {
+		g[start+"ANOTHER SECRET WILL SIGN THEM."] = true
+	} else if lack {
+		g[start+"Its gateways WILL NOT DELIVER THEM until you "+adviceFor(e)] = true
 	}
 }
 
-func (g goneSecrets) warnings() (lines []string) {
-	for pair := range g {
-		lines = append(lines, fmt.Sprintf("The route %q lacks the secret %q, which has verified selected events. ANOTHER SECRET WILL SIGN THEM.", pair[0], pair[1]))
-	}
-	slices.Sort(lines)
-	return lines
-}
+func (g goneSecrets) warnings() []string { return slices.Sorted(maps.Keys(g)) }
 
-// CheckSecrets adds to the Consequences of a retry if another secret will sign its events. It reads only the oldest
+// CheckSecrets adds to the Consequences of a retry if a route lacks the secret of its events. It reads only the oldest
 // events of each route and state, which have the oldest secrets.
 func (b *Batch) CheckSecrets(ctx context.Context, store inbox.Store, layouts []settings.Layout) {
 	if b.Action != inbox.Retry {

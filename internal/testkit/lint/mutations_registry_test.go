@@ -29,7 +29,7 @@ var registryMutations = []mutation{
 		"w.renewRegistration() == nil && !d.isForeign()", "!d.isForeign()",
 		"gateway.TestARouteWithoutAnInboxLeavesThatOfAnotherService", false},
 	{e3, "another service's event is signed again", "internal/app/gateway/secrets.go",
-		"		return errors.New(\"the event was verified with the secret of another service\")\n", "		return errors.Join()\n",
+		"	return errors.New(\"its secret may be", "	return nil // ",
 		"gateway.TestAnEventOfAnotherServiceIsNotSignedAgain", false},
 	{e4, "pass beside scope is ignored", "internal/app/gateway/settings/finish.go",
 		" && r.pass && k != passing)", " && false)",

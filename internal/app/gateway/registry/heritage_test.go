@@ -89,7 +89,8 @@ func TestEachServiceTakesItsOwnInboxAlong(t *testing.T) {
 	require.NoError(t, staging.reload(at("/h, service: s")...))
 	production.stop()
 	production = start(t, m, at("/h, service: p")...)
-	require.Empty(t, production.warnings()+staging.warnings())
+	require.Empty(t, production.warnings())
+	require.NotContains(t, staging.warnings(), "A change of the routes")
 	require.Equal(t, []string{"/"}, production.config.Routes[0].EarlierInboxes())
 	require.Equal(t, []string{"httpidem:s:/"}, staging.config.Routes[0].EarlierInboxes())
 
@@ -104,4 +105,20 @@ func TestAChangeThatEventsCannotFollowIsRefused(t *testing.T) {
 	newer := newMemory()
 	newer.values[routesKey] = []byte(`{"version":2}`)
 	require.ErrorContains(t, start(t, newer, at("/")...).reload(at("/h")...), "in place of '/'")
+}
+
+func TestAServiceRemembersItsSecrets(t *testing.T) {
+	m := newMemory()
+	nameOf := func(secret string) string { return read(t, at("/, secret-env: "+secret)...).Layout()[0].Secrets[0] }
+	g := start(t, m, at("/")...)
+	start(t, m, at("/, secret-env: S, upstream: 'http://staging'")...).stop()
+	require.NoError(t, g.reload(append(at("/, secret-env: B"), "confirm-change: "+settings.SecretCode(nameOf("OLD")))...))
+	for _, route := range []string{"/, secret-env: C", "/h, secret-env: C", "/h, secret-env: C"} {
+		g.stop()
+		g = start(t, m, at(route)...)
+	}
+	for secret, want := range map[string]bool{"OLD": true, "A": true, "B": true, "C": true, "S": false, "UNSEEN": false} {
+		require.Equal(t, want, g.config.Layout()[0].MaySign(nameOf(secret)), secret)
+	}
+	require.True(t, settings.Place{Alone: true}.MaySign(nameOf("UNSEEN")))
 }

@@ -105,19 +105,6 @@ func without(prefixes, taken []string) []string {
 	return slices.DeleteFunc(slices.Compact(prefixes), func(prefix string) bool { return slices.Contains(taken, prefix) })
 }
 
-// foreignSecrets returns the names of the secrets that other services have for the route p. Its inbox can have their
-// events, because the services have shared it under a release.
-func (d *document) foreignSecrets(p settings.Place) (names []string) {
-	for _, inbox := range givenInboxes(p) {
-		for holder, lives := range d.holders(inbox) {
-			if !sameService(p, *holder) && (lives || holder.Prefix() != p.Prefix()) {
-				names = append(names, holder.Secrets...)
-			}
-		}
-	}
-	return names
-}
-
 // isForeign reports whether the route p, which stores no events, has the name of another service's inbox.
 func (d *document) isForeign(p settings.Place) (foreign bool) {
 	for holder := range d.holders(p.Inbox) {

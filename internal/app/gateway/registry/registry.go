@@ -40,7 +40,6 @@ type View struct {
 	NewStore bool   // this gateway has given the store its id
 	Warnings []string
 
-	ForeignSecrets []string // the names of the secrets with which other services' events were verified
 	ForeignInboxes []string // of other services. This gateway has their routes, but without an inbox. Also those of earlier routes that other gateways still have
 }
 
@@ -159,7 +158,6 @@ func (m *Member) enter(d *document, s service) {
 		if p.Inbox == "" || s.alone {
 			continue
 		}
-		m.view.ForeignSecrets = append(m.view.ForeignSecrets, d.foreignSecrets(p)...)
 		m.view.ForeignInboxes = append(m.view.ForeignInboxes, d.leftToOthers(s, p)...)
 		if d.isForeign(p) {
 			m.view.ForeignInboxes = append(m.view.ForeignInboxes, p.Inbox)

@@ -297,7 +297,7 @@ func TestAnInboxStaysWithItsService(t *testing.T) {
 	require.NoError(t, staging.reload(hook("secret-env: T, service: staging")))
 	require.Empty(t, production.warnings())
 	require.Equal(t, []string{"/h", own}, []string{production.inbox(), staging.inbox()})
-	require.Subset(t, production.View().ForeignSecrets, staging.config.Routes[0].Webhook.SecretNames())
+	require.False(t, production.config.Layout()[0].MaySign(staging.config.Layout()[0].Secrets[0]))
 	require.ErrorContains(t, staging.reload(hook("secret-env: T, service: renamed")), "have prefix 'httpidem:renamed:'")
 
 	moved := newMemory()

@@ -17,6 +17,25 @@ import (
 type Heritage struct {
 	Earlier []string    `json:"earlier,omitempty"` // the names of routes whose inboxes can have its events
 	Names   []NamedArea `json:"names,omitempty"`   // the first match counts. Other URLs have the route's own name
+
+	FormerSecrets []string `json:"former_secrets,omitempty"` // the names of secrets that the service has had for these URLs, and has no more
+}
+
+const secretCodePrefix = "secret-"
+
+// SecretCode returns the code with which confirm-change says that the service has had the secret with this name.
+func SecretCode(name string) string { return secretCodePrefix + name }
+
+// addFormerSecrets leaves out those that p still has.
+func (p *Place) addFormerSecrets(names ...string) {
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.FormerSecrets, names))))
+	p.FormerSecrets = slices.DeleteFunc(all, func(name string) bool { return slices.Contains(p.Secrets, name) })
+}
+
+// MaySign reports whether the route may sign an event that the secret with this name has verified (E3). A gateway of
+// a release is not in the registry, so an event's secret is the only sign that it belongs to another service.
+func (p Place) MaySign(secretName string) bool {
+	return p.Alone || slices.Contains(p.Secrets, secretName) || slices.Contains(p.FormerSecrets, secretName)
 }
 
 // Area is a set of URLs: those of a route with this host and path.
@@ -58,7 +77,7 @@ func (h Heritage) nameAt(at Area, own string) string {
 }
 
 func (h Heritage) equal(other Heritage) bool {
-	return slices.Equal(h.Earlier, other.Earlier) && slices.Equal(h.Names, other.Names)
+	return slices.Equal(h.Earlier, other.Earlier) && slices.Equal(h.Names, other.Names) && slices.Equal(h.FormerSecrets, other.FormerSecrets)
 }
 
 // Name returns the host and the path of a route with webhooks, up to the first parameter.
@@ -93,6 +112,7 @@ func (l Layout) Inherit(i int, earlier Layout, ours func(Place) bool) {
 			continue
 		}
 		p.Earlier = slices.Concat(p.Earlier, old.Earlier, []string{old.Name()})
+		p.addFormerSecrets(slices.Concat(old.Secrets, old.FormerSecrets)...)
 		if p.Naming["id-scope"] != PerEndpoint { // the route itself is the scope, so two routes must not share a name
 			continue
 		}

@@ -29,6 +29,7 @@ type Place struct {
 	Inbox   string   `json:"inbox,omitempty"`   // the name of its inbox under the configured prefix
 	Stores  bool     `json:"stores,omitempty"`  // its inbox is on
 	Secrets []string `json:"secrets,omitempty"` // their names
+	Alone   bool     `json:"alone,omitempty"`   // the store is the gateway's own, so no other service has put events there
 	Heritage
 }
 
@@ -39,20 +40,30 @@ func (p Place) Prefix() string { return p.Naming["prefix"] }
 func (g *Gateway) Layout() Layout {
 	layout := make(Layout, len(g.Routes))
 	for i, r := range g.Routes {
-		p := Place{Host: r.Host, Path: r.pattern.String(), Methods: r.Methods, Upstream: r.Upstream.Address()}
-		if r.Service != storeOwner { // a server may open the same directory later, for gateways that have a name
-			p.Service = r.Service
-		}
-		if r.Mode != "" {
-			p.Naming = r.naming()
-		}
-		if r.Webhook != nil {
-			p.Inbox, p.Stores, p.Secrets = r.givenInboxName, r.Inbox.On, r.Webhook.SecretNames()
-			p.Heritage = r.Heritage
-		}
-		layout[i] = p
+		layout[i] = g.PlaceOf(r)
 	}
 	return layout
+}
+
+// PlaceOf returns one place of the Layout.
+func (g *Gateway) PlaceOf(r *Route) Place {
+	p := Place{Host: r.Host, Path: r.pattern.String(), Methods: r.Methods, Upstream: r.Upstream.Address()}
+	if r.Service != storeOwner { // a server may open the same directory later, for gateways that have a name
+		p.Service = r.Service
+	}
+	if r.Mode != "" {
+		p.Naming = r.naming()
+	}
+	if r.Webhook == nil {
+		return p
+	}
+	p.Inbox, p.Stores, p.Secrets, p.Alone, p.Heritage = r.givenInboxName, r.Inbox.On, r.Webhook.SecretNames(), g.OwnsStore(), r.Heritage
+	for _, code := range g.Confirmed {
+		if name, ok := strings.CutPrefix(code, secretCodePrefix); ok {
+			p.addFormerSecrets(name)
+		}
+	}
+	return p
 }
 
 // Placed returns a configuration whose routes have the prefixes and the heritage of l, which is a changed g.Layout().

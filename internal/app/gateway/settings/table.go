@@ -38,7 +38,7 @@ func (g *Gateway) table() []Setting {
 		{"trust-forwarded", "", "keep the X-Forwarded headers of a proxy in front", boolean(&g.TrustForwarded), 0},
 		{"upgrade-marks", "", "keep older gateways on the same store from running a retry again (default true with --store)", boolean(&g.UpgradeMarks), 0},
 		{"store-id", "", "`ID` that the store must have. The gateway refuses any other store, and an empty one", one(&g.StoreID, storeID), 0},
-		{"confirm-change", "", "`CODES` of changes that you accept, although retries would miss their records", list(&g.Confirmed, changeCode), 0},
+		{"confirm-change", "", "`CODES` of changes that you accept, although retries would miss their records, or another secret would sign stored events", list(&g.Confirmed, changeCode), 0},
 		{"log-format", "text", "`FORMAT` of the log: text or json", oneOf(&g.LogFormat, "text", "json"), 0},
 		{"max-headers", "32KB", "maximum `SIZE` of the headers of a request", size(&g.MaxHeaderBytes, 1<<20), 0},
 		{"max-connections", "10000", "maximum `NUMBER` of client connections", count(&g.MaxConnections), 0},

@@ -217,7 +217,7 @@ var (
 	variablePattern = regexp.MustCompile(`^[A-Z_][A-Z0-9_]*$`)
 	methodPattern   = regexp.MustCompile(`^[A-Z-]+$`)
 	storeIDPattern  = regexp.MustCompile(`^[A-Z2-7]{26}$`)
-	codePattern     = regexp.MustCompile(`^change-[0-9a-f]{8}$`)
+	codePattern     = regexp.MustCompile(`^(change-[0-9a-f]{8}|secret-[0-9a-f]{12})$`)
 )
 
 func host(field *string) value {
