@@ -122,3 +122,21 @@ func TestAServiceRemembersItsSecrets(t *testing.T) {
 	}
 	require.True(t, settings.Place{Alone: true}.MaySign(nameOf("UNSEEN")))
 }
+
+func TestAStartWarnsIfTheRoutesAreLost(t *testing.T) {
+	m := newMemory()
+	var quick *gateway
+	m.beforeSwap = func() { quick = start(t, m, at("/")...) }
+	first := start(t, m, at("/")...)
+	require.Empty(t, first.warnings()+quick.warnings(), "a new store has lost nothing")
+	require.Equal(t, quick.View().StoreID, first.View().StoreID)
+	first.stop()
+	start(t, m, at("/h")...).stop()
+	saved := m.values[routesKey]
+
+	delete(m.values, routesKey)
+	require.Contains(t, start(t, m, at("/h")...).warnings(), "duplicates of its earlier events run again")
+	m.values[routesKey] = saved
+	g := start(t, m, at("/h")...)
+	require.Equal(t, []string{"", "webhook:/"}, []string{g.warnings(), g.caller("/h")})
+}

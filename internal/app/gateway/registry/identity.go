@@ -15,7 +15,7 @@ type identity struct {
 	warning string // the id has changed while the gateway ran
 }
 
-// check reads the id, and gives the store one if it has none. required is the setting store-id.
+// check reads the id. required is the setting store-id.
 func (known *identity) check(ctx context.Context, values store.Values, required string) error {
 	found, err := values.Get(ctx, store.IDKey)
 	switch {
@@ -26,18 +26,21 @@ func (known *identity) check(ctx context.Context, values store.Values, required 
 		return nil
 	case err != nil:
 		return err
-	case found == nil:
-		proposed := []byte(rand.Text())
-		_, _ = values.Swap(ctx, store.IDKey, nil, proposed) // the next check tries again
-		if found, err = values.Get(ctx, store.IDKey); err != nil {
-			return err
-		}
-		known.made = string(found) == string(proposed)
-	}
-	if known.id != "" && known.id != string(found) {
+	case known.id != "" && known.id != string(found):
 		known.warning = fmt.Sprintf("The store was emptied or replaced while a gateway ran. Its id was %s, and retries of earlier requests run again. "+
 			"Bring that store back, and restart the gateways. With store-id, they refuse any other store", known.id)
 	}
 	known.id = string(found)
 	return nil
+}
+
+// give gives the store an id if it has none. Call it when the store has the routes: an id without them means that they are lost.
+func (known *identity) give(ctx context.Context, values store.Values) {
+	if known.id != "" {
+		return
+	}
+	proposed := rand.Text()
+	_, _ = values.Swap(ctx, store.IDKey, nil, []byte(proposed)) // the next renewal tries again
+	found, _ := values.Get(ctx, store.IDKey)
+	known.id, known.made = string(found), string(found) == proposed
 }

@@ -31,6 +31,7 @@ type Member struct {
 	known   []byte // the document as it was last seen. It stands in while the store is down
 	written entry
 	unfit   string // the warning if the store cannot have the document
+	lost    string // the warning if the store had lost the document when the gateway joined
 	view    View
 }
 
@@ -47,7 +48,11 @@ type View struct {
 func New(values store.Values) *Member { return &Member{values: values} }
 
 // View returns the result of the last call.
-func (m *Member) View() View { return m.view }
+func (m *Member) View() View {
+	v := m.view
+	v.StoreID, v.NewStore = m.identity.id, m.identity.made
+	return v
+}
 
 // Join enters a gateway that starts. It returns c with the prefixes and the heritage that its routes must use. After an error, the
 // gateway knows neither its store nor these prefixes. See store.ErrOtherStore.
@@ -61,13 +66,22 @@ func (m *Member) Join(ctx context.Context, c *settings.Gateway) (placed *setting
 	}
 	err = m.update(ctx, func(d *document) {
 		d.Entries = append(d.Entries, slices.DeleteFunc(slices.Clone(moved), func(e entry) bool { return d.find(e) >= 0 })...)
+		if m.lost = ""; m.identity.id != "" && m.unfit == "" && len(d.Entries) == 0 {
+			m.lost = lostRoutes
+		}
 		s := serviceOf(c)
 		m.place(d, s, nil)
 		placed = c.Placed(s.routes)
 		m.enter(d, s)
 	})
+	if err == nil && m.unfit == "" {
+		m.identity.give(ctx, m.values)
+	}
 	return placed, err
 }
+
+const lostRoutes = "The store has lost what it knew of the routes. If a route with webhooks has ever had another path or host, or has shared its prefix with another service, " +
+	"duplicates of its earlier events run again. In that case stop the gateways, and restore the key " + routesKey + " from a backup. Otherwise a restart ends this warning"
 
 // place gives the routes of s their prefixes and their heritage.
 func (m *Member) place(d *document, s service, running settings.Layout) {
@@ -131,7 +145,11 @@ func (m *Member) Renew(ctx context.Context, running *settings.Gateway) error {
 	if err := m.identity.check(ctx, m.values, running.StoreID); err != nil {
 		return err
 	}
-	return m.update(ctx, func(d *document) { m.enter(d, serviceOf(running)) })
+	err := m.update(ctx, func(d *document) { m.enter(d, serviceOf(running)) })
+	if err == nil && m.unfit == "" {
+		m.identity.give(ctx, m.values)
+	}
+	return err
 }
 
 // Leave tells the next gateway that this one has stopped. If that fails, the entry dies a minute later.
@@ -147,13 +165,13 @@ func (m *Member) enter(d *document, s service) {
 	if d.find(own) != d.find(m.written) {
 		d.end(m.written)
 	}
-	own.Warnings = slices.DeleteFunc(append(d.warnings(s), m.identity.warning, m.unfit), func(w string) bool { return w == "" })
+	own.Warnings = slices.DeleteFunc(append(d.warnings(s), m.identity.warning, m.unfit, m.lost), func(w string) bool { return w == "" })
 	if !slices.Equal(own.Warnings, m.written.Warnings) {
 		d.end(m.written)
 	}
 	d.renew(own)
 	d.forgetOld()
-	m.view = View{StoreID: m.identity.id, NewStore: m.identity.made, Warnings: own.Warnings}
+	m.view = View{Warnings: own.Warnings}
 	for _, p := range s.routes {
 		if p.Inbox == "" || s.alone {
 			continue
