@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -94,6 +95,27 @@ func TestADeliveryConnectsBeforeItClaims(t *testing.T) {
 	wake()
 	g.settled(0, 1, 0)
 	require.Equal(t, entry.ID, s.last.Load().Header.Get(operationHeader))
+}
+
+// The gateway takes the event, and is frozen for longer than its lease. Meanwhile a move parks the event, and finds no operation.
+func TestALateDeliveryLeavesAMovedEventAlone(t *testing.T) {
+	t.Parallel()
+	for _, moves := range []bool{true, false} {
+		s, connected, wake := silentService(t, nil)
+		g := newGateway(t, &redis.Options{Addr: newStore(t).Addr, ReadTimeout: patience, DialTimeout: patience}, s.URL, oneRoute(withInbox+", mode: hold"))
+		rt := g.inboxRoutes["/"].rt
+		rt.service.Timeout = patience
+		rt.Lease = 0 // of the inbox. The operation has its own in rt.service
+		g.run(new(net.Dialer).DialContext, func(ctx context.Context) error { return g.Run(ctx, Host{}) })
+		g.accepts("a")
+		<-connected
+		if entry, _ := g.entry(); moves {
+			require.NoError(t, g.inboxes.SetAside(t.Context(), "/", entry.ID, entry.Mark(), inbox.Mark{State: inbox.Dead, Problem: inbox.Ref{Route: "/b", ID: "b"}.Note()}))
+		}
+		wake()
+		require.Equal(t, map[bool]string{true: "stalled", false: "accepted"}[moves], g.logged(`msg=delivery .*?outcome=(\S+)`))
+		require.Equal(t, moves, s.runs.Load() == 0)
+	}
 }
 
 // This is like return 444 in nginx.

@@ -53,7 +53,7 @@ func (d *deliverer) isForeign() bool {
 }
 
 // deliver makes one attempt with a stored event.
-func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {
+func (rt *route) deliver(d inbox.Delivery, confirm func() error) (result inbox.Result) {
 	defer func() {
 		if cause := recover(); cause != nil { // otherwise this event would end each gateway that starts
 			result = inbox.Result{Outcome: inbox.Blocked, Problem: fmt.Sprint("panic: ", cause)}
@@ -68,7 +68,7 @@ func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {
 	}
 	defer func() { endDelivery(claim, result.Outcome) }()
 	a := attempt.Attempt{
-		Route: &rt.attempts, Claim: claim,
+		Route: &rt.attempts, Claim: claim, Confirm: confirm,
 		Buffer: &memory.Share{Budget: &rt.g.buffers, Owner: &rt.owner}, WriteTurn: &memory.Share{Budget: &rt.g.writes, Owner: &rt.owner},
 	}
 	defer a.Buffer.ShrinkTo(0)
@@ -84,6 +84,8 @@ func (rt *route) deliver(d inbox.Delivery) (result inbox.Result) {
 		return inbox.Result{Outcome: inbox.Duplicate}
 	case attempt.Denied:
 		return withoutRequest(o)
+	case attempt.Refused:
+		return inbox.Result{Outcome: inbox.Stalled, Problem: o.Err.Error()}
 	}
 	return rt.resultOf(o)
 }

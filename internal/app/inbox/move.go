@@ -7,7 +7,7 @@ import (
 
 // No store can change two inboxes at once. So a move has three steps, and each may be repeated:
 //
-//  1. The event becomes a dead letter that names its copy. Nothing delivers it from then on.
+//  1. The event becomes a dead letter that names its copy. No delivery claims its operation from then on.
 //  2. The copy is added.
 //  3. The event becomes Delivered, and is erased. So a duplicate at the old URL is still recognised.
 

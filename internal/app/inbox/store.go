@@ -114,6 +114,7 @@ type Entry struct {
 	Received time.Time
 	Due      time.Time // of a waiting event. It is zero while the event runs, or waits for an earlier one of its order
 	Behind   string    // the id of the first event of its order, while it waits for that one
+	Plain    bool      // it waits in a plain queue, so a gateway without lanes can take it
 	Running  bool
 	Started  time.Time // of the delivery that runs, on its gateway's clock. It may be zero
 	Erased   bool      // or expired

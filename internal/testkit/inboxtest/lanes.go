@@ -103,4 +103,10 @@ func manyLanes(b *Inbox) {
 	t.Rules = []inbox.QueueRule{{Queue: inbox.RetryQueue(last.Event.Lane()), Early: 1}}
 	require.Equal(b, []string{last.ID}, append(t.take(), t.take()...))
 	require.Equal(b, inbox.WindowPause, t.Next)
+
+	t.Report(last.ID, inbox.Waiting, time.Hour).Reports[0].Queue = inbox.PlainRetry
+	t.Take()
+	entry, _, err := b.Get(b.Context(), b.Route, last.ID)
+	require.NoError(b, err)
+	require.True(b, entry.Plain)
 }

@@ -61,6 +61,8 @@ type Attempt struct {
 	Claim *httpop.Claim // has the request
 	// Client is nil if the caller retries by itself. The attempt then does not wait for a service that is unreachable.
 	Client Client
+	// Confirm, if set, is asked after each grant. After an error the claim is released, and nothing is sent.
+	Confirm func() error
 	// Question says that a duplicate of this webhook needs the whole response, unlike others of its route.
 	Question bool
 	// Buffer holds the memory of the request's body and of the response. WriteTurn is a share of what may be on its way to the store.
@@ -80,7 +82,7 @@ type Kind int
 const (
 	Replayed    Kind = iota + 1 // an earlier attempt has finished
 	Denied                      // State says why
-	Refused                     // by Claim.Admit, whose error is Err
+	Refused                     // by Claim.Admit or Confirm, whose error is Err
 	Unreachable                 // no byte of the request was sent
 	Declined                    // the service has ended the connection or the stream for this request, and provably has not begun it
 	Broken                      // the connection has ended without a whole answer
@@ -132,8 +134,7 @@ func (a *Attempt) claim() Outcome {
 	case refused != nil:
 		return Outcome{Kind: Refused, Err: refused}
 	case op.Outcome == operation.Run:
-		a.op = op
-		return Outcome{}
+		return a.take(op)
 	case op.Outcome != operation.Replay:
 		return Outcome{Kind: Denied, State: op.Outcome, Err: op.Err}
 	}
@@ -142,6 +143,18 @@ func (a *Attempt) claim() Outcome {
 		return Outcome{Kind: Denied, State: operation.Unavailable, Err: err}
 	}
 	return Outcome{Kind: Replayed, State: op.Outcome, Stored: s, StoredBytes: len(op.Result)}
+}
+
+// take sets a.op, unless Confirm objects.
+func (a *Attempt) take(op *operation.Operation) Outcome {
+	if a.Confirm != nil {
+		if err := a.Confirm(); err != nil {
+			_, _ = op.End(operation.NeverBegan, nil) // the runner goes on trying
+			return Outcome{Kind: Refused, Err: err}
+		}
+	}
+	a.op = op
+	return Outcome{}
 }
 
 // ReadOn reads the rest of a response that is too long to store. max-wait limits each call, not the time between two.

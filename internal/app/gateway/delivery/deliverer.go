@@ -1,11 +1,12 @@
 // Package delivery takes the events of an inbox from the store, has them delivered, and reports the results. The pacer of
-// package inbox decides which events, and when. It never reads an event's body, and sends no request itself.
+// package inbox decides which events, and when. It never looks into an event's body, and sends no request itself.
 package delivery
 
 import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"log/slog"
 	"maps"
 	mathrand "math/rand/v2"
@@ -26,9 +27,10 @@ type Host struct {
 	Log     *slog.Logger
 	Running *atomic.Int64 // counts the deliverers that run
 
-	Deliver    func(inbox.Delivery) inbox.Result // makes one attempt
-	Affordable func() int                        // how many more events fit into memory
-	Barred     func() bool                       // no event may be taken now
+	// Deliver makes one attempt. It must call confirm when it has the operation, and send nothing after an error.
+	Deliver    func(_ inbox.Delivery, confirm func() error) inbox.Result
+	Affordable func() int  // how many more events fit into memory
+	Barred     func() bool // no event may be taken now
 	Count      func(inbox.Outcome)
 }
 
@@ -103,8 +105,7 @@ func (d *Deliverer) Wake() {
 // run returns after it is retired, when the running deliveries have ended and the store was offered their reports.
 func (d *Deliverer) run() {
 	defer d.host.Running.Add(-1)
-	// A dead gateway takes up places until this lease ends. It can be short, because the operation has its own.
-	d.turn.Lease = min(d.rt.Lease, d.host.Terms.Timeout)
+	d.turn.Lease = d.lease()
 	timer, stopping := time.NewTimer(0), d.retired.Done()
 	defer timer.Stop()
 	for stopping != nil || len(d.holding) > 0 {
@@ -133,6 +134,26 @@ func (d *Deliverer) run() {
 	}
 }
 
+// lease is how long a dead gateway takes up places. It can be short, because the operation has its own.
+func (d *Deliverer) lease() time.Duration { return min(d.rt.Lease, d.host.Terms.Timeout) }
+
+var errWithdrawn = errors.New("the event was moved, dropped or settled while this gateway was delayed")
+
+// confirm returns nil if an event that was taken at this time still waits. While the lease lasts, no operator can move it.
+// After that the store must say so. A move that comes later finds the operation, and stops.
+func (d *Deliverer) confirm(id string, taken time.Time) error {
+	if max(time.Since(taken), time.Since(taken.Round(0))) < d.lease()/2 { // the monotonic clock stands still while a machine sleeps
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), turnLimit)
+	defer cancel()
+	entry, _, err := d.host.Store.Get(ctx, d.name, id)
+	if errors.Is(err, inbox.ErrNotFound) || err == nil && entry.State != inbox.Waiting {
+		return errWithdrawn
+	}
+	return err
+}
+
 func (d *Deliverer) limits() inbox.Limits {
 	limits := d.pacer.Limits(time.Now())
 	limits.Running = min(limits.Running, max(len(d.holding)+d.host.Affordable(), 1))
@@ -154,7 +175,8 @@ func (d *Deliverer) takeTurn() time.Duration {
 	case <-d.woken: // this turn will see the event
 	default:
 	}
-	t.Number, t.Holding = max(t.Number+1, time.Now().UnixMicro()), slices.Collect(maps.Keys(d.holding))
+	began := time.Now()
+	t.Number, t.Holding = max(t.Number+1, began.UnixMicro()), slices.Collect(maps.Keys(d.holding))
 	t.Limits = d.limits()
 	work, err := d.host.Store.Exchange(ctx, d.name, *t)
 	if err != nil && !d.failing {
@@ -169,7 +191,8 @@ func (d *Deliverer) takeTurn() time.Duration {
 	for _, delivery := range work.Deliveries {
 		if !d.holding[delivery.ID] { // if our lease had ended, the event can come again while it still runs here
 			d.holding[delivery.ID] = true
-			go func() { d.ended <- endedDelivery{delivery, d.host.Deliver(delivery)} }()
+			confirm := func() error { return d.confirm(delivery.ID, began) }
+			go func() { d.ended <- endedDelivery{delivery, d.host.Deliver(delivery, confirm)} }()
 		}
 	}
 	return cmp.Or(d.pacer.Took(time.Now(), work), pollPause)

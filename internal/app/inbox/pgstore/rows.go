@@ -103,7 +103,7 @@ func (r *row) entry() inbox.Entry {
 	if string(r.firstOfLine) != e.ID {
 		e.Behind = string(r.firstOfLine)
 	}
-	if r.due > 0 {
+	if e.Plain = r.state == inbox.Waiting && r.queue.Lane() == ""; r.due > 0 {
 		e.Due = time.UnixMicro(r.due)
 	}
 	return e
