@@ -86,6 +86,9 @@ func (p *Pacer) Limits(now time.Time) Limits {
 	if l.Cursor, l.Down = p.cursor, p.down; now.Before(p.notBefore) {
 		l.Running = 0
 	}
+	if p.down { // hung queues come last: their tries would not show that the service is back
+		l.Cursor.Group = 0
+	}
 	return l
 }
 

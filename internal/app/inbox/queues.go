@@ -19,8 +19,7 @@ import (
 type Queue string
 
 const (
-	// PlainNew and PlainRetry have the events that a gateway without lanes has queued. It reads no other queue.
-	PlainNew   Queue = "new"
+	// PlainRetry and the queue "new" are the plain queues. A gateway without lanes writes and reads only these.
 	PlainRetry Queue = "retry"
 	// Requested has the events that an operator has retried. They do not wait behind the backlog of their lane.
 	Requested Queue = "new:operator"

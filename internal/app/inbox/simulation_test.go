@@ -357,13 +357,26 @@ func TestSimulation(t *testing.T) {
 		t.Run(fmt.Sprint(part), func(t *testing.T) {
 			t.Parallel()
 			for seed, failures := first+part, 0; seed < first+testsize.Of[uint64](60, 10_000) && failures < 5; seed += parts {
-				s := newSimulation(seed)
-				s.run()
-				if s.check(); s.faults != nil {
+				if !holds(t, seed) {
 					failures++
-					t.Errorf("HAPAX_SEED=%d: %s, and %d more: %+v", seed, slices.Min(s.faults), len(s.faults)-1, s.scenario)
 				}
 			}
 		})
 	}
+}
+
+// With these seeds, each try after an outage went to another queue of one hanging lane.
+func TestAHangingLaneDoesNotProlongAnOutage(t *testing.T) {
+	for _, seed := range []uint64{1798421609, 1798422443, 1798425289, 1798426857} {
+		holds(t, seed)
+	}
+}
+
+func holds(t *testing.T, seed uint64) bool {
+	s := newSimulation(seed)
+	s.run()
+	if s.check(); s.faults != nil {
+		t.Errorf("HAPAX_SEED=%d: %s, and %d more: %+v", seed, slices.Min(s.faults), len(s.faults)-1, s.scenario)
+	}
+	return s.faults == nil
 }
