@@ -368,3 +368,16 @@ func TestAStoredEventAtASecondURLIsRefused(t *testing.T) {
 	g.accepts("a", "a")
 	g.do("POST /second", "a", signed("a", "a")...).is(t, http.StatusConflict, "other-endpoint")
 }
+
+func TestTheAlertsSeeRefusalsAndSettingsThatMatchNothing(t *testing.T) {
+	t.Parallel()
+	g := start(t, newService(t, nil), withAdmin+oneRoute(withInbox+", order-by: 'body:$.data.customer'"))
+	for range 20 {
+		g.do("POST /", "forged", signed("a", "a")...).is(t, http.StatusUnauthorized, "")
+	}
+	g.accepts("a")
+	g.logged(`level=WARN msg="A setting has found no value.*order-by: body:\$.data.customer`)
+	metrics := g.scrape()
+	require.Contains(t, metrics, `hapax_gateway_inbox_refused_total{reason="`+problemForged.Name+`",route="/"} 20`)
+	require.Contains(t, metrics, `hapax_gateway_inbox_unmatched_setting{route="/",setting="order-by: body:$.data.customer"} 1`)
+}
