@@ -37,15 +37,20 @@ type Runner struct {
 func (r *Runner) Begin(ctx context.Context, q *Request) *Operation {
 	terms := q.Terms
 	terms.Reconciles = q.Reconcile != nil
-	if refused := r.enter(ctx, q, &terms.Wait); refused != nil {
-		return refused
-	}
-	o := &Operation{runner: r, request: q, values: context.WithoutCancel(ctx), machine: NewMachine(terms, &r.outages, time.Now())}
-	if o.begin(ctx); o.Outcome == Run && !r.guard(o) { // a slow claim has taken over from work that runs here
+	for waitEnd := time.Now().Add(terms.Wait); ; {
+		if refused := r.enter(ctx, q, &terms.Wait); refused != nil {
+			return refused
+		}
+		o := &Operation{runner: r, request: q, values: context.WithoutCancel(ctx), machine: NewMachine(terms, &r.outages, time.Now())}
+		if o.begin(ctx); o.Outcome != Run || r.guard(o) {
+			return o
+		}
+		// A slow claim has taken over from work that runs here, or has overtaken the reply to its release.
 		_, _ = o.End(NeverBegan, nil)
-		return &Operation{Outcome: InProgress, Known: true}
+		if terms.Wait = time.Until(waitEnd); terms.Wait <= 0 {
+			return &Operation{Outcome: InProgress, Known: true}
+		}
 	}
-	return o
 }
 
 // Guards reports whether the operation with this key runs here, or its result waits for the store.
