@@ -11,7 +11,7 @@ import redis.asyncio
 from kit import ROOT, TIMEOUT, Clock, Proxy, Server
 
 import hapax
-from hapax import _clock
+from hapax import _clock, _lost_id, _marks
 from hapax._renewer import Renewer
 from hapax.testing import MemoryStore
 
@@ -45,6 +45,12 @@ def session_clock():
 def clock(session_clock):
     yield session_clock
     session_clock.stop_threads()
+
+
+@pytest.fixture(autouse=True)
+def no_earlier_warnings():
+    _marks._warned.clear()
+    _lost_id._warn_once.cache_clear()
 
 
 @pytest.fixture

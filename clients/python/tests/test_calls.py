@@ -4,12 +4,13 @@ import contextlib
 import dataclasses
 import enum
 import functools
-import gc
+import http.client
 import json
 import os
 import subprocess
 import sys
 import time
+import types
 import uuid
 from datetime import timedelta
 from decimal import Decimal
@@ -19,6 +20,7 @@ import redis.asyncio
 from kit import MODES, PACKAGE, ROOT, never, patient, store_as_released
 
 import hapax
+from hapax import _lost_id, _marks
 
 
 @pytest.fixture
@@ -216,24 +218,128 @@ def test_objects_that_make_a_retry(store, caplog):
     assert not caplog.text
 
 
-def test_objects_that_differ_only_in_a_dict_get_a_warning(store, caplog):
-    kind = as_method(functools.partial(store.client().idempotent, key=lambda *_: "k"), Gateway)
-    kind({"owner": "ann"}).pay("o")
-    gc.collect()
-    kind({"owner": "bob"}).pay("o")
-    assert "put their id into the key" in caplog.text
+def in_a_new_process(store, **options):
+    return functools.partial(store.client().idempotent, key=lambda *_: "k", **options)
+
+
+class Session:
+    def __init__(self, owner):
+        self.headers = {}
+        self.headers["Authorization"] = owner
+
+    def pay(self, order):
+        return 1
+
+
+def logged_in(owner):
+    session = Session(None)
+    session.user = owner
+    return session
+
+
+def request_of(owner):
+    request = type("HttpRequest", (), {"__module__": "http"})()
+    request.user, request.headers = owner, {"X-Trace": uuid.uuid4().hex}
+    return request
+
+
+@pytest.mark.parametrize("mode", ["hold", "strict"])
+@pytest.mark.parametrize(
+    "bind",
+    [
+        lambda once, owner: as_method(once, Gateway)([owner]).pay,
+        lambda once, owner: as_method(once, Gateway)({"id": ord(owner[0])}).pay,
+        lambda once, owner: as_method(once, Gateway)({owner: None}).pay,
+        lambda once, owner: as_method(once, Gateway)({owner, "x"}).pay,
+        lambda once, owner: as_method(once, Gateway)(types.SimpleNamespace(owner=owner)).pay,
+        lambda once, owner: as_method(once, Gateway)(http.client.HTTPConnection(owner)).pay,
+        lambda once, owner: as_method(once, Gateway)(request_of(owner)).pay,
+        lambda once, owner: as_method(once, Gateway)(logged_in(owner)).pay,
+        lambda once, owner: as_method(once, Session)(owner).pay,
+        lambda once, owner: as_method(functools.partial(once, fingerprint=lambda self, o: o), Gateway)(owner).pay,
+        lambda once, owner: once()(closure({"owner": owner})),
+        lambda once, owner: once()(closure(closure([owner]))),
+        lambda once, owner: once(name="pay")(closure(owner)),
+        lambda once, owner: once(name="pay")(functools.partial(lambda a, b: a, owner)),
+    ],
+)
+def test_other_data_gives_one_warning_in_another_process(store, caplog, bind, mode):
+    for owner, warnings in ("ann", 0), ("ann", 0), ("bob", 1), ("eve", 1):
+        bind(in_a_new_process(store, mode=mode), owner)("o")
+        assert caplog.text.count("'k' may have the value of another caller") == warnings
+
+
+class Payer:
+    def __init__(self, owner, request_id=0, worker=0):
+        self.owner, self.request_id, self.worker = owner, request_id, worker
+        self.sent, self.paid, self.started = [], 0, time.monotonic()
+
+    def pay(self, order):
+        row = types.SimpleNamespace()
+        row.owner = self.owner
+        self.paid += 1
+        self.sent.append(order)
+        return row.owner
+
+
+def test_a_service_for_each_request(store, caplog):
+    def pay(*args, **options):
+        return as_method(in_a_new_process(store, **options), Payer)(*args).pay("o")
+
+    assert (pay("ann", 1), pay("ann", 2), "self.request_id" in caplog.text) == ("ann", "ann", True)
+    with pytest.raises(hapax.KeyReused, match=r"self\.owner"):
+        pay("bob", 1)
+    with pytest.raises(hapax.KeyReused, match=r"self\.worker.*may_differ"):
+        pay("ann", 1, 2)
+    assert pay("ann", 1, 2, may_differ=["worker"]) == "ann"
+    with pytest.raises(hapax.KeyReused):
+        pay("bob", 1, 2, may_differ=["worker"])
+
+
+def test_changes_that_give_no_warning(store, caplog):
+    kind = as_method(in_a_new_process(store, may_differ=["request_id"]), Payer)
+    first = kind("ann", 1, [])
+    assert first.pay("o") == kind("ann", 2, []).pay("o")
+    other = as_method(in_a_new_process(store, may_differ=["request_id"]), Payer)("ann", 3, [])
+    other.sent, other.paid = ["p"], 1
+    first.worker.append("changed")
+    assert (first.pay("o"), other.pay("o"), caplog.text) == ("ann", "ann", "")
+
+
+def test_a_client_of_a_library_that_is_made_anew_gives_no_warning(store, caplog):
+    for _ in range(2):
+        as_method(in_a_new_process(store), Gateway)(redis.Redis()).pay("o")
+    assert not caplog.text
+
+
+def test_a_field_that_is_set_to_none(store, caplog):
+    patch = pytest.importorskip("pydantic").create_model("Patch", name=(str | None, None), note=(str | None, None))
+    decorated = in_a_new_process(store)()(lambda change: 1)
+    for call in decorated, lambda change: store.client().run("run", lambda op: 1, fingerprint={"change": change}):
+        _marks._warned.clear()
+        caplog.clear()
+        for change in patch(), patch(), patch.model_validate_json(patch().model_dump_json()):
+            call(change)
+        assert not caplog.text
+        call(patch(note=None))
+        assert "set to None" in caplog.text
 
 
 @pytest.mark.parametrize("verbatim", [False, True])
-def test_a_key_that_has_lost_its_id(store, verbatim):
-    callers = json.loads((ROOT / "conformance/testdata/situations.json").read_bytes())["callers"]
+def test_a_key_that_has_lost_its_id(store, caplog, verbatim):
+    accepted = json.loads((ROOT / "conformance/testdata/situations.json").read_bytes())["callers"]["accepted"]
+    refused = ["None", "None:None", "user:", "send-invoice-None", "user:None:7", "7/tenant_id=None", "AnonymousUser:7"]
+    doubtful = ["order-7:None", "None of 7", "welcome:ann:None", "None:7", f"user:None:{uuid.UUID(int=7)}"]
     client = store.client()
     decorated = client.idempotent(key=lambda key: key, verbatim_key=verbatim, fingerprint=lambda key: 1)(lambda key: 1)
     for call in lambda key: client.run(key, lambda op: 1, verbatim_key=verbatim).value, decorated:
-        for key in (text.replace("$", word) for text in callers["refused"] for word in callers["words"]["python"]):
+        for key in refused:
             with contextlib.nullcontext() if verbatim else pytest.raises(ValueError, match="verbatim_key"):
                 call(key)
-        assert all(map(call, callers["accepted"]))
+        for key in accepted + doubtful:
+            _lost_id._warn_once.cache_clear()
+            caplog.clear()
+            assert (call(key), call(key), len(caplog.records)) == (1, 1, key in doubtful and not verbatim), key
         store.advance(timedelta(days=2))
     with pytest.raises(ValueError, match="None"):
         store.client(prefix="user:None:").run("order-7", never)
@@ -401,7 +507,15 @@ def test_a_function_that_cannot_run_sends_nothing(connect, proxy, key):
 
 def test_the_decorator_checks_what_it_can_at_once(db):
     for client in patient(db), hapax.AsyncClient(redis.asyncio.Redis()):
-        for options in {"key": "k"}, {"fingerprint": 5}, {"name": ""}, {"mod": "hold"}, {"mode": "held"}, {"label": 1}:
+        for options in (
+            {"key": "k"},
+            {"fingerprint": 5},
+            {"name": ""},
+            {"may_differ": "db"},
+            {"mod": "hold"},
+            {"mode": "held"},
+            {"label": 1},
+        ):
             with pytest.raises((TypeError, ValueError), match=next(iter(options))):
                 client.idempotent(**{"key": str, **options})(never)
         for function in generator, async_generator, None:

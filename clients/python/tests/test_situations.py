@@ -10,6 +10,8 @@ from adapters import Django, DjangoMiddleware, FastApiRoute, Flask, RestFramewor
 from kit import ROOT, need
 from test_django import shop  # noqa: F401, because the fixture configures Django
 
+import hapax
+
 TABLE = json.loads((ROOT / "conformance/testdata/situations.json").read_text(encoding="utf-8"))
 ADAPTERS = Flask, Starlette, FastApiRoute, Django, DjangoMiddleware, RestFramework, RestFrameworkMiddleware
 NEW, REPLAY = (201, False), (201, True)
@@ -31,6 +33,8 @@ def site(request, adapter, store, monkeypatch):
     if issubclass(adapter, Django):
         request.getfixturevalue("shop")
         monkeypatch.setattr("hapax.django._warnings", set())
+        monkeypatch.setattr("hapax._django_tenants._person_of", {})
+        monkeypatch.setattr("hapax._django_tenants._with_namesakes", set())
         monkeypatch.setitem(pytest.importorskip("django.db").connection.settings_dict, "ATOMIC_REQUESTS", True)
     return lambda *args, **options: adapter(store, *args, **options)
 
@@ -269,6 +273,58 @@ def test_tenants_that_no_router_shows(site):
     for s.host, user, answer in ("a", ann, NEW), ("www.a", ann, REPLAY), ("b", bob, "not-replayable"):
         s.user = lambda user=user: user
         assert s.send() == answer
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_a_response_of_an_earlier_release_and_tenants_that_no_router_shows(site, caplog):
+    from django.contrib.auth.models import User
+
+    assert site(caller=lambda request: "auth.user:1").send() == NEW  # the same id, and no owner
+    s, ann = site(caller=None), User(pk=1, username="ann", date_joined="2020-01-01")
+    s.user = lambda: ann
+    assert (s.send(), s.send(), caplog.text.count("may be another tenant's")) == (REPLAY, REPLAY, 1)
+    ann.username = "anna"
+    assert s.send() == REPLAY
+    s.user = lambda: User(pk=1, username="bob", date_joined="2021-01-01")
+    assert (s.send(), s.runs) == ("not-replayable", 0)
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_the_response_of_a_reconciler_has_an_owner(site, store):
+    from django.contrib.auth.models import User
+
+    s = site("raise", caller=None, reconcile=lambda attempt: hapax.Happened(status=201))
+    ann, bob = User(pk=1, username="ann"), User(pk=1, username="bob")
+    s.user = lambda: ann
+    s.send()
+    store.advance(120)
+    for s.host, user, answer in ("a", ann, REPLAY), ("b", bob, "not-replayable"), ("a", ann, REPLAY):
+        s.user = lambda user=user: user
+        assert s.send() == answer
+
+
+@pytest.mark.parametrize("adapter", [Django])
+def test_a_function_with_one_key_in_two_tenants(site, store, caplog):
+    with with_tenants(site, [ByHost()]) as s:
+        s.send()
+        for s.host, warnings in ("default", 0), ("default", 0), ("other", 1):
+            store.client().run("invoice-1", lambda op: 1)
+            assert caplog.text.count("put the tenant into the key") == warnings
+
+
+@pytest.mark.parametrize("adapter", [Flask])
+@pytest.mark.parametrize(
+    ("options", "warnings"), [({}, 1), ({"route": lambda _: ""}, 0), ({"caller": hapax.SHARED}, 0)]
+)
+def test_one_caller_at_two_hosts(site, caplog, options, warnings):
+    s = site(**options)
+    for hosts, count in (
+        (["a.test", "A.test:8000", "10.0.0.1", "[::1]:80", "localhost"], 0),
+        (["b.test", "c"], warnings),
+    ):
+        for host in hosts:
+            s.request("POST", {"Idempotency-Key": "k", "Host": host}, 5, None)
+        assert caplog.text.count("has one caller at the hosts") == count
 
 
 @pytest.mark.parametrize("adapter", [Django])

@@ -17,6 +17,8 @@ _OUTAGE = re.compile(
 # Formatting makes this of an object in place of its id.
 _ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+>")
 _ADVICE = "Return the id as it is, or None if there is none"
+_ADDRESS_OF_HOST = re.compile(r"[\d.]*|\[.*|localhost")  # no tenant has it as its name
+_MAX_CALLERS = 10_000
 
 
 class Tenancy(Protocol):
@@ -32,7 +34,29 @@ class Tenancy(Protocol):
         """Whether that text is of another user."""
 
     def has_namesake(self) -> bool:
-        """Whether another user may have the same id. Responses of earlier releases have no owner."""
+        """Whether another user is known to have the same id. Responses of earlier releases have no owner."""
+
+
+class Hosts:
+    """Warns of one caller at two hosts. Only the application knows if those are two tenants, or two names of one."""
+
+    def __init__(self) -> None:
+        self._host_of: dict[int, str] = {}  # by the hash of the caller's text
+        self._has_warned = False
+
+    def note(self, caller: str, request: Request) -> None:
+        host = next(iter(request.header("host")), "").lower().partition(":")[0].removesuffix(".")
+        if self._has_warned or _ADDRESS_OF_HOST.fullmatch(host):
+            return
+        if len(self._host_of) >= _MAX_CALLERS:
+            self._host_of.clear()
+        if (other := self._host_of.setdefault(hash(caller), host)) != host:
+            self._has_warned = True
+            log.warning(
+                "%s %s has one caller at the hosts %r and %r, which share its responses. If each host has its own "
+                "users, let `caller` return the host too. If not, set route=lambda request: ''",
+                *(request.method, request.paths[0], other, host),
+            )
 
 
 class _NoCaller(Exception):

@@ -3,7 +3,7 @@
 import functools
 import inspect
 import warnings
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Collection, Coroutine
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypedDict, TypeVar, overload
 
 import redis as redis_py
@@ -60,7 +60,7 @@ class RunOptions(TypedDict, total=False):
 def _check_options(client: Commands, options: RunOptions) -> None:
     """Check the options of the decorator before its first call."""
     names = RunOptions.__annotations__
-    check_names(options, [*names, "key", "fingerprint", "name"], "idempotent()")
+    check_names(options, [*names, "key", "fingerprint", "name", "may_differ"], "idempotent()")
     defaults = Client.run.__kwdefaults__ or {}
     Run(client, **{name: options.get(name, defaults[name]) for name in names})  # type: ignore[arg-type]
 
@@ -161,8 +161,8 @@ class Client:
                 then runs, also with another fingerprint, except in strict mode. Example: `(CardDeclined,)`.
                 A timeout proves nothing.
             returns: The type of the value, in place of the annotation. Use it with a lambda: `returns=Receipt`.
-            verbatim_key: Accept a key such as `user:None:7`. Without it, ValueError is raised, because a missing id
-                would give callers each other's values.
+            verbatim_key: Accept a key with the word None. A missing id would give callers each other's values, so
+                `user:None:7` and `order-None` raise ValueError. Others, such as `order-7:None`, give one warning.
         """
         run = Run(
             self._commands,
@@ -200,6 +200,7 @@ class Client:
         *,
         fingerprint: Callable[..., object] | None = None,
         name: str | None = None,
+        may_differ: Collection[str] = (),
         **options: "Unpack[RunOptions]",
     ) -> Callable[[Callable[P, T]], Callable[P, T]]:
         """Decorate a function or a method, so that each call is a `run` and returns the value.
@@ -218,8 +219,9 @@ class Client:
         - Of any other such object, unless `key` uses it: the attributes that your constructor takes from its
           arguments and that no method assigns, such as the owner of `Wallet("bob")`. Of a row, only the primary key.
 
-        Lists, dicts and the objects of libraries may change between attempts, so only the client that has run the
-        key compares them. If only those tell two accounts apart, put the account's id into the key.
+        Other data may name a caller, or may have changed since the first attempt: lists, dicts, the objects of
+        libraries, and attributes such as `request_id` or `deadline`. If it differs, the call gets the stored value, and
+        the log has one warning. Only while the object that has run the key is in use in this process, it is refused.
 
         Args:
             key: Gets the function's arguments, with `self`, and returns the key.
@@ -227,13 +229,15 @@ class Client:
             name: Counts in place of the module, the name and what is captured. When you move or rename a function
                 without one, set it to the old full name, such as "billing.pay". Set it also if a captured value differs
                 between attempts.
+            may_differ: The names of attributes and captured variables that may differ in a retry, such as `["db"]`.
+                They are not compared. The fingerprint stays the same, so you can add a name at any time.
             options: Those of `run`.
         """
         _check_options(self._commands, options)
 
         def decorate(function: Callable[P, T]) -> Callable[P, T]:
             check_kind(function, may_be_async=False)
-            decorated = Decorated(function, key, fingerprint, name, dict(options), self._runs)
+            decorated = Decorated(function, key, fingerprint, name, may_differ, dict(options), self._runs)
 
             @functools.wraps(function)
             def call(*args: P.args, **kwargs: P.kwargs) -> Any:
@@ -366,6 +370,7 @@ class AsyncClient(Commands):
         *,
         fingerprint: Callable[..., object] | None = None,
         name: str | None = None,
+        may_differ: Collection[str] = (),
         **options: "Unpack[RunOptions]",
     ) -> Callable[[Callable[P, Awaitable[T]]], Callable[P, Coroutine[Any, Any, T]]]:
         """`Client.idempotent` for a coroutine function.
@@ -377,7 +382,7 @@ class AsyncClient(Commands):
 
         def decorate(function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
             check_kind(function, may_be_async=True)
-            decorated = Decorated(function, key, fingerprint, name, dict(options), self._runs)
+            decorated = Decorated(function, key, fingerprint, name, may_differ, dict(options), self._runs)
 
             @functools.wraps(function)
             async def call(*args: P.args, **kwargs: P.kwargs) -> Any:

@@ -86,6 +86,19 @@ def warn_in_transaction() -> None:
             )
 
 
+def tenant() -> str:
+    """Return the databases and schemas to which the models go now, or nothing if the project cannot have tenants."""
+    db, apps = sys.modules.get("django.db"), getattr(sys.modules.get("django.apps"), "apps", None)
+    if not db or not apps or not apps.ready or not db.router.routers:  # django-tenants also needs a router
+        return ""
+    homes = set()
+    for model in apps.get_models():
+        with contextlib.suppress(Exception):  # a router may refuse a model outside a request
+            homes.add(db.router.db_for_write(model))
+    known = sorted(alias for alias in homes if alias in db.connections)
+    return " ".join(f"{alias}/{getattr(db.connections[alias], 'schema_name', '')}" for alias in known)
+
+
 def passes_preflights_to_views(app: object) -> bool:
     """Whether `app` is Django without middleware for CORS. Unlike other frameworks, it calls a view for any method."""
     base = sys.modules.get("django.core.handlers.base")

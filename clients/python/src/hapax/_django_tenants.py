@@ -17,6 +17,8 @@ from ._problems import Problem
 _MAX_CALLERS = 10_000
 
 _tenant_of: dict[int, object] = {}  # by the hash of a caller's text
+_person_of: dict[int, tuple[int, ...]] = {}  # hashes of a user's traits, by the hash of the model and the primary key
+_with_namesakes: set[object] = set()  # models in which this process has seen two users with one primary key
 
 
 def is_in_two_tenants(caller: str) -> bool:
@@ -44,6 +46,16 @@ class User:
         name = getattr(user, getattr(user, "USERNAME_FIELD", "username"), "")
         database = connection.settings_dict.get("NAME")
         self._traits = host, (self._alias, self._schema), str(database), name, getattr(user, "date_joined", "")
+        self._note_namesake()
+
+    def _note_namesake(self) -> None:
+        """This finds tenants whose databases are not in the settings. One trait can differ for the same user."""
+        if len(_person_of) >= _MAX_CALLERS:
+            _person_of.clear()
+        traits = tuple(hash(str(trait)) for trait in self._traits[2:])
+        first = _person_of.setdefault(hash((self._model, str(self._pk))), traits)
+        if sum(a != b for a, b in zip(first, traits, strict=True)) > 1:
+            _with_namesakes.add(self._model)
 
     def owner(self, salt: str) -> str:
         return " ".join(digest("hapax-django-owner-v1", salt, str(trait))[:8] for trait in self._traits)
@@ -54,8 +66,10 @@ class User:
 
     def has_namesake(self) -> bool:
         """A replica has the same row, and a database for other models has none."""
-        if self._schema or not self._model:
-            return bool(self._schema)
+        if self._schema or self._model in _with_namesakes:
+            return True
+        if not self._model:
+            return False
         try:
             own = self._row(self._alias)
             return any(self._row(alias) not in (None, own) for alias in list(connections) if alias != self._alias)

@@ -86,6 +86,7 @@ class Middleware(HttpOptions[App, ClientT]):
         if self.reconcile is not None:
             self._reconciler = Reconciler(self.reconcile, self._encode_verdict, self._commands._runner.is_async)
         self._warned: set[str] = set()
+        self._hosts = _caller.Hosts()
         _handled.watch_signals()
 
     def _commands_of(self, client: Any) -> Commands:
@@ -191,6 +192,9 @@ class Middleware(HttpOptions[App, ClientT]):
         if any(outer.name == name and not outer.attempt.ended for outer in self._entries(raw).get(OWNED, ())):
             return None
         key_space, tenancy = _request.key_space(request, self.profile), self._tenancy(raw)
+        owner = tenancy.owner(name) if tenancy else ""
+        if caller and not tenancy and not self.route:
+            self._hosts.note(caller, request)
         # The ids that the releases have given this operation, the oldest first. Most often they are the same.
         spaces: list[list[str | bytes]] = [[], key_space, [*key_space, *(tenancy.key_space if tenancy else ())]]
         *older_ids, newest_id = dict.fromkeys(_request.operation_id(*operation, *space) for space in spaces)
@@ -203,17 +207,17 @@ class Middleware(HttpOptions[App, ClientT]):
                 if await self._has_older_record(older_id, newest_id, content):
                     id = older_id
                     break
-            begun = await self._claim(request, id, content, label)
+            begun = await self._claim(request, id, content, label, owner)
         except (InProgress, KeyReused, OutcomeUnknown) as error:
             raise Problem(_PROBLEM_OF[type(error)]) from None
         except StoreUnavailable as error:
             log.error("A request for %r gets 503: %s", self._record_key(id), error)
             raise Problem("store-unavailable") from None
         if isinstance(begun, Replay):
-            return self._replay(begun, name, tenancy, is_older=id != newest_id)
+            return self._replay(begun, name, tenancy, is_shared=id != newest_id or not (tenancy and tenancy.key_space))
         _handled.watch_frameworks()
         begun.operation._nothing_done_on = self._nothing_done_on
-        return Owned(begun, request, raw, name, tenancy.owner(name) if tenancy else "")
+        return Owned(begun, request, raw, name, owner)
 
     def _record_key(self, id: str) -> str:
         return f"{self.prefix}{{{id}}}"
@@ -238,13 +242,14 @@ class Middleware(HttpOptions[App, ClientT]):
         mark = Spec(key, older_id, content, _earlier.mark_label(id), self._mark_options)
         return await _earlier.has_older_record(self._commands, self.mode, key, None if self.no_upgrade_marks else mark)
 
-    async def _claim(self, request: Request, id: str, content: str, label: str) -> Attempt | Replay:
+    async def _claim(self, request: Request, id: str, content: str, label: str, owner: str) -> Attempt | Replay:
         """Claim `id`, or the id after the redirect that has led here."""
         hops = 0
+        reconciler = self._reconciler and self._reconciler.encoding(lambda said: self._encode_verdict(said, owner))
         while True:
             spec = Spec(self._record_key(id), id, content, label, self._options)
             try:
-                return await self._commands._runner.begin(spec, self._reconciler)
+                return await self._commands._runner.begin(spec, reconciler)
             except KeyReused:
                 if not (hop := await _redirect.next_hop(request, id, hops, self._read_result)):
                     raise
@@ -257,7 +262,8 @@ class Middleware(HttpOptions[App, ClientT]):
             return None
         return record.result if record else None
 
-    def _replay(self, replay: Replay, name: str, tenancy: Tenancy | None, is_older: bool) -> Response:
+    def _replay(self, replay: Replay, name: str, tenancy: Tenancy | None, is_shared: bool) -> Response:
+        """`is_shared` says that the record's id does not name a tenant."""
         if not replay.result:
             raise Problem("not-replayable")
         try:
@@ -271,13 +277,20 @@ class Middleware(HttpOptions[App, ClientT]):
                 "not-replayable", BODY_NOT_STORED if by_choice else WHY_NOT_REPLAYED[stored.reason], stored.status
             )
         owner = dict(stored.headers).get(_OWNER)
-        if tenancy and (tenancy.is_other(owner, name) if owner else is_older and tenancy.has_namesake()):
+        if tenancy and (tenancy.is_other(owner, name) if owner else is_shared and tenancy.has_namesake()):
             log.warning(
                 "A request for %r gets 409, because the stored response may be that of a user with the same id in "
                 "another tenant. If this goes on after an upgrade, let `caller` return the tenant and the user",
                 replay.key,
             )
             raise Problem("not-replayable", OF_ANOTHER_USER)
+        if tenancy and is_shared and not owner and _OWNER not in self._warned:
+            self._warned.add(_OWNER)
+            log.warning(
+                "A request for %r gets a response that does not name its user, because an earlier release or an "
+                "operator has stored it. If the users of two tenants can have the same id, it may be another tenant's",
+                replay.key,
+            )
         headers = [header for header in stored.headers if header[0] != _OWNER]
         mark = "Idempotency-Replayed" if self.profile == "ietf" else "Idempotent-Replayed"
         return _with_length(stored._replace(headers=[*headers, (mark, "true")]))
@@ -339,8 +352,8 @@ class Middleware(HttpOptions[App, ClientT]):
             return _encode(status, headers, b"", ["Location"], owner)
         return _stored.encode_done(Reason.TOO_LARGE, status)
 
-    def _encode_verdict(self, verdict: Happened) -> bytes:
-        return self._result(*_checked_verdict(verdict), ["*"])
+    def _encode_verdict(self, verdict: Happened, owner: str = "") -> bytes:
+        return self._result(*_checked_verdict(verdict), ["*"], owner)
 
     def _redirects_to_itself(self, owned: Owned, status: int, headers: Headers) -> bool:
         """If a redirect from http to https were stored, the request that follows it would get it as a replay."""

@@ -17,7 +17,6 @@ from typing import Any, NamedTuple
 
 from ._errors import KeyReused
 from ._function import MAX_DEPTH, captured, describe
-from ._log import log
 from ._objects import attributes
 
 _MAX_KEYS = 10_000
@@ -52,23 +51,21 @@ class Namesake:
         if len(self._runs) > _MAX_KEYS:
             self._runs.popitem(last=False)
 
-    def check_replay(self, key: str, told_apart: bool) -> None:
-        """Raise KeyReused if the value is that of another function or object which is still in use.
-
-        `told_apart` says that the key or the marks depend on the object.
-        """
+    def has_run(self, key: str) -> bool:
+        """Whether this very function or object has run the key, whatever its state is now."""
         run = self._runs.get((self._name, key))
-        if not run:
+        return run is not None and run.subject() is self._subject
+
+    def check_replay(self, key: str) -> None:
+        """Raise KeyReused if the value is that of another function or object which is still in use."""
+        run = self._runs.get((self._name, key))
+        if not run or not self._differs(run.subject(), run.first_state):
             return
-        if differs := self._differs(run.subject(), run.first_state):
-            gc.collect()  # the function of an earlier request may be garbage, and then this call is its retry
-        if run.subject() is None and run.first_state != self._first_state and not told_apart:
-            _warn_of_another_object(self._name)
-        elif differs and run.subject() is not None:
+        gc.collect()  # the function of an earlier request may be garbage, and then this call is its retry
+        if run.subject() is not None:
             raise KeyReused(
                 f"{key!r} has the value of another {self._name}, which is bound to another object or captures one. "
-                "Give each its own keys. If they do the same, give both functions one name=, or the method a "
-                "fingerprint=",
+                "Give each its own keys. If they do the same, name what differs in may_differ=",
                 key=key,
                 operation_id=key,
             )
@@ -84,15 +81,6 @@ class Namesake:
         if other is None or other is self._subject or first_state == self._first_state:
             return False
         return _state(other) != _state(self._subject) and not _same_entity(other, self._subject)
-
-
-@functools.lru_cache(maxsize=1000)
-def _warn_of_another_object(name: str) -> None:
-    log.warning(
-        "%s has replayed a value to an object that holds other data than the one that ran. If such objects stand for "
-        "different callers, put their id into the key. If not, give the method a fingerprint=, or the function a name=",
-        name,
-    )
 
 
 def _same_entity(one: object, other: object) -> bool:

@@ -75,6 +75,12 @@ class Reconciler:
         other._check = check
         return other
 
+    def encoding(self, encode: Callable[[Happened], bytes]) -> "Reconciler":
+        """Return a reconciler that stores its verdicts in another way."""
+        other = copy.copy(self)
+        other._encode = encode
+        return other
+
     async def ask(self, spec: Spec, seen: Record, limit_ms: float) -> Resolution:
         """Only a clear verdict counts. An exception or silence means that the reconciler does not know."""
         self._check(seen.label)

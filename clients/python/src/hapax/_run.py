@@ -14,7 +14,7 @@ from ._function import check_body
 from ._log import callers_stack_level, log
 from ._lost_id import check_key
 from ._machine import ASK_LIMIT_MS, Kind
-from ._marks import Marks
+from ._marks import Doubt, Marks
 from ._options import ErrorClasses, Mode, checked_errors, checked_options
 from ._reconcile import Happened, Reconcile, Reconciler
 from ._record import Forbidden, read_record
@@ -32,6 +32,7 @@ class RawResult(NamedTuple):
 
 _ANY = Annotation(Hint(Any, {}))
 _MAX_GUESSES = 4  # claims with earlier fingerprints, if the user may not read the record
+_OTHER_TENANT = "with another database or schema of Django. If each tenant has its own ids, put the tenant into the key"
 
 
 class Run:
@@ -70,10 +71,12 @@ class Run:
             self._annotation = Annotation(return_hint(fn))
         _django.warn_in_transaction()
         checked = _checked_fingerprint(fingerprint)
+        if tenant := _django.tenant():
+            checked = checked._replace(marks=checked.marks.with_doubts([Doubt("tenant", tenant, _OTHER_TENANT)]))
         with about(key):
             begun = await self._claim(key, checked)
             if isinstance(begun, Replay):
-                if checked.marks.texts:
+                if checked.marks.need_check:
                     await self._check_replay(key, checked.marks)
                 return Result(self._decode(key, begun.result), True)
         begun.operation._nothing_done_on = self._nothing_done_on
@@ -187,6 +190,7 @@ def _checked_fingerprint(value: object) -> Fingerprint:
 def _check_marks(key: str, marks: Marks, label: str) -> None:
     if names := marks.differences(label):
         raise KeyReused(f"{key!r} was first used with other {', '.join(names)}. {marks.advice}")
+    marks.warn_of_doubts(key, label)
 
 
 async def _earlier_fingerprints(client: Commands, mode: Mode, key: str, fingerprint: Fingerprint) -> list[str]:
