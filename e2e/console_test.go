@@ -185,7 +185,7 @@ func consoleReadOnly(t *testing.T, b browser) {
 		t.Errorf("the page has %s forms", forms)
 	}
 	b.open(c.base + "/inbox")
-	b.until(`parseInt(document.querySelector('#routes [href$="delivered"]')?.textContent) > 0`)
+	b.until(`parseInt(document.querySelector('#routes [href*="state=delivered"]')?.textContent) > 0`)
 	b.open(c.base + "/inbox?state=delivered")
 	b.until(`document.querySelector("#events a") && !document.querySelector("form[method=post]")`)
 	b.follow("#events a")

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -9,7 +10,9 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -29,6 +32,10 @@ type tenants struct {
 
 func (s *tenants) listen() {
 	listener, err := net.Listen("tcp", s.addr)
+	for errors.Is(err, syscall.EADDRINUSE) && s.t.Context().Err() == nil { // a child process has the closed socket until its exec
+		time.Sleep(time.Millisecond)
+		listener, err = net.Listen("tcp", s.addr)
+	}
 	if err != nil {
 		s.t.Error(err)
 		return
