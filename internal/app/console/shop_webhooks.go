@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"time"
@@ -32,11 +31,14 @@ var usualTypes = []string{"payment_intent.succeeded", "invoice.paid", "customer.
 // RunWebhooks is the other traffic of the demo, until ctx ends: webhooks through a real gateway with an inbox.
 // Their service goes down and comes back in turns. At first it also has a bug that refuses one event.
 func RunWebhooks(ctx context.Context, target *store.Target) error {
-	service := httptest.NewServer(shakyService(time.Now()))
+	service, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
 	defer service.Close()
 	secret := "whsec_" + rand.Text()
 	config, err := settings.Read(settings.Input{OwnStore: true, Getenv: func(string) string { return secret }, Flags: map[string][]string{
-		"upstream": {service.URL}, "path": {"/stripe"}, "webhook": {"stripe"}, "secret-env": {"SECRET"},
+		"upstream": {"http://" + service.Addr().String()}, "path": {"/stripe"}, "webhook": {"stripe"}, "secret-env": {"SECRET"},
 		"inbox": {"true"}, "retry-for": {demoRetryFor.String()}, "rate": {"15/1s"}, "retention": {"1h"},
 	}})
 	if err != nil {
@@ -52,21 +54,41 @@ func RunWebhooks(ctx context.Context, target *store.Target) error {
 	if err != nil {
 		return err
 	}
-	var sender sync.WaitGroup
-	defer sender.Wait()
+	var others sync.WaitGroup
+	defer others.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	sender.Go(func() { sendWebhooks(ctx, "http://"+port.Addr().String()+"/stripe", config.Routes[0].Webhook) })
+	others.Go(func() { serveInTurns(ctx, service, buggyService(time.Now())) })
+	others.Go(func() { sendWebhooks(ctx, "http://"+port.Addr().String()+"/stripe", config.Routes[0].Webhook) })
 	return g.ServeOn(ctx, port)
 }
 
-func shakyService(start time.Time) http.HandlerFunc {
+// serveInTurns closes the port in each outage. An answer such as 503 would count against the short retry-for.
+func serveInTurns(ctx context.Context, port net.Listener, service http.Handler) {
+	pause := func(d time.Duration) bool {
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
+		return ctx.Err() == nil
+	}
+	for address := port.Addr().String(); ; {
+		server := &http.Server{Handler: service}
+		if port != nil { // otherwise it was in use, and the outage lasts another turn
+			go func(port net.Listener) { _ = server.Serve(port) }(port)
+		}
+		pause(serviceUp)
+		if _ = server.Close(); !pause(serviceDown) {
+			return
+		}
+		port, _ = net.Listen("tcp", address)
+	}
+}
+
+func buggyService(start time.Time) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // the gateway tries again
-		switch age := time.Since(start); {
-		case age%(serviceUp+serviceDown) >= serviceUp:
-			http.Error(w, "no healthy upstream", http.StatusServiceUnavailable)
-		case age < bugLasts && strings.Contains(string(body), buggyType):
+		if time.Since(start) < bugLasts && strings.Contains(string(body), buggyType) {
 			http.Error(w, "TypeError: Cannot read properties of undefined (reading 'evidence')", http.StatusInternalServerError)
 		}
 	}
