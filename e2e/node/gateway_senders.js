@@ -34,7 +34,7 @@ async function once(target, sign, duplicate = '') {
   assert.equal((await send(target, await sign('whsec_b3RoZXI=', target))).status, 401, target);
   const first = await expectRun(target, await sign(process.env.SECRET, target));
   const second = await send(target, await sign(process.env.SECRET, target));
-  assert.deepEqual(second, duplicate === REPLAY ? first : { status: 200, type: null, text: duplicate }, target);
+  assert.deepEqual(second, duplicate === REPLAY ? first : { status: 200, type: duplicate ? 'text/plain; charset=utf-8' : null, text: duplicate }, target);
 }
 
 async function stripe() {
