@@ -1,11 +1,11 @@
 package main
 
 import (
-	"net"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
