@@ -148,7 +148,7 @@ func inboxCommands(t *testing.T, store string) {
 	s.fix()
 	s.want(0, "Paused /stripe", "pause", "/stripe")
 	s.want(0, `The route "/stripe" is paused`, "retry", "--state", "dead", "--dry-run")
-	s.want(0, "Left alone, because of the state: 1 event", "retry", "--route", "/stripe", "--yes")
+	s.want(0, "Left alone, because of the state: 1 event. To select such events, add --state delivered.", "retry", "--route", "/stripe", "--yes")
 	s.want(0, "paused", "status")
 	s.want(0, `"waits_for": "resume"`, "list", "--json")
 	s.reaches(1, 0, 1)

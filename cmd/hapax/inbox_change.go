@@ -93,7 +93,11 @@ func showEventBatch(out io.Writer, b *inboxops.Batch) {
 		fmt.Fprintf(out, "\n%s\n", strings.Join(b.Consequences(), "\n"))
 	}
 	if b.Left > 0 {
-		fmt.Fprintf(out, "Left alone, because of the state: %s. To select such events, give their --state.\n", inboxops.Events(b.Left, ""))
+		advice := "give their --state"
+		if states := b.LeftStates(); states != nil {
+			advice = "add " + strings.Join(mapped(states, func(s inbox.State) string { return "--state " + string(s) }), " or ")
+		}
+		fmt.Fprintf(out, "Left alone, because of the state: %s. To select such events, %s.\n", inboxops.Events(b.Left, ""), advice)
 	}
 }
 

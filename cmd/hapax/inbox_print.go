@@ -56,12 +56,12 @@ func describeEvent(e inboxops.Event, request *inbox.Event, layouts []settings.La
 		field("Problem", termtext.Line(e.Problem))
 	}
 	if request != nil {
-		field("Secret", strings.TrimSuffix(cell(inboxops.SecretOf(request))+". "+inboxops.SecretNote(layouts, e.Route, request), ". "))
+		field("Secret", strings.TrimSuffix(cell(inboxops.SecretOf(request))+" (its name). "+inboxops.SecretNote(layouts, e.Route, request), ". "))
 	}
 	field("Attempts", e.Count)
 	for i, a := range e.Attempts {
 		fmt.Fprintf(&out, "\nAttempt %d at %s: %s, after %v\n", e.NumberOf(i), a.At.UTC().Format(time.RFC3339), inboxops.Result(a), a.Took.Round(time.Millisecond))
-		out.WriteString(indented(termtext.Lines(a.Answer)))
+		out.WriteString(indented(termtext.Lines(inboxops.Detail(a))))
 	}
 	if request == nil {
 		return out.String() + "\n" + e.WhyNoRequest() + "\n"

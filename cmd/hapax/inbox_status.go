@@ -33,7 +33,7 @@ func printTroubles(table io.Writer, r inboxops.Route) {
 	if r.Condition() == inboxops.Delivering && len(r.Notes())+len(r.Intake.Refusals) == 0 && r.Incomplete == "" {
 		return
 	}
-	fmt.Fprintf(table, "\n%s\n", strings.TrimSpace(cell(r.Route)+": "+r.Condition()+". "+r.Explanation()))
+	fmt.Fprintf(table, "\n%s\n", strings.TrimSpace(cell(r.Route)+": "+r.Condition()+". "+termtext.Line(r.Explanation())))
 	for _, note := range r.Notes() {
 		fmt.Fprintf(table, "  %s\n", termtext.Line(note))
 	}
@@ -47,7 +47,7 @@ func printTroubles(table io.Writer, r inboxops.Route) {
 		fmt.Fprintf(table, "  %s\n", termtext.Line(r.Incomplete))
 	}
 	if len(r.Intake.Refusals) > 0 {
-		fmt.Fprintf(table, "  Refused webhooks: %d so far. The last reasons:\n  COUNT\tLAST\tSTATUS\tPATH\tREASON\n", r.Intake.Refused)
+		fmt.Fprintf(table, "  Refused webhooks: %d so far. The last reasons:\n  COUNT\tLAST\tSTATUS\tLAST PATH\tREASON\n", r.Intake.Refused)
 	}
 	for _, refusal := range r.Intake.Refusals {
 		fmt.Fprintf(table, "  %d\t%s\t%d\t%s\t%s\n", refusal.Count, refusal.Last.Format(time.RFC3339), refusal.Status, cell(refusal.Path), termtext.Line(refusal.Reason))

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -183,11 +184,13 @@ func toneOfRoute(r inboxops.Route) tone {
 func (f *findings) inboxes(routes []inboxops.Route) {
 	var dead, late, refusing, unmatched int64
 	var oldest time.Duration
+	var why []string
 	for _, r := range routes {
 		if dead += int64(r.Dead); r.Waiting > 0 && r.IsHeldUp() {
 			late, oldest = late+int64(r.Waiting), max(oldest, r.OldestAge)
+			why = append(why, r.Condition())
 		}
-		if unmatched += int64(len(r.Intake.Unmatched())); r.Refuses {
+		if unmatched += int64(len(r.Intake.Unmatched())); r.Refusal != nil {
 			refusing++
 		}
 	}
@@ -198,8 +201,8 @@ func (f *findings) inboxes(routes []inboxops.Route) {
 		}
 	}
 	add(refusing, "route refuses webhooks.", "routes refuse webhooks.", "They are not stored, and some senders never retry. The inbox has the reasons.")
-	add(dead, "webhook is a dead letter.", "webhooks are dead letters.", "The service has refused each attempt. Fix the cause, and retry them in the inbox.")
+	add(dead, "webhook is a dead letter.", "webhooks are dead letters.", "Their retries have ended without a success. Fix the cause, and retry them in the inbox.")
 	since := " for delivery, the oldest for " + span(oldest) + "."
-	add(late, "webhook waits"+since, "webhooks wait"+since, "They are stored. The inbox says why they wait.")
+	add(late, "webhook waits"+since, "webhooks wait"+since, "They are stored. State: "+strings.Join(slices.Compact(slices.Sorted(slices.Values(why))), ", ")+". The inbox has the details.")
 	add(unmatched, "setting matches no webhook.", "settings match no webhook.", "Such a setting has no effect. The inbox names it.")
 }

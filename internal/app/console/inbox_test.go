@@ -9,8 +9,22 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/testkit/inboxtest"
 )
+
+func TestTheConsoleSaysWhyEventsAreLateOrMissing(t *testing.T) {
+	var all findings
+	all.inboxes([]inboxops.Route{{Status: inbox.Status{Waiting: 1, Down: true}}, {Status: inbox.Status{Waiting: 1, Paused: true}}})
+	require.Contains(t, all[0].Advice, "paused, service down")
+
+	v := newVisit(t, Options{})
+	b := inboxtest.Open(t, v.inboxes)
+	b.Put("a")
+	b.Worker("w").Take()
+	require.Contains(t, v.send("/inbox", nil).Body.String(), "first attempt")
+	require.Contains(t, v.send("/inbox?id=evt_9", nil).Body.String(), "may have been refused")
+}
 
 func TestOnlyAConfirmedPlanChangesTheInbox(t *testing.T) {
 	v := newVisit(t, Options{})

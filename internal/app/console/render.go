@@ -33,8 +33,8 @@ var (
 		"atCode":     func(text string) []string { return strings.Split(text, "`") },
 		"events":     func(n int) string { return counted(int64(n), "event", "events") },
 		"attempts":   func(n int) string { return counted(int64(n), "attempt", "attempts") },
-		"eventLink":  eventLink, "eventTone": toneOfEvent, "routeTone": toneOfRoute, "shortURLs": inboxops.ShortURLs, "failuresLink": failuresLink, "answer": inboxops.Result,
-		"now": time.Now, "words": strings.Fields, "trim": strings.TrimSpace,
+		"eventLink":  eventLink, "eventTone": toneOfEvent, "routeTone": toneOfRoute, "shortURLs": inboxops.ShortURLs, "failuresLink": failuresLink, "answer": inboxops.Result, "detail": inboxops.Detail,
+		"now": time.Now, "words": strings.Fields,
 	}).ParseFS(pageFiles, "pages/*.html"))
 )
 

@@ -32,6 +32,7 @@ type Batch struct {
 	Left    int      // selected events in a state that the person has not named
 	Missing []string // names that no selected event has
 
+	left   map[inbox.State]bool
 	states map[inbox.State]int
 	waits  map[string]int // events of a retry, by the sentence that says what still holds them back
 	groups []*group
@@ -49,7 +50,7 @@ func Plan(ctx context.Context, store inbox.Store, a inbox.Action, s Selection, r
 	if usualStates[a] == nil {
 		return nil, errors.New("the action must be retry, drop or erase")
 	}
-	b := &Batch{Action: a, Missing: slices.Clone(s.Names), states: map[inbox.State]int{}}
+	b := &Batch{Action: a, Missing: slices.Clone(s.Names), states: map[inbox.State]int{}, left: map[inbox.State]bool{}}
 	s.NewestFirst = false
 	later := replays{Selection: s, undelivered: map[string]bool{}}
 	err := each(ctx, store, s, 0, report, func(e Event) bool {
@@ -57,7 +58,7 @@ func Plan(ctx context.Context, store inbox.Store, a inbox.Action, s Selection, r
 		switch {
 		case a == inbox.Erase && e.Erased && s.Names == nil:
 		case s.State == "" && s.Names == nil && s.SenderID == "" && !slices.Contains(usualStates[a], e.State):
-			b.Left++
+			b.Left, b.left[e.State] = b.Left+1, true
 		case a == inbox.Retry && later.holdsBack(e):
 		default:
 			b.add(e)
@@ -68,6 +69,11 @@ func Plan(ctx context.Context, store inbox.Store, a inbox.Action, s Selection, r
 		err = b.findHeld(ctx, store)
 	}
 	return b, err
+}
+
+// LeftStates returns the states that a person must name to select the events that are Left.
+func (b *Batch) LeftStates() []inbox.State {
+	return slices.DeleteFunc(slices.Clone(inbox.States), func(s inbox.State) bool { return !b.left[s] })
 }
 
 var heldBecause = map[string]string{

@@ -52,7 +52,7 @@ func (r Route) Condition() string {
 		return Failing
 	case r.OldestAge > behindAfter:
 		return Behind
-	case r.Refuses:
+	case r.Refusal != nil:
 		return Refusing
 	case r.Dead > 0:
 		return DeadLetters
@@ -68,7 +68,7 @@ func (r Route) IsHeldUp() bool {
 
 // Explanation says in a sentence what the condition means, or is "".
 func (r Route) Explanation() string {
-	return map[string]string{
+	sentence := map[string]string{
 		Paused:      "Events are still accepted.",
 		NoGateway:   "No gateway delivers these events.",
 		ServiceDown: "The service cannot be reached. Events wait, and use up none of retry-for.",
@@ -76,9 +76,14 @@ func (r Route) Explanation() string {
 		Blocked:     Events(r.blocked, "") + " cannot be sent.",
 		Failing:     "The service has not accepted " + Events(r.failing, "waiting") + ".",
 		Behind:      "An event has waited for " + seconds(r.OldestAge) + ".",
-		Refusing:    "No webhook has been stored since the last refusal.",
 		DeadLetters: "They stay until you retry or drop them.",
 	}[r.Condition()]
+	if r.Condition() == Refusing {
+		return fmt.Sprintf("A webhook for %q was refused, and none has been stored for that path since.", r.Refusal.Path)
+	} else if r.behind > 0 && (r.Condition() == Hanging || r.Condition() == Blocked || r.Condition() == Failing) {
+		return sentence + " Because of order-by, " + Events(r.behind, "later") + " must wait too."
+	}
+	return sentence
 }
 
 // Notes names the settings that match nothing, and what the survey could not read.

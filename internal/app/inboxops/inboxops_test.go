@@ -49,6 +49,7 @@ func TestAWideSelectionNeitherReplaysNorLosesAWaitingEvent(t *testing.T) {
 		batch := plan(b, a, Selection{Route: b.Route})
 		require.Equal(t, want, idsOf(batch.Shown))
 		require.Equal(t, 3-len(want), batch.Left)
+		require.Len(t, batch.LeftStates(), batch.Left)
 	}
 	for _, s := range []Selection{{Names: []string{"evt delivered"}}, {Filter: inbox.Filter{State: inbox.Delivered}}} {
 		require.Contains(t, plan(b, inbox.Retry, s).Consequences()[0], "1 delivered event will be replayed")

@@ -41,7 +41,7 @@ func WhyNone(ctx context.Context, store inbox.Store, s Selection) (lines []strin
 	}
 	for _, name := range s.Names {
 		if !slices.ContainsFunc(sample, func(e Event) bool { return isNamed(e.Entry, name) }) {
-			lines = append(lines, fmt.Sprintf("%s has the id %q. A sender's id must be exact.", none, name))
+			lines = append(lines, fmt.Sprintf("%s has the id %q. A sender's id must be exact. %s", none, name, WhyUnknown))
 		}
 	}
 	if period := (inbox.Filter{Since: s.Since, Before: s.Before}); !slices.ContainsFunc(sample, func(e Event) bool { return period.Matches(e.Entry) }) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -19,8 +18,6 @@ const (
 	// sampleEvents is how many of the oldest and of the newest events of a state a survey reads.
 	sampleEvents = 500
 	maxFailures  = 10
-	// refusalsCountFor lets a quiet route become green again after a stranger's request.
-	refusalsCountFor = time.Hour
 )
 
 // Route is what the person on call must know about an inbox.
@@ -28,7 +25,7 @@ type Route struct {
 	inbox.Status
 	troubles
 	Intake  intakelog.Log
-	Refuses bool // the last webhook was refused, not long ago
+	Refusal *intakelog.Refusal // the newest one that needs a person, or nil
 
 	intakeErr error
 }
@@ -37,7 +34,7 @@ type troubles struct {
 	Failures   []Failures // the largest first
 	Incomplete string     // says what Failures leaves out, or is ""
 
-	failing, blocked int // waiting events
+	failing, blocked, behind int // waiting events
 }
 
 // Failures are the undelivered events of one URL and type that have failed, hang or are blocked.
@@ -47,7 +44,7 @@ type Failures struct {
 	Oldest              time.Time // arrival
 	Result, Detail      string    // of the last attempt, such as a status and the start of the answer
 
-	last time.Time
+	last time.Time // see trouble
 }
 
 // Surveyor looks at the inboxes of a store. It is safe from any goroutine.
@@ -84,20 +81,11 @@ func (s *Surveyor) Survey(ctx context.Context, route string) (all []Route, err e
 			s.denied = fmt.Errorf("the store's user needs %s", store.ValuePermissions)
 			r.intakeErr = s.denied
 		}
-		r.Refuses = s.refuses(ctx, r)
+		r.Refusal = s.openRefusal(ctx, r)
+		s.forgetOldSettings(ctx, &r)
 		all = append(all, r)
 	}
 	return all, err
-}
-
-// refuses ignores wrong methods, which come from browsers and crawlers.
-func (s *Surveyor) refuses(ctx context.Context, r Route) bool {
-	i := slices.IndexFunc(r.Intake.Refusals, func(r intakelog.Refusal) bool { return r.Status != http.StatusMethodNotAllowed })
-	if i < 0 || time.Since(r.Intake.Refusals[i].Last) > refusalsCountFor {
-		return false
-	}
-	later, _, _ := s.inboxes.List(ctx, r.Route, inbox.Filter{Since: r.Intake.Refusals[i].Last}, "", 1)
-	return len(later) == 0
 }
 
 // troublesOf keeps the result for a large backlog for some seconds, because an open console asks again and again.
@@ -141,6 +129,9 @@ func (s *Surveyor) sample(ctx context.Context, status inbox.Status) (all []Event
 }
 
 // trouble returns why an undelivered event is among the Failures, and since when. Otherwise result is "".
+//
+// An event that crashes the service makes it unreachable for all. So an attempt that has reached the service says more
+// than a later one that has not, and at is zero for the second kind.
 func (e Event) trouble() (result, detail string, at time.Time) {
 	var last inbox.Attempt
 	if len(e.Attempts) > 0 {
@@ -156,12 +147,22 @@ func (e Event) trouble() (result, detail string, at time.Time) {
 	case len(e.Attempts) == 0 || last.Status/100 == 2: // the second is a replay
 		return "", "", at
 	}
-	return Result(last), strings.TrimSpace(last.Answer), last.At
+	for _, a := range slices.Backward(e.Attempts) {
+		if a.Status/100 == 2 {
+			break
+		} else if reachedService(a) {
+			return Result(a), Detail(a), a.At
+		}
+	}
+	return Result(last), Detail(last), at
 }
 
 func troublesIn(events []Event) (t troubles) {
 	index, urls := map[[2]string]int{}, ShortURLs(events)
 	for n, e := range events {
+		if e.Behind != "" {
+			t.behind++
+		}
 		result, detail, at := e.trouble()
 		if result == "" {
 			continue

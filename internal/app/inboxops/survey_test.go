@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inbox/intakelog"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -50,7 +52,7 @@ func TestARouteIsGreenOnlyWhileNothingNeedsAPerson(t *testing.T) {
 		status    int
 		condition string
 	}{{405, Delivering}, {401, Refusing}} {
-		log.Refuse(c.status, "code", c.condition, "/")
+		log.Refuse(c.status, "code", c.condition, "/hooks")
 		_, err := log.Flush(t.Context())
 		require.NoError(t, err)
 		is(c.condition)
@@ -68,7 +70,7 @@ func TestARouteIsGreenOnlyWhileNothingNeedsAPerson(t *testing.T) {
 	w.Take()
 	w.Report("blocked", inbox.Waiting, time.Hour).Reports[0].Progress.Problem = "the outcome is unknown"
 	w.Take()
-	is(Blocked)
+	require.Equal(t, "1 event cannot be sent. Because of order-by, 1 later event must wait too.", is(Blocked).Explanation())
 
 	b.Put("hangs")
 	w.Number = time.Now().Add(-time.Minute).UnixMicro()
@@ -83,6 +85,46 @@ func TestARouteIsGreenOnlyWhileNothingNeedsAPerson(t *testing.T) {
 	require.Equal(t, inbox.ErrRunning, unseen.Apply(t.Context(), b.Store, nil).Refused[0].Err)
 	require.Contains(t, seen.Consequences()[0], "MAY STILL TAKE EFFECT")
 	require.Equal(t, Outcome{Done: 1}, seen.Apply(t.Context(), b.Store, nil))
+}
+
+func TestOnlyAnEventOfTheSamePathSettlesASignedRefusal(t *testing.T) {
+	other, _ := open(t)
+	for _, c := range []struct{ reason, path, want string }{
+		{"it fits no secret", "/hooks/acme", Refusing},
+		{"it fits no secret", "/", Refusing},
+		{"it fits no secret", "/hooks", Delivering},
+		{"header:Stripe-Signature " + webhook.ErrUnsigned.Error(), "/wp-login.php", Delivering},
+	} {
+		b, values := inboxtest.Open(t, other.Store), &oneValue{}
+		log := intakelog.NewWriter(values, b.Route)
+		log.Refuse(401, "invalid-signature", c.reason, c.path)
+		_, err := log.Flush(t.Context())
+		require.NoError(t, err)
+		b.Put("for /hooks")
+		routes, err := NewSurveyor(b.Store, values).Survey(t.Context(), b.Route)
+		require.NoError(t, err)
+		require.Equal(t, c.want, routes[0].Condition(), c.path)
+	}
+}
+
+func TestTheSettingsOfAReplacedRouteDoNotCount(t *testing.T) {
+	place := settings.Place{Stores: true, Naming: map[string]string{"prefix": "httpidem:", "path": "/hooks"}}
+	place.Earlier = []string{"/"}
+	require.True(t, isReplaced([]settings.Layout{{place}}, "/"))
+	require.False(t, isReplaced([]settings.Layout{{place}}, "/hooks"))
+	require.False(t, isReplaced(nil, "/"))
+}
+
+func TestTheOutageAfterACrashDoesNotHideItsCause(t *testing.T) {
+	crash := inbox.Attempt{At: time.Unix(1, 0), Answer: "net/http: Transport failed to read from server: EOF"}
+	down := inbox.Attempt{At: time.Unix(2, 0), Answer: "the service has not begun the request: EOF"}
+	event := func(url string, attempts ...inbox.Attempt) (e Event) {
+		e.URL, e.Attempts = url, attempts
+		return e
+	}
+	f := troublesIn([]Event{event("/crash", crash, down), event("/crash", down), event("/good", down)}).Failures
+	require.Contains(t, f[0].Detail, "the service has crashed")
+	require.Equal(t, down.Answer, f[1].Detail)
 }
 
 func TestPagesJoinTheRoutesAndSkipNothing(t *testing.T) {

@@ -5,7 +5,9 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
@@ -60,6 +62,26 @@ func Result(a inbox.Attempt) string {
 	}
 	return fmt.Sprint(a.Status, " ", http.StatusText(a.Status))
 }
+
+// Detail returns the start of an attempt's answer, or why it has none. It puts plain words before Go's errors.
+func Detail(a inbox.Attempt) string {
+	text := strings.TrimSpace(a.Answer)
+	switch {
+	case a.Status != 0 || !reachedService(a):
+	case strings.HasSuffix(text, "EOF"), strings.HasSuffix(text, "connection reset by peer"):
+		return "the service has crashed, or closed the connection (" + text + ")"
+	case text == "context canceled":
+		return "the gateway has stopped waiting (" + text + ")"
+	}
+	return text
+}
+
+func reachedService(a inbox.Attempt) bool {
+	return a.Status != 0 || !strings.HasPrefix(a.Answer, upstream.ErrNotBegun.Error())
+}
+
+// WhyUnknown says why the inbox may lack an event that a person has named.
+const WhyUnknown = "It may have been refused, or passed straight to the service. Or it has not arrived, it was dropped, or its retention has ended."
 
 // Head returns the lines of a request before its body.
 func Head(e *inbox.Event) []string {

@@ -58,12 +58,13 @@ func (s *Sender) Secret(text string) ([]byte, error) {
 	return key, nil
 }
 
-var errUnsigned = errors.New("is missing or malformed")
+// ErrUnsigned ends the reason for a request without a signature.
+var ErrUnsigned = errors.New("is missing or malformed")
 
 // verifyItems returns the items of d, if each has a valid signature, and how the last one was signed.
 func (v *Verifier) verifyItems(d delivery, now time.Time) (items []delivery, by signer, err error) {
 	if items = d.items(); len(items) == 0 {
-		return nil, by, fmt.Errorf("body:%s %w", d.scheme.Items, errUnsigned)
+		return nil, by, fmt.Errorf("body:%s %w", d.scheme.Items, ErrUnsigned)
 	}
 	for _, item := range items {
 		if by, err = v.checkSignature(item); err != nil {
@@ -79,7 +80,7 @@ func (v *Verifier) verifyItems(d delivery, now time.Time) (items []delivery, by 
 func (v *Verifier) checkSignature(d delivery) (signer, error) {
 	offered := d.signatures()
 	if len(offered) == 0 {
-		return signer{}, fmt.Errorf("%v %w", d.scheme.Signature, errUnsigned)
+		return signer{}, fmt.Errorf("%v %w", d.scheme.Signature, ErrUnsigned)
 	}
 	for spelling, address := range v.addresses(d) {
 		text, err := d.signedText(address)

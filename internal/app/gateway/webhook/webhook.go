@@ -113,7 +113,7 @@ func (v *Verifier) Verify(r *http.Request, body []byte, now time.Time) (Event, e
 		if by.scheme = i; err == nil {
 			return v.eventOf(d, items, by)
 		}
-		if reason == nil || errors.Is(reason, errUnsigned) && !errors.Is(err, errUnsigned) {
+		if reason == nil || errors.Is(reason, ErrUnsigned) && !errors.Is(err, ErrUnsigned) {
 			reason = err
 		}
 	}
