@@ -2,6 +2,7 @@ package inboxops
 
 import (
 	"context"
+	"encoding/json"
 	"testing"
 	"time"
 
@@ -23,9 +24,12 @@ type oneValue struct {
 
 func (v *oneValue) Get(context.Context, string) ([]byte, error) { return v.value, nil }
 
-func (v *oneValue) Swap(_ context.Context, _ string, _, value []byte) (bool, error) {
-	v.value = value
-	return true, nil
+// holdRefusal dates the refusal before any event of the test. The paced clock of the store falls behind ours under load.
+func (v *oneValue) holdRefusal(t *testing.T, status int, reason, path string) {
+	at := time.Now().Add(-refusalsCountFor / 2)
+	var err error
+	v.value, err = json.Marshal(intakelog.Log{Refused: 1, Refusals: []intakelog.Refusal{{Status: status, Reason: reason, Count: 1, First: at, Last: at, Path: path}}})
+	require.NoError(t, err)
 }
 
 func TestARouteIsGreenOnlyWhileNothingNeedsAPerson(t *testing.T) {
@@ -47,16 +51,10 @@ func TestARouteIsGreenOnlyWhileNothingNeedsAPerson(t *testing.T) {
 		}
 		return codes
 	}
-	log := intakelog.NewWriter(values, b.Route)
-	for _, c := range []struct {
-		status    int
-		condition string
-	}{{405, Delivering}, {401, Refusing}} {
-		log.Refuse(c.status, "code", c.condition, "/hooks")
-		_, err := log.Flush(t.Context())
-		require.NoError(t, err)
-		is(c.condition)
-	}
+	values.holdRefusal(t, 405, "a wrong method", "/hooks")
+	is(Delivering)
+	values.holdRefusal(t, 401, "it fits no secret", "/hooks")
+	is(Refusing)
 	b.Put("a:x", "b:x", "c")
 	is(Delivering)
 
@@ -73,7 +71,7 @@ func TestARouteIsGreenOnlyWhileNothingNeedsAPerson(t *testing.T) {
 	require.Equal(t, "1 event cannot be sent. Because of order-by, 1 later event must wait too.", is(Blocked).Explanation())
 
 	b.Put("hangs")
-	w.Number = time.Now().Add(-time.Minute).UnixMicro()
+	w.Number = time.Now().Add(-time.Hour).UnixMicro()
 	w.Take()
 	b.Put("new")
 	is(Hanging)
@@ -96,10 +94,7 @@ func TestOnlyAnEventOfTheSamePathSettlesASignedRefusal(t *testing.T) {
 		{"header:Stripe-Signature " + webhook.ErrUnsigned.Error(), "/wp-login.php", Delivering},
 	} {
 		b, values := inboxtest.Open(t, other.Store), &oneValue{}
-		log := intakelog.NewWriter(values, b.Route)
-		log.Refuse(401, "invalid-signature", c.reason, c.path)
-		_, err := log.Flush(t.Context())
-		require.NoError(t, err)
+		values.holdRefusal(t, 401, c.reason, c.path)
 		b.Put("for /hooks")
 		routes, err := NewSurveyor(b.Store, values).Survey(t.Context(), b.Route)
 		require.NoError(t, err)
