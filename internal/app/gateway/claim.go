@@ -85,6 +85,8 @@ var outcomes = map[operation.Outcome]string{
 
 var endings = map[operation.Ending]string{operation.Finished: "ran", operation.NothingDone: "released", operation.Aborted: "aborted"}
 
+var errUnclearResponse = errors.New("the response leaves open whether the service has done the work")
+
 func failureOf(o operation.Outcome, reason error) error {
 	return &failure{httpop.Problems[o], outcomes[o], reason}
 }
@@ -113,6 +115,8 @@ func (rt *route) run(x *exchange) error {
 	case attempt.Answered:
 		if x.outcome, x.err = endings[o.Ending], errors.Join(x.err, o.Err); o.State == operation.KeyReused {
 			x.outcome = "lost"
+		} else if o.Ending == operation.Aborted && x.err == nil {
+			x.err = errUnclearResponse
 		}
 		if rt.Webhook != nil && o.Ending != operation.Finished && o.Response.StatusCode/100 == 2 {
 			o.Response.StatusCode = http.StatusServiceUnavailable // after a 2xx, the sender would never try again

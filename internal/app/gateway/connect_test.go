@@ -128,7 +128,7 @@ func TestAServiceThatRejectsOneEventIsNotUnreachable(t *testing.T) {
 	})
 	g := start(t, s, oneRoute(withInbox+", mode: hold"))
 	g.do("POST /closes", "a", signed("a", "a")...).is(t, 200, "")
-	require.Equal(t, "failed", g.logged(`msg=delivery .*?outcome=(\S+)`))
+	require.Equal(t, "failed", g.logged(`msg=delivery .*?outcome=(\S+) .*path=/closes`))
 	g.accepts("b")
 	g.settled(1, 1, 0)
 }

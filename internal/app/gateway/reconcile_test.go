@@ -71,7 +71,7 @@ func TestARetryAsksTheReconciler(t *testing.T) {
 		_, err := time.Parse(time.RFC3339, question.(http.Header).Get(startedHeader))
 		require.NoError(t, err)
 	}
-	g.logged(`502 Bad Gateway, so nothing-done may be .* must repeat the header Hapax-Operation-Id`)
+	g.logged(`502 Bad Gateway, so a proxy has probably not reached .* must repeat the header Hapax-Operation-Id`)
 	for _, path := range []string{"/reconcile", "/Reconcile/", "//reconcile", "/a/../reconcile", "/%72econcile", "/reconcile.json", "/reconcile;a"} {
 		g.do("POST "+path, "").is(t, 404, "#no-route")
 		g.do("GET "+path, "").is(t, 404, "#no-route")

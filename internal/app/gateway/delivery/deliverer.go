@@ -11,6 +11,7 @@ import (
 	"maps"
 	mathrand "math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -215,7 +216,7 @@ func (d *Deliverer) report(e endedDelivery) {
 
 // logDelivery leaves out the service's answer, which can hold secrets.
 func (d *Deliverer) logDelivery(e endedDelivery, report inbox.Report) {
-	line, level := append(make([]slog.Attr, 0, 9), slog.String("event", e.ID)), slog.LevelWarn
+	line, level := append(make([]slog.Attr, 0, 10), slog.String("event", e.ID)), slog.LevelWarn
 	if e.Event != nil {
 		line = append(line, slog.String("sender_id", e.Event.SenderID))
 	}
@@ -235,9 +236,12 @@ func (d *Deliverer) logDelivery(e endedDelivery, report inbox.Report) {
 	}
 	if report.State == inbox.Delivered {
 		level = slog.LevelInfo
+	} else if e.Event != nil {
+		path, _, _ := strings.Cut(e.Event.Target, "?") // a query can hold secrets too
+		line = append(line, slog.String("path", path), slog.String("type", e.Event.Type))
 	}
 	d.log.LogAttrs(context.Background(), level, "delivery", line...)
 	if report.State == inbox.Dead {
-		d.log.Error("The event is a dead letter, because retry-for has passed. It is kept until you retry or drop it with hapax inbox", "event", e.ID)
+		d.log.LogAttrs(context.Background(), slog.LevelError, "The event is a dead letter, because retry-for has passed. It is kept until you retry or drop it with hapax inbox", line...)
 	}
 }

@@ -141,7 +141,6 @@ var verdicts = map[operation.Ending]operation.Kind{operation.Finished: operation
 // failedQuestion are the statuses, besides redirects, with which a proxy, a router or a login refuses the question itself.
 var failedQuestion = []int{
 	http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusTooManyRequests,
-	http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout,
 }
 
 // verdictIn returns what a response says about the operation with this id (E1). Hapax-Outcome alone may be about the
@@ -155,6 +154,8 @@ func verdictIn(res *http.Response, id string) (operation.Kind, error) {
 	case slices.Equal(ids, []string{id}):
 	case len(ids) > 0:
 		return "", errors.New("with the " + attempt.OperationHeader + " of another operation")
+	case status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
+		return "", errors.New("so a proxy has probably not reached the reconciler. If this answer is its own, it must repeat the header " + attempt.OperationHeader)
 	case kind == operation.NotDone && status/100 != 2, status/100 == 3, slices.Contains(failedQuestion, status):
 		return "", fmt.Errorf("so %s may be a proxy's word about the question. With this status, the reconciler must repeat the header %s", kind, attempt.OperationHeader)
 	}

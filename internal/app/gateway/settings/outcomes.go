@@ -23,7 +23,7 @@ func reconcilerURL(s string) (u *url.URL, err error) {
 		u, err = parseURL(s, "http", "https", "h2c")
 	}
 	if err != nil {
-		return nil, errors.New("a URL such as http://127.0.0.1:3000/reconcile, or a path such as /reconcile")
+		return nil, errors.New("must be a URL such as http://127.0.0.1:3000/reconcile, or a path such as /reconcile")
 	}
 	loose, ok := Loose(u.EscapedPath())
 	return u, must(ok && loose != "/" && u.User == nil, "a URL with a path of its own, such as /reconcile, and without a password")

@@ -196,7 +196,7 @@ func (f *findings) summary() (line summary) {
 	case f.announces():
 		line.text = "The service keeps connections open. The gateway sends a probe before each request, which only Node itself sees"
 	case f.server.probe == nil:
-		line.text = "The service is behind a proxy. The gateway sends neither probes nor Expect, and cannot see the proxy send a request again. Check that its retries are off"
+		line.text = "The service is behind a proxy. The gateway cannot probe it, sends no Expect, and cannot see the proxy send a request again. Check that its retries are off"
 	case f.server.probe == pathProbe && f.limitedUntil.After(f.answeredAt):
 		line.text = "The service has a rate limit or a proxy that may count probes, so they pause for an hour, and a restart can leave unknown outcomes. Exempt OPTIONS " + ProbePath + " from the limit"
 	case f.habit == keepsOpen && f.server == golang:
