@@ -16,6 +16,7 @@ import {
   sentLines,
   toHeaderMap,
 } from './http/node.js';
+import { warn } from './options.js';
 import { type HeaderMap, Reason, type Reply } from './stored.js';
 import { describeError, isNewFailure, type Thrown } from './thrown.js';
 
@@ -55,6 +56,9 @@ export function idempotency(client: AnyClient, options: HttpOptions<FastifyReque
   };
   return Object.assign(plugin, { [Symbol.for('skip-override')]: true, [Symbol.for('fastify.display-name')]: 'hapax' });
 }
+
+/** Numbers the hooks, so that each plugin finds its own in the list of routes. */
+let plugins = 0;
 
 function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
   const slot = Symbol('hapax');
@@ -99,6 +103,9 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
           return void setHead(reply, answer).send(answer.body.length > 0 ? answer.body : undefined);
         if (reply.sent) return answer.cancel(); // a timeout has answered
         state.running = { attempt: answer, outer, showAcceptEncoding: hideAcceptEncoding(request.raw) };
+        // An earlier hook has refused without `return reply`, and a slow onSend hook holds that response. Fastify then
+        // runs the handler anyway, so the refusal must not free the key.
+        if (reply.statusCode >= 400) state.running.thrown = { chosen: false };
         const closed = () => {
           if (!state.running || !reply.raw.writableEnded) return answer.expireAfter(leasesWithoutClient);
           state.running = undefined; // the handler has written to reply.raw
@@ -110,7 +117,16 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
       })
       .catch(done);
   }
-  app.addHook('preHandler', begin);
+  app.addHook('preHandler', Object.defineProperty(begin, 'name', { value: `hapax${++plugins}` }));
+  // The hook onRoute misses routes that were declared before this plugin was loaded, although they are protected.
+  app.addHook('onReady', (done) => {
+    if (!app.printRoutes({ includeHooks: true }).includes(`"${begin.name}()"`))
+      warn(
+        `The idempotency plugin protects no route, because its context (${app.pluginName}) has none. ` +
+          'Register it beside your routes, or wrap the plugin that registers it in fastify-plugin',
+      );
+    done();
+  });
 
   app.addHook('onError', (request, reply, error, done) => {
     const running = slots(request)[slot]?.running;
@@ -129,7 +145,7 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
   app.addHook('onSend', (request, reply, payload, done) => {
     const state = slots(request)[slot];
     const running = state?.running;
-    // Fastify takes a held response for none. So it sends another, even if an async handler only lacks `return reply`.
+    // A second response may have waited in an earlier hook.
     if (state?.recording) return;
     if (request.headers.origin && (running || !state))
       guard.cors.learn(describe(request), toHeaderMap(reply.getHeaders()));
@@ -137,8 +153,13 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
     state.running = undefined;
     state.recording = true;
     running.showAcceptEncoding();
+    // Fastify takes a held response for none. It would run the handler after a hook that refuses without `return reply`.
+    Object.defineProperty(reply, 'sent', { value: true, configurable: true });
     record(guard, running, reply, payload)
-      .finally(() => (state.recording = false))
+      .finally(() => {
+        state.recording = false;
+        Reflect.deleteProperty(reply, 'sent');
+      })
       .then((sent) => done(null, sent), done)
       .catch((error: unknown) => {
         guard.report(error, request); // Node has refused a header

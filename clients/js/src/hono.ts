@@ -4,6 +4,7 @@ import type { Placement } from './http/methods.js';
 import type { HttpOptions } from './http/options.js';
 import { Problem } from './http/problem.js';
 import { describe, learnCors, readBody, serve, toHeaderMap, whole } from './http/web.js';
+import type { HeaderMap } from './stored.js';
 
 /** What the middleware uses of Hono's Context, whose own type differs between ES modules and CommonJS. */
 export interface HonoContext {
@@ -42,7 +43,7 @@ export function idempotency<C extends HonoContext = HonoContext>(client: AnyClie
       request,
       placement,
       sentTarget: (c.env as { incoming?: { url?: string } } | undefined)?.incoming?.url, // app.mount() cuts the path
-      outer: toHeaderMap(c.res.headers),
+      outer: outerHeaders(c),
       body: (maxBytes) => (request.bodyUsed ? remembered() : readBody(request, maxBytes)),
       handle: async () => {
         await next();
@@ -53,6 +54,16 @@ export function idempotency<C extends HonoContext = HonoContext>(client: AnyClie
     c.res = undefined; // or Hono would copy the headers of the old response to the new one
     c.res = response;
   };
+}
+
+/**
+ * Reading `c.res` makes a response, and then Hono copies that of the handler to merge the two. With version 1 of its
+ * server for Node, the copy lacks headers that were added after `new Response`. So an empty response is removed again.
+ */
+function outerHeaders(c: HonoContext): HeaderMap {
+  const headers = toHeaderMap(c.res.headers);
+  if (headers.size === 0 && !c.finalized) Object.assign(c, { res: undefined, finalized: false });
+  return headers;
 }
 
 /** `app.use` and `app.all` put middleware on the method ALL. */

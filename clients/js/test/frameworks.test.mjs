@@ -17,7 +17,7 @@ import { cors as honoCors } from 'hono/cors';
 import { HTTPException } from 'hono/http-exception';
 import serverless4 from 'serverless-http';
 import serverless3 from 'serverless-http3';
-import { host, libraries, newKey, patient, send, startServer } from './kit.mjs';
+import { gate, host, libraries, newKey, patient, send, startServer } from './kit.mjs';
 import { listening } from './stacks.mjs';
 
 const server = await startServer();
@@ -257,4 +257,52 @@ describe('CORS', { concurrency: true }, () => {
       });
     }
   }
+});
+
+describe('a held response counts as sent', () => {
+  const refuse = async (request, reply) => void reply.code(401).send('no');
+  const inject = (app) => app.inject({ method: 'POST', url: '/pay', headers: { 'idempotency-key': 'k' } });
+
+  test('Fastify runs no handler after a hook that lacks `return reply`', async (t) => {
+    const pay = t.mock.fn(() => 'paid');
+    const app = fastify().register(protect(t, forFastify, { scope: newKey }));
+    app.post('/pay', { preHandler: refuse }, pay);
+    assert.deepEqual([(await inject(app)).statusCode, pay.mock.callCount()], [401, 0]);
+  });
+
+  test('a refusal that Fastify has let the handler overtake frees no key', async (t) => {
+    const [paid, scope] = [gate(), newKey()];
+    const pay = t.mock.fn(async () => (paid.open(), 'paid'));
+    const app = fastify()
+      .addHook('onSend', async () => void (await paid))
+      .addHook('onRequest', async (request, reply) => void (pay.mock.callCount() || refuse(request, reply)))
+      .register(protect(t, forFastify, { scope: () => scope }))
+      .post('/pay', pay);
+    assert.deepEqual([(await inject(app)).statusCode, (await inject(app)).statusCode], [401, 409]);
+    assert.equal(pay.mock.callCount(), 1);
+  });
+
+  test('Express shows writableEnded', async (t) => {
+    let hasEnded;
+    const app = express5().post('/pay', protect(t, forExpress), (req, res) => {
+      hasEnded = [res.writableEnded, res.send('paid').writableEnded];
+    });
+    const reply = await serverless4(app)({
+      httpMethod: 'POST',
+      path: '/pay',
+      headers: { 'idempotency-key': newKey() },
+    });
+    assert.deepEqual([reply.body, hasEnded], ['paid', [false, true]]);
+  });
+});
+
+test("Hono keeps a header that is added to the light Response of Node's server", async (t) => {
+  const app = new Hono().post('/pay', protect(t, forHono), () => {
+    const response = new Response('paid', { headers: { 'content-type': 'text/plain' } });
+    response.headers.set('location', '/payments/7');
+    return response;
+  });
+  const node = serve({ fetch: app.fetch, port: 0, hostname: host });
+  const [port, key] = [await listening(t, node), newKey()];
+  for (const attempt of [1, 2]) assert.equal((await send(port, key)).headers.location, '/payments/7', attempt);
 });

@@ -266,6 +266,9 @@ export class Capture<R extends NodeRequest> {
     const callback = args.at(-1);
     if (typeof callback === 'function') this.res.once('finish', callback as () => void);
     this.#ended = true;
+    // A fallback that asks this would answer again. Fastify's `reply.sent` asks it too.
+    if (this.#state === 'holding')
+      Object.defineProperty(this.res, 'writableEnded', { value: true, configurable: true });
     const wrongLength =
       hasBody(status) && Number(headers.get('content-length')?.[0] ?? this.#sizeBytes) !== this.#sizeBytes;
     // An error may only mean that a later parser did not get the body, and must not be the answer to every retry.
@@ -300,7 +303,7 @@ export class Capture<R extends NodeRequest> {
     const chunks = this.#chunks.splice(0);
     this.#state = 'passing';
     this.#showAcceptEncoding();
-    Reflect.deleteProperty(res, 'headersSent');
+    for (const name of ['headersSent', 'writableEnded']) Reflect.deleteProperty(res, name);
     if (problem) {
       res.statusMessage = '';
       setHead(res, { ...problem, headers: problem.headers.set('content-length', [String(problem.body.length)]) });
