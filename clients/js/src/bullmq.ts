@@ -10,11 +10,12 @@ import {
   StoreUnavailableError,
 } from './errors.js';
 import { execute, functionOptionNames, type FunctionOptions, functionOptionsOf, replay } from './execute.js';
-import { beginJob, identify, type JobLike, named } from './jobs/identity.js';
+import { beginJob, identify, type JobLike, named, reusedIdAdvice } from './jobs/identity.js';
+import { postpones, watchMoves } from './jobs/moves.js';
 import { JobReconciler } from './jobs/reconciler.js';
-import { checkFunction, checkRange } from './options.js';
+import { checkFunction, checkRange, warn } from './options.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
-import { settingNames, type Settings, withSettings } from './settings.js';
+import { detailsOf, settingNames, type Settings, withSettings } from './settings.js';
 import { encodeValue, type Serializer, type Value } from './value.js';
 
 export type { JobLike };
@@ -22,7 +23,8 @@ export type { JobLike };
 export interface JobOptions<J> extends Settings, FunctionOptions {
   /**
    * Jobs of a queue with the same key are one operation. Default: the `jobId` that you gave the job, also after
-   * BullMQ has removed it. Any other job is one operation, however often it is delivered.
+   * BullMQ has removed it. A job that is skipped for its `jobId` gives a warning, unless `key` is set. Any other job is
+   * one operation, however often it is delivered.
    * @example key: (job) => job.data.orderId
    */
   key?: (job: J) => string;
@@ -64,12 +66,6 @@ const optionNames = [
 
 type Processor<J, T> = (job: J, operation: Operation, token?: string, signal?: AbortSignal) => T;
 type Wrapped<J, T> = (job: J, token?: string, signal?: AbortSignal) => Promise<T>;
-
-/** A processor throws these to put its job back. They are known as BullMQ knows them, so we need not import it. */
-const postpones = (error: unknown): boolean =>
-  error instanceof Error &&
-  (['DelayedError', 'WaitingChildrenError', 'WaitingError'].includes(error.name) ||
-    error.message === 'bullmq:rateLimitExceeded');
 
 /** Wraps a processor of BullMQ, and stores its value with the serializer. BullMQ still keeps its own copy as JSON. */
 export function idempotent<J extends JobLike, T>(
@@ -121,7 +117,7 @@ export function idempotent<J extends JobLike>(
     let awaitsReconciler = false;
     const run = async (operation: Operation) => {
       try {
-        return await processor(job, operation, token, signal);
+        return await watchMoves(job, () => processor(job, operation, token, signal));
       } catch (error) {
         threw = true;
         if (postpones(error)) operation.release();
@@ -133,6 +129,13 @@ export function idempotent<J extends JobLike>(
       // A job that still waited when the record expires would run again.
       const { ttlMs = 0, unknownForMs = 0 } = (answer.state === 'unknown' && answer.seen) || {};
       awaitsReconciler = ttlMs > unknownForMs + 2 * reconcileDelayMs;
+      if (identity.older && answer.state === 'conflict')
+        throw new KeyReusedError(
+          `The job ${own.id} has the jobId of an earlier job, but another fingerprint. ${reusedIdAdvice}`,
+          detailsOf(own),
+        );
+      if (identity.older && answer.state === 'done' && own.id === identity.options.id)
+        warn(`The job ${own.id} does not run, because the work with its jobId is done. ${reusedIdAdvice}`);
       if (answer.state !== 'owned') return replay(own, answer, serializer);
       const perform = () => execute(answer, run, functionOptions);
       const work = () => (background ? background.withNote(job, answer, perform) : perform());

@@ -4,7 +4,7 @@ import { Commands } from './commands.js';
 import { runFingerprint } from './digest.js';
 import { execute, functionOptionNames, type FunctionOptions, functionOptionsOf, replay } from './execute.js';
 import type { RedisLike } from './library.js';
-import { warnOfLostId } from './lost-id.js';
+import { checkKey } from './lost-id.js';
 import { checkFunction } from './options.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
 import { Runner } from './runner.js';
@@ -106,10 +106,10 @@ export class Client<S extends Serializer | undefined = undefined> extends Comman
   async run(key: string, fn: (operation: Operation) => unknown, options: RunOptions = {}): Promise<RunResult<unknown>> {
     if (typeof key !== 'string' || key === '')
       throw new TypeError('The key of an operation must be text, and not empty');
-    warnOfLostId(key);
     checkFunction('The operation', fn);
     const settings = withSettings(this.settings, options, runOptionNames);
     const functionOptions = functionOptionsOf(options, this.serializer);
+    if (!options.verbatimKey) checkKey(key);
     if (typeof (options.label ?? '') !== 'string') throw new TypeError('label must be text');
     const [{ reconcile }, { serializer }] = [options, functionOptions];
     checkReconcile(reconcile, settings.mode);

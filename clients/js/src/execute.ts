@@ -20,17 +20,20 @@ export interface FunctionOptions {
    * @example nothingDoneOn: [CardDeclinedError, RateLimitedError]
    */
   nothingDoneOn?: readonly ErrorClass[];
+  /** Accepts a key that seems to have lost its id, such as `order-undefined` or `user:null:7`. */
+  verbatimKey?: boolean;
 }
 
-export const functionOptionNames = ['serializer', 'nothingDoneOn'] as const;
+export const functionOptionNames = ['serializer', 'nothingDoneOn', 'verbatimKey'] as const;
 
 /** Checks the options, and fills in the client's serializer. */
 export function functionOptionsOf(
-  { serializer, nothingDoneOn }: FunctionOptions,
+  { serializer, nothingDoneOn, verbatimKey = false }: FunctionOptions,
   ofClient?: Serializer,
 ): FunctionOptions {
   checkSerializer(serializer);
   checkErrorClasses('nothingDoneOn', nothingDoneOn);
+  if (typeof verbatimKey !== 'boolean') throw new TypeError('verbatimKey must be true or false');
   return { serializer: serializer ?? ofClient, nothingDoneOn };
 }
 

@@ -105,6 +105,6 @@ test('a key that may have lost its id, and an array with names, get a warning', 
   const { mock } = t.mock.method(process, 'emitWarning', () => {});
   await new MemoryStore()
     .client()
-    .run(`pay:${{}.id}`, () => 1, { fingerprint: Object.assign([5], { currency: 'EUR' }) });
+    .run(`pay:7:${{}.id}`, () => 1, { fingerprint: Object.assign([5], { currency: 'EUR' }) });
   assert.match(mock.calls.map((call) => call.arguments[0]).join(), /"undefined".*named properties/);
 });

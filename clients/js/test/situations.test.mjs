@@ -418,7 +418,7 @@ describe('BullMQ', () => {
     ({ first, Class = Worker, ...options } = {}) => {
       const [queue, shop] = [new Queue(newKey(), { connection }), { runs: 0 }];
       const client = new Client(libraries.ioredis(t, server.port), waiting);
-      const pay = () => (++shop.runs === 1 && first?.()) || `run ${shop.runs}`;
+      const pay = (job, op, token) => (++shop.runs === 1 && first?.(job, token)) || `run ${shop.runs}`;
       const worker = new Class(queue.name, idempotent(client, pay, { nothingDoneOn: [BankBusy], ...options }), {
         connection,
       });
@@ -450,11 +450,16 @@ describe('BullMQ', () => {
       await shop.add({}, {});
       assert.equal(await shop.after(async () => (await shop.queue.getJob('1')).retry('completed')), 'run 1');
     },
-    'same-id-again': second({}, /run 1/),
+    async 'same-id-again'(start) {
+      const shop = start();
+      const skips = () => warnings.filter((text) => text.includes(`${shop.queue.name}:order-7 does not run`)).length;
+      assert.deepEqual([await shop.add(), skips()], ['run 1', 0]);
+      assert.deepEqual([await shop.add(), await shop.add(), skips()], ['run 1', 'run 1', 2]);
+    },
     async 'same-id-other-arguments'(start) {
       const shop = start();
       await shop.add();
-      assert.match(await shop.add({ order: '8' }), /another fingerprint/);
+      assert.match(await shop.add({ order: '8' }), /another fingerprint. If this jobId must run again/);
     },
     async 'own-key'(start) {
       const shop = start({ key: (job) => job.data.order });
@@ -478,4 +483,26 @@ describe('BullMQ', () => {
     },
   };
   runTable(table.jobs, cells, workersOf);
+
+  for (const [how, move] of Object.entries({
+    moveToDelayed: (job, token) => job.moveToDelayed(Date.now(), token),
+    'moveToDelayed without await': (job, token) => void job.moveToDelayed(Date.now(), token),
+    moveToWait: (job, token) => job.moveToWait(token),
+  })) {
+    test(`a processor that returns after ${how} runs again`, async (t) =>
+      assert.equal(await workersOf(t)({ first: move }).add(), 'run 2'));
+  }
+
+  test('a move that has not taken place ends the operation', async (t) => {
+    for (const move of [(job, token) => job.moveToWaitingChildren(token), (job) => job.moveToDelayed(0, 'wrong')]) {
+      const first = (job, token) => Promise.allSettled([move(job, token)]).then(() => 'stayed');
+      assert.equal(await workersOf(t)({ first }).add(), 'stayed');
+    }
+  });
+
+  test('with the key that the warning names, a jobId runs again', async (t) => {
+    const shop = workersOf(t)({ key: (job) => `${job.id}:${job.timestamp}` });
+    const add = (timestamp) => shop.add(undefined, { ...forgotten, timestamp });
+    assert.deepEqual([await add(1), await add(2)], ['run 1', 'run 2']);
+  });
 });

@@ -1,7 +1,7 @@
 // Finds the caller of a request with the user's function `scope`.
 import { isIP } from 'node:net';
 import { unicode } from '../digest.js';
-import { lostIdIn } from '../lost-id.js';
+import { hasEmptyId, lostIdIn } from '../lost-id.js';
 import { warn } from '../options.js';
 import type { Incoming } from './guard.js';
 import { splitTarget } from './identity.js';
@@ -48,7 +48,7 @@ export class ScopeReader<R> {
     if (typeof caller === 'bigint' || Number.isSafeInteger(caller)) return String(caller);
     if (typeof caller !== 'string') throw refusal(`a value of type ${typeof caller}. Return text or a safe integer`);
     const word = lostIdIn(caller);
-    if (!this.#options.verbatimScope && (word || /^\p{L}+:$/u.test(caller)))
+    if (!this.#options.verbatimScope && (word || hasEmptyId(caller)))
       throw refusal(
         `text with ${word ? `"${word}"` : 'nothing'} in place of an id, so callers would share their keys. ` +
           'Return the id as it is, or undefined if there is none. If the text is right, set verbatimScope',

@@ -2,7 +2,8 @@
 import type { Attempt, Refusal } from '../attempt.js';
 import { digest, parsedForm, runFingerprint } from '../digest.js';
 import { beginOrOlder, chooseId } from '../earlier.js';
-import { warnOfLostId } from '../lost-id.js';
+import { checkKey, warnOfLostId } from '../lost-id.js';
+import { warnOnce } from '../options.js';
 import type { Reconciler } from '../reconciler.js';
 import type { Runner } from '../runner.js';
 import { type OperationOptions, optionsOf, type Settings } from '../settings.js';
@@ -35,20 +36,30 @@ export const instanceOf = (job: JobLike): string => `${job.id}:${job.timestamp}`
 
 export function identify<J extends JobLike>(
   job: J,
-  config: { key?: (job: J) => string; fingerprint?: (job: J) => unknown },
+  config: { key?: (job: J) => string; fingerprint?: (job: J) => unknown; verbatimKey?: boolean },
   settings: Required<Settings>,
   reconciler?: Reconciler,
 ): Identity {
   const key = config.key ? config.key(job) : instanceOf(job);
   if (typeof key !== 'string' || key === '')
     throw named('UnrecoverableError', new TypeError('key must return text, and not an empty one'));
-  if (config.key || job.opts?.jobId) warnOfLostId(key);
+  try {
+    if (config.key && !config.verbatimKey) checkKey(key);
+  } catch (error) {
+    throw named('UnrecoverableError', error as Error);
+  }
+  if (!config.key && !config.verbatimKey && job.opts?.jobId) warnOfLostId(key);
   const at = (key: string, fingerprint: string, labelEnd = '') => {
     const id = `${job.queueQualifiedName}:${key}`;
     return optionsOf(settings, id, settings.prefix + id, fingerprint, id + labelEnd, reconciler, key);
   };
   const withName = (content: string) => digest(['hapax-job-v1', job.queueQualifiedName, job.name ?? '', content]);
-  const content = runFingerprint(config.fingerprint ? config.fingerprint(job) : config.key && job.data);
+  const compared = config.fingerprint ? config.fingerprint(job) : config.key && job.data;
+  if (config.fingerprint && compared === undefined)
+    warnOnce(
+      "The option fingerprint has returned undefined for a job, so a job with the same key and other data gets this job's value. Return the data that must be equal",
+    );
+  const content = runFingerprint(compared);
   const own = {
     options: at(key, config.key || config.fingerprint ? withName(content) : content),
     olderFingerprint: content,
@@ -60,6 +71,9 @@ export function identify<J extends JobLike>(
   const options = at(job.opts.jobId, withName(chosen), ` added at ${job.timestamp}`);
   return { options, olderFingerprint: chosen, older: own };
 }
+
+/** BullMQ lets a program use the id of a removed job again, and only that program knows whether it means the same work. */
+export const reusedIdAdvice = 'If this jobId must run again, pass key: (job) => `${job.id}:${job.timestamp}`';
 
 interface Begun {
   own: OperationOptions;
