@@ -3,11 +3,18 @@ import { BasePersistenceLayer, IdempotencyRecord } from '@aws-lambda-powertools/
 import type { Attempt, Refusal } from './attempt.js';
 import type { AnyClient } from './client.js';
 import { completeWithValue, replay } from './execute.js';
+import { warnOnce } from './options.js';
+import { type Caller, callerOf, compareWithOwner, noteOwner } from './powertools-callers.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
 import { settingNames, type Settings, type OperationOptions, optionsOf, withSettings } from './settings.js';
-import { checkSerializer, encodeValue, type Serializer } from './value.js';
+import { checkSerializer, decodeValue, encodeValue, type Serializer, whatIsLost } from './value.js';
 
 type Payload = Parameters<BasePersistenceLayer['saveInProgress']>[0];
+
+interface Stored {
+  data?: Payload;
+  expiration?: number;
+}
 
 /** The default of `expiresAfterSeconds`. */
 const defaultExpiryMs = 3_600_000;
@@ -29,6 +36,8 @@ export interface PersistenceOptions extends Pick<
  * clock, and only the owner of a claim can complete or delete it. The lease is the invocation's remaining time.
  * Powertools does not show errors to this layer, so the mode alone decides whether a function runs again after one.
  *
+ * Give each function its own layer and `keyPrefix`. Otherwise two functions with equal events share one value.
+ *
  * @example
  * makeIdempotent(pay, { persistenceStore: new HapaxPersistenceLayer(client, { mode: 'hold' }) });
  */
@@ -43,6 +52,11 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
   /** The base class does not pass the payload on. It calls us without an await in between. */
   #payload: Payload = null;
   #keyPrefix?: string;
+  /** Powertools calls `configure`, `saveInProgress` and `_putRecord` without an await in between. */
+  #caller?: Caller;
+  #servesMiddy = false;
+  #keyPath = '';
+  #hasSeenKey = false;
 
   constructor(client: AnyClient, options: PersistenceOptions = {}) {
     super();
@@ -64,15 +78,43 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
       throw new TypeError('Functions with different keyPrefix cannot share a persistence layer. Make one for each');
     }
     super.configure(options);
+    // eslint-disable-next-line @typescript-eslint/unbound-method -- it only marks a frame of the stack
+    this.#caller = callerOf(this.configure, options.config);
+    this.#servesMiddy ||= this.#caller.isMiddy;
+    this.#keyPath = options.config.eventKeyJmesPath;
+    // Powertools skips the layer for an event without a key. If no event has had one, the path may be misspelled.
+    if (this.#hasSeenKey || !this.#keyPath || !options.config.isEnabled()) return;
+    queueMicrotask(() => {
+      if (!this.#hasSeenKey)
+        warnOnce(
+          `Powertools runs a function unprotected, because eventKeyJmesPath "${this.#keyPath}" finds no key in its event. ` +
+            'If each event must have a key, set throwOnNoIdempotencyKey',
+        );
+    });
   }
 
-  override saveInProgress(payload: Payload, remainingMs?: number): Promise<void> {
+  override async saveInProgress(payload: Payload, remainingMs?: number): Promise<void> {
+    const caller = this.#caller;
     this.#payload = payload;
-    // The base class warns without a remaining time, but our lease is renewed anyway.
-    return super.saveInProgress(
-      payload,
-      remainingMs !== undefined && remainingMs > 0 ? remainingMs : this.#settings.leaseMs,
-    );
+    this.#hasSeenKey = true;
+    const lost = !this.#keyPath && lostInKey(payload);
+    if (lost)
+      warnOnce(
+        `An event has ${lost}, which Powertools leaves out of its key. Events that differ only there share one value. ` +
+          'Pass plain objects and arrays, or set eventKeyJmesPath',
+      );
+    try {
+      // The base class warns without a remaining time, but our lease is renewed anyway.
+      await super.saveInProgress(
+        payload,
+        remainingMs !== undefined && remainingMs > 0 ? remainingMs : this.#settings.leaseMs,
+      );
+    } catch (error) {
+      // The record may come from the local cache, without a call of _putRecord.
+      const record = error instanceof IdempotencyItemAlreadyExistsError && error.existingRecord;
+      if (record && caller) compareWithOwner(record.idempotencyKey, caller);
+      throw error;
+    }
   }
 
   override async saveSuccess(payload: Payload, responseData: Payload): Promise<void> {
@@ -117,7 +159,7 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
   }
 
   protected async _putRecord(record: IdempotencyRecord): Promise<void> {
-    const payload = this.#payload;
+    const [payload, caller] = [this.#payload, this.#caller];
     const options = this.#options(record);
     const answer = await this.#client.runner.begin(options);
     const earlier = this.#begun.get(payload as object);
@@ -125,10 +167,7 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     if (!isInUse && typeof payload === 'object' && payload) this.#begun.set(payload, record);
     if (answer.state !== 'owned') {
       const message = `The idempotency key ${record.idempotencyKey} has a record`;
-      throw new IdempotencyItemAlreadyExistsError(
-        message,
-        toRecord(options, answer, record.payloadHash, this.#serializer),
-      );
+      throw new IdempotencyItemAlreadyExistsError(message, this.#toRecord(options, answer, record.payloadHash));
     }
     if (isInUse) {
       // Only the event tells which call has ended, so one call could store its value under the key of the other.
@@ -138,6 +177,7 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
       );
     }
     this.#owned.set(record.idempotencyKey, { attempt: answer, payload });
+    if (caller) noteOwner(record.idempotencyKey, caller);
   }
 
   protected async _updateRecord(record: IdempotencyRecord): Promise<void> {
@@ -145,13 +185,10 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     this.#owned.delete(record.idempotencyKey);
     // A durable function that is resumed has no claim in this process.
     const answer = owned?.attempt ?? (await this.#client.runner.begin(this.#options(record)));
-    if (answer.state === 'owned')
-      await completeWithValue(
-        answer,
-        { data: record.responseData, expiration: record.expiryTimestamp },
-        this.#serializer,
-      );
+    const stored = { data: record.responseData, expiration: record.expiryTimestamp };
+    if (answer.state === 'owned') await completeWithValue(answer, stored, this.#serializer);
     else replay(this.#options(record), answer, this.#serializer);
+    this.#withResponse(record, encodeValue(stored, this.#serializer).result);
   }
 
   protected async _deleteRecord({ idempotencyKey }: IdempotencyRecord): Promise<void> {
@@ -167,34 +204,44 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     if (!record || record.kind === 'released')
       throw new IdempotencyItemNotFoundError(`The idempotency key ${idempotencyKey} has no record`);
     const { kind, result, fingerprint } = record;
-    return toRecord(
+    return this.#toRecord(
       options,
       kind === 'done' ? { state: kind, result } : { state: kind === 'unknown' ? kind : 'running' },
       fingerprint,
-      this.#serializer,
     );
+  }
+
+  #toRecord(options: OperationOptions, answer: Refusal, payloadHash?: string): IdempotencyRecord {
+    const idempotencyKey = options.id;
+    if (answer.state === 'running') return new IdempotencyRecord({ idempotencyKey, status: 'INPROGRESS', payloadHash });
+    // Powertools compares the hash, and throws its IdempotencyValidationError.
+    if (answer.state === 'conflict')
+      return new IdempotencyRecord({ idempotencyKey, status: 'INPROGRESS', payloadHash: 'another' });
+    const { expiration = 0 } = replay(options, answer, this.#serializer) as Stored;
+    // The server says that the record is valid, whatever this machine's clock says.
+    const expiryTimestamp = Math.max(expiration, Date.now() / 1000 + 1);
+    const record = new IdempotencyRecord({ idempotencyKey, status: 'COMPLETED', payloadHash, expiryTimestamp });
+    return this.#withResponse(record, (answer as { result: Buffer }).result);
+  }
+
+  /** The local cache keeps the record, so each call must get its own copy of the value. */
+  #withResponse(record: IdempotencyRecord, result: Buffer): IdempotencyRecord {
+    const get = () => {
+      const { data } = decodeValue(result, this.#serializer) as Stored;
+      // Middy would take undefined for no answer, and run the handler again. Lambda sends both as null.
+      return this.#servesMiddy ? (data ?? null) : data;
+    };
+    return Object.defineProperty(record, 'responseData', { get });
   }
 }
 
-function toRecord(
-  options: OperationOptions,
-  answer: Refusal,
-  payloadHash?: string,
-  serializer?: Serializer,
-): IdempotencyRecord {
-  const idempotencyKey = options.id;
-  if (answer.state === 'running') return new IdempotencyRecord({ idempotencyKey, status: 'INPROGRESS', payloadHash });
-  // Powertools compares the hash, and throws its IdempotencyValidationError.
-  if (answer.state === 'conflict')
-    return new IdempotencyRecord({ idempotencyKey, status: 'INPROGRESS', payloadHash: 'another' });
-  const { data, expiration = 0 } = replay(options, answer, serializer) as { data?: Payload; expiration?: number };
-  // The server says that the record is valid, whatever this machine's clock says.
-  const expiryTimestamp = Math.max(expiration, Date.now() / 1000 + 1);
-  return new IdempotencyRecord({
-    idempotencyKey,
-    status: 'COMPLETED',
-    payloadHash,
-    responseData: data,
-    expiryTimestamp,
-  });
+/** Describes a part of an event that Powertools leaves out of its key. */
+function lostInKey(value: unknown, seen = new Set<unknown>()): string | undefined {
+  if (typeof value !== 'object' || !value || seen.has(value)) return undefined;
+  // Powertools sorts an instance of a class into a plain object, which has no toJSON. A Date or a Buffer keeps its own.
+  if ('toJSON' in value && Object.prototype.toString.call(value) !== '[object Object]') return undefined;
+  seen.add(value);
+  let lost = whatIsLost(value);
+  for (const part of Object.values(value)) lost ??= lostInKey(part, seen);
+  return lost;
 }

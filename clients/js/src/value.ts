@@ -148,7 +148,8 @@ const opaque = [
   types.isArrayBufferView,
 ];
 
-function whatIsLost(value: unknown): string | undefined {
+/** Describes a value of which JSON would silently lose the content. It does not look at the parts. */
+export function whatIsLost(value: unknown): string | undefined {
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
   if (typeof value === 'function' || typeof value === 'symbol') return `a ${typeof value}`;
   if (

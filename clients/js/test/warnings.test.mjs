@@ -1,0 +1,191 @@
+// Programs in which one call could get the value of another, or would run unprotected.
+import assert from 'node:assert/strict';
+import { beforeEach, describe, test } from 'node:test';
+import { IdempotencyConfig, idempotent as decorator, makeIdempotent } from '@aws-lambda-powertools/idempotency';
+import { makeHandlerIdempotent } from '@aws-lambda-powertools/idempotency/middleware';
+import { idempotent } from '@hapaxkv/client/bullmq';
+import { idempotency } from '@hapaxkv/client/fastify';
+import { HapaxPersistenceLayer } from '@hapaxkv/client/powertools';
+import { MemoryStore } from '@hapaxkv/client/testing';
+import middy from '@middy/core';
+import fastify from 'fastify';
+import { newKey, patient } from './kit.mjs';
+
+let warnings, client;
+process.emitWarning = (message) => warnings.push(message);
+beforeEach(() => {
+  [warnings, client] = [[], new MemoryStore().client(patient)];
+});
+
+function assertWarning(pattern) {
+  assert.equal(warnings.length, 1, warnings.join('\n'));
+  assert.match(warnings[0], pattern);
+}
+
+describe('keys', () => {
+  const job = (data) => ({ id: newKey(), name: 'pay', data, timestamp: 1, queueQualifiedName: 'bull:q' });
+
+  test('a key that callers would share is refused', async () => {
+    for (const word of ['undefined', 'null', 'NaN', '[object Object]']) {
+      const alone = word === 'null' ? ['order:'] : [word, `order-${word}`, `pay_order:${word}:null`];
+      for (const key of [...alone, `user:${word}:7`, `7/customerId=${word}`]) {
+        await assert.rejects(client.run(key, assert.fail), /in place of an id.*verbatimKey/, key);
+        await assert.rejects(idempotent(client, assert.fail, { key: () => key })(job()), {
+          name: 'UnrecoverableError',
+        });
+        assert.equal((await client.run(key, () => 1, { verbatimKey: true })).value, 1);
+        assert.equal(await idempotent(client, () => 2, { key: () => key, verbatimKey: true })(job()), 2);
+      }
+    }
+    assert.deepEqual(warnings, []);
+    await assert.rejects(client.run('k', assert.fail, { verbatimKey: 'no' }), /true or false/);
+  });
+
+  test('a key that has another id runs, with one warning', async () => {
+    for (const key of [
+      'order-7:null',
+      'coupon null',
+      `user:null:${newKey()}`,
+      'annulled',
+      'user:jane.null@example.com',
+    ])
+      assert.equal((await client.run(key, () => 1)).value, 1);
+    assertWarning(/has the word "null"/);
+  });
+
+  test("a job's fingerprint that is undefined gets a warning", async () => {
+    const pay = idempotent(client, () => 1, { key: ({ data }) => data.id, fingerprint: ({ data }) => data.cents });
+    await pay(job({ id: 'a', cents: 5 }));
+    assert.deepEqual(warnings, []);
+    await pay(job({ id: 'b', amount: 5 }));
+    assertWarning(/fingerprint has returned undefined/);
+  });
+});
+
+describe('Powertools', () => {
+  const options = (more) => ({ persistenceStore: new HapaxPersistenceLayer(client), keyPrefix: newKey(), ...more });
+  const wrap = (value, options) => makeIdempotent(async () => value, options);
+
+  function walletOf(options) {
+    class Wallet {
+      async charge() {}
+      async refund() {}
+    }
+    for (const name of ['charge', 'refund']) {
+      const descriptor = Object.getOwnPropertyDescriptor(Wallet.prototype, name);
+      Object.defineProperty(Wallet.prototype, name, decorator(options)(Wallet.prototype, name, descriptor));
+    }
+    return new Wallet();
+  }
+
+  for (const [what, both] of Object.entries({
+    'only a keyPrefix': (keyPrefix) => [options({ keyPrefix }), options({ keyPrefix })],
+    'a layer without a keyPrefix': () => Array(2).fill(options({ keyPrefix: undefined })),
+    'a layer and its cache': () => Array(2).fill(options({ config: new IdempotencyConfig({ useLocalCache: true }) })),
+  })) {
+    test(`warns of two functions that share ${what}`, async () => {
+      const [charge, refund] = both(newKey()).map((options, i) => wrap(i, options));
+      for (const id of ['a', 'b']) {
+        await charge({ id });
+        await refund({ id });
+      }
+      assertWarning(/call of refund at .*warnings.test.mjs:\d+:\d+ gets the value of charge,.*keyPrefix/);
+    });
+  }
+
+  test('warns of two functions that are called in one place', async () => {
+    const shared = options();
+    const steps = [wrap(1, shared), wrap(2, shared)];
+    for (const id of ['a', 'b']) for (const step of steps) await step({ id });
+    assertWarning(/another IdempotencyConfig/);
+  });
+
+  test('warns of two decorated methods, but not of one that is called in two places', async () => {
+    const wallet = walletOf(options());
+    await wallet.charge({ id: 'a' });
+    await wallet.charge({ id: 'a' });
+    assert.deepEqual(warnings, []);
+    await wallet.refund({ id: 'a' });
+    assertWarning(/call of wallet.refund at .* gets the value of wallet.charge,/);
+  });
+
+  test('does not warn of retries, or of functions with their own prefix', async () => {
+    const [keyPrefix, context] = [newKey(), { getRemainingTimeInMillis: () => patient.leaseMs }];
+    const handlers = [
+      wrap(0, options()),
+      wrap(1, options()),
+      (event) => wrap(2, options({ keyPrefix }))(event),
+      middy(async () => 3, { timeoutEarlyInMillis: 0 }).use(makeHandlerIdempotent(options())),
+    ];
+    for (const id of 'aabb')
+      for (const [i, handle] of handlers.entries()) assert.equal(await handle({ id }, context), i);
+    const pay = wrap(4, options());
+    assert.deepEqual([await pay({ id: 'a' }), await pay({ id: 'a' })], [4, 4]);
+    assert.deepEqual(warnings, []);
+    assert.equal(typeof new Error().stack, 'string');
+  });
+
+  test('warns of an event that JSON empties, if that is the key', async () => {
+    const event = { id: 'a', cart: [{ items: new Map() }] };
+    await wrap(1, options({ config: new IdempotencyConfig({ eventKeyJmesPath: 'id' }) }))(event);
+    await wrap(1, options())({ id: 'a', at: new Date(), file: Buffer.from('a') });
+    assert.deepEqual(warnings, []);
+    await wrap(1, options())(event);
+    assertWarning(/an instance of Map/);
+    class Money {
+      #cents = 5;
+      toJSON() {
+        return this.#cents;
+      }
+    }
+    await wrap(1, options())({ amount: new Money() });
+    assert.match(warnings[1], /an instance of Money/);
+  });
+
+  for (const useLocalCache of [false, true]) {
+    const withCache = () => options({ config: new IdempotencyConfig({ useLocalCache }) });
+
+    test(`a handler of Middy that returns nothing runs once, with useLocalCache ${useLocalCache}`, async (t) => {
+      const [handler, context] = [t.mock.fn(), { getRemainingTimeInMillis: () => patient.leaseMs }];
+      const handle = middy(handler, { timeoutEarlyInMillis: 0 }).use(makeHandlerIdempotent(withCache()));
+      const plain = wrap(undefined, withCache());
+      for (const value of [undefined, null, null]) {
+        assert.equal(await handle({ id: 'a' }, context), value);
+        assert.equal(await plain({ id: 'a' }), undefined);
+      }
+      assert.equal(handler.mock.callCount(), 1);
+    });
+
+    test(`a caller that changes its value changes no replay, with useLocalCache ${useLocalCache}`, async () => {
+      const shared = { keyPrefix: newKey() };
+      // The second layer fills its cache from the store.
+      for (const pay of [0, 1].map(() => wrap([], { ...withCache(), ...shared })))
+        for (const event of [{ id: 'a' }, { id: 'a' }, { id: 'a' }]) assert.equal((await pay(event)).push('x'), 1);
+    });
+  }
+
+  test('warns if no event has had a key', async () => {
+    const at = (eventKeyJmesPath) => wrap(1, options({ config: new IdempotencyConfig({ eventKeyJmesPath }) }));
+    for (const pay of [at('id'), at('orderId')]) for (const event of [{ id: 'a' }, {}]) await pay(event);
+    assertWarning(/unprotected, because eventKeyJmesPath "orderId"/);
+  });
+});
+
+test('Fastify warns if the context of the plugin has no routes', async () => {
+  const plugin = () => idempotency(client, { scope: 'shared' });
+  const route = async (app) => void app.post('/pay', () => 'paid');
+  await fastify()
+    .post('/before', () => 'paid')
+    .register(plugin())
+    .ready();
+  await fastify().register(plugin()).register(route, { prefix: '/v1' }).ready();
+  assert.deepEqual(warnings, []);
+  await fastify()
+    .register(async (app) => void app.register(plugin()).register(route, { prefix: '/v1' }))
+    .register(async function forgotten(app) {
+      app.register(plugin());
+    })
+    .register(route)
+    .ready();
+  assertWarning(/protects no route, because its context \(.*forgotten/);
+});
