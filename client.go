@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -18,20 +19,25 @@ import (
 // Client sends commands over a go-redis client, one at a time. To send several at once, see
 // [Pipe].
 type Client struct {
+	holder
 	rdb   redis.UniversalClient
 	now   Pipe // sends each command at once
 	waits waits
 
-	knowsRun atomic.Bool // an IDEM RUN has succeeded, so no node is too old for it
-	store    serverStore
+	knowsRun atomic.Bool      // an IDEM RUN has succeeded, so no node is too old for it
 	runner   operation.Runner // of Run
+	warned   sync.Map         // the warnings of Run that are in the log
 }
+
+// holder has an unexported name, so that the embedded field is not public.
+type holder = operation.Holder
 
 // New returns a Client that uses rdb: a single-node, sentinel or cluster client. The caller
 // still owns rdb and must close it. With a ring of several servers, every call returns [ErrRing].
 func New(rdb redis.UniversalClient) *Client {
 	c := &Client{rdb: rdb, waits: newWaits(rdb)}
-	c.now.on, c.store.client = c.send, c
+	c.now.on = c.send
+	operation.SetStore(c, &serverStore{client: c})
 	return c
 }
 

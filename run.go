@@ -147,7 +147,7 @@ func (c *Client) Run(ctx context.Context, key string, fn func(context.Context, *
 func (c *Client) Drain(ctx context.Context) error { return c.runner.Drain(ctx) }
 
 func (c *Client) runRequest(key string, o *RunOptions) (q *operation.Request, err error) {
-	q = &operation.Request{Store: &c.store, Key: cmp.Or(o.Prefix, "hapax:") + key, Label: cmp.Or(o.Label, key), Terms: operation.Terms{
+	q = &operation.Request{Store: operation.StoreOf(c), Key: cmp.Or(o.Prefix, "hapax:") + key, Label: cmp.Or(o.Label, key), Terms: operation.Terms{
 		Mode: operation.Mode(o.Mode), Lease: o.Lease, Retention: o.Retention, UnknownRetention: o.UnknownRetention,
 		Wait: o.Wait, Timeout: o.StoreTimeout, ReconcileAfter: o.ReconcileAfter, Reconciles: o.Reconcile != nil,
 	}}

@@ -16,8 +16,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
-func init() { operation.OnServer = func(client any) operation.Store { return &client.(*Client).store } }
-
 // serverStore sends the steps of docs/protocol.md as commands: IDEM in strict mode, and DEDUP otherwise.
 type serverStore struct {
 	client *Client
@@ -149,9 +147,21 @@ func (s *serverStore) end(ctx context.Context, q *operation.Request, action, tok
 	return run(ctx, s.client.now.on, parseDone, nil, args...).Err()
 }
 
+// abandon sends ABANDON. A server that lacks FORGET keeps the fingerprint.
+func (s *serverStore) abandon(ctx context.Context, q *operation.Request, token string, forget bool, options ...any) error {
+	if forget {
+		retainMilli, err := milliseconds("retention", q.Retention)
+		args := append([]any{"dedup", q.Key, "abandon", token, "retain", retainMilli, "forget"}, options...)
+		if err = run(ctx, s.client.now.on, parseDone, err, args...).Err(); !unknownForm(err) && !errors.Is(err, ErrTooOld) {
+			return err
+		}
+	}
+	return s.end(ctx, q, "abandon", token, options...)
+}
+
 func (s *serverStore) Release(ctx context.Context, q *operation.Request, own operation.Record) error {
 	if q.Mode != operation.Strict {
-		return s.end(ctx, q, "abandon", own.Token)
+		return s.abandon(ctx, q, own.Token, own.Forget)
 	}
 	// IDEM cannot release. Its record ends with its owner, so a DELEX that is delayed removes no other record.
 	record, err := s.client.rdb.Get(ctx, q.Key).Result()
@@ -173,7 +183,7 @@ func (s *serverStore) Resolve(ctx context.Context, q *operation.Request, seen op
 	case operation.Done:
 		err = s.end(ctx, q, "accept", seen.Token, "result", v.Result, "reconciled")
 	case operation.NotDone:
-		err = s.end(ctx, q, "abandon", seen.Token, "reconciled")
+		err = s.abandon(ctx, q, seen.Token, q.Forgets, "reconciled")
 	default:
 		note.Said, keep = "unsure", q.ClaimRetention()
 	}

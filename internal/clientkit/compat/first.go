@@ -30,9 +30,9 @@ type HTTP struct {
 // releases, and works with their servers.
 func (h HTTP) OnServer(c *hapax.Client, mode operation.Mode) operation.Store {
 	if mode == operation.Strict {
-		return &firstStrict{operation.OnServer(c), h}
+		return &firstStrict{operation.StoreOf(c), h}
 	}
-	return &threeKeys{Store: operation.OnServer(c), client: c, HTTP: h}
+	return &threeKeys{Store: operation.StoreOf(c), client: c, HTTP: h}
 }
 
 // markRetention returns the retention with the mark of a DEDUP record: an odd number of milliseconds.

@@ -24,6 +24,7 @@ type Memory struct {
 type entry struct {
 	Record
 	key               string
+	forgotten         bool // it is released, and any fingerprint may claim
 	leaseEnd, expires time.Time
 }
 
@@ -63,7 +64,7 @@ func (m *Memory) Claim(ctx context.Context, q *Request, a Attempt) (got Record, 
 	err = m.with(ctx, q, func(e *entry, now time.Time) error {
 		if m.reclaim(now); e != nil {
 			switch got = e.seenBy(a, now); {
-			case e.Fingerprint != q.Fingerprint:
+			case e.Fingerprint != q.Fingerprint && !e.forgotten:
 				got = Record{Reply: Reply{Kind: Conflict}}
 				return nil
 			case got.Kind == Released && got.Mine:
@@ -169,6 +170,7 @@ func (m *Memory) Release(ctx context.Context, q *Request, own Record) error {
 
 // Resolve implements Store.
 func (m *Memory) Resolve(ctx context.Context, q *Request, seen Record, v Verdict) error {
+	seen.Forget = q.Forgets
 	return m.end(ctx, q, seen, v, true)
 }
 
@@ -184,7 +186,7 @@ func (m *Memory) end(ctx context.Context, q *Request, own Record, v Verdict, onl
 		case q.Mode == Strict, e.Fingerprint == "": // later claims need not be compared with this one
 			delete(m.entries, e.key)
 		default:
-			e.Kind = Released
+			e.Kind, e.forgotten = Released, own.Forget
 		}
 		if q.Mode != Strict {
 			e.expires = now.Add(q.Retention)

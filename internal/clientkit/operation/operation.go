@@ -34,6 +34,7 @@ type Operation struct {
 	verdict     Verdict
 	result      []byte
 	keepsLonger bool
+	forgets     bool
 	lastErr     error
 	lost        func(error) // nil unless the work runs
 	renewal     *time.Timer
@@ -89,6 +90,9 @@ func (o *Operation) renew() {
 	if o.lost == nil {
 		return
 	}
+	if o.runner.hold() != nil { // work that outlives Close still needs its lease
+		defer o.runner.goroutines.Done()
+	}
 	ctx, cancel := context.WithTimeout(o.values, o.machine.Send(time.Now()).Limit)
 	defer cancel()
 	q, own := cmp.Or(o.record.Via, o.request), o.record
@@ -121,6 +125,7 @@ func (o *Operation) End(how Ending, result []byte) (Outcome, error) {
 	if o.result = result; result == nil && how != Finished && o.Mode == Strict {
 		o.result = stored.Without(map[Ending]stored.Reason{NothingDone: stored.NeverRan, Aborted: stored.Aborted}[how])
 	}
+	o.forgets = how == NothingDone && o.request.Forgets
 	o.machine.End(time.Now(), how)
 	defer o.detach()
 	return o.drive(o.values)
@@ -158,14 +163,30 @@ func (o *Operation) reason() error {
 // detach makes the remaining calls in the background.
 func (o *Operation) detach() {
 	o.runner.account(o)
-	if _, ok := o.machine.Due(); ok {
-		go o.background()
-	} else {
+	if _, ok := o.machine.Due(); !ok {
 		o.result = nil // a stopped timer can refer to o for seconds
+	} else if open := o.runner.hold(); open != nil {
+		go func() {
+			defer o.runner.goroutines.Done()
+			o.background(open)
+		}()
+	} else {
+		o.giveUp()
+		o.runner.account(o)
 	}
 }
 
-func (o *Operation) background() {
+// giveUp ends the machine without the call that is due.
+func (o *Operation) giveUp() {
+	if _, ok := o.machine.Due(); ok {
+		o.runner.noteLoss(o)
+		o.machine.Send(time.Now())
+		o.machine.Receive(time.Now(), Reply{Kind: Broken})
+	}
+}
+
+// background makes one last call when open ends.
+func (o *Operation) background(open context.Context) {
 	defer func() {
 		if cause := recover(); cause != nil { // of a user's store; no caller could recover it
 			o.lastErr = fmt.Errorf("%w: %v", ErrPanic, cause)
@@ -177,8 +198,10 @@ func (o *Operation) background() {
 	}()
 	for at, ok := o.machine.Due(); ok; at, ok = o.machine.Due() {
 		o.runner.account(o)
-		sleepUntil(o.values, at)
-		o.call(o.values)
+		last := !sleepUntil(open, at)
+		if o.call(o.values); last {
+			o.giveUp()
+		}
 	}
 }
 
@@ -217,6 +240,7 @@ func (o *Operation) do(ctx context.Context, c Call) (Reply, error) {
 		}
 		return ok, o.record.Complete(ctx, q, o.result)
 	case Release:
+		o.record.Forget = o.forgets
 		return ok, q.Store.Release(ctx, q, o.record)
 	case Fail:
 		return ok, q.Store.Renew(ctx, q, o.record, 0)

@@ -3,6 +3,7 @@ package operation
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 )
@@ -30,6 +31,53 @@ type Runner struct {
 	backlogErr   error         // the last one
 	active       int           // operations that claim, work or are in the backlog
 	idle         chan struct{} // is closed when none is active; nil if nobody waits
+
+	goroutines sync.WaitGroup
+	life       context.Context // ends with Close; nil until a goroutine needs it
+	end        context.CancelFunc
+	closed     bool
+	losses     int // calls of the backlog that Close has given up
+}
+
+// ErrClosed is the reason for Unavailable after Close.
+var ErrClosed = errors.New("the client is closed")
+
+// Close refuses new operations. Each call in the background is tried once more, and Close waits for that.
+func (r *Runner) Close() error {
+	r.mu.Lock()
+	if r.closed = true; r.end != nil {
+		r.end()
+	}
+	r.mu.Unlock()
+	r.goroutines.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.losses > 0 {
+		return errors.Join(fmt.Errorf("operations whose end the store has not learned: %d", r.losses), r.backlogErr)
+	}
+	return nil
+}
+
+// hold makes Close wait until r.goroutines.Done is called, and returns a context that ends with Close. After Close, it returns nil.
+func (r *Runner) hold() context.Context {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed {
+		return nil
+	}
+	if r.life == nil {
+		r.life, r.end = context.WithCancel(context.Background())
+	}
+	r.goroutines.Add(1)
+	return r.life
+}
+
+func (r *Runner) noteLoss(o *Operation) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if o.machine.InBacklog() {
+		r.losses++
+	}
 }
 
 // Begin claims an operation. If the outcome is Run, call Keep, do the work, and call End. The end of ctx
@@ -102,6 +150,9 @@ func (r *Runner) enter(ctx context.Context, q *Request, wait *time.Duration) (re
 		}
 		r.mu.Lock()
 		*wait -= time.Since(began)
+	}
+	if r.closed {
+		return &Operation{Outcome: Unavailable, Err: ErrClosed}
 	}
 	if r.backlogBytes >= MaxBacklogBytes {
 		return &Operation{Outcome: Unavailable, Err: errors.Join(ErrBacklog, r.backlogErr)}

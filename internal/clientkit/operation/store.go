@@ -20,6 +20,8 @@ type Request struct {
 	Key, Fingerprint, Label string
 	// Origin, in hold mode, ends the id of each attempt. So the record says who has begun the attempt.
 	Origin string
+	// Forgets lets any fingerprint have the key after the work or its reconciler has said that nothing was done.
+	Forgets bool
 
 	// Reconcile finds out what became of an attempt whose outcome is unknown. It may be nil.
 	Reconcile func(context.Context, Record) Verdict
@@ -35,6 +37,9 @@ type Attempt struct {
 
 // OwnerMark begins each owner of an IDEM record that is not of the first release.
 const OwnerMark = "v"
+
+// MaxStrictLabelBytes is how much of a label an owner has room for, if the request has no Origin.
+const MaxStrictLabelBytes = 95
 
 // Owner returns the owner of the attempt's IDEM record, which has no other place for a label.
 func (a Attempt) Owner(label string) string {
@@ -54,6 +59,7 @@ type Record struct {
 	Token  string
 	Fence  int64  // 0 in strict mode
 	Result []byte // Done: nil if the store has none
+	Forget bool   // for Release: drop the fingerprint too
 
 	// Only Look sets these.
 	Label, Fingerprint string
@@ -112,9 +118,17 @@ func (own Record) Complete(ctx context.Context, q *Request, result []byte) error
 	return err
 }
 
-// OnServer returns the store of a *hapax.Client, which remembers what its server can do. Package hapax
-// sets it. That package imports this one, and an exported method would be public for ever.
-var OnServer func(client any) Store
+// Holder is embedded in hapax.Client, and has its store. So our packages can reach the store without an exported
+// method, which would be public for ever.
+type Holder struct{ store Store }
+
+func (h *Holder) held() *Store { return &h.store }
+
+// StoreOf returns the store of a *hapax.Client, which remembers what its server can do.
+func StoreOf(client interface{ held() *Store }) Store { return *client.held() }
+
+// SetStore gives a new *hapax.Client its store.
+func SetStore(client interface{ held() *Store }, s Store) { *client.held() = s }
 
 var (
 	// ErrOwnershipLost is the reply Stale.
@@ -148,12 +162,24 @@ func KindOf(err error) Kind {
 		return NoReply
 	case errors.Is(err, ErrOwnershipLost), errors.Is(err, ErrSettled), leader.HasCode(err, "STALE"):
 		return Stale
-	case errors.Is(err, redis.ErrClosed), leader.HasCode(err, "BADRECORD", "WRONGTYPE"):
+	case errors.Is(err, redis.ErrClosed), isClosedDB(err), leader.HasCode(err, "BADRECORD", "WRONGTYPE"):
 		return Broken
 	case errors.Is(err, ErrRefused), errors.Is(err, ErrUnreached), leader.Unconnected(err), leader.Answered(err):
 		return Refused
 	}
 	return NoReply
+}
+
+// isClosedDB compares the text, because database/sql does not export this error.
+func isClosedDB(err error) bool { return strings.HasSuffix(err.Error(), "sql: database is closed") }
+
+// OtherMode explains the error of a claim that has met a record of another mode. It returns nil for any other error.
+func OtherMode(key string, err error) error {
+	if !leader.HasCode(err, "BADRECORD") {
+		return nil
+	}
+	return fmt.Errorf("%s has a record of another mode: strict mode cannot read the records of hold and lease mode, nor they its records. "+
+		"Use the earlier mode until its records have expired (%w)", key, err)
 }
 
 // Unreached reports whether the error proves that the store is down. After a timeout, or if all

@@ -87,6 +87,8 @@ var allowed = map[string][]string{
 	"transcript": anything,
 	"sim":        anything,
 
+	"operationtest": {}, // has only tests
+
 	"clustertest": anything,
 	"commandtest": anything,
 	"inboxtest":   anything,
@@ -115,7 +117,7 @@ var importers = map[string][]string{
 	"leader":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*"},
 	"alarm":      {"internal/*", "internal/*/*"},
 	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile", "internal/app/inbox/intakelog"},
-	"operation":  {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/gateway/registry", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
+	"operation":  {".", "hapaxtest", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/gateway/registry", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
 	"httpop":     {"httpidem", "internal/app/*", "internal/app/gateway/settings", "internal/app/gateway/attempt", "internal/app/gateway/reconcile"},
 	"compat":     {"httpidem", "internal/clientkit/httpop", "internal/app/*", "internal/app/gateway/reconcile"},
 	"stored":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "cmd/hapax", "internal/app/gateway/attempt", "internal/app/gateway/grpcstatus"},
@@ -152,7 +154,7 @@ var libraries = map[string][]string{
 	"github.com/klauspost/compress/zstd":  {"internal/snapshot/results", "internal/tool/backup"},
 	"github.com/klauspost/compress/s2":    {"internal/snapshot/results"},
 	"github.com/tidwall/redcon":           {"internal/resp"},
-	"github.com/redis/go-redis/*":         {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "examples/httpapi", "examples/queue", "examples/redisstream", "examples/internal/process"},
+	"github.com/redis/go-redis/*":         {".", "hapaxtest", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "examples/httpapi", "examples/queue", "examples/redisstream", "examples/internal/process"},
 	"github.com/redis/go-redis/*/logging": {"cmd/hapax"},
 	"github.com/jackc/pgx/v5":             {"internal/app/store", "internal/app/inbox/*"},
 	"github.com/jackc/pgx/v5/*":           {"internal/app/store", "internal/app/inbox/*"},

@@ -1,4 +1,4 @@
-package operation_test
+package operationtest
 
 import (
 	"context"
@@ -46,7 +46,7 @@ var stores = map[string]func(*testing.T) (store func() Store, lose func()){
 			},
 		})
 		t.Cleanup(func() { rdb.Close(); synctest.Wait() })
-		store := OnServer(hapax.New(rdb))
+		store := StoreOf(hapax.New(rdb))
 		return func() Store { return store }, func() { require.NoError(t, rdb.FlushAll(t.Context()).Err()) }
 	},
 }
