@@ -1,19 +1,18 @@
 package hapax
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
-	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
 // Mode says what happens after the function of [Client.Run] has failed, or its process has died.
@@ -29,7 +28,11 @@ const (
 type RunOptions struct {
 	// Fingerprint is everything that makes this call different from another one: a string, a []byte, or a
 	// value that becomes JSON, without unexported fields. The same key with another fingerprint gets ErrKeyReused.
+	// The names of its types count too, so Charge{5} is not Refund{5}.
 	Fingerprint any
+	// VerbatimKey accepts a key that looks as if it had lost its id, such as "order:<nil>" or "order:". By default
+	// it gets ErrArgument, because all calls without an id would get one value. <nil> beside another id gets a warning.
+	VerbatimKey bool
 	// Mode is ModeHold by default.
 	Mode Mode
 	// Label is the text that operators see. Default: the key.
@@ -61,8 +64,8 @@ type Operation struct {
 	released atomic.Bool
 }
 
-// Release says that the function has had no effect. Nothing is stored, and the next call runs it, except in
-// strict mode. It concerns only this operation, also if the function has called Run itself.
+// Release says that the function has had no effect. Nothing is stored, and the next call runs it, even with another
+// fingerprint. In strict mode, no call does. It concerns only this operation, also if the function has called Run itself.
 func (o *Operation) Release() { o.released.Store(true) }
 
 // Unresolved is an attempt whose outcome is unknown.
@@ -84,15 +87,6 @@ func Happened(value any) Verdict { return Verdict{operation.Done, value} }
 
 // DidNotHappen says that the attempt had no effect, and can no longer have one. The function runs again.
 func DidNotHappen() Verdict { return Verdict{kind: operation.NotDone} }
-
-// Result is the value of an operation.
-type Result struct {
-	Value    json.RawMessage
-	Replayed bool // an earlier call ran the function
-}
-
-// Decode unmarshals the value.
-func (r Result) Decode(to any) error { return json.Unmarshal(r.Value, to) }
 
 // The errors of [Client.Run], beside those of its function. Compare them with errors.Is.
 var (
@@ -133,9 +127,9 @@ func (c *Client) Run(ctx context.Context, key string, fn func(context.Context, *
 	}
 	switch op := c.runner.Begin(ctx, q); {
 	case op.Outcome == operation.Run:
-		return runOwned(ctx, op, &Operation{ID: key, Fence: op.Fence}, fn)
+		return c.runOwned(ctx, op, &Operation{ID: key, Fence: op.Fence}, fn)
 	case op.Outcome != operation.Replay:
-		return Result{}, errors.Join(runErrors[op.Outcome], op.Err)
+		return Result{}, errors.Join(runErrors[op.Outcome], cmp.Or(operation.OtherMode(q.Key, op.Err), op.Err), explainMarks(q))
 	case !json.Valid(op.Result):
 		return Result{}, ErrNotReplayable
 	default:
@@ -146,12 +140,24 @@ func (c *Client) Run(ctx context.Context, key string, fn func(context.Context, *
 // Drain waits until no call of Run is running, and no value waits for the server. Call it before the process ends.
 func (c *Client) Drain(ctx context.Context) error { return c.runner.Drain(ctx) }
 
+// Close ends the goroutines of Run, and waits for them. A value that waits for the server gets one more try. If that
+// fails, Close returns [ErrNotRecorded], so call Drain first. Later calls of Run get [ErrStoreUnavailable].
+//
+// Close neither waits for functions that still run, nor closes the go-redis client.
+func (c *Client) Close() error {
+	if err := c.runner.Close(); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotRecorded, err)
+	}
+	return nil
+}
+
 func (c *Client) runRequest(key string, o *RunOptions) (q *operation.Request, err error) {
-	q = &operation.Request{Store: operation.StoreOf(c), Key: cmp.Or(o.Prefix, "hapax:") + key, Label: cmp.Or(o.Label, key), Terms: operation.Terms{
+	q = &operation.Request{Store: operation.StoreOf(c), Forgets: true, Key: cmp.Or(o.Prefix, "hapax:") + key, Label: cmp.Or(o.Label, key), Terms: operation.Terms{
 		Mode: operation.Mode(o.Mode), Lease: o.Lease, Retention: o.Retention, UnknownRetention: o.UnknownRetention,
 		Wait: o.Wait, Timeout: o.StoreTimeout, ReconcileAfter: o.ReconcileAfter, Reconciles: o.Reconcile != nil,
 	}}
-	if q.Fingerprint, err = digest.OfRun(o.Fingerprint); err != nil {
+	var marks digest.Marks
+	if q.Fingerprint, marks, err = digest.OfRun(o.Fingerprint); err != nil {
 		return nil, fmt.Errorf("%w: RunOptions.Fingerprint: %w", ErrArgument, err)
 	}
 	switch err := q.Normal(); {
@@ -165,18 +171,40 @@ func (c *Client) runRequest(key string, o *RunOptions) (q *operation.Request, er
 		return nil, fmt.Errorf("%w: RunOptions.Reconcile needs hold mode", ErrArgument)
 	case o.Reconcile != nil:
 		q.Reconcile = func(ctx context.Context, seen operation.Record) operation.Verdict {
-			v, err := o.Reconcile(ctx, Unresolved{key, seen.Fence, seen.Started, seen.Label})
-			result, unfit := encodeValue(v.value)
+			label, _ := digest.CutMarks(seen.Label)
+			v, err := o.Reconcile(ctx, Unresolved{key, seen.Fence, seen.Started, label})
+			result, unfit := c.encodeValue(v.value)
 			if err = cmp.Or(err, unfit); err != nil {
 				return operation.Verdict{Detail: err.Error()}
 			}
 			return operation.Verdict{Kind: v.kind, Result: result}
 		}
 	}
-	return q, c.Err()
+	c.addMarks(q, marks)
+	return q, cmp.Or(c.checkID(key, o), c.Err())
 }
 
-func runOwned(ctx context.Context, op *operation.Operation, public *Operation, fn func(context.Context, *Operation) (any, error)) (Result, error) {
+// checkID refuses a key that all calls without an id would share, and warns if they might.
+func (c *Client) checkID(key string, o *RunOptions) error {
+	switch lost, shared := digest.LostKeyID(o.Prefix, key); {
+	case lost == "", o.VerbatimKey:
+	case shared:
+		return fmt.Errorf("%w: the key %q has %s in place of an id, so calls without one would get each other's values. "+
+			"Check the id first. If the key is right, set RunOptions.VerbatimKey", ErrArgument, o.Prefix+key, lost)
+	default:
+		c.warnOnce("a key of Run has "+lost+". If an id is missing there, one call gets the value of another. "+
+			"If the key is right, set RunOptions.VerbatimKey", "key", o.Prefix+key)
+	}
+	return nil
+}
+
+func (c *Client) warnOnce(text string, attributes ...any) {
+	if _, warned := c.warned.LoadOrStore(text, true); !warned {
+		slog.Warn("hapax: "+text, attributes...)
+	}
+}
+
+func (c *Client) runOwned(ctx context.Context, op *operation.Operation, public *Operation, fn func(context.Context, *Operation) (any, error)) (Result, error) {
 	ctx, lose := context.WithCancelCause(ctx)
 	defer lose(nil)
 	op.Keep(func(error) { lose(ErrOwnershipLost) })
@@ -194,7 +222,7 @@ func runOwned(ctx context.Context, op *operation.Operation, public *Operation, f
 	if err != nil {
 		return Result{}, err
 	}
-	result, err := encodeValue(value)
+	result, err := c.encodeValue(value)
 	if public.released.Load() {
 		return Result{Value: result}, err
 	}
@@ -208,20 +236,4 @@ func runOwned(ctx context.Context, op *operation.Operation, public *Operation, f
 	default:
 		return Result{}, errors.Join(runErrors[outcome], err)
 	}
-}
-
-func encodeValue(value any) ([]byte, error) {
-	var text bytes.Buffer
-	e := json.NewEncoder(&text)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(value); err != nil {
-		return nil, err
-	}
-	if err := digest.CheckJSON(value, false); err != nil {
-		return nil, err
-	}
-	if text.Len() > stored.MaxBytes {
-		return nil, fmt.Errorf("its JSON has %d bytes, and the limit is %d", text.Len(), stored.MaxBytes)
-	}
-	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), nil
 }

@@ -4,14 +4,22 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"log"
 	"math"
+	"os"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/hapaxtest"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -126,7 +134,7 @@ func TestRunChecksBeforeItClaims(t *testing.T) {
 	c := runClient(t)
 	reconcile := func(context.Context, hapax.Unresolved) (hapax.Verdict, error) { return hapax.Verdict{}, nil }
 	for _, o := range []hapax.RunOptions{
-		{Mode: "held"}, {Lease: -1}, {Fingerprint: func() {}}, {Fingerprint: int64(1<<53 + 1)}, {UnknownRetention: time.Hour},
+		{Mode: "held"}, {Lease: -1}, {Fingerprint: func() {}}, {Fingerprint: json.Number("1e9999")}, {UnknownRetention: time.Hour},
 		{Fingerprint: []any{&struct{ ID, amount string }{"a", "5"}}}, {Fingerprint: map[string]string{"a": "\xff"}},
 		{Mode: hapax.ModeStrict, Retention: 8 * 24 * time.Hour}, {Mode: hapax.ModeLease, Reconcile: reconcile},
 	} {
@@ -144,9 +152,182 @@ func TestErasedOperationNeitherRunsNorReplays(t *testing.T) {
 	_, err := c.Run(t.Context(), "k", func(ctx context.Context, _ *hapax.Operation) (any, error) {
 		require.ErrorIs(t, c.DedupErase(ctx, "hapax:k"), hapax.ErrUnsettled)
 		return "paid", nil
-	}, patient(hapax.RunOptions{}))
+	}, patient(hapax.RunOptions{Fingerprint: Charge{5}}))
 	require.NoError(t, err)
 	require.NoError(t, c.DedupErase(t.Context(), "hapax:k"))
-	_, err = c.Run(t.Context(), "k", returns("again", nil), patient(hapax.RunOptions{}))
+	_, err = c.Run(t.Context(), "k", returns("again", nil), patient(hapax.RunOptions{Fingerprint: Charge{5}}))
 	require.ErrorIs(t, err, hapax.ErrNotReplayable)
+}
+
+func TestFiveYenNeverGetTheValueOfFiveEuros(t *testing.T) {
+	c := runClient(t)
+	for _, mode := range []hapax.Mode{hapax.ModeHold, hapax.ModeLease, hapax.ModeStrict} {
+		call := func(key string, fingerprint any) (string, error) {
+			o := patient(hapax.RunOptions{Mode: mode, Fingerprint: fingerprint, Label: strings.Repeat("é", 300)})
+			got, err := c.Run(t.Context(), key+string(mode), returns(fmt.Sprint(time.Now().UnixNano()), nil), o)
+			return string(got.Value), err
+		}
+		first, err := call("new", Money{five, "EUR"})
+		require.NoError(t, err)
+		again, _ := call("new", Money{five, "EUR"})
+		require.Equal(t, first, again)
+		_, err = call("new", Money{five, "JPY"})
+		require.ErrorIs(t, err, hapax.ErrKeyReused)
+
+		// A release has stored only the JSON, as these two calls do.
+		for stored, retry := range map[string]any{`"5"`: Money{five, "EUR"}, `{"Cents":5}`: Charge{5}} {
+			first, err = call(stored, json.RawMessage(stored))
+			require.NoError(t, err)
+			again, _ = call(stored, retry)
+			require.Equal(t, first, again)
+		}
+
+		if mode != hapax.ModeStrict { // the marks are those of the attempt that has finished
+			released := func(_ context.Context, op *hapax.Operation) (any, error) { op.Release(); return nil, errDeclined }
+			first := map[hapax.Mode]work{hapax.ModeHold: released, hapax.ModeLease: returns(nil, errDeclined)}[mode]
+			_, _ = c.Run(t.Context(), "second"+string(mode), first, patient(hapax.RunOptions{Mode: mode, Fingerprint: Money{five, "EUR"}}))
+			_, err = call("second", Money{five, "JPY"})
+			require.NoError(t, err)
+			_, err = call("second", Money{five, "EUR"})
+			require.ErrorIs(t, err, hapax.ErrKeyReused)
+		}
+	}
+}
+
+// logged collects the warnings. A test that uses it must not be parallel.
+func logged(t *testing.T) *strings.Builder {
+	var text strings.Builder
+	log.SetOutput(&text) // the default of slog writes there
+	t.Cleanup(func() { log.SetOutput(os.Stderr) })
+	return &text
+}
+
+func TestRunWarnsOnceOfAValueThatMayBeAnothers(t *testing.T) {
+	c, text := hapaxtest.NewStore(t).Client(), logged(t)
+	for _, fingerprint := range []any{json.RawMessage(`"5"`), Money{five, "EUR"}, Money{five, "EUR"}} {
+		_, err := c.Run(t.Context(), "order-7:<nil>", returns(1, nil), hapax.RunOptions{Fingerprint: fingerprint})
+		require.NoError(t, err)
+	}
+	require.Equal(t, 1, strings.Count(text.String(), "VerbatimKey"))
+	require.Equal(t, 1, strings.Count(text.String(), "An earlier release"))
+}
+
+func TestAReconcilerIsNotAskedForAnotherCall(t *testing.T) {
+	store := hapaxtest.NewStore(t)
+	c, o := store.Client(), hapax.RunOptions{Fingerprint: Charge{5}, Reconcile: func(_ context.Context, u hapax.Unresolved) (hapax.Verdict, error) {
+		return hapax.Happened(u.Label), nil
+	}}
+	_, _ = c.Run(t.Context(), "k", returns(nil, errDeclined), o)
+	store.Advance(time.Minute)
+	refund := o
+	refund.Fingerprint, refund.Reconcile = Refund{5}, func(context.Context, hapax.Unresolved) (hapax.Verdict, error) { return hapax.DidNotHappen(), nil }
+	_, err := c.Run(t.Context(), "k", returns("refunded", nil), refund)
+	require.ErrorIs(t, err, hapax.ErrKeyReused)
+	got, _ := c.Run(t.Context(), "k", returns("again", nil), o)
+	require.Equal(t, `"k"`, string(got.Value), "the label has no marks")
+}
+
+func TestAValueLosesNothingWithoutAWord(t *testing.T) {
+	c, text := hapaxtest.NewStore(t).Client(), logged(t)
+	_, err := c.Run(t.Context(), "money", returns(Money{five, "EUR"}, nil), hapax.RunOptions{})
+	require.ErrorIs(t, err, hapax.ErrNotReplayable)
+	require.ErrorContains(t, err, "Currency")
+	for i, value := range []any{Outer{Cents: 5}, Outer{Charge{1}, 5}, Outer{Charge{2}, 5}, "\xff"} {
+		_, err = c.Run(t.Context(), fmt.Sprint(i), returns(value, nil), hapax.RunOptions{})
+		require.NoError(t, err)
+		require.Equal(t, []int{0, 1, 1, 2}[i], strings.Count(text.String(), "comes back without"))
+	}
+}
+
+func TestAnotherFingerprintRunsAfterNothingWasDone(t *testing.T) {
+	released := func(_ context.Context, op *hapax.Operation) (any, error) { op.Release(); return nil, errDeclined }
+	for _, c := range []*hapax.Client{runClient(t), hapaxtest.NewStore(t).Client()} {
+		for key, test := range map[string]struct {
+			mode  hapax.Mode
+			first work
+			then  error
+		}{
+			"hold":         {hapax.ModeHold, released, nil},
+			"lease":        {hapax.ModeLease, released, nil},
+			"lease failed": {hapax.ModeLease, returns(nil, errDeclined), hapax.ErrKeyReused},
+			"strict":       {hapax.ModeStrict, released, hapax.ErrKeyReused},
+		} {
+			o := patient(hapax.RunOptions{Mode: test.mode, Fingerprint: "first card"})
+			_, err := c.Run(t.Context(), key, test.first, o)
+			require.ErrorIs(t, err, errDeclined)
+			o.Fingerprint = "second card"
+			_, err = c.Run(t.Context(), key, returns(1, nil), o)
+			require.ErrorIs(t, err, test.then, key)
+		}
+
+		// Run would claim at once after its reconciler's verdict, so this applies the verdict alone.
+		_, _ = c.Run(t.Context(), "unknown", returns(nil, errDeclined), patient(hapax.RunOptions{Fingerprint: "first card"}))
+		time.Sleep(2 * time.Millisecond) // the rest of the lease, by the server's clock
+		q := &operation.Request{Store: operation.StoreOf(c), Key: "hapax:unknown", Forgets: true}
+		require.NoError(t, q.Normal())
+		seen, err := q.Store.Look(t.Context(), q, operation.Attempt{})
+		require.NoError(t, err)
+		require.NoError(t, q.Store.Resolve(t.Context(), q, seen, operation.Verdict{Kind: operation.NotDone}))
+		_, err = c.Run(t.Context(), "unknown", returns(1, nil), patient(hapax.RunOptions{Fingerprint: "second card"}))
+		require.NoError(t, err)
+	}
+}
+
+func TestAServerWithoutForgetStillReleases(t *testing.T) {
+	t.Parallel()
+	network := testserver.StartProxy(t, testserver.Start(t).Addr)
+	rdb := clients["RESP3"](network.Addr)
+	defer rdb.Close()
+	c, o := hapax.New(rdb), patient(hapax.RunOptions{Fingerprint: "first card"})
+	network.Answer("forget", "-ERR wrong number of arguments for 'dedup' command\r\n")
+	_, err := c.Run(t.Context(), "k", func(_ context.Context, op *hapax.Operation) (any, error) { op.Release(); return nil, nil }, o)
+	require.NoError(t, err)
+	info, err := c.DedupInfo(t.Context(), "hapax:k")
+	require.NoError(t, err)
+	require.Equal(t, hapax.Released, info.State)
+	require.Equal(t, 24*time.Hour, info.Retain)
+}
+
+func TestRunNamesAMistakeOfItsCaller(t *testing.T) {
+	c := runClient(t)
+	_, err := c.Run(t.Context(), "order:<nil>", returns(1, nil), hapax.RunOptions{})
+	require.ErrorIs(t, err, hapax.ErrArgument)
+	require.ErrorContains(t, err, "VerbatimKey")
+	_, err = c.Run(t.Context(), "order:<nil>", returns(1, nil), patient(hapax.RunOptions{VerbatimKey: true}))
+	require.NoError(t, err)
+	_, err = c.Run(t.Context(), "order:<nil>", returns(1, nil), patient(hapax.RunOptions{VerbatimKey: true, Mode: hapax.ModeStrict}))
+	require.ErrorIs(t, err, hapax.ErrStoreUnavailable)
+	require.ErrorContains(t, err, "has a record of another mode")
+}
+
+// The bubble fails if a goroutine is left. Its clock shows that Close waits for no pause.
+func TestCloseEndsTheGoroutines(t *testing.T) {
+	for _, storeReturns := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c, store := hapax.New(nil), &failingStore{}
+			operation.SetStore(c, store)
+			_, err := c.Run(t.Context(), "k", returns(1, nil), hapax.RunOptions{})
+			require.ErrorIs(t, err, hapax.ErrNotRecorded)
+			synctest.Wait()
+			store.works.Store(storeReturns)
+			began := time.Now()
+			require.Equal(t, !storeReturns, errors.Is(c.Close(), hapax.ErrNotRecorded))
+			require.Zero(t, time.Since(began))
+			require.NoError(t, c.Drain(t.Context()))
+			_, err = c.Run(t.Context(), "k", returns(1, nil), hapax.RunOptions{})
+			require.ErrorIs(t, err, hapax.ErrStoreUnavailable)
+		})
+	}
+}
+
+type failingStore struct {
+	operation.Memory
+	works atomic.Bool
+}
+
+func (s *failingStore) Complete(ctx context.Context, q *operation.Request, own operation.Record, result []byte) error {
+	if !s.works.Load() {
+		return operation.ErrRefused
+	}
+	return s.Memory.Complete(ctx, q, own, result)
 }

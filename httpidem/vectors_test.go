@@ -150,7 +150,7 @@ func TestVectorsOfFingerprints(t *testing.T) {
 
 func TestVectorsOfRun(t *testing.T) {
 	for _, v := range vectors[struct{ Kind, Text, BytesHex, JSON, Fingerprint string }](t, "runFingerprints") {
-		got, err := digest.OfRun(map[string]any{"text": v.Text, "bytes": unhex(t, v.BytesHex), "json": json.RawMessage(v.JSON)}[v.Kind])
+		got, _, err := digest.OfRun(map[string]any{"text": v.Text, "bytes": unhex(t, v.BytesHex), "json": json.RawMessage(v.JSON)}[v.Kind])
 		require.NoError(t, err)
 		assert.Equal(t, v.Fingerprint, got, "%+v", v)
 	}

@@ -19,11 +19,15 @@ const maxJSONDepth = 128
 // twice in an object, or text that is not valid Unicode. It is also false for a number with
 // more digits than a double can hold; here it is stricter than the RFC.
 func CanonicalJSON(text []byte) (canonical []byte, ok bool) {
+	return canonicalJSON(text, canonicalNumber)
+}
+
+func canonicalJSON(text []byte, number func(token string) (string, bool)) (canonical []byte, ok bool) {
 	var compact bytes.Buffer
 	if json.Compact(&compact, text) != nil || !utf8.Valid(text) {
 		return nil, false
 	}
-	p := jsonParser{rest: compact.Bytes()}
+	p := jsonParser{rest: compact.Bytes(), number: number}
 	if canonical, ok = p.value(make([]byte, 0, compact.Len()), 0); !ok {
 		return nil, false
 	}
@@ -35,6 +39,7 @@ func CanonicalJSON(text []byte) (canonical []byte, ok bool) {
 // a name twice, and half of a surrogate pair.
 type jsonParser struct {
 	rest     []byte
+	number   func(token string) (string, bool)
 	unsorted []byte // buffer for sorting one object
 }
 
@@ -71,7 +76,7 @@ func (p *jsonParser) value(out []byte, depth int) ([]byte, bool) {
 	case 't', 'f', 'n':
 		return append(out, p.word()...), true
 	}
-	number, ok := canonicalNumber(string(p.word()))
+	number, ok := p.number(string(p.word()))
 	return append(out, number...), ok
 }
 

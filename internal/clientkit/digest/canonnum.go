@@ -21,6 +21,27 @@ func canonicalNumber(token string) (text string, ok bool) {
 	return text, decimalOf(token) == decimalOf(text)
 }
 
+// exactNumber is canonicalNumber for all numbers. One that no double holds keeps its digits, as a bigint does in Node.
+func exactNumber(token string) (text string, ok bool) {
+	if text, ok = canonicalNumber(token); ok {
+		return text, true
+	}
+	const maxExponent = 1000
+	if _, exponent, has := strings.Cut(strings.ToLower(token), "e"); has {
+		if power, err := strconv.Atoi(exponent); err != nil || power > maxExponent || power < -maxExponent {
+			return "", false
+		}
+	}
+	d := decimalOf(token)
+	if text = d.digits + "e" + strconv.Itoa(d.exponent); d.exponent >= 0 {
+		text = d.digits + strings.Repeat("0", d.exponent)
+	}
+	if d.negative {
+		text = "-" + text
+	}
+	return text, true
+}
+
 // ecmaNumber writes a finite double like Number::toString of ECMAScript.
 func ecmaNumber(f float64) string {
 	if f == 0 {
@@ -44,7 +65,7 @@ func decimalOf(token string) decimal {
 	whole, fraction, _ := strings.Cut(mantissa, ".")
 	digits := whole + fraction
 	trimmed := strings.TrimRight(digits, "0")
-	power, _ := strconv.Atoi(exponent) // no overflow: ParseFloat found the number finite, or all digits are zero
+	power, _ := strconv.Atoi(exponent) // after an overflow, the number is zero, or no double holds it
 	d := decimal{negative, strings.TrimLeft(trimmed, "0"), power - len(fraction) + len(digits) - len(trimmed)}
 	if d.digits == "" {
 		return decimal{}

@@ -1,61 +1,175 @@
 package digest
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
+	"strconv"
+	"strings"
 	"unicode/utf8"
 )
 
-// CheckJSON returns an error if json.Marshal silently drops a part of value, which it must have accepted. A
-// struct with some exported fields passes unless exact is set: a result often has private fields too,
-// but two fingerprints that differ only there would be equal (E7).
-func CheckJSON(value any, exact bool) error { return checkJSON(reflect.ValueOf(value), exact) }
+// CheckValue looks for what json.Marshal silently drops from a value that it has accepted. The error is for a
+// loss that changes the meaning. dropped names any other: a result often has private fields on purpose.
+func CheckValue(value any) (dropped string, err error) {
+	var in inspection
+	in.walk(reflect.ValueOf(value), position{})
+	return in.dropped, in.err
+}
 
-func checkJSON(v reflect.Value, exact bool) (err error) {
-	if !v.IsValid() || marshalsItself(v.Type()) || v.CanAddr() && marshalsItself(reflect.PointerTo(v.Type())) {
-		return nil
+// inspection follows encoding/json through a value, and notes what the JSON does not show (E7).
+type inspection struct {
+	exact  bool // it is a fingerprint, so every part counts
+	path   []string
+	hiding int // how many hidden fields the path has
+
+	types, hidden []finding // of a fingerprint
+	dropped       string    // of a value
+	err           error
+}
+
+type finding struct{ path, text string }
+
+type position struct {
+	addressable bool // encoding/json calls methods that have a pointer as their receiver
+	open        bool // no named type around the value determines its type
+}
+
+func (in *inspection) note(list *[]finding, text string) {
+	*list = append(*list, finding{strings.Join(in.path, "/"), text})
+}
+
+func (in *inspection) at(step string, do func()) {
+	in.path = append(in.path, step)
+	do()
+	in.path = in.path[:len(in.path)-1]
+}
+
+func (in *inspection) walk(v reflect.Value, p position) {
+	switch {
+	case in.err != nil, !v.IsValid():
+		return
+	case v.Kind() == reflect.Pointer:
+		in.walk(v.Elem(), position{addressable: true, open: p.open})
+		return
+	case v.Kind() == reflect.Interface:
+		in.walk(v.Elem(), position{open: in.exact})
+		return
 	}
+	t := v.Type()
+	if p.open && t.PkgPath() != "" && t != reflect.TypeFor[json.RawMessage]() && t != reflect.TypeFor[json.Number]() {
+		in.note(&in.types, t.Name()) // without the package, so that the type can move
+		p.open = false
+	}
+	if marshaler := marshalerOf(t, p.addressable); marshaler != nil {
+		if isPromoted(t, marshaler) {
+			in.walkPromoted(v, marshaler, p)
+		}
+		return
+	}
+	in.walkParts(v, p)
+}
+
+func (in *inspection) walkParts(v reflect.Value, p position) {
 	switch v.Kind() {
 	case reflect.String:
-		if exact && !utf8.ValidString(v.String()) {
-			return errors.New("it has a string that is not UTF-8: use []byte")
+		if utf8.ValidString(v.String()) {
+			return
 		}
-	case reflect.Pointer, reflect.Interface:
-		return checkJSON(v.Elem(), exact)
+		if in.dropped = "the bytes of a string that is not UTF-8"; in.exact {
+			in.err = errors.New("it has a string that is not UTF-8: use []byte")
+		}
 	case reflect.Slice, reflect.Array:
-		for i := 0; i < v.Len() && err == nil && v.Type().Elem().Kind() != reflect.Uint8; i++ {
-			err = checkJSON(v.Index(i), exact)
+		p.addressable = p.addressable || v.Kind() == reflect.Slice
+		for i := 0; i < v.Len() && v.Type().Elem() != reflect.TypeFor[byte](); i++ {
+			in.at(strconv.Itoa(i), func() { in.walk(v.Index(i), p) })
 		}
 	case reflect.Map:
-		for entry := v.MapRange(); err == nil && entry.Next(); {
-			err = errors.Join(checkJSON(entry.Key(), exact), checkJSON(entry.Value(), exact))
+		for key, item := range v.Seq2() {
+			in.at(keyText(key), func() {
+				in.at("key", func() { in.walk(key, position{open: p.open}) })
+				in.walk(item, position{open: p.open})
+			})
 		}
 	case reflect.Struct:
-		return checkFields(v, exact)
+		in.walkFields(v, p)
 	}
-	return err
 }
 
-func checkFields(v reflect.Value, exact bool) (err error) {
-	hidden, shown := "", false
-	for i := 0; i < v.NumField() && err == nil; i++ {
-		switch f := v.Type().Field(i); {
-		case f.Tag.Get("json") == "-":
-		case f.IsExported(), f.Anonymous:
-			shown, err = true, checkJSON(v.Field(i), exact)
+func keyText(key reflect.Value) string {
+	switch m, ok := key.Interface().(encoding.TextMarshaler); {
+	case key.Kind() == reflect.String:
+		return strconv.Quote(key.String())
+	case ok && (key.Kind() != reflect.Pointer || !key.IsNil()):
+		text, _ := m.MarshalText() // json.Marshal has had no error
+		return strconv.Quote(string(text))
+	}
+	return fmt.Sprintf(`"%d"`, key.Interface())
+}
+
+// walkPromoted takes a struct whose marshaler is that of an embedded field. The JSON has only that field.
+func (in *inspection) walkPromoted(v reflect.Value, marshaler reflect.Type, p position) {
+	fields := ownFields(v, p.addressable)
+	provides := func(f field) bool {
+		return f.Anonymous && (f.Type.Implements(marshaler) || reflect.PointerTo(f.Type).Implements(marshaler))
+	}
+	providers := len(fields) - len(slices.DeleteFunc(slices.Clone(fields), provides))
+	for _, f := range fields {
+		switch {
+		case provides(f) && providers == 1:
+			in.walk(f.value, position{f.addressable, p.open})
+		case f.excluded():
+		case !in.exact && f.IsExported() && !f.value.IsZero():
+			in.err = cmp.Or(in.err, fmt.Errorf("JSON would drop the field %s of %v, because an embedded field has the method %s: give that field a name",
+				f.Name, v.Type(), marshaler.Method(0).Name))
 		default:
-			hidden = f.Name
+			in.hide(f)
 		}
 	}
-	if err == nil && hidden != "" && (exact || !shown) {
-		return fmt.Errorf("JSON would drop the unexported field %s of %v", hidden, v.Type())
-	}
-	return err
 }
 
-func marshalsItself(t reflect.Type) bool {
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+func (in *inspection) walkFields(v reflect.Value, p position) {
+	fields := flatFields(v, p.addressable)
+	shown := slices.ContainsFunc(fields, func(f field) bool { return f.IsExported() || f.Anonymous || f.within != nil })
+	for _, f := range fields {
+		switch {
+		case !f.value.IsValid(): // it is behind a nil pointer
+		case f.name != "":
+			in.at(strconv.Quote(f.name), func() { in.walk(f.value, position{f.addressable, p.open}) })
+		case f.IsExported(), f.Anonymous:
+			in.hide(f)
+		case f.within != nil:
+			in.hide(*f.within)
+		case in.exact, !shown:
+			in.err = cmp.Or(in.err, fmt.Errorf("JSON would drop the unexported field %s of %v", f.Name, f.owner))
+		default:
+			in.hide(f)
+		}
+	}
+}
+
+// hide takes a field that the JSON lacks.
+func (in *inspection) hide(f field) {
+	if !in.exact {
+		if !f.value.IsZero() {
+			in.dropped = fmt.Sprintf("the field %s of %v", f.Name, f.owner)
+		}
+		return
+	}
+	text, err := canonicalOf(f.value.Addr().Interface())
+	if in.hiding++; err == nil && in.hiding > maxJSONDepth {
+		err = errors.New("it contains itself")
+	}
+	if err != nil {
+		in.err = cmp.Or(in.err, fmt.Errorf("JSON would drop the field %s of %v: %w", f.Name, f.owner, err))
+	}
+	in.at(f.route, func() {
+		in.note(&in.hidden, string(text))
+		in.walk(f.value, position{addressable: true})
+	})
+	in.hiding--
 }

@@ -1,10 +1,5 @@
 package digest
 
-import (
-	"encoding/json"
-	"errors"
-)
-
 // Operation names an operation of package httpidem.
 type Operation struct {
 	Caller        string // empty if all callers share their keys
@@ -60,29 +55,3 @@ const DefaultPrefix = "httpidem:"
 // purpose. If a service changes between IDEM and DEDUP, the server finds a record of the wrong kind
 // and returns an error, and the operation does not run again.
 func RecordKey(prefix, id string) string { return prefix + "{" + id + "}" }
-
-// OfRun returns the fingerprint of a call of run, which all languages share. value is nil, a string, a
-// []byte, or anything that becomes JSON.
-func OfRun(value any) (string, error) {
-	const domain = "hapax-run-v1"
-	switch value := value.(type) {
-	case nil:
-		return Of(domain, "none"), nil
-	case string:
-		return Of(domain, "text", value), nil
-	case []byte:
-		return Of(domain, "bytes", string(value)), nil
-	}
-	text, err := json.Marshal(value)
-	if err == nil {
-		err = CheckJSON(value, true)
-	}
-	if err != nil {
-		return "", err
-	}
-	canonical, ok := CanonicalJSON(text)
-	if !ok {
-		return "", errors.New("its JSON is ambiguous or too deep: pass a number with more than 15 digits as text")
-	}
-	return Of(domain, "json", string(canonical)), nil
-}

@@ -35,6 +35,6 @@ var registryMutations = []mutation{
 		" && r.pass && k != passing)", " && false)",
 		"settings.TestAMistakeNamesItsLineAndWhatIsRight", false},
 	{e7, "a fingerprint loses a private field", "internal/clientkit/digest/lossless.go",
-		"(exact || !shown)", "(!exact && !shown)",
+		"case in.exact, !shown:", "case !shown:",
 		"digest.TestAFingerprintLosesNoField", false},
 }

@@ -1,0 +1,105 @@
+package hapax
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"regexp"
+	"strconv"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/stored"
+)
+
+// Result is the value of an operation.
+type Result struct {
+	Value    json.RawMessage
+	Replayed bool // an earlier call ran the function
+}
+
+// Decode unmarshals the value. A number in an interface becomes a float64, unless that could change it: an
+// integer beyond 2^53 becomes an int64 or a uint64, and any other number with too many digits a json.Number.
+func (r Result) Decode(to any) error {
+	if !longNumber.Match(r.Value) || !json.Valid(r.Value) {
+		return json.Unmarshal(r.Value, to)
+	}
+	d := json.NewDecoder(bytes.NewReader(r.Value))
+	d.UseNumber()
+	err := d.Decode(to)
+	convertNumbers(reflect.ValueOf(to), map[any]bool{})
+	return err
+}
+
+var longNumber = regexp.MustCompile(`[0-9.]{16}`)
+
+// convertNumbers replaces each json.Number in an interface. The target may have had cycles before it was filled.
+func convertNumbers(v reflect.Value, seen map[any]bool) {
+	if k := v.Kind(); k == reflect.Pointer || k == reflect.Map {
+		place := [2]any{v.Type(), v.UnsafePointer()}
+		if seen[place] {
+			return
+		}
+		seen[place] = true
+	}
+	switch v.Kind() {
+	case reflect.Interface, reflect.Pointer:
+		if e := v.Elem(); v.Type() == reflect.TypeFor[any]() && v.CanSet() && e.IsValid() && e.Type() == reflect.TypeFor[json.Number]() {
+			v.Set(reflect.ValueOf(numberOf(e.String())))
+		} else {
+			convertNumbers(e, seen)
+		}
+	case reflect.Slice, reflect.Array:
+		for i := range v.Len() {
+			convertNumbers(v.Index(i), seen)
+		}
+	case reflect.Struct:
+		for f, value := range v.Fields() {
+			if f.IsExported() || f.Anonymous && reflect.Indirect(value).Kind() == reflect.Struct {
+				convertNumbers(value, seen)
+			}
+		}
+	case reflect.Map:
+		for key, item := range v.Seq2() {
+			settable := reflect.New(item.Type()).Elem()
+			settable.Set(item)
+			convertNumbers(settable, seen)
+			v.SetMapIndex(key, settable)
+		}
+	}
+}
+
+func numberOf(text string) any {
+	const maxExact = 1 << 53
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && (n > maxExact || n < -maxExact) {
+		return n
+	}
+	if n, err := strconv.ParseUint(text, 10, 64); err == nil && n > maxExact {
+		return n
+	}
+	if _, fits := digest.CanonicalJSON([]byte(text)); !fits {
+		return json.Number(text)
+	}
+	f, _ := strconv.ParseFloat(text, 64) // CanonicalJSON has parsed it
+	return f
+}
+
+func (c *Client) encodeValue(value any) ([]byte, error) {
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(value); err != nil {
+		return nil, err
+	}
+	dropped, err := digest.CheckValue(value)
+	if err != nil {
+		return nil, err
+	}
+	if text.Len() > stored.MaxBytes {
+		return nil, fmt.Errorf("its JSON has %d bytes, and the limit is %d", text.Len(), stored.MaxBytes)
+	}
+	if dropped != "" {
+		c.warnOnce("the value of Run comes back without " + dropped + ", because JSON drops that. If a field need not come back, tag it with `json:\"-\"`")
+	}
+	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), nil
+}
