@@ -41,11 +41,12 @@ type capture struct {
 	// streams is called once, when the response has become a stream.
 	streams func()
 
-	status  int         // 0 until the handler sets it
-	sent    http.Header // a copy of header from that moment
-	body    []byte
-	through bool  // the response is being sent, or the handler has the connection
-	failed  error // error of recordUnkept; nothing was sent
+	status    int         // 0 until the handler sets it
+	sent      http.Header // a copy of header from that moment
+	recovered bool        // the status is an error, and was set during a panic
+	body      []byte
+	through   bool  // the response is being sent, or the handler has the connection
+	failed    error // error of recordUnkept; nothing was sent
 }
 
 func newCapture(w http.ResponseWriter, c *Config, recordUnkept func(int, stored.Reason) error, streams func()) *capture {
@@ -91,7 +92,7 @@ func (c *capture) begin(status int) {
 	if c.status != 0 || informational {
 		return
 	}
-	c.status = status
+	c.status, c.recovered = status, status >= 400 && httpop.Panicking()
 	c.sent = c.Header().Clone()
 }
 

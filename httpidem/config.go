@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -22,14 +23,19 @@ type Config struct {
 	// Scope returns the identity of the caller, such as an account or a tenant. It must come
 	// from a verified authentication. The same key from two callers means two operations, and
 	// no caller gets another caller's response. If Scope returns an error or an empty string,
-	// the client gets 403, unless the error is a *Problem. The identity is part of the default label.
+	// the client gets 403, unless the error is a *Problem. After an outage, such as a refused connection
+	// or a timeout, it gets 503. The identity is part of the default label.
 	Scope func(*http.Request) (string, error)
+	// VerbatimScope accepts a scope that looks as if it had lost its id, such as "user:<nil>" or "user:". By
+	// default the client gets 403, because all callers without an id would share their responses.
+	VerbatimScope bool
 	// SharedScope replaces Scope and lets all callers share their keys. A caller who knows or
 	// guesses another caller's key and request can then read the response.
 	SharedScope bool
 
 	// Methods are the HTTP methods that need a key. Other requests pass through. Default: POST
-	// and PATCH.
+	// and PATCH. Inside a route of http.ServeMux for PUT or DELETE, the default also protects a request
+	// that has a key. Elsewhere it warns once of such a request.
 	Methods []string
 	// Optional lets requests without a key run without protection. Otherwise they get 400.
 	Optional bool
@@ -149,7 +155,12 @@ type Config struct {
 	// Observe, if set, is called with the result of each request that needs a key. It runs in
 	// the request's goroutine.
 	Observe func(*http.Request, Event)
+	// Log gets a line for each request without a caller, and one for each sign that protection is
+	// missing. Default: slog.Default().
+	Log *slog.Logger
 }
+
+func (c *Config) log() *slog.Logger { return cmp.Or(c.Log, slog.Default()) }
 
 // The limits and defaults of Config.
 const (

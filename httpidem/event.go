@@ -23,7 +23,8 @@ const (
 	// Refused: the key or the scope is missing, the key is malformed, the body is too long
 	// or unreadable, or Config.Admit has refused the key.
 	Refused
-	// Unavailable: the store did not answer, or too many responses wait for it. The handler did not run.
+	// Unavailable: the store did not answer, too many responses wait for it, or Config.Scope has met an
+	// outage. The handler did not run.
 	Unavailable
 	// Unprotected: the store was unreachable, and the handler ran without protection because of
 	// Config.FailOpen.
@@ -32,8 +33,8 @@ const (
 	Unrecorded
 	// Lost: the handler ran, but no longer owned the operation at its end.
 	Lost
-	// Aborted: the handler panicked, called runtime.Goexit or OutcomeUnknown, or sent less than it
-	// had announced.
+	// Aborted: the handler panicked, called runtime.Goexit or OutcomeUnknown, sent less than it
+	// had announced, or its response after Failed was not stored.
 	Aborted
 	// Unknown: the owner of the operation has died or aborted, in hold mode. The handler did not run.
 	Unknown

@@ -119,6 +119,7 @@ func TestModeIsNotChangedSilently(t *testing.T) {
 		wantReply(t, send(first, post("k", "a")), 200, "first", false)
 		wantProblem(t, httpop.StoreUnavailable, send(second, post("k", "a")))
 		assert.ErrorIs(t, events.first().Err, hapax.ErrBadRecord)
+		assert.ErrorContains(t, events.first().Err, "has a record of another mode")
 		wantReply(t, send(first, post("k", "a")), 200, "first", true)
 	}
 }

@@ -13,12 +13,8 @@ import (
 // request: with a problem, or by the handler because the request needs no key.
 func (q *request) identify() bool {
 	key, ok := q.key()
-	if !ok {
+	if !ok || !q.takeScope() {
 		return false
-	}
-	var err error
-	if q.scope, err = q.m.scope(q.r); err != nil {
-		return q.refuse(httpop.UnknownCaller, err) // the client must not see the reason
 	}
 	if q.m.Key == nil && !q.takeBody() {
 		return false
@@ -75,17 +71,6 @@ func (q *request) takeBody() bool {
 		return q.refuse(httpop.UnreadableBody, err)
 	}
 	return true
-}
-
-func (c *Config) scope(r *http.Request) (string, error) {
-	if c.SharedScope {
-		return "", nil
-	}
-	scope, err := c.Scope(r)
-	if err == nil && scope == "" {
-		err = errors.New("httpidem: the scope is empty")
-	}
-	return scope, err
 }
 
 // refuse sends p, or the Problem that a function of Config has returned. It returns false.

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
+	"sync"
 
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -15,11 +16,12 @@ import (
 //
 // The order of middleware matters. Handlers that authenticate, limit rates, compress, or answer
 // after a timeout (http.TimeoutHandler) must be outside. Handlers that convert errors to
-// responses must be inside. If an outer handler reads the body, it must put it back.
+// responses must be inside, and call [Failed]. If an outer handler reads the body, it must put it back.
 func New(b Backend, c Config) (func(http.Handler) http.Handler, error) {
 	if b == nil {
 		return nil, errors.New("httpidem: no backend")
 	}
+	methodsChosen := len(c.Methods) > 0
 	c, err := c.normal()
 	if err != nil {
 		return nil, err
@@ -30,7 +32,10 @@ func New(b Backend, c Config) (func(http.Handler) http.Handler, error) {
 	if c.Reconcile != nil && b.parts().mode == operation.Strict {
 		return nil, errors.New("httpidem: Config.Reconcile needs hold mode")
 	}
-	in := &instance{Config: c, backend: b, service: c.service(b.parts())}
+	in := &instance{Config: c, backend: b, service: c.service(b.parts()), methodsChosen: methodsChosen}
+	if c.Scope != nil && !c.mayCompareHost() {
+		in.hosts = new(recentHosts)
+	}
 	return func(next http.Handler) http.Handler { return &middleware{in, next} }, nil
 }
 
@@ -39,6 +44,10 @@ type instance struct {
 	Config
 	backend Backend
 	service *httpop.Service
+
+	methodsChosen bool         // the user has set Config.Methods
+	hosts         *recentHosts // nil unless one scope at two hosts needs a warning
+	warned        sync.Map
 }
 
 type middleware struct {
@@ -48,7 +57,7 @@ type middleware struct {
 
 // ServeHTTP implements http.Handler.
 func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !slices.Contains(m.Methods, r.Method) {
+	if !m.protects(r) {
 		m.next.ServeHTTP(w, r)
 		return
 	}
@@ -105,12 +114,22 @@ func (q *request) answer(op *operation.Operation, nested bool) {
 		q.observe(Unprotected, op.Err)
 		q.run(q.w, q.r)
 	case outcome == operation.Unavailable:
-		q.fail(Unavailable, op.Err, httpop.StoreUnavailable)
+		q.fail(Unavailable, q.explain(op.Err), httpop.StoreUnavailable)
 	case nested && outcome != operation.OutcomeUnknown:
 		q.fail(Unavailable, errNested, httpop.StoreUnavailable)
 	default:
 		q.fail(refusals[outcome], nil, httpop.Problems[outcome])
 	}
+}
+
+// explain logs an error of the store that lasts until the user changes the program.
+func (q *request) explain(err error) error {
+	explained := operation.OtherMode(digest.RecordKey(q.m.KeyPrefix, q.claim.ID), err)
+	if explained == nil {
+		return err
+	}
+	q.m.warnOnce(q.r, "mode", "gets 503, because "+explained.Error())
+	return explained
 }
 
 func (q *request) replay(result []byte) {

@@ -30,7 +30,7 @@ func FromContext(ctx context.Context) (op Operation, ok bool) {
 // running is an operation, and what its handler has said about it.
 type running struct {
 	Operation
-	undone, unknown atomic.Bool
+	undone, unknown, failed atomic.Bool
 }
 
 // NothingDone tells the middleware that the handler has had no effect. Its response is sent but not
@@ -42,6 +42,18 @@ type running struct {
 func NothingDone(ctx context.Context) {
 	if r, ok := ctx.Value(operationKey{}).(*running); ok {
 		r.undone.Store(true)
+	}
+}
+
+// Failed tells the middleware that the response is made of an error of the handler. Call it in the code that
+// turns errors into responses. The handler may have had its effect before the error, so the response never frees
+// the key. If its status is stored, such as 402, retries get it. After any other, such as 429, and in hold mode
+// after 5xx, the outcome is unknown. So it is if no response is written. [NothingDone] still frees the key.
+//
+// The adapters for gin and echo call Failed. A response that is written during a panic counts so without a call.
+func Failed(ctx context.Context) {
+	if r, ok := ctx.Value(operationKey{}).(*running); ok {
+		r.failed.Store(true)
 	}
 }
 

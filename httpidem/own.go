@@ -18,6 +18,7 @@ type owned struct {
 	running running
 	out     *capture
 	ending  operation.Outcome // set when the operation has ended; the handler may still be running
+	silent  bool              // the handler has returned without a response
 }
 
 // own runs the handler and stores its response. The handler's context does not end when the
@@ -76,6 +77,7 @@ func (o *owned) ended() {
 		return
 	}
 	why := stored.Aborted
+	o.silent = out.status == 0
 	if !out.cutShort(o.r.Method) {
 		out.finish(o.r.Method)
 		why = o.whyNotStored(out.status)
@@ -106,12 +108,20 @@ func (o *owned) whyNotStored(status int) stored.Reason {
 		return stored.Aborted
 	case o.running.undone.Load():
 		return stored.NeverRan
+	case status != 0 && (o.running.failed.Load() || o.out.recovered) && !o.storesFailure(status):
+		return stored.Aborted
 	case status == 0 || o.stores(status):
 		return 0
 	case status < 200 && o.op.Mode == operation.Hold: // no answer says that nothing was done
 		return stored.Aborted
 	}
 	return stored.Excluded
+}
+
+// storesFailure reports whether a response that was made of an error ends the operation. It never frees the key (E1).
+// Only hold mode can leave a 5xx to a reconciler. Lease mode would run the handler again.
+func (o *owned) storesFailure(status int) bool {
+	return !o.silent && o.stores(status) && (status < 500 || o.op.Mode != operation.Hold)
 }
 
 func (o *owned) stores(status int) bool {

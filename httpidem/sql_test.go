@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -106,6 +107,18 @@ func TestSQLFails(t *testing.T) {
 			assert.Equal(t, test.ran, strings.Join(ran, " "))
 		})
 	}
+}
+
+// The bubble fails if a goroutine still tries to store the response.
+func TestNoGoroutineOutlivesTheDatabase(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &failingDB{}
+		db := sql.OpenDB(f)
+		h, _ := wrapIn(t, NewSQL(db, Postgres, "").Hold(), Config{}, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { f.failures = 1000 }))
+		wantProblem(t, httpop.NotRecorded, send(h, post("k", "a")))
+		require.NoError(t, db.Close())
+		time.Sleep(5 * time.Second) // the longest pause between two calls
+	})
 }
 
 // refusal is an error of PostgreSQL with this code.

@@ -4,14 +4,22 @@
 // handler's error to the outer middleware, so the stored response would not be the one that
 // echo creates from the error.
 //
+// An error never frees the key, because the handler may have had its effect: see [httpidem.Failed]. The
+// exception is an HTTP error of echo whose status the client gets. That is the handler's own answer.
+//
 // Config.Scope only sees the http.Request. Put the caller into the request's context, or read
 // the request's headers. Values from echo.Context.Set are not visible there.
 package echoidem
 
 import (
+	"context"
+	"errors"
 	"net/http"
+	"reflect"
 
 	"github.com/labstack/echo/v5"
+
+	"github.com/hapaxkv/hapax/httpidem"
 )
 
 // Middleware adapts the result of httpidem.New. If a handler that runs as an operation returns
@@ -30,14 +38,41 @@ func Middleware(once func(http.Handler) http.Handler) echo.MiddlewareFunc {
 					err = next(c) // the request does not run as an operation
 					return
 				}
-				c.SetResponse(echo.NewResponse(w, c.Echo().Logger))
+				response := echo.NewResponse(w, c.Echo().Logger)
+				c.SetResponse(response)
 				defer c.SetResponse(outerResponse)
 				if failed := next(c); failed != nil {
-					c.Echo().HTTPErrorHandler(c, failed)
+					handleError(r.Context(), c, response, failed)
 				}
 			})
 			once(rest).ServeHTTP(outerResponse, outerRequest)
 			return err
 		}
 	}
+}
+
+func handleError(ctx context.Context, c *echo.Context, response *echo.Response, err error) {
+	succeeded := response.Committed && response.Status < http.StatusBadRequest
+	c.Echo().HTTPErrorHandler(c, err)
+	switch {
+	case errors.Is(err, http.ErrBodyNotAllowed): // the status is whole without its body
+	case succeeded: // something has failed after the response, such as the commit of a transaction
+		httpidem.OutcomeUnknown(ctx)
+	case !isOwnAnswer(err, response.Status):
+		httpidem.Failed(ctx)
+	}
+}
+
+// isOwnAnswer reports whether err is an HTTP error of echo with this status. The error of a provider's client may
+// have the method StatusCode too. Some of echo's types are not exported, so this compares the package.
+func isOwnAnswer(err error, status int) bool {
+	var coded echo.HTTPStatusCoder
+	if !errors.As(err, &coded) || coded.StatusCode() != status {
+		return false
+	}
+	t := reflect.TypeOf(coded)
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return t.PkgPath() == reflect.TypeFor[echo.HTTPError]().PkgPath()
 }

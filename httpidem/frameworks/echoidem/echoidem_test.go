@@ -1,6 +1,7 @@
 package echoidem_test
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -62,4 +63,35 @@ func TestErrorsOfOthersGoOut(t *testing.T) {
 		assert.Equal(t, 418, w.Code)
 		assert.Equal(t, wantErr, seen != nil, method)
 	}
+}
+
+func TestSituationsOfEcho(t *testing.T) {
+	routertest.Situations(t, func(app routertest.App) http.Handler {
+		router := echo.New()
+		var own []echo.MiddlewareFunc
+		if app.OnRouter {
+			router.Use(echoidem.Middleware(app.Once))
+		}
+		if app.OnHandler {
+			own = append(own, echoidem.Middleware(app.Once))
+		}
+		if app.CommitFails {
+			own = append(own, func(next echo.HandlerFunc) echo.HandlerFunc {
+				return func(c *echo.Context) error { return errors.Join(next(c), errors.New("the commit has failed")) }
+			})
+		}
+		if app.ErrorStatus != 0 {
+			router.HTTPErrorHandler = func(c *echo.Context, err error) { c.String(app.ErrorStatus, err.Error()) }
+		}
+		router.Group("/api").Add(app.Method, "/pay", func(c *echo.Context) error {
+			status, text, err := app.Pay(c.Request())
+			if code, ok := errors.AsType[routertest.HTTPError](err); ok {
+				return map[routertest.HTTPError]error{404: echo.NewHTTPError(404, "no order"), 429: echo.ErrTooManyRequests}[code]
+			} else if err != nil {
+				return err
+			}
+			return c.String(status, text)
+		}, own...)
+		return router
+	}, nil)
 }

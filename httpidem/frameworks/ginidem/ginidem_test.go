@@ -1,6 +1,7 @@
 package ginidem_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -97,4 +98,55 @@ func TestStreamEndsWhenItsClientLeaves(t *testing.T) {
 	r := httptest.NewRequestWithContext(ctx, "POST", "/", strings.NewReader("a"))
 	r.Header.Set(httpidem.KeyHeader, "k")
 	router.ServeHTTP(httptest.NewRecorder(), r)
+}
+
+func TestSituationsOfGin(t *testing.T) {
+	gin.SetMode(gin.TestMode)
+	for _, errorHandler := range []string{"inside", "outside", "recovers"} {
+		t.Run(errorHandler, func(t *testing.T) {
+			routertest.Situations(t, func(app routertest.App) http.Handler { return application(app, errorHandler) }, nil)
+		})
+	}
+}
+
+func application(app routertest.App, errorHandler string) http.Handler {
+	router := gin.New()
+	var own []gin.HandlerFunc
+	render := func(c *gin.Context) {
+		if c.Next(); len(c.Errors) > 0 && app.ErrorStatus != 0 {
+			c.String(app.ErrorStatus, c.Errors.String())
+		}
+	}
+	if errorHandler == "outside" {
+		router.Use(render)
+	}
+	if app.OnRouter {
+		router.Use(ginidem.Middleware(app.Once))
+	}
+	if app.OnHandler {
+		own = append(own, ginidem.Middleware(app.Once))
+	}
+	switch errorHandler {
+	case "inside":
+		own = append(own, render)
+	case "recovers":
+		own = append(own, gin.CustomRecoveryWithWriter(nil, func(c *gin.Context, _ any) { c.Status(cmp.Or(app.ErrorStatus, 500)) }))
+	}
+	if app.CommitFails {
+		own = append(own, func(c *gin.Context) { c.Next(); c.AbortWithError(500, errors.New("the commit has failed")) })
+	}
+	router.Group("/api").Handle(app.Method, "/pay", append(own, func(c *gin.Context) {
+		status, text, err := app.Pay(c.Request)
+		switch code, ok := errors.AsType[routertest.HTTPError](err); {
+		case ok && app.ErrorStatus == 0:
+			c.AbortWithError(int(code), err)
+		case err != nil && errorHandler == "recovers":
+			panic(err)
+		case err != nil:
+			c.Error(err)
+		default:
+			c.String(status, text)
+		}
+	})...)
+	return router
 }

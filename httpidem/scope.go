@@ -1,0 +1,103 @@
+package httpidem
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+	"github.com/hapaxkv/hapax/internal/sqltable"
+)
+
+// takeScope returns false if it has refused the request. Only the log gets the reason, not the client.
+func (q *request) takeScope() bool {
+	if q.m.SharedScope {
+		return true
+	}
+	var err error
+	q.scope, err = q.m.Scope(q.r)
+	switch _, own := errors.AsType[*Problem](err); {
+	case own:
+		return q.refuse(httpop.UnknownCaller, err)
+	case isOutage(err):
+		q.m.log().ErrorContext(q.r.Context(), "httpidem: "+nameOf(q.r)+" gets 503, because Config.Scope has met an outage", "error", err)
+		q.fail(Unavailable, err, httpop.StoreUnavailable)
+		return false
+	case err != nil:
+	case q.scope == "":
+		err = errors.New("httpidem: the scope is empty")
+	case !q.m.VerbatimScope && digest.LostID(q.scope) != "":
+		err = fmt.Errorf("httpidem: the scope has %s in place of an id, so callers without one would get each other's responses. "+
+			"Return an error if the id is missing. If the scope is right, set Config.VerbatimScope", digest.LostID(q.scope))
+	default:
+		q.compareHost()
+		return true
+	}
+	q.m.log().WarnContext(q.r.Context(), "httpidem: "+nameOf(q.r)+" gets 403, because Config.Scope has returned no caller", "error", err)
+	return q.refuse(httpop.UnknownCaller, err)
+}
+
+// isOutage reports whether an error says nothing about the caller. After 403, a client would give up
+// an operation that may have run.
+func isOutage(err error) bool {
+	if err == nil {
+		return false
+	}
+	// The states of SQL for a failed connection, a lack of resources, a cancelled statement and a shutdown.
+	state := sqltable.State(err)
+	if strings.HasPrefix(state, "08") || strings.HasPrefix(state, "53") || strings.HasPrefix(state, "57") {
+		return true
+	}
+	if request, ok := errors.AsType[*url.Error](err); ok && request.Op != "parse" {
+		return true
+	}
+	if network, ok := errors.AsType[net.Error](err); ok && network.Timeout() {
+		return true
+	}
+	return errors.As(err, new(*net.OpError)) || errors.As(err, new(*net.DNSError)) || leader.Unconnected(err) || leader.Changes(err) ||
+		slices.ContainsFunc(outages, func(outage error) bool { return errors.Is(err, outage) })
+}
+
+var outages = []error{
+	context.DeadlineExceeded, syscall.ECONNREFUSED, syscall.ECONNRESET, driver.ErrBadConn, sql.ErrConnDone, hapax.ErrUncertain, hapax.ErrStoreUnavailable,
+}
+
+// recentHosts has 32 bits of the hash of a scope, and 32 of its host, for some recent callers. It needs no lock.
+type recentHosts [1024]atomic.Uint64
+
+var hostSeed = maphash.MakeSeed()
+
+// compareHost only warns: two hosts may be two tenants, or two names of one service that a retry may use.
+func (q *request) compareHost() {
+	hosts := q.m.hosts
+	if hosts == nil {
+		return
+	}
+	scope := maphash.String(hostSeed, q.scope)
+	now := scope>>32<<32 | maphash.String(hostSeed, q.r.Host)>>32
+	if before := hosts[scope%uint64(len(hosts))].Swap(now); before != now && before>>32 == now>>32 {
+		q.m.warnOnce(q.r, "hosts", "has a scope that was also seen at another host. If each host has its own users, "+
+			"they get each other's responses: return the host from Config.Scope too")
+	}
+}
+
+// mayCompareHost reports whether the user may have made the host a part of the fingerprint.
+func (c *Config) mayCompareHost() bool {
+	return c.Route != nil || c.Fingerprint != nil ||
+		slices.ContainsFunc(c.FingerprintHeaders, func(name string) bool { return strings.HasSuffix(name, "-Host") })
+}
+
+func nameOf(r *http.Request) string { return r.Method + " " + r.URL.EscapedPath() }

@@ -1,0 +1,119 @@
+package httpidem_test
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/httpidem"
+	"github.com/hapaxkv/hapax/internal/testkit/routertest"
+)
+
+// shop is a service whose log a test can read.
+type shop struct {
+	http.Handler
+	log  strings.Builder
+	runs int
+}
+
+func newShop(t *testing.T, b httpidem.Backend, c httpidem.Config, respond http.HandlerFunc) *shop {
+	s := &shop{}
+	c.Log = slog.New(slog.NewTextHandler(&s.log, nil))
+	once, err := httpidem.New(b, c)
+	require.NoError(t, err)
+	s.Handler = once(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.runs++; respond(w, r) }))
+	return s
+}
+
+func (s *shop) status(method, target string) int {
+	r, w := httptest.NewRequest(method, target, strings.NewReader("{}")), httptest.NewRecorder()
+	r.Header.Set(httpidem.KeyHeader, "k")
+	s.ServeHTTP(w, r)
+	return w.Code
+}
+
+func scoped(scope string, err error) httpidem.Config {
+	return httpidem.Config{Scope: func(*http.Request) (string, error) { return scope, err }}
+}
+
+func succeed(http.ResponseWriter, *http.Request) {}
+
+func TestAScopeWithALostIDIsRefused(t *testing.T) {
+	callers := routertest.ReadTable(t).Callers
+	status := func(scope string, verbatim bool) int {
+		c := scoped(scope, nil)
+		c.VerbatimScope = verbatim
+		return newShop(t, httpidem.MemoryHold(), c, succeed).status("POST", "/")
+	}
+	require.NotEmpty(t, callers.Words.Go)
+	for _, word := range callers.Words.Go {
+		for _, form := range callers.Refused {
+			scope := strings.ReplaceAll(form, "$", word)
+			require.Equal(t, []int{403, 200}, []int{status(scope, false), status(scope, true)}, scope)
+		}
+	}
+	for _, scope := range callers.Accepted {
+		require.Equal(t, 200, status(scope, false), scope)
+	}
+	require.Equal(t, 403, status("", true))
+}
+
+type sqlError string
+
+func (e sqlError) Error() string    { return string(e) }
+func (e sqlError) SQLState() string { return string(e) }
+
+func TestOnlyAnOutageInScopeGets503(t *testing.T) {
+	for want, errs := range map[int][]error{
+		503: {
+			context.DeadlineExceeded, os.ErrDeadlineExceeded, driver.ErrBadConn, &net.DNSError{}, sqlError("57P03"), sqlError("53300"),
+			&url.Error{Op: "Get", Err: io.EOF}, &net.OpError{Op: "read", Err: io.EOF},
+		},
+		403: {sql.ErrNoRows, io.ErrUnexpectedEOF, sqlError("22P02"), &url.Error{Op: "parse", Err: errors.New("no URL")}},
+		401: {&httpidem.Problem{Status: 401}},
+	} {
+		for _, err := range errs {
+			s := newShop(t, httpidem.MemoryHold(), scoped("ann", fmt.Errorf("users: %w", err)), succeed)
+			require.Equal(t, want, s.status("POST", "/"), err)
+			require.Zero(t, s.runs)
+		}
+	}
+}
+
+func TestOneScopeAtTwoHostsGetsOneWarning(t *testing.T) {
+	s := newShop(t, httpidem.MemoryHold(), scoped("1", nil), succeed)
+	for i, host := range []string{"a", "a", "b", "c"} {
+		s.status("POST", "http://"+host+".example/")
+		require.Equal(t, i/2, strings.Count(s.log.String(), "another host"))
+	}
+}
+
+func TestChosenMethodsNeedNoWarning(t *testing.T) {
+	for warnings, methods := range [][]string{{"POST"}, nil} {
+		s := newShop(t, httpidem.MemoryHold(), httpidem.Config{SharedScope: true, Methods: methods}, succeed)
+		s.status("PUT", "/a")
+		s.status("PUT", "/b")
+		require.Equal(t, warnings, strings.Count(s.log.String(), "\n"))
+	}
+}
+
+func TestAStored5xxAfterFailedDoesNotRunAgainInLeaseMode(t *testing.T) {
+	s := newShop(t, httpidem.MemoryLease(), httpidem.Config{SharedScope: true, Profile: httpidem.Stripe}, func(w http.ResponseWriter, r *http.Request) {
+		httpidem.Failed(r.Context())
+		w.WriteHeader(500)
+	})
+	require.Equal(t, []int{500, 500, 1}, []int{s.status("POST", "/"), s.status("POST", "/"), s.runs})
+}
