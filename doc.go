@@ -5,6 +5,8 @@
 //	pay := func(ctx context.Context, op *hapax.Operation) (any, error) { return charge(ctx, op.ID, 5) }
 //	result, err := once.Run(ctx, "order-7", pay, hapax.RunOptions{Fingerprint: map[string]int{"amount": 5}})
 //
+// docs/run.md describes Run. Package hapaxtest has a store for unit tests of such code.
+//
 // The other methods are the commands that only a Hapax server has: IDEM, ONCE, LIMIT and DEDUP.
 //
 //	owner := hapax.NewToken()
@@ -34,9 +36,9 @@
 // Options: otherwise go-redis ignores the context's deadline while a command is running, and
 // gives up on a silent server only after ReadTimeout.
 //
-// Only Run starts goroutines. A Client knows which keys it runs, how many calls wait in the server, and
-// what the server can do. So create one [Client] for each go-redis client. It is safe for
-// concurrent use. Connection pools, timeouts, TLS and the RESP version are those of the go-redis client.
+// Only Run starts goroutines, and [Client.Close] ends them. A Client knows which keys it runs, how many
+// calls wait in the server, and what the server can do. So create one [Client] for each go-redis client. It is
+// safe for concurrent use. Connection pools, timeouts, TLS and the RESP version are those of the go-redis client.
 //
 // Keys and all other string arguments may contain any bytes. Durations are sent in whole
 // milliseconds, rounded up.
