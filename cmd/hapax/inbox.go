@@ -42,7 +42,7 @@ func inboxCommand() *cobra.Command {
 	cmd.Long = inboxHelp
 	where := addStoreFlags(cmd)
 	cmd.AddCommand(inboxStatus(where), inboxList(where), inboxShow(where), inboxPause(where, true), inboxPause(where, false), inboxSend())
-	cmd.AddCommand(inboxRetry(where), inboxDrop(where), inboxErase(where), inboxMove(where))
+	cmd.AddCommand(inboxRetry(where), inboxDrop(where), inboxErase(where), inboxMove(where), inboxDowngrade(where))
 	return cmd
 }
 

@@ -45,6 +45,9 @@ type Store interface {
 	// SetPaused stops or resumes the deliveries of all gateways. Those that run go on, and events are still accepted.
 	// It returns ErrNoRoute if the route has no inbox.
 	SetPaused(ctx context.Context, route string, paused bool) error
+	// MergeLanes puts all waiting events into the plain queues, where a release without lanes looks for them. They keep
+	// their due times and their order. It works in short steps.
+	MergeLanes(ctx context.Context, route string) error
 }
 
 // Compare these errors with errors.Is. After each of them, nothing was changed.

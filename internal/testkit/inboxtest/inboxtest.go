@@ -39,6 +39,7 @@ func Run(t *testing.T, store inbox.Store) {
 		"a running event is shown and dropped": running,
 		"turns take what Pick chooses":         picks,
 		"more lanes than a turn looks at":      manyLanes,
+		"lanes are merged for a downgrade":     mergeLanes,
 		"tidy":                                 tidy,
 	} {
 		t.Run(name, func(t *testing.T) { test(Open(t, store)) })
