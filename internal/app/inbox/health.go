@@ -10,7 +10,9 @@ import (
 //
 //   - A queue whose deliveries succeed may have nearly all places.
 //   - Queues whose deliveries hang leave places for the others.
+//   - If as many lanes hang as there are places, the next unknown one will probably hang too. Some places are then kept for proven queues.
 //   - A queue whose retries fail gets one at a time, with a pause. Each success pays for two more, which need not be due.
+//   - Queues whose deliveries crash the service come last after an outage.
 //   - While nothing succeeds, one retry is taken early now and then. After an outage, each queue gets one.
 type health struct {
 	rules     Rules
@@ -19,6 +21,9 @@ type health struct {
 	successes int
 	ticks     int
 	crowded   time.Time // until then, the queues that succeed need the places
+
+	lastDown  time.Time
+	tolerated int // a queue with more crashes than this waits while others have work, until the service has been up for a while
 
 	failingSince time.Time // the first failure of a new event since the last success
 	lastProbe    time.Time
@@ -30,7 +35,9 @@ type queueHealth struct {
 	served          int  // the value of health.ticks when a delivery last began
 	hung            bool // the last delivery took long, and is not known to have succeeded
 	succeeded       time.Time
-	success         int // the value of health.successes then
+	success         int  // the value of health.successes then
+	unanswered      bool // the last delivery, since the service was last unreachable
+	crashes         int  // how often the service was unreachable after such a delivery, since the last answer
 
 	// For retries:
 	failed      bool // the last one
@@ -46,10 +53,11 @@ type queueHealth struct {
 }
 
 const (
-	hangTime   = time.Second
-	trustTime  = time.Second
-	memoryTime = time.Hour // for a queue without a delivery or a retry
-	mostQueues = 1000      // bounds the memory, and the size of a turn
+	hangTime    = time.Second
+	trustTime   = time.Second
+	memoryTime  = time.Hour // for a queue without a delivery or a retry
+	mostCrashes = 6
+	mostQueues  = 1000 // bounds the memory, and the size of a turn
 )
 
 func newHealth(r Rules) health {
@@ -103,6 +111,10 @@ func (h *health) limits(now time.Time) Limits {
 	if now.Before(h.crowded) {
 		l.Hung, l.Share = max(1, places/4), max(1, places/8)
 	}
+	if spare := max(1, places/8); places >= fewestForASpare && h.hungLanes() >= places {
+		l.Unproven, l.Hung = places-spare, min(l.Hung, places*3/4-spare)
+		h.queue(now, Requested) // so that it gets a rule
+	}
 	type hungRule struct {
 		QueueRule
 		served int
@@ -126,15 +138,27 @@ func (h *health) limits(now time.Time) Limits {
 	return l
 }
 
+func (h *health) hungLanes() (lanes int) {
+	for name, q := range h.queues {
+		if q.hung && !name.IsRetry() {
+			lanes++
+		}
+	}
+	return lanes
+}
+
 func (h *health) ruleFor(now time.Time, name Queue, q *queueHealth, l Limits) QueueRule {
 	if q.credit > 0 && !q.hung && now.After(q.creditUntil) { // a hung queue may wait long for a place
 		q.credit = 0
 	}
 	rule := QueueRule{Queue: name, Most: l.Share, Hung: q.hung}
+	rule.Proven = l.Unproven > 0 && !q.hung && (q.success > 0 || name == Requested)
 	if q.credit > 0 && name.mayBeEarly() {
 		rule.Early = q.credit
 	}
 	switch {
+	case name != Requested && q.crashes > h.tolerated && now.Sub(h.lastDown) < time.Duration(q.crashes-1)*min(h.probePause(), longestDownPause):
+		rule.Most = 0
 	case q.failed && q.credit == 0 && now.Before(q.restUntil):
 		rule.Most = 0
 	case q.failed && q.credit <= 1:
@@ -216,6 +240,7 @@ func (h *health) endsOutage(now time.Time, since *time.Time) bool {
 func (h *health) succeed(now time.Time, d Delivery) {
 	h.successes++
 	q := h.queue(now, d.Queue)
+	q.unanswered, q.crashes = false, 0
 	q.hung, q.failed, q.succeeded, q.success, q.revivals = false, false, now, h.successes, 0
 	if d.Queue.IsRetry() {
 		h.grant(now, q, min(q.credit+2, 2*h.rules.Concurrency))
@@ -241,9 +266,15 @@ func (h *health) succeed(now time.Time, d Delivery) {
 }
 
 // fail notes a request that the service has got, and what becomes of its event.
-func (h *health) fail(now time.Time, d Delivery, took time.Duration, report Report) {
+func (h *health) fail(now time.Time, d Delivery, a Attempt, report Report) {
 	q := h.queue(now, d.Queue)
-	if q.hung = took >= hangTime; q.hung && report.State == Waiting {
+	if q.unanswered = a.Status == 0; !q.unanswered {
+		q.crashes = 0
+	} else if report.State == Waiting { // the event takes the suspicion along, with this delivery counted
+		next := h.queue(now, report.Queue)
+		next.crashes = max(next.crashes, min(q.crashes+1, mostCrashes))
+	}
+	if q.hung = a.Took >= hangTime; q.hung && report.State == Waiting {
 		h.queue(now, report.Queue).hung = true
 	}
 	if d.Queue.IsRetry() {
@@ -261,7 +292,16 @@ func (h *health) fail(now time.Time, d Delivery, took time.Duration, report Repo
 }
 
 // miss notes that the service was unreachable. That says nothing about the queue, however long it took.
+//
+// Any delivery without an answer may have crashed the service. Most of them only ran at that moment, so one crash is
+// tolerated. The innocent queues get an answer sooner or later, and the count of the guilty one grows.
 func (h *health) miss(now time.Time, d Delivery) {
+	h.tolerated = 1
+	for _, q := range h.queues {
+		if q.unanswered {
+			q.unanswered, q.crashes = false, min(q.crashes+1, mostCrashes)
+		}
+	}
 	if h.queue(now, d.Queue).hung = false; h.failingSince.IsZero() {
 		h.failingSince = now
 	}

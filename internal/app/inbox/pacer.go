@@ -57,6 +57,7 @@ type span struct{ from, to time.Time }
 const (
 	longestDelay        = 10 * time.Minute
 	longestBlockedDelay = time.Minute // an operator may resolve the outcome at any time
+	longestRetryAfter   = time.Hour   // milliseconds or a Unix time in that header must not hold up an event and its order for days
 	longestDownPause    = 5 * time.Second
 	shortPause          = time.Second
 )
@@ -82,6 +83,9 @@ func (p *Pacer) Down() bool {
 func (p *Pacer) Limits(now time.Time) Limits {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.down {
+		p.lastDown = now
+	}
 	l := p.limits(now)
 	if l.Cursor, l.Down = p.cursor, p.down; now.Before(p.notBefore) {
 		l.Running = 0
@@ -107,6 +111,9 @@ func (p *Pacer) Took(now time.Time, w Work) (next time.Duration) {
 	}
 	if now.Before(p.notBefore) {
 		return p.notBefore.Sub(now)
+	}
+	if len(w.Running) == 0 { // no better event waits
+		p.tolerated++
 	}
 	next = w.Next
 	for _, name := range w.RetryQueues {
@@ -186,7 +193,7 @@ func (p *Pacer) Report(now time.Time, d Delivery, r Result, jitter float64) Repo
 		}
 		p.charge(&report, delay, r)
 		p.reached()
-		p.fail(now, d, r.Attempt.Took, report)
+		p.fail(now, d, r.Attempt, report)
 	}
 	if p.down && r.Attempt.At.IsZero() && r.Outcome != Stalled { // this event could not show whether the service is back
 		p.notBefore = time.Time{}
@@ -205,7 +212,7 @@ func (p *Pacer) charge(report *Report, delay time.Duration, r Result) {
 	progress := &report.Progress
 	progress.Failures, progress.Spent = progress.Failures+1, progress.Spent+r.Attempt.Took
 	if left := p.rules.RetryFor - progress.Spent; left >= time.Millisecond { // the store keeps whole milliseconds
-		report.Delay = max(min(delay, left), min(r.RetryAfter, p.rules.RetryFor))
+		report.Delay = max(min(delay, left), min(r.RetryAfter, longestRetryAfter, p.rules.RetryFor))
 		progress.Spent += report.Delay
 	} else {
 		report.State, report.Delay = Dead, 0

@@ -58,6 +58,7 @@ type Limits struct {
 	Retries  int           // how many of them retries may have
 	Hung     int           // how many hung queues may have. Their retries may have half of that
 	Share    int           // how many one queue without a rule may have. With 0, no queue and no lane is limited
+	Unproven int           // how many places the queues that are not Proven may have; 0 for all
 	Interval time.Duration // between two events; 0 for none
 	Down     bool          // the service is unreachable, so the turn takes at most one event. Status shows it after a report
 	Rules    []QueueRule   // the hung queues are served in this order
@@ -71,6 +72,7 @@ type QueueRule struct {
 	Early   int  // while it has fewer places than this, its events need not be due
 	Trusted bool // its deliveries succeed. Any other queue leaves as many places free as it has
 	Hung    bool
+	Proven  bool // it has succeeded, and does not hang now
 }
 
 // Cursor lets the queues take turns.
@@ -176,6 +178,7 @@ type places struct {
 	Limits
 	ranks                           map[Queue]int // in Rules
 	all, retries, hung, hungRetries int
+	unproven                        int
 	ofQueue                         map[Queue]int
 	ofLane, retriesOfLane           map[string]int
 }
@@ -202,6 +205,9 @@ func (p *places) add(q Queue) {
 	p.all++
 	p.ofQueue[q]++
 	p.ofLane[q.Lane()]++
+	if !p.rule(q).Proven {
+		p.unproven++
+	}
 	hung := p.rule(q).Hung
 	if hung {
 		p.hung++
@@ -214,9 +220,10 @@ func (p *places) add(q Queue) {
 	}
 }
 
+const fewestForASpare = 4 // with fewer places, a spare one would cost too much of the rate
+
 // allow reports whether q may have one of the free places.
 func (p *places) allow(q Queue) bool {
-	const fewestForASpare = 4 // with fewer places, a spare one would cost too much of the rate
 	rule, has, free := p.rule(q), p.ofQueue[q], p.Running-p.all
 	if q.IsRetry() {
 		has, free = p.retriesOfLane[q.Lane()], min(free, p.Retries-p.retries) // its two queues count together
@@ -225,6 +232,8 @@ func (p *places) allow(q Queue) bool {
 	case free <= 0 || p.Share == 0:
 		return free > 0
 	case p.Running >= fewestForASpare && p.ofLane[q.Lane()] >= p.Running-1: // even a trusted lane can begin to hang
+		return false
+	case !rule.Proven && p.Unproven > 0 && p.unproven >= p.Unproven:
 		return false
 	case rule.Hung && (p.hung >= p.Hung || q.IsRetry() && p.hungRetries >= max(1, p.Hung/2)):
 		return false

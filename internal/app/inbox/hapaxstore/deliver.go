@@ -43,10 +43,10 @@ func (s *Store) Exchange(ctx context.Context, route string, t inbox.Turn) (inbox
 func argumentsOf(t inbox.Turn) []any {
 	args := []any{
 		t.Worker, t.Number, t.Lease.Microseconds(), t.EraseDelivered, t.Interval.Microseconds(), t.Down,
-		t.Running, t.Retries, t.Hung, t.Share, string(t.Cursor.New), string(t.Cursor.Retry), t.Cursor.Group, len(t.Rules),
+		t.Running, t.Retries, t.Hung, t.Share, t.Unproven, string(t.Cursor.New), string(t.Cursor.Retry), t.Cursor.Group, len(t.Rules),
 	}
 	for _, r := range t.Rules {
-		args = append(args, string(r.Queue), r.Most, r.Early, r.Trusted, r.Hung)
+		args = append(args, string(r.Queue), r.Most, r.Early, r.Trusted, r.Hung, r.Proven)
 	}
 	args = append(args, len(t.Holding))
 	for _, id := range t.Holding {

@@ -8,11 +8,11 @@ local function number() return tonumber(argument()) end
 
 local me, turn, lease, erases = argument(), number(), number(), number() == 1
 local interval, down = number(), number() == 1
-local limits = {running = number(), retries = number(), hung = number(), share = number(), rules = {}}
+local limits = {running = number(), retries = number(), hung = number(), share = number(), unproven = number(), rules = {}}
 local cursor = {argument(), argument(), number()}
 for rank = 1, number() do
   local queue = argument()
-  limits.rules[queue] = {rank = rank, most = number(), early = number(), trusted = number() == 1, hung = number() == 1}
+  limits.rules[queue] = {rank = rank, most = number(), early = number(), trusted = number() == 1, hung = number() == 1, proven = number() == 1}
 end
 
 -- A worker that holds nothing has no entry, so that a turn without work writes nothing.

@@ -33,13 +33,14 @@ end
 
 -- pick calls take for up to most events, and moves the cursor. It returns the time until a retry is due or 0, and the queues of retries.
 local function pick(limits, cursor, running, most, take)
-  local default = {most = limits.share, early = 0}
+  local default, unproven = {most = limits.share, early = 0}, 0
   local all, retries, hung, hungRetries, ofQueue, ofLane, retriesOfLane = 0, 0, 0, 0, {}, {}, {}
   local function rule(queue) return limits.rules[queue] or default end
   local function laneOf(queue) return string.match(queue, ':([^:]*)') or '' end
 
   local function add(queue)
     all, ofQueue[queue], ofLane[laneOf(queue)] = all + 1, (ofQueue[queue] or 0) + 1, (ofLane[laneOf(queue)] or 0) + 1
+    if not rule(queue).proven then unproven = unproven + 1 end
     if rule(queue).hung then hung = hung + 1 end
     if isRetry(queue) then retries, retriesOfLane[laneOf(queue)] = retries + 1, (retriesOfLane[laneOf(queue)] or 0) + 1 end
     if isRetry(queue) and rule(queue).hung then hungRetries = hungRetries + 1 end
@@ -50,6 +51,7 @@ local function pick(limits, cursor, running, most, take)
     if isRetry(queue) then has, free = retriesOfLane[laneOf(queue)] or 0, math.min(free, limits.retries - retries) end
     if free <= 0 or limits.share == 0 then return free > 0 end
     if limits.running >= 4 and (ofLane[laneOf(queue)] or 0) >= limits.running - 1 then return false end
+    if not rule(queue).proven and limits.unproven > 0 and unproven >= limits.unproven then return false end
     if rule(queue).hung and (hung >= limits.hung or isRetry(queue) and hungRetries >= math.max(1, math.floor(limits.hung / 2))) then return false end
     return (ofQueue[queue] or 0) < rule(queue).most and (rule(queue).trusted or has < free)
   end
