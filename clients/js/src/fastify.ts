@@ -16,7 +16,7 @@ import {
   sentLines,
   toHeaderMap,
 } from './http/node.js';
-import { warn } from './options.js';
+import { warn, warnOnce } from './options.js';
 import { type HeaderMap, Reason, type Reply } from './stored.js';
 import { describeError, isNewFailure, type Thrown } from './thrown.js';
 
@@ -146,7 +146,11 @@ function addHooks(app: FastifyInstance, guard: Guard<FastifyRequest>): void {
     const state = slots(request)[slot];
     const running = state?.running;
     // A second response may have waited in an earlier hook.
-    if (state?.recording) return;
+    if (state?.recording)
+      return warnOnce(
+        `${request.method} ${request.routeOptions.url} has sent two responses, and only the first counts. If a hook has refused ` +
+          'the request, the handler has run anyway, and may run again. Write `return reply` after reply.send()',
+      );
     if (request.headers.origin && (running || !state))
       guard.cors.learn(describe(request), toHeaderMap(reply.getHeaders()));
     if (!running) return done();

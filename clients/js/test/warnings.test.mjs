@@ -189,3 +189,15 @@ test('Fastify warns if the context of the plugin has no routes', async () => {
     .ready();
   assertWarning(/protects no route, because its context \(.*forgotten/);
 });
+
+test('Fastify warns if a slow onSend hook has let the handler run after a refusal', async () => {
+  const held = [];
+  const app = fastify()
+    .addHook('onSend', (request, reply, payload, done) => {
+      if (held.push(done) === 2) for (const done of held) done();
+    })
+    .register(idempotency(client, { scope: 'shared' }))
+    .post('/pay', { preHandler: async (request, reply) => void reply.code(401).send('no') }, async () => 'paid');
+  assert.equal((await app.inject({ method: 'POST', url: '/pay', headers: { 'idempotency-key': 'k' } })).body, 'no');
+  assertWarning(/POST \/pay has sent two responses/);
+});
