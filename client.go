@@ -37,7 +37,7 @@ type holder = operation.Holder
 func New(rdb redis.UniversalClient) *Client {
 	c := &Client{rdb: rdb, waits: newWaits(rdb)}
 	c.now.on = c.send
-	operation.SetStore(c, &serverStore{client: c})
+	operation.SetStore(&c.holder, &serverStore{client: c})
 	return c
 }
 
