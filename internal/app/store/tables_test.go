@@ -381,16 +381,17 @@ func (s site) behindAPooler() {
 	_, err := s.as("hapax", "").Values().Swap(s.Context(), IDKey, nil, []byte(id))
 	require.NoError(s, err)
 	s.fill(s.as("hapax", "&table=shop.hapax_httpidem"), "staging")
-	target := s.url("hapax", "&pool_max_conns=1")
-	target.ID = id
-	p := s.opened(target).(*postgres)
+	p := s.as("hapax", "&pool_max_conns=1") // without the id, whose check would replace the connection
 	s.fill(p, "a")
-
 	_, err = p.db.Exec(`SET search_path = shop`)
 	require.NoError(s, err)
 	s.begin(p, operation.Hold, "a", operation.Replay)
 	s.wantFilled(p, "a")
 
+	target := s.url("hapax", "&pool_max_conns=1")
+	target.ID = id
+	p = s.opened(target).(*postgres)
+	s.wantFilled(p, "a")
 	s.sql(`UPDATE public.hapax_httpidem_notes SET value = 'another id'`)
 	q := request(p, operation.Hold, "b")
 	_, err = q.Store.Claim(s.Context(), q, operation.Attempt{ID: operation.NewID()})
