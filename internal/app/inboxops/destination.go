@@ -36,7 +36,7 @@ func ParseURL(text string) (*url.URL, error) {
 		return nil, errors.New("it must be a path such as /hooks/stripe, or a URL such as https://example.com/hooks/stripe")
 	}
 	if _, ok := settings.Loose(u.EscapedPath()); !ok {
-		return nil, errors.New("its path must not have a segment . or ..")
+		return nil, errors.New(`its path must not have "." or ".." as a segment`)
 	}
 	return u, nil
 }

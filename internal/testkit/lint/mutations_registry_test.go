@@ -29,7 +29,7 @@ var registryMutations = []mutation{
 		"w.renewRegistration() == nil && !d.isForeign()", "!d.isForeign()",
 		"gateway.TestARouteWithoutAnInboxLeavesThatOfAnotherService", false},
 	{e3, "another service's event is signed again", "internal/app/gateway/secrets.go",
-		"	return errors.New(\"its secret may be", "	return nil // ",
+		"	return errors.New(\"its secret may be", "	return errors.Join() // ",
 		"gateway.TestAnEventOfAnotherServiceIsNotSignedAgain", false},
 	{e4, "pass beside scope is ignored", "internal/app/gateway/settings/finish.go",
 		" && r.pass && k != passing)", " && false)",
