@@ -57,7 +57,6 @@ type span struct{ from, to time.Time }
 const (
 	longestDelay        = 10 * time.Minute
 	longestBlockedDelay = time.Minute // an operator may resolve the outcome at any time
-	longestRetryAfter   = time.Hour   // milliseconds or a Unix time in that header must not hold up an event and its order for days
 	longestDownPause    = 5 * time.Second
 	shortPause          = time.Second
 )
@@ -212,7 +211,7 @@ func (p *Pacer) charge(report *Report, delay time.Duration, r Result) {
 	progress := &report.Progress
 	progress.Failures, progress.Spent = progress.Failures+1, progress.Spent+r.Attempt.Took
 	if left := p.rules.RetryFor - progress.Spent; left >= time.Millisecond { // the store keeps whole milliseconds
-		report.Delay = max(min(delay, left), min(r.RetryAfter, longestRetryAfter, p.rules.RetryFor))
+		report.Delay = max(min(delay, left), min(r.RetryAfter, p.rules.RetryFor))
 		progress.Spent += report.Delay
 	} else {
 		report.State, report.Delay = Dead, 0

@@ -104,8 +104,8 @@ func TestABadEventDoesNotProlongAnOutage(t *testing.T) {
 
 func TestRetryAfter(t *testing.T) {
 	p, d := newDriven(), fresh(0)
-	require.Equal(t, 30*time.Minute, p.try(d, http.StatusTooManyRequests, 30*time.Minute).Delay)
-	require.Equal(t, time.Hour, p.try(d, http.StatusTooManyRequests, 1000*day).Delay)
+	require.Equal(t, time.Hour, p.try(d, http.StatusTooManyRequests, time.Hour).Delay)
+	require.Equal(t, 3*day, p.try(d, http.StatusTooManyRequests, 1000*day).Delay)
 	require.Equal(t, TimedQueue(d.lane()), d.Queue)
 }
 
