@@ -350,13 +350,22 @@ func (s *simulation) check() {
 }
 
 // TestSimulation checks the five promises of docs/inbox.md. A fault begins with the number of its promise.
-func TestSimulation(t *testing.T) {
+func TestSimulation(t *testing.T) { simulate(t, 0, quickSeeds) }
+
+// This is a test of its own, so that a deliberate break need not wait for it.
+func TestSimulationWithMoreSeeds(t *testing.T) {
+	simulate(t, quickSeeds, testsize.Of[uint64](4, 10_000))
+}
+
+const quickSeeds = 60
+
+func simulate(t *testing.T, skip, seeds uint64) {
 	const parts = 4
-	first := testsize.Seed(t)
+	first := testsize.Seed(t) + skip
 	for part := range uint64(parts) {
 		t.Run(fmt.Sprint(part), func(t *testing.T) {
 			t.Parallel()
-			for seed, failures := first+part, 0; seed < first+testsize.Of[uint64](60, 10_000) && failures < 5; seed += parts {
+			for seed, failures := first+part, 0; seed < first+seeds && failures < 5; seed += parts {
 				if !holds(t, seed) {
 					failures++
 				}
