@@ -45,10 +45,10 @@ func TestARetryAsksTheReconciler(t *testing.T) {
 	ran, unknown := answer{status: 200, body: "run 2"}, answer{status: 409, body: "#outcome-unknown"}
 	found := func(status int) answer { return answer{status: status, body: "found"} }
 	for key, want := range map[string]answer{
-		"done/201": found(201), "done/402": found(402), "done/500": found(500), "nothing-done/200": ran,
+		"done/201": found(201), "done/402": found(402), "done/429": found(429), "done/500": found(500), "nothing-done/200": ran,
 		"/200": unknown, "/404": unknown, "unknown/200": unknown, "/200/ID": unknown,
 		"nothing-done/502": unknown, "nothing-done/400": unknown, "nothing-done/404": unknown, "nothing-done/500": unknown,
-		"done/302": unknown, "done/401": unknown, "done/403": unknown, "done/404": unknown, "done/405": unknown, "done/429": unknown,
+		"done/302": unknown, "done/401": unknown, "done/403": unknown, "done/404": unknown, "done/405": unknown,
 		"done/502": unknown, "done/503": unknown, "done/504": unknown,
 		"nothing-done/404/ID": ran, "done/300/ID": found(300), "done/502/ID": found(502),
 		"nothing-done/200/other": unknown, "done/201/other": unknown, "done/201/IDID": unknown,

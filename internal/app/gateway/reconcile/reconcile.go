@@ -139,9 +139,8 @@ func (rc *Reconciler) question(id string, seen operation.Record) *http.Request {
 var verdicts = map[operation.Ending]operation.Kind{operation.Finished: operation.Done, operation.NothingDone: operation.NotDone}
 
 // failedQuestion are the statuses, besides redirects, with which a proxy, a router or a login refuses the question itself.
-var failedQuestion = []int{
-	http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusTooManyRequests,
-}
+// 429 is not among them: a service says done in it only on purpose, and a reconciler of a release may repeat that response.
+var failedQuestion = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}
 
 // verdictIn returns what a response says about the operation with this id (E1). Hapax-Outcome alone may be about the
 // question: a proxy whose service is down says that this request has done nothing. An answer that repeats the id is
