@@ -328,8 +328,8 @@ def test_a_field_that_is_set_to_none(store, caplog):
 @pytest.mark.parametrize("verbatim", [False, True])
 def test_a_key_that_has_lost_its_id(store, caplog, verbatim):
     accepted = json.loads((ROOT / "conformance/testdata/situations.json").read_bytes())["callers"]["accepted"]
-    refused = ["None", "None:None", "user:", "send-invoice-None", "user:None:7", "7/tenant_id=None", "AnonymousUser:7"]
-    doubtful = ["order-7:None", "None of 7", "welcome:ann:None", "None:7", f"user:None:{uuid.UUID(int=7)}"]
+    refused = ["None", "None:None", "user:", "user:None:7", "7/tenant_id=None", "AnonymousUser:7"]
+    doubtful = ["order-7:None", "order-None", "None of 7", "a:ann:None", "None:7", f"user:None:{uuid.UUID(int=7)}"]
     client = store.client()
     decorated = client.idempotent(key=lambda key: key, verbatim_key=verbatim, fingerprint=lambda key: 1)(lambda key: 1)
     for call in lambda key: client.run(key, lambda op: 1, verbatim_key=verbatim).value, decorated:

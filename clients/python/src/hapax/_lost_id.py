@@ -8,12 +8,12 @@ from ._log import log
 _WORD = re.compile(r"(?<![^\W_])(None|AnonymousUser)(?![^\W_])")
 _EMAIL = re.compile(r"([\w.+-]+)@[\w-]+\.[\w.-]+")
 _EMPTY = re.compile(r"[^\W\d_]+:")
-# In these keys, the lost id is that of the caller, or the only one.
+# In these keys, the lost id is that of the caller, or all there is. Correct programs also end a key of words with None.
 _CALLER = re.compile(
     r"(?<![^\W_])((?i:user|account|customer|tenant|owner|caller|client|merchant)(?i:s|_?id)?[\W_]+None|AnonymousUser)"
     r"(?![^\W_])"
 )
-_ONLY_ID = re.compile(r"([A-Za-z]+([-_ ][A-Za-z]+)*[\W_]+)?None([\W_]+None)*|[^\W\d_]+:")
+_ONLY_ID = re.compile(r"None([\W_]+None)*|[^\W\d_]+:")
 _RANDOM_ID = re.compile(r"[0-9a-f]{8}(-?[0-9a-f]{4}){4}[0-9a-f]{8}", re.IGNORECASE)
 
 
