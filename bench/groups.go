@@ -336,7 +336,7 @@ func allGroups(o options) []group {
 				"kept: the rate over that. beyond_syncs: p50 without the time of two syncs"},
 		{name: groupInbox, alone: inboxRows(o), asked: true, ours: true,
 			note: fmt.Sprintf("hapax gateway with its own store or on PostgreSQL, 50 senders, events of %d bytes, a backlog of %d. quiet: the same route without inbox just before, "+
-				"for the backlog the empty inbox, or for failures an inbox without them. kept: the rate over that. bytes: growth of resident memory for each event. "+
+				"or for the backlog the empty inbox. kept: the rate over that. bytes: growth of resident memory for each event. "+
 				"start: until an event is accepted, with the files in the page cache", eventBytes, o.backlog)},
 		{name: groupMixed, rows: mixedRows,
 			note: fmt.Sprintf("50 clients, %d-byte values, %d keys, persistence off. Zipf with s = %v", valueBytes, hot, zipfExponent)},

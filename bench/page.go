@@ -105,7 +105,6 @@ var pageTables = []pageTable{
 		{groupInbox, "PostgreSQL: accepted, service down", "accepted while the service is down, on PostgreSQL"},
 		{groupInbox, "accepted and delivered (goal: kept 0.6)", "accepted and delivered"},
 		{groupInbox, "PostgreSQL: accepted and delivered", "accepted and delivered, on PostgreSQL"},
-		{groupInbox, "a tenth of all events fail or hang (goal: kept 0.8)", "good events while a tenth fail or hang (× the inbox without those)"},
 		{groupInbox, "from the 200 to the delivery (goal: p50 10 ms)", "from the 200 to the delivery"},
 		{groupInbox, "PostgreSQL: from the 200 to the delivery", "from the 200 to the delivery, on PostgreSQL"},
 	}},
