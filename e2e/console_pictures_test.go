@@ -80,7 +80,7 @@ func picturesOfTheInbox(b browser, dir string) {
 	b.open(c.base + "/inbox?type=charge.refunded")
 	b.pictures(dir, "inbox")
 	b.open(c.base + "/inbox?state=dead")
-	b.follow("#events a")
+	b.follow("#events td a")
 	b.pictures(dir, "event")
 	b.follow("#change button")
 	b.pictures(dir, "confirm-events")

@@ -16,7 +16,8 @@ func storeIDOf(t *testing.T, args ...string) string {
 	t.Helper()
 	g := startGateway(t, args...)
 	g.awaitLog("msg=Ready")
-	if strings.Contains(g.log.String(), "level=WARN") {
+	const trueWarning = `level=WARN msg="PostgreSQL has fsync = off` // that of the tests has
+	if log := g.log.String(); strings.Count(log, "level=WARN") > strings.Count(log, trueWarning) {
 		t.Errorf("a first start warns:\n%s", g.log)
 	}
 	g.stop(syscall.SIGTERM)

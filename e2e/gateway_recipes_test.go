@@ -223,7 +223,7 @@ func TestReconcilerBehindAProxy(t *testing.T) {
 			t.Parallel()
 			s := startProxiedService(t, start, patientMilli, ", reconcile: /reconcile, reconcile-after: 10ms")
 			s.send(http.MethodPost, "/crash-for-good", "a")
-			waitFor(t, func() bool { return strings.Contains(s.gateway.log.String(), "nothing-done") }, "the proxy does not answer for the reconciler")
+			waitFor(t, func() bool { return strings.Contains(s.gateway.log.String(), "has probably not reached") }, "the proxy does not answer for the reconciler")
 			s.proxy.kill() // nginx would avoid the failed servers for 10 seconds
 			s.startServers()
 			s.proxy.start()

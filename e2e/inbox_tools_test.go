@@ -200,7 +200,7 @@ func consoleInbox(t *testing.T, b browser) {
 	b.sees("1 webhook is a dead letter.")
 	b.follow("#health a")
 	isText("Dead letters", `\x1b[2J\u202e"'></pre><img`)
-	b.follow("#events a")
+	b.follow("#events td a")
 	isText("400 Bad Request", "X-Note: <img src=x>", `"bug": "<script>window.ran=1</script>\u202e\u009b"`)
 	b.follow(`#change [value="retry"]`)
 	isText("Retry 1 event?")
