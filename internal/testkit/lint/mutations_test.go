@@ -222,7 +222,7 @@ func TestOnlyAPassCounts(t *testing.T) {
 }
 
 // partSize bounds the time that CI needs for the breaks.
-const partSize = 33
+const partSize = 16
 
 // partFor returns the breaks that CI makes for a commit, or all for "". Neighbours in the list need the
 // same slow tests, so they go into different parts.
@@ -239,7 +239,7 @@ func partFor(commit string, all []mutation) (part []mutation) {
 
 func TestEveryBreakComesUp(t *testing.T) {
 	seen := map[mutation]bool{}
-	for commit := range 100 {
+	for commit := range 300 {
 		part := partFor(fmt.Sprintf("%040x", commit), mutations)
 		if len(part) > partSize {
 			t.Errorf("a part has %d breaks", len(part))
@@ -249,7 +249,7 @@ func TestEveryBreakComesUp(t *testing.T) {
 		}
 	}
 	if len(seen) != len(mutations) {
-		t.Errorf("100 commits make %d of %d breaks", len(seen), len(mutations))
+		t.Errorf("300 commits make %d of %d breaks", len(seen), len(mutations))
 	}
 }
 
