@@ -187,7 +187,7 @@ func consoleReadOnly(t *testing.T, b browser) {
 	b.open(c.base + "/inbox")
 	b.until(`parseInt(document.querySelector('#routes [href*="state=delivered"]')?.textContent) > 0`)
 	b.open(c.base + "/inbox?state=delivered")
-	b.until(`document.querySelector("#events a") && !document.querySelector("form[method=post]")`)
+	b.until(`document.querySelector("#events td a") && !document.querySelector("form[method=post]")`)
 	b.follow("#events td a")
 	b.sees("Stripe-Signature", "This console is read-only.")
 	if err := c.stop(); err != nil {
