@@ -126,7 +126,7 @@ func (e *Engine) start(cause Cause, automatic bool) (number int64, err error) {
 		return 0, ErrSnapshotRunning
 	}
 	r := newRun(e, s.planner.begin(cause, e.sizes(), olderNodes), automatic)
-	if r.logBytes = e.logBytesFrom(s.needed); s.conversion != nil {
+	if r.logBytes = e.journal.BytesFrom(s.needed); s.conversion != nil {
 		r.checkpoint = true // also in an empty store, or it would count as the newest save
 	} else {
 		s.status.Started++
@@ -227,11 +227,11 @@ func (e *Engine) cron(nowMilli int64, onlyBeside bool) {
 // situation collects what the planner needs. last is the last record that has changed something. snapshots.mu is held.
 func (e *Engine) situation(nowMilli int64, last journal.LSN) *situation {
 	s := &e.snap
-	now := &situation{sizes: e.sizes(), nowMilli: nowMilli, changes: int64(last - min(s.newest, last)), logBytes: e.logBytesFrom(s.needed),
+	now := &situation{sizes: e.sizes(), nowMilli: nowMilli, changes: int64(last - min(s.newest, last)), logBytes: e.journal.BytesFrom(s.needed),
 		hurriedBytes: e.results.HurriedBytes(), converting: s.conversion != nil, fits: s.planner.lackedRoom && e.hasRoomForSnapshot(),
 		freesLog: e.snapshotMakesRoom(), freesResults: e.canFreeResultsOnFullDisk()}
 	now.resultBytes, now.resultValueBytes = e.results.Totals()
-	if g := e.group.Load(); g != nil {
+	if g := e.journal.Group(); g != nil {
 		now.leads, now.memberWaits, now.olderNodes = g.Leads(), g.NeedsSnapshot(), e.olderNodes()
 	}
 	return now
@@ -261,7 +261,7 @@ func (e *Engine) SnapshotStatus() SnapshotStatus {
 	defer s.mu.Unlock()
 	st := s.status
 	st.Changes = int64(last - min(s.newest, last))
-	st.LogBytes = e.logBytesFrom(s.needed)
+	st.LogBytes = e.journal.BytesFrom(s.needed)
 	st.LastSaveMilli, st.LastSizeBytes = s.planner.savedMilli, s.planner.lastSizeBytes
 	if c := s.conversion; c != nil {
 		st.Running, st.Cause = true, c.cause
@@ -274,14 +274,6 @@ func (e *Engine) SnapshotStatus() SnapshotStatus {
 		st.MaxPauseMicro = r.maxPauseNano.Load() / 1000
 	}
 	return st
-}
-
-// logBytesFrom returns about how many bytes of the log come from this record on.
-func (e *Engine) logBytesFrom(position journal.LSN) int64 {
-	if l := e.log.Load(); l != nil {
-		return l.BytesSince(position)
-	}
-	return 0
 }
 
 // ended records the result of r, and allows the next snapshot. If r needs a conversion, it starts that.

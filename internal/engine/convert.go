@@ -207,7 +207,7 @@ func (c *conversion) announce() {
 	if c.lost > 0 {
 		c.e.opts.Warnf("Snapshot %d lacks records that cannot be read: %d, such as that of key %.64q. It has their keys, which answer BADRECORD "+
 			"after a restore, so no operation runs twice. Keep your earlier backups, and run hapax-server check", c.from.ID, c.lost, c.firstLost)
-	} else if g := c.e.group.Load(); g != nil {
+	} else if g := c.e.journal.Group(); g != nil {
 		m := c.from.Entry.Meta
 		m.SizeBytes = c.info.SizeBytes
 		g.OfferCopy(m)

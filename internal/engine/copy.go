@@ -131,7 +131,7 @@ func (e *Engine) roomBesidesCopies(comingBytes int64) int64 {
 
 // yieldCopy removes the copy if the store needs its disk space, which is before a write would be refused.
 func (e *Engine) yieldCopy(checkpointLacksRoom bool) {
-	log := e.log.Load()
+	log := e.journal.Log()
 	if log == nil || e.saved.sizeBytes.Load() == 0 {
 		return
 	}

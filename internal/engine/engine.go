@@ -37,6 +37,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -80,26 +81,13 @@ type Options struct {
 	// processor.
 	LoadWorkers int
 	// Audit reads the log while it is written; nil for none.
-	Audit Auditor
+	Audit storelog.Auditor
 	// Inline starts no goroutines, see wal.Options.Inline. For simulation.
 	Inline bool
 	// Salt is wal.Options.Salt.
 	Salt func() uint64
 	// Cluster makes this store a node of a cluster. nil: it is alone. It needs Log.
 	Cluster *Cluster
-}
-
-// Auditor reads the synced part of the log, at the same time as transactions run.
-type Auditor interface {
-	// Begin is called when the log is open, before the first transaction. An error stops
-	// the start.
-	Begin(log journal.Source) error
-	// KeepFrom returns the oldest record that the auditor still needs. It must not block.
-	KeepFrom() journal.LSN
-	// Refusal returns why transitions are refused at the moment, or nil.
-	Refusal() error
-	// Close is called after the last transaction, while the log is still open.
-	Close()
 }
 
 // Engine is one open store.
@@ -109,16 +97,12 @@ type Engine struct {
 
 	opts     Options
 	lock     io.Closer
-	log      atomic.Pointer[wal.Log]
-	group    atomic.Pointer[replica.Group] // nil in a server alone
-	memory   memoryLog
+	journal  *storelog.Journal
 	results  *resultset.Set
-	stopTick func()      // set with log
 	stopping atomic.Bool // StopRecovery was called
 	loading  atomic.Bool
 	done     atomic.Int64
 	total    atomic.Int64
-	failed   atomic.Pointer[failure] // failure of the data directory, see publish.go
 
 	// Used by recovery, then by the running snapshot, then by Close. In a cluster, a snapshot of
 	// another node may come in between, so files is held.
@@ -137,13 +121,9 @@ type Engine struct {
 
 	snap       snapshots
 	purger     purger
-	checking   chore // of the result files
-	watch      watchdog
-	stopWatch  func()
-	background sync.WaitGroup // the running snapshot and the watchdog
+	checking   chore          // of the result files
+	background sync.WaitGroup // the running snapshot and the chores
 }
-
-type failure struct{ err error }
 
 // Open locks Dir and returns an empty store. Recover loads the data, so that a server can
 // answer LOADING meanwhile. Without a log and without save rules, Dir is locked only if
@@ -160,9 +140,8 @@ func Open(o Options) (*Engine, error) {
 		Clock:    o.Clock,
 		opts:     o,
 		manifest: Manifest{FirstSegment: 1},
-		watch:    watchdog{logf: o.Warnf, fatal: o.Fatal},
 	}
-	e.results = e.newResults()
+	e.journal, e.results = newJournal(&o, e.Store), e.newResults()
 	e.Store.SetSource(e.results, e.results.GivesUp)
 	e.SetSyncBounds(o.SyncReport, o.SyncFatal)
 	e.snap.planner, e.snap.status.LastTookMilli = e.newPlanner(), -1
@@ -185,6 +164,13 @@ func Open(o Options) (*Engine, error) {
 	}
 	return e, nil
 }
+
+func newJournal(o *Options, store *shard.Store) *storelog.Journal {
+	return storelog.New(storelog.Options{Store: store, Clock: o.Clock, Audit: o.Audit, Inline: o.Inline, Warnf: o.Warnf, Fatal: o.Fatal})
+}
+
+// SetSyncBounds changes Options.SyncReport and SyncFatal. Safe from any goroutine.
+func (e *Engine) SetSyncBounds(report, fatal time.Duration) { e.journal.SetSyncBounds(report, fatal) }
 
 func (e *Engine) newPlanner() planner {
 	return planner{rules: e.opts.Rules, results: ResultOptions{OnDisk: e.movesResults(), AfterBytes: e.opts.Results.AfterBytes}, savedMilli: e.Clock.NowMilli()}
@@ -210,35 +196,16 @@ func (e *Engine) claim() error {
 func (e *Engine) walDir() string      { return path.Join(e.opts.Dir, WALDir) }
 func (e *Engine) snapshotDir() string { return path.Join(e.opts.Dir, SnapshotDir) }
 
-// Journal commits appended records and tells which are durable. It is safe from any
-// goroutine. It is the local log, or in a cluster the log that the nodes share.
-type Journal interface {
-	Commit(upTo journal.LSN) error // returns when the records up to upTo are durable
-	Kick()                         // asks a background goroutine to commit everything
-	OnDurable(f func())            // f is called after each of that goroutine's commits
-	Durable() journal.LSN
-	BufferBytes() int64 // size of what is appended but not yet written
-	SyncLatencyMicro() int64
-}
-
 // Journal returns the log. It is nil without a log, and until Recover has returned.
-func (e *Engine) Journal() Journal {
-	if g := e.group.Load(); g != nil {
-		return g.Journal
-	}
-	if l := e.log.Load(); l != nil {
-		return l
-	}
-	return nil
-}
+func (e *Engine) Journal() storelog.Committer { return e.journal.Committer() }
 
 // Log returns the log with its functions for files and disk space, or nil.
-func (e *Engine) Log() *wal.Log { return e.log.Load() }
+func (e *Engine) Log() *wal.Log { return e.journal.Log() }
 
 // Loading returns true until Recover has returned nil, and while a node of a cluster loads its store
 // again. Safe from any goroutine.
 func (e *Engine) Loading() bool {
-	g := e.group.Load()
+	g := e.journal.Group()
 	return e.loading.Load() || g != nil && g.Reloading()
 }
 
@@ -248,50 +215,18 @@ func (e *Engine) Loading() bool {
 func (e *Engine) Progress() (done, total int64) { return e.done.Load(), e.total.Load() }
 
 // Last returns the LSN of the last appended record.
-func (e *Engine) Last() journal.LSN {
-	if g := e.group.Load(); g != nil {
-		return g.Journal.Last()
-	}
-	if l := e.log.Load(); l != nil {
-		return l.Last()
-	}
-	return e.memory.Last()
-}
+func (e *Engine) Last() journal.LSN { return e.journal.Last() }
 
 // Durable returns the greatest LSN whose replies may be sent. Without a log nothing is
 // promised, so this is the last appended record.
-func (e *Engine) Durable() journal.LSN {
-	if g := e.group.Load(); g != nil {
-		return g.Journal.Durable()
-	}
-	if l := e.log.Load(); l != nil {
-		return l.Durable()
-	}
-	return e.memory.Last()
-}
+func (e *Engine) Durable() journal.LSN { return e.journal.Durable() }
 
 // Synced returns the greatest LSN that is synced to disk; 0 without a log.
-func (e *Engine) Synced() journal.LSN {
-	if g := e.group.Load(); g != nil {
-		return g.Journal.Synced()
-	}
-	if l := e.log.Load(); l != nil {
-		return l.Synced()
-	}
-	return 0
-}
+func (e *Engine) Synced() journal.LSN { return e.journal.Synced() }
 
 // Err returns the failure that poisoned the log or left the data directory in an unknown
 // state, or nil (I8).
-func (e *Engine) Err() error {
-	if f := e.failed.Load(); f != nil {
-		return f.err
-	}
-	if l := e.log.Load(); l != nil {
-		return l.Err()
-	}
-	return nil
-}
+func (e *Engine) Err() error { return e.journal.Err() }
 
 // Close stops the background work, syncs and closes the log, records its end in the
 // manifest, unlocks the directory and frees the memory. The caller must have stopped all
@@ -310,22 +245,10 @@ func (e *Engine) Close() error {
 // closeLog does the first half of Close.
 func (e *Engine) closeLog() error {
 	e.stopBackground()
-	l := e.log.Load()
-	if l == nil {
-		return nil
+	if err := e.journal.Close(); err != nil || e.Log() == nil || e.journal.Failure() != nil {
+		return err
 	}
-	if e.opts.Audit != nil {
-		e.opts.Audit.Close()
-	}
-	if g := e.group.Load(); g != nil {
-		g.Close()
-	}
-	err := l.Close()
-	e.stopTick()
-	if err == nil && e.failed.Load() == nil {
-		err = e.noteEnd(l)
-	}
-	return err
+	return e.noteEnd(e.Log())
 }
 
 func (e *Engine) stopBackground() {
@@ -334,10 +257,6 @@ func (e *Engine) stopBackground() {
 	s.closed = true
 	s.mu.Unlock()
 	e.CancelSnapshot()
-	if e.stopWatch != nil {
-		e.stopWatch()
-		e.stopWatch = nil
-	}
 	e.background.Wait()
 }
 
@@ -346,10 +265,7 @@ func (e *Engine) stopBackground() {
 // still true.
 func (e *Engine) noteEnd(l *wal.Log) error {
 	m := e.manifest
-	m.ReachLSN, m.ReachT = l.Synced(), max(m.ReachT, e.lastT())
-	if e.group.Load() == nil {
-		m.ReachT = max(m.ReachT, e.Clock.NowMilli())
-	}
+	m.ReachLSN, m.ReachT = l.Synced(), max(m.ReachT, e.journal.ReachedMilli())
 	err := m.Write(e.opts.FS, e.opts.Dir)
 	if noSpace(err) {
 		e.opts.Warnf("The disk is full, so MANIFEST could not be updated. Nothing is lost: %v", err)

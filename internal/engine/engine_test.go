@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -228,4 +229,23 @@ func TestStoppedRecoveryChangesNothing(t *testing.T) {
 	require.True(t, ok)
 	require.Equal(t, "1", value)
 	require.NoError(t, back.Close())
+}
+
+// The watchdog notices a sync that does not return.
+func TestHangingSyncIsFatal(t *testing.T) {
+	fs := vfstest.NewFaulty(vfstest.NewMem())
+	o := options(fs, clock.System())
+	given := make(chan error, 1)
+	o.SyncReport, o.SyncFatal = time.Millisecond, 300*time.Millisecond
+	o.Fatal = func(err error) { given <- err }
+	e := opened(t, o)
+	release := make(chan struct{})
+	fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: "data/wal/wal-0000000000000001", Before: func() { <-release }})
+	lsn := put(t, e, "a", "1", 0)
+	committed := make(chan error, 1)
+	go func() { committed <- e.Log().Commit(lsn) }()
+	require.ErrorContains(t, <-given, "hanging")
+	close(release)
+	require.NoError(t, <-committed)
+	require.NoError(t, e.Close())
 }

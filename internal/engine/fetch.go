@@ -11,6 +11,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
@@ -31,10 +32,10 @@ func (h nodeHost) Fetch(from uint64, m replica.Meta) error {
 	e.fetched = m
 	needed := e.auditNeeds(&e.manifest)
 	e.files.Unlock()
-	if needed && e.AuditRefuses() {
-		return errAuditBehind
+	if needed && e.journal.AuditRefuses() {
+		return storelog.ErrAuditBehind
 	}
-	if g := e.group.Load(); needed || g != nil && g.Mending() && e.auditLacks(m.LSN) {
+	if g := e.journal.Group(); needed || g != nil && g.Mending() && e.journal.AuditLacks(m.LSN) {
 		return errors.New("this node first waits until its audit file has synced the lines for earlier records")
 	}
 	if err := e.makeRoomForFetch(&m); err != nil {
@@ -88,7 +89,7 @@ func (e *Engine) makeRoomForFetch(m *replica.Meta) error {
 // othersHaveAll tells whether a majority without this node has all that m has. If this node lacks the last entry of m,
 // such a majority has committed it. It still has it if every voter answers, because a node that loses its files gets a new id.
 func (e *Engine) othersHaveAll(m *replica.Meta) bool {
-	g, ask := e.group.Load(), e.opts.Cluster.SoundNodes
+	g, ask := e.journal.Group(), e.opts.Cluster.SoundNodes
 	if g == nil || ask == nil {
 		return false
 	}

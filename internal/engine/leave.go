@@ -61,8 +61,7 @@ func (e *Engine) leaveCluster() error {
 		return err
 	}
 	e.Clock.Raise(lastT)
-	e.memory.begin(log.Last().LSN, lastT)
-	e.Store.SetLog(&e.memory)
+	e.journal.UseMemory(log.Last().LSN, lastT)
 	e.manifest, e.hasManifest, e.keepAll = Manifest{FirstSegment: r.m.FirstSegment}, true, true
 	e.loading.Store(false)
 	if _, err := e.StartSnapshot(causeLeave); err != nil {

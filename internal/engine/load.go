@@ -39,7 +39,7 @@ func (r *recovery) loadNewest() error {
 		info, err := r.load(ref)
 		if err == nil {
 			r.loaded, r.info, r.older = &r.m.Snapshots[i], info, why
-			if r.e.group.Load() == nil { // not when a node loads again
+			if r.e.journal.Group() == nil { // not when a node loads again
 				r.e.saved.last.id = ref.ID
 			}
 			return nil

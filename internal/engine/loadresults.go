@@ -55,7 +55,7 @@ func (r *recovery) logReplaces(ref SnapshotRef) bool {
 	switch all := r.m.Snapshots; {
 	case r.m.LogID == 0 || ref.ID != all[0].ID:
 		return false
-	case r.e.group.Load() != nil: // a node that loads again may have released the entries after the older one
+	case r.e.journal.Group() != nil: // a node that loads again may have released the entries after the older one
 		return false
 	case len(all) == 1:
 		return r.m.FirstSegment == 1 && r.m.Identity == Identity{}

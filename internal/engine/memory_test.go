@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -238,29 +237,6 @@ func TestTheOldLogStaysOut(t *testing.T) {
 	require.NoError(t, w.open())
 	w.check("only this")
 	require.Len(t, found(w.eng), 1)
-	require.NoError(t, w.eng.Close())
-}
-
-func TestGatheringIsBounded(t *testing.T) {
-	w := newWorld(t, 36, inMemory)
-	require.NoError(t, w.open())
-	w.put(0, "a", "1", 0)
-	_, err := w.eng.StartSnapshot(CauseSave)
-	require.NoError(t, err)
-	require.False(t, w.eng.StepSnapshot())
-	w.eng.memory.limit = 4 << 20
-	for i := range 10 {
-		w.put(0, fmt.Sprint("key", i), strings.Repeat("x", 1<<20), 0)
-		require.Less(t, w.eng.memory.size, int64(6<<20))
-	}
-	for !w.eng.StepSnapshot() {
-	}
-	require.ErrorIs(t, w.eng.SnapshotStatus().LastErr, errGatheredTooMuch)
-	require.Empty(t, w.eng.memory.chunks)
-	require.False(t, w.eng.memory.gathering)
-	require.Empty(t, files(t, w.mem, "data/snapshot", ""))
-	w.snapshot(nil)
-	require.Zero(t, w.failed, "the next one is as good as any")
 	require.NoError(t, w.eng.Close())
 }
 

@@ -36,7 +36,7 @@ func (e *Engine) Damaged() bool {
 
 // damageShortage is Shortage for a node that has room for entries.
 func (e *Engine) damageShortage() (Shortage, bool) {
-	g := e.group.Load()
+	g := e.journal.Group()
 	if g.Leads() || g.Mending() || g.Reloading() || !e.Damaged() {
 		return Shortage{}, false
 	}
@@ -68,7 +68,7 @@ func (e *Engine) damageShortage() (Shortage, bool) {
 func (e *Engine) awaitsFetched() bool {
 	e.files.Lock()
 	defer e.files.Unlock()
-	return e.group.Load().MayInstall(e.fetched)
+	return e.journal.Group().MayInstall(e.fetched)
 }
 
 func (h nodeHost) Damaged() bool { return h.e.Damaged() }

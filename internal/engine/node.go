@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -50,7 +51,7 @@ type Cluster struct {
 
 // Group returns this node's part of the cluster. It is nil in a server alone, and until Recover
 // has returned.
-func (e *Engine) Group() *replica.Group { return e.group.Load() }
+func (e *Engine) Group() *replica.Group { return e.journal.Group() }
 
 // entry describes a snapshot of a node of a cluster.
 type entry struct {
@@ -111,7 +112,7 @@ func (r *recovery) openNode() error {
 	}
 	kept := at
 	if r.loaded != nil && e.opts.Audit != nil {
-		kept = *r.m.Snapshots[len(r.m.Snapshots)-1].Entry // see audit.go
+		kept = *r.m.Snapshots[len(r.m.Snapshots)-1].Entry // see storelog/audit.go
 	}
 	g := replica.New(replica.Options{
 		ID: r.m.Identity.Node, FS: e.opts.FS, Dir: e.walDir(), Clock: e.Clock, Store: e.Store,
@@ -129,7 +130,7 @@ func (r *recovery) openNode() error {
 }
 
 // startNode does steps 4 to 7.
-func (r *recovery) startNode(g *replica.Group, log *wal.Log, stopTick func()) (err error) {
+func (r *recovery) startNode(g *replica.Group, log *wal.Log, stopTick func()) error {
 	e := r.e
 	if r.older != nil {
 		e.snap.startSoon(CauseDamage)
@@ -138,31 +139,20 @@ func (r *recovery) startNode(g *replica.Group, log *wal.Log, stopTick func()) (e
 	e.Clock.Raise(r.lastT)
 	e.manifest, e.bad = r.loadedManifest(log), r.bad
 	e.manifest.LogID, e.manifest.ReachLSN = log.ID(), log.Synced()
-	if err = e.takeOver(); err == nil {
-		e.stopTick = stopTick
-		e.log.Store(log)
-		e.Store.SetLog(g.Journal)
-		if r.loaded != nil {
-			g.Offer(e.offerOf(*r.loaded))
-		}
-		err = g.Start(log)
-	}
-	if err == nil {
-		err = e.beginAudit(g)
-	}
-	if err != nil {
-		e.log.Store(nil)
+	if err := e.takeOver(); err != nil {
 		stopTick()
 		return errors.Join(err, log.Close())
 	}
-	e.group.Store(g)
+	if r.loaded != nil {
+		g.Offer(e.offerOf(*r.loaded))
+	}
+	if err := e.journal.UseGroup(g, log, stopTick); err != nil {
+		return err
+	}
 	e.files.Lock() // the group is running
 	e.removeOldSegments()
 	e.removeOldSnapshots()
 	e.files.Unlock()
-	if !e.opts.Inline {
-		e.stopWatch = e.startWatch(log)
-	}
 	return nil
 }
 
@@ -195,7 +185,8 @@ func (r *recovery) found(id Identity, self replica.Member) error {
 	e := r.e
 	o := e.opts
 	o.Cluster, o.Rules = nil, CheckpointRules{}
-	alone := &Engine{Store: e.Store, Clock: e.Clock, results: e.results, opts: o, lock: io.NopCloser(nil), manifest: Manifest{FirstSegment: 1}}
+	alone := &Engine{Store: e.Store, Clock: e.Clock, journal: newJournal(&o, e.Store), results: e.results, opts: o,
+		lock: io.NopCloser(nil), manifest: Manifest{FirstSegment: 1}}
 	alone.snap.planner = alone.newPlanner()
 	alone.loading.Store(true)
 	if err := alone.Recover(); err != nil {
@@ -206,13 +197,13 @@ func (r *recovery) found(id Identity, self replica.Member) error {
 		alone.awaitSnapshot()
 		err = alone.SnapshotStatus().LastErr
 	}
-	position := alone.log.Load().Last() + 1
+	position := alone.journal.Log().Last() + 1
 	if err = errors.Join(err, alone.closeLog()); err != nil {
 		return err
 	}
 	m := alone.manifest
 	if e.auditNeeds(&m) {
-		return errAuditBehind
+		return storelog.ErrAuditBehind
 	}
 	m.Identity, m.ReachLSN = id, position-1
 	m.Snapshots = m.Snapshots[:1]
@@ -237,10 +228,7 @@ type nodeHost struct {
 func (h nodeHost) StepDown()        { h.e.opts.Cluster.StepDown() }
 func (h nodeHost) Changed()         { h.e.opts.Cluster.Changed() }
 func (h nodeHost) OlderNodes() bool { return h.e.olderNodes() }
-func (h nodeHost) Fail(err error) {
-	h.e.failed.CompareAndSwap(nil, &failure{h.e.halt(h.node, err)})
-	h.e.log.Load().Kick() // wakes the goroutines that check Err
-}
+func (h nodeHost) Fail(err error)   { h.e.journal.Fail(h.e.halt(h.node, err)) }
 
 func (h nodeHost) EndSnapshot() {
 	h.e.CancelSnapshot()
@@ -272,7 +260,7 @@ func (h nodeHost) Install(m replica.Meta, position journal.LSN) error {
 	e := h.e
 	e.files.Lock()
 	defer e.files.Unlock()
-	log := e.log.Load()
+	log := e.journal.Log()
 	next := e.manifest
 	next.FirstSegment = max(next.FirstSegment, log.SegmentFor(position))
 	next.ReachLSN, next.ReachT = log.Synced(), max(next.ReachT, m.LastT)

@@ -69,7 +69,7 @@ func (e *Engine) SnapshotFile(name string) (vfs.File, error) {
 		e.checkOffer(ref)
 	}
 	f, err := e.opts.FS.OpenRead(path.Join(e.snapshotDir(), file))
-	if g := e.group.Load(); err == nil {
+	if g := e.journal.Group(); err == nil {
 		e.lend(id)
 	} else if g != nil && !ref.Checkpoint && errors.Is(err, fs.ErrNotExist) {
 		g.WithdrawCopy(id)
@@ -90,7 +90,7 @@ func (e *Engine) lend(id uint64) {
 
 // isLent tells whether another node may still be fetching snapshot id. On a full disk, it has to begin again.
 func (e *Engine) isLent(id uint64) bool {
-	s, log := &e.snap, e.log.Load()
+	s, log := &e.snap, e.journal.Log()
 	s.mu.Lock()
 	at, lent := s.offer.lentNano[id]
 	s.mu.Unlock()
@@ -102,13 +102,13 @@ func (e *Engine) isLent(id uint64) bool {
 // Engine.files is held.
 func (r *run) keepsOffer(old []SnapshotRef) bool {
 	e, oldest := r.e, &old[len(old)-1]
-	s, g, now := &e.snap, e.group.Load(), e.Clock.MonoNano()
+	s, g, now := &e.snap, e.journal.Group(), e.Clock.MonoNano()
 	s.mu.Lock()
 	maps.DeleteFunc(s.offer.lentNano, func(id uint64, at int64) bool { return now-at >= int64(lendTime) && !e.manifest.names(id) })
 	_, lent := s.offer.lentNano[oldest.ID]
 	s.mu.Unlock()
 	return lent && g != nil && r.checkpoint && r.cause != CausePurge && oldest.ID != e.damaged.ID && g.MemberLacks(old[0].Entry.Index) &&
-		e.log.Load().SpaceErr() == nil && e.logBytesFrom(oldest.Entry.Position) < s.outlivedAfter(e.transferBytes())
+		e.journal.Log().SpaceErr() == nil && e.journal.BytesFrom(oldest.Entry.Position) < s.outlivedAfter(e.transferBytes())
 }
 
 // suspect counts a request for a snapshot, and starts a check of its files if there were many. With
@@ -145,7 +145,7 @@ func (e *Engine) checkOffer(ref SnapshotRef) {
 	if !replaceable(err) {
 		return
 	}
-	if g := e.group.Load(); g != nil && !ref.Checkpoint {
+	if g := e.journal.Group(); g != nil && !ref.Checkpoint {
 		g.WithdrawCopy(ref.ID)
 	}
 	e.files.Lock()
@@ -215,11 +215,11 @@ type Shortage struct {
 
 // Shortage returns false if this node needs no snapshot, or if none would help.
 func (e *Engine) Shortage() (Shortage, bool) {
-	last, lacks := e.group.Load().LacksRoom()
+	last, lacks := e.journal.Group().LacksRoom()
 	if !lacks {
 		return e.damageShortage()
 	}
-	log := e.log.Load()
+	log := e.journal.Log()
 	freed := int64(0)
 	if log.SegmentFor(log.Last()+1) != log.SegmentFor(log.FirstLSN()) {
 		freed = log.BytesSince(log.FirstLSN())
@@ -240,7 +240,7 @@ func (e *Engine) Shortage() (Shortage, bool) {
 
 // Relieve sends a member the newest snapshot if that helps against its shortage, or takes one that does.
 func (e *Engine) Relieve(id uint64, short Shortage) {
-	g := e.group.Load()
+	g := e.journal.Group()
 	if !g.Leads() || e.Damaged() || g.SendSnapshot(id, short.LastEntry, short.FitsBytes) || e.transferBytes() > short.FitsBytes {
 		return
 	}

@@ -24,7 +24,7 @@ import (
 func (r *run) publish() error {
 	e := r.e
 	ref := SnapshotRef{ID: r.id, LastLSN: r.info.LastLSN, SizeBytes: r.info.SizeBytes, Checkpoint: r.checkpoint}
-	g := e.group.Load()
+	g := e.journal.Group()
 	if r.needed = ref.LastLSN + 1; g != nil {
 		r.ends.LastT, r.ends.MarkT, r.ends.ID, r.ends.SizeBytes = r.info.LastT, r.markT, r.id, r.info.SizeBytes
 		var err error
@@ -43,13 +43,13 @@ func (r *run) publish() error {
 			return ErrSnapshotCancelled // a newer one has come from another node
 		}
 		if g != nil && e.auditNeeds(&e.manifest) || g != nil && g.Mending() || before.ID == e.damaged.ID || r.keepsOffer(old) {
-			before = &old[len(old)-1] // see audit.go and mend.go. A damaged snapshot is no reserve
+			before = &old[len(old)-1] // see storelog/audit.go and mend.go. A damaged snapshot is no reserve
 		}
 		if before.ID != e.damaged.ID || e.auditNeeds(&e.manifest) {
 			m.Snapshots = append(m.Snapshots, *before)
 		}
 	}
-	if log := e.log.Load(); log != nil {
+	if log := e.journal.Log(); log != nil {
 		m.LogID = log.ID()
 		if g != nil {
 			m.ReachLSN = 0 // the log has its own numbers
@@ -96,26 +96,22 @@ func (r *run) publish() error {
 // neededAfter returns the first record of the log that a start with this snapshot reads, or that
 // the audit file still lacks (I13).
 func (e *Engine) neededAfter(s *SnapshotRef) journal.LSN {
-	switch {
-	case s.Entry != nil:
+	if s.Entry != nil {
 		return s.Entry.Position
-	case e.opts.Audit != nil:
-		return min(s.LastLSN+1, e.opts.Audit.KeepFrom())
 	}
-	return s.LastLSN + 1
+	return e.journal.KeepFrom(s.LastLSN + 1)
+}
+
+// auditNeeds tells whether the audit file still needs records that are in the newest snapshot of m.
+func (e *Engine) auditNeeds(m *Manifest) bool {
+	return len(m.Snapshots) > 0 && e.journal.AuditLacks(m.Snapshots[0].LastLSN)
 }
 
 // distrustDir handles an error after which we cannot tell what the data directory will
 // contain after a power cut.
 func (e *Engine) distrustDir(err error) {
 	e.keepAll = true
-	log := e.log.Load()
-	if log == nil {
-		return
-	}
-	err = fmt.Errorf("the data directory %s is in an unknown state: %w", e.opts.Dir, err)
-	e.failed.CompareAndSwap(nil, &failure{err})
-	log.Kick() // wakes the goroutines that check Err
+	e.journal.Fail(fmt.Errorf("the data directory %s is in an unknown state: %w", e.opts.Dir, err))
 }
 
 // removeSegments does step 7 for the log, and removeSnapshots for the snapshots. Errors
@@ -149,7 +145,7 @@ func (e *Engine) removeOldSegments() {
 	}
 	var removed int
 	var err error
-	if log := e.log.Load(); log != nil {
+	if log := e.journal.Log(); log != nil {
 		removed, err = log.RemoveBefore(e.manifest.FirstSegment)
 	} else {
 		removed, err = wal.RemoveSegments(e.opts.FS, e.walDir(), e.manifest.FirstSegment)
@@ -178,7 +174,7 @@ func (e *Engine) removeOldSnapshots() {
 // result files (usedResults). Engine.files is held.
 func (e *Engine) pinned() func(name string, id uint64) bool {
 	var ids []uint64
-	if g := e.group.Load(); g == nil || g.MayInstall(e.fetched) {
+	if g := e.journal.Group(); g == nil || g.MayInstall(e.fetched) {
 		ids = append(ids, e.fetched.ID)
 	}
 	r, c := e.snap.active()

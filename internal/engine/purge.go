@@ -216,7 +216,7 @@ func (r *purge) list() (err error) {
 // endSegment makes the log continue in a new segment. That takes a record, which in a cluster is the next mark.
 func (r *purge) endSegment() error {
 	e := r.e
-	log := e.log.Load()
+	log := e.journal.Log()
 	if log == nil || log.LiveSegment() > r.stale.segment {
 		return r.beginReplacing()
 	}

@@ -57,9 +57,8 @@ func (e *Engine) Recover() error {
 			return fmt.Errorf("recovery: %w", err)
 		}
 	}
-	if e.log.Load() == nil {
-		e.memory.begin(r.report.LastLSN, e.Clock.NowMilli())
-		e.Store.SetLog(&e.memory)
+	if e.journal.Log() == nil {
+		e.journal.UseMemory(r.report.LastLSN, e.Clock.NowMilli())
 	}
 	if e.lock != nil {
 		e.logRecovered(&r, e.Clock.MonoNano()-startNano)
@@ -111,22 +110,15 @@ func (r *recovery) fromDisk() error {
 		return nil
 	}
 	e.manifest.LogID, e.manifest.ReachLSN, e.manifest.ReachT = log.ID(), log.Synced(), r.lastT
-	err = e.takeOver()
-	if err == nil && e.opts.Audit != nil {
-		err = e.opts.Audit.Begin(log)
-	}
-	if err != nil {
+	if err := e.takeOver(); err != nil {
 		stopTick()
 		return errors.Join(err, log.Close())
 	}
-	e.Store.SetLog(log)
-	e.stopTick = stopTick
-	e.log.Store(log)
+	if err := e.journal.UseLog(log, stopTick); err != nil {
+		return err
+	}
 	e.removeOldSegments()
 	e.removeOldSnapshots()
-	if !e.opts.Inline {
-		e.stopWatch = e.startWatch(log)
-	}
 	return nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 // budget returns the budget of the data directory's disk. Without a log, nobody has a claim on it.
 func (e *Engine) budget() budget.Disk {
-	switch log := e.log.Load(); {
+	switch log := e.journal.Log(); {
 	case log != nil:
 		return log.Budget()
 	case e.opts.Log:
@@ -55,16 +55,16 @@ func (f budgetedFile) WriteAt(b []byte, offset int64) (int, error) {
 // full, two more snapshots would replace a part of the log, and there is room for one
 // snapshot.
 func (e *Engine) snapshotMakesRoom() bool {
-	l := e.log.Load()
+	l := e.journal.Log()
 	if l == nil || l.SpaceErr() == nil {
 		return false
 	}
 	from := l.Last() + 1
-	switch g := e.group.Load(); {
-	case g != nil && e.AuditRefuses():
-		return false // the entries stay, see audit.go
-	case g == nil && e.opts.Audit != nil:
-		from = min(from, e.opts.Audit.KeepFrom())
+	switch g := e.journal.Group(); {
+	case g != nil && e.journal.AuditRefuses():
+		return false // the entries stay, see storelog/audit.go
+	case g == nil:
+		from = e.journal.KeepFrom(from)
 	}
 	if l.SegmentFor(from) == l.SegmentFor(l.FirstLSN()) {
 		return false // there is only one segment, or the audit file needs all of them
@@ -93,7 +93,7 @@ func (e *Engine) checkpointRoomBytes(comingBytes int64) int64 {
 // filesToCopy returns the result files whose records a checkpoint should move, as far as there is room for the copies.
 // With all, that includes those whose copies free little space, and the hurried ones.
 func (e *Engine) filesToCopy(all bool, hurried map[uint32]bool) map[uint32]bool {
-	if e.log.Load() == nil || !e.movesResults() {
+	if e.journal.Log() == nil || !e.movesResults() {
 		return nil
 	}
 	stale := map[uint32]bool{}
@@ -106,6 +106,6 @@ func (e *Engine) filesToCopy(all bool, hurried map[uint32]bool) map[uint32]bool 
 
 // canFreeResultsOnFullDisk tells whether checkpoints would make room by removing a result file.
 func (e *Engine) canFreeResultsOnFullDisk() bool {
-	l := e.log.Load()
+	l := e.journal.Log()
 	return l != nil && l.SpaceErr() != nil && (len(e.Store.LiveBytes()) < len(e.results.All()) || len(e.filesToCopy(false, nil)) > 0)
 }

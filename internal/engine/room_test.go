@@ -42,7 +42,7 @@ func TestStartLeavesRoomForTheLog(t *testing.T) {
 		next.leaveFree(restartBytes + moreBytes)
 		require.NoError(t, next.open(), moreBytes)
 		next.check("after a kill")
-		require.GreaterOrEqual(t, next.eng.log.Load().ReserveBytes(), int64(segmentBytes/8), "room for deletes, with %d more bytes", moreBytes)
+		require.GreaterOrEqual(t, next.eng.journal.Log().ReserveBytes(), int64(segmentBytes/8), "room for deletes, with %d more bytes", moreBytes)
 		if moreBytes > 3<<20 {
 			require.EqualValues(t, 180, next.eng.ResultStatus().Records, "all records fit")
 		}
@@ -71,8 +71,8 @@ func TestFullDiskRemovesDeadFiles(t *testing.T) {
 	require.False(t, w.cron(expiredPauseMilli), "there is no hurry while the disk has room")
 
 	w.leaveFree(512 << 10)
-	require.Error(t, w.eng.log.Load().MayGrow(16<<20))
-	require.Error(t, w.eng.log.Load().SpaceErr())
+	require.Error(t, w.eng.journal.Log().MayGrow(16<<20))
+	require.Error(t, w.eng.journal.Log().SpaceErr())
 	for file := 1; file < 4; file++ {
 		deleteFile(file)
 		for runs := 0; w.cron(memoryPauseMilli); runs++ {
@@ -99,7 +99,7 @@ func (w *world) fill() (n int) {
 
 // makesRoom tells whether the log accepts a record, at once or after the checkpoints that are due.
 func (w *world) makesRoom() bool {
-	for runs := 0; w.eng.log.Load().MayGrow(32<<10) != nil; runs++ {
+	for runs := 0; w.eng.journal.Log().MayGrow(32<<10) != nil; runs++ {
 		require.Less(w.t, runs, 10, "checkpoints do not end")
 		if !w.cron(memoryPauseMilli) {
 			return false

@@ -11,10 +11,10 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
 	"github.com/hapaxkv/hapax/internal/snapshot"
-	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -82,8 +82,7 @@ type run struct {
 	emit       func(db int, key []byte, v shard.Value)
 	op         op.Op
 	lockNano   int64 // when the current piece got its shard's lock
-	gathers    bool  // the memory log is keeping records for this snapshot
-	gathered   gathered
+	tail       storelog.Tail
 	first      journal.LSN // LSN of the first piece; 0 before that piece, or if it has none
 	loggedNano int64       // when logProgress wrote last
 	copied     journal.LSN // last record copied to the file
@@ -165,13 +164,8 @@ func (r *run) create() error {
 	}
 	r.file = e.snapshotFile(file, budget.Checkpoint)
 	h := snapshot.Header{ID: id, HashSecrets: keyhash.Secrets(), Databases: e.Store.Databases(), CreatedMilli: r.startT,
-		Checkpoint: r.checkpoint}
-	if log := e.log.Load(); log != nil {
-		h.LogID = log.ID()
-	} else {
-		e.Store.Exclusive(func() { e.memory.gather(gatherBytes) })
-		r.gathers = true
-	}
+		Checkpoint: r.checkpoint, LogID: e.journal.ID()}
+	r.tail = e.journal.NewTail()
 	r.w = snapshot.NewWriter(r.file, h)
 	r.walk = e.Store.NewWalk()
 	r.walk.OnLock = func() { r.lockNano, r.markT = e.Clock.MonoNano(), e.Store.MarkedMilli() }
@@ -264,49 +258,18 @@ func (r *run) libraries() error {
 }
 
 // syncLog does step 3.
-func (r *run) syncLog() error {
+func (r *run) syncLog() (err error) {
 	e := r.e
-	if g := e.group.Load(); g != nil {
-		if err := r.awaitMajority(g); err != nil {
-			return err
-		}
-	} else if log := e.log.Load(); log != nil {
-		if err := log.Sync(); err != nil {
-			return err
-		}
-	} else {
-		var err error
-		e.Store.Exclusive(func() { r.gathered, err = e.memory.take() })
-		r.gathers = false
-		if err != nil {
-			return err
-		}
+	if r.ends, err = r.tail.Seal(r.last); errors.Is(err, replica.ErrOvertaken) {
+		return ErrSnapshotCancelled
+	} else if err != nil {
+		return err
 	}
-	// Everything that a client has seen expired until now has also expired at this T
-	// (I10).
-	if r.lastT = e.lastT(); e.group.Load() == nil {
-		r.lastT = max(r.lastT, e.Clock.NowMilli())
-	}
+	r.last, r.lastT = max(r.last, r.ends.LSN), e.journal.ReachedMilli()
 	r.fence = e.Store.Fence()
 	r.copied = r.first
 	r.step = r.records
 	return nil
-}
-
-// awaitMajority is syncLog in a cluster. The snapshot then ends with the end of an entry.
-func (r *run) awaitMajority(g *replica.Group) error {
-	if err := g.Journal.Commit(r.last); err != nil {
-		return err
-	}
-	if g.Journal.Durable() < r.last {
-		return ErrSnapshotCancelled // another node leads now
-	}
-	var err error
-	if r.ends, err = g.PointAfter(r.last); errors.Is(err, replica.ErrOvertaken) {
-		return ErrSnapshotCancelled
-	}
-	r.last = max(r.last, r.ends.LSN)
-	return err
 }
 
 // records does step 4.
@@ -316,11 +279,7 @@ func (r *run) records() error {
 		to = min(to, r.copied+inlineRecords)
 	}
 	if r.copied < to {
-		copyRecords := r.recordsOfLog
-		if r.e.log.Load() == nil {
-			copyRecords = r.recordsOfMemory
-		}
-		if err := copyRecords(to); err != nil {
+		if err := r.tail.Read(r.copied+1, to, r.record); err != nil {
 			return err
 		}
 		if r.copied != to {
@@ -329,29 +288,6 @@ func (r *run) records() error {
 	}
 	if r.copied == r.last {
 		r.step = r.finishResults
-	}
-	return nil
-}
-
-func (r *run) recordsOfLog(to journal.LSN) error {
-	if g := r.e.group.Load(); g != nil {
-		return g.Records(r.copied+1, to, r.record)
-	}
-	return wal.ReadRange(r.e.opts.FS, r.e.walDir(), r.copied+1, to, r.record)
-}
-
-func (r *run) recordsOfMemory(to journal.LSN) error {
-	for r.copied < to {
-		lsn, t, payload, ok := r.gathered.next()
-		if !ok {
-			return nil
-		}
-		if lsn <= r.first {
-			continue // made before the first piece, which contains it
-		}
-		if err := r.record(lsn, t, payload); err != nil {
-			return err
-		}
 	}
 	return nil
 }
@@ -374,7 +310,7 @@ func (r *run) record(lsn journal.LSN, tMilli int64, payload []byte) error {
 
 // finish does step 5 without the rename.
 func (r *run) finish() error {
-	r.gathered = gathered{}
+	r.tail.Close()
 	var err error
 	if r.info, err = r.w.Finish(r.lastT, r.fence); err != nil {
 		return err
@@ -416,9 +352,8 @@ func (r *run) end(err error) {
 		_ = r.file.Close() // only unfinished files are open here
 		r.file = nil
 	}
-	if r.gathers {
-		r.gathers = false
-		e.Store.Exclusive(e.memory.drop)
+	if r.tail != nil {
+		r.tail.Close()
 	}
 	if uncertain := (*UncertainError)(nil); err != nil && !r.published && r.name != "" && !errors.As(err, &uncertain) {
 		// No manifest names the file. If it cannot be removed, it only takes space until
@@ -439,15 +374,4 @@ func (r *run) end(err error) {
 		e.opts.Warnf("%s %d (%s) failed after %d ms, the previous one is kept: %v", r.kind(), r.id, r.cause, took, err)
 	}
 	e.snap.ended(r, err)
-}
-
-// lastT returns the greatest T of any record.
-func (e *Engine) lastT() int64 {
-	if g := e.group.Load(); g != nil {
-		return g.Journal.LastT()
-	}
-	if l := e.log.Load(); l != nil {
-		return l.LastT()
-	}
-	return e.memory.LastT()
 }

@@ -34,7 +34,7 @@ func (e *Engine) hasFiles() bool {
 
 // listStale returns the stale files now.
 func (e *Engine) listStale() (s staleFiles, err error) {
-	if log := e.log.Load(); log != nil {
+	if log := e.journal.Log(); log != nil {
 		err = log.Sync() // records in its buffer would reach the next segment
 		s.segment = log.LiveSegment()
 	} else if segments, failed := wal.Segments(e.opts.FS, e.walDir()); len(segments) > 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -94,7 +95,7 @@ func runExample(t *testing.T, dir, command string) (printed string, code int) {
 // is audited, audit.jsonl is beside it.
 func exampleStore(t *testing.T, dir string, audited bool) {
 	t.Helper()
-	var audit engine.Auditor
+	var audit storelog.Auditor
 	if audited {
 		audit = auditfile.New(auditfile.Options{FS: vfs.OS(), Path: filepath.Join(filepath.Dir(dir), "audit.jsonl"), Dir: dir, Inline: true})
 	}

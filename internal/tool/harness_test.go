@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -142,7 +143,7 @@ func tryStart(t *testing.T, fs vfs.FS) (*server, error) {
 	return tryStartAudited(t, fs, nil)
 }
 
-func tryStartAudited(t *testing.T, fs vfs.FS, audit engine.Auditor) (*server, error) {
+func tryStartAudited(t *testing.T, fs vfs.FS, audit storelog.Auditor) (*server, error) {
 	t.Helper()
 	s := &server{t: t, fs: fs, src: clock.NewManual(startMilli)}
 	o := engineOptions(fs, s.src)

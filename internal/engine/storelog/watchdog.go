@@ -1,7 +1,8 @@
-package engine
+package storelog
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,9 @@ type watchdog struct {
 	logf  func(format string, args ...any)
 	fatal func(err error)
 
+	stopping chan struct{} // nil while it does not run
+	running  sync.WaitGroup
+
 	sinceNano    int64 // start of the current write or sync, on the log's clock; 0 if there is none
 	lookedNano   int64 // time of the last check
 	hungNano     int64 // how long it has been hanging, as far as observed
@@ -30,29 +34,34 @@ type watchdog struct {
 	gaveUp       bool
 }
 
-// SetSyncBounds changes Options.SyncReport and SyncFatal. Safe from any goroutine.
-func (e *Engine) SetSyncBounds(report, fatal time.Duration) {
-	e.watch.reportNano.Store(int64(report))
-	e.watch.fatalNano.Store(int64(fatal))
+// SetSyncBounds sets how long one write or sync of the log may take before it is logged, and before Options.Fatal is
+// called. 0 switches either off.
+func (j *Journal) SetSyncBounds(report, fatal time.Duration) {
+	j.watch.reportNano.Store(int64(report))
+	j.watch.fatalNano.Store(int64(fatal))
 }
 
-// startWatch runs the watchdog until stop is called.
-func (e *Engine) startWatch(log *wal.Log) (stop func()) {
+func (w *watchdog) start(log *wal.Log, c *clock.Clock) {
 	ticks, stopTicks := clock.NewTicker(watchPeriod)
-	ended := make(chan struct{})
-	e.background.Go(func() {
+	w.stopping = make(chan struct{})
+	w.running.Go(func() {
+		defer stopTicks()
 		for {
 			select {
-			case <-ended:
+			case <-w.stopping:
 				return
 			case <-ticks:
-				e.watch.look(log.WritingSinceNano(), e.Clock.MonoNano())
+				w.look(log.WritingSinceNano(), c.MonoNano())
 			}
 		}
 	})
-	return func() {
-		stopTicks()
-		close(ended)
+}
+
+func (w *watchdog) stop() {
+	if w.stopping != nil {
+		close(w.stopping)
+		w.running.Wait()
+		w.stopping = nil
 	}
 }
 

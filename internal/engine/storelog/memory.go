@@ -1,4 +1,4 @@
-package engine
+package storelog
 
 import (
 	"encoding/binary"
@@ -92,8 +92,10 @@ func (m *memoryLog) keep(buf []byte) {
 	}
 }
 
-func (m *memoryLog) Last() journal.LSN { return journal.LSN(m.last.Load()) }
-func (m *memoryLog) LastT() int64      { return m.t.Load() }
+func (m *memoryLog) Last() journal.LSN    { return journal.LSN(m.last.Load()) }
+func (m *memoryLog) LastT() int64         { return m.t.Load() }
+func (m *memoryLog) Durable() journal.LSN { return m.Last() }
+func (m *memoryLog) Synced() journal.LSN  { return 0 }
 
 // begin sets the last record and T of the store that was loaded.
 func (m *memoryLog) begin(last journal.LSN, tMilli int64) {

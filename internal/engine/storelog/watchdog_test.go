@@ -1,16 +1,18 @@
-package engine
+package storelog
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/hapaxkv/hapax/internal/base/clock"
-	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 )
 
 const milli = int64(time.Millisecond)
+
+type lines struct{ all []string }
+
+func (l *lines) logf(format string, args ...any) { l.all = append(l.all, fmt.Sprintf(format, args...)) }
 
 func watching(report, fatal time.Duration) (w *watchdog, log *lines, fatals *[]error) {
 	log, fatals = &lines{}, &[]error{}
@@ -78,23 +80,4 @@ func TestZeroBoundsDoNothing(t *testing.T) {
 	}
 	require.Empty(t, log.all)
 	require.Empty(t, *fatals)
-}
-
-// The complete case: the goroutine notices a sync that does not return.
-func TestHangingSyncIsFatal(t *testing.T) {
-	fs := vfstest.NewFaulty(vfstest.NewMem())
-	o := options(fs, clock.System())
-	given := make(chan error, 1)
-	o.SyncReport, o.SyncFatal = time.Millisecond, 300*time.Millisecond
-	o.Fatal = func(err error) { given <- err }
-	e := opened(t, o)
-	release := make(chan struct{})
-	fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: "data/wal/wal-0000000000000001", Before: func() { <-release }})
-	lsn := put(t, e, "a", "1", 0)
-	committed := make(chan error, 1)
-	go func() { committed <- e.Log().Commit(lsn) }()
-	require.ErrorContains(t, <-given, "hanging")
-	close(release)
-	require.NoError(t, <-committed)
-	require.NoError(t, e.Close())
 }
