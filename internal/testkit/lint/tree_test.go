@@ -139,6 +139,7 @@ type rule struct {
 var rules = []rule{
 	{"imports", checkImports},
 	{"import table", checkImportTable},
+	{"imports inside app", checkAppImports},
 	{"clock", checkClock},
 	{"files", checkFiles},
 	{"pure packages", checkPure},
