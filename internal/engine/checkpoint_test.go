@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/shard/slot"
 )
@@ -292,7 +293,7 @@ func TestUncertainManifestEndsTheServer(t *testing.T) {
 			require.True(t, notified)
 			_, err := w.eng.StartSnapshot(CauseSave)
 			require.ErrorIs(t, err, syscall.EIO)
-			require.Len(t, files(t, w.mem, "data/snapshot", snapshotSuffix), 3, "nothing is removed")
+			require.Len(t, files(t, w.mem, "data/snapshot", datadir.SnapshotSuffix), 3, "nothing is removed")
 			w.leave()
 			back := w.crashed(crash)
 			require.NoError(t, back.open())
@@ -367,11 +368,11 @@ func TestFileAloneHoldsWholeTransactions(t *testing.T) {
 	}
 	for range 20 {
 		takeSnapshot(t, e)
-		m, err := ReadManifest(o.FS, o.Dir)
+		m, err := datadir.ReadManifest(o.FS, o.Dir)
 		require.NoError(t, err)
 		alone := vfstest.NewMem()
 		require.NoError(t, alone.MkdirAll("data/snapshot"))
-		copyFile(t, o.FS, newestSnapshot(m), alone, "data/snapshot/"+SnapshotName(1))
+		copyFile(t, o.FS, newestSnapshot(m), alone, "data/snapshot/"+datadir.SnapshotName(1))
 		ref := m.Snapshots[0]
 		restored := restoreAlone(t, alone, ref, o)
 		values := map[string]bool{}
@@ -387,10 +388,10 @@ func TestFileAloneHoldsWholeTransactions(t *testing.T) {
 }
 
 // restoreAlone starts a store from a single snapshot and keeps its number.
-func restoreAlone(t *testing.T, fs *vfstest.Mem, ref SnapshotRef, o Options) *Engine {
+func restoreAlone(t *testing.T, fs *vfstest.Mem, ref datadir.SnapshotRef, o Options) *Engine {
 	t.Helper()
-	require.NoError(t, fs.Rename("data/snapshot/"+SnapshotName(1), "data/snapshot/"+SnapshotName(ref.ID)))
-	m := Manifest{FirstSegment: 1, ReachLSN: ref.LastLSN, Snapshots: []SnapshotRef{ref}}
+	require.NoError(t, fs.Rename("data/snapshot/"+datadir.SnapshotName(1), "data/snapshot/"+datadir.SnapshotName(ref.ID)))
+	m := datadir.Manifest{FirstSegment: 1, ReachLSN: ref.LastLSN, Snapshots: []datadir.SnapshotRef{ref}}
 	require.NoError(t, m.Write(fs, "data"))
 	o.FS = fs
 	return opened(t, o)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -180,7 +181,7 @@ func TestSnapshotOfACollectionThatChanges(t *testing.T) {
 				viewed += elementBlocks(t, w.mem, ref)
 				alone := vfstest.NewMem()
 				require.NoError(t, alone.MkdirAll("data/snapshot"))
-				copyFile(t, w.mem, "data/snapshot/"+SnapshotName(ref.ID), alone, "data/snapshot/"+SnapshotName(1))
+				copyFile(t, w.mem, "data/snapshot/"+datadir.SnapshotName(ref.ID), alone, "data/snapshot/"+datadir.SnapshotName(1))
 				restored := restoreAlone(t, alone, ref, w.opts)
 				require.NoError(t, restored.Store.Check())
 				want, known := states[ref.LastLSN]
@@ -194,8 +195,8 @@ func TestSnapshotOfACollectionThatChanges(t *testing.T) {
 	}
 }
 
-func elementBlocks(t *testing.T, fs vfs.FS, ref SnapshotRef) int {
-	f, err := fs.Open("data/snapshot/" + SnapshotName(ref.ID))
+func elementBlocks(t *testing.T, fs vfs.FS, ref datadir.SnapshotRef) int {
+	f, err := fs.Open("data/snapshot/" + datadir.SnapshotName(ref.ID))
 	require.NoError(t, err)
 	r, err := snapshot.Open(f, "snapshot")
 	require.NoError(t, err)

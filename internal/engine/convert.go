@@ -9,6 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -23,7 +24,7 @@ type conversion struct {
 	e         *Engine
 	number    int64
 	cause     Cause
-	from      SnapshotRef
+	from      datadir.SnapshotRef
 	keysTotal int64
 	startNano int64 // of the checkpoint
 	pacer     pacer
@@ -102,7 +103,7 @@ func (c *conversion) create() (err error) {
 	if err := e.makeRoom(e.budget(), budget.Checkpoint, c.from.SizeBytes+p.OnDiskBytes-p.OnDisk*results.MaxRefBytes); err != nil {
 		return err
 	}
-	c.name = path.Join(e.snapshotDir(), SnapshotName(c.from.ID)+vfs.TempSuffix)
+	c.name = path.Join(e.snapshotDir(), datadir.SnapshotName(c.from.ID)+vfs.TempSuffix)
 	if c.file, err = e.opts.FS.Create(c.name); err != nil {
 		return err
 	}
@@ -164,7 +165,7 @@ func (c *conversion) rename() error {
 	e := c.e
 	e.files.Lock()
 	defer e.files.Unlock()
-	if err := e.opts.FS.Rename(c.name, path.Join(e.snapshotDir(), SnapshotName(c.from.ID))); err != nil {
+	if err := e.opts.FS.Rename(c.name, path.Join(e.snapshotDir(), datadir.SnapshotName(c.from.ID))); err != nil {
 		return err
 	}
 	c.name, c.step = "", nil

@@ -13,17 +13,18 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
-func (w *world) copies() []string { return files(w.t, w.mem, "data/snapshot", snapshotSuffix) }
+func (w *world) copies() []string { return files(w.t, w.mem, "data/snapshot", datadir.SnapshotSuffix) }
 
 // restored returns the content of the only copy, as a server without result files loads it.
 func (w *world) restored() (state, snapshot.Info) {
 	w.t.Helper()
 	require.Len(w.t, w.copies(), 1)
-	name := path.Join("data", SnapshotDir, w.copies()[0])
+	name := path.Join("data", datadir.SnapshotDir, w.copies()[0])
 	content, err := vfs.ReadSmall(w.mem, name, 1<<30)
 	require.NoError(w.t, err)
 	next := w.after(vfstest.NewMem(), noResultFiles)
@@ -35,7 +36,7 @@ func (w *world) restored() (state, snapshot.Info) {
 	r, err := snapshot.Open(f, name)
 	require.NoError(w.t, err)
 	info := r.Info()
-	m := Manifest{FirstSegment: 1, Snapshots: []SnapshotRef{{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes}}}
+	m := datadir.Manifest{FirstSegment: 1, Snapshots: []datadir.SnapshotRef{{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes}}}
 	require.NoError(w.t, m.Write(next.mem, "data"))
 	require.NoError(w.t, next.open())
 	return found(next.eng), info
@@ -114,7 +115,7 @@ func TestCheckpointsGoOnDuringAConversion(t *testing.T) {
 		require.Zero(t, w.eng.Store.Placement().MovableBytes)
 		c.once()
 	}
-	require.False(t, w.eng.manifest.names(c.from.ID))
+	require.False(t, w.eng.manifest.Names(c.from.ID))
 	require.Zero(t, w.eng.SnapshotStatus().Ended)
 	w.eng.awaitSnapshot()
 	st := w.eng.SnapshotStatus()
@@ -133,7 +134,7 @@ func TestPowerCutDuringAConversion(t *testing.T) {
 		c := w.converting()
 		w.fs.HaltAfter(changes)
 		for done := false; !done && w.err == nil; done = c.once() {
-			if c.keysDone.Load() > 0 && w.eng.manifest.names(c.from.ID) {
+			if c.keysDone.Load() > 0 && w.eng.manifest.Names(c.from.ID) {
 				w.store("r", 8, 2*dayMilli)
 				w.try(func() error { _, err := w.eng.StartSnapshot(CauseGrowth); return err })
 				w.endRun()
@@ -212,12 +213,12 @@ func (w *world) storeLarge(prefix string, n int) {
 // savedAsBefore leaves the directory as f33a9124 did after a SAVE: the manifest names the copy.
 func (w *world) savedAsBefore() {
 	require.NoError(w.t, w.take(CauseSave))
-	m, err := ReadManifest(w.mem, "data")
+	m, err := datadir.ReadManifest(w.mem, "data")
 	require.NoError(w.t, err)
 	m.Snapshots[0].Checkpoint = false
 	m.Snapshots[0].SizeBytes = w.eng.sizeOf(m.Snapshots[0].Name())
 	require.NoError(w.t, m.Write(w.mem, "data"))
-	w.remove(path.Join("data", SnapshotDir, w.eng.manifest.Snapshots[0].Name()))
+	w.remove(path.Join("data", datadir.SnapshotDir, w.eng.manifest.Snapshots[0].Name()))
 }
 
 // The disk has no room for a second set of result files, and the memory none for the records.
@@ -256,7 +257,7 @@ func TestStartUsesAnEarlierSaveIfTheCheckpointIsOfNoUse(t *testing.T) {
 	for name, spoil := range map[string]func(w *world){
 		"result file": func(w *world) { w.remove(w.eng.results.PathOf(1)) },
 		"checkpoint": func(w *world) {
-			spoilers["flipped bit"](w, "data/snapshot/"+SnapshotRef{ID: 1, Checkpoint: true}.Name())
+			spoilers["flipped bit"](w, "data/snapshot/"+datadir.SnapshotRef{ID: 1, Checkpoint: true}.Name())
 		},
 		"log": func(w *world) { w.remove(path.Join("data/wal", files(t, w.mem, "data/wal", ".seg")[1])) },
 	} {
@@ -267,7 +268,7 @@ func TestStartUsesAnEarlierSaveIfTheCheckpointIsOfNoUse(t *testing.T) {
 		}
 		w.savedAsBefore()
 		spoil(w)
-		require.Contains(t, w.reopened().log.text(), "keys from data/snapshot/"+SnapshotName(2), name)
+		require.Contains(t, w.reopened().log.text(), "keys from data/snapshot/"+datadir.SnapshotName(2), name)
 	}
 }
 
@@ -282,7 +283,7 @@ func TestSaveReplacesTheCopyIfOnlyOneFits(t *testing.T) {
 	w.leaveFree(w.eng.budget().NeedBytes[budget.Restart] + 6<<20)
 	for range 2 {
 		require.NoError(t, w.take(CauseSave))
-		require.Equal(t, []string{SnapshotName(w.eng.manifest.Snapshots[0].ID)}, w.copies())
+		require.Equal(t, []string{datadir.SnapshotName(w.eng.manifest.Snapshots[0].ID)}, w.copies())
 	}
 }
 

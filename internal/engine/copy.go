@@ -7,6 +7,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
 // While the newest snapshot is a checkpoint, the newest .hsnap file is kept although no start needs it, because a user may
@@ -47,11 +48,11 @@ func (e *Engine) noteFile(id uint64, cause Cause, purgesAtBegin int64) {
 }
 
 // newestSave returns the name of the file that a user may be about to copy, or "". m may name it. Engine.files is held.
-func (e *Engine) newestSave(m *Manifest, names []string) string {
+func (e *Engine) newestSave(m *datadir.Manifest, names []string) string {
 	c := &e.saved
 	for _, name := range slices.Backward(names) {
-		id, _, ok := parseSnapshotName(name)
-		if !ok || name != SnapshotName(id) || len(m.Snapshots) == 0 {
+		id, _, ok := datadir.ParseSnapshotName(name)
+		if !ok || name != datadir.SnapshotName(id) || len(m.Snapshots) == 0 {
 			continue
 		}
 		if m.Snapshots[0].Checkpoint || id == c.last.id && c.last.followers < 2 {
@@ -68,9 +69,9 @@ func (e *Engine) newestSave(m *Manifest, names []string) string {
 // is held.
 func (e *Engine) keptCopy(names []string) string { return e.keptCopyWith(&e.manifest, names) }
 
-func (e *Engine) keptCopyWith(m *Manifest, names []string) string {
+func (e *Engine) keptCopyWith(m *datadir.Manifest, names []string) string {
 	c, name := &e.saved, e.newestSave(m, names)
-	if name != "" && !c.discarded && !m.namesFile(name) {
+	if name != "" && !c.discarded && !m.NamesFile(name) {
 		if sizeBytes := e.sizeOf(name); sizeBytes == 0 || c.logBytes < e.snap.outlivedAfter(sizeBytes) {
 			c.sizeBytes.Store(sizeBytes)
 			return name
@@ -98,7 +99,7 @@ func (e *Engine) discardCopy(why string) {
 	if e.saved.sizeBytes.Load() == 0 {
 		return
 	}
-	e.opts.Warnf("Removing %s, because %s. No start needs this file", path.Join(e.snapshotDir(), SnapshotName(e.saved.id)), why)
+	e.opts.Warnf("Removing %s, because %s. No start needs this file", path.Join(e.snapshotDir(), datadir.SnapshotName(e.saved.id)), why)
 	e.saved.discarded = true
 	e.removeOldSnapshots()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -84,7 +85,7 @@ func (w *world) goOn(where string) {
 // So no file is removed too early.
 func (w *world) complete(where string) {
 	w.t.Helper()
-	m, err := ReadManifest(w.mem, "data")
+	m, err := datadir.ReadManifest(w.mem, "data")
 	require.NoError(w.t, err, where)
 	if m == nil {
 		return
@@ -96,7 +97,7 @@ func (w *world) complete(where string) {
 		r, err := snapshot.Open(f, name)
 		require.NoError(w.t, err, where)
 		require.NoError(w.t, r.Load(discard{}, snapshot.LoadOptions{}), where)
-		require.Equal(w.t, s, SnapshotRef{ID: r.Info().ID, LastLSN: r.Info().LastLSN, SizeBytes: r.Info().SizeBytes, Checkpoint: r.Info().Checkpoint}, where)
+		require.Equal(w.t, s, datadir.SnapshotRef{ID: r.Info().ID, LastLSN: r.Info().LastLSN, SizeBytes: r.Info().SizeBytes, Checkpoint: r.Info().Checkpoint}, where)
 		w.completeResults(r, where)
 	}
 	first := journal.LSN(1)
@@ -124,7 +125,7 @@ func (discard) Record(journal.LSN, int64, *op.Op) error { return nil }
 // whenever the crash came.
 func (w *world) loseNewest() {
 	w.t.Helper()
-	m, err := ReadManifest(w.mem, "data")
+	m, err := datadir.ReadManifest(w.mem, "data")
 	require.NoError(w.t, err)
 	if m != nil && len(m.Snapshots) > 0 && m.LogID != 0 {
 		w.remove(newestSnapshot(m))
@@ -153,10 +154,10 @@ func crashEverywhere(t *testing.T, seed uint64) {
 	points := whole.fs.Changes()
 	require.Greater(t, points, 150)
 	if whole.onDisk {
-		require.NotEmpty(t, files(t, whole.mem, "data/snapshot", checkpointSuffix))
+		require.NotEmpty(t, files(t, whole.mem, "data/snapshot", datadir.CheckpointSuffix))
 		require.NotEmpty(t, files(t, whole.mem, "data/results", ""))
 	} else {
-		require.Len(t, files(t, whole.mem, "data/snapshot", snapshotSuffix), 2)
+		require.Len(t, files(t, whole.mem, "data/snapshot", datadir.SnapshotSuffix), 2)
 	}
 	require.Greater(t, segments(t, whole.mem)[0], uint64(1), "old segments go")
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -108,11 +109,11 @@ func (w *world) refused(contains ...string) {
 	}
 }
 
-func newestSnapshot(m *Manifest) string { return "data/snapshot/" + m.Snapshots[0].Name() }
+func newestSnapshot(m *datadir.Manifest) string { return "data/snapshot/" + m.Snapshots[0].Name() }
 
-func (w *world) manifest() *Manifest {
+func (w *world) manifest() *datadir.Manifest {
 	w.t.Helper()
-	m, err := ReadManifest(w.mem, "data")
+	m, err := datadir.ReadManifest(w.mem, "data")
 	require.NoError(w.t, err)
 	require.NotNil(w.t, m)
 	return m
@@ -132,7 +133,7 @@ func TestDamagedSnapshotFallsBackToTheOneBefore(t *testing.T) {
 		w.check("after the fallback")
 		require.Contains(t, warned.text(), newest+" cannot be used: offset ")
 		require.NotContains(t, warned.text(), "To go on", "it does go on")
-		require.Contains(t, warned.text(), SnapshotName(m.Snapshots[1].ID)+" and the log instead")
+		require.Contains(t, warned.text(), datadir.SnapshotName(m.Snapshots[1].ID)+" and the log instead")
 		require.Equal(t, []string{m.Snapshots[0].Name() + ".bad"}, files(t, w.mem, "data/snapshot", ".bad"))
 		require.Equal(t, m.Snapshots[1:], w.manifest().Snapshots)
 
@@ -179,7 +180,7 @@ func TestMissingOrUnreadableSnapshotFallsBack(t *testing.T) {
 	})
 	t.Run("the older in its place", func(t *testing.T) {
 		w := whole.copied(t)
-		older := w.read("data/snapshot/" + SnapshotName(whole.manifest().Snapshots[1].ID))
+		older := w.read("data/snapshot/" + datadir.SnapshotName(whole.manifest().Snapshots[1].ID))
 		w.edit(newest, func([]byte) []byte { return []byte(older) })
 		require.NoError(t, w.open())
 		w.check("the older in its place")
@@ -201,7 +202,7 @@ func TestBothSnapshotsDamaged(t *testing.T) {
 		m := w.manifest()
 		require.Greater(t, m.FirstSegment, uint64(1))
 		for _, s := range m.Snapshots {
-			w.edit("data/snapshot/"+SnapshotName(s.ID), flip(int(s.SizeBytes)/2))
+			w.edit("data/snapshot/"+datadir.SnapshotName(s.ID), flip(int(s.SizeBytes)/2))
 		}
 		w.refused(m.Snapshots[0].Name()+", offset", "restore")
 	})
@@ -216,7 +217,7 @@ func TestBothSnapshotsDamaged(t *testing.T) {
 		}
 		w.stop()
 		for _, s := range w.manifest().Snapshots {
-			w.edit("data/snapshot/"+SnapshotName(s.ID), flip(int(s.SizeBytes)/2))
+			w.edit("data/snapshot/"+datadir.SnapshotName(s.ID), flip(int(s.SizeBytes)/2))
 		}
 		require.NoError(t, w.open())
 		w.check("from the log alone")
@@ -242,7 +243,7 @@ func TestSnapshotRefusedForOtherReasons(t *testing.T) {
 		w := whole.copied(t)
 		w.edit(newestSnapshot(w.manifest()), func(b []byte) []byte {
 			b[8]++
-			binary.LittleEndian.PutUint32(b[124:], crc32.Checksum(b[:124], castagnoli))
+			binary.LittleEndian.PutUint32(b[124:], crc32.Checksum(b[:124], crc32.MakeTable(crc32.Castagnoli)))
 			return b
 		})
 		w.refused("newer")
@@ -260,12 +261,12 @@ func TestManifestLostOrForeign(t *testing.T) {
 	t.Run("lost", func(t *testing.T) {
 		w := whole.copied(t)
 		w.remove("data/MANIFEST")
-		w.refused("MANIFEST", "is missing", "snapshot/"+SnapshotName(2), "repair")
+		w.refused("MANIFEST", "is missing", "snapshot/"+datadir.SnapshotName(2), "repair")
 	})
 	t.Run("lost with a log whose beginning is gone", func(t *testing.T) {
 		w := whole.copied(t)
 		w.remove("data/MANIFEST")
-		for _, name := range files(t, w.mem, "data/snapshot", snapshotSuffix) {
+		for _, name := range files(t, w.mem, "data/snapshot", datadir.SnapshotSuffix) {
 			w.remove("data/snapshot/" + name)
 		}
 		if segments(t, w.mem)[0] == 1 {
@@ -308,7 +309,7 @@ func TestManifestLostOrForeign(t *testing.T) {
 func TestNodeDoesNotStartAlone(t *testing.T) {
 	w := newWorld(t, 1)
 	require.NoError(t, w.mem.MkdirAll("data"))
-	m := fixtures["v2/joined"]
+	m := datadir.Manifest{FirstSegment: 1, Identity: datadir.Identity{Cluster: 1, Node: 1<<64 - 1}}
 	require.NoError(t, m.Write(w.mem, "data"))
 	for _, log := range []bool{true, false} {
 		w = w.killed(func(o *Options) { o.Log = log })
@@ -458,14 +459,14 @@ type forbidding struct {
 }
 
 func (f forbidding) Open(name string) (vfs.File, error) {
-	if strings.HasSuffix(name, snapshotSuffix) {
+	if strings.HasSuffix(name, datadir.SnapshotSuffix) {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
 	}
 	return f.FS.Open(name)
 }
 
 func (f forbidding) OpenRead(name string) (vfs.File, error) {
-	if f.read && strings.HasSuffix(name, snapshotSuffix) {
+	if f.read && strings.HasSuffix(name, datadir.SnapshotSuffix) {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrPermission}
 	}
 	return f.FS.OpenRead(name)
@@ -491,10 +492,10 @@ func TestSnapshotThatMayNotBeOpened(t *testing.T) {
 			if cause == fs.ErrPermission {
 				w.opts.FS = forbidding{w.fs, true}
 			} else {
-				w.fs.Inject(vfstest.Fault{Op: vfstest.OpOpen, Path: snapshotSuffix, Err: cause, Sticky: true})
+				w.fs.Inject(vfstest.Fault{Op: vfstest.OpOpen, Path: datadir.SnapshotSuffix, Err: cause, Sticky: true})
 			}
 			require.ErrorIs(t, w.open(), cause)
-			require.Empty(t, files(t, w.mem, "data/snapshot", badSuffix))
+			require.Empty(t, files(t, w.mem, "data/snapshot", datadir.BadSuffix))
 			require.NoError(t, w.eng.Close())
 
 			w = w.killed()

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -24,11 +25,7 @@ import (
 //     may be a mount point.
 //  3. It removes the file of step 1.
 
-const (
-	asidePrefix      = "damaged-"
-	unfinishedSuffix = ".unfinished"
-	maxAside         = 3 // a disk that damages files more often needs a person
-)
+const maxAside = 3 // a disk that damages files more often needs a person
 
 var errNoSnapshot = errors.New("no snapshot is complete")
 
@@ -44,7 +41,7 @@ func (d *nodeDamage) Error() string { return d.what }
 // orDamage returns err as a nodeDamage, if it is damage of a node's files.
 func (r *recovery) orDamage(err error) error {
 	var log *wal.DamageError
-	var manifest *ManifestError
+	var manifest *datadir.ManifestError
 	o := &r.e.opts
 	switch {
 	case errors.Is(err, errNoSnapshot):
@@ -61,7 +58,7 @@ func (r *recovery) orDamage(err error) error {
 // WithoutManifest says how to go on with the directory of a node that has no intact manifest, if no other node is left.
 func WithoutManifest(dir string) string {
 	return fmt.Sprintf("Run hapax-server restore with the newest file in %s. hapax-server dump %s --from salvage shows the later records, which are lost then",
-		path.Join(dir, SnapshotDir), dir)
+		path.Join(dir, datadir.SnapshotDir), dir)
 }
 
 // errWithoutSnapshot is the error of a node that can load none of its snapshots. why is that of the newest one.
@@ -76,7 +73,7 @@ func errWithoutSnapshot(why error) error {
 // read the whole log.
 func HasNodeLog(fsys vfs.FS, dir string) bool {
 	var record op.Raft
-	err := wal.Salvage(wal.Options{FS: fsys, Dir: path.Join(dir, WALDir)}, func(f *wal.Found) error {
+	err := wal.Salvage(wal.Options{FS: fsys, Dir: path.Join(dir, datadir.WALDir)}, func(f *wal.Found) error {
 		if op.DecodeRaft(f.Payload, &record) == nil {
 			return op.ErrRaft
 		}
@@ -96,7 +93,7 @@ func (r *recovery) startAfresh(damage *nodeDamage) error {
 	if err := e.opts.Cluster.Damaged(r.m.Identity.Cluster, damage.what, damage.lastResort, e.stopping.Load); err != nil {
 		return err
 	}
-	f, err := e.opts.FS.Create(aside + unfinishedSuffix)
+	f, err := e.opts.FS.Create(aside + datadir.UnfinishedSuffix)
 	if err != nil {
 		return err
 	}
@@ -115,19 +112,19 @@ func (e *Engine) freeAside() (string, error) {
 		return "", err
 	}
 	for n := 1; n <= maxAside; n++ {
-		if name := fmt.Sprint(asidePrefix, n); !slices.Contains(names, name) {
+		if name := fmt.Sprint(datadir.AsidePrefix, n); !slices.Contains(names, name) {
 			return path.Join(e.opts.Dir, name), nil
 		}
 	}
 	return "", fmt.Errorf("this node has moved damaged files aside %d times, so its disk is probably bad. "+
-		"Replace the disk, or remove the directories %s*, and start again", maxAside, path.Join(e.opts.Dir, asidePrefix))
+		"Replace the disk, or remove the directories %s*, and start again", maxAside, path.Join(e.opts.Dir, datadir.AsidePrefix))
 }
 
 // unfinishedAside returns the directory to which files are being moved, or "".
 func (e *Engine) unfinishedAside() (string, error) {
 	names, err := e.opts.FS.List(e.opts.Dir)
 	for _, name := range names {
-		if aside, ok := strings.CutSuffix(name, unfinishedSuffix); ok && strings.HasPrefix(aside, asidePrefix) {
+		if aside, ok := strings.CutSuffix(name, datadir.UnfinishedSuffix); ok && strings.HasPrefix(aside, datadir.AsidePrefix) {
 			return path.Join(e.opts.Dir, aside), nil
 		}
 	}
@@ -146,9 +143,9 @@ func (e *Engine) finishAside() error {
 	}
 	if err := moveStore(o.FS, o.Dir, aside); err != nil {
 		return fmt.Errorf("moving the damaged files aside: %w. Move %s and the files in %s and %s away yourself, and start again",
-			err, ManifestName, e.snapshotDir(), e.walDir())
+			err, datadir.ManifestName, e.snapshotDir(), e.walDir())
 	}
-	if err := o.FS.Remove(aside + unfinishedSuffix); err != nil {
+	if err := o.FS.Remove(aside + datadir.UnfinishedSuffix); err != nil {
 		return err
 	}
 	o.Warnf("The damaged files are kept in %s, and this node joins as a new one. Check the disk. "+
@@ -162,7 +159,7 @@ func moveStore(fsys vfs.FS, from, to string) error {
 	if err := fsys.SyncDir(from); err != nil { // step 1
 		return err
 	}
-	for _, dir := range []string{"", SnapshotDir, WALDir, results.DirName} {
+	for _, dir := range []string{"", datadir.SnapshotDir, datadir.WALDir, results.DirName} {
 		source, target := path.Join(from, dir), path.Join(to, dir)
 		names, err := fsys.List(source)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -172,7 +169,7 @@ func moveStore(fsys vfs.FS, from, to string) error {
 			return err
 		}
 		for _, name := range names {
-			if dir == "" && name != ManifestName && name != HaltedName && name != TermsName {
+			if dir == "" && name != datadir.ManifestName && name != datadir.HaltedName && name != datadir.TermsName {
 				continue
 			}
 			if err := fsys.Rename(path.Join(source, name), path.Join(target, name)); err != nil {

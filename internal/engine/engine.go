@@ -35,6 +35,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
@@ -42,14 +43,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
-
-const walName = "wal"
-
-// LockName is the file that a running server holds locked.
-const LockName = "hapax.lock"
-
-// ErrInUse means that another process uses the directory.
-var ErrInUse = errors.New("directory is in use by another server")
 
 // ErrStopped means that StopRecovery stopped a recovery.
 var ErrStopped = errors.New("stopped before everything was loaded")
@@ -107,12 +100,12 @@ type Engine struct {
 	// Used by recovery, then by the running snapshot, then by Close. In a cluster, a snapshot of
 	// another node may come in between, so files is held.
 	files       sync.Mutex
-	manifest    Manifest // as on disk, or as it will be
+	manifest    datadir.Manifest // as on disk, or as it will be
 	hasManifest bool
-	bad         []string     // snapshots that could not be loaded, see keepBad
-	keepAll     bool         // no file may be removed any more
-	fetched     replica.Meta // the snapshot that came from another node last. It may not be in the manifest yet
-	damaged     SnapshotRef  // a snapshot that was found damaged after the start, see checkOffer
+	bad         []string            // snapshots that could not be loaded, see keepBad
+	keepAll     bool                // no file may be removed any more
+	fetched     replica.Meta        // the snapshot that came from another node last. It may not be in the manifest yet
+	damaged     datadir.SnapshotRef // a snapshot that was found damaged after the start, see checkOffer
 	saved       savedCopy
 	mends       mends
 
@@ -139,7 +132,7 @@ func Open(o Options) (*Engine, error) {
 		Store:    shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline}),
 		Clock:    o.Clock,
 		opts:     o,
-		manifest: Manifest{FirstSegment: 1},
+		manifest: datadir.Manifest{FirstSegment: 1},
 	}
 	e.journal, e.results = newJournal(&o, e.Store), e.newResults()
 	e.Store.SetSource(e.results, e.results.GivesUp)
@@ -182,9 +175,9 @@ func (e *Engine) claim() error {
 	if err := o.FS.MkdirAll(o.Dir); err != nil {
 		return fmt.Errorf("data directory %s: %w", o.Dir, err)
 	}
-	lock, err := o.FS.Lock(path.Join(o.Dir, LockName))
+	lock, err := o.FS.Lock(path.Join(o.Dir, datadir.LockName))
 	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("data directory %s: %w; stop it, or give this one another --dir", o.Dir, ErrInUse)
+		return fmt.Errorf("data directory %s: %w; stop it, or give this one another --dir", o.Dir, datadir.ErrInUse)
 	}
 	if err != nil {
 		return fmt.Errorf("data directory %s: %w", o.Dir, err)
@@ -193,8 +186,8 @@ func (e *Engine) claim() error {
 	return nil
 }
 
-func (e *Engine) walDir() string      { return path.Join(e.opts.Dir, WALDir) }
-func (e *Engine) snapshotDir() string { return path.Join(e.opts.Dir, SnapshotDir) }
+func (e *Engine) walDir() string      { return path.Join(e.opts.Dir, datadir.WALDir) }
+func (e *Engine) snapshotDir() string { return path.Join(e.opts.Dir, datadir.SnapshotDir) }
 
 // Journal returns the log. It is nil without a log, and until Recover has returned.
 func (e *Engine) Journal() storelog.Committer { return e.journal.Committer() }
@@ -267,7 +260,7 @@ func (e *Engine) noteEnd(l *wal.Log) error {
 	m := e.manifest
 	m.ReachLSN, m.ReachT = l.Synced(), max(m.ReachT, e.journal.ReachedMilli())
 	err := m.Write(e.opts.FS, e.opts.Dir)
-	if noSpace(err) {
+	if vfs.IsNoSpace(err) {
 		e.opts.Warnf("The disk is full, so MANIFEST could not be updated. Nothing is lost: %v", err)
 		return nil
 	}

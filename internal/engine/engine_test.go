@@ -13,6 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -142,7 +143,7 @@ func TestSecondOpenerIsRefused(t *testing.T) {
 	fs := vfstest.NewMem()
 	e := opened(t, options(fs, clock.NewManual(startMilli)))
 	_, err := Open(options(fs, clock.NewManual(startMilli)))
-	require.ErrorIs(t, err, ErrInUse)
+	require.ErrorIs(t, err, datadir.ErrInUse)
 	require.NoError(t, e.Close())
 	require.NoError(t, opened(t, options(fs, clock.NewManual(startMilli))).Close())
 }

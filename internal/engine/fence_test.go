@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 )
@@ -69,7 +70,7 @@ func TestFencesSurvive(t *testing.T) {
 		w.snapshot(nil)
 		more(w)
 		newest := w.eng.manifest.Snapshots[0].ID
-		w.edit("data/snapshot/"+SnapshotName(newest), func(b []byte) []byte { b[200] ^= 1; return b })
+		w.edit("data/snapshot/"+datadir.SnapshotName(newest), func(b []byte) []byte { b[200] ^= 1; return b })
 	}, eight, asIs)
 }
 
@@ -78,7 +79,7 @@ func TestSnapshotCarriesTheFence(t *testing.T) {
 	w := newWorld(t, 33)
 	w.try(w.open)
 	info := func() snapshot.Info {
-		f, err := w.mem.OpenRead("data/snapshot/" + SnapshotName(w.eng.manifest.Snapshots[0].ID))
+		f, err := w.mem.OpenRead("data/snapshot/" + datadir.SnapshotName(w.eng.manifest.Snapshots[0].ID))
 		require.NoError(t, err)
 		r, err := snapshot.Open(f, "snap")
 		require.NoError(t, err)

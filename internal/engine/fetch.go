@@ -10,6 +10,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -102,7 +103,7 @@ func (e *Engine) othersHaveAll(m *replica.Meta) bool {
 type download struct {
 	e     *Engine
 	from  uint64
-	ref   SnapshotRef
+	ref   datadir.SnapshotRef
 	names []string // that the files will get. The snapshot is the first
 }
 

@@ -8,16 +8,8 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
-)
-
-// Files that only a node of a cluster has.
-const (
-	// HaltedName says why the node must not take part any more. Without it, a supervisor would start the node
-	// again and again, until a leader cannot notice the fault and replaces the data.
-	HaltedName = "HALTED"
-	// TermsName is replica.Options.TermsFile.
-	TermsName = "TERMS"
 )
 
 const maxHaltedBytes = 4 << 10
@@ -44,7 +36,7 @@ func (e *Engine) halt(node uint64, err error) error {
 		return err
 	}
 	text := fmt.Sprintf("%v. %s", err, advice)
-	saved := vfs.Replace(e.opts.FS, path.Join(e.opts.Dir, HaltedName), func(f vfs.File) error {
+	saved := vfs.Replace(e.opts.FS, path.Join(e.opts.Dir, datadir.HaltedName), func(f vfs.File) error {
 		_, err := f.WriteAt([]byte(haltedPrefix(node)+text+"\n"), 0)
 		return err
 	})
@@ -59,7 +51,7 @@ func haltedPrefix(node uint64) string { return fmt.Sprintf("node %016x: ", node)
 // CheckHalted returns the error with which this node has halted before, or nil. After repair --new-cluster, the
 // directory belongs to another node, and the file does not count.
 func CheckHalted(fsys vfs.FS, dir string, node uint64) error {
-	text, err := vfs.ReadSmall(fsys, path.Join(dir, HaltedName), maxHaltedBytes)
+	text, err := vfs.ReadSmall(fsys, path.Join(dir, datadir.HaltedName), maxHaltedBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

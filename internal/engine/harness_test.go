@@ -14,6 +14,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -396,4 +397,20 @@ func segments(t *testing.T, fs vfs.FS) []uint64 {
 	seqs, err := wal.Segments(fs, "data/wal")
 	require.NoError(t, err)
 	return seqs
+}
+
+func (w *world) manifestText() string {
+	w.t.Helper()
+	text, err := vfs.ReadSmall(w.mem, "data/"+datadir.ManifestName, datadir.MaxManifestBytes)
+	require.NoError(w.t, err)
+	return string(text)
+}
+
+func writeText(fsys vfs.FS, name, text string) error {
+	f, err := fsys.Create(name)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt([]byte(text), 0)
+	return errors.Join(err, f.Sync(), f.Close())
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -34,7 +35,7 @@ func (e *Engine) leaveCluster() error {
 	if err := r.findManifest(); err != nil {
 		return err
 	}
-	if r.m.Identity == (Identity{}) {
+	if r.m.Identity == (datadir.Identity{}) {
 		return fmt.Errorf("%s belongs to no node of a cluster", e.opts.Dir)
 	}
 	if err := r.loadNewest(); err != nil {
@@ -62,7 +63,7 @@ func (e *Engine) leaveCluster() error {
 	}
 	e.Clock.Raise(lastT)
 	e.journal.UseMemory(log.Last().LSN, lastT)
-	e.manifest, e.hasManifest, e.keepAll = Manifest{FirstSegment: r.m.FirstSegment}, true, true
+	e.manifest, e.hasManifest, e.keepAll = datadir.Manifest{FirstSegment: r.m.FirstSegment}, true, true
 	e.loading.Store(false)
 	if _, err := e.StartSnapshot(causeLeave); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/cpus"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -46,7 +47,7 @@ func (r *recovery) loadNewest() error {
 		}
 		name := ref.Name()
 		if !replaceable(err) {
-			return fmt.Errorf("snapshot %s: %w", path.Join(SnapshotDir, name), err)
+			return fmt.Errorf("snapshot %s: %w", path.Join(datadir.SnapshotDir, name), err)
 		}
 		r.e.opts.Warnf("The snapshot %s cannot be used: %s", path.Join(r.e.snapshotDir(), name), reason(err))
 		r.bad = append(r.bad, name)
@@ -55,7 +56,7 @@ func (r *recovery) loadNewest() error {
 			why = err
 		}
 	}
-	if why != nil && r.m.Identity != (Identity{}) {
+	if why != nil && r.m.Identity != (datadir.Identity{}) {
 		// The log of a node always begins with a snapshot. Without it, the node would vote with less than it has promised.
 		return errWithoutSnapshot(why)
 	}
@@ -127,7 +128,7 @@ func reason(err error) string {
 }
 
 // load fills the empty store from one snapshot.
-func (r *recovery) load(ref SnapshotRef) (info snapshot.Info, err error) {
+func (r *recovery) load(ref datadir.SnapshotRef) (info snapshot.Info, err error) {
 	e := r.e
 	startNano := e.Clock.MonoNano()
 	name := path.Join(e.snapshotDir(), ref.Name())
@@ -149,7 +150,7 @@ func (r *recovery) load(ref SnapshotRef) (info snapshot.Info, err error) {
 		return info, err
 	}
 	info = reader.Info()
-	if err := ref.check(name, info); err != nil {
+	if err := ref.Check(name, info); err != nil {
 		return info, err
 	}
 	if err := r.checkFiles(ref, reader.Files()); err != nil {

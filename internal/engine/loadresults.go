@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -29,7 +30,7 @@ func (e *lostFiles) Error() string { return e.first.Error() }
 // checkFiles returns lostFiles, or nil if the checkpoint is the best that there is. Then the keys of a lost file
 // stay and answer with an error, so one file does not stop all other operations. A node may have the only good
 // copy of other records, so it keeps its files too, until it has fetched better ones (mend.go).
-func (r *recovery) checkFiles(ref SnapshotRef, files []results.Info) error {
+func (r *recovery) checkFiles(ref datadir.SnapshotRef, files []results.Info) error {
 	e := r.e
 	e.results.Note(files)
 	var lost []*results.Error
@@ -51,14 +52,14 @@ func (r *recovery) checkFiles(ref SnapshotRef, files []results.Info) error {
 }
 
 // logReplaces tells whether the log, after the older snapshot, leads to the same store as checkpoint ref, with no lost file.
-func (r *recovery) logReplaces(ref SnapshotRef) bool {
+func (r *recovery) logReplaces(ref datadir.SnapshotRef) bool {
 	switch all := r.m.Snapshots; {
 	case r.m.LogID == 0 || ref.ID != all[0].ID:
 		return false
 	case r.e.journal.Group() != nil: // a node that loads again may have released the entries after the older one
 		return false
 	case len(all) == 1:
-		return r.m.FirstSegment == 1 && r.m.Identity == Identity{}
+		return r.m.FirstSegment == 1 && r.m.Identity == datadir.Identity{}
 	}
 	older, err := r.e.filesOf(r.m.Snapshots[1])
 	return err == nil && !slices.ContainsFunc(older, func(f results.Info) bool { return r.e.results.Check(f) != nil })

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
 func inMemory(o *Options) { o.Log = false }
@@ -105,7 +106,7 @@ func TestWithoutLogWhatIsThereIsLoadedAndLeftAlone(t *testing.T) {
 	w.check("read only")
 	w.random()
 	_, err := Open(w.opts)
-	require.ErrorIs(t, err, ErrInUse, "a directory with a store in it is locked")
+	require.ErrorIs(t, err, datadir.ErrInUse, "a directory with a store in it is locked")
 	require.NoError(t, w.eng.Close())
 	require.Equal(t, changes+2, w.fs.Changes(), "only the directory was made sure of, by each Open")
 	for _, dir := range []string{"data", "data/wal", "data/snapshot"} {
@@ -134,7 +135,7 @@ func TestLogBegunAfterASnapshotMakesTheOneBeforeUseless(t *testing.T) {
 	require.NoError(t, back.open())
 	back.check("with a log")
 	require.Equal(t, both[:1], back.manifest().Snapshots)
-	require.Equal(t, []string{SnapshotName(both[0].ID)}, files(t, back.mem, "data/snapshot", ""))
+	require.Equal(t, []string{datadir.SnapshotName(both[0].ID)}, files(t, back.mem, "data/snapshot", ""))
 	back.goOn("with a log")
 	back.leave()
 }
@@ -173,7 +174,7 @@ func TestFirstSnapshotFindsAnotherStore(t *testing.T) {
 		}
 		return w.eng.SnapshotStatus().LastErr
 	}
-	require.ErrorIs(t, start(), ErrInUse)
+	require.ErrorIs(t, start(), datadir.ErrInUse)
 	require.NoError(t, e.Close())
 	require.ErrorContains(t, start(), "another server has written to it")
 	require.NoError(t, w.eng.Close())
@@ -197,7 +198,7 @@ func TestWithoutLogADamagedSnapshotIsFinal(t *testing.T) {
 	w.edit(newestSnapshot(m), flip(int(m.Snapshots[0].SizeBytes)/2))
 	for _, log := range []bool{false, true} {
 		back := w.copied(t, func(o *Options) { o.Log = log })
-		back.refused(SnapshotName(2), "there is no log with the changes since then", "repair")
+		back.refused(datadir.SnapshotName(2), "there is no log with the changes since then", "repair")
 	}
 }
 
@@ -214,7 +215,7 @@ func TestDamagedSnapshotBeforeTheLogBeganIsFinal(t *testing.T) {
 	w.stop()
 	m := w.manifest()
 	w.edit(newestSnapshot(m), flip(int(m.Snapshots[0].SizeBytes)/2))
-	w.refused(SnapshotName(1), "the log does not reach back to its first record", "hapax-server restore")
+	w.refused(datadir.SnapshotName(1), "the log does not reach back to its first record", "hapax-server restore")
 }
 
 // After a run without a log, the old log is never read again.
@@ -249,7 +250,7 @@ func TestPowerCutAfterAKillAroundTheManifest(t *testing.T) {
 	require.NoError(t, whole.err)
 	whole.leave()
 	text := func(mem *vfstest.Mem) string {
-		m, err := ReadManifest(mem, "data")
+		m, err := datadir.ReadManifest(mem, "data")
 		require.NoError(t, err)
 		return fmt.Sprint(m)
 	}

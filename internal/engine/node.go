@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -17,22 +18,18 @@ import (
 // A node of a cluster keeps its data in the same files as a server alone. Its own log has the
 // entries that the nodes share, and its manifest says for each snapshot which entry it ends with.
 
-// Identity is who a node is. Both numbers are random and never used twice, so a node that lost its
-// disk comes back as another one.
-type Identity struct{ Cluster, Node uint64 }
-
 // Cluster makes the store a part of a cluster.
 type Cluster struct {
 	// Enter is called at the first start of a node. It returns the cluster that the node becomes a
 	// member of, or founds. A node that joins must have no data. self is how the founder is
 	// reached. It waits for the other nodes, until StopRecovery is called.
-	Enter func(hasData bool, stopped func() bool) (id Identity, founds *replica.Member, err error)
+	Enter func(hasData bool, stopped func() bool) (id datadir.Identity, founds *replica.Member, err error)
 	// Damaged is called when the files of the node cannot be used. It returns nil when the others work without this
 	// node, which then enters as a new one. cluster is 0 if it is not known. lastResort says what to do if no other node
 	// is left. If Damaged is nil, the start fails.
 	Damaged func(cluster uint64, damage, lastResort string, stopped func() bool) error
 	// Known is called when the identity is known and before the node takes part.
-	Known func(id Identity)
+	Known func(id datadir.Identity)
 	// Send takes messages to other nodes, see replica.Options.
 	Send func(messages []*pb.Message)
 	// OlderNodes tells whether some member cannot fetch a checkpoint. It must not block. nil means false.
@@ -53,19 +50,12 @@ type Cluster struct {
 // has returned.
 func (e *Engine) Group() *replica.Group { return e.journal.Group() }
 
-// entry describes a snapshot of a node of a cluster.
-type entry struct {
-	replica.Meta
-	// The node's own log is needed from here on.
-	Position journal.LSN `json:"position"`
-}
-
 // refOf returns how the manifest names the snapshot m. Older releases must read the entry, so it says nothing about
 // result files.
-func refOf(m replica.Meta, position journal.LSN) SnapshotRef {
-	ref := SnapshotRef{ID: m.ID, LastLSN: m.LSN, SizeBytes: m.SizeBytes, Checkpoint: m.Checkpoint}
+func refOf(m replica.Meta, position journal.LSN) datadir.SnapshotRef {
+	ref := datadir.SnapshotRef{ID: m.ID, LastLSN: m.LSN, SizeBytes: m.SizeBytes, Checkpoint: m.Checkpoint}
 	m.Checkpoint, m.ResultBytes = false, 0
-	ref.Entry = &entry{m, position}
+	ref.Entry = &datadir.Entry{m, position}
 	return ref
 }
 
@@ -93,7 +83,7 @@ func (r *recovery) openNode() error {
 	if err := r.findManifest(); err != nil {
 		return r.orDamage(err)
 	}
-	if r.m.Identity == (Identity{}) {
+	if r.m.Identity == (datadir.Identity{}) {
 		if err := r.enter(); err != nil {
 			return err
 		}
@@ -106,7 +96,7 @@ func (r *recovery) openNode() error {
 		return r.orDamage(err)
 	}
 	e.removeUnfinished()
-	at := entry{Position: 1, Meta: replica.Meta{Roster: replica.Roster{Conf: &pb.ConfState{}}}}
+	at := datadir.Entry{Position: 1, Meta: replica.Meta{Roster: replica.Roster{Conf: &pb.ConfState{}}}}
 	if r.loaded != nil {
 		at = *r.loaded.Entry
 	}
@@ -118,7 +108,7 @@ func (r *recovery) openNode() error {
 		ID: r.m.Identity.Node, FS: e.opts.FS, Dir: e.walDir(), Clock: e.Clock, Store: e.Store,
 		Host: nodeHost{e, r.m.Identity.Node}, Send: e.opts.Cluster.Send, TickNano: e.opts.Cluster.TickNano,
 		BacklogBytes: e.opts.Cluster.BacklogBytes, Inline: e.opts.Inline, Logf: e.opts.Warnf,
-		TermsFile: path.Join(e.opts.Dir, TermsName),
+		TermsFile: path.Join(e.opts.Dir, datadir.TermsName),
 	}, at.Meta, kept.Point)
 	log, stopTick, err := r.openLog(r.logOptions(kept.Position), func(position journal.LSN, _ int64, payload []byte) error {
 		return g.Replay(position, payload)
@@ -181,12 +171,12 @@ func (r *recovery) enter() error {
 
 // found begins a cluster with the data of this server. Its first entry is a snapshot of everything,
 // so whoever joins begins with that.
-func (r *recovery) found(id Identity, self replica.Member) error {
+func (r *recovery) found(id datadir.Identity, self replica.Member) error {
 	e := r.e
 	o := e.opts
 	o.Cluster, o.Rules = nil, CheckpointRules{}
 	alone := &Engine{Store: e.Store, Clock: e.Clock, journal: newJournal(&o, e.Store), results: e.results, opts: o,
-		lock: io.NopCloser(nil), manifest: Manifest{FirstSegment: 1}}
+		lock: io.NopCloser(nil), manifest: datadir.Manifest{FirstSegment: 1}}
 	alone.snap.planner = alone.newPlanner()
 	alone.loading.Store(true)
 	if err := alone.Recover(); err != nil {
@@ -209,7 +199,7 @@ func (r *recovery) found(id Identity, self replica.Member) error {
 	m.Snapshots = m.Snapshots[:1]
 	s := &m.Snapshots[0]
 	voter := &pb.ConfState{Voters: []uint64{self.ID}}
-	s.Entry = &entry{Position: position, Meta: replica.Meta{
+	s.Entry = &datadir.Entry{Position: position, Meta: replica.Meta{
 		Point:  replica.Point{Index: 1, Term: 1, LSN: s.LastLSN},
 		Roster: replica.Roster{Conf: voter, Members: []replica.Member{self}},
 		LastT:  m.ReachT, ID: s.ID, SizeBytes: s.SizeBytes,
@@ -264,7 +254,7 @@ func (h nodeHost) Install(m replica.Meta, position journal.LSN) error {
 	next := e.manifest
 	next.FirstSegment = max(next.FirstSegment, log.SegmentFor(position))
 	next.ReachLSN, next.ReachT = log.Synced(), max(next.ReachT, m.LastT)
-	next.Snapshots = []SnapshotRef{refOf(m, position)}
+	next.Snapshots = []datadir.SnapshotRef{refOf(m, position)}
 	if err := next.Write(e.opts.FS, e.opts.Dir); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -41,7 +42,7 @@ type offer struct {
 }
 
 // offerOf returns how a snapshot of the manifest is offered.
-func (e *Engine) offerOf(ref SnapshotRef) replica.Meta {
+func (e *Engine) offerOf(ref datadir.SnapshotRef) replica.Meta {
 	m := ref.Entry.Meta
 	m.Checkpoint = ref.Checkpoint
 	files, _ := e.filesOf(ref) // a node that fetches it gets this error
@@ -55,8 +56,8 @@ func (e *Engine) offerOf(ref SnapshotRef) replica.Meta {
 // its checkpoint, after a slash.
 func (e *Engine) SnapshotFile(name string) (vfs.File, error) {
 	file, result, isResult := strings.Cut(name, "/")
-	id, rest, ok := parseSnapshotName(file)
-	ref := SnapshotRef{ID: id, Checkpoint: file != SnapshotName(id)}
+	id, rest, ok := datadir.ParseSnapshotName(file)
+	ref := datadir.SnapshotRef{ID: id, Checkpoint: file != datadir.SnapshotName(id)}
 	resultID, resultOK := results.ParseName(result)
 	if !ok || rest != "" || isResult && !(ref.Checkpoint && resultOK) {
 		return nil, fmt.Errorf("%q is not the name of a snapshot", name)
@@ -100,11 +101,11 @@ func (e *Engine) isLent(id uint64) bool {
 // keepsOffer tells whether a checkpoint keeps the oldest snapshot of the manifest as its reserve, with the entries
 // after it. Another node may need minutes to fetch and load its files, and checkpoints come much sooner.
 // Engine.files is held.
-func (r *run) keepsOffer(old []SnapshotRef) bool {
+func (r *run) keepsOffer(old []datadir.SnapshotRef) bool {
 	e, oldest := r.e, &old[len(old)-1]
 	s, g, now := &e.snap, e.journal.Group(), e.Clock.MonoNano()
 	s.mu.Lock()
-	maps.DeleteFunc(s.offer.lentNano, func(id uint64, at int64) bool { return now-at >= int64(lendTime) && !e.manifest.names(id) })
+	maps.DeleteFunc(s.offer.lentNano, func(id uint64, at int64) bool { return now-at >= int64(lendTime) && !e.manifest.Names(id) })
 	_, lent := s.offer.lentNano[oldest.ID]
 	s.mu.Unlock()
 	return lent && g != nil && r.checkpoint && r.cause != CausePurge && oldest.ID != e.damaged.ID && g.MemberLacks(old[0].Entry.Index) &&
@@ -113,7 +114,7 @@ func (r *run) keepsOffer(old []SnapshotRef) bool {
 
 // suspect counts a request for a snapshot, and starts a check of its files if there were many. With
 // Options.Inline, it returns true instead.
-func (e *Engine) suspect(ref SnapshotRef) bool {
+func (e *Engine) suspect(ref datadir.SnapshotRef) bool {
 	s, now := &e.snap, e.Clock.MonoNano()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -131,7 +132,7 @@ func (e *Engine) suspect(ref SnapshotRef) bool {
 }
 
 // checkOffer reads a snapshot and its result files. If it is damaged and still offered, a new one takes its place soon.
-func (e *Engine) checkOffer(ref SnapshotRef) {
+func (e *Engine) checkOffer(ref datadir.SnapshotRef) {
 	name := path.Join(e.snapshotDir(), ref.Name())
 	var files []results.Info
 	f, err := e.opts.FS.OpenRead(name)
@@ -149,7 +150,7 @@ func (e *Engine) checkOffer(ref SnapshotRef) {
 		g.WithdrawCopy(ref.ID)
 	}
 	e.files.Lock()
-	needed := e.manifest.namesFile(ref.Name()) && (e.manifest.Snapshots[0].ID == ref.ID || e.manifest.Snapshots[0].Checkpoint)
+	needed := e.manifest.NamesFile(ref.Name()) && (e.manifest.Snapshots[0].ID == ref.ID || e.manifest.Snapshots[0].Checkpoint)
 	if needed {
 		e.damaged = ref
 	}
@@ -175,19 +176,19 @@ func (e *Engine) findsDamage(files []results.Info) (found bool) {
 func (e *Engine) isEnding() bool { return e.stopping.Load() || e.snap.isClosed() }
 
 // openSnapshot returns an error unless f has the number and the kind of ref.
-func openSnapshot(f vfs.File, name string, ref SnapshotRef) (*snapshot.Reader, error) {
+func openSnapshot(f vfs.File, name string, ref datadir.SnapshotRef) (*snapshot.Reader, error) {
 	reader, err := snapshot.Open(f, name)
 	if err != nil {
 		return nil, err
 	}
-	if is := (SnapshotRef{ID: reader.Info().ID, Checkpoint: reader.Info().Checkpoint}); is.Name() != ref.Name() {
+	if is := (datadir.SnapshotRef{ID: reader.Info().ID, Checkpoint: reader.Info().Checkpoint}); is.Name() != ref.Name() {
 		return nil, &snapshot.DamageError{File: name, Reason: fmt.Sprintf("this is %s instead of %s", is.Name(), ref.Name())}
 	}
 	return reader, nil
 }
 
 // verify reads all of a snapshot without loading it, and returns the result files that it refers to.
-func (e *Engine) verify(f vfs.File, name string, ref SnapshotRef) ([]results.Info, error) {
+func (e *Engine) verify(f vfs.File, name string, ref datadir.SnapshotRef) ([]results.Info, error) {
 	reader, err := openSnapshot(f, name, ref)
 	if err != nil {
 		return nil, err
@@ -232,7 +233,7 @@ func (e *Engine) Shortage() (Shortage, bool) {
 	resultBytes, _ := e.results.Totals()
 	freed += resultBytes
 	disk := e.budget()
-	disk.FreeBytes -= 2 * maxManifestBytes
+	disk.FreeBytes -= 2 * datadir.MaxManifestBytes
 	// With half of what is freed, a node whose disk is full of other files does not fetch one snapshot after the other.
 	fits := min(disk.GrantSnapshot(budget.Checkpoint), freed/2)
 	return Shortage{last, fits}, fits > 0

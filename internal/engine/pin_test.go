@@ -9,6 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal"
 )
 
@@ -16,14 +17,14 @@ import (
 func (w *world) elsewhere() (next *world, copy func(s *PinnedSet)) {
 	next = w.after(vfstest.NewMem())
 	return next, func(s *PinnedSet) {
-		names := []string{ManifestName}
+		names := []string{datadir.ManifestName}
 		for _, ref := range s.Manifest.Snapshots {
 			for _, f := range s.Files(ref) {
 				names = append(names, f.Name)
 			}
 		}
 		for _, name := range files(w.t, s, "data/wal", ".seg") {
-			names = append(names, path.Join(WALDir, name))
+			names = append(names, path.Join(datadir.WALDir, name))
 		}
 		for _, name := range names {
 			name = path.Join("data", name)
@@ -117,7 +118,7 @@ func TestPinWithoutEnoughDescriptors(t *testing.T) {
 	w := stored(t, 100)
 	w.checkpoints(1)
 	reader := vfstest.NewFaulty(w.mem)
-	reader.Inject(vfstest.Fault{Op: vfstest.OpOpen, Path: ResultDir, Err: syscall.EMFILE})
+	reader.Inject(vfstest.Fault{Op: vfstest.OpOpen, Path: datadir.ResultDir, Err: syscall.EMFILE})
 	s, err := Pin(reader, "data")
 	require.NoError(t, err)
 	name := path.Join("data", resultName(1))

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -23,7 +24,7 @@ import (
 // without a log continues, because its data is only in memory, but removes no more files.
 func (r *run) publish() error {
 	e := r.e
-	ref := SnapshotRef{ID: r.id, LastLSN: r.info.LastLSN, SizeBytes: r.info.SizeBytes, Checkpoint: r.checkpoint}
+	ref := datadir.SnapshotRef{ID: r.id, LastLSN: r.info.LastLSN, SizeBytes: r.info.SizeBytes, Checkpoint: r.checkpoint}
 	g := e.journal.Group()
 	if r.needed = ref.LastLSN + 1; g != nil {
 		r.ends.LastT, r.ends.MarkT, r.ends.ID, r.ends.SizeBytes = r.info.LastT, r.markT, r.id, r.info.SizeBytes
@@ -31,13 +32,13 @@ func (r *run) publish() error {
 		if r.needed, err = g.PositionAfter(r.ends.Point); err != nil {
 			return err
 		}
-		ref.Entry = &entry{r.ends, r.needed}
+		ref.Entry = &datadir.Entry{r.ends, r.needed}
 	}
 	e.files.Lock()
 	defer e.files.Unlock()
-	m := Manifest{FirstSegment: e.manifest.FirstSegment, ReachLSN: r.last, ReachT: r.info.LastT, Identity: e.manifest.Identity}
-	m.Snapshots = []SnapshotRef{ref}
-	var before *SnapshotRef
+	m := datadir.Manifest{FirstSegment: e.manifest.FirstSegment, ReachLSN: r.last, ReachT: r.info.LastT, Identity: e.manifest.Identity}
+	m.Snapshots = []datadir.SnapshotRef{ref}
+	var before *datadir.SnapshotRef
 	if old := e.manifest.Snapshots; len(old) > 0 {
 		if before = &old[0]; g != nil && before.Entry.Index > ref.Entry.Index {
 			return ErrSnapshotCancelled // a newer one has come from another node
@@ -70,7 +71,7 @@ func (r *run) publish() error {
 		}
 	}
 	if err := m.Write(e.opts.FS, e.opts.Dir); err != nil {
-		if uncertain := (*UncertainError)(nil); errors.As(err, &uncertain) {
+		if uncertain := (*datadir.UncertainError)(nil); errors.As(err, &uncertain) {
 			e.distrustDir(err)
 		}
 		return err
@@ -83,8 +84,8 @@ func (r *run) publish() error {
 	if g == nil {
 		return nil
 	}
-	if e.damaged.ID != 0 && !m.names(e.damaged.ID) {
-		e.bad, e.damaged = append(e.bad, e.damaged.Name()), SnapshotRef{}
+	if e.damaged.ID != 0 && !m.Names(e.damaged.ID) {
+		e.bad, e.damaged = append(e.bad, e.damaged.Name()), datadir.SnapshotRef{}
 	}
 	g.Offer(e.offerOf(ref))
 	if before == nil {
@@ -95,7 +96,7 @@ func (r *run) publish() error {
 
 // neededAfter returns the first record of the log that a start with this snapshot reads, or that
 // the audit file still lacks (I13).
-func (e *Engine) neededAfter(s *SnapshotRef) journal.LSN {
+func (e *Engine) neededAfter(s *datadir.SnapshotRef) journal.LSN {
 	if s.Entry != nil {
 		return s.Entry.Position
 	}
@@ -103,7 +104,7 @@ func (e *Engine) neededAfter(s *SnapshotRef) journal.LSN {
 }
 
 // auditNeeds tells whether the audit file still needs records that are in the newest snapshot of m.
-func (e *Engine) auditNeeds(m *Manifest) bool {
+func (e *Engine) auditNeeds(m *datadir.Manifest) bool {
 	return len(m.Snapshots) > 0 && e.journal.AuditLacks(m.Snapshots[0].LastLSN)
 }
 
@@ -166,7 +167,7 @@ func (e *Engine) removeOldSnapshots() {
 	names := e.oldSnapshots()
 	kept, pinned := e.keptCopy(names), e.pinned()
 	e.removeSnapshotFiles(names, func(name string, id uint64, rest string) bool {
-		return (rest == "" || rest == vfs.TempSuffix) && name != kept && !e.manifest.namesFile(name) && !pinned(name, id)
+		return (rest == "" || rest == vfs.TempSuffix) && name != kept && !e.manifest.NamesFile(name) && !pinned(name, id)
 	})
 }
 
@@ -185,7 +186,7 @@ func (e *Engine) pinned() func(name string, id uint64) bool {
 		ids = append(ids, c.from.ID)
 	}
 	return func(name string, id uint64) bool {
-		return slices.Contains(ids, id) || strings.HasSuffix(name, checkpointSuffix) && e.isLent(id)
+		return slices.Contains(ids, id) || strings.HasSuffix(name, datadir.CheckpointSuffix) && e.isLent(id)
 	}
 }
 
@@ -210,7 +211,7 @@ func (e *Engine) oldSnapshots() []string {
 // also gets the snapshot's number and the rest of the file name.
 func (e *Engine) removeSnapshotFiles(names []string, which func(name string, id uint64, rest string) bool) {
 	for _, name := range names {
-		if id, rest, ok := parseSnapshotName(name); !ok || !which(name, id, rest) {
+		if id, rest, ok := datadir.ParseSnapshotName(name); !ok || !which(name, id, rest) {
 			continue
 		}
 		if err := e.opts.FS.Remove(path.Join(e.snapshotDir(), name)); err != nil {
@@ -240,7 +241,7 @@ func (e *Engine) nextSnapshot() (uint64, error) {
 		id = max(id, s.ID)
 	}
 	for _, name := range names {
-		if n, _, ok := parseSnapshotName(name); ok {
+		if n, _, ok := datadir.ParseSnapshotName(name); ok {
 			id = max(id, n)
 		}
 	}
@@ -305,9 +306,9 @@ func (e *Engine) keepBad() error {
 		if !slices.Contains(names, name) {
 			continue
 		}
-		to := name + badSuffix
+		to := name + datadir.BadSuffix
 		for i := 1; slices.Contains(names, to); i++ {
-			to = fmt.Sprintf("%s%s-%d", name, badSuffix, i)
+			to = fmt.Sprintf("%s%s-%d", name, datadir.BadSuffix, i)
 		}
 		dir := e.snapshotDir()
 		if err := e.opts.FS.Rename(path.Join(dir, name), path.Join(dir, to)); err != nil {
@@ -331,18 +332,19 @@ func HasStore(fsys vfs.FS, dir string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if slices.Contains(names, ManifestName) {
+	if slices.Contains(names, datadir.ManifestName) {
 		return true, nil
 	}
-	segments, err := wal.Segments(fsys, path.Join(dir, WALDir))
+	segments, err := wal.Segments(fsys, path.Join(dir, datadir.WALDir))
 	if err != nil || len(segments) > 0 {
 		return len(segments) > 0, err
 	}
-	names, err = fsys.List(path.Join(dir, SnapshotDir))
+	names, err = fsys.List(path.Join(dir, datadir.SnapshotDir))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return slices.ContainsFunc(names, func(name string) bool {
-		return strings.HasPrefix(name, snapshotPrefix) && (strings.HasSuffix(name, snapshotSuffix) || strings.HasSuffix(name, checkpointSuffix))
+		_, rest, ok := datadir.ParseSnapshotName(name)
+		return ok && rest == ""
 	}), err
 }

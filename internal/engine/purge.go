@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
@@ -307,7 +308,7 @@ func (r *purge) askForSnapshot() error {
 // that came after the end of the save removes a young one. Engine.files is held.
 func (r *purge) spares(name string) bool {
 	last, beganMilli := r.e.saved.last, r.e.beganMilli(name)
-	if r.requested && (name != SnapshotName(last.id) || last.purgesAtEnd < r.requests) ||
+	if r.requested && (name != datadir.SnapshotName(last.id) || last.purgesAtEnd < r.requests) ||
 		!r.requested && beganMilli <= r.startMilli-r.e.purgeWithinMilli()/2 {
 		return false
 	}
@@ -331,5 +332,5 @@ func (r *purge) finish() error {
 		return err
 	}
 	return fmt.Errorf("all other files are purged, but a SAVE or BGSAVE was already writing %s. Run PURGE again when that file is copied",
-		path.Join(SnapshotDir, r.overlapping))
+		path.Join(datadir.SnapshotDir, r.overlapping))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/testkit/residue"
@@ -194,7 +195,7 @@ func TestPurgeNamesASaveThatWasRunning(t *testing.T) {
 		_, err := w.eng.StartSnapshot(CauseBgSave)
 		require.NoError(t, err)
 		w.eng.StepSnapshot()
-		saved := SnapshotName(w.eng.running().id)
+		saved := datadir.SnapshotName(w.eng.running().id)
 		require.ErrorContains(t, w.purge(), saved)
 		require.Contains(t, w.copies(), saved)
 		require.NoError(t, w.purge())
@@ -366,7 +367,7 @@ func TestBackgroundCheckWaitsForADescriptor(t *testing.T) {
 	w.checkpoints(1)
 	w.damageResults(1)
 	w.tick()
-	w.fs.Inject(vfstest.Fault{Op: vfstest.OpOpen, Path: ResultDir, Sticky: true, Err: syscall.EMFILE})
+	w.fs.Inject(vfstest.Fault{Op: vfstest.OpOpen, Path: datadir.ResultDir, Sticky: true, Err: syscall.EMFILE})
 	w.passHours(24)
 	st := w.eng.ResultStatus()
 	require.Zero(t, st.CheckedFiles+st.DamagedFiles)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -21,11 +22,11 @@ const progressStep = 256 << 20 // bytes
 // recovery is the state of one Recover.
 type recovery struct {
 	e      *Engine
-	m      Manifest
-	loaded *SnapshotRef  // the snapshot that was loaded, from m; nil if none
-	info   snapshot.Info // of loaded
-	older  error         // why the newest snapshot was not loaded; nil if it was
-	bad    []string      // names of snapshots that could not be loaded
+	m      datadir.Manifest
+	loaded *datadir.SnapshotRef // the snapshot that was loaded, from m; nil if none
+	info   snapshot.Info        // of loaded
+	older  error                // why the newest snapshot was not loaded; nil if it was
+	bad    []string             // names of snapshots that could not be loaded
 	report wal.Report
 	lastT  int64
 }
@@ -73,7 +74,7 @@ func (r *recovery) fromDisk() error {
 	if err := r.findManifest(); err != nil {
 		return err
 	}
-	if r.m.Identity != (Identity{}) {
+	if r.m.Identity != (datadir.Identity{}) {
 		return fmt.Errorf("%s belongs to node %016x of a cluster. Start it with cluster-nodes, as before. "+
 			"To use its data alone, run hapax-server repair --new-cluster", e.opts.Dir, r.m.Identity.Node)
 	}
@@ -128,7 +129,7 @@ func (r *recovery) findManifest() error {
 	if err := e.finishAside(); err != nil {
 		return err
 	}
-	m, err := ReadManifest(e.opts.FS, e.opts.Dir)
+	m, err := datadir.ReadManifest(e.opts.FS, e.opts.Dir)
 	if err != nil {
 		return err
 	}
@@ -154,15 +155,15 @@ func (r *recovery) findManifest() error {
 		missing = "the log does not begin with its first segment"
 	}
 	for _, name := range names {
-		if _, rest, ok := parseSnapshotName(name); ok && rest == "" {
-			missing = fmt.Sprintf("there is %s", path.Join(SnapshotDir, name))
+		if _, rest, ok := datadir.ParseSnapshotName(name); ok && rest == "" {
+			missing = fmt.Sprintf("there is %s", path.Join(datadir.SnapshotDir, name))
 		}
 	}
 	if missing == "" && len(segments) > 0 && e.opts.Cluster != nil && HasNodeLog(e.opts.FS, e.opts.Dir) {
 		missing = "its log is that of a node"
 	}
 	if missing != "" {
-		return &ManifestError{File: path.Join(e.opts.Dir, ManifestName),
+		return &datadir.ManifestError{File: path.Join(e.opts.Dir, datadir.ManifestName),
 			Reason: "the file is missing, but the directory is not new: " + missing}
 	}
 	switch {
@@ -243,7 +244,7 @@ func (r *recovery) openLog(o wal.Options, apply func(lsn journal.LSN, tMilli int
 // loadedManifest returns the manifest without the snapshots that could not be loaded. If
 // a new log begins now, it also drops the older snapshot, because the new log does not
 // continue from that one.
-func (r *recovery) loadedManifest(log *wal.Log) Manifest {
+func (r *recovery) loadedManifest(log *wal.Log) datadir.Manifest {
 	m := r.m
 	m.Snapshots = nil
 	for i := range r.m.Snapshots {

@@ -5,13 +5,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
-
-// ResultDir is the directory of the result files.
-const ResultDir = results.DirName
 
 // ResultOptions say whether completed records move to result files. With the zero value they do not, and a
 // start brings back those that have.
@@ -69,21 +67,21 @@ func (e *Engine) summaryOf(key []byte, v *shard.Value, greatestFence int64) resu
 func (e *Engine) movesResults() bool { return e.opts.Results.OnDisk && e.opts.Log }
 
 // filesOf returns the result files that a snapshot refers to.
-func (e *Engine) filesOf(ref SnapshotRef) ([]results.Info, error) {
+func (e *Engine) filesOf(ref datadir.SnapshotRef) ([]results.Info, error) {
 	return ResultFilesOf(e.opts.FS, e.opts.Dir, ref)
 }
 
 // usedResults returns the result files that a key or a checkpoint refers to. Checkpoints that m does not name
 // count too, because somebody may have put back a wrong manifest.
-func (e *Engine) usedResults(m *Manifest) (map[uint32]int64, error) {
+func (e *Engine) usedResults(m *datadir.Manifest) (map[uint32]int64, error) {
 	names, err := e.listSnapshots()
 	if err != nil {
 		return nil, err
 	}
 	refs := slices.Clone(m.Snapshots)
 	for _, name := range names {
-		if id, rest, ok := parseSnapshotName(name); ok && rest == "" && !m.namesFile(name) {
-			refs = append(refs, SnapshotRef{ID: id, Checkpoint: name != SnapshotName(id)})
+		if id, rest, ok := datadir.ParseSnapshotName(name); ok && rest == "" && !m.NamesFile(name) {
+			refs = append(refs, datadir.SnapshotRef{ID: id, Checkpoint: name != datadir.SnapshotName(id)})
 		}
 	}
 	used := e.Store.LiveBytes()
@@ -102,7 +100,7 @@ func (e *Engine) usedResults(m *Manifest) (map[uint32]int64, error) {
 
 // removeUnusedResults removes all other result files (I15). m is the manifest on disk. No other goroutine may be
 // writing result files. Errors only cost disk space.
-func (e *Engine) removeUnusedResults(m *Manifest) (removed bool) {
+func (e *Engine) removeUnusedResults(m *datadir.Manifest) (removed bool) {
 	ids, err := e.results.List()
 	if err != nil {
 		e.opts.Warnf("Old result files could not be listed. The next snapshot tries again: %v", err)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -143,10 +144,10 @@ func TestCheckpointFreesMemory(t *testing.T) {
 	w.checkpoints(1)
 	require.EqualValues(t, 100, w.eng.ResultStatus().Records)
 	require.Less(t, w.eng.Store.Memory().EntryBytes, before/4)
-	require.Empty(t, files(t, w.mem, "data/snapshot", snapshotSuffix))
+	require.Empty(t, files(t, w.mem, "data/snapshot", datadir.SnapshotSuffix))
 	require.Zero(t, w.eng.SnapshotStatus().LastSaved, "a checkpoint is no backup")
 	w.check("after a checkpoint")
-	require.Contains(t, w.eng.manifest.encode(), "hapax-manifest 3\n", "older releases must refuse the directory")
+	require.Contains(t, w.manifestText(), "hapax-manifest 3\n", "older releases must refuse the directory")
 	require.EqualValues(t, 100, w.reopened().eng.ResultStatus().Records)
 }
 
@@ -156,8 +157,8 @@ func TestSmallStoreHasNoResultFiles(t *testing.T) {
 	names, err := w.mem.List("data")
 	require.NoError(t, err)
 	require.NotContains(t, names, results.DirName)
-	require.Len(t, files(t, w.mem, "data/snapshot", snapshotSuffix), 2)
-	require.Contains(t, w.eng.manifest.encode(), "hapax-manifest 1\n")
+	require.Len(t, files(t, w.mem, "data/snapshot", datadir.SnapshotSuffix), 2)
+	require.Contains(t, w.manifestText(), "hapax-manifest 1\n")
 	w.store("more", 300, dayMilli)
 	w.put(0, "short", completed("ok"), startMilli+dayMilli)
 	w.checkpoints(1)
@@ -273,7 +274,7 @@ func TestTurningItOff(t *testing.T) {
 		require.Zero(t, next.eng.ResultStatus().Records, name)
 		next.checkpoints(2)
 		require.Empty(t, next.resultFiles(), name)
-		require.Contains(t, next.eng.manifest.encode(), "hapax-manifest 1\n", name)
+		require.Contains(t, next.manifestText(), "hapax-manifest 1\n", name)
 		next.reopened()
 	}
 }
@@ -422,7 +423,7 @@ func TestSaveRulesIgnoreCheckpoints(t *testing.T) {
 	w.clock.AdvanceMilli(50_000)
 	w.checkpoints(1)
 	require.True(t, w.cron(11_000))
-	require.Len(t, files(t, w.mem, "data/snapshot", snapshotSuffix), 1)
+	require.Len(t, files(t, w.mem, "data/snapshot", datadir.SnapshotSuffix), 1)
 }
 
 func TestBackupOutlivesCheckpoints(t *testing.T) {
@@ -431,12 +432,12 @@ func TestBackupOutlivesCheckpoints(t *testing.T) {
 	w.checkpoints(4)
 	w = w.reopened(func(o *Options) { o.SegmentBytes = 16 << 10 })
 	w.checkpoints(1)
-	require.Len(t, files(t, w.mem, "data/snapshot", snapshotSuffix), 1)
+	require.Len(t, files(t, w.mem, "data/snapshot", datadir.SnapshotSuffix), 1)
 	for range 5 {
 		w.store("r", 400, dayMilli)
 		w.checkpoints(1)
 	}
-	require.Empty(t, files(t, w.mem, "data/snapshot", snapshotSuffix))
+	require.Empty(t, files(t, w.mem, "data/snapshot", datadir.SnapshotSuffix))
 }
 
 func TestOtherNodesGetOnlySnapshotsAndResultFiles(t *testing.T) {
@@ -462,7 +463,7 @@ func TestWrongManifestCostsNoResultFile(t *testing.T) {
 	w.checkpoints(1)
 	old := w.eng.manifest
 	// A missing checkpoint alone would keep all result files, because it may need any of them.
-	old.Snapshots = []SnapshotRef{{ID: old.Snapshots[0].ID, LastLSN: old.Snapshots[0].LastLSN, SizeBytes: old.Snapshots[0].SizeBytes}}
+	old.Snapshots = []datadir.SnapshotRef{{ID: old.Snapshots[0].ID, LastLSN: old.Snapshots[0].LastLSN, SizeBytes: old.Snapshots[0].SizeBytes}}
 	for range 6 {
 		w.store("r", 100, dayMilli)
 		w.checkpoints(1)
@@ -486,15 +487,6 @@ func TestRemovalOfARecordOnDiskIsNoted(t *testing.T) {
 		return nil
 	}, func(s state) { clear(s) })
 	require.Equal(t, last+2, w.eng.Last(), "a note for the audit file, and the delete (I13)")
-}
-
-func TestManifestWithACheckpoint(t *testing.T) {
-	const text = "hapax-manifest 3\nlog-id 0000000000000007\nfirst-segment 18\nreach-lsn 4711\nreach-t 1800000000123\n" +
-		"checkpoint 300 4700 2150000\nsnapshot 299 3900 34359738\ncrc32c 6c22b7f7\n"
-	m, _, err := parseManifest(text)
-	require.NoError(t, err)
-	require.Equal(t, []SnapshotRef{{ID: 300, LastLSN: 4700, SizeBytes: 2150000, Checkpoint: true}, {ID: 299, LastLSN: 3900, SizeBytes: 34359738}}, m.Snapshots)
-	require.Equal(t, "snap-000000000000012c.hcheck", m.Snapshots[0].Name())
 }
 
 func TestQuietServerCompressesHurriedFilesOnce(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -68,10 +69,10 @@ type run struct {
 	keysDone     atomic.Int64
 	maxPauseNano atomic.Int64
 
-	over      chan struct{} // closed at the end
-	step      func() error  // the next step; nil when the snapshot is done
-	published bool          // the manifest names it
-	ref       SnapshotRef   // as it does so
+	over      chan struct{}       // closed at the end
+	step      func() error        // the next step; nil when the snapshot is done
+	published bool                // the manifest names it
+	ref       datadir.SnapshotRef // as it does so
 	pacer     pacer
 
 	id         uint64
@@ -175,7 +176,9 @@ func (r *run) create() error {
 	return nil
 }
 
-func (r *run) fileName() string { return SnapshotRef{ID: r.id, Checkpoint: r.checkpoint}.Name() }
+func (r *run) fileName() string {
+	return datadir.SnapshotRef{ID: r.id, Checkpoint: r.checkpoint}.Name()
+}
 
 // kind is for log lines.
 func (r *run) kind() string {
@@ -355,7 +358,7 @@ func (r *run) end(err error) {
 	if r.tail != nil {
 		r.tail.Close()
 	}
-	if uncertain := (*UncertainError)(nil); err != nil && !r.published && r.name != "" && !errors.As(err, &uncertain) {
+	if uncertain := (*datadir.UncertainError)(nil); err != nil && !r.published && r.name != "" && !errors.As(err, &uncertain) {
 		// No manifest names the file. If it cannot be removed, it only takes space until
 		// the next start.
 		_ = e.opts.FS.Remove(r.name)

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -57,7 +58,7 @@ func (e *Engine) listStale() (s staleFiles, err error) {
 // lendsAny tells whether another node is fetching a stale snapshot.
 func (e *Engine) lendsAny(s *staleFiles) bool {
 	for name := range s.snapshots {
-		if id, _, ok := parseSnapshotName(name); ok && e.isLent(id) {
+		if id, _, ok := datadir.ParseSnapshotName(name); ok && e.isLent(id) {
 			return true
 		}
 	}
@@ -93,27 +94,27 @@ func (e *Engine) removeStale(s *staleFiles, spares func(name string) bool) (name
 	}
 	e.snap.mu.Lock()
 	maps.DeleteFunc(e.snap.offer.lentNano, func(id uint64, _ int64) bool {
-		return s.snapshots[SnapshotName(id)] || s.snapshots[SnapshotRef{ID: id, Checkpoint: true}.Name()]
+		return s.snapshots[datadir.SnapshotName(id)] || s.snapshots[datadir.SnapshotRef{ID: id, Checkpoint: true}.Name()]
 	})
 	e.snap.mu.Unlock()
 	e.removeOldSnapshots()
 	found := func(dir, file string) { name, left = path.Join(dir, file), left+1 }
 	names, listErr := e.listSnapshots()
 	for _, file := range names {
-		if _, rest, ok := parseSnapshotName(file); ok && !strings.HasPrefix(rest, badSuffix) && s.snapshots[strings.TrimSuffix(file, vfs.TempSuffix)] {
-			found(SnapshotDir, file)
+		if _, rest, ok := datadir.ParseSnapshotName(file); ok && !strings.HasPrefix(rest, datadir.BadSuffix) && s.snapshots[strings.TrimSuffix(file, vfs.TempSuffix)] {
+			found(datadir.SnapshotDir, file)
 		}
 	}
 	segments, logErr := wal.Segments(e.opts.FS, e.walDir())
 	if len(segments) > 0 && segments[0] <= s.segment {
-		found(WALDir, "")
+		found(datadir.WALDir, "")
 	}
 	ids, resultErr := e.results.List()
 	live, damaged := e.Store.LiveBytes(), e.results.DamagedFiles()
 	for _, id := range ids {
 		// The keys of a damaged file cannot all be moved. keptFiles names it.
 		if s.results[id] && (live[id] == 0 || !slices.Contains(damaged, id)) {
-			found(ResultDir, results.Name(id))
+			found(datadir.ResultDir, results.Name(id))
 			left += live[id]
 		}
 	}
@@ -139,25 +140,22 @@ func (names keptFilesError) Error() string {
 		"Erase or delete the keys of a result file, and delete the others when you no longer need them", strings.Join(names, ", "))
 }
 
-// RepairPrefix begins the name of a directory to which hapax-server repair moves what it removes from the store.
-const RepairPrefix = "repair-"
-
 // keptFiles returns a keptFilesError, or nil if there are no such files.
 func (e *Engine) keptFiles(s *staleFiles) error {
 	names, dirErr := e.opts.FS.List(e.opts.Dir)
 	kept := slices.DeleteFunc(names, func(name string) bool {
-		return !strings.HasPrefix(name, asidePrefix) && !strings.HasPrefix(name, RepairPrefix)
+		return !strings.HasPrefix(name, datadir.AsidePrefix) && !strings.HasPrefix(name, datadir.RepairPrefix)
 	})
 	names, listErr := e.listSnapshots()
 	for _, name := range names {
-		if _, rest, _ := parseSnapshotName(name); strings.HasPrefix(rest, badSuffix) {
-			kept = append(kept, path.Join(SnapshotDir, name))
+		if _, rest, _ := datadir.ParseSnapshotName(name); strings.HasPrefix(rest, datadir.BadSuffix) {
+			kept = append(kept, path.Join(datadir.SnapshotDir, name))
 		}
 	}
 	ids, resultErr := e.results.List()
 	for _, id := range ids {
 		if s.results[id] {
-			kept = append(kept, path.Join(ResultDir, results.Name(id)))
+			kept = append(kept, path.Join(datadir.ResultDir, results.Name(id)))
 		}
 	}
 	if err := errors.Join(dirErr, listErr, resultErr); err != nil || len(kept) == 0 {
@@ -177,15 +175,12 @@ func (e *Engine) oldestEntryMilli() int64 {
 	return math.MaxInt64 / 2
 }
 
-// PurgedName is the file that has PurgeStatus.UpToMilli as a decimal number. No start depends on it.
-const PurgedName = "PURGED"
-
 // readPurged returns 0 for a file that cannot be understood, so a purge is due.
 func (e *Engine) readPurged() (upToMilli int64, found bool) {
 	if !e.hasFiles() {
 		return 0, false
 	}
-	f, err := e.opts.FS.OpenRead(path.Join(e.opts.Dir, PurgedName))
+	f, err := e.opts.FS.OpenRead(path.Join(e.opts.Dir, datadir.PurgedName))
 	if err != nil {
 		return 0, false
 	}
@@ -204,7 +199,7 @@ func (e *Engine) writePurged(upToMilli int64) error {
 	if !e.hasManifest {
 		return nil
 	}
-	return vfs.Replace(e.opts.FS, path.Join(e.opts.Dir, PurgedName), func(f vfs.File) error {
+	return vfs.Replace(e.opts.FS, path.Join(e.opts.Dir, datadir.PurgedName), func(f vfs.File) error {
 		_, err := f.WriteAt(fmt.Appendln(nil, upToMilli), 0)
 		return err
 	})

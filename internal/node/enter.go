@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/alarm"
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
@@ -101,7 +102,7 @@ func (n *Node) answer(q peers.Hello) peers.Hello {
 }
 
 // enter is engine.Cluster.Enter.
-func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, founds *replica.Member, err error) {
+func (n *Node) enter(hasData bool, stopped func() bool) (id datadir.Identity, founds *replica.Member, err error) {
 	n.hasData.Store(hasData)
 	n.entering.Store(true)
 	ticks, stopTicks := clock.NewTicker(askPause)
@@ -114,7 +115,7 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, fou
 		case cluster != 0 && hasData:
 			return id, nil, errOwnData(cluster, led, answers)
 		case led && n.invited.Load() == n.id.Load():
-			return engine.Identity{Cluster: cluster, Node: n.id.Load()}, nil, nil
+			return datadir.Identity{Cluster: cluster, Node: n.id.Load()}, nil, nil
 		case led && n.self.Load() == nil:
 			w.sayLater(adviceUnlisted)
 		case led:
@@ -130,7 +131,7 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, fou
 				return id, nil, err
 			} else if self != nil {
 				n.o.Logf("Founding a cluster of %d nodes", len(n.o.Nodes))
-				return engine.Identity{Cluster: newID(), Node: self.ID}, self, nil
+				return datadir.Identity{Cluster: newID(), Node: self.ID}, self, nil
 			}
 			w.sayLater("Waiting until another node has read its directory and founds the cluster")
 		}

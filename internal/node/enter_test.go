@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
@@ -188,7 +189,7 @@ func TestNobodyJoinsBeforeTheLeaderTalksToIt(t *testing.T) {
 	require.Len(t, n.addressed([]*pb.Message{{To: new(n.id.Load())}}), 1)
 	id, _, err := n.enter(false, afterOneRound())
 	require.NoError(t, err)
-	require.Equal(t, engine.Identity{Cluster: 9, Node: 1}, id)
+	require.Equal(t, datadir.Identity{Cluster: 9, Node: 1}, id)
 }
 
 // A node advises to give up a cluster only if no node of it can ever lead.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
 )
@@ -19,9 +20,6 @@ import (
 // formatGeneration grows with each release that writes records which the one before cannot read. Releases that do
 // not name a generation have 0.
 const formatGeneration = 1
-
-// FormatsName is the file in the data directory that says that all members have read this generation.
-const FormatsName = "FORMATS"
 
 // formats is what this node knows about the generations of all nodes.
 type formats struct {
@@ -44,7 +42,7 @@ func (n *Node) loadFormats() {
 	if n.o.FS == nil {
 		return
 	}
-	text, _ := vfs.ReadSmall(n.o.FS, path.Join(n.o.Dir, FormatsName), 100)
+	text, _ := vfs.ReadSmall(n.o.FS, path.Join(n.o.Dir, datadir.FormatsName), 100)
 	var cluster uint64
 	var generation int
 	if _, err := fmt.Sscanf(string(text), formatsText, &cluster, &generation); err == nil && generation >= formatGeneration {
@@ -123,7 +121,7 @@ func (n *Node) saveFormats(current bool) {
 	if n.o.FS == nil || text == f.saved {
 		return
 	}
-	err := vfs.Replace(n.o.FS, path.Join(n.o.Dir, FormatsName), func(file vfs.File) error {
+	err := vfs.Replace(n.o.FS, path.Join(n.o.Dir, datadir.FormatsName), func(file vfs.File) error {
 		_, err := file.WriteAt([]byte(text), 0)
 		return err
 	})

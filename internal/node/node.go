@@ -26,6 +26,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
@@ -46,7 +47,7 @@ type Options struct {
 	BacklogBytes int64
 	Peers        peers.Options // TLS, Secret, Timeout, Logf and Warnf
 	Settings     Settings      // nil: none are compared
-	FS           vfs.FS        // with Dir, where the file FormatsName is. nil: it is not kept
+	FS           vfs.FS        // with Dir, where the file datadir.FormatsName is. nil: it is not kept
 	Dir          string
 	Clock        *clock.Clock
 	Logf, Warnf  func(format string, args ...any)
@@ -277,7 +278,7 @@ func (n *Node) fetch(from uint64, snapshot string, to func(offset int64, b []byt
 	return n.peers.Fetch(n.stop, from, snapshot, to)
 }
 
-func (n *Node) known(id engine.Identity) {
+func (n *Node) known(id datadir.Identity) {
 	n.id.Store(id.Node)
 	n.cluster.Store(id.Cluster)
 	n.o.Logf("This is node %016x of cluster %016x", id.Node, id.Cluster)

@@ -7,15 +7,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/cpus"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/command/all"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/node"
@@ -183,10 +182,7 @@ func (p *process) auditor(cfg *config.Config, log *logger) (*auditfile.Exporter,
 // one. An audit file of the same name would overwrite it, or break the lock.
 func belongsToStore(dir, name string) bool {
 	below, err := filepath.Rel(dir, name)
-	first, _, _ := strings.Cut(filepath.ToSlash(below), "/")
-	return err == nil && slices.Contains(
-		[]string{engine.ManifestName, engine.LockName, engine.WALDir, engine.SnapshotDir, engine.ResultDir, engine.HaltedName, engine.TermsName, node.FormatsName, auditfile.PositionName},
-		strings.TrimSuffix(first, vfs.TempSuffix))
+	return err == nil && datadir.Reserved(filepath.ToSlash(below))
 }
 
 // listen creates the server and binds its addresses.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
 // Embedded is a server that runs inside another program.
@@ -23,7 +23,7 @@ var errEnded = errors.New("the store has ended with an error, which is in the lo
 
 // InUse reports whether a server holds the lock of a data directory.
 func InUse(dir string) bool {
-	lock, err := vfs.ReadOnly().Lock(path.Join(dir, engine.LockName))
+	lock, err := vfs.ReadOnly().Lock(path.Join(dir, datadir.LockName))
 	if err == nil {
 		_ = lock.Close()
 	}

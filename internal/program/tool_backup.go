@@ -14,6 +14,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
@@ -182,7 +183,7 @@ func noteBackup(dir string, g *backup.Generation) error {
 	if err := g.NoteIn(vfs.OS(), dir); err != nil {
 		return err
 	}
-	return os.Chmod(filepath.Join(dir, backup.LastName), 0o644)
+	return os.Chmod(filepath.Join(dir, datadir.BackupName), 0o644)
 }
 
 func printBackup(w io.Writer, dest string, made *backup.Created) {

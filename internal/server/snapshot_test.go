@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/session"
 )
@@ -19,7 +20,7 @@ import (
 // release is called.
 func (l *lab) holdSnapshot() (entered <-chan struct{}, release func()) {
 	gate, arrived := make(chan struct{}), make(chan struct{}, 1000)
-	l.fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: engine.SnapshotDir, Sticky: true, Before: func() {
+	l.fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: datadir.SnapshotDir, Sticky: true, Before: func() {
 		arrived <- struct{}{}
 		<-gate
 	}})
@@ -239,7 +240,7 @@ func TestLastSaveWaitsForTheBgSave(t *testing.T) {
 	entered, proceed := make(chan struct{}, 2), make(chan struct{})
 	release := sync.OnceFunc(func() { close(proceed) })
 	t.Cleanup(release)
-	l.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: engine.SnapshotDir, Sticky: true, Before: func() {
+	l.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.SnapshotDir, Sticky: true, Before: func() {
 		entered <- struct{}{}
 		<-proceed
 	}})
@@ -269,7 +270,7 @@ func TestFailedSnapshotStopsWrites(t *testing.T) {
 		p := l.dial()
 		require.Equal(t, "+OK", p.do("SET", "a", "1"))
 		held := claimed(t, p.do("DEDUP", "held", "CLAIM", "60000"))
-		l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: engine.SnapshotDir, Err: errDisk, Sticky: true})
+		l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: datadir.SnapshotDir, Err: errDisk, Sticky: true})
 		require.Contains(t, p.do("SAVE"), "-ERR ")
 		for _, args := range [][]string{
 			{"SET", "a", "2"}, {"DEL", "a"}, {"EXPIRE", "a", "1"}, {"FLUSHALL"}, {"PING"}, {"SWAPDB", "0", "1"},
@@ -315,7 +316,7 @@ func TestSavedMeansWritable(t *testing.T) {
 			}
 		})
 		p := l.dial()
-		l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: engine.SnapshotDir, Err: errDisk, Sticky: true})
+		l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: datadir.SnapshotDir, Err: errDisk, Sticky: true})
 		require.Contains(t, p.do("SAVE"), "-ERR ")
 		require.Contains(t, p.do("SET", "a", "1"), misconfSave)
 		l.fs.Clear()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -113,7 +114,7 @@ func TestShutdownIsRefused(t *testing.T) {
 		l := serve(t, v, tuned(func(t *session.Tunables) { t.Checkpoint = ages }))
 		p, q := l.dial(), l.dial()
 		require.Equal(t, "+OK", q.do("SET", "a", "1"))
-		l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: engine.SnapshotDir, Err: errDisk, Sticky: true})
+		l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: datadir.SnapshotDir, Err: errDisk, Sticky: true})
 		for range 2 {
 			p.send(wire("SHUTDOWN") + wire("GET", "a"))
 			p.expect("-ERR Errors trying to SHUTDOWN. Check logs.\r\n$1\r\n1\r\n")

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
@@ -25,7 +25,7 @@ func TestFailedConversionStopsOnlyBackups(t *testing.T) {
 	l.completeOnDisk(p, "other")
 	require.Contains(t, p.do("INFO", "persistence"), "rdb_last_bgsave_status:err")
 
-	l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: engine.SnapshotDir, Sticky: true, Err: errDisk})
+	l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: datadir.SnapshotDir, Sticky: true, Err: errDisk})
 	p.do("BGREWRITEAOF")
 	eventually(t, "a failed checkpoint still stops writes", l.srv.instance.WritesFail.Load)
 	l.fs.Clear()

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -19,17 +20,17 @@ import (
 
 // CheckReport is the result of Check.
 type CheckReport struct {
-	Path      string           `json:"path"`
-	InUse     bool             `json:"in_use"`              // a server uses the directory
-	Manifest  *engine.Manifest `json:"-"`                   // see MarshalJSON
-	Snapshots []SnapshotReport `json:"snapshots,omitempty"` // newest first
-	Log       *LogReport       `json:"log,omitempty"`
-	Idem      *IdemReport      `json:"idem"`
-	Dedup     *DedupReport     `json:"dedup,omitempty"` // nil if DEDUP was never used
-	Audit     *AuditReport     `json:"audit,omitempty"` // nil if no audit file was given
-	Problems  []Problem        `json:"problems,omitempty"`
-	Lost      []LostRecord     `json:"unreadable_records,omitempty"`
-	Notes     []string         `json:"notes,omitempty"` // remarks that do not stop a start
+	Path      string            `json:"path"`
+	InUse     bool              `json:"in_use"`              // a server uses the directory
+	Manifest  *datadir.Manifest `json:"-"`                   // see MarshalJSON
+	Snapshots []SnapshotReport  `json:"snapshots,omitempty"` // newest first
+	Log       *LogReport        `json:"log,omitempty"`
+	Idem      *IdemReport       `json:"idem"`
+	Dedup     *DedupReport      `json:"dedup,omitempty"` // nil if DEDUP was never used
+	Audit     *AuditReport      `json:"audit,omitempty"` // nil if no audit file was given
+	Problems  []Problem         `json:"problems,omitempty"`
+	Lost      []LostRecord      `json:"unreadable_records,omitempty"`
+	Notes     []string          `json:"notes,omitempty"` // remarks that do not stop a start
 
 	lost       lostKeys    // from the snapshot that a start would load
 	lostLSN    journal.LSN // the last record that lost has followed
@@ -83,7 +84,7 @@ type NodeReport struct {
 }
 
 // newNodeReport returns nil for a server alone, and if the log was not read.
-func newNodeReport(m *engine.Manifest, part *logPart) *NodeReport {
+func newNodeReport(m *datadir.Manifest, part *logPart) *NodeReport {
 	if part.node == nil {
 		return nil
 	}
@@ -198,7 +199,7 @@ func (t *Target) checkFile() *CheckReport {
 // DEDUP, and that snapshots and log contain the same records.
 func (t *Target) checkDir() (r *CheckReport) {
 	r = &CheckReport{Path: t.Path, InUse: t.inUse()}
-	m, err := engine.ReadManifest(t.FS, t.Path)
+	m, err := datadir.ReadManifest(t.FS, t.Path)
 	t.node = t.isNode(m)
 	if err != nil {
 		t.manifestProblem(r, err)
@@ -223,7 +224,7 @@ func (t *Target) checkDir() (r *CheckReport) {
 // checkHalted reports a node that refuses to start. It goes first, because other advice says to start it.
 func (t *Target) checkHalted(r *CheckReport) {
 	if err := engine.CheckHalted(t.FS, t.Path, r.Manifest.Identity.Node); err != nil {
-		p := Problem{File: engine.HaltedName, Offset: -1, What: "the node refuses to start", Do: err.Error()}
+		p := Problem{File: datadir.HaltedName, Offset: -1, What: "the node refuses to start", Do: err.Error()}
 		r.Problems = slices.Insert(r.Problems, 0, p)
 	}
 }
@@ -232,15 +233,15 @@ func (t *Target) checkHalted(r *CheckReport) {
 const adviceForNode = "start the node: it fetches the data from the other nodes, and keeps the damaged files"
 
 // isNode reports whether the directory is that of a node of a cluster. m is nil if it has no intact manifest.
-func (t *Target) isNode(m *engine.Manifest) bool {
+func (t *Target) isNode(m *datadir.Manifest) bool {
 	return ofCluster(m) || m == nil && engine.HasNodeLog(t.FS, t.Path)
 }
 
 // advised returns err. For a damaged log or manifest of a node, it replaces the advice for a server alone:
 // with an older copy of a file, a node would forget what it has promised.
-func (t *Target) advised(m *engine.Manifest, err error) error {
+func (t *Target) advised(m *datadir.Manifest, err error) error {
 	var log *wal.DamageError
-	var manifest *engine.ManifestError
+	var manifest *datadir.ManifestError
 	var what string
 	switch {
 	case errors.As(err, &log) && log.Kind != wal.DamageVersion && log.Kind != wal.DamagePrepared:
@@ -264,11 +265,11 @@ func (t *Target) adviceToRepair() string {
 
 // manifestProblem reports a manifest that cannot be used.
 func (t *Target) manifestProblem(r *CheckReport, err error) {
-	p := Problem{File: engine.ManifestName, Offset: -1, What: err.Error(), Do: "make the file readable"}
-	if errors.Is(err, engine.ErrUnfinishedRestore) {
-		p.What, p.Do = engine.ErrUnfinishedRestore.Error(), "run hapax-server restore again"
+	p := Problem{File: datadir.ManifestName, Offset: -1, What: err.Error(), Do: "make the file readable"}
+	if errors.Is(err, datadir.ErrUnfinishedRestore) {
+		p.What, p.Do = datadir.ErrUnfinishedRestore.Error(), "run hapax-server restore again"
 	}
-	if refused := (*engine.ManifestError)(nil); errors.As(err, &refused) {
+	if refused := (*datadir.ManifestError)(nil); errors.As(err, &refused) {
 		p.Line, p.What, p.Do = refused.Line, refused.Reason, t.adviceToRepair()
 		if refused.Newer {
 			p.Do = "start the newer Hapax that wrote it"
@@ -281,15 +282,15 @@ func (t *Target) manifestProblem(r *CheckReport, err error) {
 func (t *Target) withoutManifest(r *CheckReport) bool {
 	segments, err := list(t.FS, t.walDir())
 	if err != nil {
-		r.problem(engine.WALDir, -1, err.Error(), "make the directory readable")
+		r.problem(datadir.WALDir, -1, err.Error(), "make the directory readable")
 		return false
 	}
 	if t.node { // an older manifest would let it forget what it has promised
-		r.problem(engine.ManifestName, -1, "the manifest is missing", adviceForNode)
+		r.problem(datadir.ManifestName, -1, "the manifest is missing", adviceForNode)
 		return false
 	}
 	if published := t.published(); len(published) > 0 {
-		r.problem(engine.ManifestName, -1, "the manifest is missing, but "+engine.SnapshotDir+" has "+published[0],
+		r.problem(datadir.ManifestName, -1, "the manifest is missing, but "+datadir.SnapshotDir+" has "+published[0],
 			"put the manifest back, or "+t.adviceToRepair())
 		return false
 	}
@@ -413,7 +414,7 @@ func (t *Target) eachRecord(part *logPart, f func(at *wal.Found, o *op.Op) error
 		part.node = replica.NewReader(*part.after, visit)
 		each = part.node.Add
 	}
-	report, err := wal.Inspect(part.Options, each, t.progress(engine.WALDir))
+	report, err := wal.Inspect(part.Options, each, t.progress(datadir.WALDir))
 	if part.node != nil && err == nil {
 		err = part.node.End()
 		report.LastLSN = part.node.Last().LSN
@@ -430,7 +431,7 @@ func (t *Target) findLeftovers(r *CheckReport) {
 		}
 	}
 	var left []string
-	for _, dir := range []string{engine.SnapshotDir, engine.WALDir} {
+	for _, dir := range []string{datadir.SnapshotDir, datadir.WALDir} {
 		names, err := list(t.FS, path.Join(t.Path, dir))
 		if err != nil {
 			continue

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -42,9 +42,9 @@ func populated(t *testing.T) *vfstest.Mem {
 	return fs
 }
 
-func manifestOf(t *testing.T, fs vfs.FS) *engine.Manifest {
+func manifestOf(t *testing.T, fs vfs.FS) *datadir.Manifest {
 	t.Helper()
-	m, err := engine.ReadManifest(fs, dir)
+	m, err := datadir.ReadManifest(fs, dir)
 	require.NoError(t, err)
 	require.NotNil(t, m)
 	return m
@@ -174,7 +174,7 @@ func forgeSnapshot(t *testing.T, fs vfs.FS, id uint64, lsn journal.LSN, entries 
 // forgeFencedSnapshot is forgeSnapshot with a greatest fence.
 func forgeFencedSnapshot(t *testing.T, fs vfs.FS, id uint64, lsn journal.LSN, fence int64, entries ...op.Op) {
 	t.Helper()
-	name := path.Join(dir, snapshotFile(engine.SnapshotRef{ID: id}))
+	name := path.Join(dir, snapshotFile(datadir.SnapshotRef{ID: id}))
 	require.NoError(t, fs.MkdirAll(path.Dir(name)))
 	var info snapshot.Info
 	require.NoError(t, vfs.Replace(fs, name, func(f vfs.File) (err error) {
@@ -189,12 +189,12 @@ func forgeFencedSnapshot(t *testing.T, fs vfs.FS, id uint64, lsn journal.LSN, fe
 		info, err = w.Finish(startMilli, fence)
 		return err
 	}))
-	m, err := engine.ReadManifest(fs, dir)
+	m, err := datadir.ReadManifest(fs, dir)
 	require.NoError(t, err)
 	if m == nil {
-		m = &engine.Manifest{FirstSegment: 1}
+		m = &datadir.Manifest{FirstSegment: 1}
 	}
-	m.Snapshots = append([]engine.SnapshotRef{{ID: id, LastLSN: lsn, SizeBytes: info.SizeBytes}}, m.Snapshots...)
+	m.Snapshots = append([]datadir.SnapshotRef{{ID: id, LastLSN: lsn, SizeBytes: info.SizeBytes}}, m.Snapshots...)
 	require.NoError(t, m.Write(fs, dir))
 }
 
@@ -204,7 +204,7 @@ func TestLiveRecordsOfASnapshot(t *testing.T) {
 	fs := vfstest.NewMem()
 	forgeSnapshot(t, fs, 1, 3, pending("a", "f", "me", 0), pending("b", "f", "me", 1),
 		claimed("c", "a", 7, -5, 5), claimed("d", "b", 8, -5, 6))
-	for _, r := range []*CheckReport{check(t, fs, dir), check(t, fs, path.Join(dir, snapshotFile(engine.SnapshotRef{ID: 1})))} {
+	for _, r := range []*CheckReport{check(t, fs, dir), check(t, fs, path.Join(dir, snapshotFile(datadir.SnapshotRef{ID: 1})))} {
 		requireGood(t, r)
 		require.EqualValues(t, 1, r.Idem.Live)
 		require.EqualValues(t, 1, r.Dedup.Live)
@@ -244,7 +244,7 @@ func TestSnapshotThatDiffersFromTheLog(t *testing.T) {
 			var rules []string
 			for _, v := range r.Idem.Violations {
 				rules = append(rules, v.Rule)
-				require.Equal(t, snapshotFile(engine.SnapshotRef{ID: 1}), v.File)
+				require.Equal(t, snapshotFile(datadir.SnapshotRef{ID: 1}), v.File)
 				require.Equal(t, journal.LSN(3), v.LSN)
 			}
 			require.Equal(t, c.want, rules)
@@ -272,7 +272,7 @@ func TestEveryDamagedFileIsNamed(t *testing.T) {
 	t.Parallel()
 	fs := populated(t)
 	m := manifestOf(t, fs)
-	names := []string{engine.ManifestName, snapshotFile(m.Snapshots[0]), snapshotFile(m.Snapshots[1])}
+	names := []string{datadir.ManifestName, snapshotFile(m.Snapshots[0]), snapshotFile(m.Snapshots[1])}
 	report := check(t, fs, dir)
 	requireGood(t, report)
 	stat, err := Stat(target(fs, dir), startMilli)
@@ -280,7 +280,7 @@ func TestEveryDamagedFileIsNamed(t *testing.T) {
 	used := map[string]int64{}
 	for _, s := range stat.Segments {
 		if !s.Skipped && s.Frames > 0 {
-			name := path.Join(engine.WALDir, s.Name)
+			name := path.Join(datadir.WALDir, s.Name)
 			names = append(names, name)
 			used[name] = 64 + s.UsedBytes
 		}
@@ -327,11 +327,11 @@ func TestMissingFilesAreNamed(t *testing.T) {
 	r := gone(newest)
 	require.Equal(t, Problem{File: newest, Offset: -1, What: "the snapshot is missing",
 		Do: "the next start uses " + snapshotFile(m.Snapshots[1]) + " and the log after it; hapax-server repair data does this now"}, r.Problems[0])
-	r = gone(engine.ManifestName)
+	r = gone(datadir.ManifestName)
 	require.Contains(t, r.Problems[0].What, "the manifest is missing")
-	segments, err := fs.List(path.Join(dir, engine.WALDir))
+	segments, err := fs.List(path.Join(dir, datadir.WALDir))
 	require.NoError(t, err)
-	r = gone(path.Join(engine.WALDir, segments[len(segments)/2]))
+	r = gone(path.Join(datadir.WALDir, segments[len(segments)/2]))
 	require.Contains(t, r.Problems[0].File, "wal/wal-")
 
 	_, err = Check(target(fs, "nowhere"))
@@ -360,12 +360,12 @@ func TestDamageThatAStartDoesNotNeed(t *testing.T) {
 }
 
 // offsetOfRecord finds the frame of a record in a directory with snapshots.
-func offsetOfRecord(t *testing.T, fs vfs.FS, m *engine.Manifest, lsn journal.LSN) (found wal.Found) {
+func offsetOfRecord(t *testing.T, fs vfs.FS, m *datadir.Manifest, lsn journal.LSN) (found wal.Found) {
 	t.Helper()
 	_, err := wal.Inspect(target(fs, dir).logAfter(m, lsn-1).Options, func(f *wal.Found) error {
 		if f.LSN == lsn {
 			found = *f
-			found.Segment = path.Join(engine.WALDir, f.Segment)
+			found.Segment = path.Join(datadir.WALDir, f.Segment)
 		}
 		return nil
 	}, nil)
@@ -379,7 +379,7 @@ func TestUnknownOpcode(t *testing.T) {
 	t.Parallel()
 	fs := vfstest.NewMem()
 	forge(t, fs, entry{0, put("a", "1")})
-	log, _, err := wal.Open(wal.Options{FS: fs, Dir: path.Join(dir, engine.WALDir), Inline: true},
+	log, _, err := wal.Open(wal.Options{FS: fs, Dir: path.Join(dir, datadir.WALDir), Inline: true},
 		func(journal.LSN, int64, []byte) error { return nil }, nil)
 	require.NoError(t, err)
 	log.Lock()
@@ -451,7 +451,7 @@ func TestReadingWhileTheTailMoves(t *testing.T) {
 func TestCheckOfAManifest(t *testing.T) {
 	t.Parallel()
 	st := tell(t, 3)
-	name := path.Join(dir, engine.ManifestName)
+	name := path.Join(dir, datadir.ManifestName)
 	f := func(text, want string) {
 		t.Helper()
 		fsys := st.fs.Kill()

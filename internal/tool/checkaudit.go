@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"iter"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -66,7 +66,7 @@ func (t *Target) checkAudit(r *CheckReport) error {
 	if t.Path != "" {
 		var err error
 		if c.position, err = auditfile.ReadPosition(t.FS, t.Path); err != nil {
-			r.problem(auditfile.PositionName, -1, err.Error(), "")
+			r.problem(datadir.AuditName, -1, err.Error(), "")
 		}
 	}
 	files, err := auditfile.Files(t.FS, t.Audit)
@@ -165,7 +165,7 @@ func (c *auditCheck) compare(v *auditfile.Visited) {
 func (c *auditCheck) advance() {
 	var err error
 	if c.record, err, c.more = c.next(); err != nil {
-		c.differs(engine.WALDir, 0, "the log could not be read a second time: %v", err)
+		c.differs(datadir.WALDir, 0, "the log could not be read a second time: %v", err)
 		c.more = false
 	}
 }

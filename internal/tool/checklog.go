@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -97,7 +97,7 @@ func (t *Target) followLog(r *CheckReport, b *base) (LogReport, error) {
 			r.lostLSN = at.LSN // the log may be read again from another base
 		}
 		b.proof.record(Place{
-			File: path.Join(engine.WALDir, at.Segment), Offset: at.Offset, LSN: at.LSN, TMilli: at.TMilli,
+			File: path.Join(datadir.WALDir, at.Segment), Offset: at.Offset, LSN: at.LSN, TMilli: at.TMilli,
 		}, o)
 		out.Records++
 		if out.FirstLSN == 0 {
@@ -147,11 +147,11 @@ func (t *Target) logProblem(r *CheckReport, b *base, err error) {
 	var record *RecordError
 	switch {
 	case damage != nil:
-		r.problem(path.Join(engine.WALDir, damage.Segment), damage.Offset, damage.Reason, do)
+		r.problem(path.Join(datadir.WALDir, damage.Segment), damage.Offset, damage.Reason, do)
 	case errors.As(err, &record):
-		r.problem(path.Join(engine.WALDir, record.Segment), record.Offset, record.Error(), do)
+		r.problem(path.Join(datadir.WALDir, record.Segment), record.Offset, record.Error(), do)
 	default:
-		r.problem(engine.WALDir, -1, err.Error(), do)
+		r.problem(datadir.WALDir, -1, err.Error(), do)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -134,7 +134,7 @@ func TestBrokenRulesOfDedup(t *testing.T) {
 			require.Equal(t, c.rule, v.Rule)
 			require.Equal(t, "k", string(v.Key))
 			require.Equal(t, journal.LSN(len(c.log)), v.LSN)
-			require.Equal(t, path.Join(engine.WALDir, "wal-0000000000000001.seg"), v.File)
+			require.Equal(t, path.Join(datadir.WALDir, "wal-0000000000000001.seg"), v.File)
 			require.Equal(t, offsetOf(t, fs, v.LSN), v.Offset)
 			require.Equal(t, c.before, v.Before)
 			require.Contains(t, r.text(t), "  BROKEN: ")
@@ -185,7 +185,7 @@ func TestSnapshotOfDedupThatDiffersFromTheLog(t *testing.T) {
 			var rules []string
 			for _, v := range r.Dedup.Violations {
 				rules = append(rules, v.Rule)
-				require.Equal(t, snapshotFile(engine.SnapshotRef{ID: 1}), v.File)
+				require.Equal(t, snapshotFile(datadir.SnapshotRef{ID: 1}), v.File)
 			}
 			require.Equal(t, c.want, rules)
 		})
@@ -228,7 +228,7 @@ func TestRestoreKeepsFences(t *testing.T) {
 	s.stop()
 	require.NotZero(t, greatest)
 	to := vfstest.NewMem()
-	info, err := Restore(target(fsys, path.Join(dir, snapshotFile(engine.SnapshotRef{ID: 1}))), to, dir)
+	info, err := Restore(target(fsys, path.Join(dir, snapshotFile(datadir.SnapshotRef{ID: 1}))), to, dir)
 	require.NoError(t, err)
 	require.Equal(t, greatest, info.Fence)
 	require.Equal(t, greatest, check(t, to, dir).Dedup.GreatestFence)

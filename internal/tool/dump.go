@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -55,7 +55,7 @@ func Dump(t *Target, source Source, f *Filter, show func(*Item) error) error {
 	}
 	t, release := t.Pinned()
 	defer release()
-	m, err := engine.ReadManifest(t.FS, t.Path)
+	m, err := datadir.ReadManifest(t.FS, t.Path)
 	if source == SourceSalvage {
 		return t.dumpSalvage(m, f, show) // even if the manifest is damaged
 	}
@@ -65,7 +65,7 @@ func Dump(t *Target, source Source, f *Filter, show func(*Item) error) error {
 	if source == SourceNode {
 		return t.advised(m, t.dumpNode(m, f, show))
 	}
-	var refs []engine.SnapshotRef
+	var refs []datadir.SnapshotRef
 	if m != nil {
 		refs = m.Snapshots
 	}
@@ -90,7 +90,7 @@ func Dump(t *Target, source Source, f *Filter, show func(*Item) error) error {
 	return t.advised(m, t.dumpLog(m, first, f, show))
 }
 
-func (t *Target) dumpLog(m *engine.Manifest, first journal.LSN, f *Filter, show func(*Item) error) error {
+func (t *Target) dumpLog(m *datadir.Manifest, first journal.LSN, f *Filter, show func(*Item) error) error {
 	part := t.logAfter(m, max(first, f.FirstLSN-min(f.FirstLSN, 1)))
 	_, err := t.eachRecord(part, func(at *wal.Found, o *op.Op) error { return showRecord(at, o, f, show) })
 	return err
@@ -100,12 +100,12 @@ func showRecord(at *wal.Found, o *op.Op, f *Filter, show func(*Item) error) erro
 	if !f.record(at.LSN, o) {
 		return nil
 	}
-	return show(&Item{File: path.Join(engine.WALDir, at.Segment), Offset: at.Offset, LSN: at.LSN, TMilli: at.TMilli, Op: o})
+	return show(&Item{File: path.Join(datadir.WALDir, at.Segment), Offset: at.Offset, LSN: at.LSN, TMilli: at.TMilli, Op: o})
 }
 
 // dumpSalvage skips records whose content Hapax does not know. m may be nil. In the log of a node, it
 // shows the records in all entries, also in those that were replaced.
-func (t *Target) dumpSalvage(m *engine.Manifest, f *Filter, show func(*Item) error) error {
+func (t *Target) dumpSalvage(m *datadir.Manifest, f *Filter, show func(*Item) error) error {
 	var record op.Op
 	var raft op.Raft
 	return wal.Salvage(t.logAfter(m, 0).Options, func(at *wal.Found) error {
@@ -129,7 +129,7 @@ func (t *Target) dumpSalvage(m *engine.Manifest, f *Filter, show func(*Item) err
 	})
 }
 
-func (t *Target) dumpNode(m *engine.Manifest, f *Filter, show func(*Item) error) error {
+func (t *Target) dumpNode(m *datadir.Manifest, f *Filter, show func(*Item) error) error {
 	if !ofCluster(m) {
 		return fmt.Errorf("%s belongs to no node of a cluster", t.Path)
 	}
@@ -142,8 +142,8 @@ func (t *Target) dumpNode(m *engine.Manifest, f *Filter, show func(*Item) error)
 		if !f.record(at.LSN, &o) {
 			return nil
 		}
-		return show(&Item{File: path.Join(engine.WALDir, at.Segment), Offset: at.Offset, LSN: at.LSN, TMilli: at.TMilli, Op: &o, Raft: &raft})
-	}, t.progress(engine.WALDir))
+		return show(&Item{File: path.Join(datadir.WALDir, at.Segment), Offset: at.Offset, LSN: at.LSN, TMilli: at.TMilli, Op: &o, Raft: &raft})
+	}, t.progress(datadir.WALDir))
 	return err
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -291,10 +291,10 @@ func TestDumpSalvage(t *testing.T) {
 		}
 	}
 	require.Equal(t, want, salvage())
-	damage(t, fsys, path.Join(dir, engine.ManifestName), 20)
+	damage(t, fsys, path.Join(dir, datadir.ManifestName), 20)
 	require.Equal(t, want, salvage(), "the manifest is not needed")
 	require.NoError(t, copyFile(fsys, path.Join(dir, places[0].Segment), fsys,
-		path.Join(dir, engine.WALDir, "wal-00000000000000ff.seg"), func(int64, int64) {}))
+		path.Join(dir, datadir.WALDir, "wal-00000000000000ff.seg"), func(int64, int64) {}))
 	require.Equal(t, want, salvage(), "no record twice")
 	stop := errors.New("stop")
 	require.ErrorIs(t, Dump(target(fsys, dir), SourceSalvage, &Filter{DB: -1}, func(*Item) error { return stop }), stop)

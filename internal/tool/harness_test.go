@@ -14,6 +14,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/idem"
@@ -44,7 +45,7 @@ type entry struct {
 // forge writes a log that no server would write, with one frame per record.
 func forge(t *testing.T, fs vfs.FS, entries ...entry) {
 	t.Helper()
-	log, _, err := wal.Open(wal.Options{FS: fs, Dir: path.Join(dir, engine.WALDir), SegmentBytes: 4096, Inline: true},
+	log, _, err := wal.Open(wal.Options{FS: fs, Dir: path.Join(dir, datadir.WALDir), SegmentBytes: 4096, Inline: true},
 		func(journal.LSN, int64, []byte) error { return nil }, nil)
 	require.NoError(t, err)
 	for i := range entries {

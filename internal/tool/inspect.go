@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -86,8 +87,8 @@ func (t *Target) isStoreDir() (bool, error) {
 
 // isStore reports whether a directory that contains these names is a data directory.
 func isStore(names []string) bool {
-	return slices.Contains(names, engine.ManifestName) || slices.Contains(names, engine.WALDir) ||
-		slices.Contains(names, engine.SnapshotDir)
+	return slices.Contains(names, datadir.ManifestName) || slices.Contains(names, datadir.WALDir) ||
+		slices.Contains(names, datadir.SnapshotDir)
 }
 
 func (t *Target) errNoStore() error {
@@ -108,7 +109,7 @@ func (t *Target) inUse() bool {
 	if t.held {
 		return false
 	}
-	lock, err := t.FS.Lock(path.Join(t.Path, engine.LockName))
+	lock, err := t.FS.Lock(path.Join(t.Path, datadir.LockName))
 	if err != nil {
 		return errors.Is(err, vfs.ErrLocked) // any other error means that no server was ever here
 	}
@@ -116,11 +117,11 @@ func (t *Target) inUse() bool {
 	return false
 }
 
-func (t *Target) walDir() string      { return path.Join(t.Path, engine.WALDir) }
-func (t *Target) snapshotDir() string { return path.Join(t.Path, engine.SnapshotDir) }
+func (t *Target) walDir() string      { return path.Join(t.Path, datadir.WALDir) }
+func (t *Target) snapshotDir() string { return path.Join(t.Path, datadir.SnapshotDir) }
 
 // snapshotFile returns the name of a snapshot, relative to the data directory.
-func snapshotFile(ref engine.SnapshotRef) string { return path.Join(engine.SnapshotDir, ref.Name()) }
+func snapshotFile(ref datadir.SnapshotRef) string { return path.Join(datadir.SnapshotDir, ref.Name()) }
 
 // list returns the names in a directory, or nothing if the directory does not exist.
 func list(fsys vfs.FS, dir string) ([]string, error) {
@@ -140,7 +141,7 @@ type logPart struct {
 }
 
 // logAfter returns the part of the log that a start would read after a snapshot at base. m may be nil.
-func (t *Target) logAfter(m *engine.Manifest, base journal.LSN) *logPart {
+func (t *Target) logAfter(m *datadir.Manifest, base journal.LSN) *logPart {
 	part := &logPart{Options: wal.Options{FS: t.FS, Dir: t.walDir(), FirstLSN: base + 1}}
 	if m == nil {
 		return part
@@ -159,7 +160,7 @@ func (t *Target) logAfter(m *engine.Manifest, base journal.LSN) *logPart {
 }
 
 // ofCluster reports whether m is that of a node of a cluster. It may be nil.
-func ofCluster(m *engine.Manifest) bool { return m != nil && m.Identity != engine.Identity{} }
+func ofCluster(m *datadir.Manifest) bool { return m != nil && m.Identity != datadir.Identity{} }
 
 // readSnapshot opens a snapshot file, checks every byte, and passes its content to the
 // result of sink.
@@ -213,9 +214,9 @@ func counted[N int | int64](n N, what string) string {
 }
 
 // snapshotNamed returns what the name of a published snapshot or checkpoint says about it.
-func snapshotNamed(name string) (ref engine.SnapshotRef, ok bool) {
+func snapshotNamed(name string) (ref datadir.SnapshotRef, ok bool) {
 	digits, _, _ := strings.Cut(strings.TrimPrefix(name, "snap-"), ".")
 	id, err := strconv.ParseUint(digits, 16, 64)
-	ref = engine.SnapshotRef{ID: id, Checkpoint: engine.SnapshotName(id) != name}
+	ref = datadir.SnapshotRef{ID: id, Checkpoint: datadir.SnapshotName(id) != name}
 	return ref, err == nil && ref.Name() == name
 }

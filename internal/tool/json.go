@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -19,7 +19,7 @@ type manifestJSON struct {
 	TMilli       int64       `json:"t_ms"`
 }
 
-func newManifestJSON(m *engine.Manifest) *manifestJSON {
+func newManifestJSON(m *datadir.Manifest) *manifestJSON {
 	if m == nil {
 		return nil
 	}

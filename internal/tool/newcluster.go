@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -26,7 +27,7 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 	case !ofCluster(r.manifest):
 		return nil, fmt.Errorf("%s belongs to no node of a cluster. To make a cluster of a standalone server, start it with cluster-nodes", t.Path)
 	case t.inUse():
-		return nil, lockError(t.Path, engine.ErrInUse)
+		return nil, lockError(t.Path, datadir.ErrInUse)
 	}
 	if err := r.planSnapshots(); err != nil {
 		return nil, err
@@ -43,7 +44,7 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 	if err := leave(r.infos[0].Databases); err != nil {
 		return &r.RepairReport, err
 	}
-	r.did("wrote a snapshot and a new %s", engine.ManifestName)
+	r.did("wrote a snapshot and a new %s", datadir.ManifestName)
 	r.Done = true
 	return &r.RepairReport, r.takeOldFiles()
 }
@@ -59,7 +60,7 @@ func (r *repair) planLeaving() error {
 	kept, lost := "all that this node has", ""
 	if damage := (*wal.DamageError)(nil); errors.As(err, &damage) {
 		kept, lost = "what comes before the damage", "the later records of this node, and "
-		r.found("%s: %s", path.Join(engine.WALDir, damage.Where()), damage.Reason)
+		r.found("%s: %s", path.Join(datadir.WALDir, damage.Where()), damage.Reason)
 		err = part.node.End()
 	}
 	if err != nil {
@@ -77,11 +78,11 @@ func (r *repair) planLeaving() error {
 
 // takeOldFiles moves away what the new manifest does not name.
 func (r *repair) takeOldFiles() error {
-	m, err := engine.ReadManifest(r.FS, r.Path)
+	m, err := datadir.ReadManifest(r.FS, r.Path)
 	if err != nil {
 		return err
 	}
-	for _, dir := range []string{engine.WALDir, engine.SnapshotDir} {
+	for _, dir := range []string{datadir.WALDir, datadir.SnapshotDir} {
 		names, err := list(r.FS, path.Join(r.Path, dir))
 		if err != nil {
 			return err

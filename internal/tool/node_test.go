@@ -13,8 +13,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
-	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -25,10 +25,10 @@ func startNode(t *testing.T, fs vfs.FS) *server {
 	s := &server{t: t, fs: fs, src: clock.NewManual(startMilli)}
 	o := engineOptions(fs, s.src)
 	o.Cluster = &engine.Cluster{
-		Enter: func(bool, func() bool) (engine.Identity, *replica.Member, error) {
-			return engine.Identity{Cluster: 1, Node: 2}, &replica.Member{ID: 2}, nil
+		Enter: func(bool, func() bool) (datadir.Identity, *replica.Member, error) {
+			return datadir.Identity{Cluster: 1, Node: 2}, &replica.Member{ID: 2}, nil
 		},
-		Known: func(engine.Identity) {}, Send: func([]*pb.Message) {}, StepDown: func() {}, Changed: func() {},
+		Known: func(datadir.Identity) {}, Send: func([]*pb.Message) {}, StepDown: func() {}, Changed: func() {},
 		TickNano: 1e8, BacklogBytes: 1 << 20,
 	}
 	var err error
@@ -106,7 +106,7 @@ func TestDirectoryOfANode(t *testing.T) {
 func TestDamagedNode(t *testing.T) {
 	t.Parallel()
 	fs := writeNode(t)
-	damage(t, fs, path.Join(dir, engine.WALDir, "wal-0000000000000001.seg"), 200)
+	damage(t, fs, path.Join(dir, datadir.WALDir, "wal-0000000000000001.seg"), 200)
 	text := check(t, fs, dir).text(t)
 	require.Contains(t, text, "DAMAGED: wal/wal-0000000000000001.seg, offset ")
 	require.Contains(t, text, "start the node: it fetches the data from the other nodes")
@@ -132,7 +132,7 @@ func TestDamagedNode(t *testing.T) {
 func TestNodeWithDamagedManifest(t *testing.T) {
 	t.Parallel()
 	fs := writeNode(t)
-	damage(t, fs, path.Join(dir, engine.ManifestName), 30)
+	damage(t, fs, path.Join(dir, datadir.ManifestName), 30)
 	require.NotContains(t, check(t, fs, dir).text(t), "repair")
 	require.Contains(t, stat(t, fs, dir).Error, "To go on, start the node")
 	_, err := Repair(target(fs, dir), RepairOptions{Yes: true})
@@ -148,7 +148,7 @@ func TestNewClusterWarnsAboutTheAuditFile(t *testing.T) {
 		fs := writeNode(t)
 		text := fmt.Appendf(nil, "hapax-audit 1\nlog-id %016x\nlsn %d\nfile 1\nline-lsn 1\nchain 00\n", 1, exported)
 		text = fmt.Appendf(text, "crc32c %08x\n", crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)))
-		require.NoError(t, vfs.Replace(fs, path.Join(dir, auditfile.PositionName), func(f vfs.File) error {
+		require.NoError(t, vfs.Replace(fs, path.Join(dir, datadir.AuditName), func(f vfs.File) error {
 			_, err := f.WriteAt(text, 0)
 			return err
 		}))
@@ -187,7 +187,7 @@ func TestNewCluster(t *testing.T) {
 		_, err := newClusterIn(faulty, true)
 		finished = err == nil
 		after := fs.Crash(uint64(n))
-		m, err := engine.ReadManifest(after, dir)
+		m, err := datadir.ReadManifest(after, dir)
 		require.NoError(t, err)
 		if ofCluster(m) {
 			report, err := newClusterIn(after, true)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -58,7 +58,7 @@ func TestBrokenRules(t *testing.T) {
 			require.Equal(t, c.rule, v.Rule)
 			require.Equal(t, "k", string(v.Key))
 			require.Equal(t, journal.LSN(len(c.log)), v.LSN)
-			require.Equal(t, path.Join(engine.WALDir, "wal-0000000000000001.seg"), v.File)
+			require.Equal(t, path.Join(datadir.WALDir, "wal-0000000000000001.seg"), v.File)
 			require.Equal(t, offsetOf(t, fs, v.LSN), v.Offset)
 			if c.rule != "completed without BEGIN" {
 				require.Equal(t, v.LSN-1, v.Before)
@@ -72,7 +72,7 @@ func TestBrokenRules(t *testing.T) {
 // offsetOf finds the frame of a record in a different way than check.
 func offsetOf(t *testing.T, fs vfs.FS, lsn journal.LSN) (offset int64) {
 	t.Helper()
-	_, err := wal.Inspect(wal.Options{FS: fs, Dir: path.Join(dir, engine.WALDir), FirstLSN: 1}, func(f *wal.Found) error {
+	_, err := wal.Inspect(wal.Options{FS: fs, Dir: path.Join(dir, datadir.WALDir), FirstLSN: 1}, func(f *wal.Found) error {
 		if f.LSN == lsn {
 			offset = f.Offset
 		}

@@ -5,7 +5,7 @@ import (
 	"hash/maphash"
 	"path"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -54,7 +54,7 @@ func (s changeSink) Record(_ journal.LSN, _ int64, o *op.Op) error {
 func (t *Target) ChangedKeys() ChangedKeys {
 	sink, files := changeSink{keys: ChangedKeys{}}, []string{t.Path}
 	if dir, _ := t.isDir(); dir {
-		m, err := engine.ReadManifest(t.FS, t.Path)
+		m, err := datadir.ReadManifest(t.FS, t.Path)
 		if err != nil || m == nil || len(m.Snapshots) == 0 {
 			return nil
 		}

@@ -9,7 +9,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -34,27 +34,23 @@ type RepairReport struct {
 	Note    string   `json:"note,omitempty"`
 }
 
-// repairPrefix is the beginning of the name of a directory for the files that a repair
-// moves away.
-const repairPrefix = engine.RepairPrefix
-
 // errNothingLeft says that the repair would leave an empty store.
 var errNothingLeft = errors.New("nothing can be kept: restore a backup, " +
-	"or add --empty to continue with an empty store (all files are kept in " + repairPrefix + "N)")
+	"or add --empty to continue with an empty store (all files are kept in " + datadir.RepairPrefix + "N)")
 
 // repair is the state of one call of Repair.
 type repair struct {
 	*Target
 	RepairReport
-	manifest *engine.Manifest // the old manifest; nil if missing or damaged
-	good     []engine.SnapshotRef
+	manifest *datadir.Manifest // the old manifest; nil if missing or damaged
+	good     []datadir.SnapshotRef
 	infos    []snapshot.Info // the good snapshots
 	bad      []string        // snapshot files that exist but are damaged
 	dropped  int             // number of good snapshots that are no longer useful
 	log      logFate
 	cutBase  journal.LSN // the log is cut so that it can be read from the record after this one
 	last     journal.LSN // last record of the log after the repair
-	next     engine.Manifest
+	next     datadir.Manifest
 	saveDir  string // directory for what is moved away
 }
 
@@ -86,7 +82,7 @@ func Repair(t *Target, o RepairOptions) (report *RepairReport, err error) {
 	if !isStore(names) {
 		return nil, t.errNoStore()
 	}
-	lock, err := t.FS.Lock(path.Join(t.Path, engine.LockName))
+	lock, err := t.FS.Lock(path.Join(t.Path, datadir.LockName))
 	if err != nil {
 		return nil, lockError(t.Path, err)
 	}
@@ -161,7 +157,7 @@ func (r *repair) do() error {
 	if err := r.next.Write(r.FS, r.Path); err != nil {
 		return err
 	}
-	r.did("wrote %s", engine.ManifestName)
+	r.did("wrote %s", datadir.ManifestName)
 	r.Kept = r.kept()
 	return r.takeUnusedResults(r.next.Snapshots)
 }
@@ -173,19 +169,19 @@ func (r *repair) saveManifest() error {
 		return err
 	}
 	for n := 1; r.saveDir == ""; n++ {
-		if name := fmt.Sprintf("%s%d", repairPrefix, n); !slices.Contains(names, name) {
+		if name := fmt.Sprintf("%s%d", datadir.RepairPrefix, n); !slices.Contains(names, name) {
 			r.saveDir = name
 		}
 	}
-	if !slices.Contains(names, engine.ManifestName) {
+	if !slices.Contains(names, datadir.ManifestName) {
 		return nil
 	}
 	if err := r.makeSaveDir(); err != nil {
 		return err
 	}
-	saved := path.Join(r.Path, r.SaveDir, engine.ManifestName)
-	r.did("copied %s to %s", engine.ManifestName, r.SaveDir)
-	return copyFile(r.FS, path.Join(r.Path, engine.ManifestName), r.FS, saved, r.progress("copy of the manifest"))
+	saved := path.Join(r.Path, r.SaveDir, datadir.ManifestName)
+	r.did("copied %s to %s", datadir.ManifestName, r.SaveDir)
+	return copyFile(r.FS, path.Join(r.Path, datadir.ManifestName), r.FS, saved, r.progress("copy of the manifest"))
 }
 
 // makeSaveDir creates the directory for what is moved away, as soon as it is needed.
@@ -207,7 +203,7 @@ func (r *repair) doLog() error {
 			if !isSegment(name) {
 				continue
 			}
-			if err := r.takeAway(path.Join(engine.WALDir, name)); err != nil {
+			if err := r.takeAway(path.Join(datadir.WALDir, name)); err != nil {
 				return err
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -19,7 +19,7 @@ import (
 type story struct {
 	fs     *vfstest.Mem
 	writes []string // writes[i] is record i+1: key=value
-	m      *engine.Manifest
+	m      *datadir.Manifest
 }
 
 // tell creates a directory with rounds of 60 records. After each round except the last
@@ -81,7 +81,7 @@ func (st *story) holds(t *testing.T, fsys vfs.FS, lsn journal.LSN) {
 
 func (st *story) segments(t *testing.T, fsys vfs.FS) []string {
 	t.Helper()
-	names, err := fsys.List(path.Join(dir, engine.WALDir))
+	names, err := fsys.List(path.Join(dir, datadir.WALDir))
 	require.NoError(t, err)
 	return names
 }
@@ -126,13 +126,13 @@ var breakages = []breakage{
 		damage(t, fsys, st.snapshot(1), 300)
 	}, kept: func(*story) journal.LSN { return 0 }, lost: "all keys", empty: true},
 	{name: "manifest damaged", snapshots: 2, harm: func(t *testing.T, st *story, fsys vfs.FS) {
-		damage(t, fsys, path.Join(dir, engine.ManifestName), 20)
+		damage(t, fsys, path.Join(dir, datadir.ManifestName), 20)
 	}, kept: everything},
 	{name: "manifest missing", snapshots: 2, harm: func(t *testing.T, st *story, fsys vfs.FS) {
-		require.NoError(t, fsys.Remove(path.Join(dir, engine.ManifestName)))
+		require.NoError(t, fsys.Remove(path.Join(dir, datadir.ManifestName)))
 	}, kept: everything},
 	{name: "manifest and newest snapshot", harm: func(t *testing.T, st *story, fsys vfs.FS) {
-		damage(t, fsys, path.Join(dir, engine.ManifestName), 20)
+		damage(t, fsys, path.Join(dir, datadir.ManifestName), 20)
 		damage(t, fsys, st.snapshot(0), 300)
 	}, kept: everything},
 	{name: "log between the snapshots", harm: damageRecord(func(st *story) journal.LSN { return st.m.Snapshots[1].LastLSN + 5 }),
@@ -153,28 +153,28 @@ var breakages = []breakage{
 		lost: "records 140 to 180 at least, 40 of them can still be read"},
 	{name: "log before the newest snapshot, and manifest", harm: func(t *testing.T, st *story, fsys vfs.FS) {
 		damageRecord(func(st *story) journal.LSN { return st.m.Snapshots[0].LastLSN - 2 })(t, st, fsys)
-		damage(t, fsys, path.Join(dir, engine.ManifestName), 20)
+		damage(t, fsys, path.Join(dir, datadir.ManifestName), 20)
 	}, kept: everything},
 	{name: "log and manifest are gone", harm: func(t *testing.T, st *story, fsys vfs.FS) {
 		for _, name := range st.segments(t, fsys) {
-			require.NoError(t, fsys.Remove(path.Join(dir, engine.WALDir, name)))
+			require.NoError(t, fsys.Remove(path.Join(dir, datadir.WALDir, name)))
 		}
-		require.NoError(t, fsys.Remove(path.Join(dir, engine.ManifestName)))
+		require.NoError(t, fsys.Remove(path.Join(dir, datadir.ManifestName)))
 	}, kept: func(st *story) journal.LSN { return st.m.Snapshots[0].LastLSN }, snapshots: 2,
 		lost: "perhaps records after record 120: we cannot tell how far the log reached"},
 	{name: "manifest, and all segments but an empty one", harm: func(t *testing.T, st *story, fsys vfs.FS) {
 		names := st.segments(t, fsys)
 		for _, name := range names[:len(names)-1] {
-			require.NoError(t, fsys.Remove(path.Join(dir, engine.WALDir, name)))
+			require.NoError(t, fsys.Remove(path.Join(dir, datadir.WALDir, name)))
 		}
-		empty := path.Join(dir, engine.WALDir, names[len(names)-1])
+		empty := path.Join(dir, datadir.WALDir, names[len(names)-1])
 		f, err := fsys.Open(empty)
 		require.NoError(t, err)
 		_, err = f.WriteAt(make([]byte, len(content(t, fsys, empty))-64), 64)
 		require.NoError(t, err)
 		require.NoError(t, f.Sync())
 		require.NoError(t, f.Close())
-		damage(t, fsys, path.Join(dir, engine.ManifestName), 20)
+		damage(t, fsys, path.Join(dir, datadir.ManifestName), 20)
 	}, kept: func(st *story) journal.LSN { return st.m.Snapshots[0].LastLSN },
 		lost: "perhaps records after record 120: we cannot tell how far the log reached"},
 	{name: "log and newest snapshot", harm: func(t *testing.T, st *story, fsys vfs.FS) {
@@ -188,21 +188,21 @@ var breakages = []breakage{
 	}, kept: func(st *story) journal.LSN { return 0 }, lost: "to 180 at least, "},
 	{name: "the log is gone", harm: func(t *testing.T, st *story, fsys vfs.FS) {
 		for _, name := range st.segments(t, fsys) {
-			require.NoError(t, fsys.Remove(path.Join(dir, engine.WALDir, name)))
+			require.NoError(t, fsys.Remove(path.Join(dir, datadir.WALDir, name)))
 		}
 	}, kept: func(st *story) journal.LSN { return st.m.Snapshots[0].LastLSN }, lost: "records 121 to 180 at least"},
 	{name: "another log", harm: func(t *testing.T, st *story, fsys vfs.FS) {
 		other := tell(t, 3)
 		for _, name := range st.segments(t, fsys) {
-			require.NoError(t, fsys.Remove(path.Join(dir, engine.WALDir, name)))
+			require.NoError(t, fsys.Remove(path.Join(dir, datadir.WALDir, name)))
 		}
 		for _, name := range other.segments(t, other.fs) {
-			require.NoError(t, copyFile(other.fs, path.Join(dir, engine.WALDir, name), fsys,
-				path.Join(dir, engine.WALDir, name), func(int64, int64) {}))
+			require.NoError(t, copyFile(other.fs, path.Join(dir, datadir.WALDir, name), fsys,
+				path.Join(dir, datadir.WALDir, name), func(int64, int64) {}))
 		}
 	}, kept: func(st *story) journal.LSN { return st.m.Snapshots[0].LastLSN }, lost: "after record 120"},
 	{name: "a foreign file", snapshots: 2, harm: func(t *testing.T, st *story, fsys vfs.FS) {
-		f, err := fsys.Create(path.Join(dir, engine.WALDir, "wal-00000000000000ff.seg"))
+		f, err := fsys.Create(path.Join(dir, datadir.WALDir, "wal-00000000000000ff.seg"))
 		require.NoError(t, err)
 		_, err = f.WriteAt([]byte("not a segment"), 0)
 		require.NoError(t, err)
@@ -295,7 +295,7 @@ func TestRepairWithTheLogAlone(t *testing.T) {
 		fsys := st.fs.Kill()
 		damage(t, fsys, st.snapshot(0), 300)
 		if !manifest {
-			require.NoError(t, fsys.Remove(path.Join(dir, engine.ManifestName)))
+			require.NoError(t, fsys.Remove(path.Join(dir, datadir.ManifestName)))
 		}
 		report, err := repairIn(fsys, RepairOptions{Yes: true})
 		require.NoError(t, err)
@@ -329,7 +329,7 @@ func TestRepairRefusesADirectoryInUse(t *testing.T) {
 	fsys := vfstest.NewMem()
 	s := start(t, fsys)
 	_, err := repairIn(fsys, RepairOptions{Yes: true})
-	require.ErrorIs(t, err, engine.ErrInUse)
+	require.ErrorIs(t, err, datadir.ErrInUse)
 	s.stop()
 }
 
@@ -340,12 +340,12 @@ func TestRepairKeepsWhatItTakesAway(t *testing.T) {
 	fsys := st.fs.Kill()
 	damage(t, fsys, st.snapshot(0), 300)
 	bad := content(t, fsys, st.snapshot(0))
-	manifest := content(t, fsys, path.Join(dir, engine.ManifestName))
+	manifest := content(t, fsys, path.Join(dir, datadir.ManifestName))
 	report, err := repairIn(fsys, RepairOptions{Yes: true})
 	require.NoError(t, err)
 	require.Equal(t, "repair-1", report.SaveDir)
 	require.Equal(t, bad, content(t, fsys, path.Join(dir, "repair-1", path.Base(st.snapshot(0)))))
-	require.Equal(t, manifest, content(t, fsys, path.Join(dir, "repair-1", engine.ManifestName)))
+	require.Equal(t, manifest, content(t, fsys, path.Join(dir, "repair-1", datadir.ManifestName)))
 	damage(t, fsys, st.snapshot(1), 300)
 	report, err = repairIn(fsys, RepairOptions{Yes: true, Empty: true})
 	require.NoError(t, err)
@@ -375,7 +375,7 @@ func TestRepairCrashes(t *testing.T) {
 			t.Parallel()
 			whole := st.fs.Kill()
 			b.harm(t, st, whole)
-			for _, d := range []string{"", engine.SnapshotDir, engine.WALDir} {
+			for _, d := range []string{"", datadir.SnapshotDir, datadir.WALDir} {
 				require.NoError(t, whole.SyncDir(path.Join(dir, d)), "nothing is under way when the repair begins")
 			}
 			o := RepairOptions{Yes: true, Empty: true}
@@ -418,7 +418,7 @@ func (st *story) copied(t *testing.T, before, after vfs.FS, name string) {
 	want := content(t, before, name)
 	places := []string{name}
 	for n := 1; n < 4; n++ {
-		places = append(places, path.Join(dir, fmt.Sprint(repairPrefix, n), path.Base(name)))
+		places = append(places, path.Join(dir, fmt.Sprint(datadir.RepairPrefix, n), path.Base(name)))
 	}
 	for _, place := range places {
 		if f, err := after.Open(place); err == nil {
@@ -435,13 +435,13 @@ func TestRepairThatTakesNothingAway(t *testing.T) {
 	t.Parallel()
 	st := tell(t, 3)
 	fsys := st.fs.Kill()
-	require.NoError(t, fsys.Remove(path.Join(dir, engine.ManifestName)))
+	require.NoError(t, fsys.Remove(path.Join(dir, datadir.ManifestName)))
 	report, err := repairIn(fsys, RepairOptions{Yes: true})
 	require.NoError(t, err)
 	require.Empty(t, report.SaveDir)
 	names, err := fsys.List(dir)
 	require.NoError(t, err)
 	for _, name := range names {
-		require.False(t, strings.HasPrefix(name, repairPrefix), name)
+		require.False(t, strings.HasPrefix(name, datadir.RepairPrefix), name)
 	}
 }

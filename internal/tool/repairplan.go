@@ -7,7 +7,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -42,16 +42,16 @@ func (r *repair) plan() error {
 
 // planManifest reads the manifest. Without one, it goes by the files that exist.
 func (r *repair) planManifest() error {
-	m, err := engine.ReadManifest(r.FS, r.Path)
-	var refused *engine.ManifestError
+	m, err := datadir.ReadManifest(r.FS, r.Path)
+	var refused *datadir.ManifestError
 	switch {
 	case errors.As(err, &refused) && !refused.Newer:
-		p := Problem{File: engine.ManifestName, Line: refused.Line, Offset: -1, What: refused.Reason}
+		p := Problem{File: datadir.ManifestName, Line: refused.Line, Offset: -1, What: refused.Reason}
 		r.found("%s", p.text())
 	case err != nil:
 		return err
 	case m == nil && len(r.published()) > 0:
-		r.found("%s is missing", engine.ManifestName)
+		r.found("%s is missing", datadir.ManifestName)
 	}
 	r.manifest = m
 	return nil
@@ -60,7 +60,7 @@ func (r *repair) planManifest() error {
 // planSnapshots reads the snapshots that the manifest names, or all that exist, and keeps
 // the newest good ones.
 func (r *repair) planSnapshots() error {
-	var refs []engine.SnapshotRef // newest first
+	var refs []datadir.SnapshotRef // newest first
 	if r.manifest != nil {
 		refs = r.manifest.Snapshots
 	} else {
@@ -82,7 +82,7 @@ func (r *repair) planSnapshots() error {
 // keptSnapshots is how many snapshots a manifest names.
 const keptSnapshots = 2
 
-func (r *repair) planSnapshot(ref engine.SnapshotRef) error {
+func (r *repair) planSnapshot(ref datadir.SnapshotRef) error {
 	name := snapshotFile(ref)
 	info, err := r.verify(r.FS, path.Join(r.Path, name))
 	var damage *snapshot.DamageError
@@ -101,7 +101,7 @@ func (r *repair) planSnapshot(ref engine.SnapshotRef) error {
 	case r.manifest != nil && (info.ID != ref.ID || info.LastLSN != ref.LastLSN || info.SizeBytes != ref.SizeBytes):
 		r.found("%s is not the snapshot that the manifest names", name)
 	case len(r.good) < keptSnapshots && info.ID == ref.ID && info.Checkpoint == ref.Checkpoint && (len(r.good) == 0 || info.LastLSN <= r.good[len(r.good)-1].LastLSN):
-		r.good = append(r.good, engine.SnapshotRef{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes, Checkpoint: info.Checkpoint})
+		r.good = append(r.good, datadir.SnapshotRef{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes, Checkpoint: info.Checkpoint})
 		if info.Checkpoint { // without it, the keys of a damaged result file would be lost too
 			r.Note = "repair does not read or repair result files. hapax-server check reads them"
 		}
@@ -214,7 +214,7 @@ func (r *repair) keepLog(report *wal.Report, base journal.LSN) {
 	r.log = logKept
 	last := max(report.LastLSN, base)
 	r.last = last
-	r.next = engine.Manifest{LogID: report.LogID, FirstSegment: r.oldestSegment(), ReachLSN: last, ReachT: report.LastT}
+	r.next = datadir.Manifest{LogID: report.LogID, FirstSegment: r.oldestSegment(), ReachLSN: last, ReachT: report.LastT}
 	if m := r.manifest; m != nil {
 		r.next.FirstSegment, r.next.ReachT = m.FirstSegment, max(m.ReachT, report.LastT)
 		r.next.ReachLSN = min(m.ReachLSN, last)
@@ -270,7 +270,7 @@ func (r *repair) planCut(err error) error {
 	if !errors.As(err, &damage) {
 		return fmt.Errorf("this cannot be repaired: %w", err)
 	}
-	r.found("%s: %s", path.Join(engine.WALDir, damage.Where()), damage.Reason)
+	r.found("%s: %s", path.Join(datadir.WALDir, damage.Where()), damage.Reason)
 	r.planNext()
 	best, err := wal.Repair(r.logOptionsFor(r.newestLSN()), "")
 	switch {
@@ -303,9 +303,9 @@ func (r *repair) cutLost(report *wal.RepairReport) {
 
 // planNext prepares the new manifest if the log changes.
 func (r *repair) planNext() {
-	r.next = engine.Manifest{FirstSegment: r.oldestSegment()}
+	r.next = datadir.Manifest{FirstSegment: r.oldestSegment()}
 	if m := r.manifest; m != nil {
-		r.next = engine.Manifest{LogID: m.LogID, FirstSegment: m.FirstSegment, ReachT: m.ReachT}
+		r.next = datadir.Manifest{LogID: m.LogID, FirstSegment: m.FirstSegment, ReachT: m.ReachT}
 	}
 }
 

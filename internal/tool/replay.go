@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -30,7 +30,7 @@ func Replay(t *Target, sink func(*snapshot.Info) snapshot.Sink, apply func(journ
 		info, err := t.readSnapshot(t.Path, sink)
 		return Replayed{LastLSN: info.LastLSN, LastT: info.LastT}, err
 	}
-	m, err := engine.ReadManifest(t.FS, t.Path)
+	m, err := datadir.ReadManifest(t.FS, t.Path)
 	if err != nil {
 		return r, t.advised(nil, err)
 	}

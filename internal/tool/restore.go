@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -16,7 +16,7 @@ import (
 
 // mayBeThere are names that an empty directory may contain: the lock file, and what the
 // file system itself creates in its root.
-var mayBeThere = []string{engine.LockName, "lost+found"}
+var mayBeThere = []string{datadir.LockName, "lost+found"}
 
 // ErrNotEmpty is returned if the target directory of a restore has other files.
 var ErrNotEmpty = errors.New("the directory is not empty")
@@ -57,10 +57,10 @@ func NewStore(to vfs.FS, dir string, id uint64, write func(file string) (snapsho
 	if err := EmptyFor(to, dir, id); err != nil {
 		return info, err
 	}
-	if err := to.MkdirAll(path.Join(dir, engine.SnapshotDir)); err != nil {
+	if err := to.MkdirAll(path.Join(dir, datadir.SnapshotDir)); err != nil {
 		return info, err
 	}
-	lock, err := to.Lock(path.Join(dir, engine.LockName))
+	lock, err := to.Lock(path.Join(dir, datadir.LockName))
 	if err != nil {
 		return info, lockError(dir, err)
 	}
@@ -68,19 +68,19 @@ func NewStore(to vfs.FS, dir string, id uint64, write func(file string) (snapsho
 	if err := EmptyFor(to, dir, id); err != nil { // check again, now that we hold the lock
 		return info, err
 	}
-	if info, err = write(path.Join(dir, snapshotFile(engine.SnapshotRef{ID: id}))); err != nil {
+	if info, err = write(path.Join(dir, snapshotFile(datadir.SnapshotRef{ID: id}))); err != nil {
 		return info, err
 	}
-	m := engine.Manifest{
+	m := datadir.Manifest{
 		FirstSegment: 1, ReachLSN: info.LastLSN, ReachT: info.LastT,
-		Snapshots: []engine.SnapshotRef{{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes}},
+		Snapshots: []datadir.SnapshotRef{{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes}},
 	}
 	return info, m.Write(to, dir)
 }
 
 func lockError(dir string, err error) error {
 	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("%s: %w; stop it first", dir, engine.ErrInUse)
+		return fmt.Errorf("%s: %w; stop it first", dir, datadir.ErrInUse)
 	}
 	return err
 }
@@ -93,18 +93,18 @@ func EmptyFor(fsys vfs.FS, dir string, id uint64) error {
 	}
 	for _, name := range names {
 		switch {
-		case name == engine.SnapshotDir, name == engine.ManifestName+vfs.TempSuffix, slices.Contains(mayBeThere, name):
+		case name == datadir.SnapshotDir, name == datadir.ManifestName+vfs.TempSuffix, slices.Contains(mayBeThere, name):
 		default:
 			return fmt.Errorf("%s: %w: it contains %s. Name a new or empty directory", dir, ErrNotEmpty, name)
 		}
 	}
-	if names, err = list(fsys, path.Join(dir, engine.SnapshotDir)); err != nil {
+	if names, err = list(fsys, path.Join(dir, datadir.SnapshotDir)); err != nil {
 		return err
 	}
-	own := engine.SnapshotName(id)
+	own := datadir.SnapshotName(id)
 	for _, name := range names {
 		if name != own && name != own+vfs.TempSuffix {
-			return fmt.Errorf("%s: %w: it contains %s. Name a new or empty directory", dir, ErrNotEmpty, path.Join(engine.SnapshotDir, name))
+			return fmt.Errorf("%s: %w: it contains %s. Name a new or empty directory", dir, ErrNotEmpty, path.Join(datadir.SnapshotDir, name))
 		}
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 )
 
@@ -36,7 +36,7 @@ func TestRestore(t *testing.T) {
 	require.Equal(t, info.LastLSN, check(t, to, dir).Log.LastLSN)
 	report := stat(t, to, dir) // there is no log yet
 	require.Equal(t, info.LastLSN, report.Log.LastLSN)
-	require.Equal(t, snapshotFile(engine.SnapshotRef{ID: info.ID})+" (50 keys, as of record 120), then 0 records of the log, up to record 120", report.Loads)
+	require.Equal(t, snapshotFile(datadir.SnapshotRef{ID: info.ID})+" (50 keys, as of record 120), then 0 records of the log, up to record 120", report.Loads)
 	st.holds(t, to, info.LastLSN)
 	st.holdsMore(t, to)
 
@@ -88,7 +88,7 @@ func TestRestoreRefuses(t *testing.T) {
 	require.Error(t, err, "nothing is made for a snapshot that is damaged")
 
 	other := tell(t, 3)
-	require.NoError(t, other.fs.Remove(path.Join(dir, engine.ManifestName)))
+	require.NoError(t, other.fs.Remove(path.Join(dir, datadir.ManifestName)))
 	_, err = Restore(target(st.backup(t), "backup"), other.fs, dir)
 	require.ErrorIs(t, err, ErrNotEmpty, "a directory that only lost its manifest is not empty")
 }
@@ -110,7 +110,7 @@ func TestRestoreFailsAndRunsAgain(t *testing.T) {
 		}
 		require.ErrorIs(t, err, errNoRoom)
 		to.Clear()
-		if m, err := engine.ReadManifest(mem, dir); err == nil && m != nil {
+		if m, err := datadir.ReadManifest(mem, dir); err == nil && m != nil {
 			requireGood(t, check(t, mem, dir)) // only the sync of the manifest's name failed
 			continue
 		}
@@ -138,7 +138,7 @@ func TestRestoreCrashes(t *testing.T) {
 		}
 		for seed := range uint64(3) {
 			after := mem.Crash(seed)
-			if m, err := engine.ReadManifest(after, dir); err == nil && m != nil {
+			if m, err := datadir.ReadManifest(after, dir); err == nil && m != nil {
 				st.holds(t, after, want)
 				continue
 			}

@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -97,7 +97,7 @@ func (r *resolver) err() error {
 }
 
 // takeUnusedResults moves away the result files that only a removed checkpoint needed. A start would delete them.
-func (r *repair) takeUnusedResults(kept []engine.SnapshotRef) error {
+func (r *repair) takeUnusedResults(kept []datadir.SnapshotRef) error {
 	ids, err := results.NewDir(r.FS, r.Path).List()
 	if err != nil || len(ids) == 0 {
 		return err

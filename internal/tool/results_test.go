@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -119,7 +120,7 @@ func TestLostKeysFollowTheirDatabase(t *testing.T) {
 }
 
 func TestRepairKeepsTheResultFiles(t *testing.T) {
-	for _, broken := range []string{engine.ManifestName, "snapshot/snap-0000000000000002.hcheck"} {
+	for _, broken := range []string{datadir.ManifestName, "snapshot/snap-0000000000000002.hcheck"} {
 		fs, dir := withResults(t)
 		damage(t, fs, path.Join(dir, broken), 20)
 		report, err := Repair(target(fs, dir), RepairOptions{Yes: true})
@@ -192,7 +193,7 @@ func TestCheckCountsPlaceholders(t *testing.T) {
 		damage(t, s.fs, path.Join(engineOptions(s.fs, clock.NewManual(0)).Dir, results.DirName, results.Name(1)), 35)
 		s.save(func() {})
 	})
-	r := check(t, fs, path.Join(dir, engine.SnapshotDir, engine.SnapshotName(3)))
+	r := check(t, fs, path.Join(dir, datadir.SnapshotDir, datadir.SnapshotName(3)))
 	requireGood(t, r)
 	require.Contains(t, strings.Join(r.Notes, ""), `1 placeholder in place of records that SAVE could not read, such as that of key "old"`)
 }

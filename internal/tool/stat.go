@@ -6,7 +6,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -18,7 +18,7 @@ import (
 type StatReport struct {
 	Path      string            `json:"path"`
 	InUse     bool              `json:"in_use"`
-	Manifest  *engine.Manifest  `json:"-"`                   // see MarshalJSON
+	Manifest  *datadir.Manifest `json:"-"`                   // see MarshalJSON
 	Snapshots []SnapshotStat    `json:"snapshots,omitempty"` // newest first
 	Segments  []wal.SegmentInfo `json:"-"`
 	Log       *LogReport        `json:"log,omitempty"`
@@ -70,7 +70,7 @@ func Stat(t *Target, nowMilli int64) (*StatReport, error) {
 	t.statDisk(r)
 	t, release := t.Pinned()
 	defer release()
-	if r.Manifest, err = engine.ReadManifest(t.FS, t.Path); err != nil {
+	if r.Manifest, err = datadir.ReadManifest(t.FS, t.Path); err != nil {
 		r.Error = t.advised(nil, err).Error()
 		return r, nil
 	}
@@ -174,7 +174,7 @@ func loads(r *StatReport, newest int, behind int64, last journal.LSN) string {
 
 // statDisk adds up the sizes of the files. It ignores files that disappear meanwhile.
 func (t *Target) statDisk(r *StatReport) {
-	for _, dir := range []string{"", results.DirName, engine.SnapshotDir, engine.WALDir} {
+	for _, dir := range []string{"", results.DirName, datadir.SnapshotDir, datadir.WALDir} {
 		names, err := list(t.FS, path.Join(t.Path, dir))
 		if err != nil {
 			continue

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -46,7 +46,7 @@ func TestStat(t *testing.T) {
 	require.Equal(t, st.last(), r.Log.LastLSN)
 
 	total, records := int64(0), int64(0)
-	for _, d := range []string{"", engine.SnapshotDir, engine.WALDir} {
+	for _, d := range []string{"", datadir.SnapshotDir, datadir.WALDir} {
 		names, err := st.fs.List(path.Join(dir, d))
 		require.NoError(t, err)
 		for _, name := range names {
@@ -93,7 +93,7 @@ func TestStatOfDamage(t *testing.T) {
 	require.Contains(t, r.Loads, snapshotFile(st.m.Snapshots[1]), "a start takes the older one")
 	require.Contains(t, r.Loads, "120 records of the log, up to record 180")
 
-	damage(t, fsys, path.Join(dir, engine.ManifestName), 10)
+	damage(t, fsys, path.Join(dir, datadir.ManifestName), 10)
 	r = stat(t, fsys, dir)
 	require.NotEmpty(t, r.Error)
 	require.NotZero(t, r.DiskBytes)

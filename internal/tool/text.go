@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 )
 
@@ -62,13 +62,13 @@ func (r *CheckReport) WriteText(w io.Writer) error {
 	return l.write(w)
 }
 
-func (l *lines) addManifest(m *engine.Manifest, inUse bool) {
+func (l *lines) addManifest(m *datadir.Manifest, inUse bool) {
 	if m != nil {
 		log := "no log"
 		if m.LogID != 0 {
 			log = fmt.Sprintf("log %016x from segment %d on", m.LogID, m.FirstSegment)
 		}
-		l.add("%s: %s, synced up to %s %d", engine.ManifestName, log, numbered(m), m.ReachLSN)
+		l.add("%s: %s, synced up to %s %d", datadir.ManifestName, log, numbered(m), m.ReachLSN)
 	}
 	if inUse {
 		l.add("note: a server is using this directory; its last writes may be missing here or look unfinished")
@@ -77,7 +77,7 @@ func (l *lines) addManifest(m *engine.Manifest, inUse bool) {
 
 // numbered returns what the numbers in the log of m count. In a cluster, a node's own log has other
 // numbers than the records of the store.
-func numbered(m *engine.Manifest) string {
+func numbered(m *datadir.Manifest) string {
 	if ofCluster(m) {
 		return "position"
 	}

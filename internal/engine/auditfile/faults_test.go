@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -20,7 +21,7 @@ func TestEveryCallThatFails(t *testing.T) {
 	for _, place := range []vfstest.Fault{
 		{Path: "audit"},
 		{Path: "audit", ShortBytes: 700},
-		{Path: testDir + "/" + PositionName},
+		{Path: testDir + "/" + datadir.AuditName},
 		{Path: testDir, Op: vfstest.OpSyncDir},
 		{Path: testDir + "/wal", Op: vfstest.OpRead | vfstest.OpList},
 	} {
@@ -129,7 +130,7 @@ func TestBegunFileAndAnotherFault(t *testing.T) {
 func TestPositionCannotBeSaved(t *testing.T) {
 	t.Parallel()
 	w := begun(t, Options{Durable: true, MaxLagBytes: 1 << 20})
-	w.fs.Inject(vfstest.Fault{Path: PositionName, Op: vfstest.OpWrite, Sticky: true, Err: errBroken})
+	w.fs.Inject(vfstest.Fault{Path: datadir.AuditName, Op: vfstest.OpWrite, Sticky: true, Err: errBroken})
 	for range 60 {
 		require.NoError(t, w.write(1))
 	}

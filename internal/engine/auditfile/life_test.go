@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -78,7 +79,7 @@ func (l *life) breaks(which vfstest.Op) {
 		{Path: "audit", Op: vfstest.OpSync},
 		{Path: "audit", Op: vfstest.OpRename | vfstest.OpSyncDir},
 		{Path: "audit", Op: vfstest.OpSize | vfstest.OpRead},
-		{Path: testDir + "/" + PositionName, Op: vfstest.OpAny},
+		{Path: testDir + "/" + datadir.AuditName, Op: vfstest.OpAny},
 		{Path: testDir + "/wal", Op: vfstest.OpRead | vfstest.OpList},
 	}
 	f := faults[l.rnd.IntN(len(faults))]

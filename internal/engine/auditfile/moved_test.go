@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -313,7 +314,7 @@ func unaudited(t *testing.T) *vfstest.Mem {
 	w := newWorld(t, 2, Options{})
 	require.NoError(t, w.open())
 	w.close()
-	require.NoError(t, w.mem.Remove(testDir+"/"+PositionName))
+	require.NoError(t, w.mem.Remove(testDir+"/"+datadir.AuditName))
 	return w.mem
 }
 
@@ -379,7 +380,7 @@ func TestStoreIsPutBackAfterAnother(t *testing.T) {
 
 func TestPositionLostOrDamaged(t *testing.T) {
 	t.Parallel()
-	const position = testDir + "/" + PositionName
+	const position = testDir + "/" + datadir.AuditName
 	w := begun(t, Options{Durable: true, MaxLagBytes: 1 << 20})
 	require.NoError(t, w.write(3))
 	w.close()

@@ -9,15 +9,12 @@ import (
 	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
-// PositionName is the file in the data directory that stores how far the audit file is.
-// It is written when the log begins a new segment, and at a stop. After that, the last
-// line of the audit file tells the position.
-const PositionName = "AUDIT"
-
-// position is the content of the file PositionName.
+// position is the content of the file datadir.AuditName. It is written when the log begins a new segment, and at a stop.
+// After that, the last line of the audit file tells the position.
 type position struct {
 	logID   uint64
 	lsn     journal.LSN // everything up to this record is in the file
@@ -40,7 +37,7 @@ const maxPositionBytes = 512
 
 // readPosition returns nil if there is no position.
 func readPosition(fsys vfs.FS, dir string) (*position, error) {
-	f, err := fsys.OpenRead(path.Join(dir, PositionName))
+	f, err := fsys.OpenRead(path.Join(dir, datadir.AuditName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -61,7 +58,7 @@ func readPosition(fsys vfs.FS, dir string) (*position, error) {
 		&p.logID, (*uint64)(&p.lsn), &p.file, (*uint64)(&p.lineLSN), (*string)(&p.chain))
 	if err != nil || p.encode() != string(text) {
 		return nil, fmt.Errorf("%s is damaged, or was written by a newer Hapax; if you remove it, the audit file continues after its last line",
-			path.Join(dir, PositionName))
+			path.Join(dir, datadir.AuditName))
 	}
 	return &p, nil
 }
@@ -72,12 +69,12 @@ func (x *Exporter) save() error {
 	if p == x.saved {
 		return nil
 	}
-	err := vfs.Replace(x.o.FS, path.Join(x.o.Dir, PositionName), func(f vfs.File) error {
+	err := vfs.Replace(x.o.FS, path.Join(x.o.Dir, datadir.AuditName), func(f vfs.File) error {
 		_, err := f.WriteAt([]byte(p.encode()), 0)
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("%s: %w", path.Join(x.o.Dir, PositionName), err)
+		return fmt.Errorf("%s: %w", path.Join(x.o.Dir, datadir.AuditName), err)
 	}
 	x.saved = p
 	x.kept.Store(uint64(p.lsn))

@@ -410,7 +410,7 @@ var mutations = append([]mutation{
 		"		case grow && p.err != nil:\n			return &journal.SpaceError{Err: p.err}, nil\n		case l.fits(need, grow):",
 		"		case need > 0:",
 		"wal.TestFullDiskNeverFailsWhoAsks", false},
-	{8, "a manifest whose directory was not synced is published", "internal/engine/manifest.go",
+	{8, "a manifest whose directory was not synced is published", "internal/datadir/manifest.go",
 		"	if err := fsys.SyncDir(dir); err != nil {",
 		"	if err := error(nil); err != nil {",
 		"engine.TestEveryCrashPoint", false},

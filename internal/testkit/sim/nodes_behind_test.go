@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
 // behindOnATightDisk returns a cluster whose second node is cut off, and needs the leader's checkpoint. Its disk has space for a
@@ -42,7 +42,7 @@ func behindOnATightDisk(t *testing.T) (c *cluster, leader, second, third *node) 
 }
 
 func (n *node) resultFiles() []string {
-	names, err := n.mem.List(path.Join(dataDir, engine.ResultDir))
+	names, err := n.mem.List(path.Join(dataDir, datadir.ResultDir))
 	require.NoError(n.c.t, err)
 	return names
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 )
 
@@ -216,7 +217,7 @@ func TestPowerCutAndALaggingNode(t *testing.T) {
 //
 // Known bug in NATS #7549: flipped bits in a minority lost acknowledged data.
 func TestFlippedBitInAMinority(t *testing.T) {
-	for _, dir := range []string{engine.WALDir, engine.SnapshotDir} {
+	for _, dir := range []string{datadir.WALDir, datadir.SnapshotDir} {
 		c, leader, second, third := calmCluster(t)
 		for range 2 {
 			leader.push(5)
@@ -341,7 +342,7 @@ func TestNoAnswerOvertakesASlowSync(t *testing.T) {
 	empty.Index, empty.LogTerm, empty.Entries = again.Entries[0].Index, again.Term, nil
 	empty.RejectHint = nil // the fingerprint of the entry before, see replica.withHistory
 	early := -1
-	second.fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: engine.WALDir, Before: func() {
+	second.fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: datadir.WALDir, Before: func() {
 		second.eng.Group().Receive([]*pb.Message{again, empty})
 		early = len(c.letters)
 	}})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
@@ -57,7 +57,7 @@ func (n *node) awaitOffer() {
 
 // onFetch calls f when n begins to copy a snapshot.
 func (n *node) onFetch(f func()) {
-	n.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: engine.SnapshotDir, Before: f})
+	n.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.SnapshotDir, Before: f})
 }
 
 // Only the leader and the damaged node have the last writes. They must survive the loss of the leader.
@@ -259,7 +259,7 @@ func TestFilesStayWhileANodeMends(t *testing.T) {
 	c, leader, second, _ := withResults(t, false)
 	second.findDamage()
 	second.awaitOffer()
-	second.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: engine.SnapshotDir, Before: func() {
+	second.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: datadir.SnapshotDir, Before: func() {
 		leader.say("DEL a0 a2 a3 a4") // so checkpoints copy a1 to another file
 		for range 4 {
 			c.rounds(2, c.nodes...)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 )
 
@@ -38,7 +38,7 @@ func (n *node) spoil(dir string) {
 
 // storeFiles returns the names of the segments and snapshots in dir.
 func (n *node) storeFiles(dir string) (names []string) {
-	for _, below := range []string{engine.SnapshotDir, engine.WALDir} {
+	for _, below := range []string{datadir.SnapshotDir, datadir.WALDir} {
 		found, _ := n.mem.List(path.Join(dir, below)) // it may be missing
 		names = append(names, slices.DeleteFunc(found, func(name string) bool { return strings.HasSuffix(name, vfs.TempSuffix) })...)
 	}
@@ -53,7 +53,7 @@ func TestDamagedFilesMoveAsideAtEveryCrashPoint(t *testing.T) {
 		second.snapshot()
 		leader.push(5)
 		c.rounds(2, c.nodes...)
-		second.spoil(engine.WALDir)
+		second.spoil(datadir.WALDir)
 		had, oldID := second.storeFiles(dataDir), second.id
 		second.opening = func() { second.fs.HaltAfter(operations) }
 		halted := second.open() != nil
@@ -71,7 +71,7 @@ func TestDamagedFilesAreBounded(t *testing.T) {
 	for i := range 4 {
 		leader.push(5)
 		c.rounds(2, c.nodes...)
-		second.spoil(engine.WALDir)
+		second.spoil(datadir.WALDir)
 		if i < 3 {
 			second.start()
 			c.allHave(5 * (i + 1))
@@ -89,7 +89,7 @@ func TestDamagedSnapshotOfTheLeader(t *testing.T) {
 		leader.push(5)
 		leader.snapshot()
 	}
-	flipBits(t, leader.mem, path.Join(dataDir, engine.SnapshotDir), "element")
+	flipBits(t, leader.mem, path.Join(dataDir, datadir.SnapshotDir), "element")
 	c.allHave(10)
 	c.rounds(3, c.nodes...) // old files are removed
 	failed := 0
@@ -186,7 +186,7 @@ func TestReliefAtEveryCrashPoint(t *testing.T) {
 		}
 		leader.outgrow(second)
 		second.fs.Full(false)
-		second.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: engine.WALDir, Err: vfs.NoSpace(dataDir, 1, 0), Sticky: true})
+		second.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.WALDir, Err: vfs.NoSpace(dataDir, 1, 0), Sticky: true})
 		relieve := func() {
 			shortage, _ := second.eng.Shortage()
 			leader.eng.Relieve(second.id, shortage)

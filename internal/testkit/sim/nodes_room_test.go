@@ -9,6 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 )
 
@@ -118,7 +119,7 @@ func TestSnapshotsOfANodeWithoutRoom(t *testing.T) {
 	c, leader, second, _ := calmCluster(t)
 	leader.outgrow(second)
 	second.fs.Full(false)
-	second.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: engine.WALDir, Err: vfs.NoSpace(dataDir, 1, 0), Sticky: true})
+	second.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.WALDir, Err: vfs.NoSpace(dataDir, 1, 0), Sticky: true})
 	c.isolate(second)
 	for range 100 {
 		_, _ = second.eng.StartSnapshot(engine.CauseRule) // one may be running

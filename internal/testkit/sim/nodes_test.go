@@ -17,6 +17,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/command/all"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
@@ -147,7 +148,7 @@ func (n *node) open() (err error) {
 		Logf: func(format string, args ...any) { n.c.note("%d: "+format, append([]any{n.id}, args...)...) },
 		Salt: func() uint64 { n.c.salt++; return n.c.salt * 0x9E3779B97F4A7C15 },
 		Cluster: &engine.Cluster{
-			Enter: n.enter, Damaged: n.damaged, Known: func(engine.Identity) {}, Changed: n.changed, StepDown: n.stepDown,
+			Enter: n.enter, Damaged: n.damaged, Known: func(datadir.Identity) {}, Changed: n.changed, StepDown: n.stepDown,
 			SoundNodes: n.c.soundNodes, Send: n.send, Copy: n.copy, OlderNodes: func() bool { return n.c.olderNodes }, TickNano: tickNano, BacklogBytes: 4 << 10,
 		},
 	}
@@ -179,8 +180,8 @@ func (n *node) start() {
 	}
 }
 
-func (n *node) enter(bool, func() bool) (engine.Identity, *replica.Member, error) {
-	id := engine.Identity{Cluster: 1, Node: n.id}
+func (n *node) enter(bool, func() bool) (datadir.Identity, *replica.Member, error) {
+	id := datadir.Identity{Cluster: 1, Node: n.id}
 	if n.id == 1 {
 		return id, &replica.Member{ID: 1}, nil
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -165,7 +166,7 @@ func eachKindOfNode(t *testing.T, test func(t *testing.T, olderNodes bool)) {
 
 // copies returns the snapshots of n that have all values.
 func (n *node) copies() []string {
-	names, err := n.mem.List(path.Join(dataDir, engine.SnapshotDir))
+	names, err := n.mem.List(path.Join(dataDir, datadir.SnapshotDir))
 	require.NoError(n.c.t, err)
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".hsnap") })
 }
@@ -193,7 +194,7 @@ func leaderConvertsOnlyForANodeThatNeedsIt(t *testing.T, olderNodes bool) {
 
 	third.stop()
 	third.mem = third.mem.Kill()
-	require.NoError(t, third.mem.Remove(path.Join(dataDir, engine.ManifestName)))
+	require.NoError(t, third.mem.Remove(path.Join(dataDir, datadir.ManifestName)))
 	third.start()
 	c.allHold("a4", "result-a4")
 	require.EqualValues(t, 3, third.eng.ResultStatus().Records)
@@ -205,7 +206,7 @@ func TestFormerLeaderRetriesNoSnapshotForANewNode(t *testing.T) {
 	leader.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: ".hcheck", Err: syscall.ENOSPC})
 	third.stop()
 	third.mem = third.mem.Kill()
-	require.NoError(t, third.mem.Remove(path.Join(dataDir, engine.ManifestName)))
+	require.NoError(t, third.mem.Remove(path.Join(dataDir, datadir.ManifestName)))
 	third.start()
 	for i := 0; leader.eng.SnapshotStatus().LastErr == nil; i++ {
 		require.Less(t, i, 200)
@@ -227,7 +228,7 @@ func TestFilesAndEntriesStayWhileANodeFetches(t *testing.T) {
 		c.olderNodes = olderNodes
 		leader.eng.SetCheckpointRules(engine.CheckpointRules{LogMinBytes: 1 << 20})
 		fetches := 0
-		third.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: engine.SnapshotDir, Before: func() {
+		third.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: datadir.SnapshotDir, Before: func() {
 			c.isolate(third)
 			for _, prefix := range []string{"c", "d", "e"} {
 				leader.completeWith(second, prefix)
@@ -235,7 +236,7 @@ func TestFilesAndEntriesStayWhileANodeFetches(t *testing.T) {
 			}
 			clear(c.cut)
 		}})
-		third.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: engine.SnapshotDir, Sticky: true, Before: func() { fetches++ }})
+		third.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.SnapshotDir, Sticky: true, Before: func() { fetches++ }})
 		clear(c.cut)
 		for i := 0; third.eng.Last() < leader.eng.Last(); i++ {
 			require.Less(t, i, 200)
@@ -247,7 +248,7 @@ func TestFilesAndEntriesStayWhileANodeFetches(t *testing.T) {
 		c.allHold("b1", "result-b1")
 		c.allHold("e0", "result-e0")
 		leader.checkpoint()
-		m, err := engine.ReadManifest(leader.mem, dataDir)
+		m, err := datadir.ReadManifest(leader.mem, dataDir)
 		require.NoError(t, err)
 		require.Equal(t, m.Snapshots[0].ID-1<<16, m.Snapshots[1].ID, "nobody needs the old one any more")
 	})

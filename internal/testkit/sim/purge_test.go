@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/testkit/residue"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
@@ -64,14 +65,14 @@ func TestRepeatedOfferLeavesNoSnapshotBehind(t *testing.T) {
 		c.rounds(1, c.nodes...)
 	}
 	third.eng.Group().Receive([]*pb.Message{offer})
-	installed, err := engine.ReadManifest(third.mem, dataDir)
+	installed, err := datadir.ReadManifest(third.mem, dataDir)
 	require.NoError(t, err)
 	for range 2 {
 		leader.push(1)
 		c.rounds(2, c.nodes...)
 		third.checkpoint()
 	}
-	names, err := third.mem.List(path.Join(dataDir, engine.SnapshotDir))
+	names, err := third.mem.List(path.Join(dataDir, datadir.SnapshotDir))
 	require.NoError(t, err)
 	require.NotContains(t, names, installed.Snapshots[0].Name())
 	c.allHold("b1", "result-b1")

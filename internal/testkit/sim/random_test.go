@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
@@ -282,7 +283,7 @@ func (r *random) failingStart() {
 // without it: from the snapshot before it and the log, or from the whole log. This is
 // impossible for a snapshot that was made without a log.
 func (r *random) damage() {
-	m, err := engine.ReadManifest(r.mem, dataDir)
+	m, err := datadir.ReadManifest(r.mem, dataDir)
 	if err != nil {
 		r.fail("the manifest: %v", err)
 	}
@@ -304,7 +305,7 @@ func (r *random) damage() {
 	if r.logged < wholeLog {
 		r.logged = 1 // the damaged snapshot will be removed
 	}
-	name := path.Join(dataDir, engine.SnapshotDir, m.Snapshots[0].Name())
+	name := path.Join(dataDir, datadir.SnapshotDir, m.Snapshots[0].Name())
 	f, err := r.mem.Open(name)
 	if err != nil {
 		r.fail("a snapshot that the manifest names: %v", err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/server"
@@ -248,7 +249,7 @@ func (w *world) lost() {
 // read error are left out.
 func (w *world) checkNamed() {
 	w.t.Helper()
-	m, err := engine.ReadManifest(w.mem, dataDir)
+	m, err := datadir.ReadManifest(w.mem, dataDir)
 	if err != nil {
 		w.fail("after a crash: %v", err)
 	}
@@ -256,7 +257,7 @@ func (w *world) checkNamed() {
 		return
 	}
 	for _, s := range m.Snapshots {
-		name := path.Join(dataDir, engine.SnapshotDir, s.Name())
+		name := path.Join(dataDir, datadir.SnapshotDir, s.Name())
 		if name == w.broken || w.exists(name+".bad") {
 			continue
 		}

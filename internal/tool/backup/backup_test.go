@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -56,7 +57,7 @@ func TestServerGoesOnDuringABackup(t *testing.T) {
 		}
 	}
 	s.backUp(d, Options{})
-	require.NotContains(t, names(t, s.fs, dataDir, engine.ResultDir), "res-00000001.hres")
+	require.NotContains(t, names(t, s.fs, dataDir, datadir.ResultDir), "res-00000001.hres")
 	requireResults(t, d, 0, want)
 }
 

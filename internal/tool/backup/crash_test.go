@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
@@ -112,7 +113,7 @@ func TestPowerCutDuringRestore(t *testing.T) {
 			finished = err == nil
 			for seed := range testsize.Of(2, 50) {
 				after := fs.Crash(uint64(changes<<16 + seed))
-				if m, err := engine.ReadManifest(after, dataDir); m == nil {
+				if m, err := datadir.ReadManifest(after, dataDir); m == nil {
 					found, _ := engine.HasStore(after, dataDir)
 					require.False(t, finished || err == nil && found)
 					_, err = d.Restore(RestoreOptions{FS: after, Dir: dataDir})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -283,7 +283,7 @@ func (c *creation) leaveRoom(sizeBytes int64) error {
 	if !c.SharesDisk || !c.from.inUse || sizeBytes == 0 {
 		return nil
 	}
-	d, err := wal.BudgetBeforeOpen(c.from, path.Join(c.from.dir, engine.WALDir)), error(nil)
+	d, err := wal.BudgetBeforeOpen(c.from, path.Join(c.from.dir, datadir.WALDir)), error(nil)
 	if d.FreeBytes, err = c.to.FS.FreeBytes(c.to.Path); err != nil {
 		d.FreeBytes = budget.Unlimited
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
@@ -209,7 +209,7 @@ func TestOlderSnapshotStandsIn(t *testing.T) {
 	t.Parallel()
 	for _, damage := range damages {
 		for checkpoints := 1; checkpoints <= 2; checkpoints++ {
-			for _, dir := range []string{engine.SnapshotDir, engine.ResultDir} {
+			for _, dir := range []string{datadir.SnapshotDir, datadir.ResultDir} {
 				s, d := start(t, withResults), newDirectory()
 				for range checkpoints {
 					s.pay(1)
@@ -231,13 +231,13 @@ func TestDamagedStoreGivesNoBackup(t *testing.T) {
 	for want, damage := range map[string]func(s *server){
 		"has no MANIFEST": func(s *server) { require.NoError(t, s.fs.Remove(dataDir+"/MANIFEST")) },
 		"the store's log is damaged": func(s *server) {
-			for _, name := range names(t, s.fs, dataDir, engine.WALDir) {
-				require.NoError(t, s.fs.Remove(path.Join(dataDir, engine.WALDir, name)))
+			for _, name := range names(t, s.fs, dataDir, datadir.WALDir) {
+				require.NoError(t, s.fs.Remove(path.Join(dataDir, datadir.WALDir, name)))
 			}
 		},
 		".hcheck is damaged": func(s *server) {
-			for _, name := range names(t, s.fs, dataDir, engine.SnapshotDir) {
-				flip(t, s.fs, path.Join(dataDir, engine.SnapshotDir, name), 3)
+			for _, name := range names(t, s.fs, dataDir, datadir.SnapshotDir) {
+				flip(t, s.fs, path.Join(dataDir, datadir.SnapshotDir, name), 3)
 			}
 		},
 	} {

@@ -10,13 +10,14 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
 
 const (
-	generationsDir = "generations"
-	filesDir       = "files"
+	generationsDir = datadir.GenerationsDir
+	filesDir       = datadir.BackupFilesDir
 	// incomingName is a file in either of them that is not complete yet.
 	incomingName   = "incoming" + vfs.TempSuffix
 	generationName = "%08d"
@@ -37,7 +38,7 @@ type Directory struct {
 func (d *Directory) Exists() bool {
 	names, _ := d.FS.List(d.Path) // whoever reads the path next reports the error
 	isStore, _ := engine.HasStore(d.FS, d.Path)
-	return !isStore && (slices.Contains(names, generationsDir) || slices.Contains(names, filesDir) && slices.Contains(names, engine.LockName))
+	return !isStore && (slices.Contains(names, generationsDir) || slices.Contains(names, filesDir) && slices.Contains(names, datadir.LockName))
 }
 
 func (d *Directory) pathOf(o object) string { return path.Join(d.Path, filesDir, o.name()) }
@@ -110,7 +111,7 @@ func (d *Directory) lock() (io.Closer, error) {
 	if err := d.FS.MkdirAll(d.Path); err != nil {
 		return nil, err
 	}
-	lock, err := d.FS.Lock(path.Join(d.Path, engine.LockName))
+	lock, err := d.FS.Lock(path.Join(d.Path, datadir.LockName))
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, fmt.Errorf("another backup is writing to %s. Try again when it has finished", d.Path)
 	}
@@ -148,7 +149,7 @@ func belongsIn(dir, name string) (ok bool) {
 	case filesDir:
 		_, ok = parseObjectName(name)
 	default:
-		return slices.Contains([]string{generationsDir, filesDir, engine.LockName, "lost+found"}, name)
+		return slices.Contains([]string{generationsDir, filesDir, datadir.LockName, "lost+found"}, name)
 	}
 	return ok || name == incomingName
 }

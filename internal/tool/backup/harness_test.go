@@ -13,6 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/idem"
@@ -42,10 +43,10 @@ func withoutLog(o *engine.Options) { o.Log = false }
 // asNode makes the server the only node of a cluster.
 func asNode(o *engine.Options) {
 	o.Cluster = &engine.Cluster{
-		Enter: func(bool, func() bool) (engine.Identity, *replica.Member, error) {
-			return engine.Identity{Cluster: 1, Node: 2}, &replica.Member{ID: 2}, nil
+		Enter: func(bool, func() bool) (datadir.Identity, *replica.Member, error) {
+			return datadir.Identity{Cluster: 1, Node: 2}, &replica.Member{ID: 2}, nil
 		},
-		Known: func(engine.Identity) {}, Send: func([]*pb.Message) {}, StepDown: func() {}, Changed: func() {},
+		Known: func(datadir.Identity) {}, Send: func([]*pb.Message) {}, StepDown: func() {}, Changed: func() {},
 		TickNano: 1e8, BacklogBytes: 1 << 20,
 	}
 }

@@ -5,12 +5,10 @@ import (
 	"path"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
-// LastName is the file in a data directory that describes its last backup. The store does not need it.
-const LastName = "BACKUP"
-
-// Last is the content of that file. The server reads it for a metric. It also lets a restored store continue the
+// Last is the content of the file datadir.BackupName in a data directory. The server reads it for a metric. It also lets a restored store continue the
 // generations that it came from, although its log has a new id.
 type Last struct {
 	TimeMilli int64
@@ -27,7 +25,7 @@ func (l Last) encode() []byte {
 // ReadLast returns the zero value if dir has no such file that can be read.
 func ReadLast(fsys vfs.FS, dir string) (l Last) {
 	const maxBytes = 256
-	text, _ := vfs.ReadSmall(fsys, path.Join(dir, LastName), maxBytes)
+	text, _ := vfs.ReadSmall(fsys, path.Join(dir, datadir.BackupName), maxBytes)
 	if _, err := fmt.Sscanf(string(text), lastLines, &l.TimeMilli, &l.store, &l.restored); err != nil || string(l.encode()) != string(text) {
 		return Last{}
 	}
@@ -40,7 +38,7 @@ func (g *Generation) NoteIn(fsys vfs.FS, dir string) error {
 }
 
 func (l Last) write(fsys vfs.FS, dir string) error {
-	return vfs.Replace(fsys, path.Join(dir, LastName), func(f vfs.File) error {
+	return vfs.Replace(fsys, path.Join(dir, datadir.BackupName), func(f vfs.File) error {
 		_, err := f.WriteAt(l.encode(), 0)
 		return err
 	})

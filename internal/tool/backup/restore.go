@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/tool"
@@ -79,7 +79,7 @@ type restore struct {
 	meter    *meter
 }
 
-var storeDirs = []string{engine.SnapshotDir, results.DirName, engine.WALDir}
+var storeDirs = []string{datadir.SnapshotDir, results.DirName, datadir.WALDir}
 
 // claim locks the new directory, and marks it as unfinished.
 func (r *restore) claim() (io.Closer, error) {
@@ -89,16 +89,16 @@ func (r *restore) claim() (io.Closer, error) {
 	if err := r.FS.MkdirAll(r.Dir); err != nil {
 		return nil, err
 	}
-	lock, err := r.FS.Lock(path.Join(r.Dir, engine.LockName))
+	lock, err := r.FS.Lock(path.Join(r.Dir, datadir.LockName))
 	if errors.Is(err, vfs.ErrLocked) {
-		return nil, fmt.Errorf("%s: %w; stop it first", r.Dir, engine.ErrInUse)
+		return nil, fmt.Errorf("%s: %w; stop it first", r.Dir, datadir.ErrInUse)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if err = r.refuseOthers(); err == nil { // again, now that we hold the lock
-		err = vfs.Replace(r.FS, path.Join(r.Dir, engine.ManifestName), func(f vfs.File) error {
-			_, err := f.WriteAt([]byte(engine.UnfinishedRestore), 0)
+		err = vfs.Replace(r.FS, path.Join(r.Dir, datadir.ManifestName), func(f vfs.File) error {
+			_, err := f.WriteAt([]byte(datadir.UnfinishedRestore), 0)
 			return err
 		})
 	}
@@ -109,8 +109,8 @@ func (r *restore) claim() (io.Closer, error) {
 }
 
 func (r *restore) refuseOthers() error {
-	text, _ := vfs.ReadSmall(r.FS, path.Join(r.Dir, engine.ManifestName), int64(len(engine.UnfinishedRestore))+1)
-	if string(text) == engine.UnfinishedRestore {
+	text, _ := vfs.ReadSmall(r.FS, path.Join(r.Dir, datadir.ManifestName), int64(len(datadir.UnfinishedRestore))+1)
+	if string(text) == datadir.UnfinishedRestore {
 		return nil
 	}
 	return tool.EmptyFor(r.FS, r.Dir, 0)
@@ -132,7 +132,7 @@ func (r *restore) clear() error {
 
 func (r *restore) write() error {
 	g := r.Restored.Generation
-	m := engine.Manifest{FirstSegment: 1, ReachLSN: g.LastLSN, ReachT: g.lastT}
+	m := datadir.Manifest{FirstSegment: 1, ReachLSN: g.LastLSN, ReachT: g.lastT}
 	if err := r.clear(); err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (r *restore) write() error {
 			return err
 		}
 		// Segment 1 would claim that the log is complete without the snapshot.
-		m.Snapshots, m.FirstSegment, after = []engine.SnapshotRef{ref}, 2, ref.LastLSN
+		m.Snapshots, m.FirstSegment, after = []datadir.SnapshotRef{ref}, 2, ref.LastLSN
 	}
 	if err := r.copyResults(g.results); err != nil {
 		return err
@@ -182,7 +182,7 @@ func (r *restore) copy(fsys vfs.FS, o object, name string) error {
 	return err
 }
 
-func (r *restore) copySnapshot(o object) (ref engine.SnapshotRef, err error) {
+func (r *restore) copySnapshot(o object) (ref datadir.SnapshotRef, err error) {
 	f, err := r.from.FS.OpenRead(r.from.pathOf(o))
 	if err != nil {
 		return ref, readError(r.from.pathOf(o), err)
@@ -196,8 +196,8 @@ func (r *restore) copySnapshot(o object) (ref engine.SnapshotRef, err error) {
 		return ref, err
 	}
 	info := reader.Info()
-	ref = engine.SnapshotRef{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes, Checkpoint: info.Checkpoint}
-	return ref, r.copy(r.from.FS, o, path.Join(r.Dir, engine.SnapshotDir, ref.Name()))
+	ref = datadir.SnapshotRef{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes, Checkpoint: info.Checkpoint}
+	return ref, r.copy(r.from.FS, o, path.Join(r.Dir, datadir.SnapshotDir, ref.Name()))
 }
 
 // copyResults may go on after damage, because the server verifies each record when it reads it (I15).
@@ -222,12 +222,12 @@ const segmentBytes = 16 << 20
 
 // writeLog writes the records after the snapshot to a new log, and puts its id into m. Without records it writes
 // nothing, and the first start begins the log.
-func (r *restore) writeLog(m *engine.Manifest, after journal.LSN) error {
+func (r *restore) writeLog(m *datadir.Manifest, after journal.LSN) error {
 	if len(r.Restored.log) == 0 {
 		return nil
 	}
 	log, _, err := wal.Open(wal.Options{
-		FS: r.FS, Dir: path.Join(r.Dir, engine.WALDir), SegmentBytes: segmentBytes, Policy: journal.Always, Inline: true,
+		FS: r.FS, Dir: path.Join(r.Dir, datadir.WALDir), SegmentBytes: segmentBytes, Policy: journal.Always, Inline: true,
 		FirstLSN: after + 1, FirstSegment: m.FirstSegment,
 	}, nil, nil)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -30,7 +31,7 @@ type Store struct {
 type source struct {
 	*engine.PinnedSet
 	dir        string
-	manifest   engine.Manifest
+	manifest   datadir.Manifest
 	last       Last
 	inUse      bool
 	beganMilli int64
@@ -58,8 +59,8 @@ func (s *Store) pin(beganMilli int64) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	src := &source{PinnedSet: set, dir: s.Dir, manifest: *cmp.Or(set.Manifest, &engine.Manifest{}), last: ReadLast(s.FS, s.Dir), beganMilli: beganMilli}
-	lock, err := s.FS.Lock(path.Join(s.Dir, engine.LockName))
+	src := &source{PinnedSet: set, dir: s.Dir, manifest: *cmp.Or(set.Manifest, &datadir.Manifest{}), last: ReadLast(s.FS, s.Dir), beganMilli: beganMilli}
+	lock, err := s.FS.Lock(path.Join(s.Dir, datadir.LockName))
 	if src.inUse = errors.Is(err, vfs.ErrLocked); err == nil {
 		_ = lock.Close() // at once, so that a server can start
 	}
@@ -70,7 +71,7 @@ func (s *Store) pin(beganMilli int64) (*source, error) {
 	return src, nil
 }
 
-func (s *source) ofNode() bool { return s.manifest.Identity != engine.Identity{} }
+func (s *source) ofNode() bool { return s.manifest.Identity != datadir.Identity{} }
 
 // refuseIncomplete accepts a directory without a manifest only if a start would: its log must be the whole store.
 func (s *source) refuseIncomplete() error {
@@ -80,10 +81,10 @@ func (s *source) refuseIncomplete() error {
 	if s.Manifest != nil {
 		return nil
 	}
-	snapshots, err := list(s, path.Join(s.dir, engine.SnapshotDir))
-	segments, logErr := wal.Segments(s, path.Join(s.dir, engine.WALDir))
+	snapshots, err := list(s, path.Join(s.dir, datadir.SnapshotDir))
+	segments, logErr := wal.Segments(s, path.Join(s.dir, datadir.WALDir))
 	if err = errors.Join(err, logErr); err == nil && (len(snapshots) > 0 || len(segments) == 0 || engine.HasNodeLog(s, s.dir)) {
-		err = fmt.Errorf("%s has no %s. Run hapax-server check %s", s.dir, engine.ManifestName, s.dir)
+		err = fmt.Errorf("%s has no %s. Run hapax-server check %s", s.dir, datadir.ManifestName, s.dir)
 	}
 	return err
 }
@@ -133,7 +134,7 @@ func (s *source) origin(info *snapshot.Info) origin {
 }
 
 // bases returns the snapshots from which the log leads to the store, the newest first. nil is the empty store.
-func (s *source) bases() (all []*engine.SnapshotRef) {
+func (s *source) bases() (all []*datadir.SnapshotRef) {
 	m := &s.manifest
 	for i := range m.Snapshots {
 		if i == 0 || m.LogID != 0 {
@@ -149,17 +150,17 @@ func (s *source) bases() (all []*engine.SnapshotRef) {
 func (s *source) logFrom(first journal.LSN) wal.Options {
 	m := &s.manifest
 	return wal.Options{
-		FS: s, Dir: path.Join(s.dir, engine.WALDir), FirstLSN: first,
+		FS: s, Dir: path.Join(s.dir, datadir.WALDir), FirstLSN: first,
 		FirstSegment: m.FirstSegment, LogID: m.LogID, ReachLSN: m.ReachLSN, MustExist: m.LogID != 0,
 	}
 }
 
 // readLog passes the records after a base to visit, with the checks of a start.
-func (s *source) readLog(base *engine.SnapshotRef, visit func(f *wal.Found) error) (err error) {
+func (s *source) readLog(base *datadir.SnapshotRef, visit func(f *wal.Found) error) (err error) {
 	if s.ofNode() {
 		_, err = s.readNodeLog(base, func(f *wal.Found, _ bool) error { return visit(f) })
 	} else {
-		_, err = wal.Inspect(s.logFrom(cmp.Or(base, &engine.SnapshotRef{}).LastLSN+1), visit, nil)
+		_, err = wal.Inspect(s.logFrom(cmp.Or(base, &datadir.SnapshotRef{}).LastLSN+1), visit, nil)
 	}
 	if damage := (*wal.DamageError)(nil); errors.As(err, &damage) {
 		return fmt.Errorf("the store's log is damaged: %s: %s. If the server runs, BGREWRITEAOF makes this part needless. Otherwise run hapax-server check %s",
@@ -169,7 +170,7 @@ func (s *source) readLog(base *engine.SnapshotRef, visit func(f *wal.Found) erro
 }
 
 // readNodeLog also passes the last records, which the log does not call committed yet. They may have been acknowledged.
-func (s *source) readNodeLog(base *engine.SnapshotRef, visit func(f *wal.Found, committed bool) error) (end journal.LSN, err error) {
+func (s *source) readNodeLog(base *datadir.SnapshotRef, visit func(f *wal.Found, committed bool) error) (end journal.LSN, err error) {
 	committed := true
 	r := replica.NewReader(base.Entry.Point, func(f *wal.Found) error { return visit(f, committed) })
 	if _, err := wal.Inspect(s.logFrom(base.Entry.Position), r.Add, nil); err != nil {

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/tool"
@@ -51,7 +51,7 @@ func sizeOf(files []storeFile) (n int64) {
 
 // selection is a snapshot and its result files, or nothing if the log is the whole store.
 type selection struct {
-	base    *engine.SnapshotRef
+	base    *datadir.SnapshotRef
 	info    snapshot.Info
 	file    storeFile
 	results []storeFile
@@ -70,7 +70,7 @@ func (s *survey) choose() (best *selection, err error) {
 	for i, base := range s.from.bases() {
 		found, failed := s.read(base)
 		if damage := (*snapshot.DamageError)(nil); errors.As(failed, &damage) && !damage.Newer {
-			s.note(path.Join(engine.SnapshotDir, base.Name()), damage.Reason)
+			s.note(path.Join(datadir.SnapshotDir, base.Name()), damage.Reason)
 			failed = fmt.Errorf("%s is damaged: %s. If the server runs, BGREWRITEAOF writes a new one. Otherwise run hapax-server check %s", damage.File, damage.Reason, s.from.dir)
 		} else if failed != nil && i == 0 {
 			return nil, failed
@@ -100,12 +100,12 @@ func (s *survey) note(file, reason string) {
 	}
 }
 
-func (s *survey) read(base *engine.SnapshotRef) (*selection, error) {
+func (s *survey) read(base *datadir.SnapshotRef) (*selection, error) {
 	found := &selection{base: base}
 	if base == nil {
 		return found, nil
 	}
-	found.file = storeFile{fs: s.from, path: path.Join(s.from.dir, engine.SnapshotDir, base.Name())}
+	found.file = storeFile{fs: s.from, path: path.Join(s.from.dir, datadir.SnapshotDir, base.Name())}
 	f, err := salvaging{s.from}.OpenRead(found.file.path) // a missing or unreadable snapshot is a damaged one
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package engine
+package datadir
 
 import (
 	"encoding/json"
@@ -9,35 +9,25 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
-// ManifestName is the file in the data directory that names the files of the store. It is
-// always replaced as a whole. docs/format/manifest.md describes its lines.
-const ManifestName = "MANIFEST"
-
-// UnfinishedRestore is the text of that file while a restore fills the directory. No release takes it for a manifest.
+// UnfinishedRestore is the text of the manifest while a restore fills the directory. No release takes it for a manifest.
 const UnfinishedRestore = "hapax-server restore has not finished\n"
 
 // ErrUnfinishedRestore means that a directory has this text in place of its manifest.
 var ErrUnfinishedRestore = errors.New("a restore into this directory has not finished")
 
-// SnapshotDir is the directory of the snapshots, WALDir that of the log.
-const (
-	SnapshotDir = "snapshot"
-	WALDir      = walName
-)
-
 const (
 	// manifestVersion is that of a manifest that names a checkpoint. Others have the oldest version that can say
-	// what they say: 2 for a node of a cluster, and 1 for a server alone. So older releases read them.
+	// what they say: 2 for a node of a cluster, and 1 for a standalone server. So older releases read them.
 	manifestVersion = 3
-	// maxManifestBytes is far more than a manifest needs. A larger file is not read.
-	maxManifestBytes = 32 << 10
+	// MaxManifestBytes is far more than a manifest needs. A larger file is not read.
+	MaxManifestBytes = 32 << 10
 	maxSnapshots     = 2
 )
 
@@ -52,14 +42,25 @@ type Manifest struct {
 	Snapshots    []SnapshotRef
 }
 
-// names tells whether m names snapshot id.
-func (m *Manifest) names(id uint64) bool {
+// Names tells whether m names snapshot id.
+func (m *Manifest) Names(id uint64) bool {
 	return slices.ContainsFunc(m.Snapshots, func(s SnapshotRef) bool { return s.ID == id })
 }
 
-// namesFile tells whether m names the file with this name in SnapshotDir. A checkpoint and its conversion have one number.
-func (m *Manifest) namesFile(name string) bool {
+// NamesFile tells whether m names the file with this name in SnapshotDir. A checkpoint and its conversion have one number.
+func (m *Manifest) NamesFile(name string) bool {
 	return slices.ContainsFunc(m.Snapshots, func(s SnapshotRef) bool { return s.Name() == name })
+}
+
+// Identity is who a node is. Both numbers are random and never used twice, so a node that lost its
+// disk comes back as another one.
+type Identity struct{ Cluster, Node uint64 }
+
+// Entry is the state of the cluster at the moment of a node's snapshot.
+type Entry struct {
+	replica.Meta
+	// The node's own log is needed from here on.
+	Position journal.LSN `json:"position"`
 }
 
 // SnapshotRef names a snapshot. The newest comes first. The second one is kept as a
@@ -68,20 +69,12 @@ type SnapshotRef struct {
 	ID         uint64
 	LastLSN    journal.LSN
 	SizeBytes  int64
-	Entry      *entry // only in a cluster
+	Entry      *Entry // only in a cluster
 	Checkpoint bool   // it needs result files
 }
 
-// Name returns the name of its file in SnapshotDir.
-func (s SnapshotRef) Name() string {
-	if s.Checkpoint {
-		return fmt.Sprintf("%s%016x%s", snapshotPrefix, s.ID, checkpointSuffix)
-	}
-	return SnapshotName(s.ID)
-}
-
-// check returns an error if the file with this name and content is not snapshot s.
-func (s SnapshotRef) check(name string, info snapshot.Info) error {
+// Check returns an error if the file with this name and content is not snapshot s.
+func (s SnapshotRef) Check(name string, info snapshot.Info) error {
 	if info.ID == s.ID && info.LastLSN == s.LastLSN && info.SizeBytes == s.SizeBytes && info.Checkpoint == s.Checkpoint {
 		return nil
 	}
@@ -109,35 +102,6 @@ func (e *ManifestError) Error() string {
 	}
 	return fmt.Sprintf("%s: %s. Nothing was changed. To go on, put the file back from a backup of the whole directory, "+
 		"or copy the directory and try hapax-server repair", where, e.Reason)
-}
-
-// SnapshotName returns the file name of snapshot id in SnapshotDir.
-func SnapshotName(id uint64) string {
-	return fmt.Sprintf("%s%016x%s", snapshotPrefix, id, snapshotSuffix)
-}
-
-const (
-	snapshotPrefix   = "snap-"
-	snapshotSuffix   = ".hsnap"
-	checkpointSuffix = ".hcheck"
-	badSuffix        = ".bad" // for a snapshot that could not be loaded
-)
-
-// parseSnapshotName returns the number in the name of a snapshot file, and the rest of
-// the name. The rest is empty for a snapshot, and a suffix for an unfinished or damaged
-// one.
-func parseSnapshotName(name string) (id uint64, rest string, ok bool) {
-	after, found := strings.CutPrefix(name, snapshotPrefix)
-	if !found || len(after) < 16 {
-		return 0, "", false
-	}
-	if _, err := fmt.Sscanf(after[:16], "%016x", &id); err != nil {
-		return 0, "", false
-	}
-	if rest, found = strings.CutPrefix(name, SnapshotName(id)); !found {
-		rest, found = strings.CutPrefix(name, SnapshotRef{ID: id, Checkpoint: true}.Name())
-	}
-	return id, rest, found
 }
 
 // ReadManifest reads the manifest of dir. It returns nil without an error if there is
@@ -173,8 +137,8 @@ func readSmall(f vfs.File, name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("manifest: %w", err)
 	}
-	if size > maxManifestBytes {
-		return nil, &ManifestError{File: name, Reason: fmt.Sprintf("it has %d bytes, but a manifest has at most %d", size, maxManifestBytes)}
+	if size > MaxManifestBytes {
+		return nil, &ManifestError{File: name, Reason: fmt.Sprintf("it has %d bytes, but a manifest has at most %d", size, MaxManifestBytes)}
 	}
 	text := make([]byte, size)
 	if size > 0 {
@@ -321,7 +285,7 @@ func (m *Manifest) Write(fsys vfs.FS, dir string) error {
 		return fmt.Errorf("manifest: %w", err)
 	}
 	if err := fsys.Rename(temp, name); err != nil {
-		if !noSpace(err) {
+		if !vfs.IsNoSpace(err) {
 			return &UncertainError{fmt.Errorf("manifest: %w", err)}
 		}
 		_ = fsys.Remove(temp) // as above
@@ -355,7 +319,3 @@ func (e *UncertainError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e *UncertainError) Unwrap() error { return e.Err }
-
-func noSpace(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}

@@ -1,4 +1,4 @@
-package engine
+package datadir
 
 import (
 	"fmt"
@@ -20,7 +20,7 @@ import (
 var fixtures = map[string]Manifest{
 	"v2/joined": {FirstSegment: 1, Identity: Identity{1, 1<<64 - 1}},
 	"v2/two": {LogID: 7, FirstSegment: 18, ReachLSN: 5000, ReachT: 1_800_000_000_123, Identity: Identity{0x0123456789abcdef, 2}, Snapshots: []SnapshotRef{
-		{ID: 1<<16 | 2, LastLSN: 900, SizeBytes: 720, Entry: &entry{Position: 4000, Meta: replica.Meta{
+		{ID: 1<<16 | 2, LastLSN: 900, SizeBytes: 720, Entry: &Entry{Position: 4000, Meta: replica.Meta{
 			Point: replica.Point{Index: 70, Term: 3, LSN: 900},
 			Roster: replica.Roster{
 				Conf: &pb.ConfState{Voters: []uint64{2, 3}, Learners: []uint64{1<<64 - 1}, VotersOutgoing: []uint64{4}, AutoLeave: new(bool)},
@@ -32,7 +32,7 @@ var fixtures = map[string]Manifest{
 			},
 			LastT: 1_800_000_000_000, ID: 1<<16 | 2, SizeBytes: 720,
 		}}},
-		{ID: 1, LastLSN: 0, SizeBytes: 413, Entry: &entry{Position: 1, Meta: replica.Meta{
+		{ID: 1, LastLSN: 0, SizeBytes: 413, Entry: &Entry{Position: 1, Meta: replica.Meta{
 			Point: replica.Point{Index: 1, Term: 1}, Roster: replica.Roster{Conf: &pb.ConfState{Voters: []uint64{2}}},
 			ID: 1, SizeBytes: 413,
 		}}},
@@ -68,7 +68,9 @@ func TestManifestIsReplacedAndRead(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, &want, m)
 	}
-	require.Equal(t, []string{ManifestName}, files(t, fs, "data", ""))
+	names, err := fs.List("data")
+	require.NoError(t, err)
+	require.Equal(t, []string{ManifestName}, names)
 }
 
 // sealed returns lines with the right checksum at the end.
@@ -88,33 +90,33 @@ func TestManifestRefusals(t *testing.T) {
 		return sealed(lines...)
 	}
 	for name, text := range map[string]string{
-		"empty":                   "",
-		"another program's":       "hello\n",
-		"no version":              instead(0, "hapax-manifest"),
-		"version 0":               instead(0, "hapax-manifest 0"),
-		"no log id":               instead(1, "log-id"),
-		"short log id":            instead(1, "log-id 7"),
-		"upper case log id":       instead(1, "log-id 000000000000000A"),
-		"leading zero":            instead(2, "first-segment 01"),
-		"segment 0":               instead(2, "first-segment 0"),
-		"negative":                instead(3, "reach-lsn -1"),
-		"too large":               instead(3, "reach-lsn 18446744073709551616"),
-		"trailing space":          instead(4, "reach-t 6 "),
-		"unknown line":            with("colour blue"),
-		"snapshot 0":              with("snapshot 0 1 2"),
-		"three snapshots":         with("snapshot 3 1 2", "snapshot 2 1 2", "snapshot 1 1 2"),
-		"older first":             with("snapshot 1 1 2", "snapshot 2 2 2"),
-		"older with more":         with("snapshot 2 1 2", "snapshot 1 2 2"),
-		"twice the same":          with("snapshot 2 1 2", "snapshot 2 1 2"),
-		"something after":         with() + "\n",
-		"carriage returns":        strings.ReplaceAll(with(), "\n", "\r\n"),
-		"no end of the line":      strings.TrimSuffix(with(), "\n"),
-		"missing line":            sealed(good[:4]...),
-		"upper case checksum":     strings.ToUpper(with()),
-		"entry of a server alone": with("snapshot 1 0 1", `entry {"index":1}`),
-		"entry without snapshot":  with(`entry {"index":1}`),
-		"version 2, nobody":       instead(0, "hapax-manifest 2"),
-		"checksum of other text":  strings.Replace(with(), "reach-t 6", "reach-t 7", 1),
+		"empty":                  "",
+		"another program's":      "hello\n",
+		"no version":             instead(0, "hapax-manifest"),
+		"version 0":              instead(0, "hapax-manifest 0"),
+		"no log id":              instead(1, "log-id"),
+		"short log id":           instead(1, "log-id 7"),
+		"upper case log id":      instead(1, "log-id 000000000000000A"),
+		"leading zero":           instead(2, "first-segment 01"),
+		"segment 0":              instead(2, "first-segment 0"),
+		"negative":               instead(3, "reach-lsn -1"),
+		"too large":              instead(3, "reach-lsn 18446744073709551616"),
+		"trailing space":         instead(4, "reach-t 6 "),
+		"unknown line":           with("colour blue"),
+		"snapshot 0":             with("snapshot 0 1 2"),
+		"three snapshots":        with("snapshot 3 1 2", "snapshot 2 1 2", "snapshot 1 1 2"),
+		"older first":            with("snapshot 1 1 2", "snapshot 2 2 2"),
+		"older with more":        with("snapshot 2 1 2", "snapshot 1 2 2"),
+		"twice the same":         with("snapshot 2 1 2", "snapshot 2 1 2"),
+		"something after":        with() + "\n",
+		"carriage returns":       strings.ReplaceAll(with(), "\n", "\r\n"),
+		"no end of the line":     strings.TrimSuffix(with(), "\n"),
+		"missing line":           sealed(good[:4]...),
+		"upper case checksum":    strings.ToUpper(with()),
+		"entry without a node":   with("snapshot 1 0 1", `entry {"index":1}`),
+		"entry without snapshot": with(`entry {"index":1}`),
+		"version 2, nobody":      instead(0, "hapax-manifest 2"),
+		"checksum of other text": strings.Replace(with(), "reach-t 6", "reach-t 7", 1),
 	} {
 		_, _, err := parseManifest(text)
 		require.Error(t, err, name)
@@ -137,7 +139,7 @@ func TestManifestOfANewerVersion(t *testing.T) {
 func TestManifestThatIsTooLarge(t *testing.T) {
 	fs := vfstest.NewFaulty(vfstest.NewMem())
 	require.NoError(t, fs.MkdirAll("data"))
-	require.NoError(t, writeText(fs, "data/MANIFEST", strings.Repeat("x", maxManifestBytes+1)))
+	require.NoError(t, writeText(fs, "data/MANIFEST", strings.Repeat("x", MaxManifestBytes+1)))
 	fs.Inject(vfstest.Fault{Op: vfstest.OpRead, Err: syscall.EIO})
 	_, err := ReadManifest(fs, "data")
 	require.ErrorContains(t, err, "at most")
@@ -157,23 +159,11 @@ func FuzzManifest(f *testing.F) {
 	})
 }
 
-func TestSnapshotNames(t *testing.T) {
-	require.Equal(t, "snap-000000000000001f.hsnap", SnapshotName(31))
-	for name, want := range map[string]string{
-		"snap-000000000000001f.hsnap":       "31",
-		"snap-000000000000001f.hsnap.tmp":   "31 .tmp",
-		"snap-000000000000001f.hsnap.bad-2": "31 .bad-2",
-		"snap-000000000000001F.hsnap":       "",
-		"snap-000000000000001f":             "",
-		"snap-1f.hsnap":                     "",
-		"snap-+00000000000001f.hsnap":       "",
-		"wal-000000000000001f.seg":          "",
-	} {
-		id, rest, ok := parseSnapshotName(name)
-		got := ""
-		if ok {
-			got = strings.TrimSpace(fmt.Sprint(id, " ", rest))
-		}
-		require.Equal(t, want, got, name)
-	}
+func TestManifestWithACheckpoint(t *testing.T) {
+	const text = "hapax-manifest 3\nlog-id 0000000000000007\nfirst-segment 18\nreach-lsn 4711\nreach-t 1800000000123\n" +
+		"checkpoint 300 4700 2150000\nsnapshot 299 3900 34359738\ncrc32c 6c22b7f7\n"
+	m, _, err := parseManifest(text)
+	require.NoError(t, err)
+	require.Equal(t, []SnapshotRef{{ID: 300, LastLSN: 4700, SizeBytes: 2150000, Checkpoint: true}, {ID: 299, LastLSN: 3900, SizeBytes: 34359738}}, m.Snapshots)
+	require.Equal(t, "snap-000000000000012c.hcheck", m.Snapshots[0].Name())
 }

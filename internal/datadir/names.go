@@ -1,0 +1,111 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
+)
+
+// The names directly in a data directory. Add a new one to reservedNames too.
+const (
+	// ManifestName names the files of the store. It is always replaced as a whole. docs/format/manifest.md describes its lines.
+	ManifestName = "MANIFEST"
+	// LockName is the file that a running server holds locked.
+	LockName = "hapax.lock"
+	// SocketName is where the gateway's own store listens. Clients may not import this package, so app/store repeats it.
+	SocketName = "hapax.sock"
+
+	// WALDir has the log. Package wal names its segments.
+	WALDir = "wal"
+	// SnapshotDir has the snapshots and checkpoints.
+	SnapshotDir = "snapshot"
+	// ResultDir has the result files. Package results names them.
+	ResultDir = results.DirName
+
+	// AuditName stores how far the audit file is written.
+	AuditName = "AUDIT"
+	// BackupName describes the last backup. No start depends on it.
+	BackupName = "BACKUP"
+	// BackupHistoryName has notes of backup and restore. No start depends on it.
+	BackupHistoryName = "BACKUP-HISTORY"
+	// PurgedName has the time up to which the files are purged, in Unix milliseconds. No start depends on it.
+	PurgedName = "PURGED"
+
+	// HaltedName says why a node must not take part any more. Without it, a supervisor would start the node
+	// again and again, until a leader cannot notice the fault and replaces the data.
+	HaltedName = "HALTED"
+	// TermsName is the replica.Options.TermsFile of a node.
+	TermsName = "TERMS"
+	// FormatsName says which generation of records all members of the cluster read.
+	FormatsName = "FORMATS"
+
+	// RepairPrefix and a number name a directory to which hapax-server repair moves what it removes from the store.
+	RepairPrefix = "repair-"
+	// AsidePrefix and a number name a directory to which a node moves its damaged files.
+	AsidePrefix = "damaged-"
+	// UnfinishedSuffix, after such a name, is an empty file that exists while the node moves them.
+	UnfinishedSuffix = ".unfinished"
+)
+
+// ErrInUse means that another process uses the directory.
+var ErrInUse = errors.New("directory is in use by another server")
+
+// The names directly in a backup directory. A start needs them to recognize one.
+const (
+	GenerationsDir = "generations"
+	BackupFilesDir = "files"
+)
+
+var (
+	reservedNames = []string{ManifestName, LockName, SocketName, WALDir, SnapshotDir, ResultDir, AuditName, BackupName, BackupHistoryName, PurgedName,
+		HaltedName, TermsName, FormatsName}
+	numberedName = regexp.MustCompile(`^(` + RepairPrefix + `|` + AsidePrefix + `)\d+(\` + UnfinishedSuffix + `)?$`)
+)
+
+// Reserved tells whether Hapax may create, replace or remove the file with this path, which is relative to a data directory.
+func Reserved(name string) bool {
+	first, _, _ := strings.Cut(name, "/")
+	return slices.Contains(reservedNames, strings.TrimSuffix(first, vfs.TempSuffix)) || numberedName.MatchString(first)
+}
+
+// The parts of the names in SnapshotDir.
+const (
+	snapshotPrefix   = "snap-"
+	SnapshotSuffix   = ".hsnap"
+	CheckpointSuffix = ".hcheck"
+	BadSuffix        = ".bad" // follows the name of a snapshot that could not be loaded
+)
+
+// SnapshotName returns the file name of snapshot id in SnapshotDir.
+func SnapshotName(id uint64) string { return SnapshotRef{ID: id}.Name() }
+
+// Name returns the name of its file in SnapshotDir.
+func (s SnapshotRef) Name() string {
+	suffix := SnapshotSuffix
+	if s.Checkpoint {
+		suffix = CheckpointSuffix
+	}
+	return fmt.Sprintf("%s%016x%s", snapshotPrefix, s.ID, suffix)
+}
+
+// ParseSnapshotName returns the number in the name of a snapshot file, and the rest of
+// the name. The rest is empty for a snapshot, and a suffix for an unfinished or damaged
+// one.
+func ParseSnapshotName(name string) (id uint64, rest string, ok bool) {
+	after, found := strings.CutPrefix(name, snapshotPrefix)
+	if !found || len(after) < 16 {
+		return 0, "", false
+	}
+	if _, err := fmt.Sscanf(after[:16], "%016x", &id); err != nil {
+		return 0, "", false
+	}
+	if rest, found = strings.CutPrefix(name, SnapshotName(id)); !found {
+		rest, found = strings.CutPrefix(name, SnapshotRef{ID: id, Checkpoint: true}.Name())
+	}
+	return id, rest, found
+}
