@@ -17,6 +17,8 @@ const (
 	ManifestName = "MANIFEST"
 	// LockName is the file that a running server holds locked.
 	LockName = "hapax.lock"
+	// NoLogLockName is locked too while that server leaves the log of the directory as it is (appendonly no).
+	NoLogLockName = "hapax.nolog"
 	// SocketName is where the gateway's own store listens. Clients may not import this package, so app/store repeats it.
 	SocketName = "hapax.sock"
 
@@ -63,7 +65,7 @@ const (
 
 var (
 	reservedNames = []string{ManifestName, LockName, SocketName, WALDir, SnapshotDir, ResultDir, AuditName, BackupName, BackupHistoryName, PurgedName,
-		HaltedName, TermsName, FormatsName}
+		NoLogLockName, HaltedName, TermsName, FormatsName}
 	numberedName = regexp.MustCompile(`^(` + RepairPrefix + `|` + AsidePrefix + `)\d+(\` + UnfinishedSuffix + `)?$`)
 )
 

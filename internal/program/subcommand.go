@@ -41,7 +41,8 @@ var subcommands = []subcommand{checkCommand, dumpCommand, statCommand, repairCom
 type toolCall struct {
 	p     *process
 	flags *flag.FlagSet
-	path  string // the argument, absolute
+	path  string   // the argument, absolute
+	words []string // the arguments, as they were given
 
 	pathless bool    // the argument may be missing
 	audit    string  // audit file, for check
@@ -178,7 +179,7 @@ func (c *toolCall) parse(args []string) error {
 		rest = append(rest, c.flags.Arg(0))
 		args = c.flags.Args()[1:]
 	}
-	if len(rest) == 0 && c.pathless {
+	if c.words = rest; len(rest) == 0 && c.pathless {
 		return nil
 	}
 	if c.output != nil && len(rest) > 0 {
