@@ -228,8 +228,8 @@ func (e *Engine) cron(nowMilli int64, onlyBeside bool) {
 func (e *Engine) situation(nowMilli int64, last journal.LSN) *situation {
 	s := &e.snap
 	now := &situation{sizes: e.sizes(), nowMilli: nowMilli, changes: int64(last - min(s.newest, last)), logBytes: e.journal.BytesFrom(s.needed),
-		hurriedBytes: e.results.HurriedBytes(), converting: s.conversion != nil, fits: s.planner.lackedRoom && e.hasRoomForSnapshot(),
-		freesLog: e.snapshotMakesRoom(), freesResults: e.canFreeResultsOnFullDisk()}
+		hurriedBytes: e.results.HurriedBytes(), converting: s.conversion != nil, fits: s.planner.lackedRoom && e.disk.FitsSnapshot(),
+		freesLog: e.disk.SnapshotFreesLog(), freesResults: e.mover.FreesResults()}
 	now.resultBytes, now.resultValueBytes = e.results.Totals()
 	if g := e.journal.Group(); g != nil {
 		now.leads, now.memberWaits, now.olderNodes = g.Leads(), g.NeedsSnapshot(), e.olderNodes()
@@ -280,8 +280,11 @@ func (e *Engine) SnapshotStatus() SnapshotStatus {
 func (s *snapshots) ended(r *run, err error) {
 	e, cancelled := r.e, errors.Is(err, ErrSnapshotCancelled)
 	o := outcome{nowMilli: e.Clock.NowMilli(), automatic: r.automatic, cancelled: cancelled, failed: err != nil && !cancelled,
-		lackedRoom: vfs.IsNoSpace(err) && !e.hasRoomForSnapshot(),
-		sizeBytes:  r.info.SizeBytes, unmovableBytes: r.unmovableBytes, removedFiles: r.removedFiles, tookHurried: r.tookHurried}
+		lackedRoom: vfs.IsNoSpace(err) && !e.disk.FitsSnapshot(),
+		sizeBytes:  r.info.SizeBytes, removedFiles: r.removedFiles}
+	if r.pass != nil {
+		o.unmovableBytes, o.tookHurried = r.pass.UnmovableBytes, r.pass.TookHurried
+	}
 	if vfs.IsNoSpace(err) {
 		e.yieldCopy(true)
 	}

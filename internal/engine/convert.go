@@ -100,7 +100,7 @@ func (c *conversion) create() (err error) {
 		return err
 	}
 	p := e.Store.Placement() // a file that certainly does not fit is not begun
-	if err := e.makeRoom(e.budget(), budget.Checkpoint, c.from.SizeBytes+p.OnDiskBytes-p.OnDisk*results.MaxRefBytes); err != nil {
+	if err := e.makeRoom(e.disk.Budget(), budget.Checkpoint, c.from.SizeBytes+p.OnDiskBytes-p.OnDisk*results.MaxRefBytes); err != nil {
 		return err
 	}
 	c.name = path.Join(e.snapshotDir(), datadir.SnapshotName(c.from.ID)+vfs.TempSuffix)

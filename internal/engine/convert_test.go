@@ -232,7 +232,7 @@ func TestStartAfterSaveOnATightDisk(t *testing.T) {
 		w.checkpoints(2)
 		save(w)
 		had := w.resultFiles()
-		restartBytes := w.eng.budget().NeedBytes[budget.Restart]
+		restartBytes := w.eng.disk.Budget().NeedBytes[budget.Restart]
 		w = w.killed(func(o *Options) { o.SegmentBytes = 64 << 10 })
 		defer w.leave()
 		w.leaveFree(restartBytes + 1<<20)
@@ -276,11 +276,11 @@ func TestSaveReplacesTheCopyIfOnlyOneFits(t *testing.T) {
 	w := stored(t, 0)
 	w.storeLarge("r", 150)
 	w.checkpoints(2)
-	w.leaveFree(w.eng.budget().NeedBytes[budget.Restart] + 1<<20)
+	w.leaveFree(w.eng.disk.Budget().NeedBytes[budget.Restart] + 1<<20)
 	err := w.take(CauseSave)
 	require.ErrorIs(t, err, syscall.ENOSPC)
 	require.True(t, w.eng.OnlyBackupFails(err))
-	w.leaveFree(w.eng.budget().NeedBytes[budget.Restart] + 6<<20)
+	w.leaveFree(w.eng.disk.Budget().NeedBytes[budget.Restart] + 6<<20)
 	for range 2 {
 		require.NoError(t, w.take(CauseSave))
 		require.Equal(t, []string{datadir.SnapshotName(w.eng.manifest.Snapshots[0].ID)}, w.copies())
@@ -294,9 +294,9 @@ func TestCopyBorrowsTheSpaceOfTheNextCheckpoint(t *testing.T) {
 	w.checkpoints(2)
 	c := w.converting()
 	w.storeLarge("new", 100)
-	w.leaveFree(w.eng.budget().NeedBytes[budget.Restart] + 4<<20)
+	w.leaveFree(w.eng.disk.Budget().NeedBytes[budget.Restart] + 4<<20)
 	for !c.once() {
-		require.Positive(t, w.eng.budget().Grant(budget.Backup), "writes go on")
+		require.Positive(t, w.eng.disk.Budget().Grant(budget.Backup), "writes go on")
 	}
 	require.False(t, w.cron(memoryPauseMilli))
 	require.Len(t, w.copies(), 1)

@@ -107,9 +107,9 @@ func (e *Engine) discardCopy(why string) {
 // makeRoomForCopy is makeRoom for the next part of a copy. A copy leaves more space
 // than yieldCopy asks for, or it would be removed as soon as it is complete.
 func (e *Engine) makeRoomForCopy(moreBytes int64) error {
-	d := e.budget()
+	d := e.disk.Budget()
 	if d.NeedBytes[budget.Checkpoint] = 0; e.running() != nil {
-		d.NeedBytes[budget.Checkpoint] = e.checkpointRoomBytes(0)
+		d.NeedBytes[budget.Checkpoint] = e.disk.CheckpointReserveBytes(0)
 	}
 	d.NeedBytes[budget.Write] += d.NeedBytes[budget.Write] / 2
 	return e.makeRoom(d, budget.Backup, moreBytes)
@@ -125,9 +125,9 @@ func (e *Engine) makeRoom(d budget.Disk, class budget.Class, moreBytes int64) er
 	return nil
 }
 
-// roomBesidesCopies is checkpointRoomBytes without the space that copies would give up.
+// roomBesidesCopies is CheckpointReserveBytes without the space that copies would give up.
 func (e *Engine) roomBesidesCopies(comingBytes int64) int64 {
-	return max(e.checkpointRoomBytes(comingBytes)-e.saved.sizeBytes.Load()-e.saved.nextBytes.Load(), 0)
+	return max(e.disk.CheckpointReserveBytes(comingBytes)-e.saved.sizeBytes.Load()-e.saved.nextBytes.Load(), 0)
 }
 
 // yieldCopy removes the copy if the store needs its disk space, which is before a write would be refused.
@@ -136,7 +136,7 @@ func (e *Engine) yieldCopy(checkpointLacksRoom bool) {
 	if log == nil || e.saved.sizeBytes.Load() == 0 {
 		return
 	}
-	if checkpointLacksRoom || e.budget().Grant(budget.Backup) < 0 || log.SpaceErr() != nil {
+	if checkpointLacksRoom || e.disk.Budget().Grant(budget.Backup) < 0 || log.SpaceErr() != nil {
 		e.discardCopy("the disk is nearly full")
 	}
 }

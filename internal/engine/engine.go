@@ -36,8 +36,10 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/mover"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
+	"github.com/hapaxkv/hapax/internal/engine/space"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -92,6 +94,8 @@ type Engine struct {
 	lock     io.Closer
 	journal  *storelog.Journal
 	results  *resultset.Set
+	disk     *space.Disk
+	mover    *mover.Mover
 	stopping atomic.Bool // StopRecovery was called
 	loading  atomic.Bool
 	done     atomic.Int64
@@ -109,8 +113,7 @@ type Engine struct {
 	saved       savedCopy
 	mends       mends
 
-	keepsResults bool         // records stay on disk, although there is no log
-	walkedBytes  atomic.Int64 // the part of checkpointBytes that the running checkpoint has done
+	keepsResults bool // records stay on disk, although there is no log
 
 	snap       snapshots
 	purger     purger
@@ -134,7 +137,8 @@ func Open(o Options) (*Engine, error) {
 		opts:     o,
 		manifest: datadir.Manifest{FirstSegment: 1},
 	}
-	e.journal, e.results = newJournal(&o, e.Store), e.newResults()
+	e.journal, e.results = newJournal(&o, e.Store), newResults(&o, func(f vfs.File) vfs.File { return e.disk.ResultFile(f) })
+	e.mover, e.disk = newMover(e)
 	e.Store.SetSource(e.results, e.results.GivesUp)
 	e.SetSyncBounds(o.SyncReport, o.SyncFatal)
 	e.snap.planner, e.snap.status.LastTookMilli = e.newPlanner(), -1
@@ -166,7 +170,7 @@ func newJournal(o *Options, store *shard.Store) *storelog.Journal {
 func (e *Engine) SetSyncBounds(report, fatal time.Duration) { e.journal.SetSyncBounds(report, fatal) }
 
 func (e *Engine) newPlanner() planner {
-	return planner{rules: e.opts.Rules, results: ResultOptions{OnDisk: e.movesResults(), AfterBytes: e.opts.Results.AfterBytes}, savedMilli: e.Clock.NowMilli()}
+	return planner{rules: e.opts.Rules, results: ResultOptions{OnDisk: e.mover.Moves(), AfterBytes: e.opts.Results.AfterBytes}, savedMilli: e.Clock.NowMilli()}
 }
 
 // claim creates Dir and locks it.

@@ -63,7 +63,7 @@ func (h nodeHost) Fetch(from uint64, m replica.Meta) error {
 // files if they are in the way, and others have all their records. Its keys stay. So if the fetch fails, it is like any
 // node with damaged files, and no operation runs twice (I15).
 func (e *Engine) makeRoomForFetch(m *replica.Meta) error {
-	d, needBytes := e.budget(), m.SizeBytes+m.ResultBytes
+	d, needBytes := e.disk.Budget(), m.SizeBytes+m.ResultBytes
 	if needBytes <= d.GrantSnapshot(budget.Checkpoint) {
 		return nil
 	}
@@ -84,7 +84,7 @@ func (e *Engine) makeRoomForFetch(m *replica.Meta) error {
 	e.files.Lock()
 	err := e.results.GiveUpAll()
 	e.files.Unlock()
-	return cmp.Or(err, e.makeRoom(e.budget(), budget.Checkpoint, needBytes))
+	return cmp.Or(err, e.makeRoom(e.disk.Budget(), budget.Checkpoint, needBytes))
 }
 
 // othersHaveAll tells whether a majority without this node has all that m has. If this node lacks the last entry of m,
@@ -114,7 +114,7 @@ func (d *download) snapshot() error {
 		return err
 	}
 	defer f.Close() // it is synced when it is complete
-	if size, err := d.copy(d.ref.Name(), e.snapshotFile(f, budget.Checkpoint)); err != nil {
+	if size, err := d.copy(d.ref.Name(), e.disk.SnapshotFile(f)); err != nil {
 		return err
 	} else if size != d.ref.SizeBytes {
 		return fmt.Errorf("snapshot %d has %d bytes instead of %d", d.ref.ID, size, d.ref.SizeBytes)
@@ -159,7 +159,7 @@ func (d *download) result(file results.Info) (id uint32, err error) {
 		return 0, err
 	}
 	defer f.Close() // it is synced when it is complete
-	if _, err := d.copy(path.Join(d.ref.Name(), results.Name(file.ID)), d.e.resultFile(f)); err != nil {
+	if _, err := d.copy(path.Join(d.ref.Name(), results.Name(file.ID)), d.e.disk.ResultFile(f)); err != nil {
 		return 0, err
 	}
 	if err := results.Renumber(f, file, id); err != nil {

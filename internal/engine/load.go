@@ -73,7 +73,7 @@ func (r *recovery) loadNewest() error {
 // same store. If anything is wrong with them, it loads nothing.
 func (r *recovery) loadCheckpointBeforeSave() (loaded bool, err error) {
 	e, all := r.e, r.m.Snapshots
-	if len(all) < 2 || all[0].Checkpoint || !all[1].Checkpoint || !e.movesResults() || !r.logReplaces(all[0]) {
+	if len(all) < 2 || all[0].Checkpoint || !all[1].Checkpoint || !e.mover.Moves() || !r.logReplaces(all[0]) {
 		return false, nil
 	}
 	first := all[1].LastLSN + 1

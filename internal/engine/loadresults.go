@@ -77,7 +77,7 @@ type intake struct {
 	records int // since the last look at the memory
 
 	mu     sync.Mutex
-	movers []*resultset.Mover // that nobody uses at present
+	movers []*resultset.Batch // that nobody uses at present
 	caches []*results.Cache   // the same
 }
 
@@ -87,13 +87,13 @@ type intakeError struct{ error }
 // newIntake returns the intake for a snapshot. It compresses quickly, unless the disk is tight.
 func (e *Engine) newIntake(info snapshot.Info) *intake {
 	in := &intake{e: e, tMilli: info.LastT, codec: results.Quick}
-	if e.budget().Grant(budget.Checkpoint) < info.SizeBytes {
+	if e.disk.Budget().Grant(budget.Checkpoint) < info.SizeBytes {
 		in.codec = results.Small
 	}
 	return in
 }
 
-func (in *intake) newMover() *resultset.Mover { return in.e.results.NewMover(in.codec) }
+func (in *intake) newMover() *resultset.Batch { return in.e.results.NewBatch(in.codec) }
 
 // take returns an element of a list of in, or the result of make.
 func take[T any](in *intake, list *[]T, make func() T) (x T) {
@@ -114,7 +114,7 @@ func giveBack[T any](in *intake, list *[]T, x T) {
 
 // bringBack gives entries of a checkpoint their records, if these shall be in memory.
 func (in *intake) bringBack(entries []op.Op) {
-	if in.e.movesResults() || in.e.keepsResults {
+	if in.e.mover.Moves() || in.e.keepsResults {
 		return
 	}
 	cache := take(in, &in.caches, in.e.results.NewCache)
@@ -125,7 +125,7 @@ func (in *intake) bringBack(entries []op.Op) {
 // begins tells whether records move, which they do once they take limitBytes.
 func (in *intake) begins(limitBytes func() int64) bool {
 	e := in.e
-	if in.failed.Load() || !e.movesResults() && !e.keepsResults {
+	if in.failed.Load() || !e.mover.Moves() && !e.keepsResults {
 		return false
 	}
 	if !in.moving.Load() && e.Store.Placement().MovableBytes >= limitBytes() && !in.moving.Swap(true) && e.opts.Results.AfterBytes > 0 {
@@ -161,9 +161,9 @@ func (in *intake) entries(ops []op.Op, greatestFence int64) error {
 var refSeed = maphash.MakeSeed()
 
 // add writes the value of o if it is a record that belongs on disk. Otherwise the reference has kind None.
-func (in *intake) add(m *resultset.Mover, o *op.Op, greatestFence int64) (results.Ref, error) {
+func (in *intake) add(m *resultset.Batch, o *op.Op, greatestFence int64) (results.Ref, error) {
 	v := shard.Value{Type: shard.Type(o.Type), Raw: o.Raw, DeadlineMilli: o.DeadlineMilli, Bytes: o.Value}
-	s := in.e.summaryOf(o.Key, &v, greatestFence)
+	s := in.e.mover.SummaryOf(o.Key, &v, greatestFence)
 	if s.Kind == results.None {
 		return results.Ref{}, nil
 	}
@@ -228,7 +228,7 @@ func (in *intake) move(o *op.Op, applied func() error) {
 	in.complete(m)
 }
 
-func (in *intake) complete(m *resultset.Mover) {
+func (in *intake) complete(m *resultset.Batch) {
 	err := m.Finish()
 	if err != nil {
 		m.Discard()

@@ -47,7 +47,7 @@ func (e *Engine) damageShortage() (Shortage, bool) {
 		})
 		return Shortage{}, false
 	}
-	fits := e.budget().Grant(budget.Checkpoint) / 5 * 4 // the log grows meanwhile
+	fits := e.disk.Budget().Grant(budget.Checkpoint) / 5 * 4 // the log grows meanwhile
 	if e.olderNodes() {
 		fits = fits / 8 * 5 // the load writes result files too
 	}

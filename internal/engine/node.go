@@ -177,6 +177,7 @@ func (r *recovery) found(id datadir.Identity, self replica.Member) error {
 	o.Cluster, o.Rules = nil, CheckpointRules{}
 	alone := &Engine{Store: e.Store, Clock: e.Clock, journal: newJournal(&o, e.Store), results: e.results, opts: o,
 		lock: io.NopCloser(nil), manifest: datadir.Manifest{FirstSegment: 1}}
+	alone.mover, alone.disk = newMover(alone)
 	alone.snap.planner = alone.newPlanner()
 	alone.loading.Store(true)
 	if err := alone.Recover(); err != nil {

@@ -232,7 +232,7 @@ func (e *Engine) Shortage() (Shortage, bool) {
 	e.files.Unlock()
 	resultBytes, _ := e.results.Totals()
 	freed += resultBytes
-	disk := e.budget()
+	disk := e.disk.Budget()
 	disk.FreeBytes -= 2 * datadir.MaxManifestBytes
 	// With half of what is freed, a node whose disk is full of other files does not fetch one snapshot after the other.
 	fits := min(disk.GrantSnapshot(budget.Checkpoint), freed/2)

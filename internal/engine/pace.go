@@ -58,6 +58,6 @@ func (p *pacer) rest(hurries func() bool) {
 // pace does not slow a better compression down while nobody writes, because that is what it has waited for.
 func (r *run) pace() {
 	r.pacer.rest(func() bool {
-		return r.cancelled.Load() || r.fallsBehind() || r.cause == CauseHurried && r.e.Last() <= r.first
+		return r.cancelled.Load() || r.pass != nil && r.pass.FallsBehind() || r.cause == CauseHurried && r.e.Last() <= r.first
 	})
 }

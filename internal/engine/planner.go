@@ -62,9 +62,9 @@ type situation struct {
 // plan is what a snapshot will be.
 type plan struct {
 	cause      Cause
-	checkpoint bool  // it refers to result files, see runresults.go
+	checkpoint bool  // it refers to result files, see package mover
 	saves      bool  // somebody needs one file with everything
-	hurryBytes int64 // see run.fallsBehind
+	hurryBytes int64 // see mover.Pass.FallsBehind
 	serves     Cause // the request that it has taken over
 }
 

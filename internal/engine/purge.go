@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"path"
 	"sync"
@@ -38,8 +37,7 @@ type purger struct {
 
 	mu      sync.Mutex
 	status  PurgeStatus
-	copied  map[uint32]bool // the stale result files
-	hurries bool            // it waits for expiry
+	hurries bool // it waits for expiry
 
 	// Only the chore uses these.
 	startMilli int64 // when this process has first looked at PURGED
@@ -87,13 +85,6 @@ func (e *Engine) AwaitsExpiry() bool {
 	e.purger.mu.Lock()
 	defer e.purger.mu.Unlock()
 	return e.purger.hurries
-}
-
-// staleResults returns the result files that a checkpoint must copy for a purge.
-func (p *purger) staleResults() map[uint32]bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return maps.Clone(p.copied)
 }
 
 func (p *purger) set(change func()) {
@@ -163,8 +154,9 @@ func (e *Engine) endPurge(err error) {
 	default:
 		e.opts.Warnf("The purge has failed, so erased, deleted or expired data may still be in the data directory: %v", err)
 	}
+	e.mover.SetStale(nil)
 	p.set(func() {
-		p.copied, p.hurries = nil, false
+		p.hurries = false
 		p.status.Running, p.status.Served, p.status.LastErr = false, r.requests, err
 		if err == nil {
 			p.status.UpToMilli = p.fromMilli
@@ -209,7 +201,7 @@ func (r *purge) list() (err error) {
 	if r.stale, err = e.listStale(); err != nil {
 		return err
 	}
-	e.purger.set(func() { e.purger.copied = r.stale.results })
+	e.mover.SetStale(r.stale.results)
 	r.ended, r.step = -1, r.endSegment
 	return nil
 }
@@ -246,7 +238,7 @@ func (r *purge) endSegment() error {
 // makeRoom takes snapshots as long as they free disk space. Then it returns lack.
 func (r *purge) makeRoom(st *SnapshotStatus, lack error) error {
 	if e := r.e; !st.Running && st.Ended != r.ended {
-		if r.failure(st) != nil || r.idleRuns == mostIdleRuns || !e.snapshotMakesRoom() && !e.canFreeResultsOnFullDisk() {
+		if r.failure(st) != nil || r.idleRuns == mostIdleRuns || !e.disk.SnapshotFreesLog() && !e.mover.FreesResults() {
 			return lack
 		}
 		r.ended = st.Ended

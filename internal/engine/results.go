@@ -5,9 +5,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/mover"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
-	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/engine/space"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
@@ -30,10 +32,22 @@ type ResultStatus struct {
 	CheckedFiles         int64 // by the background check
 }
 
-func (e *Engine) newResults() *resultset.Set {
-	o := &e.opts
+// newResults returns the result files of a store. budgeted is resultset.Options.Budgeted.
+func newResults(o *Options, budgeted func(vfs.File) vfs.File) *resultset.Set {
 	return resultset.New(resultset.Options{FS: o.FS, Dir: o.Dir, OpenFiles: cmp.Or(o.Results.OpenFiles, results.MaxOpenFiles),
-		OfNode: o.Cluster != nil, Logf: o.Logf, Warnf: o.Warnf, Budgeted: e.resultFile})
+		OfNode: o.Cluster != nil, Logf: o.Logf, Warnf: o.Warnf, Budgeted: budgeted})
+}
+
+// newMover returns the mover of e and its disk. e has its journal and its result files.
+func newMover(e *Engine) (*mover.Mover, *space.Disk) {
+	o := &e.opts
+	where := space.Options{FS: o.FS, SnapshotDir: e.snapshotDir(), Store: e.Store, Journal: e.journal, Results: e.results}
+	if o.Log {
+		where.LogDir = e.walDir()
+	}
+	disk := space.New(where)
+	return mover.New(mover.Options{Store: e.Store, Journal: e.journal, Results: e.results, Disk: disk,
+		Moves: o.Results.OnDisk && o.Log, MovesShort: o.Results.AfterBytes <= 0}), disk
 }
 
 // ReadResult reads a record that is on disk. It may wait for the disk. Safe from any goroutine.
@@ -54,17 +68,6 @@ func (e *Engine) ResultStatus() ResultStatus {
 	st.Files, st.Reads, st.ReadErrors, st.CheckedFiles = e.results.Counts()
 	return st
 }
-
-// summaryOf returns the summary of a value that should move to disk, or kind None.
-func (e *Engine) summaryOf(key []byte, v *shard.Value, greatestFence int64) results.Summary {
-	if len(v.Bytes) < shard.MovableBytes && e.opts.Results.AfterBytes > 0 || v.Raw || !v.IsRecord() {
-		return results.Summary{}
-	}
-	return results.Summarize(key, v.Bytes, greatestFence)
-}
-
-// movesResults tells whether completed records move to disk.
-func (e *Engine) movesResults() bool { return e.opts.Results.OnDisk && e.opts.Log }
 
 // filesOf returns the result files that a snapshot refers to.
 func (e *Engine) filesOf(ref datadir.SnapshotRef) ([]results.Info, error) {

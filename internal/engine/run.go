@@ -11,6 +11,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/mover"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -61,9 +62,10 @@ type run struct {
 	startT    int64
 	startNano int64
 
-	logBytes      int64 // of the log after the snapshot before it
-	purgesAtBegin int64 // see lastSave
-	runResults
+	logBytes      int64       // of the log after the snapshot before it
+	purgesAtBegin int64       // see lastSave
+	pass          *mover.Pass // nil before step 1
+	removedFiles  bool        // result files, in step 7
 
 	cancelled    atomic.Bool
 	keysDone     atomic.Int64
@@ -108,7 +110,7 @@ func newRun(e *Engine, p plan, automatic bool) *run {
 		r.op = op.Op{Code: op.Put, DB: db, Type: uint8(v.Type), Raw: v.Raw, Key: key, Value: v.Bytes,
 			DeadlineMilli: v.DeadlineMilli}
 		r.op.TMilli = r.walk.BeganMilli(r.startT)
-		r.entry(&r.op, &v)
+		r.pass.Entry(&r.op, &v)
 	}
 	return r
 }
@@ -118,7 +120,7 @@ func (r *run) toEnd() {
 	for !r.once() {
 		r.pace()
 	}
-	if r.cause == CauseHurried && !r.tookHurried {
+	if r.cause == CauseHurried && r.pass != nil && !r.pass.TookHurried {
 		debug.FreeOSMemory() // the copies have needed up to 100 MB, and a quiet server has no reason to collect them
 	}
 }
@@ -144,7 +146,7 @@ func (r *run) once() (done bool) {
 func (r *run) create() error {
 	e := r.e
 	if e.saved.sizeBytes.Load() > 0 {
-		e.yieldCopy(e.budget().Grant(budget.Checkpoint) < e.checkpointBytes())
+		e.yieldCopy(e.disk.Budget().Grant(budget.Checkpoint) < e.disk.CheckpointBytes())
 	}
 	e.files.Lock()
 	defer e.files.Unlock()
@@ -163,14 +165,15 @@ func (r *run) create() error {
 		r.name = ""
 		return err
 	}
-	r.file = e.snapshotFile(file, budget.Checkpoint)
+	r.file = e.disk.SnapshotFile(file)
 	h := snapshot.Header{ID: id, HashSecrets: keyhash.Secrets(), Databases: e.Store.Databases(), CreatedMilli: r.startT,
 		Checkpoint: r.checkpoint, LogID: e.journal.ID()}
 	r.tail = e.journal.NewTail()
 	r.w = snapshot.NewWriter(r.file, h)
 	r.walk = e.Store.NewWalk()
 	r.walk.OnLock = func() { r.lockNano, r.markT = e.Clock.MonoNano(), e.Store.MarkedMilli() }
-	r.beginResults()
+	r.pass = e.mover.Begin(r.walk, r.w, mover.Plan{Checkpoint: r.checkpoint, TakeHurried: r.cause == CauseHurried,
+		CopyDamaged: r.cause == CauseDamage, HurryBytes: r.hurryBytes, KeysTotal: r.keysTotal, StartMilli: r.startT})
 	e.opts.Logf("%s %d started (%s), about %d keys", r.kind(), id, r.cause, r.keysTotal)
 	r.step = r.piece
 	return nil
@@ -234,17 +237,14 @@ func (r *run) piece() error {
 	if held := r.e.Clock.MonoNano() - r.lockNano; held > r.maxPauseNano.Load() {
 		r.maxPauseNano.Store(held)
 	}
-	if err := r.writeStaged(); err != nil {
+	if err := r.pass.EndPiece(p); err != nil {
 		return err
 	}
 	r.logProgress()
 	if r.pieces == 0 {
 		r.first = p.LSN
 	}
-	if r.pieces++; r.checkpoint {
-		r.ended = append(r.ended, p)
-		r.e.walkedBytes.Store(r.plannedBytes / max(r.keysTotal, 1) * min(r.w.Keys(), r.keysTotal))
-	}
+	r.pieces++
 	r.last = p.LSN
 	r.keysDone.Store(r.w.Keys())
 	return r.w.EndPiece(snapshot.Piece{End: uint64(p.End), LSN: p.LSN})
@@ -299,7 +299,7 @@ func (r *run) record(lsn journal.LSN, tMilli int64, payload []byte) error {
 	if r.cancelled.Load() {
 		return ErrSnapshotCancelled
 	}
-	if err := r.w.Record(lsn, tMilli, r.forFile(lsn, payload)); err != nil {
+	if err := r.w.Record(lsn, tMilli, r.pass.ForFile(lsn, payload)); err != nil {
 		return err
 	}
 	if op.Code(payload[0]) == op.Mark {
@@ -309,6 +309,12 @@ func (r *run) record(lsn journal.LSN, tMilli int64, payload []byte) error {
 		r.pace()
 	}
 	return nil
+}
+
+// finishResults syncs the new result files, so that the checkpoint may name them (I15).
+func (r *run) finishResults() error {
+	r.step = r.finish
+	return r.pass.Finish()
 }
 
 // finish does step 5 without the rename.
@@ -344,6 +350,22 @@ func (r *run) syncName() error {
 	return r.e.opts.FS.SyncDir(r.e.snapshotDir())
 }
 
+// adopt frees the memory of one block of records. The manifest names the checkpoint.
+func (r *run) adopt() error {
+	done, err := true, error(nil)
+	if !r.cancelled.Load() {
+		done, err = r.pass.Adopt()
+	}
+	if err != nil {
+		r.e.opts.Warnf("A new result file cannot be read back: %v. Its records stay in memory, and are written again soon. Check the disk", err)
+		r.e.snap.startSoon(CauseReadBack)
+	}
+	if done || err != nil {
+		r.step = r.removeSegments
+	}
+	return nil
+}
+
 // end finishes the snapshot, successful or not.
 func (r *run) end(err error) {
 	e := r.e
@@ -362,11 +384,13 @@ func (r *run) end(err error) {
 		// No manifest names the file. If it cannot be removed, it only takes space until
 		// the next start.
 		_ = e.opts.FS.Remove(r.name)
-		if r.mover != nil {
-			r.mover.Discard()
+		if r.pass != nil {
+			r.pass.Discard()
 		}
 	}
-	e.walkedBytes.Store(0)
+	if r.pass != nil {
+		r.pass.End()
+	}
 	took := (e.Clock.MonoNano() - r.startNano) / 1e6
 	switch {
 	case err == nil:

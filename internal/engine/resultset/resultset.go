@@ -1,5 +1,5 @@
 // Package resultset keeps track of the result files of a running store: which exist, which are damaged, and which are
-// worth copying. It writes new ones (Mover), and reads each one now and then to find damage (Check).
+// worth copying. It writes new ones (Batch), and reads each one now and then to find damage (Check).
 //
 // What it promises: it never gives a number twice, and logs the first error of each file. A Set is safe from any goroutine.
 //

@@ -36,7 +36,7 @@ func TestStartLeavesRoomForTheLog(t *testing.T) {
 	w := stored(t, 0)
 	w = w.reopened(func(o *Options) { o.SegmentBytes = segmentBytes })
 	w.storeNoise("r", 180)
-	restartBytes := w.eng.budget().NeedBytes[budget.Restart]
+	restartBytes := w.eng.disk.Budget().NeedBytes[budget.Restart]
 	for moreBytes := int64(0); moreBytes < 4<<20; moreBytes += 512 << 10 {
 		next := w.killed(func(o *Options) { o.SegmentBytes = segmentBytes })
 		next.leaveFree(restartBytes + moreBytes)

@@ -7,14 +7,14 @@ import (
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
-// Mover moves records from memory to new result files, for a checkpoint or a start. It is for one goroutine.
+// Batch writes records to new result files, for a checkpoint or a start. It is for one goroutine.
 //
 //  1. Add, many times: write a copy of a record.
 //  2. Finish: sync the files and their directory.
 //  3. Adopt, many times: read a block back. Each key that still has the same bytes gets its reference (I15).
 //
 // Step 3 compares bytes, so it needs no list of keys, and it is right whatever clients have done meanwhile.
-type Mover struct {
+type Batch struct {
 	Codec      results.Codec               // of the blocks that end from now on
 	Origins    map[results.Ref]results.Ref // old places by new ones, of records from other result files
 	Finished   []results.Info
@@ -33,9 +33,9 @@ type openFile struct {
 	records, hurried int64
 }
 
-// NewMover returns a mover that has no files yet.
-func (s *Set) NewMover(codec results.Codec) *Mover {
-	return &Mover{Codec: codec, Origins: map[results.Ref]results.Ref{}, set: s}
+// NewBatch returns a batch that has no files yet.
+func (s *Set) NewBatch(codec results.Codec) *Batch {
+	return &Batch{Codec: codec, Origins: map[results.Ref]results.Ref{}, set: s}
 }
 
 // Records that expire at about the same time share a file, so that most files are removed without copying. Each of the
@@ -56,29 +56,29 @@ func lifeClass(remainingMilli int64) int {
 }
 
 // Add does step 1.
-func (m *Mover) Add(r *results.Record, s results.Summary, remainingMilli int64) (results.Ref, error) {
-	w := &m.open[lifeClass(remainingMilli)]
+func (b *Batch) Add(r *results.Record, s results.Summary, remainingMilli int64) (results.Ref, error) {
+	w := &b.open[lifeClass(remainingMilli)]
 	if w.Writer != nil && w.Full() {
-		if err := m.finishFile(w); err != nil {
+		if err := b.finishFile(w); err != nil {
 			return results.Ref{}, err
 		}
 	}
 	if w.Writer == nil {
 		var err error
-		if w.Writer, err = m.create(); err != nil {
+		if w.Writer, err = b.create(); err != nil {
 			return results.Ref{}, err
 		}
 	}
-	m.ValueBytes += int64(len(r.Value))
-	if w.records++; m.Codec == results.Quick && remainingMilli >= worthCompressingMilli {
+	b.ValueBytes += int64(len(r.Value))
+	if w.records++; b.Codec == results.Quick && remainingMilli >= worthCompressingMilli {
 		w.hurried++
 	}
-	w.Codec = m.Codec
+	w.Codec = b.Codec
 	return w.Add(r, s)
 }
 
-func (m *Mover) create() (*results.Writer, error) {
-	s := m.set
+func (b *Batch) create() (*results.Writer, error) {
+	s := b.set
 	if err := s.o.FS.MkdirAll(s.Path()); err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (m *Mover) create() (*results.Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.created = append(m.created, id)
+	b.created = append(b.created, id)
 	f, err := s.o.FS.Create(s.PathOf(id))
 	if err != nil {
 		return nil, err
@@ -94,12 +94,12 @@ func (m *Mover) create() (*results.Writer, error) {
 	return results.NewWriter(s.o.Budgeted(f), id), nil
 }
 
-func (m *Mover) finishFile(w *openFile) error {
+func (b *Batch) finishFile(w *openFile) error {
 	info, err := w.Finish()
 	if err == nil {
-		m.Finished = append(m.Finished, info)
+		b.Finished = append(b.Finished, info)
 		if w.hurried > w.records/2 {
-			m.set.noteHurried(info.ID, w.records)
+			b.set.noteHurried(info.ID, w.records)
 		}
 	}
 	*w = openFile{}
@@ -107,45 +107,45 @@ func (m *Mover) finishFile(w *openFile) error {
 }
 
 // Finish does step 2.
-func (m *Mover) Finish() error {
-	for i := range m.open {
-		if m.open[i].Writer == nil {
+func (b *Batch) Finish() error {
+	for i := range b.open {
+		if b.open[i].Writer == nil {
 			continue
 		}
-		if err := m.finishFile(&m.open[i]); err != nil {
+		if err := b.finishFile(&b.open[i]); err != nil {
 			return err
 		}
 	}
-	if len(m.Finished) == 0 {
+	if len(b.Finished) == 0 {
 		return nil
 	}
-	m.set.Note(m.Finished)
-	return m.set.o.FS.SyncDir(m.set.Path())
+	b.set.Note(b.Finished)
+	return b.set.o.FS.SyncDir(b.set.Path())
 }
 
 // Adopt does step 3 for one block. After an error, the other records stay where they are.
-func (m *Mover) Adopt(store *shard.Store) (done bool, err error) {
-	if m.scanner == nil || m.scanner.Done() {
-		if m.scanned == len(m.Finished) {
+func (b *Batch) Adopt(store *shard.Store) (done bool, err error) {
+	if b.scanner == nil || b.scanner.Done() {
+		if b.scanned == len(b.Finished) {
 			return true, nil
 		}
-		m.scanner = m.set.Scan(m.Finished[m.scanned])
-		m.scanned++
+		b.scanner = b.set.Scan(b.Finished[b.scanned])
+		b.scanned++
 	}
-	return false, m.scanner.Next(func(r *results.Record, ref results.Ref) {
-		store.Adopt(shard.Adoption{Record: r, Ref: ref, From: m.Origins[ref]})
+	return false, b.scanner.Next(func(r *results.Record, ref results.Ref) {
+		store.Adopt(shard.Adoption{Record: r, Ref: ref, From: b.Origins[ref]})
 	})
 }
 
 // Discard removes the files. Neither a key nor a manifest may refer to them.
-func (m *Mover) Discard() {
-	for i, w := range m.open {
+func (b *Batch) Discard() {
+	for i, w := range b.open {
 		if w.Writer != nil {
 			w.Abandon()
-			m.open[i] = openFile{}
+			b.open[i] = openFile{}
 		}
 	}
-	for _, id := range m.created {
-		_ = m.set.Remove(id) // it only takes space until the next snapshot or start
+	for _, id := range b.created {
+		_ = b.set.Remove(id) // it only takes space until the next snapshot or start
 	}
 }
