@@ -42,6 +42,9 @@ type Manifest struct {
 	Snapshots    []SnapshotRef
 }
 
+// OfNode tells whether m is that of a node of a cluster. m may be nil.
+func (m *Manifest) OfNode() bool { return m != nil && m.Identity != Identity{} }
+
 // Names tells whether m names snapshot id.
 func (m *Manifest) Names(id uint64) bool {
 	return slices.ContainsFunc(m.Snapshots, func(s SnapshotRef) bool { return s.ID == id })
@@ -85,10 +88,11 @@ func (s SnapshotRef) Check(name string, info snapshot.Info) error {
 
 // ManifestError says why a manifest was rejected.
 type ManifestError struct {
-	File   string
-	Line   int // from 1; 0 is the whole file
-	Reason string
-	Newer  bool // written by a newer version
+	File    string
+	Line    int // from 1; 0 is the whole file
+	Reason  string
+	Newer   bool // written by a newer version
+	Missing bool
 }
 
 // Error implements error.
@@ -157,7 +161,7 @@ var (
 // encode returns the text of m. Each manifest has only one valid text.
 func (m *Manifest) encode() string {
 	var b strings.Builder
-	version, ofNode := 1, m.Identity != Identity{}
+	version, ofNode := 1, m.OfNode()
 	if slices.ContainsFunc(m.Snapshots, func(s SnapshotRef) bool { return s.Checkpoint }) {
 		version = 3
 	} else if ofNode {
@@ -262,7 +266,7 @@ func (m *Manifest) check() error {
 		if s.ID == 0 {
 			return errors.New("snapshots are counted from 1")
 		}
-		if (s.Entry != nil) != (m.Identity != Identity{}) {
+		if (s.Entry != nil) != m.OfNode() {
 			return errors.New("a node of a cluster must know with which entry a snapshot ends")
 		}
 		if i > 0 && (s.ID >= m.Snapshots[i-1].ID || s.LastLSN > m.Snapshots[i-1].LastLSN) {

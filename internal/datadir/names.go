@@ -95,6 +95,9 @@ func (s SnapshotRef) Name() string {
 	return fmt.Sprintf("%s%016x%s", snapshotPrefix, s.ID, suffix)
 }
 
+// File returns the path of its file below the data directory.
+func (s SnapshotRef) File() string { return SnapshotDir + "/" + s.Name() }
+
 // ParseSnapshotName returns the number in the name of a snapshot file, and the rest of
 // the name. The rest is empty for a snapshot, and a suffix for an unfinished or damaged
 // one.

@@ -6,14 +6,11 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
-	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
 // A node with damaged files cannot keep its promises, so it never takes part again under its id. When the others
@@ -27,9 +24,7 @@ import (
 
 const maxAside = 3 // a disk that damages files more often needs a person
 
-var errNoSnapshot = errors.New("no snapshot is complete")
-
-// nodeDamage is damage that the other nodes can heal. Its texts replace the advice for a server alone.
+// nodeDamage is damage that the other nodes can heal. Its texts replace the advice for a standalone server.
 type nodeDamage struct {
 	what       string
 	lastResort string // what to do if no other node has the data
@@ -44,42 +39,15 @@ func (r *recovery) orDamage(err error) error {
 	var manifest *datadir.ManifestError
 	o := &r.e.opts
 	switch {
-	case errors.Is(err, errNoSnapshot):
+	case errors.Is(err, datadir.ErrNoSnapshot):
 		return &nodeDamage{err.Error(), "Restore a backup (hapax-server restore)"}
 	case errors.As(err, &log) && log.Kind != wal.DamageVersion && log.Kind != wal.DamagePrepared:
 		return &nodeDamage{fmt.Sprintf("log damaged: %s: %s", path.Join(log.Dir, log.Where()), log.Reason),
 			"hapax-server repair --new-cluster " + o.Dir + " keeps what comes before the damage"}
-	case errors.As(err, &manifest) && !manifest.Newer && HasNodeLog(o.FS, o.Dir):
-		return &nodeDamage{manifest.File + ": " + manifest.Reason, WithoutManifest(o.Dir)}
+	case errors.As(err, &manifest) && !manifest.Newer && r.survey != nil && r.survey.OfNode:
+		return &nodeDamage{manifest.File + ": " + manifest.Reason, datadir.WithoutManifest(o.Dir)}
 	}
 	return err
-}
-
-// WithoutManifest says how to go on with the directory of a node that has no intact manifest, if no other node is left.
-func WithoutManifest(dir string) string {
-	return fmt.Sprintf("Run hapax-server restore with the newest file in %s. hapax-server dump %s --from salvage shows the later records, which are lost then",
-		path.Join(dir, datadir.SnapshotDir), dir)
-}
-
-// errWithoutSnapshot is the error of a node that can load none of its snapshots. why is that of the newest one.
-func errWithoutSnapshot(why error) error {
-	if damage := (*snapshot.DamageError)(nil); errors.As(why, &damage) {
-		return fmt.Errorf("snapshot damaged: %s, %s, and %w", damage.File, reason(why), errNoSnapshot)
-	}
-	return fmt.Errorf("%v, and %w", why, errNoSnapshot)
-}
-
-// HasNodeLog tells whether the log in dir was written by a node of a cluster. It needs no manifest, but may
-// read the whole log.
-func HasNodeLog(fsys vfs.FS, dir string) bool {
-	var record op.Raft
-	err := wal.Salvage(wal.Options{FS: fsys, Dir: path.Join(dir, datadir.WALDir)}, func(f *wal.Found) error {
-		if op.DecodeRaft(f.Payload, &record) == nil {
-			return op.ErrRaft
-		}
-		return nil
-	})
-	return errors.Is(err, op.ErrRaft)
 }
 
 // startAfresh waits until the others work without this node, and moves its files aside.
@@ -120,26 +88,12 @@ func (e *Engine) freeAside() (string, error) {
 		"Replace the disk, or remove the directories %s*, and start again", maxAside, path.Join(e.opts.Dir, datadir.AsidePrefix))
 }
 
-// unfinishedAside returns the directory to which files are being moved, or "".
-func (e *Engine) unfinishedAside() (string, error) {
-	names, err := e.opts.FS.List(e.opts.Dir)
-	for _, name := range names {
-		if aside, ok := strings.CutSuffix(name, datadir.UnfinishedSuffix); ok && strings.HasPrefix(aside, datadir.AsidePrefix) {
-			return path.Join(e.opts.Dir, aside), nil
-		}
-	}
-	return "", err
-}
-
 // finishAside does steps 2 and 3, if step 1 was done.
 func (e *Engine) finishAside() error {
 	o := &e.opts
-	aside, err := e.unfinishedAside()
-	switch {
-	case aside == "":
+	aside, err := datadir.UnfinishedAside(o.FS, o.Dir)
+	if aside == "" {
 		return err
-	case o.Cluster == nil:
-		return fmt.Errorf("%s belongs to a node of a cluster that was moving its damaged files to %s. Start it with cluster-nodes, as before", o.Dir, aside)
 	}
 	if err := moveStore(o.FS, o.Dir, aside); err != nil {
 		return fmt.Errorf("moving the damaged files aside: %w. Move %s and the files in %s and %s away yourself, and start again",

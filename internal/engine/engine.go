@@ -143,17 +143,17 @@ func Open(o Options) (*Engine, error) {
 	e.SetSyncBounds(o.SyncReport, o.SyncFatal)
 	e.snap.planner, e.snap.status.LastTookMilli = e.newPlanner(), -1
 	e.loading.Store(true)
-	if !o.Log && len(o.Rules.Save) == 0 {
-		if o.FS == nil || o.Dir == "" {
-			return e, nil
-		}
-		found, err := HasStore(o.FS, o.Dir)
-		if err != nil {
-			return nil, fmt.Errorf("data directory %s: %w", o.Dir, err)
-		}
-		if !found {
-			return e, nil
-		}
+	writes := o.Log || len(o.Rules.Save) > 0
+	if !writes && (o.FS == nil || o.Dir == "") {
+		return e, nil
+	}
+	kind, err := datadir.Identify(o.FS, o.Dir) // before the lock file is created in a directory that is refused
+	if err != nil {
+		e.Store.Close()
+		return nil, err
+	}
+	if !writes && kind == datadir.Empty {
+		return e, nil
 	}
 	if err := e.claim(); err != nil {
 		e.Store.Close()

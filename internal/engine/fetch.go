@@ -54,7 +54,7 @@ func (h nodeHost) Fetch(from uint64, m replica.Meta) error {
 	}
 	damage, failed := (*snapshot.DamageError)(nil), (*results.Error)(nil)
 	if errors.As(err, &damage) && !damage.Newer || errors.As(err, &failed) && failed.Damaged { // its advice is for a server alone
-		return fmt.Errorf("it has arrived damaged: %s. The leader replaces it if its own file is damaged", reason(err))
+		return fmt.Errorf("it has arrived damaged: %s. The leader replaces it if its own file is damaged", datadir.Reason(err))
 	}
 	return err
 }

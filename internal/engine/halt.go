@@ -3,22 +3,12 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"path"
-	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 )
-
-const maxHaltedBytes = 4 << 10
-
-// HaltedError means that the log of this node contradicts that of its cluster. Its text says what to do.
-type HaltedError string
-
-// Error implements error.
-func (e HaltedError) Error() string { return string(e) }
 
 // halt adds advice to an error about such a contradiction, and leaves it for the next start. It returns other
 // errors unchanged.
@@ -37,26 +27,11 @@ func (e *Engine) halt(node uint64, err error) error {
 	}
 	text := fmt.Sprintf("%v. %s", err, advice)
 	saved := vfs.Replace(e.opts.FS, path.Join(e.opts.Dir, datadir.HaltedName), func(f vfs.File) error {
-		_, err := f.WriteAt([]byte(haltedPrefix(node)+text+"\n"), 0)
+		_, err := f.WriteAt([]byte(datadir.HaltedPrefix(node)+text+"\n"), 0)
 		return err
 	})
 	if saved != nil {
 		text += fmt.Sprintf(". Do not start it with this directory again: the next start will not know of this (%v)", saved)
 	}
-	return HaltedError(e.opts.Dir + ": " + text)
-}
-
-func haltedPrefix(node uint64) string { return fmt.Sprintf("node %016x: ", node) }
-
-// CheckHalted returns the error with which this node has halted before, or nil. After repair --new-cluster, the
-// directory belongs to another node, and the file does not count.
-func CheckHalted(fsys vfs.FS, dir string, node uint64) error {
-	text, err := vfs.ReadSmall(fsys, path.Join(dir, datadir.HaltedName), maxHaltedBytes)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if why, ok := strings.CutPrefix(string(text), haltedPrefix(node)); ok {
-		return HaltedError(dir + ": " + strings.TrimSpace(why))
-	}
-	return nil
+	return datadir.HaltedError(e.opts.Dir + ": " + text)
 }

@@ -54,7 +54,7 @@ func (e *Engine) leaveCluster() error {
 		record.TMilli = f.TMilli
 		return e.Store.Apply(f.LSN, &record)
 	})
-	_, err := wal.Inspect(r.logOptions(from.Position), log.Add, e.progress("log", r.info.SizeBytes))
+	_, err := wal.Inspect(r.logOptions(r.loaded), log.Add, e.progress("log", r.info.SizeBytes))
 	if damage := (*wal.DamageError)(nil); err != nil && !errors.As(err, &damage) {
 		return err // after damage, there is nothing to go on with
 	}

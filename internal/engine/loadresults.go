@@ -2,14 +2,11 @@ package engine
 
 import (
 	"errors"
-	"fmt"
 	"hash/maphash"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
-	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -20,50 +17,6 @@ import (
 // What a start does about records on disk. It looks whether the result files of a checkpoint are there, but reads
 // none. It moves the records of a large snapshot or log to disk while it loads them, so the store may be larger than
 // memory. If records shall not be on disk, it brings them back.
-
-// lostFiles means that a checkpoint lacks result files, and that the start can get their records in another way.
-type lostFiles struct{ first error }
-
-// Error implements error.
-func (e *lostFiles) Error() string { return e.first.Error() }
-
-// checkFiles returns lostFiles, or nil if the checkpoint is the best that there is. Then the keys of a lost file
-// stay and answer with an error, so one file does not stop all other operations. A node may have the only good
-// copy of other records, so it keeps its files too, until it has fetched better ones (mend.go).
-func (r *recovery) checkFiles(ref datadir.SnapshotRef, files []results.Info) error {
-	e := r.e
-	e.results.Note(files)
-	var lost []*results.Error
-	for _, f := range files {
-		if failed := (*results.Error)(nil); errors.As(e.results.Check(f), &failed) {
-			if !e.results.IsDamage(failed) {
-				return fmt.Errorf("%w. Make the file readable, and start again", failed)
-			}
-			lost = append(lost, failed)
-		}
-	}
-	if len(lost) > 0 && r.logReplaces(ref) {
-		return &lostFiles{lost[0]}
-	}
-	for _, failed := range lost {
-		e.results.Report(failed)
-	}
-	return nil
-}
-
-// logReplaces tells whether the log, after the older snapshot, leads to the same store as checkpoint ref, with no lost file.
-func (r *recovery) logReplaces(ref datadir.SnapshotRef) bool {
-	switch all := r.m.Snapshots; {
-	case r.m.LogID == 0 || ref.ID != all[0].ID:
-		return false
-	case r.e.journal.Group() != nil: // a node that loads again may have released the entries after the older one
-		return false
-	case len(all) == 1:
-		return r.m.FirstSegment == 1 && r.m.Identity == datadir.Identity{}
-	}
-	older, err := r.e.filesOf(r.m.Snapshots[1])
-	return err == nil && !slices.ContainsFunc(older, func(f results.Info) bool { return r.e.results.Check(f) != nil })
-}
 
 // intake moves records to disk while they are loaded, or brings them back. Several goroutines may use it.
 type intake struct {

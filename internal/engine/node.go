@@ -88,8 +88,8 @@ func (r *recovery) openNode() error {
 			return err
 		}
 	}
-	if err := CheckHalted(e.opts.FS, e.opts.Dir, r.m.Identity.Node); err != nil {
-		return err
+	if r.survey.Halted != nil {
+		return r.survey.Halted
 	}
 	e.opts.Cluster.Known(r.m.Identity)
 	if err := r.loadNewest(); err != nil {
@@ -100,9 +100,10 @@ func (r *recovery) openNode() error {
 	if r.loaded != nil {
 		at = *r.loaded.Entry
 	}
-	kept := at
+	kept, oldest := at, r.loaded
 	if r.loaded != nil && e.opts.Audit != nil {
-		kept = *r.m.Snapshots[len(r.m.Snapshots)-1].Entry // see storelog/audit.go
+		oldest = &r.m.Snapshots[len(r.m.Snapshots)-1] // the audit file may lack the records after it
+		kept = *oldest.Entry
 	}
 	g := replica.New(replica.Options{
 		ID: r.m.Identity.Node, FS: e.opts.FS, Dir: e.walDir(), Clock: e.Clock, Store: e.Store,
@@ -110,7 +111,7 @@ func (r *recovery) openNode() error {
 		BacklogBytes: e.opts.Cluster.BacklogBytes, Inline: e.opts.Inline, Logf: e.opts.Warnf,
 		TermsFile: path.Join(e.opts.Dir, datadir.TermsName),
 	}, at.Meta, kept.Point)
-	log, stopTick, err := r.openLog(r.logOptions(kept.Position), func(position journal.LSN, _ int64, payload []byte) error {
+	log, stopTick, err := r.openLog(r.logOptions(oldest), func(position journal.LSN, _ int64, payload []byte) error {
 		return g.Replay(position, payload)
 	})
 	if err != nil {

@@ -143,7 +143,7 @@ func (e *Engine) checkOffer(ref datadir.SnapshotRef) {
 	if err == nil && e.findsDamage(files) {
 		e.snap.startSoon(CauseDamage)
 	}
-	if !replaceable(err) {
+	if !datadir.Replaceable(err) {
 		return
 	}
 	if g := e.journal.Group(); g != nil && !ref.Checkpoint {
@@ -156,7 +156,7 @@ func (e *Engine) checkOffer(ref datadir.SnapshotRef) {
 	}
 	e.files.Unlock()
 	if needed {
-		e.opts.Warnf("Another node needs the snapshot %s, but it cannot be used: %s. A new snapshot starts soon. Check the disk", name, reason(err))
+		e.opts.Warnf("Another node needs the snapshot %s, but it cannot be used: %s. A new snapshot starts soon. Check the disk", name, datadir.Reason(err))
 		e.snap.startSoon(CauseDamage)
 	}
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
 )
 
 // elsewhere returns the world as it is now, on a disk that will have the files of a set. copy puts them there.
-func (w *world) elsewhere() (next *world, copy func(s *PinnedSet)) {
+func (w *world) elsewhere() (next *world, copy func(s *datadir.PinnedSet)) {
 	next = w.after(vfstest.NewMem())
-	return next, func(s *PinnedSet) {
+	return next, func(s *datadir.PinnedSet) {
 		names := []string{datadir.ManifestName}
 		for _, ref := range s.Manifest.Snapshots {
 			for _, f := range s.Files(ref) {
@@ -48,7 +49,7 @@ func TestPinnedSetOutlivesItsFiles(t *testing.T) {
 	w := stored(t, 100)
 	w.checkpoints(2)
 	w.store("in the log", 3, dayMilli)
-	s, err := Pin(w.mem, "data")
+	s, err := datadir.Pin(w.mem, "data")
 	require.NoError(t, err)
 	defer s.Close()
 	next, copy := w.elsewhere()
@@ -77,7 +78,7 @@ func TestPinWhileTheServerWrites(t *testing.T) {
 						w.replaceAllFiles(records)
 					}
 				}})
-				s, err := Pin(reader, "data")
+				s, err := datadir.Pin(reader, "data")
 				require.NoError(t, err)
 				reader.Clear()
 				next, copy := w.elsewhere()
@@ -108,7 +109,7 @@ func TestPinHidesNoDamage(t *testing.T) {
 	}, nil)
 	require.NoError(t, err)
 	require.EqualValues(t, 3, report.LastLSN)
-	s, err := Pin(w.mem, "data")
+	s, err := datadir.Pin(w.mem, "data")
 	require.NoError(t, err)
 	_, err = wal.Inspect(wal.Options{FS: s, Dir: "data/wal"}, func(*wal.Found) error { return nil }, nil)
 	require.ErrorAs(t, err, new(*wal.DamageError))
@@ -119,12 +120,12 @@ func TestPinWithoutEnoughDescriptors(t *testing.T) {
 	w.checkpoints(1)
 	reader := vfstest.NewFaulty(w.mem)
 	reader.Inject(vfstest.Fault{Op: vfstest.OpOpen, Path: datadir.ResultDir, Err: syscall.EMFILE})
-	s, err := Pin(reader, "data")
+	s, err := datadir.Pin(reader, "data")
 	require.NoError(t, err)
-	name := path.Join("data", resultName(1))
+	name := path.Join("data", datadir.ResultDir, results.Name(1))
 	_, err = s.OpenRead(name)
 	require.NoError(t, err)
 	w.replaceAllFiles(100)
 	_, err = s.OpenRead(name)
-	require.ErrorIs(t, err, ErrNotPinned, "the store is not damaged")
+	require.ErrorIs(t, err, datadir.ErrNotPinned, "the store is not damaged")
 }

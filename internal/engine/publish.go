@@ -284,7 +284,7 @@ func (e *Engine) prepareDir() error {
 // refuseStranger returns an error if another server has used the directory since it was
 // found empty.
 func (e *Engine) refuseStranger() error {
-	found, err := HasStore(e.opts.FS, e.opts.Dir)
+	found, err := datadir.HasStore(e.opts.FS, e.opts.Dir)
 	if err == nil && found {
 		err = fmt.Errorf("data directory %s: another server has written to it since this one started; give each server its own --dir", e.opts.Dir)
 	}
@@ -321,30 +321,4 @@ func (e *Engine) keepBad() error {
 			path.Join(dir, to))
 	}
 	return nil
-}
-
-// HasStore tells whether dir contains a store or a part of one.
-func HasStore(fsys vfs.FS, dir string) (bool, error) {
-	names, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	if slices.Contains(names, datadir.ManifestName) {
-		return true, nil
-	}
-	segments, err := wal.Segments(fsys, path.Join(dir, datadir.WALDir))
-	if err != nil || len(segments) > 0 {
-		return len(segments) > 0, err
-	}
-	names, err = fsys.List(path.Join(dir, datadir.SnapshotDir))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return slices.ContainsFunc(names, func(name string) bool {
-		_, rest, ok := datadir.ParseSnapshotName(name)
-		return ok && rest == ""
-	}), err
 }

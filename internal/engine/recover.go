@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"path"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
@@ -23,6 +22,7 @@ const progressStep = 256 << 20 // bytes
 type recovery struct {
 	e      *Engine
 	m      datadir.Manifest
+	survey *datadir.Version     // what step 1 has found
 	loaded *datadir.SnapshotRef // the snapshot that was loaded, from m; nil if none
 	info   snapshot.Info        // of loaded
 	older  error                // why the newest snapshot was not loaded; nil if it was
@@ -62,7 +62,7 @@ func (e *Engine) Recover() error {
 		e.journal.UseMemory(r.report.LastLSN, e.Clock.NowMilli())
 	}
 	if e.lock != nil {
-		e.logRecovered(&r, e.Clock.MonoNano()-startNano)
+		r.logRecovered(e.Clock.MonoNano() - startNano)
 	}
 	e.loading.Store(false)
 	return nil
@@ -74,7 +74,7 @@ func (r *recovery) fromDisk() error {
 	if err := r.findManifest(); err != nil {
 		return err
 	}
-	if r.m.Identity != (datadir.Identity{}) {
+	if r.m.OfNode() {
 		return fmt.Errorf("%s belongs to node %016x of a cluster. Start it with cluster-nodes, as before. "+
 			"To use its data alone, run hapax-server repair --new-cluster", e.opts.Dir, r.m.Identity.Node)
 	}
@@ -92,8 +92,8 @@ func (r *recovery) fromDisk() error {
 	}
 	log, stopTick, err := r.replay()
 	if err != nil {
-		if r.older != nil && !errors.Is(err, ErrStopped) {
-			err = fmt.Errorf("%w. The newest snapshot contains the missing records, but cannot be read: %w", err, r.older)
+		if !errors.Is(err, ErrStopped) {
+			err = datadir.ExplainLog(err, r.older)
 		}
 		return err
 	}
@@ -124,67 +124,42 @@ func (r *recovery) fromDisk() error {
 }
 
 // findManifest does step 1.
-func (r *recovery) findManifest() error {
+func (r *recovery) findManifest() (err error) {
 	e := r.e
-	if err := e.finishAside(); err != nil {
-		return err
-	}
-	m, err := datadir.ReadManifest(e.opts.FS, e.opts.Dir)
-	if err != nil {
-		return err
-	}
-	if m != nil {
-		e.hasManifest, r.m = true, *m
-		if m.LogID == 0 && len(m.Snapshots) > 0 {
-			// A log that begins after a snapshot never has segment 1. So if the log
-			// begins there, it is complete from its first record on.
-			r.m.FirstSegment = max(m.FirstSegment, 2)
-		}
-		return nil
-	}
-	segments, err := wal.Segments(e.opts.FS, e.walDir())
-	if err != nil {
-		return err
-	}
-	names, err := e.listSnapshots()
-	if err != nil {
-		return err
-	}
-	missing := ""
-	if len(segments) > 0 && segments[0] != 1 {
-		missing = "the log does not begin with its first segment"
-	}
-	for _, name := range names {
-		if _, rest, ok := datadir.ParseSnapshotName(name); ok && rest == "" {
-			missing = fmt.Sprintf("there is %s", path.Join(datadir.SnapshotDir, name))
+	if e.opts.Cluster != nil {
+		if err := e.finishAside(); err != nil {
+			return err
 		}
 	}
-	if missing == "" && len(segments) > 0 && e.opts.Cluster != nil && HasNodeLog(e.opts.FS, e.opts.Dir) {
-		missing = "its log is that of a node"
+	if r.survey, err = datadir.Survey(e.opts.FS, e.opts.Dir); err != nil {
+		return err
 	}
-	if missing != "" {
-		return &datadir.ManifestError{File: path.Join(e.opts.Dir, datadir.ManifestName),
-			Reason: "the file is missing, but the directory is not new: " + missing}
-	}
+	r.m, e.hasManifest = r.survey.Assumed(), r.survey.Manifest != nil
 	switch {
-	case len(segments) == 0 && e.opts.Cluster != nil:
-		e.opts.Logf("No data of Hapax in %s yet: this node fetches the data if other nodes have any", e.opts.Dir)
-	case len(segments) == 0:
-		e.opts.Logf("No data of Hapax in %s yet: starting empty", e.opts.Dir)
-	default:
+	case r.survey.Manifest != nil:
+	case r.survey.Kind == datadir.Store:
 		e.opts.Logf("No MANIFEST in %s yet, but the log is complete: reading the log", e.opts.Dir)
+	case e.opts.Cluster != nil:
+		e.opts.Logf("No data of Hapax in %s yet: this node fetches the data if other nodes have any", e.opts.Dir)
+	default:
+		e.opts.Logf("No data of Hapax in %s yet: starting empty", e.opts.Dir)
 	}
 	return nil
+}
+
+// version returns the directory with r.m, which a node may have replaced since step 1.
+func (r *recovery) version() *datadir.Version {
+	return &datadir.Version{FS: r.e.opts.FS, Dir: r.e.opts.Dir, Kind: datadir.Store, Manifest: &r.m, OfNode: r.m.OfNode()}
 }
 
 // replay does step 3. If the store is to run without a log, an old log is only read.
 func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 	e := r.e
-	p := newReplayer(e.Store, e.loadWorkers(), e.stopping.Load)
+	p := newReplayer(e.Store, loadWorkers(&e.opts), e.stopping.Load)
 	defer p.end()
 	p.intake = e.newIntake(r.info)
 	defer func() { p.intake.end(err) }()
-	options := r.logOptions(r.info.LastLSN + 1)
+	options := r.logOptions(r.loaded)
 	options.Applied = p.waitApplied
 	startNano := e.Clock.MonoNano()
 	progress := e.progress("log", r.info.SizeBytes)
@@ -199,32 +174,18 @@ func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 		return nil, nil, p.locate(options, err)
 	}
 	r.report.LastLSN = max(r.report.LastLSN, r.info.LastLSN)
-	e.logReport(&r.report, e.Clock.MonoNano()-startNano)
+	logReport(&e.opts, &r.report, e.Clock.MonoNano()-startNano)
 	return log, stopTick, nil
 }
 
-// logOptions are those of a log that is needed from this record on.
-func (r *recovery) logOptions(first journal.LSN) wal.Options {
-	e := r.e
-	return wal.Options{
-		FS:           e.opts.FS,
-		Dir:          e.walDir(),
-		SegmentBytes: e.opts.SegmentBytes,
-		DirectIO:     e.opts.DirectIO,
-		Policy:       e.opts.Policy,
-		Logf:         e.opts.Warnf,
-		Notef:        e.opts.Logf,
-		FirstLSN:     first,
-		FirstSegment: r.m.FirstSegment,
-		LogID:        r.m.LogID,
-		ReachLSN:     r.m.ReachLSN,
-		MustExist:    r.m.LogID != 0,
-		MonoNano:     e.opts.Clock.MonoNano,
-		Inline:       e.opts.Inline,
-		Salt:         e.opts.Salt,
-
-		CheckpointBytes: e.roomBesidesCopies,
-	}
+// logOptions are those of the log after a snapshot, or of the whole log for nil.
+func (r *recovery) logOptions(base *datadir.SnapshotRef) wal.Options {
+	e, o := r.e, r.version().LogFrom(base).Options
+	o.SegmentBytes, o.DirectIO, o.Policy = e.opts.SegmentBytes, e.opts.DirectIO, e.opts.Policy
+	o.Logf, o.Notef = e.opts.Warnf, e.opts.Logf
+	o.MonoNano, o.Inline, o.Salt = e.opts.Clock.MonoNano, e.opts.Inline, e.opts.Salt
+	o.CheckpointBytes = e.roomBesidesCopies
+	return o
 }
 
 // openLog opens the log for appending, and passes its records to apply.
@@ -292,7 +253,7 @@ func (e *Engine) progress(what string, before int64) func(done, total int64) {
 	}
 }
 
-func (e *Engine) logReport(r *wal.Report, tookNano int64) {
+func logReport(o *Options, r *wal.Report, tookNano int64) {
 	records := "nothing newer than the snapshot"
 	switch {
 	case r.Records > 0:
@@ -300,26 +261,26 @@ func (e *Engine) logReport(r *wal.Report, tookNano int64) {
 	case r.LastLSN == 0:
 		records = "empty"
 	}
-	if e.opts.Log || r.Records > 0 {
-		e.opts.Logf("Log read in %d ms: %s", tookNano/1e6, records)
+	if o.Log || r.Records > 0 {
+		o.Logf("Log read in %d ms: %s", tookNano/1e6, records)
 	}
 	if r.CutBytes == 0 {
 		return
 	}
-	if !e.opts.Log {
-		e.opts.Logf("Log: ignored an incomplete write of %d bytes at its end. This is normal after a crash", r.CutBytes)
+	if !o.Log {
+		o.Logf("Log: ignored an incomplete write of %d bytes at its end. This is normal after a crash", r.CutBytes)
 		return
 	}
 	saved := ""
 	if r.CutSavedAs != "" {
 		saved = ". A copy is in " + r.CutSavedAs
 	}
-	e.opts.Logf("Log: removed an incomplete write of %d bytes at its end. This is normal after a crash%s", r.CutBytes, saved)
+	o.Logf("Log: removed an incomplete write of %d bytes at its end. This is normal after a crash%s", r.CutBytes, saved)
 }
 
 // logRecovered logs the result of a start.
-func (e *Engine) logRecovered(r *recovery, tookNano int64) {
-	keys := int64(0)
+func (r *recovery) logRecovered(tookNano int64) {
+	e, keys := r.e, int64(0)
 	for db := range e.Store.Databases() {
 		keys += e.Store.DBStats(db).Keys
 	}
@@ -330,6 +291,11 @@ func (e *Engine) logRecovered(r *recovery, tookNano int64) {
 		}
 		e.opts.Warnf("The newest snapshot is damaged. Everything was loaded from %s instead, nothing is lost. "+
 			"A new snapshot starts soon", from)
+	}
+	if keys == 0 && e.opts.Cluster == nil {
+		if other := datadir.Overlooked(e.opts.FS, e.opts.Dir); other != "" {
+			e.opts.Warnf("Warning: the store in %s is empty, but %s", e.opts.Dir, other)
+		}
 	}
 	more := ""
 	if e.opts.Cluster != nil {

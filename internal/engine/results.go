@@ -71,7 +71,7 @@ func (e *Engine) ResultStatus() ResultStatus {
 
 // filesOf returns the result files that a snapshot refers to.
 func (e *Engine) filesOf(ref datadir.SnapshotRef) ([]results.Info, error) {
-	return ResultFilesOf(e.opts.FS, e.opts.Dir, ref)
+	return datadir.ResultFilesOf(e.opts.FS, e.opts.Dir, ref)
 }
 
 // usedResults returns the result files that a key or a checkpoint refers to. Checkpoints that m does not name

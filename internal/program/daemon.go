@@ -116,7 +116,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	}
 	closed = errors.Join(closed, eng.Close())
 	switch {
-	case errors.As(poisoned, new(engine.HaltedError)):
+	case errors.As(poisoned, new(datadir.HaltedError)):
 		return p.giveUp(log, poisoned)
 	case poisoned != nil:
 		// No reply was sent after the failure (I8), so no acknowledged write is lost.

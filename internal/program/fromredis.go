@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
@@ -17,7 +17,7 @@ const howToCopy = `To copy the keys, see docs/moving-from-redis.md`
 // their keys are not loaded. Once the directory also has a Hapax store, it stops warning.
 func warnOfRedis(cfg *config.Config, log *logger) {
 	dir := cfg.Text("dir")
-	if found, err := engine.HasStore(vfs.ReadOnly(), dir); found || err != nil {
+	if found, err := datadir.HasStore(vfs.ReadOnly(), dir); found || err != nil {
 		return // opening the store will report the error
 	}
 	files := tool.ForeignIn(vfs.ReadOnly(), dir, cfg.Text("dbfilename"), cfg.Text("appenddirname"), cfg.Text("appendfilename"))
@@ -37,7 +37,7 @@ func refuseRedis(name, path string) error {
 	if what := tool.Foreign(fsys, path); what != "" {
 		return fmt.Errorf("%s is %s, which hapax-server %s cannot read. %s", path, what, name, howToCopy)
 	}
-	found, err := engine.HasStore(fsys, path)
+	found, err := datadir.HasStore(fsys, path)
 	if found || err != nil {
 		return nil // the tool itself will report the error
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/spelling"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
@@ -154,7 +153,7 @@ func refusePart(file string) error {
 		return nil // the tool itself will report the error
 	}
 	for _, dir := range []string{path.Dir(file), path.Dir(path.Dir(file))} {
-		found, err := engine.HasStore(vfs.ReadOnly(), dir)
+		found, err := datadir.HasStore(vfs.ReadOnly(), dir)
 		if err == nil && found && belongsToStore(dir, file) && path.Dir(file) != path.Join(dir, datadir.SnapshotDir) {
 			return fmt.Errorf("%s is not a snapshot, but a part of the data directory %s. "+
 				"Use that directory, or a file in its snapshot directory", file, dir)

@@ -15,7 +15,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
@@ -113,7 +112,7 @@ func refusePlaces(dir, dest string) error {
 	if !isDir(dir) {
 		return fmt.Errorf("%s is a file. Give the data directory of the server (dir)", dir)
 	}
-	if found, err := engine.HasStore(vfs.ReadOnly(), dir); err != nil || !found {
+	if found, err := datadir.HasStore(vfs.ReadOnly(), dir); err != nil || !found {
 		return cmp.Or(err, fmt.Errorf("%s is not a data directory of Hapax: it has no MANIFEST, no snapshot and no log. "+
 			"Use the data directory of the server (dir). With appendonly no, run SAVE first", dir))
 	}

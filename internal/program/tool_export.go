@@ -11,7 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot/rdb"
 	"github.com/hapaxkv/hapax/internal/tool/tordb"
 )
@@ -110,7 +110,7 @@ func (o *exportOptions) checkFile(source string) error {
 		file = filepath.Join(dir, filepath.Base(file))
 	}
 	for _, dir := range []string{filepath.Dir(file), filepath.Dir(filepath.Dir(file))} {
-		if found, _ := engine.HasStore(vfs.ReadOnly(), dir); found && belongsToStore(dir, file) {
+		if found, _ := datadir.HasStore(vfs.ReadOnly(), dir); found && belongsToStore(dir, file) {
 			return fmt.Errorf("%s would be a part of the data directory %s. Choose another name", o.file, dir)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -223,7 +222,7 @@ func (t *Target) checkDir() (r *CheckReport) {
 
 // checkHalted reports a node that refuses to start. It goes first, because other advice says to start it.
 func (t *Target) checkHalted(r *CheckReport) {
-	if err := engine.CheckHalted(t.FS, t.Path, r.Manifest.Identity.Node); err != nil {
+	if err := t.surveyed().Halted; err != nil {
 		p := Problem{File: datadir.HaltedName, Offset: -1, What: "the node refuses to start", Do: err.Error()}
 		r.Problems = slices.Insert(r.Problems, 0, p)
 	}
@@ -234,7 +233,7 @@ const adviceForNode = "start the node: it fetches the data from the other nodes,
 
 // isNode reports whether the directory is that of a node of a cluster. m is nil if it has no intact manifest.
 func (t *Target) isNode(m *datadir.Manifest) bool {
-	return ofCluster(m) || m == nil && engine.HasNodeLog(t.FS, t.Path)
+	return ofCluster(m) || m == nil && t.surveyed().OfNode
 }
 
 // advised returns err. For a damaged log or manifest of a node, it replaces the advice for a server alone:
@@ -449,4 +448,9 @@ func (t *Target) findLeftovers(r *CheckReport) {
 	case len(left) > 0:
 		r.note("not part of the store: %s", strings.Join(left, ", "))
 	}
+}
+
+func (t *Target) surveyed() *datadir.Version {
+	v, _ := datadir.Survey(t.FS, t.Path)
+	return v
 }

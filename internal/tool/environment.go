@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
 // An error of the environment says nothing about a file: the process lacks a permission, descriptors or memory. A tool
@@ -16,7 +16,7 @@ import (
 // EnvironmentError returns err with advice if it is such an error, and otherwise nil.
 func EnvironmentError(err error) error {
 	switch {
-	case errors.Is(err, engine.ErrNotPinned):
+	case errors.Is(err, datadir.ErrNotPinned):
 		return err
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w. Run this as the server's user, or make the file readable", err)

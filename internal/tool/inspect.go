@@ -23,7 +23,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -52,7 +51,7 @@ type Target struct {
 // Pinned returns the target as it is now, whatever a server does to its files until release is called. A target that
 // cannot be pinned is returned as it is, and whoever reads it learns why.
 func (t *Target) Pinned() (pinned *Target, release func()) {
-	set, err := engine.Pin(t.FS, t.Path)
+	set, err := datadir.Pin(t.FS, t.Path)
 	if err != nil {
 		return t, func() {}
 	}

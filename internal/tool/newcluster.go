@@ -6,7 +6,6 @@ import (
 	"path"
 
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -23,7 +22,7 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 	}
 	switch {
 	case r.manifest == nil && t.isNode(nil):
-		return nil, fmt.Errorf("%s has no intact manifest: run this on another node. If none is left: %s", t.Path, engine.WithoutManifest(t.Path))
+		return nil, fmt.Errorf("%s has no intact manifest: run this on another node. If none is left: %s", t.Path, datadir.WithoutManifest(t.Path))
 	case !ofCluster(r.manifest):
 		return nil, fmt.Errorf("%s belongs to no node of a cluster. To make a cluster of a standalone server, start it with cluster-nodes", t.Path)
 	case t.inUse():

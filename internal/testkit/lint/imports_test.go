@@ -54,7 +54,7 @@ var allowed = map[string][]string{
 	"auditfile":  {"datadir", "op", "vfs", "journal", "clock"},
 	"replica":    {"shard", "wal", "journal", "op", "vfs", "clock"},
 	"storelog":   {"replica", "shard", "wal", "journal", "clock"},
-	"datadir":    {"results", "replica", "snapshot", "wal", "journal", "op", "vfs"},
+	"datadir":    {"shard", "results", "replica", "snapshot", "wal", "journal", "op", "vfs"},
 	"tordb":      {"results", "functions", "lua", "tool", "rdb", "shard", "snapshot", "journal", "op", "idem"},
 	"space":      {"budget", "resultset", "storelog", "shard", "wal", "vfs"},
 	"mover":      {"budget", "resultset", "results", "space", "storelog", "shard", "keyhash", "snapshot", "journal", "op"},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 )
@@ -33,7 +34,7 @@ func (n *node) halts(why error) {
 	n.stop()
 	n.mem = n.mem.Crash(1)
 	err := n.open()
-	require.ErrorAs(t, err, new(engine.HaltedError))
+	require.ErrorAs(t, err, new(datadir.HaltedError))
 	require.ErrorContains(t, err, why.Error())
 	n.stop()
 }

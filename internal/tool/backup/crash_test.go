@@ -8,7 +8,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
@@ -114,7 +113,7 @@ func TestPowerCutDuringRestore(t *testing.T) {
 			for seed := range testsize.Of(2, 50) {
 				after := fs.Crash(uint64(changes<<16 + seed))
 				if m, err := datadir.ReadManifest(after, dataDir); m == nil {
-					found, _ := engine.HasStore(after, dataDir)
+					found, _ := datadir.HasStore(after, dataDir)
 					require.False(t, finished || err == nil && found)
 					_, err = d.Restore(RestoreOptions{FS: after, Dir: dataDir})
 					require.NoError(t, err)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
 
@@ -37,7 +36,7 @@ type Directory struct {
 // Exists reports whether d is a backup directory, or a part of one.
 func (d *Directory) Exists() bool {
 	names, _ := d.FS.List(d.Path) // whoever reads the path next reports the error
-	isStore, _ := engine.HasStore(d.FS, d.Path)
+	isStore, _ := datadir.HasStore(d.FS, d.Path)
 	return !isStore && (slices.Contains(names, generationsDir) || slices.Contains(names, filesDir) && slices.Contains(names, datadir.LockName))
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -29,7 +28,7 @@ type Store struct {
 
 // source is the pinned files of a store.
 type source struct {
-	*engine.PinnedSet
+	*datadir.PinnedSet
 	dir        string
 	manifest   datadir.Manifest
 	last       Last
@@ -55,7 +54,7 @@ func (s *Store) open() (*source, error) {
 }
 
 func (s *Store) pin(beganMilli int64) (*source, error) {
-	set, err := engine.Pin(s.FS, s.Dir)
+	set, err := datadir.Pin(s.FS, s.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -81,9 +80,8 @@ func (s *source) refuseIncomplete() error {
 	if s.Manifest != nil {
 		return nil
 	}
-	snapshots, err := list(s, path.Join(s.dir, datadir.SnapshotDir))
-	segments, logErr := wal.Segments(s, path.Join(s.dir, datadir.WALDir))
-	if err = errors.Join(err, logErr); err == nil && (len(snapshots) > 0 || len(segments) == 0 || engine.HasNodeLog(s, s.dir)) {
+	v, err := datadir.Survey(s, s.dir)
+	if errors.As(err, new(*datadir.ManifestError)) || err == nil && v.Kind != datadir.Store {
 		err = fmt.Errorf("%s has no %s. Run hapax-server check %s", s.dir, datadir.ManifestName, s.dir)
 	}
 	return err

@@ -1,4 +1,4 @@
-package engine
+package datadir
 
 import (
 	"cmp"
@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -26,7 +25,7 @@ type PinnedSet struct {
 	// other paths lead to the file system below. It is safe from any goroutine.
 	vfs.FS
 	// Manifest is nil if the directory has none.
-	Manifest *datadir.Manifest
+	Manifest *Manifest
 
 	dir      string
 	listings map[string][]string       // by directory
@@ -75,27 +74,27 @@ func Pin(fsys vfs.FS, dir string) (*PinnedSet, error) {
 // open opens all files. A server removes one only after it has replaced the manifest. So the set is whole if the
 // manifest names the same snapshots afterwards.
 func (s *PinnedSet) open() (whole bool, err error) {
-	s.hold(datadir.ManifestName)
-	if s.Manifest, err = datadir.ReadManifest(s, s.dir); err != nil {
+	s.hold(ManifestName)
+	if s.Manifest, err = ReadManifest(s, s.dir); err != nil {
 		return false, err
 	}
-	m := cmp.Or(s.Manifest, &datadir.Manifest{})
-	for _, name := range s.list(datadir.WALDir) {
-		s.hold(path.Join(datadir.WALDir, name))
+	m := cmp.Or(s.Manifest, &Manifest{})
+	for _, name := range s.list(WALDir) {
+		s.hold(path.Join(WALDir, name))
 	}
-	s.list(datadir.SnapshotDir)
-	s.list(datadir.ResultDir)
+	s.list(SnapshotDir)
+	s.list(ResultDir)
 	ids := map[uint32]bool{}
 	for _, ref := range m.Snapshots {
-		s.hold(path.Join(datadir.SnapshotDir, ref.Name()))
+		s.hold(ref.File())
 		s.results[ref.ID], _ = ResultFilesOf(s, s.dir, ref) // whoever reads the snapshot gets this error
 		for _, f := range s.results[ref.ID] {
 			ids[f.ID] = true
 		}
 	}
 	s.holdResults(slices.Sorted(maps.Keys(ids)))
-	now, err := datadir.ReadManifest(s.FS, s.dir)
-	return err == nil && slices.EqualFunc(m.Snapshots, cmp.Or(now, &datadir.Manifest{}).Snapshots, func(a, b datadir.SnapshotRef) bool { return a.ID == b.ID }), err
+	now, err := ReadManifest(s.FS, s.dir)
+	return err == nil && slices.EqualFunc(m.Snapshots, cmp.Or(now, &Manifest{}).Snapshots, func(a, b SnapshotRef) bool { return a.ID == b.ID }), err
 }
 
 // list remembers the names in a directory. After an error, each later List asks the file system.
@@ -137,11 +136,11 @@ func (s *PinnedSet) holdResults(ids []uint32) {
 	}
 }
 
-func resultName(id uint32) string { return path.Join(datadir.ResultDir, results.Name(id)) }
+func resultName(id uint32) string { return path.Join(ResultDir, results.Name(id)) }
 
 // findEnd makes the log end where it ends now. It returns false if another try may find a clean end.
 func (s *PinnedSet) findEnd() bool {
-	o := wal.Options{FS: s, Dir: path.Join(s.dir, datadir.WALDir)}
+	o := wal.Options{FS: s, Dir: path.Join(s.dir, WALDir)}
 	if s.Manifest != nil {
 		o.FirstSegment = s.Manifest.FirstSegment
 	}
@@ -151,8 +150,8 @@ func (s *PinnedSet) findEnd() bool {
 }
 
 // Files returns a snapshot of the manifest, followed by the result files that it needs. These never change.
-func (s *PinnedSet) Files(ref datadir.SnapshotRef) []PinnedFile {
-	files := []PinnedFile{{path.Join(datadir.SnapshotDir, ref.Name()), ref.SizeBytes}}
+func (s *PinnedSet) Files(ref SnapshotRef) []PinnedFile {
+	files := []PinnedFile{{ref.File(), ref.SizeBytes}}
 	for _, f := range s.results[ref.ID] {
 		files = append(files, PinnedFile{resultName(f.ID), f.SizeBytes})
 	}
@@ -212,11 +211,11 @@ func (f cutFile) ReadAt(b []byte, offset int64) (int, error) {
 }
 
 // ResultFilesOf returns the result files that a snapshot in the data directory dir refers to.
-func ResultFilesOf(fsys vfs.FS, dir string, ref datadir.SnapshotRef) ([]results.Info, error) {
+func ResultFilesOf(fsys vfs.FS, dir string, ref SnapshotRef) ([]results.Info, error) {
 	if !ref.Checkpoint {
 		return nil, nil
 	}
-	name := path.Join(dir, datadir.SnapshotDir, ref.Name())
+	name := path.Join(dir, ref.File())
 	f, err := fsys.OpenRead(name)
 	if err != nil {
 		return nil, err
