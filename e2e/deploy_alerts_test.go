@@ -47,7 +47,7 @@ func TestGatewayAlertsAndDashboardFindTheirSeries(t *testing.T) {
 	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(service.Close)
 	admin := "127.0.0.1:" + testserver.FreePort(t)
-	g := startGateway(t, "--admin", admin, "--config", writeRoutes(t,
+	g := startGateway(t, "--admin", admin, "--dir", "data", "--config", writeRoutes(t,
 		"upstream: '"+service.URL+"', scope: shared, reconcile: /reconcile",
 		"upstream: '"+service.URL+"', path: /hook, webhook: github, secret-env: SECRET, inbox: true, order-by: 'body:id'"))
 	for _, path := range []string{"/pay", "/hook"} {
@@ -55,6 +55,8 @@ func TestGatewayAlertsAndDashboardFindTheirSeries(t *testing.T) {
 			t.Fatalf("%s: %d %s", path, status, body)
 		}
 	}
+
+	outputOf(t, nil, hapaxProgram(t), "server", "backup", filepath.Join(g.dir, "data"), t.TempDir())
 
 	dir, port := t.TempDir(), testserver.FreePort(t)
 	createFile(t, filepath.Join(dir, "prometheus.yml"),

@@ -13,6 +13,9 @@ tests:
       - {series: 'hapax_gateway_store_memory_used_bytes{job="g"}', values: '50x60'}
       - {series: 'hapax_gateway_store_memory_max_bytes{job="g"}', values: '0x60'}
       - {series: 'hapax_gateway_store_disk_free_bytes{job="g"}', values: '5000000000x60'}
+      - {series: 'hapax_gateway_store_result_files_damaged{job="g"}', values: '0x60'}
+      - {series: 'hapax_gateway_store_purge_failed{job="g"}', values: '0x60'}
+      - {series: 'hapax_gateway_store_backup_age_seconds{job="g"}', values: '0+60x60'}
       - {series: 'hapax_gateway_inbox_events{job="g", state="waiting"}', values: '9x60'}
       - {series: 'hapax_gateway_inbox_events{job="g", state="dead"}', values: '0x60'}
       - {series: 'hapax_gateway_inbox_oldest_seconds{job="g"}', values: '60x60'}
@@ -92,6 +95,19 @@ tests:
           - {labels: '{alertname="HapaxGatewayStoreFull"}', value: 1}
           - {labels: '{alertname="HapaxGatewayStoreMemoryLow"}', value: 1}
           - {labels: '{alertname="HapaxGatewayStoreDiskLow"}', value: 1}
+  - name: the store's disk is failing
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_store_result_files_damaged{job="g"}', values: '1x20'}
+      - {series: 'hapax_gateway_store_purge_failed{job="g"}', values: '1x20'}
+      - {series: 'hapax_gateway_store_backup_age_seconds{job="g"}', values: '10800+60x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayStoreResultFileDamaged"}', value: 1}
+          - {labels: '{alertname="HapaxGatewayStorePurgeFailed"}', value: 1}
+          - {labels: '{alertname="HapaxGatewayStoreBackupOld"}', value: 1}
   - name: the gateway has died
     interval: 1m
     input_series:

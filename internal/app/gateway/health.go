@@ -57,8 +57,9 @@ func storeGauge(name, help string) *prometheus.Desc {
 }
 
 var (
-	storeUp   = storeGauge("up", "1 if the store answers.")
-	storeFull = storeGauge("full", "1 while the store refuses new operations, for example because its memory or disk is full.")
+	storeUp          = storeGauge("up", "1 if the store answers.")
+	storeFull        = storeGauge("full", "1 while the store refuses new operations, for example because its memory or disk is full.")
+	storePurgeFailed = storeGauge("purge_failed", "1 if the store's last purge has failed, so erased data may still be on its disk.")
 	// storeFields has the metrics that are fields of INFO.
 	storeFields = map[string]*prometheus.Desc{
 		"used_memory":     storeGauge("memory_used_bytes", "Memory of the store's records and other keys."),
@@ -66,6 +67,7 @@ var (
 		"disk_free_bytes": storeGauge("disk_free_bytes", "Free space on the store's disk."),
 		"backup_age_sec":  storeGauge("backup_age_seconds", "Time since the store's last successful backup began. Missing before the first one."),
 
+		"result_files_damaged":        storeGauge("result_files_damaged", "Result files of the store that are missing or were found damaged."),
 		"dedup_unknown_claims":        storeGauge("unknown_operations", "Operations in the store whose outcome is unknown."),
 		"postgres_table_bytes":        storeGauge("table_bytes", "Size of the table of requests in PostgreSQL, with its indexes."),
 		"postgres_connections_in_use": storeGauge("connections_in_use", "Connections to PostgreSQL that this gateway uses now."),
@@ -89,6 +91,9 @@ func (m storeMetrics) Collect(to chan<- prometheus.Metric) {
 		}
 	}
 	err, number := <-probed, map[bool]float64{true: 1}
+	if status, purges := info["purge_last_status"]; purges {
+		to <- prometheus.MustNewConstMetric(storePurgeFailed, prometheus.GaugeValue, number[status != "ok"])
+	}
 	to <- prometheus.MustNewConstMetric(storeUp, prometheus.GaugeValue, number[err == nil || errors.Is(err, store.ErrFull)])
 	to <- prometheus.MustNewConstMetric(storeFull, prometheus.GaugeValue, number[errors.Is(err, store.ErrFull)])
 }

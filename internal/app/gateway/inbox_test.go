@@ -231,7 +231,9 @@ func TestABacklogWaitsForItsServiceInOrder(t *testing.T) {
 	until(t, func() bool { return strings.Contains(g.scrape(), "inbox_lost_events") })
 	metrics = g.scrape()
 	for _, name := range regexp.MustCompile(`hapax_[a-z_]+`).FindAllString(string(alerts), -1) {
-		require.Regexp(t, `(?m)^`+name+`[ {]`, metrics)
+		if name != "hapax_gateway_store_backup_age_seconds" { // it needs a backup, which the test in e2e takes
+			require.Regexp(t, `(?m)^`+name+`[ {]`, metrics)
+		}
 	}
 	require.NoError(t, s.Listener.Close())
 	s.Listener, err = net.Listen("tcp", addr)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -75,6 +77,11 @@ func TestAFullStoreShows(t *testing.T) {
 	shows("/metrics", 200, "store_full 0", "store_up 1", "store_memory_max_bytes 200000", "\nhapax_gateway_store_disk_free_bytes ",
 		series("aborted", 502, 0), series("aborted", 504, 0), series("unknown", 409, 0), series("unavailable", 503, 0), series("unrecorded", 503, 0))
 	tell := func(args ...any) { require.NoError(t, g.store.Redis().Do(context.Background(), args...).Err()) }
+	shows("/metrics", 200, "store_purge_failed 0", "store_result_files_damaged 0")
+	dir := g.store.Redis().ConfigGet(context.Background(), "dir").Val()["dir"]
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "repair-1"), 0o700)) // a purge must not remove it
+	require.ErrorContains(t, g.store.Redis().Do(context.Background(), "PURGE").Err(), "repair-1")
+	shows("/metrics", 200, "store_purge_failed 1")
 	tell("SET", "filler", "x")
 	tell("CONFIG", "SET", "maxmemory", "1")
 	g.pay("k").is(t, 503, "store-unavailable") // the quota fails first
