@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -85,6 +86,21 @@ func TestBackupOfAFollower(t *testing.T) {
 		}
 		dial(t, startRestored(t, dest)).want(fmt.Sprintf(`"write-%d"`, i), "GET acknowledged")
 	}
+
+	// All nodes are lost. A node that has only fetched the restored store continues the backups.
+	first := c.leader()
+	nodes := []*clusterNode{first, first.next(), first.next().next()}
+	for _, node := range nodes {
+		node.wipe()
+	}
+	mustRun(t, "restore", dest, "--dir", first.dir)
+	for _, node := range nodes {
+		node.launch()
+	}
+	c.awaitAll()
+	for _, node := range []*clusterNode{nodes[1], first} {
+		mustRun(t, "backup", node.dir, dest)
+	}
 }
 
 func TestBackupOfAGatewaysOwnStore(t *testing.T) {
@@ -104,60 +120,70 @@ func TestBackupOfAGatewaysOwnStore(t *testing.T) {
 	}
 }
 
-// recipe runs the command of deploy/backup/hapax-backup.service with other directories. The mirror is checked after
-// each call of rclone.
-type recipe struct {
-	t            *testing.T
-	path, mirror string
-}
-
-func newRecipe(t *testing.T) *recipe {
-	rclone, bin, mirror := need(t, "rclone", requireRclone), t.TempDir(), filepath.Join(t.TempDir(), "mirror")
-	server, err := serverBinary()
-	if err == nil {
-		err = os.Symlink(server, filepath.Join(bin, "hapax-server"))
+// runUnit runs the command of deploy/backup/hapax-backup.service with other directories, and keeps two generations.
+func runUnit(t *testing.T, dir, dest, mirror string, wantCode int, want ...string) {
+	t.Helper()
+	command := regexp.MustCompile(`\nExecStart=hapax-server (.*)`).FindSubmatch(read(t, "../deploy/backup/hapax-backup.service"))[1]
+	args, own := strings.Fields(string(command)), map[string]string{"/var/lib/hapax": dir, "/var/lib/hapax-backup": dest, "offsite:hapax-backups": "offsite:" + mirror, "48": "2"}
+	for i := range args {
+		args[i] = cmp.Or(own[args[i]], args[i])
 	}
-	if err == nil {
-		script := fmt.Sprintf("#!/bin/sh\nset -e\n'%s' \"$@\"\n[ -z \"$(ls '%[2]s/generations' 2>/dev/null)\" ] || hapax-server check '%[2]s'\n", rclone, mirror)
-		err = os.WriteFile(filepath.Join(bin, "rclone"), []byte(script), 0o700)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if unit := read(t, "../deploy/backup/hapax-backup.service"); !regexp.MustCompile(`\nExecStart=hapax-backup /\S+ /\S+ \w+:\S+ \d+\n`).Match(unit) {
-		t.Fatalf("the service has other arguments than this test:\n%s", unit)
-	}
-	return &recipe{t, bin + ":" + os.Getenv("PATH"), mirror}
-}
-
-func (r *recipe) run(dir, dest string, wantError string) {
-	r.t.Helper()
-	cmd := exec.Command("../deploy/backup/hapax-backup", dir, dest, r.mirror, "2")
-	cmd.Env = cleanEnv("PATH="+r.path, "RCLONE_CONFIG="+os.DevNull)
-	if out, err := cmd.CombinedOutput(); (err != nil) != (wantError != "") || !strings.Contains(string(out), wantError) {
-		r.t.Fatalf("%v\n%s", err, out)
+	code, output := hapax(t, []string{"RCLONE_CONFIG=" + os.DevNull, "RCLONE_CONFIG_OFFSITE_TYPE=local"}, args...)
+	if wantText(t, "the unit", output, want...); code != wantCode {
+		t.Fatalf("exit code %d\n%s", code, output)
 	}
 }
 
 func TestBackupRecipe(t *testing.T) {
 	t.Parallel()
-	r, dir, dest := newRecipe(t), t.TempDir(), t.TempDir()
+	need(t, "rclone", requireRclone)
+	dir, dest, mirror := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "mirror")
 	c := dial(t, start(t, dir))
-	for n := range 3 {
+	for n := range 2 {
 		c.want("+OK", fmt.Sprint("SET last write-", n))
-		r.run(dir, dest, "")
+		c.want("+OK", "SAVE")
+		mustRun(t, "backup", dir, dest)
 	}
-	if files, _ := os.ReadDir(filepath.Join(r.mirror, "files")); len(files) != 2 {
-		t.Errorf("the mirror has %v, but two generations need two files", files)
-	}
+	runUnit(t, dir, dest, mirror, 0, "generation 3, and 1 that it lacked")
 
 	// The machine is lost. On the new one, the timer fires before anybody has restored the store.
-	empty, dest := t.TempDir(), t.TempDir()
+	empty, restored := t.TempDir(), t.TempDir()
 	start(t, empty)
-	r.run(empty, dest, "has the backups of another store")
-	dir = t.TempDir()
-	mustRun(t, "restore", dest, "--dir", dir)
-	dial(t, start(t, dir)).want(`"write-2"`, "GET last")
-	r.run(dir, dest, "")
-	wantText(t, "check", mustRun(t, "check", r.mirror), "generation 4: intact", "generation 3: intact")
+	runUnit(t, empty, t.TempDir(), mirror, 1, "has the backups of another store")
+	mustRun(t, "restore", mirror, "--dir", restored)
+	back := dial(t, start(t, restored))
+	back.want(`"write-1"`, "GET last")
+	back.want("+OK", "SET last on-the-new-machine")
+
+	files, _ := filepath.Glob(filepath.Join(mirror, "files", "*"))
+	leftover, foreign := files[0]+".1a2b3c4d.partial", filepath.Join(mirror, "files", "README")
+	for _, name := range []string{files[0], leftover, foreign} {
+		if err := os.WriteFile(name, make([]byte, len(read(t, files[0]))), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runUnit(t, restored, t.TempDir(), mirror, 0, "replaced: files/"+filepath.Base(files[0]), "removed generation 2")
+	if files, _ = filepath.Glob(filepath.Join(mirror, "files", "*")); len(files) != 3 || files[2] != foreign {
+		t.Errorf("the mirror has %v, but should have a snapshot, a log and %s", files, foreign)
+	}
+
+	// The old machine comes back.
+	c.want("+OK", "SET last on-the-old-machine")
+	runUnit(t, dir, dest, mirror, 1, "another store has taken the place")
+	wantText(t, "check", mustRun(t, "check", mirror), "generation 4: intact", "generation 3: intact")
+	dial(t, startRestored(t, mirror)).want(`"on-the-new-machine"`, "GET last")
+}
+
+// Units of earlier releases call this script.
+func TestBackupScript(t *testing.T) {
+	t.Parallel()
+	bin := t.TempDir()
+	if err := os.WriteFile(filepath.Join(bin, "hapax-server"), []byte("#!/bin/sh\nprintf '%s,' \"$@\"\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("../deploy/backup/hapax-backup", "my data", "dest", "offsite:x", "48")
+	cmd.Env = []string{"PATH=" + bin}
+	if out, err := cmd.CombinedOutput(); string(out) != "backup,my data,dest,--mirror,offsite:x,--keep,48," {
+		t.Errorf("%v\n%s", err, out)
+	}
 }

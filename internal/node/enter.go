@@ -131,7 +131,7 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id datadir.Identity, fo
 				return id, nil, err
 			} else if self != nil {
 				n.o.Logf("Founding a cluster of %d nodes", len(n.o.Nodes))
-				return datadir.Identity{Cluster: newID(), Node: self.ID}, self, nil
+				return datadir.Identity{Cluster: n.newClusterID(), Node: self.ID}, self, nil
 			}
 			w.sayLater("Waiting until another node has read its directory and founds the cluster")
 		}

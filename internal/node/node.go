@@ -49,6 +49,7 @@ type Options struct {
 	Settings     Settings      // nil: none are compared
 	FS           vfs.FS        // with Dir, where the file datadir.FormatsName is. nil: it is not kept
 	Dir          string
+	NewClusterID func() uint64 // for a cluster that this node founds. nil: a random one
 	Clock        *clock.Clock
 	Logf, Warnf  func(format string, args ...any)
 	Waiting      func() // the node cannot finish its start without other nodes. It may be nil
@@ -153,6 +154,13 @@ func New(o Options) (*Node, error) {
 
 // newID returns a number for a node or a cluster that no other one has.
 func newID() uint64 { return 1 + rand.Uint64N(1<<63) }
+
+func (n *Node) newClusterID() uint64 {
+	if n.o.NewClusterID == nil {
+		return newID()
+	}
+	return n.o.NewClusterID()
+}
 
 // Engine returns the options for the store of this node.
 func (n *Node) Engine() *engine.Cluster {

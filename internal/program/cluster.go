@@ -21,6 +21,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/node/peers"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/server/tlsfiles"
+	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
 // joinCluster opens the port for other nodes. It returns nil if there are none.
@@ -36,7 +37,7 @@ func (p *process) joinCluster(settings *configStore, certificates *tlsfiles.Sour
 	o := node.Options{
 		Voters: int(cfg.Int("cluster-voters")), Slots: cfg.Bool("cluster-enabled"), MasterName: cfg.Text("cluster-master-name"),
 		TimeoutMilli: int(cfg.Int("cluster-node-timeout")), BacklogBytes: cfg.Int("repl-backlog-size"),
-		FS: vfs.OS(), Dir: cfg.Text("dir"),
+		FS: vfs.OS(), Dir: cfg.Text("dir"), NewClusterID: func() uint64 { return backup.NewClusterID(vfs.ReadOnly(), cfg.Text("dir")) },
 		Settings: settings, Clock: clk, Logf: log.notice, Warnf: log.warning, Waiting: newSupervisor(p.env, log).tellWaiting,
 		Announce: replica.Member{
 			Host: cmp.Or(cfg.Text("cluster-announce-hostname"), cfg.Text("cluster-announce-ip")),

@@ -102,6 +102,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 		return p.giveUp(log, errors.Join(err, eng.Close()))
 	}
 	defer stopMetrics()
+	defer markUnlogged(cfg, log)()
 	defer p.writePID(cfg, log)() // not earlier: if this start failed because another server runs, it would remove that server's file
 	served, interrupted := p.serve(srv, eng, settings, audit, systemd)
 	if interrupted {

@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
@@ -24,15 +24,27 @@ var backupCommand = subcommand{
 	does: "Add a generation of the data directory DIR to the backup directory DEST.",
 	more: `The server may be running or stopped. The generation has every write that was acknowledged
 before the backup began. Only files that DEST lacks are copied, and each is verified. An
-interrupted backup leaves the earlier generations whole.
+interrupted backup leaves the earlier generations whole. A generation stays if any of the
+--keep flags keeps it. Without them, all stay.
+
+With --mirror, rclone also copies the generation to REMOTE, such as offsite:hapax-backups.
+What is lost or damaged in DEST stays there. The --keep flags apply to both.
 
 hapax-server check DEST lists and verifies the generations, and restore DEST --dir NEW makes
 a data directory from one. See docs/operating/backup.md.`,
 	setup: func(c *toolCall) func() error {
 		var o backupOptions
 		c.output, c.outputIs = &o.dest, "the backup directory"
-		c.flags.Func("keep", "afterwards remove all but the newest `N` generations. Without it, all stay", positive(&o.Keep))
-		c.flags.BoolVar(&o.Adopt, "adopt", false, "go on if DEST has the backups of another store, or newer ones")
+		c.flags.Func("keep", "keep the newest `N` generations", positive(&o.Keep))
+		c.flags.Func("keep-daily", "keep the last generation of each of `N` days (UTC)", positive(&o.KeepDaily))
+		c.flags.Func("keep-weekly", "keep the last generation of each of `N` weeks (from Monday)", positive(&o.KeepWeekly))
+		c.flags.Func("mirror", "also keep the generations in this `REMOTE` of rclone, or directory", func(remote string) error {
+			if o.mirror = remote; remote == "" {
+				return errors.New("it is empty")
+			}
+			return nil
+		})
+		c.flags.BoolVar(&o.Adopt, "adopt", false, "go on if DEST or REMOTE has the backups of another store or newer ones, or has lost its disk")
 		c.flags.BoolVar(&o.allowStale, "allow-stale", false, "do not wait until a running node has all writes of its cluster")
 		return func() error { return c.backup(&o) }
 	},
@@ -40,30 +52,71 @@ a data directory from one. See docs/operating/backup.md.`,
 
 type backupOptions struct {
 	backup.Options
-	dest       string
-	allowStale bool
+	dest, mirror string
+	allowStale   bool
 }
 
 func (c *toolCall) backup(o *backupOptions) error {
-	if err := refusePlaces(c.path, o.dest); err != nil {
+	places, err := c.backupPlaces(o)
+	if err != nil {
 		return err
 	}
+	disks := backup.ReadDisks(vfs.ReadOnly(), c.path)
+	for _, place := range places {
+		if err := refuseUnmounted(place, disks, o.Adopt); err != nil {
+			return err
+		}
+	}
 	o.SharesDisk, o.Pace = deviceOf(c.path) == deviceOf(o.dest), halfPace()
-	dest := backup.Directory{FS: vfs.OS(), Path: filepath.ToSlash(o.dest), Progress: c.p.progress()}
+	dest := backup.Directory{FS: vfs.KeepingOwners(), Path: filepath.ToSlash(o.dest), Progress: c.p.progress()}
 	made, err := dest.Create(c.storeToBackUp(o.allowStale), o.Options)
 	if errors.Is(err, backup.ErrStale) {
 		return fmt.Errorf("%w. Back up another node, or add --allow-stale to take what this one has", err)
 	}
-	if made == nil {
+	if err = explainOwner(err, o.dest); made == nil {
 		return err
 	}
 	var text strings.Builder
-	printBackup(&text, dest.Path, made)
+	printBackup(&text, o, made)
 	fmt.Fprint(c.p.stdout, c.p.named(text.String()))
-	if err := noteBackup(c.path, made.Generation); err != nil {
-		fmt.Fprintf(c.p.stdout, "note: the metric hapax_backup_age_seconds will not show this backup: %v\n", err)
+	if made.Mirrored == nil {
+		places = places[:1]
+	}
+	for _, place := range places {
+		if mount := mountPointOf(place); mount != "/" {
+			disks[mount] = made.TimeMilli
+		}
+	}
+	if err := noteBackup(c.path, made, disks); err != nil {
+		fmt.Fprintf(c.p.stdout, "note: the metric hapax_backup_age_seconds will not show this backup, and the next one cannot notice an unmounted disk: %v\n", err)
 	}
 	return err
+}
+
+// backupPlaces checks the paths, and sets o.Mirror. It returns DEST, and the mirror if that is a directory.
+func (c *toolCall) backupPlaces(o *backupOptions) ([]string, error) {
+	if err := refuseRemote(c.words[1], "Back up to a directory, and add --mirror with a remote of rclone"); err != nil {
+		return nil, err
+	}
+	places := []string{o.dest}
+	if o.mirror != "" && !remoteName.MatchString(o.mirror) {
+		o.mirror = c.p.path(o.mirror)
+		if places = append(places, o.mirror); isBelow(resolved(o.mirror), resolved(o.dest)) || isBelow(resolved(o.dest), resolved(o.mirror)) {
+			return nil, fmt.Errorf("the mirror %s and %s are one directory, or one is inside the other. Choose a mirror elsewhere", o.mirror, o.dest)
+		}
+		if found, _ := datadir.HasStore(vfs.ReadOnly(), o.mirror); found {
+			return nil, fmt.Errorf("the mirror %s is a data directory. Give the mirror a directory of its own", o.mirror)
+		}
+	}
+	for _, place := range places {
+		if err := refusePlaces(c.path, place); err != nil {
+			return nil, err
+		}
+	}
+	if o.mirror != "" {
+		o.Mirror = &rclone{local: o.dest, remote: o.mirror, env: c.p.env}
+	}
+	return places, nil
 }
 
 // halfPace returns a function that sleeps for as long as its caller has worked. So a backup leaves the processor and
@@ -145,47 +198,30 @@ func isBackupDir(dir string) bool {
 	return (&backup.Directory{FS: vfs.ReadOnly(), Path: dir}).Exists()
 }
 
-// nearest returns name or the nearest of its parents that exists, without symbolic links.
-func nearest(name string) string {
-	name, _ = filepath.Abs(name) // without a working directory, the next use of the name fails too
-	for {
-		resolved, err := filepath.EvalSymlinks(name)
-		if err == nil || name == filepath.Dir(name) {
-			return resolved
-		}
-		name = filepath.Dir(name)
-	}
-}
-
-// isInside reports whether name is dir or below it. name need not exist.
-func isInside(name, dir string) bool {
-	outer, _ := os.Stat(dir) // nil is not the same as any file
-	for name = nearest(name); ; name = filepath.Dir(name) {
-		if info, err := os.Stat(name); err == nil && os.SameFile(info, outer) {
-			return true
-		}
-		if name == filepath.Dir(name) {
-			return false
-		}
-	}
-}
-
-// deviceOf identifies the file system on which name is, or would be created.
-func deviceOf(name string) uint64 {
-	var s syscall.Stat_t
-	_ = syscall.Stat(nearest(name), &s) // the next use of the name reports the error
-	return uint64(s.Dev)
-}
-
-// noteBackup lets everybody read the note, because the server may run as another user than the backup.
-func noteBackup(dir string, g *backup.Generation) error {
-	if err := g.NoteIn(vfs.OS(), dir); err != nil {
+// noteBackup lets everybody read the notes, because the server and the next backup may run as other users.
+func noteBackup(dir string, made *backup.Created, disks backup.Disks) error {
+	if err := made.NoteIn(vfs.KeepingOwners(), dir, disks); err != nil {
 		return err
 	}
-	return os.Chmod(filepath.Join(dir, datadir.BackupName), 0o644)
+	return errors.Join(os.Chmod(filepath.Join(dir, datadir.BackupName), 0o644), os.Chmod(filepath.Join(dir, datadir.BackupHistoryName), 0o644))
 }
 
-func printBackup(w io.Writer, dest string, made *backup.Created) {
+// markUnlogged tells backups that the log in the data directory is no longer written. The files do not show that until the
+// next snapshot. It returns the function that ends it.
+func markUnlogged(cfg *config.Config, log *logger) (end func()) {
+	dir := cfg.Text("dir")
+	if m, _ := datadir.ReadManifest(vfs.ReadOnly(), dir); cfg.Bool("appendonly") || m == nil || m.LogID == 0 { // the start reports the error
+		return func() {}
+	}
+	lock, err := vfs.OS().Lock(filepath.Join(dir, datadir.NoLogLockName))
+	if err != nil {
+		log.warning("Backups will not say that they lack the writes since this start. Run SAVE before each backup: %v", err)
+		return func() {}
+	}
+	return func() { _ = lock.Close() }
+}
+
+func printBackup(w io.Writer, o *backupOptions, made *backup.Created) {
 	for _, d := range made.Damaged {
 		cost := "The backup has every record nevertheless"
 		if d.Cost != "" {
@@ -195,18 +231,48 @@ func printBackup(w io.Writer, dest string, made *backup.Created) {
 		}
 		fmt.Fprintf(w, "DAMAGED in the store: %s: %s. %s. Run hapax-server check on the data directory\n", d.File, d.Reason, cost)
 	}
-	for _, file := range made.Replaced {
-		fmt.Fprintf(w, "replaced: %s was damaged or missing. Check the disk of %s\n", file, dest)
-	}
-	for _, number := range made.Unlisted {
-		fmt.Fprintf(w, "DAMAGED: the manifest of generation %d cannot be read. No space is freed until you or --keep remove it\n", number)
-	}
-	fmt.Fprintf(w, "%s: generation %d, as of record %d. Copied %d of %d bytes\n", dest, made.Number, made.LastLSN, made.NewBytes, made.SizeBytes())
-	for _, number := range made.Removed {
-		fmt.Fprintf(w, "removed generation %d\n", number)
+	fmt.Fprintf(w, "%s: generation %d, as of record %d. Copied %d of %d bytes\n", o.dest, made.Number, made.LastLSN, made.NewBytes, made.SizeBytes())
+	printChanges(w, o.dest, made.Replaced, &made.Pruned)
+	if m := made.Mirrored; m != nil {
+		fmt.Fprintf(w, "%s: generation %d", o.mirror, made.Number)
+		if earlier := len(m.Added) - 1; earlier > 0 {
+			fmt.Fprintf(w, ", and %d that it lacked", earlier)
+		}
+		fmt.Fprintf(w, ". Copied %d bytes\n", m.NewBytes)
+		printChanges(w, o.mirror, m.Replaced, &m.Pruned)
 	}
 	if made.Caveat != "" {
 		fmt.Fprintln(w, "note:", made.Caveat)
+	}
+	if made.TookOver {
+		fmt.Fprintln(w, "note: this store now continues the backups of the one that it was made from, and the original is refused. If this is only a drill, back up the original once with --adopt")
+	}
+	if made.MadeByCopy != 0 {
+		fmt.Fprintf(w, "note: this data directory has no note of generation %d. If a copy of it writes to the same backups, stop that: restore takes the newest generation\n", made.MadeByCopy)
+	}
+	since := ""
+	if made.PurgedMilli != 0 {
+		since = " after " + backup.TimeText(made.PurgedMilli)
+	}
+	fmt.Fprintf(w, "generation %d may still have data that was erased or deleted%s. To leave that out, run PURGE first\n", made.Number, since)
+}
+
+// printChanges tells what happened to the earlier generations of a directory or a mirror.
+func printChanges(w io.Writer, place string, replaced []string, p *backup.Pruned) {
+	for _, file := range replaced {
+		fmt.Fprintf(w, "replaced: %s was damaged or missing. Check the disk of %s\n", file, place)
+	}
+	for _, number := range p.Unlisted {
+		fmt.Fprintf(w, "DAMAGED: the manifest of generation %d cannot be read. No space is freed until you or --keep remove it\n", number)
+	}
+	for _, number := range p.Incomplete {
+		fmt.Fprintf(w, "DAMAGED: generation %d lacks files, so --keep does not count it\n", number)
+	}
+	for _, g := range p.Spared {
+		fmt.Fprintf(w, "kept generation %d: %s\n", g.Number, g.Reason)
+	}
+	for _, number := range p.Removed {
+		fmt.Fprintf(w, "removed generation %d\n", number)
 	}
 }
 

@@ -63,6 +63,14 @@ func TestWrongPlacesOfBackups(t *testing.T) {
 		{[]string{"backup", other, dest}, "has the backups of another store"},
 		{[]string{"backup", empty, fresh}, "is not a data directory of Hapax"},
 		{[]string{"backup", snapshots(t, dir)[0], fresh}, "is a file. Give the data directory"},
+		{[]string{"backup", dir, "s3://bucket/x"}, "s3://bucket/x is a URL or a remote"},
+		{[]string{"backup", dir, "me@host:/backups"}, "and add --mirror"},
+		{[]string{"backup", dir, dest, "--mirror", ""}, "for --mirror: it is empty"},
+		{[]string{"backup", dir, dest, "--mirror", filepath.Join(dest, "m")}, "or one is inside the other"},
+		{[]string{"backup", dir, dest, "--mirror", filepath.Join(link, "m")}, "is inside the data directory"},
+		{[]string{"backup", dir, dest, "--mirror", other}, "is a data directory"},
+		{[]string{"restore", "offsite:backups", "--dir", fresh}, "Fetch the backups first"},
+		{[]string{"restore", dest, "--dir", "ssh://host/data"}, "is a URL or a remote"},
 		{[]string{"backup", dir}, "it needs two paths, the data and the backup directory"},
 		{[]string{"backup", dir, dest, "--keep", "0"}, "for --keep: it must be a whole number from 1 on"},
 		{[]string{"restore", dest, "--dir", filepath.Join(dest, "new")}, "is inside the backup directory"},
@@ -77,11 +85,28 @@ func TestWrongPlacesOfBackups(t *testing.T) {
 		require.Empty(t, stdout, c.args)
 		require.Contains(t, stderr, c.want, c.args)
 	}
+	succeeds(t, "backup", dir, "2027-01-15T08:00")
 	require.NoDirExists(t, filepath.Join(dir, "a"))
 	require.NoDirExists(t, fresh)
 	for _, untouched := range []string{dir, other, dest} {
 		succeeds(t, "check", untouched)
 	}
+}
+
+func TestBackupSaysWhatItLacksAndKeeps(t *testing.T) {
+	t.Parallel()
+	dir, dest := filled(t), t.TempDir()
+	r := onDisk(t, dir, "--appendonly", "no")
+	out := succeeds(t, "backup", dir, dest)
+	require.Contains(t, out, "note: the server keeps no log")
+	require.Contains(t, out, "may still have data that was erased or deleted. To leave")
+	require.Zero(t, r.stop())
+	r = onDisk(t, dir)
+	require.Equal(t, "+OK", r.dial().do("PURGE"))
+	out = succeeds(t, "backup", dir, dest)
+	require.NotContains(t, out, "note:")
+	require.Contains(t, out, "may still have data that was erased or deleted after 20")
+	require.Zero(t, r.stop())
 }
 
 // The directories of each release were left by a kill. Their backups have every key.

@@ -3,6 +3,7 @@ package program
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
@@ -29,6 +30,7 @@ makes no directory. With --skip-unknown it leaves them out.`,
 		var o backup.RestoreOptions
 		c.flags.Func("generation", "restore generation `N` of a backup directory, and not the newest", positive(&o.Generation))
 		c.flags.BoolVar(&o.AllowLoss, "allow-loss", false, "go on if a result file is damaged in a backup directory")
+		c.flags.BoolVar(&o.Drill, "drill", false, "make a store for a test, whose backups cannot take the place of the real ones")
 		return func() error { return c.restore(*dir, *skip, o) }
 	},
 }
@@ -37,10 +39,18 @@ func (c *toolCall) restore(dir string, skipUnknown bool, o backup.RestoreOptions
 	if dir == "" {
 		return usageError{errors.New("--dir is missing")}
 	}
+	if _, err := os.Stat(c.path); err != nil {
+		if err := refuseRemote(c.words[0], "Fetch the backups first, as with rclone copy REMOTE DIRECTORY"); err != nil {
+			return err
+		}
+	}
+	if err := refuseRemote(dir, "Restore on the machine of the server"); err != nil {
+		return err
+	}
 	dir = filepath.ToSlash(c.p.path(dir))
 	switch {
 	case isBackupDir(c.path):
-		o.FS, o.Dir = vfs.OS(), dir
+		o.FS, o.Dir = vfs.KeepingOwners(), dir
 		return c.restoreGeneration(o)
 	case isDir(c.path):
 		return fmt.Errorf("%s is a directory; give the one snapshot file to restore, or a directory that hapax-server backup has written", c.path)
@@ -50,7 +60,7 @@ func (c *toolCall) restore(dir string, skipUnknown bool, o backup.RestoreOptions
 	if tool.IsRDB(vfs.ReadOnly(), c.path) {
 		return c.restoreRDB(dir, skipUnknown)
 	}
-	info, err := tool.Restore(c.target(), vfs.OS(), dir)
+	info, err := tool.Restore(c.target(), vfs.KeepingOwners(), dir)
 	if err != nil {
 		return wrongPath(err)
 	}
@@ -71,6 +81,10 @@ func (c *toolCall) restoreGeneration(o backup.RestoreOptions) error {
 	}
 	if len(r.Damaged) > 0 || r.Lost() > 0 {
 		fmt.Fprintf(c.p.stdout, c.p.named("DAMAGED: some records are unreadable. Their keys stay, so their operations cannot run again. hapax-server check %s --json lists them\n"), o.Dir)
+	}
+	if r.Unused > 0 && o.Generation == 0 {
+		fmt.Fprintf(c.p.stdout, "note: %s has files of no generation (%d), so a backup or a copy was interrupted. "+
+			"If it is a copy, it may lack a newer generation: finish the copy, and restore again\n", c.path, r.Unused)
 	}
 	_, err = fmt.Fprintf(c.p.stdout, "%s: restored generation %d of %s, as of record %d, from %s\n", o.Dir, r.Number, backup.TimeText(r.TimeMilli), r.LastLSN, c.path)
 	return err

@@ -196,7 +196,7 @@ func TestOtherStoreIsRefused(t *testing.T) {
 	refuses(other, "has the backups of another store")
 	refuses(startOn(t, old, withResults), "but generation 1 in dest already has record")
 	emptied := start(t)
-	require.NoError(t, ReadLast(s.fs, dataDir).write(emptied.fs, dataDir))
+	require.NoError(t, readNotes(s.fs, dataDir, 0, 0).write(emptied.fs, dataDir))
 	refuses(emptied, "ends with record 0")
 
 	other.backUp(d, Options{Adopt: true})
@@ -227,7 +227,7 @@ func TestRestoredStoreContinuesTheGenerations(t *testing.T) {
 func TestForeignFilesAreRefused(t *testing.T) {
 	t.Parallel()
 	s := withTwoFiles(t)
-	for _, name := range []string{"notes.txt", "files/photo.jpg", "generations/1", "MANIFEST"} {
+	for _, name := range []string{"notes.txt", "files/photo.jpg", "files/photo.jpg.partial", "generations/1", "MANIFEST"} {
 		d := newDirectory()
 		write(t, d.FS, path.Join(destDir, name), []byte("mine"))
 		_, err := d.Create(s.store(), Options{Keep: 1})
@@ -236,8 +236,12 @@ func TestForeignFilesAreRefused(t *testing.T) {
 	}
 	d := newDirectory()
 	write(t, d.FS, "dest/files/.nfs0001", []byte("hidden"))
+	for _, name := range []string{"hapax.lock.1a2b3c4d.partial", "files/0123456789abcdef-720.1a2b3c4d.partial", "generations/00000007.partial"} {
+		write(t, d.FS, path.Join(destDir, name), []byte("left by rclone"))
+	}
 	s.backUp(d, Options{Keep: 1})
-	require.Contains(t, names(t, d.FS, destDir, filesDir), ".nfs0001")
+	require.NoError(t, d.FS.Remove("dest/files/.nfs0001"))
+	requireNoLeftovers(t, d)
 }
 
 func TestSecondBackupAtTheSameTime(t *testing.T) {

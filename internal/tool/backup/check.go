@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path"
 	"slices"
 	"time"
 
@@ -19,6 +18,8 @@ type CheckReport struct {
 	Passed      bool                `json:"good"`
 	Generations []CheckedGeneration `json:"generations"` // the newest first
 	Problems    []Problem           `json:"problems,omitempty"`
+
+	next *Generation // that add has got last
 }
 
 // CheckedGeneration describes one generation. If its manifest is damaged, only the number is known.
@@ -29,6 +30,8 @@ type CheckedGeneration struct {
 	LastLSN   journal.LSN `json:"last_lsn"`
 	SizeBytes int64       `json:"bytes"`
 	Lost      int         `json:"unreadable_records"` // already in the store
+	// Superseded says that the next generation is of a restored store, of another one, or has another log.
+	Superseded bool `json:"superseded,omitempty"`
 }
 
 // Problem is one thing that is wrong with a file.
@@ -93,16 +96,17 @@ func (r *CheckReport) add(g listed, faults map[object]error) {
 		return
 	}
 	c := CheckedGeneration{Number: g.number, Intact: true, TimeMilli: g.TimeMilli, LastLSN: g.LastLSN, SizeBytes: g.SizeBytes(), Lost: g.Lost()}
+	c.Superseded, r.next = r.next != nil && !r.next.origin.follows(g.origin), g.Generation
 	for _, o := range g.objects() {
 		if err := faults[o]; err != nil {
 			c.Intact = false
-			r.problem(path.Join(filesDir, o.name()), err.Error(), "run hapax-server backup, which replaces the file if the store still has it. "+
-				"Otherwise put a good copy in its place, or use an intact generation")
+			r.problem(fileName(o), err.Error(), "copy this directory again if it is a copy. "+
+				"Otherwise run hapax-server backup, which replaces the file if the store still has it, or use an intact generation")
 		}
 	}
 	for _, f := range g.results {
 		if f.lost > 0 {
-			r.problem(path.Join(filesDir, f.name()), fmt.Sprintf("%s was already damaged in the store. Unreadable records: %d", resultName(f.id), f.lost),
+			r.problem(fileName(f.object), fmt.Sprintf("%s was already damaged in the store. Unreadable records: %d", resultName(f.id), f.lost),
 				"repair the store: see docs/operating/results.md. The backup has the keys of these records, so their operations cannot run again")
 		}
 	}
@@ -128,6 +132,9 @@ func (r *CheckReport) WriteText(w io.Writer) error {
 		}
 		if b = fmt.Appendf(b, "generation %d: %s", g.Number, state); g.TimeMilli != 0 {
 			b = fmt.Appendf(b, ", %s, as of record %d, %d bytes", TimeText(g.TimeMilli), g.LastLSN, g.SizeBytes)
+		}
+		if g.Superseded {
+			b = append(b, ", the last before a restore or another store or log"...)
 		}
 		b = append(b, '\n')
 	}

@@ -18,8 +18,11 @@ import (
 
 // Options control Create.
 type Options struct {
-	Keep  int  // how many generations stay; 0 keeps all
-	Adopt bool // go on if the newest generation is of another store, or has more records
+	// How many generations stay: the newest ones, and the last of so many days and weeks. Without any of them, all stay.
+	Keep, KeepDaily, KeepWeekly int
+
+	Adopt  bool   // go on if the newest generation is of another store, or has more records
+	Mirror Remote // or nil
 	// SharesDisk says that the backup directory is on the store's disk. A running server then keeps enough free space.
 	SharesDisk bool
 	// Pace is called between small steps if a server uses the store. It may sleep, or be nil.
@@ -29,20 +32,26 @@ type Options struct {
 // Created is the result of Create.
 type Created struct {
 	*Generation
-	Caveat   string // why acknowledged writes may be missing, or ""
-	NewBytes int64
-	Replaced []string // files of the backup directory that were damaged, and are intact again
-	Damaged  []Damage // files of the store
-	Removed  []int    // generations
-	Unlisted []int    // generations whose manifest cannot be read
+	Pruned
+	Caveat      string // why acknowledged writes may be missing, or ""
+	PurgedMilli int64  // it has no data that was removed before this time. 0 if that is not known
+	NewBytes    int64
+	Replaced    []string  // files of the backup directory that were damaged, and are intact again
+	Damaged     []Damage  // files of the store
+	TookOver    bool      // the store now takes the place of the one that it was made from
+	MadeByCopy  int       // a generation that a copy of the data directory may have made, or 0
+	Mirrored    *Mirrored // nil unless a mirror has the generation
+
+	notes notes // for the data directory
 }
 
-// Create adds a generation with the state of the store, and then removes old ones. If only the removal
+// Create adds a generation with the state of the store, and then removes old ones. If only the removal or the mirror
 // fails, Create returns both a result and an error.
 //
 //  1. The store's files are read, verified and named by their contents.
 //  2. The log is written, and then the files of which d has no intact copy. Each is read back.
 //  3. The manifest is written.
+//  4. The mirror gets the files, and then the manifest.
 func (d *Directory) Create(store *Store, o Options) (done *Created, err error) {
 	lock, err := d.lock()
 	if err != nil {
@@ -56,27 +65,16 @@ func (d *Directory) Create(store *Store, o Options) (done *Created, err error) {
 	if c.from, err = store.open(); err != nil {
 		return nil, err
 	}
-	defer c.from.Close()
 	if c.from.inUse {
 		c.to = &Directory{FS: d.FS, Path: d.Path, Progress: d.Progress, pace: o.Pace}
 	}
-	if err := c.survey(); err != nil {
+	err = c.add()
+	c.from.Close() // before the mirror, because the store's removed files take space until then
+	if err != nil {
 		return nil, err
 	}
-	if err := c.refuseOtherStore(); err != nil {
-		return nil, err
-	}
-	if err := c.write(); err != nil {
-		_ = d.sweep(nil) // it only frees space, and err is the error to report
-		return nil, c.explain(err)
-	}
-	if o.Keep > 0 {
-		c.Removed, err = d.prune(o.Keep)
-	}
-	c.Unlisted = slices.DeleteFunc(c.Unlisted, func(number int) bool { return slices.Contains(c.Removed, number) })
-	if err = errors.Join(err, d.sweep(nil)); err != nil {
-		err = fmt.Errorf("generation %d is complete, but old files could not be removed: %w", c.Number, err)
-	}
+	err = errors.Join(c.removeOld(), c.updateMirror())
+	c.notes = c.from.notes.after(c.Generation, o.Mirror == nil || c.Mirrored != nil)
 	return &c.Created, err
 }
 
@@ -84,28 +82,102 @@ func (d *Directory) Create(store *Store, o Options) (done *Created, err error) {
 type creation struct {
 	Options
 	Created
-	from     *source
-	chosen   *selection
-	logBytes int64 // of the records after the snapshot
-	to       *Directory
-	earlier  []*Generation // the newest first
+	from      *source
+	chosen    *selection
+	logBytes  int64 // of the records after the snapshot
+	to        *Directory
+	earlier   []listed // that can be read, the newest first
+	mirror    *mirror  // or nil
+	mirrorErr error    // why the mirror gets nothing
 }
 
+// readEarlier gives the new generation a number that is free in the directory and in the mirror.
 func (c *creation) readEarlier() error {
 	all, err := c.to.generations()
-	c.Generation = &Generation{Number: 1}
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(all, func(g listed) bool { return errors.Is(g.err, errNewer) }); i >= 0 {
+		return fmt.Errorf("%s: %w", path.Join(c.to.Path, manifestName(all[i].number)), errNewer)
+	}
+	c.Generation, c.earlier = &Generation{Number: 1}, readableOf(all)
+	if c.Mirror != nil {
+		c.mirror = &mirror{Remote: c.Mirror}
+		if err := c.mirror.look(); err != nil {
+			c.mirrorErr = fmt.Errorf("the mirror %s cannot be read: %w", c.Mirror, err)
+		}
+		all = append(all, c.mirror.all...)
+	}
 	for _, g := range all {
 		c.Number = max(c.Number, g.number+1)
-		switch {
-		case errors.Is(g.err, errNewer):
-			return fmt.Errorf("%s: %w", path.Join(c.to.Path, manifestName(g.number)), g.err)
-		case g.err != nil:
-			c.Unlisted = append(c.Unlisted, g.number)
-		default:
-			c.earlier = append(c.earlier, g.Generation)
-		}
 	}
-	return err
+	return nil
+}
+
+// add does the steps 1 to 3.
+func (c *creation) add() error {
+	if err := c.survey(); err != nil {
+		return err
+	}
+	if err := c.admit(c.to.Path, c.earlier); err != nil {
+		return err
+	}
+	if c.MadeByCopy = c.madeByCopy(c.earlier); c.mirror != nil && c.mirrorErr == nil {
+		there := readableOf(c.mirror.all)
+		c.mirrorErr, c.MadeByCopy = c.admit(c.Mirror.String(), there), max(c.MadeByCopy, c.madeByCopy(there))
+	}
+	// Trouble with the mirror does not stop the local backups. But on a new machine, only the mirror knows the right store.
+	if c.mirrorErr != nil && len(c.earlier) == 0 {
+		return c.mirrorErr
+	}
+	err := c.write()
+	if vfs.IsNoSpace(err) && c.freeSpace() {
+		err = c.write()
+	}
+	if err != nil {
+		_ = c.to.sweep(nil) // it only frees space, and err is the error to report
+		return c.explain(err)
+	}
+	return nil
+}
+
+// freeSpace removes now what would be removed after the backup. It reports whether that was anything.
+func (c *creation) freeSpace() bool {
+	all, err := c.to.inventory()
+	if err != nil {
+		return false
+	}
+	files := verified{c.to, map[object]bool{}, nil}
+	old, _ := c.planFor(c.Generation, all, func(g listed) bool { return g.whole && !slices.ContainsFunc(g.objects(), files.lacks) })
+	c.Removed, _ = c.to.prune(old, c.objects()) // the next write fails again if this has not helped
+	return len(c.Removed) > 0
+}
+
+func (c *creation) removeOld() error {
+	all, err := c.to.inventory()
+	if err == nil {
+		early := c.Removed
+		c.Pruned, _ = c.plan(all)
+		c.Removed, err = c.to.prune(c.Removed, nil)
+		c.Removed = append(early, c.Removed...)
+	}
+	if err != nil {
+		return fmt.Errorf("generation %d is complete, but old files could not be removed: %w", c.Number, err)
+	}
+	return nil
+}
+
+func (c *creation) updateMirror() error {
+	if c.mirror != nil && c.mirrorErr == nil {
+		c.Mirrored, c.mirrorErr = c.mirror.update(c.to, c.Generation, &c.Options)
+	}
+	switch {
+	case c.mirrorErr == nil:
+		return nil
+	case c.Mirrored != nil:
+		return fmt.Errorf("%s has generation %d, but old files could not be removed there: %w", c.Mirror, c.Number, c.mirrorErr)
+	}
+	return fmt.Errorf("generation %d is in %s, but not in its mirror: %w", c.Number, c.to.Path, c.mirrorErr)
 }
 
 func (c *creation) survey() (err error) {
@@ -113,7 +185,7 @@ func (c *creation) survey() (err error) {
 	if c.chosen, err = s.choose(); err != nil {
 		return err
 	}
-	c.Damaged, c.Caveat = s.damaged, c.from.caveat
+	c.Damaged, c.Caveat, c.PurgedMilli = s.damaged, c.from.caveat, c.from.purgedMilli
 	c.origin, c.snapshot = c.from.origin(&c.chosen.info), c.chosen.file.object
 	for _, f := range c.chosen.results {
 		c.results = append(c.results, f.resultFile)
@@ -121,102 +193,30 @@ func (c *creation) survey() (err error) {
 			c.Damaged[i].GoodCopy = f.path
 		}
 	}
-	return nil
-}
-
-// continues reports whether both have the same log, or are nodes of the same cluster.
-func (o origin) continues(before origin) bool {
-	return o.log != 0 && o.log == before.log || o.cluster != 0 && o.cluster == before.cluster
-}
-
-const adoptAdvice = "No generation was added or removed. Use another directory. " +
-	"With --adopt, this store continues the generations there, and --keep removes the earlier ones"
-
-// refuseOtherStore and refuseOlderStore protect the generations from a timer. After a disk was lost, it would replace
-// them by backups of an empty store.
-func (c *creation) refuseOtherStore() error {
-	if c.Adopt || len(c.earlier) == 0 || c.origin.store == c.earlier[0].origin.store || c.origin.continues(c.earlier[0].origin) {
-		return nil
-	}
-	return fmt.Errorf("%s has the backups of another store than %s. %s", c.to.Path, c.from.dir, adoptAdvice)
-}
-
-func (c *creation) refuseOlderStore() error {
-	if c.Adopt || len(c.earlier) == 0 {
-		return nil
-	}
-	newest := c.earlier[0]
-	if justRestored := c.from.last.restored && !c.origin.continues(newest.origin); justRestored || c.LastLSN >= newest.LastLSN {
-		return nil
-	}
-	return fmt.Errorf("%s ends with record %d, but generation %d in %s already has record %d. %s",
-		c.from.dir, c.LastLSN, newest.Number, c.to.Path, newest.LastLSN, adoptAdvice)
-}
-
-func (c *creation) explain(err error) error {
-	if !vfs.IsNoSpace(err) {
-		return err
-	}
-	return fmt.Errorf("%s is full: %w. The earlier generations are whole. Free some space, or delete the oldest manifests in %s, and try again",
-		c.to.Path, err, path.Join(c.to.Path, generationsDir))
-}
-
-func (c *creation) write() error {
-	// What an interrupted backup has left is used again, or makes room.
-	if err := c.to.sweep(c.objects()); err != nil {
-		return err
-	}
-	if err := c.writeLog(); err != nil {
-		return err
-	}
-	if err := c.refuseOlderStore(); err != nil {
-		return err
-	}
-	if err := c.copyFiles(c.chosen.files()); err != nil {
+	if err := c.surveyLog(); err != nil {
 		return err
 	}
 	if c.TimeMilli = c.from.beganMilli; c.Caveat != "" {
 		c.TimeMilli = min(c.TimeMilli, c.lastT) // so the metric shows how old the data is
 	}
-	return c.to.publish(c.Generation)
+	return nil
 }
 
-func (c *creation) writeLog() error {
-	w := newLogWriter(func(part []byte) error {
-		o, _ := contentIn(part).identify(io.Discard) // it is in memory
-		c.log = append(c.log, o)
-		if has, err := c.has(o, c.to.silentMeter()); has || err != nil {
-			return err
-		}
-		return c.add(o, contentIn(part))
-	})
-	after := c.chosen.info.LastLSN
-	c.LastLSN, c.lastT = after, max(c.chosen.info.LastT, c.from.manifest.ReachT)
-	err := c.from.readLog(c.chosen.base, func(f *wal.Found) error {
-		c.LastLSN, c.lastT, c.logBytes = f.LSN, max(c.lastT, f.TMilli), c.logBytes+int64(len(f.Payload))
-		return w.add(f)
-	})
-	if err == nil {
-		err = w.flush()
-	}
-	if err != nil {
-		return err
-	}
-	return c.verifyLog(after)
-}
-
-// verifyLog decodes what was written. Only then is it known which keys still lack their record.
-func (c *creation) verifyLog(after journal.LSN) error {
+// surveyLog finds the last record. Only then is it known which keys still lack their record.
+func (c *creation) surveyLog() error {
 	var record op.Op
 	lost := &c.chosen.lost
-	err := c.to.readLog(c.Generation, after, c.to.silentMeter(), func(part *wal.Entry) error {
-		return part.Each(func(lsn journal.LSN, _ int64, payload []byte) error {
-			if err := op.Decode(payload, &record); err != nil {
-				return fmt.Errorf("record %d of the store's log: %w", lsn, err)
-			}
-			lost.Follow(&record)
-			return nil
-		})
+	c.LastLSN, c.lastT = c.chosen.info.LastLSN, max(c.chosen.info.LastT, c.from.manifest.ReachT)
+	m := c.to.silentMeter()
+	err := c.from.readLog(c.chosen.base, func(f *wal.Found) error {
+		c.LastLSN, c.lastT, c.logBytes = f.LSN, max(c.lastT, f.TMilli), c.logBytes+int64(len(f.Payload))
+		if err := op.Decode(f.Payload, &record); err != nil {
+			return fmt.Errorf("record %d of the store's log: %w", f.LSN, err)
+		}
+		if lost.Follow(&record); f.LSN%recordsPerTick == 0 {
+			m.tick()
+		}
+		return nil
 	})
 	for i := range c.results {
 		f := &c.results[i]
@@ -225,10 +225,69 @@ func (c *creation) verifyLog(after journal.LSN) error {
 			c.Damaged = append(c.Damaged, Damage{File: resultName(f.id), Reason: "the log changed records while this file was damaged"})
 		}
 	}
+	if lost.Count(placeholders) > 0 {
+		c.Damaged = append(c.Damaged, Damage{File: placeholders, Reason: "records were unreadable when SAVE wrote the file from which this store was restored"})
+	}
 	for i := range c.Damaged {
 		c.Damaged[i].Cost = lost.Describe(c.Damaged[i].File)
 	}
 	return err
+}
+
+const recordsPerTick = 1024
+
+func (c *creation) explain(err error) error {
+	if !vfs.IsNoSpace(err) {
+		return err
+	}
+	earlier := "The earlier generations are whole"
+	if len(c.Removed) > 0 {
+		earlier = fmt.Sprintf("It did not help to remove the generations %v. The others are whole", c.Removed)
+	}
+	return fmt.Errorf("%s is full: %w. %s. Free some space, or run this again with a smaller --keep", c.to.Path, err, earlier)
+}
+
+func (c *creation) write() error {
+	// What an interrupted backup has left is used again, or is removed.
+	if err := c.to.sweep(c.objects()); err != nil {
+		return err
+	}
+	if err := c.writeLog(); err != nil {
+		return err
+	}
+	if err := c.copyFiles(c.chosen.files()); err != nil {
+		return err
+	}
+	return c.to.publish(c.Generation)
+}
+
+// writeLog also decodes what it has written.
+func (c *creation) writeLog() error {
+	c.log = nil
+	w := newLogWriter(func(part []byte) error {
+		o, _ := contentIn(part).identify(io.Discard) // it is in memory
+		c.log = append(c.log, o)
+		if has, err := c.has(o, c.to.silentMeter()); has || err != nil {
+			return err
+		}
+		return c.put(o, contentIn(part))
+	})
+	err := c.from.readLog(c.chosen.base, func(f *wal.Found) error {
+		if f.LSN > c.LastLSN { // the log of a busy server may have had no clean end to pin
+			return nil
+		}
+		return w.add(f)
+	})
+	if err == nil {
+		err = w.flush()
+	}
+	if err != nil {
+		return err
+	}
+	var record op.Op
+	return c.to.readLog(c.Generation, c.chosen.info.LastLSN, c.to.silentMeter(), func(part *wal.Entry) error {
+		return part.Each(func(_ journal.LSN, _ int64, payload []byte) error { return op.Decode(payload, &record) })
+	})
 }
 
 // copyFiles reads the copies that are there already. Otherwise one damaged copy would spoil all later generations.
@@ -243,11 +302,11 @@ func (c *creation) copyFiles(files []storeFile) error {
 		}
 	}
 	copying.totalBytes = sizeOf(lacking)
-	if err := c.leaveRoom(copying.totalBytes); err != nil {
+	if err := c.leaveSpace(copying.totalBytes); err != nil {
 		return err
 	}
 	for _, f := range lacking {
-		if err := c.add(f.object, contentOf(f.fs, f.path, copying)); err != nil {
+		if err := c.put(f.object, contentOf(f.fs, f.path, copying)); err != nil {
 			return err
 		}
 	}
@@ -260,26 +319,29 @@ func (c *creation) has(o object, m *meter) (bool, error) {
 	if err := tool.EnvironmentError(err); err != nil {
 		return false, err
 	}
-	if err != nil && (!errors.Is(err, errMissing) || c.wasWritten(o)) {
-		c.Replaced = append(c.Replaced, path.Join(filesDir, o.name()))
+	if err != nil && (!errors.Is(err, errMissing) || c.wasWritten(o)) && !slices.Contains(c.Replaced, fileName(o)) {
+		c.Replaced = append(c.Replaced, fileName(o))
 	}
 	return err == nil, nil
 }
 
 func (c *creation) wasWritten(o object) bool {
-	return slices.ContainsFunc(c.earlier, func(g *Generation) bool { return slices.Contains(g.objects(), o) })
+	return slices.ContainsFunc(c.earlier, func(g listed) bool { return slices.Contains(g.objects(), o) })
 }
 
-func (c *creation) add(o object, from content) error {
-	if err := c.leaveRoom(o.sizeBytes); err != nil {
+func (c *creation) put(o object, from content) error {
+	if err := c.leaveSpace(o.sizeBytes); err != nil {
 		return err
 	}
-	c.NewBytes += o.sizeBytes
-	return c.to.put(c.to.pathOf(o), o, from)
+	err := c.to.put(c.to.pathOf(o), o, from)
+	if err == nil {
+		c.NewBytes += o.sizeBytes
+	}
+	return err
 }
 
-// leaveRoom returns an error if the backup would take space that the server needs.
-func (c *creation) leaveRoom(sizeBytes int64) error {
+// leaveSpace returns an error if the backup would take space that the server needs.
+func (c *creation) leaveSpace(sizeBytes int64) error {
 	if !c.SharesDisk || !c.from.inUse || sizeBytes == 0 {
 		return nil
 	}

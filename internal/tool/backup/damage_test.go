@@ -12,6 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
 const firstResults = dataDir + "/results/res-00000001.hres"
@@ -26,7 +27,7 @@ var damages = map[string]func(t *testing.T, fs vfs.FS, name string){
 func TestNextBackupReplacesADamagedCopy(t *testing.T) {
 	t.Parallel()
 	s := withTwoFiles(t)
-	for _, damage := range damages {
+	for kind, damage := range damages {
 		for i := range 4 {
 			d := newDirectory()
 			first, want := s.backUp(d, Options{})
@@ -38,7 +39,12 @@ func TestNextBackupReplacesADamagedCopy(t *testing.T) {
 			require.Contains(t, text, "DAMAGED: files/"+o.name())
 			fs := vfstest.NewMem()
 			_, err := d.Restore(RestoreOptions{FS: fs, Dir: dataDir})
-			require.ErrorContains(t, err, "generation 1 is damaged: "+d.pathOf(o))
+			if require.ErrorContains(t, err, "If dest is a copy, copy it again"); kind == "flipped" {
+				require.ErrorContains(t, err, "generation 1 is damaged: "+d.pathOf(o))
+			} else {
+				require.ErrorContains(t, err, "generation 1 is incomplete: "+d.pathOf(o)+" is missing or too short")
+				require.NotRegexp(t, "checksum|allow-loss", err.Error())
+			}
 			_, err = tryStart(t, fs)
 			require.ErrorContains(t, err, "a restore into this directory has not finished")
 
@@ -63,6 +69,35 @@ func TestRestoreGoesOnAfterDamageIfAllowed(t *testing.T) {
 		want["order:0"] = unreadable
 		require.Equal(t, want, startOn(t, fs, withResults).results(want))
 	}
+}
+
+func TestCopyThatLacksTheNewestManifest(t *testing.T) {
+	t.Parallel()
+	s, d := withTwoFiles(t), newDirectory()
+	s.backUp(d, Options{})
+	s.pay(1)
+	s.backUp(d, Options{})
+	second := path.Join(destDir, manifestName(2))
+	require.NoError(t, d.FS.Rename(second, second+".1a2b3c4d.partial"))
+	_, err := d.Restore(RestoreOptions{FS: vfstest.NewMem(), Dir: dataDir})
+	require.ErrorContains(t, err, "the copy of generation 2 to dest has not finished")
+	restored(t, d, 1)
+	require.NoError(t, d.FS.Remove(second+".1a2b3c4d.partial"))
+	r, err := d.Restore(RestoreOptions{FS: vfstest.NewMem(), Dir: dataDir})
+	require.NoError(t, err)
+	require.Equal(t, 1, r.Unused)
+}
+
+func TestPlaceholdersAreReported(t *testing.T) {
+	t.Parallel()
+	s := start(t, withoutLog)
+	s.on("order", func(tx *shard.Tx, k *shard.Key) {
+		require.NoError(t, tx.Put(k, shard.Value{Bytes: results.Placeholder(results.Idem)}))
+	})
+	s.commit()
+	s.checkpoint()
+	made, _ := s.backUp(newDirectory(), Options{})
+	require.Equal(t, `1 record cannot be read, such as "order"`, made.Damaged[0].Cost)
 }
 
 func TestDamagedManifest(t *testing.T) {

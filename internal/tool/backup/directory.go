@@ -71,7 +71,12 @@ func list(fsys vfs.FS, dir string) ([]string, error) {
 type listed struct {
 	number int
 	*Generation
-	err error // why Generation is nil
+	err   error // why Generation is nil
+	whole bool  // all its files are there, with their sizes. generations does not find that out
+}
+
+func readableOf(all []listed) []listed {
+	return slices.DeleteFunc(slices.Clone(all), func(g listed) bool { return g.err != nil })
 }
 
 // generations reads all manifests, the newest first.
@@ -83,7 +88,7 @@ func (d *Directory) generations() (all []listed, err error) {
 			if err := tool.EnvironmentError(err); err != nil {
 				return nil, err
 			}
-			all = append(all, listed{number, g, err})
+			all = append(all, listed{number: number, Generation: g, err: err})
 		}
 	}
 	slices.SortFunc(all, func(a, b listed) int { return b.number - a.number })
@@ -95,11 +100,42 @@ func (d *Directory) readManifest(number int) (*Generation, error) {
 	if err != nil {
 		return nil, err
 	}
-	g, err := parseGeneration(string(text))
-	if err == nil && g.Number != number {
-		return nil, fmt.Errorf("this is the manifest of generation %d", g.Number)
+	return parseManifest(number, text)
+}
+
+// inventory is generations, and finds out which are whole.
+func (d *Directory) inventory() ([]listed, error) {
+	all, err := d.generations()
+	missing := map[object]bool{}
+	for o := range neededBy(readableOf(all)) {
+		sizeBytes, err := d.sizeOf(o)
+		if err := tool.EnvironmentError(err); err != nil {
+			return nil, err
+		}
+		missing[o] = err != nil || sizeBytes != o.sizeBytes
 	}
-	return g, err
+	for i, g := range all {
+		all[i].whole = g.err == nil && !slices.ContainsFunc(g.objects(), func(o object) bool { return missing[o] })
+	}
+	return all, err
+}
+
+func (d *Directory) sizeOf(o object) (int64, error) {
+	f, err := d.FS.OpenRead(d.pathOf(o))
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close() // only read from
+	return f.Size()
+}
+
+// NewestMilli returns the time of the newest generation, or 0.
+func (d *Directory) NewestMilli() int64 {
+	all, _ := d.generations() // whoever reads them next reports the error
+	for _, g := range readableOf(all) {
+		return g.TimeMilli
+	}
+	return 0
 }
 
 // lock makes d ready for writing. It changes nothing in a directory that has files of others.
@@ -132,7 +168,7 @@ func (d *Directory) refuseForeign() error {
 			return err
 		}
 		for _, name := range names {
-			if !strings.HasPrefix(name, ".") && !belongsIn(dir, name) {
+			if !strings.HasPrefix(name, ".") && !belongsIn(dir, name) && !isPartial(dir, name) {
 				return fmt.Errorf("%s has %s, which is no part of a backup. Nothing was changed. "+
 					"Give the backups a directory of their own", d.Path, path.Join(dir, name))
 			}
@@ -151,6 +187,13 @@ func belongsIn(dir, name string) (ok bool) {
 		return slices.Contains([]string{generationsDir, filesDir, datadir.LockName, "lost+found"}, name)
 	}
 	return ok || name == incomingName
+}
+
+// isPartial reports whether name is what a program that copies backups has left of a file, as rclone's 00000007.1a2b3c4d.partial.
+func isPartial(dir, name string) bool {
+	own, _, _ := strings.Cut(name, ".")
+	return slices.Contains([]string{".partial", ".part", ".filepart"}, path.Ext(name)) &&
+		(belongsIn(dir, own) || dir == "." && strings.HasPrefix(name, datadir.LockName))
 }
 
 // verify returns why d has no intact copy of o, or nil.
@@ -184,56 +227,47 @@ func (d *Directory) publish(g *Generation) error {
 	return d.FS.SyncDir(path.Join(d.Path, generationsDir))
 }
 
-// prune removes the manifests before the newest keep intact ones. It returns their numbers.
-func (d *Directory) prune(keep int) (removed []int, err error) {
-	all, err := d.generations()
-	if err != nil {
-		return nil, err
-	}
-	for ; len(all) > 0 && keep > 0; all = all[1:] {
-		if all[0].err == nil {
-			keep--
-		}
-	}
-	for _, g := range slices.Backward(all) {
-		if err := d.FS.Remove(path.Join(d.Path, manifestName(g.number))); err != nil {
+// prune removes these generations, and then their files, unless the caller needs them. It returns those that it has removed.
+func (d *Directory) prune(numbers []int, needed []object) (removed []int, err error) {
+	for _, number := range numbers {
+		if err := d.FS.Remove(path.Join(d.Path, manifestName(number))); err != nil {
 			return removed, err
 		}
-		removed = append(removed, g.number)
+		removed = append(removed, number)
 	}
-	return removed, nil
+	return removed, d.sweep(needed)
 }
 
-// sweep removes the files that neither a generation nor the caller needs. While a manifest cannot be read, it
-// removes only unfinished files, because that generation may need any other.
+// sweep removes unfinished files, and the files that neither a generation nor the caller needs.
 func (d *Directory) sweep(needed []object) error {
 	// Otherwise a power cut could bring back a manifest whose files are gone.
 	if err := d.FS.SyncDir(path.Join(d.Path, generationsDir)); err != nil {
 		return err
 	}
-	for _, dir := range []string{generationsDir, filesDir} {
-		if err := d.FS.Remove(path.Join(d.Path, dir, incomingName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
 	all, err := d.generations()
-	if err != nil || slices.ContainsFunc(all, func(g listed) bool { return g.err != nil }) {
+	if err != nil {
 		return err
 	}
-	used := map[object]bool{}
+	used := neededBy(all)
 	for _, o := range needed {
-		used[o] = true
-	}
-	for _, g := range all {
-		for _, o := range g.objects() {
+		if used != nil {
 			used[o] = true
 		}
 	}
-	names, err := d.FS.List(path.Join(d.Path, filesDir))
-	for _, name := range names {
-		if o, ok := parseObjectName(name); ok && !used[o] {
-			err = errors.Join(err, d.FS.Remove(d.pathOf(o)))
+	for _, dir := range []string{generationsDir, filesDir} {
+		names, failed := d.FS.List(path.Join(d.Path, dir))
+		err = errors.Join(err, failed)
+		for _, name := range names {
+			if name == incomingName || isLeftover(dir, name, used) {
+				err = errors.Join(err, d.FS.Remove(path.Join(d.Path, dir, name)))
+			}
 		}
 	}
 	return err
+}
+
+// isLeftover reports whether nobody needs a file. needed is the result of neededBy.
+func isLeftover(dir, name string, needed map[object]bool) bool {
+	o, isObject := parseObjectName(name)
+	return isPartial(dir, name) || isObject && dir == filesDir && needed != nil && !needed[o]
 }

@@ -4,7 +4,7 @@
 // What it promises: A generation exists only after all its files are durable and were read back. After a crash
 // or an error at any moment, every generation that is still listed is whole.
 //
-// What it never does: change a file of the store, remove a file that it has not written, or read a clock.
+// What it never does: change a file of the store, remove a file that is no part of a backup, or read a clock.
 //
 // docs/format/backup.md describes the files.
 package backup
@@ -30,13 +30,6 @@ type Generation struct {
 	snapshot object // zero if the log begins with the first record
 	results  []resultFile
 	log      []object // the records after the snapshot, in order
-}
-
-// origin tells stores apart. A field is 0 if the store has no such id.
-type origin struct {
-	store   uint64 // stays the same after a restore, see Last
-	log     uint64
-	cluster uint64
 }
 
 // resultFile is a result file that the snapshot refers to.
@@ -102,8 +95,17 @@ func withChecksum(text []byte) []byte { return fmt.Appendf(text, "xxhash %016x\n
 
 var (
 	errNewer    = errors.New("a newer version of Hapax wrote it, so use that version")
-	errManifest = errors.New("the manifest does not match its checksum")
+	errManifest = errors.New("the manifest is incomplete, or does not match its checksum")
 )
+
+// parseManifest is parseGeneration for the file of this number.
+func parseManifest(number int, text []byte) (*Generation, error) {
+	g, err := parseGeneration(string(text))
+	if err == nil && g.Number != number {
+		return nil, fmt.Errorf("this is the manifest of generation %d", g.Number)
+	}
+	return g, err
+}
 
 // parseGeneration ignores the errors of single lines, because the comparison at its end finds them all.
 func parseGeneration(text string) (*Generation, error) {

@@ -158,7 +158,7 @@ func (s *server) backUp(d *Directory, o Options) (*Created, map[string]string) {
 	s.t.Helper()
 	made, err := d.Create(s.store(), o)
 	require.NoError(s.t, err)
-	require.NoError(s.t, made.NoteIn(s.fs, dataDir))
+	require.NoError(s.t, made.NoteIn(s.fs, dataDir, nil))
 	return made, maps.Clone(s.paid)
 }
 

@@ -4,8 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"math/rand/v2"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -22,42 +25,54 @@ type RestoreOptions struct {
 	Dir        string // the new data directory
 	Generation int    // 0 is the newest
 	AllowLoss  bool   // go on if a result file is damaged in the backup directory
+	Drill      bool   // the new store may never continue the backups of the old one
 }
 
 // Restored is the result of Restore.
 type Restored struct {
 	*Generation
 	Damaged []string // result files whose copy in the backup directory was damaged
+	Unused  int      // files that no generation needs. They may be of a newer one, whose manifest a copy lacks
 }
 
-// Restore makes the data directory of a standalone server from one generation, also from that of a node. The log
-// gets a new id. T and the fences continue after those of the backup (I10).
+// Restore makes the data directory of a standalone server from one generation, also from that of a node. The store and
+// the log get new ids. T and the fences continue after those of the backup (I10).
 //
 // Until the last step, the directory has a manifest that no server accepts. Otherwise a server would take a part
 // of the log for the whole store. That manifest also lets the next Restore remove what this one has left.
 func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
-	g, err := d.choose(o.Generation)
+	all, err := d.generations()
 	if err != nil {
 		return nil, err
 	}
-	r := &restore{RestoreOptions: o, from: d, meter: d.meter("restoring", g.SizeBytes()), Restored: Restored{Generation: g}}
+	g, err := d.choose(all, o.Generation)
+	if err != nil {
+		return nil, err
+	}
+	r := &restore{RestoreOptions: o, from: d, meter: d.meter("restoring", g.SizeBytes()), Restored: Restored{Generation: g, Unused: d.countUnused(all)}}
+	r.notes.last = Last{TimeMilli: g.TimeMilli, store: rand.Uint64() | 1}
+	if newest := readableOf(all)[0]; !o.Drill {
+		r.notes.history.restored = restorePoint{newest.origin, newest.TimeMilli}
+	}
 	lock, err := r.claim()
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	if err = r.write(); errors.As(err, new(*damageError)) {
-		err = fmt.Errorf("generation %d is damaged: %w. hapax-server check %s lists the intact generations. Choose one with --generation", g.Number, err, d.Path)
+		err = fmt.Errorf("generation %d is damaged: %w. %s", g.Number, err, d.advice())
 	}
 	return &r.Restored, err
 }
 
+// advice begins with the usual cause. An older generation or --allow-loss would give up records that the original has.
+func (d *Directory) advice() string {
+	return fmt.Sprintf("If %[1]s is a copy, copy it again until that succeeds, and then run restore again. "+
+		"Otherwise hapax-server check %[1]s lists the intact generations. Choose one with --generation", d.Path)
+}
+
 // choose never takes an older generation by itself, because more operations could then run again.
-func (d *Directory) choose(number int) (*Generation, error) {
-	all, err := d.generations()
-	if err != nil {
-		return nil, err
-	}
+func (d *Directory) choose(all []listed, number int) (*Generation, error) {
 	i := slices.IndexFunc(all, func(g listed) bool { return g.number == number || number == 0 })
 	switch {
 	case len(all) == 0:
@@ -65,10 +80,27 @@ func (d *Directory) choose(number int) (*Generation, error) {
 	case i < 0:
 		return nil, fmt.Errorf("%s has no generation %d. The oldest is %d, and the newest is %d", d.Path, number, all[len(all)-1].number, all[0].number)
 	case all[i].err != nil:
-		return nil, fmt.Errorf("%s: %w. hapax-server check %s lists the intact generations. Choose one with --generation",
-			path.Join(d.Path, manifestName(all[i].number)), all[i].err, d.Path)
+		return nil, fmt.Errorf("%s: %w. %s", path.Join(d.Path, manifestName(all[i].number)), all[i].err, d.advice())
 	}
-	return all[i].Generation, nil
+	names, err := d.FS.List(path.Join(d.Path, generationsDir))
+	for _, name := range names {
+		own, _, _ := strings.Cut(name, ".")
+		if later, _ := parseGenerationName(own); number == 0 && later > all[i].number && isPartial(generationsDir, name) {
+			return nil, fmt.Errorf("the copy of generation %d to %s has not finished. %s", later, d.Path, d.advice())
+		}
+	}
+	return all[i].Generation, err
+}
+
+func (d *Directory) countUnused(all []listed) (n int) {
+	needed := neededBy(all)
+	names, _ := d.FS.List(path.Join(d.Path, filesDir)) // whoever reads a file gets this error
+	for _, name := range names {
+		if isLeftover(filesDir, name, needed) {
+			n++
+		}
+	}
+	return n
 }
 
 // restore is the state of one Restore.
@@ -77,6 +109,7 @@ type restore struct {
 	Restored Restored
 	from     *Directory
 	meter    *meter
+	notes    notes
 }
 
 var storeDirs = []string{datadir.SnapshotDir, results.DirName, datadir.WALDir}
@@ -97,10 +130,7 @@ func (r *restore) claim() (io.Closer, error) {
 		return nil, err
 	}
 	if err = r.refuseOthers(); err == nil { // again, now that we hold the lock
-		err = vfs.Replace(r.FS, path.Join(r.Dir, datadir.ManifestName), func(f vfs.File) error {
-			_, err := f.WriteAt([]byte(datadir.UnfinishedRestore), 0)
-			return err
-		})
+		err = writeText(r.FS, path.Join(r.Dir, datadir.ManifestName), []byte(datadir.UnfinishedRestore))
 	}
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -136,6 +166,9 @@ func (r *restore) write() error {
 	if err := r.clear(); err != nil {
 		return err
 	}
+	if err := r.refuseUnfinishedCopy(); err != nil {
+		return err
+	}
 	var after journal.LSN
 	if g.snapshot != (object{}) {
 		ref, err := r.copySnapshot(g.snapshot)
@@ -154,10 +187,29 @@ func (r *restore) write() error {
 	if err := r.syncDirs(); err != nil {
 		return err
 	}
-	if err := (Last{TimeMilli: g.TimeMilli, store: g.origin.store, restored: true}).write(r.FS, r.Dir); err != nil {
+	if err := r.notes.write(r.FS, r.Dir); err != nil {
 		return err
 	}
 	return m.Write(r.FS, r.Dir)
+}
+
+// refuseUnfinishedCopy finds missing files before anything is copied.
+func (r *restore) refuseUnfinishedCopy() error {
+	g := *r.Restored.Generation
+	if r.AllowLoss {
+		g.results = nil
+	}
+	var lacking []string
+	for _, o := range g.objects() {
+		if sizeBytes, err := r.from.sizeOf(o); errors.Is(err, fs.ErrNotExist) || err == nil && sizeBytes < o.sizeBytes {
+			lacking = append(lacking, r.from.pathOf(o))
+		}
+	}
+	if len(lacking) == 0 {
+		return nil
+	}
+	return fmt.Errorf("generation %d is incomplete: %s is missing or too short (%d of %d files are). %s",
+		g.Number, lacking[0], len(lacking), len(r.Restored.objects()), r.from.advice())
 }
 
 func (r *restore) syncDirs() error {
@@ -209,7 +261,7 @@ func (r *restore) copyResults(files []resultFile) error {
 		case damaged && r.AllowLoss:
 			r.Restored.Damaged = append(r.Restored.Damaged, name)
 		case damaged:
-			return fmt.Errorf("%w. It is a result file, so --allow-loss restores all keys and all other records", err)
+			return fmt.Errorf("%w (a result file: if no copy of it is intact, --allow-loss restores all keys and all other records)", err)
 		case err != nil:
 			return err
 		}

@@ -6,12 +6,9 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
-	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -29,16 +26,17 @@ type Store struct {
 // source is the pinned files of a store.
 type source struct {
 	*datadir.PinnedSet
-	dir        string
-	manifest   datadir.Manifest
-	last       Last
-	inUse      bool
-	beganMilli int64
-	caveat     string // why writes before beganMilli may be missing, or ""
+	dir      string
+	manifest datadir.Manifest
+	notes
+	purgedMilli int64
+	inUse       bool
+	beganMilli  int64
+	caveat      string // why writes before beganMilli may be missing, or ""
 }
 
 func (s *Store) open() (*source, error) {
-	beganMilli := s.NowMilli()
+	beganMilli, unlogged := s.NowMilli(), s.isLocked(datadir.NoLogLockName)
 	src, err := s.pin(beganMilli)
 	switch {
 	case err != nil:
@@ -47,27 +45,44 @@ func (s *Store) open() (*source, error) {
 		return s.catchUp(src)
 	case src.ofNode():
 		src.caveat = "this node of a cluster may lack writes that the other nodes have"
-	case src.inUse && src.manifest.LogID == 0 && len(src.manifest.Snapshots) > 0:
-		src.caveat = "the server keeps no log, so this backup has only its last snapshot. Run SAVE before each backup"
+	case unlogged || src.inUse && src.manifest.LogID == 0 && len(src.manifest.Snapshots) > 0:
+		src.caveat = "the server keeps no log, so this backup lacks the writes since the server's start or its last snapshot. Run SAVE before each backup"
 	}
 	return src, nil
 }
 
 func (s *Store) pin(beganMilli int64) (*source, error) {
+	purgedMilli := s.purgedMilli() // a purge that ends after the pin says nothing about the pinned files
 	set, err := datadir.Pin(s.FS, s.Dir)
 	if err != nil {
 		return nil, err
 	}
-	src := &source{PinnedSet: set, dir: s.Dir, manifest: *cmp.Or(set.Manifest, &datadir.Manifest{}), last: ReadLast(s.FS, s.Dir), beganMilli: beganMilli}
-	lock, err := s.FS.Lock(path.Join(s.Dir, datadir.LockName))
-	if src.inUse = errors.Is(err, vfs.ErrLocked); err == nil {
-		_ = lock.Close() // at once, so that a server can start
+	m := cmp.Or(set.Manifest, &datadir.Manifest{})
+	src := &source{
+		PinnedSet: set, dir: s.Dir, manifest: *m, notes: readNotes(s.FS, s.Dir, m.LogID, beganMilli),
+		purgedMilli: purgedMilli, beganMilli: beganMilli, inUse: s.isLocked(datadir.LockName),
 	}
 	if err := src.refuseIncomplete(); err != nil {
 		set.Close()
 		return nil, err
 	}
 	return src, nil
+}
+
+func (s *Store) isLocked(name string) bool {
+	lock, err := s.FS.Lock(path.Join(s.Dir, name))
+	if err == nil {
+		_ = lock.Close() // at once, so that a server can start
+	}
+	return errors.Is(err, vfs.ErrLocked)
+}
+
+// purgedMilli returns 0 if the store has no such time.
+func (s *Store) purgedMilli() (milli int64) {
+	const maxBytes = 32
+	text, _ := vfs.ReadSmall(s.FS, path.Join(s.Dir, datadir.PurgedName), maxBytes)
+	_, _ = fmt.Sscan(string(text), &milli)
+	return milli
 }
 
 func (s *source) ofNode() bool { return s.manifest.Identity != datadir.Identity{} }
@@ -120,15 +135,6 @@ func (s *Store) catchUp(src *source) (*source, error) {
 		}
 	}
 	return src, nil
-}
-
-// origin returns the ids of the store. A store without a log has none, so it gets one from its snapshot.
-func (s *source) origin(info *snapshot.Info) origin {
-	o := origin{log: s.manifest.LogID, cluster: s.manifest.Identity.Cluster}
-	if o.store = cmp.Or(s.last.store, o.cluster, o.log); o.store == 0 {
-		o.store = xxhash.Sum64(fmt.Append(nil, info.HashSecrets))
-	}
-	return o
 }
 
 // bases returns the snapshots from which the log leads to the store, the newest first. nil is the empty store.

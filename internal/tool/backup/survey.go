@@ -29,7 +29,7 @@ type Damage struct {
 type survey struct {
 	from    *source
 	to      *Directory
-	earlier []*Generation
+	earlier []listed
 
 	files   map[uint32]storeFile // result files that were read
 	damaged []Damage
@@ -235,6 +235,9 @@ func (r redirecting) OpenRead(name string) (vfs.File, error) {
 	return emptyFile{}, nil
 }
 
+// placeholders stands for the file of lost records that have none.
+const placeholders = datadir.SnapshotDir
+
 // lostSink reads the records that a snapshot has in doubtful result files, and remembers those that it cannot read.
 type lostSink struct {
 	cache    *results.Cache
@@ -246,6 +249,9 @@ func (s *lostSink) Entries(ops []op.Op) error {
 	for i := range ops {
 		o := &ops[i]
 		if o.Type != results.EntryType {
+			if results.IsPlaceholder(o.Value) {
+				s.lost.Add(o, placeholders)
+			}
 			continue
 		}
 		if ref, ok := results.ParseRef(o.Value); ok && (s.doubtful[ref.File] || ref == ref.Lost()) {

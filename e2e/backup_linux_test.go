@@ -1,0 +1,53 @@
+package e2e
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+func TestBackupToAnUnmountedDisk(t *testing.T) {
+	t.Parallel()
+	needMounts(t)
+	dir, disk := t.TempDir(), t.TempDir()
+	start(t, dir)
+	if err := system("mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", disk); err != nil {
+		t.Fatal(err)
+	}
+	code, output := hapax(t, nil, "backup", dir, filepath.Join(disk, "monday"))
+	if err := system("umount", "--lazy", disk); err != nil || code != 0 {
+		t.Fatal(err, output)
+	}
+	tuesday := filepath.Join(disk, "tuesday")
+	for _, args := range [][]string{{tuesday}, {t.TempDir(), "--mirror", tuesday}} {
+		_, output = hapax(t, nil, append([]string{"backup", dir}, args...)...)
+		wantText(t, "backup", output, "no disk is mounted at "+disk)
+	}
+	if files, _ := os.ReadDir(disk); len(files) > 0 {
+		t.Errorf("the disk below has %v", files)
+	}
+	mustRun(t, "backup", dir, tuesday, "--adopt")
+	mustRun(t, "backup", dir, filepath.Join(disk, "wednesday"))
+}
+
+func TestRootLeavesBackupsToTheirOwner(t *testing.T) {
+	t.Parallel()
+	needMounts(t) // and so root
+	const user = 65534
+	dir, home := t.TempDir(), t.TempDir()
+	dial(t, start(t, dir)).want("+OK", "SET key value")
+	if err := os.Chown(home, user, user); err != nil {
+		t.Fatal(err)
+	}
+	dest := filepath.Join(home, "backups", "hapax")
+	mustRun(t, "backup", dir, dest)
+	mustRun(t, "restore", dest, "--dir", filepath.Join(home, "data"))
+	_ = filepath.Walk(home, func(name string, info fs.FileInfo, err error) error {
+		if err != nil || info.Sys().(*syscall.Stat_t).Uid != user {
+			t.Errorf("%s belongs to root: %v", name, err)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,113 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/snapshot"
+)
+
+// Restore takes the newest generation, and --keep removes the oldest. So only one store at a time may write to a directory
+// or a mirror. A restore makes a new store, which may take the place of the old one once: if the old one has made no backup
+// since. From then on the old one is refused.
+
+// origin tells stores apart. A field is 0 if the store has no such id.
+type origin struct {
+	store   uint64 // outlasts the other two, see Last
+	log     uint64
+	cluster uint64
+}
+
+// origin returns the ids of the store. A store without a log has none, so it gets one from its snapshot.
+func (s *source) origin(info *snapshot.Info) origin {
+	o := origin{log: s.manifest.LogID, cluster: s.manifest.Identity.Cluster}
+	o.store = cmp.Or(s.last.store, o.cluster, o.log, xxhash.Sum64(fmt.Append(nil, info.HashSecrets)))
+	return o
+}
+
+// continues reports whether both have the same log, or are nodes of the same cluster.
+func (o origin) continues(before origin) bool {
+	return o.log != 0 && o.log == before.log || o.cluster != 0 && o.cluster == before.cluster
+}
+
+// follows is continues, also for a store without a log.
+func (o origin) follows(before origin) bool { return o == before || o.continues(before) }
+
+// sameStore reports whether both have an id in common.
+func (o origin) sameStore(other origin) bool {
+	return slices.ContainsFunc([]uint64{o.store, o.log, o.cluster}, func(id uint64) bool {
+		return id != 0 && (id == other.store || id == other.log || id == other.cluster)
+	})
+}
+
+const adoptAdvice = "No generation was added or removed there. Use another directory. " +
+	"With --adopt, this store continues the generations there, and --keep removes the earlier ones"
+
+// admit returns an error if the new generation must not follow these, of which the newest comes first. It protects them from
+// a timer that runs on an empty store, on the store of a drill, or on a machine that was replaced.
+func (c *creation) admit(place string, earlier []listed) error {
+	if c.Adopt || len(earlier) == 0 {
+		return nil
+	}
+	newest, dir := earlier[0].Generation, c.from.dir
+	own := slices.IndexFunc(earlier, func(g listed) bool { return c.origin.continues(g.origin) })
+	if own < 0 {
+		own = slices.IndexFunc(earlier, func(g listed) bool { return c.origin.sameStore(g.origin) })
+	}
+	restored := c.from.history.restored
+	switch {
+	case own == 0 && c.LastLSN < newest.LastLSN:
+		return fmt.Errorf("%s ends with record %d, but generation %d in %s already has record %d. %s",
+			dir, c.LastLSN, newest.Number, place, newest.LastLSN, adoptAdvice)
+	case own > 0:
+		return fmt.Errorf("another store has taken the place of %s in %s: generation %d is the last of this store, and %d is of the other one. "+
+			"No generation was added or removed there. If the other store has replaced this one, stop these backups. "+
+			"If it is only a drill, stop its backups, and run this one once with --adopt", dir, place, earlier[own].Number, newest.Number)
+	case own == 0:
+		return nil
+	case restored.sameStore(newest.origin) && newest.TimeMilli <= restored.timeMilli, c.origin.cluster>>32 == tagOf(newest.origin.store, newest.TimeMilli):
+		c.TookOver = true
+		return nil
+	case restored.sameStore(newest.origin):
+		return fmt.Errorf("%s was restored from a backup, but %s has a later one of the original store: generation %d of %s. That store may still be in use. %s",
+			dir, place, newest.Number, TimeText(newest.TimeMilli), adoptAdvice)
+	case c.from.ofNode():
+		return fmt.Errorf("%s has the backups of another store than %s. If this cluster was made from that store, back up the node that had its data first. %s", place, dir, adoptAdvice)
+	}
+	return fmt.Errorf("%s has the backups of another store than %s. %s", place, dir, adoptAdvice)
+}
+
+// NewClusterID returns the id for a cluster that is founded with the store in dir. Only that directory has notes, and the
+// other nodes begin empty. So the upper half of the id names the generation that all of them may follow.
+func NewClusterID(fsys vfs.FS, dir string) uint64 {
+	last, h := ReadLast(fsys, dir), readHistory(fsys, dir)
+	upper := tagOf(last.store, max(last.TimeMilli, h.newestMilli))
+	switch {
+	case last.store == 0:
+		upper = 1 + rand.Uint64N(1<<31-1)
+	case h.newestMilli == 0 && h.restored.store != 0:
+		upper = tagOf(h.restored.store, h.restored.timeMilli)
+	}
+	return upper<<32 | uint64(rand.Uint32())
+}
+
+// tagOf names a generation by 31 bits, and is never 0.
+func tagOf(store uint64, timeMilli int64) uint64 {
+	return 1 + xxhash.Sum64(fmt.Appendf(nil, "%016x %d", store, timeMilli))%(1<<31-1)
+}
+
+// madeByCopy returns the number of the newest generation if it has the log of this store, but the data directory does not
+// know of it. A copy of a data directory has all ids of the original, so this is the only sign. A backup that could not write
+// its note leaves the same sign, so it is no reason to refuse.
+func (c *creation) madeByCopy(earlier []listed) int {
+	notedMilli := max(c.from.last.TimeMilli, c.from.history.newestMilli)
+	if len(earlier) == 0 || c.from.ofNode() || notedMilli == 0 || !c.origin.follows(earlier[0].origin) || earlier[0].TimeMilli <= notedMilli {
+		return 0
+	}
+	return earlier[0].Number
+}
