@@ -165,7 +165,7 @@ func refusePlaces(dir, dest string) error {
 	if !isDir(dir) {
 		return fmt.Errorf("%s is a file. Give the data directory of the server (dir)", dir)
 	}
-	if found, err := datadir.HasStore(vfs.ReadOnly(), dir); err != nil || !found {
+	if kind, err := datadir.Identify(vfs.ReadOnly(), dir); kind != datadir.Store {
 		return cmp.Or(err, fmt.Errorf("%s is not a data directory of Hapax: it has no MANIFEST, no snapshot and no log. "+
 			"Use the data directory of the server (dir). With appendonly no, run SAVE first", dir))
 	}

@@ -264,7 +264,7 @@ func TestOlderSnapshotStandsIn(t *testing.T) {
 func TestDamagedStoreGivesNoBackup(t *testing.T) {
 	t.Parallel()
 	for want, damage := range map[string]func(s *server){
-		"has no MANIFEST": func(s *server) { require.NoError(t, s.fs.Remove(dataDir+"/MANIFEST")) },
+		"MANIFEST: the file is missing": func(s *server) { require.NoError(t, s.fs.Remove(dataDir+"/MANIFEST")) },
 		"the store's log is damaged": func(s *server) {
 			for _, name := range names(t, s.fs, dataDir, datadir.WALDir) {
 				require.NoError(t, s.fs.Remove(path.Join(dataDir, datadir.WALDir, name)))

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -35,9 +34,8 @@ type Directory struct {
 
 // Exists reports whether d is a backup directory, or a part of one.
 func (d *Directory) Exists() bool {
-	names, _ := d.FS.List(d.Path) // whoever reads the path next reports the error
-	isStore, _ := datadir.HasStore(d.FS, d.Path)
-	return !isStore && (slices.Contains(names, generationsDir) || slices.Contains(names, filesDir) && slices.Contains(names, datadir.LockName))
+	kind, _ := datadir.Identify(d.FS, d.Path) // whoever reads the path next reports the error
+	return kind == datadir.Backup
 }
 
 func (d *Directory) pathOf(o object) string { return path.Join(d.Path, filesDir, o.name()) }
@@ -58,15 +56,6 @@ func (d *Directory) meter(step string, totalBytes int64) *meter {
 // silentMeter reports no progress.
 func (d *Directory) silentMeter() *meter { return &meter{pace: d.pace} }
 
-// list returns the names in a directory, or nothing if it does not exist.
-func list(fsys vfs.FS, dir string) ([]string, error) {
-	names, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return names, err
-}
-
 // listed is a generation as the directory lists it.
 type listed struct {
 	number int
@@ -81,7 +70,7 @@ func readableOf(all []listed) []listed {
 
 // generations reads all manifests, the newest first.
 func (d *Directory) generations() (all []listed, err error) {
-	names, err := list(d.FS, path.Join(d.Path, generationsDir))
+	names, err := datadir.List(d.FS, path.Join(d.Path, generationsDir))
 	for _, name := range names {
 		if number, ok := parseGenerationName(name); ok {
 			g, err := d.readManifest(number)
@@ -163,7 +152,7 @@ func (d *Directory) lock() (io.Closer, error) {
 // refuseForeign allows hidden files, because file systems and desktops create them.
 func (d *Directory) refuseForeign() error {
 	for _, dir := range []string{".", generationsDir, filesDir} {
-		names, err := list(d.FS, path.Join(d.Path, dir))
+		names, err := datadir.List(d.FS, path.Join(d.Path, dir))
 		if err != nil {
 			return err
 		}

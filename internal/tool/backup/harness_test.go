@@ -248,7 +248,7 @@ func requireNoLeftovers(t *testing.T, d *Directory) {
 
 func names(t *testing.T, fs vfs.FS, dir ...string) []string {
 	t.Helper()
-	all, err := list(fs, path.Join(dir...))
+	all, err := datadir.List(fs, path.Join(dir...))
 	require.NoError(t, err)
 	return all
 }

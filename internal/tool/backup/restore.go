@@ -149,7 +149,7 @@ func (r *restore) refuseOthers() error {
 // clear removes what an interrupted restore has left.
 func (r *restore) clear() error {
 	for _, dir := range storeDirs {
-		names, err := list(r.FS, path.Join(r.Dir, dir))
+		names, err := datadir.List(r.FS, path.Join(r.Dir, dir))
 		for _, name := range names {
 			err = errors.Join(err, r.FS.Remove(path.Join(r.Dir, dir, name)))
 		}

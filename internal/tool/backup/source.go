@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -26,6 +25,7 @@ type Store struct {
 // source is the pinned files of a store.
 type source struct {
 	*datadir.PinnedSet
+	version  *datadir.Version // of the pinned files
 	dir      string
 	manifest datadir.Manifest
 	notes
@@ -57,16 +57,32 @@ func (s *Store) pin(beganMilli int64) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := cmp.Or(set.Manifest, &datadir.Manifest{})
-	src := &source{
-		PinnedSet: set, dir: s.Dir, manifest: *m, notes: readNotes(s.FS, s.Dir, m.LogID, beganMilli),
-		purgedMilli: purgedMilli, beganMilli: beganMilli, inUse: s.isLocked(datadir.LockName),
+	v, err := datadir.Survey(set, s.Dir)
+	if err == nil {
+		err = refuseUnusable(v)
 	}
-	if err := src.refuseIncomplete(); err != nil {
+	if err != nil {
 		set.Close()
 		return nil, err
 	}
-	return src, nil
+	m := v.Assumed()
+	return &source{
+		PinnedSet: set, version: v, dir: s.Dir, manifest: m, notes: readNotes(s.FS, s.Dir, m.LogID, beganMilli),
+		purgedMilli: purgedMilli, beganMilli: beganMilli, inUse: s.isLocked(datadir.LockName),
+	}, nil
+}
+
+// refuseUnusable refuses what a start would accept only to begin a new store, or to get the data from other nodes.
+func refuseUnusable(v *datadir.Version) error {
+	switch {
+	case v.Kind == datadir.Empty:
+		return fmt.Errorf("%s has no store", v.Dir)
+	case v.Halted != nil:
+		return fmt.Errorf("back up another node, because this one has halted: %w", v.Halted)
+	case v.OfNode && len(v.Manifest.Snapshots) == 0:
+		return fmt.Errorf("the node in %s has not fetched the data of its cluster yet. Back up another node", v.Dir)
+	}
+	return nil
 }
 
 func (s *Store) isLocked(name string) bool {
@@ -85,22 +101,7 @@ func (s *Store) purgedMilli() (milli int64) {
 	return milli
 }
 
-func (s *source) ofNode() bool { return s.manifest.Identity != datadir.Identity{} }
-
-// refuseIncomplete accepts a directory without a manifest only if a start would: its log must be the whole store.
-func (s *source) refuseIncomplete() error {
-	if s.ofNode() && len(s.manifest.Snapshots) == 0 {
-		return fmt.Errorf("the node in %s has not fetched the data of its cluster yet. Back up another node", s.dir)
-	}
-	if s.Manifest != nil {
-		return nil
-	}
-	v, err := datadir.Survey(s, s.dir)
-	if errors.As(err, new(*datadir.ManifestError)) || err == nil && v.Kind != datadir.Store {
-		err = fmt.Errorf("%s has no %s. Run hapax-server check %s", s.dir, datadir.ManifestName, s.dir)
-	}
-	return err
-}
+func (s *source) ofNode() bool { return s.version.OfNode }
 
 // ErrStale means that a node did not show that it has all writes of its cluster.
 var ErrStale = errors.New("this node may lack acknowledged writes: it is far behind, or the cluster has no leader, or this machine's clock is ahead of the cluster's")
@@ -111,13 +112,7 @@ var ErrStale = errors.New("this node may lack acknowledged writes: it is far beh
 func (s *Store) catchUp(src *source) (*source, error) {
 	var firstEnd journal.LSN
 	for first := true; src.ofNode(); first = false { // repair --new-cluster may come between two looks
-		var committed wal.Found
-		end, err := src.readNodeLog(&src.manifest.Snapshots[0], func(f *wal.Found, isCommitted bool) error {
-			if isCommitted {
-				committed.LSN, committed.TMilli = f.LSN, f.TMilli
-			}
-			return nil
-		})
+		committed, end, err := src.readEnd()
 		if first {
 			firstEnd = end
 		}
@@ -137,50 +132,28 @@ func (s *Store) catchUp(src *source) (*source, error) {
 	return src, nil
 }
 
-// bases returns the snapshots from which the log leads to the store, the newest first. nil is the empty store.
-func (s *source) bases() (all []*datadir.SnapshotRef) {
-	m := &s.manifest
-	for i := range m.Snapshots {
-		if i == 0 || m.LogID != 0 {
-			all = append(all, &m.Snapshots[i])
-		}
+// readEnd returns the last record that the log of a node calls committed, and the number of its last record.
+func (s *source) readEnd() (committed wal.Found, end journal.LSN, err error) {
+	base := &s.manifest.Snapshots[0]
+	var last wal.Found
+	r := replica.NewReader(base.Entry.Point, func(f *wal.Found) error {
+		last.LSN, last.TMilli = f.LSN, f.TMilli
+		return nil
+	})
+	if _, err := wal.Inspect(s.version.LogFrom(base).Options, r.Add, nil); err != nil {
+		return committed, 0, err
 	}
-	if len(all) == 0 || m.LogID != 0 && m.FirstSegment == 1 && !s.ofNode() {
-		all = append(all, nil)
-	}
-	return all
+	committed = last
+	err = r.End()
+	return committed, r.Last().LSN, err
 }
 
-func (s *source) logFrom(first journal.LSN) wal.Options {
-	m := &s.manifest
-	return wal.Options{
-		FS: s, Dir: path.Join(s.dir, datadir.WALDir), FirstLSN: first,
-		FirstSegment: m.FirstSegment, LogID: m.LogID, ReachLSN: m.ReachLSN, MustExist: m.LogID != 0,
-	}
-}
-
-// readLog passes the records after a base to visit, with the checks of a start.
-func (s *source) readLog(base *datadir.SnapshotRef, visit func(f *wal.Found) error) (err error) {
-	if s.ofNode() {
-		_, err = s.readNodeLog(base, func(f *wal.Found, _ bool) error { return visit(f) })
-	} else {
-		_, err = wal.Inspect(s.logFrom(cmp.Or(base, &datadir.SnapshotRef{}).LastLSN+1), visit, nil)
-	}
+// readLog passes the records after a base to visit.
+func (s *source) readLog(base *datadir.SnapshotRef, visit func(f *wal.Found) error) error {
+	_, err := s.version.LogFrom(base).Replay(visit, nil)
 	if damage := (*wal.DamageError)(nil); errors.As(err, &damage) {
 		return fmt.Errorf("the store's log is damaged: %s: %s. If the server runs, BGREWRITEAOF makes this part needless. Otherwise run hapax-server check %s",
 			path.Join(damage.Dir, damage.Where()), damage.Reason, s.dir)
 	}
 	return err
-}
-
-// readNodeLog also passes the last records, which the log does not call committed yet. They may have been acknowledged.
-func (s *source) readNodeLog(base *datadir.SnapshotRef, visit func(f *wal.Found, committed bool) error) (end journal.LSN, err error) {
-	committed := true
-	r := replica.NewReader(base.Entry.Point, func(f *wal.Found) error { return visit(f, committed) })
-	if _, err := wal.Inspect(s.logFrom(base.Entry.Position), r.Add, nil); err != nil {
-		return 0, err
-	}
-	committed = false
-	err = r.End()
-	return r.Last().LSN, err
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/tool"
-	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -33,6 +32,7 @@ type survey struct {
 
 	files   map[uint32]storeFile // result files that were read
 	damaged []Damage
+	best    *selection
 }
 
 // storeFile is a file to copy.
@@ -65,33 +65,55 @@ func (s *selection) files() []storeFile {
 	return append([]storeFile{s.file}, s.results...)
 }
 
-// choose takes the newest snapshot. If that is damaged or lacks records, the older one and the log may have more.
-func (s *survey) choose() (best *selection, err error) {
-	for i, base := range s.from.bases() {
-		found, failed := s.read(base)
-		if damage := (*snapshot.DamageError)(nil); errors.As(failed, &damage) && !damage.Newer {
-			s.note(path.Join(datadir.SnapshotDir, base.Name()), damage.Reason)
-			failed = fmt.Errorf("%s is damaged: %s. If the server runs, BGREWRITEAOF writes a new one. Otherwise run hapax-server check %s", damage.File, damage.Reason, s.from.dir)
-		} else if failed != nil && i == 0 {
-			return nil, failed
+// errLacksRecords makes Load go on to the next base, as after damage.
+var errLacksRecords = &snapshot.DamageError{Reason: "some records cannot be read"}
+
+// choose takes what a start would load. If that lacks records, an older base and the log may have more.
+func (s *survey) choose() (*selection, error) {
+	v := *s.from.version
+	v.FS = salvaging{v.FS} // a sector that cannot be read stops a start, but must not stop the backups
+	var outside error
+	base, err := v.Load(datadir.Loader{Read: s.read, Rejected: func(rejected *datadir.Snapshot, why error) {
+		damage := (*snapshot.DamageError)(nil)
+		switch outside = cmp.Or(outside, tool.EnvironmentError(why)); {
+		case errors.Is(why, errLacksRecords):
+		case errors.As(why, &damage):
+			s.note(rejected.Ref.File(), damage.Reason)
+		default:
+			for _, f := range rejected.Lost {
+				s.note(f.File, f.Reason)
+			}
 		}
-		if failed == nil && i > 0 {
-			failed = s.from.readLog(base, func(*wal.Found) error { return nil })
-		}
-		if err := tool.EnvironmentError(failed); err != nil {
-			return nil, err
-		}
-		if err = cmp.Or(err, failed); failed == nil && (best == nil || found.lost.Len() < best.lost.Len()) {
-			best = found
-		}
-		if best != nil && best.lost.Len() == 0 {
-			break
-		}
+	}})
+	if err == nil && base.Ref == nil {
+		err = s.consider(&selection{})
 	}
-	if best == nil {
+	if err := cmp.Or(outside, tool.EnvironmentError(err)); err != nil {
 		return nil, err
 	}
-	return best, nil
+	if damage := (*snapshot.DamageError)(nil); s.best == nil && errors.As(err, &damage) && !damage.Newer {
+		err = fmt.Errorf("%s is damaged: %s. If the server runs, BGREWRITEAOF writes a new one. Otherwise run hapax-server check %s", damage.File, damage.Reason, s.from.dir)
+	}
+	if s.best == nil {
+		return nil, err
+	}
+	return s.best, nil
+}
+
+// consider keeps found if it has more records than the newer bases. It returns nil if none is missing.
+func (s *survey) consider(found *selection) error {
+	if s.best != nil {
+		if err := s.from.version.LogFrom(found.base).Verify(); err != nil {
+			return err
+		}
+	}
+	if s.best == nil || found.lost.Len() < s.best.lost.Len() {
+		s.best = found
+	}
+	if s.best.lost.Len() > 0 {
+		return errLacksRecords
+	}
+	return nil
 }
 
 func (s *survey) note(file, reason string) {
@@ -100,40 +122,26 @@ func (s *survey) note(file, reason string) {
 	}
 }
 
-func (s *survey) read(base *datadir.SnapshotRef) (*selection, error) {
-	found := &selection{base: base}
-	if base == nil {
-		return found, nil
-	}
-	found.file = storeFile{fs: s.from, path: path.Join(s.from.dir, datadir.SnapshotDir, base.Name())}
-	f, err := salvaging{s.from}.OpenRead(found.file.path) // a missing or unreadable snapshot is a damaged one
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() // only read from
-	reader, err := snapshot.Open(f, found.file.path)
-	if err != nil {
-		return nil, err
-	}
-	if found.info = reader.Info(); found.info.ID != base.ID || found.info.LastLSN != base.LastLSN || found.info.SizeBytes != base.SizeBytes {
-		return nil, &snapshot.DamageError{File: found.file.path, Reason: "this is not the snapshot that the manifest names"}
-	}
-	m := s.to.meter("reading the store", base.SizeBytes)
-	for _, info := range reader.Files() {
+func (s *survey) read(base *datadir.Snapshot) (err error) {
+	found := &selection{base: &base.Ref, info: base.Info(), file: storeFile{fs: s.from, path: base.Path}}
+	m := s.to.meter("reading the store", base.Ref.SizeBytes)
+	for _, info := range base.Files() {
 		m.totalBytes += info.SizeBytes
 	}
-	for _, info := range reader.Files() {
+	for _, info := range base.Files() {
 		file, err := s.readResults(info, m)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		found.results = append(found.results, file)
 	}
-	if err := s.findLost(found, reader); err != nil {
-		return nil, err
+	if err := s.findLost(found, base.Reader); err != nil {
+		return err
 	}
-	found.file.object, err = contentOf(s.from, found.file.path, m).identify(io.Discard)
-	return found, err
+	if found.file.object, err = contentOf(s.from, base.Path, m).identify(io.Discard); err != nil {
+		return err
+	}
+	return s.consider(found)
 }
 
 // readResults names a result file by its content. It unpacks the file only if no earlier backup has found it intact.
