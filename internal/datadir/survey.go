@@ -36,7 +36,7 @@ func Survey(fsys vfs.FS, dir string) (v *Version, err error) {
 	}
 	aside, err := UnfinishedAside(fsys, dir)
 	if aside != "" {
-		v.OfNode, err = true, fmt.Errorf("%s belongs to a node of a cluster that was moving its damaged files to %s. Start it with cluster-nodes, as before", dir, aside)
+		v.OfNode, err = true, fmt.Errorf("%s belongs to %w to %s. Start it with cluster-nodes, as before", dir, ErrUnfinishedAside, aside)
 	}
 	if err != nil {
 		return v, err
@@ -98,6 +98,9 @@ func (v *Version) Assumed() Manifest {
 	}
 	return m
 }
+
+// ErrUnfinishedAside means that only a start of the node can go on with the directory.
+var ErrUnfinishedAside = errors.New("a node of a cluster that was moving its damaged files")
 
 // UnfinishedAside returns the directory to which a node was moving its damaged files when it stopped, or "".
 func UnfinishedAside(fsys vfs.FS, dir string) (string, error) {

@@ -223,7 +223,8 @@ func (c *toolCall) help(w io.Writer, s *subcommand) {
 
 // target returns what the argument names, on a read-only file system.
 func (c *toolCall) target() *tool.Target {
-	return &tool.Target{FS: vfs.ReadOnly(), Path: c.path, PlaceOf: placeOf, Progress: c.p.progress()}
+	return &tool.Target{FS: vfs.ReadOnly(), Path: c.path, PlaceOf: placeOf, Progress: c.p.progress(),
+		Warn: func(text string) { c.p.complain("warning: %s", text) }}
 }
 
 func placeOf(key []byte, secrets *[4]uint64) uint64 { return uint64(shard.PlaceOf(key, secrets)) }

@@ -2,7 +2,6 @@ package program
 
 import (
 	"fmt"
-	"os"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
@@ -38,9 +37,6 @@ directories: then it founds a new cluster.`,
 }
 
 func (c *toolCall) repair(o tool.RepairOptions) error {
-	if _, err := os.Stat(c.path); err == nil && !isDir(c.path) {
-		return fmt.Errorf("%s is a file; give the data directory to repair", c.path)
-	}
 	target := c.target()
 	target.FS = vfs.OS()
 	report, err := tool.Repair(target, o)

@@ -10,7 +10,7 @@ var statCommand = subcommand{
 	name: "stat",
 	args: "[flags] DIR | SNAPSHOT",
 	does: "Print an overview: manifest, snapshots, segments, records by opcode, disk use, and what a start would load.",
-	more: "It reads the whole log, but only the ends of snapshots; check reads everything. It changes\nnothing, and can run while a server uses the directory.",
+	more: "It reads the snapshots and the log. check also reads the result files. It changes nothing,\nand can run while a server uses the directory.",
 	setup: func(c *toolCall) func() error {
 		asJSON := c.flags.Bool("json", false, "print one JSON object")
 		return func() error { return c.stat(*asJSON) }

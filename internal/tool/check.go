@@ -1,6 +1,7 @@
 package tool
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -29,7 +29,7 @@ type CheckReport struct {
 	Audit     *AuditReport      `json:"audit,omitempty"` // nil if no audit file was given
 	Problems  []Problem         `json:"problems,omitempty"`
 	Lost      []LostRecord      `json:"unreadable_records,omitempty"`
-	Notes     []string          `json:"notes,omitempty"` // remarks that do not stop a start
+	Notes     []string          `json:"notes,omitempty"` // remarks that are no problems
 
 	lost       lostKeys    // from the snapshot that a start would load
 	lostLSN    journal.LSN // the last record that lost has followed
@@ -52,6 +52,7 @@ type SnapshotReport struct {
 	Good bool // every byte was checked and is right
 
 	proof    *snapshotProof
+	lost     lostKeys
 	compared bool // compared with the log that leads to it
 }
 
@@ -67,9 +68,10 @@ type LogReport struct {
 	TornTail int64       `json:"torn_tail_bytes"`
 	Node     *NodeReport `json:"node,omitempty"` // only of a node of a cluster
 
-	good   bool        // the log was read to its end
-	id     string      // the log's ID
-	oldest journal.LSN // oldest record in the log, or the next one if it is empty
+	from   *datadir.Log // what was read
+	good   bool         // the log was read to its end
+	id     string       // the log's ID
+	oldest journal.LSN  // oldest record in the log, or the next one if it is empty
 }
 
 // NodeReport describes how far a node of a cluster has come. Of several nodes, the one with the greatest
@@ -82,15 +84,15 @@ type NodeReport struct {
 	Committed uint64 `json:"committed"` // this entry and those before it are known to be on a majority of the nodes
 }
 
-// newNodeReport returns nil for a server alone, and if the log was not read.
-func newNodeReport(m *datadir.Manifest, part *logPart) *NodeReport {
-	if part.node == nil {
+// newNodeReport returns nil for a standalone server, and if the log was not read.
+func newNodeReport(m *datadir.Manifest, log *datadir.Log) *NodeReport {
+	if log.Node == nil {
 		return nil
 	}
-	last := part.node.Last()
+	last := log.Node.Last()
 	return &NodeReport{
 		Cluster: fmt.Sprintf("%016x", m.Identity.Cluster), Node: fmt.Sprintf("%016x", m.Identity.Node),
-		Term: last.Term, Entry: last.Index, Committed: part.node.Committed(),
+		Term: last.Term, Entry: last.Index, Committed: log.Node.Committed(),
 	}
 }
 
@@ -181,13 +183,16 @@ func (t *Target) withLittleMemory(check func(t *Target) *CheckReport) *CheckRepo
 // checkFile checks a single snapshot file.
 func (t *Target) checkFile() *CheckReport {
 	r := &CheckReport{Path: t.Path}
-	if info, err := t.openSnapshot(t.Path); err == nil && info.Checkpoint {
+	var isCheckpoint bool
+	_ = t.withSnapshot(t.Path, func(s *snapshot.Reader) error { isCheckpoint = s.Info().Checkpoint; return nil }) // it is read again
+	if isCheckpoint {
 		r.problem(t.Path, -1, errCheckpoint.Error(), "to check a checkpoint, name its data directory")
 		return r
 	}
-	s := t.checkSnapshot(r, t.Path, "check that this is the right file. If it is, use another backup")
+	s, _ := t.checkSnapshot(r, t.Path, "check that this is the right file. If it is, use another backup")
 	r.Snapshots = []SnapshotReport{s}
 	if s.Good {
+		r.followLost(&s)
 		r.Idem, r.Dedup = s.proof.finish()
 	}
 	return r
@@ -198,57 +203,72 @@ func (t *Target) checkFile() *CheckReport {
 // DEDUP, and that snapshots and log contain the same records.
 func (t *Target) checkDir() (r *CheckReport) {
 	r = &CheckReport{Path: t.Path, InUse: t.inUse()}
-	m, err := datadir.ReadManifest(t.FS, t.Path)
-	t.node = t.isNode(m)
+	t, err := t.surveyed()
 	if err != nil {
 		t.manifestProblem(r, err)
+		r.note(cannotLoad)
 		return r
 	}
-	r.Manifest = m
-	if m == nil && !t.withoutManifest(r) {
-		return r
+	if r.Manifest = t.version.Manifest; r.Manifest == nil {
+		r.note("there is no manifest yet, so the log must be complete from its first record on")
 	}
-	if m != nil {
-		t.checkSnapshots(r)
+	start := t.checkSnapshots(r)
+	logErr := t.checkLog(r)
+	if len(r.Problems) > 0 || logErr != nil || start.refusal != nil {
+		t.finishForecast(&start)
+		t.advise(r, &start, logErr)
 	}
-	t.checkLog(r)
 	t.nameLost(r)
 	t.findLeftovers(r)
-	if ofCluster(m) {
-		t.checkHalted(r)
-	}
 	return r
 }
 
-// checkHalted reports a node that refuses to start. It goes first, because other advice says to start it.
-func (t *Target) checkHalted(r *CheckReport) {
-	if err := t.surveyed().Halted; err != nil {
-		p := Problem{File: datadir.HaltedName, Offset: -1, What: "the node refuses to start", Do: err.Error()}
+const cannotLoad = "a start cannot load this directory"
+
+// advise completes the problems when it is known what a start would do.
+func (t *Target) advise(r *CheckReport, start *forecast, logErr error) {
+	do := t.adviceToRepair()
+	if start.refusal != nil {
+		r.note(cannotLoad)
+	} else {
+		r.note("a start loads %s", start.loads())
+		if do = "the next start uses " + sourceText(start.Ref); !t.version.OfNode {
+			do += "; hapax-server repair " + t.Path + " does this now"
+		}
+	}
+	for i := range r.Problems {
+		r.Problems[i].Do = cmp.Or(r.Problems[i].Do, do)
+	}
+	if logErr != nil {
+		t.logProblem(r, start, logErr)
+	}
+	switch halted := t.version.Halted; {
+	case halted != nil: // it goes first, because other advice says to start the node
+		p := Problem{File: datadir.HaltedName, Offset: -1, What: "the node refuses to start", Do: halted.Error()}
 		r.Problems = slices.Insert(r.Problems, 0, p)
+	case len(r.Problems) == 0 && start.refusal != nil:
+		r.problem("", -1, start.refusal.Error(), "")
 	}
 }
 
 // adviceForNode says what to do about damage in the directory of a node.
 const adviceForNode = "start the node: it fetches the data from the other nodes, and keeps the damaged files"
 
-// isNode reports whether the directory is that of a node of a cluster. m is nil if it has no intact manifest.
-func (t *Target) isNode(m *datadir.Manifest) bool {
-	return ofCluster(m) || m == nil && t.surveyed().OfNode
-}
-
-// advised returns err. For a damaged log or manifest of a node, it replaces the advice for a server alone:
+// advised returns err. For damaged files of a node, it replaces the advice for a standalone server:
 // with an older copy of a file, a node would forget what it has promised.
-func (t *Target) advised(m *datadir.Manifest, err error) error {
+func (t *Target) advised(err error) error {
 	var log *wal.DamageError
 	var manifest *datadir.ManifestError
 	var what string
 	switch {
 	case errors.As(err, &log) && log.Kind != wal.DamageVersion && log.Kind != wal.DamagePrepared:
 		what = path.Join(log.Dir, log.Where()) + ": " + log.Reason
+	case errors.Is(err, datadir.ErrNoSnapshot):
+		what = err.Error()
 	case errors.As(err, &manifest) && !manifest.Newer:
 		what = manifest.File + ": " + manifest.Reason
 	}
-	if what == "" || !t.isNode(m) {
+	if what == "" || !t.version.OfNode {
 		return err
 	}
 	return fmt.Errorf("%s. To go on, %s", what, adviceForNode)
@@ -256,99 +276,70 @@ func (t *Target) advised(m *datadir.Manifest, err error) error {
 
 // adviceToRepair says what to do if no undamaged copy of the file exists.
 func (t *Target) adviceToRepair() string {
-	if t.node {
+	if t.version.OfNode {
 		return adviceForNode
 	}
 	return "restore a backup, or run hapax-server repair " + t.Path + " to see what can be kept"
 }
 
-// manifestProblem reports a manifest that cannot be used.
+// manifestProblem reports the error of a survey.
 func (t *Target) manifestProblem(r *CheckReport, err error) {
 	p := Problem{File: datadir.ManifestName, Offset: -1, What: err.Error(), Do: "make the file readable"}
 	if errors.Is(err, datadir.ErrUnfinishedRestore) {
 		p.What, p.Do = datadir.ErrUnfinishedRestore.Error(), "run hapax-server restore again"
 	}
+	if errors.Is(err, datadir.ErrUnfinishedAside) {
+		p.File, p.Do = "", "" // the error says it
+	}
 	if refused := (*datadir.ManifestError)(nil); errors.As(err, &refused) {
 		p.Line, p.What, p.Do = refused.Line, refused.Reason, t.adviceToRepair()
 		if refused.Newer {
 			p.Do = "start the newer Hapax that wrote it"
+		} else if refused.Missing && !t.version.OfNode { // with an older manifest, a node would forget what it has promised
+			p.Do = "put the manifest back, or " + p.Do
 		}
 	}
 	r.Problems = append(r.Problems, p)
-}
-
-// withoutManifest reports whether there is a log that is complete without a manifest.
-func (t *Target) withoutManifest(r *CheckReport) bool {
-	segments, err := list(t.FS, t.walDir())
-	if err != nil {
-		r.problem(datadir.WALDir, -1, err.Error(), "make the directory readable")
-		return false
-	}
-	if t.node { // an older manifest would let it forget what it has promised
-		r.problem(datadir.ManifestName, -1, "the manifest is missing", adviceForNode)
-		return false
-	}
-	if published := t.published(); len(published) > 0 {
-		r.problem(datadir.ManifestName, -1, "the manifest is missing, but "+datadir.SnapshotDir+" has "+published[0],
-			"put the manifest back, or "+t.adviceToRepair())
-		return false
-	}
-	if !slices.ContainsFunc(segments, isSegment) {
-		r.problem("", -1, "there is no MANIFEST, no snapshot and no log", "check that this is the data directory of the server (dir)")
-		return false
-	}
-	r.note("there is no manifest yet, so the log must be complete from its first record on")
-	return true
 }
 
 func isSegment(name string) bool {
 	return strings.HasPrefix(name, "wal-") && strings.HasSuffix(name, ".seg")
 }
 
-// published returns the names in the snapshot directory that look like snapshots.
-func (t *Target) published() []string {
-	names, err := list(t.FS, t.snapshotDir())
-	if err != nil {
-		return nil // whoever needs a snapshot reports the error
-	}
-	return slices.DeleteFunc(names, func(name string) bool {
-		_, ok := snapshotNamed(name)
-		return !ok
-	})
-}
-
-func (t *Target) checkSnapshots(r *CheckReport) {
-	for _, ref := range r.Manifest.Snapshots {
-		s := t.checkSnapshot(r, snapshotFile(ref), "")
-		if s.Good && (s.Info.ID != ref.ID || s.Info.LastLSN != ref.LastLSN || s.Info.SizeBytes != ref.SizeBytes) {
+// checkSnapshots reads the snapshots of the manifest, and returns which of them a start would load.
+func (t *Target) checkSnapshots(r *CheckReport) forecast {
+	read := map[uint64]reading{}
+	for _, ref := range t.version.Assumed().Snapshots {
+		s, err := t.checkSnapshot(r, ref.File(), "")
+		if s.Good && ref.Check(s.File, s.Info) != nil {
 			r.problem(s.File, -1, fmt.Sprintf("it is not the snapshot that the manifest names: number %d, record %d, %d bytes instead of number %d, record %d, %d bytes",
 				s.Info.ID, s.Info.LastLSN, s.Info.SizeBytes, ref.ID, ref.LastLSN, ref.SizeBytes), "put the right file back")
 			s.Good = false
 		}
-		r.Snapshots = append(r.Snapshots, s)
+		r.Snapshots, read[ref.ID] = append(r.Snapshots, s), reading{s.Info, err}
 	}
-	if len(r.Problems) == 0 {
-		return
-	}
+	start := t.chooseBase(read)
 	for i := range r.Snapshots {
-		r.Snapshots[i].compared = r.incomplete // each lost record would be a difference from the log
-	}
-	do := t.adviceToRepair()
-	if i := slices.IndexFunc(r.Snapshots, func(s SnapshotReport) bool { return s.Good }); i >= 0 {
-		do = "the next start uses " + r.Snapshots[i].File + " and the log after it"
-		if !t.node {
-			do += "; hapax-server repair " + t.Path + " does this now"
+		s := &r.Snapshots[i]
+		s.compared = r.incomplete // each lost record would be a difference from the log
+		if s.Good && start.Ref != nil && s.Info.ID == start.Ref.ID {
+			r.followLost(s)
 		}
 	}
-	for i := range r.Problems {
-		if r.Problems[i].Do == "" {
-			r.Problems[i].Do = do
-		}
+	return start
+}
+
+// followLost begins with the keys that are unreadable after a start from s.
+func (r *CheckReport) followLost(s *SnapshotReport) {
+	r.lost, r.lostLSN = s.lost, s.Info.LastLSN
+	if p := s.proof; p.placeholders > 0 {
+		r.note("%s has %s in place of records that SAVE could not read, such as that of key %.64q. These keys answer BADRECORD",
+			s.File, counted(p.placeholders, "placeholder"), p.firstPlaceholder)
 	}
 }
 
 // checkSnapshot reads a whole snapshot and collects its records of IDEM and DEDUP.
-func (t *Target) checkSnapshot(r *CheckReport, file, do string) SnapshotReport {
+func (t *Target) checkSnapshot(r *CheckReport, file, do string) (SnapshotReport, error) {
 	s := SnapshotReport{File: file}
 	full := file
 	if file != t.Path {
@@ -360,13 +351,7 @@ func (t *Target) checkSnapshot(r *CheckReport, file, do string) SnapshotReport {
 	})
 	s.Info, s.Good = info, err == nil
 	r.resultProblems(resolved)
-	if r.incomplete = r.incomplete || len(resolved.failed) > 0; s.Good && r.lost == nil {
-		r.lost, r.lostLSN = resolved.lost, info.LastLSN
-		if p := s.proof; p.placeholders > 0 {
-			r.note("%s has %s in place of records that SAVE could not read, such as that of key %.64q. These keys answer BADRECORD",
-				file, counted(p.placeholders, "placeholder"), p.firstPlaceholder)
-		}
-	}
+	s.lost, r.incomplete = resolved.lost, r.incomplete || len(resolved.failed) > 0
 	var damage *snapshot.DamageError
 	switch {
 	case errors.As(err, &damage):
@@ -379,7 +364,7 @@ func (t *Target) checkSnapshot(r *CheckReport, file, do string) SnapshotReport {
 	case err != nil:
 		r.problem(file, -1, err.Error(), do)
 	}
-	return s
+	return s, err
 }
 
 // RecordError is the error for a log record whose content Hapax does not know.
@@ -400,43 +385,27 @@ func (e *RecordError) Unwrap() error { return e.Err }
 
 // eachRecord decodes every record of the store in a log and calls f with it. It makes the same
 // checks as a start, and changes nothing.
-func (t *Target) eachRecord(part *logPart, f func(at *wal.Found, o *op.Op) error) (wal.Report, error) {
+func (t *Target) eachRecord(log *datadir.Log, f func(at *wal.Found, o *op.Op) error) (wal.Report, error) {
 	var record op.Op
-	visit := func(at *wal.Found) error {
+	return log.Replay(func(at *wal.Found) error {
 		if err := op.Decode(at.Payload, &record); err != nil {
 			return &RecordError{Segment: at.Segment, Offset: at.Offset, LSN: at.LSN, Err: err}
 		}
 		return f(at, &record)
-	}
-	each := visit
-	if part.after != nil {
-		part.node = replica.NewReader(*part.after, visit)
-		each = part.node.Add
-	}
-	report, err := wal.Inspect(part.Options, each, t.progress(datadir.WALDir))
-	if part.node != nil && err == nil {
-		err = part.node.End()
-		report.LastLSN = part.node.Last().LSN
-	}
-	return report, err
+	}, t.progress(datadir.WALDir))
 }
 
 // findLeftovers reports files that no start reads.
 func (t *Target) findLeftovers(r *CheckReport) {
-	named := map[string]bool{}
-	if r.Manifest != nil {
-		for _, ref := range r.Manifest.Snapshots {
-			named[ref.Name()] = true
-		}
-	}
+	m := t.version.Assumed()
 	var left []string
 	for _, dir := range []string{datadir.SnapshotDir, datadir.WALDir} {
-		names, err := list(t.FS, path.Join(t.Path, dir))
+		names, err := datadir.List(t.FS, path.Join(t.Path, dir))
 		if err != nil {
 			continue
 		}
 		for _, name := range names {
-			if !named[name] && !isSegment(name) && !(r.InUse && strings.HasSuffix(name, vfs.TempSuffix)) {
+			if !m.NamesFile(name) && !isSegment(name) && !(r.InUse && strings.HasSuffix(name, vfs.TempSuffix)) {
 				left = append(left, path.Join(dir, name))
 			}
 		}
@@ -448,9 +417,4 @@ func (t *Target) findLeftovers(r *CheckReport) {
 	case len(left) > 0:
 		r.note("not part of the store: %s", strings.Join(left, ", "))
 	}
-}
-
-func (t *Target) surveyed() *datadir.Version {
-	v, _ := datadir.Survey(t.FS, t.Path)
-	return v
 }

@@ -174,7 +174,7 @@ func forgeSnapshot(t *testing.T, fs vfs.FS, id uint64, lsn journal.LSN, entries 
 // forgeFencedSnapshot is forgeSnapshot with a greatest fence.
 func forgeFencedSnapshot(t *testing.T, fs vfs.FS, id uint64, lsn journal.LSN, fence int64, entries ...op.Op) {
 	t.Helper()
-	name := path.Join(dir, snapshotFile(datadir.SnapshotRef{ID: id}))
+	name := path.Join(dir, datadir.SnapshotRef{ID: id}.File())
 	require.NoError(t, fs.MkdirAll(path.Dir(name)))
 	var info snapshot.Info
 	require.NoError(t, vfs.Replace(fs, name, func(f vfs.File) (err error) {
@@ -192,7 +192,9 @@ func forgeFencedSnapshot(t *testing.T, fs vfs.FS, id uint64, lsn journal.LSN, fe
 	m, err := datadir.ReadManifest(fs, dir)
 	require.NoError(t, err)
 	if m == nil {
-		m = &datadir.Manifest{FirstSegment: 1}
+		log, err := wal.Inspect(wal.Options{FS: fs, Dir: path.Join(dir, datadir.WALDir)}, skip, nil)
+		require.NoError(t, err)
+		m = &datadir.Manifest{FirstSegment: 1, LogID: log.LogID}
 	}
 	m.Snapshots = append([]datadir.SnapshotRef{{ID: id, LastLSN: lsn, SizeBytes: info.SizeBytes}}, m.Snapshots...)
 	require.NoError(t, m.Write(fs, dir))
@@ -204,7 +206,7 @@ func TestLiveRecordsOfASnapshot(t *testing.T) {
 	fs := vfstest.NewMem()
 	forgeSnapshot(t, fs, 1, 3, pending("a", "f", "me", 0), pending("b", "f", "me", 1),
 		claimed("c", "a", 7, -5, 5), claimed("d", "b", 8, -5, 6))
-	for _, r := range []*CheckReport{check(t, fs, dir), check(t, fs, path.Join(dir, snapshotFile(datadir.SnapshotRef{ID: 1})))} {
+	for _, r := range []*CheckReport{check(t, fs, dir), check(t, fs, path.Join(dir, datadir.SnapshotRef{ID: 1}.File()))} {
 		requireGood(t, r)
 		require.EqualValues(t, 1, r.Idem.Live)
 		require.EqualValues(t, 1, r.Dedup.Live)
@@ -244,7 +246,7 @@ func TestSnapshotThatDiffersFromTheLog(t *testing.T) {
 			var rules []string
 			for _, v := range r.Idem.Violations {
 				rules = append(rules, v.Rule)
-				require.Equal(t, snapshotFile(datadir.SnapshotRef{ID: 1}), v.File)
+				require.Equal(t, datadir.SnapshotRef{ID: 1}.File(), v.File)
 				require.Equal(t, journal.LSN(3), v.LSN)
 			}
 			require.Equal(t, c.want, rules)
@@ -272,7 +274,7 @@ func TestEveryDamagedFileIsNamed(t *testing.T) {
 	t.Parallel()
 	fs := populated(t)
 	m := manifestOf(t, fs)
-	names := []string{datadir.ManifestName, snapshotFile(m.Snapshots[0]), snapshotFile(m.Snapshots[1])}
+	names := []string{datadir.ManifestName, m.Snapshots[0].File(), m.Snapshots[1].File()}
 	report := check(t, fs, dir)
 	requireGood(t, report)
 	stat, err := Stat(target(fs, dir), startMilli)
@@ -323,12 +325,12 @@ func TestMissingFilesAreNamed(t *testing.T) {
 		require.False(t, r.Good())
 		return r
 	}
-	newest := snapshotFile(m.Snapshots[0])
+	newest := m.Snapshots[0].File()
 	r := gone(newest)
 	require.Equal(t, Problem{File: newest, Offset: -1, What: "the snapshot is missing",
-		Do: "the next start uses " + snapshotFile(m.Snapshots[1]) + " and the log after it; hapax-server repair data does this now"}, r.Problems[0])
+		Do: "the next start uses " + m.Snapshots[1].File() + " and the log after it; hapax-server repair data does this now"}, r.Problems[0])
 	r = gone(datadir.ManifestName)
-	require.Contains(t, r.Problems[0].What, "the manifest is missing")
+	require.Contains(t, r.Problems[0].What, "the file is missing, but the directory is not new")
 	segments, err := fs.List(path.Join(dir, datadir.WALDir))
 	require.NoError(t, err)
 	r = gone(path.Join(datadir.WALDir, segments[len(segments)/2]))
@@ -340,7 +342,8 @@ func TestMissingFilesAreNamed(t *testing.T) {
 	_, err = Check(target(fs, "empty"))
 	require.ErrorContains(t, err, "empty is not a data directory of Hapax")
 	require.NoError(t, fs.MkdirAll("empty/wal"))
-	require.False(t, check(t, fs, "empty").Good())
+	_, err = Check(target(fs, "empty"))
+	require.ErrorContains(t, err, "empty is not a data directory of Hapax")
 }
 
 // Damage before the newest snapshot does not stop a start, and check says so.
@@ -354,7 +357,7 @@ func TestDamageThatAStartDoesNotNeed(t *testing.T) {
 	require.Len(t, r.Problems, 1)
 	require.Equal(t, first.Segment, r.Problems[0].File)
 	require.Equal(t, first.Offset, r.Problems[0].Offset)
-	require.Contains(t, r.Problems[0].Do, "a start does not need this part: it continues after "+snapshotFile(m.Snapshots[0]))
+	require.Contains(t, r.Problems[0].Do, "a start does not need this part: it continues after "+m.Snapshots[0].File())
 	s := start(t, fs)
 	s.stop()
 }
@@ -362,7 +365,7 @@ func TestDamageThatAStartDoesNotNeed(t *testing.T) {
 // offsetOfRecord finds the frame of a record in a directory with snapshots.
 func offsetOfRecord(t *testing.T, fs vfs.FS, m *datadir.Manifest, lsn journal.LSN) (found wal.Found) {
 	t.Helper()
-	_, err := wal.Inspect(target(fs, dir).logAfter(m, lsn-1).Options, func(f *wal.Found) error {
+	_, err := wal.Inspect((&datadir.Version{FS: fs, Dir: dir, Manifest: m}).LogAfter(lsn-1).Options, func(f *wal.Found) error {
 		if f.LSN == lsn {
 			found = *f
 			found.Segment = path.Join(datadir.WALDir, f.Segment)
@@ -462,9 +465,9 @@ func TestCheckOfAManifest(t *testing.T) {
 		require.Equal(t, want, check(t, fsys, dir).text(t))
 	}
 	good := string(content(t, st.fs, name))
-	f(strings.Replace(good, "reach-t 1", "reach-t 2", 1), "DAMAGED: MANIFEST, line 8: the checksum is wrong\n"+
+	f(strings.Replace(good, "reach-t 1", "reach-t 2", 1), "note: a start cannot load this directory\nDAMAGED: MANIFEST, line 8: the checksum is wrong\n"+
 		"  restore a backup, or run hapax-server repair data to see what can be kept\ndamaged: 1 problem\n")
-	f(strings.Replace(good, "hapax-manifest 1", "hapax-manifest 4", 1), "DAMAGED: MANIFEST, line 1: "+
+	f(strings.Replace(good, "hapax-manifest 1", "hapax-manifest 4", 1), "note: a start cannot load this directory\nDAMAGED: MANIFEST, line 1: "+
 		"it was written by a newer version of Hapax (format 4, the newest known is 3)\n"+
 		"  start the newer Hapax that wrote it\ndamaged: 1 problem\n")
 }

@@ -138,7 +138,7 @@ func (c *auditCheck) records(f journal.Visit) error {
 	if log.Node == nil {
 		return wal.ReadRange(c.t.FS, c.t.walDir(), c.from, log.LastLSN, f)
 	}
-	_, err := c.t.eachRecord(c.t.logAfter(c.r.Manifest, log.BaseLSN), func(at *wal.Found, _ *op.Op) error {
+	_, err := c.t.eachRecord(c.r.Log.from, func(at *wal.Found, _ *op.Op) error {
 		if at.LSN < c.from || at.LSN > log.LastLSN {
 			return nil
 		}

@@ -14,6 +14,7 @@ import (
 
 // base is a record from which the log can be read.
 type base struct {
+	ref   *datadir.SnapshotRef // nil for the empty store
 	lsn   journal.LSN
 	proof *proof // the records of IDEM and DEDUP at lsn
 	// guess: the log reaches back to this record only if none of its segments was removed
@@ -21,31 +22,28 @@ type base struct {
 	guess bool
 }
 
-// bases returns the records from which the log may be read, best first. The first record is
-// a candidate if no snapshot came before the only one. The other one is the oldest good
-// snapshot.
-func (r *CheckReport) bases() []base {
-	var out []base
-	if r.Manifest == nil || len(r.Manifest.Snapshots) == 0 {
-		return []base{{proof: newProof()}}
+// bases returns the records from which the log may be read, the oldest first, so that as much of it as possible is checked.
+// With two snapshots, the log before them is needed only if both are damaged.
+func (t *Target) bases(r *CheckReport) (out []base) {
+	var whole []base
+	for i, ref := range t.version.Bases() {
+		if ref == nil {
+			whole = []base{{proof: newProof()}}
+		} else if s := &r.Snapshots[i]; s.Good {
+			out = []base{{ref: ref, lsn: ref.LastLSN, proof: s.proof.proof}}
+		}
 	}
-	if len(r.Manifest.Snapshots) == 1 && r.Manifest.FirstSegment <= 1 && !ofCluster(r.Manifest) {
-		out = append(out, base{proof: newProof(), guess: true})
+	if len(whole) > 0 && len(out) > 0 {
+		if whole[0].guess = true; len(r.Snapshots) > 1 {
+			return out
+		}
 	}
-	good := slices.DeleteFunc(slices.Clone(r.Snapshots), func(s SnapshotReport) bool { return !s.Good })
-	if len(good) == 0 {
-		return out
-	}
-	s := good[len(good)-1]
-	if r.Manifest.LogID == 0 {
-		s = good[0] // the log does not lead from an older one to it
-	}
-	return append(out, base{lsn: s.Info.LastLSN, proof: s.proof.proof})
+	return append(whole, out...)
 }
 
-// checkLog reads the log from the first base that is still in it.
-func (t *Target) checkLog(r *CheckReport) {
-	for _, b := range r.bases() {
+// checkLog reads the log from the first base that is still in it, and returns what is wrong with it.
+func (t *Target) checkLog(r *CheckReport) error {
+	for _, b := range t.bases(r) {
 		log, err := t.followLog(r, &b)
 		if b.guess && !r.reaches(&log, err) {
 			continue
@@ -53,15 +51,15 @@ func (t *Target) checkLog(r *CheckReport) {
 		r.Log = &log
 		r.Idem, r.Dedup = b.proof.finish()
 		if err != nil {
-			t.logProblem(r, &b, err)
-			return
+			return err
 		}
 		log.good = true
 		if log.TornTail > 0 {
 			r.note("the last %s of the log are an unfinished write; the next start cuts them off and keeps a copy", sizeText(log.TornTail))
 		}
-		return
+		return nil
 	}
+	return nil
 }
 
 // reaches reports whether a log that was read from record 1 on leads to the only snapshot.
@@ -90,7 +88,7 @@ func (t *Target) followLog(r *CheckReport, b *base) (LogReport, error) {
 			}
 		}
 	}
-	part := t.logAfter(r.Manifest, b.lsn)
+	part := t.version.LogFrom(b.ref)
 	report, err := t.eachRecord(part, func(at *wal.Found, o *op.Op) error {
 		if pass(at.LSN); at.LSN > r.lostLSN {
 			r.lost.follow(o)
@@ -110,7 +108,7 @@ func (t *Target) followLog(r *CheckReport, b *base) (LogReport, error) {
 		pass(max(report.LastLSN, b.lsn) + 1)
 		out.LastLSN = max(report.LastLSN, b.lsn) // the log may not exist yet
 	}
-	out.Node = newNodeReport(r.Manifest, part)
+	out.from, out.Node = part, newNodeReport(r.Manifest, part)
 	out.id, out.oldest = fmt.Sprintf("%016x", report.LogID), out.LastLSN+1
 	for _, s := range slices.Backward(report.Files) {
 		if s.FirstLSN > 0 {
@@ -125,24 +123,22 @@ func (t *Target) followLog(r *CheckReport, b *base) (LogReport, error) {
 }
 
 // logProblem reports what is wrong with the log, and whether it would stop a start.
-func (t *Target) logProblem(r *CheckReport, b *base, err error) {
+func (t *Target) logProblem(r *CheckReport, start *forecast, err error) {
 	var damage *wal.DamageError
 	do := t.adviceToRepair()
 	switch {
 	case !errors.As(err, &damage):
-		if t.node { // a start heals only damage
+		if t.version.OfNode { // a start heals only damage
 			do = "if the node does not start, start it with an empty directory: the other nodes have its data"
 		}
 	case damage.Kind == wal.DamageVersion || damage.Kind == wal.DamagePrepared:
 		do = damage.Advice()
-	case !t.node:
+	case !t.version.OfNode:
 		do = damage.Advice() + ", or " + do
 	}
-	if len(r.Snapshots) > 0 && r.Snapshots[0].Good && r.Snapshots[0].Info.LastLSN > b.lsn {
-		if _, err := wal.Inspect(t.logAfter(r.Manifest, r.Snapshots[0].Info.LastLSN).Options, skip, nil); err == nil {
-			do = "a start does not need this part: it continues after " + r.Snapshots[0].File +
-				". But the older snapshot can no longer be used, so take a new one soon"
-		}
+	if start.refusal == nil && start.Ref != nil {
+		do = "a start does not need this part: it continues after " + start.Ref.File() +
+			". But the older snapshot can no longer be used, so take a new one soon"
 	}
 	var record *RecordError
 	switch {

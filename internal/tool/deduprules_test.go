@@ -185,7 +185,7 @@ func TestSnapshotOfDedupThatDiffersFromTheLog(t *testing.T) {
 			var rules []string
 			for _, v := range r.Dedup.Violations {
 				rules = append(rules, v.Rule)
-				require.Equal(t, snapshotFile(datadir.SnapshotRef{ID: 1}), v.File)
+				require.Equal(t, datadir.SnapshotRef{ID: 1}.File(), v.File)
 			}
 			require.Equal(t, c.want, rules)
 		})
@@ -228,7 +228,7 @@ func TestRestoreKeepsFences(t *testing.T) {
 	s.stop()
 	require.NotZero(t, greatest)
 	to := vfstest.NewMem()
-	info, err := Restore(target(fsys, path.Join(dir, snapshotFile(datadir.SnapshotRef{ID: 1}))), to, dir)
+	info, err := Restore(target(fsys, path.Join(dir, datadir.SnapshotRef{ID: 1}.File())), to, dir)
 	require.NoError(t, err)
 	require.Equal(t, greatest, info.Fence)
 	require.Equal(t, greatest, check(t, to, dir).Dedup.GreatestFence)

@@ -17,7 +17,7 @@ import (
 type Source uint8
 
 const (
-	// SourceAll is what a start would load: the newest snapshot and the log after it.
+	// SourceAll is what a start would load: a snapshot and the log after it.
 	SourceAll Source = iota
 	// SourceLog is only the log, from the oldest snapshot on.
 	SourceLog
@@ -50,50 +50,53 @@ func Dump(t *Target, source Source, f *Filter, show func(*Item) error) error {
 		return err
 	}
 	if !dir {
-		_, err := t.dumpSnapshot(t.Path, path.Base(t.Path), f, show)
-		return err
+		return (&Target{FS: t.FS, Path: path.Dir(t.Path), Progress: t.Progress}).dumpSnapshot(path.Base(t.Path), f, show)
 	}
 	t, release := t.Pinned()
 	defer release()
-	m, err := datadir.ReadManifest(t.FS, t.Path)
-	if source == SourceSalvage {
-		return t.dumpSalvage(m, f, show) // even if the manifest is damaged
+	t, err = t.surveyed()
+	var refused *datadir.ManifestError
+	switch refs := t.version.Assumed().Snapshots; {
+	case source == SourceSalvage:
+		return t.dumpSalvage(f, show) // even if the manifest is damaged
+	case source == SourceLog && errors.As(err, &refused) && refused.Missing && !t.version.OfNode:
+		return t.dumpLog(0, f, show)
+	case err != nil:
+		return fmt.Errorf("%w; a snapshot can be shown by itself: hapax-server dump FILE", t.advised(err))
+	case source == SourceNode:
+		return t.advised(t.dumpNode(f, show))
+	case source == SourceSnapshot && len(refs) == 0:
+		return errors.New("there is no snapshot yet")
+	case source == SourceSnapshot:
+		return t.dumpSnapshot(refs[0].File(), f, show)
+	case source == SourceLog && len(refs) > 0:
+		return t.dumpLog(refs[len(refs)-1].LastLSN, f, show)
+	case len(refs) == 0:
+		return t.dumpLog(0, f, show)
 	}
-	if err != nil {
-		return fmt.Errorf("%w; a snapshot can be shown by itself: hapax-server dump FILE", t.advised(nil, err))
-	}
-	if source == SourceNode {
-		return t.advised(m, t.dumpNode(m, f, show))
-	}
-	var refs []datadir.SnapshotRef
-	if m != nil {
-		refs = m.Snapshots
-	}
-	first := journal.LSN(0) // the record before the first one that is shown
-	if len(refs) > 0 {
-		first = refs[len(refs)-1].LastLSN
-	}
-	if source != SourceLog && len(refs) > 0 {
-		file := snapshotFile(refs[0])
-		info, err := t.dumpSnapshot(path.Join(t.Path, file), file, f, show)
-		if err != nil {
-			return err
-		}
-		first = info.LastLSN
-	}
-	if source == SourceSnapshot {
-		if len(refs) == 0 {
-			return errors.New("there is no snapshot yet")
-		}
-		return nil
-	}
-	return t.advised(m, t.dumpLog(m, first, f, show))
+	return t.dumpStore(f, show)
 }
 
-func (t *Target) dumpLog(m *datadir.Manifest, first journal.LSN, f *Filter, show func(*Item) error) error {
-	part := t.logAfter(m, max(first, f.FirstLSN-min(f.FirstLSN, 1)))
-	_, err := t.eachRecord(part, func(at *wal.Found, o *op.Op) error { return showRecord(at, o, f, show) })
-	return err
+// dumpStore shows what a start would load. What is shown cannot be taken back, so it checks the snapshot first.
+func (t *Target) dumpStore(f *Filter, show func(*Item) error) error {
+	base, err := t.load(func(*snapshot.Info) snapshot.Sink { return ignore{} }, func() {})
+	if err != nil {
+		_ = t.dumpSnapshot(t.version.Manifest.Snapshots[0].File(), f, show) // up to the damage, which err names
+		return t.advised(err)
+	}
+	if base.Ref != nil {
+		if err := t.dumpSnapshot(base.Ref.File(), f, show); err != nil {
+			return err
+		}
+	}
+	return t.dumpLog(base.Info.LastLSN, f, show)
+}
+
+// dumpLog shows the records after record after.
+func (t *Target) dumpLog(after journal.LSN, f *Filter, show func(*Item) error) error {
+	log := t.version.LogAfter(max(after, f.FirstLSN-min(f.FirstLSN, 1)))
+	_, err := t.eachRecord(log, func(at *wal.Found, o *op.Op) error { return showRecord(at, o, f, show) })
+	return t.advised(err)
 }
 
 func showRecord(at *wal.Found, o *op.Op, f *Filter, show func(*Item) error) error {
@@ -103,12 +106,12 @@ func showRecord(at *wal.Found, o *op.Op, f *Filter, show func(*Item) error) erro
 	return show(&Item{File: path.Join(datadir.WALDir, at.Segment), Offset: at.Offset, LSN: at.LSN, TMilli: at.TMilli, Op: o})
 }
 
-// dumpSalvage skips records whose content Hapax does not know. m may be nil. In the log of a node, it
+// dumpSalvage skips records whose content Hapax does not know. In the log of a node, it
 // shows the records in all entries, also in those that were replaced.
-func (t *Target) dumpSalvage(m *datadir.Manifest, f *Filter, show func(*Item) error) error {
+func (t *Target) dumpSalvage(f *Filter, show func(*Item) error) error {
 	var record op.Op
 	var raft op.Raft
-	return wal.Salvage(t.logAfter(m, 0).Options, func(at *wal.Found) error {
+	return wal.Salvage(t.version.LogAfter(0).Options, func(at *wal.Found) error {
 		if op.Decode(at.Payload, &record) == nil {
 			return showRecord(at, &record, f, show)
 		}
@@ -129,12 +132,12 @@ func (t *Target) dumpSalvage(m *datadir.Manifest, f *Filter, show func(*Item) er
 	})
 }
 
-func (t *Target) dumpNode(m *datadir.Manifest, f *Filter, show func(*Item) error) error {
-	if !ofCluster(m) {
+func (t *Target) dumpNode(f *Filter, show func(*Item) error) error {
+	if !t.version.OfNode {
 		return fmt.Errorf("%s belongs to no node of a cluster", t.Path)
 	}
 	var raft op.Raft
-	_, err := wal.Inspect(t.logAfter(m, 0).Options, func(at *wal.Found) error {
+	_, err := wal.Inspect(t.version.LogAfter(0).Options, func(at *wal.Found) error {
 		if err := op.DecodeRaft(at.Payload, &raft); err != nil {
 			return err
 		}
@@ -147,11 +150,12 @@ func (t *Target) dumpNode(m *datadir.Manifest, f *Filter, show func(*Item) error
 	return err
 }
 
-func (t *Target) dumpSnapshot(full, file string, f *Filter, show func(*Item) error) (snapshot.Info, error) {
-	info, resolved, err := t.readRecords(full, func(*snapshot.Info) snapshot.Sink {
+// dumpSnapshot shows a file below t.Path.
+func (t *Target) dumpSnapshot(file string, f *Filter, show func(*Item) error) error {
+	_, resolved, err := t.readRecords(path.Join(t.Path, file), func(*snapshot.Info) snapshot.Sink {
 		return &dumpSink{file: file, filter: f, show: show}
 	})
-	return info, cmp.Or(err, resolved.err())
+	return cmp.Or(err, resolved.err())
 }
 
 // dumpSink shows a snapshot: first its entries, then the other elements of large collections,

@@ -152,7 +152,7 @@ func TestLargeCollectionInASnapshot(t *testing.T) {
 	require.Contains(t, textOf(t, stat(t, fsys, dir).WriteText), ", 1 block of elements")
 
 	met := 0
-	file := snapshotFile(datadir.SnapshotRef{ID: manifestOf(t, fsys).Snapshots[0].ID})
+	file := datadir.SnapshotRef{ID: manifestOf(t, fsys).Snapshots[0].ID}.File()
 	for _, name := range []string{dir, path.Join(dir, file)} {
 		for i, line := range dumpLines(t, fsys, name, SourceSnapshot, Filter{Key: []byte("large")}, 0) {
 			var n, size int
@@ -184,7 +184,7 @@ func TestMalformedElements(t *testing.T) {
 
 	fsys = vfstest.NewMem()
 	forgeSnapshot(t, fsys, 1, 0, op.Op{Code: op.Put, Type: 2, Key: []byte("s"), Value: []byte("\x05m")})
-	r = check(t, fsys, path.Join(dir, snapshotFile(datadir.SnapshotRef{ID: 1})))
+	r = check(t, fsys, path.Join(dir, datadir.SnapshotRef{ID: 1}.File()))
 	require.Len(t, r.Problems, 1)
 	require.EqualValues(t, 193, r.Problems[0].Offset)
 	require.Contains(t, r.Problems[0].What, "malformed elements of a collection")

@@ -12,21 +12,16 @@
 package tool
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
-	"github.com/hapaxkv/hapax/internal/wal"
-	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
 // Target is the data directory or the snapshot file to read. Functions that only read get
@@ -42,10 +37,12 @@ type Target struct {
 	// Progress is called now and then with the progress of reading a file or a log. It may
 	// be nil.
 	Progress func(what string, done, total int64)
+	// Warn gets remarks that are no part of the output. It may be nil.
+	Warn func(text string)
 
-	changed ChangedKeys // whose records Check follows one by one
-	held    bool        // we hold the lock
-	node    bool        // the directory is that of a node of a cluster
+	changed ChangedKeys      // whose records Check follows one by one
+	held    bool             // we hold the lock
+	version *datadir.Version // of a directory, set by surveyed
 }
 
 // Pinned returns the target as it is now, whatever a server does to its files until release is called. A target that
@@ -75,24 +72,26 @@ func (t *Target) isDir() (bool, error) {
 	return false, f.Close()
 }
 
-// isStoreDir is isDir, but returns an error for a directory that is not a data directory.
+// isStoreDir is isDir, but returns an error for a directory that has no store.
 func (t *Target) isStoreDir() (bool, error) {
-	names, err := t.FS.List(t.Path)
-	if err == nil && !isStore(names) {
-		return true, t.errNoStore()
+	if dir, err := t.isDir(); !dir {
+		return false, err
 	}
-	return t.isDir()
+	switch kind, err := datadir.Identify(t.FS, t.Path); {
+	case err != nil:
+		return true, cmp.Or(EnvironmentError(err), err)
+	case kind == datadir.Empty:
+		return true, fmt.Errorf("%s is not a data directory of Hapax: it has no MANIFEST, no snapshot and no wal. "+
+			"Use the data directory of the server (dir)", t.Path)
+	}
+	return true, nil
 }
 
-// isStore reports whether a directory that contains these names is a data directory.
-func isStore(names []string) bool {
-	return slices.Contains(names, datadir.ManifestName) || slices.Contains(names, datadir.WALDir) ||
-		slices.Contains(names, datadir.SnapshotDir)
-}
-
-func (t *Target) errNoStore() error {
-	return fmt.Errorf("%s is not a data directory of Hapax: it has no MANIFEST, no snapshot and no wal. "+
-		"Use the data directory of the server (dir)", t.Path)
+// surveyed returns the target with its version. An error is the reason why a start refuses the directory.
+func (t *Target) surveyed() (own *Target, err error) {
+	own = new(*t)
+	own.version, err = datadir.Survey(t.FS, t.Path)
+	return own, err
 }
 
 func (t *Target) progress(what string) func(done, total int64) {
@@ -118,48 +117,6 @@ func (t *Target) inUse() bool {
 
 func (t *Target) walDir() string      { return path.Join(t.Path, datadir.WALDir) }
 func (t *Target) snapshotDir() string { return path.Join(t.Path, datadir.SnapshotDir) }
-
-// snapshotFile returns the name of a snapshot, relative to the data directory.
-func snapshotFile(ref datadir.SnapshotRef) string { return path.Join(datadir.SnapshotDir, ref.Name()) }
-
-// list returns the names in a directory, or nothing if the directory does not exist.
-func list(fsys vfs.FS, dir string) ([]string, error) {
-	names, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	return names, err
-}
-
-// logPart is the log from some record on.
-type logPart struct {
-	wal.Options
-	// In a cluster, the records are inside entries, which come after this one. nil for a server alone.
-	after *replica.Point
-	node  *replica.Reader // set by eachRecord
-}
-
-// logAfter returns the part of the log that a start would read after a snapshot at base. m may be nil.
-func (t *Target) logAfter(m *datadir.Manifest, base journal.LSN) *logPart {
-	part := &logPart{Options: wal.Options{FS: t.FS, Dir: t.walDir(), FirstLSN: base + 1}}
-	if m == nil {
-		return part
-	}
-	part.FirstSegment, part.LogID, part.ReachLSN, part.MustExist = m.FirstSegment, m.LogID, m.ReachLSN, m.LogID != 0
-	if !ofCluster(m) {
-		return part
-	}
-	part.FirstLSN, part.after = 1, &replica.Point{}
-	for _, s := range slices.Backward(m.Snapshots) {
-		if part.after.Index == 0 || s.LastLSN <= base {
-			part.FirstLSN, part.after = s.Entry.Position, &s.Entry.Point
-		}
-	}
-	return part
-}
-
-// ofCluster reports whether m is that of a node of a cluster. It may be nil.
-func ofCluster(m *datadir.Manifest) bool { return m != nil && m.Identity != datadir.Identity{} }
 
 // readSnapshot opens a snapshot file, checks every byte, and passes its content to the
 // result of sink.
@@ -210,12 +167,4 @@ func counted[N int | int64](n N, what string) string {
 		return "1 " + what
 	}
 	return strconv.FormatInt(int64(n), 10) + " " + what + "s"
-}
-
-// snapshotNamed returns what the name of a published snapshot or checkpoint says about it.
-func snapshotNamed(name string) (ref datadir.SnapshotRef, ok bool) {
-	digits, _, _ := strings.Cut(strings.TrimPrefix(name, "snap-"), ".")
-	id, err := strconv.ParseUint(digits, 16, 64)
-	ref = datadir.SnapshotRef{ID: id, Checkpoint: datadir.SnapshotName(id) != name}
-	return ref, err == nil && ref.Name() == name
 }

@@ -2,6 +2,7 @@ package tool
 
 import (
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"testing"
 
@@ -23,10 +24,9 @@ func TestJSONOfReports(t *testing.T) {
 	forgeSnapshot(t, fsys, 1, 5)
 	checked, err := json.Marshal(check(t, fsys, dir))
 	require.NoError(t, err)
-	// This forged manifest has no log, so its log ID is 0.
 	require.JSONEq(t, `{
 		"good": false, "path": "data", "in_use": false,
-		"manifest": {"log_id": "0000000000000000", "first_segment": 1, "safe_lsn": 0, "t_ms": 0},
+		"manifest": {"log_id": "`+fmt.Sprintf("%016x", manifestOf(t, fsys).LogID)+`", "first_segment": 1, "safe_lsn": 0, "t_ms": 0},
 		"snapshots": [{"file": "snapshot/snap-0000000000000001.hsnap", "id": 1, "last_lsn": 5, "keys": 0, "records": 0,
 			"size_bytes": 1, "t_ms": 1800000000000, "t": "2027-01-15T08:00:00.000Z", "greatest_fence": 1000, "good": true}],
 		"log": {"base_lsn": 0, "segments": 1, "first_lsn": 1, "last_lsn": 5, "records": 5, "frames": 1,

@@ -92,7 +92,7 @@ func (r *CheckReport) resultProblems(resolved *resolver) {
 func (t *Target) nameLost(r *CheckReport) {
 	do := "commands that need these records get an error, and new backups may lack them. Put a good copy of the file in its place, " +
 		"or copy the records from a backup: see docs/operating/results.md. If you delete the keys, their operations can run again. --json lists all keys"
-	if t.node {
+	if t.version.OfNode {
 		do = "let the node run. It fetches the data from the other nodes as soon as it needs such a record, as for a GET of one of these keys"
 	}
 	r.Lost = r.lost.sorted()

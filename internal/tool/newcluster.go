@@ -11,19 +11,22 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
-// NewCluster makes the directory of a node that of a server alone, which can found a new cluster. It is
+// NewCluster makes the directory of a node that of a standalone server, which can found a new cluster. It is
 // for the last node after a majority was lost for good. Without yes it only reports. leave is
 // engine.LeaveCluster for a store with this many databases.
 func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairReport, error) {
+	if _, err := t.isStoreDir(); err != nil {
+		return nil, err
+	}
 	r := &repair{Target: t}
 	r.Dir, r.Needed = t.Path, true
 	if err := r.planManifest(); err != nil {
 		return nil, err
 	}
 	switch {
-	case r.manifest == nil && t.isNode(nil):
+	case r.manifest == nil && r.version.OfNode:
 		return nil, fmt.Errorf("%s has no intact manifest: run this on another node. If none is left: %s", t.Path, datadir.WithoutManifest(t.Path))
-	case !ofCluster(r.manifest):
+	case !r.manifest.OfNode():
 		return nil, fmt.Errorf("%s belongs to no node of a cluster. To make a cluster of a standalone server, start it with cluster-nodes", t.Path)
 	case t.inUse():
 		return nil, lockError(t.Path, datadir.ErrInUse)
@@ -50,7 +53,7 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 
 // planLeaving finds out how far the node has come.
 func (r *repair) planLeaving() error {
-	part := r.logAfter(r.manifest, r.newestLSN())
+	part := r.version.LogAfter(r.newestLSN())
 	lastT := r.infos[0].LastT
 	_, err := r.eachRecord(part, func(at *wal.Found, _ *op.Op) error {
 		lastT = at.TMilli
@@ -60,15 +63,15 @@ func (r *repair) planLeaving() error {
 	if damage := (*wal.DamageError)(nil); errors.As(err, &damage) {
 		kept, lost = "what comes before the damage", "the later records of this node, and "
 		r.found("%s: %s", path.Join(datadir.WALDir, damage.Where()), damage.Reason)
-		err = part.node.End()
+		err = part.Node.End()
 	}
 	if err != nil {
 		return err
 	}
-	r.Kept = fmt.Sprintf("%s, up to record %d (%s)", kept, part.node.Last().LSN, milliTime(lastT))
+	r.Kept = fmt.Sprintf("%s, up to record %d (%s)", kept, part.Node.Last().LSN, milliTime(lastT))
 	r.Lost = lost + "what the other nodes acknowledged after that without this one"
 	audit, err := auditfile.ReadPosition(r.FS, r.Path)
-	if audit != nil && audit.LSN < part.node.Last().LSN {
+	if audit != nil && audit.LSN < part.Node.Last().LSN {
 		r.Lost += fmt.Sprintf(", and the lines that the audit file still lacks. "+
 			"To keep their facts, run before the repair: hapax-server dump %s --from log --lsn %d-", r.Path, audit.LSN+1)
 	}
@@ -82,7 +85,7 @@ func (r *repair) takeOldFiles() error {
 		return err
 	}
 	for _, dir := range []string{datadir.WALDir, datadir.SnapshotDir} {
-		names, err := list(r.FS, path.Join(r.Path, dir))
+		names, err := datadir.List(r.FS, path.Join(r.Path, dir))
 		if err != nil {
 			return err
 		}

@@ -189,7 +189,7 @@ func TestNewCluster(t *testing.T) {
 		after := fs.Crash(uint64(n))
 		m, err := datadir.ReadManifest(after, dir)
 		require.NoError(t, err)
-		if ofCluster(m) {
+		if m.OfNode() {
 			report, err := newClusterIn(after, true)
 			require.NoError(t, err, "stopped after %d changes", n)
 			require.Equal(t, kept, report.Kept)

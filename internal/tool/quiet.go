@@ -5,7 +5,6 @@ import (
 	"hash/maphash"
 	"path"
 
-	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -54,16 +53,17 @@ func (s changeSink) Record(_ journal.LSN, _ int64, o *op.Op) error {
 func (t *Target) ChangedKeys() ChangedKeys {
 	sink, files := changeSink{keys: ChangedKeys{}}, []string{t.Path}
 	if dir, _ := t.isDir(); dir {
-		m, err := datadir.ReadManifest(t.FS, t.Path)
+		t, err := t.surveyed()
+		m := t.version.Manifest
 		if err != nil || m == nil || len(m.Snapshots) == 0 {
 			return nil
 		}
-		if t.dumpSalvage(m, &Filter{DB: -1}, func(i *Item) error { return sink.Record(i.LSN, i.TMilli, i.Op) }) != nil {
+		if t.dumpSalvage(&Filter{DB: -1}, func(i *Item) error { return sink.Record(i.LSN, i.TMilli, i.Op) }) != nil {
 			return nil
 		}
 		files = nil
 		for _, ref := range m.Snapshots {
-			files = append(files, path.Join(t.Path, snapshotFile(ref)))
+			files = append(files, path.Join(t.Path, ref.File()))
 		}
 	}
 	for _, file := range files {

@@ -75,12 +75,8 @@ const (
 // After a crash in between, a start either refuses the directory or accepts it as the
 // repaired one. Repair can then be run again.
 func Repair(t *Target, o RepairOptions) (report *RepairReport, err error) {
-	names, err := t.FS.List(t.Path)
-	if err != nil {
-		return nil, err
-	}
-	if !isStore(names) {
-		return nil, t.errNoStore()
+	if dir, err := t.isStoreDir(); err != nil || !dir {
+		return nil, cmp.Or(err, fmt.Errorf("%s is a file; give the data directory to repair", t.Path))
 	}
 	lock, err := t.FS.Lock(path.Join(t.Path, datadir.LockName))
 	if err != nil {
@@ -96,7 +92,8 @@ func Repair(t *Target, o RepairOptions) (report *RepairReport, err error) {
 	if err := r.plan(); err != nil || watch.err() != nil {
 		return nil, cmp.Or(watch.err(), err)
 	}
-	r.Target = &own
+	own.version = r.version
+	own.version.FS, r.Target = own.FS, &own
 	if !r.Needed {
 		return &r.RepairReport, nil
 	}
@@ -147,7 +144,7 @@ func (r *repair) do() error {
 	}
 	useless := r.bad
 	for _, ref := range r.good[len(r.good)-r.dropped:] {
-		useless = append(useless, snapshotFile(ref))
+		useless = append(useless, ref.File())
 	}
 	for _, name := range useless {
 		if err := r.takeAway(name); err != nil {
@@ -195,7 +192,7 @@ func (r *repair) doLog() error {
 	case logCut:
 		return r.cutLog()
 	case logTaken:
-		names, err := list(r.FS, r.walDir())
+		names, err := datadir.List(r.FS, r.walDir())
 		if err != nil {
 			return err
 		}

@@ -86,7 +86,7 @@ func (st *story) segments(t *testing.T, fsys vfs.FS) []string {
 	return names
 }
 
-func (st *story) snapshot(i int) string { return path.Join(dir, snapshotFile(st.m.Snapshots[i])) }
+func (st *story) snapshot(i int) string { return path.Join(dir, st.m.Snapshots[i].File()) }
 
 // last returns the number of records in the whole story.
 func (st *story) last() journal.LSN { return journal.LSN(len(st.writes)) }

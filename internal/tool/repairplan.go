@@ -19,7 +19,7 @@ func (r *repair) plan() error {
 	if err := r.planManifest(); err != nil {
 		return err
 	}
-	if r.isNode(r.manifest) {
+	if r.version.OfNode {
 		return fmt.Errorf("%s belongs to a node of a cluster. Do not repair it. If it is damaged, %s. "+
 			"If most nodes are permanently lost, use --new-cluster", r.Path, adviceForNode)
 	}
@@ -30,7 +30,7 @@ func (r *repair) plan() error {
 		return err
 	}
 	if r.dropped > 0 {
-		r.found("%s can no longer be used: the log after it is damaged", snapshotFile(r.good[len(r.good)-1]))
+		r.found("%s can no longer be used: the log after it is damaged", r.good[len(r.good)-1].File())
 	}
 	r.next.Snapshots = r.good[:len(r.good)-r.dropped]
 	for _, i := range r.infos[:len(r.next.Snapshots)] {
@@ -42,33 +42,30 @@ func (r *repair) plan() error {
 
 // planManifest reads the manifest. Without one, it goes by the files that exist.
 func (r *repair) planManifest() error {
-	m, err := datadir.ReadManifest(r.FS, r.Path)
+	var err error
 	var refused *datadir.ManifestError
-	switch {
+	switch r.Target, err = r.surveyed(); {
+	case errors.As(err, &refused) && refused.Missing:
+		r.found("%s is missing", datadir.ManifestName)
 	case errors.As(err, &refused) && !refused.Newer:
 		p := Problem{File: datadir.ManifestName, Line: refused.Line, Offset: -1, What: refused.Reason}
 		r.found("%s", p.text())
 	case err != nil:
 		return err
-	case m == nil && len(r.published()) > 0:
-		r.found("%s is missing", datadir.ManifestName)
+	case r.version.Manifest != nil:
+		r.manifest = new(r.version.Assumed())
 	}
-	r.manifest = m
 	return nil
 }
 
 // planSnapshots reads the snapshots that the manifest names, or all that exist, and keeps
 // the newest good ones.
 func (r *repair) planSnapshots() error {
-	var refs []datadir.SnapshotRef // newest first
-	if r.manifest != nil {
-		refs = r.manifest.Snapshots
-	} else {
-		names := r.published()
-		slices.Reverse(names)
-		for _, name := range names {
-			ref, _ := snapshotNamed(name)
-			refs = append(refs, ref)
+	refs := r.version.Assumed().Snapshots
+	if r.manifest == nil {
+		var err error
+		if refs, err = datadir.ListSnapshots(r.FS, r.Path); err != nil {
+			return err
 		}
 	}
 	for _, ref := range refs {
@@ -83,7 +80,7 @@ func (r *repair) planSnapshots() error {
 const keptSnapshots = 2
 
 func (r *repair) planSnapshot(ref datadir.SnapshotRef) error {
-	name := snapshotFile(ref)
+	name := ref.File()
 	info, err := r.verify(r.FS, path.Join(r.Path, name))
 	var damage *snapshot.DamageError
 	switch {
@@ -98,7 +95,7 @@ func (r *repair) planSnapshot(ref datadir.SnapshotRef) error {
 		return EnvironmentError(err)
 	case err != nil:
 		r.found("%s: %v", name, err)
-	case r.manifest != nil && (info.ID != ref.ID || info.LastLSN != ref.LastLSN || info.SizeBytes != ref.SizeBytes):
+	case r.manifest != nil && ref.Check(name, info) != nil:
 		r.found("%s is not the snapshot that the manifest names", name)
 	case len(r.good) < keptSnapshots && info.ID == ref.ID && info.Checkpoint == ref.Checkpoint && (len(r.good) == 0 || info.LastLSN <= r.good[len(r.good)-1].LastLSN):
 		r.good = append(r.good, datadir.SnapshotRef{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes, Checkpoint: info.Checkpoint})
@@ -157,8 +154,8 @@ func (r *repair) withoutLog() bool {
 // fromBeginning reports whether the log may contain the whole store, although there were
 // snapshots.
 func (r *repair) fromBeginning() bool {
-	if m := r.manifest; m != nil {
-		return len(m.Snapshots) == 0 || m.LogID != 0 && m.FirstSegment == 1
+	if r.manifest != nil {
+		return slices.Contains(r.version.Bases(), nil)
 	}
 	return len(r.segments()) > 0 && r.oldestSegment() == 1 || len(r.bad) == 0
 }
@@ -174,7 +171,7 @@ func (r *repair) newestLSN() journal.LSN {
 // logOptionsFor returns the options to open the repaired log. They do not require that the
 // log reaches as far as it once did.
 func (r *repair) logOptionsFor(base journal.LSN) wal.Options {
-	o := r.logAfter(r.manifest, base).Options
+	o := r.version.LogAfter(base).Options
 	o.ReachLSN, o.MustExist = 0, false
 	if r.manifest == nil {
 		o.FirstSegment = r.oldestSegment()
@@ -183,28 +180,18 @@ func (r *repair) logOptionsFor(base journal.LSN) wal.Options {
 }
 
 func (r *repair) inspectLog(base journal.LSN) (wal.Report, error) {
-	return r.eachRecord(&logPart{Options: r.logOptionsFor(base)}, func(*wal.Found, *op.Op) error { return nil })
+	return r.eachRecord(&datadir.Log{Options: r.logOptionsFor(base)}, func(*wal.Found, *op.Op) error { return nil })
 }
 
 // segments returns the numbers of the existing segments, ascending.
 func (r *repair) segments() []uint64 {
-	names, err := list(r.FS, r.walDir())
-	if err != nil {
-		return nil // reading the log will report the error
-	}
-	var out []uint64
-	for _, name := range names {
-		var seq uint64
-		if _, err := fmt.Sscanf(name, "wal-%016x.seg", &seq); err == nil && isSegment(name) {
-			out = append(out, seq)
-		}
-	}
-	return out
+	seqs, _ := wal.Segments(r.FS, r.walDir()) // reading the log will report the error
+	return seqs
 }
 
 func (r *repair) oldestSegment() uint64 {
 	if seqs := r.segments(); len(seqs) > 0 {
-		return max(seqs[0], 1)
+		return seqs[0]
 	}
 	return 1
 }
@@ -329,7 +316,7 @@ func (r *repair) planTake() {
 func (r *repair) kept() string {
 	text := "an empty store"
 	if len(r.next.Snapshots) > 0 {
-		text = fmt.Sprintf("%s (%s, as of record %d)", snapshotFile(r.good[0]), counted(r.infos[0].Keys, "key"), r.good[0].LastLSN)
+		text = fmt.Sprintf("%s (%s, as of record %d)", r.good[0].File(), counted(r.infos[0].Keys, "key"), r.good[0].LastLSN)
 	}
 	switch {
 	case r.log == logTaken, r.last == r.newestLSN():

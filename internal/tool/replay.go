@@ -1,9 +1,6 @@
 package tool
 
 import (
-	"fmt"
-	"path"
-
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -19,9 +16,9 @@ type Replayed struct {
 	Node    bool // the directory is that of a node, which may lack what the others have
 }
 
-// Replay reads what a start would load. It passes the newest snapshot to the result of sink, and then
-// the later records to apply. The target may also be a snapshot file. Any damage is an error.
-func Replay(t *Target, sink func(*snapshot.Info) snapshot.Sink, apply func(journal.LSN, *op.Op) error) (r Replayed, err error) {
+// Replay reads what a start would load. It passes a snapshot to the result of sink, and then the later records to apply. If
+// a snapshot turns out to be damaged, it calls undo, and goes on as a start does. The target may also be a snapshot file.
+func Replay(t *Target, sink func(*snapshot.Info) snapshot.Sink, undo func(), apply func(journal.LSN, *op.Op) error) (r Replayed, err error) {
 	dir, err := t.isStoreDir()
 	if err != nil {
 		return r, err
@@ -30,30 +27,21 @@ func Replay(t *Target, sink func(*snapshot.Info) snapshot.Sink, apply func(journ
 		info, err := t.readSnapshot(t.Path, sink)
 		return Replayed{LastLSN: info.LastLSN, LastT: info.LastT}, err
 	}
-	m, err := datadir.ReadManifest(t.FS, t.Path)
+	if t, err = t.surveyed(); err != nil {
+		return r, t.advised(err)
+	}
+	if t.version.Halted != nil {
+		t.warn("this node refuses to start, and its data may differ from that of its cluster: %v", t.version.Halted)
+	}
+	r.InUse, r.Node = t.inUse(), t.version.OfNode
+	base, err := t.load(sink, undo)
 	if err != nil {
-		return r, t.advised(nil, err)
+		return r, t.advised(err)
 	}
-	t.node = t.isNode(m)
-	if found := new(CheckReport); m == nil && !t.withoutManifest(found) {
-		return r, fmt.Errorf("%s: %s. To go on, %s", t.Path, found.Problems[0].What, found.Problems[0].Do)
-	}
-	r.InUse, r.Node = t.inUse(), t.node
-	if m != nil && len(m.Snapshots) > 0 {
-		ref := m.Snapshots[0]
-		file := path.Join(t.Path, snapshotFile(ref))
-		info, err := t.readSnapshot(file, sink)
-		if err != nil {
-			return r, err
-		}
-		if info.ID != ref.ID || info.LastLSN != ref.LastLSN {
-			return r, fmt.Errorf("%s is not the snapshot that the manifest names. Run hapax-server check %s", file, t.Path)
-		}
-		r.LastLSN, r.LastT = info.LastLSN, info.LastT
-	}
-	_, err = t.eachRecord(t.logAfter(m, r.LastLSN), func(at *wal.Found, o *op.Op) error {
+	r.LastLSN, r.LastT = base.Info.LastLSN, base.Info.LastT
+	_, err = t.eachRecord(t.version.LogFrom(base.Ref), func(at *wal.Found, o *op.Op) error {
 		o.TMilli, r.LastLSN, r.LastT = at.TMilli, at.LSN, max(r.LastT, at.TMilli)
 		return apply(at.LSN, o)
 	})
-	return r, t.advised(m, err)
+	return r, t.advised(datadir.ExplainLog(err, base.Newer))
 }

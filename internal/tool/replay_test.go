@@ -18,7 +18,7 @@ func TestReplayOfANode(t *testing.T) {
 	r, err := Replay(&Target{FS: writeNode(t), Path: dir}, func(*snapshot.Info) snapshot.Sink {
 		snapshots++
 		return ignore{}
-	}, func(_ journal.LSN, o *op.Op) error {
+	}, func() { t.Error("no snapshot is damaged") }, func(_ journal.LSN, o *op.Op) error {
 		if o.Code.OfKey() {
 			keys = append(keys, string(o.Key))
 		}

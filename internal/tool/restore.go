@@ -68,7 +68,7 @@ func NewStore(to vfs.FS, dir string, id uint64, write func(file string) (snapsho
 	if err := EmptyFor(to, dir, id); err != nil { // check again, now that we hold the lock
 		return info, err
 	}
-	if info, err = write(path.Join(dir, snapshotFile(datadir.SnapshotRef{ID: id}))); err != nil {
+	if info, err = write(path.Join(dir, datadir.SnapshotRef{ID: id}.File())); err != nil {
 		return info, err
 	}
 	m := datadir.Manifest{
@@ -87,7 +87,7 @@ func lockError(dir string, err error) error {
 
 // EmptyFor returns an error if dir has files that a restore of snapshot id did not create. dir may be missing.
 func EmptyFor(fsys vfs.FS, dir string, id uint64) error {
-	names, err := list(fsys, dir)
+	names, err := datadir.List(fsys, dir)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func EmptyFor(fsys vfs.FS, dir string, id uint64) error {
 			return fmt.Errorf("%s: %w: it contains %s. Name a new or empty directory", dir, ErrNotEmpty, name)
 		}
 	}
-	if names, err = list(fsys, path.Join(dir, datadir.SnapshotDir)); err != nil {
+	if names, err = datadir.List(fsys, path.Join(dir, datadir.SnapshotDir)); err != nil {
 		return err
 	}
 	own := datadir.SnapshotName(id)

@@ -36,7 +36,7 @@ func TestRestore(t *testing.T) {
 	require.Equal(t, info.LastLSN, check(t, to, dir).Log.LastLSN)
 	report := stat(t, to, dir) // there is no log yet
 	require.Equal(t, info.LastLSN, report.Log.LastLSN)
-	require.Equal(t, snapshotFile(datadir.SnapshotRef{ID: info.ID})+" (50 keys, as of record 120), then 0 records of the log, up to record 120", report.Loads)
+	require.Equal(t, datadir.SnapshotRef{ID: info.ID}.File()+" (50 keys, as of record 120), then 0 records of the log, up to record 120", report.Loads)
 	st.holds(t, to, info.LastLSN)
 	st.holdsMore(t, to)
 

@@ -103,7 +103,7 @@ func (r *repair) takeUnusedResults(kept []datadir.SnapshotRef) error {
 		return err
 	}
 	for _, ref := range kept {
-		files, err := r.filesOf(path.Join(r.Path, snapshotFile(ref)))
+		files, err := r.filesOf(path.Join(r.Path, ref.File()))
 		if err != nil {
 			return err
 		}

@@ -1,8 +1,8 @@
 package tool
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"path"
 	"slices"
 
@@ -29,7 +29,7 @@ type StatReport struct {
 	Error     string            `json:"error,omitempty"` // the error at which the reading stopped
 }
 
-// SnapshotStat describes one snapshot. Error is only about its header, index and footer.
+// SnapshotStat describes one snapshot.
 type SnapshotStat struct {
 	File     string
 	Info     snapshot.Info
@@ -61,72 +61,63 @@ func Stat(t *Target, nowMilli int64) (*StatReport, error) {
 	}
 	r := &StatReport{Path: t.Path}
 	if !dir {
-		s := t.statSnapshot(t.Path, t.Path, nowMilli)
-		r.Snapshots, r.Error = []SnapshotStat{s}, s.Error
-		r.DiskBytes = s.Info.SizeBytes
+		info, err := t.verify(t.FS, t.Path)
+		r.Snapshots, r.DiskBytes = []SnapshotStat{newSnapshotStat(t.Path, reading{info, err}, nowMilli)}, info.SizeBytes
+		if err != nil {
+			r.Error = err.Error()
+		}
 		return r, nil
 	}
 	r.InUse = t.inUse()
 	t.statDisk(r)
 	t, release := t.Pinned()
 	defer release()
-	if r.Manifest, err = datadir.ReadManifest(t.FS, t.Path); err != nil {
-		r.Error = t.advised(nil, err).Error()
+	if t, err = t.surveyed(); err != nil {
+		r.Error = t.advised(err).Error()
 		return r, nil
 	}
-	if r.Manifest != nil {
-		for _, ref := range r.Manifest.Snapshots {
-			file := snapshotFile(ref)
-			s := t.statSnapshot(path.Join(t.Path, file), file, nowMilli)
-			r.Snapshots = append(r.Snapshots, s)
+	r.Manifest = t.version.Manifest
+	read := map[uint64]reading{}
+	for _, ref := range t.version.Assumed().Snapshots {
+		info, err := t.verify(t.FS, path.Join(t.Path, ref.File()))
+		if err == nil {
+			err = ref.Check(ref.File(), info)
 		}
+		read[ref.ID] = reading{info, err}
+		r.Snapshots = append(r.Snapshots, newSnapshotStat(ref.File(), read[ref.ID], nowMilli))
 	}
-	t.statLog(r)
+	start := t.chooseBase(read)
+	if t.finishForecast(&start); start.refusal == nil {
+		r.Loads = start.loads()
+	}
+	if err := cmp.Or(start.refusal, t.statLog(r)); err != nil {
+		r.Error = t.advised(err).Error()
+	}
 	return r, nil
 }
 
-func (t *Target) statSnapshot(full, file string, nowMilli int64) SnapshotStat {
-	s := SnapshotStat{File: file}
-	info, err := t.openSnapshot(full)
-	if err != nil {
-		s.Error = err.Error()
-		return s
+func newSnapshotStat(file string, read reading, nowMilli int64) SnapshotStat {
+	var damage *snapshot.DamageError
+	switch {
+	case errors.As(read.err, &damage) && !damage.Newer: // without its advice, because a start may not need the file
+		return SnapshotStat{File: file, Error: "damaged: " + datadir.Reason(read.err)}
+	case read.err != nil:
+		return SnapshotStat{File: file, Error: read.err.Error()}
 	}
-	s.Info, s.AgeMilli = info, max(nowMilli-info.LastT, 0)
-	return s
+	return SnapshotStat{File: file, Info: read.info, AgeMilli: max(nowMilli-read.info.LastT, 0)}
 }
 
-func (t *Target) openSnapshot(file string) (info snapshot.Info, err error) {
-	err = t.withSnapshot(file, func(r *snapshot.Reader) error {
-		// The footer counts the lists of ages as entries, so only a load knows the number of keys. Damage
-		// in the blocks is for check to report.
-		_ = r.Load(ignore{}, snapshot.LoadOptions{Progress: t.progress(path.Base(file))})
-		info = r.Info()
-		return nil
-	})
-	return info, err
-}
-
-// statLog reads the log from the oldest snapshot on, and counts the records that a start
-// would read.
-func (t *Target) statLog(r *StatReport) {
-	first, newest := journal.LSN(0), -1
-	for i := range r.Snapshots {
-		if r.Snapshots[i].Error == "" {
-			first = r.Snapshots[i].Info.LastLSN
-			if newest < 0 {
-				newest = i
-			}
+// statLog reads the log from the oldest intact snapshot on.
+func (t *Target) statLog(r *StatReport) error {
+	var first, newest journal.LSN
+	for _, s := range r.Snapshots {
+		if s.Error == "" {
+			first, newest = s.Info.LastLSN, max(newest, s.Info.LastLSN)
 		}
-	}
-	base := journal.LSN(0)
-	if newest >= 0 {
-		base = r.Snapshots[newest].Info.LastLSN
 	}
 	counts := map[op.Code]*CodeStat{}
 	log := LogReport{BaseLSN: first}
-	behind := int64(0) // records after the newest snapshot, which a start reads
-	part := t.logAfter(r.Manifest, first)
+	part := t.version.LogAfter(first)
 	report, err := t.eachRecord(part, func(at *wal.Found, o *op.Op) error {
 		c := counts[o.Code]
 		if c == nil {
@@ -138,17 +129,12 @@ func (t *Target) statLog(r *StatReport) {
 		if log.FirstLSN == 0 {
 			log.FirstLSN = at.LSN
 		}
-		if at.LSN > base {
-			behind++
-		}
 		log.Records++
 		log.LastLSN = at.LSN
 		return nil
 	})
-	if err != nil {
-		r.Error = t.advised(r.Manifest, err).Error()
-	} else {
-		log.LastLSN = max(report.LastLSN, base) // the log may not exist yet
+	if err == nil {
+		log.LastLSN = max(report.LastLSN, newest) // the log may not exist yet
 	}
 	log.Segments, log.Frames, log.LastT, log.TornTail = report.Segments, report.Frames, report.LastT, report.CutBytes
 	log.Node = newNodeReport(r.Manifest, part)
@@ -157,25 +143,13 @@ func (t *Target) statLog(r *StatReport) {
 		r.Codes = append(r.Codes, *c)
 	}
 	slices.SortFunc(r.Codes, func(a, b CodeStat) int { return int(a.Code) - int(b.Code) })
-	if err == nil {
-		r.Loads = loads(r, newest, behind, log.LastLSN)
-	}
-}
-
-// loads describes what a start would load.
-func loads(r *StatReport, newest int, behind int64, last journal.LSN) string {
-	from := counted(behind, "record") + " of the log"
-	if newest >= 0 {
-		s := &r.Snapshots[newest]
-		from = fmt.Sprintf("%s (%s, as of record %d), then %s", s.File, counted(s.Info.Keys, "key"), s.Info.LastLSN, from)
-	}
-	return fmt.Sprintf("%s, up to record %d", from, last)
+	return err
 }
 
 // statDisk adds up the sizes of the files. It ignores files that disappear meanwhile.
 func (t *Target) statDisk(r *StatReport) {
 	for _, dir := range []string{"", results.DirName, datadir.SnapshotDir, datadir.WALDir} {
-		names, err := list(t.FS, path.Join(t.Path, dir))
+		names, err := datadir.List(t.FS, path.Join(t.Path, dir))
 		if err != nil {
 			continue
 		}

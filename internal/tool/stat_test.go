@@ -90,7 +90,7 @@ func TestStatOfDamage(t *testing.T) {
 	damage(t, fsys, st.snapshot(0), 10)
 	r = stat(t, fsys, dir)
 	require.Contains(t, r.Snapshots[0].Error, "damaged")
-	require.Contains(t, r.Loads, snapshotFile(st.m.Snapshots[1]), "a start takes the older one")
+	require.Contains(t, r.Loads, st.m.Snapshots[1].File(), "a start takes the older one")
 	require.Contains(t, r.Loads, "120 records of the log, up to record 180")
 
 	damage(t, fsys, path.Join(dir, datadir.ManifestName), 10)

@@ -78,7 +78,7 @@ func (l *lines) addManifest(m *datadir.Manifest, inUse bool) {
 // numbered returns what the numbers in the log of m count. In a cluster, a node's own log has other
 // numbers than the records of the store.
 func numbered(m *datadir.Manifest) string {
-	if ofCluster(m) {
+	if m.OfNode() {
 		return "position"
 	}
 	return "record"

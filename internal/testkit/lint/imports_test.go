@@ -59,7 +59,7 @@ var allowed = map[string][]string{
 	"space":      {"budget", "resultset", "storelog", "shard", "wal", "vfs"},
 	"mover":      {"budget", "resultset", "results", "space", "storelog", "shard", "keyhash", "snapshot", "journal", "op"},
 	"engine":     {"mover", "space", "datadir", "storelog", "cpus", "resultset", "budget", "results", "replica", "shard", "keyhash", "wal", "journal", "snapshot", "op", "slot", "vfs", "clock"},
-	"tool":       {"datadir", "results", "engine", "replica", "wal", "journal", "snapshot", "op", "idem", "claim", "vfs", "slot", "auditfile"},
+	"tool":       {"datadir", "results", "wal", "journal", "snapshot", "op", "idem", "claim", "vfs", "slot", "auditfile"},
 	"backup":     {"datadir", "budget", "tool", "results", "replica", "wal", "journal", "snapshot", "op", "vfs"},
 	"fromrdb":    {"functions", "rdb", "shard", "snapshot", "keyhash", "op", "vfs"},
 	"loglevel":   {},

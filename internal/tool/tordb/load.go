@@ -31,7 +31,7 @@ func load(t *tool.Target, store *shard.Store) (r tool.Replayed, leftOut []int64,
 		s.loader = store.NewLoader(i.HashSecrets)
 		s.loader.Checkpoint = i.Checkpoint
 		return s
-	}, store.Apply)
+	}, s.undo, store.Apply)
 	return r, s.leftOut, err
 }
 
@@ -47,6 +47,13 @@ func (s *sink) close() {
 	if s.loader != nil {
 		s.loader.Close()
 	}
+}
+
+// undo forgets a snapshot that has turned out to be damaged.
+func (s *sink) undo() {
+	s.close()
+	s.store.Reset()
+	s.loader, s.leftOut = nil, nil
 }
 
 func (s *sink) Entries(ops []op.Op) error {
