@@ -35,6 +35,7 @@ func TestBackupToAnUnmountedDisk(t *testing.T) {
 func TestRootLeavesBackupsToTheirOwner(t *testing.T) {
 	t.Parallel()
 	needMounts(t) // and so root
+	need(t, "rclone", requireRclone)
 	const user = 65534
 	dir, home := t.TempDir(), t.TempDir()
 	dial(t, start(t, dir)).want("+OK", "SET key value")
@@ -42,7 +43,7 @@ func TestRootLeavesBackupsToTheirOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	dest := filepath.Join(home, "backups", "hapax")
-	mustRun(t, "backup", dir, dest)
+	mustRun(t, "backup", dir, dest, "--mirror", filepath.Join(home, "mirror"))
 	mustRun(t, "restore", dest, "--dir", filepath.Join(home, "data"))
 	_ = filepath.Walk(home, func(name string, info fs.FileInfo, err error) error {
 		if err != nil || info.Sys().(*syscall.Stat_t).Uid != user {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
@@ -130,6 +131,16 @@ func (r *rclone) Send(names []string, replace bool) error {
 	existing := "--ignore-existing"
 	if replace {
 		existing = "--ignore-times"
+	}
+	if filepath.IsAbs(r.remote) { // root's run must leave a local mirror to its owner too
+		if err := vfs.KeepingOwners().MkdirAll(filepath.Join(r.remote, filepath.Dir(names[0]))); err != nil {
+			return err
+		}
+		defer func() {
+			for _, name := range names {
+				vfs.InheritOwner(filepath.Join(r.remote, name))
+			}
+		}()
 	}
 	_, err := r.run(names, "copy", existing, "--", r.local, r.remote)
 	return err

@@ -25,7 +25,7 @@ type ownerFS struct{ osFS }
 func (o ownerFS) Create(name string) (File, error) {
 	f, err := o.osFS.Create(name)
 	if err == nil {
-		inheritOwner(name)
+		InheritOwner(name)
 	}
 	return f, err
 }
@@ -34,7 +34,7 @@ func (o ownerFS) Lock(name string) (io.Closer, error) {
 	_, missing := os.Lstat(name)
 	lock, err := o.osFS.Lock(name)
 	if err == nil && missing != nil {
-		inheritOwner(name)
+		InheritOwner(name)
 	}
 	return lock, err
 }
@@ -49,15 +49,16 @@ func (o ownerFS) MkdirAll(dir string) error {
 	}
 	err := o.osFS.MkdirAll(dir)
 	if err == nil {
-		inheritOwner(dir)
+		InheritOwner(dir)
 	}
 	return err
 }
 
-// inheritOwner ignores errors, because some file systems have no owners, or do not trust root.
-func inheritOwner(name string) {
+// InheritOwner is for a file that another program has created for root. It ignores errors, because some file systems
+// have no owners, or do not trust root.
+func InheritOwner(name string) {
 	var dir syscall.Stat_t
-	if syscall.Stat(path.Dir(name), &dir) == nil && dir.Uid != 0 {
+	if os.Geteuid() == 0 && syscall.Stat(path.Dir(name), &dir) == nil && dir.Uid != 0 {
 		_ = os.Lchown(name, int(dir.Uid), int(dir.Gid))
 	}
 }

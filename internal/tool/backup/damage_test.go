@@ -88,6 +88,20 @@ func TestCopyThatLacksTheNewestManifest(t *testing.T) {
 	require.Equal(t, 1, r.Unused)
 }
 
+func TestGenerationIsRemovedDuringItsRestore(t *testing.T) {
+	t.Parallel()
+	s, d := start(t, withResults), newDirectory()
+	s.work(1)
+	first, _ := s.backUp(d, Options{})
+	d.Progress = func(string, int64, int64) {
+		_, err := d.prune([]int{first.Number}, []object{first.snapshot})
+		require.NoError(t, err)
+		d.Progress = nil
+	}
+	_, err := d.Restore(RestoreOptions{FS: vfstest.NewMem(), Dir: dataDir, AllowLoss: true})
+	require.ErrorContains(t, err, "a backup has removed generation 1 from dest during the restore")
+}
+
 func TestPlaceholdersAreReported(t *testing.T) {
 	t.Parallel()
 	s := start(t, withoutLog)

@@ -25,7 +25,7 @@ type Remote interface {
 	Read(names []string) (map[string][]byte, error)
 	// Differing returns those of these files that differ from the local ones, as far as the mirror can tell.
 	Differing(names []string) ([]string, error)
-	// Send copies local files. Without replace, it skips those that exist. If the mirror is full, vfs.IsNoSpace says so.
+	// Send copies local files of one directory. Without replace, it skips those that exist. If the mirror is full, vfs.IsNoSpace says so.
 	Send(names []string, replace bool) error
 	Remove(names []string) error
 }

@@ -45,8 +45,8 @@ func (o origin) sameStore(other origin) bool {
 	})
 }
 
-const adoptAdvice = "No generation was added or removed there. Use another directory. " +
-	"With --adopt, this store continues the generations there, and --keep removes the earlier ones"
+const adoptAdvice = "No generation was added or removed there. " +
+	"To back up this store, use another directory. With --adopt, it continues the generations there, and --keep removes the earlier ones"
 
 // admit returns an error if the new generation must not follow these, of which the newest comes first. It protects them from
 // a timer that runs on an empty store, on the store of a drill, or on a machine that was replaced.
@@ -79,7 +79,7 @@ func (c *creation) admit(place string, earlier []listed) error {
 	case c.from.ofNode():
 		return fmt.Errorf("%s has the backups of another store than %s. If this cluster was made from that store, back up the node that had its data first. %s", place, dir, adoptAdvice)
 	}
-	return fmt.Errorf("%s has the backups of another store than %s. %s", place, dir, adoptAdvice)
+	return fmt.Errorf("%s has the backups of another store than %s. If this server should have their data, stop it and restore them. %s", place, dir, adoptAdvice)
 }
 
 // NewClusterID returns the id for a cluster that is founded with the store in dir. Only that directory has notes, and the

@@ -25,7 +25,7 @@ type RestoreOptions struct {
 	Dir        string // the new data directory
 	Generation int    // 0 is the newest
 	AllowLoss  bool   // go on if a result file is damaged in the backup directory
-	Drill      bool   // the new store may never continue the backups of the old one
+	Drill      bool   // the new store may not continue the backups of the old one
 }
 
 // Restored is the result of Restore.
@@ -59,7 +59,10 @@ func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if err = r.write(); errors.As(err, new(*damageError)) {
+	switch err = r.write(); {
+	case err != nil && r.wasRemoved():
+		err = fmt.Errorf("a backup has removed generation %d from %s during the restore. Run restore again. If that happens again, pause the backups", g.Number, d.Path)
+	case errors.As(err, new(*damageError)):
 		err = fmt.Errorf("generation %d is damaged: %w. %s", g.Number, err, d.advice())
 	}
 	return &r.Restored, err
@@ -193,6 +196,12 @@ func (r *restore) write() error {
 	return m.Write(r.FS, r.Dir)
 }
 
+// wasRemoved reports whether the generation is gone. A restore takes no lock, so that a long drill stops no backup.
+func (r *restore) wasRemoved() bool {
+	_, err := r.from.readManifest(r.Restored.Number)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
 // refuseUnfinishedCopy finds missing files before anything is copied.
 func (r *restore) refuseUnfinishedCopy() error {
 	g := *r.Restored.Generation
@@ -258,7 +267,7 @@ func (r *restore) copyResults(files []resultFile) error {
 		name := resultName(f.id)
 		err := r.copy(salvaging{r.from.FS}, f.object, path.Join(r.Dir, name))
 		switch damaged := errors.As(err, new(*damageError)); {
-		case damaged && r.AllowLoss:
+		case damaged && r.AllowLoss && !r.wasRemoved():
 			r.Restored.Damaged = append(r.Restored.Damaged, name)
 		case damaged:
 			return fmt.Errorf("%w (a result file: if no copy of it is intact, --allow-loss restores all keys and all other records)", err)
