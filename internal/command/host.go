@@ -3,6 +3,7 @@ package command
 import (
 	"github.com/hapaxkv/hapax/internal/acl"
 	"github.com/hapaxkv/hapax/internal/base/latency"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/notify/hub"
 	"github.com/hapaxkv/hapax/internal/notify/tracking"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -102,10 +103,10 @@ type Process interface {
 type Snapshots interface {
 	View() SnapshotView
 	// Start begins a snapshot, or returns ErrSnapshotRunning. A save that meets a checkpoint is scheduled instead.
-	Start(cause SnapshotCause) (number int64, err error)
+	Start(why cause.Cause) (number int64, err error)
 	// Schedule starts a snapshot as soon as the running one has ended. Unschedule removes a
 	// snapshot that was scheduled for BGSAVE.
-	Schedule(cause SnapshotCause) (number int64)
+	Schedule(why cause.Cause) (number int64)
 	Unschedule()
 	// Cancel stops the running snapshot.
 	Cancel()
@@ -177,24 +178,14 @@ type Messages interface {
 	Count(kind hub.Kind) int
 }
 
-// SnapshotCause says why a snapshot was started.
-type SnapshotCause uint8
-
-const (
-	CauseNone    SnapshotCause = iota
-	CauseSave                  // SAVE; the client waits
-	CauseBgSave                // BGSAVE, or a save rule
-	CauseRewrite               // BGREWRITEAOF, or the growth of the log
-)
-
 // SnapshotView is the current state of snapshots.
 type SnapshotView struct {
-	Running          SnapshotCause // cause of the running snapshot; CauseNone if none runs
-	Automatic        bool          // no client has asked for the running snapshot
-	Started          int64         // how many were started in this process
-	SaveScheduled    bool          // another one will start after it, for BGSAVE SCHEDULE
-	RewriteScheduled bool          // the same for BGREWRITEAOF
-	LastSaveMilli    int64         // T of the last successful snapshot
+	Running          cause.Cause // None, or the command that the running snapshot counts as: Save, BgSave or Rewrite
+	Automatic        bool        // no client has asked for the running snapshot
+	Started          int64       // how many were started in this process
+	SaveScheduled    bool        // another one will start after it, for BGSAVE SCHEDULE
+	RewriteScheduled bool        // the same for BGREWRITEAOF
+	LastSaveMilli    int64       // T of the last successful snapshot
 }
 
 // ErrSnapshotRunning is returned while a snapshot is already running.

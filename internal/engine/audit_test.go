@@ -50,7 +50,7 @@ func TestLogStaysForTheAudit(t *testing.T) {
 	}
 	fill()
 	require.EqualValues(t, 1, w.eng.Log().FirstLSN())
-	require.EqualValues(t, 1, w.eng.manifest.FirstSegment)
+	require.EqualValues(t, 1, w.eng.dir.Manifest().FirstSegment)
 	a.read = w.eng.Log().Last()
 	fill()
 	require.Greater(t, w.eng.Log().FirstLSN(), journal.LSN(50))

@@ -16,6 +16,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/shard/slot"
 )
@@ -27,11 +29,11 @@ func TestSnapshotStatus(t *testing.T) {
 		e, err := Open(w.opts)
 		require.NoError(t, err)
 		defer e.Close()
-		return e.StartSnapshot(CauseSave)
+		return e.Snapshots.Start(cause.Save)
 	}()
-	require.ErrorIs(t, err, ErrNotReady)
+	require.ErrorIs(t, err, snapshotter.ErrNotReady)
 	require.NoError(t, w.open())
-	st := w.eng.SnapshotStatus()
+	st := w.eng.Snapshots.Status()
 	require.False(t, st.Running)
 	require.EqualValues(t, -1, st.LastTookMilli)
 	require.EqualValues(t, startMilli, st.LastSaveMilli)
@@ -40,33 +42,33 @@ func TestSnapshotStatus(t *testing.T) {
 		w.put(0, fmt.Sprint("key", i), "value", 0)
 	}
 	w.commit()
-	require.EqualValues(t, 50, w.eng.SnapshotStatus().Changes)
+	require.EqualValues(t, 50, w.eng.Snapshots.Status().Changes)
 	ended := 0
-	w.eng.OnSnapshotEnd(func() { ended++ })
-	number, err := w.eng.StartSnapshot(CauseSave)
+	w.eng.Snapshots.OnEnd(func() { ended++ })
+	number, err := w.eng.Snapshots.Start(cause.Save)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, number)
-	_, err = w.eng.StartSnapshot(CauseSave)
-	require.ErrorIs(t, err, ErrSnapshotRunning)
+	_, err = w.eng.Snapshots.Start(cause.Save)
+	require.ErrorIs(t, err, snapshotter.ErrRunning)
 	w.clock.AdvanceMilli(1500)
 	for range 5 {
-		require.False(t, w.eng.StepSnapshot())
+		require.False(t, w.eng.Snapshots.Step())
 	}
-	st = w.eng.SnapshotStatus()
+	st = w.eng.Snapshots.Status()
 	require.True(t, st.Running)
-	require.Equal(t, CauseSave, st.Cause)
+	require.Equal(t, cause.Save, st.Cause)
 	require.EqualValues(t, 50, st.KeysTotal)
 	require.Positive(t, st.KeysDone)
 	require.Less(t, st.KeysDone, int64(50))
 	require.EqualValues(t, 1500, st.RunningMilli)
 	require.Zero(t, st.Ended)
 	require.Zero(t, ended)
-	for !w.eng.StepSnapshot() {
+	for !w.eng.Snapshots.Step() {
 	}
 	require.Equal(t, 1, ended)
 	w.put(0, "one", "more", 0)
 	w.commit()
-	st = w.eng.SnapshotStatus()
+	st = w.eng.Snapshots.Status()
 	require.NoError(t, st.LastErr)
 	require.False(t, st.Running)
 	require.EqualValues(t, 1, st.Ended)
@@ -77,8 +79,8 @@ func TestSnapshotStatus(t *testing.T) {
 	require.EqualValues(t, 1, st.Changes)
 	require.Equal(t, w.manifest().Snapshots[0].SizeBytes, st.LastSizeBytes)
 	require.Positive(t, st.LogBytes)
-	require.True(t, w.eng.StepSnapshot(), "none runs")
-	require.False(t, w.eng.CancelSnapshot())
+	require.True(t, w.eng.Snapshots.Step(), "none runs")
+	require.False(t, w.eng.Snapshots.Cancel())
 	require.NoError(t, w.eng.Close())
 }
 
@@ -93,12 +95,12 @@ func TestCancelAtEveryStep(t *testing.T) {
 		}
 		w.snapshot(nil)
 		before := w.manifest()
-		_, err := w.eng.StartSnapshot(CauseSave)
+		_, err := w.eng.Snapshots.Start(cause.Save)
 		require.NoError(t, err)
 		over := false
 		for range at {
 			w.random()
-			over = w.eng.StepSnapshot()
+			over = w.eng.Snapshots.Step()
 		}
 		if over {
 			require.Greater(t, at, 10)
@@ -106,15 +108,15 @@ func TestCancelAtEveryStep(t *testing.T) {
 			return
 		}
 		published := w.manifest().Snapshots[0] != before.Snapshots[0]
-		require.True(t, w.eng.CancelSnapshot())
-		for !w.eng.StepSnapshot() {
+		require.True(t, w.eng.Snapshots.Cancel())
+		for !w.eng.Snapshots.Step() {
 		}
-		st := w.eng.SnapshotStatus()
+		st := w.eng.Snapshots.Status()
 		require.EqualValues(t, 2, st.Ended)
 		if published {
 			require.NoError(t, st.LastErr)
 		} else {
-			require.ErrorIs(t, st.LastErr, ErrSnapshotCancelled)
+			require.ErrorIs(t, st.LastErr, snapshotter.ErrCancelled)
 			require.EqualValues(t, 1, st.LastGood)
 			require.Equal(t, before, w.manifest())
 			require.Len(t, files(t, w.mem, "data/snapshot", ""), 1)
@@ -125,13 +127,13 @@ func TestCancelAtEveryStep(t *testing.T) {
 }
 
 func TestRulesStartSnapshots(t *testing.T) {
-	rules := func(r CheckpointRules) func(o *Options) { return func(o *Options) { o.Rules = r } }
-	cron := func(w *world) Cause {
+	rules := func(r snapshotter.Rules) func(o *Options) { return func(o *Options) { o.Rules = r } }
+	cron := func(w *world) cause.Cause {
 		w.eng.Cron(w.eng.Clock.NowMilli())
-		return w.eng.SnapshotStatus().Cause
+		return w.eng.Snapshots.Status().Cause
 	}
 	finish := func(w *world) {
-		for !w.eng.StepSnapshot() {
+		for !w.eng.Snapshots.Step() {
 		}
 	}
 	t.Run("none", func(t *testing.T) {
@@ -144,32 +146,32 @@ func TestRulesStartSnapshots(t *testing.T) {
 		require.Empty(t, cron(w))
 	})
 	t.Run("save", func(t *testing.T) {
-		w := newWorld(t, 44, rules(CheckpointRules{Save: []SaveRule{{Seconds: 60, Changes: 1}, {Seconds: 10, Changes: 5}}}))
+		w := newWorld(t, 44, rules(snapshotter.Rules{Save: []snapshotter.SaveRule{{Seconds: 60, Changes: 1}, {Seconds: 10, Changes: 5}}}))
 		require.NoError(t, w.open())
 		w.clock.AdvanceMilli(3_600_000)
 		require.Empty(t, cron(w), "nothing has changed")
 		w.put(0, "a", "1", 0)
-		require.Equal(t, CauseRule, cron(w))
+		require.Equal(t, cause.Rule, cron(w))
 		finish(w)
 		w.put(0, "a", "1", 0)
 		w.clock.AdvanceMilli(59_000)
 		require.Empty(t, cron(w))
 		w.clock.AdvanceMilli(2_000)
-		require.Equal(t, CauseRule, cron(w))
+		require.Equal(t, cause.Rule, cron(w))
 		finish(w)
 		for range 5 {
 			w.put(0, "a", "1", 0)
 		}
 		w.clock.AdvanceMilli(11_000)
-		require.Equal(t, CauseRule, cron(w))
+		require.Equal(t, cause.Rule, cron(w))
 		finish(w)
-		w.eng.SetCheckpointRules(CheckpointRules{})
+		w.eng.Snapshots.SetRules(snapshotter.Rules{})
 		w.put(0, "a", "1", 0)
 		w.clock.AdvanceMilli(3_600_000)
 		require.Empty(t, cron(w))
 	})
 	t.Run("growth", func(t *testing.T) {
-		w := newWorld(t, 45, rules(CheckpointRules{LogMinBytes: 10_000, LogGrowthPercent: 100}))
+		w := newWorld(t, 45, rules(snapshotter.Rules{LogMinBytes: 10_000, LogGrowthPercent: 100}))
 		require.NoError(t, w.open())
 		write := func(bytes int) {
 			for ; bytes > 0; bytes -= 1000 {
@@ -180,41 +182,41 @@ func TestRulesStartSnapshots(t *testing.T) {
 		write(9_000)
 		require.Empty(t, cron(w))
 		write(40_000)
-		require.Equal(t, CauseGrowth, cron(w))
+		require.Equal(t, cause.Growth, cron(w))
 		finish(w)
 		write(30_000)
 		require.Empty(t, cron(w), "not as much as the snapshot has")
 		write(25_000)
-		require.Equal(t, CauseGrowth, cron(w))
+		require.Equal(t, cause.Growth, cron(w))
 		finish(w)
-		require.NoError(t, w.eng.SnapshotStatus().LastErr)
+		require.NoError(t, w.eng.Snapshots.Status().LastErr)
 		require.NoError(t, w.eng.Close())
 
 		// A restart continues the numbers of the last run.
 		require.NoError(t, w.open())
 		require.Empty(t, cron(w))
 		write(120_000)
-		require.Equal(t, CauseGrowth, cron(w))
+		require.Equal(t, cause.Growth, cron(w))
 		require.NoError(t, w.eng.Close())
 	})
 }
 
 func TestFailedRulePausesLongerEachTime(t *testing.T) {
-	w := newWorld(t, 46, func(o *Options) { o.Rules.Save = []SaveRule{{Seconds: 0, Changes: 1}} })
+	w := newWorld(t, 46, func(o *Options) { o.Rules.Save = []snapshotter.SaveRule{{Seconds: 0, Changes: 1}} })
 	require.NoError(t, w.open())
 	w.put(0, "a", "1", 0)
 	w.clock.AdvanceMilli(1000)
 	w.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: "data/snapshot", Sticky: true, Err: syscall.ENOSPC})
 	for _, pauseMilli := range []int64{5_000, 10_000, 20_000, 40_000} {
 		w.eng.Cron(w.eng.Clock.NowMilli())
-		require.True(t, w.eng.SnapshotStatus().Running)
-		for !w.eng.StepSnapshot() {
+		require.True(t, w.eng.Snapshots.Status().Running)
+		for !w.eng.Snapshots.Step() {
 		}
-		require.ErrorIs(t, w.eng.SnapshotStatus().LastErr, syscall.ENOSPC)
+		require.ErrorIs(t, w.eng.Snapshots.Status().LastErr, syscall.ENOSPC)
 		require.Empty(t, files(t, w.mem, "data/snapshot", ""))
 		w.clock.AdvanceMilli(pauseMilli - 1)
 		w.eng.Cron(w.eng.Clock.NowMilli())
-		require.False(t, w.eng.SnapshotStatus().Running)
+		require.False(t, w.eng.Snapshots.Status().Running)
 		w.clock.AdvanceMilli(1)
 	}
 	w.fs.Clear()
@@ -223,7 +225,7 @@ func TestFailedRulePausesLongerEachTime(t *testing.T) {
 	w.put(0, "a", "2", 0)
 	w.clock.AdvanceMilli(1000)
 	w.eng.Cron(w.eng.Clock.NowMilli())
-	require.True(t, w.eng.SnapshotStatus().Running, "a good one ends the pause")
+	require.True(t, w.eng.Snapshots.Status().Running, "a good one ends the pause")
 	require.NoError(t, w.eng.Close())
 }
 
@@ -234,31 +236,31 @@ func TestFailedSnapshotIsTriedAgainIfThereAreSaveRules(t *testing.T) {
 	for _, rules := range []bool{true, false} {
 		w := newWorld(t, 48, func(o *Options) {
 			if rules {
-				o.Rules.Save = []SaveRule{{Seconds: 3600, Changes: 1}}
+				o.Rules.Save = []snapshotter.SaveRule{{Seconds: 3600, Changes: 1}}
 			}
 		})
 		require.NoError(t, w.open())
 		w.put(0, "a", "1", 0)
 		w.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: "data/snapshot", Err: syscall.ENOSPC})
-		_, err := w.eng.StartSnapshot(CauseSave)
+		_, err := w.eng.Snapshots.Start(cause.Save)
 		require.NoError(t, err)
-		for !w.eng.StepSnapshot() {
+		for !w.eng.Snapshots.Step() {
 		}
-		require.ErrorIs(t, w.eng.SnapshotStatus().LastErr, syscall.ENOSPC)
+		require.ErrorIs(t, w.eng.Snapshots.Status().LastErr, syscall.ENOSPC)
 		w.clock.AdvanceMilli(4_999)
 		w.eng.Cron(w.eng.Clock.NowMilli())
-		require.False(t, w.eng.SnapshotStatus().Running)
+		require.False(t, w.eng.Snapshots.Status().Running)
 		w.clock.AdvanceMilli(1)
 		w.eng.Cron(w.eng.Clock.NowMilli())
-		require.Equal(t, rules, w.eng.SnapshotStatus().Running)
+		require.Equal(t, rules, w.eng.Snapshots.Status().Running)
 		if rules {
-			require.Equal(t, CauseRetry, w.eng.SnapshotStatus().Cause)
-			for !w.eng.StepSnapshot() {
+			require.Equal(t, cause.Retry, w.eng.Snapshots.Status().Cause)
+			for !w.eng.Snapshots.Step() {
 			}
-			require.NoError(t, w.eng.SnapshotStatus().LastErr)
+			require.NoError(t, w.eng.Snapshots.Status().LastErr)
 			w.clock.AdvanceMilli(60_000)
 			w.eng.Cron(w.eng.Clock.NowMilli())
-			require.False(t, w.eng.SnapshotStatus().Running)
+			require.False(t, w.eng.Snapshots.Status().Running)
 		}
 		require.NoError(t, w.eng.Close())
 	}
@@ -291,7 +293,7 @@ func TestUncertainManifestEndsTheServer(t *testing.T) {
 			require.ErrorIs(t, w.err, syscall.EIO)
 			require.ErrorContains(t, w.err, "is in an unknown state")
 			require.True(t, notified)
-			_, err := w.eng.StartSnapshot(CauseSave)
+			_, err := w.eng.Snapshots.Start(cause.Save)
 			require.ErrorIs(t, err, syscall.EIO)
 			require.Len(t, files(t, w.mem, "data/snapshot", datadir.SnapshotSuffix), 3, "nothing is removed")
 			w.leave()
@@ -418,11 +420,11 @@ func takeSnapshot(t *testing.T, e *Engine) {
 	t.Helper()
 	ended := make(chan struct{}, 1)
 	var once sync.Once
-	e.OnSnapshotEnd(func() { once.Do(func() { close(ended) }) })
-	_, err := e.StartSnapshot(CauseSave)
+	e.Snapshots.OnEnd(func() { once.Do(func() { close(ended) }) })
+	_, err := e.Snapshots.Start(cause.Save)
 	require.NoError(t, err)
 	<-ended
-	require.NoError(t, e.SnapshotStatus().LastErr)
+	require.NoError(t, e.Snapshots.Status().LastErr)
 }
 
 // Close cancels a running snapshot, does not wait for it, and leaves no goroutine
@@ -439,29 +441,23 @@ func TestCloseEndsARunningSnapshot(t *testing.T) {
 		}
 		reached, goOn := make(chan struct{}), make(chan struct{})
 		fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: "data/snapshot", Before: func() { close(reached); <-goOn }})
-		_, err := e.StartSnapshot(CauseSave)
+		_, err := e.Snapshots.Start(cause.Save)
 		require.NoError(t, err)
 		<-reached
 		closed := make(chan error, 1)
 		go func() { closed <- e.Close() }()
-		for !e.snapshotsClosed() {
+		for !e.Snapshots.Closed() {
 			runtime.Gosched()
 		}
 		close(goOn)
 		require.NoError(t, <-closed)
-		_, err = e.StartSnapshot(CauseSave)
-		require.ErrorIs(t, err, ErrNotReady)
+		_, err = e.Snapshots.Start(cause.Save)
+		require.ErrorIs(t, err, snapshotter.ErrNotReady)
 		require.Empty(t, files(t, fs, "data/snapshot", ""))
 	}
 	for runtime.NumGoroutine() > before {
 		runtime.Gosched()
 	}
-}
-
-func (e *Engine) snapshotsClosed() bool {
-	e.snap.mu.Lock()
-	defer e.snap.mu.Unlock()
-	return e.snap.closed
 }
 
 func TestEmptyStoreHasASnapshotToo(t *testing.T) {
@@ -522,13 +518,13 @@ func TestSnapshotOfAFailedLog(t *testing.T) {
 	w := newWorld(t, 51)
 	require.NoError(t, w.open())
 	w.random()
-	_, err := w.eng.StartSnapshot(CauseSave)
+	_, err := w.eng.Snapshots.Start(cause.Save)
 	require.NoError(t, err)
-	require.False(t, w.eng.StepSnapshot())
+	require.False(t, w.eng.Snapshots.Step())
 	w.fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: "data/wal", Sticky: true, Err: syscall.EIO})
-	for !w.eng.StepSnapshot() {
+	for !w.eng.Snapshots.Step() {
 	}
-	require.ErrorIs(t, w.eng.SnapshotStatus().LastErr, syscall.EIO)
+	require.ErrorIs(t, w.eng.Snapshots.Status().LastErr, syscall.EIO)
 	require.Empty(t, w.manifest().Snapshots)
 	require.True(t, errors.Is(w.eng.Err(), syscall.EIO))
 	w.leave()

@@ -12,48 +12,40 @@ func (e *Engine) do(c *chore, step func()) {
 		step()
 		return
 	}
-	e.snap.mu.Lock()
-	defer e.snap.mu.Unlock()
-	if !e.snap.closed && c.busy.CompareAndSwap(false, true) {
-		e.background.Go(func() {
+	if c.busy.CompareAndSwap(false, true) {
+		e.Snapshots.Go(func() {
 			defer c.busy.Store(false)
 			step()
 		})
 	}
 }
 
-// doChores continues the purge and the check of result files.
-func (e *Engine) doChores(nowMilli int64) {
-	withinMilli, checkMilli := e.purgeWithinMilli(), e.rules().CheckEveryMilli
+// Cron continues the purge and the check of result files, and starts a snapshot if one is due. The server calls it about
+// every 100 ms.
+func (e *Engine) Cron(nowMilli int64) {
+	if e.Loading() || e.Err() != nil {
+		return
+	}
+	e.Snapshots.Saved.Yield(false)
+	withinMilli, checkMilli := e.purgeWithinMilli(), e.Snapshots.Rules().CheckEveryMilli
 	e.do(&e.purger.chore, func() { e.stepPurge(nowMilli, withinMilli) })
 	if e.Store.UsesDisk() {
 		e.do(&e.checking, func() { e.results.CheckSome(nowMilli, checkMilli) })
 	}
-}
-
-func (e *Engine) rules() CheckpointRules {
-	e.snap.mu.Lock()
-	defer e.snap.mu.Unlock()
-	return e.snap.planner.rules
+	e.Snapshots.Cron(nowMilli)
 }
 
 // purgeWithinMilli is 0 for a store that writes no files by itself. A purge would replace the state that its user has saved.
 func (e *Engine) purgeWithinMilli() int64 {
-	if rules := e.rules(); e.opts.Log || len(rules.Save) > 0 {
+	if rules := e.Snapshots.Rules(); e.opts.Log || len(rules.Save) > 0 {
 		return rules.PurgeWithinMilli
 	}
 	return 0
 }
 
-// notifyEnd calls the functions of OnSnapshotEnd, so that a waiting PURGE gets its reply.
+// notifyEnd lets a waiting PURGE get its reply.
 func (e *Engine) notifyEnd() {
-	if e.opts.Inline {
-		return // the caller of Cron may hold a lock that they need
-	}
-	e.snap.mu.Lock()
-	ends := e.snap.ends
-	e.snap.mu.Unlock()
-	for _, f := range ends {
-		f()
+	if !e.opts.Inline { // otherwise the caller of Cron may hold a lock that the listeners need
+		e.Snapshots.Notify()
 	}
 }

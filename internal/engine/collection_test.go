@@ -12,6 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -210,14 +211,14 @@ func TestCancelledSnapshotEndsItsViews(t *testing.T) {
 		w := newWorld(t, 1, func(o *Options) { o.SegmentBytes = 1 << 20 })
 		require.NoError(t, w.open())
 		w.changeSet(replace)
-		_, err := w.eng.StartSnapshot(CauseSave)
+		_, err := w.eng.Snapshots.Start(cause.Save)
 		require.NoError(t, err)
 		for range at {
-			over = w.eng.StepSnapshot()
+			over = w.eng.Snapshots.Step()
 			w.changeSet(add)
 		}
-		w.eng.CancelSnapshot()
-		for !w.eng.StepSnapshot() {
+		w.eng.Snapshots.Cancel()
+		for !w.eng.Snapshots.Step() {
 		}
 		require.NoError(t, w.eng.Store.Check())
 		w.eng.Store.Reset()
@@ -283,7 +284,7 @@ func TestTakenCollectionsAreLimited(t *testing.T) {
 			}
 		})
 		require.NoError(t, w.err)
-		require.ErrorIs(t, w.eng.SnapshotStatus().LastErr, want)
+		require.ErrorIs(t, w.eng.Snapshots.Status().LastErr, want)
 		w.leave()
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
@@ -42,19 +44,18 @@ func (w *world) restored() (state, snapshot.Info) {
 	return found(next.eng), info
 }
 
-// converting starts a SAVE, and returns when its checkpoint has ended.
-func (w *world) converting() *conversion {
-	_, err := w.eng.StartSnapshot(CauseSave)
+// converting starts a SAVE, and returns the number of its checkpoint when that has ended.
+func (w *world) converting() (id uint64) {
+	_, err := w.eng.Snapshots.Start(cause.Save)
 	require.NoError(w.t, err)
 	w.endRun()
-	_, c := w.eng.snap.active()
-	require.NotNil(w.t, c)
-	return c
+	require.True(w.t, w.eng.Snapshots.Status().Running)
+	return w.newestID()
 }
 
 // endRun finishes the running snapshot, and lets the conversion wait.
 func (w *world) endRun() {
-	for r := w.eng.running(); r != nil && !r.once(); {
+	for !w.eng.Snapshots.StepRun() {
 	}
 }
 
@@ -67,17 +68,17 @@ func TestSaveHasTheStateOfItsCheckpoint(t *testing.T) {
 			for range 60 {
 				w.random()
 			}
-			_, err := w.eng.StartSnapshot(CauseSave)
+			_, err := w.eng.Snapshots.Start(cause.Save)
 			require.NoError(t, err)
 			at := map[uint64]state{uint64(w.eng.Last()): w.now()}
-			for !w.eng.StepSnapshot() {
+			for !w.eng.Snapshots.Step() {
 				w.random()
 				at[uint64(w.eng.Last())] = w.now()
 			}
-			require.NoError(t, w.eng.SnapshotStatus().LastSaveErr)
+			require.NoError(t, w.eng.Snapshots.Status().LastSaveErr)
 			got, info := w.restored()
 			require.Equal(t, at[uint64(info.LastLSN)], got)
-			require.True(t, w.eng.manifest.Snapshots[0].Checkpoint, "a start does not use the copy")
+			require.True(t, w.eng.dir.Manifest().Snapshots[0].Checkpoint, "a start does not use the copy")
 		}
 		w.leave()
 	}
@@ -89,9 +90,9 @@ func TestConversionSplitsPiecesOfLargeRecords(t *testing.T) {
 		w.put(i%3, fmt.Sprint("{one piece}", i/2), completed(strings.Repeat(fmt.Sprint(i), 200<<10)), startMilli+dayMilli)
 	}
 	w.checkpoints(1)
-	c := w.converting()
-	for before := int64(0); !c.once(); before = c.keysDone.Load() {
-		require.LessOrEqual(t, c.keysDone.Load(), before+2, "only the same key in two databases stays together")
+	w.converting()
+	for before := int64(0); !w.eng.Snapshots.StepConversion(); before = w.eng.Snapshots.Status().KeysDone {
+		require.LessOrEqual(t, w.eng.Snapshots.Status().KeysDone, before+2, "only the same key in two databases stays together")
 	}
 	got, _ := w.restored()
 	require.Equal(t, w.now(), got)
@@ -99,31 +100,31 @@ func TestConversionSplitsPiecesOfLargeRecords(t *testing.T) {
 
 func TestCheckpointsGoOnDuringAConversion(t *testing.T) {
 	w := stored(t, 100)
-	w.eng.SetCheckpointRules(CheckpointRules{Save: []SaveRule{{Seconds: 0, Changes: 1}}, LogMinBytes: 1, LogGrowthPercent: 100})
+	w.eng.Snapshots.SetRules(snapshotter.Rules{Save: []snapshotter.SaveRule{{Seconds: 0, Changes: 1}}, LogMinBytes: 1, LogGrowthPercent: 100})
 	want := w.now()
-	c := w.converting()
-	for _, cause := range []Cause{CauseSave, CauseRewrite} {
-		_, err := w.eng.StartSnapshot(cause)
-		require.ErrorIs(t, err, ErrSnapshotRunning)
+	id := w.converting()
+	for _, why := range []cause.Cause{cause.Save, cause.Rewrite} {
+		_, err := w.eng.Snapshots.Start(why)
+		require.ErrorIs(t, err, snapshotter.ErrRunning)
 	}
 	for range 4 {
 		w.store("r", 100, 2*dayMilli)
 		w.clock.AdvanceMilli(memoryPauseMilli)
-		w.eng.CronWhileWaiting(w.eng.Clock.NowMilli())
-		require.Equal(t, CauseSave, w.eng.SnapshotStatus().Cause)
+		w.eng.Cron(w.eng.Clock.NowMilli())
+		require.Equal(t, cause.Save, w.eng.Snapshots.Status().Cause)
 		w.endRun()
 		require.Zero(t, w.eng.Store.Placement().MovableBytes)
-		c.once()
+		w.eng.Snapshots.StepConversion()
 	}
-	require.False(t, w.eng.manifest.Names(c.from.ID))
-	require.Zero(t, w.eng.SnapshotStatus().Ended)
-	w.eng.awaitSnapshot()
-	st := w.eng.SnapshotStatus()
+	require.False(t, new(w.eng.dir.Manifest()).Names(id))
+	require.Zero(t, w.eng.Snapshots.Status().Ended)
+	w.eng.Snapshots.Await()
+	st := w.eng.Snapshots.Status()
 	require.Equal(t, []int64{1, 1, 1}, []int64{st.Started, st.Ended, st.LastSaved})
 	got, _ := w.restored()
 	require.Equal(t, want, got)
 	w.checkpoints(1)
-	require.NotContains(t, w.resultFiles(), uint32(1), "the pin has ended")
+	require.NotContains(t, w.resultFiles(), uint32(1), "the hold has ended")
 }
 
 // Checkpoints replace all files beside the conversion, and the power fails before each change of the disk in turn.
@@ -131,12 +132,12 @@ func TestPowerCutDuringAConversion(t *testing.T) {
 	for changes, halted := 0, true; halted; changes++ {
 		w := stored(t, 8)
 		want := w.now()
-		c := w.converting()
+		id := w.converting()
 		w.fs.HaltAfter(changes)
-		for done := false; !done && w.err == nil; done = c.once() {
-			if c.keysDone.Load() > 0 && w.eng.manifest.Names(c.from.ID) {
+		for done := false; !done && w.err == nil; done = w.eng.Snapshots.StepConversion() {
+			if w.eng.Snapshots.Status().KeysDone > 0 && new(w.eng.dir.Manifest()).Names(id) {
 				w.store("r", 8, 2*dayMilli)
-				w.try(func() error { _, err := w.eng.StartSnapshot(CauseGrowth); return err })
+				w.try(func() error { _, err := w.eng.Snapshots.Start(cause.Growth); return err })
 				w.endRun()
 			}
 		}
@@ -145,7 +146,7 @@ func TestPowerCutDuringAConversion(t *testing.T) {
 		require.NoError(t, next.open())
 		next.check("after a power cut")
 		require.Empty(t, files(t, next.mem, "data/snapshot", vfs.TempSuffix))
-		if len(next.copies()) > 0 || w.eng.SnapshotStatus().LastSaved > 0 {
+		if len(next.copies()) > 0 || w.eng.Snapshots.Status().LastSaved > 0 {
 			got, _ := next.restored()
 			require.Equal(t, want, got)
 		}
@@ -167,7 +168,7 @@ func TestSaveKeepsTheKeysOfLostRecords(t *testing.T) {
 		w = w.reopened()
 		w.eng.results.Close() // it has the file open
 		spoil(w, w.eng.results.PathOf(1))
-		require.NoError(t, w.take(CauseSave), how)
+		require.NoError(t, w.take(cause.Save), how)
 		require.Contains(t, w.log.text(), "lacks records that cannot be read: 3,", how)
 		want := maps.Clone(w.now())
 		for i := range 3 {
@@ -182,20 +183,20 @@ func TestSaveKeepsTheKeysOfLostRecords(t *testing.T) {
 func TestFailedConversionDelaysNoCheckpoint(t *testing.T) {
 	w := stored(t, 10)
 	w.checkpoints(1)
-	w.eng.SetCheckpointRules(CheckpointRules{Save: []SaveRule{{Seconds: 1, Changes: 1}}, LogMinBytes: 1, LogGrowthPercent: 100})
+	w.eng.Snapshots.SetRules(snapshotter.Rules{Save: []snapshotter.SaveRule{{Seconds: 1, Changes: 1}}, LogMinBytes: 1, LogGrowthPercent: 100})
 	w.fs.Inject(vfstest.Fault{Op: vfstest.OpRead, Path: results.Name(1), Sticky: true, Err: syscall.ENOMEM})
 	require.True(t, w.cron(2000))
 	w.store("more", 200, dayMilli)
 	require.True(t, w.cron(memoryPauseMilli))
 	require.EqualValues(t, 210, w.eng.ResultStatus().Records)
-	st := w.eng.SnapshotStatus()
+	st := w.eng.Snapshots.Status()
 	require.NoError(t, st.LastErr, "a checkpoint, and no retry before its time")
 	require.ErrorContains(t, st.LastSaveErr, results.Name(1))
-	require.True(t, w.eng.OnlyBackupFails(st.LastSaveErr))
+	require.True(t, w.eng.Snapshots.OnlyBackupFails(st.LastSaveErr))
 	require.Len(t, files(t, w.mem, "data/snapshot", ""), 2)
 	w.fs.Clear()
 	require.True(t, w.cron(retryFirstMilli))
-	require.NoError(t, w.eng.SnapshotStatus().LastSaveErr)
+	require.NoError(t, w.eng.Snapshots.Status().LastSaveErr)
 }
 
 // storeLarge adds n records of 20 KB that compress to about a half.
@@ -212,19 +213,19 @@ func (w *world) storeLarge(prefix string, n int) {
 
 // savedAsBefore leaves the directory as f33a9124 did after a SAVE: the manifest names the copy.
 func (w *world) savedAsBefore() {
-	require.NoError(w.t, w.take(CauseSave))
+	require.NoError(w.t, w.take(cause.Save))
 	m, err := datadir.ReadManifest(w.mem, "data")
 	require.NoError(w.t, err)
 	m.Snapshots[0].Checkpoint = false
-	m.Snapshots[0].SizeBytes = w.eng.sizeOf(m.Snapshots[0].Name())
+	m.Snapshots[0].SizeBytes = int64(len(w.read(path.Join("data", m.Snapshots[0].File()))))
 	require.NoError(w.t, m.Write(w.mem, "data"))
-	w.remove(path.Join("data", datadir.SnapshotDir, w.eng.manifest.Snapshots[0].Name()))
+	w.remove(path.Join("data", datadir.SnapshotDir, w.eng.dir.Manifest().Snapshots[0].Name()))
 }
 
 // The disk has no room for a second set of result files, and the memory none for the records.
 func TestStartAfterSaveOnATightDisk(t *testing.T) {
 	for name, save := range map[string]func(w *world){
-		"this release":   func(w *world) { require.NoError(t, w.take(CauseSave)) },
+		"this release":   func(w *world) { require.NoError(t, w.take(cause.Save)) },
 		"an earlier one": (*world).savedAsBefore,
 	} {
 		w := stored(t, 0)
@@ -241,12 +242,12 @@ func TestStartAfterSaveOnATightDisk(t *testing.T) {
 		require.Zero(t, w.eng.Store.Placement().MovableBytes, name)
 		require.Len(t, w.copies(), 1, name)
 
-		w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 100 << 10, LogGrowthPercent: 100})
+		w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 100 << 10, LogGrowthPercent: 100})
 		for i := range 120 { // more than fits beside the copy
 			require.NoError(t, w.eng.Log().MayGrow(21<<10), "%s, record %d\n%s", name, i, w.log.text())
 			w.storeLarge(fmt.Sprint("new", i), 1)
 			w.cron(memoryPauseMilli)
-			require.NoError(t, w.eng.SnapshotStatus().LastErr, name)
+			require.NoError(t, w.eng.Snapshots.Status().LastErr, name)
 		}
 		require.Empty(t, w.copies(), name)
 		w.check(name)
@@ -277,13 +278,13 @@ func TestSaveReplacesTheCopyIfOnlyOneFits(t *testing.T) {
 	w.storeLarge("r", 150)
 	w.checkpoints(2)
 	w.leaveFree(w.eng.disk.Budget().NeedBytes[budget.Restart] + 1<<20)
-	err := w.take(CauseSave)
+	err := w.take(cause.Save)
 	require.ErrorIs(t, err, syscall.ENOSPC)
-	require.True(t, w.eng.OnlyBackupFails(err))
+	require.True(t, w.eng.Snapshots.OnlyBackupFails(err))
 	w.leaveFree(w.eng.disk.Budget().NeedBytes[budget.Restart] + 6<<20)
 	for range 2 {
-		require.NoError(t, w.take(CauseSave))
-		require.Equal(t, []string{datadir.SnapshotName(w.eng.manifest.Snapshots[0].ID)}, w.copies())
+		require.NoError(t, w.take(cause.Save))
+		require.Equal(t, []string{datadir.SnapshotName(w.eng.dir.Manifest().Snapshots[0].ID)}, w.copies())
 	}
 }
 
@@ -292,10 +293,10 @@ func TestCopyBorrowsTheSpaceOfTheNextCheckpoint(t *testing.T) {
 	w := stored(t, 0)
 	w.storeLarge("r", 150)
 	w.checkpoints(2)
-	c := w.converting()
+	w.converting()
 	w.storeLarge("new", 100)
 	w.leaveFree(w.eng.disk.Budget().NeedBytes[budget.Restart] + 4<<20)
-	for !c.once() {
+	for !w.eng.Snapshots.StepConversion() {
 		require.Positive(t, w.eng.disk.Budget().Grant(budget.Backup), "writes go on")
 	}
 	require.False(t, w.cron(memoryPauseMilli))

@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -139,12 +140,12 @@ func TestDamagedSnapshotFallsBackToTheOneBefore(t *testing.T) {
 
 		// Another snapshot starts soon, and it is of use.
 		w.eng.Cron(w.eng.Clock.NowMilli())
-		require.Equal(t, CauseDamage, w.eng.SnapshotStatus().Cause)
-		for !w.eng.StepSnapshot() {
+		require.Equal(t, cause.Damage, w.eng.Snapshots.Status().Cause)
+		for !w.eng.Snapshots.Step() {
 		}
-		require.NoError(t, w.eng.SnapshotStatus().LastErr)
+		require.NoError(t, w.eng.Snapshots.Status().LastErr)
 		w.eng.Cron(w.eng.Clock.NowMilli())
-		require.False(t, w.eng.SnapshotStatus().Running)
+		require.False(t, w.eng.Snapshots.Status().Running)
 		require.Equal(t, m.Snapshots[0].ID+1, w.manifest().Snapshots[0].ID)
 		require.Equal(t, m.Snapshots[1], w.manifest().Snapshots[1])
 		w.restart()

@@ -68,8 +68,7 @@ func (r *recovery) startAfresh(damage *nodeDamage) error {
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	e.hasManifest = false
-	*r = recovery{e: e, m: e.manifest}
+	*r = recovery{e: e}
 	return e.finishAside()
 }
 
@@ -99,7 +98,7 @@ func (e *Engine) finishAside() error {
 		return fmt.Errorf("moving the damaged files aside: %w. Move %s and the files in %s and %s away yourself, and start again",
 			err, datadir.ManifestName, e.snapshotDir(), e.walDir())
 	}
-	if err := o.FS.Remove(aside + datadir.UnfinishedSuffix); err != nil {
+	if _, err := e.dir.Collect(datadir.Files(aside + datadir.UnfinishedSuffix)); err != nil {
 		return err
 	}
 	o.Warnf("The damaged files are kept in %s, and this node joins as a new one. Check the disk. "+

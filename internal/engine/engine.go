@@ -26,10 +26,7 @@ package engine
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"path"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -39,8 +36,10 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine/mover"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/engine/space"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/engine/transfer"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -64,7 +63,7 @@ type Options struct {
 	Logf         func(format string, args ...any) // nil discards
 	Warnf        func(format string, args ...any) // for warnings; nil uses Logf
 
-	Rules   CheckpointRules
+	Rules   snapshotter.Rules
 	Results ResultOptions
 	// If one write or sync of the log takes longer than SyncReport, it is logged. If it
 	// takes longer than SyncFatal, Fatal is called. 0 switches either off.
@@ -81,44 +80,34 @@ type Options struct {
 	Inline bool
 	// Salt is wal.Options.Salt.
 	Salt func() uint64
-	// Cluster makes this store a node of a cluster. nil: it is alone. It needs Log.
+	// Cluster makes this store a node of a cluster. nil: it is standalone. It needs Log.
 	Cluster *Cluster
 }
 
 // Engine is one open store.
 type Engine struct {
-	Store *shard.Store
-	Clock *clock.Clock
+	Store     *shard.Store
+	Clock     *clock.Clock
+	Snapshots *snapshotter.Scheduler
+	Sender    *transfer.Sender
 
-	opts     Options
-	lock     io.Closer
-	journal  *storelog.Journal
-	results  *resultset.Set
-	disk     *space.Disk
-	mover    *mover.Mover
-	stopping atomic.Bool // StopRecovery was called
-	loading  atomic.Bool
-	done     atomic.Int64
-	total    atomic.Int64
+	opts    Options
+	dir     *datadir.Dir
+	journal *storelog.Journal
+	results *resultset.Set
+	disk    *space.Disk
+	mover   *mover.Mover
 
-	// Used by recovery, then by the running snapshot, then by Close. In a cluster, a snapshot of
-	// another node may come in between, so files is held.
-	files       sync.Mutex
-	manifest    datadir.Manifest // as on disk, or as it will be
-	hasManifest bool
-	bad         []string            // snapshots that could not be loaded, see keepBad
-	keepAll     bool                // no file may be removed any more
-	fetched     replica.Meta        // the snapshot that came from another node last. It may not be in the manifest yet
-	damaged     datadir.SnapshotRef // a snapshot that was found damaged after the start, see checkOffer
-	saved       savedCopy
-	mends       mends
-
+	stopping     atomic.Bool // StopRecovery was called
+	loading      atomic.Bool
+	done         atomic.Int64
+	total        atomic.Int64
 	keepsResults bool // records stay on disk, although there is no log
 
-	snap       snapshots
-	purger     purger
-	checking   chore          // of the result files
-	background sync.WaitGroup // the running snapshot and the chores
+	fetched  replica.Meta // the snapshot that came from another node last. It may not be in the manifest yet. dir guards it
+	mends    mends
+	purger   purger
+	checking chore // of the result files
 }
 
 // Open locks Dir and returns an empty store. Recover loads the data, so that a server can
@@ -131,18 +120,11 @@ func Open(o Options) (*Engine, error) {
 	if o.Warnf == nil {
 		o.Warnf = o.Logf
 	}
-	e := &Engine{
-		Store:    shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline}),
-		Clock:    o.Clock,
-		opts:     o,
-		manifest: datadir.Manifest{FirstSegment: 1},
-	}
-	e.journal, e.results = newJournal(&o, e.Store), newResults(&o, func(f vfs.File) vfs.File { return e.disk.ResultFile(f) })
-	e.mover, e.disk = newMover(e)
+	e := &Engine{Store: shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline}), Clock: o.Clock, opts: o}
+	e.results = newResults(e)
 	e.Store.SetSource(e.results, e.results.GivesUp)
+	assemble(e, false)
 	e.SetSyncBounds(o.SyncReport, o.SyncFatal)
-	e.snap.planner, e.snap.status.LastTookMilli = e.newPlanner(), -1
-	e.loading.Store(true)
 	writes := o.Log || len(o.Rules.Save) > 0
 	if !writes && (o.FS == nil || o.Dir == "") {
 		return e, nil
@@ -155,40 +137,15 @@ func Open(o Options) (*Engine, error) {
 	if !writes && kind == datadir.Empty {
 		return e, nil
 	}
-	if err := e.claim(); err != nil {
+	if err := e.dir.Claim(); err != nil {
 		e.Store.Close()
 		return nil, err
 	}
 	return e, nil
 }
 
-func newJournal(o *Options, store *shard.Store) *storelog.Journal {
-	return storelog.New(storelog.Options{Store: store, Clock: o.Clock, Audit: o.Audit, Inline: o.Inline, Warnf: o.Warnf, Fatal: o.Fatal})
-}
-
 // SetSyncBounds changes Options.SyncReport and SyncFatal. Safe from any goroutine.
 func (e *Engine) SetSyncBounds(report, fatal time.Duration) { e.journal.SetSyncBounds(report, fatal) }
-
-func (e *Engine) newPlanner() planner {
-	return planner{rules: e.opts.Rules, results: ResultOptions{OnDisk: e.mover.Moves(), AfterBytes: e.opts.Results.AfterBytes}, savedMilli: e.Clock.NowMilli()}
-}
-
-// claim creates Dir and locks it.
-func (e *Engine) claim() error {
-	o := &e.opts
-	if err := o.FS.MkdirAll(o.Dir); err != nil {
-		return fmt.Errorf("data directory %s: %w", o.Dir, err)
-	}
-	lock, err := o.FS.Lock(path.Join(o.Dir, datadir.LockName))
-	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("data directory %s: %w; stop it, or give this one another --dir", o.Dir, datadir.ErrInUse)
-	}
-	if err != nil {
-		return fmt.Errorf("data directory %s: %w", o.Dir, err)
-	}
-	e.lock = lock
-	return nil
-}
 
 func (e *Engine) walDir() string      { return path.Join(e.opts.Dir, datadir.WALDir) }
 func (e *Engine) snapshotDir() string { return path.Join(e.opts.Dir, datadir.SnapshotDir) }
@@ -231,39 +188,29 @@ func (e *Engine) Err() error { return e.journal.Err() }
 func (e *Engine) Close() error {
 	err := e.closeLog()
 	e.results.Close()
-	if e.lock != nil {
-		err = errors.Join(err, e.lock.Close())
-		e.lock = nil
-	}
+	err = errors.Join(err, e.dir.Close())
 	e.Store.Close()
 	return err
 }
 
 // closeLog does the first half of Close.
 func (e *Engine) closeLog() error {
-	e.stopBackground()
+	e.Snapshots.Close()
 	if err := e.journal.Close(); err != nil || e.Log() == nil || e.journal.Failure() != nil {
 		return err
 	}
 	return e.noteEnd(e.Log())
 }
 
-func (e *Engine) stopBackground() {
-	s := &e.snap
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	e.CancelSnapshot()
-	e.background.Wait()
-}
-
 // noteEnd writes the end of l and the last T to the manifest, so that the next start
 // notices missing records. A full disk is not an error here, because the old manifest is
 // still true.
 func (e *Engine) noteEnd(l *wal.Log) error {
-	m := e.manifest
+	e.dir.Lock()
+	defer e.dir.Unlock()
+	m := e.dir.Manifest()
 	m.ReachLSN, m.ReachT = l.Synced(), max(m.ReachT, e.journal.ReachedMilli())
-	err := m.Write(e.opts.FS, e.opts.Dir)
+	err := e.dir.Publish(m)
 	if vfs.IsNoSpace(err) {
 		e.opts.Warnf("The disk is full, so MANIFEST could not be updated. Nothing is lost: %v", err)
 		return nil

@@ -69,7 +69,7 @@ func TestFencesSurvive(t *testing.T) {
 		more(w)
 		w.snapshot(nil)
 		more(w)
-		newest := w.eng.manifest.Snapshots[0].ID
+		newest := w.eng.dir.Manifest().Snapshots[0].ID
 		w.edit("data/snapshot/"+datadir.SnapshotName(newest), func(b []byte) []byte { b[200] ^= 1; return b })
 	}, eight, asIs)
 }
@@ -79,7 +79,7 @@ func TestSnapshotCarriesTheFence(t *testing.T) {
 	w := newWorld(t, 33)
 	w.try(w.open)
 	info := func() snapshot.Info {
-		f, err := w.mem.OpenRead("data/snapshot/" + datadir.SnapshotName(w.eng.manifest.Snapshots[0].ID))
+		f, err := w.mem.OpenRead("data/snapshot/" + datadir.SnapshotName(w.eng.dir.Manifest().Snapshots[0].ID))
 		require.NoError(t, err)
 		r, err := snapshot.Open(f, "snap")
 		require.NoError(t, err)

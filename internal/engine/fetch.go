@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/engine/transfer"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
@@ -29,10 +29,11 @@ func (h nodeHost) Fetch(from uint64, m replica.Meta) error {
 		return err
 	}
 	d := &download{e: e, from: from, ref: refOf(m, 0)}
-	e.files.Lock()
+	e.dir.Lock()
 	e.fetched = m
-	needed := e.auditNeeds(&e.manifest)
-	e.files.Unlock()
+	own := e.dir.Manifest().Snapshots
+	needed := len(own) > 0 && e.journal.AuditLacks(own[0].LastLSN)
+	e.dir.Unlock()
 	if needed && e.journal.AuditRefuses() {
 		return storelog.ErrAuditBehind
 	}
@@ -49,9 +50,11 @@ func (h nodeHost) Fetch(from uint64, m replica.Meta) error {
 	if err == nil {
 		return nil
 	}
+	e.dir.Lock()
 	for _, name := range d.names {
-		_ = e.opts.FS.Remove(name + vfs.TempSuffix) // err is the error to report
+		e.dir.Collect(datadir.Files(name + vfs.TempSuffix)) // err is the error to report
 	}
+	e.dir.Unlock()
 	damage, failed := (*snapshot.DamageError)(nil), (*results.Error)(nil)
 	if errors.As(err, &damage) && !damage.Newer || errors.As(err, &failed) && failed.Damaged { // its advice is for a server alone
 		return fmt.Errorf("it has arrived damaged: %s. The leader replaces it if its own file is damaged", datadir.Reason(err))
@@ -67,12 +70,12 @@ func (e *Engine) makeRoomForFetch(m *replica.Meta) error {
 	if needBytes <= d.GrantSnapshot(budget.Checkpoint) {
 		return nil
 	}
-	lack := e.makeRoom(d, budget.Checkpoint, needBytes)
+	lack := e.Snapshots.Saved.MakeSpace(d, budget.Checkpoint, needBytes)
 	if lack == nil {
 		return nil
 	}
 	ownBytes := e.results.RemovableBytes()
-	if needBytes > d.Grant(budget.Checkpoint)+e.saved.sizeBytes.Load()+ownBytes {
+	if needBytes > d.Grant(budget.Checkpoint)+e.Snapshots.Saved.SizeBytes()+ownBytes {
 		return fmt.Errorf("%w. Free some disk space", lack)
 	}
 	if !e.othersHaveAll(m) {
@@ -81,10 +84,8 @@ func (e *Engine) makeRoomForFetch(m *replica.Meta) error {
 	}
 	e.opts.Warnf("This node removes its result files (%d MB), because the leader's do not fit beside them. "+
 		"It is far behind, and the other nodes have all its records", ownBytes>>20)
-	e.files.Lock()
 	err := e.results.GiveUpAll()
-	e.files.Unlock()
-	return cmp.Or(err, e.makeRoom(e.disk.Budget(), budget.Checkpoint, needBytes))
+	return cmp.Or(err, e.Snapshots.Saved.MakeSpace(e.disk.Budget(), budget.Checkpoint, needBytes))
 }
 
 // othersHaveAll tells whether a majority without this node has all that m has. If this node lacks the last entry of m,
@@ -127,13 +128,13 @@ func (d *download) snapshot() error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	_, err = e.verify(f, name, d.ref)
+	_, err = transfer.Verify(f, name, d.ref, e.isEnding)
 	return err
 }
 
 // results fetches the result files of the checkpoint in f, and makes it refer to them.
 func (d *download) results(f vfs.File, name string) error {
-	reader, err := openSnapshot(f, name, d.ref)
+	reader, err := transfer.OpenSnapshot(f, name, d.ref)
 	if err != nil {
 		return err
 	}
@@ -173,7 +174,7 @@ func (d *download) create(name string) (vfs.File, error) {
 	return d.e.opts.FS.Create(name + vfs.TempSuffix)
 }
 
-// copy fetches the file that the other node's SnapshotFile opens for this name.
+// copy fetches the file that the other node's Sender.Open opens for this name.
 func (d *download) copy(name string, to vfs.File) (sizeBytes int64, err error) {
 	return d.e.opts.Cluster.Copy(d.from, name, func(offset int64, b []byte) error {
 		_, err := to.WriteAt(b, offset)
@@ -184,8 +185,8 @@ func (d *download) copy(name string, to vfs.File) (sizeBytes int64, err error) {
 // rename gives the files their names. The lock keeps the result files from being removed before their checkpoint is there.
 func (d *download) rename() error {
 	e := d.e
-	e.files.Lock()
-	defer e.files.Unlock()
+	e.dir.Lock()
+	defer e.dir.Unlock()
 	for _, names := range [][]string{d.names[1:], d.names[:1]} {
 		for _, name := range names {
 			if err := e.opts.FS.Rename(name+vfs.TempSuffix, name); err != nil {
@@ -200,14 +201,4 @@ func (d *download) rename() error {
 		}
 	}
 	return nil
-}
-
-// removeUnfetched removes the result files of an interrupted Fetch. Errors only cost disk space.
-func (e *Engine) removeUnfetched() {
-	names, _ := e.opts.FS.List(e.results.Path())
-	for _, name := range names {
-		if strings.HasSuffix(name, vfs.TempSuffix) {
-			_ = e.opts.FS.Remove(path.Join(e.results.Path(), name))
-		}
-	}
 }

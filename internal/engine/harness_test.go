@@ -15,9 +15,19 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
+)
+
+// What the tests expect of package snapshotter.
+const (
+	inlinePieceBytes  = 256
+	memoryPauseMilli  = 200
+	expiredPauseMilli = 60_000
+	retryFirstMilli   = 5_000
+	quietMilli        = 5_000
 )
 
 // cell is a key and its database, with what the model expects there.
@@ -293,18 +303,18 @@ func (w *world) random() {
 
 // snapshot takes a snapshot and calls between between its steps.
 func (w *world) snapshot(between func()) {
-	cause := CauseSave
+	why := cause.Save
 	if w.onDisk && w.rnd.IntN(5) > 0 {
-		cause = CauseGrowth
+		why = cause.Growth
 	}
-	w.try(func() error { _, err := w.eng.StartSnapshot(cause); return err })
-	for w.err == nil && !w.eng.StepSnapshot() {
+	w.try(func() error { _, err := w.eng.Snapshots.Start(why); return err })
+	for w.err == nil && !w.eng.Snapshots.Step() {
 		if between != nil {
 			between()
 		}
 	}
 	w.try(func() error {
-		err := w.eng.SnapshotStatus().LastErr
+		err := w.eng.Snapshots.Status().LastErr
 		if err == nil || errors.Is(err, vfstest.ErrHalted) {
 			return err
 		}
@@ -413,4 +423,12 @@ func writeText(fsys vfs.FS, name, text string) error {
 	}
 	_, err = f.WriteAt([]byte(text), 0)
 	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// newestID returns the number of the manifest's newest snapshot, or 0.
+func (w *world) newestID() uint64 {
+	if all := w.eng.dir.Manifest().Snapshots; len(all) > 0 {
+		return all[0].ID
+	}
+	return 0
 }

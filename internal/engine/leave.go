@@ -5,7 +5,9 @@ import (
 	"fmt"
 
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -14,13 +16,13 @@ import (
 // has to manage a store that is larger than memory.
 const leaveAfterBytes = 256 << 20
 
-// LeaveCluster makes the directory of a node that of a server alone. It keeps all that this node has,
+// LeaveCluster makes the directory of a node that of a standalone server. It keeps all that this node has,
 // also what a majority may not have. It is for the time after a majority of the nodes was lost.
 //
 // The store is loaded, and a snapshot of it written. The moment of change is when the manifest names
 // only that snapshot. Nothing is removed. The next start removes what the new manifest does not name.
 func LeaveCluster(o Options) error {
-	o.Log, o.Cluster, o.Rules = false, nil, CheckpointRules{}
+	o.Log, o.Cluster, o.Rules = false, nil, snapshotter.Rules{}
 	o.Results = ResultOptions{OnDisk: true, AfterBytes: leaveAfterBytes}
 	e, err := Open(o)
 	if err != nil {
@@ -31,7 +33,7 @@ func LeaveCluster(o Options) error {
 }
 
 func (e *Engine) leaveCluster() error {
-	r := recovery{e: e, m: e.manifest}
+	r := recovery{e: e}
 	if err := r.findManifest(); err != nil {
 		return err
 	}
@@ -63,11 +65,8 @@ func (e *Engine) leaveCluster() error {
 	}
 	e.Clock.Raise(lastT)
 	e.journal.UseMemory(log.Last().LSN, lastT)
-	e.manifest, e.hasManifest, e.keepAll = datadir.Manifest{FirstSegment: r.m.FirstSegment}, true, true
+	e.dir.Assume(datadir.Manifest{FirstSegment: r.m.FirstSegment}, true)
+	e.dir.Freeze()
 	e.loading.Store(false)
-	if _, err := e.StartSnapshot(causeLeave); err != nil {
-		return err
-	}
-	e.awaitSnapshot()
-	return e.SnapshotStatus().LastErr
+	return e.Snapshots.Take(cause.Leave)
 }

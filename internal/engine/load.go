@@ -6,6 +6,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/cpus"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -16,9 +17,9 @@ import (
 // loadNewest does step 2. datadir.Version.Load chooses the snapshot.
 func (r *recovery) loadNewest() error {
 	if r.e.opts.Log {
-		r.e.files.Lock()              // a node may be fetching more
-		r.e.removeUnusedResults(&r.m) // they may be what fills the disk
-		r.e.files.Unlock()
+		r.e.dir.Lock()                         // a node may be fetching more
+		r.e.dir.Collect(datadir.UnusedResults) // they may be what fills the disk
+		r.e.dir.Unlock()
 	}
 	v := r.version()
 	l := datadir.Loader{Read: r.load, Rejected: r.reject, Running: r.e.journal.Group() != nil}
@@ -28,7 +29,7 @@ func (r *recovery) loadNewest() error {
 	base, err := v.Load(l)
 	r.loaded, r.info, r.older = base.Ref, base.Info, base.Newer
 	if r.loaded != nil && !l.Running {
-		r.e.saved.last.id = r.loaded.ID
+		r.e.Snapshots.Saved.Last.ID = r.loaded.ID
 	}
 	return err
 }
@@ -41,7 +42,7 @@ func (r *recovery) loadCheckpointBeforeSave(v *datadir.Version, l datadir.Loader
 	switch base, err := v.CheckpointBeforeSave(l); {
 	case base.Ref != nil:
 		r.loaded, r.info = base.Ref, base.Info
-		r.e.snap.startSoon(CauseLoaded)
+		r.e.Snapshots.Ask(cause.Loaded)
 		return true, nil
 	case errors.Is(err, ErrStopped):
 		return false, err

@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -156,14 +158,16 @@ func (in *intake) record(o *op.Op, tMilli int64, applied func() error) {
 		return
 	}
 	after := in.e.opts.Results.AfterBytes
-	if in.begins(func() int64 { return max(8*after, min(after, 4)*in.e.leanBytes()) }) {
+	if in.begins(func() int64 { return max(8*after, min(after, 4)*snapshotter.LeanBytes(in.e.Store)) }) {
 		in.tMilli = tMilli
 		in.move(o, applied)
 	}
 }
 
 // batchBytes returns how many bytes of records a mover writes before their memory is freed. Each batch makes new files.
-func (in *intake) batchBytes() int64 { return max(in.e.opts.Results.AfterBytes, in.e.leanBytes()/4) }
+func (in *intake) batchBytes() int64 {
+	return max(in.e.opts.Results.AfterBytes, snapshotter.LeanBytes(in.e.Store)/4)
+}
 
 func (in *intake) move(o *op.Op, applied func() error) {
 	m := take(in, &in.movers, in.newMover)
@@ -211,6 +215,6 @@ func (in *intake) end(err error) {
 		}
 	}
 	if in.movers = nil; err == nil && in.moving.Load() && in.e.opts.Results.AfterBytes > 0 {
-		in.e.snap.startSoon(CauseLoaded) // otherwise the next start would move them again
+		in.e.Snapshots.Ask(cause.Loaded) // otherwise the next start would move them again
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 func inMemory(o *Options) { o.Log = false }
@@ -16,7 +17,7 @@ func withLog(o *Options)  { o.Log = true }
 // saved marks the current state as saved in a snapshot. Without a log, only such a state
 // survives.
 func (w *world) saved() {
-	if w.err == nil && w.eng.SnapshotStatus().LastErr == nil {
+	if w.err == nil && w.eng.Snapshots.Status().LastErr == nil {
 		w.acked = len(w.states) - 1
 	}
 }
@@ -168,11 +169,11 @@ func TestFirstSnapshotFindsAnotherStore(t *testing.T) {
 	e := opened(t, other)
 	put(t, e, "theirs", "1", 0)
 	start := func() error {
-		_, err := w.eng.StartSnapshot(CauseSave)
+		_, err := w.eng.Snapshots.Start(cause.Save)
 		require.NoError(t, err)
-		for !w.eng.StepSnapshot() {
+		for !w.eng.Snapshots.Step() {
 		}
-		return w.eng.SnapshotStatus().LastErr
+		return w.eng.Snapshots.Status().LastErr
 	}
 	require.ErrorIs(t, start(), datadir.ErrInUse)
 	require.NoError(t, e.Close())

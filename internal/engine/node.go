@@ -3,19 +3,20 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"io"
 	"path"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
-// A node of a cluster keeps its data in the same files as a server alone. Its own log has the
+// A node of a cluster keeps its data in the same files as a standalone server. Its own log has the
 // entries that the nodes share, and its manifest says for each snapshot which entry it ends with.
 
 // Cluster makes the store a part of a cluster.
@@ -36,7 +37,7 @@ type Cluster struct {
 	OlderNodes func() bool
 	// SoundNodes asks the nodes of the cluster, and returns those that answer and know of no damaged file. nil means none.
 	SoundNodes func() []uint64
-	// Copy copies a file from another node's SnapshotFile, and returns its size.
+	// Copy copies a file from another node's Sender.Open, and returns its size.
 	Copy func(from uint64, snapshot string, to func(offset int64, b []byte) error) (sizeBytes int64, err error)
 	// StepDown and Changed are those of replica.Host.
 	StepDown func()
@@ -46,7 +47,7 @@ type Cluster struct {
 	BacklogBytes int64
 }
 
-// Group returns this node's part of the cluster. It is nil in a server alone, and until Recover
+// Group returns this node's part of the cluster. It is nil in a standalone server, and until Recover
 // has returned.
 func (e *Engine) Group() *replica.Group { return e.journal.Group() }
 
@@ -57,12 +58,6 @@ func refOf(m replica.Meta, position journal.LSN) datadir.SnapshotRef {
 	m.Checkpoint, m.ResultBytes = false, 0
 	ref.Entry = &datadir.Entry{m, position}
 	return ref
-}
-
-// olderNodes is Cluster.OlderNodes.
-func (e *Engine) olderNodes() bool {
-	c := e.opts.Cluster
-	return c != nil && c.OlderNodes != nil && c.OlderNodes()
 }
 
 // asNode does steps 1 to 7 of Recover for a node of a cluster. The records after the snapshot are
@@ -95,7 +90,7 @@ func (r *recovery) openNode() error {
 	if err := r.loadNewest(); err != nil {
 		return r.orDamage(err)
 	}
-	e.removeUnfinished()
+	e.dir.Collect(datadir.Unfinished)
 	at := datadir.Entry{Position: 1, Meta: replica.Meta{Roster: replica.Roster{Conf: &pb.ConfState{}}}}
 	if r.loaded != nil {
 		at = *r.loaded.Entry
@@ -124,26 +119,24 @@ func (r *recovery) openNode() error {
 func (r *recovery) startNode(g *replica.Group, log *wal.Log, stopTick func()) error {
 	e := r.e
 	if r.older != nil {
-		e.snap.startSoon(CauseDamage)
+		e.Snapshots.Ask(cause.Damage)
 	}
 	r.lastT = max(r.info.LastT, r.m.ReachT)
 	e.Clock.Raise(r.lastT)
-	e.manifest, e.bad = r.loadedManifest(log), r.bad
-	e.manifest.LogID, e.manifest.ReachLSN = log.ID(), log.Synced()
-	if err := e.takeOver(); err != nil {
+	e.dir.MarkDamaged(r.bad...)
+	m := r.loadedManifest(log)
+	m.LogID, m.ReachLSN = log.ID(), log.Synced()
+	if err := r.takeOver(m); err != nil {
 		stopTick()
 		return errors.Join(err, log.Close())
 	}
 	if r.loaded != nil {
-		g.Offer(e.offerOf(*r.loaded))
+		g.Offer(e.Sender.OfferOf(*r.loaded))
 	}
 	if err := e.journal.UseGroup(g, log, stopTick); err != nil {
 		return err
 	}
-	e.files.Lock() // the group is running
-	e.removeOldSegments()
-	e.removeOldSnapshots()
-	e.files.Unlock()
+	r.collect()
 	return nil
 }
 
@@ -165,7 +158,7 @@ func (r *recovery) enter() error {
 	}
 	if self == nil {
 		r.m.Identity = id
-		return r.m.Write(e.opts.FS, e.opts.Dir)
+		return e.dir.Publish(r.m)
 	}
 	return r.found(id, *self)
 }
@@ -175,26 +168,19 @@ func (r *recovery) enter() error {
 func (r *recovery) found(id datadir.Identity, self replica.Member) error {
 	e := r.e
 	o := e.opts
-	o.Cluster, o.Rules = nil, CheckpointRules{}
-	alone := &Engine{Store: e.Store, Clock: e.Clock, journal: newJournal(&o, e.Store), results: e.results, opts: o,
-		lock: io.NopCloser(nil), manifest: datadir.Manifest{FirstSegment: 1}}
-	alone.mover, alone.disk = newMover(alone)
-	alone.snap.planner = alone.newPlanner()
-	alone.loading.Store(true)
-	if err := alone.Recover(); err != nil {
+	o.Cluster, o.Rules = nil, snapshotter.Rules{}
+	standalone := &Engine{Store: e.Store, Clock: e.Clock, results: e.results, opts: o}
+	assemble(standalone, true)
+	if err := standalone.Recover(); err != nil {
 		return err
 	}
-	_, err := alone.StartSnapshot(causeFound)
-	if err == nil {
-		alone.awaitSnapshot()
-		err = alone.SnapshotStatus().LastErr
-	}
-	position := alone.journal.Log().Last() + 1
-	if err = errors.Join(err, alone.closeLog()); err != nil {
+	err := standalone.Snapshots.Take(cause.Found)
+	position := standalone.journal.Log().Last() + 1
+	if err = errors.Join(err, standalone.closeLog()); err != nil {
 		return err
 	}
-	m := alone.manifest
-	if e.auditNeeds(&m) {
+	m := standalone.dir.Manifest()
+	if e.journal.AuditLacks(m.Snapshots[0].LastLSN) {
 		return storelog.ErrAuditBehind
 	}
 	m.Identity, m.ReachLSN = id, position-1
@@ -207,8 +193,8 @@ func (r *recovery) found(id datadir.Identity, self replica.Member) error {
 		LastT:  m.ReachT, ID: s.ID, SizeBytes: s.SizeBytes,
 	}}
 	e.Store.Reset()
-	e.hasManifest, r.m = true, m
-	return m.Write(e.opts.FS, e.opts.Dir)
+	r.m = m
+	return e.dir.Publish(m)
 }
 
 // nodeHost is what the group needs of the engine.
@@ -219,12 +205,12 @@ type nodeHost struct {
 
 func (h nodeHost) StepDown()        { h.e.opts.Cluster.StepDown() }
 func (h nodeHost) Changed()         { h.e.opts.Cluster.Changed() }
-func (h nodeHost) OlderNodes() bool { return h.e.olderNodes() }
+func (h nodeHost) OlderNodes() bool { return h.e.Sender.OlderNodes() }
 func (h nodeHost) Fail(err error)   { h.e.journal.Fail(h.e.halt(h.node, err)) }
 
 func (h nodeHost) EndSnapshot() {
-	h.e.CancelSnapshot()
-	h.e.awaitSnapshot()
+	h.e.Snapshots.Cancel()
+	h.e.Snapshots.Await()
 }
 
 // Reload empties the store and loads the newest snapshot. Commands get the answer LOADING
@@ -234,9 +220,9 @@ func (h nodeHost) Reload() (replica.Meta, error) {
 	e.opts.Cluster.StepDown() // now every command sees that the store is loading
 	h.EndSnapshot()
 	e.Store.Reset()
-	e.files.Lock()
-	r := recovery{e: e, m: e.manifest}
-	e.files.Unlock()
+	e.dir.Lock()
+	r := recovery{e: e, m: e.dir.Manifest()}
+	e.dir.Unlock()
 	if err := r.loadNewest(); err != nil {
 		return replica.Meta{}, fmt.Errorf("loading the store again: %w", err)
 	}
@@ -250,21 +236,21 @@ func (h nodeHost) Reload() (replica.Meta, error) {
 // Install makes a fetched snapshot the only one.
 func (h nodeHost) Install(m replica.Meta, position journal.LSN) error {
 	e := h.e
-	e.files.Lock()
-	defer e.files.Unlock()
+	e.dir.Lock()
+	defer e.dir.Unlock()
 	log := e.journal.Log()
-	next := e.manifest
+	next := e.dir.Manifest()
 	next.FirstSegment = max(next.FirstSegment, log.SegmentFor(position))
 	next.ReachLSN, next.ReachT = log.Synced(), max(next.ReachT, m.LastT)
 	next.Snapshots = []datadir.SnapshotRef{refOf(m, position)}
-	if err := next.Write(e.opts.FS, e.opts.Dir); err != nil {
+	if err := e.dir.Publish(next); err != nil {
 		return err
 	}
-	e.manifest, e.hasManifest, e.saved.last = next, true, lastSave{}
+	e.Snapshots.Saved.Last = snapshotter.LastSave{}
 	if e.fetched.ID == m.ID {
 		e.fetched = replica.Meta{} // the manifest keeps it from now on
 	}
-	e.removeOldSegments()
-	e.removeOldSnapshots() // they may be what fills the disk
+	e.dir.Collect(datadir.OldSegments)
+	e.dir.Collect(datadir.OldSnapshots) // they may be what fills the disk
 	return nil
 }

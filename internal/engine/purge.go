@@ -10,6 +10,8 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
@@ -194,7 +196,7 @@ func (r *purge) list() (err error) {
 		return errWait
 	}
 	e.purger.set(func() { e.purger.hurries = false })
-	st := e.SnapshotStatus()
+	st := e.Snapshots.Status()
 	if r.awaited = cmp.Or(r.awaited, st.Started); st.Ended < r.awaited {
 		return errWait
 	}
@@ -213,7 +215,7 @@ func (r *purge) endSegment() error {
 	if log == nil || log.LiveSegment() > r.stale.segment {
 		return r.beginReplacing()
 	}
-	before := e.SnapshotStatus()
+	before := e.Snapshots.Status()
 	if err := log.EndSegment(r.stale.segment); vfs.IsNoSpace(err) {
 		return r.makeRoom(&before, err)
 	} else if err != nil {
@@ -236,7 +238,7 @@ func (r *purge) endSegment() error {
 }
 
 // makeRoom takes snapshots as long as they free disk space. Then it returns lack.
-func (r *purge) makeRoom(st *SnapshotStatus, lack error) error {
+func (r *purge) makeRoom(st *snapshotter.Status, lack error) error {
 	if e := r.e; !st.Running && st.Ended != r.ended {
 		if r.failure(st) != nil || r.idleRuns == mostIdleRuns || !e.disk.SnapshotFreesLog() && !e.mover.FreesResults() {
 			return lack
@@ -253,8 +255,8 @@ func (r *purge) beginReplacing() error {
 }
 
 // failure returns the error of a snapshot that the purge has waited for.
-func (r *purge) failure(st *SnapshotStatus) error {
-	if r.ended < 0 || errors.Is(st.LastErr, ErrSnapshotCancelled) || r.e.OnlyBackupFails(st.LastErr) {
+func (r *purge) failure(st *snapshotter.Status) error {
+	if r.ended < 0 || errors.Is(st.LastErr, snapshotter.ErrCancelled) || r.e.Snapshots.OnlyBackupFails(st.LastErr) {
 		return nil
 	}
 	return st.LastErr
@@ -266,7 +268,7 @@ func (r *purge) replace() error {
 	if !r.requested && e.lendsAny(&r.stale) && e.Clock.NowMilli() < r.startMilli+lendWaitMilli {
 		return errWait
 	}
-	if st := e.SnapshotStatus(); st.Ended != r.ended {
+	if st := e.Snapshots.Status(); st.Ended != r.ended {
 		if err := r.failure(&st); err != nil {
 			return err
 		}
@@ -287,24 +289,19 @@ func (r *purge) replace() error {
 
 // askForSnapshot makes one start, unless one runs, or has ended since the purge has looked at the files.
 func (r *purge) askForSnapshot() error {
-	s := &r.e.snap
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.run == nil && s.conversion == nil && s.status.Ended == r.ended {
-		s.planner.ask(CausePurge)
-	}
+	r.e.Snapshots.AskIfIdle(cause.Purge, r.ended)
 	return errWait
 }
 
 // spares tells whether the stale file of the newest save must stay, because its user may be about to copy it. Only a PURGE
-// that came after the end of the save removes a young one. Engine.files is held.
+// that came after the end of the save removes a young one. The directory is locked.
 func (r *purge) spares(name string) bool {
-	last, beganMilli := r.e.saved.last, r.e.beganMilli(name)
-	if r.requested && (name != datadir.SnapshotName(last.id) || last.purgesAtEnd < r.requests) ||
+	last, beganMilli := r.e.Snapshots.Saved.Last, r.e.beganMilli(name)
+	if r.requested && (name != datadir.SnapshotName(last.ID) || last.PurgesAtEnd < r.requests) ||
 		!r.requested && beganMilli <= r.startMilli-r.e.purgeWithinMilli()/2 {
 		return false
 	}
-	if r.upToMilli = min(r.upToMilli, beganMilli); r.requested && last.purgesAtBegin < r.requests {
+	if r.upToMilli = min(r.upToMilli, beganMilli); r.requested && last.PurgesAtBegin < r.requests {
 		r.overlapping = name
 	}
 	return true

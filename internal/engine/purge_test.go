@@ -14,6 +14,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/testkit/residue"
@@ -32,7 +34,7 @@ func (w *world) tick() {
 		tx.ExpireStep(1 << 14)
 		tx.End()
 		w.eng.Cron(w.eng.Clock.NowMilli())
-		w.eng.StepSnapshot()
+		w.eng.Snapshots.Step()
 	}
 }
 
@@ -57,7 +59,7 @@ func (w *world) requestPurge() {
 
 // save does what the command SAVE does, and returns the name of its file.
 func (w *world) save() string {
-	require.NoError(w.t, w.take(CauseSave))
+	require.NoError(w.t, w.take(cause.Save))
 	return slices.Max(w.copies())
 }
 
@@ -66,7 +68,7 @@ func inEachKindOfStore(t *testing.T, test func(t *testing.T, kind func(o *Option
 	for name, kind := range map[string]func(o *Options){
 		"results on disk": func(*Options) {},
 		"all in memory":   noResultFiles,
-		"without a log":   func(o *Options) { o.Log, o.Rules.Save = false, []SaveRule{{Seconds: 1 << 30}} },
+		"without a log":   func(o *Options) { o.Log, o.Rules.Save = false, []snapshotter.SaveRule{{Seconds: 1 << 30}} },
 	} {
 		t.Run(name, func(t *testing.T) { test(t, kind) })
 	}
@@ -86,7 +88,7 @@ func withSecrets(t *testing.T, change ...func(o *Options)) *world {
 	}
 	w.put(1, "secret key", "v", startMilli+1000)
 	w.checkpoints(1)
-	require.NoError(t, w.take(CauseSave))
+	require.NoError(t, w.take(cause.Save))
 	w.put(0, "in the log", "secret", 0)
 	w.put(0, "replaced", completed(""), startMilli+dayMilli)
 	w.del(0, "deleted")
@@ -113,7 +115,7 @@ func TestPurgeLeavesNoRemovedData(t *testing.T) {
 		require.NoError(t, w.purge(), name)
 		require.Empty(t, residue.Find(w.mem.Crash(1), "data", "secret"), name)
 		require.EqualValues(t, startMilli+1000, w.eng.PurgeStatus().UpToMilli, name)
-		require.EqualValues(t, 4, w.eng.SnapshotStatus().Started, "%s: it takes two snapshots", name)
+		require.EqualValues(t, 4, w.eng.Snapshots.Status().Started, "%s: it takes two snapshots", name)
 		w.reopened(change)
 	}
 }
@@ -175,9 +177,9 @@ func TestPurgeSparesALaterSave(t *testing.T) {
 			for range steps {
 				w.expire()
 				w.eng.Cron(w.eng.Clock.NowMilli())
-				w.eng.StepSnapshot()
+				w.eng.Snapshots.Step()
 			}
-			w.eng.awaitSnapshot()
+			w.eng.Snapshots.Await()
 			ended = w.eng.PurgeStatus().Served > 0
 			saved := w.save()
 			w.tick()
@@ -192,10 +194,11 @@ func TestPurgeSparesALaterSave(t *testing.T) {
 func TestPurgeNamesASaveThatWasRunning(t *testing.T) {
 	inEachKindOfStore(t, func(t *testing.T, kind func(o *Options)) {
 		w := withSecrets(t, kind)
-		_, err := w.eng.StartSnapshot(CauseBgSave)
+		_, err := w.eng.Snapshots.Start(cause.BgSave)
 		require.NoError(t, err)
-		w.eng.StepSnapshot()
-		saved := datadir.SnapshotName(w.eng.running().id)
+		w.eng.Snapshots.Step()
+		saved := strings.TrimSuffix(files(t, w.mem, "data/snapshot", vfs.TempSuffix)[0], vfs.TempSuffix)
+		saved = strings.Replace(saved, datadir.CheckpointSuffix, datadir.SnapshotSuffix, 1)
 		require.ErrorContains(t, w.purge(), saved)
 		require.Contains(t, w.copies(), saved)
 		require.NoError(t, w.purge())
@@ -209,9 +212,9 @@ func TestSparedSaveGoesAfterTwoOtherSnapshots(t *testing.T) {
 	w.requestPurge()
 	saved := w.save()
 	w.tick()
-	require.NoError(t, w.take(CauseGrowth))
+	require.NoError(t, w.take(cause.Growth))
 	require.Contains(t, w.copies(), saved)
-	require.NoError(t, w.take(CauseGrowth))
+	require.NoError(t, w.take(cause.Growth))
 	require.NotContains(t, w.copies(), saved)
 }
 
@@ -222,11 +225,11 @@ func TestLowerPurgeWithinTakesEffectAtOnce(t *testing.T) {
 		w.put(0, "k", "secret", 0)
 		w.del(0, "k")
 		w.commit()
-		w.eng.SetCheckpointRules(CheckpointRules{PurgeWithinMilli: 60_000})
+		w.eng.Snapshots.SetRules(snapshotter.Rules{PurgeWithinMilli: 60_000})
 		w.clock.AdvanceMilli(60_000)
 		w.tick()
 		require.Empty(t, w.residue())
-		w.eng.SetCheckpointRules(CheckpointRules{PurgeWithinMilli: dayMilli})
+		w.eng.Snapshots.SetRules(snapshotter.Rules{PurgeWithinMilli: dayMilli})
 		require.NoError(t, w.purge())
 	}
 }
@@ -242,7 +245,7 @@ func TestPurgeOnADiskThatTheServerFilled(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := stored(t, 0, c.kind)
 			w = w.reopened(c.kind, func(o *Options) { o.SegmentBytes = 1 << 20 })
-			w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 1 << 20, LogGrowthPercent: 100})
+			w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 1 << 20, LogGrowthPercent: 100})
 			w.leaveFree(12 << 20)
 			n := w.fill()
 			w.put(0, "k", "secret", 0)
@@ -252,7 +255,7 @@ func TestPurgeOnADiskThatTheServerFilled(t *testing.T) {
 					w.del(0, fmt.Sprint("r", i, "-0"))
 				}
 			}
-			w.eng.SetCheckpointRules(CheckpointRules{}) // the purge must make room by itself
+			w.eng.Snapshots.SetRules(snapshotter.Rules{}) // the purge must make room by itself
 			require.NoError(t, w.purge(), w.log.text())
 			require.Empty(t, w.residue())
 			w.reopened(c.kind)
@@ -371,7 +374,7 @@ func TestBackgroundCheckWaitsForADescriptor(t *testing.T) {
 	w.passHours(24)
 	st := w.eng.ResultStatus()
 	require.Zero(t, st.CheckedFiles+st.DamagedFiles)
-	require.False(t, w.eng.findsDamage(slices.Collect(maps.Values(w.eng.results.All()))))
+	require.False(t, w.eng.results.FindDamage(slices.Collect(maps.Values(w.eng.results.All())), w.eng.Stopping))
 	w.fs.Clear()
 	w.tick()
 	require.EqualValues(t, 1, w.eng.ResultStatus().DamagedFiles, "the file has kept its turn")

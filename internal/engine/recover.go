@@ -7,6 +7,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -48,8 +49,8 @@ type recovery struct {
 // from the disk.
 func (e *Engine) Recover() error {
 	startNano := e.Clock.MonoNano()
-	r := recovery{e: e, m: e.manifest}
-	if e.lock != nil { // otherwise there is no data and no log
+	r := recovery{e: e}
+	if e.dir.Claimed() { // otherwise there is no data and no log
 		from := r.fromDisk
 		if e.opts.Cluster != nil {
 			from = r.asNode
@@ -61,7 +62,7 @@ func (e *Engine) Recover() error {
 	if e.journal.Log() == nil {
 		e.journal.UseMemory(r.report.LastLSN, e.Clock.NowMilli())
 	}
-	if e.lock != nil {
+	if e.dir.Claimed() {
 		r.logRecovered(e.Clock.MonoNano() - startNano)
 	}
 	e.loading.Store(false)
@@ -88,7 +89,7 @@ func (r *recovery) fromDisk() error {
 		if err := e.opts.FS.SyncDir(e.opts.Dir); err != nil {
 			return fmt.Errorf("data directory: %w", err)
 		}
-		e.removeUnfinished()
+		e.dir.Collect(datadir.Unfinished)
 	}
 	log, stopTick, err := r.replay()
 	if err != nil {
@@ -99,27 +100,23 @@ func (r *recovery) fromDisk() error {
 	}
 	r.lastT = max(r.info.LastT, r.m.ReachT, r.report.LastT)
 	e.Clock.Raise(r.lastT)
-	e.manifest, e.bad = r.loadedManifest(log), r.bad
-	e.snap.mu.Lock() // INFO may read them already
-	e.snap.newest = r.info.LastLSN
-	e.snap.planner.lastSizeBytes, e.snap.status.LastKeys = r.info.SizeBytes, r.info.Keys
-	if r.older != nil {
-		e.snap.planner.ask(CauseDamage)
+	if e.Snapshots.Loaded(r.info); r.older != nil {
+		e.Snapshots.Ask(cause.Damage)
 	}
-	e.snap.mu.Unlock()
-	if log == nil {
+	m := r.loadedManifest(log)
+	if e.dir.MarkDamaged(r.bad...); log == nil {
+		e.dir.Assume(m, e.dir.HasManifest())
 		return nil
 	}
-	e.manifest.LogID, e.manifest.ReachLSN, e.manifest.ReachT = log.ID(), log.Synced(), r.lastT
-	if err := e.takeOver(); err != nil {
+	m.LogID, m.ReachLSN, m.ReachT = log.ID(), log.Synced(), r.lastT
+	if err := r.takeOver(m); err != nil {
 		stopTick()
 		return errors.Join(err, log.Close())
 	}
 	if err := e.journal.UseLog(log, stopTick); err != nil {
 		return err
 	}
-	e.removeOldSegments()
-	e.removeOldSnapshots()
+	r.collect()
 	return nil
 }
 
@@ -134,7 +131,8 @@ func (r *recovery) findManifest() (err error) {
 	if r.survey, err = datadir.Survey(e.opts.FS, e.opts.Dir); err != nil {
 		return err
 	}
-	r.m, e.hasManifest = r.survey.Assumed(), r.survey.Manifest != nil
+	r.m = r.survey.Assumed()
+	e.dir.Assume(r.m, r.survey.Manifest != nil)
 	switch {
 	case r.survey.Manifest != nil:
 	case r.survey.Kind == datadir.Store:
@@ -184,13 +182,13 @@ func (r *recovery) logOptions(base *datadir.SnapshotRef) wal.Options {
 	o.SegmentBytes, o.DirectIO, o.Policy = e.opts.SegmentBytes, e.opts.DirectIO, e.opts.Policy
 	o.Logf, o.Notef = e.opts.Warnf, e.opts.Logf
 	o.MonoNano, o.Inline, o.Salt = e.opts.Clock.MonoNano, e.opts.Inline, e.opts.Salt
-	o.CheckpointBytes = e.roomBesidesCopies
+	o.CheckpointBytes = e.Snapshots.Saved.ReserveBytes
 	return o
 }
 
 // openLog opens the log for appending, and passes its records to apply.
 func (r *recovery) openLog(o wal.Options, apply func(lsn journal.LSN, tMilli int64, payload []byte) error) (log *wal.Log, stopTick func(), err error) {
-	r.e.keptCopyWith(new(r.loadedManifest(nil)), r.e.oldSnapshots()) // the log asks at once how much space a copy would free
+	r.e.Snapshots.Saved.Measure(r.loadedManifest(nil)) // the log asks at once how much space a copy would free
 	stopTick = func() {}
 	if !o.Inline {
 		o.Tick, stopTick = clock.NewTicker(syncPeriod)
@@ -219,17 +217,25 @@ func (r *recovery) loadedManifest(log *wal.Log) datadir.Manifest {
 	return m
 }
 
-// takeOver does step 5. It first renames the damaged snapshots, because files without a
-// name in the manifest are removed.
-func (e *Engine) takeOver() error {
-	if err := e.keepBad(); err != nil {
+// takeOver does step 5. It first renames the damaged snapshots, because the next process would remove
+// files that the manifest does not name.
+func (r *recovery) takeOver(m datadir.Manifest) error {
+	dir := r.e.dir
+	dir.Lock()
+	defer dir.Unlock()
+	if err := dir.SetDamagedAside(); err != nil {
 		return err
 	}
-	if err := e.manifest.Write(e.opts.FS, e.opts.Dir); err != nil {
-		return err
-	}
-	e.hasManifest = true
-	return nil
+	return dir.Publish(m)
+}
+
+// collect removes what the manifest of step 5 does not need.
+func (r *recovery) collect() {
+	dir := r.e.dir
+	dir.Lock() // the group of a node is running
+	defer dir.Unlock()
+	dir.Collect(datadir.OldSegments)
+	dir.Collect(datadir.OldSnapshots)
 }
 
 // StopRecovery makes a running Recover return ErrStopped. Nothing was changed on disk

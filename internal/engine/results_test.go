@@ -12,7 +12,9 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -94,17 +96,17 @@ func (w *world) store(prefix string, n int, ttlMilli int64) {
 }
 
 // take takes a whole snapshot, and returns its error.
-func (w *world) take(cause Cause) error {
-	_, err := w.eng.StartSnapshot(cause)
+func (w *world) take(why cause.Cause) error {
+	_, err := w.eng.Snapshots.Start(why)
 	require.NoError(w.t, err)
-	w.eng.awaitSnapshot()
-	return w.eng.SnapshotStatus().LastErr
+	w.eng.Snapshots.Await()
+	return w.eng.Snapshots.Status().LastErr
 }
 
 func (w *world) checkpoints(n int) {
 	w.t.Helper()
 	for range n {
-		require.NoError(w.t, w.take(CauseGrowth))
+		require.NoError(w.t, w.take(cause.Growth))
 	}
 }
 
@@ -145,7 +147,7 @@ func TestCheckpointFreesMemory(t *testing.T) {
 	require.EqualValues(t, 100, w.eng.ResultStatus().Records)
 	require.Less(t, w.eng.Store.Memory().EntryBytes, before/4)
 	require.Empty(t, files(t, w.mem, "data/snapshot", datadir.SnapshotSuffix))
-	require.Zero(t, w.eng.SnapshotStatus().LastSaved, "a checkpoint is no backup")
+	require.Zero(t, w.eng.Snapshots.Status().LastSaved, "a checkpoint is no backup")
 	w.check("after a checkpoint")
 	require.Contains(t, w.manifestText(), "hapax-manifest 3\n", "older releases must refuse the directory")
 	require.EqualValues(t, 100, w.reopened().eng.ResultStatus().Records)
@@ -168,16 +170,16 @@ func TestSmallStoreHasNoResultFiles(t *testing.T) {
 // A record that changes after the checkpoint has copied it must keep its new value.
 func TestChangedRecordIsNotAdopted(t *testing.T) {
 	w := stored(t, 20)
-	_, err := w.eng.StartSnapshot(CauseGrowth)
+	_, err := w.eng.Snapshots.Start(cause.Growth)
 	require.NoError(t, err)
-	for !w.eng.running().published {
+	for before := w.newestID(); w.newestID() == before; {
 		require.Zero(t, w.eng.ResultStatus().Records, "the manifest does not name the file yet (I15)")
-		w.eng.StepSnapshot()
+		w.eng.Snapshots.Step()
 	}
 	w.put(0, "r1", completed("r7"+strings.Repeat("-", 200)), startMilli+dayMilli)
 	w.del(0, "r2")
 	w.setDeadline(0, "r3", 0)
-	w.eng.awaitSnapshot()
+	w.eng.Snapshots.Await()
 	w.check("after the checkpoint")
 	require.EqualValues(t, 17, w.eng.ResultStatus().Records)
 }
@@ -192,14 +194,14 @@ func TestSwapDuringACopy(t *testing.T) {
 		w.del(0, fmt.Sprint("r", i))
 	}
 	for range 2 { // then no checkpoint refers to the old file, but the keys do
-		_, err := w.eng.StartSnapshot(CauseGrowth)
+		_, err := w.eng.Snapshots.Start(cause.Growth)
 		require.NoError(t, err)
-		for !w.eng.running().published {
-			w.eng.StepSnapshot()
+		for before := w.newestID(); w.newestID() == before; {
+			w.eng.Snapshots.Step()
 		}
 		w.swap(0, 1)
 		w.commit()
-		w.eng.awaitSnapshot()
+		w.eng.Snapshots.Await()
 		w.check("after the swap")
 	}
 	w.checkpoints(3)
@@ -227,7 +229,7 @@ func TestRecordsMoveWhileTheyAreLoaded(t *testing.T) {
 			w.put(0, fmt.Sprint("r", i), completed(fmt.Sprint(i, strings.Repeat("-", recordBytes))), startMilli+dayMilli)
 		}
 		if w.commit(); from == "snapshot" {
-			require.NoError(t, w.take(CauseSave))
+			require.NoError(t, w.take(cause.Save))
 		}
 		next := w.killed(func(o *Options) { o.Results.AfterBytes = 32 << 10 })
 		most := int64(0)
@@ -237,8 +239,8 @@ func TestRecordsMoveWhileTheyAreLoaded(t *testing.T) {
 		require.Greater(t, next.eng.ResultStatus().Records, int64(records*3/4), from)
 		require.Less(t, most, map[string]int64{"snapshot": 2 << 20, "log": records * recordBytes * 3 / 4}[from], from)
 		next.eng.Cron(next.eng.Clock.NowMilli())
-		next.eng.awaitSnapshot()
-		require.True(t, next.eng.manifest.Snapshots[0].Checkpoint, "so the next start need not move them again")
+		next.eng.Snapshots.Await()
+		require.True(t, next.eng.dir.Manifest().Snapshots[0].Checkpoint, "so the next start need not move them again")
 		next.reopened()
 		next.leave()
 	}
@@ -246,7 +248,7 @@ func TestRecordsMoveWhileTheyAreLoaded(t *testing.T) {
 
 func TestStartWithoutRoomForResults(t *testing.T) {
 	w := stored(t, 50, noResultFiles)
-	require.NoError(t, w.take(CauseSave))
+	require.NoError(t, w.take(cause.Save))
 	for _, op := range []vfstest.Op{vfstest.OpCreate, vfstest.OpWrite, vfstest.OpSync, vfstest.OpRead} {
 		next := w.killed()
 		next.fs.Inject(vfstest.Fault{Op: op, Path: results.DirName, Sticky: true, Err: syscall.ENOSPC})
@@ -255,7 +257,7 @@ func TestStartWithoutRoomForResults(t *testing.T) {
 		require.Empty(t, next.resultFiles())
 		require.Contains(t, next.log.text(), "loaded into memory")
 		if op != vfstest.OpRead {
-			require.ErrorIs(t, next.take(CauseGrowth), syscall.ENOSPC)
+			require.ErrorIs(t, next.take(cause.Growth), syscall.ENOSPC)
 			require.Empty(t, next.resultFiles())
 			next.check("after a checkpoint has failed")
 		}
@@ -331,7 +333,7 @@ func TestDamagedResultFile(t *testing.T) {
 		next.del(0, "r9")
 		next.checkpoints(2)
 		require.Zero(t, next.eng.ResultStatus().DamagedFiles, how)
-		require.NoError(t, next.take(CauseSave), how)
+		require.NoError(t, next.take(cause.Save), how)
 		next.leave()
 	}
 }
@@ -354,7 +356,7 @@ func TestUnreadableNewFileLeavesRecordsInMemory(t *testing.T) {
 	w.checkpoints(1)
 	require.Zero(t, w.eng.ResultStatus().Records)
 	w.eng.Cron(w.eng.Clock.NowMilli())
-	w.eng.awaitSnapshot()
+	w.eng.Snapshots.Await()
 	require.EqualValues(t, 10, w.eng.ResultStatus().Records)
 	w.check("written again")
 }
@@ -371,8 +373,8 @@ func (w *world) expire() {
 func (w *world) cron(afterMilli int64) (ran bool) {
 	w.clock.AdvanceMilli(afterMilli)
 	w.eng.Cron(w.eng.Clock.NowMilli())
-	ran = w.eng.running() != nil
-	w.eng.awaitSnapshot()
+	ran = w.eng.Snapshots.Status().Running
+	w.eng.Snapshots.Await()
 	return ran
 }
 
@@ -381,16 +383,16 @@ func TestExpiredFilesGoWithoutWrites(t *testing.T) {
 	w.store("short", 100, 1000)
 	w.checkpoints(1)
 	require.Len(t, w.resultFiles(), 2, "one for each class of lifetime")
-	w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 1 << 30, LogGrowthPercent: 100})
+	w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 1 << 30, LogGrowthPercent: 100})
 	w.clock.AdvanceMilli(2000)
 	w.expire()
 	require.False(t, w.cron(expiredPauseMilli), "the files are too small to matter")
-	w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 100, LogGrowthPercent: 100})
+	w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 100, LogGrowthPercent: 100})
 	require.True(t, w.cron(memoryPauseMilli))
 	require.Len(t, w.resultFiles(), 2, "the older checkpoint needs it")
 	require.True(t, w.cron(memoryPauseMilli))
 	require.Len(t, w.resultFiles(), 1)
-	require.Contains(t, w.log.text(), CauseExpired.String())
+	require.Contains(t, w.log.text(), cause.Expired.String())
 	w.check("at the end")
 }
 
@@ -406,11 +408,11 @@ func TestManySmallFilesAreMerged(t *testing.T) {
 
 func TestMemoryStartsACheckpoint(t *testing.T) {
 	w := stored(t, 100)
-	rules := CheckpointRules{LogMinBytes: 1 << 20, LogGrowthPercent: 100}
-	w.eng.SetCheckpointRules(rules)
+	rules := snapshotter.Rules{LogMinBytes: 1 << 20, LogGrowthPercent: 100}
+	w.eng.Snapshots.SetRules(rules)
 	require.False(t, w.cron(memoryPauseMilli))
 	rules.MaxMemoryBytes = w.eng.Store.UsedBytes() / 3
-	w.eng.SetCheckpointRules(rules)
+	w.eng.Snapshots.SetRules(rules)
 	w.store("more", 200, dayMilli)
 	require.True(t, w.cron(memoryPauseMilli))
 	require.EqualValues(t, 300, w.eng.ResultStatus().Records)
@@ -419,7 +421,7 @@ func TestMemoryStartsACheckpoint(t *testing.T) {
 
 func TestSaveRulesIgnoreCheckpoints(t *testing.T) {
 	w := stored(t, 10)
-	w.eng.SetCheckpointRules(CheckpointRules{Save: []SaveRule{{Seconds: 60, Changes: 1}}})
+	w.eng.Snapshots.SetRules(snapshotter.Rules{Save: []snapshotter.SaveRule{{Seconds: 60, Changes: 1}}})
 	w.clock.AdvanceMilli(50_000)
 	w.checkpoints(1)
 	require.True(t, w.cron(11_000))
@@ -428,7 +430,7 @@ func TestSaveRulesIgnoreCheckpoints(t *testing.T) {
 
 func TestBackupOutlivesCheckpoints(t *testing.T) {
 	w := stored(t, 400)
-	require.NoError(t, w.take(CauseSave))
+	require.NoError(t, w.take(cause.Save))
 	w.checkpoints(4)
 	w = w.reopened(func(o *Options) { o.SegmentBytes = 16 << 10 })
 	w.checkpoints(1)
@@ -443,12 +445,12 @@ func TestBackupOutlivesCheckpoints(t *testing.T) {
 func TestOtherNodesGetOnlySnapshotsAndResultFiles(t *testing.T) {
 	w := stored(t, 1)
 	w.checkpoints(1)
-	checkpoint := w.eng.manifest.Snapshots[0].Name()
+	checkpoint := w.eng.dir.Manifest().Snapshots[0].Name()
 	for name, gets := range map[string]bool{
 		checkpoint: true, checkpoint + "/" + results.Name(1): true,
 		results.Name(1): false, checkpoint + ".tmp": false, checkpoint + "/": false, checkpoint + "/../../MANIFEST": false,
 	} {
-		if _, err := w.eng.SnapshotFile(name); gets {
+		if _, err := w.eng.Sender.Open(name); gets {
 			require.NoError(t, err)
 		} else {
 			require.ErrorContains(t, err, "not the name of a snapshot", name)
@@ -461,7 +463,7 @@ func TestWrongManifestCostsNoResultFile(t *testing.T) {
 	w := stored(t, 0)
 	w.put(0, "plain", "1", 0)
 	w.checkpoints(1)
-	old := w.eng.manifest
+	old := w.eng.dir.Manifest()
 	// A missing checkpoint alone would keep all result files, because it may need any of them.
 	old.Snapshots = []datadir.SnapshotRef{{ID: old.Snapshots[0].ID, LastLSN: old.Snapshots[0].LastLSN, SizeBytes: old.Snapshots[0].SizeBytes}}
 	for range 6 {
@@ -493,7 +495,7 @@ func TestQuietServerCompressesHurriedFilesOnce(t *testing.T) {
 	hurried := func(ttlMilli int64) *world {
 		w := stored(t, 0)
 		w.store("r", 300, ttlMilli)
-		w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 1 << 10, LogGrowthPercent: 10})
+		w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 1 << 10, LogGrowthPercent: 10})
 		w.checkpoints(2)
 		return w
 	}
@@ -522,7 +524,7 @@ func TestQuietServerCompressesHurriedFilesOnce(t *testing.T) {
 func TestCheckpointThatFallsBehindSavesTimeRatherThanSpace(t *testing.T) {
 	fileBytes := func(logMinBytes int64) int64 {
 		w := stored(t, 300)
-		w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: logMinBytes, LogGrowthPercent: 100})
+		w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: logMinBytes, LogGrowthPercent: 100})
 		w.checkpoints(1)
 		value, err := w.get("r7")
 		require.NoError(t, err)

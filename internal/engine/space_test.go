@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 )
 
 // leaveFree shrinks the disk.
@@ -60,7 +61,7 @@ func TestFullDiskRemovesDeadFiles(t *testing.T) {
 		w.checkpoints(1)
 	}
 	w.checkpoints(2)
-	w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 1 << 30, LogGrowthPercent: 100})
+	w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 1 << 30, LogGrowthPercent: 100})
 	deleteFile := func(file int) {
 		for i := range perFile {
 			w.del(0, fmt.Sprint("r", file, "-", i))
@@ -117,7 +118,7 @@ func TestDeletesFreeADiskThatTheServerFilled(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := stored(t, 0)
 			w = w.reopened(func(o *Options) { o.SegmentBytes = 256 << 10 })
-			w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 2 << 20, LogGrowthPercent: 100})
+			w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 2 << 20, LogGrowthPercent: 100})
 			w.leaveFree(12 << 20)
 			n := w.fill()
 			require.Greater(t, n*16<<10, 9<<20, "the records get most of the disk")
@@ -137,18 +138,18 @@ func TestDeletesFreeADiskThatTheServerFilled(t *testing.T) {
 func TestRetryComesAsSoonAsACheckpointFits(t *testing.T) {
 	w := stored(t, 0)
 	w = w.reopened(func(o *Options) { o.SegmentBytes = 8 << 20 })
-	w.eng.SetCheckpointRules(CheckpointRules{LogMinBytes: 1, LogGrowthPercent: 100})
+	w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 1, LogGrowthPercent: 100})
 	w.storeNoise("r", 30)
 	w.leaveFree(100 << 10)
 	require.True(t, w.cron(0))
-	require.Error(t, w.eng.SnapshotStatus().LastErr)
+	require.Error(t, w.eng.Snapshots.Status().LastErr)
 	require.False(t, w.cron(memoryPauseMilli))
 	for i := range 30 {
 		w.del(0, fmt.Sprint("r", i))
 	}
 	w.commit()
 	require.True(t, w.cron(memoryPauseMilli))
-	require.NoError(t, w.eng.SnapshotStatus().LastErr)
+	require.NoError(t, w.eng.Snapshots.Status().LastErr)
 }
 
 // Each attempt fills the disk for a moment, and the log then refuses writes until a checkpoint has run.
@@ -156,13 +157,13 @@ func TestCheckpointDoesNotHurryASnapshotWithoutRoom(t *testing.T) {
 	w := stored(t, 0)
 	w.storeNoise("r", 200)
 	w.checkpoints(3)
-	w.eng.SetCheckpointRules(CheckpointRules{Save: []SaveRule{{Seconds: 1, Changes: 1}}})
+	w.eng.Snapshots.SetRules(snapshotter.Rules{Save: []snapshotter.SaveRule{{Seconds: 1, Changes: 1}}})
 	w.leaveFree(2 << 20)
 	require.True(t, w.cron(2000))
-	require.Error(t, w.eng.SnapshotStatus().LastErr)
+	require.Error(t, w.eng.Snapshots.Status().LastErr)
 	w.checkpoints(1)
 	require.False(t, w.cron(memoryPauseMilli))
 	w.leaveFree(8 << 20)
 	require.True(t, w.cron(retryFirstMilli))
-	require.NoError(t, w.eng.SnapshotStatus().LastSaveErr)
+	require.NoError(t, w.eng.Snapshots.Status().LastSaveErr)
 }

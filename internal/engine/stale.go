@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"math"
 	"path"
 	"slices"
@@ -28,9 +27,9 @@ type staleFiles struct {
 }
 
 func (e *Engine) hasFiles() bool {
-	e.files.Lock()
-	defer e.files.Unlock()
-	return e.hasManifest
+	e.dir.Lock()
+	defer e.dir.Unlock()
+	return e.dir.HasManifest()
 }
 
 // listStale returns the stale files now.
@@ -45,9 +44,9 @@ func (e *Engine) listStale() (s staleFiles, err error) {
 	}
 	var resultErr error
 	s.results, resultErr = e.results.WithDeadRecords(e.Store.LiveBytes())
-	e.files.Lock()
-	defer e.files.Unlock()
-	names, listErr := e.listSnapshots()
+	e.dir.Lock()
+	defer e.dir.Unlock()
+	names, listErr := e.dir.Snapshots()
 	s.snapshots = map[string]bool{}
 	for _, name := range names {
 		s.snapshots[strings.TrimSuffix(name, vfs.TempSuffix)] = true
@@ -58,7 +57,7 @@ func (e *Engine) listStale() (s staleFiles, err error) {
 // lendsAny tells whether another node is fetching a stale snapshot.
 func (e *Engine) lendsAny(s *staleFiles) bool {
 	for name := range s.snapshots {
-		if id, _, ok := datadir.ParseSnapshotName(name); ok && e.isLent(id) {
+		if id, _, ok := datadir.ParseSnapshotName(name); ok && e.Sender.Lends(id) {
 			return true
 		}
 	}
@@ -82,24 +81,20 @@ func (e *Engine) beganMilli(name string) int64 {
 // removeStale removes the stale files that snapshots leave although the store does not need them. It returns the name of
 // one that still exists, or "". left gets smaller as the purge gets on. spares decides about the file of the newest save.
 func (e *Engine) removeStale(s *staleFiles, spares func(name string) bool) (name string, left int64, err error) {
-	e.files.Lock()
-	defer e.files.Unlock()
-	if e.keepAll {
+	e.dir.Lock()
+	defer e.dir.Unlock()
+	if e.dir.Frozen() {
 		return "", 0, errors.New("no file may be removed after an error of the data directory. Restart the server")
 	}
-	if saved := e.newestSave(&e.manifest, e.oldSnapshots()); s.snapshots[saved] && spares(saved) {
+	if saved := e.Snapshots.Saved.Newest(); s.snapshots[saved] && spares(saved) {
 		delete(s.snapshots, saved)
 	} else if s.snapshots[saved] {
-		e.saved.discarded = true
+		e.Snapshots.Saved.Discard()
 	}
-	e.snap.mu.Lock()
-	maps.DeleteFunc(e.snap.offer.lentNano, func(id uint64, _ int64) bool {
-		return s.snapshots[datadir.SnapshotName(id)] || s.snapshots[datadir.SnapshotRef{ID: id, Checkpoint: true}.Name()]
-	})
-	e.snap.mu.Unlock()
-	e.removeOldSnapshots()
+	e.Sender.Recall(s.snapshots)
+	e.dir.Collect(datadir.OldSnapshots)
 	found := func(dir, file string) { name, left = path.Join(dir, file), left+1 }
-	names, listErr := e.listSnapshots()
+	names, listErr := e.dir.Snapshots()
 	for _, file := range names {
 		if _, rest, ok := datadir.ParseSnapshotName(file); ok && !strings.HasPrefix(rest, datadir.BadSuffix) && s.snapshots[strings.TrimSuffix(file, vfs.TempSuffix)] {
 			found(datadir.SnapshotDir, file)
@@ -118,7 +113,8 @@ func (e *Engine) removeStale(s *staleFiles, spares func(name string) bool) (name
 			left += live[id]
 		}
 	}
-	return name, left, errors.Join(listErr, logErr, resultErr, wal.RemoveCuts(e.opts.FS, e.walDir()))
+	_, tailErr := e.dir.Collect(datadir.TornTails)
+	return name, left, errors.Join(listErr, logErr, resultErr, tailErr)
 }
 
 // syncRemovals makes sure that a power cut brings no stale file back.
@@ -146,7 +142,7 @@ func (e *Engine) keptFiles(s *staleFiles) error {
 	kept := slices.DeleteFunc(names, func(name string) bool {
 		return !strings.HasPrefix(name, datadir.AsidePrefix) && !strings.HasPrefix(name, datadir.RepairPrefix)
 	})
-	names, listErr := e.listSnapshots()
+	names, listErr := e.dir.Snapshots()
 	for _, name := range names {
 		if _, rest, _ := datadir.ParseSnapshotName(name); strings.HasPrefix(rest, datadir.BadSuffix) {
 			kept = append(kept, path.Join(datadir.SnapshotDir, name))
@@ -167,9 +163,9 @@ func (e *Engine) keptFiles(s *staleFiles) error {
 // oldestEntryMilli returns the T of a node's oldest snapshot. One that came from another node can be older than the
 // last purge.
 func (e *Engine) oldestEntryMilli() int64 {
-	e.files.Lock()
-	defer e.files.Unlock()
-	if all := e.manifest.Snapshots; len(all) > 0 && all[len(all)-1].Entry != nil && all[len(all)-1].Entry.LastT > 0 {
+	e.dir.Lock()
+	defer e.dir.Unlock()
+	if all := e.dir.Manifest().Snapshots; len(all) > 0 && all[len(all)-1].Entry != nil && all[len(all)-1].Entry.LastT > 0 {
 		return all[len(all)-1].Entry.LastT
 	}
 	return math.MaxInt64 / 2
@@ -194,9 +190,9 @@ func (e *Engine) readPurged() (upToMilli int64, found bool) {
 }
 
 func (e *Engine) writePurged(upToMilli int64) error {
-	e.files.Lock() // the kernel may report a failed sync of the directory only once, and the manifest must get it (I8)
-	defer e.files.Unlock()
-	if !e.hasManifest {
+	e.dir.Lock() // the kernel may report a failed sync of the directory only once, and the manifest must get it (I8)
+	defer e.dir.Unlock()
+	if !e.dir.HasManifest() {
 		return nil
 	}
 	return vfs.Replace(e.opts.FS, path.Join(e.opts.Dir, datadir.PurgedName), func(f vfs.File) error {

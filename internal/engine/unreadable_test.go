@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
@@ -47,7 +48,7 @@ func TestLogEditsADamagedRecord(t *testing.T) {
 		}
 		_, err := w.get("r1")
 		require.ErrorContains(t, err, results.Name(1))
-		require.NoError(t, w.take(CauseSave))
+		require.NoError(t, w.take(cause.Save))
 		require.Contains(t, w.log.text(), "lacks records that cannot be read: 2,")
 		w.clock.AdvanceMilli(2 * dayMilli)
 		_, err = w.get("r2")

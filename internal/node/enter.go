@@ -35,7 +35,7 @@ const (
 	requestFound  = "found"  // may the asking node found a cluster? Yes, if the answer's Request is the same
 	requestJoin   = "join"   // take the node in the payload in. Only the leader does it
 	requestLead   = "lead"   // hand leadership over
-	requestRelief = "relief" // the asking node has no room, or a damaged file. The payload is an engine.Shortage
+	requestRelief = "relief" // the asking node has no room, or a damaged file. The payload is an transfer.Shortage
 )
 
 var (

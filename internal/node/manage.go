@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/engine/transfer"
 	"github.com/hapaxkv/hapax/internal/node/peers"
 )
 
@@ -141,7 +141,7 @@ func (n *Node) takeIn(payload []byte) error {
 	return g.Join(m, replaced)
 }
 
-// askForRelief tells the leader that this node has no room for entries, or a damaged file. See engine.Shortage.
+// askForRelief tells the leader that this node has no room for entries, or a damaged file. See transfer.Shortage.
 func (n *Node) askForRelief() {
 	shortage, ok := n.eng.Shortage()
 	if !ok {
@@ -161,8 +161,8 @@ func (n *Node) askForRelief() {
 
 // relieve answers askForRelief.
 func (n *Node) relieve(q peers.Hello) {
-	var shortage engine.Shortage
+	var shortage transfer.Shortage
 	if n.group() != nil && json.Unmarshal(q.Payload, &shortage) == nil {
-		n.eng.Relieve(q.Node, shortage)
+		n.eng.Sender.Relieve(q.Node, shortage)
 	}
 }

@@ -145,7 +145,7 @@ func New(o Options) (*Node, error) {
 		if path.Base(name) == name { // and no result file
 			n.snapshotsSent.Add(1)
 		}
-		return n.eng.SnapshotFile(name)
+		return n.eng.Sender.Open(name)
 	}
 	var err error
 	n.peers, err = peers.New(p, o.Bus...)

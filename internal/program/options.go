@@ -9,8 +9,8 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
 	"github.com/hapaxkv/hapax/internal/command"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/server"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/session"
@@ -132,8 +132,8 @@ func fsyncPolicy(cfg *config.Config) journal.Policy {
 }
 
 // checkpointRules returns when a snapshot starts automatically.
-func checkpointRules(cfg *config.Config) engine.CheckpointRules {
-	rules := engine.CheckpointRules{
+func checkpointRules(cfg *config.Config) snapshotter.Rules {
+	rules := snapshotter.Rules{
 		LogMinBytes:      cfg.Int("auto-aof-rewrite-min-size"),
 		LogGrowthPercent: cfg.Int("auto-aof-rewrite-percentage"),
 		MaxMemoryBytes:   cfg.Int("maxmemory"),
@@ -143,7 +143,7 @@ func checkpointRules(cfg *config.Config) engine.CheckpointRules {
 	for _, r := range cfg.SaveRules() {
 		// Seconds are converted to milliseconds and must not overflow. A rule of more
 		// seconds than this is never due anyway.
-		rules.Save = append(rules.Save, engine.SaveRule{Seconds: min(r.Seconds, math.MaxInt32), Changes: r.Changes})
+		rules.Save = append(rules.Save, snapshotter.SaveRule{Seconds: min(r.Seconds, math.MaxInt32), Changes: r.Changes})
 	}
 	return rules
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
@@ -183,9 +184,9 @@ func (s *exampleWriter) dedup(key string, state claim.State) {
 }
 
 func (s *exampleWriter) save() {
-	_, err := s.e.StartSnapshot(engine.CauseRule)
+	_, err := s.e.Snapshots.Start(cause.Rule)
 	require.NoError(s.t, err)
-	for !s.e.StepSnapshot() {
+	for !s.e.Snapshots.Step() {
 	}
-	require.NoError(s.t, s.e.SnapshotStatus().LastErr)
+	require.NoError(s.t, s.e.Snapshots.Status().LastErr)
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
@@ -45,7 +47,7 @@ const (
 // calls it.
 func (c *compactor) startDue(ex *session.Executor) {
 	r := &ex.Tunables().Compaction
-	c.eng.Store.KeepPages(c.refills(c.eng.SnapshotStatus()))
+	c.eng.Store.KeepPages(c.refills(c.eng.Snapshots.Status().Activity))
 	c.coolMemory(false)
 	if c.running {
 		return
@@ -63,8 +65,8 @@ func (c *compactor) startDue(ex *session.Executor) {
 }
 
 // refills reports whether writes caused a checkpoint within the last refillTicks. If so, new records will soon reuse the freed pages.
-func (c *compactor) refills(st engine.SnapshotStatus) bool {
-	if st.Checkpoint && (st.Cause == engine.CauseGrowth || st.Cause == engine.CauseMemory) {
+func (c *compactor) refills(st snapshotter.Activity) bool {
+	if st.Checkpoint && (st.Cause == cause.Growth || st.Cause == cause.Memory) {
 		c.refillTicksLeft = refillTicks
 	}
 	c.refillTicksLeft = max(c.refillTicksLeft-1, 0)

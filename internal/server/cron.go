@@ -70,7 +70,7 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 	if log := s.eng.Log(); log != nil {
 		s.instance.NoteDelay(latency.Sync, ex.NowMilli(), log.TakeLongestSyncMicro()/1000)
 	}
-	s.snaps.startDue(ex.NowMilli())
+	s.eng.Cron(ex.NowMilli())
 	if a := s.opts.Audit; a != nil {
 		a.Judge()
 	}

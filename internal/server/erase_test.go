@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
@@ -24,9 +24,9 @@ func (l *lab) acceptOnDisk(m *mem, keys ...string) {
 		token := claimed(l.t, m.do("DEDUP", key, "CLAIM", "1000", "FINGERPRINT", "f", "LABEL", "label of "+key))
 		require.Equal(l.t, ":1\r\n", m.do("DEDUP", key, "ACCEPT", token, "RESULT", "result of "+key))
 	}
-	_, err := l.eng.StartSnapshot(engine.CauseGrowth)
+	_, err := l.eng.Snapshots.Start(cause.Growth)
 	require.NoError(l.t, err)
-	eventually(l.t, "the checkpoint ends", func() bool { return !l.eng.SnapshotStatus().Running })
+	eventually(l.t, "the checkpoint ends", func() bool { return !l.eng.Snapshots.Status().Running })
 	require.EqualValues(l.t, len(keys), l.eng.ResultStatus().Records)
 }
 

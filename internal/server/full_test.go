@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 )
 
 // A full disk: from the first refused write to the end of the reserve, and back.
@@ -242,10 +243,10 @@ func TestSnapshotLeavesRoomForARestart(t *testing.T) {
 		free, _ = disk.FreeBytes("data")
 	}
 	require.NoError(t, m.Commit())
-	_, err := l.eng.StartSnapshot(engine.CauseRule)
+	_, err := l.eng.Snapshots.Start(cause.Rule)
 	require.NoError(t, err)
-	eventually(t, "the snapshot has ended", func() bool { return !l.eng.SnapshotStatus().Running })
-	require.ErrorIs(t, l.eng.SnapshotStatus().LastErr, syscall.ENOSPC)
+	eventually(t, "the snapshot has ended", func() bool { return !l.eng.Snapshots.Status().Running })
+	require.ErrorIs(t, l.eng.Snapshots.Status().LastErr, syscall.ENOSPC)
 	m.Close()
 	l = l.reopened(full)
 	m = l.session()
@@ -261,10 +262,10 @@ func TestSnapshotLeavesRoomForARestart(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "+OK\r\n", m.do("FLUSHALL"))
 	for range 2 {
-		_, err = l.eng.StartSnapshot(engine.CauseRule)
+		_, err = l.eng.Snapshots.Start(cause.Rule)
 		require.NoError(t, err)
-		eventually(t, "the snapshot has ended", func() bool { return !l.eng.SnapshotStatus().Running })
-		require.NoError(t, l.eng.SnapshotStatus().LastErr)
+		eventually(t, "the snapshot has ended", func() bool { return !l.eng.Snapshots.Status().Running })
+		require.NoError(t, l.eng.Snapshots.Status().LastErr)
 	}
 	eventually(t, "writes are accepted", func() bool { return m.do("SET", "k", value) == "+OK\r\n" })
 }
@@ -276,7 +277,7 @@ func TestSmallDiskHealsAfterFlush(t *testing.T) {
 	disk := vfstest.NewMem()
 	disk.SizeBytes = 24 << 20
 	l := serve(t, variants()[0], func(s *setup) { s.segment, s.files = 64<<20, vfstest.NewFaulty(disk) })
-	l.eng.SetCheckpointRules(engine.CheckpointRules{LogMinBytes: 64 << 20, LogGrowthPercent: 100})
+	l.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 64 << 20, LogGrowthPercent: 100})
 	p := l.dial()
 	value := strings.Repeat("v", 100_000)
 	for range 2 {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -27,7 +27,7 @@ func (l *lab) completeOnDisk(p *peer, keys ...string) {
 		require.Contains(l.t, p.do("IDEM", key, "COMPLETE", "f", "me", "result of "+key), "1")
 	}
 	eventually(l.t, "no other snapshot runs", func() bool { return strings.Contains(p.do("BGREWRITEAOF"), "started") })
-	eventually(l.t, "the checkpoint ends", func() bool { return !l.eng.SnapshotStatus().Running })
+	eventually(l.t, "the checkpoint ends", func() bool { return !l.eng.Snapshots.Status().Running })
 	require.EqualValues(l.t, len(keys), l.eng.ResultStatus().Records-before)
 }
 
@@ -147,15 +147,15 @@ func TestSaveBehindACheckpoint(t *testing.T) {
 	p, other := l.dial(), l.dial()
 	l.completeOnDisk(p, "k")
 	for i := range 10 {
-		_, err := l.eng.StartSnapshot(engine.CauseGrowth)
+		_, err := l.eng.Snapshots.Start(cause.Growth)
 		require.NoError(t, err)
-		saved := l.eng.SnapshotStatus().LastSaved
+		saved := l.eng.Snapshots.Status().LastSaved
 		p.send("SAVE\r\n")
 		other.do("BGREWRITEAOF")
 		p.expect("+OK\r\n")
-		require.Greater(t, l.eng.SnapshotStatus().LastSaved, saved, fmt.Sprint("round ", i))
+		require.Greater(t, l.eng.Snapshots.Status().LastSaved, saved, fmt.Sprint("round ", i))
 		eventually(t, "all snapshots end", func() bool {
-			return !l.srv.snaps.View().RewriteScheduled && !l.eng.SnapshotStatus().Running
+			return !l.srv.snaps.View().RewriteScheduled && !l.eng.Snapshots.Status().Running
 		})
 	}
 }
@@ -166,16 +166,16 @@ func TestBgSaveBehindACheckpoint(t *testing.T) {
 	p := l.dial()
 	l.completeOnDisk(p, "k")
 	for _, c := range []struct {
-		cause   engine.Cause
+		cause   cause.Cause
 		request string
 	}{
-		{engine.CauseGrowth, "BGSAVE"}, {engine.CauseMemory, "BGSAVE SCHEDULE"}, {engine.CauseDamage, "BGSAVE"},
+		{cause.Growth, "BGSAVE"}, {cause.Memory, "BGSAVE SCHEDULE"}, {cause.Damage, "BGSAVE"},
 	} {
 		held := make(chan struct{})
 		release := sync.OnceFunc(func() { close(held) })
 		t.Cleanup(release)
 		l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: ".hcheck", Before: func() { <-held }})
-		checkpoint, err := l.eng.StartSnapshot(c.cause)
+		checkpoint, err := l.eng.Snapshots.Start(c.cause)
 		require.NoError(t, err)
 		saves := func() bool { return strings.Contains(p.do("INFO", "persistence"), "rdb_bgsave_in_progress:1") }
 		require.False(t, saves(), c)
@@ -188,6 +188,6 @@ func TestBgSaveBehindACheckpoint(t *testing.T) {
 		require.True(t, saves(), c)
 		release()
 		eventually(t, "the save ends", func() bool { return !saves() })
-		require.Equal(t, checkpoint+1, l.eng.SnapshotStatus().LastSaved, c)
+		require.Equal(t, checkpoint+1, l.eng.Snapshots.Status().LastSaved, c)
 	}
 }

@@ -99,7 +99,7 @@ func (s *Server) recover() error {
 	if err := s.eng.Recover(); err != nil {
 		return err
 	}
-	s.snaps.loaded.Store(s.eng.SnapshotStatus().LastKeys)
+	s.snaps.loaded.Store(s.eng.Snapshots.Status().LastKeys)
 	s.connectLog()
 	s.logAdvanced()
 	return nil

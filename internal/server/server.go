@@ -103,7 +103,7 @@ func (s *Server) tuneEngine() {
 	t := s.instance.Tunables()
 	s.eng.Store.SetEvictionPolicy(t.Eviction)
 	s.eng.Store.EvictRecords(t.EvictRecords)
-	s.eng.SetCheckpointRules(t.Checkpoint)
+	s.eng.Snapshots.SetRules(t.Checkpoint)
 	s.eng.SetSyncBounds(t.SyncReport, t.SyncFatal)
 }
 

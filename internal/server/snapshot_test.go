@@ -13,6 +13,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/session"
 )
 
@@ -33,7 +35,7 @@ func (l *lab) holdSnapshot() (entered <-chan struct{}, release func()) {
 // ended waits until n snapshots have ended.
 func (l *lab) ended(n int64) {
 	l.t.Helper()
-	eventually(l.t, fmt.Sprintf("%d snapshots are over", n), func() bool { return l.eng.SnapshotStatus().Ended >= n })
+	eventually(l.t, fmt.Sprintf("%d snapshots are over", n), func() bool { return l.eng.Snapshots.Status().Ended >= n })
 }
 
 // reopened closes the lab and returns a new one on the same files.
@@ -96,7 +98,7 @@ func TestTwoSaves(t *testing.T) {
 		first.expect("+OK\r\n")
 		second.expect("+OK\r\n")
 		third.expect("+OK\r\n")
-		st := l.eng.SnapshotStatus()
+		st := l.eng.Snapshots.Status()
 		require.EqualValues(t, 2, st.Started, "one for the first, one for both others")
 		require.EqualValues(t, 2, st.LastGood)
 	})
@@ -135,7 +137,7 @@ func TestClientLeavesItsSave(t *testing.T) {
 		require.Zero(t, l.stats().Clients.Blocked)
 		release()
 		l.ended(2)
-		require.EqualValues(t, 2, l.eng.SnapshotStatus().LastGood, "both snapshots are taken anyway")
+		require.EqualValues(t, 2, l.eng.Snapshots.Status().LastGood, "both snapshots are taken anyway")
 		require.Equal(t, "+PONG", other.do("PING"))
 	})
 }
@@ -159,7 +161,7 @@ func TestRewriteAndSaveTakeTurns(t *testing.T) {
 		eventually(t, "it is parked", func() bool { return l.stats().Clients.Blocked == 1 })
 		release()
 		saver.expect("+OK\r\n")
-		require.EqualValues(t, 2, l.eng.SnapshotStatus().Started, "SAVE and the scheduled BGSAVE are one")
+		require.EqualValues(t, 2, l.eng.Snapshots.Status().Started, "SAVE and the scheduled BGSAVE are one")
 		info = p.do("INFO", "persistence")
 		require.Contains(t, info, "aof_rewrites:1\r\n")
 		require.Contains(t, info, "rdb_saves:1\r\n")
@@ -191,14 +193,14 @@ func TestSnapshotsStartByThemselves(t *testing.T) {
 		l := serve(t, v)
 		p := l.dial()
 		require.Equal(t, "+OK", p.do("SET", "a", strings.Repeat("v", 10_000)))
-		require.Zero(t, l.eng.SnapshotStatus().Started)
-		l.srv.Retune(session.Tunables{Checkpoint: engine.CheckpointRules{LogMinBytes: 5000, LogGrowthPercent: 100}})
+		require.Zero(t, l.eng.Snapshots.Status().Started)
+		l.srv.Retune(session.Tunables{Checkpoint: snapshotter.Rules{LogMinBytes: 5000, LogGrowthPercent: 100}})
 		l.ended(1)
 		require.Contains(t, p.do("INFO", "persistence"), "aof_rewrites:1\r\n")
-		base := l.eng.SnapshotStatus().LastSizeBytes
+		base := l.eng.Snapshots.Status().LastSizeBytes
 		require.Contains(t, p.do("INFO", "persistence"), fmt.Sprintf("aof_base_size:%d\r\n", base))
 
-		l.srv.Retune(session.Tunables{Checkpoint: engine.CheckpointRules{Save: []engine.SaveRule{{Seconds: 0, Changes: 2}}}})
+		l.srv.Retune(session.Tunables{Checkpoint: snapshotter.Rules{Save: []snapshotter.SaveRule{{Seconds: 0, Changes: 2}}}})
 		require.Equal(t, ":1", p.do("INCR", "n"))
 		require.Equal(t, ":2", p.do("INCR", "n"))
 		l.ended(2)
@@ -208,16 +210,16 @@ func TestSnapshotsStartByThemselves(t *testing.T) {
 
 // A client cannot foresee an automatic snapshot. Its own one follows, and has the writes that the running one lacks.
 func TestAutomaticSnapshotRefusesNothing(t *testing.T) {
-	for _, cause := range []engine.Cause{engine.CauseRule, engine.CauseGrowth, engine.CauseDamage, engine.CauseMember, engine.CauseRelief} {
+	for _, why := range []cause.Cause{cause.Rule, cause.Growth, cause.Damage, cause.Member, cause.Relief} {
 		for request, want := range map[string]string{
 			"SAVE": "+OK", "BGSAVE": "+Background saving started", "BGSAVE SCHEDULE": "+Background saving started",
 			"BGREWRITEAOF": "+Background append only file rewriting scheduled",
 		} {
-			t.Run(cause.String()+"/"+request, func(t *testing.T) {
+			t.Run(why.String()+"/"+request, func(t *testing.T) {
 				l := serve(t, variants()[0])
 				p := l.dial()
 				entered, release := l.holdSnapshot()
-				_, err := l.eng.StartSnapshot(cause)
+				_, err := l.eng.Snapshots.Start(why)
 				require.NoError(t, err)
 				<-entered
 				require.Equal(t, "+OK", p.do("SET", "late", "1"))
@@ -226,7 +228,7 @@ func TestAutomaticSnapshotRefusesNothing(t *testing.T) {
 				release()
 				p.expect(want + "\r\n")
 				l.ended(2)
-				require.EqualValues(t, 1, l.eng.SnapshotStatus().LastKeys)
+				require.EqualValues(t, 1, l.eng.Snapshots.Status().LastKeys)
 			})
 		}
 	}
@@ -247,7 +249,7 @@ func TestLastSaveWaitsForTheBgSave(t *testing.T) {
 	before := p.do("LASTSAVE")
 	l.clock.AdvanceMilli(5000)
 	require.Equal(t, "+OK", p.do("SET", "a", "2"))
-	_, err := l.eng.StartSnapshot(engine.CauseRule)
+	_, err := l.eng.Snapshots.Start(cause.Rule)
 	require.NoError(t, err)
 	<-entered
 	require.Equal(t, "+Background saving started", p.do("BGSAVE"))
@@ -265,7 +267,7 @@ const misconfSave = "-MISCONF Redis is configured to save RDB snapshots, but it'
 // stop-writes-on-bgsave-error works as in Redis.
 func TestFailedSnapshotStopsWrites(t *testing.T) {
 	everywhere(t, func(t *testing.T, v variant) {
-		rules := engine.CheckpointRules{Save: []engine.SaveRule{{Seconds: 1_000_000, Changes: 1}}}
+		rules := snapshotter.Rules{Save: []snapshotter.SaveRule{{Seconds: 1_000_000, Changes: 1}}}
 		l := serve(t, v, tuned(func(t *session.Tunables) { t.Checkpoint, t.StopWritesOnError = rules, true }))
 		p := l.dial()
 		require.Equal(t, "+OK", p.do("SET", "a", "1"))
@@ -303,12 +305,12 @@ func TestFailedSnapshotStopsWrites(t *testing.T) {
 // is notified later.
 func TestSavedMeansWritable(t *testing.T) {
 	everywhere(t, func(t *testing.T, v variant) {
-		rules := engine.CheckpointRules{Save: []engine.SaveRule{{Seconds: 1_000_000, Changes: 1}}}
+		rules := snapshotter.Rules{Save: []snapshotter.SaveRule{{Seconds: 1_000_000, Changes: 1}}}
 		var slow atomic.Bool
 		heard := make(chan struct{})
 		l := serve(t, v, tuned(func(t *session.Tunables) { t.Checkpoint, t.StopWritesOnError = rules, true }), func(s *setup) {
 			s.opened = func(e *engine.Engine) {
-				e.OnSnapshotEnd(func() { // called before the server's own function
+				e.Snapshots.OnEnd(func() { // called before the server's own function
 					if slow.Load() {
 						<-heard
 					}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 // INFO tells how old the oldest pending operation and claim are. Neither a read nor a restart
@@ -73,13 +73,13 @@ func TestAgeSurvivesASnapshot(t *testing.T) {
 	m.do("IDEM", "operation", "BEGIN", "f", "o", "600000")
 	source.AdvanceMilli(90_000)
 	m.Tick()
-	_, err := l.eng.StartSnapshot(engine.CauseRule)
+	_, err := l.eng.Snapshots.Start(cause.Rule)
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return l.eng.SnapshotStatus().LastGood == 1 }, time.Minute, time.Millisecond)
+	require.Eventually(t, func() bool { return l.eng.Snapshots.Status().LastGood == 1 }, time.Minute, time.Millisecond)
 
 	l = l.reopened(func(s *setup) { s.source = source })
 	m = l.session()
 	require.Contains(t, m.do("IDEM", "operation", "INFO"), "age_ms\r\n:90000\r\n")
 	require.Equal(t, ":1\r\n", m.do("DBSIZE"))
-	require.EqualValues(t, 1, l.eng.SnapshotStatus().LastKeys)
+	require.EqualValues(t, 1, l.eng.Snapshots.Status().LastKeys)
 }

@@ -7,7 +7,8 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
 	"github.com/hapaxkv/hapax/internal/command"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 )
 
 // stopRequest is a request to stop the server, from SHUTDOWN or a signal.
@@ -71,7 +72,7 @@ func (s *Server) tryStop() bool {
 		s.instance.Seal() // requests sent during the snapshot do not run
 		resume()
 		return true
-	case !r.mode.Save && s.eng.OnlyBackupFails(err):
+	case !r.mode.Save && s.eng.Snapshots.OnlyBackupFails(err):
 		s.logf(loglevel.Warning, "Exiting without a final snapshot. The log has every write. (%v)", err)
 		s.instance.Seal()
 		resume()
@@ -118,14 +119,14 @@ func (s *Server) savesAtStop(m command.ShutdownMode) bool {
 
 // lastSnapshot takes the final snapshot. No connection runs commands meanwhile.
 func (s *Server) lastSnapshot() error {
-	s.snaps.unscheduleAll()
-	number, err := s.eng.StartSnapshot(engine.CauseShutdown)
-	for errors.Is(err, engine.ErrSnapshotRunning) {
+	s.eng.Snapshots.Unschedule(cause.Save, cause.BgSave, cause.Rewrite)
+	number, err := s.eng.Snapshots.Start(cause.Shutdown)
+	for errors.Is(err, snapshotter.ErrRunning) {
 		s.snaps.Cancel()
 		if err := s.awaitAnyEnd(); err != nil {
 			return err
 		}
-		number, err = s.eng.StartSnapshot(engine.CauseShutdown)
+		number, err = s.eng.Snapshots.Start(cause.Shutdown)
 	}
 	if err != nil {
 		return err

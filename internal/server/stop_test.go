@@ -15,14 +15,14 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
 // ages is a save rule that is never due. It only makes the server take a final
 // snapshot.
-var ages = engine.CheckpointRules{Save: []engine.SaveRule{{Seconds: 1_000_000, Changes: 1}}}
+var ages = snapshotter.Rules{Save: []snapshotter.SaveRule{{Seconds: 1_000_000, Changes: 1}}}
 
 // over waits for Serve to return without being asked.
 func (l *lab) over() error {
@@ -33,13 +33,13 @@ func (l *lab) over() error {
 
 func TestShutdownSaves(t *testing.T) {
 	for _, c := range []struct {
-		rules engine.CheckpointRules
+		rules snapshotter.Rules
 		args  []string
 		saves bool
 	}{
-		{engine.CheckpointRules{}, nil, false},
-		{engine.CheckpointRules{}, []string{"SAVE"}, true},
-		{engine.CheckpointRules{}, []string{"SAVE", "NOW", "FORCE"}, true},
+		{snapshotter.Rules{}, nil, false},
+		{snapshotter.Rules{}, []string{"SAVE"}, true},
+		{snapshotter.Rules{}, []string{"SAVE", "NOW", "FORCE"}, true},
 		{ages, nil, true},
 		{ages, []string{"NOSAVE"}, false},
 	} {
@@ -157,12 +157,12 @@ func TestShutdownDuringASnapshot(t *testing.T) {
 				}
 				require.NoError(t, l.over())
 				release()
-				started := l.eng.SnapshotStatus().Started
+				started := l.eng.Snapshots.Status().Started
 				back := l.reopened()
 				require.Equal(t, "$1\r\n2\r\n", back.session().do("GET", "a"))
 				if mode == "SAVE" {
 					require.EqualValues(t, 2, started)
-					require.EqualValues(t, 1, back.eng.SnapshotStatus().LastKeys)
+					require.EqualValues(t, 1, back.eng.Snapshots.Status().LastKeys)
 				}
 			})
 		})

@@ -71,5 +71,5 @@ func TestSaveDuringAConversion(t *testing.T) {
 	release()
 	waiting.expect("+OK\r\n")
 	second.expect("+OK\r\n")
-	require.Zero(t, l.eng.SnapshotStatus().Changes)
+	require.Zero(t, l.eng.Snapshots.Status().Changes)
 }

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/command"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -47,7 +47,7 @@ type Tunables struct {
 	Compaction         CompactionRules
 	Hz                 int
 	DebugCommand       string // "no", "yes", "local"
-	Checkpoint         engine.CheckpointRules
+	Checkpoint         snapshotter.Rules
 	StopWritesOnError  bool          // stop-writes-on-bgsave-error
 	SyncReport         time.Duration // this and SyncFatal are explained in engine.Options
 	SyncFatal          time.Duration

@@ -16,6 +16,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
@@ -286,17 +287,17 @@ func (s *server) sync() { require.NoError(s.t, s.Log().Commit(s.Last())) }
 // save takes a snapshot and calls between before each step.
 func (s *server) save(between func()) {
 	s.t.Helper()
-	n, err := s.StartSnapshot(engine.CauseRule)
+	n, err := s.Snapshots.Start(cause.Rule)
 	require.NoError(s.t, err)
 	for {
 		if between != nil {
 			between()
 		}
-		if s.StepSnapshot() {
+		if s.Snapshots.Step() {
 			break
 		}
 	}
-	st := s.SnapshotStatus()
+	st := s.Snapshots.Status()
 	require.NoError(s.t, st.LastErr)
 	require.Equal(s.t, n, st.LastGood)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -31,9 +32,9 @@ func withResults(t *testing.T, then ...func(s *server)) (fs *vfstest.Mem, dir st
 	for _, key := range []string{"old", "new"} {
 		s.begin(0, key, "f", "me", 60_000)
 		s.complete(0, key, "f", "me", "result of "+key)
-		_, err := e.StartSnapshot(engine.CauseGrowth)
+		_, err := e.Snapshots.Start(cause.Growth)
 		require.NoError(t, err)
-		for !e.StepSnapshot() {
+		for !e.Snapshots.Step() {
 		}
 	}
 	require.EqualValues(t, 2, e.ResultStatus().Records)

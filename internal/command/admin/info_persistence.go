@@ -3,6 +3,7 @@ package admin
 import (
 	"github.com/hapaxkv/hapax/internal/base/alarm"
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 // infoPersistence writes the fields of Redis. A snapshot of Hapax does two jobs: it is what
@@ -16,7 +17,7 @@ func infoPersistence(w *infoWriter, s *command.Stats) {
 	w.float("current_fork_perc", 100*ratio(n.KeysDone, n.KeysTotal), 2)
 	w.num("current_save_keys_processed", n.KeysDone)
 	w.num("current_save_keys_total", n.KeysTotal)
-	saving := n.Running == command.CauseSave || n.Running == command.CauseBgSave
+	saving := n.Running == cause.Save || n.Running == cause.BgSave
 	w.num("rdb_changes_since_last_save", n.Changes)
 	w.flag("rdb_bgsave_in_progress", saving)
 	w.num("rdb_last_save_time", n.LastSaveMilli/1000)
@@ -27,7 +28,7 @@ func infoPersistence(w *infoWriter, s *command.Stats) {
 	w.zeros("rdb_last_cow_size", "rdb_last_load_keys_expired")
 	w.num("rdb_last_load_keys_loaded", n.LoadedKeys)
 	w.flag("aof_enabled", s.Log.Enabled)
-	rewriting := n.Running == command.CauseRewrite
+	rewriting := n.Running == cause.Rewrite
 	w.flag("aof_rewrite_in_progress", rewriting)
 	w.flag("aof_rewrite_scheduled", n.RewriteScheduled)
 	w.num("aof_last_rewrite_time_sec", seconds(n.LastTookMilli, n.LastTookMilli >= 0))

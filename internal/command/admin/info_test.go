@@ -11,6 +11,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/alarm"
 	"github.com/hapaxkv/hapax/internal/base/latency"
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
 )
 
@@ -198,12 +199,12 @@ func TestInfoOfSnapshots(t *testing.T) {
 			require.Contains(t, text, line+"\r\n")
 		}
 	}
-	f(show(func(s *command.SnapshotStats) { s.Running = command.CauseSave }),
+	f(show(func(s *command.SnapshotStats) { s.Running = cause.Save }),
 		"rdb_bgsave_in_progress:1", "aof_rewrite_in_progress:0", "rdb_current_bgsave_time_sec:2", "aof_current_rewrite_time_sec:-1",
 		"current_fork_perc:25.00", "current_save_keys_processed:25", "current_save_keys_total:100")
-	f(show(func(s *command.SnapshotStats) { s.Running, s.RewriteScheduled = command.CauseBgSave, false }),
+	f(show(func(s *command.SnapshotStats) { s.Running, s.RewriteScheduled = cause.BgSave, false }),
 		"rdb_bgsave_in_progress:1", "aof_rewrite_scheduled:0")
-	f(show(func(s *command.SnapshotStats) { s.Running = command.CauseRewrite }),
+	f(show(func(s *command.SnapshotStats) { s.Running = cause.Rewrite }),
 		"rdb_bgsave_in_progress:0", "aof_rewrite_in_progress:1", "rdb_current_bgsave_time_sec:-1", "aof_current_rewrite_time_sec:2",
 		"aof_rewrite_scheduled:1")
 	f(show(func(s *command.SnapshotStats) {}),

@@ -12,6 +12,7 @@ import (
 	"errors"
 
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/resp"
 )
 
@@ -127,12 +128,12 @@ func (s *saving) over() bool {
 // shortens the log, or that another SAVE started, is no reason to fail: Redis too runs SAVE
 // beside or after these.
 func startSave(snapshots command.Snapshots) (number int64, err error) {
-	number, err = snapshots.Start(command.CauseSave)
+	number, err = snapshots.Start(cause.Save)
 	if errors.Is(err, command.ErrSnapshotRunning) {
-		if view := snapshots.View(); view.Running == command.CauseBgSave && !view.Automatic {
+		if view := snapshots.View(); view.Running == cause.BgSave && !view.Automatic {
 			return 0, errSaving
 		}
-		return snapshots.Schedule(command.CauseSave), nil
+		return snapshots.Schedule(cause.Save), nil
 	}
 	if err != nil {
 		return 0, snapshotError(err)
@@ -181,17 +182,17 @@ func bgSave(c *command.Ctx) error {
 }
 
 func startBgSave(snapshots command.Snapshots, schedule bool, out *resp.Writer) error {
-	_, err := snapshots.Start(command.CauseBgSave)
+	_, err := snapshots.Start(cause.BgSave)
 	switch {
 	case err == nil:
 		out.Simple("Background saving started")
 		return nil
 	case !errors.Is(err, command.ErrSnapshotRunning):
 		return snapshotError(err)
-	case snapshots.View().Running != command.CauseRewrite:
+	case snapshots.View().Running != cause.Rewrite:
 		return errSaving
 	case schedule:
-		snapshots.Schedule(command.CauseBgSave)
+		snapshots.Schedule(cause.BgSave)
 		out.Simple("Background saving scheduled")
 		return nil
 	}
@@ -206,7 +207,7 @@ func cancelSave(c *command.Ctx) error {
 	case view.SaveScheduled:
 		c.Snapshots.Unschedule()
 		return c.Say("Scheduled background saving cancelled")
-	case view.Running == command.CauseSave || view.Running == command.CauseBgSave:
+	case view.Running == cause.Save || view.Running == cause.BgSave:
 		c.Snapshots.Cancel()
 		return c.Say("Background saving cancelled")
 	}
@@ -219,17 +220,17 @@ func lastSave(c *command.Ctx) error {
 }
 
 func bgRewriteAOF(c *command.Ctx) error {
-	_, err := c.Snapshots.Start(command.CauseRewrite)
+	_, err := c.Snapshots.Start(cause.Rewrite)
 	if err == nil {
 		return c.Say("Background append only file rewriting started")
 	}
 	switch view := c.Snapshots.View(); {
 	case !errors.Is(err, command.ErrSnapshotRunning):
 		return snapshotError(err)
-	case view.Running == command.CauseRewrite && !view.Automatic:
+	case view.Running == cause.Rewrite && !view.Automatic:
 		return command.Error("ERR Background append only file rewriting already in progress")
 	}
-	c.Snapshots.Schedule(command.CauseRewrite)
+	c.Snapshots.Schedule(cause.Rewrite)
 	return c.Say("Background append only file rewriting scheduled")
 }
 

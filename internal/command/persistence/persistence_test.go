@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
 )
 
@@ -21,28 +22,28 @@ const (
 )
 
 // whileRunning returns the reply to a command while a snapshot runs.
-func whileRunning(t *testing.T, cause command.SnapshotCause, args ...string) (any, *commandtest.Harness, *commandtest.FakeHost) {
+func whileRunning(t *testing.T, why cause.Cause, args ...string) (any, *commandtest.Harness, *commandtest.FakeHost) {
 	t.Helper()
 	h := newHarness(t)
 	host := h.Host()
-	host.Report.Snapshot.Running, host.Report.Snapshot.Started = cause, 5
+	host.Report.Snapshot.Running, host.Report.Snapshot.Started = why, 5
 	return h.Reply(args...), h, host
 }
 
 func TestBgSave(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		running command.SnapshotCause
+		running cause.Cause
 		option  string
 		want    any
 	}{
-		{command.CauseNone, "", started},
-		{command.CauseNone, "schedule", started},
-		{command.CauseBgSave, "", inTheWay},
-		{command.CauseBgSave, "SCHEDULE", inTheWay},
-		{command.CauseSave, "", inTheWay},
-		{command.CauseRewrite, "", childText},
-		{command.CauseRewrite, "SCHEDULE", "Background saving scheduled"},
+		{cause.None, "", started},
+		{cause.None, "schedule", started},
+		{cause.BgSave, "", inTheWay},
+		{cause.BgSave, "SCHEDULE", inTheWay},
+		{cause.Save, "", inTheWay},
+		{cause.Rewrite, "", childText},
+		{cause.Rewrite, "SCHEDULE", "Background saving scheduled"},
 	} {
 		args := []string{"BGSAVE"}
 		if c.option != "" {
@@ -63,13 +64,13 @@ func TestBgSave(t *testing.T) {
 
 func TestBgSaveCancel(t *testing.T) {
 	t.Parallel()
-	for _, running := range []command.SnapshotCause{command.CauseSave, command.CauseBgSave} {
+	for _, running := range []cause.Cause{cause.Save, cause.BgSave} {
 		got, _, host := whileRunning(t, running, "BGSAVE", "CANCEL")
 		require.Equal(t, "Background saving cancelled", got)
 		require.Equal(t, 1, host.Cancels)
 	}
 	nothing := commandtest.ReplyError("ERR Background saving is currently not in progress or scheduled")
-	for _, running := range []command.SnapshotCause{command.CauseNone, command.CauseRewrite} {
+	for _, running := range []cause.Cause{cause.None, cause.Rewrite} {
 		got, h, host := whileRunning(t, running, "BGSAVE", "cancel")
 		require.Equal(t, nothing, got, "a snapshot that shortens the log continues")
 		host.Report.Snapshot.SaveScheduled = true
@@ -81,11 +82,11 @@ func TestBgSaveCancel(t *testing.T) {
 
 func TestBgRewriteAOF(t *testing.T) {
 	t.Parallel()
-	for running, want := range map[command.SnapshotCause]any{
-		command.CauseNone:    "Background append only file rewriting started",
-		command.CauseRewrite: commandtest.ReplyError("ERR Background append only file rewriting already in progress"),
-		command.CauseSave:    "Background append only file rewriting scheduled",
-		command.CauseBgSave:  "Background append only file rewriting scheduled",
+	for running, want := range map[cause.Cause]any{
+		cause.None:    "Background append only file rewriting started",
+		cause.Rewrite: commandtest.ReplyError("ERR Background append only file rewriting already in progress"),
+		cause.Save:    "Background append only file rewriting scheduled",
+		cause.BgSave:  "Background append only file rewriting scheduled",
 	} {
 		got, _, host := whileRunning(t, running, "BGREWRITEAOF")
 		require.Equal(t, want, got)
@@ -98,7 +99,7 @@ func TestBgRewriteAOF(t *testing.T) {
 
 func TestSaveWaitsForItsSnapshot(t *testing.T) {
 	t.Parallel()
-	got, h, host := whileRunning(t, command.CauseNone, "SAVE")
+	got, h, host := whileRunning(t, cause.None, "SAVE")
 	require.Nil(t, got)
 	b := h.Ctx.Block
 	require.True(t, b.Firm)
@@ -111,7 +112,7 @@ func TestSaveWaitsForItsSnapshot(t *testing.T) {
 	host.OverErr = errors.New("disk full")
 	require.Equal(t, commandtest.ReplyError("ERR disk full"), h.Woken(command.WakeReady))
 
-	got, h, _ = whileRunning(t, command.CauseBgSave, "SAVE")
+	got, h, _ = whileRunning(t, cause.BgSave, "SAVE")
 	require.Equal(t, inTheWay, got)
 	require.Nil(t, h.Ctx.Block)
 
@@ -124,10 +125,10 @@ func TestSaveWaitsForItsSnapshot(t *testing.T) {
 // Redis runs SAVE beside a rewrite, and after another SAVE.
 func TestSaveBehindAnother(t *testing.T) {
 	t.Parallel()
-	for _, running := range []command.SnapshotCause{command.CauseRewrite, command.CauseSave} {
+	for _, running := range []cause.Cause{cause.Rewrite, cause.Save} {
 		got, h, host := whileRunning(t, running, "SAVE")
 		require.Nil(t, got)
-		require.Equal(t, []command.SnapshotCause{command.CauseSave}, host.Scheduled)
+		require.Equal(t, []cause.Cause{cause.Save}, host.Scheduled)
 		host.OverTo = 5
 		require.False(t, h.Ctx.Block.Ready(), "the one that ran began before")
 		host.OverTo = 6

@@ -146,6 +146,7 @@ func (b *Batch) Discard() {
 		}
 	}
 	for _, id := range b.created {
-		_ = b.set.Remove(id) // it only takes space until the next snapshot or start
+		b.set.Forget(id)
+		_ = b.set.o.Collect(b.set.PathOf(id)) // it only takes space until the next snapshot or start
 	}
 }

@@ -81,3 +81,15 @@ func (s *Set) noteChecked(id uint32, err error) {
 		delete(s.damaged, id)
 	}
 }
+
+// FindDamage reads files at once, and reports those that cannot be read. It returns true if one is damaged.
+func (s *Set) FindDamage(files []results.Info, stopped func() bool) (found bool) {
+	for _, f := range files {
+		err := s.Check(f)
+		for scanner := s.Scan(f); err == nil && !scanner.Done() && !stopped(); {
+			err = scanner.Next(func(*results.Record, results.Ref) {})
+		}
+		found = err != nil && s.ReportDamage(err) || found
+	}
+	return found
+}

@@ -3,13 +3,12 @@
 //
 // What it promises: it never gives a number twice, and logs the first error of each file. A Set is safe from any goroutine.
 //
-// What it never does: decide that a file may be removed. That depends on the checkpoints, which the engine knows.
+// What it never does: decide that a file may be removed. That depends on the checkpoints, which datadir.Dir knows.
 package resultset
 
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"sync"
@@ -29,6 +28,8 @@ type Options struct {
 	Logf, Warnf func(format string, args ...any)
 	// Budgeted returns a new file that takes only the disk space which it may.
 	Budgeted func(f vfs.File) vfs.File
+	// Collect has the data directory remove files, which may be missing. It locks the directory.
+	Collect func(paths ...string) error
 }
 
 // Set is the result files of a store. It implements shard.Source.
@@ -188,18 +189,14 @@ func (s *Set) NextID() (uint32, error) {
 	return s.lastID, err
 }
 
-// Remove removes a file, which may be missing.
-func (s *Set) Remove(id uint32) error {
+// Forget is called before a file is removed on purpose.
+func (s *Set) Forget(id uint32) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	delete(s.known, id)
 	delete(s.damaged, id)
 	delete(s.hurried, id)
 	s.lastID = max(s.lastID, id)
-	s.mu.Unlock()
-	if err := s.Dir.Remove(id); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }
 
 // RemovableBytes returns how much disk space GiveUpAll would free.
@@ -212,15 +209,13 @@ func (s *Set) RemovableBytes() (sizeBytes int64) {
 	return sizeBytes
 }
 
-// GiveUpAll removes all files although keys refer to them. They count as damaged from now on.
+// GiveUpAll has all files removed although keys refer to them. They count as damaged from now on.
 func (s *Set) GiveUpAll() error {
-	for _, id := range slices.Sorted(maps.Keys(s.All())) {
-		s.mu.Lock()
-		s.damaged[id] = true
-		s.mu.Unlock()
-		if err := s.Dir.Remove(id); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
+	var paths []string
+	s.mu.Lock()
+	for _, id := range slices.Sorted(maps.Keys(s.known)) {
+		s.damaged[id], paths = true, append(paths, s.PathOf(id))
 	}
-	return nil
+	s.mu.Unlock()
+	return s.o.Collect(paths...)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/alarm"
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 // collector translates command.Stats into metrics at each scrape.
@@ -76,7 +77,7 @@ var singles = append(named(),
 	counter("log_synced_records", "Records in these syncs. Divided by the syncs, this is the size of a group.", func(s *command.Stats) int64 { return s.Log.SyncedRecords }),
 	gauge("log_sync_seconds", "Average duration of the latest syncs.", func(s *command.Stats) float64 { return float64(s.Log.SyncLatencyMicro) / 1e6 }),
 
-	gauge("snapshot_running", "1 while a snapshot is taken.", func(s *command.Stats) int64 { return truth(s.Snapshot.Running != command.CauseNone) }),
+	gauge("snapshot_running", "1 while a snapshot is taken.", func(s *command.Stats) int64 { return truth(s.Snapshot.Running != cause.None) }),
 	gauge("snapshot_failures", "Failed snapshots since the last successful one.", func(s *command.Stats) int64 { return s.Snapshot.Failures }),
 	gauge("snapshot_last_timestamp_seconds", "Time of the newest snapshot.", func(s *command.Stats) float64 { return float64(s.Snapshot.LastSaveMilli) / 1e3 }),
 	gauge("snapshot_last_bytes", "Size of the newest snapshot.", func(s *command.Stats) int64 { return s.Snapshot.LastBytes }),

@@ -200,11 +200,8 @@ func (d *Dir) forgetAll() {
 	}
 }
 
-// Remove removes file id.
-func (d *Dir) Remove(id uint32) error {
-	defer d.forget(id)
-	return d.fs.Remove(d.PathOf(id))
-}
+// CloseFile closes file id as soon as nobody reads it. A removed file takes disk space until then.
+func (d *Dir) CloseFile(id uint32) { d.forget(id) }
 
 // Close closes all files.
 func (d *Dir) Close() {

@@ -11,6 +11,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/glob"
 	"github.com/hapaxkv/hapax/internal/base/latency"
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/notify/hub"
 	"github.com/hapaxkv/hapax/internal/notify/tracking"
 	"github.com/hapaxkv/hapax/internal/resp"
@@ -48,7 +49,7 @@ type FakeHost struct {
 	NoDeletes            error
 	StartErr, OverErr    error
 	OverTo               int64
-	Scheduled            []command.SnapshotCause
+	Scheduled            []cause.Cause
 	Cancels, Unscheduled int
 	queued               *command.Multi
 
@@ -162,20 +163,20 @@ func (f *FakeHost) ToFinish(int) error { return f.NoDeletes }
 
 func (f *FakeHost) View() command.SnapshotView { return f.Report.Snapshot.SnapshotView }
 
-func (f *FakeHost) Start(cause command.SnapshotCause) (int64, error) {
+func (f *FakeHost) Start(why cause.Cause) (int64, error) {
 	v := &f.Report.Snapshot.SnapshotView
 	if f.StartErr != nil {
 		return 0, f.StartErr
 	}
-	if v.Running != command.CauseNone {
+	if v.Running != cause.None {
 		return 0, command.ErrSnapshotRunning
 	}
-	v.Running, v.Started = cause, v.Started+1
+	v.Running, v.Started = why, v.Started+1
 	return v.Started, nil
 }
 
-func (f *FakeHost) Schedule(cause command.SnapshotCause) (number int64) {
-	f.Scheduled = append(f.Scheduled, cause)
+func (f *FakeHost) Schedule(why cause.Cause) (number int64) {
+	f.Scheduled = append(f.Scheduled, why)
 	return f.View().Started + 1
 }
 

@@ -21,7 +21,7 @@ func init() {
 		{2, "records: GET resets the age of an operation", "internal/shard/access.go",
 			" && !(holdsRecord(e) && tx.ks.isPending(e))", "",
 			"shard.TestAgeOfAPendingOperation", false},
-		{2, "records: a snapshot forgets when an operation began", "internal/engine/run.go",
+		{2, "records: a snapshot forgets when an operation began", "internal/engine/snapshotter/run.go",
 			"		r.op.TMilli = r.walk.BeganMilli(r.startT)\n", "",
 			"server.TestAgeSurvivesASnapshot", false},
 		{3, "records: an unknown claim is counted after its deadline", "internal/shard/held.go",

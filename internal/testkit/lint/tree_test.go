@@ -142,6 +142,8 @@ var rules = []rule{
 	{"imports inside app", checkAppImports},
 	{"clock", checkClock},
 	{"files", checkFiles},
+	{"one remover", checkRemovers},
+	{"methods of the engine", checkEngineMethods},
 	{"pure packages", checkPure},
 	{"length", checkLength},
 	{"package comments", checkPackageComments},

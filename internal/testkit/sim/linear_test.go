@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/server"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -105,8 +106,8 @@ func crashUnderLoad(t *testing.T, r *Recorder, mem *vfstest.Mem, backend string,
 			l.client(r, id, uint64(round))
 		})
 	}
-	l.eng.OnSnapshotEnd(func() { _, _ = l.eng.StartSnapshot(causeFor(true, l.eng)) }) // until the engine is closed
-	_, err := l.eng.StartSnapshot(engine.CauseGrowth)
+	l.eng.Snapshots.OnEnd(func() { _, _ = l.eng.Snapshots.Start(causeFor(true, l.eng)) }) // until the engine is closed
+	_, err := l.eng.Snapshots.Start(cause.Growth)
 	require.NoError(t, err)
 	<-r.enough
 	before := r.now()

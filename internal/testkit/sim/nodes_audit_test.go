@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -63,11 +63,11 @@ func (c *cluster) compareAudits(p *promises) {
 func (n *node) snapshot() {
 	finish := func() {
 		for range 200 {
-			n.eng.StepSnapshot()
+			n.eng.Snapshots.Step()
 		}
 	}
 	finish() // one may be running
-	_, err := n.eng.StartSnapshot(engine.CauseRule)
+	_, err := n.eng.Snapshots.Start(cause.Rule)
 	require.NoError(n.c.t, err)
 	finish()
 }

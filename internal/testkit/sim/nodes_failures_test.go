@@ -13,7 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 // These tests check that Hapax does not have known bugs of other replicated stores. Each names the bug report.
@@ -184,7 +184,7 @@ func TestNothingIsAppliedTwice(t *testing.T) {
 		c, leader, second, _ := calmCluster(t)
 		leader.push(5)
 		second.fs.HaltAfter(operations)
-		_, err := second.eng.StartSnapshot(engine.CauseRule)
+		_, err := second.eng.Snapshots.Start(cause.Rule)
 		require.NoError(t, err)
 		for range 5 {
 			leader.push(1)

@@ -44,7 +44,7 @@ func (n *node) findDamage() {
 // askForRelief does what node.Node does once in a while.
 func (n *node) askForRelief() {
 	if shortage, ok := n.eng.Shortage(); ok {
-		n.c.leader().eng.Relieve(n.id, shortage)
+		n.c.leader().eng.Sender.Relieve(n.id, shortage)
 		n.c.flush()
 	}
 }
@@ -114,7 +114,7 @@ func TestLateSnapshotMendsNothing(t *testing.T) {
 		c.rounds(2, c.nodes...)
 		second.checkpoint()
 	}
-	leader.eng.Relieve(second.id, shortage)
+	leader.eng.Sender.Relieve(second.id, shortage)
 	c.flush()
 	require.True(t, second.eng.Damaged(), "it has released the entries after that snapshot")
 	second.powerCut()
@@ -137,13 +137,13 @@ func TestLeaderDoesNotMend(t *testing.T) {
 func TestFormerLeaderTakesNoSnapshotForRelief(t *testing.T) {
 	c, leader, second, third := withResults(t, false)
 	second.findDamage()
-	started := leader.eng.SnapshotStatus().Started
+	started := leader.eng.Snapshots.Status().Started
 	second.askForRelief()
 	leader.eng.Group().HandOver(third.id)
 	c.flush()
 	require.Same(t, third, c.leader())
 	c.rounds(3, c.nodes...)
-	require.Equal(t, started, leader.eng.SnapshotStatus().Started)
+	require.Equal(t, started, leader.eng.Snapshots.Status().Started)
 }
 
 func TestMendWaitsForTheAudit(t *testing.T) {
@@ -174,13 +174,13 @@ func TestNodesThatAreAllDamagedKeepTheirFiles(t *testing.T) {
 	for _, n := range c.nodes {
 		n.findDamage()
 	}
-	started := leader.eng.SnapshotStatus().Started
+	started := leader.eng.Snapshots.Status().Started
 	for range 30 {
 		second.askForRelief()
 		c.rounds(10, c.nodes...)
 		leader.push(1)
 	}
-	require.LessOrEqual(t, leader.eng.SnapshotStatus().Started, started+3, "the pauses grow")
+	require.LessOrEqual(t, leader.eng.Snapshots.Status().Started, started+3, "the pauses grow")
 	require.NoError(t, second.mem.Remove(path.Join(dataDir, results.DirName, results.Name(1))))
 	second.powerCut()
 	c.allHave(30)
@@ -246,7 +246,7 @@ func TestLeaderTakesASnapshotForANodeThatMends(t *testing.T) {
 		second.askForRelief()
 		require.True(t, second.eng.Damaged())
 		c.rounds(1, c.nodes...)
-		for !leader.eng.StepSnapshot() {
+		for !leader.eng.Snapshots.Step() {
 		}
 		second.askForRelief()
 		require.Equal(t, olderNodes, len(second.copies()) > 0)

@@ -162,7 +162,7 @@ func TestAllVotesAtOnce(t *testing.T) {
 			for _, n := range c.nodes {
 				n.eng.Group().Tick()
 				n.background.Tick()
-				n.eng.StepSnapshot()
+				n.eng.Snapshots.Step()
 			}
 			if known := len(g.Peers()); known > 0 && known < nodesAtFirst {
 				require.NoError(t, g.Join(replica.Member{ID: uint64(known + 1)}, 0))
@@ -189,19 +189,19 @@ func TestReliefAtEveryCrashPoint(t *testing.T) {
 		second.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.WALDir, Err: vfs.NoSpace(dataDir, 1, 0), Sticky: true})
 		relieve := func() {
 			shortage, _ := second.eng.Shortage()
-			leader.eng.Relieve(second.id, shortage)
+			leader.eng.Sender.Relieve(second.id, shortage)
 			c.flush()
 		}
-		snapshots := leader.eng.SnapshotStatus().Started
+		snapshots := leader.eng.Snapshots.Status().Started
 		relieve()
 		c.rounds(3, c.nodes...)
-		require.Equal(t, snapshots, leader.eng.SnapshotStatus().Started, "the data is too large to help")
+		require.Equal(t, snapshots, leader.eng.Snapshots.Status().Started, "the data is too large to help")
 		require.Equal(t, "+OK\r\n", leader.say("FLUSHALL"))
 		leader.push(2)
 		flushed, files := leader.eng.Last(), len(second.storeFiles(dataDir))
 		relieve()
 		c.rounds(20, c.nodes...)
-		require.Equal(t, snapshots+1, leader.eng.SnapshotStatus().Started)
+		require.Equal(t, snapshots+1, leader.eng.Snapshots.Status().Started)
 		second.fs.HaltAfter(operations)
 		relieve()
 		halted := second.fs.Halted()

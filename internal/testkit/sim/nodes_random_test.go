@@ -221,7 +221,7 @@ func (c *cluster) happen(p *promises) {
 		}
 	case what < 9650:
 		if n.eng != nil {
-			_, _ = n.eng.StartSnapshot(causeFor(c.onDisk, n.eng)) // one may be running
+			_, _ = n.eng.Snapshots.Start(causeFor(c.onDisk, n.eng)) // one may be running
 		}
 	case what < 9730 && spared:
 	case what < 9660:

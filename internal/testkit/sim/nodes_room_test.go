@@ -10,7 +10,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 var pushLarge = "RPUSH list " + strings.Repeat("x", 500)
@@ -122,12 +122,12 @@ func TestSnapshotsOfANodeWithoutRoom(t *testing.T) {
 	second.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.WALDir, Err: vfs.NoSpace(dataDir, 1, 0), Sticky: true})
 	c.isolate(second)
 	for range 100 {
-		_, _ = second.eng.StartSnapshot(engine.CauseRule) // one may be running
-		for !second.eng.StepSnapshot() {
+		_, _ = second.eng.Snapshots.Start(cause.Rule) // one may be running
+		for !second.eng.Snapshots.Step() {
 		}
 		require.NoError(t, second.eng.Err())
 	}
-	require.True(t, vfs.IsNoSpace(second.eng.SnapshotStatus().LastErr))
+	require.True(t, vfs.IsNoSpace(second.eng.Snapshots.Status().LastErr))
 }
 
 // Records that wait for their entry need room too.

@@ -370,7 +370,7 @@ func TestNodeWithoutAVoteForgetsASilentLeader(t *testing.T) {
 	for i := range 60 {
 		leader.eng.Group().Tick() // tick would give the spare a vote
 		leader.background.Tick()
-		leader.eng.StepSnapshot()
+		leader.eng.Snapshots.Step()
 		if c.rounds(1, spare); i > 20 {
 			require.Equal(t, leader.id, spare.eng.Group().Leader())
 		}

@@ -273,7 +273,7 @@ func (n *node) copy(from uint64, snapshot string, to func(int64, []byte) error) 
 	if sender == nil || sender.eng == nil || n.c.cut[[2]uint64{from, n.id}] {
 		return 0, fmt.Errorf("node %d does not answer", from)
 	}
-	f, err := sender.eng.SnapshotFile(snapshot)
+	f, err := sender.eng.Sender.Open(snapshot)
 	if err != nil {
 		return 0, err
 	}
@@ -414,7 +414,7 @@ func (n *node) tick() {
 		return
 	}
 	n.background.Tick()
-	n.eng.StepSnapshot()
+	n.eng.Snapshots.Step()
 	if n.audit != nil {
 		_ = n.audit.Step() // it tries again
 	}

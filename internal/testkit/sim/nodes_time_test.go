@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 const dayMilli = 24 * 60 * 60 * 1000
@@ -87,10 +87,10 @@ func TestSnapshotKeepsTheMark(t *testing.T) {
 		c, leader, _, _ := calmCluster(t)
 		leader.snapshot() // ends the one that runs
 		require.NoError(t, leader.clients[0].session.Feed([]byte("SET k v PX 10\r\n")))
-		_, err := leader.eng.StartSnapshot(engine.CauseRule)
+		_, err := leader.eng.Snapshots.Start(cause.Rule)
 		require.NoError(t, err)
 		for range 5 { // the file, and a piece for each shard
-			leader.eng.StepSnapshot()
+			leader.eng.Snapshots.Step()
 		}
 		c.pass(20)
 		leader.background.Tick()
@@ -112,11 +112,11 @@ func TestIdleNodesHaveNothingToSave(t *testing.T) {
 	c.rounds(50, c.nodes...)
 	require.Greater(t, leader.eng.Last(), before+3)
 	for _, n := range c.nodes {
-		require.Zero(t, n.eng.SnapshotStatus().Changes, "node %d", n.id)
+		require.Zero(t, n.eng.Snapshots.Status().Changes, "node %d", n.id)
 	}
 	leader.push(1)
 	c.rounds(50, c.nodes...)
 	for _, n := range c.nodes {
-		require.Positive(t, n.eng.SnapshotStatus().Changes, "node %d", n.id)
+		require.Positive(t, n.eng.Snapshots.Status().Changes, "node %d", n.id)
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -38,11 +40,11 @@ func (s soundResults) OpenRead(name string) (vfs.File, error) {
 }
 
 // causeFor returns the cause of the next snapshot. On disk, three of four are checkpoints.
-func causeFor(onDisk bool, e *engine.Engine) engine.Cause {
-	if onDisk && e.SnapshotStatus().Started%4 != 2 {
-		return engine.CauseGrowth
+func causeFor(onDisk bool, e *engine.Engine) cause.Cause {
+	if onDisk && e.Snapshots.Status().Started%4 != 2 {
+		return cause.Growth
 	}
-	return engine.CauseRule
+	return cause.Rule
 }
 
 // bytesOf returns the string that a scan has found.
@@ -137,13 +139,13 @@ func (n *node) complete(prefix string, operations int) {
 }
 
 func (n *node) checkpoint() {
-	for !n.eng.StepSnapshot() {
+	for !n.eng.Snapshots.Step() {
 	}
-	_, err := n.eng.StartSnapshot(engine.CauseGrowth)
+	_, err := n.eng.Snapshots.Start(cause.Growth)
 	require.NoError(n.c.t, err)
-	for !n.eng.StepSnapshot() {
+	for !n.eng.Snapshots.Step() {
 	}
-	require.NoError(n.c.t, n.eng.SnapshotStatus().LastErr)
+	require.NoError(n.c.t, n.eng.Snapshots.Status().LastErr)
 }
 
 // allHold checks that GET shows this text on all nodes.
@@ -184,9 +186,9 @@ func leaderConvertsOnlyForANodeThatNeedsIt(t *testing.T, olderNodes bool) {
 		leader.checkpoint()
 		second.checkpoint()
 	}
-	started := leader.eng.SnapshotStatus().Started
+	started := leader.eng.Snapshots.Status().Started
 	c.rounds(30, c.nodes...)
-	require.Equal(t, started, leader.eng.SnapshotStatus().Started, "nobody needs one")
+	require.Equal(t, started, leader.eng.Snapshots.Status().Started, "nobody needs one")
 	require.Equal(t, ":1\r\n", leader.say("PERSIST a1"))
 	leader.say("APPEND a2 more")
 	c.allHold("a1", "result-a1")
@@ -208,17 +210,17 @@ func TestFormerLeaderRetriesNoSnapshotForANewNode(t *testing.T) {
 	third.mem = third.mem.Kill()
 	require.NoError(t, third.mem.Remove(path.Join(dataDir, datadir.ManifestName)))
 	third.start()
-	for i := 0; leader.eng.SnapshotStatus().LastErr == nil; i++ {
+	for i := 0; leader.eng.Snapshots.Status().LastErr == nil; i++ {
 		require.Less(t, i, 200)
 		c.rounds(1, c.nodes...)
-		leader.eng.StepSnapshot()
+		leader.eng.Snapshots.Step()
 	}
-	started := leader.eng.SnapshotStatus().Started
+	started := leader.eng.Snapshots.Status().Started
 	leader.eng.Group().HandOver(second.id)
 	c.flush()
 	c.rounds(100, c.nodes...)
 	require.Same(t, second, c.leader())
-	require.Equal(t, started, leader.eng.SnapshotStatus().Started)
+	require.Equal(t, started, leader.eng.Snapshots.Status().Started)
 }
 
 // Fetching and loading a snapshot takes much longer than the time between two checkpoints.
@@ -226,7 +228,7 @@ func TestFilesAndEntriesStayWhileANodeFetches(t *testing.T) {
 	eachKindOfNode(t, func(t *testing.T, olderNodes bool) {
 		c, leader, second, third := farBehind(t)
 		c.olderNodes = olderNodes
-		leader.eng.SetCheckpointRules(engine.CheckpointRules{LogMinBytes: 1 << 20})
+		leader.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 1 << 20})
 		fetches := 0
 		third.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: datadir.SnapshotDir, Before: func() {
 			c.isolate(third)
@@ -241,7 +243,7 @@ func TestFilesAndEntriesStayWhileANodeFetches(t *testing.T) {
 		for i := 0; third.eng.Last() < leader.eng.Last(); i++ {
 			require.Less(t, i, 200)
 			c.rounds(1, c.nodes...)
-			for !leader.eng.StepSnapshot() {
+			for !leader.eng.Snapshots.Step() {
 			}
 		}
 		require.Equal(t, 1, fetches)

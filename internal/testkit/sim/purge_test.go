@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/testkit/residue"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
@@ -37,7 +37,7 @@ func TestPurgeOfANodeAtEveryPowerCut(t *testing.T) {
 		halted := !purged(second)
 		second.powerCut()
 		second.mayHalt = false
-		second.eng.SetCheckpointRules(engine.CheckpointRules{PurgeWithinMilli: 24 * 3600e3})
+		second.eng.Snapshots.SetRules(snapshotter.Rules{PurgeWithinMilli: 24 * 3600e3})
 		await(func() bool { return purged(leader) && purged(second) && purged(third) })
 		require.Equal(t, "+OK\r\n", leader.hear())
 		for _, n := range c.nodes {

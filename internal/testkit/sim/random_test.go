@@ -10,7 +10,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
@@ -132,7 +132,7 @@ func (r *random) choose() {
 	r.o.memoryOnly = r.rnd.IntN(8) == 0 && !r.audited
 	r.o.audited, r.o.onDisk = r.audited, r.onDisk && r.rnd.IntN(6) > 0
 	if r.rnd.IntN(3) == 0 {
-		r.o.rules = engine.CheckpointRules{LogMinBytes: 4 << 10, LogGrowthPercent: 100}
+		r.o.rules = snapshotter.Rules{LogMinBytes: 4 << 10, LogGrowthPercent: 100}
 	}
 	r.note("options %+v", r.o)
 }
@@ -423,7 +423,7 @@ func (r *random) background() {
 		r.cron()
 	case 3:
 		if r.rnd.IntN(4) == 0 {
-			r.note("cancel: %t", r.eng.CancelSnapshot())
+			r.note("cancel: %t", r.eng.Snapshots.Cancel())
 		}
 	case 4:
 		if r.full && r.rnd.IntN(3) == 0 {

@@ -3,7 +3,7 @@ package sim
 import (
 	"errors"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
@@ -84,9 +84,9 @@ func isRecord(e entry) bool {
 
 // startSnapshot starts a snapshot if none is running.
 func (w *world) startSnapshot() {
-	_, err := w.eng.StartSnapshot(causeFor(w.o.onDisk, w.eng))
+	_, err := w.eng.Snapshots.Start(causeFor(w.o.onDisk, w.eng))
 	w.note("snapshot starts: %v", err)
-	if err != nil && !errors.Is(err, engine.ErrSnapshotRunning) && w.eng.Err() == nil {
+	if err != nil && !errors.Is(err, snapshotter.ErrRunning) && w.eng.Err() == nil {
 		w.fail("no snapshot starts: %v", err)
 	}
 }
@@ -94,17 +94,17 @@ func (w *world) startSnapshot() {
 // stepSnapshot runs n steps of the running snapshot. It returns true if none is running
 // afterwards.
 func (w *world) stepSnapshot(n int) (done bool) {
-	st := w.eng.SnapshotStatus()
+	st := w.eng.Snapshots.Status()
 	good := st.LastGood
 	if st.Started != w.began {
 		w.began, w.floor = st.Started, w.history.top()
 	}
 	for range n {
-		if done = w.eng.StepSnapshot(); done {
+		if done = w.eng.Snapshots.Step(); done {
 			break
 		}
 	}
-	st = w.eng.SnapshotStatus()
+	st = w.eng.Snapshots.Status()
 	w.note("snapshot: %d steps, running %t, %v", n, st.Running, st.LastErr)
 	if st.LastGood != good {
 		total.snapshots.Add(1)
@@ -116,7 +116,7 @@ func (w *world) stepSnapshot(n int) (done bool) {
 			w.logged++
 		}
 	}
-	if st.LastErr != nil && !errors.Is(st.LastErr, engine.ErrSnapshotCancelled) && !w.faulty && !w.halted() {
+	if st.LastErr != nil && !errors.Is(st.LastErr, snapshotter.ErrCancelled) && !w.faulty && !w.halted() {
 		w.fail("the snapshot failed on a good disk: %v", st.LastErr)
 	}
 	return done

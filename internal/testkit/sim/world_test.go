@@ -16,6 +16,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/server"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -43,7 +44,7 @@ type options struct {
 	memoryOnly   bool // appendonly no
 	audited      bool // there is an audit file in durable mode
 	onDisk       bool // every completed record moves to disk
-	rules        engine.CheckpointRules
+	rules        snapshotter.Rules
 }
 
 // world is a server with its clients, clock and disk. Everything runs in one goroutine and

@@ -97,7 +97,7 @@ func (c *memoryConn) Receive() (Reply, error) {
 // finishSnapshots completes the snapshot that a blocked client waits for.
 func (c *memoryConn) finishSnapshots() error {
 	for turn := 0; c.s.Blocked() && (turn < 2 || c.purges()); turn++ { // another snapshot may have to end first
-		for !c.eng.StepSnapshot() {
+		for !c.eng.Snapshots.Step() {
 		}
 		c.s.Tick()
 		if err := c.s.Commit(); err != nil {

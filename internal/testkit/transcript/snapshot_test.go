@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 // Snapshots must never change what a script sees. Each of these tests runs every script
@@ -71,7 +71,7 @@ func TestSnapshotsBetweenSteps(t *testing.T) {
 						return nil
 					}
 					target.finishSnapshot()
-					if target.eng.SnapshotStatus().Changes > 0 {
+					if target.eng.Snapshots.Status().Changes > 0 {
 						// The running snapshot has an earlier state. A new one has the
 						// present state.
 						target.finishSnapshot()
@@ -79,7 +79,7 @@ func TestSnapshotsBetweenSteps(t *testing.T) {
 					return target.compare(target.fs.Crash(seed))
 				}}
 				require.NoError(t, r.Run(s))
-				require.NotZero(t, target.eng.SnapshotStatus().Started)
+				require.NotZero(t, target.eng.Snapshots.Status().Started)
 			})
 		}
 	})
@@ -124,7 +124,7 @@ func (m *memory) stepSnapshots(random *rand.Rand, wholeIn int) {
 		return
 	}
 	for range random.IntN(6) {
-		if m.eng.StepSnapshot() {
+		if m.eng.Snapshots.Step() {
 			m.requireGood()
 			m.startSnapshot()
 		}
@@ -132,25 +132,25 @@ func (m *memory) stepSnapshots(random *rand.Rand, wholeIn int) {
 }
 
 func (m *memory) startSnapshot() {
-	if m.eng.SnapshotStatus().Running {
+	if m.eng.Snapshots.Status().Running {
 		return
 	}
 	// SAVE waits for a running snapshot that shortens the log.
-	_, err := m.eng.StartSnapshot(engine.CauseGrowth)
+	_, err := m.eng.Snapshots.Start(cause.Growth)
 	require.NoError(m.t, err)
 }
 
 // finishSnapshot finishes the running snapshot, or takes a new one.
 func (m *memory) finishSnapshot() {
 	m.startSnapshot()
-	for !m.eng.StepSnapshot() {
+	for !m.eng.Snapshots.Step() {
 	}
 	m.requireGood()
 }
 
 func (m *memory) requireGood() {
 	m.t.Helper()
-	require.NoError(m.t, m.eng.SnapshotStatus().LastErr)
+	require.NoError(m.t, m.eng.Snapshots.Status().LastErr)
 }
 
 // compare starts a second server on fs. Its state must be the same.

@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -122,11 +123,11 @@ func (s *server) pay(n int) {
 }
 
 func (s *server) checkpoint() {
-	_, err := s.StartSnapshot(engine.CauseGrowth)
+	_, err := s.Snapshots.Start(cause.Growth)
 	require.NoError(s.t, err)
-	for !s.StepSnapshot() {
+	for !s.Snapshots.Step() {
 	}
-	require.NoError(s.t, s.SnapshotStatus().LastErr)
+	require.NoError(s.t, s.Snapshots.Status().LastErr)
 }
 
 // withTwoFiles returns a running store. order:0 is in result file 1, order:1 in file 2, and order:2 in the log.

@@ -1,10 +1,11 @@
-package engine
+package snapshotter
 
 import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/cpus"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 // At full speed, a snapshot takes a whole processor and the full speed of the disk from
@@ -33,11 +34,11 @@ type pacer struct {
 }
 
 // newPacer returns the pacer for work that begins now.
-func (e *Engine) newPacer(cause Cause) pacer {
-	if e.opts.Inline || cause == CauseShutdown {
+func newPacer(o *Options, why cause.Cause) pacer {
+	if o.Inline || why == cause.Shutdown {
 		return pacer{}
 	}
-	return pacer{e.Clock, e.Clock.MonoNano()}
+	return pacer{o.Clock, o.Clock.MonoNano()}
 }
 
 // rest sleeps if it is time for a pause, unless hurries returns true.
@@ -58,6 +59,6 @@ func (p *pacer) rest(hurries func() bool) {
 // pace does not slow a better compression down while nobody writes, because that is what it has waited for.
 func (r *run) pace() {
 	r.pacer.rest(func() bool {
-		return r.cancelled.Load() || r.pass != nil && r.pass.FallsBehind() || r.cause == CauseHurried && r.e.Last() <= r.first
+		return r.cancelled.Load() || r.pass != nil && r.pass.FallsBehind() || r.cause == cause.Hurried && r.o.Journal.Last() <= r.first
 	})
 }

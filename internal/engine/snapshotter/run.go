@@ -1,9 +1,8 @@
-package engine
+package snapshotter
 
 import (
 	"errors"
 	"fmt"
-	"path"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/mover"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
@@ -55,7 +55,8 @@ const inlineRecords = 16
 // run is a snapshot that is being made. One goroutine at a time steps it.
 type run struct {
 	plan
-	e         *Engine
+	s         *Scheduler
+	o         *Options
 	number    int64 // 0 beside a conversion
 	automatic bool
 	keysTotal int64
@@ -63,7 +64,7 @@ type run struct {
 	startNano int64
 
 	logBytes      int64       // of the log after the snapshot before it
-	purgesAtBegin int64       // see lastSave
+	purgesAtBegin int64       // see LastSave
 	pass          *mover.Pass // nil before step 1
 	removedFiles  bool        // result files, in step 7
 
@@ -78,6 +79,7 @@ type run struct {
 	pacer     pacer
 
 	id         uint64
+	release    func() // of the hold on its file
 	name       string // current name of the file
 	file       vfs.File
 	w          *snapshot.Writer
@@ -99,11 +101,12 @@ type run struct {
 	needed     journal.LSN  // the first record of the log that is not in the snapshot
 }
 
-func newRun(e *Engine, p plan, automatic bool) *run {
-	r := &run{plan: p, e: e, pacer: e.newPacer(p.cause), automatic: automatic, over: make(chan struct{}),
-		startT: e.Clock.NowMilli(), startNano: e.Clock.MonoNano(), purgesAtBegin: e.Store.PurgeRequests()}
-	for db := range e.Store.Databases() {
-		r.keysTotal += e.Store.DBStats(db).Keys
+func newRun(s *Scheduler, p plan, automatic bool) *run {
+	o := &s.o
+	r := &run{plan: p, s: s, o: o, pacer: newPacer(o, p.cause), automatic: automatic, over: make(chan struct{}), release: func() {},
+		startT: o.Clock.NowMilli(), startNano: o.Clock.MonoNano(), purgesAtBegin: o.Store.PurgeRequests()}
+	for db := range o.Store.Databases() {
+		r.keysTotal += o.Store.DBStats(db).Keys
 	}
 	r.step = r.create
 	r.emit = func(db int, key []byte, v shard.Value) {
@@ -120,7 +123,7 @@ func (r *run) toEnd() {
 	for !r.once() {
 		r.pace()
 	}
-	if r.cause == CauseHurried && r.pass != nil && !r.pass.TookHurried {
+	if r.cause == cause.Hurried && r.pass != nil && !r.pass.TookHurried {
 		debug.FreeOSMemory() // the copies have needed up to 100 MB, and a quiet server has no reason to collect them
 	}
 }
@@ -128,7 +131,7 @@ func (r *run) toEnd() {
 // once does one step and tells whether it was the last.
 func (r *run) once() (done bool) {
 	if r.cancelled.Load() && !r.published {
-		r.end(ErrSnapshotCancelled)
+		r.end(ErrCancelled)
 		return true
 	}
 	if err := r.step(); err != nil {
@@ -144,39 +147,47 @@ func (r *run) once() (done bool) {
 
 // create does step 1.
 func (r *run) create() error {
-	e := r.e
-	if e.saved.sizeBytes.Load() > 0 {
-		e.yieldCopy(e.disk.Budget().Grant(budget.Checkpoint) < e.disk.CheckpointBytes())
+	o := r.o
+	if saved := r.s.Saved; saved.SizeBytes() > 0 {
+		saved.Yield(o.Disk.Budget().Grant(budget.Checkpoint) < o.Disk.CheckpointBytes())
 	}
-	e.files.Lock()
-	defer e.files.Unlock()
-	if err := e.prepareDir(); err != nil {
-		return err
-	}
-	dir := e.snapshotDir()
-	id, err := e.nextSnapshot()
+	o.Dir.Lock()
+	defer o.Dir.Unlock()
+	id, err := o.Dir.NewSnapshotID()
 	if err != nil {
 		return err
 	}
-	r.id = id
-	r.name = path.Join(dir, r.fileName()+vfs.TempSuffix)
-	file, err := e.opts.FS.Create(r.name)
+	r.id, r.release = id, hold(o.Dir, "it is being written", id)
+	r.name = o.Dir.Path(datadir.SnapshotDir, r.fileName()+vfs.TempSuffix)
+	file, err := o.Dir.FS().Create(r.name)
 	if err != nil {
 		r.name = ""
 		return err
 	}
-	r.file = e.disk.SnapshotFile(file)
-	h := snapshot.Header{ID: id, HashSecrets: keyhash.Secrets(), Databases: e.Store.Databases(), CreatedMilli: r.startT,
-		Checkpoint: r.checkpoint, LogID: e.journal.ID()}
-	r.tail = e.journal.NewTail()
+	r.file = o.Disk.SnapshotFile(file)
+	h := snapshot.Header{ID: id, HashSecrets: keyhash.Secrets(), Databases: o.Store.Databases(), CreatedMilli: r.startT,
+		Checkpoint: r.checkpoint, LogID: o.Journal.ID()}
+	r.tail = o.Journal.NewTail()
 	r.w = snapshot.NewWriter(r.file, h)
-	r.walk = e.Store.NewWalk()
-	r.walk.OnLock = func() { r.lockNano, r.markT = e.Clock.MonoNano(), e.Store.MarkedMilli() }
-	r.pass = e.mover.Begin(r.walk, r.w, mover.Plan{Checkpoint: r.checkpoint, TakeHurried: r.cause == CauseHurried,
-		CopyDamaged: r.cause == CauseDamage, HurryBytes: r.hurryBytes, KeysTotal: r.keysTotal, StartMilli: r.startT})
-	e.opts.Logf("%s %d started (%s), about %d keys", r.kind(), id, r.cause, r.keysTotal)
+	r.walk = o.Store.NewWalk()
+	r.walk.OnLock = func() { r.lockNano, r.markT = o.Clock.MonoNano(), o.Store.MarkedMilli() }
+	r.pass = o.Mover.Begin(r.walk, r.w, mover.Plan{Checkpoint: r.checkpoint, TakeHurried: r.cause == cause.Hurried,
+		CopyDamaged: r.cause == cause.Damage, HurryBytes: r.hurryBytes, KeysTotal: r.keysTotal, StartMilli: r.startT})
+	o.Logf("%s %d started (%s), about %d keys", r.kind(), id, r.cause, r.keysTotal)
 	r.step = r.piece
 	return nil
+}
+
+// hold keeps the files of snapshot id.
+func hold(dir *datadir.Dir, reason string, id uint64) (release func()) {
+	return dir.Hold(reason, datadir.HeldSnapshots(func(other uint64, _ string) bool { return other == id }))
+}
+
+// abandon removes a file that no manifest names. If that fails, it only takes space until the next snapshot or start.
+func abandon(dir *datadir.Dir, name string) {
+	dir.Lock()
+	defer dir.Unlock()
+	dir.Collect(datadir.Files(name))
 }
 
 func (r *run) fileName() string {
@@ -197,7 +208,7 @@ const progressNano = int64(30 * time.Second)
 func (r *run) logProgress() {
 	if r.lockNano-max(r.loggedNano, r.startNano) >= progressNano {
 		r.loggedNano = r.lockNano
-		r.e.opts.Logf("%s %d: %d of about %d keys written", r.kind(), r.id, r.w.Keys(), r.keysTotal)
+		r.o.Logf("%s %d: %d of about %d keys written", r.kind(), r.id, r.w.Keys(), r.keysTotal)
 	}
 }
 
@@ -219,7 +230,7 @@ func (r *run) piece() error {
 		return err
 	}
 	limit := pieceBytes
-	if r.e.opts.Inline {
+	if r.o.Inline {
 		limit = inlinePieceBytes
 	}
 	p, more := r.walk.Next(limit, r.emit)
@@ -234,7 +245,7 @@ func (r *run) piece() error {
 		time.Sleep(suspendedRest)
 		return nil
 	}
-	if held := r.e.Clock.MonoNano() - r.lockNano; held > r.maxPauseNano.Load() {
+	if held := r.o.Clock.MonoNano() - r.lockNano; held > r.maxPauseNano.Load() {
 		r.maxPauseNano.Store(held)
 	}
 	if err := r.pass.EndPiece(p); err != nil {
@@ -262,14 +273,14 @@ func (r *run) libraries() error {
 
 // syncLog does step 3.
 func (r *run) syncLog() (err error) {
-	e := r.e
+	o := r.o
 	if r.ends, err = r.tail.Seal(r.last); errors.Is(err, replica.ErrOvertaken) {
-		return ErrSnapshotCancelled
+		return ErrCancelled
 	} else if err != nil {
 		return err
 	}
-	r.last, r.lastT = max(r.last, r.ends.LSN), e.journal.ReachedMilli()
-	r.fence = e.Store.Fence()
+	r.last, r.lastT = max(r.last, r.ends.LSN), o.Journal.ReachedMilli()
+	r.fence = o.Store.Fence()
 	r.copied = r.first
 	r.step = r.records
 	return nil
@@ -278,7 +289,7 @@ func (r *run) syncLog() (err error) {
 // records does step 4.
 func (r *run) records() error {
 	to := r.last
-	if r.e.opts.Inline {
+	if r.o.Inline {
 		to = min(to, r.copied+inlineRecords)
 	}
 	if r.copied < to {
@@ -297,7 +308,7 @@ func (r *run) records() error {
 
 func (r *run) record(lsn journal.LSN, tMilli int64, payload []byte) error {
 	if r.cancelled.Load() {
-		return ErrSnapshotCancelled
+		return ErrCancelled
 	}
 	if err := r.w.Record(lsn, tMilli, r.pass.ForFile(lsn, payload)); err != nil {
 		return err
@@ -336,8 +347,8 @@ func (r *run) finish() error {
 // rename and syncName do the rest of step 5. They are two steps, because a crash between
 // them may lose the name.
 func (r *run) rename() error {
-	name := path.Join(r.e.snapshotDir(), r.fileName())
-	if err := r.e.opts.FS.Rename(r.name, name); err != nil {
+	name := r.o.Dir.Path(datadir.SnapshotDir, r.fileName())
+	if err := r.o.Dir.FS().Rename(r.name, name); err != nil {
 		return err
 	}
 	r.name = name
@@ -347,7 +358,7 @@ func (r *run) rename() error {
 
 func (r *run) syncName() error {
 	r.step = r.publish
-	return r.e.opts.FS.SyncDir(r.e.snapshotDir())
+	return r.o.Dir.FS().SyncDir(r.o.Dir.Path(datadir.SnapshotDir))
 }
 
 // adopt frees the memory of one block of records. The manifest names the checkpoint.
@@ -357,18 +368,18 @@ func (r *run) adopt() error {
 		done, err = r.pass.Adopt()
 	}
 	if err != nil {
-		r.e.opts.Warnf("A new result file cannot be read back: %v. Its records stay in memory, and are written again soon. Check the disk", err)
-		r.e.snap.startSoon(CauseReadBack)
+		r.o.Warnf("A new result file cannot be read back: %v. Its records stay in memory, and are written again soon. Check the disk", err)
+		r.s.Ask(cause.ReadBack)
 	}
 	if done || err != nil {
-		r.step = r.removeSegments
+		r.step = r.collectSegments
 	}
 	return nil
 }
 
 // end finishes the snapshot, successful or not.
 func (r *run) end(err error) {
-	e := r.e
+	o := r.o
 	r.step = nil
 	if r.walk != nil {
 		r.walk.Close()
@@ -381,9 +392,7 @@ func (r *run) end(err error) {
 		r.tail.Close()
 	}
 	if uncertain := (*datadir.UncertainError)(nil); err != nil && !r.published && r.name != "" && !errors.As(err, &uncertain) {
-		// No manifest names the file. If it cannot be removed, it only takes space until
-		// the next start.
-		_ = e.opts.FS.Remove(r.name)
+		abandon(o.Dir, r.name)
 		if r.pass != nil {
 			r.pass.Discard()
 		}
@@ -391,14 +400,23 @@ func (r *run) end(err error) {
 	if r.pass != nil {
 		r.pass.End()
 	}
-	took := (e.Clock.MonoNano() - r.startNano) / 1e6
+	took := (o.Clock.MonoNano() - r.startNano) / 1e6
 	switch {
 	case err == nil:
-		e.opts.Logf("%s %d finished in %d ms: %d keys, %d bytes", r.kind(), r.id, took, r.info.Keys, r.info.SizeBytes)
-	case errors.Is(err, ErrSnapshotCancelled):
-		e.opts.Logf("%s %d (%s) was cancelled after %d ms", r.kind(), r.id, r.cause, took)
+		o.Logf("%s %d finished in %d ms: %d keys, %d bytes", r.kind(), r.id, took, r.info.Keys, r.info.SizeBytes)
+	case errors.Is(err, ErrCancelled):
+		o.Logf("%s %d (%s) was cancelled after %d ms", r.kind(), r.id, r.cause, took)
 	default:
-		e.opts.Warnf("%s %d (%s) failed after %d ms, the previous one is kept: %v", r.kind(), r.id, r.cause, took, err)
+		o.Warnf("%s %d (%s) failed after %d ms, the previous one is kept: %v", r.kind(), r.id, r.cause, took, err)
 	}
-	e.snap.ended(r, err)
+	r.s.ended(r, err)
+}
+
+// outcome returns what the planner learns from r, without its error.
+func (r *run) outcome() outcome {
+	o := outcome{nowMilli: r.o.Clock.NowMilli(), automatic: r.automatic, sizeBytes: r.info.SizeBytes, removedFiles: r.removedFiles}
+	if r.pass != nil {
+		o.unmovableBytes, o.tookHurried = r.pass.UnmovableBytes, r.pass.TookHurried
+	}
+	return o
 }

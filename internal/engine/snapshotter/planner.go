@@ -1,9 +1,10 @@
-package engine
+package snapshotter
 
 import (
 	"cmp"
 	"math"
 
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
@@ -11,20 +12,21 @@ import (
 // planner chooses the next snapshot. It reads no clock, no file and no shard, and takes no lock: all that it knows comes
 // with its calls.
 type planner struct {
-	rules   CheckpointRules
-	results ResultOptions // OnDisk only if records really move
+	rules      Rules
+	moves      bool  // completed records move to disk
+	afterBytes int64 // Options.MoveAfterBytes
 
-	soon          Cause // somebody has asked for a snapshot
-	savedMilli    int64 // T of the last file that a user can copy, or of the start
-	endedMilli    int64 // T at the end of the last snapshot
-	lastSizeBytes int64 // of the newest snapshot
+	soon          cause.Cause // somebody has asked for a snapshot
+	savedMilli    int64       // T of the last file that a user can copy, or of the start
+	endedMilli    int64       // T at the end of the last snapshot
+	lastSizeBytes int64       // of the newest snapshot
 
 	snapshots   backoff
 	conversions backoff // a failed conversion delays no checkpoint
 	retrySaves  bool    // the snapshot that failed last was to leave a file to copy
-	lackedRoom  bool    // it could not fit on the disk
+	lackedSpace bool    // it could not fit on the disk
 
-	expiredRuns    int   // consecutive ones with CauseExpired that removed no file
+	expiredRuns    int   // consecutive ones with cause.Expired that removed no file
 	unmovableBytes int64 // of records that the last checkpoint had to leave in memory
 
 	busyMilli    int64 // T when the log last grew quickly
@@ -50,7 +52,7 @@ type situation struct {
 	hurriedBytes                  int64 // see resultset/hurried.go
 
 	converting   bool // a conversion is running
-	fits         bool // the disk has room for a snapshot
+	fits         bool // the disk has space for a snapshot
 	freesLog     bool // the disk is full, and snapshots would remove a part of the log
 	freesResults bool // the same for result files
 
@@ -61,11 +63,11 @@ type situation struct {
 
 // plan is what a snapshot will be.
 type plan struct {
-	cause      Cause
-	checkpoint bool  // it refers to result files, see package mover
-	saves      bool  // somebody needs one file with everything
-	hurryBytes int64 // see mover.Pass.FallsBehind
-	serves     Cause // the request that it has taken over
+	cause      cause.Cause
+	checkpoint bool        // it refers to result files, see package mover
+	saves      bool        // somebody needs one file with everything
+	hurryBytes int64       // see mover.Pass.FallsBehind
+	serves     cause.Cause // the request that it has taken over
 }
 
 // converts tells whether a conversion follows the snapshot.
@@ -76,7 +78,7 @@ type outcome struct {
 	nowMilli          int64
 	automatic         bool
 	cancelled, failed bool
-	lackedRoom        bool
+	lackedSpace       bool
 
 	// Only after a success.
 	sizeBytes, unmovableBytes int64
@@ -108,41 +110,41 @@ func (b *backoff) fail(nowMilli int64) {
 
 // ask makes a snapshot due. If one is running, another one follows it. Any snapshot serves all requests, except those of
 // other nodes, which ask again.
-func (p *planner) ask(cause Cause) {
-	if p.soon == NoCause || p.soon.purpose() == forNode || p.soon.ShortensLog() && cause.purpose() == forStart {
-		p.soon = cause
+func (p *planner) ask(why cause.Cause) {
+	if p.soon == cause.None || p.soon.Purpose() == cause.ForNode || p.soon.Purpose() == cause.ForUpkeep && why.Purpose() == cause.ForStart {
+		p.soon = why
 	}
 }
 
-// next returns why a snapshot should start now, or NoCause. None is running.
-func (p *planner) next(s *situation) Cause {
+// next returns why a snapshot should start now, or cause.None. None is running.
+func (p *planner) next(s *situation) cause.Cause {
 	p.unmovableBytes = min(p.unmovableBytes, s.MovableBytes)
 	if s.logBytes > p.busyLogBytes+p.rules.LogMinBytes/4 {
 		p.busyMilli, p.busyLogBytes = s.nowMilli, s.logBytes
 	}
-	if p.soon.purpose() == forNode && !s.leads {
-		p.soon = NoCause // the node in need asks the new leader
+	if p.soon.Purpose() == cause.ForNode && !s.leads {
+		p.soon = cause.None // the node in need asks the new leader
 	}
-	if p.lackedRoom && s.fits {
-		p.lackedRoom, p.snapshots.untilMilli = false, 0 // writes may be refused until the retry, so it does not wait
+	if p.lackedSpace && s.fits {
+		p.lackedSpace, p.snapshots.untilMilli = false, 0 // writes may be refused until the retry, so it does not wait
 	}
 	if s.nowMilli < p.snapshots.untilMilli {
-		return NoCause
+		return cause.None
 	}
 	maySave := !s.converting && s.nowMilli >= p.conversions.untilMilli
-	for _, cause := range []Cause{p.soon, when(s.memberWaits, CauseMember), when(p.ruleIsDue(s), CauseRule)} {
-		if cause != NoCause && (maySave || !p.saves(cause, s.olderNodes)) {
-			return cause
+	for _, why := range []cause.Cause{p.soon, when(s.memberWaits, cause.Member), when(p.ruleIsDue(s), cause.Rule)} {
+		if why != cause.None && (maySave || !p.saves(why, s.olderNodes)) {
+			return why
 		}
 	}
 	return p.upkeep(s)
 }
 
-func when(due bool, cause Cause) Cause {
+func when(due bool, why cause.Cause) cause.Cause {
 	if due {
-		return cause
+		return why
 	}
-	return NoCause
+	return cause.None
 }
 
 func (p *planner) ruleIsDue(s *situation) bool {
@@ -154,39 +156,39 @@ func (p *planner) ruleIsDue(s *situation) bool {
 	return false
 }
 
-// upkeep returns why the log, the memory or the disk needs a snapshot now, or NoCause.
-func (p *planner) upkeep(s *situation) Cause {
+// upkeep returns why the log, the memory or the disk needs a snapshot now, or cause.None.
+func (p *planner) upkeep(s *situation) cause.Cause {
 	growthBytes := p.growthBytes(s.sizes)
 	movable, most := s.MovableBytes-p.unmovableBytes, p.rules.MaxMemoryBytes
 	nearLimit := most > 0 && movable >= most/16 && s.usedBytes >= most/4*3
 	switch {
 	case p.rules.LogGrowthPercent == 0:
-		return NoCause
+		return cause.None
 	case s.logBytes > 0 && s.logBytes >= growthBytes || s.freesLog:
-		return CauseGrowth
+		return cause.Growth
 	case s.nowMilli < p.endedMilli+memoryPauseMilli:
-		return NoCause
-	case p.results.OnDisk && movable > 0 && (movable >= max(growthBytes, p.results.AfterBytes) || nearLimit):
-		return CauseMemory
+		return cause.None
+	case p.moves && movable > 0 && (movable >= max(growthBytes, p.afterBytes) || nearLimit):
+		return cause.Memory
 	case p.expiredRuns >= 2 && s.nowMilli < p.endedMilli+expiredPauseMilli:
-		return NoCause
+		return cause.None
 	case s.freesResults || s.resultBytes >= growthBytes && s.OnDiskBytes < s.resultValueBytes/resultset.SparseDivisor:
-		return CauseExpired
+		return cause.Expired
 	}
-	return when(s.nowMilli >= p.busyMilli+quietMilli && (s.hurriedBytes > growthBytes/4 || p.leftHurried), CauseHurried)
+	return when(s.nowMilli >= p.busyMilli+quietMilli && (s.hurriedBytes > growthBytes/4 || p.leftHurried), cause.Hurried)
 }
 
 // saves tells whether a snapshot with this cause must leave one file with everything.
-func (p *planner) saves(cause Cause, olderNodes bool) bool {
-	return cause.purpose() == forUser || cause.purpose() == forNode && olderNodes || cause == CauseRetry && p.retrySaves
+func (p *planner) saves(why cause.Cause, olderNodes bool) bool {
+	return why.Purpose() == cause.ForUser || why.Purpose() == cause.ForNode && olderNodes || why == cause.Retry && p.retrySaves
 }
 
 // begin returns the plan of a snapshot that starts now.
-func (p *planner) begin(cause Cause, s sizes, olderNodes bool) plan {
-	next := plan{cause: cause, saves: p.saves(cause, olderNodes), checkpoint: p.needsResultFiles(s) || cause == CauseMemory,
+func (p *planner) begin(why cause.Cause, s sizes, olderNodes bool) plan {
+	next := plan{cause: why, saves: p.saves(why, olderNodes), checkpoint: p.needsResultFiles(s) || why == cause.Memory,
 		hurryBytes: p.hurryBytes(s)}
 	if next.saves || !p.saves(p.soon, olderNodes) {
-		next.serves, p.soon = p.soon, NoCause
+		next.serves, p.soon = p.soon, cause.None
 	}
 	return next
 }
@@ -196,14 +198,14 @@ func (p *planner) begin(cause Cause, s sizes, olderNodes bool) plan {
 // rule would start one.
 func (p *planner) ended(was plan, o outcome) {
 	p.endedMilli, p.busyLogBytes, p.leftHurried = o.nowMilli, 0, o.tookHurried
-	if was.cause != CauseHurried {
+	if was.cause != cause.Hurried {
 		p.busyMilli = o.nowMilli // next has not seen the log meanwhile
 	}
-	if p.expiredRuns++; was.cause != CauseExpired || o.removedFiles {
+	if p.expiredRuns++; was.cause != cause.Expired || o.removedFiles {
 		p.expiredRuns = 0
 	}
 	if !o.failed && !o.cancelled {
-		p.lastSizeBytes, p.snapshots, p.lackedRoom = o.sizeBytes, backoff{}, false
+		p.lastSizeBytes, p.snapshots, p.lackedSpace = o.sizeBytes, backoff{}, false
 		if was.checkpoint {
 			p.unmovableBytes = o.unmovableBytes
 		}
@@ -215,10 +217,10 @@ func (p *planner) ended(was plan, o outcome) {
 		return
 	}
 	p.snapshots.fail(o.nowMilli)
-	p.lackedRoom = o.lackedRoom
-	if o.failed && (was.cause.purpose() != forNode || hasRules) {
-		p.retrySaves = was.saves && was.cause.purpose() != forNode || p.retrySaves && p.soon == CauseRetry
-		p.ask(CauseRetry)
+	p.lackedSpace = o.lackedSpace
+	if o.failed && (was.cause.Purpose() != cause.ForNode || hasRules) {
+		p.retrySaves = was.saves && was.cause.Purpose() != cause.ForNode || p.retrySaves && p.soon == cause.Retry
+		p.ask(cause.Retry)
 	}
 }
 
@@ -227,7 +229,7 @@ func (p *planner) saved(lastT int64) { p.savedMilli, p.conversions = lastT, back
 
 // needsResultFiles tells whether the store has records on disk, or enough to move.
 func (p *planner) needsResultFiles(s sizes) bool {
-	return s.OnDisk > 0 || p.results.OnDisk && max(s.MovableBytes-p.unmovableBytes, 0) >= p.results.AfterBytes
+	return s.OnDisk > 0 || p.moves && max(s.MovableBytes-p.unmovableBytes, 0) >= p.afterBytes
 }
 
 // growthBytes returns how long the log may get. It is measured by the next snapshot if that is a checkpoint: after a start
@@ -243,14 +245,9 @@ func (p *planner) growthBytes(s sizes) int64 {
 // hurryBytes returns how much memory completed records may take before a checkpoint stops to pause. That is a quarter
 // more than starts one.
 func (p *planner) hurryBytes(s sizes) int64 {
-	limit := min(max(p.growthBytes(s), p.results.AfterBytes), math.MaxInt64/2)
+	limit := min(max(p.growthBytes(s), p.afterBytes), math.MaxInt64/2)
 	if most := p.rules.MaxMemoryBytes; most > 0 {
 		limit = min(limit, max(most/4*3-s.leanBytes, most/16))
 	}
 	return p.unmovableBytes + limit + limit/4
-}
-
-// outlivedAfter returns after how many bytes of log two more snapshots would have followed one of this size.
-func (p *planner) outlivedAfter(sizeBytes int64) int64 {
-	return 3 * max(p.rules.LogMinBytes, sizeBytes/100*max(p.rules.LogGrowthPercent, 100))
 }

@@ -1,35 +1,37 @@
-package engine
+package snapshotter
 
 import (
 	"errors"
 	"fmt"
-	"path"
 	"sync/atomic"
 	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
-// In a store with result files, a save is a checkpoint and then a conversion. The conversion reads the pinned checkpoint
+// In a store with result files, a save is a checkpoint and then a conversion. The conversion reads the checkpoint
 // and its result files, and writes a snapshot with the same number and all values. It touches no shard, so other
-// checkpoints go on meanwhile. No manifest names its file, which is only a copy for a user or an older node (copy.go).
+// checkpoints go on meanwhile. No manifest names its file, which is only a copy for a user or an older node (saved.go).
 
 // conversion is one that is running. One goroutine at a time steps it.
 type conversion struct {
-	e         *Engine
+	s         *Scheduler
+	o         *Options
+	release   func() // of the hold on its checkpoint and its file
 	number    int64
-	cause     Cause
+	cause     cause.Cause
 	from      datadir.SnapshotRef
 	keysTotal int64
 	startNano int64 // of the checkpoint
 	pacer     pacer
 
-	purgesAtBegin int64 // see lastSave
+	purgesAtBegin int64 // see LastSave
 
 	cancelled atomic.Bool
 	keysDone  atomic.Int64
@@ -53,15 +55,15 @@ type conversionError struct{ error }
 func (e conversionError) Unwrap() error { return e.error }
 
 // OnlyBackupFails tells whether a snapshot has failed with err although the log and checkpoints keep every write.
-func (e *Engine) OnlyBackupFails(err error) bool {
-	return e.opts.Log && errors.As(err, new(conversionError))
+func (s *Scheduler) OnlyBackupFails(err error) bool {
+	return s.o.Journal.Log() != nil && errors.As(err, new(conversionError))
 }
 
 // newConversion returns the conversion of the checkpoint that r has published.
 func newConversion(r *run) *conversion {
-	c := &conversion{e: r.e, number: r.number, cause: r.cause, from: r.ref, keysTotal: r.info.Keys, startNano: r.startNano,
-		loggedNano: r.e.Clock.MonoNano(), pacer: r.pacer, purgesAtBegin: r.purgesAtBegin, over: make(chan struct{})}
-	c.step = c.create
+	c := &conversion{s: r.s, o: r.o, number: r.number, cause: r.cause, from: r.ref, keysTotal: r.info.Keys, startNano: r.startNano,
+		loggedNano: r.o.Clock.MonoNano(), pacer: r.pacer, purgesAtBegin: r.purgesAtBegin, over: make(chan struct{})}
+	c.step, c.release = c.create, hold(r.o.Dir, "a save is reading it", r.id)
 	c.cancelled.Store(r.cancelled.Load())
 	return c
 }
@@ -75,7 +77,7 @@ func (c *conversion) toEnd() {
 
 // once does one step and tells whether it was the last.
 func (c *conversion) once() (done bool) {
-	err := ErrSnapshotCancelled
+	err := ErrCancelled
 	if !c.cancelled.Load() {
 		err = c.step()
 	}
@@ -87,29 +89,29 @@ func (c *conversion) once() (done bool) {
 }
 
 func (c *conversion) create() (err error) {
-	e := c.e
-	if c.cause.purpose() == forNode {
-		e.lend(c.from.ID)
+	o := c.o
+	if c.cause.Purpose() == cause.ForNode {
+		c.s.Peers.Lend(c.from.ID)
 	}
-	name := path.Join(e.snapshotDir(), c.from.Name())
-	if c.source, err = e.opts.FS.OpenRead(name); err != nil {
+	name := o.Dir.Path(datadir.SnapshotDir, c.from.Name())
+	if c.source, err = o.Dir.FS().OpenRead(name); err != nil {
 		return err
 	}
 	reader, err := snapshot.Open(c.source, name)
 	if err != nil {
 		return err
 	}
-	p := e.Store.Placement() // a file that certainly does not fit is not begun
-	if err := e.makeRoom(e.disk.Budget(), budget.Checkpoint, c.from.SizeBytes+p.OnDiskBytes-p.OnDisk*results.MaxRefBytes); err != nil {
+	p := o.Store.Placement() // a file that certainly does not fit is not begun
+	if err := c.s.Saved.MakeSpace(o.Disk.Budget(), budget.Checkpoint, c.from.SizeBytes+p.OnDiskBytes-p.OnDisk*results.MaxRefBytes); err != nil {
 		return err
 	}
-	c.name = path.Join(e.snapshotDir(), datadir.SnapshotName(c.from.ID)+vfs.TempSuffix)
-	if c.file, err = e.opts.FS.Create(c.name); err != nil {
+	c.name = o.Dir.Path(datadir.SnapshotDir, datadir.SnapshotName(c.from.ID)+vfs.TempSuffix)
+	if c.file, err = o.Dir.FS().Create(c.name); err != nil {
 		return err
 	}
 	placeOf := func(key []byte, secrets *[4]uint64) uint64 { return uint64(shard.PlaceOf(key, secrets)) }
-	c.cache, c.converter = e.results.NewCache(), snapshot.NewConverter(reader, savedFile{c.file, e}, placeOf, c.read)
-	e.opts.Logf("Snapshot %d started (%s) from its checkpoint, about %d keys", c.from.ID, c.cause, c.keysTotal)
+	c.cache, c.converter = o.Results.NewCache(), snapshot.NewConverter(reader, savedFile{c.file, c.s}, placeOf, c.read)
+	o.Logf("Snapshot %d started (%s) from its checkpoint, about %d keys", c.from.ID, c.cause, c.keysTotal)
 	c.step = c.piece
 	return nil
 }
@@ -117,9 +119,9 @@ func (c *conversion) create() (err error) {
 func (c *conversion) piece() error {
 	err := c.converter.Step()
 	c.keysDone.Store(c.converter.Keys())
-	if now := c.e.Clock.MonoNano(); now-c.loggedNano >= progressNano {
+	if now := c.o.Clock.MonoNano(); now-c.loggedNano >= progressNano {
 		c.loggedNano = now
-		c.e.opts.Logf("Snapshot %d: %d of about %d keys written", c.from.ID, c.converter.Keys(), c.keysTotal)
+		c.o.Logf("Snapshot %d: %d of about %d keys written", c.from.ID, c.converter.Keys(), c.keysTotal)
 	}
 	if c.converter.Done() {
 		c.step = c.finish
@@ -138,8 +140,8 @@ func (c *conversion) read(ref results.Ref, key []byte) ([]byte, error) {
 	if !errors.As(err, &failed) {
 		return value, err
 	}
-	c.e.results.Report(err)
-	if c.cause.purpose() == forNode || !failed.Damaged && !errors.Is(err, syscall.EIO) {
+	c.o.Results.Report(err)
+	if c.cause.Purpose() == cause.ForNode || !failed.Damaged && !errors.Is(err, syscall.EIO) {
 		return nil, fmt.Errorf("the record of key %.64q cannot be read: %w", key, err)
 	}
 	if c.lost++; c.lost == 1 {
@@ -162,53 +164,53 @@ func (c *conversion) finish() (err error) {
 
 // rename gives the file its name, and removes the copy before it.
 func (c *conversion) rename() error {
-	e := c.e
-	e.files.Lock()
-	defer e.files.Unlock()
-	if err := e.opts.FS.Rename(c.name, path.Join(e.snapshotDir(), datadir.SnapshotName(c.from.ID))); err != nil {
+	o := c.o
+	o.Dir.Lock()
+	defer o.Dir.Unlock()
+	if err := o.Dir.FS().Rename(c.name, o.Dir.Path(datadir.SnapshotDir, datadir.SnapshotName(c.from.ID))); err != nil {
 		return err
 	}
 	c.name, c.step = "", nil
-	e.noteFile(c.from.ID, c.cause, c.purgesAtBegin)
-	if err := e.opts.FS.SyncDir(e.snapshotDir()); err != nil {
+	c.s.Saved.noteFile(c.from.ID, c.cause, c.purgesAtBegin)
+	if err := o.Dir.FS().SyncDir(o.Dir.Path(datadir.SnapshotDir)); err != nil {
 		return err
 	}
-	e.removeOldSnapshots()
+	o.Dir.Collect(datadir.OldSnapshots)
 	return nil
 }
 
 // end finishes the conversion, successful or not.
 func (c *conversion) end(err error) {
-	e, id := c.e, c.from.ID
+	o, id := c.o, c.from.ID
 	for _, f := range []vfs.File{c.source, c.file} {
 		if f != nil {
 			_ = f.Close() // only read from, or unfinished
 		}
 	}
 	if c.name != "" {
-		_ = e.opts.FS.Remove(c.name) // it only takes space until the next snapshot or start
+		abandon(o.Dir, c.name)
 	}
-	e.saved.nextBytes.Store(0)
-	took := (e.Clock.MonoNano() - c.startNano) / 1e6
+	c.s.Saved.nextBytes.Store(0)
+	took := (o.Clock.MonoNano() - c.startNano) / 1e6
 	switch {
-	case errors.Is(err, ErrSnapshotCancelled):
-		e.opts.Logf("Snapshot %d (%s) was cancelled after %d ms", id, c.cause, took)
+	case errors.Is(err, ErrCancelled):
+		o.Logf("Snapshot %d (%s) was cancelled after %d ms", id, c.cause, took)
 	case err != nil:
-		e.opts.Warnf("Snapshot %d (%s) failed after %d ms. Its checkpoint is kept, so only the file to copy is missing: %v", id, c.cause, took, err)
+		o.Warnf("Snapshot %d (%s) failed after %d ms. Its checkpoint is kept, so only the file to copy is missing: %v", id, c.cause, took, err)
 		err = conversionError{err}
 	default:
-		e.opts.Logf("Snapshot %d finished in %d ms: %d keys, %d bytes", id, took, c.info.Keys, c.info.SizeBytes)
+		o.Logf("Snapshot %d finished in %d ms: %d keys, %d bytes", id, took, c.info.Keys, c.info.SizeBytes)
 		c.announce()
 	}
-	e.snap.converted(c, err)
+	c.s.converted(c, err)
 }
 
 // announce reports what a finished file lacks, or offers it to older nodes.
 func (c *conversion) announce() {
 	if c.lost > 0 {
-		c.e.opts.Warnf("Snapshot %d lacks records that cannot be read: %d, such as that of key %.64q. It has their keys, which answer BADRECORD "+
+		c.o.Warnf("Snapshot %d lacks records that cannot be read: %d, such as that of key %.64q. It has their keys, which answer BADRECORD "+
 			"after a restore, so no operation runs twice. Keep your earlier backups, and run hapax-server check", c.from.ID, c.lost, c.firstLost)
-	} else if g := c.e.journal.Group(); g != nil {
+	} else if g := c.o.Journal.Group(); g != nil {
 		m := c.from.Entry.Meta
 		m.SizeBytes = c.info.SizeBytes
 		g.OfferCopy(m)

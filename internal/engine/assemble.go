@@ -1,0 +1,75 @@
+package engine
+
+import (
+	"cmp"
+
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/mover"
+	"github.com/hapaxkv/hapax/internal/engine/resultset"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
+	"github.com/hapaxkv/hapax/internal/engine/space"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/engine/transfer"
+	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
+)
+
+// newResults returns the result files of e. They may be used after assemble.
+func newResults(e *Engine) *resultset.Set {
+	o := &e.opts
+	return resultset.New(resultset.Options{FS: o.FS, Dir: o.Dir, OpenFiles: cmp.Or(o.Results.OpenFiles, results.MaxOpenFiles),
+		OfNode: o.Cluster != nil, Logf: o.Logf, Warnf: o.Warnf,
+		Budgeted: func(f vfs.File) vfs.File { return e.disk.ResultFile(f) },
+		Collect: func(paths ...string) error {
+			e.dir.Lock()
+			defer e.dir.Unlock()
+			_, err := e.dir.Collect(datadir.Files(paths...))
+			return err
+		}})
+}
+
+// assemble gives e its other parts, each after those that it needs. claimed is datadir.DirOptions.Claimed.
+func assemble(e *Engine, claimed bool) {
+	o := &e.opts
+	e.loading.Store(true)
+	e.journal = storelog.New(storelog.Options{Store: e.Store, Clock: e.Clock, Audit: o.Audit, Inline: o.Inline, Warnf: o.Warnf, Fatal: o.Fatal})
+	e.dir = datadir.NewDir(datadir.DirOptions{FS: o.FS, Path: o.Dir, Log: e.journal.Log, Results: e.results, Logf: o.Logf, Warnf: o.Warnf,
+		Claimed: claimed})
+	e.dir.Hold("keys refer to it", liveResults(e.Store))
+	e.dir.Hold("it has come from another node", datadir.HeldSnapshots(func(id uint64, _ string) bool {
+		g := e.journal.Group()
+		return id == e.fetched.ID && (g == nil || g.MayInstall(e.fetched))
+	}))
+
+	where := space.Options{FS: o.FS, SnapshotDir: e.snapshotDir(), Store: e.Store, Journal: e.journal, Results: e.results}
+	if o.Log {
+		where.LogDir = e.walDir()
+	}
+	e.disk = space.New(where)
+	e.mover = mover.New(mover.Options{Store: e.Store, Journal: e.journal, Results: e.results, Disk: e.disk,
+		Moves: o.Results.OnDisk && o.Log, MovesShort: o.Results.AfterBytes <= 0})
+	e.Snapshots = snapshotter.New(snapshotter.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results,
+		Disk: e.disk, Mover: e.mover, Rules: o.Rules, MoveAfterBytes: o.Results.AfterBytes, Loading: e.Loading, Inline: o.Inline,
+		Logf: o.Logf, Warnf: o.Warnf})
+
+	transfers := transfer.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Snapshots: e.Snapshots,
+		Damaged: e.Damaged, Stopped: e.isEnding, Inline: o.Inline, Warnf: o.Warnf}
+	if o.Cluster != nil {
+		transfers.OlderNodes = o.Cluster.OlderNodes
+	}
+	e.Sender = transfer.NewSender(transfers)
+	e.Snapshots.Peers = e.Sender
+}
+
+// liveResults returns the result files that keys refer to (I15).
+func liveResults(store *shard.Store) datadir.Held {
+	return datadir.Held{Dir: datadir.ResultDir, Names: func([]string) (names []string) {
+		for id := range store.LiveBytes() {
+			names = append(names, results.Name(id))
+		}
+		return names
+	}}
+}
+
+func (e *Engine) isEnding() bool { return e.stopping.Load() || e.Snapshots.Closed() }

@@ -1,0 +1,51 @@
+package snapshotter
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/shard"
+)
+
+func TestPlannerChoosesTheNextSnapshot(t *testing.T) {
+	onDisk := sizes{Placement: shard.Placement{OnDisk: 1, OnDiskBytes: 100}}
+	for name, test := range map[string]struct {
+		asked cause.Cause
+		now   situation
+		want  cause.Cause
+	}{
+		"nothing":                        {cause.None, situation{logBytes: 999}, cause.None},
+		"a long log":                     {cause.None, situation{logBytes: 1000}, cause.Growth},
+		"a full disk":                    {cause.None, situation{freesLog: true}, cause.Growth},
+		"a rule first":                   {cause.None, situation{changes: 1, logBytes: 1000}, cause.Rule},
+		"no rule during a conversion":    {cause.None, situation{changes: 1, logBytes: 1000, converting: true}, cause.Growth},
+		"a member during a conversion":   {cause.None, situation{memberWaits: true, converting: true}, cause.Member},
+		"but not one that needs a copy":  {cause.None, situation{memberWaits: true, olderNodes: true, converting: true}, cause.None},
+		"a request first":                {cause.Damage, situation{changes: 1, memberWaits: true}, cause.Damage},
+		"relief":                         {cause.Relief, situation{leads: true}, cause.Relief},
+		"no relief from a former leader": {cause.Relief, situation{}, cause.None},
+		"near maxmemory":                 {cause.None, situation{sizes: sizes{Placement: shard.Placement{MovableBytes: 100}, usedBytes: 1200}}, cause.Memory},
+		"dead files":                     {cause.None, situation{sizes: onDisk, resultBytes: 1000, resultValueBytes: 404}, cause.Expired},
+		"live files":                     {cause.None, situation{sizes: onDisk, resultBytes: 1000, resultValueBytes: 400}, cause.None},
+	} {
+		p := planner{moves: true,
+			rules: Rules{Save: []SaveRule{{1, 1}}, LogMinBytes: 1000, LogGrowthPercent: 100, MaxMemoryBytes: 1600}}
+		p.ask(test.asked)
+		test.now.nowMilli = 2000
+		require.Equal(t, test.want, p.next(&test.now), name)
+	}
+}
+
+func TestRequestNeedsASnapshotThatBeginsLaterAndSucceeds(t *testing.T) {
+	var p planner
+	running := p.begin(cause.Save, sizes{}, false)
+	p.ask(cause.Loaded)
+	p.ended(running, outcome{})
+	require.Equal(t, cause.Loaded, p.next(&situation{}))
+	p.ended(p.begin(cause.Save, sizes{}, false), outcome{cancelled: true})
+	require.Equal(t, cause.Loaded, p.next(&situation{}))
+	p.ended(p.begin(cause.Save, sizes{}, false), outcome{})
+	require.Equal(t, cause.None, p.next(&situation{}))
+}
