@@ -11,7 +11,7 @@ import (
 // person or a request meets, over the store, to the rules of the inbox. A row for a package comes before that for its folder.
 var allowedInApp = map[string][]string{
 	"console":         {"gateway", "gateway/*", "inboxops", "store", "inbox", "ops"},
-	"inboxops":        {"gateway/settings", "gateway/webhook", "inbox/intakelog", "store", "inbox", "ops"},
+	"inboxops":        {"gateway/*", "inbox/intakelog", "store", "inbox", "ops"},
 	"gateway":         {"gateway/*", "inbox/intakelog", "store", "inbox"},
 	"gateway/*":       {"gateway/*", "store", "inbox"},
 	"inbox/intakelog": {"store"},
