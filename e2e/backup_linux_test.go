@@ -3,6 +3,7 @@ package e2e
 import (
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -30,6 +31,23 @@ func TestBackupToAnUnmountedDisk(t *testing.T) {
 	}
 	mustRun(t, "backup", dir, tuesday, "--adopt")
 	mustRun(t, "backup", dir, filepath.Join(disk, "wednesday"))
+}
+
+func TestScriptOfAReleaseGetsAWarning(t *testing.T) {
+	t.Parallel()
+	dir, script := t.TempDir(), filepath.Join(t.TempDir(), "hapax-backup")
+	start(t, dir)
+	server, err := serverBinary()
+	if err == nil {
+		err = os.Symlink("/bin/sh", script)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := exec.Command(script, "-c", `"$0" backup "$1" "$2" --keep 2 || exit 1`, server, dir, t.TempDir()).CombinedOutput()
+	if wantText(t, "backup", string(out), "can delete good copies in the mirror"); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestRootLeavesBackupsToTheirOwner(t *testing.T) {

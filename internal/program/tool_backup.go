@@ -69,6 +69,8 @@ func (c *toolCall) backup(o *backupOptions) error {
 	}
 	o.SharesDisk, o.Pace = deviceOf(c.path) == deviceOf(o.dest), halfPace()
 	dest := backup.Directory{FS: vfs.KeepingOwners(), Path: filepath.ToSlash(o.dest), Progress: c.p.progress()}
+	var noteErr error
+	o.Published = func(made *backup.Created) { noteErr = noteBackup(c.path, made, disks, places[:1]) }
 	made, err := dest.Create(c.storeToBackUp(o.allowStale), o.Options)
 	if errors.Is(err, backup.ErrStale) {
 		return fmt.Errorf("%w. Back up another node, or add --allow-stale to take what this one has", err)
@@ -79,18 +81,22 @@ func (c *toolCall) backup(o *backupOptions) error {
 	var text strings.Builder
 	printBackup(&text, o, made)
 	fmt.Fprint(c.p.stdout, c.p.named(text.String()))
-	if made.Mirrored == nil {
-		places = places[:1]
+	if made.Mirrored != nil {
+		noteErr = noteBackup(c.path, made, disks, places)
 	}
-	for _, place := range places {
-		if mount := mountPointOf(place); mount != "/" {
-			disks[mount] = made.TimeMilli
-		}
+	if noteErr != nil {
+		fmt.Fprintf(c.p.stdout, "note: the metric hapax_backup_age_seconds will not show this backup, and the next one cannot notice an unmounted disk: %v\n", noteErr)
 	}
-	if err := noteBackup(c.path, made, disks); err != nil {
-		fmt.Fprintf(c.p.stdout, "note: the metric hapax_backup_age_seconds will not show this backup, and the next one cannot notice an unmounted disk: %v\n", err)
+	if o.Mirror == nil && calledByOldScript() {
+		fmt.Fprintln(c.p.stdout, "note: the script hapax-backup of an earlier release can delete good copies in the mirror. Install the new one, or use --mirror")
 	}
 	return err
+}
+
+// calledByOldScript works on Linux. Today's script is no parent, because it ends with exec.
+func calledByOldScript() bool {
+	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", os.Getppid()))
+	return string(name) == "hapax-backup\n"
 }
 
 // backupPlaces checks the paths, and sets o.Mirror. It returns DEST, and the mirror if that is a directory.
@@ -199,7 +205,12 @@ func isBackupDir(dir string) bool {
 }
 
 // noteBackup lets everybody read the notes, because the server and the next backup may run as other users.
-func noteBackup(dir string, made *backup.Created, disks backup.Disks) error {
+func noteBackup(dir string, made *backup.Created, disks backup.Disks, places []string) error {
+	for _, place := range places {
+		if mount := mountPointOf(place); mount != "/" {
+			disks[mount] = made.TimeMilli
+		}
+	}
 	if err := made.NoteIn(vfs.KeepingOwners(), dir, disks); err != nil {
 		return err
 	}

@@ -33,8 +33,8 @@ type rcloneError struct {
 const rcloneNoDirectory = 3 // exit code
 
 var (
-	rcloneTime = regexp.MustCompile(`^[\d/]+ [\d:.]+ `)
-	rcloneFull = regexp.MustCompile(`(?i)no space left|insufficient.?(storage|space)|storage.?(full|quota|cap)|disk quota`)
+	rclonePrefix = regexp.MustCompile(`^[\d/]+ [\d:.]+ (NOTICE: )?`)
+	rcloneFull   = regexp.MustCompile(`(?i)no space left|remaining disk space|insufficient.?(storage|space)|storage.?(full|quota|cap)|disk quota`)
 )
 
 func (e *rcloneError) Error() string { return fmt.Sprintf("rclone %s: %s", e.command, e.reason) }
@@ -55,7 +55,7 @@ func (r *rclone) run(names []string, command string, args ...string) ([]byte, er
 	out, err := cmd.Output()
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
 		lines := strings.Split(strings.TrimSpace(exit.Error()+"\n"+log.String()), "\n")
-		return out, &rcloneError{command, rcloneTime.ReplaceAllString(lines[len(lines)-1], ""), exit.ExitCode()}
+		return out, &rcloneError{command, rclonePrefix.ReplaceAllString(lines[len(lines)-1], ""), exit.ExitCode()}
 	}
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, errors.New("--mirror needs the program rclone, which is not in the PATH. Install it")

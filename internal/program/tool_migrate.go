@@ -16,7 +16,7 @@ import (
 // restoreRDB makes a data directory from an RDB file of Redis or Valkey.
 func (c *toolCall) restoreRDB(dir string, skipUnknown bool) error {
 	const firstSnapshot = 1
-	if err := tool.EmptyFor(vfs.OS(), dir, firstSnapshot); err != nil {
+	if err := tool.EmptyFor(vfs.KeepingOwners(), dir, firstSnapshot); err != nil {
 		return err
 	}
 	content, unmap, err := vfs.Map(c.path)
@@ -38,8 +38,8 @@ func (c *toolCall) restoreRDB(dir string, skipUnknown bool) error {
 		c.printLeftOut("Hapax does not have:", store.LeftOut)
 		return errors.New("nothing was written. To leave these out, add --skip-unknown")
 	}
-	info, err := tool.NewStore(vfs.OS(), dir, firstSnapshot, func(file string) (info snapshot.Info, err error) {
-		return info, vfs.Replace(vfs.OS(), file, func(f vfs.File) error {
+	info, err := tool.NewStore(vfs.KeepingOwners(), dir, firstSnapshot, func(file string) (info snapshot.Info, err error) {
+		return info, vfs.Replace(vfs.KeepingOwners(), file, func(f vfs.File) error {
 			info, err = store.Write(f, firstSnapshot, func(done, total int64) {
 				progress("writing "+path.Base(file), done, total)
 			})

@@ -23,6 +23,8 @@ type Options struct {
 
 	Adopt  bool   // go on if the newest generation is of another store, or has more records
 	Mirror Remote // or nil
+	// Published is called when the directory has the generation, before the mirror takes its time. It may be nil.
+	Published func(*Created)
 	// SharesDisk says that the backup directory is on the store's disk. A running server then keeps enough free space.
 	SharesDisk bool
 	// Pace is called between small steps if a server uses the store. It may sleep, or be nil.
@@ -73,8 +75,11 @@ func (d *Directory) Create(store *Store, o Options) (done *Created, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.notes = c.from.notes.after(c.Generation, o.Mirror == nil); o.Published != nil {
+		o.Published(&c.Created)
+	}
 	err = errors.Join(c.removeOld(), c.updateMirror())
-	c.notes = c.from.notes.after(c.Generation, o.Mirror == nil || c.Mirrored != nil)
+	c.notes = c.notes.after(c.Generation, c.Mirrored != nil)
 	return &c.Created, err
 }
 

@@ -239,6 +239,20 @@ func TestMirrorThatLosesAnUpload(t *testing.T) {
 	}
 }
 
+func TestNotesAreWrittenBeforeTheMirror(t *testing.T) {
+	t.Parallel()
+	s, r := mirrored(t)
+	s.clock.AdvanceMilli(60_000)
+	_, err := r.local.Create(s.store(), Options{Mirror: r, Published: func(made *Created) {
+		require.NoError(t, made.NoteIn(s.fs, dataDir, nil))
+		require.Less(t, ReadLast(s.fs, dataDir).TimeMilli, made.TimeMilli)
+	}})
+	require.NoError(t, err)
+	made, _ := s.backUp(r.local, Options{Mirror: r})
+	require.Zero(t, made.MadeByCopy, "a backup that is killed during its upload is no copy")
+	require.Equal(t, made.TimeMilli, ReadLast(s.fs, dataDir).TimeMilli)
+}
+
 // The other node begins and ends its backup while this one sends its files.
 func TestTwoBackupsWriteToOneMirror(t *testing.T) {
 	t.Parallel()
