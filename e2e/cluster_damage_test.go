@@ -45,7 +45,7 @@ func (n *clusterNode) flipResults() {
 	}
 }
 
-func (n *clusterNode) awaitMended() {
+func (n *clusterNode) awaitRepaired() {
 	n.c.t.Helper()
 	waitFor(n.c.t, func() bool { return strings.Contains(n.ask("GET", "op1"), "result-1") }, "the node does not get its record back")
 	if got := dial(n.c.t, n.server).info("result_files_damaged"); got != "0" {
@@ -74,8 +74,8 @@ func TestRunningNodesReplaceDamagedResults(t *testing.T) {
 		}
 		return strings.Contains(got, "result-0")
 	}, "no other node answers with the result")
-	old.awaitMended()
-	second.awaitMended()
+	old.awaitRepaired()
+	second.awaitRepaired()
 	second.kill()
 	second.launch()
 	waitFor(t, func() bool { return strings.Contains(second.ask("GET", "op2"), "result-2more") }, "the edit is lost")

@@ -6,6 +6,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/mover"
+	"github.com/hapaxkv/hapax/internal/engine/purge"
+	"github.com/hapaxkv/hapax/internal/engine/repair"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/engine/space"
@@ -37,10 +39,6 @@ func assemble(e *Engine, claimed bool) {
 	e.dir = datadir.NewDir(datadir.DirOptions{FS: o.FS, Path: o.Dir, Log: e.journal.Log, Results: e.results, Logf: o.Logf, Warnf: o.Warnf,
 		Claimed: claimed})
 	e.dir.Hold("keys refer to it", liveResults(e.Store))
-	e.dir.Hold("it has come from another node", datadir.HeldSnapshots(func(id uint64, _ string) bool {
-		g := e.journal.Group()
-		return id == e.fetched.ID && (g == nil || g.MayInstall(e.fetched))
-	}))
 
 	where := space.Options{FS: o.FS, SnapshotDir: e.snapshotDir(), Store: e.Store, Journal: e.journal, Results: e.results}
 	if o.Log {
@@ -54,12 +52,17 @@ func assemble(e *Engine, claimed bool) {
 		Logf: o.Logf, Warnf: o.Warnf})
 
 	transfers := transfer.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Snapshots: e.Snapshots,
-		Damaged: e.Damaged, Stopped: e.isEnding, Inline: o.Inline, Warnf: o.Warnf}
-	if o.Cluster != nil {
-		transfers.OlderNodes = o.Cluster.OlderNodes
+		Damaged: func() bool { return e.Repair.Damaged() }, Stopped: e.isEnding, Inline: o.Inline, Warnf: o.Warnf}
+	var peers transfer.Peers
+	if c := o.Cluster; c != nil {
+		transfers.OlderNodes, peers = c.OlderNodes, transfer.Peers{Copy: c.Copy, SoundNodes: c.SoundNodes}
 	}
-	e.Sender = transfer.NewSender(transfers)
-	e.Snapshots.Peers = e.Sender
+	e.Sender, e.receiver = transfer.NewSender(transfers), transfer.NewReceiver(transfers, e.disk, peers)
+	e.Repair = repair.New(repair.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Results: e.results, Disk: e.disk, Mover: e.mover,
+		Snapshots: e.Snapshots, Sender: e.Sender, Receiver: e.receiver, Warnf: o.Warnf})
+	e.Purge = purge.New(purge.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Disk: e.disk,
+		Mover: e.mover, Snapshots: e.Snapshots, Sender: e.Sender, Ended: e.notifyEnd, Logf: o.Logf, Warnf: o.Warnf})
+	e.Snapshots.Peers, e.receiver.Arriving = e.Sender, e.Purge.Invalidate
 }
 
 // liveResults returns the result files that keys refer to (I15).

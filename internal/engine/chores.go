@@ -20,27 +20,19 @@ func (e *Engine) do(c *chore, step func()) {
 	}
 }
 
-// Cron continues the purge and the check of result files, and starts a snapshot if one is due. The server calls it about
+// Cron continues the purge, and the check and repair of result files, and starts a snapshot if one is due. The server calls it about
 // every 100 ms.
 func (e *Engine) Cron(nowMilli int64) {
 	if e.Loading() || e.Err() != nil {
 		return
 	}
 	e.Snapshots.Saved.Yield(false)
-	withinMilli, checkMilli := e.purgeWithinMilli(), e.Snapshots.Rules().CheckEveryMilli
-	e.do(&e.purger.chore, func() { e.stepPurge(nowMilli, withinMilli) })
+	e.do(&e.purging, func() { e.Purge.Step(nowMilli) })
 	if e.Store.UsesDisk() {
-		e.do(&e.checking, func() { e.results.CheckSome(nowMilli, checkMilli) })
+		e.do(&e.checking, func() { e.results.CheckSome(nowMilli, e.Snapshots.Rules().CheckEveryMilli) })
+		e.do(&e.repairing, func() { e.Repair.Step(nowMilli) })
 	}
 	e.Snapshots.Cron(nowMilli)
-}
-
-// purgeWithinMilli is 0 for a store that writes no files by itself. A purge would replace the state that its user has saved.
-func (e *Engine) purgeWithinMilli() int64 {
-	if rules := e.Snapshots.Rules(); e.opts.Log || len(rules.Save) > 0 {
-		return rules.PurgeWithinMilli
-	}
-	return 0
 }
 
 // notifyEnd lets a waiting PURGE get its reply.

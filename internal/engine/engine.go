@@ -17,7 +17,7 @@
 //
 //	hapax.lock   locked while the store is open; the content is irrelevant
 //	MANIFEST     the files of the store, see docs/format/manifest.md
-//	PURGED       when removed data has last left the files, see purge.go
+//	PURGED       when removed data has last left the files, see package purge
 //	wal/         the segments, see docs/format/wal.md
 //	snapshot/    the snapshots, see docs/format/snapshot.md
 //	results/     completed records that are not in memory, see docs/format/results.md
@@ -34,7 +34,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/mover"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/engine/purge"
+	"github.com/hapaxkv/hapax/internal/engine/repair"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/engine/space"
@@ -90,13 +91,16 @@ type Engine struct {
 	Clock     *clock.Clock
 	Snapshots *snapshotter.Scheduler
 	Sender    *transfer.Sender
+	Purge     *purge.Purger
+	Repair    *repair.Repairer
 
-	opts    Options
-	dir     *datadir.Dir
-	journal *storelog.Journal
-	results *resultset.Set
-	disk    *space.Disk
-	mover   *mover.Mover
+	opts     Options
+	dir      *datadir.Dir
+	journal  *storelog.Journal
+	results  *resultset.Set
+	disk     *space.Disk
+	mover    *mover.Mover
+	receiver *transfer.Receiver
 
 	stopping     atomic.Bool // StopRecovery was called
 	loading      atomic.Bool
@@ -104,10 +108,7 @@ type Engine struct {
 	total        atomic.Int64
 	keepsResults bool // records stay on disk, although there is no log
 
-	fetched  replica.Meta // the snapshot that came from another node last. It may not be in the manifest yet. dir guards it
-	mends    mends
-	purger   purger
-	checking chore // of the result files
+	purging, checking, repairing chore
 }
 
 // Open locks Dir and returns an empty store. Recover loads the data, so that a server can

@@ -12,6 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/engine/transfer"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -51,13 +52,12 @@ type Cluster struct {
 // has returned.
 func (e *Engine) Group() *replica.Group { return e.journal.Group() }
 
-// refOf returns how the manifest names the snapshot m. Older releases must read the entry, so it says nothing about
-// result files.
-func refOf(m replica.Meta, position journal.LSN) datadir.SnapshotRef {
-	ref := datadir.SnapshotRef{ID: m.ID, LastLSN: m.LSN, SizeBytes: m.SizeBytes, Checkpoint: m.Checkpoint}
-	m.Checkpoint, m.ResultBytes = false, 0
-	ref.Entry = &datadir.Entry{m, position}
-	return ref
+// Shortage returns what this node asks the leader for. It returns false if it needs no snapshot, or if none would help.
+func (e *Engine) Shortage() (transfer.Shortage, bool) {
+	if lastEntry, lacks := e.Group().LacksSpace(); lacks {
+		return e.receiver.Shortage(lastEntry)
+	}
+	return e.Repair.Shortage()
 }
 
 // asNode does steps 1 to 7 of Recover for a node of a cluster. The records after the snapshot are
@@ -102,7 +102,7 @@ func (r *recovery) openNode() error {
 	}
 	g := replica.New(replica.Options{
 		ID: r.m.Identity.Node, FS: e.opts.FS, Dir: e.walDir(), Clock: e.Clock, Store: e.Store,
-		Host: nodeHost{e, r.m.Identity.Node}, Send: e.opts.Cluster.Send, TickNano: e.opts.Cluster.TickNano,
+		Host: nodeHost{e.receiver, e, r.m.Identity.Node}, Send: e.opts.Cluster.Send, TickNano: e.opts.Cluster.TickNano,
 		BacklogBytes: e.opts.Cluster.BacklogBytes, Inline: e.opts.Inline, Logf: e.opts.Warnf,
 		TermsFile: path.Join(e.opts.Dir, datadir.TermsName),
 	}, at.Meta, kept.Point)
@@ -199,13 +199,16 @@ func (r *recovery) found(id datadir.Identity, self replica.Member) error {
 
 // nodeHost is what the group needs of the engine.
 type nodeHost struct {
-	e    *Engine
-	node uint64
+	*transfer.Receiver // Fetch and Install
+	e                  *Engine
+	node               uint64
 }
 
 func (h nodeHost) StepDown()        { h.e.opts.Cluster.StepDown() }
 func (h nodeHost) Changed()         { h.e.opts.Cluster.Changed() }
 func (h nodeHost) OlderNodes() bool { return h.e.Sender.OlderNodes() }
+func (h nodeHost) Damaged() bool    { return h.e.Repair.Damaged() }
+func (h nodeHost) Repaired()        { h.e.Repair.Repaired() }
 func (h nodeHost) Fail(err error)   { h.e.journal.Fail(h.e.halt(h.node, err)) }
 
 func (h nodeHost) EndSnapshot() {
@@ -231,26 +234,4 @@ func (h nodeHost) Reload() (replica.Meta, error) {
 	}
 	e.Store.RaiseFence(r.info.Fence)
 	return r.loaded.Entry.Meta, nil
-}
-
-// Install makes a fetched snapshot the only one.
-func (h nodeHost) Install(m replica.Meta, position journal.LSN) error {
-	e := h.e
-	e.dir.Lock()
-	defer e.dir.Unlock()
-	log := e.journal.Log()
-	next := e.dir.Manifest()
-	next.FirstSegment = max(next.FirstSegment, log.SegmentFor(position))
-	next.ReachLSN, next.ReachT = log.Synced(), max(next.ReachT, m.LastT)
-	next.Snapshots = []datadir.SnapshotRef{refOf(m, position)}
-	if err := e.dir.Publish(next); err != nil {
-		return err
-	}
-	e.Snapshots.Saved.Last = snapshotter.LastSave{}
-	if e.fetched.ID == m.ID {
-		e.fetched = replica.Meta{} // the manifest keeps it from now on
-	}
-	e.dir.Collect(datadir.OldSegments)
-	e.dir.Collect(datadir.OldSnapshots) // they may be what fills the disk
-	return nil
 }

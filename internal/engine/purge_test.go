@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -27,7 +28,7 @@ func purgesDaily(o *Options) { o.Rules.PurgeWithinMilli = dayMilli }
 
 // tick does what a server does in the background, until no purge runs.
 func (w *world) tick() {
-	for steps := 0; w.err == nil && !w.fs.Halted() && (steps == 0 || w.eng.PurgeStatus().Running); steps++ {
+	for steps := 0; w.err == nil && !w.fs.Halted() && (steps == 0 || w.eng.Purge.Status().Running); steps++ {
 		require.Less(w.t, steps, 100_000, "the purge does not end")
 		tx := w.eng.Store.NewTx()
 		tx.Begin(w.eng.Clock.NowMilli(), 0)
@@ -49,7 +50,7 @@ func (w *world) passHours(n int) {
 func (w *world) purge() error {
 	w.requestPurge()
 	w.tick()
-	return w.eng.PurgeStatus().LastErr
+	return w.eng.Purge.Status().LastErr
 }
 
 func (w *world) requestPurge() {
@@ -114,7 +115,7 @@ func TestPurgeLeavesNoRemovedData(t *testing.T) {
 		require.NotEmpty(t, w.residue(), name)
 		require.NoError(t, w.purge(), name)
 		require.Empty(t, residue.Find(w.mem.Crash(1), "data", "secret"), name)
-		require.EqualValues(t, startMilli+1000, w.eng.PurgeStatus().UpToMilli, name)
+		require.EqualValues(t, startMilli+1000, w.eng.Purge.Status().UpToMilli, name)
 		require.EqualValues(t, 4, w.eng.Snapshots.Status().Started, "%s: it takes two snapshots", name)
 		w.reopened(change)
 	}
@@ -158,7 +159,7 @@ func TestAutomaticPurgeSparesAFreshBackup(t *testing.T) {
 			w.passHours(2)
 			require.Len(t, w.residue(), 1, "restarts: %v", restarts)
 			require.Contains(t, w.residue()[0], saved)
-			require.EqualValues(t, startMilli+17*hourMilli, w.eng.PurgeStatus().UpToMilli)
+			require.EqualValues(t, startMilli+17*hourMilli, w.eng.Purge.Status().UpToMilli)
 			w.passHours(21)
 			require.Empty(t, w.residue())
 		}
@@ -180,10 +181,10 @@ func TestPurgeSparesALaterSave(t *testing.T) {
 				w.eng.Snapshots.Step()
 			}
 			w.eng.Snapshots.Await()
-			ended = w.eng.PurgeStatus().Served > 0
+			ended = w.eng.Purge.Status().Served > 0
 			saved := w.save()
 			w.tick()
-			require.NoError(t, w.eng.PurgeStatus().LastErr)
+			require.NoError(t, w.eng.Purge.Status().LastErr)
 			require.Contains(t, w.copies(), saved, "after %d steps", steps)
 			require.Empty(t, w.residue())
 		}
@@ -255,7 +256,7 @@ func TestPurgeOnADiskThatTheServerFilled(t *testing.T) {
 					w.del(0, fmt.Sprint("r", i, "-0"))
 				}
 			}
-			w.eng.Snapshots.SetRules(snapshotter.Rules{}) // the purge must make room by itself
+			w.eng.Snapshots.SetRules(snapshotter.Rules{}) // the purge must free space by itself
 			require.NoError(t, w.purge(), w.log.text())
 			require.Empty(t, w.residue())
 			w.reopened(c.kind)
@@ -312,7 +313,7 @@ func TestPurgeSaysWhatStays(t *testing.T) {
 	require.NoError(t, w.mem.MkdirAll("data/repair-1"))
 	require.ErrorContains(t, w.purge(), "repair-1")
 	require.Empty(t, w.residue())
-	require.Zero(t, w.eng.PurgeStatus().UpToMilli)
+	require.Zero(t, w.eng.Purge.Status().UpToMilli)
 
 	w = withSecrets(t)
 	key := shard.MakeKey([]byte("r0"))
@@ -327,6 +328,7 @@ func TestPurgeSaysWhatStays(t *testing.T) {
 	w.fs.Full(true)
 	require.ErrorContains(t, w.purge(), "no space")
 	w.fs.Full(false)
+	w.clock.AdvanceMilli(60_000) // the pause after a failed snapshot
 	require.NoError(t, w.purge())
 	require.Empty(t, w.residue())
 }
@@ -378,4 +380,100 @@ func TestBackgroundCheckWaitsForADescriptor(t *testing.T) {
 	w.fs.Clear()
 	w.tick()
 	require.EqualValues(t, 1, w.eng.ResultStatus().DamagedFiles, "the file has kept its turn")
+}
+
+// withLargeSegments returns a store whose log has allocated segments of 4 and 16 MiB, and used little of them.
+func withLargeSegments(t *testing.T, kind func(o *Options)) *world {
+	w := stored(t, 0, kind).reopened(kind, purgesDaily, func(o *Options) { o.SegmentBytes = 16 << 20 })
+	for i, log := 0, w.eng.Log(); log.ReserveBytes() < 2<<20; log.Kick() {
+		i++
+		require.Less(t, i, 10)
+		w.put(0, "filler", strings.Repeat("-", 512<<10), 0)
+		w.commit()
+	}
+	w.del(0, "filler")
+	w.checkpoints(2)
+	w.tick()
+	return w
+}
+
+// paysWhile fails unless the log accepts new operations after each step of a purge, and after its end.
+func (w *world) paysWhile(begin func()) error {
+	begin()
+	for steps := 0; steps == 0 || w.eng.Purge.Status().Running; steps++ {
+		require.Less(w.t, steps, 100_000, "the purge does not end")
+		w.expire()
+		w.eng.Cron(w.eng.Clock.NowMilli())
+		w.eng.Snapshots.Step()
+		w.eng.Log().Kick()
+		require.NoError(w.t, w.eng.Log().MayGrow(1<<10), w.log.text())
+	}
+	return w.eng.Purge.Status().LastErr
+}
+
+// Other files have filled the disk. A purge either works, or says what it needs.
+func TestPurgeStopsNoPayments(t *testing.T) {
+	for name, kind := range map[string]func(o *Options){"results on disk": func(*Options) {}, "all in memory": noResultFiles} {
+		t.Run(name, func(t *testing.T) {
+			w := withLargeSegments(t, kind)
+			w.storeNoise("r", 30)
+			w.put(0, "k", completed("secret"), startMilli+30*dayMilli)
+			w.checkpoints(1)
+			w.del(0, "k")
+			w.commit()
+			for _, freeBytes := range []int64{0, 1 << 20} {
+				w.leaveFree(freeBytes)
+				require.ErrorContains(t, w.paysWhile(w.requestPurge), "no space", freeBytes)
+				require.NoError(t, w.eng.Snapshots.Status().LastErr, "with save rules, that would stop writes")
+			}
+			w.leaveFree(6 << 20)
+			require.NoError(t, w.paysWhile(func() { w.clock.AdvanceMilli(19 * hourMilli) }), w.log.text())
+			require.Empty(t, w.residue())
+			w.reopened(kind)
+		})
+	}
+}
+
+func TestPurgeReckonsWithCompressedSizes(t *testing.T) {
+	w := stored(t, 0)
+	for i := range 100 {
+		w.put(0, fmt.Sprint("r", i), completed(strings.Repeat("-", 32<<10)), startMilli+dayMilli)
+		w.commit()
+	}
+	w.put(0, "k", completed("secret"), startMilli+dayMilli)
+	w.checkpoints(3)
+	w.del(0, "k")
+	w.leaveFree(2 << 20)
+	require.NoError(t, w.paysWhile(w.requestPurge), w.log.text())
+	require.Empty(t, w.residue())
+}
+
+// The copies of all files would just fit, but then the log could not grow.
+func TestCopiesOfAPurgeLeaveSpaceForTheLog(t *testing.T) {
+	w := stored(t, 0).reopened(func(o *Options) { o.SegmentBytes = 512 << 10 })
+	for file := range 16 {
+		w.storeNoise(fmt.Sprint("r", file, "-"), 16)
+		w.checkpoints(1)
+		w.del(0, fmt.Sprint("r", file, "-0"))
+	}
+	w.checkpoints(2)
+	w.leaveFree(5 << 20)
+	w.fs.Inject(vfstest.Fault{Op: vfstest.OpRename, Path: datadir.ManifestName, Sticky: true, Before: func() {
+		require.GreaterOrEqual(t, w.eng.disk.Budget().Grant(budget.Write), int64(256<<10))
+	}})
+	require.NoError(t, w.paysWhile(w.requestPurge), w.log.text())
+}
+
+// The store has files from before its first start with purge-within.
+func TestRestartReportsNoPurgeThatHasNotRun(t *testing.T) {
+	w := withSecrets(t, purgesDaily)
+	w.tick()
+	w.passHours(1)
+	w = w.killed(purgesDaily)
+	w.clock.AdvanceMilli(2 * hourMilli)
+	require.NoError(t, w.open())
+	t.Cleanup(w.leave)
+	w.tick()
+	require.NotEmpty(t, w.residue())
+	require.Zero(t, w.eng.Purge.Status().UpToMilli)
 }

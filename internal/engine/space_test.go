@@ -31,7 +31,7 @@ func (w *world) storeNoise(prefix string, n int) {
 	}
 }
 
-// A running server keeps room for a restart. That is for the log, so the start must not fill it with result files.
+// A running server keeps space for a restart. That is for the log, so the start must not fill it with result files.
 func TestStartLeavesRoomForTheLog(t *testing.T) {
 	const segmentBytes = 1 << 20
 	w := stored(t, 0)
@@ -43,7 +43,7 @@ func TestStartLeavesRoomForTheLog(t *testing.T) {
 		next.leaveFree(restartBytes + moreBytes)
 		require.NoError(t, next.open(), moreBytes)
 		next.check("after a kill")
-		require.GreaterOrEqual(t, next.eng.journal.Log().ReserveBytes(), int64(segmentBytes/8), "room for deletes, with %d more bytes", moreBytes)
+		require.GreaterOrEqual(t, next.eng.journal.Log().ReserveBytes(), int64(segmentBytes/8), "space for deletes, with %d more bytes", moreBytes)
 		if moreBytes > 3<<20 {
 			require.EqualValues(t, 180, next.eng.ResultStatus().Records, "all records fit")
 		}
@@ -51,7 +51,7 @@ func TestStartLeavesRoomForTheLog(t *testing.T) {
 	}
 }
 
-// Most records are alive, and no part of the log can go. Only the dead files can make room.
+// Most records are alive, and no part of the log can go. Only the dead files can make space.
 func TestFullDiskRemovesDeadFiles(t *testing.T) {
 	const files, perFile = 8, 20
 	w := stored(t, 0)
@@ -69,7 +69,7 @@ func TestFullDiskRemovesDeadFiles(t *testing.T) {
 		w.commit()
 	}
 	deleteFile(0)
-	require.False(t, w.cron(expiredPauseMilli), "there is no hurry while the disk has room")
+	require.False(t, w.cron(expiredPauseMilli), "there is no hurry while the disk has space")
 
 	w.leaveFree(512 << 10)
 	require.Error(t, w.eng.journal.Log().MayGrow(16<<20))
@@ -91,15 +91,15 @@ func (w *world) fill() (n int) {
 			w.states, w.acked = w.states[len(w.states)-1:], 0
 			w.cron(memoryPauseMilli)
 		}
-		if !w.makesRoom() {
+		if !w.makesSpace() {
 			return n
 		}
 		w.storeNoise(fmt.Sprint("r", n, "-"), 1)
 	}
 }
 
-// makesRoom tells whether the log accepts a record, at once or after the checkpoints that are due.
-func (w *world) makesRoom() bool {
+// makesSpace tells whether the log accepts a record, at once or after the checkpoints that are due.
+func (w *world) makesSpace() bool {
 	for runs := 0; w.eng.journal.Log().MayGrow(32<<10) != nil; runs++ {
 		require.Less(w.t, runs, 10, "checkpoints do not end")
 		if !w.cron(memoryPauseMilli) {
@@ -109,7 +109,7 @@ func (w *world) makesRoom() bool {
 	return true
 }
 
-// The log must not take the room that a checkpoint needs. The newest records stay alive here, so it must write them.
+// The log must not take the space that a checkpoint needs. The newest records stay alive here, so it must write them.
 func TestDeletesFreeADiskThatTheServerFilled(t *testing.T) {
 	for name, deleted := range map[string]func(i, n int) bool{
 		"the older half":     func(i, n int) bool { return i < n/2 },
@@ -128,7 +128,7 @@ func TestDeletesFreeADiskThatTheServerFilled(t *testing.T) {
 				}
 			}
 			w.commit()
-			require.True(t, w.makesRoom(), w.log.text())
+			require.True(t, w.makesSpace(), w.log.text())
 			w.reopened()
 		})
 	}

@@ -35,7 +35,7 @@ const (
 	requestFound  = "found"  // may the asking node found a cluster? Yes, if the answer's Request is the same
 	requestJoin   = "join"   // take the node in the payload in. Only the leader does it
 	requestLead   = "lead"   // hand leadership over
-	requestRelief = "relief" // the asking node has no room, or a damaged file. The payload is an transfer.Shortage
+	requestRelief = "relief" // the asking node has no disk space, or a damaged file. The payload is a transfer.Shortage
 )
 
 var (
@@ -62,7 +62,7 @@ func (n *Node) hello() peers.Hello {
 	}
 	alarms := n.srv.Alarms()
 	h.Leader, h.DiskFull, h.AuditRefuses = g.Leader(), alarms.Has(alarm.DiskFull), alarms.Has(alarm.AuditBehind)
-	h.Unconfirmed, h.Damaged = !g.Leased(n.o.Clock.MonoNano()), n.eng.Damaged()
+	h.Unconfirmed, h.Damaged = !g.Leased(n.o.Clock.MonoNano()), n.eng.Repair.Damaged()
 	roster := g.Members()
 	h.Voters, h.FormerVoters, h.Empty = roster.Conf.GetVoters(), roster.Conf.GetVotersOutgoing(), len(roster.Members) == 0
 	for _, m := range roster.Members {

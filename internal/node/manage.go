@@ -141,7 +141,7 @@ func (n *Node) takeIn(payload []byte) error {
 	return g.Join(m, replaced)
 }
 
-// askForRelief tells the leader that this node has no room for entries, or a damaged file. See transfer.Shortage.
+// askForRelief tells the leader that this node has no disk space for entries, or a damaged file. See transfer.Shortage.
 func (n *Node) askForRelief() {
 	shortage, ok := n.eng.Shortage()
 	if !ok {

@@ -82,7 +82,7 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 		ex.Mark()
 	}
 	s.cron.expiring = ex.Expire(now)
-	if s.cron.expiring || s.eng.AwaitsExpiry() {
+	if s.cron.expiring || s.eng.Purge.AwaitsExpiry() {
 		return soonMilli
 	}
 	return ex.Tunables().TickMilli()

@@ -69,7 +69,7 @@ func (n *snapshots) Over(number int64) (over bool, err error) {
 }
 
 func (n *snapshots) Purged(request int64) (over bool, err error) {
-	st := n.eng.PurgeStatus()
+	st := n.eng.Purge.Status()
 	return st.Served >= request, st.LastErr
 }
 
@@ -82,7 +82,7 @@ func (n *snapshots) addStats(out *command.SnapshotStats) {
 	if !out.LastOK {
 		out.Failures = max(now.Ended-now.LastGood, 1)
 	}
-	purge := n.eng.PurgeStatus()
+	purge := n.eng.Purge.Status()
 	out.Purging, out.PurgeFailed, out.PurgedUpToMilli = purge.Running, purge.LastErr != nil, purge.UpToMilli
 	out.LastTookMilli = now.LastTookMilli
 	if now.Running {

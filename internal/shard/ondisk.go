@@ -163,6 +163,55 @@ func (s *Store) Adopt(a Adoption) {
 	}
 }
 
+// CopyRecord returns the record of a key if it has this deadline, or else nil. It may wait for the disk, but not under a
+// lock. The caller holds none.
+func (s *Store) CopyRecord(db int, key []byte, deadlineMilli int64) (value []byte, err error) {
+	var ref results.Ref
+	var source Source
+	s.atRecord(db, key, func(ks *keyspace, _ *Key, _ *cell, x *entry) {
+		if x.deadline() != deadlineMilli {
+			return
+		}
+		if on, onDisk := refInValue(x.flags, x.value); onDisk {
+			ref, source = on, ks.shard().source
+		} else {
+			value = bytes.Clone(x.value)
+		}
+	})
+	if source != nil {
+		return source.Read(ref, key)
+	}
+	return value, nil
+}
+
+// Restore is the reverse of Adopt. It puts value into memory if the key still has this reference, and value fits it (I15).
+func (s *Store) Restore(db int, key []byte, ref results.Ref, value []byte) {
+	if !ref.Fits(key, value) {
+		return
+	}
+	s.atRecord(db, key, func(ks *keyspace, k *Key, c *cell, x *entry) {
+		if has, onDisk := refInValue(x.flags, x.value); onDisk && has == ref {
+			_ = ks.replaceRecord(k, c, value) // without memory, the reference stays
+		}
+	})
+}
+
+// atRecord calls f under the shard's lock if the key has a record or a reference.
+func (s *Store) atRecord(db int, key []byte, f func(ks *keyspace, k *Key, c *cell, x *entry)) {
+	if db < 0 || db >= s.databases {
+		return
+	}
+	k := MakeKey(key)
+	sh := s.shardOf(k.Slot)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	var c cell
+	if ks := sh.dbs[db].ks.Load(); ks != nil && ks.lookup(&k, &c) && holdsRecord(c.e) {
+		x := ks.parse(c.e)
+		f(ks, &k, &c, &x)
+	}
+}
+
 func (s *Store) noteOnDisk() {
 	if !s.usesDisk.Load() {
 		s.usesDisk.Store(true)

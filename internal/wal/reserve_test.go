@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -456,4 +457,59 @@ func TestLargeRecordLeavesRoomForOtherFiles(t *testing.T) {
 	require.ErrorIs(t, l.MayGrow(2<<20), syscall.ENOSPC)
 	require.NoError(t, l.MayGrow(1<<20))
 	require.NoError(t, l.MayAppend(2<<20), "deletes may take this room")
+}
+
+// tightLog returns a log with a live segment of 4 MiB and a prepared one of 16 MiB, on a disk with freeBytes.
+func tightLog(t *testing.T, freeBytes int64) (*Log, *vfstest.Faulty, *vfstest.Mem) {
+	mem := vfstest.NewMem()
+	fsys := vfstest.NewFaulty(mem)
+	o := testOptions(fsys)
+	o.SegmentBytes, o.Inline = 16<<20, true
+	l, _, _ := mustOpen(t, o)
+	for range 2 {
+		l.Kick()
+		appendAndKick(l, 600<<10)
+	}
+	require.EqualValues(t, 2, l.LiveSegment())
+	mem.SizeBytes = 1 << 40
+	free, err := mem.FreeBytes(o.Dir)
+	require.NoError(t, err)
+	mem.SizeBytes -= free - freeBytes
+	return l, fsys, mem
+}
+
+func appendAndKick(l *Log, sizeBytes int) {
+	l.Lock()
+	l.Done(append(l.Next(1), make([]byte, sizeBytes)...))
+	l.Unlock()
+	l.Kick()
+}
+
+func TestEndSegmentStopsNoWrites(t *testing.T) {
+	t.Parallel()
+	l, fsys, mem := tightLog(t, 6<<20)
+	require.ErrorIs(t, l.EndSegment(2, 8<<20), syscall.ENOSPC, "the caller needs too much")
+	fsys.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: vfs.TempSuffix, Err: syscall.ENOSPC})
+	require.ErrorIs(t, l.EndSegment(2, 0), syscall.ENOSPC)
+	appendAndKick(l, 1)
+	require.EqualValues(t, 2, l.LiveSegment())
+	require.NoError(t, l.MayGrow(8<<20), "the large segment is still there")
+
+	require.NoError(t, l.EndSegment(2, 0))
+	appendAndKick(l, 1)
+	require.EqualValues(t, 3, l.LiveSegment())
+	require.NoError(t, l.MayGrow(1))
+	after, _, _ := mustOpen(t, testOptions(mem.Crash(1)))
+	require.Equal(t, l.Last(), after.Last())
+}
+
+// The unused part of the live segment is no reason to keep space for a restart, because the segment ends.
+func TestEndSegmentWhileWritesAreRefused(t *testing.T) {
+	t.Parallel()
+	l, _, _ := tightLog(t, 13<<20)
+	for l.LiveSegment() == 2 {
+		appendAndKick(l, 1<<20)
+	}
+	require.ErrorIs(t, l.MayGrow(1), syscall.ENOSPC)
+	require.NoError(t, l.EndSegment(3, 0))
 }

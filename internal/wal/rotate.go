@@ -55,20 +55,6 @@ func (l *Log) mustRotate(frameBytes int) bool {
 	return int64(frameBytes)-frameHeaderBytes <= l.prep.ahead
 }
 
-// EndSegment makes the log leave segment seq with one of its next frames, so that a snapshot can replace all of its records.
-// It returns an error if the disk has no room for the next segment. That needs less room than usual, see nextBytes.
-func (l *Log) EndSegment(seq uint64) error {
-	p := &l.prep
-	p.endsEarly.Store(seq)
-	l.prepareOne()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for p.making { // p.err is still that of the attempt before
-		p.idle.Wait()
-	}
-	return p.err
-}
-
 // rotate ends the live segment and continues in the next:
 //
 //  1. The next segment exists, and its name is durable.

@@ -56,15 +56,19 @@ func (l *Log) nextBytes(live *segmentHeader) (int64, error) {
 	if live.seq > 1 && live.seq-1 == l.prep.endsEarly.Load() {
 		growth = 1 // or the log of a quiet store would grow with each purge
 	}
-	d := measure(l.o.FS, l.o.Dir, liveBytes)
+	ends, restartBytes := live.seq == l.prep.endsEarly.Load(), liveBytes
+	if ends {
+		restartBytes = segmentHeaderBytes + l.room.used.Load() // it gets no more frames once the next one exists
+	}
+	d := measure(l.o.FS, l.o.Dir, restartBytes)
 	d.NeedBytes[budget.Checkpoint] = l.o.CheckpointBytes(0)
 	size := d.SegmentBytes(min(l.o.SegmentBytes, liveBytes*growth), liveBytes)
 	// The new segment gets records too, until the attempt to create the one after it has failed.
 	comingBytes := l.room.live.Load() + size
-	if live.seq == l.prep.endsEarly.Load() {
+	if ends {
 		comingBytes = 0 // it only takes the place of the live one, so that a purge works while writes are refused
 	}
-	return size, l.refusal(budget.Write, size, comingBytes, max(size, liveBytes))
+	return size, l.refusal(budget.Write, size, comingBytes, max(size, restartBytes))
 }
 
 // refusal returns an error if class may not take moreBytes for the prepared segment. The next checkpoint may then have

@@ -22,6 +22,7 @@ const (
 	ReadBack
 	Purge
 	Hurried
+	Repair
 
 	// Another node needs one.
 	Member
@@ -60,6 +61,7 @@ var causes = [...]struct {
 	ReadBack: {ForUpkeep, "a new result file cannot be read"},
 	Purge:    {ForUpkeep, "purge"},
 	Hurried:  {ForUpkeep, "result files can be compressed better"},
+	Repair:   {ForUpkeep, "a result file is damaged"},
 	Member:   {ForNode, "a new node needs it"},
 	Relief:   {ForNode, "a node with a full disk or a damaged file needs it"},
 	Damage:   {ForStart, "the newest one is damaged"},

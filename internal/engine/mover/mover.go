@@ -13,7 +13,6 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/engine/space"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
@@ -35,8 +34,10 @@ type Options struct {
 type Mover struct {
 	o Options
 
-	mu    sync.Mutex
-	stale map[uint32]bool
+	mu      sync.Mutex
+	stale   map[uint32]bool
+	damaged map[uint32]bool
+	lost    []Lost // by the last pass
 }
 
 // New touches no file.
@@ -73,12 +74,13 @@ func (m *Mover) filesToCopy(all bool, hurried map[uint32]bool) map[uint32]bool {
 	if o.Journal.Log() == nil || !o.Moves {
 		return nil
 	}
-	stale := map[uint32]bool{}
+	wanted := map[uint32]bool{}
 	if all {
-		maps.Copy(stale, hurried)
+		maps.Copy(wanted, hurried)
 		m.mu.Lock()
-		maps.Copy(stale, m.stale)
+		maps.Copy(wanted, m.stale)
+		maps.Copy(wanted, m.damaged)
 		m.mu.Unlock()
 	}
-	return o.Results.ToCopy(o.Store.LiveBytes(), stale, all, o.Disk.Budget().Grant(budget.Checkpoint)-o.Disk.CheckpointBytes())
+	return o.Results.ToCopy(o.Store.LiveBytes(), wanted, all, o.Disk.CopyLimits())
 }

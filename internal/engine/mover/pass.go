@@ -53,6 +53,8 @@ type Pass struct {
 	ended        []shard.Piece
 	secrets      [4]uint64
 	plannedBytes int64 // space.Disk.CheckpointBytes at the beginning
+	lost         []Lost
+	lostBytes    int64
 }
 
 // stagedEntry is an entry of the current piece that is not written yet.
@@ -151,6 +153,7 @@ func (p *Pass) move(o *op.Op, from results.Ref) (err error) {
 		}
 		if o.Value, err = p.cache.Read(from, o.Key); err != nil {
 			p.m.o.Results.Report(err)
+			p.noteLost(o, from)
 			p.writeRef(o, from) // the key must stay, and the file may be put back
 			return nil
 		}
@@ -191,6 +194,7 @@ func (p *Pass) Finish() error {
 	if err := p.files.Finish(); err != nil {
 		return err
 	}
+	p.m.setLost(p.lost)
 	known := p.m.o.Results.All()
 	maps.DeleteFunc(known, func(id uint32, _ results.Info) bool { return !p.used[id] })
 	if len(known) != len(p.used) {

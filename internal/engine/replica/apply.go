@@ -32,7 +32,7 @@ type task struct {
 	message  *pb.Message // committed entries to apply, with answers for the consensus
 	stepDown bool        // this node has stopped leading
 	reload   bool        // a snapshot of another node was installed
-	mend     *Meta       // a snapshot of another node was fetched because of damage
+	repair   *Meta       // a snapshot of another node was fetched because of damage
 	changed  bool        // the leader or the members are others
 }
 
@@ -87,8 +87,8 @@ func (a *applier) do(t *task) error {
 		}
 	case t.reload:
 		return a.reload()
-	case t.mend != nil:
-		return a.mend(*t.mend)
+	case t.repair != nil:
+		return a.repair(*t.repair)
 	case t.changed:
 		g.o.Host.Changed()
 	case t.message != nil:

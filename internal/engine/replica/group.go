@@ -63,10 +63,10 @@ type Host interface {
 	// begin with it, and reads the node's own log from position on.
 	Fetch(from uint64, m Meta) error
 	Install(m Meta, position journal.LSN) error
-	// Damaged tells whether the store has records that cannot be read, and Mended is called when they were
-	// replaced. EndSnapshot returns when this node takes no snapshot any more. See mend.go.
+	// Damaged tells whether the store has records that cannot be read, and Repaired is called when they were
+	// replaced. EndSnapshot returns when this node takes no snapshot any more. See repair.go.
 	Damaged() bool
-	Mended()
+	Repaired()
 	EndSnapshot()
 	// OlderNodes tells whether some member cannot fetch a checkpoint. It must not call the group.
 	OlderNodes() bool
@@ -107,7 +107,7 @@ type Group struct {
 
 	activeTicks map[uint64]int // by node, for how long it still counts as up
 
-	mendEnd journal.LSN // the last record in the snapshot that was offered last for mending
+	repairEnd journal.LSN // the last record in the snapshot that was offered last for repairing
 
 	// See checkpoint.go.
 	copied   *Meta // the newest snapshot that has a file with all values
@@ -127,17 +127,17 @@ type Group struct {
 	inTerm     atomic.Uint64 // the newest term that this node knows
 	leaseUntil atomic.Int64  // monotonic: no other node can lead before
 
-	fetching atomic.Bool // a snapshot is coming from another node
-	mending  atomic.Bool // see mend.go
-	applier  applier
-	pursuit  pursuit
-	room     room
-	terms    terms
-	hurry    hurry
-	answered answer
-	bell     chan struct{}
-	stop     chan struct{}
-	done     sync.WaitGroup
+	fetching  atomic.Bool // a snapshot is coming from another node
+	repairing atomic.Bool // see repair.go
+	applier   applier
+	pursuit   pursuit
+	space     diskSpace
+	terms     terms
+	hurry     hurry
+	answered  answer
+	bell      chan struct{}
+	stop      chan struct{}
+	done      sync.WaitGroup
 }
 
 // proposal is an entry that waits for the majority.
@@ -177,7 +177,7 @@ func New(o Options, m Meta, kept Point) *Group {
 	g.storage.own, g.storage.keepBytes, g.storage.offer = &g.own, o.BacklogBytes, g.offer
 	g.storage.begin(kept, m.Conf)
 	g.members.begin(m)
-	g.room.full, g.hurry.applied = map[uint64]bool{}, map[uint64]journal.LSN{}
+	g.space.full, g.hurry.applied = map[uint64]bool{}, map[uint64]journal.LSN{}
 	g.Journal = newJournal(g)
 	g.Journal.follow(m.LSN, m.LastT)
 	g.Journal.durable.Store(uint64(m.LSN))
@@ -261,7 +261,7 @@ func (g *Group) Tick() {
 	g.drive(func() {
 		g.ticks = min(g.ticks+1, electionTicks)
 		g.ageActive()
-		g.countRoom()
+		g.countSpace()
 		if !g.applier.reloading.Load() { // without its data this node must not become the leader
 			g.node.Tick()
 		}
@@ -288,7 +288,7 @@ func (g *Group) alone() bool {
 
 // Receive takes messages from other nodes.
 func (g *Group) Receive(messages []*pb.Message) {
-	if !g.agreesWith(messages) || !g.hasRoomFor(messages) {
+	if !g.agreesWith(messages) || !g.hasSpaceFor(messages) {
 		return
 	}
 	messages = g.withoutSnapshots(messages)
@@ -305,7 +305,7 @@ func (g *Group) Receive(messages []*pb.Message) {
 			g.followClock(m)
 			g.pursue(m)
 			g.noteActive(m)
-			g.takeRoom(m)
+			g.takeSpace(m)
 			g.takeKnown(m)
 			g.takeHurry(m)
 			_ = g.node.Step(m) // an error means that the message is of no use any more
@@ -357,7 +357,7 @@ func (g *Group) consult(first func()) (out []*pb.Message) {
 			out = g.ready(g.node.Ready(), out)
 		}
 	}
-	g.room.takenBytes.Store(0)
+	g.space.takenBytes.Store(0)
 	return out
 }
 
@@ -384,7 +384,7 @@ func (g *Group) send(messages []*pb.Message) {
 		return
 	}
 	for _, m := range messages {
-		g.tellRoom(m)
+		g.tellSpace(m)
 	}
 	g.o.Send(messages)
 }
@@ -430,7 +430,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 	for _, m := range rd.Messages {
 		switch {
 		case m.GetTo() == raft.LocalAppendThread:
-			g.room.unwrittenBytes.Add(entriesBytes(m))
+			g.space.unwrittenBytes.Add(entriesBytes(m))
 			g.writes.put(m)
 		case m.GetTo() == raft.LocalApplyThread:
 			g.apply(m)
@@ -540,7 +540,7 @@ func (g *Group) write() (answers bool) {
 			continue
 		}
 		err := g.store(messages)
-		g.room.unwrittenBytes.Add(-entriesBytes(messages...))
+		g.space.unwrittenBytes.Add(-entriesBytes(messages...))
 		if err != nil {
 			g.writing.Unlock()
 			g.o.Host.Fail(err)

@@ -154,7 +154,7 @@ func (j *Journal) take() (data []byte, last journal.LSN) {
 	last = j.Last()
 	data = slices.Clone(j.open.Entry(last + 1 - journal.LSN(n)))
 	j.open.Recycle()
-	j.g.room.takenBytes.Add(int64(len(data)))
+	j.g.space.takenBytes.Add(int64(len(data)))
 	return data, last
 }
 

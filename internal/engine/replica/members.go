@@ -192,7 +192,7 @@ type Peer struct {
 	Voter    bool
 	Active   bool        // it answered lately
 	Informed bool        // it knows who the members are now
-	KeepsUp  bool        // it has caught up, and has room for more
+	KeepsUp  bool        // it has caught up, and has disk space for more
 	Index    uint64      // the last entry that it has on disk
 	Synced   journal.LSN // it has the records of the store up to this one at least
 }
@@ -209,7 +209,7 @@ func (g *Group) Peers() []Peer {
 	g.node.WithProgress(func(id uint64, t raft.ProgressType, p tracker.Progress) {
 		out = append(out, Peer{
 			ID: id, Voter: t == raft.ProgressTypePeer, Active: g.isActive(id, p),
-			Informed: !joint && g.known[id] >= g.members.index(), KeepsUp: g.isLevel(id) && !g.room.full[id],
+			Informed: !joint && g.known[id] >= g.members.index(), KeepsUp: g.isLevel(id) && !g.space.full[id],
 			Index: p.Match, Synced: g.storage.upToEntry(p.Match),
 		})
 	})

@@ -204,29 +204,34 @@ func (g *Group) fetch(m *pb.Message) {
 	if again.id != meta.ID {
 		*again = refetch{id: meta.ID}
 	}
-	if g.o.Clock.MonoNano() < again.atNano || g.mending.Load() {
+	if g.o.Clock.MonoNano() < again.atNano || g.repairing.Load() {
 		return
 	}
 	if err == nil {
-		g.beginMend(meta)
+		g.beginRepair(meta)
 		err = g.o.Host.Fetch(m.GetFrom(), meta)
 	}
 	if err != nil {
-		g.mending.Store(false)
+		g.repairing.Store(false)
 		again.pauseTicks = min(max(2*again.pauseTicks, 1), maxRefetchTicks)
 		again.atNano = g.o.Clock.MonoNano() + again.pauseTicks*g.o.TickNano
 		g.o.Logf("The snapshot of node %x could not be fetched, it is tried again: %v", m.GetFrom(), err)
 		return
 	}
-	if g.mending.Load() {
-		g.applier.put(task{mend: &meta})
+	if g.repairing.Load() {
+		g.applier.put(task{repair: &meta})
 	}
 	g.drive(func() { _ = g.node.Step(m) }) // as in Receive
 }
 
+// Fetching tells whether this node is fetching a snapshot.
+func (g *Group) Fetching() bool { return g.fetching.Load() }
+
 // MayInstall tells whether a snapshot that was fetched can still become this node's data. The consensus ignores one that
 // ends with an entry that is applied already, for example if the leader has repeated its offer.
-func (g *Group) MayInstall(m Meta) bool { return g.mending.Load() || m.Index > g.applier.index.Load() }
+func (g *Group) MayInstall(m Meta) bool {
+	return g.repairing.Load() || m.Index > g.applier.index.Load()
+}
 
 // install makes a fetched snapshot the beginning of this node's data. g.writing is held.
 //

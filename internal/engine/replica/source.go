@@ -41,7 +41,7 @@ func (s source) BytesSince(lsn journal.LSN) int64 {
 }
 
 // SegmentFor knows two parts: the records that the newest snapshot has, and those after it. The end of a snapshot
-// that is to mend this node divides one of them again, so that the audit file saves its position after that too.
+// that is to repair this node divides one of them again, so that the audit file saves its position after that too.
 func (s source) SegmentFor(lsn journal.LSN) uint64 {
 	s.g.mu.Lock()
 	defer s.g.mu.Unlock()
@@ -49,7 +49,7 @@ func (s source) SegmentFor(lsn journal.LSN) uint64 {
 	if newest := s.g.offered; newest != nil && lsn <= newest.LSN {
 		part = 1
 	}
-	if end := s.g.mendEnd; end != 0 && lsn > end {
+	if end := s.g.repairEnd; end != 0 && lsn > end {
 		part++
 	}
 	return part

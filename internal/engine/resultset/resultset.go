@@ -55,8 +55,8 @@ func New(o Options) *Set {
 	return &Set{Dir: dir, o: o, known: map[uint32]results.Info{}, damaged: map[uint32]bool{}, hurried: map[uint32]int64{}}
 }
 
-// IsDamage tells whether a file counts as damaged after e. An error of the disk may pass, so a server alone, which
-// has the only copy, must hope for that.
+// IsDamage tells whether a file counts as damaged after e. An error of the disk may pass, so a standalone server,
+// which has the only copy, must hope for that.
 func (s *Set) IsDamage(e *results.Error) bool {
 	return e.Damaged || s.o.OfNode && errors.Is(e, syscall.EIO)
 }

@@ -103,7 +103,7 @@ func (r *run) keepsOldest(m *datadir.Manifest) bool {
 		return false
 	case r.o.Journal.AuditLacks(newest.LastLSN): // see storelog/audit.go
 		return true
-	case g.Mending(): // the leader's snapshot may end before the newest
+	case g.Repairing(): // the leader's snapshot may end before the newest
 		return true
 	case newest.ID == damagedID:
 		return true

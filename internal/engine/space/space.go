@@ -113,3 +113,35 @@ func (d *Disk) CheckpointReserveBytes(comingBytes int64) int64 {
 	_, valueBytes := d.o.Results.Totals()
 	return min(max(d.CheckpointBytes()-d.walkedBytes.Load(), 0)+comingBytes, valueBytes)
 }
+
+// CopyLimits returns what the next checkpoint may take for copies of result files, besides its own needs. Copies that
+// free little space must not stop writes, so they leave the log its reserve and another segment, unless it has stopped already.
+func (d *Disk) CopyLimits() resultset.Limits {
+	b := d.Budget()
+	limits := resultset.Limits{SparseBytes: b.Grant(budget.Checkpoint) - d.CheckpointBytes()}
+	if limits.OtherBytes = limits.SparseBytes; d.o.Journal.SpaceErr() == nil {
+		limits.OtherBytes = min(limits.SparseBytes, b.Grant(budget.Write)) - b.NeedBytes[budget.Write]/2
+	}
+	return limits
+}
+
+// UpkeepErr returns an error if a snapshot that could wait must not start, because it would fill the disk and fail. Both can
+// stop writes. removableBytes is the size of files that would give way to it.
+func (d *Disk) UpkeepErr(removableBytes int64) error {
+	if d.o.Journal.SpaceErr() != nil {
+		return nil // it may compress better than we know, and has nothing to spoil
+	}
+	b, needBytes := d.Budget(), d.o.Store.Memory().EntryBytes
+	if free, err := d.o.FS.FreeBytes(d.o.SnapshotDir); err == nil {
+		b.FreeBytes = free // without a log, the budget has not looked
+	}
+	if needBytes-removableBytes > b.GrantSnapshot(budget.Checkpoint) {
+		return vfs.NoSpace(d.o.SnapshotDir, b.KeptFrom(budget.Checkpoint)+needBytes, b.FreeBytes)
+	}
+	return nil
+}
+
+// WorkBytes returns what a checkpoint with copies of copyBytes needs, besides the reserve that the log leaves for it anyway.
+func (d *Disk) WorkBytes(copyBytes int64) int64 {
+	return max(d.CheckpointBytes()-d.CheckpointReserveBytes(0), 0) + copyBytes
+}

@@ -34,7 +34,7 @@ func (s *Sender) check(ref datadir.SnapshotRef) {
 	f, err := s.o.Dir.FS().OpenRead(name)
 	if err == nil {
 		defer f.Close() // only read from
-		files, err = Verify(f, name, ref, s.o.Stopped)
+		files, err = verify(f, name, ref, s.o.Stopped)
 	}
 	if err == nil && s.o.Results.FindDamage(files, s.o.Stopped) {
 		s.o.Snapshots.Ask(cause.Damage)
@@ -50,17 +50,17 @@ func (s *Sender) check(ref datadir.SnapshotRef) {
 	}
 }
 
-// Verify reads all of a snapshot without loading it, and returns the result files that it refers to.
-func Verify(f vfs.File, name string, ref datadir.SnapshotRef, stopped func() bool) ([]results.Info, error) {
-	reader, err := OpenSnapshot(f, name, ref)
+// verify reads all of a snapshot without loading it, and returns the result files that it refers to.
+func verify(f vfs.File, name string, ref datadir.SnapshotRef, stopped func() bool) ([]results.Info, error) {
+	reader, err := openSnapshot(f, name, ref)
 	if err != nil {
 		return nil, err
 	}
 	return reader.Files(), reader.Load(unread{}, snapshot.LoadOptions{Workers: 1, Stopped: stopped})
 }
 
-// OpenSnapshot returns an error unless f has the number and the kind of ref.
-func OpenSnapshot(f vfs.File, name string, ref datadir.SnapshotRef) (*snapshot.Reader, error) {
+// openSnapshot returns an error unless f has the number and the kind of ref.
+func openSnapshot(f vfs.File, name string, ref datadir.SnapshotRef) (*snapshot.Reader, error) {
 	reader, err := snapshot.Open(f, name)
 	if err != nil {
 		return nil, err

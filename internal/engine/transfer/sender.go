@@ -1,5 +1,5 @@
 // Package transfer moves snapshots between the nodes of a cluster. The leader's Sender offers its newest snapshot to nodes that
-// lack entries, and has a new one taken if they cannot use it.
+// lack entries, and has a new one taken if they cannot use it. Their Receiver fetches it, or single records that they have lost.
 //
 // What it promises: The files of a checkpoint stay while another node fetches them, unless the disk is full or a purge needs
 // them to go.
@@ -90,8 +90,11 @@ func (s *Sender) OfferOf(ref datadir.SnapshotRef) replica.Meta {
 }
 
 // Open opens a complete snapshot by its name, for a node that fetches it. The name of a result file follows that of
-// its checkpoint, after a slash.
+// its checkpoint, after a slash. It also answers requests for single records (records.go).
 func (s *Sender) Open(name string) (vfs.File, error) {
+	if request, found := strings.CutPrefix(name, recordsPrefix); found {
+		return s.openRecords(request)
+	}
 	file, result, isResult := strings.Cut(name, "/")
 	id, rest, ok := datadir.ParseSnapshotName(file)
 	ref := datadir.SnapshotRef{ID: id, Checkpoint: file != datadir.SnapshotName(id)}

@@ -12,6 +12,7 @@ package results
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"math"
 
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
@@ -83,6 +84,11 @@ const lostOffset = 0
 func (r Ref) Lost() Ref {
 	r.Offset = lostOffset
 	return r
+}
+
+// Fits tells whether value has the length, the checksum and the summary of the record of key. No value fits a lost reference.
+func (r Ref) Fits(key, value []byte) bool {
+	return r.Offset != lostOffset && len(value) == int(r.ValueBytes) && sumOf(value) == r.sum && Summarize(key, value, math.MaxInt64) == r.Summary
 }
 
 // Append encodes r.

@@ -58,7 +58,7 @@ var allowed = map[string][]string{
 	"tordb":      {"results", "functions", "lua", "tool", "rdb", "shard", "snapshot", "journal", "op", "idem"},
 	"space":      {"budget", "resultset", "storelog", "shard", "wal", "vfs"},
 	"mover":      {"budget", "resultset", "results", "space", "storelog", "shard", "keyhash", "snapshot", "journal", "op"},
-	"engine":     {"cause", "snapshotter", "transfer", "mover", "space", "datadir", "storelog", "cpus", "resultset", "budget", "results", "replica", "shard", "keyhash", "wal", "journal", "snapshot", "op", "slot", "vfs", "clock"},
+	"engine":     {"purge", "repair", "cause", "snapshotter", "transfer", "mover", "space", "datadir", "storelog", "cpus", "resultset", "budget", "results", "replica", "shard", "keyhash", "wal", "journal", "snapshot", "op", "slot", "vfs", "clock"},
 	"tool":       {"datadir", "results", "wal", "journal", "snapshot", "op", "idem", "claim", "vfs", "slot", "auditfile"},
 	"backup":     {"datadir", "budget", "tool", "results", "replica", "wal", "journal", "snapshot", "op", "vfs"},
 	"fromrdb":    {"functions", "rdb", "shard", "snapshot", "keyhash", "op", "vfs"},
@@ -93,7 +93,9 @@ var allowed = map[string][]string{
 
 	"cause":       {},
 	"snapshotter": {"cause", "mover", "space", "storelog", "resultset", "replica", "datadir", "results", "snapshot", "shard", "keyhash", "wal", "journal", "op", "budget", "cpus", "clock", "vfs"},
-	"transfer":    {"cause", "snapshotter", "space", "storelog", "resultset", "replica", "datadir", "results", "snapshot", "shard", "journal", "op", "budget", "clock", "vfs"},
+	"purge":       {"transfer", "snapshotter", "cause", "mover", "space", "storelog", "resultset", "datadir", "results", "snapshot", "shard", "wal", "clock", "vfs"},
+	"repair":      {"transfer", "snapshotter", "cause", "mover", "space", "storelog", "resultset", "replica", "shard", "budget", "clock"},
+	"transfer":    {"mover", "cause", "snapshotter", "space", "storelog", "resultset", "replica", "datadir", "results", "snapshot", "shard", "journal", "op", "budget", "clock", "vfs"},
 
 	"clustertest": anything,
 	"commandtest": anything,

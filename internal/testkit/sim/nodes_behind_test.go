@@ -13,18 +13,23 @@ import (
 	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
+// completeNoise completes operations with results of 32 KiB that compress only to half.
+func (n *node) completeNoise(prefix string, operations int) {
+	noise := make([]byte, 16<<10)
+	for i := range operations {
+		for j := range noise {
+			noise[j] = byte(n.c.rnd.Uint32())
+		}
+		require.Contains(n.c.t, n.say(fmt.Sprintf("IDEM %s%d BEGIN f me 100000000", prefix, i)), "acquired")
+		require.Equal(n.c.t, ":1\r\n", n.say(fmt.Sprintf("IDEM %s%d COMPLETE f me %s", prefix, i, hex.EncodeToString(noise))))
+	}
+}
+
 // behindOnATightDisk returns a cluster whose second node is cut off, and needs the leader's checkpoint. Its disk has space for a
 // restart, its own files, and half as much again.
 func behindOnATightDisk(t *testing.T) (c *cluster, leader, second, third *node) {
 	c, leader, second, third = withResults(t, false)
-	noise := make([]byte, 16<<10)
-	for i := range 40 {
-		for j := range noise {
-			noise[j] = byte(c.rnd.Uint32())
-		}
-		require.Contains(t, leader.say(fmt.Sprintf("IDEM b%d BEGIN f me 100000000", i)), "acquired")
-		require.Equal(t, ":1\r\n", leader.say(fmt.Sprintf("IDEM b%d COMPLETE f me %s", i, hex.EncodeToString(noise))))
-	}
+	leader.completeNoise("b", 40)
 	c.rounds(3, c.nodes...)
 	for range 3 {
 		second.checkpoint()
@@ -52,7 +57,7 @@ func TestNodeFarBehindNeedsNoSpaceForTwoStores(t *testing.T) {
 	clear(c.cut)
 	c.rounds(20, c.nodes...)
 	require.Equal(t, leader.eng.Last(), second.eng.Last())
-	require.False(t, second.eng.Damaged())
+	require.False(t, second.eng.Repair.Damaged())
 	c.allHold("a1", "result-a1")
 }
 
@@ -62,7 +67,7 @@ func TestFetchingNodeDoesNotAskForSpace(t *testing.T) {
 	arrivedBytes, asked := second.eng.ResultStatus().FileBytes, false
 	second.onFetch(func() {
 		second.mem.SizeBytes -= arrivedBytes
-		_, _ = second.eng.Shortage() // only its log line matters
+		second.eng.Repair.Step(second.eng.Clock.NowMilli()) // only its log line matters
 		second.mem.SizeBytes += arrivedBytes
 		asked = true
 	})

@@ -41,13 +41,14 @@ type cluster struct {
 	calm     bool  // all nodes have all data, so they may answer reads
 	events   []string
 
-	audited    bool // the nodes write audit files
-	onDisk     bool // every completed record moves to disk
-	olderNodes bool // nodes get snapshots with all values, as those of f33a9124 must
-	lostDisks  int
-	tunables   session.Tunables
-	records    map[journal.LSN]string   // all that any node has known to be committed. nil: they may differ
-	loses      func(m *pb.Message) bool // nil, or which messages never arrive
+	audited        bool // the nodes write audit files
+	onDisk         bool // every completed record moves to disk
+	olderNodes     bool // nodes get snapshots with all values, as those of f33a9124 must
+	sendsNoRecords bool // the leader is of release 58ec081f
+	lostDisks      int
+	tunables       session.Tunables
+	records        map[journal.LSN]string   // all that any node has known to be committed. nil: they may differ
+	loses          func(m *pb.Message) bool // nil, or which messages never arrive
 }
 
 // letter is a message on its way.
@@ -273,6 +274,9 @@ func (n *node) copy(from uint64, snapshot string, to func(int64, []byte) error) 
 	if sender == nil || sender.eng == nil || n.c.cut[[2]uint64{from, n.id}] {
 		return 0, fmt.Errorf("node %d does not answer", from)
 	}
+	if n.c.sendsNoRecords && strings.HasPrefix(snapshot, "records/") {
+		return 0, fmt.Errorf("%q is not the name of a snapshot", snapshot)
+	}
 	f, err := sender.eng.Sender.Open(snapshot)
 	if err != nil {
 		return 0, err
@@ -291,7 +295,7 @@ func (n *node) copy(from uint64, snapshot string, to func(int64, []byte) error) 
 
 func (c *cluster) soundNodes() (ids []uint64) {
 	for _, n := range c.nodes {
-		if n.eng != nil && !n.eng.Damaged() {
+		if n.eng != nil && !n.eng.Repair.Damaged() {
 			ids = append(ids, n.id)
 		}
 	}

@@ -107,7 +107,7 @@ func (c *memoryConn) finishSnapshots() error {
 	return nil
 }
 
-func (c *memoryConn) purges() bool { return c.eng.PurgeStatus().Served < c.eng.Store.PurgeRequests() }
+func (c *memoryConn) purges() bool { return c.eng.Purge.Status().Served < c.eng.Store.PurgeRequests() }
 
 func (c *memoryConn) Close() error {
 	c.s.Close()

@@ -1,7 +1,12 @@
 package sim
 
 import (
+	"bytes"
+	"fmt"
+	"math"
 	"path"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,7 +14,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // withResults returns a calm cluster in which each node has the results of a0 to a4 only in a result file.
@@ -25,10 +32,10 @@ func withResults(t *testing.T, audited bool) (c *cluster, leader, second, third 
 }
 
 // findDamage damages the result files of n, and lets it notice that.
-func (n *node) findDamage() {
+func (n *node) findDamage() { n.findDamageIn(n.resultFiles()) }
+
+func (n *node) findDamageIn(names []string) {
 	dir := path.Join(dataDir, results.DirName)
-	names, err := n.mem.List(dir)
-	require.NoError(n.c.t, err)
 	for _, name := range names {
 		f, err := n.mem.Open(path.Join(dir, name))
 		require.NoError(n.c.t, err)
@@ -61,7 +68,7 @@ func (n *node) onFetch(f func()) {
 }
 
 // Only the leader and the damaged node have the last writes. They must survive the loss of the leader.
-func TestMendAtEveryCrashPoint(t *testing.T) {
+func TestRepairAtEveryCrashPoint(t *testing.T) {
 	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {
 		c, leader, second, third := withResults(t, false)
 		second.findDamage()
@@ -88,7 +95,7 @@ func TestMendAtEveryCrashPoint(t *testing.T) {
 }
 
 // Fetching takes much longer than the time between two checkpoints.
-func TestEntriesStayWhileANodeMends(t *testing.T) {
+func TestEntriesStayWhileANodeRepairs(t *testing.T) {
 	c, leader, second, _ := withResults(t, false)
 	second.findDamage()
 	second.awaitOffer()
@@ -104,7 +111,7 @@ func TestEntriesStayWhileANodeMends(t *testing.T) {
 	c.allHave(3)
 }
 
-func TestLateSnapshotMendsNothing(t *testing.T) {
+func TestLateSnapshotRepairsNothing(t *testing.T) {
 	c, leader, second, _ := withResults(t, false)
 	second.findDamage()
 	second.awaitOffer()
@@ -116,12 +123,12 @@ func TestLateSnapshotMendsNothing(t *testing.T) {
 	}
 	leader.eng.Sender.Relieve(second.id, shortage)
 	c.flush()
-	require.True(t, second.eng.Damaged(), "it has released the entries after that snapshot")
+	require.True(t, second.eng.Repair.Damaged(), "it has released the entries after that snapshot")
 	second.powerCut()
 	c.allHave(3)
 }
 
-func TestLeaderDoesNotMend(t *testing.T) {
+func TestLeaderDoesNotRepair(t *testing.T) {
 	c, leader, second, _ := withResults(t, false)
 	second.findDamage()
 	second.awaitOffer()
@@ -131,7 +138,7 @@ func TestLeaderDoesNotMend(t *testing.T) {
 		require.Same(t, second, c.leader())
 	})
 	second.askForRelief()
-	require.True(t, second.eng.Damaged(), "clients are using its store")
+	require.True(t, second.eng.Repair.Damaged(), "clients are using its store")
 }
 
 func TestFormerLeaderTakesNoSnapshotForRelief(t *testing.T) {
@@ -146,7 +153,7 @@ func TestFormerLeaderTakesNoSnapshotForRelief(t *testing.T) {
 	require.Equal(t, started, leader.eng.Snapshots.Status().Started)
 }
 
-func TestMendWaitsForTheAudit(t *testing.T) {
+func TestRepairWaitsForTheAudit(t *testing.T) {
 	c, leader, second, _ := withResults(t, true)
 	c.rounds(20, c.nodes...)
 	for _, n := range c.nodes { // now the audit files need no older snapshot
@@ -159,7 +166,7 @@ func TestMendWaitsForTheAudit(t *testing.T) {
 	c.acquire(leader)
 	second.awaitOffer()
 	second.askForRelief()
-	require.True(t, second.eng.Damaged())
+	require.True(t, second.eng.Repair.Damaged())
 	second.fs.Clear()
 	c.rounds(60, c.nodes...)
 	second.askForRelief()
@@ -187,19 +194,19 @@ func TestNodesThatAreAllDamagedKeepTheirFiles(t *testing.T) {
 	c.allHold("a1", "UNREADABLE")
 }
 
-func TestBadDiskIsNotMendedForEver(t *testing.T) {
+func TestBadDiskIsNotRepairedForEver(t *testing.T) {
 	c, leader, second, _ := withResults(t, false)
 	for i := range 4 {
 		second.findDamage()
 		second.awaitOffer()
 		second.askForRelief()
-		require.Equal(t, i == 3, second.eng.Damaged())
+		require.Equal(t, i == 3, second.eng.Repair.Damaged())
 	}
 	leader.push(1)
 	c.allHave(1)
 }
 
-func TestMendLeavesRoomForTheLog(t *testing.T) {
+func TestRepairLeavesSpaceForTheLog(t *testing.T) {
 	c, _, second, _ := withResults(t, false)
 	second.findDamage()
 	second.mem.SizeBytes = second.eng.Log().Budget().NeedBytes[budget.Restart]
@@ -226,14 +233,14 @@ func TestNodeLoadsAgainWithoutAResultFile(t *testing.T) {
 	old.say("SET never committed")
 	c.rounds(60, old, second, third)
 	c.settle(newPromises())
-	require.True(t, old.eng.Damaged())
+	require.True(t, old.eng.Repair.Damaged())
 	old.awaitOffer()
 	old.askForRelief()
 	c.allHold("a1", "result-a1")
 }
 
 // The leader's checkpoint is older than the entries that the node still has, so the node's request starts a new one.
-func TestLeaderTakesASnapshotForANodeThatMends(t *testing.T) {
+func TestLeaderTakesASnapshotForANodeThatRepairs(t *testing.T) {
 	eachKindOfNode(t, func(t *testing.T, olderNodes bool) {
 		c, leader, second, _ := withResults(t, false)
 		c.olderNodes = olderNodes
@@ -244,7 +251,7 @@ func TestLeaderTakesASnapshotForANodeThatMends(t *testing.T) {
 		}
 		second.findDamage()
 		second.askForRelief()
-		require.True(t, second.eng.Damaged())
+		require.True(t, second.eng.Repair.Damaged())
 		c.rounds(1, c.nodes...)
 		for !leader.eng.Snapshots.Step() {
 		}
@@ -254,8 +261,8 @@ func TestLeaderTakesASnapshotForANodeThatMends(t *testing.T) {
 	})
 }
 
-// A node that mends lacks no entry, so only the pin keeps the leader's files.
-func TestFilesStayWhileANodeMends(t *testing.T) {
+// A node that repairs lacks no entry, so only the pin keeps the leader's files.
+func TestFilesStayWhileANodeRepairs(t *testing.T) {
 	c, leader, second, _ := withResults(t, false)
 	second.findDamage()
 	second.awaitOffer()
@@ -267,6 +274,115 @@ func TestFilesStayWhileANodeMends(t *testing.T) {
 		}
 	}})
 	second.askForRelief()
-	require.False(t, second.eng.Damaged())
+	require.False(t, second.eng.Repair.Damaged())
 	c.allHold("a1", "result-a1")
+}
+
+// oneFileOfMany returns a cluster whose second node has damage in the first of its result files. Its disk has space for
+// half of the store.
+func oneFileOfMany(t *testing.T) (c *cluster, leader, second *node) {
+	c, leader, second, _ = withResults(t, false)
+	leader.completeNoise("b", 40)
+	c.rounds(3, c.nodes...)
+	second.checkpoint()
+	second.checkpoint()
+	second.findDamageIn(second.resultFiles()[:1])
+	second.mem.SizeBytes = math.MaxInt64
+	second.mem.SizeBytes -= second.eng.Log().Budget().Grant(budget.Checkpoint) - second.eng.ResultStatus().FileBytes/2
+	return c, leader, second
+}
+
+// tryRepair runs the cluster until n has repaired itself, has given up or has stopped.
+func (n *node) tryRepair() {
+	for rounds, from := 0, len(n.c.events); n.eng != nil && !strings.Contains(fmt.Sprint(n.c.events[from:]), "its damaged result file"); rounds++ {
+		if rounds == 200 {
+			n.c.fail("the repair does not end")
+		}
+		n.askForRelief()
+		n.c.rounds(1, n.c.nodes...)
+		for n.eng != nil && !n.eng.Snapshots.Step() {
+		}
+		n.check()
+	}
+}
+
+func TestRepairNeedsNoSpaceForTwoStores(t *testing.T) {
+	c, leader, second := oneFileOfMany(t)
+	leader.say("DEL a2") // a record that the leader no longer has
+	damaged, good := second.resultFiles()[0], second.resultFiles()[1]
+	second.tryRepair()
+	require.Zero(t, second.eng.ResultStatus().DamagedFiles)
+	require.NotContains(t, second.resultFiles(), damaged)
+	require.Contains(t, second.resultFiles(), good)
+	require.NoError(t, second.eng.Log().SpaceErr())
+	second.powerCut()
+	c.allHold("a1", "result-a1")
+	c.allHold("a4", "result-a4")
+}
+
+func TestRepairByRecordsAtEveryCrashPoint(t *testing.T) {
+	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {
+		c, leader, second, _ := withResults(t, false)
+		leader.complete("b", 20)
+		c.rounds(3, c.nodes...)
+		second.checkpoint()
+		second.findDamageIn(second.resultFiles()[:1])
+		second.fs.HaltAfter(operations * testsize.Of(4, 1))
+		second.mayHalt = true
+		second.tryRepair()
+		halted := second.eng == nil || second.fs.Halted()
+		second.powerCut()
+		second.mayHalt = false
+		c.settle(newPromises())
+		c.calm = true
+		if strings.Contains(second.say("GET a1"), "UNREADABLE") {
+			require.True(t, halted)
+			second.tryRepair()
+		}
+		c.allHold("a1", "result-a1")
+		c.allHold("b1", "result-b1")
+		return halted
+	})
+}
+
+// The leader has lost the same records, or its release does not send single ones.
+func TestRepairByRecordsFails(t *testing.T) {
+	c, leader, second := oneFileOfMany(t)
+	leader.findDamage()
+	second.tryRepair()
+	require.Contains(t, fmt.Sprint(c.events), "the leader lacks some of its records")
+	c.calm = true
+	require.Contains(t, second.say("GET a1"), "UNREADABLE")
+
+	c, _, second = oneFileOfMany(t)
+	second.mem.SizeBytes, c.sendsNoRecords = 0, true
+	second.tryRepair()
+	require.Contains(t, fmt.Sprint(c.events), `"records" is not the name of a snapshot`)
+	second.awaitOffer()
+	second.askForRelief()
+	c.allHold("a1", "result-a1")
+}
+
+// This node is behind, and the key belongs to another operation by now.
+func TestRepairTakesNoOtherRecord(t *testing.T) {
+	_, leader, second, _ := withResults(t, false)
+	key := shard.MakeKey([]byte("a1"))
+	ref, _ := second.eng.Store.RefOf(0, &key, 0)
+	deadlineMilli, err := strconv.ParseInt(strings.Trim(leader.say("PEXPIRETIME a1"), ":\r\n"), 10, 64)
+	require.NoError(t, err)
+	value, err := leader.eng.Store.CopyRecord(0, key.Bytes, deadlineMilli)
+	require.NoError(t, err)
+	later, _ := leader.eng.Store.CopyRecord(0, key.Bytes, deadlineMilli+1)
+	require.Nil(t, later)
+	restores := func(ref results.Ref, value []byte) bool {
+		second.eng.Store.Restore(0, key.Bytes, ref, value)
+		_, onDisk := second.eng.Store.RefOf(0, &key, 0)
+		return !onDisk
+	}
+	moved := ref
+	moved.File++
+	require.False(t, restores(ref, bytes.Replace(value, []byte("result-a1"), []byte("result-a2"), 1)))
+	require.False(t, restores(moved, value))
+	require.False(t, ref.Lost().Fits(key.Bytes, value), "the log has changed such a record")
+	require.True(t, restores(ref, value))
 }

@@ -15,21 +15,21 @@ import (
 //
 //  1. A node whose log cannot grow says so in its answers. It goes on storing entries, also in its reserve.
 //  2. If the logs of too few nodes can grow, the leader refuses writes as if its own disk were full. So a
-//     majority keeps room for results and deletes.
-//  3. A node that has no room for an entry ignores all messages until it has. The others see it as down. If it
+//     majority keeps space for results and deletes.
+//  3. A node that has no space for an entry ignores all messages until it has. The others see it as down. If it
 //     went on answering, a leader that needs it would keep its lease, and let all clients wait.
 //  4. No delete reaches such a node. But it takes a snapshot, which replaces its files, if the leader has a small one.
 
-// promisesBytes is the room that entries leave for some votes, which cannot be refused.
+// promisesBytes is the space that entries leave for some votes, which cannot be refused.
 const promisesBytes = 1 << 10
 
 var errOthersFull = &journal.SpaceError{Err: errors.New("the disks of other nodes have no space left, and too few nodes can store more")}
 
-// room is what a group knows about the disks.
-type room struct {
+// diskSpace is what a group knows about the disks.
+type diskSpace struct {
 	takenBytes     atomic.Int64 // of entries that have left the journal, until unwrittenBytes counts them
 	unwrittenBytes atomic.Int64 // of entries that wait for a write
-	lacksBytes     atomic.Int64 // without this much room the node takes no part. 0: it does
+	lacksBytes     atomic.Int64 // without this much space the node takes no part. 0: it does
 
 	full       map[uint64]bool // by node, as it said last. Group.mu guards it
 	othersFull atomic.Bool     // see step 2
@@ -45,7 +45,7 @@ func (j *Journal) MayGrow(sizeBytes int64) error {
 }
 
 // OthersFull tells whether this node leads, and refuses writes because of the disks of other nodes.
-func (g *Group) OthersFull() bool { return g.room.othersFull.Load() && g.Leads() }
+func (g *Group) OthersFull() bool { return g.space.othersFull.Load() && g.Leads() }
 
 // MayAppend is wal.Log.MayAppend for the shared log.
 func (j *Journal) MayAppend(sizeBytes int64) error {
@@ -55,23 +55,23 @@ func (j *Journal) MayAppend(sizeBytes int64) error {
 // SpaceErr returns why the node's own log cannot grow, or nil.
 func (j *Journal) SpaceErr() error { return j.g.own.SpaceErr() }
 
-// comingBytes is the room for all that has not reached the node's own log yet. The places are read in the order in
+// comingBytes is the space for all that has not reached the node's own log yet. The places are read in the order in
 // which records pass them, so none is missed.
 func (j *Journal) comingBytes() int64 {
 	j.mu.Lock()
 	openBytes := int64(j.open.Bytes())
 	j.mu.Unlock()
-	return openBytes + j.g.room.takenBytes.Load() + j.g.room.unwrittenBytes.Load() + promisesBytes
+	return openBytes + j.g.space.takenBytes.Load() + j.g.space.unwrittenBytes.Load() + promisesBytes
 }
 
-func carriesRoom(m *pb.Message) bool {
+func carriesSpace(m *pb.Message) bool {
 	return m.GetType() == pb.MsgAppResp || m.GetType() == pb.MsgHeartbeatResp
 }
 
-// tellRoom adds to an answer whether the log of this node cannot grow.
-func (g *Group) tellRoom(m *pb.Message) {
+// tellSpace adds to an answer whether the log of this node cannot grow.
+func (g *Group) tellSpace(m *pb.Message) {
 	switch {
-	case !carriesRoom(m):
+	case !carriesSpace(m):
 	case g.own.SpaceErr() != nil:
 		attach(m, 1)
 	default:
@@ -79,37 +79,37 @@ func (g *Group) tellRoom(m *pb.Message) {
 	}
 }
 
-// takeRoom takes that number out again. g.mu is held.
-func (g *Group) takeRoom(m *pb.Message) {
-	if !carriesRoom(m) {
+// takeSpace takes that number out again. g.mu is held.
+func (g *Group) takeSpace(m *pb.Message) {
+	if !carriesSpace(m) {
 		return
 	}
-	if n, _ := detach(m); g.room.full[m.GetFrom()] != (n == 1) {
-		g.room.full[m.GetFrom()] = n == 1
-		g.countRoom()
+	if n, _ := detach(m); g.space.full[m.GetFrom()] != (n == 1) {
+		g.space.full[m.GetFrom()] = n == 1
+		g.countSpace()
 	}
 }
 
-// countRoom decides step 2. Nodes that are only down do not make it a matter of disks. g.mu is held.
-func (g *Group) countRoom() {
+// countSpace decides step 2. Nodes that are only down do not make it a matter of disks. g.mu is held.
+func (g *Group) countSpace() {
 	voters, full, able := 0, 0, 0
 	g.node.WithProgress(func(id uint64, t raft.ProgressType, p tracker.Progress) {
 		if t != raft.ProgressTypePeer {
 			return
 		}
-		if voters++; g.room.full[id] {
+		if voters++; g.space.full[id] {
 			full++
 		} else if g.isActive(id, p) {
 			able++
 		}
 	})
-	g.room.othersFull.Store(full > 0 && able <= voters/2)
+	g.space.othersFull.Store(full > 0 && able <= voters/2)
 }
 
-// LacksRoom tells whether this node takes no part because of its disk, and returns its last entry.
-func (g *Group) LacksRoom() (lastEntry uint64, lacks bool) {
+// LacksSpace tells whether this node takes no part because of its disk, and returns its last entry.
+func (g *Group) LacksSpace() (lastEntry uint64, lacks bool) {
 	lastEntry, _ = g.storage.LastIndex() // it cannot fail
-	return lastEntry, g.room.lacksBytes.Load() > 0
+	return lastEntry, g.space.lacksBytes.Load() > 0
 }
 
 // SendSnapshot does step 4 on the leader, if its snapshot ends after entry index and has at most maxBytes. The library
@@ -129,10 +129,10 @@ func (g *Group) SendSnapshot(to, index uint64, maxBytes int64) bool {
 	return m != nil
 }
 
-// hasRoomFor reports whether the disk can take the entries in messages, and those that it could not take before.
+// hasSpaceFor reports whether the disk can take the entries in messages, and those that it could not take before.
 // If not, it still begins to fetch a snapshot that they offer.
-func (g *Group) hasRoomFor(messages []*pb.Message) bool {
-	lacked := g.room.lacksBytes.Load()
+func (g *Group) hasSpaceFor(messages []*pb.Message) bool {
+	lacked := g.space.lacksBytes.Load()
 	need := max(entriesBytes(messages...), lacked)
 	if need == 0 {
 		return true
@@ -142,10 +142,10 @@ func (g *Group) hasRoomFor(messages []*pb.Message) bool {
 		err = g.Journal.MayAppend(need)
 	}
 	switch {
-	case err != nil && g.room.lacksBytes.CompareAndSwap(0, need):
+	case err != nil && g.space.lacksBytes.CompareAndSwap(0, need):
 		g.o.Logf("This node takes no part in the cluster until it has free disk space: %v. "+
 			"If you cannot free disk space, delete keys on the leader. If this node then stays out, start it with an empty directory", err)
-	case err == nil && lacked > 0 && g.room.lacksBytes.CompareAndSwap(lacked, 0):
+	case err == nil && lacked > 0 && g.space.lacksBytes.CompareAndSwap(lacked, 0):
 		g.o.Logf("This node has disk space again, and takes part in the cluster")
 	}
 	if err != nil && g.own.MayAppend(promisesBytes/4) == nil { // install writes a promise
