@@ -45,11 +45,15 @@ func Identify(fsys vfs.FS, dir string) (Kind, error) {
 	if isBackup(fsys, dir) {
 		return Backup, fmt.Errorf("%s is a backup directory, not a data directory. Nothing was changed. To use its data, %s", dir, restoreAdvice(dir))
 	}
-	if what, do := findStray(fsys, dir); what != "" {
-		return Stray, fmt.Errorf("%s has no store, but %s. On an empty store, operations would run again. Nothing was changed. "+
-			"To use its data, %s. To begin a new store, name another directory", dir, what, do)
+	what, do := describePart(fsys, dir)
+	if what == "" {
+		what, do = findStray(fsys, dir, func(string) bool { return false })
 	}
-	return Empty, nil
+	if what == "" {
+		return Empty, nil
+	}
+	return Stray, fmt.Errorf("%s has no store, but %s. On an empty store, operations would run again. Nothing was changed. "+
+		"To use its data, %s. To begin a new store, name another directory", dir, what, do)
 }
 
 func restoreAdvice(from string) string {
@@ -152,23 +156,35 @@ func head(fsys vfs.FS, file string) string {
 	return string(b[:n])
 }
 
-// findStray looks for a file with data of Hapax in a directory whose store has no data. what is "" if there is none. It
-// goes by the content too, because users of Redis call a snapshot dump.rdb.
-func findStray(fsys vfs.FS, dir string) (what, do string) {
+// findStray looks for a file with data of Hapax that is not one of a store's own. what is "" if there is none. It goes by
+// the content too, because users of Redis call a snapshot dump.rdb.
+func findStray(fsys vfs.FS, dir string, isOwn func(name string) bool) (what, do string) {
 	for _, below := range []string{"", SnapshotDir} {
-		names, _ := fsys.List(path.Join(dir, below))  // what cannot be listed has nothing to show
-		for _, name := range slices.Backward(names) { // a name with a date or a number is the newest first
-			if what, do = describeStray(fsys, dir, path.Join(below, name)); what == "" {
+		names, _ := fsys.List(path.Join(dir, below)) // what cannot be listed has nothing to show
+		// Of names with a date or a number, the last is the newest.
+		for _, name := range slices.Backward(names) {
+			if name = path.Join(below, name); isOwn(name) {
 				continue
 			}
-			if slices.Contains([]string{WALDir, SnapshotDir, ResultDir, GenerationsDir, BackupFilesDir}, path.Base(dir)) {
-				if parent := path.Dir(path.Clean(dir)); isBackup(fsys, parent) {
-					return "it is a part of the backup directory " + parent, restoreAdvice(parent)
-				} else if found, _ := HasStore(fsys, parent); found {
-					return "it is a part of the data directory " + parent, "name that directory"
-				}
+			if what, do = describeStray(fsys, dir, name); what != "" {
+				return what, do
 			}
-			return what, do
+		}
+	}
+	return "", ""
+}
+
+// describePart recognizes a subdirectory of a store or of a backup directory, even an empty one. Otherwise what is "".
+func describePart(fsys vfs.FS, dir string) (what, do string) {
+	parent := path.Dir(path.Clean(dir))
+	switch path.Base(dir) {
+	case GenerationsDir, BackupFilesDir:
+		if isBackup(fsys, parent) {
+			return "it is a part of the backup directory " + parent, restoreAdvice(parent)
+		}
+	case WALDir, SnapshotDir, ResultDir:
+		if m, _ := ReadManifest(fsys, parent); m != nil {
+			return "it is a part of the data directory " + parent, "name that directory"
 		}
 	}
 	return "", ""
@@ -181,8 +197,6 @@ func describeStray(fsys vfs.FS, dir, name string) (what, do string) {
 	switch {
 	case numbered && rest == vfs.TempSuffix:
 		return name + " is left from a restore that has not finished", "run hapax-server restore again"
-	case numbered && rest == "" && path.Dir(name) == SnapshotDir: // the manifest accounts for it
-		return "", ""
 	case packedSnapshot.MatchString(name):
 		return name + " is a packed snapshot", "unpack it to FILE, " + restoreAdvice("FILE")
 	case strings.HasSuffix(name, CheckpointSuffix), strings.HasPrefix(begins, segmentHead), strings.HasPrefix(begins, resultHead):
@@ -203,7 +217,11 @@ func Overlooked(fsys vfs.FS, dir string) string {
 		return "it is also a backup directory. To use its data, move " + GenerationsDir + " and " + BackupFilesDir +
 			" to a new directory BACKUP, " + restoreAdvice("BACKUP")
 	}
-	if what, do := findStray(fsys, dir); what != "" {
+	isOwn := func(name string) bool { // also damaged and unfinished ones
+		_, _, numbered := ParseSnapshotName(path.Base(name))
+		return numbered && path.Dir(name) == SnapshotDir
+	}
+	if what, do := findStray(fsys, dir, isOwn); what != "" {
 		return what + ". To use its data, " + do
 	}
 	names, _ := fsys.List(dir) // this is only a hint

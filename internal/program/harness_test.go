@@ -97,18 +97,25 @@ func nothingSaved(args []string) []string {
 // await returns when the log contains text. It fails if the program ends first.
 func (r *running) await(text string) {
 	r.t.Helper()
+	if !r.prints(text) {
+		r.t.Fatalf("ended with %d before it printed %q:\n%s%s", r.stop(), text, r.stdout, r.stderr)
+	}
+}
+
+// prints waits until the log contains text. It returns false if the program ends first.
+func (r *running) prints(text string) bool {
 	for {
 		r.stdout.mu.Lock()
 		found, change := strings.Contains(r.stdout.text.String(), text), r.stdout.change
 		r.stdout.mu.Unlock()
 		if found {
-			return
+			return true
 		}
 		select {
 		case <-change:
 		case code := <-r.exit:
 			r.exit <- code
-			r.t.Fatalf("ended with %d before it printed %q:\n%s%s", code, text, r.stdout, r.stderr)
+			return false
 		}
 	}
 }

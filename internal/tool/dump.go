@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -69,10 +70,11 @@ func Dump(t *Target, source Source, f *Filter, show func(*Item) error) error {
 		return errors.New("there is no snapshot yet")
 	case source == SourceSnapshot:
 		return t.dumpSnapshot(refs[0].File(), f, show)
-	case source == SourceLog && len(refs) > 0:
-		return t.dumpLog(refs[len(refs)-1].LastLSN, f, show)
 	case len(refs) == 0:
 		return t.dumpLog(0, f, show)
+	case source == SourceLog:
+		bases := slices.DeleteFunc(t.version.Bases(), func(ref *datadir.SnapshotRef) bool { return ref == nil })
+		return t.dumpLog(bases[len(bases)-1].LastLSN, f, show)
 	}
 	return t.dumpStore(f, show)
 }

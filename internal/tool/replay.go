@@ -30,9 +30,6 @@ func Replay(t *Target, sink func(*snapshot.Info) snapshot.Sink, undo func(), app
 	if t, err = t.surveyed(); err != nil {
 		return r, t.advised(err)
 	}
-	if t.version.Halted != nil {
-		t.warn("this node refuses to start, and its data may differ from that of its cluster: %v", t.version.Halted)
-	}
 	r.InUse, r.Node = t.inUse(), t.version.OfNode
 	base, err := t.load(sink, undo)
 	if err != nil {

@@ -61,6 +61,9 @@ func (f *forecast) loads() string {
 // load is Version.Load for a tool that reads the snapshot once. It passes each candidate to the result of sink, and calls
 // undo if that one cannot be used.
 func (t *Target) load(sink func(*snapshot.Info) snapshot.Sink, undo func()) (datadir.Base, error) {
+	if t.version.Halted != nil {
+		t.warn("this node refuses to start, and its data may differ from that of its cluster: %v", t.version.Halted)
+	}
 	base, err := t.version.Load(datadir.Loader{
 		Read: func(s *datadir.Snapshot) error {
 			return s.Load(sink(new(s.Info())), snapshot.LoadOptions{Progress: t.progress(path.Base(s.Path))})

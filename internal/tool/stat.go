@@ -107,17 +107,18 @@ func newSnapshotStat(file string, read reading, nowMilli int64) SnapshotStat {
 	return SnapshotStat{File: file, Info: read.info, AgeMilli: max(nowMilli-read.info.LastT, 0)}
 }
 
-// statLog reads the log from the oldest intact snapshot on.
+// statLog reads the log from the oldest intact snapshot on that it continues.
 func (t *Target) statLog(r *StatReport) error {
-	var first, newest journal.LSN
-	for _, s := range r.Snapshots {
-		if s.Error == "" {
-			first, newest = s.Info.LastLSN, max(newest, s.Info.LastLSN)
+	var first journal.LSN
+	var oldest *datadir.SnapshotRef
+	for i, ref := range t.version.Bases() {
+		if ref != nil && r.Snapshots[i].Error == "" {
+			oldest, first = ref, ref.LastLSN
 		}
 	}
 	counts := map[op.Code]*CodeStat{}
 	log := LogReport{BaseLSN: first}
-	part := t.version.LogAfter(first)
+	part := t.version.LogFrom(oldest)
 	report, err := t.eachRecord(part, func(at *wal.Found, o *op.Op) error {
 		c := counts[o.Code]
 		if c == nil {
@@ -134,7 +135,7 @@ func (t *Target) statLog(r *StatReport) error {
 		return nil
 	})
 	if err == nil {
-		log.LastLSN = max(report.LastLSN, newest) // the log may not exist yet
+		log.LastLSN = max(report.LastLSN, first) // the log may not exist yet
 	}
 	log.Segments, log.Frames, log.LastT, log.TornTail = report.Segments, report.Frames, report.LastT, report.CutBytes
 	log.Node = newNodeReport(r.Manifest, part)
