@@ -24,7 +24,7 @@ const (
 	Store
 	// Backup is a directory that hapax-server backup has written.
 	Backup
-	// Stray has no store, but a file with data of Hapax that no start loads, such as a snapshot of another name.
+	// Stray has no store, or an empty one, but a file with data of Hapax that no start loads, such as a snapshot of another name.
 	Stray
 )
 

@@ -215,15 +215,21 @@ func ResultFilesOf(fsys vfs.FS, dir string, ref SnapshotRef) ([]results.Info, er
 	if !ref.Checkpoint {
 		return nil, nil
 	}
+	_, files, err := readEnds(fsys, dir, ref)
+	return files, err
+}
+
+// readEnds reads header, index and footer of a snapshot.
+func readEnds(fsys vfs.FS, dir string, ref SnapshotRef) (info snapshot.Info, files []results.Info, err error) {
 	name := path.Join(dir, ref.File())
 	f, err := fsys.OpenRead(name)
 	if err != nil {
-		return nil, err
+		return info, nil, err
 	}
 	defer f.Close() // only read from
 	reader, err := snapshot.Open(f, name)
 	if err != nil {
-		return nil, err
+		return info, nil, err
 	}
-	return reader.Files(), nil
+	return reader.Info(), reader.Files(), nil
 }

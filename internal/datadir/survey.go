@@ -44,13 +44,37 @@ func Survey(fsys vfs.FS, dir string) (v *Version, err error) {
 	if v.Manifest, err = ReadManifest(fsys, dir); v.Manifest != nil {
 		if v.OfNode = v.Manifest.OfNode(); v.OfNode {
 			v.Halted = v.readHalted()
+			return v, nil
 		}
-		return v, nil
+		return v, v.refuseCopiedSnapshot()
 	}
 	if v.OfNode = v.hasNodeLog(); err != nil {
 		return v, err
 	}
 	return v, v.withoutManifest()
+}
+
+// refuseCopiedSnapshot is for a user who restores as with Redis: start the new server, stop it, and copy a snapshot into
+// place. A start would remove that file and go on empty. No crash leaves this state, because the log is synced before a
+// snapshot gets its name (I5).
+func (v *Version) refuseCopiedSnapshot() error {
+	if m := v.Manifest; m.LogID == 0 || m.ReachLSN > 0 || len(m.Snapshots) > 0 && m.Snapshots[0].LastLSN > 0 {
+		return nil
+	}
+	all, _ := ListSnapshots(v.FS, v.Dir) // whoever needs one gets this error
+	for _, ref := range all {
+		if info, _, err := readEnds(v.FS, v.Dir, ref); err != nil || info.LastLSN == 0 {
+			continue
+		}
+		if _, err := v.LogFrom(nil).Replay(func(*wal.Found) error { return fs.ErrExist }, nil); err != nil {
+			return nil // the log has a record, or damage that its reader reports
+		}
+		v.Kind = Stray
+		return fmt.Errorf("the store in %s is empty, but %s is a snapshot of another store, which a start does not load. "+
+			"On an empty store, operations would run again. Nothing was changed. To use its data, %s. Otherwise move the file away",
+			v.Dir, ref.File(), restoreAdvice(path.Join(v.Dir, ref.File())))
+	}
+	return nil
 }
 
 // withoutManifest accepts only a log that is the whole store. It is from an early release, or from a first start that was

@@ -70,7 +70,7 @@ func (r *recovery) load(s *datadir.Snapshot) (err error) {
 	for _, lost := range s.Lost {
 		e.results.Report(lost)
 	}
-	in := e.newIntake(s.Info())
+	in := newIntake(e, s.Info())
 	if err = r.fill(s.Reader, in); errors.As(err, new(intakeError)) {
 		in.fail(err)
 		e.Store.Reset()

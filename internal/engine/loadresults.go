@@ -40,7 +40,7 @@ type intake struct {
 type intakeError struct{ error }
 
 // newIntake returns the intake for a snapshot. It compresses quickly, unless the disk is tight.
-func (e *Engine) newIntake(info snapshot.Info) *intake {
+func newIntake(e *Engine, info snapshot.Info) *intake {
 	in := &intake{e: e, tMilli: info.LastT, codec: results.Quick}
 	if e.disk.Budget().Grant(budget.Checkpoint) < info.SizeBytes {
 		in.codec = results.Small

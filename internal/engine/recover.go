@@ -155,7 +155,7 @@ func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 	e := r.e
 	p := newReplayer(e.Store, loadWorkers(&e.opts), e.stopping.Load)
 	defer p.end()
-	p.intake = e.newIntake(r.info)
+	p.intake = newIntake(e, r.info)
 	defer func() { p.intake.end(err) }()
 	options := r.logOptions(r.loaded)
 	options.Applied = p.waitApplied

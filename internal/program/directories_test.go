@@ -100,6 +100,16 @@ var directories = []struct {
 		d.copyAll("backup", "files", "files")
 		d.copyAll("backup", "generations", "generations")
 	}},
+	{name: "snapshot copied into an empty store", refusal: "is a snapshot of another store", change: func(d dataDir) {
+		d.start("log").stop()
+		placed(snapshot2)(d)
+	}},
+	{name: "snapshot copied over that of an empty store", refusal: "is a snapshot of another store", change: func(d dataDir) {
+		r := d.start("log")
+		require.Equal(d.t, "+OK", r.dial().do("SAVE"))
+		r.stop()
+		placed(snapshot1)(d)
+	}},
 	{name: "snapshot beside an empty store", loads: "log", warning: "monday.hsnap is a snapshot", change: func(d dataDir) {
 		d.start("log").stop()
 		placed("monday.hsnap")(d)
@@ -134,7 +144,7 @@ func TestStartAndToolsAgree(t *testing.T) {
 			got := d.compare(row.from)
 			require.Equal(t, want, got.loads, got.log)
 			require.Contains(t, got.log, row.refusal+row.warning)
-			require.Equal(t, row.warning != "", strings.Contains(got.log, "is empty, but"), got.log)
+			require.Equal(t, row.warning != "", strings.Contains(got.log, "Warning: the store in"), got.log)
 			if row.from != "" && row.refusal == "" {
 				require.Equal(t, exampleKeys, got.keys)
 				require.Equal(t, exampleKeys, got.exportedKeys)
@@ -233,7 +243,8 @@ func (d dataDir) compare(kind string) (o outcome) {
 		}
 		return o
 	}
-	for _, name := range []string{"dump", "export", "restore"} {
+	require.Equal(t, strings.Contains(said["check"], "cannot be read"), failed["dump"], "%s%s", said["check"], said["dump"]) // it needs every value
+	for _, name := range []string{"export", "restore"} {
 		require.False(t, failed[name], "%s: %s\nbackup: %s", name, said[name], said["backup"])
 	}
 	require.Equal(t, strings.Contains(said["check"], "does not need this part"), failed["stat"], "%s%s", said["check"], said["stat"])

@@ -70,14 +70,19 @@ func TestExportedFileAppearsWhole(t *testing.T) {
 	requireFiles(t, dir, 1)
 }
 
-func TestExportRefusesDamage(t *testing.T) {
+func TestExportOfDamage(t *testing.T) {
 	t.Parallel()
 	dir, out := filled(t), t.TempDir()
 	file := filepath.Join(out, "dump.rdb")
 	flip(t, snapshots(t, dir)[0], 200)
-	requireRefused(t, ".hsnap", dir, file)
+	code, stdout, stderr := run(t, nil, "export", dir, file)
+	require.Zero(t, code, stderr)
+	require.Contains(t, stdout, "as of record 4. Keys: 2")
+	require.Regexp(t, `^warning: snapshot/snap-\w+\.hsnap cannot be used .* read from the whole log`, stderr)
+	require.NoError(t, os.Remove(file))
+	requireRefused(t, ".hsnap", snapshots(t, dir)[0], file)
 	require.NoError(t, os.Remove(filepath.Join(dir, "MANIFEST")))
-	requireRefused(t, "the manifest is missing", dir, file)
+	requireRefused(t, "MANIFEST: the file is missing", dir, file)
 	requireFiles(t, out, 0)
 }
 

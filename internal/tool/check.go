@@ -288,7 +288,7 @@ func (t *Target) manifestProblem(r *CheckReport, err error) {
 	if errors.Is(err, datadir.ErrUnfinishedRestore) {
 		p.What, p.Do = datadir.ErrUnfinishedRestore.Error(), "run hapax-server restore again"
 	}
-	if errors.Is(err, datadir.ErrUnfinishedAside) {
+	if errors.Is(err, datadir.ErrUnfinishedAside) || t.version.Kind == datadir.Stray {
 		p.File, p.Do = "", "" // the error says it
 	}
 	if refused := (*datadir.ManifestError)(nil); errors.As(err, &refused) {
