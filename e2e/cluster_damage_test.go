@@ -80,3 +80,19 @@ func TestRunningNodesReplaceDamagedResults(t *testing.T) {
 	second.launch()
 	waitFor(t, func() bool { return strings.Contains(second.ask("GET", "op2"), "result-2more") }, "the edit is lost")
 }
+
+// Most of the follower's records are in another file, so it needs no snapshot.
+func TestNodeFetchesOnlyTheRecordsThatItHasLost(t *testing.T) {
+	t.Parallel()
+	cl := clusterWithResults(t)
+	n := cl.leader().next()
+	n.flipResults()
+	cl.ask("IDEM", "large", "BEGIN", "digest", "owner", "3600000")
+	cl.ask("IDEM", "large", "COMPLETE", "digest", "owner", strings.Repeat("x", 1000))
+	c := dial(t, n.server)
+	waitFor(t, func() bool { n.ask("BGREWRITEAOF"); return c.info("results_on_disk") == "4" }, "the record does not move to disk")
+	waitFor(t, func() bool { return strings.Contains(n.ask("GET", "op1"), "result-1") }, "the node does not get its record back")
+	n.awaitLog("This node has replaced its damaged result files")
+	n.awaitLog("started (a result file is damaged)")
+	n.awaitRepaired()
+}

@@ -32,7 +32,7 @@ func (w *world) storeNoise(prefix string, n int) {
 }
 
 // A running server keeps space for a restart. That is for the log, so the start must not fill it with result files.
-func TestStartLeavesRoomForTheLog(t *testing.T) {
+func TestStartLeavesSpaceForTheLog(t *testing.T) {
 	const segmentBytes = 1 << 20
 	w := stored(t, 0)
 	w = w.reopened(func(o *Options) { o.SegmentBytes = segmentBytes })
@@ -153,7 +153,7 @@ func TestRetryComesAsSoonAsACheckpointFits(t *testing.T) {
 }
 
 // Each attempt fills the disk for a moment, and the log then refuses writes until a checkpoint has run.
-func TestCheckpointDoesNotHurryASnapshotWithoutRoom(t *testing.T) {
+func TestCheckpointDoesNotHurryASnapshotWithoutSpace(t *testing.T) {
 	w := stored(t, 0)
 	w.storeNoise("r", 200)
 	w.checkpoints(3)
