@@ -52,7 +52,7 @@ var removers = map[string]string{
 	"internal/datadir Manifest.Write": "only its own temporary file, as vfs.Replace does",
 }
 
-// checkRemovers looks for the name, not for a call, so it also finds a function that is used as a value.
+// checkRemovers looks only at calls, because fields have these names too.
 func checkRemovers(t *tree) []finding {
 	var out []finding
 	for _, s := range t.production() {
@@ -64,7 +64,11 @@ func checkRemovers(t *tree) []finding {
 				continue
 			}
 			ast.Inspect(decl, func(n ast.Node) bool {
-				if sel, ok := n.(*ast.SelectorExpr); ok && slices.Contains(removals, sel.Sel.Name) {
+				call, ok := n.(*ast.CallExpr)
+				if !ok {
+					return true
+				}
+				if sel, ok := call.Fun.(*ast.SelectorExpr); ok && slices.Contains(removals, sel.Sel.Name) {
 					out = append(out, find(s.at(sel.Pos()), "%s: only datadir.Dir.Collect removes files of the store", sel.Sel.Name))
 				}
 				return true
@@ -86,7 +90,7 @@ func TestStorageBroken(t *testing.T) {
 	provesBroken(t, checkRemovers, []broken{
 		{"a second remover", map[string]string{
 			"internal/datadir/a.go":      "package datadir\nfunc (d *Dir) Collect() { d.fs.Remove(\"x\") }\nfunc (d *Dir) tidy() { d.fs.Remove(\"x\") }\n",
-			"internal/engine/purge/a.go": "package purge\nvar remove = wal.RemoveCuts\nfunc (d *Dir) Collect() { d.log.RemoveBefore(1) }\n",
+			"internal/engine/purge/a.go": "package purge\nvar err, id = wal.RemoveCuts(fs, dir), change.Remove\nfunc (d *Dir) Collect() { d.log.RemoveBefore(1) }\n",
 			"internal/tool/a.go":         "package tool\nfunc f() { fs.Remove(\"x\") }\n",
 		}, []string{"internal/datadir/a.go:3: Remove", "internal/engine/purge/a.go:2: RemoveCuts", "internal/engine/purge/a.go:3: RemoveBefore"}},
 	})
