@@ -1,4 +1,4 @@
-// Package engine opens, recovers, snapshots and closes the durable store. A store is one
+// Package engine opens, recovers and closes the durable store, and connects its parts (assemble.go). A store is one
 // keyspace, one log with its snapshots, one clock, and one directory that only one
 // process may use.
 //
