@@ -11,6 +11,8 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -180,7 +182,7 @@ func TestSnapshotOfACollectionThatChanges(t *testing.T) {
 				viewed += elementBlocks(t, w.mem, ref)
 				alone := vfstest.NewMem()
 				require.NoError(t, alone.MkdirAll("data/snapshot"))
-				copyFile(t, w.mem, "data/snapshot/"+SnapshotName(ref.ID), alone, "data/snapshot/"+SnapshotName(1))
+				copyFile(t, w.mem, "data/snapshot/"+datadir.SnapshotName(ref.ID), alone, "data/snapshot/"+datadir.SnapshotName(1))
 				restored := restoreAlone(t, alone, ref, w.opts)
 				require.NoError(t, restored.Store.Check())
 				want, known := states[ref.LastLSN]
@@ -194,8 +196,8 @@ func TestSnapshotOfACollectionThatChanges(t *testing.T) {
 	}
 }
 
-func elementBlocks(t *testing.T, fs vfs.FS, ref SnapshotRef) int {
-	f, err := fs.Open("data/snapshot/" + SnapshotName(ref.ID))
+func elementBlocks(t *testing.T, fs vfs.FS, ref datadir.SnapshotRef) int {
+	f, err := fs.Open("data/snapshot/" + datadir.SnapshotName(ref.ID))
 	require.NoError(t, err)
 	r, err := snapshot.Open(f, "snapshot")
 	require.NoError(t, err)
@@ -209,14 +211,14 @@ func TestCancelledSnapshotEndsItsViews(t *testing.T) {
 		w := newWorld(t, 1, func(o *Options) { o.SegmentBytes = 1 << 20 })
 		require.NoError(t, w.open())
 		w.changeSet(replace)
-		_, err := w.eng.StartSnapshot(CauseSave)
+		_, err := w.eng.Snapshots.Start(cause.Save)
 		require.NoError(t, err)
 		for range at {
-			over = w.eng.StepSnapshot()
+			over = w.eng.Snapshots.Step()
 			w.changeSet(add)
 		}
-		w.eng.CancelSnapshot()
-		for !w.eng.StepSnapshot() {
+		w.eng.Snapshots.Cancel()
+		for !w.eng.Snapshots.Step() {
 		}
 		require.NoError(t, w.eng.Store.Check())
 		w.eng.Store.Reset()
@@ -282,7 +284,7 @@ func TestTakenCollectionsAreLimited(t *testing.T) {
 			}
 		})
 		require.NoError(t, w.err)
-		require.ErrorIs(t, w.eng.SnapshotStatus().LastErr, want)
+		require.ErrorIs(t, w.eng.Snapshots.Status().LastErr, want)
 		w.leave()
 	}
 }

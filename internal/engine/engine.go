@@ -1,4 +1,4 @@
-// Package engine opens, recovers, snapshots and closes the durable store. A store is one
+// Package engine opens, recovers and closes the durable store, and connects its parts (assemble.go). A store is one
 // keyspace, one log with its snapshots, one clock, and one directory that only one
 // process may use.
 //
@@ -17,7 +17,7 @@
 //
 //	hapax.lock   locked while the store is open; the content is irrelevant
 //	MANIFEST     the files of the store, see docs/format/manifest.md
-//	PURGED       when removed data has last left the files, see purge.go
+//	PURGED       when removed data has last left the files, see package purge
 //	wal/         the segments, see docs/format/wal.md
 //	snapshot/    the snapshots, see docs/format/snapshot.md
 //	results/     completed records that are not in memory, see docs/format/results.md
@@ -26,29 +26,25 @@ package engine
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"path"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/mover"
+	"github.com/hapaxkv/hapax/internal/engine/purge"
+	"github.com/hapaxkv/hapax/internal/engine/repair"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
+	"github.com/hapaxkv/hapax/internal/engine/space"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/engine/transfer"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
-
-const walName = "wal"
-
-// LockName is the file that a running server holds locked.
-const LockName = "hapax.lock"
-
-// ErrInUse means that another process uses the directory.
-var ErrInUse = errors.New("directory is in use by another server")
 
 // ErrStopped means that StopRecovery stopped a recovery.
 var ErrStopped = errors.New("stopped before everything was loaded")
@@ -68,7 +64,7 @@ type Options struct {
 	Logf         func(format string, args ...any) // nil discards
 	Warnf        func(format string, args ...any) // for warnings; nil uses Logf
 
-	Rules   CheckpointRules
+	Rules   snapshotter.Rules
 	Results ResultOptions
 	// If one write or sync of the log takes longer than SyncReport, it is logged. If it
 	// takes longer than SyncFatal, Fatal is called. 0 switches either off.
@@ -80,70 +76,40 @@ type Options struct {
 	// processor.
 	LoadWorkers int
 	// Audit reads the log while it is written; nil for none.
-	Audit Auditor
+	Audit storelog.Auditor
 	// Inline starts no goroutines, see wal.Options.Inline. For simulation.
 	Inline bool
 	// Salt is wal.Options.Salt.
 	Salt func() uint64
-	// Cluster makes this store a node of a cluster. nil: it is alone. It needs Log.
+	// Cluster makes this store a node of a cluster. nil: it is standalone. It needs Log.
 	Cluster *Cluster
-}
-
-// Auditor reads the synced part of the log, at the same time as transactions run.
-type Auditor interface {
-	// Begin is called when the log is open, before the first transaction. An error stops
-	// the start.
-	Begin(log journal.Source) error
-	// KeepFrom returns the oldest record that the auditor still needs. It must not block.
-	KeepFrom() journal.LSN
-	// Refusal returns why transitions are refused at the moment, or nil.
-	Refusal() error
-	// Close is called after the last transaction, while the log is still open.
-	Close()
 }
 
 // Engine is one open store.
 type Engine struct {
-	Store *shard.Store
-	Clock *clock.Clock
+	Store     *shard.Store
+	Clock     *clock.Clock
+	Snapshots *snapshotter.Scheduler
+	Sender    *transfer.Sender
+	Purge     *purge.Purger
+	Repair    *repair.Repairer
 
 	opts     Options
-	lock     io.Closer
-	log      atomic.Pointer[wal.Log]
-	group    atomic.Pointer[replica.Group] // nil in a server alone
-	memory   memoryLog
+	dir      *datadir.Dir
+	journal  *storelog.Journal
 	results  *resultset.Set
-	stopTick func()      // set with log
-	stopping atomic.Bool // StopRecovery was called
-	loading  atomic.Bool
-	done     atomic.Int64
-	total    atomic.Int64
-	failed   atomic.Pointer[failure] // failure of the data directory, see publish.go
+	disk     *space.Disk
+	mover    *mover.Mover
+	receiver *transfer.Receiver
 
-	// Used by recovery, then by the running snapshot, then by Close. In a cluster, a snapshot of
-	// another node may come in between, so files is held.
-	files       sync.Mutex
-	manifest    Manifest // as on disk, or as it will be
-	hasManifest bool
-	bad         []string     // snapshots that could not be loaded, see keepBad
-	keepAll     bool         // no file may be removed any more
-	fetched     replica.Meta // the snapshot that came from another node last. It may not be in the manifest yet
-	damaged     SnapshotRef  // a snapshot that was found damaged after the start, see checkOffer
-	saved       savedCopy
-	mends       mends
+	stopping     atomic.Bool // StopRecovery was called
+	loading      atomic.Bool
+	done         atomic.Int64
+	total        atomic.Int64
+	keepsResults bool // records stay on disk, although there is no log
 
-	keepsResults bool         // records stay on disk, although there is no log
-	walkedBytes  atomic.Int64 // the part of checkpointBytes that the running checkpoint has done
-
-	snap       snapshots
-	purger     purger
-	checking   chore // of the result files
-	watch      watchdog
-	stopWatch  func()
-	background sync.WaitGroup // the running snapshot and the watchdog
+	purging, checking, repairing chore
 }
-
-type failure struct{ err error }
 
 // Open locks Dir and returns an empty store. Recover loads the data, so that a server can
 // answer LOADING meanwhile. Without a log and without save rules, Dir is locked only if
@@ -155,90 +121,46 @@ func Open(o Options) (*Engine, error) {
 	if o.Warnf == nil {
 		o.Warnf = o.Logf
 	}
-	e := &Engine{
-		Store:    shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline}),
-		Clock:    o.Clock,
-		opts:     o,
-		manifest: Manifest{FirstSegment: 1},
-		watch:    watchdog{logf: o.Warnf, fatal: o.Fatal},
-	}
-	e.results = e.newResults()
+	e := &Engine{Store: shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline}), Clock: o.Clock, opts: o}
+	e.results = newResults(e)
 	e.Store.SetSource(e.results, e.results.GivesUp)
+	assemble(e, false)
 	e.SetSyncBounds(o.SyncReport, o.SyncFatal)
-	e.snap.planner, e.snap.status.LastTookMilli = e.newPlanner(), -1
-	e.loading.Store(true)
-	if !o.Log && len(o.Rules.Save) == 0 {
-		if o.FS == nil || o.Dir == "" {
-			return e, nil
-		}
-		found, err := HasStore(o.FS, o.Dir)
-		if err != nil {
-			return nil, fmt.Errorf("data directory %s: %w", o.Dir, err)
-		}
-		if !found {
-			return e, nil
-		}
+	writes := o.Log || len(o.Rules.Save) > 0
+	if !writes && (o.FS == nil || o.Dir == "") {
+		return e, nil
 	}
-	if err := e.claim(); err != nil {
+	kind, err := datadir.Identify(o.FS, o.Dir) // before the lock file is created in a directory that is refused
+	if err != nil {
+		e.Store.Close()
+		return nil, err
+	}
+	if !writes && kind == datadir.Empty {
+		return e, nil
+	}
+	if err := e.dir.Claim(); err != nil {
 		e.Store.Close()
 		return nil, err
 	}
 	return e, nil
 }
 
-func (e *Engine) newPlanner() planner {
-	return planner{rules: e.opts.Rules, results: ResultOptions{OnDisk: e.movesResults(), AfterBytes: e.opts.Results.AfterBytes}, savedMilli: e.Clock.NowMilli()}
-}
+// SetSyncBounds changes Options.SyncReport and SyncFatal. Safe from any goroutine.
+func (e *Engine) SetSyncBounds(report, fatal time.Duration) { e.journal.SetSyncBounds(report, fatal) }
 
-// claim creates Dir and locks it.
-func (e *Engine) claim() error {
-	o := &e.opts
-	if err := o.FS.MkdirAll(o.Dir); err != nil {
-		return fmt.Errorf("data directory %s: %w", o.Dir, err)
-	}
-	lock, err := o.FS.Lock(path.Join(o.Dir, LockName))
-	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("data directory %s: %w; stop it, or give this one another --dir", o.Dir, ErrInUse)
-	}
-	if err != nil {
-		return fmt.Errorf("data directory %s: %w", o.Dir, err)
-	}
-	e.lock = lock
-	return nil
-}
-
-func (e *Engine) walDir() string      { return path.Join(e.opts.Dir, WALDir) }
-func (e *Engine) snapshotDir() string { return path.Join(e.opts.Dir, SnapshotDir) }
-
-// Journal commits appended records and tells which are durable. It is safe from any
-// goroutine. It is the local log, or in a cluster the log that the nodes share.
-type Journal interface {
-	Commit(upTo journal.LSN) error // returns when the records up to upTo are durable
-	Kick()                         // asks a background goroutine to commit everything
-	OnDurable(f func())            // f is called after each of that goroutine's commits
-	Durable() journal.LSN
-	BufferBytes() int64 // size of what is appended but not yet written
-	SyncLatencyMicro() int64
-}
+func (e *Engine) walDir() string      { return path.Join(e.opts.Dir, datadir.WALDir) }
+func (e *Engine) snapshotDir() string { return path.Join(e.opts.Dir, datadir.SnapshotDir) }
 
 // Journal returns the log. It is nil without a log, and until Recover has returned.
-func (e *Engine) Journal() Journal {
-	if g := e.group.Load(); g != nil {
-		return g.Journal
-	}
-	if l := e.log.Load(); l != nil {
-		return l
-	}
-	return nil
-}
+func (e *Engine) Journal() storelog.Committer { return e.journal.Committer() }
 
 // Log returns the log with its functions for files and disk space, or nil.
-func (e *Engine) Log() *wal.Log { return e.log.Load() }
+func (e *Engine) Log() *wal.Log { return e.journal.Log() }
 
 // Loading returns true until Recover has returned nil, and while a node of a cluster loads its store
 // again. Safe from any goroutine.
 func (e *Engine) Loading() bool {
-	g := e.group.Load()
+	g := e.journal.Group()
 	return e.loading.Load() || g != nil && g.Reloading()
 }
 
@@ -248,50 +170,18 @@ func (e *Engine) Loading() bool {
 func (e *Engine) Progress() (done, total int64) { return e.done.Load(), e.total.Load() }
 
 // Last returns the LSN of the last appended record.
-func (e *Engine) Last() journal.LSN {
-	if g := e.group.Load(); g != nil {
-		return g.Journal.Last()
-	}
-	if l := e.log.Load(); l != nil {
-		return l.Last()
-	}
-	return e.memory.Last()
-}
+func (e *Engine) Last() journal.LSN { return e.journal.Last() }
 
 // Durable returns the greatest LSN whose replies may be sent. Without a log nothing is
 // promised, so this is the last appended record.
-func (e *Engine) Durable() journal.LSN {
-	if g := e.group.Load(); g != nil {
-		return g.Journal.Durable()
-	}
-	if l := e.log.Load(); l != nil {
-		return l.Durable()
-	}
-	return e.memory.Last()
-}
+func (e *Engine) Durable() journal.LSN { return e.journal.Durable() }
 
 // Synced returns the greatest LSN that is synced to disk; 0 without a log.
-func (e *Engine) Synced() journal.LSN {
-	if g := e.group.Load(); g != nil {
-		return g.Journal.Synced()
-	}
-	if l := e.log.Load(); l != nil {
-		return l.Synced()
-	}
-	return 0
-}
+func (e *Engine) Synced() journal.LSN { return e.journal.Synced() }
 
 // Err returns the failure that poisoned the log or left the data directory in an unknown
 // state, or nil (I8).
-func (e *Engine) Err() error {
-	if f := e.failed.Load(); f != nil {
-		return f.err
-	}
-	if l := e.log.Load(); l != nil {
-		return l.Err()
-	}
-	return nil
-}
+func (e *Engine) Err() error { return e.journal.Err() }
 
 // Close stops the background work, syncs and closes the log, records its end in the
 // manifest, unlocks the directory and frees the memory. The caller must have stopped all
@@ -299,59 +189,30 @@ func (e *Engine) Err() error {
 func (e *Engine) Close() error {
 	err := e.closeLog()
 	e.results.Close()
-	if e.lock != nil {
-		err = errors.Join(err, e.lock.Close())
-		e.lock = nil
-	}
+	err = errors.Join(err, e.dir.Close())
 	e.Store.Close()
 	return err
 }
 
 // closeLog does the first half of Close.
 func (e *Engine) closeLog() error {
-	e.stopBackground()
-	l := e.log.Load()
-	if l == nil {
-		return nil
+	e.Snapshots.Close()
+	if err := e.journal.Close(); err != nil || e.Log() == nil || e.journal.Failure() != nil {
+		return err
 	}
-	if e.opts.Audit != nil {
-		e.opts.Audit.Close()
-	}
-	if g := e.group.Load(); g != nil {
-		g.Close()
-	}
-	err := l.Close()
-	e.stopTick()
-	if err == nil && e.failed.Load() == nil {
-		err = e.noteEnd(l)
-	}
-	return err
-}
-
-func (e *Engine) stopBackground() {
-	s := &e.snap
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	e.CancelSnapshot()
-	if e.stopWatch != nil {
-		e.stopWatch()
-		e.stopWatch = nil
-	}
-	e.background.Wait()
+	return e.noteEnd(e.Log())
 }
 
 // noteEnd writes the end of l and the last T to the manifest, so that the next start
 // notices missing records. A full disk is not an error here, because the old manifest is
 // still true.
 func (e *Engine) noteEnd(l *wal.Log) error {
-	m := e.manifest
-	m.ReachLSN, m.ReachT = l.Synced(), max(m.ReachT, e.lastT())
-	if e.group.Load() == nil {
-		m.ReachT = max(m.ReachT, e.Clock.NowMilli())
-	}
-	err := m.Write(e.opts.FS, e.opts.Dir)
-	if noSpace(err) {
+	e.dir.Lock()
+	defer e.dir.Unlock()
+	m := e.dir.Manifest()
+	m.ReachLSN, m.ReachT = l.Synced(), max(m.ReachT, e.journal.ReachedMilli())
+	err := e.dir.Publish(m)
+	if vfs.IsNoSpace(err) {
 		e.opts.Warnf("The disk is full, so MANIFEST could not be updated. Nothing is lost: %v", err)
 		return nil
 	}

@@ -6,12 +6,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -141,7 +143,7 @@ func TestSecondOpenerIsRefused(t *testing.T) {
 	fs := vfstest.NewMem()
 	e := opened(t, options(fs, clock.NewManual(startMilli)))
 	_, err := Open(options(fs, clock.NewManual(startMilli)))
-	require.ErrorIs(t, err, ErrInUse)
+	require.ErrorIs(t, err, datadir.ErrInUse)
 	require.NoError(t, e.Close())
 	require.NoError(t, opened(t, options(fs, clock.NewManual(startMilli))).Close())
 }
@@ -228,4 +230,23 @@ func TestStoppedRecoveryChangesNothing(t *testing.T) {
 	require.True(t, ok)
 	require.Equal(t, "1", value)
 	require.NoError(t, back.Close())
+}
+
+// The watchdog notices a sync that does not return.
+func TestHangingSyncIsFatal(t *testing.T) {
+	fs := vfstest.NewFaulty(vfstest.NewMem())
+	o := options(fs, clock.System())
+	given := make(chan error, 1)
+	o.SyncReport, o.SyncFatal = time.Millisecond, 300*time.Millisecond
+	o.Fatal = func(err error) { given <- err }
+	e := opened(t, o)
+	release := make(chan struct{})
+	fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: "data/wal/wal-0000000000000001", Before: func() { <-release }})
+	lsn := put(t, e, "a", "1", 0)
+	committed := make(chan error, 1)
+	go func() { committed <- e.Log().Commit(lsn) }()
+	require.ErrorContains(t, <-given, "hanging")
+	close(release)
+	require.NoError(t, <-committed)
+	require.NoError(t, e.Close())
 }

@@ -14,9 +14,20 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
+)
+
+// What the tests expect of package snapshotter.
+const (
+	inlinePieceBytes  = 256
+	memoryPauseMilli  = 200
+	expiredPauseMilli = 60_000
+	retryFirstMilli   = 5_000
+	quietMilli        = 5_000
 )
 
 // cell is a key and its database, with what the model expects there.
@@ -292,18 +303,18 @@ func (w *world) random() {
 
 // snapshot takes a snapshot and calls between between its steps.
 func (w *world) snapshot(between func()) {
-	cause := CauseSave
+	why := cause.Save
 	if w.onDisk && w.rnd.IntN(5) > 0 {
-		cause = CauseGrowth
+		why = cause.Growth
 	}
-	w.try(func() error { _, err := w.eng.StartSnapshot(cause); return err })
-	for w.err == nil && !w.eng.StepSnapshot() {
+	w.try(func() error { _, err := w.eng.Snapshots.Start(why); return err })
+	for w.err == nil && !w.eng.Snapshots.Step() {
 		if between != nil {
 			between()
 		}
 	}
 	w.try(func() error {
-		err := w.eng.SnapshotStatus().LastErr
+		err := w.eng.Snapshots.Status().LastErr
 		if err == nil || errors.Is(err, vfstest.ErrHalted) {
 			return err
 		}
@@ -396,4 +407,28 @@ func segments(t *testing.T, fs vfs.FS) []uint64 {
 	seqs, err := wal.Segments(fs, "data/wal")
 	require.NoError(t, err)
 	return seqs
+}
+
+func (w *world) manifestText() string {
+	w.t.Helper()
+	text, err := vfs.ReadSmall(w.mem, "data/"+datadir.ManifestName, datadir.MaxManifestBytes)
+	require.NoError(w.t, err)
+	return string(text)
+}
+
+func writeText(fsys vfs.FS, name, text string) error {
+	f, err := fsys.Create(name)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt([]byte(text), 0)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// newestID returns the number of the manifest's newest snapshot, or 0.
+func (w *world) newestID() uint64 {
+	if all := w.eng.dir.Manifest().Snapshots; len(all) > 0 {
+		return all[0].ID
+	}
+	return 0
 }

@@ -4,7 +4,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -13,13 +16,13 @@ import (
 // has to manage a store that is larger than memory.
 const leaveAfterBytes = 256 << 20
 
-// LeaveCluster makes the directory of a node that of a server alone. It keeps all that this node has,
+// LeaveCluster makes the directory of a node that of a standalone server. It keeps all that this node has,
 // also what a majority may not have. It is for the time after a majority of the nodes was lost.
 //
 // The store is loaded, and a snapshot of it written. The moment of change is when the manifest names
 // only that snapshot. Nothing is removed. The next start removes what the new manifest does not name.
 func LeaveCluster(o Options) error {
-	o.Log, o.Cluster, o.Rules = false, nil, CheckpointRules{}
+	o.Log, o.Cluster, o.Rules = false, nil, snapshotter.Rules{}
 	o.Results = ResultOptions{OnDisk: true, AfterBytes: leaveAfterBytes}
 	e, err := Open(o)
 	if err != nil {
@@ -30,11 +33,11 @@ func LeaveCluster(o Options) error {
 }
 
 func (e *Engine) leaveCluster() error {
-	r := recovery{e: e, m: e.manifest}
+	r := recovery{e: e}
 	if err := r.findManifest(); err != nil {
 		return err
 	}
-	if r.m.Identity == (Identity{}) {
+	if r.m.Identity == (datadir.Identity{}) {
 		return fmt.Errorf("%s belongs to no node of a cluster", e.opts.Dir)
 	}
 	if err := r.loadNewest(); err != nil {
@@ -53,7 +56,7 @@ func (e *Engine) leaveCluster() error {
 		record.TMilli = f.TMilli
 		return e.Store.Apply(f.LSN, &record)
 	})
-	_, err := wal.Inspect(r.logOptions(from.Position), log.Add, e.progress("log", r.info.SizeBytes))
+	_, err := wal.Inspect(r.logOptions(r.loaded), log.Add, e.progress("log", r.info.SizeBytes))
 	if damage := (*wal.DamageError)(nil); err != nil && !errors.As(err, &damage) {
 		return err // after damage, there is nothing to go on with
 	}
@@ -61,13 +64,9 @@ func (e *Engine) leaveCluster() error {
 		return err
 	}
 	e.Clock.Raise(lastT)
-	e.memory.begin(log.Last().LSN, lastT)
-	e.Store.SetLog(&e.memory)
-	e.manifest, e.hasManifest, e.keepAll = Manifest{FirstSegment: r.m.FirstSegment}, true, true
+	e.journal.UseMemory(log.Last().LSN, lastT)
+	e.dir.Assume(datadir.Manifest{FirstSegment: r.m.FirstSegment}, true)
+	e.dir.Freeze()
 	e.loading.Store(false)
-	if _, err := e.StartSnapshot(causeLeave); err != nil {
-		return err
-	}
-	e.awaitSnapshot()
-	return e.SnapshotStatus().LastErr
+	return e.Snapshots.Take(cause.Leave)
 }

@@ -2,14 +2,14 @@ package engine
 
 import (
 	"errors"
-	"fmt"
 	"hash/maphash"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -19,50 +19,6 @@ import (
 // What a start does about records on disk. It looks whether the result files of a checkpoint are there, but reads
 // none. It moves the records of a large snapshot or log to disk while it loads them, so the store may be larger than
 // memory. If records shall not be on disk, it brings them back.
-
-// lostFiles means that a checkpoint lacks result files, and that the start can get their records in another way.
-type lostFiles struct{ first error }
-
-// Error implements error.
-func (e *lostFiles) Error() string { return e.first.Error() }
-
-// checkFiles returns lostFiles, or nil if the checkpoint is the best that there is. Then the keys of a lost file
-// stay and answer with an error, so one file does not stop all other operations. A node may have the only good
-// copy of other records, so it keeps its files too, until it has fetched better ones (mend.go).
-func (r *recovery) checkFiles(ref SnapshotRef, files []results.Info) error {
-	e := r.e
-	e.results.Note(files)
-	var lost []*results.Error
-	for _, f := range files {
-		if failed := (*results.Error)(nil); errors.As(e.results.Check(f), &failed) {
-			if !e.results.IsDamage(failed) {
-				return fmt.Errorf("%w. Make the file readable, and start again", failed)
-			}
-			lost = append(lost, failed)
-		}
-	}
-	if len(lost) > 0 && r.logReplaces(ref) {
-		return &lostFiles{lost[0]}
-	}
-	for _, failed := range lost {
-		e.results.Report(failed)
-	}
-	return nil
-}
-
-// logReplaces tells whether the log, after the older snapshot, leads to the same store as checkpoint ref, with no lost file.
-func (r *recovery) logReplaces(ref SnapshotRef) bool {
-	switch all := r.m.Snapshots; {
-	case r.m.LogID == 0 || ref.ID != all[0].ID:
-		return false
-	case r.e.group.Load() != nil: // a node that loads again may have released the entries after the older one
-		return false
-	case len(all) == 1:
-		return r.m.FirstSegment == 1 && r.m.Identity == Identity{}
-	}
-	older, err := r.e.filesOf(r.m.Snapshots[1])
-	return err == nil && !slices.ContainsFunc(older, func(f results.Info) bool { return r.e.results.Check(f) != nil })
-}
 
 // intake moves records to disk while they are loaded, or brings them back. Several goroutines may use it.
 type intake struct {
@@ -76,7 +32,7 @@ type intake struct {
 	records int // since the last look at the memory
 
 	mu     sync.Mutex
-	movers []*resultset.Mover // that nobody uses at present
+	movers []*resultset.Batch // that nobody uses at present
 	caches []*results.Cache   // the same
 }
 
@@ -84,15 +40,15 @@ type intake struct {
 type intakeError struct{ error }
 
 // newIntake returns the intake for a snapshot. It compresses quickly, unless the disk is tight.
-func (e *Engine) newIntake(info snapshot.Info) *intake {
+func newIntake(e *Engine, info snapshot.Info) *intake {
 	in := &intake{e: e, tMilli: info.LastT, codec: results.Quick}
-	if e.budget().Grant(budget.Checkpoint) < info.SizeBytes {
+	if e.disk.Budget().Grant(budget.Checkpoint) < info.SizeBytes {
 		in.codec = results.Small
 	}
 	return in
 }
 
-func (in *intake) newMover() *resultset.Mover { return in.e.results.NewMover(in.codec) }
+func (in *intake) newMover() *resultset.Batch { return in.e.results.NewBatch(in.codec) }
 
 // take returns an element of a list of in, or the result of make.
 func take[T any](in *intake, list *[]T, make func() T) (x T) {
@@ -113,7 +69,7 @@ func giveBack[T any](in *intake, list *[]T, x T) {
 
 // bringBack gives entries of a checkpoint their records, if these shall be in memory.
 func (in *intake) bringBack(entries []op.Op) {
-	if in.e.movesResults() || in.e.keepsResults {
+	if in.e.mover.Moves() || in.e.keepsResults {
 		return
 	}
 	cache := take(in, &in.caches, in.e.results.NewCache)
@@ -124,7 +80,7 @@ func (in *intake) bringBack(entries []op.Op) {
 // begins tells whether records move, which they do once they take limitBytes.
 func (in *intake) begins(limitBytes func() int64) bool {
 	e := in.e
-	if in.failed.Load() || !e.movesResults() && !e.keepsResults {
+	if in.failed.Load() || !e.mover.Moves() && !e.keepsResults {
 		return false
 	}
 	if !in.moving.Load() && e.Store.Placement().MovableBytes >= limitBytes() && !in.moving.Swap(true) && e.opts.Results.AfterBytes > 0 {
@@ -160,9 +116,9 @@ func (in *intake) entries(ops []op.Op, greatestFence int64) error {
 var refSeed = maphash.MakeSeed()
 
 // add writes the value of o if it is a record that belongs on disk. Otherwise the reference has kind None.
-func (in *intake) add(m *resultset.Mover, o *op.Op, greatestFence int64) (results.Ref, error) {
+func (in *intake) add(m *resultset.Batch, o *op.Op, greatestFence int64) (results.Ref, error) {
 	v := shard.Value{Type: shard.Type(o.Type), Raw: o.Raw, DeadlineMilli: o.DeadlineMilli, Bytes: o.Value}
-	s := in.e.summaryOf(o.Key, &v, greatestFence)
+	s := in.e.mover.SummaryOf(o.Key, &v, greatestFence)
 	if s.Kind == results.None {
 		return results.Ref{}, nil
 	}
@@ -202,14 +158,16 @@ func (in *intake) record(o *op.Op, tMilli int64, applied func() error) {
 		return
 	}
 	after := in.e.opts.Results.AfterBytes
-	if in.begins(func() int64 { return max(8*after, min(after, 4)*in.e.leanBytes()) }) {
+	if in.begins(func() int64 { return max(8*after, min(after, 4)*snapshotter.LeanBytes(in.e.Store)) }) {
 		in.tMilli = tMilli
 		in.move(o, applied)
 	}
 }
 
 // batchBytes returns how many bytes of records a mover writes before their memory is freed. Each batch makes new files.
-func (in *intake) batchBytes() int64 { return max(in.e.opts.Results.AfterBytes, in.e.leanBytes()/4) }
+func (in *intake) batchBytes() int64 {
+	return max(in.e.opts.Results.AfterBytes, snapshotter.LeanBytes(in.e.Store)/4)
+}
 
 func (in *intake) move(o *op.Op, applied func() error) {
 	m := take(in, &in.movers, in.newMover)
@@ -227,7 +185,7 @@ func (in *intake) move(o *op.Op, applied func() error) {
 	in.complete(m)
 }
 
-func (in *intake) complete(m *resultset.Mover) {
+func (in *intake) complete(m *resultset.Batch) {
 	err := m.Finish()
 	if err != nil {
 		m.Discard()
@@ -257,6 +215,6 @@ func (in *intake) end(err error) {
 		}
 	}
 	if in.movers = nil; err == nil && in.moving.Load() && in.e.opts.Results.AfterBytes > 0 {
-		in.e.snap.startSoon(CauseLoaded) // otherwise the next start would move them again
+		in.e.Snapshots.Ask(cause.Loaded) // otherwise the next start would move them again
 	}
 }

@@ -2,12 +2,13 @@ package engine
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
 func inMemory(o *Options) { o.Log = false }
@@ -16,7 +17,7 @@ func withLog(o *Options)  { o.Log = true }
 // saved marks the current state as saved in a snapshot. Without a log, only such a state
 // survives.
 func (w *world) saved() {
-	if w.err == nil && w.eng.SnapshotStatus().LastErr == nil {
+	if w.err == nil && w.eng.Snapshots.Status().LastErr == nil {
 		w.acked = len(w.states) - 1
 	}
 }
@@ -106,7 +107,7 @@ func TestWithoutLogWhatIsThereIsLoadedAndLeftAlone(t *testing.T) {
 	w.check("read only")
 	w.random()
 	_, err := Open(w.opts)
-	require.ErrorIs(t, err, ErrInUse, "a directory with a store in it is locked")
+	require.ErrorIs(t, err, datadir.ErrInUse, "a directory with a store in it is locked")
 	require.NoError(t, w.eng.Close())
 	require.Equal(t, changes+2, w.fs.Changes(), "only the directory was made sure of, by each Open")
 	for _, dir := range []string{"data", "data/wal", "data/snapshot"} {
@@ -135,7 +136,7 @@ func TestLogBegunAfterASnapshotMakesTheOneBeforeUseless(t *testing.T) {
 	require.NoError(t, back.open())
 	back.check("with a log")
 	require.Equal(t, both[:1], back.manifest().Snapshots)
-	require.Equal(t, []string{SnapshotName(both[0].ID)}, files(t, back.mem, "data/snapshot", ""))
+	require.Equal(t, []string{datadir.SnapshotName(both[0].ID)}, files(t, back.mem, "data/snapshot", ""))
 	back.goOn("with a log")
 	back.leave()
 }
@@ -168,13 +169,13 @@ func TestFirstSnapshotFindsAnotherStore(t *testing.T) {
 	e := opened(t, other)
 	put(t, e, "theirs", "1", 0)
 	start := func() error {
-		_, err := w.eng.StartSnapshot(CauseSave)
+		_, err := w.eng.Snapshots.Start(cause.Save)
 		require.NoError(t, err)
-		for !w.eng.StepSnapshot() {
+		for !w.eng.Snapshots.Step() {
 		}
-		return w.eng.SnapshotStatus().LastErr
+		return w.eng.Snapshots.Status().LastErr
 	}
-	require.ErrorIs(t, start(), ErrInUse)
+	require.ErrorIs(t, start(), datadir.ErrInUse)
 	require.NoError(t, e.Close())
 	require.ErrorContains(t, start(), "another server has written to it")
 	require.NoError(t, w.eng.Close())
@@ -198,7 +199,7 @@ func TestWithoutLogADamagedSnapshotIsFinal(t *testing.T) {
 	w.edit(newestSnapshot(m), flip(int(m.Snapshots[0].SizeBytes)/2))
 	for _, log := range []bool{false, true} {
 		back := w.copied(t, func(o *Options) { o.Log = log })
-		back.refused(SnapshotName(2), "there is no log with the changes since then", "repair")
+		back.refused(datadir.SnapshotName(2), "there is no log with the changes since then", "repair")
 	}
 }
 
@@ -215,7 +216,7 @@ func TestDamagedSnapshotBeforeTheLogBeganIsFinal(t *testing.T) {
 	w.stop()
 	m := w.manifest()
 	w.edit(newestSnapshot(m), flip(int(m.Snapshots[0].SizeBytes)/2))
-	w.refused(SnapshotName(1), "the log does not reach back to its first record", "hapax-server restore")
+	w.refused(datadir.SnapshotName(1), "the log does not reach back to its first record", "hapax-server restore")
 }
 
 // After a run without a log, the old log is never read again.
@@ -241,29 +242,6 @@ func TestTheOldLogStaysOut(t *testing.T) {
 	require.NoError(t, w.eng.Close())
 }
 
-func TestGatheringIsBounded(t *testing.T) {
-	w := newWorld(t, 36, inMemory)
-	require.NoError(t, w.open())
-	w.put(0, "a", "1", 0)
-	_, err := w.eng.StartSnapshot(CauseSave)
-	require.NoError(t, err)
-	require.False(t, w.eng.StepSnapshot())
-	w.eng.memory.limit = 4 << 20
-	for i := range 10 {
-		w.put(0, fmt.Sprint("key", i), strings.Repeat("x", 1<<20), 0)
-		require.Less(t, w.eng.memory.size, int64(6<<20))
-	}
-	for !w.eng.StepSnapshot() {
-	}
-	require.ErrorIs(t, w.eng.SnapshotStatus().LastErr, errGatheredTooMuch)
-	require.Empty(t, w.eng.memory.chunks)
-	require.False(t, w.eng.memory.gathering)
-	require.Empty(t, files(t, w.mem, "data/snapshot", ""))
-	w.snapshot(nil)
-	require.Zero(t, w.failed, "the next one is as good as any")
-	require.NoError(t, w.eng.Close())
-}
-
 // A process is killed after it renamed the new manifest, but before that is durable. The
 // power fails while the next start acts on that manifest.
 func TestPowerCutAfterAKillAroundTheManifest(t *testing.T) {
@@ -273,7 +251,7 @@ func TestPowerCutAfterAKillAroundTheManifest(t *testing.T) {
 	require.NoError(t, whole.err)
 	whole.leave()
 	text := func(mem *vfstest.Mem) string {
-		m, err := ReadManifest(mem, "data")
+		m, err := datadir.ReadManifest(mem, "data")
 		require.NoError(t, err)
 		return fmt.Sprint(m)
 	}

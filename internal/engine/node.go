@@ -3,42 +3,42 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"io"
 	"path"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/engine/transfer"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
-// A node of a cluster keeps its data in the same files as a server alone. Its own log has the
+// A node of a cluster keeps its data in the same files as a standalone server. Its own log has the
 // entries that the nodes share, and its manifest says for each snapshot which entry it ends with.
-
-// Identity is who a node is. Both numbers are random and never used twice, so a node that lost its
-// disk comes back as another one.
-type Identity struct{ Cluster, Node uint64 }
 
 // Cluster makes the store a part of a cluster.
 type Cluster struct {
 	// Enter is called at the first start of a node. It returns the cluster that the node becomes a
 	// member of, or founds. A node that joins must have no data. self is how the founder is
 	// reached. It waits for the other nodes, until StopRecovery is called.
-	Enter func(hasData bool, stopped func() bool) (id Identity, founds *replica.Member, err error)
+	Enter func(hasData bool, stopped func() bool) (id datadir.Identity, founds *replica.Member, err error)
 	// Damaged is called when the files of the node cannot be used. It returns nil when the others work without this
 	// node, which then enters as a new one. cluster is 0 if it is not known. lastResort says what to do if no other node
 	// is left. If Damaged is nil, the start fails.
 	Damaged func(cluster uint64, damage, lastResort string, stopped func() bool) error
 	// Known is called when the identity is known and before the node takes part.
-	Known func(id Identity)
+	Known func(id datadir.Identity)
 	// Send takes messages to other nodes, see replica.Options.
 	Send func(messages []*pb.Message)
 	// OlderNodes tells whether some member cannot fetch a checkpoint. It must not block. nil means false.
 	OlderNodes func() bool
 	// SoundNodes asks the nodes of the cluster, and returns those that answer and know of no damaged file. nil means none.
 	SoundNodes func() []uint64
-	// Copy copies a file from another node's SnapshotFile, and returns its size.
+	// Copy copies a file from another node's Sender.Open, and returns its size.
 	Copy func(from uint64, snapshot string, to func(offset int64, b []byte) error) (sizeBytes int64, err error)
 	// StepDown and Changed are those of replica.Host.
 	StepDown func()
@@ -48,30 +48,16 @@ type Cluster struct {
 	BacklogBytes int64
 }
 
-// Group returns this node's part of the cluster. It is nil in a server alone, and until Recover
+// Group returns this node's part of the cluster. It is nil in a standalone server, and until Recover
 // has returned.
-func (e *Engine) Group() *replica.Group { return e.group.Load() }
+func (e *Engine) Group() *replica.Group { return e.journal.Group() }
 
-// entry describes a snapshot of a node of a cluster.
-type entry struct {
-	replica.Meta
-	// The node's own log is needed from here on.
-	Position journal.LSN `json:"position"`
-}
-
-// refOf returns how the manifest names the snapshot m. Older releases must read the entry, so it says nothing about
-// result files.
-func refOf(m replica.Meta, position journal.LSN) SnapshotRef {
-	ref := SnapshotRef{ID: m.ID, LastLSN: m.LSN, SizeBytes: m.SizeBytes, Checkpoint: m.Checkpoint}
-	m.Checkpoint, m.ResultBytes = false, 0
-	ref.Entry = &entry{m, position}
-	return ref
-}
-
-// olderNodes is Cluster.OlderNodes.
-func (e *Engine) olderNodes() bool {
-	c := e.opts.Cluster
-	return c != nil && c.OlderNodes != nil && c.OlderNodes()
+// Shortage returns what this node asks the leader for. It returns false if it needs no snapshot, or if none would help.
+func (e *Engine) Shortage() (transfer.Shortage, bool) {
+	if lastEntry, lacks := e.Group().LacksSpace(); lacks {
+		return e.receiver.Shortage(lastEntry)
+	}
+	return e.Repair.Shortage()
 }
 
 // asNode does steps 1 to 7 of Recover for a node of a cluster. The records after the snapshot are
@@ -92,34 +78,35 @@ func (r *recovery) openNode() error {
 	if err := r.findManifest(); err != nil {
 		return r.orDamage(err)
 	}
-	if r.m.Identity == (Identity{}) {
+	if r.m.Identity == (datadir.Identity{}) {
 		if err := r.enter(); err != nil {
 			return err
 		}
 	}
-	if err := CheckHalted(e.opts.FS, e.opts.Dir, r.m.Identity.Node); err != nil {
-		return err
+	if r.survey.Halted != nil {
+		return r.survey.Halted
 	}
 	e.opts.Cluster.Known(r.m.Identity)
 	if err := r.loadNewest(); err != nil {
 		return r.orDamage(err)
 	}
-	e.removeUnfinished()
-	at := entry{Position: 1, Meta: replica.Meta{Roster: replica.Roster{Conf: &pb.ConfState{}}}}
+	e.dir.Collect(datadir.Unfinished)
+	at := datadir.Entry{Position: 1, Meta: replica.Meta{Roster: replica.Roster{Conf: &pb.ConfState{}}}}
 	if r.loaded != nil {
 		at = *r.loaded.Entry
 	}
-	kept := at
+	kept, oldest := at, r.loaded
 	if r.loaded != nil && e.opts.Audit != nil {
-		kept = *r.m.Snapshots[len(r.m.Snapshots)-1].Entry // see audit.go
+		oldest = &r.m.Snapshots[len(r.m.Snapshots)-1] // the audit file may lack the records after it
+		kept = *oldest.Entry
 	}
 	g := replica.New(replica.Options{
 		ID: r.m.Identity.Node, FS: e.opts.FS, Dir: e.walDir(), Clock: e.Clock, Store: e.Store,
-		Host: nodeHost{e, r.m.Identity.Node}, Send: e.opts.Cluster.Send, TickNano: e.opts.Cluster.TickNano,
+		Host: nodeHost{e.receiver, e, r.m.Identity.Node}, Send: e.opts.Cluster.Send, TickNano: e.opts.Cluster.TickNano,
 		BacklogBytes: e.opts.Cluster.BacklogBytes, Inline: e.opts.Inline, Logf: e.opts.Warnf,
-		TermsFile: path.Join(e.opts.Dir, TermsName),
+		TermsFile: path.Join(e.opts.Dir, datadir.TermsName),
 	}, at.Meta, kept.Point)
-	log, stopTick, err := r.openLog(r.logOptions(kept.Position), func(position journal.LSN, _ int64, payload []byte) error {
+	log, stopTick, err := r.openLog(r.logOptions(oldest), func(position journal.LSN, _ int64, payload []byte) error {
 		return g.Replay(position, payload)
 	})
 	if err != nil {
@@ -129,40 +116,27 @@ func (r *recovery) openNode() error {
 }
 
 // startNode does steps 4 to 7.
-func (r *recovery) startNode(g *replica.Group, log *wal.Log, stopTick func()) (err error) {
+func (r *recovery) startNode(g *replica.Group, log *wal.Log, stopTick func()) error {
 	e := r.e
 	if r.older != nil {
-		e.snap.startSoon(CauseDamage)
+		e.Snapshots.Ask(cause.Damage)
 	}
 	r.lastT = max(r.info.LastT, r.m.ReachT)
 	e.Clock.Raise(r.lastT)
-	e.manifest, e.bad = r.loadedManifest(log), r.bad
-	e.manifest.LogID, e.manifest.ReachLSN = log.ID(), log.Synced()
-	if err = e.takeOver(); err == nil {
-		e.stopTick = stopTick
-		e.log.Store(log)
-		e.Store.SetLog(g.Journal)
-		if r.loaded != nil {
-			g.Offer(e.offerOf(*r.loaded))
-		}
-		err = g.Start(log)
-	}
-	if err == nil {
-		err = e.beginAudit(g)
-	}
-	if err != nil {
-		e.log.Store(nil)
+	e.dir.MarkDamaged(r.bad...)
+	m := r.loadedManifest(log)
+	m.LogID, m.ReachLSN = log.ID(), log.Synced()
+	if err := r.takeOver(m); err != nil {
 		stopTick()
 		return errors.Join(err, log.Close())
 	}
-	e.group.Store(g)
-	e.files.Lock() // the group is running
-	e.removeOldSegments()
-	e.removeOldSnapshots()
-	e.files.Unlock()
-	if !e.opts.Inline {
-		e.stopWatch = e.startWatch(log)
+	if r.loaded != nil {
+		g.Offer(e.Sender.OfferOf(*r.loaded))
 	}
+	if err := e.journal.UseGroup(g, log, stopTick); err != nil {
+		return err
+	}
+	r.collect()
 	return nil
 }
 
@@ -184,67 +158,62 @@ func (r *recovery) enter() error {
 	}
 	if self == nil {
 		r.m.Identity = id
-		return r.m.Write(e.opts.FS, e.opts.Dir)
+		return e.dir.Publish(r.m)
 	}
 	return r.found(id, *self)
 }
 
 // found begins a cluster with the data of this server. Its first entry is a snapshot of everything,
 // so whoever joins begins with that.
-func (r *recovery) found(id Identity, self replica.Member) error {
+func (r *recovery) found(id datadir.Identity, self replica.Member) error {
 	e := r.e
 	o := e.opts
-	o.Cluster, o.Rules = nil, CheckpointRules{}
-	alone := &Engine{Store: e.Store, Clock: e.Clock, results: e.results, opts: o, lock: io.NopCloser(nil), manifest: Manifest{FirstSegment: 1}}
-	alone.snap.planner = alone.newPlanner()
-	alone.loading.Store(true)
-	if err := alone.Recover(); err != nil {
+	o.Cluster, o.Rules = nil, snapshotter.Rules{}
+	standalone := &Engine{Store: e.Store, Clock: e.Clock, results: e.results, opts: o}
+	assemble(standalone, true)
+	if err := standalone.Recover(); err != nil {
 		return err
 	}
-	_, err := alone.StartSnapshot(causeFound)
-	if err == nil {
-		alone.awaitSnapshot()
-		err = alone.SnapshotStatus().LastErr
-	}
-	position := alone.log.Load().Last() + 1
-	if err = errors.Join(err, alone.closeLog()); err != nil {
+	err := standalone.Snapshots.Take(cause.Found)
+	position := standalone.journal.Log().Last() + 1
+	if err = errors.Join(err, standalone.closeLog()); err != nil {
 		return err
 	}
-	m := alone.manifest
-	if e.auditNeeds(&m) {
-		return errAuditBehind
+	m := standalone.dir.Manifest()
+	if e.journal.AuditLacks(m.Snapshots[0].LastLSN) {
+		return storelog.ErrAuditBehind
 	}
 	m.Identity, m.ReachLSN = id, position-1
 	m.Snapshots = m.Snapshots[:1]
 	s := &m.Snapshots[0]
 	voter := &pb.ConfState{Voters: []uint64{self.ID}}
-	s.Entry = &entry{Position: position, Meta: replica.Meta{
+	s.Entry = &datadir.Entry{Position: position, Meta: replica.Meta{
 		Point:  replica.Point{Index: 1, Term: 1, LSN: s.LastLSN},
 		Roster: replica.Roster{Conf: voter, Members: []replica.Member{self}},
 		LastT:  m.ReachT, ID: s.ID, SizeBytes: s.SizeBytes,
 	}}
 	e.Store.Reset()
-	e.hasManifest, r.m = true, m
-	return m.Write(e.opts.FS, e.opts.Dir)
+	r.m = m
+	return e.dir.Publish(m)
 }
 
 // nodeHost is what the group needs of the engine.
 type nodeHost struct {
-	e    *Engine
-	node uint64
+	*transfer.Receiver // Fetch and Install
+	e                  *Engine
+	node               uint64
 }
 
 func (h nodeHost) StepDown()        { h.e.opts.Cluster.StepDown() }
 func (h nodeHost) Changed()         { h.e.opts.Cluster.Changed() }
-func (h nodeHost) OlderNodes() bool { return h.e.olderNodes() }
-func (h nodeHost) Fail(err error) {
-	h.e.failed.CompareAndSwap(nil, &failure{h.e.halt(h.node, err)})
-	h.e.log.Load().Kick() // wakes the goroutines that check Err
-}
+func (h nodeHost) OlderNodes() bool { return h.e.Sender.OlderNodes() }
+func (h nodeHost) Damaged() bool    { return h.e.Repair.Damaged() }
+func (h nodeHost) Repaired()        { h.e.Repair.Repaired() }
+func (h nodeHost) Fail(err error)   { h.e.journal.Fail(h.e.halt(h.node, err)) }
 
 func (h nodeHost) EndSnapshot() {
-	h.e.CancelSnapshot()
-	h.e.awaitSnapshot()
+	h.e.Snapshots.Cancel()
+	h.e.Snapshots.Await()
 }
 
 // Reload empties the store and loads the newest snapshot. Commands get the answer LOADING
@@ -254,9 +223,9 @@ func (h nodeHost) Reload() (replica.Meta, error) {
 	e.opts.Cluster.StepDown() // now every command sees that the store is loading
 	h.EndSnapshot()
 	e.Store.Reset()
-	e.files.Lock()
-	r := recovery{e: e, m: e.manifest}
-	e.files.Unlock()
+	e.dir.Lock()
+	r := recovery{e: e, m: e.dir.Manifest()}
+	e.dir.Unlock()
 	if err := r.loadNewest(); err != nil {
 		return replica.Meta{}, fmt.Errorf("loading the store again: %w", err)
 	}
@@ -265,26 +234,4 @@ func (h nodeHost) Reload() (replica.Meta, error) {
 	}
 	e.Store.RaiseFence(r.info.Fence)
 	return r.loaded.Entry.Meta, nil
-}
-
-// Install makes a fetched snapshot the only one.
-func (h nodeHost) Install(m replica.Meta, position journal.LSN) error {
-	e := h.e
-	e.files.Lock()
-	defer e.files.Unlock()
-	log := e.log.Load()
-	next := e.manifest
-	next.FirstSegment = max(next.FirstSegment, log.SegmentFor(position))
-	next.ReachLSN, next.ReachT = log.Synced(), max(next.ReachT, m.LastT)
-	next.Snapshots = []SnapshotRef{refOf(m, position)}
-	if err := next.Write(e.opts.FS, e.opts.Dir); err != nil {
-		return err
-	}
-	e.manifest, e.hasManifest, e.saved.last = next, true, lastSave{}
-	if e.fetched.ID == m.ID {
-		e.fetched = replica.Meta{} // the manifest keeps it from now on
-	}
-	e.removeOldSegments()
-	e.removeOldSnapshots() // they may be what fills the disk
-	return nil
 }

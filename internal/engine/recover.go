@@ -3,10 +3,11 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"path"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -21,11 +22,12 @@ const progressStep = 256 << 20 // bytes
 // recovery is the state of one Recover.
 type recovery struct {
 	e      *Engine
-	m      Manifest
-	loaded *SnapshotRef  // the snapshot that was loaded, from m; nil if none
-	info   snapshot.Info // of loaded
-	older  error         // why the newest snapshot was not loaded; nil if it was
-	bad    []string      // names of snapshots that could not be loaded
+	m      datadir.Manifest
+	survey *datadir.Version     // what step 1 has found
+	loaded *datadir.SnapshotRef // the snapshot that was loaded, from m; nil if none
+	info   snapshot.Info        // of loaded
+	older  error                // why the newest snapshot was not loaded; nil if it was
+	bad    []string             // names of snapshots that could not be loaded
 	report wal.Report
 	lastT  int64
 }
@@ -47,8 +49,8 @@ type recovery struct {
 // from the disk.
 func (e *Engine) Recover() error {
 	startNano := e.Clock.MonoNano()
-	r := recovery{e: e, m: e.manifest}
-	if e.lock != nil { // otherwise there is no data and no log
+	r := recovery{e: e}
+	if e.dir.Claimed() { // otherwise there is no data and no log
 		from := r.fromDisk
 		if e.opts.Cluster != nil {
 			from = r.asNode
@@ -57,12 +59,11 @@ func (e *Engine) Recover() error {
 			return fmt.Errorf("recovery: %w", err)
 		}
 	}
-	if e.log.Load() == nil {
-		e.memory.begin(r.report.LastLSN, e.Clock.NowMilli())
-		e.Store.SetLog(&e.memory)
+	if e.journal.Log() == nil {
+		e.journal.UseMemory(r.report.LastLSN, e.Clock.NowMilli())
 	}
-	if e.lock != nil {
-		e.logRecovered(&r, e.Clock.MonoNano()-startNano)
+	if e.dir.Claimed() {
+		r.logRecovered(e.Clock.MonoNano() - startNano)
 	}
 	e.loading.Store(false)
 	return nil
@@ -74,7 +75,7 @@ func (r *recovery) fromDisk() error {
 	if err := r.findManifest(); err != nil {
 		return err
 	}
-	if r.m.Identity != (Identity{}) {
+	if r.m.OfNode() {
 		return fmt.Errorf("%s belongs to node %016x of a cluster. Start it with cluster-nodes, as before. "+
 			"To use its data alone, run hapax-server repair --new-cluster", e.opts.Dir, r.m.Identity.Node)
 	}
@@ -88,110 +89,75 @@ func (r *recovery) fromDisk() error {
 		if err := e.opts.FS.SyncDir(e.opts.Dir); err != nil {
 			return fmt.Errorf("data directory: %w", err)
 		}
-		e.removeUnfinished()
+		e.dir.Collect(datadir.Unfinished)
 	}
 	log, stopTick, err := r.replay()
 	if err != nil {
-		if r.older != nil && !errors.Is(err, ErrStopped) {
-			err = fmt.Errorf("%w. The newest snapshot contains the missing records, but cannot be read: %w", err, r.older)
+		if !errors.Is(err, ErrStopped) {
+			err = datadir.ExplainLog(err, r.older)
 		}
 		return err
 	}
 	r.lastT = max(r.info.LastT, r.m.ReachT, r.report.LastT)
 	e.Clock.Raise(r.lastT)
-	e.manifest, e.bad = r.loadedManifest(log), r.bad
-	e.snap.mu.Lock() // INFO may read them already
-	e.snap.newest = r.info.LastLSN
-	e.snap.planner.lastSizeBytes, e.snap.status.LastKeys = r.info.SizeBytes, r.info.Keys
-	if r.older != nil {
-		e.snap.planner.ask(CauseDamage)
+	if e.Snapshots.Loaded(r.info); r.older != nil {
+		e.Snapshots.Ask(cause.Damage)
 	}
-	e.snap.mu.Unlock()
-	if log == nil {
+	m := r.loadedManifest(log)
+	if e.dir.MarkDamaged(r.bad...); log == nil {
+		e.dir.Assume(m, e.dir.HasManifest())
 		return nil
 	}
-	e.manifest.LogID, e.manifest.ReachLSN, e.manifest.ReachT = log.ID(), log.Synced(), r.lastT
-	err = e.takeOver()
-	if err == nil && e.opts.Audit != nil {
-		err = e.opts.Audit.Begin(log)
-	}
-	if err != nil {
+	m.LogID, m.ReachLSN, m.ReachT = log.ID(), log.Synced(), r.lastT
+	if err := r.takeOver(m); err != nil {
 		stopTick()
 		return errors.Join(err, log.Close())
 	}
-	e.Store.SetLog(log)
-	e.stopTick = stopTick
-	e.log.Store(log)
-	e.removeOldSegments()
-	e.removeOldSnapshots()
-	if !e.opts.Inline {
-		e.stopWatch = e.startWatch(log)
+	if err := e.journal.UseLog(log, stopTick); err != nil {
+		return err
 	}
+	r.collect()
 	return nil
 }
 
 // findManifest does step 1.
-func (r *recovery) findManifest() error {
+func (r *recovery) findManifest() (err error) {
 	e := r.e
-	if err := e.finishAside(); err != nil {
-		return err
-	}
-	m, err := ReadManifest(e.opts.FS, e.opts.Dir)
-	if err != nil {
-		return err
-	}
-	if m != nil {
-		e.hasManifest, r.m = true, *m
-		if m.LogID == 0 && len(m.Snapshots) > 0 {
-			// A log that begins after a snapshot never has segment 1. So if the log
-			// begins there, it is complete from its first record on.
-			r.m.FirstSegment = max(m.FirstSegment, 2)
-		}
-		return nil
-	}
-	segments, err := wal.Segments(e.opts.FS, e.walDir())
-	if err != nil {
-		return err
-	}
-	names, err := e.listSnapshots()
-	if err != nil {
-		return err
-	}
-	missing := ""
-	if len(segments) > 0 && segments[0] != 1 {
-		missing = "the log does not begin with its first segment"
-	}
-	for _, name := range names {
-		if _, rest, ok := parseSnapshotName(name); ok && rest == "" {
-			missing = fmt.Sprintf("there is %s", path.Join(SnapshotDir, name))
+	if e.opts.Cluster != nil {
+		if err := e.finishAside(); err != nil {
+			return err
 		}
 	}
-	if missing == "" && len(segments) > 0 && e.opts.Cluster != nil && HasNodeLog(e.opts.FS, e.opts.Dir) {
-		missing = "its log is that of a node"
+	if r.survey, err = datadir.Survey(e.opts.FS, e.opts.Dir); err != nil {
+		return err
 	}
-	if missing != "" {
-		return &ManifestError{File: path.Join(e.opts.Dir, ManifestName),
-			Reason: "the file is missing, but the directory is not new: " + missing}
-	}
+	r.m = r.survey.Assumed()
+	e.dir.Assume(r.m, r.survey.Manifest != nil)
 	switch {
-	case len(segments) == 0 && e.opts.Cluster != nil:
-		e.opts.Logf("No data of Hapax in %s yet: this node fetches the data if other nodes have any", e.opts.Dir)
-	case len(segments) == 0:
-		e.opts.Logf("No data of Hapax in %s yet: starting empty", e.opts.Dir)
-	default:
+	case r.survey.Manifest != nil:
+	case r.survey.Kind == datadir.Store:
 		e.opts.Logf("No MANIFEST in %s yet, but the log is complete: reading the log", e.opts.Dir)
+	case e.opts.Cluster != nil:
+		e.opts.Logf("No data of Hapax in %s yet: this node fetches the data if other nodes have any", e.opts.Dir)
+	default:
+		e.opts.Logf("No data of Hapax in %s yet: starting empty", e.opts.Dir)
 	}
 	return nil
+}
+
+// version returns the directory with r.m, which a node may have replaced since step 1.
+func (r *recovery) version() *datadir.Version {
+	return &datadir.Version{FS: r.e.opts.FS, Dir: r.e.opts.Dir, Kind: datadir.Store, Manifest: &r.m, OfNode: r.m.OfNode()}
 }
 
 // replay does step 3. If the store is to run without a log, an old log is only read.
 func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 	e := r.e
-	p := newReplayer(e.Store, e.loadWorkers(), e.stopping.Load)
+	p := newReplayer(e.Store, loadWorkers(&e.opts), e.stopping.Load)
 	defer p.end()
-	p.intake = e.newIntake(r.info)
+	p.intake = newIntake(e, r.info)
 	defer func() { p.intake.end(err) }()
-	options := r.logOptions(r.info.LastLSN + 1)
+	options := r.logOptions(r.loaded)
 	options.Applied = p.waitApplied
 	startNano := e.Clock.MonoNano()
 	progress := e.progress("log", r.info.SizeBytes)
@@ -206,37 +172,23 @@ func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 		return nil, nil, p.locate(options, err)
 	}
 	r.report.LastLSN = max(r.report.LastLSN, r.info.LastLSN)
-	e.logReport(&r.report, e.Clock.MonoNano()-startNano)
+	logReport(&e.opts, &r.report, e.Clock.MonoNano()-startNano)
 	return log, stopTick, nil
 }
 
-// logOptions are those of a log that is needed from this record on.
-func (r *recovery) logOptions(first journal.LSN) wal.Options {
-	e := r.e
-	return wal.Options{
-		FS:           e.opts.FS,
-		Dir:          e.walDir(),
-		SegmentBytes: e.opts.SegmentBytes,
-		DirectIO:     e.opts.DirectIO,
-		Policy:       e.opts.Policy,
-		Logf:         e.opts.Warnf,
-		Notef:        e.opts.Logf,
-		FirstLSN:     first,
-		FirstSegment: r.m.FirstSegment,
-		LogID:        r.m.LogID,
-		ReachLSN:     r.m.ReachLSN,
-		MustExist:    r.m.LogID != 0,
-		MonoNano:     e.opts.Clock.MonoNano,
-		Inline:       e.opts.Inline,
-		Salt:         e.opts.Salt,
-
-		CheckpointBytes: e.roomBesidesCopies,
-	}
+// logOptions are those of the log after a snapshot, or of the whole log for nil.
+func (r *recovery) logOptions(base *datadir.SnapshotRef) wal.Options {
+	e, o := r.e, r.version().LogFrom(base).Options
+	o.SegmentBytes, o.DirectIO, o.Policy = e.opts.SegmentBytes, e.opts.DirectIO, e.opts.Policy
+	o.Logf, o.Notef = e.opts.Warnf, e.opts.Logf
+	o.MonoNano, o.Inline, o.Salt = e.opts.Clock.MonoNano, e.opts.Inline, e.opts.Salt
+	o.CheckpointBytes = e.Snapshots.Saved.ReserveBytes
+	return o
 }
 
 // openLog opens the log for appending, and passes its records to apply.
 func (r *recovery) openLog(o wal.Options, apply func(lsn journal.LSN, tMilli int64, payload []byte) error) (log *wal.Log, stopTick func(), err error) {
-	r.e.keptCopyWith(new(r.loadedManifest(nil)), r.e.oldSnapshots()) // the log asks at once how much space a copy would free
+	r.e.Snapshots.Saved.Measure(r.loadedManifest(nil)) // the log asks at once how much space a copy would free
 	stopTick = func() {}
 	if !o.Inline {
 		o.Tick, stopTick = clock.NewTicker(syncPeriod)
@@ -251,7 +203,7 @@ func (r *recovery) openLog(o wal.Options, apply func(lsn journal.LSN, tMilli int
 // loadedManifest returns the manifest without the snapshots that could not be loaded. If
 // a new log begins now, it also drops the older snapshot, because the new log does not
 // continue from that one.
-func (r *recovery) loadedManifest(log *wal.Log) Manifest {
+func (r *recovery) loadedManifest(log *wal.Log) datadir.Manifest {
 	m := r.m
 	m.Snapshots = nil
 	for i := range r.m.Snapshots {
@@ -265,17 +217,25 @@ func (r *recovery) loadedManifest(log *wal.Log) Manifest {
 	return m
 }
 
-// takeOver does step 5. It first renames the damaged snapshots, because files without a
-// name in the manifest are removed.
-func (e *Engine) takeOver() error {
-	if err := e.keepBad(); err != nil {
+// takeOver does step 5. It first renames the damaged snapshots, because the next process would remove
+// files that the manifest does not name.
+func (r *recovery) takeOver(m datadir.Manifest) error {
+	dir := r.e.dir
+	dir.Lock()
+	defer dir.Unlock()
+	if err := dir.SetDamagedAside(); err != nil {
 		return err
 	}
-	if err := e.manifest.Write(e.opts.FS, e.opts.Dir); err != nil {
-		return err
-	}
-	e.hasManifest = true
-	return nil
+	return dir.Publish(m)
+}
+
+// collect removes what the manifest of step 5 does not need.
+func (r *recovery) collect() {
+	dir := r.e.dir
+	dir.Lock() // the group of a node is running
+	defer dir.Unlock()
+	dir.Collect(datadir.OldSegments)
+	dir.Collect(datadir.OldSnapshots)
 }
 
 // StopRecovery makes a running Recover return ErrStopped. Nothing was changed on disk
@@ -299,7 +259,7 @@ func (e *Engine) progress(what string, before int64) func(done, total int64) {
 	}
 }
 
-func (e *Engine) logReport(r *wal.Report, tookNano int64) {
+func logReport(o *Options, r *wal.Report, tookNano int64) {
 	records := "nothing newer than the snapshot"
 	switch {
 	case r.Records > 0:
@@ -307,26 +267,26 @@ func (e *Engine) logReport(r *wal.Report, tookNano int64) {
 	case r.LastLSN == 0:
 		records = "empty"
 	}
-	if e.opts.Log || r.Records > 0 {
-		e.opts.Logf("Log read in %d ms: %s", tookNano/1e6, records)
+	if o.Log || r.Records > 0 {
+		o.Logf("Log read in %d ms: %s", tookNano/1e6, records)
 	}
 	if r.CutBytes == 0 {
 		return
 	}
-	if !e.opts.Log {
-		e.opts.Logf("Log: ignored an incomplete write of %d bytes at its end. This is normal after a crash", r.CutBytes)
+	if !o.Log {
+		o.Logf("Log: ignored an incomplete write of %d bytes at its end. This is normal after a crash", r.CutBytes)
 		return
 	}
 	saved := ""
 	if r.CutSavedAs != "" {
 		saved = ". A copy is in " + r.CutSavedAs
 	}
-	e.opts.Logf("Log: removed an incomplete write of %d bytes at its end. This is normal after a crash%s", r.CutBytes, saved)
+	o.Logf("Log: removed an incomplete write of %d bytes at its end. This is normal after a crash%s", r.CutBytes, saved)
 }
 
 // logRecovered logs the result of a start.
-func (e *Engine) logRecovered(r *recovery, tookNano int64) {
-	keys := int64(0)
+func (r *recovery) logRecovered(tookNano int64) {
+	e, keys := r.e, int64(0)
 	for db := range e.Store.Databases() {
 		keys += e.Store.DBStats(db).Keys
 	}
@@ -337,6 +297,11 @@ func (e *Engine) logRecovered(r *recovery, tookNano int64) {
 		}
 		e.opts.Warnf("The newest snapshot is damaged. Everything was loaded from %s instead, nothing is lost. "+
 			"A new snapshot starts soon", from)
+	}
+	if keys == 0 && e.opts.Cluster == nil {
+		if other := datadir.Overlooked(e.opts.FS, e.opts.Dir); other != "" {
+			e.opts.Warnf("Warning: the store in %s is empty, but %s", e.opts.Dir, other)
+		}
 	}
 	more := ""
 	if e.opts.Cluster != nil {

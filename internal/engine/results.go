@@ -1,17 +1,8 @@
 package engine
 
 import (
-	"cmp"
-	"maps"
-	"slices"
-
-	"github.com/hapaxkv/hapax/internal/engine/resultset"
-	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
-
-// ResultDir is the directory of the result files.
-const ResultDir = results.DirName
 
 // ResultOptions say whether completed records move to result files. With the zero value they do not, and a
 // start brings back those that have.
@@ -32,12 +23,6 @@ type ResultStatus struct {
 	CheckedFiles         int64 // by the background check
 }
 
-func (e *Engine) newResults() *resultset.Set {
-	o := &e.opts
-	return resultset.New(resultset.Options{FS: o.FS, Dir: o.Dir, OpenFiles: cmp.Or(o.Results.OpenFiles, results.MaxOpenFiles),
-		OfNode: o.Cluster != nil, Logf: o.Logf, Warnf: o.Warnf, Budgeted: e.resultFile})
-}
-
 // ReadResult reads a record that is on disk. It may wait for the disk. Safe from any goroutine.
 func (e *Engine) ReadResult(ref results.Ref, key []byte) ([]byte, error) {
 	return e.results.Read(ref, key)
@@ -55,79 +40,4 @@ func (e *Engine) ResultStatus() ResultStatus {
 	st.FileBytes, _ = e.results.Totals()
 	st.Files, st.Reads, st.ReadErrors, st.CheckedFiles = e.results.Counts()
 	return st
-}
-
-// summaryOf returns the summary of a value that should move to disk, or kind None.
-func (e *Engine) summaryOf(key []byte, v *shard.Value, greatestFence int64) results.Summary {
-	if len(v.Bytes) < shard.MovableBytes && e.opts.Results.AfterBytes > 0 || v.Raw || !v.IsRecord() {
-		return results.Summary{}
-	}
-	return results.Summarize(key, v.Bytes, greatestFence)
-}
-
-// movesResults tells whether completed records move to disk.
-func (e *Engine) movesResults() bool { return e.opts.Results.OnDisk && e.opts.Log }
-
-// filesOf returns the result files that a snapshot refers to.
-func (e *Engine) filesOf(ref SnapshotRef) ([]results.Info, error) {
-	return ResultFilesOf(e.opts.FS, e.opts.Dir, ref)
-}
-
-// usedResults returns the result files that a key or a checkpoint refers to. Checkpoints that m does not name
-// count too, because somebody may have put back a wrong manifest.
-func (e *Engine) usedResults(m *Manifest) (map[uint32]int64, error) {
-	names, err := e.listSnapshots()
-	if err != nil {
-		return nil, err
-	}
-	refs := slices.Clone(m.Snapshots)
-	for _, name := range names {
-		if id, rest, ok := parseSnapshotName(name); ok && rest == "" && !m.namesFile(name) {
-			refs = append(refs, SnapshotRef{ID: id, Checkpoint: name != SnapshotName(id)})
-		}
-	}
-	used := e.Store.LiveBytes()
-	for _, ref := range refs {
-		files, err := e.filesOf(ref)
-		if err != nil {
-			return nil, err
-		}
-		e.results.Note(files)
-		for _, f := range files {
-			used[f.ID] = 1
-		}
-	}
-	return used, nil
-}
-
-// removeUnusedResults removes all other result files (I15). m is the manifest on disk. No other goroutine may be
-// writing result files. Errors only cost disk space.
-func (e *Engine) removeUnusedResults(m *Manifest) (removed bool) {
-	ids, err := e.results.List()
-	if err != nil {
-		e.opts.Warnf("Old result files could not be listed. The next snapshot tries again: %v", err)
-	}
-	ids = slices.AppendSeq(ids, maps.Keys(e.results.All())) // some may be missing
-	if e.keepAll || len(ids) == 0 {
-		return false
-	}
-	used, err := e.usedResults(m)
-	if err != nil {
-		return false // a checkpoint that cannot be read now may need any of them
-	}
-	slices.Sort(ids)
-	if ids = slices.DeleteFunc(slices.Compact(ids), func(id uint32) bool { return used[id] != 0 }); len(ids) == 0 {
-		return false
-	}
-	// A process may have been killed after it renamed the manifest. A power cut could still bring back the one before.
-	err = e.opts.FS.SyncDir(e.opts.Dir)
-	for i := 0; i < len(ids) && err == nil; i++ {
-		err = e.results.Remove(ids[i])
-	}
-	if err != nil {
-		e.opts.Warnf("Old result files could not be removed. The next snapshot tries again: %v", err)
-		return false
-	}
-	e.opts.Logf("Removed %d result files that are no longer needed", len(ids))
-	return true
 }

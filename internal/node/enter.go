@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/alarm"
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
@@ -34,7 +35,7 @@ const (
 	requestFound  = "found"  // may the asking node found a cluster? Yes, if the answer's Request is the same
 	requestJoin   = "join"   // take the node in the payload in. Only the leader does it
 	requestLead   = "lead"   // hand leadership over
-	requestRelief = "relief" // the asking node has no room, or a damaged file. The payload is an engine.Shortage
+	requestRelief = "relief" // the asking node has no disk space, or a damaged file. The payload is a transfer.Shortage
 )
 
 var (
@@ -61,7 +62,7 @@ func (n *Node) hello() peers.Hello {
 	}
 	alarms := n.srv.Alarms()
 	h.Leader, h.DiskFull, h.AuditRefuses = g.Leader(), alarms.Has(alarm.DiskFull), alarms.Has(alarm.AuditBehind)
-	h.Unconfirmed, h.Damaged = !g.Leased(n.o.Clock.MonoNano()), n.eng.Damaged()
+	h.Unconfirmed, h.Damaged = !g.Leased(n.o.Clock.MonoNano()), n.eng.Repair.Damaged()
 	roster := g.Members()
 	h.Voters, h.FormerVoters, h.Empty = roster.Conf.GetVoters(), roster.Conf.GetVotersOutgoing(), len(roster.Members) == 0
 	for _, m := range roster.Members {
@@ -101,7 +102,7 @@ func (n *Node) answer(q peers.Hello) peers.Hello {
 }
 
 // enter is engine.Cluster.Enter.
-func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, founds *replica.Member, err error) {
+func (n *Node) enter(hasData bool, stopped func() bool) (id datadir.Identity, founds *replica.Member, err error) {
 	n.hasData.Store(hasData)
 	n.entering.Store(true)
 	ticks, stopTicks := clock.NewTicker(askPause)
@@ -114,7 +115,7 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, fou
 		case cluster != 0 && hasData:
 			return id, nil, errOwnData(cluster, led, answers)
 		case led && n.invited.Load() == n.id.Load():
-			return engine.Identity{Cluster: cluster, Node: n.id.Load()}, nil, nil
+			return datadir.Identity{Cluster: cluster, Node: n.id.Load()}, nil, nil
 		case led && n.self.Load() == nil:
 			w.sayLater(adviceUnlisted)
 		case led:
@@ -130,7 +131,7 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id engine.Identity, fou
 				return id, nil, err
 			} else if self != nil {
 				n.o.Logf("Founding a cluster of %d nodes", len(n.o.Nodes))
-				return engine.Identity{Cluster: newID(), Node: self.ID}, self, nil
+				return datadir.Identity{Cluster: n.newClusterID(), Node: self.ID}, self, nil
 			}
 			w.sayLater("Waiting until another node has read its directory and founds the cluster")
 		}

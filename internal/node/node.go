@@ -26,6 +26,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
@@ -46,8 +47,9 @@ type Options struct {
 	BacklogBytes int64
 	Peers        peers.Options // TLS, Secret, Timeout, Logf and Warnf
 	Settings     Settings      // nil: none are compared
-	FS           vfs.FS        // with Dir, where the file FormatsName is. nil: it is not kept
+	FS           vfs.FS        // with Dir, where the file datadir.FormatsName is. nil: it is not kept
 	Dir          string
+	NewClusterID func() uint64 // for a cluster that this node founds. nil: a random one
 	Clock        *clock.Clock
 	Logf, Warnf  func(format string, args ...any)
 	Waiting      func() // the node cannot finish its start without other nodes. It may be nil
@@ -143,7 +145,7 @@ func New(o Options) (*Node, error) {
 		if path.Base(name) == name { // and no result file
 			n.snapshotsSent.Add(1)
 		}
-		return n.eng.SnapshotFile(name)
+		return n.eng.Sender.Open(name)
 	}
 	var err error
 	n.peers, err = peers.New(p, o.Bus...)
@@ -152,6 +154,13 @@ func New(o Options) (*Node, error) {
 
 // newID returns a number for a node or a cluster that no other one has.
 func newID() uint64 { return 1 + rand.Uint64N(1<<63) }
+
+func (n *Node) newClusterID() uint64 {
+	if n.o.NewClusterID == nil {
+		return newID()
+	}
+	return n.o.NewClusterID()
+}
 
 // Engine returns the options for the store of this node.
 func (n *Node) Engine() *engine.Cluster {
@@ -277,7 +286,7 @@ func (n *Node) fetch(from uint64, snapshot string, to func(offset int64, b []byt
 	return n.peers.Fetch(n.stop, from, snapshot, to)
 }
 
-func (n *Node) known(id engine.Identity) {
+func (n *Node) known(id datadir.Identity) {
 	n.id.Store(id.Node)
 	n.cluster.Store(id.Cluster)
 	n.o.Logf("This is node %016x of cluster %016x", id.Node, id.Cluster)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/spelling"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
@@ -40,7 +40,8 @@ var subcommands = []subcommand{checkCommand, dumpCommand, statCommand, repairCom
 type toolCall struct {
 	p     *process
 	flags *flag.FlagSet
-	path  string // the argument, absolute
+	path  string   // the argument, absolute
+	words []string // the arguments, as they were given
 
 	pathless bool    // the argument may be missing
 	audit    string  // audit file, for check
@@ -152,8 +153,8 @@ func refusePart(file string) error {
 		return nil // the tool itself will report the error
 	}
 	for _, dir := range []string{path.Dir(file), path.Dir(path.Dir(file))} {
-		found, err := engine.HasStore(vfs.ReadOnly(), dir)
-		if err == nil && found && belongsToStore(dir, file) && path.Dir(file) != path.Join(dir, engine.SnapshotDir) {
+		found, err := datadir.HasStore(vfs.ReadOnly(), dir)
+		if err == nil && found && belongsToStore(dir, file) && path.Dir(file) != path.Join(dir, datadir.SnapshotDir) {
 			return fmt.Errorf("%s is not a snapshot, but a part of the data directory %s. "+
 				"Use that directory, or a file in its snapshot directory", file, dir)
 		}
@@ -177,7 +178,7 @@ func (c *toolCall) parse(args []string) error {
 		rest = append(rest, c.flags.Arg(0))
 		args = c.flags.Args()[1:]
 	}
-	if len(rest) == 0 && c.pathless {
+	if c.words = rest; len(rest) == 0 && c.pathless {
 		return nil
 	}
 	if c.output != nil && len(rest) > 0 {
@@ -222,7 +223,8 @@ func (c *toolCall) help(w io.Writer, s *subcommand) {
 
 // target returns what the argument names, on a read-only file system.
 func (c *toolCall) target() *tool.Target {
-	return &tool.Target{FS: vfs.ReadOnly(), Path: c.path, PlaceOf: placeOf, Progress: c.p.progress()}
+	return &tool.Target{FS: vfs.ReadOnly(), Path: c.path, PlaceOf: placeOf, Progress: c.p.progress(),
+		Warn: func(text string) { c.p.complain("warning: %s", text) }}
 }
 
 func placeOf(key []byte, secrets *[4]uint64) uint64 { return uint64(shard.PlaceOf(key, secrets)) }

@@ -16,6 +16,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -94,7 +96,7 @@ func runExample(t *testing.T, dir, command string) (printed string, code int) {
 // is audited, audit.jsonl is beside it.
 func exampleStore(t *testing.T, dir string, audited bool) {
 	t.Helper()
-	var audit engine.Auditor
+	var audit storelog.Auditor
 	if audited {
 		audit = auditfile.New(auditfile.Options{FS: vfs.OS(), Path: filepath.Join(filepath.Dir(dir), "audit.jsonl"), Dir: dir, Inline: true})
 	}
@@ -182,9 +184,9 @@ func (s *exampleWriter) dedup(key string, state claim.State) {
 }
 
 func (s *exampleWriter) save() {
-	_, err := s.e.StartSnapshot(engine.CauseRule)
+	_, err := s.e.Snapshots.Start(cause.Rule)
 	require.NoError(s.t, err)
-	for !s.e.StepSnapshot() {
+	for !s.e.Snapshots.Step() {
 	}
-	require.NoError(s.t, s.e.SnapshotStatus().LastErr)
+	require.NoError(s.t, s.e.Snapshots.Status().LastErr)
 }

@@ -14,7 +14,10 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -43,7 +46,7 @@ type entry struct {
 // forge writes a log that no server would write, with one frame per record.
 func forge(t *testing.T, fs vfs.FS, entries ...entry) {
 	t.Helper()
-	log, _, err := wal.Open(wal.Options{FS: fs, Dir: path.Join(dir, engine.WALDir), SegmentBytes: 4096, Inline: true},
+	log, _, err := wal.Open(wal.Options{FS: fs, Dir: path.Join(dir, datadir.WALDir), SegmentBytes: 4096, Inline: true},
 		func(journal.LSN, int64, []byte) error { return nil }, nil)
 	require.NoError(t, err)
 	for i := range entries {
@@ -142,7 +145,7 @@ func tryStart(t *testing.T, fs vfs.FS) (*server, error) {
 	return tryStartAudited(t, fs, nil)
 }
 
-func tryStartAudited(t *testing.T, fs vfs.FS, audit engine.Auditor) (*server, error) {
+func tryStartAudited(t *testing.T, fs vfs.FS, audit storelog.Auditor) (*server, error) {
 	t.Helper()
 	s := &server{t: t, fs: fs, src: clock.NewManual(startMilli)}
 	o := engineOptions(fs, s.src)
@@ -284,17 +287,17 @@ func (s *server) sync() { require.NoError(s.t, s.Log().Commit(s.Last())) }
 // save takes a snapshot and calls between before each step.
 func (s *server) save(between func()) {
 	s.t.Helper()
-	n, err := s.StartSnapshot(engine.CauseRule)
+	n, err := s.Snapshots.Start(cause.Rule)
 	require.NoError(s.t, err)
 	for {
 		if between != nil {
 			between()
 		}
-		if s.StepSnapshot() {
+		if s.Snapshots.Step() {
 			break
 		}
 	}
-	st := s.SnapshotStatus()
+	st := s.Snapshots.Status()
 	require.NoError(s.t, st.LastErr)
 	require.Equal(s.t, n, st.LastGood)
 }

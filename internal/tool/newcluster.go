@@ -5,28 +5,31 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
-// NewCluster makes the directory of a node that of a server alone, which can found a new cluster. It is
+// NewCluster makes the directory of a node that of a standalone server, which can found a new cluster. It is
 // for the last node after a majority was lost for good. Without yes it only reports. leave is
 // engine.LeaveCluster for a store with this many databases.
 func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairReport, error) {
+	if _, err := t.isStoreDir(); err != nil {
+		return nil, err
+	}
 	r := &repair{Target: t}
 	r.Dir, r.Needed = t.Path, true
 	if err := r.planManifest(); err != nil {
 		return nil, err
 	}
 	switch {
-	case r.manifest == nil && t.isNode(nil):
-		return nil, fmt.Errorf("%s has no intact manifest: run this on another node. If none is left: %s", t.Path, engine.WithoutManifest(t.Path))
-	case !ofCluster(r.manifest):
+	case r.manifest == nil && r.version.OfNode:
+		return nil, fmt.Errorf("%s has no intact manifest: run this on another node. If none is left: %s", t.Path, datadir.WithoutManifest(t.Path))
+	case !r.manifest.OfNode():
 		return nil, fmt.Errorf("%s belongs to no node of a cluster. To make a cluster of a standalone server, start it with cluster-nodes", t.Path)
 	case t.inUse():
-		return nil, lockError(t.Path, engine.ErrInUse)
+		return nil, lockError(t.Path, datadir.ErrInUse)
 	}
 	if err := r.planSnapshots(); err != nil {
 		return nil, err
@@ -43,14 +46,14 @@ func NewCluster(t *Target, yes bool, leave func(databases int) error) (*RepairRe
 	if err := leave(r.infos[0].Databases); err != nil {
 		return &r.RepairReport, err
 	}
-	r.did("wrote a snapshot and a new %s", engine.ManifestName)
+	r.did("wrote a snapshot and a new %s", datadir.ManifestName)
 	r.Done = true
 	return &r.RepairReport, r.takeOldFiles()
 }
 
 // planLeaving finds out how far the node has come.
 func (r *repair) planLeaving() error {
-	part := r.logAfter(r.manifest, r.newestLSN())
+	part := r.version.LogAfter(r.newestLSN())
 	lastT := r.infos[0].LastT
 	_, err := r.eachRecord(part, func(at *wal.Found, _ *op.Op) error {
 		lastT = at.TMilli
@@ -59,16 +62,16 @@ func (r *repair) planLeaving() error {
 	kept, lost := "all that this node has", ""
 	if damage := (*wal.DamageError)(nil); errors.As(err, &damage) {
 		kept, lost = "what comes before the damage", "the later records of this node, and "
-		r.found("%s: %s", path.Join(engine.WALDir, damage.Where()), damage.Reason)
-		err = part.node.End()
+		r.found("%s: %s", path.Join(datadir.WALDir, damage.Where()), damage.Reason)
+		err = part.Node.End()
 	}
 	if err != nil {
 		return err
 	}
-	r.Kept = fmt.Sprintf("%s, up to record %d (%s)", kept, part.node.Last().LSN, milliTime(lastT))
+	r.Kept = fmt.Sprintf("%s, up to record %d (%s)", kept, part.Node.Last().LSN, milliTime(lastT))
 	r.Lost = lost + "what the other nodes acknowledged after that without this one"
 	audit, err := auditfile.ReadPosition(r.FS, r.Path)
-	if audit != nil && audit.LSN < part.node.Last().LSN {
+	if audit != nil && audit.LSN < part.Node.Last().LSN {
 		r.Lost += fmt.Sprintf(", and the lines that the audit file still lacks. "+
 			"To keep their facts, run before the repair: hapax-server dump %s --from log --lsn %d-", r.Path, audit.LSN+1)
 	}
@@ -77,12 +80,12 @@ func (r *repair) planLeaving() error {
 
 // takeOldFiles moves away what the new manifest does not name.
 func (r *repair) takeOldFiles() error {
-	m, err := engine.ReadManifest(r.FS, r.Path)
+	m, err := datadir.ReadManifest(r.FS, r.Path)
 	if err != nil {
 		return err
 	}
-	for _, dir := range []string{engine.WALDir, engine.SnapshotDir} {
-		names, err := list(r.FS, path.Join(r.Path, dir))
+	for _, dir := range []string{datadir.WALDir, datadir.SnapshotDir} {
+		names, err := datadir.List(r.FS, path.Join(r.Path, dir))
 		if err != nil {
 			return err
 		}

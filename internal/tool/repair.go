@@ -9,7 +9,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -34,27 +34,23 @@ type RepairReport struct {
 	Note    string   `json:"note,omitempty"`
 }
 
-// repairPrefix is the beginning of the name of a directory for the files that a repair
-// moves away.
-const repairPrefix = engine.RepairPrefix
-
 // errNothingLeft says that the repair would leave an empty store.
 var errNothingLeft = errors.New("nothing can be kept: restore a backup, " +
-	"or add --empty to continue with an empty store (all files are kept in " + repairPrefix + "N)")
+	"or add --empty to continue with an empty store (all files are kept in " + datadir.RepairPrefix + "N)")
 
 // repair is the state of one call of Repair.
 type repair struct {
 	*Target
 	RepairReport
-	manifest *engine.Manifest // the old manifest; nil if missing or damaged
-	good     []engine.SnapshotRef
+	manifest *datadir.Manifest // the old manifest; nil if missing or damaged
+	good     []datadir.SnapshotRef
 	infos    []snapshot.Info // the good snapshots
 	bad      []string        // snapshot files that exist but are damaged
 	dropped  int             // number of good snapshots that are no longer useful
 	log      logFate
 	cutBase  journal.LSN // the log is cut so that it can be read from the record after this one
 	last     journal.LSN // last record of the log after the repair
-	next     engine.Manifest
+	next     datadir.Manifest
 	saveDir  string // directory for what is moved away
 }
 
@@ -79,14 +75,10 @@ const (
 // After a crash in between, a start either refuses the directory or accepts it as the
 // repaired one. Repair can then be run again.
 func Repair(t *Target, o RepairOptions) (report *RepairReport, err error) {
-	names, err := t.FS.List(t.Path)
-	if err != nil {
-		return nil, err
+	if dir, err := t.isStoreDir(); err != nil || !dir {
+		return nil, cmp.Or(err, fmt.Errorf("%s is a file; give the data directory to repair", t.Path))
 	}
-	if !isStore(names) {
-		return nil, t.errNoStore()
-	}
-	lock, err := t.FS.Lock(path.Join(t.Path, engine.LockName))
+	lock, err := t.FS.Lock(path.Join(t.Path, datadir.LockName))
 	if err != nil {
 		return nil, lockError(t.Path, err)
 	}
@@ -100,7 +92,8 @@ func Repair(t *Target, o RepairOptions) (report *RepairReport, err error) {
 	if err := r.plan(); err != nil || watch.err() != nil {
 		return nil, cmp.Or(watch.err(), err)
 	}
-	r.Target = &own
+	own.version = r.version
+	own.version.FS, r.Target = own.FS, &own
 	if !r.Needed {
 		return &r.RepairReport, nil
 	}
@@ -151,7 +144,7 @@ func (r *repair) do() error {
 	}
 	useless := r.bad
 	for _, ref := range r.good[len(r.good)-r.dropped:] {
-		useless = append(useless, snapshotFile(ref))
+		useless = append(useless, ref.File())
 	}
 	for _, name := range useless {
 		if err := r.takeAway(name); err != nil {
@@ -161,7 +154,7 @@ func (r *repair) do() error {
 	if err := r.next.Write(r.FS, r.Path); err != nil {
 		return err
 	}
-	r.did("wrote %s", engine.ManifestName)
+	r.did("wrote %s", datadir.ManifestName)
 	r.Kept = r.kept()
 	return r.takeUnusedResults(r.next.Snapshots)
 }
@@ -173,19 +166,19 @@ func (r *repair) saveManifest() error {
 		return err
 	}
 	for n := 1; r.saveDir == ""; n++ {
-		if name := fmt.Sprintf("%s%d", repairPrefix, n); !slices.Contains(names, name) {
+		if name := fmt.Sprintf("%s%d", datadir.RepairPrefix, n); !slices.Contains(names, name) {
 			r.saveDir = name
 		}
 	}
-	if !slices.Contains(names, engine.ManifestName) {
+	if !slices.Contains(names, datadir.ManifestName) {
 		return nil
 	}
 	if err := r.makeSaveDir(); err != nil {
 		return err
 	}
-	saved := path.Join(r.Path, r.SaveDir, engine.ManifestName)
-	r.did("copied %s to %s", engine.ManifestName, r.SaveDir)
-	return copyFile(r.FS, path.Join(r.Path, engine.ManifestName), r.FS, saved, r.progress("copy of the manifest"))
+	saved := path.Join(r.Path, r.SaveDir, datadir.ManifestName)
+	r.did("copied %s to %s", datadir.ManifestName, r.SaveDir)
+	return copyFile(r.FS, path.Join(r.Path, datadir.ManifestName), r.FS, saved, r.progress("copy of the manifest"))
 }
 
 // makeSaveDir creates the directory for what is moved away, as soon as it is needed.
@@ -199,7 +192,7 @@ func (r *repair) doLog() error {
 	case logCut:
 		return r.cutLog()
 	case logTaken:
-		names, err := list(r.FS, r.walDir())
+		names, err := datadir.List(r.FS, r.walDir())
 		if err != nil {
 			return err
 		}
@@ -207,7 +200,7 @@ func (r *repair) doLog() error {
 			if !isSegment(name) {
 				continue
 			}
-			if err := r.takeAway(path.Join(engine.WALDir, name)); err != nil {
+			if err := r.takeAway(path.Join(datadir.WALDir, name)); err != nil {
 				return err
 			}
 		}

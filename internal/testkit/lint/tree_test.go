@@ -139,8 +139,11 @@ type rule struct {
 var rules = []rule{
 	{"imports", checkImports},
 	{"import table", checkImportTable},
+	{"imports inside app", checkAppImports},
 	{"clock", checkClock},
 	{"files", checkFiles},
+	{"one remover", checkRemovers},
+	{"methods of the engine", checkEngineMethods},
 	{"pure packages", checkPure},
 	{"length", checkLength},
 	{"package comments", checkPackageComments},

@@ -17,6 +17,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/command/all"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
@@ -40,13 +41,14 @@ type cluster struct {
 	calm     bool  // all nodes have all data, so they may answer reads
 	events   []string
 
-	audited    bool // the nodes write audit files
-	onDisk     bool // every completed record moves to disk
-	olderNodes bool // nodes get snapshots with all values, as those of f33a9124 must
-	lostDisks  int
-	tunables   session.Tunables
-	records    map[journal.LSN]string   // all that any node has known to be committed. nil: they may differ
-	loses      func(m *pb.Message) bool // nil, or which messages never arrive
+	audited        bool // the nodes write audit files
+	onDisk         bool // every completed record moves to disk
+	olderNodes     bool // nodes get snapshots with all values, as those of f33a9124 must
+	sendsNoRecords bool // the leader is of release 58ec081f
+	lostDisks      int
+	tunables       session.Tunables
+	records        map[journal.LSN]string   // all that any node has known to be committed. nil: they may differ
+	loses          func(m *pb.Message) bool // nil, or which messages never arrive
 }
 
 // letter is a message on its way.
@@ -147,7 +149,7 @@ func (n *node) open() (err error) {
 		Logf: func(format string, args ...any) { n.c.note("%d: "+format, append([]any{n.id}, args...)...) },
 		Salt: func() uint64 { n.c.salt++; return n.c.salt * 0x9E3779B97F4A7C15 },
 		Cluster: &engine.Cluster{
-			Enter: n.enter, Damaged: n.damaged, Known: func(engine.Identity) {}, Changed: n.changed, StepDown: n.stepDown,
+			Enter: n.enter, Damaged: n.damaged, Known: func(datadir.Identity) {}, Changed: n.changed, StepDown: n.stepDown,
 			SoundNodes: n.c.soundNodes, Send: n.send, Copy: n.copy, OlderNodes: func() bool { return n.c.olderNodes }, TickNano: tickNano, BacklogBytes: 4 << 10,
 		},
 	}
@@ -179,8 +181,8 @@ func (n *node) start() {
 	}
 }
 
-func (n *node) enter(bool, func() bool) (engine.Identity, *replica.Member, error) {
-	id := engine.Identity{Cluster: 1, Node: n.id}
+func (n *node) enter(bool, func() bool) (datadir.Identity, *replica.Member, error) {
+	id := datadir.Identity{Cluster: 1, Node: n.id}
 	if n.id == 1 {
 		return id, &replica.Member{ID: 1}, nil
 	}
@@ -272,7 +274,10 @@ func (n *node) copy(from uint64, snapshot string, to func(int64, []byte) error) 
 	if sender == nil || sender.eng == nil || n.c.cut[[2]uint64{from, n.id}] {
 		return 0, fmt.Errorf("node %d does not answer", from)
 	}
-	f, err := sender.eng.SnapshotFile(snapshot)
+	if n.c.sendsNoRecords && strings.HasPrefix(snapshot, "records/") {
+		return 0, fmt.Errorf("%q is not the name of a snapshot", snapshot)
+	}
+	f, err := sender.eng.Sender.Open(snapshot)
 	if err != nil {
 		return 0, err
 	}
@@ -290,7 +295,7 @@ func (n *node) copy(from uint64, snapshot string, to func(int64, []byte) error) 
 
 func (c *cluster) soundNodes() (ids []uint64) {
 	for _, n := range c.nodes {
-		if n.eng != nil && !n.eng.Damaged() {
+		if n.eng != nil && !n.eng.Repair.Damaged() {
 			ids = append(ids, n.id)
 		}
 	}
@@ -413,7 +418,7 @@ func (n *node) tick() {
 		return
 	}
 	n.background.Tick()
-	n.eng.StepSnapshot()
+	n.eng.Snapshots.Step()
 	if n.audit != nil {
 		_ = n.audit.Step() // it tries again
 	}

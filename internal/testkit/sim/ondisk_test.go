@@ -13,7 +13,10 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -37,11 +40,11 @@ func (s soundResults) OpenRead(name string) (vfs.File, error) {
 }
 
 // causeFor returns the cause of the next snapshot. On disk, three of four are checkpoints.
-func causeFor(onDisk bool, e *engine.Engine) engine.Cause {
-	if onDisk && e.SnapshotStatus().Started%4 != 2 {
-		return engine.CauseGrowth
+func causeFor(onDisk bool, e *engine.Engine) cause.Cause {
+	if onDisk && e.Snapshots.Status().Started%4 != 2 {
+		return cause.Growth
 	}
-	return engine.CauseRule
+	return cause.Rule
 }
 
 // bytesOf returns the string that a scan has found.
@@ -136,13 +139,13 @@ func (n *node) complete(prefix string, operations int) {
 }
 
 func (n *node) checkpoint() {
-	for !n.eng.StepSnapshot() {
+	for !n.eng.Snapshots.Step() {
 	}
-	_, err := n.eng.StartSnapshot(engine.CauseGrowth)
+	_, err := n.eng.Snapshots.Start(cause.Growth)
 	require.NoError(n.c.t, err)
-	for !n.eng.StepSnapshot() {
+	for !n.eng.Snapshots.Step() {
 	}
-	require.NoError(n.c.t, n.eng.SnapshotStatus().LastErr)
+	require.NoError(n.c.t, n.eng.Snapshots.Status().LastErr)
 }
 
 // allHold checks that GET shows this text on all nodes.
@@ -165,7 +168,7 @@ func eachKindOfNode(t *testing.T, test func(t *testing.T, olderNodes bool)) {
 
 // copies returns the snapshots of n that have all values.
 func (n *node) copies() []string {
-	names, err := n.mem.List(path.Join(dataDir, engine.SnapshotDir))
+	names, err := n.mem.List(path.Join(dataDir, datadir.SnapshotDir))
 	require.NoError(n.c.t, err)
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".hsnap") })
 }
@@ -183,9 +186,9 @@ func leaderConvertsOnlyForANodeThatNeedsIt(t *testing.T, olderNodes bool) {
 		leader.checkpoint()
 		second.checkpoint()
 	}
-	started := leader.eng.SnapshotStatus().Started
+	started := leader.eng.Snapshots.Status().Started
 	c.rounds(30, c.nodes...)
-	require.Equal(t, started, leader.eng.SnapshotStatus().Started, "nobody needs one")
+	require.Equal(t, started, leader.eng.Snapshots.Status().Started, "nobody needs one")
 	require.Equal(t, ":1\r\n", leader.say("PERSIST a1"))
 	leader.say("APPEND a2 more")
 	c.allHold("a1", "result-a1")
@@ -193,7 +196,7 @@ func leaderConvertsOnlyForANodeThatNeedsIt(t *testing.T, olderNodes bool) {
 
 	third.stop()
 	third.mem = third.mem.Kill()
-	require.NoError(t, third.mem.Remove(path.Join(dataDir, engine.ManifestName)))
+	require.NoError(t, third.mem.Remove(path.Join(dataDir, datadir.ManifestName)))
 	third.start()
 	c.allHold("a4", "result-a4")
 	require.EqualValues(t, 3, third.eng.ResultStatus().Records)
@@ -205,19 +208,19 @@ func TestFormerLeaderRetriesNoSnapshotForANewNode(t *testing.T) {
 	leader.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: ".hcheck", Err: syscall.ENOSPC})
 	third.stop()
 	third.mem = third.mem.Kill()
-	require.NoError(t, third.mem.Remove(path.Join(dataDir, engine.ManifestName)))
+	require.NoError(t, third.mem.Remove(path.Join(dataDir, datadir.ManifestName)))
 	third.start()
-	for i := 0; leader.eng.SnapshotStatus().LastErr == nil; i++ {
+	for i := 0; leader.eng.Snapshots.Status().LastErr == nil; i++ {
 		require.Less(t, i, 200)
 		c.rounds(1, c.nodes...)
-		leader.eng.StepSnapshot()
+		leader.eng.Snapshots.Step()
 	}
-	started := leader.eng.SnapshotStatus().Started
+	started := leader.eng.Snapshots.Status().Started
 	leader.eng.Group().HandOver(second.id)
 	c.flush()
 	c.rounds(100, c.nodes...)
 	require.Same(t, second, c.leader())
-	require.Equal(t, started, leader.eng.SnapshotStatus().Started)
+	require.Equal(t, started, leader.eng.Snapshots.Status().Started)
 }
 
 // Fetching and loading a snapshot takes much longer than the time between two checkpoints.
@@ -225,9 +228,9 @@ func TestFilesAndEntriesStayWhileANodeFetches(t *testing.T) {
 	eachKindOfNode(t, func(t *testing.T, olderNodes bool) {
 		c, leader, second, third := farBehind(t)
 		c.olderNodes = olderNodes
-		leader.eng.SetCheckpointRules(engine.CheckpointRules{LogMinBytes: 1 << 20})
+		leader.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 1 << 20})
 		fetches := 0
-		third.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: engine.SnapshotDir, Before: func() {
+		third.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: datadir.SnapshotDir, Before: func() {
 			c.isolate(third)
 			for _, prefix := range []string{"c", "d", "e"} {
 				leader.completeWith(second, prefix)
@@ -235,19 +238,19 @@ func TestFilesAndEntriesStayWhileANodeFetches(t *testing.T) {
 			}
 			clear(c.cut)
 		}})
-		third.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: engine.SnapshotDir, Sticky: true, Before: func() { fetches++ }})
+		third.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.SnapshotDir, Sticky: true, Before: func() { fetches++ }})
 		clear(c.cut)
 		for i := 0; third.eng.Last() < leader.eng.Last(); i++ {
 			require.Less(t, i, 200)
 			c.rounds(1, c.nodes...)
-			for !leader.eng.StepSnapshot() {
+			for !leader.eng.Snapshots.Step() {
 			}
 		}
 		require.Equal(t, 1, fetches)
 		c.allHold("b1", "result-b1")
 		c.allHold("e0", "result-e0")
 		leader.checkpoint()
-		m, err := engine.ReadManifest(leader.mem, dataDir)
+		m, err := datadir.ReadManifest(leader.mem, dataDir)
 		require.NoError(t, err)
 		require.Equal(t, m.Snapshots[0].ID-1<<16, m.Snapshots[1].ID, "nobody needs the old one any more")
 	})

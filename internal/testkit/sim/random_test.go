@@ -9,7 +9,8 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
@@ -131,7 +132,7 @@ func (r *random) choose() {
 	r.o.memoryOnly = r.rnd.IntN(8) == 0 && !r.audited
 	r.o.audited, r.o.onDisk = r.audited, r.onDisk && r.rnd.IntN(6) > 0
 	if r.rnd.IntN(3) == 0 {
-		r.o.rules = engine.CheckpointRules{LogMinBytes: 4 << 10, LogGrowthPercent: 100}
+		r.o.rules = snapshotter.Rules{LogMinBytes: 4 << 10, LogGrowthPercent: 100}
 	}
 	r.note("options %+v", r.o)
 }
@@ -282,7 +283,7 @@ func (r *random) failingStart() {
 // without it: from the snapshot before it and the log, or from the whole log. This is
 // impossible for a snapshot that was made without a log.
 func (r *random) damage() {
-	m, err := engine.ReadManifest(r.mem, dataDir)
+	m, err := datadir.ReadManifest(r.mem, dataDir)
 	if err != nil {
 		r.fail("the manifest: %v", err)
 	}
@@ -304,7 +305,7 @@ func (r *random) damage() {
 	if r.logged < wholeLog {
 		r.logged = 1 // the damaged snapshot will be removed
 	}
-	name := path.Join(dataDir, engine.SnapshotDir, m.Snapshots[0].Name())
+	name := path.Join(dataDir, datadir.SnapshotDir, m.Snapshots[0].Name())
 	f, err := r.mem.Open(name)
 	if err != nil {
 		r.fail("a snapshot that the manifest names: %v", err)
@@ -422,7 +423,7 @@ func (r *random) background() {
 		r.cron()
 	case 3:
 		if r.rnd.IntN(4) == 0 {
-			r.note("cancel: %t", r.eng.CancelSnapshot())
+			r.note("cancel: %t", r.eng.Snapshots.Cancel())
 		}
 	case 4:
 		if r.full && r.rnd.IntN(3) == 0 {

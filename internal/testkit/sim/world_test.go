@@ -13,8 +13,10 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/server"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -42,7 +44,7 @@ type options struct {
 	memoryOnly   bool // appendonly no
 	audited      bool // there is an audit file in durable mode
 	onDisk       bool // every completed record moves to disk
-	rules        engine.CheckpointRules
+	rules        snapshotter.Rules
 }
 
 // world is a server with its clients, clock and disk. Everything runs in one goroutine and
@@ -248,7 +250,7 @@ func (w *world) lost() {
 // read error are left out.
 func (w *world) checkNamed() {
 	w.t.Helper()
-	m, err := engine.ReadManifest(w.mem, dataDir)
+	m, err := datadir.ReadManifest(w.mem, dataDir)
 	if err != nil {
 		w.fail("after a crash: %v", err)
 	}
@@ -256,7 +258,7 @@ func (w *world) checkNamed() {
 		return
 	}
 	for _, s := range m.Snapshots {
-		name := path.Join(dataDir, engine.SnapshotDir, s.Name())
+		name := path.Join(dataDir, datadir.SnapshotDir, s.Name())
 		if name == w.broken || w.exists(name+".bad") {
 			continue
 		}

@@ -10,8 +10,9 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
 const firstResults = dataDir + "/results/res-00000001.hres"
@@ -26,7 +27,7 @@ var damages = map[string]func(t *testing.T, fs vfs.FS, name string){
 func TestNextBackupReplacesADamagedCopy(t *testing.T) {
 	t.Parallel()
 	s := withTwoFiles(t)
-	for _, damage := range damages {
+	for kind, damage := range damages {
 		for i := range 4 {
 			d := newDirectory()
 			first, want := s.backUp(d, Options{})
@@ -38,7 +39,12 @@ func TestNextBackupReplacesADamagedCopy(t *testing.T) {
 			require.Contains(t, text, "DAMAGED: files/"+o.name())
 			fs := vfstest.NewMem()
 			_, err := d.Restore(RestoreOptions{FS: fs, Dir: dataDir})
-			require.ErrorContains(t, err, "generation 1 is damaged: "+d.pathOf(o))
+			if require.ErrorContains(t, err, "If dest is a copy, copy it again"); kind == "flipped" {
+				require.ErrorContains(t, err, "generation 1 is damaged: "+d.pathOf(o))
+			} else {
+				require.ErrorContains(t, err, "generation 1 is incomplete: "+d.pathOf(o)+" is missing or too short")
+				require.NotRegexp(t, "checksum|allow-loss", err.Error())
+			}
 			_, err = tryStart(t, fs)
 			require.ErrorContains(t, err, "a restore into this directory has not finished")
 
@@ -63,6 +69,49 @@ func TestRestoreGoesOnAfterDamageIfAllowed(t *testing.T) {
 		want["order:0"] = unreadable
 		require.Equal(t, want, startOn(t, fs, withResults).results(want))
 	}
+}
+
+func TestCopyThatLacksTheNewestManifest(t *testing.T) {
+	t.Parallel()
+	s, d := withTwoFiles(t), newDirectory()
+	s.backUp(d, Options{})
+	s.pay(1)
+	s.backUp(d, Options{})
+	second := path.Join(destDir, manifestName(2))
+	require.NoError(t, d.FS.Rename(second, second+".1a2b3c4d.partial"))
+	_, err := d.Restore(RestoreOptions{FS: vfstest.NewMem(), Dir: dataDir})
+	require.ErrorContains(t, err, "the copy of generation 2 to dest has not finished")
+	restored(t, d, 1)
+	require.NoError(t, d.FS.Remove(second+".1a2b3c4d.partial"))
+	r, err := d.Restore(RestoreOptions{FS: vfstest.NewMem(), Dir: dataDir})
+	require.NoError(t, err)
+	require.Equal(t, 1, r.Unused)
+}
+
+func TestGenerationIsRemovedDuringItsRestore(t *testing.T) {
+	t.Parallel()
+	s, d := start(t, withResults), newDirectory()
+	s.work(1)
+	first, _ := s.backUp(d, Options{})
+	d.Progress = func(string, int64, int64) {
+		_, err := d.prune([]int{first.Number}, []object{first.snapshot})
+		require.NoError(t, err)
+		d.Progress = nil
+	}
+	_, err := d.Restore(RestoreOptions{FS: vfstest.NewMem(), Dir: dataDir, AllowLoss: true})
+	require.ErrorContains(t, err, "a backup has removed generation 1 from dest during the restore")
+}
+
+func TestPlaceholdersAreReported(t *testing.T) {
+	t.Parallel()
+	s := start(t, withoutLog)
+	s.on("order", func(tx *shard.Tx, k *shard.Key) {
+		require.NoError(t, tx.Put(k, shard.Value{Bytes: results.Placeholder(results.Idem)}))
+	})
+	s.commit()
+	s.checkpoint()
+	made, _ := s.backUp(newDirectory(), Options{})
+	require.Equal(t, `1 record cannot be read, such as "order"`, made.Damaged[0].Cost)
 }
 
 func TestDamagedManifest(t *testing.T) {
@@ -209,7 +258,7 @@ func TestOlderSnapshotStandsIn(t *testing.T) {
 	t.Parallel()
 	for _, damage := range damages {
 		for checkpoints := 1; checkpoints <= 2; checkpoints++ {
-			for _, dir := range []string{engine.SnapshotDir, engine.ResultDir} {
+			for _, dir := range []string{datadir.SnapshotDir, datadir.ResultDir} {
 				s, d := start(t, withResults), newDirectory()
 				for range checkpoints {
 					s.pay(1)
@@ -229,15 +278,15 @@ func TestOlderSnapshotStandsIn(t *testing.T) {
 func TestDamagedStoreGivesNoBackup(t *testing.T) {
 	t.Parallel()
 	for want, damage := range map[string]func(s *server){
-		"has no MANIFEST": func(s *server) { require.NoError(t, s.fs.Remove(dataDir+"/MANIFEST")) },
+		"MANIFEST: the file is missing": func(s *server) { require.NoError(t, s.fs.Remove(dataDir+"/MANIFEST")) },
 		"the store's log is damaged": func(s *server) {
-			for _, name := range names(t, s.fs, dataDir, engine.WALDir) {
-				require.NoError(t, s.fs.Remove(path.Join(dataDir, engine.WALDir, name)))
+			for _, name := range names(t, s.fs, dataDir, datadir.WALDir) {
+				require.NoError(t, s.fs.Remove(path.Join(dataDir, datadir.WALDir, name)))
 			}
 		},
 		".hcheck is damaged": func(s *server) {
-			for _, name := range names(t, s.fs, dataDir, engine.SnapshotDir) {
-				flip(t, s.fs, path.Join(dataDir, engine.SnapshotDir, name), 3)
+			for _, name := range names(t, s.fs, dataDir, datadir.SnapshotDir) {
+				flip(t, s.fs, path.Join(dataDir, datadir.SnapshotDir, name), 3)
 			}
 		},
 	} {

@@ -13,7 +13,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -42,10 +44,10 @@ func withoutLog(o *engine.Options) { o.Log = false }
 // asNode makes the server the only node of a cluster.
 func asNode(o *engine.Options) {
 	o.Cluster = &engine.Cluster{
-		Enter: func(bool, func() bool) (engine.Identity, *replica.Member, error) {
-			return engine.Identity{Cluster: 1, Node: 2}, &replica.Member{ID: 2}, nil
+		Enter: func(bool, func() bool) (datadir.Identity, *replica.Member, error) {
+			return datadir.Identity{Cluster: 1, Node: 2}, &replica.Member{ID: 2}, nil
 		},
-		Known: func(engine.Identity) {}, Send: func([]*pb.Message) {}, StepDown: func() {}, Changed: func() {},
+		Known: func(datadir.Identity) {}, Send: func([]*pb.Message) {}, StepDown: func() {}, Changed: func() {},
 		TickNano: 1e8, BacklogBytes: 1 << 20,
 	}
 }
@@ -121,11 +123,11 @@ func (s *server) pay(n int) {
 }
 
 func (s *server) checkpoint() {
-	_, err := s.StartSnapshot(engine.CauseGrowth)
+	_, err := s.Snapshots.Start(cause.Growth)
 	require.NoError(s.t, err)
-	for !s.StepSnapshot() {
+	for !s.Snapshots.Step() {
 	}
-	require.NoError(s.t, s.SnapshotStatus().LastErr)
+	require.NoError(s.t, s.Snapshots.Status().LastErr)
 }
 
 // withTwoFiles returns a running store. order:0 is in result file 1, order:1 in file 2, and order:2 in the log.
@@ -157,7 +159,7 @@ func (s *server) backUp(d *Directory, o Options) (*Created, map[string]string) {
 	s.t.Helper()
 	made, err := d.Create(s.store(), o)
 	require.NoError(s.t, err)
-	require.NoError(s.t, made.NoteIn(s.fs, dataDir))
+	require.NoError(s.t, made.NoteIn(s.fs, dataDir, nil))
 	return made, maps.Clone(s.paid)
 }
 
@@ -247,7 +249,7 @@ func requireNoLeftovers(t *testing.T, d *Directory) {
 
 func names(t *testing.T, fs vfs.FS, dir ...string) []string {
 	t.Helper()
-	all, err := list(fs, path.Join(dir...))
+	all, err := datadir.List(fs, path.Join(dir...))
 	require.NoError(t, err)
 	return all
 }

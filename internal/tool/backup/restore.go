@@ -4,11 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"math/rand/v2"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/tool"
@@ -22,42 +25,57 @@ type RestoreOptions struct {
 	Dir        string // the new data directory
 	Generation int    // 0 is the newest
 	AllowLoss  bool   // go on if a result file is damaged in the backup directory
+	Drill      bool   // the new store may not continue the backups of the old one
 }
 
 // Restored is the result of Restore.
 type Restored struct {
 	*Generation
 	Damaged []string // result files whose copy in the backup directory was damaged
+	Unused  int      // files that no generation needs. They may be of a newer one, whose manifest a copy lacks
 }
 
-// Restore makes the data directory of a standalone server from one generation, also from that of a node. The log
-// gets a new id. T and the fences continue after those of the backup (I10).
+// Restore makes the data directory of a standalone server from one generation, also from that of a node. The store and
+// the log get new ids. T and the fences continue after those of the backup (I10).
 //
 // Until the last step, the directory has a manifest that no server accepts. Otherwise a server would take a part
 // of the log for the whole store. That manifest also lets the next Restore remove what this one has left.
 func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
-	g, err := d.choose(o.Generation)
+	all, err := d.generations()
 	if err != nil {
 		return nil, err
 	}
-	r := &restore{RestoreOptions: o, from: d, meter: d.meter("restoring", g.SizeBytes()), Restored: Restored{Generation: g}}
+	g, err := d.choose(all, o.Generation)
+	if err != nil {
+		return nil, err
+	}
+	r := &restore{RestoreOptions: o, from: d, meter: d.meter("restoring", g.SizeBytes()), Restored: Restored{Generation: g, Unused: d.countUnused(all)}}
+	r.notes.last = Last{TimeMilli: g.TimeMilli, store: rand.Uint64() | 1}
+	if newest := readableOf(all)[0]; !o.Drill {
+		r.notes.history.restored = restorePoint{newest.origin, newest.TimeMilli}
+	}
 	lock, err := r.claim()
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if err = r.write(); errors.As(err, new(*damageError)) {
-		err = fmt.Errorf("generation %d is damaged: %w. hapax-server check %s lists the intact generations. Choose one with --generation", g.Number, err, d.Path)
+	switch err = r.write(); {
+	case err != nil && r.wasRemoved():
+		err = fmt.Errorf("a backup has removed generation %d from %s during the restore. Run restore again. If that happens again, pause the backups", g.Number, d.Path)
+	case errors.As(err, new(*damageError)):
+		err = fmt.Errorf("generation %d is damaged: %w. %s", g.Number, err, d.advice())
 	}
 	return &r.Restored, err
 }
 
+// advice begins with the usual cause. An older generation or --allow-loss would give up records that the original has.
+func (d *Directory) advice() string {
+	return fmt.Sprintf("If %[1]s is a copy, copy it again until that succeeds, and then run restore again. "+
+		"Otherwise hapax-server check %[1]s lists the intact generations. Choose one with --generation", d.Path)
+}
+
 // choose never takes an older generation by itself, because more operations could then run again.
-func (d *Directory) choose(number int) (*Generation, error) {
-	all, err := d.generations()
-	if err != nil {
-		return nil, err
-	}
+func (d *Directory) choose(all []listed, number int) (*Generation, error) {
 	i := slices.IndexFunc(all, func(g listed) bool { return g.number == number || number == 0 })
 	switch {
 	case len(all) == 0:
@@ -65,10 +83,27 @@ func (d *Directory) choose(number int) (*Generation, error) {
 	case i < 0:
 		return nil, fmt.Errorf("%s has no generation %d. The oldest is %d, and the newest is %d", d.Path, number, all[len(all)-1].number, all[0].number)
 	case all[i].err != nil:
-		return nil, fmt.Errorf("%s: %w. hapax-server check %s lists the intact generations. Choose one with --generation",
-			path.Join(d.Path, manifestName(all[i].number)), all[i].err, d.Path)
+		return nil, fmt.Errorf("%s: %w. %s", path.Join(d.Path, manifestName(all[i].number)), all[i].err, d.advice())
 	}
-	return all[i].Generation, nil
+	names, err := d.FS.List(path.Join(d.Path, generationsDir))
+	for _, name := range names {
+		own, _, _ := strings.Cut(name, ".")
+		if later, _ := parseGenerationName(own); number == 0 && later > all[i].number && isPartial(generationsDir, name) {
+			return nil, fmt.Errorf("the copy of generation %d to %s has not finished. %s", later, d.Path, d.advice())
+		}
+	}
+	return all[i].Generation, err
+}
+
+func (d *Directory) countUnused(all []listed) (n int) {
+	needed := neededBy(all)
+	names, _ := d.FS.List(path.Join(d.Path, filesDir)) // whoever reads a file gets this error
+	for _, name := range names {
+		if isLeftover(filesDir, name, needed) {
+			n++
+		}
+	}
+	return n
 }
 
 // restore is the state of one Restore.
@@ -77,9 +112,10 @@ type restore struct {
 	Restored Restored
 	from     *Directory
 	meter    *meter
+	notes    notes
 }
 
-var storeDirs = []string{engine.SnapshotDir, results.DirName, engine.WALDir}
+var storeDirs = []string{datadir.SnapshotDir, results.DirName, datadir.WALDir}
 
 // claim locks the new directory, and marks it as unfinished.
 func (r *restore) claim() (io.Closer, error) {
@@ -89,18 +125,15 @@ func (r *restore) claim() (io.Closer, error) {
 	if err := r.FS.MkdirAll(r.Dir); err != nil {
 		return nil, err
 	}
-	lock, err := r.FS.Lock(path.Join(r.Dir, engine.LockName))
+	lock, err := r.FS.Lock(path.Join(r.Dir, datadir.LockName))
 	if errors.Is(err, vfs.ErrLocked) {
-		return nil, fmt.Errorf("%s: %w; stop it first", r.Dir, engine.ErrInUse)
+		return nil, fmt.Errorf("%s: %w; stop it first", r.Dir, datadir.ErrInUse)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if err = r.refuseOthers(); err == nil { // again, now that we hold the lock
-		err = vfs.Replace(r.FS, path.Join(r.Dir, engine.ManifestName), func(f vfs.File) error {
-			_, err := f.WriteAt([]byte(engine.UnfinishedRestore), 0)
-			return err
-		})
+		err = writeText(r.FS, path.Join(r.Dir, datadir.ManifestName), []byte(datadir.UnfinishedRestore))
 	}
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -109,8 +142,8 @@ func (r *restore) claim() (io.Closer, error) {
 }
 
 func (r *restore) refuseOthers() error {
-	text, _ := vfs.ReadSmall(r.FS, path.Join(r.Dir, engine.ManifestName), int64(len(engine.UnfinishedRestore))+1)
-	if string(text) == engine.UnfinishedRestore {
+	text, _ := vfs.ReadSmall(r.FS, path.Join(r.Dir, datadir.ManifestName), int64(len(datadir.UnfinishedRestore))+1)
+	if string(text) == datadir.UnfinishedRestore {
 		return nil
 	}
 	return tool.EmptyFor(r.FS, r.Dir, 0)
@@ -119,7 +152,7 @@ func (r *restore) refuseOthers() error {
 // clear removes what an interrupted restore has left.
 func (r *restore) clear() error {
 	for _, dir := range storeDirs {
-		names, err := list(r.FS, path.Join(r.Dir, dir))
+		names, err := datadir.List(r.FS, path.Join(r.Dir, dir))
 		for _, name := range names {
 			err = errors.Join(err, r.FS.Remove(path.Join(r.Dir, dir, name)))
 		}
@@ -132,8 +165,11 @@ func (r *restore) clear() error {
 
 func (r *restore) write() error {
 	g := r.Restored.Generation
-	m := engine.Manifest{FirstSegment: 1, ReachLSN: g.LastLSN, ReachT: g.lastT}
+	m := datadir.Manifest{FirstSegment: 1, ReachLSN: g.LastLSN, ReachT: g.lastT}
 	if err := r.clear(); err != nil {
+		return err
+	}
+	if err := r.refuseUnfinishedCopy(); err != nil {
 		return err
 	}
 	var after journal.LSN
@@ -143,7 +179,7 @@ func (r *restore) write() error {
 			return err
 		}
 		// Segment 1 would claim that the log is complete without the snapshot.
-		m.Snapshots, m.FirstSegment, after = []engine.SnapshotRef{ref}, 2, ref.LastLSN
+		m.Snapshots, m.FirstSegment, after = []datadir.SnapshotRef{ref}, 2, ref.LastLSN
 	}
 	if err := r.copyResults(g.results); err != nil {
 		return err
@@ -154,10 +190,35 @@ func (r *restore) write() error {
 	if err := r.syncDirs(); err != nil {
 		return err
 	}
-	if err := (Last{TimeMilli: g.TimeMilli, store: g.origin.store, restored: true}).write(r.FS, r.Dir); err != nil {
+	if err := r.notes.write(r.FS, r.Dir); err != nil {
 		return err
 	}
 	return m.Write(r.FS, r.Dir)
+}
+
+// wasRemoved reports whether the generation is gone. A restore takes no lock, so that a long drill stops no backup.
+func (r *restore) wasRemoved() bool {
+	_, err := r.from.readManifest(r.Restored.Number)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// refuseUnfinishedCopy finds missing files before anything is copied.
+func (r *restore) refuseUnfinishedCopy() error {
+	g := *r.Restored.Generation
+	if r.AllowLoss {
+		g.results = nil
+	}
+	var lacking []string
+	for _, o := range g.objects() {
+		if sizeBytes, err := r.from.sizeOf(o); errors.Is(err, fs.ErrNotExist) || err == nil && sizeBytes < o.sizeBytes {
+			lacking = append(lacking, r.from.pathOf(o))
+		}
+	}
+	if len(lacking) == 0 {
+		return nil
+	}
+	return fmt.Errorf("generation %d is incomplete: %s is missing or too short (%d of %d files are). %s",
+		g.Number, lacking[0], len(lacking), len(r.Restored.objects()), r.from.advice())
 }
 
 func (r *restore) syncDirs() error {
@@ -182,7 +243,7 @@ func (r *restore) copy(fsys vfs.FS, o object, name string) error {
 	return err
 }
 
-func (r *restore) copySnapshot(o object) (ref engine.SnapshotRef, err error) {
+func (r *restore) copySnapshot(o object) (ref datadir.SnapshotRef, err error) {
 	f, err := r.from.FS.OpenRead(r.from.pathOf(o))
 	if err != nil {
 		return ref, readError(r.from.pathOf(o), err)
@@ -196,8 +257,8 @@ func (r *restore) copySnapshot(o object) (ref engine.SnapshotRef, err error) {
 		return ref, err
 	}
 	info := reader.Info()
-	ref = engine.SnapshotRef{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes, Checkpoint: info.Checkpoint}
-	return ref, r.copy(r.from.FS, o, path.Join(r.Dir, engine.SnapshotDir, ref.Name()))
+	ref = datadir.SnapshotRef{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes, Checkpoint: info.Checkpoint}
+	return ref, r.copy(r.from.FS, o, path.Join(r.Dir, datadir.SnapshotDir, ref.Name()))
 }
 
 // copyResults may go on after damage, because the server verifies each record when it reads it (I15).
@@ -206,10 +267,10 @@ func (r *restore) copyResults(files []resultFile) error {
 		name := resultName(f.id)
 		err := r.copy(salvaging{r.from.FS}, f.object, path.Join(r.Dir, name))
 		switch damaged := errors.As(err, new(*damageError)); {
-		case damaged && r.AllowLoss:
+		case damaged && r.AllowLoss && !r.wasRemoved():
 			r.Restored.Damaged = append(r.Restored.Damaged, name)
 		case damaged:
-			return fmt.Errorf("%w. It is a result file, so --allow-loss restores all keys and all other records", err)
+			return fmt.Errorf("%w (a result file: if no copy of it is intact, --allow-loss restores all keys and all other records)", err)
 		case err != nil:
 			return err
 		}
@@ -222,12 +283,12 @@ const segmentBytes = 16 << 20
 
 // writeLog writes the records after the snapshot to a new log, and puts its id into m. Without records it writes
 // nothing, and the first start begins the log.
-func (r *restore) writeLog(m *engine.Manifest, after journal.LSN) error {
+func (r *restore) writeLog(m *datadir.Manifest, after journal.LSN) error {
 	if len(r.Restored.log) == 0 {
 		return nil
 	}
 	log, _, err := wal.Open(wal.Options{
-		FS: r.FS, Dir: path.Join(r.Dir, engine.WALDir), SegmentBytes: segmentBytes, Policy: journal.Always, Inline: true,
+		FS: r.FS, Dir: path.Join(r.Dir, datadir.WALDir), SegmentBytes: segmentBytes, Policy: journal.Always, Inline: true,
 		FirstLSN: after + 1, FirstSegment: m.FirstSegment,
 	}, nil, nil)
 	if err != nil {
