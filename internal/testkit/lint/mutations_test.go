@@ -184,7 +184,7 @@ func TestEveryBreakIsSeen(t *testing.T) {
 			if m.hangs {
 				timeout = "-timeout=30s"
 			}
-			out, err := runTest(m.test, timeout)
+			out, err := runTest(m.test, timeout, "-failfast")
 			switch {
 			case err == nil:
 				t.Errorf("%s passes:\n%s", m.test, out)
