@@ -19,7 +19,7 @@ import (
 // serverStore sends the steps of docs/protocol.md as commands: IDEM in strict mode, and DEDUP otherwise.
 type serverStore struct {
 	client *Client
-	// retainRefusedAt is when the server has last refused RETAIN at the end of a claim, as f33a9124 does. Until it
+	// retainRefusedAt is when the server has last refused RETAIN at the end of a claim, as v0.3 does. Until it
 	// accepts one, claims get the short retention, or every finished operation would stay for 30 days.
 	retainRefusedAt atomic.Pointer[time.Time]
 }

@@ -63,7 +63,7 @@ func TestInboxOfAReleaseOnAServer(t *testing.T) {
 	})
 }
 
-// With ?table=shop.requests, 58ec081f has left the tables of the inbox in the schema public.
+// With ?table=shop.requests, v0.4 has left the tables of the inbox in the schema public.
 func TestInboxOfAReleaseOnPostgres(t *testing.T) {
 	t.Parallel()
 	pg := testserver.StartPostgres(t)

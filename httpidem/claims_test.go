@@ -109,7 +109,7 @@ func TestLostClaimWithoutAttempt(t *testing.T) {
 	})
 }
 
-// A server of f33a9124 cannot shorten the retention at the end, so claims must not ask for 30 days.
+// A server of v0.3 cannot shorten the retention at the end, so claims must not ask for 30 days.
 func TestServerWithoutRetainAtTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, old := calmNetwork(t).client(), true

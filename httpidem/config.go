@@ -145,7 +145,7 @@ type Config struct {
 	// them a copy of the response. Instances of releases without [Hold] need these keys to replay. Set
 	// it if no such instance shares the store.
 	NoOlderInstances bool
-	// NoUpgradeMarks saves the profiles Stripe and ACP a second record for each operation. Release f33a9124
+	// NoUpgradeMarks saves the profiles Stripe and ACP a second record for each operation. v0.3
 	// gave their operations other ids, and that record keeps its instances from running a retry again.
 	// Set it if no instance of that release, or of an earlier one, shares the store. What such
 	// instances have stored is found either way.

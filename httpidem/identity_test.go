@@ -87,7 +87,7 @@ func acpEchoes(t *testing.T, b *bed) {
 	assert.Equal(t, []any{422, "k", "3"}, echoed("b", "Request-Id", "3"))
 }
 
-// The profile IETF has the ids that all profiles had in f33a9124, so it plays that release.
+// The profile IETF has the ids that all profiles had in v0.3, so it plays that release.
 func olderRecords(t *testing.T, b *bed) {
 	request := func(body string) *http.Request { return post("k", body, "Stripe-Context", "acct_A") }
 	send(b.wrap(Config{}, b.numbered), request("5"))

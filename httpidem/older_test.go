@@ -32,7 +32,7 @@ func withoutToken(key, query, body string) *http.Request {
 	return r
 }
 
-// The fingerprints are those that commit 7682d112 computes.
+// The fingerprints are those that v0.1 computes.
 var olderRequests = map[string]struct{ query, body, fingerprint string }{
 	"multipart": {"a=1", form, "c49f4d23736f2f9369f99a3922bec4fad168e9679e7f7a09f88717229dddf2d9"},
 	"query":     {"a=1&token=2", "x", "5198cd2f9ea555da79960dc318292202fd2b797e1b8e19cb252c341a11b5b9b6"},

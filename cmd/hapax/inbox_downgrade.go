@@ -13,8 +13,8 @@ import (
 
 func inboxDowngrade(where *storeFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "downgrade", Short: "Let gateways of release 58ec081f deliver the waiting events", SuggestFor: []string{"rollback"},
-		Long: `Let gateways of release 58ec081f deliver the waiting events.
+		Use: "downgrade", Short: "Let gateways of v0.4 deliver the waiting events", SuggestFor: []string{"rollback"},
+		Long: `Let gateways of v0.4 deliver the waiting events.
 
 That release does not find the events that a later gateway has stored or tried. If you go back to it,
 run this command after the last later gateway has stopped. You can run it again at any time.
@@ -35,7 +35,7 @@ their URLs and types no longer take turns.`,
 				if err := s.MergeLanes(ctx, status.Route); err != nil {
 					return exitError{exitUncertain, fmt.Errorf("%w\nRun the command again", err)}
 				}
-				fmt.Fprintf(cmd.OutOrStdout(), "%s: release 58ec081f can deliver its %s.\n", cell(status.Route), inboxops.Events(status.Waiting, "waiting"))
+				fmt.Fprintf(cmd.OutOrStdout(), "%s: v0.4 can deliver its %s.\n", cell(status.Route), inboxops.Events(status.Waiting, "waiting"))
 			}
 			return err
 		})

@@ -211,7 +211,7 @@ func (w *world) storeLarge(prefix string, n int) {
 	}
 }
 
-// savedAsBefore leaves the directory as f33a9124 did after a SAVE: the manifest names the copy.
+// savedAsBefore leaves the directory as v0.3 did after a SAVE: the manifest names the copy.
 func (w *world) savedAsBefore() {
 	require.NoError(w.t, w.take(cause.Save))
 	m, err := datadir.ReadManifest(w.mem, "data")

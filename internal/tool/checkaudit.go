@@ -91,7 +91,7 @@ func (t *Target) checkAudit(r *CheckReport) error {
 	r.Problems = append(r.Problems, c.found...)
 	r.Notes = append(r.Notes, lines.Notes...)
 	if c.untold > 0 {
-		r.note("the audit file has no lines for %s of records by other commands, such as DEL. Releases before f33a9124 do not write them", counted(c.untold, "change"))
+		r.note("the audit file has no lines for %s of records by other commands, such as DEL. Releases before v0.3 do not write them", counted(c.untold, "change"))
 	}
 	r.Audit = &c.out
 	return nil

@@ -1,4 +1,4 @@
-// Finds the records of release f33a9124, which gave some operations another id or another fingerprint.
+// Finds the records of v0.3, which gave some operations another id or another fingerprint.
 import type { Attempt, Refusal } from './attempt.js';
 import { StoreUnavailableError } from './errors.js';
 import type { Runner } from './runner.js';
@@ -31,7 +31,7 @@ export async function chooseId(
     const runsHere = runner.guarded(older.key);
     if (runsHere && isEarlier(runsHere.label)) return older;
     const record = await runner.look(older);
-    if (record?.result?.equals(markResult)) return options; // a server of d95a426a keeps no label
+    if (record?.result?.equals(markResult)) return options; // a server of v0.2 keeps no label
     if (record && isEarlier(record.label)) return older;
     if (!mark || (record && stopsOlderInstances(record, older))) return options;
     if (round === markRounds)

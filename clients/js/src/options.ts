@@ -13,7 +13,7 @@ export function warnOnce(message: string): void {
 
 /**
  * Refuses an unknown option that resembles a real one, because an ignored `fingerPrint` would answer one call with the
- * value of another. Any other gets a warning, because programs written for release f33a9124 pass objects that also
+ * value of another. Any other gets a warning, because programs written for v0.3 pass objects that also
  * serve other purposes. Newer functions have no such callers, and are `strict`.
  */
 export function checkNames<T extends object>(given: T, names: readonly (keyof T & string)[], strict = false): void {

@@ -1,4 +1,4 @@
-// Which requests are one operation: profiles, redirects, and the records of release f33a9124.
+// Which requests are one operation: profiles, redirects, and the records of v0.3.
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { Client, operationOf } from '@hapaxkv/client';
@@ -23,7 +23,7 @@ for (const mode of ['hold', 'lease', 'strict']) {
           .listen(0, host),
       );
     }
-    // Release f33a9124 gave each profile the ids that the profile ietf has.
+    // v0.3 gave each profile the ids that the profile ietf has.
     const serveOlder = (t, options) => serve(t, options);
     const others = {
       stripe: [{ headers: { 'stripe-context': 'acct_B' } }, { headers: { 'stripe-account': 'acct_B' } }],

@@ -91,7 +91,7 @@ describe('BullMQ', { concurrency: true }, () => {
     assert.match(await first.ended(await first.queue.add('refund', { amount: 5 })), /another fingerprint/);
   });
 
-  test('finds the record of f33a9124', async (t) => {
+  test('finds the record of v0.3', async (t) => {
     const { queue, ended } = work(t, newKey(), () => 'again', { key: () => '7' });
     await connect(t).run(`bull:${queue.name}:7`, () => 'paid', { fingerprint: { amount: 5 } });
     assert.equal(await ended(await queue.add('pay', { amount: 5 })), 'paid');

@@ -434,7 +434,7 @@ def test_a_function_that_changes_between_two_calls(once, mode, before, after, sa
         assert call(after, 2) == 1
 
 
-# The fingerprints of f33a9124.
+# The fingerprints of v0.3.
 REFUND = "b6193b28c85310fbe0526a6ca344157bd75b70a8001982bf541907e5614a91ba"  # refund(order, amount, currency="EUR")
 KEYWORDS = "e1843533cb65ff71b3ded45520761632e1d128e0f20351cd2ff936dde75ba1cd"
 OWN = "bc27f556cf968e53879f18d9e490cbcf0d1f311f0868a4fdbaa9b8956ad57e78"

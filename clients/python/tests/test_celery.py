@@ -145,7 +145,7 @@ def test_arguments_count_by_name(db, key, options):
 
 
 @pytest.mark.parametrize(
-    "stored",  # by f33a9124
+    "stored",  # by v0.3
     [
         pytest.param("bc4573b14d1305a030e4fa91757c3041e228727c41acf6ac07379fc56f337455", id="o, 5"),
         pytest.param("92c871ec492b14e0adc4576174b4c5f2cf59a40ed3fbf066031191b328ca08dc", id="o, cents=5"),

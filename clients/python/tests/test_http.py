@@ -610,7 +610,7 @@ def test_acp_repeats_the_headers_of_each_request(site):
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("profile", ["stripe", "acp"])
 def test_a_rolling_upgrade(site, key, mode, profile):
-    """The profile ietf has the ids that every profile had in f33a9124."""
+    """The profile ietf has the ids that every profile had in v0.3."""
     old, new = (site(profile=one, mode=mode, prefix=key) for one in ("ietf", profile))
     unmarked = site(profile=profile, mode=mode, prefix=key, no_upgrade_marks=True)
     assert old.post("a").status == 201 and new.post("a").replayed and unmarked.post("a").replayed

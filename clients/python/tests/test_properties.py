@@ -249,7 +249,7 @@ def test_a_doubtful_value_of_a_release_opens_with_a_warning(db, key, caplog, kin
         ("own tagged", "777aa943eb9ae03afe26bc50be8d8b699acfe2c018b6a656c61ef1a5f5192ab3"),
     ],
 )
-def test_the_fingerprints_of_58ec081f_find_their_records(db, key, way, stored):
+def test_the_fingerprints_of_v0_4_find_their_records(db, key, way, stored):
     store_as_released(db, "hapax:" + key, stored, b'"old"')
     assert call_with_changed_forms(patient(db), key, way, 5) == "old"
     with pytest.raises(hapax.KeyReused):

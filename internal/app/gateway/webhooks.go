@@ -68,7 +68,7 @@ func (rt *route) claimOf(r *http.Request, e *webhook.Event) httpop.Claim {
 	c := httpop.Claim{
 		Service: &rt.service, Name: rt.service.NameOf(r, caller, name.Key, nil), Request: r, Label: start + e.Key + " " + r.URL.EscapedPath(),
 	}
-	if e.OlderKey != "" { // lets the claim find what f33a9124 stored, which had one id for the whole route
+	if e.OlderKey != "" { // lets the claim find what v0.3 stored, which had one id for the whole route
 		c.Older.ID = digest.Operation{Caller: caller, Key: e.OlderKey}.ID()
 	}
 	if rt.IDScope == settings.PerEndpoint {

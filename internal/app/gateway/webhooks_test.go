@@ -77,7 +77,7 @@ func TestEachEndpointGetsAnEventOnce(t *testing.T) {
 	}
 }
 
-// The record is made as f33a9124 made it: with one id for the route, and the endpoint in its label.
+// The record is made as v0.3 made it: with one id for the route, and the endpoint in its label.
 func TestARetryFindsTheRecordOfAnOlderGateway(t *testing.T) {
 	t.Parallel()
 	for scope, elsewhere := range map[string]int{"endpoint": 201, "route": 409} {

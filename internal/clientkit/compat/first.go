@@ -13,11 +13,11 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
-// HTTP says what an HTTP request needs of releases 7682d112 and d95a426a.
+// HTTP says what an HTTP request needs of v0.1 and v0.2.
 type HTTP struct {
 	// Copies makes lease mode write the keys that their instances read.
 	Copies bool
-	// FirstFingerprint is the request's fingerprint in 7682d112, if it may differ from today's. That release
+	// FirstFingerprint is the request's fingerprint in v0.1, if it may differ from today's. That release
 	// compared multipart bodies byte by byte, and ignored the query that the client had sent if an outer
 	// handler changed it.
 	//
@@ -46,7 +46,7 @@ func hasMark(info hapax.Info) bool { return info.Retain == markRetention(info.Re
 // lacksAction reports whether the server is older than an action of IDEM or DEDUP.
 func lacksAction(err error) bool { return redis.HasErrorPrefix(err, "wrong number of arguments") }
 
-// firstStrict is strict mode beside 7682d112, whose server has only BEGIN and COMPLETE. The mark of an
+// firstStrict is strict mode beside v0.1, whose server has only BEGIN and COMPLETE. The mark of an
 // IDEM record is operation.OwnerMark.
 type firstStrict struct {
 	operation.Store

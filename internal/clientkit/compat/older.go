@@ -12,12 +12,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
-// Release f33a9124 gave one id to some operations that are different, such as those of two Stripe
+// v0.3 gave one id to some operations that are different, such as those of two Stripe
 // accounts. One rule covers every id that has changed since. An operation that has a record at its
 // older id stays there. Any other leaves an upgrade mark there, and uses its new id. During a rolling
 // upgrade, an older instance answers 503 when it finds the mark.
 
-// Older is the name that f33a9124 gave to an operation whose id has changed since.
+// Older is the name that v0.3 gave to an operation whose id has changed since.
 type Older struct {
 	ID string // empty if the id has not changed
 	// Ours tells by its label whether a record of that release belongs to this operation. If Ours is
@@ -41,7 +41,7 @@ func (o Older) Find(ctx context.Context, q *operation.Request) (Found, operation
 		return Ours, got, nil
 	case err != nil, got.Kind == operation.Absent:
 		return Unmarked, got, err
-	case string(got.Result) == stored.MovedMark: // a server of d95a426a keeps no label
+	case string(got.Result) == stored.MovedMark: // a server of v0.2 keeps no label
 		return NotOurs, got, nil
 	case !IsMark(got.Label) && (o.Ours == nil || o.Ours(got.Label)):
 		return Ours, got, nil
@@ -74,7 +74,7 @@ func (o Older) Mark(ctx context.Context, r *operation.Runner, q *operation.Reque
 			return found, operation.Reached(err)
 		}
 	}
-	if seen.Kind == operation.Absent { // the key is bound to another request of d95a426a, which refuses this one
+	if seen.Kind == operation.Absent { // the key is bound to another request of v0.2, which refuses this one
 		return NotOurs, nil
 	}
 	return Unmarked, errUnmarked

@@ -15,7 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
-// In lease mode, releases 7682d112 and d95a426a keep an HTTP operation in three keys:
+// In lease mode, v0.1 and v0.2 keep an HTTP operation in three keys:
 //
 //	prefix{id}          a DEDUP record without options: who owns the operation, or that it is done
 //	prefix{id}:request  the binding: the fingerprint of the first request

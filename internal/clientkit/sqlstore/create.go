@@ -133,5 +133,5 @@ func (t *Table) explain(ctx context.Context, err error) error {
 	if failed != nil || !slices.Contains(todo, t.text.addFingerprint) && !slices.Contains(todo, t.text.addResult) {
 		return err
 	}
-	return fmt.Errorf("%w. The table is from release 7682d112. Call CreateTable, or run: %s", err, sqltable.Script(todo))
+	return fmt.Errorf("%w. The table is from v0.1. Call CreateTable, or run: %s", err, sqltable.Script(todo))
 }

@@ -43,8 +43,8 @@ type cluster struct {
 
 	audited        bool // the nodes write audit files
 	onDisk         bool // every completed record moves to disk
-	olderNodes     bool // nodes get snapshots with all values, as those of f33a9124 must
-	sendsNoRecords bool // the leader is of release 58ec081f
+	olderNodes     bool // nodes get snapshots with all values, as those of v0.3 must
+	sendsNoRecords bool // the leader is of v0.4
 	lostDisks      int
 	tunables       session.Tunables
 	records        map[journal.LSN]string   // all that any node has known to be committed. nil: they may differ

@@ -42,7 +42,7 @@ export interface Incoming<R> {
   sentTarget?: string;
   /** The lines of a header as the handler sees them. Each character is one byte. */
   header: (name: string) => string[];
-  /** The lines as the client sent them, if earlier middleware can change them. Release f33a9124 read these. */
+  /** The lines as the client sent them, if earlier middleware can change them. v0.3 read these. */
   sentHeader?: (name: string) => string[];
   body(maxBytes: number): Body | Promise<Body>;
   left(): boolean;
@@ -60,7 +60,7 @@ type Marked = { [running]?: { attempt: Attempt; keys: string[]; sent: Target; he
 
 interface Identity {
   options: OperationOptions;
-  /** The same request in release f33a9124. */
+  /** The same request in v0.3. */
   older: OperationOptions;
   sent: Target;
 }
@@ -194,7 +194,7 @@ export class Guard<R extends object> {
         ...bodyParts(body, header('content-type')[0] ?? '', config.canonicalJSON ?? false),
       ]);
     const isChanged = (name: string) => String(header(name.toLowerCase())) !== String(sentHeader(name.toLowerCase()));
-    // Release f33a9124 read the headers as they were sent. Without a valid key there, it stored nothing.
+    // v0.3 read the headers as they were sent. Without a valid key there, it stored nothing.
     const validSentKey = config.key ? undefined : validKey(sentHeader(this.#header.toLowerCase()));
     const sentKey = validSentKey ?? key;
     const keyText = bytesOf(key).toString();

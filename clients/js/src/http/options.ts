@@ -111,7 +111,7 @@ export interface HttpOptions<R> extends Settings {
   label?: (request: R, caller: string, key: string) => string;
   /**
    * Saves the profiles `stripe` and `acp` a second record for each operation. That record keeps instances of release
-   * f33a9124 from running a retry again, so set this only if none shares the store. Their records are found either way.
+   * v0.3 from running a retry again, so set this only if none shares the store. Their records are found either way.
    * @example noUpgradeMarks: true
    */
   noUpgradeMarks?: boolean;

@@ -25,7 +25,7 @@ export interface JobLike {
 
 interface Identity {
   options: OperationOptions;
-  /** The fingerprint in release f33a9124. If it is the same, the job's data does not count. */
+  /** The fingerprint in v0.3. If it is the same, the job's data does not count. */
   olderFingerprint: string;
   /** Earlier releases took each job with a `jobId` for an operation of its own. */
   older?: Identity;

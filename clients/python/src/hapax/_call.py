@@ -91,7 +91,7 @@ class Call:
         yield from dict.fromkeys(itertools.chain(itertools.islice(subsets, _MAX_SUBSETS), last))
 
     def as_released(self) -> "Call":
-        """The call as 58ec081f and earlier releases saw it. Raise TypeError or ValueError if they refused it."""
+        """The call as v0.4 and earlier releases saw it. Raise TypeError or ValueError if they refused it."""
         return Call(self._bound, self._receiver, self._other, released=True)
 
     def _canonical(self, value: object) -> Canonical:

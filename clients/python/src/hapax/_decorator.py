@@ -121,7 +121,7 @@ class Decorated:
             except (TypeError, ValueError):
                 versions = [call]
             for without in call.additions():
-                if len(call.values) == len(call.parameters) and len(versions) > 1:  # f33a9124 counted `self` too
+                if len(call.values) == len(call.parameters) and len(versions) > 1:  # v0.3 counted `self` too
                     yield from _earlier.decorator_fingerprints(self._function, versions[0], without)
                 yield from (version.fingerprint(who, without) for version in versions)
 

@@ -1,4 +1,4 @@
-"""Finds the records of release f33a9124, whose ids and fingerprints differ: docs/protocol.md, "Earlier releases"."""
+"""Finds the records of v0.3, whose ids and fingerprints differ: docs/protocol.md, "Earlier releases"."""
 
 import contextlib
 from collections.abc import Iterator

@@ -47,7 +47,7 @@ class ServerStore:
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
-        # A server of f33a9124 refuses RETAIN at the end of a claim. Until it accepts one, claims get the short
+        # A server of v0.3 refuses RETAIN at the end of a claim. Until it accepts one, claims get the short
         # retention. Otherwise every finished operation would stay for 30 days.
         self._retain_refused_at: float | None = None
 

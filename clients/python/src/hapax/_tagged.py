@@ -107,7 +107,7 @@ class Writer:
 
 
 class ReleasedWriter(Writer):
-    """Makes the fingerprints of 58ec081f, so it may not change. Equal amounts and dicts have the same form."""
+    """Makes the fingerprints of v0.4, so it may not change. Equal amounts and dicts have the same form."""
 
     def __init__(self, other: OtherEncoder | None) -> None:
         super().__init__(lambda kind: True)
@@ -130,7 +130,7 @@ class ReleasedWriter(Writer):
 
 
 class FingerprintWriter(ReleasedWriter):
-    """Gives equal values one form. Wherever that of 58ec081f is right, it is kept, so that old processes find it."""
+    """Gives equal values one form. Wherever that of v0.4 is right, it is kept, so that old processes find it."""
 
     def write(self, value: Any, depth: int = 0) -> Any:
         return super().write(_representative(value), depth)

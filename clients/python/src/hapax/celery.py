@@ -220,7 +220,7 @@ class IdempotentTask(Task):  # type: ignore[misc]
         return key
 
     def _hapax_ran_by_id(self) -> bool:
-        """58ec081f ignored `key=`, so it has the record of this message under the task's id."""
+        """v0.4 ignored `key=`, so it has the record of this message under the task's id."""
         commands = self._hapax_client._commands
         key = f"{commands.prefix}celery:{self.name}:{self.request.id}"
         try:

@@ -48,7 +48,7 @@ func originOn(machine string, rt *attempt.Route) string {
 	return o.name + o.upstream + o.reconciler + digest.Of("hapax-gateway-origin-v1", service...)[:routeDigits]
 }
 
-// originOf returns as much as the id of an attempt tells. Middleware writes no origin, and 58ec081f only the route.
+// originOf returns as much as the id of an attempt tells. Middleware writes no origin, and v0.4 only the route.
 func originOf(attemptID string) origin {
 	return parseOrigin(attemptID[min(attemptDigits, len(attemptID)):])
 }

@@ -29,7 +29,7 @@ func TestTheSameSettingsOnAnotherMachineAreAnotherService(t *testing.T) {
 
 func TestOriginsOfARollingUpgrade(t *testing.T) {
 	rc := &Reconciler{Route: routeOf("shop")}
-	released := digest.Of("hapax-gateway-origin-v1", "/", "shop")[:16] // all that 58ec081f writes, and looks for at the end
+	released := digest.Of("hapax-gateway-origin-v1", "/", "shop")[:16] // all that v0.4 writes, and looks for at the end
 	require.True(t, strings.HasSuffix(rc.Operations.Origin, released))
 	require.True(t, rc.began(operation.NewID()+released))
 	for _, attemptID := range []string{"", operation.NewID(), operation.NewID() + "0123456789abcdef", strings.Repeat("a", 100)} {

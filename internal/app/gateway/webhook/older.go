@@ -2,7 +2,7 @@ package webhook
 
 import "strings"
 
-// olderKey returns the key under which release f33a9124 stored this event, or "" if that release could not
+// olderKey returns the key under which v0.3 stored this event, or "" if that release could not
 // have accepted it. It had no qualifiers. Never change what this returns.
 func (d delivery) olderKey() string {
 	s := d.scheme

@@ -51,7 +51,7 @@ type Scheme struct {
 
 	Notices   []Condition // despite Replay, the sender ignores the answer to these requests
 	Questions []Condition // even without Replay, the sender reads its decision from the answer to these requests
-	Newer     bool        // f33a9124 did not have this scheme, although it could have described it
+	Newer     bool        // v0.3 did not have this scheme, although it could have described it
 	Name      Source      // the id that the sender shows to people. If it is nil, ID is that id
 	Type      Source      // the type of the event. If it is nil, the usual fields of JSON are tried
 }
@@ -82,7 +82,7 @@ type Verifier struct {
 // Event is what a delivery with a valid signature means.
 type Event struct {
 	Key      string // the same for all deliveries. It is "" for a request that must reach the service each time
-	OlderKey string // that of release f33a9124, or ""
+	OlderKey string // that of v0.3, or ""
 	Target   string // the path and the query, without a signature or a time in it
 	Replay   bool   // as in Scheme
 	Ack      string
