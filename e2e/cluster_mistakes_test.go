@@ -127,7 +127,7 @@ func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
 		t.Errorf("%d fetches have failed", got)
 	}
 	if strings.Contains(away.log.String(), "from a backup") {
-		t.Error("the node gives the advice for a server alone")
+		t.Error("the node gives the advice for a standalone server")
 	}
 }
 

@@ -339,7 +339,7 @@ func tap(t *testing.T, port, to string, seen io.Writer) {
 	}()
 }
 
-// One configuration fits a cluster and a server alone.
+// One configuration fits a cluster and a standalone server.
 func TestLeaderPortAlone(t *testing.T) {
 	t.Parallel()
 	port := testserver.FreePort(t)

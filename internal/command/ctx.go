@@ -34,7 +34,7 @@ type Ctx struct {
 	Unaudited error         // why no transition is allowed at present, or nil
 	witness   shard.Witness // the running command, if Audited
 
-	OnlyNode *OnlyNode // nil unless a server alone has cluster-enabled yes
+	OnlyNode *OnlyNode // nil unless a standalone server has cluster-enabled yes
 
 	ProtectRecords bool // idem-protect
 	OutageRules    OutageRules

@@ -27,7 +27,7 @@ type Host struct {
 	SlowLog      *latency.SlowLog
 	Delays       *latency.Events
 	Outages      *Outages
-	Cluster      Cluster // nil for a server alone
+	Cluster      Cluster // nil for a standalone server
 
 	Databases int           // how many there are; for SELECT, MOVE, SWAPDB and COPY
 	Random64  func() uint64 // pseudo-random, for samples; never use it for a token

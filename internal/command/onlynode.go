@@ -5,7 +5,7 @@ import (
 	"net"
 )
 
-// OnlyNode is a server alone with cluster-enabled yes. It describes itself as a cluster of one node with all
+// OnlyNode is a standalone server with cluster-enabled yes. It describes itself as a cluster of one node with all
 // slots, so that clients for Redis Cluster can use it. It still has all databases, and runs requests with
 // keys in several slots, because programs rely on that.
 type OnlyNode struct {

@@ -33,7 +33,7 @@ type Stats struct {
 	Audit    AuditStats
 	Alarms   alarm.Set
 
-	Cluster *ClusterView // nil for a server alone
+	Cluster *ClusterView // nil for a standalone server
 	Slots   bool         // clients see a cluster with slots
 }
 

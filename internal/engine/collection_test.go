@@ -117,12 +117,12 @@ func (w *world) changeSet(change setChange) {
 // giveSet gives the set to another key, as RENAME or COPY does.
 func (w *world) giveSet(db int, to string, copies bool) {
 	from, k := shard.MakeKey([]byte("set")), shard.MakeKey([]byte(to))
-	room := func(int) error { return nil }
+	fits := func(int) error { return nil }
 	w.do(0, func(tx *shard.Tx) error {
 		if copies {
-			return tx.Copy(&from, db, &k, room)
+			return tx.Copy(&from, db, &k, fits)
 		}
-		return tx.Move(&from, db, &k, room)
+		return tx.Move(&from, db, &k, fits)
 	}, func(s state) {
 		s[cell{db, to}] = s[cell{0, "set"}]
 		if !copies {
@@ -269,18 +269,18 @@ func TestTakenCollectionsAreLimited(t *testing.T) {
 		for range 6 {
 			do(func(tx *shard.Tx) error { _, err := tx.Add(&late, shard.List, &e); return err })
 		}
-		room, steps := func(int) error { return nil }, 0
+		fits, steps := func(int) error { return nil }, 0
 		w.snapshot(func() {
 			if steps++; steps != 3 {
 				return
 			}
 			for range 20 {
 				if copies {
-					do(func(tx *shard.Tx) error { return tx.Copy(&late, 0, &early, room) })
+					do(func(tx *shard.Tx) error { return tx.Copy(&late, 0, &early, fits) })
 					continue
 				}
-				do(func(tx *shard.Tx) error { return tx.Move(&late, 0, &early, room) })
-				do(func(tx *shard.Tx) error { return tx.Move(&early, 0, &late, room) })
+				do(func(tx *shard.Tx) error { return tx.Move(&late, 0, &early, fits) })
+				do(func(tx *shard.Tx) error { return tx.Move(&early, 0, &late, fits) })
 			}
 		})
 		require.NoError(t, w.err)

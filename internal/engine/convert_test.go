@@ -222,7 +222,7 @@ func (w *world) savedAsBefore() {
 	w.remove(path.Join("data", datadir.SnapshotDir, w.eng.dir.Manifest().Snapshots[0].Name()))
 }
 
-// The disk has no room for a second set of result files, and the memory none for the records.
+// The disk has no space for a second set of result files, and the memory none for the records.
 func TestStartAfterSaveOnATightDisk(t *testing.T) {
 	for name, save := range map[string]func(w *world){
 		"this release":   func(w *world) { require.NoError(t, w.take(cause.Save)) },
@@ -288,7 +288,7 @@ func TestSaveReplacesTheCopyIfOnlyOneFits(t *testing.T) {
 	}
 }
 
-// The next checkpoint needs 2 MB, and the disk has no room for both.
+// The next checkpoint needs 2 MB, and the disk has no space for both.
 func TestCopyBorrowsTheSpaceOfTheNextCheckpoint(t *testing.T) {
 	w := stored(t, 0)
 	w.storeLarge("r", 150)

@@ -306,7 +306,7 @@ func TestManifestLostOrForeign(t *testing.T) {
 	})
 }
 
-// The data of a node of a cluster is not that of a server alone, even if its log is empty.
+// The data of a node of a cluster is not that of a standalone server, even if its log is empty.
 func TestNodeDoesNotStartAlone(t *testing.T) {
 	w := newWorld(t, 1)
 	require.NoError(t, w.mem.MkdirAll("data"))

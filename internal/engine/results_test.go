@@ -246,7 +246,7 @@ func TestRecordsMoveWhileTheyAreLoaded(t *testing.T) {
 	}
 }
 
-func TestStartWithoutRoomForResults(t *testing.T) {
+func TestStartWithoutSpaceForResults(t *testing.T) {
 	w := stored(t, 50, noResultFiles)
 	require.NoError(t, w.take(cause.Save))
 	for _, op := range []vfstest.Op{vfstest.OpCreate, vfstest.OpWrite, vfstest.OpSync, vfstest.OpRead} {

@@ -118,7 +118,7 @@ func minReplicas(cfg *config.Config) int {
 	return int(cfg.Int("min-replicas-to-write"))
 }
 
-// onlyNode returns nil unless a server alone has cluster-enabled yes. Its id is the same after each start.
+// onlyNode returns nil unless a standalone server has cluster-enabled yes. Its id is the same after each start.
 func onlyNode(cfg *config.Config) *command.OnlyNode {
 	if !cfg.Bool("cluster-enabled") || len(cfg.ClusterNodes()) > 0 {
 		return nil

@@ -43,7 +43,7 @@ func TestEraseWorksWithFullDiskAndMemory(t *testing.T) {
 	erase("a", "b")
 	l.srv.Retune(session.Tunables{})
 	l.fs.Full(true)
-	m.until(refusedForRoom, "SET", "k", strings.Repeat("v", 5000))
+	m.until(refusedForSpace, "SET", "k", strings.Repeat("v", 5000))
 	erase("c", "d")
 	l.fs.Full(false)
 

@@ -17,7 +17,7 @@ import (
 
 // A full disk: from the first refused write to the end of the reserve, and back.
 
-const refusedForRoom = "-MISCONF Errors writing to the AOF file: "
+const refusedForSpace = "-MISCONF Errors writing to the AOF file: "
 
 func smallSegments(s *setup) { s.segment = 64 << 10 }
 
@@ -45,7 +45,7 @@ func TestFullDisk(t *testing.T) {
 	held := claimed(t, m.do("DEDUP", "held", "CLAIM", "600000"))
 	dropped := claimed(t, m.do("DEDUP", "dropped", "CLAIM", "600000"))
 	l.fs.Full(true)
-	m.until(refusedForRoom+"the log cannot grow", "SET", "k", long)
+	m.until(refusedForSpace+"the log cannot grow", "SET", "k", long)
 	m.Tick()
 	require.Contains(t, l.logs.String(), "Refusing writes that could grow the data; results and deletes still work: MISCONF")
 
@@ -57,7 +57,7 @@ func TestFullDisk(t *testing.T) {
 		{"ONCE", "new", "1000"}, {"LIMIT", "new", "1", "1000"},
 		{"DEDUP", "new", "CLAIM", "1000"}, {"DEDUP", "held", "RENEW", held, "1000"},
 	} {
-		require.Contains(t, m.do(args...), refusedForRoom, "%q", args)
+		require.Contains(t, m.do(args...), refusedForSpace, "%q", args)
 	}
 	require.Equal(t, last, l.eng.Last(), "nothing was appended")
 	require.Equal(t, "$1\r\n1\r\n", m.do("GET", "old"))
@@ -72,7 +72,7 @@ func TestFullDisk(t *testing.T) {
 	require.Equal(t, "$-1\r\n", m.do("GET", "soon"), "the reserve is for this too")
 
 	// The reserve is used up.
-	m.until(refusedForRoom+"the log has no disk space", "EXPIRE", "old", "100")
+	m.until(refusedForSpace+"the log has no disk space", "EXPIRE", "old", "100")
 	m.Tick()
 	require.Contains(t, l.logs.String(), "Refusing all writes, and no key expires: MISCONF")
 	last = l.eng.Last()
@@ -81,9 +81,9 @@ func TestFullDisk(t *testing.T) {
 		{"IDEM", "op", "COMPLETE", "fp", "me", "result"}, {"DEDUP", "held", "ACCEPT", held},
 		{"DEDUP", "held", "ABANDON", held}, {"DEL", "old"}, {"EXPIRE", "old", "1"}, {"FLUSHALL"}, {"SWAPDB", "0", "1"}, {"SET", "k", "1"}, {"RENAME", "old", "x"},
 	} {
-		require.Contains(t, m.do(args...), refusedForRoom, "%q", args)
+		require.Contains(t, m.do(args...), refusedForSpace, "%q", args)
 	}
-	require.Equal(t, "$1\r\n1\r\n", m.do("GET", "later"), "no key expires, because the log has no room for a record of it")
+	require.Equal(t, "$1\r\n1\r\n", m.do("GET", "later"), "no key expires, because the log has no space for a record of it")
 	require.Equal(t, ":4\r\n", m.do("TTL", "later"))
 	require.Equal(t, "*1\r\n$7\r\npending\r\n", m.do("IDEM", "op", "BEGIN", "fp", "me", "1000"))
 	require.Equal(t, "+PONG\r\n", m.do("PING"))
@@ -120,7 +120,7 @@ func TestOperationThatHasRunStoresItsResultOnAFullDisk(t *testing.T) {
 		tokens[key] = claimed(t, m.do("DEDUP", key, "CLAIM", "600000", "HOLD"))
 	}
 	require.Contains(t, m.do("IDEM", "op", "BEGIN", "fp", "me", "60000"), "acquired")
-	m.until(refusedForRoom, "SET", "k", strings.Repeat("v", 20_000))
+	m.until(refusedForSpace, "SET", "k", strings.Repeat("v", 20_000))
 	require.ErrorContains(t, l.srv.Unready(), "no space left")
 	require.Contains(t, m.do("INFO", "hapax"), "\r\nalarms:disk_full\r\n")
 	l.srv.instance.WritesFail.Store(true) // as with save rules
@@ -135,7 +135,7 @@ func TestOperationThatHasRunStoresItsResultOnAFullDisk(t *testing.T) {
 	require.Contains(t, l.reopened(large).session().do("DEDUP", "large", "INFO"), ":4194304")
 }
 
-// Each result fits into the reserve, but no two do. The log would fail if two loops were given the same room.
+// Each result fits into the reserve, but no two do. The log would fail if two loops were given the same space.
 func TestResultsOfSeveralLoopsShareTheReserve(t *testing.T) {
 	for range 20 {
 		l := newLab(t, smallSegments)
@@ -144,7 +144,7 @@ func TestResultsOfSeveralLoopsShareTheReserve(t *testing.T) {
 			require.Contains(t, m.do("IDEM", key, "BEGIN", "fp", "me", "60000"), "acquired")
 		}
 		l.fs.Full(true)
-		m.until(refusedForRoom, "SET", "k", strings.Repeat("v", 5000))
+		m.until(refusedForSpace, "SET", "k", strings.Repeat("v", 5000))
 		result := strings.Repeat("r", int(l.eng.Log().ReserveBytes())*5/8)
 		var all sync.WaitGroup
 		for key, client := range clients {
@@ -176,13 +176,13 @@ func TestFullDiskUnderLoad(t *testing.T) {
 					case got == "+OK":
 						acknowledged[n] = next
 						healed.Add(1)
-					case strings.HasPrefix(got, refusedForRoom):
+					case strings.HasPrefix(got, refusedForSpace):
 						refused.Add(1)
 					default:
 						t.Errorf("SET: %.100q", got)
 						return
 					}
-					if got := p.do("DEL", key+"gone"); got != ":0" && !strings.HasPrefix(got, refusedForRoom) {
+					if got := p.do("DEL", key+"gone"); got != ":0" && !strings.HasPrefix(got, refusedForSpace) {
 						t.Errorf("DEL: %.100q", got)
 					}
 					if got := p.do("GET", key); got != acknowledged[n] && acknowledged[n] != "" {
@@ -208,8 +208,8 @@ func TestFullDiskUnderLoad(t *testing.T) {
 	})
 }
 
-// If only snapshots have no room, they fail and the server continues.
-func TestNoRoomForASnapshot(t *testing.T) {
+// If only snapshots have no space, they fail and the server continues.
+func TestNoSpaceForASnapshot(t *testing.T) {
 	everywhere(t, func(t *testing.T, v variant) {
 		l := serve(t, v)
 		p := l.dial()
@@ -224,9 +224,9 @@ func TestNoRoomForASnapshot(t *testing.T) {
 	})
 }
 
-// A restart copies the segment in use. A snapshot must fail before it takes the room
+// A restart copies the segment in use. A snapshot must fail before it takes the space
 // for that copy.
-func TestSnapshotLeavesRoomForARestart(t *testing.T) {
+func TestSnapshotLeavesSpaceForARestart(t *testing.T) {
 	disk := vfstest.NewMem()
 	disk.SizeBytes = 24 << 20
 	full := func(s *setup) { s.segment, s.files = 64<<20, vfstest.NewFaulty(disk) }
@@ -252,7 +252,7 @@ func TestSnapshotLeavesRoomForARestart(t *testing.T) {
 	m = l.session()
 	require.Equal(t, fmt.Sprintf(":%d\r\n", keys), m.do("DBSIZE"))
 
-	// A small snapshot may use it, because snapshots make room.
+	// A small snapshot may use it, because snapshots free space.
 	_ = l.eng.Log().MayGrow(l.eng.Log().ReserveBytes()) // it returns when the log has its next segment, or cannot get one
 	free, err := disk.FreeBytes("data")
 	require.NoError(t, err)
@@ -285,7 +285,7 @@ func TestSmallDiskHealsAfterFlush(t *testing.T) {
 		for i := 0; got == "+OK"; i++ {
 			got = p.do("SET", fmt.Sprint("k", i), value)
 		}
-		require.Contains(t, got, refusedForRoom+"the log cannot grow: data/wal needs ")
+		require.Contains(t, got, refusedForSpace+"the log cannot grow: data/wal needs ")
 		require.Equal(t, "+OK", p.do("FLUSHALL"))
 		eventually(t, "writes are accepted", func() bool { return p.do("SET", "k", value) == "+OK" })
 	}

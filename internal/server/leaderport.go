@@ -8,7 +8,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/transport"
 )
 
-// relay returns nil on a server alone.
+// relay returns nil on a standalone server.
 func (s *Server) relay() transport.Relay {
 	relay, _ := s.opts.Cluster.(transport.Relay)
 	return relay

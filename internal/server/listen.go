@@ -46,7 +46,7 @@ func (s *Server) Listen() error {
 	return s.listenForLeader()
 }
 
-// listenForLeader binds leader-port and tls-leader-port. On a server alone they are ordinary ports.
+// listenForLeader binds leader-port and tls-leader-port. On a standalone server they are ordinary ports.
 func (s *Server) listenForLeader() error {
 	ordinary := len(s.listeners)
 	if s.opts.LeaderPort != 0 {

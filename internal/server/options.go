@@ -32,7 +32,7 @@ type Options struct {
 	Logf           func(level loglevel.Level, format string, args ...any)
 	Ready          func() // called when the store is loaded; may be nil
 	Tunables       session.Tunables
-	Cluster        command.Cluster // nil for a server alone
+	Cluster        command.Cluster // nil for a standalone server
 	// LastBackupMilli returns when the last backup began, or 0. It reads a file. It may be nil.
 	LastBackupMilli func() int64
 	// Audit writes the audit file from the engine's log. nil: no audit file.

@@ -34,7 +34,7 @@ type Instance struct {
 	Audit   *auditfile.Exporter // nil: no audit file
 	Tokens  func(b []byte)      // fills b with random bytes for DEDUP's tokens
 	Seeds   func() uint64       // seeds for the random choices of commands such as SPOP
-	Cluster command.Cluster     // nil for a server alone
+	Cluster command.Cluster     // nil for a standalone server
 
 	WritesFail atomic.Bool // writes are refused, because the last snapshot failed
 

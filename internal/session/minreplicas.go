@@ -2,7 +2,7 @@ package session
 
 import "github.com/hapaxkv/hapax/internal/command"
 
-// min-replicas-to-write: writes are refused while too few other nodes answer. A server alone has none.
+// min-replicas-to-write: writes are refused while too few other nodes answer. A standalone server has none.
 
 const errNoReplicas = command.Error("NOREPLICAS Not enough good replicas to write.")
 

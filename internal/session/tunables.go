@@ -37,7 +37,7 @@ type Tunables struct {
 	EvictRecords       bool              // idem-evict
 	ProtectRecords     bool              // idem-protect
 	MinReplicas        int               // min-replicas-to-write
-	OnlyNode           *command.OnlyNode // nil unless a server alone has cluster-enabled yes
+	OnlyNode           *command.OnlyNode // nil unless a standalone server has cluster-enabled yes
 	GraceMilli         int64             // dedup-grace-period
 	QuorumReads        bool              // cluster-reads
 	Fsync              journal.Policy

@@ -31,7 +31,7 @@ type Store struct {
 	policy       atomic.Uint32 // EvictionPolicy
 	evictRecords atomic.Bool
 	started      atomic.Int64 // T of the first Begin, for keys that recovery brought
-	marked       atomic.Int64 // T of the last mark, see Tx.Mark; 0 in a server alone
+	marked       atomic.Int64 // T of the last mark, see Tx.Mark; 0 in a standalone server
 	lastMarks    markRun
 	gate         atomic.Pointer[Tx] // the suspended transaction, or nil
 	peak         atomic.Int64

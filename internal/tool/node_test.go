@@ -128,7 +128,7 @@ func TestDamagedNode(t *testing.T) {
 	s.stop()
 }
 
-// Without its manifest, the directory of a node must not pass for that of a server alone. A repair would cut its log.
+// Without its manifest, the directory of a node must not pass for that of a standalone server. A repair would cut its log.
 func TestNodeWithDamagedManifest(t *testing.T) {
 	t.Parallel()
 	fs := writeNode(t)
@@ -169,7 +169,7 @@ func newClusterIn(fs vfs.FS, yes bool) (*RepairReport, error) {
 	})
 }
 
-// The last node goes on as a server alone, with all that it has. After a crash at any moment, that is
+// The last node goes on as a standalone server, with all that it has. After a crash at any moment, that is
 // still possible, or done.
 func TestNewCluster(t *testing.T) {
 	t.Parallel()

@@ -13,7 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/snapshot"
 )
 
-var errNoRoom = errors.New("no room")
+var errNoSpace = errors.New("no space")
 
 // backup copies one snapshot file to a file system of its own.
 func (st *story) backup(t *testing.T) *vfstest.Mem {
@@ -102,13 +102,13 @@ func TestRestoreFailsAndRunsAgain(t *testing.T) {
 	for n := 1; ; n++ {
 		mem := vfstest.NewMem()
 		to := vfstest.NewFaulty(mem)
-		to.Inject(vfstest.Fault{Op: vfstest.OpChange, Nth: n, Err: errNoRoom})
+		to.Inject(vfstest.Fault{Op: vfstest.OpChange, Nth: n, Err: errNoSpace})
 		_, err := Restore(target(from, "backup"), to, dir)
 		if err == nil {
 			require.Greater(t, n, 8)
 			return
 		}
-		require.ErrorIs(t, err, errNoRoom)
+		require.ErrorIs(t, err, errNoSpace)
 		to.Clear()
 		if m, err := datadir.ReadManifest(mem, dir); err == nil && m != nil {
 			requireGood(t, check(t, mem, dir)) // only the sync of the manifest's name failed

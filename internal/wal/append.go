@@ -11,7 +11,7 @@ import (
 // values the memory is released.
 const keepBufferBytes = 8 << 20
 
-// Batch is a run of records in the form that a frame has them, after room for a header. The log
+// Batch is a run of records in the form that a frame has them, after space for a header. The log
 // fills one batch while it writes another. A log that is shared by several servers sends
 // batches instead.
 type Batch struct {

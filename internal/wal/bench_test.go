@@ -57,7 +57,7 @@ func BenchmarkCommit(b *testing.B) {
 	f("never/50", journal.Never, 50)
 }
 
-// BenchmarkMayGrow measures MayGrow while there is room.
+// BenchmarkMayGrow measures MayGrow while there is space.
 func BenchmarkMayGrow(b *testing.B) {
 	l, _, _ := mustOpen(b, testOptions(vfstest.NewMem()))
 	b.ReportAllocs()

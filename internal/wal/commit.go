@@ -166,7 +166,7 @@ func (l *Log) wrote(frameBytes int, seq uint64, last journal.LSN) {
 	w.offset += int64(frameBytes)
 	w.nextFrame++
 	w.sealed = false
-	l.roomLeft(w.live, w.offset)
+	l.storeFreeBytes(w.live, w.offset)
 	l.written.lsn.Store(uint64(last))
 	l.written.frame.Store(seq)
 	l.stats.sizeBytes.Add(int64(frameBytes))

@@ -23,7 +23,7 @@ func countSyncs(faulty *vfstest.Faulty, before func(nth int64)) *atomic.Int64 {
 	return &n
 }
 
-// background returns options for a log with goroutines and enough room not to rotate.
+// background returns options for a log with goroutines and enough space not to rotate.
 func background(fsys vfs.FS) Options {
 	o := testOptions(fsys)
 	o.Inline, o.SegmentBytes = false, 1<<20

@@ -90,7 +90,7 @@ func (l *Log) replaceNext(sizeBytes int64) error {
 	old := p.next
 	h := old.header
 	h.salt, h.sizeBytes = l.o.salt(), uint64(sizeBytes)
-	p.making, p.ahead = true, frameRoom(h.sizeBytes)
+	p.making, p.ahead = true, frameCapacity(h.sizeBytes)
 	p.mu.Unlock()
 	written := false
 	next, err := l.o.makeSegment(h, func(w *chunkWriter) error {

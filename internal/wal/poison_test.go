@@ -201,9 +201,9 @@ func TestFailureBetweenCommits(t *testing.T) {
 	require.ErrorIs(t, l.Close(), errRecordTooLarge)
 }
 
-// A full disk is noticed while the live segment still has room. When there is space
+// A full disk is noticed while the live segment still has space. When there is space
 // again, the log continues.
-func TestNoRoomForTheNextSegment(t *testing.T) {
+func TestNoSpaceForTheNextSegment(t *testing.T) {
 	t.Parallel()
 	faulty := vfstest.NewFaulty(vfstest.NewMem())
 	faulty.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: segmentName(2), Sticky: true, Err: syscall.ENOSPC})
@@ -223,7 +223,7 @@ func TestNoRoomForTheNextSegment(t *testing.T) {
 		tick <- time.Time{} // each try is asked for by a tick at the latest
 	}
 	require.ErrorIs(t, l.SpaceErr(), syscall.ENOSPC)
-	require.NoError(t, l.Commit(appendRun(l, 1, "still room")))
+	require.NoError(t, l.Commit(appendRun(l, 1, "still space")))
 	require.NoError(t, l.Err())
 	for range 3 {
 		tick <- time.Time{}
@@ -240,7 +240,7 @@ func TestNoRoomForTheNextSegment(t *testing.T) {
 	require.Contains(t, lines[0], "no space left")
 }
 
-func TestRunningOutOfRoomPoisons(t *testing.T) {
+func TestRunningOutOfSpacePoisons(t *testing.T) {
 	t.Parallel()
 	mem := vfstest.NewMem()
 	faulty := vfstest.NewFaulty(mem)

@@ -26,7 +26,7 @@ func TestPreparingHurriesWhenItIsNeeded(t *testing.T) {
 	require.NoError(t, l.Commit(appendRun(l, 1, strings.Repeat("x", 300_000))))
 	require.False(t, l.hurried())
 	require.NoError(t, l.Commit(appendRun(l, 1, strings.Repeat("x", 100_000))))
-	require.True(t, l.hurried(), "new writes have used two thirds of their room")
+	require.True(t, l.hurried(), "new writes have used two thirds of their space")
 }
 
 // In a segment that may be only allocated, small frames get zeros ahead of them. A crash in between loses nothing.

@@ -25,36 +25,36 @@ import (
 // and a frame must fit in one segment. If a batch is larger than the prepared segment,
 // that segment is enlarged.
 
-// spareBytes is the room for an end frame and a seal.
+// spareBytes is the space for an end frame and a seal.
 const spareBytes = 2 * controlFrameBytes
 
-// roomLeft stores how much room s has after offset end. Only the leader and recovery call
+// storeFreeBytes stores how much space s has after offset end. Only the leader and recovery call
 // it.
-func (l *Log) roomLeft(s *segment, end int64) {
-	l.room.used.Store(end - segmentHeaderBytes)
-	l.room.live.Store(max(int64(s.header.sizeBytes)-end-spareBytes, 0))
+func (l *Log) storeFreeBytes(s *segment, end int64) {
+	l.space.used.Store(end - segmentHeaderBytes)
+	l.space.live.Store(max(int64(s.header.sizeBytes)-end-spareBytes, 0))
 }
 
-// frameRoom returns how many bytes of records fit in an empty segment of this size.
-func frameRoom(sizeBytes uint64) int64 {
+// frameCapacity returns how many bytes of records fit in an empty segment of this size.
+func frameCapacity(sizeBytes uint64) int64 {
 	return int64(sizeBytes) - segmentHeaderBytes - frameHeaderBytes - spareBytes
 }
 
-// becameLive stores the room of s, whose frames end at offset end. No segment follows it yet.
+// becameLive stores the space of s, whose frames end at offset end. No segment follows it yet.
 func (l *Log) becameLive(s *segment, end int64) {
 	capacity := max(int64(s.header.sizeBytes)-end-spareBytes, 0)
-	l.room.capacity.Store(capacity)
-	l.room.reserve.Store(budget.Reserve(capacity)) // first, because ask reads it after the room
-	l.roomLeft(s, end)
+	l.space.capacity.Store(capacity)
+	l.space.reserve.Store(budget.Reserve(capacity)) // first, because ask reads it after the space
+	l.storeFreeBytes(s, end)
 }
 
 // margin returns what MayGrow leaves beside sizeBytes for callers that ask at the same time.
 func margin(sizeBytes int64) int64 { return min(sizeBytes/4, budget.MostFinishBytes) }
 
-// ReserveBytes returns how much room is left in the live segment.
-func (l *Log) ReserveBytes() int64 { return l.room.live.Load() }
+// ReserveBytes returns how much space is left in the live segment.
+func (l *Log) ReserveBytes() int64 { return l.space.live.Load() }
 
-// DiskFreeBytes returns how much room is left on the disk.
+// DiskFreeBytes returns how much space is left on the disk.
 func (l *Log) DiskFreeBytes() (int64, error) { return l.o.FS.FreeBytes(l.o.Dir) }
 
 // SpaceErr returns why the next segment could not be prepared, or nil.
@@ -80,7 +80,7 @@ func (l *Log) MayAppend(sizeBytes int64) error { return l.ask(sizeBytes, false) 
 func (l *Log) ask(sizeBytes int64, grow bool) error {
 	// Normally it fits in the live segment. Only the locks below are expensive.
 	need := l.BufferBytes() + sizeBytes + 2*frameHeaderBytes
-	if !l.prep.failing.Load() && need <= l.room.live.Load()-l.room.reserve.Load() && l.failed.Load() == nil {
+	if !l.prep.failing.Load() && need <= l.space.live.Load()-l.space.reserve.Load() && l.failed.Load() == nil {
 		return nil
 	}
 	err, broken := l.askPreparer(sizeBytes, grow)
@@ -135,9 +135,9 @@ func (l *Log) askPreparer(sizeBytes int64, grow bool) (no, broken error) {
 // fits tells whether need bytes fit in the live or the prepared segment. It is called
 // with prep.mu held.
 func (l *Log) fits(need int64, grow bool) bool {
-	live, ahead := l.room.live.Load(), l.prep.ahead
+	live, ahead := l.space.live.Load(), l.prep.ahead
 	if grow {
-		live -= l.room.reserve.Load()
+		live -= l.space.reserve.Load()
 		ahead -= l.prep.reserve
 	}
 	return need <= max(live, ahead)
@@ -150,11 +150,11 @@ func (l *Log) enlargeNext(needBytes int64, grow bool) error {
 	p := &l.prep
 	next := p.next
 	had := int64(next.header.sizeBytes)
-	size, class := had+needBytes+margin(needBytes)-frameRoom(next.header.sizeBytes), budget.Finish
+	size, class := had+needBytes+margin(needBytes)-frameCapacity(next.header.sizeBytes), budget.Finish
 	if grow {
 		size, class = size+p.reserve, budget.Write
 	}
-	if err := l.refusal(class, size-had, l.room.live.Load()+size, size); err != nil {
+	if err := l.refusal(class, size-had, l.space.live.Load()+size, size); err != nil {
 		return err
 	}
 	p.making = true
@@ -165,13 +165,13 @@ func (l *Log) enlargeNext(needBytes int64, grow bool) error {
 		err = next.file.Sync()
 	}
 	if err != nil {
-		_ = next.file.Truncate(had) // the zeros are harmless, but take room
+		_ = next.file.Truncate(had) // the zeros are harmless, but take space
 	}
 	p.mu.Lock()
 	p.making = false
 	if err == nil {
 		next.header.sizeBytes = uint64(size)
-		p.ahead = frameRoom(next.header.sizeBytes)
+		p.ahead = frameCapacity(next.header.sizeBytes)
 	}
 	p.idle.Broadcast()
 	return err

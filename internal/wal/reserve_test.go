@@ -139,7 +139,7 @@ func TestReserve(t *testing.T) {
 }
 
 // An inline log prepares no segment until a writer needs one. That is the worst that a burst can do.
-func TestBurstLeavesRoomForTheLargestResult(t *testing.T) {
+func TestBurstLeavesSpaceForTheLargestResult(t *testing.T) {
 	t.Parallel()
 	for _, writeBytes := range []int{20_000, 1 << 20, 3 << 20} {
 		mem := vfstest.NewMem()
@@ -168,7 +168,7 @@ func TestLargeRecordsAreAskedFor(t *testing.T) {
 	l, _, _ := mustOpen(t, o)
 	require.NoError(t, appendAsked(l, l.MayGrow, 20_000))
 	faulty.Full(true)
-	require.NoError(t, l.Commit(l.Last()), "its room is there already")
+	require.NoError(t, l.Commit(l.Last()), "its space is there already")
 	err := appendAsked(l, l.MayGrow, 30_000)
 	require.ErrorIs(t, err, syscall.ENOSPC)
 	faulty.Full(false)
@@ -247,7 +247,7 @@ func TestAskersWaitForTheSegmentBeingMade(t *testing.T) {
 		}})
 		l, _, _ := mustOpen(t, o)
 		<-making
-		require.NoError(t, l.MayGrow(10), "there is room yet")
+		require.NoError(t, l.MayGrow(10), "there is space yet")
 		require.NoError(t, l.MayAppend(550), "in the reserve")
 		answers := make(chan error, 4)
 		for range 4 {
@@ -271,7 +271,7 @@ func TestAskersWaitForTheSegmentBeingMade(t *testing.T) {
 }
 
 // Frames that are being written also count as used space.
-func TestFramesInFlightTakeRoom(t *testing.T) {
+func TestFramesInFlightTakeSpace(t *testing.T) {
 	t.Parallel()
 	faulty := vfstest.NewFaulty(vfstest.NewMem())
 	o := testOptions(faulty)
@@ -406,7 +406,7 @@ func TestSmallDisk(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// A restart needs room only for the records of the live segment.
+// A restart needs space only for the records of the live segment.
 func TestRestartOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	mem := vfstest.NewMem()
@@ -430,7 +430,7 @@ func TestRestartOnAFullDisk(t *testing.T) {
 }
 
 // A segment that was enlarged for a record needs a larger copy at the next start.
-func TestLargeRecordLeavesRoomForARestart(t *testing.T) {
+func TestLargeRecordLeavesSpaceForARestart(t *testing.T) {
 	t.Parallel()
 	mem := vfstest.NewMem()
 	mem.SizeBytes = 8 << 20
@@ -447,7 +447,7 @@ func TestLargeRecordLeavesRoomForARestart(t *testing.T) {
 	require.EqualValues(t, 1, l.Last(), "the smaller record fits")
 }
 
-func TestLargeRecordLeavesRoomForOtherFiles(t *testing.T) {
+func TestLargeRecordLeavesSpaceForOtherFiles(t *testing.T) {
 	t.Parallel()
 	mem := vfstest.NewMem()
 	mem.SizeBytes = 16 << 20
@@ -456,7 +456,7 @@ func TestLargeRecordLeavesRoomForOtherFiles(t *testing.T) {
 	l, _, _ := mustOpen(t, o)
 	require.ErrorIs(t, l.MayGrow(2<<20), syscall.ENOSPC)
 	require.NoError(t, l.MayGrow(1<<20))
-	require.NoError(t, l.MayAppend(2<<20), "deletes may take this room")
+	require.NoError(t, l.MayAppend(2<<20), "deletes may take this space")
 }
 
 // tightLog returns a log with a live segment of 4 MiB and a prepared one of 16 MiB, on a disk with freeBytes.

@@ -17,7 +17,7 @@ import (
 type segmentStart struct {
 	seq   uint64
 	first journal.LSN // the record that it begins with
-	bytes int64       // size of its frames; for the live segment, roomCounters.used is right
+	bytes int64       // size of its frames; for the live segment, spaceCounters.used is right
 }
 
 // keeper remembers which segments exist, and removes them.
@@ -88,7 +88,7 @@ func (l *Log) Sync() error {
 	return l.syncWritten()
 }
 
-// LiveSegment returns the number of the segment that gets the next frame, if it has room.
+// LiveSegment returns the number of the segment that gets the next frame, if it has space.
 func (l *Log) LiveSegment() uint64 { return l.keep.holding(math.MaxUint64) }
 
 // FirstLSN returns the oldest record that the log still holds. If it holds none, this is
@@ -179,7 +179,7 @@ func (l *Log) BytesSince(lsn journal.LSN) int64 {
 	for i := len(k.starts) - 1; i >= 0; i-- {
 		s := k.starts[i]
 		if i == len(k.starts)-1 {
-			s.bytes = l.room.used.Load()
+			s.bytes = l.space.used.Load()
 		}
 		if s.first >= lsn {
 			sum += s.bytes

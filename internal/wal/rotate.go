@@ -12,7 +12,7 @@ import (
 
 // preparer prepares the segment after the live one. So a frame is written to space that
 // is already allocated and zeroed: its sync is cheap, and a full disk is noticed before
-// the log needs the room.
+// the log needs the space.
 type preparer struct {
 	mu   sync.Mutex
 	idle *sync.Cond // making became false, or after changed
@@ -27,7 +27,7 @@ type preparer struct {
 	stopping bool
 	err      error
 	failing  atomic.Bool // err is not nil
-	// ahead is the room in next. It stays set during a rotation, until next is the live
+	// ahead is the space in next. It stays set during a rotation, until next is the live
 	// segment.
 	ahead   int64
 	reserve int64 // the part of ahead that MayGrow does not use
@@ -38,7 +38,7 @@ type preparer struct {
 	bulk atomic.Bool
 }
 
-// mustRotate tells whether a frame of this size must go to the next segment. Room for the
+// mustRotate tells whether a frame of this size must go to the next segment. Space for the
 // end frame is kept. A frame that is larger than a segment goes to an empty one, which
 // grows, unless the next segment was enlarged for it.
 func (l *Log) mustRotate(frameBytes int) bool {
@@ -155,9 +155,9 @@ func (l *Log) makeNext(stopped func() bool) error {
 // prepared makes s the next segment. It has the reserve from now on. prep.mu is held.
 func (l *Log) prepared(s *segment) {
 	p := &l.prep
-	p.next, p.ahead = s, frameRoom(s.header.sizeBytes)
+	p.next, p.ahead = s, frameCapacity(s.header.sizeBytes)
 	p.reserve = budget.Reserve(p.ahead)
-	l.room.reserve.Store(margin(l.room.capacity.Load()))
+	l.space.reserve.Store(margin(l.space.capacity.Load()))
 }
 
 // wantSegment asks the goroutine that prepares segments for the next one.
@@ -205,8 +205,8 @@ func (l *Log) unhurried() (stopped func() bool) {
 
 // hurried tells whether the next segment is needed now or soon.
 func (l *Log) hurried() bool {
-	reserve := l.room.reserve.Load()
-	return l.o.Inline || l.busy.wait.Load() != 0 || l.room.live.Load()-reserve < (l.room.capacity.Load()-reserve)/3
+	reserve := l.space.reserve.Load()
+	return l.o.Inline || l.busy.wait.Load() != 0 || l.space.live.Load()-reserve < (l.space.capacity.Load()-reserve)/3
 }
 
 // tryPrepare creates the next segment if there is none. It returns only errors that

@@ -22,8 +22,8 @@ func measure(fsys vfs.FS, dir string, segmentBytes int64) (d budget.Disk) {
 // Budget returns the budget of the log's disk.
 func (l *Log) Budget() budget.Disk {
 	d := measure(l.o.FS, l.o.Dir, l.largestBytes())
-	liveBytes := l.room.used.Load() + l.room.live.Load()
-	d.NeedBytes[budget.Checkpoint] = l.o.CheckpointBytes(l.room.live.Load())
+	liveBytes := l.space.used.Load() + l.space.live.Load()
+	d.NeedBytes[budget.Checkpoint] = l.o.CheckpointBytes(l.space.live.Load())
 	d.NeedBytes[budget.Write] = d.WriteBytes(l.o.SegmentBytes, liveBytes)
 	return d
 }
@@ -32,7 +32,7 @@ func (l *Log) Budget() budget.Disk {
 func (l *Log) largestBytes() int64 {
 	l.prep.mu.Lock()
 	defer l.prep.mu.Unlock()
-	return segmentHeaderBytes + frameHeaderBytes + spareBytes + max(l.room.used.Load()+l.room.live.Load(), l.prep.ahead)
+	return segmentHeaderBytes + frameHeaderBytes + spareBytes + max(l.space.used.Load()+l.space.live.Load(), l.prep.ahead)
 }
 
 // BudgetBeforeOpen is Budget for the log in dir, before it is open. It skips files that it cannot read, because Open
@@ -50,7 +50,7 @@ func BudgetBeforeOpen(fsys vfs.FS, dir string) budget.Disk {
 	return measure(fsys, path.Dir(dir), largest) // a new store has no log directory yet
 }
 
-// nextBytes returns the size of the segment after live, or an error if the budget has no room for it.
+// nextBytes returns the size of the segment after live, or an error if the budget has no space for it.
 func (l *Log) nextBytes(live *segmentHeader) (int64, error) {
 	liveBytes, growth := int64(live.sizeBytes), int64(segmentGrowth)
 	if live.seq > 1 && live.seq-1 == l.prep.endsEarly.Load() {
@@ -58,13 +58,13 @@ func (l *Log) nextBytes(live *segmentHeader) (int64, error) {
 	}
 	ends, restartBytes := live.seq == l.prep.endsEarly.Load(), liveBytes
 	if ends {
-		restartBytes = segmentHeaderBytes + l.room.used.Load() // it gets no more frames once the next one exists
+		restartBytes = segmentHeaderBytes + l.space.used.Load() // it gets no more frames once the next one exists
 	}
 	d := measure(l.o.FS, l.o.Dir, restartBytes)
 	d.NeedBytes[budget.Checkpoint] = l.o.CheckpointBytes(0)
 	size := d.SegmentBytes(min(l.o.SegmentBytes, liveBytes*growth), liveBytes)
 	// The new segment gets records too, until the attempt to create the one after it has failed.
-	comingBytes := l.room.live.Load() + size
+	comingBytes := l.space.live.Load() + size
 	if ends {
 		comingBytes = 0 // it only takes the place of the live one, so that a purge works while writes are refused
 	}

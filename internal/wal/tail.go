@@ -247,20 +247,20 @@ func (r *recovery) rewriteTail() (*segment, error) {
 }
 
 // rewrite replaces a segment by a new file with its frames in [from, end). The first of
-// them must match want. The new file has room for more frames, unless the segment is
+// them must match want. The new file has space for more frames, unless the segment is
 // ended. The frames are checked again while they are copied.
 func (r *recovery) rewrite(file *segmentFile, from, end int64, want position, ended bool) (*segment, error) {
 	h := file.header
 	newEnd := segmentHeaderBytes + end - from
 	h.sizeBytes = uint64(newEnd)
 	if !ended {
-		// Only little room: zeroing a large segment would delay the start. The next
+		// Only little space: zeroing a large segment would delay the start. The next
 		// segment is prepared in the background.
-		room := min(r.o.SegmentBytes, newEnd+firstSegmentBytes)
+		sizeBytes := min(r.o.SegmentBytes, newEnd+firstSegmentBytes)
 		if free, err := r.o.FS.FreeBytes(r.o.Dir); err == nil {
-			room = min(room, free) // so that the server can start on a full disk and make room
+			sizeBytes = min(sizeBytes, free) // so that the server can start on a full disk and free space
 		}
-		h.sizeBytes = uint64(max(room, newEnd+spareBytes))
+		h.sizeBytes = uint64(max(sizeBytes, newEnd+spareBytes))
 	}
 	content := func(w *chunkWriter) error {
 		fr := frameReader{file: file.file, size: end, salt: h.salt, offset: from, want: want}

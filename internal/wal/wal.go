@@ -136,10 +136,10 @@ type Log struct {
 	syncMu sync.Mutex // one sync at a time, see syncWritten
 	failed atomic.Pointer[failure]
 
-	prep preparer
-	keep keeper
-	room roomCounters
-	busy busySince
+	prep  preparer
+	keep  keeper
+	space spaceCounters
+	busy  busySince
 
 	notify atomic.Pointer[[]func()]
 	kick   chan struct{}
@@ -152,9 +152,9 @@ type Log struct {
 // after the other, so they may briefly differ. Each is correct by itself.
 type lsnAndFrame struct{ lsn, frame atomic.Uint64 }
 
-// roomCounters describe the live segment. Only the leader stores them.
-type roomCounters struct {
-	live     atomic.Int64 // room for further frames
+// spaceCounters describe the live segment. Only the leader stores them.
+type spaceCounters struct {
+	live     atomic.Int64 // space for further frames
 	capacity atomic.Int64 // value of live when the segment became the live one
 	used     atomic.Int64 // bytes of its frames
 	reserve  atomic.Int64 // the part of live that MayGrow does not use. The preparer lowers it when the next segment is ready

@@ -59,21 +59,21 @@ const (
 	finishShare        = 8 // of what a checkpoint needs: the more data there is, the more must be deleted
 )
 
-// Reserve returns how much of a segment with roomBytes new writes must leave to class Finish, as long as no segment
+// Reserve returns how much of a segment with capacityBytes new writes must leave to class Finish, as long as no segment
 // follows it. They get the first 512 KiB, so that they seldom wait while the next one is created.
-func Reserve(roomBytes int64) int64 {
-	return min(max(roomBytes/4, min(roomBytes, largestResultBytes)-512<<10), MostFinishBytes)
+func Reserve(capacityBytes int64) int64 {
+	return min(max(capacityBytes/4, min(capacityBytes, largestResultBytes)-512<<10), MostFinishBytes)
 }
 
 // SegmentBytes returns the size of the segment that follows one of liveBytes. It is at most wantedBytes, and smaller
 // on a disk that fills up. The caller must still ask for the space.
 func (d Disk) SegmentBytes(wantedBytes, liveBytes int64) int64 {
-	// Segments do not shrink below the largest result. A disk that never had room for one must work too.
+	// Segments do not shrink below the largest result. A disk that never had space for one must work too.
 	finishBytes := max(min(d.NeedBytes[Checkpoint]/finishShare, MostFinishBytes), min(liveBytes, largestResultBytes), leastFinishBytes)
 	return min(wantedBytes, max(d.Grant(Write)/segmentShare, finishBytes))
 }
 
-// WriteBytes returns what class Write needs to go on: the next segment, and room for its records in a checkpoint.
+// WriteBytes returns what class Write needs to go on: the next segment, and space for its records in a checkpoint.
 func (d Disk) WriteBytes(wantedBytes, liveBytes int64) int64 {
 	return 2 * d.SegmentBytes(wantedBytes, liveBytes)
 }

@@ -37,7 +37,7 @@ func infoPersistence(w *infoWriter, s *command.Stats) {
 	w.num("aof_rewrites", n.Rewrites)
 	w.num("aof_rewrites_consecutive_failures", n.Failures)
 	// A failed write ends the server (I8), so it never shows up here. err means that the
-	// log refuses writes because the disk has no room.
+	// log refuses writes because the disk has no space.
 	w.str("aof_last_write_status", okOr("err", !s.Alarms.Has(alarm.DiskFull)))
 	w.zeros("aof_last_cow_size", "module_fork_in_progress", "module_fork_last_cow_size")
 	if s.Log.Enabled {

@@ -1,5 +1,5 @@
 // Package cluster has the commands about the nodes of a cluster: who leads, where the copies are, and
-// how to hand leadership over. A server alone answers them as a redis-server alone does, or
+// how to hand leadership over. A standalone server answers them as a standalone redis-server does, or
 // with cluster-enabled as a cluster of one node (command.OnlyNode).
 //
 // Clients see one of two things. With slots (cluster-enabled), it is a Redis Cluster with one shard.

@@ -8,7 +8,7 @@ import (
 )
 
 // What clients ask a Sentinel: who is the master of this name, and where else can I ask? Each node of a
-// replica set answers for itself. To clients of a cluster with slots and to those of a server alone
+// replica set answers for itself. To clients of a cluster with slots and to those of a standalone server
 // there is no such command, as in Redis.
 
 var sentinelSubcommands = []command.Command{

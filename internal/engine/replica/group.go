@@ -29,7 +29,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
-// GroupID is the number of the only group. The formats have room for more.
+// GroupID is the number of the only group. The formats have space for more.
 const GroupID = 1
 
 // Options configures Open.

@@ -78,7 +78,7 @@ func TestReaderRefuses(t *testing.T) {
 	}
 	o := begin()
 	require.EqualError(t, o.add(op.Raft{Code: op.RaftEntry, Index: 2}), "entry 2 comes after entry 0")
-	require.Error(t, o.r.Add(&wal.Found{Payload: []byte{byte(op.Tick)}}), "a record of a server alone")
+	require.Error(t, o.r.Add(&wal.Found{Payload: []byte{byte(op.Tick)}}), "a record of a standalone server")
 	o.entry(1, 1, 2, "a")
 	require.EqualError(t, o.r.End(), "entry 1 begins with record 2, but comes after record 0")
 	o = begin()

@@ -177,7 +177,7 @@ func (s *storage) forget() {
 		s.recentBytes -= s.recent[n].bytes()
 		s.recent[n] = stored{}
 	}
-	s.recent = s.recent[n:] // append moves the others when it needs room
+	s.recent = s.recent[n:] // append moves the others when it needs space
 }
 
 func (s *storage) last() uint64 {

@@ -94,7 +94,7 @@ var singles = append(named(),
 	gauge("audit_lag_bytes", "Part of the log whose lines are not in the audit file yet.", func(s *command.Stats) int64 { return s.Audit.LagBytes }),
 )
 
-// ofNodes are the metrics of a node of a cluster. They do not exist for a server alone.
+// ofNodes are the metrics of a node of a cluster. They do not exist for a standalone server.
 var ofNodes = []single{
 	gauge("cluster_leads", "1 if this node leads.", func(s *command.Stats) int64 { return truth(s.Cluster.Leads()) }),
 	gauge("cluster_term", "Grows with each change of the leader.", func(s *command.Stats) int64 { return int64(s.Cluster.Term) }),

@@ -42,7 +42,7 @@ const (
 //	/healthz  200 while the process answers
 //	/readyz   200 while the server accepts writes, otherwise 503 and the reason
 //	/servez   the same, but also 200 while it refuses only writes
-//	/leaderz  200 on the leader of a cluster and on a server alone, otherwise 503
+//	/leaderz  200 on the leader of a cluster and on a standalone server, otherwise 503
 func NewServer(s Source) *http.Server {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collector{s}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

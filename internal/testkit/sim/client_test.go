@@ -68,7 +68,7 @@ func (w *world) feed(c *client, args []string) {
 }
 
 // sendAlone replaces send while the disk may be full. A write may then be refused, so the test
-// waits for each reply before it sends the next command. If there is no room even for the
+// waits for each reply before it sends the next command. If there is no space even for the
 // record of an expiry, T stands still at the last T in the log.
 func (w *world) sendAlone(c *client, args []string) {
 	w.t.Helper()
@@ -92,11 +92,11 @@ func (w *world) sendAlone(c *client, args []string) {
 	w.arrived(c, out)
 }
 
-// abortedForRoom is the beginning of the reply to an EXEC for which there is no room.
+// abortedForRoom is the beginning of the reply to an EXEC for which there is no space.
 const abortedForRoom = "-EXECABORT Transaction discarded because of: MISCONF "
 
 // stoodStill reports whether out can be the reply at a T that stood still, so that nothing was
-// written. If the model writes at now and gives the same reply, there was room.
+// written. If the model writes at now and gives the same reply, there was space.
 func (w *world) stoodStill(c *client, frozen, now int64, out []byte) bool {
 	still, moved := w.dryRun(c, frozen, string(out)), w.dryRun(c, now, string(out))
 	if still.wrote || moved.wrote && moved.answers(string(out)) {

@@ -177,7 +177,7 @@ func TestAllVotesAtOnce(t *testing.T) {
 	require.NotNil(t, c.leader())
 }
 
-// A node without room takes a small snapshot instead of its files, whenever its power fails.
+// A node without space takes a small snapshot instead of its files, whenever its power fails.
 func TestReliefAtEveryCrashPoint(t *testing.T) {
 	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {
 		c, leader, second, _ := calmCluster(t)

@@ -398,7 +398,7 @@ func (n *node) contents() string {
 	return out.String()
 }
 
-// prove stops a node, checks its files, and makes a server alone of them. That one must have the same data.
+// prove stops a node, checks its files, and makes a standalone server of them. That one must have the same data.
 func (n *node) prove(want string) {
 	n.stop()
 	mem := n.mem.Kill()

@@ -185,7 +185,7 @@ func (r *random) fault() {
 }
 
 // fillDisk makes the disk full, or only the creation of files fail. This lasts until the round
-// ends or there is room again.
+// ends or there is space again.
 func (r *random) fillDisk() {
 	switch {
 	case r.o.memoryOnly:
@@ -365,8 +365,8 @@ func (r *random) step() {
 	r.collectAll()
 }
 
-// asksForRoom lists the commands that check for room while they run.
-var asksForRoom = map[string]bool{"IDEM": true, "DEDUP": true, "ONCE": true, "LIMIT": true,
+// asksForSpace lists the commands that check for space while they run.
+var asksForSpace = map[string]bool{"IDEM": true, "DEDUP": true, "ONCE": true, "LIMIT": true,
 	"SETRANGE": true, "RENAME": true, "RENAMENX": true, "COPY": true, "MOVE": true,
 	"SMOVE": true, "SPOP": true, "SINTERSTORE": true, "SUNIONSTORE": true, "SDIFFSTORE": true,
 	"LMOVE": true, "LREM": true}
@@ -404,8 +404,8 @@ func (r *random) transaction(c *client) {
 	send("MULTI")
 	for range 1 + r.rnd.IntN(5) {
 		// The model would take KEYS in a transaction with a write for a change of the whole
-		// database. Nor can it handle a single command that was refused for lack of room.
-		if args := r.gen.next(); args[0] != "KEYS" && !(r.full && asksForRoom[args[0]]) {
+		// database. Nor can it handle a single command that was refused for lack of space.
+		if args := r.gen.next(); args[0] != "KEYS" && !(r.full && asksForSpace[args[0]]) {
 			send(args...)
 		}
 	}
@@ -427,7 +427,7 @@ func (r *random) background() {
 		}
 	case 4:
 		if r.full && r.rnd.IntN(3) == 0 {
-			r.note("the disk has room again")
+			r.note("the disk has space again")
 			r.fs.Clear()
 			r.fs.Full(false)
 		}

@@ -39,7 +39,7 @@ func (g *generator) run() []string {
 
 // cover sends a script or a transaction that RUN covers.
 func (r *random) cover(c *client) {
-	if !r.full && r.rnd.IntN(3) == 0 { // on a full disk, a script may find no room halfway
+	if !r.full && r.rnd.IntN(3) == 0 { // on a full disk, a script may find no space halfway
 		r.send(c, cat([]string{"IDEM", r.gen.of("r6", "r3"), "RUN", r.gen.milli()}, scriptOf([][]string{{"INCR", "pk0"}, {"GETDEL", "pk1"}}))...)
 		return
 	}

@@ -86,7 +86,7 @@ func (l *local) open() {
 	l.srv = srv
 }
 
-// clusterFor returns the cluster for the role of a script, nil for a server alone.
+// clusterFor returns the cluster for the role of a script, nil for a standalone server.
 func clusterFor(role string) command.Cluster {
 	kind, of, clustered := strings.Cut(role, " ")
 	if !clustered {

@@ -14,7 +14,7 @@ type Script struct {
 	NoCrash string // reason if it does not run with crashes, or ""
 	Log     string // reason if it does not run with appendonly no, or ""
 	Alone   string // reason if it does not run while a test takes snapshots, or ""
-	Role    string // of the node that runs it: "cluster leader", "replica-set replica" ..., or "" for a server alone
+	Role    string // of the node that runs it: "cluster leader", "replica-set replica" ..., or "" for a standalone server
 	Resp    int    // the only protocol it runs in; 0 for both
 	Steps   []Step
 }

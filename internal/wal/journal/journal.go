@@ -26,7 +26,7 @@ const (
 // Policies are the values of appendfsync.
 var Policies = [...]string{Always: "always", EverySec: "everysec", Never: "no"}
 
-// SpaceError means that the log has no room for more records.
+// SpaceError means that the log has no space for more records.
 type SpaceError struct {
 	Exhausted bool // the reserve is used up too
 	Err       error

@@ -15,8 +15,8 @@ const (
 )
 
 func appendChangeNote(dst []byte, o *Op) []byte {
-	var room [1 + 1 + MaxCommandBytes + 2*(2+MaxNoteBytes)]byte
-	name := append(append(room[:0], changeMark, byte(len(o.Command))), o.Command...)
+	var buf [1 + 1 + MaxCommandBytes + 2*(2+MaxNoteBytes)]byte
+	name := append(append(buf[:0], changeMark, byte(len(o.Command))), o.Command...)
 	name = appendBytes(appendBytes(name, o.Key), o.Value)
 	return append(appendBytes(append(dst, byte(Library), 0), name), 0)
 }

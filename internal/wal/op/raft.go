@@ -6,7 +6,7 @@ import (
 )
 
 // Records of a node's own log about the consensus with other nodes. The records of the store are
-// inside the entries. Decode refuses these, because a server alone cannot read them.
+// inside the entries. Decode refuses these, because a standalone server cannot read them.
 const (
 	RaftEntry Code = 64 // an entry of the log that the nodes share
 	RaftState Code = 65 // what this node has promised to the others: its term and its vote

@@ -66,7 +66,7 @@ func TestQuorumReadsOnFullDisks(t *testing.T) {
 	require.Empty(t, ask("LLEN list"), "no majority has confirmed it")
 }
 
-// If the others fill up first, the leader must keep their reserves for deletes, although it has room itself.
+// If the others fill up first, the leader must keep their reserves for deletes, although it has space itself.
 func TestLeaderRefusesWhatAMajorityCannotStore(t *testing.T) {
 	for _, thirdIsDown := range []bool{false, true} {
 		c, leader, second, third := calmCluster(t)
@@ -86,7 +86,7 @@ func TestLeaderRefusesWhatAMajorityCannotStore(t *testing.T) {
 }
 
 // A leader must not wait for ever for a node that answers, but stores nothing. All its clients would wait with it.
-func TestNodeWithoutRoomCountsAsDown(t *testing.T) {
+func TestNodeWithoutSpaceCountsAsDown(t *testing.T) {
 	c, leader, second, third := calmCluster(t)
 	leader.outgrow(second)
 	third.stop()
@@ -115,7 +115,7 @@ func (n *node) outgrow(other *node) {
 }
 
 // Each snapshot adds a record to the node's own log. It must fail before the log does.
-func TestSnapshotsOfANodeWithoutRoom(t *testing.T) {
+func TestSnapshotsOfANodeWithoutSpace(t *testing.T) {
 	c, leader, second, _ := calmCluster(t)
 	leader.outgrow(second)
 	second.fs.Full(false)
@@ -130,7 +130,7 @@ func TestSnapshotsOfANodeWithoutRoom(t *testing.T) {
 	require.True(t, vfs.IsNoSpace(second.eng.Snapshots.Status().LastErr))
 }
 
-// Records that wait for their entry need room too.
+// Records that wait for their entry need space too.
 func TestPipelineOnFullDisks(t *testing.T) {
 	c, leader, _, _ := calmCluster(t)
 	require.Equal(t, "+OK\r\n", leader.say("SET k 1"))
