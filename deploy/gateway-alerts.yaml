@@ -6,7 +6,7 @@ groups:
         expr: max by (job, route) (hapax_gateway_inbox_oldest_seconds) > 15 * 60
         annotations:
           summary: "An event of {{ $labels.route }} has waited for {{ $value | humanizeDuration }}. Run hapax inbox status."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/inbox.md#when-the-service-is-down
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#the-state-of-a-route
       - alert: HapaxInboxRefusesWebhooks
         # Strangers cause a few refusals too. Wrong methods come from browsers and crawlers.
         expr: |
@@ -31,17 +31,17 @@ groups:
         for: 15m # the first events may be of a type without the field
         annotations:
           summary: "{{ $labels.setting }} has found a value in no event of {{ $labels.route }}, so it has no effect."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#settings-that-match-nothing
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#the-state-of-a-route
       - alert: HapaxInboxDeadLetters
         expr: max by (job, route) (hapax_gateway_inbox_events{state="dead"}) > 0
         annotations:
           summary: "Dead letters of {{ $labels.route }}: {{ $value }}. They are not delivered until somebody retries them."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/inbox.md#rules
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#the-state-of-a-route
       - alert: HapaxInboxLostEvents
         expr: max by (job, route) (hapax_gateway_inbox_lost_events) > 0
         annotations:
           summary: "Undelivered events of {{ $labels.route }} that have lost their bodies: {{ $value }}. Let the sender send them again."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/inbox.md#rules
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#the-state-of-a-route
       - alert: HapaxGatewayStoreMemoryLow
         # Records wait in memory for the next checkpoint, so only the lowest value tells.
         expr: min_over_time(hapax_gateway_store_memory_used_bytes[15m]) / (hapax_gateway_store_memory_max_bytes > 0) > 0.75
@@ -77,20 +77,20 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} cannot reach its store. Protected requests and new events get 503."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#the-store
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/gateway.md
       - alert: HapaxGatewayStoreFull
         expr: hapax_gateway_store_full == 1
         for: 1m
         annotations:
           summary: "The store of {{ $labels.instance }} is full, or refuses writes. New operations and events get 503. /readyz says why."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#the-store
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/gateway.md
       - alert: HapaxGatewayDown
         # A target counts as a gateway if it has had this metric, whatever its job is called.
         expr: up == 0 and on (job, instance) last_over_time(hapax_gateway_store_up[1d])
         for: 2m
         annotations:
           summary: "The gateway {{ $labels.instance }} does not answer."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#running-it
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/gateway.md
       - alert: HapaxGatewayOutcomeUnknown
         expr: max by (job) (hapax_gateway_store_unknown_operations) > 0
         for: 5m # a reconciler may still settle it
@@ -108,13 +108,13 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} has refused its new configuration or secret, and uses the old one. It would not start again. Its log says why."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#running-it
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/gateway.md#reload
       - alert: HapaxGatewayMisconfigured
         expr: hapax_gateway_config_warnings > 0
         for: 5m # old and new gateways differ during a deployment
         annotations:
           summary: "With the routes or the store of {{ $labels.instance }}, a retry can run again or reach another service. Its log and the console say why."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#changes-that-hide-records
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/gateway.md#changes-that-hide-records
       - alert: HapaxGatewayOverloaded
         expr: |
           sum by (job, instance) (rate(hapax_gateway_requests_total{outcome="refused", status="503"}[3m]))
@@ -122,4 +122,4 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} answers 503 because it has reached a limit, or cannot verify callers. Its log says why."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#limits-and-errors
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/gateway.md#errors

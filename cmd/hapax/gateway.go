@@ -19,8 +19,8 @@ func init() { commands = append(commands, gatewayCommand) }
 
 const gatewayHelp = `A reverse proxy that makes requests and webhooks take effect once, for any HTTP service.
 
-It runs a durable store of its own in --dir (default ` + store.DefaultDir + `). Several gateways share a server
-or a cluster with --store or ` + store.URLVariable + `. The password may be in ` + store.PasswordVariable + `.
+It runs a durable store of its own in --dir (default ` + store.DefaultDir + `). Several gateways share a server,
+a cluster or PostgreSQL with --store or ` + store.URLVariable + `. The password may be in ` + store.PasswordVariable + `.
 
 The flags from --listen on are also the names in the file of --config. SIGHUP reloads that file. See docs/gateway.md.`
 

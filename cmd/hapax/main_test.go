@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -25,4 +27,22 @@ func TestAWrongWordGetsAdvice(t *testing.T) {
 		require.Equal(t, exitUsage, execute(t.Context(), root), line)
 		require.Contains(t, stderr.String(), want, line)
 	}
+}
+
+func TestTheReferenceHasTheFlagsOfTheGateway(t *testing.T) {
+	names := func(pattern, text string) (found []string) {
+		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+			found = append(found, m[1])
+		}
+		return found
+	}
+	var help strings.Builder
+	root := newRoot()
+	root.SetArgs([]string{"gateway", "--help"})
+	root.SetOut(&help)
+	require.Zero(t, execute(t.Context(), root))
+	page, err := os.ReadFile("../../docs/gateway-reference.md")
+	require.NoError(t, err)
+	rows := names("(?m)^\\| `(?:--)?([a-z-]+)` \\|", string(page))
+	require.ElementsMatch(t, names(`(?m)^ +(?:-\w, )?--([a-z-]+)`, help.String()), append(rows, "help"))
 }

@@ -168,7 +168,7 @@ var (
 	inboxEvents     = inboxDesc("events", "Events in the inbox.", "state")
 	inboxOldest     = inboxDesc("oldest_seconds", "Age of the oldest event that waits.")
 	inboxRunning    = inboxDesc("running", "Deliveries that run, on all gateways.")
-	inboxLongestRun = inboxDesc("longest_run_seconds", "Time for which the oldest of those has waited for the service.")
+	inboxLongestRun = inboxDesc("longest_run_seconds", "Time for which the oldest running delivery has waited for the service.")
 	inboxDropped    = inboxDesc("dropped_total", "Undelivered events that operators have dropped.")
 	inboxEvicted    = inboxDesc("evicted_total", "Delivered events that were forgotten early, because the store's memory or disk was nearly full.")
 	inboxOldStore   = inboxDesc("old_store_events", "Waiting and dead events that the old store still has, during a move.")

@@ -83,7 +83,14 @@ const referenceHead = "# Settings of the gateway\n\n" +
 	"Without a file, the flags describe one route. With a file, only the top-level settings may be flags, and a flag overrides the file.\n" +
 	"A `SIZE` is in bytes, `KB`, `MB` or `GB`, in steps of 1024. A `TIME` is in `ms`, `s`, `m`, `h` or `d`.\n\n" +
 	"The last column says whether SIGHUP applies a change. With *restart*, the old value stays until the gateway restarts.\n" +
-	"With *confirm*, retries can miss their records, so the reload fails until you [confirm the change](gateway.md#changes-that-hide-records).\n"
+	"With *confirm*, retries can miss their records, so the reload fails until you [confirm the change](operating/gateway.md#changes-that-hide-records).\n" +
+	// These flags belong to cmd/hapax, whose test compares the whole page with --help.
+	"\n## Only as flags\n\n| flag | default | meaning |\n|---|---|---|\n" +
+	"| `--config` | none | YAML `FILE` with the routes |\n" +
+	"| `--check-config` | `false` | check the configuration, print its mistakes and exit |\n" +
+	"| `--dir` | `./data` | `DIR` of [the gateway's own store](gateway.md#the-store) |\n" +
+	"| `--store` | `$HAPAX_STORE` | `URL` of a shared store, in place of `--dir`. `hapax ops --help` lists the forms. Put its password into `HAPAX_STORE_PASSWORD` |\n" +
+	"| `--old-store` | `$HAPAX_OLD_STORE` | `URL` of the PostgreSQL from which the gateways [move](operating/postgres.md#move-to-a-hapax-server) to `--store` |\n"
 
 func TestTheReference(t *testing.T) {
 	page, defaultInHelp := referenceHead, regexp.MustCompile(` \(default:? (.*)\)$`)

@@ -170,16 +170,16 @@ func exampleOfTheManual(t testing.TB) *Gateway {
 }
 
 func TestTheExampleOfTheManual(t *testing.T) {
-	r, err := exampleOfTheManual(t).Find("", "/webhooks/billing", http.MethodPost)
+	r, err := exampleOfTheManual(t).Find("", "/webhooks/stripe", http.MethodPost)
 	require.NoError(t, err)
-	const body = `{"event":{"id":7}}`
+	const body = `{"id":"evt_7"}`
 	mac := hmac.New(sha256.New, []byte("hidden!"))
-	mac.Write([]byte("1700000000:" + body))
+	mac.Write([]byte("1700000000." + body))
 	delivery := httptest.NewRequest(http.MethodPost, "/", nil)
-	delivery.Header.Set("Billing-Signature", fmt.Sprintf("ts=1700000000;h1=%x", mac.Sum(nil)))
+	delivery.Header.Set("Stripe-Signature", fmt.Sprintf("t=1700000000,v1=%x", mac.Sum(nil)))
 	event, err := r.Webhook.Verify(delivery, []byte(body), time.Unix(1700000000, 0))
 	require.NoError(t, err)
-	require.Equal(t, "7", event.Key)
+	require.Contains(t, event.Key, "evt_7")
 }
 
 // A path that passes is not that of a protected route, as Go's own libraries would clean it.
