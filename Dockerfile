@@ -19,9 +19,9 @@ ENTRYPOINT ["/payments"]
 
 FROM modules AS build
 COPY . .
-ARG VERSION=unknown
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /hapax-server ./cmd/server \
- && CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /hapax ./cmd/hapax \
+ARG VERSION
+RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w ${VERSION:+-X main.version=$VERSION}" -o /hapax-server ./cmd/server \
+ && CGO_ENABLED=0 go build -trimpath -ldflags "-s -w ${VERSION:+-X main.version=$VERSION}" -o /hapax ./cmd/hapax \
  && mkdir /data
 
 FROM scratch

@@ -2,7 +2,7 @@
 
 GO      ?= go
 TOOL     = $(GO) tool -modfile=tools/go.mod
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION ?= $(shell tools/version.sh)
 LDFLAGS  = -s -w -X main.version=$(VERSION)
 BIN      = bin/hapax-server
 PORT    ?= 6379

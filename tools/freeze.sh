@@ -2,16 +2,22 @@
 # Freezes a release: builds its programs and its packages for Go, Python and Node, lets them write the data of
 # internal/testkit/releases, and adds its exported names to conformance/api/api.txt.
 #
-#   FREEZE_POSTGRES=URL tools/freeze.sh COMMIT
+#   FREEZE_POSTGRES=URL tools/freeze.sh v0.4
 #
+# CHANGELOG.md must name the commit of that release.
 # The user of that PostgreSQL URL must be allowed to create databases.
 # It needs pg_dump, npm, and a Python with redis-py and Celery (TEST_PYTHON, or else python3).
 # Read the answers in the new JSON files before you commit them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-commit=$(git rev-parse --short=8 "${1:?usage: tools/freeze.sh COMMIT}^{commit}")
+name=${1:?usage: tools/freeze.sh RELEASE, such as v0.4}
+commit=$(sed -n "s/.* ${name//./\\.} is \`\([0-9a-f]*\)\`.*/\1/p" CHANGELOG.md)
+if [ -z "$commit" ]; then
+	echo "CHANGELOG.md names no commit for the release $name. Add it beside those of the other releases" >&2
+	exit 1
+fi
 : "${FREEZE_POSTGRES:?set it to the URL of a PostgreSQL whose user may create databases}"
-frozen=internal/testkit/releases/testdata/$commit
+frozen=internal/testkit/releases/testdata/$name
 if [ -e "$frozen" ]; then
 	echo "$frozen exists, and must not change" >&2
 	exit 1

@@ -5,7 +5,7 @@
 # SOURCE_DATE_EPOCH is the time of its files: with buildah, the same commit gives the same layer.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-version=${1:-unknown}
+version=${1:-$(tools/version.sh)}
 image=${IMAGE:-hapax:$version}
 tags=(--tag "$image")
 [ -n "${IMAGE:-}" ] || tags+=(--tag hapax:latest)

@@ -24,7 +24,7 @@ if [ "$action" = pack ]; then
 		ln -s "$PWD/node_modules" "$copy"
 		cd "$copy"
 		version=${3#v}
-		[[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+ ]] || version=0.0.0-g$version # a commit without a tag
+		[[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+ ]] || version=0.0.0-g$version # any other label
 		npm pkg set version="$version"
 	fi
 	npm pack --silent --pack-destination "$out"

@@ -63,12 +63,12 @@ wheel)
 	cp "$here"/{pyproject.toml,README.md,LICENSE} "$copy"
 	cp "$here"/src/hapax/{*.py,*.pyi,py.typed} "$copy/src/hapax"
 	if [ -n "${3:-}" ]; then
-		# In Python's form, v1.2.0-rc1-4-gabc is 1.2.0rc1+4.gabc, and a commit without a tag is 0+abc.
+		# In Python's form, v1.2.0-rc1-4-gabc is 1.2.0rc1+4.gabc, and any other label is 0+abc.
 		public=0 rest=$3
 		if [[ $3 =~ ^v?([0-9]+(\.[0-9]+)+)(-(rc\.?[0-9]+))?([-+](.*))?$ ]]; then
 			public=${BASH_REMATCH[1]}${BASH_REMATCH[4]} rest=${BASH_REMATCH[6]}
 		fi
-		sed "s/^version = .*/version = \"$public${rest:++${rest//[^A-Za-z0-9]/.}}\"/" "$here/pyproject.toml" >"$copy/pyproject.toml"
+		sed "s/^__version__ = .*/__version__ = \"$public${rest:++${rest//[^A-Za-z0-9]/.}}\"/" "$here/src/hapax/__init__.py" >"$copy/src/hapax/__init__.py"
 	fi
 	"$python" -m build --wheel --no-isolation --skip-dependency-check --outdir "$2" "$copy" | tail -1
 	;;

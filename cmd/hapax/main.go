@@ -57,7 +57,7 @@ func main() {
 
 func newRoot() *cobra.Command {
 	root := group("hapax", "Make payments, webhooks and queue messages take effect once")
-	root.Version = programVersion()
+	root.Version = version
 	root.SetVersionTemplate("hapax {{.Version}}\n")
 	root.SilenceErrors, root.SilenceUsage = true, true
 	for _, command := range commands {

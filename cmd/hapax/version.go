@@ -2,33 +2,23 @@ package main
 
 import (
 	"fmt"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/hapaxkv/hapax/internal/base/release"
 )
 
-// version is set by the linker, if make builds the program.
-var version string
+// version is a variable, so that the linker can replace it, as for make VERSION=….
+var version = release.Version
 
 func init() {
 	commands = append(commands, func() *cobra.Command {
 		return &cobra.Command{
 			Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
-				_, err := fmt.Fprintln(cmd.OutOrStdout(), "hapax", programVersion())
+				_, err := fmt.Fprintln(cmd.OutOrStdout(), "hapax", version)
 				return err
 			},
 		}
 	})
-}
-
-// programVersion falls back on the version that go install has noted in the program.
-func programVersion() string {
-	if version != "" {
-		return version
-	}
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
-		return info.Main.Version
-	}
-	return "unknown"
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/program"
 )
 
-// version is set by the linker, if make builds the program.
+// version replaces release.Version if the linker sets it, as for make VERSION=….
 var version string
 
 // exit is replaced by profile.go.

@@ -1,20 +1,6 @@
 package program
 
-import (
-	"cmp"
-	"runtime/debug"
-)
+import "github.com/hapaxkv/hapax/internal/base/release"
 
-var version = func() string {
-	info, _ := debug.ReadBuildInfo()
-	return versionOf(info)
-}()
-
-// versionOf returns the version that go install or go build has noted in the program. info may be nil.
-func versionOf(info *debug.BuildInfo) string {
-	const unknown = "unknown"
-	if info == nil || info.Main.Version == "(devel)" { // built without a repository
-		return unknown
-	}
-	return cmp.Or(info.Main.Version, unknown)
-}
+// version is what the program reports, unless the linker has given the build another label.
+var version = release.Version

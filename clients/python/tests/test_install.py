@@ -5,7 +5,7 @@ import re
 import subprocess
 import sys
 
-from kit import PACKAGE, ROOT, need
+from kit import PACKAGE, need
 
 
 def run(*command, **options):
@@ -22,10 +22,6 @@ def wheel(folder):
     )
     (name,) = folder.glob("hapax-1.2.3rc1+4.gabc.dirty-py3-none-any.whl")
     return name
-
-
-def test_the_address_in_the_readme():
-    assert (ROOT / re.search(r'#subdirectory=(.*?)"', (PACKAGE / "README.md").read_text())[1]) == PACKAGE
 
 
 def test_install(tmp_path, server, key):

@@ -3,6 +3,6 @@ name: hapax
 description: Makes payments, webhooks and queue messages take effect once. The server, the gateway, or both.
 home: https://github.com/hapaxkv/hapax
 type: application
-# make release replaces both.
-version: 0.0.0
-appVersion: latest
+# tools/version.sh writes both.
+version: 0.5.0
+appVersion: 0.5.0

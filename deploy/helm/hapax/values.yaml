@@ -1,6 +1,6 @@
 image:
   repository: hapax # its name in your registry
-  tag: "" # by default the version of the chart's release, or latest
+  tag: "" # by default the version of the chart
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of Secrets
 

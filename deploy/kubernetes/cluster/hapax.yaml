@@ -44,7 +44,7 @@ spec:
                 matchLabels: {app: hapax}
       containers:
         - name: hapax
-          image: hapax:latest
+          image: hapax:0.5.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

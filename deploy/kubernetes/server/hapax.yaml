@@ -37,7 +37,7 @@ spec:
       enableServiceLinks: false # Kubernetes would set HAPAX_PORT
       containers:
         - name: hapax
-          image: hapax:latest
+          image: hapax:0.5.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -57,6 +57,7 @@ func (s *source) at(pos token.Pos) string {
 
 // tree is the input of the rules: every Go file, parsed, and every document as text.
 type tree struct {
+	fsys    fs.FS
 	sources []*source
 	docs    map[string]string
 	files   map[string]bool // every path, including directories
@@ -76,7 +77,7 @@ var skippedDirs = map[string]bool{
 }
 
 func load(fsys fs.FS) (*tree, error) {
-	t := &tree{docs: map[string]string{}, files: map[string]bool{}}
+	t := &tree{fsys: fsys, docs: map[string]string{}, files: map[string]bool{}}
 	err := fs.WalkDir(fsys, ".", func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -152,6 +153,7 @@ var rules = []rule{
 	{"invariant table", checkInvariantTable},
 	{"links", checkLinks},
 	{"pages named in code", checkPagesInCode},
+	{"hashes", checkHashes},
 }
 
 // TestTree runs every rule over the repository.

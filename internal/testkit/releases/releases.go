@@ -2,9 +2,10 @@
 // builds answered about it. Tests open the data with today's code, and ask the same questions.
 // Only tests use this package.
 //
-// Each directory in testdata is one release. Never change it. To freeze the next release:
+// Each directory in testdata is one release. Never change it. To freeze the next release, name its commit
+// in CHANGELOG.md, and run:
 //
-//	FREEZE_POSTGRES=postgres://user@host/postgres tools/freeze.sh COMMIT
+//	FREEZE_POSTGRES=postgres://user@host/postgres tools/freeze.sh RELEASE
 //
 // The script compiles this package and conformance/freeze with the code of that commit. So both
 // may use only public packages. It also runs clients/python/tests/release_program.py and

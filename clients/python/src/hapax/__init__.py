@@ -29,6 +29,8 @@ from ._options import Mode
 from ._reconcile import DidNotHappen, Happened, Unresolved
 from ._result import Result
 
+__version__ = "0.5.0"
+
 __all__ = [
     "SHARED",
     "AsyncClient",

@@ -1,0 +1,96 @@
+package e2e
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/hapaxkv/hapax/internal/base/release"
+)
+
+// The instructions for installing run as the pages have them, from a local git URL, and each gives the same version.
+func TestInstallFromGit(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("git was not found")
+	}
+	root, err := filepath.Abs("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// A new repository, because a clone of ours would lack what is not committed yet.
+	repository := t.TempDir()
+	env := []string{"GIT_CONFIG_GLOBAL=" + os.DevNull, "ROOT=" + root}
+	outputOf(t, env, "bash", "-ec", `cd "$0"; git init -q; git config core.compression 0; git --work-tree="$ROOT" add -A
+		git -c user.name=test -c user.email=test@example.com -c gc.auto=0 commit -qm test`, repository)
+
+	// follow runs the block that has a command in a new directory, and returns what the whole script prints.
+	follow := func(t *testing.T, before, page, command, after string) string {
+		t.Helper()
+		for _, b := range fencedBlocks(string(read(t, "../"+page)), "sh") {
+			if strings.Contains(b.text, command) {
+				script := "set -eo pipefail; mkdir \"$0\"; cd \"$0\"\n" + before + "\n" + strings.ReplaceAll(b.text, "URL", "file://"+repository) + after
+				return outputOf(t, env, "bash", "-c", script, filepath.Join(t.TempDir(), "shop"))
+			}
+		}
+		t.Fatalf("%s has no block with %s", page, command)
+		return ""
+	}
+	endsWith := func(t *testing.T, out, want string) {
+		t.Helper()
+		if !strings.HasSuffix("\n"+out, "\n"+want) {
+			t.Errorf("the output does not end with\n%s\n\n%s", want, tail(out, 10))
+		}
+	}
+
+	t.Run("programs", func(t *testing.T) {
+		out := follow(t, `export GOBIN=$PWD/bin CGO_ENABLED=0`, "docs/operating/deploy.md", "go install",
+			`cd "$GOBIN"; ./hapax version; ./hapax server --version | cut -d' ' -f3`)
+		endsWith(t, out, "hapax "+release.Version+"\nv="+release.Version)
+	})
+	t.Run("Go", func(t *testing.T) {
+		// With our go.sum, tidy needs no network to check the modules.
+		follow(t, `go mod init shop; cp "$ROOT/go.sum" .; echo 'package shop; import _ "github.com/hapaxkv/hapax"' >shop.go`,
+			"docs/run.md", "go mod edit", "go build")
+	})
+	t.Run("Python", func(t *testing.T) {
+		python := cmp.Or(os.Getenv("TEST_PYTHON"), "python3")
+		if exec.Command(python, "-c", "import pip, redis, setuptools.command.bdist_wheel").Run() != nil {
+			t.Skip("TEST_PYTHON names no Python with pip, setuptools and redis-py")
+		}
+		// setuptools and redis-py come from that Python, so that the test needs no registry.
+		out := follow(t, `pip() { '`+python+`' -m pip "$@" --no-index --no-deps --no-build-isolation --no-compile --target .; }`,
+			"clients/python/README.md", "pip install",
+			`'`+python+`' -c 'import hapax, importlib.metadata as m; print(hapax.__version__, m.version("hapax"))'`)
+		endsWith(t, out, release.Version+" "+strings.Replace(release.Version, "-rc.", "rc", 1))
+	})
+	t.Run("Node", func(t *testing.T) {
+		need(t, "npm", requireNode)
+		if exec.Command("node", "-e", `process.exit(require("node:crypto").hash ? 0 : 1)`).Run() != nil {
+			missing(t, "Node 20.12", requireNode)
+		}
+		out := follow(t, `echo {} >package.json; export npm_config_prefer_offline=true npm_config_audit=false`, "clients/js/README.md", "npm install",
+			`node -p "require('@hapaxkv/client').Client.name + ' ' + require('@hapaxkv/client/package.json').version"`)
+		endsWith(t, out, "Client "+release.Version)
+	})
+	t.Run("Helm", func(t *testing.T) {
+		need(t, "helm", requireHelm)
+		// There is no registry and no cluster, so the test compares the image that is pushed with those that the pods want.
+		out := follow(t, `git clone -q '`+repository+`' .; touch values.yaml
+			docker() { [ "$1" != push ] || echo "image: $2"; }; kubectl() { :; }; helm() { command helm template "${@:2}"; }`,
+			"docs/operating/deploy.md", "helm install", "")
+		images := regexp.MustCompile(`image: (.*)`).FindAllStringSubmatch(out, -1)
+		if len(images) < 2 {
+			t.Fatalf("no image is pushed, or no pod has one:\n%s", out)
+		}
+		for _, image := range images {
+			if want := "registry.example.com/hapax:" + release.Version; image[1] != want {
+				t.Errorf("the image is %s, want %s", image[1], want)
+			}
+		}
+	})
+}
