@@ -6,7 +6,7 @@ export type Profile = 'ietf' | 'stripe' | 'acp';
 const sendAgain = 'Send the same request again with the same key.';
 const checkFirst = 'whether it took effect before you try again with a new key.';
 
-/** Status, title and usual detail. Each name is a heading in docs/http.md. */
+/** Status, title and usual detail. Each name is an anchor in docs/http.md. */
 const problems = {
   'missing-key': [400, 'Idempotency-Key is missing', 'the request has no Idempotency-Key header'],
   'malformed-key': [

@@ -1,4 +1,4 @@
-"""The error responses of the middleware, in the form of each profile: docs/http.md, "Problems"."""
+"""The error responses of the middleware, in the form of each profile: docs/http.md, "Errors"."""
 
 import json
 from typing import Literal
