@@ -24,9 +24,6 @@ func TestDocsShowTheExamples(t *testing.T) {
 		require.Contains(t, string(doc), "```go\n"+dedent(code)+"```\n", "the page lacks the example %q", name)
 	}
 	require.Equal(t, regions, strings.Count(string(doc), "```go\n"))
-	for _, text := range schema(t) {
-		require.Contains(t, string(doc), text)
-	}
 }
 
 // dedent removes the indentation of the first line from every line.

@@ -223,11 +223,3 @@ func TestSQLMadeWrong(t *testing.T) {
 	require.ErrorIs(t, err, dedup.ErrKey)
 	require.ErrorIs(t, good.Accept(t.Context(), "", "t"), dedup.ErrKey)
 }
-
-func schema(t *testing.T) []string {
-	db, _ := openFake(t)
-	texts, err := dedup.NewSQL(db, dedup.Postgres, dedup.Options{}).Schema()
-	require.NoError(t, err)
-	require.Len(t, texts, 2)
-	return texts
-}

@@ -125,7 +125,7 @@ func (r *reader) follow(b block) {
 			continue
 		}
 		got, _ := cmd.CombinedOutput() // some commands are meant to fail; their output shows the error
-		require.Equal(r.t, sameDate(r.here.Replace(want)), sameDate(strings.TrimSpace(string(got))), "line %d: %s", b.line, command)
+		require.Equal(r.t, r.here.Replace(want), strings.TrimSpace(string(got)), "line %d: %s", b.line, command)
 	}
 }
 
@@ -175,13 +175,6 @@ func (r *reader) withDefaults(command string) string {
 		}
 	}
 	return command
-}
-
-var date = regexp.MustCompile(`(?m)^Date: .*$`)
-
-// sameDate makes dates and line ends equal, so that HTTP responses can be compared.
-func sameDate(text string) string {
-	return date.ReplaceAllString(strings.ReplaceAll(text, "\r\n", "\n"), "Date: now")
 }
 
 // block is a fenced block in a document.

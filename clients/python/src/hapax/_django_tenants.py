@@ -1,6 +1,14 @@
 """Tells apart the users of Django who have the same primary key in different tenants: docs/protocol.md, "HTTP".
 
 The host is not a part of an operation's id, because a retry that reaches one site by another name would run again.
+
+- With a database router, several databases or schemas, the id ends with the user's alias and schema. The id without
+  them is that of earlier releases. Its response is replayed only if no other database has a different user with the
+  same primary key, and never in a project with schemas.
+- A response has the stored header Hapax-Owner: short digests of the host, the alias and schema, the database's name,
+  the user's name and date_joined. If two or more differ in a retry, it gets not-replayable. No client gets the header.
+- A response of an earlier release or of an operator has no owner. Under an id without a tenant, it is replayed with
+  one warning, until the process has seen two different users with one primary key. Then it gets not-replayable.
 """
 
 import contextlib
