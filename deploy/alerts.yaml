@@ -18,13 +18,13 @@ groups:
         expr: hapax_result_files_damaged > 0 # each node has its own files
         annotations:
           summary: "Damaged or missing result files on {{ $labels.instance }}: {{ $value }}. Retries of their operations get an error, and backups may lack their results."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/results.md#a-damaged-file
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md#a-result-file-is-damaged
       - alert: HapaxPurgeFailed
         expr: hapax_purge_failed == 1 # each node purges its own files
         for: 15m # a node that has caught up purges again
         annotations:
           summary: "The last purge on {{ $labels.instance }} has failed, so erased data may still be on its disk. Its log says why."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/records.md#removing-data-from-the-disk
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/purge.md
       - alert: HapaxBackupOld
         # The metric exists from the first backup on. In a cluster, a backup of any node counts.
         expr: min by (job) (hapax_backup_age_seconds) > 3 * 3600 # for hourly backups

@@ -58,13 +58,13 @@ groups:
         expr: max by (job) (hapax_gateway_store_result_files_damaged) > 0
         annotations:
           summary: "Damaged or missing result files of the store: {{ $value }}. Retries of their operations get an error, and backups may lack their results."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/results.md#a-damaged-file
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md#a-result-file-is-damaged
       - alert: HapaxGatewayStorePurgeFailed
         expr: max by (job) (hapax_gateway_store_purge_failed) == 1
         for: 15m
         annotations:
           summary: "The store's last purge has failed, so erased data may still be on its disk. The store's log says why."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/records.md#removing-data-from-the-disk
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/purge.md
       - alert: HapaxGatewayStoreBackupOld
         # The metric exists from the first backup on. If the store is a cluster, use HapaxBackupOld instead: a gateway sees only the leader.
         expr: min by (job) (hapax_gateway_store_backup_age_seconds) > 3 * 3600 # for hourly backups

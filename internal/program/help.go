@@ -45,5 +45,5 @@ func (p *process) printHelp() {
 			fmt.Fprintf(w, "  %-27s %s\n", r.Name, r.Default)
 		}
 	}
-	fmt.Fprint(w, "\nRedis's other directives are accepted and have no effect. See docs/configuration.md.\n")
+	fmt.Fprint(w, "\nMost other directives of Redis are accepted and have no effect. See docs/configuration.md.\n")
 }

@@ -91,7 +91,7 @@ func (r *CheckReport) resultProblems(resolved *resolver) {
 // nameLost completes these problems after the log was read.
 func (t *Target) nameLost(r *CheckReport) {
 	do := "commands that need these records get an error, and new backups may lack them. Put a good copy of the file in its place, " +
-		"or copy the records from a backup: see docs/operating/results.md. If you delete the keys, their operations can run again. --json lists all keys"
+		"or copy the records from a backup: see docs/operating/failures.md. If you delete the keys, their operations can run again. --json lists all keys"
 	if t.version.OfNode {
 		do = "let the node run. It fetches the data from the other nodes as soon as it needs such a record, as for a GET of one of these keys"
 	}

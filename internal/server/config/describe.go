@@ -16,9 +16,9 @@ type Section struct {
 
 // Row describes one directive.
 type Row struct {
-	Name, Alias, Default, Values string
-	Runtime                      bool // CONFIG SET may change it
-	Doc                          string
+	Name, Default, Values string
+	Runtime               bool // CONFIG SET may change it
+	Doc                   string
 }
 
 // Describe returns the table in the order of the documentation.
@@ -29,7 +29,7 @@ func Describe() []Section {
 		for i := range g.rows {
 			d := &g.rows[i]
 			s.Rows = append(s.Rows, Row{
-				Name: d.name, Alias: d.alias, Default: d.shownDefault(), Values: d.shownValues(),
+				Name: d.name, Default: d.shownDefault(), Values: d.shownValues(),
 				Runtime: !d.fixed && !d.starting && !d.protected, Doc: d.doc,
 			})
 		}

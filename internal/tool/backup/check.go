@@ -107,7 +107,7 @@ func (r *CheckReport) add(g listed, faults map[object]error) {
 	for _, f := range g.results {
 		if f.lost > 0 {
 			r.problem(fileName(f.object), fmt.Sprintf("%s was already damaged in the store. Unreadable records: %d", resultName(f.id), f.lost),
-				"repair the store: see docs/operating/results.md. The backup has the keys of these records, so their operations cannot run again")
+				"repair the store: see docs/operating/failures.md. The backup has the keys of these records, so their operations cannot run again")
 		}
 	}
 	r.Generations = append(r.Generations, c)
