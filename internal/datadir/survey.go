@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
+	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
@@ -75,6 +77,23 @@ func (v *Version) refuseCopiedSnapshot() error {
 			v.Dir, ref.File(), restoreAdvice(path.Join(v.Dir, ref.File())))
 	}
 	return nil
+}
+
+// Foreign returns the snapshots that somebody has copied into the store, and what to do. They are of another log than
+// the store and its loaded snapshot, or end after lastLSN, the last record that a start has loaded.
+func (v *Version) Foreign(loaded snapshot.Info, lastLSN journal.LSN) (names []string, advice string) {
+	m := v.Assumed()
+	all, _ := ListSnapshots(v.FS, v.Dir) // whoever needs one gets this error
+	for _, ref := range slices.Backward(all) {
+		if m.NamesFile(ref.Name()) {
+			continue
+		}
+		info, _, err := readEnds(v.FS, v.Dir, ref)
+		if err == nil && (info.LastLSN > lastLSN || !slices.Contains([]uint64{0, m.LogID, loaded.LogID}, info.LogID)) {
+			names, advice = append(names, ref.Name()), restoreAdvice(path.Join(v.Dir, ref.File()))
+		}
+	}
+	return names, advice
 }
 
 // withoutManifest accepts only a log that is the whole store. It is from an early release, or from a first start that was

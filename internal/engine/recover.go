@@ -3,6 +3,8 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
@@ -103,6 +105,7 @@ func (r *recovery) fromDisk() error {
 	if e.Snapshots.Loaded(r.info); r.older != nil {
 		e.Snapshots.Ask(cause.Damage)
 	}
+	r.keepForeign()
 	m := r.loadedManifest(log)
 	if e.dir.MarkDamaged(r.bad...); log == nil {
 		e.dir.Assume(m, e.dir.HasManifest())
@@ -118,6 +121,17 @@ func (r *recovery) fromDisk() error {
 	}
 	r.collect()
 	return nil
+}
+
+// keepForeign is for a user who restores as with Redis, by a copy into a store that has data of its own.
+func (r *recovery) keepForeign() {
+	names, advice := r.version().Foreign(r.info, r.report.LastLSN)
+	if len(names) == 0 {
+		return
+	}
+	r.e.opts.Warnf("Warning: the store in %s has not loaded %s, which its manifest does not name. Operations that only this file knows "+
+		"would run again. To use its data, %s. Otherwise move the file away", r.e.opts.Dir, strings.Join(names, " and "), advice)
+	r.e.dir.Hold("it is not a part of this store", datadir.HeldSnapshots(func(_ uint64, name string) bool { return slices.Contains(names, name) }))
 }
 
 // findManifest does step 1.

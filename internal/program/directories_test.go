@@ -110,6 +110,12 @@ var directories = []struct {
 		r.stop()
 		placed(snapshot1)(d)
 	}},
+	{name: "snapshot copied into a store with data", from: "young", loads: "1", warning: "has not loaded snap-0000000000000002.hsnap", change: func(d dataDir) {
+		d.copy(filepath.Join(d.examples["log"], snapshot2), snapshot2)
+	}},
+	{name: "snapshot copied into a store without a log", from: "no log", loads: "2", warning: "has not loaded snap-0000000000000009.hsnap", change: func(d dataDir) {
+		d.copy(filepath.Join(d.examples["log"], snapshot2), "snapshot/snap-0000000000000009.hsnap")
+	}},
 	{name: "snapshot beside an empty store", loads: "log", warning: "monday.hsnap is a snapshot", change: func(d dataDir) {
 		d.start("log").stop()
 		placed("monday.hsnap")(d)
@@ -145,6 +151,9 @@ func TestStartAndToolsAgree(t *testing.T) {
 			require.Equal(t, want, got.loads, got.log)
 			require.Contains(t, got.log, row.refusal+row.warning)
 			require.Equal(t, row.warning != "", strings.Contains(got.log, "Warning: the store in"), got.log)
+			if name := find(row.warning, `(snap-\S+)`); name != "" {
+				require.FileExists(t, d.path("snapshot/"+name))
+			}
 			if row.from != "" && row.refusal == "" {
 				require.Equal(t, exampleKeys, got.keys)
 				require.Equal(t, exampleKeys, got.exportedKeys)
