@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/internal/base/release"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // The instructions for installing run as the pages have them, from a local git URL, and each gives the same version.
@@ -22,10 +23,10 @@ func TestInstallFromGit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A new repository, because a clone of ours would lack what is not committed yet.
+	// A new repository, because a clone of ours would lack what is not committed yet. Installing needs no tests.
 	repository := t.TempDir()
 	env := []string{"GIT_CONFIG_GLOBAL=" + os.DevNull, "ROOT=" + root}
-	outputOf(t, env, "bash", "-ec", `cd "$0"; git init -q; git config core.compression 0; git --work-tree="$ROOT" add -A
+	outputOf(t, env, "bash", "-ec", `cd "$0"; git init -q; git config core.compression 0; git --work-tree="$ROOT" add -A -- ':/' ':/!*_test.go' ':/!*/testdata/*'
 		git -c user.name=test -c user.email=test@example.com -c gc.auto=0 commit -qm test`, repository)
 
 	// follow runs the block that has a command in a new directory, and returns what the whole script prints.
@@ -73,9 +74,12 @@ func TestInstallFromGit(t *testing.T) {
 		if exec.Command("node", "-e", `process.exit(require("node:crypto").hash ? 0 : 1)`).Run() != nil {
 			missing(t, "Node 20.12", requireNode)
 		}
-		out := follow(t, `echo {} >package.json; export npm_config_prefer_offline=true npm_config_audit=false`, "clients/js/README.md", "npm install",
-			`node -p "require('@hapaxkv/client').Client.name + ' ' + require('@hapaxkv/client/package.json').version"`)
-		endsWith(t, out, "Client "+release.Version)
+		before, load := "echo {} >package.json; export npm_config_prefer_offline=true npm_config_audit=false\n", `node -e "require('@hapaxkv/client')"; `
+		if !testsize.Long() { // the compiler and its types take 40 s of a processor. The package's own tests build and load an archive
+			before, load = before+`npm() { [ "$1" = ci ] || command npm "$@" --ignore-scripts; }`, ""
+		}
+		out := follow(t, before, "clients/js/README.md", "npm install", load+`node -p "require('@hapaxkv/client/package.json').version"`)
+		endsWith(t, out, release.Version)
 	})
 	t.Run("Helm", func(t *testing.T) {
 		need(t, "helm", requireHelm)
