@@ -205,7 +205,7 @@ ZADD scored 0.1 a -inf b
 	blocks := fencedBlocks(string(page), "sh")
 	typed := func(block int, here string) {
 		t.Helper()
-		text := strings.NewReplacer("6379", port, "6380", here, "/var/lib/hapax", data, "hapax-server", bin).Replace(blocks[block].text)
+		text := strings.NewReplacer("6379", port, "6380", here, "/var/lib/hapax", data, "hapax server", bin).Replace(blocks[block].text)
 		cmd := exec.Command("sh", "-ec", text)
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "ERR") {
@@ -213,7 +213,6 @@ ZADD scored 0.1 a -inf b
 		}
 	}
 	typed(0, "")
-	typed(1, "")
 	s := start(t, data)
 	want := `"two\r\nlines \x00\xff"
 ""
@@ -236,14 +235,14 @@ ZADD scored 0.1 a -inf b
 	}
 
 	cli(t, old, `FUNCTION LOAD "#!lua name=lib\nredis.register_function('one', function() return 1 end)"`+"\n")
-	typed(4, s.port)
+	typed(3, s.port)
 	if got := cli(t, s, "FCALL one 0\n"); got != "1\n" {
 		t.Errorf("the copied function returned %q", got)
 	}
 
 	empty := start(t, t.TempDir())
 	cli(t, empty, "SET user:hash old\n")
-	typed(3, empty.port)
+	typed(2, empty.port)
 	want = "\"\"\n(integer) -1\n\"value\"\n\"\\x00\"\n(integer) 2\n"
 	if got := cli(t, empty, "GET \"user: with spaces\"\nPTTL \"user: with spaces\"\nHGET user:hash field\nHGET user:hash \"\"\nDBSIZE\n", "--no-raw"); got != want {
 		t.Errorf("copied with a pattern:\n%s\nwant:\n%s", got, want)

@@ -42,9 +42,9 @@ func TestToolDocs(t *testing.T) {
 	if *updateDocs {
 		require.NoError(t, os.WriteFile(toolsPage, []byte(got), 0o644))
 	}
-	require.Equal(t, string(text), got, "go test ./cmd/server -run TestToolDocs -update-docs writes it anew")
+	require.Equal(t, string(text), got, "go test ./internal/program -run TestToolDocs -update-docs writes it anew")
 	for _, s := range subcommands {
-		require.Contains(t, string(text), "\n$ hapax-server "+s.name+" ", "every tool has an example")
+		require.Contains(t, string(text), "\n$ hapax server "+s.name+" ", "every tool has an example")
 	}
 }
 
@@ -73,7 +73,7 @@ var age = regexp.MustCompile(`, \w+ old\n`)
 
 func runExample(t *testing.T, dir, command string) (printed string, code int) {
 	t.Helper()
-	args, ok := strings.CutPrefix(command, "hapax-server ")
+	args, ok := strings.CutPrefix(command, "hapax server ")
 	if !ok {
 		sh := exec.Command("sh", "-c", command)
 		sh.Dir = dir
@@ -86,7 +86,7 @@ func runExample(t *testing.T, dir, command string) (printed string, code int) {
 		words = append(words, strings.Trim(w, "'"))
 	}
 	out := newOutput()
-	p := &process{args: words, dir: dir, stdout: out, stderr: out, signals: make(chan os.Signal), clocks: clock.NewManual(1_800_000_010_000)}
+	p := &process{args: words, inHapax: true, dir: dir, stdout: out, stderr: out, signals: make(chan os.Signal), clocks: clock.NewManual(1_800_000_010_000)}
 	code = p.main()
 	printed = strings.ReplaceAll(out.String(), filepath.ToSlash(dir)+"/", "")
 	return age.ReplaceAllString(printed, ", 90s old\n"), code

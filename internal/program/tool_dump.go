@@ -47,7 +47,7 @@ type dumpCall struct {
 
 func (d *dumpCall) declare() {
 	d.flags.BoolVar(&d.asJSON, "json", false, "print JSON, one object per line")
-	d.flags.Func("from", "`all`, log, snapshot, salvage or node", d.setSource)
+	d.flags.Func("from", "read this `source`: all, log, snapshot, salvage or node", d.setSource)
 	d.flags.Func("key", "only this `key`; in double quotes it may have escapes such as \\x00", d.setKey)
 	d.flags.Func("match", "only keys that match this glob `pattern`, as in KEYS", func(s string) error {
 		d.filter.Match = func(key []byte) bool { return glob.Match([]byte(s), key) }
@@ -60,7 +60,7 @@ func (d *dumpCall) declare() {
 		d.filter.DB = int(n)
 		return err
 	})
-	d.flags.Func("value-bytes", "show at most this `many` bytes of a value, -1 for all; by default 64 in text, all in JSON", func(s string) (err error) {
+	d.flags.Func("value-bytes", "show at most `N` bytes of a value, -1 for all; by default 64 in text, all in JSON", func(s string) (err error) {
 		d.valueSet = true
 		d.valueBytes, err = strconv.Atoi(s)
 		return err

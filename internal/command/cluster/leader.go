@@ -57,7 +57,7 @@ func replicaOf(c *command.Ctx) error {
 }
 
 func copyOtherwise(*command.Ctx) error {
-	return command.Error("ERR Hapax has no replication stream of Redis. For a backup, run SAVE and copy the snapshot. To move to Redis, use hapax-server export")
+	return command.Error("ERR Hapax has no replication stream of Redis. For a backup, use hapax server backup. To move to Redis, use hapax server export")
 }
 
 func failover(c *command.Ctx) error {

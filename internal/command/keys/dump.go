@@ -17,7 +17,7 @@ var (
 	// errNoRecords protects the promise of IDEM, ONCE and DEDUP. Between DUMP and RESTORE the
 	// operation can be completed. If the old record came back, it would run again.
 	errNoRecords error = command.Error("ERR Records of IDEM, ONCE and DEDUP have no DUMP and RESTORE: " +
-		"an old record could make an operation run twice. To copy them, use a snapshot (hapax-server restore)")
+		"an old record could make an operation run twice. To copy them, use hapax server backup and restore")
 )
 
 func dump(c *command.Ctx) error {

@@ -209,7 +209,7 @@ func TestProblems(t *testing.T) {
 		{"rename-command x", "a.conf:1: rename-command: wrong number of arguments"},
 		{"replicaof 10.0.0.1 6379", "a.conf:1: replicaof: this server copies no other one"},
 		{"slaveof 10.0.0.1 6379", "a.conf:1: slaveof: this server copies no other one"},
-		{"preload-file rdb:/old/dump.rdb", "a.conf:1: preload-file: Hapax reads an RDB file only with hapax-server restore"},
+		{"preload-file rdb:/old/dump.rdb", "a.conf:1: preload-file: Hapax reads an RDB file only with hapax server restore"},
 		{"loadmodule x.so", "a.conf:1: loadmodule: modules are not supported; remove the line if you can do without this one"},
 		{"sentinel x", "a.conf:1: sentinel: Hapax has no Sentinel"},
 		{"\nrename-command SET GET", "a.conf:2: rename-command: target command name already exists: GET"},

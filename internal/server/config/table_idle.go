@@ -24,7 +24,7 @@ func idlePersistence() *group {
 		yesNo("aof-rewrite-incremental-fsync", "yes", ""),
 		yesNo("aof-disable-auto-gc", "no", ""),
 		choice("sanitize-dump-payload", "no", "", "no", "yes", "clients"),
-		str("preload-file", "", "").immutable().concealed().without("Hapax reads an RDB file only with hapax-server restore, see docs/moving-from-redis.md"),
+		str("preload-file", "", "").immutable().concealed().without("Hapax reads an RDB file only with hapax server restore, see docs/moving-from-redis.md"),
 		number("rdb-key-save-delay", "0", math.MinInt32, maxInt32, "").concealed(),
 		number("key-load-delay", "0", math.MinInt32, maxInt32, "").concealed(),
 		number("loading-process-events-interval-bytes", "2097152", 1024, maxInt32, "").concealed(),
