@@ -136,7 +136,7 @@ func clientsGroup() *group {
 			number("busy-reply-threshold", "5000", 0, 1<<40, "When a [script](commands/scripts.md) has run for so many milliseconds, commands that need its keys get the error `BUSY`. Before that they wait. 0: they always wait.").was("lua-time-limit"),
 			size("script-max-memory", "268435456", 1<<20, 1<<40, "Most memory that a [script](commands/scripts.md) may use. All libraries of functions together may keep as much between calls."),
 			number("tracking-table-max-keys", "1000000", 0, maxInt64, "How many keys the server remembers for [client-side caching](commands/connection.md#client-side-caching). Beyond that, clients get invalidations early. 0: no limit."),
-			several("notify-keyspace-events", "", "Classes of [key events](commands/pubsub.md#key-events) that are published, such as `KEA`. Empty: none.", readEvents),
+			several("notify-keyspace-events", "", "Classes of [key events](commands/connection.md#key-events) that are published, such as `KEA`. Empty: none.", readEvents),
 			size("output-pause-bytes", "1048576", 1<<10, 1<<40, "If a client has this many bytes of unread replies, the server runs no more of its commands until it reads."),
 		},
 	}
