@@ -79,8 +79,15 @@ func TestRunOfOneGroupKeepsTheOthers(t *testing.T) {
 	rate := func(group string) float64 {
 		return got.find(pageRow{group, "SET, 50 clients", ""}).Rows[0].Metrics[metricRate].Median
 	}
-	if len(got.Groups) != 2 || rate(groupDurable) != 1 || rate(groupNodes) != 2 || !strings.Contains(got.describe(), groupDurable+": commit `old`") {
-		t.Errorf("%+v\n%s", got, got.describe())
+	if len(got.Groups) != 2 || rate(groupDurable) != 1 || rate(groupNodes) != 2 || got.Groups[1].Commit != "old" {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestPageNamesNoCommit(t *testing.T) {
+	r := Report{Commit: "abc1234", Groups: []Group{{Commit: "abc5678"}}, Servers: []ServerInfo{{hapax, "Hapax server v=0.5.0-dev+abc1234 go=go1.26.8 linux/amd64"}}}
+	if got := r.describe(); strings.Contains(got, "abc") || !strings.Contains(got, "earlier run") || !strings.Contains(got, "go1.26.8") {
+		t.Error(got)
 	}
 }
 

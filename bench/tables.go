@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -141,22 +142,24 @@ func shortBytes(v float64) string {
 	return short(v) + " B"
 }
 
-// describe says what was measured, and where.
+// describe says what was measured, and where. It names no commit, because it is a part of the manual.
 func (r *Report) describe() string {
 	m := r.Machine
 	earlier := ""
-	for _, g := range r.Groups {
-		if g.Commit != r.Commit {
-			earlier += fmt.Sprintf(" %s: commit `%s`.", g.Name, g.Commit)
-		}
+	if slices.ContainsFunc(r.Groups, func(g Group) bool { return g.Commit != r.Commit }) {
+		earlier = " Some tables are from an earlier run."
 	}
-	text := fmt.Sprintf("- Commit `%s`, %s, %s keys, load average %s before the run. Short loads: %d repetitions of %g s.%s\n"+
-		"- %s, %d CPUs (%s), %.0f GB, Linux %s.\n", r.Commit, r.StartedAt.Format(time.DateOnly), short(float64(r.Keys)), r.Load,
+	text := fmt.Sprintf("- %s, %s keys, load average %s before the run. Short loads: %d repetitions of %g s.%s\n"+
+		"- %s, %d CPUs (%s), %.0f GB, Linux %s.\n", r.StartedAt.Format(time.DateOnly), short(float64(r.Keys)), r.Load,
 		r.Repetitions, r.Seconds, earlier, m.OS, m.CPUs, m.CPU, float64(m.MemoryBytes)/(1<<30), m.Kernel)
 	var versions []string
 	for _, s := range r.Servers {
 		version, _, _ := strings.Cut(s.Version, " sha=")
+		version = hapaxBuild.ReplaceAllString(version, "Hapax built with ")
 		versions = append(versions, version)
 	}
 	return text + "- " + strings.Join(versions, "; ") + ".\n"
 }
+
+// hapaxBuild is the beginning of Hapax's version, which can name a commit.
+var hapaxBuild = regexp.MustCompile(`^Hapax server v=\S+ go=`)
