@@ -93,6 +93,8 @@ type ManifestError struct {
 	Reason  string
 	Newer   bool // written by a newer version
 	Missing bool
+	// Outdated says that the directory has a newer snapshot than the manifest and its log know.
+	Outdated bool
 }
 
 // Error implements error.
@@ -103,6 +105,10 @@ func (e *ManifestError) Error() string {
 	}
 	if e.Newer {
 		return fmt.Sprintf("%s: %s. Nothing was changed. To go on, start the newer Hapax that wrote it", where, e.Reason)
+	}
+	if e.Outdated {
+		return fmt.Sprintf("%s: %s. Nothing was changed. To go on, see what hapax-server repair can keep. "+
+			"To go back to an older copy on purpose, put it into an empty directory", where, e.Reason)
 	}
 	return fmt.Sprintf("%s: %s. Nothing was changed. To go on, put the file back from a backup of the whole directory, "+
 		"or copy the directory and try hapax-server repair", where, e.Reason)

@@ -79,10 +79,10 @@ func (s *PinnedSet) open() (whole bool, err error) {
 		return false, err
 	}
 	m := cmp.Or(s.Manifest, &Manifest{})
+	s.list(SnapshotDir) // before the log, which must lead to each of them
 	for _, name := range s.list(WALDir) {
 		s.hold(path.Join(WALDir, name))
 	}
-	s.list(SnapshotDir)
 	s.list(ResultDir)
 	ids := map[uint32]bool{}
 	for _, ref := range m.Snapshots {

@@ -48,6 +48,9 @@ func Survey(fsys vfs.FS, dir string) (v *Version, err error) {
 			v.Halted = v.readHalted()
 			return v, nil
 		}
+		if err := v.refuseOutdated(); err != nil {
+			return v, err
+		}
 		return v, v.refuseCopiedSnapshot()
 	}
 	if v.OfNode = v.hasNodeLog(); err != nil {

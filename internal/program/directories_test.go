@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,6 +47,11 @@ var directories = []struct {
 	{name: "manifest is damaged", from: "log", change: halved("MANIFEST"), refusal: "MANIFEST"},
 	{name: "manifest of a newer release", from: "log", change: written("MANIFEST", "hapax-manifest 99\n"), refusal: "newer"},
 	{name: "restore of a backup has not finished", from: "log", change: written("MANIFEST", datadir.UnfinishedRestore), refusal: "restore again"},
+
+	{name: "older copy is put over the store", from: "young", change: outdated("MANIFEST", "wal"), refusal: "is older than snapshot/"},
+	{name: "older copy is put over checkpoints", from: "results", change: outdated("MANIFEST", "wal"), refusal: "is older than snapshot/"},
+	{name: "manifest is copied before the log is shortened", from: "log", change: outdated("MANIFEST"), refusal: "is older than snapshot/"},
+	{name: "crash before the manifest names a snapshot", from: "young", change: outdated("MANIFEST", "snapshot"), loads: "1"},
 
 	{name: "only snapshot is damaged, but the log is whole", from: "young", change: flipped(snapshot1), loads: "log"},
 	{name: "whole log without a manifest", from: "young", change: without("MANIFEST", "snapshot"), loads: "log"},
@@ -176,6 +182,35 @@ func TestStartAndToolsAgreeOnReleases(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Repair keeps what the newer files have, and does not promise that this is all.
+func TestRepairOfFilesOfDifferentTimes(t *testing.T) {
+	t.Parallel()
+	for _, names := range [][]string{{"MANIFEST"}, {"MANIFEST", "wal", "snapshot"}} {
+		d := dataDir{t: t, dir: t.TempDir()}
+		d.fill("log")
+		outdated(names...)(d)
+		require.Contains(t, succeeds(t, "repair", d.dir, "--yes"), "lost: perhaps records after")
+		r := d.start("log")
+		require.Equal(t, ":1", r.dial().do("STRLEN", "a"))
+		r.stop()
+	}
+}
+
+// After a crash, the manifest does not know of the last records.
+func TestRepairDoesNotKnowWhatALostLogHad(t *testing.T) {
+	t.Parallel()
+	d := dataDir{t: t, dir: t.TempDir()}
+	r := d.start("log")
+	require.Equal(t, "+OK", r.dial().do("SET", "a", "1"))
+	require.Equal(t, "+OK", r.dial().do("SAVE"))
+	manifest := d.read("MANIFEST")
+	require.Equal(t, "+OK", r.dial().do("SET", "b", "1"))
+	r.stop()
+	written("MANIFEST", manifest)(d)
+	without("wal")(d)
+	require.Contains(t, succeeds(t, "repair", d.dir, "--yes"), "lost: perhaps records after record 1")
 }
 
 // A node, a server without a log and the gateway's own store refuse too, and create no file.
@@ -412,6 +447,33 @@ func (d dataDir) copyAll(example, from, to string) {
 // placed puts a snapshot with all keys into the directory.
 func placed(name string) func(dataDir) {
 	return func(d dataDir) { d.copy(filepath.Join(d.examples["no log"], snapshot2), name) }
+}
+
+// outdated lets the store set the key a to "1" and take a snapshot, and then another. Then it copies these files and
+// directories as they were before over it.
+func outdated(names ...string) func(dataDir) {
+	return func(d dataDir) {
+		old := map[string]string{}
+		for file := range d.files() {
+			name, _ := filepath.Rel(d.dir, file)
+			if first, _, _ := strings.Cut(name, "/"); slices.Contains(names, first) {
+				old[name] = d.read(name)
+			}
+		}
+		r := d.start("log")
+		c := r.dial()
+		for c.do("EVAL", "local t = redis.call('TIME') return t[1] * 1000 + t[2] / 1000 >= ARGV[1] + 1", "0", find(old["MANIFEST"], `reach-t (\d+)`)) != ":1" {
+			runtime.Gosched()
+		}
+		for range 2 {
+			require.Equal(d.t, "+OK", c.do("SET", "a", "1"))
+			require.Equal(d.t, "+OK", c.do("SAVE"))
+		}
+		r.stop()
+		for name, content := range old {
+			written(name, content)(d)
+		}
+	}
 }
 
 func written(name, content string) func(dataDir) {

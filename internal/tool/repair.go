@@ -43,6 +43,7 @@ type repair struct {
 	*Target
 	RepairReport
 	manifest *datadir.Manifest // the old manifest; nil if missing or damaged
+	outdated bool              // the directory has files of different times, so its log may lack its end
 	good     []datadir.SnapshotRef
 	infos    []snapshot.Info // the good snapshots
 	bad      []string        // snapshot files that exist but are damaged

@@ -50,6 +50,7 @@ func (r *repair) planManifest() error {
 	case errors.As(err, &refused) && !refused.Newer:
 		p := Problem{File: datadir.ManifestName, Line: refused.Line, Offset: -1, What: refused.Reason}
 		r.found("%s", p.text())
+		r.outdated = refused.Outdated
 	case err != nil:
 		return err
 	case r.version.Manifest != nil:
@@ -213,7 +214,8 @@ func (r *repair) keepLog(report *wal.Report, base journal.LSN) {
 	if reach > last {
 		r.found("the log ends with record %d, but it was synced up to record %d", last, reach)
 	}
-	r.lost(last, reach, 0, r.manifest == nil && report.LogID == 0)
+	// The manifest knows only how far the log reached at the last start, snapshot or stop.
+	r.lost(last, reach, 0, report.LogID == 0 && (r.manifest == nil || r.manifest.LogID != 0))
 }
 
 // reach returns the last record that was on disk according to the manifest, in the log or
@@ -235,7 +237,7 @@ func (r *repair) reach() journal.LSN {
 func (r *repair) lost(last, reach journal.LSN, readable int64, perhaps bool) {
 	if reach <= last {
 		r.Lost = ""
-		if perhaps {
+		if perhaps || r.outdated {
 			r.Lost = fmt.Sprintf("perhaps records after record %d: we cannot tell how far the log reached", last)
 		}
 		return

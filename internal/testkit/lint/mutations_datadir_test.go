@@ -2,6 +2,12 @@ package lint
 
 // datadirMutations let a start begin empty beside data, or let a tool disagree with a start.
 var datadirMutations = []mutation{
+	{9, "a start loads an older copy that was put over the store", "internal/datadir/outdated.go",
+		"\tif !found {", "\tif true || !found {",
+		"program.TestRepairOfFilesOfDifferentTimes", false},
+	{9, "repair says that a lost log had nothing", "internal/tool/repairplan.go",
+		"(r.manifest == nil || r.manifest.LogID != 0)", "r.manifest == nil",
+		"program.TestRepairDoesNotKnowWhatALostLogHad", false},
 	{9, "a start on a backup directory begins an empty store", "internal/datadir/kind.go",
 		"\tif isBackup(fsys, dir) {\n\t\treturn Backup,", "\tif false {\n\t\treturn Backup,",
 		"program.TestEveryStartRefusesABackup", false},
