@@ -62,6 +62,8 @@ func (d *Directory) Check() (*CheckReport, error) {
 	}
 	if len(r.Generations) == 0 {
 		r.problem(generationsDir, "there is no generation", "run hapax-server backup")
+	} else if later, name, _ := d.unfinishedAfter(r.Generations[0].Number); name != "" { // generations has just listed them
+		r.problem(name, fmt.Sprintf("the copy of generation %d has not finished", later), "copy this directory again")
 	}
 	r.Passed = len(r.Problems) == 0
 	return r, nil

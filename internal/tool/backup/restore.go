@@ -85,14 +85,23 @@ func (d *Directory) choose(all []listed, number int) (*Generation, error) {
 	case all[i].err != nil:
 		return nil, fmt.Errorf("%s: %w. %s", path.Join(d.Path, manifestName(all[i].number)), all[i].err, d.advice())
 	}
+	later, name, err := d.unfinishedAfter(all[i].number)
+	if name != "" && number == 0 {
+		return nil, fmt.Errorf("the copy of generation %d to %s has not finished. %s", later, d.Path, d.advice())
+	}
+	return all[i].Generation, err
+}
+
+// unfinishedAfter returns a later generation whose manifest a copy has only begun, and the name of that file, or "".
+func (d *Directory) unfinishedAfter(number int) (later int, file string, err error) {
 	names, err := d.FS.List(path.Join(d.Path, generationsDir))
 	for _, name := range names {
 		own, _, _ := strings.Cut(name, ".")
-		if later, _ := parseGenerationName(own); number == 0 && later > all[i].number && isPartial(generationsDir, name) {
-			return nil, fmt.Errorf("the copy of generation %d to %s has not finished. %s", later, d.Path, d.advice())
+		if later, _ := parseGenerationName(own); later > number && isPartial(generationsDir, name) {
+			return later, path.Join(generationsDir, name), nil
 		}
 	}
-	return all[i].Generation, err
+	return 0, "", err
 }
 
 func (d *Directory) countUnused(all []listed) (n int) {
