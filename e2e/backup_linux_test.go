@@ -63,6 +63,10 @@ func TestRootLeavesBackupsToTheirOwner(t *testing.T) {
 	dest := filepath.Join(home, "backups", "hapax")
 	mustRun(t, "backup", dir, dest, "--mirror", filepath.Join(home, "mirror"))
 	mustRun(t, "restore", dest, "--dir", filepath.Join(home, "data"))
+	if err := os.Truncate(filepath.Join(home, "data", "MANIFEST"), 0); err != nil {
+		t.Fatal(err)
+	}
+	mustRun(t, "repair", filepath.Join(home, "data"), "--yes")
 	_ = filepath.Walk(home, func(name string, info fs.FileInfo, err error) error {
 		if err != nil || info.Sys().(*syscall.Stat_t).Uid != user {
 			t.Errorf("%s belongs to root: %v", name, err)

@@ -90,7 +90,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	}
 	eng, err := engine.Open(options)
 	if err != nil {
-		return p.giveUp(log, err)
+		return p.giveUp(log, explainStoreOwner(err, cfg.Text("dir")))
 	}
 	systemd := newSupervisor(p.env, log)
 	srv, err := p.listen(settings, eng, audit, node, systemd)
@@ -124,7 +124,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 		return p.giveUp(log, fmt.Errorf("%w. Check that the disk works and has free space, then start again. "+
 			"All acknowledged writes are in the log in %s", poisoned, cfg.Text("dir")))
 	case served != nil || closed != nil:
-		return p.giveUp(log, errors.Join(served, closed))
+		return p.giveUp(log, errors.Join(explainStoreOwner(served, cfg.Text("dir")), closed))
 	}
 	log.notice("Hapax has stopped")
 	return exitOK
@@ -165,7 +165,7 @@ func (p *process) auditor(cfg *config.Config, log *logger) (*auditfile.Exporter,
 	}
 	name = p.path(name)
 	if belongsToStore(cfg.Text("dir"), name) {
-		return nil, fmt.Errorf("audit-file %s: this name is reserved for the store. Choose another name", name)
+		return nil, reservedError("audit-file", name)
 	}
 	return auditfile.New(auditfile.Options{
 		FS:          vfs.OS(),
@@ -177,13 +177,6 @@ func (p *process) auditor(cfg *config.Config, log *logger) (*auditfile.Exporter,
 		Notef:       log.notice,
 		Warnf:       log.warning,
 	}), nil
-}
-
-// belongsToStore reports whether the store in dir has a file of this name, or may create
-// one. An audit file of the same name would overwrite it, or break the lock.
-func belongsToStore(dir, name string) bool {
-	below, err := filepath.Rel(dir, name)
-	return err == nil && datadir.Reserved(filepath.ToSlash(below))
 }
 
 // listen creates the server and binds its addresses.

@@ -35,7 +35,8 @@ func (p *process) load() (*config.Config, *command.Renames, error) {
 	if err != nil {
 		return nil, nil, configError{err, cfg.Warnings}
 	}
-	return cfg.With("dir", p.path(cfg.Text("dir"))), renames, nil
+	cfg = cfg.With("dir", p.path(cfg.Text("dir")))
+	return cfg, renames, p.refuseReservedFiles(cfg)
 }
 
 // path makes a configured path absolute, relative to the working directory.

@@ -114,6 +114,11 @@ func (o *exportOptions) checkFile(source string) error {
 			return fmt.Errorf("%s would be a part of the data directory %s. Choose another name", o.file, dir)
 		}
 	}
+	if parent := filepath.Dir(file); filepath.Base(parent) == datadir.GenerationsDir || filepath.Base(parent) == datadir.BackupFilesDir {
+		if kind, _ := datadir.Identify(vfs.ReadOnly(), filepath.Dir(parent)); kind == datadir.Backup {
+			return fmt.Errorf("%s would be a part of the backup directory %s. Choose another name", o.file, filepath.Dir(parent))
+		}
+	}
 	existing, err := os.Lstat(file)
 	from, _ := os.Stat(source) // if it is missing, the reading says so
 	switch {

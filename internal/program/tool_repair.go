@@ -38,14 +38,14 @@ directories: then it founds a new cluster.`,
 
 func (c *toolCall) repair(o tool.RepairOptions) error {
 	target := c.target()
-	target.FS = vfs.OS()
+	target.FS = vfs.KeepingOwners()
 	report, err := tool.Repair(target, o)
 	return c.finishRepair(report, err)
 }
 
 func (c *toolCall) newCluster(yes bool) error {
 	target := c.target()
-	target.FS = vfs.OS()
+	target.FS = vfs.KeepingOwners()
 	report, err := tool.NewCluster(target, yes, func(databases int) error {
 		return engine.LeaveCluster(engine.Options{
 			FS: target.FS, Dir: c.path, Databases: databases, Clock: clock.New(clock.System(), nil),

@@ -91,6 +91,9 @@ func (o osFS) MkdirAll(dir string) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if to, err := os.Readlink(filepath.FromSlash(dir)); err == nil {
+		return &fs.PathError{Op: "mkdir", Path: dir, Err: errors.New("this is a link to " + to + ", which does not exist. Is its disk mounted?")}
+	}
 	parent := path.Dir(dir)
 	if err := o.MkdirAll(parent); err != nil {
 		return err

@@ -1,0 +1,50 @@
+package program
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestNoSettingNamesAFileOfTheStore(t *testing.T) {
+	t.Parallel()
+	d, link := dataDir{t: t, dir: t.TempDir()}, filepath.Join(t.TempDir(), "link")
+	require.NoError(t, os.Symlink(d.dir, link))
+	for _, flag := range []string{"--logfile", "--pidfile", "--audit-file"} {
+		for _, dirs := range [][2]string{{d.dir, d.dir}, {d.dir, link}, {link, d.dir}} {
+			code, _, stderr := run(t, nil, "--dir", dirs[0], flag, filepath.Join(dirs[1], "MANIFEST"), "--check-config")
+			require.Equal(t, exitFailure, code, flag, dirs)
+			require.Contains(t, stderr, "this name is reserved for the store")
+		}
+	}
+	succeeds(t, "--dir", d.dir, "--logfile", d.path("results/server.log"), "--pidfile", d.path("hapax.pid"), "--check-config")
+
+	code, _, _ := run(t, nil, "--dir", d.dir, "--logfile", d.path("MANIFEST"), "--port", "0")
+	require.Equal(t, exitFailure, code)
+	require.Empty(t, d.files())
+}
+
+func TestALinkToAMissingDiskIsNamed(t *testing.T) {
+	t.Parallel()
+	gone, link := filepath.Join(t.TempDir(), "gone"), filepath.Join(t.TempDir(), "link")
+	require.NoError(t, os.Symlink(gone, link))
+	for _, dir := range []string{link, filepath.Join(link, "data")} {
+		require.Contains(t, dataDir{t: t, dir: dir}.start("log").stdout.String(), "a link to "+gone+", which does not exist")
+	}
+}
+
+func TestAStartSaysHowToTakeBackFilesOfRoot(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	denied := func(name string) error { return &fs.PathError{Op: "open", Path: name, Err: syscall.EACCES} }
+	require.ErrorContains(t, explainStoreOwner(denied(dir+"/MANIFEST"), dir), "chown -R")
+	require.NotContains(t, explainStoreOwner(denied(dir+"/audit.log"), dir).Error(), "chown")
+	if os.Chown(dir, 65534, 65534) != nil {
+		dir = "/"
+	}
+	require.NotContains(t, explainStoreOwner(denied(dir+"/MANIFEST"), dir).Error(), "chown")
+}
