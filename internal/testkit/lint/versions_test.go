@@ -115,7 +115,7 @@ func checkHashes(t *tree) []finding {
 				out = append(out, find(file, "has the hash %s. Write %s", commit, name))
 			}
 		}
-		if path.Ext(file) != ".md" || file == "docs/performance.md" {
+		if path.Ext(file) != ".md" {
 			continue
 		}
 		for _, line := range prose(text) {
