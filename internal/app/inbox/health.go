@@ -17,10 +17,13 @@ import (
 type health struct {
 	rules     Rules
 	queues    map[Queue]*queueHealth
-	runs      map[Run]time.Time // when each was first seen. Zero once it has marked its queue as hung
+	runs      map[Run]sighting
 	successes int
 	ticks     int
 	crowded   time.Time // until then, the queues that succeed need the places
+
+	lastTurn time.Time
+	looked   time.Duration // a clock that stops while all places are taken, because a turn then lists no queue
 
 	lastDown  time.Time
 	tolerated int // a queue with more crashes than this waits while others have work, until the service has been up for a while
@@ -28,6 +31,12 @@ type health struct {
 	failingSince time.Time // the first failure of a new event since the last success
 	lastProbe    time.Time
 	lastFailure  time.Time // of a new event
+}
+
+// sighting is what a gateway knows about a delivery that runs.
+type sighting struct {
+	since time.Time // when it was first seen. Zero once it has marked its queue as hung
+	own   bool      // this gateway will learn its outcome
 }
 
 type queueHealth struct {
@@ -42,8 +51,8 @@ type queueHealth struct {
 	// For retries:
 	failed      bool // the last one
 	restUntil   time.Time
-	credit      int // how many may fail before it rests
-	creditUntil time.Time
+	credit      int           // how many may fail before it rests
+	creditUntil time.Duration // on the clock health.looked
 
 	// For a RetryQueue:
 	failingSince time.Time // as in health, for its lane
@@ -62,7 +71,7 @@ const (
 
 func newHealth(r Rules) health {
 	// The last gateway may have stopped in an outage, so the first success counts as a recovery.
-	return health{rules: r, queues: map[Queue]*queueHealth{}, runs: map[Run]time.Time{}, failingSince: time.Unix(0, 0)}
+	return health{rules: r, queues: map[Queue]*queueHealth{}, runs: map[Run]sighting{}, failingSince: time.Unix(0, 0)}
 }
 
 // probePause is also how long failures must last to be an outage. After a shorter one, all retries are due soon anyway.
@@ -148,7 +157,7 @@ func (h *health) hungLanes() (lanes int) {
 }
 
 func (h *health) ruleFor(now time.Time, name Queue, q *queueHealth, l Limits) QueueRule {
-	if q.credit > 0 && !q.hung && now.After(q.creditUntil) { // a hung queue may wait long for a place
+	if h.looked > q.creditUntil {
 		q.credit = 0
 	}
 	rule := QueueRule{Queue: name, Most: l.Share, Hung: q.hung}
@@ -170,26 +179,36 @@ func (h *health) ruleFor(now time.Time, name Queue, q *queueHealth, l Limits) Qu
 }
 
 // see notes what a turn has found. It includes the deliveries of other gateways, so all learn of a hung queue at once.
+// Only the gateway that runs a delivery learns its outcome. The others assume that the event will hang again as a retry.
+// Otherwise each gateway would have to find that out for each queue, and such retries would take all places for retries.
 func (h *health) see(now time.Time, w Work) {
-	runs, trusted := make(map[Run]time.Time, len(w.Running)), 0
+	runs, trusted := make(map[Run]sighting, len(w.Running)), 0
 	for _, run := range w.Running {
 		q := h.queue(now, run.Queue)
-		since, known := h.runs[run]
+		seen, known := h.runs[run]
 		if !known {
 			h.ticks++
-			since, q.served = now, h.ticks
-		} else if !since.IsZero() && now.Sub(since) >= hangTime {
-			since, q.hung = time.Time{}, true
+			seen, q.served = sighting{now, slices.ContainsFunc(w.Deliveries, func(d Delivery) bool { return d.ID == run.ID })}, h.ticks
+		} else if !seen.since.IsZero() && now.Sub(seen.since) >= hangTime {
+			if seen.since, q.hung = (time.Time{}), true; !seen.own {
+				h.queue(now, run.Queue.afterHang()).hung = true
+			}
 		}
-		if runs[run] = since; h.trusts(now, q) {
+		if runs[run] = seen; h.trusts(now, q) {
 			trusted++
 		}
 	}
 	if h.runs = runs; trusted > max(1, h.rules.Concurrency/4) {
 		h.crowded = now.Add(trustTime)
 	}
+	if len(w.Running)-len(w.Deliveries) < h.rules.Concurrency && !h.lastTurn.IsZero() {
+		h.looked += now.Sub(h.lastTurn)
+	}
+	h.lastTurn = now
 	for _, name := range w.RetryQueues {
-		h.queue(now, name).listed = now
+		q := h.queue(now, name)
+		q.listed = now
+		h.grant(q, q.credit)
 	}
 }
 
@@ -213,12 +232,13 @@ func (h *health) probe(now time.Time) {
 	}
 	if h.lastProbe = now; next != "" {
 		h.queues[next].probed = now
-		h.grant(now, h.queues[next], 1)
+		h.grant(h.queues[next], 1)
 	}
 }
 
-func (h *health) grant(now time.Time, q *queueHealth, credit int) {
-	q.credit, q.creditUntil = max(q.credit, credit), now.Add(max(h.probePause(), trustTime))
+// grant gives or renews credit. A queue keeps it while its events wait for a place, and loses it soon after it is empty.
+func (h *health) grant(q *queueHealth, credit int) {
+	q.credit, q.creditUntil = max(q.credit, credit), h.looked+max(h.probePause(), trustTime)
 }
 
 // revive gives a queue early retries after an outage. If that is in vain, it does so ever more seldom: its events may have caused the outage.
@@ -226,7 +246,7 @@ func (h *health) revive(now time.Time, q *queueHealth, credit int) {
 	const mostDoublings = 7
 	if q.revivals == 0 || now.Sub(q.revived) >= h.probePause()<<min(q.revivals, mostDoublings) {
 		q.revived, q.revivals = now, q.revivals+1
-		h.grant(now, q, credit)
+		h.grant(q, credit)
 	}
 }
 
@@ -243,7 +263,7 @@ func (h *health) succeed(now time.Time, d Delivery) {
 	q.unanswered, q.crashes = false, 0
 	q.hung, q.failed, q.succeeded, q.success, q.revivals = false, false, now, h.successes, 0
 	if d.Queue.IsRetry() {
-		h.grant(now, q, min(q.credit+2, 2*h.rules.Concurrency))
+		h.grant(q, min(q.credit+2, 2*h.rules.Concurrency))
 	}
 	lane := d.lane()
 	retries, timed := h.queues[RetryQueue(lane)], h.queues[TimedQueue(lane)]
@@ -274,8 +294,8 @@ func (h *health) fail(now time.Time, d Delivery, a Attempt, report Report) {
 		next := h.queue(now, report.Queue)
 		next.crashes = max(next.crashes, min(q.crashes+1, mostCrashes))
 	}
-	if q.hung = a.Took >= hangTime; q.hung && report.State == Waiting {
-		h.queue(now, report.Queue).hung = true
+	if q.hung = a.Took >= hangTime; report.State == Waiting { // this also corrects what see has assumed
+		h.queue(now, report.Queue).hung = q.hung
 	}
 	if d.Queue.IsRetry() {
 		if q.failed, q.credit = true, max(0, q.credit-1); report.State == Waiting { // a dead letter causes no more load

@@ -3,6 +3,7 @@ package inbox
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
@@ -119,4 +120,55 @@ func TestWithoutARequest(t *testing.T) {
 	require.Equal(t, Report{State: Waiting, Queue: timed, Delay: time.Second, Progress: d.Progress}, p.Report(p.now, d, Result{Outcome: InProgress}, 0))
 	require.Equal(t, Report{State: Waiting, Queue: timed, Progress: d.Progress}, p.Report(p.now, d, Result{Outcome: Stalled}, 0))
 	require.True(t, p.Took(p.now, Work{}) == time.Second && !p.Down())
+}
+
+func TestTheQueueOfARetryIsHungIfTheDeliveryBeforeWasSlow(t *testing.T) {
+	lane := Delivery{}.lane()
+	for from, to := range map[Queue]Queue{NewQueue(lane): TimedQueue(lane), TimedQueue(lane): RetryQueue(lane)} {
+		p, d := newDriven(), Delivery{ID: "1", Queue: from}
+		isHung := func() bool {
+			return slices.ContainsFunc(p.Limits(p.now).Rules, func(r QueueRule) bool { return r.Queue == to && r.Hung })
+		}
+		watch := func(turn int64, taken ...Delivery) {
+			running := []Run{{ID: d.ID, Turn: turn, Queue: from}}
+			p.Took(p.now, Work{Running: running, Deliveries: taken})
+			p.now = p.now.Add(hangTime)
+			p.Took(p.now, Work{Running: running})
+		}
+		watch(1, d)
+		require.False(t, isHung(), "the gateway's own delivery may still succeed")
+		watch(2)
+		require.True(t, isHung(), "another gateway does not tell how its delivery ends")
+		if from.IsRetry() {
+			d.Progress.Failures = 1
+		}
+		p.try(&d, http.StatusInternalServerError, 0)
+		require.False(t, isHung(), "an event that has failed fast does not wait with the hanging ones")
+	}
+}
+
+func TestAQueueKeepsItsEarlyRetryUntilItIsEmpty(t *testing.T) {
+	queue, hanging := RetryQueue("1"), make([]Run, 16)
+	for i := range hanging {
+		hanging[i] = Run{ID: fmt.Sprint(i), Queue: RetryQueue("2")}
+	}
+	for name, c := range map[string]struct {
+		Work
+		early bool
+	}{
+		"all places are taken":             {Work{Running: hanging}, true},
+		"the places for retries are taken": {Work{Running: hanging[:8], RetryQueues: []Queue{queue}}, true},
+		"the queue is empty":               {Work{}, false},
+	} {
+		p := newDriven()
+		p.Took(p.now, Work{RetryQueues: []Queue{queue}})
+		p.try(fresh(0), http.StatusOK, 0) // it ends an outage
+		var l Limits
+		for range 60 {
+			p.now = p.now.Add(time.Second)
+			p.Took(p.now, c.Work)
+			l = p.Limits(p.now)
+		}
+		require.Equal(t, c.early, slices.ContainsFunc(l.Rules, func(r QueueRule) bool { return r.Queue == queue && r.Early > 0 }), name)
+	}
 }

@@ -45,6 +45,18 @@ func (q Queue) IsRetry() bool { return strings.HasPrefix(string(q), "retry") }
 
 func (q Queue) mayBeEarly() bool { return q.IsRetry() && strings.Count(string(q), ":") == 1 }
 
+// afterHang returns where an event of q waits after a delivery without an answer, or q if the name does not tell the lane.
+func (q Queue) afterHang() Queue {
+	switch lane := q.Lane(); {
+	case lane == "" || q == Requested:
+		return q
+	case q.IsRetry():
+		return RetryQueue(lane)
+	default:
+		return TimedQueue(lane)
+	}
+}
+
 // Lane returns "" for a plain queue.
 func (q Queue) Lane() string {
 	_, rest, _ := strings.Cut(string(q), ":")

@@ -10,5 +10,9 @@ func init() {
 			"h.hungLanes() >= places", "h.hungLanes() < 0", "inbox.TestAProvenLaneDoesNotWaitForHundredsOfHangingOnes", false},
 		{0, "a lane that crashes the service takes its turn like any other", "internal/app/inbox/health.go",
 			"q.crashes > h.tolerated", "q.crashes > mostCrashes", "inbox.TestEventsThatCrashTheServiceDoNotStarveGoodOnes", false},
+		{0, "a gateway does not expect the retries of another gateway's hanging deliveries to hang", "internal/app/inbox/health.go",
+			"run.Queue.afterHang()", "run.Queue", "inbox.TestHangsOnOneGatewayDoNotTakeAllRetryPlacesOnAnother", false},
+		{0, "a lane loses its early retry while it waits for a place", "internal/app/inbox/health.go",
+			"		h.grant(q, q.credit)\n", "", "inbox.TestAQueueKeepsItsEarlyRetryUntilItIsEmpty", false},
 	}...)
 }
