@@ -152,6 +152,7 @@ var rules = []rule{
 	{"invariants cited", checkCitations},
 	{"invariant table", checkInvariantTable},
 	{"links", checkLinks},
+	{"length of the manual", checkManualLength},
 	{"pages named in code", checkPagesInCode},
 	{"hashes", checkHashes},
 }
