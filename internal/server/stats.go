@@ -54,7 +54,7 @@ func (s *Server) processStats(nowMilli int64, t *session.Tunables, mappedBytes i
 		GCCycles: int64(sample[1].Value.Uint64()), GCMicro: int64(sample[2].Value.Float64() * 1e6),
 		GoHeapBytes: int64(sample[0].Value.Uint64()), ResidentBytes: residentBytes(), SystemBytes: systemBytes(),
 	}
-	p.GitSHA, p.BuildID = buildInfo()
+	p.GitSHA, p.BuildID = gitRevision(), p.Version
 	p.Executable, _ = os.Executable()
 	p.CPUUserMicro, p.CPUSysMicro = cpuMicro()
 	if p.ResidentBytes == 0 {
@@ -63,18 +63,18 @@ func (s *Server) processStats(nowMilli int64, t *session.Tunables, mappedBytes i
 	return p
 }
 
-// buildInfo returns the revision and version that the binary was built from, if known.
-func buildInfo() (revision, build string) {
+// gitRevision returns the commit that the binary was built from, if known.
+func gitRevision() (revision string) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return "", ""
+		return ""
 	}
 	for _, kv := range info.Settings {
 		if kv.Key == "vcs.revision" {
 			revision = kv.Value
 		}
 	}
-	return revision, info.Main.Version
+	return revision
 }
 
 func (s *Server) transportStats() command.TransportStats {
