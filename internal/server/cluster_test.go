@@ -315,8 +315,8 @@ func TestMarksWithoutDeadlines(t *testing.T) {
 func TestNoMarkOnAFullDisk(t *testing.T) {
 	l := newLab(t, inCluster(clustertest.New(false)), smallSegments)
 	l.fs.Full(true)
-	l.session().until(refusedForRoom+"the log cannot grow", "SET", "k", strings.Repeat("v", 5000))
-	l.session().until(refusedForRoom+"the log cannot grow", "SET", "k", "v")
+	l.session().until(refusedForSpace+"the log cannot grow", "SET", "k", strings.Repeat("v", 5000))
+	l.session().until(refusedForSpace+"the log cannot grow", "SET", "k", "v")
 	last := l.eng.Last()
 	l.clock.AdvanceMilli(shard.MarkMilli)
 	l.srv.wholeTick(l.srv.instance.NewExecutor(session.ByCaller))

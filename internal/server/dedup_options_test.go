@@ -44,10 +44,10 @@ func TestOptionsWhenWritesAreRefused(t *testing.T) {
 		{"-OOM ", func(l *lab, _ *mem, _ *clustertest.Cluster) { l.srv.Retune(session.Tunables{MaxMemory: 1}) }, true, true},
 		{"-UPGRADING ", func(_ *lab, _ *mem, f *clustertest.Cluster) { f.Older = true }, true, true},
 		{"-NOREPLICAS ", func(l *lab, _ *mem, _ *clustertest.Cluster) { l.srv.Retune(session.Tunables{MinReplicas: 5}) }, false, false},
-		{refusedForRoom, func(l *lab, m *mem, _ *clustertest.Cluster) {
+		{refusedForSpace, func(l *lab, m *mem, _ *clustertest.Cluster) {
 			l.fs.Full(true)
-			m.until(refusedForRoom, "SET", "k", strings.Repeat("v", 5000))
-			m.until(refusedForRoom, "SET", "k", "v")
+			m.until(refusedForSpace, "SET", "k", strings.Repeat("v", 5000))
+			m.until(refusedForSpace, "SET", "k", "v")
 		}, false, true},
 	} {
 		f := clustertest.New(false)
@@ -140,7 +140,7 @@ func TestResultWithoutRoomOnTheDisk(t *testing.T) {
 	m := l.session()
 	accept := []string{"DEDUP", "k", "ACCEPT", m.pay("k"), "RESULT", strings.Repeat("r", 3<<20)}
 	l.fs.Full(true)
-	require.Contains(t, m.do(accept...), refusedForRoom)
+	require.Contains(t, m.do(accept...), refusedForSpace)
 	require.Contains(t, m.dedup("k CLAIM 1000"+nextAttempt), "inflight")
 	l.fs.Full(false)
 	eventually(t, "the result is stored", func() bool { return m.do(accept...) == one })

@@ -30,10 +30,10 @@ const (
 func TestRunWhenWritesAreRefused(t *testing.T) {
 	for refusal, begin := range map[string]func(*lab, *mem, *clustertest.Cluster){
 		"-OOM ": func(l *lab, _ *mem, _ *clustertest.Cluster) { l.srv.Retune(session.Tunables{MaxMemory: 1}) },
-		refusedForRoom: func(l *lab, m *mem, _ *clustertest.Cluster) {
+		refusedForSpace: func(l *lab, m *mem, _ *clustertest.Cluster) {
 			l.fs.Full(true)
-			m.until(refusedForRoom, "SET", "k", strings.Repeat("v", 5000))
-			m.until(refusedForRoom, "SET", "k", "v")
+			m.until(refusedForSpace, "SET", "k", strings.Repeat("v", 5000))
+			m.until(refusedForSpace, "SET", "k", "v")
 		},
 		"-NOREPLICAS ": func(l *lab, _ *mem, _ *clustertest.Cluster) { l.srv.Retune(session.Tunables{MinReplicas: 5}) },
 		"-UPGRADING ":  func(_ *lab, _ *mem, f *clustertest.Cluster) { f.Older = true },
