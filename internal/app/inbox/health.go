@@ -22,9 +22,6 @@ type health struct {
 	ticks     int
 	crowded   time.Time // until then, the queues that succeed need the places
 
-	lastTurn time.Time
-	looked   time.Duration // a clock that stops while all places are taken, because a turn then lists no queue
-
 	lastDown  time.Time
 	tolerated int // a queue with more crashes than this waits while others have work, until the service has been up for a while
 
@@ -51,8 +48,8 @@ type queueHealth struct {
 	// For retries:
 	failed      bool // the last one
 	restUntil   time.Time
-	credit      int           // how many may fail before it rests
-	creditUntil time.Duration // on the clock health.looked
+	credit      int // how many may fail before it rests
+	creditUntil time.Time
 
 	// For a RetryQueue:
 	failingSince time.Time // as in health, for its lane
@@ -157,7 +154,7 @@ func (h *health) hungLanes() (lanes int) {
 }
 
 func (h *health) ruleFor(now time.Time, name Queue, q *queueHealth, l Limits) QueueRule {
-	if h.looked > q.creditUntil {
+	if q.credit > 0 && !q.hung && now.After(q.creditUntil) { // a hung queue may wait long for a place
 		q.credit = 0
 	}
 	rule := QueueRule{Queue: name, Most: l.Share, Hung: q.hung}
@@ -201,14 +198,8 @@ func (h *health) see(now time.Time, w Work) {
 	if h.runs = runs; trusted > max(1, h.rules.Concurrency/4) {
 		h.crowded = now.Add(trustTime)
 	}
-	if len(w.Running)-len(w.Deliveries) < h.rules.Concurrency && !h.lastTurn.IsZero() {
-		h.looked += now.Sub(h.lastTurn)
-	}
-	h.lastTurn = now
 	for _, name := range w.RetryQueues {
-		q := h.queue(now, name)
-		q.listed = now
-		h.grant(q, q.credit)
+		h.queue(now, name).listed = now
 	}
 }
 
@@ -232,13 +223,12 @@ func (h *health) probe(now time.Time) {
 	}
 	if h.lastProbe = now; next != "" {
 		h.queues[next].probed = now
-		h.grant(h.queues[next], 1)
+		h.grant(now, h.queues[next], 1)
 	}
 }
 
-// grant gives or renews credit. A queue keeps it while its events wait for a place, and loses it soon after it is empty.
-func (h *health) grant(q *queueHealth, credit int) {
-	q.credit, q.creditUntil = max(q.credit, credit), h.looked+max(h.probePause(), trustTime)
+func (h *health) grant(now time.Time, q *queueHealth, credit int) {
+	q.credit, q.creditUntil = max(q.credit, credit), now.Add(max(h.probePause(), trustTime))
 }
 
 // revive gives a queue early retries after an outage. If that is in vain, it does so ever more seldom: its events may have caused the outage.
@@ -246,7 +236,7 @@ func (h *health) revive(now time.Time, q *queueHealth, credit int) {
 	const mostDoublings = 7
 	if q.revivals == 0 || now.Sub(q.revived) >= h.probePause()<<min(q.revivals, mostDoublings) {
 		q.revived, q.revivals = now, q.revivals+1
-		h.grant(q, credit)
+		h.grant(now, q, credit)
 	}
 }
 
@@ -263,7 +253,7 @@ func (h *health) succeed(now time.Time, d Delivery) {
 	q.unanswered, q.crashes = false, 0
 	q.hung, q.failed, q.succeeded, q.success, q.revivals = false, false, now, h.successes, 0
 	if d.Queue.IsRetry() {
-		h.grant(q, min(q.credit+2, 2*h.rules.Concurrency))
+		h.grant(now, q, min(q.credit+2, 2*h.rules.Concurrency))
 	}
 	lane := d.lane()
 	retries, timed := h.queues[RetryQueue(lane)], h.queues[TimedQueue(lane)]

@@ -146,29 +146,3 @@ func TestTheQueueOfARetryIsHungIfTheDeliveryBeforeWasSlow(t *testing.T) {
 		require.False(t, isHung(), "an event that has failed fast does not wait with the hanging ones")
 	}
 }
-
-func TestAQueueKeepsItsEarlyRetryUntilItIsEmpty(t *testing.T) {
-	queue, hanging := RetryQueue("1"), make([]Run, 16)
-	for i := range hanging {
-		hanging[i] = Run{ID: fmt.Sprint(i), Queue: RetryQueue("2")}
-	}
-	for name, c := range map[string]struct {
-		Work
-		early bool
-	}{
-		"all places are taken":             {Work{Running: hanging}, true},
-		"the places for retries are taken": {Work{Running: hanging[:8], RetryQueues: []Queue{queue}}, true},
-		"the queue is empty":               {Work{}, false},
-	} {
-		p := newDriven()
-		p.Took(p.now, Work{RetryQueues: []Queue{queue}})
-		p.try(fresh(0), http.StatusOK, 0) // it ends an outage
-		var l Limits
-		for range 60 {
-			p.now = p.now.Add(time.Second)
-			p.Took(p.now, c.Work)
-			l = p.Limits(p.now)
-		}
-		require.Equal(t, c.early, slices.ContainsFunc(l.Rules, func(r QueueRule) bool { return r.Queue == queue && r.Early > 0 }), name)
-	}
-}

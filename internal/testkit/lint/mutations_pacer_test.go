@@ -12,7 +12,5 @@ func init() {
 			"q.crashes > h.tolerated", "q.crashes > mostCrashes", "inbox.TestEventsThatCrashTheServiceDoNotStarveGoodOnes", false},
 		{0, "a gateway does not expect the retries of another gateway's hanging deliveries to hang", "internal/app/inbox/health.go",
 			"run.Queue.afterHang()", "run.Queue", "inbox.TestHangsOnOneGatewayDoNotTakeAllRetryPlacesOnAnother", false},
-		{0, "a lane loses its early retry while it waits for a place", "internal/app/inbox/health.go",
-			"		h.grant(q, q.credit)\n", "", "inbox.TestAQueueKeepsItsEarlyRetryUntilItIsEmpty", false},
 	}...)
 }
