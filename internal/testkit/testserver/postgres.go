@@ -52,9 +52,8 @@ func (p *Postgres) URL() string { return "postgres://hapax@/postgres?host=" + p.
 func (p *Postgres) Create(t testing.TB) {
 	t.Helper()
 	p.own(t, p.Dir)
-	initdb := p.command("initdb", "-D", p.data(), "-U", "hapax", "--auth=trust", "-E", "UTF8", "--locale=C", "--no-sync")
-	if out, err := initdb.CombinedOutput(); err != nil {
-		t.Fatalf("initdb: %v\n%s", err, out)
+	if err := p.initdb(); err != nil {
+		t.Fatal(err)
 	}
 	p.Start(t)
 }
@@ -168,7 +167,7 @@ func postgresBin(t testing.TB) string {
 	if os.Getenv(requirePostgres) != "" {
 		t.Fatal("no PostgreSQL (initdb and postgres) on the PATH or in /usr/lib/postgresql, and " + requirePostgres + " is set")
 	}
-	t.Skip("no PostgreSQL (initdb and postgres) on the PATH or in /usr/lib/postgresql")
+	t.Skip("PostgreSQL is not installed: initdb and postgres are not on the PATH or in /usr/lib/postgresql")
 	return ""
 }
 
