@@ -13,7 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 )
 
-// judged is a webhook for node/gateway_late.js.
+// judged is a webhook for node/senders/gateway_late.js.
 type judged struct {
 	Sender  string            `json:"sender"`
 	Secret  string            `json:"secret"`
@@ -75,7 +75,7 @@ func lateWebhooks(t *testing.T, sender string) (all []judged) {
 func TestTheSendersPackagesAcceptALateEvent(t *testing.T) {
 	t.Parallel()
 	need(t, "npm", requireNode)
-	dir, err := nodeDir()
+	dir, err := sendersDir()
 	if err != nil {
 		t.Fatalf("npm install: %v", err)
 	}

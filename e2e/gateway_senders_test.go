@@ -20,7 +20,7 @@ func TestGatewayWithTheSendersPackages(t *testing.T) {
 	for _, sender := range []string{"stripe", "github", "standard", "shopify", "slack", "twilio"} {
 		routes = append(routes, fmt.Sprintf("upstream: %q, path: /%s, webhook: %[2]s, secret-env: SECRET", service.url(), sender))
 	}
-	withNodePackages(t, "gateway_senders.js", startGateway(t, "--config", writeRoutes(t, routes...)))
+	withNodePackages(t, sendersDir, "gateway_senders.js", startGateway(t, "--config", writeRoutes(t, routes...)))
 }
 
 // The gateway's clock cannot be moved, so the events are an hour old when they arrive, and tolerance lets them in.
@@ -31,5 +31,5 @@ func TestSendersPackagesAcceptLateEventsFromTheInbox(t *testing.T) {
 	for _, sender := range []string{"stripe", "slack", "standard"} {
 		routes = append(routes, fmt.Sprintf("upstream: 'http://127.0.0.1:%s', path: /%s, webhook: %[2]s, secret-env: SECRET, inbox: true, tolerance: 2h", port, sender))
 	}
-	withNodePackages(t, "inbox_late.js", startGateway(t, "--config", writeRoutes(t, routes...)), port)
+	withNodePackages(t, sendersDir, "inbox_late.js", startGateway(t, "--config", writeRoutes(t, routes...)), port)
 }

@@ -225,10 +225,10 @@ func TestGatewayChecksItsConfiguration(t *testing.T) {
 }
 
 // withNodePackages runs a program of the directory node against a gateway.
-func withNodePackages(t *testing.T, program string, g *webProgram, args ...string) {
+func withNodePackages(t *testing.T, installed func() (string, error), program string, g *webProgram, args ...string) {
 	t.Helper()
 	need(t, "npm", requireNode)
-	dir, err := nodeDir()
+	dir, err := installed()
 	if err != nil {
 		t.Fatalf("npm install: %v", err)
 	}
@@ -242,7 +242,7 @@ func withNodePackages(t *testing.T, program string, g *webProgram, args ...strin
 func TestGatewayWithStripesLibrary(t *testing.T) {
 	t.Parallel()
 	service := startService(t, "node")
-	withNodePackages(t, "gateway_stripe.js", startGateway(t, "--upstream", service.url(), "--scope", "authorization", "--profile", "stripe"))
+	withNodePackages(t, nodeDir, "gateway_stripe.js", startGateway(t, "--upstream", service.url(), "--scope", "authorization", "--profile", "stripe"))
 	if runs := service.effects(); !maps.Equal(runs, map[string]int{"amount=1": 1, "amount=2": 1}) {
 		t.Errorf("these ran: %v", runs)
 	}

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -16,28 +17,41 @@ import (
 // nodeDir returns a copy of the directory node, with the packages of its package.json.
 var nodeDir = sync.OnceValues(func() (string, error) {
 	dir := filepath.Join(workDir, "node")
-	packages, err := nodePackages()
-	if err != nil {
-		return "", err
-	}
 	if err := os.CopyFS(dir, os.DirFS("node")); err != nil {
 		return "", err
 	}
-	return dir, os.Symlink(filepath.Join(packages, "node_modules"), filepath.Join(dir, "node_modules"))
+	return dir, linkNodePackages(dir)
 })
 
-// nodePackages installs the packages into the user's cache directory, once for each content of package.json.
-// An installation takes half a minute of processor time.
-func nodePackages() (dir string, err error) {
-	manifest, err := os.ReadFile("node/package.json")
+// sendersDir returns the copy of node/senders. Its programs also find the packages of nodeDir.
+var sendersDir = sync.OnceValues(func() (string, error) {
+	dir, err := nodeDir()
 	if err != nil {
 		return "", err
 	}
-	cache, err := os.UserCacheDir()
+	dir = filepath.Join(dir, "senders")
+	return dir, linkNodePackages(dir)
+})
+
+func linkNodePackages(dir string) error {
+	packages, err := nodePackages(filepath.Join(dir, "package.json"))
 	if err != nil {
-		cache = workDir
+		return err
 	}
-	cache = filepath.Join(cache, "hapax-e2e")
+	return os.Symlink(filepath.Join(packages, "node_modules"), filepath.Join(dir, "node_modules"))
+}
+
+// nodePackages installs the packages into the user's cache directory, once for each content of package.json.
+func nodePackages(packageJSON string) (dir string, err error) {
+	manifest, err := os.ReadFile(packageJSON)
+	if err != nil {
+		return "", err
+	}
+	printed, err := exec.Command("../tools/test-cache.sh").Output()
+	if err != nil {
+		return "", err
+	}
+	cache := strings.TrimSpace(string(printed))
 	dir = filepath.Join(cache, fmt.Sprintf("node-%s-%.8x", runtime.GOARCH, sha256.Sum256(manifest)))
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
