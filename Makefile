@@ -15,7 +15,8 @@ SYSTEMS  = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 # in the compiler's cache. Only the race detector needs C.
 export CGO_ENABLED = 0
 USER_FLAGS := $(shell $(GO) env GOFLAGS)
-export GOFLAGS := $(filter-out -trimpath -pgo=%,$(USER_FLAGS)) -trimpath -pgo=off
+OWN_FLAGS   = -trimpath
+export GOFLAGS := $(OWN_FLAGS) $(filter-out $(OWN_FLAGS) -pgo=%,$(USER_FLAGS)) -pgo=off
 race e2e-race: export CGO_ENABLED = 1
 
 # With the profile (see `make profile`), every package is compiled a second time. So only the programs that
@@ -24,24 +25,36 @@ PGO   = $(or $(lastword $(filter -pgo=%,$(USER_FLAGS))),-pgo=auto)
 BUILD = $(GO) build $(PGO) -ldflags '$(LDFLAGS)'
 image image-try release: export GOFLAGS += $(PGO)
 
-# Most unit tests have a small heap, which Go would collect all the time.
-UNIT_TEST = GOGC=400 $(GO) test
+# What `make test-deps` installs.
+CACHE := $(shell tools/test-cache.sh)
+export PATH := $(CACHE)/node/bin:$(CACHE)/helm/bin:$(PATH):/usr/sbin:/sbin
+WITH_PYTHON = TEST_PYTHON="$$($(CURDIR)/clients/python/check.sh which)"
+
+# The compiler, the linker and most unit tests have a small heap, which Go would collect all the time.
+FEWER_GCS = GOGC=400
+UNIT_TEST = $(FEWER_GCS) $(GO) test
 
 # The tests of clients keep their servers' files in memory. Those of the server use the disk.
 IN_MEMORY = TMPDIR='$(shell tools/memory-dir.sh)'
 
 # With an empty cache, a test that compiles a program shares the processors with all other compilers.
 # go test would also run a part of vet, which is in `make lint`.
-PATIENT = -timeout 25m -vet=off
+PATIENT = -timeout 25m -vet=off $(TEST_JSON)
 
-# The lines of the file as one pattern for -run and -skip.
-SLOW = $(shell grep '^Test' tools/slow-tests.txt | sed 's,/,$$/^,g; s,.*,^&$$,' | paste -s -d '|' -)
+# The lines of the file as one pattern for -run and -skip, and the packages below . that have such a test.
+SLOW_LINES    = grep '^Test' $(CURDIR)/tools/slow-tests.txt
+SLOW          = $(shell $(SLOW_LINES) | sed 's,/,$$/^,g; s,.*,^&$$,' | paste -s -d '|' -)
+SLOW_PACKAGES = $$(names=$$($(SLOW_LINES) | cut -d / -f 1 | paste -s -d '|' -); \
+	grep -lsE "^func ($$names)\(" $$($(GO) list -find -f '{{.Dir}}/*_test.go' ./...) | sed 's,/[^/]*$$,,' | uniq)
+
+# Each part has the tests that are not slow, or with ONLY_SLOW=1 the others.
+SELECTED = $(if $(ONLY_SLOW),-run '$(SLOW)' $(SLOW_PACKAGES),-skip '$(SLOW)|^TestKubernetes' ./...)
 
 # The beginning of a PATH. Redis is first, because Valkey installs a redis-server too.
 SERVERS = $(if $(REDIS),$(abspath $(REDIS)):)$(if $(VALKEY),$(abspath $(VALKEY)):)
 
 .DEFAULT_GOAL := build
-.PHONY: build build-server run demo console pictures test test-slow test-units test-e2e test-python test-js test-conformance test-bench test-httpidem/frameworks long newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench profile bench-compare manifests image image-try release clean
+.PHONY: build build-server run demo console pictures test test-slow test-deps prepare-go prepare-modules prepare-python prepare-js test-kubernetes test-units test-e2e test-python test-python-oldest test-js test-conformance test-bench test-httpidem/frameworks long newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench profile bench-compare manifests image image-try release clean
 
 build: build-server ## hapax-server and hapax, static, in bin/
 	$(BUILD) -o bin/hapax ./cmd/hapax
@@ -66,34 +79,62 @@ pictures: ## every page of the console in bin/pictures, and the picture of the R
 	cd e2e && HAPAX_REQUIRE_CHROMIUM=1 HAPAX_PICTURES=$(CURDIR)/bin/pictures $(GO) test -count=1 -run TestConsolePictures .
 	cp bin/pictures/overview-wide-light.png docs/img/console.png
 
-# Some parts compute and others mostly wait, so three run at once, the longest first.
-test: ## the tests of every module, but for those of test-slow
-	$(MAKE) --no-print-directory -j3 test-e2e test-units test-python test-js test-conformance test-bench test-httpidem/frameworks
+# The parts start in this order, three at once. Conformance and the frameworks are far apart, because both compile Gin.
+# What fails to prepare fails again in its part, and is then in the summary.
+SUITE = $(GO) run ./internal/testkit/suite $(MAKE)
 
-# The guides run make themselves, which must not inherit -j.
+test: ## the tests of every module, but for those of test-slow; it ends with a summary
+	-@$(MAKE) -s -k -j4 prepare-go prepare-modules prepare-python prepare-js
+	@$(SUITE) test-e2e test-units test-conformance test-python test-js test-httpidem/frameworks test-bench
+
+test-slow: ## the tests in tools/slow-tests.txt, Python's slow ones, and the Python package with the oldest redis-py
+	-@$(MAKE) -s prepare-python
+	@ONLY_SLOW=1 $(SUITE) test-e2e test-units test-conformance test-bench test-python test-python-oldest test-httpidem/frameworks
+
+test-deps: ## install the programs that some tests need, with apt-get and micromamba
+	tools/test-deps.sh
+
+# A go command does not wait for another one that compiles the same package. So with an empty cache,
+# each part would compile the standard library and the server, if this had not done it. go run keeps a linked program
+# in the cache, and the tests copy it from there.
+prepare-go:
+	@echo 'Compiling what the tests share'
+	$(FEWER_GCS) $(GO) list -export ./cmd/... ./internal/testkit/... net/http/httptest testing/synctest testing/internal/testdeps \
+		github.com/stretchr/testify/require >/dev/null
+	for program in ./cmd/server ./cmd/hapax ./internal/testkit/pace/paced; do $(FEWER_GCS) $(GO) run -exec true $$program || exit 1; done
+
+# Listing the packages downloads the modules that they are in, while prepare-go compiles.
+prepare-modules:
+	for m in $(MODULES); do $(GO) -C $$m list -deps -test ./... >/dev/null || exit 1; done
+
+prepare-python prepare-js:
+	clients/$(@:prepare-%=%)/check.sh prepare
+
+# The guides run make themselves, which must not inherit its flags.
 test-units: ## the tests of the main module
-	MAKEFLAGS= $(UNIT_TEST) $(PATIENT) -p 3 -parallel 4 ./...
+	MAKEFLAGS= $(UNIT_TEST) $(PATIENT) -p 3 -parallel 4 $(SELECTED)
 
 # The other modules build the server themselves, which go test's cache can't see.
 test-e2e: ## the end-to-end tests
-	cd e2e && $(GO) test $(PATIENT) -count=1 -parallel 8 -skip '$(SLOW)' ./...
+	cd e2e && $(WITH_PYTHON) $(GO) test $(PATIENT) -count=1 -parallel $(if $(ONLY_SLOW),6,8) $(SELECTED)
 
 test-conformance test-httpidem/frameworks:
-	cd $(@:test-%=%) && $(IN_MEMORY) $(UNIT_TEST) $(PATIENT) -count=1 ./...
+	cd $(@:test-%=%) && $(IN_MEMORY) $(UNIT_TEST) $(PATIENT) -count=1 $(SELECTED)
 
 test-bench:
-	cd bench && $(GO) test $(PATIENT) -count=1 -skip '$(SLOW)' ./...
+	cd bench && $(GO) test $(PATIENT) -count=1 $(SELECTED)
 
-test-slow: ## the tests in tools/slow-tests.txt, and the Python package with the oldest redis-py
-	cd e2e && $(GO) test $(PATIENT) -count=1 -parallel 6 -run '$(SLOW)' .
-	cd bench && $(GO) test $(PATIENT) -count=1 -run '$(SLOW)' .
+test-python: ## the tests of clients/python; it installs their packages
+	$(IN_MEMORY) clients/python/check.sh test -m '$(if $(ONLY_SLOW),,not )slow'
+
+test-python-oldest:
 	$(IN_MEMORY) clients/python/check.sh test-oldest
 
-test-python: ## the tests of clients/python; it says what it skips
-	$(IN_MEMORY) clients/python/check.sh test
+test-js: ## the tests of clients/js, and of all languages on one store; it installs their packages
+	$(IN_MEMORY) $(WITH_PYTHON) clients/js/check.sh test
 
-test-js: ## the tests of clients/js, and of all languages on one store; it says what it skips
-	$(IN_MEMORY) clients/js/check.sh test
+test-kubernetes: ## the Helm chart in a real API server, which `make test-deps` installs
+	cd e2e && PATH='$(CACHE)/kubernetes/bin':"$$PATH" HAPAX_REQUIRE_KUBERNETES=1 $(GO) test $(PATIENT) -count=1 -run '^TestKubernetes' .
 
 # The packages whose tests ask for their size.
 SHORTENED = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | awk '/ .*testsize/ { print $$1 }')
@@ -103,13 +144,15 @@ long: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
 long: ## the tests that `make test` shortens, at their full size and with a new seed; LONG=PACKAGES for some
 	$(UNIT_TEST) $(PATIENT) $(or $(LONG),$(SHORTENED))
 	$(if $(LONG),,cd conformance && $(UNIT_TEST) $(PATIENT) -count=1 -run TestHTTPIdem .)
-	$(if $(LONG),,cd e2e && $(GO) test $(PATIENT) -count=1 -parallel 8 .)
+	$(if $(LONG),,cd e2e && $(WITH_PYTHON) $(GO) test $(PATIENT) -count=1 -parallel 8 .)
 
 # newer-redis runs all tests of its package, but for those without an oracle and those that expect Redis 7.
 NO_ORACLE = ^Test(TCP|Memory|Crash|CrashBehindSnapshots|SnapshotsBetweenSteps|ScanWalk)$$
 REDIS_7   = ^Test(Differential|EventsAsInRedis|IntegerSetsAsInRedis|RandomPrograms)$$|^TestWatchAsInRedis$$/^all$$
 
-newer-redis: ## the comparisons that need Redis 8.8 and Valkey 9.1, with the servers in the directories REDIS and VALKEY
+newer-redis: REDIS ?= $(CACHE)/redis/bin
+newer-redis: VALKEY ?= $(CACHE)/valkey/bin
+newer-redis: ## the comparisons with Redis 8.8 and Valkey 9.1, from `make test-deps` or in the directories REDIS and VALKEY
 	PATH='$(SERVERS)'"$$PATH" HAPAX_REQUIRE_ORACLE=1 HAPAX_REQUIRE_NEWER=1 $(UNIT_TEST) -count=1 -parallel 4 ./internal/testkit/transcript \
 		-skip '$(NO_ORACLE)|$(REDIS_7)'
 

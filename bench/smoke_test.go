@@ -174,7 +174,7 @@ func TestSlowDisk(t *testing.T) {
 	r := tiny(t, groupSlowDisk)
 	variants := slowed(r.all)
 	if variants == nil {
-		t.Skip("no strace")
+		t.Skip("strace is not installed")
 	}
 	if err := r.runAll(); err != nil {
 		t.Fatal(err)

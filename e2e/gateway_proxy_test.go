@@ -46,7 +46,7 @@ func TestGatewayPassesOnAnEarlyAnswer(t *testing.T) {
 		"gunicorn": func(t *testing.T) []string {
 			python, port := os.Getenv("TEST_PYTHON"), testserver.FreePort(t)
 			if python == "" {
-				t.Skip("TEST_PYTHON names no Python with gunicorn")
+				t.Skip("gunicorn is not installed: TEST_PYTHON is not set")
 			}
 			p := startWebProgram(t, "python", port, python, "-B", "-m", "gunicorn", "--bind", "127.0.0.1:"+port, "gateway_early:application")
 			t.Cleanup(func() { p.stop(syscall.SIGTERM) }) // SIGKILL would leave its worker

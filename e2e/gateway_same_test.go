@@ -98,7 +98,7 @@ func testPython(args ...string) starter {
 	return func(t *testing.T) string {
 		python := os.Getenv("TEST_PYTHON")
 		if python == "" {
-			t.Skip("TEST_PYTHON names no Python with " + args[0])
+			t.Skip(args[0] + " is not installed: TEST_PYTHON is not set")
 		}
 		return webServer(nil, requirePython, "", append([]string{python, "-m"}, args...)...)(t)
 	}

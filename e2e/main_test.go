@@ -71,9 +71,9 @@ func need(t *testing.T, program, required string) string {
 func missing(t *testing.T, program, required string) {
 	t.Helper()
 	if os.Getenv(required) == "1" {
-		t.Fatalf("%s was not found, and %s=1 requires it", program, required)
+		t.Fatalf("%s is not installed, and %s=1 requires it", program, required)
 	}
-	t.Skipf("%s was not found", program)
+	t.Skipf("%s is not installed", program)
 }
 
 const (

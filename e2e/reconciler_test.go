@@ -247,7 +247,7 @@ var libraryPrograms = map[string]func(t *testing.T) []string{
 	"Python": func(t *testing.T) []string {
 		python := os.Getenv("TEST_PYTHON")
 		if python == "" {
-			t.Skip("TEST_PYTHON names no Python with psycopg2")
+			t.Skip("psycopg2 is not installed: TEST_PYTHON is not set")
 		}
 		return []string{"env", "PYTHONPATH=../clients/python/src", python, "-B", withBlock(t, "testdata/reconciler.py", guideBlock(t, "reconciler.md", "python", 0))}
 	},

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# check.sh test | lint | format | pack DIRECTORY [VERSION]
+# check.sh prepare | test | lint | format | pack DIRECTORY [VERSION]
 #
 # Installs the locked packages if needed, and runs the npm script. Without Node 20.12 it says what it skips,
 # or with HAPAX_REQUIRE_NODE it fails.
 set -euo pipefail
-action=${1:?test, lint, format or pack DIRECTORY}
+action=${1:?prepare, test, lint, format or pack DIRECTORY}
 [ "$action" != pack ] || out=$(cd "$2" && pwd)
 cd "$(dirname "$0")"
 
 if ! command -v npm >/dev/null || ! node -e 'process.exit(require("node:crypto").hash ? 0 : 1)'; then
-	echo "clients/js: skipped $action, because it needs npm and Node 20.12 or later" >&2
+	echo "clients/js: skipped $action, because Node 20.12 or later with npm is not installed" >&2
 	[ -z "${HAPAX_REQUIRE_NODE:-}" ]
 	exit
 fi
@@ -28,6 +28,6 @@ if [ "$action" = pack ]; then
 		npm pkg set version="$version"
 	fi
 	npm pack --silent --pack-destination "$out"
-else
+elif [ "$action" != prepare ]; then
 	npm run --silent "$action"
 fi

@@ -24,7 +24,7 @@ import {
 const python = (process.env.TEST_PYTHON ? [process.env.TEST_PYTHON] : ['python3', '/usr/bin/python3']).find(
   (program) => spawnSync(program, ['-c', 'import redis']).status === 0,
 );
-const skip = !python && !process.env.HAPAX_REQUIRE_PYTHON && 'no Python has redis-py';
+const skip = !python && !process.env.HAPAX_REQUIRE_PYTHON && 'redis-py is not installed';
 const env = { ...process.env, PYTHONPATH: `${root}clients/python/src`, PYTHONDONTWRITEBYTECODE: '1' };
 const modes = ['hold', 'lease', 'strict'];
 

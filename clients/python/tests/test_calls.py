@@ -313,7 +313,8 @@ def test_a_client_of_a_library_that_is_made_anew_gives_no_warning(store, caplog)
 
 
 def test_a_field_that_is_set_to_none(store, caplog):
-    patch = pytest.importorskip("pydantic").create_model("Patch", name=(str | None, None), note=(str | None, None))
+    pydantic = pytest.importorskip("pydantic", reason="pydantic is not installed")
+    patch = pydantic.create_model("Patch", name=(str | None, None), note=(str | None, None))
     decorated = in_a_new_process(store)()(lambda change: 1)
     for call in decorated, lambda change: store.client().run("run", lambda op: 1, fingerprint={"change": change}):
         _marks._warned.clear()

@@ -57,6 +57,7 @@ def post(*args, **kwargs):
 
 
 @pytest.mark.parametrize("stack", STACKS)
+@pytest.mark.slow
 def test_a_framework(server, db, key, stack):
     need(*STACKS[stack])
 

@@ -27,6 +27,7 @@ def site(server, name, like=None):
 
 
 @pytest.mark.parametrize("stack", STACKS)
+@pytest.mark.slow
 def test_a_browser_and_a_redirect(server, db, key, stack):
     def ask(origin, key=key, path="/pay/" + key, **options):
         status, _, headers = post(port, path, key, origin=origin, **options)
@@ -67,7 +68,7 @@ class Postgres:
     def __init__(self, folder):
         found = shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default=None)
         if not found:
-            (pytest.fail if os.environ.get("TEST_PYTHON") else pytest.skip)("PostgreSQL is not installed")
+            (pytest.fail if os.environ.get("HAPAX_REQUIRE_POSTGRES") else pytest.skip)("PostgreSQL is not installed")
         self.programs, self.port = os.path.dirname(os.path.realpath(found)), free_port()
         self.options = {"cwd": folder}
         if os.getuid() == 0:  # it refuses to run as root
@@ -91,6 +92,7 @@ class Postgres:
                 process.send_signal(signal.SIGINT)
 
 
+@pytest.mark.slow
 def test_a_caller_that_uses_the_orm_while_the_database_restarts(server, key, monkeypatch):
     need("psycopg2")
 

@@ -15,7 +15,7 @@ func TestProgramOfTheDocuments(t *testing.T) {
 	t.Parallel()
 	python, err := exec.LookPath("python3")
 	if err != nil {
-		t.Skip("there is no python3")
+		t.Skip("python3 is not installed")
 	}
 	program, err := os.ReadFile("../../../tools/verify-audit.py")
 	require.NoError(t, err)

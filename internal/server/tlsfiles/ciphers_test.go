@@ -14,7 +14,7 @@ import (
 func TestCiphersAgainstOpenSSL(t *testing.T) {
 	t.Parallel()
 	if version, _ := exec.Command("openssl", "version").Output(); !strings.HasPrefix(string(version), "OpenSSL 3") {
-		t.Skip("needs OpenSSL 3")
+		t.Skip("OpenSSL 3 is not installed")
 	}
 	lists := []string{
 		"DEFAULT:!MEDIUM", "HIGH:!aNULL:!MD5:@STRENGTH", "EECDH+AESGCM:EDH+AESGCM", "ALL:-AES:AES256", "ALL:!AES128:AES", "CHACHA20:+AES",

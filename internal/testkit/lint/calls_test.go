@@ -51,6 +51,7 @@ var exemptPackages = map[string]string{
 	"internal/server/tlsfiles":     "certificates, which expire by the machine's clock",
 	"internal/server/health":       "a client in a process of its own",
 	"internal/tool/demo":           "a client that starts servers as other processes",
+	"internal/testkit/suite":       "it runs the tests as other processes",
 	"internal/testkit/pace":        "a clock for the servers of tests",
 	"internal/testkit/testserver":  "a test that starts servers as other processes",
 }

@@ -112,6 +112,7 @@ var allowed = map[string][]string{
 	"steered":     anything,
 	"testcert":    {},
 	"testsize":    {},
+	"suite":       {},
 	"residue":     {"results", "vfs"},
 	"vfstest":     {"vfs"},
 }

@@ -18,7 +18,7 @@ func (p *Postgres) StartBouncer(t testing.TB, settings ...string) string {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil && os.Getenv(requirePostgres) == "" {
-		t.Skip(err)
+		t.Skip("pgbouncer is not installed")
 	} else if err != nil {
 		t.Fatal(err)
 	}

@@ -48,6 +48,9 @@ func startProgram(t *testing.T, program, variable string, options ...string) *or
 		if os.Getenv(variable) != "" {
 			t.Fatal(program + " is not installed, and " + variable + " is set")
 		}
+		if variable == requireNewer {
+			t.Skip("make newer-redis runs it: it needs " + program)
+		}
 		t.Skip(program + " is not installed: nothing to compare with")
 	}
 	// A Unix socket's path must be short, which t.TempDir does not promise.
@@ -110,7 +113,7 @@ func awaitReady(t *testing.T, log *bufio.Scanner) (version string) {
 func (o *oracle) needs(version string) {
 	if older(o.version, version) {
 		require.Empty(o.t, os.Getenv(requireNewer), "%s is set, but this needs version %s, not %s", requireNewer, version, o.version)
-		o.t.Skipf("it needs redis-server %s, and the one on PATH is %s", version, o.version)
+		o.t.Skipf("make newer-redis runs it: it needs redis-server %s, and the one on PATH is %s", version, o.version)
 	}
 }
 

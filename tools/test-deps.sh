@@ -1,0 +1,79 @@
+#!/usr/bin/env bash
+# Installs the programs that some tests need: Debian's with apt-get, and newer ones with micromamba, if that is there.
+# These go into the directory of test-cache.sh, where the Makefile finds them. `make test-deps` and CI run this.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+cache=$(tools/test-cache.sh)
+export PATH="$cache/node/bin:$PATH:/usr/sbin:/sbin"
+
+has() {
+	for program; do command -v "$program" >/dev/null || return 1; done
+}
+
+missing=()
+# The oracle of the differential tests and the load of the end-to-end tests.
+has redis-server redis-cli redis-benchmark || missing+=(redis-server redis-tools)
+has curl || missing+=(curl)           # for the guides
+has chromium || missing+=(chromium)   # for the console
+has gcc || missing+=(gcc libc6-dev)   # for the race detector
+has node npm || missing+=(nodejs npm) # a test installs Node clients with it
+/usr/bin/python3 -c 'import redis, celery, pytest' 2>/dev/null || missing+=(python3-redis python3-celery python3-pytest)
+has micromamba || /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+has nginx || missing+=(nginx-light) # between the gateway and a service
+has haproxy || missing+=(haproxy)
+has varnishd caddy apache2 || missing+=(varnish caddy apache2-bin)
+has rclone || missing+=(rclone) # for the recipe of backups
+has prometheus promtool || missing+=(prometheus) # for the alerts and the dashboard
+has systemd-analyze || missing+=(systemd)
+has openssl || missing+=(openssl)
+ruby -e 'require "sidekiq"' 2>/dev/null || missing+=(ruby-sidekiq)
+has gunicorn puma uwsgi uwsgi_python3 socat || missing+=(gunicorn puma uwsgi-core uwsgi-plugin-python3 socat) # behind the gateway
+has pgbouncer || missing+=(pgbouncer)
+# The tests of the SQL stores start a PostgreSQL of their own.
+if ! has initdb && ! ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1; then
+	missing+=(postgresql)
+fi
+# Disks that fail and power that is cut: strace makes system calls of the real process fail, and
+# only root can mount ext4 and xfs that are made in files.
+if [ "$(id -u)" -eq 0 ]; then
+	has strace || missing+=(strace)
+	has ip || missing+=(iproute2) # nodes that are cut off
+	has mkfs.ext4 || missing+=(e2fsprogs)
+	has mkfs.xfs || missing+=(xfsprogs)
+fi
+if [ "${#missing[@]}" -gt 0 ]; then
+	if ! has apt-get; then
+		echo "apt-get is not installed. Install the equivalents of these Debian packages: ${missing[*]}" >&2
+		exit 1
+	fi
+	sudo=
+	[ "$(id -u)" -eq 0 ] || sudo=sudo
+	if [[ " ${missing[*]} " = *" postgresql "* && ! -e /etc/postgresql-common/createcluster.conf ]]; then
+		# The tests need the programs, not the cluster that the package would start.
+		$sudo mkdir -p /etc/postgresql-common
+		echo "create_main_cluster = false" | $sudo tee /etc/postgresql-common/createcluster.conf >/dev/null
+	fi
+	$sudo apt-get update -q
+	$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${missing[@]}"
+fi
+
+# conda NAME PACKAGE... installs the packages into a prefix of their own, unless it has them.
+conda() {
+	local prefix=$cache/$1
+	[ "$(cat "$prefix/installed" 2>/dev/null)" != "${*:2}" ] || return 0
+	rm -rf "$prefix"
+	micromamba create -y -q -p "$prefix" -c conda-forge "${@:2}"
+	echo "${*:2}" >"$prefix/installed"
+}
+
+if has micromamba; then
+	node -e 'process.exit(require("node:crypto").hash ? 0 : 1)' || conda node 'nodejs>=20.12' # Debian's is older
+	conda helm kubernetes-helm
+	conda kubernetes kubernetes-server kubernetes-client etcd
+	# Debian's Redis is too old for the newer commands. Both of these packages have a redis-server.
+	conda redis 'redis-server=8.8'
+	conda valkey 'valkey-server=9.1'
+else
+	echo "micromamba is not installed, so these are not either: Helm, Kubernetes, Redis 8.8, Valkey 9.1, and a Node newer" \
+		"than Debian's. Install micromamba, and run this again" >&2
+fi
