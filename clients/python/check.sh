@@ -8,7 +8,7 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 
 # In the names of conda-forge. A new major version may need other tests.
-packages=('redis-py<8' 'fastapi-core<1' 'httpx<1' 'django<7' 'flask<4' 'uvicorn<1' gunicorn gevent 'celery<6' 'djangorestframework<4'
+packages=('redis-py<8' 'fastapi<1' 'httpx<1' 'django<7' 'flask<4' 'uvicorn<1' gunicorn gevent 'celery<6' 'djangorestframework<4'
 	django-cors-headers flask-cors 'mcp<2' 'psycopg2<3' 'pytest<10' pytest-xdist 'ruff==0.16.*' 'mypy==1.20.*' python-build setuptools pip)
 # A link that is made after the installation, so an interrupted one is never used.
 prepared=$("$here/../../tools/test-cache.sh")/python-$(echo "${packages[*]}" | cksum | cut -d ' ' -f 1)
@@ -19,7 +19,7 @@ with_micromamba() {
 }
 
 with_venv() {
-	local in_pypi='s/^redis-py/redis/; s/^fastapi-core/fastapi/; s/^psycopg2/&-binary/; s/^python-build/build/'
+	local in_pypi='s/^redis-py/redis/; s/^uvicorn/&[standard]/; s/^psycopg2/&-binary/; s/^python-build/build/'
 	for python in python3 /usr/bin/python3; do
 		has "$python" ensurepip || continue
 		"$python" -m venv "$1" && printf '%s\n' "${packages[@]}" | sed "$in_pypi" | xargs "$1/bin/python" -m pip install -q --no-compile

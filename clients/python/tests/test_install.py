@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 
+import pytest
 from kit import PACKAGE, need
 
 
@@ -24,6 +25,7 @@ def wheel(folder):
     return name
 
 
+@pytest.mark.slow
 def test_install(tmp_path, server, key):
     need("build", "setuptools", "pip")
     target, pip = tmp_path / "site", (sys.executable, "-m", "pip", "--disable-pip-version-check")
