@@ -97,7 +97,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	if err != nil {
 		return p.giveUp(log, errors.Join(err, eng.Close()))
 	}
-	stopMetrics, err := exposeMetrics(cfg, srv, log)
+	stopMetrics, err := exposeMetrics(cfg, srv, node, log)
 	if err != nil {
 		return p.giveUp(log, errors.Join(err, eng.Close()))
 	}

@@ -7,12 +7,15 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/node"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/server/metrics"
+	"github.com/hapaxkv/hapax/internal/server/prestop"
 )
 
 // exposeMetrics serves metrics and health checks until stop is called.
-func exposeMetrics(cfg *config.Config, s metrics.Source, log *logger) (stop func(), err error) {
+func exposeMetrics(cfg *config.Config, s metrics.Source, member *node.Node, log *logger) (stop func(), err error) {
 	port, host := cfg.Int("metrics-port"), cfg.Text("metrics-bind")
 	if port == 0 {
 		return func() {}, nil
@@ -24,7 +27,12 @@ func exposeMetrics(cfg *config.Config, s metrics.Source, log *logger) (stop func
 	if err != nil {
 		return nil, fmt.Errorf("metrics-port: %w", err)
 	}
+	view := func() command.ClusterView { return command.ClusterView{} }
+	if member != nil {
+		view = member.View
+	}
 	web := metrics.NewServer(s)
+	web.Handler = prestop.New(view, log.warning).Around(web.Handler)
 	go func() {
 		if err := web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			log.warning("The metrics are not available any more: %v", err)

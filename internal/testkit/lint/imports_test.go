@@ -66,6 +66,7 @@ var allowed = map[string][]string{
 	"loglevel":   {},
 	"latency":    {},
 	"metrics":    {"cause", "alarm", "command"},
+	"prestop":    {"clock", "command"},
 	"tlsfiles":   {"config", "textfile", "loglevel"},
 	"health":     {"config", "tlsfiles", "resp"},
 	"demo":       {"tool", "resp", "vfs"},
@@ -88,7 +89,7 @@ var allowed = map[string][]string{
 	"app":        {"alarm", "systemd", "glob", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
 	"peers":      {"clock", "vfs"},
 	"node":       {"transfer", "datadir", "alarm", "command", "engine", "replica", "peers", "hub", "journal", "vfs", "clock"},
-	"program":    {"snapshotter", "datadir", "acl", "all", "auditfile", "backup", "clock", "command", "config", "cpus", "demo", "engine", "fromrdb", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "quotes", "release", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "tordb", "rdb", "vfs", "snapshot", "op"},
+	"program":    {"snapshotter", "datadir", "acl", "all", "auditfile", "backup", "clock", "command", "config", "cpus", "demo", "engine", "fromrdb", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "prestop", "quotes", "release", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "tordb", "rdb", "vfs", "snapshot", "op"},
 	"transcript": anything,
 	"sim":        anything,
 
