@@ -114,6 +114,7 @@ func TestGatewayStartsBeforeItsStore(t *testing.T) {
 	inbox := startGateway(t, "--upstream", service.URL, "--webhook", "github", "--secret-env", "SECRET", "--inbox", "--store", "redis://:right@127.0.0.1:"+port)
 	waitForPage(t, "http://"+admin+"/healthz", "alive")
 	waitForPage(t, "http://"+admin+"/readyz", "the store does not answer")
+	waitForPage(t, "http://"+admin+"/readyz?exclude=store", "has not answered since the start")
 	g.awaitLog("connection refused")
 
 	dir := t.TempDir()

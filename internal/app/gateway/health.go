@@ -30,9 +30,20 @@ func (g *generation) probe(ctx context.Context) error {
 	return g.store.Ping(ctx)
 }
 
+// readiness ignores the store with ?exclude=store. All gateways share it, so none could take over from this one, and GETs need no store.
+// But the store must have answered once, or a gateway with a wrong URL would replace those that work.
+// This is no page of its own, because a chart may run the image of v0.4, which would answer 404.
 func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
 	if g.leaving.Load() {
 		http.Error(w, "stopping", http.StatusServiceUnavailable)
+		return
+	}
+	if r.URL.Query().Get("exclude") == "store" {
+		if g.current.Load().unplaced.Load() {
+			http.Error(w, errUnplaced.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		_, _ = io.WriteString(w, "ready\n")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)

@@ -130,6 +130,7 @@ routes: [{upstream: UPSTREAM, scope: shared}, {upstream: UPSTREAM, path: /hook, 
 	(<-hook).is(t, 503, "store-unavailable")
 	g.do("GET /", "").is(t, 201, "run 1")
 	answerOf(g.client.Get(admin+"/readyz")).is(t, 503, "the store does not answer")
+	answerOf(g.client.Get(admin+"/readyz?exclude=store")).is(t, 200, "ready")
 	answerOf(g.client.Get(admin+"/healthz")).is(t, 200, "alive")
 	answerOf(g.client.Get(admin+"/metrics")).is(t, 200, `hapax_gateway_requests_total{outcome="unavailable",route="/hook",status="503"} 1`)
 }

@@ -86,6 +86,7 @@ func TestAFullStoreShows(t *testing.T) {
 	tell("CONFIG", "SET", "maxmemory", "1")
 	g.pay("k").is(t, 503, "store-unavailable") // the quota fails first
 	shows("/readyz", 503, "the store is full")
+	shows("/readyz?exclude=store", 200, "ready")
 	shows("/metrics", 200, "store_full 1", "store_up 1", "\nhapax_gateway_store_memory_used_bytes ", series("unavailable", 503, 1))
 	tell("ACL", "SETUSER", "default", "-set", "-info")
 	shows("/readyz", 503, "the store is full")

@@ -42,6 +42,7 @@ func TestAGatewayServesDuringStopDelay(t *testing.T) {
 	go g.stop()
 	g.logged("stopping after stop-delay")
 	answerOf(g.client.Get(g.logged(`admin=(\S+)`)+"/readyz")).is(t, 503, "stopping")
+	answerOf(g.client.Get(g.logged(`admin=(\S+)`)+"/readyz?exclude=store")).is(t, 503, "stopping")
 	_, r := g.open("POST / HTTP/1.1\r\nHost: a\r\nIdempotency-Key: k\r\n\r\n")
 	res, err := http.ReadResponse(r, nil)
 	answerOf(res, err).is(t, 201, "run 1")
