@@ -1,11 +1,17 @@
 package e2e
 
 import (
+	"cmp"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 func TestSystemdUnits(t *testing.T) {
@@ -37,6 +43,50 @@ func TestGatewayExampleFile(t *testing.T) {
 		file := createFile(t, filepath.Join(dir, "gateway.yaml"), text)
 		if _, out := runHapax(t, nil, "gateway", "--config", file, "--check-config"); out != validConfiguration {
 			t.Errorf("%s\n%s", out, text)
+		}
+	}
+}
+
+// unitFile has the last value of each setting of a unit.
+type unitFile map[string]string
+
+func readUnit(t *testing.T, name string) unitFile {
+	u := unitFile{}
+	for _, line := range regexp.MustCompile(`(?m)^(\w+)=(.*)$`).FindAllStringSubmatch(string(read(t, "../deploy/systemd/"+name)), -1) {
+		u[line[1]] = line[2]
+	}
+	return u
+}
+
+// restarts follows systemd.service(5). The exit code is -1 after a signal.
+func (u unitFile) restarts(exitCode int) bool {
+	return u["Restart"] == "on-failure" && exitCode != 0 && !slices.Contains(strings.Fields(u["RestartPreventExitStatus"]), strconv.Itoa(exitCode))
+}
+
+// givesUp reports whether the start limit is reached if each process lives for this long.
+func (u unitFile) givesUp(lifeSeconds float64) bool {
+	number := func(name string, byDefault float64) float64 {
+		n, _ := strconv.ParseFloat(u[name], 64)
+		return cmp.Or(n, byDefault)
+	}
+	return number("StartLimitBurst", 5)*(lifeSeconds+number("RestartSec", 0.1)) < number("StartLimitIntervalSec", 10)
+}
+
+func TestSystemdRestartsAfterACrashButNotForEver(t *testing.T) {
+	t.Parallel()
+	port := testserver.FreePort(t)
+	for name, args := range map[string][]string{
+		"hapax.service":         {"server", "--port", port},
+		"hapax-gateway.service": {"gateway", "--listen", "127.0.0.1:" + port, "--upstream", "http://127.0.0.1:1", "--scope", "shared"},
+	} {
+		u := readUnit(t, name)
+		inUnit := slices.Concat([]string{"sh", "-c", `ulimit -c 0; exec env "$@"`, "sh"}, strings.Fields(u["Environment"]), []string{hapaxProgram(t)})
+		p := startWebProgram(t, t.TempDir(), port, slices.Concat(inUnit, args)...)
+		if code := p.stop(syscall.SIGSEGV); !u.restarts(code) || u.givesUp(1) || !strings.Contains(p.log.String(), "goroutine ") {
+			t.Errorf("%s stays down after crashes with exit code %d", name, code)
+		}
+		if code, out := runHapax(t, strings.Fields(u["Environment"]), append(args, "--no-such-setting", "1")...); u.restarts(code) && !u.givesUp(0.5) {
+			t.Errorf("%s restarts for ever after exit code %d: %s", name, code, out)
 		}
 	}
 }
