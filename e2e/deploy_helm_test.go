@@ -2,10 +2,14 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/url"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,17 +22,19 @@ import (
 
 const (
 	chart              = "../deploy/helm/hapax"
+	releasedChart      = "testdata/helm/hapax-v0.4.tgz"
 	validConfiguration = "the configuration is valid\n"
 )
 
 // chartValues has the files in testdata/helm, and the kinds of the objects that each gives.
 var chartValues = map[string]string{
-	"one-node":            "Service StatefulSet",
-	"three-nodes":         "PodDisruptionBudget Service Service StatefulSet",
-	"gateway-own":         "ConfigMap Service Service StatefulSet",
-	"gateway-postgres":    "ConfigMap Deployment PodDisruptionBudget Service Service",
-	"gateway-one-node":    "ConfigMap Deployment Service Service Service StatefulSet",
-	"gateway-three-nodes": "ConfigMap Deployment PodDisruptionBudget PodDisruptionBudget Service Service Service Service StatefulSet",
+	"one-node":            "ConfigMap Service StatefulSet",
+	"three-nodes":         "ConfigMap PodDisruptionBudget Service Service StatefulSet",
+	"gateway-own":         "ConfigMap ConfigMap Service Service StatefulSet",
+	"gateway-postgres":    "ConfigMap ConfigMap Deployment PodDisruptionBudget Service Service",
+	"gateway-one-node":    "ConfigMap ConfigMap Deployment Service Service Service StatefulSet",
+	"gateway-three-nodes": "ConfigMap ConfigMap Deployment PodDisruptionBudget PodDisruptionBudget Service Service Service Service StatefulSet",
+	"everything":          "ConfigMap ConfigMap CronJob Deployment Job PersistentVolumeClaim PodDisruptionBudget Service Service Service ServiceAccount StatefulSet",
 }
 
 func valuesFlag(name string) string { return "--values=testdata/helm/" + name + ".yaml" }
@@ -45,7 +51,8 @@ type manifest struct {
 }
 
 type podSpec struct {
-	Containers []struct {
+	GraceSeconds int `yaml:"terminationGracePeriodSeconds"`
+	Containers   []struct {
 		Command, Args []string
 		Env           []struct {
 			Name, Value string
@@ -66,9 +73,9 @@ type httpProbe struct {
 	Get struct{ Path string } `yaml:"httpGet"`
 }
 
-func renderChart(t *testing.T, values string) (all []manifest) {
+func renderChart(t *testing.T, flags ...string) (all []manifest) {
 	t.Helper()
-	d := yaml.NewDecoder(strings.NewReader(outputOf(t, nil, need(t, "helm", requireHelm), "template", "shop", chart, valuesFlag(values))))
+	d := yaml.NewDecoder(strings.NewReader(outputOf(t, nil, append([]string{need(t, "helm", requireHelm), "template", "shop", chart}, flags...)...)))
 	for {
 		var m manifest
 		if err := d.Decode(&m); errors.Is(err, io.EOF) {
@@ -137,10 +144,10 @@ func TestChart(t *testing.T) {
 		t.Run(values, func(t *testing.T) {
 			outputOf(t, nil, need(t, "helm", requireHelm), "lint", "--strict", chart, valuesFlag(values))
 			var kinds []string
-			all := renderChart(t, values)
+			all := renderChart(t, valuesFlag(values))
 			for _, m := range all {
 				kinds = append(kinds, m.Kind)
-				if pod := m.Spec.Template.Spec; pod.Containers != nil {
+				if pod := m.Spec.Template.Spec; pod.Containers != nil && m.Kind != "Job" {
 					c := newContainer(t, pod, all)
 					if _, out := runHapax(t, c.env, append(c.args, "--check-config")...); out != validConfiguration {
 						t.Errorf("%s: %s", m.Metadata.Name, out)
@@ -156,7 +163,7 @@ func TestChart(t *testing.T) {
 
 func TestChartsGatewayPassesItsProbes(t *testing.T) {
 	t.Parallel()
-	all := renderChart(t, "gateway-own")
+	all := renderChart(t, valuesFlag("gateway-own"))
 	pod := all[slices.IndexFunc(all, func(m manifest) bool { return m.Kind == "StatefulSet" })].Spec.Template.Spec
 	c := newContainer(t, pod, all)
 	startWebProgram(t, t.TempDir(), c.port, append([]string{hapaxProgram(t)}, c.args...)...)
@@ -179,6 +186,14 @@ func TestChartExplainsBadValues(t *testing.T) {
 		{"gateway-postgres", "externalStore.secret=", "needs externalStore.secret"},
 		{"gateway-one-node", "gateway.config.routes[0].reconcile=/r", "needs service"},
 		{"one-node", "gateway.enabled=true", "at least one route"},
+		{"gateway-own", "gateway.autoscaled=true", "allows only one gateway"},
+		{"gateway-own", "gateway.config.routes[0].audience=123456789012345678", "Put it in quotes"},
+		{"gateway-postgres", "backup.enabled=true", "cannot back up an external store"},
+		{"one-node", "backup.restore=disk", "Set backup.enabled"},
+		{"one-node", "backup.enabled=true,backup.restore=mirror", "need backup.mirror.remote"},
+		{"one-node", "backup.enabled=true,backup.mirror.remote=/lost/with/the/pod", "remote"},
+		{"one-node", "server.podLabels.app=shop", "sets the label app"},
+		{"one-node", "serviceAccount.annotations.role=shop", "needs serviceAccount.create"},
 		{"one-node", "server.nodes=2", "nodes"},
 		{"one-node", "server.maxmemory=1Gi", "maxmemory"},
 		{"one-node", "gateway.replicaCount=2", "replicaCount"},
@@ -186,6 +201,99 @@ func TestChartExplainsBadValues(t *testing.T) {
 		out, err := exec.Command(helm, "template", "shop", chart, valuesFlag(c.values), "--set", c.set).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), c.want) {
 			t.Errorf("%s with %s: %v\n%s", c.values, c.set, err, tail(string(out), 5))
+		}
+	}
+}
+
+// chartNotes returns what helm install would print, without a cluster.
+func chartNotes(t *testing.T, flags ...string) string {
+	t.Helper()
+	command := append([]string{need(t, "helm", requireHelm), "install", "shop", chart, "--dry-run=client"}, flags...)
+	nowhere := createFile(t, filepath.Join(t.TempDir(), "kubeconfig"), `
+current-context: none
+contexts: [{name: none, context: {cluster: none}}]
+clusters: [{name: none, cluster: {server: "http://127.0.0.1:1"}}]`)
+	_, notes, _ := strings.Cut(outputOf(t, []string{"KUBECONFIG=" + nowhere}, command...), "\nNOTES:\n")
+	return notes
+}
+
+// Helm reads YAML 1.1, and keeps numbers as floats. The gateway must still get each example of its reference, and each off.
+func TestChartKeepsEachSetting(t *testing.T) {
+	t.Parallel()
+	var routes strings.Builder
+	rows := regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\| .* \\| (.*) \\| `(.*)` \\| ").FindAllStringSubmatch(string(read(t, "../docs/gateway-reference.md")), -1)
+	for _, row := range rows {
+		examples := []string{row[3]}
+		if strings.Contains(row[0], "`off`") || strings.Contains(row[2], "or off") {
+			examples = append(examples, "off")
+		}
+		if strings.Contains(row[2], "`SIZE`") || strings.Contains(row[2], "`NUMBER`") {
+			examples = append(examples, "1000000000")
+		}
+		for _, example := range examples {
+			fmt.Fprintf(&routes, "      - service: shop\n        %s: %s\n", row[1], example)
+		}
+	}
+	text := strings.ReplaceAll(routes.String(), "service: shop\n        service:", "service:")
+	values := "--values=" + createFile(t, filepath.Join(t.TempDir(), "values.yaml"), "gateway:\n  enabled: true\n  config:\n    routes:\n"+text)
+	var want, got struct{ Routes []map[string]any }
+	all := renderChart(t, values)
+	config := all[slices.IndexFunc(all, func(m manifest) bool { return m.Data["gateway.yaml"] != "" })].Data["gateway.yaml"]
+	if err := errors.Join(yaml.Unmarshal([]byte("routes:\n"+text), &want), yaml.Unmarshal([]byte(config), &got)); err != nil || len(rows) < 80 {
+		t.Fatal(err, len(rows))
+	}
+	for i, route := range want.Routes {
+		if !reflect.DeepEqual(route, got.Routes[i]) {
+			t.Errorf("%v has become %v", route, got.Routes[i])
+		}
+	}
+	if notes := chartNotes(t, values); strings.Contains(notes, "Helm has read") {
+		t.Error(notes)
+	}
+}
+
+func TestChartWarns(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ values, set, want string }{
+		{"gateway-one-node", "gateway.config.routes[0].prefix=false", "setting prefix as false"},
+		{"gateway-one-node", "gateway.config.routes[0].audience={shop,7}", "setting audience as 7"},
+		{"gateway-one-node", "gateway.replicas=2", "into gateway.config.store-id"},
+		{"one-node", "server.maxmemory=2gb", "allows only 2Gi"},
+		{"gateway-own", "gateway.config.max-store-memory=4GB", "allows only 3Gi"},
+		{"gateway-one-node", "server.maxmemory=1500mb,gateway.config.store-id=K7Q2M4XWZ3TB6RJ5AFYDHNCE2L", ""},
+	} {
+		if notes := chartNotes(t, valuesFlag(c.values), "--set", c.set); !strings.Contains(notes, c.want) || strings.Contains(notes, "WARNING") != (c.want != "") {
+			t.Errorf("%s with %s:\n%s", c.values, c.set, notes)
+		}
+	}
+}
+
+func TestChartGivesAGatewayTimeToStop(t *testing.T) {
+	t.Parallel()
+	for set, want := range map[string]int{
+		"gateway.replicas=2": 35, "gateway.terminationGracePeriodSeconds=60": 60, "gateway.config.stop-timeout=1m30.5s,gateway.config.stop-delay=0": 103,
+	} {
+		all := renderChart(t, valuesFlag("gateway-one-node"), "--set", set)
+		if got := all[slices.IndexFunc(all, func(m manifest) bool { return m.Kind == "Deployment" })].Spec.Template.Spec.GraceSeconds; got != want {
+			t.Errorf("%s: %d s, want %d", set, got, want)
+		}
+	}
+}
+
+// helm upgrade --reuse-values has only the values of the earlier chart. Today's templates must then use the same defaults.
+func TestChartNeedsNoNewValues(t *testing.T) {
+	t.Parallel()
+	helm, dir := need(t, "helm", requireHelm), t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(chart)); err != nil {
+		t.Fatal(err)
+	}
+	outputOf(t, nil, "tar", "-xzf", releasedChart, "-C", dir, "--strip-components=1", "hapax/values.yaml")
+	for _, set := range []string{"backup.enabled=true,backup.mirror.remote=offsite:", "serviceAccount.create=true"} {
+		render := func(chart string) string {
+			return outputOf(t, nil, helm, "template", "shop", chart, valuesFlag("gateway-three-nodes"), "--set", set)
+		}
+		if got, want := render(dir), render(chart); got != want {
+			t.Errorf("with %s:\n%s\n\nwant:\n%s", set, got, want)
 		}
 	}
 }

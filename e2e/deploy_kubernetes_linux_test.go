@@ -4,10 +4,14 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
-	"os/exec"
+	"io"
+	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,12 +19,21 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// startKubernetes starts an API server without nodes, and returns its kubeconfig. It checks and stores objects, but runs no pod.
-func startKubernetes(t *testing.T) (kubeconfig string) {
+// kubernetes is an API server and its controllers, on loopback. They make pods, but run none: see kubelet.
+type kubernetes struct {
+	url, token string
+	client     *http.Client
+	env        []string // for helm and kubectl, which must know no other cluster
+}
+
+func startKubernetes(t *testing.T) *kubernetes {
+	need(t, "helm", requireHelm)
+	need(t, "kubectl", requireKubernetes)
+	controllers := need(t, "kube-controller-manager", requireKubernetes)
 	apiServer, etcd := need(t, "kube-apiserver", requireKubernetes), need(t, "etcd", requireKubernetes)
 	dir, etcdPort, port, token := t.TempDir(), testserver.FreePort(t), testserver.FreePort(t), rand.Text()
 	etcdURL := "http://127.0.0.1:" + etcdPort
-	startWebProgram(t, dir, etcdPort, etcd, "--listen-client-urls", etcdURL, "--advertise-client-urls", etcdURL,
+	startWebProgram(t, dir, etcdPort, etcd, "--unsafe-no-fsync", "--listen-client-urls", etcdURL, "--advertise-client-urls", etcdURL,
 		"--listen-peer-urls", "http://127.0.0.1:"+testserver.FreePort(t))
 
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -44,43 +57,56 @@ plugins:
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24",
 		"--token-auth-file=tokens", "--admission-control-config-file=admission",
 		"--service-account-issuer=test", "--service-account-key-file=key", "--service-account-signing-key-file=key")
-	return createFile(t, filepath.Join(dir, "kubeconfig"), fmt.Sprintf(`
+	kubeconfig := createFile(t, filepath.Join(dir, "kubeconfig"), fmt.Sprintf(`
 current-context: test
 contexts: [{name: test, context: {cluster: test, user: test}}]
 clusters: [{name: test, cluster: {server: "https://127.0.0.1:%s", certificate-authority: apiserver.crt}}]
 users: [{name: test, user: {token: %s}}]`, port, token))
+
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(read(t, filepath.Join(dir, "apiserver.crt")))
+	k := &kubernetes{
+		url: "https://127.0.0.1:" + port, token: token,
+		client: &http.Client{Timeout: wireTimeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, MaxIdleConnsPerHost: 16}},
+		env:    []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "KUBECONFIG=" + kubeconfig},
+	}
+	waitFor(t, func() bool { return k.call(t, http.MethodGet, "/readyz", "", nil) }, "the API server is not ready")
+	(&webProgram{server: &server{t: t}, dir: dir, command: []string{
+		controllers, "--kubeconfig", kubeconfig, "--secure-port=0", "--leader-elect=false", "--kube-api-qps=200", "--kube-api-burst=200",
+		"--controllers=statefulset,deployment,replicaset,job,endpointslice,disruption,garbagecollector,serviceaccount,pvc-protection",
+	}}).launch()
+	k.must(t, http.MethodPost, "/api/v1/nodes", `{"metadata": {"name": "machine"}}`)
+	k.must(t, http.MethodPost, "/apis/storage.k8s.io/v1/storageclasses", `{"provisioner": "example.com/disks", "allowVolumeExpansion": true,
+		"metadata": {"name": "disks", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}}`)
+	return k
 }
 
-func TestKubernetesAcceptsTheChart(t *testing.T) {
-	t.Parallel()
-	need(t, "helm", requireHelm)
-	kubeconfig := startKubernetes(t)
-	run := func(program string, args ...string) (string, error) {
-		out, err := exec.Command(program, append(args, "--kubeconfig", kubeconfig)...).CombinedOutput()
-		return string(out), err
+// call reports whether the API server has accepted a request. Objects come and go, so a refusal is often no fault.
+func (k *kubernetes) call(t *testing.T, method, path, body string, reply any) bool {
+	t.Helper()
+	r, _ := http.NewRequest(method, k.url+path, strings.NewReader(body))
+	r.Header = http.Header{"Authorization": {"Bearer " + k.token}, "Content-Type": {"application/json"}}
+	if method == http.MethodPatch {
+		r.Header.Set("Content-Type", "application/merge-patch+json")
 	}
-	accepted := func(program string, args ...string) {
-		t.Helper()
-		if out, err := run(program, args...); err != nil || strings.Contains(strings.ToLower(out), "warning") {
-			t.Errorf("%v: %v\n%s", args, err, out)
+	res, err := k.client.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	text, _ := io.ReadAll(res.Body)
+	accepted := res.StatusCode/100 == 2
+	if accepted && reply != nil {
+		if err := json.Unmarshal(text, reply); err != nil {
+			t.Fatal(err)
 		}
 	}
-	kubectl := need(t, "kubectl", requireKubernetes)
-	waitFor(t, func() bool {
-		_, err := run(kubectl, "get", "--raw", "/readyz", "--cache-dir=")
-		return err == nil
-	}, "the API server is not ready")
+	return accepted
+}
 
-	for values := range chartValues {
-		accepted("helm", "install", values, chart, valuesFlag(values))
-	}
-	for _, name := range []string{"server", "cluster"} {
-		accepted(kubectl, "apply", "--cache-dir=", "--dry-run=server", "-k", "../deploy/kubernetes/"+name)
-	}
-	accepted("helm", "upgrade", "three-nodes", chart, valuesFlag("gateway-three-nodes"))
-	for _, release := range []string{"gateway-own", "one-node"} {
-		if out, _ := run("helm", "upgrade", release, chart, valuesFlag("gateway-postgres")); !strings.Contains(out, "retries would run again") {
-			t.Errorf("%s has left its records behind:\n%s", release, out)
-		}
+func (k *kubernetes) must(t *testing.T, method, path, body string) {
+	t.Helper()
+	if !k.call(t, method, path, body, nil) {
+		t.Fatalf("%s %s was refused", method, path)
 	}
 }

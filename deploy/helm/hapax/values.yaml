@@ -4,7 +4,13 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names of Secrets
 
-# Where the records are.
+serviceAccount: # of all pods
+  create: false
+  name: "" # by default that of the namespace, or with create the name of the server
+  annotations: {}
+  mountToken: false # Hapax needs none, but a sidecar may
+
+# Where the records are. The chart refuses a change, because another store would lack them.
 #   server    in the server below
 #   own       in the gateway's own store, on one disk. It allows only one gateway
 #   external  in PostgreSQL, or in a Hapax server outside this release
@@ -17,24 +23,31 @@ externalStore:
 
 # For store: server.
 server:
-  nodes: 1 # or 3, each on another machine. Kubernetes cannot change this in an installed release
+  nodes: 1 # or 3, each on another machine
   # The name of a Secret with the key password, and for three nodes cluster-secret. By default the name of the server.
   secret: ""
   maxmemory: 1gb
-  args: [] # further directives, such as [--loglevel, warning]
+  args: [] # further directives, such as [--loglevel, warning, --maxclients, "20000"]
+  env: [] # as in a container
   storage:
     size: 10Gi
     className: ""
   resources: # maxmemory counts keys and values only, so change both together
     requests: {cpu: 250m, memory: 2Gi}
     limits: {memory: 2Gi}
+  podLabels: {}
   podAnnotations: {}
+  sidecars: [] # containers, which start before Hapax and stop after it. They need Kubernetes 1.29
+  volumes: []
+  volumeMounts: [] # of Hapax's container
+  priorityClassName: ""
   nodeSelector: {}
   tolerations: []
 
 gateway:
   enabled: false
   replicas: null # by default 2, and 1 with store: own
+  autoscaled: false # leaves the number of gateways to your HorizontalPodAutoscaler
   # The file of hapax gateway --config, without listen and admin. A change restarts the gateways one by one.
   config:
     routes: []
@@ -54,7 +67,33 @@ gateway:
     className: ""
   # By default 768Mi of memory, and 3Gi with store: own. Raise it with max-buffer-memory and max-store-memory.
   resources: {}
-  terminationGracePeriodSeconds: 35 # raise it with stop-timeout and stop-delay
+  terminationGracePeriodSeconds: 35 # the chart raises it to fit stop-delay and stop-timeout
+  podLabels: {}
   podAnnotations: {}
+  sidecars: [] # as for the server
+  volumes: []
+  volumeMounts: []
+  priorityClassName: ""
   nodeSelector: {}
   tolerations: []
+
+# Runs hapax server backup for store: server or store: own, on the machine of the first pod.
+backup:
+  enabled: false
+  schedule: "0 * * * *"
+  keep: 48 # generations
+  keepDaily: 0
+  keepWeekly: 0
+  storage: # this disk stays after an uninstall
+    size: 50Gi
+    className: ""
+  mirror: # a second copy, outside of Kubernetes
+    remote: "" # of rclone, such as offsite:hapax-backups
+    secret: "" # the name of a Secret with the key rclone.conf
+    image: rclone/rclone:1
+  restore: "" # disk or mirror, for one install or upgrade: the store begins with a backup from there
+  generation: 0 # to restore. 0 is the newest
+  env: []
+  resources: {}
+  podLabels: {}
+  podAnnotations: {}

@@ -5,7 +5,8 @@ metadata:
   name: hapax
   labels: {app: hapax}
 spec:
-  selector: {app: hapax}
+  selector:
+    app: hapax
   ports:
     - {name: redis, port: 6379}
     - {name: metrics, port: 9121}
@@ -25,7 +26,8 @@ spec:
     matchLabels: {app: hapax}
   template:
     metadata:
-      labels: {app: hapax}
+      labels:
+        app: hapax
     spec:
       securityContext:
         runAsNonRoot: true
@@ -36,6 +38,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       automountServiceAccountToken: false
       enableServiceLinks: false # Kubernetes would set HAPAX_PORT
+      terminationGracePeriodSeconds: 604800 # for preStop. With the other nodes up, a stop takes seconds
       affinity:
         podAntiAffinity: # with fewer than three machines, a node stays Pending
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -75,10 +78,17 @@ spec:
           # It is alive while it loads its data, however long that takes.
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
+            timeoutSeconds: 3
             failureThreshold: 6
-          readinessProbe: # /readyz would take all three out of hapax-leader when memory is full
+            terminationGracePeriodSeconds: 30
+          # With /readyz, a full server would count as down. It would get no clients, or no upgrade.
+          readinessProbe:
             httpGet: {path: /servez, port: metrics}
             periodSeconds: 2
+            timeoutSeconds: 3
+          lifecycle:
+            preStop: # a rollout ignores the PodDisruptionBudget, so a node waits here while the majority needs it
+              httpGet: {path: /prestop, port: metrics}
           resources:
             limits:
               memory: 2Gi

@@ -5,7 +5,9 @@ metadata:
   name: hapax
   labels: {app: hapax}
 spec:
-  selector: {app: hapax}
+  selector:
+    app: hapax
+    statefulset.kubernetes.io/pod-name: hapax-0 # after kubectl scale, a second pod would have no records
   ports:
     - {name: redis, port: 6379}
     - {name: metrics, port: 9121}
@@ -24,7 +26,8 @@ spec:
     matchLabels: {app: hapax}
   template:
     metadata:
-      labels: {app: hapax}
+      labels:
+        app: hapax
     spec:
       securityContext:
         runAsNonRoot: true
@@ -60,10 +63,14 @@ spec:
           # It is alive while it loads its data, however long that takes.
           livenessProbe:
             httpGet: {path: /healthz, port: metrics}
+            timeoutSeconds: 3
             failureThreshold: 6
+            terminationGracePeriodSeconds: 30
+          # With /readyz, a full server would count as down. It would get no clients, or no upgrade.
           readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
-            periodSeconds: 5
+            httpGet: {path: /servez, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 3
           resources:
             limits:
               memory: 2Gi

@@ -15,20 +15,35 @@
 {{- if and (ne $store "server") (gt (int .Values.server.nodes) 1) }}
   {{- fail (printf "server.nodes has no effect with store: %s. Set store: server" $store) }}
 {{- end }}
-{{- range $kind, $suffix := dict "server" "" "own" "-gateway" }}
-  {{- $name := print (include "hapax.name" $) $suffix }}
-  {{- if and $.Release.IsUpgrade (ne $store $kind) (lookup "apps/v1" "StatefulSet" $.Release.Namespace $name) }}
-    {{- fail (printf "This release has its records in store: %s. Another store lacks them, so retries would run again. If you accept that, delete the StatefulSet %s first" $kind $name) }}
+{{- $backup := .Values.backup | default dict }}
+{{- range list .Values.server $gateway $backup }}
+  {{- if hasKey (.podLabels | default dict) "app" }}
+    {{- fail "The chart sets the label app, by which its Services find the pods. Remove it from podLabels" }}
   {{- end }}
+{{- end }}
+{{- if and (.Values.serviceAccount).annotations (not .Values.serviceAccount.create) }}
+  {{- fail "serviceAccount.annotations needs serviceAccount.create: true" }}
+{{- end }}
+
+{{- if $backup.enabled }}
+  {{- if eq $store "external" }}
+    {{- fail "The chart cannot back up an external store. Set backup.enabled: false" }}
+  {{- end }}
+  {{- if and (or ($backup.mirror).secret (eq ($backup.restore | default "") "mirror")) (not ($backup.mirror).remote) }}
+    {{- fail "These values need backup.mirror.remote, such as offsite:hapax-backups" }}
+  {{- end }}
+{{- else if or $backup.restore ($backup.mirror).remote }}
+  {{- fail "These values are for backups. Set backup.enabled: true" }}
 {{- end }}
 
 {{- if $gateway.enabled }}
   {{- if not $gateway.config.routes }}
     {{- fail "gateway.config.routes is empty. The gateway needs at least one route" }}
   {{- end }}
-  {{- if and (eq $store "own") (gt (include "hapax.gatewayReplicas" . | int) 1) }}
+  {{- if and (eq $store "own") (or $gateway.autoscaled (gt (include "hapax.gatewayReplicas" . | int) 1)) }}
     {{- fail "store: own allows only one gateway. With gateway.replicas above 1, each would have its own records, and a retry could run again. Use store: server or store: external" }}
   {{- end }}
+  {{- $_ := include "hapax.misreadSettings" . }}
   {{- range list "listen" "admin" }}
     {{- if hasKey $gateway.config . }}
       {{- fail (printf "The chart sets gateway.config.%s. To change the port for clients, set gateway.service.port" .) }}

@@ -9,5 +9,5 @@ data:
   gateway.yaml: |
     listen: ":8080"
     admin: ":9090"
-    {{- toYaml .Values.gateway.config | nindent 4 }}
+    {{- include "hapax.gatewayConfig" . | nindent 4 }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if and .Values.gateway.enabled (gt (include "hapax.gatewayReplicas" . | int) 1) }}
+{{- if and .Values.gateway.enabled (or .Values.gateway.autoscaled (gt (include "hapax.gatewayReplicas" . | int) 1)) }}
 {{- $name := print (include "hapax.name" .) "-gateway" -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -6,7 +6,7 @@ metadata:
   name: {{ $name }}
 spec:
   maxUnavailable: 1
-  # While the store is down no gateway is ready, and that must not block a drain.
+  # Gateways that have started while the store is down are not ready, and must not block a drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {app: {{ $name }}}

@@ -2,13 +2,16 @@
 {{- $name := print (include "hapax.name" .) "-gateway" }}
 {{- $gateway := .Values.gateway }}
 {{- $own := eq .Values.store "own" }}
+{{- $restores := and $own (.Values.backup).restore }}
 {{- $memory := $own | ternary "3Gi" "768Mi" -}}
 apiVersion: apps/v1
 kind: {{ $own | ternary "StatefulSet" "Deployment" }}
 metadata:
   name: {{ $name }}
 spec:
+  {{- if not $gateway.autoscaled }}
   replicas: {{ include "hapax.gatewayReplicas" . }}
+  {{- end }}
   {{- if $own }}
   serviceName: {{ $name }}-admin
   podManagementPolicy: Parallel # otherwise a pod that is not ready could not be replaced by a corrected one
@@ -20,28 +23,28 @@ spec:
   selector:
     matchLabels: {app: {{ $name }}}
   template:
-    metadata:
-      labels: {app: {{ $name }}}
-      annotations:
-        checksum/config: {{ toYaml $gateway.config | sha256sum | quote }}
-        {{- with $gateway.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+    metadata: {{- include "hapax.podMetadata" (list $name $gateway (include "hapax.gatewayConfig" . | sha256sum | dict "checksum/config")) | nindent 6 }}
     spec:
       {{- include "hapax.pod" (list . $gateway) | nindent 6 }}
-      terminationGracePeriodSeconds: {{ $gateway.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ include "hapax.gatewayGraceSeconds" . }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: {{ $name }}}
+      {{- with include "hapax.initContainers" (list . $gateway $restores) | trim }}
+      initContainers: {{- . | nindent 8 }}
+      {{- end }}
       containers:
         - name: gateway
           {{- include "hapax.container" . | nindent 10 }}
           command: [/usr/local/bin/hapax, gateway]
           args: [--config, /etc/hapax/gateway.yaml{{ if $own }}, --dir, /data{{ end }}]
           env:
+            - name: CHART_STORE # without this key the pod cannot start, because the records are in another store
+              valueFrom:
+                configMapKeyRef: {name: {{ include "hapax.name" . }}-store, key: {{ include "hapax.storeKey" . | quote }}}
             {{- if eq .Values.store "server" }}
             - name: HAPAX_STORE
               value: redis://{{ include "hapax.serverAddress" . }}
@@ -69,8 +72,8 @@ spec:
             httpGet: {path: /healthz, port: admin}
             timeoutSeconds: 3
             failureThreshold: 6
-          readinessProbe: # it outlasts the election of a new leader
-            httpGet: {path: /readyz, port: admin}
+          readinessProbe: # while the store is full or down, a gateway still serves what it can, and its 503 says why
+            httpGet: {path: "/readyz?exclude=store", port: admin}
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 5
@@ -87,6 +90,9 @@ spec:
             {{- range $i, $secret := $gateway.secrets }}
             - {name: secret-{{ $i }}, mountPath: /secrets/{{ $secret }}, readOnly: true}
             {{- end }}
+            {{- with $gateway.volumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
@@ -97,5 +103,8 @@ spec:
         {{- range $i, $secret := $gateway.secrets }}
         - name: secret-{{ $i }}
           secret: {secretName: {{ quote $secret }}, defaultMode: 288} # 0440
+        {{- end }}
+        {{- with include "hapax.volumes" (list . $gateway $restores) | trim }}
+        {{- . | nindent 8 }}
         {{- end }}
 {{- end }}

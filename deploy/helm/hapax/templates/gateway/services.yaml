@@ -11,7 +11,11 @@ metadata:
   {{- end }}
 spec:
   type: {{ $service.type }}
-  selector: {app: {{ $name }}}
+  selector:
+    app: {{ $name }}
+    {{- if eq .Values.store "own" }}
+    statefulset.kubernetes.io/pod-name: {{ $name }}-0 # after kubectl scale, a second pod would have no records
+    {{- end }}
   ports:
     - {name: {{ hasKey .Values.gateway.config "tls-cert" | ternary "https" "http" }}, port: {{ $service.port }}, targetPort: gateway}
   {{- if eq .Values.store "own" }}
