@@ -134,7 +134,7 @@ test-js: ## the tests of clients/js, and of all languages on one store; it insta
 	$(IN_MEMORY) $(WITH_PYTHON) clients/js/check.sh test
 
 test-kubernetes: ## the Helm chart in a real API server, which `make test-deps` installs
-	cd e2e && PATH='$(CACHE)/kubernetes/bin':"$$PATH" HAPAX_REQUIRE_KUBERNETES=1 $(GO) test $(PATIENT) -count=1 -run '^TestKubernetes' .
+	cd e2e && PATH='$(CACHE)/kubernetes/bin':"$$PATH" HAPAX_REQUIRE_KUBERNETES=1 $(GO) test $(PATIENT) -count=1 -parallel 6 -run '^TestKubernetes' .
 
 # The packages whose tests ask for their size.
 SHORTENED = $(shell $(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' ./... | awk '/ .*testsize/ { print $$1 }')
