@@ -156,7 +156,7 @@ func TestBackupRecipe(t *testing.T) {
 	back.want("+OK", "SET last on-the-new-machine")
 
 	files, _ := filepath.Glob(filepath.Join(mirror, "files", "*"))
-	leftover, foreign := files[0]+".1a2b3c4d.partial", filepath.Join(mirror, "files", "README")
+	leftover, foreign := files[0]+".1a2b3c4d.partial", filepath.Join(mirror, "files", "readme") // it sorts after every hash
 	for _, name := range []string{files[0], leftover, foreign} {
 		if err := os.WriteFile(name, make([]byte, len(read(t, files[0]))), 0o600); err != nil {
 			t.Fatal(err)
