@@ -21,6 +21,7 @@ type health struct {
 	successes int
 	ticks     int
 	crowded   time.Time // until then, the queues that succeed need the places
+	lastHang  time.Time // when a turn last found a delivery that hangs
 
 	lastDown  time.Time
 	tolerated int // a queue with more crashes than this waits while others have work, until the service has been up for a while
@@ -154,7 +155,8 @@ func (h *health) hungLanes() (lanes int) {
 }
 
 func (h *health) ruleFor(now time.Time, name Queue, q *queueHealth, l Limits) QueueRule {
-	if q.credit > 0 && !q.hung && now.After(q.creditUntil) { // a hung queue may wait long for a place
+	// While deliveries hang, any queue may wait long for a place, and so keeps its credit.
+	if !q.hung && now.After(q.creditUntil) && now.Sub(h.lastHang) > h.creditTime() {
 		q.credit = 0
 	}
 	rule := QueueRule{Queue: name, Most: l.Share, Hung: q.hung}
@@ -190,6 +192,9 @@ func (h *health) see(now time.Time, w Work) {
 			if seen.since, q.hung = (time.Time{}), true; !seen.own {
 				h.queue(now, run.Queue.afterHang()).hung = true
 			}
+		}
+		if seen.since.IsZero() {
+			h.lastHang = now
 		}
 		if runs[run] = seen; h.trusts(now, q) {
 			trusted++
@@ -228,8 +233,11 @@ func (h *health) probe(now time.Time) {
 }
 
 func (h *health) grant(now time.Time, q *queueHealth, credit int) {
-	q.credit, q.creditUntil = max(q.credit, credit), now.Add(max(h.probePause(), trustTime))
+	q.credit, q.creditUntil = max(q.credit, credit), now.Add(h.creditTime())
 }
+
+// creditTime is how long unused credit lasts.
+func (h *health) creditTime() time.Duration { return max(h.probePause(), 2*hangTime) }
 
 // revive gives a queue early retries after an outage. If that is in vain, it does so ever more seldom: its events may have caused the outage.
 func (h *health) revive(now time.Time, q *queueHealth, credit int) {

@@ -381,6 +381,9 @@ func TestAHangingLaneDoesNotProlongAnOutage(t *testing.T) {
 	}
 }
 
+// With this seed, a lane's early retry expired while hanging retries had the places, and its event waited for two minutes.
+func TestAnEarlyRetryWaitsForAPlace(t *testing.T) { holds(t, 1018093) }
+
 func holds(t *testing.T, seed uint64) bool {
 	s := newSimulation(seed)
 	s.run()
