@@ -209,6 +209,9 @@ func describeStray(fsys vfs.FS, dir, name string) (what, do string) {
 	return "", ""
 }
 
+// WasBackedUp tells whether dir has the notes of a backup. In a directory without a store, they show that it has had one.
+func WasBackedUp(fsys vfs.FS, dir string) bool { return head(fsys, path.Join(dir, BackupName)) != "" }
+
 // Overlooked is for a start that has found no keys in dir. It describes data of Hapax that the user may have meant, or
 // returns "". That is no reason to refuse: a store may be empty beside its backups, and a working directory may hold the
 // stores of other servers.

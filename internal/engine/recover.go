@@ -155,6 +155,10 @@ func (r *recovery) findManifest() (err error) {
 		e.opts.Logf("No data of Hapax in %s yet: this node fetches the data if other nodes have any", e.opts.Dir)
 	default:
 		e.opts.Logf("No data of Hapax in %s yet: starting empty", e.opts.Dir)
+		if datadir.WasBackedUp(e.opts.FS, e.opts.Dir) {
+			e.opts.Warnf("Warning: the store in %s is new, but the file %s shows that there was one before. Its operations would run again. "+
+				"If that is a mistake, stop the server and restore a backup", e.opts.Dir, datadir.BackupName)
+		}
 	}
 	return nil
 }
