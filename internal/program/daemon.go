@@ -242,6 +242,9 @@ func (p *process) serve(srv *server.Server, eng *engine.Engine, settings *config
 			}
 		case <-refused:
 			refused = nil
+		case <-p.stop:
+			log.notice("Stopping")
+			p.stop, refused = nil, srv.Stop(shutdownMode(settings.config(), syscall.SIGTERM))
 		case sig := <-p.signals:
 			switch {
 			case sig == syscall.SIGHUP && audit != nil:

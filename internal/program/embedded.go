@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path"
-	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -14,9 +13,9 @@ import (
 
 // Embedded is a server that runs inside another program.
 type Embedded struct {
-	signals chan os.Signal
-	done    chan struct{}
-	code    int
+	stop chan struct{}
+	done chan struct{}
+	code int
 }
 
 var errEnded = errors.New("the store has ended with an error, which is in the log")
@@ -33,10 +32,10 @@ func InUse(dir string) bool {
 // Embed starts the daemon with these arguments, and returns when it accepts connections. It reads no
 // environment variable and no signal. If a sync hangs, it ends the whole process, as it ends hapax-server.
 func Embed(ctx context.Context, args []string, log io.Writer) (*Embedded, error) {
-	e := &Embedded{signals: make(chan os.Signal, 1), done: make(chan struct{})}
+	e := &Embedded{stop: make(chan struct{}), done: make(chan struct{})}
 	ready := make(chan struct{})
 	p := process{
-		args: args, inHapax: true, stdout: log, stderr: log, signals: e.signals, exit: os.Exit, ready: func() { close(ready) },
+		args: args, inHapax: true, stdout: log, stderr: log, stop: e.stop, exit: os.Exit, ready: func() { close(ready) },
 		dir: ".", // paths stay relative, because the path of a socket must be short
 	}
 	go func() {
@@ -58,7 +57,7 @@ func (e *Embedded) Done() <-chan struct{} { return e.done }
 
 // Stop ends the server in order. Call it once.
 func (e *Embedded) Stop() error {
-	e.signals <- syscall.SIGTERM
+	close(e.stop)
 	<-e.done
 	if e.code != exitOK {
 		return errEnded

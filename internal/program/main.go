@@ -62,9 +62,10 @@ type process struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	signals        <-chan os.Signal
-	exit           func(code int) // ends the process at once, if an orderly stop is impossible
-	clocks         clock.Source   // nil for those of the machine
-	ready          func()         // if not nil, it is called when the server accepts connections
+	stop           <-chan struct{} // the program that embeds the server closes it
+	exit           func(code int)  // ends the process at once, if an orderly stop is impossible
+	clocks         clock.Source    // nil for those of the machine
+	ready          func()          // if not nil, it is called when the server accepts connections
 }
 
 // programNames may stand before the arguments, as in the commands of some containers.
