@@ -47,7 +47,7 @@ groups:
         expr: min_over_time(hapax_gateway_store_memory_used_bytes[15m]) / (hapax_gateway_store_memory_max_bytes > 0) > 0.75
         annotations:
           summary: "The store uses {{ $value | humanizePercentage }} of its memory. From 87.5% on, new events can get 503. Raise the limit."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/inbox.md#the-store
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/results.md#how-much-you-need
       - alert: HapaxGatewayStoreDiskLow
         expr: hapax_gateway_store_disk_free_bytes < 2^30 or predict_linear(hapax_gateway_store_disk_free_bytes[6h], 3 * 24 * 3600) < 0
         for: 30m
@@ -83,7 +83,7 @@ groups:
         for: 1m
         annotations:
           summary: "The store of {{ $labels.instance }} is full, or refuses writes. New operations and events get 503. /readyz says why."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/gateway.md
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/results.md#how-much-you-need
       - alert: HapaxGatewayDown
         # A target counts as a gateway if it has had this metric, whatever its job is called.
         expr: up == 0 and on (job, instance) last_over_time(hapax_gateway_store_up[1d])
