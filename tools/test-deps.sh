@@ -35,12 +35,10 @@ if ! has initdb && ! ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1; then
 fi
 # Disks that fail and power that is cut: strace makes system calls of the real process fail, and
 # only root can mount ext4 and xfs that are made in files.
-if [ "$(id -u)" -eq 0 ]; then
-	has strace || missing+=(strace)
-	has ip || missing+=(iproute2) # nodes that are cut off
-	has mkfs.ext4 || missing+=(e2fsprogs)
-	has mkfs.xfs || missing+=(xfsprogs)
-fi
+has strace || missing+=(strace)
+has ip || missing+=(iproute2) # nodes that are cut off
+has mkfs.ext4 || missing+=(e2fsprogs)
+has mkfs.xfs || missing+=(xfsprogs)
 if [ "${#missing[@]}" -gt 0 ]; then
 	if ! has apt-get; then
 		echo "apt-get is not installed. Install the equivalents of these Debian packages: ${missing[*]}" >&2

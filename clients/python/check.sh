@@ -65,7 +65,7 @@ find_python() {
 tests() {
 	cd "$here"
 	if [ -z "${TEST_PROGRAMS:-}" ]; then # built here, because the workers share them
-		export TEST_PROGRAMS=$here/../../bin/python
+		export TEST_PROGRAMS=$here/../../bin/python-$action # two actions may run at once
 		mkdir -p "$TEST_PROGRAMS"
 		for program in server hapax; do # unlike go build, go run keeps the linked program in Go's cache
 			go -C ../.. run -exec 'cp -f' ./cmd/$program "$TEST_PROGRAMS/$program"
@@ -77,7 +77,8 @@ tests() {
 	"$python" -m pytest -q -rfEs $workers ${TEST_REPORT:+--junitxml="$TEST_REPORT"} "$@"
 }
 
-case ${1:-} in
+action=${1:-}
+case $action in
 prepare)
 	prepare
 	;;

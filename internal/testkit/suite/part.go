@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // part is one target of make, with the results of its tests.
@@ -143,7 +144,12 @@ func (p *part) readJUnit(file string) error {
 		return err
 	}
 	// Node copies control characters from names and messages, although XML forbids them.
-	printable := strings.Map(func(c rune) rune { return max(c, ' ') }, string(text))
+	printable := strings.Map(func(c rune) rune {
+		if !unicode.IsPrint(c) {
+			return ' '
+		}
+		return c
+	}, string(text))
 	var root junitSuite
 	if err := xml.Unmarshal([]byte(printable), &root); err != nil {
 		return fmt.Errorf("its report: %w", err)

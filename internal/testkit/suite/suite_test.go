@@ -29,7 +29,7 @@ func TestSkipsAreExplainedAndFailNothing(t *testing.T) {
 good ok 2 0 4
 no-node skipped 0 0 1
 
-Skipped, because the test does not apply here:
+Skipped for other reasons:
  2 only on Linux
 
 Skipped, because this is not installed:

@@ -40,7 +40,7 @@ func summarize(out io.Writer, parts []*part) bool {
 	}
 	_ = table.Flush() // the exit status still tells the result
 
-	listCounts(out, "Skipped, because the test does not apply here:", others)
+	listCounts(out, "Skipped for other reasons:", others)
 	if listCounts(out, "Skipped, because this is not installed:", missing) {
 		fmt.Fprintln(out, "To install it all: make test-deps")
 	}
