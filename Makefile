@@ -12,10 +12,11 @@ MODULES  = . e2e bench conformance httpidem/frameworks
 SYSTEMS  = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
 # Everything is compiled with the same flags, so that tests, linters and builds share what is
-# in the compiler's cache. Only the race detector needs C.
+# in the compiler's cache. Only the race detector needs C. No program keeps its debug information, so the compiler
+# need not make it. The tag leaves out Gin's MessagePack, which is half of Gin's code.
 export CGO_ENABLED = 0
 USER_FLAGS := $(shell $(GO) env GOFLAGS)
-OWN_FLAGS   = -trimpath
+OWN_FLAGS   = -trimpath -gcflags=all=-dwarf=false -tags=nomsgpack
 export GOFLAGS := $(OWN_FLAGS) $(filter-out $(OWN_FLAGS) -pgo=%,$(USER_FLAGS)) -pgo=off
 race e2e-race: export CGO_ENABLED = 1
 
