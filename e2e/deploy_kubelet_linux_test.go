@@ -28,6 +28,7 @@ type kubelet struct {
 	hosts   []string          // the index gives the address
 	pods    map[string]*pod   // by name
 	broken  map[string]bool   // the machines of these pods are down
+	patient bool              // a pod stays ready while it runs, as failureThreshold lets it during an election
 	stopped func(*pod)        // is called before SIGTERM
 }
 
@@ -261,7 +262,8 @@ func (k *kubelet) report(p *pod) {
 		phase = map[bool]string{true: "Succeeded", false: "Failed"}[p.process.exitCode() == 0]
 	}
 	probe := k.urlOf(p, p.Spec.Containers[0].ReadinessProbe)
-	p.ready = p.runs() && probe != "" && exchange(http.MethodGet, probe, "", http.Header{"Connection": {"close"}}).status == http.StatusOK
+	p.ready = p.runs() && probe != "" &&
+		(k.patient && p.ready || exchange(http.MethodGet, probe, "", http.Header{"Connection": {"close"}}).status == http.StatusOK)
 	// Kubernetes refuses a loopback address in a Service. Nothing connects to this one, which is reserved for documents.
 	status := fmt.Sprintf(`{"status": {"phase": %q, "podIP": %q, "conditions": [{"type": "Ready", "status": %q}]}}`,
 		phase, strings.Replace(k.host(p.Metadata.Name), "127.0.1.", "192.0.2.", 1), map[bool]string{true: "True", false: "False"}[p.ready])

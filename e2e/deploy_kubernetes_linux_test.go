@@ -95,13 +95,12 @@ func (k *kubernetes) call(t *testing.T, method, path, body string, reply any) bo
 	}
 	defer res.Body.Close()
 	text, _ := io.ReadAll(res.Body)
-	accepted := res.StatusCode/100 == 2
-	if accepted && reply != nil {
+	if reply != nil {
 		if err := json.Unmarshal(text, reply); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return accepted
+	return res.StatusCode/100 == 2
 }
 
 func (k *kubernetes) must(t *testing.T, method, path, body string) {

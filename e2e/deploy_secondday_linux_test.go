@@ -183,6 +183,7 @@ func upgradeFromTheRelease(k *kubelet) {
 	// A server that v0.4 has installed is not replaced while it is unready.
 	k.do("helm $n install hapax " + releasedChart + ` --set-string server.maxmemory=1`)
 	k.awaitReply("hapax-0", "6379", "OOM", "SET", "a", "1")
+	k.until("the full server is ready", func() bool { return !k.pods["hapax-0"].ready })
 	k.obey(k.do(helmUpgrade + " --set server.maxmemory=1gb"))
 	k.awaitReady(serverPods, 1)
 }
@@ -230,10 +231,15 @@ func upgradeWithANodeDown(k *kubelet) {
 			}
 		}
 	}
-	k.broken["hapax-0"] = true
+	k.broken["hapax-0"], k.patient = true, true
 	k.awaitEndpoints("hapax-leader", nodes[1:]...)
 	advice := k.refused(helmUpgrade+" --set server.maxmemory=1500mb", "would cost the majority")
-	k.refused(`echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "hapax-1"}}' | kubectl create -f - --raw `+k.path("pods/hapax-1/eviction?dryRun=All"), "disruption budget")
+	k.until("a drain may evict node 1", func() bool {
+		eviction := `{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "hapax-1"}}`
+		var refusal struct{ Message string }
+		k.call(k.t, http.MethodPost, k.path("pods/hapax-1/eviction?dryRun=All"), eviction, &refusal)
+		return strings.Contains(refusal.Message, "disruption budget")
+	})
 	k.do(helmUpgrade + " --set serviceAccount.create=false") // no pod changes
 
 	// The node needs the upgrade, and gets it alone.
