@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -82,9 +81,10 @@ func (v *Version) refuseCopiedSnapshot() error {
 	return nil
 }
 
-// Foreign returns the snapshots that somebody has copied into the store, and what to do. They are of another log than
-// the store and its loaded snapshot, or end after lastLSN, the last record that a start has loaded.
-func (v *Version) Foreign(loaded snapshot.Info, lastLSN journal.LSN) (names []string, advice string) {
+// Foreign returns the snapshots that somebody has copied into the store, and what to do. They end after lastLSN, the last
+// record that a start has loaded, or are of another log and have a later number than the manifest knows. One with an earlier
+// number may be that from which the store was restored.
+func (v *Version) Foreign(lastLSN journal.LSN) (names []string, advice string) {
 	m := v.Assumed()
 	all, _ := ListSnapshots(v.FS, v.Dir) // whoever needs one gets this error
 	for _, ref := range slices.Backward(all) {
@@ -92,7 +92,8 @@ func (v *Version) Foreign(loaded snapshot.Info, lastLSN journal.LSN) (names []st
 			continue
 		}
 		info, _, err := readEnds(v.FS, v.Dir, ref)
-		if err == nil && (info.LastLSN > lastLSN || !slices.Contains([]uint64{0, m.LogID, loaded.LogID}, info.LogID)) {
+		later := len(m.Snapshots) == 0 || ref.ID > m.Snapshots[0].ID
+		if err == nil && (info.LastLSN > lastLSN || later && info.LogID != m.LogID && info.LogID != 0) {
 			names, advice = append(names, ref.Name()), restoreAdvice(path.Join(v.Dir, ref.File()))
 		}
 	}

@@ -125,7 +125,7 @@ func (r *recovery) fromDisk() error {
 
 // keepForeign is for a user who restores as with Redis, by a copy into a store that has data of its own.
 func (r *recovery) keepForeign() {
-	names, advice := r.version().Foreign(r.info, r.report.LastLSN)
+	names, advice := r.version().Foreign(r.report.LastLSN)
 	if len(names) == 0 {
 		return
 	}

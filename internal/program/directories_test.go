@@ -67,6 +67,19 @@ var directories = []struct {
 		written("MANIFEST", manifest)(d)
 	}},
 
+	{name: "restored, and two checkpoints later", from: "restored from a log", loads: "4", change: func(d dataDir) {
+		r := d.start("results")
+		require.Equal(d.t, "acquired", r.dial().do("IDEM", "order:c", "BEGIN", "digest", "token", "86400000"))
+		require.Equal(d.t, ":1", r.dial().do("IDEM", "order:c", "COMPLETE", "digest", "token", strings.Repeat("paid", 100)))
+		require.Equal(d.t, "+OK", r.dial().do("SET", "c", "value"))
+		for _, id := range []string{"3", "4"} {
+			require.Contains(d.t, r.dial().do("BGREWRITEAOF"), "+")
+			r.await("Checkpoint " + id + " finished")
+		}
+		r.stop()
+		require.FileExists(d.t, d.path(snapshot2))
+	}},
+
 	{name: "checkpoints", from: "results", loads: "2"},
 	{name: "newer checkpoint has a wrong byte", from: "results", change: flipped("snapshot/snap-0000000000000002.hcheck"), loads: "1"},
 	{name: "newer result file is missing", from: "results", change: func(d dataDir) { without(d.pick("results", -1))(d) }, loads: "1"},
@@ -344,12 +357,13 @@ type dataDir struct {
 const exampleKeys = 6
 
 func writeExamples(t *testing.T) map[string]string {
-	all := map[string]string{"backup": t.TempDir(), "restored": t.TempDir()}
+	all := map[string]string{"backup": t.TempDir(), "restored": t.TempDir(), "restored from a log": t.TempDir()}
 	for _, kind := range []string{"log", "young", "no log", "results", "node"} {
 		all[kind] = t.TempDir()
 		dataDir{t: t, dir: all[kind]}.fill(kind)
 	}
 	succeeds(t, "restore", filepath.Join(all["no log"], snapshot2), "--dir", all["restored"])
+	succeeds(t, "restore", filepath.Join(all["log"], snapshot2), "--dir", all["restored from a log"])
 	succeeds(t, "backup", all["young"], all["backup"])
 	require.NoError(t, os.Remove(filepath.Join(all["young"], datadir.BackupName))) // each copy is backed up elsewhere
 	return all
