@@ -78,7 +78,7 @@ func TestInstallFromGit(t *testing.T) {
 		if !testsize.Long() { // the compiler and its types take 40 s of a processor. The package's own tests build and load an archive
 			before, load = before+`npm() { [ "$1" = ci ] || command npm "$@" --ignore-scripts; }`, ""
 		}
-		out := follow(t, before, "clients/js/README.md", "npm install", load+`node -p "require('@hapaxkv/client/package.json').version"`)
+		out := follow(t, before, "clients/js/README.md", "npm install", load+`node -p "require('./node_modules/@hapaxkv/client/package.json').version"`)
 		endsWith(t, out, release.Version)
 	})
 	t.Run("Helm", func(t *testing.T) {
