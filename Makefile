@@ -42,14 +42,12 @@ IN_MEMORY = TMPDIR='$(shell tools/memory-dir.sh)'
 # go test would also run a part of vet, which is in `make lint`.
 PATIENT = -timeout 25m -vet=off $(TEST_JSON)
 
-# The lines of the file as one pattern for -run and -skip, and the packages below . that have such a test.
-SLOW_LINES    = grep '^Test' $(CURDIR)/tools/slow-tests.txt
-SLOW          = $(shell $(SLOW_LINES) | sed 's,/,$$/^,g; s,.*,^&$$,' | paste -s -d '|' -)
-SLOW_PACKAGES = $$(names=$$($(SLOW_LINES) | cut -d / -f 1 | paste -s -d '|' -); \
+# The lines of a file as one pattern for -run and -skip, and the packages that have a slow test.
+PATTERN       = $(shell grep '^Test' tools/$(1) | sed 's,/,$$/^,g; s,.*,^&$$,' | paste -s -d '|' -)
+SLOW          = $(call PATTERN,slow-tests.txt)
+QUICK_E2E     = $(call PATTERN,quick-e2e.txt)
+SLOW_PACKAGES = $$(names=$$(grep '^Test' tools/slow-tests.txt | cut -d / -f 1 | paste -s -d '|' -); \
 	grep -lsE "^func ($$names)\(" $$($(GO) list -find -f '{{.Dir}}/*_test.go' ./...) | sed 's,/[^/]*$$,,' | uniq)
-
-# Each part has the tests that are not slow, or with ONLY_SLOW=1 the others.
-SELECTED = $(if $(ONLY_SLOW),-run '$(SLOW)' $(SLOW_PACKAGES),-skip '$(SLOW)|^TestKubernetes' ./...)
 
 # The beginning of a PATH. Redis is first, because Valkey installs a redis-server too.
 SERVERS = $(if $(REDIS),$(abspath $(REDIS)):)$(if $(VALKEY),$(abspath $(VALKEY)):)
@@ -81,14 +79,15 @@ pictures: ## every page of the console in bin/pictures, and the picture of the R
 	cp bin/pictures/overview-wide-light.png docs/img/console.png
 
 # The parts start in this order, three at once. Conformance and the frameworks are far apart, because both compile Gin.
+# A part that is in both suites runs its quick tests, or with ONLY_SLOW=1 the others.
 # What fails to prepare fails again in its part, and is then in the summary.
 SUITE = $(GO) run ./internal/testkit/suite $(MAKE)
 
-test: ## the tests of every module, but for those of test-slow; it ends with a summary
+test: ## the tests of the main module and of the packages, and some end-to-end tests; it ends with a summary
 	-@$(MAKE) -s -k -j4 prepare-go prepare-modules prepare-python prepare-js
-	@$(SUITE) test-e2e test-units test-conformance test-python test-js test-httpidem/frameworks test-bench
+	@$(SUITE) test-units test-js test-e2e test-python
 
-test-slow: ## the tests in tools/slow-tests.txt, Python's slow ones, and the Python package with the oldest redis-py
+test-slow: ## all other tests, and the Python package with the oldest redis-py
 	-@$(MAKE) -s prepare-python
 	@ONLY_SLOW=1 $(SUITE) test-e2e test-units test-conformance test-bench test-python test-python-oldest test-httpidem/frameworks
 
@@ -106,24 +105,24 @@ prepare-go:
 
 # Listing the packages downloads the modules that they are in, while prepare-go compiles.
 prepare-modules:
-	for m in $(MODULES); do $(GO) -C $$m list -deps -test ./... >/dev/null || exit 1; done
+	for m in . e2e; do $(GO) -C $$m list -deps -test ./... >/dev/null || exit 1; done
 
 prepare-python prepare-js:
 	clients/$(@:prepare-%=%)/check.sh prepare
 
 # The guides run make themselves, which must not inherit its flags.
 test-units: ## the tests of the main module
-	MAKEFLAGS= $(UNIT_TEST) $(PATIENT) -p 3 -parallel 4 $(SELECTED)
+	MAKEFLAGS= $(UNIT_TEST) $(PATIENT) -p 3 -parallel 4 $(if $(ONLY_SLOW),-run '$(SLOW)' $(SLOW_PACKAGES),-skip '$(SLOW)' ./...)
 
 # The other modules build the server themselves, which go test's cache can't see.
 test-e2e: ## the end-to-end tests
-	cd e2e && $(WITH_PYTHON) $(GO) test $(PATIENT) -count=1 -parallel $(if $(ONLY_SLOW),6,8) $(SELECTED)
+	cd e2e && $(WITH_PYTHON) $(GO) test $(PATIENT) -count=1 -parallel 6 $(if $(ONLY_SLOW),-skip '$(QUICK_E2E)|^TestKubernetes',-run '$(QUICK_E2E)') .
 
 test-conformance test-httpidem/frameworks:
-	cd $(@:test-%=%) && $(IN_MEMORY) $(UNIT_TEST) $(PATIENT) -count=1 $(SELECTED)
+	cd $(@:test-%=%) && $(IN_MEMORY) $(UNIT_TEST) $(PATIENT) -count=1 ./...
 
 test-bench:
-	cd bench && $(GO) test $(PATIENT) -count=1 $(SELECTED)
+	cd bench && $(GO) test $(PATIENT) -count=1 ./...
 
 test-python: ## the tests of clients/python; it installs their packages
 	$(IN_MEMORY) clients/python/check.sh test -m '$(if $(ONLY_SLOW),,not )slow'
