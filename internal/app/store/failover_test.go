@@ -166,6 +166,12 @@ func (s *scene) nothingCounts(p *postgres, name string) {
 	})
 	waits("a probe", func(ctx context.Context) error { return p.Probe(ctx, "shop:") })
 
+	grouped := s.attempts(p, "grouped "+name)
+	waits("a claim in a group", func(context.Context) error { return s.inGroup(p, grouped[0].claim)[0]() })
+	q = grouped[0].q
+	grouped[0].got = seen()
+	waits("a result in a group", func(context.Context) error { return s.inGroup(p, grouped[0].complete)[0]() })
+
 	if name == "simple protocol" {
 		return
 	}

@@ -25,19 +25,23 @@ import (
 // postgres keeps requests in the table of httpidem, and has tables of its own for notes and inboxes.
 type postgres struct {
 	*tables
-	pool  *pool
-	inbox *pgstore.Store
+	pool    *pool
+	grouped sqlstore.Grouped
+	inbox   *pgstore.Store
 }
+
+// groupLimit is a small part of the time that a request has for the store, by default.
+const groupLimit = operation.DefaultTimeout / 5
 
 func (d *database) open() *postgres {
 	pool := newPool(d)
 	t, _ := newTables(pool.db, d.table)     // takeOptions has checked the name
 	t.requests.ReportsCancelledWaits = true // see replies
-	return &postgres{t, pool, pgstore.In(pool.db, t.inboxTables)}
+	return &postgres{t, pool, t.requests.Grouped(groupLimit), pgstore.In(pool.db, t.inboxTables)}
 }
 
 func (p *postgres) Records(compat.HTTP, operation.Mode) operation.Store {
-	return records{p.requests, p.tables}
+	return records{p.grouped, p.tables}
 }
 
 // records creates the tables before its first call, and notes what reconcilers say.

@@ -31,6 +31,8 @@ type Table struct {
 	dialect sqltable.Dialect
 	text    statements
 	outages *operation.Outages
+
+	expectsRow bool // a claim begins with a read, because its insert has just been tried in a group
 }
 
 // New returns the table with this name in db.
@@ -75,20 +77,26 @@ func (t *Table) Claim(ctx context.Context, q *operation.Request, a operation.Att
 	if err != nil {
 		return operation.Record{}, t.explain(ctx, err)
 	}
-	if got.Token = a.ID; q.Mode == operation.Strict {
+	return answer(q, a.ID, got), nil
+}
+
+// answer completes the answer to a claim.
+func answer(q *operation.Request, token string, got operation.Record) operation.Record {
+	if got.Token = token; q.Mode == operation.Strict {
 		got.Fence = 0
 	}
-	return got, nil
+	return got
 }
 
 // claimRow claims the row with this name.
 func (t *Table) claimRow(ctx context.Context, q *operation.Request, name, token string, began time.Time) (operation.Record, error) {
 	leaseMilli, retentionMilli := times(q, q.Lease)
 	arguments := []any{name, token, leaseMilli, retentionMilli, q.Fingerprint}
-	for range claimAttempts {
-		got, err := t.grant(ctx, t.text.insert, arguments...)
-		if err != nil || got.Kind != "" {
-			return got, err
+	for try := range claimAttempts {
+		if try > 0 || !t.expectsRow {
+			if got, err := t.grant(ctx, t.text.insert, arguments...); err != nil || got.Kind != "" {
+				return got, err
+			}
 		}
 		got, leaseEnded, err := t.readBack(ctx, name, token, q.Fingerprint)
 		if err == nil && leaseEnded {

@@ -36,7 +36,7 @@ func newStatements(d sqltable.Dialect, table string) (statements, error) {
 		"{table}", quoted,
 		"{index}", index,
 		"{now}", g.NowMilli,
-		"{floor}", fmt.Sprintf("(%s - %d) * 4096", g.NowMilli, operation.FenceEpochMilli),
+		"{floor}", leastFence(g.NowMilli),
 		"{greatest}", g.Greatest,
 		"{blob}", g.Blob,
 		"{batch}", strconv.Itoa(expireBatch),
@@ -76,6 +76,11 @@ func newStatements(d sqltable.Dialect, table string) (statements, error) {
 		end:            write(endUnknown, ":key", ":token", ":lease", ":state", ":result"),
 		expire:         write(deleteExpired),
 	}, nil
+}
+
+// leastFence returns an expression for the smallest fence of a claim at this time.
+func leastFence(nowMilli string) string {
+	return fmt.Sprintf("(%s - %d) * 4096", nowMilli, operation.FenceEpochMilli)
 }
 
 // There is one row per key. Times are Unix milliseconds of the database's clock. When its

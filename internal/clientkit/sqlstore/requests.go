@@ -46,9 +46,7 @@ func (r Requests) Look(ctx context.Context, q *operation.Request, a operation.At
 // onConnection takes a connection from the pool first, and then calls do on it. If it gets no connection, nothing was
 // sent. On the pool itself, database/sql would repeat a statement, and its last error would hide that one was sent.
 func (r Requests) onConnection(ctx context.Context, do operation.Read, q *operation.Request, a operation.Attempt) (operation.Record, error) {
-	if a.ID != "" {
-		a.ID = a.Owner("") + escapeLabel(q.Label)
-	}
+	a.ID = tokenOf(q, a)
 	conn, err := r.db.Conn(ctx)
 	if err != nil {
 		r.Observe(q, time.Now(), err)
@@ -56,6 +54,14 @@ func (r Requests) onConnection(ctx context.Context, do operation.Read, q *operat
 	}
 	defer conn.Close()
 	return do(r.On(conn), ctx, q, a)
+}
+
+// tokenOf returns the token of an attempt, or "" if there is no attempt.
+func tokenOf(q *operation.Request, a operation.Attempt) string {
+	if a.ID == "" {
+		return ""
+	}
+	return a.Owner("") + escapeLabel(q.Label)
 }
 
 // Unsent marks an error that has kept a call from being sent.

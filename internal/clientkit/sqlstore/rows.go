@@ -38,7 +38,8 @@ type Row struct {
 
 // postgres fills in a statement.
 func (t *Table) postgres(text string) string {
-	return strings.NewReplacer("{table}", t.text.table, "{now}", sqltable.Grammars[sqltable.Postgres].NowMilli).Replace(text)
+	now := sqltable.Grammars[sqltable.Postgres].NowMilli
+	return strings.NewReplacer("{table}", t.text.table, "{now}", now, "{floor}", leastFence(now)).Replace(text)
 }
 
 const selectRows = `SELECT key, state, token, fingerprint, fence, lease_until_ms, expires_at_ms, {now}, result IS NOT NULL`

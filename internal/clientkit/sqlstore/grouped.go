@@ -1,0 +1,144 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/sqltable"
+)
+
+// maxGroupedResultBytes keeps the time to send and compress a long result from other callers.
+const maxGroupedResultBytes = 16 << 10
+
+// Grouped is Requests with group commit: concurrent claims share one statement, and so do concurrent results.
+// PostgreSQL needs much more CPU to plan and commit a statement than to write a row.
+//
+// A group handles only the usual case. Each call that it has not settled goes on alone, also after an error.
+// This is safe because each call of a store may be repeated.
+type Grouped struct {
+	Requests
+	claims, results *grouper
+}
+
+// Grouped needs PostgreSQL, a driver that takes slices as arrays, and ReportsCancelledWaits. The statement of a
+// group is cancelled after limit, so that a slow row or a dead connection leaves its calls time to go on alone (E6).
+func (r Requests) Grouped(limit time.Duration) Grouped {
+	newGrouper := func(text string, arguments func([]call) []any) *grouper {
+		text = r.postgres(text)
+		write := func(ctx context.Context, conn *sql.Conn, calls []call) (map[string]int64, error) {
+			return r.On(conn).writeRows(ctx, text, arguments(calls))
+		}
+		return &grouper{db: r.db, write: write, limit: limit}
+	}
+	return Grouped{r, newGrouper(insertRows, claimColumns), newGrouper(acceptRows, resultColumns)}
+}
+
+// Claim implements operation.Store.
+func (g Grouped) Claim(ctx context.Context, q *operation.Request, a operation.Attempt) (got operation.Record, err error) {
+	c := call{q: q, name: g.RowKey(q.Key), token: tokenOf(q, a)}
+	fence, err := g.share(ctx, g.claims, c, func(missed bool) (err error) {
+		alone := *g.Table
+		alone.expectsRow = missed
+		got, err = Requests{&alone}.Claim(ctx, q, a)
+		return err
+	})
+	if fence != 0 {
+		got = answer(q, c.token, operation.Record{Reply: operation.Reply{Kind: operation.Granted}, Fence: fence})
+	}
+	return got, err
+}
+
+// Complete implements operation.Store.
+func (g Grouped) Complete(ctx context.Context, q *operation.Request, own operation.Record, result []byte) error {
+	c := call{q: q, name: g.RowKey(q.Key), token: own.Token, result: result}
+	_, err := g.share(ctx, g.results, c, func(bool) error { return g.Requests.Complete(ctx, q, own, result) })
+	return err
+}
+
+// share returns a fence if a group has written the row. Otherwise it calls alone, with missed if a group has passed the row over.
+func (g Grouped) share(ctx context.Context, in *grouper, c call, alone func(missed bool) error) (fence int64, err error) {
+	if len(c.result) > maxGroupedResultBytes || len(c.name) > alwaysFitsBytes || strings.HasPrefix(c.name, digestPrefix) {
+		return 0, alone(false)
+	}
+	began, joined := time.Now(), in.join(c)
+	if joined == nil {
+		defer in.ended(1)
+		return 0, alone(false)
+	}
+	fence, sent, err := in.await(ctx, joined, c)
+	g.Observe(c.q, began, err)
+	switch {
+	case fence != 0, !sent:
+		return fence, err
+	case err == nil:
+		return 0, alone(true)
+	case ctx.Err() == nil:
+		err = alone(false)
+	}
+	if err != nil && operation.KindOf(err) != operation.Stale { // the group may have committed, even if alone has sent nothing
+		err = operation.Marked{Mark: operation.ErrNoReply, Err: err}
+	}
+	return 0, err
+}
+
+// writeRows returns no fence after an error, because the rows arrive before the commit.
+func (t *Table) writeRows(ctx context.Context, text string, arguments []any) (map[string]int64, error) {
+	rows, err := all(ctx, t, func(r *Row) []any { return []any{&r.name, &r.Fence} }, text, arguments...)
+	if err != nil {
+		return nil, err
+	}
+	fences := make(map[string]int64, len(rows))
+	for _, r := range rows {
+		fences[r.name] = r.Fence
+	}
+	return fences, nil
+}
+
+// groupSettings is evaluated once, before the first row. A claim must wait for an insert of its key that is not
+// committed yet. lock_timeout then ends the group, so that only this claim goes on waiting (E6).
+const groupSettings = `(SELECT set_config('lock_timeout', '50ms', true) <> '' AND ` + sqltable.Durable + `)`
+
+// insertRows is insertRow for a group. It passes over the rows that exist, because ON CONFLICT would wait for their writers.
+// With NOT EXISTS, the planner could choose a join that changes the order of the rows.
+const insertRows = `INSERT INTO {table} (key, state, token, fence, lease_until_ms, expires_at_ms, fingerprint)
+SELECT c.key, 'claimed', c.token, GREATEST(1, {floor}), {now} + c.lease, {now} + c.lease + c.retention, c.fingerprint
+FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[], $5::text[]) c (key, token, lease, retention, fingerprint)
+WHERE ` + groupSettings + ` AND (SELECT true FROM {table} WHERE key = c.key) IS NULL
+ON CONFLICT (key) DO NOTHING
+RETURNING key, fence`
+
+func claimColumns(calls []call) []any {
+	var names, tokens, fingerprints []string
+	var leases, retentions []int64
+	for _, c := range calls {
+		leaseMilli, retentionMilli := times(c.q, c.q.Lease)
+		names, tokens, fingerprints = append(names, c.name), append(tokens, c.token), append(fingerprints, c.q.Fingerprint)
+		leases, retentions = append(leases, leaseMilli), append(retentions, retentionMilli)
+	}
+	return []any{names, tokens, leases, retentions, fingerprints}
+}
+
+// acceptRows is acceptRow for a group. It passes over the rows that are locked.
+const acceptRows = `UPDATE {table} t SET state = 'accepted', result = c.result,
+  expires_at_ms = COALESCE({now} + c.retention, t.expires_at_ms)
+FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bytea[]) c (key, token, retention, result),
+  LATERAL (SELECT key FROM {table} WHERE key = c.key AND token = c.token AND state = 'claimed' AND expires_at_ms > {now}
+    FOR NO KEY UPDATE SKIP LOCKED) mine
+WHERE t.key = mine.key AND ` + groupSettings + `
+RETURNING t.key, t.fence`
+
+func resultColumns(calls []call) []any {
+	var names, tokens []string
+	var results [][]byte
+	retentions := make([]*int64, len(calls))
+	for i, c := range calls {
+		names, tokens, results = append(names, c.name), append(tokens, c.token), append(results, c.result)
+		if retention := retentionAtEnd(c.q); retention.Valid {
+			retentions[i] = &retention.Int64
+		}
+	}
+	return []any{names, tokens, retentions, results}
+}
