@@ -123,7 +123,7 @@ func (p *process) replay(all payments, seconds float64) (figures, error) {
 	return figures{metricRate: f[metricRate], metricCPU: f[metricCPU], metricP99: f[metricP99]}, err
 }
 
-// settle waits until no rewrite of the log runs, and returns the memory and the files of the server then.
+// settle waits until no rewrite of the log runs and no results move, and returns the memory and the files of the server then.
 func (p *process) settle(o options) (figures, error) { return p.settleFor(3, o) }
 
 // settleFor is settle, and needs that many polls in a row without a rewrite.
@@ -133,7 +133,11 @@ func (p *process) settleFor(polls int, o options) (figures, error) {
 		if err != nil {
 			return nil, err
 		}
-		if quiet++; running != 0 {
+		moving, err := p.info("persistence", "results_moving") // empty from other servers
+		if err != nil {
+			return nil, err
+		}
+		if quiet++; running != 0 || moving == "1" {
 			quiet = 0
 		}
 	}

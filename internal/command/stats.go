@@ -200,6 +200,7 @@ type ResultStats struct {
 	Reads, ReadErrors    int64
 	DamagedFiles         int64
 	CheckedFiles         int64 // by the background check
+	Moving               bool
 }
 
 // CommandStat is a line of INFO commandstats.

@@ -48,7 +48,7 @@ const (
 var (
 	OldSegments  = Garbage{kind: oldSegments}
 	OldSnapshots = Garbage{kind: oldSnapshots} // finished or not
-	// UnusedResults needs that no other goroutine writes result files under their final names.
+	// UnusedResults needs that no checkpoint is being written, and a hold on the result files that are.
 	UnusedResults = Garbage{kind: unusedResults}
 	// Unfinished is the snapshots and result files that an earlier process was writing or fetching. It is only for a start.
 	Unfinished = Garbage{kind: unfinished}

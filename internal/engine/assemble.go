@@ -2,6 +2,8 @@ package engine
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -38,17 +40,17 @@ func assemble(e *Engine, claimed bool) {
 	e.journal = storelog.New(storelog.Options{Store: e.Store, Clock: e.Clock, Audit: o.Audit, Inline: o.Inline, Warnf: o.Warnf, Fatal: o.Fatal})
 	e.dir = datadir.NewDir(datadir.DirOptions{FS: o.FS, Path: o.Dir, Log: e.journal.Log, Results: e.results, Logf: o.Logf, Warnf: o.Warnf,
 		Claimed: claimed})
-	e.dir.Hold("keys refer to it", liveResults(e.Store))
+	e.dir.Hold("keys refer to it", liveResults(e.Store, e.results))
 
 	where := space.Options{FS: o.FS, SnapshotDir: e.snapshotDir(), Store: e.Store, Journal: e.journal, Results: e.results}
 	if o.Log {
 		where.LogDir = e.walDir()
 	}
 	e.disk = space.New(where)
-	e.mover = mover.New(mover.Options{Store: e.Store, Journal: e.journal, Results: e.results, Disk: e.disk,
-		Moves: o.Results.OnDisk && o.Log, MovesShort: o.Results.AfterBytes <= 0})
+	e.Mover = mover.New(mover.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Results: e.results, Disk: e.disk,
+		Moves: o.movesResults(), AfterBytes: o.Results.AfterBytes, ComingBytes: e.comingBytes, Inline: o.Inline, Warnf: o.Warnf})
 	e.Snapshots = snapshotter.New(snapshotter.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results,
-		Disk: e.disk, Mover: e.mover, Rules: o.Rules, MoveAfterBytes: o.Results.AfterBytes, Loading: e.Loading, Inline: o.Inline,
+		Disk: e.disk, Mover: e.Mover, Rules: o.Rules, MoveAfterBytes: o.Results.AfterBytes, Loading: e.Loading, Inline: o.Inline,
 		Logf: o.Logf, Warnf: o.Warnf})
 
 	transfers := transfer.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Snapshots: e.Snapshots,
@@ -58,21 +60,30 @@ func assemble(e *Engine, claimed bool) {
 		transfers.OlderNodes, peers = c.OlderNodes, transfer.Peers{Copy: c.Copy, SoundNodes: c.SoundNodes}
 	}
 	e.Sender, e.receiver = transfer.NewSender(transfers), transfer.NewReceiver(transfers, e.disk, peers)
-	e.Repair = repair.New(repair.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Results: e.results, Disk: e.disk, Mover: e.mover,
+	e.Repair = repair.New(repair.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Results: e.results, Disk: e.disk, Mover: e.Mover,
 		Snapshots: e.Snapshots, Sender: e.Sender, Receiver: e.receiver, Warnf: o.Warnf})
 	e.Purge = purge.New(purge.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Disk: e.disk,
-		Mover: e.mover, Snapshots: e.Snapshots, Sender: e.Sender, Ended: e.notifyEnd, Logf: o.Logf, Warnf: o.Warnf})
+		Mover: e.Mover, Snapshots: e.Snapshots, Sender: e.Sender, Ended: e.notifyEnd, Logf: o.Logf, Warnf: o.Warnf})
 	e.Snapshots.Peers, e.receiver.Arriving = e.Sender, e.Purge.Invalidate
 }
 
-// liveResults returns the result files that keys refer to (I15).
-func liveResults(store *shard.Store) datadir.Held {
+// liveResults returns the result files that keys refer to, or soon will (I15).
+func liveResults(store *shard.Store, set *resultset.Set) datadir.Held {
 	return datadir.Held{Dir: datadir.ResultDir, Names: func([]string) (names []string) {
-		for id := range store.LiveBytes() {
+		ids := set.Unsealed() // first, because a file may get its keys and be sealed between the two looks
+		for _, id := range slices.AppendSeq(ids, maps.Keys(store.LiveBytes())) {
 			names = append(names, results.Name(id))
 		}
 		return names
 	}}
+}
+
+// comingBytes is mover.Options.ComingBytes.
+func (e *Engine) comingBytes() int64 {
+	if !e.Loading() {
+		return 0
+	}
+	return e.total.Load()
 }
 
 func (e *Engine) isEnding() bool { return e.stopping.Load() || e.Snapshots.Closed() }

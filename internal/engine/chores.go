@@ -20,13 +20,16 @@ func (e *Engine) do(c *chore, step func()) {
 	}
 }
 
-// Cron continues the purge, and the check and repair of result files, and starts a snapshot if one is due. The server calls it about
+// Cron continues the mover, the purge, and the check and repair of result files, and starts a snapshot if one is due. The server calls it about
 // every 100 ms.
 func (e *Engine) Cron(nowMilli int64) {
 	if e.Loading() || e.Err() != nil {
 		return
 	}
-	e.Snapshots.Saved.Yield(false)
+	e.Snapshots.Saved.Yield(e.Mover.Status().LacksSpace)
+	if e.Mover.Moves() {
+		e.do(&e.moving, func() { e.Mover.Work(e.Snapshots.Closed) })
+	}
 	e.do(&e.purging, func() { e.Purge.Step(nowMilli) })
 	if e.Store.UsesDisk() {
 		e.do(&e.checking, func() { e.results.CheckSome(nowMilli, e.Snapshots.Rules().CheckEveryMilli) })

@@ -109,7 +109,7 @@ func TestCheckpointsGoOnDuringAConversion(t *testing.T) {
 	}
 	for range 4 {
 		w.store("r", 100, 2*dayMilli)
-		w.clock.AdvanceMilli(memoryPauseMilli)
+		w.clock.AdvanceMilli(upkeepPauseMilli)
 		w.eng.Cron(w.eng.Clock.NowMilli())
 		require.Equal(t, cause.Save, w.eng.Snapshots.Status().Cause)
 		w.endRun()
@@ -187,7 +187,7 @@ func TestFailedConversionDelaysNoCheckpoint(t *testing.T) {
 	w.fs.Inject(vfstest.Fault{Op: vfstest.OpRead, Path: results.Name(1), Sticky: true, Err: syscall.ENOMEM})
 	require.True(t, w.cron(2000))
 	w.store("more", 200, dayMilli)
-	require.True(t, w.cron(memoryPauseMilli))
+	require.True(t, w.cron(upkeepPauseMilli))
 	require.EqualValues(t, 210, w.eng.ResultStatus().Records)
 	st := w.eng.Snapshots.Status()
 	require.NoError(t, st.LastErr, "a checkpoint, and no retry before its time")
@@ -246,7 +246,7 @@ func TestStartAfterSaveOnATightDisk(t *testing.T) {
 		for i := range 120 { // more than fits beside the copy
 			require.NoError(t, w.eng.Log().MayGrow(21<<10), "%s, record %d\n%s", name, i, w.log.text())
 			w.storeLarge(fmt.Sprint("new", i), 1)
-			w.cron(memoryPauseMilli)
+			w.cron(upkeepPauseMilli)
 			require.NoError(t, w.eng.Snapshots.Status().LastErr, name)
 		}
 		require.Empty(t, w.copies(), name)
@@ -299,7 +299,7 @@ func TestCopyBorrowsTheSpaceOfTheNextCheckpoint(t *testing.T) {
 	for !w.eng.Snapshots.StepConversion() {
 		require.Positive(t, w.eng.disk.Budget().Grant(budget.Backup), "writes go on")
 	}
-	require.False(t, w.cron(memoryPauseMilli))
+	require.False(t, w.cron(upkeepPauseMilli))
 	require.Len(t, w.copies(), 1)
 	w.checkpoints(1)
 	require.Empty(t, w.copies())

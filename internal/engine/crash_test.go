@@ -16,7 +16,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
-// life is a workload with three snapshots, writes between all of their steps, and a clean
+// life is a workload with three snapshots and the batches of the mover, writes between all of their steps, and a clean
 // restart. It stops at the first failure.
 func life(w *world) {
 	w.try(w.open)
@@ -27,7 +27,9 @@ func life(w *world) {
 	w.commit()
 	for range 3 {
 		w.snapshot(func() {
-			w.random()
+			if w.random(); w.onDisk && w.err == nil && !w.eng.Mover.Step() && w.rnd.IntN(4) == 0 {
+				w.clock.AdvanceMilli(lateMilli)
+			}
 			if w.rnd.IntN(8) == 0 {
 				w.changeSet(setChange(w.rnd.IntN(int(changes))))
 			}
@@ -35,8 +37,10 @@ func life(w *world) {
 				w.commit()
 			}
 		})
-		for range 25 {
-			w.random()
+		for i := range 25 {
+			if w.random(); w.onDisk && i%12 == 11 {
+				w.move(w.random)
+			}
 		}
 		w.commit()
 	}

@@ -53,6 +53,7 @@ func (r *recovery) orDamage(err error) error {
 // startAfresh waits until the others work without this node, and moves its files aside.
 func (r *recovery) startAfresh(damage *nodeDamage) error {
 	e := r.e
+	e.Mover.Reset()
 	e.Store.Reset()
 	aside, err := e.freeAside()
 	if err != nil {

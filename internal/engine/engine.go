@@ -90,6 +90,7 @@ type Engine struct {
 	Store     *shard.Store
 	Clock     *clock.Clock
 	Snapshots *snapshotter.Scheduler
+	Mover     *mover.Mover
 	Sender    *transfer.Sender
 	Purge     *purge.Purger
 	Repair    *repair.Repairer
@@ -99,16 +100,14 @@ type Engine struct {
 	journal  *storelog.Journal
 	results  *resultset.Set
 	disk     *space.Disk
-	mover    *mover.Mover
 	receiver *transfer.Receiver
 
-	stopping     atomic.Bool // StopRecovery was called
-	loading      atomic.Bool
-	done         atomic.Int64
-	total        atomic.Int64
-	keepsResults bool // records stay on disk, although there is no log
+	stopping atomic.Bool // StopRecovery was called
+	loading  atomic.Bool
+	done     atomic.Int64
+	total    atomic.Int64
 
-	purging, checking, repairing chore
+	moving, purging, checking, repairing chore
 }
 
 // Open locks Dir and returns an empty store. Recover loads the data, so that a server can
@@ -121,7 +120,8 @@ func Open(o Options) (*Engine, error) {
 	if o.Warnf == nil {
 		o.Warnf = o.Logf
 	}
-	e := &Engine{Store: shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline}), Clock: o.Clock, opts: o}
+	store := shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline, QueueFromBytes: o.queueFromBytes()})
+	e := &Engine{Store: store, Clock: o.Clock, opts: o}
 	e.results = newResults(e)
 	e.Store.SetSource(e.results, e.results.GivesUp)
 	assemble(e, false)
@@ -196,6 +196,7 @@ func (e *Engine) Close() error {
 
 // closeLog does the first half of Close.
 func (e *Engine) closeLog() error {
+	defer e.Mover.Close() // last, because a node uses it while it follows
 	e.Snapshots.Close()
 	if err := e.journal.Close(); err != nil || e.Log() == nil || e.journal.Failure() != nil {
 		return err

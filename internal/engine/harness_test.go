@@ -21,12 +21,13 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal"
 )
 
-// What the tests expect of package snapshotter.
+// What the tests expect of packages snapshotter and mover.
 const (
 	inlinePieceBytes  = 256
-	memoryPauseMilli  = 200
+	upkeepPauseMilli  = 200
 	expiredPauseMilli = 60_000
 	retryFirstMilli   = 5_000
+	lateMilli         = 2_000
 	quietMilli        = 5_000
 )
 

@@ -23,12 +23,11 @@ const leaveAfterBytes = 256 << 20
 // only that snapshot. Nothing is removed. The next start removes what the new manifest does not name.
 func LeaveCluster(o Options) error {
 	o.Log, o.Cluster, o.Rules = false, nil, snapshotter.Rules{}
-	o.Results = ResultOptions{OnDisk: true, AfterBytes: leaveAfterBytes}
+	o.Results = ResultOptions{OnDisk: true, AfterBytes: leaveAfterBytes, withoutLog: true}
 	e, err := Open(o)
 	if err != nil {
 		return err
 	}
-	e.keepsResults = true
 	return errors.Join(e.leaveCluster(), e.Close())
 }
 
@@ -54,6 +53,7 @@ func (e *Engine) leaveCluster() error {
 			return err
 		}
 		record.TMilli = f.TMilli
+		e.Mover.KeepUp(len(f.Payload))
 		return e.Store.Apply(f.LSN, &record)
 	})
 	_, err := wal.Inspect(r.logOptions(r.loaded), log.Add, e.progress("log", r.info.SizeBytes))

@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/hapaxkv/hapax/internal/base/cpus"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -36,7 +37,7 @@ func (r *recovery) loadNewest() error {
 
 // loadCheckpointBeforeSave loads nothing if anything is wrong with that checkpoint or its log.
 func (r *recovery) loadCheckpointBeforeSave(v *datadir.Version, l datadir.Loader) (loaded bool, err error) {
-	if !r.e.mover.Moves() {
+	if !r.e.Mover.Moves() || !r.e.opts.Log {
 		return false, nil
 	}
 	switch base, err := v.CheckpointBeforeSave(l); {
@@ -70,12 +71,8 @@ func (r *recovery) load(s *datadir.Snapshot) (err error) {
 	for _, lost := range s.Lost {
 		e.results.Report(lost)
 	}
-	in := newIntake(e, s.Info())
-	if err = r.fill(s.Reader, in); errors.As(err, new(intakeError)) {
-		in.fail(err)
-		e.Store.Reset()
-		err = r.fill(s.Reader, in)
-	}
+	e.Store.RaiseFence(s.Info().Fence) // first, because no record with a greater fence than its shard's moves to disk
+	err = r.fill(s.Reader)
 	if errors.Is(err, snapshot.ErrStopped) {
 		err = ErrStopped
 	}
@@ -83,7 +80,6 @@ func (r *recovery) load(s *datadir.Snapshot) (err error) {
 		return err
 	}
 	info := s.Info() // now with the exact number of keys
-	e.Store.RaiseFence(info.Fence)
 	if s.Ref.Entry != nil {
 		e.Store.Marked(s.Ref.Entry.MarkT)
 	}
@@ -92,18 +88,17 @@ func (r *recovery) load(s *datadir.Snapshot) (err error) {
 }
 
 // fill passes a snapshot to the empty store.
-func (r *recovery) fill(reader *snapshot.Reader, in *intake) error {
+func (r *recovery) fill(reader *snapshot.Reader) error {
 	e, info := r.e, reader.Info()
-	sink := &loadSink{e: e, loader: e.Store.NewLoader(info.HashSecrets), intake: in, info: info}
+	sink := &loadSink{e: e, loader: e.Store.NewLoader(info.HashSecrets), info: info}
+	sink.caches.New = func() any { return e.results.NewCache() }
 	defer sink.loader.Close()
-	sink.loader.Checkpoint = true // Entries lets through only the references of a checkpoint, and its own
-	err := reader.Load(sink, snapshot.LoadOptions{
+	sink.loader.Checkpoint = true // Entries lets through only the references of a checkpoint
+	return reader.Load(sink, snapshot.LoadOptions{
 		Workers:  loadWorkers(&e.opts),
 		Progress: e.progress("snapshot", 0),
 		Stopped:  e.stopping.Load,
 	})
-	in.end(err)
-	return err
 }
 
 func loadWorkers(o *Options) int {
@@ -120,14 +115,16 @@ func loadWorkers(o *Options) int {
 type loadSink struct {
 	e      *Engine
 	loader *shard.Loader
-	intake *intake
 	info   snapshot.Info
+	caches sync.Pool // of *results.Cache
 }
 
 // Entries dates what has no time by the end of the snapshot. Older releases stored none, and a pending
 // operation is at least so old.
 func (s *loadSink) Entries(ops []op.Op) error {
+	valueBytes := 0
 	for i := range ops {
+		valueBytes += len(ops[i].Value)
 		if ops[i].TMilli == 0 {
 			ops[i].TMilli = s.info.LastT
 		}
@@ -135,11 +132,12 @@ func (s *loadSink) Entries(ops []op.Op) error {
 			return &shard.LoadError{Why: fmt.Sprintf("key %.64q refers to a result file", ops[i].Key)} // (I15)
 		}
 	}
-	if s.info.Checkpoint {
-		s.intake.bringBack(ops)
-	} else if err := s.intake.entries(ops, s.info.Fence); err != nil {
-		return err
+	if s.info.Checkpoint && !s.e.Mover.Moves() { // the records shall be in memory
+		cache := s.caches.Get().(*results.Cache)
+		defer s.caches.Put(cache)
+		snapshot.Resolve(ops, cache, func(_ *op.Op, err error) { s.e.results.Report(err) })
 	}
+	s.e.Mover.KeepUp(valueBytes)
 	return s.loader.Insert(ops)
 }
 
@@ -148,9 +146,6 @@ func (s *loadSink) Elements(o *op.Op) error { return s.loader.Add(o) }
 func (s *loadSink) Taken(lsn journal.LSN, o *op.Op) error { return s.loader.Taken(lsn, o) }
 
 func (s *loadSink) Pieces(pieces []snapshot.Piece) error {
-	if err := s.intake.settle(); err != nil { // a record may edit a value
-		return err
-	}
 	out := make([]shard.Piece, len(pieces))
 	for i, p := range pieces {
 		out[i] = shard.Piece{End: shard.Place(p.End), LSN: p.LSN}
@@ -162,9 +157,6 @@ func (s *loadSink) Library(o *op.Op) error { return s.e.Store.Apply(0, o) }
 
 func (s *loadSink) Record(lsn journal.LSN, tMilli int64, o *op.Op) error {
 	o.TMilli = tMilli
-	err := s.loader.Apply(lsn, o)
-	if err == nil {
-		s.intake.record(o, tMilli, nil)
-	}
-	return err
+	s.e.Mover.KeepUp(len(o.Value))
+	return s.loader.Apply(lsn, o)
 }

@@ -204,12 +204,13 @@ type nodeHost struct {
 	node               uint64
 }
 
-func (h nodeHost) StepDown()        { h.e.opts.Cluster.StepDown() }
-func (h nodeHost) Changed()         { h.e.opts.Cluster.Changed() }
-func (h nodeHost) OlderNodes() bool { return h.e.Sender.OlderNodes() }
-func (h nodeHost) Damaged() bool    { return h.e.Repair.Damaged() }
-func (h nodeHost) Repaired()        { h.e.Repair.Repaired() }
-func (h nodeHost) Fail(err error)   { h.e.journal.Fail(h.e.halt(h.node, err)) }
+func (h nodeHost) StepDown()              { h.e.opts.Cluster.StepDown() }
+func (h nodeHost) Changed()               { h.e.opts.Cluster.Changed() }
+func (h nodeHost) OlderNodes() bool       { return h.e.Sender.OlderNodes() }
+func (h nodeHost) Damaged() bool          { return h.e.Repair.Damaged() }
+func (h nodeHost) Repaired()              { h.e.Repair.Repaired() }
+func (h nodeHost) Followed(sizeBytes int) { h.e.Mover.KeepUp(sizeBytes) }
+func (h nodeHost) Fail(err error)         { h.e.journal.Fail(h.e.halt(h.node, err)) }
 
 func (h nodeHost) EndSnapshot() {
 	h.e.Snapshots.Cancel()
@@ -222,6 +223,7 @@ func (h nodeHost) Reload() (replica.Meta, error) {
 	e := h.e
 	e.opts.Cluster.StepDown() // now every command sees that the store is loading
 	h.EndSnapshot()
+	e.Mover.Reset()
 	e.Store.Reset()
 	e.dir.Lock()
 	r := recovery{e: e, m: e.dir.Manifest()}

@@ -197,7 +197,9 @@ func TestPurgeNamesASaveThatWasRunning(t *testing.T) {
 		w := withSecrets(t, kind)
 		_, err := w.eng.Snapshots.Start(cause.BgSave)
 		require.NoError(t, err)
-		w.eng.Snapshots.Step()
+		for w.eng.Snapshots.Status().KeysDone == 0 {
+			w.eng.Snapshots.Step()
+		}
 		saved := strings.TrimSuffix(files(t, w.mem, "data/snapshot", vfs.TempSuffix)[0], vfs.TempSuffix)
 		saved = strings.Replace(saved, datadir.CheckpointSuffix, datadir.SnapshotSuffix, 1)
 		require.ErrorContains(t, w.purge(), saved)

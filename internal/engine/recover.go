@@ -48,7 +48,8 @@ type recovery struct {
 //  7. The store gets the log, and transactions may begin.
 //
 // Until step 3 is done, only a torn tail of the log (I9) and unfinished files are removed
-// from the disk.
+// from the disk. Result files that no checkpoint names count as unfinished. The mover writes their records again
+// during steps 2 and 3, so the store may be larger than memory.
 func (e *Engine) Recover() error {
 	startNano := e.Clock.MonoNano()
 	r := recovery{e: e}
@@ -65,10 +66,23 @@ func (e *Engine) Recover() error {
 		e.journal.UseMemory(r.report.LastLSN, e.Clock.NowMilli())
 	}
 	if e.dir.Claimed() {
+		r.settleResults()
 		r.logRecovered(e.Clock.MonoNano() - startNano)
 	}
 	e.loading.Store(false)
 	return nil
+}
+
+// settleResults ends what the mover has done during the load.
+func (r *recovery) settleResults() {
+	switch e := r.e; {
+	case !e.Mover.Moves():
+	case e.opts.Results.AfterBytes <= 0:
+		e.Mover.Flush()
+	case e.Mover.Status().Batches > 0:
+		e.opts.Logf("Completed records were moved to %s while they were loaded", e.results.Path())
+		e.Snapshots.Ask(cause.Loaded) // otherwise the next start would move them again
+	}
 }
 
 // fromDisk does steps 1 to 7.
@@ -172,9 +186,8 @@ func (r *recovery) version() *datadir.Version {
 func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 	e := r.e
 	p := newReplayer(e.Store, loadWorkers(&e.opts), e.stopping.Load)
+	p.keepUp = e.Mover.KeepUp
 	defer p.end()
-	p.intake = newIntake(e, r.info)
-	defer func() { p.intake.end(err) }()
 	options := r.logOptions(r.loaded)
 	options.Applied = p.waitApplied
 	startNano := e.Clock.MonoNano()

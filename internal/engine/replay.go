@@ -23,10 +23,10 @@ type replayer struct {
 	store   *shard.Store
 	stopped func() bool
 	op      op.Op
-	intake  *intake         // nil if no record moves to disk
-	workers []*replayWorker // if there are none, records are applied directly
-	pending sync.WaitGroup  // batches that are not applied yet
-	done    sync.WaitGroup  // workers
+	keepUp  func(addedBytes int) // see mover.Mover.KeepUp
+	workers []*replayWorker      // if there are none, records are applied directly
+	pending sync.WaitGroup       // batches that are not applied yet
+	done    sync.WaitGroup       // workers
 	failed  atomic.Pointer[applyFailure]
 }
 
@@ -60,7 +60,7 @@ const (
 
 // newReplayer returns a replayer. It starts workers, unless workers is 1.
 func newReplayer(store *shard.Store, workers int, stopped func() bool) *replayer {
-	p := &replayer{store: store, stopped: stopped}
+	p := &replayer{store: store, stopped: stopped, keepUp: func(int) {}}
 	if workers < 2 {
 		return p
 	}
@@ -89,11 +89,8 @@ func (p *replayer) apply(lsn journal.LSN, tMilli int64, payload []byte) error {
 		return err
 	}
 	p.op.TMilli = tMilli
-	err := p.route(lsn, tMilli, payload)
-	if err == nil && p.intake != nil {
-		p.intake.record(&p.op, tMilli, p.waitApplied)
-	}
-	return err
+	p.keepUp(len(payload))
+	return p.route(lsn, tMilli, payload)
 }
 
 // route is apply for the decoded record.

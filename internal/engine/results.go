@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
@@ -8,10 +9,25 @@ import (
 // start brings back those that have.
 type ResultOptions struct {
 	OnDisk bool // it needs Options.Log
-	// AfterBytes is how much memory such records may take before the first one moves. So a small store has
+	// AfterBytes is how much memory such records may take before they move. So a small store has
 	// no result files. With 0, even the shortest records move.
 	AfterBytes int64
 	OpenFiles  int // how many descriptors reads may take. 0: results.MaxOpenFiles
+
+	withoutLog bool // OnDisk holds without Options.Log
+}
+
+func (o *Options) movesResults() bool { return o.Results.OnDisk && (o.Log || o.Results.withoutLog) }
+
+// queueFromBytes is shard.Options.QueueFromBytes.
+func (o *Options) queueFromBytes() int {
+	switch {
+	case !o.movesResults():
+		return 0
+	case o.Results.AfterBytes <= 0:
+		return 1
+	}
+	return shard.MovableBytes
 }
 
 // ResultStatus is for INFO.
@@ -21,6 +37,7 @@ type ResultStatus struct {
 	Reads, ReadErrors    int64 // for commands and for the log
 	DamagedFiles         int64 // that are still needed
 	CheckedFiles         int64 // by the background check
+	Moving               bool  // records are on their way to a file, from memory or from another file
 }
 
 // ReadResult reads a record that is on disk. It may wait for the disk. Safe from any goroutine.
@@ -37,6 +54,7 @@ func (e *Engine) ReadCachedResult(ref results.Ref, key []byte) ([]byte, bool) {
 func (e *Engine) ResultStatus() ResultStatus {
 	p := e.Store.Placement()
 	st := ResultStatus{Records: p.OnDisk, RecordBytes: p.OnDiskBytes, DamagedFiles: int64(len(e.results.DamagedFiles()))}
+	st.Moving = e.Mover.Status().Busy
 	st.FileBytes, _ = e.results.Totals()
 	st.Files, st.Reads, st.ReadErrors, st.CheckedFiles = e.results.Counts()
 	return st

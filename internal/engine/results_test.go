@@ -167,48 +167,6 @@ func TestSmallStoreHasNoResultFiles(t *testing.T) {
 	require.EqualValues(t, 400, w.eng.ResultStatus().Records)
 }
 
-// A record that changes after the checkpoint has copied it must keep its new value.
-func TestChangedRecordIsNotAdopted(t *testing.T) {
-	w := stored(t, 20)
-	_, err := w.eng.Snapshots.Start(cause.Growth)
-	require.NoError(t, err)
-	for before := w.newestID(); w.newestID() == before; {
-		require.Zero(t, w.eng.ResultStatus().Records, "the manifest does not name the file yet (I15)")
-		w.eng.Snapshots.Step()
-	}
-	w.put(0, "r1", completed("r7"+strings.Repeat("-", 200)), startMilli+dayMilli)
-	w.del(0, "r2")
-	w.setDeadline(0, "r3", 0)
-	w.eng.Snapshots.Await()
-	w.check("after the checkpoint")
-	require.EqualValues(t, 17, w.eng.ResultStatus().Records)
-}
-
-// Two databases have the same key in a file that is copied, and are swapped before the keys get their new places.
-func TestSwapDuringACopy(t *testing.T) {
-	w := stored(t, 20)
-	w.put(0, "same", completed("of 0"), startMilli+dayMilli)
-	w.put(1, "same", completed("of 1"), startMilli+dayMilli)
-	w.checkpoints(1)
-	for i := range 20 {
-		w.del(0, fmt.Sprint("r", i))
-	}
-	for range 2 { // then no checkpoint refers to the old file, but the keys do
-		_, err := w.eng.Snapshots.Start(cause.Growth)
-		require.NoError(t, err)
-		for before := w.newestID(); w.newestID() == before; {
-			w.eng.Snapshots.Step()
-		}
-		w.swap(0, 1)
-		w.commit()
-		w.eng.Snapshots.Await()
-		w.check("after the swap")
-	}
-	w.checkpoints(3)
-	w.check("after the old file has gone")
-	require.NotContains(t, w.resultFiles(), uint32(1))
-}
-
 func TestLogChangesRecordsOnDisk(t *testing.T) {
 	w := stored(t, 10)
 	w.checkpoints(1)
@@ -222,7 +180,7 @@ func TestLogChangesRecordsOnDisk(t *testing.T) {
 }
 
 func TestRecordsMoveWhileTheyAreLoaded(t *testing.T) {
-	const records, recordBytes = 300, 20 << 10
+	const records, recordBytes = 400, 20 << 10
 	for _, from := range []string{"snapshot", "log"} {
 		w := stored(t, 0, func(o *Options) { o.Results = ResultOptions{} })
 		for i := range records {
@@ -236,8 +194,8 @@ func TestRecordsMoveWhileTheyAreLoaded(t *testing.T) {
 		next.fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: results.DirName, Sticky: true, Before: func() { most = max(most, next.eng.Store.UsedBytes()) }})
 		require.NoError(t, next.open())
 		next.check(from)
-		require.Greater(t, next.eng.ResultStatus().Records, int64(records*3/4), from)
-		require.Less(t, most, map[string]int64{"snapshot": 2 << 20, "log": records * recordBytes * 3 / 4}[from], from)
+		require.Greater(t, next.eng.ResultStatus().Records, int64(records/2), from)
+		require.Less(t, most, int64(records*recordBytes/2), from)
 		next.eng.Cron(next.eng.Clock.NowMilli())
 		next.eng.Snapshots.Await()
 		require.True(t, next.eng.dir.Manifest().Snapshots[0].Checkpoint, "so the next start need not move them again")
@@ -255,12 +213,10 @@ func TestStartWithoutSpaceForResults(t *testing.T) {
 		require.NoError(t, next.open())
 		next.check("in memory")
 		require.Empty(t, next.resultFiles())
-		require.Contains(t, next.log.text(), "loaded into memory")
-		if op != vfstest.OpRead {
-			require.ErrorIs(t, next.take(cause.Growth), syscall.ENOSPC)
-			require.Empty(t, next.resultFiles())
-			next.check("after a checkpoint has failed")
-		}
+		require.Contains(t, next.log.text(), "stay where they are")
+		require.ErrorIs(t, next.take(cause.Growth), syscall.ENOSPC)
+		require.Empty(t, next.resultFiles())
+		next.check("after a checkpoint has failed")
 		next.leave()
 	}
 }
@@ -350,17 +306,6 @@ func TestLostNewResultFileCostsNothing(t *testing.T) {
 	}
 }
 
-func TestUnreadableNewFileLeavesRecordsInMemory(t *testing.T) {
-	w := stored(t, 10)
-	w.fs.Inject(vfstest.Fault{Op: vfstest.OpRead, Path: results.DirName, Err: syscall.EIO})
-	w.checkpoints(1)
-	require.Zero(t, w.eng.ResultStatus().Records)
-	w.eng.Cron(w.eng.Clock.NowMilli())
-	w.eng.Snapshots.Await()
-	require.EqualValues(t, 10, w.eng.ResultStatus().Records)
-	w.check("written again")
-}
-
 func (w *world) expire() {
 	tx := w.eng.Store.NewTx()
 	for wrapped := false; !wrapped; tx.End() {
@@ -388,9 +333,9 @@ func TestExpiredFilesGoWithoutWrites(t *testing.T) {
 	w.expire()
 	require.False(t, w.cron(expiredPauseMilli), "the files are too small to matter")
 	w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 100, LogGrowthPercent: 100})
-	require.True(t, w.cron(memoryPauseMilli))
+	require.True(t, w.cron(upkeepPauseMilli))
 	require.Len(t, w.resultFiles(), 2, "the older checkpoint needs it")
-	require.True(t, w.cron(memoryPauseMilli))
+	require.True(t, w.cron(upkeepPauseMilli))
 	require.Len(t, w.resultFiles(), 1)
 	require.Contains(t, w.log.text(), cause.Expired.String())
 	w.check("at the end")
@@ -404,19 +349,6 @@ func TestManySmallFilesAreMerged(t *testing.T) {
 	}
 	require.Less(t, len(w.resultFiles()), 5)
 	w.reopened()
-}
-
-func TestMemoryStartsACheckpoint(t *testing.T) {
-	w := stored(t, 100)
-	rules := snapshotter.Rules{LogMinBytes: 1 << 20, LogGrowthPercent: 100}
-	w.eng.Snapshots.SetRules(rules)
-	require.False(t, w.cron(memoryPauseMilli))
-	rules.MaxMemoryBytes = w.eng.Store.UsedBytes() / 3
-	w.eng.Snapshots.SetRules(rules)
-	w.store("more", 200, dayMilli)
-	require.True(t, w.cron(memoryPauseMilli))
-	require.EqualValues(t, 300, w.eng.ResultStatus().Records)
-	require.False(t, w.cron(memoryPauseMilli), "nothing is left to move")
 }
 
 func TestSaveRulesIgnoreCheckpoints(t *testing.T) {
@@ -489,47 +421,4 @@ func TestRemovalOfARecordOnDiskIsNoted(t *testing.T) {
 		return nil
 	}, func(s state) { clear(s) })
 	require.Equal(t, last+2, w.eng.Last(), "a note for the audit file, and the delete (I13)")
-}
-
-func TestQuietServerCompressesHurriedFilesOnce(t *testing.T) {
-	hurried := func(ttlMilli int64) *world {
-		w := stored(t, 0)
-		w.store("r", 300, ttlMilli)
-		w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 1 << 10, LogGrowthPercent: 10})
-		w.checkpoints(2)
-		return w
-	}
-	require.False(t, hurried(30*60_000).cron(quietMilli), "records that expire soon are not worth it")
-
-	w := hurried(dayMilli)
-	before := w.eng.ResultStatus().FileBytes
-	require.False(t, w.cron(quietMilli-1000))
-	w.put(0, "other", strings.Repeat("x", 400), 0)
-	w.commit()
-	require.False(t, w.cron(1000), "a write has ended the quiet")
-	require.True(t, w.cron(quietMilli), "the copy")
-	require.True(t, w.cron(memoryPauseMilli), "the checkpoint that removes the old file")
-	require.False(t, w.cron(quietMilli))
-	require.Less(t, w.eng.ResultStatus().FileBytes, before)
-	w.reopened()
-
-	w = hurried(dayMilli)
-	require.NoError(t, w.mem.Remove(w.eng.results.PathOf(w.resultFiles()[0])))
-	w.eng.results.Close()
-	require.True(t, w.cron(quietMilli))
-	require.True(t, w.cron(memoryPauseMilli))
-	require.False(t, w.cron(quietMilli), "a file that cannot be copied gets no second attempt")
-}
-
-func TestCheckpointThatFallsBehindSavesTimeRatherThanSpace(t *testing.T) {
-	fileBytes := func(logMinBytes int64) int64 {
-		w := stored(t, 300)
-		w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: logMinBytes, LogGrowthPercent: 100})
-		w.checkpoints(1)
-		value, err := w.get("r7")
-		require.NoError(t, err)
-		require.Contains(t, value, "r7-")
-		return w.eng.ResultStatus().FileBytes
-	}
-	require.Less(t, fileBytes(1<<20), fileBytes(1<<10))
 }

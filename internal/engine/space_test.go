@@ -19,14 +19,18 @@ func (w *world) leaveFree(freeBytes int64) {
 	w.mem.SizeBytes -= free - freeBytes
 }
 
+func noise(w *world, n int) []byte {
+	b := make([]byte, n)
+	for i := range b {
+		b[i] = byte(w.rnd.Uint32())
+	}
+	return b
+}
+
 // storeNoise stores records of 16 KiB that do not compress.
 func (w *world) storeNoise(prefix string, n int) {
-	noise := make([]byte, 16<<10)
 	for i := range n {
-		for j := range noise {
-			noise[j] = byte(w.rnd.Uint32())
-		}
-		w.put(0, fmt.Sprint(prefix, i), completed(string(noise)), startMilli+dayMilli)
+		w.put(0, fmt.Sprint(prefix, i), completed(string(noise(w, 16<<10))), startMilli+dayMilli)
 		w.commit()
 	}
 }
@@ -76,7 +80,7 @@ func TestFullDiskRemovesDeadFiles(t *testing.T) {
 	require.Error(t, w.eng.journal.Log().SpaceErr())
 	for file := 1; file < 4; file++ {
 		deleteFile(file)
-		for runs := 0; w.cron(memoryPauseMilli); runs++ {
+		for runs := 0; w.cron(upkeepPauseMilli); runs++ {
 			require.Less(t, runs, 2)
 		}
 		require.Len(t, w.resultFiles(), files-file-1)
@@ -89,7 +93,7 @@ func (w *world) fill() (n int) {
 	for ; ; n++ {
 		if n%100 == 0 {
 			w.states, w.acked = w.states[len(w.states)-1:], 0
-			w.cron(memoryPauseMilli)
+			w.cron(upkeepPauseMilli)
 		}
 		if !w.makesSpace() {
 			return n
@@ -102,7 +106,7 @@ func (w *world) fill() (n int) {
 func (w *world) makesSpace() bool {
 	for runs := 0; w.eng.journal.Log().MayGrow(32<<10) != nil; runs++ {
 		require.Less(w.t, runs, 10, "checkpoints do not end")
-		if !w.cron(memoryPauseMilli) {
+		if !w.cron(upkeepPauseMilli) {
 			return false
 		}
 	}
@@ -143,12 +147,12 @@ func TestRetryComesAsSoonAsACheckpointFits(t *testing.T) {
 	w.leaveFree(100 << 10)
 	require.True(t, w.cron(0))
 	require.Error(t, w.eng.Snapshots.Status().LastErr)
-	require.False(t, w.cron(memoryPauseMilli))
+	require.False(t, w.cron(upkeepPauseMilli))
 	for i := range 30 {
 		w.del(0, fmt.Sprint("r", i))
 	}
 	w.commit()
-	require.True(t, w.cron(memoryPauseMilli))
+	require.True(t, w.cron(upkeepPauseMilli))
 	require.NoError(t, w.eng.Snapshots.Status().LastErr)
 }
 
@@ -162,7 +166,7 @@ func TestCheckpointDoesNotHurryASnapshotWithoutSpace(t *testing.T) {
 	require.True(t, w.cron(2000))
 	require.Error(t, w.eng.Snapshots.Status().LastErr)
 	w.checkpoints(1)
-	require.False(t, w.cron(memoryPauseMilli))
+	require.False(t, w.cron(upkeepPauseMilli))
 	w.leaveFree(8 << 20)
 	require.True(t, w.cron(retryFirstMilli))
 	require.NoError(t, w.eng.Snapshots.Status().LastSaveErr)

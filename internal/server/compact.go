@@ -6,8 +6,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine"
-	"github.com/hapaxkv/hapax/internal/engine/cause"
-	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
@@ -25,8 +23,6 @@ type compactor struct {
 	tickMilli int64 // T of the next complete tick
 	beganNano int64
 
-	refillTicksLeft int // see refills
-
 	cooling    atomic.Bool                      // a goroutine returns pages to the system
 	purge      atomic.Bool                      // MEMORY PURGE was requested
 	shown      atomic.Int64                     // share while running, for INFO
@@ -40,14 +36,13 @@ const (
 	compactSliceNano = 100 * int64(time.Microsecond)
 	compactMaxSteps  = 64   // per slice, in case the clock stands still
 	compactRestMilli = 1000 // pause after a round that found nothing to move
-	refillTicks      = 20   // two seconds by default
 )
 
 // startDue begins a compaction round if enough memory is wasted. Each complete tick
 // calls it.
 func (c *compactor) startDue(ex *session.Executor) {
 	r := &ex.Tunables().Compaction
-	c.eng.Store.KeepPages(c.refills(c.eng.Snapshots.Status().Activity))
+	c.eng.Store.KeepPages(c.eng.Mover.Status().Hurries) // new records will soon reuse the pages that it frees
 	c.coolMemory(false)
 	if c.running {
 		return
@@ -62,15 +57,6 @@ func (c *compactor) startDue(ex *session.Executor) {
 	c.running = true
 	c.beganNano = c.eng.Clock.MonoNano()
 	c.roundStart.Store(max(c.beganNano, 1))
-}
-
-// refills reports whether writes caused a checkpoint within the last refillTicks. If so, new records will soon reuse the freed pages.
-func (c *compactor) refills(st snapshotter.Activity) bool {
-	if st.Checkpoint && (st.Cause == cause.Growth || st.Cause == cause.Memory) {
-		c.refillTicksLeft = refillTicks
-	}
-	c.refillTicksLeft = max(c.refillTicksLeft-1, 0)
-	return c.refillTicksLeft > 0
 }
 
 // coolMemory returns unused pages to the system. It does so in a goroutine, because the

@@ -8,19 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/engine/cause"
-	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/session"
 )
-
-func TestPagesAreKeptAfterCheckpointsUnderLoad(t *testing.T) {
-	var c compactor
-	require.False(t, c.refills(snapshotter.Activity{Checkpoint: true, Cause: cause.Expired}))
-	require.True(t, c.refills(snapshotter.Activity{Checkpoint: true, Cause: cause.Growth}))
-	for ticks := 0; c.refills(snapshotter.Activity{}); ticks++ {
-		require.Less(t, ticks, refillTicks)
-	}
-}
 
 // fillAndDelete writes keys and deletes nine of ten, so that the slabs are mostly
 // empty.

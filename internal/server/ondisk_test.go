@@ -169,7 +169,7 @@ func TestBgSaveBehindACheckpoint(t *testing.T) {
 		cause   cause.Cause
 		request string
 	}{
-		{cause.Growth, "BGSAVE"}, {cause.Memory, "BGSAVE SCHEDULE"}, {cause.Damage, "BGSAVE"},
+		{cause.Growth, "BGSAVE"}, {cause.Expired, "BGSAVE SCHEDULE"}, {cause.Damage, "BGSAVE"},
 	} {
 		held := make(chan struct{})
 		release := sync.OnceFunc(func() { close(held) })

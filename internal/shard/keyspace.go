@@ -152,7 +152,7 @@ func (ks *keyspace) insert(k *Key, w word, r arena.Ref) {
 	bytes := ks.entryBytesAt(r)
 	if holdsRecord(ks.arena.At(r)) {
 		ks.countRecords(k.Slot, 1, bytes)
-		ks.countPlace(ks.arena.At(r), 1)
+		ks.countPlace(k.Slot, ks.arena.At(r), 1)
 	}
 	if e := ks.arena.At(r); mayBeOpen(e) {
 		ks.trackOpen(k.Slot, e, 1)
@@ -172,8 +172,8 @@ func (ks *keyspace) swap(slot uint16, c *cell, r arena.Ref) arena.Ref {
 	oldBytes, bytes := ks.entryBytesAt(old), ks.entryBytesAt(r)
 	if was, is := b2i(holdsRecord(c.e)), b2i(holdsRecord(ks.arena.At(r))); was|is != 0 {
 		ks.countRecords(slot, is-was, int64(is)*bytes-int64(was)*oldBytes)
-		ks.countPlace(c.e, -int64(was))
-		ks.countPlace(ks.arena.At(r), int64(is))
+		ks.countPlace(slot, c.e, -int64(was))
+		ks.countPlace(slot, ks.arena.At(r), int64(is))
 	}
 	if mayBeOpen(c.e) {
 		ks.trackOpen(slot, c.e, -1)
@@ -193,7 +193,7 @@ func (ks *keyspace) remove(slot uint16, c *cell) arena.Ref {
 	bytes := ks.entryBytesAt(c.r)
 	if holdsRecord(c.e) {
 		ks.countRecords(slot, -1, -bytes)
-		ks.countPlace(c.e, -1)
+		ks.countPlace(slot, c.e, -1)
 	}
 	if mayBeOpen(c.e) {
 		ks.trackOpen(slot, c.e, -1)

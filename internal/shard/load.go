@@ -309,7 +309,8 @@ func (s *Store) Reset() {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
-		sh.fence = 0
+		sh.fence, sh.queue.keys = 0, nil
+		sh.queue.valueBytes.Store(0)
 		for db := range sh.dbs {
 			sh.flush(db)
 			sh.dbs[db].lsn, sh.dbs[db].id = 0, db

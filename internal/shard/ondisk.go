@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync/atomic"
 	"unsafe"
 
@@ -63,11 +64,14 @@ type diskCounts struct {
 	byFile       map[uint32]int64
 }
 
-// countPlace counts the record at e n times.
-func (ks *keyspace) countPlace(e unsafe.Pointer, n int64) {
-	if n != 0 {
-		x := ks.parse(e)
-		ks.disk.add(&x, n)
+// countPlace counts the record at e n times. A new one is queued.
+func (ks *keyspace) countPlace(slot uint16, e unsafe.Pointer, n int64) {
+	if n == 0 {
+		return
+	}
+	x := ks.parse(e)
+	if ks.disk.add(&x, n); n > 0 {
+		ks.shard().enqueue(ks, slot, e, &x)
 	}
 }
 
@@ -134,32 +138,45 @@ func (s *Store) LiveBytes() map[uint32]int64 {
 
 // Adoption is a record that was read back from a synced result file.
 type Adoption struct {
-	*results.Record
+	results.Record
 	Ref  results.Ref
 	From results.Ref // where the record was before, if that was another file
 }
 
-// Adopt replaces the value of a key by its reference, if the key still has exactly this record. Without
-// memory for the reference, the value stays. Clients see no change, so nothing is
-// logged. The caller holds no lock. A suspended transaction has borrowed nothing, so the gate does not matter.
-func (s *Store) Adopt(a Adoption) {
-	if a.DB >= s.databases {
-		return
+// Adopt replaces the value of each key by its reference, if the key still has exactly this record. Clients see no change, so
+// nothing is logged. The caller holds no lock. A suspended transaction has borrowed nothing, so the gate does not matter.
+func (s *Store) Adopt(records []Adoption) {
+	var keys [prefetchKeys]Key
+	for some := range slices.Chunk(records, prefetchKeys) {
+		for i := range some {
+			keys[i].Set(some[i].Key)
+		}
+		s.prefetch(some[0].DB%s.databases, keys[:len(some)])
+		for i := range some {
+			s.adopt(&keys[i], &some[i])
+		}
 	}
-	k := MakeKey(a.Key)
+}
+
+func (s *Store) adopt(k *Key, a *Adoption) {
 	sh := s.shardOf(k.Slot)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	var c cell
-	ks := sh.dbs[a.DB].ks.Load()
-	if ks == nil || !ks.lookup(&k, &c) || !holdsRecord(c.e) {
-		return
-	}
-	x := ks.parse(c.e)
-	if ref, onDisk := refInValue(x.flags, x.value); onDisk && ref == a.From || !onDisk && bytes.Equal(x.value, a.Value) {
-		var buf [results.MaxRefBytes]byte
-		s.noteOnDisk()
-		_ = ks.replaceRecord(&k, &c, a.Ref.Append(buf[:0])) // the record stays where it is
+	for i := range sh.dbs { // SWAPDB may have given its database another number
+		var c cell
+		ks := sh.dbs[(a.DB+i)%len(sh.dbs)].ks.Load()
+		if ks == nil || !ks.lookup(k, &c) || !holdsRecord(c.e) {
+			continue
+		}
+		x := ks.parse(c.e)
+		if ref, onDisk := refInValue(x.flags, x.value); onDisk && ref == a.From || !onDisk && a.From.File == 0 && bytes.Equal(x.value, a.Value) {
+			var buf [results.MaxRefBytes]byte
+			s.noteOnDisk()
+			if ks.replaceRecord(k, &c, a.Ref.Append(buf[:0])) != nil { // the system has no memory for the reference
+				sh.enqueue(ks, k.Slot, c.e, &x)
+			}
+			return
+		}
 	}
 }
 
@@ -404,6 +421,3 @@ func (w *Walk) Ref() results.Ref {
 	ref, _ := refInValue(x.flags, x.value)
 	return ref
 }
-
-// Fence returns the greatest fence of the shard whose entry Next is emitting.
-func (w *Walk) Fence() int64 { return w.parts[w.emitted.part].ks.shard().fence }

@@ -19,7 +19,7 @@
 // It assumes that callers pass all keys that they will touch to LockKeys, and that
 // Log.Next does not block for long. It never reads a clock. It frees nothing that a Tx
 // may have lent before the end of that Tx. It keeps no data about single keys on the Go
-// heap.
+// heap, but for eight bytes while a record waits to move to disk.
 //
 // Package arena allocates the memory. The files, from the bottom up: entry (one key),
 // bucket and index (one slot), keyspace (one database in one shard), kept (what must not be

@@ -17,6 +17,8 @@ type Options struct {
 	Databases int
 	Log       Log  // nil if recovery comes first. Then SetLog sets it
 	Tiny      bool // collections of a few hundred bytes count as large. For simulation
+	// QueueFromBytes is the length from which completed records are queued for TakeQueued. 0: none are.
+	QueueFromBytes int
 }
 
 const maxShards = 256
@@ -57,6 +59,7 @@ type shard struct {
 	fence int64 // greatest fence of all its records. Flushes do not change it
 	pool  *arena.Pool
 	limits
+	queue    queue
 	source   Source
 	givesUp  func(key []byte, err error) bool
 	editor   *coll.Editor // nil until the first write to a collection
@@ -84,13 +87,14 @@ func NewStore(o Options) *Store {
 		pool:      arena.NewPool(),
 	}
 	s.pool.Eager.Store(o.Log == nil)
-	l := usualLimits
+	l, spareKeys := usualLimits, 4096
 	if o.Tiny {
-		l = tinyLimits
+		l, spareKeys = tinyLimits, 2
 	}
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.first, sh.slots, sh.pool, sh.limits = i<<s.shift, 1<<s.shift, s.pool, l
+		sh.queue.leastBytes, sh.queue.spareKeys = o.QueueFromBytes, spareKeys
 		sh.dbs = make([]database, s.databases)
 		for db := range sh.dbs {
 			sh.dbs[db].id = db

@@ -104,6 +104,7 @@ func infoSnapshot(w *infoWriter, s *command.Stats) {
 	}
 	w.num("results_on_disk", n.Results.Records)
 	w.num("results_on_disk_bytes", n.Results.RecordBytes)
+	w.flag("results_moving", n.Results.Moving)
 	w.num("result_files", n.Results.Files)
 	w.num("result_files_bytes", n.Results.FileBytes)
 	w.num("result_files_damaged", n.Results.DamagedFiles)

@@ -13,15 +13,12 @@ const (
 	Shutdown // the process waits for it, so it does not pause
 	Rule
 
-	// The log, the memory or the disk needs one.
+	// The log or the disk needs one.
 	Rewrite
 	Growth
-	Memory
 	Expired
 	Loaded
-	ReadBack
 	Purge
-	Hurried
 	Repair
 
 	// Another node needs one.
@@ -55,12 +52,9 @@ var causes = [...]struct {
 	Rule:     {ForUser, "save rule"},
 	Rewrite:  {ForUpkeep, "BGREWRITEAOF"},
 	Growth:   {ForUpkeep, "log growth"},
-	Memory:   {ForUpkeep, "completed records in memory"},
 	Expired:  {ForUpkeep, "result files are nearly dead"},
 	Loaded:   {ForUpkeep, "the start had no recent checkpoint"},
-	ReadBack: {ForUpkeep, "a new result file cannot be read"},
 	Purge:    {ForUpkeep, "purge"},
-	Hurried:  {ForUpkeep, "result files can be compressed better"},
 	Repair:   {ForUpkeep, "a result file is damaged"},
 	Member:   {ForNode, "a new node needs it"},
 	Relief:   {ForNode, "a node with a full disk or a damaged file needs it"},

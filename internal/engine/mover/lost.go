@@ -3,11 +3,11 @@ package mover
 import (
 	"bytes"
 
+	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
-	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
-// Lost is a record that a pass should have copied from a damaged file, and could not read.
+// Lost is a record that a round should have copied from a damaged file, and could not read.
 type Lost struct {
 	DB            int
 	Key           []byte
@@ -15,11 +15,11 @@ type Lost struct {
 	Ref           results.Ref
 }
 
-// leastLostBytes is how much of lost records a pass lists, because a repair brings them into memory. In a large store the
-// limit is an eighth of the entries, or a missing file would need many checkpoints.
+// leastLostBytes is how much of lost records a round lists, because a repair brings them into memory. In a large store the
+// limit is an eighth of its memory, or a missing file would need many checkpoints.
 const leastLostBytes = 32 << 20
 
-// SetDamaged takes the result files that the next passes must copy for a repair. The caller must not change the map any more.
+// SetDamaged takes the result files that the next rounds must copy for a repair. The caller must not change the map any more.
 func (m *Mover) SetDamaged(files map[uint32]bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -28,7 +28,7 @@ func (m *Mover) SetDamaged(files map[uint32]bool) {
 	}
 }
 
-// TakeLost returns the records of these files that the last finished pass could not read, or the first of them.
+// TakeLost returns the records of these files that the last finished round could not read, or the first of them.
 func (m *Mover) TakeLost() (lost []Lost) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -50,9 +50,9 @@ func (m *Mover) setLost(lost []Lost) {
 	}
 }
 
-func (p *Pass) noteLost(o *op.Op, ref results.Ref) {
-	if p.lostBytes < max(leastLostBytes, p.plannedBytes/8) && p.m.repairs(ref.File) {
-		p.lost = append(p.lost, Lost{o.DB, bytes.Clone(o.Key), o.DeadlineMilli, ref})
-		p.lostBytes += int64(ref.ValueBytes)
+func (m *Mover) noteLost(j *job, r *shard.Picked) {
+	if m.repairs(r.Ref.File) && (j.lostBytes < leastLostBytes || j.lostBytes < m.o.Store.UsedBytes()/8) {
+		j.lost = append(j.lost, Lost{r.DB, bytes.Clone(r.Key), r.DeadlineMilli, r.Ref})
+		j.lostBytes += int64(r.Ref.ValueBytes)
 	}
 }

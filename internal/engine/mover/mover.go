@@ -1,86 +1,147 @@
-// Package mover moves completed records from memory to result files, and from sparse result files to new ones. It does so in
-// a Pass over all keys, which is a part of a checkpoint.
+// Package mover moves completed records from memory to result files, and from sparse, stale or damaged result files to new
+// ones. Both are jobs, which it does in batches (batch.go). It decides by itself when records leave memory (plan.go). Files
+// are copied just before a checkpoint, because only checkpoints let the old ones go (round.go).
 //
 // What it promises: A record leaves memory, or its old file, only after it was read back from a synced file (I15). A key whose
-// record cannot be read keeps its reference.
+// record cannot be read keeps its reference. It writes no record that was removed before its batch began.
 //
-// What it assumes: One pass runs at a time. Its caller calls Adopt only after the manifest names the checkpoint.
+// What it assumes: A start needs no file that no checkpoint names, because the log or an older file has its records.
 //
 // What it never does: start a checkpoint, or decide that an old file may be removed.
 package mover
 
 import (
-	"maps"
 	"sync"
+	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/engine/space"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/engine/throttle"
 	"github.com/hapaxkv/hapax/internal/shard"
-	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
-// Options configures New.
+// Options configures New. All fields are required.
 type Options struct {
-	Store      *shard.Store
-	Journal    *storelog.Journal
-	Results    *resultset.Set
-	Disk       *space.Disk
-	Moves      bool // otherwise a pass only writes the references that exist
-	MovesShort bool // also records below shard.MovableBytes
+	Store   *shard.Store
+	Clock   *clock.Clock
+	Journal *storelog.Journal
+	Results *resultset.Set
+	Disk    *space.Disk
+
+	Moves       bool         // otherwise it does nothing
+	AfterBytes  int64        // how much memory completed records may take before they move
+	ComingBytes func() int64 // the size of the files that a start is loading, or 0
+	Inline      bool         // Work does only one step
+	Warnf       func(format string, args ...any)
 }
 
-// Mover chooses the records that move. It is safe from any goroutine.
+// Mover is safe from any goroutine. It has none of its own: whoever waits for it, does its steps.
 type Mover struct {
 	o Options
 
-	mu      sync.Mutex
+	maxMemoryBytes   atomic.Int64
+	takenBytes       atomic.Int64 // of the records in memory that jobs have taken from the queues
+	addedBytes       atomic.Int64 // since KeepUp has looked at the memory
+	hurriesUntilNano atomic.Int64
+	batches          atomic.Int64 // that have ended
+	busy, lacksSpace atomic.Bool
+
+	work           sync.Mutex // held during a step, so it comes before the locks of the directory and the shards
+	files          *resultset.Appender
+	jobs           []*job // they take turns
+	batch          batch
+	failures       int   // in a row
+	retryNano      int64 // no job begins by itself before this time
+	recompressNano int64 // the same for hurried files
+
+	mu      sync.Mutex // never held during input or output
 	stale   map[uint32]bool
 	damaged map[uint32]bool
-	lost    []Lost // by the last pass
+	lost    []Lost // by the last round
 }
 
 // New touches no file.
-func New(o Options) *Mover { return &Mover{o: o} }
+func New(o Options) *Mover { return &Mover{o: o, files: o.Results.NewAppender()} }
 
 // Moves tells whether completed records move to disk.
 func (m *Mover) Moves() bool { return m.o.Moves }
 
-// SummaryOf returns the summary of a value that should move to disk, or kind None.
-func (m *Mover) SummaryOf(key []byte, v *shard.Value, greatestFence int64) results.Summary {
-	if len(v.Bytes) < shard.MovableBytes && !m.o.MovesShort || v.Raw || !v.IsRecord() {
-		return results.Summary{}
-	}
-	return results.Summarize(key, v.Bytes, greatestFence)
+// SetMaxMemory takes maxmemory, near which records move sooner. 0 is no limit.
+func (m *Mover) SetMaxMemory(mostBytes int64) { m.maxMemoryBytes.Store(mostBytes) }
+
+// Status is what the mover does at present.
+type Status struct {
+	Busy       bool  // it has a job, which may not be due yet
+	Hurries    bool  // records are completed so quickly that it saves processor time rather than disk space
+	LacksSpace bool  // its last batch has failed for that reason
+	Batches    int64 // since the start
 }
 
-// SetStale takes the result files that the next passes must copy for a purge. The caller must not change the map any more.
-func (m *Mover) SetStale(files map[uint32]bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.stale = files
+// Status never waits.
+func (m *Mover) Status() Status {
+	return Status{m.busy.Load(), m.hurries(), m.lacksSpace.Load(), m.batches.Load()}
 }
 
-// FreesResults tells whether the disk is full, and checkpoints would free space by removing a result file.
-func (m *Mover) FreesResults() bool {
-	o := &m.o
-	return o.Journal.SpaceErr() != nil && (len(o.Store.LiveBytes()) < len(o.Results.All()) || len(m.filesToCopy(false, nil)) > 0)
+// Work does all that is due. It pauses, unless memory would grow meanwhile, or nobody writes.
+func (m *Mover) Work(stopped func() bool) {
+	t, began := throttle.New(m.o.Clock), m.o.Journal.Last()
+	hurries := func() bool { return m.hurries() || m.pressed() || m.o.Store.BeforeMarks(m.o.Journal.Last()) <= began }
+	for !stopped() && m.Step() && !m.o.Inline {
+		t.Rest(hurries)
+	}
 }
 
-// filesToCopy returns the result files whose records a pass should move, as far as there is space for the copies.
-// With all, that includes those whose copies free little space, and the hurried ones.
-func (m *Mover) filesToCopy(all bool, hurried map[uint32]bool) map[uint32]bool {
-	o := &m.o
-	if o.Journal.Log() == nil || !o.Moves {
-		return nil
+// Step does one step of a batch: a piece of the keys, the syncs, or a block. It returns false if nothing is due.
+func (m *Mover) Step() (worked bool) {
+	m.work.Lock()
+	defer m.work.Unlock()
+	return m.step()
+}
+
+// lookBytes is how much KeepUp lets pass between two looks at the memory.
+const lookBytes = 128 << 10
+
+// KeepUp is for those who store records more quickly than clients can, and whom maxmemory does not stop: a start, and a node
+// that follows. If too many records wait, the caller moves them. It holds no lock.
+func (m *Mover) KeepUp(addedBytes int) {
+	if !m.o.Moves || m.addedBytes.Add(int64(addedBytes)) < lookBytes {
+		return
 	}
-	wanted := map[uint32]bool{}
-	if all {
-		maps.Copy(wanted, hurried)
-		m.mu.Lock()
-		maps.Copy(wanted, m.stale)
-		maps.Copy(wanted, m.damaged)
-		m.mu.Unlock()
+	m.addedBytes.Store(0)
+	for m.WaitingBytes() >= 2*m.limits().pressBytes && m.Step() {
+		m.work.Lock()
+		m.finishBatch()
+		m.work.Unlock()
 	}
-	return o.Results.ToCopy(o.Store.LiveBytes(), wanted, all, o.Disk.CopyLimits())
+}
+
+// Seal returns when all result files that keys refer to have their final size, so that a checkpoint may name them.
+func (m *Mover) Seal() error {
+	m.work.Lock()
+	defer m.work.Unlock()
+	return m.seal()
+}
+
+func (m *Mover) seal() error {
+	m.finishBatch()
+	return m.files.Seal()
+}
+
+// Reset is for a node that is about to load its store again. The files that no checkpoint names are garbage then. No
+// Round may be running.
+func (m *Mover) Reset() {
+	m.work.Lock()
+	defer m.work.Unlock()
+	m.abandon(nil)
+	_ = m.files.Seal() // the next snapshot tries again
+}
+
+// Close closes the files. Nobody may use m any more.
+func (m *Mover) Close() {
+	m.Reset()
+	m.work.Lock()
+	defer m.work.Unlock()
+	m.files.Close()
 }

@@ -198,7 +198,7 @@ func (p *Purger) end(err error) {
 	default:
 		p.o.Logf("Purge finished in %d ms: erased, deleted and expired data has left the data directory", nowMilli-r.startMilli)
 	}
-	p.o.Mover.SetStale(nil)
+	p.o.Mover.ForgetStale()
 	p.hurries.Store(false)
 	p.set(func(st *Status) { st.Running, st.Served, st.LastErr = false, r.requests, err })
 	p.o.Ended()

@@ -71,7 +71,7 @@ func (r *run) begin() error {
 		return r.p.notePurged(r, nil)
 	}
 	r.o.Logf("Purge started")
-	r.o.Mover.SetStale(nil) // of a purge that a fetch has ended
+	r.o.Mover.ForgetStale() // of a purge that a fetch has ended
 	r.p.hurries.Store(false)
 	if r.step = r.awaitMark; r.requested {
 		r.p.noteRequest()
@@ -113,7 +113,6 @@ func (r *run) list() (err error) {
 	if r.stale, err = listStale(r.o); err != nil {
 		return err
 	}
-	r.o.Mover.SetStale(r.stale.results)
 	r.ended, r.untilMilli, r.step = -1, r.o.Clock.NowMilli()+markWaitMilli, r.endSegment
 	return nil
 }

@@ -34,7 +34,7 @@ func listStale(o *Options) (s staleFiles, err error) {
 		err = failed
 	}
 	var resultErr error
-	s.results, resultErr = o.Results.WithDeadRecords(o.Store.LiveBytes())
+	s.results, resultErr = o.Mover.MarkStale()
 	o.Dir.Lock()
 	defer o.Dir.Unlock()
 	names, listErr := o.Dir.Snapshots()

@@ -1,7 +1,7 @@
 // Package repair lets a node of a cluster replace its damaged result files with the data of the leader, while it serves all
 // other keys. It has two ways:
 //
-//   - By records. A checkpoint copies what can be read of a damaged file, and lists the rest. The node fetches these records
+//   - By records. Before a checkpoint, the mover copies what can be read of a damaged file, and lists the rest. The node fetches these records
 //     into memory, and further checkpoints write them and remove the file. That needs the disk space of one file.
 //   - By a snapshot, which takes the place of all files (replica/repair.go). That needs the space for a second store. It is
 //     for a node that has lost most of its records, or has failed in the first way.

@@ -161,6 +161,7 @@ func (a *applier) follow(entry *pb.Entry) error {
 	}
 	a.g.o.Store.Marked(markMilli)
 	j.advance(e.Last())
+	a.g.o.Host.Followed(len(entry.GetData()))
 	return nil
 }
 

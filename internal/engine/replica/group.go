@@ -70,6 +70,8 @@ type Host interface {
 	EndSnapshot()
 	// OlderNodes tells whether some member cannot fetch a checkpoint. It must not call the group.
 	OlderNodes() bool
+	// Followed is called after the records of an entry were applied, without a lock. It waits if they take too much memory.
+	Followed(sizeBytes int)
 	// Changed is called when the leader or the members are others than before.
 	Changed()
 	// Fail ends the server, because this node cannot go on.

@@ -46,7 +46,7 @@ func (s *Set) CheckSome(nowMilli, periodMilli int64) {
 }
 
 func (s *Set) enqueue(nowMilli, periodMilli int64) {
-	c, files := &s.check, s.All()
+	c, files := &s.check, s.sealed()
 	for _, id := range slices.Sorted(maps.Keys(files)) {
 		const golden = 0x9E3779B9 // its multiples spread consecutive numbers evenly
 		shiftMilli := int64(float64(id*golden) / (1 << 32) * float64(periodMilli))

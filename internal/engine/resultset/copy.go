@@ -16,6 +16,8 @@ const (
 	// Small files are merged if there are many. They come from rare records that live much longer than the others.
 	smallFileBytes = 1 << 20
 	MostSmallFiles = 32
+	// The old files stay until two checkpoints have ended. So one round copies at most this much, or an eighth of all files.
+	leastRoundBytes = 512 << 20
 )
 
 // CopyBytes returns about how much disk space the copy of a file needs whose live records have liveBytes. These may be
@@ -31,7 +33,7 @@ type Limits struct {
 	OtherBytes  int64 // the same for other files
 }
 
-// ToCopy returns the files whose records a checkpoint should move, as far as the copies fit. The emptiest files come
+// ToCopy returns the files whose records should move, as far as the copies fit. The emptiest files come
 // first. It includes the wanted ones, and with merge small ones if there are many.
 func (s *Set) ToCopy(live map[uint32]int64, wanted map[uint32]bool, merge bool, limits Limits) map[uint32]bool {
 	files, small := s.All(), 0
@@ -42,12 +44,19 @@ func (s *Set) ToCopy(live map[uint32]int64, wanted map[uint32]bool, merge bool, 
 	}
 	share := func(id uint32) float64 { return float64(live[id]) / float64(files[id].ValueBytes) }
 	ids := slices.SortedFunc(maps.Keys(live), func(a, b uint32) int { return cmp.Or(cmp.Compare(share(a), share(b)), cmp.Compare(a, b)) })
-	copied, takenBytes := map[uint32]bool{}, int64(0)
+	sizeBytes, _ := s.Totals()
+	copied, takenBytes, roundBytes, damaged := map[uint32]bool{}, int64(0), max(leastRoundBytes, sizeBytes/8), s.DamagedFiles()
 	for _, id := range ids {
 		sparse := live[id] < files[id].ValueBytes/SparseDivisor
 		merged := merge && small > MostSmallFiles && files[id].SizeBytes < smallFileBytes
 		allBytes := takenBytes + CopyBytes(files[id], live[id])
-		if sparse && allBytes <= limits.SparseBytes || (merged || wanted[id]) && allBytes <= limits.OtherBytes {
+		if !(sparse && allBytes <= limits.SparseBytes || (merged || wanted[id]) && allBytes <= limits.OtherBytes) {
+			continue
+		}
+		if slices.Contains(damaged, id) { // its copy may never succeed, so it must not keep the others from their turn
+			roundBytes += allBytes - takenBytes
+		}
+		if allBytes <= roundBytes {
 			copied[id], takenBytes = true, allBytes
 		}
 	}
@@ -64,7 +73,7 @@ func (s *Set) LargestCopyBytes(live map[uint32]int64, wanted map[uint32]bool) (s
 }
 
 // WithDeadRecords returns the files that a purge must replace, because they have a record that was erased, deleted or has
-// expired. A file that is still being written counts too, because its contents are not known yet.
+// expired. A file that is not known counts too. No batch may be running.
 func (s *Set) WithDeadRecords(live map[uint32]int64) (map[uint32]bool, error) {
 	ids, err := s.List()
 	files, found := s.All(), map[uint32]bool{}

@@ -1,9 +1,6 @@
 package resultset
 
-import (
-	"maps"
-	"slices"
-)
+import "maps"
 
 // A hurried file has mostly records with the quick compression, which live long enough to be worth a better one. A quiet
 // server copies such files. Each gets one attempt, so the copying ends whatever fails. A restart forgets them.
@@ -11,34 +8,31 @@ import (
 // worthCompressingMilli is how long a record must still live.
 const worthCompressingMilli = 3600 * 1000
 
-// HurriedBytes returns the size of the hurried files.
-func (s *Set) HurriedBytes() (sizeBytes int64) {
+// Hurried returns the hurried files, and their size.
+func (s *Set) Hurried() (files map[uint32]bool, sizeBytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id := range s.hurried {
 		sizeBytes += s.known[id].SizeBytes
 	}
-	return sizeBytes
+	return maps.Clone(s.hurried), sizeBytes
 }
 
-// TakeHurried returns hurried files that have at most this many records together. They no longer count as hurried, and
-// neither do files that are too large by themselves.
-func (s *Set) TakeHurried(mostRecords int64) map[uint32]bool {
+// Recompressed ends the attempt for these files. live is shard.Store.LiveBytes.
+func (s *Set) Recompressed(files map[uint32]bool, live map[uint32]int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.hurried, func(_ uint32, records int64) bool { return records > mostRecords })
-	taken := map[uint32]bool{}
-	for _, id := range slices.Sorted(maps.Keys(s.hurried)) {
-		if s.hurried[id] <= mostRecords {
-			taken[id], mostRecords = true, mostRecords-s.hurried[id]
-			delete(s.hurried, id)
+	for id := range files {
+		delete(s.hurried, id)
+		if _, known := s.known[id]; known && live[id] == 0 {
+			s.replaced[id] = true
 		}
 	}
-	return taken
 }
 
-func (s *Set) noteHurried(id uint32, records int64) {
+// HasReplaced tells whether recompressed files wait for the checkpoints that remove them.
+func (s *Set) HasReplaced() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hurried[id] = records
+	return len(s.replaced) > 0
 }

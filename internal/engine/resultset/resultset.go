@@ -1,5 +1,5 @@
 // Package resultset keeps track of the result files of a running store: which exist, which are damaged, and which are
-// worth copying. It writes new ones (Batch), and reads each one now and then to find damage (Check).
+// worth copying. It writes new ones (Appender), and reads each one now and then to find damage (CheckSome).
 //
 // What it promises: it never gives a number twice, and logs the first error of each file. A Set is safe from any goroutine.
 //
@@ -41,18 +41,20 @@ type Set struct {
 	gaveUp                     atomic.Bool // it has been logged
 	check                      check
 
-	mu      sync.Mutex // never held during input or output
-	known   map[uint32]results.Info
-	damaged map[uint32]bool  // false for a file whose error may pass
-	hurried map[uint32]int64 // how many records each has
-	lastID  uint32
+	mu                sync.Mutex // never held during input or output
+	known             map[uint32]results.Info
+	damaged           map[uint32]bool // false for a file whose error may pass
+	unsealed          map[uint32]bool // an Appender still has them. known has only their verified part
+	hurried, replaced map[uint32]bool // see hurried.go
+	lastID            uint32
 }
 
 // New returns an empty set. It touches no file.
 func New(o Options) *Set {
 	dir := results.NewDir(o.FS, o.Dir)
 	dir.LimitOpenFiles(o.OpenFiles)
-	return &Set{Dir: dir, o: o, known: map[uint32]results.Info{}, damaged: map[uint32]bool{}, hurried: map[uint32]int64{}}
+	return &Set{Dir: dir, o: o, known: map[uint32]results.Info{}, damaged: map[uint32]bool{},
+		unsealed: map[uint32]bool{}, hurried: map[uint32]bool{}, replaced: map[uint32]bool{}}
 }
 
 // IsDamage tells whether a file counts as damaged after e. An error of the disk may pass, so a standalone server,
@@ -141,6 +143,40 @@ func (s *Set) Note(files []results.Info) {
 	}
 }
 
+func (s *Set) noteVerified(file results.Info, hurried bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.known[file.ID] = file; hurried {
+		s.hurried[file.ID] = true
+	} else {
+		delete(s.hurried, file.ID)
+	}
+}
+
+func (s *Set) setUnsealed(id uint32, unsealed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unsealed[id] = true; !unsealed {
+		delete(s.unsealed, id)
+	}
+}
+
+// Unsealed returns the numbers of the files that may still get records. Only these can gain keys.
+func (s *Set) Unsealed() []uint32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.unsealed))
+}
+
+// sealed is All without these.
+func (s *Set) sealed() map[uint32]results.Info {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	files := maps.Clone(s.known)
+	maps.DeleteFunc(files, func(id uint32, _ results.Info) bool { return s.unsealed[id] })
+	return files
+}
+
 // All returns the known files by their numbers.
 func (s *Set) All() map[uint32]results.Info {
 	s.mu.Lock()
@@ -196,24 +232,26 @@ func (s *Set) Forget(id uint32) {
 	delete(s.known, id)
 	delete(s.damaged, id)
 	delete(s.hurried, id)
+	delete(s.replaced, id)
 	s.lastID = max(s.lastID, id)
 }
 
 // RemovableBytes returns how much disk space GiveUpAll would free.
 func (s *Set) RemovableBytes() (sizeBytes int64) {
 	ids, _ := s.List() // after an error, nothing counts
-	files := s.All()
+	files := s.sealed()
 	for _, id := range ids {
 		sizeBytes += files[id].SizeBytes
 	}
 	return sizeBytes
 }
 
-// GiveUpAll has all files removed although keys refer to them. They count as damaged from now on.
+// GiveUpAll has all sealed files removed although keys refer to them. They count as damaged from now on.
 func (s *Set) GiveUpAll() error {
 	var paths []string
+	files := s.sealed()
 	s.mu.Lock()
-	for _, id := range slices.Sorted(maps.Keys(s.known)) {
+	for _, id := range slices.Sorted(maps.Keys(files)) {
 		s.damaged[id], paths = true, append(paths, s.PathOf(id))
 	}
 	s.mu.Unlock()

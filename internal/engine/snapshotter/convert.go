@@ -10,6 +10,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/throttle"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -29,7 +30,7 @@ type conversion struct {
 	from      datadir.SnapshotRef
 	keysTotal int64
 	startNano int64 // of the checkpoint
-	pacer     pacer
+	throttle  throttle.Throttle
 
 	purgesAtBegin int64 // see LastSave
 
@@ -62,7 +63,7 @@ func (s *Scheduler) OnlyBackupFails(err error) bool {
 // newConversion returns the conversion of the checkpoint that r has published.
 func newConversion(r *run) *conversion {
 	c := &conversion{s: r.s, o: r.o, number: r.number, cause: r.cause, from: r.ref, keysTotal: r.info.Keys, startNano: r.startNano,
-		loggedNano: r.o.Clock.MonoNano(), pacer: r.pacer, purgesAtBegin: r.purgesAtBegin, over: make(chan struct{})}
+		loggedNano: r.o.Clock.MonoNano(), throttle: r.throttle, purgesAtBegin: r.purgesAtBegin, over: make(chan struct{})}
 	c.step, c.release = c.create, hold(r.o.Dir, "a save is reading it", r.id)
 	c.cancelled.Store(r.cancelled.Load())
 	return c
@@ -71,7 +72,7 @@ func newConversion(r *run) *conversion {
 // toEnd does all steps.
 func (c *conversion) toEnd() {
 	for !c.once() {
-		c.pacer.rest(c.cancelled.Load)
+		c.throttle.Rest(c.cancelled.Load)
 	}
 }
 

@@ -2,7 +2,6 @@ package snapshotter
 
 import (
 	"cmp"
-	"math"
 
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
@@ -26,19 +25,18 @@ type planner struct {
 	retrySaves  bool    // the snapshot that failed last was to leave a file to copy
 	lackedSpace bool    // it could not fit on the disk
 
-	expiredRuns    int   // consecutive ones with cause.Expired that removed no file
-	unmovableBytes int64 // of records that the last checkpoint had to leave in memory
+	expiredRuns  int   // consecutive ones with cause.Expired that removed no file
+	keptLogBytes int64 // of the log between the two newest snapshots
 
 	busyMilli    int64 // T when the log last grew quickly
 	busyLogBytes int64 // its length then
-	leftHurried  bool  // the last snapshot has copied hurried files. It takes another one to remove them
 }
 
 // sizes is what the store has in memory and on disk.
 type sizes struct {
 	shard.Placement
-	leanBytes int64 // about how large a checkpoint would be
-	usedBytes int64 // what counts against maxmemory
+	waitingBytes int64 // of the records in memory that will move
+	leanBytes    int64 // about how large a checkpoint would be
 }
 
 // situation is what the planner knows about the present.
@@ -49,7 +47,8 @@ type situation struct {
 	logBytes int64 // after the newest snapshot
 
 	resultBytes, resultValueBytes int64 // of all result files, and of their records before compression
-	hurriedBytes                  int64 // see resultset/hurried.go
+	spareBytes                    int64 // disk space that new writes may take. 0 if the store needs no result files
+	replacedFiles                 bool  // see resultset.Set.HasReplaced
 
 	converting   bool // a conversion is running
 	fits         bool // the disk has space for a snapshot
@@ -66,7 +65,7 @@ type plan struct {
 	cause      cause.Cause
 	checkpoint bool        // it refers to result files, see package mover
 	saves      bool        // somebody needs one file with everything
-	hurryBytes int64       // see mover.Pass.FallsBehind
+	hurryBytes int64       // it stops to pause when the log has grown by this much
 	serves     cause.Cause // the request that it has taken over
 }
 
@@ -81,8 +80,9 @@ type outcome struct {
 	lackedSpace       bool
 
 	// Only after a success.
-	sizeBytes, unmovableBytes int64
-	removedFiles, tookHurried bool
+	sizeBytes    int64
+	logBytes     int64 // between the snapshot before it and its beginning
+	removedFiles bool
 }
 
 // backoff is a pause that doubles after each failure.
@@ -96,11 +96,14 @@ const (
 	retryMostMilli  = 5 * 60_000
 
 	// These pauses after a snapshot keep one that does not help from running again and again.
-	memoryPauseMilli  = 200
+	upkeepPauseMilli  = 200
 	expiredPauseMilli = 60_000 // only after two for dead files, because it takes two to remove one
 
 	// A server is quiet if its log has not grown by a quarter of LogMinBytes in this time. By default that is about 2,000 operations a second.
 	quietMilli = 5_000
+	// busyFactor is how much longer the log of a server with records on disk may get until it is quiet. A start replays
+	// such a log in about three times the time in which it loads the checkpoint.
+	busyFactor = 4
 )
 
 func (b *backoff) fail(nowMilli int64) {
@@ -118,7 +121,6 @@ func (p *planner) ask(why cause.Cause) {
 
 // next returns why a snapshot should start now, or cause.None. None is running.
 func (p *planner) next(s *situation) cause.Cause {
-	p.unmovableBytes = min(p.unmovableBytes, s.MovableBytes)
 	if s.logBytes > p.busyLogBytes+p.rules.LogMinBytes/4 {
 		p.busyMilli, p.busyLogBytes = s.nowMilli, s.logBytes
 	}
@@ -156,26 +158,25 @@ func (p *planner) ruleIsDue(s *situation) bool {
 	return false
 }
 
-// upkeep returns why the log, the memory or the disk needs a snapshot now, or cause.None.
+// upkeep returns why the log or the disk needs a snapshot now, or cause.None.
 func (p *planner) upkeep(s *situation) cause.Cause {
-	growthBytes := p.growthBytes(s.sizes)
-	movable, most := s.MovableBytes-p.unmovableBytes, p.rules.MaxMemoryBytes
-	nearLimit := most > 0 && movable >= most/16 && s.usedBytes >= most/4*3
+	growthBytes, quiet := p.growthBytes(s.sizes), s.nowMilli >= p.busyMilli+quietMilli
+	logLimitBytes := growthBytes
+	if !quiet { // the disk must have space for that much once more, because the log of the older checkpoint stays too
+		logLimitBytes = max(growthBytes, min(growthBytes, s.spareBytes/2/busyFactor)*busyFactor)
+	}
 	switch {
 	case p.rules.LogGrowthPercent == 0:
 		return cause.None
-	case s.logBytes > 0 && s.logBytes >= growthBytes || s.freesLog:
+	case s.logBytes > 0 && s.logBytes >= logLimitBytes || s.freesLog:
 		return cause.Growth
-	case s.nowMilli < p.endedMilli+memoryPauseMilli:
+	case quiet && s.OnDisk > 0 && p.keptLogBytes/2 > growthBytes: // the long log of a busy time
+		return cause.Growth
+	case s.nowMilli < p.endedMilli+upkeepPauseMilli, p.expiredRuns >= 2 && s.nowMilli < p.endedMilli+expiredPauseMilli:
 		return cause.None
-	case p.moves && movable > 0 && (movable >= max(growthBytes, p.afterBytes) || nearLimit):
-		return cause.Memory
-	case p.expiredRuns >= 2 && s.nowMilli < p.endedMilli+expiredPauseMilli:
-		return cause.None
-	case s.freesResults || s.resultBytes >= growthBytes && s.OnDiskBytes < s.resultValueBytes/resultset.SparseDivisor:
-		return cause.Expired
 	}
-	return when(s.nowMilli >= p.busyMilli+quietMilli && (s.hurriedBytes > growthBytes/4 || p.leftHurried), cause.Hurried)
+	mostlyDead := s.resultBytes >= logLimitBytes && s.OnDiskBytes < s.resultValueBytes/resultset.SparseDivisor
+	return when(s.freesResults || mostlyDead || s.replacedFiles, cause.Expired)
 }
 
 // saves tells whether a snapshot with this cause must leave one file with everything.
@@ -185,8 +186,7 @@ func (p *planner) saves(why cause.Cause, olderNodes bool) bool {
 
 // begin returns the plan of a snapshot that starts now.
 func (p *planner) begin(why cause.Cause, s sizes, olderNodes bool) plan {
-	next := plan{cause: why, saves: p.saves(why, olderNodes), checkpoint: p.needsResultFiles(s) || why == cause.Memory,
-		hurryBytes: p.hurryBytes(s)}
+	next := plan{cause: why, saves: p.saves(why, olderNodes), checkpoint: p.needsResultFiles(s), hurryBytes: p.growthBytes(s) / 2}
 	if next.saves || !p.saves(p.soon, olderNodes) {
 		next.serves, p.soon = p.soon, cause.None
 	}
@@ -197,18 +197,13 @@ func (p *planner) begin(why cause.Cause, s sizes, olderNodes bool) plan {
 // there are save rules. With save rules, writes may be refused until a snapshot succeeds. Then there are no changes, so no
 // rule would start one.
 func (p *planner) ended(was plan, o outcome) {
-	p.endedMilli, p.busyLogBytes, p.leftHurried = o.nowMilli, 0, o.tookHurried
-	if was.cause != cause.Hurried {
-		p.busyMilli = o.nowMilli // next has not seen the log meanwhile
-	}
+	p.endedMilli, p.busyLogBytes = o.nowMilli, 0
+	p.busyMilli = o.nowMilli // next has not seen the log meanwhile
 	if p.expiredRuns++; was.cause != cause.Expired || o.removedFiles {
 		p.expiredRuns = 0
 	}
 	if !o.failed && !o.cancelled {
-		p.lastSizeBytes, p.snapshots, p.lackedSpace = o.sizeBytes, backoff{}, false
-		if was.checkpoint {
-			p.unmovableBytes = o.unmovableBytes
-		}
+		p.lastSizeBytes, p.keptLogBytes, p.snapshots, p.lackedSpace = o.sizeBytes, o.logBytes, backoff{}, false
 		return
 	}
 	p.soon = cmp.Or(p.soon, was.serves)
@@ -229,25 +224,15 @@ func (p *planner) saved(lastT int64) { p.savedMilli, p.conversions = lastT, back
 
 // needsResultFiles tells whether the store has records on disk, or enough to move.
 func (p *planner) needsResultFiles(s sizes) bool {
-	return s.OnDisk > 0 || p.moves && max(s.MovableBytes-p.unmovableBytes, 0) >= p.afterBytes
+	return s.OnDisk > 0 || p.moves && s.waitingBytes >= p.afterBytes
 }
 
 // growthBytes returns how long the log may get. It is measured by the next snapshot if that is a checkpoint: after a start
-// from a snapshot with all values, the records in memory would otherwise grow to the size of all on disk.
+// from a snapshot with all values, the log would otherwise grow to the size of all records on disk.
 func (p *planner) growthBytes(s sizes) int64 {
 	sizeBytes := p.lastSizeBytes
 	if p.needsResultFiles(s) {
-		sizeBytes = min(sizeBytes, s.leanBytes+p.unmovableBytes)
+		sizeBytes = min(sizeBytes, s.leanBytes)
 	}
 	return max(p.rules.LogMinBytes, sizeBytes/100*p.rules.LogGrowthPercent)
-}
-
-// hurryBytes returns how much memory completed records may take before a checkpoint stops to pause. That is a quarter
-// more than starts one.
-func (p *planner) hurryBytes(s sizes) int64 {
-	limit := min(max(p.growthBytes(s), p.afterBytes), math.MaxInt64/2)
-	if most := p.rules.MaxMemoryBytes; most > 0 {
-		limit = min(limit, max(most/4*3-s.leanBytes, most/16))
-	}
-	return p.unmovableBytes + limit + limit/4
 }

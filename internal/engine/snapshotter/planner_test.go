@@ -16,22 +16,25 @@ func TestPlannerChoosesTheNextSnapshot(t *testing.T) {
 		now   situation
 		want  cause.Cause
 	}{
-		"nothing":                        {cause.None, situation{logBytes: 999}, cause.None},
-		"a long log":                     {cause.None, situation{logBytes: 1000}, cause.Growth},
-		"a full disk":                    {cause.None, situation{freesLog: true}, cause.Growth},
-		"a rule first":                   {cause.None, situation{changes: 1, logBytes: 1000}, cause.Rule},
-		"no rule during a conversion":    {cause.None, situation{changes: 1, logBytes: 1000, converting: true}, cause.Growth},
-		"a member during a conversion":   {cause.None, situation{memberWaits: true, converting: true}, cause.Member},
-		"but not one that needs a copy":  {cause.None, situation{memberWaits: true, olderNodes: true, converting: true}, cause.None},
-		"a request first":                {cause.Damage, situation{changes: 1, memberWaits: true}, cause.Damage},
-		"relief":                         {cause.Relief, situation{leads: true}, cause.Relief},
-		"no relief from a former leader": {cause.Relief, situation{}, cause.None},
-		"near maxmemory":                 {cause.None, situation{sizes: sizes{Placement: shard.Placement{MovableBytes: 100}, usedBytes: 1200}}, cause.Memory},
-		"dead files":                     {cause.None, situation{sizes: onDisk, resultBytes: 1000, resultValueBytes: 404}, cause.Expired},
-		"live files":                     {cause.None, situation{sizes: onDisk, resultBytes: 1000, resultValueBytes: 400}, cause.None},
+		"nothing":                         {cause.None, situation{logBytes: 999}, cause.None},
+		"a long log":                      {cause.None, situation{logBytes: 1000}, cause.Growth},
+		"a full disk":                     {cause.None, situation{freesLog: true}, cause.Growth},
+		"a rule first":                    {cause.None, situation{changes: 1, logBytes: 1000}, cause.Rule},
+		"no rule during a conversion":     {cause.None, situation{changes: 1, logBytes: 1000, converting: true}, cause.Growth},
+		"a member during a conversion":    {cause.None, situation{memberWaits: true, converting: true}, cause.Member},
+		"but not one that needs a copy":   {cause.None, situation{memberWaits: true, olderNodes: true, converting: true}, cause.None},
+		"a request first":                 {cause.Damage, situation{changes: 1, memberWaits: true}, cause.Damage},
+		"relief":                          {cause.Relief, situation{leads: true}, cause.Relief},
+		"no relief from a former leader":  {cause.Relief, situation{}, cause.None},
+		"a busy server":                   {cause.None, situation{sizes: onDisk, logBytes: 3999, spareBytes: 8000}, cause.None},
+		"its longest log":                 {cause.None, situation{sizes: onDisk, logBytes: 4000, spareBytes: 1 << 30}, cause.Growth},
+		"a busy server with a small disk": {cause.None, situation{sizes: onDisk, logBytes: 2000, spareBytes: 4000}, cause.Growth},
+		"recompressed files":              {cause.None, situation{sizes: onDisk, replacedFiles: true}, cause.Expired},
+		"dead files":                      {cause.None, situation{sizes: onDisk, resultBytes: 1000, resultValueBytes: 404}, cause.Expired},
+		"live files":                      {cause.None, situation{sizes: onDisk, resultBytes: 1000, resultValueBytes: 400}, cause.None},
 	} {
 		p := planner{moves: true,
-			rules: Rules{Save: []SaveRule{{1, 1}}, LogMinBytes: 1000, LogGrowthPercent: 100, MaxMemoryBytes: 1600}}
+			rules: Rules{Save: []SaveRule{{1, 1}}, LogMinBytes: 1000, LogGrowthPercent: 100}}
 		p.ask(test.asked)
 		test.now.nowMilli = 2000
 		require.Equal(t, test.want, p.next(&test.now), name)

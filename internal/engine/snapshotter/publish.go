@@ -41,7 +41,7 @@ func (r *run) publish() error {
 		}
 		return err
 	}
-	r.published, r.ref, r.step = true, ref, r.adopt
+	r.published, r.ref, r.step = true, ref, r.collectSegments
 	if s.Saved.logBytes += r.logBytes; !r.checkpoint {
 		s.Saved.noteFile(r.id, r.cause, r.purgesAtBegin)
 	}

@@ -3,7 +3,6 @@ package snapshotter
 import (
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine/mover"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/engine/throttle"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -23,6 +23,7 @@ import (
 
 // A snapshot, step by step. Each call of once does one step:
 //
+//   0. move, many times, and only in a checkpoint: help the mover until it has done a mover.Round.
 //   1. create: create a file with a temporary name.
 //   2. piece, many times: write the entries of a range of places, under their shard's lock. A piece is marked with the
 //    last LSN of that moment. Large collections have only their first element in the piece. The others follow it, and
@@ -31,7 +32,7 @@ import (
 //   3. syncLog: sync the log up to X, the LSN of the last piece. So a snapshot never contains anything that a crash can
 //    still undo (I5).
 //   4. records: copy the records from the first piece's LSN to X from the log. Now the file is the store at X.
-//   5. finish: write index and footer, and sync the file. Only then rename it, and sync the directory.
+//   5. finish: seal the result files, write index and footer, and sync the file. Only then rename it, and sync the directory.
 //   6. publish: the manifest names the snapshot (publish.go). If anything fails before this moment, the store on disk is
 //    unchanged.
 //   7. Remove files that are no longer needed.
@@ -55,6 +56,7 @@ const inlineRecords = 16
 // run is a snapshot that is being made. One goroutine at a time steps it.
 type run struct {
 	plan
+	entries
 	s         *Scheduler
 	o         *Options
 	number    int64 // 0 beside a conversion
@@ -63,10 +65,11 @@ type run struct {
 	startT    int64
 	startNano int64
 
-	logBytes      int64       // of the log after the snapshot before it
-	purgesAtBegin int64       // see LastSave
-	pass          *mover.Pass // nil before step 1
-	removedFiles  bool        // result files, in step 7
+	logBytes      int64        // of the log after the snapshot before it
+	purgesAtBegin int64        // see LastSave
+	logFrom       journal.LSN  // where that log begins
+	round         *mover.Round // during step 0
+	removedFiles  bool         // result files, in step 7
 
 	cancelled    atomic.Bool
 	keysDone     atomic.Int64
@@ -76,7 +79,7 @@ type run struct {
 	step      func() error        // the next step; nil when the snapshot is done
 	published bool                // the manifest names it
 	ref       datadir.SnapshotRef // as it does so
-	pacer     pacer
+	throttle  throttle.Throttle
 
 	id         uint64
 	release    func() // of the hold on its file
@@ -84,8 +87,6 @@ type run struct {
 	file       vfs.File
 	w          *snapshot.Writer
 	walk       *shard.Walk
-	emit       func(db int, key []byte, v shard.Value)
-	op         op.Op
 	lockNano   int64 // when the current piece got its shard's lock
 	tail       storelog.Tail
 	first      journal.LSN // LSN of the first piece; 0 before that piece, or if it has none
@@ -103,18 +104,15 @@ type run struct {
 
 func newRun(s *Scheduler, p plan, automatic bool) *run {
 	o := &s.o
-	r := &run{plan: p, s: s, o: o, pacer: newPacer(o, p.cause), automatic: automatic, over: make(chan struct{}), release: func() {},
+	r := &run{plan: p, s: s, o: o, automatic: automatic, over: make(chan struct{}), release: func() {},
 		startT: o.Clock.NowMilli(), startNano: o.Clock.MonoNano(), purgesAtBegin: o.Store.PurgeRequests()}
 	for db := range o.Store.Databases() {
 		r.keysTotal += o.Store.DBStats(db).Keys
 	}
-	r.step = r.create
-	r.emit = func(db int, key []byte, v shard.Value) {
-		r.op = op.Op{Code: op.Put, DB: db, Type: uint8(v.Type), Raw: v.Raw, Key: key, Value: v.Bytes,
-			DeadlineMilli: v.DeadlineMilli}
-		r.op.TMilli = r.walk.BeganMilli(r.startT)
-		r.pass.Entry(&r.op, &v)
+	if !o.Inline && p.cause != cause.Shutdown {
+		r.throttle = throttle.New(o.Clock)
 	}
+	r.step = r.begin
 	return r
 }
 
@@ -123,9 +121,16 @@ func (r *run) toEnd() {
 	for !r.once() {
 		r.pace()
 	}
-	if r.cause == cause.Hurried && r.pass != nil && !r.pass.TookHurried {
-		debug.FreeOSMemory() // the copies have needed up to 100 MB, and a quiet server has no reason to collect them
-	}
+}
+
+// paceRecords is how many records are copied between two readings of the clock.
+const paceRecords = 256
+
+// pace stops to pause when the log has grown much, because a checkpoint must copy that part.
+func (r *run) pace() {
+	r.throttle.Rest(func() bool {
+		return r.cancelled.Load() || r.checkpoint && r.o.Journal.BytesFrom(r.logFrom)-r.logBytes > r.hurryBytes
+	})
 }
 
 // once does one step and tells whether it was the last.
@@ -145,12 +150,30 @@ func (r *run) once() (done bool) {
 	return false
 }
 
-// create does step 1.
-func (r *run) create() error {
+func (r *run) begin() error {
 	o := r.o
 	if saved := r.s.Saved; saved.SizeBytes() > 0 {
 		saved.Yield(o.Disk.Budget().Grant(budget.Checkpoint) < o.Disk.CheckpointBytes())
 	}
+	if !r.checkpoint {
+		return r.create()
+	}
+	r.round, r.step = o.Mover.NewRound(r.cause == cause.Damage), r.move
+	return nil
+}
+
+// move does step 0.
+func (r *run) move() error {
+	done, err := r.round.Step()
+	if done {
+		r.round, r.step = nil, r.create
+	}
+	return err
+}
+
+// create does step 1.
+func (r *run) create() error {
+	o := r.o
 	o.Dir.Lock()
 	defer o.Dir.Unlock()
 	id, err := o.Dir.NewSnapshotID()
@@ -171,8 +194,8 @@ func (r *run) create() error {
 	r.w = snapshot.NewWriter(r.file, h)
 	r.walk = o.Store.NewWalk()
 	r.walk.OnLock = func() { r.lockNano, r.markT = o.Clock.MonoNano(), o.Store.MarkedMilli() }
-	r.pass = o.Mover.Begin(r.walk, r.w, mover.Plan{Checkpoint: r.checkpoint, TakeHurried: r.cause == cause.Hurried,
-		CopyDamaged: r.cause == cause.Damage, HurryBytes: r.hurryBytes, KeysTotal: r.keysTotal, StartMilli: r.startT})
+	r.walk.Reads = func(uint32) bool { return !r.checkpoint }
+	r.used, r.secrets, r.plannedBytes = map[uint32]bool{}, h.HashSecrets, o.Disk.CheckpointBytes()
 	o.Logf("%s %d started (%s), about %d keys", r.kind(), id, r.cause, r.keysTotal)
 	r.step = r.piece
 	return nil
@@ -233,7 +256,7 @@ func (r *run) piece() error {
 	if r.o.Inline {
 		limit = inlinePieceBytes
 	}
-	p, more := r.walk.Next(limit, r.emit)
+	p, more := r.walk.Next(limit, r.entry)
 	if err := r.walk.Err(); err != nil || !more && moreTaken {
 		return err
 	}
@@ -248,7 +271,7 @@ func (r *run) piece() error {
 	if held := r.o.Clock.MonoNano() - r.lockNano; held > r.maxPauseNano.Load() {
 		r.maxPauseNano.Store(held)
 	}
-	if err := r.pass.EndPiece(p); err != nil {
+	if err := r.endPiece(p); err != nil {
 		return err
 	}
 	r.logProgress()
@@ -301,7 +324,7 @@ func (r *run) records() error {
 		}
 	}
 	if r.copied == r.last {
-		r.step = r.finishResults
+		r.step = r.listFiles
 	}
 	return nil
 }
@@ -310,7 +333,7 @@ func (r *run) record(lsn journal.LSN, tMilli int64, payload []byte) error {
 	if r.cancelled.Load() {
 		return ErrCancelled
 	}
-	if err := r.w.Record(lsn, tMilli, r.pass.ForFile(lsn, payload)); err != nil {
+	if err := r.w.Record(lsn, tMilli, r.forFile(lsn, payload)); err != nil {
 		return err
 	}
 	if op.Code(payload[0]) == op.Mark {
@@ -320,12 +343,6 @@ func (r *run) record(lsn journal.LSN, tMilli int64, payload []byte) error {
 		r.pace()
 	}
 	return nil
-}
-
-// finishResults syncs the new result files, so that the checkpoint may name them (I15).
-func (r *run) finishResults() error {
-	r.step = r.finish
-	return r.pass.Finish()
 }
 
 // finish does step 5 without the rename.
@@ -361,22 +378,6 @@ func (r *run) syncName() error {
 	return r.o.Dir.FS().SyncDir(r.o.Dir.Path(datadir.SnapshotDir))
 }
 
-// adopt frees the memory of one block of records. The manifest names the checkpoint.
-func (r *run) adopt() error {
-	done, err := true, error(nil)
-	if !r.cancelled.Load() {
-		done, err = r.pass.Adopt()
-	}
-	if err != nil {
-		r.o.Warnf("A new result file cannot be read back: %v. Its records stay in memory, and are written again soon. Check the disk", err)
-		r.s.Ask(cause.ReadBack)
-	}
-	if done || err != nil {
-		r.step = r.collectSegments
-	}
-	return nil
-}
-
 // end finishes the snapshot, successful or not.
 func (r *run) end(err error) {
 	o := r.o
@@ -393,12 +394,14 @@ func (r *run) end(err error) {
 	}
 	if uncertain := (*datadir.UncertainError)(nil); err != nil && !r.published && r.name != "" && !errors.As(err, &uncertain) {
 		abandon(o.Dir, r.name)
-		if r.pass != nil {
-			r.pass.Discard()
-		}
 	}
-	if r.pass != nil {
-		r.pass.End()
+	if r.round != nil {
+		r.round.Abandon()
+	}
+	if o.Disk.SetWalked(0); vfs.IsNoSpace(err) && o.Mover.Moves() && o.Mover.Seal() == nil {
+		o.Dir.Lock()
+		o.Dir.Collect(datadir.UnusedResults) // files that died before a checkpoint named them may be what fills the disk
+		o.Dir.Unlock()
 	}
 	took := (o.Clock.MonoNano() - r.startNano) / 1e6
 	switch {
@@ -414,9 +417,6 @@ func (r *run) end(err error) {
 
 // outcome returns what the planner learns from r, without its error.
 func (r *run) outcome() outcome {
-	o := outcome{nowMilli: r.o.Clock.NowMilli(), automatic: r.automatic, sizeBytes: r.info.SizeBytes, removedFiles: r.removedFiles}
-	if r.pass != nil {
-		o.unmovableBytes, o.tookHurried = r.pass.UnmovableBytes, r.pass.TookHurried
-	}
-	return o
+	return outcome{nowMilli: r.o.Clock.NowMilli(), automatic: r.automatic, sizeBytes: r.info.SizeBytes, logBytes: r.logBytes,
+		removedFiles: r.removedFiles}
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -91,6 +92,7 @@ type Scheduler struct {
 func New(o Options) *Scheduler {
 	s := &Scheduler{o: o, status: Status{LastTookMilli: -1},
 		planner: planner{rules: o.Rules, moves: o.Mover.Moves(), afterBytes: o.MoveAfterBytes, savedMilli: o.Clock.NowMilli()}}
+	o.Mover.SetMaxMemory(o.Rules.MaxMemoryBytes)
 	s.Saved = newSaved(&s.o, s.Rules)
 	return s
 }
@@ -114,6 +116,7 @@ func (s *Scheduler) SetRules(r Rules) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.planner.rules = r
+	s.o.Mover.SetMaxMemory(r.MaxMemoryBytes)
 }
 
 // Start starts a snapshot in the background and returns its number. It has ended when Status().Ended reaches the number.
@@ -136,7 +139,7 @@ func (s *Scheduler) start(why cause.Cause, automatic bool) (number int64, err er
 		return 0, ErrRunning
 	}
 	r := newRun(s, s.planner.begin(why, s.sizes(), olderNodes), automatic)
-	s.run, r.logBytes = r, s.o.Journal.BytesFrom(s.needed)
+	s.run, r.logFrom, r.logBytes = r, s.needed, s.o.Journal.BytesFrom(s.needed)
 	if s.conversion != nil {
 		r.checkpoint = true // also in an empty store, or it would count as the newest save
 	} else {
@@ -185,9 +188,11 @@ func (s *Scheduler) Cron(nowMilli int64) {
 func (s *Scheduler) situation(nowMilli int64, last journal.LSN) *situation {
 	o := &s.o
 	now := &situation{sizes: s.sizes(), nowMilli: nowMilli, changes: int64(last - min(s.newest, last)), logBytes: o.Journal.BytesFrom(s.needed),
-		hurriedBytes: o.Results.HurriedBytes(), converting: s.conversion != nil, fits: s.planner.lackedSpace && o.Disk.FitsSnapshot(),
+		replacedFiles: o.Results.HasReplaced(), converting: s.conversion != nil, fits: s.planner.lackedSpace && o.Disk.FitsSnapshot(),
 		freesLog: o.Disk.SnapshotFreesLog(), freesResults: o.Mover.FreesResults()}
-	now.resultBytes, now.resultValueBytes = o.Results.Totals()
+	if now.resultBytes, now.resultValueBytes = o.Results.Totals(); s.planner.needsResultFiles(now.sizes) {
+		now.spareBytes = o.Disk.Budget().Grant(budget.Write)
+	}
 	if g := o.Journal.Group(); g != nil {
 		now.leads, now.memberWaits, now.olderNodes = g.Leads(), g.NeedsSnapshot(), s.Peers.OlderNodes()
 	}
@@ -196,12 +201,7 @@ func (s *Scheduler) situation(nowMilli int64, last journal.LSN) *situation {
 
 // sizes locks no shard.
 func (s *Scheduler) sizes() sizes {
-	return sizes{s.o.Store.Placement(), LeanBytes(s.o.Store), s.o.Store.UsedBytes()}
-}
-
-// LeanBytes returns about how large a checkpoint of the store would be.
-func LeanBytes(store *shard.Store) int64 {
-	return store.Memory().EntryBytes - store.Placement().MovableBytes
+	return sizes{s.o.Store.Placement(), s.o.Mover.WaitingBytes(), s.o.Mover.LeanBytes()}
 }
 
 // Cancel cancels the running snapshot and the conversion. It returns false if there is neither. A

@@ -228,8 +228,8 @@ func (d *Dir) Check(file Info) error {
 	return nil
 }
 
-// readBlock reads one block into b.
-func (d *Dir) readBlock(b *block, id, offset uint32) error {
+// readBlock reads one block into b. ahead may be nil.
+func (d *Dir) readBlock(b *block, id, offset uint32, ahead *readAhead) error {
 	if offset == lostOffset {
 		return errorAt(id, -1, damage("the record is lost, because the log changed it while this file was damaged"))
 	}
@@ -238,7 +238,11 @@ func (d *Dir) readBlock(b *block, id, offset uint32) error {
 		return errorAt(id, -1, err)
 	}
 	defer d.release(h)
-	if err := b.read(h, id, offset); err != nil {
+	from := io.ReaderAt(h)
+	if ahead != nil {
+		ahead.file, from = h, ahead
+	}
+	if err := b.read(from, id, offset); err != nil {
 		d.forget(id) // so the next read sees a good copy that was put in its place
 		return errorAt(id, int64(offset), err)
 	}
@@ -251,7 +255,7 @@ var blocks = sync.Pool{New: func() any { return new(block) }}
 func (d *Dir) Read(ref Ref, key []byte) ([]byte, error) {
 	b := blocks.Get().(*block)
 	defer blocks.Put(b)
-	if err := d.readBlock(b, ref.File, ref.Offset); err != nil {
+	if err := d.readBlock(b, ref.File, ref.Offset, nil); err != nil {
 		return nil, err
 	}
 	value, err := d.valueIn(b.records, ref, key)

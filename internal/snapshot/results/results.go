@@ -56,6 +56,14 @@ func Summarize(key, value []byte, greatestFence int64) Summary {
 	return Summary{}
 }
 
+// FenceOf returns the fence of an accepted DEDUP record, and 0 for all other values.
+func FenceOf(value []byte) int64 {
+	if r, err := claim.Decode(value); err == nil && r.State == claim.Accepted {
+		return r.Fence
+	}
+	return 0
+}
+
 // Ref is the place of one record in a result file.
 type Ref struct {
 	Summary

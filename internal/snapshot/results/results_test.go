@@ -55,7 +55,7 @@ func writtenWith(t testing.TB, codec Codec, records []Record) (file []byte, refs
 		require.NoError(t, err)
 		refs = append(refs, ref)
 	}
-	info, err := w.Finish()
+	info, err := w.Sync()
 	require.NoError(t, err)
 	file = make([]byte, info.SizeBytes)
 	_, err = f.ReadAt(file, 0)
@@ -220,7 +220,7 @@ func TestOpenFilesMakeWayWhenDescriptorsRunOut(t *testing.T) {
 		w := NewWriter(f, id)
 		ref, err := w.Add(&record, Summarize(record.Key, record.Value, 1<<62))
 		require.NoError(t, err)
-		info, err := w.Finish()
+		info, err := w.Sync()
 		require.NoError(t, err)
 		require.NoError(t, d.Check(info))
 		_, err = d.Read(ref, record.Key)

@@ -2,7 +2,10 @@ package results
 
 import (
 	"bytes"
+	"errors"
+	"io"
 	"math"
+	"slices"
 )
 
 // Scanner reads all records of one file, in order.
@@ -11,10 +14,16 @@ type Scanner struct {
 	file   Info
 	offset uint32
 	block  block
+	ahead  readAhead
 }
 
 // Scan begins to read a file.
 func (d *Dir) Scan(file Info) *Scanner { return &Scanner{dir: d, file: file, offset: fileHeaderBytes} }
+
+// ScanFrom is Scan for the blocks that follow the first sizeBytes of the file.
+func (d *Dir) ScanFrom(file Info, sizeBytes int64) *Scanner {
+	return &Scanner{dir: d, file: file, offset: uint32(max(sizeBytes, fileHeaderBytes))}
+}
 
 // Done tells whether all blocks were read.
 func (s *Scanner) Done() bool { return int64(s.offset) >= s.file.SizeBytes }
@@ -24,7 +33,7 @@ func (s *Scanner) ReadBytes() int64 { return int64(s.offset) }
 
 // Next reads one block, and calls visit with each record and the reference that Writer.Add has returned for it.
 func (s *Scanner) Next(visit func(r *Record, ref Ref)) error {
-	if err := s.dir.readBlock(&s.block, s.file.ID, s.offset); err != nil {
+	if err := s.dir.readBlock(&s.block, s.file.ID, s.offset, &s.ahead); err != nil {
 		return err
 	}
 	var r Record
@@ -43,11 +52,38 @@ func (s *Scanner) Next(visit func(r *Record, ref Ref)) error {
 	return nil
 }
 
+// aheadBytes is how much a Scanner reads with one system call.
+const aheadBytes = 128 << 10
+
+// readAhead has a part of a file.
+type readAhead struct {
+	file   io.ReaderAt
+	offset int64
+	bytes  []byte
+}
+
+// ReadAt reads only p if the larger read fails, because the bad sector may belong to a later block.
+func (r *readAhead) ReadAt(p []byte, offset int64) (int, error) {
+	if len(p) > aheadBytes {
+		return r.file.ReadAt(p, offset)
+	}
+	if offset < r.offset || offset+int64(len(p)) > r.offset+int64(len(r.bytes)) {
+		r.bytes = slices.Grow(r.bytes[:0], aheadBytes)[:aheadBytes]
+		n, err := r.file.ReadAt(r.bytes, offset)
+		if r.offset, r.bytes = offset, r.bytes[:n]; n < len(p) && errors.Is(err, io.EOF) {
+			return copy(p, r.bytes), err
+		} else if n < len(p) {
+			return r.file.ReadAt(p, offset)
+		}
+	}
+	return copy(p, r.bytes[offset-r.offset:]), nil
+}
+
 // cacheBytes limits the blocks that a Cache keeps.
 const cacheBytes = 16 << 20
 
-// Cache reads many records in about the order of a snapshot. Files were written in that order too, so it
-// unpacks most blocks only once. It is for one goroutine.
+// Cache reads many records in about the order of a snapshot. Each batch of a file was written in that order
+// too, so it unpacks most blocks only once. It is for one goroutine.
 type Cache struct {
 	dir       *Dir
 	block     block
@@ -63,7 +99,7 @@ func (c *Cache) Read(ref Ref, key []byte) ([]byte, error) {
 	place := [2]uint32{ref.File, ref.Offset}
 	records, found := c.kept[place]
 	if !found {
-		if err := c.dir.readBlock(&c.block, ref.File, ref.Offset); err != nil {
+		if err := c.dir.readBlock(&c.block, ref.File, ref.Offset, nil); err != nil {
 			return nil, err
 		}
 		if c.keptBytes >= cacheBytes {

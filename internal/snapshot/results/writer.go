@@ -15,8 +15,8 @@ const (
 	syncBytes  = 8 << 20
 )
 
-// Writer writes one result file from beginning to end. It is for one goroutine. After an error, the
-// file is useless.
+// Writer writes one result file from beginning to end. It is for one goroutine. After an error, only
+// what was synced before is of use.
 type Writer struct {
 	Codec Codec // of the blocks that end from now on
 
@@ -28,7 +28,7 @@ type Writer struct {
 	unsynced int
 }
 
-// NewWriter begins result file id in f, which must be empty. It writes nothing yet.
+// NewWriter begins result file id in f, which must be empty. It writes nothing yet. The caller closes f.
 func NewWriter(f vfs.File, id uint32) *Writer {
 	return &Writer{file: f, info: Info{ID: id}, ended: fileHeader(id)}
 }
@@ -39,7 +39,7 @@ func (w *Writer) offset() uint32 { return uint32(w.info.SizeBytes) + uint32(len(
 // Full tells whether the caller must continue with another file.
 func (w *Writer) Full() bool { return w.offset() >= fullBytes }
 
-// Add adds a record that has this summary. The reference is valid after Finish.
+// Add adds a record that has this summary. The reference is valid after Sync.
 func (w *Writer) Add(r *Record, s Summary) (Ref, error) {
 	ref := Ref{Summary: s, File: w.info.ID, Offset: w.offset(), ValueBytes: uint32(len(r.Value)), sum: sumOf(r.Value), item: uint8(w.items)}
 	w.records = appendRecord(w.records, r)
@@ -76,15 +76,12 @@ func (w *Writer) write() error {
 	return w.file.Sync()
 }
 
-// Finish writes the rest, and syncs and closes the file. The caller syncs the directory.
-func (w *Writer) Finish() (Info, error) {
+// Sync ends the block, writes the rest and syncs the file. More records may follow. The caller syncs the directory.
+func (w *Writer) Sync() (Info, error) {
 	w.endBlock()
 	err := w.write()
-	if err == nil {
+	if w.unsynced = 0; err == nil {
 		err = w.file.Sync()
 	}
-	return w.info, errors.Join(err, w.file.Close())
+	return w.info, err
 }
-
-// Abandon closes a file that will not be finished.
-func (w *Writer) Abandon() { _ = w.file.Close() } // its content does not matter

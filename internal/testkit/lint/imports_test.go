@@ -58,7 +58,8 @@ var allowed = map[string][]string{
 	"datadir":    {"shard", "results", "replica", "snapshot", "wal", "journal", "op", "vfs"},
 	"tordb":      {"results", "functions", "lua", "tool", "rdb", "shard", "snapshot", "journal", "op", "idem"},
 	"space":      {"budget", "resultset", "storelog", "shard", "wal", "vfs"},
-	"mover":      {"budget", "resultset", "results", "space", "storelog", "shard", "keyhash", "snapshot", "journal", "op"},
+	"mover":      {"budget", "resultset", "results", "space", "storelog", "throttle", "shard", "clock", "vfs"},
+	"throttle":   {"clock", "cpus"},
 	"engine":     {"purge", "repair", "cause", "snapshotter", "transfer", "mover", "space", "datadir", "storelog", "cpus", "resultset", "budget", "results", "replica", "shard", "keyhash", "wal", "journal", "snapshot", "op", "slot", "vfs", "clock"},
 	"tool":       {"datadir", "results", "wal", "journal", "snapshot", "op", "idem", "claim", "vfs", "slot", "auditfile"},
 	"backup":     {"datadir", "budget", "tool", "results", "replica", "wal", "journal", "snapshot", "op", "vfs"},
@@ -96,7 +97,7 @@ var allowed = map[string][]string{
 	"operationtest": {}, // has only tests
 
 	"cause":       {},
-	"snapshotter": {"cause", "mover", "space", "storelog", "resultset", "replica", "datadir", "results", "snapshot", "shard", "keyhash", "wal", "journal", "op", "budget", "cpus", "clock", "vfs"},
+	"snapshotter": {"cause", "mover", "space", "storelog", "resultset", "replica", "datadir", "results", "snapshot", "shard", "keyhash", "wal", "journal", "op", "budget", "throttle", "clock", "vfs"},
 	"purge":       {"transfer", "snapshotter", "cause", "mover", "space", "storelog", "resultset", "datadir", "results", "snapshot", "shard", "wal", "clock", "vfs"},
 	"repair":      {"transfer", "snapshotter", "cause", "mover", "space", "storelog", "resultset", "replica", "shard", "budget", "clock"},
 	"transfer":    {"mover", "cause", "snapshotter", "space", "storelog", "resultset", "replica", "datadir", "results", "snapshot", "shard", "journal", "op", "budget", "clock", "vfs"},

@@ -56,7 +56,9 @@ func TestNodeFarBehindNeedsNoSpaceForTwoStores(t *testing.T) {
 	c, leader, second, _ := behindOnATightDisk(t)
 	clear(c.cut)
 	c.rounds(20, c.nodes...)
-	require.Equal(t, leader.eng.Last(), second.eng.Last())
+	last := leader.eng.Last()
+	c.rounds(1, c.nodes...) // the last round may have written a mark
+	require.GreaterOrEqual(t, second.eng.Last(), last)
 	require.False(t, second.eng.Repair.Damaged())
 	c.allHold("a1", "result-a1")
 }

@@ -219,6 +219,10 @@ func (c *cluster) happen(p *promises) {
 				n.tick()
 			}
 		}
+	case what < 9630 && c.onDisk:
+		if n.eng != nil {
+			stepMover(n.eng, 1+c.rnd.IntN(6), true)
+		}
 	case what < 9650:
 		if n.eng != nil {
 			_, _ = n.eng.Snapshots.Start(causeFor(c.onDisk, n.eng)) // one may be running

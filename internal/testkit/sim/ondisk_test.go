@@ -23,7 +23,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/tool"
 )
 
-// The simulations once more, with every completed record on disk as soon as a checkpoint has passed it.
+// The simulations once more, with every completed record on disk as soon as the mover has come to it.
 
 // soundResults lets reads of result files succeed, whatever else fails. The model knows no failed reads;
 // packages engine and server test them.
@@ -72,7 +72,47 @@ func (w *world) checkResults(r *snapshot.Reader) {
 	}
 }
 
-// operate completes an operation and accepts a claim, or repeats that, and continues the checkpoint.
+// stepMover runs up to n steps of the mover. With pressed, memory is so short that no record waits.
+func stepMover(e *engine.Engine, n int, pressed bool) {
+	if pressed {
+		e.Mover.SetMaxMemory(1)
+		defer e.Mover.SetMaxMemory(0)
+	}
+	for ; n > 0 && e.Mover.Step(); n-- {
+	}
+}
+
+// moving returns a batch of the mover with one of the actions after each of its steps.
+func moving(pressed bool, what ...action) []action {
+	step := func(n int) action { return func(w *world) { stepMover(w.eng, n, pressed) } }
+	all := []action{step(1), pass(5000)}
+	for _, a := range what {
+		all = append(all, step(1), a)
+	}
+	return append(all, step(1000))
+}
+
+// moverScript has batches that share a file, a checkpoint beside a batch, a recompression, a copy, and a start that
+// moves records again.
+func moverScript(o options) script {
+	o.onDisk = true
+	complete := func(from, to int) (all []action) {
+		for i := from; i < to; i++ {
+			key := fmt.Sprint("i", i)
+			all = append(all, cmd("IDEM", key, "BEGIN", "f", "me", "86400000"), cmd("IDEM", key, "COMPLETE", "f", "me", strings.Repeat(key, 80)))
+		}
+		return append(all, settled())
+	}
+	changes := []action{
+		acked("IDEM", "i0", "BEGIN", "f", "other", "1000"), cmd("RENAME", "i1", "i9"), cmd("SWAPDB", "0", "1"), acked("SWAPDB", "1", "0"),
+		cmd("MOVE", "i2", "2"), acked("DEL", "i3"), cmd("GET", "i4"), settled(),
+	}
+	return script{"mover", o, join(complete(0, 5), moving(true, changes...), complete(1, 4), moving(true), moving(false, changes...),
+		complete(5, 7), []action{begin(), steps(12)}, complete(7, 9), moving(false, steps(2), steps(2), steps(2), untilDone()),
+		[]action{acked("DEL", "i0", "i4", "i5", "i6", "i7", "i9")}, between(), complete(0, 2), moving(false), []action{restarted(nil)}, changes[:1])}
+}
+
+// operate completes an operation and accepts a claim, or repeats that, and continues the mover and the checkpoint.
 func (r *random) operate(c *client) {
 	n := strconv.Itoa(r.rnd.IntN(12))
 	r.send(c, "IDEM", "done"+n, "BEGIN", "f", "me", r.gen.of("600000", "600000", "3000"))
@@ -81,7 +121,8 @@ func (r *random) operate(c *client) {
 		r.send(c, "DEDUP", key, "CLAIM", "60000")
 		r.send(c, "DEDUP", key, "ACCEPT", r.token(key))
 	}
-	if r.rnd.IntN(3) == 0 {
+	stepMover(r.eng, r.rnd.IntN(12), r.rnd.IntN(2) == 0)
+	if r.rnd.IntN(4) == 0 {
 		r.startSnapshot()
 	}
 	r.stepSnapshot(1 + r.rnd.IntN(40))
@@ -199,6 +240,9 @@ func leaderConvertsOnlyForANodeThatNeedsIt(t *testing.T, olderNodes bool) {
 	require.NoError(t, third.mem.Remove(path.Join(dataDir, datadir.ManifestName)))
 	third.start()
 	c.allHold("a4", "result-a4")
+	if olderNodes { // it has loaded a copy with all values
+		third.eng.Mover.Flush()
+	}
 	require.EqualValues(t, 3, third.eng.ResultStatus().Records)
 	require.Equal(t, olderNodes, len(leader.copies()) > 0)
 }
@@ -334,4 +378,26 @@ func TestNodeWithoutAResultFileFetchesItsData(t *testing.T) {
 	second.awaitOffer()
 	second.askForRelief()
 	c.allHold("a3", "result-a3")
+}
+
+// Nothing steps the mover here but the node's own work on the entries.
+func TestNodeMovesRecordsWhileItCatchesUp(t *testing.T) {
+	const records, resultBytes = 100, 40 << 10
+	c, leader, second, _ := calmed(newClusterOnDisk(t, 1, false))
+	for i := range records {
+		leader.say(fmt.Sprintf("IDEM a%d BEGIN f me 100000000", i))
+		require.Equal(t, ":1\r\n", leader.say(fmt.Sprintf("IDEM a%d COMPLETE f me result-%[1]d%s", i, strings.Repeat("-", resultBytes))))
+	}
+	c.flush()
+	for range 2 {
+		require.Greater(t, second.eng.ResultStatus().Records, int64(records/3))
+		require.Less(t, second.eng.Store.Memory().PeakBytes, int64(records*resultBytes))
+		second.powerCut()
+		for i := 0; second.eng.Last() < leader.eng.Last(); i++ {
+			require.Less(t, i, 200)
+			leader.tick()
+			c.flush()
+		}
+	}
+	c.allHold("a0", "result-0-")
 }

@@ -131,6 +131,7 @@ func scripts() []script {
 	}
 	return []script{
 		onDiskScript(small),
+		moverScript(small),
 		{"purges", options{clients: 2, shards: 4, segmentBytes: 8 << 10, onDisk: true}, join(fill, writes, between(),
 			[]action{acked("DEDUP", "d0", "ERASE"), purge(databases...), restarted(nil), purge()})},
 		{"ordered", small, join(ordered[:5], between(ordered...), []action{restarted(nil)}, ordered[:5])},
