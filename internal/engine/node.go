@@ -225,6 +225,7 @@ func (h nodeHost) Reload() (replica.Meta, error) {
 	h.EndSnapshot()
 	e.Mover.Reset()
 	e.Store.Reset()
+	batches := e.Mover.Status().Batches
 	e.dir.Lock()
 	r := recovery{e: e, m: e.dir.Manifest()}
 	e.dir.Unlock()
@@ -235,5 +236,6 @@ func (h nodeHost) Reload() (replica.Meta, error) {
 		return replica.Meta{}, nil
 	}
 	e.Store.RaiseFence(r.info.Fence)
+	r.settleResults(batches)
 	return r.loaded.Entry.Meta, nil
 }

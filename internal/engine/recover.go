@@ -66,20 +66,20 @@ func (e *Engine) Recover() error {
 		e.journal.UseMemory(r.report.LastLSN, e.Clock.NowMilli())
 	}
 	if e.dir.Claimed() {
-		r.settleResults()
+		r.settleResults(0)
 		r.logRecovered(e.Clock.MonoNano() - startNano)
 	}
 	e.loading.Store(false)
 	return nil
 }
 
-// settleResults ends what the mover has done during the load.
-func (r *recovery) settleResults() {
+// settleResults ends what the mover has done during the load. batches is its count before that.
+func (r *recovery) settleResults(batches int64) {
 	switch e := r.e; {
 	case !e.Mover.Moves():
 	case e.opts.Results.AfterBytes <= 0:
 		e.Mover.Flush()
-	case e.Mover.Status().Batches > 0:
+	case e.Mover.Status().Batches > batches:
 		e.opts.Logf("Completed records were moved to %s while they were loaded", e.results.Path())
 		e.Snapshots.Ask(cause.Loaded) // otherwise the next start would move them again
 	}

@@ -19,7 +19,7 @@ import (
 // place of the value. No client can forge that: typeRecord is only given to values that begin like a
 // record, and a reference does not. Only Adopt and Loader make such entries (I15).
 //
-// The bytes of a reference never leave this package as a value. Reads get the record through
+// The bytes of a reference never leave this package as a Value. Reads get the record through
 // Tx.valueOnDisk. Scans and walks get no bytes, and Value.OnDisk. A write that keeps a part of the
 // value first calls bringBack.
 
@@ -415,9 +415,5 @@ func (tx *Tx) DamagedDedup(k *Key) (acceptedMilli, deadlineMilli int64, damaged 
 	return ref.AcceptedMilli, x.deadline(), errors.As(err, &unread) && unread.Damaged
 }
 
-// Ref returns where the record is that Next is emitting with Value.OnDisk.
-func (w *Walk) Ref() results.Ref {
-	x := w.parts[w.emitted.part].ks.parse(w.emitted.e)
-	ref, _ := refInValue(x.flags, x.value)
-	return ref
-}
+// Ref returns the encoded results.Ref of the record that Next is emitting with Value.OnDisk. It is borrowed.
+func (w *Walk) Ref() []byte { return w.value }

@@ -61,7 +61,8 @@ type Walk struct {
 	order  []placed
 	bytes  int // of found
 
-	emitted found // the entry that Next is emitting
+	emitted found  // the entry that Next is emitting
+	value   []byte // as that entry has it
 
 	elements op.Elements // of the collection that is being emitted
 	large    []large     // what Rest has not emitted yet
@@ -146,7 +147,7 @@ func (w *Walk) Next(limitBytes int, emit func(db int, key []byte, v Value)) (p P
 		if v.Type != String {
 			v.Bytes = w.elementsOf(pt, &x, v.Type)
 		}
-		w.emitted = *f
+		w.emitted, w.value = *f, x.value
 		emit(pt.db, x.key, v)
 	}
 	w.at = p.End
@@ -368,8 +369,10 @@ func (w *Walk) gatherBucket(pt int, b unsafe.Pointer, in func(hash uint64) bool)
 		if isCollection(x.flags) {
 			size += int(min(ks.outsideBytes(&x), ks.shard().largeBytes))
 		}
-		if ref, onDisk := refInValue(x.flags, x.value); onDisk && w.Reads != nil && w.Reads(ref.File) {
-			size += int(ref.ValueBytes)
+		if w.Reads != nil {
+			if ref, onDisk := refInValue(x.flags, x.value); onDisk && w.Reads(ref.File) {
+				size += int(ref.ValueBytes)
+			}
 		}
 		w.found = append(w.found, found{e, int32(pt), int32(size)})
 		w.bytes += size

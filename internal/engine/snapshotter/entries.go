@@ -18,12 +18,12 @@ import (
 
 // entries is what a run knows about the entries that it has written.
 type entries struct {
-	op      op.Op
-	encoded []byte // a reference
-	unread  []unreadEntry
+	op     op.Op
+	unread []unreadEntry
 
 	// Only of a checkpoint.
 	used         map[uint32]bool // files that it refers to
+	lastUsed     [64]uint32      // some of them, by their low bits. That is quicker than the map
 	ended        []shard.Piece
 	secrets      [4]uint64
 	plannedBytes int64 // space.Disk.CheckpointBytes at the beginning
@@ -40,16 +40,18 @@ func (r *run) entry(db int, key []byte, v shard.Value) {
 	o := &r.op
 	*o = op.Op{Code: op.Put, DB: db, Type: uint8(v.Type), Raw: v.Raw, Key: key, Value: v.Bytes,
 		DeadlineMilli: v.DeadlineMilli}
-	o.TMilli = r.walk.BeganMilli(r.startT)
 	switch {
 	case v.OnDisk == results.None:
+		o.TMilli = r.walk.BeganMilli(r.startT)
 	case r.checkpoint:
-		ref := r.walk.Ref()
-		r.encoded, r.used[ref.File] = ref.Append(r.encoded[:0]), true
-		o.Type, o.Value = results.EntryType, r.encoded
+		o.Type, o.Value = results.EntryType, r.walk.Ref()
+		if file := results.FileOf(o.Value); r.lastUsed[file%64] != file {
+			r.lastUsed[file%64], r.used[file] = file, true
+		}
 	default:
+		ref, _ := results.ParseRef(r.walk.Ref())
 		o.Key = bytes.Clone(key)
-		r.unread = append(r.unread, unreadEntry{*o, r.walk.Ref()})
+		r.unread = append(r.unread, unreadEntry{*o, ref})
 		return
 	}
 	r.w.Entry(o)

@@ -101,9 +101,9 @@ const (
 
 	// A server is quiet if its log has not grown by a quarter of LogMinBytes in this time. By default that is about 2,000 operations a second.
 	quietMilli = 5_000
-	// busyFactor is how much longer the log of a server with records on disk may get until it is quiet. A start replays
-	// such a log in about three times the time in which it loads the checkpoint.
-	busyFactor = 4
+	// Until it is quiet, the log of a server with records on disk may be so many times LogMinBytes, or so many times what
+	// LogGrowthPercent allows. Replaying the log takes most of the time of a start, and two such logs are on the disk.
+	busyMinFactor, busyGrowthFactor = 4, 3
 )
 
 func (b *backoff) fail(nowMilli int64) {
@@ -162,8 +162,8 @@ func (p *planner) ruleIsDue(s *situation) bool {
 func (p *planner) upkeep(s *situation) cause.Cause {
 	growthBytes, quiet := p.growthBytes(s.sizes), s.nowMilli >= p.busyMilli+quietMilli
 	logLimitBytes := growthBytes
-	if !quiet { // the disk must have space for that much once more, because the log of the older checkpoint stays too
-		logLimitBytes = max(growthBytes, min(growthBytes, s.spareBytes/2/busyFactor)*busyFactor)
+	if !quiet && growthBytes < s.spareBytes/2/busyMinFactor { // a long log must not fill the disk
+		logLimitBytes = max(busyMinFactor*p.rules.LogMinBytes, busyGrowthFactor*growthBytes)
 	}
 	switch {
 	case p.rules.LogGrowthPercent == 0:

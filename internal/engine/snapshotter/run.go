@@ -3,6 +3,7 @@ package snapshotter
 import (
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -121,6 +122,9 @@ func (r *run) toEnd() {
 	for !r.once() {
 		r.pace()
 	}
+	if r.cause == cause.Expired && r.removedFiles {
+		debug.FreeOSMemory() // the copies before it have left garbage, and a quiet server has no reason to collect that
+	}
 }
 
 // paceRecords is how many records are copied between two readings of the clock.
@@ -194,7 +198,9 @@ func (r *run) create() error {
 	r.w = snapshot.NewWriter(r.file, h)
 	r.walk = o.Store.NewWalk()
 	r.walk.OnLock = func() { r.lockNano, r.markT = o.Clock.MonoNano(), o.Store.MarkedMilli() }
-	r.walk.Reads = func(uint32) bool { return !r.checkpoint }
+	if !r.checkpoint {
+		r.walk.Reads = func(uint32) bool { return true }
+	}
 	r.used, r.secrets, r.plannedBytes = map[uint32]bool{}, h.HashSecrets, o.Disk.CheckpointBytes()
 	o.Logf("%s %d started (%s), about %d keys", r.kind(), id, r.cause, r.keysTotal)
 	r.step = r.piece

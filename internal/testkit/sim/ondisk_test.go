@@ -240,9 +240,6 @@ func leaderConvertsOnlyForANodeThatNeedsIt(t *testing.T, olderNodes bool) {
 	require.NoError(t, third.mem.Remove(path.Join(dataDir, datadir.ManifestName)))
 	third.start()
 	c.allHold("a4", "result-a4")
-	if olderNodes { // it has loaded a copy with all values
-		third.eng.Mover.Flush()
-	}
 	require.EqualValues(t, 3, third.eng.ResultStatus().Records)
 	require.Equal(t, olderNodes, len(leader.copies()) > 0)
 }
