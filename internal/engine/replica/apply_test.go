@@ -12,7 +12,7 @@ import (
 func newGroup(t *testing.T) *Group {
 	store := shard.NewStore(shard.Options{})
 	t.Cleanup(store.Close)
-	g := New(Options{Store: store, TickNano: 1000}, Meta{}, Point{})
+	g := New(Options{Store: store, Host: loadingHost{}, TickNano: 1000}, Meta{}, Point{})
 	store.SetLog(g.Journal)
 	return g
 }
@@ -43,6 +43,7 @@ type loadingHost struct {
 
 func (h loadingHost) Reload() (Meta, error) { return Meta{Point: h.load()}, nil }
 func (h loadingHost) Changed()              {}
+func (h loadingHost) Followed(int)          {}
 
 // While a former leader loads its own snapshot, that of the next leader replaces the entries after it.
 func TestSnapshotArrivesDuringAReload(t *testing.T) {
