@@ -50,7 +50,7 @@ SLOW_PACKAGES = $$(names=$$(grep '^Test' tools/slow-tests.txt | cut -d / -f 1 | 
 	grep -lsE "^func ($$names)\(" $$($(GO) list -find -f '{{.Dir}}/*_test.go' ./...) | sed 's,/[^/]*$$,,' | uniq)
 
 # The beginning of a PATH. Redis is first, because Valkey installs a redis-server too.
-SERVERS = $(if $(REDIS),$(abspath $(REDIS)):)$(if $(VALKEY),$(abspath $(VALKEY)):)
+SERVERS = $(if $(REDIS),$(abspath $(REDIS)):)$(if $(VALKEY),$(abspath $(VALKEY)):)$(if $(KVROCKS),$(abspath $(KVROCKS)):)
 
 .DEFAULT_GOAL := build
 .PHONY: build build-server run demo console pictures test test-slow test-deps prepare-go prepare-modules prepare-python prepare-js test-kubernetes test-units test-e2e test-python test-python-oldest test-js test-conformance test-bench test-httpidem/frameworks long newer-redis race e2e-race kill sim prove fuzz lint fmt fmt-check vet tidy-check cross check bench profile bench-compare manifests image image-try release clean
@@ -202,7 +202,7 @@ cross: ## everything compiles for each system we name, its tests too, or for CRO
 
 check: fmt-check tidy-check lint build cross test-slow long race e2e-race fuzz ## everything beside `make test`; CI runs most of it
 
-bench: build ## measure and rewrite docs/performance.md, with the servers in the directories REDIS and VALKEY; GROUP=Gateway for one group of it; BEFORE=BINARY beside another build; ONLY='GET P16' for other rows; ARGS for flags
+bench: build ## measure and rewrite docs/performance.md, with the servers in the directories REDIS, VALKEY and KVROCKS; GROUP=Gateway for one group of it; BEFORE=BINARY beside another build; ONLY='GET P16' for other rows; ARGS for flags
 	$(GO) -C bench build -o ../bin/bench .
 	PATH='$(SERVERS)'"$$PATH" exec bin/bench -hapax $(BIN) -page . -before '$(BEFORE)' -only '$(ONLY)' -group '$(GROUP)' $(ARGS)
 

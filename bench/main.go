@@ -23,6 +23,7 @@ type options struct {
 	only    string
 	json    string
 	reps    int
+	runs    int     // of each lasting load
 	seconds float64 // of one repetition
 	keys    int     // of the rows about memory, restarts and growth
 	stored  int     // operations in the store of the rows about backups
@@ -36,6 +37,7 @@ func (o options) hotKeys() int { return min(o.keys, 1_000_000) }
 
 func main() {
 	becomeBareProxyIfAsked()
+	becomeFloorIfAsked()
 	if err := command(); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		leftovers.clear()
@@ -44,21 +46,22 @@ func main() {
 }
 
 func command() error {
-	o := options{reps: 3, seconds: 0.5, keys: 1_000_000, stored: 3_000_000, backlog: 1_000_000}
+	o := options{reps: 3, runs: 3, seconds: 0.5, keys: 1_000_000, stored: 3_000_000, backlog: 1_000_000}
 	flag.StringVar(&o.hapax, "hapax", "bin/hapax-server", "the server to measure")
 	flag.StringVar(&o.before, "before", "", "compare with this other build of Hapax, and not with Redis and Valkey")
 	flag.StringVar(&o.only, "only", "", "run the rows whose group or name contains this, and not those of the page")
 	flag.StringVar(&o.again, "group", "", "of the rows of the page, run those whose group contains this. The page keeps the others")
 	flag.StringVar(&o.json, "json", "", "write the report to this file")
 	flag.IntVar(&o.reps, "reps", o.reps, "repetitions of each row")
+	flag.IntVar(&o.runs, "runs", o.runs, "runs of each lasting load")
 	flag.Float64Var(&o.seconds, "seconds", o.seconds, "seconds of a repetition")
 	flag.IntVar(&o.keys, "keys", o.keys, "operations of a lasting load, and keys of the rows about memory, restarts and growth")
 	flag.IntVar(&o.stored, "operations", o.stored, "completed operations in the rows about backups")
 	flag.IntVar(&o.backlog, "backlog", o.backlog, "waiting events in the rows about the inbox")
 	page := flag.String("page", "", "the root of the tree: after a run beside Redis and Valkey, rewrite "+pageFile+" and "+resultFile+" there")
 	flag.Parse()
-	if o.reps < 1 || o.seconds <= 0 || o.keys < 1 || o.stored < 1 || o.backlog < 1 {
-		return errors.New("-reps, -seconds, -keys, -operations and -backlog must be greater than 0")
+	if o.reps < 1 || o.runs < 1 || o.seconds <= 0 || o.keys < 1 || o.stored < 1 || o.backlog < 1 {
+		return errors.New("-reps, -runs, -seconds, -keys, -operations and -backlog must be greater than 0")
 	}
 	leftovers.onInterrupt()
 	r, err := newRun(o, os.Stdout, os.Stderr)

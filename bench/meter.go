@@ -65,7 +65,12 @@ func (p *process) cpuMicro() (float64, error) {
 	// This is the clock of clock_getcpuclockid(3). /proc/PID/stat counts in steps of 10 ms, too coarse for a short load.
 	var t unix.Timespec
 	err := unix.ClockGettime(^int32(p.pid)<<3|2, &t)
-	sum := float64(t.Nano())/1000 + childrenMicro(p.pid)
+	others, othersErr := p.othersMicro()
+	return float64(t.Nano())/1000 + childrenMicro(p.pid) + others, errors.Join(err, othersErr)
+}
+
+// othersMicro is the share of these nodes.
+func (p *process) othersMicro() (sum float64, err error) {
 	for _, other := range p.others {
 		more, otherErr := other.cpuMicro()
 		sum, err = sum+more, errors.Join(err, otherErr)

@@ -52,9 +52,14 @@ var pageTables = []pageTable{
 		{groupLasting, "random replays", "replays of random ones of these"},
 	}},
 	{"store", []column{{metricRSS, "resident memory, MB"}, {metricDisk, "files, MB"}, {metricWritten, "written to disk, MB"}, {metricSeconds, "seconds"}}, []pageRow{
+		{groupLasting, "greatest under load", "at most, under load"},
 		{groupLasting, "after the load", "when the last rewrite has ended"},
 		{groupLasting, "at rest", "when all background work has ended"},
 		{groupLasting, "start after SIGKILL", "start after SIGKILL"},
+	}},
+	{"lasting-nodes", []column{rateColumn, {metricLeaderCPU, "the leader's CPU, µs"}, {metricFollowerCPU, "a follower's CPU, µs"}, p99Column, pauseColumn}, []pageRow{
+		{groupLasting, "three nodes, no pipeline", "hold mode"},
+		{groupLasting, "three nodes P16", "hold mode, pipelined"},
 	}},
 	{"synced", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
 		{groupDurable, "IDEM operation, 1 client", "`IDEM` operation, 1 client"},
@@ -182,6 +187,10 @@ func (t pageTable) render(r *Report) string {
 	for _, c := range ratios {
 		head = append(head, cmp.Or(ratioWords[c.metric], c.metric)+" × best")
 	}
+	besideFloor := slices.ContainsFunc(t.rows, func(w pageRow) bool { g := r.find(w); return slices.Contains(g.servers(), floor) })
+	if besideFloor {
+		head = append(head, "rate × floor")
+	}
 	threads := slices.ContainsFunc(t.rows, func(w pageRow) bool { g := r.find(w); return g.threaded() != nil })
 	if threads {
 		head = append(head, "with `io-threads`")
@@ -199,6 +208,9 @@ func (t pageTable) render(r *Report) string {
 		}
 		for _, c := range ratios {
 			cells = append(cells, ratioCell(g.toBest(c.metric)))
+		}
+		if besideFloor {
+			cells = append(cells, ratioCell(g.ratio(g.Rows[0], floor, metricRate)))
 		}
 		if threads {
 			cells = append(cells, cmp.Or(strings.Join(g.threaded(), ", "), "–"))

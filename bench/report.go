@@ -78,7 +78,9 @@ func (s *Sample) UnmarshalJSON(text []byte) error {
 const (
 	metricCPU         = "cpu"  // of the server, user and system, per request
 	metricRate        = "rate" // requests a second
-	metricP50         = "p50"  // latency
+	metricLeaderCPU   = "leader_cpu"
+	metricFollowerCPU = "follower_cpu" // of one
+	metricP50         = "p50"          // latency
 	metricP99         = "p99"
 	metricP999        = "p999"
 	metricMax         = "max"
@@ -111,6 +113,8 @@ const (
 // metrics are the columns of a table, in this order.
 var metrics = []struct{ name, unit string }{
 	{metricCPU, "µs"},
+	{metricLeaderCPU, "µs"},
+	{metricFollowerCPU, "µs"},
 	{metricRate, "/s"},
 	{metricP50, "ms"},
 	{metricP99, "ms"},

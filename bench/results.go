@@ -62,16 +62,20 @@ func newPayments(begun, ended load.Want, pair func(digest, token, result string)
 // payments returns operations of IDEM, or of what the server has in its place.
 func (p *process) payments(ttlMilli string) payments {
 	command := func(verb string, args ...string) load.Command {
-		if p.isHapax() {
+		if p.isHapax() || p.name == floor {
 			return load.NewCommand(append([]string{"IDEM", longKey, verb}, args...)...)
 		}
 		return load.NewCommand(append([]string{"EVALSHA", p.scripts[verb], "1", longKey}, args...)...)
 	}
 	replies := p.replies(responseBytes)
 	return newPayments(replies.Acquired, replies.Saved, func(digest, token, result string) load.Pair {
-		if pending := "p" + digest + token; p.hasIfEq { // as in process.begin
-			return load.Pair{Begin: load.NewCommand("SET", longKey, pending, "NX", "GET", "PX", ttlMilli),
-				End: load.NewCommand("SET", longKey, "c"+digest+result, "IFEQ", pending, "KEEPTTL")}
+		pending, completed := "p"+digest+token, "c"+digest+result // as in process.begin
+		begin := load.NewCommand("SET", longKey, pending, "NX", "GET", "PX", ttlMilli)
+		switch {
+		case p.name == kvrocks:
+			return load.Pair{Begin: begin, End: load.NewCommand("CAS", longKey, pending, completed, "PX", ttlMilli)}
+		case p.hasIfEq:
+			return load.Pair{Begin: begin, End: load.NewCommand("SET", longKey, completed, "IFEQ", pending, "KEEPTTL")}
 		}
 		return load.Pair{Begin: command("BEGIN", digest, token, ttlMilli), End: command("COMPLETE", digest, token, result)}
 	})
@@ -128,8 +132,12 @@ func (p *process) settle(o options) (figures, error) { return p.settleFor(3, o) 
 
 // settleFor is settle, and needs that many polls in a row without a rewrite.
 func (p *process) settleFor(polls int, o options) (figures, error) {
+	section, field := "persistence", "aof_rewrite_in_progress"
+	if p.name == kvrocks {
+		section, field = "rocksdb", "num_running_compactions"
+	}
 	for quiet := 0; quiet < polls; time.Sleep(o.poll()) {
-		running, err := p.infoNumber("persistence", "aof_rewrite_in_progress")
+		running, err := p.infoNumber(section, field)
 		if err != nil {
 			return nil, err
 		}
@@ -164,99 +172,6 @@ func (p *process) kill() {
 
 // wholeBatches rounds a number of operations up, so that no client ends in the middle of one.
 func wholeBatches(n int) int { return (n + 799) / 800 * 800 }
-
-// lasting makes the rows whose loads have o.keys operations each.
-type lasting struct {
-	options
-	// Redis and Valkey have no hold mode. Their two SET commands stand beside both modes, and are measured once.
-	strict map[lastingLoad]figures
-}
-
-type lastingLoad struct {
-	server   string
-	pipeline int
-}
-
-func lastingRows(o options) []measurement {
-	l := &lasting{o, map[lastingLoad]figures{}}
-	return []measurement{l.fromEmpty("IDEM, no pipeline", false, 1), l.fromEmpty("hold, no pipeline", true, 1),
-		l.growing(), l.fromEmpty("hold P16", true, 16)}
-}
-
-func (l *lasting) fromEmpty(name string, hold bool, pipeline int) measurement {
-	return measurement{[]row{{name: name}}, func(c contender) ([][]figures, error) {
-		if f := l.strict[lastingLoad{c.name, pipeline}]; f != nil && !c.isHapax() {
-			return [][]figures{{f}}, nil
-		}
-		p, err := start(c, keeping...)
-		if err != nil {
-			return nil, err
-		}
-		defer p.stop()
-		all := p.payments(retention)
-		if hold && c.isHapax() {
-			all = heldPayments()
-		}
-		f, err := p.payWatched(all, wholeBatches(l.keys), pipeline)
-		l.strict[lastingLoad{c.name, pipeline}] = f
-		return [][]figures{{f}}, err
-	}}
-}
-
-// quietPolls take 6 s by default. After 5 quiet seconds, Hapax compresses the files again that it wrote in a hurry.
-const quietPolls = 48
-
-// growing goes on to three times the operations, and then measures the store.
-func (l *lasting) growing() measurement {
-	o := l.options
-	rows := []row{{name: "IDEM P16"}, {name: "IDEM P16, twice as many more"}, {name: "after the load"}, {name: "at rest"}, {name: "random replays"}, {name: "start after SIGKILL"}}
-	return measurement{rows, func(c contender) ([][]figures, error) {
-		p, err := start(c, keeping...)
-		if err != nil {
-			return nil, err
-		}
-		defer func() { p.stop() }() // the last one
-		all, results := p.payments(retention), make([][]figures, len(rows))
-		for i := range 2 {
-			paid, err := p.payWatched(all, (1+i)*wholeBatches(o.keys), 16)
-			if err != nil {
-				return nil, err
-			}
-			results[i] = []figures{paid}
-		}
-		l.strict[lastingLoad{c.name, 16}] = results[0][0]
-		var rest figures
-		ended := time.Now()
-		for i, polls := range []int{3, quietPolls} {
-			if i == 0 || p.isHapax() { // the others have nothing more to do
-				if rest, err = p.settleFor(polls, o); err != nil {
-					return nil, err
-				}
-				if rest[metricWritten], err = p.written(); err != nil {
-					return nil, err
-				}
-				rest[metricSeconds] = max(time.Since(ended)-time.Duration(polls)*o.poll(), 0).Seconds()
-			}
-			results[2+i] = []figures{rest}
-		}
-		for i := 0; i < o.reps && err == nil; i++ {
-			var f figures
-			f, err = p.replay(all, 4*o.seconds)
-			results[4] = append(results[4], f)
-		}
-		if err != nil {
-			return nil, err
-		}
-		p.kill()
-		began := time.Now()
-		next, err := startIn(c, p.dir, keeping...)
-		if err != nil {
-			return nil, err
-		}
-		p, results[5] = next, []figures{{metricSeconds: time.Since(began).Seconds()}}
-		return results, p.mustAsk(fmt.Sprintf(":%d", 3*wholeBatches(o.keys)), "DBSIZE")
-	}}
-}
 
 // steadyLoad runs operations with a short retention for many times that long. Memory and disk should level off.
 func steadyLoad(o options) (m measurement) {

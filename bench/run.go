@@ -20,6 +20,7 @@ import (
 type run struct {
 	options
 	all      []contender
+	peers    []contender // more of them, for the lasting loads
 	report   Report
 	out      io.Writer // tables, each when its group has ended
 	progress io.Writer // a line for each load
@@ -32,8 +33,12 @@ func newRun(o options, out, progress io.Writer) (*run, error) {
 	if err != nil {
 		return nil, err
 	}
+	peers, err := lastingPeers(o)
+	if err != nil {
+		return nil, err
+	}
 	average, _, _ := strings.Cut(fileText("/proc/loadavg"), " ")
-	r := &run{options: o, all: all, out: out, progress: progress, began: time.Now()}
+	r := &run{options: o, all: all, peers: peers, out: out, progress: progress, began: time.Now()}
 	r.report = Report{
 		Machine: thisMachine(), Commit: "unknown", StartedAt: time.Now().UTC().Truncate(time.Second),
 		Repetitions: o.reps, Seconds: o.seconds, Keys: o.keys, Load: average,
@@ -45,7 +50,10 @@ func newRun(o options, out, progress io.Writer) (*run, error) {
 			r.report.Commit += "-dirty"
 		}
 	}
-	for _, c := range all {
+	for _, c := range slices.Concat(all, peers) {
+		if c.name == floor {
+			continue
+		}
 		version, err := exec.Command(c.binary, "--version").Output()
 		if err != nil {
 			return nil, fmt.Errorf("%s --version: %w", c.binary, err)
@@ -118,7 +126,9 @@ func (r *run) add(g group, w row, servers []string, results [][]figures) {
 	}
 	to := &r.report.Groups[len(r.report.Groups)-1]
 	for i, server := range servers {
-		to.Rows = append(to.Rows, Row{Name: w.name, Server: server, X: w.x, Metrics: summarize(results[i])})
+		if len(results[i]) > 0 { // otherwise it cannot take part
+			to.Rows = append(to.Rows, Row{Name: w.name, Server: server, X: w.x, Metrics: summarize(results[i])})
+		}
 	}
 	fmt.Fprintf(r.progress, "%6.0f s  %s: %s\n", time.Since(r.began).Seconds(), g.name, w.title(g))
 }
@@ -214,20 +224,30 @@ func (r *run) runAlone(g group, m measurement) error {
 	if !r.wants(g, m.rows[0]) {
 		return nil
 	}
+	all, runs := r.all, 1
+	if g.ours {
+		all = all[:1]
+	}
+	if g.name == groupLasting {
+		all, runs = slices.Concat(all, r.peers), r.runs
+	}
 	var servers []string
-	results := make([][][]figures, len(m.rows)) // by row and server
-	for _, c := range r.all {
-		if g.ours && c.name != hapax {
-			continue
-		}
-		all, err := m.run(c)
-		if err != nil {
-			return fmt.Errorf("%s: %s: %w", m.rows[0].name, c.name, err)
-		}
-		for i := range m.rows {
-			results[i] = append(results[i], all[i])
-		}
+	for _, c := range all {
 		servers = append(servers, c.name)
+	}
+	results := make([][][]figures, len(m.rows)) // by row and server
+	for i := range results {
+		results[i] = make([][]figures, len(all))
+	}
+	for turn := range runs * len(all) { // in turns, so that a slow spell of the machine hits all alike
+		n := turn % len(all)
+		rows, err := m.run(all[n])
+		if err != nil {
+			return fmt.Errorf("%s: %s: %w", m.rows[0].name, servers[n], err)
+		}
+		for i, f := range rows {
+			results[i][n] = append(results[i][n], f...)
+		}
 	}
 	for i, w := range m.rows {
 		r.add(g, w, servers, results[i])

@@ -78,12 +78,16 @@ func completedRecord(resultBytes int) string { return "c" + fingerprint + sized(
 
 // replies are those to begin and complete.
 func (p *process) replies(resultBytes int) load.Replies {
-	if !p.hasIfEq {
+	if !p.hasIfEq && p.name != kvrocks {
 		return load.IdemReplies(resultBytes)
 	}
 	completed := load.Want{Bytes: len(completedRecord(resultBytes))}
+	saved := load.Want{Head: "OK"}
+	if p.name == kvrocks { // the reply of CAS
+		saved.Head = "1"
+	}
 	return load.Replies{Acquired: load.Want{Bytes: load.Null}, Pending: load.Want{Bytes: len(pendingRecord(fingerprint))},
-		Completed: completed, Conflict: completed, Saved: load.Want{Head: "OK"}}
+		Completed: completed, Conflict: completed, Saved: saved}
 }
 
 // idem is a command about one operation: IDEM, or the script with the same
@@ -118,7 +122,7 @@ func (p *process) claim() load.Command {
 // loadScripts puts the scripts on servers that need them, and finds out whether SET can replace those for IDEM.
 func (p *process) loadScripts() error {
 	p.scripts = map[string]string{}
-	if p.isHapax() {
+	if p.isHapax() || p.name == floor || p.name == kvrocks {
 		return nil
 	}
 	reply, err := p.ask("SET", "probe", "new", "IFEQ", "old", "KEEPTTL") // stores nothing

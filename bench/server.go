@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -118,8 +119,7 @@ func startIn(c contender, dir string, args ...string) (*process, error) {
 // launch starts a contender and does not wait for it.
 func launch(c contender, dir, port string, args ...string) (p *process, err error) {
 	p = &process{contender: c, port: port, dir: dir}
-	line := append(append([]string{}, c.under...), c.binary, "--bind", "127.0.0.1", "--port", port, "--dir", dir, "--save", "")
-	line = append(append(line, c.args...), args...)
+	line := slices.Concat(c.under, []string{c.binary}, c.arguments(dir, port, args))
 	p.cmd = exec.Command(line[0], line[1:]...)
 	p.cmd.Stdout, p.cmd.Stderr = &p.log, &p.log
 	if p.done, err = leftovers.start(p.cmd); err != nil {

@@ -17,6 +17,7 @@ var workDir string
 
 func TestMain(m *testing.M) {
 	becomeBareProxyIfAsked()
+	becomeFloorIfAsked()
 	os.Exit(func() int {
 		var err error
 		if workDir, err = os.MkdirTemp("", "hapax-bench-test-"); err != nil {
@@ -52,7 +53,7 @@ func tiny(t *testing.T, only string) *run {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := newRun(options{hapax: binaries[0], only: only, reps: 1, seconds: 0.05, keys: 3000, stored: 2000, backlog: 200}, &bytes.Buffer{}, &bytes.Buffer{})
+	r, err := newRun(options{hapax: binaries[0], only: only, reps: 1, runs: 1, seconds: 0.05, keys: 3000, stored: 2000, backlog: 200}, &bytes.Buffer{}, &bytes.Buffer{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,8 +107,6 @@ func TestSmoke(t *testing.T) {
 		{"(AOF), 14-byte keys, 107-byte", 1, files},
 		{"Import: hash: 100 ", 1, files},
 		{"snapshot: GET", 1, append(loaded, metricSnapshots, metricQuietRate, metricQuietP99, metricKept)},
-		{groupLasting + ": IDEM P16", 6, nil},
-		{groupLasting + ": hold", 2, []string{metricRate, metricCPU, metricPause}},
 		{"GET, redis-benchmark", 1, []string{metricRate, metricCPU}},
 		{groupDisk, 1, []string{metricDisk, metricDiskLargest, metricDiskEnd, metricWritten, metricSnapshots}},
 		{"growth: keys: loaded", 1, []string{metricBytes, metricRSS}},

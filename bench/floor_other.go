@@ -1,0 +1,7 @@
+//go:build !linux
+
+package main
+
+import "errors"
+
+func serveFloor(int, string) error { return errors.New("the floor needs Linux") }
