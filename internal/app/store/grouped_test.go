@@ -1,11 +1,14 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -63,11 +66,26 @@ func startCall(ctx context.Context, call func(context.Context) error) func() err
 
 // inGroup takes all connections while the calls arrive, so they form one group.
 func (s *scene) inGroup(p *postgres, calls ...func(context.Context) error) (ends []func() error) {
+	defer s.takeConnections(p)()
+	return s.inWaitingGroup(p, calls...)
+}
+
+func (s *scene) takeConnections(p *postgres) (free func()) {
+	var taken []*sql.Conn
 	for range p.pool.size {
 		conn, err := p.db.Conn(s.Context())
 		assert.NoError(s, err)
-		defer conn.Close()
+		taken = append(taken, conn)
 	}
+	return func() {
+		for _, conn := range taken {
+			conn.Close()
+		}
+	}
+}
+
+// inWaitingGroup needs a pool without a free connection.
+func (s *scene) inWaitingGroup(p *postgres, calls ...func(context.Context) error) (ends []func() error) {
 	first, leave := context.WithCancel(s.Context())
 	var others []func() error
 	for i := range 8 { // the first few calls of each kind go alone
@@ -109,6 +127,7 @@ func groups(s *scene) {
 	for way, url := range map[string]string{
 		"direct": s.server.URL() + "&" + options, "bouncer": s.server.StartBouncer(s) + "?" + options,
 		"simple": s.server.URL() + "&default_query_exec_mode=simple_protocol&" + options,
+		"exec":   s.server.URL() + "&default_query_exec_mode=exec&" + options,
 	} {
 		p := s.openURL(url)
 		all := s.attempts(p, way+`"a\`, way+"{b}", way+"c,NULL", way+"done", way+"left", way+`"a\`)
@@ -205,6 +224,10 @@ func groupWithLocks(s *scene) {
 	require.Equal(s, "locked", string(s.begin(p, operation.Hold, "locked", operation.Replay).Result))
 }
 
+// createNap makes the function of a trigger, which waits until the table awake has a row.
+const createNap = `CREATE TABLE awake (); CREATE FUNCTION nap() RETURNS trigger LANGUAGE plpgsql AS
+	'BEGIN WHILE NOT EXISTS (SELECT FROM awake) LOOP PERFORM pg_sleep(0.01); END LOOP; RETURN NEW; END';`
+
 // A row that fails, or never ends, fails only its own caller (E6).
 func groupWithBadRow(s *scene) {
 	p := s.openSmall(3)
@@ -215,9 +238,7 @@ func groupWithBadRow(s *scene) {
 	s.succeed(ends[0])
 	require.ErrorContains(s, ends[1](), "0x00")
 
-	s.exec(`CREATE TABLE awake (); CREATE FUNCTION nap() RETURNS trigger LANGUAGE plpgsql AS
-		'BEGIN WHILE NOT EXISTS (SELECT FROM awake) LOOP PERFORM pg_sleep(0.01); END LOOP; RETURN NEW; END';
-		CREATE TRIGGER nap AFTER INSERT ON hapax_httpidem FOR EACH ROW WHEN (NEW.fingerprint = 'slow') EXECUTE FUNCTION nap()`)
+	s.exec(createNap + `CREATE TRIGGER nap AFTER INSERT ON hapax_httpidem FOR EACH ROW WHEN (NEW.fingerprint = 'slow') EXECUTE FUNCTION nap()`)
 	p.grouped = p.requests.Grouped(50 * time.Millisecond)
 	b.q.Store, slow.q.Store = p.grouped, p.grouped
 	ends = s.inGroup(p, b.claim, slow.claim)
@@ -258,4 +279,86 @@ func groupInDoubt(s *scene) {
 		}
 		return nil
 	})
+}
+
+// A call may have more time than its group has to get a connection, if only because it has come later.
+func groupWithoutConnection(s *scene) {
+	p := s.openSmall(1)
+	a := s.attempts(p, "a")[0]
+	p.grouped = p.requests.Grouped(groupLimit)
+	a.q.Store = p.grouped
+	free, waitsAgain := s.takeConnections(p), make(chan struct{})
+	end := s.inWaitingGroup(p, func(ctx context.Context) error {
+		var waits atomic.Int32
+		next := sync.OnceFunc(func() { close(waitsAgain) })
+		defer next()
+		return a.claim(waiter{ctx, func() {
+			if waits.Add(1) > 1 { // the first wait is that for the group
+				next()
+			}
+		}})
+	})[0]
+	<-waitsAgain
+	free()
+	s.succeed(end)
+	require.Equal(s, operation.Granted, a.got.Kind)
+}
+
+// Rows change after the statement of a group has taken its snapshot, and before it reaches them.
+func groupOvertaken(s *scene) {
+	p := s.openSmall(3)
+	all := s.attempts(p, "a", "renewed", "taken", "z")
+	var results []func(context.Context) error
+	for _, a := range all {
+		require.NoError(s, a.claim(s.Context()))
+		results = append(results, a.complete)
+	}
+	renewed, taken := all[1], all[2]
+	s.exec(createNap + `CREATE TRIGGER nap BEFORE UPDATE OF state ON hapax_httpidem EXECUTE FUNCTION nap()`)
+	ends := s.inGroup(p, results...)
+	s.await(func() (naps bool) {
+		assert.NoError(s, s.owner.db.QueryRow(`SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query LIKE 'UPDATE%unnest%'`).Scan(&naps))
+		return naps
+	})
+	require.NoError(s, p.requests.Renew(s.Context(), renewed.q, renewed.got, time.Hour))
+	require.NoError(s, s.uncommitted(`UPDATE hapax_httpidem SET token = 'of another attempt' WHERE key = $1`, taken).Commit())
+	s.exec(`INSERT INTO awake DEFAULT VALUES`)
+
+	s.succeed(ends[0], ends[1], ends[3])
+	require.ErrorIs(s, ends[2](), operation.ErrOwnershipLost)
+	require.Equal(s, 1, s.commits(all[0], renewed, all[3]))
+	taken.result = nil
+	for _, a := range all {
+		row, err := p.requests.Get(s.Context(), a.q.Key)
+		require.NoError(s, err)
+		require.Equal(s, a.result, row.Result)
+	}
+}
+
+// Each key is claimed twice in each of two gateways, all at once. One claim gets it, and all later ones get its result.
+func overlappingGroups(s *scene) {
+	const keys, copies = 100, 4
+	for _, level := range []string{"read%20committed", "repeatable%20read", "serializable"} {
+		url := s.server.URL() + "&connect_timeout=60&pool_max_conns=3&table=overlapping_groups.hapax_httpidem&default_transaction_isolation=" + level
+		gateways := []*postgres{s.openURL(url), s.openURL(url)}
+		var all []*attempt
+		for i := range keys * copies {
+			p, name := gateways[i%2], fmt.Sprint(level, i/copies)
+			require.NoError(s, p.create(s.Context()))
+			result := bytes.Repeat(fmt.Append(nil, i, " "), 1+i%11*500) // some are too long for a group
+			all = append(all, &attempt{q: request(p, operation.Hold, name), id: operation.NewID(), result: result})
+		}
+		s.together(len(all), func(i int) error { return all[i].claim(s.Context()) })
+		var owners []*attempt
+		for same := range slices.Chunk(all, copies) {
+			granted := slices.DeleteFunc(slices.Clone(same), func(a *attempt) bool { return a.got.Kind == operation.Running })
+			require.Len(s, granted, 1, level)
+			owners = append(owners, granted[0])
+		}
+		s.together(keys, func(i int) error { return owners[i].complete(s.Context()) })
+		s.together(len(all), func(i int) error { return all[i].claim(s.Context()) })
+		for i, a := range all {
+			require.Equal(s, owners[i/copies].result, a.got.Result, level)
+		}
+	}
 }

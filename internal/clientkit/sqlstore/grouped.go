@@ -71,8 +71,10 @@ func (g Grouped) share(ctx context.Context, in *grouper, c call, alone func(miss
 	fence, sent, err := in.await(ctx, joined, c)
 	g.Observe(c.q, began, err)
 	switch {
-	case fence != 0, !sent:
+	case fence != 0, !sent && (ctx.Err() != nil || operation.Unreached(err)):
 		return fence, err
+	case !sent: // the group's time to get a connection is over, but this call may only just have joined it
+		return 0, alone(false)
 	case err == nil:
 		return 0, alone(true)
 	case ctx.Err() == nil:
