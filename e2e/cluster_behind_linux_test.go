@@ -83,11 +83,8 @@ func TestNodeFarBehindCatchesUpOnATightDisk(t *testing.T) {
 
 // dropLog takes two checkpoints. After them, the node has no log from before the first.
 func (n *clusterNode) dropLog() {
-	t := n.c.t
-	t.Helper()
-	c := dial(t, n.server)
-	for range 2 {
-		waitFor(t, func() bool { return strings.Contains(c.do("BGREWRITEAOF"), "started") }, "no checkpoint begins")
-		waitFor(t, func() bool { return c.info("aof_rewrite_in_progress") == "0" }, "the checkpoint does not end")
-	}
+	n.c.t.Helper()
+	c := dial(n.c.t, n.server)
+	n.checkpoint(c)
+	n.checkpoint(c)
 }

@@ -18,25 +18,42 @@ func clusterWithResults(t *testing.T) *cluster {
 		}
 	}
 	for _, n := range cl.nodes {
-		c := dial(t, n.server)
-		waitFor(t, func() bool {
-			n.ask("BGREWRITEAOF")
-			return c.info("results_on_disk") == "3"
-		}, "the records do not move to disk")
+		n.sealResults(3)
 	}
 	return cl
 }
 
-// flipResults flips a bit in the first block of each result file. It writes in place, because the running node
-// must never find a file empty.
+// sealResults returns when so many records are in result files that get no more.
+func (n *clusterNode) sealResults(records int64) {
+	t := n.c.t
+	t.Helper()
+	c := dial(t, n.server)
+	waitFor(t, func() bool { n.checkpoint(c); return c.infoInt("results_on_disk") == records }, "the records do not move to disk")
+	n.checkpoint(c) // the last record may have moved after the other one
+}
+
+// checkpoint takes one from its beginning to its end.
+func (n *clusterNode) checkpoint(c *wire) {
+	t := n.c.t
+	t.Helper()
+	waitFor(t, func() bool { return strings.Contains(c.do("BGREWRITEAOF"), "started") }, "no checkpoint begins")
+	waitFor(t, func() bool { return c.info("aof_rewrite_in_progress") == "0" }, "the checkpoint does not end")
+}
+
+// flipResults damages every block of each result file, because the mover's timing decides which records share one. It
+// writes in place, because the running node must never find a file empty.
 func (n *clusterNode) flipResults() {
 	t := n.c.t
 	names, _ := filepath.Glob(filepath.Join(n.dir, "results", "*.hres"))
 	for _, name := range names {
 		const at = 40
+		rest := []byte(read(t, name)[at:])
+		for i := range rest {
+			rest[i] ^= 1
+		}
 		f, err := os.OpenFile(name, os.O_WRONLY, 0)
 		if err == nil {
-			_, err = f.WriteAt([]byte{read(t, name)[at] ^ 1}, at)
+			_, err = f.WriteAt(rest, at)
 			f.Close()
 		}
 		if err != nil {
@@ -89,8 +106,7 @@ func TestNodeFetchesOnlyTheRecordsThatItHasLost(t *testing.T) {
 	n.flipResults()
 	cl.ask("IDEM", "large", "BEGIN", "digest", "owner", "3600000")
 	cl.ask("IDEM", "large", "COMPLETE", "digest", "owner", strings.Repeat("x", 1000))
-	c := dial(t, n.server)
-	waitFor(t, func() bool { n.ask("BGREWRITEAOF"); return c.info("results_on_disk") == "4" }, "the record does not move to disk")
+	n.sealResults(4)
 	waitFor(t, func() bool { return strings.Contains(n.ask("GET", "op1"), "result-1") }, "the node does not get its record back")
 	n.awaitLog("This node has replaced its damaged result files")
 	n.awaitLog("started (a result file is damaged)")

@@ -100,7 +100,7 @@ func (s *server) snapshots() int64 {
 	return int64(len(snapshotFinished.FindAllString(s.log.String(), -1)))
 }
 
-// everyRecordOnDisk makes each checkpoint move all completed records to result files.
+// everyRecordOnDisk makes all completed records move to result files: after two seconds, or before a checkpoint.
 var everyRecordOnDisk = []string{"--results-on-disk-after", "0"}
 
 func (k *killRun) countDiskReads(s *server) {

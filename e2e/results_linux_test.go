@@ -9,7 +9,7 @@ import (
 )
 
 // resultOf returns a result that compresses to between three eighths and half of its size. It repeats itself,
-// because a checkpoint that falls behind uses S2, which finds only repeats.
+// because a mover that falls behind uses S2, which finds only repeats.
 func resultOf(n int) string {
 	b := make([]byte, 6<<10)
 	_, _ = rand.NewChaCha8([32]byte{byte(n), byte(n >> 8)}).Read(b) // it cannot fail
