@@ -43,7 +43,7 @@ groups:
           summary: "Undelivered events of {{ $labels.route }} that have lost their bodies: {{ $value }}. Let the sender send them again."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/inbox.md#the-state-of-a-route
       - alert: HapaxGatewayStoreMemoryLow
-        # Records wait in memory for the next checkpoint, so only the lowest value tells.
+        # Results wait in memory until a batch of them moves to disk, so only the lowest value tells.
         expr: min_over_time(hapax_gateway_store_memory_used_bytes[15m]) / (hapax_gateway_store_memory_max_bytes > 0) > 0.75
         annotations:
           summary: "The store uses {{ $value | humanizePercentage }} of its memory. From 87.5% on, new events can get 503. Raise the limit."

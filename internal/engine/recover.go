@@ -269,7 +269,7 @@ func (r *recovery) collect() {
 	dir.Collect(datadir.OldSnapshots)
 }
 
-// StopRecovery makes a running Recover return ErrStopped. Nothing was changed on disk
+// StopRecovery makes a running Recover return ErrStopped. Nothing that a start needs was changed
 // then. Safe from any goroutine.
 func (e *Engine) StopRecovery() { e.stopping.Store(true) }
 

@@ -15,7 +15,7 @@ import (
 
 // Loader fills an empty store from a snapshot. Call Insert for all entries, then Add for more
 // elements of large collections, then Pieces, then Apply for all records of the snapshot in order, and at
-// last Close. Call Taken before the record of its Take. Nothing else may use the store meanwhile.
+// last Close. Call Taken before the record of its Take. Only the mover may use the store meanwhile.
 //
 // Each record is applied only where the snapshot does not contain its effect yet. A piece
 // with LSN L contains the effect of all records up to L, and of no later ones. So a

@@ -55,7 +55,7 @@ func (a Activity) admitsSaves() bool { return a.automatic() || a.Checkpoint }
 // Request is Start for a command.
 //
 // A save that meets an automatic snapshot or a checkpoint is scheduled, and counts as begun. It cannot share the running
-// snapshot, which lacks the latest writes. Cancelling a checkpoint instead would let frequent saves keep all records in memory.
+// snapshot, which lacks the latest writes. Cancelling a checkpoint instead would let frequent saves waste its work.
 func (s *Scheduler) Request(why cause.Cause) (number int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -45,7 +45,7 @@ type Options struct {
 	Mover   *mover.Mover
 
 	Rules          Rules
-	MoveAfterBytes int64       // how much memory completed records may take before the first checkpoint
+	MoveAfterBytes int64       // with so many completed records in memory, a snapshot is a checkpoint
 	Loading        func() bool // no snapshot starts while it returns true
 	Inline         bool        // no goroutine starts, and snapshots only proceed in Step
 	Logf, Warnf    func(format string, args ...any)
