@@ -45,7 +45,7 @@ type Options struct {
 	// TickNano is the time between two calls of Tick. A node without a leader tries to become the
 	// leader after electionTicks.
 	TickNano     int64
-	BacklogBytes int64  // how much of the shared log stays in memory
+	BacklogBytes int64  // how much of the shared log stays in memory for a member that lags
 	Inline       bool   // start no goroutines, for simulation
 	TermsFile    string // see terms.go
 	Logf         func(format string, args ...any)
@@ -129,6 +129,7 @@ type Group struct {
 	inTerm     atomic.Uint64 // the newest term that this node knows
 	leaseUntil atomic.Int64  // monotonic: no other node can lead before
 
+	audited   atomic.Bool // the audit file reads the entries, at its own pace
 	fetching  atomic.Bool // a snapshot is coming from another node
 	repairing atomic.Bool // see repair.go
 	applier   applier
@@ -278,7 +279,20 @@ func (g *Group) Tick() {
 		}
 		g.offerAgain()
 		g.renewLease()
+		g.storage.needFrom(g.firstNeeded())
 	})
+}
+
+// firstNeeded returns the oldest entry that the store, the audit file or another member may still lack. g.mu is held.
+func (g *Group) firstNeeded() uint64 {
+	if g.audited.Load() {
+		return 0
+	}
+	first := g.applier.index.Load()
+	if g.leads.Load() {
+		g.node.WithProgress(func(_ uint64, _ raft.ProgressType, p tracker.Progress) { first = min(first, p.Match) })
+	}
+	return first
 }
 
 // alone tells whether this node is the only one that votes. Without entries after its snapshot, no change of

@@ -55,7 +55,10 @@ func (s source) SegmentFor(lsn journal.LSN) uint64 {
 	return part
 }
 
-func (s source) Follow(from journal.LSN) journal.Follower { return &follower{s.g, from} }
+func (s source) Follow(from journal.LSN) journal.Follower {
+	s.g.audited.Store(true)
+	return &follower{s.g, from}
+}
 
 type follower struct {
 	g    *Group

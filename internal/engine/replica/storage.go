@@ -18,7 +18,7 @@ import (
 // from the node's own log. It implements raft.Storage.
 type storage struct {
 	own       *ownLog
-	keepBytes int64 // how much stays in memory
+	keepBytes int64 // how much stays in memory at most
 	offer     func() (*pb.Snapshot, error)
 	readErr   error // why the consensus could not read an entry. Protected by Group.mu
 
@@ -31,6 +31,8 @@ type storage struct {
 	runs        []place  // ascending; every entry is found from the one before it
 	recent      []stored // the newest entries, ascending without gaps
 	recentBytes int64
+	runBytes    int64       // of the entries in the last run
+	spareBefore uint64      // nobody is likely to read earlier entries
 	upTo        journal.LSN // the last record of the store in all entries
 	committed   uint64      // the last entry that is known to be committed
 	change      uint64      // the last entry that changes the members. It may have been replaced since
@@ -58,7 +60,10 @@ type stored struct {
 }
 
 const (
-	runEntries = 256 // at most so many entries are read to find one
+	// To find an entry on disk, at most so much is read before it.
+	runEntries   = 256
+	mostRunBytes = 2 << 20
+
 	entryBytes = 192 // what an entry takes in memory besides its data. On disk it takes less
 )
 
@@ -67,7 +72,7 @@ func (s *storage) begin(p Point, conf *pb.ConfState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.base, s.conf, s.upTo = p, conf, p.LSN
-	s.runs, s.recent, s.recentBytes, s.committed = nil, nil, 0, p.Index
+	s.runs, s.recent, s.recentBytes, s.committed, s.spareBefore = nil, nil, 0, p.Index, 0
 	s.disk.close()
 }
 
@@ -104,9 +109,10 @@ func (s *storage) add(entries []*pb.Entry, position journal.LSN) error {
 	s.truncate(entries[0].GetIndex())
 	for _, e := range entries {
 		at := stored{place{e.GetIndex(), e.GetTerm(), position, s.upTo}, e}
-		if n := len(s.runs); n == 0 || s.runs[n-1].term != at.term || at.index >= s.runs[n-1].index+runEntries {
-			s.runs = append(s.runs, at.place)
+		if n := len(s.runs); n == 0 || s.runs[n-1].term != at.term || at.index >= s.runs[n-1].index+runEntries || s.runBytes >= mostRunBytes {
+			s.runs, s.runBytes = append(s.runs, at.place), 0
 		}
+		s.runBytes += at.bytes()
 		upTo, err := at.upTo()
 		if err != nil {
 			return err
@@ -170,10 +176,25 @@ func (s *storage) commit(index uint64) {
 	s.forget()
 }
 
+// needFrom tells that nobody waits for the entries before index. The run before its own stays in memory all
+// the same: this node may become the leader of one that lags a little.
+func (s *storage) needFrom(index uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.spareBefore = 0
+	if run := s.runOf(index); run > 0 {
+		s.spareBefore = s.runs[run-1].index
+	}
+	s.forget()
+}
+
 // forget removes the oldest entries from memory. The last committed one and those after it stay.
 func (s *storage) forget() {
 	n := 0
-	for ; n < len(s.recent) && s.recentBytes > s.keepBytes && s.recent[n].index < s.committed; n++ {
+	for ; n < len(s.recent) && s.recent[n].index < s.committed; n++ {
+		if s.recentBytes <= s.keepBytes && s.recent[n].index >= s.spareBefore {
+			break
+		}
 		s.recentBytes -= s.recent[n].bytes()
 		s.recent[n] = stored{}
 	}
