@@ -64,7 +64,6 @@ var pageTables = []pageTable{
 	{"synced", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
 		{groupDurable, "IDEM operation, 1 client", "`IDEM` operation, 1 client"},
 		{groupDurable, "IDEM operation, 50 clients", "`IDEM` operation"},
-		{groupDurable, "IDEM operation, 50 clients P16", "`IDEM` operation, pipelined"},
 		{groupDurable, "DEDUP CLAIM, 50 clients", "`DEDUP CLAIM`"},
 		{groupDurable, "SET, 50 clients", "`SET`"},
 	}},
@@ -72,7 +71,6 @@ var pageTables = []pageTable{
 		{groupPlain, "SET", "`SET`"},
 		{groupPlain, "GET", "`GET`"},
 		{groupPlain, "SET, redis-benchmark", "`SET` from `redis-benchmark`"},
-		{groupPlain, "GET, redis-benchmark", "`GET` from `redis-benchmark`"},
 		{groupPlain, "SET P16", "`SET`, pipelined"},
 		{groupPlain, "GET P16", "`GET`, pipelined"},
 		{groupPlain, "IDEM replay P16", "replay from memory, pipelined"},
@@ -90,7 +88,6 @@ var pageTables = []pageTable{
 	{"nodes", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
 		{groupNodes, "SET, 1 client", "`SET`, 1 client"},
 		{groupNodes, "SET, 50 clients", "`SET`"},
-		{groupNodes, "IDEM operation, 50 clients", "`IDEM` operation"},
 	}},
 	{"leader-port", []column{rateColumn, {metricKept, "× the leader's own port"}, {metricSeconds, "seconds"}}, []pageRow{
 		{groupLeaderPort, "SET, 50 clients, through a follower", "`SET` through a follower"},
@@ -111,7 +108,6 @@ var pageTables = []pageTable{
 		{groupInbox, "accepted and delivered (goal: kept 0.6)", "accepted and delivered"},
 		{groupInbox, "PostgreSQL: accepted and delivered", "accepted and delivered, on PostgreSQL"},
 		{groupInbox, "from the 200 to the delivery (goal: p50 10 ms)", "from the 200 to the delivery"},
-		{groupInbox, "PostgreSQL: from the 200 to the delivery", "from the 200 to the delivery, on PostgreSQL"},
 	}},
 }
 
