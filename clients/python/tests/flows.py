@@ -4,6 +4,7 @@ import os
 
 import redis
 from celery import Celery, chord, signals, signature
+from celery.backends.redis import RedisBackend
 from celery.exceptions import Ignore, Reject
 
 import hapax
@@ -11,7 +12,17 @@ from hapax.celery import IdempotentTask
 
 URL = os.environ["HAPAX_URL"]
 db = redis.Redis.from_url(URL)
-app = Celery(broker=URL, backend=URL)
+
+
+class Results(RedisBackend):
+    """`self.retry()` sends its message first. So Celery can store RETRY over the SUCCESS of that message."""
+
+    def mark_as_retry(self, task_id, exc, *args, **kwargs):
+        if not isinstance(exc, hapax.NothingDone):
+            super().mark_as_retry(task_id, exc, *args, **kwargs)
+
+
+app = Celery(broker=URL, backend="flows:Results+" + URL)
 app.conf.update(task_default_queue="flows", broker_connection_retry_on_startup=True)
 
 
@@ -23,9 +34,10 @@ class Base(IdempotentTask):
 
 @signals.task_postrun.connect
 def note_end(task, args, state, retval, **_):
-    if task.name.startswith("flows.") and state != "RETRY":
+    if task.name.startswith("flows."):
         key = args[1] if task.name == "flows.step" else args[0]
-        db.rpush("ends:" + key, type(retval).__name__ if state == "FAILURE" else state)
+        prefix = "again:" if state == "RETRY" else "ends:"
+        db.rpush(prefix + key, type(retval).__name__ if state == "FAILURE" else state)
 
 
 @app.task
@@ -38,6 +50,12 @@ def plain(key):
 def step(before, key, name):
     db.rpush("ran:" + key, name)
     return [before, name] if before else name
+
+
+@app.task(base=Base, store_errors_even_if_ignored=True)
+def gated(key):
+    db.blpop("gate:" + key)
+    return "through"
 
 
 def replace(self, key, replacement):

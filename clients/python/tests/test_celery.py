@@ -64,6 +64,14 @@ def test_a_task_that_replaces_itself(flows, db, key, ends, task, way):
     assert (value(result), runs(db, key)) == ("done", ["2", "1", "0"])
 
 
+def test_a_copy_that_goes_back_into_the_queue_stores_no_state(flows, db, key, ends):
+    result = twice(flows.gated.s(key))
+    eventually(lambda: db.exists("again:" + key))
+    state = result.state
+    db.rpush("gate:" + key, 1)
+    assert (state, ends(2), value(result)) == ("PENDING", ["SUCCESS"] * 2, "through")
+
+
 def test_a_task_that_replaces_itself_in_eager_mode(flows, db, key):
     assert flows.countdown.apply((key, 2), throw=True).result == "done"
     assert runs(db, key) == ["2", "1", "0"]

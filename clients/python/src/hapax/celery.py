@@ -54,6 +54,8 @@ _VALUE_PREFIX = b"hapax-celery-json-v1 "  # without it, an older process would r
 _NESTING = "replaced_task_nesting"
 _FIRST_ARGUMENTS = "hapax_first_arguments"  # a header of a retry, which may have other arguments
 _FUNCTIONS = ("key", "fingerprint")  # options of @app.task, as the decorator has them
+# What Celery asks the task before it stores RETRY. In newer versions, the request's ignore_result wins.
+_WHILE_REQUEUED = {"ignore_result": True, "store_errors_even_if_ignored": False}
 _NOTE_KEEP_MS = 31 * 86_400_000  # the longest retention, and a day for the work
 
 
@@ -64,8 +66,8 @@ class IdempotentTask(Task):  # type: ignore[misc]
     key with other arguments raises KeyReused. `fingerprint=` chooses what is compared in their place.
 
     A copy gets the stored value. While another attempt runs or the server is away, the copy goes back into the
-    queue, which does not count as a retry. Arguments and values may be whatever Celery's JSON can carry, and
-    whatever `Client.run` takes. The options that begin with `hapax_` are those of `Client.run`.
+    queue, which does not count as a retry or change the task's state. Arguments and values may be whatever Celery's
+    JSON can carry, and whatever `Client.run` takes. The options that begin with `hapax_` are those of `run`.
 
     In hold mode, a retry runs only if the attempt before it did nothing. Otherwise it ends with OutcomeUnknown, as
     after `Reject` with `requeue`. So name the errors that prove it, or call `hapax.current_operation().release()`:
@@ -140,6 +142,8 @@ class IdempotentTask(Task):  # type: ignore[misc]
 
     def __getattribute__(self, name: str) -> Any:
         found = super().__getattribute__(name)
+        if name in _WHILE_REQUEUED and self.request_stack and self.request.get("hapax_requeued"):
+            return _WHILE_REQUEUED[name]
         return _celery_call.protected_run(self, found) if name == "run" else found
 
     def _hapax_call(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
@@ -234,6 +238,9 @@ class IdempotentTask(Task):  # type: ignore[misc]
         """Put the message back into the queue, which does not count as a retry. Return what the task raises."""
         again = self.signature_from_request(countdown=self.hapax_requeue_delay, retries=self.request.retries)
         again.apply_async()
+        # Copies share one state, and Celery's check for SUCCESS is not atomic with its write. So the state RETRY could
+        # replace the result, and the copy of a replaced task would never store it again.
+        self.request.ignore_result = self.request.hapax_requeued = True
         return Retry(exc=error, when=self.hapax_requeue_delay, sig=again)  # type: ignore[no-any-return]
 
     def _hapax_id_fingerprint(self) -> Fingerprint:
