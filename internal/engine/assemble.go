@@ -53,8 +53,8 @@ func assemble(e *Engine, claimed bool) {
 		Disk: e.disk, Mover: e.Mover, Rules: o.Rules, MoveAfterBytes: o.Results.AfterBytes, Loading: e.Loading, Inline: o.Inline,
 		Logf: o.Logf, Warnf: o.Warnf})
 
-	transfers := transfer.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Snapshots: e.Snapshots,
-		Damaged: func() bool { return e.Repair.Damaged() }, Stopped: e.isEnding, Inline: o.Inline, Warnf: o.Warnf}
+	transfers := transfer.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Mover: e.Mover,
+		Snapshots: e.Snapshots, Damaged: func() bool { return e.Repair.Damaged() }, Stopped: e.isEnding, Inline: o.Inline, Warnf: o.Warnf}
 	var peers transfer.Peers
 	if c := o.Cluster; c != nil {
 		transfers.OlderNodes, peers = c.OlderNodes, transfer.Peers{Copy: c.Copy, SoundNodes: c.SoundNodes}

@@ -94,6 +94,7 @@ func (r *Receiver) makeSpace(m *replica.Meta) error {
 	if lack == nil {
 		return nil
 	}
+	_ = r.o.Mover.Seal() // a file that stays unsealed is not removable
 	ownBytes := r.o.Results.RemovableBytes()
 	if needBytes > d.Grant(budget.Checkpoint)+saved.SizeBytes()+ownBytes {
 		return fmt.Errorf("%w. Free some disk space", lack)

@@ -20,6 +20,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/engine/mover"
 	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
@@ -45,6 +46,7 @@ type Options struct {
 	Journal   *storelog.Journal
 	Dir       *datadir.Dir
 	Results   *resultset.Set
+	Mover     *mover.Mover
 	Snapshots *snapshotter.Scheduler
 
 	OlderNodes func() bool // see snapshotter.Peers. nil means false

@@ -28,12 +28,19 @@ func (n *node) completeNoise(prefix string, operations int) {
 // behindOnATightDisk returns a cluster whose second node is cut off, and needs the leader's checkpoint. Its disk has space for a
 // restart, its own files, and half as much again.
 func behindOnATightDisk(t *testing.T) (c *cluster, leader, second, third *node) {
+	return behindAfter(t, func(second *node) {
+		for range 3 {
+			second.checkpoint()
+		}
+	})
+}
+
+// behindAfter is the same with another way in which the second node moves its records.
+func behindAfter(t *testing.T, move func(second *node)) (c *cluster, leader, second, third *node) {
 	c, leader, second, third = withResults(t, false)
 	leader.completeNoise("b", 40)
 	c.rounds(3, c.nodes...)
-	for range 3 {
-		second.checkpoint()
-	}
+	move(second)
 	c.isolate(second)
 	for range 3 {
 		leader.push(1)
@@ -58,6 +65,16 @@ func TestNodeFarBehindNeedsNoSpaceForTwoStores(t *testing.T) {
 	c.rounds(20, c.nodes...)
 	last := leader.eng.Last()
 	c.rounds(1, c.nodes...) // the last round may have written a mark
+	require.GreaterOrEqual(t, second.eng.Last(), last)
+	require.False(t, second.eng.Repair.Damaged())
+	c.allHold("a1", "result-a1")
+}
+
+func TestNodeFarBehindAlsoRemovesFilesThatStillGrow(t *testing.T) {
+	c, leader, second, _ := behindAfter(t, func(second *node) { second.eng.Mover.Flush() })
+	last := leader.eng.Last()
+	clear(c.cut)
+	c.rounds(20, c.nodes...)
 	require.GreaterOrEqual(t, second.eng.Last(), last)
 	require.False(t, second.eng.Repair.Damaged())
 	c.allHold("a1", "result-a1")
