@@ -291,6 +291,33 @@ func TestGrowingFileIsNotDamaged(t *testing.T) {
 	require.Zero(t, w.eng.ResultStatus().DamagedFiles)
 }
 
+// Writes and reads go on through the open descriptors, so nothing fails until the next start.
+func TestFileIsRemovedWhileItGrows(t *testing.T) {
+	for _, later := range []int{0, 5} {
+		w := stored(t, 5)
+		w.move(nil)
+		w.remove(w.eng.results.PathOf(1))
+		w.store("later", later, dayMilli)
+		w.move(nil)
+		w.checkpoints(2)
+		require.Contains(t, w.log.text(), "the file is missing")
+		require.Zero(t, w.eng.ResultStatus().DamagedFiles)
+		require.Equal(t, 5+later, w.reopened().recordsOnDisk())
+	}
+}
+
+func TestRestartHealsAFileThatNoCheckpointNames(t *testing.T) {
+	for how, spoil := range spoilers {
+		w := stored(t, 5)
+		w.move(nil)
+		spoil(w, w.eng.results.PathOf(1))
+		w.eng.results.CloseFile(1)
+		_, _ = w.get("r0")
+		require.Contains(t, w.log.text(), "Restart the server before the next checkpoint", how)
+		require.Zero(t, w.reopened().eng.ResultStatus().DamagedFiles, how)
+	}
+}
+
 // Only a checkpoint removes files, and it needs the space of this one.
 func TestFileThatNoCheckpointNamedGivesWayOnAFullDisk(t *testing.T) {
 	w := stored(t, 0).reopened(func(o *Options) { o.SegmentBytes = 8 << 20 })

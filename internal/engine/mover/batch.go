@@ -115,6 +115,7 @@ func (m *Mover) begin() bool {
 	if !j.fromMemory() {
 		m.batch.leftBytes /= 4 // records in memory wait meanwhile
 	}
+	m.files.Begin()
 	m.batch.mayHurry = !j.recompresses && m.o.Disk.Budget().Grant(budget.Checkpoint) >= m.o.ComingBytes()
 	return true
 }

@@ -6,8 +6,8 @@ import (
 )
 
 // Round is the work that a checkpoint waits for before it begins. It moves the records in memory, or the checkpoint would
-// write them too. Then it copies the files that are sparse, or that a purge or a repair wants to be replaced. One
-// goroutine at a time steps it.
+// write them too. Then it copies the files that are sparse or displaced, or that a purge or a repair wants to be
+// replaced. One goroutine at a time steps it.
 type Round struct {
 	m           *Mover
 	copyDamaged bool
@@ -60,7 +60,7 @@ func (r *Round) copy() error {
 	r.next = nil
 	m.hasten()
 	m.finishBatch() // a file looks sparse while its keys get their references
-	wanted := map[uint32]bool{}
+	wanted := m.o.Results.Displaced()
 	m.mu.Lock()
 	maps.Copy(wanted, m.stale)
 	maps.Copy(wanted, m.damaged)

@@ -2,6 +2,7 @@ package resultset
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 // Appender writes records to result files, batch by batch. It is for one goroutine at a time. A batch has these steps:
 //
+//  0. Begin: look whether the files are still there.
 //  1. Add, many times: write a copy of a record.
 //  2. Sync: sync the files, and the directory if one is new.
 //  3. Adopt, many times: read a block back. Each key that still has the same bytes gets its reference (I15).
@@ -62,6 +64,18 @@ func lifeClass(remainingMilli int64) int {
 		return (bits.Len64(uint64(max(remainingMilli, 0))>>18) + 1) / 2
 	}
 	return int(min(shortClasses+(remainingMilli-shortMilli)/dayMilli, lifeClasses-1))
+}
+
+// Begin does step 0. If somebody has removed a file, writes and reads would go on through its descriptors, and nothing would
+// fail before the next start. Such a file gets no more records, and is Displaced.
+func (a *Appender) Begin() {
+	for class, f := range a.current {
+		if e := (*results.Error)(nil); f != nil && errors.As(a.set.Check(f.verified), &e) && e.Damaged {
+			a.set.Report(e)
+			a.set.noteDisplaced(f.verified.ID)
+			a.current[class] = nil
+		}
+	}
 }
 
 // Add does step 1. r has its value. The records of a batch come all from memory, or all from files.

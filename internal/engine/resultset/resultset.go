@@ -45,6 +45,7 @@ type Set struct {
 	known             map[uint32]results.Info
 	damaged           map[uint32]bool // false for a file whose error may pass
 	unsealed          map[uint32]bool // an Appender still has them. known has only their verified part
+	displaced         map[uint32]bool // see Displaced
 	hurried, replaced map[uint32]bool // see hurried.go
 	lastID            uint32
 }
@@ -54,7 +55,7 @@ func New(o Options) *Set {
 	dir := results.NewDir(o.FS, o.Dir)
 	dir.LimitOpenFiles(o.OpenFiles)
 	return &Set{Dir: dir, o: o, known: map[uint32]results.Info{}, damaged: map[uint32]bool{},
-		unsealed: map[uint32]bool{}, hurried: map[uint32]bool{}, replaced: map[uint32]bool{}}
+		unsealed: map[uint32]bool{}, displaced: map[uint32]bool{}, hurried: map[uint32]bool{}, replaced: map[uint32]bool{}}
 }
 
 // IsDamage tells whether a file counts as damaged after e. An error of the disk may pass, so a standalone server,
@@ -72,6 +73,8 @@ func (s *Set) advice(e *results.Error) string {
 		return "Make the file readable"
 	case s.o.OfNode:
 		return "This node fetches the data again as soon as a node leads that can read all its records. Check the disk"
+	case slices.Contains(s.Unsealed(), e.ID):
+		return "Restart the server before the next checkpoint, because a start does not need this file yet. Check the disk"
 	}
 	return "Put a good copy of the file in its place, or see which keys are affected with hapax-server check"
 }
@@ -161,6 +164,20 @@ func (s *Set) setUnsealed(id uint32, unsealed bool) {
 	}
 }
 
+func (s *Set) noteDisplaced(id uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.displaced[id] = true
+}
+
+// Displaced returns the files that were removed or replaced while they grew. Their records can be copied as long as a
+// descriptor is open.
+func (s *Set) Displaced() map[uint32]bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.displaced)
+}
+
 // Unsealed returns the numbers of the files that may still get records. Only these can gain keys.
 func (s *Set) Unsealed() []uint32 {
 	s.mu.Lock()
@@ -231,6 +248,7 @@ func (s *Set) Forget(id uint32) {
 	defer s.mu.Unlock()
 	delete(s.known, id)
 	delete(s.damaged, id)
+	delete(s.displaced, id)
 	delete(s.hurried, id)
 	delete(s.replaced, id)
 	s.lastID = max(s.lastID, id)
