@@ -13,6 +13,9 @@ const Subcommand = "server"
 // ownName matches hapax-server as a command, but not as a part of a path.
 var ownName = regexp.MustCompile(`(?m)(^|[ (])hapax-server([ :]|$)`)
 
+// adviceInJSON matches the fields of a report that are text for people. Others have keys and paths, which must stay as they are.
+var adviceInJSON = regexp.MustCompile(`"(what|do|error)":"([^"\\]|\\.)*"`)
+
 // named returns a text for people, with the commands in it as the user of this program must type them.
 // All packages write "hapax-server". After go install, a user may have only "hapax server".
 func (p *process) named(text string) string {

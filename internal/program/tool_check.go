@@ -77,5 +77,9 @@ func (c *toolCall) checkReport() (checkReport, error) {
 
 // printJSON prints v as one line.
 func (c *toolCall) printJSON(v any) error {
-	return json.NewEncoder(c.p.stdout).Encode(v)
+	line, err := json.Marshal(v)
+	if err == nil {
+		_, err = io.WriteString(c.p.stdout, adviceInJSON.ReplaceAllStringFunc(string(line), c.p.named)+"\n")
+	}
+	return err
 }
