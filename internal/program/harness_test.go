@@ -11,9 +11,11 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/resp"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -65,6 +67,9 @@ func begin(t *testing.T, env []string, stdin string, args ...string) *running {
 	p := &process{
 		args: args, env: env, dir: t.TempDir(),
 		stdin: strings.NewReader(stdin), stdout: r.stdout, stderr: r.stderr, signals: r.signals,
+	}
+	if len(args) > 0 && slices.ContainsFunc(subcommands, func(s subcommand) bool { return s.name == args[0] }) {
+		p.clocks = clock.NewManual(time.Now().UnixMilli()) // or a tool prints its progress on a slow machine
 	}
 	go func() { r.exit <- p.main() }()
 	return r

@@ -1,6 +1,7 @@
 package program
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -14,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/spelling"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -234,12 +236,14 @@ const progressPeriod = time.Second
 
 // progress prints progress lines on standard error. It prints nothing for short tasks.
 func (p *process) progress() func(what string, done, total int64) {
-	last := time.Now()
+	clocks := cmp.Or(p.clocks, clock.System())
+	_, lastNano := clocks.Read()
 	return func(what string, done, total int64) {
-		if time.Since(last) < progressPeriod || total < 1<<20 { // a small step did not take that long: the time has passed before it
+		_, nowNano := clocks.Read()
+		if time.Duration(nowNano-lastNano) < progressPeriod || total < 1<<20 { // a small step did not take that long: the time has passed before it
 			return
 		}
-		last = time.Now()
+		lastNano = nowNano
 		fmt.Fprintf(p.stderr, "%s: %d%% of %d MB\n", what, done*100/total, total>>20)
 	}
 }

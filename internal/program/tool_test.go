@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -99,6 +100,16 @@ func TestToolHelpAndUsage(t *testing.T) {
 		require.Equal(t, 2, code, args)
 		require.Contains(t, stderr, "Usage: ", args)
 	}
+}
+
+func TestProgressIsPrintedEachSecond(t *testing.T) {
+	stderr, clocks := newOutput(), clock.NewManual(0)
+	report := (&process{stderr: stderr, clocks: clocks}).progress()
+	for doneMB := range int64(5) {
+		report("wal", doneMB<<20, 5<<20)
+		clocks.AdvanceMilli(600)
+	}
+	require.Equal(t, "wal: 40% of 5 MB\nwal: 80% of 5 MB\n", stderr.String())
 }
 
 func TestToolsOnAGoodDirectory(t *testing.T) {

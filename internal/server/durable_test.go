@@ -16,6 +16,7 @@ import (
 // that were sent before anything more became durable.
 
 func TestNoReplyBeforeDurable(t *testing.T) {
+	stopTime(t)
 	l := newLab(t)
 	writer, reader := l.session(), l.session()
 	require.Equal(t, "+OK\r\n", writer.do("SET", "old", "0"))

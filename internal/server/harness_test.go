@@ -54,6 +54,14 @@ func everywhere(t *testing.T, test func(t *testing.T, v variant)) {
 	}
 }
 
+// stopTime stops the machine's clock for the servers of a test, and their tickers too. So the log commits nothing
+// by itself, as it otherwise does each second. Subtests may be parallel.
+func stopTime(t *testing.T) {
+	t.Setenv("TEST_TIME_STANDS", "1") // refuses a parallel test, which would stop the time of others
+	clock.Substitute(clock.NewManual(1_800_000_000_000))
+	t.Cleanup(func() { clock.Substitute(nil) })
+}
+
 // lab is a server with everything that a test needs to reach.
 type lab struct {
 	t      *testing.T

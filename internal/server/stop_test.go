@@ -186,6 +186,7 @@ func TestShutdownOnABrokenLog(t *testing.T) {
 // A stop gives clients one second to read their last replies, however many writes that
 // takes.
 func TestStopDeliversALargeReply(t *testing.T) {
+	stopTime(t)
 	everywhere(t, func(t *testing.T, v variant) {
 		l := serve(t, v, inMemory)
 		text := bigValue

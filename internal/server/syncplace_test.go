@@ -101,6 +101,7 @@ func TestOneSyncPerRound(t *testing.T) {
 	if !transport.Available {
 		t.Skip("needs the epoll loop")
 	}
+	stopTime(t)
 	for _, place := range []string{"loop", "syncer"} {
 		t.Run(place, func(t *testing.T) {
 			t.Parallel()

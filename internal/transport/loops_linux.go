@@ -4,8 +4,8 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/transport/netpoll"
@@ -161,11 +161,8 @@ func (a *loops) Parked() int64 {
 	return n
 }
 
-const (
-	shutDownNano      = int64(time.Second) // time for clients to read their last replies
-	shutDownWaitMilli = 50
-	shutDownWaits     = 20 // give up after so many waits in which no client reads
-)
+// shutDownWaitMilli is how often a loop that stops looks whether haltGrace is over.
+const shutDownWaitMilli = 50
 
 // shutDown ends the loop. It stops accepting connections, commits, gives clients one
 // second to read their replies, and closes all connections. If the log is poisoned, no
@@ -176,15 +173,25 @@ func (l *loop) shutDown() {
 	if l.instance.Err() == nil {
 		l.lastCommit()
 	}
-	mono := l.instance.Engine.Clock.MonoNano
-	began, idle := mono(), 0
-	for idle < shutDownWaits && mono()-began < shutDownNano && l.instance.Err() == nil && l.hasUnsent() {
+	l.sendLastReplies()
+	l.closeAll()
+	l.ex.End()
+	l.ex.Close()
+}
+
+// sendLastReplies returns when all replies are sent, or after haltGrace.
+func (l *loop) sendLastReplies() {
+	over, stop := clock.NewTicker(haltGrace)
+	defer stop()
+	for l.instance.Err() == nil && l.hasUnsent() {
+		select {
+		case <-over:
+			return
+		default:
+		}
 		events, err := l.poll.Wait(shutDownWaitMilli)
 		if err != nil {
-			break
-		}
-		if len(events) == 0 {
-			idle++
+			return
 		}
 		for i := range events {
 			if e := &events[i]; e.FD < len(l.conns) && l.conns[e.FD] != nil {
@@ -192,9 +199,6 @@ func (l *loop) shutDown() {
 			}
 		}
 	}
-	l.closeAll()
-	l.ex.End()
-	l.ex.Close()
 }
 
 // lastCommit makes all replies durable and sends them.

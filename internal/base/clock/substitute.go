@@ -9,7 +9,7 @@ import (
 var substitute Source
 
 // Substitute makes System and NewTicker use src, which may be slower than the machine's clock, but not faster.
-// Only the server of internal/testkit/pace calls it, before anything else.
+// It is for tests, which call it while no server runs in the process. nil restores the machine's clock.
 func Substitute(src Source) { substitute = src }
 
 // tickerOn is NewTicker on the monotonic clock of src.
