@@ -45,9 +45,9 @@ func (e *Engine) ReadResult(ref results.Ref, key []byte) ([]byte, error) {
 	return e.results.Read(ref, key)
 }
 
-// ReadCachedResult is ReadResult if that is quick and needs no disk. Otherwise it returns false.
-func (e *Engine) ReadCachedResult(ref results.Ref, key []byte) ([]byte, bool) {
-	return e.results.ReadCached(ref, key)
+// ReadCachedResult is ReadResult if that is quick and needs no disk. Otherwise it returns false. It may use the memory of buf.
+func (e *Engine) ReadCachedResult(buf []byte, ref results.Ref, key []byte) ([]byte, bool) {
+	return e.results.ReadCached(buf, ref, key)
 }
 
 // ResultStatus returns the current numbers. Safe from any goroutine.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine"
@@ -100,6 +101,7 @@ type setup struct {
 	databases int
 	segment   int64           // bytes
 	files     *vfstest.Faulty // nil for an empty directory
+	realDir   string          // of this machine, in place of files
 	results   engine.ResultOptions
 	opened    func(e *engine.Engine)
 }
@@ -123,9 +125,13 @@ func newLab(t *testing.T, change ...func(s *setup)) *lab {
 		l.clock = clock.NewManual(1_800_000_000_000)
 		src = l.clock
 	}
+	fsys, dir := vfs.FS(l.fs), "data"
+	if s.realDir != "" {
+		fsys, dir = vfs.OS(), s.realDir
+	}
 	var err error
 	l.eng, err = engine.Open(engine.Options{
-		FS: l.fs, Dir: "data", Log: !s.memory, Shards: 4, Databases: s.databases,
+		FS: fsys, Dir: dir, Log: !s.memory, Shards: 4, Databases: s.databases,
 		SegmentBytes: s.segment, Clock: clock.New(src, nil), Policy: s.options.Tunables.Fsync, Results: s.results,
 	})
 	require.NoError(t, err)

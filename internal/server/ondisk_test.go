@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/session"
@@ -85,6 +87,59 @@ func TestNobodyWaitsForTheReadsOfOthers(t *testing.T) {
 			require.Contains(t, got, want)
 		}
 		require.EqualValues(t, len(requests), l.eng.ResultStatus().Reads, "each has read once")
+	})
+}
+
+// inPageCache is onDisk with real files. It skips the test if they cannot be read without waiting.
+func inPageCache(t *testing.T) func(s *setup) {
+	f, err := vfs.OS().Create(t.TempDir() + "/probe")
+	require.NoError(t, err)
+	defer f.Close()
+	if _, err := vfs.ReadCached(f, make([]byte, 1), 0); errors.Is(err, errors.ErrUnsupported) {
+		t.Skip("this file system cannot read without waiting")
+	}
+	return func(s *setup) { s.results.OnDisk, s.realDir = true, t.TempDir() }
+}
+
+func TestReplayFromThePageCacheAllocatesNothing(t *testing.T) {
+	l := serve(t, variants()[0], inPageCache(t))
+	l.completeOnDisk(l.dial(), "a", "longer")
+	m, pipeline := l.session(), []byte(wire("IDEM", "longer", "BEGIN", "f", "me", "1000")+wire("IDEM", "a", "BEGIN", "f", "me", "1000"))
+	const want = "*2\r\n$9\r\ncompleted\r\n$16\r\nresult of longer\r\n*2\r\n$9\r\ncompleted\r\n$11\r\nresult of a\r\n"
+	allocations := testing.AllocsPerRun(500, func() {
+		if m.Feed(pipeline) != nil || m.Commit() != nil || string(m.Output()) != want {
+			t.Fatal("another reply")
+		}
+	})
+	if !raceEnabled { // it makes a sync.Pool forget
+		require.Zero(t, allocations)
+	}
+}
+
+// The memory for a record from the page cache serves one request after the other. A script, and those who wait for it, keep theirs.
+func TestWaitingRequestsKeepTheirRecords(t *testing.T) {
+	everywhere(t, func(t *testing.T, v variant) {
+		l := serve(t, v, inPageCache(t))
+		p, keys := l.dial(), []string{"a", "b", "c", "d", "e", "f"}
+		l.completeOnDisk(p, append(keys, "first", "script")...)
+		for range 2 { // the first read opens the file
+			require.Contains(t, p.do("GET", "first"), "result of first")
+		}
+		p.send(wire("EVAL", untilSignal+"return redis.call('GET', KEYS[1])", "1", "script"))
+		l.suspended(t)
+		var waiting []*peer
+		for _, key := range keys {
+			waiting = append(waiting, l.dial())
+			waiting[len(waiting)-1].send(wire("IDEM", key, "BEGIN", "f", "other", "1000"))
+		}
+		reads := int64(3 + len(keys))
+		eventually(t, "all have read", func() bool { return l.eng.ResultStatus().Reads == reads })
+		l.signal()
+		require.Contains(t, p.reply(), "result of script")
+		for i, key := range keys {
+			waiting[i].expect("*2\r\n$9\r\ncompleted\r\n$11\r\nresult of " + key + "\r\n")
+		}
+		require.Equal(t, reads, l.eng.ResultStatus().Reads, "each has read once")
 	})
 }
 

@@ -3,6 +3,7 @@ package session
 import (
 	"bytes"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/command"
@@ -36,11 +37,14 @@ type fetch struct {
 	valueBytes int
 	outcomes   shard.Fetched // the session may use it when done is set
 	done       atomic.Bool
+
+	cached   []byte // the memory for a record from the page cache
+	reusable bool   // nothing refers to the fetch or its memory after the request was dispatched
 }
 
 type wantedRecord struct {
 	ref results.Ref
-	key []byte
+	key []byte // borrowed from the request, until another goroutine gets the fetch
 }
 
 // awaitRecords stops the session and returns true if r must wait for the disk.
@@ -54,11 +58,15 @@ func (ex *Executor) awaitRecords(s *Session, r *request) bool {
 	}
 	instance, owner := ex.instance, s.owner
 	if s.fetch = f; instance.readCached(f) {
+		f.reusable = !s.runsScript(r) // a suspended script goes on later
 		return false
 	}
 	if ex.path == ByCaller { // nobody else could read for it
 		instance.read(f)
 		return false
+	}
+	for i := range f.wanted {
+		f.wanted[i].key = bytes.Clone(f.wanted[i].key)
 	}
 	go func() {
 		defer instance.ReportPanic("reader of results")
@@ -98,12 +106,26 @@ func (ex *Executor) want(f *fetch, db int, r *request) *fetch {
 			break
 		}
 		if f == nil {
-			f = &fetch{}
+			f = fetches.Get().(*fetch)
 		}
-		f.wanted = append(f.wanted, wantedRecord{ref, bytes.Clone(r.keys[i].Bytes)})
+		f.wanted = append(f.wanted, wantedRecord{ref, r.keys[i].Bytes})
 		f.valueBytes += int(ref.ValueBytes)
 	}
 	return f
+}
+
+// fetches are empty. They keep their memory, so that a replay from the page cache allocates nothing.
+var fetches = sync.Pool{New: func() any { return &fetch{outcomes: shard.Fetched{}} }}
+
+// endFetch is called when a request was dispatched for the last time.
+func (s *Session) endFetch() {
+	f := s.fetch
+	if s.fetch = nil; f != nil && f.reusable {
+		clear(f.wanted)
+		clear(f.outcomes)
+		*f = fetch{wanted: f.wanted[:0], outcomes: f.outcomes, cached: f.cached}
+		fetches.Put(f)
+	}
 }
 
 // readCached does f at once if it is one record in the page cache.
@@ -111,9 +133,9 @@ func (c *Instance) readCached(f *fetch) bool {
 	if len(f.wanted) > 1 {
 		return false
 	}
-	value, ok := c.Engine.ReadCachedResult(f.wanted[0].ref, f.wanted[0].key)
+	value, ok := c.Engine.ReadCachedResult(f.cached, f.wanted[0].ref, f.wanted[0].key)
 	if ok {
-		f.outcomes = shard.Fetched{f.wanted[0].ref: {Value: value}}
+		f.outcomes[f.wanted[0].ref], f.cached = shard.Outcome{Value: value}, value
 		f.done.Store(true)
 	}
 	return ok
@@ -123,7 +145,6 @@ func (c *Instance) readCached(f *fetch) bool {
 func (c *Instance) read(f *fetch) {
 	c.readers <- struct{}{}
 	defer func() { <-c.readers }()
-	f.outcomes = make(shard.Fetched, len(f.wanted))
 	for _, w := range f.wanted {
 		if _, done := f.outcomes[w.ref]; !done {
 			value, err := c.Engine.ReadResult(w.ref, w.key)

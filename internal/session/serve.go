@@ -104,7 +104,8 @@ func (ex *Executor) leave(s *Session) {
 // afterCommand decides whether the session may run its next command.
 func (ex *Executor) afterCommand(s *Session) {
 	if s.fetch != nil || s.confirmed != nil {
-		s.fetch, s.confirmed = nil, nil
+		s.endFetch()
+		s.confirmed = nil
 	}
 	ex.takeWaitingMail(s)
 	if s.anonymous != s.needsLogin() {

@@ -4,5 +4,8 @@ package vfs
 
 import "errors"
 
+// PrepareCached does nothing here.
+func PrepareCached(File) {}
+
 // ReadCached is only supported on Linux.
 func ReadCached(File, []byte, int64) (int, error) { return 0, errors.ErrUnsupported }

@@ -90,8 +90,8 @@ func (s *Set) Read(ref results.Ref, key []byte) ([]byte, error) {
 }
 
 // ReadCached is results.Dir.ReadCached, and counts the read.
-func (s *Set) ReadCached(ref results.Ref, key []byte) (value []byte, ok bool) {
-	if value, ok = s.Dir.ReadCached(ref, key); ok {
+func (s *Set) ReadCached(buf []byte, ref results.Ref, key []byte) (value []byte, ok bool) {
+	if value, ok = s.Dir.ReadCached(buf, ref, key); ok {
 		s.reads.Add(1)
 	}
 	return value, ok

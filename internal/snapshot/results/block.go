@@ -121,10 +121,18 @@ func (b *block) read(f io.ReaderAt, file, offset uint32) error {
 	if err := b.readStored(f, int64(offset)); err != nil {
 		return err
 	}
+	return b.unpack(file, offset)
+}
+
+// rawBytes returns the length of the records, as the header says.
+func (b *block) rawBytes() int { return int(binary.LittleEndian.Uint32(b.stored[8:]) & low24) }
+
+// unpack checks b.stored, and makes b.records of it.
+func (b *block) unpack(file, offset uint32) error {
 	if binary.LittleEndian.Uint32(b.stored) != blockSum(file, offset, b.stored) {
 		return damage("a block does not match its checksum")
 	}
-	payload, rawBytes := b.stored[blockHeaderBytes:], int(binary.LittleEndian.Uint32(b.stored[8:])&low24)
+	payload, rawBytes := b.stored[blockHeaderBytes:], b.rawBytes()
 	if len(payload) == rawBytes {
 		b.records = append(b.records[:0], payload...)
 		return nil

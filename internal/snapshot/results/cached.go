@@ -1,7 +1,6 @@
 package results
 
 import (
-	"bytes"
 	"errors"
 	"io"
 
@@ -9,11 +8,13 @@ import (
 )
 
 // maxCachedBytes limits what ReadCached reads and unpacks, so that it takes some tens of microseconds at most.
+// A value is then also shorter than command.LentBytes, so no reply refers to the memory that the caller uses again.
 const maxCachedBytes = 32 << 10
 
 // ReadCached is Read for a caller that must not wait. It succeeds only for a small record whose file is open, and whose
 // block is intact and in the page cache. Otherwise Read gets the record, or the reason why it cannot.
-func (d *Dir) ReadCached(ref Ref, key []byte) (value []byte, ok bool) {
+// The value takes the memory of buf, if it fits.
+func (d *Dir) ReadCached(buf []byte, ref Ref, key []byte) (value []byte, ok bool) {
 	if ref.ValueBytes > maxCachedBytes || ref.Offset == lostOffset {
 		return nil, false
 	}
@@ -24,11 +25,11 @@ func (d *Dir) ReadCached(ref Ref, key []byte) (value []byte, ok bool) {
 	defer d.release(h)
 	b := blocks.Get().(*block)
 	defer blocks.Put(b)
-	if b.read((*cachedFile)(h), ref.File, ref.Offset) != nil {
+	if b.readStored((*cachedFile)(h), int64(ref.Offset)) != nil || b.rawBytes() > maxCachedBytes || b.unpack(ref.File, ref.Offset) != nil {
 		return nil, false
 	}
 	value, err := valueIn(b.records, ref, key)
-	return bytes.Clone(value), err == nil
+	return append(buf[:0], value...), err == nil
 }
 
 // cachedFile ends where the page cache has no more of it.

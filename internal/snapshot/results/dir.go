@@ -133,6 +133,7 @@ func (d *Dir) acquire(id uint32) (*handle, error) {
 		<-d.descriptors
 		return nil, err
 	}
+	vfs.PrepareCached(f)
 	h = &handle{f, 1}
 	d.mu.Lock()
 	defer d.mu.Unlock()
