@@ -340,6 +340,40 @@ func TestFetchOfACheckpointAtEveryCrashPoint(t *testing.T) {
 	})
 }
 
+// The node appends two batches to one file, which a checkpoint then names. Its next file is only a cache of its log.
+func TestMoverOfANodeAtEveryCrashPoint(t *testing.T) {
+	atEveryCrashPoint(t, func(t *testing.T, operations int) bool {
+		c, leader, second, _ := withResults(t, false)
+		second.fs.HaltAfter(operations)
+		second.mayHalt = true
+		for _, prefix := range []string{"b", "c", "d"} {
+			leader.complete(prefix, 2)
+			c.rounds(2, c.nodes...)
+			if second.fs.Halted() {
+				continue
+			}
+			if second.eng.Mover.Flush(); prefix == "c" {
+				_, _ = second.eng.Snapshots.Start(cause.Growth) // it may fail, because the machine has stopped
+				second.eng.Snapshots.Await()
+			}
+		}
+		halted := second.fs.Halted()
+		if !halted {
+			require.EqualValues(t, 11, second.eng.ResultStatus().Records)
+		}
+		second.powerCut()
+		second.mayHalt = false
+		report, err := tool.Check(filesOf(second.mem))
+		require.NoError(t, err)
+		require.Empty(t, report.Problems)
+		for _, key := range []string{"a1", "b1", "c1", "d1"} {
+			c.allHold(key, "result-"+key)
+		}
+		require.Zero(t, second.eng.ResultStatus().ReadErrors)
+		return halted
+	})
+}
+
 // The leader has not noticed the damage, because no key needs that part of the file.
 func TestNodeGetsNoDamagedResultFile(t *testing.T) {
 	c, leader, _, third := farBehind(t)
