@@ -333,6 +333,22 @@ func TestFileThatNoCheckpointNamedGivesWayOnAFullDisk(t *testing.T) {
 	require.NoError(t, w.take(cause.Growth))
 }
 
+// New operations get OOM meanwhile, so the mover must not sit out its pause. Kvrocks #627 needed a restart.
+func TestMoverGoesOnAsSoonAsTheDiskHasSpace(t *testing.T) {
+	w := stored(t, 0).reopened(func(o *Options) { o.SegmentBytes = 8 << 20 })
+	w.storeNoise("r", 50)
+	w.leaveFree(w.eng.disk.Budget().NeedBytes[0] + 100<<10)
+	for range 6 {
+		w.clock.AdvanceMilli(60_000)
+		w.move(nil)
+	}
+	require.True(t, w.eng.Mover.Status().LacksSpace)
+	require.False(t, w.eng.Mover.Step() || w.eng.Mover.Status().Busy, "it pauses")
+	w.leaveFree(1 << 30)
+	w.move(nil)
+	require.Equal(t, 50, w.recordsOnDisk())
+}
+
 func TestQuietServerCompressesHurriedFilesOnce(t *testing.T) {
 	hurried := func(ttlMilli int64) *world {
 		w := stored(t, 0)

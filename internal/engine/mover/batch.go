@@ -102,7 +102,7 @@ func (m *Mover) begin() bool {
 		return false
 	}
 	nowNano := m.o.Clock.MonoNano()
-	if nowNano >= m.retryNano {
+	if nowNano >= m.retryNano || m.gainedSpace() {
 		m.plan(nowNano)
 	}
 	i := slices.IndexFunc(m.jobs, func(j *job) bool { return j.dueNano <= nowNano })
@@ -111,13 +111,23 @@ func (m *Mover) begin() bool {
 	}
 	j := m.jobs[i]
 	m.jobs = append(slices.Delete(m.jobs, i, i+1), j)
-	m.batch = batch{job: j, step: m.gather, nowMilli: m.o.Clock.NowMilli(), leftBytes: min(m.limits().pressBytes, mostBatchBytes)}
+	m.batch = batch{job: j, step: m.gather, nowMilli: m.o.Clock.NowMilli(), leftBytes: m.batchBytes()}
 	if !j.fromMemory() {
 		m.batch.leftBytes /= 4 // records in memory wait meanwhile
 	}
 	m.files.Begin()
-	m.batch.mayHurry = !j.recompresses && m.o.Disk.Budget().Grant(budget.Checkpoint) >= m.o.ComingBytes()
+	m.batch.mayHurry = !j.recompresses && m.grantedBytes() >= m.o.ComingBytes()
 	return true
+}
+
+func (m *Mover) batchBytes() int64 { return min(m.limits().pressBytes, mostBatchBytes) }
+
+func (m *Mover) grantedBytes() int64 { return m.o.Disk.Budget().Grant(budget.Checkpoint) }
+
+// gainedSpace tells whether the pause after a full disk may end early. Memory may be full too by now, which stops new
+// operations. It asks for more space than the failed batch had, because a quota does not show in the free space.
+func (m *Mover) gainedSpace() bool {
+	return m.lacksSpace.Load() && m.grantedBytes()-m.batchBytes() >= max(m.failedGrantBytes, 0)
 }
 
 // gather does step 1.
@@ -211,6 +221,7 @@ func (m *Mover) fail(err error) {
 		m.finish(j, err)
 	}
 	m.abandon(err)
+	m.failedGrantBytes = m.grantedBytes()
 }
 
 // abandon ends the batch and all jobs at once. Their records in memory are queued again.

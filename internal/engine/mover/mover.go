@@ -56,6 +56,8 @@ type Mover struct {
 	retryNano      int64 // no job begins by itself before this time
 	recompressNano int64 // the same for hurried files
 
+	failedGrantBytes int64 // the disk space that it had after its last failure
+
 	mu      sync.Mutex // never held during input or output
 	stale   map[uint32]bool
 	damaged map[uint32]bool
