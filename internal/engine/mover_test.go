@@ -400,3 +400,16 @@ func TestBusyServerKeepsALongerLog(t *testing.T) {
 	require.Less(t, w.eng.Log().BytesSince(0), int64(200<<10))
 	require.False(t, w.cron(quietMilli))
 }
+
+func TestLongLogGoesAlthoughItsRecordsAreGone(t *testing.T) {
+	w := stored(t, 1)
+	w.checkpoints(2)
+	w.eng.Snapshots.SetRules(snapshotter.Rules{LogMinBytes: 200 << 10, LogGrowthPercent: 100})
+	w.storeNoise("a", 40)
+	require.False(t, w.cron(upkeepPauseMilli))
+	w.flushAll()
+	require.True(t, w.cron(quietMilli))
+	require.True(t, w.cron(quietMilli), w.log.text())
+	require.Less(t, w.eng.Log().BytesSince(0), int64(200<<10))
+	require.False(t, w.cron(quietMilli))
+}

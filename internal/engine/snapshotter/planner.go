@@ -27,6 +27,8 @@ type planner struct {
 
 	expiredRuns  int   // consecutive ones with cause.Expired that removed no file
 	keptLogBytes int64 // of the log between the two newest snapshots
+	postponed    bool  // the log is longer than usual, because the server was busy
+	keptLong     bool  // that was so at the newest snapshot
 
 	busyMilli    int64 // T when the log last grew quickly
 	busyLogBytes int64 // its length then
@@ -164,13 +166,14 @@ func (p *planner) upkeep(s *situation) cause.Cause {
 	logLimitBytes := growthBytes
 	if !quiet && growthBytes < s.spareBytes/2/busyMinFactor { // a long log must not fill the disk
 		logLimitBytes = max(busyMinFactor*p.rules.LogMinBytes, busyGrowthFactor*growthBytes)
+		p.postponed = s.logBytes >= growthBytes
 	}
 	switch {
 	case p.rules.LogGrowthPercent == 0:
 		return cause.None
 	case s.logBytes > 0 && s.logBytes >= logLimitBytes || s.freesLog:
 		return cause.Growth
-	case quiet && s.OnDisk > 0 && p.keptLogBytes/2 > growthBytes: // the long log of a busy time
+	case quiet && (s.OnDisk > 0 || p.keptLong) && p.keptLogBytes/2 > growthBytes: // the long log of a busy time
 		return cause.Growth
 	case s.nowMilli < p.endedMilli+upkeepPauseMilli, p.expiredRuns >= 2 && s.nowMilli < p.endedMilli+expiredPauseMilli:
 		return cause.None
@@ -204,6 +207,7 @@ func (p *planner) ended(was plan, o outcome) {
 	}
 	if !o.failed && !o.cancelled {
 		p.lastSizeBytes, p.keptLogBytes, p.snapshots, p.lackedSpace = o.sizeBytes, o.logBytes, backoff{}, false
+		p.keptLong, p.postponed = p.postponed, false
 		return
 	}
 	p.soon = cmp.Or(p.soon, was.serves)
