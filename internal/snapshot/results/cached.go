@@ -8,7 +8,6 @@ import (
 )
 
 // maxCachedBytes limits what ReadCached reads and unpacks, so that it takes some tens of microseconds at most.
-// A value is then also shorter than command.LentBytes, so no reply refers to the memory that the caller uses again.
 const maxCachedBytes = 32 << 10
 
 // ReadCached is Read for a caller that must not wait. It succeeds only for a small record whose file is open, and whose
