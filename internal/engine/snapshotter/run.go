@@ -409,14 +409,17 @@ func (r *run) end(err error) {
 		o.Dir.Collect(datadir.UnusedResults) // files that died before a checkpoint named them may be what fills the disk
 		o.Dir.Unlock()
 	}
-	took := (o.Clock.MonoNano() - r.startNano) / 1e6
+	took, name := (o.Clock.MonoNano()-r.startNano)/1e6, r.kind()
+	if r.id != 0 { // it gets its number after the results have moved
+		name = fmt.Sprintf("%s %d", name, r.id)
+	}
 	switch {
 	case err == nil:
-		o.Logf("%s %d finished in %d ms: %d keys, %d bytes", r.kind(), r.id, took, r.info.Keys, r.info.SizeBytes)
+		o.Logf("%s finished in %d ms: %d keys, %d bytes", name, took, r.info.Keys, r.info.SizeBytes)
 	case errors.Is(err, ErrCancelled):
-		o.Logf("%s %d (%s) was cancelled after %d ms", r.kind(), r.id, r.cause, took)
+		o.Logf("%s (%s) was cancelled after %d ms", name, r.cause, took)
 	default:
-		o.Warnf("%s %d (%s) failed after %d ms, the previous one is kept: %v", r.kind(), r.id, r.cause, took, err)
+		o.Warnf("%s (%s) failed after %d ms, the previous one is kept: %v", name, r.cause, took, err)
 	}
 	r.s.ended(r, err)
 }
