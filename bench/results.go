@@ -141,11 +141,13 @@ func (p *process) settleFor(polls int, o options) (figures, error) {
 		if err != nil {
 			return nil, err
 		}
-		moving, err := p.info("persistence", "results_moving") // empty from other servers
-		if err != nil {
-			return nil, err
+		moving := 0.0
+		if p.name == hapax { // the build of BEFORE may lack the field
+			if moving, err = p.infoNumber("hapax", "results_moving"); err != nil {
+				return nil, err
+			}
 		}
-		if quiet++; running != 0 || moving == "1" {
+		if quiet++; running != 0 || moving != 0 {
 			quiet = 0
 		}
 	}
