@@ -155,6 +155,7 @@ func (r *Report) describe() string {
 	var versions []string
 	for _, s := range r.Servers {
 		version, _, _ := strings.Cut(s.Version, " sha=")
+		version, _, _ = strings.Cut(version, " (commit ") // of Kvrocks
 		version = hapaxBuild.ReplaceAllString(version, "Hapax built with ")
 		versions = append(versions, version)
 	}
