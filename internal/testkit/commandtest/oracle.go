@@ -19,7 +19,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/transcript"
 )
 
-// DialRedis starts a redis-server and connects to it. If none is installed, it skips the
+// DialRedis starts a redis-server and connects to it. If version 7.0 is not installed, it skips the
 // test, unless HAPAX_REQUIRE_ORACLE is set.
 func DialRedis(t *testing.T, options ...string) net.Conn {
 	return start(t, append([]string{"--port", "0", "--save", "", "--appendonly", "no"}, options...)...)
@@ -51,18 +51,18 @@ const (
 )
 
 func start(t *testing.T, args ...string) net.Conn {
-	bin, err := exec.LookPath("redis-server")
-	if err != nil {
+	// These tests expect the exact replies of one version. The scripts of transcript also compare with newer ones.
+	if version, _ := exec.Command("redis-server", "--version").Output(); !strings.Contains(string(version), " v=7.0.") {
 		if os.Getenv("HAPAX_REQUIRE_ORACLE") != "" {
-			t.Fatal("redis-server is not installed, and HAPAX_REQUIRE_ORACLE is set")
+			t.Fatal("redis-server 7.0 is not installed, and HAPAX_REQUIRE_ORACLE is set")
 		}
-		t.Skip("redis-server is not installed: nothing to compare with")
+		t.Skip("redis-server 7.0 is not installed: nothing to compare with")
 	}
 	dir, err := os.MkdirTemp("", "redis") // t.TempDir would be too long for the path of a Unix socket
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	socket := filepath.Join(dir, "s")
-	cmd := exec.Command(bin, append(args, "--unixsocket", socket, "--dir", dir)...)
+	cmd := exec.Command("redis-server", append(args, "--unixsocket", socket, "--dir", dir)...)
 	log, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
