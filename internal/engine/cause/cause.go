@@ -52,7 +52,7 @@ var causes = [...]struct {
 	Rule:     {ForUser, "save rule"},
 	Rewrite:  {ForUpkeep, "BGREWRITEAOF"},
 	Growth:   {ForUpkeep, "log growth"},
-	Expired:  {ForUpkeep, "result files are nearly dead"},
+	Expired:  {ForUpkeep, "old result files can be removed"},
 	Loaded:   {ForUpkeep, "the start had no recent checkpoint"},
 	Purge:    {ForUpkeep, "purge"},
 	Repair:   {ForUpkeep, "a result file is damaged"},
