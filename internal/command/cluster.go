@@ -57,6 +57,9 @@ type Role struct {
 	Serving bool // this node leads, and has everything that was acknowledged before
 	Waits   bool // the node will know soon who serves: commands that it may not run now wait
 	Fresh   bool // it follows a leader, and its data is at most cluster-node-timeout old, so it may answer reads
+	Joins   bool // it has cluster-join, so without a map of slots it has none
+
+	Consensus uint64 // the id of its raft cluster, as in ClusterView.ID
 }
 
 // ClusterView is the state of a cluster at one moment.
@@ -84,6 +87,7 @@ type ClusterNode struct {
 	Port     int
 	TLSPort  int // 0: clients with TLS use Port too
 	BusPort  int
+	Bus      string      // host and port for other nodes
 	Voter    bool        // its copy counts for the majority
 	Up       bool        // it answered within cluster-node-timeout
 	Informed bool        // it has caught up, and knows who the members are now; false if this node does not lead

@@ -28,6 +28,7 @@ type Host struct {
 	Delays       *latency.Events
 	Outages      *Outages
 	Cluster      Cluster // nil for a standalone server
+	Groups       Groups  // nil unless this is a node of a cluster
 
 	Databases int           // how many there are; for SELECT, MOVE, SWAPDB and COPY
 	Random64  func() uint64 // pseudo-random, for samples; never use it for a token

@@ -74,6 +74,8 @@ func (s *Store) applyToAll(lsn journal.LSN, o *op.Op) error {
 		s.purges.Add(1)
 	case o.Code == op.Library:
 		s.libraries.apply(lsn, o)
+	case o.Code == op.Slots:
+		return s.applySlots(lsn, o)
 	case o.Code == op.Take:
 		return s.applyTake(lsn, o)
 	case o.Code == op.FlushDB, o.Code == op.FlushAll, o.Code == op.SwapDB:

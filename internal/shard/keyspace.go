@@ -37,20 +37,21 @@ type keyspace struct {
 	groups []group
 	owned  []*ownMemory // by number-1: see memory_own.go
 
-	keys, expires atomic.Int64
-	fields        atomic.Int64 // hashes with fields that expire
-	records       atomic.Int64 // see idemrecords.go
-	recordBytes   atomic.Int64 // what they take of entryTotal
-	disk          diskCounts   // see ondisk.go
-	avgTTLMilli   atomic.Int64
-	oldestIdem    oldest // see oldest.go
-	oldestDedup   oldest
-	open          openPlaces // see open.go
-	held          heldClaims
-	entryTotal    int64  // this keyspace's part of the shard's entryBytes
-	indexTotal    int64  // this keyspace's part of the shard's indexBytes
-	hasTrees      bool   // there was a large collection
-	preloaded     uint32 // stores what preload reads, so that the compiler keeps the reads
+	keys, expires             atomic.Int64
+	hiddenKeys, hiddenExpires atomic.Int64 // their part in hidden slots, see Ownership
+	fields                    atomic.Int64 // hashes with fields that expire
+	records                   atomic.Int64 // see idemrecords.go
+	recordBytes               atomic.Int64 // what they take of entryTotal
+	disk                      diskCounts   // see ondisk.go
+	avgTTLMilli               atomic.Int64
+	oldestIdem                oldest // see oldest.go
+	oldestDedup               oldest
+	open                      openPlaces // see open.go
+	held                      heldClaims
+	entryTotal                int64  // this keyspace's part of the shard's entryBytes
+	indexTotal                int64  // this keyspace's part of the shard's indexBytes
+	hasTrees                  bool   // there was a large collection
+	preloaded                 uint32 // stores what preload reads, so that the compiler keeps the reads
 }
 
 // counters of a shard. They are changed under its lock and read without it.
@@ -105,6 +106,9 @@ func (ks *keyspace) countKeys(slot uint16, n int) {
 	ks.recs[i].keys += uint32(n)
 	ks.groups[i/groupSlots].keys += uint32(n)
 	ks.keys.Add(int64(n))
+	if ks.shard().hides(slot) {
+		ks.hiddenKeys.Add(int64(n))
+	}
 }
 
 func (ks *keyspace) countExpires(slot uint16, n int) {
@@ -112,6 +116,9 @@ func (ks *keyspace) countExpires(slot uint16, n int) {
 	ks.recs[i].expires += uint32(n)
 	ks.groups[i/groupSlots].expires += uint32(n)
 	ks.expires.Add(int64(n))
+	if ks.shard().hides(slot) {
+		ks.hiddenExpires.Add(int64(n))
+	}
 }
 
 // countDeadlines counts the deadlines in the entry at e n times: that of the key, and whether fields

@@ -317,7 +317,10 @@ func (s *Store) Reset() {
 		}
 		sh.mu.Unlock()
 	}
-	s.Exclusive(func() { s.libraries.apply(0, &op.Op{Code: op.Library}) })
+	s.Exclusive(func() {
+		s.libraries.apply(0, &op.Op{Code: op.Library})
+		s.setOwnership(nil)
+	})
 	for s.pool.Step() {
 	}
 	s.peak.Store(0)

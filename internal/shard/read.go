@@ -158,7 +158,7 @@ func (tx *Tx) Len() int64 {
 		tx.observe(d.lsn)
 		if ks := d.ks.Load(); ks != nil {
 			tx.observe(ks.last)
-			n += ks.keys.Load()
+			n += ks.keys.Load() - ks.hiddenKeys.Load()
 		}
 	}
 	return n

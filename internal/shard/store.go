@@ -8,6 +8,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/shard/arena"
 	"github.com/hapaxkv/hapax/internal/shard/coll"
 	"github.com/hapaxkv/hapax/internal/shard/slot"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -39,6 +40,7 @@ type Store struct {
 	peak         atomic.Int64
 	seeds        atomic.Uint64 // random seeds for new Txs
 	libraries    Libraries
+	ownership    atomic.Pointer[Ownership]
 	purges       atomic.Int64 // see RequestPurge
 	expiry       expiryWalk
 	compaction   compaction
@@ -52,12 +54,13 @@ type Store struct {
 
 // shard is a range of consecutive slots with one lock.
 type shard struct {
-	mu    sync.Mutex
-	first int // its first slot
-	slots int
-	dbs   []database
-	fence int64 // greatest fence of all its records. Flushes do not change it
-	pool  *arena.Pool
+	mu     sync.Mutex
+	first  int // its first slot
+	slots  int
+	dbs    []database
+	fence  int64        // greatest fence of all its records. Flushes do not change it
+	hidden *slotmap.Set // see Ownership. nil without a map of slots
+	pool   *arena.Pool
 	limits
 	queue    queue
 	source   Source
@@ -187,8 +190,8 @@ func (s *Store) DBStats(db int) DBStats {
 		if ks == nil {
 			continue
 		}
-		d.Keys += ks.keys.Load()
-		d.Expires += ks.expires.Load()
+		d.Keys += ks.keys.Load() - ks.hiddenKeys.Load()
+		d.Expires += ks.expires.Load() - ks.hiddenExpires.Load()
 		d.FieldExpires += ks.fields.Load()
 		if ttl := ks.avgTTLMilli.Load(); ttl > 0 {
 			d.AvgTTLMilli += ttl

@@ -48,6 +48,8 @@ type Walk struct {
 	OnLock func()
 	// Libraries are those at the first piece, so all records of the snapshot apply to them.
 	Libraries []*Library
+	// Slots is the same for the map of slots: an op.Slots, or nil if there is none.
+	Slots *op.Op
 	// Reads, if set, tells whether the caller reads the records in this result file. Then they count for the size of a piece.
 	Reads func(file uint32) bool
 
@@ -135,7 +137,7 @@ func (w *Walk) Next(limitBytes int, emit func(db int, key []byte, v Value)) (p P
 	}
 	p.LSN = w.lastLSN()
 	if w.at == 0 {
-		w.Libraries = w.store.libraries.All()
+		w.Libraries, w.Slots = w.store.libraries.All(), w.store.Ownership().record()
 	}
 	w.open(sh)
 	p.End = w.gather(sh, max(limitBytes, 1))

@@ -15,6 +15,7 @@ import (
 // purpose.
 var allowed = map[string][]string{
 	"slot":       {},
+	"slotmap":    {},
 	"op":         {},
 	"journal":    {},
 	"idem":       {},
@@ -44,10 +45,10 @@ var allowed = map[string][]string{
 	"pack":       {},
 	"tree":       {"arena", "pack"},
 	"coll":       {"arena", "pack", "tree", "keyhash", "op"},
-	"shard":      {"results", "arena", "tree", "coll", "keyhash", "multiset", "slot", "op", "journal", "idem", "claim"},
+	"shard":      {"slotmap", "results", "arena", "tree", "coll", "keyhash", "multiset", "slot", "op", "journal", "idem", "claim"},
 	"hub":        {"glob", "journal", "resp"},
 	"functions":  {"lua", "resp", "shard"},
-	"command":    {"cause", "alarm", "results", "functions", "lua", "acl", "glob", "hub", "latency", "tracking", "shard", "op", "idem", "claim", "resp", "slot", "journal", "rdb"},
+	"command":    {"slotmap", "cause", "alarm", "results", "functions", "lua", "acl", "glob", "hub", "latency", "tracking", "shard", "op", "idem", "claim", "resp", "slot", "journal", "rdb"},
 	"tracking":   {"shard", "slot", "journal", "resp"},
 	"results":    {"vfs", "idem", "claim"},
 	"resultset":  {"results", "shard", "vfs"},

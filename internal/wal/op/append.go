@@ -84,6 +84,9 @@ func Append(dst []byte, o *Op) []byte {
 	case Library:
 		dst = binary.AppendUvarint(dst, uint64(o.Count))
 		return appendBytes(appendBytes(dst, o.Key), o.Value)
+	case Slots:
+		dst = binary.AppendUvarint(dst, uint64(o.Fence))
+		return appendBytes(appendBytes(dst, o.Key), o.Value)
 	case FlushDB:
 		return appendDB(dst, o.DB)
 	case SwapDB:

@@ -128,6 +128,12 @@ func Decode(b []byte, o *Op) error {
 		if r.err == nil && isChangeNote(o) {
 			r.err = decodeChangeNote(o)
 		}
+	case Slots:
+		if o.Fence = int64(r.uvarint()); o.Fence < 0 {
+			r.fail(errFence)
+		}
+		o.Key = r.bytes()
+		o.Value = r.bytes()
 	case FlushDB:
 		o.DB = r.db()
 	case SwapDB:

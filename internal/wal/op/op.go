@@ -28,6 +28,7 @@ const (
 	FieldDeadline  Code = 13 // fields of a hash got another deadline; 0 removes it
 	Take           Code = 14 // a key got the collection of another one, moved or copied
 	Library        Code = 15 // a library of functions was stored. Without a text it was removed, and without a name all were
+	Slots          Code = 16 // the group's map of slots was replaced. Only a cluster with several groups has it
 	IdempotencyPut Code = 53 // a whole IDEM record with its deadline
 	DedupPut       Code = 54 // a whole DEDUP record with its deadline and its fence
 	Note           Code = 55 // changes nothing. It tells who wrote the next record, and what it means
@@ -54,12 +55,12 @@ type Op struct {
 	Raw           bool   // Put: the value was built by APPEND or SETRANGE. Add: at the head of a list. Place: replaces. Take: copied
 	DB            int
 	DB2           int    // SwapDB. Take: the database of the second key
-	Key           []byte // Library: its name
-	Value         []byte // of a collection: its Elements. Take: the second key. Library: its text
+	Key           []byte // Library: its name. Slots: what has happened, for the audit file, or nothing
+	Value         []byte // of a collection: its Elements. Take: the second key. Library: its text. Slots: a slotmap.State
 	Offset        int64  // Splice: in bytes. Cut and Place: the rank
 	Count         int64  // Cut: at least 1. Library: how many functions it has
 	DeadlineMilli int64  // absolute Unix milliseconds, 0 for none
-	Fence         int64  // DedupPut only, at least 1. Later fences of the shard are greater
+	Fence         int64  // DedupPut: at least 1. Later fences of the shard are greater. Slots: the same for all shards, or 0
 	Command       string // Note with OtherCommand only
 
 	// TMilli is not encoded. Whoever reads a log or a snapshot sets it to when the record was

@@ -1,0 +1,32 @@
+package slotmap
+
+// Report is the reply to CLUSTER GROUPS, as JSON. It describes the group of the node that was asked.
+type Report struct {
+	// State is never nil. A group that no other one has joined describes itself as the owner of all slots.
+	State *State `json:"state"`
+	// Joining: the group has cluster-join, and the cluster has not taken it in yet. It holds no slots.
+	Joining bool `json:"joining,omitempty"`
+	// Leads: the node is the leader. Otherwise State may be old, and the fields after Leftovers are empty.
+	Leads bool `json:"leads"`
+
+	Keys      int64 `json:"keys"`
+	SizeBytes int64 `json:"size_bytes"` // about what a move of all its keys would send
+	Leftovers int64 `json:"leftovers"`  // keys in slots that it neither holds nor imports
+
+	// MemoryBytes is what its keys take in memory. The free bytes are -1 if they have no known limit.
+	MemoryBytes     int64 `json:"memory_bytes"`
+	FreeMemoryBytes int64 `json:"free_memory_bytes"`
+	FreeDiskBytes   int64 `json:"free_disk_bytes"`
+
+	Sending *Progress `json:"sending,omitempty"` // the move that it is the source of, until the decision
+	// Problems say why it serves nothing, cannot join, or does not reach other groups.
+	Problems []string `json:"problems,omitempty"`
+}
+
+// Progress is how far a source has come.
+type Progress struct {
+	Move
+	Frozen     bool  `json:"frozen,omitempty"`
+	SentBytes  int64 `json:"sent_bytes"`
+	TotalBytes int64 `json:"total_bytes"` // an estimate
+}
