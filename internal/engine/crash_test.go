@@ -121,6 +121,7 @@ type discard struct{}
 func (discard) Entries([]op.Op) error                   { return nil }
 func (discard) Elements(*op.Op) error                   { return nil }
 func (discard) Library(*op.Op) error                    { return nil }
+func (discard) Slots(*op.Op) error                      { return nil }
 func (discard) Taken(journal.LSN, *op.Op) error         { return nil }
 func (discard) Pieces([]snapshot.Piece) error           { return nil }
 func (discard) Record(journal.LSN, int64, *op.Op) error { return nil }

@@ -155,6 +155,8 @@ func (s *loadSink) Pieces(pieces []snapshot.Piece) error {
 
 func (s *loadSink) Library(o *op.Op) error { return s.e.Store.Apply(0, o) }
 
+func (s *loadSink) Slots(o *op.Op) error { return s.e.Store.Apply(0, o) }
+
 func (s *loadSink) Record(lsn journal.LSN, tMilli int64, o *op.Op) error {
 	o.TMilli = tMilli
 	s.e.Mover.KeepUp(len(o.Value))

@@ -32,6 +32,8 @@ const (
 	kindLibrary kind = 6
 	// kindFiles is the list of result files. It is the last block of a checkpoint before the index.
 	kindFiles kind = 7
+	// kindSlots is for the map of slots. Releases that would serve all slots do not know this kind, and refuse the file.
+	kindSlots kind = 8
 )
 
 // blockHeader is at the beginning of a block. Its checksum also covers payloadCRC. The
@@ -87,7 +89,7 @@ func decodeBlockHeader(b []byte, salt uint64, seq uint32) (blockHeader, error) {
 		return h, damaged(0, "block %d belongs to another snapshot", seq)
 	case h.seq != seq:
 		return h, damaged(40, "block %d is where block %d should be", h.seq, seq)
-	case h.kind < kindPieces || h.kind > kindFiles:
+	case h.kind < kindPieces || h.kind > kindSlots:
 		return h, &fault{at: 48, reason: "unknown kind of block", newer: true}
 	case h.codec != codecNone:
 		return h, &fault{at: 49, reason: "unknown compression of a block", newer: true}

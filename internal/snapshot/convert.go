@@ -136,6 +136,8 @@ func (w *Writer) copyBlock(h *blockHeader, payload []byte) error {
 	switch h.kind {
 	case kindLibrary:
 		w.libraries++
+	case kindSlots:
+		w.hasSlots = true
 	case kindRecords:
 		w.end.records += int64(h.items)
 		w.lsn += journal.LSN(h.items)

@@ -75,7 +75,7 @@ func TestNewerIsNotDamage(t *testing.T) {
 	f("version", 11, 1, "unknown version of the format")
 	f("flags", 12, 2, "unknown flags in the header")
 	f("field in the header", 123, 1, "unknown flags in the header")
-	f("kind", pieces+48, 8, "unknown kind of block")
+	f("kind", pieces+48, 9, "unknown kind of block")
 	f("kind", records+48, 0, "unknown kind of block")
 	f("codec", pieces+49, 1, "unknown compression of a block")
 	f("codec", records+49, 255, "unknown compression of a block")
@@ -135,6 +135,8 @@ func TestImpossibleContentIsRefused(t *testing.T) {
 	f("an index among the blocks", func(b []byte) { b[records+48] = byte(kindIndex) }, "kind that does not belong there")
 	f("records as a library", func(b []byte) { b[records+48] = byte(kindLibrary) }, "block 2 does not follow")
 	f("pieces as a library", func(b []byte) { b[pieces+48] = byte(kindLibrary) }, "kind that does not belong there")
+	f("records as a map of slots", func(b []byte) { b[records+48] = byte(kindSlots) }, "block 2 does not follow")
+	f("pieces as a map of slots", func(b []byte) { b[pieces+48] = byte(kindSlots) }, "kind that does not belong there")
 	f("no index", func(b []byte) { b[index+48] = byte(kindRecords) }, "the index does not match")
 	f("index of another length", add(index+8, less), "")
 	f("two lengths", add(pieces+16, 1), "has two lengths")
@@ -447,6 +449,7 @@ type recordsOnly struct {
 func (s *recordsOnly) Entries([]op.Op) error  { return nil }
 func (s *recordsOnly) Elements(*op.Op) error  { return nil }
 func (s *recordsOnly) Library(o *op.Op) error { return s.w.Library(o) }
+func (s *recordsOnly) Slots(o *op.Op) error   { return s.w.Slots(o) }
 func (s *recordsOnly) Record(lsn journal.LSN, tMilli int64, o *op.Op) error {
 	return s.w.Record(lsn, tMilli, op.Append(nil, o))
 }

@@ -26,6 +26,7 @@ func fixtures() map[string]*content {
 		"collected.hsnap": collected(),
 		"taken.hsnap":     takenAway(),
 		"libraries.hsnap": withLibraries(),
+		"slots.hsnap":     withSlots(),
 	}
 }
 

@@ -22,6 +22,7 @@ type content struct {
 	pieces    []piece
 	taken     []record // collections that no piece has, without their times. They come after the first piece
 	libraries []op.Op
+	slots     *op.Op
 	records   []record
 	lastT     int64
 	fence     int64
@@ -69,6 +70,9 @@ func writeTo(t testing.TB, f vfs.File, c *content) Info {
 	for i := range c.libraries {
 		require.NoError(t, w.Library(&c.libraries[i]))
 	}
+	if c.slots != nil {
+		require.NoError(t, w.Slots(c.slots))
+	}
 	var buf []byte
 	for i := range c.records {
 		r := &c.records[i]
@@ -93,6 +97,7 @@ type collector struct {
 	pieces    []Piece
 	records   []record
 	libraries []op.Op
+	slots     *op.Op
 	fail      func(what string) error
 }
 
@@ -144,6 +149,11 @@ func (c *collector) Library(o *op.Op) error {
 	return c.failing("library")
 }
 
+func (c *collector) Slots(o *op.Op) error {
+	c.slots = new(owned(o))
+	return c.failing("slots")
+}
+
 func (c *collector) Pieces(p []Piece) error {
 	c.pieces = append(c.pieces, p...)
 	return c.failing("pieces")
@@ -190,6 +200,9 @@ func requireHolds(t testing.TB, c *content, got *collector) {
 	}
 	require.Equal(t, pieces, got.pieces)
 	require.Equal(t, c.libraries, got.libraries)
+	if require.Equal(t, c.slots != nil, got.slots != nil); c.slots != nil {
+		require.Equal(t, owned(c.slots), *got.slots)
+	}
 	require.Len(t, got.records, len(c.records))
 	for i := range c.records {
 		want := c.records[i]
@@ -299,6 +312,20 @@ func withLibraries() *content {
 		{Code: op.Library, Key: []byte("a"), Value: []byte("text"), Count: 1},
 		{Code: op.Library, Key: []byte("b"), Value: []byte("another text"), Count: 200},
 	}
+	return c
+}
+
+// withSlots returns a snapshot of a group that gives slots away while it is written.
+func withSlots() *content {
+	const text = `{"version":1,"cluster":"000000000000000a","self":"000000000000000a","consensus":"0000000000000001","groups":[` +
+		`{"id":"000000000000000a","life":0,"term":2,"edition":1,"leader":"0000000000000001","nodes":[{"id":"0000000000000001","host":"a","port":6379,"bus":"a:16379"}]},` +
+		`{"id":"000000000000000b","life":0,"term":3,"edition":1,"leader":"0000000000000002","nodes":[{"id":"0000000000000002","host":"b","port":6379,"bus":"b:16379"}]}],` +
+		`"runs":[%s]}`
+	c := withLibraries()
+	c.slots = &op.Op{Code: op.Slots, Value: fmt.Appendf(nil, text, `{"first":0,"last":16383,"owner":"000000000000000a","epoch":1,"held":true}`)}
+	c.records = append(c.records, record{4, 1_800_000_000_002, op.Op{Code: op.Slots, Fence: 300,
+		Key: []byte("gave slots 0-1023 to group 000000000000000b"), Value: fmt.Appendf(nil, text,
+			`{"first":0,"last":1023,"owner":"000000000000000b","epoch":2},{"first":1024,"last":16383,"owner":"000000000000000a","epoch":1,"held":true}`)}})
 	return c
 }
 

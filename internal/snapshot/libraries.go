@@ -11,8 +11,8 @@ func (w *Writer) Library(o *op.Op) error {
 		return w.err
 	case o.Code != op.Library || len(o.Value) == 0:
 		return w.fail("a library has opcode %d and %d bytes", o.Code, len(o.Value))
-	case w.end.records > 0:
-		return w.fail("a library comes after the records")
+	case w.end.records > 0 || w.hasSlots:
+		return w.fail("a library comes after the records or the map of slots")
 	}
 	w.block.kind, w.block.items = kindLibrary, 1
 	w.buf = op.Append(w.buf, o)

@@ -29,6 +29,8 @@ type Sink interface {
 	Pieces(p []Piece) error
 	// Library gets an op.Library for each library of functions, before the records.
 	Library(o *op.Op) error
+	// Slots gets the op.Slots of a snapshot that has a map of slots, before the records.
+	Slots(o *op.Op) error
 	// Record gets the records after the pieces, in order.
 	Record(lsn journal.LSN, tMilli int64, o *op.Op) error
 }
@@ -68,25 +70,26 @@ func (r *Reader) Load(s Sink, o LoadOptions) error {
 	if err := s.Pieces(pieces); err != nil {
 		return err
 	}
-	records := libraries + r.libraries
-	for i := libraries; i < records; i++ {
-		if err := w.library(&r.blocks[i]); err != nil {
+	for i := range r.libraries {
+		if err := w.library(&r.blocks[libraries+i]); err != nil {
 			return err
 		}
 	}
-	for i := range r.blocks[records:] {
-		if err := w.records(&r.blocks[records+i]); err != nil {
-			return err
-		}
-	}
-	return nil
+	return w.slotsAndRecords()
 }
 
-// LoadRecords passes only the records to s, and reads no other block.
+// LoadRecords passes only the map of slots and the records to s, and reads no other block.
 func (r *Reader) LoadRecords(s Sink) error {
 	w := worker{load: &load{r: r, sink: s}}
-	for i := r.pieces + r.elements + r.taken + r.libraries; i < len(r.blocks); i++ {
-		if err := w.records(&r.blocks[i]); err != nil {
+	return w.slotsAndRecords()
+}
+
+func (w *worker) slotsAndRecords() error {
+	if err := w.slots(); err != nil {
+		return err
+	}
+	for i := w.r.firstRecords; i < len(w.r.blocks); i++ {
+		if err := w.records(&w.r.blocks[i]); err != nil {
 			return err
 		}
 	}

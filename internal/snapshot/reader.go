@@ -16,9 +16,11 @@ type Reader struct {
 	file   vfs.File
 	name   string
 	info   Info
-	blocks []block // in the order of a load: pieces, elements, taken collections, libraries, records; each in file order
+	blocks []block // in the order of a load: pieces, elements, taken collections, libraries, slots, records; each in file order
 
 	pieces, elements, taken, libraries int // how many of blocks hold these
+	hasSlots                           bool
+	firstRecords                       int // where the records begin in blocks
 
 	ageLists   int64  // entries that are no keys, see ages.go. Load counts them
 	filesBlock *block // of a checkpoint. It is not among blocks
@@ -70,7 +72,7 @@ func Open(f vfs.File, name string) (*Reader, error) {
 	if err := r.readFiles(header.Checkpoint); err != nil {
 		return nil, err
 	}
-	r.info = infoOf(header, &foot, len(r.blocks), r.elements, r.libraries, size)
+	r.info = infoOf(header, &foot, len(r.blocks), r.elements, r.libraries, r.hasSlots, size)
 	return r, nil
 }
 
@@ -142,9 +144,9 @@ func (r *Reader) arrange() error {
 	if last := r.blocks[len(r.blocks)-1]; last.kind == kindFiles && len(r.blocks) > 1 {
 		r.filesBlock, r.blocks = &last, r.blocks[:len(r.blocks)-1]
 	}
-	var pieces, elements, taken, libraries, records []block
+	var pieces, elements, taken, libraries, slots, records []block
 	for _, b := range r.blocks {
-		keysEnded := len(libraries)+len(records) > 0
+		keysEnded := len(libraries)+len(slots)+len(records) > 0
 		switch {
 		case b.kind == kindPieces && !keysEnded:
 			pieces = append(pieces, b)
@@ -152,15 +154,18 @@ func (r *Reader) arrange() error {
 			elements = append(elements, b)
 		case b.kind == kindTaken && len(pieces) > 0 && !keysEnded:
 			taken = append(taken, b)
-		case b.kind == kindLibrary && len(pieces) > 0 && len(records) == 0:
+		case b.kind == kindLibrary && len(pieces) > 0 && len(slots)+len(records) == 0:
 			libraries = append(libraries, b)
+		case b.kind == kindSlots && len(pieces) > 0 && len(slots)+len(records) == 0:
+			slots = append(slots, b)
 		case b.kind == kindRecords && len(pieces) > 0:
 			records = append(records, b)
 		default:
 			return damaged(b.inIndex(), "block %d is of a kind that does not belong there", b.seq)
 		}
 	}
-	r.blocks = slices.Concat(pieces, elements, taken, libraries, records)
+	r.blocks = slices.Concat(pieces, elements, taken, libraries, slots, records)
+	r.hasSlots, r.firstRecords = len(slots) > 0, len(r.blocks)-len(records)
 	r.pieces, r.elements, r.taken, r.libraries = len(pieces), len(elements), len(taken), len(libraries)
 	return nil
 }
@@ -193,7 +198,7 @@ func (r *Reader) fit(f *footer) error {
 				follows = (before.kind != kindTaken || b.begin > before.begin) && journal.LSN(b.begin) > f.firstLSN
 			}
 			follows = follows && b.items > 0 && journal.LSN(b.begin) <= f.lastLSN
-		case kindLibrary:
+		case kindLibrary, kindSlots:
 			follows = b.items == 1 && b.begin == 0 && b.base == 0
 		case kindRecords:
 			next := f.firstLSN + 1 + journal.LSN(records)

@@ -4,8 +4,8 @@
 // pieces. Each piece has the LSN up to which it is complete. Of a large collection, the piece
 // has only the first element. The others are in blocks of elements between the pieces. Collections
 // that a Take gave to another key, so that no piece has them, are in blocks of their own. Then come
-// the libraries of functions, and records of the log, from the first piece's LSN to the last one's or
-// later. They bring all pieces to the same LSN. The file needs no other file, so a
+// the libraries of functions, the map of slots if there is one, and records of the log, from the first piece's LSN
+// to the last one's or later. They bring all pieces to the same LSN. The file needs no other file, so a
 // backup is a copy of one file.
 //
 // What it promises: If Open and Load accept a file, it is byte for byte what a Writer
@@ -46,8 +46,9 @@ type Info struct {
 	Records  int64 // number of log records in the file
 	Blocks   int
 
-	ElementBlocks int // how many of Blocks have elements of large collections
-	Libraries     int // of functions, at the first piece
+	ElementBlocks int  // how many of Blocks have elements of large collections
+	Libraries     int  // of functions, at the first piece
+	HasSlots      bool // there was a map of slots at the first piece. Otherwise a record may still bring one
 	SizeBytes     int64
 }
 

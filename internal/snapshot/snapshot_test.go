@@ -261,6 +261,7 @@ type nullSink struct{}
 func (nullSink) Entries([]op.Op) error                   { return nil }
 func (nullSink) Elements(*op.Op) error                   { return nil }
 func (nullSink) Library(*op.Op) error                    { return nil }
+func (nullSink) Slots(*op.Op) error                      { return nil }
 func (nullSink) Taken(journal.LSN, *op.Op) error         { return nil }
 func (nullSink) Pieces([]Piece) error                    { return nil }
 func (nullSink) Record(journal.LSN, int64, *op.Op) error { return nil }

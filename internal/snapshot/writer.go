@@ -47,8 +47,9 @@ type Writer struct {
 	ages     ageList // of the current piece
 	ageLists int64   // written so far. They count as entries in the file, but are no keys
 
-	elementBlocks int         // written so far
-	libraries     int         // written so far
+	elementBlocks int // written so far
+	libraries     int // written so far
+	hasSlots      bool
 	takenLSN      journal.LSN // of the last taken collection
 	takenItems    uint64      // of this collection so far
 
@@ -283,7 +284,7 @@ func (w *Writer) Finish(lastT, fence int64) (Info, error) {
 		return Info{}, w.err
 	}
 	w.err = errors.New("snapshot: it is finished")
-	return infoOf(w.header, &w.end, blocks, w.elementBlocks, w.libraries, w.at), nil
+	return infoOf(w.header, &w.end, blocks, w.elementBlocks, w.libraries, w.hasSlots, w.at), nil
 }
 
 // writeBlock writes b, if it has anything, and begins the next block there.
@@ -339,10 +340,10 @@ func (w *Writer) SizeBytes() int64 {
 // Keys returns the number of entries so far. Only for the goroutine that writes.
 func (w *Writer) Keys() int64 { return w.end.keys }
 
-func infoOf(h Header, f *footer, blocks, elementBlocks, libraries int, size int64) Info {
+func infoOf(h Header, f *footer, blocks, elementBlocks, libraries int, hasSlots bool, size int64) Info {
 	return Info{
 		Header: h, FirstLSN: f.firstLSN, LastLSN: f.lastLSN, LastT: f.lastT, Fence: f.fence,
 		Pieces: f.pieces, Keys: f.keys, Records: f.records, Blocks: blocks, ElementBlocks: elementBlocks,
-		Libraries: libraries, SizeBytes: size,
+		Libraries: libraries, HasSlots: hasSlots, SizeBytes: size,
 	}
 }

@@ -192,6 +192,9 @@ func (s *dumpSink) Elements(o *op.Op) error {
 // Taken implements snapshot.Sink.
 func (s *dumpSink) Taken(_ journal.LSN, o *op.Op) error { return s.Elements(o) }
 
+// Slots implements snapshot.Sink.
+func (s *dumpSink) Slots(o *op.Op) error { return s.Elements(o) }
+
 // Library implements snapshot.Sink.
 func (s *dumpSink) Library(o *op.Op) error { return s.Elements(o) }
 

@@ -62,6 +62,9 @@ func (s *snapshotProof) Taken(journal.LSN, *op.Op) error { return nil }
 // Library implements snapshot.Sink.
 func (s *snapshotProof) Library(*op.Op) error { return nil }
 
+// Slots implements snapshot.Sink.
+func (s *snapshotProof) Slots(*op.Op) error { return nil }
+
 // Pieces implements snapshot.Sink.
 func (s *snapshotProof) Pieces(p []snapshot.Piece) error {
 	s.pieces = slices.Clone(p)
@@ -80,7 +83,7 @@ func (s *snapshotProof) Record(lsn journal.LSN, tMilli int64, o *op.Op) error {
 	switch o.Code {
 	case op.FlushDB, op.FlushAll:
 		s.flushBefore(at, o, end)
-	case op.SwapDB, op.Tick, op.Note, op.Mark, op.Library:
+	case op.SwapDB, op.Tick, op.Note, op.Mark, op.Library, op.Slots:
 		s.record(at, o)
 	case op.Take:
 		if s.placeOf(o.Value, &s.header.HashSecrets) < end {

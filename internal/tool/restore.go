@@ -121,6 +121,7 @@ type ignore struct{}
 
 func (ignore) Entries([]op.Op) error                   { return nil }
 func (ignore) Elements(*op.Op) error                   { return nil }
+func (ignore) Slots(*op.Op) error                      { return nil }
 func (ignore) Library(*op.Op) error                    { return nil }
 func (ignore) Taken(journal.LSN, *op.Op) error         { return nil }
 func (ignore) Pieces([]snapshot.Piece) error           { return nil }

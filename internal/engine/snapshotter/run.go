@@ -29,7 +29,7 @@ import (
 //   2. piece, many times: write the entries of a range of places, under their shard's lock. A piece is marked with the
 //    last LSN of that moment. Large collections have only their first element in the piece. The others follow it, and
 //    are read from a view without a lock. So are collections that a Take gave to a key that was written before.
-//    The libraries of functions follow the last piece.
+//    The libraries of functions and the map of slots follow the last piece.
 //   3. syncLog: sync the log up to X, the LSN of the last piece. So a snapshot never contains anything that a crash can
 //    still undo (I5).
 //   4. records: copy the records from the first piece's LSN to X from the log. Now the file is the store at X.
@@ -268,7 +268,7 @@ func (r *run) piece() error {
 	}
 	if !more {
 		r.step = r.syncLog
-		return r.libraries()
+		return r.endPieces()
 	}
 	if p.End == 0 { // a script is suspended
 		time.Sleep(suspendedRest)
@@ -290,14 +290,17 @@ func (r *run) piece() error {
 	return r.w.EndPiece(snapshot.Piece{End: uint64(p.End), LSN: p.LSN})
 }
 
-// libraries ends step 2.
-func (r *run) libraries() error {
+// endPieces ends step 2.
+func (r *run) endPieces() error {
 	for _, l := range r.walk.Libraries {
 		if err := r.w.Library(l.Op()); err != nil {
 			return err
 		}
 	}
-	return nil
+	if r.walk.Slots == nil {
+		return nil
+	}
+	return r.w.Slots(r.walk.Slots)
 }
 
 // syncLog does step 3.

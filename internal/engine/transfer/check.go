@@ -77,6 +77,7 @@ type unread struct{}
 func (unread) Entries([]op.Op) error                   { return nil }
 func (unread) Elements(*op.Op) error                   { return nil }
 func (unread) Library(*op.Op) error                    { return nil }
+func (unread) Slots(*op.Op) error                      { return nil }
 func (unread) Taken(journal.LSN, *op.Op) error         { return nil }
 func (unread) Pieces([]snapshot.Piece) error           { return nil }
 func (unread) Record(journal.LSN, int64, *op.Op) error { return nil }

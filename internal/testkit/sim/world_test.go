@@ -293,6 +293,7 @@ type nothing struct{}
 func (nothing) Entries([]op.Op) error                   { return nil }
 func (nothing) Elements(*op.Op) error                   { return nil }
 func (nothing) Library(*op.Op) error                    { return nil }
+func (nothing) Slots(*op.Op) error                      { return nil }
 func (nothing) Taken(journal.LSN, *op.Op) error         { return nil }
 func (nothing) Pieces([]snapshot.Piece) error           { return nil }
 func (nothing) Record(journal.LSN, int64, *op.Op) error { return nil }

@@ -282,6 +282,7 @@ func (s *lostSink) Record(_ journal.LSN, _ int64, o *op.Op) error {
 }
 
 func (*lostSink) Elements(*op.Op) error           { return nil }
+func (*lostSink) Slots(*op.Op) error              { return nil }
 func (*lostSink) Library(*op.Op) error            { return nil }
 func (*lostSink) Taken(journal.LSN, *op.Op) error { return nil }
 func (*lostSink) Pieces([]snapshot.Piece) error   { return nil }

@@ -65,6 +65,7 @@ func (l *loaded) count(o *op.Op) {
 }
 
 func (l *loaded) Library(*op.Op) error                    { return nil }
+func (l *loaded) Slots(*op.Op) error                      { return nil }
 func (l *loaded) Taken(journal.LSN, *op.Op) error         { return nil }
 func (l *loaded) Pieces([]snapshot.Piece) error           { return nil }
 func (l *loaded) Record(journal.LSN, int64, *op.Op) error { return nil }

@@ -69,6 +69,7 @@ func (s *sink) Entries(ops []op.Op) error {
 
 func (s *sink) Elements(o *op.Op) error               { return s.loader.Add(o) }
 func (s *sink) Taken(lsn journal.LSN, o *op.Op) error { return s.loader.Taken(lsn, o) }
+func (s *sink) Slots(o *op.Op) error                  { return s.store.Apply(0, o) }
 func (s *sink) Library(o *op.Op) error                { return s.store.Apply(0, o) }
 
 func (s *sink) Pieces(pieces []snapshot.Piece) error {
