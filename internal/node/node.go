@@ -37,11 +37,13 @@ import (
 type Options struct {
 	Nodes []replica.Member // all nodes of the first start (cluster-nodes), without their ids
 	Bus   []string         // addresses to listen on for other nodes
+	Seeds []string         // cluster ports in cluster-join, without those of Nodes
 	// Announce replaces what Nodes says about this node, where it is not empty. In Bus, only the port
 	// counts.
 	Announce     replica.Member
 	Voters       int // cluster-voters: how many nodes vote. The others only have copies
 	Slots        bool
+	LeaderPort   bool // leader-port or tls-leader-port is set
 	MasterName   string
 	TimeoutMilli int // cluster-node-timeout
 	BacklogBytes int64
@@ -114,6 +116,7 @@ type Node struct {
 	publications publications
 	settings     settings
 	formats      formats
+	obstacles    obstacles
 	startNano    int64
 	relay        relay
 	members      atomic.Pointer[map[uint64]string] // their addresses by id
@@ -135,7 +138,7 @@ func New(o Options) (*Node, error) {
 	n.members.Store(&map[uint64]string{})
 	n.relay.leaders = map[uint64]*heardLeader{}
 	p := o.Peers
-	p.Client = n.takeClient
+	p.Client, p.Posted = n.takeClient, n.posted
 	p.Self, p.Answer, p.Met, p.Receive = n.hello, n.answer, n.learn, n.receive
 	p.Interrupted = n.interrupted
 	p.Snapshot = func(name string) (vfs.File, error) {

@@ -75,6 +75,7 @@ func (n *Node) learn(h peers.Hello) {
 	if news := n.learnFormats(h); news {
 		n.SettingsChanged() // saves them
 	}
+	n.obstacles.learn(h)
 	s := &n.settings
 	s.mu.Lock()
 	defer s.mu.Unlock()

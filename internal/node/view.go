@@ -10,7 +10,7 @@ import (
 
 // Role implements command.Cluster.
 func (n *Node) Role() command.Role {
-	r := command.Role{Slots: n.o.Slots}
+	r := command.Role{Slots: n.o.Slots, Joins: len(n.o.Seeds) > 0, Consensus: n.cluster.Load()}
 	g, leader := n.group(), uint64(0) // no group before the store has been read
 	if g != nil {
 		leader = g.Leader()
@@ -54,7 +54,7 @@ func (n *Node) View() command.ClusterView {
 		_, port, _ := net.SplitHostPort(m.Bus)
 		bus, _ := strconv.Atoi(port)
 		node := command.ClusterNode{
-			ID: m.ID, Host: m.Host, Port: m.Port, TLSPort: m.TLSPort, BusPort: bus,
+			ID: m.ID, Host: m.Host, Port: m.Port, TLSPort: m.TLSPort, BusPort: bus, Bus: m.Bus,
 			Voter: slices.Contains(roster.Conf.GetVoters(), m.ID),
 			Up:    m.ID == v.Self || known == nil && (m.ID != v.Leader || v.HeardMilli < int64(v.TimeoutMilli)),
 		}

@@ -42,6 +42,10 @@ type Hello struct {
 
 	FetchesCheckpoints bool `json:"fetches_checkpoints,omitempty"` // with their result files
 
+	KnowsGroups bool `json:"knows_groups,omitempty"` // it reads a map of slots. Only then are the next two told
+	Slots       bool `json:"slots,omitempty"`        // cluster-enabled
+	LeaderPort  bool `json:"leader_port,omitempty"`  // it has leader-port or tls-leader-port
+
 	// Request and Payload are for the packages above. A Payload has at most MaxPayloadBytes.
 	Request string `json:"request,omitempty"`
 	Payload []byte `json:"payload,omitempty"`

@@ -38,6 +38,7 @@ const (
 	forMessages                 // the listener's Hello, then messages from the opener
 	forSnapshot                 // a wish and its answer, then the file
 	forClient                   // a Client and its verdict, then the bytes of this client
+	forPosts                    // a sender and an empty answer, then posted messages
 )
 
 var errWrongSecret = errors.New("cluster-secret is not the same on both nodes")

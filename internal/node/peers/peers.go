@@ -1,5 +1,5 @@
 // Package peers carries data between the nodes of a cluster: raft's messages, questions of
-// nodes that look for a cluster, snapshots, and the clients of leader-port.
+// nodes that look for a cluster, snapshots, the clients of leader-port, and messages between groups.
 //
 // What it promises: Messages between two nodes arrive unchanged, and in the order in which they
 // were sent, apart from those that were dropped. Send never waits. Each node has two connections
@@ -61,6 +61,8 @@ type Options struct {
 	Snapshot func(name string) (vfs.File, error)
 	// Client decides whether this node serves a client that another one introduces. serve gets its socket.
 	Client func(c Client) (serve func(socket net.Conn), refusal Refusal)
+	// Posted gets a message that another node has sent with Post, and may keep it. It must ignore lanes that it does not know.
+	Posted func(lane Lane, message []byte)
 
 	// TLS returns the settings for a new connection: the certificate of this node, for both
 	// directions, and in ClientCAs the authorities of all nodes. nil: no TLS.
@@ -83,6 +85,7 @@ type Peers struct {
 	incoming  chan struct{} // one for each connection that others opened
 
 	introducing chan struct{} // one for each running call of Introduce
+	posts       posts
 
 	mu      sync.Mutex // for changes of members
 	members atomic.Pointer[map[uint64]*peer]
@@ -96,6 +99,7 @@ func New(o Options, addrs ...string) (*Peers, error) {
 	p := &Peers{o: o, incoming: make(chan struct{}, maxIncoming), introducing: make(chan struct{}, maxIntroductions)}
 	p.running, p.end = context.WithCancel(context.Background())
 	p.members.Store(&map[uint64]*peer{})
+	p.posts.outboxes, p.posts.senders = map[destination]*outbox{}, map[sender]*inlet{}
 	for _, addr := range addrs {
 		if err := p.listen(addr); err != nil {
 			return nil, errors.Join(err, p.Close())

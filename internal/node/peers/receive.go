@@ -96,6 +96,8 @@ func (p *Peers) serveConn(conn net.Conn) error {
 		return p.provide(conn)
 	case forClient:
 		return p.takeClient(conn)
+	case forPosts:
+		return p.takePosts(conn)
 	default:
 		return malformed("a connection for purpose %d", purpose)
 	}
