@@ -28,10 +28,7 @@ import (
 func (p *process) joinCluster(settings *configStore, certificates *tlsfiles.Source, clk *clock.Clock, log *logger) (*node.Node, error) {
 	cfg := settings.config()
 	nodes := cfg.ClusterNodes()
-	if len(nodes) == 0 {
-		return nil, nil
-	}
-	if err := checkNode(cfg, certificates); err != nil {
+	if err := checkNode(cfg, certificates); err != nil || len(nodes) == 0 {
 		return nil, err
 	}
 	o := node.Options{
@@ -43,7 +40,7 @@ func (p *process) joinCluster(settings *configStore, certificates *tlsfiles.Sour
 			Host: cmp.Or(cfg.Text("cluster-announce-hostname"), cfg.Text("cluster-announce-ip")),
 			Port: int(cfg.Int("cluster-announce-port")), TLSPort: int(cfg.Int("cluster-announce-tls-port")),
 		},
-		Peers: peerOptions(cfg, certificates), Bus: busAddresses(cfg),
+		Peers: peerOptions(cfg, certificates), Bus: busAddresses(cfg), Seeds: cfg.Seeds(), LeaderPort: hasLeaderPort(cfg),
 	}
 	o.Peers.Logf, o.Peers.Warnf = log.notice, log.warning
 	if cfg.Int("port") != 0 { // otherwise cluster-nodes has the TLS port
@@ -60,8 +57,8 @@ func (p *process) joinCluster(settings *configStore, certificates *tlsfiles.Sour
 
 // checkNode returns why a node cannot start with these settings. It opens no port.
 func checkNode(cfg *config.Config, certificates *tlsfiles.Source) error {
-	if len(cfg.ClusterNodes()) == 0 {
-		return nil
+	if err := checkJoin(cfg); err != nil || len(cfg.ClusterNodes()) == 0 {
+		return err
 	}
 	if !cfg.Bool("appendonly") || cfg.Text("appendfsync") != "always" {
 		return errors.New("cluster-nodes needs appendonly yes and appendfsync always: a node must not forget what it has told the others")
@@ -76,6 +73,24 @@ func checkNode(cfg *config.Config, certificates *tlsfiles.Source) error {
 		}
 	}
 	return nil
+}
+
+// checkJoin returns why the node cannot be in one of several groups.
+func checkJoin(cfg *config.Config) error {
+	switch {
+	case cfg.Text("cluster-join") == "":
+	case len(cfg.ClusterNodes()) == 0:
+		return errors.New("cluster-join needs cluster-nodes: the addresses of the nodes of this group. For a group of one node, that is its own address")
+	case !cfg.Bool("cluster-enabled"):
+		return errors.New("cluster-join needs cluster-enabled yes: clients of Sentinel can use only one group")
+	case hasLeaderPort(cfg):
+		return errors.New("cluster-join cannot be used with leader-port or tls-leader-port: their clients can use only one group. Use cluster clients")
+	}
+	return nil
+}
+
+func hasLeaderPort(cfg *config.Config) bool {
+	return cfg.Int("leader-port") != 0 || cfg.Int("tls-leader-port") != 0
 }
 
 func peerOptions(cfg *config.Config, certificates *tlsfiles.Source) peers.Options {

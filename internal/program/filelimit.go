@@ -56,7 +56,7 @@ func grantClients(cfg *config.Config) (clients, needed, limit int64) {
 // sockets for it. With tls-cluster, the leader has three.
 func filesPerClient(cfg *config.Config) int64 {
 	switch {
-	case len(cfg.ClusterNodes()) == 0 || cfg.Int("leader-port") == 0 && cfg.Int("tls-leader-port") == 0:
+	case len(cfg.ClusterNodes()) == 0 || !hasLeaderPort(cfg):
 		return 1
 	case cfg.Bool("tls-cluster"):
 		return 3

@@ -25,7 +25,10 @@ var sharedNames = []string{
 // Shared implements node.Settings.
 func (s *configStore) Shared() map[string]string {
 	cfg := s.config()
-	shared := map[string]string{"users": describeUsers(s.users.all), "audit-file": "not set"}
+	shared := map[string]string{"users": describeUsers(s.users.all), "audit-file": "not set", "cluster-join": "not set"}
+	if len(cfg.Seeds()) > 0 {
+		shared["cluster-join"] = "set" // the addresses may differ
+	}
 	if cfg.Text("audit-file") != "" {
 		shared["audit-file"] = "set" // the names may differ
 	}
