@@ -20,12 +20,13 @@ var allowedInApp = map[string][]string{
 	"inbox":           {},
 	"ops":             {},
 	"probe":           {},
+	"leaders":         {},
 	"pemfile":         {},
 	"termtext":        {},
 }
 
 // basicInApp know nothing of the others, and all may import them.
-var basicInApp = []string{"pemfile", "termtext"}
+var basicInApp = []string{"leaders", "pemfile", "termtext"}
 
 func checkAppImports(t *tree) []finding {
 	var out []finding

@@ -1,0 +1,84 @@
+package leaders
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+	"github.com/hapaxkv/hapax/internal/slotmap"
+)
+
+// ErrNoGroups marks the refusal of CLUSTER GROUPS by a server that cannot be in a cluster with several groups.
+var ErrNoGroups = errors.New("the server has no groups: it is v0.4 or older, or lacks cluster-nodes or cluster-enabled yes")
+
+// Asker is a client of one node, or one connection.
+type Asker interface {
+	Process(ctx context.Context, cmd redis.Cmder) error
+}
+
+// Ask returns the reply of one node to CLUSTER GROUPS.
+func Ask(ctx context.Context, node Asker) (r slotmap.Report, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	cmd := redis.NewStringCmd(ctx, "cluster", "groups")
+	if err = node.Process(ctx, cmd); leader.HasCode(err, "ERR") && !redis.HasErrorPrefix(err, "max number of clients") {
+		return r, fmt.Errorf("%w: %w", ErrNoGroups, err)
+	} else if err != nil {
+		return r, err
+	}
+	if err := json.Unmarshal([]byte(cmd.Val()), &r); err != nil || r.State == nil {
+		return slotmap.Report{}, errors.New("the reply to CLUSTER GROUPS is malformed")
+	}
+	if err := r.State.Validate(); err != nil {
+		return slotmap.Report{}, err
+	}
+	return r, nil
+}
+
+// answer is what Ask has returned for a client.
+type answer struct {
+	client *redis.Client
+	report slotmap.Report
+	err    error
+}
+
+// worth orders the answers that are not the wanted one. A refusal says more than a node that is down.
+func (a answer) worth() int {
+	switch {
+	case a.err == nil:
+		return 3
+	case leader.Answered(a.err):
+		return 2
+	}
+	return 1
+}
+
+// first asks the nodes in their order, until one has a wanted report. Otherwise it returns the answer that says most.
+func first(ctx context.Context, nodes []*redis.Client, wanted func(slotmap.Report) bool) (best answer) {
+	answers, asked := make(chan answer, len(nodes)), 0
+	for answered := 0; answered < len(nodes); {
+		var next <-chan time.Time
+		if asked < len(nodes) {
+			go func(node *redis.Client) {
+				report, err := Ask(ctx, node)
+				answers <- answer{node, report, err}
+			}(nodes[asked])
+			asked, next = asked+1, time.After(nextAfter)
+		}
+		select {
+		case <-next:
+		case a := <-answers:
+			if answered++; a.err == nil && wanted(a.report) {
+				return a
+			} else if answered == 1 || a.worth() > best.worth() {
+				best = a
+			}
+		}
+	}
+	return best
+}

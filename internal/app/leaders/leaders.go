@@ -1,0 +1,189 @@
+// Package leaders finds the leader of every group of a cluster, also of a group without slots, which CLUSTER SLOTS
+// leaves out. A group that does not answer delays a search for a bounded time, and hides no other one (E6).
+package leaders
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax/internal/slotmap"
+)
+
+const (
+	askLimit  = 2 * time.Second
+	nextAfter = 200 * time.Millisecond // a node that is silent for so long is not waited for before the next one is asked
+)
+
+// Group is one group, as its leader describes it. After an error, it is as the others describe it.
+type Group struct {
+	slotmap.Group
+	Report slotmap.Report // with Err, it is that of a follower, or its State is nil
+	Leader *redis.Client  // nil with Err. It belongs to the Finder, and repeats no command
+	Err    error          // why no leader has answered. It does not name the group
+}
+
+// Finder keeps its connections, and remembers the nodes. So it still works when those in the URL have left.
+// It is safe from any goroutine.
+type Finder struct {
+	rdb redis.UniversalClient
+
+	mu      sync.Mutex
+	clients map[string]*redis.Client // by address; nil after Close
+	known   []string                 // the leaders of the last search, then the other nodes
+}
+
+// New returns a Finder that logs in as rdb does, with its TLS. It does not use the network. The caller must close it.
+func New(rdb redis.UniversalClient) *Finder {
+	return &Finder{rdb: rdb, clients: map[string]*redis.Client{}}
+}
+
+// Close closes the clients of the leaders, but not the one that was passed to New.
+func (f *Finder) Close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range f.clients {
+		_ = c.Close() // nothing is left to do about it
+	}
+	f.clients = nil
+}
+
+// Find returns all groups that were not forgotten, ascending by id. It fails only if no node answers, or with
+// ErrNoGroups. If only a group that is joining or was forgotten answers, the result is what that one knows.
+func (f *Finder) Find(ctx context.Context) ([]Group, error) {
+	seed := first(ctx, f.seeds(), func(r slotmap.Report) bool { return !r.Joining && !r.State.Group(r.State.Self).Gone })
+	if seed.err != nil {
+		return nil, seed.err
+	}
+	found := map[slotmap.ID]Group{}
+	for states := []*slotmap.State{seed.report.State}; len(states) > 0; { // a leader may know of more groups
+		var round []Group
+		for _, s := range states {
+			for _, g := range s.Groups {
+				if _, asked := found[g.ID]; !asked && !g.Gone {
+					found[g.ID], round = Group{}, append(round, Group{Group: g})
+				}
+			}
+		}
+		var asking sync.WaitGroup
+		for i := range round {
+			asking.Go(func() { f.findLeader(ctx, &round[i], seed) })
+		}
+		asking.Wait()
+		states = nil
+		for _, g := range round {
+			if found[g.ID] = g; g.Err == nil {
+				states = append(states, g.Report.State)
+			}
+		}
+	}
+	groups := slices.SortedFunc(maps.Values(found), func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
+	groups = slices.DeleteFunc(slices.Clone(groups), func(g Group) bool { return forgotten(g.ID, groups) })
+	if len(groups) == 0 {
+		return nil, errors.New("the group of this node was forgotten. Name a node of another group")
+	}
+	f.remember(groups)
+	return groups, nil
+}
+
+func forgotten(id slotmap.ID, groups []Group) bool {
+	return slices.ContainsFunc(groups, func(g Group) bool {
+		return g.Err == nil && g.Report.State.Group(id) != nil && g.Report.State.Group(id).Gone
+	})
+}
+
+// findLeader fills in all of g but its id and nodes.
+func (f *Finder) findLeader(ctx context.Context, g *Group, seed answer) {
+	leads := func(r slotmap.Report) bool { return r.Leads && r.State.Self == g.ID }
+	a := seed
+	if !leads(a.report) {
+		a = first(ctx, f.clientsAt(f.addresses(g.Group)), leads)
+	}
+	switch {
+	case a.err != nil:
+		g.Err = a.err
+	case a.report.State.Self != g.ID:
+		g.Err = fmt.Errorf("the node at %s belongs to another group, %v", a.client.Options().Addr, a.report.State.Self)
+	case !a.report.Leads:
+		g.Report, g.Err = a.report, errors.New("no node leads: too few of its nodes are up and reach each other")
+	default:
+		g.Group, g.Report, g.Leader = *a.report.State.Group(g.ID), a.report, a.client
+	}
+}
+
+// addresses returns those of a group's nodes, the leader's first.
+func (f *Finder) addresses(g slotmap.Group) (all []string) {
+	secure := OptionsOf(f.rdb, "").TLSConfig != nil
+	for _, n := range slices.Concat([]slotmap.Node{g.Contact()}, g.Nodes) {
+		if secure {
+			n.Port = cmp.Or(n.TLSPort, n.Port)
+		}
+		all = append(all, net.JoinHostPort(n.Host, strconv.Itoa(n.Port)))
+	}
+	return all
+}
+
+func (f *Finder) remember(groups []Group) {
+	var leaders, others []string
+	for _, g := range groups {
+		all := f.addresses(g.Group)
+		if others = append(others, all...); g.Err == nil {
+			leaders = append(leaders, all[0])
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.known = append(leaders, others...)
+}
+
+func (f *Finder) seeds() []*redis.Client {
+	cluster, ok := f.rdb.(*redis.ClusterClient)
+	if !ok {
+		return []*redis.Client{f.rdb.(*redis.Client)} // a store has no other kind of client
+	}
+	f.mu.Lock()
+	addresses := slices.Concat(f.known, cluster.Options().Addrs)
+	f.mu.Unlock()
+	return f.clientsAt(addresses)
+}
+
+// clientsAt keeps the order of the addresses, and leaves out repeated ones.
+func (f *Finder) clientsAt(addresses []string) (all []*redis.Client) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, address := range addresses {
+		c := f.clients[address]
+		if c == nil {
+			if c = redis.NewClient(OptionsOf(f.rdb, address)); f.clients == nil {
+				_ = c.Close() // its commands then say so
+			} else {
+				f.clients[address] = c
+			}
+		}
+		if !slices.Contains(all, c) {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// OptionsOf returns the options for a client of one node, with the login and the TLS of rdb.
+func OptionsOf(rdb redis.UniversalClient, address string) *redis.Options {
+	o := &redis.Options{Addr: address, ContextTimeoutEnabled: true, MaxRetries: -1, DialerRetries: 1}
+	switch rdb := rdb.(type) {
+	case *redis.ClusterClient:
+		o.Username, o.Password, o.TLSConfig = rdb.Options().Username, rdb.Options().Password, rdb.Options().TLSConfig
+	case *redis.Client:
+		o.Username, o.Password, o.TLSConfig = rdb.Options().Username, rdb.Options().Password, rdb.Options().TLSConfig
+	}
+	return o
+}
