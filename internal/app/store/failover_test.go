@@ -38,19 +38,17 @@ func (s *scene) cancelWaits(after time.Duration, most int, call func(context.Con
 	defer leave()
 	ended := make(chan error, 1)
 	go func() { ended <- call(ctx) }()
-	const waiting = ` FROM pg_stat_activity WHERE wait_event = 'SyncRep'`
+	const waiting = `SELECT pid, backend_xid::text FROM pg_stat_activity WHERE wait_event = 'SyncRep'`
 	for seen := ""; ; {
 		select {
 		case err := <-ended:
-			s.await(func() bool { // for the next call
-				return errors.Is(s.owner.db.QueryRow(`SELECT pg_cancel_backend(pid)`+waiting).Scan(new(bool)), sql.ErrNoRows)
-			})
+			s.endWrites()
 			return cancelled, err
 		case <-time.After(2 * time.Millisecond):
 		}
 		var pid int
 		var transaction string
-		if s.owner.db.QueryRow(`SELECT pid, backend_xid::text`+waiting).Scan(&pid, &transaction) != nil || transaction == seen {
+		if s.owner.db.QueryRow(waiting).Scan(&pid, &transaction) != nil || transaction == seen {
 			continue
 		}
 		if seen = transaction; cancelled == most {
@@ -61,6 +59,14 @@ func (s *scene) cancelWaits(after time.Duration, most int, call func(context.Con
 		s.exec(fmt.Sprintf(`SELECT pg_cancel_backend(%d)`, pid))
 		cancelled++
 	}
+}
+
+// endWrites cancels the waits that are left, and returns when all writes are visible. The end of a call does not show
+// that: PostgreSQL sends the warning of a cancelled wait before others can see the commit, and the call fails at once.
+func (s *scene) endWrites() {
+	const writers = `SELECT CASE WHEN wait_event = 'SyncRep' THEN pg_cancel_backend(pid) ELSE true END
+		FROM pg_stat_activity WHERE backend_xid IS NOT NULL`
+	s.await(func() bool { return errors.Is(s.owner.db.QueryRow(writers).Scan(new(bool)), sql.ErrNoRows) })
 }
 
 // The standby is down, so nothing may be acknowledged: no write, and no read of such a write.
