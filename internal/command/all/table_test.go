@@ -199,6 +199,8 @@ var categoriesOfOthers = map[string]string{
 	"httl": readsHash, "hpttl": readsHash, "hexpiretime": readsHash, "hpexpiretime": readsHash,
 	"xcfgset": writesStream, "xidmprecord": writesStream, "xdelex": writesStream, "xackdel": writesStream, "xnack": writesStream,
 	"cluster|myshardid": "@slow", "sentinel|failover": "@slow @admin @dangerous",
+	"cluster|groups": "@slow", "cluster|moveslots": "@slow @admin @dangerous",
+	"cluster|forgetgroup": "@slow @admin @dangerous", "cluster|takeslots": "@slow @admin @dangerous",
 	"purge": "@write @admin @slow @dangerous",
 	"idem":  ofIdempotency, "once": ofIdempotency, "limit": ofIdempotency, "dedup": ofIdempotency,
 }

@@ -2,7 +2,7 @@
 // how to hand leadership over. A standalone server answers them as a standalone redis-server does, or
 // with cluster-enabled as a cluster of one node (command.OnlyNode).
 //
-// Clients see one of two things. With slots (cluster-enabled), it is a Redis Cluster with one shard.
+// Clients see one of two things. With slots (cluster-enabled), it is a Redis Cluster with a shard for each group.
 // Without, it is a master with replicas, and each node also answers what clients ask a Sentinel.
 //
 // None is grouped. Some change the session or wait for other nodes. A client sends the others when it

@@ -173,7 +173,7 @@ func TestReplicaSetIsNoCluster(t *testing.T) {
 func TestWhatIsNeverNeeded(t *testing.T) {
 	t.Parallel()
 	h, _ := newNode(t, true)
-	const why = ": nodes with the same cluster-nodes find each other, and their leader has all slots"
+	const why = ": nodes find each other by cluster-nodes and cluster-join, and hapax cluster moves slots"
 	require.Equal(t, commandtest.ReplyError("ERR Hapax never needs CLUSTER MEET"+why), h.Reply("CLUSTER", "MEET", "a", "1"))
 	require.Equal(t, commandtest.ReplyError("ERR Hapax never needs ASKING"+why), h.Reply("ASKING"))
 }

@@ -146,12 +146,13 @@ func forget(c *command.Ctx) error {
 	if !c.InCluster() {
 		return errNoCluster
 	}
-	t := look(c)
-	id, err := t.named(c.Args[2])
+	g, id, err := named(c, c.Args[2])
 	switch {
 	case err != nil:
 		return err
-	case id == t.Self:
+	case g.Self == 0:
+		return command.Error("ERR That node is in another group. Send CLUSTER FORGET to the leader of its own")
+	case id == g.Self:
 		return command.Error("ERR I tried hard but I can't forget myself...")
 	}
 	if err := c.Cluster.Forget(id); err != nil {

@@ -8,6 +8,9 @@ import (
 
 const nondeterministic = "nondeterministic_output"
 
+// order are the flags of the subcommands that wait for other groups.
+const order = forAdmin | command.NoAsyncLoading | command.NoMulti
+
 // subcommands are those of CLUSTER.
 var subcommands = append([]command.Command{
 	{
@@ -26,9 +29,19 @@ var subcommands = append([]command.Command{
 		Complexity: "O(1)", DocGroup: "cluster", Syntax: "node-id",
 	},
 	{
+		Name: "forgetgroup", Arity: -3, Flags: order, Run: withGroups(forgetGroup),
+		Summary: "Removes a group from the cluster for ever.", Since: "0.5.0",
+		Complexity: "O(1)", DocGroup: "cluster", Syntax: "group-id [LOSESLOTS]",
+	},
+	{
 		Name: "getkeysinslot", Arity: 4, Flags: command.Stale, Lock: command.LockNone, Run: withSlots(getKeysInSlot), Tips: nondeterministic,
 		Summary: "Lists keys in a slot.", Since: "3.0.0",
 		Complexity: "O(N) for N keys in the slot", DocGroup: "cluster", Syntax: "slot count",
+	},
+	{
+		Name: "groups", Arity: 2, Flags: command.Stale, Run: withGroups(groups), Tips: nondeterministic,
+		Summary: "Describes the groups, their slots and a running move, as JSON.", Since: "0.5.0",
+		Complexity: "O(N) for N nodes and ranges of slots", DocGroup: "cluster",
 	},
 	{
 		Name: "help", Arity: 2, Flags: anytime, Run: help,
@@ -49,6 +62,11 @@ var subcommands = append([]command.Command{
 		Name: "links", Arity: 2, Flags: command.Stale, Run: withSlots(links), Tips: nondeterministic,
 		Summary: "Lists the connections to the other nodes.", Since: "7.0.0",
 		Complexity: "O(N) for N nodes", DocGroup: "cluster",
+	},
+	{
+		Name: "moveslots", Arity: 5, Flags: order, Run: withGroups(moveSlots),
+		Summary: "Gives the first slots of a range to another group, with their keys.", Since: "0.5.0",
+		Complexity: "O(N) for N bytes in the slots that move", DocGroup: "cluster", Syntax: "first last group-id",
 	},
 	{
 		Name: "myid", Arity: 2, Flags: command.Stale, Run: ownID,
@@ -87,6 +105,11 @@ var subcommands = append([]command.Command{
 		Complexity: "O(N) for N nodes", DocGroup: "cluster",
 		DeprecatedSince: "7.0.0", ReplacedBy: "CLUSTER SHARDS",
 	},
+	{
+		Name: "takeslots", Arity: 4, Flags: order, Run: withGroups(takeSlots),
+		Summary: "Makes this group the owner of slots that no group has.", Since: "0.5.0",
+		Complexity: "O(1)", DocGroup: "cluster", Syntax: "first last",
+	},
 }, unneededSubcommands()...)
 
 // unneededSubcommands are for administrators who put a Redis Cluster together and move its slots.
@@ -113,7 +136,7 @@ func unneededSubcommands() (rows []command.Command) {
 	} {
 		rows = append(rows, command.Command{
 			Name: c.name, Arity: c.arity, Flags: c.flags, Run: unneeded, Tips: c.tips,
-			Summary: "Never needed: the leader has all slots.", Since: c.since,
+			Summary: "Never needed: nodes find each other, and hapax cluster moves slots.", Since: c.since,
 			Complexity: "O(1)", DocGroup: "cluster", Syntax: c.syntax,
 		})
 	}
@@ -126,7 +149,7 @@ func unneeded(c *command.Ctx) error {
 		return errNoCluster
 	}
 	return command.Error("ERR Hapax never needs " + strings.ToUpper(strings.ReplaceAll(c.Cmd.FullName(), "|", " ")) +
-		": nodes with the same cluster-nodes find each other, and their leader has all slots")
+		": nodes find each other by cluster-nodes and cluster-join, and hapax cluster moves slots")
 }
 
 func help(c *command.Ctx) error {
@@ -137,14 +160,20 @@ func help(c *command.Ctx) error {
 		"    Make this node the master. FORCE does the same.",
 		"FORGET <node-id>",
 		"    Remove a node from the cluster.",
+		"FORGETGROUP <group-id> [LOSESLOTS]",
+		"    Remove a group that has no slots, or with LOSESLOTS one that does not answer.",
 		"GETKEYSINSLOT <slot> <count>",
 		"    Return up to <count> keys in <slot>.",
+		"GROUPS",
+		"    Return the groups, their slots and a running move, as JSON.",
 		"INFO",
 		"    Return whether the cluster works, and how large it is.",
 		"KEYSLOT <key>",
 		"    Return the slot of <key>.",
 		"LINKS",
 		"    Return the connections to the other nodes.",
+		"MOVESLOTS <first> <last> <group-id>",
+		"    Give the first slots of the range to another group. Return the last one that has moved.",
 		"MYID",
 		"    Return the id of this node.",
 		"MYSHARDID",
@@ -160,6 +189,8 @@ func help(c *command.Ctx) error {
 		"    The same as REPLICAS.",
 		"SLOTS",
 		"    Return the slots and the addresses of the nodes that have them.",
+		"TAKESLOTS <first> <last>",
+		"    Make this group the owner of slots that no group has.",
 	}
 	for _, row := range unneededSubcommands() {
 		lines = append(lines, strings.ToUpper(row.Name), "    Never needed.")

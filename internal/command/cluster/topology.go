@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -8,32 +9,32 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/shard/slot"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
-// topology is the cluster as clients see it: one shard with all slots.
-type topology struct {
-	command.ClusterView
+// group is a shard of the cluster that clients see.
+type group struct {
+	command.GroupView
 	master uint64 // id of the node that clients send commands to
 }
 
-// look returns the present topology. Without a leader, this node stands in its place. It answers
+// look returns the present groups, this node's first. Without a leader, this node stands in its place. It answers
 // CLUSTERDOWN until there is one, and then MOVED. So clients have a node for each slot, and it is not
 // the one that has just died.
-func look(c *command.Ctx) *topology { return topologyOf(c.ClusterView()) }
+func look(c *command.Ctx) []group { return lookFor(c, c.Sess.TLS) }
 
-func topologyOf(v command.ClusterView) *topology {
-	t := &topology{ClusterView: v}
-	t.master = t.Leader
-	if t.master == 0 {
-		t.master = t.Self
+func lookFor(c *command.Ctx, tls bool) (all []group) {
+	for _, g := range command.Layout(c.View(), c.SlotMap()) {
+		g.ClusterView = g.For(tls)
+		all = append(all, group{g, cmp.Or(g.Leader, g.Self)})
 	}
-	return t
+	return all
 }
 
 // masterFirst returns the nodes in the order that clients expect.
-func (t *topology) masterFirst() (nodes []command.ClusterNode) {
-	for _, n := range t.Nodes {
-		if n.ID == t.master {
+func (g *group) masterFirst() (nodes []command.ClusterNode) {
+	for _, n := range g.Nodes {
+		if n.ID == g.master {
 			nodes = slices.Insert(nodes, 0, n)
 		} else {
 			nodes = append(nodes, n)
@@ -47,51 +48,71 @@ const lastSlot = slot.Count - 1
 
 // slots leaves out the nodes that don't answer, so that no client reads from them.
 func slots(c *command.Ctx) error {
-	t := look(c)
-	nodes := slices.DeleteFunc(t.masterFirst(), func(n command.ClusterNode) bool { return !n.Up && n.ID != t.master })
-	c.Out.Array(1)
-	c.Out.Array(2 + len(nodes))
-	c.Out.Int(0)
-	c.Out.Int(lastSlot)
-	for i := range nodes {
-		n := &nodes[i]
-		c.Out.Array(4)
-		c.Out.BulkString(n.Host)
-		c.Out.Int(int64(n.Port))
-		c.Out.BulkString(command.NodeName(n.ID))
-		c.Out.Map(0) // more names of the node
+	type served struct {
+		slotmap.Range
+		by []command.ClusterNode
+	}
+	var all []served
+	for _, g := range look(c) {
+		nodes := slices.DeleteFunc(g.masterFirst(), func(n command.ClusterNode) bool { return !n.Up && n.ID != g.master })
+		for _, r := range g.Slots {
+			all = append(all, served{r, nodes})
+		}
+	}
+	slices.SortFunc(all, func(a, b served) int { return a.First - b.First })
+	c.Out.Array(len(all))
+	for _, r := range all {
+		c.Out.Array(2 + len(r.by))
+		c.Out.Int(int64(r.First))
+		c.Out.Int(int64(r.Last))
+		for _, n := range r.by {
+			c.Out.Array(4)
+			c.Out.BulkString(n.Host)
+			c.Out.Int(int64(n.Port))
+			c.Out.BulkString(command.NodeName(n.ID))
+			c.Out.Map(0) // more names of the node
+		}
 	}
 	return nil
 }
 
-// shards names both ports of a node, whichever the client uses.
+// shards names both ports of a node, whichever the client uses. All nodes give the groups in the same order.
 func shards(c *command.Ctx) error {
-	t := topologyOf(c.View())
-	c.Out.Array(1)
-	c.Out.Map(2)
-	c.Out.BulkString("slots")
-	c.Out.Array(2)
-	c.Out.Int(0)
-	c.Out.Int(lastSlot)
-	c.Out.BulkString("nodes")
-	c.Out.Array(len(t.Nodes))
-	for _, n := range t.masterFirst() {
-		c.Out.Map(7 + min(n.TLSPort, 1))
-		c.Bulks("id", command.NodeName(n.ID), "port")
-		c.Out.Int(int64(n.Port))
-		if n.TLSPort != 0 {
-			c.Bulks("tls-port")
-			c.Out.Int(int64(n.TLSPort))
+	all := lookFor(c, false)
+	slices.SortFunc(all, func(a, b group) int { return cmp.Compare(a.ID, b.ID) })
+	c.Out.Array(len(all))
+	for _, g := range all {
+		c.Out.Map(2)
+		c.Out.BulkString("slots")
+		c.Out.Array(2 * len(g.Slots))
+		for _, r := range g.Slots {
+			c.Out.Int(int64(r.First))
+			c.Out.Int(int64(r.Last))
 		}
-		c.Bulks("ip", n.Host, "endpoint", n.Host, "role", roleOf(n.ID == t.master), "replication-offset")
-		c.Out.Int(int64(n.Synced))
-		health := "online"
-		if !n.Up {
-			health = "fail"
+		c.Out.BulkString("nodes")
+		c.Out.Array(len(g.Nodes))
+		for _, n := range g.masterFirst() {
+			describeNode(c, &n, n.ID == g.master)
 		}
-		c.Bulks("health", health)
 	}
 	return nil
+}
+
+func describeNode(c *command.Ctx, n *command.ClusterNode, master bool) {
+	c.Out.Map(7 + min(n.TLSPort, 1))
+	c.Bulks("id", command.NodeName(n.ID), "port")
+	c.Out.Int(int64(n.Port))
+	if n.TLSPort != 0 {
+		c.Bulks("tls-port")
+		c.Out.Int(int64(n.TLSPort))
+	}
+	c.Bulks("ip", n.Host, "endpoint", n.Host, "role", roleOf(master), "replication-offset")
+	c.Out.Int(int64(n.Synced))
+	health := "online"
+	if !n.Up {
+		health = "fail"
+	}
+	c.Bulks("health", health)
 }
 
 func roleOf(master bool) string {
@@ -102,10 +123,11 @@ func roleOf(master bool) string {
 }
 
 func nodes(c *command.Ctx) error {
-	t := look(c)
 	var b strings.Builder
-	for i := range t.Nodes {
-		b.WriteString(t.line(c, &t.Nodes[i]) + "\n")
+	for _, g := range look(c) {
+		for i := range g.Nodes {
+			b.WriteString(g.line(c, &g.Nodes[i]) + "\n")
+		}
 	}
 	c.Out.Verbatim("txt", b.String())
 	return nil
@@ -113,54 +135,73 @@ func nodes(c *command.Ctx) error {
 
 // line describes a node as Redis does. Hapax doesn't count pings, so a node that answers has done so
 // now.
-func (t *topology) line(c *command.Ctx, n *command.ClusterNode) string {
-	flags, master, slots := "slave", command.NodeName(t.master), ""
-	if n.ID == t.master {
-		flags, master, slots = "master", "-", fmt.Sprintf(" 0-%d", lastSlot)
+func (g *group) line(c *command.Ctx, n *command.ClusterNode) string {
+	var slots strings.Builder
+	flags, master := "slave", command.NodeName(g.master)
+	if n.ID == g.master {
+		flags, master = "master", "-"
+		for _, r := range g.Slots {
+			slots.WriteString(" " + r.String())
+		}
 	}
-	if n.ID == t.Self {
+	if n.ID == g.Self {
 		flags = "myself," + flags
 	}
 	pongMilli, link := c.Process.UnixMicro()/1000, "connected"
 	if !n.Up {
 		flags, pongMilli, link = flags+",fail", 0, "disconnected"
 	}
-	return fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s%s", command.NodeName(n.ID), n.Host, n.Port, n.BusPort, flags, master, pongMilli, t.Term, link, slots)
+	return fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s%s", command.NodeName(n.ID), n.Host, n.Port, n.BusPort, flags, master, pongMilli, g.Term, link, &slots)
 }
 
 func replicas(c *command.Ctx) error {
-	t := look(c)
-	id, err := t.named(c.Args[2])
+	g, id, err := named(c, c.Args[2])
 	switch {
 	case err != nil:
 		return err
-	case id != t.master:
+	case id != g.master:
 		return command.Error("ERR The specified node is not a master")
 	}
-	c.Out.Array(len(t.Nodes) - 1)
-	for i := range t.Nodes {
-		if t.Nodes[i].ID != t.master {
-			c.Out.BulkString(t.line(c, &t.Nodes[i]))
+	c.Out.Array(len(g.Nodes) - 1)
+	for i := range g.Nodes {
+		if g.Nodes[i].ID != g.master {
+			c.Out.BulkString(g.line(c, &g.Nodes[i]))
 		}
 	}
 	return nil
 }
 
 // named finds a node by its id as clients write it.
-func (t *topology) named(name []byte) (id uint64, err error) {
-	for i := range t.Nodes {
-		if command.Is(name, command.NodeName(t.Nodes[i].ID)) {
-			return t.Nodes[i].ID, nil
+func named(c *command.Ctx, name []byte) (in *group, id uint64, err error) {
+	for _, g := range look(c) {
+		for _, n := range g.Nodes {
+			if command.Is(name, command.NodeName(n.ID)) {
+				return &g, n.ID, nil
+			}
 		}
 	}
-	return 0, command.Error("ERR Unknown node " + command.Echo(name, command.EchoBytes))
+	return nil, 0, command.Error("ERR Unknown node " + command.Echo(name, command.EchoBytes))
 }
 
+// works tells whether the group serves its slots, as far as this node knows.
+func (g *group) works() bool { return g.Leader != 0 && !g.Silent && (!g.Leads() || g.Serving) }
+
 func clusterInfo(c *command.Ctx) error {
-	t := look(c)
-	state, served := "ok", slot.Count
-	if t.Leader == 0 || t.Leads() && !t.Serving {
-		state, served = "fail", 0
+	all := look(c)
+	var assigned, served, known, size, present, epoch int
+	for _, g := range all {
+		n := slotmap.Count(g.Slots)
+		assigned, known, size, epoch = assigned+n, known+len(g.Nodes), size+min(n, 1), max(epoch, int(g.Term))
+		if g.works() {
+			served += n
+		}
+		if !g.Gone {
+			present++
+		}
+	}
+	state := "ok"
+	if served < slot.Count {
+		state = "fail"
 	}
 	var b strings.Builder
 	b.WriteString("cluster_state:" + state + "\r\n")
@@ -168,26 +209,29 @@ func clusterInfo(c *command.Ctx) error {
 		name string
 		n    int
 	}{
-		{"slots_assigned", slot.Count}, {"slots_ok", served}, {"slots_pfail", 0}, {"slots_fail", slot.Count - served},
-		{"known_nodes", len(t.Nodes)}, {"size", 1}, {"current_epoch", int(t.Term)}, {"my_epoch", int(t.Term)},
+		{"slots_assigned", assigned}, {"slots_ok", served}, {"slots_pfail", 0}, {"slots_fail", slot.Count - served},
+		{"known_nodes", known}, {"size", size}, {"current_epoch", epoch}, {"my_epoch", int(all[0].Term)},
 		{"stats_messages_sent", 0}, {"stats_messages_received", 0},
 	} {
 		b.WriteString("cluster_" + f.name + ":" + strconv.Itoa(f.n) + "\r\n")
 	}
 	b.WriteString("total_cluster_links_buffer_limit_exceeded:0\r\n")
+	if c.SlotMap() != nil {
+		b.WriteString("cluster_groups:" + strconv.Itoa(present) + "\r\n")
+	}
 	c.Out.Verbatim("txt", b.String())
 	return nil
 }
 
-// links describes a connection in each direction to every node that answers.
+// links describes a connection in each direction to every node of this group that answers.
 func links(c *command.Ctx) error {
-	t := look(c)
-	t.Nodes = slices.DeleteFunc(slices.Clone(t.Nodes), func(n command.ClusterNode) bool { return n.ID == t.Self || !n.Up })
-	c.Out.Array(2 * len(t.Nodes))
-	for i := range t.Nodes {
+	v := c.ClusterView()
+	others := v.Others()
+	c.Out.Array(2 * len(others))
+	for i := range others {
 		for _, direction := range []string{"to", "from"} {
 			c.Out.Map(6)
-			c.Bulks("direction", direction, "node", command.NodeName(t.Nodes[i].ID), "create-time")
+			c.Bulks("direction", direction, "node", command.NodeName(others[i].ID), "create-time")
 			c.Out.Int(0)
 			c.Bulks("events", "r", "send-buffer-allocated")
 			c.Out.Int(0)
@@ -210,6 +254,6 @@ func shardID(c *command.Ctx) error {
 	if !c.InCluster() {
 		return errNoCluster
 	}
-	c.Out.BulkString(command.NodeName(c.ClusterView().ID))
+	c.Out.BulkString(command.NodeName(look(c)[0].ID))
 	return nil
 }

@@ -1,0 +1,70 @@
+package command
+
+import (
+	"net"
+	"strconv"
+
+	"github.com/hapaxkv/hapax/internal/slotmap"
+)
+
+// GroupView is a group of nodes as clients see it: a shard of a Redis Cluster. For another group, ClusterView has only
+// ID, Leader, Term and Nodes.
+type GroupView struct {
+	ClusterView
+	Slots  []slotmap.Range // those that clients are sent there for
+	Silent bool            // it does not answer the leader of this node's group
+	Gone   bool            // it was forgotten. Only this node's group is shown then
+}
+
+// Layout returns this node's group as v has it, and then the other ones as state has them. state may be nil.
+// A slot that nobody is known to serve is in none of them.
+func Layout(v ClusterView, state *slotmap.State) []GroupView {
+	own := GroupView{ClusterView: v}
+	if state == nil {
+		if !v.Joins {
+			own.Slots = []slotmap.Range{slotmap.All}
+		}
+		return []GroupView{own}
+	}
+	own.ID, own.Gone = uint64(state.Self), state.Group(state.Self).Gone
+	if restored := state.Restored || uint64(state.Consensus) != v.ID; !restored && !own.Gone {
+		own.Slots = ownSlots(state)
+	}
+	all := []GroupView{own}
+	for _, g := range state.Others() {
+		all = append(all, GroupView{ClusterView: viewOf(&g), Slots: state.Runs.Of(g.ID), Silent: g.Silent})
+	}
+	return all
+}
+
+// ownSlots returns those that the group holds, and those that it is known to get in a moment.
+func ownSlots(state *slotmap.State) []slotmap.Range {
+	runs := state.Runs
+	if state.Import != nil {
+		runs = runs.Edit(state.Import.Slots, func(r slotmap.Run) slotmap.Run {
+			r.Held = r.Owner == state.Self
+			return r
+		})
+	}
+	return runs.Held()
+}
+
+func viewOf(g *slotmap.Group) ClusterView {
+	v := ClusterView{ID: uint64(g.ID), Leader: uint64(g.Contact().ID), Term: g.Term}
+	for _, n := range g.Nodes {
+		_, port, _ := net.SplitHostPort(n.Bus)
+		busPort, _ := strconv.Atoi(port)
+		v.Nodes = append(v.Nodes, ClusterNode{
+			ID: uint64(n.ID), Host: n.Host, Port: n.Port, TLSPort: n.TLSPort, BusPort: busPort, Bus: n.Bus, Up: n.Up && !g.Silent,
+		})
+	}
+	return v
+}
+
+// SlotMap returns nil unless this is a node whose group has ever been one of several.
+func (c *Ctx) SlotMap() *slotmap.State {
+	if c.Cluster == nil || c.Tx == nil {
+		return nil
+	}
+	return c.Tx.SlotMap()
+}
