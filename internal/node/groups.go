@@ -33,6 +33,9 @@ func (n *Node) posted(lane peers.Lane, message []byte) {
 	if s, ok := n.srv.(interface{ ReceiveFromGroup(message []byte) }); ok && lane == peers.Slots {
 		s.ReceiveFromGroup(message)
 	}
+	if lane == peers.Published {
+		n.hearGroup(message)
+	}
 }
 
 // obstacles says for each node that was heard since the start why it cannot be in one of several groups, or "".

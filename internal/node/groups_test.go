@@ -1,11 +1,13 @@
 package node
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
 func TestEachMemberCanBeAnObstacle(t *testing.T) {
@@ -29,4 +31,17 @@ func TestEachMemberCanBeAnObstacle(t *testing.T) {
 	require.NoError(t, n.Obstacle())
 	n.o.LeaderPort = true
 	require.ErrorContains(t, n.Obstacle(), "a:1 has leader-port")
+}
+
+func TestMessagesGoToOneNodeThatIsThere(t *testing.T) {
+	nodes := []slotmap.Node{{Bus: "a", Up: true}, {Bus: "b", Up: true}, {Bus: "c"}}
+	gates := func(self uint64, dead string) (buses string) {
+		for turn := range uint64(3) {
+			buses += gateOf(nodes, self, turn, func(bus string) bool { return !strings.Contains(dead, bus) })
+		}
+		return buses
+	}
+	require.Equal(t, []string{"aaa", "bbb", "aaa"}, []string{gates(0, ""), gates(1, ""), gates(2, "")})
+	require.Equal(t, "aaa", gates(1, "b"))
+	require.Equal(t, "abc", gates(1, "ab"))
 }

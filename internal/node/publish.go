@@ -27,6 +27,7 @@ type publications struct {
 	mu      sync.Mutex
 	waiting []publication
 	hears   sync.Once // OnDurable is registered
+	told    uint64    // how many went to other groups
 
 	arrivals arrivals
 }
@@ -82,17 +83,35 @@ func (n *Node) spread() {
 	if len(p.waiting) == 0 {
 		return
 	}
-	durable, self := n.eng.Durable(), n.id.Load()
-	sent := 0
+	durable, sent := n.eng.Durable(), 0
 	for ; sent < len(p.waiting) && p.waiting[sent].need <= durable; sent++ {
-		entries := []*pb.Entry{{Data: p.waiting[sent].text}}
-		for id := range *n.members.Load() {
-			if id != self {
-				n.peers.Send([]*pb.Message{{Type: pb.MsgProp.Enum(), From: &self, To: &id, Index: new(uint64(durable)), Entries: entries}})
-			}
-		}
+		n.tellOwnGroup(p.waiting[sent].text, durable)
+		n.tellGroups(p.waiting[sent].text)
 	}
 	p.waiting = append(p.waiting[:0], p.waiting[sent:]...)
+}
+
+// tellOwnGroup sends the text of a publication to the other members, which hold it back until they have record need.
+func (n *Node) tellOwnGroup(text []byte, need journal.LSN) {
+	self, entries := n.id.Load(), []*pb.Entry{{Data: text}}
+	for id := range *n.members.Load() {
+		if id != self {
+			n.peers.Send([]*pb.Message{{Type: pb.MsgProp.Enum(), From: &self, To: &id, Index: new(uint64(need)), Entries: entries}})
+		}
+	}
+}
+
+// readPublication reads the text that Publish has made.
+func readPublication(text []byte) (m arrival, ok bool) {
+	if len(text) == 0 {
+		return m, false
+	}
+	size, used := binary.Uvarint(text[1:])
+	rest := text[1+max(used, 0):]
+	if used <= 0 || size > uint64(len(rest)) {
+		return m, false
+	}
+	return arrival{kind: hub.Kind(text[0]), channel: rest[:size], payload: rest[size:]}, true
 }
 
 // stepDown drops the messages that wait for what this node does not decide any more.
@@ -112,13 +131,9 @@ func (n *Node) deliver(messages []*pb.Message) []*pb.Message {
 			continue
 		}
 		for _, e := range m.GetEntries() {
-			text := e.GetData()
-			if len(text) == 0 {
-				continue
-			}
-			size, used := binary.Uvarint(text[1:])
-			if rest := text[1+max(used, 0):]; used > 0 && size <= uint64(len(rest)) {
-				n.arrive(arrival{kind: hub.Kind(text[0]), channel: rest[:size], payload: rest[size:], need: journal.LSN(m.GetIndex())})
+			if a, ok := readPublication(e.GetData()); ok {
+				a.need = journal.LSN(m.GetIndex())
+				n.arrive(a)
 			}
 		}
 	}

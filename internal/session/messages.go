@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/hapaxkv/hapax/internal/notify/hub"
@@ -15,6 +16,8 @@ type mailbox struct {
 	mu        sync.Mutex
 	letters   []letter
 	sizeBytes int64
+
+	lostChannel atomic.Bool // the session may subscribe to a shard channel that has moved away
 }
 
 type letter struct {
@@ -78,6 +81,9 @@ func (s *Session) expectsMessages() bool { return s.state.Proto == 3 || s.state.
 func (s *Session) takeMail(w *resp.Writer, expected bool) bool {
 	s.mailWaits = false
 	m := &s.mail
+	if m.lostChannel.Load() {
+		s.leaveLostChannels()
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.letters) == 0 {
@@ -132,6 +138,9 @@ func (m messages) Subscribe(kind hub.Kind, name string) {
 	m.Hub.Subscribe(m.ex.cur, &m.ex.cur.state.Subscriptions, kind, name)
 	if !m.ex.cur.mayHear(kind, name) { // the rights changed after the request was checked
 		m.ex.cur.kill()
+	}
+	if kind == hub.ShardChannel && m.ex.instance.lacksChannel(name) { // the same for its slot
+		m.ex.cur.noteLostChannel()
 	}
 }
 

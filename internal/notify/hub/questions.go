@@ -35,6 +35,19 @@ func (h *Hub) Each(f func(who Subscriber, kind Kind, name string)) {
 	}
 }
 
+// EachWhere calls f for every subscription of a kind whose name is chosen. Neither function may call the hub.
+func (h *Hub) EachWhere(kind Kind, chosen func(name string) bool, f func(who Subscriber)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for name, t := range h.topics[kind] {
+		if chosen(name) {
+			for who := range t.subscribers {
+				f(who)
+			}
+		}
+	}
+}
+
 // Subscribers returns how many connections subscribe to a channel, not counting patterns.
 func (h *Hub) Subscribers(kind Kind, channel []byte) int {
 	h.mu.Lock()

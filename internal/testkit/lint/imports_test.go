@@ -90,7 +90,7 @@ var allowed = map[string][]string{
 	"compat":     {"leader", "operation", "stored"},
 	"app":        {"slotmap", "alarm", "systemd", "glob", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
 	"peers":      {"clock", "vfs"},
-	"node":       {"transfer", "datadir", "alarm", "command", "engine", "replica", "peers", "hub", "journal", "vfs", "clock"},
+	"node":       {"slotmap", "transfer", "datadir", "alarm", "command", "engine", "replica", "peers", "hub", "journal", "vfs", "clock"},
 	"program":    {"snapshotter", "datadir", "acl", "all", "auditfile", "backup", "clock", "command", "config", "cpus", "demo", "engine", "fromrdb", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "prestop", "quotes", "release", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "tordb", "rdb", "vfs", "snapshot", "op"},
 	"transcript": anything,
 	"sim":        anything,
