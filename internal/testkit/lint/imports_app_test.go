@@ -12,6 +12,7 @@ import (
 var allowedInApp = map[string][]string{
 	"console":         {"gateway", "gateway/*", "inboxops", "store", "inbox", "ops"},
 	"inboxops":        {"gateway/*", "inbox/intakelog", "store", "inbox", "ops"},
+	"clusterops":      {},
 	"gateway":         {"gateway/*", "inbox/intakelog", "store", "inbox"},
 	"gateway/*":       {"gateway/*", "store", "inbox"},
 	"inbox/intakelog": {"store"},

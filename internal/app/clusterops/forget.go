@@ -1,0 +1,167 @@
+package clusterops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hapaxkv/hapax/internal/slotmap"
+)
+
+// Removal is a plan to forget groups, and to give up the keys of the slots that no group can serve.
+type Removal struct {
+	Groups []slotmap.ID
+	Takes  Steps // From is the last owner
+}
+
+// PlanRemoval refuses to give up any keys without loseSlots. Then heir gets the slots, or if it is 0, the group
+// that is most likely to have older copies of their keys.
+func (t *Tool) PlanRemoval(ctx context.Context, ids []slotmap.ID, loseSlots bool, heir slotmap.ID) (c *Cluster, r *Removal, err error) {
+	// A loss counts only if it is still there after some seconds.
+	errLoss := errors.New("asking again, to be sure that slots are lost")
+	c, err = t.until(ctx, &retry{patience: doubt}, func(c *Cluster) (err error) {
+		if r, err = c.removal(ids, loseSlots, heir); err == nil && len(r.Takes) > 0 {
+			return errLoss
+		}
+		return err
+	})
+	if err == errLoss {
+		err = nil
+	}
+	return c, r, err
+}
+
+func (c *Cluster) removal(ids []slotmap.ID, loseSlots bool, heir slotmap.ID) (*Removal, error) {
+	staying := c.IDs(ids...)
+	if len(staying) == 0 {
+		return nil, final{refused("one group must stay")}
+	}
+	if heir != 0 && !slices.Contains(staying, heir) {
+		return nil, final{refused(fmt.Sprintf("group %v does not stay in the cluster, so it cannot get slots", heir))}
+	}
+	r, lost := &Removal{Groups: ids}, c.findings().Lost
+	for _, g := range c.Groups {
+		if !slices.Contains(ids, g.ID) {
+			if g.Err != nil {
+				return nil, refused(g.Err.Error(), "Start it. If it is lost too, name both groups")
+			}
+			continue
+		}
+		if err := c.mayGo(g, staying, loseSlots, len(lost) > 0); err != nil {
+			return nil, err
+		}
+		for _, slots := range g.Slots {
+			lost = append(lost, slotmap.Run{Range: slots, Owner: g.ID})
+		}
+	}
+	if !loseSlots {
+		return r, nil
+	}
+	for _, run := range lost {
+		r.Takes = append(r.Takes, Step{run.Range, run.Owner, cmp.Or(heir, c.heir(run.Range, staying))})
+	}
+	return r, nil
+}
+
+func (c *Cluster) mayGo(g *Group, staying []slotmap.ID, loseSlots, someLost bool) error {
+	slots := slotmap.Count(g.Slots)
+	switch {
+	case g.Err == nil && slots > 0:
+		return final{refused(fmt.Sprintf("%v has %d slots. Move them away with 'hapax cluster drain %s'", g, slots, g.Address))}
+	case g.Err == nil && g.moving() != nil:
+		return Refused{g.moving()}
+	case g.Err == nil && g.Report.Leftovers > 0 && someLost:
+		return refused(fmt.Sprintf("%v may have the last copies of keys in lost slots. See 'hapax cluster check'", g))
+	case g.Err == nil && g.Report.Leftovers > 0:
+		return refused(fmt.Sprintf("%v has yet to drop %d keys. 'hapax cluster drain %s' waits for that", g, g.Report.Leftovers, g.Address))
+	case g.Err == nil:
+		return nil
+	case slots > 0 && !loseSlots:
+		return refused(g.Err.Error(), fmt.Sprintf("It has %d slots. Start it, or restore it from a backup. If neither is possible, --lose-slots gives up its keys", slots))
+	}
+	for _, id := range staying {
+		if known := c.Group(id).Report; known != nil && known.State.Group(g.ID) != nil {
+			if seen := known.State.Group(g.ID); !seen.Silent && !seen.Gone && !known.State.Restored {
+				return refused(g.Err.Error(), fmt.Sprintf("But it still answers group %v, so it is not lost", id))
+			}
+		}
+	}
+	return nil
+}
+
+// heir prefers the group that has given the slots away, then the one with the most leftovers, then the smallest one.
+func (c *Cluster) heir(slots slotmap.Range, staying []slotmap.ID) slotmap.ID {
+	gave := func(g *Group) int {
+		if given := g.Report.State.Given; given != nil && given.Slots.First <= slots.Last && slots.First <= given.Slots.Last {
+			return 1
+		}
+		return 0
+	}
+	return slices.MaxFunc(staying, func(first, second slotmap.ID) int {
+		a, b := c.Group(first), c.Group(second)
+		return cmp.Or(gave(a)-gave(b), cmp.Compare(a.Report.Leftovers, b.Report.Leftovers), slotmap.Count(b.Slots)-slotmap.Count(a.Slots))
+	})
+}
+
+// Remove returns when all other groups know of the removal, and serve the lost slots.
+func (t *Tool) Remove(ctx context.Context, r *Removal) error {
+	for _, id := range r.Groups {
+		loses := slices.ContainsFunc(r.Takes, func(s Step) bool { return s.From == id })
+		if _, err := t.until(ctx, &retry{patience: t.Patience}, func(c *Cluster) error { return t.forget(ctx, c, id, c.IDs(r.Groups...), loses) }); err != nil {
+			return err
+		}
+	}
+	for _, s := range r.Takes {
+		if _, err := t.until(ctx, &retry{patience: t.Patience}, func(c *Cluster) error { return t.take(ctx, c, s) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Tool) forget(ctx context.Context, c *Cluster, id slotmap.ID, staying []slotmap.ID, loseSlots bool) error {
+	var unaware *Group
+	for _, other := range staying {
+		g := c.Group(other)
+		if g.Err != nil {
+			return g.Err
+		}
+		if known := g.Report.State.Group(id); known != nil && !known.Gone {
+			unaware = g
+		}
+	}
+	if unaware == nil {
+		return nil
+	}
+	if g := c.Group(id); g != nil {
+		args := []any{"CLUSTER", "FORGETGROUP", id.String()}
+		if loseSlots {
+			args = append(args, "LOSESLOTS")
+		}
+		if g.Err != nil {
+			g = unaware
+		}
+		if _, err := t.ask(ctx, g.Address, args...); err != nil {
+			return refusal(fmt.Errorf("cannot forget group %v: %w", id, err))
+		}
+	}
+	return fmt.Errorf("%v has not heard yet that group %v is forgotten", unaware, id)
+}
+
+func (t *Tool) take(ctx context.Context, c *Cluster, s Step) error {
+	to := c.Group(s.To)
+	if to == nil || to.Err != nil {
+		return c.ready(s.To)
+	}
+	if to.Report.State.Restored {
+		return fmt.Errorf("%v was restored, and waits for the other groups", to)
+	}
+	for _, lacking := range to.Report.State.Runs.Within(s.Slots).Where(func(r slotmap.Run) bool { return !r.Held }) {
+		if _, err := t.ask(ctx, to.Address, "CLUSTER", "TAKESLOTS", lacking.First, lacking.Last); err != nil {
+			return refusal(fmt.Errorf("group %v cannot take slots %v: %w", s.To, lacking, err))
+		}
+	}
+	return nil
+}
