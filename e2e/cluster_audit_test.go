@@ -30,7 +30,7 @@ func TestClusterAudit(t *testing.T) {
 		mend[n] = appendTo(t, n.auditFile(), "text of somebody else")
 	}
 
-	once("one-key", c.nodes[:]...)
+	once("one-key", c.nodes...)
 	first := c.leader()
 	spoil(first)
 	waitFor(t, func() bool { return c.leader() != first }, "the leader does not hand over")
@@ -43,7 +43,7 @@ func TestClusterAudit(t *testing.T) {
 		mend[n]()
 	}
 	first.launch()
-	once("three-key", c.nodes[:]...)
+	once("three-key", c.nodes...)
 
 	c.checkAudits()
 	if got := auditTrail(t, c.nodes[0].auditFile())[0].Key; got != "before" {

@@ -270,7 +270,7 @@ func TestDiskIsLostDuringTheFirstStart(t *testing.T) {
 				n.launch()
 			}
 			logs := func(text string) int {
-				return slices.IndexFunc(c.nodes[:], func(n *clusterNode) bool { return strings.Contains(n.log.String(), text) })
+				return slices.IndexFunc(c.nodes, func(n *clusterNode) bool { return strings.Contains(n.log.String(), text) })
 			}
 			waitFor(t, func() bool { return logs(moment.text) >= 0 }, "no cluster is founded")
 			victim := c.nodes[logs(moment.text)]
@@ -281,7 +281,7 @@ func TestDiskIsLostDuringTheFirstStart(t *testing.T) {
 			victim.launch()
 			advised := func() bool { return moment.founder && logs("has lost the directories") >= 0 }
 			waitFor(t, func() bool {
-				return advised() || slices.ContainsFunc(c.nodes[:], func(n *clusterNode) bool { return n.ask("SET", "k", "1") == "+OK" })
+				return advised() || slices.ContainsFunc(c.nodes, func(n *clusterNode) bool { return n.ask("SET", "k", "1") == "+OK" })
 			}, "there is no cluster and no advice")
 			if advised() {
 				c.followAdvice(victim.log.String())
@@ -293,9 +293,9 @@ func TestDiskIsLostDuringTheFirstStart(t *testing.T) {
 
 func unstartedCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, clock: pace.New(t), args: []string{"--cluster-node-timeout", "500"}}
-	for i, p := range loopback(t) {
+	for _, p := range loopback(t) {
 		p.dir = t.TempDir()
-		c.nodes[i] = &clusterNode{c: c, place: p}
+		c.nodes = append(c.nodes, &clusterNode{c: c, place: p})
 	}
 	return c
 }

@@ -19,13 +19,14 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/transcript"
 )
 
-// cluster is three servers that keep one store. On its clock a stall of the machine takes no time, so the leader
+// cluster is servers, usually three, that keep one store. On its clock a stall of the machine takes no time, so the leader
 // changes only if the test gives a reason, and a hand-over is never given up.
 type cluster struct {
 	t     *testing.T
 	clock *pace.Clock // for nodes that start from now on; nil for the machine's
 	args  []string
-	nodes [3]*clusterNode
+	nodes []*clusterNode
+	group bool // it is one of several, and may have no slot to write in
 }
 
 // clusterNode is one of them. It keeps its addresses and its directory when its process ends and another
@@ -55,13 +56,18 @@ func newCluster(t *testing.T, args ...string) *cluster {
 func loopback(t *testing.T) (places [3]place) {
 	t.Helper()
 	for i := range places {
-		port := testserver.FreePort(t)
-		places[i] = place{
-			host: "127.0.0.1", clientPort: port, busPort: testserver.FreePort(t),
-			dial: func() (net.Conn, error) { return net.Dial("tcp", "127.0.0.1:"+port) },
-		}
+		places[i] = onLoopback(t)
 	}
 	return places
+}
+
+func onLoopback(t *testing.T) place {
+	t.Helper()
+	port := testserver.FreePort(t)
+	return place{
+		host: "127.0.0.1", clientPort: port, busPort: testserver.FreePort(t),
+		dial: func() (net.Conn, error) { return net.Dial("tcp", "127.0.0.1:"+port) },
+	}
 }
 
 func newClusterAt(t *testing.T, places [3]place, args ...string) *cluster {
@@ -75,7 +81,7 @@ func newClusterOn(t *testing.T, clock *pace.Clock, places [3]place, args ...stri
 	dir := t.TempDir()
 	for i, p := range places {
 		p.dir = cmp.Or(p.dir, filepath.Join(dir, strconv.Itoa(i)))
-		c.nodes[i] = &clusterNode{c: c, place: p}
+		c.nodes = append(c.nodes, &clusterNode{c: c, place: p})
 	}
 	for _, n := range c.nodes {
 		n.launch()
@@ -84,18 +90,23 @@ func newClusterOn(t *testing.T, clock *pace.Clock, places [3]place, args ...stri
 	return c
 }
 
+// list returns the value of cluster-nodes.
+func (c *cluster) list() string {
+	var all []string
+	for _, n := range c.nodes {
+		all = append(all, n.host+":"+n.clientPort+"@"+n.busPort)
+	}
+	return strings.Join(all, ",")
+}
+
 // launch starts the node and does not wait for it.
 func (n *clusterNode) launch() {
 	t := n.c.t
 	t.Helper()
-	var all []string
-	for _, m := range n.c.nodes {
-		all = append(all, m.host+":"+m.clientPort+"@"+m.busPort)
-	}
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"--port", n.clientPort, "--dir", n.dir, "--cluster-port", n.busPort, "--cluster-nodes", strings.Join(all, ",")}
+	args := []string{"--port", n.clientPort, "--dir", n.dir, "--cluster-port", n.busPort, "--cluster-nodes", n.c.list()}
 	if n.host != "127.0.0.1" {
 		args = append(args, "--bind", "127.0.0.1 "+n.host, "--cluster-secret", "of this test")
 	}
@@ -135,7 +146,7 @@ func (n *clusterNode) wipe() {
 
 // next returns another node.
 func (n *clusterNode) next() *clusterNode {
-	return n.c.nodes[(slices.Index(n.c.nodes[:], n)+1)%len(n.c.nodes)]
+	return n.c.nodes[(slices.Index(n.c.nodes, n)+1)%len(n.c.nodes)]
 }
 
 // ask sends one request and returns the reply, or "" if none comes.
@@ -175,7 +186,7 @@ func (c *cluster) leader() *clusterNode {
 		go func() {
 			for began := time.Now(); over.Err() == nil; time.Sleep(4*time.Millisecond + pollPause(began)) {
 				if conn, err := n.dial(); err == nil {
-					if leads(conn) {
+					if c.group && leadsGroup(conn) || !c.group && leads(conn) {
 						found <- n
 					}
 					conn.Close()
@@ -225,6 +236,6 @@ func (n *clusterNode) lead() {
 func (c *cluster) awaitAll() {
 	c.t.Helper()
 	waitFor(c.t, func() bool {
-		return strings.Contains(c.leader().ask("INFO", "replication"), "min_slaves_good_slaves:2")
+		return strings.Contains(c.leader().ask("INFO", "replication"), "min_slaves_good_slaves:"+strconv.Itoa(len(c.nodes)-1))
 	}, "not all nodes vote")
 }
