@@ -7,6 +7,7 @@ const (
 	outcomeFlushed    = "flushed"
 	outcomeFlushedAll = "flushed_all"
 	outcomeSwapped    = "swapped"
+	outcomeSlots      = "slots_changed"
 )
 
 // changeOutcomes says what a command other than IDEM and DEDUP has done to their records, by the
@@ -26,6 +27,9 @@ var changeOutcomes = map[op.Code]string{
 func (l *line) describeChange(command string, o *op.Op) (key []byte) {
 	l.Action, l.Outcome = legible(command), changeOutcomes[o.Code]
 	switch o.Code {
+	case op.Slots:
+		l.Outcome, l.Change, l.Fence = outcomeSlots, legible(string(o.Key[:min(len(o.Key), maxKeyBytes)])), 0
+		return nil
 	case op.SwapDB:
 		l.OtherDB = o.DB2
 	case op.Take:
@@ -35,7 +39,8 @@ func (l *line) describeChange(command string, o *op.Op) (key []byte) {
 	return o.Key
 }
 
-// ByOtherCommand tells whether a command other than IDEM, ONCE and DEDUP made the transition.
+// ByOtherCommand tells whether a command other than IDEM, ONCE and DEDUP made the transition. A change of
+// the slots is none: every release that knows it writes its line.
 func (t *Transition) ByOtherCommand() bool {
 	for _, outcome := range changeOutcomes {
 		if t.Outcome == outcome {

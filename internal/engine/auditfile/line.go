@@ -33,6 +33,7 @@ type line struct {
 	KeySHA256 string `json:"key_sha256"`
 	Deadline  string `json:"deadline"`
 	Fence     int64  `json:"fence"`
+	Change    string `json:"change"` // only for outcomeSlots
 
 	Begin   *begin `json:"begin"`
 	Missing *span  `json:"missing"`
@@ -116,8 +117,11 @@ func (l *line) append(dst []byte) []byte {
 	dst = appendField(dst, "peer", l.Peer)
 	dst = appendField(dst, "action", l.Action)
 	dst = appendField(dst, "outcome", l.Outcome)
-	if l.Outcome == outcomeFlushedAll {
+	switch l.Outcome {
+	case outcomeFlushedAll:
 		return dst
+	case outcomeSlots:
+		return appendField(dst, "change", l.Change)
 	}
 	dst = strconv.AppendInt(append(dst, `,"db":`...), int64(l.DB), 10)
 	switch l.Outcome {

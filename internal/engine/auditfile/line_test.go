@@ -93,3 +93,29 @@ func TestReaderHoldsNoPayload(t *testing.T) {
 		require.Nil(t, r.op.Value)
 	}
 }
+
+func TestFrozenLineOfAMove(t *testing.T) {
+	t.Parallel()
+	const frozen = `{"lsn":7,"t":"2027-01-15T08:00:00.123Z","user":"alice","peer":"[::1]:50000","action":"cluster","outcome":"slots_changed",` +
+		`"change":"took slots 0-1023 from group 00000000000000ab","chain":"`
+	var r reader
+	var lines []*line
+	for _, o := range []op.Op{
+		{Code: op.Slots, Value: []byte("{}")},
+		{Code: op.Put, Key: []byte("imported")},
+		{Code: op.Note, Action: op.OtherCommand, Command: "cluster", Key: []byte("alice"), Value: []byte("[::1]:50000")},
+		{Code: op.Slots, Fence: 5, Key: []byte("took slots 0-1023 from group 00000000000000ab"), Value: []byte("{}")},
+		{Code: op.Delete, Key: []byte("dropped")},
+	} {
+		l, unnoted, err := r.take(7, 1_800_000_000_123, op.Append(nil, &o))
+		require.NoError(t, err)
+		if require.False(t, unnoted); l != nil {
+			lines = append(lines, l)
+		}
+	}
+	require.Len(t, lines, 1)
+	text, c := appendLine(nil, lines[0], noChain)
+	require.Equal(t, frozen+string(c)+chainEnd, string(text))
+	parsed, _, _ := parseLine(text)
+	require.Equal(t, *lines[0], parsed, "check would find a difference to the log")
+}

@@ -19,18 +19,19 @@ type Transition struct {
 	KeySHA256       string // likewise
 	Deadline        string
 	Fence           int64
+	Change          string // of the slots
 }
 
 func (l *line) transition() Transition {
 	return Transition{l.LSN, l.T, l.User, l.Peer, l.Action, l.Outcome, l.DB, l.OtherDB, l.Key + l.KeyBase64,
-		l.KeyBytes, l.KeySHA256, l.Deadline, l.Fence}
+		l.KeyBytes, l.KeySHA256, l.Deadline, l.Fence, l.Change}
 }
 
 // Difference names the first difference between two transitions with the same LSN. It
 // returns "" if there is none.
 func (t *Transition) Difference(u *Transition) string {
 	switch {
-	case t.Action != u.Action || t.Outcome != u.Outcome:
+	case t.Action != u.Action || t.Outcome != u.Outcome || t.Change != u.Change:
 		return "what was done"
 	case t.DB != u.DB || t.OtherDB != u.OtherDB:
 		return "the database"

@@ -69,6 +69,10 @@ var fixtures = []struct {
 		"0f 00 01 61 00"},
 	{"all libraries removed", Op{Code: Library},
 		"0f 00 00 00"},
+	{"map of slots", Op{Code: Slots, Value: []byte("{}")},
+		"10 00 00 02 7b 7d"},
+	{"map of slots after a move", Op{Code: Slots, Fence: 300, Key: []byte("a"), Value: []byte("{}")},
+		"10 ac 02 01 61 02 7b 7d"},
 	{"take", Op{Code: Take, DB: 1, Key: []byte("a"), DB2: 200, Value: []byte("bc")},
 		"0e 00 01 01 61 c8 01 02 62 63"},
 	{"take a copy", Op{Code: Take, Raw: true, Key: []byte("a"), Value: []byte("b")},
@@ -200,6 +204,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{"note that ends behind its code", "37", errShort},
 		{"note of a user of 256 bytes", "37 01 80 02 " + strings.Repeat("75", 256) + " 00", errNote},
 		{"note of a peer of 256 bytes", "37 01 00 80 02 " + strings.Repeat("70", 256), errNote},
+		{"map of slots with fence 2^63", "10 80 80 80 80 80 80 80 80 80 01 00 02 7b 7d", errFence},
 		{"dedup with fence 2^63", "36 00 01 80 80 80 80 80 80 80 80 80 01 01 6b 01 76", errFence},
 	} {
 		var o Op
@@ -213,7 +218,7 @@ func TestUnknownOpcode(t *testing.T) {
 	for _, f := range fixtures {
 		known[f.op.Code] = true
 	}
-	require.Len(t, known, 19, "every opcode needs a fixture")
+	require.Len(t, known, 20, "every opcode needs a fixture")
 	known[RaftEntry], known[RaftState] = true, true
 	for c := range math.MaxUint8 + 1 {
 		code := Code(c)
