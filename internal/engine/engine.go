@@ -83,6 +83,8 @@ type Options struct {
 	Salt func() uint64
 	// Cluster makes this store a node of a cluster. nil: it is standalone. It needs Log.
 	Cluster *Cluster
+	// NeedsAllSlots makes a standalone store refuse the data of one group among several.
+	NeedsAllSlots bool
 }
 
 // Engine is one open store.

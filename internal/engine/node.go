@@ -168,7 +168,7 @@ func (r *recovery) enter() error {
 func (r *recovery) found(id datadir.Identity, self replica.Member) error {
 	e := r.e
 	o := e.opts
-	o.Cluster, o.Rules = nil, snapshotter.Rules{}
+	o.Cluster, o.NeedsAllSlots, o.Rules = nil, false, snapshotter.Rules{}
 	standalone := &Engine{Store: e.Store, Clock: e.Clock, results: e.results, opts: o}
 	assemble(standalone, true)
 	if err := standalone.Recover(); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -114,6 +115,13 @@ func (r *recovery) fromDisk() error {
 		}
 		return err
 	}
+	if err := r.refuseGroup(); err != nil {
+		if log != nil {
+			stopTick()
+			err = errors.Join(err, log.Close())
+		}
+		return err
+	}
 	r.lastT = max(r.info.LastT, r.m.ReachT, r.report.LastT)
 	e.Clock.Raise(r.lastT)
 	if e.Snapshots.Loaded(r.info); r.older != nil {
@@ -135,6 +143,17 @@ func (r *recovery) fromDisk() error {
 	}
 	r.collect()
 	return nil
+}
+
+// refuseGroup keeps a standalone server from serving slots whose operations other groups know, or have run since.
+func (r *recovery) refuseGroup() error {
+	o := r.e.Store.Ownership()
+	if !r.e.opts.NeedsAllSlots || o == nil || o.State.Alone() {
+		return nil
+	}
+	return fmt.Errorf("%s has the data of group %v of a cluster, with %d of %d slots. Alone, it would run the operations of other groups again. "+
+		"Start it with cluster-nodes, cluster-enabled yes and the secret of its cluster: see docs/operating/backup.md, \"Several groups\"",
+		r.e.opts.Dir, o.State.Self, slotmap.Count(o.State.Runs.Held()), slotmap.Slots)
 }
 
 // keepForeign is for a user who restores as with Redis, by a copy into a store that has data of its own.

@@ -132,21 +132,22 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 
 func (p *process) engineOptions(cfg *config.Config, clk *clock.Clock, log *logger) engine.Options {
 	return engine.Options{
-		FS:           vfs.OS(),
-		Dir:          cfg.Text("dir"),
-		Log:          cfg.Bool("appendonly"),
-		Policy:       fsyncPolicy(cfg),
-		SegmentBytes: cfg.Int("wal-segment-size"),
-		DirectIO:     cfg.Text("wal-direct-io") == "auto",
-		Shards:       int(cfg.Int("shards")),
-		Databases:    int(cfg.Int("databases")),
-		Clock:        clk,
-		Logf:         log.notice,
-		Warnf:        log.warning,
-		Rules:        checkpointRules(cfg),
-		Results:      engine.ResultOptions{OnDisk: cfg.Bool("results-on-disk"), AfterBytes: cfg.Int("results-on-disk-after"), OpenFiles: readableFiles()},
-		SyncReport:   milliseconds(cfg.Int("sync-hang-report-ms")),
-		SyncFatal:    milliseconds(cfg.Int("sync-hang-fatal-ms")),
+		FS:            vfs.OS(),
+		Dir:           cfg.Text("dir"),
+		Log:           cfg.Bool("appendonly"),
+		Policy:        fsyncPolicy(cfg),
+		SegmentBytes:  cfg.Int("wal-segment-size"),
+		DirectIO:      cfg.Text("wal-direct-io") == "auto",
+		Shards:        int(cfg.Int("shards")),
+		Databases:     int(cfg.Int("databases")),
+		Clock:         clk,
+		NeedsAllSlots: true,
+		Logf:          log.notice,
+		Warnf:         log.warning,
+		Rules:         checkpointRules(cfg),
+		Results:       engine.ResultOptions{OnDisk: cfg.Bool("results-on-disk"), AfterBytes: cfg.Int("results-on-disk-after"), OpenFiles: readableFiles()},
+		SyncReport:    milliseconds(cfg.Int("sync-hang-report-ms")),
+		SyncFatal:     milliseconds(cfg.Int("sync-hang-fatal-ms")),
 		Fatal: func(err error) {
 			// The loop that commits hangs in that sync, so an orderly stop is impossible.
 			p.exit(p.giveUp(log, err))

@@ -46,6 +46,7 @@ type toolCall struct {
 	words []string // the arguments, as they were given
 
 	pathless bool    // the argument may be missing
+	several  bool    // more arguments may follow. They are only in words
 	audit    string  // audit file, for check
 	output   *string // if it is not nil, it gets a second argument, absolute
 	outputIs string  // what that argument is
@@ -189,11 +190,10 @@ func (c *toolCall) parse(args []string) error {
 		}
 		*c.output, rest = c.p.path(rest[1]), rest[:1]
 	}
-	switch len(rest) {
-	case 0:
+	switch {
+	case len(rest) == 0:
 		return usageError{errors.New("the path is missing")}
-	case 1:
-	default:
+	case len(rest) > 1 && !c.several:
 		return usageError{fmt.Errorf("only one path is allowed, but there are %d: %s", len(rest), strings.Join(rest, ", "))}
 	}
 	c.path = filepath.ToSlash(c.p.path(rest[0]))

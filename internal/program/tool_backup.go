@@ -243,6 +243,9 @@ func printBackup(w io.Writer, o *backupOptions, made *backup.Created) {
 		fmt.Fprintf(w, "DAMAGED in the store: %s: %s. %s. Run hapax-server check on the data directory\n", d.File, d.Reason, cost)
 	}
 	fmt.Fprintf(w, "%s: generation %d, as of record %d. Copied %d of %d bytes\n", o.dest, made.Number, made.LastLSN, made.NewBytes, made.SizeBytes())
+	if g := made.Group(); g != nil && !g.Alone {
+		fmt.Fprintf(w, "it has %v. Back up the other groups too, and give hapax-server check the directories of all\n", g)
+	}
 	printChanges(w, o.dest, made.Replaced, &made.Pruned)
 	if m := made.Mirrored; m != nil {
 		fmt.Fprintf(w, "%s: generation %d", o.mirror, made.Number)

@@ -3,15 +3,17 @@ package program
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"path/filepath"
 
 	"github.com/hapaxkv/hapax/internal/tool"
+	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
 var checkCommand = subcommand{
 	name: "check",
-	args: "[flags] DIR | SNAPSHOT | BACKUP, or --audit FILE alone",
+	args: "[flags] DIR | SNAPSHOT | BACKUP..., or --audit FILE alone",
 	does: "Verify a data directory or a snapshot file, and the history of its IDEM and DEDUP records.",
 	more: `It reads the manifest, its snapshots and the log completely, with the same checks as
 a start, and names the first bad byte. It also verifies that, in the log since the
@@ -25,11 +27,13 @@ older snapshot,
 It changes nothing, and can run while a server uses the directory. The end of the log
 may then look unfinished.
 
-Of a backup directory, it lists the generations and verifies all their files.
+Of a backup directory, it lists the generations and verifies all their files. Given the backup
+directories of all groups of a cluster, it also verifies that their newest generations have all slots.
 
 With --audit it also verifies the audit file and the full files before it: that no line
 was changed, removed or moved, and that the lines match the log.`,
 	setup: func(c *toolCall) func() error {
+		c.several = true
 		asJSON := c.flags.Bool("json", false, "print one JSON object")
 		c.flags.Func("audit", "verify the audit `FILE` too", func(name string) error {
 			c.audit, c.pathless = filepath.ToSlash(c.p.path(name)), true
@@ -64,15 +68,26 @@ type checkReport interface {
 }
 
 func (c *toolCall) checkReport() (checkReport, error) {
-	if c.path == "" || !isBackupDir(c.path) {
+	if len(c.words) <= 1 && (c.path == "" || !isBackupDir(c.path)) {
 		target := c.target()
 		target.Audit = c.audit
 		return tool.Check(target)
 	}
+	var dirs []*backup.Directory
+	for _, word := range c.words {
+		d := c.backupDir()
+		if d.Path = filepath.ToSlash(c.p.path(word)); !d.Exists() {
+			return nil, usageError{fmt.Errorf("only one path is allowed unless all are backup directories, and %s is none", word)}
+		}
+		dirs = append(dirs, d)
+	}
 	if c.audit != "" {
 		return nil, usageError{errors.New("--audit needs a data directory, and this is a backup directory")}
 	}
-	return c.backupDir().Check()
+	if len(dirs) > 1 {
+		return backup.CheckSet(dirs)
+	}
+	return dirs[0].Check()
 }
 
 // printJSON prints v as one line.

@@ -167,6 +167,9 @@ func writeComplete(file string, overwrite bool, fill func(io.Writer) error) erro
 func printExport(w io.Writer, file string, r *tordb.Report) {
 	const defaultDatabases = 16 // of Redis
 	fmt.Fprintf(w, "%s: exported as of record %d. Keys: %d, libraries of functions: %d\n", file, r.LastLSN, r.Keys, r.Libraries)
+	if g := r.Group; g != nil && !g.Alone {
+		fmt.Fprintf(w, "the file has only the keys of %v. Export the other groups too, and let no slots move in between\n", g)
+	}
 	if r.Records > 0 {
 		fmt.Fprintf(w, "records of IDEM and DEDUP left out: %d. Redis and Valkey do not have these commands, so the operations can run again\n", r.Records)
 	}

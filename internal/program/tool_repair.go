@@ -68,5 +68,6 @@ func (c *toolCall) finishRepair(report *tool.RepairReport, err error) error {
 		fmt.Fprintf(c.p.stdout, "nothing was changed; add --yes to repair\n")
 		return errFailed
 	}
+	c.printNextSteps(report.Group, false)
 	return nil
 }

@@ -64,7 +64,9 @@ func (c *toolCall) restore(dir string, skipUnknown bool, o backup.RestoreOptions
 	if err != nil {
 		return wrongPath(err)
 	}
-	_, err = fmt.Fprintf(c.p.stdout, "%s: restored %d keys as of record %d from %s\n", dir, info.Keys, info.LastLSN, c.path)
+	fmt.Fprintf(c.p.stdout, "%s: restored %d keys as of record %d from %s\n", dir, info.Keys, info.LastLSN, c.path)
+	slots, err := c.target().SlotsIn(c.path)
+	c.printNextSteps(slots.Group(), o.Drill)
 	return err
 }
 
@@ -87,5 +89,22 @@ func (c *toolCall) restoreGeneration(o backup.RestoreOptions) error {
 			"If it is a copy, it may lack a newer generation: finish the copy, and restore again\n", c.path, r.Unused)
 	}
 	_, err = fmt.Fprintf(c.p.stdout, "%s: restored generation %d of %s, as of record %d, from %s\n", o.Dir, r.Number, backup.TimeText(r.TimeMilli), r.LastLSN, c.path)
+	c.printNextSteps(r.Group(), o.Drill)
 	return err
+}
+
+// printNextSteps says how the data of one group among several gets back into service.
+func (c *toolCall) printNextSteps(g *tool.GroupReport, drill bool) {
+	if g == nil || g.Alone {
+		return
+	}
+	first := "1. Stop all earlier nodes of this group for good. Otherwise two groups serve its slots"
+	if drill {
+		first = "1. Restore all groups, and give the drill a cluster-secret of its own. With the real one, it takes the place of the real group"
+	}
+	fmt.Fprintf(c.p.stdout, `this is %v. To go on:
+%s
+2. Start this node with cluster-nodes and cluster-enabled yes, and its other nodes empty. If the other groups have new addresses, name one in cluster-join
+3. It serves nothing until all groups have answered. Then run hapax cluster check
+`, g, first)
 }

@@ -24,6 +24,7 @@ type CheckReport struct {
 	Manifest  *datadir.Manifest `json:"-"`                   // see MarshalJSON
 	Snapshots []SnapshotReport  `json:"snapshots,omitempty"` // newest first
 	Log       *LogReport        `json:"log,omitempty"`
+	Group     *GroupReport      `json:"group,omitempty"` // nil without a map of slots
 	Idem      *IdemReport       `json:"idem"`
 	Dedup     *DedupReport      `json:"dedup,omitempty"` // nil if DEDUP was never used
 	Audit     *AuditReport      `json:"audit,omitempty"` // nil if no audit file was given
@@ -194,6 +195,7 @@ func (t *Target) checkFile() *CheckReport {
 	if s.Good {
 		r.followLost(&s)
 		r.Idem, r.Dedup = s.proof.finish()
+		r.Group = s.proof.slots.Group()
 	}
 	return r
 }

@@ -1,6 +1,7 @@
 package tool
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -177,7 +178,8 @@ func (c *auditCheck) lacking(lsn journal.LSN) {
 			c.untold++
 			continue
 		}
-		c.differs(c.t.Audit, 0, "the line for record %d is missing: %s of key %q at %s", c.record.LSN, c.record.Action, c.record.Key, c.record.T)
+		what := cmp.Or(c.record.Change, fmt.Sprintf("%s of key %q", c.record.Action, c.record.Key))
+		c.differs(c.t.Audit, 0, "the line for record %d is missing: %s at %s", c.record.LSN, what, c.record.T)
 	}
 }
 

@@ -48,7 +48,7 @@ func (t *Target) checkLog(r *CheckReport) error {
 		if b.guess && !r.reaches(&log, err) {
 			continue
 		}
-		r.Log = &log
+		r.Log, r.Group = &log, b.proof.slots.Group()
 		r.Idem, r.Dedup = b.proof.finish()
 		if err != nil {
 			return err
@@ -93,6 +93,9 @@ func (t *Target) followLog(r *CheckReport, b *base) (LogReport, error) {
 		if pass(at.LSN); at.LSN > r.lostLSN {
 			r.lost.follow(o)
 			r.lostLSN = at.LSN // the log may be read again from another base
+		}
+		if err := b.proof.followSlots(o); err != nil {
+			return &RecordError{Segment: at.Segment, Offset: at.Offset, LSN: at.LSN, Err: err}
 		}
 		b.proof.record(Place{
 			File: path.Join(datadir.WALDir, at.Segment), Offset: at.Offset, LSN: at.LSN, TMilli: at.TMilli,

@@ -75,6 +75,8 @@ type jsonItem struct {
 	Outcome     string        `json:"outcome,omitempty"`
 	User        string        `json:"user,omitempty"`
 	Peer        string        `json:"peer,omitempty"`
+	Change      string        `json:"change,omitempty"`
+	Fence       int64         `json:"fence,omitempty"`
 	Raft        *jsonRaft     `json:"raft,omitempty"`
 }
 
@@ -157,7 +159,7 @@ func AppendJSON(dst []byte, it *Item, valueBytes int) ([]byte, error) {
 	if it.Raft != nil {
 		out.LSN, out.Position = 0, out.LSN
 	}
-	if !o.Code.Silent() && o.Code != op.FlushAll && o.Code != op.Library && it.Raft == nil {
+	if !o.Code.Silent() && o.Code != op.FlushAll && o.Code != op.Library && o.Code != op.Slots && it.Raft == nil {
 		out.DB = &o.DB
 	}
 	switch o.Code {
@@ -167,6 +169,9 @@ func AppendJSON(dst []byte, it *Item, valueBytes int) ([]byte, error) {
 		out.setKey(o)
 		out.setValue(o, valueBytes)
 		out.Count = int(o.Count)
+	case op.Slots:
+		out.Change, out.Fence = string(o.Key), o.Fence
+		out.setValue(o, valueBytes)
 	case op.SwapDB:
 		out.With = &o.DB2
 	case op.Put, op.IdempotencyPut, op.DedupPut:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -31,6 +32,8 @@ func AppendLine(dst []byte, it *Item, valueBytes int) []byte {
 		return fmt.Appendf(dst, " action=%s outcome=%s user=%q peer=%q\n", action, outcome, o.Key, o.Value)
 	case op.Library:
 		return appendLibrary(dst, o, valueBytes)
+	case op.Slots:
+		return appendSlots(dst, o, valueBytes)
 	case op.FlushDB:
 		return fmt.Appendf(dst, " db=%d\n", o.DB)
 	case op.SwapDB:
@@ -72,6 +75,16 @@ func appendLibrary(dst []byte, o *op.Op, valueBytes int) []byte {
 	}
 	dst = fmt.Appendf(dst, " name=%q functions=%d", o.Key, o.Count)
 	return append(appendValue(dst, "code", o.Value, valueBytes), '\n')
+}
+
+func appendSlots(dst []byte, o *op.Op, valueBytes int) []byte {
+	if dst = appendIfAny(dst, "change", o.Key); o.Fence != 0 {
+		dst = fmt.Appendf(dst, " fence=%d", o.Fence)
+	}
+	if s, err := slotmap.Decode(o.Value); err == nil {
+		dst = fmt.Appendf(dst, " group=%v holds=%s", s.Self, slotsText(s.Runs.Held()))
+	}
+	return append(appendValue(dst, "map", o.Value, valueBytes), '\n')
 }
 
 // appendRaft shows an entry or a promise of a node of a cluster.

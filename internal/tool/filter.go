@@ -31,6 +31,7 @@ var codeNames = []struct {
 	{op.FieldDeadline, "field-deadline"},
 	{op.Take, "take"},
 	{op.Library, "library"},
+	{op.Slots, "slots"},
 	{op.IdempotencyPut, "idempotency-put"},
 	{op.DedupPut, "dedup-put"},
 	{op.Note, "note"},
@@ -87,7 +88,7 @@ func (f *Filter) takes(o *op.Op) bool {
 		return false
 	}
 	switch o.Code {
-	case op.Tick, op.Note, op.Mark, op.Library, op.RaftEntry, op.RaftState:
+	case op.Tick, op.Note, op.Mark, op.Library, op.Slots, op.RaftEntry, op.RaftState:
 		return f.Key == nil && f.Match == nil && f.DB < 0
 	case op.FlushAll:
 		return true // it concerns every key

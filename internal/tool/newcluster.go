@@ -98,5 +98,10 @@ func (r *repair) takeOldFiles() error {
 			}
 		}
 	}
-	return r.takeUnusedResults(m.Snapshots)
+	if err := r.takeUnusedResults(m.Snapshots); err != nil {
+		return err
+	}
+	slots, err := r.SlotsIn(path.Join(r.Path, m.Snapshots[0].File()))
+	r.Group = slots.Group()
+	return err
 }

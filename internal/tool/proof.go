@@ -22,6 +22,7 @@ type proof struct {
 	// fences are the greatest fences that each slot has given out. A slot belongs to one
 	// shard, and the fences of a shard only grow, even if keys are deleted.
 	fences  [slot.Count]int64
+	slots   SlotMap
 	baseT   int64 // T of the snapshot at which the proof begins; later records may have a lower T
 	lastT   int64
 	lastLSN journal.LSN
@@ -69,7 +70,7 @@ func (p *proof) drop(db int, key []byte) {
 func (p *proof) sweep() {
 	for _, records := range p.dbs {
 		for key, c := range records {
-			if c.longExpired(p.lastT) {
+			if c.longExpired(p.lastT) && !p.imports([]byte(key)) {
 				delete(records, key)
 				p.size--
 			}
@@ -101,6 +102,28 @@ func (p *proof) stored(o *op.Op, lsn journal.LSN) *knownRecord {
 	return nil
 }
 
+// followSlots must get each record of the log, beside record.
+func (p *proof) followSlots(o *op.Op) error {
+	if o.Code == op.Slots && o.Fence > 0 {
+		for i := range p.fences {
+			p.fences[i] = max(p.fences[i], o.Fence)
+		}
+		p.dedup.GreatestFence = max(p.dedup.GreatestFence, o.Fence)
+	}
+	return p.slots.Follow(o)
+}
+
+// hides tells whether the key is in a slot that the group does not hold. Only a move writes or deletes such a key.
+func (p *proof) hides(key []byte) bool {
+	return p.slots.State != nil && !p.slots.State.Runs.At(int(slot.Of(key))).Held
+}
+
+// imports tells whether the key is on its way to this group. It does not expire then.
+func (p *proof) imports(key []byte) bool {
+	s := p.slots.State
+	return s != nil && s.Import != nil && s.Import.Slots.Has(int(slot.Of(key)))
+}
+
 // record processes the next record of the log.
 func (p *proof) record(at Place, o *op.Op) {
 	p.lastT, p.lastLSN = max(p.lastT, at.TMilli), at.LSN
@@ -111,7 +134,7 @@ func (p *proof) record(at Place, o *op.Op) {
 		p.dedupPut(at, o)
 	case op.Put:
 		c := p.stored(o, at.LSN)
-		if c.erases(p.get(o.DB, o.Key)) {
+		if c.erases(p.get(o.DB, o.Key)) && !p.hides(o.Key) {
 			p.dedup.Erased++
 		} else {
 			p.removed(at, o, "overwritten by another command")
@@ -232,7 +255,7 @@ func (p *proof) flush(at Place, db int) {
 // because ABANDON does the same. But ABANDON keeps a fingerprint or an attempt.
 func (p *proof) deleted(at Place, o *op.Op) {
 	c := p.get(o.DB, o.Key)
-	if c != nil && !c.edited && c.dedup != nil && c.dedup.state == claim.Claimed && c.fingerprint == 0 && c.dedup.attempt == 0 {
+	if c != nil && !c.edited && c.dedup != nil && c.dedup.state == claim.Claimed && c.fingerprint == 0 && c.dedup.attempt == 0 && !p.hides(o.Key) {
 		p.dedup.Released++
 		return
 	}
@@ -241,7 +264,7 @@ func (p *proof) deleted(at Place, o *op.Op) {
 
 // removed records that o deletes or changes a live record.
 func (p *proof) removed(at Place, o *op.Op, how string) {
-	if c := p.get(o.DB, o.Key); c != nil && !c.edited && c.live(at.TMilli) {
+	if c := p.get(o.DB, o.Key); c != nil && !c.edited && c.live(at.TMilli) && !p.hides(o.Key) {
 		p.findingsFor(c).remove(Removal{Place: at, DB: o.DB, Key: bytes.Clone(o.Key), How: how, many: 1})
 	}
 }

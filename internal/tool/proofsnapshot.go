@@ -63,7 +63,7 @@ func (s *snapshotProof) Taken(journal.LSN, *op.Op) error { return nil }
 func (s *snapshotProof) Library(*op.Op) error { return nil }
 
 // Slots implements snapshot.Sink.
-func (s *snapshotProof) Slots(*op.Op) error { return nil }
+func (s *snapshotProof) Slots(o *op.Op) error { return s.followSlots(o) }
 
 // Pieces implements snapshot.Sink.
 func (s *snapshotProof) Pieces(p []snapshot.Piece) error {
@@ -94,7 +94,7 @@ func (s *snapshotProof) Record(lsn journal.LSN, tMilli int64, o *op.Op) error {
 			s.record(at, o)
 		}
 	}
-	return nil
+	return s.followSlots(o)
 }
 
 // flushBefore empties databases up to a place.

@@ -26,12 +26,13 @@ type RepairReport struct {
 	Dir     string
 	Needed  bool
 	Done    bool
-	Found   []string // what is damaged
-	Kept    string   // the state of the store after the repair
-	Lost    string   // "" if nothing is lost
-	Did     []string // changes that were made, in order
-	SaveDir string   // relative to Dir; "" if nothing was moved away
-	Note    string   `json:"note,omitempty"`
+	Found   []string     // what is damaged
+	Kept    string       // the state of the store after the repair
+	Lost    string       // "" if nothing is lost
+	Did     []string     // changes that were made, in order
+	SaveDir string       // relative to Dir; "" if nothing was moved away
+	Group   *GroupReport // after NewCluster, if the store has a map of slots
+	Note    string       `json:"note,omitempty"`
 }
 
 // errNothingLeft says that the repair would leave an empty store.

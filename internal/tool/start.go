@@ -42,9 +42,9 @@ func (t *Target) finishForecast(f *forecast) {
 	if f.refusal != nil {
 		return
 	}
-	report, err := t.eachRecord(t.version.LogFrom(f.Ref), func(*wal.Found, *op.Op) error {
+	report, err := t.eachRecord(t.version.LogFrom(f.Ref), func(_ *wal.Found, o *op.Op) error {
 		f.records++
-		return nil
+		return new(SlotMap).Follow(o)
 	})
 	f.lastLSN, f.refusal = max(report.LastLSN, f.Info.LastLSN), datadir.ExplainLog(err, f.Newer)
 }

@@ -23,6 +23,7 @@ type StatReport struct {
 	Segments  []wal.SegmentInfo `json:"-"`
 	Log       *LogReport        `json:"log,omitempty"`
 	Codes     []CodeStat        `json:"opcodes,omitempty"` // records of the log, in the order of their opcodes
+	Group     *GroupReport      `json:"group,omitempty"`
 	Disk      []DiskStat        `json:"disk,omitempty"`
 	DiskBytes int64             `json:"disk_bytes"`
 	Loads     string            `json:"a_start_loads,omitempty"`
@@ -63,7 +64,11 @@ func Stat(t *Target, nowMilli int64) (*StatReport, error) {
 	if !dir {
 		info, err := t.verify(t.FS, t.Path)
 		r.Snapshots, r.DiskBytes = []SnapshotStat{newSnapshotStat(t.Path, reading{info, err}, nowMilli)}, info.SizeBytes
-		if err != nil {
+		var slots SlotMap
+		if err == nil {
+			slots, err = t.SlotsIn(t.Path)
+		}
+		if r.Group = slots.Group(); err != nil {
 			r.Error = err.Error()
 		}
 		return r, nil
@@ -116,6 +121,11 @@ func (t *Target) statLog(r *StatReport) error {
 			oldest, first = ref, ref.LastLSN
 		}
 	}
+	var slots SlotMap
+	var slotsErr error
+	if oldest != nil {
+		slots, slotsErr = t.SlotsIn(path.Join(t.Path, oldest.File()))
+	}
 	counts := map[op.Code]*CodeStat{}
 	log := LogReport{BaseLSN: first}
 	part := t.version.LogFrom(oldest)
@@ -132,19 +142,19 @@ func (t *Target) statLog(r *StatReport) error {
 		}
 		log.Records++
 		log.LastLSN = at.LSN
-		return nil
+		return slots.Follow(o)
 	})
 	if err == nil {
 		log.LastLSN = max(report.LastLSN, first) // the log may not exist yet
 	}
 	log.Segments, log.Frames, log.LastT, log.TornTail = report.Segments, report.Frames, report.LastT, report.CutBytes
 	log.Node = newNodeReport(r.Manifest, part)
-	r.Log, r.Segments = &log, report.Files
+	r.Log, r.Segments, r.Group = &log, report.Files, slots.Group()
 	for _, c := range counts {
 		r.Codes = append(r.Codes, *c)
 	}
 	slices.SortFunc(r.Codes, func(a, b CodeStat) int { return int(a.Code) - int(b.Code) })
-	return err
+	return cmp.Or(err, slotsErr)
 }
 
 // statDisk adds up the sizes of the files. It ignores files that disappear meanwhile.

@@ -3,6 +3,7 @@ package tool
 import (
 	"encoding/json"
 	"path"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -107,9 +108,9 @@ func TestStatOfDamage(t *testing.T) {
 func TestStatOfALogAlone(t *testing.T) {
 	t.Parallel()
 	fsys := vfstest.NewMem()
-	forge(t, fsys, append(everyCode[:len(everyCode):len(everyCode)], ofCollections...)...)
+	forge(t, fsys, slices.Concat(everyCode, ofCollections, []entry{{1000, mapOf(1, 0)}})...)
 	r := stat(t, fsys, dir)
-	require.Equal(t, "32 records of the log, up to record 32", r.Loads)
+	require.Equal(t, "33 records of the log, up to record 33", r.Loads)
 	require.Len(t, r.Codes, len(codeNames)-2, "all but those of a node of a cluster")
 	require.Equal(t, journal.LSN(1), r.Log.FirstLSN)
 }

@@ -36,6 +36,7 @@ func (r *CheckReport) WriteText(w io.Writer) error {
 		l.add("log: %s", logText(g))
 		l.addNode(g.Node)
 	}
+	l.addGroup(r.Group)
 	if r.Idem != nil {
 		l.addIdem(r.Idem)
 	}
@@ -228,6 +229,7 @@ func (r *StatReport) WriteText(w io.Writer) error {
 			l.add("  unfinished write at the end: %s", sizeText(g.TornTail))
 		}
 	}
+	l.addGroup(r.Group)
 	for _, d := range r.Disk {
 		l.add("disk: %s: %s in %s", d.Dir, sizeText(d.Bytes), counted(d.Files, "file"))
 	}

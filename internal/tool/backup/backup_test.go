@@ -3,6 +3,7 @@ package backup
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path"
 	"strings"
 	"testing"
@@ -353,10 +354,22 @@ xxhash 0c677cf99ec61736
 	}
 }
 
+func TestManifestOfAGroupIsFrozen(t *testing.T) {
+	text, err := os.ReadFile("testdata/manifest-2")
+	require.NoError(t, err)
+	g, err := parseGeneration(string(text))
+	require.NoError(t, err)
+	require.Equal(t, "group 000000000000000a (1 of 2) with slots 1024-16383, handing over 0-1023", g.Group().String())
+
+	g.slotsText = `{"version":2}`
+	_, err = parseGeneration(string(g.encode()))
+	require.ErrorIs(t, err, errNewer)
+}
+
 func TestDirectoryOfANewerVersion(t *testing.T) {
 	t.Parallel()
 	d := newDirectory()
-	write(t, d.FS, path.Join(destDir, manifestName(1)), withChecksum([]byte("hapax-backup 2\n")))
+	write(t, d.FS, path.Join(destDir, manifestName(1)), withChecksum([]byte("hapax-backup 3\n")))
 	_, err := d.Create(start(t).store(), Options{Keep: 1})
 	require.ErrorIs(t, err, errNewer)
 }

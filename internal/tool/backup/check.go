@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -31,7 +32,10 @@ type CheckedGeneration struct {
 	SizeBytes int64       `json:"bytes"`
 	Lost      int         `json:"unreadable_records"` // already in the store
 	// Superseded says that the next generation is of a restored store, of another one, or has another log.
-	Superseded bool `json:"superseded,omitempty"`
+	Superseded bool              `json:"superseded,omitempty"`
+	Group      *tool.GroupReport `json:"group,omitempty"`
+
+	slots *slotmap.State
 }
 
 // Problem is one thing that is wrong with a file.
@@ -98,6 +102,7 @@ func (r *CheckReport) add(g listed, faults map[object]error) {
 		return
 	}
 	c := CheckedGeneration{Number: g.number, Intact: true, TimeMilli: g.TimeMilli, LastLSN: g.LastLSN, SizeBytes: g.SizeBytes(), Lost: g.Lost()}
+	c.Group, c.slots = g.Group(), g.slots.State
 	c.Superseded, r.next = r.next != nil && !r.next.origin.follows(g.origin), g.Generation
 	for _, o := range g.objects() {
 		if err := faults[o]; err != nil {
@@ -124,7 +129,19 @@ func (r *CheckReport) problem(file, what, do string) {
 
 // WriteText writes the report for people. Its last line says whether the backups are good.
 func (r *CheckReport) WriteText(w io.Writer) error {
-	var b []byte
+	b := r.appendFindings(nil)
+	if len(r.Generations) > 0 && r.Generations[0].Group != nil && r.Generations[0].Group.Groups > 1 {
+		b = append(b, "note: this is one group of several. To see whether any slot is in no backup, give check the directories of all groups\n"...)
+	}
+	verdict := "good"
+	if !r.Good() {
+		verdict = "damaged"
+	}
+	_, err := fmt.Fprintf(w, "%s%s\n", b, verdict)
+	return err
+}
+
+func (r *CheckReport) appendFindings(b []byte) []byte {
 	for _, g := range r.Generations {
 		state := "intact"
 		if !g.Intact {
@@ -135,6 +152,9 @@ func (r *CheckReport) WriteText(w io.Writer) error {
 		if b = fmt.Appendf(b, "generation %d: %s", g.Number, state); g.TimeMilli != 0 {
 			b = fmt.Appendf(b, ", %s, as of record %d, %d bytes", TimeText(g.TimeMilli), g.LastLSN, g.SizeBytes)
 		}
+		if g.Group != nil {
+			b = fmt.Appendf(b, ", %v", g.Group)
+		}
 		if g.Superseded {
 			b = append(b, ", the last before a restore or another store or log"...)
 		}
@@ -143,12 +163,7 @@ func (r *CheckReport) WriteText(w io.Writer) error {
 	for _, p := range r.Problems {
 		b = fmt.Appendf(b, "DAMAGED: %s: %s\n  to go on, %s\n", p.File, p.What, p.Do)
 	}
-	verdict := "good"
-	if !r.Good() {
-		verdict = "damaged"
-	}
-	_, err := fmt.Fprintf(w, "%s%s\n", b, verdict)
-	return err
+	return b
 }
 
 // TimeText formats the time of a generation.

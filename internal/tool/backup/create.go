@@ -212,10 +212,15 @@ func (c *creation) surveyLog() error {
 	var record op.Op
 	lost := &c.chosen.lost
 	c.LastLSN, c.lastT = c.chosen.info.LastLSN, max(c.chosen.info.LastT, c.from.manifest.ReachT)
+	c.slots = c.chosen.slots
 	m := c.to.silentMeter()
 	err := c.from.readLog(c.chosen.base, func(f *wal.Found) error {
 		c.LastLSN, c.lastT, c.logBytes = f.LSN, max(c.lastT, f.TMilli), c.logBytes+int64(len(f.Payload))
-		if err := op.Decode(f.Payload, &record); err != nil {
+		err := op.Decode(f.Payload, &record)
+		if err == nil {
+			err = c.slots.Follow(&record)
+		}
+		if err != nil {
 			return fmt.Errorf("record %d of the store's log: %w", f.LSN, err)
 		}
 		if lost.Follow(&record); f.LSN%recordsPerTick == 0 {
@@ -223,6 +228,9 @@ func (c *creation) surveyLog() error {
 		}
 		return nil
 	})
+	if c.slots.State != nil {
+		c.slotsText = string(c.slots.State.Encode())
+	}
 	for i := range c.results {
 		f := &c.results[i]
 		f.lost = lost.Count(resultName(f.id))

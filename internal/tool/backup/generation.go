@@ -16,6 +16,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/hapaxkv/hapax/internal/slotmap"
+	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -30,7 +32,14 @@ type Generation struct {
 	snapshot object // zero if the log begins with the first record
 	results  []resultFile
 	log      []object // the records after the snapshot, in order
+
+	// The map of slots after the last record. The manifest repeats it, so that a check need not unpack the log.
+	slots     tool.SlotMap
+	slotsText string
 }
+
+// Group returns nil unless the store has a map of slots.
+func (g *Generation) Group() *tool.GroupReport { return g.slots.Group() }
 
 // resultFile is a result file that the snapshot refers to.
 type resultFile struct {
@@ -68,17 +77,26 @@ func (g *Generation) Lost() (records int) {
 }
 
 const (
-	formatVersion = 1
-	versionLine   = "hapax-backup %d\n"
-	headLines     = "generation %d\ntime %d\nstore %016x\nlog-id %016x\ncluster %016x\nlast-lsn %d\nlast-t %d\n"
-	snapshotLine  = "snapshot %016x-%d\n"
-	resultsLine   = "results %016x-%d id %d damaged %t lost %d\n"
-	logLine       = "log %016x-%d\n"
+	plainVersion = 1
+	groupVersion = 2 // only with a map of slots, which older releases cannot restore
+	versionLine  = "hapax-backup %d\n"
+	headLines    = "generation %d\ntime %d\nstore %016x\nlog-id %016x\ncluster %016x\nlast-lsn %d\nlast-t %d\n"
+	snapshotLine = "snapshot %016x-%d\n"
+	resultsLine  = "results %016x-%d id %d damaged %t lost %d\n"
+	slotsLine    = "slots %s\n"
+	logLine      = "log %016x-%d\n"
 )
 
 // encode returns the manifest of g. Each generation has only one valid text.
 func (g *Generation) encode() []byte {
-	b := fmt.Appendf(nil, versionLine+headLines, formatVersion, g.Number, g.TimeMilli, g.origin.store, g.origin.log, g.origin.cluster, g.LastLSN, g.lastT)
+	version := plainVersion
+	if g.slotsText != "" {
+		version = groupVersion
+	}
+	b := fmt.Appendf(nil, versionLine+headLines, version, g.Number, g.TimeMilli, g.origin.store, g.origin.log, g.origin.cluster, g.LastLSN, g.lastT)
+	if g.slotsText != "" {
+		b = fmt.Appendf(b, slotsLine, g.slotsText)
+	}
 	if g.snapshot != (object{}) {
 		b = fmt.Appendf(b, snapshotLine, g.snapshot.sum, g.snapshot.sizeBytes)
 	}
@@ -115,12 +133,14 @@ func parseGeneration(text string) (*Generation, error) {
 	}
 	g, version := &Generation{}, 0
 	_, _ = fmt.Sscanf(body, versionLine+headLines, &version, &g.Number, &g.TimeMilli, &g.origin.store, &g.origin.log, &g.origin.cluster, &g.LastLSN, &g.lastT)
-	if version > formatVersion {
+	if version > groupVersion {
 		return nil, errNewer
 	}
 	for line := range strings.Lines(body) {
 		var f resultFile
-		switch word, _, _ := strings.Cut(line, " "); word {
+		switch word, rest, _ := strings.Cut(line, " "); word {
+		case "slots":
+			g.slotsText = strings.TrimSuffix(rest, "\n")
 		case "snapshot":
 			_, _ = fmt.Sscanf(line, snapshotLine, &g.snapshot.sum, &g.snapshot.sizeBytes)
 		case "results":
@@ -134,5 +154,15 @@ func parseGeneration(text string) (*Generation, error) {
 	if string(g.encode()) != text {
 		return nil, errManifest
 	}
+	if g.slotsText == "" {
+		return g, nil
+	}
+	state, err := slotmap.Decode([]byte(g.slotsText))
+	if state != nil && state.Version > slotmap.Version {
+		return nil, errNewer
+	} else if err != nil {
+		return nil, err
+	}
+	g.slots.State = state
 	return g, nil
 }

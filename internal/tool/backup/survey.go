@@ -56,6 +56,7 @@ type selection struct {
 	file    storeFile
 	results []storeFile
 	lost    tool.LostKeys
+	slots   tool.SlotMap // at the end of the snapshot
 }
 
 func (s *selection) files() []storeFile {
@@ -226,7 +227,7 @@ func (s *survey) load(found *selection, reader *snapshot.Reader, inStore []store
 	sink.cache = dir.NewCache()
 	m := s.to.silentMeter()
 	err := reader.Load(sink, snapshot.LoadOptions{Progress: func(int64, int64) { m.tick() }})
-	found.lost = sink.lost
+	found.lost, found.slots = sink.lost, sink.slots
 	return err
 }
 
@@ -247,10 +248,12 @@ func (r redirecting) OpenRead(name string) (vfs.File, error) {
 const placeholders = datadir.SnapshotDir
 
 // lostSink reads the records that a snapshot has in doubtful result files, and remembers those that it cannot read.
+// It also keeps the map of slots.
 type lostSink struct {
 	cache    *results.Cache
 	doubtful map[uint32]bool
 	lost     tool.LostKeys
+	slots    tool.SlotMap
 }
 
 func (s *lostSink) Entries(ops []op.Op) error {
@@ -278,11 +281,12 @@ func (s *lostSink) Record(_ journal.LSN, _ int64, o *op.Op) error {
 	if o.Code.OfKey() {
 		s.lost.Follow(o)
 	}
-	return nil
+	return s.slots.Follow(o)
 }
 
+func (s *lostSink) Slots(o *op.Op) error { return s.slots.Follow(o) }
+
 func (*lostSink) Elements(*op.Op) error           { return nil }
-func (*lostSink) Slots(*op.Op) error              { return nil }
 func (*lostSink) Library(*op.Op) error            { return nil }
 func (*lostSink) Taken(journal.LSN, *op.Op) error { return nil }
 func (*lostSink) Pieces([]snapshot.Piece) error   { return nil }

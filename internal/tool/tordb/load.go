@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/shard/slot"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/tool"
@@ -15,8 +16,8 @@ import (
 const databases = 1 << 16
 
 // load fills a store. A snapshot's pieces and records make one state only in a store, so no key can be written earlier.
-// Records that are left out and never change stay out of the store too. It returns their deadlines.
-func load(t *tool.Target, store *shard.Store) (r tool.Replayed, leftOut []int64, err error) {
+// Records that are left out and never change stay out of the store too. It returns their deadlines, by slot.
+func load(t *tool.Target, store *shard.Store) (r tool.Replayed, leftOut map[uint16][]int64, err error) {
 	t, release := t.Pinned()
 	defer release()
 	files, err := t.ResultFiles()
@@ -25,7 +26,7 @@ func load(t *tool.Target, store *shard.Store) (r tool.Replayed, leftOut []int64,
 	}
 	defer files.Close()
 	store.SetSource(files, nil) // read only for records that the log has edited since the checkpoint
-	s := &sink{store: store, changed: t.ChangedKeys()}
+	s := &sink{store: store, changed: t.ChangedKeys(), leftOut: map[uint16][]int64{}}
 	defer s.close()
 	r, err = tool.Replay(t, func(i *snapshot.Info) snapshot.Sink {
 		s.loader = store.NewLoader(i.HashSecrets)
@@ -40,7 +41,7 @@ type sink struct {
 	store   *shard.Store
 	loader  *shard.Loader
 	changed tool.ChangedKeys
-	leftOut []int64
+	leftOut map[uint16][]int64
 }
 
 func (s *sink) close() {
@@ -53,7 +54,8 @@ func (s *sink) close() {
 func (s *sink) undo() {
 	s.close()
 	s.store.Reset()
-	s.loader, s.leftOut = nil, nil
+	s.loader = nil
+	clear(s.leftOut)
 }
 
 func (s *sink) Entries(ops []op.Op) error {
@@ -62,7 +64,8 @@ func (s *sink) Entries(ops []op.Op) error {
 		if !staysBehind(&v) && !(s.loader.Checkpoint && o.Type == results.EntryType) || s.changed.Has(o.Key) {
 			return false
 		}
-		s.leftOut = append(s.leftOut, o.DeadlineMilli)
+		in := slot.Of(o.Key)
+		s.leftOut[in] = append(s.leftOut[in], o.DeadlineMilli)
 		return true
 	}))
 }

@@ -1,7 +1,7 @@
 // Package tordb writes the data of Hapax as an RDB file, which Redis and Valkey load.
 //
-// What it promises: The file has the state after one record of the log. Every live key is in it whole,
-// or is counted in the report. The report names each library that the other server would refuse, or whose text uses
+// What it promises: The file has the state after one record of the log. Every live key in the slots that the store holds is
+// in it whole, or is counted in the report. The report names each library that the other server would refuse, or whose text uses
 // something that this server lacks.
 //
 // What it assumes: The data fits into memory, except for the records of IDEM and DEDUP that no record of the log changes.
@@ -12,9 +12,11 @@ package tordb
 import (
 	"bytes"
 	"io"
+	"maps"
 
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/shard/slot"
 	"github.com/hapaxkv/hapax/internal/snapshot/rdb"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -29,6 +31,7 @@ type Report struct {
 	Records   int64 // of IDEM and DEDUP, which are left out
 	Losses    map[rdb.Loss]*Lost
 	Findings  []Finding
+	Group     *tool.GroupReport // if it is not nil, the file has only the slots of this group
 }
 
 // Lost counts the keys with one kind of loss, and names the first of them.
@@ -42,13 +45,13 @@ type Lost struct {
 func Write(t *tool.Target, out io.Writer, dialect rdb.Dialect, nowMilli int64) (r Report, err error) {
 	store := shard.NewStore(shard.Options{Shards: 1, Databases: databases})
 	defer store.Close()
-	var leftOut []int64
+	var leftOut map[uint16][]int64
 	if r.Replayed, leftOut, err = load(t, store); err != nil {
 		return r, err
 	}
 	store.SetLog(noLog{})
 	r.Losses = map[rdb.Loss]*Lost{}
-	e := exporter{Report: &r, file: rdb.NewFileWriter(out, dialect), tx: store.NewTx(), progress: t.Progress}
+	e := exporter{Report: &r, file: rdb.NewFileWriter(out, dialect), tx: store.NewTx(), owned: store.Ownership(), progress: t.Progress}
 	var used []int
 	for db := range databases {
 		if keys := store.DBStats(db).Keys; keys > 0 {
@@ -71,9 +74,15 @@ func Write(t *tool.Target, out io.Writer, dialect rdb.Dialect, nowMilli int64) (
 			return r, err
 		}
 	}
-	for _, deadlineMilli := range leftOut {
-		if deadlineMilli > max(nowMilli, r.LastT) {
-			r.Records++
+	if owned := store.Ownership(); owned != nil {
+		r.Group = tool.SlotMap{State: owned.State}.Group()
+		maps.DeleteFunc(leftOut, func(in uint16, _ []int64) bool { return !owned.Holds(in) })
+	}
+	for _, deadlines := range leftOut {
+		for _, deadlineMilli := range deadlines {
+			if deadlineMilli > max(nowMilli, r.LastT) {
+				r.Records++
+			}
 		}
 	}
 	return r, e.file.Finish()
@@ -85,6 +94,7 @@ type exporter struct {
 	file     *rdb.FileWriter
 	tx       *shard.Tx
 	elements op.Elements
+	owned    *shard.Ownership
 
 	progress          func(what string, done, total int64) // may be nil
 	allKeys, allBytes int64
@@ -106,6 +116,7 @@ func (e *exporter) database(db int) error {
 		var later []collection
 		cursor = e.tx.Scan(cursor, scanKeys, func(key []byte, v shard.Value) {
 			switch {
+			case e.owned != nil && !e.owned.Holds(slot.Of(key)):
 			case v.Type != shard.String:
 				later = append(later, collection{bytes.Clone(key), v.Type, v.DeadlineMilli})
 			case staysBehind(&v):
