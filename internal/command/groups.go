@@ -9,6 +9,8 @@ import (
 type Groups interface {
 	// Report describes the group. The store must be loaded.
 	Report() slotmap.Report
+	// Standing takes no lock, and allocates nothing.
+	Standing() *Standing
 	// Move gives the first slots of the range to another group: as many as make one move. Its result is the last of them.
 	Move(slots slotmap.Range, to slotmap.ID, by shard.Witness) Order
 	// Forget removes a group for ever: this one if it has no slots, or another one that does not answer. That
@@ -21,3 +23,9 @@ type Groups interface {
 // Order tells whether an operator's request has ended. Only the leader carries it out. The error is a complete error
 // reply. When it ends, blocked clients are signalled.
 type Order func() (over bool, result int, err error)
+
+// Standing is what a leader knows about its slots besides the map.
+type Standing struct {
+	Refusal error // why a group without a map serves nothing, or nil
+	Overdue bool  // the verdict on the slots that it imports takes too long for clients to wait
+}

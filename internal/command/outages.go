@@ -45,6 +45,17 @@ func (o *Outages) Serving(nowMilli int64, rules OutageRules) {
 	}
 }
 
+// Missed begins a grace period for leases that another group has had. None could be renewed since fromMilli, and
+// that group's own grace period lasts until graceUntilMilli.
+func (o *Outages) Missed(fromMilli, nowMilli, graceUntilMilli int64, rules OutageRules) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if rules.GraceMilli > 0 {
+		untilMilli := max(o.Grace().UntilMilli, graceUntilMilli, nowMilli+min(nowMilli-fromMilli, rules.GraceMilli))
+		o.grace.Store(&claim.Grace{FromMilli: nowMilli, UntilMilli: untilMilli})
+	}
+}
+
 // Grace returns the grace period after the last outage.
 func (o *Outages) Grace() claim.Grace {
 	if g := o.grace.Load(); g != nil {

@@ -100,6 +100,9 @@ func (c *Ctx) CheckKeyIn(db int, k *shard.Key) error {
 
 // CheckDatabase is for a command that changes a whole database.
 func (c *Ctx) CheckDatabase(db int) error {
+	if o := c.Tx.Ownership(); o != nil && o.State.Import != nil { // the source may already rely on these keys (I16)
+		return Error("ERR Slots are moving to this group. Try again when the move has ended")
+	}
 	defer c.Tx.Select(c.Tx.DB())
 	c.Tx.Select(db)
 	if err := c.recordRefusal(); err != nil && c.Tx.HasClaims() {

@@ -7,6 +7,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
+	"github.com/hapaxkv/hapax/internal/groups"
 	"github.com/hapaxkv/hapax/internal/session"
 )
 
@@ -33,6 +34,8 @@ type Options struct {
 	Ready          func() // called when the store is loaded; may be nil
 	Tunables       session.Tunables
 	Cluster        command.Cluster // nil for a standalone server
+	Network        groups.Network  // to other groups. nil: there are none
+	TinyMoves      bool            // groups.Options.Tiny
 	// LastBackupMilli returns when the last backup began, or 0. It reads a file. It may be nil.
 	LastBackupMilli func() int64
 	// Audit writes the audit file from the engine's log. nil: no audit file.

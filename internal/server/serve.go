@@ -36,7 +36,9 @@ func (s *Server) Serve(ctx context.Context) error {
 		go func() { recovered <- s.recover() }()
 	}
 	stopLeaderPort := transport.ServeLeaderPort(s.instance, s.relay(), t, s.forLeader)
+	stopGroups := s.serveGroups()
 	err = s.await(ctx, recovered)
+	stopGroups()
 	if err != nil {
 		s.instance.Fail(err)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/groups"
 	"github.com/hapaxkv/hapax/internal/notify/hub"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/transport"
@@ -35,6 +36,7 @@ type Server struct {
 	eng      *engine.Engine
 	logf     func(level loglevel.Level, format string, args ...any)
 	instance *session.Instance
+	groups   *groups.Machine // nil without Options.Network
 	runID    string
 
 	retuning sync.Mutex // held by Retune, which reads, compares and writes the tunables
@@ -75,6 +77,7 @@ func New(o Options, e *engine.Engine) (*Server, error) {
 		Config: o.Config, Users: o.Users, Audit: o.Audit, Tokens: o.Tokens, Seeds: o.Seeds, Cluster: o.Cluster,
 	}
 	s.instance.Init(o.Tunables)
+	s.connectGroups()
 	s.compactor.eng = e
 	s.snaps.init(s.instance, s.Signal)
 	s.tuneEngine()
@@ -115,8 +118,14 @@ func (s *Server) Signal() {
 }
 
 // ClusterChanged and CopiesGrew are those of session.Instance.
-func (s *Server) ClusterChanged() { s.instance.ClusterChanged() }
-func (s *Server) CopiesGrew()     { s.instance.CopiesGrew() }
+func (s *Server) ClusterChanged() {
+	s.instance.ClusterChanged()
+	if s.groups != nil {
+		s.groups.Wake()
+	}
+}
+
+func (s *Server) CopiesGrew() { s.instance.CopiesGrew() }
 
 // HasSubscribers tells whether a client of this node would get a message.
 func (s *Server) HasSubscribers(kind hub.Kind, channel []byte) bool {
@@ -133,7 +142,12 @@ func (s *Server) Deliver(kind hub.Kind, channel, payload []byte) {
 func (s *Server) StepDown() {
 	s.instance.DropScripts(true)
 	defer s.instance.DropScripts(false)
-	s.betweenScripts(s.instance.DropUndecided)
+	s.betweenScripts(func() {
+		s.instance.DropUndecided()
+		if s.groups != nil {
+			s.groups.Stop()
+		}
+	})
 }
 
 // FinishCommands returns when all commands have ended that were running. It gives up if a script is
@@ -186,6 +200,9 @@ func (s *Server) logAdvanced() {
 	}
 	if t := s.transport.Load(); t != nil {
 		(*t).Wake()
+	}
+	if s.groups != nil {
+		s.groups.LogAdvanced()
 	}
 }
 

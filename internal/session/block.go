@@ -134,7 +134,7 @@ func (ex *Executor) runAgain(s *Session, b *command.Block) (timeout bool) {
 	return false
 }
 
-// waitAtGate continues the wait of a command that a script has kept from its keys. The command keeps its
+// waitAtGate continues the wait of a command that a script or a move has kept from its keys. The command keeps its
 // deadline, and its place in its pipeline and in the queues of its keys.
 func (ex *Executor) waitAtGate(s *Session, b *command.Block) (timeout bool) {
 	if b.Early {
@@ -145,7 +145,7 @@ func (ex *Executor) waitAtGate(s *Session, b *command.Block) (timeout bool) {
 	}
 	s.beginBlock(b)
 	ex.instance.keyWaits.Bar(&s.keyWait.Waiter)
-	if !ex.instance.Engine.Store.Suspended() { // the script may have called the barred commands already
+	if store := ex.instance.Engine.Store; !store.Suspended() && !store.Frozen() { // the script may have called the barred commands already
 		ex.instance.keyWaits.CallBarred()
 	}
 	return false

@@ -24,6 +24,16 @@ func (c *Instance) listen(t *Tunables) {
 // changed passes on the changes of a transaction. Their records are in the log, and the shards
 // are still locked, so everybody learns of the changes of a key in their order.
 func (c *Instance) changed(tx *shard.Tx, changes []shard.Change) {
+	changes = slices.DeleteFunc(changes, func(ch shard.Change) bool {
+		if ch.Event == shard.EventSlotsLost {
+			c.slotsLost(tx)
+		}
+		if ch.Event != shard.EventSlots && ch.Event != shard.EventSlotsLost {
+			return false
+		}
+		c.SlotsChanged()
+		return true
+	})
 	if e := c.Tunables().KeyEvents; e.on() {
 		for i := range changes {
 			if changes[i].Key != nil && !changes[i].Event.Unseen() && e.has(changes[i].Event) {

@@ -65,6 +65,9 @@ func (ex *Executor) mayRun(s *Session, r *request) verdict {
 	case err == errUndecided:
 		ex.awaitRole(s, cmd)
 		return postponed
+	case err == errHandOver:
+		ex.awaitSlots(s, cmd, true)
+		return postponed
 	case err != nil:
 		if cmd == nil && isHTTP(r.args[0]) {
 			ex.refuseHTTP(s)
@@ -129,8 +132,12 @@ func (ex *Executor) run(s *Session, r *request, queued bool) verdict {
 			ex.startBlock(s, ex.ctx.Block)
 		}
 	}
-	if result == barred {
+	switch result {
+	case barred:
 		return ex.waitForScript(s, r.cmd)
+	case unserved:
+		ex.awaitSlots(s, r.cmd, false)
+		return postponed
 	}
 	if r.cmd.Pushes {
 		reply.mark = len(ex.out.Buf) // CLIENT REPLY does not concern messages

@@ -20,21 +20,22 @@ type Executor struct {
 	instance *Instance
 	path     Path
 
-	tun             *Tunables    // of this round
-	loading         bool         // whether the store was loading when this round began
-	admission                    // of this round
-	nowMilli        int64        // T of this round
-	nowMicro        int64        // the same reading
-	role            command.Role // what this node may do with the requests that have arrived
-	unappendedBytes int64        // size of the queue that EXEC runs
-	reservedBytes   [2]int64     // room in the log for the present transaction: for deletes, and for all writes
-	finishingBytes  int64        // of the present transaction, see ToFinish
-	queued          []request    // the commands of EXEC, whose shards are locked
-	inside          bool         // several commands run in one transaction, of EXEC or a script
-	cover           covering     // the IDEM RUN that runs
-	published       []published  // by these commands
-	publishedBytes  int64        // memory of these messages
-	observed        journal.LSN  // the greatest LSN that this round's commands read or wrote
+	tun             *Tunables        // of this round
+	loading         bool             // whether the store was loading when this round began
+	admission                        // of this round
+	nowMilli        int64            // T of this round
+	nowMicro        int64            // the same reading
+	role            command.Role     // what this node may do with the requests that have arrived
+	standing        command.Standing // read with role
+	unappendedBytes int64            // size of the queue that EXEC runs
+	reservedBytes   [2]int64         // room in the log for the present transaction: for deletes, and for all writes
+	finishingBytes  int64            // of the present transaction, see ToFinish
+	queued          []request        // the commands of EXEC, whose shards are locked
+	inside          bool             // several commands run in one transaction, of EXEC or a script
+	cover           covering         // the IDEM RUN that runs
+	published       []published      // by these commands
+	publishedBytes  int64            // memory of these messages
+	observed        journal.LSN      // the greatest LSN that this round's commands read or wrote
 
 	coroutine *coroutine      // runs the scripts; nil before the first one, and where no coroutine is needed
 	yield     func(bool) bool // of the coroutine, if this is the executor for scripts

@@ -35,6 +35,7 @@ type Instance struct {
 	Tokens  func(b []byte)      // fills b with random bytes for DEDUP's tokens
 	Seeds   func() uint64       // seeds for the random choices of commands such as SPOP
 	Cluster command.Cluster     // nil for a standalone server
+	Groups  command.Groups      // nil unless this is a node of a cluster
 
 	WritesFail atomic.Bool // writes are refused, because the last snapshot failed
 

@@ -32,6 +32,9 @@ func (ex *Executor) readRole() {
 	if c == nil {
 		return
 	}
+	if g := ex.instance.Groups; g != nil {
+		ex.standing = *g.Standing()
+	}
 	served := ex.role.Serving
 	if ex.role = c.Role(); ex.role.Serving != served {
 		ex.ReadClock() // a new leader may have raised T (I10)
@@ -57,7 +60,7 @@ func (ex *Executor) Mark() {
 }
 
 // route returns nil if this node may run r, otherwise the reply. It returns errUndecided if r must
-// wait (see awaitRole).
+// wait (see awaitRole), or errHandOver.
 func (ex *Executor) route(s *Session, r *request) error {
 	role := ex.role
 	var slots command.Slots
@@ -67,6 +70,11 @@ func (ex *Executor) route(s *Session, r *request) error {
 		}
 	}
 	reads, writes := s.usesData(r)
+	if reads || writes || slots.Any {
+		if err := ex.routeToGroup(s, writes, slots); err != nil {
+			return err
+		}
+	}
 	s.ledHere = s.ledHere || role.Serving
 	mayBeOld := s.state.ReadOnly || !slots.Any && !s.ledHere
 	switch {

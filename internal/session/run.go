@@ -14,6 +14,7 @@ type outcome uint8
 const (
 	ran      outcome = iota
 	barred           // a suspended script has the shards
+	unserved         // its slot is frozen, or has just moved
 	notBrief         // the script may take long, so a loop must run it in its coroutine
 )
 
@@ -30,6 +31,10 @@ func (ex *Executor) transact(s *Session, r *request) outcome {
 		tx.Begin(ex.ctx.NowMilli, s.state.DB)
 		if !ex.lock(s, r) {
 			return barred
+		}
+		if o := ex.instance.Engine.Store.Ownership(); o != nil && !ex.servesLocked(s, r, o) {
+			tx.End()
+			return unserved
 		}
 		if r.cmd.Lock == command.LockScript && ex.path == ByLoop && !ex.instance.scripts.HasBrief(r.cmd, r.args[1]) {
 			tx.End()

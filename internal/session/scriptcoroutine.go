@@ -97,8 +97,8 @@ func (ex *Executor) transactInCoroutine(s *Session, r *request) outcome {
 	switch {
 	case co.suspended:
 		s.blockForScript(0, nil) // until finishSuspended
-	case co.result == barred:
-		return barred
+	case co.result != ran:
+		return co.result
 	default:
 		ex.takeReply(in)
 	}

@@ -240,6 +240,9 @@ func (run *scriptRun) prepare(r *request) error {
 	}
 	run.keys = command.AppendKeys(run.keys[:0], r.cmd, r.args, run.declared...)
 	r.keys = run.keys
+	if err := ex.foreignKey(r.keys); err != nil {
+		return err
+	}
 	if ex.cover.running {
 		if err := command.CheckCovered(ex.cover.record, r.cmd, r.keys); err != nil {
 			return err

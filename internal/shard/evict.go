@@ -5,6 +5,7 @@ import (
 	"unsafe"
 
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
+	"github.com/hapaxkv/hapax/internal/shard/slot"
 )
 
 // EvictionPolicy is the policy that maxmemory-policy sets.
@@ -166,7 +167,7 @@ func (tx *Tx) sampleVictims(policy EvictionPolicy, o *Eviction) (worst victims) 
 		ks, db := tx.store.pickKeyspace(keyhash.Scramble(&tx.random)%keys, of)
 		if x, ok := ks.sample(&tx.random, of); ok {
 			ks.visitFrom(&x, samples, of, func(e unsafe.Pointer) {
-				if of.noRecord && ks.remembersMessages(e, tx.now) {
+				if of.noRecord && ks.remembersMessages(e, tx.now) || !tx.servesEntry(ks, e) {
 					return
 				}
 				worst.offer(victim{tx.score(policy, ks, e), ks, db, e})
@@ -174,6 +175,14 @@ func (tx *Tx) sampleVictims(policy EvictionPolicy, o *Eviction) (worst victims) 
 		}
 	}
 	return worst
+}
+
+func (tx *Tx) servesEntry(ks *keyspace, e unsafe.Pointer) bool {
+	if ks.shard().hidden == nil {
+		return true
+	}
+	key, _ := ks.keyOf(e)
+	return tx.Serves(slot.Of(key))
 }
 
 // candidates returns how many keys the policy allows to remove.

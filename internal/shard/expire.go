@@ -159,7 +159,7 @@ func (tx *Tx) expireBucket(ks *keyspace, rec *slotRec, slot uint16, position uin
 			} else if flags == flagFields {
 				x := ks.parse(tx.at.e)
 				first := x.fieldDeadline()
-				tx.store.expiry.leftFields = tx.store.expiry.leftFields || first != 0 && first <= tx.removalMilli()
+				tx.store.expiry.leftFields = tx.store.expiry.leftFields || first != 0 && first <= tx.removalMilli(slot)
 			}
 		}
 	}

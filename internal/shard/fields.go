@@ -40,7 +40,7 @@ func (tx *Tx) locateExpiring(k *Key) (behind unsafe.Pointer, deadlineMilli int64
 // true if no entry is left. The caller then calls shrinkIndex when it no longer needs the segment. Of
 // a large hash, each step removes about 2000 fields.
 func (tx *Tx) expire(ks *keyspace, rec *slotRec, slot uint16, steps int) (removed bool) {
-	untilMilli := tx.removalMilli()
+	untilMilli := tx.removalMilli(slot)
 	if deadline := ks.deadlineOf(tx.at.e); deadline != 0 && deadline <= untilMilli {
 		tx.reclaim(ks, rec, slot, deadline)
 		return true

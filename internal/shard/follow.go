@@ -74,8 +74,16 @@ func (s *Store) BeforeMarks(last journal.LSN) journal.LSN {
 	return last
 }
 
-// removalMilli returns the time up to which expired keys and fields may be removed.
-func (tx *Tx) removalMilli() int64 {
+// removalMilli returns the time up to which expired keys and fields of a slot may be removed.
+func (tx *Tx) removalMilli(slot uint16) int64 {
+	if o := tx.store.Ownership(); o != nil && o.Imports(slot) {
+		return 0
+	}
+	return tx.decidedMilli()
+}
+
+// decidedMilli returns a time before which no later record of this group's log is decided.
+func (tx *Tx) decidedMilli() int64 {
 	if tx.Decides == nil || tx.Decides() {
 		return tx.now
 	}
@@ -99,7 +107,7 @@ func (tx *Tx) hides(ks *keyspace) bool {
 
 // keepsExpiredFields tells the same of some fields of that entry.
 func (tx *Tx) keepsExpiredFields(ks *keyspace) bool {
-	if flagsOf(tx.at.e)&flagFields != flagFields || tx.removalMilli() == tx.now {
+	if flagsOf(tx.at.e)&flagFields != flagFields || tx.decidedMilli() == tx.now {
 		return false
 	}
 	x := ks.parse(tx.at.e)
@@ -141,7 +149,10 @@ func (tx *Tx) Follow(first journal.LSN, records []op.Op, done func()) error {
 			tx.reportFollowed(o, keys[0].Slot)
 			keys = keys[1:]
 		} else {
-			err = tx.store.applyToAll(lsn, o)
+			before := tx.store.Ownership()
+			if err = tx.store.applyToAll(lsn, o); err == nil && o.Code == op.Slots {
+				tx.reportSlots(before)
+			}
 			tx.reportFollowedDatabases(o)
 		}
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
-// Change is one event of a key. If Key is nil, the whole database changed, and Event is 0.
+// Change is one event of a key. If Key is nil, the whole database changed and Event is 0, or the map of slots.
 type Change struct {
 	DB    int
 	Key   []byte
@@ -92,6 +92,8 @@ const (
 	EventDedup
 	EventOnce
 	EventLimit
+	EventSlots     // without a key: the map of slots has changed
+	EventSlotsLost // the same, and the group holds some no longer
 )
 
 var events = [...]struct {
@@ -121,6 +123,7 @@ var events = [...]struct {
 	EventMoveFrom: {'g', "move_from"}, EventMoveTo: {'g', "move_to"}, EventCopyTo: {'g', "copy_to"},
 	EventRestore: {'g', "restore"},
 	EventIdem:    {'$', "idem"}, EventDedup: {'$', "dedup"}, EventOnce: {'$', "once"}, EventLimit: {'$', "limit"},
+	EventSlots: {}, EventSlotsLost: {},
 }
 
 // Expiry tells whether the event is an expiry, which no command has asked for.
@@ -182,7 +185,7 @@ func (tx *Tx) AlsoEvent(k *Key, e Event) {
 // heard tells whether somebody wants to know the changes in a slot.
 func (tx *Tx) heard(slot uint16) bool {
 	l := tx.store.listener.Load()
-	return l != nil && (l.slots == nil || l.slots[slot].Load() != 0)
+	return l != nil && (l.slots == nil || l.slots[slot].Load() != 0) && !tx.store.shardOf(slot).hides(slot)
 }
 
 // addChange adds a change for the listener. It copies the key, which may borrow memory

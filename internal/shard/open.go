@@ -66,12 +66,12 @@ func (tx *Tx) ScanOpen(cursor uint64, count int, kind results.Kind, emit func(ke
 	return w.run(cursor)
 }
 
-// openRecords is scan.shard for ScanOpen.
-func (w *scan) openRecords(ks *keyspace, from Place) Place {
+// openRecords is scan.slots for ScanOpen.
+func (w *scan) openRecords(ks *keyspace, from, end Place) Place {
 	for !w.done() {
 		found, ok := ks.open.of(w.open).AtLeast(uint64(from))
-		if !ok {
-			from = placeAt(ks.first+len(ks.recs), 0)
+		if !ok || Place(found) >= end {
+			from = end
 			break
 		}
 		slot := uint16(found >> 32)

@@ -15,6 +15,9 @@ type Ownership struct {
 	State *slotmap.State
 	LSN   journal.LSN // of its record. 0 if that is a part of a snapshot
 
+	// Doubted: the group serves no slot, whatever it holds. It was restored, replaced or forgotten.
+	Doubted bool
+
 	text   []byte
 	hidden slotmap.Set
 }
@@ -30,6 +33,9 @@ func (o *Ownership) Imports(slot uint16) bool {
 	return o.State.Import != nil && o.State.Import.Slots.Has(int(slot))
 }
 
+// Text returns State as it is in the log. Nobody may change it.
+func (o *Ownership) Text() []byte { return o.text }
+
 func (o *Ownership) record() *op.Op {
 	if o == nil {
 		return nil
@@ -38,9 +44,33 @@ func (o *Ownership) record() *op.Op {
 }
 
 func newOwnership(state *slotmap.State, text []byte) *Ownership {
-	o := &Ownership{State: state, text: text}
+	o := &Ownership{State: state, text: text, Doubted: state.Restored || state.Replaced || state.Group(state.Self).Gone}
 	o.hidden.Add(state.Runs.Where(func(r slotmap.Run) bool { return !r.Held })...)
 	return o
+}
+
+// PutSlots logs state in place of the map, and raises the fences of all shards to fence. event is for the audit file, and
+// gets a line if tx has a witness. The caller holds LockAll, and never changes state again.
+func (tx *Tx) PutSlots(state *slotmap.State, fence int64, event string) {
+	s, o := tx.store, newOwnership(state, state.Encode())
+	record := tx.recordOfDatabases(op.Slots)
+	record.Key, record.Value, record.Fence = []byte(event), o.text, fence
+	tx.depend = append(tx.depend, &o.LSN)
+	tx.appendAll() // first, because others read o without a lock
+	before := s.Ownership()
+	s.takeOwnership(o, fence)
+	tx.reportSlots(before)
+}
+
+// reportSlots tells the listener that the map is no longer before.
+func (tx *Tx) reportSlots(before *Ownership) {
+	event, now := EventSlots, tx.store.Ownership()
+	for i, hidden := range &now.hidden {
+		if before == nil && hidden != 0 || before != nil && hidden&^before.hidden[i] != 0 {
+			event = EventSlotsLost
+		}
+	}
+	tx.changes = append(tx.changes, Change{Event: event})
 }
 
 // applySlots applies an op.Slots. All shards are locked.
@@ -51,11 +81,15 @@ func (s *Store) applySlots(lsn journal.LSN, record *op.Op) error {
 	}
 	o := newOwnership(state, append([]byte(nil), record.Value...))
 	o.LSN = lsn
+	s.takeOwnership(o, record.Fence)
+	return nil
+}
+
+func (s *Store) takeOwnership(o *Ownership, fence int64) {
 	s.setOwnership(o)
 	for i := range s.shards {
-		s.shards[i].raiseFence(record.Fence)
+		s.shards[i].raiseFence(fence)
 	}
-	return nil
 }
 
 // setOwnership needs the locks of all shards. o may be nil.
@@ -88,4 +122,53 @@ func (ks *keyspace) countHidden() {
 	}
 	ks.hiddenKeys.Store(keys)
 	ks.hiddenExpires.Store(expires)
+}
+
+// Serves tells whether a command may use this slot, if the group is not in doubt. The caller has locked it.
+func (tx *Tx) Serves(slot uint16) bool {
+	if tx.store.shardOf(slot).hides(slot) {
+		return false
+	}
+	e := tx.store.export.Load()
+	return e == nil || !e.frozen.Load() || !e.slots.Has(int(slot))
+}
+
+// Load is what some slots have. The bytes are estimates, from the averages of their shards.
+type Load struct {
+	Keys        int64
+	MemoryBytes int64 // without the records that are in memory only until they move to disk
+	SizeBytes   int64 // with all records
+}
+
+// LoadOf returns what the first slots of r have, and the last of these. It takes as many as stay within limitBytes, and one
+// at least. The caller holds LockAll.
+func (tx *Tx) LoadOf(r slotmap.Range, limitBytes int64) (l Load, last int) {
+	for slot := r.First; slot <= r.Last; slot++ {
+		ks := tx.store.shardOf(uint16(slot)).dbs[0].ks.Load()
+		if ks == nil || ks.rec(uint16(slot)).keys == 0 {
+			continue
+		}
+		keys := int64(ks.rec(uint16(slot)).keys)
+		share := float64(keys) / float64(ks.keys.Load())
+		sizeBytes := int64(share * float64(ks.entryTotal+ks.disk.valueBytes.Load()))
+		if l.Keys > 0 && l.SizeBytes+sizeBytes > limitBytes {
+			return l, slot - 1
+		}
+		memoryBytes := ks.entryTotal + ks.indexTotal - int64(len(ks.recs)*slotRecBytes)
+		if ks.shard().queue.leastBytes > 0 {
+			memoryBytes -= ks.disk.movableBytes.Load()
+		}
+		l = Load{l.Keys + keys, l.MemoryBytes + int64(share*float64(memoryBytes)), l.SizeBytes + sizeBytes}
+	}
+	return l, r.Last
+}
+
+// HiddenKeys returns how many keys are in hidden slots. It is safe from any goroutine.
+func (s *Store) HiddenKeys() (keys int64) {
+	for i := range s.shards {
+		if ks := s.shards[i].dbs[0].ks.Load(); ks != nil {
+			keys += ks.hiddenKeys.Load()
+		}
+	}
+	return keys
 }

@@ -26,6 +26,9 @@ func (tx *Tx) Random(rnd uint64) ([]byte, bool) {
 		if !ok {
 			break
 		}
+		if ks.shard().hides(x.slot) {
+			continue
+		}
 		tx.observe(x.rec.lsn)
 		position := position(ks.hashOf(x.c.e))
 		tx.at = x.c

@@ -41,7 +41,7 @@ func (tx *Tx) locateBehind(k *Key) (behind unsafe.Pointer, deadlineMilli int64) 
 	}
 	deadlineMilli = readDeadline(behind, flags)
 	if deadlineMilli <= tx.now {
-		if deadlineMilli <= tx.removalMilli() {
+		if deadlineMilli <= tx.removalMilli(k.Slot) {
 			tx.reclaim(ks, rec, k.Slot, deadlineMilli)
 			ks.shrinkIndex(rec, position(k.Hash))
 		}

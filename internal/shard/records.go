@@ -64,6 +64,9 @@ func appendRecord(b []byte, o *op.Op) []byte {
 // appendAll appends all records to the log in one frame, so that recovery sees all of them
 // or none. The shards that they changed are still locked (I1).
 func (tx *Tx) appendAll() {
+	if e := tx.store.export.Load(); e != nil {
+		e.tap(tx)
+	}
 	tx.log.Lock()
 	for rest := tx.earlier; len(rest) > 0; {
 		n := 4 + int(binary.LittleEndian.Uint32(rest))

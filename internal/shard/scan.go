@@ -3,6 +3,7 @@ package shard
 import (
 	"math"
 
+	"github.com/hapaxkv/hapax/internal/shard/keyhash"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
@@ -13,6 +14,36 @@ import (
 
 // SlotCursor returns the cursor with which a scan begins at the keys of a slot.
 func SlotCursor(slot uint16) uint64 { return uint64(slot) << 32 }
+
+// A cluster cursor has ClusterCursor as its two highest bits. Its scan ends a call at the first hidden slot, where an
+// ordinary one goes past it. So a client can go from group to group, and misses no slot that moves meanwhile.
+// The hash order differs between processes. So within a slot, such a cursor also names the order in bits 46 to 61,
+// and another process begins that slot again.
+const (
+	ClusterCursor = 1 << 62
+	placeBits     = 1<<46 - 1
+)
+
+func orderBits() uint64 { return keyhash.Of(nil) >> 48 << 46 }
+
+// runInCluster is run for a cluster cursor.
+func (w *scan) runInCluster(cursor uint64) uint64 {
+	from := cursor & placeBits
+	if cursor&^placeBits != ClusterCursor|orderBits() {
+		from = from >> 32 << 32
+	}
+	w.stopsAtHidden = true
+	switch next := w.run(from); {
+	case w.atHidden && next == from:
+		return cursor
+	case next == 0:
+		return 0
+	case uint32(next) == 0:
+		return ClusterCursor | next
+	default:
+		return ClusterCursor | orderBits() | next
+	}
+}
 
 // scanBucketsPerKey bounds the buckets that a call of Scan visits for every
 // key it was asked for, when it finds fewer.
@@ -33,6 +64,9 @@ func (tx *Tx) Scan(cursor uint64, count int, emit func(key []byte, v Value)) uin
 
 // run is one call of Scan, ScanRecords or ScanOpen.
 func (w *scan) run(cursor uint64) uint64 {
+	if cursor>>62 == ClusterCursor>>62 {
+		return w.runInCluster(cursor)
+	}
 	tx, s := w.tx, w.tx.store
 	slots := len(s.shards) << s.shift
 	w.buckets = scanBucketsPerKey * min(w.count, 1<<40)
@@ -67,22 +101,45 @@ type scan struct {
 	wants   func(value []byte) bool // only for ScanRecords and ScanOpen
 	open    results.Kind            // only for ScanOpen
 	started bool                    // it has visited a whole leaf
+
+	stopsAtHidden, atHidden bool // only for a cluster cursor
 }
 
-func (w *scan) done() bool { return w.count <= 0 || w.buckets <= 0 }
+func (w *scan) done() bool { return w.count <= 0 || w.buckets <= 0 || w.atHidden }
 
 // shard continues in one shard, which is locked, until the shard ends or enough was
 // visited. It returns where it stopped.
 func (w *scan) shard(sh *shard, slot int, position uint32) (int, uint32) {
+	end := sh.first + sh.slots
+	if sh.hidden == nil {
+		return w.slots(sh, slot, position, end)
+	}
+	for slot < end && !w.done() {
+		if sh.hides(uint16(slot)) {
+			if w.atHidden = w.stopsAtHidden; !w.atHidden {
+				slot, position = slot+1, 0
+			}
+			continue
+		}
+		held := slot + 1
+		for held < end && !sh.hides(uint16(held)) {
+			held++
+		}
+		slot, position = w.slots(sh, slot, position, held)
+	}
+	return slot, position
+}
+
+// slots is shard for the slots before end.
+func (w *scan) slots(sh *shard, slot int, position uint32, end int) (int, uint32) {
 	d := &sh.dbs[w.tx.db]
 	w.tx.observe(d.lsn)
-	end := sh.first + sh.slots
 	ks := d.ks.Load()
 	if ks == nil {
 		return end, 0
 	}
 	if w.open != results.None {
-		next := w.openRecords(ks, placeAt(slot, uint64(position)))
+		next := w.openRecords(ks, placeAt(slot, uint64(position)), placeAt(end, 0))
 		return int(next >> 32), uint32(next)
 	}
 	for slot < end && !w.done() {

@@ -41,7 +41,8 @@ type Store struct {
 	seeds        atomic.Uint64 // random seeds for new Txs
 	libraries    Libraries
 	ownership    atomic.Pointer[Ownership]
-	purges       atomic.Int64 // see RequestPurge
+	export       atomic.Pointer[Export] // nil unless slots are on their way to another group
+	purges       atomic.Int64           // see RequestPurge
 	expiry       expiryWalk
 	compaction   compaction
 	releaser     releaser

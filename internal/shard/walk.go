@@ -55,6 +55,7 @@ type Walk struct {
 
 	store  *Store
 	at     Place
+	end    Place         // the first place of a slot, or PlaceEnd
 	passed atomic.Uint64 // at, for transactions that hold a lock of a shard
 	takes  takes
 	names  []int // database number at the first piece, by database.id
@@ -112,7 +113,7 @@ func (l *large) end() {
 // NewWalk begins a walk. Only one goroutine may use it. Transactions can run meanwhile, but no other
 // walk.
 func (s *Store) NewWalk() *Walk {
-	w := &Walk{store: s, slot: -1}
+	w := &Walk{store: s, end: PlaceEnd, slot: -1}
 	s.walk.Store(w)
 	return w
 }
@@ -123,7 +124,7 @@ func (s *Store) NewWalk() *Walk {
 // nothing and returns an empty piece. At the end of the walk, Next visits
 // nothing and more is false.
 func (w *Walk) Next(limitBytes int, emit func(db int, key []byte, v Value)) (p Piece, more bool) {
-	if w.at == PlaceEnd {
+	if w.at == w.end {
 		return Piece{}, false
 	}
 	sh := w.store.shardOf(uint16(w.at >> 32))
@@ -237,7 +238,7 @@ func (w *Walk) open(sh *shard) {
 // returns where it stopped.
 func (w *Walk) gather(sh *shard, limitBytes int) Place {
 	w.found, w.bytes = w.found[:0], 0
-	end := sh.first + sh.slots
+	end := min(sh.first+sh.slots, int(w.end>>32))
 	slot, position := int(w.at>>32), uint64(uint32(w.at))
 	for slot < end {
 		i := slot - sh.first

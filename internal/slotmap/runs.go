@@ -19,6 +19,8 @@ func (r Range) Valid() bool       { return 0 <= r.First && r.First <= r.Last && 
 func (r Range) Has(slot int) bool { return r.First <= slot && slot <= r.Last }
 func (r Range) Count() int        { return r.Last - r.First + 1 }
 
+func (r Range) Overlaps(o Range) bool { return r.First <= o.Last && o.First <= r.Last }
+
 func (r Range) String() string {
 	if r.First == r.Last {
 		return strconv.Itoa(r.First)

@@ -48,7 +48,9 @@ type State struct {
 	// Consensus is the id of the raft cluster that wrote this. A restore founds another one, and so shows itself.
 	Consensus ID `json:"consensus"`
 	// Restored: the group may have given slots away since its backup. It serves none until all groups have answered.
-	Restored bool    `json:"restored,omitempty"`
+	Restored bool `json:"restored,omitempty"`
+	// Replaced: a backup of this group was restored elsewhere, and the cluster has taken that in its place.
+	Replaced bool    `json:"replaced,omitempty"`
 	Groups   []Group `json:"groups"` // ascending by id, with Self
 	Runs     Runs    `json:"runs"`
 	Import   *Import `json:"import,omitempty"`

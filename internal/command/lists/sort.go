@@ -127,6 +127,21 @@ func (p *pattern) lookup(c *command.Ctx, element []byte, k *shard.Key) (value []
 	return v.Bytes, found && err == nil
 }
 
+// checkSlots returns an error if a pattern names a key of another group, which would seem not to exist.
+func (s *sorting) checkSlots(c *command.Ctx, items []item) error {
+	if c.Tx.Ownership() == nil {
+		return nil
+	}
+	for _, p := range append([]pattern{s.by}, s.get...) {
+		for i := 0; p.star && i < len(items); i++ {
+			if !c.Tx.Serves(shard.MakeKey(slices.Concat(p.before, items[i].element, p.after)).Slot) {
+				return command.Error("ERR A pattern of SORT names a key in a slot of another group. Give the keys one hash tag")
+			}
+		}
+	}
+	return nil
+}
+
 // item is an element with what it is sorted by: first the number, then the text.
 type item struct {
 	element []byte
@@ -189,6 +204,9 @@ func (s *sorting) items(c *command.Ctx, t shard.Type, all *shard.Collection) ([]
 				break
 			}
 		}
+	}
+	if err := s.checkSlots(c, items); err != nil {
+		return nil, err
 	}
 	if !s.unsorted {
 		for i := range items {

@@ -1,0 +1,106 @@
+package groups
+
+import (
+	"slices"
+
+	"github.com/hapaxkv/hapax/internal/base/budget"
+	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/slotmap"
+)
+
+type view = command.ClusterView
+
+const replacedText = "This group serves nothing: its backup was restored elsewhere, and the cluster has taken that in its place. Stop its nodes"
+
+// Standing implements command.Groups.
+func (m *Machine) Standing() *command.Standing { return m.standing.Load() }
+
+// Report implements command.Groups. That of a leader has only what is durable.
+func (m *Machine) Report() (r slotmap.Report) {
+	v := m.o.Cluster.View()
+	if published := m.report.Load(); published != nil && v.Leads() {
+		r = *published
+	} else if o := m.store.Ownership(); o != nil {
+		r.State, r.Leftovers = o.State, m.store.HiddenKeys()
+	} else {
+		r.Leads = v.Serving
+	}
+	if r.State == nil {
+		r.State, r.Joining = m.firstState(&v), m.joins()
+	}
+	memory, placement := m.store.Memory(), m.store.Placement()
+	r.Keys = m.store.DBStats(0).Keys
+	if r.Keys > 0 {
+		share := float64(r.Keys) / float64(r.Keys+m.store.HiddenKeys())
+		r.SizeBytes, r.MemoryBytes = int64(share*float64(memory.EntryBytes+placement.OnDiskBytes)), int64(share*float64(memory.UsedBytes))
+	}
+	r.FreeMemoryBytes, r.FreeDiskBytes = m.freeMemoryBytes(), m.freeDiskBytes()
+	return r
+}
+
+// freeMemoryBytes and freeDiskBytes return -1 if there is no known limit.
+func (m *Machine) freeMemoryBytes() int64 {
+	if limit := m.o.Host.MaxMemoryBytes(); limit > 0 {
+		return max(limit-m.store.UsedBytes(), 0)
+	}
+	return -1
+}
+
+func (m *Machine) freeDiskBytes() int64 {
+	log := m.o.Engine.Log()
+	if log == nil {
+		return -1
+	}
+	if disk := log.Budget(); disk.FreeBytes != budget.Unlimited {
+		return max(disk.Grant(budget.Write), 0)
+	}
+	return -1
+}
+
+// publish renews the report and the standing, and logs new problems.
+func (l *leader) publish() {
+	r, standing := &slotmap.Report{State: l.state(), Leads: true}, command.Standing{}
+	if r.State == nil {
+		if r.Problems = l.joinProblems(); l.joining.mistakenBy != "" {
+			standing.Refusal = command.Error("CLUSTERDOWN " + r.Problems[0])
+		}
+	} else {
+		r.Problems, r.Leftovers = l.problems(), l.leftovers()
+		standing.Overdue = r.State.Import != nil && r.State.Import.Ready && l.passed(l.importing().heardNano, patienceTicks)
+	}
+	if src := l.source; src != nil {
+		r.Sending = &slotmap.Progress{Move: src.Move, Frozen: src.seal != nil, SentBytes: src.confirmed, TotalBytes: max(src.offer.SizeBytes, src.confirmed)}
+	}
+	l.later(func() { l.report.Store(r) })
+	if *l.standing.Load() != standing {
+		l.standing.Store(&standing)
+		l.o.Host.SlotsChanged()
+	}
+	for _, problem := range r.Problems {
+		if !slices.Contains(l.warned, problem) {
+			l.o.Warnf("%s", problem)
+		}
+	}
+	l.warned = r.Problems
+}
+
+// problems returns those of a group with a map.
+func (l *leader) problems() (problems []string) {
+	s := l.state()
+	switch {
+	case s.Replaced:
+		return []string{replacedText}
+	case l.self().Gone:
+		return []string{"This group was forgotten by its cluster. Stop its nodes"}
+	case s.Restored:
+		problems = append(problems, "This group was restored, and serves nothing until all other groups have answered")
+	case !l.view.Slots && !s.Alone():
+		problems = append(problems, "This group serves nothing: it is one of several, and its leader lacks cluster-enabled yes")
+	}
+	for _, g := range s.Others() {
+		if g.Silent {
+			problems = append(problems, "The "+l.silence(&g))
+		}
+	}
+	return problems
+}
