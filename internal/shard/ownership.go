@@ -25,6 +25,9 @@ type Ownership struct {
 // Ownership returns nil unless the group has ever been one of several. It is safe from any goroutine.
 func (s *Store) Ownership() *Ownership { return s.ownership.Load() }
 
+// Ownership is that of the store.
+func (tx *Tx) Ownership() *Ownership { return tx.store.Ownership() }
+
 // Holds tells whether the group's log says that it owns the slot (I16).
 func (o *Ownership) Holds(slot uint16) bool { return !o.hidden.Has(slot) }
 

@@ -109,6 +109,9 @@ func TestScanAnyCursor(t *testing.T) {
 		tx.Begin(start, 0)
 		next := tx.Scan(cursor, 10, func([]byte, Value) {})
 		tx.End()
+		if cursor>>62 == ClusterCursor>>62 {
+			cursor &= ClusterCursor | 16383<<32 // it may begin its slot again
+		}
 		require.True(t, next == 0 || next > cursor, "%x led to %x", cursor, next)
 	}
 }

@@ -166,3 +166,5 @@ func TestOrdersWaitForTheirEnd(t *testing.T) {
 	}
 	require.Empty(t, o.asked)
 }
+
+func (*orders) Standing() *command.Standing { return &command.Standing{} }

@@ -106,6 +106,6 @@ var clusterMutations = []mutation{
 		"		if g.Journal.strayed() && a == nil {",
 		"sim.TestRandomNodes", false},
 	{14, "Lua: a former leader keeps its libraries", "internal/shard/load.go",
-		"\ts.Exclusive(func() { s.libraries.apply(0, &op.Op{Code: op.Library}) })\n", "",
+		"\t\ts.libraries.apply(0, &op.Op{Code: op.Library})\n", "",
 		"functions.TestStoreIsLoadedAgain", false},
 }
