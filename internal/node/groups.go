@@ -27,13 +27,11 @@ func (n *Node) Settings() map[string]string { return *n.settings.own.Load() }
 
 // posted is peers.Options.Posted.
 func (n *Node) posted(lane peers.Lane, message []byte) {
-	if !n.started.Load() {
-		return
-	}
-	if s, ok := n.srv.(interface{ ReceiveFromGroup(message []byte) }); ok && lane == peers.Slots {
-		s.ReceiveFromGroup(message)
-	}
-	if lane == peers.Published {
+	switch {
+	case !n.started.Load():
+	case lane == peers.Slots:
+		n.srv.ReceiveFromGroup(message)
+	case lane == peers.Published:
 		n.hearGroup(message)
 	}
 }

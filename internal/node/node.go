@@ -70,6 +70,7 @@ type Server interface {
 	Adopt(socket net.Conn, from *command.Origin)
 	HasTLS() bool
 	DropClientsOf(node uint64)
+	ReceiveFromGroup(message []byte)
 }
 
 // Node implements command.Cluster.

@@ -199,7 +199,7 @@ func (p *process) listen(settings *configStore, eng *engine.Engine, audit *audit
 		}
 	}
 	if node != nil {
-		options.Cluster = node
+		options.Cluster, options.Network = node, node
 	}
 	srv, err := server.New(options, eng)
 	if err != nil {

@@ -122,6 +122,7 @@ func (c *Instance) SlotsChanged() {
 func (c *Instance) slotsLost(tx *shard.Tx) {
 	c.watches.MarkAll()
 	c.keyWaits.CallAll()
+	c.endShardChannels()
 	c.caches.Changed([]shard.Change{{Key: nil}}, nil, tx.Observed())
 }
 
