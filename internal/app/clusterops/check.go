@@ -37,17 +37,6 @@ func (c *Cluster) Problems() (problems []string) {
 		for _, p := range g.Report.Problems {
 			problems = append(problems, fmt.Sprintf("%v: %s", g, p))
 		}
-		if len(g.Report.Problems) > 0 {
-			continue // they have the causes of what follows
-		}
-		if g.Report.State.Restored {
-			problems = append(problems, fmt.Sprintf("%v was restored, and serves nothing until all groups have answered it", g))
-		}
-		for _, other := range g.Report.State.Others() {
-			if silent := c.Group(other.ID); other.Silent && silent != nil && silent.Err == nil {
-				problems = append(problems, fmt.Sprintf("%v gets no answer from %v on the cluster port", g, silent))
-			}
-		}
 	}
 	return problems
 }

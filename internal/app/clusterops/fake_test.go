@@ -33,8 +33,13 @@ type fakeGroup struct {
 	slotmap.Report
 	down      bool
 	functions libraries
+	users     []any
+	settings  []any
+	hidden    bool            // from the tool only
 	lacks     []slotmap.Range // it owns them, but does not hold them
 }
+
+type libraries = map[string]string
 
 type serverError string
 
@@ -72,7 +77,7 @@ func (f *fake) give(slots slotmap.Range, to slotmap.ID) {
 
 func (f *fake) report(id slotmap.ID) (slotmap.Report, error) {
 	g := f.groups[id]
-	if g.down {
+	if g.down || g.hidden {
 		return slotmap.Report{}, errors.New("connection refused")
 	}
 	r := g.Report
@@ -130,7 +135,12 @@ func (f *fake) Do(ctx context.Context, address string, args ...any) (any, error)
 	defer f.mu.Unlock()
 	g := f.groups[self]
 	switch args[1] {
+	case "GET":
+		return g.settings, nil
 	case "LIST":
+		if args[0] == "ACL" {
+			return g.users, nil
+		}
 		var list []any
 		for name, code := range g.functions {
 			list = append(list, []any{"library_name", name, "functions", []any{}, "library_code", code})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
@@ -19,19 +20,26 @@ type Removal struct {
 // PlanRemoval refuses to give up any keys without loseSlots. Then heir gets the slots, or if it is 0, the group
 // that is most likely to have older copies of their keys.
 func (t *Tool) PlanRemoval(ctx context.Context, ids []slotmap.ID, loseSlots bool, heir slotmap.ID) (c *Cluster, r *Removal, err error) {
-	// A loss counts only if it is still there after some seconds.
-	errLoss := errors.New("asking again, to be sure that slots are lost")
-	c, err = t.until(ctx, &retry{patience: doubt}, func(c *Cluster) (err error) {
+	errLoss, doubts := errors.New("asking again, to be sure that slots are lost"), &retry{patience: doubt}
+	c, err = t.until(ctx, &retry{patience: untilSilent}, func(c *Cluster) (err error) {
 		if r, err = c.removal(ids, loseSlots, heir); err == nil && len(r.Takes) > 0 {
-			return errLoss
+			err = errLoss
 		}
-		return err
+		switch {
+		case err == nil:
+			return c.allSilent(ids)
+		case errors.As(err, &final{}), doubts.after(ctx, err) == nil:
+			return err
+		case err == errLoss:
+			return cmp.Or(ctx.Err(), c.allSilent(ids))
+		}
+		return final{err}
 	})
-	if err == errLoss {
-		err = nil
-	}
 	return c, r, err
 }
+
+// untilSilent is how long the groups may need to notice that another one has stopped.
+const untilSilent = 15 * time.Second
 
 func (c *Cluster) removal(ids []slotmap.ID, loseSlots bool, heir slotmap.ID) (*Removal, error) {
 	staying := c.IDs(ids...)
@@ -49,7 +57,7 @@ func (c *Cluster) removal(ids []slotmap.ID, loseSlots bool, heir slotmap.ID) (*R
 			}
 			continue
 		}
-		if err := c.mayGo(g, staying, loseSlots, len(lost) > 0); err != nil {
+		if err := g.mayGo(loseSlots, len(lost) > 0); err != nil {
 			return nil, err
 		}
 		for _, slots := range g.Slots {
@@ -65,7 +73,7 @@ func (c *Cluster) removal(ids []slotmap.ID, loseSlots bool, heir slotmap.ID) (*R
 	return r, nil
 }
 
-func (c *Cluster) mayGo(g *Group, staying []slotmap.ID, loseSlots, someLost bool) error {
+func (g *Group) mayGo(loseSlots, someLost bool) error {
 	slots := slotmap.Count(g.Slots)
 	switch {
 	case g.Err == nil && slots > 0:
@@ -76,14 +84,17 @@ func (c *Cluster) mayGo(g *Group, staying []slotmap.ID, loseSlots, someLost bool
 		return refused(fmt.Sprintf("%v may have the last copies of keys in lost slots. See 'hapax cluster check'", g))
 	case g.Err == nil && g.Report.Leftovers > 0:
 		return refused(fmt.Sprintf("%v has yet to drop %d keys. 'hapax cluster drain %s' waits for that", g, g.Report.Leftovers, g.Address))
-	case g.Err == nil:
-		return nil
 	case slots > 0 && !loseSlots:
 		return refused(g.Err.Error(), fmt.Sprintf("It has %d slots. Start it, or restore it from a backup. If neither is possible, --lose-slots gives up its keys", slots))
 	}
-	for _, id := range staying {
-		if known := c.Group(id).Report; known != nil && known.State.Group(g.ID) != nil {
-			if seen := known.State.Group(g.ID); !seen.Silent && !seen.Gone && !known.State.Restored {
+	return nil
+}
+
+// allSilent returns an error if one of these groups does not answer the tool, but answers another group.
+func (c *Cluster) allSilent(ids []slotmap.ID) error {
+	for _, id := range c.IDs(ids...) {
+		for _, seen := range c.Group(id).Report.State.Others() {
+			if g := c.Group(seen.ID); g != nil && g.Err != nil && !seen.Silent {
 				return refused(g.Err.Error(), fmt.Sprintf("But it still answers group %v, so it is not lost", id))
 			}
 		}

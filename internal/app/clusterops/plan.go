@@ -36,26 +36,22 @@ func (c *Cluster) Load(s Step) Load {
 
 // Plan refuses steps that the servers would refuse half way. The cluster must be from Settle.
 func (t *Tool) Plan(ctx context.Context, c *Cluster, steps Steps) (*Plan, error) {
-	p, functions := &Plan{steps, map[slotmap.ID]slotmap.ID{}, c.Map.Runs}, map[slotmap.ID]libraries{}
+	p, setups := &Plan{steps, map[slotmap.ID]slotmap.ID{}, c.Map.Runs}, map[slotmap.ID]*setup{}
 	causes := lackOfSpace(c, steps)
 	for _, s := range steps {
-		from, to := c.Group(s.From), c.Group(s.To)
-		if to == nil {
-			return nil, refused(fmt.Sprintf("group %v was forgotten, and cannot get slots", s.To))
-		}
-		for _, g := range []*Group{from, to} {
-			if functions[g.ID] != nil {
-				continue
-			}
-			var err error
-			if functions[g.ID], err = t.libraries(ctx, g); err != nil {
-				return nil, err
+		for _, id := range []slotmap.ID{s.From, s.To} {
+			if setups[id] == nil {
+				var err error
+				if setups[id], err = t.setup(ctx, c.Group(id)); err != nil {
+					return nil, err
+				}
 			}
 		}
-		if len(functions[to.ID]) == 0 && len(functions[from.ID]) > 0 {
-			p.Functions[to.ID], functions[to.ID] = from.ID, functions[from.ID]
+		from, to := setups[s.From], setups[s.To]
+		if len(to.functions) == 0 && len(from.functions) > 0 {
+			p.Functions[s.To], to.functions = s.From, from.functions
 		}
-		for _, cause := range otherFunctions(from, to, functions[from.ID], functions[to.ID]) {
+		for _, cause := range from.differences(to) {
 			if !slices.Contains(causes, cause) {
 				causes = append(causes, cause)
 			}
@@ -72,7 +68,7 @@ func lackOfSpace(c *Cluster, steps Steps) (causes []string) {
 		var memoryBytes, diskBytes int64
 		for _, s := range steps {
 			if s.To == g.ID {
-				memoryBytes, diskBytes = memoryBytes+c.Load(s).MemoryBytes, diskBytes+c.Load(s).SizeBytes
+				memoryBytes, diskBytes = memoryBytes+c.Load(s).MemoryBytes, diskBytes+2*c.Load(s).SizeBytes // in the log, and in a checkpoint or result files
 			}
 		}
 		lacks := func(what string, neededBytes, freeBytes int64) {

@@ -115,6 +115,8 @@ func TestRefusalsBeforeAnythingMoves(t *testing.T) {
 		"no group has slots 7":                        func(source, _ *fakeGroup) { source.lacks = []slotmap.Range{{First: 7, Last: 7}} },
 		"about 1.0 MiB of memory":                     func(source, last *fakeGroup) { source.MemoryBytes, last.FreeMemoryBytes = 3<<20+300, 1e6 },
 		"of disk space for its new slots":             func(source, last *fakeGroup) { source.SizeBytes, last.FreeDiskBytes = 3<<20, 0 },
+		`idem-protect is "" in group`:                 func(_, last *fakeGroup) { last.settings = []any{"idem-protect", "yes"} },
+		`user "shop" differs`:                         func(_, last *fakeGroup) { last.users = []any{"user shop on ~* +@all"} },
 		`functions "pay" differs`: func(source, last *fakeGroup) {
 			source.functions, last.functions = libraries{"pay": "new"}, libraries{"pay": "old"}
 		},
@@ -196,13 +198,14 @@ func TestForget(t *testing.T) {
 		refusal string
 		changes []string
 	}{
-		"drained":           {func(*fake) {}, []slotmap.ID{2}, false, "", []string{"g2:6379[" + second + "]"}},
-		"drained, and down": {func(f *fake) { f.groups[2].down = true }, []slotmap.ID{2}, false, "", []string{"g3:6379[" + second + "]"}},
-		"with leftovers":    {func(f *fake) { f.groups[2].Leftovers = 3 }, []slotmap.ID{2}, false, "yet to drop 3 keys", nil},
-		"alive with slots":  {full, []slotmap.ID{2}, true, "hapax cluster drain", nil},
-		"lost":              {lost, []slotmap.ID{2}, false, "--lose-slots", nil},
-		"another is down":   {func(f *fake) { lost(f); f.groups[3].down = true }, []slotmap.ID{2}, true, "name both", nil},
-		"all":               {func(*fake) {}, firstIDs(3), true, "must stay", nil},
+		"drained":                    {func(*fake) {}, []slotmap.ID{2}, false, "", []string{"g2:6379[" + second + "]"}},
+		"drained, and down":          {func(f *fake) { f.groups[2].down = true }, []slotmap.ID{2}, false, "", []string{"g3:6379[" + second + "]"}},
+		"with leftovers":             {func(f *fake) { f.groups[2].Leftovers = 3 }, []slotmap.ID{2}, false, "yet to drop 3 keys", nil},
+		"alive with slots":           {full, []slotmap.ID{2}, true, "hapax cluster drain", nil},
+		"lost":                       {lost, []slotmap.ID{2}, false, "--lose-slots", nil},
+		"only cut off from the tool": {func(f *fake) { full(f); f.groups[2].hidden = true }, []slotmap.ID{2}, true, "so it is not lost", nil},
+		"another is down":            {func(f *fake) { lost(f); f.groups[3].down = true }, []slotmap.ID{2}, true, "name both", nil},
+		"all":                        {func(*fake) {}, firstIDs(3), true, "must stay", nil},
 		"lost, with the flag": {lost, []slotmap.ID{2}, true, "",
 			[]string{"g3:6379[" + second + " LOSESLOTS]", "g3:6379[TAKESLOTS 8192 16383]"}},
 		"interrupted": {func(f *fake) { lost(f); f.state.Group(2).Gone = true }, []slotmap.ID{2}, true, "", []string{"g3:6379[TAKESLOTS 8192 16383]"}},
