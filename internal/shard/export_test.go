@@ -1,0 +1,192 @@
+package shard
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/shard/slot"
+	"github.com/hapaxkv/hapax/internal/slotmap"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
+	"github.com/hapaxkv/hapax/internal/wal/op"
+)
+
+// holding returns the map of group 1, which holds these slots. Group 2 has the others.
+func holding(held ...slotmap.Range) *slotmap.State {
+	nodes := []slotmap.Node{{ID: 1}}
+	s := &slotmap.State{
+		Version: slotmap.Version, Self: 1, Groups: []slotmap.Group{{ID: 1, Nodes: nodes}, {ID: 2, Nodes: nodes}},
+		Runs: slotmap.Runs{{Range: slotmap.All, Owner: 2}},
+	}
+	for _, r := range held {
+		s.Runs = s.Runs.Edit(r, func(r slotmap.Run) slotmap.Run { return slotmap.Run{Range: r.Range, Owner: 1, Held: true} })
+	}
+	return s
+}
+
+func importing(slots slotmap.Range) *slotmap.State {
+	s := holding()
+	s.Import = &slotmap.Import{Move: slotmap.Move{ID: slotmap.MoveID{From: 2}, To: 1, Slots: slots}}
+	return s
+}
+
+func putSlots(tx *Tx, now int64, s *slotmap.State) {
+	withAll(tx, now, 0, func() { tx.PutSlots(s, 0, "") })
+}
+
+func within(all map[string]stored, slots slotmap.Range) map[string]stored {
+	maps.DeleteFunc(all, func(key string, _ stored) bool { return !slots.Has(int(slot.Of([]byte(key)))) })
+	return all
+}
+
+// An export runs among all kinds of operations. The target's clock is far ahead, and it looks for expired keys all the time.
+func TestExportModel(t *testing.T) {
+	completed := 0
+	for seed := range testsize.Of(12, 200) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { completed += b2i(exportModel(t, uint64(seed))) })
+	}
+	require.Greater(t, completed, 3)
+}
+
+func exportModel(t *testing.T, seed uint64) (completed bool) {
+	rnd := newRand(seed)
+	m := newModel(t, 1<<rnd.IntN(5), 1, rnd.Uint32)
+	m.hot = seed%2 == 1
+	for range 200 + rnd.IntN(600) {
+		m.step()
+	}
+	tagged := int(slot.Of([]byte("tag")))
+	slots := slotmap.Range{First: rnd.IntN(tagged + 1), Last: tagged + rnd.IntN(slot.Count-tagged)}
+	target, log := newTestStore(t, 1<<rnd.IntN(5), 1)
+	in, ahead := target.NewTx(), start+1e9
+	putSlots(in, ahead, importing(slots))
+	var e *Export
+	withAll(m.tx, m.now, 0, func() { e = m.tx.Export(slots) })
+	defer e.Close()
+
+	var stream []byte
+	limit, logged := []int{200, 2000, 64 << 10}[rnd.IntN(3)], len(m.l.records)
+	for more := 3; more > 0; {
+		for range rnd.IntN(3) {
+			m.step()
+			m.give(0)
+		}
+		if l := e.walk.large; len(l) > 0 {
+			k := MakeKey(l[0].key)
+			with(m.tx, m.now, 0, string(k.Bytes), func(k *Key) { m.command(0, k) })
+		}
+		var walked bool
+		var err error
+		if stream, walked, err = e.Read(stream, limit); err != nil {
+			require.ErrorIs(t, err, errExportFlushed)
+			require.Subset(t, []op.Code{op.FlushDB, op.FlushAll}, flushes(m.l.codes(t)[logged:]))
+			require.NotEmpty(t, flushes(m.l.codes(t)[logged:]))
+			return false
+		}
+		more -= b2i(walked)
+		for used := 1; used > 0; stream = stream[used:] {
+			in.Begin(ahead, 0)
+			used, err = in.Import(stream)
+			in.End()
+			require.NoError(t, err)
+		}
+		in.Begin(ahead, 0)
+		in.ExpireStep(math.MaxInt32)
+		in.End()
+		require.Zero(t, target.DBStats(0).Keys, "they are hidden")
+	}
+	require.Empty(t, stream)
+	want := within(m.state()[0], slots)
+	requireSame(t, want, contents(target, 0, m.now), "the target")
+	requireSame(t, want, contents(replay(t, log, 2, 1), 0, m.now), "the target's log")
+	return true
+}
+
+func flushes(codes []op.Code) (found []op.Code) {
+	for _, c := range codes {
+		if c == op.FlushDB || c == op.FlushAll {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// filled returns a store with 3000 keys, and these.
+func filled(t *testing.T) (*Store, *Tx, map[string]stored) {
+	s, _ := newTestStore(t, 4, 1)
+	tx := s.NewTx()
+	for i := range 3000 {
+		set(t, tx, start, fmt.Sprintf("{%d}%d", i%40, i), "v", start+1e6)
+	}
+	return s, tx, contents(s, 0, start)
+}
+
+func TestHiddenKeys(t *testing.T) {
+	s, tx, all := filled(t)
+	held := slotmap.Range{First: 3000, Last: 9000}
+	putSlots(tx, start, holding(held))
+	visible := within(maps.Clone(all), held)
+	requireSame(t, visible, dump(tx, start, 0), "a scan")
+	require.Equal(t, DBStats{Keys: int64(len(visible)), Expires: int64(len(visible))}, s.DBStats(0))
+	require.EqualValues(t, len(all)-len(visible), s.HiddenKeys())
+	withAll(tx, start, 0, func() {
+		require.EqualValues(t, len(visible), tx.Len())
+		for i := range uint64(200) {
+			key, _ := tx.Random(i)
+			require.Contains(t, visible, string(key))
+		}
+	})
+
+	s.SetEvictionPolicy(AllKeysRandom)
+	for range 300 {
+		tx.Begin(start, 0)
+		tx.Evict(Eviction{FreeBytes: 1, LogBytes: 1 << 20})
+		tx.End()
+	}
+	require.Less(t, s.DBStats(0).Keys, int64(len(visible)))
+	require.EqualValues(t, len(all)-len(visible), s.HiddenKeys(), "they may be the only copy")
+
+	kept := s.DBStats(0).Keys
+	for _, r := range []slotmap.Range{{First: 0, Last: held.First - 1}, {First: held.Last + 1, Last: slot.Count - 1}} {
+		for r.First <= r.Last {
+			tx.Begin(start, 0)
+			r.First = tx.Drop(r)
+			tx.End()
+		}
+	}
+	require.Zero(t, s.HiddenKeys())
+	require.Len(t, contents(s, 0, start), int(kept))
+}
+
+// The slots change their owner between any two calls, and the two stores have different hash orders.
+func TestClusterCursorMissesNoKey(t *testing.T) {
+	_, first, all := filled(t)
+	var second *Tx
+	otherSecrets(1, func() { _, second, _ = filled(t) })
+	rnd, found, refused := newRand(1), map[string]stored{}, 0
+	for cursor := uint64(ClusterCursor); cursor != 0; {
+		from := rnd.IntN(slot.Count)
+		step := func(tx *Tx) {
+			putSlots(tx, start, holding(slotmap.Range{First: from / 2, Last: min(from/2+8192, slot.Count-1)}, slotmap.Range{First: from % 2 * 16000, Last: from%2*15999 + 384}))
+			tx.Begin(start, 0)
+			next := tx.Scan(cursor, 50, func(key []byte, _ Value) {
+				require.True(t, tx.Serves(slot.Of(key)))
+				found[string(key)] = all[string(key)]
+			})
+			tx.End()
+			refused += b2i(next == cursor)
+			cursor = next
+		}
+		if rnd.IntN(4) == 0 {
+			otherSecrets(1, func() { step(second) })
+		} else {
+			step(first)
+		}
+	}
+	requireSame(t, all, found, "all scans")
+	require.Positive(t, refused)
+	t.Cleanup(func() { otherSecrets(1, second.store.Reset) }) // before its check
+}
