@@ -77,7 +77,7 @@ func (c *cluster) kill() {
 
 // leadsGroup is leads for a node that may have no slots.
 func leadsGroup(c net.Conn) bool {
-	return strings.Contains(askOn(c, "INFO", "hapax"), "cluster_leads:1")
+	return strings.Contains(textOn(c, "INFO", "hapax"), "cluster_leads:1")
 }
 
 // awaitAll waits until all nodes vote, and all tell clients the same about all of them. All must run.
@@ -111,6 +111,10 @@ func (n *clusterNode) text(args ...string) string {
 		return ""
 	}
 	defer c.Close()
+	return textOn(c, args...)
+}
+
+func textOn(c net.Conn, args ...string) string {
 	c.SetDeadline(time.Now().Add(wireTimeout))
 	if _, err := c.Write(encode(args...)); err != nil {
 		return ""
