@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,6 +38,7 @@ type holder = operation.Holder
 func New(rdb redis.UniversalClient) *Client {
 	c := &Client{rdb: rdb, waits: newWaits(rdb)}
 	c.now.on = c.send
+	c.runner.Server = rdb
 	operation.SetStore(&c.holder, &serverStore{client: c})
 	return c
 }
@@ -57,7 +59,12 @@ func (c *Client) send(ctx context.Context, cmd redis.Cmder) error {
 		cmd.SetErr(err)
 		return err
 	}
-	return leader.Follow(ctx, c.rdb, func() error { return c.rdb.Process(ctx, cmd) })
+	key, _ := cmd.Args()[1].(string)
+	err := leader.Follow(ctx, c.rdb, key, func() error { return c.rdb.Process(ctx, cmd) })
+	if err != nil {
+		cmd.SetErr(err) // Follow may have added advice
+	}
+	return err
 }
 
 // Redis returns the go-redis client that was passed to New. Use it for all other commands.
@@ -319,23 +326,24 @@ type Search struct {
 
 // IdemScan returns the keys of all operations in a state: Pending, Completed, or 0 for both. It
 // sends IDEM SCAN until the server has looked at all keys. A key that moves meanwhile may come
-// twice. An error ends the scan.
+// twice. An error ends the scan. In a cluster with several groups it needs a cluster client. If
+// a group stays away, the error comes after the keys of the other groups.
 func (c *Client) IdemScan(ctx context.Context, state BeginState, s Search) iter.Seq2[string, error] {
-	return scan(ctx, c.now.on, "idem", beginWords, state, s)
+	return scan(ctx, c, "idem", beginWords, state, s)
 }
 
 // DedupScan is [Client.IdemScan] for records that are Claimed, accepted (Duplicate), Unknown,
 // Released or Open. For the last three, an older server returns [ErrTooOld].
 func (c *Client) DedupScan(ctx context.Context, state ClaimState, s Search) iter.Seq2[string, error] {
-	return scan(ctx, c.now.on, "dedup", scanWords, state, s)
+	return scan(ctx, c, "dedup", scanWords, state, s)
 }
 
 // scanCount is how many keys the server looks at for each request.
 const scanCount = 1000
 
-func scan[S BeginState | ClaimState](ctx context.Context, on sender, command string, words map[string]S, state S, s Search) iter.Seq2[string, error] {
+func scan[S BeginState | ClaimState](ctx context.Context, c *Client, command string, words map[string]S, state S, s Search) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		for cursor := "0"; ; {
+		step := func(node leader.Node, cursor uint64) ([]string, uint64, error) {
 			args := []any{command, "scan", cursor, "older", s.Older.Milliseconds(), "count", scanCount}
 			if state != 0 {
 				args = append(args, "state", wordOf(words, state))
@@ -343,34 +351,34 @@ func scan[S BeginState | ClaimState](ctx context.Context, on sender, command str
 			if s.Match != "" {
 				args = append(args, "match", s.Match)
 			}
-			request := run(ctx, on, parsePage, nil, args...)
+			request := run(ctx, node.Process, parsePage, c.Err(), args...)
 			request.newer = command == "dedup" && ClaimState(state) >= Unknown
 			found, err := request.Result()
-			if err != nil {
-				yield("", err)
-				return
+			return found.keys, found.cursor, err
+		}
+		wanted := true
+		err := leader.Scan{Step: step, Found: func(keys []string, _ int) bool {
+			for i := 0; i < len(keys) && wanted; i++ {
+				wanted = yield(keys[i], nil)
 			}
-			for _, key := range found.keys {
-				if !yield(key, nil) {
-					return
-				}
-			}
-			if cursor = found.cursor; cursor == "0" {
-				return
-			}
+			return wanted
+		}}.Run(ctx, c.rdb)
+		if err != nil && wanted {
+			yield("", err)
 		}
 	}
 }
 
 // page is the reply to one request of a scan.
 type page struct {
-	cursor string
+	cursor uint64
 	keys   []string
 }
 
 func parsePage(reply any) (page, error) {
 	if parts, ok := reply.([]any); ok && len(parts) == 2 {
-		cursor, isCursor := parts[0].(string)
+		digits, _ := parts[0].(string)
+		cursor, err := strconv.ParseUint(digits, 10, 64)
 		items, isList := parts[1].([]any)
 		p := page{cursor: cursor}
 		for _, item := range items {
@@ -378,7 +386,7 @@ func parsePage(reply any) (page, error) {
 			isList = isList && isKey
 			p.keys = append(p.keys, key)
 		}
-		if isCursor && isList {
+		if err == nil && isList {
 			return p, nil
 		}
 	}

@@ -114,7 +114,8 @@ func (c *Client) runOne(ctx context.Context, head []any, cmds []redis.Cmder) (an
 func (c *Client) runTransaction(ctx context.Context, head []any, cmds []redis.Cmder) (answered bool, err error) {
 	var first *Cmd[Done]
 	var cause error
-	_ = leader.Follow(ctx, c.rdb, func() error { // first and cause have the error
+	key, _ := head[1].(string)
+	refusal := leader.Follow(ctx, c.rdb, key, func() error { // first and cause have the error
 		pipe := c.rdb.TxPipeline()
 		first = run(ctx, pipe.Process, func(any) (Done, error) { return Done{}, nil }, nil, head...)
 		if first.err != nil {
@@ -126,6 +127,9 @@ func (c *Client) runTransaction(ctx context.Context, head []any, cmds []redis.Cm
 		}
 		_, _ = pipe.Exec(ctx)
 		cause = firstCause(cmds)
+		if first.call.resent.Load() && leader.HasCode(first.call.Err(), "MOVED") {
+			return nil // it may have run after that, and the refusal of another try would hide this
+		}
 		return first.call.Err()
 	})
 	switch err := first.Err(); {
@@ -133,6 +137,8 @@ func (c *Client) runTransaction(ctx context.Context, head []any, cmds []redis.Cm
 		return true, cause
 	case leader.HasCode(err, "EXECABORT") && cause != nil:
 		return false, translateRun(cause)
+	case leader.HasCode(refusal, "MOVED"): // with its advice
+		return false, refusal
 	default:
 		return false, markNoReply(err)
 	}

@@ -80,7 +80,12 @@ func (c *Consumer) Handle(ctx context.Context, key string, record audit.Record, 
 	if err := c.prepare(key, &record, fn); err != nil {
 		return OutcomeUnclaimed, err
 	}
-	c.first.Do(func() { c.runner = new(operation.Runner) })
+	c.first.Do(func() {
+		c.runner = new(operation.Runner)
+		if h, ok := c.Store.(*Hapax); ok {
+			c.runner.Server, c.runner.KeyPrefix = h.client.Redis(), h.prefix
+		}
+	})
 	e := &exchange{consumer: c, key: key, record: record.Clone(), parent: ctx}
 	return e.handle(fn)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -18,13 +19,13 @@ type Hapax struct {
 	settings
 	client   *hapax.Client
 	prefix   string
-	outages  *operation.Outages
+	outages  *operation.GroupOutages
 	attempts *attempts // a pointer, so that Hapax stays comparable
 }
 
 // NewHapax returns a store whose keys begin with Options.Prefix.
 func NewHapax(client *hapax.Client, o Options) *Hapax {
-	return &Hapax{o.normal(operation.MaxRetention), client, cmp.Or(o.Prefix, "dedup:"), new(operation.Outages), new(attempts)}
+	return &Hapax{o.normal(operation.MaxRetention), client, cmp.Or(o.Prefix, "dedup:"), new(operation.GroupOutages), new(attempts)}
 }
 
 // Claim implements Store.
@@ -62,7 +63,7 @@ func (h *Hapax) claim(ctx context.Context, key, attempt string) (c hapax.Claim, 
 	if wait, err := h.ownersTurn(ctx, key, attempt); err != nil || wait > 0 {
 		return hapax.Claim{State: hapax.InFlight, Remaining: wait}, err
 	}
-	defer func() { err = h.noted(err) }()
+	defer func() { err = h.noted(key, err) }()
 	if h.attempts.known() {
 		c, err = h.client.DedupClaimWith(ctx, h.prefix+key, h.Lease(), hapax.ClaimOptions{Retain: h.terms.Retention, Attempt: attempt})
 		if !errors.Is(err, hapax.ErrTooOld) {
@@ -76,14 +77,14 @@ func (h *Hapax) claim(ctx context.Context, key, attempt string) (c hapax.Claim, 
 // ownersTurn returns how long the owner of the key has to come back after an outage, or 0. It asks
 // with INFO, because CLAIM cannot be told not to take over.
 func (h *Hapax) ownersTurn(ctx context.Context, key, attempt string) (time.Duration, error) {
-	if h.outages.Calm(time.Now()) {
+	if h.outagesOf(key).Calm(time.Now()) {
 		return 0, nil
 	}
 	info, err := h.Info(ctx, key)
 	if err != nil && !errors.Is(err, hapax.ErrNoRecord) {
 		return 0, err
 	}
-	if grace := h.outages.Grace(time.Now()); grace > 0 && info.State == hapax.Claimed && !h.holds(ctx, key, attempt) {
+	if grace := h.outagesOf(key).Grace(time.Now()); grace > 0 && info.State == hapax.Claimed && !h.holds(ctx, key, attempt) {
 		return max(grace, info.Lease, time.Millisecond), nil
 	}
 	return 0, nil
@@ -95,28 +96,32 @@ func (h *Hapax) holds(ctx context.Context, key, attempt string) bool {
 	return err == nil && info.Attempt == attempt
 }
 
+func (h *Hapax) outagesOf(key string) *operation.Outages {
+	return h.outages.Of(leader.GroupOf(h.client.Redis(), h.prefix+key))
+}
+
 // noted takes the result of a call, and returns it. A caller that gives up is no outage.
-func (h *Hapax) noted(err error) error {
+func (h *Hapax) noted(key string, err error) error {
 	if now := time.Now(); !errors.Is(err, context.Canceled) {
-		h.outages.Note(now, now, err == nil || operation.KindOf(err) == operation.Stale || errors.Is(err, hapax.ErrNoRecord), h.Lease())
+		h.outagesOf(key).Note(now, now, err == nil || operation.KindOf(err) == operation.Stale || errors.Is(err, hapax.ErrNoRecord), h.Lease())
 	}
 	return err
 }
 
 // Accept implements Store.
 func (h *Hapax) Accept(ctx context.Context, key, token string) error {
-	return h.call(key, "accept", func() error { return h.noted(h.client.DedupAccept(ctx, h.prefix+key, token)) })
+	return h.call(key, "accept", func() error { return h.noted(key, h.client.DedupAccept(ctx, h.prefix+key, token)) })
 }
 
 // Abandon implements Store.
 func (h *Hapax) Abandon(ctx context.Context, key, token string) error {
-	return h.call(key, "abandon", func() error { return h.noted(h.client.DedupAbandon(ctx, h.prefix+key, token)) })
+	return h.call(key, "abandon", func() error { return h.noted(key, h.client.DedupAbandon(ctx, h.prefix+key, token)) })
 }
 
 // Renew implements Renewer. It returns ErrStale if the key was already accepted with this
 // token.
 func (h *Hapax) Renew(ctx context.Context, key, token string) error {
-	return h.call(key, "renew", func() error { return h.noted(h.client.DedupRenew(ctx, h.prefix+key, token, h.Lease())) })
+	return h.call(key, "renew", func() error { return h.noted(key, h.client.DedupRenew(ctx, h.prefix+key, token, h.Lease())) })
 }
 
 // Info returns what the server knows about a key. If there is no record, the error is
@@ -124,7 +129,7 @@ func (h *Hapax) Renew(ctx context.Context, key, token string) error {
 func (h *Hapax) Info(ctx context.Context, key string) (info hapax.Info, err error) {
 	err = h.call(key, "info", func() (err error) {
 		info, err = h.client.DedupInfo(ctx, h.prefix+key)
-		return h.noted(err)
+		return h.noted(key, err)
 	})
 	return info, err
 }

@@ -3,6 +3,8 @@ package httpidem
 import (
 	"fmt"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -20,6 +22,8 @@ type backend struct {
 	store func(compat.HTTP) operation.Store
 	// records is equal for two backends that are known to keep the same records.
 	records any
+	// server is the client of a Hapax server, or nil.
+	server redis.UniversalClient
 	// check, if set, returns an error if the store cannot work with the settings.
 	check func(*Config) error
 	// anyRetention is true if the store can keep a record for longer than a server does.
@@ -63,7 +67,7 @@ func Strict(c *hapax.Client) Backend { return serverBackend(c, operation.Strict)
 
 func serverBackend(client *hapax.Client, mode operation.Mode) Backend {
 	return &backend{
-		mode: mode, records: client.Redis(),
+		mode: mode, records: client.Redis(), server: client.Redis(),
 		store: func(h compat.HTTP) operation.Store { return h.OnServer(client, mode) },
 		check: func(c *Config) error {
 			if mode == operation.Strict && c.Retention > operation.MaxStrictRetention {

@@ -204,7 +204,7 @@ func (c *Config) terms(mode operation.Mode) operation.Terms {
 
 func (c *Config) service(b *backend) *httpop.Service {
 	s := &httpop.Service{
-		Terms: c.terms(b.mode), Runner: new(operation.Runner), Store: b.store, Prefix: c.KeyPrefix, Copies: !c.NoOlderInstances, Marks: !c.NoUpgradeMarks,
+		Terms: c.terms(b.mode), Runner: &operation.Runner{Server: b.server}, Store: b.store, Prefix: c.KeyPrefix, Copies: !c.NoOlderInstances, Marks: !c.NoUpgradeMarks,
 		NoBodies: c.NoStoreBody,
 		Naming: httpop.Naming{
 			Profile: httpop.Profile(c.Profile), Route: c.Route, PerRoute: c.PerRoute,

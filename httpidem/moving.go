@@ -1,6 +1,7 @@
 package httpidem
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
@@ -20,7 +21,7 @@ import (
 func Moving(from, to Backend) Backend {
 	older, newer := from.parts(), to.parts()
 	b := &backend{
-		mode: newer.mode, records: [...]any{older.mode, older.records, newer.mode, newer.records},
+		mode: newer.mode, records: [...]any{older.mode, older.records, newer.mode, newer.records}, server: cmp.Or(newer.server, older.server),
 		store: func(h compat.HTTP) operation.Store {
 			old := operation.Side{Store: older.store(h), Mode: older.mode, AnyRetention: older.anyRetention}
 			return operation.Moving(old, operation.Side{Store: newer.store(h), Mode: newer.mode})

@@ -68,7 +68,7 @@ func isOutage(err error) bool {
 		return true
 	}
 	return errors.As(err, new(*net.OpError)) || errors.As(err, new(*net.DNSError)) || leader.Unconnected(err) || leader.Changes(err) ||
-		slices.ContainsFunc(outages, func(outage error) bool { return errors.Is(err, outage) })
+		leader.HasCode(err, "MOVED") || slices.ContainsFunc(outages, func(outage error) bool { return errors.Is(err, outage) })
 }
 
 var outages = []error{

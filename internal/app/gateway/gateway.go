@@ -73,7 +73,7 @@ func (p *places) free() { p.taken.Add(-1) }
 // New returns a gateway that keeps its records in store. It does not use the network.
 func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, error) {
 	g := &Gateway{store: store, log: log}
-	g.inboxes = store.Inbox()
+	g.inboxes, g.runner.Server = store.Inbox(), store.Redis()
 	g.member.init(store.Values(), log)
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())

@@ -49,6 +49,8 @@ func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
 	switch err := g.current.Load().probe(ctx); {
+	case errors.Is(err, store.ErrPartly): // without this gateway, the requests for the other groups would fail too (E6)
+		_, _ = io.WriteString(w, "ready, but not for the slots of "+err.Error()+"\n")
 	case errors.Is(err, store.ErrFull):
 		http.Error(w, "the store is full, or refuses writes: "+err.Error(), http.StatusServiceUnavailable)
 	case errors.Is(err, store.ErrOtherStore):
@@ -68,7 +70,7 @@ func storeGauge(name, help string) *prometheus.Desc {
 }
 
 var (
-	storeUp          = storeGauge("up", "1 if the store answers.")
+	storeUp          = storeGauge("up", "1 if the store answers. With several groups: if all do that have slots.")
 	storeFull        = storeGauge("full", "1 while the store refuses new operations, for example because its memory or disk is full.")
 	storePurgeFailed = storeGauge("purge_failed", "1 if the store's last purge has failed, so erased data may still be on its disk.")
 	// storeFields has the metrics that are fields of INFO.
@@ -105,6 +107,6 @@ func (m storeMetrics) Collect(to chan<- prometheus.Metric) {
 	if status, purges := info["purge_last_status"]; purges {
 		to <- prometheus.MustNewConstMetric(storePurgeFailed, prometheus.GaugeValue, number[status != "ok"])
 	}
-	to <- prometheus.MustNewConstMetric(storeUp, prometheus.GaugeValue, number[err == nil || errors.Is(err, store.ErrFull)])
+	to <- prometheus.MustNewConstMetric(storeUp, prometheus.GaugeValue, number[err == nil || errors.Is(err, store.ErrFull) && !errors.Is(err, store.ErrGroupAway)])
 	to <- prometheus.MustNewConstMetric(storeFull, prometheus.GaugeValue, number[errors.Is(err, store.ErrFull)])
 }

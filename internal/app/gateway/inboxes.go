@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -78,11 +80,7 @@ func (g *generation) watchInboxes() {
 }
 
 func (w *inboxWatch) look() (err error) {
-	for _, d := range w.inboxRoutes {
-		if d.rt.Inbox.On {
-			err = errors.Join(err, w.attend(d))
-		}
-	}
+	err = w.attendAll()
 	ctx, cancel := context.WithTimeout(w.retired, watchPause)
 	defer cancel()
 	all, failed := w.inboxes.Routes(ctx)
@@ -105,6 +103,20 @@ func (w *inboxWatch) look() (err error) {
 		w.tidyIfDue(s, d)
 	}
 	return errors.Join(err, failed)
+}
+
+// attendAll attends the routes side by side, because each one of a group that is down may take its whole timeout (E6).
+func (w *inboxWatch) attendAll() error {
+	names := slices.Sorted(maps.Keys(w.inboxRoutes))
+	errs := make([]error, len(names))
+	var attending sync.WaitGroup
+	for i, name := range names {
+		if d := w.inboxRoutes[name]; d.rt.Inbox.On {
+			attending.Go(func() { errs[i] = w.attend(d) })
+		}
+	}
+	attending.Wait()
+	return errors.Join(errs...)
 }
 
 // tidyIfDue also repeats the warnings about a route. d is nil if this gateway does not have the route.

@@ -29,7 +29,7 @@ type Store interface {
 	// expiring. It works in short steps. Call it about once an hour. It returns how many undelivered events have no body.
 	Tidy(ctx context.Context, route string, retention time.Duration) (lost int, err error)
 
-	// Routes returns all routes that have an inbox, sorted by name.
+	// Routes returns all routes that have an inbox, sorted by name. With an error, it may return some of them.
 	Routes(ctx context.Context) ([]Status, error)
 	// List returns up to limit events in the order of their arrival. Begin with the cursor "", and go on until next
 	// is "". One call looks at a limited number of events, so a page may be short or empty before the end.

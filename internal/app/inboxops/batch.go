@@ -90,6 +90,12 @@ func (b *Batch) findHeld(ctx context.Context, store inbox.Store) error {
 			b.held = append(b.held, fmt.Sprintf(reason, strconv.Quote(s.Route)))
 		}
 	}
+	lacks := func(g *group) bool {
+		return !slices.ContainsFunc(routes, func(s inbox.Status) bool { return s.Route == g.route })
+	}
+	if !slices.ContainsFunc(b.groups, lacks) { // an error is about other routes
+		return nil
+	}
 	return err
 }
 

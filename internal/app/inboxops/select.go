@@ -63,12 +63,15 @@ type Report func(found int)
 // Routes returns the inbox of this route, or of all routes for "".
 func Routes(ctx context.Context, store inbox.Store, route string) ([]inbox.Status, error) {
 	all, err := store.Routes(ctx)
-	if err != nil || route == "" {
+	if route == "" {
 		return all, err
 	}
 	var names []string
 	for _, status := range all {
 		names = append(names, status.Route)
+	}
+	if err != nil && !slices.Contains(names, route) { // otherwise the error is that of another group of the store
+		return nil, err
 	}
 	for _, name := range []string{route, stemOf(route)} {
 		if i := slices.Index(names, name); i >= 0 {

@@ -16,13 +16,8 @@ import (
 // ErrNoGroups marks the refusal of CLUSTER GROUPS by a server that cannot be in a cluster with several groups.
 var ErrNoGroups = errors.New("the server has no groups: it is v0.4 or older, or lacks cluster-nodes or cluster-enabled yes")
 
-// Asker is a client of one node, or one connection.
-type Asker interface {
-	Process(ctx context.Context, cmd redis.Cmder) error
-}
-
 // Ask returns the reply of one node to CLUSTER GROUPS.
-func Ask(ctx context.Context, node Asker) (r slotmap.Report, err error) {
+func Ask(ctx context.Context, node leader.Node) (r slotmap.Report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	cmd := redis.NewStringCmd(ctx, "cluster", "groups")
@@ -58,8 +53,8 @@ func (a answer) worth() int {
 	return 1
 }
 
-// first asks the nodes in their order, until one has a wanted report. Otherwise it returns the answer that says most.
-func first(ctx context.Context, nodes []*redis.Client, wanted func(slotmap.Report) bool) (best answer) {
+// first asks the nodes in their order, until one gives a wanted answer. Otherwise it returns the answer that says most.
+func first(ctx context.Context, nodes []*redis.Client, wanted func(answer) bool) (best answer) {
 	answers, asked := make(chan answer, len(nodes)), 0
 	for answered := 0; answered < len(nodes); {
 		var next <-chan time.Time
@@ -73,7 +68,7 @@ func first(ctx context.Context, nodes []*redis.Client, wanted func(slotmap.Repor
 		select {
 		case <-next:
 		case a := <-answers:
-			if answered++; a.err == nil && wanted(a.report) {
+			if answered++; wanted(a) {
 				return a
 			} else if answered == 1 || a.worth() > best.worth() {
 				best = a

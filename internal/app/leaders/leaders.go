@@ -16,6 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
@@ -60,7 +61,27 @@ func (f *Finder) Close() {
 // Find returns all groups that were not forgotten, ascending by id. It fails only if no node answers, or with
 // ErrNoGroups. If only a group that is joining or was forgotten answers, the result is what that one knows.
 func (f *Finder) Find(ctx context.Context) ([]Group, error) {
-	seed := first(ctx, f.seeds(), func(r slotmap.Report) bool { return !r.Joining && !r.State.Group(r.State.Self).Gone })
+	return f.Each(ctx, func(Group) error { return nil })
+}
+
+// State returns the map of slots of the first node that answers. It waits for no leader.
+func (f *Finder) State(ctx context.Context) (*slotmap.State, error) {
+	seed := f.askSeeds(ctx)
+	return seed.report.State, seed.err
+}
+
+func (f *Finder) askSeeds(ctx context.Context) answer {
+	return first(ctx, f.seeds(), func(a answer) bool {
+		if a.err != nil { // no group joins a cluster that has such a node
+			return errors.Is(a.err, ErrNoGroups) || leader.HasCode(a.err, "NOPERM")
+		}
+		return !a.report.Joining && !a.report.State.Group(a.report.State.Self).Gone
+	})
+}
+
+// Each is Find, and also calls do as soon as a leader is found, for several groups at a time. Its error becomes their Err.
+func (f *Finder) Each(ctx context.Context, do func(Group) error) ([]Group, error) {
+	seed := f.askSeeds(ctx)
 	if seed.err != nil {
 		return nil, seed.err
 	}
@@ -76,12 +97,17 @@ func (f *Finder) Find(ctx context.Context) ([]Group, error) {
 		}
 		var asking sync.WaitGroup
 		for i := range round {
-			asking.Go(func() { f.findLeader(ctx, &round[i], seed) })
+			asking.Go(func() {
+				g := &round[i]
+				if f.findLeader(ctx, g, seed); g.Err == nil {
+					g.Err = do(*g)
+				}
+			})
 		}
 		asking.Wait()
 		states = nil
 		for _, g := range round {
-			if found[g.ID] = g; g.Err == nil {
+			if found[g.ID] = g; g.Leader != nil {
 				states = append(states, g.Report.State)
 			}
 		}
@@ -97,15 +123,15 @@ func (f *Finder) Find(ctx context.Context) ([]Group, error) {
 
 func forgotten(id slotmap.ID, groups []Group) bool {
 	return slices.ContainsFunc(groups, func(g Group) bool {
-		return g.Err == nil && g.Report.State.Group(id) != nil && g.Report.State.Group(id).Gone
+		return g.Leader != nil && g.Report.State.Group(id) != nil && g.Report.State.Group(id).Gone
 	})
 }
 
 // findLeader fills in all of g but its id and nodes.
 func (f *Finder) findLeader(ctx context.Context, g *Group, seed answer) {
-	leads := func(r slotmap.Report) bool { return r.Leads && r.State.Self == g.ID }
+	leads := func(a answer) bool { return a.report.Leads && a.report.State.Self == g.ID }
 	a := seed
-	if !leads(a.report) {
+	if !leads(a) {
 		a = first(ctx, f.clientsAt(f.addresses(g.Group)), leads)
 	}
 	switch {
@@ -136,7 +162,7 @@ func (f *Finder) remember(groups []Group) {
 	var leaders, others []string
 	for _, g := range groups {
 		all := f.addresses(g.Group)
-		if others = append(others, all...); g.Err == nil {
+		if others = append(others, all...); g.Leader != nil {
 			leaders = append(leaders, all[0])
 		}
 	}

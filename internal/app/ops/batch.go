@@ -162,6 +162,9 @@ func (b *Batch) Apply(ctx context.Context, c Store, report Report) (failed []Ite
 		}
 		return Resolve(context.WithoutCancel(ctx), c, it.Key, it.Version, it.Decision)
 	})
+	if b.erases {
+		confirmErased(ctx, c, items)
+	}
 	return slices.DeleteFunc(items, func(it Item) bool { return it.Err == nil })
 }
 

@@ -100,6 +100,23 @@ func (o *Operation) whyNotErasable() error {
 	return nil
 }
 
+// confirmErased gives the erased items an error if the store may still have copies of them.
+func confirmErased(ctx context.Context, c Store, items []Item) {
+	var keys []string
+	for _, it := range items {
+		if it.Err == nil {
+			keys = append(keys, it.Key)
+		}
+	}
+	if keys == nil {
+		return
+	}
+	err := c.confirmErased(context.WithoutCancel(ctx), keys)
+	for i := range items {
+		items[i].Err = cmp.Or(items[i].Err, err)
+	}
+}
+
 // erase removes the result and the label of o, and the keys that have copies of them. These go first: after a
 // failure, the label still leads the next search to them. Each step is safe to repeat.
 func (c server) erase(ctx context.Context, o Operation) error {
@@ -108,7 +125,7 @@ func (c server) erase(ctx context.Context, o Operation) error {
 		copies = append(copies, o.responseKey())
 	}
 	for _, key := range copies {
-		if err := leader.Follow(ctx, c.Redis(), func() error { return c.Redis().Do(ctx, "delex", key).Err() }); err != nil {
+		if err := leader.Follow(ctx, c.Redis(), key, func() error { return c.Redis().Do(ctx, "delex", key).Err() }); err != nil {
 			return explain(err)
 		}
 	}

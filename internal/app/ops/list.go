@@ -3,7 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -12,13 +12,12 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-const (
-	scanCount = 5000  // how many keys the server may look at for one request, while other clients wait
-	slots     = 16384 // the high half of a cursor counts them
-)
+// scanCount is how many keys the server may look at for one request, while other clients wait.
+const scanCount = 5000
 
 // Progress is the state of a search after one of its steps.
 type Progress struct {
@@ -42,18 +41,26 @@ func (s *search) run(ctx context.Context, c Store) ([]Operation, error) {
 	return slices.SortedFunc(maps.Values(s.found), olderFirst), explain(context.Cause(ctx))
 }
 
+// scan searches for both kinds of records, side by side.
 func (c server) scan(ctx context.Context, s *search) {
-	switch rdb := c.Redis().(type) {
-	case *redis.ClusterClient:
-		s.fail(rdb.ForEachMaster(ctx, func(ctx context.Context, node *redis.Client) error {
-			s.node(ctx, node)
-			return nil
-		}))
-	case *redis.Client:
-		s.node(ctx, rdb)
-	default:
-		s.fail(fmt.Errorf("ops: cannot search with a %T", rdb))
+	s.begin(2)
+	var errs [2]error
+	ended := func(i int, err error) {
+		if errs[i] = err; !errors.Is(err, leader.ErrIncomplete) { // otherwise the other scan may still find some
+			s.fail(err)
+		}
 	}
+	var scans sync.WaitGroup
+	scans.Go(func() { ended(0, s.scan(ctx, c.Redis(), "idem", "pending")) })
+	scans.Go(func() {
+		err := s.scan(ctx, c.Redis(), "dedup", "open")
+		if redis.HasErrorPrefix(err, "syntax error") { // an older server, which holds no claims
+			err = s.scan(ctx, c.Redis(), "dedup", "claimed")
+		}
+		ended(1, err)
+	})
+	scans.Wait()
+	s.fail(cmp.Or(errs[:]...))
 }
 
 // search is one scan of a whole store.
@@ -88,26 +95,8 @@ func (s *search) begin(scans int) {
 	s.scans += scans
 }
 
-// node searches one server for both kinds of records, side by side.
-func (s *search) node(ctx context.Context, node *redis.Client) {
-	s.begin(2)
-	var scans sync.WaitGroup
-	scans.Go(func() { s.fail(s.scan(ctx, node, "idem", "pending")) })
-	scans.Go(func() {
-		err := s.scan(ctx, node, "dedup", "open")
-		if redis.HasErrorPrefix(err, "syntax error") { // an older server, which holds no claims
-			err = s.scan(ctx, node, "dedup", "claimed")
-		}
-		s.fail(err)
-	})
-	scans.Wait()
-}
-
-// scan keeps to one connection. A new one might reach another leader, where the cursor would skip keys.
-func (s *search) scan(ctx context.Context, node *redis.Client, command, state string) error {
-	conn := node.Conn()
-	defer conn.Close()
-	for cursor := uint64(0); ; {
+func (s *search) scan(ctx context.Context, rdb redis.UniversalClient, command, state string) error {
+	step := func(node leader.Node, cursor uint64) ([]string, uint64, error) {
 		args := []any{command, "scan", cursor, "older", s.Older.Milliseconds(), "count", scanCount}
 		if !s.ended {
 			args = append(args, "state", state)
@@ -115,23 +104,29 @@ func (s *search) scan(ctx context.Context, node *redis.Client, command, state st
 		if s.Match != "" {
 			args = append(args, "match", s.Match)
 		}
-		request := redis.NewScanCmd(ctx, conn.Process, args...)
-		_ = conn.Process(ctx, request) // Result returns this error
-		keys, next, err := request.Result()
-		if redis.HasErrorPrefix(err, "unknown command") {
-			return hapax.ErrNoCommand
-		} else if err != nil {
-			return err
-		}
-		operations, err := s.read(ctx, conn.Pipeline(), command, keys)
-		if err != nil {
-			return err
-		}
-		if s.add(operations, int(cmp.Or(next, slots<<32)>>32)-int(cursor>>32)); next == 0 {
-			return nil
-		}
-		cursor = next
+		request := redis.NewScanCmd(ctx, node.Process, args...)
+		_ = node.Process(ctx, request) // Result returns this error
+		return request.Result()
 	}
+	var readErr error
+	found := func(keys []string, slotsDone int) bool {
+		var operations []Operation
+		if len(keys) > 0 { // their slots may have moved since the step
+			readErr = leader.Follow(ctx, rdb, keys[0], func() (err error) {
+				operations, err = s.read(ctx, rdb.Pipeline(), command, keys)
+				return err
+			})
+		}
+		if readErr == nil {
+			s.add(operations, slotsDone)
+		}
+		return readErr == nil
+	}
+	err := leader.Scan{Step: step, Found: found, OneConnection: true}.Run(ctx, rdb)
+	if redis.HasErrorPrefix(err, "unknown command") {
+		return hapax.ErrNoCommand
+	}
+	return cmp.Or(readErr, err)
 }
 
 // read returns the operations with these keys, except those that are gone.
@@ -193,7 +188,7 @@ func (s *search) add(operations []Operation, slotsDone int) {
 		}
 	}
 	s.slotsDone += slotsDone
-	p.Percent = min(99, 100*s.slotsDone/(s.scans*slots))
+	p.Percent = min(99, 100*s.slotsDone/(s.scans*leader.Slots))
 	if p.Total = len(s.found); s.report != nil {
 		s.report(p)
 	}

@@ -53,3 +53,7 @@ func (m moving) erase(ctx context.Context, o Operation) error {
 	}
 	return m.to.erase(ctx, o)
 }
+
+func (m moving) confirmErased(ctx context.Context, keys []string) error {
+	return m.to.confirmErased(ctx, keys) // the old store is a table
+}

@@ -18,6 +18,8 @@ type Store interface {
 	resolve(ctx context.Context, key, version string, d Decision) error
 	// erase removes the result and the label of an operation that has ended. It is safe to repeat.
 	erase(ctx context.Context, o Operation) error
+	// confirmErased returns an error unless it is known that no part of the store has a copy from before the erasure of these keys.
+	confirmErased(ctx context.Context, keys []string) error
 }
 
 // server has records of IDEM and DEDUP.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/base/glob"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
@@ -96,7 +97,7 @@ func (t table) scan(ctx context.Context, s *search) {
 			o := fromRow(row)
 			if o.HTTP() { // ids are random, and the pages are in their order
 				first, _ := strconv.ParseUint(o.Key[strings.LastIndexByte(o.Key, '{')+1:][:4], 16, 16)
-				slotsDone = max(slotsDone, int(first)*slots>>16)
+				slotsDone = max(slotsDone, int(first)*leader.Slots>>16)
 			}
 			if o.Age < s.Older || s.Match != "" && !glob.Match([]byte(s.Match), []byte(o.Key)) || !s.wants(o) {
 				continue
@@ -167,3 +168,5 @@ func (t table) erase(ctx context.Context, planned Operation) error {
 func passingState(code string) bool {
 	return slices.ContainsFunc([]string{"01000", "08", "25006", "40", "53300", "57P"}, func(start string) bool { return strings.HasPrefix(code, start) })
 }
+
+func (table) confirmErased(context.Context, []string) error { return nil }

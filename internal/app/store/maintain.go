@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax/internal/app/leaders"
 	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
 	"github.com/hapaxkv/hapax/internal/sqltable"
 )
@@ -49,16 +53,35 @@ func maintain(ctx context.Context, log *slog.Logger, round func(context.Context)
 
 // warnings names the settings with which a server loses records. It is silent about those that its user may not read.
 func (s server) warnings(ctx context.Context) (warnings []string) {
+	if s.groups.cluster != nil && s.groups.several(ctx) != nil {
+		return s.groupWarnings(ctx)
+	}
 	info, _ := s.Info(ctx)
+	if warnings = warningsOf(ctx, "The store", s.Redis(), info); s.groups.cluster == nil && s.groups.several(ctx) != nil {
+		warnings = append(warnings, "Requests for the slots of other groups get 503, because "+errOneGroup.Error())
+	}
+	return warnings
+}
+
+// groupWarnings also covers groups without slots, which may get some at any time.
+func (s server) groupWarnings(ctx context.Context) []string {
+	all, _ := eachLeader(ctx, s.groups, func(g leaders.Group) ([]string, error) { // a probe shows those that are down
+		info, err := infoOf(ctx, g.Leader)
+		return warningsOf(ctx, fmt.Sprintf("The store's group %v", g.ID), g.Leader, info), err
+	})
+	return slices.Concat(all...)
+}
+
+func warningsOf(ctx context.Context, name string, node redis.Cmdable, info map[string]string) (warnings []string) {
 	switch fsync := info["log_fsync"]; {
 	case info["log_enabled"] == "0":
-		warnings = append(warnings, "The store has appendonly no. A crash loses records and events, and a retry then runs again. Set appendonly yes")
+		warnings = append(warnings, name+" has appendonly no. A crash loses records and events, and a retry then runs again. Set appendonly yes")
 	case fsync != "" && fsync != "always":
-		warnings = append(warnings, "The store has appendfsync "+fsync+". A power cut can lose records and events, and a retry then runs again. Set appendfsync always")
+		warnings = append(warnings, name+" has appendfsync "+fsync+". A power cut can lose records and events, and a retry then runs again. Set appendfsync always")
 	}
 	evicts := cmp.Or(info["maxmemory"], "0") != "0" && info["maxmemory_policy"] != "noeviction"
-	if evicts && s.Redis().ConfigGet(ctx, "idem-evict").Val()["idem-evict"] == "yes" {
-		warnings = append(warnings, "The store has idem-evict yes. When its memory is full it evicts records, and a retry then runs again. Set idem-evict no")
+	if evicts && node.ConfigGet(ctx, "idem-evict").Val()["idem-evict"] == "yes" {
+		warnings = append(warnings, name+" has idem-evict yes. When its memory is full it evicts records, and a retry then runs again. Set idem-evict no")
 	}
 	return warnings
 }

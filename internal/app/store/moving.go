@@ -77,7 +77,11 @@ func (m moving) Ping(ctx context.Context) error {
 }
 
 func (m moving) Probe(ctx context.Context, prefix string) error {
-	return errors.Join(m.Store.Probe(ctx, prefix), inOld(m.old.Probe(ctx, prefix)))
+	err, oldErr := m.Store.Probe(ctx, prefix), inOld(m.old.Probe(ctx, prefix))
+	if oldErr != nil && errors.Is(err, ErrPartly) { // no group works without the old store
+		return oldErr
+	}
+	return errors.Join(err, oldErr)
 }
 
 // Info is that of the new store, but counts the unknown outcomes of both.

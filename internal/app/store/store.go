@@ -41,9 +41,10 @@ type Store interface {
 
 	// Ping returns an error if the store does not answer. It changes nothing.
 	Ping(ctx context.Context) error
-	// Probe returns why the store would refuse a new operation under this prefix. See ErrFull.
+	// Probe returns why the store would refuse a new operation under this prefix. See ErrFull and ErrPartly.
 	Probe(ctx context.Context, prefix string) error
-	// Info returns the state of the store, in the fields of the command INFO.
+	// Info returns the state of the store, in the fields of the command INFO. For several groups, see combineInfo.
+	// If some do not answer, it has the fields of the others, and an error.
 	Info(ctx context.Context) (map[string]string, error)
 	// Maintain does the store's background work until ctx ends. Each gateway runs it once.
 	Maintain(ctx context.Context, log *slog.Logger)

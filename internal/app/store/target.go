@@ -19,6 +19,7 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/base/textfile"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
 
 const (
@@ -101,12 +102,19 @@ func (t *Target) User() string { return cmp.Or(t.user, "default") }
 // Client returns a client of a Hapax server, which connects when it is first used. The caller must close its Redis().
 func (t *Target) Client() *hapax.Client {
 	o := &redis.UniversalOptions{
-		Addrs: t.addrs, DB: t.db, MasterName: t.master, IsClusterMode: t.kind == cluster, TLSConfig: t.tls,
+		Addrs: t.addrs, DB: t.db, MasterName: t.master, TLSConfig: t.tls,
 		Username: t.user, Password: t.password, SentinelUsername: t.user, SentinelPassword: t.password,
 		ContextTimeoutEnabled: true, PoolSize: t.Connections,
 	}
 	if t.ID != "" {
-		o.OnConnect = t.checkConnection
+		o.OnConnect = (&idCheck{Target: t}).checkConnection
+	}
+	if t.kind == cluster {
+		// Otherwise each command sends COMMAND to any nodes until that has once succeeded, which it never does for a user
+		// without the permission. A group that is down would then delay the requests of all others (E6).
+		options := o.Cluster()
+		options.DisableRoutingPolicies = true
+		return hapax.New(redis.NewClusterClient(options))
 	}
 	if t.kind != socket {
 		return hapax.New(redis.NewUniversalClient(o))
@@ -190,8 +198,8 @@ func (t *Target) hint(err error) string {
 		return "This port does not speak TLS. Use the server's tls-port, or redis://."
 	case says("READONLY ") && t.kind != sentinel && t.kind != cluster:
 		return "This node does not lead. Use its leader-port, or name all nodes with redis+sentinel://."
-	case says("MOVED ") && t.kind != cluster:
-		return "This node does not lead. Name all nodes with redis+cluster://."
+	case says("MOVED ") && t.kind != cluster && !says(leader.UseCluster):
+		return "This node does not lead, or another group has the key. Name all nodes with redis+cluster://."
 	case t.kind == socket && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
 		return "No server or gateway listens on this socket. Start it, or check the path."
 	}

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/redis/go-redis/v9"
 
+	"github.com/hapaxkv/hapax/internal/app/leaders"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
@@ -63,18 +66,54 @@ func CheckID(required string, found []byte, err error) error {
 	return nil
 }
 
+// idCheck compares the id of the store behind each connection of one client with the setting store-id.
+type idCheck struct {
+	*Target
+	cluster atomic.Uint64 // the id of a cluster with several groups in which the store's id was found, or 0
+}
+
 // checkConnection keeps a new connection from being used if the store was replaced, as by a restart on an empty disk.
-func (t *Target) checkConnection(ctx context.Context, c *redis.Conn) error {
+func (t *idCheck) checkConnection(ctx context.Context, c *redis.Conn) error {
 	if t.kind == sentinel && t.db != 0 { // go-redis selects no database where it asks for the leader
 		if err := c.Select(ctx, t.db).Err(); err != nil {
 			return err
 		}
 	}
 	found, err := valueOf(c.Get(ctx, IDKey))
+	if leader.HasCode(err, "MOVED", "CLUSTERDOWN") {
+		if report, failed := leaders.Ask(ctx, c); failed == nil && len(report.State.Others()) > 0 {
+			return t.checkCluster(ctx, report.State.Cluster, err)
+		} else if failed != nil && !leader.Answered(failed) {
+			return failed
+		}
+	}
 	if leader.HasCode(err, "MOVED") { // a follower, whose connection takes no writes
 		return nil
 	}
 	return CheckID(t.ID, found, err)
+}
+
+// checkCluster is for a node that has refused to read the id, and that may still serve other slots. It follows the
+// redirections only once for a cluster, so that the other groups do not depend on the one with the id (E6).
+func (t *idCheck) checkCluster(ctx context.Context, cluster slotmap.ID, err error) error {
+	if t.cluster.Load() == uint64(cluster) {
+		return nil
+	}
+	const redirections = 3
+	var found []byte
+	for range redirections {
+		if address, moved := redis.IsMovedError(err); moved {
+			node := redis.NewClient(&redis.Options{
+				Addr: address, Username: t.user, Password: t.password, TLSConfig: t.tls, ContextTimeoutEnabled: true, MaxRetries: -1, DialerRetries: 1,
+			})
+			found, err = valueOf(node.Get(ctx, IDKey))
+			_ = node.Close() // it has only read
+		}
+	}
+	if err = CheckID(t.ID, found, err); err == nil {
+		t.cluster.Store(uint64(cluster))
+	}
+	return err
 }
 
 type serverValues struct{ rdb redis.UniversalClient }
@@ -90,7 +129,7 @@ func valueOf(get *redis.StringCmd) ([]byte, error) {
 }
 
 func (s serverValues) Get(ctx context.Context, key string) (value []byte, err error) {
-	err = leader.Follow(ctx, s.rdb, func() error {
+	err = leader.Follow(ctx, s.rdb, key, func() error {
 		value, err = valueOf(s.rdb.Get(ctx, key))
 		return err
 	})
@@ -102,7 +141,7 @@ func (s serverValues) Swap(ctx context.Context, key string, old, value []byte) (
 	if old == nil {
 		set = []any{"set", key, value, "nx"}
 	}
-	err := leader.Follow(ctx, s.rdb, func() error { return s.rdb.Do(ctx, set...).Err() })
+	err := leader.Follow(ctx, s.rdb, key, func() error { return s.rdb.Do(ctx, set...).Err() })
 	if errors.Is(err, redis.Nil) {
 		return false, nil
 	}
@@ -127,7 +166,7 @@ func noteOf(value []byte, err error) ([]byte, error) {
 	return value, err
 }
 
-// checkConnection returns the check of Target.checkConnection for PostgreSQL, or nil if no id is required.
+// checkConnection returns the check of idCheck.checkConnection for PostgreSQL, or nil if no id is required.
 func (p *postgres) checkConnection(required string) func(context.Context, *pgx.Conn) error {
 	if required == "" {
 		return nil

@@ -77,7 +77,7 @@ func (k *threeKeys) Claim(ctx context.Context, q *operation.Request, a operation
 func (k *threeKeys) bindAndClaim(ctx context.Context, q *operation.Request, a operation.Attempt) (operation.Record, error) {
 	var claim hapax.Claim
 	var bound *redis.Cmd
-	err := leader.Follow(ctx, k.client.Redis(), func() (err error) {
+	err := leader.Follow(ctx, k.client.Redis(), q.Key, func() (err error) {
 		pipe := k.client.Redis().Pipeline()
 		bound = redis.NewCmd(ctx, bindArgs(q)...)
 		_ = pipe.Process(ctx, leader.Once{Cmd: bound}) // only adds the command
@@ -152,9 +152,9 @@ func (k *threeKeys) claimPlain(ctx context.Context, q *operation.Request) (opera
 	return got, err
 }
 
-// do sends a command that is safe to repeat.
+// do sends a command that is safe to repeat. Its first argument is its key.
 func (k *threeKeys) do(ctx context.Context, args ...any) (text string, err error) {
-	err = leader.Follow(ctx, k.client.Redis(), func() error {
+	err = leader.Follow(ctx, k.client.Redis(), args[1].(string), func() error {
 		cmd := leader.Once{Cmd: redis.NewCmd(ctx, args...)}
 		_ = k.client.Redis().Process(ctx, cmd) // Text returns the error
 		text, err = cmd.Text()
@@ -242,7 +242,7 @@ func (k *threeKeys) Complete(ctx context.Context, q *operation.Request, own oper
 		return k.Store.Complete(ctx, q, own, response)
 	}
 	mark := string(response) == stored.MovedMark
-	return leader.Follow(ctx, k.client.Redis(), func() error {
+	return leader.Follow(ctx, k.client.Redis(), q.Key, func() error {
 		pipe := k.client.Redis().Pipeline()
 		// NX keeps the response of an operator who has ended the operation meanwhile.
 		set := pipe.SetNX(ctx, copyKey(q, own.Fence), q.Fingerprint+string(response), q.Retention+slack)

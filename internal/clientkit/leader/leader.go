@@ -1,10 +1,11 @@
 // Package leader repeats a request while the leader of a cluster changes. go-redis would do that too,
-// but it cannot be told to repeat only after a refusal.
+// but it cannot be told to repeat only after a refusal. It also scans all groups of a cluster.
 package leader
 
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -20,13 +21,21 @@ const (
 	longestPause = 100 * time.Millisecond
 )
 
-// Follow calls send, which sends a request over rdb. It calls it again while the error shows that the
+// Follow calls send, which sends a request for key over rdb. It calls it again while the error shows that the
 // request did not run, and that a leader may take it in a moment.
-func Follow(ctx context.Context, rdb redis.UniversalClient, send func() error) error {
+func Follow(ctx context.Context, rdb redis.UniversalClient, key string, send func() error) error {
 	end := time.Now().Add(patience)
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		err := send()
-		if err == nil || time.Until(end) < pause || !Changes(err) && !found(ctx, rdb, err) {
+		if err == nil {
+			return nil
+		}
+		// A cluster client returns MOVED after a few redirections, as while the groups learn of a move.
+		moved := HasCode(err, "MOVED")
+		if _, follows := rdb.(*redis.ClusterClient); moved && !follows {
+			return fmt.Errorf("%w: another node has this key. %s", err, UseCluster)
+		}
+		if time.Until(end) < pause || !moved && !Changes(err) && !found(ctx, rdb, key, err) {
 			return err
 		}
 		select {
@@ -78,15 +87,16 @@ func DialFailed(err error) bool {
 
 // found reports whether a command that got no connection would get one now. A cluster client goes on
 // dialling a leader that has died until it reads the slots again, by default for a minute.
-func found(ctx context.Context, rdb redis.UniversalClient, err error) bool {
+func found(ctx context.Context, rdb redis.UniversalClient, key string, err error) bool {
 	cluster, ok := rdb.(*redis.ClusterClient)
 	if !ok || !DialFailed(err) {
 		return false
 	}
-	// ForEachMaster reads the slots first.
-	err = cluster.ForEachMaster(ctx, func(ctx context.Context, node *redis.Client) error {
-		return node.Process(ctx, Once{redis.NewCmd(ctx, "ping")})
-	})
+	reload(ctx, cluster)
+	node, err := cluster.MasterForKey(ctx, key) // other groups may be down (E6)
+	if err == nil {
+		err = node.Process(ctx, Once{redis.NewCmd(ctx, "ping")})
+	}
 	return err == nil || HasCode(err, "NOPERM", "BUSY")
 }
 

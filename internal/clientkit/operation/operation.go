@@ -25,6 +25,7 @@ type Operation struct {
 
 	runner  *Runner
 	request *Request
+	group   string          // that had its key at the beginning
 	values  context.Context // never ends
 
 	mu          sync.Mutex // needed only between Keep and End

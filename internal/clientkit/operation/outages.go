@@ -52,3 +52,22 @@ func (o *Outages) Grace(now time.Time) time.Duration {
 	defer o.mu.Unlock()
 	return max(o.graceEnd.Sub(now), 0)
 }
+
+// GroupOutages has the Outages of each group of a cluster. With one for all, the answers of the others would hide
+// that one group is out of reach. Its zero value is ready.
+type GroupOutages struct {
+	first  Outages
+	others sync.Map
+}
+
+// Of takes a name from leader.GroupOf. A new leader has another one, but then the server gives the owners time.
+func (g *GroupOutages) Of(group string) *Outages {
+	if group == "" {
+		return &g.first
+	}
+	o, known := g.others.Load(group)
+	if !known {
+		o, _ = g.others.LoadOrStore(group, new(Outages))
+	}
+	return o.(*Outages)
+}

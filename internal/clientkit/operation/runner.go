@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
 
 const (
-	// MaxBacklogBytes is the size of the backlog from which a Runner begins no more operations.
+	// MaxBacklogBytes is the size of the backlog from which a Runner begins no more operations, for each group of a cluster.
 	MaxBacklogBytes = 64 << 20
 	// CallBytes is what a call in the backlog counts besides its result, mostly for its goroutine.
 	CallBytes = 16 << 10
@@ -23,14 +27,19 @@ var ErrBacklog = errors.New("no operation begins while so many earlier ones wait
 // Its backlog has the calls that it still repeats after their callers have left. It drops none of them,
 // because a retry would then run the work again. A full backlog refuses new work instead.
 type Runner struct {
-	outages Outages
+	// Server is the client of a store that may have several groups. Set it before the first use, or leave it nil.
+	Server redis.UniversalClient
+	// KeyPrefix is what the store puts before the key of each request.
+	KeyPrefix string
+
+	outages GroupOutages
 
 	mu           sync.Mutex
 	open         map[string]*Operation // by key, those whose machines guard it
-	backlogBytes int
-	backlogErr   error         // the last one
-	active       int           // operations that claim, work or are in the backlog
-	idle         chan struct{} // is closed when none is active; nil if nobody waits
+	backlogBytes map[string]int        // by group, so that one that is down stops no other one (E6)
+	backlogErr   error                 // the last one
+	active       int                   // operations that claim, work or are in the backlog
+	idle         chan struct{}         // is closed when none is active; nil if nobody waits
 
 	goroutines sync.WaitGroup
 	life       context.Context // ends with Close; nil until a goroutine needs it
@@ -85,11 +94,12 @@ func (r *Runner) noteLoss(o *Operation) {
 func (r *Runner) Begin(ctx context.Context, q *Request) *Operation {
 	terms := q.Terms
 	terms.Reconciles = q.Reconcile != nil
+	group := leader.GroupOf(r.Server, r.KeyPrefix+q.Key)
 	for waitEnd := time.Now().Add(terms.Wait); ; {
-		if refused := r.enter(ctx, q, &terms.Wait); refused != nil {
+		if refused := r.enter(ctx, q, group, &terms.Wait); refused != nil {
 			return refused
 		}
-		o := &Operation{runner: r, request: q, values: context.WithoutCancel(ctx), machine: NewMachine(terms, &r.outages, time.Now())}
+		o := &Operation{runner: r, request: q, group: group, values: context.WithoutCancel(ctx), machine: NewMachine(terms, r.outages.Of(group), time.Now())}
 		if o.begin(ctx); o.Outcome != Run || r.guard(o) {
 			return o
 		}
@@ -128,7 +138,7 @@ func (r *Runner) Drain(ctx context.Context) error {
 }
 
 // enter returns an answer if the process knows better than the store. It takes from wait what it has waited.
-func (r *Runner) enter(ctx context.Context, q *Request, wait *time.Duration) (refused *Operation) {
+func (r *Runner) enter(ctx context.Context, q *Request, group string, wait *time.Duration) (refused *Operation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for here := r.open[q.Key]; here != nil; here = r.open[q.Key] {
@@ -154,7 +164,7 @@ func (r *Runner) enter(ctx context.Context, q *Request, wait *time.Duration) (re
 	if r.closed {
 		return &Operation{Outcome: Unavailable, Err: ErrClosed}
 	}
-	if r.backlogBytes >= MaxBacklogBytes {
+	if r.backlogBytes[group] >= MaxBacklogBytes {
 		return &Operation{Outcome: Unavailable, Err: errors.Join(ErrBacklog, r.backlogErr)}
 	}
 	r.active++
@@ -186,11 +196,16 @@ func (r *Runner) account(o *Operation) {
 	if o.backlogBytes > 0 || !o.detached {
 		r.active--
 	}
-	r.backlogBytes -= o.backlogBytes
+	if o.backlogBytes > 0 {
+		r.backlogBytes[o.group] -= o.backlogBytes
+	}
 	o.backlogBytes, o.detached = 0, true
 	if o.machine.InBacklog() {
 		o.backlogBytes = CallBytes + len(o.result)
-		r.backlogBytes, r.active = r.backlogBytes+o.backlogBytes, r.active+1
+		if r.active++; r.backlogBytes == nil {
+			r.backlogBytes = map[string]int{}
+		}
+		r.backlogBytes[o.group] += o.backlogBytes
 		if o.lastErr != nil {
 			r.backlogErr = o.lastErr
 		}

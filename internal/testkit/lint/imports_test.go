@@ -83,7 +83,7 @@ var allowed = map[string][]string{
 	"lint":       {},
 	"sqltable":   {},
 	"sqlstore":   {"leader", "operation", "sqltable"},
-	"leader":     {},
+	"leader":     {"slot"},
 	"digest":     {},
 	"stored":     {},
 	"operation":  {"leader", "stored"},
@@ -130,7 +130,7 @@ var anything = []string{"*"}
 var importers = map[string][]string{
 	"sqltable":   {"dedup", "httpidem", "audit", "internal/clientkit/sqlstore", "internal/app/*", "internal/app/inbox/*"}, // the same SQL for all packages that use a table
 	"sqlstore":   {"dedup", "httpidem", "internal/app/*"},
-	"leader":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*"},
+	"leader":     {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*"},
 	"alarm":      {"internal/*", "internal/*/*"},
 	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile", "internal/app/inbox/intakelog"},
 	"operation":  {".", "hapaxtest", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/gateway/registry", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},

@@ -8,7 +8,7 @@ var registryMutations = []mutation{
 		"		return otherStore(\": it has no id, so it is new or was emptied. \" + advice)\n", "		return nil\n",
 		"registry.TestTheIDOfTheStore", false},
 	{e2, "a new connection to a server is not checked for the id", "internal/app/store/target.go",
-		"		o.OnConnect = t.checkConnection\n", "",
+		"		o.OnConnect = (&idCheck{Target: t}).checkConnection\n", "",
 		"e2e.TestGatewayNoticesAnotherStoreAtOnce", false},
 	{e2, "a write behind a pooler does not check the id", "internal/app/store/pin.go",
 		"		pairs = append(pairs, sqltable.Durable, sqltable.Durable+check)\n", "",

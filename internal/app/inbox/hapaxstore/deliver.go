@@ -19,7 +19,7 @@ func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.St
 	}
 	known, err := s.run(ctx, addScript, route, append([]any{e.ID, e.Order, labelOf(e.Summary()), string(inbox.NewQueue(e.Lane()))}, split(data)...)...).Text()
 	if err == nil && known == "" { // on a full disk, the log's reserve is left to operations
-		s.spareDisk(ctx)
+		s.spareDisk(ctx, route)
 	}
 	return inbox.State(known), err
 }
@@ -141,7 +141,7 @@ func (s *Store) Tidy(ctx context.Context, route string, retention time.Duration)
 	// If a gateway returns meanwhile, its next call of Attend names the route again.
 	status, err := s.status(ctx, route)
 	if err == nil && status.Unattended && status.Waiting+status.Delivered+status.Dead == 0 {
-		err = leader.Follow(ctx, s.rdb, func() error { return s.rdb.SRem(ctx, routesKey, route).Err() })
+		err = leader.Follow(ctx, s.rdb, routesKey, func() error { return s.rdb.SRem(ctx, routesKey, route).Err() })
 	}
 	return lost, err
 }

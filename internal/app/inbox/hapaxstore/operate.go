@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -15,23 +16,60 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
 
-// Routes implements inbox.Store.
+// Routes implements inbox.Store. It asks the groups side by side, so one that is down hides only its own routes (E6).
 func (s *Store) Routes(ctx context.Context) (all []inbox.Status, err error) {
-	var routes []string
-	err = leader.Follow(ctx, s.rdb, func() (err error) {
+	routes, err := s.names(ctx)
+	byGroup := map[string][]string{}
+	for _, route := range routes {
+		group := s.groupOf(route)
+		byGroup[group] = append(byGroup[group], route)
+	}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, routes := range byGroup {
+		asking.Go(func() {
+			for _, route := range routes {
+				status, failed := s.status(ctx, route)
+				mu.Lock()
+				if err = cmp.Or(err, failed); failed == nil {
+					all = append(all, status)
+				}
+				if mu.Unlock(); failed != nil {
+					return
+				}
+			}
+		})
+	}
+	asking.Wait()
+	slices.SortFunc(all, func(a, b inbox.Status) int { return cmp.Compare(a.Route, b.Route) })
+	return all, err
+}
+
+// names returns the routes. If their list cannot be read, it returns the error, and those of the last reading that
+// are in other groups than the list.
+func (s *Store) names(ctx context.Context) (routes []string, err error) {
+	var elsewhere []string
+	if known := s.routes.Load(); known != nil {
+		home := leader.GroupOf(s.rdb, routesKey)
+		elsewhere = slices.DeleteFunc(slices.Clone(*known), func(route string) bool { return s.groupOf(route) == home })
+	}
+	if deadline, ok := ctx.Deadline(); ok && len(elsewhere) > 0 { // leave time for them
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	err = leader.Follow(ctx, s.rdb, routesKey, func() (err error) {
 		routes, err = s.rdb.SMembers(ctx, routesKey).Result()
 		return err
 	})
-	slices.Sort(routes)
-	for _, route := range routes {
-		status, err := s.status(ctx, route)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, status)
+	if err != nil {
+		return elsewhere, err
 	}
-	return all, err
+	s.routes.Store(new(slices.Clone(routes)))
+	return routes, nil
 }
+
+func (s *Store) groupOf(route string) string { return leader.GroupOf(s.rdb, keyOf(route)) }
 
 func (s *Store) status(ctx context.Context, route string) (inbox.Status, error) {
 	n, err := s.run(ctx, statusScript, route).Int64Slice()
@@ -218,7 +256,7 @@ func (s *Store) Apply(ctx context.Context, route string, a inbox.Action, seen in
 		return errs
 	}
 	replies := make([]*redis.Cmd, len(ids))
-	s.pipelined(ctx, func(pipe redis.Pipeliner) {
+	s.pipelined(ctx, route, func(pipe redis.Pipeliner) {
 		run := applyScript.Eval // the server may not know the script yet
 		for i, id := range ids {
 			at := slices.IndexFunc(found, func(e *entry) bool { return e.ID == id })

@@ -70,7 +70,7 @@ func (s *Store) records(ctx context.Context, route string, received []string, pa
 	}
 	for _, copyName := range []string{"a", "b"} {
 		replies := map[int]func() (hapax.InfoWithTokens, error){}
-		s.pipelined(ctx, func(pipe redis.Pipeliner) {
+		s.pipelined(ctx, route, func(pipe redis.Pipeliner) {
 			for i := range all {
 				if all[i].err != nil {
 					replies[i] = look(ctx, hapax.On(pipe), recordKey(route, received[i], part, copyName), withValues)

@@ -13,8 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
@@ -32,10 +30,11 @@ func (s *Store) checkServer(ctx context.Context, route string) error {
 	if err != nil || m.maxBytes == 0 || m.policy == "noeviction" {
 		return err
 	}
-	if s.rdb.ConfigGet(ctx, "idem-evict").Val()["idem-evict"] == "yes" { // the user may lack the permission
+	node, err := leader.Of(ctx, s.rdb, keyOf(route))
+	if err == nil && node.ConfigGet(ctx, "idem-evict").Val()["idem-evict"] == "yes" { // the user may lack the permission
 		return fmt.Errorf("%w, because it would evict events. Set idem-evict no", inbox.ErrUnfit)
 	}
-	return nil
+	return err
 }
 
 // memory is a part of the server's INFO.
@@ -53,12 +52,10 @@ func (m memory) diskIsLow() bool { return m.diskFreeBytes < m.resultFilesBytes/3
 // memory returns inbox.ErrUnfit if the policy evicts keys without a TTL, such as the queues.
 func (s *Store) memory(ctx context.Context, route string) (m memory, err error) {
 	var info string
-	err = leader.Follow(ctx, s.rdb, func() (err error) {
-		node := s.rdb
-		if cluster, ok := node.(*redis.ClusterClient); ok {
-			if node, err = cluster.MasterForKey(ctx, keyOf(route)); err != nil {
-				return err
-			}
+	err = leader.Follow(ctx, s.rdb, keyOf(route), func() error {
+		node, err := leader.Of(ctx, s.rdb, keyOf(route))
+		if err != nil {
+			return err
 		}
 		info, err = node.Info(ctx, "memory", "hapax").Result()
 		return err
@@ -81,7 +78,7 @@ func (s *Store) memory(ctx context.Context, route string) (m memory, err error) 
 	return m, err
 }
 
-// room is how much may be added before the server's memory is read again.
+// room is how much may be added to one group before its memory is read again.
 type room struct {
 	mu    sync.Mutex
 	bytes int64
@@ -89,6 +86,15 @@ type room struct {
 
 	diskIsLow atomic.Bool
 	lowAdds   atomic.Int64 // events that have come while it was
+}
+
+func (s *Store) roomOf(route string) *room {
+	group := s.groupOf(route)
+	r, known := s.rooms.Load(group)
+	if !known {
+		r, _ = s.rooms.LoadOrStore(group, new(room))
+	}
+	return r.(*room)
 }
 
 var errFull = errors.New("the store's memory is nearly full, and the rest is kept for deliveries. Raise maxmemory or max-store-memory")
@@ -99,19 +105,20 @@ const overheadBytes = 500
 // reserve keeps an eighth of maxmemory free of new events. A delivery needs memory for its operation, so a backlog that
 // had filled the store could never shrink, and would stop all other routes too. Records move to disk from three quarters on.
 func (s *Store) reserve(ctx context.Context, route string, bytes int) error {
-	if s.room.take(bytes) {
+	room := s.roomOf(route)
+	if room.take(bytes) {
 		return nil
 	}
 	m, err := s.memory(ctx, route)
-	s.room.diskIsLow.Store(m.diskIsLow())
+	room.diskIsLow.Store(m.diskIsLow())
 	free := int64(math.MaxInt64) // also after a failure: the script will tell whether the store is there
 	if errors.Is(err, inbox.ErrUnfit) {
-		s.room.set(0)
+		room.set(0)
 		return err
 	} else if m.maxBytes > 0 {
 		free = m.maxBytes/8*7 - m.usedBytes - int64(bytes)
 	}
-	if s.room.set(free / 4); free < 0 && !s.evict(ctx) { // other gateways add events too
+	if room.set(free / 4); free < 0 && !s.evict(ctx, route) { // other gateways add events too
 		return errFull
 	}
 	return nil
@@ -122,16 +129,18 @@ const forgetStep = 50
 
 // spareDisk forgets two delivered events for each new one while the disk is low. To forget until there is space would
 // forget all, because the space comes back much later.
-func (s *Store) spareDisk(ctx context.Context) {
-	if s.room.diskIsLow.Load() && s.room.lowAdds.Add(1)%(forgetStep/2) == 0 {
-		s.evict(ctx)
+func (s *Store) spareDisk(ctx context.Context, route string) {
+	if room := s.roomOf(route); room.diskIsLow.Load() && room.lowAdds.Add(1)%(forgetStep/2) == 0 {
+		s.evict(ctx, route)
 	}
 }
 
-// evict forgets a few of the oldest delivered events of any route, and reports whether there were any. A new event is worth
-// more than a replay, and the operations still know their duplicates.
-func (s *Store) evict(ctx context.Context) bool {
-	routes := s.rdb.SMembers(ctx, routesKey).Val()
+// evict forgets a few of the oldest delivered events of any route in the group of this one, and reports whether there were any.
+// A new event is worth more than a replay, and the operations still know their duplicates.
+func (s *Store) evict(ctx context.Context, route string) bool {
+	routes, _ := s.names(ctx) // the caller reports a full store
+	group := s.groupOf(route)
+	routes = slices.DeleteFunc(routes, func(other string) bool { return s.groupOf(other) != group })
 	rand.Shuffle(len(routes), func(i, j int) { routes[i], routes[j] = routes[j], routes[i] })
 	return slices.ContainsFunc(routes, func(route string) bool {
 		forgotten, _ := s.run(ctx, forgetScript, route, 0, forgetStep).Int()

@@ -1,7 +1,8 @@
 // Package hapaxstore keeps inboxes in a Hapax server or cluster. docs/format/inbox.md describes the keys.
 //
 // Each change is one script, and so one unit of the server's log. A request is the result of a DEDUP record, so the
-// server moves it to disk. All keys of a route have one hash tag, so a script locks only their shard.
+// server moves it to disk. All keys of a route have one hash tag, so a script locks only their shard,
+// and a route moves to another group as a whole.
 package hapaxstore
 
 import (
@@ -10,6 +11,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 
@@ -22,7 +25,8 @@ import (
 type Store struct {
 	client *hapax.Client
 	rdb    redis.UniversalClient
-	room   room
+	rooms  sync.Map                 // of each group, by its name
+	routes atomic.Pointer[[]string] // as they were last read
 }
 
 var _ inbox.Store = (*Store)(nil)
@@ -75,16 +79,17 @@ var (
 
 // run runs a script for a route. A script may run twice, because go-redis repeats it if the connection breaks.
 func (s *Store) run(ctx context.Context, script *redis.Script, route string, args ...any) (reply *redis.Cmd) {
-	_ = leader.Follow(ctx, s.rdb, func() error {
+	err := leader.Follow(ctx, s.rdb, keyOf(route), func() error {
 		reply = script.Run(ctx, s.rdb, []string{keyOf(route)}, args...)
 		return reply.Err()
 	})
+	reply.SetErr(err)
 	return reply
 }
 
 // pipelined sends the commands that add queues. It calls add again if the leader changes.
-func (s *Store) pipelined(ctx context.Context, add func(redis.Pipeliner)) {
-	_ = leader.Follow(ctx, s.rdb, func() error { // each command has its own error
+func (s *Store) pipelined(ctx context.Context, route string, add func(redis.Pipeliner)) {
+	_ = leader.Follow(ctx, s.rdb, keyOf(route), func() error { // each command has its own error
 		pipe := s.rdb.Pipeline()
 		add(pipe)
 		_, err := pipe.Exec(ctx)
@@ -109,7 +114,7 @@ func (s *Store) Attend(ctx context.Context, route string) error {
 
 // register reads first, because a full store refuses SADD even for a member that it has.
 func (s *Store) register(ctx context.Context, route string) error {
-	return leader.Follow(ctx, s.rdb, func() error {
+	return leader.Follow(ctx, s.rdb, routesKey, func() error {
 		known, err := s.rdb.SIsMember(ctx, routesKey, route).Result()
 		if err != nil || known {
 			return err

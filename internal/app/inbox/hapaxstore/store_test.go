@@ -131,7 +131,7 @@ func TestDeliveredEventsMakeRoomOnALowDisk(t *testing.T) {
 	w.Take()
 	require.Zero(t, b.Status().Evicted)
 	freeBytes--
-	s.room.set(0)
+	s.rooms.Clear()
 	for i := range 30 {
 		b.Put(fmt.Sprint("new", i))
 	}

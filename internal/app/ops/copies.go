@@ -1,0 +1,109 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax/internal/app/leaders"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/slotmap"
+)
+
+// While slots move, two groups have their keys. The target gets an erasure a little later, and the source never does:
+// it drops its leftovers. A group that was once seen without such copies gets only erased records from then on.
+
+const (
+	copiesPatience = 30 * time.Second
+	copiesPause    = 20 * time.Millisecond
+	purgeLimit     = 24 * time.Hour
+)
+
+var errCopies = errors.New("slots are moving, and it has not dropped or updated its copies yet")
+
+// awaitNoCopies returns when a group has no keys in these slots, except those that it serves.
+func awaitNoCopies(ctx context.Context, g leaders.Group, slots []int) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, copiesPatience)
+	defer cancel()
+	for r := g.Report; ; {
+		lacks := func(slot int) bool { return !r.State.Runs.At(slot).Held }
+		imports := r.State.Import != nil && slices.ContainsFunc(slots, r.State.Import.Slots.Has)
+		if !r.Leads {
+			return errors.New("its leader has changed")
+		} else if !imports && (r.Leftovers == 0 || !slices.ContainsFunc(slots, lacks)) {
+			return nil
+		}
+		select {
+		case <-time.After(copiesPause):
+		case <-ctx.Done():
+			return errCopies
+		}
+		if r, err = leaders.Ask(ctx, g.Leader); err != nil {
+			return err
+		}
+	}
+}
+
+// eachGroup calls do for the leader of each group. alone is true, and nothing was called, if the store has no other group.
+func eachGroup(ctx context.Context, rdb redis.UniversalClient, do func(leaders.Group) error) (alone bool, _ error) {
+	finder := leaders.New(rdb)
+	defer finder.Close()
+	// A user who may not ask has no cluster client, and gets MOVED for most keys if there are other groups.
+	state, err := finder.State(ctx)
+	if errors.Is(err, leaders.ErrNoGroups) || leader.HasCode(err, "NOPERM") || err == nil && len(state.Others()) == 0 {
+		return true, nil
+	} else if err != nil {
+		return false, err
+	}
+	groups, err := finder.Each(ctx, do)
+	for _, g := range groups {
+		if g.Err != nil {
+			err = errors.Join(err, fmt.Errorf("%v: %w", &g.Group, g.Err))
+		}
+	}
+	return false, err
+}
+
+func (c server) confirmErased(ctx context.Context, keys []string) error {
+	var slots []int
+	for _, key := range keys {
+		slots = append(slots, leader.SlotOf(key), leader.SlotOf(operation.NoteKey(key)))
+	}
+	slices.Sort(slots)
+	slots = slices.Compact(slots)
+	if _, err := eachGroup(ctx, c.Redis(), func(g leaders.Group) error { return awaitNoCopies(ctx, g, slots) }); err != nil {
+		return fmt.Errorf("clients no longer get it, but another group may still have a copy. When all groups answer, run hapax ops purge\n%w", err)
+	}
+	return nil
+}
+
+// Purge makes erased, deleted and expired data leave the files of a Hapax server, or of the leader of every group.
+// The other nodes follow. A group that fails does not keep the others from their purges.
+func Purge(ctx context.Context, rdb redis.UniversalClient) error {
+	purge := func(node *redis.Client) error {
+		return node.WithTimeout(purgeLimit).Process(ctx, leader.Once{Cmd: redis.NewCmd(ctx, "purge")})
+	}
+	all := make([]int, slotmap.Slots)
+	for slot := range all {
+		all[slot] = slot
+	}
+	alone, err := eachGroup(ctx, rdb, func(g leaders.Group) error {
+		if err := awaitNoCopies(ctx, g, all); err != nil {
+			return err
+		}
+		return purge(g.Leader)
+	})
+	if !alone {
+		return err
+	}
+	node, err := leader.Of(ctx, rdb, leader.Tag(0))
+	if err != nil {
+		return err
+	}
+	return purge(node.(*redis.Client))
+}
