@@ -87,7 +87,7 @@ type Picked struct {
 
 // TakeQueued empties the queues, and returns their records. The caller holds no lock.
 func (s *Store) TakeQueued() *Pick {
-	p := &Pick{walk: Walk{store: s, slot: -1}}
+	p := &Pick{walk: Walk{store: s, end: PlaceEnd, slot: -1}}
 	for i := range s.shards {
 		sh := &s.shards[i]
 		q := &sh.queue
@@ -119,7 +119,7 @@ func (s *Store) Requeue(valueBytes int64) {
 // PickFrom returns the records that are in these result files. That takes a walk, because only the keys know which
 // records are alive, and which ones a damaged block had.
 func (s *Store) PickFrom(files map[uint32]bool) *Pick {
-	p := &Pick{walk: Walk{store: s, slot: -1, Reads: func(file uint32) bool { return files[file] }}, files: files}
+	p := &Pick{walk: Walk{store: s, end: PlaceEnd, slot: -1, Reads: func(file uint32) bool { return files[file] }}, files: files}
 	for i := range s.shards {
 		p.left = append(p.left, shardPick{shard: &s.shards[i], whole: true})
 	}
