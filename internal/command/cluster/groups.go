@@ -83,7 +83,7 @@ func groupArg(arg []byte) (id slotmap.ID, err error) {
 }
 
 func witness(c *command.Ctx) shard.Witness {
-	return shard.Witness{Command: c.Cmd.Name, User: c.Sess.User.Name, Peer: c.Sess.Addr}
+	return shard.Witness{Command: "cluster", User: c.Sess.User.Name, Peer: c.Sess.Addr}
 }
 
 // await blocks until the order is over. CLIENT UNBLOCK does not end that, because the order would go on.

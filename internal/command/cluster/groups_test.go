@@ -144,10 +144,10 @@ func TestOrdersWaitForTheirEnd(t *testing.T) {
 		line, asked string
 		reply       any
 	}{
-		{"MOVESLOTS 5 9 " + command.NodeName(0xab), "5-9 " + id + " {moveslots ann a:1}", int64(7)},
+		{"MOVESLOTS 5 9 " + command.NodeName(0xab), "5-9 " + id + " {cluster ann a:1}", int64(7)},
 		{"FORGETGROUP " + id, id + " false", "OK"},
 		{"FORGETGROUP " + id + " loseslots", id + " true", "OK"},
-		{"TAKESLOTS 0 16383", "0-16383 {takeslots ann a:1}", "OK"},
+		{"TAKESLOTS 0 16383", "0-16383 {cluster ann a:1}", "OK"},
 	} {
 		require.Nil(t, h.Reply(strings.Fields("CLUSTER "+c.line)...))
 		require.Equal(t, c.asked, o.asked)
