@@ -20,10 +20,11 @@ type groupFiles struct {
 	t            *testing.T
 	id           slotmap.ID
 	dir, backups string
+	replaced     bool
 }
 
 func newGroupFiles(t *testing.T, id slotmap.ID) *groupFiles {
-	return &groupFiles{t, id, t.TempDir(), t.TempDir()}
+	return &groupFiles{t: t, id: id, dir: t.TempDir(), backups: t.TempDir()}
 }
 
 func (g *groupFiles) open(use func(e *engine.Engine) error) {
@@ -57,6 +58,7 @@ func (g *groupFiles) learn(moved int) {
 	s.Runs = s.Runs.Edit(slotmap.Range{Last: moved - 1}, func(r slotmap.Run) slotmap.Run {
 		return slotmap.Run{Range: r.Range, Owner: 2, Epoch: 2, Held: g.id == 2}
 	})
+	s.Replaced = g.replaced
 	g.log(op.Op{Code: op.Slots, Value: s.Encode()})
 }
 
@@ -109,6 +111,11 @@ func TestBackupsOfGroupsMustHaveAllSlots(t *testing.T) {
 	}
 	require.Contains(t, succeeds(t, "restore", b.backups, "--dir", t.TempDir(), "--drill"), "a cluster-secret of its own")
 	require.NotContains(t, succeeds(t, "restore", a.backups, "--dir", t.TempDir(), "--generation", "1"), "group")
+
+	b.replaced = true
+	b.learn(8192)
+	b.backUp()
+	incomplete("generation 3 in "+b.backups+" is of nodes that a restored group has replaced", a.backups, b.backups)
 }
 
 func TestFilesOfOneGroup(t *testing.T) {

@@ -98,9 +98,9 @@ func (c *toolCall) printNextSteps(g *tool.GroupReport, drill bool) {
 	if g == nil || g.Alone {
 		return
 	}
-	first := "1. Stop all earlier nodes of this group for good. Otherwise two groups serve its slots"
+	first := "1. Stop all earlier nodes of this group for good. While one of them leads, the other groups refuse this one"
 	if drill {
-		first = "1. Restore all groups, and give the drill a cluster-secret of its own. With the real one, it takes the place of the real group"
+		first = "1. Restore all groups, and give the drill a cluster-secret of its own. With the real one, it can take the place of the real group"
 	}
 	fmt.Fprintf(c.p.stdout, `this is %v. To go on:
 %s

@@ -40,6 +40,8 @@ func CheckSet(dirs []*Directory) (*SetReport, error) {
 		case all[0].slots == nil:
 			r.Gaps = append(r.Gaps, fmt.Sprintf("generation %d in %s is of no group: it is from before the join, or of another store. "+
 				"After a restore it would serve all slots", all[0].Number, d.Path))
+		case all[0].slots.Replaced:
+			r.Gaps = append(r.Gaps, fmt.Sprintf("generation %d in %s is of nodes that a restored group has replaced. Back up that group", all[0].Number, d.Path))
 		default:
 			newest = append(newest, all[0].slots)
 		}
@@ -61,7 +63,9 @@ func (r *SetReport) damaged() bool {
 func latestComplete(dirs []*CheckReport) (numbers []int) {
 	left := make([][]CheckedGeneration, len(dirs))
 	for i, d := range dirs {
-		left[i] = slices.DeleteFunc(slices.Clone(d.Generations), func(g CheckedGeneration) bool { return !g.Intact || g.slots == nil })
+		left[i] = slices.DeleteFunc(slices.Clone(d.Generations), func(g CheckedGeneration) bool {
+			return !g.Intact || g.slots == nil || g.slots.Replaced
+		})
 	}
 	for {
 		var states []*slotmap.State

@@ -16,7 +16,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/shard"
-	"github.com/hapaxkv/hapax/internal/shard/slot"
 	"github.com/hapaxkv/hapax/internal/snapshot/rdb"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -51,7 +50,7 @@ func Write(t *tool.Target, out io.Writer, dialect rdb.Dialect, nowMilli int64) (
 	}
 	store.SetLog(noLog{})
 	r.Losses = map[rdb.Loss]*Lost{}
-	e := exporter{Report: &r, file: rdb.NewFileWriter(out, dialect), tx: store.NewTx(), owned: store.Ownership(), progress: t.Progress}
+	e := exporter{Report: &r, file: rdb.NewFileWriter(out, dialect), tx: store.NewTx(), progress: t.Progress}
 	var used []int
 	for db := range databases {
 		if keys := store.DBStats(db).Keys; keys > 0 {
@@ -94,7 +93,6 @@ type exporter struct {
 	file     *rdb.FileWriter
 	tx       *shard.Tx
 	elements op.Elements
-	owned    *shard.Ownership
 
 	progress          func(what string, done, total int64) // may be nil
 	allKeys, allBytes int64
@@ -116,7 +114,6 @@ func (e *exporter) database(db int) error {
 		var later []collection
 		cursor = e.tx.Scan(cursor, scanKeys, func(key []byte, v shard.Value) {
 			switch {
-			case e.owned != nil && !e.owned.Holds(slot.Of(key)):
 			case v.Type != shard.String:
 				later = append(later, collection{bytes.Clone(key), v.Type, v.DeadlineMilli})
 			case staysBehind(&v):
