@@ -1,12 +1,13 @@
 package engine
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/slotmap"
-	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
 // mapWithEpoch returns a map in which the group holds all slots.
@@ -15,15 +16,35 @@ func mapWithEpoch(epoch uint64) *slotmap.State {
 		Runs: slotmap.Runs{{Range: slotmap.All, Owner: 1, Epoch: epoch, Held: true}}}
 }
 
-func TestSnapshotKeepsTheMapOfSlots(t *testing.T) {
-	w := newWorld(t, 1)
-	require.NoError(t, w.open())
-	w.put(0, "k", "v", 0)
-	require.NoError(t, w.eng.Store.Apply(0, &op.Op{Code: op.Slots, Value: mapWithEpoch(1).Encode()}))
-	w.snapshot(func() {})
-	w.commit()
-	require.NoError(t, w.err)
-	next := w.crashed(1)
-	require.NoError(t, next.open())
-	require.Equal(t, mapWithEpoch(1), next.eng.Store.Ownership().State)
+// The map changes at every step of a snapshot. A start has that of the last record: of the log, or without a log of the snapshot.
+func TestSnapshotOfAMapThatChanges(t *testing.T) {
+	for seed := range uint64(8) {
+		logs := func(o *Options) { o.Log = seed%2 == 0 }
+		w := newWorld(t, seed, logs)
+		require.NoError(t, w.open())
+		for i := range 60 {
+			w.put(0, fmt.Sprint("k", i), "v", 0)
+		}
+		change := func() {
+			epoch := uint64(w.eng.Last() + 1)
+			w.do(0, func(tx *shard.Tx) error {
+				tx.PutSlots(mapWithEpoch(epoch), int64(epoch), "")
+				return nil
+			}, func(state) {})
+		}
+		if change(); seed < 4 {
+			change = func() {} // so only the block of the snapshot has the map
+		}
+		w.snapshot(change)
+		w.commit()
+		require.NoError(t, w.err)
+		last := w.eng.Last()
+		if !w.opts.Log {
+			last = w.manifest().Snapshots[0].LastLSN
+		}
+		next := w.crashed(seed, logs, func(o *Options) { o.NeedsAllSlots = true })
+		require.NoError(t, next.open())
+		require.Equal(t, mapWithEpoch(uint64(last)), next.eng.Store.Ownership().State, "seed %d", seed)
+		require.GreaterOrEqual(t, next.eng.Store.Fence(), int64(last), "seed %d", seed)
+	}
 }
