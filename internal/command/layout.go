@@ -16,6 +16,9 @@ type GroupView struct {
 	Gone   bool            // it was forgotten. Only this node's group is shown then
 }
 
+// Works tells whether the group serves its slots, as far as this node knows.
+func (g *GroupView) Works() bool { return g.Leader != 0 && !g.Silent && (!g.Leads() || g.Serving) }
+
 // Layout returns this node's group as v has it, and then the other ones as state has them. state may be nil.
 // A slot that nobody is known to serve is in none of them.
 func Layout(v ClusterView, state *slotmap.State) []GroupView {
@@ -27,7 +30,7 @@ func Layout(v ClusterView, state *slotmap.State) []GroupView {
 		return []GroupView{own}
 	}
 	own.ID, own.Gone = uint64(state.Self), state.Group(state.Self).Gone
-	if restored := state.Restored || uint64(state.Consensus) != v.ID; !restored && !own.Gone {
+	if doubted := state.Restored || state.Replaced || uint64(state.Consensus) != v.ID; !doubted && !own.Gone {
 		own.Slots = ownSlots(state)
 	}
 	all := []GroupView{own}
@@ -67,4 +70,38 @@ func (c *Ctx) SlotMap() *slotmap.State {
 		return nil
 	}
 	return c.Tx.SlotMap()
+}
+
+// GroupStats describes a cluster with several groups, as this node knows it.
+type GroupStats struct {
+	Groups, Silent int64
+	HeldSlots      int64 // by this group
+	UnservedSlots  int64 // of all groups
+	MovingSlots    int64 // from or to this group
+	Leftovers      int64 // as in slotmap.Report
+}
+
+// CountGroups summarizes the report of a group that has a map of slots.
+func CountGroups(v ClusterView, r slotmap.Report) *GroupStats {
+	s := &GroupStats{HeldSlots: int64(slotmap.Count(r.State.Runs.Held())), UnservedSlots: slotmap.Slots, Leftovers: r.Leftovers}
+	for _, g := range Layout(v, r.State) {
+		if !g.Gone {
+			s.Groups++
+		}
+		if g.Silent {
+			s.Silent++
+		}
+		if g.Works() {
+			s.UnservedSlots -= int64(slotmap.Count(g.Slots))
+		}
+	}
+	switch {
+	case r.Sending != nil:
+		s.MovingSlots = int64(r.Sending.Slots.Count())
+	case r.State.Given != nil:
+		s.MovingSlots = int64(r.State.Given.Slots.Count())
+	case r.State.Import != nil:
+		s.MovingSlots = int64(r.State.Import.Slots.Count())
+	}
+	return s
 }

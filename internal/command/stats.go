@@ -34,6 +34,7 @@ type Stats struct {
 	Alarms   alarm.Set
 
 	Cluster *ClusterView // nil for a standalone server
+	Groups  *GroupStats  // nil without a map of slots
 	Slots   bool         // clients see a cluster with slots
 }
 

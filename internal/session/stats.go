@@ -25,6 +25,9 @@ func (c *Instance) AddStats(st *command.Stats) {
 	if c.Cluster != nil {
 		v := c.Cluster.View()
 		st.Cluster = &v
+		if c.Groups != nil && !c.Engine.Loading() && c.Engine.Store.Ownership() != nil {
+			st.Groups = command.CountGroups(v, c.Groups.Report())
+		}
 	}
 	st.Slots = c.Tunables().OnlyNode != nil || st.Cluster != nil && st.Cluster.Slots
 	c.scripts.AddStats(&st.Scripts)

@@ -77,6 +77,14 @@ func infoNode(w *infoWriter, s *command.Stats) {
 	w.num("cluster_term", int64(v.Term))
 	w.num("cluster_nodes", int64(len(v.Nodes)))
 	w.num("cluster_snapshots_sent", v.SnapshotsSent)
+	if g := s.Groups; g != nil {
+		w.num("cluster_groups", g.Groups)
+		w.num("cluster_groups_silent", g.Silent)
+		w.num("cluster_slots_held", g.HeldSlots)
+		w.num("cluster_slots_unserved", g.UnservedSlots)
+		w.num("cluster_slots_moving", g.MovingSlots)
+		w.num("cluster_leftover_keys", g.Leftovers)
+	}
 	if !v.Leads() {
 		w.num("cluster_leader_silent_msec", v.HeardMilli)
 		return

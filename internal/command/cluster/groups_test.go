@@ -97,6 +97,7 @@ func TestSlotsThatNobodyServes(t *testing.T) {
 		"handed over":       {func(s *slotmap.State) { s.Runs[2].Held = false; importing(s, s.Runs[2].Range) }, all, 0},
 		"being copied":      {func(s *slotmap.State) { importing(s, s.Runs[3].Range) }, all, 0},
 		"restored":          {func(s *slotmap.State) { s.Restored = true }, withoutOwn, 199},
+		"replaced":          {func(s *slotmap.State) { s.Replaced = true }, withoutOwn, 199},
 		"just restored":     {func(s *slotmap.State) { s.Consensus++ }, withoutOwn, 199},
 	} {
 		h := fourGroups(t, c.change)

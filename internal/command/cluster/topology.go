@@ -183,16 +183,13 @@ func named(c *command.Ctx, name []byte) (in *group, id uint64, err error) {
 	return nil, 0, command.Error("ERR Unknown node " + command.Echo(name, command.EchoBytes))
 }
 
-// works tells whether the group serves its slots, as far as this node knows.
-func (g *group) works() bool { return g.Leader != 0 && !g.Silent && (!g.Leads() || g.Serving) }
-
 func clusterInfo(c *command.Ctx) error {
 	all := look(c)
 	var assigned, served, known, size, present, epoch int
 	for _, g := range all {
 		n := slotmap.Count(g.Slots)
 		assigned, known, size, epoch = assigned+n, known+len(g.Nodes), size+min(n, 1), max(epoch, int(g.Term))
-		if g.works() {
+		if g.Works() {
 			served += n
 		}
 		if !g.Gone {

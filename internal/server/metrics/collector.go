@@ -110,6 +110,16 @@ var ofNodes = []single{
 	counter("cluster_snapshots_sent", "Snapshots that other nodes fetched from this one.", func(s *command.Stats) int64 { return s.Cluster.SnapshotsSent }),
 }
 
+// ofGroups are the metrics of a node whose group has a map of slots.
+var ofGroups = []single{
+	gauge("cluster_groups", "Groups of the cluster.", func(s *command.Stats) int64 { return s.Groups.Groups }),
+	gauge("cluster_groups_silent", "Groups that do not answer the leader of this one.", func(s *command.Stats) int64 { return s.Groups.Silent }),
+	gauge("cluster_slots_held", "Slots of this group.", func(s *command.Stats) int64 { return s.Groups.HeldSlots }),
+	gauge("cluster_slots_unserved", "Slots that no group serves, as far as this node knows.", func(s *command.Stats) int64 { return s.Groups.UnservedSlots }),
+	gauge("cluster_slots_moving", "Slots that are on their way from or to this group.", func(s *command.Stats) int64 { return s.Groups.MovingSlots }),
+	gauge("cluster_leftover_keys", "Hidden keys in slots that this group neither holds nor imports.", func(s *command.Stats) int64 { return s.Groups.Leftovers }),
+}
+
 // named returns a metric for each counter that has a name in INFO.
 func named() []single {
 	var counters []single
@@ -146,9 +156,12 @@ func (c collector) Describe(chan<- *prometheus.Desc) {}
 
 func (c collector) Collect(to chan<- prometheus.Metric) {
 	s := c.source.Report()
-	for _, m := range singles {
-		to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(s))
+	each := func(metrics []single) {
+		for _, m := range metrics {
+			to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(s))
+		}
 	}
+	each(singles)
 	labeled := func(desc *prometheus.Desc, kind prometheus.ValueType, n int64, labels ...string) {
 		for i := range labels {
 			labels[i] = label(labels[i])
@@ -174,9 +187,10 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		}
 	}
 	if s.Cluster != nil {
-		for _, m := range ofNodes {
-			to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(s))
-		}
+		each(ofNodes)
+	}
+	if s.Groups != nil {
+		each(ofGroups)
 	}
 	if s.Cluster != nil && s.Cluster.Leads() {
 		for _, n := range s.Cluster.Nodes {

@@ -25,6 +25,7 @@ func TestAnyTextInLabels(t *testing.T) {
 		Cluster: &command.ClusterView{Self: 1, Leader: 1, Nodes: []command.ClusterNode{
 			{ID: 1, Host: "m\xfcnchen", Port: 1, Up: true}, {ID: 2, Host: "b", Port: 1}, {ID: 3, Host: "b", Port: 1},
 		}},
+		Groups: &command.GroupStats{Groups: 2, HeldSlots: 7},
 	}
 	page := httptest.NewRecorder()
 	NewServer(source).Handler.ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
@@ -33,6 +34,7 @@ func TestAnyTextInLabels(t *testing.T) {
 		`hapax_errors_total{code="\\xff"} 1`, `hapax_errors_total{code="\\xfe"} 2`, `hapax_errors_total{code="\\\\xff"} 3`,
 		`hapax_errors_total{code="ÄRGER"} 4`, `hapax_cluster_node_up{node="m\\xfcnchen:1"} 1`, `hapax_cluster_node_up{node="b:1"} 0`,
 		`hapax_errors_total{code="OOM"} 0`, "hapax_dedup_takeover_total 0", "hapax_dedup_stale_total 0",
+		"hapax_cluster_groups 2", "hapax_cluster_slots_held 7",
 	} {
 		require.Contains(t, page.Body.String(), line+"\n")
 	}
