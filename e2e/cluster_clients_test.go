@@ -82,7 +82,7 @@ func followTheLeader(t *testing.T, kind, slots string, goClients func(t *testing
 	c.leader().kill()
 	f.awaitMore()
 	f.report("SIGKILL")
-	f.check(c.leader())
+	f.check(func(key string) string { return c.ask("GET", key) })
 }
 
 // checkWithCLI asks redis-cli whether the cluster is as it should be.
@@ -185,9 +185,9 @@ func (f *followers) report(what string) map[string][]string {
 }
 
 // check compares the counters with what the clients were told.
-func (f *followers) check(leader *clusterNode) {
+func (f *followers) check(get func(key string) string) {
 	for name, c := range f.look() {
-		got, _ := strconv.Atoi(strings.Trim(leader.ask("GET", name), `"`))
+		got, _ := strconv.Atoi(strings.Trim(get(name), `"`))
 		if got < c.Done {
 			f.t.Errorf("%s has counted to %d, but the server only to %d", name, c.Done, got)
 		}

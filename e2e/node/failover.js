@@ -1,7 +1,8 @@
-// Clients that count while the leader of a cluster changes: node failover.js KIND PORT...
+// Clients that count while the leader of a cluster changes, or slots move: node failover.js KIND PORT...
 // For each line on stdin it prints one line of JSON: what each client has done since its start, and its
 // longest call since the last line.
 const readline = require('node:readline');
+const { Queue, QueueEvents, Worker } = require('bullmq');
 const { Cluster, Redis } = require('ioredis');
 const { createCluster, createSentinel } = require('redis');
 
@@ -16,6 +17,11 @@ const clients = {
       topologyRefreshOnReconnectionAttemptStrategy: 500,
     }),
   },
+  groups: {
+    ioredis: () => new Cluster(nodes),
+    'node-redis': () => createCluster({ rootNodes: ports.map((port) => ({ url: `redis://127.0.0.1:${port}` })) }),
+    BullMQ: jobs,
+  },
   sentinel: {
     ioredis: () => new Redis({
       sentinels: nodes,
@@ -28,6 +34,22 @@ const clients = {
 };
 
 const seen = {};
+
+// jobs counts by a job for each step. Its worker and its events wait in blocking commands.
+function jobs() {
+  const connection = new Cluster(nodes);
+  const queue = new Queue('{count}', { connection });
+  const events = new QueueEvents('{count}', { connection });
+  const worker = new Worker('{count}', (job) => connection.incr(job.name), { connection });
+  for (const part of [queue, events, worker]) part.on('error', (err) => seen.BullMQ.Errors.push(String(err)));
+  return {
+    on() {},
+    async incr(key) {
+      await events.waitUntilReady();
+      await (await queue.add(key, {})).waitUntilFinished(events);
+    },
+  };
+}
 
 async function count(name, client) {
   client.on('error', () => {}); // of a connection; a failed command has its own

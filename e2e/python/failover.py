@@ -1,4 +1,4 @@
-"""Clients that count while the leader of a cluster changes: failover.py KIND PORT...
+"""Clients that count while the leader of a cluster changes, or slots move: failover.py KIND PORT...
 
 For each line on stdin it prints one line of JSON: what each client has done since its start, and its
 longest call since the last line.
@@ -20,7 +20,7 @@ logging.disable()  # RedisCluster prints each error that it handles
 
 
 def connect():
-    if kind == "slots":
+    if kind != "sentinel":
         return RedisCluster(startup_nodes=[ClusterNode(*node) for node in nodes])
     again = Retry(ExponentialBackoff(cap=1, base=0.05), 8)
     return Sentinel(nodes).master_for("mymaster", retry=again, retry_on_error=[ConnectionError])
