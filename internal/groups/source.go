@@ -180,6 +180,9 @@ func (l *leader) limitFreeze() {
 func (l *leader) cancel(why error) {
 	src := l.source
 	l.source = nil
+	if src.seal != nil { // first, because a rival's claim may wait for the thaw too
+		l.o.Host.Missed(src.frozenMilli, 0)
+	}
 	src.export.Close()
 	l.o.Host.SlotsChanged()
 	l.o.Logf("Slots %v stay in this group: %v", src.Slots, why)
