@@ -34,6 +34,9 @@ func (l *leader) endRestore() {
 		l.askSeeds()
 		return
 	}
+	if !l.passed(l.sinceNano, patienceTicks) { // a group that has joined after the backup gets the time to ask
+		return
+	}
 	l.o.Host.Missed(0, 0)
 	if l.edit(func(s *slotmap.State) { s.Restored = false }) {
 		held := slotmap.Count(l.state().Runs.Held())
