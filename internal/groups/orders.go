@@ -154,7 +154,7 @@ func (m *Machine) Take(slots slotmap.Range, by shard.Witness) command.Order {
 			l.finish(o, 0, refused("Invalid slots"))
 			return
 		}
-		if err := l.lost(slots); err != nil {
+		if err := l.lost(slots, o.sinceNano); err != nil {
 			if l.passed(o.sinceNano, l.askTicks()+patienceTicks) { // the others may not have heard everything yet
 				l.finish(o, 0, refused("Slots %v cannot be taken: %v", slots, err))
 			}
@@ -177,8 +177,9 @@ func (m *Machine) Take(slots slotmap.Range, by shard.Witness) command.Order {
 }
 
 // lost returns an error unless every group has said that it knows the last move of these slots, and neither holds
-// nor imports them. That cannot change by itself.
-func (l *leader) lost(slots slotmap.Range) error {
+// nor imports them. That cannot change by itself, but another group may have been told to take them. So only
+// what has arrived since the order counts.
+func (l *leader) lost(slots slotmap.Range, sinceNano int64) error {
 	s := l.state()
 	if l.store.Ownership().Doubted {
 		return errors.New("this group was restored and waits for the others, or was forgotten")
@@ -189,7 +190,7 @@ func (l *leader) lost(slots slotmap.Range) error {
 			theirs = l.peer(g.ID).state
 		}
 		switch {
-		case theirs == nil || g.Silent:
+		case theirs == nil || g.Silent || g.ID != s.Self && l.peer(g.ID).heardNano <= sinceNano:
 			return errors.New(l.silence(&g))
 		case len(theirs.Runs.Within(slots).Held()) > 0:
 			return fmt.Errorf("%v has some of them", &g)
