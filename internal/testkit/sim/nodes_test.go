@@ -40,6 +40,7 @@ type cluster struct {
 	realNano int64 // the true time
 	calm     bool  // all nodes have all data, so they may answer reads
 	events   []string
+	group    *group // nil unless it is one of several
 
 	audited        bool // the nodes write audit files
 	onDisk         bool // every completed record moves to disk
@@ -82,6 +83,7 @@ type node struct {
 	inquiry    *inquiry        // nil if there is none
 	background *session.Direct // runs what the server does on its own
 	opening    func()          // nil, or called before a start reads the disk
+	site       *site           // nil unless its cluster is one of several groups
 }
 
 const (
@@ -125,6 +127,10 @@ func (c *cluster) stop() {
 }
 
 func (c *cluster) note(format string, args ...any) {
+	if c.group != nil {
+		c.group.f.note(c.group.name+format, args...)
+		return
+	}
 	c.events = append(c.events, fmt.Sprintf("%d ms ", c.realNano/1e6)+fmt.Sprintf(format, args...))
 	if *showFlag {
 		c.t.Log(c.events[len(c.events)-1])
@@ -133,6 +139,9 @@ func (c *cluster) note(format string, args ...any) {
 
 func (c *cluster) fail(format string, args ...any) {
 	c.t.Helper()
+	if c.group != nil {
+		c.group.f.fail("group "+c.group.name+": "+format, args...)
+	}
 	c.t.Fatalf("%s\n\nthe last events:\n%s\n\nrepeat with: make sim SEED=%d RUN=%s", fmt.Sprintf(format, args...),
 		strings.Join(c.events[max(0, len(c.events)-shownEvents):], "\n"), c.seed, strings.Split(c.t.Name(), "/")[0])
 }
@@ -168,8 +177,11 @@ func (n *node) start() {
 	if err != nil {
 		n.c.fail("node %d does not start: %v", n.id, err)
 	}
-	n.srv, err = server.New(server.Options{Users: acl.NewUsers(catalog), Cluster: n, Audit: n.audit, Tunables: n.c.tunables}, n.eng)
-	if err != nil {
+	o := server.Options{Users: acl.NewUsers(catalog), Cluster: n, Audit: n.audit, Tunables: n.c.tunables}
+	if n.site != nil {
+		n.site.attach(&o)
+	}
+	if n.srv, err = server.New(o, n.eng); err != nil {
 		n.c.fail("%v", err)
 	}
 	n.background = n.srv.NewSession()
@@ -183,6 +195,9 @@ func (n *node) start() {
 
 func (n *node) enter(bool, func() bool) (datadir.Identity, *replica.Member, error) {
 	id := datadir.Identity{Cluster: 1, Node: n.id}
+	if g := n.c.group; g != nil {
+		id.Cluster = g.consensus
+	}
 	if n.id == 1 {
 		return id, &replica.Member{ID: 1}, nil
 	}
