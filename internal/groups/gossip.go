@@ -18,6 +18,8 @@ type peer struct {
 	state     *slotmap.State // as it has told last. nil if it has not told in this term
 	asked     telling        // since then
 	refusal   string
+
+	originalNano *int64 // see noteOriginal
 }
 
 func (l *leader) peer(id slotmap.ID) *peer {
@@ -156,7 +158,9 @@ func (l *leader) refused(m *message) {
 	}
 	for _, g := range s.Others() { // the sender may not be the group that is expected at its address
 		if slices.ContainsFunc(g.Nodes, func(n slotmap.Node) bool { return n.Bus == m.ReplyTo }) {
-			l.peer(g.ID).refusal = m.Reason
+			if l.peer(g.ID).refusal = m.Reason; m.Final {
+				l.noteOriginal(l.peer(g.ID))
+			}
 		}
 	}
 }

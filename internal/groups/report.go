@@ -10,7 +10,7 @@ import (
 
 type view = command.ClusterView
 
-const replacedText = "This group serves nothing: its backup was restored elsewhere, and the cluster has taken that in its place. Stop its nodes"
+const replacedText = "This group serves nothing: the cluster has another one in its place, either the original of its backup or a restored copy. Stop its nodes"
 
 // Standing implements command.Groups.
 func (m *Machine) Standing() *command.Standing { return m.standing.Load() }

@@ -59,6 +59,19 @@ func (l *leader) acceptsLife(m *message, known *slotmap.Group) bool {
 	if known == nil || m.Life == known.Life || known.Silent {
 		return true
 	}
-	l.refuse(m, "it has heard from the original of this group a moment ago. Stop all nodes of that one")
+	l.reply(m, message{
+		Kind: kindRefuse, Reason: "it does not know yet that the original of this group has stopped", Final: l.peer(m.From).state != nil,
+	})
 	return false
+}
+
+// noteOriginal is called when another group refuses this one, because it has heard from the original. If that goes on,
+// this is a copy, and gives up for good. Otherwise it would replace the original, and its writes, at the first outage.
+func (l *leader) noteOriginal(p *peer) {
+	if p.originalNano == nil {
+		p.originalNano = new(l.nowNano)
+	}
+	if l.state().Restored && l.passed(*p.originalNano, 3*(l.askTicks()+patienceTicks)) {
+		l.edit(func(s *slotmap.State) { s.Replaced = true })
+	}
 }

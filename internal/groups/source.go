@@ -61,7 +61,7 @@ type source struct {
 
 // beginMove is step 1.
 func (l *leader) beginMove(o *order, slots slotmap.Range, to slotmap.ID) {
-	s := l.state()
+	s, settings := l.state(), l.settings()
 	l.exclusively(func(tx *shard.Tx) {
 		load, last := tx.LoadOf(slots, l.sizes.moveBytes)
 		slots.Last = last
@@ -69,7 +69,7 @@ func (l *leader) beginMove(o *order, slots slotmap.Range, to slotmap.ID) {
 		id := slotmap.MoveID{From: s.Self, Life: l.self().Life, Term: l.term, Count: l.moves}
 		l.source = &source{
 			Move:  slotmap.Move{ID: id, To: to, Slots: slots, Epoch: s.Runs.Within(slots).Epoch() + 1},
-			order: o, export: tx.Export(slots), offer: offer{load.MemoryBytes, load.SizeBytes, l.settings(tx)},
+			order: o, export: tx.Export(slots), offer: offer{load.MemoryBytes, load.SizeBytes, settings},
 			beganT: l.nowMilli, heardNano: l.nowNano,
 		}
 		o.move = &l.source.Move
@@ -77,20 +77,19 @@ func (l *leader) beginMove(o *order, slots slotmap.Range, to slotmap.ID) {
 	l.stepWithin(0)
 }
 
-// sameSettings must be equal in both groups, or keys would be less safe or less usable after a move.
-var sameSettings = []string{"users", "idem-protect", "idem-evict", "maxmemory-policy", "audit-file"}
-
-// settings returns these, and the functions. tx holds LockAll.
-func (l *leader) settings(tx *shard.Tx) map[string]string {
-	libraries, digest := tx.Libraries().All(), sha256.New()
-	for _, library := range libraries {
-		fmt.Fprintf(digest, "%q\n", library.Code)
-	}
-	settings := map[string]string{"functions": fmt.Sprintf("%d libraries, with code %x", len(libraries), digest.Sum(nil)[:6])}
-	all := l.o.Network.Settings()
-	for _, name := range sameSettings {
+// settings returns what must be the same in both groups of a move.
+func (l *leader) settings() map[string]string {
+	all, settings := l.o.Network.Settings(), map[string]string{}
+	for _, name := range append([]string{"users"}, slotmap.SameSettings...) {
 		settings[name] = all[name]
 	}
+	l.exclusively(func(tx *shard.Tx) {
+		libraries, digest := tx.Libraries().All(), sha256.New()
+		for _, library := range libraries {
+			fmt.Fprintf(digest, "%q\n", library.Code)
+		}
+		settings["functions"] = fmt.Sprintf("%d libraries, with code %x", len(libraries), digest.Sum(nil)[:6])
+	})
 	return settings
 }
 

@@ -77,14 +77,10 @@ func (l *leader) beginImport(m *message) {
 		l.reply(m, message{Kind: kindAbort, Move: move, Reason: reason, Final: final})
 	}
 	var leftovers shard.Load
-	var settings map[string]string
-	if !l.exclusively(func(tx *shard.Tx) {
-		leftovers, _ = tx.LoadOf(move.Slots, math.MaxInt64)
-		settings = l.settings(tx)
-	}) {
+	if !l.exclusively(func(tx *shard.Tx) { leftovers, _ = tx.LoadOf(move.Slots, math.MaxInt64) }) {
 		return
 	}
-	switch err := cmp.Or(differences(m.Offer.Settings, settings), l.lacksSpace(m.Offer.MemoryBytes, m.Offer.SizeBytes)); {
+	switch err := cmp.Or(differences(m.Offer.Settings, l.settings()), l.lacksSpace(m.Offer.MemoryBytes, m.Offer.SizeBytes)); {
 	case l.self().Gone:
 		abort(true, "it was forgotten")
 	case s.Restored:

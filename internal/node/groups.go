@@ -23,7 +23,7 @@ func (n *Node) Unreachable(bus string) error { return n.peers.Unreachable(bus, p
 func (n *Node) Seeds() []string { return n.o.Seeds }
 
 // Settings returns those that should be the same on all nodes. The caller must not change them.
-func (n *Node) Settings() map[string]string { return *n.settings.own.Load() }
+func (n *Node) Settings() map[string]string { return n.o.Settings.Shared() }
 
 // posted is peers.Options.Posted.
 func (n *Node) posted(lane peers.Lane, message []byte) {

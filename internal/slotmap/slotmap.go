@@ -20,6 +20,10 @@ const Slots = 16384
 // MaxGroups is the greatest number of groups in a cluster, without those that were forgotten.
 const MaxGroups = 64
 
+// SameSettings are the directives that must be equal in both groups of a move, like users and functions. Otherwise keys
+// would be less safe after it. Of audit-file, it only counts whether it is set.
+var SameSettings = []string{"idem-protect", "idem-evict", "maxmemory-policy", "audit-file"}
+
 // ID names a cluster, a group or a node. As text it has 16 hexadecimal digits.
 type ID uint64
 
@@ -49,7 +53,7 @@ type State struct {
 	Consensus ID `json:"consensus"`
 	// Restored: the group may have given slots away since its backup. It serves none until all groups have answered.
 	Restored bool `json:"restored,omitempty"`
-	// Replaced: a backup of this group was restored elsewhere, and the cluster has taken that in its place.
+	// Replaced: the cluster has another group in its place: a restored backup of this one, or the original.
 	Replaced bool    `json:"replaced,omitempty"`
 	Groups   []Group `json:"groups"` // ascending by id, with Self
 	Runs     Runs    `json:"runs"`

@@ -8,19 +8,22 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
-// sameSettings are those that the target of a move compares. It would refuse only when its turn has come.
-var sameSettings = []any{"idem-protect", "idem-evict", "maxmemory-policy", "audit-file"}
-
-// setup is what must be the same in two groups for a move. Each map has texts by their names.
+// setup is what must be the same in two groups for a move. The target would refuse only when its turn has come. Each map has texts by their names.
 type setup struct {
 	group                      *Group
 	settings, users, functions map[string]string
 }
 
 func (t *Tool) setup(ctx context.Context, g *Group) (*setup, error) {
-	settings, settingsErr := t.ask(ctx, g.Address, append([]any{"CONFIG", "GET"}, sameSettings...)...)
+	get := []any{"CONFIG", "GET"}
+	for _, name := range slotmap.SameSettings {
+		get = append(get, name)
+	}
+	settings, settingsErr := t.ask(ctx, g.Address, get...)
 	users, usersErr := t.ask(ctx, g.Address, "ACL", "LIST")
 	functions, err := t.libraries(ctx, g)
 	if err = cmp.Or(settingsErr, usersErr, err); err != nil {
