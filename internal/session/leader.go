@@ -29,6 +29,7 @@ func (c *Instance) ClusterChanged() {
 		c.dropPlainClients()
 	}
 	c.keyWaits.CallAll()
+	c.endShardChannels() // a snapshot may have brought another map of slots
 	c.Server.Signal()
 	c.announceLeader()
 }

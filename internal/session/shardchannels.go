@@ -12,7 +12,9 @@ import (
 // endShardChannels tells the sessions that subscribe in slots which the group does not hold. Only their owners may
 // change their subscriptions. It may be called under the shards' locks.
 func (c *Instance) endShardChannels() {
-	c.hub.EachWhere(hub.ShardChannel, c.lacksChannel, func(who hub.Subscriber) { who.(*Session).noteLostChannel() })
+	if c.Engine.Store.Ownership() != nil {
+		c.hub.EachWhere(hub.ShardChannel, c.lacksChannel, func(who hub.Subscriber) { who.(*Session).noteLostChannel() })
+	}
 }
 
 func (c *Instance) lacksChannel(name string) bool {
