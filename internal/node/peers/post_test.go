@@ -96,7 +96,7 @@ func TestAHungNodeHoldsBoundedPostsAndDelaysNoOther(t *testing.T) {
 	require.Equal(t, "hello", string(<-got))
 	a.posts.mu.Lock()
 	defer a.posts.mu.Unlock()
-	require.Len(t, a.posts.outboxes[destination{hung, Slots}].waiting, maxUnsentBytes>>20+1)
+	require.Equal(t, maxUnsentBytes>>20+1, len(a.posts.outboxes[destination{hung, Slots}].waiting))
 }
 
 func TestUnreachableSaysWhy(t *testing.T) {
