@@ -69,6 +69,15 @@ func TestJoinsThatAreRefused(t *testing.T) {
 	})
 }
 
+func TestLeaderPortAfterAJoinIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	n := newGroups(t, []int{1, 1}).all[0].nodes[0]
+	n.kill()
+	n.args = []string{"--leader-port", testserver.FreePort(t)}
+	n.launch()
+	n.awaitLog("clients of leader-port and tls-leader-port reach only its keys")
+}
+
 // serverOfRelease builds the server of a release from the commit that CHANGELOG.md names.
 func serverOfRelease(t *testing.T, name string) (bin string) {
 	changes, err := os.ReadFile("../CHANGELOG.md")

@@ -90,3 +90,13 @@ func (n *Node) Obstacle() error {
 	}
 	return nil
 }
+
+// warnOfLeaderPort is for a node that got such a port after its group was joined.
+func (n *Node) warnOfLeaderPort() {
+	if state := n.slotMap(); n.o.LeaderPort && state != nil && !state.Alone() {
+		n.narrowPort.Do(func() {
+			n.o.Warnf("Warning: this group is one of several, but the clients of leader-port and tls-leader-port reach only its keys. " +
+				"Remove these ports, and use cluster clients")
+		})
+	}
+}

@@ -106,6 +106,7 @@ type Node struct {
 	handsOver  atomic.Bool  // commands wait for the next leader
 	unlisted   sync.Once    // it has been logged that cluster-nodes lacks this node
 	outlived   sync.Once    // it has been logged that the other nodes are in another cluster
+	narrowPort sync.Once    // it has been logged that leader-port serves only one of several groups
 	removed    bool         // it has been logged that the others have removed this node
 	wrongClock bool         // it has been logged that the clock of this machine is wrong
 
@@ -248,6 +249,7 @@ func (n *Node) askAround(g *replica.Group, tick int) {
 	}
 	if tick%electionTicks == 0 {
 		n.explainOtherCluster(g)
+		n.warnOfLeaderPort()
 	}
 	if tick%(10*electionTicks) == 0 {
 		n.explainSilence(g)

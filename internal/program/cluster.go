@@ -125,14 +125,6 @@ func warnOfOtherDatabases(eng *engine.Engine, log *logger) {
 	}
 }
 
-// warnOfLeaderPort is for a node that got such a port after its group was joined.
-func warnOfLeaderPort(cfg *config.Config, eng *engine.Engine, log *logger) {
-	if o := eng.Store.Ownership(); o != nil && !o.State.Alone() && hasLeaderPort(cfg) {
-		log.warning("Warning: this group is one of several, but the clients of leader-port and tls-leader-port reach only its keys. " +
-			"Remove these ports, and use cluster clients")
-	}
-}
-
 // minReplicas returns how many replicas a write needs. As in Redis, a lag of 0 turns the check off.
 func minReplicas(cfg *config.Config) int {
 	if cfg.Int("min-replicas-max-lag") == 0 {

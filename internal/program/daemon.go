@@ -192,7 +192,6 @@ func (p *process) listen(settings *configStore, eng *engine.Engine, audit *audit
 		}
 		if node != nil && cfg.Bool("cluster-enabled") {
 			warnOfOtherDatabases(eng, log)
-			warnOfLeaderPort(cfg, eng, log)
 		}
 		systemd.tell("READY=1", "STATUS=Ready to accept connections")
 		if p.ready != nil {

@@ -2,6 +2,7 @@ package peers
 
 import (
 	"bytes"
+	"crypto/tls"
 	"net"
 	"runtime"
 	"strconv"
@@ -58,8 +59,14 @@ func listenAs(t *testing.T, serve func(conn net.Conn)) string {
 }
 
 func TestPostedMessagesKeepTheirOrder(t *testing.T) {
-	a := start(t, 1, "", nil)
-	b, got := withPosts(t, "", nil)
+	config := authority(t)
+	t.Run("plain", func(t *testing.T) { postInOrder(t, nil) })
+	t.Run("TLS", func(t *testing.T) { postInOrder(t, func(o *Options) { o.TLS = func() *tls.Config { return config } }) })
+}
+
+func postInOrder(t *testing.T, change func(o *Options)) {
+	a := start(t, 1, "", change)
+	b, got := withPosts(t, "", change)
 	messages := [][]byte{nil, bytes.Repeat([]byte("0123456"), maxUnsentBytes/6)} // more than the limit, yet it drops nothing
 	for i := range 1000 {
 		messages = append(messages, []byte(strconv.Itoa(i)))
