@@ -12,6 +12,7 @@ const (
 	groupDurable       = "appendfsync always"
 	groupNodes         = "three nodes"
 	groupLeaderPort    = "leader-port"
+	groupMoves         = "Two groups"
 	groupGateway       = "Gateway"
 	groupInbox         = "Inbox"
 	groupMixed         = "Reads and writes mixed"
@@ -330,6 +331,9 @@ func allGroups(o options) []group {
 		{name: groupLeaderPort, alone: leaderPortRows(o), ours: true,
 			note: "Three nodes and the client run on the same machine, and each write is synced. cpu: of all nodes. " +
 				"kept: the rate over that of the leader's own port just before"},
+		{name: groupMoves, alone: moveRows(o), asked: true,
+			note: fmt.Sprintf("%d operations with %d bytes of JSON, appendfsync always, one node in each group, 50 clients that follow MOVED. Half of the slots move. "+
+				"cpu: of both groups. pause: the longest request. kept: the rate over that of one group. rss: at rest, before or after", wholeBatches(o.keys), responseBytes)},
 		{name: groupGateway, alone: gatewayRows(o), ours: true,
 			note: "hapax gateway with its own store or on PostgreSQL, 50 clients, responses of 1 KB. quiet: a bare httputil.ReverseProxy just before, " +
 				"or for the proofs a gateway with upstream-probe: false. " +

@@ -100,7 +100,7 @@ func (l *lasting) growing() measurement {
 		all, results := p.payments(retention), make([][]figures, len(rows))
 		ctx, loaded := context.WithCancel(context.Background())
 		defer loaded()
-		largestDisk := p.largestDisk(ctx, 4*l.poll())
+		largestDisk := largest(ctx, 4*l.poll(), p.disk)
 		for i, row := range []int{firstThird, otherThirds} {
 			paid, err := p.payWatched(all, (1+i)*wholeBatches(l.keys), 16)
 			if err != nil {
@@ -155,12 +155,12 @@ func (l *lasting) settleAndReplay(p *process, all payments, results [][]figures)
 	return nil
 }
 
-// largestDisk looks at the server's files until ctx ends, and then sends their greatest size in bytes.
-func (p *process) largestDisk(ctx context.Context, period time.Duration) <-chan float64 {
+// largest measures until ctx ends, and then sends the greatest result.
+func largest(ctx context.Context, period time.Duration, measure func() (float64, error)) <-chan float64 {
 	result := make(chan float64, 1)
 	go func() {
 		for most := 0.0; ; {
-			size, _ := p.disk() // settle reports this error
+			size, _ := measure() // settle reports this error
 			most = max(most, size)
 			select {
 			case <-ctx.Done():

@@ -228,8 +228,11 @@ func (r *run) runAlone(g group, m measurement) error {
 	if g.ours {
 		all = all[:1]
 	}
-	if g.name == groupLasting {
+	switch g.name {
+	case groupLasting:
 		all, runs = slices.Concat(all, r.peers), r.runs
+	case groupMoves:
+		runs = r.runs
 	}
 	var servers []string
 	for _, c := range all {

@@ -1,0 +1,200 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/slotmap"
+)
+
+// The rows of moveRows.
+const (
+	oneGroup = iota
+	duringMove
+	twoGroups
+	twoGroupsTwiceTheClients
+	sourceMemory
+	targetMemory
+)
+
+// moveRows gives half of a store to a second group under load. Each group has one node, as each shard of Valkey has.
+func moveRows(o options) []measurement {
+	rows := []row{oneGroup: {name: "one group"}, duringMove: {name: "during the move"}, twoGroups: {name: "two groups"},
+		twoGroupsTwiceTheClients: {name: "two groups, 100 clients"}, sourceMemory: {name: "the source"}, targetMemory: {name: "the target"}}
+	return []measurement{{rows, func(c contender) ([][]figures, error) {
+		if c.name != hapax && c.name != valkey {
+			return nil, nil
+		}
+		source, err := startShard(c, nil)
+		if err != nil {
+			return nil, err
+		}
+		defer source.stop()
+		m := &moving{options: o, source: source, all: source.payments(retention), results: make([][]figures, len(rows))}
+		return m.results, m.run()
+	}}}
+}
+
+// shardOf is a process that owns slots.
+type shardOf struct {
+	*process
+	bus string
+}
+
+// startShard runs a group of one node. It has all slots, unless it joins another one.
+func startShard(c contender, joins *shardOf) (*shardOf, error) {
+	port, err := freePort()
+	bus, busErr := freePort()
+	dir, dirErr := leftovers.tempDir()
+	if err := errors.Join(err, busErr, dirErr); err != nil {
+		return nil, err
+	}
+	args := append([]string{"--cluster-enabled", "yes", "--cluster-port", bus}, keeping...)
+	if c.isHapax() {
+		args = append(args, "--cluster-nodes", "127.0.0.1:"+port+"@"+bus)
+		if joins != nil {
+			args = append(args, "--cluster-join", joins.addr()+"@"+joins.bus)
+		}
+	}
+	p, err := launch(c, dir, port, args...)
+	if err == nil {
+		err = p.ready()
+	}
+	switch {
+	case err != nil, c.isHapax():
+	case joins == nil:
+		err = p.mustAsk("+OK", "CLUSTER", "ADDSLOTSRANGE", "0", "16383")
+	default:
+		err = p.mustAsk("+OK", "CLUSTER", "MEET", "127.0.0.1", joins.port, joins.bus)
+	}
+	if err == nil {
+		err = p.await("cluster_state:ok", "CLUSTER", "INFO")
+	}
+	if err == nil && joins == nil {
+		err = p.loadScripts()
+	} else if err == nil {
+		err = joins.await("cluster_known_nodes:2", "CLUSTER", "INFO")
+	}
+	return &shardOf{p, bus}, err
+}
+
+// await sends a command until its reply has this text.
+func (p *process) await(text string, args ...string) error {
+	for deadline := time.Now().Add(10 * time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		if reply, err := p.ask(args...); err != nil || strings.Contains(reply, text) {
+			return err
+		}
+	}
+	return fmt.Errorf("%s of %s never had %q", strings.Join(args, " "), p.name, text)
+}
+
+// moving is one run.
+type moving struct {
+	options
+	source, target *shardOf
+	all            payments
+	results        [][]figures
+}
+
+func (m *moving) run() error {
+	if _, err := m.source.pay(m.all, wholeBatches(m.keys), 16); err != nil {
+		return err
+	}
+	wait := func() error { time.Sleep(time.Duration(20 * m.seconds * float64(time.Second))); return nil }
+	if _, err := m.source.settleFor(quietPolls, m.options); err != nil {
+		return err
+	}
+	if err := m.measure(oneGroup, 50, wait); err != nil {
+		return err
+	}
+	sourceRest, err := m.source.settle(m.options)
+	if err == nil {
+		m.target, err = startShard(m.source.contender, m.source)
+	}
+	if err != nil {
+		return err
+	}
+	m.source.others = []*process{m.target.process} // for its CPU, and to stop it
+	ctx, moved := context.WithCancel(context.Background())
+	defer moved()
+	sourcePeak, targetPeak := largest(ctx, m.poll()/4, m.source.resident), largest(ctx, m.poll()/4, m.target.resident)
+	if err := errors.Join(m.source.cacheFiles(), m.measure(duringMove, 50, m.moveHalf)); err != nil {
+		return err
+	}
+	targetRest, err := m.target.settleFor(quietPolls, m.options)
+	moved()
+	m.results[sourceMemory] = []figures{{metricRSS: sourceRest[metricRSS], metricPeak: <-sourcePeak}}
+	m.results[targetMemory] = []figures{{metricRSS: targetRest[metricRSS], metricPeak: <-targetPeak}}
+	if err = errors.Join(err, m.measure(twoGroups, 50, wait), m.measure(twoGroupsTwiceTheClients, 100, wait)); err != nil {
+		return err
+	}
+	for _, row := range []int{duringMove, twoGroups, twoGroupsTwiceTheClients} {
+		m.results[row][0][metricKept] = m.results[row][0][metricRate] / m.results[oneGroup][0][metricRate]
+	}
+	return m.checkKeys()
+}
+
+// measure runs new operations until meanwhile returns.
+func (m *moving) measure(row, clients int, meanwhile func() error) error {
+	before, err := m.source.cpuMicro()
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	operations, longest, err := payInCluster(m.source.process, m.all, clients, meanwhile)
+	seconds := time.Since(began).Seconds()
+	after, cpuErr := m.source.cpuMicro()
+	f := figures{metricRate: float64(operations) / seconds, metricCPU: (after - before) / float64(operations), metricPause: longest.Seconds() * 1000}
+	if m.results[row] = []figures{f}; row == duringMove {
+		f[metricSeconds] = seconds
+	}
+	return errors.Join(err, cpuErr)
+}
+
+// moveHalf returns when the target serves the upper half of the slots, and the source has dropped their keys.
+func (m *moving) moveHalf() error {
+	const first, last = slotmap.Slots / 2, slotmap.Slots - 1
+	if !m.source.isHapax() {
+		id, err := m.target.ask("CLUSTER", "MYID")
+		if err == nil {
+			err = m.source.mustAsk("+OK", "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", strconv.Itoa(first), strconv.Itoa(last), "NODE", id)
+		}
+		if err != nil {
+			return err
+		}
+		return m.source.await(fmt.Sprintf("connected %d-%d", first, last), "CLUSTER", "NODES")
+	}
+	id, err := m.target.ask("CLUSTER", "MYSHARDID")
+	for next := first; err == nil && next <= last; next++ {
+		var reply string
+		if reply, err = m.source.ask("CLUSTER", "MOVESLOTS", strconv.Itoa(next), strconv.Itoa(last), id); err == nil {
+			if next, err = strconv.Atoi(strings.TrimPrefix(reply, ":")); err != nil {
+				err = errors.New(reply)
+			}
+		}
+	}
+	for leftovers := int64(1); err == nil && leftovers > 0; time.Sleep(10 * time.Millisecond) {
+		var text string
+		var report slotmap.Report
+		if text, err = m.source.ask("CLUSTER", "GROUPS"); err == nil {
+			err = json.Unmarshal([]byte(text), &report)
+		}
+		leftovers = report.Leftovers
+	}
+	return err
+}
+
+// checkKeys returns an error unless the groups together have each operation once.
+func (m *moving) checkKeys() error {
+	left, err := m.source.keys()
+	moved, movedErr := m.target.keys()
+	if err = errors.Join(err, movedErr); err == nil && uint64(left+moved) != m.source.begun {
+		err = fmt.Errorf("%d operations were stored, but the groups have %d and %d", m.source.begun, left, moved)
+	}
+	return err
+}
