@@ -19,6 +19,8 @@ type Recorder struct {
 
 	// Pause is the longest time that a client waits between two pipelines.
 	Pause time.Duration
+	// Renamed: the server gets other names for the keys. ReadAll then skips the records of RUN, whose digests cover names.
+	Renamed bool
 
 	start   time.Time
 	mu      sync.Mutex
@@ -110,12 +112,15 @@ func (r *Recorder) ask(c net.Conn, in *bufio.Reader, batch []operation) (goesOn 
 // ReadAll reads every key, and then tries to acquire each operation and message. It returns false if the
 // connection ended or a command was refused.
 func (r *Recorder) ReadAll(c net.Conn) (complete bool) {
-	in := bufio.NewReader(c)
+	in, runs := bufio.NewReader(c), append([]string{"MGET"}, linearRuns...)
+	if r.Renamed {
+		runs = []string{"GET", "r2"}
+	}
 	return r.ask(c, in, readerAsks(
 		[]string{"GET", "s0"}, []string{"GET", "s1"}, append([]string{"MGET"}, accounts...), []string{"EXISTS", "o0"}, []string{"EXISTS", "o1"},
 		[]string{"HGETALL", "h0"}, []string{"HGETALL", "h1"}, []string{"SMEMBERS", "q0"}, []string{"SMEMBERS", "q1"}, []string{"SMEMBERS", "q2"},
 		[]string{"LRANGE", "b0", "0", "-1"}, []string{"LRANGE", "b1", "0", "-1"}, []string{"LRANGE", "b2", "0", "-1"},
-		[]string{"XRANGE", "x0", "-", "+"}, append([]string{"MGET"}, linearRuns...),
+		[]string{"XRANGE", "x0", "-", "+"}, runs,
 	)) && r.ask(c, in, readerAsks(
 		[]string{"IDEM", "i0", "BEGIN", "f", "reader", "600000"}, []string{"IDEM", "i1", "BEGIN", "f", "reader", "600000"},
 		[]string{"DEDUP", "d0", "CLAIM", "600000", "HOLD"}, []string{"DEDUP", "d1", "CLAIM", "600000"},
@@ -153,7 +158,9 @@ func (r *Recorder) replace(c net.Conn, in *bufio.Reader, id int, rnd *rand.Rand)
 		}
 		_, err = io.WriteString(c, text.String())
 		for i := 0; i < replies && err == nil; i++ {
-			last, err = readReply(in)
+			if last, err = readReply(in); i == 0 && refused(last) { // a slot may arrive between a refused WATCH and the GET
+				break
+			}
 		}
 		return last, err
 	}
