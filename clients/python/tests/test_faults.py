@@ -402,7 +402,8 @@ def ask(name):
         with gevent.Timeout(n / 1000, False):
             assert client.execute_once("EVAL", "return ARGV[1]", 0, f"{name} {n}").decode() == f"{name} {n}"
 gevent.joinall([gevent.spawn(ask, name) for name in range(40)], raise_error=True)
-assert all(client._commands._connection._pool().turns.acquire(blocking=False) for _ in range(16))
+connection = client._commands._connection
+assert all(connection._pool(connection.map.first_group).turns.acquire(blocking=False) for _ in range(16))
 """
 
 

@@ -83,7 +83,7 @@ class Client:
     It opens its own connections, because those of redis-py repeat commands without telling. It copies the address,
     TLS, credentials, database, sentinels and `address_remap` of `redis`. It ignores retry settings, and methods that
     you override in a client, pool or Sentinel. Each process and event loop opens up to `max_connections`, 64 if you
-    set none, and renewals take one more.
+    set none, and renewals take one more. In a cluster with several groups, that holds for each group.
 
     Args:
         redis: A client of redis-py. Anything else raises TypeError.

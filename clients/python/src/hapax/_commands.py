@@ -51,7 +51,7 @@ class Backend(NamedTuple):
     @classmethod
     def on(cls, connection: Connection) -> "Backend":
         store, timeout_ms = ServerStore(connection), connection.timeout_s * 1000
-        return cls(connection, Runner(store, timeout_ms, connection.is_async, connection.reserved))
+        return cls(connection, Runner(store, timeout_ms, connection.is_async, connection.reserved, connection.group_of))
 
 
 # While hapax.testing has an entry here, the last one gives each client another backend.
@@ -133,8 +133,14 @@ class Commands:
         return self._decoded(await self._call("IDEM", key, "RUN", ms(ttl), *words))
 
     async def _hash_tag(self, words: list[bytes]) -> bytes:
+        connection = self._connection
+        likely = connection.slot_of(b"".join(words[1:2]))
+
+        def ask() -> Awaitable[Any]:
+            return connection.send("COMMAND", "GETKEYS", *words, slot=connection.map.answering(likely))
+
         try:
-            first: bytes = (await self._call("COMMAND", "GETKEYS", *words))[0]
+            first: bytes = (await connection.retry(ask))[0]
         except (ResponseError, IndexError):  # the command has no keys, or RUN will report what is wrong with it
             return b""
         tagged = re.match(rb"[^{]*(\{[^}]+\})", first)

@@ -1,4 +1,4 @@
-"""Connections to the leader, made with the settings of the user's redis-py client.
+"""Connections to the leader of each group, made with the settings of the user's redis-py client.
 
 The client's own pool will not do. By default it waits for a silent server for ever, and repeats commands
 without telling. And its asyncio connections cannot renew a lease while their event loop is blocked.
@@ -24,10 +24,10 @@ from redis import exceptions
 
 from . import _clock
 from ._errors import StoreUnavailable
+from ._slots import Address, Group, Run, SlotMap, slot_of
 from ._timeout import LoopTimeout
 
 T = TypeVar("T")
-Address = tuple[str, int]
 
 _NOT_LEADING = ("READONLY", "MASTERDOWN", "CLUSTERDOWN", "MOVED", "TRYAGAIN")
 _NOT_LEADING_TYPES = (
@@ -45,6 +45,7 @@ _BACKGROUND_REPLY_S = 5.0  # a call in the background may wait so long, also if 
 _DEFAULT_CONNECTIONS = 64
 _NO_LIMIT = 2**31  # what redis-py makes of max_connections=None
 _POLL_S = 0.1
+NEEDS_CLUSTER = "this node has only a part of the keys, or does not lead: give Hapax a RedisCluster of redis-py"
 _encoder: Any = redis.connection.Encoder("utf-8", "strict", False)  # type: ignore[attr-defined, no-untyped-call]
 
 
@@ -73,9 +74,13 @@ def fields(reply: Any) -> dict[str, Any] | None:
 class Unanswered(Exception):
     """No leader has answered. If `sent`, the command may have run, or may still run."""
 
-    def __init__(self, cause: object, sent: bool = False) -> None:
+    def __init__(self, cause: object, sent: bool = False, silent_since: float | None = None) -> None:
         super().__init__(str(cause) or type(cause).__name__)
-        self.sent = sent
+        self.sent, self.silent_since = sent, silent_since
+
+
+class _OtherGroup(Exception):
+    """Nothing was sent, because a newer map gives the slot to another group."""
 
 
 def gevent_monkey() -> Any:
@@ -85,7 +90,7 @@ def gevent_monkey() -> Any:
 
 
 class Pool:
-    """The connections of one process and event loop."""
+    """The connections of one process and event loop to one group."""
 
     def __init__(self, size: int, is_async: bool) -> None:
         self.idle: list[Any] = []
@@ -96,53 +101,75 @@ class Pool:
         self.waits = semaphore(size // 2)
 
 
-_own_pool: ContextVar[Pool | None] = ContextVar("hapax_pool", default=None)
+_own_pools: ContextVar[dict[Group, Pool] | None] = ContextVar("hapax_pools", default=None)
 
 
 class Connection:
-    """Sends commands to the leader from any thread, event loop or forked process. Each has a pool of sockets."""
+    """Sends commands to the leader of their key from any thread, event loop or forked process.
+
+    Each has a pool of sockets for each group, so that a group that hangs takes no turns from the others.
+    """
 
     def __init__(self, client: Any, timeout_s: float) -> None:
         self.is_async = asyncio_client(client)
         self.timeout_s = timeout_s
         self.is_cluster = hasattr(client, "nodes_manager")
-        self.silent_since: float | None = None
-        self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], Pool] = {}
-        self._leader: dict[str, Any] | None = None
-        self._guides: list[Address] = []  # nodes that know the leader
+        self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], dict[Group, Pool]] = {}
+        seeds: list[Address] = []
         self._service = self._remap = None
         if self.is_cluster:
             nodes = [*client.nodes_manager.startup_nodes.values(), *client.get_nodes()]
             self._source = nodes[0] if self.is_async else client.get_redis_connection(nodes[-1]).connection_pool
             self._guide_source = self._source
-            self._guides = list(dict.fromkeys((node.host, int(node.port)) for node in nodes))
+            seeds = list(dict.fromkeys((node.host, int(node.port)) for node in nodes))
             self._remap = getattr(client.nodes_manager, "address_remap", None)
         else:
             self._source = client.connection_pool
             if manager := getattr(self._source, "sentinel_manager", None):
                 pools = [sentinel.connection_pool for sentinel in manager.sentinels]
                 self._service, self._guide_source = self._source.service_name, pools[0]
-                self._guides = [(pool.connection_kwargs["host"], pool.connection_kwargs["port"]) for pool in pools]
+                seeds = [(pool.connection_kwargs["host"], pool.connection_kwargs["port"]) for pool in pools]
                 if host := getattr(manager, "_force_master_ip", None):
                     self._remap = lambda address: (host, address[1])
+        self.map = SlotMap(seeds)
         socket_timeout_s = self._source.connection_kwargs.get("socket_timeout") or math.inf
         self.reply_timeout_s: float = min(socket_timeout_s, timeout_s)
-        # One thread renews all leases, so a call for a long lease must not hold it for a third of that lease.
+        # One thread renews a group's leases, so a call for a long lease must not hold it for a third of that lease.
         self._longest_reply_s: float = min(socket_timeout_s, max(timeout_s, _BACKGROUND_REPLY_S))
         limit = getattr(self._source, "max_connections", _NO_LIMIT)
         self._pool_size = limit if limit < _NO_LIMIT else _DEFAULT_CONNECTIONS
 
-    async def send(self, *command: Any, repeatable: bool = True, limit_s: float | None = None) -> Any:
-        """Send a command once. Raise Unanswered, or the server's error."""
-        request, pool, queued_at = _pack(command), self._pool(), _clock.now_s()
-        # The queue needs no timer, because each call before this one has a time limit.
-        await pool.turns.acquire() if self.is_async else pool.turns.acquire()
+    def slot_of(self, key: object) -> int:
+        return slot_of(encode_word(key)) if self.is_cluster else 0
+
+    async def reload_map(self, slot: int) -> None:
+        """Ask who has the slot. Raise Unanswered."""
         try:
-            if self.silent_since is not None and _clock.now_s() > queued_at + self.timeout_s:
-                raise Unanswered("every connection has waited in vain")
-            return await self._send(request, pool.idle, repeatable, limit_s)
-        finally:
-            pool.turns.release()
+            await self._find_leader(self.map.owners[slot], slot)
+        except (*_BROKEN_TYPES, *_NOT_LEADING_TYPES) as error:
+            raise Unanswered(error) from error
+
+    def group_of(self, key: object) -> Group:
+        return self.map.owners[self.slot_of(key)]
+
+    async def send(
+        self, *command: Any, repeatable: bool = True, limit_s: float | None = None, slot: int | None = None
+    ) -> Any:
+        """Send a command once, to `slot` or to that of its second word. Raise Unanswered, or the server's error."""
+        request, slot = _pack(command), self.slot_of(command[1]) if slot is None else slot
+        while True:
+            group = self.map.owners[slot]
+            pool, queued_at = self._pool(group), _clock.now_s()
+            # The queue needs no timer, because each call before this one has a time limit.
+            await pool.turns.acquire() if self.is_async else pool.turns.acquire()
+            try:
+                if group.silent_since is not None and _clock.now_s() > queued_at + self.timeout_s:
+                    raise Unanswered("every connection has waited in vain", False, group.silent_since)
+                return await self._send(request, slot, group, pool.idle, repeatable, limit_s)
+            except _OtherGroup:
+                continue
+            finally:
+                pool.turns.release()
 
     async def send_to_leader(self, *command: Any, limit_s: float) -> Any:
         """Like `send`, but go on looking for a leader while the command has certainly not run."""
@@ -152,7 +179,7 @@ class Connection:
 
     async def send_waiting(self, *command: Any, deadline: float) -> Any:
         """Send a command whose last word, added here, says how long the server may wait for another attempt."""
-        wait_s, waits = self._slice_s(deadline), self._pool().waits
+        wait_s, waits = self._slice_s(deadline), self._pool(self.group_of(command[1])).waits
         if wait_s and waits.acquire(blocking=False):
             try:
                 return await self.send(*command, math.ceil(wait_s * 1000))
@@ -167,24 +194,33 @@ class Connection:
         """How long the server may wait now. A longer wait would look like a silent server."""
         return min(max(deadline - _clock.now_s(), 0), self.reply_timeout_s / 2)
 
-    async def _send(self, request: bytes, idle: list[Any], repeatable: bool, limit_s: float | None) -> Any:
+    async def _send(
+        self, request: bytes, slot: int, group: Group, idle: list[Any], repeatable: bool, limit_s: float | None
+    ) -> Any:
         connection, sent = None, False
         try:
             with contextlib.suppress(IndexError):  # another thread may take the last one
                 connection = idle.pop()
             if connection is None:
-                connection = await self._connect()
+                connection = await self._connect(group, slot)
             elif not repeatable:  # find out now whether the server has closed the connection
                 check = getattr(connection, "can_read_destructive", None) or connection.can_read
                 if await self._done(check()):
                     raise exceptions.ConnectionError("the server has closed the connection")
             sent = True
-            reply = await self._ask(connection, request, limit_s)
+            try:
+                reply = await self._ask(connection, request, limit_s)
+            except exceptions.ResponseError as error:
+                if not (self.is_cluster and _is_moved(error)):
+                    raise
+                # The command has not run. Slots move in ranges, so get all that this node knows.
+                sent, reply = False, Unanswered(f"the key has moved: {error}")
+                await self._load_map(connection, slot)
         except BaseException as error:
             refused = isinstance(error, exceptions.ResponseError)
             not_leading = isinstance(error, _NOT_LEADING_TYPES) or (refused and has_code(error, *_NOT_LEADING))
             if refused and sent and not not_leading:
-                self.silent_since = None
+                group.silent_since = None
                 if str(error).startswith("Protocol error"):  # the server closes the connection after this reply
                     await self._discard(connection)
                 else:
@@ -197,13 +233,17 @@ class Connection:
                 raise
             if not not_leading and not isinstance(error, _BROKEN_TYPES):
                 raise
-            self._leader = None
-            self.silent_since = self.silent_since or _clock.now_s()
-            await self.close()
-            raise Unanswered(error, sent and not not_leading) from error
-        self.silent_since = None
+            group.leader, group.silent_since = None, group.silent_since or _clock.now_s()
+            await self._discard_all(idle)
+            cause = f"{NEEDS_CLUSTER} ({error})" if _is_moved(error) else error
+            raise Unanswered(cause, sent and not not_leading, group.silent_since) from error
+        group.silent_since = None
         idle.append(connection)
-        return reply
+        if sent:
+            return reply
+        if (connection.host, connection.port) != group.leader or group not in self.map.groups:
+            await self._discard_all(idle)
+        raise reply
 
     async def retry(self, step: Callable[[], Awaitable[T]], repeatable: bool = True) -> T:
         """Retry a step until a leader answers. Raise StoreUnavailable after the timeout."""
@@ -221,9 +261,9 @@ class Connection:
                 return await step()
             except Unanswered as error:
                 now, tries = _clock.now_s(), tries + 1
-                long_outage = now - (self.silent_since or now) > self.timeout_s and tries > 1
+                long_outage = now - (error.silent_since or now) > self.timeout_s and tries > 1
                 # If the server has answered, this process has used up the time, for example in a blocked event loop.
-                too_late = now + pause_s > deadline and (self.silent_since is not None or tries > 1)
+                too_late = now + pause_s > deadline and (error.silent_since is not None or tries > 1)
                 if too_late or long_outage or (error.sent and not repeatable):
                     raise
             await _clock.sleep(pause_s, self.is_async)
@@ -231,8 +271,8 @@ class Connection:
 
     @contextlib.asynccontextmanager
     async def reserved(self) -> AsyncIterator[None]:
-        """Give this thread a socket of its own, so that renewals do not queue behind other calls."""
-        _own_pool.set(Pool(1, self.is_async))
+        """Give this thread sockets of its own, so that renewals do not queue behind other calls."""
+        _own_pools.set({})
         try:
             yield
         finally:
@@ -240,19 +280,26 @@ class Connection:
 
     async def close(self) -> None:
         """Close the idle connections of this process and event loop."""
-        idle = self._pool().idle
+        for pool in list(self._pools_here().values()):
+            await self._discard_all(pool.idle)
+
+    async def _discard_all(self, idle: list[Any]) -> None:
         with contextlib.suppress(IndexError):
             while True:
                 await self._discard(idle.pop())
 
-    def _pool(self) -> Pool:
+    def _pool(self, group: Group) -> Pool:
+        pools = self._pools_here()
+        return pools.get(group) or pools.setdefault(group, Pool(self._pool_size, self.is_async))
+
+    def _pools_here(self) -> dict[Group, Pool]:
         place = (os.getpid(), asyncio.get_running_loop() if self.is_async else None)
-        if pool := _own_pool.get() or self._pools.get(place):
-            return pool
+        if (pools := _own_pools.get()) is not None or (pools := self._pools.get(place)) is not None:
+            return pools
         for pid, loop in list(self._pools):
             if loop and loop.is_closed():
                 self._pools.pop((pid, loop), None)
-        return self._pools.setdefault(place, Pool(self._pool_size, self.is_async))
+        return self._pools.setdefault(place, {})
 
     async def _done(self, result: Any) -> Any:
         return await result if self.is_async else result
@@ -273,9 +320,13 @@ class Connection:
             with contextlib.suppress(*_BROKEN_TYPES):
                 await self._done(connection.disconnect())
 
-    async def _connect(self) -> Any:
-        where = self._leader = self._leader or (await self._find_leader() if self._guides else {})
-        return await self._open(self._source, where)
+    async def _connect(self, group: Group, slot: int) -> Any:
+        if not group.guides:  # the client has one address
+            return await self._open(self._source, {})
+        leader = group.leader or await self._find_leader(group, slot)
+        if self.map.owners[slot] is not group:
+            raise _OtherGroup
+        return await self._open(self._source, {"host": leader[0], "port": leader[1]})
 
     async def _open(self, source: Any, where: dict[str, Any]) -> Any:
         settings = {k: v for k, v in source.connection_kwargs.items() if not k.startswith(_POOL_SETTINGS)}
@@ -302,27 +353,48 @@ class Connection:
         connection.socket_connect_timeout = connect_s  # it also limits the time to disconnect
         return connection
 
-    async def _find_leader(self) -> dict[str, Any]:
-        guides = self._guides
-        self._guides = guides[1:] + guides[:1]  # the next search begins at another node
+    async def _find_leader(self, group: Group, slot: int) -> Address:
+        guides = group.guides
+        group.guides = guides[1:] + guides[:1]  # the next search begins at another node
         connection = await self._open(self._guide_source, {"host": guides[0][0], "port": guides[0][1]})
         try:
-            if self._service:
-                found = [await self._ask(connection, _pack(("SENTINEL", "GET-MASTER-ADDR-BY-NAME", self._service)))]
-            else:  # a Hapax cluster has one shard
-                found = [
-                    node for shard in await self._ask(connection, _pack(("CLUSTER", "SLOTS"))) for node in shard[2:]
-                ]
+            if not self._service:
+                return await self._load_map(connection, slot)
+            found = await self._ask(connection, _pack(("SENTINEL", "GET-MASTER-ADDR-BY-NAME", self._service)))
         finally:
             await self._discard(connection)
-        nodes = [(node[0].decode() or guides[0][0], int(node[1])) for node in found if node]
-        if not nodes:
-            raise exceptions.ConnectionError(f"{guides[0][0]}:{guides[0][1]} knows no leader")
+        if not found:
+            raise _no_leader(connection)
+        leader = group.leader = self._address(found, connection)
+        return leader
+
+    async def _load_map(self, connection: Any, slot: int) -> Address:
+        """Return the leader of the slot."""
+        entries = await self._ask(connection, _pack(("CLUSTER", "SLOTS")))
+        runs = [
+            Run(first, last, [self._address(node, connection) for node in nodes if node])
+            for first, last, *nodes in entries
+            if any(nodes)
+        ]
+        for run in runs:
+            if run.first <= slot <= run.last:
+                self.map.learn(runs, slot)
+                return run.nodes[0]
+        raise _no_leader(connection)
+
+    def _address(self, node: list[Any], asked: Any) -> Address:
+        address: Address = node[0].decode() or asked.host, int(node[1])
         if self._remap:
-            nodes = [self._remap(node) for node in nodes]
-        if self.is_cluster:
-            self._guides = list(dict.fromkeys(nodes[1:] + self._guides + nodes[:1]))
-        return {"host": nodes[0][0], "port": nodes[0][1]}
+            address = self._remap(address)
+        return address[0], int(address[1])
+
+
+def _no_leader(asked: Any) -> Exception:
+    return exceptions.ConnectionError(f"{asked.host}:{asked.port} knows no leader")
+
+
+def _is_moved(error: BaseException) -> bool:
+    return isinstance(error, exceptions.MovedError) or has_code(error, "MOVED")
 
 
 def _is_wrong_password(error: BaseException) -> bool:

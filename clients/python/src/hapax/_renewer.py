@@ -1,10 +1,10 @@
-"""The thread that renews leases, and makes the calls of the backlog."""
+"""The threads that renew leases, and make the calls of the backlog."""
 
 import _thread
 import asyncio
 import sys
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Hashable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 
@@ -22,13 +22,41 @@ class Job:
     step: Callable[[], Awaitable[float | None]]  # returns when it is due again, and raises nothing
     due_ms: float
     urgent: bool = False  # renewals go first
+    key: str = ""  # of its operation
+    removed: bool = False
+
+
+class Renewers:
+    """A renewer for each group of nodes. In one thread, the calls to a silent group would let all leases end."""
+
+    def __init__(self, is_async: bool, context: ThreadContext, group_of: Callable[[str], Hashable]) -> None:
+        self._is_async, self._context, self._group_of = is_async, context, group_of
+        self._by_group: dict[Hashable, Renewer] = {}
+
+    def add(self, job: Job) -> None:
+        self._renewer_of(job).add(job)
+
+    def remove(self, job: Job) -> None:
+        job.removed = True
+        for renewer in list(self._by_group.values()):
+            renewer.remove(job)
+
+    async def close(self) -> None:
+        for renewer in list(self._by_group.values()):
+            await renewer.close()
+
+    def _renewer_of(self, job: Job) -> "Renewer":
+        group = self._group_of(job.key)
+        return self._by_group.get(group) or self._by_group.setdefault(
+            group, Renewer(self._is_async, self._context, self._renewer_of)
+        )
 
 
 class Renewer:
     """Runs jobs in one thread, which exists only while there are jobs. The thread runs inside `context`."""
 
-    def __init__(self, is_async: bool, context: ThreadContext) -> None:
-        self._is_async, self._context = is_async, context
+    def __init__(self, is_async: bool, context: ThreadContext, renewer_of: Callable[[Job], "Renewer"]) -> None:
+        self._is_async, self._context, self._renewer_of = is_async, context, renewer_of
         # A greenlet would renew nothing while a function computes, or blocks in C. So take a real thread.
         self._gevent = gevent_monkey()
         new_lock = self._gevent.get_original("_thread", "allocate_lock") if self._gevent else _thread.allocate_lock
@@ -89,10 +117,19 @@ class Renewer:
         async with self._context():
             while jobs := self._wait():
                 for job in jobs:
-                    if job in self._jobs and (due_ms := await job.step()) is not None:
-                        job.due_ms = due_ms
-                    else:
+                    if not await self._run(job):
                         self.remove(job)
+
+    async def _run(self, job: Job) -> bool:
+        """Return whether the job stays here."""
+        if job.removed or job not in self._jobs:
+            return False
+        if job.key and (other := self._renewer_of(job)) is not self:  # its slot has moved
+            other.add(job)
+            return False
+        if (due_ms := await job.step()) is not None:
+            job.due_ms = due_ms
+        return due_ms is not None
 
     def _wait(self) -> list[Job]:
         """Return the next jobs, renewals first, or none if the thread shall end."""

@@ -6,6 +6,7 @@ import dataclasses
 import os
 import secrets
 from collections import defaultdict
+from collections.abc import Callable, Hashable
 from typing import NamedTuple
 
 from . import _clock
@@ -22,7 +23,7 @@ from ._log import log
 from ._machine import Call, Ending, Kind, Machine, Outages, Outcome, Reply, Step
 from ._operation import Operation
 from ._reconcile import Reconciler
-from ._renewer import Job, Renewer, ThreadContext
+from ._renewer import Job, Renewers, ThreadContext
 from ._store import CallFailed, Record, Resolution, Spec, Store
 from ._stored import Reason, encode_done
 
@@ -61,7 +62,7 @@ class Replay(NamedTuple):
 class _Process:
     """What a forked child must not inherit. Each change is one step on a dict or a set, so threads need no lock."""
 
-    renewer: Renewer
+    renewer: Renewers
     open: dict[str, "Attempt"] = dataclasses.field(default_factory=dict)  # by key, the attempts that guard it
     active: set["Attempt"] = dataclasses.field(default_factory=set)  # claiming, working, or in the backlog
     backlog_bytes: dict["Attempt", int] = dataclasses.field(default_factory=dict)
@@ -75,11 +76,18 @@ class Runner:
     """
 
     def __init__(
-        self, store: Store, timeout_ms: float, is_async: bool, thread_context: ThreadContext = contextlib.nullcontext
+        self,
+        store: Store,
+        timeout_ms: float,
+        is_async: bool,
+        thread_context: ThreadContext = contextlib.nullcontext,
+        group_of: Callable[[str], Hashable] = lambda key: None,
     ) -> None:
         self.store, self.timeout_ms, self.is_async = store, timeout_ms, is_async
-        self.outages = Outages()
-        self._thread_context = thread_context
+        self.outages = Outages()  # of the group that stands for all, until there is a map of slots
+        self._first_group = group_of("")
+        self._outages_of_others: dict[Hashable, Outages] = {}
+        self._thread_context, self._group_of = thread_context, group_of
         self._processes: dict[int, _Process] = {}
 
     @property
@@ -87,7 +95,13 @@ class Runner:
         # A child has no thread, and must not renew its parent's leases. A fork in C runs no handlers of Python.
         if process := self._processes.get(pid := os.getpid()):
             return process
-        return self._processes.setdefault(pid, _Process(Renewer(self.is_async, self._thread_context)))
+        return self._processes.setdefault(pid, _Process(Renewers(self.is_async, self._thread_context, self._group_of)))
+
+    def outages_of(self, key: str) -> Outages:
+        """The answers of one group must not hide the outage of another."""
+        if (group := self._group_of(key)) is self._first_group:
+            return self.outages
+        return self._outages_of_others.get(group) or self._outages_of_others.setdefault(group, copy.copy(self.outages))
 
     async def begin(self, spec: Spec, reconciler: Reconciler | None = None) -> "Attempt | Replay":
         """Claim an operation. After an Attempt, do the work, and then call its `store`, `end` or `fail`."""
@@ -132,7 +146,7 @@ class Attempt:
         self.spec, self.operation = spec, Operation(spec.id)
         self.ended = False
         self._runner, self._reconciler = runner, reconciler
-        self._machine = Machine(spec.options, runner.timeout_ms, runner.outages, _clock.now_ms())
+        self._machine = Machine(spec.options, runner.timeout_ms, runner.outages_of(spec.key), _clock.now_ms())
         self._ids: defaultdict[int, str] = defaultdict(lambda: secrets.token_hex(16))
         self._record = Record(Reply(Kind.ABSENT))  # the last answer to a claim or a look
         self._resolution: Resolution | None = None
@@ -275,7 +289,7 @@ class Attempt:
             return machine.due
 
         if machine.due is not None:
-            self._renewal = Job(renew, machine.due, urgent=True)
+            self._renewal = Job(renew, machine.due, urgent=True, key=self.spec.key)
             self._runner.process.renewer.add(self._renewal)
 
     def _stop_renewing(self) -> None:
@@ -288,7 +302,7 @@ class Attempt:
         self._stop_renewing()
         self._account()
         if self._machine.due is not None:
-            self._runner.process.renewer.add(Job(self._call_in_background, self._machine.due))
+            self._runner.process.renewer.add(Job(self._call_in_background, self._machine.due, key=self.spec.key))
 
     async def _call_in_background(self) -> float | None:
         machine = self._machine

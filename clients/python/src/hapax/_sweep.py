@@ -12,6 +12,7 @@ from ._commands import Commands
 from ._connection import block
 from ._errors import StoreUnavailable
 from ._log import log
+from ._scan import scan
 
 _TURN_MS = 45_000  # longer than a call of the reconciler
 _LONGEST_BACKOFF_MS = 600_000
@@ -70,7 +71,10 @@ class Sweep:
                     for key in self._unknown(beginning):
                         if stopped.is_set():
                             return
-                        self._ask(key, pause_s, prepare)
+                        try:
+                            self._ask(key, pause_s, prepare)
+                        except StoreUnavailable as error:  # the next key may be in another group
+                            self.warn(error)
                 except Exception as error:
                     self.warn(error)
 
@@ -87,12 +91,10 @@ class Sweep:
                 running[0].join()
 
     def _unknown(self, beginning: str) -> Iterator[str]:
-        prefix, cursor = self._client.prefix, None
+        prefix = self._client.prefix
         pattern = re.sub(r"[*?\[\]\\]", r"\\\g<0>", prefix + beginning) + "*"
-        while cursor != b"0":
-            options = "STATE", "unknown", "MATCH", pattern, "COUNT", 1000
-            cursor, keys = block(self._client._call("DEDUP", "SCAN", cursor or 0, *options))
-            yield from (key.decode(errors="replace").removeprefix(prefix) for key in keys)
+        for key in scan(self._client._connection, "STATE", "unknown", "MATCH", pattern, "COUNT", 1000):
+            yield key.decode(errors="replace").removeprefix(prefix)
 
     def _ask(self, key: str, pause_s: float, prepare: Prepare) -> None:
         """One key gives this process its turn, and then delays the next question of any process."""

@@ -137,7 +137,9 @@ class _MemoryConnection(Connection):
         super().__init__((redis.asyncio.Redis if like.is_async else redis.Redis)(), like.timeout_s)
         self._execute = execute
 
-    async def send(self, *command: Any, repeatable: bool = True, limit_s: float | None = None) -> Any:
+    async def send(
+        self, *command: Any, repeatable: bool = True, limit_s: float | None = None, slot: int | None = None
+    ) -> Any:
         if self.is_async:
             await asyncio.sleep(0)  # other tasks run meanwhile, as with a server
         return self._execute([encode_word(word) for word in command])
