@@ -96,7 +96,7 @@ export class Attempt {
     waitMs: number,
   ) {
     this.#runner = runner;
-    this.#machine = new Machine(options, runner.outages, runner.clock.now(), waitMs);
+    this.#machine = new Machine(options, runner.outagesOf(options.key), runner.clock.now(), waitMs);
   }
 
   /** The store knows how this attempt has ended. */

@@ -136,27 +136,28 @@ export class Commands {
     this.connection = new Connection(redis);
   }
 
-  #retry<T>(call: (to: Connection) => Promise<T>): Promise<T> {
-    return this.connection.retry(() => call(this.connection), this.storeTimeoutMs);
+  async #retry<T>(key: Bytes, call: (to: Connection) => Promise<T>): Promise<T> {
+    return this.connection.retry(() => call(this.connection), this.storeTimeoutMs, this.connection.prefixed(key));
   }
 
   #sendOnce(name: string, key: Bytes, ...args: Argument[]): Promise<unknown> {
-    return this.connection.callOnce(() => this.connection.send(name, key, ...args), this.storeTimeoutMs);
+    const to = this.connection;
+    return to.callOnce(() => to.send(name, key, ...args), this.storeTimeoutMs, to.prefixed(key));
   }
 
   /** `IDEM BEGIN` with a new owner. After `acquired`, run the operation, and pass the owner to `idemComplete`. */
   idemBegin(key: Bytes, fingerprint: Bytes, ttlMs: number, label = ''): Promise<Begun> {
     const owner = ownerOf(newToken(), label);
-    return this.#retry((to) => sendBegin(to, key, fingerprint, owner, ttlMs));
+    return this.#retry(key, (to) => sendBegin(to, key, fingerprint, owner, ttlMs));
   }
 
   /** Returns false if the record is gone, is another owner's, or has another result. */
   async idemComplete(key: Bytes, fingerprint: Bytes, owner: string, result: Bytes): Promise<boolean> {
-    return Number(await this.#retry((to) => to.send('IDEM', key, 'COMPLETE', fingerprint, owner, result))) === 1;
+    return Number(await this.#retry(key, (to) => to.send('IDEM', key, 'COMPLETE', fingerprint, owner, result))) === 1;
   }
 
   idemInfo(key: Bytes): Promise<Info | null> {
-    return this.#retry((to) => sendInfo(to, 'IDEM', key));
+    return this.#retry(key, (to) => sendInfo(to, 'IDEM', key));
   }
 
   /**
@@ -164,7 +165,7 @@ export class Commands {
    * With a `keyPrefix`, it costs one more round trip to find the keys of the command.
    */
   idemRun(key: Bytes, ttlMs: number, command: Argument[]): Promise<unknown> {
-    return this.#retry(async (to) => {
+    return this.#retry(key, async (to) => {
       const keys = to.keyPrefix.length > 0 ? await keyPositions(to, to.prefixed(key), command) : [];
       const words = command.map((word, i) => (keys.includes(i) ? to.prefixed(bytesOf(word)) : word));
       return to.send('IDEM', key, 'RUN', ttlMs, ...words);
@@ -174,27 +175,27 @@ export class Commands {
   async dedupClaim(key: Bytes, leaseMs: number, options: ClaimOptions = {}): Promise<Claim> {
     checkNames(options, ['retainMs', 'fingerprint', 'hold', 'label']);
     const attempt = newToken();
-    return this.#retry((to) => sendClaim(to, key, leaseMs, attempt, options));
+    return this.#retry(key, (to) => sendClaim(to, key, leaseMs, attempt, options));
   }
 
   /** Returns false if the claim was lost. */
   async dedupAccept(key: Bytes, token: string, result?: Bytes): Promise<boolean> {
     const args = result === undefined ? [] : ['RESULT', result];
-    return (await this.#retry((to) => sendAsOwner(to, key, 'ACCEPT', token, ...args))) !== 'stale';
+    return (await this.#retry(key, (to) => sendAsOwner(to, key, 'ACCEPT', token, ...args))) !== 'stale';
   }
 
   /** Returns false if the claim was lost. */
   async dedupRenew(key: Bytes, token: string, leaseMs: number): Promise<boolean> {
-    return (await this.#retry((to) => sendAsOwner(to, key, 'RENEW', token, leaseMs))) === 'done';
+    return (await this.#retry(key, (to) => sendAsOwner(to, key, 'RENEW', token, leaseMs))) === 'done';
   }
 
   /** Afterwards the token does not hold the claim. After a lost reply, nobody can tell whether it did before. */
   async dedupAbandon(key: Bytes, token: string): Promise<void> {
-    await this.#retry((to) => sendAsOwner(to, key, 'ABANDON', token));
+    await this.#retry(key, (to) => sendAsOwner(to, key, 'ABANDON', token));
   }
 
   dedupInfo(key: Bytes): Promise<Info | null> {
-    return this.#retry((to) => sendInfo(to, 'DEDUP', key));
+    return this.#retry(key, (to) => sendInfo(to, 'DEDUP', key));
   }
 
   /** Returns true to the first caller. If its reply is lost, nobody gets true. */

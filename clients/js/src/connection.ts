@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ServerError, StoreUnavailableError, transientCodes } from './errors.js';
-import { Failover } from './failover.js';
+import { Groups } from './groups.js';
 import { type Bytes, isErrorReply, Library, type RedisLike } from './library.js';
 
 export type Argument = Bytes | number;
@@ -8,15 +8,18 @@ export type Argument = Bytes | number;
 /** Limits one try, so that a dead connection does not use up the grace period that owners get after an outage. */
 const oneTryMs = 5000;
 
+export const needsCluster =
+  'This node has only a part of the keys, or does not lead. Give Hapax a cluster client: new Cluster() of ioredis, or createCluster() of node-redis';
+
 /** Sends commands through the user's Redis client, and retries those that are safe to retry. */
 export class Connection {
   readonly #library: Library;
-  readonly #failover: Failover;
+  readonly groups: Groups;
   readonly keyPrefix: Bytes;
 
   constructor(redis: RedisLike) {
     this.#library = new Library(redis);
-    this.#failover = new Failover(this.#library);
+    this.groups = new Groups(this.#library);
     this.keyPrefix = this.#library.keyPrefix;
   }
 
@@ -38,25 +41,29 @@ export class Connection {
   /** Sends a command as it is, to the node that has `key`. */
   async sendTo(key: Bytes, command: Argument[]): Promise<unknown> {
     try {
-      return await this.#failover.send(key, command.map(toWord));
+      return await this.groups.of(key).send(key, command.map(toWord));
     } catch (error) {
       // Without `cause`: ioredis puts the arguments into its errors, and tokens and results must stay out of logs.
       throw isErrorReply(error) ? new ServerError(withHint(error.message)) : error;
     }
   }
 
+  get isCluster(): boolean {
+    return this.#library.isCluster;
+  }
+
   get closed(): boolean {
     return this.#library.closed;
   }
 
-  /** Calls `call` until it succeeds, fails for good, or `timeoutMs` has passed. */
-  async retry<T>(call: () => Promise<T>, timeoutMs: number, isRetryable = isTransient): Promise<T> {
-    const failover = this.#failover;
+  /** Calls `call` until it succeeds, fails for good, or `timeoutMs` has passed. It goes to the node of `fullKey`. */
+  async retry<T>(call: () => Promise<T>, timeoutMs: number, fullKey: Bytes, isRetryable = isTransient): Promise<T> {
     const countdown = new Countdown(timeoutMs);
     let reason = 'the Redis client is not connected';
     const tries: Promise<T>[] = [];
     for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, 500)) {
       try {
+        const failover = this.groups.of(fullKey);
         const [library, endMs] = [failover.current, countdown.leftMs - oneTryMs];
         if (failover.ready())
           return await countdown.limit(
@@ -73,11 +80,12 @@ export class Connection {
   }
 
   /** Calls `call` when the client is connected, but only once, and waits up to `timeoutMs` for the reply. */
-  callOnce<T>(call: () => Promise<T>, timeoutMs: number): Promise<T> {
+  callOnce<T>(call: () => Promise<T>, timeoutMs: number, fullKey: Bytes): Promise<T> {
     let reply: Promise<T> | undefined;
     return this.retry(
       () => (reply ??= call()),
       timeoutMs,
+      fullKey,
       (error) => error instanceof NoReply,
     );
   }
@@ -135,6 +143,7 @@ function toWord(argument: Argument): Bytes {
 }
 
 function withHint(refusal: string): string {
+  if (refusal.startsWith('MOVED ')) return `${refusal}. ${needsCluster}`;
   if (!/^ERR unknown command .(dedup|idem)\b/i.test(refusal)) return refusal;
   return `${refusal.trimEnd()}. Is it a Hapax server? Redis does not have this command`;
 }

@@ -30,6 +30,8 @@ interface Redis {
   duplicate?: (...overrides: object[]) => Redis;
   on(event: 'error', listener: () => void): Redis;
   options?: RedisOptions;
+  /** Of a cluster: addresses in ioredis, the leader first. */
+  slots?: (string[] | { master: { address: string } } | undefined)[];
   // ioredis
   callBuffer?: (...args: Bytes[]) => Promise<unknown>;
   status?: string;
@@ -96,6 +98,16 @@ export class Library {
 
   get keyPrefix(): Bytes {
     return (this.#redis.callBuffer ? this.#redis.options?.keyPrefix : this.#redis._self?._keyPrefix) ?? '';
+  }
+
+  get isCluster(): boolean {
+    return Boolean(this.#redis.isCluster ?? this.#redis.getSlotMaster);
+  }
+
+  /** The address of the node to which a cluster client sends the slot. */
+  leaderOf(slot: number): string | undefined {
+    const nodes = this.#redis.slots?.[slot];
+    return Array.isArray(nodes) ? nodes[0] : nodes?.master.address;
   }
 
   get closed(): boolean {
@@ -204,6 +216,7 @@ export class Library {
       overrides = {
         rootNodes: rotated(redis._self?._options?.rootNodes).slice(0, 1),
         defaults: closable(redis._self?._options?.defaults),
+        minimizeConnections: true, // or it would wait for a group that is down
       };
     } else if (redis.getMasterNode) {
       const { sentinelRootNodes, sentinelClientOptions, nodeClientOptions } = optionsOfSentinel(redis);

@@ -11,6 +11,10 @@ export class Outages {
   #answeredAt = -Infinity;
   #graceEnd = -Infinity;
 
+  constructor(like?: Outages) {
+    if (like) [this.#failed, this.#answeredAt, this.#graceEnd] = [like.#failed, like.#answeredAt, like.#graceEnd];
+  }
+
   note(sentAt: number, now: number, answered: boolean, leaseMs: number): void {
     const silenceMs = now - (this.#failed ? this.#answeredAt : sentAt);
     this.#failed = !answered;

@@ -19,18 +19,26 @@ interface Guarded {
  * were answered. It drops none, because a retry would then run the work again. A full backlog refuses new work instead.
  */
 export class Runner {
-  readonly outages = new Outages();
   backlogBytes = 0;
   /** How many results were given up. */
   lostResults = 0;
   #reportedLosses = 0;
   readonly #open = new Map<string, Guarded>();
+  readonly #outages = new Map<object | undefined, Outages>();
   #calls = 0;
 
   constructor(
     readonly store: Store & Notes,
     readonly clock: Clock = systemClock,
   ) {}
+
+  /** The answers of one group must not hide the outage of another. Until there is a map, the first stands for all. */
+  outagesOf(key: string): Outages {
+    const group = this.store.groupOf(key);
+    let outages = this.#outages.get(group);
+    if (!outages) this.#outages.set(group, (outages = new Outages([...this.#outages.values()][0])));
+    return outages;
+  }
 
   /** Claims an operation. Waiting polls, because a blocking command would stop everything else on the connection. */
   begin(options: OperationOptions, callerLeft?: () => boolean): Promise<Attempt | Refusal> {

@@ -4,6 +4,7 @@ import { cut, ownerOf, sendAsOwner, sendBegin, sendClaim, sendRawInfo } from './
 import { type Argument, type Connection, isTransient } from './connection.js';
 import { hasCode, ServerError, StoreUnavailableError } from './errors.js';
 import type { Finding } from './reconciler.js';
+import { scan } from './scan.js';
 import { claimRetentionMs, type OperationOptions } from './settings.js';
 import type { Answer, Call, Notes, Store } from './store.js';
 import { decodeReply, encodeDone, Reason } from './stored.js';
@@ -48,9 +49,13 @@ export class ServerStore implements Store, Notes {
     return this.#to.closed;
   }
 
+  groupOf(key: string): object | undefined {
+    return this.#to.isCluster ? this.#to.groups.of(this.#to.prefixed(key)) : undefined;
+  }
+
   claim(options: OperationOptions, call: Call): Promise<Answer> {
     const { key, mode, fingerprint, label, leaseMs, retentionMs } = options;
-    return this.#send(call, async () => {
+    return this.#send(key, call, async () => {
       if (mode === 'strict') {
         const begun = await sendBegin(this.#to, key, fingerprint, ownerOf(call.attemptId, label), retentionMs);
         if (begun.state === 'acquired') return { kind: 'granted', token: begun.owner };
@@ -71,7 +76,7 @@ export class ServerStore implements Store, Notes {
   }
 
   look({ key, mode, label }: OperationOptions, call: Call): Promise<Answer> {
-    return this.#send(call, async () => {
+    return this.#send(key, call, async () => {
       const fields = await sendRawInfo(this.#to, mode === 'strict' ? 'IDEM' : 'DEDUP', key, 'WITHTOKENS');
       if (!fields) return { kind: 'absent' };
       const text = (name: string) => String(fields.get(name) ?? '');
@@ -103,13 +108,13 @@ export class ServerStore implements Store, Notes {
   }
 
   renew({ key, leaseMs }: OperationOptions, call: Call, { token = '' }: Answer): Promise<Answer> {
-    return this.#send(call, async () =>
+    return this.#send(key, call, async () =>
       okIf(!call.dropped && (await sendAsOwner(this.#to, key, 'RENEW', token, leaseMs)) === 'done'),
     );
   }
 
   complete(options: OperationOptions, call: Call, { token = '' }: Answer, result: Buffer): Promise<Answer> {
-    return this.#send(call, () =>
+    return this.#send(options.key, call, () =>
       this.#complete(options, token, result).catch((error: unknown) => {
         if (!says(error, /exceeds maximum allowed size|invalid bulk length/)) throw error;
         // The server may close the connection now, so a retry must send the short result too.
@@ -134,7 +139,7 @@ export class ServerStore implements Store, Notes {
   }
 
   release(options: OperationOptions, call: Call, { token = '' }: Answer, forgets = false): Promise<Answer> {
-    return this.#send(call, async () =>
+    return this.#send(options.key, call, async () =>
       options.mode === 'strict'
         ? this.#remove(options, token)
         : okIf((await this.#abandon(options, forgets, token)) === 'done'),
@@ -156,7 +161,7 @@ export class ServerStore implements Store, Notes {
   }
 
   async fail({ key }: OperationOptions, call: Call, { token = '' }: Answer): Promise<Answer> {
-    const answer = await this.#send(call, async () =>
+    const answer = await this.#send(key, call, async () =>
       okIf((await sendAsOwner(this.#to, key, 'RENEW', token, 1)) === 'done'),
     );
     // The next attempt must find the lease ended. A timer of Node can fire 1 ms early.
@@ -172,7 +177,9 @@ export class ServerStore implements Store, Notes {
         ? this.#end(options, 'ACCEPT', token, 'RESULT', finding.result, 'RECONCILED')
         : this.#abandon(options, options.reconciler?.forgets ?? false, token, 'RECONCILED');
     const startedAt = performance.now();
-    const answer = isSure ? await this.#send(call, async () => okIf((await end()) === 'done')) : okIf(true);
+    const answer = isSure
+      ? await this.#send(options.key, call, async () => okIf((await end()) === 'done'))
+      : okIf(true);
     if (answer.kind === 'stale') return answer; // another retry was quicker, or the owner is back
     if (isSure && answer.kind === 'ok') options.reconciler?.resolved?.(options, seen);
     const detail = isUnknownOption(answer.error)
@@ -184,31 +191,17 @@ export class ServerStore implements Store, Notes {
       said: isSure ? finding.kind : 'unsure',
       detail: cut(detail, 512),
     });
-    const write = () =>
-      this.#to.send(
-        'SET',
-        noteKey(options.key, 'reconciler'),
-        note,
-        'PX',
-        isSure ? options.retentionMs : claimRetentionMs(options),
-      );
+    const keepMs = isSure ? options.retentionMs : claimRetentionMs(options);
+    const leftMs = Math.max(startedAt + call.limitMs - performance.now(), 1);
     // The note is only for the operator, and the user may lack the permission.
-    await this.#to.retry(write, Math.max(startedAt + call.limitMs - performance.now(), 1)).catch(() => undefined);
+    await this.#onNote('SET', noteKey(options.key, 'reconciler'), leftMs, note, 'PX', keepMs).catch(() => undefined);
     return answer;
   }
 
   async *unknownKeys(prefix: string, limitMs: number): AsyncIterable<string> {
     const whole = Buffer.from(this.#to.prefixed(prefix));
-    const pattern = Buffer.from(`${whole.toString('latin1').replace(/[\\*?[\]]/g, '\\$&')}*`, 'latin1');
-    let cursor = '0';
-    do {
-      // The leader of a cluster has all slots, so any key leads to it.
-      const scan = () =>
-        this.#to.sendTo(whole, ['DEDUP', 'SCAN', cursor, 'STATE', 'unknown', 'MATCH', pattern, 'COUNT', 1000]);
-      const [next, keys] = (await this.#to.retry(scan, limitMs)) as [Buffer, Buffer[]];
-      for (const key of keys) yield prefix + key.subarray(whole.length).toString();
-      cursor = String(next);
-    } while (cursor !== '0');
+    for await (const key of scan(this.#to, whole, ['STATE', 'unknown'], limitMs))
+      yield prefix + key.subarray(whole.length).toString();
   }
 
   async writeNote(
@@ -218,14 +211,16 @@ export class ServerStore implements Store, Notes {
     ttlMs: number,
     onlyNew = false,
   ): Promise<boolean> {
-    const write = () =>
-      this.#to.send('SET', noteKey(options.key, name), text, 'PX', Math.ceil(ttlMs), ...(onlyNew ? ['NX'] : []));
-    return (await this.#to.retry(write, options.storeTimeoutMs)) !== null;
+    const args = [text, 'PX', Math.ceil(ttlMs), ...(onlyNew ? ['NX'] : [])];
+    return (await this.#onNote('SET', noteKey(options.key, name), options.storeTimeoutMs, ...args)) !== null;
   }
 
   async readNote({ key, storeTimeoutMs }: OperationOptions, name: string): Promise<string | undefined> {
-    const note = await this.#to.retry(() => this.#to.send('GET', noteKey(key, name)), storeTimeoutMs);
-    return (note as Buffer | null)?.toString();
+    return ((await this.#onNote('GET', noteKey(key, name), storeTimeoutMs)) as Buffer | null)?.toString();
+  }
+
+  #onNote(command: string, key: Buffer, limitMs: number, ...args: Argument[]): Promise<unknown> {
+    return this.#to.retry(() => this.#to.send(command, key, ...args), limitMs, this.#to.prefixed(key));
   }
 
   async #abandon(options: OperationOptions, forgets: boolean, ...args: Argument[]): ReturnType<typeof sendAsOwner> {
@@ -258,11 +253,11 @@ export class ServerStore implements Store, Notes {
   }
 
   /** Within the time limit, the connection connects again and follows the leader. This turns its errors into answers. */
-  async #send(call: Call, send: () => Promise<Answer>): Promise<Answer> {
+  async #send(key: string, call: Call, send: () => Promise<Answer>): Promise<Answer> {
     let copies = 0;
     let answer: Answer;
     try {
-      answer = await this.#to.retry(() => (copies++, send()), call.limitMs);
+      answer = await this.#to.retry(() => (copies++, send()), call.limitMs, this.#to.prefixed(key));
     } catch (error) {
       if (hasCode(error, 'STALE')) answer = { kind: 'stale' };
       else if (

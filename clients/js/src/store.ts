@@ -29,6 +29,8 @@ export interface Answer extends Reply {
 export interface Store {
   /** No call can succeed any longer. */
   readonly closed: boolean;
+  /** Stands for the group of a cluster that has the key. Each group has its own outages. */
+  groupOf(key: string): object | undefined;
   /** Answers `granted`, also to a later copy of the same claim, or `running`, `unknown`, `done` or `conflict`. */
   claim(options: OperationOptions, call: Call): Promise<Answer>;
   /** Returns the record whatever its fingerprint is, and writes nothing. */

@@ -55,7 +55,8 @@ export class MemoryServer {
   execute([name, key = '', ...args]: Word[]): Response {
     this.#now = Math.floor(this.clock.now());
     const [action = '', ...rest] = args;
-    if (name === 'DEDUP' && key === 'SCAN' && action === '0') return ['0', this.#unknownKeys(parseOptions(rest).MATCH)];
+    if (name === 'DEDUP' && key === 'SCAN' && /^\d+$/.test(action))
+      return ['0', this.#unknownKeys(parseOptions(rest).MATCH)];
     switch (name === 'DEDUP' || name === 'IDEM' ? `${name} ${action}` : name) {
       case 'DEDUP CLAIM':
         return this.#claim(key, rest);
