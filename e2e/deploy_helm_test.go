@@ -35,6 +35,8 @@ var chartValues = map[string]string{
 	"gateway-one-node":    "ConfigMap ConfigMap Deployment Service Service Service StatefulSet",
 	"gateway-three-nodes": "ConfigMap ConfigMap Deployment PodDisruptionBudget PodDisruptionBudget Service Service Service Service StatefulSet",
 	"everything":          "ConfigMap ConfigMap CronJob Deployment Job PersistentVolumeClaim PodDisruptionBudget Service Service Service ServiceAccount StatefulSet",
+	"groups": "ConfigMap ConfigMap CronJob CronJob Deployment Job Job PersistentVolumeClaim PersistentVolumeClaim " +
+		"PodDisruptionBudget PodDisruptionBudget PodDisruptionBudget Service Service Service Service Service StatefulSet StatefulSet",
 }
 
 func valuesFlag(name string) string { return "--values=testdata/helm/" + name + ".yaml" }
@@ -100,7 +102,7 @@ func newContainer(t *testing.T, pod podSpec, all []manifest) container {
 	if spec.Command != nil {
 		c.args = spec.Command[1:]
 	}
-	moves := []string{":8080", "127.0.0.1:" + c.port, ":9090", c.admin}
+	moves := []string{":8080", "127.0.0.1:" + c.port, ":9090", c.admin, "$(POD_NAME)", "pod", "$(POD_NAMESPACE)", "default"}
 	for _, mount := range spec.Mounts {
 		moves = append(moves, mount.Path, root+mount.Path)
 		if strings.HasPrefix(mount.Path, "/secrets/") {
@@ -194,6 +196,13 @@ func TestChartExplainsBadValues(t *testing.T) {
 		{"one-node", "backup.enabled=true,backup.mirror.remote=/lost/with/the/pod", "remote"},
 		{"one-node", "server.podLabels.app=shop", "sets the label app"},
 		{"one-node", "serviceAccount.annotations.role=shop", "needs serviceAccount.create"},
+		{"one-node", "server.groups=2", "A standalone server cannot"},
+		{"gateway-own", "server.clusterEnabled=true", "need store: server"},
+		{"three-nodes", "server.groups=2", "Set server.clusterEnabled"},
+		{"groups", "server.args={--leader-port,x}", "Remove leader-port"},
+		{"groups", "server.env[0].name=HAPAX_CLUSTER_ENABLED", "Remove cluster-enabled"},
+		{"groups", "backup.restore=disk,backup.generation=3", "set backup.group"},
+		{"groups", "backup.group=3", "above server.groups"},
 		{"one-node", "server.nodes=2", "nodes"},
 		{"one-node", "server.maxmemory=1Gi", "maxmemory"},
 		{"one-node", "gateway.replicaCount=2", "replicaCount"},
@@ -201,6 +210,31 @@ func TestChartExplainsBadValues(t *testing.T) {
 		out, err := exec.Command(helm, "template", "shop", chart, valuesFlag(c.values), "--set", c.set).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), c.want) {
 			t.Errorf("%s with %s: %v\n%s", c.values, c.set, err, tail(string(out), 5))
+		}
+	}
+}
+
+// A further group changes no object that is there, so no pod restarts. Nor does its restore.
+func TestChartKeepsGroupsApart(t *testing.T) {
+	t.Parallel()
+	objects := func(set string) (ofSecond string, others []string) {
+		text := outputOf(t, nil, need(t, "helm", requireHelm), "template", "shop", chart, valuesFlag("groups"), "--set", set)
+		for object := range strings.SplitSeq(text, "\n---\n") {
+			if strings.Contains(object, "shop-hapax-g2") {
+				ofSecond += object
+			} else {
+				others = append(others, strings.TrimSpace(strings.TrimPrefix(object, "---")))
+			}
+		}
+		return ofSecond, others
+	}
+	_, alone := objects("server.groups=1")
+	for set, want := range map[string]string{
+		"server.groups=2":                      `"--mirror=offsite:hapax/g2"`,
+		"backup.restore=mirror,backup.group=2": `"offsite:hapax/g2", /backup]`,
+	} {
+		if second, others := objects(set); !slices.Equal(others, alone) || !strings.Contains(second, want) {
+			t.Errorf("%s has changed the first group, or the second lacks %s:\n%s", set, want, second)
 		}
 	}
 }

@@ -166,6 +166,9 @@ func upgradeFromTheRelease(k *kubelet) {
 	k.do("kubectl create namespace idle")
 	helm := "helm --namespace=idle "
 	for values := range chartValues {
+		if values == "groups" {
+			continue // v0.4 has none
+		}
 		if values == "everything" {
 			k.do(helm + "install the-longest-name-that-a-release-has-01 " + chart + " " + valuesFlag(values))
 			continue

@@ -24,6 +24,8 @@ externalStore:
 # For store: server.
 server:
   nodes: 1 # or 3, each on another machine
+  clusterEnabled: false # with three nodes: clients see a Redis Cluster at NAME-cluster, in place of NAME-leader
+  groups: 1 # of three nodes each, which share the keys. It needs clusterEnabled. All values below are for each node
   # The name of a Secret with the key password, and for three nodes cluster-secret. By default the name of the server.
   secret: ""
   maxmemory: 1gb
@@ -77,7 +79,7 @@ gateway:
   nodeSelector: {}
   tolerations: []
 
-# Runs hapax server backup for store: server or store: own, on the machine of the first pod.
+# Runs hapax server backup for store: server or store: own, on the machine of the first pod of each group.
 backup:
   enabled: false
   schedule: "0 * * * *"
@@ -88,10 +90,11 @@ backup:
     size: 50Gi
     className: ""
   mirror: # a second copy, outside of Kubernetes
-    remote: "" # of rclone, such as offsite:hapax-backups
+    remote: "" # of rclone, such as offsite:hapax-backups. Further groups use its folders g2, g3 and so on
     secret: "" # the name of a Secret with the key rclone.conf
     image: rclone/rclone:1
   restore: "" # disk or mirror, for one install or upgrade: the store begins with a backup from there
+  group: 0 # to restore. 0 is all of them
   generation: 0 # to restore. 0 is the newest
   env: []
   resources: {}

@@ -15,7 +15,11 @@ Two rules hold for all templates:
 
 {{/* The address of the server for its clients. */}}
 {{- define "hapax.serverAddress" -}}
-{{ include "hapax.name" . }}{{ if gt (int .Values.server.nodes) 1 }}-leader{{ end }}:6379
+{{ include "hapax.name" . }}{{ if .Values.server.clusterEnabled }}-cluster{{ else if gt (int .Values.server.nodes) 1 }}-leader{{ end }}:6379
+{{- end }}
+
+{{- define "hapax.serverURL" -}}
+redis{{ if .Values.server.clusterEnabled }}+cluster{{ end }}://{{ include "hapax.serverAddress" . }}
 {{- end }}
 
 {{- define "hapax.gatewayReplicas" -}}
@@ -25,7 +29,7 @@ Two rules hold for all templates:
 
 {{/* The name of the StatefulSet that has the records, unless the store is external. */}}
 {{- define "hapax.storeSet" -}}
-{{ include "hapax.name" . }}{{ if eq .Values.store "own" }}-gateway{{ end }}
+{{ include "hapax.groupName" . }}{{ if eq .Values.store "own" }}-gateway{{ end }}
 {{- end }}
 
 {{/* The values of that StatefulSet, as JSON. */}}

@@ -29,7 +29,17 @@
   {{- end }}
 {{- end }}
 
-{{- if ne .Values.store "external" }}
+{{- /* Fewer groups */}}
+{{- with and (eq .Values.store "server") (include "hapax.removeGroups" .) }}
+  {{- fail (print "This release has more groups than server.groups, or their disks, and they may have keys. Keep the number. To shrink the cluster, run this while all groups run, and upgrade again. It moves their slots away, and only then deletes them:\n\n  " . "\n") }}
+{{- end }}
+
+{{- if ne .Values.store "external" }}{{ include "hapax.eachGroup" (list . "hapax.checkGroup") }}{{ end }}
+
+{{- define "hapax.checkGroup" }}
+  {{- $namespace := .Release.Namespace }}
+  {{- $kubectl := print "\n\n  kubectl -n " $namespace }}
+  {{- $name := include "hapax.groupName" . }}
   {{- $set := include "hapax.storeSet" . }}
   {{- $installed := lookup "apps/v1" "StatefulSet" $namespace $set }}
   {{- $cluster := gt (int .Values.server.nodes) 1 }}
@@ -67,8 +77,9 @@
   {{- /* A restore over a store that still has its disks */}}
   {{- $restores := false }}
   {{- range dig "spec" "template" "spec" "initContainers" list $installed }}{{ $restores = or $restores (eq .name "restore") }}{{ end }}
-  {{- if and (.Values.backup).restore $claims (not $restores) }}
-    {{- fail (print "backup.restore needs new disks. These commands DELETE THE STORE, with all that is newer than the backup:" $kubectl " delete --ignore-not-found statefulset/" $set " cronjob/" $name "-backup" $kubectl " delete pvc " (join " " $claims) "\n") }}
+  {{- if and (include "hapax.restoresFrom" .) $claims (not $restores) }}
+    {{- $which := gt (include "hapax.groups" . | int) 1 | ternary (printf " of group %d (backup.group chooses one)" .group) "" }}
+    {{- fail (print "backup.restore needs new disks. These commands DELETE THE STORE" $which ", with all that is newer than the backup:" $kubectl " delete --ignore-not-found statefulset/" $set " cronjob/" $name "-backup" $kubectl " delete pvc " (join " " $claims) "\n") }}
   {{- end }}
 
   {{- /* A rollout begins with node 2, and stops only at a node that is down. Nodes of v0.4 do not wait in preStop. */}}

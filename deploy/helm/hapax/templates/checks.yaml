@@ -16,6 +16,33 @@
   {{- fail (printf "server.nodes has no effect with store: %s. Set store: server" $store) }}
 {{- end }}
 {{- $backup := .Values.backup | default dict }}
+{{- $groups := include "hapax.groups" . | int }}
+{{- if and (or (gt $groups 1) .Values.server.clusterEnabled) (ne (int .Values.server.nodes) 3) }}
+  {{- fail "server.groups and server.clusterEnabled need store: server and server.nodes: 3. A standalone server cannot be one of several groups" }}
+{{- end }}
+{{- if gt $groups 1 }}
+  {{- if not .Values.server.clusterEnabled }}
+    {{- fail "Clients of Sentinel and of the leader's Service can use only one group. Set server.clusterEnabled: true, and give your programs cluster clients" }}
+  {{- end }}
+  {{- if gt (include "hapax.name" . | len) 40 }}
+    {{- fail "The names of the groups would be too long. With server.groups, the name of a release may have 34 characters" }}
+  {{- end }}
+  {{- if and $backup.restore $backup.generation (not $backup.group) }}
+    {{- fail "Each group counts its own generations. With backup.generation, set backup.group" }}
+  {{- end }}
+{{- end }}
+{{- if gt (int $backup.group) $groups }}
+  {{- fail "backup.group is above server.groups" }}
+{{- end }}
+{{- if .Values.server.clusterEnabled }}
+  {{- $directives := .Values.server.args | default list }}
+  {{- range .Values.server.env }}{{ $directives = append $directives (.name | replace "HAPAX_" "--" | replace "_" "-") }}{{ end }}
+  {{- range $directives }}
+    {{- with lower . | regexFind "^--((tls-)?leader-port|cluster-(enabled|nodes|join))\\b" }}
+      {{- fail (printf "With server.clusterEnabled, the chart sets up the cluster, and there is no leader-port. Remove %s from server.args and server.env" (trimPrefix "--" .)) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- range list .Values.server $gateway $backup }}
   {{- if hasKey (.podLabels | default dict) "app" }}
     {{- fail "The chart sets the label app, by which its Services find the pods. Remove it from podLabels" }}

@@ -1,13 +1,24 @@
-{{/* The value backup with the defaults of values.yaml, as JSON. */}}
+{{/* The value backup of a group with the defaults of values.yaml, as JSON. */}}
 {{- define "hapax.backup" -}}
 {{- $mirror := dict "image" "rclone/rclone:1" }}
 {{- $defaults := dict "schedule" "0 * * * *" "keep" 48 "storage" (dict "size" "50Gi") "mirror" $mirror }}
-{{- merge (.Values.backup | default dict | deepCopy) $defaults | toJson }}
+{{- $backup := merge (.Values.backup | default dict | deepCopy) $defaults }}
+{{- if and $backup.mirror.remote (include "hapax.groupTag" .) }}
+  {{- $folder := regexMatch "[:/]$" $backup.mirror.remote | ternary "" "/" }}
+  {{- $_ := print $backup.mirror.remote $folder (include "hapax.groupTag" .) | set $backup.mirror "remote" }}
+{{- end }}
+{{- toJson $backup }}
+{{- end }}
+
+{{/* backup.restore, if it is meant for this group. */}}
+{{- define "hapax.restoresFrom" -}}
+{{- $backup := .Values.backup | default dict }}
+{{- if has (int $backup.group) (list 0 (.group | default 1 | int)) }}{{ $backup.restore | default "" }}{{ end }}
 {{- end }}
 
 {{- define "hapax.backupVolumes" -}}
 - name: backup
-  persistentVolumeClaim: {claimName: {{ include "hapax.name" . }}-backup}
+  persistentVolumeClaim: {claimName: {{ include "hapax.groupName" . }}-backup}
 - name: backup-tools
   emptyDir: {}
 {{- with ((.Values.backup).mirror).secret }}
@@ -40,7 +51,7 @@ volumeMounts:
 - name: fetch
   image: {{ quote $backup.mirror.image }}
   {{- include "hapax.confinement" . | nindent 2 }}
-  command: [rclone, copy, "--", {{ quote $backup.mirror.remote }}, /backup]
+  command: [rclone, copy, {{ if .Values.server.clusterEnabled }}--exclude, "/g[0-9]*/**", {{ end }}"--", {{ quote $backup.mirror.remote }}, /backup]
   {{- include "hapax.backupContainer" (list . list) | nindent 2 }}
 {{ end -}}
 - name: restore
@@ -51,7 +62,7 @@ volumeMounts:
 
 {{/* The pod of a job, without containers and volumes. Only pods on one machine can share a disk. */}}
 {{- define "hapax.backupPod" -}}
-metadata: {{- include "hapax.podMetadata" (list (print (include "hapax.name" .) "-backup") .Values.backup dict) | nindent 2 }}
+metadata: {{- include "hapax.podMetadata" (list (print (include "hapax.groupName" .) "-backup") .Values.backup dict) | nindent 2 }}
 spec:
   {{- include "hapax.pod" (list . (include "hapax.storePart" . | fromJson)) | nindent 2 }}
   restartPolicy: Never

@@ -1,5 +1,6 @@
-{{- if (.Values.backup).enabled }}
-{{- $name := print (include "hapax.name" .) "-backup" -}}
+{{- define "hapax.backupDisk" }}
+{{- $name := print (include "hapax.groupName" .) "-backup" }}
+{{- include "hapax.nextGroup" . -}}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -27,4 +28,7 @@ spec:
           {{- end }}
           volumeMounts: [{name: backup, mountPath: /backup}]
       volumes: [{name: backup, persistentVolumeClaim: {claimName: {{ $name }}}}]
+{{- end }}
+{{- if (.Values.backup).enabled }}
+{{- include "hapax.eachGroup" (list . "hapax.backupDisk") }}
 {{- end }}

@@ -1,6 +1,8 @@
-{{- if and (.Values.backup).enabled (not .Values.backup.restore) }}
-{{- $name := print (include "hapax.name" .) "-backup" }}
-{{- $backup := include "hapax.backup" . | fromJson -}}
+{{- define "hapax.backupJob" }}
+{{- if not (include "hapax.restoresFrom" .) }}
+{{- $name := print (include "hapax.groupName" .) "-backup" }}
+{{- $backup := include "hapax.backup" . | fromJson }}
+{{- include "hapax.nextGroup" . -}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -43,4 +45,8 @@ spec:
             - name: data
               persistentVolumeClaim: {claimName: data-{{ include "hapax.storeSet" . }}-0}
             {{- include "hapax.backupVolumes" . | nindent 12 }}
+{{- end }}
+{{- end }}
+{{- if (.Values.backup).enabled }}
+{{- include "hapax.eachGroup" (list . "hapax.backupJob") }}
 {{- end }}

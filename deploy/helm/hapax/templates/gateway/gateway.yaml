@@ -47,7 +47,7 @@ spec:
                 configMapKeyRef: {name: {{ include "hapax.name" . }}-store, key: {{ include "hapax.storeKey" . | quote }}}
             {{- if eq .Values.store "server" }}
             - name: HAPAX_STORE
-              value: redis://{{ include "hapax.serverAddress" . }}
+              value: {{ include "hapax.serverURL" . }}
             - name: HAPAX_STORE_PASSWORD
               valueFrom:
                 secretKeyRef: {name: {{ include "hapax.serverSecret" . | quote }}, key: password}

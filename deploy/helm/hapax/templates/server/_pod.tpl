@@ -1,7 +1,10 @@
 {{- define "hapax.serverPod" -}}
-{{- $name := include "hapax.name" . }}
-{{- $server := .Values.server }}
-{{- $restores := (.Values.backup).restore }}
+{{- $name := include "hapax.groupName" . }}
+{{- $server := deepCopy .Values.server }}
+{{- if $server.clusterEnabled }}
+  {{- $_ := merge (dict "hapax-cluster" (include "hapax.name" .)) ($server.podLabels | default dict) | set $server "podLabels" }}
+{{- end }}
+{{- $restores := include "hapax.restoresFrom" . }}
 {{- $cluster := gt (int $server.nodes) 1 -}}
 metadata: {{- include "hapax.podMetadata" (list $name $server dict) | nindent 2 }}
 spec:
@@ -30,7 +33,18 @@ spec:
         - "*"
         {{- if $cluster }}
         - --cluster-nodes
-        - {{ $name }}-0.{{ $name }}:6379,{{ $name }}-1.{{ $name }}:6379,{{ $name }}-2.{{ $name }}:6379
+        - {{ include "hapax.nodes" $name }}
+        {{- end }}
+        {{- if $server.clusterEnabled }}
+        - --cluster-enabled
+        - "yes"
+        - --cluster-announce-hostname # clients in other namespaces are sent there too
+        - $(POD_NAME).{{ $name }}.$(POD_NAMESPACE).svc
+        {{- if include "hapax.groupTag" . }}
+        - --cluster-join
+        - {{ include "hapax.name" . | include "hapax.nodes" }}
+        {{- end }}
+        {{- else if $cluster }}
         - --leader-port
         - "6380"
         {{- end }}
@@ -46,13 +60,24 @@ spec:
           valueFrom:
             secretKeyRef: {name: {{ include "hapax.serverSecret" . | quote }}, key: cluster-secret}
         {{- end }}
+        {{- if $server.clusterEnabled }}
+        - name: POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: POD_NAMESPACE
+          valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+        - name: HAPAX_STORE # for hapax cluster and hapax console in this pod
+          value: {{ include "hapax.serverURL" . }}
+        - name: HAPAX_STORE_PASSWORD
+          valueFrom:
+            secretKeyRef: {name: {{ include "hapax.serverSecret" . | quote }}, key: password}
+        {{- end }}
         {{- with $server.env }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       ports:
         - {name: redis, containerPort: 6379}
         - {name: metrics, containerPort: 9121}
-        {{- if $cluster }}
+        {{- if and $cluster (not $server.clusterEnabled) }}
         - {name: leader, containerPort: 6380}
         {{- end }}
       # It is alive while it loads its data, however long that takes.

@@ -1,5 +1,6 @@
-{{- if and (eq .Values.store "server") (gt (int .Values.server.nodes) 1) }}
-{{- $name := include "hapax.name" . -}}
+{{- define "hapax.serverBudget" }}
+{{- $name := include "hapax.groupName" . }}
+{{- include "hapax.nextGroup" . -}}
 # Two of three must run, so Kubernetes drains one machine at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -9,4 +10,7 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {app: {{ $name }}}
+{{- end }}
+{{- if and (eq .Values.store "server") (gt (int .Values.server.nodes) 1) }}
+{{- include "hapax.eachGroup" (list . "hapax.serverBudget") }}
 {{- end }}

@@ -1,14 +1,19 @@
-{{- if eq .Values.store "server" }}
-{{- $name := include "hapax.name" . }}
+{{- define "hapax.server" }}
+{{- $name := include "hapax.groupName" . }}
+{{- $further := include "hapax.groupTag" . }}
 {{- $server := .Values.server }}
 {{- $cluster := gt (int $server.nodes) 1 }}
 {{- $online := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
-{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- include "hapax.nextGroup" . -}}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  labels: {app: {{ include "hapax.name" . }}}
+  {{- if $further }}
+  annotations: {{- include "hapax.keep" . | nindent 4 }}
+  {{- end }}
 spec:
   selector:
     app: {{ $name }}
@@ -31,14 +36,19 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  {{- if $online }}
+  {{- if or $online $further }}
   annotations:
+  {{- end }}
+  {{- if $further }}
+    {{- include "hapax.keep" . | nindent 4 }}
+  {{- end }}
+  {{- if $online }}
     checksum/pod: {{ include "hapax.serverPod" . | sha256sum | quote }} {{- /* for changes.yaml */}}
   {{- end }}
 spec:
   serviceName: {{ $name }}
   {{- if $cluster }}
-  replicas: {{ if (.Values.backup).restore }}1 # the others will fetch the restored data{{ else }}3{{ end }}
+  replicas: {{ if include "hapax.restoresFrom" . }}1 # the others will fetch the restored data{{ else }}3{{ end }}
   podManagementPolicy: Parallel # at the first start they wait for each other
   {{- else }}
   replicas: 1 # a second one would not share the data
@@ -51,4 +61,7 @@ spec:
     matchLabels: {app: {{ $name }}}
   template: {{- include "hapax.serverPod" . | nindent 4 }}
   {{- include "hapax.disk" $server.storage | nindent 2 }}
+{{- end }}
+{{- if eq .Values.store "server" }}
+{{- include "hapax.eachGroup" (list . "hapax.server") }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if and (eq .Values.store "server") (gt (int .Values.server.nodes) 1) }}
+{{- if and (eq .Values.store "server") (gt (int .Values.server.nodes) 1) (not .Values.server.clusterEnabled) }}
 {{- $name := include "hapax.name" . -}}
 # The one address for clients. Whichever node gets a connection, the leader serves it.
 apiVersion: v1
