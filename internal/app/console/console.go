@@ -16,6 +16,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
+	"github.com/hapaxkv/hapax/internal/app/leaders"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
@@ -66,7 +67,7 @@ func newConsole(target *store.Target, s store.Store, o Options) *Console {
 	surveyor := inboxops.NewSurveyor(inboxes, s.Values())
 	c := &Console{
 		Options: o, target: target, store: s, guard: newGuard(o.HostName), withTimeout: context.WithTimeout,
-		monitor: &monitor{store: s, surveyor: surveyor}, inboxes: inboxes, surveyor: surveyor, searches: &searches{store: s}, pages: http.NewServeMux(),
+		monitor: &monitor{store: s, surveyor: surveyor, finder: leaders.New(s.Redis())}, inboxes: inboxes, surveyor: surveyor, searches: &searches{store: s}, pages: http.NewServeMux(),
 	}
 	c.pages.HandleFunc("GET /{$}", c.overview)
 	c.pages.HandleFunc("GET /operations", c.list)
@@ -94,7 +95,10 @@ func (c *Console) Link(hostPort string) string {
 }
 
 // Close closes the connections to the store.
-func (c *Console) Close() error { return c.store.Close() }
+func (c *Console) Close() error {
+	c.monitor.finder.Close()
+	return c.store.Close()
+}
 
 // Serve answers browsers until ctx ends. Then it waits for operations that are being resolved.
 func (c *Console) Serve(ctx context.Context, l net.Listener) error {

@@ -59,26 +59,30 @@ func trouble(err error) notice {
 	return n
 }
 
-// health returns what a person should know, the worst first. There is at least one finding.
+// health returns what a person should know about one server or group.
 func health(samples []sample, nodes []node, rooms []room) []finding {
-	s := last(samples)
 	var all findings
 	all.writes(samples)
-	all.operations(s)
-	all.cluster(s, nodes)
-	all.storage(s, rooms)
-	all.inboxes(s.routes)
-	all.warnings(s.gatewayWarnings)
-	all.sort()
+	all.operations(last(samples))
+	all.cluster(last(samples), nodes)
+	all.storage(last(samples), rooms)
+	return all.finish(last(samples))
+}
+
+// finish adds what concerns the whole store, and puts the worst first. There is at least one finding.
+func (f findings) finish(s sample) []finding {
+	f.inboxes(s.routes)
+	f.warnings(s.gatewayWarnings)
+	f.sort()
 	switch {
-	case len(all) > 0:
+	case len(f) > 0:
 	case s.sum("records") == 0 && s.has("records"):
-		all.add(good, "The store is ready, and has no operations yet.",
+		f.add(good, "The store is ready, and has no operations yet.",
 			"They appear when a service uses `IDEM`, `DEDUP`, the middleware or the gateway. `hapax console --demo` shows a store with traffic.")
 	default:
-		all.add(good, "All is well.", "The store answers, has free memory and disk space, and reports no operation that has been open for more than "+span(longOpen)+".")
+		f.add(good, "All is well.", "The store answers, has free memory and disk space, and reports no operation that has been open for more than "+span(longOpen)+".")
 	}
-	return all
+	return f
 }
 
 type findings []finding

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
+	"github.com/hapaxkv/hapax/internal/app/leaders"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
@@ -33,6 +34,8 @@ type sample struct {
 	routes  []inboxops.Route
 
 	gatewayWarnings []string
+
+	groups []groupSample // not nil if there are several. Then info has their sums
 }
 
 // sum adds numeric fields. A missing one counts as 0.
@@ -56,8 +59,11 @@ func (s sample) sameRun(other sample) bool {
 type monitor struct {
 	store    store.Store
 	surveyor *inboxops.Surveyor
+	finder   *leaders.Finder
 
-	inboxesDenied, registryDenied bool // only take uses these
+	// Only take uses these.
+	inboxesDenied, registryDenied bool
+	refusedGroups                 sample // this leader is too old to have groups, or the user may not ask
 
 	mu      sync.Mutex
 	samples []sample      // the oldest first; elements never change
@@ -102,7 +108,7 @@ func (m *monitor) take(before sample) {
 	ctx, cancel := context.WithTimeout(context.Background(), askTimeout)
 	defer cancel()
 	s := m.ask(ctx, before)
-	if s.err != nil || s.follows() {
+	if s.err != nil || s.follows() || s.lacksGroup() {
 		findLeader(context.Background(), m.store.Redis())
 	} else if (s.has("hapax_version") || s.has("postgres_version")) && s.sum("loading") == 0 {
 		s.routes = unlessDenied(&m.inboxesDenied, func() ([]inboxops.Route, error) { return m.surveyor.Survey(ctx, "") }) // the page of the inbox shows the error
@@ -125,7 +131,7 @@ func unlessDenied[T any](denied *bool, ask func() (T, error)) (answer T) {
 	return answer
 }
 
-func (m *monitor) ask(ctx context.Context, before sample) sample {
+func (m *monitor) askServer(ctx context.Context, before sample) sample {
 	start := time.Now()
 	info, err := m.store.Info(ctx)
 	s := sample{at: time.Now(), took: time.Since(start), err: err, info: info}

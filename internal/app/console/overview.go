@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
 type overview struct {
@@ -13,7 +15,9 @@ type overview struct {
 	More    []finding
 	Charts  []chart
 	Rooms   []room
-	Nodes   []node
+	Nodes   []node // with several groups, only those that need attention
+	Groups  []groupRow
+	Moves   []move
 	Records string
 	Server  string
 }
@@ -34,8 +38,13 @@ func (c *Console) overview(w http.ResponseWriter, _ *http.Request) {
 	case s.sum("loading") == 1:
 		o.Health.notice = loading
 	default:
-		o.Rooms, o.Nodes = []room{memoryRoom(samples), diskRoom(samples)}, nodes(samples)
-		all := health(samples, o.Nodes, o.Rooms)
+		var all []finding
+		if _, clusterURL := c.store.Redis().(*redis.ClusterClient); s.groups != nil {
+			all = o.describeGroups(samples, clusterURL)
+		} else {
+			o.Rooms, o.Nodes = []room{memoryRoom(samples), diskRoom(samples)}, nodes(samples)
+			all = health(samples, o.Nodes, o.Rooms)
+		}
 		o.Health, o.More = all[0], all[1:]
 		o.Records = counted(s.sum("records"), "record", "records")
 		o.Server = "Up for " + span(time.Duration(s.sum("uptime_in_seconds"))*time.Second)

@@ -15,6 +15,7 @@ type room struct {
 	Name, Amount, Of string
 	Percent          int64 // -1 if it is not known
 	Trend            string
+	Group            string        // its address, if there are several
 	lasts            time.Duration // 0 unless the use grows steadily
 }
 
