@@ -69,6 +69,19 @@ func TestConsolePictures(t *testing.T) {
 	b.pictures(dir, "not-found")
 	picturesOfTrouble(b, dir)
 	picturesOfTheInbox(b, dir)
+	picturesOfGroups(b, dir)
+}
+
+func picturesOfGroups(b browser, dir string) {
+	g := newGroups(b.t, []int{3, 1, 1}).spread()
+	b.open(startConsole(b.t, nil, "--store", "redis+cluster://"+g.all[0].addrs()[0]).link)
+	b.sees("Serves")
+	b.pictures(dir, "groups")
+	g.all[0].nodes[2].kill()
+	g.all[1].kill()
+	b.sees("1 node is down.")
+	b.sees("are not served.")
+	b.pictures(dir, "groups-down")
 }
 
 func picturesOfTheInbox(b browser, dir string) {

@@ -83,6 +83,7 @@ func TestConsoleInBrowser(t *testing.T) {
 	for name, story := range map[string]func(*testing.T, browser){
 		"from the link to a resolved payment": consoleResolves, "hostile text": consoleKeepsText,
 		"inbox":                          consoleInbox,
+		"groups":                         consoleShowsGroups,
 		"read-only demo":                 consoleReadOnly,
 		"change of the leader, cluster":  func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+cluster://", "yes") },
 		"change of the leader, sentinel": func(t *testing.T, b browser) { consoleFollowsLeader(t, b, "redis+sentinel://", "no") },
@@ -227,4 +228,24 @@ func consoleFollowsLeader(t *testing.T, b browser, scheme, enabled string) {
 	if got := cluster.ask("IDEM", "order:1", "BEGIN", "f", "o2", "600000"); !strings.Contains(got, "paid") {
 		t.Errorf("a repeat gets %s", got)
 	}
+}
+
+func consoleShowsGroups(t *testing.T, b browser) {
+	g := newGroups(t, []int{1})
+	for _, key := range []string{"{a}", "{b}"} { // one in each half of the slots
+		g.ask(key, "IDEM", key, "BEGIN", "f", "o", "600000")
+	}
+	c := startConsole(t, nil, "--store", "redis+cluster://"+g.all[0].addrs()[0])
+	b.open(c.link)
+	b.sees("All is well.")
+	if b.eval(`document.querySelector("#groups").offsetHeight`) != "0" {
+		t.Error("one group gets a table")
+	}
+	second := g.add(1)
+	b.sees("It has no slots.")
+	g.spread()
+	b.until(`[...document.querySelectorAll("#groups tbody tr")].filter(row => /50% 8,192 slots\s+1\s.*Serves/s.test(row.textContent)).length == 2`)
+	b.sees("2 records")
+	second.kill()
+	b.sees("Group at " + second.nodes[0].addr + ": No leader answers, so its 8,192 slots are not served.")
 }

@@ -159,9 +159,13 @@ func (k *kubelet) start(p *pod, c containerObject) *server {
 	moves := []string{
 		`":8080"`, k.address(name, "8080"), `":9090"`, k.address(name, "9090"),
 		"redis://hapax:6379", "redis://" + k.address("hapax-0", "6379"), "/usr/local/bin/hapax", hapaxProgram(k.t),
+		"hapax-cluster:6379", k.address("hapax-0", "6379"),
 	}
-	for _, node := range []string{"hapax-0", "hapax-1", "hapax-2"} {
-		moves = append(moves, node+".hapax:6379", k.address(node, "6379")+"@"+k.ports["16379"])
+	for _, group := range []string{"hapax", "hapax-g2"} {
+		moves = append(moves, "$(POD_NAME)."+group+".$(POD_NAMESPACE).svc", k.host(name))
+		for _, node := range []string{group + "-0", group + "-1", group + "-2"} {
+			moves = append(moves, node+"."+group+":6379", k.address(node, "6379")+"@"+k.ports["16379"])
+		}
 	}
 	if rclone, err := exec.LookPath("rclone"); err == nil {
 		moves = append(moves, "/usr/local/bin/rclone", rclone, "/etc/ssl/certs/ca-certificates.crt", os.DevNull)

@@ -20,7 +20,7 @@ func TestKubernetes(t *testing.T) {
 	hapaxProgram(t) // the build must not count as a wait for a pod
 	for name, part := range map[string]func(*kubelet){
 		"released": upgradeFromTheRelease, "full": upgradeAFullServer, "majority": upgradeWithANodeDown,
-		"store": changeTheStore, "growth": growDisksAndNodes, "backup": backUpAndRestore,
+		"store": changeTheStore, "growth": growDisksAndNodes, "backup": backUpAndRestore, "groups": growAndShrinkGroups,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -319,6 +319,60 @@ func growDisksAndNodes(k *kubelet) {
 	k.awaitReady(serverPods, 3, server...)
 	k.awaitReply("hapax-2", "6380", "kept", "GET", "a")
 	k.refused(helmUpgrade+" --set server.nodes=1", "has the disks of three nodes")
+}
+
+// withoutExec turns the commands that the chart prints for a pod into ones that run here.
+func (k *kubelet) withoutExec(advice string) string {
+	commands := regexp.MustCompile(`(?m)^  kubectl -n \S+ (exec hapax-0|delete) .*`).FindAllString(advice, -1)
+	return strings.NewReplacer(
+		"kubectl -n "+k.namespace+" exec hapax-0 -c hapax -- hapax",
+		"HAPAX_STORE_PASSWORD=secret HAPAX_STORE=redis+cluster://"+k.address("hapax-0", "6379")+" "+hapaxProgram(k.t),
+		"hapax-g2-0.hapax-g2."+k.namespace+".svc:6379", k.address("hapax-g2-0", "6379"),
+	).Replace(strings.Join(commands, "\n"))
+}
+
+func growAndShrinkGroups(k *kubelet) {
+	const secondPods = `hapax-g2-\d`
+	k.do(helmInstall + " --set server.nodes=3")
+	nodes := k.awaitReady(serverPods, 3)
+	k.awaitReply("hapax-1", "6380", "OK", "MSET", "a", "kept", "b", "kept") // one in each half of the slots
+	service := newCountingService(k.t)
+	if notes := k.do(helmUpgrade + " --set server.clusterEnabled=true"); !strings.Contains(notes, "hapax-leader is gone") {
+		k.t.Error(notes)
+	}
+	nodes = k.awaitReady(serverPods, 3, nodes...)
+	k.do(helmUpgrade + k.gatewayValues(service))
+	gateways := k.awaitReady(gatewayPods, 2)
+	payAll := func() {
+		for i := range 8 {
+			key := fmt.Sprint("order-", i)
+			if k.pay(gateways[i%2], key, http.StatusOK); service.runsOf(key) != 1 {
+				k.t.Errorf("%s ran again", key)
+			}
+		}
+	}
+	payAll()
+
+	notes := k.do(helmUpgrade + " --set server.groups=2")
+	second := k.awaitReady(secondPods, 3)
+	k.awaitEndpoints("hapax-cluster", slices.Concat(nodes, second)...)
+	k.awaitReply("hapax-0", "6379", "cluster_known_nodes:6", "CLUSTER", "INFO")
+	k.do(k.withoutExec(notes))
+	k.awaitReply("hapax-0", "6379", "cluster_size:2", "CLUSTER", "INFO")
+	payAll()
+
+	k.do("helm $n rollback hapax; kubectl $n get statefulset/hapax-g2 service/hapax-g2")
+	k.do(helmUpgrade + " --set server.groups=2")
+	k.do(k.withoutExec(k.refused(helmUpgrade+" --set server.groups=1", "they may have keys")))
+	k.do(helmUpgrade + " --set server.groups=1")
+	k.awaitReady(secondPods, 0)
+	payAll()
+	if slices.ContainsFunc(slices.Concat(nodes, gateways), func(p *pod) bool { return !p.runs() }) {
+		k.t.Error("a change of the number of groups has restarted a pod")
+	}
+	k.do(helmUpgrade + " --set server.clusterEnabled=false")
+	k.awaitReady(serverPods, 3, nodes...)
+	k.awaitReply("hapax-1", "6380", "kept", "GET", "a")
 }
 
 func backUpAndRestore(k *kubelet) {

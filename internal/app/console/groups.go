@@ -100,7 +100,12 @@ func (o *overview) addRooms(rooms []room, members []node, address string) {
 			o.Rooms[i] = r
 		}
 	}
-	o.Nodes = append(o.Nodes, slices.DeleteFunc(members, func(n node) bool { return n.Tone != bad && n.Tone != warn })...)
+	for _, n := range members {
+		if n.Tone == bad || n.Tone == warn {
+			n.Detail = strings.TrimSuffix("A node of the group at "+address+", "+n.Detail, ", ")
+			o.Nodes = append(o.Nodes, n)
+		}
+	}
 }
 
 // slotsOf believes a group itself, and asks the others only about one that is down.
