@@ -92,7 +92,7 @@ func (g *groups) awaitAll() {
 		return !slices.ContainsFunc(nodes, func(n *clusterNode) bool {
 			lines := n.text("CLUSTER", "NODES")
 			return n.ask("CLUSTER", "SLOTS") != slots || strings.Count(lines, " connected") != len(nodes) ||
-				!strings.Contains(n.text("CLUSTER", "INFO"), "cluster_state:ok")
+				!strings.Contains(n.text("CLUSTER", "INFO"), "cluster_slots_ok:16384")
 		})
 	}, "the nodes do not agree on the groups")
 }

@@ -11,9 +11,10 @@ import (
 // ID, Leader, Term and Nodes.
 type GroupView struct {
 	ClusterView
-	Slots  []slotmap.Range // those that clients are sent there for
-	Silent bool            // it does not answer the leader of this node's group
-	Gone   bool            // it was forgotten. Only this node's group is shown then
+	Slots   []slotmap.Range // those that clients are sent there for
+	Silent  bool            // it does not answer the leader of this node's group
+	Gone    bool            // it was forgotten. Only this node's group is shown then
+	Doubted bool            // as in shard.Ownership. Only known of this node's group
 }
 
 // Works tells whether the group serves its slots, as far as this node knows.
@@ -30,7 +31,7 @@ func Layout(v ClusterView, state *slotmap.State) []GroupView {
 		return []GroupView{own}
 	}
 	own.ID, own.Gone = uint64(state.Self), state.Group(state.Self).Gone
-	if doubted := state.Restored || state.Replaced || uint64(state.Consensus) != v.ID; !doubted && !own.Gone {
+	if own.Doubted = state.Restored || state.Replaced || own.Gone || uint64(state.Consensus) != v.ID; !own.Doubted {
 		own.Slots = ownSlots(state)
 	}
 	all := []GroupView{own}

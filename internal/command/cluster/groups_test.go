@@ -104,7 +104,7 @@ func TestSlotsThatNobodyServes(t *testing.T) {
 		require.Equal(t, c.slots, portsOfSlots(h), name)
 		info := h.Reply("CLUSTER", "INFO").(string)
 		require.Contains(t, info, "cluster_slots_fail:"+strconv.Itoa(c.failed)+"\r\n", name)
-		require.Equal(t, c.failed == 0, strings.Contains(info, "cluster_state:ok"), name)
+		require.Equal(t, c.slots != withoutOwn, strings.Contains(info, "cluster_state:ok"), name)
 	}
 
 	h, f := newNode(t, true)

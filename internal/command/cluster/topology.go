@@ -197,7 +197,8 @@ func clusterInfo(c *command.Ctx) error {
 		}
 	}
 	state := "ok"
-	if served < slot.Count {
+	// Not because of another group: ioredis would not connect, and so not reach the slots that are served.
+	if own := all[0]; served == 0 || !own.Works() || own.Doubted {
 		state = "fail"
 	}
 	var b strings.Builder
