@@ -109,7 +109,7 @@ func checkInvariantTable(t *tree) []finding {
 		out = append(out, checkRow(place, n, cells[2], cells[3], sources, tests)...)
 	}
 	for n := 1; n <= invariantCount; n++ {
-		if !rows[nameOf(n)] && n != 16 {
+		if !rows[nameOf(n)] {
 			out = append(out, find(invariantTable, "the table has no row for %s", nameOf(n)))
 		}
 	}

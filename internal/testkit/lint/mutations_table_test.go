@@ -610,4 +610,4 @@ var mutations = append([]mutation{
 		"r.o.Journal.KeepFrom(s.LastLSN + 1)",
 		"s.LastLSN + 1",
 		"engine.TestLogStaysForTheAudit", false},
-}, slices.Concat(datadirMutations, deployMutations, engineMutations, clusterMutations, registryMutations, eventMutations, oncallMutations, upgradeMutations, upstreamMutations, diskMutations, moverMutations, upkeepMutations, backupMutations, runMutations, dedupMutations, inboxMutations, tableMutations)...)
+}, slices.Concat(datadirMutations, deployMutations, engineMutations, clusterMutations, groupMutations, registryMutations, eventMutations, oncallMutations, upgradeMutations, upstreamMutations, diskMutations, moverMutations, upkeepMutations, backupMutations, runMutations, dedupMutations, inboxMutations, tableMutations)...)

@@ -49,7 +49,7 @@ func checkMutations(t *tree, text func(file string) string, list []mutation) []f
 		}
 	}
 	for n := 1; n <= invariantCount; n++ {
-		if !proved[n] && n != 16 {
+		if !proved[n] {
 			out = append(out, find(invariantTable, "%s: no break shows that a test in its row sees one", nameOf(n)))
 		}
 	}

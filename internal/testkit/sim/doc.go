@@ -14,5 +14,6 @@
 //   - secrets.go: tokens and fences of DEDUP, which the model cannot know in advance
 //   - random_test.go and everywhere_test.go: random runs, and scripts that crash everywhere
 //   - scenarios_test.go: known failures of other systems
+//   - nodes_test.go and groups_test.go: the nodes of a cluster, and several groups of them
 //   - linear_test.go: the only tests with concurrent goroutines and sockets
 package sim

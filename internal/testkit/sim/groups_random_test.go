@@ -62,7 +62,7 @@ var moveSteps = []string{"begin", "have", "seal", "ready", "given"}
 // TestRandomGroups moves slots between groups that fail in every way, while clients use them. No slot is served by two
 // groups, nothing that a client was told gets lost, and in the end everything is at rest.
 func TestRandomGroups(t *testing.T) {
-	all, happened := seedsOr(testsize.Of(8, 200)), map[string]int{}
+	all, happened := seedsOr(ordinaryNodeSeeds*2/5), map[string]int{}
 	for _, seed := range all {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runStorm(t, seed, 2+int(seed%3), happened) })
 	}
@@ -86,7 +86,9 @@ func TestRandomManyGroups(t *testing.T) {
 	if !testsize.Long() && *seedFlag == 0 {
 		t.Skip("make long runs this")
 	}
-	runStorm(t, seedsOr(1)[0], slotmap.MaxGroups-1, map[string]int{})
+	happened := map[string]int{}
+	runStorm(t, seedsOr(1)[0], slotmap.MaxGroups, happened)
+	t.Log(happened)
 }
 
 // runStorm begins with so many groups. One more may join.
@@ -94,7 +96,7 @@ func runStorm(t *testing.T, seed uint64, groups int, happened map[string]int) {
 	f := newFleet(t, seed)
 	f.onDisk, f.audited = seed%4 < 2, seed%4 == 1
 	s := &storm{
-		crowd: newCrowd(f, 12), most: groups + 1, restores: seed%2 == 0, happened: happened,
+		crowd: newCrowd(f, 12), most: min(groups+1, slotmap.MaxGroups), restores: seed%2 == 0, happened: happened,
 		backups: map[*group]*groupBackup{}, moves: map[slotmap.MoveID]*progress{},
 	}
 	f.watch = s.sawMail

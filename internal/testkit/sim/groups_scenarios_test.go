@@ -239,9 +239,8 @@ func TestExpiredKeyStaysExpiredAtASlowerClock(t *testing.T) {
 	f.held("ready")
 	f.wait(50)
 	f.hold()
-	get := func() string { return target.say("GET {k}short") }
 	f.until("the decision", func() bool { return !source.holds(slotOfK) })
-	require.Equal(t, "$-1\r\n", get())
+	require.Equal(t, "$-1\r\n", target.say("GET {k}short"))
 	move.succeeds()
 }
 
@@ -251,7 +250,7 @@ func TestNothingExpiresDuringAnImport(t *testing.T) {
 	source.say("RPUSH {k}list " + strings.Repeat("element ", 500))
 	source.say("PEXPIRE {k}list 250")
 	f.withhold = func(m *mail) bool {
-		return m.Kind == "have" && source.server().eng.Store.Ownership() != nil && target.server().eng.Store.HiddenKeys() > 0
+		return m.Kind == "have" && target.server().eng.Store.HiddenKeys() > 0
 	}
 	move := source.move(target)
 	f.wait(240)
