@@ -152,7 +152,7 @@ func (r *clusterRun) moveSlots(ctx context.Context, f *changeFlags, c *clusterop
 	r.cmd.PrintErrf("Moving %s. It is safe to stop this with Ctrl-C.\n", counted(steps.Count(), "slot"))
 	moved, err := r.Run(ctx, plan)
 	r.say("Moved %d of %s.", moved, counted(steps.Count(), "slot"))
-	if moved > 0 {
+	if moved > 0 || ctx.Err() != nil { // then a move may still end
 		r.say("Back up all groups now. Their earlier backups do not fit together with later ones.")
 	}
 	return unfinished(ctx, err)
