@@ -28,6 +28,9 @@
 // A [Client] does send a command again, for up to two seconds, if a node refuses it because it
 // does not lead or is loading (READONLY, MASTERDOWN, CLUSTERDOWN, LOADING).
 //
+// A cluster with several groups needs a [redis.ClusterClient]. With any other client, a command for a
+// key of another group fails with MOVED and has not run, and a scan ends with an error.
+//
 // If it is unknown whether a command took effect, the error is [ErrUncertain]. The comment of
 // each method says what to do then. An undocumented reply is returned as an error, never as a
 // result.

@@ -2,7 +2,10 @@ package ops_test
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
+	"net"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +18,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
 // finished stores an operation with this label and result, and returns its key.
@@ -65,4 +69,32 @@ func TestErasingReportsALostReplyAndAnOldServer(t *testing.T) {
 	b.network.LoseReply("erase")
 	require.ErrorIs(t, batch.Apply(t.Context(), ops.OnServer(b.operator), nil)[0].Err, hapax.ErrUncertain)
 	require.Empty(t, batch.Apply(t.Context(), ops.OnServer(b.operator), nil))
+}
+
+// The proxy answers CLUSTER GROUPS for two groups. The first has all slots.
+func TestErasingWaitsForTheCopiesOfAMove(t *testing.T) {
+	b := newBench(t)
+	batch := ops.PlanErase(b.look(b.finished("p:", "label", "r")))
+	host, port, _ := net.SplitHostPort(b.network.Addr)
+	node := slotmap.Node{Host: host}
+	node.Port, _ = strconv.Atoi(port)
+	report := func(self slotmap.ID, leftovers int64, in *slotmap.Import) <-chan struct{} {
+		text, _ := json.Marshal(slotmap.Report{Leads: true, Leftovers: leftovers, State: &slotmap.State{
+			Version: slotmap.Version, Self: self, Import: in, Runs: slotmap.Runs{{Range: slotmap.All, Owner: 1, Held: self == 1}},
+			Groups: []slotmap.Group{{ID: 1, Nodes: []slotmap.Node{node}}, {ID: 2, Nodes: []slotmap.Node{node}}},
+		}})
+		return b.network.Answer("groups", fmt.Sprintf("$%d\r\n%s\r\n", len(text), text))
+	}
+	for leftovers, in := range []*slotmap.Import{{Move: slotmap.Move{ID: slotmap.MoveID{From: 1}, Slots: slotmap.All}}, nil} {
+		report(1, 0, nil) // for the map
+		report(1, 0, nil) // as the first leader
+		report(2, int64(leftovers), in)
+		clean := report(2, 0, nil)
+		require.Empty(t, batch.Apply(t.Context(), ops.OnServer(b.operator), nil))
+		select {
+		case <-clean:
+		default:
+			t.Fatalf("it has not waited for %d leftovers and the import %v", leftovers, in)
+		}
+	}
 }
