@@ -217,6 +217,11 @@ func (s *growingShop) inboxMoves() {
 }
 
 func (s *growingShop) eraseAndPurge() {
+	for _, n := range s.nodes() {
+		addOnCall(s.t, n.server)
+	}
+	onCall := operatorAt(s.t, "redis+cluster://oncall:a-long-password@"+s.all[0].nodes[0].String())
+	onCall.want(0, "job:1234", "list", "--match", "job:1234")
 	s.ops.want(0, "Erased 1 of", "erase", s.keyOf("paid0"), "--yes")
 	s.ops.want(0, "Purged", "purge")
 	for _, c := range s.all {

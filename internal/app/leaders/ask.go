@@ -16,6 +16,15 @@ import (
 // ErrNoGroups marks the refusal of CLUSTER GROUPS by a server that cannot be in a cluster with several groups.
 var ErrNoGroups = errors.New("the server has no groups: it is v0.4 or older, or lacks cluster-nodes or cluster-enabled yes")
 
+// ErrDenied takes the place of NOPERM if the cluster is known to have several groups.
+var ErrDenied = errors.New("the store has several groups, and its user may not ask about them. Give the user +cluster|groups")
+
+func showsSeveral(ctx context.Context, node *redis.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	defer cancel()
+	return len(node.ClusterSlots(ctx).Val()) > 1
+}
+
 // Ask returns the reply of one node to CLUSTER GROUPS.
 func Ask(ctx context.Context, node leader.Node) (r slotmap.Report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)

@@ -40,7 +40,7 @@ type Finder struct {
 
 	mu      sync.Mutex
 	clients map[string]*redis.Client // by address; nil after Close
-	known   []string                 // the leaders of the last search, then the other nodes
+	known   []string                 // the nodes that have last answered, then the others
 }
 
 // New returns a Finder that logs in as rdb does, with its TLS. It does not use the network. The caller must close it.
@@ -67,16 +67,23 @@ func (f *Finder) Find(ctx context.Context) ([]Group, error) {
 // State returns the map of slots of the first node that answers. It waits for no leader.
 func (f *Finder) State(ctx context.Context) (*slotmap.State, error) {
 	seed := f.askSeeds(ctx)
+	if seed.err == nil {
+		f.remember([]string{seed.client.Options().Addr}, seed.report.State.Groups)
+	}
 	return seed.report.State, seed.err
 }
 
 func (f *Finder) askSeeds(ctx context.Context) answer {
-	return first(ctx, f.seeds(), func(a answer) bool {
+	seed := first(ctx, f.seeds(), func(a answer) bool {
 		if a.err != nil { // no group joins a cluster that has such a node
 			return errors.Is(a.err, ErrNoGroups) || leader.HasCode(a.err, "NOPERM")
 		}
 		return !a.report.Joining && !a.report.State.Group(a.report.State.Self).Gone
 	})
+	if leader.HasCode(seed.err, "NOPERM") && showsSeveral(ctx, seed.client) {
+		seed.err = ErrDenied
+	}
+	return seed
 }
 
 // Each is Find, and also calls do as soon as a leader is found, for several groups at a time. Its error becomes their Err.
@@ -117,7 +124,14 @@ func (f *Finder) Each(ctx context.Context, do func(Group) error) ([]Group, error
 	if len(groups) == 0 {
 		return nil, errors.New("the group of this node was forgotten. Name a node of another group")
 	}
-	f.remember(groups)
+	var answered []string
+	var all []slotmap.Group
+	for _, g := range groups {
+		if all = append(all, g.Group); g.Leader != nil {
+			answered = append(answered, g.Leader.Options().Addr)
+		}
+	}
+	f.remember(answered, all)
 	return groups, nil
 }
 
@@ -158,17 +172,15 @@ func (f *Finder) addresses(g slotmap.Group) (all []string) {
 	return all
 }
 
-func (f *Finder) remember(groups []Group) {
-	var leaders, others []string
+func (f *Finder) remember(answered []string, groups []slotmap.Group) {
 	for _, g := range groups {
-		all := f.addresses(g.Group)
-		if others = append(others, all...); g.Leader != nil {
-			leaders = append(leaders, all[0])
+		if !g.Gone {
+			answered = append(answered, f.addresses(g)...)
 		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.known = append(leaders, others...)
+	f.known = answered
 }
 
 func (f *Finder) seeds() []*redis.Client {

@@ -53,9 +53,8 @@ func awaitNoCopies(ctx context.Context, g leaders.Group, slots []int) (err error
 func eachGroup(ctx context.Context, rdb redis.UniversalClient, do func(leaders.Group) error) (alone bool, _ error) {
 	finder := leaders.New(rdb)
 	defer finder.Close()
-	// A user who may not ask has no cluster client, and gets MOVED for most keys if there are other groups.
 	state, err := finder.State(ctx)
-	if errors.Is(err, leaders.ErrNoGroups) || leader.HasCode(err, "NOPERM") || err == nil && len(state.Others()) == 0 {
+	if errors.Is(err, leaders.ErrNoGroups) || err == nil && len(state.Others()) == 0 {
 		return true, nil
 	} else if err != nil {
 		return false, err
@@ -76,7 +75,9 @@ func (c server) confirmErased(ctx context.Context, keys []string) error {
 	}
 	slices.Sort(slots)
 	slots = slices.Compact(slots)
-	if _, err := eachGroup(ctx, c.Redis(), func(g leaders.Group) error { return awaitNoCopies(ctx, g, slots) }); err != nil {
+	// Users from before there were groups lack the permission. CLUSTER SLOTS has then shown no other group.
+	_, err := eachGroup(ctx, c.Redis(), func(g leaders.Group) error { return awaitNoCopies(ctx, g, slots) })
+	if err != nil && !leader.HasCode(err, "NOPERM") {
 		return fmt.Errorf("clients no longer get it, but another group may still have a copy. When all groups answer, run hapax ops purge\n%w", err)
 	}
 	return nil
@@ -98,7 +99,9 @@ func Purge(ctx context.Context, rdb redis.UniversalClient) error {
 		}
 		return purge(g.Leader)
 	})
-	if !alone {
+	if leader.HasCode(err, "NOPERM") {
+		return fmt.Errorf("%w\nThe user needs the rules: +purge +cluster|groups", err)
+	} else if !alone {
 		return err
 	}
 	node, err := leader.Of(ctx, rdb, leader.Tag(0))

@@ -38,6 +38,7 @@ type groupWatch struct {
 	cluster *redis.ClusterClient // or nil
 	// A client of one node asks only after INFO has shown cluster_enabled, and not again after NOPERM.
 	enabled, denied atomic.Bool
+	blind           atomic.Bool // the last answer was leaders.ErrDenied
 }
 
 func watchGroups(rdb redis.UniversalClient) *groupWatch {
@@ -51,6 +52,7 @@ func (w *groupWatch) several(ctx context.Context) *slotmap.State {
 		return nil
 	}
 	state, err := w.State(ctx)
+	w.blind.Store(errors.Is(err, leaders.ErrDenied))
 	if w.denied.Store(leader.HasCode(err, "NOPERM")); err != nil || len(state.Others()) == 0 && ownsAll(state) {
 		return nil
 	}

@@ -60,6 +60,9 @@ func (s server) warnings(ctx context.Context) (warnings []string) {
 	if warnings = warningsOf(ctx, "The store", s.Redis(), info); s.groups.cluster == nil && s.groups.several(ctx) != nil {
 		warnings = append(warnings, "Requests for the slots of other groups get 503, because "+errOneGroup.Error())
 	}
+	if s.groups.blind.Load() {
+		warnings = append(warnings, "/readyz, the metrics and the check of store-id cover only one group, because "+leaders.ErrDenied.Error())
+	}
 	return warnings
 }
 
