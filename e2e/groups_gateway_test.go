@@ -124,6 +124,7 @@ func TestClientsSeeAllGroups(t *testing.T) {
 	s.noGroupPassesForAnotherStore()
 	s.inboxMoves()
 	s.eraseAndPurge()
+	s.oneGroupIsFull()
 	s.oneGroupIsDown()
 	s.ran("")
 }
@@ -221,7 +222,7 @@ func (s *growingShop) eraseAndPurge() {
 		addOnCall(s.t, n.server)
 	}
 	onCall := operatorAt(s.t, "redis+cluster://oncall:a-long-password@"+s.all[0].nodes[0].String())
-	onCall.want(0, "job:1234", "list", "--match", "job:1234")
+	onCall.want(0, "lost0", "list", "--match", "httpidem:*")
 	s.ops.want(0, "Erased 1 of", "erase", s.keyOf("paid0"), "--yes")
 	s.ops.want(0, "Purged", "purge")
 	for _, c := range s.all {
@@ -229,6 +230,25 @@ func (s *growingShop) eraseAndPurge() {
 			s.t.Errorf("%s has not purged", c.leader())
 		}
 	}
+}
+
+// oneGroupIsFull fills the group that lacks the inbox.
+func (s *growingShop) oneGroupIsFull() {
+	full := s.all[0]
+	if home, _ := s.owner(slotOf("hapax-inbox:{/hook}")); home == full {
+		full = s.all[1]
+	}
+	limit := func(bytes string) {
+		for _, n := range full.nodes {
+			n.ask("CONFIG", "SET", "maxmemory", bytes)
+		}
+	}
+	limit("1")
+	waitForPage(s.t, "http://"+s.admin+"/readyz", "ready, but not for the slots of group "+full.id())
+	waitForPage(s.t, "http://"+s.admin+"/metrics", "hapax_gateway_store_full 1\n")
+	waitForPage(s.t, "http://"+s.admin+"/metrics", "hapax_gateway_store_memory_max_bytes 1\n")
+	s.send("/hook", "spare", 1, http.StatusOK)
+	limit("0")
 }
 
 // oneGroupIsDown stops the group that the URL names, and at which scans begin.
