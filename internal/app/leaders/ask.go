@@ -22,7 +22,8 @@ var ErrDenied = errors.New("the store has several groups, and its user may not a
 func showsSeveral(ctx context.Context, node *redis.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
-	return len(node.ClusterSlots(ctx).Val()) > 1
+	ranges, _ := node.Do(ctx, "cluster", "slots").Slice() // that may be denied too
+	return len(ranges) > 1
 }
 
 // Ask returns the reply of one node to CLUSTER GROUPS.
