@@ -125,22 +125,22 @@ def test_a_group_that_hangs_holds_up_only_its_own_keys(add_group, clock):
 
     def inner(op):
         os.kill(first.process.pid, signal.SIGSTOP)
-        waiting = pool.submit(client.dedup_info, LOW)  # it takes the only connection
-        before = op._safe_until_ms
-        clock.skip(HOUR / 3)  # the lease in the first group is due first
-        eventually(lambda: op._safe_until_ms > before)
-        assert client.run(HIGH + "new", lambda op: 2) == (2, False)
-        assert runner.outages_of(LOW) is not runner.outages_of(HIGH)
-        os.kill(first.process.pid, signal.SIGCONT)
+        try:
+            waiting = pool.submit(client.dedup_info, LOW)  # it takes the only connection
+            before = op._safe_until_ms
+            clock.skip(HOUR / 3)  # the lease in the first group is due first
+            eventually(lambda: op._safe_until_ms > before)
+            assert client.run(HIGH + "new", lambda op: 2) == (2, False)
+            assert runner.outages_of(LOW) is not runner.outages_of(HIGH)
+        finally:
+            os.kill(first.process.pid, signal.SIGCONT)
         waiting.result()
         return 1
 
     with ThreadPoolExecutor() as pool:
-        try:
-            assert client.run(LOW, outer, lease=HOUR) == (1, False)
-        finally:
-            first.kill()
+        assert client.run(LOW, outer, lease=HOUR) == (1, False)
 
+    first.kill()
     found = []
     with ThreadPoolExecutor() as pool:
         search = pool.submit(lambda: [found.append(key) for key in searcher._sweep._unknown("stuck")])
