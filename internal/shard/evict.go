@@ -50,6 +50,8 @@ func (s *Store) EvictRecords(yes bool) { s.evictRecords.Store(yes) }
 const (
 	evictBatch = 16 // most keys that one Evict removes
 	maxSamples = 64 // for each removed key, as in Redis
+	// mostDrawsAmongHidden limits the search for a key to remove while most keys are in slots that the group does not serve.
+	mostDrawsAmongHidden = 1024
 	// deleteBytes is an upper limit for the size of a Delete record without its key.
 	deleteBytes = 32
 )
@@ -163,14 +165,18 @@ func (tx *Tx) sampleVictims(policy EvictionPolicy, o *Eviction) (worst victims) 
 	if policy == AllKeysRandom || policy == VolatileRandom {
 		samples = 1
 	}
-	for range worst.limit {
+	passedOver := false
+	for n := 0; n < worst.limit || worst.n == 0 && passedOver && n < mostDrawsAmongHidden; n++ {
 		ks, db := tx.store.pickKeyspace(keyhash.Scramble(&tx.random)%keys, of)
 		if x, ok := ks.sample(&tx.random, of); ok {
 			ks.visitFrom(&x, samples, of, func(e unsafe.Pointer) {
-				if of.noRecord && ks.remembersMessages(e, tx.now) || !tx.servesEntry(ks, e) {
-					return
+				switch {
+				case of.noRecord && ks.remembersMessages(e, tx.now):
+				case !tx.servesEntry(ks, e):
+					passedOver = true
+				default:
+					worst.offer(victim{tx.score(policy, ks, e), ks, db, e})
 				}
-				worst.offer(victim{tx.score(policy, ks, e), ks, db, e})
 			})
 		}
 	}

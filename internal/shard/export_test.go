@@ -190,3 +190,17 @@ func TestClusterCursorMissesNoKey(t *testing.T) {
 	require.Positive(t, refused)
 	t.Cleanup(func() { otherSecrets(1, second.store.Reset) }) // before its check
 }
+
+// As in a cache that has just given most of its slots away, or imports many. A write would get OOM.
+func TestEvictionAmongHiddenKeys(t *testing.T) {
+	s, tx, _ := filled(t)
+	putSlots(tx, start, holding(slotmap.Range{First: 0, Last: 2000}))
+	s.SetEvictionPolicy(AllKeysLRU)
+	require.Greater(t, s.DBStats(0).Keys, int64(100))
+	for range 50 {
+		tx.Begin(start, 0)
+		done := tx.Evict(Eviction{FreeBytes: 1, LogBytes: 1 << 20, Samples: 5})
+		tx.End()
+		require.Equal(t, 1, done.Keys)
+	}
+}
