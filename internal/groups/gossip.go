@@ -75,6 +75,18 @@ func (l *leader) gossip() {
 		if !g.Silent && l.passed(p.heardNano, l.askTicks()+patienceTicks) {
 			l.edit(func(s *slotmap.State) { s.Group(g.ID).Silent = true })
 		}
+		if g.Silent {
+			l.askSeeds()
+		}
+	}
+}
+
+// askSeeds finds groups that have other addresses now, through cluster-join. It does not know which group is there.
+func (l *leader) askSeeds() {
+	if t := &l.joining.asked; l.joins() && (t.attempts == 0 || l.passed(t.lastNano, repeatTicks)) {
+		seeds := l.o.Network.Seeds()
+		l.send(0, seeds[t.attempts%len(seeds)], message{Kind: kindTell, Asks: true})
+		t.attempts, t.lastNano = t.attempts+1, l.nowNano
 	}
 }
 

@@ -45,15 +45,6 @@ func (l *leader) endRestore() {
 	}
 }
 
-// askSeeds finds groups that were restored at other addresses, through cluster-join. It does not know which group is there.
-func (l *leader) askSeeds() {
-	if t := &l.joining.asked; l.joins() && (t.attempts == 0 || l.passed(t.lastNano, repeatTicks)) {
-		seeds := l.o.Network.Seeds()
-		l.send(0, seeds[t.attempts%len(seeds)], message{Kind: kindTell, Asks: true})
-		t.attempts, t.lastNano = t.attempts+1, l.nowNano
-	}
-}
-
 // acceptsLife refuses a restored group while its former life still answers. It may be a copy for a test.
 func (l *leader) acceptsLife(m *message, known *slotmap.Group) bool {
 	if known == nil || m.Life == known.Life || known.Silent {
