@@ -53,8 +53,10 @@ type source struct {
 	repeatNano int64
 	checksum   uint32
 
-	seal        *seal // nil until the freeze
+	brake       brake
+	seal        *seal // nil until the last freeze
 	sealSent    bool
+	frozen      bool
 	frozenNano  int64
 	frozenMilli int64
 }
@@ -116,7 +118,10 @@ func (l *leader) stepSource() {
 
 // fill is step 2, and begins step 3.
 func (l *leader) fill(src *source) error {
-	if src.seal != nil || len(src.stream) >= l.sizes.windowBytes {
+	if src.seal != nil {
+		return nil
+	}
+	if l.applyBrake(src); len(src.stream) >= l.sizes.windowBytes {
 		return nil
 	}
 	walked, err := src.read(l.sizes.messageBytes)
@@ -128,14 +133,14 @@ func (l *leader) fill(src *source) error {
 	}
 	var load shard.Load
 	if !l.exclusively(func(tx *shard.Tx) {
-		src.export.Freeze()
+		l.freeze(src)
 		load, _ = tx.LoadOf(src.Slots, math.MaxInt64)
 	}) {
 		return nil
 	}
 	_, err = src.read(0)
-	src.seal, src.frozenNano, src.frozenMilli = &seal{src.checksum, load.Keys}, l.nowNano, l.nowMilli
-	l.stepWithin(mostFrozen)
+	src.seal = &seal{src.checksum, load.Keys}
+	l.stepWithin(mostFrozen - time.Duration(l.nowNano-src.frozenNano))
 	return err
 }
 
@@ -162,28 +167,12 @@ func (l *leader) flush(src *source) {
 	}
 }
 
-// limitFreeze runs in every step, also while the log hangs.
-func (l *leader) limitFreeze() {
-	src := l.source
-	if src == nil || src.seal == nil {
-		return
-	}
-	if left := mostFrozen - time.Duration(l.nowNano-src.frozenNano); left > 0 {
-		l.stepWithin(left)
-	} else {
-		l.cancel(failed("%v was not ready within %v", l.state().Group(src.To), mostFrozen))
-	}
-}
-
 // cancel ends a move that is not decided.
 func (l *leader) cancel(why error) {
 	src := l.source
 	l.source = nil
-	if src.seal != nil { // first, because a rival's claim may wait for the thaw too
-		l.o.Host.Missed(src.frozenMilli, 0)
-	}
+	l.thaw(src)
 	src.export.Close()
-	l.o.Host.SlotsChanged()
 	l.o.Logf("Slots %v stay in this group: %v", src.Slots, why)
 	l.send(src.To, l.state().Group(src.To).Contact().Bus, message{Kind: kindNo, Move: src.Move})
 	l.finish(src.order, 0, why)

@@ -26,9 +26,10 @@ type Export struct {
 	frozen atomic.Bool
 	onDisk []diskEntry // of the last piece
 
-	mu     sync.Mutex
-	tapped []byte // records that Read has not taken yet
-	err    error
+	mu           sync.Mutex
+	tapped       []byte // records that Read has not taken yet
+	changedBytes int64  // of all records that were ever in tapped
+	err          error
 }
 
 type diskEntry struct {
@@ -57,8 +58,18 @@ func (tx *Tx) Export(slots slotmap.Range) *Export {
 	return e
 }
 
-// Freeze keeps commands from the slots until Close (see Tx.Serves). The caller holds LockAll.
+// Freeze keeps commands from the slots until Thaw or Close (see Tx.Serves). The caller holds LockAll.
 func (e *Export) Freeze() { e.frozen.Store(true) }
+
+// Thaw lets commands use the slots again.
+func (e *Export) Thaw() { e.frozen.Store(false) }
+
+// ChangedBytes returns how much the changes of clients have added to the stream, also what Read has not given yet.
+func (e *Export) ChangedBytes() int64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.changedBytes
+}
 
 // Frozen tells whether an export has frozen its slots. It is safe from any goroutine.
 func (s *Store) Frozen() bool {
@@ -174,7 +185,9 @@ func (e *Export) add(o op.Op) {
 		e.err, e.tapped = errExportBehind, nil
 	}
 	if e.err == nil {
+		before := len(e.tapped)
 		e.tapped = appendRecord(e.tapped, &o)
+		e.changedBytes += int64(len(e.tapped) - before)
 	}
 }
 

@@ -1,0 +1,63 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A client writes more in each round than a window holds.
+func TestBusySlotMoves(t *testing.T) {
+	f, source, target := calmFleet(t, 0)
+	for _, key := range []string{"{k}a", "{k}b", "{k}c"} {
+		source.say("SET " + key + " " + strings.Repeat("x", 3000))
+	}
+	move, written := source.move(target), 0
+	for {
+		reply := source.tell("APPEND", "{k}log", strings.Repeat("x", 8000)).reply()
+		if strings.HasPrefix(reply, "-MOVED") {
+			break
+		}
+		require.Equal(t, ":", reply[:1], reply)
+		written++
+		require.Less(t, written, 50, "the move does not catch up")
+		f.round(0)
+	}
+	move.succeeds()
+	require.Equal(t, fmt.Sprintf(":%d\r\n", 8000*written), target.say("STRLEN {k}log"))
+}
+
+func TestBrakeLetsGoWhenTheTargetStops(t *testing.T) {
+	f, source, target := calmFleet(t, 0)
+	f.hold("have")
+	move := source.move(target)
+	f.held("have")
+	source.say("SET {k}a " + strings.Repeat("x", 3000))
+	f.hold()
+	f.held("records")
+	source.say("SET {k}a " + strings.Repeat("x", 50_000))
+	f.until("the brake", source.server().eng.Store.Frozen)
+	f.hold("have")
+	source.hasK()
+	require.True(t, move.waits())
+	f.hold()
+	move.succeeds()
+}
+
+// As when all machines are replaced, and keep their disks. Only cluster-join has a new address.
+func TestAllGroupsGetNewAddresses(t *testing.T) {
+	f, source, target := calmFleet(t, 0)
+	for _, g := range f.groups {
+		for _, n := range g.nodes {
+			n.site.address = "new-" + n.site.address
+			f.sites[n.site.address] = n.site
+		}
+	}
+	f.withhold = func(m *mail) bool { return !strings.HasPrefix(m.to, "new-") }
+	target.seeds = []string{source.nodes[0].site.address}
+	f.wait(8000)
+	require.Contains(t, target.say("GET k"), " new-")
+	source.move(target).succeeds()
+}
