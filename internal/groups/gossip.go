@@ -19,7 +19,7 @@ type peer struct {
 	asked     telling        // since then
 	refusal   string
 
-	originalNano *int64 // see noteOriginal
+	firstRefusedNano, lastRefusedNano int64 // of refusals without a gap. See noteOriginal
 }
 
 func (l *leader) peer(id slotmap.ID) *peer {

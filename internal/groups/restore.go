@@ -59,10 +59,10 @@ func (l *leader) acceptsLife(m *message, known *slotmap.Group) bool {
 // noteOriginal is called when another group refuses this one, because it has heard from the original. If that goes on,
 // this is a copy, and gives up for good. Otherwise it would replace the original, and its writes, at the first outage.
 func (l *leader) noteOriginal(p *peer) {
-	if p.originalNano == nil {
-		p.originalNano = new(l.nowNano)
+	if p.lastRefusedNano == 0 || l.passed(p.lastRefusedNano, patienceTicks) { // that group may have stood still
+		p.firstRefusedNano = l.nowNano
 	}
-	if l.state().Restored && l.passed(*p.originalNano, 3*(l.askTicks()+patienceTicks)) {
+	if p.lastRefusedNano = l.nowNano; l.state().Restored && l.passed(p.firstRefusedNano, 3*(l.askTicks()+patienceTicks)) {
 		l.edit(func(s *slotmap.State) { s.Replaced = true })
 	}
 }
