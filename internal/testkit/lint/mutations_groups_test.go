@@ -62,4 +62,7 @@ var groupMutations = []mutation{
 	{16, "groups: lost slots are taken on old answers", "internal/groups/orders.go",
 		" || g.ID != s.Self && l.peer(g.ID).heardNano <= sinceNano", "",
 		"sim.TestLostSlotIsTakenOnce", false},
+	{16, "groups: a restored copy waits for an outage of its original", "internal/groups/restore.go",
+		"func(s *slotmap.State) { s.Replaced = true }", "func(*slotmap.State) {}",
+		"sim.TestRestoredCopyGivesUp", false},
 }

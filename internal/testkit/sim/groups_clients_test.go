@@ -283,7 +283,7 @@ func (c *crowd) turnedAway(replies []string) (to *site, is bool) {
 		case words[0] == "-MOVED":
 			c.redirects++
 			return c.sites[words[2]], true
-		case words[0] == "-CLUSTERDOWN", words[0] == "-LOADING", words[0] == "-READONLY":
+		case words[0] == "-CLUSTERDOWN", words[0] == "-LOADING", words[0] == "-READONLY", words[0] == "-MISCONF", strings.HasPrefix(reply, abortedForRoom):
 			return nil, true
 		case reply[0] == '-' || strings.Contains(reply, "\r\n-"):
 			c.fail("a client gets %q", replies)

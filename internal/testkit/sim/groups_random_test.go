@@ -228,7 +228,7 @@ func (s *storm) hit(g *group, n *node) {
 	if n == nil || n.eng == nil {
 		return
 	}
-	switch s.rnd.IntN(10) {
+	switch s.rnd.IntN(11) {
 	case 0, 1:
 		g.note("%d: the machine stops soon", n.id)
 		n.fs.HaltAfter(s.rnd.IntN(6))
@@ -254,6 +254,11 @@ func (s *storm) hit(g *group, n *node) {
 		if s.rnd.IntN(2) == 0 {
 			s.restore(g)
 		}
+	case 10:
+		if !s.audited { // there a part of a transaction may be refused
+			g.note("%d: the disk is full", n.id)
+			n.fs.Full(true)
+		}
 	}
 }
 
@@ -272,6 +277,7 @@ func (s *storm) misfortune() {
 			_, _ = n.eng.Snapshots.Start(causeFor(s.onDisk, n.eng)) // one may be running
 		case what < 80:
 			clear(g.cut)
+			n.fs.Full(false)
 		case what < 81:
 			s.hit(g, n)
 		case what < 84:
@@ -498,6 +504,7 @@ func (s *storm) calmDown() {
 				n.restart()
 			}
 			n.fs.Clear()
+			n.fs.Full(false)
 			n.thawNano = 0
 		}
 	}

@@ -369,3 +369,44 @@ func TestLostSlotIsTakenOnce(t *testing.T) {
 	require.Equal(t, "+OK\r\n", source.tell(takeOrder(onlyK)...).reply())
 	require.Contains(t, target.tell(takeOrder(onlyK)...).reply(), "cannot be taken")
 }
+
+// Two refusals that are far apart do not show that the original runs: the group that refuses has stood still.
+func TestRestoredGroupOutlastsAPauseOfAnother(t *testing.T) {
+	f, source, other := calmFleet(t, 0)
+	backup := source.backUp()
+	f.wait(2000) // the other one hears from the original
+	source.restore(backup)
+	paused := other.server()
+	f.withhold = func(m *mail) bool { return m.from == paused && m.Kind == "tell" } // they go to the original's address
+	var question *mail
+	f.watch = func(m *mail) {
+		if m.to == paused.address {
+			question = m
+		}
+	}
+	f.wait(1000)
+	paused.receive(question)
+	paused.thawNano = f.realNano + 200*tickNano
+	f.wait(20_100)
+	f.hold()
+	f.rest()
+	source.hasK()
+}
+
+// Somebody tries a backup with the cluster's secret. That copy must not take over when the original has an outage.
+func TestRestoredCopyGivesUp(t *testing.T) {
+	f, source, other := calmFleet(t, 0)
+	drill := &group{f: f, name: "copy.", id: source.id}
+	backup := source.backUp()
+	f.wait(2000)
+	drill.foundFrom(1, backup)
+	f.groups = append(f.groups, drill)
+	f.wait(15_000)
+	require.True(t, drill.report().State.Replaced)
+	source.apartNano = f.realNano + 100*tickNano
+	f.wait(10_000)
+	f.remove(drill)
+	f.rest()
+	source.hasK()
+	require.Contains(t, other.say("GET k"), source.server().address)
+}

@@ -136,12 +136,16 @@ func (g *group) backUp() *vfstest.Mem {
 func (g *group) restore(backup *vfstest.Mem) {
 	g.note(" is restored")
 	g.stop()
-	mem := backup.Kill()
-	o := engine.Options{FS: mem, Dir: dataDir, Shards: 4, Databases: databases, Clock: clock.New(g.nodes[0].source, nil), Inline: true}
+	g.foundFrom(len(g.nodes), backup)
+}
+
+func (g *group) foundFrom(nodes int, backup *vfstest.Mem) {
+	mem, source := backup.Kill(), clock.NewManual(g.f.nowMilli()+g.skewMilli)
+	o := engine.Options{FS: mem, Dir: dataDir, Shards: 4, Databases: databases, Clock: clock.New(source, nil), Inline: true}
 	if err := engine.LeaveCluster(o); err != nil {
-		g.fail("the backup is of no use: %v", err)
+		g.f.fail("the backup is of no use: %v", err)
 	}
-	g.found(len(g.nodes), mem)
+	g.found(nodes, mem)
 }
 
 // server returns the node that serves, or nil.
