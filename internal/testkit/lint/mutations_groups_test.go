@@ -65,4 +65,7 @@ var groupMutations = []mutation{
 	{16, "groups: a restored copy waits for an outage of its original", "internal/groups/restore.go",
 		"func(s *slotmap.State) { s.Replaced = true }", "func(*slotmap.State) {}",
 		"sim.TestRestoredCopyGivesUp", false},
+	{16, "groups: a change of a collection overtakes its elements", "internal/shard/export.go",
+		"if len(w.large) == 0 {", "if true {",
+		"sim.TestLargeCollectionChangesDuringItsCopy", false},
 }

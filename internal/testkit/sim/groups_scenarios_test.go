@@ -262,6 +262,22 @@ func TestNothingExpiresDuringAnImport(t *testing.T) {
 	require.Equal(t, ":500\r\n", target.say("LLEN {k}list"))
 }
 
+// The source has sent only the first elements when the list changes, and gets another name.
+func TestLargeCollectionChangesDuringItsCopy(t *testing.T) {
+	f, source, target := calmFleet(t, 0)
+	source.say("RPUSH {k}list " + strings.Repeat("element ", 500))
+	f.hold("records")
+	move := source.move(target)
+	f.wait(100)
+	source.say("RPUSH {k}list last")
+	source.say("RENAME {k}list {k}renamed")
+	want := source.say("LRANGE {k}renamed 0 -1")
+	f.hold()
+	move.succeeds()
+	require.Equal(t, want, target.say("LRANGE {k}renamed 0 -1"))
+	require.Equal(t, ":0\r\n", target.say("EXISTS {k}list"))
+}
+
 func TestClocksThatDifferTooMuch(t *testing.T) {
 	for _, skewMilli := range []int64{-300, 300} {
 		f, source, target := calmFleet(t, skewMilli)
