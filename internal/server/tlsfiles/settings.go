@@ -57,11 +57,10 @@ func (s tlsSettings) build(files Files) (*tls.Config, error) {
 		SessionTicketsDisabled:      !s.resume,
 		DynamicRecordSizingDisabled: true, // small records help browsers, and cost processor time
 	}
-	if c.ClientAuth != tls.NoClientCert {
-		c.ClientCAs = x509.NewCertPool()
-		if !c.ClientCAs.AppendCertsFromPEM([]byte(files.Authorities)) {
-			return nil, fmt.Errorf("tls-auth-clients %s needs tls-ca-cert-file or tls-ca-cert-dir with CA certificates", s.authClients)
-		}
+	if pool := x509.NewCertPool(); pool.AppendCertsFromPEM([]byte(files.Authorities)) {
+		c.ClientCAs = pool // also if clients need no certificate, because other nodes do
+	} else if c.ClientAuth != tls.NoClientCert {
+		return nil, fmt.Errorf("tls-auth-clients %s needs tls-ca-cert-file or tls-ca-cert-dir with CA certificates", s.authClients)
 	}
 	limitSessions(c, s.resumeFor)
 	return c, errors.Join(setProtocols(c, s.protocols), setCiphers(c, s.ciphers), checkCipherSuites(s.cipherSuites))

@@ -279,3 +279,15 @@ func TestNoCertificateIsSkippedSilently(t *testing.T) {
 	_, _, err = chain(string(der.Bytes))
 	require.ErrorContains(t, err, "tls-cert-file is not in the format PEM")
 }
+
+// With tls-cluster, nodes check each other's certificates, whatever clients need.
+func TestAuthoritiesWithoutClientCertificates(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	issue(t, dir, "server")
+	source, _ := newSource(dir)
+	require.NoError(t, source.Use(tlsConfig([2]string{"tls-ca-cert-file", "ca.crt"})))
+	require.NotNil(t, source.Current().ClientCAs)
+	_, err := handshake(t, source, &tls.Config{})
+	require.NoError(t, err)
+}
