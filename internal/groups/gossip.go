@@ -64,6 +64,7 @@ func (l *leader) tellAll() {
 
 // gossip asks the groups that are due, and notes which are silent.
 func (l *leader) gossip() {
+	l.warnOfNoSeeds()
 	for _, g := range l.state().Others() {
 		p := l.peer(g.ID)
 		if l.self().Gone && l.knowsOfUs(g.ID) {

@@ -15,6 +15,7 @@ import (
 type joining struct {
 	asked   telling
 	refusal string
+	warned  bool // see warnOfNoSeeds
 
 	// Another group has taken this one for the first group of its cluster.
 	mistakenBy   string
@@ -40,6 +41,15 @@ func (m *Machine) firstState(v *view) *slotmap.State {
 }
 
 func (m *Machine) joins() bool { return len(m.o.Network.Seeds()) > 0 }
+
+// warnOfNoSeeds is for the first group of a cluster. Only cluster-join tells a group without data that there are others.
+func (l *leader) warnOfNoSeeds() {
+	if !l.joins() && !l.joining.warned && len(l.state().Others()) > 0 {
+		l.joining.warned = true
+		l.o.Warnf("This group is one of several. Add the nodes of another group to its cluster-join. Otherwise, if all its nodes lose their data, " +
+			"they serve all slots without keys until another group reaches them, and operations can run again")
+	}
+}
 
 // obstacle returns why a group without a map cannot get one, or nil.
 func (l *leader) obstacle() error {
