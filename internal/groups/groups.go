@@ -48,6 +48,8 @@ type Host interface {
 	// because no lease could be renewed since fromMilli.
 	GraceUntilMilli() int64
 	Missed(fromMilli, graceUntilMilli int64)
+	// Discarded notes that a large buffer has become garbage.
+	Discarded(sizeBytes int)
 	// SlotsChanged wakes the clients that wait for slots or for an order.
 	SlotsChanged()
 }

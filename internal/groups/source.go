@@ -52,6 +52,9 @@ type source struct {
 	sentBytes  int // of stream
 	repeatNano int64
 	checksum   uint32
+	peakBytes  int // of stream
+	// largeEnd is the end of what may be a large value. The target stores that only then, which must not be in the last freeze.
+	largeEnd int64
 
 	brake       brake
 	seal        *seal // nil until the last freeze
@@ -124,11 +127,15 @@ func (l *leader) fill(src *source) error {
 	if l.applyBrake(src); len(src.stream) >= l.sizes.windowBytes {
 		return nil
 	}
+	before := len(src.stream)
 	walked, err := src.read(l.sizes.messageBytes)
+	if len(src.stream)-before > l.sizes.windowBytes {
+		src.largeEnd = src.confirmed + int64(len(src.stream))
+	}
 	if !walked {
 		l.stepWithin(0)
 	}
-	if err != nil || !walked || len(src.stream) > l.sizes.windowBytes/2 {
+	if err != nil || !walked || len(src.stream) > l.sizes.windowBytes/2 || src.confirmed < src.largeEnd {
 		return err
 	}
 	var load shard.Load
@@ -148,7 +155,15 @@ func (src *source) read(limitBytes int) (walked bool, err error) {
 	before := len(src.stream)
 	src.stream, walked, err = src.export.Read(src.stream, limitBytes)
 	src.checksum = crc32.Update(src.checksum, castagnoli, src.stream[before:])
+	src.peakBytes = max(src.peakBytes, len(src.stream))
 	return walked, err
+}
+
+// endSource also thaws the slots.
+func (l *leader) endSource() {
+	l.source.export.Close()
+	l.o.Host.Discarded(l.source.peakBytes)
+	l.source = nil
 }
 
 // flush sends what fits into the window. If the target has confirmed nothing for a while, it sends all that again.
@@ -170,9 +185,8 @@ func (l *leader) flush(src *source) {
 // cancel ends a move that is not decided.
 func (l *leader) cancel(why error) {
 	src := l.source
-	l.source = nil
 	l.thaw(src)
-	src.export.Close()
+	l.endSource()
 	l.o.Logf("Slots %v stay in this group: %v", src.Slots, why)
 	l.send(src.To, l.state().Group(src.To).Contact().Bus, message{Kind: kindNo, Move: src.Move})
 	l.finish(src.order, 0, why)
@@ -232,8 +246,7 @@ func (l *leader) decide(src *source) {
 	l.exclusively(func(tx *shard.Tx) {
 		if src.export.Complete() {
 			l.putMoved(tx, s, 0, src.order.by, fmt.Sprintf("gave slots %v to group %v", src.Slots, src.To))
-			src.export.Close()
-			l.source = nil
+			l.endSource()
 		}
 	})
 	if l.source != nil {

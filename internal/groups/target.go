@@ -128,6 +128,7 @@ func (l *leader) takeRecords(m *message) {
 			return
 		}
 		if len(fresh) > 0 {
+			l.later(func() { t.heardNano = l.nowNano }) // the time that its own disk takes is no silence of the source
 			t.heardNano = l.nowNano
 		}
 		t.rest, t.seal = append(t.rest, fresh...), cmp.Or(m.Seal, t.seal)
@@ -158,8 +159,14 @@ func (l *leader) apply(t *target) bool {
 	for used := 1; used > 0 && err == nil; t.rest = t.rest[used:] {
 		l.transact(func(tx *shard.Tx) { used, err = tx.Import(t.rest) })
 	}
-	if len(t.rest) < len(all) {
+	switch nextBytes := shard.FirstRecordBytes(t.rest); {
+	case len(t.rest) < len(all) && len(all) > l.sizes.windowBytes:
+		t.rest = append([]byte(nil), t.rest...)
+		l.o.Host.Discarded(cap(all))
+	case len(t.rest) < len(all):
 		t.rest = append(all[:0], t.rest...)
+	case nextBytes > cap(t.rest): // at once, because growing by steps takes five times the size of a large value
+		t.rest = slices.Grow(t.rest, nextBytes-len(t.rest)+l.sizes.messageBytes)
 	}
 	if err == nil && t.seal != nil && !l.tx.Barred {
 		err = l.getReady(t)

@@ -126,10 +126,11 @@ func (c *Instance) slotsLost(tx *shard.Tx) {
 	c.caches.Changed([]shard.Change{{Key: nil}}, nil, tx.Observed())
 }
 
-// MaxMemoryBytes and the next three methods are for package groups.
-func (c *Instance) MaxMemoryBytes() int64  { return c.Tunables().MaxMemory }
-func (c *Instance) Audited() bool          { return c.Audit != nil }
-func (c *Instance) GraceUntilMilli() int64 { return c.outages.Grace().UntilMilli }
+// MaxMemoryBytes and the next four methods are for package groups.
+func (c *Instance) MaxMemoryBytes() int64   { return c.Tunables().MaxMemory }
+func (c *Instance) Audited() bool           { return c.Audit != nil }
+func (c *Instance) Discarded(sizeBytes int) { c.trim.Dropped(int64(sizeBytes)) }
+func (c *Instance) GraceUntilMilli() int64  { return c.outages.Grace().UntilMilli }
 
 func (c *Instance) Missed(fromMilli, graceUntilMilli int64) {
 	c.outages.Missed(fromMilli, c.Engine.Clock.NowMilli(), graceUntilMilli, c.Tunables().outageRules())

@@ -18,7 +18,7 @@ var errNotImported = errors.New("a record is not about a key in the slots that a
 // returns how many bytes it has used, which is 0 if Barred is set. Call it between Begin and End, and lock nothing before.
 func (tx *Tx) Import(stream []byte) (usedBytes int, err error) {
 	for rest := stream; len(rest) >= 4 && usedBytes < importBytes; rest = stream[usedBytes:] {
-		n := 4 + int(binary.LittleEndian.Uint32(rest))
+		n := FirstRecordBytes(rest)
 		if n > len(rest) {
 			break
 		}
@@ -37,6 +37,14 @@ func (tx *Tx) Import(stream []byte) (usedBytes int, err error) {
 		usedBytes += n
 	}
 	return usedBytes, nil
+}
+
+// FirstRecordBytes returns the length that the first record of a stream has when it is complete, or 0 if that is not known yet.
+func FirstRecordBytes(stream []byte) int {
+	if len(stream) < 4 {
+		return 0
+	}
+	return 4 + int(binary.LittleEndian.Uint32(stream))
 }
 
 func (tx *Tx) importRecord(sh *shard, k *Key, o *op.Op) error {

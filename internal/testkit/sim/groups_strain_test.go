@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -60,4 +61,27 @@ func TestAllGroupsGetNewAddresses(t *testing.T) {
 	f.wait(8000)
 	require.Contains(t, target.say("GET k"), " new-")
 	source.move(target).succeeds()
+}
+
+// The target can store a value only when it has all of it. For a large one that takes longer than a freeze may last.
+func TestLargeValueIsStoredBeforeTheFreeze(t *testing.T) {
+	f, source, target := calmFleet(t, 0)
+	f.watch = func(m *mail) {
+		if m.Seal != nil {
+			require.EqualValues(t, 1, target.server().eng.Store.HiddenKeys())
+		}
+	}
+	for i := range 4 { // so that the value ends in each part of a window
+		source.say("SET k " + strings.Repeat("x", 4000+256*i))
+		source.move(target).succeeds()
+		f.rest()
+		source, target = target, source
+	}
+}
+
+func TestFirstGroupAsksForSeeds(t *testing.T) {
+	f, source, _ := calmFleet(t, 0)
+	warnings := slices.DeleteFunc(f.events, func(event string) bool { return !strings.Contains(event, "to its cluster-join") })
+	require.Len(t, warnings, 1)
+	require.Contains(t, warnings[0], source.name)
 }
