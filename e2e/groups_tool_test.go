@@ -97,6 +97,7 @@ func TestGroupsGrowAndShrinkAsThePageSays(t *testing.T) {
 	second := g.add(1)
 	d := second.addrs()[0]
 	tool.want(2, "--yes", "rebalance")
+	tool.want(0, "all programs a cluster client", "rebalance", "--dry-run")
 	tool.env = []string{"HAPAX_STORE=redis+cluster://mover:secret@" + first.addrs()[0]}
 	says := []string{"1 of 1", "It gets those of group", "Moved 8192 of 8192 slots", "Moved 100 of 100 slots", "good: 2 groups"}
 	for i, args := range groupsExample(t, 1, "hapax cluster", "d:6379", d) {

@@ -113,7 +113,7 @@ func clusterStatus(where *storeFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status [GROUP...]", Short: "Show the groups, their slots and keys, and running moves",
 		Long:    "Show the groups, their slots and keys, and running moves.\n\nIf a new group is missing, name one of its nodes. The command then fails, and says why it has not joined.",
-		Example: "  hapax cluster status --store redis+cluster://a:6379\n  hapax cluster status d:6379",
+		Example: "  hapax cluster status --store redis+cluster://a:6379\n  hapax cluster status --store redis+cluster://a:6379 d:6379",
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -185,8 +185,11 @@ func (r *clusterRun) printPlan(c *clusterops.Cluster, plan *clusterops.Plan) {
 	fmt.Fprintln(table)
 	_ = table.Flush() // like the other prints here
 	for _, g := range c.Groups {
+		if slotmap.Count(g.Slots) == slotmap.Slots { // so far, any client could work
+			r.say("First give all gateways a redis+cluster:// URL, and all programs a cluster client. Others fail for the keys that move, and their running operations get stuck.")
+		}
 		if len(g.Slots) == 0 && slices.ContainsFunc(plan.Steps, func(s clusterops.Step) bool { return s.To == g.ID }) {
-			r.say("This fills the empty %v. If you have drained it to remove it, forget it first: hapax cluster forget %v", g, g.ID)
+			r.say("This fills the empty %v. If you have drained it and want it gone, do not go on, but run: hapax cluster forget %v", g, g.ID)
 		}
 		if from, lacks := plan.Functions[g.ID]; lacks {
 			r.say("The %v has no functions. It gets those of group %v first.", g, from)
