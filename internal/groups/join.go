@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
@@ -168,7 +169,9 @@ func (l *leader) joinProblems() (problems []string) {
 		return []string{cannot + "the group in cluster-join refuses, because " + j.refusal}
 	}
 	for _, bus := range l.o.Network.Seeds() {
-		if err := l.o.Network.Unreachable(bus); err != nil {
+		if err := l.o.Network.Unreachable(bus); errors.Is(err, syscall.ECONNREFUSED) {
+			problems = append(problems, fmt.Sprintf("%snothing listens on the cluster port %s. That node must run, and have cluster-nodes even if it is alone", cannot, bus))
+		} else if err != nil {
 			problems = append(problems, fmt.Sprintf("%s%s: %v", cannot, bus, err))
 		}
 	}
