@@ -101,7 +101,7 @@ func TestBackupsOfGroupsMustHaveAllSlots(t *testing.T) {
 	require.Contains(t, said, "have all slots: "+a.backups+" --generation 2, "+b.backups+" --generation 1\n")
 	b.backUp()
 	require.Contains(t, succeeds(t, "check", "--json", a.backups, b.backups), `"complete_generations":[3,2]`)
-	require.Contains(t, succeeds(t, "check", a.backups), ", group 0000000000000001 (1 of 2) with slots 8192-16383\n")
+	require.Contains(t, succeeds(t, "check", a.backups), ", group 0000000000000001 (one of 2) with slots 8192-16383\n")
 
 	for generation, slots := range map[string]string{"2": "0-16383", "3": "8192-16383"} {
 		fresh := t.TempDir()
@@ -124,7 +124,7 @@ func TestFilesOfOneGroup(t *testing.T) {
 	g.log(op.Op{Code: op.Put, Key: []byte("b"), Value: []byte("in slot 3300")})
 	g.log(op.Op{Code: op.Put, Key: []byte("a"), Value: []byte("in slot 15495")})
 	g.learn(8192)
-	const slots = "group 0000000000000001 (1 of 2) with slots 8192-16383"
+	const slots = "group 0000000000000001 (one of 2) with slots 8192-16383"
 	read := func(path string) {
 		require.Contains(t, succeeds(t, "check", path), slots)
 		require.Contains(t, succeeds(t, "stat", path), slots)

@@ -69,9 +69,9 @@ func (m SlotMap) Group() *GroupReport {
 }
 
 func (g *GroupReport) String() string {
-	text := fmt.Sprintf("group %v (1 of %d) with slots %s", g.ID, g.Groups, slotsText(g.Slots))
+	text := fmt.Sprintf("group %v (one of %d) with slots %s", g.ID, g.Groups, slotsText(g.Slots))
 	if len(g.Slots) == 0 {
-		text = fmt.Sprintf("group %v (1 of %d) without slots", g.ID, g.Groups)
+		text = fmt.Sprintf("group %v (one of %d) without slots", g.ID, g.Groups)
 	}
 	if g.Importing != nil {
 		text += fmt.Sprintf(", importing %v", g.Importing)

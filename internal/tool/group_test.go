@@ -44,7 +44,7 @@ func TestHistoryOfKeysThatMove(t *testing.T) {
 	r := after(entry{7, claimed("open", "b", 81, 100, 9000)}, entry{8, mapOf(2, 0)}, drop("order"), drop("message"), drop("open"))
 	requireGood(t, r)
 	require.Zero(t, r.Idem.Removed+r.Dedup.Removed+r.Dedup.Released+r.Idem.Live+r.Dedup.Live, r.text(t))
-	require.Contains(t, r.text(t), "\ngroup 0000000000000001 (1 of 2) without slots\n")
+	require.Contains(t, r.text(t), "\ngroup 0000000000000001 (one of 2) without slots\n")
 
 	require.EqualValues(t, 1, after(drop("order")).Idem.Removed, "in a slot that the group holds")
 	after(entry{7, claimed("new", "b", 80, 100, 9000)}).requireProblem(t, "the fence 80 is not greater than the earlier fence 80")

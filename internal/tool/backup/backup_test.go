@@ -359,7 +359,7 @@ func TestManifestOfAGroupIsFrozen(t *testing.T) {
 	require.NoError(t, err)
 	g, err := parseGeneration(string(text))
 	require.NoError(t, err)
-	require.Equal(t, "group 000000000000000a (1 of 2) with slots 1024-16383, handing over 0-1023", g.Group().String())
+	require.Equal(t, "group 000000000000000a (one of 2) with slots 1024-16383, handing over 0-1023", g.Group().String())
 
 	g.slotsText = `{"version":2}`
 	_, err = parseGeneration(string(g.encode()))
