@@ -151,6 +151,9 @@ func (r *recovery) refuseGroup() error {
 	if !r.e.opts.NeedsAllSlots || o == nil || o.State.Alone() {
 		return nil
 	}
+	if o.State.Group(o.State.Self).Gone {
+		return fmt.Errorf("%s has the data of group %v, which its cluster has forgotten. Start with an empty directory", r.e.opts.Dir, o.State.Self)
+	}
 	return fmt.Errorf("%s has the data of group %v of a cluster, with %d of %d slots. Alone, it would run the operations of other groups again. "+
 		"Start it with cluster-nodes, cluster-enabled yes and the secret of its cluster: see docs/operating/backup.md, \"Several groups\"",
 		r.e.opts.Dir, o.State.Self, slotmap.Count(o.State.Runs.Held()), slotmap.Slots)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/slotmap"
@@ -49,6 +50,9 @@ type Findings struct {
 
 func (c *Cluster) check() Findings {
 	f := c.findings()
+	for _, g := range f.Missing { // c.Problems says that it does not answer, which sounds less like a loss
+		f.Problems = slices.DeleteFunc(f.Problems, func(p string) bool { return strings.HasPrefix(p, g.String()) })
+	}
 	found := Findings{Problems: slices.Concat(c.Problems(), f.Problems)}
 	for _, r := range f.Lost {
 		if n := len(found.Lost); n > 0 && found.Lost[n-1].Last+1 == r.First {

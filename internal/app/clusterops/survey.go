@@ -116,7 +116,7 @@ func (g *Group) firstSlot() int {
 }
 
 func notJoined(address string, r slotmap.Report) error {
-	return errors.New(strings.Join(append([]string{"the group of " + address + " has not joined its cluster yet"}, r.Problems...), ": "))
+	return errors.New(strings.Join(append([]string{"the group of " + address + " has not joined its cluster yet"}, r.Problems...), ". "))
 }
 
 // answerTimeout is for the commands that a node answers at once.
