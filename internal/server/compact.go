@@ -42,7 +42,9 @@ const (
 // calls it.
 func (c *compactor) startDue(ex *session.Executor) {
 	r := &ex.Tunables().Compaction
-	c.eng.Store.KeepPages(c.eng.Mover.Status().Hurries) // new records will soon reuse the pages that it frees
+	// New records will soon reuse the pages that the mover frees. But an import fills one shard after the other.
+	o := c.eng.Store.Ownership()
+	c.eng.Store.KeepPages(c.eng.Mover.Status().Hurries && (o == nil || o.State.Import == nil))
 	c.coolMemory(false)
 	if c.running {
 		return
