@@ -57,6 +57,7 @@ type source struct {
 	largeEnd int64
 
 	brake       brake
+	rest        rest
 	seal        *seal // nil until the last freeze
 	sealSent    bool
 	frozen      bool
@@ -124,7 +125,7 @@ func (l *leader) fill(src *source) error {
 	if src.seal != nil {
 		return nil
 	}
-	if l.applyBrake(src); len(src.stream) >= l.sizes.windowBytes {
+	if l.applyBrake(src); len(src.stream) >= l.sizes.windowBytes || l.rests(src) {
 		return nil
 	}
 	before := len(src.stream)
@@ -133,7 +134,7 @@ func (l *leader) fill(src *source) error {
 		src.largeEnd = src.confirmed + int64(len(src.stream))
 	}
 	if !walked {
-		l.stepWithin(0)
+		l.beginRest(src)
 	}
 	if err != nil || !walked || len(src.stream) > l.sizes.windowBytes/2 || src.confirmed < src.largeEnd {
 		return err

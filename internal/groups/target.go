@@ -256,6 +256,7 @@ func (l *leader) own(m *message) {
 		l.o.Host.Missed(given.FrozenMilli, given.GraceUntilMilli)
 		l.putMoved(tx, s, given.Fence, m.witness(), fmt.Sprintf("took slots %v from group %v", move.Slots, move.ID.From))
 	}) {
+		l.o.Logf("Requests for slots %v have waited for up to %d ms", move.Slots, l.nowMilli-given.FrozenMilli)
 		l.target = nil
 		l.tellAll()
 	}

@@ -17,8 +17,8 @@ const (
 	mostRest = 10 * time.Millisecond // after a step that waited for the disk
 )
 
-// restFactor returns how much longer a pause is than the work before it.
-func restFactor() int64 {
+// RestFactor returns how much longer a pause is than the work before it.
+func RestFactor() int64 {
 	if cpus.Count() <= 2 {
 		return 3
 	}
@@ -44,7 +44,7 @@ func (t *Throttle) Rest(hurries func() bool) {
 		return
 	}
 	if !hurries() {
-		time.Sleep(min(time.Duration(worked*restFactor()), mostRest))
+		time.Sleep(min(time.Duration(worked*RestFactor()), mostRest))
 	}
 	t.restedNano = t.clock.MonoNano()
 }

@@ -76,7 +76,7 @@ var allowed = map[string][]string{
 	"buffers":    {},
 	"tally":      {"command", "latency", "shard", "clock"},
 	"scripts":    {"functions", "lua", "command", "shard", "resp", "loglevel"},
-	"groups":     {"slotmap", "command", "engine", "shard", "journal", "budget"},
+	"groups":     {"throttle", "slotmap", "command", "engine", "shard", "journal", "budget"},
 	"session":    {"slotmap", "snapshotter", "alarm", "results", "buffers", "tally", "scripts", "keywatch", "functions", "lua", "acl", "command", "hub", "latency", "tracking", "quotes", "engine", "shard", "journal", "resp", "auditfile", "loglevel"},
 	"transport":  {"cpus", "session", "buffers", "tlsconn", "command", "journal", "netpoll", "clock", "loglevel"},
 	"server":     {"groups", "clock", "cause", "snapshotter", "alarm", "acl", "hub", "transport", "latency", "session", "command", "engine", "shard", "journal", "auditfile", "loglevel"},
