@@ -10,7 +10,7 @@
 //
 // Only the leader acts. Like a reply to a client, nothing that it says leaves before its records are durable (I5). The files:
 // join.go, gossip.go and restore.go keep the map; source.go and target.go are the two sides of a move; brake.go
-// makes clients wait for it; leftovers.go drops keys; orders.go has what operators ask for.
+// and rest.go set its pace; leftovers.go drops keys; orders.go has what operators ask for.
 package groups
 
 import (

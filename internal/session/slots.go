@@ -93,7 +93,7 @@ func (ex *Executor) awaitSlots(s *Session, cmd *command.Command, handOver bool) 
 	s.blockForScript(0, func() bool {
 		o := store.Ownership()
 		if handOver {
-			return o == nil || o.State.Import == nil || c.Groups.Standing().Overdue || !c.Cluster.Role().Serving
+			return o == nil || o.State.Import == nil || !o.State.Import.Ready || c.Groups.Standing().Overdue || !c.Cluster.Role().Serving
 		}
 		return !store.Frozen()
 	})
