@@ -2,7 +2,7 @@ groups:
   - name: hapax
     rules:
       - alert: HapaxOutcomeUnknown
-        # All nodes of a cluster count the same claims. Give each cluster a job of its own.
+        # All nodes of a cluster count the same claims. Give each cluster a job of its own, and each group if it has several.
         expr: max by (job) (hapax_dedup_unknown_claims) > 0
         for: 1m # a late owner may still settle its claim
         annotations:
@@ -26,7 +26,7 @@ groups:
           summary: "The last purge on {{ $labels.instance }} has failed, so erased data may still be on its disk. Its log says why."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/purge.md
       - alert: HapaxBackupOld
-        # The metric exists from the first backup on. In a cluster, a backup of any node counts.
+        # The metric exists from the first backup on. A backup of any node of the job counts, so each group needs its own job.
         expr: min by (job) (hapax_backup_age_seconds) > 3 * 3600 # for hourly backups
         for: 5m
         annotations:
