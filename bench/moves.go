@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,8 +27,14 @@ const (
 func moveRows(o options) []measurement {
 	rows := []row{oneGroup: {name: "one group"}, duringMove: {name: "during the move"}, twoGroups: {name: "two groups"},
 		twoGroupsTwiceTheClients: {name: "two groups, 100 clients"}, sourceMemory: {name: "the source"}, targetMemory: {name: "the target"}}
-	return []measurement{{rows, func(c contender) ([][]figures, error) {
-		if c.name != hapax && c.name != valkey {
+	// Under this load, Valkey's migration loses its connection before it ends. So the times are compared without clients.
+	return []measurement{withFullGroup(o, rows, (*moving).underLoad, hapax), withFullGroup(o, []row{{name: "move without clients"}}, (*moving).atRest, hapax, valkey)}
+}
+
+// withFullGroup is a measurement of these servers that begins with all operations in one group.
+func withFullGroup(o options, rows []row, run func(*moving) error, servers ...string) measurement {
+	return measurement{rows, func(c contender) ([][]figures, error) {
+		if !slices.Contains(servers, c.name) {
 			return nil, nil
 		}
 		source, err := startShard(c, nil)
@@ -36,8 +43,17 @@ func moveRows(o options) []measurement {
 		}
 		defer source.stop()
 		m := &moving{options: o, source: source, all: source.payments(retention), results: make([][]figures, len(rows))}
-		return m.results, m.run()
-	}}}
+		if _, err := source.pay(m.all, wholeBatches(o.keys), 16); err != nil {
+			return nil, err
+		}
+		if _, err := source.settleFor(quietPolls, o); err != nil {
+			return nil, err
+		}
+		if err := run(m); err != nil {
+			return nil, err
+		}
+		return m.results, m.checkKeys()
+	}}
 }
 
 // shardOf is a process that owns slots.
@@ -101,29 +117,40 @@ type moving struct {
 	results        [][]figures
 }
 
-func (m *moving) run() error {
-	if _, err := m.source.pay(m.all, wholeBatches(m.keys), 16); err != nil {
+func (m *moving) startTarget() (err error) {
+	if m.target, err = startShard(m.source.contender, m.source); err != nil {
 		return err
 	}
+	m.source.others = []*process{m.target.process} // for its CPU, and to stop it
+	return m.source.cacheFiles()
+}
+
+func (m *moving) atRest() error {
+	if err := m.startTarget(); err != nil {
+		return err
+	}
+	began := time.Now()
+	err := m.moveHalf()
+	m.results[0] = []figures{{metricSeconds: time.Since(began).Seconds()}}
+	return err
+}
+
+func (m *moving) underLoad() error {
 	wait := func() error { time.Sleep(time.Duration(20 * m.seconds * float64(time.Second))); return nil }
-	if _, err := m.source.settleFor(quietPolls, m.options); err != nil {
-		return err
-	}
 	if err := m.measure(oneGroup, 50, wait); err != nil {
 		return err
 	}
 	sourceRest, err := m.source.settle(m.options)
 	if err == nil {
-		m.target, err = startShard(m.source.contender, m.source)
+		err = m.startTarget()
 	}
 	if err != nil {
 		return err
 	}
-	m.source.others = []*process{m.target.process} // for its CPU, and to stop it
 	ctx, moved := context.WithCancel(context.Background())
 	defer moved()
 	sourcePeak, targetPeak := largest(ctx, m.poll()/4, m.source.resident), largest(ctx, m.poll()/4, m.target.resident)
-	if err := errors.Join(m.source.cacheFiles(), m.measure(duringMove, 50, m.moveHalf)); err != nil {
+	if err := m.measure(duringMove, 50, m.moveHalf); err != nil {
 		return err
 	}
 	targetRest, err := m.target.settleFor(quietPolls, m.options)
@@ -136,7 +163,7 @@ func (m *moving) run() error {
 	for _, row := range []int{duringMove, twoGroups, twoGroupsTwiceTheClients} {
 		m.results[row][0][metricKept] = m.results[row][0][metricRate] / m.results[oneGroup][0][metricRate]
 	}
-	return m.checkKeys()
+	return nil
 }
 
 // measure runs new operations until meanwhile returns.

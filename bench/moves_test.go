@@ -12,6 +12,7 @@ func TestMoves(t *testing.T) {
 	}
 	for row, metrics := range map[string][]string{
 		"one group": {metricRate, metricCPU}, "during the move": {metricKept, metricPause, metricSeconds}, "the target": {metricRSS, metricPeak},
+		"move without clients": {metricSeconds},
 	} {
 		g := r.report.find(pageRow{group: groupMoves, name: row})
 		for _, metric := range metrics {
