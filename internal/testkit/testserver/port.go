@@ -4,7 +4,9 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"strconv"
+	"syscall"
 	"testing"
 )
 
@@ -32,10 +34,21 @@ func ReservePort() (port string, release func(), err error) {
 		if err != nil {
 			continue
 		}
-		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil && l.Close() == nil {
+		if canListen(port) {
 			return port, func() { mark.Close() }, nil
 		}
 		mark.Close()
 	}
 	return "", nil, errors.New("no port is free")
+}
+
+// canListen tries the port. A process that another test starts meanwhile would have a copy of the socket until its exec,
+// and the port would be in use for that long. Other systems take this lock in Listen, so it cannot be held around that.
+func canListen(port string) bool {
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:"+port)
+	return err == nil && l.Close() == nil
 }
