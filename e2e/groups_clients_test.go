@@ -97,7 +97,11 @@ func defaultClients(t *testing.T, nodes []string) map[string]step {
 				return err
 			}
 			for began := time.Now(); time.Since(began) < wireTimeout; time.Sleep(time.Millisecond) {
-				if got, err := r.DoCache(ctx, r.B().Get().Key(key).Cache(), time.Hour).AsInt64(); got == count || err != nil {
+				got, err := r.DoCache(ctx, r.B().Get().Key(key).Cache(), time.Hour).AsInt64()
+				if errors.Is(err, rueidis.ErrDoCacheAborted) { // the slot has moved between its GET and its EXEC, whose MOVED it does not follow
+					continue
+				}
+				if got == count || err != nil {
 					return err
 				}
 			}

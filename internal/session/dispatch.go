@@ -28,6 +28,11 @@ func (ex *Executor) dispatch(s *Session, r *request) verdict {
 	cmd := r.cmd
 	queued := s.state.Multi != nil && !cmd.AtOnce
 	if queued {
+		// So this command gets the MOVED. If only EXEC does, the cache of rueidis returns an error.
+		if len(r.keys) > 0 && ex.instance.Engine.Store.Freezes(r.keys[0].Slot) {
+			ex.awaitSlots(s, cmd, false)
+			return postponed
+		}
 		if err := mayQueue(s.state.Multi, r); err != nil {
 			return ex.reject(s, cmd, err)
 		}

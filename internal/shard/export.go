@@ -77,6 +77,12 @@ func (s *Store) Frozen() bool {
 	return e != nil && e.frozen.Load()
 }
 
+// Freezes is Frozen for one slot.
+func (s *Store) Freezes(slot uint16) bool {
+	e := s.export.Load()
+	return e != nil && e.frozen.Load() && e.slots.Has(int(slot))
+}
+
 // Close ends the export, and thaws its slots. The caller holds no lock, unless Read has reported the end.
 func (e *Export) Close() {
 	e.walk.store.export.CompareAndSwap(e, nil)

@@ -129,11 +129,7 @@ func (ks *keyspace) countHidden() {
 
 // Serves tells whether a command may use this slot, if the group is not in doubt. The caller has locked it.
 func (tx *Tx) Serves(slot uint16) bool {
-	if tx.store.shardOf(slot).hides(slot) {
-		return false
-	}
-	e := tx.store.export.Load()
-	return e == nil || !e.frozen.Load() || !e.slots.Has(int(slot))
+	return !tx.store.shardOf(slot).hides(slot) && !tx.store.Freezes(slot)
 }
 
 // Load is what some slots have. The bytes are estimates, from the averages of their shards.

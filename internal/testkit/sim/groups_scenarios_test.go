@@ -127,10 +127,13 @@ func TestRequestsWaitInTheFreeze(t *testing.T) {
 	move := source.move(target)
 	f.held("ready")
 	set := source.tell("SET", "k", "w")
+	queued := source.server().send([]string{"MULTI"}, []string{"GET", "k"})
 	f.wait(100)
 	require.True(t, set.waits())
+	require.True(t, queued.waits())
 	f.hold()
 	move.succeeds()
+	require.Contains(t, queued.reply(), "-MOVED")
 	require.Equal(t, fmt.Sprintf("-MOVED %d %s\r\n", slotOfK, target.server().address), set.reply())
 	target.hasK()
 }
