@@ -30,8 +30,8 @@ type RunOptions struct {
 	// value that becomes JSON, without unexported fields. The same key with another fingerprint gets ErrKeyReused.
 	// The names of its types count too, so Charge{5} is not Refund{5}.
 	Fingerprint any
-	// VerbatimKey accepts a key that looks as if it had lost its id, such as "order:<nil>" or "order:". By default
-	// it gets ErrArgument, because all calls without an id would get one value. <nil> beside another id gets a warning.
+	// VerbatimKey says that a key is right, although it looks as if it had lost its id. By default, "<nil>" and
+	// "order:" get ErrArgument, and a key that has <nil> beside other text runs with one warning.
 	VerbatimKey bool
 	// Mode is ModeHold by default.
 	Mode Mode
@@ -186,9 +186,10 @@ func (c *Client) runRequest(key string, o *RunOptions) (q *operation.Request, er
 
 // checkID refuses a key that all calls without an id would share, and warns if they might.
 func (c *Client) checkID(key string, o *RunOptions) error {
-	switch lost, shared := digest.LostKeyID(o.Prefix, key); {
+	lost, refused := digest.LostKeyID(o.Prefix, key)
+	switch {
 	case lost == "", o.VerbatimKey:
-	case shared:
+	case refused:
 		return fmt.Errorf("%w: the key %q has %s in place of an id, so calls without one would get each other's values. "+
 			"Check the id first. If the key is right, set RunOptions.VerbatimKey", ErrArgument, o.Prefix+key, lost)
 	default:

@@ -290,12 +290,12 @@ func TestAServerWithoutForgetStillReleases(t *testing.T) {
 
 func TestRunNamesAMistakeOfItsCaller(t *testing.T) {
 	c := runClient(t)
-	_, err := c.Run(t.Context(), "order:<nil>", returns(1, nil), hapax.RunOptions{})
+	_, err := c.Run(t.Context(), "<nil>", returns(1, nil), hapax.RunOptions{})
 	require.ErrorIs(t, err, hapax.ErrArgument)
 	require.ErrorContains(t, err, "VerbatimKey")
-	_, err = c.Run(t.Context(), "order:<nil>", returns(1, nil), patient(hapax.RunOptions{VerbatimKey: true}))
+	_, err = c.Run(t.Context(), "<nil>", returns(1, nil), patient(hapax.RunOptions{VerbatimKey: true}))
 	require.NoError(t, err)
-	_, err = c.Run(t.Context(), "order:<nil>", returns(1, nil), patient(hapax.RunOptions{VerbatimKey: true, Mode: hapax.ModeStrict}))
+	_, err = c.Run(t.Context(), "<nil>", returns(1, nil), patient(hapax.RunOptions{VerbatimKey: true, Mode: hapax.ModeStrict}))
 	require.ErrorIs(t, err, hapax.ErrStoreUnavailable)
 	require.ErrorContains(t, err, "has a record of another mode")
 }

@@ -26,8 +26,8 @@ type Config struct {
 	// the client gets 403, unless the error is a *Problem. After an outage, such as a refused connection
 	// or a timeout, it gets 503. The identity is part of the default label.
 	Scope func(*http.Request) (string, error)
-	// VerbatimScope accepts a scope that looks as if it had lost its id, such as "user:<nil>" or "user:". By
-	// default the client gets 403, because all callers without an id would share their responses.
+	// VerbatimScope says that a scope is right, although it looks as if it had lost its id. By default, "user:" gets
+	// 403, and so does a scope whose last part between colons is <nil>. With <nil> elsewhere it runs, with one warning.
 	VerbatimScope bool
 	// SharedScope replaces Scope and lets all callers share their keys. A caller who knows or
 	// guesses another caller's key and request can then read the response.

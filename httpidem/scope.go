@@ -29,25 +29,39 @@ func (q *request) takeScope() bool {
 	}
 	var err error
 	q.scope, err = q.m.Scope(q.r)
-	switch _, own := errors.AsType[*Problem](err); {
+	if err == nil {
+		err = q.checkScope()
+	}
+	_, own := errors.AsType[*Problem](err)
+	switch {
+	case err == nil:
+		q.compareHost()
+		return true
 	case own:
 		return q.refuse(httpop.UnknownCaller, err)
 	case isOutage(err):
 		q.m.log().ErrorContext(q.r.Context(), "httpidem: "+nameOf(q.r)+" gets 503, because Config.Scope has met an outage", "error", err)
 		q.fail(Unavailable, err, httpop.StoreUnavailable)
 		return false
-	case err != nil:
-	case q.scope == "":
-		err = errors.New("httpidem: the scope is empty")
-	case !q.m.VerbatimScope && digest.LostID(q.scope) != "":
-		err = fmt.Errorf("httpidem: the scope has %s in place of an id, so callers without one would get each other's responses. "+
-			"Return an error if the id is missing. If the scope is right, set Config.VerbatimScope", digest.LostID(q.scope))
-	default:
-		q.compareHost()
-		return true
 	}
 	q.m.log().WarnContext(q.r.Context(), "httpidem: "+nameOf(q.r)+" gets 403, because Config.Scope has returned no caller", "error", err)
 	return q.refuse(httpop.UnknownCaller, err)
+}
+
+// checkScope refuses a scope that all callers without an id would share, and warns if they might.
+func (q *request) checkScope() error {
+	const advice = "Return an error if the id is missing. If the scope is right, set Config.VerbatimScope"
+	lost, refused := digest.LostCallerID(q.scope)
+	switch {
+	case q.scope == "":
+		return errors.New("httpidem: the scope is empty")
+	case lost == "", q.m.VerbatimScope:
+	case refused:
+		return fmt.Errorf("httpidem: the scope has %s in place of an id, so callers without one would get each other's responses. %s", lost, advice)
+	default:
+		q.m.warnOnce(q.r, lost, "has a scope with "+lost+". If that stands for the caller's id, callers get each other's responses. "+advice)
+	}
+	return nil
 }
 
 // isOutage reports whether an error says nothing about the caller. After 403, a client would give up
@@ -82,16 +96,26 @@ var hostSeed = maphash.MakeSeed()
 
 // compareHost only warns: two hosts may be two tenants, or two names of one service that a retry may use.
 func (q *request) compareHost() {
-	hosts := q.m.hosts
-	if hosts == nil {
+	hosts, name := q.m.hosts, hostName(q.r)
+	if hosts == nil || name == "" {
 		return
 	}
 	scope := maphash.String(hostSeed, q.scope)
-	now := scope>>32<<32 | maphash.String(hostSeed, q.r.Host)>>32
-	if before := hosts[scope%uint64(len(hosts))].Swap(now); before != now && before>>32 == now>>32 {
+	now := scope>>32<<32 | maphash.String(hostSeed, name)>>32
+	before := hosts[scope%uint64(len(hosts))].Swap(now)
+	if before != now && before>>32 == now>>32 {
 		q.m.warnOnce(q.r, "hosts", "has a scope that was also seen at another host. If each host has its own users, "+
-			"they get each other's responses: return the host from Config.Scope too")
+			"they get each other's responses: return the host from Config.Scope too. If not, set a Config.Route that returns empty text")
 	}
+}
+
+// hostName returns "" for an IP address and for localhost, which name no tenant.
+func hostName(r *http.Request) string {
+	name, _, _ := strings.Cut(strings.ToLower(r.Host), ":")
+	if name == "localhost" || strings.HasPrefix(name, "[") || strings.Trim(name, "0123456789.") == "" {
+		return ""
+	}
+	return name
 }
 
 // mayCompareHost reports whether the user may have made the host a part of the fingerprint.

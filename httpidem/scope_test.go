@@ -52,23 +52,22 @@ func scoped(scope string, err error) httpidem.Config {
 func succeed(http.ResponseWriter, *http.Request) {}
 
 func TestAScopeWithALostIDIsRefused(t *testing.T) {
-	callers := routertest.ReadTable(t).Callers
-	status := func(scope string, verbatim bool) int {
+	table := routertest.ReadTable(t)
+	type result struct{ status, logLines int }
+	sendTwice := func(scope string, verbatim bool) result {
 		c := scoped(scope, nil)
 		c.VerbatimScope = verbatim
-		return newShop(t, httpidem.MemoryHold(), c, succeed).status("POST", "/")
+		s := newShop(t, httpidem.MemoryHold(), c, succeed)
+		s.status("POST", "/")
+		return result{s.status("POST", "/"), strings.Count(s.log.String(), "\n")}
 	}
-	require.NotEmpty(t, callers.Words.Go)
-	for _, word := range callers.Words.Go {
-		for _, form := range callers.Refused {
-			scope := strings.ReplaceAll(form, "$", word)
-			require.Equal(t, []int{403, 200}, []int{status(scope, false), status(scope, true)}, scope)
+	for want, forms := range map[result][]string{{403, 2}: table.Callers.Refused, {200, 1}: table.Callers.Warned, {200, 0}: table.Callers.Accepted} {
+		for _, scope := range table.WithLostIDs(t, forms) {
+			require.Equal(t, want, sendTwice(scope, false), scope)
+			require.Equal(t, result{200, 0}, sendTwice(scope, true), scope)
 		}
 	}
-	for _, scope := range callers.Accepted {
-		require.Equal(t, 200, status(scope, false), scope)
-	}
-	require.Equal(t, 403, status("", true))
+	require.Equal(t, 403, sendTwice("", true).status)
 }
 
 type sqlError string
@@ -94,10 +93,20 @@ func TestOnlyAnOutageInScopeGets503(t *testing.T) {
 }
 
 func TestOneScopeAtTwoHostsGetsOneWarning(t *testing.T) {
-	s := newShop(t, httpidem.MemoryHold(), scoped("1", nil), succeed)
-	for i, host := range []string{"a", "a", "b", "c"} {
-		s.status("POST", "http://"+host+".example/")
-		require.Equal(t, i/2, strings.Count(s.log.String(), "another host"))
+	table := routertest.ReadTable(t).Hosts
+	for warnings, lists := range [][][]string{table.Silent, table.Warned} {
+		require.NotEmpty(t, lists)
+		for _, hosts := range lists {
+			backend, withRoute := httpidem.MemoryHold(), scoped("1", nil)
+			withRoute.Route = func(*http.Request) string { return "" }
+			plain, advised := newShop(t, backend, scoped("1", nil), succeed), newShop(t, backend, withRoute, succeed)
+			for _, host := range hosts {
+				plain.status("POST", "http://"+host+"/")
+				require.Equal(t, 200, advised.status("POST", "http://"+host+"/"), "the advice changes no fingerprint")
+			}
+			require.Equal(t, warnings, strings.Count(plain.log.String(), "another host"), hosts)
+			require.Empty(t, advised.log.String())
+		}
 	}
 }
 

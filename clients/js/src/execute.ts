@@ -20,7 +20,7 @@ export interface FunctionOptions {
    * @example nothingDoneOn: [CardDeclinedError, RateLimitedError]
    */
   nothingDoneOn?: readonly ErrorClass[];
-  /** Accepts a key that seems to have lost its id, such as `order-undefined` or `user:null:7`. */
+  /** Says that a key is right as it is. Otherwise `undefined` and `order:` are refused, and `7:null` gets one warning. */
   verbatimKey?: boolean;
 }
 

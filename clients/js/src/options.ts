@@ -1,7 +1,8 @@
 // Checks of what users pass, so that a mistake fails before anything runs.
 import { inspect, types } from 'node:util';
 
-const warned = new Set<string>();
+/** The messages of `warnOnce`. Tests clear them. */
+export const warned = new Set<string>();
 
 export const warn = (message: string): void => process.emitWarning(message, 'HapaxWarning');
 

@@ -373,25 +373,6 @@ for (const [name, framework] of Object.entries(frameworks)) {
   });
 }
 
-test('callers', async () => {
-  const statusOf = async (caller, verbatimScope) => {
-    const protect = forFetch.idempotency(new MemoryStore().client(), {
-      scope: () => caller,
-      verbatimScope,
-      onError() {},
-    });
-    return (
-      await protect(() => new Response())(
-        new Request('http://shop/', { method: 'POST', headers: { 'idempotency-key': 'k' } }),
-      )
-    ).status;
-  };
-  const { words, refused, accepted } = table.callers;
-  for (const caller of words.node.flatMap((word) => refused.map((text) => text.replaceAll('$', word))))
-    assert.deepEqual([await statusOf(caller), await statusOf(caller, true)], [403, 200], caller);
-  for (const caller of accepted) assert.equal(await statusOf(caller), 200, caller);
-});
-
 test('NestJS warns of Idempotent on a provider', async () => {
   class Wallet {
     pay() {}

@@ -1,21 +1,30 @@
 // Programs in which one call could get the value of another, or would run unprotected.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { beforeEach, describe, test } from 'node:test';
 import { IdempotencyConfig, idempotent as decorator, makeIdempotent } from '@aws-lambda-powertools/idempotency';
 import { makeHandlerIdempotent } from '@aws-lambda-powertools/idempotency/middleware';
 import { idempotent } from '@hapaxkv/client/bullmq';
 import { idempotency } from '@hapaxkv/client/fastify';
+import * as forFetch from '@hapaxkv/client/fetch';
 import { HapaxPersistenceLayer } from '@hapaxkv/client/powertools';
 import { MemoryStore } from '@hapaxkv/client/testing';
 import middy from '@middy/core';
 import fastify from 'fastify';
-import { newKey, patient } from './kit.mjs';
+import { warned } from '../dist/options.js';
+import { newKey, patient, root } from './kit.mjs';
+
+const table = JSON.parse(readFileSync(`${root}conformance/testdata/situations.json`));
+const withLostIds = (forms) =>
+  table.callers.words.node.flatMap((word) => forms.map((form) => form.replaceAll('$', word)));
 
 let warnings, client;
 process.emitWarning = (message) => warnings.push(message);
-beforeEach(() => {
+function reset() {
   [warnings, client] = [[], new MemoryStore().client(patient)];
-});
+  warned.clear();
+}
+beforeEach(reset);
 
 function assertWarning(pattern) {
   assert.equal(warnings.length, 1, warnings.join('\n'));
@@ -25,32 +34,31 @@ function assertWarning(pattern) {
 describe('keys', () => {
   const job = (data) => ({ id: newKey(), name: 'pay', data, timestamp: 1, queueQualifiedName: 'bull:q' });
 
+  const isAcceptedByV05 = (key) => /^null|.\[object/.test(key);
+  const refused = withLostIds(table.keys.refused);
+
   test('a key that callers would share is refused', async () => {
-    for (const word of ['undefined', 'null', 'NaN', '[object Object]']) {
-      const alone = word === 'null' ? ['order:'] : [word, `order-${word}`, `pay_order:${word}:null`];
-      for (const key of [...alone, `user:${word}:7`, `7/customerId=${word}`]) {
-        await assert.rejects(client.run(key, assert.fail), /in place of an id.*verbatimKey/, key);
-        await assert.rejects(idempotent(client, assert.fail, { key: () => key })(job()), {
-          name: 'UnrecoverableError',
-        });
-        assert.equal((await client.run(key, () => 1, { verbatimKey: true })).value, 1);
-        assert.equal(await idempotent(client, () => 2, { key: () => key, verbatimKey: true })(job()), 2);
-      }
+    for (const key of refused.filter((key) => !isAcceptedByV05(key))) {
+      await assert.rejects(client.run(key, assert.fail), /in place of an id.*verbatimKey/, key);
+      await assert.rejects(idempotent(client, assert.fail, { key: () => key })(job()), { name: 'UnrecoverableError' });
+      assert.equal((await client.run(key, () => 1, { verbatimKey: true })).value, 1);
+      assert.equal(await idempotent(client, () => 2, { key: () => key, verbatimKey: true })(job()), 2);
     }
     assert.deepEqual(warnings, []);
     await assert.rejects(client.run('k', assert.fail, { verbatimKey: 'no' }), /true or false/);
   });
 
   test('a key that has another id runs, with one warning', async () => {
-    for (const key of [
-      'order-7:null',
-      'coupon null',
-      `user:null:${newKey()}`,
-      'annulled',
-      'user:jane.null@example.com',
-    ])
-      assert.equal((await client.run(key, () => 1)).value, 1);
-    assertWarning(/has the word "null"/);
+    for (const key of table.callers.accepted) await client.run(key, () => 1);
+    assert.deepEqual(warnings, []);
+    for (const key of [...withLostIds(table.keys.warned), ...refused.filter(isAcceptedByV05)]) {
+      reset();
+      await client.run(key, () => 1, { verbatimKey: true });
+      assert.deepEqual(warnings, []);
+      assert.equal((await client.run(key, assert.fail)).value, 1);
+      assert.equal(await idempotent(client, () => 2, { key: () => key })(job()), 2);
+      assertWarning(/has the word ".*verbatimKey/);
+    }
   });
 
   test("a job's fingerprint that is undefined gets a warning", async () => {
@@ -60,6 +68,34 @@ describe('keys', () => {
     await pay(job({ id: 'b', amount: 5 }));
     assertWarning(/fingerprint has returned undefined/);
   });
+});
+
+/** Sends a request to each host, and returns the last status and the number of warnings. */
+async function sendTo(hosts, options) {
+  reset();
+  const pay = forFetch.idempotency(client, { ...options, onError() {} })(() => new Response());
+  let response;
+  for (const host of hosts)
+    response = await pay(new Request(`http://${host}/`, { method: 'POST', headers: { 'idempotency-key': 'k' } }));
+  return [response.status, warnings.length];
+}
+
+test('callers', async () => {
+  for (const [kind, want] of Object.entries({ refused: [403, 0], warned: [200, 1], accepted: [200, 0] })) {
+    for (const caller of withLostIds(table.callers[kind])) {
+      assert.deepEqual(await sendTo(['shop', 'shop'], { scope: () => caller }), want, caller);
+      assert.deepEqual(await sendTo(['shop'], { scope: () => caller, verbatimScope: true }), [200, 0], caller);
+    }
+  }
+});
+
+test('one caller at two host names', async () => {
+  for (const [count, lists] of [table.hosts.silent, table.hosts.warned].entries()) {
+    for (const hosts of lists) {
+      assert.deepEqual(await sendTo(hosts, { scope: () => 1 }), [200, count], hosts.join());
+      assert.deepEqual(await sendTo(hosts, { scope: () => 1, route: () => '' }), [200, 0], hosts.join());
+    }
+  }
 });
 
 describe('Powertools', () => {

@@ -1,6 +1,7 @@
 package digest
 
 import (
+	"cmp"
 	"regexp"
 	"strings"
 )
@@ -11,14 +12,13 @@ const lostID = `(%!.?\((MISSING|BADINDEX|PANIC=.*|[^()]*<nil>|[^=()]+=)\)|<nil>)
 var (
 	anyLostID = regexp.MustCompile(lostID)
 	emptyID   = regexp.MustCompile(`^\pL+:$`)
-	onlyID    = regexp.MustCompile(`^(\pL+([-_ ]\pL+)*[\W_]+?)?` + lostID + `([\W_]+?` + lostID + `)*$`)
-	callersID = regexp.MustCompile(`(^|[\W_])(?i:(user|account|customer|tenant|owner|caller|client|merchant)(s|_?id)?)[\W_]+?` + lostID)
-	randomID  = regexp.MustCompile(`(?i)[0-9a-f]{8}(-?[0-9a-f]{4}){4}[0-9a-f]{8}`)
+	onlyLost  = regexp.MustCompile(`^` + lostID + `([^\pL\pN]+?` + lostID + `)*$`)
+	lastLost  = regexp.MustCompile(`(^|:)` + lostID + `$`)
 )
 
-// LostID returns what package fmt has written in place of a missing id, as in user:<nil>, or "". All callers without
-// an id would share such a text. The result has nothing else of the text, which may be a secret.
-func LostID(text string) string {
+// findLostID returns what package fmt has written in place of a missing id, as in user:<nil>, or "". The result has
+// nothing else of the text, which may be a secret.
+func findLostID(text string) string {
 	switch {
 	case strings.Contains(text, "<nil>"):
 		return "<nil>"
@@ -30,11 +30,16 @@ func LostID(text string) string {
 	return ""
 }
 
-// LostKeyID is LostID for the key of a function. It also reports whether calls would share the key, because it has lost
-// its only id or that of the caller. Beside another id, <nil> can be a true part of the key, such as a missing coupon.
-func LostKeyID(prefix, key string) (lost string, shared bool) {
-	if lost = LostID(key); lost == "" {
-		lost = LostID(prefix + key)
-	}
-	return lost, lost != "" && (emptyID.MatchString(key) || onlyID.MatchString(key) || callersID.MatchString(prefix+key) && !randomID.MatchString(key))
+// LostKeyID describes what stands in place of an id in the key of a function, or returns "". The key is refused only
+// if it has nothing else, because <nil> can be a true part of a key, such as a missing coupon (E8).
+func LostKeyID(prefix, key string) (lost string, refused bool) {
+	lost = cmp.Or(findLostID(key), findLostID(prefix+key))
+	return lost, lost != "" && (emptyID.MatchString(key) || onlyLost.MatchString(key))
+}
+
+// LostCallerID is LostKeyID for a caller, who is refused if the whole last part between colons is lost. An earlier
+// part can be missing in a correct program, such as the organization in <nil>:user_2abc.
+func LostCallerID(caller string) (lost string, refused bool) {
+	lost = findLostID(caller)
+	return lost, lost != "" && (emptyID.MatchString(caller) || lastLost.MatchString(caller))
 }

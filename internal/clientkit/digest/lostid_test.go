@@ -8,11 +8,8 @@ import (
 
 func TestOnlyAKeyThatCallsWouldShareIsRefused(t *testing.T) {
 	for want, keys := range map[[2]bool][]string{
-		{true, true}: {
-			"<nil>", "order:", "order-<nil>", "pay order:%!s(<nil>):<nil>", "order:%!d(MISSING)", "order:%!d(string=)", "order:%!s(*int=<nil>)",
-			"order:%!v(PANIC=String method: no id)", "user:<nil>:7", "7/tenant_id=%!s(<nil>)",
-		},
-		{true, false}: {"order-7:<nil>", "order:7:coupon:%!d(string=)", "user:<nil>:0b0e3a52-7f0c-4d55-9d0e-5f1a2b3c4d5e"},
+		{true, true}:  {"<nil>", "order:", "%!s(<nil>):<nil>", "%!d(MISSING)", "%!d(string=)", "%!s(*int=<nil>)", "%!v(PANIC=String method: no id)"},
+		{true, false}: {"order-7:<nil>", "order:7:coupon:%!d(string=)", "user:<nil>:7", "7/tenant_id=%!s(<nil>)"},
 		{}:            {"order-7", "vanilla", "order:%!s(int=7)", "order%!(EXTRA string=a7)", "100%!", "2001:db8::"},
 	} {
 		for _, key := range keys {
@@ -20,6 +17,6 @@ func TestOnlyAKeyThatCallsWouldShareIsRefused(t *testing.T) {
 			assert.Equal(t, want, [2]bool{lost != "", shared}, key)
 		}
 	}
-	_, shared := LostKeyID("tenant:<nil>:", "order-7")
-	assert.True(t, shared, "the prefix counts too")
+	lost, _ := LostKeyID("tenant:<nil>:", "order-7")
+	assert.Equal(t, "<nil>", lost, "the prefix counts too")
 }

@@ -32,9 +32,22 @@ type Table struct {
 		Allowed []string
 	}
 	Callers struct {
-		Words             struct{ Go []string }
-		Refused, Accepted []string
+		Words                     struct{ Go []string }
+		Refused, Warned, Accepted []string
 	}
+	Keys  struct{ Refused, Warned []string }
+	Hosts struct{ Warned, Silent [][]string }
+}
+
+// WithLostIDs returns each form with each of Go's words in place of $.
+func (table Table) WithLostIDs(t *testing.T, forms []string) (texts []string) {
+	for _, word := range table.Callers.Words.Go {
+		for _, form := range forms {
+			texts = append(texts, strings.ReplaceAll(form, "$", word))
+		}
+	}
+	require.NotEmpty(t, texts)
+	return texts
 }
 
 // ReadTable looks for the file from the working directory upwards.

@@ -21,7 +21,7 @@ export interface HttpOptions<R> extends Settings {
    */
   scope: 'shared' | ((request: R) => Caller | Promise<Caller>);
   /**
-   * Accepts a scope that looks as if it had lost its id, such as `user:undefined`. Otherwise such a request gets 403.
+   * Says that a scope with `undefined` or `null` is right. Otherwise `user:null` gets 403, and `null:7` one warning.
    * @example verbatimScope: true // `alice:null` is a user without an organization
    */
   verbatimScope?: boolean;

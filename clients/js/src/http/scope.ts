@@ -1,8 +1,8 @@
 // Finds the caller of a request with the user's function `scope`.
 import { isIP } from 'node:net';
 import { unicode } from '../digest.js';
-import { hasEmptyId, lostIdIn } from '../lost-id.js';
-import { warn } from '../options.js';
+import { lostIdIn, namesNoCaller } from '../lost-id.js';
+import { warn, warnOnce } from '../options.js';
 import type { Incoming } from './guard.js';
 import { splitTarget } from './identity.js';
 import type { HttpOptions } from './options.js';
@@ -47,12 +47,12 @@ export class ScopeReader<R> {
     if (!caller) throw refusal('no caller');
     if (typeof caller === 'bigint' || Number.isSafeInteger(caller)) return String(caller);
     if (typeof caller !== 'string') throw refusal(`a value of type ${typeof caller}. Return text or a safe integer`);
+    if (this.#options.verbatimScope) return unicode(caller);
     const word = lostIdIn(caller);
-    if (!this.#options.verbatimScope && (word || hasEmptyId(caller)))
-      throw refusal(
-        `text with ${word ? `"${word}"` : 'nothing'} in place of an id, so callers would share their keys. ` +
-          'Return the id as it is, or undefined if there is none. If the text is right, set verbatimScope',
-      );
+    const advice = 'Return the id as it is, or undefined if there is none. If the text is right, set verbatimScope';
+    if (namesNoCaller(caller))
+      throw refusal(`text with ${word ?? 'nothing'} in place of an id, so callers would share their keys. ${advice}`);
+    if (word) warnOnce(`A scope has the word "${word}". If an id is missing there, callers share keys. ${advice}`);
     return unicode(caller);
   }
 
