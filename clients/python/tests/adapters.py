@@ -38,8 +38,6 @@ class Site:
 
 
 class Flask(Site):
-    needs = ("flask",)
-
     def http_error(self, status):
         from werkzeug.exceptions import default_exceptions
 
@@ -66,8 +64,6 @@ class Flask(Site):
 
 class Starlette(Site):
     """The middleware for ASGI, with a middleware inside it that runs the application in another task."""
-
-    needs = ("fastapi", "httpx")
 
     def http_error(self, status):
         from starlette.exceptions import HTTPException
@@ -136,7 +132,6 @@ class FastApiRoute(Starlette):
 class Django(Site):
     """The decorator on a view of Django."""
 
-    needs = ("django", "rest_framework")
     has_decorator, has_middleware = True, False
     current = None
 

@@ -1,14 +1,13 @@
 import asyncio
 import functools
 import importlib.metadata
-import os
 import secrets
 import subprocess
 
 import pytest
 import redis
 import redis.asyncio
-from kit import ROOT, TIMEOUT, Clock, Proxy, Server
+from kit import PROGRAMS, ROOT, TIMEOUT, Clock, Proxy, Server
 
 import hapax
 from hapax import _clock, _lost_id, _marks
@@ -19,11 +18,10 @@ from hapax.testing import MemoryStore
 importlib.metadata.version = functools.cache(importlib.metadata.version)
 
 
-def pytest_configure(config):
-    """Build the programs once for all workers, unless TEST_PROGRAMS is a directory that has them."""
-    if "TEST_PROGRAMS" not in os.environ:
-        os.environ["TEST_PROGRAMS"] = str(ROOT / "bin/python")
-        subprocess.run(["go", "build", "-o", "bin/python/", "./cmd/server", "./cmd/hapax"], cwd=ROOT, check=True)
+def pytest_sessionstart(session):
+    """Build the programs once, before pytest-xdist starts its workers. Go leaves a program alone that is up to date."""
+    if not hasattr(session.config, "workerinput") and not session.config.option.collectonly:
+        subprocess.run(["go", "build", "-o", f"{PROGRAMS}/", "./cmd/server", "./cmd/hapax"], cwd=ROOT, check=True)
 
 
 @pytest.fixture(scope="session")

@@ -2,14 +2,12 @@
 
 import atexit
 import contextlib
-import importlib.util
 import json
 import os
 import random
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import time
 from pathlib import Path
@@ -22,16 +20,11 @@ from hapax._renewer import Job, Renewer
 
 PACKAGE = Path(__file__).resolve().parent.parent
 ROOT = PACKAGE.parent.parent
+PROGRAMS = ROOT / "bin/python"
 VECTORS = json.loads((ROOT / "conformance/testdata/vectors.json").read_text(encoding="utf-8"))
 MODES = ["hold", "lease", "strict"]
 HOUR = 3600  # a lease that never ends by itself
 TIMEOUT = 60  # a timeout that a busy machine does not reach
-
-
-def need(*modules):
-    for module in modules:
-        if module not in sys.modules and not importlib.util.find_spec(module):
-            (pytest.fail if os.environ.get("TEST_PYTHON") else pytest.skip)(f"{module} is not installed")
 
 
 def eventually(check, ignoring=()):
@@ -142,7 +135,7 @@ class Server(Process):
         self.folder, self.port = folder, port or free_port()
         self.url = f"redis://127.0.0.1:{self.port}"
         flags = "--bind", "127.0.0.1", "--port", self.port, "--dir", folder, *flags
-        super().__init__(os.environ["TEST_PROGRAMS"] + "/server", *flags)
+        super().__init__(PROGRAMS / "server", *flags)
 
     def ask(self, *command):
         with redis.Redis.from_url(self.url) as connection:

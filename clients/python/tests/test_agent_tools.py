@@ -6,11 +6,10 @@ import sys
 from types import ModuleType, SimpleNamespace
 
 import pytest
-from kit import ROOT, need
+from kit import ROOT
 
 
 def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
-    need("mcp")
     from mcp import McpError, types
     from mcp.shared.memory import create_connected_server_and_client_session as connect
 

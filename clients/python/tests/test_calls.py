@@ -15,6 +15,7 @@ import uuid
 from datetime import timedelta
 from decimal import Decimal
 
+import pydantic
 import pytest
 import redis.asyncio
 from kit import MODES, PACKAGE, ROOT, never, patient, store_as_released
@@ -313,7 +314,6 @@ def test_a_client_of_a_library_that_is_made_anew_gives_no_warning(store, caplog)
 
 
 def test_a_field_that_is_set_to_none(store, caplog):
-    pydantic = pytest.importorskip("pydantic", reason="pydantic is not installed")
     patch = pydantic.create_model("Patch", name=(str | None, None), note=(str | None, None))
     decorated = in_a_new_process(store)()(lambda change: 1)
     for call in decorated, lambda change: store.client().run("run", lambda op: 1, fingerprint={"change": change}):

@@ -8,14 +8,13 @@ from decimal import Decimal
 from uuid import UUID
 
 import pytest
-from kit import Process, eventually, need, never, patient, store_as_released
+from kit import Process, eventually, never, patient, store_as_released
 
 import hapax
 
 
 @pytest.fixture(scope="module")
 def flows(server):
-    need("celery")
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("HAPAX_URL", server.url)
         flags = "--concurrency=2", "--without-mingle", "--without-gossip", "--without-heartbeat"
@@ -125,7 +124,6 @@ def test_the_tasks_after_a_copy_run_once(flows, db, key, ends, kind):
 
 
 def pay_task(db, function, **options):
-    need("celery")
     from celery import Celery
 
     from hapax.celery import IdempotentTask
@@ -172,7 +170,6 @@ def test_a_record_of_the_last_release(db, key, stored):
 
 @pytest.mark.parametrize("reconciled", [False, True])
 def test_a_value_that_only_the_json_of_celery_can_carry(db, key, reconciled):
-    need("celery")
     from kombu.utils import json
 
     paid = {"at": datetime(2026, 1, 2, tzinfo=timezone.utc), "amount": Decimal("1.10"), "ids": [UUID(int=1)]}
@@ -204,7 +201,6 @@ def test_a_value_that_celery_cannot_carry(db, key):
     ("mode", "releases", "end"), [("hold", False, "OutcomeUnknown"), ("hold", True, "paid"), ("lease", False, "paid")]
 )
 def test_retry(db, key, mode, releases, end):
-    need("celery")
     from celery import Celery
 
     from hapax.celery import IdempotentTask
@@ -236,7 +232,6 @@ class BankBusy(Exception):
     ],
 )
 def test_autoretry_in_hold_mode(db, key, errors, end, count):
-    need("celery")
     from celery import Celery
 
     app, attempts = Celery(set_as_current=False), []

@@ -8,7 +8,6 @@ import warnings
 
 import pytest
 import redis
-from kit import need
 
 import hapax
 
@@ -29,7 +28,6 @@ API_VIEWS = ["/plain/api", "/plain/set", "/set", "/api"]
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory):
-    need("django", "rest_framework")
     import django.db
     from django.conf import settings
     from django.core.management import call_command

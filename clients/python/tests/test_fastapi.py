@@ -5,7 +5,6 @@ import json
 from typing import Annotated
 
 import pytest
-from kit import need
 
 import hapax
 
@@ -19,7 +18,6 @@ class NoFunds(Exception):
 @pytest.fixture(scope="module")
 def shop():
     """The application, its test client, and what has run."""
-    need("fastapi", "httpx")
     import redis.asyncio
     from fastapi import APIRouter, BackgroundTasks, Depends, FastAPI, Form, HTTPException
     from fastapi.responses import JSONResponse
@@ -143,7 +141,6 @@ def test_other_kinds_of_routes(shop, post):
 
 
 def test_mistakes_fail_at_once(store):
-    need("fastapi")
     for client, options, word in (
         (store.client(), {}, "AsyncClient"),
         (store.async_client(), {"retension": 1}, "did you mean 'retention'"),

@@ -15,7 +15,7 @@ import pytest
 import redis
 import redis.asyncio
 import redis.asyncio.sentinel
-from kit import HOUR, MODES, TIMEOUT, Process, Proxy, Server, end_lease, eventually, free_port, need, never, patient
+from kit import HOUR, MODES, TIMEOUT, Process, Proxy, Server, end_lease, eventually, free_port, never, patient
 
 import hapax
 
@@ -387,7 +387,6 @@ client.run(sys.argv[2], lambda op: c.sleep(600), lease=0.3)
 
 @pytest.mark.parametrize("how", ["gevent", "fork in C"])
 def test_the_lease_is_renewed_in_other_kinds_of_workers(server, db, key, how):
-    need(*["gevent"] * (how == "gevent"))
     with Process(sys.executable, "-c", BLOCKED, server.url, key, how):
         eventually(lambda: (now := info(db, key)).get("age_ms", 0) > 400 and now["lease_ms"] > 0)
 
@@ -408,7 +407,6 @@ assert all(connection._pool(connection.map.first_group).turns.acquire(blocking=F
 
 
 def test_timeouts_of_gevent_mix_up_no_reply_and_lose_no_connection(server):
-    need("gevent")
     with Process(sys.executable, "-c", INTERRUPTED, server.url) as program:
         assert program.process.wait(60) == 0
 

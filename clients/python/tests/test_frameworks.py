@@ -11,16 +11,16 @@ import sys
 import threading
 
 import pytest
-from kit import Process, end_lease, eventually, need, never, patient
+from kit import PROGRAMS, Process, end_lease, eventually, never, patient
 
 import hapax
 
 STACKS = {
-    "fastapi": ("fastapi", "uvicorn"),
-    "around_fastapi": ("fastapi", "uvicorn"),
-    "flask": ("flask", "gunicorn"),
-    "django_wsgi": ("django", "gunicorn"),
-    "django_asgi": ("django", "uvicorn"),
+    "fastapi": "uvicorn",
+    "around_fastapi": "uvicorn",
+    "flask": "gunicorn",
+    "django_wsgi": "gunicorn",
+    "django_asgi": "uvicorn",
 }
 
 
@@ -57,9 +57,7 @@ def post(*args, **kwargs):
 
 
 @pytest.mark.parametrize("stack", STACKS)
-@pytest.mark.slow
 def test_a_framework(server, db, key, stack):
-    need(*STACKS[stack])
 
     def ask(name, how, **options):
         status, body, headers = post(port, f"/{key}{name}/{how}", key + name, **options)
@@ -68,7 +66,7 @@ def test_a_framework(server, db, key, stack):
     def settled(name, how):
         return eventually(lambda: (got := ask(name, how)) != "idempotency_in_flight" and got)
 
-    with serve(server, STACKS[stack][1], "apps:" + stack, factory=True) as port:
+    with serve(server, STACKS[stack], "apps:" + stack, factory=True) as port:
         # Compression, outside in FastAPI and inside in Django, is not stored. Chunks make no difference.
         assert ask("a", "pay", accept_encoding="gzip") == (200, 1, False)
         assert ask("a", "pay", body=iter([b"{", b"}"])) == (200, 1, True)
@@ -96,7 +94,6 @@ def test_a_framework(server, db, key, stack):
 
 
 def test_the_examples_replay_each_other_and_pass_the_probe(server, key):
-    need("fastapi", "uvicorn", "flask", "gunicorn")
     with serve(server, "uvicorn", "fastapi_app:app") as one, serve(server, "gunicorn", "flask_app:app") as two:
         for ports, token in ((one, two), "alice-token"), ((two, one), "bob-token"):
             first, second = (
@@ -113,7 +110,7 @@ def test_the_examples_replay_each_other_and_pass_the_probe(server, key):
 
 
 def probe(port):
-    command = [os.environ["TEST_PROGRAMS"] + "/hapax", "probe", f"http://127.0.0.1:{port}/payments", "--yes", "--json"]
+    command = [PROGRAMS / "hapax", "probe", f"http://127.0.0.1:{port}/payments", "--yes", "--json"]
     command += ["-H", "Authorization: Bearer alice-token", "--other-caller", "Authorization: Bearer bob-token"]
     command += ["-d", '{"amount":1}', "--other-data", '{"amount":2}']
     done = subprocess.run(command, stdout=subprocess.PIPE, text=True)
@@ -122,7 +119,6 @@ def probe(port):
 
 
 def test_celery(server, db, key, monkeypatch):
-    need("celery")
     monkeypatch.setenv("HAPAX_URL", server.url)
     import tasks
 
@@ -174,7 +170,6 @@ def test_celery(server, db, key, monkeypatch):
 
 
 def test_celery_tasks_that_call_each_other_and_bad_keys(db, key):
-    need("celery")
     from celery import Celery
 
     from hapax.celery import IdempotentTask
@@ -196,7 +191,6 @@ def test_celery_tasks_that_call_each_other_and_bad_keys(db, key):
 
 
 def test_a_body_that_was_read_before_in_the_development_server_of_flask(db, key, monkeypatch):
-    need("flask")
     from werkzeug import Request, serving
 
     monkeypatch.setattr(hapax.wsgi, "_BODY_TIMEOUT_S", 0.05, raising=False)

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import redis
 import redis.crc
-from kit import HOUR, MODES, TIMEOUT, Server, eventually, free_port, never
+from kit import HOUR, MODES, PROGRAMS, TIMEOUT, Server, eventually, free_port, never
 
 import hapax
 from hapax._slots import slot_of
@@ -40,7 +40,7 @@ def add_group(tmp_path):
 def move(slots, to):
     node = f"127.0.0.1:{to.port}"
     command = "cluster", "move", slots, "--to", node, "--store", f"redis+cluster://{node}", "--yes"
-    subprocess.run([os.environ["TEST_PROGRAMS"] + "/hapax", *command], check=True)
+    subprocess.run([PROGRAMS / "hapax", *command], check=True)
 
 
 def connect(library, node, **options):

@@ -5,8 +5,7 @@ import re
 import subprocess
 import sys
 
-import pytest
-from kit import PACKAGE, need
+from kit import PACKAGE
 
 
 def run(*command, **options):
@@ -14,20 +13,12 @@ def run(*command, **options):
 
 
 def wheel(folder):
-    run(
-        PACKAGE / "check.sh",
-        "wheel",
-        folder,
-        "v1.2.3-rc1-4-gabc-dirty",
-        env={**os.environ, "TEST_PYTHON": sys.executable},
-    )
+    run(sys.executable, PACKAGE / "build_wheel.py", folder, "v1.2.3-rc1-4-gabc-dirty")
     (name,) = folder.glob("hapax-1.2.3rc1+4.gabc.dirty-py3-none-any.whl")
     return name
 
 
-@pytest.mark.slow
 def test_install(tmp_path, server, key):
-    need("build", "setuptools", "pip")
     target, pip = tmp_path / "site", (sys.executable, "-m", "pip", "--disable-pip-version-check")
     run(
         *pip,

@@ -6,17 +6,14 @@ import sys
 import threading
 from types import SimpleNamespace
 
+import flask
 import pytest
-from kit import MODES, ROOT, Process, eventually, need, patient, store_as_released
+from celery import Celery, Task, signals
+from celery.exceptions import Ignore, Reject
+from kit import MODES, ROOT, Process, eventually, patient, store_as_released
 
 import hapax
-
-need("celery", "flask")
-import flask  # noqa: E402
-from celery import Celery, Task, signals  # noqa: E402
-from celery.exceptions import Ignore, Reject  # noqa: E402
-
-from hapax.celery import IdempotentTask  # noqa: E402
+from hapax.celery import IdempotentTask
 
 ROWS = json.loads((ROOT / "conformance/testdata/situations.json").read_bytes())["jobs"]
 

@@ -10,14 +10,12 @@ from decimal import Decimal
 from typing import NamedTuple, Union
 from zoneinfo import ZoneInfo
 
+import pydantic
 import pytest
-from kit import need, never, patient, store_as_released
+from kit import never, patient, store_as_released
 
 import hapax
 from hapax._digest import run_fingerprint
-
-need("pydantic")
-import pydantic  # noqa: E402
 
 SEEDS = range(4)
 ZONES = timezone.utc, ZoneInfo("Europe/Berlin"), ZoneInfo("Asia/Tokyo")

@@ -9,8 +9,6 @@ import pytest
 import redis
 from kit import ROOT, Server
 
-pytest.importorskip("celery", reason="celery is not installed")
-
 RELEASES = sorted(ROOT.glob("internal/testkit/releases/testdata/*/python.json"))
 assert RELEASES
 

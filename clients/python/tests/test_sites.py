@@ -9,25 +9,23 @@ import subprocess
 import tempfile
 
 import pytest
-from kit import eventually, free_port, need
+from kit import eventually, free_port
 from test_frameworks import post, serve
 
 STACKS = {
-    "fastapi": ("uvicorn", "fastapi"),
-    "fastapi_with_cors_outside": ("uvicorn", "fastapi"),
-    "flask": ("gunicorn", "flask_cors"),
-    "django_wsgi": ("gunicorn", "corsheaders", "psycopg2"),
-    "django_asgi": ("uvicorn", "corsheaders", "psycopg2"),
+    "fastapi": "uvicorn",
+    "fastapi_with_cors_outside": "uvicorn",
+    "flask": "gunicorn",
+    "django_wsgi": "gunicorn",
+    "django_asgi": "uvicorn",
 }
 
 
 def site(server, name, like=None):
-    need(*STACKS[like or name])
-    return serve(server, STACKS[like or name][0], "sites:" + name, factory=True)
+    return serve(server, STACKS[like or name], "sites:" + name, factory=True)
 
 
 @pytest.mark.parametrize("stack", STACKS)
-@pytest.mark.slow
 def test_a_browser_and_a_redirect(server, db, key, stack):
     def ask(origin, key=key, path="/pay/" + key, **options):
         status, _, headers = post(port, path, key, origin=origin, **options)
@@ -67,8 +65,7 @@ def test_no_preflight_reaches_a_view_of_django(server, db, key):
 class Postgres:
     def __init__(self, folder):
         found = shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default=None)
-        if not found:
-            (pytest.fail if os.environ.get("HAPAX_REQUIRE_POSTGRES") else pytest.skip)("PostgreSQL is not installed")
+        assert found, "PostgreSQL is not installed: run tools/test-deps.sh"
         self.programs, self.port = os.path.dirname(os.path.realpath(found)), free_port()
         self.options = {"cwd": folder}
         if os.getuid() == 0:  # it refuses to run as root
@@ -92,9 +89,7 @@ class Postgres:
                 process.send_signal(signal.SIGINT)
 
 
-@pytest.mark.slow
 def test_a_caller_that_uses_the_orm_while_the_database_restarts(server, key, monkeypatch):
-    need("psycopg2")
 
     def statuses(name, token="secret"):
         # The replays show that a connection is closed also when Django does not get the request.

@@ -5,9 +5,10 @@ import contextlib
 import json
 
 import adapters
+import django.db
 import pytest
 from adapters import Django, DjangoMiddleware, FastApiRoute, Flask, RestFramework, RestFrameworkMiddleware, Starlette
-from kit import ROOT, need
+from kit import ROOT
 from test_django import shop  # noqa: F401, because the fixture configures Django
 
 import hapax
@@ -29,13 +30,12 @@ CANNOT_OCCUR = {
 
 @pytest.fixture
 def site(request, adapter, store, monkeypatch):
-    need(*adapter.needs)
     if issubclass(adapter, Django):
         request.getfixturevalue("shop")
         monkeypatch.setattr("hapax.django._warnings", set())
         monkeypatch.setattr("hapax._django_tenants._person_of", {})
         monkeypatch.setattr("hapax._django_tenants._with_namesakes", set())
-        monkeypatch.setitem(pytest.importorskip("django.db").connection.settings_dict, "ATOMIC_REQUESTS", True)
+        monkeypatch.setitem(django.db.connection.settings_dict, "ATOMIC_REQUESTS", True)
     return lambda *args, **options: adapter(store, *args, **options)
 
 

@@ -18,7 +18,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import pytest
-from kit import MODES, need, never, patient, store_as_released
+from kit import MODES, never, patient, store_as_released
 
 import hapax
 
@@ -176,7 +176,6 @@ def test_a_constructor_does_not_run_again(store):
 
 
 def test_pydantic(store):
-    need("pydantic")
     import pydantic
 
     class Item(pydantic.BaseModel, extra="allow"):
