@@ -37,6 +37,7 @@ func gatewayCommand() *cobra.Command {
 	flags.SortFlags = false
 	flags.StringVar(&in.File, "config", "", "YAML `FILE` with the routes")
 	onlyCheck := flags.Bool("check-config", false, "check the configuration, print its mistakes and exit")
+	onlyHealth := flags.Bool("healthcheck", false, "ask the running gateway with these settings whether it serves, and exit")
 	where := addStoreFlags(cmd)
 	flags.AddFlagSet(cmd.PersistentFlags())
 	for _, s := range settings.Flags() {
@@ -52,6 +53,9 @@ func gatewayCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := loadSecretFiles(traceSecrets, where.warn); err != nil {
+			return err
+		}
 		p, err := newGatewayProcess()
 		if err != nil {
 			return err
@@ -60,6 +64,9 @@ func gatewayCommand() *cobra.Command {
 		config, err := settings.Read(in)
 		if err != nil {
 			return exitError{exitUsage, err}
+		}
+		if *onlyHealth {
+			return checkGatewayHealth(cmd.Context(), config, cmd.OutOrStdout())
 		}
 		if *onlyCheck {
 			for _, warning := range slices.Concat(storeWarnings, config.Warnings) {

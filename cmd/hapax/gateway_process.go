@@ -117,7 +117,7 @@ func (p *gatewayProcess) serveWithOwnStore(ctx context.Context, dir string, stor
 	if longest := len(syscall.RawSockaddrUnix{}.Path) - 1; len(socket) > longest {
 		return usageError("the path of the socket %s has more than %d bytes. Give --dir a shorter path, or a relative one", socket, longest)
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := program.MakeDir(dir); err != nil {
 		return err
 	}
 	if err := p.awaitDirectory(ctx, dir); err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/probe"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
+	"github.com/hapaxkv/hapax/internal/base/textfile"
 )
 
 func init() { commands = append(commands, probeCommand) }
@@ -59,10 +60,10 @@ func probeCommand() *cobra.Command {
 	var f probeFlags
 	flags := cmd.Flags()
 	flags.StringVarP(&c.Method, "request", "X", http.MethodPost, "the `METHOD`")
-	flags.StringArrayVarP(&f.headers, "header", "H", nil, "a `HEADER`, as 'Name: value'; may be repeated")
+	flags.StringArrayVarP(&f.headers, "header", "H", nil, "a `HEADER`, as 'Name: value' or @FILE; may be repeated")
 	flags.StringVarP(&f.data, "data", "d", "", "the `BODY`, or @FILE")
 	flags.StringVar(&f.otherData, "other-data", "", "another valid `BODY`, or @FILE")
-	flags.StringArrayVar(&f.otherCaller, "other-caller", nil, "a `HEADER` that makes the request another caller's; may be repeated")
+	flags.StringArrayVar(&f.otherCaller, "other-caller", nil, "a `HEADER` that makes the request another caller's, or @FILE; may be repeated")
 	flags.StringVar(&f.countURL, "count-url", "", "a `URL` that answers GET with the number of effects so far")
 	flags.StringVar(&c.Profile, "profile", "ietf", "the `CONVENTION` that the service follows: ietf, stripe or acp")
 	flags.StringVar(&c.KeyHeader, "key-header", "Idempotency-Key", "the `NAME` of the header with the key")
@@ -95,10 +96,10 @@ func (f *probeFlags) fill(cmd *cobra.Command, c *probe.Config, target string) (e
 	if c.Body, err = probeBody(f.data); err != nil {
 		return fmt.Errorf("--data: %w", err)
 	}
-	if c.Header, err = probe.ParseHeaders(f.headers); err != nil {
+	if c.Header, err = probeHeaders(f.headers); err != nil {
 		return fmt.Errorf("--header: %w", err)
 	}
-	if c.OtherCaller, err = probe.ParseHeaders(f.otherCaller); err != nil {
+	if c.OtherCaller, err = probeHeaders(f.otherCaller); err != nil {
 		return fmt.Errorf("--other-caller: %w", err)
 	}
 	if cmd.Flags().Changed("other-data") {
@@ -125,6 +126,24 @@ func probeBody(arg string) ([]byte, error) {
 		return os.ReadFile(name)
 	}
 	return []byte(arg), nil
+}
+
+// probeHeaders reads @FILE as curl does, with one header in each line. Other users can see a token in a flag.
+func probeHeaders(args []string) (http.Header, error) {
+	var lines []string
+	for _, arg := range args {
+		name, inFile := strings.CutPrefix(arg, "@")
+		if !inFile {
+			lines = append(lines, arg)
+			continue
+		}
+		content, err := os.ReadFile(name)
+		if err != nil {
+			return nil, err
+		}
+		lines = append(lines, strings.Split(strings.TrimSpace(textfile.Decode(content)), "\n")...)
+	}
+	return probe.ParseHeaders(lines)
 }
 
 func trusting(caFile string) (*tls.Config, error) {

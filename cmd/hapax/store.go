@@ -18,7 +18,7 @@ Otherwise it is ` + store.DefaultDir + `/` + store.SocketName + ` if that exists
 ` + store.Forms + `
 
 Other users of this machine can read flags. Put the password into ` + store.PasswordVariable + `,
-or the whole URL into ` + store.URLVariable + `.`
+or the whole URL into ` + store.URLVariable + `. With _FILE after its name, each variable names a file instead.`
 
 // storeFlags are the flags that say where the store is.
 type storeFlags struct {
@@ -62,6 +62,9 @@ func (f *storeFlags) refuseBlanks(cmd *cobra.Command) error {
 func (f *storeFlags) remote(cmd *cobra.Command) (*store.Target, error) {
 	if flags := cmd.Flags(); flags.Changed("store") && flags.Changed("dir") {
 		return nil, usageError("--store and --dir name two stores: give one of them")
+	}
+	if err := loadSecretFiles(storeSecrets, f.warn); err != nil {
+		return nil, err
 	}
 	if err := f.refuseBlanks(cmd); err != nil {
 		return nil, err

@@ -1,34 +1,102 @@
 package program
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/server/health"
 )
 
-// healthCheck sends a PING to the server that the configuration describes. A server that is
-// loading or refuses the password is not healthy.
+// healthCheck checks the server that the arguments describe. The image's own check has no arguments, so it takes them
+// from the first process of the container.
 func (p *process) healthCheck() int {
 	secure := p.takeTLSFlags()
-	if len(p.args) == 0 {
-		p.args = p.containerArgs()
+	if len(p.args) > 0 {
+		return p.checkServer(secure)
 	}
+	raw, _ := os.ReadFile("/proc/1/cmdline") // without this file, the environment alone describes the server
+	return p.checkContainer(strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00"), secure)
+}
+
+// checkContainer checks the server or the gateway that this command line has started. A tool, such as a backup,
+// is healthy while it runs.
+func (p *process) checkContainer(argv []string, secure health.TLS) int {
+	program := filepath.Base(os.Args[0])
+	if p.inHapax {
+		program = "hapax-server"
+	}
+	p.args = serverArgs(argv, program)
+	hapax := hapaxCommand(argv)
+	switch {
+	case hapax != nil && hapax[1] == "gateway":
+		return p.checkGateway(hapax)
+	case hapax != nil && hapax[1] != Subcommand, namesTool(p.args):
+		fmt.Fprintln(p.stdout, "this container runs a tool, which has no health check")
+		return exitOK
+	}
+	return p.checkServer(secure)
+}
+
+func namesTool(args []string) bool {
+	return len(args) > 0 && (findSubcommand(args) != nil || namesCLI(args[0]) || args[0] == demoCommand.name)
+}
+
+// hapaxCommand returns the command line of the program hapax, without an init process in front, or nil for another program.
+func hapaxCommand(argv []string) []string {
+	if len(argv) > 1 && argv[1] == "--" {
+		argv = argv[2:]
+	}
+	if len(argv) < 2 || filepath.Base(argv[0]) != "hapax" {
+		return nil
+	}
+	return argv
+}
+
+// checkGateway leaves the check to the gateway's own program, because the server cannot read its settings.
+func (p *process) checkGateway(argv []string) int {
+	cmd := exec.Command(argv[0], slices.Concat([]string{"gateway", "--healthcheck"}, argv[2:])...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = p.env, p.stdout, p.stderr
+	if err := cmd.Run(); err != nil {
+		p.complain("hapax gateway --healthcheck: %v", err)
+		return exitFailure
+	}
+	return exitOK
+}
+
+// checkServer sends a PING. A server that is loading or refuses requirepass is not healthy. But ACLs may leave the
+// check without a login, and then the server's refusal is the only sign of life that it can get.
+func (p *process) checkServer(secure health.TLS) int {
 	cfg, _, err := p.load()
 	if err != nil {
 		printProblems(p.stderr, err)
 		return exitFailure
 	}
+	if cfg.DescribesDefaultUser() && !p.requirepassLogsIn(cfg) {
+		cfg = cfg.With("requirepass", "") // failed logins would fill ACL LOG, and delay those of other local clients
+	}
+	answer := "PONG"
 	address, err := health.Check(cfg, p.optionalPath, secure)
-	if err != nil {
+	if errors.Is(err, health.ErrDenied) && cfg.DescribesDefaultUser() {
+		answer = "it answers, and its ACLs deny PING"
+	} else if err != nil {
 		p.complain("hapax-server at %s: %v", address, err)
 		return exitFailure
 	}
-	fmt.Fprintf(p.stdout, p.named("hapax-server at %s: PONG\n"), address)
+	fmt.Fprintf(p.stdout, p.named("hapax-server at %s: %s\n"), address, answer)
 	return exitOK
+}
+
+// requirepassLogsIn reports whether the user default needs a password, and accepts that of requirepass.
+// If the users cannot be read, only a login can tell.
+func (p *process) requirepassLogsIn(cfg *config.Config) bool {
+	users, err := p.newUserSource(cfg)
+	return err != nil || !users.all.Default.Rights().NoPass && users.all.Login("default", cfg.Text("requirepass")) != nil
 }
 
 func (p *process) takeTLSFlags() health.TLS {
@@ -52,21 +120,6 @@ func (p *process) takeValue(name string) string {
 	value := p.args[i+1]
 	p.args = slices.Delete(slices.Clone(p.args), i, i+2)
 	return value
-}
-
-// containerArgs returns the arguments with which the server of this container was started.
-// The health check is a separate process, started by the image's own command, and does not
-// have them.
-func (p *process) containerArgs() []string {
-	raw, err := os.ReadFile("/proc/1/cmdline")
-	if err != nil {
-		return nil
-	}
-	program := filepath.Base(os.Args[0])
-	if p.inHapax {
-		program = "hapax-server"
-	}
-	return serverArgs(strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00"), program)
 }
 
 // serverArgs finds the server's arguments in the command line of a container's first

@@ -22,6 +22,7 @@ const helpHead = `Usage: hapax-server [file | -] [--directive value...]
 
   hapax-server check|dump|stat|repair|backup|restore|export --help
                                         tools that work on files, see docs/operating/tools.md
+  hapax-server cli PING                 run a command, as redis-cli does. See cli --help
   hapax-server demo                     see a payment that is made once, despite a crash
 
   --check-config   check the configuration, print its errors and exit

@@ -143,8 +143,7 @@ func advice(cfg *config.Config) []string {
 	default:
 		out = append(out, "appendonly no: a crash loses all writes since the last snapshot, and their operations can run twice. Restart with appendonly yes to keep every write")
 	}
-	described := cfg.Text("aclfile") != "" || slices.ContainsFunc(cfg.Users, func(u config.User) bool { return u.Name == "default" })
-	if !cfg.Bool("protected-mode") && cfg.Text("requirepass") == "" && !described {
+	if !cfg.Bool("protected-mode") && cfg.Text("requirepass") == "" && !cfg.DescribesDefaultUser() {
 		out = append(out, "protected-mode no without requirepass: anyone who reaches the port can read and write. Set requirepass")
 	}
 	if minReplicas(cfg) > 0 && len(cfg.ClusterNodes()) == 0 {

@@ -24,7 +24,12 @@ const (
 
 // Main runs hapax-server with the arguments, files and signals of this process, and returns the exit
 // code. linkedVersion is "" unless the linker has set it.
-func Main(linkedVersion string) int { return start(linkedVersion, os.Args[1:], false) }
+func Main(linkedVersion string) int {
+	if filepath.Base(os.Args[0]) == redisCLI {
+		return start(linkedVersion, os.Args, false)
+	}
+	return start(linkedVersion, os.Args[1:], false)
+}
 
 // MainInHapax is Main for hapax server. args are the arguments after these two words.
 func MainInHapax(linkedVersion string, args []string) int { return start(linkedVersion, args, true) }
@@ -91,6 +96,9 @@ func (p *process) main() int {
 	}
 	if len(p.args) > 0 && p.args[0] == demoCommand.name {
 		return p.runTool(&demoCommand)
+	}
+	if len(p.args) > 0 && namesCLI(p.args[0]) {
+		return p.runCLI()
 	}
 	if s := findSubcommand(p.args); s != nil {
 		return p.tool(s)

@@ -39,14 +39,36 @@ func (p *process) refuseReservedFiles(cfg *config.Config) error {
 	return nil
 }
 
-// explainStoreOwner is for files that root has left in the directory of this user. It says nothing about the directory of
-// somebody else, which may be / or a home.
+// imageVolume is where the container image keeps its data.
+const imageVolume = "/data"
+
+// explainStoreOwner adds the next step to an error that denies access to the store in dir.
 func explainStoreOwner(err error, dir string) error {
 	var failed *fs.PathError
-	var owner syscall.Stat_t
-	if !errors.As(err, &failed) || !errors.Is(failed, fs.ErrPermission) || !belongsToStore(dir, failed.Path) ||
-		syscall.Stat(dir, &owner) != nil || int(owner.Uid) != os.Geteuid() {
+	if !errors.As(err, &failed) || !belongsToStore(dir, failed.Path) && !isBelow(dir, failed.Path) {
 		return err
 	}
-	return fmt.Errorf("%w. If root has run the server or a tool on this directory, run as root: chown -R %d %s", err, os.Geteuid(), dir)
+	dir, _ = filepath.Abs(dir) // root may run the command in another directory
+	denied, chown := errors.Is(failed, fs.ErrPermission), fmt.Sprintf("chown -R %d %s", os.Geteuid(), dir)
+	inImage := ""
+	if !isBelow(dir, imageVolume) {
+		inImage = ". In Hapax's container image, add --dir " + imageVolume + " instead"
+	}
+	switch {
+	case errors.Is(failed, syscall.EROFS):
+		return fmt.Errorf("%w. Make %s writable%s", err, dir, inImage)
+	case !denied:
+		return err
+	case dir == "/":
+		return fmt.Errorf("%w. Choose a data directory with --dir", err)
+	case !isDir(dir):
+		return fmt.Errorf("%w. Run as root: mkdir -p %s && %s%s", err, dir, chown, inImage)
+	}
+	// By default dir is the working directory, which may be somebody's home.
+	return fmt.Errorf("%w. If this directory is not for Hapax alone, choose another with --dir. Otherwise run as root: %s", err, chown)
+}
+
+// MakeDir creates the directory of an embedded server, which only its own user may enter.
+func MakeDir(dir string) error {
+	return explainStoreOwner(os.MkdirAll(dir, 0o700), filepath.Clean(dir))
 }

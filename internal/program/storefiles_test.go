@@ -37,14 +37,16 @@ func TestALinkToAMissingDiskIsNamed(t *testing.T) {
 	}
 }
 
-func TestAStartSaysHowToTakeBackFilesOfRoot(t *testing.T) {
+func TestAStartSaysHowToGetAccess(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	denied := func(name string) error { return &fs.PathError{Op: "open", Path: name, Err: syscall.EACCES} }
 	require.ErrorContains(t, explainStoreOwner(denied(dir+"/MANIFEST"), dir), "chown -R")
 	require.NotContains(t, explainStoreOwner(denied(dir+"/audit.log"), dir).Error(), "chown")
-	if os.Chown(dir, 65534, 65534) != nil {
-		dir = "/"
-	}
-	require.NotContains(t, explainStoreOwner(denied(dir+"/MANIFEST"), dir).Error(), "chown")
+	require.NotContains(t, explainStoreOwner(denied("/MANIFEST"), "/").Error(), "chown")
+	require.Regexp(t, `mkdir -p \S+/lib/hapax && chown -R \d+ \S+/lib/hapax.*--dir /data`, explainStoreOwner(denied(dir+"/lib"), dir+"/lib/hapax"))
+
+	readOnly := explainStoreOwner(&fs.PathError{Op: "mkdir", Path: dir, Err: syscall.EROFS}, dir+"/hapax")
+	require.ErrorContains(t, readOnly, "--dir /data")
+	require.NotContains(t, readOnly.Error(), "chown")
 }

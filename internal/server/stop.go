@@ -65,7 +65,7 @@ func (s *Server) tryStop() bool {
 		resume()
 		return true
 	}
-	s.logf(loglevel.Notice, "Saving the final snapshot before exiting.")
+	s.logf(loglevel.Notice, "Saving the final snapshot before exiting.%s", s.quickerStop())
 	err := s.lastSnapshot()
 	switch {
 	case err == nil:
@@ -90,6 +90,15 @@ func (s *Server) tryStop() bool {
 	close(r.refused)
 	s.Signal()
 	return false
+}
+
+// quickerStop is advice for an operator whose supervisor kills the server during a long final snapshot, as docker stop does
+// after 10 s. Without the log, that snapshot is the only copy of the latest writes.
+func (s *Server) quickerStop() string {
+	if !s.eng.KeepsLog() {
+		return ""
+	}
+	return " It rewrites all data, which can take long. The log has every write, so you can skip it: set shutdown-on-sigterm nosave"
 }
 
 func (s *Server) withoutSave(r *stopRequest) bool {

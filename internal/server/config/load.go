@@ -59,6 +59,7 @@ func Load(in Input) (*Config, error) {
 	}
 	l.nextSource()
 	l.environment()
+	l.secretFiles()
 	l.nextSource()
 	l.cfg.Flags = len(flags.settings)
 	for _, f := range flags.settings {
@@ -68,6 +69,7 @@ func Load(in Input) (*Config, error) {
 	l.cfg.applyDefaultSave()
 	l.warnMissing()
 	l.warnIdle()
+	l.warnOfRedisPassword()
 	if len(l.problems) > 0 {
 		return l.cfg, l.problems
 	}

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strconv"
@@ -19,6 +20,9 @@ import (
 
 // timeout limits one health check. The container runtime repeats the check.
 const timeout = 3 * time.Second
+
+// ErrDenied matches the error of Check if the server answers, but does not allow the PING.
+var ErrDenied = errors.New("the server allows no PING without another login")
 
 // Check sends a PING to the server that cfg describes, and returns the address that it has tried.
 // path makes a configured path absolute, and leaves an empty one empty.
@@ -139,8 +143,12 @@ func ask(conn net.Conn, replies *bufio.Reader, want string, args ...string) erro
 	if err != nil {
 		return err
 	}
-	if line = strings.TrimRight(line, "\r\n"); line != want {
-		return errors.New(line)
+	line = strings.TrimRight(line, "\r\n")
+	switch {
+	case line == want:
+		return nil
+	case strings.HasPrefix(line, "-NOAUTH"), strings.HasPrefix(line, "-NOPERM"):
+		return fmt.Errorf("%w: %s", ErrDenied, line)
 	}
-	return nil
+	return errors.New(line)
 }

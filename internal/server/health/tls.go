@@ -3,18 +3,24 @@ package health
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/server/tlsfiles"
 )
 
-// TLS has the flags of the health check about TLS, with the names of redis-cli. Files
+// TLS has the flags of a client about TLS, with the names of redis-cli. Files
 // that are not given come from the configuration.
 type TLS struct {
 	On, Insecure                bool
 	Authority, Certificate, Key string
-	ServerName                  string
+	AuthorityDir, ServerName    string
+}
+
+// ClientConfig returns the settings for a client that has only these flags, and no configuration of a server.
+func (h TLS) ClientConfig() *tls.Config {
+	return h.config(config.Default(), func(path string) string { return path })
 }
 
 // config returns the settings for crypto/tls, or nil for a connection without TLS. Like
@@ -58,8 +64,8 @@ func (h TLS) verify(state tls.ConnectionState, cfg *config.Config, path func(str
 // authorities, because the server may still use the certificate before the last renewal. If
 // there are none, the system's authorities decide.
 func (h TLS) trusted(cfg *config.Config, path func(string) string) (string, error) {
-	if h.Authority != "" {
-		return tlsfiles.ReadPEM("--cacert", h.Authority)
+	if h.Authority != "" || h.AuthorityDir != "" {
+		return h.namedAuthorities()
 	}
 	if cfg.Text("tls-cert-file") == "" {
 		return "", nil
@@ -69,6 +75,23 @@ func (h TLS) trusted(cfg *config.Config, path func(string) string) (string, erro
 		return "", err
 	}
 	return files.Certificate + "\n" + files.Authorities, nil
+}
+
+// namedAuthorities returns the certificates of --cacert and --cacertdir. An empty result is an error, because the
+// system's authorities would then decide.
+func (h TLS) namedAuthorities() (string, error) {
+	var inFile, inDir string
+	var err error
+	if h.Authority != "" {
+		inFile, err = tlsfiles.ReadPEM("--cacert", h.Authority)
+	}
+	if h.AuthorityDir != "" && err == nil {
+		inDir, err = tlsfiles.ReadDirectory("--cacertdir", h.AuthorityDir)
+	}
+	if inFile+inDir == "" && err == nil {
+		err = errors.New("--cacert or --cacertdir has no certificate. Name the CA that has signed the server's certificate")
+	}
+	return inFile + "\n" + inDir, err
 }
 
 // clientCertificate returns the certificate for a server that asks for one.
@@ -94,7 +117,7 @@ func (h TLS) clientCertificate(cfg *config.Config, path func(string) string) (*t
 	}
 	pair, err := tlsfiles.KeyPair(public, secret, password)
 	if err != nil {
-		return nil, fmt.Errorf("the health check cannot show certificate %s with key %s: %w", certificate, key, err)
+		return nil, fmt.Errorf("cannot show certificate %s with key %s: %w", certificate, key, err)
 	}
 	return &pair, nil
 }

@@ -44,7 +44,7 @@ func (p Paths) Read() (Files, error) {
 	}
 	if p.Authorities != "" {
 		var more string
-		more, errs[3] = readDirectory(p.Authorities)
+		more, errs[3] = ReadDirectory("tls-ca-cert-dir", p.Authorities)
 		f.Authorities += "\n" + more
 	}
 	return f, errors.Join(errs[:]...)
@@ -72,12 +72,12 @@ func (f Files) flaws() (all []string) {
 	return all
 }
 
-// readDirectory returns the content of all files in a directory. It skips those that cannot
+// ReadDirectory returns the content of all files in a directory. It skips those that cannot
 // be read, such as subdirectories and links to files that are gone.
-func readDirectory(dir string) (string, error) {
+func ReadDirectory(directive, dir string) (string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return "", fmt.Errorf("tls-ca-cert-dir: %w", err)
+		return "", fmt.Errorf("%s: %w", directive, err)
 	}
 	var all strings.Builder
 	for _, e := range entries {

@@ -50,6 +50,7 @@ var exemptPackages = map[string]string{
 	"internal/program":             "the files of the configuration, and the log of the process",
 	"internal/server/tlsfiles":     "certificates, which expire by the machine's clock",
 	"internal/server/health":       "a client in a process of its own",
+	"internal/tool/cli":            "a client in a process of its own",
 	"internal/tool/demo":           "a client that starts servers as other processes",
 	"internal/testkit/suite":       "it runs the tests as other processes",
 	"internal/testkit/pace":        "a clock for the servers of tests",
