@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 func TestBackupToAnUnmountedDisk(t *testing.T) {
 	t.Parallel()
-	needMounts(t)
+	testserver.NeedRoot(t)
 	dir, disk := t.TempDir(), t.TempDir()
 	start(t, dir)
 	if err := system("mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", disk); err != nil {
@@ -52,8 +54,8 @@ func TestScriptOfAReleaseGetsAWarning(t *testing.T) {
 
 func TestRootLeavesBackupsToTheirOwner(t *testing.T) {
 	t.Parallel()
-	needMounts(t) // and so root
-	need(t, "rclone", requireRclone)
+	testserver.NeedRoot(t) // and so root
+	testserver.Need(t, "rclone")
 	const user = 65534
 	dir, home := t.TempDir(), t.TempDir()
 	dial(t, start(t, dir)).want("+OK", "SET key value")

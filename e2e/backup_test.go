@@ -136,7 +136,7 @@ func runUnit(t *testing.T, dir, dest, mirror string, wantCode int, want ...strin
 
 func TestBackupRecipe(t *testing.T) {
 	t.Parallel()
-	need(t, "rclone", requireRclone)
+	testserver.Need(t, "rclone")
 	dir, dest, mirror := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "mirror")
 	c := dial(t, start(t, dir))
 	for n := range 2 {

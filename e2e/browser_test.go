@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
-)
 
-const requireChromium = "HAPAX_REQUIRE_CHROMIUM"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+)
 
 // browser is a window of a headless Chromium.
 type browser struct {
@@ -32,7 +32,7 @@ func sharedBrowser(t *testing.T) (window func(*testing.T) browser) {
 	t.Helper()
 	program := os.Getenv("HAPAX_CHROMIUM")
 	if program == "" {
-		program = need(t, "chromium", requireChromium)
+		program = testserver.Need(t, "chromium")
 	}
 	options := []chromedp.ExecAllocatorOption{chromedp.ExecPath(program), chromedp.Flag("no-sandbox", os.Geteuid() == 0), chromedp.StartTimeout(startTimeout)}
 	for _, flag := range strings.Fields("headless disable-gpu disable-quic no-first-run disable-background-networking " +

@@ -17,7 +17,7 @@ import (
 // cli runs redis-cli with input and returns what it printed.
 func cli(t *testing.T, s *server, input string, args ...string) string {
 	t.Helper()
-	cmd := exec.Command(need(t, "redis-cli", requireOracle), append([]string{"-p", s.port}, args...)...)
+	cmd := exec.Command(testserver.Need(t, "redis-cli"), append([]string{"-p", s.port}, args...)...)
 	cmd.Stdin = strings.NewReader(input)
 	cmd.Env = cleanEnv("LC_ALL=C", "REDISCLI_HISTFILE=/dev/null")
 	out, err := cmd.CombinedOutput()
@@ -31,7 +31,7 @@ func cli(t *testing.T, s *server, input string, args ...string) string {
 // prints.
 func listen(t *testing.T, args ...string) (next func(want string)) {
 	t.Helper()
-	cmd := exec.Command(need(t, "redis-cli", requireOracle), args...)
+	cmd := exec.Command(testserver.Need(t, "redis-cli"), args...)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestRedisCLISamplesKeys(t *testing.T) {
 // redis-benchmark runs to its end without an error, and prints a line for each of its tests.
 func TestRedisBenchmark(t *testing.T) {
 	t.Parallel()
-	bench := need(t, "redis-benchmark", requireOracle)
+	bench := testserver.Need(t, "redis-benchmark")
 	s := start(t, t.TempDir())
 	const tests = "ping_inline,ping_mbulk,set,get,incr,mset"
 	for _, pipeline := range []string{"1", "16"} {
@@ -174,7 +174,7 @@ func TestRedisBenchmark(t *testing.T) {
 func TestMovingFromRedis(t *testing.T) {
 	t.Parallel()
 	dir, port := t.TempDir(), testserver.FreePort(t)
-	redis := exec.Command(need(t, "redis-server", requireOracle), "--port", port, "--bind", "127.0.0.1", "--dir", dir, "--save", "")
+	redis := exec.Command(testserver.Need(t, "redis-server"), "--port", port, "--bind", "127.0.0.1", "--dir", dir, "--save", "")
 	if err := redis.Start(); err != nil {
 		t.Fatal(err)
 	}

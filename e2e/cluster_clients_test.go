@@ -18,6 +18,7 @@ import (
 	"github.com/redis/rueidis"
 
 	hapaxkv "github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // TestClientsFollowTheLeader lets client libraries count while the leader changes. With the settings that
@@ -31,8 +32,8 @@ func TestClientsFollowTheLeader(t *testing.T) {
 
 func followTheLeader(t *testing.T, kind, slots string, goClients func(t *testing.T, nodes []string) map[string]step) {
 	t.Parallel()
-	python, node := needPython(t, "redis.cluster"), need(t, "node", requireNode)
-	need(t, "npm", requireNode)
+	python, node := needPython(t, "redis.cluster"), testserver.Need(t, "node")
+	testserver.Need(t, "npm")
 	packages, err := nodeDir()
 	if err != nil {
 		t.Fatalf("npm install: %v", err)
@@ -88,7 +89,7 @@ func followTheLeader(t *testing.T, kind, slots string, goClients func(t *testing
 // checkWithCLI asks redis-cli whether the cluster is as it should be.
 func checkWithCLI(t *testing.T, nodes []string) {
 	t.Helper()
-	cli := need(t, "redis-cli", requireOracle)
+	cli := testserver.Need(t, "redis-cli")
 	for _, node := range nodes {
 		out, err := exec.Command(cli, "--cluster", "check", node).CombinedOutput()
 		for _, want := range []string{"All nodes agree about slots configuration", "All 16384 slots covered"} {

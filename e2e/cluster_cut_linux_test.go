@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // TestClusterCutOff does the same as TestClusterUnderLoad with a network that loses everything between
@@ -40,16 +42,13 @@ type network struct {
 
 func newNetwork(t *testing.T) *network {
 	t.Helper()
-	need(t, "ip", requireRoot)
+	testserver.NeedRoot(t)
+	testserver.Need(t, "ip")
 	w := &network{t: t}
 	for i := range w.names {
 		w.names[i] = fmt.Sprintf("hapax-%d-%d", os.Getpid(), namespacesMade.Add(1))
-		switch err := system("ip", "netns", "add", w.names[i]); {
-		case err == nil:
-		case os.Getenv(requireRoot) == "1":
-			t.Fatalf("%s=1, and no network can be made: %v", requireRoot, err)
-		default:
-			t.Skipf("a network for the test needs root, and a system that allows it: %v", err)
+		if err := system("ip", "netns", "add", w.names[i]); err != nil {
+			t.Fatalf("no network can be made for the test: %v", err)
 		}
 		t.Cleanup(func() {
 			if err := system("ip", "netns", "delete", w.names[i]); err != nil {

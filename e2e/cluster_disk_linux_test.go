@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // TestClusterPowerCut does the same as TestClusterUnderLoad with the power cuts of TestPowerCut: first of
@@ -40,7 +42,7 @@ func TestClusterPowerCut(t *testing.T) {
 // Known bug in etcd #15247, hashicorp/raft #503: the leader's disk hung, and no election began.
 func TestClusterWithHangingDisk(t *testing.T) {
 	t.Parallel()
-	strace := need(t, "strace", requireRoot)
+	strace := testserver.Need(t, "strace")
 	c := newCluster(t)
 	l := loadCluster(c)
 	var release func()

@@ -105,7 +105,7 @@ func (c *cluster) forget(id string) {
 }
 
 // clusterCycles is how often a cluster suffers each failure. One cycle has several of them.
-func clusterCycles(t *testing.T) int { return (killCycles(t) + 1) / 2 }
+func clusterCycles(t *testing.T) int { return (*killCycles + 1) / 2 }
 
 func signal(sig syscall.Signal) func(n *clusterNode) { return func(n *clusterNode) { n.signal(sig) } }
 

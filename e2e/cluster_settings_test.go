@@ -12,7 +12,7 @@ import (
 // A client is told the ports that it can use: those for TLS if it uses TLS.
 func TestClusterTellsTLSPorts(t *testing.T) {
 	t.Parallel()
-	program := need(t, "redis-cli", requireOracle)
+	program := testserver.Need(t, "redis-cli")
 	for slots, requests := range map[string][]string{
 		"yes": {"GET k", "CLUSTER SLOTS", "CLUSTER NODES", "CLUSTER SHARDS"},
 		"no":  {"SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "SENTINEL SENTINELS mymaster", "ROLE", "INFO replication"},

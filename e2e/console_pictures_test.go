@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"cmp"
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,12 +34,11 @@ func (b browser) pictures(dir, name string) {
 	}
 }
 
+var picturesDir = flag.String("pictures", "", "the directory that keeps the pictures")
+
 // TestConsolePictures is `make pictures`.
 func TestConsolePictures(t *testing.T) {
-	dir := os.Getenv("HAPAX_PICTURES")
-	if dir == "" {
-		t.Skip("HAPAX_PICTURES names no directory")
-	}
+	dir := cmp.Or(*picturesDir, t.TempDir())
 	b := newBrowser(t)
 	c := startConsole(t, nil, "--demo")
 	b.open(c.base)

@@ -30,7 +30,7 @@ func createFile(t *testing.T, name, text string) string {
 func TestGatewayAlertsFireWhenTheyShould(t *testing.T) {
 	t.Parallel()
 	const cases = "testdata/gateway-alerts.yaml"
-	promtool := need(t, "promtool", requirePrometheus)
+	promtool := testserver.Need(t, "promtool")
 	outputOf(t, nil, promtool, "check", "config", "../deploy/prometheus.yaml")
 	outputOf(t, nil, promtool, "test", "rules", cases)
 	for _, alert := range regexp.MustCompile(`- alert: (\w+)`).FindAllSubmatch(read(t, gatewayAlerts), -1) {
@@ -43,7 +43,7 @@ func TestGatewayAlertsFireWhenTheyShould(t *testing.T) {
 // A query with a wrong name or label is no error in Prometheus. It is only empty for ever.
 func TestGatewayAlertsAndDashboardFindTheirSeries(t *testing.T) {
 	t.Parallel()
-	prometheus := need(t, "prometheus", requirePrometheus)
+	prometheus := testserver.Need(t, "prometheus")
 	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(service.Close)
 	admin := "127.0.0.1:" + testserver.FreePort(t)

@@ -77,7 +77,7 @@ type httpProbe struct {
 
 func renderChart(t *testing.T, flags ...string) (all []manifest) {
 	t.Helper()
-	d := yaml.NewDecoder(strings.NewReader(outputOf(t, nil, append([]string{need(t, "helm", requireHelm), "template", "shop", chart}, flags...)...)))
+	d := yaml.NewDecoder(strings.NewReader(outputOf(t, nil, append([]string{testserver.Need(t, "helm"), "template", "shop", chart}, flags...)...)))
 	for {
 		var m manifest
 		if err := d.Decode(&m); errors.Is(err, io.EOF) {
@@ -144,7 +144,7 @@ func TestChart(t *testing.T) {
 	t.Parallel()
 	for values, want := range chartValues {
 		t.Run(values, func(t *testing.T) {
-			outputOf(t, nil, need(t, "helm", requireHelm), "lint", "--strict", chart, valuesFlag(values))
+			outputOf(t, nil, testserver.Need(t, "helm"), "lint", "--strict", chart, valuesFlag(values))
 			var kinds []string
 			all := renderChart(t, valuesFlag(values))
 			for _, m := range all {
@@ -175,7 +175,7 @@ func TestChartsGatewayPassesItsProbes(t *testing.T) {
 
 func TestChartExplainsBadValues(t *testing.T) {
 	t.Parallel()
-	helm := need(t, "helm", requireHelm)
+	helm := testserver.Need(t, "helm")
 	for _, c := range []struct{ values, set, want string }{
 		{"gateway-own", "gateway.replicas=2", "allows only one gateway"},
 		{"gateway-own", "gateway.enabled=false", "Set gateway.enabled"},
@@ -218,7 +218,7 @@ func TestChartExplainsBadValues(t *testing.T) {
 func TestChartKeepsGroupsApart(t *testing.T) {
 	t.Parallel()
 	objects := func(set string) (ofSecond string, others []string) {
-		text := outputOf(t, nil, need(t, "helm", requireHelm), "template", "shop", chart, valuesFlag("groups"), "--set", set)
+		text := outputOf(t, nil, testserver.Need(t, "helm"), "template", "shop", chart, valuesFlag("groups"), "--set", set)
 		for object := range strings.SplitSeq(text, "\n---\n") {
 			if strings.Contains(object, "shop-hapax-g2") {
 				ofSecond += object
@@ -242,7 +242,7 @@ func TestChartKeepsGroupsApart(t *testing.T) {
 // chartNotes returns what helm install would print, without a cluster.
 func chartNotes(t *testing.T, flags ...string) string {
 	t.Helper()
-	command := append([]string{need(t, "helm", requireHelm), "install", "shop", chart, "--dry-run=client"}, flags...)
+	command := append([]string{testserver.Need(t, "helm"), "install", "shop", chart, "--dry-run=client"}, flags...)
 	nowhere := createFile(t, filepath.Join(t.TempDir(), "kubeconfig"), `
 current-context: none
 contexts: [{name: none, context: {cluster: none}}]
@@ -317,7 +317,7 @@ func TestChartGivesAGatewayTimeToStop(t *testing.T) {
 // helm upgrade --reuse-values has only the values of the earlier chart. Today's templates must then use the same defaults.
 func TestChartNeedsNoNewValues(t *testing.T) {
 	t.Parallel()
-	helm, dir := need(t, "helm", requireHelm), t.TempDir()
+	helm, dir := testserver.Need(t, "helm"), t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(chart)); err != nil {
 		t.Fatal(err)
 	}
@@ -334,7 +334,7 @@ func TestChartNeedsNoNewValues(t *testing.T) {
 
 func TestManifestsAreThoseOfTheChart(t *testing.T) {
 	t.Parallel()
-	need(t, "helm", requireHelm)
+	testserver.Need(t, "helm")
 	dir := t.TempDir()
 	outputOf(t, nil, "../tools/manifests.sh", dir)
 	if out, err := exec.Command("diff", "-r", "-x", "kustomization.yaml", "../deploy/kubernetes", dir).CombinedOutput(); err != nil {

@@ -27,10 +27,10 @@ type kubernetes struct {
 }
 
 func startKubernetes(t *testing.T) *kubernetes {
-	need(t, "helm", requireHelm)
-	need(t, "kubectl", requireKubernetes)
-	controllers := need(t, "kube-controller-manager", requireKubernetes)
-	apiServer, etcd := need(t, "kube-apiserver", requireKubernetes), need(t, "etcd", requireKubernetes)
+	testserver.Need(t, "helm")
+	testserver.Need(t, "kubectl")
+	controllers := testserver.Need(t, "kube-controller-manager")
+	apiServer, etcd := testserver.Need(t, "kube-apiserver"), testserver.Need(t, "etcd")
 	dir, etcdPort, port, token := t.TempDir(), testserver.FreePort(t), testserver.FreePort(t), rand.Text()
 	etcdURL := "http://127.0.0.1:" + etcdPort
 	startWebProgram(t, dir, etcdPort, etcd, "--unsafe-no-fsync", "--listen-client-urls", etcdURL, "--advertise-client-urls", etcdURL,

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // TestKubernetes does what an operator does after the first install. Each part has a namespace.
@@ -376,7 +378,7 @@ func growAndShrinkGroups(k *kubelet) {
 }
 
 func backUpAndRestore(k *kubelet) {
-	need(k.t, "rclone", requireRclone)
+	testserver.Need(k.t, "rclone")
 	k.must(k.t, http.MethodPost, k.path("secrets"), fmt.Sprintf(`{"metadata": {"name": "rclone"}, "stringData": {"rclone.conf": "[offsite]\ntype = alias\nremote = %s\n"}}`, k.t.TempDir()))
 	values := " --set backup.enabled=true,backup.keepDaily=7,backup.mirror.remote=offsite:hapax,backup.mirror.secret=rclone"
 	backUp := func(name string) {

@@ -16,7 +16,7 @@ import (
 
 func TestSystemdUnits(t *testing.T) {
 	t.Parallel()
-	analyze := need(t, "systemd-analyze", requireSystemd)
+	analyze := testserver.Need(t, "systemd-analyze")
 	server, err := serverBinary()
 	if err != nil {
 		t.Fatal(err)

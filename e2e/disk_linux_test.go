@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/gomodule/redigo/redis"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // The disk of a running server becomes full. Writes are refused before the log is full, and
@@ -222,7 +224,7 @@ func fillUp(t *testing.T, s *server, clients, most int) (acknowledged []int, las
 // smallDisk returns a file system of 24 MB in memory, and a function that makes it larger.
 func smallDisk(t *testing.T) (dir string, enlarge func()) {
 	t.Helper()
-	needMounts(t)
+	testserver.NeedRoot(t)
 	dir = t.TempDir()
 	if err := system("mount", "-t", "tmpfs", "-o", "size=24m", "tmpfs", dir); err != nil {
 		t.Fatal(err)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // strace makes system calls of a busy server fail. Snapshots run all the time. If the log
@@ -32,7 +34,7 @@ func TestFailingDisk(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			strace := need(t, "strace", requireRoot)
+			strace := testserver.Need(t, "strace")
 			dir := t.TempDir()
 			s := start(t, dir, append([]string{"--wal-direct-io", test.direct}, snapshotArgs...)...)
 			if test.direct == "auto" && strings.Contains(test.calls, "pwritev2") {
@@ -104,7 +106,8 @@ func inject(t *testing.T, strace string, s *server, calls, fault string) (releas
 	})
 	t.Cleanup(release)
 	if !<-attached {
-		t.Skipf("strace may not attach here: %s", all)
+		testserver.NeedRoot(t)
+		t.Fatalf("strace may not attach here: %s", all)
 	}
 	return release
 }

@@ -22,11 +22,11 @@ import (
 func TestGatewayGuides(t *testing.T) {
 	t.Parallel()
 	t.Run("api", func(t *testing.T) {
-		need(t, "python3", requirePython)
+		testserver.Need(t, "python3")
 		runGuide(t, "gateway-api.md", "python", "shop.py")
 	})
 	t.Run("webhooks", func(t *testing.T) {
-		need(t, "node", requireNode)
+		testserver.Need(t, "node")
 		runGuide(t, "gateway-webhooks.md", "js", "orders.js")
 	})
 }
@@ -39,7 +39,7 @@ func readmeParts(t *testing.T) (firstScreen, rest string) {
 func TestFirstScreenOfTheREADME(t *testing.T) {
 	t.Parallel()
 	text, _ := readmeParts(t)
-	asInATerminal := fmt.Sprintf("$ '%s' --no-raw -p %s", need(t, "redis-cli", requireOracle), start(t, t.TempDir()).port)
+	asInATerminal := fmt.Sprintf("$ '%s' --no-raw -p %s", testserver.Need(t, "redis-cli"), start(t, t.TempDir()).port)
 	if checked := typeCommands(t, t.TempDir(), "", strings.ReplaceAll(text, "$ redis-cli", asInATerminal), ""); checked != 3 {
 		t.Errorf("%d commands were found", checked)
 	}
@@ -104,7 +104,7 @@ var gatewayPort = regexp.MustCompile(`^hapax gateway --listen 127.0.0.1:(\d+)`)
 // typeCommands runs the commands of the blocks "console", and returns how many outputs it has compared. In an output, …
 // stands for any text, and spaces for one or more. A command that only looks is repeated, because an inbox delivers in the background.
 func typeCommands(t *testing.T, dir, prelude, text, servicePort string) (checked int) {
-	need(t, "curl", requireNode)
+	testserver.Need(t, "curl")
 	bin, err := pacedTools()
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // judged is a webhook for node/senders/gateway_late.js.
@@ -74,7 +75,7 @@ func lateWebhooks(t *testing.T, sender string) (all []judged) {
 
 func TestTheSendersPackagesAcceptALateEvent(t *testing.T) {
 	t.Parallel()
-	need(t, "npm", requireNode)
+	testserver.Need(t, "npm")
 	dir, err := sendersDir()
 	if err != nil {
 		t.Fatalf("npm install: %v", err)

@@ -22,7 +22,7 @@ func TestGatewayPassesOnAnEarlyAnswer(t *testing.T) {
 	node := func(protocol, scheme string) func(t *testing.T) []string {
 		return func(t *testing.T) []string {
 			port := testserver.FreePort(t)
-			return []string{scheme + "://" + startWebProgram(t, "node", port, need(t, "node", requireNode), "gateway_early.js", port, protocol).addr}
+			return []string{scheme + "://" + startWebProgram(t, "node", port, testserver.Need(t, "node"), "gateway_early.js", port, protocol).addr}
 		}
 	}
 	secure := func(http2 bool) func(t *testing.T) []string {
@@ -44,10 +44,7 @@ func TestGatewayPassesOnAnEarlyAnswer(t *testing.T) {
 	for name, upstream := range map[string]func(t *testing.T) []string{
 		"Node": node("http", "http"), "Node with h2c": node("http2", "h2c"), "Go with TLS": secure(false), "Go with h2": secure(true),
 		"gunicorn": func(t *testing.T) []string {
-			python, port := os.Getenv("TEST_PYTHON"), testserver.FreePort(t)
-			if python == "" {
-				t.Skip("gunicorn is not installed: TEST_PYTHON is not set")
-			}
+			python, port := venvPython(t), testserver.FreePort(t)
 			p := startWebProgram(t, "python", port, python, "-B", "-m", "gunicorn", "--bind", "127.0.0.1:"+port, "gateway_early:application")
 			t.Cleanup(func() { p.stop(syscall.SIGTERM) }) // SIGKILL would leave its worker
 			return []string{p.url()}

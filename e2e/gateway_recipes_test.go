@@ -36,14 +36,14 @@ var proxyRecipes = map[string]startProxy{
 				%s
 			}`, timeoutMilli, proxyRecipe(t, "nginx", port, servers)))
 		dir := filepath.Dir(file)
-		return startWebProgram(t, dir, port, need(t, "nginx", requireProxies), "-p", dir, "-e", "stderr", "-c", file)
+		return startWebProgram(t, dir, port, testserver.Need(t, "nginx"), "-p", dir, "-e", "stderr", "-c", file)
 	},
 	"haproxy": func(t *testing.T, port string, servers [2]string, timeoutMilli int) *webProgram {
 		// The recipe must override an errorfile, because Debian's configuration has them.
 		page := saveFile(t, "503.http", "HTTP/1.0 503 Service Unavailable\r\nConnection: close\r\n\r\n")
 		file := saveFile(t, "haproxy.cfg", fmt.Sprintf("global\n maxconn 100\ndefaults\n mode http\n errorfile 503 %s\n"+
 			" timeout connect 1m\n timeout client 1m\n timeout server %d\n%s", page, timeoutMilli, proxyRecipe(t, "haproxy", port, servers)))
-		return startWebProgram(t, filepath.Dir(file), port, need(t, "haproxy", requireProxies), "-db", "-f", file)
+		return startWebProgram(t, filepath.Dir(file), port, testserver.Need(t, "haproxy"), "-db", "-f", file)
 	},
 }
 
@@ -245,7 +245,7 @@ func varnishWith(vcl string) startProxy {
 	return func(t *testing.T, port string, servers [2]string, timeoutMilli int) *webProgram {
 		file := saveFile(t, "shop.vcl", fmt.Sprintf("vcl 4.1;\nbackend shop { .host = %q; }\n%s", servers[0], vcl))
 		dir := t.TempDir()
-		p := startWebProgram(t, dir, port, need(t, "varnishd", requireProxies), "-F", "-j", "none", "-n", dir, "-T", "none", "-s", "malloc,8m",
+		p := startWebProgram(t, dir, port, testserver.Need(t, "varnishd"), "-F", "-j", "none", "-n", dir, "-T", "none", "-s", "malloc,8m",
 			"-a", "127.0.0.1:"+port, "-f", file, "-p", fmt.Sprint("first_byte_timeout=", float64(timeoutMilli)/1000))
 		t.Cleanup(func() { p.stop(syscall.SIGTERM) }) // so that its worker ends too
 		return p
@@ -267,7 +267,7 @@ func TestGatewayBeforeVarnish(t *testing.T) {
 
 func startCaddy(t *testing.T, port string, servers [2]string, _ int) *webProgram {
 	file, dir := saveFile(t, "Caddyfile", "{\nadmin off\n}\n"+guideBlock(t, recipesPage, "caddyfile", 0, ":8000", ":"+port, "10.0.0.1:3000", servers[0])), t.TempDir()
-	return startWebProgram(t, dir, port, "env", "HOME="+dir, need(t, "caddy", requireProxies), "run", "--config", file)
+	return startWebProgram(t, dir, port, "env", "HOME="+dir, testserver.Need(t, "caddy"), "run", "--config", file)
 }
 
 // Without their recipes, these proxies send the second request twice.
@@ -342,7 +342,7 @@ func TestClientRecipes(t *testing.T) {
 	t.Parallel()
 	for name, command := range map[string]func(t *testing.T, addr string) []string{
 		"curl": func(t *testing.T, addr string) []string {
-			need(t, "curl", requireOracle)
+			testserver.Need(t, "curl")
 			return []string{"sh", "-c", guideBlock(t, recipesPage, "sh", 1, "127.0.0.1:8080", addr)}
 		},
 		"got": func(t *testing.T, addr string) []string {

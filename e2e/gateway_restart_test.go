@@ -17,8 +17,7 @@ import (
 )
 
 const (
-	requireWebServers = "HAPAX_REQUIRE_WEB_SERVERS" // gunicorn, puma, uWSGI and socat
-	payingClients     = 8
+	payingClients = 8
 )
 
 // restarts is how often a test disturbs its service. Each time, the service is in the middle of payments.
@@ -42,12 +41,12 @@ func startLedger(t *testing.T, atOnce int, stopping string, command ...string) *
 }
 
 func startGunicorn(t *testing.T, flags ...string) *ledgerService {
-	command := []string{"env", "PYTHONDONTWRITEBYTECODE=1", need(t, "gunicorn", requireWebServers), "--bind", "ADDRESS", "--pythonpath", "HERE/python"}
+	command := []string{"env", "PYTHONDONTWRITEBYTECODE=1", testserver.Need(t, "gunicorn"), "--bind", "ADDRESS", "--pythonpath", "HERE/python"}
 	return startLedger(t, 1, "Handling signal: term", append(append(command, flags...), "gateway_ledger")...)
 }
 
 func startPuma(t *testing.T) *ledgerService {
-	return startLedger(t, 1, "Gracefully stopping", need(t, "puma", requireWebServers), "--bind", "tcp://ADDRESS", "HERE/ruby/gateway_ledger.ru")
+	return startLedger(t, 1, "Gracefully stopping", testserver.Need(t, "puma"), "--bind", "tcp://ADDRESS", "HERE/ruby/gateway_ledger.ru")
 }
 
 var ledgerBinary = sync.OnceValues(func() (string, error) {
@@ -64,7 +63,7 @@ func startGoLedger(t *testing.T) *ledgerService {
 }
 
 func startNodeLedger(t *testing.T) *ledgerService {
-	return startLedger(t, payingClients, "stopping", need(t, "node", requireNode), "HERE/node/gateway_ledger.js", "ADDRESS")
+	return startLedger(t, payingClients, "stopping", testserver.Need(t, "node"), "HERE/node/gateway_ledger.js", "ADDRESS")
 }
 
 // awaitMore returns a function that waits until the log has text n more times than now.
@@ -218,8 +217,8 @@ func TestGatewayBlocksNothingInARestartOfNode(t *testing.T) {
 // uWSGI closes each connection without saying so, and sends no receipts. Its reload keeps the listen queue.
 func TestGatewayBlocksNothingInAReloadOfUWSGI(t *testing.T) {
 	t.Parallel()
-	need(t, "uwsgi_python3", requireWebServers)
-	s := startLedger(t, 1, "gracefully killing workers", need(t, "uwsgi", requireWebServers), "--plugin", "python3", "--master",
+	testserver.Need(t, "uwsgi_python3")
+	s := startLedger(t, 1, "gracefully killing workers", testserver.Need(t, "uwsgi"), "--plugin", "python3", "--master",
 		"--http-socket", "ADDRESS", "--wsgi-file", "HERE/python/gateway_ledger.py")
 	s.blocksNothing(s.url(), restarts, func() {
 		back := s.awaitMore("spawned uWSGI worker", 1)
@@ -236,7 +235,7 @@ func TestGatewayBlocksNothingBehindAForwarder(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			socat, port := need(t, "socat", requireWebServers), testserver.FreePort(t)
+			socat, port := testserver.Need(t, "socat"), testserver.FreePort(t)
 			s := start(t)
 			forwarder := startWebProgram(t, s.dir, port, socat, "TCP-LISTEN:"+port+",bind=127.0.0.1,reuseaddr,fork,backlog=128", "TCP:"+s.addr)
 			s.blocksNothing(forwarder.url(), 1, func() { s.restart(3 * time.Second) })

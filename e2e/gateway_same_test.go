@@ -50,10 +50,10 @@ func goServer(handler http.HandlerFunc) starter {
 var goEcho = goServer(echo)
 
 // webServer runs a command. ADDRESS, PORT, ORIGIN, DIR and HERE are replaced in it and in config, which becomes DIR/config.
-func webServer(origin starter, required, config string, command ...string) starter {
+func webServer(origin starter, config string, command ...string) starter {
 	return func(t *testing.T) string {
 		t.Helper()
-		need(t, command[0], required)
+		testserver.Need(t, command[0])
 		port, dir, behind := testserver.FreePort(t), t.TempDir(), ""
 		if origin != nil {
 			behind = origin(t)
@@ -75,37 +75,34 @@ func webServer(origin starter, required, config string, command ...string) start
 
 func nodeServer(name string, origin starter) starter {
 	return func(t *testing.T) string {
-		need(t, "npm", requireNode)
+		testserver.Need(t, "npm")
 		dir, err := nodeDir()
 		if err != nil {
 			t.Fatalf("npm install: %v", err)
 		}
-		return webServer(origin, requireNode, "", "node", filepath.Join(dir, "gateway_echo.js"), name, "PORT", "ORIGIN")(t)
+		return webServer(origin, "", "node", filepath.Join(dir, "gateway_echo.js"), name, "PORT", "ORIGIN")(t)
 	}
 }
 
 func gunicornEcho(flags ...string) starter {
-	return webServer(nil, requireWebServers, "", append([]string{"gunicorn", "--bind", "ADDRESS", "--pythonpath", "HERE/python", "gateway_echo"}, flags...)...)
+	return webServer(nil, "", append([]string{"gunicorn", "--bind", "ADDRESS", "--pythonpath", "HERE/python", "gateway_echo"}, flags...)...)
 }
 
 // pumaEcho runs the Ruby code of config first.
 func pumaEcho(config string) starter {
-	return webServer(nil, requireWebServers, config, "puma", "--config", "DIR/config", "--bind", "tcp://ADDRESS", "HERE/ruby/gateway_echo.ru")
+	return webServer(nil, config, "puma", "--config", "DIR/config", "--bind", "tcp://ADDRESS", "HERE/ruby/gateway_echo.ru")
 }
 
-// testPython runs a module of the Python in TEST_PYTHON.
+// testPython runs a module of venvPython.
 func testPython(args ...string) starter {
 	return func(t *testing.T) string {
-		python := os.Getenv("TEST_PYTHON")
-		if python == "" {
-			t.Skip(args[0] + " is not installed: TEST_PYTHON is not set")
-		}
-		return webServer(nil, requirePython, "", append([]string{python, "-m"}, args...)...)(t)
+		python := venvPython(t)
+		return webServer(nil, "", append([]string{python, "-m"}, args...)...)(t)
 	}
 }
 
 func nginxBefore(origin starter, rules string) starter {
-	return webServer(origin, requireProxies, `daemon off; master_process off; pid nginx.pid; events {}
+	return webServer(origin, `daemon off; master_process off; pid nginx.pid; events {}
 		http {
 			access_log off; client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
 			limit_req_zone $binary_remote_addr zone=clients:32k rate=1r/s;
@@ -114,7 +111,7 @@ func nginxBefore(origin starter, rules string) starter {
 }
 
 func haproxyBefore(origin starter, rules string) starter {
-	return webServer(origin, requireProxies, "global\n maxconn 100\ndefaults\n mode http\n timeout connect 1m\n timeout client 1m\n timeout server 1m\n"+
+	return webServer(origin, "global\n maxconn 100\ndefaults\n mode http\n timeout connect 1m\n timeout client 1m\n timeout server 1m\n"+
 		"listen web\n bind ADDRESS\n server origin ORIGIN\n"+rules, "haproxy", "-db", "-f", "DIR/config")
 }
 
@@ -146,13 +143,13 @@ var realServers = map[string]struct {
 	"gunicorn with threads": {testPython("gunicorn", "--threads", "2", "--no-control-socket", "--bind", "ADDRESS", "--pythonpath", "HERE/python", "gateway_echo"), "gunicorn"},
 	"puma":                  {pumaEcho(""), "puma"},
 	"uvicorn":               {testPython("uvicorn", "--port", "PORT", "--app-dir", "HERE/python", "gateway_echo:asgi"), `"another server"`},
-	"uWSGI":                 {webServer(nil, requireWebServers, "", "uwsgi_python3", "--http-socket", "ADDRESS", "--wsgi-file", "HERE/python/gateway_echo.py"), `"another server"`},
+	"uWSGI":                 {webServer(nil, "", "uwsgi_python3", "--http-socket", "ADDRESS", "--wsgi-file", "HERE/python/gateway_echo.py"), `"another server"`},
 	"nginx":                 {nginxBefore(goEcho, ""), `"a proxy"`},
 	"nginx as a firewall":   {nginxBefore(gunicornEcho(), "proxy_pass_header Server; if ($http_expect) { return 403; }"), `"a proxy"`},
 	"HAProxy":               {haproxyBefore(gunicornEcho(), ""), "HAProxy"},
-	"Varnish":               {webServer(goEcho, requireProxies, "", "varnishd", "-F", "-j", "none", "-n", "DIR/work", "-a", "ADDRESS", "-b", "ORIGIN", "-T", "none"), "Node"},
-	"Caddy":                 {webServer(goEcho, requireProxies, "", "caddy", "reverse-proxy", "--from", "http://:PORT", "--to", "ORIGIN"), "Go"},
-	"Apache":                {webServer(goEcho, requireProxies, apacheConfig, "apache2", "-X", "-f", "DIR/config"), `"a proxy"`},
+	"Varnish":               {webServer(goEcho, "", "varnishd", "-F", "-j", "none", "-n", "DIR/work", "-a", "ADDRESS", "-b", "ORIGIN", "-T", "none"), "Node"},
+	"Caddy":                 {webServer(goEcho, "", "caddy", "reverse-proxy", "--from", "http://:PORT", "--to", "ORIGIN"), "Go"},
+	"Apache":                {webServer(goEcho, apacheConfig, "apache2", "-X", "-f", "DIR/config"), `"a proxy"`},
 }
 
 type sampleRequest struct {

@@ -88,13 +88,13 @@ func startGateway(t *testing.T, args ...string) *webProgram {
 // startService runs a service in "node" or "python3" that notes each request's body in a file.
 func startService(t *testing.T, language string) *webProgram {
 	t.Helper()
-	source, required := "node/gateway_service.js", requireNode
+	source := "node/gateway_service.js"
 	if language == "python3" {
-		source, required = "python/gateway_service.py", requirePython
+		source = "python/gateway_service.py"
 	}
 	source, _ = filepath.Abs(source)
 	port := testserver.FreePort(t)
-	return startWebProgram(t, t.TempDir(), port, need(t, language, required), source, port, "effects")
+	return startWebProgram(t, t.TempDir(), port, testserver.Need(t, language), source, port, "effects")
 }
 
 func (p *webProgram) url() string { return "http://" + p.addr }
@@ -227,7 +227,7 @@ func TestGatewayChecksItsConfiguration(t *testing.T) {
 // withNodePackages runs a program of the directory node against a gateway.
 func withNodePackages(t *testing.T, installed func() (string, error), program string, g *webProgram, args ...string) {
 	t.Helper()
-	need(t, "npm", requireNode)
+	testserver.Need(t, "npm")
 	dir, err := installed()
 	if err != nil {
 		t.Fatalf("npm install: %v", err)

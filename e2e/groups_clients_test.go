@@ -12,14 +12,16 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // TestClientsFollowTheSlots lets client libraries count at their defaults, while the cluster grows, all slots move, and
 // it shrinks again. They know only the first group at their start. None of them sees an error.
 func TestClientsFollowTheSlots(t *testing.T) {
 	t.Parallel()
-	python, node := needPython(t, "redis.cluster"), need(t, "node", requireNode)
-	need(t, "npm", requireNode)
+	python, node := needPython(t, "redis.cluster"), testserver.Need(t, "node")
+	testserver.Need(t, "npm")
 	packages, err := nodeDir()
 	if err != nil {
 		t.Fatalf("npm install: %v", err)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/testkit/pace"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
-	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // awaitRefusal waits until a group that wants to join names the cause. It serves nothing meanwhile.
@@ -91,7 +90,7 @@ func serverOfRelease(t *testing.T, name string) (bin string) {
 	tree := t.TempDir()
 	archive := filepath.Join(tree, "tree.tar")
 	if out, err := exec.Command("git", "-C", "..", "archive", "-o", archive, string(commit[1])).CombinedOutput(); err != nil {
-		t.Skipf("this copy lacks the history: %v: %s", err, out)
+		t.Fatalf("this copy lacks the history: %v: %s", err, out)
 	}
 	if out, err := exec.Command("tar", "-xf", archive, "-C", tree).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -106,9 +105,6 @@ func serverOfRelease(t *testing.T, name string) (bin string) {
 // A cluster of v0.4 can grow as soon as its last node is upgraded, and not before.
 func TestClusterOfAReleaseIsUpgradedAndGrows(t *testing.T) {
 	t.Parallel()
-	if !testsize.Long() {
-		t.Skip("it builds another server, so only make long runs it")
-	}
 	older := []string{"sh", "-c", `shift; exec "$0" "$@"`, serverOfRelease(t, "v0.4")}
 	g := &groups{t: t} // that server knows only the machine's clock
 	first := g.place(3)

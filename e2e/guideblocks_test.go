@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // guideBlock returns the n-th block with this tag of a guide, counted from 0. Each pair of replacements must apply.
@@ -56,8 +58,8 @@ func withBlock(t *testing.T, program, block string) string {
 // nodeModules returns the directory with the packages of node/package.json.
 func nodeModules(t *testing.T) string {
 	t.Helper()
-	need(t, "node", requireNode)
-	need(t, "npm", requireNode)
+	testserver.Need(t, "node")
+	testserver.Need(t, "npm")
 	dir, err := nodeDir()
 	if err != nil {
 		t.Fatalf("npm install: %v", err)

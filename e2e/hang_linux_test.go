@@ -4,6 +4,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // commitCalls are the system calls in which a commit waits for the disk.
@@ -15,7 +17,7 @@ const hang = "delay_enter=1800000000:when=20"
 // hangUntil lets clients write, and makes a commit hang until the server has logged this text.
 func hangUntil(t *testing.T, s *server, text string, writes int) (acknowledged []int, last error) {
 	t.Helper()
-	release := inject(t, need(t, "strace", requireRoot), s, commitCalls, hang)
+	release := inject(t, testserver.Need(t, "strace"), s, commitCalls, hang)
 	var writers sync.WaitGroup
 	defer writers.Wait()
 	defer release()

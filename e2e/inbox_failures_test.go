@@ -173,5 +173,5 @@ func nginxThatCloses(t *testing.T, origin string) *webProgram {
 			server { listen 127.0.0.1:%s; location /nginx/closes { return 444; } location / { proxy_pass %s; } }
 		}`, port, origin))
 	dir := filepath.Dir(file)
-	return startWebProgram(t, dir, port, need(t, "nginx", requireProxies), "-p", dir, "-e", "stderr", "-c", file)
+	return startWebProgram(t, dir, port, testserver.Need(t, "nginx"), "-p", dir, "-e", "stderr", "-c", file)
 }

@@ -84,7 +84,7 @@ func inboxRunWithoutGateways(t *testing.T) (*inboxRun, []string) {
 	port := testserver.FreePort(t)
 	r := &inboxRun{
 		t: t, random: rand.New(rand.NewPCG(testsize.Seed(t), 0)),
-		service: startWebProgram(t, t.TempDir(), port, need(t, "node", requireNode), source, port, "arrivals"),
+		service: startWebProgram(t, t.TempDir(), port, testserver.Need(t, "node"), source, port, "arrivals"),
 	}
 	return r, []string{"--upstream", r.service.url(), "--webhook", "github", "--secret-env", "SECRET", "--inbox", "--order-by", "body:customer"}
 }

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,15 +9,14 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/internal/base/release"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // The instructions for installing run as the pages have them, from a local git URL, and each gives the same version.
 func TestInstallFromGit(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("git was not found")
-	}
+	testserver.Need(t, "git")
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)
@@ -59,10 +57,7 @@ func TestInstallFromGit(t *testing.T) {
 			"docs/run.md", "go mod edit", "go build")
 	})
 	t.Run("Python", func(t *testing.T) {
-		python := cmp.Or(os.Getenv("TEST_PYTHON"), "python3")
-		if exec.Command(python, "-c", "import pip, redis, setuptools.command.bdist_wheel").Run() != nil {
-			t.Skip("TEST_PYTHON names no Python with pip, setuptools and redis-py")
-		}
+		python := venvPython(t)
 		// setuptools and redis-py come from that Python, so that the test needs no registry.
 		out := follow(t, `pip() { '`+python+`' -m pip "$@" --no-index --no-deps --no-build-isolation --no-compile --target .; }`,
 			"clients/python/README.md", "pip install",
@@ -70,9 +65,9 @@ func TestInstallFromGit(t *testing.T) {
 		endsWith(t, out, release.Version+" "+strings.Replace(release.Version, "-rc.", "rc", 1))
 	})
 	t.Run("Node", func(t *testing.T) {
-		need(t, "npm", requireNode)
+		testserver.Need(t, "npm")
 		if exec.Command("node", "-e", `process.exit(require("node:crypto").hash ? 0 : 1)`).Run() != nil {
-			missing(t, "Node 20.12", requireNode)
+			testserver.Missing(t, "Node 20.12")
 		}
 		before, load := "echo {} >package.json; export npm_config_prefer_offline=true npm_config_audit=false\n", `node -e "require('@hapaxkv/client')"; `
 		if !testsize.Long() { // the compiler and its types take 40 s of a processor. The package's own tests build and load an archive
@@ -82,7 +77,7 @@ func TestInstallFromGit(t *testing.T) {
 		endsWith(t, out, release.Version)
 	})
 	t.Run("Helm", func(t *testing.T) {
-		need(t, "helm", requireHelm)
+		testserver.Need(t, "helm")
 		// There is no registry and no cluster, so the test compares the image that is pushed with those that the pods want.
 		out := follow(t, `git clone -q '`+repository+`' .; touch values.yaml
 			docker() { [ "$1" != push ] || echo "image: $2"; }; kubectl() { :; }; helm() { command helm template "${@:2}"; }`,

@@ -3,6 +3,8 @@ package e2e
 import (
 	"os/exec"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // TestCelery runs Celery workers with the server as their broker. One of them is killed.
@@ -12,9 +14,9 @@ func TestCelery(t *testing.T) { runPython(t, "celery, redis", "celery_run.py") }
 // that is stopped during a job.
 func TestSidekiq(t *testing.T) {
 	t.Parallel()
-	ruby := need(t, "ruby", requireRuby)
+	ruby := testserver.Need(t, "ruby")
 	if exec.Command(ruby, "-e", `require "sidekiq"`).Run() != nil {
-		missing(t, "the gem sidekiq", requireRuby)
+		testserver.Missing(t, "the gem sidekiq")
 	}
 	s := start(t, t.TempDir())
 	cmd := exec.Command(ruby, "ruby/sidekiq_run.rb")

@@ -40,7 +40,7 @@ func TestKillConsumers(t *testing.T) {
 			q := &queue{t: t, elements: map[string]*queued{}}
 			dir := t.TempDir()
 			args := append([]string{"--io-backend", backend, "--io-loops", "4"}, snapshotArgs...)
-			for range killCycles(t) {
+			for range *killCycles {
 				s := start(t, dir, args...)
 				q.load(s)
 				s = start(t, dir, args...)

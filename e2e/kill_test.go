@@ -1,12 +1,11 @@
 package e2e
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,20 +18,8 @@ import (
 
 const killClients = 50
 
-// killCycles is how often the server of each configuration is killed. The default is two,
-// because the second cycle begins with the data that a crash has left. `make kill` runs more.
-func killCycles(t *testing.T) int {
-	t.Helper()
-	text := os.Getenv("HAPAX_KILL_CYCLES")
-	if text == "" {
-		return 2
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 {
-		t.Fatalf("HAPAX_KILL_CYCLES=%q", text)
-	}
-	return n
-}
+// The default is two, because the second cycle begins with the data that a crash has left.
+var killCycles = flag.Int("cycles", 2, "how often the server of each configuration is killed")
 
 // TestKillUnderLoad kills the server with SIGKILL while 50 clients use it, and starts it again
 // with the same files. It repeats this with a growing amount of data. Snapshots run all the
@@ -73,7 +60,7 @@ func TestKillUnderLoad(t *testing.T) {
 				}
 				k := newKillRun(t, seed, t.TempDir(), args...)
 				k.audit = audit
-				k.run(killCycles(t))
+				k.run(*killCycles)
 			})
 		}
 	}

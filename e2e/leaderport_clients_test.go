@@ -6,15 +6,17 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // redis-cli, Celery and Sidekiq know one address and nothing of leaders. They go on after a planned change and
 // after a crash, and none of them is started again.
 func TestLeaderPortWithPlainClients(t *testing.T) {
 	t.Parallel()
-	python, ruby, cli := needPython(t, "celery, redis"), need(t, "ruby", requireRuby), need(t, "redis-cli", requireOracle)
+	python, ruby, cli := needPython(t, "celery, redis"), testserver.Need(t, "ruby"), testserver.Need(t, "redis-cli")
 	if exec.Command(ruby, "-e", `require "sidekiq"`).Run() != nil {
-		missing(t, "the gem sidekiq", requireRuby)
+		testserver.Missing(t, "the gem sidekiq")
 	}
 	c := newLeaderPortCluster(t, leaderPort)
 	first := c.leader()

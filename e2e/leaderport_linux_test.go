@@ -4,12 +4,14 @@ import (
 	"os/exec"
 	"slices"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // Protected mode looks at the client, and not at the node that passes it on.
 func TestLeaderPortInProtectedMode(t *testing.T) {
 	t.Parallel()
-	cli := need(t, "redis-cli", requireOracle)
+	cli := testserver.Need(t, "redis-cli")
 	through := newClusterAt(t, newNetwork(t).places(), "--leader-port", "7001").leader().next()
 	ping := func(from *clusterNode, host string) string {
 		line := slices.Concat(from.run, []string{cli, "-h", host, "-p", "7001", "PING"})

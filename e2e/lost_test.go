@@ -149,8 +149,8 @@ func TestLostRequestsAndReplies(t *testing.T) {
 			return relayLibrary(t, addr, "python", needPython(t, "redis"), "relay.py")
 		},
 		"ioredis": func(t *testing.T, addr string) library {
-			need(t, "npm", requireNode)
-			node := need(t, "node", requireNode)
+			testserver.Need(t, "npm")
+			node := testserver.Need(t, "node")
 			dir, err := nodeDir()
 			if err != nil {
 				t.Fatalf("npm install: %v", err)

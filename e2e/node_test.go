@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // nodeDir returns a copy of the directory node, with the packages of its package.json.
@@ -76,8 +78,8 @@ func nodePackages(packageJSON string) (dir string, err error) {
 func runNode(t *testing.T, program string, args ...string) {
 	t.Helper()
 	t.Parallel()
-	need(t, "npm", requireNode)
-	node := need(t, "node", requireNode)
+	testserver.Need(t, "npm")
+	node := testserver.Need(t, "node")
 	dir, err := nodeDir()
 	if err != nil {
 		t.Fatalf("npm install: %v", err)

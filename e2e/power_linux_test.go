@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 	"unsafe"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // TestPowerCut does the same as TestKillUnderLoad, but with power cuts. SIGKILL cannot reveal a
@@ -43,7 +45,7 @@ func TestPowerCut(t *testing.T) {
 				}
 				k.dir = disk.revive()
 			}
-			k.run(killCycles(t))
+			k.run(*killCycles)
 		})
 	}
 }
@@ -67,8 +69,8 @@ const (
 
 func newLoopDisk(t *testing.T, kind string) *loopDisk {
 	t.Helper()
-	needMounts(t)
-	mkfs := need(t, "mkfs."+kind, requireRoot)
+	testserver.NeedRoot(t)
+	mkfs := testserver.Need(t, "mkfs."+kind)
 	d := &loopDisk{t: t, kind: kind, dir: t.TempDir()}
 	d.image = filepath.Join(d.dir, "disk-0")
 	if err := os.WriteFile(d.image, nil, 0o600); err != nil {
@@ -153,23 +155,6 @@ func TestPowerCutTakesWhatWasNotSynced(t *testing.T) {
 	s.kill()
 	disk.cut()
 	dial(t, start(t, disk.revive())).want("nil", "GET a")
-}
-
-// needMounts skips the test if it cannot mount file systems, as in most containers.
-func needMounts(t *testing.T) {
-	t.Helper()
-	dir := t.TempDir()
-	err := system("mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", dir)
-	if err == nil {
-		err = system("umount", dir)
-	}
-	switch {
-	case err == nil:
-	case os.Getenv(requireRoot) == "1":
-		t.Fatalf("%s=1, and no file system can be mounted: %v", requireRoot, err)
-	default:
-		t.Skipf("mounting a disk needs root, and a system that allows it: %v", err)
-	}
 }
 
 // system runs a program that prepares or removes a disk.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -245,10 +244,7 @@ var libraryPrograms = map[string]func(t *testing.T) []string{
 		return []string{program}
 	},
 	"Python": func(t *testing.T) []string {
-		python := os.Getenv("TEST_PYTHON")
-		if python == "" {
-			t.Skip("psycopg2 is not installed: TEST_PYTHON is not set")
-		}
+		python := venvPython(t)
 		return []string{"env", "PYTHONPATH=../clients/python/src", python, "-B", withBlock(t, "testdata/reconciler.py", guideBlock(t, "reconciler.md", "python", 0))}
 	},
 	"Node": func(t *testing.T) []string {

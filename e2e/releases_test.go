@@ -54,9 +54,6 @@ func askShop(t *testing.T, f releases.Frozen, store string) {
 
 func TestInboxOfAReleaseOnAServer(t *testing.T) {
 	t.Parallel()
-	if os.Getenv("HAPAX_SERVER_BIN") != "" {
-		t.Skip("the clock of that server cannot be set back")
-	}
 	releases.Each(t, "shop-server", func(t *testing.T, f releases.Frozen) {
 		store := startOn(t, pace.NewSetBack(t, time.Since(f.At)), filepath.Join(f.Dir, "data"), "--dedup-grace-period", "0")
 		askShop(t, f, store.addr)

@@ -98,10 +98,10 @@ func launchAt(t *testing.T, port, dir string, env, before, args []string) *serve
 	return launchOn(t, nil, port, dir, env, before, args)
 }
 
-// launchOn is launchAt on this clock, or on the machine's for nil. The binary of HAPAX_SERVER_BIN has only that one.
+// launchOn is launchAt on this clock, or on the machine's for nil.
 func launchOn(t *testing.T, clock *pace.Clock, port, dir string, env, before, args []string) *server {
 	t.Helper()
-	build, paced := serverBinary, clock != nil && os.Getenv("HAPAX_SERVER_BIN") == ""
+	build, paced := serverBinary, clock != nil
 	if paced {
 		build = pacedBinary
 	}

@@ -84,7 +84,7 @@ func TestRedisCLITLS(t *testing.T) {
 			if got := cli(t, s.server, "", "GET", "a"); got != "2\n" {
 				t.Errorf("on the plain port: %q", got)
 			}
-			out, err := exec.Command(need(t, "redis-cli", requireOracle), append(s.over(), "GET", "a")...).CombinedOutput()
+			out, err := exec.Command(testserver.Need(t, "redis-cli"), append(s.over(), "GET", "a")...).CombinedOutput()
 			if refused := err != nil; refused != (auth == "") || !refused && string(out) != "2\n" {
 				t.Errorf("without a certificate: %q, %v", out, err)
 			}

@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"errors"
-	"os/exec"
 	"strconv"
 	"sync"
 	"testing"
@@ -160,29 +159,3 @@ func TestRedigoTransactions(t *testing.T) {
 
 // TestRedisPy runs redis-py, whose pipelines are transactions by default.
 func TestRedisPy(t *testing.T) { runPython(t, "redis", "redis_py.py") }
-
-// runPython runs a program of the directory python, which needs these modules, against a new server.
-func runPython(t *testing.T, modules, program string) {
-	t.Helper()
-	t.Parallel()
-	python := needPython(t, modules)
-	s := start(t, t.TempDir())
-	cmd := exec.Command(python, "python/"+program, s.port)
-	cmd.Env = cleanEnv("PYTHONDONTWRITEBYTECODE=1")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
-}
-
-// needPython returns a Python that has this module. Debian installs modules for the system's
-// Python, which may not be the first one on the PATH.
-func needPython(t *testing.T, module string) string {
-	t.Helper()
-	for _, python := range []string{"python3", "/usr/bin/python3"} {
-		if exec.Command(python, "-c", "import "+module).Run() == nil {
-			return python
-		}
-	}
-	missing(t, "the Python module "+module, requirePython)
-	return ""
-}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -16,12 +15,7 @@ import (
 // Each setting is a line NAME = VALUE. If one asks for passwords, that of the user is "secret".
 func (p *Postgres) StartBouncer(t testing.TB, settings ...string) string {
 	t.Helper()
-	program, err := exec.LookPath("pgbouncer")
-	if err != nil && os.Getenv(requirePostgres) == "" {
-		t.Skip("pgbouncer is not installed")
-	} else if err != nil {
-		t.Fatal(err)
-	}
+	program := Need(t, "pgbouncer")
 	port := FreePort(t)
 	p.WriteFile(t, "users.txt", `"hapax" "secret"`+"\n")
 	p.WriteFile(t, port+".ini", fmt.Sprintf("[databases]\npostgres = host=%s\n[pgbouncer]\npool_mode = transaction\n"+

@@ -1,17 +1,14 @@
 package testserver
 
 import (
-	"errors"
-	"math/rand/v2"
-	"net"
-	"runtime"
+	"fmt"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 )
 
-// FreePort returns a port of the loopback interface that belongs to t until it ends, also while no
-// server listens on it.
+// FreePort returns a TCP port that belongs to t until it ends, also while no server listens on it.
 func FreePort(t testing.TB) string {
 	t.Helper()
 	port, release, err := ReservePort()
@@ -24,31 +21,47 @@ func FreePort(t testing.TB) string {
 
 // ReservePort is FreePort for a program that is no test.
 //
-// A port from Listen(":0") is not safe: once it is closed, the system may give it to any other process.
-// So this one is below the ports that systems choose. Tests in other processes skip it, because its UDP
-// port is bound. The tests in clients/ follow the same rule.
+// The kernel chooses the port for a socket that stays bound and never listens. While that socket is open, the kernel
+// chooses this port for nobody else. A server that names the port can listen on it, because servers set SO_REUSEADDR.
+//
+// Handing a listener to the server would not do. Most other programs cannot take one, and a listener that stays open
+// across a restart accepts the connections that a stopped server must refuse.
 func ReservePort() (port string, release func(), err error) {
-	for range 1000 {
-		port := strconv.Itoa(10000 + rand.IntN(22000))
-		mark, err := net.ListenPacket("udp", "127.0.0.1:"+port)
-		if err != nil {
-			continue
-		}
-		if canListen(port) {
-			return port, func() { mark.Close() }, nil
-		}
-		mark.Close()
+	fd, err := newSocket()
+	if err != nil {
+		return "", nil, fmt.Errorf("reserving a port: %w", err)
 	}
-	return "", nil, errors.New("no port is free")
+	number, err := bindAnyPort(fd)
+	if err != nil {
+		syscall.Close(fd)
+		return "", nil, fmt.Errorf("reserving a port: %w", err)
+	}
+	return strconv.Itoa(number), sync.OnceFunc(func() { syscall.Close(fd) }), nil
 }
 
-// canListen tries the port. A process that another test starts meanwhile would have a copy of the socket until its exec,
-// and the port would be in use for that long. Other systems take this lock in Listen, so it cannot be held around that.
-func canListen(port string) bool {
-	if runtime.GOOS == "linux" {
-		syscall.ForkLock.RLock()
-		defer syscall.ForkLock.RUnlock()
+// newSocket returns a TCP socket that no child process inherits.
+func newSocket() (fd int, err error) {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	fd, err = syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err == nil {
+		syscall.CloseOnExec(fd)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:"+port)
-	return err == nil && l.Close() == nil
+	return fd, err
+}
+
+// bindAnyPort uses the wildcard address. That reserves the port on all loopback addresses, and macOS lets two
+// sockets share a port only if their addresses differ.
+func bindAnyPort(fd int) (port int, err error) {
+	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
+		return 0, err
+	}
+	if err := syscall.Bind(fd, &syscall.SockaddrInet4{}); err != nil {
+		return 0, err
+	}
+	addr, err := syscall.Getsockname(fd)
+	if err != nil {
+		return 0, err
+	}
+	return addr.(*syscall.SockaddrInet4).Port, nil
 }

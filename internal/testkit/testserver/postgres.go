@@ -13,10 +13,6 @@ import (
 	"time"
 )
 
-// requirePostgres is the environment variable that makes a missing PostgreSQL a failure. CI
-// sets it, so that no test is skipped there.
-const requirePostgres = "HAPAX_REQUIRE_POSTGRES"
-
 // Postgres is a PostgreSQL server with the user hapax and the database postgres. It uses no network, and
 // runs as an unprivileged user if the test is root.
 type Postgres struct {
@@ -164,10 +160,7 @@ func postgresBin(t testing.TB) string {
 			return dir
 		}
 	}
-	if os.Getenv(requirePostgres) != "" {
-		t.Fatal("no PostgreSQL (initdb and postgres) on the PATH or in /usr/lib/postgresql, and " + requirePostgres + " is set")
-	}
-	t.Skip("PostgreSQL is not installed: initdb and postgres are not on the PATH or in /usr/lib/postgresql")
+	Missing(t, "PostgreSQL")
 	return ""
 }
 

@@ -2,7 +2,6 @@ package testserver
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,11 +24,8 @@ func build(pkg string) (path string, err error) {
 	if err != nil {
 		return "", err
 	}
-	// go test repeats a cached result unless a file or directory that the test has opened is changed.
-	for _, sources := range []string{"cmd/server", "internal"} {
-		if err := filepath.WalkDir(filepath.Join(root, sources), func(_ string, _ fs.DirEntry, err error) error { return err }); err != nil {
-			return "", err
-		}
+	if err := dependOnSources(root, pkg); err != nil {
+		return "", err
 	}
 	for range 2 {
 		if path, err = goPrints(root, "run", "-pgo=off", "-exec", "echo", pkg); err != nil {
@@ -40,6 +36,22 @@ func build(pkg string) (path string, err error) {
 		}
 	}
 	return path, err
+}
+
+// dependOnSources opens the directories of the packages that a program is made of. go test repeats a cached result
+// unless something that the test has opened is changed, and it does not see what the compiler opens.
+func dependOnSources(root, pkg string) error {
+	dirs, err := goPrints(root, "list", "-pgo=off", "-deps", "-f", "{{if and .Module .Module.Main}}{{.Dir}}{{end}}", pkg)
+	if err != nil {
+		return err
+	}
+	for dir := range strings.SplitSeq(dirs, "\n") {
+		if _, err := os.ReadDir(dir); err != nil {
+			return err
+		}
+	}
+	_, err = os.Stat(filepath.Join(root, "go.mod"))
+	return err
 }
 
 // Build is `go build -o file args...` in dir. It copies the program that `go run` keeps in Go's cache, because

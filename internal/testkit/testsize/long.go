@@ -1,0 +1,5 @@
+//go:build release
+
+package testsize
+
+const long = true
