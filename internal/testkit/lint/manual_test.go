@@ -1,31 +1,51 @@
 package lint
 
 import (
+	"fmt"
 	"path"
 	"strings"
 	"testing"
+	"unicode"
 )
 
-// maxManualLines limits all Markdown files together, because every change adds a few lines and nobody reads an endless manual.
-const maxManualLines = 6800
+// maxManualWords limits the prose of all pages together, because every change adds some and nobody reads an endless
+// manual. A limit on lines would punish examples and reward long lines.
+const maxManualWords = 73_000
+
+// internalPages are for contributors, and do not count.
+const internalPages = "docs/internals/"
 
 func checkManualLength(t *tree) []finding {
-	lines := 0
+	words := 0
 	for file, text := range t.texts() {
-		if path.Ext(file) == ".md" {
-			lines += strings.Count(text, "\n")
+		if path.Ext(file) == ".md" && !strings.HasPrefix(file, internalPages) {
+			words += countWords(text)
 		}
 	}
-	if lines > maxManualLines {
-		return []finding{find("*.md", "%d lines, at most %d. Remove what is said twice, or what no reader acts on. Do not join lines", lines, maxManualLines)}
+	if words > maxManualWords {
+		return []finding{find("*.md", "%d words, at most %d. Remove what is said twice, or what no reader acts on. Do not pack sentences", words, maxManualWords)}
 	}
 	return nil
 }
 
+// countWords leaves out code blocks, and the signs that make tables and lists.
+func countWords(page string) (words int) {
+	for _, line := range prose(page) {
+		for word := range strings.FieldsSeq(line) {
+			if strings.ContainsFunc(word, unicode.IsLetter) {
+				words++
+			}
+		}
+	}
+	return words
+}
+
 func TestManualLengthBroken(t *testing.T) {
-	half := strings.Repeat("\n", maxManualLines/2)
+	half := strings.Repeat("| word\n", maxManualWords/2)
 	provesBroken(t, checkManualLength, []broken{
-		{"at the limit", map[string]string{"a.md": half, "docs/b.md": half, "c.txt": "\n", "node_modules/d/README.md": "\n"}, nil},
-		{"one line too many", map[string]string{"a.md": half, "docs/b.md": half, "e2e/testdata/c.md": "\n"}, []string{"*.md: 6801 lines"}},
+		{"at the limit", map[string]string{
+			"a.md": half, "docs/b.md": half + "```sh\nmake\n```\n", "c.txt": "word", "node_modules/d/README.md": "word", internalPages + "e.md": "word",
+		}, nil},
+		{"one word too many", map[string]string{"a.md": half, "docs/b.md": half, "e2e/testdata/c.md": "word"}, []string{fmt.Sprintf("*.md: %d words", maxManualWords+1)}},
 	})
 }
