@@ -11,6 +11,6 @@ func init() {
 			"upstream.TestHTTP2RepeatsOnlyWhatTheServiceHasDeclined", false},
 		{0, "a stop closes the port while a delivery runs", "internal/app/gateway/stop.go",
 			"		s.takeEvents(deadline.Add(-crossingTime))", "		s.closePorts()\n		s.takeEvents(deadline.Add(-crossingTime))",
-			"e2e.TestASlowDeliveryKeepsNoWebhookOutDuringARestart", false},
+			"e2e/core.TestASlowDeliveryKeepsNoWebhookOutDuringARestart", false},
 	}...)
 }

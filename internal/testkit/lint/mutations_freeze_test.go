@@ -4,10 +4,10 @@ package lint
 var upgradeMutations = []mutation{
 	{0, "the inbox looks for a release's events under other keys", "internal/app/inbox/hapaxstore/store.go",
 		`const KeyPrefix = "hapax-inbox:"`, `const KeyPrefix = "hapax-inbox2:"`,
-		"e2e.TestInboxOfAReleaseOnAServer", false},
+		"e2e/core.TestInboxOfAReleaseOnAServer", false},
 	{0, "a release's notes in PostgreSQL have other names", "internal/clientkit/sqlstore/notes.go",
 		"sha256.Sum256([]byte(key))", `sha256.Sum256([]byte(key + "2"))`,
-		"e2e.TestInboxOfAReleaseOnPostgres", false},
+		"e2e/core.TestInboxOfAReleaseOnPostgres", false},
 	{0, "the retention shortens an unknown outcome", "internal/clientkit/operation/terms.go",
 		"cmp.Or(t.UnknownRetention, MaxRetention)", "cmp.Or(t.UnknownRetention, t.Retention, MaxRetention)",
 		"httpidem.TestUnknownOutcomesOutlastFinishedOnes", false},

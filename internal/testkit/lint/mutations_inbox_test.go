@@ -10,5 +10,5 @@ var inboxMutations = []mutation{
 		"hapaxstore.TestUndeliveredEventsOutliveTheirRecords", false},
 	{3, "the inbox takes an event for delivered while its service is down", "internal/app/inbox/pacer.go",
 		"	case Duplicate:\n		report.State = Delivered\n	case Unreachable:", "	case Duplicate, Unreachable:\n		report.State = Delivered\n	case \"\":",
-		"e2e.TestInboxSurvivesKills", false},
+		"e2e/core.TestInboxSurvivesKills", false},
 }

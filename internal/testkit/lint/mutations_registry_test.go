@@ -9,7 +9,7 @@ var registryMutations = []mutation{
 		"registry.TestTheIDOfTheStore", false},
 	{e2, "a new connection to a server is not checked for the id", "internal/app/store/target.go",
 		"		o.OnConnect = (&idCheck{Target: t}).checkConnection\n", "",
-		"e2e.TestGatewayNoticesAnotherStoreAtOnce", false},
+		"e2e/core.TestGatewayNoticesAnotherStoreAtOnce", false},
 	{e2, "a write behind a pooler does not check the id", "internal/app/store/pin.go",
 		"		pairs = append(pairs, sqltable.Durable, sqltable.Durable+check)\n", "",
 		"store.TestTables", false},

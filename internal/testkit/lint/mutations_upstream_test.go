@@ -7,8 +7,8 @@ var upstreamMutations = []mutation{
 		"upstream.TestWhoGetsExpect", false},
 	{e5, "a probe takes the place of a payment in the rate limit of a proxy", "internal/app/gateway/upstream/server.go",
 		`name: "a proxy"}`, `name: "a proxy", probe: pathProbe}`,
-		"e2e.TestGatewayUsesUpNoRateLimit", false},
+		"e2e/core.TestGatewayUsesUpNoRateLimit", false},
 	{e5, "a Node that is stopping takes a connection with a request for idle", "internal/app/gateway/upstream/once.go",
 		"if c.announces && ", "if false && ",
-		"e2e.TestGatewayBlocksNothingInARestartOfNode", false},
+		"e2e/core.TestGatewayBlocksNothingInARestartOfNode", false},
 }

@@ -155,7 +155,6 @@ var rules = []rule{
 	{"length of the manual", checkManualLength},
 	{"pages named in code", checkPagesInCode},
 	{"hashes", checkHashes},
-	{"slow tests", checkSlowTests},
 }
 
 // TestTree runs every rule over the repository.

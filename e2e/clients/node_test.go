@@ -1,0 +1,53 @@
+package clients
+
+import (
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/hapaxkv/hapax/e2e/harness"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+)
+
+// sendersDir returns the copy of node/senders. Its programs also find the packages of NodeDir.
+var sendersDir = sync.OnceValues(func() (string, error) {
+	dir, err := harness.NodeDir()
+	if err != nil {
+		return "", err
+	}
+	dir = filepath.Join(dir, "senders")
+	return dir, harness.LinkNodePackages(dir)
+})
+
+// runNode runs a program of the directory node against a new server, in parallel with other tests.
+func runNode(t *testing.T, program string, args ...string) {
+	t.Helper()
+	t.Parallel()
+	testserver.Need(t, "npm")
+	node := testserver.Need(t, "node")
+	dir, err := harness.NodeDir()
+	if err != nil {
+		t.Fatalf("npm install: %v", err)
+	}
+	s := harness.Start(t, t.TempDir())
+	cmd := exec.Command(node, append([]string{program, s.Port}, args...)...)
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// TestNode runs ioredis and node-redis. node-redis runs in both protocols.
+func TestNode(t *testing.T) {
+	t.Parallel()
+	t.Run("ioredis", func(t *testing.T) { runNode(t, "ioredis.js") })
+	t.Run("node-redis/RESP2", func(t *testing.T) { runNode(t, "node-redis.js", "2") })
+	t.Run("node-redis/RESP3", func(t *testing.T) { runNode(t, "node-redis.js", "3") })
+}
+
+// TestBullMQ runs jobs of BullMQ, which keeps its queues with scripts.
+func TestBullMQ(t *testing.T) { runNode(t, "bullmq.js") }
+
+// TestNodeLimiters runs the usual rate limiters.
+func TestNodeLimiters(t *testing.T) { runNode(t, "limiters.js") }
