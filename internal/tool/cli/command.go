@@ -39,7 +39,7 @@ func (c *client) runCommand(command []string) error {
 	}
 	c.noteState(command, r)
 	switch {
-	case r.isError() && c.failsOnError:
+	case r.isError() && c.failsOnError && len(c.command) > 0: // redis-cli ignores -e for lines
 		return errors.New(r.text)
 	case r.isError() || c.inMulti:
 	case startsWith(command, reports...):

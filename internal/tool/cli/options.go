@@ -35,7 +35,7 @@ Runs one command, or else each line of standard input. It has only these flags o
   --sni NAME               the server name to ask for
   --insecure               do not verify the server's certificate
   -x                       read the last argument from standard input
-  -e                       exit with 1 at an error reply
+  -e                       exit with 1 if COMMAND gets an error reply
   --raw, --no-raw          print bare values, or types and quotes (default: bare without a terminal)
   -v, --version, --help
 `

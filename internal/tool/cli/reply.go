@@ -139,7 +139,11 @@ func (r reply) formatted(indent int) string {
 	for i := 0; i < len(r.items); i += step {
 		text := r.items[i].formatted(inner)
 		if r.kind == kindMap {
-			text = strings.TrimSuffix(text, "\n") + " => " + r.items[i+1].formatted(inner)
+			value := r.items[i+1].formatted(inner)
+			if strings.Count(value, "\n") > 1 {
+				value = "\n" + strings.Repeat(" ", inner) + value
+			}
+			text = strings.TrimSuffix(text, "\n") + " => " + value
 		}
 		entries = append(entries, fmt.Sprintf("%*d%s %s", digits, i/step+1, collection.sign, text))
 	}
