@@ -122,6 +122,9 @@ func (t *tables) check(ctx context.Context, l *layout) error {
 	if t.use == asTool { // an operator may look at what is left
 		return nil
 	}
+	if anothers, err := t.inboxIsAnothers(ctx, l); anothers || err != nil {
+		return err
+	}
 	missing, witnesses := t.loss(l)
 	for _, witness := range witnesses {
 		used, err := witness.Has(ctx, t.db, "true")
@@ -135,6 +138,25 @@ func (t *tables) check(ctx context.Context, l *layout) error {
 		}
 	}
 	return nil
+}
+
+// borrowersSQL asks whether a table of notes has version 1, and has no other inbox of that version in its schema than $1.
+const borrowersSQL = `SELECT EXISTS (
+	SELECT FROM pg_class notes JOIN pg_attribute ON attrelid = notes.oid AND attname = 'expires_at_us'
+	WHERE relkind = 'r' AND relname LIKE '%\_notes'
+	AND NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = notes.oid AND conname LIKE 'hapax\_version\_%')
+	AND NOT EXISTS (SELECT FROM pg_class i WHERE i.relnamespace = notes.relnamespace AND i.relname = 'hapax_inbox_routes' AND i.oid <> to_regclass($1)))`
+
+// inboxIsAnothers reports whether the inbox is the only trace of a gateway, and another store explains it. In version 1,
+// each store has created an inbox with the default names. Its rows then do not show that the default table has existed.
+func (t *tables) inboxIsAnothers(ctx context.Context, l *layout) (anothers bool, err error) {
+	routes := l.all.Find(l.inbox.Schema, l.inbox.Routes())
+	_, missing := l.inboxTables()
+	if l.notes.Exists() || missing != "" || routes.Version != 1 {
+		return false, nil
+	}
+	err = t.db.QueryRowContext(ctx, borrowersSQL, routes.Quoted()).Scan(&anothers)
+	return anothers, err
 }
 
 func (t *tables) noTables(l *layout) error {

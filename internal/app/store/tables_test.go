@@ -35,7 +35,7 @@ func TestTables(t *testing.T) {
 		{"a schema appears", site.aSchemaAppears}, {"duplicates", site.duplicates}, {"out of sight", site.outOfSight}, {"lost tables", site.lostTables},
 		{"first start", site.firstStart}, {"own inboxes", site.ownInboxes}, {"version 1", site.version1}, {"version 1 is shared", site.version1IsShared},
 		{"version 1 had no inbox", site.version1HadNoInbox}, {"later version", site.laterVersion}, {"old store", site.oldStore}, {"marks", site.marks},
-		{"behind a pooler", site.behindAPooler},
+		{"behind a pooler", site.behindAPooler}, {"beside version 1", site.besideVersion1}, {"lost beside another inbox", site.lostBesideAnotherInbox},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := site{&scene{T: t, server: s.server}, s.admin}
@@ -302,7 +302,35 @@ func (s site) version1() {
 	s.sql(`DROP TABLE shop.requests_inbox_routes, shop.requests_inbox_counts, shop.requests_inbox_events`)
 	s.begin(s.as("app", table), operation.Hold, "a", operation.Run)
 	s.wantRefusal(s.as("hapax", table+"&search_path=shop"), "is missing, although")
-	s.wantRefusal(s.as("app", ""), "If the other table belongs to another service")
+}
+
+// In version 1, the inbox of each table has the names that now belong to the default table.
+func (s site) besideVersion1() {
+	for _, afterMiddleware := range []bool{false, true} {
+		s.reset()
+		s.released("app", "", "shop")
+		first, second := s.as("app", "&table=shop"), s.as("app", "")
+		s.fill(first, "a")
+		if afterMiddleware {
+			_, err := second.db.Exec(strings.Join(second.requests.Schema(), ";"))
+			require.NoError(s, err)
+		}
+		require.NoError(s, second.Ping(s.Context()))
+		s.begin(second, operation.Hold, "a", operation.Run)
+		s.wantWarnings(second)
+		s.wantFilled(s.as("app", "&table=shop"), "a")
+		s.sql(`DROP TABLE hapax_httpidem`)
+		s.wantRefusal(s.as("app", ""), "hapax_httpidem is missing, although")
+	}
+}
+
+func (s site) lostBesideAnotherInbox() {
+	s.released("app", "", DefaultTable)
+	s.released("shop", "", DefaultTable)
+	s.fill(s.as("app", ""), "a")
+	s.fill(s.as("app", "&table=other"), "b")
+	s.sql(`DROP TABLE public.hapax_httpidem, public.hapax_httpidem_notes`)
+	s.wantRefusal(s.as("app", ""), "hapax_httpidem is missing, although")
 }
 
 func (s site) version1IsShared() {
