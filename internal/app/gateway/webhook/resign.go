@@ -19,8 +19,8 @@ import (
 // changes the headers and the query of r, and returns the new body. If the URL is signed, the new signature is for the Host,
 // the URL and the X-Forwarded-Host of r. signedBy is its Event.Signer.
 //
-// Only signatures and the signed time change. The time stays if the event's key depends on it. A signature in
-// Authorization is written anew, because that header is never stored.
+// Only signatures and the signed time change. The time stays if the event's key depends on it, and while the event is
+// fresh and has a signature that v cannot make. A signature in Authorization is written anew, because it is never stored.
 func (v *Verifier) SignAgain(r *http.Request, body []byte, signedBy string, now time.Time) ([]byte, error) {
 	by, err := v.parseSigner(signedBy)
 	if err != nil {
@@ -97,6 +97,8 @@ func (v *Verifier) signItem(d delivery, by signer, now time.Time) ([]byte, error
 				secrets[string(signature)] = secret
 			}
 		}
+	} else if v.isFresh(d, now) && d.hasOtherSignature(secrets) {
+		return d.body, nil // a new time would break that signature, which may be the one that the service checks
 	}
 	d = d.withTime(now)
 	text, err := v.textOf(d, by)
@@ -110,6 +112,32 @@ func (v *Verifier) signItem(d delivery, by signer, now time.Time) ([]byte, error
 		}
 		return old
 	}).body, nil
+}
+
+// isFresh reports whether a service will still accept the sender's own time. A fifth of the tolerance is left for its clock.
+func (v *Verifier) isFresh(d delivery, now time.Time) bool {
+	const usualTolerance = 5 * time.Minute // in the libraries of Stripe, Slack and Standard Webhooks
+	signed, ok := parseTime(d.value(d.scheme.Timestamp))
+	return ok && now.Sub(signed).Abs() < min(v.Tolerance, usualTolerance)*4/5
+}
+
+// hasOtherSignature reports whether the request has a signature that is no key of known. That can have any prefix, such as
+// v1a for a public key in Standard Webhooks. So each item counts that is not the time, and is long enough for a signature.
+func (d delivery) hasOtherSignature(known map[string][]byte) (found bool) {
+	s, timestamp := d.scheme, d.value(d.scheme.Timestamp)
+	for _, field := range s.Signature {
+		lines, _ := d.read(field)
+		for _, line := range lines {
+			s.mapItems(line, "", func(item string) string {
+				signature, _ := Encodings[s.Encoding](strings.Trim(strings.TrimPrefix(item, s.Prefix), `"`))
+				if known[string(signature)] == nil && len(item) >= s.Hash().Size() && !strings.HasSuffix(item, timestamp) {
+					found = true
+				}
+				return item
+			})
+		}
+	}
+	return found
 }
 
 func (v *Verifier) textOf(d delivery, by signer) ([][]byte, error) {
