@@ -61,12 +61,13 @@ func withInboxStore(cmd *cobra.Command, where *storeFlags, do func(context.Conte
 	})
 }
 
-// textFlag adds a flag that refuses "", because an unset variable of a script must not select more.
+// textFlag adds a singleFlag that refuses "".
 func textFlag[T ~string](cmd *cobra.Command, to *T, name, help string) {
-	cmd.Flags().Func(name, help, func(text string) error {
-		if *to = T(text); text == "" {
-			return errors.New("it must not be empty")
+	singleFlag(cmd, name, help, func(text string) error {
+		if text == "" {
+			return errEmpty
 		}
+		*to = T(text)
 		return nil
 	})
 }
@@ -83,14 +84,14 @@ func addSelection(cmd *cobra.Command) func(ids []string) (inboxops.Selection, er
 	var s inboxops.Selection
 	addRouteFlag(cmd, &s.Route)
 	textFlag(cmd, &s.State, "state", "only events in this `STATE`: waiting, delivered or dead, or running for those that are being delivered")
-	textFlag(cmd, &s.URL, "url", "only events for this `URL` or path and those below it, such as /hooks/acme or /hooks/{tenant}/orders")
-	textFlag(cmd, &s.Status, "status", "only events whose last attempt got this `STATUS`, such as 500, 5xx, or none for no answer")
-	textFlag(cmd, &s.Type, "type", "only events of this `TYPE`, such as invoice.paid")
-	textFlag(cmd, &s.SenderID, "sender-id", "only events to which the sender gave this `ID`")
-	cmd.Flags().Func("since", "only events that arrived at this `TIME` or later, such as 2027-01-15T08:00Z, 2h or 3d", intoMoment(&s.Since))
-	cmd.Flags().Func("until", "only events that arrived before this `TIME`", intoMoment(&s.Before))
+	listFlag(cmd, &s.URLs, "url", "only events for this `URL` or path and those below it, such as /hooks/acme or /hooks/{tenant}/orders")
+	listFlag(cmd, &s.Statuses, "status", "only events whose last attempt got this `STATUS`, such as 500, 5xx, or none for no answer")
+	listFlag(cmd, &s.Types, "type", "only events of this `TYPE`, such as invoice.paid")
+	listFlag(cmd, &s.SenderIDs, "sender-id", "only events to which the sender gave this `ID`")
+	singleFlag(cmd, "since", "only events that arrived at this `TIME` or later, such as 2027-01-15T08:00Z, 2h or 3d", intoMoment(&s.Since))
+	singleFlag(cmd, "until", "only events that arrived before this `TIME`", intoMoment(&s.Before))
 	older := new(time.Duration)
-	cmd.Flags().Func("older", "only events that arrived at least this `TIME` ago, such as 90s, 5m or 7d", intoSpan(older))
+	singleFlag(cmd, "older", "only events that arrived at least this `TIME` ago, such as 90s, 5m or 7d", intoSpan(older))
 	cmd.MarkFlagsMutuallyExclusive("until", "older")
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	return func(ids []string) (inboxops.Selection, error) {

@@ -14,17 +14,17 @@ import (
 var filterFlags = []string{"route", "since", "until", "older", "label", "match"}
 
 func addFilter(cmd *cobra.Command) *ops.Filter {
-	f, flags := &ops.Filter{}, cmd.Flags()
+	f := &ops.Filter{}
 	into := func(t *time.Time) func(string) error {
 		return func(text string) (err error) { *t, err = ops.ParseTime(text); return err }
 	}
-	flags.Func("route", "only HTTP requests with this `ROUTE` in their label, such as 'POST /payments' or '/orders/*/refunds'",
+	singleFlag(cmd, "route", "only HTTP requests with this `ROUTE` in their label, such as 'POST /payments' or '/orders/*/refunds'",
 		func(text string) (err error) { f.Route, err = ops.ParseRoute(text); return err })
-	flags.Func("since", "only operations that began at this `TIME` or later, such as 2027-01-15T08:00Z", into(&f.Since))
-	flags.Func("until", "only operations that began before this `TIME`", into(&f.Until))
-	flags.Func("older", "only operations that began at least this `TIME` ago, such as 90s, 5m or 7d", intoSpan(&f.Older))
-	flags.StringVar(&f.Match, "match", "", "only keys that match this `PATTERN`, such as 'httpidem:*'")
-	flags.StringVar(&f.Label, "label", "", "only operations whose label contains this `TEXT`")
+	singleFlag(cmd, "since", "only operations that began at this `TIME` or later, such as 2027-01-15T08:00Z", into(&f.Since))
+	singleFlag(cmd, "until", "only operations that began before this `TIME`", into(&f.Until))
+	singleFlag(cmd, "older", "only operations that began at least this `TIME` ago, such as 90s, 5m or 7d", intoSpan(&f.Older))
+	singleFlag(cmd, "match", "only keys that match this `PATTERN`, such as 'httpidem:*'", func(text string) error { f.Match = text; return nil })
+	singleFlag(cmd, "label", "only operations whose label contains this `TEXT`", func(text string) error { f.Label = text; return nil })
 	return f
 }
 

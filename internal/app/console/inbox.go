@@ -42,11 +42,14 @@ type inboxPage struct {
 // selectionOf reads the selection of a form. Its times are in UTC.
 func selectionOf(form url.Values) (s inboxops.Selection, err error) {
 	field := func(name string) string { return strings.TrimSpace(form.Get(name)) }
-	s.Route, s.State, s.Type = field("route"), inbox.State(field("state")), field("type")
-	s.URL, s.Status, s.After = field("url"), strings.ToLower(field("status")), inboxops.Cursor(field("after"))
-	if field("id") != "" {
-		s.Names = []string{field("id")}
+	list := func(value string) []string {
+		if value == "" {
+			return nil
+		}
+		return []string{value}
 	}
+	s.Route, s.State, s.After = field("route"), inbox.State(field("state")), inboxops.Cursor(field("after"))
+	s.Names, s.Types, s.URLs, s.Statuses = list(field("id")), list(field("type")), list(field("url")), list(strings.ToLower(field("status")))
 	var sinceErr, untilErr error
 	if field("since") != "" {
 		s.Since, sinceErr = ops.ParseTime(field("since") + "Z")
@@ -99,7 +102,7 @@ func (c *Console) searchEvents(ctx context.Context, p *inboxPage) {
 	}
 	ctx, cancel := c.withTimeout(ctx, searchTimeout)
 	defer cancel()
-	p.Filtered, s.NewestFirst = s.Route != "" || s.Names != nil || s.Filter != inbox.Filter{}, true
+	p.Filtered, s.NewestFirst = s.Route != "" || s.Names != nil || !s.Filter.IsZero(), true
 	if s.After != "" {
 		p.First = pageLink(p.Form, "")
 	}

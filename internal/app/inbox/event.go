@@ -70,8 +70,11 @@ type Attempt struct {
 	At     time.Time // on the gateway's clock, in whole milliseconds
 	Took   time.Duration
 	Status int    // 0 if the service gave no answer
-	Answer string // the start of the answer's body, or why there is no answer
+	Answer string // the target of a redirect and the start of the answer's body, or why there is no answer
 }
+
+// CutOff is the Answer of an attempt that its gateway has never reported. The store adds that attempt when the lease has ended.
+const CutOff = "the gateway has crashed or lost the store. The service may have got the event"
 
 // These bound the space that the history of an event takes.
 const (

@@ -2,31 +2,41 @@ package inbox
 
 import (
 	"net/url"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// Filter selects events. The zero value selects all, the oldest first.
+// Filter selects events. The zero value selects all, the oldest first. An event must fit one value of each list that has any.
 type Filter struct {
-	State          State     // Waiting includes the events that run
-	Since, Before  time.Time // of the arrival. Since is included
-	Type, SenderID string    // exactly these
-	URL            string    // see MatchesURL
-	Status         string    // of the last attempt: a number, a class such as 5xx, or NoAnswer
-	NewestFirst    bool
+	State            State     // Waiting includes the events that run
+	Since, Before    time.Time // of the arrival. Since is included
+	Types, SenderIDs []string  // exactly these
+	URLs             []string  // see MatchesURL
+	Statuses         []string  // of the last attempt: a number, a class such as 5xx, or NoAnswer
+	NewestFirst      bool
 }
 
 // NoAnswer is the Status of an attempt that has timed out, was cut off or has not reached the service.
 const NoAnswer = "none"
 
+// IsZero reports whether f is the zero value.
+func (f Filter) IsZero() bool { return reflect.ValueOf(f).IsZero() }
+
 // Matches reports whether f selects e.
 func (f Filter) Matches(e Entry) bool {
 	return (f.State == "" || f.State == e.State || f.State == e.Standing()) &&
 		!e.Received.Before(f.Since) && (f.Before.IsZero() || e.Received.Before(f.Before)) &&
-		(f.Type == "" || cut(f.Type, maxTypeBytes) == e.Type) && (f.SenderID == "" || cut(f.SenderID, maxSenderIDBytes) == e.SenderID) &&
-		(f.URL == "" || MatchesURL(f.URL, e.URL)) && (f.Status == "" || matchesStatus(f.Status, e.Attempts))
+		anyFits(f.Types, func(want string) bool { return cut(want, maxTypeBytes) == e.Type }) &&
+		anyFits(f.SenderIDs, func(want string) bool { return cut(want, maxSenderIDBytes) == e.SenderID }) &&
+		anyFits(f.URLs, func(want string) bool { return MatchesURL(want, e.URL) }) &&
+		anyFits(f.Statuses, func(want string) bool { return matchesStatus(want, e.Attempts) })
+}
+
+func anyFits(wanted []string, fits func(string) bool) bool {
+	return len(wanted) == 0 || slices.ContainsFunc(wanted, fits)
 }
 
 func matchesStatus(want string, attempts []Attempt) bool {

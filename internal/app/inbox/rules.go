@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -39,6 +40,16 @@ func ProgressOrProblem(data []byte) Progress {
 	return p
 }
 
+// AfterCutOff returns the encoded progress of an event whose worker has taken it in this turn, and has lost its lease.
+// The attempt uses up none of retry-for, because the service has not failed.
+func AfterCutOff(progress []byte, turn, nowMicro int64) []byte {
+	p, err := DecodeProgress(progress)
+	if err != nil {
+		return progress
+	}
+	return p.With(Attempt{At: cmp.Or(StartOf(turn), time.UnixMicro(nowMicro)), Answer: CutOff}).Encode()
+}
+
 // Erases reports whether the event of r loses its request, and returns the progress to store.
 func (t Turn) Erases(r Report) (bool, Progress) {
 	if t.EraseDelivered && r.State == Delivered {
@@ -52,7 +63,7 @@ var ErrBadPage = errors.New("the cursor or the limit of the list is not valid")
 
 // Step returns how many events one call of List reads. It is at most largest.
 func (f Filter) Step(limit, largest int) int {
-	if f.Type+f.SenderID+f.URL+f.Status == "" {
+	if len(f.Types)+len(f.SenderIDs)+len(f.URLs)+len(f.Statuses) == 0 {
 		return min(limit+1, largest)
 	}
 	return largest

@@ -151,7 +151,8 @@ func RunningFor(turn, nowMicro int64) time.Duration {
 // Turn is one call of a worker, which is the deliverer of one route in one gateway.
 //
 // A worker holds the events that it was given until it reports them, or its lease ends. A turn also takes back each event that
-// it names neither in Holding nor in Reports, so a lost reply blocks nothing.
+// it names neither in Holding nor in Reports, so a lost reply blocks nothing. An event of another worker whose lease has ended
+// is taken back with one more attempt: see CutOff.
 type Turn struct {
 	Worker  string        // random, without spaces
 	Number  int64         // grows with each turn, and is its time: see StartOf. A turn that arrives after a later one has no effect

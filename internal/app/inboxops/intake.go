@@ -37,7 +37,7 @@ func (s *Surveyor) isSettled(ctx context.Context, route string, refusal intakelo
 		later, _, _ := s.inboxes.List(ctx, route, inbox.Filter{Since: refusal.Last}, "", 1)
 		return len(later) > 0
 	}
-	later, _, _ := s.inboxes.List(ctx, route, inbox.Filter{Since: refusal.Last, URL: refusal.Path}, "", sampleEvents)
+	later, _, _ := s.inboxes.List(ctx, route, inbox.Filter{Since: refusal.Last, URLs: []string{refusal.Path}}, "", sampleEvents)
 	return slices.ContainsFunc(later, func(e inbox.Entry) bool { // the filter also takes the paths below
 		path, _, _ := strings.Cut(e.URL, "?")
 		return depthOf(path) == depthOf(refusal.Path)

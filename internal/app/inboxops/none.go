@@ -25,18 +25,21 @@ func WhyNone(ctx context.Context, store inbox.Store, s Selection) (lines []strin
 		none = fmt.Sprint("None of the newest ", len(sample), " events")
 	}
 	for _, c := range []struct {
-		name, wanted string
-		alone        inbox.Filter
-		of           func(Event) string
+		name   string
+		wanted []string
+		alone  inbox.Filter
+		of     func(Event) string
 	}{
-		{"state", string(s.State), inbox.Filter{State: s.State}, func(e Event) string { return string(e.Standing()) }},
-		{"URL", s.URL, inbox.Filter{URL: s.URL}, func(e Event) string { _, target := inbox.SplitURL(e.URL); return target }},
-		{"type", s.Type, inbox.Filter{Type: s.Type}, func(e Event) string { return e.Type }},
-		{"last status", s.Status, inbox.Filter{Status: s.Status}, func(e Event) string { return strings.Replace(e.Last(), "no answer", inbox.NoAnswer, 1) }},
-		{"sender's id", s.SenderID, inbox.Filter{SenderID: s.SenderID}, func(e Event) string { return e.SenderID }},
+		{"state", []string{string(s.State)}, inbox.Filter{State: s.State}, func(e Event) string { return string(e.Standing()) }},
+		{"URL", s.URLs, inbox.Filter{URLs: s.URLs}, func(e Event) string { _, target := inbox.SplitURL(e.URL); return target }},
+		{"type", s.Types, inbox.Filter{Types: s.Types}, func(e Event) string { return e.Type }},
+		{"last status", s.Statuses, inbox.Filter{Statuses: s.Statuses}, func(e Event) string { return strings.Replace(e.Last(), "no answer", inbox.NoAnswer, 1) }},
+		{"sender's id", s.SenderIDs, inbox.Filter{SenderIDs: s.SenderIDs}, func(e Event) string { return e.SenderID }},
 	} {
 		if !slices.ContainsFunc(sample, func(e Event) bool { return c.alone.Matches(e.Entry) }) {
-			lines = append(lines, fmt.Sprintf("%s has the %s %q.%s", none, c.name, c.wanted, commonest(sample, c.of)))
+			for _, value := range c.wanted {
+				lines = append(lines, fmt.Sprintf("%s has the %s %q.%s", none, c.name, value, commonest(sample, c.of)))
+			}
 		}
 	}
 	for _, name := range s.Names {

@@ -38,7 +38,7 @@ func (s Selection) Validate() error {
 	switch {
 	case s.State != "" && s.State != inbox.Running && !slices.Contains(inbox.States, s.State):
 		return errors.New("the state must be running, waiting, delivered or dead")
-	case s.Status != "" && !statusPattern.MatchString(s.Status):
+	case slices.ContainsFunc(s.Statuses, func(status string) bool { return !statusPattern.MatchString(status) }):
 		return errors.New("the status must be a number such as 500, a class such as 5xx, or none for no answer")
 	case s.After != "" && !cursorPattern.MatchString(string(s.After)):
 		return errors.New("the start of the page must be as the previous page gave it")
@@ -184,7 +184,7 @@ func byWholeIDs(ctx context.Context, store inbox.Store, routes []inbox.Status, s
 
 // isNamed reports whether name is the id of e, the start of it, that of its replay, or the sender's id.
 func isNamed(e inbox.Entry, name string) bool {
-	return (inbox.Filter{SenderID: name}).Matches(e) || name == e.OperationID(e.ID) || strings.HasPrefix(e.ID, name) && idStart.MatchString(name)
+	return (inbox.Filter{SenderIDs: []string{name}}).Matches(e) || name == e.OperationID(e.ID) || strings.HasPrefix(e.ID, name) && idStart.MatchString(name)
 }
 
 type search struct {

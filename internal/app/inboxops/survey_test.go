@@ -136,5 +136,5 @@ func TestPagesJoinTheRoutesAndSkipNothing(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 	require.Equal(t, []string{`No event has the URL "/hook". Events have "/hooks".`},
-		WhyNone(t.Context(), b.Store, Selection{Filter: inbox.Filter{URL: "/hook", Type: "invoice paid"}}))
+		WhyNone(t.Context(), b.Store, Selection{Filter: inbox.Filter{URLs: []string{"/hook"}, Types: []string{"invoice paid"}}}))
 }

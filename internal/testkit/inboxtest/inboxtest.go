@@ -28,6 +28,7 @@ func Run(t *testing.T, store inbox.Store) {
 		"a retry waits for its time":           delays,
 		"limits count for all workers":         limits,
 		"a lost reply or a dead worker":        lostWork,
+		"an attempt that was cut off counts":   cutOff,
 		"one order is delivered in order":      order,
 		"operators retry, drop and erase":      actions,
 		"the steps of a move":                  setAside,
@@ -282,12 +283,31 @@ func lostWork(b *Inbox) {
 	two.getsSoon("a")
 	one.Report("a", inbox.Dead, 0).gets()
 	entry, _ := b.Entry("a")
-	require.True(b, entry.Running && entry.State == inbox.Waiting && entry.Count == 0)
+	require.True(b, entry.Running && entry.State == inbox.Waiting)
+	require.Equal(b, 1, entry.Count, "the end of the lease counts, but neither the lost reply nor the late report")
 
 	two.Lease = time.Microsecond
 	two.gets()
 	require.Eventually(b, func() bool { return b.Do(inbox.Drop, "a") == nil }, time.Minute, time.Millisecond, "no other worker comes")
 	require.Zero(b, b.Status().Running)
+}
+
+func cutOff(b *Inbox) {
+	b.Put("a")
+	w := b.Worker("first")
+	w.gets("a")
+	w.Report("a", inbox.Waiting, 0)
+	w.Reports[0].Progress.Count, w.Reports[0].Progress.Problem, w.Reports[0].Progress.Replay = 125, strings.Repeat("ä", 100), 2e15
+	want := w.Reports[0].Progress
+	w.Number, w.Lease = 1.8e15, time.Microsecond
+	w.gets("a")
+	for i := range inbox.MaxAttempts + 2 {
+		want = want.With(inbox.Attempt{At: time.UnixMilli(w.Number / 1000), Answer: inbox.CutOff})
+		w = b.Worker(fmt.Sprint(i))
+		w.Number, w.Lease = 1.9e15+int64(i)*1e9, time.Microsecond
+		w.getsSoon("a")
+		require.Equal(b, want, w.Held["a"].Progress)
+	}
 }
 
 func order(b *Inbox) {
@@ -394,12 +414,12 @@ func lists(b *Inbox) {
 	d, _ := b.Entry("d")
 	last, _ := b.Entry("b")
 	for _, limit := range []int{1, 2, 1000} {
-		for f, want := range map[inbox.Filter]string{
+		for f, want := range map[*inbox.Filter]string{
 			{}: "edcba", {NewestFirst: true}: "abcde", {State: inbox.Dead}: "ca", {State: inbox.Waiting, NewestFirst: true}: "be",
 			{Since: d.Received, Before: last.Received}: "dc", {Since: d.Received, Before: last.Received, NewestFirst: true}: "cd",
-			{Type: "invoice paid"}: "edcb", {Type: odd.Type, SenderID: odd.SenderID}: "a", {SenderID: "evt c"}: "c", {SenderID: "evt"}: "",
+			{Types: []string{"invoice paid"}}: "edcb", {Types: []string{odd.Type}, SenderIDs: []string{odd.SenderID}}: "a", {SenderIDs: []string{"evt c"}}: "c", {SenderIDs: []string{"evt"}}: "",
 		} {
-			require.Equal(b, want, strings.Join(b.IDs(f, limit), ""), "%+v", f)
+			require.Equal(b, want, strings.Join(b.IDs(*f, limit), ""), "%+v", f)
 		}
 	}
 }
@@ -416,7 +436,7 @@ func tidy(b *Inbox) {
 		lost, err := b.Tidy(b.Context(), b.Route, c.retention)
 		require.NoError(b, err)
 		require.Zero(b, lost)
-		require.Equal(b, c.left, b.IDs(inbox.Filter{Type: "invoice paid"}, 10))
+		require.Equal(b, c.left, b.IDs(inbox.Filter{Types: []string{"invoice paid"}}, 10))
 	}
 	b.Put("done")
 }
@@ -437,7 +457,7 @@ func anyBytes(b *Inbox) {
 	w.gets()
 	entry, _ := b.Entry(e.ID)
 	require.Equal(b, []any{e.Summary(), odd}, []any{entry.Summary, entry.Attempts[0].Answer})
-	require.Equal(b, []string{e.ID}, b.IDs(inbox.Filter{Type: odd, SenderID: odd}, 1))
+	require.Equal(b, []string{e.ID}, b.IDs(inbox.Filter{Types: []string{odd}, SenderIDs: []string{odd}}, 1))
 	require.Equal(b, []string{e.ID, "b"}, b.IDs(inbox.Filter{}, 1))
 	require.Equal(b, 1, b.Status().Dead)
 	require.NoError(b, b.Do(inbox.Drop, e.ID))

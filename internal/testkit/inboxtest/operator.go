@@ -28,12 +28,12 @@ func searches(b *Inbox) {
 		w.Reports[i].Progress.Attempts[0].Status = status
 	}
 	w.Take()
-	for f, want := range map[inbox.Filter]string{
-		{URL: "/hooks/a"}: "acd", {URL: "/hooks/b"}: "b", {URL: "/hook"}: "", {URL: "/hooks/{tenant}/deep"}: "d", {URL: "/hooks/"}: "abcd", {URL: long}: "e",
-		{URL: "https://Example.com/hooks/b?tenant=a%20b"}: "b", {URL: "/hooks/b?tenant=a"}: "", {URL: "other.com/hooks/a"}: "", {URL: "example.com"}: "abcde",
-		{Status: "500"}: "b", {Status: "5xx"}: "bc", {Status: inbox.NoAnswer}: "d", {Status: "5xx", URL: "/hooks/a"}: "c",
+	for f, want := range map[*inbox.Filter]string{
+		{URLs: []string{"/hooks/a"}}: "acd", {URLs: []string{"/hooks/b"}}: "b", {URLs: []string{"/hook"}}: "", {URLs: []string{"/hooks/{tenant}/deep"}}: "d", {URLs: []string{"/hooks/"}}: "abcd", {URLs: []string{long}}: "e",
+		{URLs: []string{"https://Example.com/hooks/b?tenant=a%20b"}}: "b", {URLs: []string{"/hooks/b?tenant=a"}}: "", {URLs: []string{"other.com/hooks/a"}}: "", {URLs: []string{"example.com"}}: "abcde",
+		{Statuses: []string{"500"}}: "b", {Statuses: []string{"5xx"}}: "bc", {Statuses: []string{inbox.NoAnswer}}: "d", {Statuses: []string{"5xx"}, URLs: []string{"/hooks/a"}}: "c",
 	} {
-		require.Equal(b, want, strings.Join(b.IDs(f, 1), ""), "%+v", f)
+		require.Equal(b, want, strings.Join(b.IDs(*f, 1), ""), "%+v", f)
 	}
 }
 

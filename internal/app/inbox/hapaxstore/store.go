@@ -67,7 +67,7 @@ func source(allowOOM bool, names ...string) string {
 
 var (
 	addScript      = script(false, "queue", "records", "add")
-	exchangeScript = script(true, "queue", "records", "pick", "exchange")
+	exchangeScript = script(true, "queue", "records", "pick", "progress", "exchange")
 	applyScript    = script(true, "queue", "records", "apply")
 	forgetScript   = script(true, "records", "forget")
 	keepScript     = script(true, "records", "keep")

@@ -178,7 +178,7 @@ func TestTidyLetsOthersWorkBetweenItsSteps(t *testing.T) {
 	for i := range 2*listStep + 1 {
 		b.Put(fmt.Sprint(i))
 	}
-	require.Equal(t, []string{"400"}, b.IDs(inbox.Filter{SenderID: "evt 400"}, 5))
+	require.Equal(t, []string{"400"}, b.IDs(inbox.Filter{SenderIDs: []string{"evt 400"}}, 5))
 	require.Len(t, b.IDs(inbox.Filter{NewestFirst: true}, 1000), 401)
 	w := b.Worker("w")
 	w.Running = 150
@@ -300,7 +300,7 @@ func TestUndeliveredEventsOutliveTheirRecords(t *testing.T) {
 			require.True(t, entry.Erased && event == nil)
 			require.Equal(t, inboxtest.Event(id).Summary(), entry.Summary, "an operator must know what to ask the sender for")
 		}
-		require.Equal(t, []string{"dead"}, b.IDs(inbox.Filter{SenderID: "evt dead", URL: "/hooks"}, 10))
+		require.Equal(t, []string{"dead"}, b.IDs(inbox.Filter{SenderIDs: []string{"evt dead"}, URLs: []string{"/hooks"}}, 10))
 		other := b.Worker("other")
 		require.Len(t, other.Take(), 6)
 		require.ErrorIs(t, other.Held["1"].Err, inbox.ErrNoBody)

@@ -64,7 +64,7 @@ func backlog(t *testing.T, url string) {
 		w.Take()
 		require.NoError(t, s.Apply(t.Context(), b.Route, inbox.Retry, inbox.Dead, taken...)[0])
 		require.NoError(t, s.Apply(t.Context(), b.Route, inbox.Drop, inbox.Waiting, taken...)[0])
-		for _, f := range []inbox.Filter{{}, {State: inbox.Dead}, {NewestFirst: true}, {Type: "rare", Since: time.UnixMicro(1e15 + int64(events/2))}} {
+		for _, f := range []inbox.Filter{{}, {State: inbox.Dead}, {NewestFirst: true}, {Types: []string{"rare"}, Since: time.UnixMicro(1e15 + int64(events/2))}} {
 			_, next, err := s.List(t.Context(), b.Route, f, "", 100)
 			require.NoError(t, err)
 			_, _, err = s.List(t.Context(), b.Route, f, next, 100)

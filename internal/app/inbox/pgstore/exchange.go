@@ -101,7 +101,10 @@ func (t *turn) giveBack(held []*row) {
 		case mine && slices.Contains(t.Holding, string(r.id)), !mine && t.runs(r):
 			t.holds = t.holds || mine
 			t.work.Running = append(t.work.Running, inbox.Run{ID: string(r.id), Turn: r.turn, Queue: r.queue})
+		case mine: // this worker has only lost a reply, and has sent nothing
+			t.set(r, inbox.Waiting, r.received)
 		default:
+			r.progress = inbox.AfterCutOff(r.progress, r.turn, t.nowMicro)
 			t.set(r, inbox.Waiting, r.received)
 		}
 	}

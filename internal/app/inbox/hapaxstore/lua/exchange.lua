@@ -1,4 +1,4 @@
--- ARGV: the fields of inbox.Turn, in the order in which they are read here. The reply has the fields of inbox.Work.
+-- ARGV: the fields of inbox.Turn and inbox.CutOff, in the order in which they are read here. The reply has the fields of inbox.Work.
 local position = 0
 local function argument()
   position = position + 1
@@ -7,7 +7,7 @@ end
 local function number() return tonumber(argument()) end
 
 local me, turn, lease, erases = argument(), number(), number(), number() == 1
-local interval, down = number(), number() == 1
+local interval, down, cutOff = number(), number() == 1, argument()
 local limits = {running = number(), retries = number(), hung = number(), share = number(), unproven = number(), rules = {}}
 local cursor = {argument(), argument(), number()}
 for rank = 1, number() do
@@ -59,12 +59,20 @@ while position < #ARGV do
   end
 end
 
+-- countCutOff is inbox.AfterCutOff.
+local function countCutOff(id, since)
+  local began = tonumber(since) >= 1e15 and tonumber(since) or now
+  local readable, progress = pcall(withAttempt, call('HGET', route .. 'progress', id), math.floor(began / 1000), cutOff)
+  if readable and find(id) == 'waiting' then call('HSET', route .. 'progress', id, progress) end
+end
+
 local holds = false
 for id, run in pairs(running) do
   if run.worker == me and holding[id] or run.worker ~= me and alive[run.worker] then
     holds = holds or run.worker == me
   else
     giveBack(id, 'waiting')
+    if run.worker ~= me then countCutOff(id, run.turn) end -- this worker has only lost a reply, and has sent nothing
   end
 end
 
