@@ -72,6 +72,9 @@ func gatewayCommand() *cobra.Command {
 			for _, warning := range slices.Concat(storeWarnings, config.Warnings) {
 				cmd.PrintErrln("warning:", warning)
 			}
+			for _, note := range config.RefusedPaths() {
+				cmd.PrintErrln("note:", note)
+			}
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), "the configuration is valid")
 			return err
 		}

@@ -41,7 +41,8 @@ func (rt *route) describeService() error {
 	}
 	if rt.Reconciler.URL != nil {
 		rc := reconcile.New(&rt.attempts, g.config, func(answer string) { g.metrics.reconciled.WithLabelValues(rt.name, answer).Inc() })
-		if s.Reconcile = rc.Ask; !rt.IsEarlier() { // the route that it copies has the same operations
+		rt.reconciler, s.Reconcile = rc, rc.Ask
+		if !rt.IsEarlier() { // the route that it copies has the same operations
 			g.reconcilers = append(g.reconcilers, rc)
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
@@ -28,9 +27,8 @@ import (
 // deliverer is the inbox of a route.
 type deliverer struct {
 	*delivery.Deliverer
-	rt                *route
-	name              string
-	warnOfCredentials func() // it has no effect after its first call
+	rt   *route
+	name string
 }
 
 func newDeliverer(rt *route) *deliverer {
@@ -39,10 +37,6 @@ func newDeliverer(rt *route) *deliverer {
 		Store: g.inboxes, Terms: &rt.service.Terms, Log: g.log, Running: &g.deliverers, Deliver: rt.deliver, Affordable: rt.affordableEvents,
 		Barred: func() bool { return d.isForeign() || rt.storeFault() != nil },
 		Count:  func(o inbox.Outcome) { g.metrics.deliveries.WithLabelValues(d.name, string(o)).Inc() },
-	})
-	d.warnOfCredentials = sync.OnceFunc(func() {
-		g.log.Warn("The sender uses the header Authorization, which the inbox does not store. If the service demands it, all deliveries fail. "+
-			"Give the route the credentials in upstream-secret-env or upstream-secret-file", "route", d.name)
 	})
 	return d
 }
@@ -87,7 +81,9 @@ func (rt *route) deliver(d inbox.Delivery, confirm func() error) (result inbox.R
 	case attempt.Refused:
 		return inbox.Result{Outcome: inbox.Stalled, Problem: o.Err.Error()}
 	}
-	return rt.resultOf(o)
+	result = rt.resultOf(o)
+	rt.warnOfCredentials(d.Event, claim.Request, result.Attempt.Status)
+	return result
 }
 
 // resultOf is for an attempt that has called the service.
@@ -95,7 +91,10 @@ func (rt *route) resultOf(o attempt.Outcome) inbox.Result {
 	result := inbox.Result{Outcome: inbox.Failed, Attempt: inbox.Attempt{At: o.Began, Took: o.Took}}
 	if res := o.Response; res != nil {
 		body, _ := upstream.Take(res)
-		result.Attempt.Status, result.Attempt.Answer = res.StatusCode, rt.startOfAnswer(body)
+		if target := res.Header.Get("Location"); target != "" && res.StatusCode/100 == 3 {
+			body = append([]byte("Location: "+target+"\n"), body...)
+		}
+		result.Attempt.Status, result.Attempt.Answer = res.StatusCode, rt.startOfAnswer(withoutLogin(body, res.Request))
 		result.RetryAfter = retryAfter(res.Header, time.Now())
 	} else {
 		result.Attempt.Answer = withoutQuotes(o.Err.Error())
@@ -121,7 +120,7 @@ func (rt *route) requestFor(d inbox.Delivery) (_ *httpop.Claim, body []byte, _ e
 	if err != nil {
 		return nil, nil, inbox.ErrMalformed
 	}
-	r := &http.Request{Method: e.Method, Host: e.Host, URL: target, Header: e.Header, ProtoMajor: 1, ProtoMinor: 1}
+	r := &http.Request{Method: e.Method, Host: e.Host, URL: target, Header: rt.headerToDeliver(e), ProtoMajor: 1, ProtoMinor: 1}
 	if body, err = rt.Webhook.SignAgain(r, e.Body, e.Secret, time.Now()); err != nil {
 		return nil, nil, err
 	}

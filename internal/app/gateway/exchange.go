@@ -163,6 +163,7 @@ func (x *exchange) AnswerLate() {
 // end is called when the handler returns.
 func (x *exchange) end() {
 	x.upload.detach()
+	delete(x.Header(), http.TrailerPrefix+outcomeHeader)
 	x.beginWrite() // net/http sends the rest of the response after the handler
 	x.report()
 }

@@ -12,6 +12,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -34,6 +36,7 @@ type Gateway struct {
 	metrics *metrics
 	permits permits
 	member  membership
+	sweeper *reconcile.Sweeper
 
 	inboxes    inbox.Store
 	intakeLogs sync.Map     // an *intakelog.Writer for the name of each inbox
@@ -72,7 +75,7 @@ func (p *places) free() { p.taken.Add(-1) }
 
 // New returns a gateway that keeps its records in store. It does not use the network.
 func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, error) {
-	g := &Gateway{store: store, log: log}
+	g := &Gateway{store: store, log: log, sweeper: reconcile.NewSweeper(store, log)}
 	g.inboxes, g.runner.Server = store.Inbox(), store.Redis()
 	g.member.init(store.Values(), log)
 	g.stopping, g.stop = context.WithCancel(context.Background())
@@ -133,8 +136,10 @@ func (g *generation) findRoute(x *exchange) error {
 	host, path := hostOf(r), x.path
 	found, err := g.config.Find(host, path, r.Method)
 	switch {
-	case r.URL.Opaque != "", path[0] != '/', errors.Is(err, settings.ErrAmbiguous):
+	case r.URL.Opaque != "", path[0] != '/':
 		return refusal(problemPath, nil)
+	case errors.Is(err, settings.ErrAmbiguous):
+		return refusal(problemPath, fmt.Errorf("%s: %w", problemPath.Name, err))
 	case err != nil, g.config.IsReconciler(path):
 		return refusal(problemNoRoute, nil)
 	}

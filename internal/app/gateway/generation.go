@@ -68,6 +68,9 @@ func (rt *route) inherit(old *route) {
 	if rt.quota != nil && old.quota != nil && rt.NewKeys == old.NewKeys { // otherwise the store's counter alone decides
 		rt.quota.allowances = old.quota.allowances
 	}
+	if rt.reconciler != nil && old.reconciler != nil {
+		rt.reconciler.Succeed(old.reconciler)
+	}
 	if rt.Upstream.URL.String() != old.Upstream.URL.String() || rt.Upstream.Socket != old.Upstream.Socket {
 		return
 	}
@@ -82,7 +85,7 @@ func (rt *route) inherit(old *route) {
 func (g *generation) startBackground() {
 	g.inBackground(g.watchInboxes)
 	g.inBackground(g.writeIntakeLogs)
-	g.inBackground(func() { reconcile.Sweep(g.stopping, g.retired, g.store, g.reconcilers, g.log) })
+	g.sweeper.Use(g.reconcilers)
 }
 
 // inBackground runs work that needs the store, so a stop waits for it.

@@ -30,7 +30,7 @@ const outcomeHeader = attempt.OutcomeHeader
 
 var (
 	// neverFromClients are ours, or make IIS and some PHP frameworks route by another path than the gateway.
-	neverFromClients = []string{operationHeader, fenceHeader, startedHeader, labelHeader, attemptHeader, receivedHeader, outcomeHeader, "X-Original-Url", "X-Rewrite-Url"}
+	neverFromClients = []string{operationHeader, fenceHeader, startedHeader, labelHeader, attemptHeader, receivedHeader, outcomeHeader, sealedHeader, "X-Original-Url", "X-Rewrite-Url"}
 	overrideHeaders  = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
 	// ownHeaders are set by cleanHeader. A client cannot remove them by naming them in Connection.
 	ownHeaders = []string{"Via", "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
@@ -15,7 +16,9 @@ func (rt *route) identify(x *exchange) (err error) {
 	if rt.Caller == nil {
 		return nil
 	}
-	if x.caller, err = rt.Caller(x.request); err == nil {
+	x.caller, err = rt.Caller(x.request)
+	if err == nil {
+		rt.warnOfMissingID(x.caller)
 		return nil
 	}
 	// A client cannot answer a challenge if a proxy in front names the caller.
@@ -36,6 +39,25 @@ func (rt *route) identify(x *exchange) (err error) {
 		x.Header()["Www-Authenticate"] = refused.Challenges
 	}
 	return refusal(p, err)
+}
+
+// missingIDs are what Python and JavaScript print in place of a value that they lack.
+var missingIDs = []string{"None", "AnonymousUser", "null", "undefined", "NaN", "[object Object]"}
+
+// warnOfMissingID warns once of a caller such as tenant:7:user:None. The client libraries refuse that caller. The gateway
+// does not, because it has always accepted any caller, whose retries must still get their responses.
+func (rt *route) warnOfMissingID(caller string) {
+	lost, missing := digest.LostCallerID(caller)
+	if last := caller[strings.LastIndexByte(caller, ':')+1:]; slices.Contains(missingIDs, last) {
+		lost, missing = last, true
+	}
+	if !missing || rt.VerbatimScope {
+		return
+	}
+	rt.callerWarning.Do(func() {
+		rt.g.log.Warn("A caller has "+lost+" in place of its id, so callers without an id can get each other's responses. "+
+			"Let your login name no caller if the id is missing. If the caller is right, set verbatim-scope: true", "route", rt.name)
+	})
 }
 
 // challenge asks for credentials in this header. It names an error only if some were sent (RFC 6750, section 3.1).

@@ -112,7 +112,6 @@ func TestTheInboxAnswersFirstAndDeliversOnce(t *testing.T) {
 	require.NoError(t, err)
 	require.WithinDuration(t, entry.Received, received, time.Millisecond)
 	require.NotContains(t, string(event.Encode()), "hidden")
-	g.logged("The sender uses the header Authorization")
 	require.Equal(t, "late", entry.Attempts[0].Answer)
 	g.logged(`msg=delivery route=/ event=` + entry.ID + ` sender_id=a outcome=accepted attempt=1 status=200`)
 	g.logged(`msg=request .* outcome=duplicate .* sender_id=a\n`)

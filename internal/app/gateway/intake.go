@@ -11,9 +11,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
-// credentials are never stored.
-var credentials = []string{"Authorization", "Proxy-Authorization", "Cookie"}
-
 // intake stores a verified event and answers its sender, if the route has an inbox.
 func (rt *route) intake(x *exchange) error {
 	if !rt.Inbox.On || x.event.Synchronous {
@@ -52,15 +49,8 @@ func (rt *route) intake(x *exchange) error {
 func (rt *route) eventOf(x *exchange) *inbox.Event {
 	r := x.request
 	e := &inbox.Event{
-		ID: x.claim.ID, Type: x.event.Type, SenderID: x.event.ID, Method: r.Method, Host: r.Host, URI: r.RequestURI, Header: maps.Clone(r.Header), Body: x.body,
-		Key: x.event.Key, OlderKey: x.event.OlderKey, Target: x.event.Target, Secret: x.event.Signer,
-	}
-	delete(e.Header, rt.UpstreamHeader)
-	if r.Header["Authorization"] != nil && rt.UpstreamSecret == "" && !rt.Webhook.SignsInAuthorization() {
-		rt.deliverer.warnOfCredentials()
-	}
-	for _, name := range credentials {
-		delete(e.Header, name)
+		ID: x.claim.ID, Type: x.event.Type, SenderID: x.event.ID, Method: r.Method, Host: r.Host, URI: r.RequestURI, Body: x.body,
+		Key: x.event.Key, OlderKey: x.event.OlderKey, Target: x.event.Target, Secret: x.event.Signer, Header: rt.headerToStore(r, x.event.Signer),
 	}
 	if rt.Inbox.OrderBy != nil {
 		e.Order = inbox.OrderOf(rt.Webhook.Value(r, x.body, x.event, rt.Inbox.OrderBy))

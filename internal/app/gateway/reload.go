@@ -22,9 +22,9 @@ type reloader struct {
 }
 
 func (r *reloader) run(ctx context.Context) {
+	var due <-chan time.Time
 	for {
-		var due <-chan time.Time
-		if r.current.Load().config.HasSecretFiles() {
+		if due == nil && r.current.Load().config.HasSecretFiles() {
 			due = time.After(secretPause)
 		}
 		select {
@@ -37,6 +37,7 @@ func (r *reloader) run(ctx context.Context) {
 				r.notify("READY=1")
 			}
 		case <-due:
+			due = nil
 			r.reloadSecrets()
 		}
 	}

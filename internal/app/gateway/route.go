@@ -12,6 +12,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
@@ -25,10 +26,11 @@ type route struct {
 	plain *httputil.ReverseProxy
 
 	// A route that protects has these.
-	stages   []stage
-	service  httpop.Service
-	attempts attempt.Route
-	quota    *quota
+	stages     []stage
+	service    httpop.Service
+	attempts   attempt.Route
+	quota      *quota
+	reconciler *reconcile.Reconciler // nil if there is none
 
 	owner memory.Owner // of what the route holds for no caller
 
@@ -41,6 +43,8 @@ type route struct {
 
 	goneSecrets  sync.Map // the names of those that the log has warned of
 	secretCaller bool     // the name of the caller's header suggests a credential
+
+	credentialsWarning, callerWarning sync.Once
 }
 
 func (g *generation) newRoute(c *settings.Route) (*route, error) {
@@ -50,6 +54,7 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		BufferPool: &buffers, ErrorLog: LibraryLog(g.log),
 	}
 	rt.plain.ModifyResponse = func(res *http.Response) error {
+		delete(res.Trailer, outcomeHeader) // ReverseProxy would announce it
 		exchangeOf(res.Request).endPassedCall(res)
 		g.notePreflight(exchangeOf(res.Request).request, res)
 		return g.endStreamAtStop(res)

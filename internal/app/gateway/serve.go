@@ -195,6 +195,7 @@ func (s *server) joinLate(ctx context.Context) error {
 func (s *server) useStore() {
 	s.current.Load().startBackground()
 	s.inBackground(s.stayRegistered)
+	s.inBackground(func() { s.sweeper.Run(s.stopping) })
 	s.inBackground(func() { s.store.Maintain(s.stopping, s.log) })
 }
 

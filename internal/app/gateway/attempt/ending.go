@@ -46,7 +46,7 @@ func (rt *Route) ending(c *httpop.Claim, res *http.Response) (_ operation.Ending
 	case doubt == "":
 	case how == operation.NothingDone: // only the service's own word frees a key (E1)
 		remark = fmt.Errorf("the outcome is unknown, because %s. If the service has done nothing, let it send %s: nothing-done. "+
-			"If this status always means that, list it in nothing-done-on. For a proxy, see %s", doubt, OutcomeHeader, recipesURL)
+			"If this status always means that, set nothing-done-on: [%d]. For a proxy, see %s", doubt, OutcomeHeader, res.StatusCode, recipesURL)
 		return operation.Aborted, stored.Aborted, remark
 	default: // no retry runs, and a service's own 502 must stay its result
 		remark = fmt.Errorf("this error is stored as the result, although %s. To leave the outcome unknown instead, list the status in unknown-on. "+

@@ -1,6 +1,7 @@
 package attempt
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
@@ -21,6 +22,9 @@ func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
 	o.Ending, why, o.Remark = rt.ending(a.Claim, res)
 	body, whole := upstream.Whole(res)
 	if whole {
+		if word := Said(res.Trailer); word != "" && word != o.Ending {
+			o.Remark = errors.Join(o.Remark, errOutcomeInTrailer)
+		}
 		a.Buffer.ShrinkTo(memory.CostOf(requestBytes + len(body)))
 		FoldTrailers(res)
 		a.WriteTurn.AwaitTurn(rt.Stopping, len(body), rt.Timeout)

@@ -1,6 +1,7 @@
 package attempt
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 
@@ -11,10 +12,13 @@ import (
 // frozen and has no trailers, but every release reads such a header.
 const storedTrailer = "Hapax-Trailer-"
 
+// errOutcomeInTrailer is for the log. A trailer cannot count, because a long response is settled before its end has arrived.
+var errOutcomeInTrailer = errors.New(OutcomeHeader + " in a trailer has no effect. Let the service send it as a header")
+
 // FoldTrailers turns the trailers of a whole response into headers, so that they are stored.
 func FoldTrailers(res *http.Response) {
 	for name, values := range res.Trailer {
-		if len(values) > 0 && !stored.NeverReplayed(name) {
+		if len(values) > 0 && name != OutcomeHeader && !stored.NeverReplayed(name) {
 			res.Header[storedTrailer+name] = values
 		}
 	}

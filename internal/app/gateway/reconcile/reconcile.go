@@ -35,7 +35,7 @@ type Reconciler struct {
 	*attempt.Route
 	transport  http.RoundTripper
 	count      func(answer string)
-	retries    atomic.Int64 // that wait for an answer
+	retries    *atomic.Int64 // that wait for an answer
 	maxRetries int64
 	warning    sync.Once
 }
@@ -43,7 +43,7 @@ type Reconciler struct {
 // New lets retries that wait for a reconciler take a quarter of max-operations, in equal shares for the
 // routes. So a reconciler that hangs does not keep new requests out (E6).
 func New(rt *attempt.Route, c *settings.Gateway, count func(answer string)) *Reconciler {
-	rc, routes := &Reconciler{Route: rt, transport: upstream.NewPlain(rt.Reconciler, BackgroundCalls), count: count}, 0
+	rc, routes := &Reconciler{Route: rt, transport: upstream.NewPlain(rt.Reconciler, BackgroundCalls), count: count, retries: new(atomic.Int64)}, 0
 	for _, r := range c.Routes {
 		if r.Reconciler.URL != nil {
 			routes++
@@ -51,6 +51,13 @@ func New(rt *attempt.Route, c *settings.Gateway, count func(answer string)) *Rec
 	}
 	rc.maxRetries = int64(max(c.MaxOperations/4/routes, 1))
 	return rc
+}
+
+// Succeed lets rc count the retries that still wait for the same reconciler from before a reload. Call it before rc is used.
+func (rc *Reconciler) Succeed(old *Reconciler) {
+	if addressOf(rc.Route) == addressOf(old.Route) {
+		rc.retries = old.retries
+	}
 }
 
 // addressOf tells one reconciler from another.

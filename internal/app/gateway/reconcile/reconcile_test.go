@@ -10,6 +10,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -43,11 +44,11 @@ func TestARoundGivesEachQuestionAChance(t *testing.T) {
 	var r round
 	for _, id := range []string{"early", "late"} {
 		for range maxRound {
-			r.add(question{id: id})
+			r.add(store.Unknown{Key: id})
 		}
 	}
 	require.Len(t, r.questions, maxRound)
 	for _, id := range []string{"early", "late"} {
-		require.Contains(t, r.questions, question{id: id})
+		require.Contains(t, r.questions, store.Unknown{Key: id})
 	}
 }

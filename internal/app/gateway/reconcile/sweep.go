@@ -25,34 +25,44 @@ const (
 	turnTime = 45 * time.Second
 )
 
-// sweep searches the store for unknown outcomes that no retry comes for. One search serves all reconcilers. Each
+// Sweeper searches the store for unknown outcomes that no retry comes for. One search serves all reconcilers. Each
 // then works through its own round of questions, so one that hangs delays no other (E6).
-type sweep struct {
+//
+// A reload only replaces the reconcilers. If it also ended the pause, the search or the rounds, frequent reloads
+// would keep all questions from being asked.
+type Sweeper struct {
 	store       store.Store
-	retired     context.Context
 	log         *slog.Logger
-	pause       time.Duration // between two searches
-	reconcilers []*Reconciler
-	callers     map[string]*atomic.Int64 // that work on the round of the reconciler with this address
+	reconcilers atomic.Pointer[[]*Reconciler]
+	replaced    chan struct{}
 	running     sync.WaitGroup
 	failing     atomic.Bool // the log has said so
 }
 
-// question is an unknown outcome, and who is asked about it.
-type question struct {
-	store.Unknown
-	to *Reconciler
-	id string // of the operation
+// NewSweeper returns a sweeper without reconcilers.
+func NewSweeper(in store.Store, log *slog.Logger) *Sweeper {
+	s := &Sweeper{store: in, log: log, replaced: make(chan struct{}, 1)}
+	s.Use(nil)
+	return s
+}
+
+// Use gives all further questions to these reconcilers.
+func (s *Sweeper) Use(reconcilers []*Reconciler) {
+	s.reconcilers.Store(&reconcilers)
+	select {
+	case s.replaced <- struct{}{}:
+	default:
+	}
 }
 
 // round has the questions for one reconciler.
 type round struct {
-	questions []question
+	questions []store.Unknown
 	found     int
 }
 
 // add keeps a fair sample if there are too many. The same first ones could stay unknown for ever.
-func (r *round) add(q question) {
+func (r *round) add(q store.Unknown) {
 	if r.found++; r.found <= maxRound {
 		r.questions = append(r.questions, q)
 	} else if i := rand.IntN(r.found); i < maxRound {
@@ -60,65 +70,94 @@ func (r *round) add(q question) {
 	}
 }
 
-// Sweep runs until retired ends. ctx ends the calls that run.
-func Sweep(ctx, retired context.Context, in store.Store, reconcilers []*Reconciler, log *slog.Logger) {
-	s := &sweep{store: in, retired: retired, log: log, reconcilers: reconcilers, pause: 30 * time.Second, callers: map[string]*atomic.Int64{}}
+// Run sweeps until ctx ends.
+func (s *Sweeper) Run(ctx context.Context) {
 	defer s.running.Wait()
-	for _, rc := range reconcilers {
-		s.callers[addressOf(rc.Route)] = new(atomic.Int64)
-		s.pause = min(s.pause, max(rc.ReconcileAfter/2, 100*time.Millisecond))
-	}
-	for len(s.reconcilers) > 0 {
-		select {
-		case <-retired.Done():
-			return
-		case <-time.After(s.pause):
-		}
+	callers := map[string]*atomic.Int64{} // that work on the round of the reconciler with this address
+	for s.awaitSearch(ctx) {
 		rounds, err := s.search(ctx)
 		if err != nil || len(rounds) == 0 { // otherwise the calls for the turns show whether the store works
 			s.note(ctx, err)
 		}
 		for address, r := range rounds {
-			s.begin(ctx, r, s.callers[address])
+			if callers[address] == nil {
+				callers[address] = new(atomic.Int64)
+			}
+			s.begin(ctx, r, callers[address])
 		}
 	}
 }
 
+// awaitSearch waits until there is a reconciler, and the pause has passed. It returns false if ctx ends first.
+func (s *Sweeper) awaitSearch(ctx context.Context) bool {
+	began := time.Now()
+	for {
+		var due <-chan time.Time
+		if len(*s.reconcilers.Load()) > 0 {
+			due = time.After(s.pause() - time.Since(began))
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-due:
+			return true
+		case <-s.replaced:
+		}
+	}
+}
+
+// pause returns the time between two searches.
+func (s *Sweeper) pause() time.Duration {
+	pause := 30 * time.Second
+	for _, rc := range *s.reconcilers.Load() {
+		pause = min(pause, max(rc.ReconcileAfter/2, 100*time.Millisecond))
+	}
+	return pause
+}
+
+// reconcilerOf returns who must be asked about u now, or nil, and the id of the operation.
+func (s *Sweeper) reconcilerOf(u store.Unknown) (_ *Reconciler, id string) {
+	for _, rc := range *s.reconcilers.Load() {
+		if rest, ok := strings.CutPrefix(u.Key, rc.Prefix+"{"); ok && rc.began(u.AttemptID) && u.For >= rc.ReconcileAfter {
+			return rc, strings.TrimSuffix(rest, "}")
+		}
+	}
+	return nil, ""
+}
+
 // note warns once for each series of errors of the store.
-func (s *sweep) note(ctx context.Context, err error) {
+func (s *Sweeper) note(ctx context.Context, err error) {
 	if failed := s.failing.Swap(err != nil); err != nil && !failed && ctx.Err() == nil {
 		s.log.Warn("Cannot reconcile in the background. Retries still ask the reconciler", "reason", err)
 	}
 }
 
 // search returns the rounds by the addresses of their reconcilers. After an error, it returns what it has found.
-func (s *sweep) search(ctx context.Context) (map[string]*round, error) {
+func (s *Sweeper) search(ctx context.Context) (map[string]*round, error) {
 	rounds := map[string]*round{}
 	for u, err := range s.store.Unknown(ctx) {
-		if err != nil || s.retired.Err() != nil {
+		if err != nil || ctx.Err() != nil {
 			return rounds, err
 		}
-		for _, rc := range s.reconcilers {
-			if rest, ok := strings.CutPrefix(u.Key, rc.Prefix+"{"); ok && rc.began(u.AttemptID) && u.For >= rc.ReconcileAfter {
-				address := addressOf(rc.Route)
-				if rounds[address] == nil {
-					rounds[address] = &round{}
-				}
-				rounds[address].add(question{u, rc, strings.TrimSuffix(rest, "}")})
+		if rc, _ := s.reconcilerOf(u); rc != nil {
+			address := addressOf(rc.Route)
+			if rounds[address] == nil {
+				rounds[address] = &round{}
 			}
+			rounds[address].add(u)
 		}
 	}
 	return rounds, nil
 }
 
 // begin gives a round to as many callers as the reconciler has left. Those of an earlier round may still wait for it.
-func (s *sweep) begin(ctx context.Context, r *round, callers *atomic.Int64) {
+func (s *Sweeper) begin(ctx context.Context, r *round, callers *atomic.Int64) {
 	var taken atomic.Int64
 	for range min(BackgroundCalls-int(callers.Load()), len(r.questions)) {
 		callers.Add(1)
 		s.running.Go(func() {
 			defer callers.Add(-1)
-			for i := int(taken.Add(1)); i <= len(r.questions) && s.retired.Err() == nil; i = int(taken.Add(1)) {
+			for i := int(taken.Add(1)); i <= len(r.questions) && ctx.Err() == nil; i = int(taken.Add(1)) {
 				err := s.ask(ctx, r.questions[i-1])
 				if s.note(ctx, err); err != nil {
 					return
@@ -129,16 +168,20 @@ func (s *sweep) begin(ctx context.Context, r *round, callers *atomic.Int64) {
 }
 
 // ask uses one key, which gives this gateway its turn, and then delays the next question of any gateway.
-func (s *sweep) ask(ctx context.Context, q question) error {
+func (s *Sweeper) ask(ctx context.Context, q store.Unknown) error {
+	rc, id := s.reconcilerOf(q)
+	if rc == nil { // a reload has removed it since the search
+		return nil
+	}
 	turn := q.Key + ":asked:" + strconv.FormatInt(q.Fence, 10)
 	mine, err := s.store.Lock(ctx, turn, turnTime)
 	if mine {
-		request := q.to.Operations.Operation(q.id, compat.HTTP{})
+		request := rc.Operations.Operation(id, compat.HTTP{})
 		request.Reconcile = func(ctx context.Context, seen operation.Record) operation.Verdict {
-			return q.to.verdict(ctx, q.id, seen)
+			return rc.verdict(ctx, id, seen)
 		}
-		_, _ = operation.Reconcile(ctx, request, q.to.began) // the next search shows what is left
-		_ = s.store.Relock(context.WithoutCancel(ctx), turn, min(max(q.For/2, s.pause), longestBackoff))
+		_, _ = operation.Reconcile(ctx, request, rc.began) // the next search shows what is left
+		_ = s.store.Relock(context.WithoutCancel(ctx), turn, min(max(q.For/2, s.pause()), longestBackoff))
 	}
 	return err
 }

@@ -42,7 +42,7 @@ var examples = map[string]string{
 	"scope": "authorization", "jwks": "https://login.example.com/jwks.json; " + withJWT, "issuer": "https://login.example.com/; " + withJWT,
 	"audience": "payments; " + withJWT, "clock-skew": "1m; " + withJWT, "auth-header": "X-User-Id; scope: auth:http://a/check",
 	"profile": "stripe", "key-header": "X-Request-Id", "optional": "true", "compare-headers": "[Api-Version]", "new-keys": "1000/1h",
-	"max-response": "2MB", "store-body": "false",
+	"max-response": "2MB", "store-body": "false", "verbatim-scope": "true",
 
 	"webhook": "stripe", "secret-env": "[NEW_SECRET, OLD_SECRET]", "secret-file": "webhook.secret", "tolerance": "10m", "id": "body:event.id",
 	"id-scope": "route", "public-url": "https://example.com/sms; webhook: twilio", "duplicates": "replay", "pass-if": "body:type=ping",
@@ -88,6 +88,7 @@ const referenceHead = "# Settings of the gateway\n\n" +
 	"\n## Only as flags\n\n| flag | default | meaning |\n|---|---|---|\n" +
 	"| `--config` | none | YAML `FILE` with the routes |\n" +
 	"| `--check-config` | `false` | check the configuration, print its mistakes and exit |\n" +
+	"| `--healthcheck` | `false` | ask the running gateway with these settings whether it serves, and exit |\n" +
 	"| `--dir` | `./data` | `DIR` of [the gateway's own store](gateway.md#the-store) |\n" +
 	"| `--store` | `$HAPAX_STORE` | `URL` of a shared store, in place of `--dir`. `hapax ops --help` lists the forms. Put its password into `HAPAX_STORE_PASSWORD` |\n" +
 	"| `--old-store` | `$HAPAX_OLD_STORE` | `URL` of the PostgreSQL from which the gateways [move](operating/postgres.md#move-to-a-hapax-server) to `--store` |\n"

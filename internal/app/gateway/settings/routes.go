@@ -40,8 +40,10 @@ func (r *Route) KeyedMethods() []string {
 // it for one of another route, and the two routes differ in their protection of this method or in their service.
 func (g *Gateway) Find(host, escapedPath, method string) (*Route, error) {
 	exact := g.first(host, method, func(r *Route) bool { return r.pattern.matches(escapedPath) })
-	if g.Routes[0].Path != "/" && g.ambiguous(host, escapedPath, method, exact) { // otherwise no route depends on the path
-		return nil, ErrAmbiguous
+	if g.Routes[0].Path != "/" { // otherwise no route depends on the path
+		if err := g.ambiguity(host, escapedPath, method, exact); err != nil {
+			return nil, err
+		}
 	}
 	if exact == nil {
 		return nil, ErrNoRoute
@@ -49,8 +51,8 @@ func (g *Gateway) Find(host, escapedPath, method string) (*Route, error) {
 	return exact, nil
 }
 
-// ambiguous looks at each route whose path a service could read into escapedPath. exact may be nil.
-func (g *Gateway) ambiguous(host, escapedPath, method string, exact *Route) bool {
+// ambiguity looks at each route whose path a service could read into escapedPath. exact may be nil.
+func (g *Gateway) ambiguity(host, escapedPath, method string, exact *Route) error {
 	loose, ok := Loose(escapedPath)
 	read := reading{loose, agreedSegments(escapedPath)}
 	// rival returns the route that the request would take if its path were also below root.
@@ -66,23 +68,32 @@ func (g *Gateway) ambiguous(host, escapedPath, method string, exact *Route) bool
 	if !ok { // dot segments can lead up to the root, and down to any route whose name is in the path
 		plain, whole := decoded(escapedPath)
 		reaches := func(r *Route) bool { return !whole || strings.Contains(plain, r.loosePattern.lastName()) }
-		return differs(rival("/")) || slices.ContainsFunc(g.Routes, func(r *Route) bool { return reaches(r) && differs(rival(r.Path)) })
+		return ambiguousIf(differs(rival("/")) || slices.ContainsFunc(g.Routes, func(r *Route) bool { return reaches(r) && differs(rival(r.Path)) }))
 	}
-	return slices.ContainsFunc(g.Routes, func(r *Route) bool {
+	for _, r := range g.Routes {
 		// Fastify takes /orders/ for /orders/{id}, with an empty id. But Django's /orders/ is a path of its own,
 		// so it is refused only if it would lose its key or its signature.
 		if strings.HasSuffix(escapedPath, "/") && r.loosePattern.lacksValue(loose) {
 			if other := rival(r.Path); exact != nil && avoids(other) && !exact.protectsLike(other, method) {
-				return true
+				return emptyParameter{r}
 			}
 		}
+	}
+	return ambiguousIf(slices.ContainsFunc(g.Routes, func(r *Route) bool {
 		root, fits := r.loosePattern.fill(read)
 		if fits && below(loose, root, "/?#") { // a service that decodes first ends the path at ? and #
 			return differs(rival(r.Path))
 		}
 		// Rails takes /payments.json for /payments. But /checkout.js is a file, so only a change is refused.
 		return fits && hasFormat(loose, root) && !slices.Contains(safeMethods, method) && avoids(rival(r.Path))
-	})
+	}))
+}
+
+func ambiguousIf(ambiguous bool) error {
+	if ambiguous {
+		return ErrAmbiguous
+	}
+	return nil
 }
 
 var safeMethods = []string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}

@@ -64,6 +64,7 @@ type Route struct {
 	Scope          string
 	Caller         caller.Func // nil with the scope shared
 	CallerHeader   string      // with the scope header:NAME
+	VerbatimScope  bool
 	Profile        httpop.Profile
 	KeyHeader      string
 	Optional       bool

@@ -68,6 +68,7 @@ func (r *Route) table() []Setting {
 		{"pass", "", "do not protect the requests", boolean(&r.pass), anyKind},
 
 		{"scope", "", "`WHO` the caller is: header:NAME, jwt:CLAIM, auth:URL, authorization or shared", scope(&r.Scope), keyed},
+		{"verbatim-scope", "", "do not warn of a caller that ends in None, null or the like", boolean(&r.VerbatimScope), keyed},
 		{"jwks", "", "`URL` of the keys for jwt:CLAIM", webAddress(&r.tokens.JWKS), keyed},
 		{"issuer", "", "`TEXT` in the claim iss, for jwt:CLAIM. List each spelling that the issuer uses", texts(&r.tokens.Issuers, exactText), keyed},
 		{"audience", "", "`TEXT` in the claim aud, for jwt:CLAIM. It may be a list", texts(&r.tokens.Audiences, exactText), keyed},

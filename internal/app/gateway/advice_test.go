@@ -1,0 +1,95 @@
+package gateway
+
+import (
+	"encoding/json"
+	"log/slog"
+	"maps"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+)
+
+func TestAForeign500UnderACPNamesTheSettingThatFreesItsKey(t *testing.T) {
+	t.Parallel()
+	s := obeying(t, nil)
+	g := start(t, s, oneRoute("scope: shared, profile: acp"))
+	g.pay("a", "Status: 500").is(t, 500, "run 1")
+	require.Contains(t, g.logged(`level=WARN .*`), "nothing-done-on: [500]")
+	g.reload(s, oneRoute("scope: shared, profile: acp, nothing-done-on: [500]"))
+	g.pay("b", "Status: 500").is(t, 500, "run 1")
+	g.pay("b").is(t, 200, "run 2")
+}
+
+func TestAnEmptyParameterNamesTheRouteThatAcceptsIt(t *testing.T) {
+	t.Parallel()
+	const routes = "routes:\n- {upstream: UPSTREAM, pass: true}\n- {upstream: UPSTREAM, path: '/orders/{id}', scope: shared}\n"
+	s := newService(t, nil)
+	g := start(t, s, routes)
+	g.do("POST /orders/", "").is(t, 400, "#ambiguous-path")
+	require.Regexp(t, `a route for /orders .*optional: true`, g.logged(`status=400 .*`))
+	require.NotContains(t, g.out.String(), "level=WARN")
+	g = start(t, s, routes+"- {upstream: UPSTREAM, path: /orders, scope: shared, optional: true}")
+	g.do("POST /orders/", "").is(t, 201, "run 1")
+}
+
+func TestOnlyACallerThatEndsInAMissingIDGetsAWarning(t *testing.T) {
+	t.Parallel()
+	s := newService(t, nil)
+	g := start(t, s, oneRoute("scope: 'header:User'"))
+	warningsAfter := func(callers ...string) int {
+		for _, caller := range callers {
+			for _, host := range []string{"localhost", "127.0.0.1:8080", "[::1]"} {
+				g.pay("order:1042:customer:None", "User: "+caller, "Host: "+host).is(t, 201, "run")
+			}
+			g.log.Info("sent", "caller", caller)
+			g.logged("caller=" + caller)
+		}
+		return strings.Count(g.out.String(), "level=WARN")
+	}
+	require.Zero(t, warningsAfter("null:user_2abc", "tenant:None:user:7", "ann.null", "user:Nonesuch"))
+	require.EqualValues(t, 4, s.runs.Load())
+	require.Equal(t, 1, warningsAfter("tenant:7:user:None", "undefined"))
+	require.Contains(t, g.out.String(), "verbatim-scope: true")
+	g = start(t, s, oneRoute("scope: 'header:User', verbatim-scope: true"))
+	require.Zero(t, warningsAfter("tenant:7:user:None"))
+}
+
+func TestAnAttemptKeepsTheTargetOfARedirect(t *testing.T) {
+	t.Parallel()
+	for status, want := range map[int]string{http.StatusPermanentRedirect: "Location: /elsewhere\ngot a ", http.StatusCreated: "got a "} {
+		s, _ := answering(t, status)
+		g := start(t, s, oneRoute(withInbox))
+		g.accepts("a")
+		until(t, func() bool { entry, _ := g.entry(); return entry.Count > 0 })
+		entry, _ := g.entry()
+		require.Equal(t, want, entry.Attempts[0].Answer)
+	}
+}
+
+func TestTheGatewayWarnsOfTheCallersThatTheLibrariesRefuse(t *testing.T) {
+	var table struct {
+		Callers struct {
+			Words                     map[string][]string
+			Refused, Warned, Accepted []string
+		}
+	}
+	text, err := os.ReadFile("../../../conformance/testdata/situations.json")
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(text, &table))
+	c := table.Callers
+	require.NotEmpty(t, c.Refused)
+	for _, word := range slices.Concat(slices.Collect(maps.Values(c.Words))...) {
+		for _, form := range slices.Concat(c.Refused, c.Warned, c.Accepted) {
+			var out strings.Builder
+			rt := &route{Route: &settings.Route{}, g: &generation{Gateway: &Gateway{log: slog.New(slog.NewTextHandler(&out, nil))}}}
+			rt.warnOfMissingID(strings.ReplaceAll(form, "$", word))
+			require.Equal(t, slices.Contains(c.Refused, form), out.Len() > 0, "%s with %s", form, word)
+		}
+	}
+}
