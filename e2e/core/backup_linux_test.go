@@ -3,7 +3,6 @@ package core
 import (
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -34,23 +33,6 @@ func TestBackupToAnUnmountedDisk(t *testing.T) {
 	}
 	mustRun(t, "backup", dir, tuesday, "--adopt")
 	mustRun(t, "backup", dir, filepath.Join(disk, "wednesday"))
-}
-
-func TestScriptOfAReleaseGetsAWarning(t *testing.T) {
-	t.Parallel()
-	dir, script := t.TempDir(), filepath.Join(t.TempDir(), "hapax-backup")
-	harness.Start(t, dir)
-	server, err := harness.ServerBinary()
-	if err == nil {
-		err = os.Symlink("/bin/sh", script)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command(script, "-c", `"$0" backup "$1" "$2" --keep 2 || exit 1`, server, dir, t.TempDir()).CombinedOutput()
-	if harness.WantText(t, "backup", string(out), "can delete good copies in the mirror"); err != nil {
-		t.Error(err)
-	}
 }
 
 func TestRootLeavesBackupsToTheirOwner(t *testing.T) {

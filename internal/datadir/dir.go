@@ -33,6 +33,7 @@ type Dir struct {
 
 	mu          sync.Mutex
 	claim       io.Closer // of LockName
+	unlogged    io.Closer // of NoLogLockName, if claimEmpty has locked it
 	manifest    Manifest  // as on disk, or as it will be
 	hasManifest bool
 	frozen      bool
@@ -80,6 +81,10 @@ func (d *Dir) Claimed() bool { return d.claim != nil }
 
 // Close lets other processes use the directory.
 func (d *Dir) Close() (err error) {
+	if d.unlogged != nil {
+		_ = d.unlogged.Close() // the file is empty
+		d.unlogged = nil
+	}
 	if d.claim != nil {
 		err, d.claim = d.claim.Close(), nil
 	}
@@ -175,6 +180,10 @@ func (d *Dir) claimEmpty() error {
 	}
 	if err != nil {
 		return errors.Join(err, d.Close())
+	}
+	// Only a store without a log gets here. Without this lock, backup --follow would wait for a log and not refuse.
+	if lock, err := d.o.FS.Lock(d.Path(NoLogLockName)); err == nil {
+		d.unlogged = lock
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ const (
 	ManifestName = "MANIFEST"
 	// LockName is the file that a running server holds locked.
 	LockName = "hapax.lock"
-	// NoLogLockName is locked too while that server leaves the log of the directory as it is (appendonly no).
+	// NoLogLockName is locked too while that server writes no log (appendonly no).
 	NoLogLockName = "hapax.nolog"
 	// SocketName is where the gateway's own store listens. Clients may not import this package, so app/store repeats it.
 	SocketName = "hapax.sock"
@@ -35,6 +35,10 @@ const (
 	BackupName = "BACKUP"
 	// BackupHistoryName has notes of backup and restore. No start depends on it.
 	BackupHistoryName = "BACKUP-HISTORY"
+	// BackupTailName has the time up to which backup --follow has copied the log, in Unix milliseconds. No start depends on it.
+	BackupTailName = "BACKUP-TAIL"
+	// RestoredName says that the store comes from a backup. No start depends on it.
+	RestoredName = "RESTORED"
 	// PurgedName has the time up to which the files are purged, in Unix milliseconds. No start depends on it.
 	PurgedName = "PURGED"
 
@@ -65,7 +69,7 @@ const (
 
 var (
 	reservedNames = []string{ManifestName, LockName, SocketName, WALDir, SnapshotDir, ResultDir, AuditName, BackupName, BackupHistoryName, PurgedName,
-		NoLogLockName, HaltedName, TermsName, FormatsName}
+		BackupTailName, RestoredName, NoLogLockName, HaltedName, TermsName, FormatsName}
 	numberedName = regexp.MustCompile(`^(` + RepairPrefix + `|` + AsidePrefix + `)\d+(\` + UnfinishedSuffix + `)?$`)
 )
 

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -50,6 +51,15 @@ type toolCall struct {
 	audit    string  // audit file, for check
 	output   *string // if it is not nil, it gets a second argument, absolute
 	outputIs string  // what that argument is
+
+	onSignal atomic.Pointer[context.CancelFunc] // see handleSignals
+}
+
+// handleSignals returns a context that the first signal ends. The tool must then end by itself.
+func (c *toolCall) handleSignals() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	c.onSignal.Store(&cancel)
+	return ctx
 }
 
 // errFailed says that a tool found a problem and has already printed it. Only the exit code
@@ -105,21 +115,31 @@ func (p *process) unknownWord() string {
 // because every tool that writes files can be interrupted.
 func (p *process) tool(s *subcommand) int {
 	code := make(chan int, 1)
-	go func() { code <- p.runTool(s) }()
+	p.stderr = withoutSecrets(p.stderr, p.args, p.env) // a remote may also be given by mistake
+	call := &toolCall{p: p}
+	go func() { code <- call.run(s) }()
 	for {
 		select {
 		case c := <-code:
 			return c
 		case sig := <-p.signals:
-			if sig != syscall.SIGHUP {
+			if sig == syscall.SIGHUP {
+				continue
+			}
+			stop := call.onSignal.Swap(nil)
+			if stop == nil {
 				return exitInterrupted
 			}
+			(*stop)()
 		}
 	}
 }
 
-func (p *process) runTool(s *subcommand) int {
-	c := &toolCall{p: p, flags: flag.NewFlagSet(s.name, flag.ContinueOnError)}
+func (p *process) runTool(s *subcommand) int { return (&toolCall{p: p}).run(s) }
+
+func (c *toolCall) run(s *subcommand) int {
+	p := c.p
+	c.flags = flag.NewFlagSet(s.name, flag.ContinueOnError)
 	c.flags.SetOutput(io.Discard)
 	run := s.setup(c)
 	err := c.parse(p.args[1:])

@@ -2,6 +2,7 @@ package program
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -30,6 +31,10 @@ interrupted backup leaves the earlier generations whole. A generation stays if a
 With --mirror, rclone also copies the generation to REMOTE, such as offsite:hapax-backups.
 What is lost or damaged in DEST stays there. The --keep flags apply to both.
 
+With --follow, it keeps running. It adds a generation each hour, and copies the new records of
+the log each second, so a restore lacks only seconds. That is for a standalone server with
+appendonly yes, and for a gateway's own store.
+
 hapax-server check DEST lists and verifies the generations, and restore DEST --dir NEW makes
 a data directory from one. See docs/operating/backup.md.`,
 	setup: func(c *toolCall) func() error {
@@ -44,6 +49,9 @@ a data directory from one. See docs/operating/backup.md.`,
 			}
 			return nil
 		})
+		c.flags.BoolVar(&o.follow, "follow", false, "keep running, and copy the new records of the log each second")
+		c.flags.Func("every", "with --follow: the `TIME` between two generations (default 1h)", period(&o.every))
+		c.flags.Func("mirror-every", "with --follow: the `TIME` between two uploads of new records (default 10s)", period(&o.mirrorEvery))
 		c.flags.BoolVar(&o.Adopt, "adopt", false, "go on if DEST or REMOTE has the backups of another store or newer ones, or has lost its disk")
 		c.flags.BoolVar(&o.allowStale, "allow-stale", false, "do not wait until a running node has all writes of its cluster")
 		return func() error { return c.backup(&o) }
@@ -54,20 +62,47 @@ type backupOptions struct {
 	backup.Options
 	dest, mirror string
 	allowStale   bool
+
+	follow             bool
+	every, mirrorEvery time.Duration // 0 without the flag
+}
+
+func (o *backupOptions) refuseConflicts() error {
+	switch {
+	case !o.follow && (o.every != 0 || o.mirrorEvery != 0):
+		return errors.New("--every and --mirror-every need --follow")
+	case o.mirrorEvery != 0 && o.mirror == "":
+		return errors.New("--mirror-every needs --mirror")
+	case o.follow && o.Adopt:
+		return errors.New("with --follow, --adopt would let any later store replace the backups. Run backup once with --adopt, and then with --follow")
+	}
+	return nil
 }
 
 func (c *toolCall) backup(o *backupOptions) error {
+	c.p.stdout = withoutSecrets(c.p.stdout, c.p.args, c.p.env)
+	if err := o.refuseConflicts(); err != nil {
+		return usageError{err}
+	}
 	places, err := c.backupPlaces(o)
 	if err != nil {
 		return err
 	}
-	disks := backup.ReadDisks(vfs.ReadOnly(), c.path)
-	for _, place := range places {
-		if err := refuseUnmounted(place, disks, o.Adopt); err != nil {
-			return err
-		}
-	}
 	o.SharesDisk, o.Pace = deviceOf(c.path) == deviceOf(o.dest), halfPace()
+	if o.follow {
+		return c.follow(o, places)
+	}
+	return c.backUpOnce(o, places)
+}
+
+const unnotedBackup = "note: the metric hapax_backup_age_seconds will not show this backup, and the next one cannot notice an unmounted disk: %v\n"
+
+func (c *toolCall) backUpOnce(o *backupOptions, places []string) error {
+	disks, err := mountedDisks(c.path, places, o.Adopt)
+	if err != nil {
+		return err
+	}
+	o.Mirror = c.mirrorOf(context.Background(), o)
 	dest := backup.Directory{FS: vfs.KeepingOwners(), Path: filepath.ToSlash(o.dest), Progress: c.p.progress()}
 	var noteErr error
 	o.Published = func(made *backup.Created) { noteErr = noteBackup(c.path, made, disks, places[:1]) }
@@ -85,21 +120,12 @@ func (c *toolCall) backup(o *backupOptions) error {
 		noteErr = noteBackup(c.path, made, disks, places)
 	}
 	if noteErr != nil {
-		fmt.Fprintf(c.p.stdout, "note: the metric hapax_backup_age_seconds will not show this backup, and the next one cannot notice an unmounted disk: %v\n", noteErr)
-	}
-	if o.Mirror == nil && calledByOldScript() {
-		fmt.Fprintln(c.p.stdout, "note: the script hapax-backup of an earlier release can delete good copies in the mirror. Install the new one, or use --mirror")
+		fmt.Fprintf(c.p.stdout, unnotedBackup, noteErr)
 	}
 	return err
 }
 
-// calledByOldScript works on Linux. Today's script is no parent, because it ends with exec.
-func calledByOldScript() bool {
-	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", os.Getppid()))
-	return string(name) == "hapax-backup\n"
-}
-
-// backupPlaces checks the paths, and sets o.Mirror. It returns DEST, and the mirror if that is a directory.
+// backupPlaces checks the paths. It returns DEST, and the mirror if that is a directory.
 func (c *toolCall) backupPlaces(o *backupOptions) ([]string, error) {
 	if err := refuseRemote(c.words[1], "Back up to a directory, and add --mirror with a remote of rclone"); err != nil {
 		return nil, err
@@ -114,13 +140,13 @@ func (c *toolCall) backupPlaces(o *backupOptions) ([]string, error) {
 			return nil, fmt.Errorf("the mirror %s is a data directory. Give the mirror a directory of its own", o.mirror)
 		}
 	}
+	if err := refuseSource(c.path, o.follow); err != nil {
+		return nil, err
+	}
 	for _, place := range places {
-		if err := refusePlaces(c.path, place); err != nil {
+		if err := refusePlace(c.path, place); err != nil {
 			return nil, err
 		}
-	}
-	if o.mirror != "" {
-		o.Mirror = &rclone{local: o.dest, remote: o.mirror, env: c.p.env}
 	}
 	return places, nil
 }
@@ -163,8 +189,11 @@ func (c *toolCall) storeToBackUp(allowStale bool) *backup.Store {
 	return store
 }
 
-// refusePlaces finds the mistakes in the two paths before anything is created.
-func refusePlaces(dir, dest string) error {
+// refuseSource returns an error unless dir has a store. With mayCome, dir may be empty or missing.
+func refuseSource(dir string, mayCome bool) error {
+	if kind, err := datadir.Identify(vfs.ReadOnly(), dir); mayCome && kind == datadir.Empty && err == nil {
+		return nil
+	}
 	if _, err := os.Stat(dir); err != nil {
 		return wrongPath(err)
 	}
@@ -175,7 +204,12 @@ func refusePlaces(dir, dest string) error {
 		return cmp.Or(err, fmt.Errorf("%s is not a data directory of Hapax: it has no MANIFEST, no snapshot and no log. "+
 			"Use the data directory of the server (dir). With appendonly no, run SAVE first", dir))
 	}
-	if isInside(dest, dir) {
+	return nil
+}
+
+// refusePlace finds the mistakes in the path of the backups before anything is created.
+func refusePlace(dir, dest string) error {
+	if isInside(dest, dir) || isBelow(resolved(dest), resolved(dir)) {
 		return fmt.Errorf("%s is inside the data directory %s, so the backups would be lost with it. Choose a directory outside, best on another disk", dest, dir)
 	}
 	if _, err := os.Stat(dest); err == nil && !isDir(dest) {
@@ -217,11 +251,11 @@ func noteBackup(dir string, made *backup.Created, disks backup.Disks, places []s
 	return errors.Join(os.Chmod(filepath.Join(dir, datadir.BackupName), 0o644), os.Chmod(filepath.Join(dir, datadir.BackupHistoryName), 0o644))
 }
 
-// markUnlogged tells backups that the log in the data directory is no longer written. The files do not show that until the
-// next snapshot. It returns the function that ends it.
+// markUnlogged tells backups that the server writes no log. By the files alone, it could be idle or still loading.
+// It returns the function that ends it.
 func markUnlogged(cfg *config.Config, log *logger) (end func()) {
 	dir := cfg.Text("dir")
-	if m, _ := datadir.ReadManifest(vfs.ReadOnly(), dir); cfg.Bool("appendonly") || m == nil || m.LogID == 0 { // the start reports the error
+	if m, _ := datadir.ReadManifest(vfs.ReadOnly(), dir); cfg.Bool("appendonly") || m == nil { // the start reports the error
 		return func() {}
 	}
 	lock, err := vfs.OS().Lock(filepath.Join(dir, datadir.NoLogLockName))
@@ -247,13 +281,8 @@ func printBackup(w io.Writer, o *backupOptions, made *backup.Created) {
 		fmt.Fprintf(w, "it has %v. Back up the other groups too, and give hapax-server check the directories of all\n", g)
 	}
 	printChanges(w, o.dest, made.Replaced, &made.Pruned)
-	if m := made.Mirrored; m != nil {
-		fmt.Fprintf(w, "%s: generation %d", o.mirror, made.Number)
-		if earlier := len(m.Added) - 1; earlier > 0 {
-			fmt.Fprintf(w, ", and %d that it lacked", earlier)
-		}
-		fmt.Fprintf(w, ". Copied %d bytes\n", m.NewBytes)
-		printChanges(w, o.mirror, m.Replaced, &m.Pruned)
+	if made.Mirrored != nil {
+		printMirrored(w, o.mirror, made.Mirrored)
 	}
 	if made.Caveat != "" {
 		fmt.Fprintln(w, "note:", made.Caveat)
@@ -271,6 +300,15 @@ func printBackup(w io.Writer, o *backupOptions, made *backup.Created) {
 	fmt.Fprintf(w, "generation %d may still have data that was erased or deleted%s. To leave that out, run PURGE first\n", made.Number, since)
 }
 
+func printMirrored(w io.Writer, mirror string, m *backup.Mirrored) {
+	fmt.Fprintf(w, "%s: generation %d", mirror, m.Newest)
+	if earlier := len(m.Added) - 1; earlier > 0 {
+		fmt.Fprintf(w, ", and %d that it lacked", earlier)
+	}
+	fmt.Fprintf(w, ". Copied %d bytes\n", m.NewBytes)
+	printChanges(w, mirror, m.Replaced, &m.Pruned)
+}
+
 // printChanges tells what happened to the earlier generations of a directory or a mirror.
 func printChanges(w io.Writer, place string, replaced []string, p *backup.Pruned) {
 	for _, file := range replaced {
@@ -278,6 +316,9 @@ func printChanges(w io.Writer, place string, replaced []string, p *backup.Pruned
 	}
 	for _, number := range p.Unlisted {
 		fmt.Fprintf(w, "DAMAGED: the manifest of generation %d cannot be read. No space is freed until you or --keep remove it\n", number)
+	}
+	for _, number := range p.Unread {
+		fmt.Fprintf(w, "DAMAGED: the manifest of generation %d in %s cannot be opened. No space is freed until you make it readable or remove it\n", number, place)
 	}
 	for _, number := range p.Incomplete {
 		fmt.Fprintf(w, "DAMAGED: generation %d lacks files, so --keep does not count it\n", number)
@@ -296,6 +337,18 @@ func positive(to *int) func(string) error {
 		if *to, err = strconv.Atoi(text); err != nil || *to < 1 {
 			return errors.New("it must be a whole number from 1 on")
 		}
+		return nil
+	}
+}
+
+// period returns the parser of a flag whose value is a second or more.
+func period(to *time.Duration) func(string) error {
+	return func(text string) error {
+		d, err := time.ParseDuration(text)
+		if err != nil || d < time.Second {
+			return errors.New("it must be a time from 1s on, such as 30s, 15m or 2h")
+		}
+		*to = d
 		return nil
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 var (
 	// remoteName matches what rclone takes for a remote. It also matches URLs, and the host:path of scp.
-	remoteName = regexp.MustCompile(`^[^/]*:`)
+	remoteName = regexp.MustCompile(`^[^/]*:|^[^/]*,[\w-]+=.*:`)
 	// timeInName matches names such as backup-2027-01-15T08:00.
 	timeInName = regexp.MustCompile(`^[^/:]*\d\d:\d\d`)
 )
@@ -27,6 +27,17 @@ func refuseRemote(word, advice string) error {
 		return nil
 	}
 	return fmt.Errorf("%s is a URL or a remote, but this must be a local directory. %s. For a directory with this name, write ./%[1]s", word, advice)
+}
+
+// mountedDisks returns the disks that the data directory dir has noted, and an error if that of a place has gone.
+func mountedDisks(dir string, places []string, adopt bool) (backup.Disks, error) {
+	disks := backup.ReadDisks(vfs.ReadOnly(), dir)
+	for _, place := range places {
+		if err := refuseUnmounted(place, disks, adopt); err != nil {
+			return disks, err
+		}
+	}
+	return disks, nil
 }
 
 // refuseUnmounted returns an error if earlier backups went to a disk above place, and nothing is mounted there now. It

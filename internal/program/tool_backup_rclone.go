@@ -2,6 +2,8 @@ package program
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,17 +11,40 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
 // rclone is a backup.Remote. Each command gets the names of its files, so none can touch any other.
 type rclone struct {
 	local, remote string
 	env           []string
+	ctx           context.Context // its end kills the commands
+	timeout       time.Duration   // after which a mirror that does not answer counts as unreachable
+}
+
+// defaultMirrorTimeout replaces the limits of rclone, which waits 5 minutes for an answer, and tries 30 times.
+const defaultMirrorTimeout = time.Minute
+
+// mirrorOf returns nil without --mirror.
+func (c *toolCall) mirrorOf(ctx context.Context, o *backupOptions) backup.Remote {
+	if o.mirror == "" {
+		return nil
+	}
+	r := &rclone{local: o.dest, remote: o.mirror, env: c.p.env, ctx: ctx, timeout: defaultMirrorTimeout}
+	for _, variable := range c.p.env {
+		text, found := strings.CutPrefix(variable, "RCLONE_TIMEOUT=")
+		if d, _ := time.ParseDuration(text); found && d > 0 {
+			r.timeout = d
+		}
+	}
+	return r
 }
 
 func (r *rclone) String() string { return r.remote }
@@ -44,15 +69,50 @@ func (e *rcloneError) Is(target error) bool {
 	return target == syscall.ENOSPC && rcloneFull.MatchString(e.reason)
 }
 
-// run runs rclone. If names is not nil, the command sees only these files.
+var errSilent = errors.New("no answer")
+
+// run runs a command that sees only these files.
 func (r *rclone) run(names []string, command string, args ...string) ([]byte, error) {
-	if names != nil {
-		args = append([]string{"--files-from-raw", "-"}, args...)
-	}
-	cmd := exec.Command("rclone", append([]string{command, "--ask-password=false", "--progress=false"}, args...)...)
+	return r.transfer([]byte(strings.Join(names, "\n")), command, append([]string{"--files-from-raw", "-"}, args...)...)
+}
+
+// transfer runs a command that may take hours on a slow line, so it has no deadline. It is ended when the mirror no
+// longer answers a listing.
+func (r *rclone) transfer(input []byte, command string, args ...string) ([]byte, error) {
+	ctx, cancel := context.WithCancelCause(r.ctx)
+	defer cancel(nil)
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(r.timeout):
+			}
+			if _, err := r.ask(ctx, "lsf", "--", r.remote); errors.Is(err, errSilent) {
+				cancel(errors.Unwrap(err))
+			}
+		}
+	}()
+	return r.execute(ctx, input, command, args...)
+}
+
+// ask runs a command that must end within the timeout.
+func (r *rclone) ask(ctx context.Context, command string, args ...string) ([]byte, error) {
+	silent := fmt.Errorf("%w within %v. Check the network and the remote, or set RCLONE_TIMEOUT to wait longer", errSilent, r.timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, r.timeout, silent)
+	defer cancel()
+	return r.execute(ctx, nil, command, args...)
+}
+
+func (r *rclone) execute(ctx context.Context, input []byte, command string, args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, "rclone", append([]string{command, "--ask-password=false", "--progress=false"}, args...)...)
 	var log bytes.Buffer
-	cmd.Env, cmd.Stdin, cmd.Stderr = r.env, strings.NewReader(strings.Join(names, "\n")), &log
+	cmd.Env, cmd.Stdin, cmd.Stderr = r.env, bytes.NewReader(input), &log
+	cmd.WaitDelay = lastUploadTime // a child of a killed rclone, such as ssh, may keep its output open
 	out, err := cmd.Output()
+	if err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("rclone %s: %w", command, context.Cause(ctx))
+	}
 	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
 		lines := strings.Split(strings.TrimSpace(exit.Error()+"\n"+log.String()), "\n")
 		return out, &rcloneError{command, rclonePrefix.ReplaceAllString(lines[len(lines)-1], ""), exit.ExitCode()}
@@ -64,8 +124,8 @@ func (r *rclone) run(names []string, command string, args ...string) ([]byte, er
 }
 
 func (r *rclone) List() (map[string]int64, error) {
-	out, err := r.run(nil, "lsjson", "--recursive", "--max-depth", "2", "--files-only", "--no-modtime", "--no-mimetype",
-		"--include", "/"+datadir.GenerationsDir+"/*", "--include", "/"+datadir.BackupFilesDir+"/*", "--", r.remote)
+	out, err := r.ask(r.ctx, "lsjson", "--recursive", "--max-depth", "2", "--files-only", "--no-modtime", "--no-mimetype",
+		"--include", "/"+datadir.GenerationsDir+"/*", "--include", "/"+datadir.BackupFilesDir+"/*", "--include", "/"+backup.TailDir+"/*", "--", r.remote)
 	if failed := (*rcloneError)(nil); errors.As(err, &failed) && failed.exitCode == rcloneNoDirectory && !bytes.ContainsRune(out, '{') {
 		return nil, nil
 	}
@@ -95,16 +155,20 @@ func (r *rclone) Read(names []string) (map[string][]byte, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir) // it has only copies
-	if _, err := r.run(names, "copy", "--", r.remote, dir); err != nil {
-		return nil, err
+	_, err = r.run(names, "copy", "--", r.remote, dir)
+	if err != nil && !errors.As(err, new(*rcloneError)) {
+		return nil, err // rclone was killed, so it may have left half a file
 	}
 	texts := map[string][]byte{}
 	for _, name := range names {
-		if texts[name], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
-			return nil, fmt.Errorf("rclone has listed %s, but has not fetched it: %w", name, err)
+		text, failed := os.ReadFile(filepath.Join(dir, name))
+		if failed != nil {
+			err = cmp.Or(err, fmt.Errorf("rclone has listed %s, but has not fetched it: %w", name, failed))
+			continue
 		}
+		texts[name] = text
 	}
-	return texts, nil
+	return texts, err
 }
 
 // Differing compares hashes if the remote has any, and otherwise sizes.
@@ -132,7 +196,23 @@ func (r *rclone) Send(names []string, replace bool) error {
 	if replace {
 		existing = "--ignore-times"
 	}
-	if filepath.IsAbs(r.remote) { // root's run must leave a local mirror to its owner too
+	return r.keepingOwners(names, func() ([]byte, error) { return r.run(names, "copy", existing, "--", r.local, r.remote) })
+}
+
+// Put gives up soon, because the next attempt takes the newer records along.
+func (r *rclone) Put(name string, content []byte) error {
+	target := strings.TrimSuffix(r.remote, "/") + "/" + name
+	if strings.HasSuffix(r.remote, ":") && !filepath.IsAbs(r.remote) {
+		target = r.remote + name // with a slash, the path would begin at the root of the remote
+	}
+	return r.keepingOwners([]string{name}, func() ([]byte, error) {
+		return r.transfer(content, "rcat", "--size", strconv.Itoa(len(content)), "--timeout", r.timeout.String(), "--low-level-retries", "2", "--", target)
+	})
+}
+
+// keepingOwners runs a command that writes files of one directory. A run by root leaves a local mirror to its owner.
+func (r *rclone) keepingOwners(names []string, write func() ([]byte, error)) error {
+	if filepath.IsAbs(r.remote) {
 		if err := vfs.KeepingOwners().MkdirAll(filepath.Join(r.remote, filepath.Dir(names[0]))); err != nil {
 			return err
 		}
@@ -142,7 +222,7 @@ func (r *rclone) Send(names []string, replace bool) error {
 			}
 		}()
 	}
-	_, err := r.run(names, "copy", existing, "--", r.local, r.remote)
+	_, err := write()
 	return err
 }
 

@@ -27,8 +27,8 @@ older snapshot,
 It changes nothing, and can run while a server uses the directory. The end of the log
 may then look unfinished.
 
-Of a backup directory, it lists the generations and verifies all their files. Given the backup
-directories of all groups of a cluster, it also verifies that their newest generations have all slots.
+Of a backup directory, it lists the generations and verifies all their files, and the tail. Given the
+backup directories of all groups of a cluster, it also verifies that their newest generations have all slots.
 
 With --audit it also verifies the audit file and the full files before it: that no line
 was changed, removed or moved, and that the lines match the log.`,

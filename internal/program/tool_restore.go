@@ -3,10 +3,12 @@ package program
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
@@ -21,6 +23,9 @@ var restoreCommand = subcommand{
 restore checks every byte while it copies. Then you can start a server with --dir NEW.
 NEW must be empty or must not exist. If restore is interrupted, run it again.
 
+Of a backup directory it takes the newest generation, and the tail that backup --follow has
+added. With --generation it takes no tail, unless you add --tail.
+
 It reads RDB files of Redis and Valkey, with all databases, times to live and functions.
 Hapax has no arrays and no types of modules. If the file has some, restore lists them and
 makes no directory. With --skip-unknown it leaves them out.`,
@@ -29,9 +34,10 @@ makes no directory. With --skip-unknown it leaves them out.`,
 		skip := c.flags.Bool("skip-unknown", false, "leave out what Hapax does not have")
 		var o backup.RestoreOptions
 		c.flags.Func("generation", "restore generation `N` of a backup directory, and not the newest", positive(&o.Generation))
-		c.flags.BoolVar(&o.AllowLoss, "allow-loss", false, "go on if a result file is damaged in a backup directory")
+		c.flags.BoolVar(&o.Tail, "tail", false, "with --generation: add the later records that backup --follow has copied")
+		c.flags.BoolVar(&o.AllowLoss, "allow-loss", false, "go on if a result file is damaged in a backup directory, or its tail has a gap")
 		c.flags.BoolVar(&o.Drill, "drill", false, "make a store for a test, whose backups cannot take the place of the real ones")
-		return func() error { return c.restore(*dir, *skip, o) }
+		return func() error { return explainStoreOwner(c.restore(*dir, *skip, o), c.p.path(*dir)) }
 	},
 }
 
@@ -56,6 +62,8 @@ func (c *toolCall) restore(dir string, skipUnknown bool, o backup.RestoreOptions
 		return fmt.Errorf("%s is a directory; give the one snapshot file to restore, or a directory that hapax-server backup has written", c.path)
 	case o.Generation != 0:
 		return usageError{fmt.Errorf("--generation needs a backup directory, and %s is none", c.path)}
+	case o.Tail:
+		return usageError{fmt.Errorf("--tail needs a backup directory, and %s is none", c.path)}
 	}
 	if tool.IsRDB(vfs.ReadOnly(), c.path) {
 		return c.restoreRDB(dir, skipUnknown)
@@ -65,6 +73,7 @@ func (c *toolCall) restore(dir string, skipUnknown bool, o backup.RestoreOptions
 		return wrongPath(err)
 	}
 	fmt.Fprintf(c.p.stdout, "%s: restored %d keys as of record %d from %s\n", dir, info.Keys, info.LastLSN, c.path)
+	fmt.Fprintf(c.p.stdout, "the store %s\n", lossAfter(info.LastT))
 	slots, err := c.target().SlotsIn(c.path)
 	c.printNextSteps(slots.Group(), o.Drill)
 	return err
@@ -89,8 +98,50 @@ func (c *toolCall) restoreGeneration(o backup.RestoreOptions) error {
 			"If it is a copy, it may lack a newer generation: finish the copy, and restore again\n", c.path, r.Unused)
 	}
 	_, err = fmt.Fprintf(c.p.stdout, "%s: restored generation %d of %s, as of record %d, from %s\n", o.Dir, r.Number, backup.TimeText(r.TimeMilli), r.LastLSN, c.path)
+	printTail(c.p.stdout, r)
+	fmt.Fprintf(c.p.stdout, "the store %s\n", lossAfter(r.Tail.TimeMilli))
 	c.printNextSteps(r.Group(), o.Drill)
 	return err
+}
+
+func printTail(w io.Writer, r *backup.Restored) {
+	if r.Tail.LastLSN > r.LastLSN {
+		fmt.Fprintf(w, "added the tail, up to record %d\n", r.Tail.LastLSN)
+	}
+	if gap := r.Tail.Gap; gap != nil {
+		fmt.Fprintf(w, "DAMAGED: %s: %s. The records %d to %d are left out, with the writes up to %s\n",
+			gap.File, gap.What, r.Tail.LastLSN+1, gap.End.LastLSN, backup.TimeText(gap.End.TimeMilli))
+	}
+	if r.Tail.Foreign {
+		fmt.Fprintln(w, "note: the tail has further records. They are left out, because they are of another history of the store, such as that before a repair")
+	}
+	if r.Later != nil {
+		fmt.Fprintf(w, "note: a later tail has writes up to %s, but its first generation is missing. If this is a copy, finish the copy, and restore again\n",
+			backup.TimeText(r.Later.TimeMilli))
+	}
+}
+
+// lossAfter completes a sentence about a restored store.
+func lossAfter(upToMilli int64) string {
+	return "has the data up to " + backup.TimeText(upToMilli) + ". Later operations can run again, and later events of an inbox are lost"
+}
+
+// announceRestore warns at the first start on a restored store, and notes that start.
+func announceRestore(dir string, r datadir.Restored, log *logger) {
+	if r == datadir.ReadRestored(vfs.ReadOnly(), dir) {
+		return
+	}
+	log.warning("This store was restored from a backup, and %s", lossAfter(r.UpToMilli))
+	_ = r.Write(vfs.OS(), dir) // otherwise the next start warns again
+}
+
+// restoreOf returns the note of a restore as it is after a start at this time. It is zero for other stores.
+func restoreOf(dir string, nowMilli int64) datadir.Restored {
+	r := datadir.ReadRestored(vfs.ReadOnly(), dir)
+	if r.UpToMilli != 0 && r.StartedMilli == 0 {
+		r.StartedMilli = nowMilli
+	}
+	return r
 }
 
 // printNextSteps says how the data of one group among several gets back into service.

@@ -232,7 +232,7 @@ func TestBackupAndRestore(t *testing.T) {
 	fresh := filepath.Join(t.TempDir(), "new")
 	code, stdout, stderr := run(t, nil, "restore", backup, "--dir", fresh)
 	require.Zero(t, code, stderr)
-	require.Equal(t, fresh+": restored 2 keys as of record 2 from "+backup+"\n", stdout)
+	require.Contains(t, stdout, fresh+": restored 2 keys as of record 2 from "+backup+"\n"+"the store has the data up to 20")
 	r := onDisk(t, fresh)
 	require.Equal(t, "pending", r.dial().do("IDEM", "order:1", "BEGIN", "digest", "other", "600000"))
 	require.Zero(t, r.stop())

@@ -47,7 +47,7 @@ func Restore(t *Target, to vfs.FS, dir string) (info snapshot.Info, err error) {
 		} else if again != info {
 			return info, fmt.Errorf("the copy in %s differs from the original: did the file change during the copy?", copied)
 		}
-		return info, nil
+		return info, datadir.Restored{UpToMilli: info.LastT}.Write(to, dir)
 	})
 }
 
@@ -94,6 +94,7 @@ func EmptyFor(fsys vfs.FS, dir string, id uint64) error {
 	for _, name := range names {
 		switch {
 		case name == datadir.SnapshotDir, name == datadir.ManifestName+vfs.TempSuffix, slices.Contains(mayBeThere, name):
+		case name == datadir.RestoredName, name == datadir.RestoredName+vfs.TempSuffix:
 		default:
 			return fmt.Errorf("%s: %w: it contains %s. Name a new or empty directory", dir, ErrNotEmpty, name)
 		}

@@ -63,6 +63,7 @@ func (o *overview) describeGroup(row *groupRow, g groupSample, samples []sample)
 	own.writes(samples)
 	own.cluster(g.sample, members)
 	own.storage(g.sample, rooms)
+	own.restore(g.sample)
 	for _, problem := range g.report.Problems {
 		own.add(warn, "It reports a problem.", "")
 		own[len(own)-1].Detail = problem

@@ -66,6 +66,7 @@ func health(samples []sample, nodes []node, rooms []room) []finding {
 	all.operations(last(samples))
 	all.cluster(last(samples), nodes)
 	all.storage(last(samples), rooms)
+	all.restore(last(samples))
 	return all.finish(last(samples))
 }
 
@@ -188,6 +189,13 @@ func (f *findings) cluster(s sample, nodes []node) {
 	}
 	if s.has("cluster_different_settings") {
 		f.add(warn, "The nodes have different settings.", "The next leader may behave differently. Compare `"+s.info["cluster_different_settings"]+"`.")
+	}
+}
+
+func (f *findings) restore(s sample) {
+	if upToMilli := s.sum("restored_up_to_msec"); upToMilli > 0 {
+		f.add(warn, "The store was restored from a backup, with the data up to "+time.UnixMilli(upToMilli).UTC().Format(time.DateTime)+" UTC.",
+			"Later operations can run again, and later events of an inbox are lost. Compare that time with your own records. This notice stays for a day.")
 	}
 }
 

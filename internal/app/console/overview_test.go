@@ -81,6 +81,7 @@ func TestHealth(t *testing.T) {
 		{"audit file", "", "audit_status:err dedup_unknown_claims:1"},
 		{"2 result files are damaged", "", "result_files_damaged:2 snapshot_failures:1 dedup_unknown_claims:1"},
 		{"snapshot has failed", "", "snapshot_failures:1"},
+		{"restored from a backup, with the data up to 2027-01-15 08:00:00 UTC", "", "restored_up_to_msec:1800000000000"},
 		{"keeps no log", "", "log_enabled:0"},
 	} {
 		samples := watched(c[1], c[2])

@@ -17,7 +17,8 @@ import (
 type CheckReport struct {
 	Path        string              `json:"path"`
 	Passed      bool                `json:"good"`
-	Generations []CheckedGeneration `json:"generations"` // the newest first
+	Generations []CheckedGeneration `json:"generations"`    // the newest first
+	Tail        *Reach              `json:"tail,omitempty"` // how far it continues the newest generation
 	Problems    []Problem           `json:"problems,omitempty"`
 
 	next *Generation // that add has got last
@@ -48,7 +49,7 @@ type Problem struct {
 // Good reports whether every generation is intact, and has all its records.
 func (r *CheckReport) Good() bool { return r.Passed }
 
-// Check reads every file of every generation once. It takes no lock, so a backup can run meanwhile.
+// Check reads every file of every generation, and the tail. It takes no lock, so a backup can run meanwhile.
 func (d *Directory) Check() (*CheckReport, error) {
 	all, err := d.generations()
 	if err != nil {
@@ -69,6 +70,9 @@ func (d *Directory) Check() (*CheckReport, error) {
 	} else if later, name, _ := d.unfinishedAfter(r.Generations[0].Number); name != "" { // generations has just listed them
 		r.problem(name, fmt.Sprintf("the copy of generation %d has not finished", later), "copy this directory again")
 	}
+	if err := r.addTail(d, all); err != nil {
+		return nil, err
+	}
 	r.Passed = len(r.Problems) == 0
 	return r, nil
 }
@@ -77,6 +81,9 @@ func (d *Directory) Check() (*CheckReport, error) {
 func (d *Directory) verifyAll(all []listed) (map[object]error, error) {
 	faults, m := map[object]error{}, d.meter("checking", 0)
 	for _, g := range all {
+		if errors.Is(g.err, errUnread) {
+			return nil, tool.EnvironmentError(g.err)
+		}
 		if g.err != nil {
 			continue
 		}
@@ -120,6 +127,40 @@ func (r *CheckReport) add(g listed, faults map[object]error) {
 	r.Generations = append(r.Generations, c)
 }
 
+// addTail verifies each part, and that the newest generation continues with them.
+func (r *CheckReport) addTail(d *Directory, generations []listed) error {
+	const do = "copy this directory again if it is a copy. Otherwise run hapax-server backup, because a new generation needs no earlier part"
+	all, err := d.tails()
+	if err != nil {
+		return err
+	}
+	for _, t := range all {
+		for _, p := range t.parts {
+			_, err := p.readAfter(d.parts(), p.last)
+			switch damage, damaged := errors.AsType[*damageError](err); {
+			case errors.Is(err, fs.ErrNotExist): // it was pruned meanwhile
+			case damaged:
+				r.problem(p.name(), damage.err.Error(), do)
+			case err != nil:
+				return err
+			}
+		}
+	}
+	if len(generations) == 0 || generations[0].err != nil {
+		return nil
+	}
+	newest := generations[0]
+	got, err := d.verifyTail(newest.Generation)
+	if got.LastLSN > newest.LastLSN {
+		r.Tail = &got.Reach
+	}
+	// A gap is no fault if a later generation has made the parts needless meanwhile.
+	if got.Gap != nil && d.NewestMilli() == newest.TimeMilli {
+		r.problem(got.Gap.File, got.Gap.What, do)
+	}
+	return unlessDamage(err) // add has reported the damage of a generation
+}
+
 // problem reports each file once.
 func (r *CheckReport) problem(file, what, do string) {
 	if !slices.ContainsFunc(r.Problems, func(p Problem) bool { return p.File == file }) {
@@ -142,6 +183,9 @@ func (r *CheckReport) WriteText(w io.Writer) error {
 }
 
 func (r *CheckReport) appendFindings(b []byte) []byte {
+	if r.Tail != nil {
+		b = fmt.Appendf(b, "tail: intact up to %s, as of record %d\n", TimeText(r.Tail.TimeMilli), r.Tail.LastLSN)
+	}
 	for _, g := range r.Generations {
 		state := "intact"
 		if !g.Intact {

@@ -29,6 +29,11 @@ type Options struct {
 	SharesDisk bool
 	// Pace is called between small steps if a server uses the store. It may sleep, or be nil.
 	Pace func()
+
+	// A Follower sets these.
+	everyMilli   int64 // the generations of one such period count as one for Keep
+	minNumber    int
+	mirrorsLater bool
 }
 
 // Created is the result of Create.
@@ -75,7 +80,7 @@ func (d *Directory) Create(store *Store, o Options) (done *Created, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.notes = c.from.notes.after(c.Generation, o.Mirror == nil); o.Published != nil {
+	if c.notes = c.from.notes.after(c.Generation, o.Mirror == nil && !o.mirrorsLater); o.Published != nil {
 		o.Published(&c.Created)
 	}
 	err = errors.Join(c.removeOld(), c.updateMirror())
@@ -91,30 +96,23 @@ type creation struct {
 	chosen    *selection
 	logBytes  int64 // of the records after the snapshot
 	to        *Directory
+	before    contents // of to
 	earlier   []listed // that can be read, the newest first
 	mirror    *mirror  // or nil
 	mirrorErr error    // why the mirror gets nothing
 }
 
 // readEarlier gives the new generation a number that is free in the directory and in the mirror.
-func (c *creation) readEarlier() error {
-	all, err := c.to.generations()
+func (c *creation) readEarlier() (err error) {
+	c.before, err = c.to.contents()
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(all, func(g listed) bool { return errors.Is(g.err, errNewer) }); i >= 0 {
-		return fmt.Errorf("%s: %w", path.Join(c.to.Path, manifestName(all[i].number)), errNewer)
-	}
-	c.Generation, c.earlier = &Generation{Number: 1}, readableOf(all)
+	c.Generation, c.earlier = &Generation{Number: max(c.before.nextNumber(), c.minNumber)}, readableOf(c.before.all)
 	if c.Mirror != nil {
 		c.mirror = &mirror{Remote: c.Mirror}
-		if err := c.mirror.look(); err != nil {
-			c.mirrorErr = fmt.Errorf("the mirror %s cannot be read: %w", c.Mirror, err)
-		}
-		all = append(all, c.mirror.all...)
-	}
-	for _, g := range all {
-		c.Number = max(c.Number, g.number+1)
+		c.mirrorErr = c.mirror.look()
+		c.Number = max(c.Number, c.mirror.nextNumber())
 	}
 	return nil
 }
@@ -124,12 +122,12 @@ func (c *creation) add() error {
 	if err := c.survey(); err != nil {
 		return err
 	}
-	if err := c.admit(c.to.Path, c.earlier); err != nil {
+	if err := c.admit(c.to.Path, c.before); err != nil {
 		return err
 	}
 	if c.MadeByCopy = c.madeByCopy(c.earlier); c.mirror != nil && c.mirrorErr == nil {
 		there := readableOf(c.mirror.all)
-		c.mirrorErr, c.MadeByCopy = c.admit(c.Mirror.String(), there), max(c.MadeByCopy, c.madeByCopy(there))
+		c.mirrorErr, c.MadeByCopy = c.admit(c.Mirror.String(), c.mirror.contents), max(c.MadeByCopy, c.madeByCopy(there))
 	}
 	// Trouble with the mirror does not stop the local backups. But on a new machine, only the mirror knows the right store.
 	if c.mirrorErr != nil && len(c.earlier) == 0 {
@@ -166,6 +164,9 @@ func (c *creation) removeOld() error {
 		c.Removed, err = c.to.prune(c.Removed, nil)
 		c.Removed = append(early, c.Removed...)
 	}
+	if err == nil && c.everyMilli == 0 { // a Follower chooses its own time
+		err = c.to.pruneTails()
+	}
 	if err != nil {
 		return fmt.Errorf("generation %d is complete, but old files could not be removed: %w", c.Number, err)
 	}
@@ -174,6 +175,7 @@ func (c *creation) removeOld() error {
 
 func (c *creation) updateMirror() error {
 	if c.mirror != nil && c.mirrorErr == nil {
+		c.mirror.verified = c.objects()
 		c.Mirrored, c.mirrorErr = c.mirror.update(c.to, c.Generation, &c.Options)
 	}
 	switch {
@@ -358,15 +360,22 @@ func (c *creation) leaveSpace(sizeBytes int64) error {
 	if !c.SharesDisk || !c.from.inUse || sizeBytes == 0 {
 		return nil
 	}
-	d, err := wal.BudgetBeforeOpen(c.from, path.Join(c.from.dir, datadir.WALDir)), error(nil)
-	if d.FreeBytes, err = c.to.FS.FreeBytes(c.to.Path); err != nil {
-		d.FreeBytes = budget.Unlimited
+	return c.to.leaveSpace(c.from, c.from.dir, c.chosen.info.SizeBytes, c.logBytes, sizeBytes)
+}
+
+// leaveSpace is for a store on the same disk, whose newest snapshot and later log have these sizes.
+func (d *Directory) leaveSpace(fsys vfs.FS, dir string, snapshotBytes, logBytes, sizeBytes int64) error {
+	freeBytes, err := d.FS.FreeBytes(d.Path)
+	if err != nil {
+		freeBytes = budget.Unlimited
 	}
+	disk := wal.BudgetBeforeOpen(fsys, path.Join(dir, datadir.WALDir))
+	disk.FreeBytes = freeBytes
 	// The server keeps as much as its store takes in memory. Another process can only estimate that.
-	d.NeedBytes[budget.Checkpoint] = 3*c.chosen.info.SizeBytes + c.logBytes
-	d.NeedBytes[budget.Write] = d.WriteBytes(wal.DefaultSegmentBytes, d.NeedBytes[budget.Restart])
-	if sizeBytes > d.Grant(budget.Backup) {
-		return vfs.NoSpace("together with the server on the same disk, the backup", d.KeptFrom(budget.Backup)+sizeBytes, d.FreeBytes)
+	disk.NeedBytes[budget.Checkpoint] = 3*snapshotBytes + logBytes
+	disk.NeedBytes[budget.Write] = disk.WriteBytes(wal.DefaultSegmentBytes, disk.NeedBytes[budget.Restart])
+	if sizeBytes > disk.Grant(budget.Backup) {
+		return vfs.NoSpace("together with the server on the same disk, the backup", disk.KeptFrom(budget.Backup)+sizeBytes, disk.FreeBytes)
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -71,10 +72,15 @@ func readableOf(all []listed) []listed {
 // generations reads all manifests, the newest first.
 func (d *Directory) generations() (all []listed, err error) {
 	names, err := datadir.List(d.FS, path.Join(d.Path, generationsDir))
-	for _, name := range names {
+	for _, name := range slices.Backward(names) {
 		if number, ok := parseGenerationName(name); ok {
 			g, err := d.readManifest(number)
-			if err := tool.EnvironmentError(err); err != nil {
+			if errors.Is(err, fs.ErrNotExist) && len(all) > 0 {
+				continue // a backup has just removed it
+			}
+			if errors.Is(err, fs.ErrPermission) && len(readableOf(all)) > 0 {
+				err = fmt.Errorf("%w: %w", errUnread, err)
+			} else if err := tool.EnvironmentError(err); err != nil {
 				return nil, err
 			}
 			all = append(all, listed{number: number, Generation: g, err: err})
@@ -82,6 +88,33 @@ func (d *Directory) generations() (all []listed, err error) {
 	}
 	slices.SortFunc(all, func(a, b listed) int { return b.number - a.number })
 	return all, err
+}
+
+// contents is what a backup directory or a mirror has.
+type contents struct {
+	all   []listed // the newest first
+	tails tails
+}
+
+// contents is for those who write to d.
+func (d *Directory) contents() (c contents, err error) {
+	c.all, err = d.generations()
+	if err != nil {
+		return c, err
+	}
+	if i := slices.IndexFunc(c.all, func(g listed) bool { return errors.Is(g.err, errNewer) }); i >= 0 {
+		return c, RefusedError{fmt.Errorf("%s: %w", path.Join(d.Path, manifestName(c.all[i].number)), errNewer)}
+	}
+	c.tails, err = d.tails()
+	return c, err
+}
+
+// nextNumber returns the lowest number that a new generation may have.
+func (c contents) nextNumber() int {
+	if len(c.all) == 0 {
+		return max(1, c.tails.lastSince())
+	}
+	return max(c.all[0].number+1, c.tails.lastSince())
 }
 
 func (d *Directory) readManifest(number int) (*Generation, error) {
@@ -127,6 +160,8 @@ func (d *Directory) NewestMilli() int64 {
 	return 0
 }
 
+var errBusy = errors.New("another backup is writing")
+
 // lock makes d ready for writing. It changes nothing in a directory that has files of others.
 func (d *Directory) lock() (io.Closer, error) {
 	if err := d.refuseForeign(); err != nil {
@@ -137,7 +172,7 @@ func (d *Directory) lock() (io.Closer, error) {
 	}
 	lock, err := d.FS.Lock(path.Join(d.Path, datadir.LockName))
 	if errors.Is(err, vfs.ErrLocked) {
-		return nil, fmt.Errorf("another backup is writing to %s. Try again when it has finished", d.Path)
+		return nil, fmt.Errorf("%w to %s. Try again when it has finished", errBusy, d.Path)
 	}
 	if err != nil {
 		return nil, err
@@ -158,8 +193,8 @@ func (d *Directory) refuseForeign() error {
 		}
 		for _, name := range names {
 			if !strings.HasPrefix(name, ".") && !belongsIn(dir, name) && !isPartial(dir, name) {
-				return fmt.Errorf("%s has %s, which is no part of a backup. Nothing was changed. "+
-					"Give the backups a directory of their own", d.Path, path.Join(dir, name))
+				return RefusedError{fmt.Errorf("%s has %s, which is no part of a backup. Nothing was changed. "+
+					"Give the backups a directory of their own", d.Path, path.Join(dir, name))}
 			}
 		}
 	}
@@ -172,6 +207,8 @@ func belongsIn(dir, name string) (ok bool) {
 		_, ok = parseGenerationName(name)
 	case filesDir:
 		_, ok = parseObjectName(name)
+	case TailDir:
+		_, ok = parsePartName(path.Join(dir, name))
 	default:
 		return slices.Contains([]string{generationsDir, filesDir, datadir.LockName, "lost+found"}, name)
 	}

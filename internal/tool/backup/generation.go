@@ -1,8 +1,9 @@
 // Package backup keeps generations of a store in a backup directory, verifies them, and makes a data directory
-// from one of them.
+// from one of them. A Follower also keeps a tail there: the records of the log after the generations.
 //
 // What it promises: A generation exists only after all its files are durable and were read back. After a crash
-// or an error at any moment, every generation that is still listed is whole.
+// or an error at any moment, every generation that is still listed is whole. A tail has only records that were
+// durable in the store, and is never applied to a generation of another history.
 //
 // What it never does: change a file of the store, remove a file that is no part of a backup, or read a clock.
 //
@@ -112,7 +113,9 @@ func (g *Generation) encode() []byte {
 func withChecksum(text []byte) []byte { return fmt.Appendf(text, "xxhash %016x\n", xxhash.Sum64(text)) }
 
 var (
-	errNewer    = errors.New("a newer version of Hapax wrote it, so use that version")
+	errNewer = errors.New("a newer version of Hapax wrote it, so use that version")
+	// errUnread says nothing about the content, so such a manifest is neither replaced nor removed.
+	errUnread   = errors.New("the manifest cannot be opened")
 	errManifest = errors.New("the manifest is incomplete, or does not match its checksum")
 )
 

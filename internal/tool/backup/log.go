@@ -3,7 +3,9 @@ package backup
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -19,20 +21,42 @@ import (
 // So two backups after the same snapshot share all parts but the last.
 const partBytes = 1 << 20
 
+// Only an invalid option makes these fail.
+var (
+	encoder = sync.OnceValue(func() *zstd.Encoder {
+		// Hexadecimal digits shrink only with the last option.
+		e, _ := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithAllLitEntropyCompression(true))
+		return e
+	})
+	decoder = sync.OnceValue(func() *zstd.Decoder {
+		d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1))
+		return d
+	})
+)
+
+// pack returns the content of a part.
+func pack(records *wal.Batch, first journal.LSN) []byte {
+	return encoder().EncodeAll(records.Entry(first), nil)
+}
+
+func unpack(packed []byte) (wal.Entry, error) {
+	records, err := decoder().DecodeAll(packed, nil)
+	if err != nil {
+		return wal.Entry{}, err
+	}
+	return wal.DecodeEntry(records)
+}
+
 // logWriter cuts records into compressed parts.
 type logWriter struct {
-	store   func(part []byte) error
-	encoder *zstd.Encoder
-	batch   wal.Batch
-	first   journal.LSN // of batch
-	frame   wal.Found   // where the last record was
-	packed  []byte
+	store func(part []byte) error
+	batch wal.Batch
+	first journal.LSN // of batch
+	frame wal.Found   // where the last record was
 }
 
 func newLogWriter(store func(part []byte) error) *logWriter {
 	w := &logWriter{store: store}
-	// Only an invalid option makes this fail. Hexadecimal digits shrink only with the last one.
-	w.encoder, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithAllLitEntropyCompression(true))
 	w.batch.Reset(nil)
 	return w
 }
@@ -56,32 +80,20 @@ func (w *logWriter) flush() error {
 	if w.batch.Records() == 0 {
 		return nil
 	}
-	w.packed = w.encoder.EncodeAll(w.batch.Entry(w.first), w.packed[:0])
+	packed := pack(&w.batch, w.first)
 	w.batch.Recycle()
-	return w.store(w.packed)
+	return w.store(packed)
 }
 
 // readLog passes each part of g's log to visit. It verifies that they lead from the record after to g's last one.
 func (d *Directory) readLog(g *Generation, after journal.LSN, m *meter, visit func(part *wal.Entry) error) error {
-	decoder, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1)) // only an invalid option makes this fail
-	defer decoder.Close()
-	var packed bytes.Buffer
-	var records []byte
 	for _, o := range g.log {
-		packed.Reset()
-		var part wal.Entry
-		err := contentOf(d.FS, d.pathOf(o), m).verify(o, &packed)
-		if err == nil {
-			records, err = decoder.DecodeAll(packed.Bytes(), records[:0])
-		}
-		if err == nil {
-			part, err = wal.DecodeEntry(records)
-		}
-		if err == nil && part.First != after+1 {
-			err = fmt.Errorf("it begins with record %d, but comes after record %d", part.First, after)
-		}
+		part, err := d.readLogPart(o, m)
 		if err != nil {
-			return readError(d.pathOf(o), err)
+			return err
+		}
+		if part.First != after+1 {
+			return &damageError{d.pathOf(o), fmt.Errorf("it begins with record %d, but comes after record %d", part.First, after)}
 		}
 		if err := visit(&part); err != nil {
 			return err
@@ -94,6 +106,18 @@ func (d *Directory) readLog(g *Generation, after journal.LSN, m *meter, visit fu
 	return nil
 }
 
+func (d *Directory) readLogPart(o object, m *meter) (part wal.Entry, err error) {
+	var packed bytes.Buffer
+	err = contentOf(d.FS, d.pathOf(o), m).verify(o, &packed)
+	if err == nil {
+		part, err = unpack(packed.Bytes())
+	}
+	if err != nil {
+		return part, readError(d.pathOf(o), err)
+	}
+	return part, nil
+}
+
 // damageError says that a file of a backup directory is not what was written.
 type damageError struct {
 	file string
@@ -104,6 +128,8 @@ type damageError struct {
 func readError(file string, err error) error {
 	return cmp.Or[error](tool.EnvironmentError(err), &damageError{file, err})
 }
+
+func isDamage(err error) bool { return errors.As(err, new(*damageError)) }
 
 func (e *damageError) Error() string { return e.file + ": " + e.err.Error() }
 func (e *damageError) Unwrap() error { return e.err }

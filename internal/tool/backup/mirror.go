@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,32 +20,36 @@ import (
 type Remote interface {
 	// String names the mirror in messages.
 	String() string
-	// List returns the sizes of all files in the directories of manifests and of files. A mirror that does not exist has none.
+	// List returns the sizes of all files in the directories of manifests, files and parts. A mirror that does not exist has none.
 	List() (sizeBytes map[string]int64, err error)
-	// Read returns the content of each of these files, or an error.
+	// Read returns the content of those of these files that it can read, and an error if that is not all.
 	Read(names []string) (map[string][]byte, error)
 	// Differing returns those of these files that differ from the local ones, as far as the mirror can tell.
 	Differing(names []string) ([]string, error)
 	// Send copies local files of one directory. Without replace, it skips those that exist. If the mirror is full, vfs.IsNoSpace says so.
 	Send(names []string, replace bool) error
+	// Put writes a file that has no local copy.
+	Put(name string, content []byte) error
 	Remove(names []string) error
 }
 
 // Mirrored says what has changed in a mirror.
 type Mirrored struct {
 	Pruned
+	Newest   int
 	Added    []int // generations
 	NewBytes int64
 	Replaced []string // files of earlier generations that were damaged or missing
 }
 
-// mirror is the state of a mirror during one Create.
+// mirror is the state of a mirror during one update.
 type mirror struct {
 	Remote
 	Mirrored
 	sizeBytes map[string]int64
 	manifests map[string][]byte
-	all       []listed // the newest first
+	contents
+	verified []object // local files that the caller has just read
 	// before are the names at the first look. No other file is removed, because it may be of a backup that another node is sending.
 	before []string
 }
@@ -52,7 +57,15 @@ type mirror struct {
 func fileName(o object) string { return path.Join(filesDir, o.name()) }
 
 // look reads the list of files, and the manifests that it has not read yet.
-func (m *mirror) look() (err error) {
+func (m *mirror) look() error {
+	if err := m.read(); err != nil {
+		return fmt.Errorf("the mirror %s cannot be read: %w", m, err)
+	}
+	m.listParts()
+	return nil
+}
+
+func (m *mirror) read() (err error) {
 	if m.sizeBytes, err = m.List(); err != nil {
 		return err
 	}
@@ -68,10 +81,7 @@ func (m *mirror) look() (err error) {
 			}
 		}
 	}
-	texts, err := m.Read(unread)
-	if err != nil {
-		return err
-	}
+	texts, readErr := m.Read(unread)
 	maps.Copy(m.manifests, texts)
 	slices.Sort(numbers)
 	m.all = nil
@@ -80,10 +90,25 @@ func (m *mirror) look() (err error) {
 		if g.Generation, g.err = parseManifest(number, m.manifests[manifestName(number)]); errors.Is(g.err, errNewer) {
 			return fmt.Errorf("%s in %s: %w", manifestName(number), m, g.err)
 		}
+		if _, fetched := m.manifests[manifestName(number)]; !fetched {
+			g.err = errUnread
+			if len(readableOf(m.all)) == 0 { // only the newest one says whose backups these are
+				err = cmp.Or(readErr, errUnread)
+			}
+		}
 		g.whole = g.err == nil && !slices.ContainsFunc(g.objects(), m.lacks)
 		m.all = append(m.all, g)
 	}
-	return nil
+	return err
+}
+
+// supersedes reports whether the mirror has a later generation than g, or another one with its number.
+func (m *mirror) supersedes(g listed) bool {
+	if len(m.all) == 0 || m.all[0].number < g.number {
+		return false
+	}
+	newest := m.all[0]
+	return newest.number > g.number || newest.err == nil && g.err == nil && !bytes.Equal(newest.encode(), g.encode())
 }
 
 func (m *mirror) lacks(o object) bool {
@@ -102,14 +127,14 @@ func (m *mirror) find(number int) (listed, bool) {
 // update sends newest and the earlier generations of d that the mirror lacks. It removes old ones only after it has seen
 // newest there. It returns a result as soon as it has.
 func (m *mirror) update(d *Directory, newest *Generation, o *Options) (*Mirrored, error) {
-	err := m.send(d, newest, o)
+	err := m.send(d, o)
 	if vfs.IsNoSpace(err) {
 		removed, kept := o.planFor(newest, m.all, func(g listed) bool { return g.whole })
 		if err = m.remove(removed, kept); err == nil {
 			err = m.look()
 		}
 		if err == nil {
-			err = m.send(d, newest, o)
+			err = m.send(d, o)
 		}
 	}
 	if err == nil {
@@ -124,16 +149,20 @@ func (m *mirror) update(d *Directory, newest *Generation, o *Options) (*Mirrored
 	case !g.whole:
 		return nil, errors.New("the copy has ended without an error, but files are missing there or damaged. Check the mirror, and the settings of rclone")
 	}
+	m.Newest = newest.Number
 	p, kept := o.plan(m.all)
-	m.Spared, m.Incomplete, m.Unlisted = p.Spared, p.Incomplete, p.Unlisted
-	return &m.Mirrored, m.remove(p.Removed, kept)
+	m.Spared, m.Incomplete, m.Unlisted, m.Unread = p.Spared, p.Incomplete, p.Unlisted, p.Unread
+	if err := m.remove(p.Removed, kept); err != nil {
+		return &m.Mirrored, err
+	}
+	return &m.Mirrored, m.tails.prune(m, kept)
 }
 
 // send copies the files first, so that each manifest in the mirror has all its files at every moment.
-func (m *mirror) send(d *Directory, newest *Generation, o *Options) error {
+func (m *mirror) send(d *Directory, o *Options) error {
 	local := verified{d, map[object]bool{}, nil}
-	for _, f := range newest.objects() {
-		local.intact[f] = true // Create has read them
+	for _, f := range m.verified {
+		local.intact[f] = true
 	}
 	wanted, err := m.wanted(d, o)
 	if err != nil {
@@ -177,7 +206,7 @@ func (m *mirror) wanted(d *Directory, o *Options) ([]listed, error) {
 	local, err := d.inventory()
 	local = slices.DeleteFunc(local, func(g listed) bool {
 		there, found := m.find(g.number)
-		return !g.whole || found && there.err == nil
+		return !g.whole || found && (there.err == nil || errors.Is(there.err, errUnread))
 	})
 	both := slices.Concat(local, m.all)
 	slices.SortStableFunc(both, func(a, b listed) int { return b.number - a.number })
@@ -223,7 +252,7 @@ func (m *mirror) remove(numbers []int, kept []listed) error {
 	m.Removed = append(m.Removed, numbers...)
 	needed := neededBy(kept)
 	for _, name := range m.before {
-		if _, there := m.sizeBytes[name]; there && isLeftover(path.Dir(name), path.Base(name), needed) {
+		if _, there := m.sizeBytes[name]; there && path.Dir(name) != TailDir && isLeftover(path.Dir(name), path.Base(name), needed) {
 			files = append(files, name)
 		}
 	}

@@ -18,11 +18,12 @@ import (
 type remote struct {
 	local, there *Directory
 	// before runs before each listing, and each change of a file. Its error ends the command.
-	before func(command, name string) error
+	before     func(command, name string) error
+	unreadable string // a file that is listed, but cannot be fetched
 }
 
 func mirrorOf(local, there *Directory) *remote {
-	return &remote{local, there, func(string, string) error { return nil }}
+	return &remote{local: local, there: there, before: func(string, string) error { return nil }}
 }
 
 func (d *Directory) text(name string) ([]byte, error) {
@@ -36,7 +37,7 @@ func (r *remote) List() (map[string]int64, error) {
 		return nil, err
 	}
 	sizes := map[string]int64{}
-	for _, dir := range []string{generationsDir, filesDir} {
+	for _, dir := range []string{generationsDir, filesDir, TailDir} {
 		names, _ := r.there.FS.List(path.Join(destDir, dir))
 		for _, name := range names {
 			text, _ := r.there.text(path.Join(dir, name))
@@ -49,9 +50,14 @@ func (r *remote) List() (map[string]int64, error) {
 func (r *remote) Read(names []string) (texts map[string][]byte, err error) {
 	texts = map[string][]byte{}
 	for _, name := range names {
-		if texts[name], err = r.there.text(name); err != nil {
-			break
+		text, failed := r.there.text(name)
+		if failed == nil && name == r.unreadable {
+			failed = syscall.EACCES
 		}
+		if failed == nil {
+			texts[name] = text
+		}
+		err = errors.Join(err, failed)
 	}
 	return texts, err
 }
@@ -86,6 +92,18 @@ func (r *remote) Send(names []string, replace bool) error {
 		}
 	}
 	return nil
+}
+
+func (r *remote) Put(name string, text []byte) error {
+	failed := r.before("put", name)
+	if failed != nil {
+		text = text[:len(text)/2]
+	}
+	err := r.there.FS.MkdirAll(path.Join(destDir, TailDir))
+	if err == nil {
+		_, err = writeVerified(r.there.FS, path.Join(destDir, name), contentIn(text), &meter{})
+	}
+	return errors.Join(err, failed)
 }
 
 func (r *remote) Remove(names []string) error {

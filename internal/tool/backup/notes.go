@@ -53,6 +53,7 @@ type history struct {
 }
 
 // restorePoint is the newest generation of the directory from which the store was restored, at the time of the restore.
+// Its time is that of the end of its tail.
 type restorePoint struct {
 	origin
 	timeMilli int64

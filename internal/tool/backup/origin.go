@@ -9,7 +9,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
+	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
 // Restore takes the newest generation, and --keep removes the oldest. So only one store at a time may write to a directory
@@ -48,38 +50,74 @@ func (o origin) sameStore(other origin) bool {
 const adoptAdvice = "No generation was added or removed there. " +
 	"To back up this store, use another directory. With --adopt, it continues the generations there, and --keep removes the earlier ones"
 
-// admit returns an error if the new generation must not follow these, of which the newest comes first. It protects them from
-// a timer that runs on an empty store, on the store of a drill, or on a machine that was replaced.
-func (c *creation) admit(place string, earlier []listed) error {
-	if c.Adopt || len(earlier) == 0 {
+// RefusedError says that a backup must not be made. Trying again does not help.
+type RefusedError struct{ error }
+
+func (e RefusedError) Unwrap() error { return e.error }
+
+// applicant is a store that wants to write to a backup directory or a mirror.
+type applicant struct {
+	dir      string
+	origin   origin
+	lastLSN  journal.LSN
+	restored restorePoint
+	ofNode   bool
+}
+
+// applicantAt describes a standalone store whose log ends with this record.
+func (s *Store) applicantAt(m *datadir.Manifest, lastLSN journal.LSN) *applicant {
+	src := source{manifest: *m, notes: readNotes(s.FS, s.Dir, m.LogID, s.NowMilli())}
+	return &applicant{dir: s.Dir, origin: src.origin(&snapshot.Info{}), lastLSN: lastLSN, restored: src.history.restored}
+}
+
+func (c *creation) admit(place string, there contents) error {
+	if c.Adopt {
 		return nil
 	}
-	newest, dir := earlier[0].Generation, c.from.dir
+	who := applicant{c.from.dir, c.origin, c.LastLSN, c.from.history.restored, c.from.ofNode()}
+	takesOver, err := who.admit(place, there)
+	c.TookOver = c.TookOver || takesOver
+	return err
+}
+
+// admit returns an error if the store must not continue the backups in a place. It protects them from
+// a timer that runs on an empty store, on the store of a drill, or on a machine that was replaced.
+func (c *applicant) admit(place string, there contents) (takesOver bool, err error) {
+	refuse := func(format string, args ...any) (bool, error) {
+		return false, RefusedError{fmt.Errorf(format, args...)}
+	}
+	earlier := readableOf(there.all)
+	if len(earlier) == 0 {
+		return false, nil
+	}
+	newest, dir := earlier[0].Generation, c.dir
 	own := slices.IndexFunc(earlier, func(g listed) bool { return c.origin.continues(g.origin) })
 	if own < 0 {
 		own = slices.IndexFunc(earlier, func(g listed) bool { return c.origin.sameStore(g.origin) })
 	}
-	restored := c.from.history.restored
+	restored, end, tag := c.restored, there.tails.endAfter(newest), c.origin.cluster>>32
 	switch {
-	case own == 0 && c.LastLSN < newest.LastLSN:
-		return fmt.Errorf("%s ends with record %d, but generation %d in %s already has record %d. %s",
-			dir, c.LastLSN, newest.Number, place, newest.LastLSN, adoptAdvice)
+	case own == 0 && c.lastLSN < newest.LastLSN:
+		return refuse("%s ends with record %d, but generation %d in %s already has record %d. %s",
+			dir, c.lastLSN, newest.Number, place, newest.LastLSN, adoptAdvice)
+	case own == 0 && c.lastLSN < end.LastLSN:
+		return refuse("%s ends with record %d, but the tail in %s already has record %d. %s", dir, c.lastLSN, place, end.LastLSN, adoptAdvice)
 	case own > 0:
-		return fmt.Errorf("another store has taken the place of %s in %s: generation %d is the last of this store, and %d is of the other one. "+
+		return refuse("another store has taken the place of %s in %s: generation %d is the last of this store, and %d is of the other one. "+
 			"No generation was added or removed there. If the other store has replaced this one, stop these backups. "+
 			"If it is only a drill, stop its backups, and run this one once with --adopt", dir, place, earlier[own].Number, newest.Number)
 	case own == 0:
-		return nil
-	case restored.sameStore(newest.origin) && newest.TimeMilli <= restored.timeMilli, c.origin.cluster>>32 == tagOf(newest.origin.store, newest.TimeMilli):
-		c.TookOver = true
-		return nil
+		return false, nil
+	case restored.sameStore(newest.origin) && end.TimeMilli <= restored.timeMilli,
+		tag == tagOf(newest.origin.store, newest.TimeMilli), tag == tagOf(newest.origin.store, end.TimeMilli):
+		return true, nil
 	case restored.sameStore(newest.origin):
-		return fmt.Errorf("%s was restored from a backup, but %s has a later one of the original store: generation %d of %s. That store may still be in use. %s",
-			dir, place, newest.Number, TimeText(newest.TimeMilli), adoptAdvice)
-	case c.from.ofNode():
-		return fmt.Errorf("%s has the backups of another store than %s. If this cluster was made from that store, back up the node that had its data first. %s", place, dir, adoptAdvice)
+		return refuse("%s was restored from a backup, but %s has a later one of the original store: generation %d, with the writes up to %s. That store may still be in use. %s",
+			dir, place, newest.Number, TimeText(end.TimeMilli), adoptAdvice)
+	case c.ofNode:
+		return refuse("%s has the backups of another store than %s. If this cluster was made from that store, back up the node that had its data first. %s", place, dir, adoptAdvice)
 	}
-	return fmt.Errorf("%s has the backups of another store than %s. If this server should have their data, stop it and restore them. %s", place, dir, adoptAdvice)
+	return refuse("%s has the backups of another store than %s. If this server should have their data, stop it and restore them. %s", place, dir, adoptAdvice)
 }
 
 // NewClusterID returns the id for a cluster that is founded with the store in dir. Only that directory has notes, and the

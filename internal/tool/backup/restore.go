@@ -23,16 +23,19 @@ import (
 type RestoreOptions struct {
 	FS         vfs.FS
 	Dir        string // the new data directory
-	Generation int    // 0 is the newest
-	AllowLoss  bool   // go on if a result file is damaged in the backup directory
+	Generation int    // 0 is the newest, with its tail
+	Tail       bool   // continue the chosen Generation with its tail too
+	AllowLoss  bool   // go on if a result file is damaged in the backup directory, or the tail has a gap
 	Drill      bool   // the new store may not continue the backups of the old one
 }
 
 // Restored is the result of Restore.
 type Restored struct {
 	*Generation
-	Damaged []string // result files whose copy in the backup directory was damaged
-	Unused  int      // files that no generation needs. They may be of a newer one, whose manifest a copy lacks
+	Tail    Continued // without a tail, it ends with the generation
+	Later   *Reach    // the end of a later tail that no generation leads to, or nil
+	Damaged []string  // result files whose copy in the backup directory was damaged
+	Unused  int       // files that no generation needs. They may be of a newer one, whose manifest a copy lacks
 }
 
 // Restore makes the data directory of a standalone server from one generation, also from that of a node. The store and
@@ -50,9 +53,8 @@ func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
 		return nil, err
 	}
 	r := &restore{RestoreOptions: o, from: d, meter: d.meter("restoring", g.SizeBytes()), Restored: Restored{Generation: g, Unused: d.countUnused(all)}}
-	r.notes.last = Last{TimeMilli: g.TimeMilli, store: rand.Uint64() | 1}
-	if newest := readableOf(all)[0]; !o.Drill {
-		r.notes.history.restored = restorePoint{newest.origin, newest.TimeMilli}
+	if err := r.plan(readableOf(all)[0].Generation); err != nil {
+		return nil, err
 	}
 	lock, err := r.claim()
 	if err != nil {
@@ -62,7 +64,7 @@ func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
 	switch err = r.write(); {
 	case err != nil && r.wasRemoved():
 		err = fmt.Errorf("a backup has removed generation %d from %s during the restore. Run restore again. If that happens again, pause the backups", g.Number, d.Path)
-	case errors.As(err, new(*damageError)):
+	case isDamage(err):
 		err = fmt.Errorf("generation %d is damaged: %w. %s", g.Number, err, d.advice())
 	}
 	return &r.Restored, err
@@ -122,6 +124,52 @@ type restore struct {
 	from     *Directory
 	meter    *meter
 	notes    notes
+}
+
+// plan notes where the backups end, and finds a gap in the tail before anything is copied.
+func (r *restore) plan(newest *Generation) error {
+	all, err := r.from.tails()
+	if err != nil {
+		return err
+	}
+	g := r.Restored.Generation
+	r.Restored.Tail.Reach = g.reach()
+	r.notes.history.restored = restorePoint{newest.origin, all.endAfter(newest).TimeMilli}
+	if r.Generation == 0 && all.lastSince() > g.Number {
+		end := all[len(all)-1].end
+		r.Restored.Later = &Reach{end.last, end.timeMilli}
+	}
+	r.Tail = (r.Tail || r.Generation == 0) && all.of(g).end.last > g.LastLSN
+	if !r.Tail {
+		return nil
+	}
+	got, err := r.from.verifyTail(g)
+	if err != nil {
+		return unlessDamage(err) // that is damage of the generation, which write reports
+	}
+	return r.refuseGap(got)
+}
+
+func (r *restore) refuseGap(got Continued) error {
+	gap := got.Gap
+	if gap == nil || gap.Last || r.AllowLoss {
+		return nil
+	}
+	return fmt.Errorf("the tail after generation %d has a gap: %s: %s. A restore would lose the records %d to %d, which are the writes from %s to %s. "+
+		"If %s is a copy or has a mirror, copy it again. Otherwise --allow-loss restores what is before the gap",
+		r.Restored.Number, gap.File, gap.What, got.LastLSN+1, gap.End.LastLSN, TimeText(got.TimeMilli), TimeText(gap.End.TimeMilli), r.from.Path)
+}
+
+func (r *restore) writeNotes() error {
+	upToMilli, point := r.Restored.Tail.TimeMilli, &r.notes.history.restored
+	r.notes.last = Last{TimeMilli: upToMilli, store: rand.Uint64() | 1}
+	if r.Tail {
+		point.timeMilli = max(point.timeMilli, upToMilli) // the tail may have grown during the restore
+	}
+	if r.Drill {
+		*point = restorePoint{}
+	}
+	return errors.Join(r.notes.write(r.FS, r.Dir), datadir.Restored{UpToMilli: upToMilli}.Write(r.FS, r.Dir))
 }
 
 var storeDirs = []string{datadir.SnapshotDir, results.DirName, datadir.WALDir}
@@ -199,7 +247,7 @@ func (r *restore) write() error {
 	if err := r.syncDirs(); err != nil {
 		return err
 	}
-	if err := r.notes.write(r.FS, r.Dir); err != nil {
+	if err := r.writeNotes(); err != nil {
 		return err
 	}
 	return m.Write(r.FS, r.Dir)
@@ -275,7 +323,7 @@ func (r *restore) copyResults(files []resultFile) error {
 	for _, f := range files {
 		name := resultName(f.id)
 		err := r.copy(salvaging{r.from.FS}, f.object, path.Join(r.Dir, name))
-		switch damaged := errors.As(err, new(*damageError)); {
+		switch damaged := isDamage(err); {
 		case damaged && r.AllowLoss && !r.wasRemoved():
 			r.Restored.Damaged = append(r.Restored.Damaged, name)
 		case damaged:
@@ -293,7 +341,7 @@ const segmentBytes = 16 << 20
 // writeLog writes the records after the snapshot to a new log, and puts its id into m. Without records it writes
 // nothing, and the first start begins the log.
 func (r *restore) writeLog(m *datadir.Manifest, after journal.LSN) error {
-	if len(r.Restored.log) == 0 {
+	if len(r.Restored.log) == 0 && !r.Tail {
 		return nil
 	}
 	log, _, err := wal.Open(wal.Options{
@@ -304,17 +352,40 @@ func (r *restore) writeLog(m *datadir.Manifest, after journal.LSN) error {
 		return err
 	}
 	m.LogID = log.ID()
-	err = r.from.readLog(r.Restored.Generation, after, r.meter, func(part *wal.Entry) error {
-		log.Lock()
-		err := part.Each(func(_ journal.LSN, tMilli int64, payload []byte) error {
-			log.Done(append(log.Next(tMilli), payload...))
-			return nil
-		})
-		log.Unlock()
-		if err != nil {
-			return err
-		}
-		return log.Commit(log.Last())
-	})
+	err = r.from.readLog(r.Restored.Generation, after, r.meter, func(part *wal.Entry) error { return commit(log, part) })
+	if err == nil && r.Tail {
+		err = r.writeTail(log)
+		m.ReachLSN, m.ReachT = log.Last(), max(m.ReachT, log.LastT())
+	}
 	return errors.Join(err, log.Close())
+}
+
+// writeTail commits many small parts together, because each commit is a sync.
+func (r *restore) writeTail(log *wal.Log) (err error) {
+	r.Restored.Tail, err = r.from.readTail(r.Restored.Generation, func(next *draft) error {
+		if log.BufferBytes()+int64(next.batch.Bytes()) < partBytes {
+			return appendTo(log, next.records())
+		}
+		return commit(log, next.records())
+	})
+	if err != nil {
+		return err
+	}
+	return errors.Join(r.refuseGap(r.Restored.Tail), log.Commit(log.Last()))
+}
+
+func commit(log *wal.Log, records *wal.Entry) error {
+	if err := appendTo(log, records); err != nil {
+		return err
+	}
+	return log.Commit(log.Last())
+}
+
+func appendTo(log *wal.Log, records *wal.Entry) error {
+	log.Lock()
+	defer log.Unlock()
+	return records.Each(func(_ journal.LSN, tMilli int64, payload []byte) error {
+		log.Done(append(log.Next(tMilli), payload...))
+		return nil
+	})
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -10,7 +11,8 @@ type Pruned struct {
 	Removed    []int
 	Spared     []Spared
 	Incomplete []int // they stay, but a file is missing or has another size
-	Unlisted   []int // they stay, but their manifest cannot be read
+	Unlisted   []int // they stay, but their manifest is damaged
+	Unread     []int // they stay, because their manifest cannot be opened or fetched
 }
 
 // Spared is a generation that stays although no option keeps it.
@@ -46,16 +48,31 @@ func (r *rule) keeps(g listed) bool {
 	return true
 }
 
+// begins reports whether g is the first generation of a period that is kept. So a follower's extra generations never
+// take the place of the regular one.
+func (r *rule) begins(g listed, earlier []listed) bool {
+	period := r.periodOf(g)
+	return r.taken[period] && (len(earlier) == 0 || r.periodOf(earlier[0]) != period)
+}
+
+// periodOf returns the same number for the generations that count as one for Keep.
+func (o *Options) periodOf(g listed) int64 {
+	if o.everyMilli == 0 || g.err != nil {
+		return -int64(g.number)
+	}
+	return g.TimeMilli / o.everyMilli
+}
+
 // plan decides about generations, of which the newest comes first. It returns those that stay too. Both directories and
 // mirrors use it, each on its own generations.
 func (o *Options) plan(all []listed) (p Pruned, kept []listed) {
 	const thursday = 3 // day 0 of Unix time, in a week that begins with Monday
-	last := rule{max(o.Keep, 1), func(g listed) int64 { return int64(g.number) }, map[int64]bool{}}
+	last := rule{max(o.Keep, 1), o.periodOf, map[int64]bool{}}
 	daily := rule{o.KeepDaily, func(g listed) int64 { return g.TimeMilli / dayMilli }, map[int64]bool{}}
 	weekly := rule{o.KeepWeekly, func(g listed) int64 { return (g.TimeMilli/dayMilli + thursday) / 7 }, map[int64]bool{}}
 	var newest, next *Generation // both are whole
-	for _, g := range all {
-		stays := last.keeps(g) || o.Keep+o.KeepDaily+o.KeepWeekly == 0
+	for i, g := range all {
+		stays := last.keeps(g) || last.begins(g, all[i+1:]) || errors.Is(g.err, errUnread) || o.Keep+o.KeepDaily+o.KeepWeekly == 0
 		if g.err == nil {
 			byDay, byWeek := daily.keeps(g), weekly.keeps(g)
 			if stays = stays || byDay || byWeek; !stays {
@@ -73,6 +90,8 @@ func (o *Options) plan(all []listed) (p Pruned, kept []listed) {
 		case !stays:
 			p.Removed = slices.Insert(p.Removed, 0, g.number)
 			continue
+		case errors.Is(g.err, errUnread):
+			p.Unread = append(p.Unread, g.number)
 		case g.err != nil:
 			p.Unlisted = append(p.Unlisted, g.number)
 		case !g.whole:

@@ -151,9 +151,13 @@ func (s *source) readEnd() (committed wal.Found, end journal.LSN, err error) {
 // readLog passes the records after a base to visit.
 func (s *source) readLog(base *datadir.SnapshotRef, visit func(f *wal.Found) error) error {
 	_, err := s.version.LogFrom(base).Replay(visit, nil)
+	return explainLogDamage(err, s.dir)
+}
+
+func explainLogDamage(err error, dir string) error {
 	if damage := (*wal.DamageError)(nil); errors.As(err, &damage) {
 		return fmt.Errorf("the store's log is damaged: %s: %s. If the server runs, BGREWRITEAOF makes this part needless. Otherwise run hapax-server check %s",
-			path.Join(damage.Dir, damage.Where()), damage.Reason, s.dir)
+			path.Join(damage.Dir, damage.Where()), damage.Reason, dir)
 	}
 	return err
 }

@@ -1,0 +1,76 @@
+package program
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestFollowerWaitsForItsStoreAndCopiesAtItsStop(t *testing.T) {
+	t.Parallel()
+	dir, dest, fresh := filepath.Join(t.TempDir(), "data"), t.TempDir(), t.TempDir()
+	follower := begin(t, nil, "", "backup", dir, dest, "--follow")
+	t.Cleanup(func() { follower.stop() })
+	warnings := *follower
+	warnings.stdout = follower.stderr
+	warnings.await("has no log yet")
+	r := onDisk(t, dir)
+	follower.await("generation 1")
+	require.Equal(t, "acquired", r.dial().do("IDEM", "order:2", "BEGIN", "digest", "token", "600000"))
+	require.Zero(t, r.stop())
+	require.Zero(t, follower.stop())
+
+	require.Contains(t, succeeds(t, "check", dest), "tail: intact up to 20")
+	require.Regexp(t, `added the tail.*\nthe store has the data up to 20\S+ Later operations can run again`, succeeds(t, "restore", dest, "--dir", fresh))
+	r = onDisk(t, fresh)
+	require.Equal(t, "pending", r.dial().do("IDEM", "order:2", "BEGIN", "digest", "other", "600000"))
+	require.Zero(t, r.stop())
+}
+
+func TestWrongUsesOfFollow(t *testing.T) {
+	t.Parallel()
+	dir, dest := filled(t), t.TempDir()
+	r := onDisk(t, dir, "--appendonly", "no")
+	defer r.stop()
+	for flags, want := range map[string]string{
+		"--follow":                   "has appendonly no",
+		"--every 1h":                 "need --follow",
+		"--follow --every 60":        "such as 30s",
+		"--follow --mirror-every 5s": "needs --mirror",
+		"--follow --adopt":           "Run backup once with --adopt",
+	} {
+		code, _, stderr := run(t, nil, append([]string{"backup", dir, dest}, strings.Fields(flags)...)...)
+		require.NotZero(t, code, flags)
+		require.Contains(t, stderr, want)
+	}
+}
+
+func TestSecretsOfRemotesAreHidden(t *testing.T) {
+	t.Parallel()
+	env := []string{"RCLONE_CONFIG_OFFSITE_SECRET_ACCESS_KEY=hush-in-a-variable", "RCLONE_CONFIG_SAFE_REMOTE=:b2,key=hush-wrapped:x", "RCLONE_SFTP_KEY_FILE=/etc/hapax/key"}
+	for remote, want := range map[string]string{
+		"offsite:hapax":    "offsite:hapax",
+		"/etc/hapax/key":   "/etc/hapax/key",
+		"me@host:/backups": "me@host:/backups",
+		":s3,provider=AWS,secret_access_key=hush//a+b:bucket": ":s3,provider=AWS,secret_access_key=***:bucket",
+		`offsite,token="{""a"":""hush,:""}",pass='hush''s':x`: "offsite,token=***,pass=***:x",
+		":crypt,remote=':b2,key=hush:x',password=hush2:":      ":crypt,remote=***,password=***:",
+		":s3,endpoint=http://host:9000,key=hush:x":            ":s3,endpoint=http://host:9000,key=***:x",
+		":webdav,url='https://me:hush@host/a?sig=hush':x":     ":webdav,url='https://***@host/a?***':x",
+		"s3://id:hush/a@bucket/x":                             "s3://***@bucket/x",
+	} {
+		var text strings.Builder
+		fmt.Fprintf(withoutSecrets(&text, []string{remote}, env), "%s\n%[1]q %s hush-in-a-variable hush-wrapped", remote, filepath.Clean(remote))
+		require.Equal(t, want, strings.Split(text.String(), "\n")[0])
+		require.NotContains(t, text.String(), "hush")
+	}
+	const remote = "offsite,secret_access_key=hush/hush:bucket"
+	for _, args := range [][]string{{"backup", "a", remote}, {"backup", "a", "b", remote}, {"restore", remote, "--dir", "a"}, {"check", remote}} {
+		_, stdout, stderr := run(t, nil, args...)
+		require.Contains(t, stderr, "offsite,secret_access_key=***")
+		require.NotContains(t, stdout+stderr, "hush")
+	}
+}

@@ -1,0 +1,223 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"sync"
+
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/wal/journal"
+)
+
+// FollowOptions control a Follower.
+type FollowOptions struct {
+	Options
+	EveryMilli int64 // the time between two generations
+	// Began is told after which record the copy begins, and whether that continues an earlier backup. It may be nil.
+	Began func(after journal.LSN, continued bool)
+}
+
+// Follower keeps a backup directory and its mirror close behind the log of a standalone store. It has four jobs: Copy,
+// Generate, MirrorTail and MirrorGenerations. The caller repeats each in a goroutine of its own, also after an error,
+// so that no job waits for another. Only a RefusedError of Copy or Generate is final.
+type Follower struct {
+	o     FollowOptions
+	to    *Directory
+	store *Store
+
+	copier  copier
+	checked checkedState // by Generate
+	pruned  []string     // the generations after which Generate has pruned the tail
+	sender  tailSender
+	updated []string // the generations that MirrorGenerations has dealt with
+
+	mu     sync.Mutex
+	status status
+}
+
+// status is what the jobs tell each other.
+type status struct {
+	applicant *applicant // nil unless the store is there, and may write to the directory
+	tail      tailID
+	revision  int   // grows whenever the tail must be verified again, as after the copy has begun anew
+	copied    Reach // zero while the copy fails
+	// usable says that the newest generation continues with the tail.
+	usable bool
+
+	mirrored      Reach
+	mirrorStalls  bool // the last MirrorTail has not brought the mirror up to date
+	mirrorLacks   bool // a generation that can continue with the tail
+	mirrorUpdates int  // how often MirrorGenerations has changed the mirror
+	minNumber     int  // a generation with a lower number would not be the newest in the mirror
+}
+
+// checkedState is the state in which the newest generation was found to continue with the tail.
+type checkedState struct {
+	manifests []string
+	revision  int
+	newest    *Generation
+}
+
+// Follow returns a Follower. It touches no file yet.
+func (d *Directory) Follow(store *Store, o FollowOptions) *Follower {
+	o.everyMilli = o.EveryMilli
+	f := &Follower{o: o, to: d, store: store}
+	f.copier.Follower, f.sender.Follower = f, f
+	return f
+}
+
+// Close must not be called while Copy runs.
+func (f *Follower) Close() { f.copier.stop() }
+
+func (f *Follower) current() status {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.status
+}
+
+func (f *Follower) update(change func(s *status)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	change(&f.status)
+}
+
+// SafeMilli returns the time before which every acknowledged write can be restored, from the mirror too. It is 0 while
+// that is not known.
+func (f *Follower) SafeMilli() int64 {
+	s := f.current()
+	switch {
+	case !s.usable:
+		return 0
+	case f.o.Mirror != nil:
+		return min(s.copied.TimeMilli, s.mirrored.TimeMilli)
+	}
+	return s.copied.TimeMilli
+}
+
+// manifestNames is a cheap way to notice that generations were added or removed, by whichever process.
+func (d *Directory) manifestNames() ([]string, error) {
+	names, err := datadir.List(d.FS, path.Join(d.Path, generationsDir))
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, ok := parseGenerationName(name)
+		return !ok
+	}), err
+}
+
+// Generate adds a generation if one is due, or if the newest one cannot continue with the tail. Otherwise it returns
+// nil. Like Create, it may return both a result and an error.
+func (f *Follower) Generate() (*Created, error) {
+	s := f.current()
+	if s.applicant == nil {
+		return nil, nil
+	}
+	due, err := f.generationDue(s)
+	var made *Created
+	if due {
+		o := f.o.Options
+		o.Mirror, o.mirrorsLater, o.minNumber = nil, o.Mirror != nil, max(s.tail.since, s.minNumber)
+		made, err = f.to.Create(f.store, o)
+	}
+	if made != nil && err == nil {
+		_, err = f.generationDue(f.current())
+	}
+	if err == nil {
+		err = f.pruneTails()
+	}
+	if errors.Is(err, errBusy) {
+		return made, nil // the generation of that backup will do
+	}
+	return made, err
+}
+
+func (f *Follower) generationDue(s status) (bool, error) {
+	names, err := f.to.manifestNames()
+	if err != nil {
+		return false, err
+	}
+	if f.checked.revision != s.revision || !slices.Equal(f.checked.manifests, names) {
+		newest, err := f.usableGeneration(s)
+		if err != nil {
+			return false, err
+		}
+		f.checked = checkedState{names, s.revision, newest}
+		f.update(func(now *status) { now.usable = newest != nil && now.revision == s.revision })
+	}
+	newest := f.checked.newest
+	if newest == nil || newest.Number < s.minNumber {
+		return true, nil
+	}
+	ageMilli := f.store.NowMilli() - newest.TimeMilli
+	return max(ageMilli, -ageMilli) >= f.o.EveryMilli, nil // the clock may have been set back
+}
+
+// usableGeneration returns the newest generation if a restore gets from it to the last copied record, and otherwise nil.
+func (f *Follower) usableGeneration(s status) (*Generation, error) {
+	all, err := f.to.inventory()
+	if err != nil || len(all) == 0 || s.applicant == nil {
+		return nil, err
+	}
+	g := all[0]
+	if !g.whole || g.origin.log != s.tail.log || g.number < s.tail.since {
+		return nil, nil
+	}
+	got, err := f.to.verifyTail(g.Generation)
+	if isDamage(err) || got.Gap != nil || got.Foreign || err == nil && got.LastLSN < s.copied.LastLSN {
+		return nil, nil
+	}
+	return g.Generation, err
+}
+
+// pruneTails waits until the copy has passed the newest generation, so that no needless part comes later. It waits for
+// a working mirror too, which needs the parts until the upload of that generation has ended.
+func (f *Follower) pruneTails() error {
+	s, newest := f.current(), f.checked.newest
+	if newest == nil || slices.Equal(f.pruned, f.checked.manifests) {
+		return nil
+	}
+	passed := s.copied.LastLSN >= newest.LastLSN
+	if f.o.Mirror != nil && !s.mirrorStalls && s.mirrored.LastLSN < newest.LastLSN {
+		return nil
+	}
+	if !passed && s.copied != (Reach{}) { // a copy that fails may need the disk space
+		return nil
+	}
+	lock, err := f.to.lock()
+	if err != nil {
+		return err
+	}
+	err = f.to.pruneTails()
+	if err == nil && passed {
+		f.pruned = f.checked.manifests
+	}
+	return cmp.Or(err, lock.Close())
+}
+
+// lockTail keeps other followers away. Backups without a tail go on.
+func (d *Directory) lockTail() (io.Closer, error) {
+	if err := d.refuseForeign(); err != nil {
+		return nil, err
+	}
+	for _, dir := range []string{filesDir, generationsDir, TailDir} {
+		if err := d.FS.MkdirAll(path.Join(d.Path, dir)); err != nil {
+			return nil, err
+		}
+	}
+	lock, err := d.FS.Lock(path.Join(d.Path, TailDir, datadir.LockName))
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, RefusedError{fmt.Errorf("another backup with --follow is writing to %s. Stop it first", d.Path)}
+	}
+	if err != nil {
+		return nil, err
+	}
+	// A killed follower may have left an unfinished part, or a name that is not durable.
+	_ = d.FS.Remove(path.Join(d.Path, TailDir, incomingName))
+	if err := d.FS.SyncDir(path.Join(d.Path, TailDir)); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return lock, nil
+}

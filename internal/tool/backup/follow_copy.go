@@ -1,0 +1,284 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"path"
+	"slices"
+
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/wal"
+	"github.com/hapaxkv/hapax/internal/wal/journal"
+)
+
+const (
+	// tailPartBytes limits the memory of a follower that is far behind.
+	tailPartBytes = 8 << 20
+	endOfLog      = journal.LSN(math.MaxInt64)
+)
+
+// copier is the state of Copy.
+type copier struct {
+	*Follower
+	lock     io.Closer
+	cursor   *wal.Cursor // nil until the copy has begun, and after an error
+	id       tailID
+	end      recordID  // of the last copied record
+	stuck    *recordID // the log could not be read after this record, or nil
+	admitted []string  // the generations that the store may follow
+}
+
+// Copy adds the new records of the log to the tail.
+func (f *Follower) Copy() error {
+	err := f.copier.run()
+	if errors.Is(err, wal.ErrPlaceLost) {
+		f.copier.stop()
+		err = f.copier.run()
+	}
+	if err != nil {
+		f.copier.stop() // an open segment would keep its disk space, and data that the server has purged
+	}
+	return err
+}
+
+func (c *copier) stop() {
+	if c.cursor != nil {
+		c.cursor.Close()
+	}
+	if c.lock != nil {
+		_ = c.lock.Close() // the file is empty
+	}
+	c.cursor, c.lock = nil, nil
+	c.update(func(s *status) { s.copied = Reach{} })
+}
+
+func (c *copier) run() error {
+	m, err := c.store.followable()
+	if err == nil {
+		err = c.prepare(m)
+	}
+	if err != nil {
+		c.update(func(s *status) { s.applicant = nil })
+		return err
+	}
+	for atEnd := false; !atEnd; {
+		atEnd, err = c.copyPart(m)
+		if isBreak(err) {
+			c.stuck = new(c.end)
+		}
+		if err != nil {
+			return explainLogDamage(err, c.store.Dir)
+		}
+	}
+	c.stuck = nil
+	return nil
+}
+
+// followable returns the manifest of a store whose log can be followed.
+func (s *Store) followable() (*datadir.Manifest, error) {
+	m, err := datadir.ReadManifest(s.FS, s.Dir)
+	switch {
+	case err != nil:
+		return nil, err
+	case s.isLocked(datadir.NoLogLockName):
+		return nil, RefusedError{fmt.Errorf("the server in %s has appendonly no, so there is no log to follow. Set appendonly yes, or leave out --follow", s.Dir)}
+	case m != nil && m.OfNode():
+		return nil, RefusedError{fmt.Errorf("%s is of a node of a cluster, and a new leader can replace the end of its log. Leave out --follow, and run backup from a timer", s.Dir)}
+	case m == nil || m.LogID == 0:
+		return nil, fmt.Errorf("%s has no log yet. Start its server, with appendonly yes", s.Dir)
+	}
+	return m, nil
+}
+
+// copyPart adds one part, unless the log has no new record.
+func (c *copier) copyPart(m *datadir.Manifest) (atEnd bool, err error) {
+	next := newDraft(c.id, c.end)
+	next.timeMilli = c.store.NowMilli() // before the read, which finds all that was acknowledged until then
+	atEnd, err = c.cursor.Read(endOfLog, tailPartBytes, next.add)
+	switch {
+	case err != nil:
+		return false, err
+	case !atEnd:
+		next.timeMilli = min(next.timeMilli, next.end.tMilli)
+	case next.last < m.ReachLSN: // the open segment is no longer the one that the server has written
+		return false, wal.ErrPlaceLost
+	}
+	if !next.empty() {
+		if err := c.put(next, m); err != nil {
+			return false, err
+		}
+	}
+	c.end = next.end
+	c.update(func(s *status) { s.copied = Reach{next.last, next.timeMilli} })
+	return atEnd, nil
+}
+
+func (c *copier) put(next *draft, m *datadir.Manifest) error {
+	if c.o.SharesDisk {
+		var snapshotBytes int64
+		if len(m.Snapshots) > 0 {
+			snapshotBytes = m.Snapshots[0].SizeBytes
+		}
+		err := c.to.leaveSpace(c.store.FS, c.store.Dir, snapshotBytes, 0, int64(next.batch.Bytes()))
+		if err != nil {
+			return err
+		}
+	}
+	return next.putIn(partFiles{c.to, incomingName})
+}
+
+// prepare finds the place to copy from. It checks the store against each new generation, which may be of another one.
+func (c *copier) prepare(m *datadir.Manifest) error {
+	names, err := c.to.manifestNames()
+	switch {
+	case err != nil:
+		return err
+	case c.cursor != nil && m.LogID != c.id.log:
+		return wal.ErrPlaceLost
+	case c.cursor != nil && slices.Equal(names, c.admitted):
+		return nil
+	case c.lock == nil:
+		c.lock, err = c.to.lockTail()
+		if err != nil {
+			return err
+		}
+	}
+	c.admitted = names
+	here, err := c.to.contents()
+	if err != nil {
+		return err
+	}
+	live, end, err := c.seek(m, endOfLog) // after the directory was read, so that no generation there is ahead of it
+	if err != nil {
+		return explainLogDamage(err, c.store.Dir)
+	}
+	defer func() {
+		if live != c.cursor {
+			live.Close()
+		}
+	}()
+	who := c.store.applicantAt(m, end.lsn)
+	if err := c.admit(who, here); err != nil || c.cursor != nil {
+		return err
+	}
+	if err := c.resume(m, here); err != nil {
+		return err
+	}
+	continued := c.cursor != nil
+	if !continued {
+		// The tail begins before its first generation, because the server may remove this segment while that is made.
+		since := max(here.nextNumber(), here.tails.lastSince()+1, c.current().minNumber)
+		c.cursor, c.end, c.id = live, end, tailID{m.LogID, since}
+	}
+	c.announce(who, continued)
+	return nil
+}
+
+func (c *copier) announce(who *applicant, continued bool) {
+	news := false
+	c.update(func(s *status) {
+		news = s.applicant == nil || s.tail != c.id
+		s.applicant, s.tail, s.usable = who, c.id, false
+		s.revision++
+	})
+	if news && c.o.Began != nil {
+		c.o.Began(c.end.lsn, continued)
+	}
+}
+
+// admit asks the mirror only before the first generation: on a new machine, only the mirror knows the right store.
+func (c *copier) admit(who *applicant, here contents) error {
+	_, err := who.admit(c.to.Path, here)
+	if err != nil || c.o.Mirror == nil || len(readableOf(here.all)) > 0 {
+		return err
+	}
+	m := &mirror{Remote: c.o.Mirror}
+	if err := m.look(); err != nil {
+		return fmt.Errorf("the first generation waits for the mirror, which may have the backups of another store: %w", err)
+	}
+	c.update(func(s *status) { s.minNumber = m.nextNumber() })
+	_, err = who.admit(m.String(), m.contents)
+	return err
+}
+
+// resume sets the cursor to the end of the tail, or else to that of a later generation, if the log still has the same
+// record there.
+func (c *copier) resume(m *datadir.Manifest, here contents) error {
+	t := here.tails.latest(m.LogID, math.MaxInt)
+	var newest *Generation
+	if len(here.all) > 0 && here.all[0].err == nil && here.all[0].origin.log == m.LogID {
+		newest = here.all[0].Generation
+	}
+	if newest != nil && newest.LastLSN >= t.end.last {
+		own, err := c.to.lastRecord(newest)
+		if err == nil {
+			err = c.resumeAt(m, own.lsn, func(found recordID) bool { return newest.endsWith(own, found, math.MaxInt64) })
+		}
+		if err != nil || c.cursor == nil {
+			return unlessDamage(err)
+		}
+		c.id = tailID{m.LogID, max(newest.Number, t.since+1)}
+	}
+	if len(t.parts) == 0 {
+		return nil
+	}
+	rest, err := t.end.readAfter(c.to.parts(), t.end.last)
+	if err == nil {
+		err = c.resumeAt(m, rest.last, func(found recordID) bool { return found == rest.end })
+	}
+	if err == nil && c.cursor != nil && c.end == rest.end {
+		c.id = t.tailID
+	}
+	return unlessDamage(err)
+}
+
+// resumeAt moves the cursor behind record lsn, if the log has that record and it is the expected one.
+func (c *copier) resumeAt(m *datadir.Manifest, lsn journal.LSN, expected func(recordID) bool) error {
+	cursor, found, err := c.seek(m, lsn)
+	if err != nil {
+		return err
+	}
+	if found.lsn != lsn || !expected(found) || c.stuck != nil && *c.stuck == found {
+		cursor.Close()
+		return nil
+	}
+	if c.cursor != nil {
+		c.cursor.Close()
+	}
+	c.cursor, c.end = cursor, found
+	return nil
+}
+
+// seek returns a cursor behind record lsn, or at the end of a shorter log, and the record before the cursor.
+func (c *copier) seek(m *datadir.Manifest, lsn journal.LSN) (*wal.Cursor, recordID, error) {
+	var found recordID
+	cursor, err := wal.OpenCursor(c.store.FS, path.Join(c.store.Dir, datadir.WALDir), m.LogID, lsn)
+	if err != nil {
+		return nil, found, err
+	}
+	// A cursor looks for damage only when it makes no progress, so it reads twice.
+	for range 2 {
+		_, err = cursor.Read(lsn, math.MaxInt, func(at journal.LSN, tMilli int64, payload []byte) { found = identifyRecord(at, tMilli, payload) })
+		if err != nil {
+			cursor.Close()
+			return nil, found, err
+		}
+	}
+	found.lsn = cursor.Last()
+	return cursor, found, nil
+}
+
+// unlessDamage drops the errors that a new generation overcomes.
+func unlessDamage(err error) error {
+	if isDamage(err) || isBreak(err) {
+		return nil
+	}
+	return err
+}
+
+// isBreak reports whether the log cannot be read any further from a place.
+func isBreak(err error) bool {
+	return errors.Is(err, wal.ErrPlaceLost) || errors.As(err, new(*wal.DamageError))
+}

@@ -1,0 +1,193 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/hapaxkv/hapax/internal/wal/journal"
+)
+
+// lookEveryMilli is how long a follower trusts its own account of the mirror. A listing costs more than an upload.
+const lookEveryMilli = 60_000
+
+// lookAtMirror reads the mirror, and returns an error unless the store may write there.
+func (f *Follower) lookAtMirror(m *mirror, s status) error {
+	if err := m.look(); err != nil {
+		return err
+	}
+	here, err := f.to.generations()
+	if err != nil {
+		return err
+	}
+	who := *s.applicant
+	who.lastLSN = max(who.lastLSN, s.copied.LastLSN, f.current().copied.LastLSN)
+	if len(here) > 0 && here[0].err == nil && who.origin.continues(here[0].origin) {
+		who.lastLSN = max(who.lastLSN, here[0].LastLSN) // a generation can be ahead of the copy
+	}
+	if _, err := who.admit(m.String(), m.contents); err != nil {
+		return err
+	}
+	if len(here) > 0 && m.supersedes(here[0]) {
+		f.update(func(s *status) { s.minNumber = m.nextNumber() })
+	}
+	return nil
+}
+
+// MirrorGenerations sends the generations that the mirror lacks, and removes old ones there. It returns nil if nothing
+// has changed. It takes no lock, so that a slow mirror delays no local backup.
+func (f *Follower) MirrorGenerations() (*Mirrored, error) {
+	s := f.current()
+	names, err := f.to.manifestNames()
+	if err != nil || s.applicant == nil || slices.Equal(names, f.updated) && !s.mirrorLacks {
+		return nil, err
+	}
+	all, err := f.to.inventory()
+	if err != nil || len(all) == 0 || !all[0].whole || !s.applicant.origin.continues(all[0].origin) {
+		return nil, err // Generate makes a better one
+	}
+	m := &mirror{Remote: f.o.Mirror}
+	if err := f.lookAtMirror(m, s); err != nil || m.supersedes(all[0]) {
+		return nil, err
+	}
+	done, err := m.update(&Directory{FS: f.to.FS, Path: f.to.Path}, all[0].Generation, &f.o.Options)
+	if err == nil {
+		f.updated = names
+	}
+	f.update(func(s *status) {
+		s.mirrorUpdates++
+		s.mirrorLacks = done == nil
+	})
+	return done, err
+}
+
+// tailSender is the state of MirrorTail.
+type tailSender struct {
+	*Follower
+	mirror      *mirror // nil if it must be read anew
+	lookedMilli int64
+	looked      status // at that time
+}
+
+// MirrorTail sends the records that the mirror lacks, as one part unless they are very many.
+func (f *Follower) MirrorTail() error {
+	s := f.current()
+	if s.applicant == nil {
+		// The store may be lost, and then its last parts matter most.
+		s.applicant = f.sender.looked.applicant
+	}
+	if s.applicant == nil {
+		return nil
+	}
+	err := f.sender.run(s)
+	if err != nil {
+		f.sender.mirror = nil
+	}
+	f.update(func(now *status) { now.mirrorStalls = now.mirrored != s.copied })
+	return err
+}
+
+func (t *tailSender) run(s status) error {
+	local, err := t.to.tails()
+	if err != nil {
+		return err
+	}
+	if err := t.look(s, local); err != nil {
+		return err
+	}
+	m := t.mirror
+	if len(m.all) == 0 || !m.all[0].whole {
+		t.update(func(s *status) { s.mirrorLacks = true })
+		return nil
+	}
+	newest := m.all[0].Generation
+	source := local.of(newest)
+	sent, err := t.send(source, m.needsAfter(source, newest))
+	ofThisTail := newest.origin.log == s.tail.log && newest.Number >= max(s.tail.since, t.current().minNumber)
+	t.update(func(now *status) {
+		switch {
+		case err != nil && !isDamage(err):
+		case !ofThisTail:
+			now.mirrorLacks = true
+		case err != nil || max(sent, newest.LastLSN) < s.copied.LastLSN:
+			now.revision++ // so Generate looks for the gap in the local tail
+		default:
+			now.mirrored = s.copied
+		}
+	})
+	if isDamage(err) {
+		return fmt.Errorf("a part in %s is damaged, so the mirror waits for the next generation: %w", t.to.Path, err)
+	}
+	return err
+}
+
+// look reads the mirror if it may have changed, and removes the parts that an interrupted upload has left.
+func (t *tailSender) look(s status, local tails) error {
+	nowMilli := t.store.NowMilli()
+	if t.mirror == nil || t.looked.mirrorUpdates != s.mirrorUpdates || t.looked.revision != s.revision {
+		t.mirror = &mirror{Remote: t.o.Mirror}
+	} else if nowMilli >= t.lookedMilli && nowMilli < t.lookedMilli+lookEveryMilli {
+		return nil
+	}
+	t.looked, t.lookedMilli = s, nowMilli
+	if own := local.latest(s.tail.log, s.tail.since); own.tailID == s.tail {
+		s.copied.LastLSN = max(s.copied.LastLSN, own.end.last) // copied is zero while the copy fails
+	}
+	if err := t.lookAtMirror(t.mirror, s); err != nil {
+		return err
+	}
+	return t.mirror.Remove(t.mirror.unfinishedParts())
+}
+
+// needsAfter returns the record after which the mirror needs the records of source. If it can, it also closes the gap
+// before its newest generation, so that the one before can stand in for it.
+func (m *mirror) needsAfter(source tail, newest *Generation) journal.LSN {
+	there := m.tails.of(newest)
+	if there.tailID != source.tailID {
+		there = tail{}
+	}
+	if len(m.all) > 1 && m.all[1].whole && m.all[1].origin.log == source.log && m.all[1].number >= source.since {
+		reached := there.unbrokenAfter(m.all[1].LastLSN)
+		if reached < newest.LastLSN && there.end.last <= reached && source.unbrokenAfter(reached) >= newest.LastLSN {
+			return reached
+		}
+	}
+	return there.unbrokenAfter(newest.LastLSN)
+}
+
+// send joins the parts of source after record lsn, up to a gap. It returns the last record that the mirror then has.
+func (t *tailSender) send(source tail, lsn journal.LSN) (journal.LSN, error) {
+	var joined *draft
+	for _, p := range source.parts {
+		if p.last <= lsn || p.after.lsn > lsn {
+			continue
+		}
+		next, err := p.readAfter(t.to.parts(), lsn)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			continue // a backup has just replaced it
+		case isDamage(err) && p.last <= t.mirror.all[0].LastLSN:
+			return t.send(source, t.mirror.all[0].LastLSN)
+		case err == nil && joined == nil:
+			joined = next
+		case err == nil:
+			err = joined.join(next)
+		}
+		if err == nil && joined.batch.Bytes() >= joinedPartBytes {
+			err = joined.putIn(t.mirror)
+			joined = nil
+		}
+		if err != nil {
+			return 0, err
+		}
+		lsn = p.last
+	}
+	if joined == nil {
+		return lsn, nil
+	}
+	return lsn, joined.putIn(t.mirror)
+}
+
+// joinedPartBytes limits the memory for an upload, and for the frame that a restore makes of it.
+const joinedPartBytes = 2 * tailPartBytes

@@ -1,0 +1,159 @@
+package backup
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/hapaxkv/hapax/internal/wal/journal"
+)
+
+// This file has what the names of parts tell, so it serves backup directories and mirrors alike.
+
+// tail is the parts with one id, ordered by their first record. They may overlap, as after a mirror was fetched into
+// its own backup directory.
+type tail struct {
+	tailID
+	parts []part
+	end   part // the one that reaches furthest
+}
+
+// tails are those of one place, the oldest first.
+type tails []tail
+
+func tailsIn(names []string) (all tails) {
+	var parts []part
+	for _, name := range names {
+		if p, ok := parsePartName(name); ok {
+			parts = append(parts, p)
+		}
+	}
+	slices.SortFunc(parts, func(a, b part) int {
+		return cmp.Or(a.since-b.since, cmp.Compare(a.log, b.log), cmp.Compare(a.after.lsn, b.after.lsn), cmp.Compare(b.last, a.last))
+	})
+	for _, p := range parts {
+		if len(all) == 0 || all[len(all)-1].tailID != p.tailID {
+			all = append(all, tail{tailID: p.tailID})
+		}
+		t := &all[len(all)-1]
+		t.parts = append(t.parts, p)
+		if p.last > t.end.last {
+			t.end = p
+		}
+	}
+	return all
+}
+
+// latest returns the last tail of a log that began with this generation or earlier. If there is none, it has no parts.
+func (all tails) latest(log uint64, generation int) tail {
+	for _, t := range slices.Backward(all) {
+		if t.log == log && t.since <= generation {
+			return t
+		}
+	}
+	return tail{}
+}
+
+// of returns the only tail that g can continue with. Whether it does is decided by the record at which they meet.
+func (all tails) of(g *Generation) tail { return all.latest(g.origin.log, g.Number) }
+
+// lastSince returns the greatest number of a generation that a tail names, or 0.
+func (all tails) lastSince() int {
+	if len(all) == 0 {
+		return 0
+	}
+	return all[len(all)-1].since
+}
+
+// abandonedBy reports whether the store went back: g was made after the tail's last part, and yet has fewer records.
+func (t tail) abandonedBy(g *Generation) bool {
+	return g.TimeMilli > t.end.timeMilli && g.LastLSN < t.end.last
+}
+
+// Reach says how far a backup has the store.
+type Reach struct {
+	LastLSN   journal.LSN `json:"last_lsn"`
+	TimeMilli int64       `json:"time_ms"` // it has every write that was acknowledged before this time
+}
+
+func (g *Generation) reach() Reach { return Reach{g.LastLSN, g.TimeMilli} }
+
+// endAfter returns the end of g and its tail, also if parts are missing on the way.
+func (all tails) endAfter(g *Generation) Reach {
+	if t := all.of(g); t.end.last > g.LastLSN && !t.abandonedBy(g) {
+		return Reach{t.end.last, t.end.timeMilli}
+	}
+	return g.reach()
+}
+
+// unbrokenAfter returns the record up to which the parts continue record lsn without a gap.
+func (t tail) unbrokenAfter(lsn journal.LSN) journal.LSN {
+	for _, p := range t.parts {
+		if p.after.lsn <= lsn {
+			lsn = max(lsn, p.last)
+		}
+	}
+	return lsn
+}
+
+// generationsOf returns the generations that were made during t, the oldest first. Those given begin with the newest.
+func (all tails) generationsOf(t tail, generations []listed) (own []listed) {
+	for _, g := range slices.Backward(readableOf(generations)) {
+		if all.of(g.Generation).tailID != t.tailID {
+			continue
+		}
+		if t.abandonedBy(g.Generation) {
+			break
+		}
+		own = append(own, g)
+	}
+	return own
+}
+
+// needless returns the record up to which no restore needs t. With unreachable, no generation ends before that record.
+func (all tails) needless(t tail, generations []listed) (upTo journal.LSN, unreachable bool) {
+	own := all.generationsOf(t, generations)
+	whole := slices.DeleteFunc(slices.Clone(own), func(g listed) bool { return !g.whole })
+	// The first generation of a tail may be under way, and an unreadable manifest may be of a generation that needs it.
+	certain := len(generations) > 0 && generations[0].number >= t.since &&
+		!slices.ContainsFunc(generations, func(g listed) bool { return g.err != nil && g.number >= t.since })
+	useful := slices.ContainsFunc(own, func(g listed) bool { return g.LastLSN >= t.parts[0].after.lsn || g.number == generations[0].number })
+	switch {
+	case certain && !useful:
+		return t.end.last, true
+	case len(whole) >= 2:
+		second := whole[len(whole)-2]
+		return min(second.LastLSN, whole[len(whole)-1].LastLSN), second.number == own[0].number
+	case certain:
+		return own[0].LastLSN, true
+	}
+	return 0, false
+}
+
+// prune removes the parts that the generations of the same place have made needless. It also cuts off the records
+// before the oldest generation, because they may have data that was purged before that generation.
+func (all tails) prune(place partStore, generations []listed) error {
+	var names []string
+	for _, t := range all {
+		upTo, unreachable := all.needless(t, generations)
+		for _, p := range t.parts {
+			if p.last <= upTo {
+				names = append(names, p.name())
+			}
+			if !unreachable || p.last <= upTo || p.after.lsn >= upTo {
+				continue
+			}
+			rest, err := p.readAfter(place, upTo)
+			if isDamage(err) {
+				continue // check reports it, and it goes with the next generation
+			}
+			if err == nil {
+				err = rest.putIn(place)
+			}
+			if err != nil {
+				return cmp.Or(place.removeParts(names), err)
+			}
+			names = append(names, p.name())
+		}
+	}
+	return place.removeParts(names)
+}

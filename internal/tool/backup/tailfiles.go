@@ -1,0 +1,215 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/wal/journal"
+)
+
+// tailNames returns the paths of the files in TailDir.
+func (d *Directory) tailNames() ([]string, error) {
+	names, err := datadir.List(d.FS, path.Join(d.Path, TailDir))
+	for i, name := range names {
+		names[i] = path.Join(TailDir, name)
+	}
+	return names, err
+}
+
+func (d *Directory) tails() (tails, error) {
+	names, err := d.tailNames()
+	return tailsIn(names), err
+}
+
+// partFiles is the partStore of a backup directory.
+type partFiles struct {
+	*Directory
+	// incoming is the name of a part while it is written. A follower and a backup may write at the same time, so each
+	// has its own.
+	incoming string
+}
+
+const trimmingName = "trimming" + vfs.TempSuffix
+
+func (d *Directory) parts() partFiles { return partFiles{d, trimmingName} }
+
+func (f partFiles) readPart(p part) ([]byte, error) {
+	f.silentMeter().tick()
+	packed, err := vfs.ReadSmall(f.FS, path.Join(f.Path, p.name()), p.sizeBytes+1)
+	if err != nil {
+		return nil, readError(p.name(), err)
+	}
+	return packed, nil
+}
+
+// putPart makes each name durable before the next is written. Otherwise a power cut could leave a gap.
+func (f partFiles) putPart(p part, packed []byte) error {
+	incoming := path.Join(f.Path, TailDir, f.incoming)
+	_, err := writeVerified(f.FS, incoming, contentIn(packed), &meter{})
+	if err == nil {
+		err = f.FS.Rename(incoming, path.Join(f.Path, p.name()))
+	}
+	if err != nil {
+		_ = f.FS.Remove(incoming) // err is the error to report
+		return err
+	}
+	return f.FS.SyncDir(path.Dir(incoming))
+}
+
+func (f partFiles) removeParts(names []string) error {
+	for _, name := range names {
+		if err := f.FS.Remove(path.Join(f.Path, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// pruneTails needs the lock of d, but not that of the tail.
+func (d *Directory) pruneTails() error {
+	names, err := d.tailNames()
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	// Otherwise a power cut could take away the manifest that a killed backup has left, after its parts have gone.
+	if err := d.FS.SyncDir(path.Join(d.Path, generationsDir)); err != nil {
+		return err
+	}
+	generations, err := d.inventory()
+	if err != nil {
+		return err
+	}
+	if err := tailsIn(names).prune(d.parts(), generations); err != nil {
+		return err
+	}
+	return d.parts().removeParts(slices.DeleteFunc(names, func(name string) bool {
+		return path.Base(name) != trimmingName && !isPartial(TailDir, path.Base(name))
+	}))
+}
+
+// lastRecord returns what g knows about its last record. If g is only a snapshot, that is the number.
+func (d *Directory) lastRecord(g *Generation) (recordID, error) {
+	id := recordID{lsn: g.LastLSN}
+	if len(g.log) == 0 {
+		return id, nil
+	}
+	records, err := d.readLogPart(g.log[len(g.log)-1], &meter{})
+	if err != nil {
+		return id, err
+	}
+	err = records.Each(func(lsn journal.LSN, tMilli int64, payload []byte) error {
+		id = identifyRecord(lsn, tMilli, payload)
+		return nil
+	})
+	return id, err
+}
+
+// endsWith reports whether other is the last record of g, of which g itself knows own. The history with other was in
+// the store at seenMilli. If the records cannot be compared, that history must have been there before g and after it.
+func (g *Generation) endsWith(own, other recordID, seenMilli int64) bool {
+	if own.sum != 0 && other.sum != 0 {
+		return own == other
+	}
+	return other.tMilli <= g.lastT && g.TimeMilli <= seenMilli
+}
+
+// Continued says how far the tail has continued a generation.
+type Continued struct {
+	Reach
+	Gap *Gap // or nil
+	// Foreign says that the tail has later records, but of another history.
+	Foreign bool
+}
+
+// Gap is a missing or damaged part.
+type Gap struct {
+	File, What string
+	End        Reach // of the tail
+	Last       bool  // no part comes after it, as when an upload was interrupted
+}
+
+// readTail passes the records that continue g to visit, part by part. It takes no lock.
+func (d *Directory) readTail(g *Generation, visit func(*draft) error) (Continued, error) {
+	r := tailReader{from: d, generation: g, visit: visit, Continued: Continued{Reach: g.reach()}}
+	// A listing can miss a file that gets its name meanwhile, and a backup may replace a part. So a gap counts only if
+	// a second listing has it too.
+	for first := true; ; first = false {
+		all, err := d.tails()
+		before := r.LastLSN
+		if err == nil {
+			err = r.read(all.of(g))
+		}
+		if err != nil || r.Gap == nil || !first && r.LastLSN == before {
+			return r.Continued, err
+		}
+	}
+}
+
+// tailReader is the state of one readTail.
+type tailReader struct {
+	Continued
+	from       *Directory
+	generation *Generation
+	visit      func(*draft) error
+	end        recordID // of the last record that visit has got
+}
+
+func (r *tailReader) read(t tail) error {
+	r.Gap = nil
+	end := Reach{t.end.last, t.end.timeMilli}
+	for _, p := range t.parts {
+		if p.last <= r.LastLSN {
+			continue
+		}
+		if p.after.lsn > r.LastLSN {
+			if r.Gap == nil {
+				r.Gap = &Gap{File: TailDir, What: fmt.Sprintf("the records %d to %d are missing", r.LastLSN+1, p.after.lsn), End: end}
+			}
+			r.Gap.Last = false
+			break
+		}
+		next, err := p.readAfter(r.from.parts(), r.LastLSN)
+		if damage, ok := errors.AsType[*damageError](err); ok {
+			r.Gap = &Gap{File: p.name(), What: damage.err.Error(), End: end, Last: true}
+			continue // another part may have the same records
+		}
+		if err == nil {
+			err = r.take(next, end)
+		}
+		if err != nil || r.Foreign {
+			return err
+		}
+	}
+	if r.Gap != nil && r.LastLSN == r.generation.LastLSN && t.abandonedBy(r.generation) {
+		r.Gap, r.Foreign = nil, true
+	}
+	return nil
+}
+
+// take passes next on, unless it is of another history.
+func (r *tailReader) take(next *draft, end Reach) error {
+	continues := next.after == r.end
+	if r.LastLSN == r.generation.LastLSN {
+		own, err := r.from.lastRecord(r.generation)
+		if err != nil {
+			return err
+		}
+		continues = r.generation.endsWith(own, next.after, end.TimeMilli)
+	}
+	r.Gap, r.Foreign = nil, !continues
+	if !continues {
+		return nil
+	}
+	r.end, r.Reach = next.end, Reach{next.last, max(r.TimeMilli, next.timeMilli)}
+	return r.visit(next)
+}
+
+// verifyTail is readTail for a caller that needs no records.
+func (d *Directory) verifyTail(g *Generation) (Continued, error) {
+	return d.readTail(g, func(*draft) error { return nil })
+}
