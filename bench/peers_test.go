@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/bench/load"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // The better server is chosen for each ratio by itself, and is never PostgreSQL.
@@ -24,7 +25,7 @@ func TestRatiosAreToTheBetterPeer(t *testing.T) {
 
 func TestPostgresRunsWholeOperations(t *testing.T) {
 	if postgresBin() == "" {
-		t.Skip("PostgreSQL is not installed")
+		testserver.Missing(t, "PostgreSQL")
 	}
 	r := tiny(t, "always: IDEM operation, 1 client")
 	if err := r.runAll(); err != nil {

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // workDir has the built binaries, for all tests of the process.
@@ -28,14 +30,9 @@ func TestMain(m *testing.M) {
 	}())
 }
 
-// built builds the server and this command once. To test another server, name it in
-// HAPAX_SERVER_BIN.
+// built builds the server and this command once.
 var built = sync.OnceValues(func() (binaries [2]string, err error) {
 	for i, dir := range []string{"..", "."} {
-		if bin := os.Getenv("HAPAX_SERVER_BIN"); i == 0 && bin != "" {
-			binaries[0] = bin
-			continue
-		}
 		binaries[i] = filepath.Join(workDir, []string{"hapax-server", "bench"}[i])
 		cmd := exec.Command("go", "build", "-ldflags=-w", "-o", binaries[i], []string{"./cmd/server", "."}[i])
 		cmd.Dir = dir
@@ -118,10 +115,10 @@ func TestSmoke(t *testing.T) {
 		t.Run(test.only, func(t *testing.T) {
 			t.Parallel()
 			if _, err := exec.LookPath("redis-server"); err != nil && strings.HasPrefix(test.only, groupImport) {
-				t.Skip("redis-server is not installed: nobody writes the file")
+				testserver.Missing(t, "redis-server")
 			}
 			if _, err := exec.LookPath(redisBenchmark); err != nil && strings.HasSuffix(test.only, redisBenchmark) {
-				t.Skip("redis-benchmark is not installed")
+				testserver.Missing(t, "redis-benchmark")
 			}
 			r := tiny(t, test.only)
 			if err := r.runAll(); err != nil {
@@ -173,7 +170,7 @@ func TestSlowDisk(t *testing.T) {
 	r := tiny(t, groupSlowDisk)
 	variants := slowed(r.all)
 	if variants == nil {
-		t.Skip("strace is not installed")
+		testserver.Missing(t, "strace")
 	}
 	if err := r.runAll(); err != nil {
 		t.Fatal(err)

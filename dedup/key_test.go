@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -74,25 +72,6 @@ func TestKeyVectors(t *testing.T) {
 func TestKeyNeedsMessageID(t *testing.T) {
 	_, err := dedup.Message{Protocol: "as4", SenderType: "t", SenderID: "s"}.Key()
 	require.ErrorIs(t, err, dedup.ErrNoMessageID)
-}
-
-// The short program in docs/dedup.md gives the same key.
-func TestKeyInPython(t *testing.T) {
-	doc, err := os.ReadFile("../docs/dedup.md")
-	require.NoError(t, err)
-	want, err := dedup.Message{Protocol: "as2", SenderID: "ACME", MessageID: "<20261201.0001@acme.example>"}.Key()
-	require.NoError(t, err)
-	require.Contains(t, string(doc), want)
-	_, rest, found := strings.Cut(string(doc), "```python\n")
-	require.True(t, found, "the page has no program in Python")
-	program, _, _ := strings.Cut(rest, "```")
-	python, err := exec.LookPath("python3")
-	if err != nil {
-		t.Skip("python3 is not installed")
-	}
-	out, err := exec.CommandContext(t.Context(), python, "-c", program).Output()
-	require.NoError(t, err)
-	require.Equal(t, want, strings.TrimSpace(string(out)))
 }
 
 func FuzzKeyIsUnambiguous(f *testing.F) {

@@ -1,5 +1,5 @@
-// Package examples_test follows the guides as a reader would: it types their
-// commands, and compares what comes back.
+//go:build integration
+
 package examples_test
 
 import (
@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,8 +17,6 @@ import (
 	"github.com/hapaxkv/hapax/examples/internal/process"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
-
-const root = ".."
 
 // program is a program that a guide starts in its own terminal.
 type program struct {
@@ -110,7 +107,7 @@ func (r *reader) follow(b block) {
 	}
 	require.True(r.t, strings.HasPrefix(b.text, "$ "), "line %d: a console begins with a command", b.line)
 	if strings.Contains(b.text, "curl ") {
-		r.need("curl")
+		testserver.Need(r.t, "curl")
 	}
 	for _, step := range strings.Split("\n"+b.text, "\n$ ")[1:] {
 		command, want, _ := strings.Cut(strings.TrimSuffix(step, "\n"), "\n")
@@ -127,18 +124,6 @@ func (r *reader) follow(b block) {
 		got, _ := cmd.CombinedOutput() // some commands are meant to fail; their output shows the error
 		require.Equal(r.t, r.here.Replace(want), strings.TrimSpace(string(got)), "line %d: %s", b.line, command)
 	}
-}
-
-// need skips the rest of the guide if a tool is not installed.
-func (r *reader) need(tool string) {
-	r.t.Helper()
-	if _, err := exec.LookPath(tool); err == nil {
-		return
-	}
-	if os.Getenv("HAPAX_REQUIRE_ORACLE") != "" {
-		r.t.Fatal(tool + " is not installed, and HAPAX_REQUIRE_ORACLE is set")
-	}
-	r.t.Skip(tool + " is not installed: the guide is followed up to here")
 }
 
 func (r *reader) awaitLines(text string) {
@@ -175,86 +160,4 @@ func (r *reader) withDefaults(command string) string {
 		}
 	}
 	return command
-}
-
-// block is a fenced block in a document.
-type block struct {
-	line int // line of the opening fence
-	kind string
-	text string
-}
-
-func blocks(text string) []block {
-	var out []block
-	open := false
-	for i, line := range strings.Split(text, "\n") {
-		kind, fence := strings.CutPrefix(line, "```")
-		switch {
-		case fence && !open:
-			out = append(out, block{line: i + 1, kind: kind})
-			open = true
-		case fence:
-			open = false
-		case open:
-			out[len(out)-1].text += line + "\n"
-		}
-	}
-	return out
-}
-
-// All Go code in the guides, the README and the page about httpidem is also in the examples,
-// which are compiled and tested. So is the output that is shown. Other kinds
-// of blocks are an error, so that everything is tested.
-func TestCode(t *testing.T) {
-	var sources []string
-	for _, pattern := range []string{"example_test.go", "examples/*/*.go", "dedup/*_test.go", "httpidem/example_test.go", "dedup/deduptest/example_test.go", "audit/audittest/example_test.go"} {
-		files, err := filepath.Glob(filepath.Join(root, pattern))
-		require.NoError(t, err)
-		for _, file := range files {
-			text, err := os.ReadFile(file)
-			require.NoError(t, err)
-			sources = append(sources, string(text))
-		}
-	}
-	pages, err := filepath.Glob(root + "/docs/guides/*.md")
-	require.NoError(t, err)
-	pages = slices.DeleteFunc(pages, runByE2E)
-	// The tests of the Python and Node packages run this one.
-	pages = slices.DeleteFunc(pages, func(page string) bool { return filepath.Base(page) == "agent-tools.md" })
-	for _, page := range append(pages, root+"/README.md", root+"/docs/httpidem.md") {
-		text, err := os.ReadFile(page)
-		require.NoError(t, err)
-		typed := strings.Contains(string(text), "```console\n")
-		for _, b := range blocks(string(text)) {
-			switch b.kind {
-			case "go":
-				require.True(t, occurs(sources, b.text), "%s:%d: this code is in no example", page, b.line)
-			case "text":
-				output := regexp.MustCompile("(?m)^(.)").ReplaceAllString(b.text, "// $1")
-				require.True(t, typed || occurs(sources, output), "%s:%d: no example prints this", page, b.line)
-			case "console", "hapax":
-			default:
-				require.Equal(t, root+"/README.md", page, "line %d: nothing tests a block of %q", b.line, b.kind)
-			}
-		}
-	}
-}
-
-// runByE2E reports whether a guide is about the gateway. The tests in e2e run these, with their services.
-func runByE2E(page string) bool {
-	return strings.HasPrefix(filepath.Base(page), "gateway-") || filepath.Base(page) == "reconciler.md"
-}
-
-// occurs looks for the code as whole lines, with any indentation.
-func occurs(sources []string, code string) bool {
-	for depth := range 5 {
-		margin := strings.Repeat("\t", depth)
-		indented := "\n" + regexp.MustCompile(`(?m)^(.+)$`).ReplaceAllString(code, margin+"$1")
-		for _, s := range sources {
-			if strings.Contains(s, indented) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Installs the programs that some tests need: Debian's with apt-get, and newer ones with micromamba, if that is there.
-# These go into the directory of test-cache.sh, where the Makefile finds them. `make test-deps` and CI run this.
+# Installs the programs that `make test-integration` and `make test-release` need: Debian's with apt-get, and newer ones
+# with micromamba. The newer ones go into the directory of test-cache.sh, whose bin the Makefile puts on the PATH.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cache=$(tools/test-cache.sh)
-export PATH="$cache/node/bin:$PATH:/usr/sbin:/sbin"
+export PATH="$cache/bin:$PATH:/usr/sbin:/sbin"
 
 has() {
 	for program; do command -v "$program" >/dev/null || return 1; done
@@ -18,7 +18,7 @@ has chromium || missing+=(chromium)   # for the console
 has gcc || missing+=(gcc libc6-dev)   # for the race detector
 has node npm || missing+=(nodejs npm) # a test installs Node clients with it
 /usr/bin/python3 -c 'import redis, celery, pytest' 2>/dev/null || missing+=(python3-redis python3-celery python3-pytest)
-has micromamba || /usr/bin/python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 has nginx || missing+=(nginx-light) # between the gateway and a service
 has haproxy || missing+=(haproxy)
 has varnishd caddy apache2 || missing+=(varnish caddy apache2-bin)
@@ -55,23 +55,30 @@ if [ "${#missing[@]}" -gt 0 ]; then
 	$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "${missing[@]}"
 fi
 
-# conda NAME PACKAGE... installs the packages into a prefix of their own, unless it has them.
+# conda PACKAGE PROGRAM [NAME] installs a program from conda-forge, unless the PATH has it. Each package gets a prefix of
+# its own, because Redis and Valkey both have a redis-server.
 conda() {
-	local prefix=$cache/$1
-	[ "$(cat "$prefix/installed" 2>/dev/null)" != "${*:2}" ] || return 0
-	rm -rf "$prefix"
-	micromamba create -y -q -p "$prefix" -c conda-forge "${@:2}"
-	echo "${*:2}" >"$prefix/installed"
+	local prefix=$cache/${1%%=*} name=${3:-$2}
+	has "$name" && return
+	if ! has micromamba; then
+		echo "$name is not installed. Put it on the PATH, or install micromamba and run this again" >&2
+		exit 1
+	fi
+	[ -x "$prefix/bin/$2" ] || micromamba create -y -q -p "$prefix" -c conda-forge "$1"
+	mkdir -p "$cache/bin"
+	ln -sf "$prefix/bin/$2" "$cache/bin/$name"
 }
 
-if has micromamba; then
-	node -e 'process.exit(require("node:crypto").hash ? 0 : 1)' || conda node 'nodejs>=20.12' # Debian's is older
-	conda helm kubernetes-helm
-	conda kubernetes kubernetes-server kubernetes-client etcd
-	# Debian's Redis is too old for the newer commands. Both of these packages have a redis-server.
-	conda redis 'redis-server=8.8'
-	conda valkey 'valkey-server=9.1'
-else
-	echo "micromamba is not installed, so these are not either: Helm, Kubernetes, Redis 8.8, Valkey 9.1, and a Node newer" \
-		"than Debian's. Install micromamba, and run this again" >&2
+conda redis-server=8.8 redis-server redis-server-8.8
+conda valkey-server=9.1 valkey-server valkey-server-9.1
+conda kubernetes-helm helm
+if [ "${1:-}" = kubernetes ]; then
+	conda kubernetes-server kube-apiserver
+	conda kubernetes-server kube-controller-manager
+	conda kubernetes-client kubectl
+	conda etcd etcd
+fi
+if ! node -e 'process.exit(require("node:crypto").hash ? 0 : 1)'; then
+	conda nodejs=22 node node-22 # Debian's is older than the 20.12 that the client library needs
+	ln -sf node-22 "$cache/bin/node"
 fi

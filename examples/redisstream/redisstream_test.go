@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -35,13 +37,7 @@ type warehouse struct {
 
 func newWarehouse(t *testing.T) *warehouse {
 	t.Helper()
-	bin, err := exec.LookPath("redis-server")
-	if err != nil {
-		if os.Getenv("HAPAX_REQUIRE_ORACLE") != "" {
-			t.Fatal("redis-server is not installed, and HAPAX_REQUIRE_ORACLE is set")
-		}
-		t.Skip("redis-server is not installed: there are no streams")
-	}
+	bin := testserver.Need(t, "redis-server")
 	// A Unix socket's path must be short, which t.TempDir does not promise.
 	dir, err := os.MkdirTemp("", "orders")
 	require.NoError(t, err)

@@ -166,7 +166,7 @@ func crashEverywhere(t *testing.T, seed uint64) {
 	}
 	require.Greater(t, segments(t, whole.mem)[0], uint64(1), "old segments go")
 
-	for at := int(seed) % sampleStride(); at < points; at += sampleStride() { // CI runs them all, with make long
+	for at := int(seed) % sampleStride(); at < points; at += sampleStride() { // make test-long runs them all
 		w := newWorld(t, seed)
 		w.fs.HaltAfter(at)
 		life(w)

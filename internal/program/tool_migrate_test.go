@@ -1,7 +1,8 @@
+//go:build integration
+
 package program
 
 import (
-	"bufio"
 	"fmt"
 	"net"
 	"os"
@@ -13,12 +14,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
 )
-
-// asker returns a function that sends commands to a server and returns its replies.
-func asker(t *testing.T, conn net.Conn) func(args ...string) any {
-	in := bufio.NewReader(conn)
-	return func(args ...string) any { return commandtest.AskRedis(t, conn, in, args...) }
-}
 
 // numbered returns n words for a command with many elements.
 func numbered(command string, n int, word string) []string {
@@ -146,9 +141,4 @@ func TestRestoreRDBWithFunctions(t *testing.T) {
 	redis("FUNCTION", "LOAD", "#!lua name=compressed\nredis.register_function('g', function() return 0"+strings.Repeat("+1", 100)+" end)")
 	require.Equal(t, "OK", hapax("FUNCTION", "RESTORE", redis("FUNCTION", "DUMP").(string), "REPLACE"))
 	require.Equal(t, int64(100), hapax("FCALL", "g", "0"))
-}
-
-func TestAdviceNamesADocumentThatExists(t *testing.T) {
-	words := strings.Fields(howToCopy)
-	require.FileExists(t, filepath.Join("..", "..", words[len(words)-1]))
 }

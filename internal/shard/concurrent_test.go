@@ -20,9 +20,6 @@ func TestConcurrentTransfers(t *testing.T) {
 			t.Parallel()
 			const accounts, workers, balance = 40, 4, 1000
 			transfers := 1500
-			if testing.Short() {
-				transfers = 300
-			}
 			s, l := newTestStore(t, shards, 2)
 			name := func(i int) []byte { return fmt.Appendf(nil, "account%d", i) }
 			amount := func(n uint64) []byte { return binary.LittleEndian.AppendUint64(nil, n) }

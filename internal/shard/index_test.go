@@ -12,7 +12,7 @@ import (
 // two levels of nodes, and shrinks when the keys are deleted.
 func TestOneSlotOfManyKeys(t *testing.T) {
 	n := 300_000 // more than 512 segments can hold, so there are two levels
-	if testing.Short() || raceEnabled {
+	if raceEnabled {
 		n = 150_000
 	}
 	s, l := newTestStore(t, 4, 1)

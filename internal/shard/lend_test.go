@@ -224,9 +224,6 @@ func TestLendConcurrently(t *testing.T) {
 	s, l := newTestStore(t, 4, 1)
 	l.keep = false
 	rounds := 300
-	if testing.Short() {
-		rounds = 100
-	}
 	var all sync.WaitGroup
 	for w := range 2 {
 		all.Go(func() {

@@ -81,30 +81,6 @@ func TestResolveFinds(t *testing.T) {
 	f("object|encoding", "object", "encoding", "k")
 }
 
-// TestUnknownAgainstRedis sends commands that neither server knows.
-func TestUnknownAgainstRedis(t *testing.T) {
-	t.Parallel()
-	ask := commandtest.StartRedis(t)
-	for _, words := range [][]string{
-		{"foo"},
-		{"foo", "", "a b", "c\r\nd", "e\x00f", "\xff"},
-		{"foo", strings.Repeat("y", 120), strings.Repeat("z", 120), "q"},
-		{"foo", strings.Repeat("y", 126), "q"},
-		{"foo", strings.Repeat("y", 125), "q"},
-		{strings.Repeat("c", 129), "q"},
-		{"fo\no", "q\n"},
-		{"client", "n\ro"},
-		{"config", strings.Repeat("c", 140)},
-		{"config"},
-		{"get"},
-		{"memory", "usage"},
-	} {
-		_, err := Commands.Resolve(commandtest.Args(words...))
-		require.Error(t, err)
-		require.Equal(t, ask(words...), "-"+err.Error(), "%q", words)
-	}
-}
-
 func TestKeysOfEveryShape(t *testing.T) {
 	t.Parallel()
 	f := func(want string, words ...string) {

@@ -1,7 +1,6 @@
 package all
 
 import (
-	"bufio"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,15 +36,6 @@ func TestMissingCommandSaysSo(t *testing.T) {
 	f("ERR unknown command 'XDAD', with args beginning with: 'k' ", "XDAD", "k")
 	f("ERR unknown subcommand 'malloc-stats'. Try MEMORY HELP. (Hapax does not have MEMORY MALLOC-STATS yet)", "memory", "malloc-stats")
 	f("ERR unknown subcommand 'puase'. Try CLIENT HELP.", "client", "puase", "1")
-}
-
-// Every command of a real Redis is either in the table or in the list of missing ones.
-func TestEveryCommandOfRedisIsKnown(t *testing.T) {
-	t.Parallel()
-	conn := commandtest.DialRedis(t)
-	for _, name := range commandtest.AskRedis(t, conn, bufio.NewReader(conn), "COMMAND", "LIST").([]any) {
-		require.True(t, command.Missing(name.(string)) || Commands.Named([]byte(name.(string))) != nil, name)
-	}
 }
 
 // A rule may name what only Redis has. A typing mistake is an error, because it may leave a command allowed.

@@ -242,23 +242,6 @@ func TestClientLine(t *testing.T) {
 	require.Contains(t, h.Reply("CLIENT", "LIST"), want)
 }
 
-// TestClientLineHasRedisFields compares the names and their order.
-func TestClientLineHasRedisFields(t *testing.T) {
-	t.Parallel()
-	ask := commandtest.StartRedis(t)
-	names := func(line string) (names []string) {
-		for field := range strings.FieldsSeq(line) {
-			name, _, _ := strings.Cut(field, "=")
-			names = append(names, name)
-		}
-		return names
-	}
-	h := newHarness(t)
-	threeClients(h)
-	ours := names(h.Reply("CLIENT", "INFO").(string))
-	require.Equal(t, append(names(ask("CLIENT", "INFO")), "lib-name", "lib-ver"), ours, "the last two are new in 7.2")
-}
-
 func TestClientList(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -7,16 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // The power fails or the process is killed at any moment, also during a start. Every
 // transition in the log gets its line, once, in order, and the chain is complete.
 func TestEveryCrashPoint(t *testing.T) {
 	t.Parallel()
-	seeds, every := uint64(12), 1
-	if testing.Short() {
-		seeds = 4
-	}
+	seeds, every := testsize.Of[uint64](4, 12), 1
 	for seed := range seeds {
 		for at := 1; ; at += every + int(seed%3) {
 			if finished := crashAt(t, seed, at); finished {

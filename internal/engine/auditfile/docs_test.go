@@ -1,3 +1,5 @@
+//go:build integration
+
 package auditfile
 
 import (
@@ -7,16 +9,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // The program to which docs/format/audit.md links shares no code with Verify. It accepts complete
 // files and finds changes.
 func TestProgramOfTheDocuments(t *testing.T) {
 	t.Parallel()
-	python, err := exec.LookPath("python3")
-	if err != nil {
-		t.Skip("python3 is not installed")
-	}
+	python := testserver.Need(t, "python3")
 	program, err := os.ReadFile("../../../tools/verify-audit.py")
 	require.NoError(t, err)
 	w, files, _ := verified(t)

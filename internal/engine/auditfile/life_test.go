@@ -8,6 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -31,10 +32,7 @@ type life struct {
 // gets its line, once, in order.
 func TestTroubleInARow(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(400)
-	if testing.Short() {
-		seeds = 80
-	}
+	seeds := testsize.Of[uint64](80, 400)
 	for seed := range seeds {
 		l := life{world: newWorld(t, seed, Options{Durable: true, MaxLagBytes: 1 << 20, RotateBytes: 1500}), name: fmt.Sprint("seed ", seed)}
 		l.start()

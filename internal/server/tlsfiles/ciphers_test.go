@@ -1,3 +1,5 @@
+//go:build integration
+
 package tlsfiles
 
 import (
@@ -8,13 +10,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // A list allows those of our ciphers that it allows in OpenSSL.
 func TestCiphersAgainstOpenSSL(t *testing.T) {
 	t.Parallel()
 	if version, _ := exec.Command("openssl", "version").Output(); !strings.HasPrefix(string(version), "OpenSSL 3") {
-		t.Skip("OpenSSL 3 is not installed")
+		testserver.Missing(t, "OpenSSL 3")
 	}
 	lists := []string{
 		"DEFAULT:!MEDIUM", "HIGH:!aNULL:!MD5:@STRENGTH", "EECDH+AESGCM:EDH+AESGCM", "ALL:-AES:AES256", "ALL:!AES128:AES", "CHACHA20:+AES",

@@ -20,7 +20,7 @@ type Both struct {
 	Rnd   *rand.Rand
 }
 
-// NewBoth starts a redis-server, or skips the test as DialRedis does. proto is the version of
+// NewBoth starts a redis-server. proto is the version of
 // RESP that both speak.
 func NewBoth(t *testing.T, table *command.Table, proto int) *Both {
 	conn := DialRedis(t)

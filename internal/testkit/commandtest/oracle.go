@@ -19,8 +19,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/transcript"
 )
 
-// DialRedis starts a redis-server and connects to it. If version 7.0 is not installed, it skips the
-// test, unless HAPAX_REQUIRE_ORACLE is set.
+// DialRedis starts a redis-server and connects to it. It must have version 7.0.
 func DialRedis(t *testing.T, options ...string) net.Conn {
 	return start(t, append([]string{"--port", "0", "--save", "", "--appendonly", "no"}, options...)...)
 }
@@ -53,10 +52,7 @@ const (
 func start(t *testing.T, args ...string) net.Conn {
 	// These tests expect the exact replies of one version. The scripts of transcript also compare with newer ones.
 	if version, _ := exec.Command("redis-server", "--version").Output(); !strings.Contains(string(version), " v=7.0.") {
-		if os.Getenv("HAPAX_REQUIRE_ORACLE") != "" {
-			t.Fatal("redis-server 7.0 is not installed, and HAPAX_REQUIRE_ORACLE is set")
-		}
-		t.Skip("redis-server 7.0 is not installed: nothing to compare with")
+		testserver.Missing(t, "redis-server 7.0")
 	}
 	dir, err := os.MkdirTemp("", "redis") // t.TempDir would be too long for the path of a Unix socket
 	require.NoError(t, err)

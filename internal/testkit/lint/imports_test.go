@@ -118,7 +118,6 @@ var allowed = map[string][]string{
 	"steered":     anything,
 	"testcert":    {},
 	"testsize":    {},
-	"suite":       {},
 	"residue":     {"results", "vfs"},
 	"vfstest":     {"vfs"},
 }

@@ -3,12 +3,7 @@ package lint
 import (
 	"fmt"
 	"hash/crc32"
-	"io/fs"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -126,79 +121,6 @@ func tableRow(doc string, invariant int) string {
 	return ""
 }
 
-// TestEveryBreakIsSeen makes each break in a copy of the tree and runs the test that must
-// fail. That test must first pass without a break, or its failure would prove nothing. This takes
-// minutes, so only `make prove` does it. HAPAX_PROVE=text selects the
-// breaks whose description or file contains the text. HAPAX_PROVE_COMMIT=hash selects one part of all breaks.
-func TestEveryBreakIsSeen(t *testing.T) {
-	only := os.Getenv("HAPAX_PROVE")
-	if only == "" {
-		t.Skip("HAPAX_PROVE=1 (make prove) breaks the code and runs the tests")
-	}
-	tree, err := load(os.DirFS("../../.."))
-	if err != nil {
-		t.Fatal(err)
-	}
-	dirs := map[string]string{}
-	for _, s := range tree.sources {
-		dirs[shortName(s.dir)] = s.dir
-	}
-	dir := copyTree(t)
-	runTest := func(name string, flags ...string) (string, error) {
-		pkg, test, _ := strings.Cut(name, ".")
-		// In the package's own directory, because some are modules of their own.
-		return goIn(filepath.Join(dir, dirs[pkg]), append([]string{"test", ".", "-trimpath", "-vet=off", "-count=1", "-run", "^" + test + "$"}, flags...)...)
-	}
-	intact := map[string]string{} // by test: what is wrong without a break, or ""
-	for _, m := range partFor(os.Getenv("HAPAX_PROVE_COMMIT"), mutations) {
-		if only != "1" && !strings.Contains(m.what+" "+m.file, only) {
-			continue
-		}
-		t.Run(nameOf(m.invariant)+" "+m.what, func(t *testing.T) {
-			if _, known := intact[m.test]; !known {
-				out, err := runTest(m.test, "-timeout=5m", "-v")
-				intact[m.test] = whyNotPassed(m.test, out, err)
-			}
-			if why := intact[m.test]; why != "" {
-				t.Fatalf("%s does not pass without the break:\n%s", m.test, why)
-			}
-			path := filepath.Join(dir, filepath.FromSlash(m.file))
-			text, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer func() {
-				if err := os.WriteFile(path, text, 0o600); err != nil {
-					t.Error(err)
-				}
-			}()
-			mutated := strings.Replace(string(text), m.old, m.new, 1)
-			if strings.Contains(m.new, "time.Now") {
-				clause := regexp.MustCompile(`(?m)^package .*$`)
-				mutated = clause.ReplaceAllString(mutated, "$0\n\nimport \"time\"")
-			}
-			if err := os.WriteFile(path, []byte(mutated), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			timeout := "-timeout=5m"
-			if m.hangs {
-				timeout = "-timeout=30s"
-			}
-			out, err := runTest(m.test, timeout, "-failfast")
-			switch {
-			case err == nil:
-				t.Errorf("%s passes:\n%s", m.test, out)
-			case strings.Contains(out, "no tests to run"), strings.Contains(out, "[build failed]"), strings.Contains(out, "[setup failed]"):
-				t.Errorf("%s didn't run:\n%s", m.test, out)
-			case strings.Contains(out, "panic: test timed out") != m.hangs:
-				t.Errorf("%s hangs or doesn't, against the list:\n%s", m.test, out)
-			default:
-				t.Log(firstComplaint(out))
-			}
-		})
-	}
-}
-
 // whyNotPassed returns "" if the output of go test -v says that the test has passed. One that is skipped has not.
 func whyNotPassed(name, out string, err error) string {
 	_, test, _ := strings.Cut(name, ".")
@@ -251,45 +173,4 @@ func TestEveryBreakComesUp(t *testing.T) {
 	if len(seen) != len(mutations) {
 		t.Errorf("300 commits make %d of %d breaks", len(seen), len(mutations))
 	}
-}
-
-// firstComplaint returns the line in which a failed test says what is wrong.
-func firstComplaint(out string) string {
-	place := regexp.MustCompile(`(?m)^ +([a-z0-9_]+\.go:[0-9]+: .*)|^(panic: .*)$`)
-	return strings.TrimSpace(place.FindString(out))
-}
-
-// copyTree copies the whole tree, because some tests read documents and other modules.
-func copyTree(t *testing.T) string {
-	t.Helper()
-	dir, root := t.TempDir(), os.DirFS("../../..")
-	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && (slices.Contains([]string{".git", "bin", "data"}, name) || d.Name() == "node_modules"):
-			return fs.SkipDir
-		case d.IsDir():
-			return os.MkdirAll(filepath.Join(dir, name), 0o700)
-		case !d.Type().IsRegular():
-			return nil
-		}
-		text, err := fs.ReadFile(root, name)
-		if err != nil {
-			return err
-		}
-		return os.WriteFile(filepath.Join(dir, name), text, 0o700)
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
-func goIn(dir string, args ...string) (string, error) {
-	cmd := exec.Command("go", args...)
-	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "HAPAX_PROVE=", "HAPAX_LONG=1")
-	out, err := cmd.CombinedOutput()
-	return string(out), err
 }

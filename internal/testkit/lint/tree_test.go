@@ -155,6 +155,8 @@ var rules = []rule{
 	{"length of the manual", checkManualLength},
 	{"pages named in code", checkPagesInCode},
 	{"hashes", checkHashes},
+	{"first tier needs only Go", checkFirstTierNeeds},
+	{"first tier has each invariant", checkFirstTierInvariants},
 }
 
 // TestTree runs every rule over the repository.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/slotmap"
-	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
 
@@ -80,15 +79,6 @@ func TestRandomGroups(t *testing.T) {
 			t.Errorf("the runs had no %s", what)
 		}
 	}
-}
-
-func TestRandomManyGroups(t *testing.T) {
-	if !testsize.Long() && *seedFlag == 0 {
-		t.Skip("make long runs this")
-	}
-	happened := map[string]int{}
-	runStorm(t, seedsOr(1)[0], slotmap.MaxGroups, happened)
-	t.Log(happened)
 }
 
 // runStorm begins with so many groups. One more may join.

@@ -4,7 +4,7 @@ package sim
 
 import "github.com/hapaxkv/hapax/internal/testkit/testsize"
 
-// The size of a usual test run. `make long` and `make prove` set HAPAX_LONG, and `make sim` runs still more.
+// The size of a usual test run. `make sim` runs more.
 var ordinarySeeds, ordinaryNodeSeeds, ordinaryStride = func() (int, int, int) {
 	if testsize.Long() {
 		return 200, 300, 10

@@ -76,6 +76,17 @@ func (s *Server) Stop() {
 	s.done = nil
 }
 
+// Kill ends the server with SIGKILL, as a crash would.
+func (s *Server) Kill() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.done != nil {
+		_ = s.cmd.Process.Kill()
+		<-s.done
+		s.done = nil
+	}
+}
+
 // Restart stops the server if it is running, and starts it again with the same
 // directory and address. Clients lose their connections.
 func (s *Server) Restart() {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package transcript
 
 import (
@@ -27,7 +29,7 @@ func aboutConsumer(event string) bool { return strings.Contains(event, "consumer
 func TestEventsAsInRedis(t *testing.T) {
 	seed := testsize.Seed(t)
 	t.Run(fmt.Sprintf("seed%d", seed), func(t *testing.T) {
-		redis, hapax := startOracle(t), startMemory(t, localOptions{shards: 4, systemClock: true})
+		redis, hapax := startOracle(t, "7.0"), startMemory(t, localOptions{shards: 4, systemClock: true})
 		p := dialPair(t, "a", 2, hapax, redis)
 		wanted, published := listen(t, redis, "EAn"), listen(t, hapax, "EAn")
 		g := newGenerator(seed)
@@ -78,16 +80,20 @@ func TestEventsOfConsumers(t *testing.T) {
 		}
 	}
 	t.Run("hapax", func(t *testing.T) { check(t, startMemory(t, localOptions{shards: 4, systemClock: true})) })
-	t.Run("redis", func(t *testing.T) {
-		redis := startOracle(t)
-		redis.needs(consumersAsInRedis)
-		check(t, redis)
-	})
+	for _, version := range redisSince(consumersAsInRedis) {
+		t.Run("redis "+version, func(t *testing.T) { check(t, startOracle(t, version)) })
+	}
 }
 
 // Reads of keys that do not exist are events too, if somebody wants them.
 func TestMissedKeysAsInRedis(t *testing.T) {
-	redis, hapax := startOracle(t), startMemory(t, localOptions{shards: 4, systemClock: true})
+	for _, version := range redisSince("7.0") {
+		t.Run(version, func(t *testing.T) { compareMissedKeys(t, version) })
+	}
+}
+
+func compareMissedKeys(t *testing.T, version string) {
+	redis, hapax := startOracle(t, version), startMemory(t, localOptions{shards: 4, systemClock: true})
 	p := dialPair(t, "a", 2, hapax, redis)
 	wanted, published := listen(t, redis, "Em"), listen(t, hapax, "Em")
 	seen := 0

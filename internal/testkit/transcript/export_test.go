@@ -1,3 +1,5 @@
+//go:build integration
+
 package transcript
 
 import (
@@ -131,17 +133,12 @@ func (s speaker) value(key, typ string) (parts []string) {
 // exportCase is a running Hapax, and the server that gets its data.
 type exportCase struct {
 	speaker
-	program string
+	version string // one of oraclePrograms
 }
 
-func newExportCase(t *testing.T, program, version string) exportCase {
+func newExportCase(t *testing.T, version string) exportCase {
 	t.Parallel()
-	variable := requireNewer
-	if version == "7.0" {
-		variable = requireOracle
-	}
-	startProgram(t, program, variable).needs(version)
-	return exportCase{speakTo(t, "tcp", testserver.Start(t, "--databases", "32").Addr), program}
+	return exportCase{speakTo(t, "tcp", testserver.Start(t, "--databases", "32").Addr), version}
 }
 
 // export returns the other server, which has loaded the file.
@@ -151,7 +148,7 @@ func (c exportCase) export(source string, flags ...string) (to speaker, printed 
 	dir := c.t.TempDir()
 	out, err := exec.Command(hapax, append([]string{"export", source, filepath.Join(dir, "dump.rdb")}, flags...)...).CombinedOutput()
 	require.NoError(c.t, err, "%s", out)
-	o := startProgram(c.t, c.program, requireOracle, "--dir", dir, "--databases", "32", "--sanitize-dump-payload", "yes")
+	o := startOracle(c.t, c.version, "--dir", dir, "--databases", "32", "--sanitize-dump-payload", "yes")
 	return speakTo(c.t, "unix", o.socket), string(out)
 }
 
@@ -165,7 +162,7 @@ var exportTargets = []struct{ program, version, dialect string }{
 func TestExport(t *testing.T) {
 	for _, test := range exportTargets {
 		t.Run(test.program+" "+test.dialect, func(t *testing.T) {
-			c := newExportCase(t, test.program, test.version)
+			c := newExportCase(t, test.version)
 			c.fillEveryType("early:")
 			c.do("FUNCTION LOAD", "#!lua name=lib\nredis.register_function('seven', function() return 7 end)")
 			c.all("SELECT 0\nONCE mail 600000\nLIMIT rate 1 600000")
@@ -207,7 +204,7 @@ func TestExportOfNewerFeatures(t *testing.T) {
 		losses                    int
 	}{{"redis-server", "7.0", "", 4}, {"redis-server", "8.8", "redis-8.8", 0}, {"valkey-server", "9.1", "valkey-9.1", 2}} {
 		t.Run(test.program+" "+test.dialect, func(t *testing.T) {
-			c := newExportCase(t, test.program, test.version)
+			c := newExportCase(t, test.version)
 			c.all(`HSET hash a 1 b 2 c 3
 				HPEXPIREAT hash 4102444800123 FIELDS 1 a
 				HPEXPIREAT hash 4102444800999 FIELDS 1 c
@@ -265,7 +262,7 @@ func TestExportOfLibraries(t *testing.T) {
 	}
 	for _, test := range exportTargets {
 		t.Run(test.program+" "+test.dialect, func(t *testing.T) {
-			c := newExportCase(t, test.program, test.version)
+			c := newExportCase(t, test.version)
 			for name, l := range libraries {
 				c.do("FUNCTION LOAD", fmt.Sprintf("#!lua name=%s\n%s\nredis.register_function('%[1]s', function() %[3]s end)", name, l.first, l.body))
 			}
@@ -286,7 +283,7 @@ func TestExportOfLibraries(t *testing.T) {
 }
 
 func TestExportOfMessageIDsThatRedisForgets(t *testing.T) {
-	c := newExportCase(t, "redis-server", "8.8")
+	c := newExportCase(t, "8.8")
 	c.do("EVAL", "for i = 0, 10000 do redis.call('XADD', 'many', 'IDMP', 'shop', i, '*', 'a', 1) end", "0")
 	c.all("XADD auto IDMPAUTO shop * a 1\nXADD kept IDMP shop 0123456789abcdef * a 1")
 	to, printed := c.export(c.dir(), "--for", "redis-8.8", "--allow-loss")

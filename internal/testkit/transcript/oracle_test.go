@@ -1,8 +1,10 @@
+//go:build integration
+
 package transcript
 
 import (
 	"bufio"
-	"net"
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,35 +26,18 @@ type oracle struct {
 	version string
 }
 
-// hangGuard limits how long a test waits for a server that has stopped answering, so that
-// the test fails with a message instead of hanging.
-const hangGuard = time.Minute
+// oraclePrograms are the servers that Hapax is compared with, by version. make test-deps gives the newer ones these names.
+var oraclePrograms = map[string]string{"7.0": "redis-server", "8.8": "redis-server-8.8", "9.1": "valkey-server-9.1"}
 
-// requireOracle is the environment variable that makes a missing redis-server a failure.
-const requireOracle = "HAPAX_REQUIRE_ORACLE"
-
-// requireNewer makes it a failure if a comparison needs a newer server than the one on the PATH.
-const requireNewer = "HAPAX_REQUIRE_NEWER"
-
-// startOracle starts redis-server. If none is installed, it skips the test.
-func startOracle(t *testing.T, options ...string) *oracle {
-	t.Helper()
-	return startProgram(t, "redis-server", requireOracle, options...)
+// redisSince returns the versions of Redis among them that are at least this new.
+func redisSince(version string) []string {
+	return slices.DeleteFunc([]string{"7.0", "8.8"}, func(v string) bool { return older(v, version) })
 }
 
-// startProgram starts a server. If it is missing, the test is skipped, or fails if the variable is set.
-func startProgram(t *testing.T, program, variable string, options ...string) *oracle {
+// startOracle starts one of oraclePrograms.
+func startOracle(t *testing.T, version string, options ...string) *oracle {
 	t.Helper()
-	bin, err := exec.LookPath(program)
-	if err != nil {
-		if os.Getenv(variable) != "" {
-			t.Fatal(program + " is not installed, and " + variable + " is set")
-		}
-		if variable == requireNewer {
-			t.Skip("make newer-redis runs it: it needs " + program)
-		}
-		t.Skip(program + " is not installed: nothing to compare with")
-	}
+	bin := testserver.Need(t, oraclePrograms[version])
 	// A Unix socket's path must be short, which t.TempDir does not promise.
 	dir, err := os.MkdirTemp("", "oracle")
 	require.NoError(t, err)
@@ -68,12 +53,13 @@ func startProgram(t *testing.T, program, variable string, options ...string) *or
 		cmd.Wait()
 	})
 	o.version = awaitReady(t, bufio.NewScanner(out))
+	require.True(t, strings.HasPrefix(o.version, version+"."), "%s has version %s, but the tests expect the replies of %s", bin, o.version, version)
 	return o
 }
 
 // startOracleCluster starts the only node of a cluster. It returns when the node serves all slots.
-func startOracleCluster(t *testing.T) *oracle {
-	o := startOracle(t, "--bind", "127.0.0.1", "--cluster-enabled", "yes", "--cluster-port", testserver.FreePort(t))
+func startOracleCluster(t *testing.T, version string) *oracle {
+	o := startOracle(t, version, "--bind", "127.0.0.1", "--cluster-enabled", "yes", "--cluster-port", testserver.FreePort(t))
 	c, err := o.Dial()
 	require.NoError(t, err)
 	defer c.Close()
@@ -109,36 +95,7 @@ func awaitReady(t *testing.T, log *bufio.Scanner) (version string) {
 	return ""
 }
 
-// needs skips the test if redis-server is older than this version.
-func (o *oracle) needs(version string) {
-	if older(o.version, version) {
-		require.Empty(o.t, os.Getenv(requireNewer), "%s is set, but this needs version %s, not %s", requireNewer, version, o.version)
-		o.t.Skipf("make newer-redis runs it: it needs redis-server %s, and the one on PATH is %s", version, o.version)
-	}
-}
-
 func (o *oracle) Dial() (Conn, error) { return dial("unix", o.socket) }
-
-func dial(network, addr string) (Conn, error) {
-	c, err := net.Dial(network, addr)
-	if err != nil {
-		return nil, err
-	}
-	return NewNetConn(guarded{c}), nil
-}
-
-// guarded gives each read and write its own hangGuard. On a busy machine, a whole test can take longer.
-type guarded struct{ net.Conn }
-
-func (c guarded) Read(b []byte) (int, error) {
-	c.SetReadDeadline(time.Now().Add(hangGuard))
-	return c.Conn.Read(b)
-}
-
-func (c guarded) Write(b []byte) (int, error) {
-	c.SetWriteDeadline(time.Now().Add(hangGuard))
-	return c.Conn.Write(b)
-}
 
 // Advance sleeps, because the clock of a real server cannot be moved.
 func (o *oracle) Advance(milli int64) error {
@@ -162,24 +119,29 @@ func TestOracle(t *testing.T) {
 		if s.Local != "" {
 			t.Skip("Hapax only: " + s.Local)
 		}
-		forEachProto(t, s, func(t *testing.T, proto int) {
-			var o *oracle
-			if s.Role == "cluster "+leader {
-				o = startOracleCluster(t)
-			} else {
-				o = startOracle(t)
-			}
-			if s.Needs != "" {
-				o.needs(s.Needs)
-			}
-			if slices.Contains(changedInRedis8, strings.TrimPrefix(s.Name, "testdata/")) && !older(o.version, "8.0") {
-				require.False(t, s.Needs != "" || slices.ContainsFunc(s.Steps, func(st Step) bool { return st.Since != "" }),
-					"no oracle would run the steps for newer versions. Take the script off the list, and use @before")
-				t.Skip("Redis 8 has changed some of these replies")
-			}
-			r := Runner{Target: o, Proto: proto, Oracle: o.version, RealTime: true}
-			require.NoError(t, r.Run(s))
-		})
+		versions := redisSince(cmp.Or(s.Needs, "7.0"))
+		if slices.Contains(changedInRedis8, strings.TrimPrefix(s.Name, "testdata/")) {
+			require.False(t, s.Needs != "" || slices.ContainsFunc(s.Steps, func(st Step) bool { return st.Since != "" }),
+				"no oracle would run the steps for newer versions. Take the script off the list, and use @before")
+			versions = []string{"7.0"}
+		}
+		require.NotEmpty(t, versions, "no oracle has version %s", s.Needs)
+		for _, version := range versions {
+			t.Run(version, func(t *testing.T) { runOnOracle(t, s, version) })
+		}
+	})
+}
+
+func runOnOracle(t *testing.T, s *Script, version string) {
+	forEachProto(t, s, func(t *testing.T, proto int) {
+		var o *oracle
+		if s.Role == "cluster "+leader {
+			o = startOracleCluster(t, version)
+		} else {
+			o = startOracle(t, version)
+		}
+		r := Runner{Target: o, Proto: proto, Oracle: o.version, RealTime: true}
+		require.NoError(t, r.Run(s))
 	})
 }
 
@@ -190,10 +152,5 @@ func TestValkey(t *testing.T) {
 	require.NoError(t, err)
 	s, err := Parse(path, string(text))
 	require.NoError(t, err)
-	forEachProto(t, s, func(t *testing.T, proto int) {
-		o := startProgram(t, "valkey-server", requireNewer)
-		o.needs("9.1")
-		r := Runner{Target: o, Proto: proto, Oracle: o.version, RealTime: true}
-		require.NoError(t, r.Run(s))
-	})
+	runOnOracle(t, s, "9.1")
 }

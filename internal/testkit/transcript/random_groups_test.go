@@ -1,3 +1,5 @@
+//go:build integration
+
 package transcript
 
 import (
@@ -65,7 +67,7 @@ func (g *generator) groupCommand() []string {
 
 // TestGroupsAsInRedis compares replies and events, also after each server has restored what the other has dumped.
 func TestGroupsAsInRedis(t *testing.T) {
-	forEachSeed(t, "8.8", func(t *testing.T, g *generator, p *pair, hapax *memory, redis *oracle) {
+	forEachSeed(t, redisSince("8.8"), func(t *testing.T, g *generator, p *pair, hapax *memory, redis *oracle) {
 		wanted, published := listen(t, redis, "EAn"), listen(t, hapax, "EAn")
 		var past string
 		for range differentialSteps {
@@ -143,7 +145,7 @@ func withoutOwnFields(r Reply) Reply {
 
 // TestNodesAsInRedis trims with "~" streams whose entries differ in size and fields, with several sizes of nodes.
 func TestNodesAsInRedis(t *testing.T) {
-	forEachSeed(t, "7.0", func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
+	forEachSeed(t, redisSince("7.0"), func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
 		for _, limits := range [][2]string{{"100", "4096"}, {g.of("0", "1", "7", "300"), g.of("0", "200", "10000")}, {"2", "0"}} {
 			p.equal(t, "CONFIG", "SET", "stream-node-max-entries", limits[0], "stream-node-max-bytes", limits[1])
 			p.equal(t, "DEL", "x")
@@ -168,7 +170,7 @@ func TestNodesAsInRedis(t *testing.T) {
 
 // TestCheckedTrimmingAsInRedis trims streams of many nodes, in which groups still need some entries.
 func TestCheckedTrimmingAsInRedis(t *testing.T) {
-	forEachSeed(t, "8.8", func(t *testing.T, g *generator, p *pair, hapax *memory, _ *oracle) {
+	forEachSeed(t, redisSince("8.8"), func(t *testing.T, g *generator, p *pair, hapax *memory, _ *oracle) {
 		const entries = 500
 		some := func() string { return strconv.Itoa(1 + g.rnd.IntN(entries)) }
 		for _, key := range strings.Fields("a b c d e f") {

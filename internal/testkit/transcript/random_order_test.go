@@ -1,3 +1,5 @@
+//go:build integration
+
 package transcript
 
 import (
@@ -12,7 +14,7 @@ import (
 
 // TestIntegerSetsAsInRedis compares the order of members, which TestDifferential ignores.
 func TestIntegerSetsAsInRedis(t *testing.T) {
-	forEachSeed(t, "7.0", func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
+	forEachSeed(t, []string{"7.0"}, func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
 		for _, most := range []int{5, 512, 700} {
 			p.equal(t, "CONFIG", "SET", "set-max-intset-entries", strconv.Itoa(most))
 			p.equal(t, "FLUSHALL")
@@ -83,7 +85,7 @@ func digitsOf(double string) string {
 }
 
 func TestScoresAsInRedis(t *testing.T) {
-	forEachSeed(t, "8.8", func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
+	forEachSeed(t, redisSince("8.8"), func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
 		for range 10 {
 			add := []string{"ZADD", "z"}
 			for i := range 1000 {

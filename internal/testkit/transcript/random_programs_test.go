@@ -1,3 +1,5 @@
+//go:build integration
+
 package transcript
 
 import (
@@ -71,7 +73,7 @@ func expand(rnd *rand.Rand, form string, depth int) string {
 func TestRandomPrograms(t *testing.T) {
 	seed := testsize.Seed(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))
-	p := dialPair(t, "a", 2, startMemory(t, localOptions{shards: 4, systemClock: true}), startOracle(t))
+	p := dialPair(t, "a", 2, startMemory(t, localOptions{shards: 4, systemClock: true}), startOracle(t, "7.0"))
 	for range 300 {
 		program := expand(rnd, programFrame, 6)
 		h, r, same := p.run(t, []string{"EVAL", program, "0", "argument"})

@@ -1,3 +1,5 @@
+//go:build integration
+
 package transcript
 
 import (
@@ -71,7 +73,7 @@ func TestStreamsAsInRedis(t *testing.T) {
 
 // compareFamily sends the commands of next to Hapax, and to a redis-server of at least this version.
 func compareFamily(t *testing.T, version string, next func(*generator) []string) {
-	forEachSeed(t, version, func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
+	forEachSeed(t, redisSince(version), func(t *testing.T, g *generator, p *pair, _ *memory, _ *oracle) {
 		var past string
 		for range differentialSteps {
 			args := next(g)
@@ -82,16 +84,17 @@ func compareFamily(t *testing.T, version string, next func(*generator) []string)
 	})
 }
 
-// forEachSeed runs a comparison with a redis-server of at least this version, in both protocols.
-func forEachSeed(t *testing.T, version string, compare func(*testing.T, *generator, *pair, *memory, *oracle)) {
+// forEachSeed runs a comparison with each of these versions of Redis, in both protocols.
+func forEachSeed(t *testing.T, versions []string, compare func(*testing.T, *generator, *pair, *memory, *oracle)) {
 	seed := testsize.Seed(t)
 	for i := range differentialSeeds() {
-		t.Run(fmt.Sprintf("seed%d", seed+i), func(t *testing.T) {
-			t.Parallel()
-			redis := startOracle(t)
-			redis.needs(version)
-			hapax := startMemory(t, localOptions{shards: 4, systemClock: true})
-			compare(t, newGenerator(seed+i), dialPair(t, "a", int(2+(seed+i)%2), hapax, redis), hapax, redis)
-		})
+		for _, version := range versions {
+			t.Run(fmt.Sprintf("seed%d on %s", seed+i, version), func(t *testing.T) {
+				t.Parallel()
+				redis := startOracle(t, version)
+				hapax := startMemory(t, localOptions{shards: 4, systemClock: true})
+				compare(t, newGenerator(seed+i), dialPair(t, "a", int(2+(seed+i)%2), hapax, redis), hapax, redis)
+			})
+		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package transcript
 
 import (
@@ -33,7 +35,7 @@ func (g *generator) dataCommand() []string {
 
 func compareWatches(t *testing.T, version string, next func(*generator) []string) {
 	keys := strings.Fields("k0 k1 k2 k3 k4 k5 x0 x1 s0 s1 s2 m0 m1 m2 l0 l1 l2 z0 z1 z2 h0 h1 h2 h i string")
-	forEachSeed(t, version, func(t *testing.T, g *generator, p *pair, hapax *memory, redis *oracle) {
+	forEachSeed(t, []string{version}, func(t *testing.T, g *generator, p *pair, hapax *memory, redis *oracle) {
 		g.watches = true
 		watcher := dialPair(t, "b", 3, hapax, redis)
 		watcher.equal(t, "CLIENT", "TRACKING", "ON", "BCAST")

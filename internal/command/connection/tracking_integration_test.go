@@ -1,0 +1,80 @@
+//go:build integration
+
+package connection
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
+)
+
+// TestTrackingAgainstRedis compares the replies of all options, errors and states with redis-server.
+func TestTrackingAgainstRedis(t *testing.T) {
+	t.Parallel()
+	for _, proto := range []int{2, 3} {
+		b := commandtest.NewBoth(t, testTable, proto)
+		b.Here.Sess.ID = b.Redis("CLIENT", "ID").(int64)
+		for line := range strings.SplitSeq(trackingRequests, "\n") {
+			b.Do(append([]string{"CLIENT"}, strings.Split(line, " ")...)...)
+			b.Do("CLIENT", "TRACKINGINFO")
+			b.Do("CLIENT", "GETREDIR")
+		}
+		b.Do("CLIENT", "TRACKING", "ON", "OPTIN")
+		for _, next := range [][]string{{"PING"}, {"CLIENT", "ID"}, {"CLIENT", "NOSUCH"}, {"NOSUCH"}, {"GET", "a"}} {
+			b.Do("CLIENT", "CACHING", "YES")
+			b.Do(next...)
+			b.Do("CLIENT", "TRACKINGINFO")
+		}
+	}
+}
+
+const trackingRequests = `TRACKING
+TRACKING ON x
+TRACKING maybe
+TRACKING ON REDIRECT
+TRACKING ON REDIRECT x
+TRACKING ON REDIRECT 0
+TRACKING ON REDIRECT -1
+TRACKING ON REDIRECT 99999
+TRACKING maybe REDIRECT 99999
+TRACKING OFF REDIRECT 99999
+TRACKING ON PREFIX a
+TRACKING ON PREFIX
+TRACKING ON BCAST OPTIN
+TRACKING ON BCAST OPTOUT PREFIX a PREFIX a
+TRACKING ON OPTIN OPTOUT
+TRACKING OFF BCAST OPTIN
+TRACKING ON BCAST PREFIX a PREFIX ab
+TRACKING ON BCAST PREFIX ab PREFIX a
+TRACKING ON BCAST PREFIX a PREFIX a
+TRACKING ON BCAST PREFIX  PREFIX a
+TRACKING ON BCAST PREFIX q PREFIX b PREFIX c PREFIX bb PREFIX q
+TRACKING ON BCAST PREFIX x PREFIX y NOLOOP
+TRACKING ON
+TRACKING ON BCAST PREFIX a PREFIX x1
+TRACKING ON BCAST PREFIX b PREFIX bb PREFIX x
+TRACKING ON BCAST PREFIX a
+CACHING YES
+TRACKING ON BCAST
+TRACKING ON BCAST
+TRACKING ON BCAST PREFIX z
+TRACKING OFF
+CACHING YES
+TRACKING ON OPTIN
+CACHING NO
+CACHING maybe
+CACHING
+CACHING YES x
+TRACKING ON OPTOUT
+TRACKING ON BCAST
+CACHING YES
+TRACKING ON OPTIN
+TRACKING ON
+TRACKING ON OPTOUT NOLOOP
+CACHING YES
+CACHING NO
+TRACKINGINFO x
+GETREDIR x
+TRACKING OFF
+TRACKING OFF`

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# Runs the linters of Go over every module, with the files of all tiers.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+tool=(go tool "-modfile=$PWD/tools/go.mod")
+
+unformatted=$(git ls-files '*.go' | xargs "${tool[@]}" goimports -local github.com/hapaxkv/hapax -l)
+if [ -n "$unformatted" ]; then
+	printf 'These files are not formatted. Run make fmt.\n%s\n' "$unformatted" >&2
+	exit 1
+fi
+
+for module in . e2e bench conformance httpidem/frameworks; do
+	echo "== $module"
+	(
+		cd "$module"
+		go mod tidy -diff
+		go vet -tags integration,release ./...
+		"${tool[@]}" staticcheck -tags integration,release ./...
+	)
+done
