@@ -49,6 +49,7 @@ func assemble(e *Engine, claimed bool) {
 	e.disk = space.New(where)
 	e.Mover = mover.New(mover.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Results: e.results, Disk: e.disk,
 		Moves: o.movesResults(), AfterBytes: o.Results.AfterBytes, ComingBytes: e.comingBytes, Inline: o.Inline, Warnf: o.Warnf})
+	e.upkeep = newLoadUpkeep(e)
 	e.Snapshots = snapshotter.New(snapshotter.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results,
 		Disk: e.disk, Mover: e.Mover, Rules: o.Rules, MoveAfterBytes: o.Results.AfterBytes, Loading: e.Loading, Inline: o.Inline,
 		Logf: o.Logf, Warnf: o.Warnf})

@@ -103,6 +103,7 @@ type Engine struct {
 	results  *resultset.Set
 	disk     *space.Disk
 	receiver *transfer.Receiver
+	upkeep   *loadUpkeep
 
 	stopping atomic.Bool // StopRecovery was called
 	loading  atomic.Bool

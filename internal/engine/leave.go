@@ -22,7 +22,7 @@ const leaveAfterBytes = 256 << 20
 // The store is loaded, and a snapshot of it written. The moment of change is when the manifest names
 // only that snapshot. Nothing is removed. The next start removes what the new manifest does not name.
 func LeaveCluster(o Options) error {
-	o.Log, o.Cluster, o.Rules = false, nil, snapshotter.Rules{}
+	o.Log, o.Cluster, o.Rules = false, nil, snapshotter.Rules{MaxMemoryBytes: o.Rules.MaxMemoryBytes}
 	o.Results = ResultOptions{OnDisk: true, AfterBytes: leaveAfterBytes, withoutLog: true}
 	e, err := Open(o)
 	if err != nil {
@@ -53,7 +53,7 @@ func (e *Engine) leaveCluster() error {
 			return err
 		}
 		record.TMilli = f.TMilli
-		e.Mover.KeepUp(len(f.Payload))
+		e.upkeep.loaded(len(f.Payload))
 		return e.Store.Apply(f.LSN, &record)
 	})
 	_, err := wal.Inspect(r.logOptions(r.loaded), log.Add, e.progress("log", r.info.SizeBytes))

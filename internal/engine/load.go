@@ -137,7 +137,7 @@ func (s *loadSink) Entries(ops []op.Op) error {
 		defer s.caches.Put(cache)
 		snapshot.Resolve(ops, cache, func(_ *op.Op, err error) { s.e.results.Report(err) })
 	}
-	s.e.Mover.KeepUp(valueBytes)
+	s.e.upkeep.loaded(valueBytes)
 	return s.loader.Insert(ops)
 }
 
@@ -159,6 +159,6 @@ func (s *loadSink) Slots(o *op.Op) error { return s.e.Store.Apply(0, o) }
 
 func (s *loadSink) Record(lsn journal.LSN, tMilli int64, o *op.Op) error {
 	o.TMilli = tMilli
-	s.e.Mover.KeepUp(len(o.Value))
+	s.e.upkeep.loaded(len(o.Value))
 	return s.loader.Apply(lsn, o)
 }

@@ -168,7 +168,7 @@ func (r *recovery) enter() error {
 func (r *recovery) found(id datadir.Identity, self replica.Member) error {
 	e := r.e
 	o := e.opts
-	o.Cluster, o.NeedsAllSlots, o.Rules = nil, false, snapshotter.Rules{}
+	o.Cluster, o.NeedsAllSlots, o.Rules = nil, false, snapshotter.Rules{MaxMemoryBytes: o.Rules.MaxMemoryBytes}
 	standalone := &Engine{Store: e.Store, Clock: e.Clock, results: e.results, opts: o}
 	assemble(standalone, true)
 	if err := standalone.Recover(); err != nil {
@@ -211,6 +211,12 @@ func (h nodeHost) Damaged() bool          { return h.e.Repair.Damaged() }
 func (h nodeHost) Repaired()              { h.e.Repair.Repaired() }
 func (h nodeHost) Followed(sizeBytes int) { h.e.Mover.KeepUp(sizeBytes) }
 func (h nodeHost) Fail(err error)         { h.e.journal.Fail(h.e.halt(h.node, err)) }
+
+func (h nodeHost) Replayed(sizeBytes int) {
+	if h.e.upkeep.due(sizeBytes) {
+		h.e.upkeep.run(h.e.Store.MarkedMilli()) // no later record was decided before the last mark
+	}
+}
 
 func (h nodeHost) EndSnapshot() {
 	h.e.Snapshots.Cancel()

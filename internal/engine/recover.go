@@ -10,6 +10,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -33,6 +34,8 @@ type recovery struct {
 	bad    []string             // names of snapshots that could not be loaded
 	report wal.Report
 	lastT  int64
+
+	keepsExpired bool // see asStandalone
 }
 
 // Recover loads the data on disk into the store and opens the log for appending. Call it
@@ -50,12 +53,12 @@ type recovery struct {
 //
 // Until step 3 is done, only a torn tail of the log (I9) and unfinished files are removed
 // from the disk. Result files that no checkpoint names count as unfinished. The mover writes their records again
-// during steps 2 and 3, so the store may be larger than memory.
+// during steps 2 and 3, so the store may be larger than memory (upkeep.go).
 func (e *Engine) Recover() error {
 	startNano := e.Clock.MonoNano()
 	r := recovery{e: e}
 	if e.dir.Claimed() { // otherwise there is no data and no log
-		from := r.fromDisk
+		from := r.asStandalone
 		if e.opts.Cluster != nil {
 			from = r.asNode
 		}
@@ -86,7 +89,21 @@ func (r *recovery) settleResults(batches int64) {
 	}
 }
 
-// fromDisk does steps 1 to 7.
+// asStandalone does steps 1 to 7. If a record does not fit after expired keys were removed, it loads everything again and
+// keeps them. So their removal never changes what a start recovers, or which damage it reports (I9).
+func (r *recovery) asStandalone() error {
+	err := r.fromDisk()
+	if !errors.Is(err, errExpiredEarly) {
+		return err
+	}
+	r.e.opts.Logf("Loading again, with all expired keys: %v", errExpiredEarly)
+	r.e.Mover.Reset()
+	r.e.Store.Reset()
+	*r = recovery{e: r.e, keepsExpired: true}
+	return r.fromDisk()
+}
+
+// fromDisk is one attempt of asStandalone.
 func (r *recovery) fromDisk() error {
 	e := r.e
 	if err := r.findManifest(); err != nil {
@@ -208,7 +225,7 @@ func (r *recovery) version() *datadir.Version {
 func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 	e := r.e
 	p := newReplayer(e.Store, loadWorkers(&e.opts), e.stopping.Load)
-	p.keepUp = e.Mover.KeepUp
+	p.upkeep, p.keepsExpired = e.upkeep, r.keepsExpired
 	defer p.end()
 	options := r.logOptions(r.loaded)
 	options.Applied = p.waitApplied
@@ -220,6 +237,9 @@ func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 		}, progress)
 	} else {
 		log, stopTick, err = r.openLog(options, p.apply)
+	}
+	if p.removedKeys && errors.As(err, new(*shard.ApplyError)) {
+		return nil, nil, errExpiredEarly
 	}
 	if err != nil {
 		return nil, nil, p.locate(options, err)

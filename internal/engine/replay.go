@@ -23,12 +23,22 @@ type replayer struct {
 	store   *shard.Store
 	stopped func() bool
 	op      op.Op
-	keepUp  func(addedBytes int) // see mover.Mover.KeepUp
-	workers []*replayWorker      // if there are none, records are applied directly
-	pending sync.WaitGroup       // batches that are not applied yet
-	done    sync.WaitGroup       // workers
+	workers []*replayWorker // if there are none, records are applied directly
+	pending sync.WaitGroup  // batches that are not applied yet
+	done    sync.WaitGroup  // workers
 	failed  atomic.Pointer[applyFailure]
+
+	upkeep       *loadUpkeep // nil for none
+	keepsExpired bool        // the upkeep removes no key
+	removedKeys  bool        // it has removed some
 }
+
+// expiryLagMilli is how long after its deadline a key stays during a replay. Each event loop reads the clock by itself, so a
+// record may change a key that had expired at the T of the records before it. If a loop was even later, the replay
+// fails with errExpiredEarly.
+const expiryLagMilli = 100
+
+var errExpiredEarly = errors.New("the log may change a key that the replay has removed as expired")
 
 type applyFailure struct {
 	lsn journal.LSN
@@ -60,7 +70,7 @@ const (
 
 // newReplayer returns a replayer. It starts workers, unless workers is 1.
 func newReplayer(store *shard.Store, workers int, stopped func() bool) *replayer {
-	p := &replayer{store: store, stopped: stopped, keepUp: func(int) {}}
+	p := &replayer{store: store, stopped: stopped}
 	if workers < 2 {
 		return p
 	}
@@ -89,8 +99,25 @@ func (p *replayer) apply(lsn journal.LSN, tMilli int64, payload []byte) error {
 		return err
 	}
 	p.op.TMilli = tMilli
-	p.keepUp(len(payload))
-	return p.route(lsn, tMilli, payload)
+	err := p.route(lsn, tMilli, payload)
+	if err != nil || p.upkeep == nil || !p.upkeep.due(len(payload)) {
+		return err
+	}
+	return p.freeMemory(tMilli)
+}
+
+// freeMemory runs the upkeep after the record with this T.
+func (p *replayer) freeMemory(tMilli int64) error {
+	err := p.waitApplied() // a worker may still have a record that extends a deadline
+	if err != nil {
+		return err
+	}
+	if p.keepsExpired {
+		p.upkeep.run(0)
+	} else if p.upkeep.run(tMilli - expiryLagMilli) {
+		p.removedKeys = true
+	}
+	return nil
 }
 
 // route is apply for the decoded record.

@@ -39,8 +39,9 @@ func (s *Store) SetSource(source Source, givesUp func(key []byte, err error) boo
 	}
 }
 
-// MovableBytes is the length from which a record is worth moving to disk.
-const MovableBytes = 128
+// MovableBytes is the length from which a record is worth moving to disk. It is twice the length of a reference, so a record
+// that stays takes little more memory than one that has moved. A DEDUP record without options and result stays.
+const MovableBytes = 2 * results.MaxRefBytes
 
 // refInValue returns the reference in a value of an entry with these flags, if it is one.
 func refInValue(flags byte, value []byte) (results.Ref, bool) {

@@ -166,6 +166,14 @@ func (s *Store) UsedBytes() int64 {
 	return n
 }
 
+// ArenaBytes returns how much memory the arenas have taken from the system, without what is on its way back.
+func (s *Store) ArenaBytes() (sizeBytes int64) {
+	for i := range s.shards {
+		sizeBytes += s.shards[i].counters.MappedBytes.Load()
+	}
+	return sizeBytes
+}
+
 func (s *Store) notePeak(used int64) int64 {
 	for {
 		peak := s.peak.Load()

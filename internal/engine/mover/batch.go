@@ -23,6 +23,8 @@ const (
 	pieceBytes       = 32 << 10
 	inlinePieceBytes = 256
 	mostBatchBytes   = 64 << 20
+	// leastRecordBytes is the least that a record counts in a batch, which keeps a reference for each one on the heap.
+	leastRecordBytes = 512
 
 	retryFirstNano = int64(time.Second)
 	retryMostNano  = int64(30 * time.Second)
@@ -102,7 +104,7 @@ func (m *Mover) begin() bool {
 		return false
 	}
 	nowNano := m.o.Clock.MonoNano()
-	if nowNano >= m.retryNano || m.gainedSpace() {
+	if !m.pauses() {
 		m.plan(nowNano)
 	}
 	i := slices.IndexFunc(m.jobs, func(j *job) bool { return j.dueNano <= nowNano })
@@ -123,6 +125,9 @@ func (m *Mover) begin() bool {
 func (m *Mover) batchBytes() int64 { return min(m.limits().pressBytes, mostBatchBytes) }
 
 func (m *Mover) grantedBytes() int64 { return m.o.Disk.Budget().Grant(budget.Checkpoint) }
+
+// pauses tells whether the mover still waits after a failure.
+func (m *Mover) pauses() bool { return m.o.Clock.MonoNano() < m.retryNano && !m.gainedSpace() }
 
 // gainedSpace tells whether the pause after a full disk may end early. Memory may be full too by now, which stops new
 // operations. It asks for more space than the failed batch had, because a quota does not show in the free space.
@@ -159,7 +164,7 @@ func (m *Mover) gather() error {
 		if err := m.files.Add(&s.Picked, s.DeadlineMilli-b.nowMilli, codec); err != nil {
 			return err
 		}
-		movedBytes += len(s.Value)
+		movedBytes += max(len(s.Value), leastRecordBytes)
 	}
 	b.leftBytes -= int64(max(movedBytes, limitBytes)) // a walk that finds nothing takes time too
 	return nil

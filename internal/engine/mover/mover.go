@@ -11,6 +11,7 @@
 package mover
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -105,18 +106,48 @@ func (m *Mover) Step() (worked bool) {
 // lookBytes is how much KeepUp lets pass between two looks at the memory.
 const lookBytes = 128 << 10
 
-// KeepUp is for those who store records more quickly than clients can, and whom maxmemory does not stop: a start, and a node
-// that follows. If too many records wait, the caller moves them. It holds no lock.
+// KeepUp is for a node that follows, which maxmemory does not stop. If too many records wait, the caller moves them. It
+// holds no lock.
 func (m *Mover) KeepUp(addedBytes int) {
 	if !m.o.Moves || m.addedBytes.Add(int64(addedBytes)) < lookBytes {
 		return
 	}
 	m.addedBytes.Store(0)
-	for m.WaitingBytes() >= 2*m.limits().pressBytes && m.Step() {
-		m.work.Lock()
-		m.finishBatch()
-		m.work.Unlock()
+	l := m.limits()
+	m.moveFrom(min(2*l.pressBytes, l.mostBytes))
+}
+
+// KeepUpWithLoad is KeepUp for a start. It lets fewer records wait than a running server does, which leaves memory for the
+// buffers of the load. The first records move no sooner than usual, so a small store still gets no result files.
+func (m *Mover) KeepUpWithLoad() (moved bool) {
+	if !m.o.Moves {
+		return false
 	}
+	l := m.limits()
+	fromBytes := l.pressBytes / 3
+	if !m.o.Store.UsesDisk() {
+		fromBytes *= 2
+	}
+	return m.moveFrom(min(fromBytes, l.mostBytes))
+}
+
+// moveFrom moves all waiting records in a hurry, if they take more than so many bytes. It does not end the pause after a
+// failure.
+func (m *Mover) moveFrom(waitingBytes int64) (moved bool) {
+	if m.WaitingBytes() <= waitingBytes {
+		return false
+	}
+	m.work.Lock()
+	defer m.work.Unlock()
+	if m.pauses() {
+		return false
+	}
+	m.hurry()
+	m.takeQueued(0)
+	m.hasten()
+	for slices.ContainsFunc(m.jobs, (*job).fromMemory) && m.step() {
+	}
+	return true
 }
 
 // Seal returns when all result files that keys refer to have their final size, so that a checkpoint may name them.

@@ -1,6 +1,7 @@
 package mover
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -12,6 +13,8 @@ const (
 	quietNano = int64(5 * time.Second)
 	// leastPressBytes keeps a start from syncing for each record.
 	leastPressBytes = 1 << 20
+	// mostExcessBytes is how far a start, or a node that follows, lets waiting records exceed maxmemory.
+	mostExcessBytes = 16 << 20
 	// recompressPauseNano is the pause after hurried files did not fit on the disk.
 	recompressPauseNano = int64(time.Minute)
 )
@@ -20,6 +23,7 @@ const (
 type limits struct {
 	takeBytes  int64 // a job takes them from the queues
 	pressBytes int64 // it does not wait any longer
+	mostBytes  int64 // more would take the store far over maxmemory
 }
 
 // limits grow with the store, so that it has some hundreds of sorted runs, and a SAVE finds the block of each in its cache.
@@ -30,11 +34,13 @@ func (m *Mover) limits() limits {
 		takeBytes = max(takeBytes, 4*m.o.Store.Placement().OnDisk)
 	}
 	pressBytes := max(min(takeBytes, 1<<60)/2*3, leastPressBytes)
+	mostBytes := int64(math.MaxInt64)
 	if most := m.maxMemoryBytes.Load(); most > 0 {
 		otherBytes := m.o.Store.UsedBytes() - m.WaitingBytes()
 		pressBytes = min(pressBytes, max((most-otherBytes)/3, most/32, 1))
+		mostBytes = max(most-otherBytes, min(most/16, mostExcessBytes))
 	}
-	return limits{min(takeBytes, pressBytes/3*2), pressBytes}
+	return limits{min(takeBytes, pressBytes/3*2), pressBytes, mostBytes}
 }
 
 // WaitingBytes returns about how much memory the records take that will move. It locks no shard.
@@ -42,6 +48,7 @@ func (m *Mover) WaitingBytes() int64 {
 	return min(m.o.Store.QueuedBytes()+m.takenBytes.Load(), m.o.Store.Placement().MovableBytes)
 }
 
+func (m *Mover) hurry()        { m.hurriesUntilNano.Store(m.o.Clock.MonoNano() + quietNano) }
 func (m *Mover) hurries() bool { return m.o.Clock.MonoNano() < m.hurriesUntilNano.Load() }
 
 // pressed tells whether too many records wait. Then the mover hurries for a while.
@@ -49,7 +56,7 @@ func (m *Mover) pressed() bool {
 	if m.WaitingBytes() < m.limits().pressBytes {
 		return false
 	}
-	m.hurriesUntilNano.Store(m.o.Clock.MonoNano() + quietNano)
+	m.hurry()
 	return true
 }
 

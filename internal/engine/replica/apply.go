@@ -25,6 +25,7 @@ type applier struct {
 	tx      *shard.Tx
 	records []op.Op
 	lastT   int64 // T of the last record
+	loadedT int64 // T when the store was loaded from its snapshot
 }
 
 // task is something that must happen between two entries.
@@ -39,6 +40,7 @@ type task struct {
 func (a *applier) begin(g *Group, p Point) {
 	a.g, a.bell, a.tx = g, make(chan struct{}, 1), g.o.Store.NewTx()
 	a.index.Store(p.Index)
+	a.loadedT = g.o.Clock.NowMilli()
 }
 
 func (a *applier) put(t task) {
@@ -161,8 +163,21 @@ func (a *applier) follow(entry *pb.Entry) error {
 	}
 	a.g.o.Store.Marked(markMilli)
 	j.advance(e.Last())
+	if a.replays() {
+		a.g.o.Host.Replayed(len(entry.GetData()))
+		return nil
+	}
 	a.g.o.Host.Followed(len(entry.GetData()))
 	return nil
+}
+
+// freshMilli is the age up to which an entry counts as just written.
+const freshMilli = 100
+
+// replays tells whether the last record is from before the store was loaded. It also asks for the record's age, because
+// loadedT is too late if this node's clock was ahead of the leader's.
+func (a *applier) replays() bool {
+	return a.lastT < a.loadedT && a.lastT < a.g.o.Clock.NowMilli()-freshMilli
 }
 
 // Reloading tells whether the store is being filled again, from the snapshot or from the entries after it.
@@ -198,6 +213,7 @@ func (a *applier) load(to uint64) error {
 	}
 	g.Journal.follow(m.LSN, m.LastT)
 	a.index.Store(m.Index)
+	a.loadedT = g.o.Clock.NowMilli()
 	for a.index.Load() < to {
 		entries, err := g.storage.some(a.index.Load() + 1)
 		if err != nil {

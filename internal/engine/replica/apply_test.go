@@ -6,13 +6,14 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
 func newGroup(t *testing.T) *Group {
 	store := shard.NewStore(shard.Options{})
 	t.Cleanup(store.Close)
-	g := New(Options{Store: store, Host: loadingHost{}, TickNano: 1000}, Meta{}, Point{})
+	g := New(Options{Store: store, Clock: clock.New(clock.NewManual(1), nil), Host: loadingHost{}, TickNano: 1000}, Meta{}, Point{})
 	store.SetLog(g.Journal)
 	return g
 }
@@ -44,6 +45,7 @@ type loadingHost struct {
 func (h loadingHost) Reload() (Meta, error) { return Meta{Point: h.load()}, nil }
 func (h loadingHost) Changed()              {}
 func (h loadingHost) Followed(int)          {}
+func (h loadingHost) Replayed(int)          {}
 
 // While a former leader loads its own snapshot, that of the next leader replaces the entries after it.
 func TestSnapshotArrivesDuringAReload(t *testing.T) {

@@ -72,6 +72,9 @@ type Host interface {
 	OlderNodes() bool
 	// Followed is called after the records of an entry were applied, without a lock. It waits if they take too much memory.
 	Followed(sizeBytes int)
+	// Replayed is called in place of Followed for an entry from before the store was loaded. It may remove keys that had
+	// expired at the last mark, without telling clients.
+	Replayed(sizeBytes int)
 	// Changed is called when the leader or the members are others than before.
 	Changed()
 	// Fail ends the server, because this node cannot go on.
@@ -83,7 +86,7 @@ const (
 	leaseTicks    = 8
 	maxOpen       = 2 // entries that the leader has proposed and that are not committed
 	maxSendBytes  = 4 << 20
-	inFlightBytes = 64 << 20
+	inFlightBytes = 64 << 20 // a follower holds them in memory, so a smaller backlog lowers this limit too
 )
 
 // Group is this node's part of the consensus. No goroutine owns it: whoever has work for it, drives
@@ -216,7 +219,7 @@ func (g *Group) Start(log *wal.Log) error {
 		AsyncStorageWrites: true, CheckQuorum: true, PreVote: true,
 		DisableProposalForwarding: true, StepDownOnRemoval: true,
 		MaxSizePerMsg: maxSendBytes, MaxCommittedSizePerReady: maxSendBytes,
-		MaxInflightMsgs: 256, MaxInflightBytes: inFlightBytes,
+		MaxInflightMsgs: 256, MaxInflightBytes: uint64(min(max(g.o.BacklogBytes, 2*maxSendBytes), inFlightBytes)),
 	})
 	if err != nil {
 		return err

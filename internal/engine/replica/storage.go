@@ -85,6 +85,7 @@ func (s *storage) replay(position journal.LSN, payload []byte) error {
 	if r.Code == op.RaftState {
 		s.state = &pb.HardState{Term: &r.Term, Vote: &r.Vote, Commit: &r.Commit}
 		s.commit(r.Commit)
+		s.needFrom(r.Commit) // the applier reads the older entries from disk, so a start does not fill the backlog
 		return nil
 	}
 	if r.Index <= s.base.Index {

@@ -24,6 +24,9 @@ const (
 	eagerSlabs    = 16 // new slabs that get their pages together during recovery
 	manySlabs     = 8  // once a block size has more slabs than this, a new slab gets all its pages at once
 
+	// firstEagerSlab is reached at 33 MiB. In a smaller arena, the pages ahead would be a large part of its memory.
+	firstEagerSlab = 3 * chunkSlabs
+
 	leaving = ^uint32(0) // value of prev while compaction empties the slab. It is in no list then
 )
 
@@ -204,7 +207,7 @@ func (a *Small) newSlab(units int) uint32 {
 		id = a.fresh
 		a.fresh++
 		a.hold(SlabBytes)
-		if id >= chunkSlabs && a.pool.Eager.Load() {
+		if id >= firstEagerSlab && a.pool.Eager.Load() {
 			if id%eagerSlabs == 0 {
 				populateMemory(a.At(Ref(id<<slabShift)), eagerSlabs*SlabBytes)
 			}
