@@ -109,6 +109,8 @@ type MemoryStats struct {
 	IndexBytes, EntryBytes            int64
 	LentValues, LentOrphanBytes       int64  // values lent to replies; memory of those whose key is already gone
 	MaxBytes                          int64  // maxmemory
+	MaxIsDerived                      bool   // MaxBytes comes from ProcessLimitBytes
+	ProcessLimitBytes                 int64  // of the cgroup; 0: none
 	Policy                            string // maxmemory-policy
 }
 

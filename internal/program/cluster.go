@@ -33,7 +33,7 @@ func (p *process) joinCluster(settings *configStore, certificates *tlsfiles.Sour
 	}
 	o := node.Options{
 		Voters: int(cfg.Int("cluster-voters")), Slots: cfg.Bool("cluster-enabled"), MasterName: cfg.Text("cluster-master-name"),
-		TimeoutMilli: int(cfg.Int("cluster-node-timeout")), BacklogBytes: cfg.Int("repl-backlog-size"),
+		TimeoutMilli: int(cfg.Int("cluster-node-timeout")), BacklogBytes: sizeWithin(cfg, "repl-backlog-size", p.memoryLimit, bufferDivisor),
 		FS: vfs.OS(), Dir: cfg.Text("dir"), NewClusterID: func() uint64 { return backup.NewClusterID(vfs.ReadOnly(), cfg.Text("dir")) },
 		Settings: settings, Clock: clk, Logf: log.notice, Warnf: log.warning, Waiting: newSupervisor(p.env, log).tellWaiting,
 		Announce: replica.Member{

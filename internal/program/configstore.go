@@ -9,6 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/glob"
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
+	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/node"
 	"github.com/hapaxkv/hapax/internal/server"
@@ -28,6 +29,9 @@ type configStore struct {
 	users      *userSource
 	retune     func(t session.Tunables) // nil until the server exists
 	followWall func()
+
+	memoryLimit memlimit.Limit // see memory.go
+	embedded    bool
 
 	// In a cluster, see shared.go.
 	others        []map[string]string
@@ -83,9 +87,9 @@ func (s *configStore) Set(pairs [][2]string) error {
 		next = next.With("clock-follow-wall", "no")
 	}
 	next = next.With("hz", strconv.Itoa(clampHz(next.Int("hz"))))
-	known := advice(s.cfg)
+	known := append(advice(s.cfg), s.memoryAdvice(s.cfg)...)
 	s.cfg = next
-	for _, w := range advice(next) {
+	for _, w := range append(advice(next), s.memoryAdvice(next)...) {
 		if !slices.Contains(known, w) {
 			s.log.warn(w)
 		}

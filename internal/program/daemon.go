@@ -80,7 +80,9 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	if audit != nil {
 		options.Audit = audit
 	}
-	settings := &configStore{cfg: cfg, log: log, tls: certificates, users: users, followWall: clk.FollowWall}
+	settings := &configStore{cfg: cfg, log: log, tls: certificates, users: users, followWall: clk.FollowWall,
+		memoryLimit: p.memoryLimit, embedded: p.stop != nil}
+	settings.announceMemory()
 	node, err := p.joinCluster(settings, certificates, clk, log)
 	if err != nil {
 		return p.giveUp(log, err)
@@ -92,6 +94,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	if err != nil {
 		return p.giveUp(log, explainStoreOwner(err, cfg.Text("dir")))
 	}
+	defer p.memoryLimit.BoundHeap(eng.Store.ArenaBytes)()
 	systemd := newSupervisor(p.env, log)
 	srv, err := p.listen(settings, eng, audit, node, systemd)
 	if err != nil {
@@ -144,7 +147,7 @@ func (p *process) engineOptions(cfg *config.Config, clk *clock.Clock, log *logge
 		NeedsAllSlots: true,
 		Logf:          log.notice,
 		Warnf:         log.warning,
-		Rules:         checkpointRules(cfg),
+		Rules:         tunablesWithin(cfg, p.memoryLimit).Checkpoint,
 		Results:       engine.ResultOptions{OnDisk: cfg.Bool("results-on-disk"), AfterBytes: cfg.Int("results-on-disk-after"), OpenFiles: readableFiles()},
 		SyncReport:    milliseconds(cfg.Int("sync-hang-report-ms")),
 		SyncFatal:     milliseconds(cfg.Int("sync-hang-fatal-ms")),

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 
+	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 )
@@ -30,13 +31,19 @@ func InUse(dir string) bool {
 }
 
 // Embed starts the daemon with these arguments, and returns when it accepts connections. It reads no
-// environment variable and no signal. If a sync hangs, it ends the whole process, as it ends hapax-server.
+// environment variable, no signal and no cgroup. If a sync hangs, it ends the whole process, as it ends hapax-server.
 func Embed(ctx context.Context, args []string, log io.Writer) (*Embedded, error) {
+	return EmbedWithin(ctx, memlimit.None, args, log)
+}
+
+// EmbedWithin is Embed in a process with a memory limit. The server bounds Go's heap for the whole process.
+func EmbedWithin(ctx context.Context, limit memlimit.Limit, args []string, log io.Writer) (*Embedded, error) {
 	e := &Embedded{stop: make(chan struct{}), done: make(chan struct{})}
 	ready := make(chan struct{})
 	p := process{
 		args: args, inHapax: true, stdout: log, stderr: log, stop: e.stop, exit: os.Exit, ready: func() { close(ready) },
-		dir: ".", // paths stay relative, because the path of a socket must be short
+		memoryLimit: limit,
+		dir:         ".", // paths stay relative, because the path of a socket must be short
 	}
 	go func() {
 		defer close(e.done)

@@ -74,7 +74,7 @@ func (p *process) checkConfig() int {
 		printProblems(p.stderr, err)
 		return exitFailure
 	}
-	for _, w := range slices.Concat(cfg.Warnings, users.warnings, advice(cfg)) {
+	for _, w := range slices.Concat(cfg.Warnings, users.warnings, advice(cfg), memoryAdvice(cfg, p.memoryLimit)) {
 		fmt.Fprintf(p.stdout, "warning: %s\n", w)
 	}
 	fmt.Fprintln(p.stdout, "the configuration is valid")

@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/base/memlimit"
 )
 
 // Exit codes.
@@ -54,6 +55,8 @@ func start(linkedVersion string, args []string, inHapax bool) int {
 		stderr:  os.Stderr,
 		signals: signals,
 		exit:    os.Exit,
+
+		memoryLimit: memlimit.OfProcess(),
 	}
 	return p.main()
 }
@@ -69,6 +72,7 @@ type process struct {
 	signals        <-chan os.Signal
 	stop           <-chan struct{} // the program that embeds the server closes it
 	exit           func(code int)  // ends the process at once, if an orderly stop is impossible
+	memoryLimit    memlimit.Limit  // of the cgroup
 	clocks         clock.Source    // nil for those of the machine
 	ready          func()          // if not nil, it is called when the server accepts connections
 }

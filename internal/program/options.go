@@ -51,7 +51,7 @@ func (p *process) serverOptions(cfg *config.Config, settings *configStore, log *
 		Config:         settings,
 		Users:          settings.users.all,
 		Logf:           log.printf,
-		Tunables:       tunables(cfg),
+		Tunables:       tunablesWithin(cfg, p.memoryLimit),
 		Audit:          audit,
 	}
 }

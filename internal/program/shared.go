@@ -130,7 +130,7 @@ func (s *configStore) tuneServer(changed bool) {
 	if borrowed == s.borrowed && !changed {
 		return
 	}
-	s.retune(tunables(cfg))
+	s.retune(tunablesWithin(cfg, s.memoryLimit))
 	switch {
 	case borrowed == s.borrowed:
 	case borrowed == "":

@@ -6,6 +6,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
 
@@ -48,7 +49,8 @@ func (c *toolCall) newCluster(yes bool) error {
 	target.FS = vfs.KeepingOwners()
 	report, err := tool.NewCluster(target, yes, func(databases int) error {
 		return engine.LeaveCluster(engine.Options{
-			FS: target.FS, Dir: c.path, Databases: databases, Clock: clock.New(clock.System(), nil),
+			Rules: snapshotter.Rules{MaxMemoryBytes: c.p.memoryLimit.DataBytes()},
+			FS:    target.FS, Dir: c.path, Databases: databases, Clock: clock.New(clock.System(), nil),
 		})
 	})
 	return c.finishRepair(report, err)

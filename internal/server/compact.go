@@ -17,7 +17,7 @@ type compactor struct {
 	eng *engine.Engine
 
 	running   bool
-	purging   bool  // MEMORY PURGE: this round compacts whatever it can
+	purging   bool  // after MEMORY PURGE, or near the limit of the process: this round compacts whatever it can
 	share     int64 // present share, in percent of one processor
 	restMilli int64 // T before which no round begins
 	tickMilli int64 // T of the next complete tick
@@ -42,15 +42,19 @@ const (
 // calls it.
 func (c *compactor) startDue(ex *session.Executor) {
 	r := &ex.Tunables().Compaction
+	waste, live := c.eng.Store.Waste()
+	urgent := r.UrgentBytes > 0 && waste+live > r.UrgentBytes && waste >= r.IgnoreBytes
 	// New records will soon reuse the pages that the mover frees. But an import fills one shard after the other.
 	o := c.eng.Store.Ownership()
-	c.eng.Store.KeepPages(c.eng.Mover.Status().Hurries && (o == nil || o.State.Import == nil))
+	c.eng.Store.KeepPages(!urgent && c.eng.Mover.Status().Hurries && (o == nil || o.State.Import == nil))
 	c.coolMemory(false)
+	if urgent && r.Enabled && ex.NowMilli() >= c.restMilli {
+		c.purging = true // also a round that is running
+	}
 	if c.running {
 		return
 	}
-	waste, live := c.eng.Store.Waste()
-	if c.purge.CompareAndSwap(true, false) {
+	if c.purge.CompareAndSwap(true, false) || c.purging {
 		c.purging = true
 	} else if !r.Enabled && !c.eng.Store.Compacting() || ex.NowMilli() < c.restMilli ||
 		waste < max(r.IgnoreBytes, 1) || waste*100 < live*int64(r.LowerPercent) {

@@ -105,7 +105,8 @@ func (s *Server) memoryStats(t *session.Tunables, m *shard.Memory) command.Memor
 		DatasetBytes: m.EntryBytes, OverheadBytes: m.UsedBytes - m.EntryBytes,
 		IndexBytes: m.IndexBytes, EntryBytes: m.EntryBytes,
 		LentValues: lent.Loans, LentOrphanBytes: lent.OrphanBytes,
-		MaxBytes: t.MaxMemory, Policy: shard.EvictionPolicies[t.Eviction],
+		MaxBytes: t.MaxMemory, Policy: shard.EvictionPolicies[t.PolicyAtLimit()],
+		ProcessLimitBytes: t.ProcessLimitBytes, MaxIsDerived: t.MaxMemoryDerived,
 	}
 }
 

@@ -24,7 +24,7 @@ func (c *Instance) Alarms() (raised alarm.Set) {
 		raise(alarm.ReserveUsedUp, log.MayAppend(argBytes+grantBytes) != nil)
 	}
 	raise(alarm.OtherDisksFull, e.Group() != nil && e.Group().OthersFull())
-	raise(alarm.MemoryFull, t.MaxMemory > 0 && e.Store.UsedBytes()+claimBytes > t.MaxMemory && (t.Eviction == shard.NoEviction || c.nothingToEvict.Load()))
+	raise(alarm.MemoryFull, t.MaxMemory > 0 && e.Store.UsedBytes()+claimBytes > t.MaxMemory && (t.PolicyAtLimit() == shard.NoEviction || c.nothingToEvict.Load()))
 	raise(alarm.AuditBehind, c.Audit != nil && c.Audit.Refusal() != nil)
 	return raised
 }

@@ -66,7 +66,7 @@ func (ex *Executor) roomFor(bytes int64) bool {
 // returns errNotYet if it must continue in the next round, errBarred if the gate is closed,
 // and ErrOOM if nothing can be evicted.
 func (ex *Executor) evict(bytes int64, owes *int64) error {
-	if ex.tx == nil || ex.tun.Eviction == shard.NoEviction || bytes > ex.tun.MaxMemory {
+	if ex.tx == nil || ex.tun.PolicyAtLimit() == shard.NoEviction || bytes > ex.tun.MaxMemory {
 		return command.ErrOOM
 	}
 	clock := ex.instance.Engine.Clock

@@ -134,6 +134,7 @@ func (c *Instance) Retune(t Tunables) *Tunables {
 	now := t.filled()
 	c.tun.Store(now)
 	c.listen(now)
+	c.requests.Limit(now.IdleBufferBytes)
 	c.caches.SetMaxKeys(now.TrackedMaxKeys)
 	return now
 }

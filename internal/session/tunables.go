@@ -31,7 +31,10 @@ type Tunables struct {
 	Output             OutputLimit // client-output-buffer-limit normal
 	PubSubOutput       OutputLimit // and pubsub, for clients that get messages
 	OutputPauseBytes   int64       // parsing stops while a client's unsent output is over this
+	IdleBufferBytes    int64       // for the buffers of large requests that are kept for later ones
+	ProcessLimitBytes  int64       // the memory limit of the process; 0: none
 	MaxMemory          int64
+	MaxMemoryDerived   bool // MaxMemory comes from the limit of the process, see PolicyAtLimit
 	Eviction           shard.EvictionPolicy
 	EvictionSamples    int
 	EvictRecords       bool              // idem-evict
@@ -90,6 +93,14 @@ func setDefault[T int | int64](v *T, otherwise T) {
 	}
 }
 
+// PolicyAtLimit returns what happens at MaxMemory. Only a limit that the user has set evicts keys.
+func (t *Tunables) PolicyAtLimit() shard.EvictionPolicy {
+	if t.MaxMemoryDerived {
+		return shard.NoEviction
+	}
+	return t.Eviction
+}
+
 // TickMilli is the time between two ticks of the background work.
 func (t *Tunables) TickMilli() int { return max(1000/t.Hz, 1) }
 
@@ -102,4 +113,6 @@ type CompactionRules struct {
 	UpperPercent int   // waste at which it gets MaxShare
 	MinShare     int   // percent of one processor
 	MaxShare     int
+	// UrgentBytes is the memory of data and waste from which compaction frees all that it can, with MaxShare. 0: never.
+	UrgentBytes int64
 }

@@ -83,6 +83,8 @@ func infoMemory(w *infoWriter, s *command.Stats) {
 	w.bytes("used_memory_scripts", s.Scripts.TextBytes+s.Scripts.Libraries.CodeBytes)
 	w.bytes("maxmemory", s.Memory.MaxBytes)
 	w.str("maxmemory_policy", s.Memory.Policy)
+	w.flag("maxmemory_derived", s.Memory.MaxIsDerived)
+	w.bytes("cgroup_memory_limit", s.Memory.ProcessLimitBytes)
 	w.float("allocator_frag_ratio", ratio(s.Memory.MappedBytes, s.Memory.UsedBytes), 2)
 	w.num("allocator_frag_bytes", s.Memory.MappedBytes-s.Memory.UsedBytes)
 	w.float("allocator_rss_ratio", ratio(s.Process.ResidentBytes, s.Memory.MappedBytes), 2)

@@ -105,6 +105,15 @@ func (c *Config) List(name string) []string {
 	return strings.Fields(c.Text(name))
 }
 
+// byProgram is where the values of With come from.
+const byProgram = "the program"
+
+// IsSet tells whether the user has given the value of a directive, even if it is the default.
+func (c *Config) IsSet(name string) bool {
+	from := c.from[mustFind(name).index]
+	return from != "" && from != byProgram
+}
+
 // With returns a copy with one value changed by the program itself, such as a limit that
 // the system did not grant.
 func (c *Config) With(name, value string) *Config {
@@ -114,7 +123,7 @@ func (c *Config) With(name, value string) *Config {
 		panic(fmt.Sprintf("config: %s %q: %v", name, value, err))
 	}
 	next := c.clone()
-	next.values[d.index], next.from[d.index] = canonical, "the program"
+	next.values[d.index], next.from[d.index] = canonical, byProgram
 	return next.applyDefaultSave()
 }
 

@@ -39,6 +39,7 @@ type directive struct {
 	starting  bool // Redis can change it while running, Hapax cannot
 	protected bool // CONFIG SET needs enable-protected-configs
 	hidden    bool // CONFIG GET shows it only if asked for its full name
+	shrinks   bool // the memory limit of the process lowers its default, so it matters whether the user has set that value
 	merges    bool // repeated lines in one source are combined
 	idle      bool // accepted, but has no effect here
 	refuse    string

@@ -22,7 +22,7 @@ func (c *Config) Rewrite(old []byte, users [][]string) []byte {
 		r.keep(strings.TrimRight(line, "\r\n"))
 	}
 	for i, d := range directives {
-		r.put(d, d.configLines(c.values[i]), c.values[i] != c.unset(d))
+		r.put(d, d.configLines(c.values[i]), c.values[i] != c.unset(d) || d.shrinks && c.IsSet(d.name))
 	}
 	var lines []string
 	for _, words := range users {

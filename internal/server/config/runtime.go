@@ -39,8 +39,7 @@ func (c *Config) Set(pairs [][2]string) (*Config, error) {
 		switch {
 		case err != nil:
 			return nil, Failed(as, err.Error())
-		case value == now:
-			continue
+		case value == now: // allowed for every directive, which counts as set from now on
 		case d.starting:
 			return nil, Failed(as, errImmutable)
 		case d.refuse != "" && value != d.def:

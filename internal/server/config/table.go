@@ -109,6 +109,7 @@ func (d directive) immutable() directive                   { d.fixed = true; ret
 func (d directive) atStart() directive                     { d.starting = true; return d }
 func (d directive) guarded() directive                     { d.protected = true; return d }
 func (d directive) concealed() directive                   { d.hidden = true; return d }
+func (d directive) shrinking() directive                   { d.shrinks = true; return d }
 func (d directive) adding() directive                      { d.merges = true; return d }
 func (d directive) checked(f func(string) error) directive { d.check = f; return d }
 func (d directive) without(why string) directive           { d.refuse = why; return d }

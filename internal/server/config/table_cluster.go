@@ -33,7 +33,7 @@ func clusterGroup() *group {
 			number("cluster-announce-tls-port", "0", 0, 65535, "Port of this node for clients that use TLS. 0: `tls-port`, or with `port 0` the same as above.").immutable(),
 			number("cluster-announce-bus-port", "0", 0, 65535, "Port of this node for other nodes. 0: that in `cluster-nodes`.").immutable(),
 			str("cluster-master-name", "mymaster", "Name of the leader in Sentinel's commands.").immutable(),
-			size("repl-backlog-size", "67108864", 1<<20, maxInt64, "How much of the newest changes stays in memory while a node lags, or for `audit-file`. Older ones are read from disk.").immutable(),
+			size("repl-backlog-size", "67108864", 1<<20, maxInt64, "How much of the newest changes stays in memory while a node lags, or for `audit-file`. Older ones are read from disk. The default is [lower in a small container](operating/limits.md#in-a-container).").shrinking().immutable(),
 		},
 	}
 }

@@ -74,7 +74,7 @@ func durabilityGroup() *group {
 			number("auto-aof-rewrite-percentage", "100", 0, maxInt32, "Start a snapshot when the log since the newest snapshot has reached this percentage of the snapshot's size, and `auto-aof-rewrite-min-size`. This keeps the log short. 0: never."),
 			yesNo("stop-writes-on-bgsave-error", "yes", "If there are `save` rules and a snapshot failed, refuse writes with MISCONF until a snapshot succeeds, as Redis does. With [results on disk](operating/results.md), only a failed checkpoint counts. With `appendonly yes` you can safely set `no`, because the log has every write."),
 			yesNo("results-on-disk", "yes", "Keep [completed records](operating/results.md) of IDEM and DEDUP on disk, and only their keys in memory. It needs `appendonly yes`. With `no`, the next start loads all records into memory.").atStart(),
-			size("results-on-disk-after", "33554432", 0, maxInt64, "Completed records [move to disk](operating/results.md#when-records-move) when they take this much memory, or sooner near `maxmemory`. So a small store has no result files. 0: always, and also records under 128 bytes.").atStart(),
+			size("results-on-disk-after", "33554432", 0, maxInt64, "Completed records [move to disk](operating/results.md#when-records-move) when they take this much memory, or sooner near `maxmemory`. So a small store has no result files. 0: always, and also records under 48 bytes.").atStart(),
 			number("results-check-period", "604800", 0, maxInt32, "Read each result file once in this many seconds, at up to 5 MB a second, to find [damage](operating/failures.md#a-result-file-is-damaged) before a client does. 0: never."),
 			number("purge-within", "86400", 0, maxInt32, "Erased, deleted and expired data [leaves all files](operating/purge.md) within this many seconds. 0: only with `PURGE`."),
 			size("wal-segment-size", "67108864", 1<<20, 1<<40, "Size of each file of the log.").immutable(),
@@ -103,7 +103,7 @@ func memoryGroup() *group {
 	return &group{
 		title: "Memory",
 		rows: []directive{
-			size("maxmemory", "0", 0, maxInt64, "Memory limit for keys and values. 0: no limit. At the limit, keys are evicted or writes are refused with OOM, as `maxmemory-policy` says."),
+			size("maxmemory", "0", 0, maxInt64, "Memory limit for keys and values. 0: no limit. At the limit, keys are evicted or writes are refused with OOM, as `maxmemory-policy` says. If it is not set, the server [derives a limit](operating/limits.md#in-a-container) from that of its container.").shrinking(),
 			choice("maxmemory-policy", "noeviction", "Which keys are evicted. Records of IDEM, ONCE and DEDUP are not, unless `idem-evict` is `yes`.", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"),
 			yesNo("idem-evict", "no", "Whether records of IDEM, ONCE and DEDUP may be evicted like other keys. **Keep `no`**: without its record, an operation can run twice."),
 			yesNo("idem-protect", "no", "Let only IDEM and DEDUP replace, delete, move or re-date their live records. Other commands are refused, unless the user has the rule `skip-idem-protect`. See [Protecting records](operating/records.md#protecting-records)."),
@@ -130,11 +130,11 @@ func clientsGroup() *group {
 		rows: []directive{
 			number("maxclients", "10000", 1, maxUint32, "Largest number of connections. At the start it is lowered if the system allows fewer open files."),
 			size("proto-max-bulk-len", "536870912", 1<<20, maxInt64, "Longest argument, and so the longest value. Values above `2g` count as `2g`."),
-			size("client-query-buffer-limit", "1073741824", 1<<20, maxInt64, "If the requests of a client that have not run yet are longer than this, the connection is closed."),
+			size("client-query-buffer-limit", "1073741824", 1<<20, maxInt64, "If the requests of a client that have not run yet are longer than this, the connection is closed. The default is [lower in a small container](operating/limits.md#in-a-container).").shrinking(),
 			several("client-output-buffer-limit", "normal 268435456 1048576 60 slave 268435456 67108864 60 pubsub 33554432 8388608 60",
 				"Class, hard limit, soft limit, seconds. A client is disconnected if its unread replies exceed the hard limit, or exceed the soft limit while it neither reads nor writes for this many seconds. For `normal`, the last reply does not count. `pubsub` is for subscribers and `MONITOR`. `replica` has no effect.", readOutputLimits),
 			number("busy-reply-threshold", "5000", 0, 1<<40, "When a [script](commands/scripts.md) has run for so many milliseconds, commands that need its keys get the error `BUSY`. Before that they wait. 0: they always wait.").was("lua-time-limit"),
-			size("script-max-memory", "268435456", 1<<20, 1<<40, "Most memory that a [script](commands/scripts.md) may use. All libraries of functions together may keep as much between calls."),
+			size("script-max-memory", "268435456", 1<<20, 1<<40, "Most memory that a [script](commands/scripts.md) may use. All libraries of functions together may keep as much between calls. The default is [lower in a small container](operating/limits.md#in-a-container).").shrinking(),
 			number("tracking-table-max-keys", "1000000", 0, maxInt64, "How many keys the server remembers for [client-side caching](commands/connection.md#client-side-caching). Beyond that, clients get invalidations early. 0: no limit."),
 			several("notify-keyspace-events", "", "Classes of [key events](commands/connection.md#key-events) that are published, such as `KEA`. Empty: none.", readEvents),
 			size("output-pause-bytes", "1048576", 1<<10, 1<<40, "If a client has this many bytes of unread replies, the server runs no more of its commands until it reads."),

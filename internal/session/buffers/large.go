@@ -1,6 +1,7 @@
 package buffers
 
 import (
+	"cmp"
 	"math/bits"
 	"sync"
 )
@@ -16,6 +17,7 @@ type Large struct {
 	mu        sync.Mutex
 	classes   [requestClasses][]idleBuffer // by size. The last one used is at the end
 	idleBytes int64
+	mostBytes int64 // see Limit
 	sweep     uint32
 }
 
@@ -34,6 +36,13 @@ const (
 // classOf returns the class for buffers of this size. Its largest buffer is less than
 // twice as large as its smallest.
 func classOf(size int) int { return bits.Len(uint(size/SmallBytes)) - 1 }
+
+// Limit lowers the total size of the idle buffers. 0 means maxIdleBytes.
+func (r *Large) Limit(mostBytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.mostBytes = min(mostBytes, maxIdleBytes)
+}
 
 // Take returns an empty buffer with room for size bytes, or nil if no idle one fits.
 func (r *Large) Take(size int) []byte {
@@ -73,7 +82,7 @@ func (r *Large) Give(b []byte) bool {
 	class := classOf(cap(b))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if class >= requestClasses || r.idleBytes+int64(cap(b)) > maxIdleBytes {
+	if class >= requestClasses || r.idleBytes+int64(cap(b)) > cmp.Or(r.mostBytes, maxIdleBytes) {
 		return false
 	}
 	r.classes[class] = append(r.classes[class], idleBuffer{b[:0], r.sweep})

@@ -32,6 +32,7 @@ var fileCalls = map[string][]string{
 // exempt lists single calls that are allowed, because their files or times do not belong to
 // the store.
 var exempt = map[string]string{
+	"internal/base/memlimit/cgroup.go os.DirFS":          "the files of the cgroup, which are no storage",
 	"internal/base/systemd/systemd.go unix.ClockGettime": "systemd compares it with its own clock",
 	"internal/server/process_linux.go unix.Open":         "memory figures from the proc file system, which is no storage",
 	"internal/testkit/transcript/run.go time.Now":        "how long a script has taken",

@@ -24,6 +24,7 @@ var allowed = map[string][]string{
 	"rdb":        {"op"},
 	"clock":      {},
 	"cpus":       {},
+	"memlimit":   {"clock"},
 	"budget":     {},
 	"alarm":      {},
 	"vfs":        {},
@@ -91,10 +92,10 @@ var allowed = map[string][]string{
 	"operation":  {"leader", "stored"},
 	"httpop":     {"compat", "digest", "leader", "operation", "stored"},
 	"compat":     {"leader", "operation", "stored"},
-	"app":        {"slotmap", "alarm", "systemd", "glob", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
+	"app":        {"memlimit", "slotmap", "alarm", "systemd", "glob", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
 	"peers":      {"clock", "vfs"},
 	"node":       {"slotmap", "transfer", "datadir", "alarm", "command", "engine", "replica", "peers", "hub", "journal", "vfs", "clock"},
-	"program":    {"snapshotter", "datadir", "acl", "all", "auditfile", "backup", "cli", "clock", "command", "config", "cpus", "demo", "engine", "fromrdb", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "prestop", "quotes", "release", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "tordb", "rdb", "vfs", "snapshot", "op"},
+	"program":    {"memlimit", "snapshotter", "datadir", "acl", "all", "auditfile", "backup", "cli", "clock", "command", "config", "cpus", "demo", "engine", "fromrdb", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "prestop", "quotes", "release", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "tordb", "rdb", "vfs", "snapshot", "op"},
 	"transcript": anything,
 	"sim":        anything,
 

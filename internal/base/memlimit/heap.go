@@ -1,0 +1,60 @@
+package memlimit
+
+import (
+	"math"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/base/clock"
+)
+
+const (
+	// codeBytes is about what the program's code and the kernel's structures take. Go's limit counts neither.
+	codeBytes = 24 * MB
+	// leastHeapBytes keeps the garbage collector from running all the time in a process that is too large anyway.
+	leastHeapBytes = 24 * MB
+
+	heapPeriod = 100 * time.Millisecond
+)
+
+// heapBytes returns the soft limit of Go's heap. A quarter of the free memory is left for data that arrives before the
+// heap has shrunk.
+func (l Limit) heapBytes(outsideBytes int64) int64 {
+	return max((int64(l)-outsideBytes-codeBytes)/4*3, leastHeapBytes)
+}
+
+// BoundHeap makes the garbage collector keep the heap within the limit, until stop is called. outsideBytes returns how
+// much memory the process has outside the heap. The bound follows that figure, because a fixed bound would make a server
+// with few keys and many clients collect all the time. If the user has set GOMEMLIMIT, BoundHeap does nothing.
+func (l Limit) BoundHeap(outsideBytes func() int64) (stop func()) {
+	if l == None || debug.SetMemoryLimit(-1) != math.MaxInt64 {
+		return func() {}
+	}
+	boundBytes := l.heapBytes(outsideBytes())
+	debug.SetMemoryLimit(boundBytes)
+	ticks, stopTicks := clock.NewTicker(heapPeriod)
+	stopped := make(chan struct{})
+	var follower sync.WaitGroup
+	follower.Go(func() {
+		for {
+			select {
+			case <-stopped:
+				return
+			case <-ticks:
+			}
+			// Setting the limit stops all goroutines for a moment, so small changes are ignored.
+			wantedBytes := l.heapBytes(outsideBytes())
+			if max(wantedBytes-boundBytes, boundBytes-wantedBytes) > boundBytes/16 {
+				boundBytes = wantedBytes
+				debug.SetMemoryLimit(boundBytes)
+			}
+		}
+	})
+	return func() {
+		close(stopped)
+		follower.Wait()
+		stopTicks()
+		debug.SetMemoryLimit(math.MaxInt64)
+	}
+}
