@@ -1,6 +1,6 @@
 # The server and the program hapax on an empty base. `docker build -t hapax .` compiles them here;
 # `make image` replaces the build stage by local static binaries, so no registry
-# is needed. `--target payments` is the API of examples/httpapi.
+# is needed. `--target backup` adds rclone. `--target payments` is the API of examples/httpapi.
 
 FROM golang:1.26 AS modules
 WORKDIR /src
@@ -20,16 +20,11 @@ ENTRYPOINT ["/payments"]
 FROM modules AS build
 COPY . .
 ARG VERSION
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w ${VERSION:+-X main.version=$VERSION}" -o /hapax-server ./cmd/server \
- && CGO_ENABLED=0 go build -trimpath -ldflags "-s -w ${VERSION:+-X main.version=$VERSION}" -o /hapax ./cmd/hapax \
- && mkdir /data
+RUN sh tools/image-files.sh /image "$VERSION"
 
-FROM scratch
-COPY --from=build /hapax-server /hapax-server
-COPY --from=build /hapax /usr/local/bin/hapax
-COPY --from=build --chown=65532:65532 /data /data
-# A new volume takes its owner from here, so that hapax-server backup can write to it.
-COPY --from=build --chown=65532:65532 /data /backup
+FROM scratch AS programs
+COPY --from=build /image/programs/ /
+COPY --from=build --chown=65532:65532 /image/volumes/ /
 
 # Inside a container only what is published reaches the server, so it listens on
 # every address and protected mode is off, as in the official Redis image. Set
@@ -37,12 +32,28 @@ COPY --from=build --chown=65532:65532 /data /backup
 # go to /data, because there is no /tmp.
 ENV HAPAX_BIND="* -::*" \
     HAPAX_PROTECTED_MODE=no \
+    PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     TMPDIR=/data
 
 USER 65532:65532
 VOLUME /data
 WORKDIR /data
-EXPOSE 6379
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s CMD ["/hapax-server", "--healthcheck"]
 ENTRYPOINT ["/hapax-server"]
+
+FROM docker.io/rclone/rclone:1 AS rclone
+
+# For hapax-server backup --mirror.
+FROM programs AS backup
+COPY --from=rclone /usr/local/bin/rclone /usr/local/bin/rclone
+COPY --from=rclone /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
+COPY --from=build /image/temporary/ /
+ENV RCLONE_CONFIG=/config/rclone/rclone.conf \
+    HOME=/tmp \
+    TMPDIR=/tmp
+CMD ["backup", "--help"]
+
+# The last stage is the default target.
+FROM programs AS server
+EXPOSE 6379

@@ -2,13 +2,13 @@
 # Builds the image and runs it with buildah, where no container engine is at hand
 # (chroot isolation, the host's network): as the right user, with flags, with a
 # file, behind a name that command lines for Redis's image carry, with its health
-# check. Needs root, buildah and redis-cli.
+# check. Needs root, buildah and redis-cli. Its arguments are for the builder, such as --target backup.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 image=hapax:try
 port=${PORT:-7399}
 b=(buildah --storage-driver "${STORAGE_DRIVER:-vfs}")
-IMAGE=$image tools/image.sh try
+IMAGE=$image tools/image.sh try "$@"
 container=$("${b[@]}" from "localhost/$image")
 log=$(mktemp)
 cleanup() {
@@ -36,9 +36,14 @@ expect() {
 	echo "ok: $*"
 }
 
+# inside COMMAND is docker exec, as the image's user or as $user.
+inside() {
+	"${b[@]}" run --isolation chroot ${user:+--user "$user"} "$container" -- "$@"
+}
+
 # serve ARGUMENTS runs the entry point until stop.
 serve() {
-	"${b[@]}" run --isolation chroot "$container" -- /hapax-server "$@" >"$log" 2>&1 &
+	"${b[@]}" run --isolation chroot ${user:+--user "$user"} "$container" -- /hapax-server "$@" >"$log" 2>&1 &
 	served=$!
 	for _ in $(seq 100); do
 		grep -q "Ready to accept connections" "$log" && return
@@ -55,8 +60,9 @@ stop() {
 }
 
 serve --port "$port" --maxmemory 100mb
-expect acquired redis-cli -p "$port" idem order:42 begin digest attempt 600000
-expect order:42 "${b[@]}" run --isolation chroot "$container" -- /usr/local/bin/hapax ops list --store "127.0.0.1:$port"
+expect PONG inside /hapax-server redis-cli -p "$port" ping
+expect acquired inside redis-cli -p "$port" idem order:42 begin digest attempt 600000
+expect order:42 inside hapax ops list --store "127.0.0.1:$port"
 expect 104857600 redis-cli -p "$port" config get maxmemory
 expect /data redis-cli -p "$port" config get dir
 expect PONG "${b[@]}" run --isolation chroot --env HAPAX_PORT="$port" "$container" -- /hapax-server --healthcheck
@@ -82,8 +88,26 @@ chown 65532 "$root/kept" "$root/fresh"
 serve --port "$port" --dir /kept
 expect acquired redis-cli -p "$port" idem order:43 begin digest attempt 600000
 stop
-expect "generation 1" "${b[@]}" run --isolation chroot "$container" -- /hapax-server backup /kept /backup
-expect "restored generation 1" "${b[@]}" run --isolation chroot "$container" -- /hapax-server restore /backup --dir /fresh
+expect "generation 1" inside /hapax-server backup /kept /backup
+expect "restored generation 1" inside /hapax-server restore /backup --dir /fresh
 serve --port "$port" --dir /fresh
 expect pending redis-cli -p "$port" idem order:43 begin digest another 600000
 stop
+
+# Any user id can use a new volume, and its files stay private.
+expect "777 777 " stat --printf '%a ' "$root/data" "$root/backup"
+user=1234 serve --port "$port" --dir /backup/other
+stop
+expect "640 1234" stat -c '%a %u' "$root/backup/other/MANIFEST"
+user=1234 expect "chown -R 1234 /kept" inside hapax-server --port "$port" --dir /kept
+user=1234 expect "chown -R 1234 /new" inside hapax gateway --listen "127.0.0.1:$port" --upstream http://127.0.0.1:1 --scope shared --dir /new
+
+install -m 644 deploy/hapax.conf "$root"
+expect "add --dir /data" inside hapax-server /hapax.conf --port "$port"
+serve /hapax.conf --port "$port" --dir /data
+stop
+
+if [[ -e $root/usr/local/bin/rclone ]]; then
+	inside hapax-server backup /kept /tmp/local --mirror :local:/tmp/mirror
+	expect "generation 1: intact" inside hapax-server check /tmp/mirror
+fi

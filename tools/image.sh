@@ -3,6 +3,7 @@
 # on an empty base: nothing is pulled. Uses docker where its daemon answers,
 # buildah otherwise. IMAGE names the result (default hapax:VERSION and hapax:latest).
 # SOURCE_DATE_EPOCH is the time of its files: with buildah, the same commit gives the same layer.
+# tools/image.sh [VERSION [FLAG...]]. The flags are for the builder, such as --target backup, which pulls rclone.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=${1:-$(tools/version.sh)}
@@ -13,16 +14,14 @@ tags=(--tag "$image")
 # What the Dockerfile's build stage would have made.
 stage=bin/image
 rm -rf "$stage"
-mkdir -p "$stage/data"
-CGO_ENABLED=0 GOOS=linux go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$version" -o "$stage/hapax-server" ./cmd/server
-CGO_ENABLED=0 GOOS=linux go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$version" -o "$stage/hapax" ./cmd/hapax
+tools/image-files.sh "$stage/image" "$version"
 
 if docker version >/dev/null 2>&1 && docker buildx version >/dev/null 2>&1; then
-	docker buildx build --load --build-context "build=$stage" "${tags[@]}" .
+	docker buildx build --load --build-context "build=$stage" "${tags[@]}" "${@:2}" .
 elif command -v buildah >/dev/null; then
 	# The docker format keeps HEALTHCHECK, which the OCI one has no place for.
 	buildah --storage-driver "${STORAGE_DRIVER:-vfs}" build --isolation chroot --format docker \
-		--timestamp "${SOURCE_DATE_EPOCH:-$(date +%s)}" --build-context "build=$stage" "${tags[@]}" .
+		--timestamp "${SOURCE_DATE_EPOCH:-$(date +%s)}" --build-context "build=$stage" "${tags[@]}" "${@:2}" .
 else
 	echo "neither a docker daemon with buildx nor buildah is here" >&2
 	exit 1
