@@ -191,6 +191,10 @@ func TestChartExplainsBadValues(t *testing.T) {
 		{"gateway-own", "gateway.autoscaled=true", "allows only one gateway"},
 		{"gateway-own", "gateway.config.routes[0].audience=123456789012345678", "Put it in quotes"},
 		{"gateway-postgres", "backup.enabled=true", "cannot back up an external store"},
+		{"one-node", "backup.follow=true", "Set backup.enabled"},
+		{"three-nodes", "backup.enabled=true,backup.follow=true", "is for one node"},
+		{"one-node", "backup.enabled=true,backup.follow=true,backup.schedule=@daily", "set backup.every"},
+		{"one-node", "backup.enabled=true,backup.every=6h", "needs backup.follow"},
 		{"one-node", "backup.restore=disk", "Set backup.enabled"},
 		{"one-node", "backup.enabled=true,backup.restore=mirror", "need backup.mirror.remote"},
 		{"one-node", "backup.enabled=true,backup.mirror.remote=/lost/with/the/pod", "remote"},
@@ -322,7 +326,7 @@ func TestChartNeedsNoNewValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	harness.OutputOf(t, nil, "tar", "-xzf", releasedChart, "-C", dir, "--strip-components=1", "hapax/values.yaml")
-	for _, set := range []string{"backup.enabled=true,backup.mirror.remote=offsite:", "serviceAccount.create=true"} {
+	for _, set := range []string{"backup.enabled=true,backup.mirror.remote=offsite:", "serviceAccount.create=true", "server.nodes=1,backup.enabled=true,backup.follow=true"} {
 		render := func(chart string) string {
 			return harness.OutputOf(t, nil, helm, "template", "shop", chart, valuesFlag("gateway-three-nodes"), "--set", set)
 		}

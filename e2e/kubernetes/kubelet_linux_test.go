@@ -73,6 +73,7 @@ type pod struct {
 	podObject
 	started  int             // containers, including the init containers
 	process  *harness.Server // of the last of them. It is not restarted
+	second   *harness.Server // of the container beside the main one, if there is one
 	reported string
 	ready    bool
 	hookDone chan struct{} // not nil from the start of preStop
@@ -146,6 +147,9 @@ func (k *kubelet) sync() {
 }
 
 func (k *kubelet) startNext(p *pod) {
+	if p.runs() && len(p.Spec.Containers) > 1 && p.second == nil {
+		p.second = k.start(p, p.Spec.Containers[1])
+	}
 	all := slices.Concat(p.Spec.InitContainers, p.Spec.Containers[:1])
 	if p.started == len(all) || p.process != nil && (!p.process.Ended() || p.process.ExitCode() != 0) {
 		return
@@ -282,6 +286,9 @@ func (k *kubelet) report(p *pod) {
 // stop takes the next step: preStop, SIGTERM, or the removal of the pod.
 func (k *kubelet) stop(p *pod) {
 	p.ready = false
+	if p.second != nil && !p.second.Ended() {
+		p.second.Stop(syscall.SIGTERM)
+	}
 	switch {
 	case p.process == nil || p.process.Ended():
 		body := fmt.Sprintf(`{"gracePeriodSeconds": 0, "preconditions": {"uid": %q}}`, p.Metadata.UID)

@@ -76,7 +76,7 @@ users: [{name: test, user: {token: %s}}]`, port, token))
 	harness.WaitFor(t, func() bool { return k.call(t, http.MethodGet, "/readyz", "", nil) }, "the API server is not ready")
 	(&harness.WebProgram{Server: &harness.Server{T: t}, Dir: dir, Command: []string{
 		controllers, "--kubeconfig", kubeconfig, "--secure-port=0", "--leader-elect=false", "--kube-api-qps=200", "--kube-api-burst=200",
-		"--controllers=statefulset,deployment,replicaset,job,endpointslice,disruption,garbagecollector,serviceaccount,pvc-protection",
+		"--controllers=statefulset,deployment,replicaset,job,endpointslice,disruption,garbagecollector,serviceaccount,pvc-protection,ttl-after-finished",
 	}}).Launch()
 	k.must(t, http.MethodPost, "/api/v1/nodes", `{"metadata": {"name": "machine"}}`)
 	k.must(t, http.MethodPost, "/apis/storage.k8s.io/v1/storageclasses", `{"provisioner": "example.com/disks", "allowVolumeExpansion": true,

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
@@ -26,6 +27,7 @@ func TestKubernetes(t *testing.T) {
 	for name, part := range map[string]func(*kubelet){
 		"released": upgradeFromTheRelease, "full": upgradeAFullServer, "majority": upgradeWithANodeDown,
 		"store": changeTheStore, "growth": growDisksAndNodes, "backup": backUpAndRestore, "groups": growAndShrinkGroups,
+		"follow": followAndRestore, "claim": deleteAClaimAfterABackup,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -380,22 +382,71 @@ func growAndShrinkGroups(k *kubelet) {
 	k.awaitReply("hapax-1", "6380", "kept", "GET", "a")
 }
 
-func backUpAndRestore(k *kubelet) {
+// backupValues makes a mirror, and returns the flag for backups that use it.
+func (k *kubelet) backupValues() string {
 	testserver.Need(k.t, "rclone")
 	k.must(k.t, http.MethodPost, k.path("secrets"), fmt.Sprintf(`{"metadata": {"name": "rclone"}, "stringData": {"rclone.conf": "[offsite]\ntype = alias\nremote = %s\n"}}`, k.t.TempDir()))
-	values := " --set backup.enabled=true,backup.keepDaily=7,backup.mirror.remote=offsite:hapax,backup.mirror.secret=rclone"
-	backUp := func(name string) {
-		k.do("kubectl $n create job " + name + " --from=cronjob/hapax-backup")
-		k.until("the backup has failed", func() bool {
-			return k.find(func(p *pod) bool {
-				return strings.HasPrefix(p.Metadata.Name, name) && strings.Contains(p.reported, "Succeeded")
-			}) != nil
+	return " --set backup.enabled=true,backup.keepDaily=7,backup.mirror.remote=offsite:hapax,backup.mirror.secret=rclone"
+}
+
+func (k *kubelet) backUp(name string) {
+	k.do("kubectl $n create job " + name + " --from=cronjob/hapax-backup")
+	k.until("the backup has failed", func() bool {
+		return k.find(func(p *pod) bool {
+			return strings.HasPrefix(p.Metadata.Name, name) && strings.Contains(p.reported, "Succeeded")
+		}) != nil
+	})
+}
+
+func deleteAClaimAfterABackup(k *kubelet) {
+	k.do(helmInstall + " --set backup.enabled=true,backup.keepJobSeconds=1")
+	k.awaitReady(serverPods, 1)
+	k.backUp("first")
+	k.do("kubectl $n delete statefulset/hapax pvc/data-hapax-0")
+}
+
+func followAndRestore(k *kubelet) {
+	service := harness.NewCountingService(k.t)
+	values := k.gatewayValues(service) + k.backupValues() + ",store=own,backup.follow=true"
+	payAfterAGeneration := func(gateway *pod, key string) {
+		k.until("the mirror has no generation", func() bool {
+			return gateway.second != nil && strings.Contains(gateway.second.Log.String(), "offsite:hapax: generation")
 		})
+		k.pay(gateway, key, http.StatusOK)
 	}
+	k.do(helmInstall + values + " --wait")
+	gateway := k.awaitReady(gatewayPods, 1)
+	payAfterAGeneration(gateway[0], "first")
+	k.until("the mirror lacks the payment", k.backupPasses(gateway[0], time.Now()))
+
+	// Only the mirror is left.
+	gateway[0].second.Kill()
+	k.do("helm $n uninstall hapax; kubectl $n delete pvc --all")
+	k.do(helmInstall + values + ",backup.restore=mirror")
+	gateway = k.awaitReady(gatewayPods, 1, gateway...)
+	k.do(helmUpgrade + " --set backup.restore=")
+	payAfterAGeneration(k.awaitReady(gatewayPods, 1, gateway...)[0], "first")
+	harness.WantEqual(k.t, 1, service.RunsOf("first"))
+}
+
+// backupPasses returns a function that reports whether the gateway's metric shows a backup from after a moment.
+func (k *kubelet) backupPasses(gateway *pod, moment time.Time) func() bool {
+	return func() bool {
+		sinceSeconds := time.Since(moment).Seconds()
+		page := harness.Exchange(http.MethodGet, "http://"+k.address(gateway.Metadata.Name, "9090")+"/metrics", "", nil).Body
+		_, value, _ := strings.Cut(page, "\nhapax_gateway_store_backup_age_seconds ")
+		var ageSeconds float64
+		_, err := fmt.Sscan(value, &ageSeconds)
+		return err == nil && ageSeconds+1 < sinceSeconds // the metric is rounded down
+	}
+}
+
+func backUpAndRestore(k *kubelet) {
+	values := k.backupValues()
 	k.do(helmInstall + values + " --wait")
 	server := k.awaitReady(serverPods, 1)
 	k.awaitReply("hapax-0", "6379", "OK", "SET", "a", "kept")
-	backUp("first")
+	k.backUp("first")
 	k.awaitEndpoints("hapax", server...)
 	k.awaitReply("hapax-0", "6379", "OK", "SET", "a", "lost")
 
@@ -406,7 +457,7 @@ func backUpAndRestore(k *kubelet) {
 	k.awaitReady(serverPods, 1, server...)
 	k.awaitReply("hapax-0", "6379", "kept", "GET", "a")
 	k.awaitReply("hapax-0", "6379", "OK", "SET", "b", "kept")
-	backUp("second")
+	k.backUp("second")
 
 	// Only the mirror is left.
 	k.do("helm $n uninstall hapax; kubectl $n delete pvc --all")
@@ -414,5 +465,5 @@ func backUpAndRestore(k *kubelet) {
 	k.until("nothing was restored", func() bool { return k.pods["hapax-0"] != nil && k.pods["hapax-0"].runs() })
 	k.do(helmUpgrade + " --set backup.restore=; kubectl $n rollout status statefulset hapax")
 	k.awaitReply("hapax-2", "6380", "kept", "GET", "b")
-	backUp("third")
+	k.backUp("third")
 }

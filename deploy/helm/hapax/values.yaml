@@ -82,7 +82,14 @@ gateway:
 # Runs hapax server backup for store: server or store: own, on the machine of the first pod of each group.
 backup:
   enabled: false
-  schedule: "0 * * * *"
+  # For one node or store: own. A second container in the store's pod copies the log each second, and there are no jobs.
+  follow: false
+  every: 1h # with follow: the time between two generations
+  schedule: "0 * * * *" # of the jobs
+  keepJobSeconds: 60 # a finished job keeps its log for so long. Meanwhile the store's claim cannot be deleted
+  # The jobs and the store share a disk, so they need one SELinux level, such as "s0:c12,c34". By default the chart
+  # derives it from the release. With none, and by default in OpenShift, it leaves the level to the cluster.
+  seLinuxLevel: ""
   keep: 48 # generations
   keepDaily: 0
   keepWeekly: 0

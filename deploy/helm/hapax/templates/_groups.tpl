@@ -11,7 +11,7 @@ Without that key, it describes the first group, whose objects have the names tha
 {{- define "hapax.eachGroup" -}}
 {{- $root := first . }}
 {{- range $i := include "hapax.groups" $root | int | until }}
-  {{- include (last $) (dict "Values" $root.Values "Release" $root.Release "Chart" $root.Chart "group" (add1 $i)) }}
+  {{- include (last $) (dict "Values" $root.Values "Release" $root.Release "Chart" $root.Chart "Capabilities" $root.Capabilities "group" (add1 $i)) }}
 {{- end }}
 {{- end }}
 

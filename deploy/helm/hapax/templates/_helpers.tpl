@@ -77,15 +77,17 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end }}
 
 {{/*
-The arguments are the root, the values of the pod, and whether it restores a backup.
+The arguments are the root, the values of the pod, and its hapax.backupTask.
 In this list, a sidecar starts before Hapax and stops after it, as a proxy to the store must.
 */}}
 {{- define "hapax.initContainers" -}}
 {{- range (index . 1).sidecars }}
 {{ merge (dict) . (dict "restartPolicy" "Always") | list | toYaml }}
 {{- end }}
-{{- if last . }}
+{{- if eq (last .) "restore" }}
 {{ include "hapax.restore" (first .) }}
+{{- else if eq (last .) "follow" }}
+{{ include "hapax.copyRclone" (first .) }}
 {{- end }}
 {{- end }}
 
@@ -99,9 +101,9 @@ In this list, a sidecar starts before Hapax and stops after it, as a proxy to th
 {{- end }}
 {{- end }}
 
-{{/* What all pods have. The arguments are the root, and the values of the server or the gateway. */}}
+{{/* What all pods have. The arguments are the root, the values of the server or the gateway, and whether the pod uses the store's disk. */}}
 {{- define "hapax.pod" -}}
-{{- $root := first . }}{{ $part := last . -}}
+{{- $root := first . }}{{ $part := index . 1 -}}
 securityContext:
   runAsNonRoot: true
   runAsUser: 65532
@@ -109,6 +111,9 @@ securityContext:
   fsGroup: 65532 # owns the disk
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+  {{- with and (last .) (include "hapax.seLinuxLevel" $root) }}
+  seLinuxOptions: {level: {{ quote . }}}
+  {{- end }}
 {{- with include "hapax.serviceAccount" $root }}
 serviceAccountName: {{ quote . }}
 {{- end }}

@@ -59,7 +59,17 @@
   {{- if and (or ($backup.mirror).secret (eq ($backup.restore | default "") "mirror")) (not ($backup.mirror).remote) }}
     {{- fail "These values need backup.mirror.remote, such as offsite:hapax-backups" }}
   {{- end }}
-{{- else if or $backup.restore ($backup.mirror).remote }}
+  {{- if and $backup.follow (gt (int .Values.server.nodes) 1) }}
+    {{- fail "backup.follow is for one node or store: own. Three nodes already survive the loss of a disk. Set backup.follow: false" }}
+  {{- end }}
+  {{- $times := include "hapax.backup" . | fromJson }}
+  {{- if and $backup.follow (ne $times.schedule "0 * * * *") }}
+    {{- fail "backup.schedule has no effect with backup.follow. Remove it, and set backup.every, such as 6h" }}
+  {{- end }}
+  {{- if and (not $backup.follow) (ne $times.every "1h") }}
+    {{- fail "backup.every needs backup.follow: true. For jobs, set backup.schedule" }}
+  {{- end }}
+{{- else if or $backup.follow $backup.restore ($backup.mirror).remote }}
   {{- fail "These values are for backups. Set backup.enabled: true" }}
 {{- end }}
 

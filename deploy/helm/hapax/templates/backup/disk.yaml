@@ -8,6 +8,7 @@ metadata:
   labels: {app: {{ $name }}}
   annotations: {helm.sh/resource-policy: keep, argocd.argoproj.io/sync-options: "Prune=false,Delete=false"}
 spec: {{- include "hapax.claim" (include "hapax.backup" . | fromJson).storage | nindent 2 }}
+{{- if include "hapax.hasBackupJobs" . }}
 ---
 {{- $pod := include "hapax.backupPod" . }}
 {{- $container := include "hapax.container" . }}
@@ -28,6 +29,7 @@ spec:
           {{- end }}
           volumeMounts: [{name: backup, mountPath: /backup}]
       volumes: [{name: backup, persistentVolumeClaim: {claimName: {{ $name }}}}]
+{{- end }}
 {{- end }}
 {{- if (.Values.backup).enabled }}
 {{- include "hapax.eachGroup" (list . "hapax.backupDisk") }}

@@ -2,7 +2,7 @@
 {{- $name := print (include "hapax.name" .) "-gateway" }}
 {{- $gateway := .Values.gateway }}
 {{- $own := eq .Values.store "own" }}
-{{- $restores := and $own (.Values.backup).restore }}
+{{- $backupTask := $own | ternary (include "hapax.backupTask" .) "" }}
 {{- $memory := $own | ternary "3Gi" "768Mi" -}}
 apiVersion: apps/v1
 kind: {{ $own | ternary "StatefulSet" "Deployment" }}
@@ -25,7 +25,7 @@ spec:
   template:
     metadata: {{- include "hapax.podMetadata" (list $name $gateway (include "hapax.gatewayConfig" . | sha256sum | dict "checksum/config")) | nindent 6 }}
     spec:
-      {{- include "hapax.pod" (list . $gateway) | nindent 6 }}
+      {{- include "hapax.pod" (list . $gateway $own) | nindent 6 }}
       terminationGracePeriodSeconds: {{ include "hapax.gatewayGraceSeconds" . }}
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
@@ -33,7 +33,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {app: {{ $name }}}
-      {{- with include "hapax.initContainers" (list . $gateway $restores) | trim }}
+      {{- with include "hapax.initContainers" (list . $gateway $backupTask) | trim }}
       initContainers: {{- . | nindent 8 }}
       {{- end }}
       containers:
@@ -93,6 +93,9 @@ spec:
             {{- with $gateway.volumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+        {{- if eq $backupTask "follow" }}
+        {{- include "hapax.makeBackups" . | nindent 8 }}
+        {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
@@ -104,7 +107,7 @@ spec:
         - name: secret-{{ $i }}
           secret: {secretName: {{ quote $secret }}, defaultMode: 288} # 0440
         {{- end }}
-        {{- with include "hapax.volumes" (list . $gateway $restores) | trim }}
+        {{- with include "hapax.volumes" (list . $gateway $backupTask) | trim }}
         {{- . | nindent 8 }}
         {{- end }}
 {{- end }}

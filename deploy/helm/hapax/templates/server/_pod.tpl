@@ -4,11 +4,11 @@
 {{- if $server.clusterEnabled }}
   {{- $_ := merge (dict "hapax-cluster" (include "hapax.name" .)) ($server.podLabels | default dict) | set $server "podLabels" }}
 {{- end }}
-{{- $restores := include "hapax.restoresFrom" . }}
+{{- $backupTask := include "hapax.backupTask" . }}
 {{- $cluster := gt (int $server.nodes) 1 -}}
 metadata: {{- include "hapax.podMetadata" (list $name $server dict) | nindent 2 }}
 spec:
-  {{- include "hapax.pod" (list . $server) | nindent 2 }}
+  {{- include "hapax.pod" (list . $server true) | nindent 2 }}
   {{- if $cluster }}
   terminationGracePeriodSeconds: 604800 # for preStop. With the other nodes up, a stop takes seconds
   affinity:
@@ -18,7 +18,7 @@ spec:
           labelSelector:
             matchLabels: {app: {{ $name }}}
   {{- end }}
-  {{- with include "hapax.initContainers" (list . $server $restores) | trim }}
+  {{- with include "hapax.initContainers" (list . $server $backupTask) | trim }}
   initContainers: {{- . | nindent 4 }}
   {{- end }}
   containers:
@@ -102,7 +102,10 @@ spec:
         {{- with $server.volumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-  {{- with include "hapax.volumes" (list . $server $restores) | trim }}
+    {{- if eq $backupTask "follow" }}
+    {{- include "hapax.makeBackups" . | nindent 4 }}
+    {{- end }}
+  {{- with include "hapax.volumes" (list . $server $backupTask) | trim }}
   volumes: {{- . | nindent 4 }}
   {{- end }}
 {{- end }}
