@@ -25,6 +25,13 @@ groups:
         annotations:
           summary: "The last purge on {{ $labels.instance }} has failed, so erased data may still be on its disk. Its log says why."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/purge.md
+      - alert: HapaxBackupBehind
+        # For backup --follow, which is usually seconds behind. After three hours, the next alert takes over.
+        expr: min by (job) (hapax_backup_age_seconds) > 300 and min by (job) (quantile_over_time(0.5, hapax_backup_age_seconds[6h])) < 60
+        for: 1m
+        annotations:
+          summary: "The continuous backup is {{ $value | humanizeDuration }} behind. Check that it runs, and that it reaches its mirror."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/backup.md#monitoring
       - alert: HapaxBackupOld
         # The metric exists from the first backup on. A backup of any node of the job counts, so each group needs its own job.
         expr: min by (job) (hapax_backup_age_seconds) > 3 * 3600 # for hourly backups

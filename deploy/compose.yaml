@@ -1,14 +1,15 @@
-# Hapax with an API for payments that uses it, a gateway, Prometheus and Grafana:
+# Hapax with an API for payments that uses it, a gateway, a continuous backup, Prometheus and Grafana:
 #
 #   docker compose -f deploy/compose.yaml up
 #
-# Three servers that keep the same data. The leader serves the clients of ports 6381, 6382 and 6383, and other
-# containers at leader:6380:
+# That also starts a cluster of three more servers. Its leader serves the clients of ports 6381, 6382 and 6383, and other
+# containers at leader:6380. For the cluster alone:
 #
 #   docker compose -f deploy/compose.yaml up node1 node2 node3
 #   redis-cli -p 6381
 #
 # Every port is published on this machine only, because nothing here has a password.
+# No service has a profile, because docker compose down would leave it running.
 name: hapax
 
 x-hapax: &hapax
@@ -19,7 +20,6 @@ x-hapax: &hapax
 
 x-node: &node
   <<: *hapax
-  profiles: [cluster] # it starts only if it is named
   command: ["--cluster-secret", "for a try on one machine", "--leader-port", "6380", "--cluster-announce-ip", "127.0.0.1", "--cluster-nodes", "node1:7001,node2:7002,node3:7003"]
   networks: {default: {aliases: [leader]}}
 
@@ -34,6 +34,20 @@ services:
     command: ["--maxmemory", "1gb", "--metrics-port", "9121", "--metrics-bind", "*"]
     volumes: ["data:/data"]
     ports: ["127.0.0.1:6379:6379"]
+    depends_on:
+      image: {condition: service_completed_successfully}
+      backup: {condition: service_started} # so the backup stops after the server, and copies its last writes
+
+  # Both volumes are on one disk. To survive its loss, add "--mirror", "offsite:hapax", and mount the file that
+  # defines this remote at /config/rclone/rclone.conf.
+  backup:
+    image: hapax-backup
+    build:
+      context: ..
+      target: backup
+    command: ["backup", "/data", "/backup", "--follow", "--keep", "48"]
+    volumes: ["data:/data", "backup:/backup"]
+    restart: unless-stopped
 
   node1:
     <<: *node
@@ -64,7 +78,6 @@ services:
     <<: *hapax
     entrypoint: ["hapax", "gateway"]
     command: ["--listen", "0.0.0.0:8080", "--admin", "0.0.0.0:9090", "--upstream", "http://payments:8080", "--scope", "authorization", "--store", "redis://hapax:6379", "--prefix", "gateway:"]
-    healthcheck: {disable: true} # the check of the image is for the server
     ports: ["127.0.0.1:8081:8080"]
     depends_on: [hapax, payments]
     stop_grace_period: 40s
@@ -91,6 +104,7 @@ services:
 
 volumes:
   data:
+  backup:
   node1:
   node2:
   node3:

@@ -25,7 +25,7 @@ func TestSystemdUnits(t *testing.T) {
 	// systemd-analyze looks for the programs, but only in the system's directories.
 	built := strings.NewReplacer("=hapax-server ", "="+server+" ", "=hapax gateway", "="+harness.HapaxProgram(t)+" gateway")
 	dir, args := t.TempDir(), []string{"verify"}
-	for _, unit := range []string{"hapax.service", "hapax-gateway.service", "hapax-gateway.socket"} {
+	for _, unit := range []string{"hapax.service", "hapax-gateway.service", "hapax-gateway.socket", "hapax-follow.service"} {
 		args = append(args, harness.CreateFile(t, filepath.Join(dir, unit), built.Replace(string(harness.Read(t, "../deploy/systemd/"+unit)))))
 	}
 	// A wrong setting is only a warning, and the machine's own units may have warnings too.

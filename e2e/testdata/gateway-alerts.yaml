@@ -1,5 +1,5 @@
 # For promtool test rules. Each test lists all alerts that fire.
-rule_files: [../../deploy/gateway-alerts.yaml]
+rule_files: [../../deploy/gateway-alerts.yaml, ../../deploy/alerts.yaml]
 tests:
   - name: a healthy gateway, beside another target that is down
     interval: 1m
@@ -108,6 +108,20 @@ tests:
           - {labels: '{alertname="HapaxGatewayStoreResultFileDamaged"}', value: 1}
           - {labels: '{alertname="HapaxGatewayStorePurgeFailed"}', value: 1}
           - {labels: '{alertname="HapaxGatewayStoreBackupOld"}', value: 1}
+  - name: a continuous backup has stopped, beside an hourly one
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_store_backup_age_seconds{job="g"}', values: '8x30 60+60x10'}
+      - {series: 'hapax_gateway_store_backup_age_seconds{job="hourly"}', values: '0+60x40'}
+      - {series: 'hapax_backup_age_seconds{job="s"}', values: '8x30 60+60x10'}
+      - {series: 'hapax_backup_age_seconds{job="hourly"}', values: '0+60x40'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 8m, exp_samples: []}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayStoreBackupBehind"}', value: 1}
+          - {labels: '{alertname="HapaxBackupBehind"}', value: 1}
   - name: the gateway has died
     interval: 1m
     input_series:

@@ -56,7 +56,8 @@ Hapax uses the names of Redis's directives. To begin, set ~dir~ and ~maxmemory~.
 connect from other machines, also set ~bind~ and ~requirepass~. A later place in this list wins over an earlier one:
 
 1. a file in the syntax of ~redis.conf~, as the first argument: ~hapax server /etc/hapax.conf~. ~-~ reads standard input
-2. environment variables: ~HAPAX_MAXMEMORY_POLICY~ sets ~maxmemory-policy~. An empty variable counts as not set, so write ~save ""~ as ~HAPAX_SAVE='""'~
+2. environment variables: ~HAPAX_MAXMEMORY_POLICY~ sets ~maxmemory-policy~. An empty variable counts as not set, so write ~save ""~ as ~HAPAX_SAVE='""'~.
+   Secrets can also come [from files](operating/deploy.md#secrets-in-files)
 3. flags: ~--maxmemory 64mb~, ~--maxmemory=64mb~, ~--save 60 1 --save ""~
 
 **Check your configuration before you start the server**: add ~--check-config~ to the same arguments. It prints what is wrong, and exits with 0 (good) or 1.
