@@ -99,6 +99,7 @@ func (rt *route) run(x *exchange) error {
 	}
 	addTraceToLabel(&x.claim)
 	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: x, Question: x.event.Question, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
+	x.attempt.Confirm = rt.confirmRequest(x.claim.ID)
 	o := x.runCounted()
 	// A stored response must not wait in memory. If it does not fit into the budget, drop it, wait, and ask the store again.
 	if bytes := len(x.body) + o.StoredBytes; o.StoredBytes > memory.SmallBytes && !x.hold(bytes, 0) {
@@ -113,6 +114,11 @@ func (rt *route) run(x *exchange) error {
 	switch o.Kind {
 	case attempt.Replayed:
 		return rt.answerRetry(x, o.Stored)
+	case attempt.Refused:
+		if isMoved(o.Err) {
+			x.outcome = "duplicate"
+			return x.replay(acknowledgement(x.event.Ack))
+		}
 	case attempt.Answered:
 		if x.outcome, x.err = endings[o.Ending], errors.Join(x.err, o.Err); o.State == operation.KeyReused {
 			x.outcome = "lost"

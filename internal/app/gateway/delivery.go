@@ -35,7 +35,7 @@ func newDeliverer(rt *route) *deliverer {
 	g, d := rt.g, &deliverer{rt: rt, name: rt.InboxName()}
 	d.Deliverer = delivery.New(rt.Route, delivery.Host{
 		Store: g.inboxes, Terms: &rt.service.Terms, Log: g.log, Running: &g.deliverers, Deliver: rt.deliver, Affordable: rt.affordableEvents,
-		Barred: func() bool { return d.isForeign() || rt.storeFault() != nil },
+		Barred: func() bool { return d.isForeign() || d.awaitsHandover() || rt.storeFault() != nil },
 		Count:  func(o inbox.Outcome) { g.metrics.deliveries.WithLabelValues(d.name, string(o)).Inc() },
 	})
 	return d
@@ -53,16 +53,19 @@ func (rt *route) deliver(d inbox.Delivery, confirm func() error) (result inbox.R
 			result = inbox.Result{Outcome: inbox.Blocked, Problem: fmt.Sprint("panic: ", cause)}
 		}
 	}()
-	if rt, result = rt.routeFor(d); rt == nil {
+	source := rt.deliverer.name
+	rt, result = rt.routeFor(d)
+	if rt == nil {
 		return result
 	}
+	rt.noteRequest()
 	claim, body, err := rt.requestFor(d)
 	if err != nil {
 		return inbox.Result{Outcome: inbox.Blocked, Problem: err.Error()}
 	}
 	defer func() { endDelivery(claim, result.Outcome) }()
 	a := attempt.Attempt{
-		Route: &rt.attempts, Claim: claim, Confirm: confirm,
+		Route: &rt.attempts, Claim: claim, Confirm: rt.confirmDelivery(source, d, confirm),
 		Buffer: &memory.Share{Budget: &rt.g.buffers, Owner: &rt.owner}, WriteTurn: &memory.Share{Budget: &rt.g.writes, Owner: &rt.owner},
 	}
 	defer a.Buffer.ShrinkTo(0)
@@ -79,7 +82,7 @@ func (rt *route) deliver(d inbox.Delivery, confirm func() error) (result inbox.R
 	case attempt.Denied:
 		return withoutRequest(o)
 	case attempt.Refused:
-		return inbox.Result{Outcome: inbox.Stalled, Problem: o.Err.Error()}
+		return unconfirmed(o.Err)
 	}
 	result = rt.resultOf(o)
 	rt.warnOfCredentials(d.Event, claim.Request, result.Attempt.Status)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
@@ -29,6 +30,39 @@ func (g *generation) addEarlierRoutes() error {
 			}
 		}
 	}
+	return nil
+}
+
+// awaitsHandover reports whether the inbox must deliver nothing yet, because it may have to take over a pause.
+func (d *deliverer) awaitsHandover() bool {
+	_, pending := d.rt.g.member.handovers.Load(d.name)
+	return pending
+}
+
+// takeOverPause pauses an inbox that has just got its URLs from a paused one. It does so only once, so that the operator
+// can resume each inbox. An inbox that was in use before goes on: one tenant's pause must not stop all others (E6).
+func (g *generation) takeOverPause(ctx context.Context, name string) error {
+	pending, ok := g.member.handovers.Load(name)
+	if !ok {
+		return nil
+	}
+	h := pending.(registry.Handover)
+	all, err := g.inboxes.Routes(ctx)
+	sources := slices.DeleteFunc(all, func(s inbox.Status) bool { return !slices.Contains(h.From, s.Route) })
+	switch paused := slices.IndexFunc(sources, func(s inbox.Status) bool { return s.Paused }); {
+	case err != nil && len(sources) < len(h.From):
+		return err
+	case paused < 0:
+	case h.Merged:
+		g.log.Warn("The URLs of a paused inbox now belong to a route that was in use before, so that pause does not hold their new events. "+
+			"To hold them, pause this route with hapax inbox pause", "route", name, "from", sources[paused].Route)
+	default:
+		if err := g.inboxes.SetPaused(ctx, name, true); err != nil {
+			return err
+		}
+		g.log.Warn("The inbox is paused, because it has the URLs of a paused inbox now. Resume both with hapax inbox resume", "route", name, "from", sources[paused].Route)
+	}
+	g.member.handovers.Delete(name)
 	return nil
 }
 
@@ -56,8 +90,10 @@ func (rt *route) routeFor(d inbox.Delivery) (*route, inbox.Result) {
 	}
 	heir := rt.heirOf(d.Event)
 	switch err := cmp.Or(heir, rt).checkSecret(rt.InboxName(), d.Event); {
-	case err != nil:
+	case errors.Is(err, errForeignSecret):
 		return nil, inbox.Result{Outcome: inbox.Blocked, Foreign: true, Problem: err.Error()}
+	case err != nil:
+		return nil, inbox.Result{Outcome: inbox.Stalled, Problem: err.Error()}
 	case heir == nil:
 		return nil, inbox.Result{Outcome: inbox.Blocked, Problem: "no route of this sender has the event's URL now. Add one, or use hapax inbox move"}
 	case d.Event.Order == "":

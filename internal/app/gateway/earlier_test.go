@@ -46,6 +46,7 @@ func TestEventsFollowTheirURLToANewRoute(t *testing.T) {
 	g.stop()
 
 	g = startOn(t, shared, s.URL, oneRoute(ordered+", path: /stripe"))
+	g.resume("/stripe")
 	g.hookAt("/stripe", "delivered").is(t, 200, "")
 	g.logged("route=/stripe .*sender_id=delivered outcome=duplicate")
 	g.hookAt("/stripe", "second", "Customer: 1").is(t, 200, "")
@@ -85,15 +86,6 @@ func TestADuplicateRunsOnceDuringAChangeOfTheRoute(t *testing.T) {
 	before.hookAt("/stripe", "b").is(t, 200, "")
 }
 
-func TestARouteThatTheRegistryHasNotSeenIsNamed(t *testing.T) {
-	t.Parallel()
-	g := start(t, newService(t, nil), oneRoute(withInbox))
-	w := &inboxWatch{generation: g.generation, tidied: map[string]time.Time{}}
-	w.tidyIfDue(inbox.Status{Route: "/old", Delivered: 1, Unattended: true}, nil)
-	w.running.Wait()
-	g.logged("level=WARN .*these run again. route=/old")
-}
-
 func TestAGoneSecretIsNamedBeforeAnotherOneSigns(t *testing.T) {
 	t.Parallel()
 	shared, s, file := newStore(t), newService(t, nil), filepath.Join(t.TempDir(), "b")
@@ -104,7 +96,7 @@ func TestAGoneSecretIsNamedBeforeAnotherOneSigns(t *testing.T) {
 	g.accepts("a")
 	g.stop()
 	g = startOn(t, shared, s.URL, oneRoute("webhook: github, inbox: true, secret-file: "+file))
-	g.logged("level=WARN .*Another one will sign them.* secret=" + a + " signed_with=" + b)
+	g.logged("level=INFO .*Another one will sign them.* secret=" + a + " signed_with=" + b)
 	require.Zero(t, s.runs.Load())
 }
 
@@ -162,4 +154,9 @@ func TestTheServiceGetsItsCredentialsOnlyWithSignedRequests(t *testing.T) {
 	g.do("GET /", "").is(t, 200, "got nothing")
 	require.NotContains(t, g.out.String(), "hush")
 	startOn(t, shared, s.URL, oneRoute(route)).hookAt("/", "c").is(t, 200, "got hush")
+}
+
+func (g *running) resume(route string) {
+	g.t.Helper()
+	require.NoError(g.t, g.inboxes.SetPaused(g.t.Context(), route, false))
 }

@@ -39,6 +39,7 @@ type Gateway struct {
 	sweeper *reconcile.Sweeper
 
 	inboxes    inbox.Store
+	upkeep     inboxUpkeep
 	intakeLogs sync.Map     // an *intakelog.Writer for the name of each inbox
 	deliverers atomic.Int64 // that run
 
@@ -186,6 +187,7 @@ func (g *generation) protect(x *exchange) {
 	case fault != nil:
 		x.fail(refusal(problemNoStore, fault))
 	default:
+		x.route.noteRequest()
 		x.serve(x.route.stages...)
 	}
 }

@@ -18,7 +18,8 @@ type generation struct {
 	earlierLines map[string]*lines     // of the inboxes of all earlier routes
 	reconcilers  []*reconcile.Reconciler
 
-	unplaced atomic.Bool // the registry has not said yet which prefixes its webhooks must use
+	unplaced    atomic.Bool // the registry has not said yet which prefixes its webhooks must use
+	useReported atomic.Bool // the registry has been told which routes have had a request
 
 	retired context.Context // a reload has replaced it, or a stop has begun. Its work in the background ends
 	retire  context.CancelFunc

@@ -27,6 +27,7 @@ type membership struct {
 	// Requests and deliveries read these without the lock.
 	view       atomic.Pointer[registry.View]
 	otherStore atomic.Pointer[error] // while the store lacks the id in store-id
+	handovers  sync.Map              // a registry.Handover for the name of each inbox that may still have to take over a pause
 }
 
 func (m *membership) init(values store.Values, log *slog.Logger) {
@@ -60,7 +61,44 @@ func (m *membership) change(running *generation, next *settings.Gateway) (*setti
 	ctx, cancel := context.WithTimeout(running.stopping, registryTimeout)
 	defer cancel()
 	defer m.publish()
-	return m.registry.Change(ctx, running.config, next)
+	placed, err := m.registry.Change(ctx, running.config, next, running.reportUse())
+	if err == nil {
+		m.keepHandovers()
+	}
+	return placed, err
+}
+
+func (m *membership) keepHandovers() {
+	for _, h := range m.registry.Handovers() {
+		m.handovers.Store(h.To, h)
+	}
+}
+
+// reportUse returns the indexes of the routes that have had a request, for the registry.
+func (g *generation) reportUse() (used []int) {
+	g.useReported.Store(true) // first, so that a request is either in the result or reports itself
+	for i, r := range g.config.Routes {
+		if g.routes[r].used.Load() {
+			used = append(used, i)
+		}
+	}
+	return used
+}
+
+// noteRequest must be called before the route makes a record. Requests still arrive for a moment after a stop or a reload
+// has told the registry that the route had none. The first of them corrects that.
+func (rt *route) noteRequest() {
+	g := rt.g
+	if rt.used.Load() || rt.used.Swap(true) || !g.useReported.Load() {
+		return
+	}
+	g.inBackground(func() {
+		g.member.Lock()
+		defer g.member.Unlock()
+		ctx, cancel := context.WithTimeout(g.aborted, probeTimeout)
+		defer cancel()
+		g.member.registry.NoteRequests(ctx, g.config, g.reportUse())
+	})
 }
 
 var errUnplaced = errors.New("the store has not answered since the start")
@@ -86,6 +124,7 @@ func (s *server) join(ctx context.Context) error {
 		return err
 	}
 	s.member.publish()
+	s.member.keepHandovers()
 	moved := c != next.config
 	if moved {
 		if next, err = s.newGeneration(c); err != nil {
@@ -95,7 +134,13 @@ func (s *server) join(ctx context.Context) error {
 	if err := next.openInboxes(); err != nil {
 		return err
 	}
-	if next.unplaced.Store(false); moved {
+	if s.http != nil { // the gateway serves already, and an earlier generation may have had requests
+		for _, rt := range next.routes {
+			rt.noteRequest()
+		}
+	}
+	next.unplaced.Store(false)
+	if moved {
 		next.takeOver()
 	}
 	return nil
@@ -117,7 +162,8 @@ func (g *Gateway) stayRegistered() {
 			defer g.member.Unlock()
 			ctx, cancel := context.WithTimeout(g.aborted, probeTimeout)
 			defer cancel()
-			g.member.registry.Leave(ctx)
+			last := g.current.Load()
+			g.member.registry.Leave(ctx, last.config, last.reportUse())
 			return
 		}
 	}

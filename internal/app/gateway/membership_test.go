@@ -81,7 +81,7 @@ func TestARouteWithoutAnInboxLeavesThatOfAnotherService(t *testing.T) {
 	staging := startOn(t, shared, s.URL, oneRoute(withSecret(t, "staging")))
 	production := startOn(t, shared, "http://127.0.0.1:"+testserver.FreePort(t), oneRoute(withInbox))
 	production.receives("real")
-	w := &inboxWatch{generation: staging.generation, tidied: map[string]time.Time{}, evicted: map[string]int{}}
+	w := staging.newInboxWatch()
 	require.NoError(t, w.look())
 	w.running.Wait()
 	require.Zero(t, staging.deliverers.Load())

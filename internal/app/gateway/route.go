@@ -36,12 +36,13 @@ type route struct {
 
 	largestResult, largestEvent peak
 	reads                       atomic.Int64 // of records
+	used                        atomic.Bool  // it has had a protected request or a delivery
 
 	// A route with webhooks has these.
 	deliverer *deliverer
 	place     settings.Place
 
-	goneSecrets  sync.Map // the names of those that the log has warned of
+	goneSecrets  sync.Map // a secretVerdict for each pair of an inbox and a secret that the route lacks
 	secretCaller bool     // the name of the caller's header suggests a credential
 
 	credentialsWarning, callerWarning sync.Once

@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"context"
 	"errors"
 	"fmt"
 )
@@ -27,6 +28,33 @@ func (r Ref) Note() string { return fmt.Sprintf(movedFormat, r.Route, r.ID) }
 func (e Entry) MovedTo() (to Ref, moved bool) {
 	_, err := fmt.Sscanf(e.Problem, movedFormat, &to.Route, &to.ID)
 	return to, err == nil && e.State != Waiting
+}
+
+// Trail says where the moves of an event lead.
+type Trail struct {
+	End        Ref  // the last place that they name, or the first place if the event was not moved
+	Found      bool // the event is there, and not only the mark of a move
+	Running    bool // it is being delivered there
+	Unfinished bool // the move to End has not taken its last step
+}
+
+// FollowMoves goes from the mark of each move to its copy.
+func FollowMoves(ctx context.Context, s Store, first Ref) (Trail, error) {
+	trail, seen := Trail{End: first}, map[Ref]bool{}
+	for !seen[trail.End] {
+		seen[trail.End] = true
+		entry, _, err := s.Get(ctx, trail.End.Route, trail.End.ID)
+		if errors.Is(err, ErrNotFound) {
+			break
+		}
+		next, moved := entry.MovedTo()
+		if err != nil || !moved {
+			trail.Found, trail.Running = err == nil, entry.Running
+			return trail, err
+		}
+		trail.End, trail.Unfinished = next, entry.State == Dead
+	}
+	return trail, nil
 }
 
 // Mark is the part of an Entry that SetAside compares and changes.

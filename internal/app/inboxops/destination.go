@@ -146,7 +146,7 @@ func withQuery(uri, query string) string {
 // placesOf returns the routes that deliver from this inbox.
 func placesOf(layouts []settings.Layout, inbox string) (all []settings.Place) {
 	for _, p := range slices.Concat(layouts...) {
-		if p.Inbox != "" && slices.ContainsFunc(append([]string{p.Name()}, p.Earlier...), func(name string) bool { return p.InboxName(name) == inbox }) {
+		if slices.Contains(p.Inboxes(), inbox) {
 			all = append(all, p)
 		}
 	}

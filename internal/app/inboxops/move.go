@@ -126,7 +126,7 @@ func (m *Mover) takeSteps(ctx context.Context, e Event, request *inbox.Event) er
 	if err != nil {
 		return err
 	}
-	from, to := inbox.Ref{Route: e.Route, ID: e.ID}, inbox.Ref{Route: p.InboxName(p.Name()), ID: moved.ID}
+	to := inbox.Ref{Route: p.InboxName(p.Name()), ID: moved.ID}
 	parked := inbox.Mark{State: inbox.Dead, Problem: to.Note()}
 	switch earlier, begun := e.MovedTo(); {
 	case begun && earlier != to: // that copy may exist
@@ -148,7 +148,7 @@ func (m *Mover) takeSteps(ctx context.Context, e Event, request *inbox.Event) er
 		}
 		return errAccepted
 	}
-	if err := m.addCopy(ctx, from, to, moved); err != nil {
+	if err := m.addCopy(ctx, p, to, moved); err != nil {
 		return err
 	}
 	return m.SetAside(ctx, e.Route, e.ID, parked, inbox.Mark{State: inbox.Delivered, Problem: to.Note()})
@@ -186,22 +186,19 @@ func prefixesIn(inbox, host string) (all []string) {
 }
 
 // addCopy returns nil if the event lives on at the destination, or at a place to which it was moved from there.
-func (m *Mover) addCopy(ctx context.Context, from, to inbox.Ref, moved *inbox.Event) error {
+func (m *Mover) addCopy(ctx context.Context, p settings.Place, to inbox.Ref, moved *inbox.Event) error {
 	known, err := m.Add(ctx, to.Route, moved)
 	if err != nil || known == "" {
 		return err
 	}
 	// What the destination has may be only the mark of a move that has brought the event here.
-	for at, seen := to, map[inbox.Ref]bool{from: true}; !seen[at]; {
-		entry, _, err := m.Get(ctx, at.Route, at.ID)
-		if errors.Is(err, inbox.ErrNotFound) {
-			break
-		}
-		next, movedOn := entry.MovedTo()
-		if err != nil || !movedOn {
-			return err
-		}
-		seen[at], at = true, next
+	switch trail, err := inbox.FollowMoves(ctx, m.Store, to); {
+	case err != nil:
+		return err
+	case trail.Running && len(p.Earlier) > 0: // its gateway may have found such a mark in an earlier inbox, and deliver nothing
+		return inbox.ErrRunning
+	case trail.Found:
+		return nil
 	}
 	if known != inbox.Delivered {
 		return noDestination("the move of this event away from the route %q was interrupted. Finish that one first, or drop its dead letter", to.Route)
@@ -209,5 +206,5 @@ func (m *Mover) addCopy(ctx context.Context, from, to inbox.Ref, moved *inbox.Ev
 	if err := m.Store.Apply(ctx, to.Route, inbox.Drop, known, to.ID)[0]; err != nil && !errors.Is(err, inbox.ErrNotFound) {
 		return err
 	}
-	return m.addCopy(ctx, from, to, moved)
+	return m.addCopy(ctx, p, to, moved)
 }

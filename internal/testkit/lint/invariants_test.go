@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// The invariants in ARCHITECTURE.md are I1 to I16 of the server, and then E1 to E7 at the edges.
+// The invariants in ARCHITECTURE.md are I1 to I16 of the server, and then E1 to E9 at the edges.
 const (
 	e1 = 17 + iota
 	e2
@@ -20,7 +20,9 @@ const (
 	e5
 	e6
 	e7
-	invariantCount = e7
+	e8
+	e9
+	invariantCount = e9
 )
 
 func nameOf(invariant int) string {

@@ -93,7 +93,7 @@ func TestMutationsBroken(t *testing.T) {
 	}{
 		{"in order", list, ""},
 		{"moved code", changed(2, func(m *mutation) { m.old = "const c = 0" }), "I2, broken: the code to break is 0 times"},
-		{"code twice", changed(2, func(m *mutation) { m.old = "const" }), "I2, broken: the code to break is 23 times"},
+		{"code twice", changed(2, func(m *mutation) { m.old = "const" }), "I2, broken: the code to break is 25 times"},
 		{"no break", changed(2, func(m *mutation) { m.new = m.old }), "I2, broken: nothing is broken"},
 		{"no test", changed(2, func(m *mutation) { m.test = "wal.TestNone" }), "I2, broken: there is no test wal.TestNone"},
 		{"not broken", list[1:], invariantTable + ": I1: no break shows"},

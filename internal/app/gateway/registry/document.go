@@ -1,10 +1,10 @@
 package registry
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -33,6 +33,7 @@ type entry struct {
 	Routes     settings.Layout `json:"routes"`
 	Warnings   []string        `json:"warnings,omitempty"`
 	UntilMilli int64           `json:"until"` // it lives until then, and is remembered for as long as a record can stay after that
+	Usage      usage           `json:"usage"`
 }
 
 var errUnreadable = errors.New("the value is damaged, or a newer gateway has written it")
@@ -41,6 +42,9 @@ func decode(text []byte, now time.Time) (*document, error) {
 	d := &document{Version: version, nowMilli: now.UnixMilli()}
 	if text != nil && (json.Unmarshal(text, d) != nil || d.Version != version) {
 		return nil, errUnreadable
+	}
+	for i := range d.Entries {
+		d.assumeWorst(&d.Entries[i])
 	}
 	return d, nil
 }
@@ -54,26 +58,43 @@ func (d *document) lives(e entry) bool { return e.UntilMilli > d.nowMilli }
 
 // find returns the index of the entry with the routes and warnings of e, or -1.
 func (d *document) find(e entry) int {
-	text := func(e entry) string { return string((&document{Entries: []entry{{e.Routes, e.Warnings, 0}}}).encode()) }
-	want := text(e)
-	return slices.IndexFunc(d.Entries, func(other entry) bool { return text(other) == want })
+	return slices.IndexFunc(d.Entries, func(other entry) bool {
+		return slices.Equal(e.Warnings, other.Warnings) && sameRoutes(e.Routes, other.Routes)
+	})
 }
 
-// renew adds e, or lets it live longer. Most calls change nothing, and so cause no write.
-func (d *document) renew(e entry) {
-	e.UntilMilli = d.nowMilli + livesFor.Milliseconds()
-	switch i := d.find(e); {
-	case i < 0:
-		d.Entries = append(d.Entries, e)
-	case d.Entries[i].UntilMilli-d.nowMilli < livesFor.Milliseconds()*2/3:
-		d.Entries[i] = e
+// sameRoutes compares what the store keeps of two layouts.
+func sameRoutes(a, b settings.Layout) bool {
+	first, _ := json.Marshal(a)
+	second, _ := json.Marshal(b)
+	return bytes.Equal(first, second)
+}
+
+// add appends e as a dead entry without requests, and returns its index.
+func (d *document) add(e entry) int {
+	e.UntilMilli, e.Usage = d.nowMilli, usage{Routes: make([]routeUsage, len(e.Routes))}
+	d.Entries = append(d.Entries, e)
+	return len(d.Entries) - 1
+}
+
+// renew adds e, or lets it live longer, and returns it. Most calls change nothing, and so cause no write.
+func (d *document) renew(e entry) *entry {
+	i := d.find(e)
+	if i < 0 {
+		i = d.add(e)
 	}
+	if d.Entries[i].UntilMilli-d.nowMilli < livesFor.Milliseconds()*2/3 {
+		d.Entries[i].UntilMilli = d.nowMilli + livesFor.Milliseconds()
+	}
+	return &d.Entries[i]
 }
 
 // end notes that a gateway no longer has e. Another gateway that has it renews it soon.
-func (d *document) end(e entry) {
-	if i := d.find(e); i >= 0 && d.lives(d.Entries[i]) {
-		d.Entries[i].UntilMilli = d.nowMilli
+func (d *document) end(e entry, gateway string) {
+	if i := d.find(e); i >= 0 {
+		ended := &d.Entries[i]
+		ended.UntilMilli = min(ended.UntilMilli, d.nowMilli)
+		ended.Usage.Gateways = slices.DeleteFunc(ended.Usage.Gateways, func(id string) bool { return id == gateway })
 	}
 }
 
@@ -87,83 +108,4 @@ func (d *document) forgetOld() {
 		}
 		return dead > maxDead || d.nowMilli-e.UntilMilli > operation.MaxRetention.Milliseconds()
 	})
-}
-
-// service is a gateway's own side of a comparison with the entries.
-type service struct {
-	routes    settings.Layout
-	confirmed []string
-	alone     bool // no other service can reach the store
-}
-
-// owns reports whether these are routes of s, from now or earlier. Names decide. Without them, an upstream in common does,
-// unless the secrets of an inbox have shown that there are two services.
-func (s service) owns(other settings.Layout) bool {
-	named := func(p settings.Place) bool { return p.Service != "" }
-	switch {
-	case s.alone:
-		return true
-	case slices.ContainsFunc(s.routes, named) && slices.ContainsFunc(other, named):
-		return anyPair(s.routes, other, sameName)
-	case anyPair(s.routes, other, func(a, b settings.Place) bool {
-		return a.Stores && b.Stores && a.Inbox == b.Inbox && a.Prefix() != b.Prefix()
-	}):
-		return false
-	}
-	return anyPair(s.routes, other, func(a, b settings.Place) bool { return a.Upstream == b.Upstream })
-}
-
-func anyPair(ours, theirs settings.Layout, match func(ours, theirs settings.Place) bool) bool {
-	return slices.ContainsFunc(ours, func(a settings.Place) bool {
-		return slices.ContainsFunc(theirs, func(b settings.Place) bool { return match(a, b) })
-	})
-}
-
-func sameName(a, b settings.Place) bool { return a.Service != "" && a.Service == b.Service }
-
-func otherName(a, b settings.Place) bool {
-	return a.Service != "" && b.Service != "" && a.Service != b.Service
-}
-
-// changesSince returns the changes that the operator has not confirmed.
-func (s service) changesSince(earlier settings.Layout) (changes []settings.Change, lost bool) {
-	changes, lost = s.routes.ChangesSince(earlier)
-	return slices.DeleteFunc(changes, func(c settings.Change) bool { return slices.Contains(s.confirmed, c.Code) }), lost
-}
-
-// changes compares s with all routes that its service has had (E2). It forgets the dead entries that s fully replaces.
-func (d *document) changes(s service) (all []settings.Change) {
-	d.Entries = slices.DeleteFunc(d.Entries, func(e entry) bool {
-		if !s.owns(e.Routes) {
-			return false
-		}
-		changes, lost := s.changesSince(e.Routes)
-		all = append(all, changes...)
-		keepsInbox := slices.ContainsFunc(e.Routes, func(p settings.Place) bool { return p.Stores && !s.takesOver(p) })
-		return !d.lives(e) && len(changes) == 0 && !lost && !keepsInbox
-	})
-	return unique(all)
-}
-
-func unique(changes []settings.Change) []settings.Change {
-	slices.SortFunc(changes, func(a, b settings.Change) int { return cmp.Compare(a.Text, b.Text) })
-	return slices.Compact(changes)
-}
-
-// warnings returns what the operator of s must know. The first sentence of each is its title in the console.
-func (d *document) warnings(s service) (all []string) {
-	for _, c := range d.changes(s) {
-		advice := fmt.Sprintf("Undo the change, or accept it with confirm-change: %s", c.Code)
-		if !s.alone && !slices.ContainsFunc(s.routes, func(p settings.Place) bool { return p.Service != "" }) {
-			advice += ". If two services share this store, give each its own name in the setting service"
-		}
-		all = append(all, fmt.Sprintf("A change of the routes lets retries run again. Now %s. %s", c.Text, advice))
-	}
-	for _, p := range s.routes {
-		if p.Naming != nil && !s.alone {
-			all = append(all, d.neighbours(s, p)...)
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
 }

@@ -34,24 +34,6 @@ func (d *document) inherit(s service, running settings.Layout) {
 	s.routes.Settle()
 }
 
-// earlierPrefix returns the prefix under which the service has had the URLs of the route p, or "".
-func (d *document) earlierPrefix(s service, p settings.Place, running settings.Layout) string {
-	fits := func(old settings.Place) bool { return p.Overlaps(old) && p.GivenInbox(old.Name()) == old.Inbox }
-	for _, old := range running {
-		if fits(old) && p.Service == old.Service {
-			return old.Prefix()
-		}
-	}
-	for _, e := range d.Entries {
-		for _, old := range e.Routes {
-			if fits(old) && d.succeeds(s, p, old, e) {
-				return old.Prefix()
-			}
-		}
-	}
-	return ""
-}
-
 func hasInbox(routes settings.Layout, given string) bool {
 	return slices.ContainsFunc(routes, func(p settings.Place) bool { return p.Inbox == given })
 }
@@ -78,4 +60,16 @@ func (d *document) leftToOthers(s service, p settings.Place) (inboxes []string) 
 		}
 	}
 	return inboxes
+}
+
+// keepSecrets is inherit for a store that cannot have the document. The routes before a reload were those of the same
+// service, so their secrets were too. The gateway stores that with each inbox.
+func (s service) keepSecrets(running settings.Layout) {
+	for i, p := range s.routes {
+		for _, old := range running {
+			if p.Inbox != "" && p.Inbox == old.Inbox && !otherName(p, old) {
+				s.routes[i].AddFormerSecrets(slices.Concat(old.Secrets, old.FormerSecrets)...)
+			}
+		}
+	}
 }

@@ -1,108 +1,45 @@
 package registry
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 )
 
-// This file keeps services apart that have the same prefix in one store (E3).
-//
-// The first service that stores the events of a route keeps the configured prefix. Each further one gets a longer
-// prefix, and with it an inbox and records of its own. Routes without an inbox keep their prefix and get a warning: under a
-// release they may have shared it without harm, and their retries must still find their records.
+// This file finds the services that have the same prefix in one store (E3).
 
 // sameService reports whether two routes with webhooks provably belong to one service.
 func sameService(a, b settings.Place) bool {
-	sharesSecret := slices.ContainsFunc(a.Secrets, func(name string) bool { return slices.Contains(b.Secrets, name) })
-	return sameName(a, b) || sharesSecret && !otherName(a, b)
+	return sameName(a, b) || a.SharesSecret(b) && !otherName(a, b)
 }
 
-// takesOver reports whether s has the inbox of p now.
+// takesOver reports whether s has the inbox of p now, and knows the secrets that have verified its events.
 func (s service) takesOver(p settings.Place) bool {
 	return slices.ContainsFunc(s.routes, func(own settings.Place) bool {
-		return own.Stores && own.Naming["path"] == p.Naming["path"] && own.Prefix() == p.Prefix() && sameService(own, p)
+		knowsSecrets := !slices.ContainsFunc(p.Secrets, func(name string) bool { return !own.MaySign(name) })
+		return own.Stores && own.Name() == p.Name() && own.Prefix() == p.Prefix() && sameService(own, p) && knowsSecrets
 	})
 }
 
-// holders yields each route that has stored events under the inbox's configured name, and whether its gateways live.
+// standing says whether the gateways of a route live, and whether the route can have records.
+type standing struct{ lives, counts bool }
+
+// holders yields each route that has stored events under the inbox's configured name.
 // A route also holds the names of its earlier routes, because its ids have them.
-func (d *document) holders(inbox string) iter.Seq2[*settings.Place, bool] {
-	return func(yield func(*settings.Place, bool) bool) {
+func (d *document) holders(inbox string) iter.Seq2[*settings.Place, standing] {
+	return func(yield func(*settings.Place, standing) bool) {
 		for _, e := range d.Entries {
 			for i, p := range e.Routes {
 				holds := p.Inbox == inbox || slices.Contains(givenInboxes(p), inbox) && !hasInbox(e.Routes, inbox)
-				if p.Stores && holds && !yield(&e.Routes[i], d.lives(e)) {
+				if p.Stores && holds && !yield(&e.Routes[i], standing{d.lives(e), d.counts(e, i)}) {
 					return
 				}
 			}
 		}
 	}
-}
-
-// place gives each route of s that has webhooks the prefix of its service. running has the routes before a reload.
-func (d *document) place(s service, running settings.Layout) {
-	for i, p := range s.routes {
-		if p.Inbox == "" || s.alone {
-			continue
-		}
-		prefix := d.prefixFor(s, p, running)
-		p.Naming["prefix"] = prefix
-		for holder, lives := range d.holders(p.Inbox) {
-			if !lives && holder.Prefix() == prefix && p.Stores && !sameService(p, *holder) {
-				holder.Stores = false // if its gateways come back, the old secret must not lead them into this inbox
-			}
-		}
-		s.routes[i] = p
-	}
-}
-
-func (d *document) prefixFor(s service, p settings.Place, running settings.Layout) string {
-	for _, before := range running { // a reload may replace all secrets at once
-		if before.Inbox == p.Inbox && before.Service == p.Service {
-			return before.Prefix()
-		}
-	}
-	var all, ours, abandoned, named, living []string
-	for holder, lives := range d.holders(p.Inbox) {
-		prefix := holder.Prefix()
-		all = append(all, prefix)
-		switch {
-		case sameName(p, *holder):
-			return prefix
-		case otherName(p, *holder):
-			named = append(named, prefix)
-		case sameService(p, *holder):
-			ours = append(ours, prefix)
-		case lives:
-			living = append(living, prefix)
-		case p.Service == holder.Service && p.Upstream == holder.Upstream:
-			abandoned = append(abandoned, prefix)
-		}
-	}
-	ours, abandoned = without(ours, named), without(abandoned, slices.Concat(named, living))
-	switch earlier := d.earlierPrefix(s, p, running); {
-	case len(ours) > 0:
-		return ours[0]
-	case len(abandoned) == 1: // a restart has replaced all secrets at once
-		return abandoned[0]
-	case earlier != "" && !slices.Contains(all, earlier):
-		return earlier
-	case !p.Stores, !slices.Contains(all, p.Prefix()):
-		return p.Prefix()
-	}
-	return p.Prefix() + cmp.Or(url.QueryEscape(p.Service), p.Secrets[0]) + ":"
-}
-
-// without returns the prefixes that are not taken, sorted and each once. So the configured one is first.
-func without(prefixes, taken []string) []string {
-	slices.Sort(prefixes)
-	return slices.DeleteFunc(slices.Compact(prefixes), func(prefix string) bool { return slices.Contains(taken, prefix) })
 }
 
 // isForeign reports whether the route p, which stores no events, has the name of another service's inbox.
@@ -120,9 +57,14 @@ func (d *document) isForeign(p settings.Place) (foreign bool) {
 
 // neighbours returns the warnings about other services that have the prefix of the route p.
 func (d *document) neighbours(s service, p settings.Place) (warnings []string) {
-	for holder := range d.holders(p.Inbox) {
+	for holder, state := range d.holders(p.Inbox) {
 		switch {
 		case !p.Stores || holder.Prefix() == p.Prefix() || !strings.HasPrefix(p.Prefix(), holder.Prefix()):
+		case otherName(p, *holder):
+			warnings = append(warnings, fmt.Sprintf("The inbox %s belongs to the service '%s'. The service '%s' gets none of its events, and their duplicates run again here. "+
+				"If both are one service, set service: '%[2]s' and restart. If they are two, set prefix: '%[4]s' on this route, which is the prefix that it uses now",
+				p.Inbox, holder.Service, p.Service, p.Prefix()))
+		case !state.counts:
 		case p.Service != "":
 			warnings = append(warnings, fmt.Sprintf("The inbox %s belongs to another service. This one uses the prefix '%s'. If it has used that inbox before, "+
 				"under another name or an earlier release, its events wait there, and their duplicates run again. Otherwise, set this prefix on the route", p.Inbox, p.Prefix()))

@@ -8,6 +8,7 @@ package registry
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,12 +28,15 @@ const routesKey = store.ValuePrefix + "routes"
 type Member struct {
 	values   store.Values
 	identity identity
+	id       string // of this gateway, in the usage of its entry
 
 	known   []byte // the document as it was last seen. It stands in while the store is down
 	written entry
 	unfit   string // the warning if the store cannot have the document
 	lost    string // the warning if the store had lost the document when the gateway joined
 	view    View
+
+	handovers []Handover
 }
 
 // View is what a gateway has learned from the registry. It does not change.
@@ -40,12 +44,17 @@ type View struct {
 	StoreID  string // empty if the store has not taken one yet
 	NewStore bool   // this gateway has given the store its id
 	Warnings []string
+	Unfit    bool // the store cannot have the document
 
-	ForeignInboxes []string // of other services. This gateway has their routes, but without an inbox. Also those of earlier routes that other gateways still have
+	Owners         map[string]Owner // by the name of the inbox
+	ForeignInboxes []string         // of other services. This gateway has their routes, but without an inbox. Also those of earlier routes that other gateways still have
 }
 
 // New does not use the network.
-func New(values store.Values) *Member { return &Member{values: values} }
+func New(values store.Values) *Member {
+	const idLength = 10
+	return &Member{values: values, id: rand.Text()[:idLength]}
+}
 
 // View returns the result of the last call.
 func (m *Member) View() View {
@@ -54,24 +63,30 @@ func (m *Member) View() View {
 	return v
 }
 
+// Handovers returns those of the last Join or Change that has succeeded.
+func (m *Member) Handovers() []Handover { return m.handovers }
+
 // Join enters a gateway that starts. It returns c with the prefixes and the heritage that its routes must use. After an error, the
 // gateway knows neither its store nor these prefixes. See store.ErrOtherStore.
 func (m *Member) Join(ctx context.Context, c *settings.Gateway) (placed *settings.Gateway, err error) {
 	if err := m.identity.check(ctx, m.values, c.StoreID); err != nil {
 		return nil, err
 	}
-	moved, err := m.fromOldStore(ctx)
+	oldText, err := m.fromOldStore(ctx)
 	if err != nil {
 		return nil, err
 	}
 	err = m.update(ctx, func(d *document) {
-		d.Entries = append(d.Entries, slices.DeleteFunc(slices.Clone(moved), func(e entry) bool { return d.find(e) >= 0 })...)
-		if m.lost = ""; m.identity.id != "" && m.unfit == "" && len(d.Entries) == 0 {
+		if moved, err := decode(oldText, time.Now()); err == nil {
+			d.Entries = append(d.Entries, slices.DeleteFunc(moved.Entries, func(e entry) bool { return d.find(e) >= 0 })...)
+		}
+		m.lost = ""
+		if m.identity.id != "" && m.unfit == "" && len(d.Entries) == 0 {
 			m.lost = lostRoutes
 		}
 		s := serviceOf(c)
 		m.place(d, s, nil)
-		placed = c.Placed(s.routes)
+		placed, m.handovers = c.Placed(s.routes), d.handovers(s)
 		m.enter(d, s)
 	})
 	if err == nil && m.unfit == "" {
@@ -85,37 +100,38 @@ const lostRoutes = "The store has lost what it knew of the routes. If a route wi
 
 // place gives the routes of s their prefixes and their heritage.
 func (m *Member) place(d *document, s service, running settings.Layout) {
-	if d.place(s, running); m.unfit == "" { // otherwise a restart would forget the heritage, and change the ids without a word
+	d.place(s, running)
+	if m.unfit == "" {
 		d.inherit(s, running)
+	} else { // a restart would forget the heritage, and change the ids without a word
+		s.keepSecrets(running)
 	}
 }
 
-// fromOldStore returns the entries that a move must take along.
-func (m *Member) fromOldStore(ctx context.Context) ([]entry, error) {
+// fromOldStore returns the document that a move must take along, or nil.
+func (m *Member) fromOldStore(ctx context.Context) ([]byte, error) {
 	old := m.values.Old()
 	if old == nil {
 		return nil, nil
 	}
-	text, err := old.Get(ctx, routesKey)
-	if d, unreadable := decode(text, time.Now()); err == nil && unreadable == nil {
-		return d.Entries, nil
-	}
-	return nil, err
+	return old.Get(ctx, routesKey)
 }
 
 // Change is Join for a reload. It refuses changes that let retries run again, unless they are confirmed or the running
 // configuration has them too. It works while the store is down, with what it has last seen there.
-func (m *Member) Change(ctx context.Context, running, next *settings.Gateway) (placed *settings.Gateway, refused error) {
+//
+// used has the indexes of the running routes that have had a request.
+func (m *Member) Change(ctx context.Context, running, next *settings.Gateway, used []int) (placed *settings.Gateway, refused error) {
 	_ = m.update(ctx, func(d *document) {
 		before, s := serviceOf(running), serviceOf(next)
+		m.enter(d, before)
 		tried, _ := decode(d.encode(), time.UnixMilli(d.nowMilli))
-		tolerated := tried.changes(before)
-		tried.end(m.written)
+		m.leave(tried, before, used)
 		m.place(tried, s, before.routes)
-		changes, _ := s.changesSince(before.routes)
-		changes = append(changes, slices.DeleteFunc(tried.changes(s), func(c settings.Change) bool { return slices.Contains(tolerated, c) })...)
-		if placed, refused = nil, refusal(unique(changes)); refused == nil {
-			*d, placed = *tried, next.Placed(s.routes)
+		placed, refused = nil, refusal(tried.changesByReload(before, s))
+		if refused == nil {
+			placed, m.handovers = next.Placed(s.routes), d.handovers(s)
+			*d = *tried
 			m.enter(d, s)
 		}
 	})
@@ -124,8 +140,8 @@ func (m *Member) Change(ctx context.Context, running, next *settings.Gateway) (p
 
 // Compare is Change for a gateway that has not joined yet.
 func Compare(running, next *settings.Gateway) (refused error) {
-	changes, _ := serviceOf(next).changesSince(running.Layout())
-	return refusal(changes)
+	s := serviceOf(next)
+	return refusal(unique(s.unconfirmed(s.routes.FatesOf(running.Layout())...)))
 }
 
 func refusal(changes []settings.Change) error {
@@ -152,26 +168,51 @@ func (m *Member) Renew(ctx context.Context, running *settings.Gateway) error {
 	return err
 }
 
-// Leave tells the next gateway that this one has stopped. If that fails, the entry dies a minute later.
-func (m *Member) Leave(ctx context.Context) {
-	_ = m.update(ctx, func(d *document) { d.end(m.written) })
+// Leave tells the next gateway that this one has stopped, and which routes have had a request. If that fails, the entry
+// dies a minute later, and all its routes count.
+func (m *Member) Leave(ctx context.Context, running *settings.Gateway, used []int) {
+	_ = m.update(ctx, func(d *document) {
+		if i := d.find(m.written); i >= 0 && d.runs(d.Entries[i]) { // the next start may lack confirm-change
+			d.absorb(serviceOf(running), d.Entries[i].Usage.Routes)
+		}
+		m.leave(d, serviceOf(running), used)
+	})
+}
+
+func (m *Member) leave(d *document, s service, used []int) {
+	if m.unfit != "" || m.lost != "" { // nothing says which requests other gateways have had
+		used = nil
+		for i := range s.routes {
+			used = append(used, i)
+		}
+	}
+	d.noteRequests(s, used)
+	d.end(m.written, m.id)
+}
+
+// NoteRequests is for a route of c whose first request has come after Leave or Change.
+func (m *Member) NoteRequests(ctx context.Context, c *settings.Gateway, used []int) {
+	_ = m.update(ctx, func(d *document) { d.noteRequests(serviceOf(c), used) })
 }
 
 func serviceOf(c *settings.Gateway) service { return service{c.Layout(), c.Confirmed, c.OwnsStore()} }
 
 // enter puts s into d, in place of what this gateway has written before.
 func (m *Member) enter(d *document, s service) {
-	own := entry{Routes: s.routes, Warnings: m.written.Warnings}
-	if d.find(own) != d.find(m.written) {
-		d.end(m.written)
+	own := entry{Routes: s.routes, Usage: usage{Rank: m.written.Usage.Rank}}
+	if !sameRoutes(own.Routes, m.written.Routes) {
+		d.end(m.written, m.id)
+		own.Usage.Rank = d.rankOf(s)
 	}
-	own.Warnings = slices.DeleteFunc(append(d.warnings(s), m.identity.warning, m.unfit, m.lost), func(w string) bool { return w == "" })
+	own.Warnings = slices.DeleteFunc(append(d.warnings(s, own.Usage.Rank), m.identity.warning, m.unfit, m.lost), func(w string) bool { return w == "" })
 	if !slices.Equal(own.Warnings, m.written.Warnings) {
-		d.end(m.written)
+		d.end(m.written, m.id)
 	}
-	d.renew(own)
+	stored := d.renew(own)
+	stored.signIn(m.id, s, own.Usage.Rank)
+	d.absorb(s, stored.Usage.Routes)
 	d.forgetOld()
-	m.view = View{Warnings: own.Warnings}
+	m.view = View{Warnings: own.Warnings, Unfit: m.unfit != "", Owners: d.owners(s)}
 	for _, p := range s.routes {
 		if p.Inbox == "" || s.alone {
 			continue
@@ -231,31 +272,42 @@ func isUnfit(err error) bool {
 
 // Warnings returns those of all living gateways.
 func Warnings(ctx context.Context, values store.Values) (all []string, err error) {
-	entries, err := living(ctx, values)
-	for _, e := range entries {
-		all = append(all, e.Warnings...)
+	d, err := load(ctx, values)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range d.Entries {
+		if d.lives(e) {
+			all = append(all, e.Warnings...)
+		}
 	}
 	slices.Sort(all)
-	return slices.Compact(all), err
+	return slices.Compact(all), nil
 }
 
-// Layouts returns the routes of all living gateways.
+// Layouts returns the routes of all running gateways. Their former secrets include those that SecretLists shows them.
 func Layouts(ctx context.Context, values store.Values) (all []settings.Layout, err error) {
-	entries, err := living(ctx, values)
-	for _, e := range entries {
-		all = append(all, e.Routes)
+	d, err := load(ctx, values)
+	if err != nil {
+		return nil, err
 	}
-	return all, err
+	for _, e := range d.Entries {
+		if !d.runs(e) {
+			continue
+		}
+		routes := slices.Clone(e.Routes)
+		for i, p := range routes {
+			routes[i].AddFormerSecrets(p.SecretList().Known(d.secretLists(p.InboxName(p.Name())))...)
+		}
+		all = append(all, routes)
+	}
+	return all, nil
 }
 
-func living(ctx context.Context, values store.Values) ([]entry, error) {
+func load(ctx context.Context, values store.Values) (*document, error) {
 	text, err := values.Get(ctx, routesKey)
 	if err != nil {
 		return nil, err
 	}
-	d, err := decode(text, time.Now())
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(d.Entries, func(e entry) bool { return !d.lives(e) }), nil
+	return decode(text, time.Now())
 }

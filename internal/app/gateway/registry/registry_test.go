@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -56,6 +57,7 @@ type gateway struct {
 	*Member
 	t      *testing.T
 	config *settings.Gateway
+	idle   []string // the paths of the routes that get no request
 }
 
 // read takes lines of the top level, and routes in braces. The value of a secret is the name of its variable.
@@ -87,10 +89,19 @@ func start(t *testing.T, m *memory, lines ...string) *gateway {
 	return g
 }
 
-func (g *gateway) stop() { g.Leave(g.t.Context()) }
+func (g *gateway) used() (routes []int) {
+	for i, r := range g.config.Routes {
+		if !slices.Contains(g.idle, r.Path) {
+			routes = append(routes, i)
+		}
+	}
+	return routes
+}
+
+func (g *gateway) stop() { g.Leave(g.t.Context(), g.config, g.used()) }
 
 func (g *gateway) reload(lines ...string) error {
-	next, err := g.Change(g.t.Context(), g.config, read(g.t, lines...))
+	next, err := g.Change(g.t.Context(), g.config, read(g.t, lines...), g.used())
 	if err == nil {
 		g.config = next
 	}
@@ -142,21 +153,6 @@ func TestAStartWarnsOfAChangeUntilItIsConfirmed(t *testing.T) {
 	}
 }
 
-func TestRoutesAreRememberedAsLongAsTheirRecords(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		m := newMemory()
-		g := start(t, m, payments)
-		time.Sleep(40 * 24 * time.Hour)
-		g.warnings()
-		g = start(t, m, passes)
-		time.Sleep(30 * 24 * time.Hour)
-		require.Contains(t, g.warnings(), "without protection")
-		time.Sleep(time.Hour)
-		g.warnings()
-		require.Empty(t, g.warnings())
-	})
-}
-
 func TestAReloadRefusesAChangeUnlessItIsConfirmed(t *testing.T) {
 	for _, down := range []error{nil, errors.New("down")} {
 		m := newMemory()
@@ -190,7 +186,7 @@ func TestAnotherServiceIsNoChange(t *testing.T) {
 func TestNamesEndTheDoubtAboutTwoServices(t *testing.T) {
 	m := newMemory()
 	a, b := start(t, m, "{scope: shared, prefix: 'a:'}"), start(t, m, "{scope: shared, prefix: 'b:'}")
-	require.Contains(t, a.warnings(), "give each its own name in the setting service")
+	require.Contains(t, b.warnings(), "give each its own name in the setting service")
 	require.NoError(t, a.reload("{scope: shared, prefix: 'a:', service: a}"))
 	require.NoError(t, b.reload("{scope: shared, prefix: 'b:', service: b}"))
 	a.warnings()
@@ -275,7 +271,7 @@ func TestTheWarningEndsWhenTheRouteHasItsPrefix(t *testing.T) {
 	m := newMemory()
 	start(t, m, hook("secret-env: A, service: a"))
 	b := start(t, m, hook("secret-env: B, service: b"))
-	require.Contains(t, b.warnings(), "set this prefix on the route")
+	require.Contains(t, b.warnings(), "If both are one service, set service: 'a' and restart. If they are two, set prefix: 'httpidem:b:'")
 	require.NoError(t, b.reload(hook("secret-env: B, service: b, prefix: 'httpidem:b:'")))
 	require.Empty(t, b.warnings())
 	require.Equal(t, "httpidem:b:/h", b.inbox())

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
@@ -26,8 +27,8 @@ const secretCodePrefix = "secret-"
 // SecretCode returns the code with which confirm-change says that the service has had the secret with this name.
 func SecretCode(name string) string { return secretCodePrefix + name }
 
-// addFormerSecrets leaves out those that p still has.
-func (p *Place) addFormerSecrets(names ...string) {
+// AddFormerSecrets leaves out those that p still has.
+func (p *Place) AddFormerSecrets(names ...string) {
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.FormerSecrets, names))))
 	p.FormerSecrets = slices.DeleteFunc(all, func(name string) bool { return slices.Contains(p.Secrets, name) })
 }
@@ -36,6 +37,11 @@ func (p *Place) addFormerSecrets(names ...string) {
 // a release is not in the registry, so an event's secret is the only sign that it belongs to another service.
 func (p Place) MaySign(secretName string) bool {
 	return p.Alone || slices.Contains(p.Secrets, secretName) || slices.Contains(p.FormerSecrets, secretName)
+}
+
+// SecretList returns what p knows about the secrets of its service.
+func (p Place) SecretList() inbox.SecretList {
+	return inbox.SecretList{Service: p.Service, Secrets: p.Secrets, Former: p.FormerSecrets}
 }
 
 // Area is a set of URLs: those of a route with this host and path.
@@ -94,6 +100,18 @@ func (p Place) Overlaps(other Place) bool {
 // InboxName is Route.InboxName. name is that of the route, or of an earlier one.
 func (p Place) InboxName(name string) string { return inboxName(p.Prefix(), name) }
 
+// Inboxes returns the names of the inboxes that can have events of p: first its own, then those of its earlier routes.
+func (p Place) Inboxes() []string {
+	if p.Inbox == "" {
+		return nil
+	}
+	names := []string{p.InboxName(p.Name())}
+	for _, earlier := range p.Earlier {
+		names = append(names, p.InboxName(earlier))
+	}
+	return names
+}
+
 // GivenInbox returns what the field Inbox would be for a route with this name.
 func (p Place) GivenInbox(name string) string { return strings.TrimSuffix(p.Inbox, p.Name()) + name }
 
@@ -112,7 +130,7 @@ func (l Layout) Inherit(i int, earlier Layout, ours func(Place) bool) {
 			continue
 		}
 		p.Earlier = slices.Concat(p.Earlier, old.Earlier, []string{old.Name()})
-		p.addFormerSecrets(slices.Concat(old.Secrets, old.FormerSecrets)...)
+		p.AddFormerSecrets(slices.Concat(old.Secrets, old.FormerSecrets)...)
 		if p.Naming["id-scope"] != PerEndpoint { // the route itself is the scope, so two routes must not share a name
 			continue
 		}
@@ -138,10 +156,11 @@ func (l Layout) Settle() {
 
 // Find returns the route with webhooks that a request gets, or nil. The arguments are those of Gateway.Find.
 func (l Layout) Find(host, escapedPath, method string) *Place {
-	if p, _ := l.finder()(Place{Host: host, Path: escapedPath}, method); p != nil && p.Inbox != "" {
-		return p
+	i, _ := l.finder()(Place{Host: host, Path: escapedPath}, method)
+	if i < 0 || l[i].Inbox == "" {
+		return nil
 	}
-	return nil
+	return &l[i]
 }
 
 // HostOf returns the name in the header Host, in the form that routes have.

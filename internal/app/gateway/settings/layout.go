@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
@@ -31,7 +32,14 @@ type Place struct {
 	Secrets []string `json:"secrets,omitempty"` // their names
 	Alone   bool     `json:"alone,omitempty"`   // the store is the gateway's own, so no other service has put events there
 	Heritage
+
+	// These are not stored, so only the place of a running configuration has them.
+	retention time.Duration
+	needsKey  bool
 }
+
+// Retention is 0 in a place that was read from the store.
+func (p Place) Retention() time.Duration { return p.retention }
 
 // Prefix is empty if the requests pass.
 func (p Place) Prefix() string { return p.Naming["prefix"] }
@@ -52,7 +60,7 @@ func (g *Gateway) PlaceOf(r *Route) Place {
 		p.Service = r.Service
 	}
 	if r.Mode != "" {
-		p.Naming = r.naming()
+		p.Naming, p.retention, p.needsKey = r.naming(), r.Retention, r.Scope != "" && !r.Optional
 	}
 	if r.Webhook == nil {
 		return p
@@ -60,7 +68,7 @@ func (g *Gateway) PlaceOf(r *Route) Place {
 	p.Inbox, p.Stores, p.Secrets, p.Alone, p.Heritage = r.givenInboxName, r.Inbox.On, r.Webhook.SecretNames(), g.OwnsStore(), r.Heritage
 	for _, code := range g.Confirmed {
 		if name, ok := strings.CutPrefix(code, secretCodePrefix); ok {
-			p.addFormerSecrets(name)
+			p.AddFormerSecrets(name)
 		}
 	}
 	return p
@@ -82,6 +90,22 @@ func (g *Gateway) Placed(l Layout) *Gateway {
 
 // OwnsStore reports whether the gateway runs its own store, which no other service can reach.
 func (g *Gateway) OwnsStore() bool { return g.input.OwnStore }
+
+// serviceWarning asks for the setting service where the registry would have to tell services apart by their secrets (E8).
+// It returns "" if no route needs it.
+func (g *Gateway) serviceWarning() string {
+	var unnamed []string
+	for _, r := range g.Routes {
+		if r.Inbox.On && r.Service == "" { // with the embedded store, each route has a name
+			unnamed = append(unnamed, r.Host+r.Path)
+		}
+	}
+	if unnamed == nil {
+		return ""
+	}
+	return "An inbox on a shared store has no service, so only its secrets tell its gateways from those of another service. " +
+		"Set service to one name in all gateways of this service, on these routes: " + strings.Join(unnamed, ", ")
+}
 
 func (r *Route) naming() map[string]string {
 	scope, sender := cmp.Or(r.CallerHeader, r.Scope), ""
@@ -110,39 +134,72 @@ func newChange(format string, args ...any) Change {
 	return Change{"change-" + digest.Of("hapax-gateway-change-v1", text)[:digits], text}
 }
 
-// ChangesSince compares the routes that each protected request had and has. lost is true if some now get 404. That
-// runs nothing again, so it is no Change.
-func (l Layout) ChangesSince(earlier Layout) (changes []Change, lost bool) {
+// Fate says what has become of the protected requests of one earlier route.
+type Fate struct {
+	Heirs   []int    // the indexes of the routes that get some of them now, and find their records
+	Changes []Change // some of them miss their records
+	Lost    bool     // some of them are refused now. That runs nothing again, so it is no Change
+}
+
+// FatesOf compares the routes that each protected request had and has. It returns a Fate for each earlier route.
+func (l Layout) FatesOf(earlier Layout) []Fate {
+	fates := make([]Fate, len(earlier))
 	had, has := earlier.finder(), l.finder()
 	for _, at := range slices.Concat(earlier, l, l.crossings(earlier)) {
 		for _, method := range at.route().KeyedMethods() {
-			before, protected := had(at, method)
+			old, protected := had(at, method)
 			if !protected {
 				continue
 			}
+			before, fate := earlier[old], &fates[old]
 			var c Change
-			switch after, protected := has(at, method); {
-			case after == nil:
-				c, lost = l.movedWebhook(*before, earlier), true
-			case !protected:
+			switch now, protected := has(at, method); {
+			case now >= 0 && !protected:
 				c = newChange("requests to %s pass without protection", at.Host+at.Path)
-			case after.hasNewSender(*before):
+			case now < 0, l[now].refusesSenderOf(before):
+				c, fate.Lost = l.movedWebhook(before, earlier), true
+			case l[now].hasNewSender(before):
 			default:
-				c = namingChange(at, *before, *after)
+				c = namingChange(at, before, l[now])
+				if c.Code == "" && !slices.Contains(fate.Heirs, now) {
+					fate.Heirs = append(fate.Heirs, now)
+				}
 			}
-			if c.Code != "" && !slices.Contains(changes, c) {
-				changes = append(changes, c)
+			if c.Code != "" && !slices.Contains(fate.Changes, c) {
+				fate.Changes = append(fate.Changes, c)
 			}
 		}
 	}
-	return changes, lost
+	return fates
 }
 
 // hasNewSender reports whether p takes webhooks at a path that was only a part of the route before. That route has refused
 // a sender without its key, so the sender has no records there.
 func (p Place) hasNewSender(before Place) bool {
-	hasKey := strings.Contains(strings.ToLower(p.Naming["id"]), strings.ToLower(before.Naming["key-header"]))
-	return p.Inbox != "" && before.Inbox == "" && p.Path != before.Path && !hasKey
+	return p.Inbox != "" && before.Inbox == "" && p.Path != before.Path && !p.sendsKeyOf(before)
+}
+
+// refusesSenderOf reports whether p is another route than before, and refuses the webhooks that before has accepted.
+func (p Place) refusesSenderOf(before Place) bool {
+	switch {
+	case before.Inbox == "" || p.area() == before.area():
+		return false
+	case p.Inbox == "":
+		return p.needsKey && !before.sendsKeyOf(p)
+	}
+	sender := p.Naming["webhook"]
+	otherSender := sender != before.Naming["webhook"] || sender == customSender && p.Naming["id"] != before.Naming["id"]
+	return otherSender && !p.SharesSecret(before) // with one secret, they can be two descriptions of one sender
+}
+
+// sendsKeyOf reports whether the webhooks of p have their id in the header that the route keyed reads.
+func (p Place) sendsKeyOf(keyed Place) bool {
+	return strings.Contains(strings.ToLower(p.Naming["id"]), strings.ToLower(keyed.Naming["key-header"]))
+}
+
+// SharesSecret reports whether both routes list one signing secret.
+func (p Place) SharesSecret(other Place) bool {
+	return slices.ContainsFunc(p.Secrets, func(name string) bool { return slices.Contains(other.Secrets, name) })
 }
 
 // crossings returns the URLs that a route with webhooks shares with an earlier one. Neither needs to have all URLs of the other.
@@ -157,16 +214,17 @@ func (l Layout) crossings(earlier Layout) (all Layout) {
 	return all
 }
 
-// movedWebhook looks for a new route of the same sender, to which the sender's retries would go.
+// movedWebhook looks for a new route with the same sender and secret, to which the sender's retries would go.
+// With another secret it is another endpoint, such as that of a new tenant (E8).
 func (l Layout) movedWebhook(gone Place, earlier Layout) Change {
 	added := slices.DeleteFunc(slices.Clone(l), func(p Place) bool {
 		return slices.ContainsFunc(earlier, func(old Place) bool { return old.Inbox == p.Inbox })
 	})
-	if slices.ContainsFunc(added, gone.Overlaps) { // they go to the same URL, which ChangesSince compares
+	if slices.ContainsFunc(added, gone.Overlaps) { // they go to the same URL, which FatesOf compares
 		return Change{}
 	}
 	for _, p := range added {
-		if gone.Inbox != "" && p.Naming["webhook"] == gone.Naming["webhook"] {
+		if p.Naming["webhook"] == gone.Naming["webhook"] && p.SharesSecret(gone) {
 			return namingChange(gone, gone, p)
 		}
 	}
@@ -203,17 +261,17 @@ func (p Place) route() *Route {
 	return r
 }
 
-// finder returns a function that finds the place of a request to the host and path of at. That place may be nil.
-func (l Layout) finder() func(at Place, method string) (_ *Place, protected bool) {
+// finder returns a function that finds the index of the route for a request to the host and path of at, or -1.
+func (l Layout) finder() func(at Place, method string) (index int, protected bool) {
 	g := new(Gateway)
 	for _, p := range l {
 		g.Routes = append(g.Routes, p.route())
 	}
-	return func(at Place, method string) (*Place, bool) {
+	return func(at Place, method string) (int, bool) {
 		r := g.first(at.Host, method, func(r *Route) bool { return r.pattern.matches(at.Path) })
 		if r == nil {
-			return nil, false
+			return -1, false
 		}
-		return &l[slices.Index(g.Routes, r)], r.Protects(method)
+		return slices.Index(g.Routes, r), r.Protects(method)
 	}
 }

@@ -82,6 +82,9 @@ func readWith(in Input, known files, callers *caller.Services) (*Gateway, error)
 	if wrong != nil {
 		return nil, errors.Join(wrong...)
 	}
+	if warning := g.serviceWarning(); warning != "" {
+		g.Warnings = append(g.Warnings, warning)
+	}
 	return g, nil
 }
 

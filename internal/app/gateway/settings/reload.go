@@ -1,5 +1,7 @@
 package settings
 
+import "slices"
+
 // Reread reads the file and the secrets again. It returns the configuration that may replace g in a running gateway.
 // Its Warnings also name the changes that need a restart.
 func (g *Gateway) Reread() (*Gateway, error) { return g.successor(g.files.unrepeatable()) }
@@ -11,6 +13,8 @@ func (g *Gateway) successor(known files) (*Gateway, error) {
 		return nil, err
 	}
 	next.keepFixed(g)
+	asked := g.serviceWarning() // once is enough, and each rotation of a secret file is a reload
+	next.Warnings = slices.DeleteFunc(next.Warnings, func(warning string) bool { return warning == asked })
 	return next, nil
 }
 

@@ -34,7 +34,8 @@ func TestChangesThatHideRecords(t *testing.T) {
 	for after, want := range map[string]string{
 		routes("path: '/o/{order}', scope: 'header:user', retention: 2d, new-keys: off", hook+", tolerance: 1m"): "",
 		routes(keyed, "path: /v2, scope: shared", strings.Replace(hook, "/h", "'/h/{tenant}'", 1)):               "",
-		routes("scope: 'header:User'"):                              "requests to /h change between a route with scope and one with webhook",
+		routes("scope: 'header:User'"):                 "",
+		routes("scope: 'header:User', optional: true"): "requests to /h change between a route with scope and one with webhook",
 		routes(keyed):                                               "",
 		routes(keyed+", mode: strict", hook):                        "requests to /o/{} have mode 'strict' in place of 'hold'",
 		routes(keyed+", prefix: 'p:', key-header: K", hook):         "requests to /o/{} have key-header 'K' in place of 'Idempotency-Key', and prefix 'p:' in place of 'httpidem:'",
@@ -51,9 +52,10 @@ func TestChangesThatHideRecords(t *testing.T) {
 		next, err := reread(t, before, after)
 		require.NoError(t, err)
 		var texts []string
-		changes, _ := next.Layout().ChangesSince(before.Layout())
-		for _, c := range changes {
-			texts = append(texts, c.Text)
+		for _, fate := range next.Layout().FatesOf(before.Layout()) {
+			for _, c := range fate.Changes {
+				texts = append(texts, c.Text)
+			}
 		}
 		require.Equal(t, want, strings.Join(texts, "; "), after)
 	}

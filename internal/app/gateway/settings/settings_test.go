@@ -113,7 +113,7 @@ func TestSettingsOfTheInbox(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, strings.Join(g.Warnings, ""), "unless you set inbox")
 	for text, interval := range map[string]time.Duration{"off": 0, "100": 10 * time.Millisecond, "100/s": 10 * time.Millisecond, "5/10m": 2 * time.Minute} {
-		g, err = read(t, github+"  inbox: true\n  rate: "+text)
+		g, err = read(t, github+"  inbox: true\n  service: shop\n  rate: "+text)
 		require.NoError(t, err)
 		require.Empty(t, g.Warnings)
 		rules := inbox.Rules{RetryDelay: time.Second, RetryFor: 3 * day, Concurrency: 16, Interval: interval}

@@ -104,7 +104,7 @@ func (s *Store) Attend(ctx context.Context, route string) error {
 		err = s.run(ctx, attendScript, route).Err()
 	}
 	if err == nil {
-		err = s.register(ctx, route)
+		err = s.addToSet(ctx, routesKey, route)
 	}
 	if leader.HasCode(err, "NOPERM") || err != nil && strings.Contains(err.Error(), "ACL failure") {
 		return fmt.Errorf("%w: %w. Give its user the permissions in docs/inbox.md", inbox.ErrUnfit, err)
@@ -112,14 +112,14 @@ func (s *Store) Attend(ctx context.Context, route string) error {
 	return err
 }
 
-// register reads first, because a full store refuses SADD even for a member that it has.
-func (s *Store) register(ctx context.Context, route string) error {
-	return leader.Follow(ctx, s.rdb, routesKey, func() error {
-		known, err := s.rdb.SIsMember(ctx, routesKey, route).Result()
+// addToSet reads first, because a full store refuses SADD even for a member that it has.
+func (s *Store) addToSet(ctx context.Context, key, member string) error {
+	return leader.Follow(ctx, s.rdb, key, func() error {
+		known, err := s.rdb.SIsMember(ctx, key, member).Result()
 		if err != nil || known {
 			return err
 		}
-		return s.rdb.SAdd(ctx, routesKey, route).Err()
+		return s.rdb.SAdd(ctx, key, member).Err()
 	})
 }
 

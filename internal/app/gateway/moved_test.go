@@ -1,0 +1,115 @@
+package gateway
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/inbox"
+)
+
+// withWaitingEvent starts a gateway with the routes /hooks and /billing. The first is paused, and has the event e.
+func (f *fleet) withWaitingEvent() *running {
+	g := f.start(f.besideBilling("/hooks")...)
+	f.setPaused(true, "/hooks")
+	g.event("/hooks/gh", "e", "a")
+	return g
+}
+
+func (f *fleet) besideBilling(path string) []string {
+	return []string{f.inbox(path, "a"), f.inbox("/billing", "a")}
+}
+
+func TestAMovedEventRunsOnce(t *testing.T) {
+	for name, play := range map[string]func(*fleet, *running){
+		"the source gets another path": func(f *fleet, g *running) {
+			f.move("/hooks", "/billing")
+			f.setPaused(false, "/hooks")
+			f.restart(g, f.besideBilling("/hooks/gh")...).event("/hooks/gh", "e", "a")
+		},
+		"the inbox of the source is turned off": func(f *fleet, g *running) {
+			f.move("/hooks", "/billing")
+			routes := f.besideBilling("/hooks")
+			f.restart(g, strings.Replace(routes[0], "inbox: true", "inbox: false", 1), routes[1]).event("/hooks/gh", "e", "a")
+		},
+		"both inboxes have it and the older one is moved": func(f *fleet, g *running) {
+			f.restart(g, f.besideBilling("/hooks/gh")...).event("/hooks/gh", "e", "a")
+			f.move("/hooks", "/billing")
+			f.setPaused(false, "/hooks", "/hooks/gh")
+		},
+		"both inboxes have it and the newer one is moved": func(f *fleet, g *running) {
+			f.restart(g, f.besideBilling("/hooks/gh")...).event("/hooks/gh", "e", "a")
+			f.move("/hooks/gh", "/billing")
+			f.setPaused(false, "/hooks", "/hooks/gh")
+		},
+		"it moves to the route that has its URL now": func(f *fleet, g *running) {
+			f.restart(g, f.besideBilling("/hooks/gh")...)
+			f.move("/hooks", "/hooks/gh")
+			f.setPaused(false, "/hooks/gh")
+		},
+		"it moves back after a duplicate": func(f *fleet, g *running) {
+			f.setPaused(true, "/billing")
+			f.move("/hooks", "/billing")
+			f.setPaused(false, "/hooks")
+			f.restart(g, f.besideBilling("/hooks/gh")...).event("/hooks/gh", "e", "a")
+			f.ranOnce()
+			f.move("/billing", "/hooks/gh")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFleet(t, func(f *fleet) {
+				play(f, f.withWaitingEvent())
+				f.ranOnce("e")
+			})
+		})
+	}
+}
+
+func TestADuplicateWaitsForAnInterruptedMove(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		g, inboxes := f.withWaitingEvent(), f.store.Inbox()
+		page, _, err := inboxes.List(f.Context(), "/hooks", inbox.Filter{}, "", 1)
+		require.NoError(f, err)
+		parked := inbox.Mark{State: inbox.Dead, Problem: inbox.Ref{Route: "/billing", ID: "copy"}.Note()}
+		require.NoError(f, inboxes.SetAside(f.Context(), "/hooks", page[0].ID, page[0].Mark(), parked))
+		f.setPaused(false, "/hooks")
+		g = f.restart(g, f.besideBilling("/hooks/gh")...)
+		g.event("/hooks/gh", "e", "a")
+		g.event("/hooks/gh", "other", "a")
+		f.ranOnce("other")
+		g.logged("outcome=blocked .*run it again")
+	})
+}
+
+func TestAPauseFollowsItsURLs(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		g := f.restart(f.withWaitingEvent(), f.besideBilling("/hooks/gh")...)
+		g.event("/hooks/gh", "new", "a")
+		f.ranOnce()
+		g.logged("The inbox is paused, because .* route=/hooks/gh from=/hooks")
+
+		f.setPaused(false, "/hooks/gh")
+		g = f.restart(g, f.besideBilling("/hooks/gh")...)
+		g.event("/hooks/gh", "resumed", "a")
+		f.ranOnce("new", "resumed")
+		f.setPaused(false, "/hooks")
+		f.ranOnce("e", "new", "resumed")
+
+		f.setPaused(true, "/hooks/gh")
+		g.reload(f.upstream, fileOf(f.besideBilling("/hooks")...))
+		g.event("/hooks/gh", "rolled back", "a")
+		f.ranOnce("e", "new", "resumed")
+	})
+}
+
+func TestThePauseOfATenantThatLeavesStopsNoOther(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		g := f.start(f.inbox("/", "a"), f.inbox("/acme", "a"))
+		f.setPaused(true, "/acme")
+		g.reload(f.upstream, fileOf(f.inbox("/", "a")))
+		g.event("/other", "e", "a")
+		f.ranOnce("e")
+		g.logged("that pause does not hold their new events.* from=/acme")
+	})
+}

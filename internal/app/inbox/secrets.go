@@ -1,0 +1,42 @@
+package inbox
+
+import (
+	"context"
+	"slices"
+)
+
+// SecretList has the names of the secrets that one configuration has listed together for an inbox. It is stored as JSON.
+type SecretList struct {
+	Service string   `json:"service,omitempty"`
+	Secrets []string `json:"secrets"`
+	Former  []string `json:"former_secrets,omitempty"` // the service is known to have had these before
+}
+
+// SecretListStore is a Store that keeps these lists with each inbox. Only a Hapax server needs that: a user with the
+// permissions that v0.4 asked for may write the keys of inboxes, but not the registry of gateways.
+type SecretListStore interface {
+	// AddSecretList has no effect if the inbox has this list.
+	AddSecretList(ctx context.Context, route string, list SecretList) error
+	SecretLists(ctx context.Context, route string) ([]SecretList, error)
+}
+
+// Known returns the secrets that the service of l is known to have had: its own, and those of each list that has its
+// name or one of its known secrets. A list with another name never counts (E3).
+func (l SecretList) Known(lists []SecretList) []string {
+	known := slices.Concat(l.Secrets, l.Former)
+	isOurs := func(other SecretList) bool {
+		if l.Service != "" && other.Service != "" {
+			return l.Service == other.Service
+		}
+		return slices.ContainsFunc(other.Secrets, func(name string) bool { return slices.Contains(known, name) })
+	}
+	lists = slices.Clone(lists)
+	for {
+		i := slices.IndexFunc(lists, isOurs)
+		if i < 0 {
+			return known
+		}
+		known = slices.Concat(known, lists[i].Secrets, lists[i].Former)
+		lists = slices.Delete(lists, i, i+1)
+	}
+}
