@@ -28,8 +28,9 @@ import (
 // A goroutine that outlives the handler may still write, although net/http forbids it. It gets
 // an error here, so that the stored and the sent response stay the same.
 type capture struct {
-	mu   sync.Mutex // protects all fields below, except header
-	over bool       // the handler has returned
+	mu     sync.Mutex // protects all fields below, except header
+	over   bool       // the handler has returned
+	silent bool       // it has returned without a response
 
 	w         http.ResponseWriter
 	outer     http.Header // headers that outer handlers had set before
@@ -40,6 +41,8 @@ type capture struct {
 	recordUnkept func(status int, why stored.Reason) error
 	// streams is called once, when the response has become a stream.
 	streams func()
+	// tooLate is called if a status is set after the handler has returned without one.
+	tooLate func()
 
 	status    int         // 0 until the handler sets it
 	sent      http.Header // a copy of header from that moment
@@ -49,21 +52,13 @@ type capture struct {
 	failed    error // error of recordUnkept; nothing was sent
 }
 
-func newCapture(w http.ResponseWriter, c *Config, recordUnkept func(int, stored.Reason) error, streams func()) *capture {
-	outer := w.Header().Clone()
-	return &capture{
-		w: w, outer: outer, header: outer.Clone(), maxBytes: c.MaxResponse, streaming: c.Streaming,
-		recordUnkept: recordUnkept, streams: streams,
-	}
-}
-
 var errOver = errors.New("httpidem: the handler has returned")
 
 // end is called when the handler has returned or panicked.
 func (c *capture) end() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.over = true
+	c.over, c.silent = true, c.status == 0 && !c.through
 }
 
 // Header implements http.ResponseWriter.
@@ -80,6 +75,8 @@ func (c *capture) WriteHeader(status int) {
 	defer c.mu.Unlock()
 	if !c.over {
 		c.begin(status)
+	} else if c.silent {
+		c.tooLate()
 	}
 }
 

@@ -87,7 +87,7 @@ type Config struct {
 	// ContextTimeoutEnabled in the go-redis Options. Otherwise a silent store delays requests
 	// until go-redis's own timeouts have passed.
 	StoreTimeout time.Duration
-	// MaxRun cancels the context of a handler that runs longer. Default 0: no limit.
+	// MaxRun cancels the context of a handler that runs longer. An outer deadline does not. Default 0: no limit.
 	MaxRun time.Duration
 
 	// MaxBody is the maximum size of a request body in bytes. A longer one gets 413. Default 1

@@ -65,6 +65,14 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !q.identify() {
 		return
 	}
+	inFiber, inFiber2 := fiberAdaptor(m.next)
+	if inFiber {
+		m.warnOnce(r, "fiber", fiberRunsLater)
+	}
+	if inFiber2 { // its adaptor would panic on the handler's context, after the key was claimed
+		q.fail(Unavailable, errFiber2, httpop.StoreUnavailable)
+		return
+	}
 	outer, nested := r.Context().Value(q.owned).(Backend)
 	if nested && sameRecords(outer, m.backend) {
 		q.run(w, q.r)

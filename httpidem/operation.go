@@ -50,7 +50,7 @@ func NothingDone(ctx context.Context) {
 // the key. If its status is stored, such as 402, retries get it. After any other, such as 429, and in hold mode
 // after 5xx, the outcome is unknown. So it is if no response is written. [NothingDone] still frees the key.
 //
-// The adapters for gin and echo call Failed. A response that is written during a panic counts so without a call.
+// The adapters for frameworks call Failed. A response that is written during a panic counts so without a call.
 func Failed(ctx context.Context) {
 	if r, ok := ctx.Value(operationKey{}).(*running); ok {
 		r.failed.Store(true)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -18,7 +17,6 @@ type owned struct {
 	running running
 	out     *capture
 	ending  operation.Outcome // set when the operation has ended; the handler may still be running
-	silent  bool              // the handler has returned without a response
 }
 
 // own runs the handler and stores its response. The handler's context does not end when the
@@ -28,7 +26,12 @@ func (q *request) own(op *operation.Operation) {
 	ctx, stop := context.WithCancelCause(context.WithoutCancel(q.r.Context()))
 	defer stop(nil)
 	o := &owned{request: q, op: op}
-	o.out = newCapture(q.w, &q.m.Config, o.recordUnkept, func() { context.AfterFunc(q.r.Context(), func() { stop(nil) }) })
+	o.out = &capture{
+		w: q.w, outer: q.w.Header().Clone(), header: q.w.Header().Clone(), maxBytes: q.m.MaxResponse, streaming: q.m.Streaming,
+		recordUnkept: o.recordUnkept,
+		streams:      func() { context.AfterFunc(q.r.Context(), func() { stop(nil) }) },
+		tooLate:      func() { q.m.warnOnce(q.r, "late", lateResponse) },
+	}
 	op.Keep(func(error) { stop(ErrOwnershipLost) })
 
 	ctx = context.WithValue(ctx, q.owned, q.m.backend)
@@ -77,7 +80,6 @@ func (o *owned) ended() {
 		return
 	}
 	why := stored.Aborted
-	o.silent = out.status == 0
 	if !out.cutShort(o.r.Method) {
 		out.finish(o.r.Method)
 		why = o.whyNotStored(out.status)
@@ -109,6 +111,10 @@ func (o *owned) whyNotStored(status int) stored.Reason {
 	case o.running.undone.Load():
 		return stored.NeverRan
 	case status != 0 && (o.running.failed.Load() || o.out.recovered) && !o.storesFailure(status):
+		if status < 500 && o.op.Mode == operation.Hold {
+			o.m.warnOnce(o.r, "failed", "has ended with an error whose response is not stored. The handler may have had its effect before, so "+
+				"retries get outcome-unknown. If nothing was done, call httpidem.NothingDone, and otherwise httpidem.OutcomeUnknown")
+		}
 		return stored.Aborted
 	case status == 0 || o.stores(status):
 		return 0
@@ -121,7 +127,7 @@ func (o *owned) whyNotStored(status int) stored.Reason {
 // storesFailure reports whether a response that was made of an error ends the operation. It never frees the key (E1).
 // Only hold mode can leave a 5xx to a reconciler. Lease mode would run the handler again.
 func (o *owned) storesFailure(status int) bool {
-	return !o.silent && o.stores(status) && (status < 500 || o.op.Mode != operation.Hold)
+	return !o.out.silent && o.stores(status) && (status < 500 || o.op.Mode != operation.Hold)
 }
 
 func (o *owned) stores(status int) bool {
@@ -199,5 +205,3 @@ func (o *owned) end(how operation.Ending, result []byte) (err error) {
 	o.ending, err = o.op.End(how, result)
 	return err
 }
-
-var _ http.ResponseWriter = (*capture)(nil)

@@ -1,10 +1,10 @@
-// Package echoidem adapts the httpidem middleware to echo.
+// Package echoidem adapts the httpidem middleware to echo 5. Package echo4idem is for echo 4.
 //
 // It keeps all promises of httpidem. Do not use echo.WrapMiddleware instead: it returns a
 // handler's error to the outer middleware, so the stored response would not be the one that
 // echo creates from the error.
 //
-// An error never frees the key, because the handler may have had its effect: see [httpidem.Failed]. The
+// An error never frees the key, because the handler may have had its effect: see httpidem.Failed. The
 // exception is an HTTP error of echo whose status the client gets. That is the handler's own answer.
 //
 // Config.Scope only sees the http.Request. Put the caller into the request's context, or read
@@ -12,19 +12,18 @@
 package echoidem
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"reflect"
 
 	"github.com/labstack/echo/v5"
 
-	"github.com/hapaxkv/hapax/httpidem"
+	"github.com/hapaxkv/hapax/httpidem/frameworks/internal/failure"
 )
 
 // Middleware adapts the result of httpidem.New. If a handler that runs as an operation returns
-// an error, the HTTPErrorHandler writes the response before it is stored, and Middleware does
-// not return the error. If httpidem refuses or replays a request, the handlers do not run.
+// an error, the HTTPErrorHandler writes the response before it is stored. Outer middleware then
+// gets the error. If httpidem refuses or replays a request, the handlers do not run.
 func Middleware(once func(http.Handler) http.Handler) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c *echo.Context) (err error) {
@@ -40,26 +39,22 @@ func Middleware(once func(http.Handler) http.Handler) echo.MiddlewareFunc {
 				}
 				response := echo.NewResponse(w, c.Echo().Logger)
 				c.SetResponse(response)
-				defer c.SetResponse(outerResponse)
-				if failed := next(c); failed != nil {
-					handleError(r.Context(), c, response, failed)
+				defer func() {
+					// echo passes the error to its error handler again. The finished response then accepts no second body.
+					if err == nil || !response.Committed {
+						c.SetResponse(outerResponse)
+					}
+				}()
+				err = next(c)
+				if err != nil {
+					succeeded := response.Committed && response.Status < http.StatusBadRequest
+					c.Echo().HTTPErrorHandler(c, err)
+					failure.Report(r.Context(), err, succeeded, isOwnAnswer(err, response.Status))
 				}
 			})
 			once(rest).ServeHTTP(outerResponse, outerRequest)
 			return err
 		}
-	}
-}
-
-func handleError(ctx context.Context, c *echo.Context, response *echo.Response, err error) {
-	succeeded := response.Committed && response.Status < http.StatusBadRequest
-	c.Echo().HTTPErrorHandler(c, err)
-	switch {
-	case errors.Is(err, http.ErrBodyNotAllowed): // the status is whole without its body
-	case succeeded: // something has failed after the response, such as the commit of a transaction
-		httpidem.OutcomeUnknown(ctx)
-	case !isOwnAnswer(err, response.Status):
-		httpidem.Failed(ctx)
 	}
 }
 

@@ -41,8 +41,7 @@ func TestEcho(t *testing.T) {
 	})
 }
 
-// A request that the middleware does not protect, such as a GET, passes the handler's error on.
-// For a protected request, the adapter makes a response of the error.
+// Outer middleware gets the handler's error, whether the request is protected or not.
 func TestErrorsOfOthersGoOut(t *testing.T) {
 	once, err := httpidem.New(httpidem.Memory(), httpidem.Config{SharedScope: true})
 	require.NoError(t, err)
@@ -54,14 +53,14 @@ func TestErrorsOfOthersGoOut(t *testing.T) {
 	failing := func(*echo.Context) error { return echo.NewHTTPError(418, "no coffee") }
 	router.GET("/", failing)
 	router.POST("/", failing)
-	for method, wantErr := range map[string]bool{"GET": true, "POST": false} {
+	for _, method := range []string{"GET", "POST"} {
 		seen = nil
 		r := httptest.NewRequest(method, "/", strings.NewReader(""))
 		r.Header.Set(httpidem.KeyHeader, "k")
 		w := httptest.NewRecorder()
 		router.ServeHTTP(w, r)
 		assert.Equal(t, 418, w.Code)
-		assert.Equal(t, wantErr, seen != nil, method)
+		assert.Error(t, seen, method)
 	}
 }
 

@@ -194,6 +194,7 @@ func (s *situation) frees() {
 	s.status, s.fail = 0, nil
 	require.Equal(s, http.StatusCreated, s.send().Code)
 	require.Equal(s, 2, s.runs)
+	require.Empty(s, s.log.String())
 }
 
 func (s *situation) refused(status int, name, logged string) {
@@ -211,7 +212,12 @@ func (s *situation) failsWith(err error, status int) *situation {
 func method(name string) func(*situation) { return func(s *situation) { s.Method = name; s.twice() } }
 
 func errorTo(status int) func(*situation) {
-	return func(s *situation) { s.failsWith(BankError{}, status).leavesUnknown() }
+	return func(s *situation) {
+		s.failsWith(BankError{}, status).leavesUnknown()
+		if status/100 == 4 {
+			require.Contains(s, s.log.String(), "httpidem.NothingDone")
+		}
+	}
 }
 
 var situations = map[string]func(*situation){
