@@ -2,7 +2,7 @@
 # Builds a release in bin/release: an archive for each system, Debian packages, the Helm chart, the wheel, the npm
 # archive and their checksums, and a container image if a builder is there.
 #   tools/release.sh VERSION linux/amd64 darwin/arm64 …
-# The same commit and the same version of Go give the same bytes. Needs GNU tar and dpkg-deb.
+# The same commit and the same version of Go give the same bytes. Needs GNU tar, dpkg-deb and npm.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 version=$1
@@ -89,7 +89,15 @@ sed -i "/^#/d; s/^version:.*/version: $chart_version/; s/^appVersion:.*/appVersi
 archive hapax "hapax-chart-$chart_version.tgz"
 
 clients/python/check.sh wheel "$out" "$version"
-clients/js/check.sh pack "$out" "$version"
+# The npm archive gets its version in a copy, so that the tree stays as it is. npm would drop the part after a +.
+tar -c -C clients --exclude=js/node_modules js | tar -x -C "$stage"
+(
+	cd "$stage/js"
+	npm ci --prefer-offline --ignore-scripts --no-audit --no-fund --loglevel=error
+	npm pkg set version="${chart_version/#0.0.0+/0.0.0-g}"
+	npm pack --silent
+)
+mv "$stage"/js/*.tgz "$out"
 (cd "$out" && sha256sum -- * >SHA256SUMS)
 
 if { docker version && docker buildx version; } >/dev/null 2>&1 || command -v buildah >/dev/null; then

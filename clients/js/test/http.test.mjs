@@ -411,7 +411,7 @@ describe('Express', { concurrency: true }, () => {
   test('a handler that has begun its response still owns the operation when its client leaves', async (t) => {
     const [begun, left] = [gate(), gate()];
     const slow = (req, res) => {
-      res.on('close', () => setTimeout(() => left.open(operationOf(req).signal.aborted), 10)).flushHeaders();
+      res.on('close', () => setImmediate(() => left.open(operationOf(req).signal.aborted))).flushHeaders();
       begun.open();
     };
     const first = send(await serve(t, shared(t), slow), newKey());
@@ -540,8 +540,14 @@ describe('Express', { concurrency: true }, () => {
   });
 
   test('the profile stripe, and waiting', async (t) => {
-    const slow = (req, res) => setTimeout(fresh, 50, req, res);
-    const [port, key] = [await serve(t, shared(t, { profile: 'stripe', waitMs: 60_000 }), slow), newKey()];
+    const bothArrived = gate();
+    let arrivals = 0;
+    const scope = () => {
+      if (++arrivals === 2) bothArrived.open();
+      return 'ann';
+    };
+    const slow = (req, res) => bothArrived.then(() => fresh(req, res));
+    const [port, key] = [await serve(t, shared(t, { profile: 'stripe', waitMs: 60_000, scope }), slow), newKey()];
     const both = await Promise.all([send(port, key), send(port, key)]);
     assert.deepEqual(
       [both[0].text, both.map((got) => got.headers['idempotent-replayed']).sort()],

@@ -8,7 +8,19 @@ import { HapaxPersistenceLayer } from '@hapaxkv/client/powertools';
 import middy from '@middy/core';
 import { DelayedError, Queue, RateLimitError, WaitingChildrenError, Worker } from 'bullmq';
 import superjson from 'superjson';
-import { endLease, eventually, fieldOf, gate, host, libraries, newKey, patient, start, startServer } from './kit.mjs';
+import {
+  endLease,
+  eventually,
+  fieldOf,
+  gate,
+  host,
+  libraries,
+  newKey,
+  patient,
+  start,
+  startServer,
+  steer,
+} from './kit.mjs';
 
 const server = await startServer();
 after(server.stop);
@@ -217,6 +229,7 @@ describe('BullMQ', { concurrency: true }, () => {
         reconcile: (_, job) => (asked.push(`${name} ${job.name}`), didNotHappen()),
       });
     const processors = { pay: processorOf('pay'), refund: processorOf('refund') };
+    const skip = steer(client);
     const { mock } = t.mock.method(client.runner.store, 'unknownKeys');
     const worker = new Worker(queue.name, (job, token) => processors[job.name](job, token), { connection });
     t.after(() => Promise.all([worker.close(true), queue.close()]));
@@ -229,7 +242,10 @@ describe('BullMQ', { concurrency: true }, () => {
     assert.deepEqual([...new Set(asked)].sort(), ['pay pay', 'refund refund']);
     await worker.close();
     const searches = mock.callCount();
-    await new Promise((resolve) => setTimeout(resolve, 300)); // three pauses
+    for (let pauses = 0; pauses < 3; pauses++) {
+      skip(100);
+      await client.dedupInfo(newKey()); // its reply follows that of a search that is under way
+    }
     assert.equal(mock.callCount(), searches);
   });
 

@@ -13,7 +13,7 @@ import { Redis } from 'ioredis';
 
 export { randomUUID as newKey } from 'node:crypto';
 export const root = fileURLToPath(new URL('../../..', import.meta.url));
-export const bin = process.env.TEST_PROGRAMS ?? `${root}bin/js`;
+export const bin = `${root}bin/js`;
 export const exec = promisify(execFile);
 export const host = '127.0.0.1';
 
@@ -109,7 +109,7 @@ export function gate() {
  */
 export async function freePort() {
   for (let left = 1000; ; left--) {
-    const port = randomInt(10000, 20000);
+    const port = randomInt(10000, 19000);
     const marks = [];
     try {
       for (const one of [port, port + 10000]) {
