@@ -10,12 +10,12 @@ import {
   StoreUnavailableError,
 } from './errors.js';
 import { execute, functionOptionNames, type FunctionOptions, functionOptionsOf, replay } from './execute.js';
-import { beginJob, identify, type JobLike, named, reusedIdAdvice } from './jobs/identity.js';
+import { beginJob, identify, type JobLike, named, reportReusedId } from './jobs/identity.js';
 import { postpones, watchMoves } from './jobs/moves.js';
 import { JobReconciler } from './jobs/reconciler.js';
-import { checkFunction, checkRange, warn } from './options.js';
+import { checkBooleans, checkFunction, checkRange } from './options.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
-import { detailsOf, settingNames, type Settings, withSettings } from './settings.js';
+import { settingNames, type Settings, withSettings } from './settings.js';
 import { encodeValue, type Serializer, type Value } from './value.js';
 
 export type { JobLike };
@@ -23,11 +23,12 @@ export type { JobLike };
 export interface JobOptions<J> extends Settings, FunctionOptions {
   /**
    * Jobs of a queue with the same key are one operation. Default: the `jobId` that you gave the job, also after
-   * BullMQ has removed it. A job that is skipped for its `jobId` gives a warning, unless `key` is set. Any other job is
-   * one operation, however often it is delivered.
+   * BullMQ has removed it. Any other job is one operation, however often it is delivered.
    * @example key: (job) => job.data.orderId
    */
-  key?: (job: J) => string;
+  key?: (job: J) => string | number | bigint;
+  /** Says that a later job with the same `jobId` is a duplicate. Without this, it is skipped with a warning. */
+  oncePerJobId?: boolean;
   /**
    * What must be equal in jobs with one key, besides their name. Otherwise the later job fails.
    * Default: `job.data` if there is a `key` or a `jobId`.
@@ -58,6 +59,7 @@ const optionNames = [
   ...settingNames,
   ...functionOptionNames,
   'key',
+  'oncePerJobId',
   'fingerprint',
   'retryDelayMs',
   'reconcile',
@@ -106,8 +108,8 @@ export function idempotent<J extends JobLike>(
   const retryDelayMs = checkRange('retryDelayMs', Math.ceil(options.retryDelayMs ?? 1000), 0, Number.MAX_SAFE_INTEGER);
   const reconcileDelayMs = Math.max(retryDelayMs, settings.reconcileAfterMs);
   const { runner } = client;
-  const { reconcile, noUpgradeMarks = false } = options;
-  if (typeof noUpgradeMarks !== 'boolean') throw new TypeError('noUpgradeMarks must be true or false');
+  const { reconcile, noUpgradeMarks, oncePerJobId } = options;
+  checkBooleans(options, 'noUpgradeMarks', 'oncePerJobId');
   const encode = (value: unknown) => encodeValue(value, serializer).result;
   const background = reconcile && new JobReconciler(runner, settings, reconcile, encode);
   return async (job, token, signal) => {
@@ -129,13 +131,7 @@ export function idempotent<J extends JobLike>(
       // A job that still waited when the record expires would run again.
       const { ttlMs = 0, unknownForMs = 0 } = (answer.state === 'unknown' && answer.seen) || {};
       awaitsReconciler = ttlMs > unknownForMs + 2 * reconcileDelayMs;
-      if (identity.older && answer.state === 'conflict')
-        throw new KeyReusedError(
-          `The job ${own.id} has the jobId of an earlier job, but another fingerprint. ${reusedIdAdvice}`,
-          detailsOf(own),
-        );
-      if (identity.older && answer.state === 'done' && own.id === identity.options.id)
-        warn(`The job ${own.id} does not run, because the work with its jobId is done. ${reusedIdAdvice}`);
+      if (identity.older && !oncePerJobId && own.id === identity.options.id) await reportReusedId(runner, own, answer);
       if (answer.state !== 'owned') return replay(own, answer, serializer);
       const perform = () => execute(answer, run, functionOptions);
       const work = () => (background ? background.withNote(job, answer, perform) : perform());

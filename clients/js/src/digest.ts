@@ -1,4 +1,4 @@
-import { hash } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { types } from 'node:util';
 import { warnOnce } from './options.js';
 
@@ -116,18 +116,35 @@ function isPlain(value: unknown): value is Record<string, unknown> {
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-export const parseJSON = (bytes: Uint8Array): unknown => JSON.parse(utf8.decode(bytes));
+const stringsAndNumbers = /"[^"\\]*(?:\\.[^"\\]*)*"|-?(\d[\d.eE+-]*)/g;
+
+const isRounded = (unsigned: string): boolean => decimal(unsigned) !== decimal(String(Number(unsigned)));
+
+/** JSON.parse, except for numbers that it would round: such an integer becomes a bigint, and a fraction text (E7). */
+export function parseJSON(bytes: Uint8Array): unknown {
+  const text = utf8.decode(bytes);
+  const value: unknown = JSON.parse(text);
+  if (!/[\d.]{16}/.test(text)) return value;
+  // Node 20 does not show the digits to a reviver, so an integer is passed to it as text, under a name that no value has.
+  const name = randomUUID();
+  const marked = text.replace(stringsAndNumbers, (token, unsigned?: string) => {
+    if (!unsigned || !isRounded(unsigned)) return token;
+    return /\D/.test(unsigned) ? `"${token}"` : `{"${name}":"${token}"}`;
+  });
+  return JSON.parse(marked, (_, part: Record<string, string> | null) => (part?.[name] ? BigInt(part[name]) : part));
+}
 
 /** Returns the canonical form of a document, or undefined if a different document could have the same form. */
 export function canonicalDocument(bytes: Uint8Array): string | undefined {
   try {
-    const form = canonical(parseJSON(bytes));
-    const withoutStrings = (json: string) => json.replace(/"[^"\\]*(?:\\.[^"\\]*)*"/g, '');
-    const sent = withoutStrings(utf8.decode(bytes));
-    const lostName = sent.split(':').length !== withoutStrings(form).split(':').length;
+    const sent = utf8.decode(bytes);
+    const form = canonical(JSON.parse(sent));
+    const names = (json: string) => json.replace(stringsAndNumbers, '').split(':').length;
+    const lostName = names(sent) !== names(form);
     const lostDigits = sent
+      .replace(stringsAndNumbers, '$1')
       .match(/\d[\d.eE+-]*/g)
-      ?.some((number) => decimal(number) !== decimal(String(Number(number))));
+      ?.some(isRounded);
     return lostName || lostDigits ? undefined : form;
   } catch {
     return undefined;

@@ -58,7 +58,7 @@ export class InProgressError extends HapaxError {
   override readonly retryable: boolean = true;
 }
 
-/** The key was first used with another fingerprint. */
+/** An operation with this key has another fingerprint. A deploy can cause that, so look it up before you use a new key. */
 export class KeyReusedError extends HapaxError {
   override name = 'KeyReusedError';
 }

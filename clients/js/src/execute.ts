@@ -1,7 +1,7 @@
 // What functions, jobs and Powertools share: running the user's code under an attempt, and replaying its value.
 import type { Attempt, Operation, Refusal } from './attempt.js';
 import { InProgressError, KeyReusedError, NotReplayableError, OutcomeUnknownError } from './errors.js';
-import { checkErrorClasses, type ErrorClass } from './options.js';
+import { checkBooleans, checkErrorClasses, type ErrorClass } from './options.js';
 import { detailsOf, type OperationOptions } from './settings.js';
 import { decodeReply, encodeDone, encodeReply, Reason } from './stored.js';
 import { nextDigest, releaseIfNothingDone } from './thrown.js';
@@ -27,13 +27,11 @@ export interface FunctionOptions {
 export const functionOptionNames = ['serializer', 'nothingDoneOn', 'verbatimKey'] as const;
 
 /** Checks the options, and fills in the client's serializer. */
-export function functionOptionsOf(
-  { serializer, nothingDoneOn, verbatimKey = false }: FunctionOptions,
-  ofClient?: Serializer,
-): FunctionOptions {
+export function functionOptionsOf(options: FunctionOptions, ofClient?: Serializer): FunctionOptions {
+  const { serializer, nothingDoneOn } = options;
   checkSerializer(serializer);
   checkErrorClasses('nothingDoneOn', nothingDoneOn);
-  if (typeof verbatimKey !== 'boolean') throw new TypeError('verbatimKey must be true or false');
+  checkBooleans(options, 'verbatimKey');
   return { serializer: serializer ?? ofClient, nothingDoneOn };
 }
 
@@ -84,6 +82,13 @@ export async function completeWithValue(attempt: Attempt, value: unknown, serial
   return encoded.value;
 }
 
+export function keyReused(options: OperationOptions, advice = ''): KeyReusedError {
+  const message =
+    `An operation with the key ${options.id} exists, and has another fingerprint. A deploy can change the fingerprint ` +
+    `of a retry, and a new key would then run it twice. Look it up first: hapax ops show ${JSON.stringify(options.key)}`;
+  return new KeyReusedError(message + advice, detailsOf(options));
+}
+
 /** Returns the stored value, or throws the reason why there is none. */
 export function replay(options: OperationOptions, answer: Refusal, serializer?: Serializer): unknown {
   const [{ id }, details] = [options, detailsOf(options)];
@@ -91,10 +96,7 @@ export function replay(options: OperationOptions, answer: Refusal, serializer?: 
     case 'running':
       throw new InProgressError(`The operation ${id} is in progress. Try again later with the same key`, details);
     case 'conflict':
-      throw new KeyReusedError(
-        `The key ${id} was first used with another fingerprint. Use a new key for a new operation`,
-        details,
-      );
+      throw keyReused(options);
     case 'unknown': {
       const message = `The operation ${id} began, but did not end. Find out what happened, and end it with "hapax ops". After an error, a retry runs only if nothingDoneOn lists it`;
       const error = new OutcomeUnknownError(message, answer.cause ? { ...details, cause: answer.cause } : details);

@@ -60,6 +60,15 @@ function isWithin(edits: number, a: string, b: string): boolean {
   return after(1, 0) || after(0, 1) || after(1, 1) || (a[0] === b[1] && a[1] === b[0] && after(2, 2));
 }
 
+/** An id may be an integer. A larger number stays as it is, and is refused: rounding may have made two ids equal. */
+export const idText = <T>(id: T): T | string => (typeof id === 'bigint' || Number.isSafeInteger(id) ? String(id) : id);
+
+/** Text such as 'false' would count as true. */
+export function checkBooleans<T>(options: T, ...names: (keyof T & string)[]): void {
+  const wrong = names.find((name) => typeof (options[name] ?? false) !== 'boolean');
+  if (wrong) throw new TypeError(`${wrong} must be true or false`);
+}
+
 export function checkRange(name: string, value: number, min: number, max: number): number {
   if (!Number.isInteger(value) || value < min || value > max) {
     throw new RangeError(`${name} is ${inspect(value)}, but must be an integer from ${min} to ${max}`);

@@ -4,7 +4,6 @@ import type { Attempt, Refusal } from './attempt.js';
 import type { AnyClient } from './client.js';
 import { completeWithValue, replay } from './execute.js';
 import { warnOnce } from './options.js';
-import { type Caller, callerOf, compareWithOwner, noteOwner } from './powertools-callers.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
 import { settingNames, type Settings, type OperationOptions, optionsOf, withSettings } from './settings.js';
 import { checkSerializer, decodeValue, encodeValue, type Serializer, whatIsLost } from './value.js';
@@ -52,8 +51,6 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
   /** The base class does not pass the payload on. It calls us without an await in between. */
   #payload: Payload = null;
   #keyPrefix?: string;
-  /** Powertools calls `configure`, `saveInProgress` and `_putRecord` without an await in between. */
-  #caller?: Caller;
   #servesMiddy = false;
   #keyPath = '';
   #hasSeenKey = false;
@@ -79,8 +76,7 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     }
     super.configure(options);
     // eslint-disable-next-line @typescript-eslint/unbound-method -- it only marks a frame of the stack
-    this.#caller = callerOf(this.configure, options.config);
-    this.#servesMiddy ||= this.#caller.isMiddy;
+    this.#servesMiddy ||= isCalledByMiddy(this.configure);
     this.#keyPath = options.config.eventKeyJmesPath;
     // Powertools skips the layer for an event without a key. If no event has had one, the path may be misspelled.
     if (this.#hasSeenKey || !this.#keyPath || !options.config.isEnabled()) return;
@@ -93,8 +89,7 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     });
   }
 
-  override async saveInProgress(payload: Payload, remainingMs?: number): Promise<void> {
-    const caller = this.#caller;
+  override async saveInProgress(payload: Payload, remainingMs = 0): Promise<void> {
     this.#payload = payload;
     this.#hasSeenKey = true;
     const lost = !this.#keyPath && lostInKey(payload);
@@ -103,18 +98,8 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
         `An event has ${lost}, which Powertools leaves out of its key. Events that differ only there share one value. ` +
           'Pass plain objects and arrays, or set eventKeyJmesPath',
       );
-    try {
-      // The base class warns without a remaining time, but our lease is renewed anyway.
-      await super.saveInProgress(
-        payload,
-        remainingMs !== undefined && remainingMs > 0 ? remainingMs : this.#settings.leaseMs,
-      );
-    } catch (error) {
-      // The record may come from the local cache, without a call of _putRecord.
-      const record = error instanceof IdempotencyItemAlreadyExistsError && error.existingRecord;
-      if (record && caller) compareWithOwner(record.idempotencyKey, caller);
-      throw error;
-    }
+    // The base class warns without a remaining time, but our lease is renewed anyway.
+    await super.saveInProgress(payload, remainingMs > 0 ? remainingMs : this.#settings.leaseMs);
   }
 
   override async saveSuccess(payload: Payload, responseData: Payload): Promise<void> {
@@ -159,7 +144,7 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
   }
 
   protected async _putRecord(record: IdempotencyRecord): Promise<void> {
-    const [payload, caller] = [this.#payload, this.#caller];
+    const payload = this.#payload;
     const options = this.#options(record);
     const answer = await this.#client.runner.begin(options);
     const earlier = this.#begun.get(payload as object);
@@ -177,7 +162,6 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
       );
     }
     this.#owned.set(record.idempotencyKey, { attempt: answer, payload });
-    if (caller) noteOwner(record.idempotencyKey, caller);
   }
 
   protected async _updateRecord(record: IdempotencyRecord): Promise<void> {
@@ -232,6 +216,22 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
       return this.#servesMiddy ? (data ?? null) : data;
     };
     return Object.defineProperty(record, 'responseData', { get });
+  }
+}
+
+/** Only the middleware for Middy configures a layer outside the constructor of IdempotencyHandler. */
+function isCalledByMiddy(configure: (...args: never[]) => void): boolean {
+  const [format, limit]: unknown[] = [Reflect.get(Error, 'prepareStackTrace'), Error.stackTraceLimit];
+  const trace: { stack?: unknown } = {};
+  // The frame is not formatted, because with source maps that can take a second.
+  Reflect.set(Error, 'prepareStackTrace', (_: Error, [caller]: NodeJS.CallSite[]) => caller?.isConstructor() === false);
+  Reflect.set(Error, 'stackTraceLimit', 1);
+  try {
+    Error.captureStackTrace(trace, configure);
+    return trace.stack === true;
+  } finally {
+    Reflect.set(Error, 'prepareStackTrace', format);
+    Reflect.set(Error, 'stackTraceLimit', limit);
   }
 }
 

@@ -73,9 +73,9 @@ export function encodeValue(value: unknown, serializer?: Serializer): { result: 
   if (text === undefined && value === undefined) return encodeValue(null);
   if (typeof text !== 'string')
     throw new TypeError(`serializer.stringify must return text, not a value of type ${typeof text}`);
-  const restored = serializer ? serializer.parse(unicode(text)) : (JSON.parse(text) as unknown);
-  if (serializer) refuseEmptied(value, restored, new Set());
   const body = Buffer.from(text);
+  const restored = serializer ? serializer.parse(unicode(text)) : parseJSON(body);
+  if (serializer) refuseEmptied(value, restored, new Set());
   const isPlainJSON = !serializer || isJSONOf(restored, text);
   const result = isPlainJSON ? body : encodeReply({ status: 200, headers: new Map([[serializedHeader, ['1']]]), body });
   if (result.length > maxResultBytes) throw new RangeError(`It has more than ${maxResultBytes} bytes`);

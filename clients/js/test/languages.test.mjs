@@ -1,6 +1,6 @@
 // Services in Go, Python and Node, and the gateway, on one store.
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { after, describe, test } from 'node:test';
 import { Client } from '@hapaxkv/client';
@@ -21,10 +21,7 @@ import {
   startServer,
 } from './kit.mjs';
 
-const python = (process.env.TEST_PYTHON ? [process.env.TEST_PYTHON] : ['python3', '/usr/bin/python3']).find(
-  (program) => spawnSync(program, ['-c', 'import redis']).status === 0,
-);
-const skip = !python && !process.env.HAPAX_REQUIRE_PYTHON && 'redis-py is not installed';
+const python = execFileSync(`${root}clients/python/check.sh`, ['which'], { encoding: 'utf8' }).trim();
 const env = { ...process.env, PYTHONPATH: `${root}clients/python/src`, PYTHONDONTWRITEBYTECODE: '1' };
 const modes = ['hold', 'lease', 'strict'];
 
@@ -74,7 +71,7 @@ async function gateway(t, upstream, mode) {
 }
 
 describe('languages', { concurrency: true }, () => {
-  test("Go, Python, Node and the gateway replay each other's requests", { skip }, async (t) => {
+  test("Go, Python, Node and the gateway replay each other's requests", async (t) => {
     const client = new Client(libraries.ioredis(t, server.port), patient);
     const fingerprintHeaders = ['X-Http-Method-Override', 'X-Http-Method', 'X-Method-Override'];
     const app = express().use(express.json());
@@ -113,7 +110,24 @@ describe('languages', { concurrency: true }, () => {
     }
   });
 
-  test("the examples in the READMEs, and Client.Run of Go, replay each other's functions", { skip }, async (t) => {
+  test('an id of 19 digits from Python keeps its digits', async (t) => {
+    const program = `import hapax, redis
+hapax.Client(redis.Redis.from_url("${server.url}"), timeout=60).run("long", lambda op: {"id": 1234567890123456789})`;
+    await exec(python, ['-c', program], { env });
+    const { value } = await new Client(libraries.ioredis(t, server.port), patient).run('long', assert.fail);
+    assert.deepEqual(value, { id: 1234567890123456789n });
+  });
+
+  test('the command in KeyReusedError shows the operation', async (t) => {
+    const client = new Client(libraries.ioredis(t, server.port), { ...patient, prefix: 'shop:' });
+    await client.run('order 7', () => 'the receipt', { fingerprint: 5 });
+    const { message } = await client.run('order 7', assert.fail, { fingerprint: 6 }).catch((error) => error);
+    const [, command] = /exists.*A deploy can.*: (hapax ops .*)/.exec(message);
+    const { stdout } = await exec('sh', ['-c', `./${command} --store ${server.url}`], { cwd: bin });
+    assert.match(stdout, /the receipt/);
+  });
+
+  test("the examples in the READMEs, and Client.Run of Go, replay each other's functions", async (t) => {
     const block = (page, language) =>
       new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 's').exec(readFileSync(root + page, 'utf8'))[1];
     const inJS = (page) =>

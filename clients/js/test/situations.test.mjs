@@ -440,7 +440,7 @@ describe('BullMQ', () => {
     async 'same-id-other-arguments'(start) {
       const shop = start();
       await shop.add();
-      assert.match(await shop.add({ order: '8' }), /another fingerprint. If this jobId must run again/);
+      assert.match(await shop.add({ order: '8' }), /another fingerprint.* If this jobId must run again/);
     },
     async 'own-key'(start) {
       const shop = start({ key: (job) => job.data.order });

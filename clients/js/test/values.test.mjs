@@ -13,6 +13,7 @@ import { idempotent } from '@hapaxkv/client/bullmq';
 import { idempotency } from '@hapaxkv/client/fetch';
 import { MemoryStore } from '@hapaxkv/client/testing';
 import superjson from 'superjson';
+import { decodeValue } from '../dist/value.js';
 import { patient } from './kit.mjs';
 
 const never = () => assert.fail('this must not run');
@@ -173,8 +174,23 @@ test('a key from a function names the same operation as in the header, and may b
   for (const options of [{}, { key }]) assert.equal(await answer(options, '{"id":"k"}'), '1 {"id":"k"}');
   for (const text of ['2 {}', '3 {}']) assert.equal(await answer({ key, optional: true }, '{}'), text);
   assert.match(await answer({ key, profile: 'stripe' }, '{}'), /missing_key/);
-  for (const body of ['no JSON', '{"id":7}', '{"id":["k"]}', '{"id":"\\ud800"}'])
+  for (const body of ['no JSON', '{"id":9007199254740993}', '{"id":["k"]}', '{"id":"\\ud800"}'])
     assert.match(await answer({ key, optional: true }, body), /malformed-key/);
   // The low bytes of these characters are equal.
   for (const id of ['ő', 'ɑ']) assert.match(await answer({ key }, `{"id":"${id}"}`), /^[45] /);
+});
+
+test('a number of another language keeps its digits, and one of JavaScript its type', () => {
+  for (const [stored, want] of [
+    ['9007199254740993', 9007199254740993n],
+    ['[-9223372036854775808,{"id":18446744073709551615},null]', [-(2n ** 63n), { id: 2n ** 64n - 1n }, null]],
+    ['{"rate":0.12345678901234567891}', { rate: '0.12345678901234567891' }],
+    [
+      '["\\"1234567890123456789", 1234567890123456789, 1.0, 1e+16]',
+      ['"1234567890123456789', 1234567890123456789n, 1, 1e16],
+    ],
+  ])
+    assert.deepEqual(decodeValue(Buffer.from(stored)), want);
+  const own = [2 ** 53, 2 ** 63, -1e20, 0.1 + 0.2, Number.MAX_VALUE, Number.MIN_VALUE];
+  assert.deepEqual(decodeValue(Buffer.from(JSON.stringify(own))), own);
 });

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { beforeEach, describe, test } from 'node:test';
-import { IdempotencyConfig, idempotent as decorator, makeIdempotent } from '@aws-lambda-powertools/idempotency';
+import { IdempotencyConfig, makeIdempotent } from '@aws-lambda-powertools/idempotency';
 import { makeHandlerIdempotent } from '@aws-lambda-powertools/idempotency/middleware';
 import { idempotent } from '@hapaxkv/client/bullmq';
 import { idempotency } from '@hapaxkv/client/fastify';
@@ -61,6 +61,22 @@ describe('keys', () => {
     }
   });
 
+  test("a job's key that may be rounded, or is no id, is refused", async () => {
+    for (const key of [2 ** 53, 1.5, NaN, '', undefined, {}])
+      await assert.rejects(idempotent(client, assert.fail, { key: () => key })(job()), {
+        name: 'UnrecoverableError',
+        message: /text or a safe integer/,
+      });
+  });
+
+  test('a job that is skipped for its jobId names both settings, and oncePerJobId finds the record', async () => {
+    const added = (timestamp) => ({ ...job(), id: 'a', opts: { jobId: 'a' }, timestamp });
+    await idempotent(client, () => 1)(added(1));
+    assert.equal(await idempotent(client, assert.fail, { oncePerJobId: true })(added(2)), 1);
+    assert.equal(await idempotent(client, assert.fail)(added(3)), 1);
+    assertWarning(/pass key: .*set oncePerJobId/);
+  });
+
   test("a job's fingerprint that is undefined gets a warning", async () => {
     const pay = idempotent(client, () => 1, { key: ({ data }) => data.id, fingerprint: ({ data }) => data.cents });
     await pay(job({ id: 'a', cents: 5 }));
@@ -101,49 +117,6 @@ test('one caller at two host names', async () => {
 describe('Powertools', () => {
   const options = (more) => ({ persistenceStore: new HapaxPersistenceLayer(client), keyPrefix: newKey(), ...more });
   const wrap = (value, options) => makeIdempotent(async () => value, options);
-
-  function walletOf(options) {
-    class Wallet {
-      async charge() {}
-      async refund() {}
-    }
-    for (const name of ['charge', 'refund']) {
-      const descriptor = Object.getOwnPropertyDescriptor(Wallet.prototype, name);
-      Object.defineProperty(Wallet.prototype, name, decorator(options)(Wallet.prototype, name, descriptor));
-    }
-    return new Wallet();
-  }
-
-  for (const [what, both] of Object.entries({
-    'only a keyPrefix': (keyPrefix) => [options({ keyPrefix }), options({ keyPrefix })],
-    'a layer without a keyPrefix': () => Array(2).fill(options({ keyPrefix: undefined })),
-    'a layer and its cache': () => Array(2).fill(options({ config: new IdempotencyConfig({ useLocalCache: true }) })),
-  })) {
-    test(`warns of two functions that share ${what}`, async () => {
-      const [charge, refund] = both(newKey()).map((options, i) => wrap(i, options));
-      for (const id of ['a', 'b']) {
-        await charge({ id });
-        await refund({ id });
-      }
-      assertWarning(/call of refund at .*warnings.test.mjs:\d+:\d+ gets the value of charge,.*keyPrefix/);
-    });
-  }
-
-  test('warns of two functions that are called in one place', async () => {
-    const shared = options();
-    const steps = [wrap(1, shared), wrap(2, shared)];
-    for (const id of ['a', 'b']) for (const step of steps) await step({ id });
-    assertWarning(/another IdempotencyConfig/);
-  });
-
-  test('warns of two decorated methods, but not of one that is called in two places', async () => {
-    const wallet = walletOf(options());
-    await wallet.charge({ id: 'a' });
-    await wallet.charge({ id: 'a' });
-    assert.deepEqual(warnings, []);
-    await wallet.refund({ id: 'a' });
-    assertWarning(/call of wallet.refund at .* gets the value of wallet.charge,/);
-  });
 
   test('does not warn of retries, or of functions with their own prefix', async () => {
     const [keyPrefix, context] = [newKey(), { getRemainingTimeInMillis: () => patient.leaseMs }];
@@ -206,6 +179,21 @@ describe('Powertools', () => {
     assertWarning(/unprotected, because eventKeyJmesPath "orderId"/);
   });
 });
+
+for (const status of [401, 403]) {
+  test(`a ${status} of an error handler names the ways to free the key, unless the key is free`, async () => {
+    for (const mode of ['lease', 'hold']) {
+      assert.deepEqual(warnings, []);
+      const app = fastify()
+        .setErrorHandler((error, request, reply) => reply.code(status).send())
+        .register(idempotency(client, { scope: 'shared', mode }))
+        .post('/pay', () => Promise.reject(new Error('expired')));
+      for (const key of [newKey(), newKey()])
+        await app.inject({ method: 'POST', url: '/pay', headers: { 'idempotency-key': key } });
+    }
+    assertWarning(new RegExp(`${status}.*NothingDoneError.*outcomeUnknown`));
+  });
+}
 
 test('Fastify warns if the context of the plugin has no routes', async () => {
   const plugin = () => idempotency(client, { scope: 'shared' });

@@ -4,7 +4,7 @@ import { testOperation } from '../current.js';
 import { digest, type Part, unicode } from '../digest.js';
 import { beginOrOlder, changedKeyLabel, chooseId } from '../earlier.js';
 import { OwnershipLostError } from '../errors.js';
-import { checkRange } from '../options.js';
+import { checkRange, idText, warn } from '../options.js';
 import { checkReconcile, type Reconciler } from '../reconciler.js';
 import { type Settings, type OperationOptions, optionsOf, withSettings } from '../settings.js';
 import { canonicalName, decode, decodeReply, type HeaderMap, maxResultBytes, Reason, type Reply } from '../stored.js';
@@ -84,6 +84,7 @@ export class Guard<R extends object> {
   readonly #methods: Methods;
   readonly #fingerprintHeaders: string[];
   readonly #encoder: ResponseEncoder;
+  #hasWarnedOfError = false;
 
   constructor(client: AnyClient, options: HttpOptions<R>) {
     if (!client?.runner) throw new TypeError('The middleware needs a Client of Hapax: new Client(redis)');
@@ -240,9 +241,8 @@ export class Guard<R extends object> {
     const [{ request }, need] = [incoming, this.#methods.needOf(incoming)];
     let key = '';
     try {
-      key = unicode(
-        textFrom('key', await this.#config.key?.(request, Buffer.isBuffer(body) ? body : Buffer.from(body.json))),
-      );
+      const bytes = Buffer.isBuffer(body) ? body : Buffer.from(body.json);
+      key = unicode(textFrom('key', idText(await this.#config.key?.(request, bytes))));
     } catch (error) {
       this.report(error, request);
       if (need !== 'implied') throw new Problem('malformed-key', 'the key of the request could not be read');
@@ -301,6 +301,7 @@ export class Guard<R extends object> {
       if (thrown && !thrown.afterHandler && !attempt.verdict && this.#leavesUnknown(thrown, status, stores)) {
         stores = false;
         attempt.operation.outcomeUnknown();
+        if (askAgain.includes(status)) this.#warnOfError(request, status);
       }
       // The whole body has arrived, so a 408 comes from a timeout, and Node cannot stop the handler behind it.
       if (status === 408 && !stores && !attempt.verdict) attempt.operation.outcomeUnknown();
@@ -327,6 +328,16 @@ export class Guard<R extends object> {
         );
     }
     return undefined;
+  }
+
+  #warnOfError(request: Marked, status: number): void {
+    if (this.#hasWarnedOfError) return;
+    this.#hasWarnedOfError = true;
+    warn(
+      `An error at ${request[running]?.sent.path} has become a ${status}. The handler may have had its effect before, so retries get ` +
+        'outcome-unknown. If nothing was done, throw a NothingDoneError, or call operationOf(request).release() in your ' +
+        'error handler. Otherwise call outcomeUnknown() there',
+    );
   }
 
   /** The response to an error is not the handler's word that nothing was done. */

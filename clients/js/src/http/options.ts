@@ -1,4 +1,4 @@
-import { checkFunction, checkNames } from '../options.js';
+import { checkBooleans, checkFunction, checkNames } from '../options.js';
 import type { Reconcile } from '../reconciler.js';
 import { settingNames, type Settings } from '../settings.js';
 import { neverReplayed } from '../stored.js';
@@ -6,7 +6,7 @@ import type { Profile } from './problem.js';
 import type { ReconciledResponse } from './reconciled.js';
 import type { Caller } from './scope.js';
 
-type MaybeText = string | null | undefined;
+type MaybeKey = string | number | bigint | null | undefined;
 
 /**
  * The options of the middleware. `R` is the framework's request. The default `prefix` is `httpidem:`.
@@ -47,12 +47,12 @@ export interface HttpOptions<R> extends Settings {
    */
   header?: string;
   /**
-   * Finds the key, in place of `header`. It returns nothing if the request has no key. If it throws, or returns
-   * anything but text, the request gets 400. `body` has the bytes, or behind a body parser the parsed body as JSON.
+   * Finds the key, in place of `header`. It returns nothing if the request has no key. If it throws, or returns neither
+   * text nor a safe integer, the request gets 400. `body` has the bytes, or behind a body parser its result as JSON.
    * @example key: (req) => req.body.eventId
    * @example key: (request, body) => JSON.parse(body.toString()).eventId
    */
-  key?: (request: R, body: Buffer) => MaybeText | Promise<MaybeText>;
+  key?: (request: R, body: Buffer) => MaybeKey | Promise<MaybeKey>;
   /**
    * A larger request gets 413. Behind a body parser, the parser's limit applies. Default: 1 MiB.
    * @example maxBodyBytes: 10 * 2 ** 20
@@ -164,16 +164,7 @@ export function checkHttpOptions<R>(options: HttpOptions<R>, strict = false): vo
     options?.scope !== 'shared' && typeof options?.scope !== 'function',
     "scope is required: a function that returns the caller, or 'shared'",
   );
-  for (const name of [
-    'verbatimScope',
-    'optional',
-    'canonicalJSON',
-    'perRoute',
-    'storeBody',
-    'noUpgradeMarks',
-  ] as const) {
-    refuse(typeof (options[name] ?? false) !== 'boolean', `${name} must be true or false`);
-  }
+  checkBooleans(options, 'verbatimScope', 'optional', 'canonicalJSON', 'perRoute', 'storeBody', 'noUpgradeMarks');
   for (const name of ['key', 'route', 'fingerprint', 'storeStatus', 'label', 'onError'] as const) {
     if (options[name]) checkFunction(name, options[name]);
   }

@@ -2,7 +2,7 @@
 import { isIP } from 'node:net';
 import { unicode } from '../digest.js';
 import { lostIdIn, namesNoCaller } from '../lost-id.js';
-import { warn, warnOnce } from '../options.js';
+import { idText, warn, warnOnce } from '../options.js';
 import type { Incoming } from './guard.js';
 import { splitTarget } from './identity.js';
 import type { HttpOptions } from './options.js';
@@ -41,11 +41,11 @@ export class ScopeReader<R> {
     return caller;
   }
 
-  #textOf(caller: Caller, { method, target }: Incoming<R>): string {
+  #textOf(id: Caller, { method, target }: Incoming<R>): string {
     const refusal = (what: string) =>
       new TypeError(`${method} ${splitTarget(target).path} gets 403, because scope has returned ${what}`);
-    if (!caller) throw refusal('no caller');
-    if (typeof caller === 'bigint' || Number.isSafeInteger(caller)) return String(caller);
+    if (!id) throw refusal('no caller');
+    const caller = idText(id);
     if (typeof caller !== 'string') throw refusal(`a value of type ${typeof caller}. Return text or a safe integer`);
     if (this.#options.verbatimScope) return unicode(caller);
     const word = lostIdIn(caller);

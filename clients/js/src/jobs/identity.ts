@@ -2,8 +2,9 @@
 import type { Attempt, Refusal } from '../attempt.js';
 import { digest, parsedForm, runFingerprint } from '../digest.js';
 import { beginOrOlder, chooseId } from '../earlier.js';
+import { keyReused } from '../execute.js';
 import { checkKey, warnOfLostId } from '../lost-id.js';
-import { warnOnce } from '../options.js';
+import { idText, warn, warnOnce } from '../options.js';
 import type { Reconciler } from '../reconciler.js';
 import type { Runner } from '../runner.js';
 import { type OperationOptions, optionsOf, type Settings } from '../settings.js';
@@ -36,13 +37,13 @@ export const instanceOf = (job: JobLike): string => `${job.id}:${job.timestamp}`
 
 export function identify<J extends JobLike>(
   job: J,
-  config: { key?: (job: J) => string; fingerprint?: (job: J) => unknown; verbatimKey?: boolean },
+  config: { key?: (job: J) => unknown; fingerprint?: (job: J) => unknown; verbatimKey?: boolean },
   settings: Required<Settings>,
   reconciler?: Reconciler,
 ): Identity {
-  const key = config.key ? config.key(job) : instanceOf(job);
+  const key = config.key ? idText(config.key(job)) : instanceOf(job);
   if (typeof key !== 'string' || key === '')
-    throw named('UnrecoverableError', new TypeError('key must return text, and not an empty one'));
+    throw named('UnrecoverableError', new TypeError('key must return text or a safe integer, and no empty text'));
   try {
     if (config.key && !config.verbatimKey) checkKey(key);
   } catch (error) {
@@ -73,7 +74,13 @@ export function identify<J extends JobLike>(
 }
 
 /** BullMQ lets a program use the id of a removed job again, and only that program knows whether it means the same work. */
-export const reusedIdAdvice = 'If this jobId must run again, pass key: (job) => `${job.id}:${job.timestamp}`';
+export async function reportReusedId(runner: Runner, own: OperationOptions, { state }: Begun['answer']): Promise<void> {
+  const advice = 'If this jobId must run again, pass key: (job) => `${job.id}:${job.timestamp}`';
+  if (state === 'conflict') throw keyReused(own, `. ${advice}`);
+  // The label has the time at which the job was added, so the same label means a second delivery of one job.
+  if (state === 'done' && (await runner.look(own).catch(() => undefined))?.label !== own.label)
+    warn(`The job ${own.id} does not run, because its jobId is done. ${advice}. If not, set oncePerJobId`);
+}
 
 interface Begun {
   own: OperationOptions;
