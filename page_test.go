@@ -46,7 +46,7 @@ func Pay(ctx context.Context, client *hapax.Client, order Order) (receipt Receip
 			op.Release() // nothing was done, so the next call runs
 		}
 		return Receipt{payment}, err
-	}, hapax.RunOptions{Fingerprint: order})
+	}, hapax.RunOptions{Fingerprint: map[string]any{"cents": order.Cents, "card": order.Card}})
 	if err == nil {
 		err = result.Decode(&receipt)
 	}

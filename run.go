@@ -28,7 +28,7 @@ const (
 type RunOptions struct {
 	// Fingerprint is everything that makes this call different from another one: a string, a []byte, or a
 	// value that becomes JSON, without unexported fields. The same key with another fingerprint gets ErrKeyReused.
-	// The names of its types count too, so Charge{5} is not Refund{5}.
+	// The names of its types count too, so Charge{5} is not Refund{5}. Prefer plain values, which no deploy changes.
 	Fingerprint any
 	// VerbatimKey says that a key is right, although it looks as if it had lost its id. By default, "<nil>" and
 	// "order:" get ErrArgument, and a key that has <nil> beside other text runs with one warning.
@@ -92,7 +92,7 @@ func DidNotHappen() Verdict { return Verdict{kind: operation.NotDone} }
 var (
 	// ErrInProgress: another attempt runs the operation. Try again later with the same key.
 	ErrInProgress = errors.New("hapax: the operation is in progress")
-	// ErrKeyReused: use a new key for a new operation.
+	// ErrKeyReused: a deploy can change the fingerprint of a retry, so look the operation up before you use a new key.
 	ErrKeyReused = errors.New("hapax: the key was first used with another fingerprint")
 	// ErrOutcomeUnknown: an earlier attempt began, but did not end. Do not try again with a new key.
 	ErrOutcomeUnknown = errors.New("hapax: it is unknown whether the operation took effect")
@@ -128,8 +128,11 @@ func (c *Client) Run(ctx context.Context, key string, fn func(context.Context, *
 	switch op := c.runner.Begin(ctx, q); {
 	case op.Outcome == operation.Run:
 		return c.runOwned(ctx, op, &Operation{ID: key, Fence: op.Fence}, fn)
+	case op.Outcome == operation.KeyReused:
+		return Result{}, errors.Join(fmt.Errorf("%w, and that operation exists. A deploy can change the fingerprint of a retry, and a "+
+			"new key would then run it twice. Look it up first: hapax ops show %q", ErrKeyReused, q.Key), explainMarks(q))
 	case op.Outcome != operation.Replay:
-		return Result{}, errors.Join(runErrors[op.Outcome], cmp.Or(operation.OtherMode(q.Key, op.Err), op.Err), explainMarks(q))
+		return Result{}, errors.Join(runErrors[op.Outcome], cmp.Or(operation.OtherMode(q.Key, op.Err), op.Err))
 	case !json.Valid(op.Result):
 		return Result{}, ErrNotReplayable
 	default:

@@ -3,6 +3,7 @@ package hapax
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -21,10 +22,21 @@ type Result struct {
 // Decode unmarshals the value. A number in an interface becomes a float64, unless that could change it: an
 // integer beyond 2^53 becomes an int64 or a uint64, and any other number with too many digits a json.Number.
 func (r Result) Decode(to any) error {
-	if !longNumber.Match(r.Value) || !json.Valid(r.Value) {
-		return json.Unmarshal(r.Value, to)
+	err := decodeExactly(r.Value, to)
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if ok && wrong.Type.Kind() == reflect.Interface {
+		return fmt.Errorf("hapax: JSON cannot fill an interface, such as a oneof. %s, and decode Result.Value yourself: %w", ownJSON, err)
 	}
-	d := json.NewDecoder(bytes.NewReader(r.Value))
+	return err
+}
+
+const ownJSON = "For a protobuf message, return the result of protojson.Marshal as a json.RawMessage"
+
+func decodeExactly(text []byte, to any) error {
+	if !longNumber.Match(text) || !json.Valid(text) {
+		return json.Unmarshal(text, to)
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	err := d.Decode(to)
 	convertNumbers(reflect.ValueOf(to), map[any]bool{})
@@ -99,7 +111,7 @@ func (c *Client) encodeValue(value any) ([]byte, error) {
 		return nil, fmt.Errorf("its JSON has %d bytes, and the limit is %d", text.Len(), stored.MaxBytes)
 	}
 	if dropped != "" {
-		c.warnOnce("the value of Run comes back without " + dropped + ", because JSON drops that. If a field need not come back, tag it with `json:\"-\"`")
+		c.warnOnce("the value of Run comes back without " + dropped + ", because JSON drops that. If a field need not come back, tag it with `json:\"-\"`. " + ownJSON)
 	}
 	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), nil
 }

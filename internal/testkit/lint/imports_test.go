@@ -186,6 +186,7 @@ var libraries = map[string][]string{
 	"go.etcd.io/raft/v3/*":                {"internal/node/peers", "internal/engine/replica", "internal/engine", "internal/node"},
 	"google.golang.org/protobuf/*":        {"internal/node/peers", "internal/engine/replica"},
 	"google.golang.org/protobuf/*/*":      {"internal/node/peers"},
+	"google.golang.org/protobuf/*/*/*":    {}, // the well-known types, in tests
 	"github.com/stretchr/testify/*":       {"internal/testkit/inboxtest", "internal/testkit/routertest"},
 	"go.yaml.in/yaml/*":                   {"internal/app/gateway/settings"},
 	"go.opentelemetry.io/otel/*":          {"internal/app/gateway", "internal/app/gateway/tracing"},
