@@ -55,7 +55,7 @@ func TestDeployedBackupsHaveTheLastWrite(t *testing.T) {
 			}
 			backup := &harness.WebProgram{Server: &harness.Server{T: t}, Dir: root, Command: command}
 			backup.Launch()
-			server := harness.Start(t, root+c.data)
+			server := harness.Start(t, root, "--dir", root+c.data)
 			backup.AwaitLog("generation 1")
 			harness.Dial(t, server).Want("+OK", "SET last write")
 			server.Stop(syscall.SIGTERM)
