@@ -185,6 +185,19 @@ type SnapshotStats struct {
 	PurgedUpToMilli      int64 // no file has data that was removed before. 0: not known
 	// LastBackupMilli is a function because it reads a file, which only INFO and the metrics need. It may be nil.
 	LastBackupMilli func() int64
+	Restored        Restored
+}
+
+// Restored is zero unless the store comes from a backup.
+type Restored struct {
+	UpToMilli    int64 // the backup had the writes before this time
+	StartedMilli int64 // the first start after the restore
+}
+
+// Recent reports whether gateways and the console should still tell of the restore.
+func (r Restored) Recent(nowMilli int64) bool {
+	const dayMilli = 24 * 3600_000
+	return r.UpToMilli != 0 && nowMilli < r.StartedMilli+dayMilli
 }
 
 // BackupAgeSec returns the age of the last backup. It is false if there was none.

@@ -13,6 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/cpus"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/command/all"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
@@ -22,7 +23,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/server/health"
 	"github.com/hapaxkv/hapax/internal/server/tlsfiles"
-	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
 // daemon starts the server, waits until it ends, and returns the exit code.
@@ -188,8 +188,11 @@ func (p *process) listen(settings *configStore, eng *engine.Engine, audit *audit
 	cfg, log := settings.cfg, settings.log
 	options := p.serverOptions(cfg, settings, log, audit)
 	dir := cfg.Text("dir")
-	options.LastBackupMilli = func() int64 { return backup.ReadLast(vfs.ReadOnly(), dir).TimeMilli }
+	options.LastBackupMilli = func() int64 { return lastBackupMilli(dir) }
+	restored := restoreOf(dir, eng.Clock.NowMilli())
+	options.Restored = command.Restored(restored)
 	options.Ready = func() {
+		announceRestore(dir, restored, log)
 		if node == nil && eng.Last() == 0 && all.Commands.Lookup([]byte("idem")) != nil { // only in an empty store: the example would add a record to real data
 			log.notice("Try: %s IDEM order:42 BEGIN request-digest attempt-token 60000", health.RedisCLI(cfg, p.optionalPath))
 		}

@@ -6,7 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 )
 
 func TestFollowerWaitsForItsStoreAndCopiesAtItsStop(t *testing.T) {
@@ -28,6 +32,45 @@ func TestFollowerWaitsForItsStoreAndCopiesAtItsStop(t *testing.T) {
 	r = onDisk(t, fresh)
 	require.Equal(t, "pending", r.dial().do("IDEM", "order:2", "BEGIN", "digest", "other", "600000"))
 	require.Zero(t, r.stop())
+}
+
+func (r *running) persistenceInfo() string {
+	rdb := redis.NewClient(&redis.Options{Addr: r.addr, ReadTimeout: -1})
+	defer rdb.Close()
+	text, err := rdb.Info(r.t.Context()).Result()
+	require.NoError(r.t, err)
+	return text
+}
+
+func TestServerTellsOfItsRestore(t *testing.T) {
+	t.Parallel()
+	dir, dest := filled(t), t.TempDir()
+	succeeds(t, "backup", dir, dest)
+	for _, from := range []string{dest, snapshots(t, dir)[0]} {
+		fresh := t.TempDir()
+		succeeds(t, "restore", from, "--dir", fresh)
+		for start := range 3 { // after 0, 13 and 26 hours
+			r := onDisk(t, fresh)
+			info := r.persistenceInfo()
+			require.Zero(t, r.stop())
+			note := datadir.ReadRestored(vfs.OS(), fresh)
+			require.Equal(t, start == 0, strings.Contains(r.stdout.String(), "was restored from a backup, and has the data up to 20"))
+			require.Equal(t, start < 2, strings.Contains(info, fmt.Sprint("restored_up_to_msec:", note.UpToMilli)))
+			note.StartedMilli -= 13 * 3600_000
+			require.NoError(t, note.Write(vfs.OS(), fresh))
+		}
+	}
+}
+
+func TestAgeOfTheBackupCountsTheTail(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	r := onDisk(t, dir)
+	defer r.stop()
+	require.NoError(t, noteTail(dir, 1))
+	require.Regexp(t, `backup_age_sec:\d{10}`, r.persistenceInfo())
+	succeeds(t, "backup", dir, t.TempDir())
+	require.NotRegexp(t, `backup_age_sec:\d{10}`, r.persistenceInfo(), "a later generation counts too")
 }
 
 func TestWrongUsesOfFollow(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -51,7 +52,7 @@ func maintain(ctx context.Context, log *slog.Logger, round func(context.Context)
 	}
 }
 
-// warnings names the settings with which a server loses records. It is silent about those that its user may not read.
+// warnings names the settings with which a server loses records, and a recent restore. It is silent about what its user may not read.
 func (s server) warnings(ctx context.Context) (warnings []string) {
 	if s.groups.cluster != nil && s.groups.several(ctx) != nil {
 		return s.groupWarnings(ctx)
@@ -81,6 +82,10 @@ func warningsOf(ctx context.Context, name string, node redis.Cmdable, info map[s
 		warnings = append(warnings, name+" has appendonly no. A crash loses records and events, and a retry then runs again. Set appendonly yes")
 	case fsync != "" && fsync != "always":
 		warnings = append(warnings, name+" has appendfsync "+fsync+". A power cut can lose records and events, and a retry then runs again. Set appendfsync always")
+	}
+	if upToMilli, err := strconv.ParseInt(info["restored_up_to_msec"], 10, 64); err == nil {
+		warnings = append(warnings, name+" was restored from a backup, and has the data up to "+time.UnixMilli(upToMilli).UTC().Format(time.RFC3339)+
+			". Later operations can run again, and later events of an inbox are lost")
 	}
 	evicts := cmp.Or(info["maxmemory"], "0") != "0" && info["maxmemory_policy"] != "noeviction"
 	if evicts && node.ConfigGet(ctx, "idem-evict").Val()["idem-evict"] == "yes" {

@@ -102,6 +102,9 @@ func infoSnapshot(w *infoWriter, s *command.Stats) {
 	if age, ok := s.BackupAgeSec(); ok {
 		w.num("backup_age_sec", age)
 	}
+	if n.Restored.Recent(s.T) {
+		w.num("restored_up_to_msec", n.Restored.UpToMilli)
+	}
 	w.num("results_on_disk", n.Results.Records)
 	w.num("results_on_disk_bytes", n.Results.RecordBytes)
 	w.flag("results_moving", n.Results.Moving)

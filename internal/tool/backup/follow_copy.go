@@ -180,7 +180,7 @@ func (c *copier) announce(who *applicant, continued bool) {
 	news := false
 	c.update(func(s *status) {
 		news = s.applicant == nil || s.tail != c.id
-		s.applicant, s.tail, s.usable = who, c.id, false
+		s.applicant, s.tail, s.copied, s.usable = who, c.id, Reach{LastLSN: c.end.lsn}, false
 		s.revision++
 	})
 	if news && c.o.Began != nil {
@@ -204,7 +204,7 @@ func (c *copier) admit(who *applicant, here contents) error {
 }
 
 // resume sets the cursor to the end of the tail, or else to that of a later generation, if the log still has the same
-// record there.
+// record there. It tries the generation first, because the tail must not go on into another history than that has.
 func (c *copier) resume(m *datadir.Manifest, here contents) error {
 	t := here.tails.latest(m.LogID, math.MaxInt)
 	var newest *Generation
@@ -214,28 +214,25 @@ func (c *copier) resume(m *datadir.Manifest, here contents) error {
 	if newest != nil && newest.LastLSN >= t.end.last {
 		own, err := c.to.lastRecord(newest)
 		if err == nil {
-			err = c.resumeAt(m, own.lsn, func(found recordID) bool { return newest.endsWith(own, found, math.MaxInt64) })
+			id := tailID{m.LogID, max(newest.Number, t.since+1)}
+			err = c.resumeAt(m, id, own.lsn, func(found recordID) bool { return newest.endsWith(own, found, math.MaxInt64) })
 		}
 		if err != nil || c.cursor == nil {
 			return unlessDamage(err)
 		}
-		c.id = tailID{m.LogID, max(newest.Number, t.since+1)}
 	}
 	if len(t.parts) == 0 {
 		return nil
 	}
 	rest, err := t.end.readAfter(c.to.parts(), t.end.last)
 	if err == nil {
-		err = c.resumeAt(m, rest.last, func(found recordID) bool { return found == rest.end })
-	}
-	if err == nil && c.cursor != nil && c.end == rest.end {
-		c.id = t.tailID
+		err = c.resumeAt(m, t.tailID, rest.last, func(found recordID) bool { return found == rest.end })
 	}
 	return unlessDamage(err)
 }
 
 // resumeAt moves the cursor behind record lsn, if the log has that record and it is the expected one.
-func (c *copier) resumeAt(m *datadir.Manifest, lsn journal.LSN, expected func(recordID) bool) error {
+func (c *copier) resumeAt(m *datadir.Manifest, id tailID, lsn journal.LSN, expected func(recordID) bool) error {
 	cursor, found, err := c.seek(m, lsn)
 	if err != nil {
 		return err
@@ -247,7 +244,7 @@ func (c *copier) resumeAt(m *datadir.Manifest, lsn journal.LSN, expected func(re
 	if c.cursor != nil {
 		c.cursor.Close()
 	}
-	c.cursor, c.end = cursor, found
+	c.cursor, c.id, c.end = cursor, id, found
 	return nil
 }
 

@@ -73,7 +73,7 @@ func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
 // advice begins with the usual cause. An older generation or --allow-loss would give up records that the original has.
 func (d *Directory) advice() string {
 	return fmt.Sprintf("If %[1]s is a copy, copy it again until that succeeds, and then run restore again. "+
-		"Otherwise hapax-server check %[1]s lists the intact generations. Choose one with --generation", d.Path)
+		"Otherwise hapax-server check %[1]s lists the intact generations. Choose one with --generation, and add --tail if the backups were made with --follow", d.Path)
 }
 
 // choose never takes an older generation by itself, because more operations could then run again.
