@@ -9,3 +9,4 @@ routes:
   #   webhook: stripe
   #   secret-file: /etc/hapax/stripe.secret
   #   inbox: true
+  #   service: shop # the same name in all gateways of this service

@@ -57,6 +57,8 @@ gateway:
     #   path: /webhooks/stripe
     #   webhook: stripe
     #   secret-file: /secrets/stripe/signing-secret
+    #   inbox: true
+    #   service: shop # the same name in all gateways of this service
   # Names of Secrets. Each key becomes the file /secrets/NAME/KEY, which the gateway reads again when it changes.
   secrets: []
   env: [] # as in a container, such as [{name: OTEL_EXPORTER_OTLP_ENDPOINT, value: "http://collector:4318"}]

@@ -19,7 +19,7 @@ gateway:
     max-buffer-memory: 100000000
     routes:
       - {upstream: "http://127.0.0.1:1", scope: authorization, new-keys: off, optional: yes}
-      - {upstream: "http://127.0.0.1:1", path: /github, webhook: github, secret-file: /secrets/github/signing-secret, inbox: on, rate: off}
+      - {upstream: "http://127.0.0.1:1", path: /github, webhook: github, secret-file: /secrets/github/signing-secret, service: shop, inbox: on, rate: off}
   secrets: [github]
 backup:
   enabled: true

@@ -14,7 +14,7 @@ gateway:
   tolerations: [{key: web, operator: Exists}]
   config:
     routes:
-      - {upstream: "http://127.0.0.1:1", path: /github, webhook: github, secret-env: GITHUB_SECRET, inbox: true}
+      - {upstream: "http://127.0.0.1:1", path: /github, webhook: github, secret-env: GITHUB_SECRET, service: shop, inbox: true}
       - upstream: http://127.0.0.1:1
         path: /stripe
         webhook: stripe
