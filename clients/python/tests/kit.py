@@ -2,12 +2,13 @@
 
 import atexit
 import contextlib
+import functools
 import json
 import os
-import random
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
@@ -98,19 +99,26 @@ atexit.register(_reserved.close)
 
 
 def free_port():
-    """Return a port whose partner for a cluster is free too. Both are below those that the kernel hands out.
+    """Return a port that the kernel gives to no other process until the tests end.
 
-    Other tests skip them, because their UDP ports stay bound.
+    A socket that is bound and does not listen keeps the port. On Linux, a server can still listen there.
     """
-    while True:
-        port = random.SystemRandom().randrange(10000, 20000)
-        with contextlib.suppress(OSError), contextlib.ExitStack() as marks:
-            for address in ("127.0.0.1", port), ("127.0.0.1", port + 10000):
-                marks.enter_context(socket.socket(type=socket.SOCK_DGRAM)).bind(address)
-                with socket.socket() as probe:
-                    probe.bind(address)
-            _reserved.push(marks.pop_all())
-            return port
+    holder = _reserved.enter_context(socket.socket())
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    port = holder.getsockname()[1]
+    if sys.platform != "linux":
+        holder.close()
+    return port
+
+
+@functools.cache
+def bus_port(port):
+    return free_port()
+
+
+def cluster_nodes(*ports):
+    return ",".join(f"127.0.0.1:{port}@{bus_port(port)}" for port in ports)
 
 
 class Process(contextlib.AbstractContextManager):
@@ -135,6 +143,8 @@ class Server(Process):
         self.folder, self.port = folder, port or free_port()
         self.url = f"redis://127.0.0.1:{self.port}"
         flags = "--bind", "127.0.0.1", "--port", self.port, "--dir", folder, *flags
+        if "--cluster-nodes" in flags or "--cluster-enabled" in flags:
+            flags += "--cluster-port", bus_port(self.port)
         super().__init__(PROGRAMS / "server", *flags)
 
     def ask(self, *command):

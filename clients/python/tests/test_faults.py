@@ -15,7 +15,20 @@ import pytest
 import redis
 import redis.asyncio
 import redis.asyncio.sentinel
-from kit import HOUR, MODES, TIMEOUT, Process, Proxy, Server, end_lease, eventually, free_port, never, patient
+from kit import (
+    HOUR,
+    MODES,
+    TIMEOUT,
+    Process,
+    Proxy,
+    Server,
+    cluster_nodes,
+    end_lease,
+    eventually,
+    free_port,
+    never,
+    patient,
+)
 
 import hapax
 
@@ -91,6 +104,15 @@ def test_a_silent_server_is_not_awaited_for_ever(connect, proxy, key):
     for call in lambda: client.idem_info(key), lambda: client.run(key, never):
         with pytest.raises(hapax.StoreUnavailable, match="Timeout"):
             call()
+
+
+def test_a_pause_of_the_process_is_no_wait_for_a_connection(connect, proxy, key, clock, monkeypatch):
+    client = connect(proxy)
+    proxy.lose("request", key, meanwhile=clock.time_out)
+    with pytest.raises(hapax.StoreUnavailable):
+        client.idem_info(key)
+    monkeypatch.setattr("hapax._clock.now_s", lambda: clock.time_out() or clock())
+    assert client.idem_info(key) is None
 
 
 def test_a_renewal_leaves_a_silent_connection(connect, proxy, key):
@@ -289,7 +311,7 @@ def test_a_forked_child_has_its_own_connections(server, db, key):
 @pytest.mark.parametrize("slots", ["no", "yes"], ids=["sentinel", "cluster"])
 def test_the_leader_changes_while_functions_run(tmp_path, loop, clock, slots):
     ports = [free_port() for _ in range(3)]
-    flags = "--cluster-nodes", ",".join(f"127.0.0.1:{port}" for port in ports), "--cluster-enabled", slots
+    flags = "--cluster-nodes", cluster_nodes(*ports), "--cluster-enabled", slots
 
     def leader():
         """On a busy machine, the nodes can choose another leader at any time."""
@@ -494,7 +516,7 @@ def test_a_waiter_outlasts_a_blocked_event_loop(proxy, db, key, loop, clock, mon
 
 def test_a_leader_that_hangs_is_left(tmp_path, loop):
     ports = [free_port() for _ in range(3)]
-    flags = "--cluster-nodes", ",".join(f"127.0.0.1:{port}" for port in ports), "--cluster-enabled", "no"
+    flags = "--cluster-nodes", cluster_nodes(*ports), "--cluster-enabled", "no"
 
     def leader():
         return next((node for node in nodes if node.ask("INFO").get("min_slaves_good_slaves") == 2), None)

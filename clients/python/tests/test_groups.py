@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import redis
 import redis.crc
-from kit import HOUR, MODES, PROGRAMS, TIMEOUT, Server, eventually, free_port, never
+from kit import HOUR, MODES, PROGRAMS, TIMEOUT, Server, cluster_nodes, eventually, free_port, never
 
 import hapax
 from hapax._slots import slot_of
@@ -26,9 +26,9 @@ def add_group(tmp_path):
 
         def add(first=None):
             port = free_port()
-            flags = ["--cluster-enabled", "yes", "--cluster-nodes", f"127.0.0.1:{port}"]
+            flags = ["--cluster-enabled", "yes", "--cluster-nodes", cluster_nodes(port)]
             flags += ["--dedup-grace-period", "0"]  # or a move would hide the unknown outcomes for a while
-            flags += ["--cluster-join", f"127.0.0.1:{first.port}"] if first else []
+            flags += ["--cluster-join", cluster_nodes(first.port)] if first else []
             node = stack.enter_context(Server(tmp_path / str(port), *flags, port=port))
             eventually(lambda: len(node.ask("CLUSTER", "NODES").splitlines()) == 1 + bool(first), [redis.RedisError])
             eventually(lambda: node.ask("CLUSTER", "SLOTS"), [redis.RedisError])

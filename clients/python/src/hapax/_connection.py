@@ -161,9 +161,11 @@ class Connection:
             group = self.map.owners[slot]
             pool, queued_at = self._pool(group), _clock.now_s()
             # The queue needs no timer, because each call before this one has a time limit.
-            await pool.turns.acquire() if self.is_async else pool.turns.acquire()
+            must_wait = pool.turns.locked() if self.is_async else not pool.turns.acquire(blocking=False)
+            if must_wait or self.is_async:
+                await pool.turns.acquire() if self.is_async else pool.turns.acquire()
             try:
-                if group.silent_since is not None and _clock.now_s() > queued_at + self.timeout_s:
+                if must_wait and group.silent_since is not None and _clock.now_s() > queued_at + self.timeout_s:
                     raise Unanswered("every connection has waited in vain", False, group.silent_since)
                 return await self._send(request, slot, group, pool.idle, repeatable, limit_s)
             except _OtherGroup:
