@@ -10,7 +10,7 @@ import redis.asyncio
 from kit import PROGRAMS, ROOT, TIMEOUT, Clock, Proxy, Server
 
 import hapax
-from hapax import _clock, _lost_id, _marks
+from hapax import _clock, _log, _sharing
 from hapax._renewer import Renewer
 from hapax.testing import MemoryStore
 
@@ -47,8 +47,8 @@ def clock(session_clock):
 
 @pytest.fixture(autouse=True)
 def no_earlier_warnings():
-    _marks._warned.clear()
-    _lost_id._warn_once.cache_clear()
+    _log.warn_once.cache_clear()
+    _sharing._asked.clear()
 
 
 @pytest.fixture

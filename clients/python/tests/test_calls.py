@@ -7,21 +7,26 @@ import functools
 import http.client
 import json
 import os
+import shlex
 import subprocess
 import sys
 import time
 import types
 import uuid
+import warnings
 from datetime import timedelta
 from decimal import Decimal
 
 import pydantic
 import pytest
 import redis.asyncio
-from kit import MODES, PACKAGE, ROOT, never, patient, store_as_released
+from kit import MODES, PACKAGE, PROGRAMS, ROOT, never, patient, store_as_released
 
 import hapax
-from hapax import _lost_id, _marks
+from hapax import _log
+
+# Most keys here ignore their objects on purpose.
+pytestmark = pytest.mark.filterwarnings("ignore::hapax.SharedKeysWarning")
 
 
 @pytest.fixture
@@ -189,7 +194,7 @@ def test_another_object_never_gets_the_value_of_one_that_is_gone(store, bind, ow
         return bind(functools.partial(store.client().idempotent, key=lambda *_: "k" * 600, mode=mode), *args)("o")
 
     assert pay(owners[0]) == pay(owners[0], 9) == "first"
-    with pytest.raises(hapax.KeyReused, match=r"other \w+\.owner"):
+    with pytest.raises(hapax.KeyReused, match=r"other \w+\.owner.*its id into the key.*shared_keys=True"):
         pay(owners[1])
 
 
@@ -264,10 +269,79 @@ def request_of(owner):
         lambda once, owner: once(name="pay")(functools.partial(lambda a, b: a, owner)),
     ],
 )
-def test_other_data_gives_one_warning_in_another_process(store, caplog, bind, mode):
-    for owner, warnings in ("ann", 0), ("ann", 0), ("bob", 1), ("eve", 1):
-        bind(in_a_new_process(store, mode=mode), owner)("o")
-        assert caplog.text.count("'k' may have the value of another caller") == warnings
+def test_an_object_that_the_key_ignores_gives_one_question_before_the_work(store, caplog, recwarn, bind, mode):
+    with warnings.catch_warnings(action="error"), pytest.raises(hapax.SharedKeysWarning):
+        bind(in_a_new_process(store, mode=mode), "ann")("o")
+    assert not (store.client().idem_info if mode == "strict" else store.client().dedup_info)("hapax:k")
+    warnings.simplefilter("always")
+    for owner, shared_keys, count in ("ann", True, 0), ("bob", True, 0), ("ann", False, 1), ("bob", False, 1):
+        bind(in_a_new_process(store, mode=mode, shared_keys=shared_keys), owner)("o")
+        questions = [one for one in recwarn if one.category is hapax.SharedKeysWarning]
+        assert (len(questions), caplog.text) == (count, "")
+    assert questions[0].filename == __file__
+    assert "its id into the key" in str(questions[0].message) and "shared_keys=True" in str(questions[0].message)
+
+
+@pytest.mark.parametrize(
+    "key_of", [lambda self, o: self.key_for(o), lambda self, o: type(self).__name__, lambda self, o: self.kind]
+)
+def test_a_key_that_uses_only_the_class_of_self(store, key_of):
+    class Shop(Gateway):
+        kind = property(lambda self: "shop")
+        pay = store.client().idempotent(key=key_of)(Gateway.pay)
+
+        def key_for(self, order):
+            return order
+
+    with pytest.warns(hapax.SharedKeysWarning):
+        assert_apart(Shop("ann").pay, Shop("bob").pay, "o")
+    assert Shop("renewed").pay("o") == "ann"  # v0.5 accepts this once the first object is gone
+
+
+def test_a_key_that_is_a_method_of_the_object_and_ignores_it(store):
+    shop = type("Shop", (Gateway,), {"key_for": lambda self, order: order})("ann")
+    with pytest.warns(hapax.SharedKeysWarning):
+        store.client().idempotent(key=shop.key_for)(shop.pay)("o")
+
+
+def test_each_function_gets_its_own_question(store):
+    wallet = Wallet("ann")
+    for function in (lambda order: wallet.owner), (lambda order: wallet.balance):
+        with pytest.warns(hapax.SharedKeysWarning, match="does not use wallet"):
+            in_a_new_process(store, name="pay")()(function)("o")
+
+
+def test_only_the_objects_that_the_key_ignores_are_compared(store):
+    client = store.client()
+
+    def make(user, bank):
+        return client.idempotent(key=lambda: user["id"])(lambda: [user["token"], bank.name])
+
+    first = make({"id": "ann", "token": 1}, Gateway(["a"]))
+    with pytest.warns(hapax.SharedKeysWarning, match=r"does not use bank\."):
+        assert first() == make({"id": "ann", "token": 2}, Gateway(["a"]))()
+    with pytest.raises(hapax.KeyReused, match="shared_keys") as refusal:
+        make({"id": "ann", "token": 1}, Gateway(["b"]))()
+    assert refusal.value.key == "ann"
+
+
+def test_the_answer_ends_a_refusal_and_finds_the_record(store):
+    def pay(token, **options):
+        return as_method(in_a_new_process(store, **options), Gateway)(token).pay("o")
+
+    assert pay("old") == "old"
+    with pytest.raises(hapax.KeyReused):
+        pay("new")
+    assert pay("new", shared_keys=True) == "old"
+
+
+@pytest.mark.parametrize("mode", ["hold", "strict"])
+def test_key_reused_says_how_to_look_the_operation_up(db, server, key, mode):
+    patient(db).run(f"ann's {key}", lambda op: "receipt-7", fingerprint=1, mode=mode)
+    with pytest.raises(hapax.KeyReused, match=r"exists.*A deploy can change") as refusal:
+        patient(db).run(f"ann's {key}", never, fingerprint=2, mode=mode)
+    program, *arguments = shlex.split(str(refusal.value).partition("Look it up first: ")[2])
+    assert b"receipt-7" in subprocess.check_output([PROGRAMS / program, *arguments, "--store", server.url])
 
 
 class Payer:
@@ -287,10 +361,10 @@ def test_a_service_for_each_request(store, caplog):
     def pay(*args, **options):
         return as_method(in_a_new_process(store, **options), Payer)(*args).pay("o")
 
-    assert (pay("ann", 1), pay("ann", 2), "self.request_id" in caplog.text) == ("ann", "ann", True)
+    assert (pay("ann", 1), pay("ann", 2), caplog.text) == ("ann", "ann", "")
     with pytest.raises(hapax.KeyReused, match=r"self\.owner"):
         pay("bob", 1)
-    with pytest.raises(hapax.KeyReused, match=r"self\.worker.*may_differ"):
+    with pytest.raises(hapax.KeyReused, match=r"self\.worker.*shared_keys"):
         pay("ann", 1, 2)
     assert pay("ann", 1, 2, may_differ=["worker"]) == "ann"
     with pytest.raises(hapax.KeyReused):
@@ -317,20 +391,19 @@ def test_a_field_that_is_set_to_none(store, caplog):
     patch = pydantic.create_model("Patch", name=(str | None, None), note=(str | None, None))
     decorated = in_a_new_process(store)()(lambda change: 1)
     for call in decorated, lambda change: store.client().run("run", lambda op: 1, fingerprint={"change": change}):
-        _marks._warned.clear()
-        caplog.clear()
-        for change in patch(), patch(), patch.model_validate_json(patch().model_dump_json()):
+        for change in patch(), patch.model_validate_json(patch().model_dump_json()), patch(note=None):
             call(change)
-        assert not caplog.text
-        call(patch(note=None))
-        assert "set to None" in caplog.text
+        with pytest.raises(hapax.KeyReused):
+            call(patch(note=""))
+    assert not caplog.text
 
 
 @pytest.mark.parametrize("verbatim", [False, True])
 def test_a_key_that_has_lost_its_id(store, caplog, verbatim):
-    accepted = json.loads((ROOT / "conformance/testdata/situations.json").read_bytes())["callers"]["accepted"]
-    refused = ["None", "None:None", "user:", "user:None:7", "7/tenant_id=None", "AnonymousUser:7"]
-    doubtful = ["order-7:None", "order-None", "None of 7", "a:ann:None", "None:7", f"user:None:{uuid.UUID(int=7)}"]
+    table = json.loads((ROOT / "conformance/testdata/situations.json").read_bytes())
+    accepted, words = table["callers"]["accepted"], table["callers"]["words"]["python"]
+    refused = [key.replace("$", word) for key in table["keys"]["refused"] for word in words]
+    doubtful = [key.replace("$", word) for key in table["keys"]["warned"] for word in words]
     client = store.client()
     decorated = client.idempotent(key=lambda key: key, verbatim_key=verbatim, fingerprint=lambda key: 1)(lambda key: 1)
     for call in lambda key: client.run(key, lambda op: 1, verbatim_key=verbatim).value, decorated:
@@ -338,12 +411,13 @@ def test_a_key_that_has_lost_its_id(store, caplog, verbatim):
             with contextlib.nullcontext() if verbatim else pytest.raises(ValueError, match="verbatim_key"):
                 call(key)
         for key in accepted + doubtful:
-            _lost_id._warn_once.cache_clear()
+            _log.warn_once.cache_clear()
             caplog.clear()
             assert (call(key), call(key), len(caplog.records)) == (1, 1, key in doubtful and not verbatim), key
         store.advance(timedelta(days=2))
-    with pytest.raises(ValueError, match="None"):
-        store.client(prefix="user:None:").run("order-7", never)
+    caplog.clear()
+    store.client(prefix="user:None:").run("order-7", lambda op: 1)
+    assert "has the word 'None'" in caplog.text
 
 
 def test_lambdas(once):
@@ -513,6 +587,7 @@ def test_the_decorator_checks_what_it_can_at_once(db):
             {"fingerprint": 5},
             {"name": ""},
             {"may_differ": "db"},
+            {"shared_keys": "no"},
             {"mod": "hold"},
             {"mode": "held"},
             {"label": 1},

@@ -270,3 +270,25 @@ def test_a_value_with_lazy_text(shop, store):
 
     results = [store.client().run("k", lambda op: {"state": gettext_lazy("paid")}) for _ in range(2)]
     assert results == [({"state": "paid"}, False), ({"state": "paid"}, True)]
+
+
+@pytest.mark.parametrize(
+    "send", [lambda task: task.delay_on_commit(order=7), lambda task: task.apply_async_on_commit([7])]
+)
+def test_a_task_of_celery_is_sent_after_the_commit(shop, store, send):
+    from celery import Celery
+    from django.db import transaction
+
+    app, runs = Celery(set_as_current=False, broker="memory://"), []
+    app.conf.task_always_eager = True
+
+    @app.task(base=hapax.celery.IdempotentTask, hapax=store.client(), shared=False)
+    def pay(order):
+        runs.append(order)
+
+    for rolls_back in True, False:
+        with transaction.atomic():
+            send(pay)
+            transaction.set_rollback(rolls_back)
+            assert runs == []
+    assert runs == [7]

@@ -102,8 +102,8 @@ def test_a_worker_of_a_release_can_share_a_record(make, db, key):
 def test_row_own_key(make, db, key, name, function):
     pay = make(**{name: function})
     assert [pay("o", id="1"), pay("o", id="2"), pay("o", 6, id="3"), pay("p", id="4")] == [1, 1, hapax.KeyReused, 2]
-    assert pay("user:None", id="5") is ValueError
-    assert make(**{name: function}, hapax_verbatim_key=True)("user:None", id="5") == 3
+    assert pay("None", id="5") is ValueError
+    assert make(**{name: function}, hapax_verbatim_key=True)("None", id="5") == 3
     store_as_released(db, f"hapax:celery:{key}:6", None, b'"old"')  # v0.4 ignored the option
     assert pay("q", id="6") == "old"
 

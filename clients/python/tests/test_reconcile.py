@@ -82,7 +82,9 @@ def test_it_happened(client, db, key, unknown):
 
 
 def test_it_did_not_happen(db, key):
-    @patient(db).idempotent(key=lambda: key, reconcile=lambda attempt: hapax.DidNotHappen(), **AT_ONCE)
+    @patient(db).idempotent(
+        shared_keys=True, key=lambda: key, reconcile=lambda attempt: hapax.DidNotHappen(), **AT_ONCE
+    )
     def pay():
         fences.append(hapax.current_operation().fence)
         return 1 / (len(fences) - 1)

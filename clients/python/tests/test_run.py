@@ -230,7 +230,7 @@ def test_a_credential_provider_and_a_remapped_address(library, wrap, tmp_path):
 
 def test_the_decorator(db, key):
     client, runs = patient(db), []
-    once = client.idempotent(key=lambda order, amount: order)
+    once = client.idempotent(shared_keys=True, key=lambda order, amount: order)
 
     @once
     def pay(order, amount=5):
@@ -269,7 +269,7 @@ def test_decorated_functions_do_not_share_a_value(db, key):
 def test_the_decorator_with_asyncio(server, key):
     client, runs = hapax.AsyncClient(redis.asyncio.Redis.from_url(server.url), timeout=TIMEOUT), []
 
-    @client.idempotent(key=lambda amount: key, fingerprint=str, wait=60)
+    @client.idempotent(shared_keys=True, key=lambda amount: key, fingerprint=str, wait=60)
     async def pay(amount):
         runs.append(amount)
         await asyncio.sleep(0)

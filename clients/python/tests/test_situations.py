@@ -12,6 +12,7 @@ from kit import ROOT
 from test_django import shop  # noqa: F401, because the fixture configures Django
 
 import hapax
+from hapax import _log
 
 TABLE = json.loads((ROOT / "conformance/testdata/situations.json").read_text(encoding="utf-8"))
 ADAPTERS = Flask, Starlette, FastApiRoute, Django, DjangoMiddleware, RestFramework, RestFrameworkMiddleware
@@ -32,7 +33,6 @@ CANNOT_OCCUR = {
 def site(request, adapter, store, monkeypatch):
     if issubclass(adapter, Django):
         request.getfixturevalue("shop")
-        monkeypatch.setattr("hapax.django._warnings", set())
         monkeypatch.setattr("hapax._django_tenants._person_of", {})
         monkeypatch.setattr("hapax._django_tenants._with_namesakes", set())
         monkeypatch.setitem(django.db.connection.settings_dict, "ATOMIC_REQUESTS", True)
@@ -57,6 +57,9 @@ def ends(how, handled_as, first, retry):
         s = site(how, handled_as)
         assert [s.send(), s.send()] == [(first, False), retry]
         assert s.runs == 1 + (retry == (first, False))
+        # v0.4 freed the key, as this setting does. Django's decorator has always seen the exception itself.
+        if handled_as in (401, 403) and retry == "outcome-unknown" and type(s) is not Django:
+            assert "nothing_done_on" in log()[0]
 
     return run
 
@@ -127,9 +130,12 @@ def lost_id(site, log):
     for word in callers["words"]["python"]:
         for caller in callers["refused"]:
             refused(s, log, caller.replace("$", word))
-    for caller in callers["accepted"]:
-        s.user = lambda caller=caller: caller
-        assert s.send() == NEW, caller
+    warned = [caller.replace("$", word) for caller in callers["warned"] for word in callers["words"]["python"]]
+    for caller in callers["accepted"] + warned:
+        _log.warn_once.cache_clear()
+        lines, s.user = len(log()), lambda caller=caller: caller
+        assert (s.send(), s.send(), len(log()) - lines) == (NEW, REPLAY, caller in warned), caller
+        assert all("verbatim_caller" in line and caller not in line for line in log()[lines:])
 
 
 def caller_fails(site, error):
@@ -317,14 +323,12 @@ def test_a_function_with_one_key_in_two_tenants(site, store, caplog):
     ("options", "warnings"), [({}, 1), ({"route": lambda _: ""}, 0), ({"caller": hapax.SHARED}, 0)]
 )
 def test_one_caller_at_two_hosts(site, caplog, options, warnings):
-    s = site(**options)
-    for hosts, count in (
-        (["a.test", "A.test:8000", "10.0.0.1", "[::1]:80", "localhost"], 0),
-        (["b.test", "c"], warnings),
-    ):
+    for hosts in TABLE["hosts"]["silent"] + TABLE["hosts"]["warned"]:
+        s = site(**options)
+        caplog.clear()
         for host in hosts:
             s.request("POST", {"Idempotency-Key": "k", "Host": host}, 5, None)
-        assert caplog.text.count("has one caller at the hosts") == count
+        assert caplog.text.count("has one caller at the hosts") == warnings * (hosts in TABLE["hosts"]["warned"])
 
 
 @pytest.mark.parametrize("adapter", [Django])

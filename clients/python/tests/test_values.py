@@ -13,6 +13,7 @@ from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from pathlib import Path
+from types import MappingProxyType
 from typing import Annotated, Any, Generic, Literal, NamedTuple, NewType, Protocol, TypedDict, TypeVar
 from uuid import UUID
 from zoneinfo import ZoneInfo
@@ -153,6 +154,68 @@ def test_plain_json_keeps_its_bytes(db, key, annotation, value, result):
     assert stored(db, key) == result
 
 
+Lines, Point, Tags, Blob, Day = (type("Own", (base,), {}) for base in (list, tuple, frozenset, bytes, date))
+
+
+class Session(dict):
+    def __init__(self, owner):
+        super().__init__(owner=owner)
+
+
+@dataclass(frozen=True)
+class Order:
+    charges: list[Charge]
+
+
+@pytest.mark.filterwarnings("error::hapax.ReturnTypeWarning")
+@pytest.mark.parametrize("item", [5, Decimal(5)], ids=["plain", "tagged"])
+@pytest.mark.parametrize(
+    ("kind", "plain"),
+    [
+        *[(kind, lambda x: {"a": x}) for kind in (Charge, collections.OrderedDict, collections.Counter)],
+        *[(Lines, lambda x: [x]), (Point, lambda x: (x,)), (Tags, lambda x: frozenset([x])), (Blob, lambda x: b"a")],
+    ],
+)
+def test_an_annotated_subclass_of_a_container_comes_back(db, key, kind, plain, item):
+    client, value = patient(db), kind(plain(item))
+    for _ in range(2):
+        alone = client.run(key, returning(value, kind | None)).value
+        inside = client.run(key + "in", returning({"a": (1, [value])}, dict[str, tuple[int, list[kind]]])).value
+        assert [(one, type(one)) for one in (alone, inside["a"][1][0])] == [(value, kind)] * 2
+    client.run(key + "plain", lambda op: plain(item))
+    assert stored(db, key) == stored(db, key + "plain")  # so earlier releases and other languages read it
+
+
+def test_a_subclass_in_a_field_and_a_read_only_dict_come_back(store):
+    pay = returning((Order([Charge(a=1)]), MappingProxyType({"a": 1})), tuple[Order, MappingProxyType])
+    for _ in range(2):
+        order, view = store.client().run("k", pay).value
+        assert (type(order.charges[0]), type(view), view["a"]) == (Charge, MappingProxyType, 1)
+
+
+def with_attribute(value):
+    value.currency = "EUR"
+    return value
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (Session, Session("ann")),
+        (list[Session], [Session(Decimal(1))]),
+        (collections.defaultdict[str, int], collections.defaultdict(int, a=1)),
+        (Charge, with_attribute(Charge(a=1))),
+        (Charge, type("Refund", (Charge,), {})(a=1)),
+        (Charge | dict, Charge(a=1)),
+        (Day, Day(2026, 1, 2)),
+    ],
+)
+def test_an_annotated_subclass_that_cannot_come_back_gives_a_warning(store, annotation, value):
+    with pytest.warns(hapax.ReturnTypeWarning, match="only the plain data"):
+        assert store.client().run("k", returning(value, annotation)).value == value
+    assert store.client().run("k", never, returns=annotation).value == value
+
+
 def test_the_stored_form_never_changes(client, db, key):
     value = [Paid(Decimal("1.10")), State.PAID, AUTUMN.replace(fold=1), b"\xff"]
     assert client.run(key, lambda op: value, returns=list[Paid | State], fingerprint=value).value == value
@@ -215,7 +278,7 @@ def test_pydantic(store):
 @pytest.mark.filterwarnings("error::hapax.ReturnTypeWarning")
 def test_an_annotation_that_cannot_be_stored_warns_before_the_claim(store, annotation):
     client, pay = store.client(), returning(None, annotation)
-    for call in lambda: client.run("k", pay), lambda: client.idempotent(key=str)(pay)("k"):
+    for call in lambda: client.run("k", pay), lambda: client.idempotent(shared_keys=True, key=str)(pay)("k"):
         with pytest.raises(hapax.ReturnTypeWarning, match="cannot store"):
             call()
     assert client.run("k", pay, returns=None | int) == (None, False)
@@ -359,6 +422,7 @@ class Account:
         self.name, self.withdrawals = name, 0
 
 
+@pytest.mark.filterwarnings("ignore::hapax.SharedKeysWarning")
 def test_a_method(store):
     once = store.client().idempotent(key=lambda self, key, *rest: key)
 
@@ -443,7 +507,7 @@ def test_errors_carry_their_operation(store):
 def test_errors_that_mean_that_nothing_was_done(store):
     errors = [TimeoutError(), ConnectionRefusedError()]
 
-    @store.client().idempotent(key=lambda: "k", nothing_done_on=(ConnectionError,))
+    @store.client().idempotent(shared_keys=True, key=lambda: "k", nothing_done_on=(ConnectionError,))
     def pay():
         raise errors.pop()
 

@@ -20,6 +20,7 @@ from ._errors import (
     OutcomeUnknown,
     OwnershipLost,
     ReturnTypeWarning,
+    SharedKeysWarning,
     StoreUnavailable,
     TransactionWarning,
 )
@@ -52,6 +53,7 @@ __all__ = [
     "OwnershipLost",
     "Result",
     "ReturnTypeWarning",
+    "SharedKeysWarning",
     "StoreUnavailable",
     "TransactionWarning",
     "Unresolved",

@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import enum
 import inspect
+import itertools
 import json
 import sys
 import types
@@ -18,7 +19,7 @@ from typing import Any, NamedTuple
 
 from . import _objects
 from ._errors import ReturnTypeWarning
-from ._function import full_name
+from ._function import closure_of, full_name
 from ._log import callers_stack_level
 from ._scalars import SCALARS
 
@@ -58,16 +59,9 @@ def return_hint(function: Any) -> Hint:
         return Hint(Any, {})
     body = inspect.unwrap(getattr(function, "func", function))  # of a partial
     body = inspect.unwrap(body if hasattr(body, "__code__") else type(body).__call__)
-    names = collections.ChainMap[str, Any]({}, getattr(body, "__globals__", {}))
-    for name, cell in zip(body.__code__.co_freevars, body.__closure__, strict=True) if _is_closure(body) else ():
-        with contextlib.suppress(ValueError):  # the variable has no value yet
-            names[name] = cell.cell_contents
+    names = collections.ChainMap[str, Any](closure_of(body), getattr(body, "__globals__", {}))
     names["Self"] = _evaluate(getattr(body, "__qualname__", "").rpartition(".")[0], names)
     return Hint(Any if annotation is inspect.Signature.empty else annotation, names)
-
-
-def _is_closure(function: object) -> bool:
-    return bool(getattr(function, "__closure__", None))
 
 
 @dataclasses.dataclass(eq=False)
@@ -92,6 +86,7 @@ class Annotation:
         self._classes: dict[type, None] = {}
         self._shape = self._compile(hint)
         self._named = {shape.kind for _, shape in self._shapes.values()}
+        self._subclasses = tuple(kind for kind in self._named if kind and self._is_subclass(kind))
         for kind in self._classes:
             if not (_can_hold_a_value(kind) or also(kind)):
                 warnings.warn(
@@ -131,6 +126,30 @@ class Annotation:
             return Conformed(_conform(data, self._shape, doubts), frozenset(doubts))
         except Exception:  # a constructor may raise anything
             return Conformed(data)
+
+    def with_subclasses(self, value: object) -> Any:
+        """Give the containers in a decoded value their annotated subclasses, which are not stored."""
+        with contextlib.suppress(Exception):  # plain data is better than no value
+            return _with_containers(value, self._shape) if self._subclasses else value
+        return value
+
+    def warn_of_lost_subclasses(self, value: object, copy: object) -> None:
+        if not self._subclasses:
+            return
+        had, has = (collections.Counter(_objects.instances(one, self._subclasses)) for one in (value, copy))
+        for kind, _ in had - has:
+            warnings.warn(
+                f"Hapax stores only the plain data of a {full_name(kind)}, and cannot make the same object of it. "
+                "Return a dataclass, or annotate the plain type, such as dict.",
+                ReturnTypeWarning,
+                stacklevel=callers_stack_level(),
+            )
+
+    def _is_subclass(self, kind: type) -> bool:
+        """Whether objects of this class are stored as those of a built-in type."""
+        if _is_typed_dict(kind) or _objects.has_fields(kind) or _objects.scalar_base(kind):
+            return False
+        return kind is types.MappingProxyType or (issubclass(kind, _BUILT_IN) and kind not in _BUILT_IN)
 
     def _compile(self, hint: Hint) -> _Shape:
         annotation, names = hint
@@ -245,6 +264,33 @@ def _with_subclasses(kinds: list[type]) -> list[type]:
     return list(dict.fromkeys(found))
 
 
+def _members(shape: _Shape) -> list[_Shape]:
+    return [shape] if shape.kind else [member for item in shape.items for member in _members(item)]
+
+
+def _fits(value: object, kind: type) -> bool:
+    if getattr(kind, "_is_protocol", False) or issubclass(kind, type(value)):
+        return True
+    return not _is_typed_dict(kind) and isinstance(value, _objects.container_base(kind) or kind)
+
+
+def _with_containers(value: Any, union: _Shape) -> Any:
+    """If the value fits several members of the union, nothing says which it was, and it stays as it is."""
+    shapes = [shape for shape in _members(union) if _fits(value, shape.kind)]
+    if len(shapes) != 1:
+        return value
+    shape, kind = shapes[0], type(value)
+    items = shape.items or [_Shape()]
+    if _objects.has_fields(kind):
+        fields = _with_containers(_objects.fields_of(value), _Shape(dict, fields=shape.fields))
+        return _objects.build(kind, fields, _objects.other_attributes(value))
+    if kind is dict:
+        value = {name: _with_containers(item, shape.fields.get(name, items[-1])) for name, item in value.items()}
+    elif kind in (list, tuple, set, frozenset):
+        value = kind(map(_with_containers, value, itertools.cycle(items)))
+    return shape.kind(value) if _objects.container_base(shape.kind) is kind else value
+
+
 def _conform(data: Any, shape: _Shape, doubts: set[Doubt]) -> Any:
     """Raise an error if the data does not fit."""
     kind = shape.kind
@@ -316,6 +362,8 @@ def _conform_list(data: list[Any], shape: _Shape, doubts: set[Doubt]) -> Any:
     items = [_conform(item, shape.items[0], doubts) for item in data] if shape.items else data
     if kind in (tuple, set, frozenset):
         return kind(items)
+    if _objects.container_base(kind) is tuple:
+        return tuple(items)
     if issubclass(kind, (list, tuple)) or issubclass(list, kind):
         return items
     raise TypeError

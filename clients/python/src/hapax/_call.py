@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from ._digest import Canonical, canonical, digest, is_json, run_fingerprint
 from ._function import describe, full_name
-from ._marks import NO_MARKS, Doubt, Marks
+from ._marks import NO_MARKS, Marks
 from ._objects import is_model
 from ._tagged import OtherEncoder
 
@@ -28,8 +28,7 @@ class Fingerprint(NamedTuple):
 
     @classmethod
     def of(cls, value: object, other: OtherEncoder | None = None) -> "Fingerprint":
-        marks = NO_MARKS.with_doubts(cleared_fields(value.values() if type(value) is dict else [value]))
-        return cls(run_fingerprint(value, other), lambda: [run_fingerprint(value, other, released=True)], marks=marks)
+        return cls(run_fingerprint(value, other), lambda: [run_fingerprint(value, other, released=True)])
 
     def others(self) -> list[str]:
         found: dict[str, None] = {}
@@ -105,18 +104,6 @@ class Call:
             )
         except (TypeError, ValueError):  # it has no default, or one that cannot be encoded
             return False
-
-
-def cleared_fields(values: Iterable[Any]) -> Iterator[Doubt]:
-    """`Patch()` equals `Patch(note=None)`, but with `exclude_unset` only the second one clears the note.
-
-    A trip through JSON sets every field, so only models that still have an unset field are compared.
-    """
-    models = [one for one in values if is_model(type(one)) and type(one).model_fields.keys() - one.model_fields_set]
-    cleared = (sorted(name for name in one.model_fields_set if getattr(one, name, 0) is None) for one in models)
-    if models:
-        warning = "with a model in which other fields were set to None. If that matters, use another key"
-        yield Doubt("cleared fields", " ".join(sorted(map(",".join, cleared))), warning)
 
 
 def own_fingerprint(function: str, content: str) -> str:

@@ -5,7 +5,7 @@ from typing import Protocol
 from uuid import UUID
 
 from ._log import log
-from ._lost_id import lost_id
+from ._lost_id import LOST_CALLER, warn_of_word
 from ._problems import Problem
 from ._request import Request
 
@@ -73,11 +73,15 @@ def text_of(caller: object, verbatim: bool) -> str:
         raise TypeError(f"caller must return text, an int or a UUID, not {type(caller).__name__}")
     if _ADDRESS.search(caller):
         raise _NoCaller(f"has returned an object's address, so a retry would run again. {_ADVICE}")
-    if not verbatim and (lost := lost_id(caller)):
+    if verbatim:
+        return caller
+    lost = LOST_CALLER.fullmatch(caller)
+    if lost:
         raise _NoCaller(
-            f"has returned text with {lost} in place of an id, so callers would share their keys. {_ADVICE}. "
-            "If the text does name one caller, set verbatim_caller=True"
+            f"has returned text with {lost[1] or 'nothing'} in place of an id, so callers would share their keys. "
+            f"{_ADVICE}. If the text does name one caller, set verbatim_caller=True"
         )
+    warn_of_word("caller", caller, "verbatim_caller")
     return caller
 
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from celery import Task
 
-from ._log import log
+from ._log import warn_once
 
 
 @dataclasses.dataclass
@@ -109,6 +109,5 @@ def _stand_in(kind: type) -> Any:
     return StandIn
 
 
-@functools.cache
 def _warn(name: str, why: str) -> None:
-    log.warning("The task %s is not protected: %s", name, why)
+    warn_once(f"The task {name} is not protected: {why}")

@@ -60,7 +60,7 @@ class RunOptions(TypedDict, total=False):
 def _check_options(client: Commands, options: RunOptions) -> None:
     """Check the options of the decorator before its first call."""
     names = RunOptions.__annotations__
-    check_names(options, [*names, "key", "fingerprint", "name", "may_differ"], "idempotent()")
+    check_names(options, [*names, "key", "fingerprint", "name", "shared_keys", "may_differ"], "idempotent()")
     defaults = Client.run.__kwdefaults__ or {}
     Run(client, **{name: options.get(name, defaults[name]) for name in names})  # type: ignore[arg-type]
 
@@ -144,7 +144,8 @@ class Client:
         Args:
             key: Names the operation. A retry must have the same key.
             fn: Gets the `Operation`. A thread renews the lease while it runs, also under gevent.
-            fingerprint: A value that says what the operation is. The same key with another one raises KeyReused.
+            fingerprint: Says what the operation is. The same key with another one raises KeyReused. Prefer plain
+                values, because that of an object changes when its class moves or gains a field.
             mode: What follows if `fn` raises or the process dies. In "hold", later calls raise OutcomeUnknown.
                 In "lease", the next call runs. In "strict", no call ever runs again.
             lease: After so long without a renewal, the process counts as dead. The default is 30 seconds.
@@ -161,8 +162,8 @@ class Client:
                 then runs, also with another fingerprint, except in strict mode. Example: `(CardDeclined,)`.
                 A timeout proves nothing.
             returns: The type of the value, in place of the annotation. Use it with a lambda: `returns=Receipt`.
-            verbatim_key: Accept a key with the word None. A missing id would give callers each other's values, so
-                `user:None:7` and `order-None` raise ValueError. Others, such as `order-7:None`, give one warning.
+            verbatim_key: Says that the key has not lost its id. Otherwise `None` and `order:` raise ValueError, and
+                the word None in a longer key gives one warning.
         """
         run = Run(
             self._commands,
@@ -200,6 +201,7 @@ class Client:
         *,
         fingerprint: Callable[..., object] | None = None,
         name: str | None = None,
+        shared_keys: bool = False,
         may_differ: Collection[str] = (),
         **options: "Unpack[RunOptions]",
     ) -> Callable[[Callable[P, T]], Callable[P, T]]:
@@ -216,12 +218,9 @@ class Client:
         - The function's module and qualified name. An inherited method also counts the class of `self`.
         - `self`, and what a closure captures, if it cannot change: text, numbers, times, enums, tuples, frozen
           dataclasses, functions and classes.
-        - Of any other such object, unless `key` uses it: the attributes that your constructor takes from its
-          arguments and that no method assigns, such as the owner of `Wallet("bob")`. Of a row, only the primary key.
 
-        Other data may name a caller, or may have changed since the first attempt: lists, dicts, the objects of
-        libraries, and attributes such as `request_id` or `deadline`. If it differs, the call gets the stored value, and
-        the log has one warning. Only while the object that has run the key is in use in this process, it is refused.
+        If neither `key` nor `fingerprint` uses `self` or a captured object, the first call gives a SharedKeysWarning.
+        Put the object's id into the key, or pass `shared_keys=True`. Until then, another object may get KeyReused.
 
         Args:
             key: Gets the function's arguments, with `self`, and returns the key.
@@ -229,20 +228,20 @@ class Client:
             name: Counts in place of the module, the name and what is captured. When you move or rename a function
                 without one, set it to the old full name, such as "billing.pay". Set it also if a captured value differs
                 between attempts.
-            may_differ: The names of attributes and captured variables that may differ in a retry, such as `["db"]`.
-                They are not compared. The fingerprint stays the same, so you can add a name at any time.
+            shared_keys: Says that one key is one operation, whichever object has it. The fingerprint stays the same.
+            may_differ: Says the same only of the attributes and captured variables with these names, such as `["db"]`.
             options: Those of `run`.
         """
         _check_options(self._commands, options)
 
         def decorate(function: Callable[P, T]) -> Callable[P, T]:
             check_kind(function, may_be_async=False)
-            decorated = Decorated(function, key, fingerprint, name, may_differ, dict(options), self._runs)
+            decorated = Decorated(function, key, fingerprint, name, shared_keys, may_differ, dict(options), self._runs)
 
             @functools.wraps(function)
             def call(*args: P.args, **kwargs: P.kwargs) -> Any:
                 invocation = decorated.invocation(args, kwargs)
-                return invocation.value(self.run(**invocation.arguments))
+                return invocation.value(self.run(**invocation.arguments), self._commands.prefix)
 
             return call
 
@@ -370,6 +369,7 @@ class AsyncClient(Commands):
         *,
         fingerprint: Callable[..., object] | None = None,
         name: str | None = None,
+        shared_keys: bool = False,
         may_differ: Collection[str] = (),
         **options: "Unpack[RunOptions]",
     ) -> Callable[[Callable[P, Awaitable[T]]], Callable[P, Coroutine[Any, Any, T]]]:
@@ -382,12 +382,12 @@ class AsyncClient(Commands):
 
         def decorate(function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
             check_kind(function, may_be_async=True)
-            decorated = Decorated(function, key, fingerprint, name, may_differ, dict(options), self._runs)
+            decorated = Decorated(function, key, fingerprint, name, shared_keys, may_differ, dict(options), self._runs)
 
             @functools.wraps(function)
             async def call(*args: P.args, **kwargs: P.kwargs) -> Any:
                 invocation = decorated.invocation(args, kwargs)
-                return invocation.value(await self.run(**invocation.arguments))
+                return invocation.value(await self.run(**invocation.arguments), self.prefix)
 
             return call
 

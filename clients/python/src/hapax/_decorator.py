@@ -3,34 +3,39 @@
 import contextlib
 import functools
 import inspect
+import weakref
 from collections.abc import Callable, Collection, Iterator
-from types import FunctionType, MethodType
 from typing import Any, NamedTuple
 
-from . import _earlier
+from . import _earlier, _sharing
 from ._annotation import Annotation, return_hint
-from ._call import Call, Fingerprint, cleared_fields, constants_of, own_fingerprint, receiver_of, subclass_of
-from ._digest import digest, run_fingerprint
-from ._function import name_of
-from ._identity import Identity, Part, StandIn
-from ._marks import Doubt, Marks
-from ._namesakes import Namesake, Runs
+from ._call import Call, Fingerprint, constants_of, own_fingerprint, receiver_of, subclass_of
+from ._digest import run_fingerprint
+from ._errors import key_reused
+from ._function import name_of, variables
+from ._identity import Identity
+from ._marks import Marks
+from ._namesakes import Namesake, Runs, has_state
 from ._result import Result
-from ._run import annotation_of
+from ._run import about, annotation_of
 
-_ADVICE = (
-    "If these objects do different things, put what tells them apart into the key. If they do the same, name those "
-    "attributes or variables in may_differ="
-)
+
+class _Guards(NamedTuple):
+    """What is compared of the objects that the key does not use."""
+
+    parts: list[tuple[str, str]]  # in every process
+    namesakes: list[Namesake]  # in this one
 
 
 class Invocation(NamedTuple):
     arguments: dict[str, Any]  # for `run`
     namesakes: list[Namesake]
 
-    def value(self, result: Result) -> Any:
-        for namesake in self.namesakes if result.replayed else ():
-            namesake.check_replay(self.arguments["key"])
+    def value(self, result: Result, prefix: str) -> Any:
+        key = self.arguments["key"]
+        if result.replayed and any(namesake.has_rival(key) for namesake in self.namesakes):
+            with about(key):
+                raise key_reused(prefix + key, "the value of another object", _sharing.ADVICE)
         return result.value
 
 
@@ -41,6 +46,7 @@ class Decorated:
         key: Callable[..., str],
         fingerprint: Callable[..., object] | None,
         name: str | None,
+        shared_keys: bool,
         may_differ: Collection[str],
         options: dict[str, Any],
         runs: Runs,
@@ -51,15 +57,23 @@ class Decorated:
             raise TypeError(f"name must be text that is not empty, not {name!r}")
         if isinstance(may_differ, str) or not all(isinstance(one, str) and one.isidentifier() for one in may_differ):
             raise TypeError(f"may_differ must be a list of names, such as ['request_id'], not {may_differ!r}")
-        self._identity = Identity(function, may_differ)
-        self._namesakes_count = not may_differ  # they compare the whole state
+        if not isinstance(shared_keys, bool):
+            raise TypeError(f"shared_keys must be True or False, not {shared_keys!r}")
+        self._shared_keys, self._may_differ, self._identity = shared_keys, may_differ, Identity(function, may_differ)
         self._function, self._key, self._fingerprint = function, key, fingerprint
         self._options, self._runs, self._has_name = options, runs, bool(name)
         self._signature = inspect.signature(function)
         # With the name, a refund never gets the value of the payment that has the same key and arguments.
         self._name = name or name_of(function)
-        self._hint = ". The function's module, name and captured constants count too, unless it has name=" * (not name)
-        self._namesake = Namesake(function, None if name else self._name, runs)
+        self._hint = "" if name else "The function's module, name and captured constants count, unless it has name="
+        self._namesakes: list[Namesake] = []
+        if not (name or shared_keys or may_differ) and variables(function):
+            decorated = weakref.ref(self)
+            self._namesakes.append(Namesake(lambda: getattr(decorated(), "_unused", None), self._name, runs))
+
+    @property
+    def _unused(self) -> dict[str, object]:
+        return {} if self._shared_keys else _sharing.unused_variables(self._function, self._key, self._fingerprint)
 
     @functools.cached_property
     def _annotation(self) -> Annotation:
@@ -70,49 +84,53 @@ class Decorated:
     def invocation(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Invocation:
         bound = self._signature.bind(*args, **kwargs)
         bound.apply_defaults()
-        who, namesakes = self._name + subclass_of(self._function, bound), [self._namesake]
         key = self._key(*bound.args, **bound.kwargs)
-        parts = self._captured_parts()
-        receiver = receiver_of(self._function, bound)
+        who, captured = self._name + subclass_of(self._function, bound), self._unused
+        guards = _Guards([] if self._has_name else list(self._identity.parts(captured)), list(self._namesakes))
+        receiver, given = receiver_of(self._function, bound), (bound.args, bound.kwargs)
+        ignores_self = receiver and not self._shared_keys and not _sharing.uses_self(self._key, key, *given)
         if self._fingerprint:
             content = self._fingerprint(*bound.args, **bound.kwargs)
             fingerprint = self._of_content(who, content)
-            if receiver and not _uses_self(self._key, key, bound) and not _uses_self(self._fingerprint, content, bound):
-                parts += self._identity.parts(receiver, bound.arguments[receiver], is_certain=False)
-        elif receiver:
-            who += f" on {constants_of(bound.arguments[receiver])}"
-            namesakes.append(Namesake(bound.arguments[receiver], who, self._runs, is_receiver=True))
-            fingerprint = self._of_arguments(who, Call(bound, receiver))
-            if not _uses_self(self._key, key, bound):
-                parts += self._identity.parts(receiver, bound.arguments[receiver], is_certain=True)
+            ignores_self = ignores_self and not _sharing.uses_self(self._fingerprint, content, *given)
         else:
-            fingerprint = self._of_arguments(who, Call(bound))
-        marks = self._marks(parts, has_run=namesakes[-1].has_run(key))
-        if not self._fingerprint:
-            marks = marks.with_doubts(cleared_fields(one for name, one in bound.arguments.items() if name != receiver))
+            constants = constants_of(bound.arguments[receiver]) if receiver else ""
+            who += f" on {constants}" if receiver else ""
+            fingerprint = self._of_arguments(who, Call(bound, receiver))
+            if constants:
+                fingerprint = fingerprint._replace(hint="A frozen `self` counts, unless the method has fingerprint=")
+            if ignores_self:
+                self._compare_self(who, key, bound, guards)
+        if ignores_self:
+            _sharing.ask(self._function, {receiver: bound.args[0]}, not self._fingerprint, self._may_differ)
+        captured |= self._ignored_by_own_key(key, bound)
+        if captured:
+            _sharing.ask(self._function, captured, not self._has_name, self._may_differ)
 
         def fn(operation: object) -> Any:
-            for namesake in namesakes:
+            for namesake in guards.namesakes:
                 namesake.note_run(key)
             return self._function(*args, **kwargs)
 
-        fingerprint = fingerprint._replace(marks=marks)
+        fingerprint = fingerprint._replace(marks=Marks.of(guards.parts, _sharing.ADVICE))
         arguments = {"key": key, "fn": fn, "fingerprint": fingerprint, "returns": self._annotation}
-        return Invocation(self._options | arguments, namesakes if self._namesakes_count else [])
+        return Invocation(self._options | arguments, guards.namesakes)
 
-    def _captured_parts(self) -> list[Part]:
-        """Those of the object of a bound method, or of what a closure captures, unless `key` captures it too."""
-        in_key = {id(one) for one in _variables(self._key).values()}
-        objects = {name: one for name, one in _variables(self._function).items() if id(one) not in in_key}
-        return [part for name, one in objects.items() for part in self._identity.parts(name, one, not self._has_name)]
+    def _ignored_by_own_key(self, key: str, bound: inspect.BoundArguments) -> dict[str, object]:
+        """A key that is a method of the function's object has that object, but may read none of its data."""
+        if not inspect.ismethod(self._key) or self._shared_keys or self._fingerprint:
+            return {}
+        owner = self._key.__self__
+        own = {name: value for name, value in variables(self._function).items() if value is owner}
+        return {} if not own or _sharing.uses_self(self._key.__func__, key, (owner, *bound.args), bound.kwargs) else own
 
-    def _marks(self, parts: list[Part], has_run: bool) -> Marks:
-        marks = Marks.of(((part.name, part.text) for part in parts if part.is_certain), _ADVICE)
-        if not (others := sorted(part for part in parts if not part.is_certain)):
-            return marks
-        names = ", ".join(part.name for part in others)
-        warning = "" if has_run else f"by a {self._name} with other data in one of {names}. {_ADVICE}"
-        return marks.with_doubts([Doubt("state", digest(*(text for part in others for text in part[:2])), warning)])
+    def _compare_self(self, who: str, key: str, bound: inspect.BoundArguments, guards: _Guards) -> None:
+        receiver, subject = next(iter(bound.arguments.items()))
+        if not _sharing.uses_self(self._key, key, bound.args, bound.kwargs, methods_count=True):
+            guards.parts.extend(self._identity.parts({receiver: subject}))
+        if not self._may_differ and has_state(subject):
+            with contextlib.suppress(TypeError):  # a class with __slots__ may allow no weak reference
+                guards.namesakes.append(Namesake(weakref.ref(subject), who, self._runs))
 
     def _of_arguments(self, who: str, call: Call) -> Fingerprint:
         def earlier() -> Iterator[str]:
@@ -134,24 +152,3 @@ class Decorated:
             yield _earlier.decorator_fingerprint(self._function, released)
 
         return Fingerprint(own_fingerprint(who, run_fingerprint(content)), earlier, self._hint)
-
-
-def _uses_self(function: Callable[..., object], value: object, bound: inspect.BoundArguments) -> bool:
-    """Whether the function's value depends on the state of `self`. Then the user has said what tells objects apart."""
-    try:
-        return bool(function(StandIn(bound.args[0]), *bound.args[1:], **bound.kwargs) != value)
-    except Exception:
-        return True
-
-
-def _variables(function: Any) -> dict[str, object]:
-    if type(function) is MethodType:
-        return {"self": function.__self__}
-    if not hasattr(function, "__qualname__"):  # a partial, or an object with __call__
-        return {"self": function}
-    found: dict[str, object] = {}
-    if type(function := inspect.unwrap(function)) is FunctionType:
-        for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-            with contextlib.suppress(ValueError):  # the variable has no value yet
-                found[name] = cell.cell_contents
-    return found

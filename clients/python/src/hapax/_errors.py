@@ -1,5 +1,7 @@
 """The exceptions. Each has the name of the HTTP problem that it becomes."""
 
+import shlex
+
 
 class HapaxError(Exception):
     """The base of the errors that this package raises.
@@ -29,7 +31,15 @@ class InProgress(HapaxError):
 
 
 class KeyReused(HapaxError):
-    """The key belongs to an operation with another fingerprint. A new operation needs a new key."""
+    """An operation with this key has another fingerprint. A deploy can cause that, so look the operation up first."""
+
+
+def key_reused(record_key: str, difference: str = "another fingerprint", advice: str = "") -> KeyReused:
+    return KeyReused(
+        f"An operation with the key {record_key!r} exists, and has {difference}. {advice and advice + '. '}"
+        "A deploy can change the fingerprint of a retry, and a new key would then run it twice. "
+        f"Look it up first: hapax ops show {shlex.quote(record_key)}"
+    )
 
 
 class OutcomeUnknown(HapaxError):
@@ -67,11 +77,12 @@ class TransactionWarning(RuntimeWarning):
     """An operation begins inside a transaction of Django, whose rollback would not undo the stored value."""
 
 
-class ReturnTypeWarning(RuntimeWarning):
-    """The function's return annotation has a class that cannot be stored, or lacks the class of its value.
+class SharedKeysWarning(RuntimeWarning):
+    """A decorated function has an object that its key does not use. See `shared_keys` of `Client.idempotent`."""
 
-    In the second case, only the object's data comes back.
-    """
+
+class ReturnTypeWarning(RuntimeWarning):
+    """The return annotation has a class that cannot be stored, or an object comes back only as its data."""
 
 
 class NothingDone(Exception):

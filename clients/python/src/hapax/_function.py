@@ -1,5 +1,6 @@
 """What a function is, and whether it can be the body of an operation."""
 
+import contextlib
 import dataclasses
 import datetime
 import enum
@@ -101,14 +102,31 @@ def captured(function: Any) -> list[object]:
     """What tells a function from others of its name: the variables of a closure, and the code of a lambda."""
     if type(function) is not FunctionType:
         return []
-    code = function.__code__
-    found: list[object] = [code] if code.co_name == "<lambda>" else []
-    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
-        try:
-            found += [cell.cell_contents] if name != "__class__" else []
-        except ValueError:  # the variable has no value yet
-            continue
+    code = [function.__code__] if function.__code__.co_name == "<lambda>" else []
+    return [*code, *(value for name, value in closure_of(function).items() if name != "__class__")]
+
+
+def closure_of(function: Any) -> dict[str, object]:
+    found = {}
+    for at, cell in enumerate(getattr(function, "__closure__", None) or ()):
+        with contextlib.suppress(ValueError):  # the variable has no value yet
+            found[function.__code__.co_freevars[at]] = cell.cell_contents
     return found
+
+
+def variables(function: Any) -> dict[str, object]:
+    """What a function has beside its arguments: the variables of a closure, or the object of a bound method."""
+    if type(function) is MethodType:
+        return {"self": function.__self__}
+    if not hasattr(function, "__qualname__"):  # a partial, or an object with __call__
+        return {"self": function}
+    return closure_of(inspect.unwrap(function))
+
+
+def is_constant(value: Any) -> bool:
+    if type(value) in (tuple, frozenset):
+        return all(map(is_constant, value))
+    return issubclass(type(value), (*IMMUTABLE, enum.Enum))
 
 
 def full_name(value: Any) -> str:

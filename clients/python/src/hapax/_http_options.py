@@ -64,7 +64,7 @@ class HttpOptions(Generic[App, ClientT]):
     An exception that shows an outage, such as a database's OperationalError or a timeout, gives 503.
     """
     verbatim_caller: bool = False
-    """Accepts a caller such as "alice:None" or "alice:". Otherwise it gets 403, because its id seems to be missing."""
+    """Says that no caller has lost its id. Otherwise "user:None" and "user:" get 403, and "None:7" gives a warning."""
     mode: Mode = DEFAULT_MODE
     """What a retry gets if the handler raises or its process dies: 409 in "hold" and "strict", a run in "lease"."""
     profile: Profile = "ietf"

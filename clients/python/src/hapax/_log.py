@@ -1,6 +1,7 @@
 """The logger `hapax`, and the place that a warning names."""
 
 import contextlib
+import functools
 import logging
 import sys
 import traceback
@@ -21,6 +22,12 @@ class _Log(logging.LoggerAdapter):  # type: ignore[type-arg]
 
 
 log = _Log(logging.getLogger("hapax"))
+
+
+@functools.cache
+def warn_once(text: str, stack_info: bool = False) -> None:
+    """Log each text once in a process. With `stack_info`, the log shows which call it is about."""
+    log.warning("%s", text, stack_info=stack_info)
 
 
 def callers_stack_level() -> int:

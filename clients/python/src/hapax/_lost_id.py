@@ -1,48 +1,30 @@
 """Finds what formatting makes of a missing id, as in `user:None`. All callers without an id would share that text."""
 
-import functools
 import re
 
-from ._log import log
+from ._log import warn_once
 
-_WORD = re.compile(r"(?<![^\W_])(None|AnonymousUser)(?![^\W_])")
+_WORDS = "(None|AnonymousUser)"
+_WORD = re.compile(rf"(?<![^\W_]){_WORDS}(?![^\W_])")
 _EMAIL = re.compile(r"([\w.+-]+)@[\w-]+\.[\w.-]+")
-_EMPTY = re.compile(r"[^\W\d_]+:")
-# In these keys, the lost id is that of the caller, or all there is. Correct programs also end a key of words with None.
-_CALLER = re.compile(
-    r"(?<![^\W_])((?i:user|account|customer|tenant|owner|caller|client|merchant)(?i:s|_?id)?[\W_]+None|AnonymousUser)"
-    r"(?![^\W_])"
-)
-_ONLY_ID = re.compile(r"None([\W_]+None)*|[^\W\d_]+:")
-_RANDOM_ID = re.compile(r"[0-9a-f]{8}(-?[0-9a-f]{4}){4}[0-9a-f]{8}", re.IGNORECASE)
-
-
-def lost_id(text: str) -> str | None:
-    """Return a description of what stands in place of an id, without the rest of the text, which may be a secret."""
-    if _WORD.search(text) and (found := _WORD.search(_EMAIL.sub(lambda m: re.sub(r"[._+-]", "", m[1]), text))):
-        return repr(found[1])
-    return "nothing" if _EMPTY.fullmatch(text) else None
+_NO_ID = r"[^\W\d_]+:"  # one word and a colon
+_LOST_KEY = re.compile(rf"{_WORDS}([\W_]+{_WORDS})*|{_NO_ID}")
+LOST_CALLER = re.compile(rf"(?:.*:)?{_WORDS}|{_NO_ID}", re.DOTALL)
 
 
 def check_key(key: str, option: str, prefix: str = "") -> None:
-    """Refuse only a key that callers would share. None can also be a true part of one, such as a missing coupon."""
-    if not (found := lost_id(key) or lost_id(prefix + key)):
-        return
-    if not _ONLY_ID.fullmatch(key) and (not _CALLER.search(prefix + key) or _RANDOM_ID.search(key)):
-        _warn_once(found, option)
-        return
-    raise ValueError(
-        f"the key {prefix + key!r} has {found} in place of an id, so callers without one would get each other's "
-        f"values. Check the id first. If the key is right, pass {option}=True"
-    )
+    """Refuse only a key that has nothing else in it. None can also be a true part of one, such as a missing coupon."""
+    if _LOST_KEY.fullmatch(key):
+        raise ValueError(
+            f"the key {key!r} has no id, so calls without one would get each other's values. "
+            f"Check the id first. If the key is right, pass {option}=True"
+        )
+    warn_of_word("key", f"{prefix} {key}", option)
 
 
-@functools.cache
-def _warn_once(word: str, option: str) -> None:
-    log.warning(
-        "A key has the word %s. If an id is missing there, one call gets the value of another. "
-        "If the key is right, pass %s=True",
-        word,
-        option,
-        stack_info=True,
-    )
+def warn_of_word(what: str, text: str, option: str) -> None:
+    """The warning does not show the text, which may be a secret. In jo_None@example.com, None is a part of a name."""
+    found = _WORD.search(text) and _WORD.search(_EMAIL.sub(lambda email: re.sub(r"[._+-]", "", email[1]), text))
+    if found:
+        risk = "If an id is missing there, one call gets the result of another"
+        warn_once(f"A {what} has the word {found[1]!r}. {risk}. If it is right, pass {option}=True", stack_info=True)

@@ -1,7 +1,7 @@
 """Short digests at the end of a label, which tell apart calls that have one fingerprint.
 
 A fingerprint must match as a whole, and older processes must compute the same one. Marks need neither: only those
-that both calls have are compared, and the record of a release has none.
+that both calls have are compared, and a record of v0.4 has none.
 """
 
 import re
@@ -9,23 +9,14 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from ._digest import digest
-from ._log import log
+from ._errors import key_reused
+from ._log import warn_once
 from ._options import Mode
 
 _NAME_DIGITS, _VALUE_DIGITS = 4, 8
 _MARK_DIGITS = _NAME_DIGITS + _VALUE_DIGITS
-_MAX_TEXTS, _MAX_MARKS = 5, 7  # without and with the doubts. The label of strict mode has 95 bytes
+_MAX_TEXTS = 5  # the label of strict mode has 95 bytes
 _SUFFIX = re.compile(rf" ~((?:[0-9a-f]{{{_MARK_DIGITS}}})+)\Z")
-
-_warned: set[str] = set()
-
-
-class Doubt(NamedTuple):
-    """A mark whose text may also differ in a true retry. So another text gives a warning, not a refusal."""
-
-    name: str
-    text: str
-    warning: str  # it is logged once. An empty one is not logged
 
 
 class Marks(NamedTuple):
@@ -33,7 +24,7 @@ class Marks(NamedTuple):
 
     texts: tuple[tuple[str, str], ...] = ()
     advice: str = ""  # for the message of KeyReused
-    doubts: tuple[Doubt, ...] = ()
+    tenant: str = ""  # of Django. Tenants may share a key on purpose, so another one gives only a warning
 
     @classmethod
     def of(cls, texts: Iterable[tuple[str, str]], advice: str) -> "Marks":
@@ -43,29 +34,25 @@ class Marks(NamedTuple):
             found[_MAX_TEXTS - 1 :] = [(", ".join(names), digest(*rest))]
         return cls(tuple(found), advice)
 
-    def with_doubts(self, doubts: Iterable[Doubt]) -> "Marks":
-        return self._replace(doubts=(*self.doubts, *doubts))
-
-    @property
-    def need_check(self) -> bool:
-        return bool(self.texts) or any(doubt.warning for doubt in self.doubts)
-
     def added_to(self, label: str, mode: Mode) -> str:
-        if not (texts := [*self.texts, *(doubt[:2] for doubt in self.doubts)]):
+        texts = (*self.texts, ("tenant", self.tenant)) if self.tenant else self.texts
+        if not texts:
             return label
-        suffix = " ~" + "".join(_mark(name, text) for name, text in texts[:_MAX_MARKS])
+        suffix = " ~" + "".join(_mark(name, text) for name, text in texts)
         size_bytes = (95 if mode == "strict" else 512) - len(suffix)
         return label.encode(errors="replace")[:size_bytes].decode(errors="ignore") + suffix
 
-    def differences(self, label: str) -> list[str]:
-        """Return the names that have another text in this label."""
-        return _differences(self.texts, label)
-
-    def warn_of_doubts(self, key: str, label: str) -> None:
-        for name, text, warning in self.doubts:
-            if warning and _differences([(name, text)], label) and warning not in _warned:
-                _warned.add(warning)
-                log.warning("%r may have the value of another caller: it was first used %s", key, warning)
+    def check(self, record_key: str, label: str) -> None:
+        """Raise KeyReused if a name has another text in the record's label."""
+        names = _differences(self.texts, label)
+        if names:
+            raise key_reused(record_key, f"other {', '.join(names)}", self.advice)
+        if self.tenant and _differences([("tenant", self.tenant)], label):
+            warn_once(
+                "A key was first used with another database or schema of Django, so a call has got that tenant's "
+                "value. If each tenant has its own ids, put the tenant into the key",
+                stack_info=True,
+            )
 
 
 NO_MARKS = Marks()

@@ -5,9 +5,10 @@ import dataclasses
 import functools
 import inspect
 import sys
-from collections.abc import Callable
+from collections import Counter, OrderedDict
+from collections.abc import Callable, Iterator, Mapping
 from decimal import Decimal
-from types import MemberDescriptorType
+from types import MappingProxyType, MemberDescriptorType
 from typing import Any
 
 from ._log import log
@@ -80,6 +81,24 @@ def scalar_base(kind: type) -> Any:
     if kind in _SCALARS or kind is bool or not issubclass(kind, _SCALARS):
         return None
     return next(base for base in _SCALARS if issubclass(kind, base))
+
+
+def container_base(kind: Any) -> type | None:
+    """Return the plain type from which `kind(plain)` makes this container. No constructor of the user may run again."""
+    if kind in (OrderedDict, Counter, MappingProxyType):
+        return dict
+    bases: tuple[Any, ...] = dict, list, tuple, set, frozenset, bytes, bytearray
+    return next((base for base in bases if (kind.__new__, kind.__init__) == (base.__new__, base.__init__)), None)
+
+
+def instances(value: Any, kinds: tuple[type, ...]) -> Iterator[tuple[type, bool]]:
+    """Yield the class of each part that is one of `kinds`, and whether it is a container with more data."""
+    if isinstance(value, kinds):
+        yield type(value), bool(container_base(type(value)) and attributes(value).keys() - {"__orig_class__"})
+    parts = fields_of(value) if has_fields(type(value)) else value
+    if isinstance(parts, (dict, MappingProxyType, list, tuple, set, frozenset)):
+        for part in parts.items() if isinstance(parts, Mapping) else parts:
+            yield from instances(part, kinds)
 
 
 def base_value(value: Any) -> Any:

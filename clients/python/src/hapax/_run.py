@@ -9,12 +9,12 @@ from . import _django, _value
 from ._annotation import Annotation, Hint, return_hint
 from ._call import Fingerprint
 from ._commands import Commands
-from ._errors import HapaxError, KeyReused, NotReplayable, ReturnTypeWarning
+from ._errors import HapaxError, KeyReused, NotReplayable, ReturnTypeWarning, key_reused
 from ._function import check_body
 from ._log import callers_stack_level, log
 from ._lost_id import check_key
 from ._machine import ASK_LIMIT_MS, Kind
-from ._marks import Doubt, Marks
+from ._marks import Marks
 from ._options import ErrorClasses, Mode, checked_errors, checked_options
 from ._reconcile import Happened, Reconcile, Reconciler
 from ._record import Forbidden, read_record
@@ -32,7 +32,6 @@ class RawResult(NamedTuple):
 
 _ANY = Annotation(Hint(Any, {}))
 _MAX_GUESSES = 4  # claims with earlier fingerprints, if the user may not read the record
-_OTHER_TENANT = "with another database or schema of Django. If each tenant has its own ids, put the tenant into the key"
 
 
 class Run:
@@ -72,11 +71,11 @@ class Run:
         _django.warn_in_transaction()
         checked = _checked_fingerprint(fingerprint)
         if tenant := _django.tenant():
-            checked = checked._replace(marks=checked.marks.with_doubts([Doubt("tenant", tenant, _OTHER_TENANT)]))
+            checked = checked._replace(marks=checked.marks._replace(tenant=tenant))
         with about(key):
             begun = await self._claim(key, checked)
             if isinstance(begun, Replay):
-                if checked.marks.need_check:
+                if checked.marks.texts or checked.marks.tenant:
                     await self._check_replay(key, checked.marks)
                 return Result(self._decode(key, begun.result), True)
         begun.operation._nothing_done_on = self._nothing_done_on
@@ -101,7 +100,9 @@ class Run:
                     ReturnTypeWarning,
                     stacklevel=callers_stack_level(),
                 )
-            return Result(value if isinstance(value, RawResult) else self._decode(key, result), False)
+            copy = value if isinstance(value, RawResult) else self._decode(key, result)
+            self._annotation.warn_of_lost_subclasses(value, copy)
+            return Result(copy, False)
 
     async def reconcile(self, key: str, fence: int) -> Kind | None:
         """Ask about this attempt without a claim. Return the verdict, or None if its outcome is not unknown."""
@@ -118,21 +119,19 @@ class Run:
         return Spec(self._client.prefix + key, key, fingerprint, label, self._options, forgets=True)
 
     async def _claim(self, key: str, fingerprint: Fingerprint) -> Attempt | Replay:
-        marks = fingerprint.marks
+        marks, record_key = fingerprint.marks, self._client.prefix + key
         label = marks.added_to(self._label or key, self._options.mode)
-        reconciler = self._reconciler and self._reconciler.checking(lambda seen: _check_marks(key, marks, seen))
+        reconciler = self._reconciler and self._reconciler.checking(lambda seen: marks.check(record_key, seen))
 
         async def claim(content: str) -> Attempt | Replay:
             return await self._client._runner.begin(self._spec(key, content, label), reconciler)
 
-        try:
+        with contextlib.suppress(KeyReused):
             return await claim(fingerprint.current)
-        except KeyReused as error:
-            refusal = KeyReused(f"{error}{fingerprint.hint}")
         for earlier in await _earlier_fingerprints(self._client, self._options.mode, key, fingerprint):
             with contextlib.suppress(KeyReused):
                 return await claim(earlier)
-        raise refusal
+        raise key_reused(record_key, advice=fingerprint.hint)
 
     async def _check_replay(self, key: str, marks: Marks) -> None:
         try:
@@ -140,7 +139,7 @@ class Run:
         except Forbidden as error:
             log.warning("The value of %r may be that of another call: %s", key, error)
         else:
-            _check_marks(key, marks, record.label if record else "")
+            marks.check(self._client.prefix + key, record.label if record else "")
 
     def _encode(self, value: object) -> _value.Encoded:
         return _value.Encoded(value.result) if isinstance(value, RawResult) else _value.encode(value, self._annotation)
@@ -158,7 +157,7 @@ class Run:
             why = "no value was stored"
         else:
             try:
-                return _value.decode(result, self._annotation)
+                return self._annotation.with_subclasses(_value.decode(result, self._annotation))
             except Exception as error:  # the user's classes may have changed in any way
                 why, cause = f"its stored value cannot be read: {error}", error
         failure = NotReplayable(f"{key!r} has ended and does not run again, but {why}")
@@ -185,12 +184,6 @@ def _checked_fingerprint(value: object) -> Fingerprint:
         return value if isinstance(value, Fingerprint) else Fingerprint.of(value)
     except TypeError as error:
         raise TypeError(f"this value cannot be a fingerprint: {error}") from None
-
-
-def _check_marks(key: str, marks: Marks, label: str) -> None:
-    if names := marks.differences(label):
-        raise KeyReused(f"{key!r} was first used with other {', '.join(names)}. {marks.advice}")
-    marks.warn_of_doubts(key, label)
 
 
 async def _earlier_fingerprints(client: Commands, mode: Mode, key: str, fingerprint: Fingerprint) -> list[str]:

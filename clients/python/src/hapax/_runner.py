@@ -13,11 +13,11 @@ from . import _clock
 from ._errors import (
     HapaxError,
     InProgress,
-    KeyReused,
     NotRecorded,
     OutcomeUnknown,
     OwnershipLost,
     StoreUnavailable,
+    key_reused,
 )
 from ._log import log
 from ._machine import Call, Ending, Kind, Machine, Outages, Outcome, Reply, Step
@@ -33,10 +33,6 @@ _POLL_S = 0.01  # polling works across threads, greenlets and event loops
 _MAX_POLL_S = 0.1
 _ERRORS: dict[Outcome, tuple[type[HapaxError], str]] = {
     Outcome.IN_PROGRESS: (InProgress, "another attempt runs {key!r}: try again later"),
-    Outcome.KEY_REUSED: (
-        KeyReused,
-        "{key!r} was first used with another fingerprint: use a new key for a new operation",
-    ),
     Outcome.UNKNOWN: (
         OutcomeUnknown,
         "{key!r} began and did not end: find out what happened, and use 'hapax ops'. "
@@ -331,8 +327,11 @@ class Attempt:
 
 
 def _error(outcome: Outcome, spec: Spec, cause: Exception | None = None) -> HapaxError:
-    kind, text = _ERRORS[outcome]
-    error = kind(text.format(key=spec.key, cause=cause or "the Hapax server answers too slowly for this lease"))
+    if outcome is Outcome.KEY_REUSED:
+        error: HapaxError = key_reused(spec.key)
+    else:
+        kind, text = _ERRORS[outcome]
+        error = kind(text.format(key=spec.key, cause=cause or "the Hapax server answers too slowly for this lease"))
     error.key = error.operation_id = spec.id
     error.__cause__ = cause.__cause__ if cause else None
     return error

@@ -4,6 +4,7 @@ import contextlib
 import dataclasses
 import difflib
 import functools
+import importlib
 import inspect
 import warnings
 from collections.abc import Callable, Iterator
@@ -112,6 +113,8 @@ class IdempotentTask(Task):  # type: ignore[misc]
         if not hasattr(cls.__call__, "_hapax_watched"):
             cls.__call__ = _celery_call.watched(cls.__call__)  # type: ignore[method-assign]
         for name, value in vars(cls).items() if "_decorated" in vars(cls) else ():  # only the options of @app.task
+            if not callable(value) and any(name in vars(base) for base in cls.__mro__[1:]):
+                continue  # it is an option of the application's own base class
             if f"hapax_{name}" in known:
                 advice = f"did you mean hapax_{name}=?"
             elif name in RunOptions.__annotations__ and name not in known:
@@ -184,6 +187,17 @@ class IdempotentTask(Task):  # type: ignore[misc]
         finally:
             for attempt in noted:
                 self._hapax_client._sweep.remove_note(*attempt)
+
+    def delay_on_commit(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Call `delay` after Django's commit. Celery has this in its class for Django, which `base=` replaces."""
+        return self._hapax_django_method("delay_on_commit")(self, *args, **kwargs)
+
+    def apply_async_on_commit(self, /, *args: Any, **kwargs: Any) -> Any:
+        return self._hapax_django_method("apply_async_on_commit")(self, *args, **kwargs)
+
+    def _hapax_django_method(self, name: str) -> Any:
+        later = getattr(super(IdempotentTask, type(self)), name, None)  # another base class may have its own
+        return later or getattr(importlib.import_module("celery.contrib.django.task").DjangoTask, name)
 
     def replace(self, sig: Any) -> Any:
         self.request.hapax_replaced = True
@@ -260,7 +274,7 @@ class IdempotentTask(Task):  # type: ignore[misc]
                 first = ""
                 log.warning("The arguments of task %s are not compared with those of its copies: %r", self.name, error)
         setattr(request, _FIRST_ARGUMENTS, first)
-        marks = Marks.of((("arguments", one) for one in first.split()), "Use a new task_id for a new task")
+        marks = Marks.of((("arguments", one) for one in first.split()), "fingerprint= chooses the arguments that count")
         return Fingerprint.of(None)._replace(marks=marks)
 
     def _hapax_write_note(self, operation: Operation) -> None:
@@ -447,6 +461,9 @@ class _TaskAnnotation(Annotation):
         return Conformed(data)
 
     def names(self, kind: type) -> bool:
+        return False
+
+    def _is_subclass(self, kind: type) -> bool:
         return False
 
 

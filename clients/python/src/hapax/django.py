@@ -32,7 +32,7 @@ from ._commands import Commands
 from ._connection import block
 from ._http import Middleware, Owned, ReadBody
 from ._http_options import OTHER_UNSAFE_METHODS, check_options
-from ._log import log
+from ._log import warn_once
 from ._problems import Problem
 from ._request import Request
 from ._stored import Reason, Response
@@ -45,8 +45,6 @@ P = TypeVar("P", bound="_Protection")
 _REFUSALS = (Http404, PermissionDenied, BadRequest, SuspiciousOperation, MultiPartParserError)  # Django answers 4xx
 _HANDLERS = ("get", "post", "put", "patch", "delete")  # of a class-based view
 _DECORATED = "hapax.decorated"  # the entry of META for a request that has reached the decorator
-
-_warnings: set[str] = set()  # method_decorator applies the decorator anew for each request
 
 
 class IdempotencyMiddleware:
@@ -103,7 +101,7 @@ def idempotent(view: Callable[..., Any] | None = None, /, **options: Any) -> Any
             raise TypeError("put @idempotent below @api_view, or on the view's method: it must follow authentication")
         owner, _, name = getattr(view, "__qualname__", "").rpartition(".")
         if owner and not owner.endswith(">") and name in _HANDLERS and not protection.covers(name.upper()):
-            _warn_once(f"@idempotent does not protect {owner}.{name}: add {name.upper()!r} to `methods`, or remove it")
+            warn_once(f"@idempotent does not protect {owner}.{name}: add {name.upper()!r} to `methods`, or remove it")
 
         def call(*args: Any, **kwargs: Any) -> Any:
             return protection.serve(_request_in(args, kwargs), functools.partial(view, *args, **kwargs))
@@ -121,12 +119,6 @@ def _request_in(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         if isinstance(_django_request.plain(one), HttpRequest):
             return one
     raise TypeError("a view with @idempotent must get the request as its first argument")
-
-
-def _warn_once(text: str) -> None:
-    if text not in _warnings:
-        _warnings.add(text)
-        log.warning("%s", text)
 
 
 def _protection(kind: type[P], options: dict[str, Any]) -> P:
@@ -216,7 +208,7 @@ class _Protection(Middleware[None, Client]):
                 problem.challenge = _django_request.challenge(raw)
             raise
         if router.routers and not self._tenancy(raw) and _django_tenants.is_in_two_tenants(caller):
-            _warn_once("`caller` is the same in two tenants, which so share their responses: let it name the tenant")
+            warn_once("`caller` is the same in two tenants, which so share their responses: let it name the tenant")
         return caller
 
     def _run(self, owned: Owned, request: Any, view: Callable[[], Any], dispatching: Any) -> Any:
@@ -277,7 +269,7 @@ class _ViewProtection(_Protection):
     def _passed(self, request: Any) -> None:
         request.META[_DECORATED] = True
         if not self.has_own_methods and self.header in request.headers and request.method.lower() in _HANDLERS:
-            _warn_once(f"@idempotent ignores the key of {_name(request)}: add the method to `methods`")
+            warn_once(f"@idempotent ignores the key of {_name(request)}: add the method to `methods`")
 
     async def _key(self, raw: Any, request: Request, read: ReadBody) -> bytes | None:
         """Earlier releases have left PUT and DELETE alone, so their clients may send no key."""
@@ -287,9 +279,7 @@ class _ViewProtection(_Protection):
         except Problem as problem:
             if request.method in self.methods or not (self.key or problem.name == "missing-key"):
                 raise
-        _warn_once(
-            f"{_name(raw)} has no key, and runs without protection: set `methods` to require one, or to allow it"
-        )
+        warn_once(f"{_name(raw)} has no key, and runs without protection: set `methods` to require one, or to allow it")
         return None
 
 
