@@ -57,7 +57,7 @@ func Example() {
 	// Output:
 	// 201 replayed="" transfer 1 of 5 EUR
 	// 201 replayed="true" transfer 1 of 5 EUR
-	// 422 replayed="" {"type":"https://github.com/hapaxkv/hapax/blob/main/docs/http.md#key-reused","title":"Idempotency-Key was used for another request","status":422,"detail":"The key was first used for a different request. Use a new key for a new request."}
+	// 422 replayed="" {"type":"https://github.com/hapaxkv/hapax/blob/main/docs/http.md#key-reused","title":"Idempotency-Key was used for another request","status":422,"detail":"The key was first used for a different request. If this is a retry, a new key would run it twice: ask the operator of this service to look the key up."}
 }
 
 // The records are in a Hapax server.

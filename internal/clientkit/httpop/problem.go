@@ -42,7 +42,8 @@ var (
 	BodyTooLarge   = final("body-too-large", http.StatusRequestEntityTooLarge, "The request's body is too large", "")
 	NotReplayable  = final("not-replayable", http.StatusConflict, "The operation cannot run again, and has no stored response", "")
 	KeyReused      = final("key-reused", http.StatusUnprocessableEntity, "Idempotency-Key was used for another request",
-		"The key was first used for a different request. Use a new key for a new request.")
+		"The key was first used for a different request. "+
+			"If this is a retry, a new key would run it twice: ask the operator of this service to look the key up.")
 	OutcomeUnknown = final("outcome-unknown", http.StatusConflict, "It is unknown whether this operation took effect",
 		"The operation began, but did not end. Do not try again with a new key. The operator of this service can find out what happened.")
 

@@ -19,7 +19,8 @@ _PROBLEMS = {
     "key-reused": (
         422,
         "Idempotency-Key was used for another request",
-        "The key was first used for a different request. Use a new key for a new request.",
+        "The key was first used for a different request. "
+        "If this is a retry, a new key would run it twice: ask the operator of this service to look the key up.",
     ),
     "not-replayable": (
         409,
