@@ -71,6 +71,8 @@ func TestCode(t *testing.T) {
 				output := regexp.MustCompile("(?m)^(.)").ReplaceAllString(b.text, "// $1")
 				require.True(t, typed || occurs(sources, output), "%s:%d: no example prints this", page, b.line)
 			case "console", "hapax":
+			case "sh": // the tests of httpidem/frameworks run the block of its page
+				require.Contains(t, []string{"README.md", "httpidem.md"}, filepath.Base(page), "line %d: nothing runs this block", b.line)
 			default:
 				require.Equal(t, root+"/README.md", page, "line %d: nothing tests a block of %q", b.line, b.kind)
 			}
