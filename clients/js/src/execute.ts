@@ -20,7 +20,7 @@ export interface FunctionOptions {
    * @example nothingDoneOn: [CardDeclinedError, RateLimitedError]
    */
   nothingDoneOn?: readonly ErrorClass[];
-  /** Says that a key is right as it is. Otherwise `undefined` and `order:` are refused, and `7:null` gets one warning. */
+  /** Says that a key is right as it is. Otherwise `order-undefined` is refused, and `7:null` gets one warning. */
   verbatimKey?: boolean;
 }
 

@@ -21,10 +21,11 @@ const hasEmptyId = (text: string): boolean => /^\p{L}+:$/u.test(text);
 export const namesNoCaller = (caller: string): boolean =>
   /(^|:)(undefined|null|NaN|\[object \w+\])$/.test(caller) || hasEmptyId(caller);
 
-/** A key that begins with `null`, or has an object after its first part, only gets the warning, as in v0.5. */
-const onlyLostIds = /^(undefined|NaN|\[object \w+\])([^\p{L}\p{N}]+(undefined|null|NaN))*$/u;
+/** Such as `order-undefined`. Correct programs also end a key of words with `null`, so that only gets the warning. */
+const onlyLostIds =
+  /^([A-Za-z]+([-_ ][A-Za-z]+)*[^\p{L}\p{N}]+)?(undefined|NaN|\[object \w+\])([^\p{L}\p{N}]+(undefined|null|NaN))*$/u;
 
-/** Refuses only a key that has nothing else. `null` can be a true part of a key, such as a missing coupon (E8). */
+/** Refuses only a key that has no other id. `null` can be a true part of a key, such as a missing coupon (E8). */
 export function checkKey(key: string): void {
   const word = lostIdIn(key);
   if (onlyLostIds.test(key) || hasEmptyId(key))

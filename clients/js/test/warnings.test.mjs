@@ -35,7 +35,7 @@ describe('keys', () => {
   const job = (data) => ({ id: newKey(), name: 'pay', data, timestamp: 1, queueQualifiedName: 'bull:q' });
 
   const isAcceptedByV05 = (key) => /^null|.\[object/.test(key);
-  const refused = withLostIds(table.keys.refused);
+  const refused = [...withLostIds(table.keys.refused), 'order-undefined', 'pay_order:NaN:null'];
 
   test('a key that callers would share is refused', async () => {
     for (const key of refused.filter((key) => !isAcceptedByV05(key))) {

@@ -12,7 +12,7 @@ const lostID = `(%!.?\((MISSING|BADINDEX|PANIC=.*|[^()]*<nil>|[^=()]+=)\)|<nil>)
 var (
 	anyLostID = regexp.MustCompile(lostID)
 	emptyID   = regexp.MustCompile(`^\pL+:$`)
-	onlyLost  = regexp.MustCompile(`^` + lostID + `([^\pL\pN]+?` + lostID + `)*$`)
+	onlyLost  = regexp.MustCompile(`^(\pL+([-_ ]\pL+)*[^\pL\pN]+?)?` + lostID + `([^\pL\pN]+?` + lostID + `)*$`)
 	lastLost  = regexp.MustCompile(`(^|:)` + lostID + `$`)
 )
 
@@ -31,7 +31,7 @@ func findLostID(text string) string {
 }
 
 // LostKeyID describes what stands in place of an id in the key of a function, or returns "". The key is refused only
-// if it has nothing else, because <nil> can be a true part of a key, such as a missing coupon (E8).
+// if it has no other id, as in order:<nil>. Beside an id, <nil> can be right, such as for a missing coupon (E8).
 func LostKeyID(prefix, key string) (lost string, refused bool) {
 	lost = cmp.Or(findLostID(key), findLostID(prefix+key))
 	return lost, lost != "" && (emptyID.MatchString(key) || onlyLost.MatchString(key))
