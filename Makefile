@@ -77,16 +77,18 @@ test-e2e: test-deps ## real processes; RUN=PATTERN for some of the tests
 test-tagged: test-deps ## the files with //go:build integration
 	$(FEWER_GCS) tools/test-tagged.sh -count=1 $(AT_ONCE)
 
+# The tag leaves out Gin's MessagePack, which is half of Gin's code.
 test-modules: test-deps ## the other Go modules
-	$(FEWER_GCS) $(IN_MEMORY) $(GO) -C conformance test -count=1 ./...
-	$(FEWER_GCS) $(IN_MEMORY) $(GO) -C httpidem/frameworks test -count=1 ./...
+	$(FEWER_GCS) $(IN_MEMORY) $(GO) -C conformance test -tags nomsgpack -count=1 ./...
+	$(FEWER_GCS) $(IN_MEMORY) $(GO) -C httpidem/frameworks test -tags nomsgpack -count=1 ./...
 	$(GO) -C bench test -count=1 ./...
 
-# ---- Tier 3 needs Python and Node, and installs packages with pip and npm
+# ---- Tier 3 needs Python 3.11. It installs Node and PostgreSQL if they are missing, and packages with pip and npm
 
 test-clients: test-python test-js
 
 test-python:
+	tools/test-deps.sh clients
 	$(IN_MEMORY) clients/python/check.sh test
 	$(IN_MEMORY) clients/python/check.sh test-oldest
 

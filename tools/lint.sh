@@ -3,6 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tool=(go tool "-modfile=$PWD/tools/go.mod")
+tags=integration,release,nomsgpack # the last one halves the code of Gin
 
 unformatted=$(git ls-files '*.go' | xargs "${tool[@]}" goimports -local github.com/hapaxkv/hapax -l)
 if [ -n "$unformatted" ]; then
@@ -15,7 +16,7 @@ for module in . e2e bench conformance httpidem/frameworks; do
 	(
 		cd "$module"
 		go mod tidy -diff
-		go vet -tags integration,release ./...
-		"${tool[@]}" staticcheck -tags integration,release ./...
+		go vet -tags "$tags" ./...
+		"${tool[@]}" staticcheck -tags "$tags" ./...
 	)
 done

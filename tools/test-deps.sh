@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
-# Installs the programs that `make test-integration` and `make test-release` need: Debian's with apt-get, and newer ones
-# with micromamba. The newer ones go into the directory of test-cache.sh, whose bin the Makefile puts on the PATH.
+# test-deps.sh [clients | integration | kubernetes]
+#
+# Installs the programs that these tests need: Debian's with apt-get, and newer ones with micromamba.
+# The newer ones go into the directory of test-cache.sh, whose bin the Makefile puts on the PATH.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+scope=${1:-integration}
 cache=$(tools/test-cache.sh)
 export PATH="$cache/bin:$PATH:/usr/sbin:/sbin"
 
@@ -11,35 +14,37 @@ has() {
 }
 
 missing=()
-# The oracle of the differential tests and the load of the end-to-end tests.
-has redis-server redis-cli redis-benchmark || missing+=(redis-server redis-tools)
-has curl || missing+=(curl)           # for the guides
-has chromium || missing+=(chromium)   # for the console
-has gcc || missing+=(gcc libc6-dev)   # for the race detector
-has node npm || missing+=(nodejs npm) # a test installs Node clients with it
-/usr/bin/python3 -c 'import redis, celery' 2>/dev/null || missing+=(python3-redis python3-celery)
+has node npm || missing+=(nodejs npm)
 python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
-has nginx || missing+=(nginx-light) # between the gateway and a service
-has haproxy || missing+=(haproxy)
-has varnishd caddy apache2 || missing+=(varnish caddy apache2-bin)
-compgen -G "/usr/lib/apache2/modules/libphp*.so" >/dev/null || missing+=(libapache2-mod-php)
-has rclone || missing+=(rclone) # for the recipe of backups
-has prometheus promtool || missing+=(prometheus) # for the alerts and the dashboard
-has systemd-analyze || missing+=(systemd)
 has openssl || missing+=(openssl)
-ruby -e 'require "sidekiq"' 2>/dev/null || missing+=(ruby-sidekiq)
-has gunicorn puma uwsgi uwsgi_python3 socat || missing+=(gunicorn puma uwsgi-core uwsgi-plugin-python3 socat) # behind the gateway
-has pgbouncer || missing+=(pgbouncer)
-# The tests of the SQL stores start a PostgreSQL of their own.
+# The tests start a PostgreSQL of their own.
 if ! has initdb && ! ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1; then
 	missing+=(postgresql)
 fi
-# Disks that fail and power that is cut: strace makes system calls of the real process fail, and
-# only root can mount ext4 and xfs that are made in files.
-has strace || missing+=(strace)
-has ip || missing+=(iproute2) # nodes that are cut off
-has mkfs.ext4 || missing+=(e2fsprogs)
-has mkfs.xfs || missing+=(xfsprogs)
+if [ "$scope" != clients ]; then
+	# The oracle of the differential tests and the load of the end-to-end tests.
+	has redis-server redis-cli redis-benchmark || missing+=(redis-server redis-tools)
+	has curl || missing+=(curl)           # for the guides
+	has chromium || missing+=(chromium)   # for the console
+	has gcc || missing+=(gcc libc6-dev)   # for the race detector
+	/usr/bin/python3 -c 'import redis, celery' 2>/dev/null || missing+=(python3-redis python3-celery)
+	has nginx || missing+=(nginx-light) # between the gateway and a service
+	has haproxy || missing+=(haproxy)
+	has varnishd caddy apache2 || missing+=(varnish caddy apache2-bin)
+	compgen -G "/usr/lib/apache2/modules/libphp*.so" >/dev/null || missing+=(libapache2-mod-php)
+	has rclone || missing+=(rclone) # for the recipe of backups
+	has prometheus promtool || missing+=(prometheus) # for the alerts and the dashboard
+	has systemd-analyze || missing+=(systemd)
+	ruby -e 'require "sidekiq"' 2>/dev/null || missing+=(ruby-sidekiq)
+	has gunicorn puma uwsgi uwsgi_python3 socat || missing+=(gunicorn puma uwsgi-core uwsgi-plugin-python3 socat) # behind the gateway
+	has pgbouncer || missing+=(pgbouncer)
+	# Disks that fail and power that is cut: strace makes system calls of the real process fail, and
+	# only root can mount ext4 and xfs that are made in files.
+	has strace || missing+=(strace)
+	has ip || missing+=(iproute2) # nodes that are cut off
+	has mkfs.ext4 || missing+=(e2fsprogs)
+	has mkfs.xfs || missing+=(xfsprogs)
+fi
 if [ "${#missing[@]}" -gt 0 ]; then
 	if ! has apt-get; then
 		echo "apt-get is not installed. Install the equivalents of these Debian packages: ${missing[*]}" >&2
@@ -70,10 +75,12 @@ conda() {
 	ln -sf "$prefix/bin/$2" "$cache/bin/$name"
 }
 
-conda redis-server=8.8 redis-server redis-server-8.8
-conda valkey-server=9.1 valkey-server valkey-server-9.1
-conda kubernetes-helm helm
-if [ "${1:-}" = kubernetes ]; then
+if [ "$scope" != clients ]; then
+	conda redis-server=8.8 redis-server redis-server-8.8
+	conda valkey-server=9.1 valkey-server valkey-server-9.1
+	conda kubernetes-helm helm
+fi
+if [ "$scope" = kubernetes ]; then
 	conda kubernetes-server kube-apiserver
 	conda kubernetes-server kube-controller-manager
 	conda kubernetes-client kubectl
