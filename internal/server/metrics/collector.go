@@ -143,7 +143,7 @@ var (
 	rejectedDesc = describe("command_rejected_total", "Requests that were refused before they ran.", "command")
 	upDesc       = describe("cluster_node_up", "1 if this node answers the leader. Only the leader has this.", "node")
 	behindDesc   = describe("cluster_node_behind_records", "Records that this node lacks. Only the leader has this.", "node")
-	backupDesc   = describe("backup_age_seconds", "Time since the last successful hapax server backup began. Missing before the first one.")
+	backupDesc   = describe("backup_age_seconds", "Time since the last successful hapax server backup began, or how far --follow is behind. Missing before the first one.")
 	durationDesc = describe("command_duration_seconds", "Durations of the calls that were timed. Under load, this is one in 16 of short commands.", "command")
 )
 

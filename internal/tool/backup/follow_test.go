@@ -262,7 +262,8 @@ func TestLongerHistoryGetsATailOfItsOwn(t *testing.T) {
 	fork.pay(1)
 	fork.follow(w.d, Options{}).payParts(1)
 	requireResults(t, w.d, 0, fork.paid)
-	requireRestored(t, w.d, RestoreOptions{Generation: 1, Tail: true}, w.paid)
+	r := requireRestored(t, w.d, RestoreOptions{Generation: 1, Tail: true}, w.paid)
+	require.False(t, r.Tail.Foreign, "the old tail has no part of the new history")
 }
 
 func TestPartStaysUntilTwoGenerationsHaveIt(t *testing.T) {
