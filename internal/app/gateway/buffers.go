@@ -18,8 +18,9 @@ const (
 	operationBytes = 192 << 10
 
 	// The store's client makes copies, so these limit what is on its way from and to the store.
-	replyBytes = 48 << 20
-	writeBytes = 4 << 20
+	// Replies get half as much as max-buffer-memory, within these bounds. The least lets four records of 1 MB be read at a time.
+	leastReplyBytes, mostReplyBytes = 8 << 20, 48 << 20
+	writeBytes                      = 4 << 20
 	// filesPerBuffer is the disk space for slow clients, as a multiple of max-buffer-memory.
 	filesPerBuffer = 4
 
@@ -45,13 +46,14 @@ type budgets struct {
 }
 
 func (b *budgets) open() {
-	b.buffers.Outside = func() int { return int(b.operations.taken.Load()) * operationBytes }
-	b.replies.SetMax(replyBytes)
+	// Long responses also leave space for their encoded copies, which are on their way to the store.
+	b.buffers.Outside = func() int { return int(b.operations.taken.Load())*operationBytes + memory.CostOf(writeBytes) }
 	b.writes.SetMax(writeBytes)
 }
 
 func (b *budgets) resize(c *settings.Gateway) {
 	b.buffers.SetMax(c.MaxBufferBytes)
+	b.replies.SetMax(min(max(c.MaxBufferBytes/2, leastReplyBytes), mostReplyBytes))
 	b.files.SetMax(c.MaxBufferBytes * filesPerBuffer)
 	b.operations.max.Store(int64(c.MaxOperations))
 	b.firstHalf.max.Store(int64(c.MaxOperations - c.MaxOperations/2))

@@ -106,6 +106,10 @@ func (t *Target) Client() *hapax.Client {
 		Username: t.user, Password: t.password, SentinelUsername: t.user, SentinelPassword: t.password,
 		ContextTimeoutEnabled: true, PoolSize: t.Connections,
 	}
+	if t.kind != socket { // the batches on a socket need larger buffers, and few connections
+		const bufferBytes = 8 << 10 // with the 32 KB of go-redis, the 256 connections of a gateway take 16 MB
+		o.ReadBufferSize, o.WriteBufferSize = bufferBytes, bufferBytes
+	}
 	if t.ID != "" {
 		o.OnConnect = (&idCheck{Target: t}).checkConnection
 	}
