@@ -93,3 +93,11 @@ func TestTheGatewayWarnsOfTheCallersThatTheLibrariesRefuse(t *testing.T) {
 		}
 	}
 }
+
+func TestAReusedKeyLeadsToTheFirstOperation(t *testing.T) {
+	t.Parallel()
+	g := start(t, newService(t, nil), oneRoute(shared))
+	g.pay("k").is(t, 201, "run 1")
+	conflict := g.do("POST /pay", "amount=1&currency=eur", "Idempotency-Key: k").is(t, 422, "An operation with this key exists")
+	require.NotContains(t, conflict.body, "Use a new key")
+}

@@ -89,7 +89,12 @@ var endings = map[operation.Ending]string{operation.Finished: "ran", operation.N
 var errUnclearResponse = errors.New("the response leaves open whether the service has done the work")
 
 func failureOf(o operation.Outcome, reason error) error {
-	return &failure{httpop.Problems[o], outcomes[o], reason}
+	p := httpop.Problems[o]
+	if o == operation.KeyReused {
+		p = p.With("An operation with this key exists, and its request was different. A deploy can change a retry, and a new key would then run it twice. " +
+			"First send the original request again to get its response, or ask the operator, who can look it up with hapax ops show.")
+	}
+	return &failure{p, outcomes[o], reason}
 }
 
 // run makes the attempt, and answers the client.

@@ -234,7 +234,7 @@ func (d *Deliverer) logDelivery(e endedDelivery, report inbox.Report) {
 	if report.Delay > 0 {
 		line = append(line, slog.Int64("retry_in_ms", report.Delay.Milliseconds()))
 	}
-	if report.State == inbox.Delivered {
+	if report.State == inbox.Delivered || e.Outcome == inbox.InProgress { // in a rolling deploy, a duplicate can wait for its twin
 		level = slog.LevelInfo
 	} else if e.Event != nil {
 		path, _, _ := strings.Cut(e.Event.Target, "?") // a query can hold secrets too
