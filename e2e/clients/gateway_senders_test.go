@@ -34,3 +34,13 @@ func TestSendersPackagesAcceptLateEventsFromTheInbox(t *testing.T) {
 	}
 	harness.WithNodePackages(t, sendersDir, "inbox_late.js", harness.StartGateway(t, "--config", harness.WriteRoutes(t, routes...)), port)
 }
+
+func TestSendersPackagesAcceptEitherSecretOfARotation(t *testing.T) {
+	t.Parallel()
+	port := testserver.FreePort(t)
+	var routes []string
+	for _, sender := range []string{"stripe", "standard"} {
+		routes = append(routes, fmt.Sprintf("upstream: 'http://127.0.0.1:%s', path: /%s, webhook: %[2]s, secret-env: SECRET, inbox: true", port, sender))
+	}
+	harness.WithNodePackages(t, sendersDir, "inbox_rotation.js", harness.StartGateway(t, "--config", harness.WriteRoutes(t, routes...)), port)
+}
