@@ -75,7 +75,9 @@ func (rt *route) inherit(old *route) {
 	if rt.Upstream.URL.String() != old.Upstream.URL.String() || rt.Upstream.Socket != old.Upstream.Socket {
 		return
 	}
-	rt.attempts.Once.LearnFrom(old.attempts.Once)
+	if rt.Proxy == old.Proxy {
+		rt.attempts.Once.LearnFrom(old.attempts.Once)
+	}
 	if rt.deliverer != nil && old.deliverer != nil {
 		rt.deliverer.LearnFrom(old.deliverer.Deliverer)
 	}

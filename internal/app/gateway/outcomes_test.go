@@ -134,7 +134,7 @@ func TestAProxyThatMayRetryGetsOneWarning(t *testing.T) {
 	g.do("PUT /put", "a", "Idempotency-Key: 3", proxy)
 	g.do("PUT /put", "a", "Idempotency-Key: 4", proxy)
 	g.do("POST /empty", "", "Idempotency-Key: 5", proxy)
-	g.logged(`(?s)retries are off" route="PUT /put".*retries are off" route=/empty`)
+	g.logged(`(?s)retries are off[^"]*" route="PUT /put".*retries are off[^"]*" route=/empty`)
 	require.Equal(t, 2, strings.Count(g.out.String(), "retries are off"))
 }
 

@@ -68,7 +68,7 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		g.inboxRoutes[rt.deliverer.name] = rt.deliverer
 	}
 	once := upstream.NewOnce(c.Upstream, upstream.Options{
-		Probe: c.Probe, Receipt: c.Receipt, Timeout: c.Timeout, Log: g.log.With("route", rt.name), SignOfProxy: attempt.SignOfProxy,
+		Probe: c.Probe, Receipt: c.Receipt, Timeout: c.Timeout, Log: g.log.With("route", rt.name), SignOfProxy: rt.attempts.SignOfProxy,
 	})
 	rt.attempts = attempt.Route{
 		Route: c, Name: rt.name, Operations: &rt.service, Once: once, Log: g.log, Stopping: g.stopping, Aborted: g.aborted, Rewrite: rt.rewrite, Trace: g.traceCall,

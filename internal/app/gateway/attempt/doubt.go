@@ -32,7 +32,7 @@ func (rt *Route) doubt(res *http.Response) string {
 	case status == http.StatusBadGateway, status == http.StatusGatewayTimeout: // HAProxy and many others leave no sign
 		return fmt.Sprintf("a proxy can answer %d after it has sent the request", status)
 	}
-	switch sign := SignOfProxy(h); {
+	switch sign := rt.SignOfProxy(h); {
 	case sign != "":
 		return fmt.Sprintf("the header %s shows a proxy, which can answer %d after it has sent the request", sign, status)
 	case status == http.StatusServiceUnavailable && h["Retry-After"] == nil: // as from http.TimeoutHandler
@@ -62,13 +62,14 @@ var (
 )
 
 // SignOfProxy returns the name of a header which shows that a proxy has made or passed the response, or "".
-func SignOfProxy(h http.Header) string {
+// The header Server is only a hint, because Apache can also run the handler itself. So the user's word overrides it.
+func (rt *Route) SignOfProxy(h http.Header) string {
 	for _, name := range [...]string{"Via", "Proxy-Status", "X-Varnish", "X-Envoy-Upstream-Service-Time"} {
 		if h[name] != nil {
 			return name
 		}
 	}
-	if slices.ContainsFunc(h["Server"], proxyNames.MatchString) {
+	if rt.Proxy != settings.NoProxy && slices.ContainsFunc(h["Server"], proxyNames.MatchString) {
 		return "Server"
 	}
 	return ""
@@ -79,12 +80,13 @@ func SignOfProxy(h http.Header) string {
 func (rt *Route) warnOfProxy(r *http.Request, res *http.Response) {
 	method := r.Method
 	repeatable := method == http.MethodPut || method == http.MethodDelete || r.ContentLength == 0
-	if !repeatable || rt.Mode == settings.Lease || rt.warnedOfProxy.Load() {
+	if !repeatable || rt.Mode == settings.Lease || rt.Proxy == settings.ProxyWithoutRetries || rt.warnedOfProxy.Load() {
 		return
 	}
-	if sign := SignOfProxy(res.Header); sign != "" && !rt.warnedOfProxy.Swap(true) {
+	if sign := rt.SignOfProxy(res.Header); sign != "" && !rt.warnedOfProxy.Swap(true) {
 		rt.Log.Warn("A proxy is between the gateway and the service. By default, some proxies send a failed PUT, DELETE or request without a body again. "+
-			"Check that its retries are off", "route", rt.Name, "header", sign, "see", recipesURL)
+			"Check that its retries are off, and then set upstream-proxy: no-retries. If the server runs your code itself, set upstream-proxy: none",
+			"route", rt.Name, "header", sign, "see", recipesURL)
 	}
 }
 

@@ -42,7 +42,7 @@ var examples = map[string]string{
 	"scope": "authorization", "jwks": "https://login.example.com/jwks.json; " + withJWT, "issuer": "https://login.example.com/; " + withJWT,
 	"audience": "payments; " + withJWT, "clock-skew": "1m; " + withJWT, "auth-header": "X-User-Id; scope: auth:http://a/check",
 	"profile": "stripe", "key-header": "X-Request-Id", "optional": "true", "compare-headers": "[Api-Version]", "new-keys": "1000/1h",
-	"max-response": "2MB", "store-body": "false", "verbatim-scope": "true",
+	"max-response": "2MB", "store-body": "false", "verbatim-scope": "true", "upstream-proxy": "none",
 
 	"webhook": "stripe", "secret-env": "[NEW_SECRET, OLD_SECRET]", "secret-file": "webhook.secret", "tolerance": "10m", "id": "body:event.id",
 	"id-scope": "route", "public-url": "https://example.com/sms; webhook: twilio", "duplicates": "replay", "pass-if": "body:type=ping",

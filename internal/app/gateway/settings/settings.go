@@ -46,8 +46,9 @@ type Route struct {
 	Methods     []string // empty for all
 	Upstream    upstream.Service
 	RewriteHost bool
-	Probe       bool  // never in lease mode
-	Receipt     *bool // nil lets the gateway choose
+	Probe       bool   // never in lease mode
+	Receipt     *bool  // nil lets the gateway choose
+	Proxy       string // NoProxy, ProxyWithoutRetries, or "" if the user has not said
 
 	Service                            string // the same in all gateways of one service. It may be empty
 	Mode, Prefix                       string
@@ -109,4 +110,10 @@ const (
 const (
 	PerEndpoint = "endpoint"
 	PerRoute    = "route"
+)
+
+// The values of upstream-proxy.
+const (
+	NoProxy             = "none"
+	ProxyWithoutRetries = "no-retries"
 )

@@ -61,6 +61,7 @@ func (r *Route) table() []Setting {
 		{"upstream-key", "", "`FILE` with the private key of upstream-cert", text(&r.keyFile), anyKind},
 		{"upstream-probe", "", "in hold and strict mode, send OPTIONS requests to learn whether a request has begun (default true)", boolean(&r.Probe), guarded},
 		{"upstream-receipt", "", "send Expect: 100-continue to learn whether a request has begun (default: only to servers whose restarts need it)", optionalBoolean(&r.Receipt), guarded},
+		{"upstream-proxy", "", "`KIND` of proxy between the gateway and the service: none or no-retries (default: what the responses show)", oneOf(&r.Proxy, NoProxy, ProxyWithoutRetries), guarded},
 		{"rewrite-host", "", "send the Host of the upstream URL, not the client's", boolean(&r.RewriteHost), anyKind},
 		{"host", "", "only requests for this `HOST`", host(&r.Host), anyKind},
 		{"path", "/", "only requests for this `PATH` and below. A segment such as {id} matches any value", root(&r.Path), anyKind},
