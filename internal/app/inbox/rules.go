@@ -1,9 +1,9 @@
 package inbox
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -42,12 +42,12 @@ func ProgressOrProblem(data []byte) Progress {
 
 // AfterCutOff returns the encoded progress of an event whose worker has taken it in this turn, and has lost its lease.
 // The attempt uses up none of retry-for, because the service has not failed.
-func AfterCutOff(progress []byte, turn, nowMicro int64) []byte {
+func AfterCutOff(progress []byte, worker string, turn int64) []byte {
 	p, err := DecodeProgress(progress)
-	if err != nil {
+	if err != nil || !strings.HasPrefix(worker, WorkerMark) {
 		return progress
 	}
-	return p.With(Attempt{At: cmp.Or(StartOf(turn), time.UnixMicro(nowMicro)), Answer: CutOff}).Encode()
+	return p.With(Attempt{At: time.UnixMicro(turn), Answer: CutOff}).Encode()
 }
 
 // Erases reports whether the event of r loses its request, and returns the progress to store.

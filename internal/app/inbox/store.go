@@ -154,7 +154,7 @@ func RunningFor(turn, nowMicro int64) time.Duration {
 // it names neither in Holding nor in Reports, so a lost reply blocks nothing. An event of another worker whose lease has ended
 // is taken back with one more attempt: see CutOff.
 type Turn struct {
-	Worker  string        // random, without spaces
+	Worker  string        // WorkerMark and a random text without spaces
 	Number  int64         // grows with each turn, and is its time: see StartOf. A turn that arrives after a later one has no effect
 	Lease   time.Duration // from now, for all that the worker holds
 	Holding []string      // ids

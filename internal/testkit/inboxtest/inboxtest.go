@@ -120,7 +120,7 @@ type Worker struct {
 
 // Worker returns a worker without tight limits.
 func (b *Inbox) Worker(name string) *Worker {
-	return &Worker{Turn: inbox.Turn{Worker: name, Lease: time.Hour, Limits: inbox.Limits{Running: 100, Retries: 100}}, Held: map[string]inbox.Delivery{}, b: b}
+	return &Worker{Turn: inbox.Turn{Worker: inbox.WorkerMark + name, Lease: time.Hour, Limits: inbox.Limits{Running: 100, Retries: 100}}, Held: map[string]inbox.Delivery{}, b: b}
 }
 
 // Take returns the ids that one turn gets.
@@ -308,6 +308,12 @@ func cutOff(b *Inbox) {
 		w.getsSoon("a")
 		require.Equal(b, want, w.Held["a"].Progress)
 	}
+
+	released, next := b.Worker(""), b.Worker("next")
+	released.Turn.Worker, released.Lease = "unmarked", time.Microsecond
+	released.getsSoon("a")
+	next.getsSoon("a")
+	require.Equal(b, released.Held["a"].Progress, next.Held["a"].Progress)
 }
 
 func order(b *Inbox) {

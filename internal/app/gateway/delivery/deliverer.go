@@ -73,7 +73,7 @@ func New(rt *settings.Route, host Host) *Deliverer {
 	return &Deliverer{
 		rt: rt, host: host, name: rt.InboxName(), log: host.Log.With("route", rt.InboxName()), woken: make(chan struct{}, 1), ended: make(chan endedDelivery, rt.Inbox.Concurrency),
 		pacer: inbox.NewPacer(rt.Inbox.Rules), holding: map[string]bool{},
-		turn: inbox.Turn{Worker: rand.Text(), EraseDelivered: !rt.Inbox.KeepDelivered},
+		turn: inbox.Turn{Worker: inbox.WorkerMark + rand.Text(), EraseDelivered: !rt.Inbox.KeepDelivered},
 	}
 }
 

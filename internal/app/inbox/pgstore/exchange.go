@@ -104,7 +104,7 @@ func (t *turn) giveBack(held []*row) {
 		case mine: // this worker has only lost a reply, and has sent nothing
 			t.set(r, inbox.Waiting, r.received)
 		default:
-			r.progress = inbox.AfterCutOff(r.progress, r.turn, t.nowMicro)
+			r.progress = inbox.AfterCutOff(r.progress, r.worker, r.turn)
 			t.set(r, inbox.Waiting, r.received)
 		}
 	}

@@ -91,7 +91,7 @@ func aLineDoesNotStop(t *testing.T, s *Store) {
 	require.Eventually(t, func() bool { return waiting() == 1 }, time.Minute, time.Millisecond)
 	w.Report("a:x", inbox.Delivered, 0).Running = 0
 	go func() {
-		_, err := s.Exchange(t.Context(), b.Route, inbox.Turn{Worker: "w", Number: w.Number, Reports: w.Reports})
+		_, err := s.Exchange(t.Context(), b.Route, inbox.Turn{Worker: w.Turn.Worker, Number: w.Number, Reports: w.Reports})
 		ended <- err
 	}()
 	require.Eventually(t, func() bool { return waiting() == 2 }, time.Minute, time.Millisecond)

@@ -1,4 +1,4 @@
--- ARGV: the fields of inbox.Turn and inbox.CutOff, in the order in which they are read here. The reply has the fields of inbox.Work.
+-- ARGV: the fields of inbox.Turn and two constants, in the order in which they are read here. The reply has the fields of inbox.Work.
 local position = 0
 local function argument()
   position = position + 1
@@ -7,7 +7,7 @@ end
 local function number() return tonumber(argument()) end
 
 local me, turn, lease, erases = argument(), number(), number(), number() == 1
-local interval, down, cutOff = number(), number() == 1, argument()
+local interval, down, cutOff, workerMark = number(), number() == 1, argument(), argument()
 local limits = {running = number(), retries = number(), hung = number(), share = number(), unproven = number(), rules = {}}
 local cursor = {argument(), argument(), number()}
 for rank = 1, number() do
@@ -60,9 +60,9 @@ while position < #ARGV do
 end
 
 -- countCutOff is inbox.AfterCutOff.
-local function countCutOff(id, since)
-  local began = tonumber(since) >= 1e15 and tonumber(since) or now
-  local readable, progress = pcall(withAttempt, call('HGET', route .. 'progress', id), math.floor(began / 1000), cutOff)
+local function countCutOff(id, run)
+  if string.sub(run.worker, 1, #workerMark) ~= workerMark then return end
+  local readable, progress = pcall(withAttempt, call('HGET', route .. 'progress', id), math.floor(tonumber(run.turn) / 1000), cutOff)
   if readable and find(id) == 'waiting' then call('HSET', route .. 'progress', id, progress) end
 end
 
@@ -72,7 +72,7 @@ for id, run in pairs(running) do
     holds = holds or run.worker == me
   else
     giveBack(id, 'waiting')
-    if run.worker ~= me then countCutOff(id, run.turn) end -- this worker has only lost a reply, and has sent nothing
+    if run.worker ~= me then countCutOff(id, run) end -- this worker has only lost a reply, and has sent nothing
   end
 end
 
