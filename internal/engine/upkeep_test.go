@@ -13,6 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 	"github.com/hapaxkv/hapax/internal/wal"
 )
 
@@ -153,6 +154,7 @@ func beforeAShortStart(t *testing.T, from string) *world {
 
 // The machine fails at each operation of a start that is short of memory, and of the checkpoint that follows it (I9, I15).
 func TestEveryCrashPointOfAStartThatMovesRecords(t *testing.T) {
+	stride := testsize.Of(13, crashStride)
 	for first, from := range []string{"log", "snapshot", "checkpoint"} {
 		w := beforeAShortStart(t, from)
 		start := func(haltAt int) *world {
@@ -167,7 +169,7 @@ func TestEveryCrashPointOfAStartThatMovesRecords(t *testing.T) {
 		require.Greater(t, whole.eng.Mover.Status().Batches, int64(3), from)
 		require.EqualValues(t, 5, whole.eng.upkeep.expiry.RemovedKeys, from)
 		whole.leave()
-		for at := first % sampleStride(); at < whole.fs.Changes(); at += sampleStride() {
+		for at := first % stride; at < whole.fs.Changes(); at += stride {
 			back := start(at)
 			back.leave()
 			for how, again := range []*world{back.killed(shortOfMemory), back.crashed(uint64(at), shortOfMemory)} {

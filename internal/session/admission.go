@@ -106,6 +106,7 @@ func (ex *Executor) admit(s *Session, cmd *command.Command, args [][]byte) error
 	case !writes, !ex.Decides(): // a script may begin on any node
 		return nil
 	}
+	ex.awaitMover(bytes)
 	if err := ex.refusal(kind, bytes+int64(notes)*ex.noteBytes()); err != nil {
 		return err
 	}
@@ -113,6 +114,15 @@ func (ex *Executor) admit(s *Session, cmd *command.Command, args [][]byte) error
 		return ex.makeRoom(bytes)
 	}
 	return nil
+}
+
+// awaitMover makes the loop move waiting results to disk if the process is near its memory limit. No result is refused for
+// lack of memory, and many large ones can arrive more quickly than the background work moves them. No shard is locked.
+func (ex *Executor) awaitMover(addedBytes int64) {
+	e, urgentBytes := ex.instance.Engine, ex.tun.Compaction.UrgentBytes
+	if urgentBytes > 0 && e.Store.ArenaBytes() > urgentBytes {
+		e.Mover.KeepUp(int(addedBytes))
+	}
 }
 
 // kindOf returns the kind of a write with these flags. Only a handler knows whether it finishes an operation.

@@ -135,6 +135,7 @@ func (c *Instance) Retune(t Tunables) *Tunables {
 	c.tun.Store(now)
 	c.listen(now)
 	c.requests.Limit(now.IdleBufferBytes)
+	c.Engine.Store.LimitSlack(now.IdleBufferBytes)
 	c.caches.SetMaxKeys(now.TrackedMaxKeys)
 	return now
 }

@@ -31,7 +31,7 @@ type Tunables struct {
 	Output             OutputLimit // client-output-buffer-limit normal
 	PubSubOutput       OutputLimit // and pubsub, for clients that get messages
 	OutputPauseBytes   int64       // parsing stops while a client's unsent output is over this
-	IdleBufferBytes    int64       // for the buffers of large requests that are kept for later ones
+	IdleBufferBytes    int64       // free memory that is kept for the next large requests, and again for large values; 0: the usual
 	ProcessLimitBytes  int64       // the memory limit of the process; 0: none
 	MaxMemory          int64
 	MaxMemoryDerived   bool // MaxMemory comes from the limit of the process, see PolicyAtLimit

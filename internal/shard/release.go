@@ -50,6 +50,11 @@ func (s *Store) KeepPages(keep bool) {
 	}
 }
 
+// LimitSlack bounds the free memory that a database keeps for the next large values. 0 means the usual amount.
+func (s *Store) LimitSlack(mostBytes int64) {
+	s.pool.MostSlackBytes.Store(mostBytes / int64(len(s.shards)))
+}
+
 // CanReleasePages tells whether ReleasePages has something to do.
 func (s *Store) CanReleasePages() bool {
 	return s.pool.Releasable.Load() || s.pool.MappedBytes() > 0 || s.pool.Cloning()

@@ -106,8 +106,8 @@ func (m *Mover) Step() (worked bool) {
 // lookBytes is how much KeepUp lets pass between two looks at the memory.
 const lookBytes = 128 << 10
 
-// KeepUp is for a node that follows, which maxmemory does not stop. If too many records wait, the caller moves them. It
-// holds no lock.
+// KeepUp is for those whom maxmemory does not stop: a node that follows, and the ends of operations. If too many records
+// wait, the caller moves them. It holds no lock.
 func (m *Mover) KeepUp(addedBytes int) {
 	if !m.o.Moves || m.addedBytes.Add(int64(addedBytes)) < lookBytes {
 		return

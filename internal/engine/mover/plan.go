@@ -13,7 +13,7 @@ const (
 	quietNano = int64(5 * time.Second)
 	// leastPressBytes keeps a start from syncing for each record.
 	leastPressBytes = 1 << 20
-	// mostExcessBytes is how far a start, or a node that follows, lets waiting records exceed maxmemory.
+	// mostExcessBytes is how far KeepUp and KeepUpWithLoad let waiting records exceed maxmemory.
 	mostExcessBytes = 16 << 20
 	// recompressPauseNano is the pause after hurried files did not fit on the disk.
 	recompressPauseNano = int64(time.Minute)

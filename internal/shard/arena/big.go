@@ -1,6 +1,7 @@
 package arena
 
 import (
+	"cmp"
 	"math/bits"
 	"unsafe"
 )
@@ -270,7 +271,8 @@ func (a *Big) mayGoBack(number Handle, dirty, freed int64) bool {
 	if a.chunks[number].leaving {
 		return dirty >= 8*SlabBytes
 	}
-	return dirty >= bigReleaseBytes && a.dirty > max(bigSlackBytes, a.live/bigSlackShare, min(2*freed, bigRecycleBytes))
+	slackBytes := max(bigSlackBytes, a.live/bigSlackShare, min(2*freed, bigRecycleBytes))
+	return dirty >= bigReleaseBytes && a.dirty > min(slackBytes, cmp.Or(a.pool.MostSlackBytes.Load(), slackBytes))
 }
 
 // span is the part of a free block that may have pages, as offsets from its beginning. It

@@ -24,6 +24,9 @@ type Pool struct {
 	Releasable atomic.Bool // an arena has more free slabs with pages than it may keep
 	Refills    atomic.Bool // free slabs will soon be used again, so arenas may keep all their pages
 
+	// MostSlackBytes lowers how much free memory of each Big arena keeps its pages. 0 changes nothing.
+	MostSlackBytes atomic.Int64
+
 	// Tests can replace the functions that take memory from the system and give pages back.
 	Map      func(sizeBytes int64) unsafe.Pointer // nil when there is no memory
 	GiveBack func(ranges []Range)
