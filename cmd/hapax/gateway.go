@@ -60,7 +60,7 @@ func gatewayCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		in.OwnStore, in.HasAdmin = target == nil, p.host.Admin != nil
+		in.OwnStore, in.HasAdmin, in.MemoryLimit = target == nil, p.host.Admin != nil, p.memoryLimit
 		config, err := settings.Read(in)
 		if err != nil {
 			return exitError{exitUsage, err}
@@ -86,6 +86,7 @@ func gatewayCommand() *cobra.Command {
 		for _, warning := range slices.Concat(storeWarnings, config.Warnings, p.warnings) {
 			p.log.Warn(warning)
 		}
+		p.announceMemory(in.OwnStore)
 		if target != nil {
 			return p.serveWithSharedStore(cmd.Context(), target)
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/tracing"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/base/systemd"
 	"github.com/hapaxkv/hapax/internal/program"
 )
@@ -30,6 +31,8 @@ type gatewayProcess struct {
 	warnings []string
 	config   *settings.Gateway
 	log      *gateway.Log
+
+	memoryLimit memlimit.Limit
 }
 
 func newGatewayProcess() (*gatewayProcess, error) {
@@ -37,7 +40,7 @@ func newGatewayProcess() (*gatewayProcess, error) {
 	signal.Notify(hangups, syscall.SIGHUP)
 	signal.Notify(interrupts, os.Interrupt)
 	signal.Ignore(syscall.SIGPIPE) // the end of the log's reader must not end the gateway
-	p := &gatewayProcess{host: gateway.Host{
+	p := &gatewayProcess{memoryLimit: memlimit.OfProcess(), host: gateway.Host{
 		Hangups: hangups, Interrupts: firstOnly(interrupts),
 		Notify: func(message string) error { return systemd.Notify(os.Getenv("NOTIFY_SOCKET"), message) },
 	}}
@@ -73,8 +76,21 @@ func (p *gatewayProcess) inherit(sockets []systemd.Socket) {
 	p.host.Queued = func() bool { return slices.ContainsFunc(ports, systemd.Socket.Queued) }
 }
 
+// announceMemory logs the limit of the process, and the settings that depend on it.
+func (p *gatewayProcess) announceMemory(ownStore bool) {
+	if p.memoryLimit == memlimit.None {
+		return
+	}
+	sizes := []any{"max_buffer_bytes", p.config.MaxBufferBytes}
+	if ownStore {
+		sizes = append(sizes, "max_store_bytes", p.config.MaxStoreBytes)
+	}
+	p.log.Info(fmt.Sprintf("The cgroup limits this process to %v of memory", p.memoryLimit), sizes...)
+}
+
 // serveWithSharedStore starts also while the store is down. If the store answers and refuses, waiting would not help.
 func (p *gatewayProcess) serveWithSharedStore(ctx context.Context, target *store.Target) error {
+	defer p.memoryLimit.BoundHeap(func() int64 { return 0 })()
 	connect := func(ctx context.Context) error {
 		s, err := target.Connect(ctx)
 		if err == nil {
@@ -123,7 +139,7 @@ func (p *gatewayProcess) serveWithOwnStore(ctx context.Context, dir string, stor
 	if err := p.awaitDirectory(ctx, dir); err != nil {
 		return err
 	}
-	own, err := program.Embed(ctx, []string{
+	own, err := program.EmbedWithin(ctx, p.memoryLimit, []string{
 		"--dir", dir, "--port", "0", "--unixsocket", socket, "--unixsocketperm", "600",
 		"--appendonly", "yes", "--appendfsync", "always", "--maxmemory", strconv.Itoa(p.config.MaxStoreBytes), "--maxclients", "500",
 		"--loglevel", "warning", "--log-format", strings.Replace(p.config.LogFormat, "text", "logfmt", 1),

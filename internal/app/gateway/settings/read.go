@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
+	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/base/spelling"
 	"github.com/hapaxkv/hapax/internal/base/textfile"
 )
@@ -23,6 +24,8 @@ type Input struct {
 
 	OwnStore bool // the gateway runs its own store, which no older gateway can share
 	HasAdmin bool // it has inherited a socket for admin
+
+	MemoryLimit memlimit.Limit // of the process
 }
 
 // storeOwner stands in for the setting service with the own store. Attempts have its digest, so it must not change.
@@ -61,6 +64,7 @@ func readWith(in Input, known files, callers *caller.Services) (*Gateway, error)
 	if top.apply() {
 		g.finish(top)
 		g.finishStop(top)
+		g.fitMemory(top)
 	}
 	sections := map[*Route]*section{}
 	for _, s := range routes {

@@ -1,0 +1,34 @@
+package settings
+
+import "github.com/hapaxkv/hapax/internal/base/memlimit"
+
+// The default of max-buffer-memory is at most this part of the memory limit of the process.
+const (
+	bufferDivisor         = 3
+	ownStoreBufferDivisor = 6
+)
+
+// fitMemory lowers the defaults that do not fit into the memory limit of the process, and warns about given values that
+// do not. It never raises a default.
+func (g *Gateway) fitMemory(top *section) {
+	limit := g.input.MemoryLimit
+	if limit == memlimit.None {
+		return
+	}
+	fit := func(name string, sizeBytes *int, defaultBytes, mostBytes int64) {
+		if !top.has(name) {
+			*sizeBytes = min(*sizeBytes, int(defaultBytes))
+		} else if int64(*sizeBytes) > mostBytes {
+			top.warn(name, "does not fit into the cgroup's memory limit of %v, so the kernel may kill the gateway. "+
+				"Set it to %dMB or less, or raise the limit", limit, defaultBytes/memlimit.MB)
+		}
+	}
+	if !g.input.OwnStore {
+		fit("max-buffer-memory", &g.MaxBufferBytes, limit.Share(bufferDivisor, limit.DataBytes()), limit.DataBytes())
+		return
+	}
+	fit("max-buffer-memory", &g.MaxBufferBytes, limit.Share(ownStoreBufferDivisor, limit.DataBytes()), int64(limit/2))
+	// Buffers that are set too large have their warning. They are seldom full, so the store keeps half of the limit.
+	storeBytes := max(limit-memlimit.Limit(g.MaxBufferBytes), limit/2).DataBytes()
+	fit("max-store-memory", &g.MaxStoreBytes, storeBytes, storeBytes)
+}
