@@ -122,16 +122,6 @@ func TestStartCompactsTheGapsOfDeletedKeys(t *testing.T) {
 	require.Equal(t, found(w.eng), found(next.eng))
 }
 
-func TestShortResultTakesNoMoreMemoryThanALongOne(t *testing.T) {
-	entryBytes := func(resultBytes int) int64 {
-		w := stored(t, 0, func(o *Options) { o.Results.AfterBytes = 1 })
-		w.bulk("r", 100, completed(strings.Repeat("-", resultBytes)), dayMilli)
-		w.checkpoints(1)
-		return w.eng.Store.Memory().EntryBytes
-	}
-	require.Equal(t, entryBytes(1000), entryBytes(36)) // as long as the result "ok" with a UUID as its owner
-}
-
 // shortOfMemory makes a start move its records in many batches.
 func shortOfMemory(o *Options) { o.Results.AfterBytes, o.Rules.MaxMemoryBytes = 1, 1 }
 
@@ -155,7 +145,7 @@ func beforeAShortStart(t *testing.T, from string) *world {
 // The machine fails at each operation of a start that is short of memory, and of the checkpoint that follows it (I9, I15).
 func TestEveryCrashPointOfAStartThatMovesRecords(t *testing.T) {
 	stride := testsize.Of(13, crashStride)
-	for first, from := range []string{"log", "snapshot", "checkpoint"} {
+	for _, from := range []string{"log", "snapshot", "checkpoint"} {
 		w := beforeAShortStart(t, from)
 		start := func(haltAt int) *world {
 			back := w.crashed(1, shortOfMemory)
@@ -169,7 +159,7 @@ func TestEveryCrashPointOfAStartThatMovesRecords(t *testing.T) {
 		require.Greater(t, whole.eng.Mover.Status().Batches, int64(3), from)
 		require.EqualValues(t, 5, whole.eng.upkeep.expiry.RemovedKeys, from)
 		whole.leave()
-		for at := first % stride; at < whole.fs.Changes(); at += stride {
+		for at := whole.fs.Changes(); at >= 0; at -= stride {
 			back := start(at)
 			back.leave()
 			for how, again := range []*world{back.killed(shortOfMemory), back.crashed(uint64(at), shortOfMemory)} {

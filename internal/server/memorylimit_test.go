@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -39,4 +40,34 @@ func TestCompactionIgnoresItsThresholdNearTheMemoryLimit(t *testing.T) {
 	rules.UrgentBytes /= 2
 	l.compactBy(rules)
 	l.tickUntil(m, "memory falls", func() bool { return l.eng.Store.ArenaBytes() < heldBytes/3*2 })
+}
+
+// docs/operating/results.md promises 120 bytes for a key of 37 bytes. The rest is for the index and for gaps.
+func TestEveryKindOfCompletedRecordFitsTheSizingTable(t *testing.T) {
+	const mostEntryBytes = 96
+	l := newLab(t, onDisk, func(s *setup) { s.results.AfterBytes = 32 << 20 })
+	s, key := l.session(), strings.Repeat("k", 37)
+	check := func(kind string) {
+		l.eng.Mover.Flush()
+		require.EqualValues(t, 1, l.eng.Store.Memory().Records, kind)
+		require.LessOrEqual(t, l.eng.Store.Memory().RecordBytes, int64(mostEntryBytes), kind)
+		s.do("FLUSHALL")
+	}
+	claim := func(options ...string) (token string) {
+		return regexp.MustCompile(`[0-9a-f]{32}`).FindString(s.do(append([]string{"DEDUP", key, "CLAIM", "1000"}, options...)...))
+	}
+	s.do("ONCE", key, "1000")
+	check("ONCE")
+	require.NotContains(t, s.do("DEDUP", key, "ACCEPT", claim()), "-")
+	check("DEDUP without a result")
+	for _, resultBytes := range []int{0, 2, 34, 35, 100, 1000} {
+		for _, fingerprint := range []string{"f", strings.Repeat("f", 64)} {
+			result := strings.Repeat("r", resultBytes)
+			s.do("IDEM", key, "BEGIN", fingerprint, "o", "1000")
+			s.do("IDEM", key, "COMPLETE", fingerprint, "o", result)
+			check("IDEM " + fingerprint + " " + result)
+			s.do("DEDUP", key, "ACCEPT", claim("FINGERPRINT", fingerprint), "RESULT", result)
+			check("DEDUP " + fingerprint + " " + result)
+		}
+	}
 }

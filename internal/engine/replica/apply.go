@@ -40,7 +40,6 @@ type task struct {
 func (a *applier) begin(g *Group, p Point) {
 	a.g, a.bell, a.tx = g, make(chan struct{}, 1), g.o.Store.NewTx()
 	a.index.Store(p.Index)
-	a.loadedT = g.o.Clock.NowMilli()
 }
 
 func (a *applier) put(t task) {

@@ -198,7 +198,7 @@ func (g *Group) Replay(position journal.LSN, payload []byte) error {
 
 // Start begins to take part. log is the node's own log, which Replay has read.
 func (g *Group) Start(log *wal.Log) error {
-	g.own.Log = log
+	g.own.Log, g.applier.loadedT = log, g.o.Clock.NowMilli()
 	g.loadTerms()
 	s := &g.storage
 	if s.state == nil {

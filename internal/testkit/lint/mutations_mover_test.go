@@ -43,4 +43,13 @@ var moverMutations = []mutation{
 	{12, "mover: a node keeps all results of its log in memory", "internal/engine/replica/apply.go",
 		"\ta.g.o.Host.Followed(len(entry.GetData()))\n", "",
 		"sim.TestNodeMovesRecordsWhileItCatchesUp", false},
+	{12, "mover: a start keeps the pages of the records that have moved", "internal/engine/upkeep.go",
+		"\t\tu.releasePages()\n", "",
+		"engine.TestStartHoldsNoMoreResultsThanTheRunningServer", false},
+	{9, "mover: a start takes the lack of a key that it has removed for damage", "internal/engine/replay.go",
+		"\t\tp.removedKeys = true\n", "",
+		"engine.TestStartKeepsAKeyThatASlowLoopHasExtended", false},
+	{15, "mover: the result files of a start are not durable", appenderFile,
+		"return a.set.o.FS.SyncDir(a.set.Path())", "return nil",
+		"engine.TestEveryCrashPointOfAStartThatMovesRecords", false},
 }
