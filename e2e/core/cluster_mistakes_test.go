@@ -16,6 +16,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/pace"
 )
 
+// An operator makes a mistake, or a file is damaged. The cluster heals, or says what to do.
+
 // paidCluster returns a cluster with one acknowledged write, and its leader. It has a short timeout, because these
 // tests wait for several of them.
 func paidCluster(t *testing.T, args ...string) (*harness.Cluster, *harness.ClusterNode) {

@@ -100,7 +100,7 @@ func newGrowingShop(t *testing.T) *growingShop {
 	to := fmt.Sprintf("upstream: %q, ", service.URL)
 	args := []string{"--config", harness.WriteRoutes(t,
 		to+"path: /pay, service: shop, scope: shared, new-keys: off, reconcile: /reconcile, reconcile-after: 200ms",
-		to+"path: /hook, webhook: github, secret-env: SECRET, inbox: true, retry-delay: 10ms")}
+		to+"path: /hook, service: shop, webhook: github, secret-env: SECRET, inbox: true, retry-delay: 10ms")}
 	args = append(args, "--store-id", storeIDOf(t, append(args, "--store", s.url)...))
 	s.gateway = harness.StartGateway(t, append(args, "--store", s.url, "--admin", s.admin)...)
 	s.plainAdmin = "127.0.0.1:" + testserver.FreePort(t)

@@ -74,13 +74,13 @@ func TestInboxOfAReleaseOnPostgres(t *testing.T) {
 }
 
 // moveDeadlines moves the times in the gateway's tables by some milliseconds, in whatever schema these are. A database
-// has no clock that a test can set back.
+// has no clock that a test can set back. The greatest bigint means never, and stays.
 const moveDeadlines = `DO $$ DECLARE c record; BEGIN
 	FOR c IN SELECT table_schema, table_name, column_name, CASE WHEN column_name LIKE '%%_ms' THEN 1 ELSE 1000 END AS unit
 		FROM information_schema.columns WHERE table_schema NOT IN ('pg_catalog', 'information_schema')
 		AND column_name IN ('lease_until_ms', 'expires_at_ms', 'expires_at_us', 'received', 'due', 'attended')
 	LOOP
-		EXECUTE format('UPDATE %%I.%%I SET %%3$I = %%3$I + %%4$s WHERE %%3$I > 0', c.table_schema, c.table_name, c.column_name, c.unit * %d::bigint);
+		EXECUTE format('UPDATE %%I.%%I SET %%3$I = %%3$I + %%4$s WHERE %%3$I BETWEEN 1 AND 1e18', c.table_schema, c.table_name, c.column_name, c.unit * %d::bigint);
 	END LOOP;
 END $$`
 

@@ -110,12 +110,9 @@ func (n *ClusterNode) FlipResults() {
 func (n *ClusterNode) AwaitRepaired() {
 	n.C.T.Helper()
 	WaitFor(n.C.T, func() bool { return strings.Contains(n.Ask("GET", "op1"), "result-1") }, "the node does not get its record back")
-	if got := Dial(n.C.T, n.Server).Info("result_files_damaged"); got != "0" {
-		n.C.T.Fatalf("%s files are still damaged", got)
-	}
+	// The other records may be in another file, which the node repairs later.
+	WaitFor(n.C.T, func() bool { return strings.Contains(n.Text("INFO", "everything"), "result_files_damaged:0") }, "files are still damaged")
 }
-
-// An operator makes a mistake, or a file is damaged. The cluster heals, or says what to do.
 
 const Receipt = "a value that was acknowledged"
 
