@@ -50,6 +50,7 @@ func Middleware(once func(http.Handler) http.Handler) echo.MiddlewareFunc {
 					succeeded := response.Committed && response.Status < http.StatusBadRequest
 					c.Echo().HTTPErrorHandler(c, err)
 					failure.Report(r.Context(), err, succeeded, isOwnAnswer(err, response.Status))
+					refuseSecondBody(outerResponse, response)
 				}
 			})
 			once(rest).ServeHTTP(outerResponse, outerRequest)
@@ -57,6 +58,25 @@ func Middleware(once func(http.Handler) http.Handler) echo.MiddlewareFunc {
 		}
 	}
 }
+
+// refuseSecondBody is for outer middleware such as BodyDump, which gives the error handler echo's own response again.
+// Once that has sent the whole body, it drops further writes. The size of a compressed body is unknown.
+func refuseSecondBody(outer http.ResponseWriter, finished *echo.Response) {
+	own, err := echo.UnwrapResponse(outer)
+	if err != nil {
+		return
+	}
+	own.After(func() {
+		if own.Size == finished.Size && own.Header().Get(echo.HeaderContentEncoding) == "" {
+			own.ResponseWriter = ended{own.ResponseWriter}
+		}
+	})
+}
+
+type ended struct{ http.ResponseWriter }
+
+func (e ended) Write(body []byte) (int, error) { return len(body), nil }
+func (e ended) Unwrap() http.ResponseWriter    { return e.ResponseWriter }
 
 // isOwnAnswer reports whether err is an HTTP error of echo with this status. The error of a provider's client may
 // have the method StatusCode too. Some of echo's types are not exported, so this compares the package.

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v5/middleware"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -61,6 +62,33 @@ func TestErrorsOfOthersGoOut(t *testing.T) {
 		router.ServeHTTP(w, r)
 		assert.Equal(t, 418, w.Code)
 		assert.Error(t, seen, method)
+	}
+}
+
+func TestAnErrorHasOneBodyBehindMiddlewareThatWrapsTheResponse(t *testing.T) {
+	const text = "no balance" // as long as the header of gzip, which is written first
+	dump := middleware.BodyDump(func(*echo.Context, []byte, []byte, error) {})
+	for name, outer := range map[string]echo.MiddlewareFunc{
+		"dump": dump, "gzip": middleware.Gzip(), "short for gzip": middleware.GzipWithConfig(middleware.GzipConfig{MinLength: 100}),
+	} {
+		once, err := httpidem.New(httpidem.MemoryHold(), httpidem.Config{SharedScope: true})
+		require.NoError(t, err)
+		router := echo.New()
+		router.HTTPErrorHandler = func(c *echo.Context, err error) { c.String(402, err.Error()) }
+		router.POST("/", func(*echo.Context) error { return errors.New(text) }, outer, echoidem.Middleware(once))
+		server := httptest.NewServer(router)
+		defer server.Close()
+		for range 2 {
+			r, err := http.NewRequestWithContext(t.Context(), "POST", server.URL, nil)
+			require.NoError(t, err)
+			r.Header.Set(httpidem.KeyHeader, "k")
+			response, err := server.Client().Do(r)
+			require.NoError(t, err)
+			body, err := io.ReadAll(response.Body)
+			response.Body.Close()
+			assert.NoError(t, err, name)
+			assert.Equal(t, text, string(body), name)
+		}
 	}
 }
 
