@@ -247,12 +247,12 @@ class Labelled(hapax.celery.IdempotentTask):
     label = mode = ""
 
 
-def deliver(id, *args, **options):
+def deliver(id, *args, kwargs=None, **options):
     def pay(order, sent_at=None):
         return attempt
 
     task = celery.Celery(set_as_current=False).task(base=Labelled, hapax=client, shared=False, **options)(pay)
-    return task.apply(args, task_id=id, throw=True).result
+    return task.apply(args, kwargs, task_id=id, throw=True).result
 
 
 PROGRAMS |= {
@@ -279,6 +279,12 @@ PROGRAMS |= {
     "a site with two names": lambda n: post("bob", ["shop.test", "www.shop.test"], route=lambda request: ""),
     "a task that is sent again with a new time": lambda n: deliver("1", 7, n, fingerprint=lambda order, at: order),
     "a task with its own key": lambda n: deliver(str(n), 7, key=lambda order: order),
+    "a task whose key takes an omitted argument": lambda n: deliver(str(n), 7, key=lambda order, sent_at: order),
+    "a task whose fingerprint takes an omitted argument": lambda n: deliver("1", 7, fingerprint=lambda o, at: o),
+    "a task whose key and fingerprint have other names": lambda n: deliver(
+        str(n), kwargs={"order": 7, "sent_at": n}, key=lambda o, _: o, fingerprint=lambda o, _: o
+    ),
+    "a task whose key has its own default": lambda n: deliver(str(n), 7, key=lambda order, sent_at="now": sent_at),
     "a task with options of its own base class": lambda n: deliver("1", 7, label="Billing", mode="live"),
 }
 

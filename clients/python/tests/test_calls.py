@@ -325,6 +325,13 @@ def test_only_the_objects_that_the_key_ignores_are_compared(store):
     assert refusal.value.key == "ann"
 
 
+def test_two_named_functions_with_one_key_are_told_the_cause(store):
+    pay, refund = (store.client().idempotent(key=str, name=name)(lambda order: 1) for name in ("pay", "refund"))
+    pay(7)
+    with pytest.raises(hapax.KeyReused, match="Two functions cannot share a key"):
+        refund(7)
+
+
 def test_the_answer_ends_a_refusal_and_finds_the_record(store):
     def pay(token, **options):
         return as_method(in_a_new_process(store, **options), Gateway)(token).pay("o")

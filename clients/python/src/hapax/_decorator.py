@@ -65,7 +65,8 @@ class Decorated:
         self._signature = inspect.signature(function)
         # With the name, a refund never gets the value of the payment that has the same key and arguments.
         self._name = name or name_of(function)
-        self._hint = "" if name else "The function's module, name and captured constants count, unless it has name="
+        unnamed = "The function's module, name and captured constants count, unless it has name="
+        self._hint = "Two functions cannot share a key" if name else unnamed
         self._namesakes: list[Namesake] = []
         if not (name or shared_keys or may_differ) and variables(function):
             decorated = weakref.ref(self)

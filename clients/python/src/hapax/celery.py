@@ -229,8 +229,18 @@ class IdempotentTask(Task):  # type: ignore[misc]
                 return functools.partial(function, self)
         return function
 
+    def _hapax_apply(self, function: Callable[..., object], args: Any, kwargs: dict[str, Any]) -> object:
+        """Add the task's defaults only if the key or fingerprint needs them, so that no stored key changes."""
+        try:
+            check_arguments(function, args, kwargs)
+        except TypeError:
+            bound = inspect.signature(self.run).bind(*args, **kwargs)
+            bound.apply_defaults()
+            args, kwargs = bound.args, bound.kwargs
+        return function(*args, **kwargs)
+
     def _hapax_own_key(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> object:
-        key = (self._hapax_option("key") or self.idempotency_key)(*args, **kwargs)
+        key = self._hapax_apply(self._hapax_option("key") or self.idempotency_key, args, kwargs)
         if key is not None and (key == "" or not isinstance(key, (str, int, UUID))):
             raise TypeError(f"idempotency_key must return text that is not empty, an int or a UUID, not {key!r}")
         if key is not None and not self.hapax_verbatim_key:
@@ -267,7 +277,7 @@ class IdempotentTask(Task):  # type: ignore[misc]
             with contextlib.suppress(TypeError):  # a decorator adds arguments, so their names are unknown
                 forms.append(inspect.signature(self.run).bind(*args, **kwargs).arguments)
             if own := self._hapax_option("fingerprint"):
-                forms = [own(*args, **kwargs)]
+                forms = [self._hapax_apply(own, args, kwargs)]
             try:
                 first = " ".join(run_fingerprint(form, _as_sent_or_pickled) for form in forms)
             except (TypeError, ValueError, RecursionError) as error:
@@ -361,10 +371,9 @@ class IdempotentTask(Task):  # type: ignore[misc]
         return reconcile
 
     def _hapax_fingerprint(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> object:
-        if own := self._hapax_option("fingerprint"):
-            return Fingerprint.of(own(*args, **kwargs), _as_sent)
-        if getattr(self.idempotency_fingerprint, "__func__", None) is not IdempotentTask.idempotency_fingerprint:
-            return Fingerprint.of(self.idempotency_fingerprint(*args, **kwargs), _as_sent)
+        own = self._hapax_option("fingerprint") or self.idempotency_fingerprint
+        if getattr(own, "__func__", None) is not IdempotentTask.idempotency_fingerprint:
+            return Fingerprint.of(self._hapax_apply(own, args, kwargs), _as_sent)
         try:
             bound = inspect.signature(self.run).bind(*args, **kwargs)
         except TypeError:  # a decorator adds arguments, so their names are unknown
