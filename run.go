@@ -161,7 +161,8 @@ func (c *Client) runRequest(key string, o *RunOptions) (q *operation.Request, er
 	}}
 	var marks digest.Marks
 	if q.Fingerprint, marks, err = digest.OfRun(o.Fingerprint); err != nil {
-		return nil, fmt.Errorf("%w: RunOptions.Fingerprint: %w", ErrArgument, err)
+		return nil, fmt.Errorf("%w: RunOptions.Fingerprint: %w. Pass plain values, or for a protobuf message "+
+			"the result of protojson.Marshal as a json.RawMessage", ErrArgument, err)
 	}
 	switch err := q.Normal(); {
 	case err != nil:

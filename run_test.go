@@ -298,6 +298,8 @@ func TestRunNamesAMistakeOfItsCaller(t *testing.T) {
 	_, err = c.Run(t.Context(), "<nil>", returns(1, nil), patient(hapax.RunOptions{VerbatimKey: true, Mode: hapax.ModeStrict}))
 	require.ErrorIs(t, err, hapax.ErrStoreUnavailable)
 	require.ErrorContains(t, err, "has a record of another mode")
+	_, err = c.Run(t.Context(), "k", returns(1, nil), hapax.RunOptions{Fingerprint: struct{ state int }{1}})
+	require.ErrorContains(t, err, "protojson.Marshal")
 }
 
 // The bubble fails if a goroutine is left. Its clock shows that Close waits for no pause.

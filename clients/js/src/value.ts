@@ -112,6 +112,8 @@ function stringify(value: unknown): string {
 }
 
 function refuseLoss(this: Record<string, unknown>, name: string, value: unknown): unknown {
+  if (typeof value === 'bigint')
+    throw new TypeError(`JSON cannot hold a bigint${name && ` at "${name}"`}. Return it as text, or pass a serializer`);
   const isMethod = typeof value === 'function' && name !== '' && !Array.isArray(this);
   const lost = value === null && types.isDate(this[name]) ? 'an invalid Date' : !isMethod && whatIsLost(value);
   if (lost)

@@ -194,3 +194,8 @@ test('a number of another language keeps its digits, and one of JavaScript its t
   const own = [2 ** 53, 2 ** 63, -1e20, 0.1 + 0.2, Number.MAX_VALUE, Number.MIN_VALUE];
   assert.deepEqual(decodeValue(Buffer.from(JSON.stringify(own))), own);
 });
+
+test('the error for a bigint in a value names its place and the ways out', async () => {
+  const call = new MemoryStore().client().run('k', () => ({ id: 1234567890123456789n }));
+  await assert.rejects(call, /a bigint at "id".*text.*serializer/);
+});
