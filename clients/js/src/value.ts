@@ -1,4 +1,5 @@
 // How the value of a function or a job is stored, and its type when it comes back.
+import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual, types } from 'node:util';
 import { parseJSON, unicode } from './digest.js';
 import { checkFunction } from './options.js';
@@ -103,15 +104,21 @@ function isJSONOf(value: unknown, text: string): boolean {
   }
 }
 
+/** JSON.stringify cannot write a bigint, so it gets text with this mark, which no value has. */
+const digitsMark = randomUUID();
+const markedDigits = new RegExp(`"${digitsMark}(-?\\d+)"`, 'g');
+
 /**
  * JSON.stringify, but it throws where that would silently lose data. As usual in JSON, `toJSON` decides, an instance of
  * a class keeps only its fields, and properties that are undefined or methods are left out.
  */
 function stringify(value: unknown): string {
-  return JSON.stringify(value, refuseLoss) ?? 'null';
+  return JSON.stringify(value, refuseLoss)?.replace(markedDigits, '$1') ?? 'null';
 }
 
 function refuseLoss(this: Record<string, unknown>, name: string, value: unknown): unknown {
+  // A long id from another operation is a bigint. It can be passed on, and keeps its digits (E7).
+  if (typeof value === 'bigint' && !Number.isSafeInteger(Number(value))) return `${digitsMark}${value}`;
   if (typeof value === 'bigint')
     throw new TypeError(`JSON cannot hold a bigint${name && ` at "${name}"`}. Return it as text, or pass a serializer`);
   const isMethod = typeof value === 'function' && name !== '' && !Array.isArray(this);

@@ -196,6 +196,13 @@ test('a number of another language keeps its digits, and one of JavaScript its t
 });
 
 test('the error for a bigint in a value names its place and the ways out', async () => {
-  const call = new MemoryStore().client().run('k', () => ({ id: 1234567890123456789n }));
+  const call = new MemoryStore().client().run('k', () => ({ id: 5n }));
   await assert.rejects(call, /a bigint at "id".*text.*serializer/);
+});
+
+test('a long id that another operation has returned can be stored again', async () => {
+  const [shop, key] = [new MemoryStore().client(), 'k'];
+  const ids = { id: 1234567890123456789n, all: [-9007199254740993n, '1234567890123456789'] };
+  assert.deepEqual((await shop.run(key, () => ids)).value, ids);
+  assert.deepEqual((await shop.run(key, assert.fail)).value, ids);
 });
