@@ -159,6 +159,9 @@ func TestEveryCrashPointOfAStartThatMovesRecords(t *testing.T) {
 		require.Greater(t, whole.eng.Mover.Status().Batches, int64(3), from)
 		require.EqualValues(t, 5, whole.eng.upkeep.expiry.RemovedKeys, from)
 		whole.leave()
+		for seed := range uint64(8) { // one power cut may keep all that was not synced
+			whole.crashed(seed).complete(from)
+		}
 		for at := whole.fs.Changes(); at >= 0; at -= stride {
 			back := start(at)
 			back.leave()
