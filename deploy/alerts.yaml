@@ -26,8 +26,8 @@ groups:
           summary: "The last purge on {{ $labels.instance }} has failed, so erased data may still be on its disk. Its log says why."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/purge.md
       - alert: HapaxBackupBehind
-        # For backup --follow, which is usually seconds behind. After three hours, the next alert takes over.
-        expr: min by (job) (hapax_backup_age_seconds) > 300 and min by (job) (quantile_over_time(0.5, hapax_backup_age_seconds[6h])) < 60
+        # For backup --follow. If you have stopped that for good, make one backup without --follow.
+        expr: hapax_backup_age_seconds > 300 and hapax_backup_continuous == 1
         for: 1m
         annotations:
           summary: "The continuous backup is {{ $value | humanizeDuration }} behind. Check that it runs, and that it reaches its mirror."

@@ -66,8 +66,8 @@ groups:
           summary: "The store's last purge has failed, so erased data may still be on its disk. The store's log says why."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/purge.md
       - alert: HapaxGatewayStoreBackupBehind
-        # For backup --follow, which is usually seconds behind. After three hours, the next alert takes over.
-        expr: min by (job) (hapax_gateway_store_backup_age_seconds) > 300 and min by (job) (quantile_over_time(0.5, hapax_gateway_store_backup_age_seconds[6h])) < 60
+        # For backup --follow. If you have stopped that for good, make one backup without --follow.
+        expr: min by (job) (hapax_gateway_store_backup_age_seconds and hapax_gateway_store_backup_continuous == 1) > 300
         for: 1m
         annotations:
           summary: "The store's continuous backup is {{ $value | humanizeDuration }} behind. Check that it runs, and that it reaches its mirror."

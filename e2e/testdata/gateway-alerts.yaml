@@ -108,15 +108,19 @@ tests:
           - {labels: '{alertname="HapaxGatewayStoreResultFileDamaged"}', value: 1}
           - {labels: '{alertname="HapaxGatewayStorePurgeFailed"}', value: 1}
           - {labels: '{alertname="HapaxGatewayStoreBackupOld"}', value: 1}
-  - name: a continuous backup has stopped, beside an hourly one
+  - name: a continuous backup stops soon after its start, and an hourly one has replaced another
     interval: 1m
     input_series:
-      - {series: 'hapax_gateway_store_backup_age_seconds{job="g"}', values: '8x30 60+60x10'}
-      - {series: 'hapax_gateway_store_backup_age_seconds{job="hourly"}', values: '0+60x40'}
-      - {series: 'hapax_backup_age_seconds{job="s"}', values: '8x30 60+60x10'}
-      - {series: 'hapax_backup_age_seconds{job="hourly"}', values: '0+60x40'}
+      - {series: 'hapax_gateway_store_backup_age_seconds{job="g"}', values: '0+60x29 8+60x10'}
+      - {series: 'hapax_gateway_store_backup_continuous{job="g"}', values: '0x29 1x10'}
+      - {series: 'hapax_gateway_store_backup_age_seconds{job="hourly"}', values: '8x19 0+60x20'}
+      - {series: 'hapax_gateway_store_backup_continuous{job="hourly"}', values: '1x19 0x20'}
+      - {series: 'hapax_backup_age_seconds{job="s"}', values: '0+60x29 8+60x10'}
+      - {series: 'hapax_backup_continuous{job="s"}', values: '0x29 1x10'}
+      - {series: 'hapax_backup_age_seconds{job="hourly"}', values: '8x19 0+60x20'}
+      - {series: 'hapax_backup_continuous{job="hourly"}', values: '1x19 0x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 8m, exp_samples: []}
+      - {expr: *firing, eval_time: 29m, exp_samples: []}
       - expr: *firing
         eval_time: 40m
         exp_samples:

@@ -183,9 +183,9 @@ type SnapshotStats struct {
 	Results              ResultStats
 	Purging, PurgeFailed bool
 	PurgedUpToMilli      int64 // no file has data that was removed before. 0: not known
-	// LastBackupMilli is a function because it reads a file, which only INFO and the metrics need. It may be nil.
-	LastBackupMilli func() int64
-	Restored        Restored
+	// LastBackup is a function because it reads a file, which only INFO and the metrics need. It may be nil.
+	LastBackup func() Backup
+	Restored   Restored
 }
 
 // Restored is zero unless the store comes from a backup.
@@ -200,13 +200,22 @@ func (r Restored) Recent(nowMilli int64) bool {
 	return r.UpToMilli != 0 && nowMilli < r.StartedMilli+dayMilli
 }
 
-// BackupAgeSec returns the age of the last backup. It is false if there was none.
-func (s *Stats) BackupAgeSec() (int64, bool) {
-	if s.Snapshot.LastBackupMilli == nil {
-		return 0, false
+// Backup describes the last backup of a store.
+type Backup struct {
+	UpToMilli  int64 // it has the writes before this time. 0: there was no backup
+	Continuous bool  // backup --follow has made it, so it should be only seconds old
+}
+
+// AgeSec returns how far the backup is behind.
+func (b Backup) AgeSec(nowMilli int64) int64 { return max(nowMilli-b.UpToMilli, 0) / 1000 }
+
+// LastBackup returns false if there was no backup.
+func (s *Stats) LastBackup() (Backup, bool) {
+	if s.Snapshot.LastBackup == nil {
+		return Backup{}, false
 	}
-	lastMilli := s.Snapshot.LastBackupMilli()
-	return max(s.T-lastMilli, 0) / 1000, lastMilli != 0
+	last := s.Snapshot.LastBackup()
+	return last, last.UpToMilli != 0
 }
 
 // ResultStats is what INFO reports about records on disk.

@@ -188,7 +188,7 @@ func (p *process) listen(settings *configStore, eng *engine.Engine, audit *audit
 	cfg, log := settings.cfg, settings.log
 	options := p.serverOptions(cfg, settings, log, audit)
 	dir := cfg.Text("dir")
-	options.LastBackupMilli = func() int64 { return lastBackupMilli(dir) }
+	options.LastBackup = func() command.Backup { return lastBackup(dir) }
 	restored := restoreOf(dir, eng.Clock.NowMilli())
 	options.Restored = command.Restored(restored)
 	options.Ready = func() {

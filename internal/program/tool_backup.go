@@ -119,6 +119,9 @@ func (c *toolCall) backUpOnce(o *backupOptions, places []string) error {
 	if made.Mirrored != nil {
 		noteErr = noteBackup(c.path, made, disks, places)
 	}
+	if noteErr == nil && err == nil {
+		noteErr = removeTailNote(c.path)
+	}
 	if noteErr != nil {
 		fmt.Fprintf(c.p.stdout, unnotedBackup, noteErr)
 	}

@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -36,9 +34,8 @@ type following struct {
 	places   []string
 	follower *backup.Follower
 
-	printing   sync.Mutex
-	notedMilli int64 // the time in the file for the metric
-	noteFails  bool
+	printing  sync.Mutex
+	noteFails bool
 }
 
 // job is one step of the follower, repeated.
@@ -172,15 +169,11 @@ func (f *following) copyLog() error {
 	if err := f.follower.Copy(); err != nil {
 		return err
 	}
-	safeMilli := f.follower.SafeMilli()
-	if safeMilli == 0 || safeMilli == f.notedMilli {
-		return nil
-	}
-	err := noteTail(f.path, safeMilli)
+	err := noteTail(f.path, f.follower.SafeMilli())
 	if err != nil && !f.noteFails {
 		f.say("note: the metric hapax_backup_age_seconds will not show the tail: %v\n", err)
 	}
-	f.notedMilli, f.noteFails = safeMilli, err != nil
+	f.noteFails = err != nil
 	return nil
 }
 
@@ -232,30 +225,4 @@ func (f *following) mirrorGenerations(wake chan<- struct{}) error {
 	default:
 	}
 	return err
-}
-
-// noteTail runs each second on the server's disk, so it does not sync. Everybody may read the note, because the server
-// may run as another user.
-func noteTail(dir string, safeMilli int64) error {
-	name := filepath.Join(dir, datadir.BackupTailName)
-	temp := name + vfs.TempSuffix
-	_ = os.Remove(temp) // a killed follower may have left it
-	file, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(file, safeMilli)
-	if err := errors.Join(err, file.Chmod(0o644), file.Close()); err != nil {
-		return err
-	}
-	vfs.InheritOwner(temp)
-	return os.Rename(temp, name)
-}
-
-// lastBackupMilli returns the time up to which the store in dir is backed up, or 0.
-func lastBackupMilli(dir string) int64 {
-	var tailMilli int64
-	text, _ := os.ReadFile(filepath.Join(dir, datadir.BackupTailName)) // most stores have no follower
-	_, _ = fmt.Sscan(string(text), &tailMilli)
-	return max(backup.ReadLast(vfs.ReadOnly(), dir).TimeMilli, tailMilli)
 }

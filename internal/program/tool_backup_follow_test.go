@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 func TestFollowerWaitsForItsStoreAndCopiesAtItsStop(t *testing.T) {
@@ -62,15 +63,25 @@ func TestServerTellsOfItsRestore(t *testing.T) {
 	}
 }
 
-func TestAgeOfTheBackupCountsTheTail(t *testing.T) {
+func TestMetricsTellOfTheTail(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	r := onDisk(t, dir)
+	dir, port := t.TempDir(), testserver.FreePort(t)
+	r := onDisk(t, dir, "--metrics-port", port)
 	defer r.stop()
+	requireBackup := func(age, continuous string) {
+		t.Helper()
+		require.Regexp(t, `backup_age_sec:`+age+`\s+backup_continuous:`+continuous, r.persistenceInfo())
+		_, metrics := page(t, port, "/metrics")
+		require.Contains(t, metrics, "\nhapax_backup_continuous "+continuous)
+	}
+	const old, recent = `\d{10}`, `\d{1,5}`
 	require.NoError(t, noteTail(dir, 1))
-	require.Regexp(t, `backup_age_sec:\d{10}`, r.persistenceInfo())
+	require.NoError(t, noteTail(dir, 0))
+	requireBackup(old, "1")
 	succeeds(t, "backup", dir, t.TempDir())
-	require.NotRegexp(t, `backup_age_sec:\d{10}`, r.persistenceInfo(), "a later generation counts too")
+	requireBackup(recent, "0")
+	require.NoError(t, noteTail(dir, 0)) // as by a follower that has not reached its mirror
+	requireBackup(recent, "1")
 }
 
 func TestWrongUsesOfFollow(t *testing.T) {

@@ -36,9 +36,9 @@ type Options struct {
 	Cluster        command.Cluster // nil for a standalone server
 	Network        groups.Network  // to other groups. nil: there are none
 	TinyMoves      bool            // groups.Options.Tiny
-	// LastBackupMilli returns the time up to which the store is backed up, or 0. It reads a file. It may be nil.
-	LastBackupMilli func() int64
-	Restored        command.Restored
+	// LastBackup reads what backups have noted in the data directory. It may be nil.
+	LastBackup func() command.Backup
+	Restored   command.Restored
 	// Audit writes the audit file from the engine's log. nil: no audit file.
 	Audit *auditfile.Exporter
 	// Tokens fills b with random bytes for DEDUP's tokens. nil means crypto/rand. Only

@@ -28,7 +28,7 @@ func (a around) Stats(nowMilli int64) *command.Stats {
 	st.Load.DoneBytes, st.Load.TotalBytes = s.eng.Progress()
 	st.Log = s.logStats(t) // after the store: the reply waits for LastLSN, which must cover what was counted
 	s.snaps.addStats(&st.Snapshot)
-	st.Snapshot.LastBackupMilli, st.Snapshot.Restored = s.opts.LastBackupMilli, s.opts.Restored
+	st.Snapshot.LastBackup, st.Snapshot.Restored = s.opts.LastBackup, s.opts.Restored
 	st.Audit, st.Alarms = s.auditStats(), s.Alarms()
 	return st
 }

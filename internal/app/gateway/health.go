@@ -80,6 +80,7 @@ var (
 		"disk_free_bytes": storeGauge("disk_free_bytes", "Free space on the store's disk."),
 		"backup_age_sec":  storeGauge("backup_age_seconds", "Time since the store's last successful backup began. Missing before the first one."),
 
+		"backup_continuous":           storeGauge("backup_continuous", "1 if the store's last backup was made with --follow, even if that has stopped since."),
 		"result_files_damaged":        storeGauge("result_files_damaged", "Result files of the store that are missing or were found damaged."),
 		"dedup_unknown_claims":        storeGauge("unknown_operations", "Operations in the store whose outcome is unknown."),
 		"postgres_table_bytes":        storeGauge("table_bytes", "Size of the table of requests in PostgreSQL, with its indexes."),

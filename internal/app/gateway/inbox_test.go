@@ -230,7 +230,7 @@ func TestABacklogWaitsForItsServiceInOrder(t *testing.T) {
 	until(t, func() bool { return strings.Contains(g.scrape(), "inbox_lost_events") })
 	metrics = g.scrape()
 	for _, name := range regexp.MustCompile(`hapax_[a-z_]+`).FindAllString(string(alerts), -1) {
-		if name != "hapax_gateway_store_backup_age_seconds" { // it needs a backup, which the test in e2e takes
+		if !strings.HasPrefix(name, "hapax_gateway_store_backup_") { // these need a backup, which the test in e2e takes
 			require.Regexp(t, `(?m)^`+name+`[ {]`, metrics)
 		}
 	}

@@ -99,8 +99,9 @@ func infoSnapshot(w *infoWriter, s *command.Stats) {
 			w.num("disk_free_bytes", free)
 		}
 	}
-	if age, ok := s.BackupAgeSec(); ok {
-		w.num("backup_age_sec", age)
+	if last, ok := s.LastBackup(); ok {
+		w.num("backup_age_sec", last.AgeSec(s.T))
+		w.flag("backup_continuous", last.Continuous)
 	}
 	if n.Restored.Recent(s.T) {
 		w.num("restored_up_to_msec", n.Restored.UpToMilli)

@@ -1,0 +1,58 @@
+package program
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/tool/backup"
+)
+
+// A follower keeps a note in the data directory, for the server's metrics. The note stays when the follower ends, so
+// that an alert fires. A backup without --follow removes it, and a follower that still runs writes it again.
+
+// noteTail keeps an earlier time if safeMilli is 0. It runs each second on the server's disk, so it does not sync.
+// Everybody may read the note, because the server may run as another user.
+func noteTail(dir string, safeMilli int64) error {
+	notedMilli, found := readTailNote(dir)
+	if found && (safeMilli == 0 || safeMilli == notedMilli) {
+		return nil
+	}
+	name := filepath.Join(dir, datadir.BackupTailName)
+	temp := name + vfs.TempSuffix
+	_ = os.Remove(temp) // a killed follower may have left it
+	file, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(file, safeMilli)
+	if err := errors.Join(err, file.Chmod(0o644), file.Close()); err != nil {
+		return err
+	}
+	vfs.InheritOwner(temp)
+	return os.Rename(temp, name)
+}
+
+func readTailNote(dir string) (safeMilli int64, found bool) {
+	text, err := os.ReadFile(filepath.Join(dir, datadir.BackupTailName))
+	_, _ = fmt.Sscan(string(text), &safeMilli) // a power cut can leave the note empty
+	return safeMilli, err == nil
+}
+
+func removeTailNote(dir string) error {
+	err := os.Remove(filepath.Join(dir, datadir.BackupTailName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+func lastBackup(dir string) command.Backup {
+	tailMilli, followed := readTailNote(dir)
+	return command.Backup{UpToMilli: max(backup.ReadLast(vfs.ReadOnly(), dir).TimeMilli, tailMilli), Continuous: followed}
+}
