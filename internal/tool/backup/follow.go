@@ -30,11 +30,12 @@ type Follower struct {
 	to    *Directory
 	store *Store
 
-	copier  copier
-	checked checkedState // by Generate
-	pruned  []string     // the generations after which Generate has pruned the tail
-	sender  tailSender
-	updated []string // the generations that MirrorGenerations has dealt with
+	copier      copier
+	checked     checkedState // by Generate
+	lookedMilli int64        // when Generate has last looked for missing files
+	pruned      []string     // the generations after which Generate has pruned the tail
+	sender      tailSender
+	updated     []string // the generations that MirrorGenerations has dealt with
 
 	mu     sync.Mutex
 	status status
@@ -139,7 +140,7 @@ func (f *Follower) generationDue(s status) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if f.checked.revision != s.revision || !slices.Equal(f.checked.manifests, names) {
+	if f.checked.revision != s.revision || !slices.Equal(f.checked.manifests, names) || f.mayLackFiles(s) {
 		newest, err := f.usableGeneration(s)
 		if err != nil {
 			return false, err
@@ -153,6 +154,22 @@ func (f *Follower) generationDue(s status) (bool, error) {
 	}
 	ageMilli := f.store.NowMilli() - newest.TimeMilli
 	return max(ageMilli, -ageMilli) >= f.o.EveryMilli, nil // the clock may have been set back
+}
+
+// mayLackFiles looks now and then for files that somebody else has removed, such as a job that deletes old files. It
+// goes by names and sizes, because usableGeneration reads the whole tail.
+func (f *Follower) mayLackFiles(s status) bool {
+	nowMilli := f.store.NowMilli()
+	if nowMilli >= f.lookedMilli && nowMilli < f.lookedMilli+lookEveryMilli {
+		return false
+	}
+	f.lookedMilli = nowMilli
+	all, err := f.to.inventory()
+	if err != nil || len(all) == 0 || !all[0].whole {
+		return true
+	}
+	local, err := f.to.tails()
+	return err != nil || local.of(all[0].Generation).unbrokenAfter(all[0].LastLSN) < s.copied.LastLSN
 }
 
 // usableGeneration returns the newest generation if a restore gets from it to the last copied record, and otherwise nil.

@@ -339,3 +339,22 @@ func TestUnreadableOldManifestStopsNoBackup(t *testing.T) {
 	_, err = r.local.Create(s.store(), Options{Mirror: r})
 	require.ErrorIs(t, err, syscall.EACCES, "the newest one may be of a store that has taken over")
 }
+
+func TestRunningFollowerNoticesMissingFiles(t *testing.T) {
+	t.Parallel()
+	w := withTwoFiles(t).follow(newDirectory(), Options{})
+	for _, victim := range []func() string{
+		func() string { return path.Join(filesDir, names(t, w.d.FS, destDir, filesDir)[0]) },
+		func() string { parts := partsIn(t, w.d); return parts[len(parts)-2].name() },
+		func() string { parts := partsIn(t, w.d); return parts[len(parts)-1].name() },
+	} {
+		w.payParts(2)
+		w.clock.AdvanceMilli(lookEveryMilli)
+		require.Nil(t, w.round(), "nothing is missing")
+		require.NoError(t, w.d.FS.Remove(path.Join(destDir, victim())))
+		w.clock.AdvanceMilli(lookEveryMilli)
+		require.NotNil(t, w.round())
+		w.payParts(1)
+		requireResults(t, w.d, 0, w.paid)
+	}
+}

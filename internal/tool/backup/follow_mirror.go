@@ -9,7 +9,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
-// lookEveryMilli is how long a follower trusts its own account of the mirror. A listing costs more than an upload.
+// lookEveryMilli is how long a follower trusts its own account of the directory and the mirror. A listing of the
+// mirror costs more than an upload.
 const lookEveryMilli = 60_000
 
 // lookAtMirror reads the mirror, and returns an error unless the store may write there.
