@@ -21,8 +21,8 @@ const (
 	defaultMirrorEvery = 10 * time.Second
 	// An attempt at a generation reads the whole store, so after failures the pauses grow up to maxRetryPause.
 	maxRetryPause = 5 * time.Minute
-	// lastUploadTime fits into the 10 s that docker stop allows.
-	lastUploadTime = 5 * time.Second
+	// catchUpTime is how long the jobs go on after a signal. It fits into the 10 s that docker stop allows.
+	catchUpTime = 5 * time.Second
 	// reminderPeriod is how often a job says that it still fails.
 	reminderPeriod = 10 * time.Minute
 )
@@ -52,18 +52,19 @@ func (c *toolCall) follow(o *backupOptions, places []string) error {
 	f := &following{toolCall: c, o: o, places: places}
 	stopping, stop := context.WithCancelCause(c.handleSignals())
 	defer stop(nil)
-	uploads, endUploads := context.WithCancel(context.Background())
-	defer endUploads()
-	o.Mirror = c.mirrorOf(uploads, o)
+	working, endWork := context.WithCancel(context.Background())
+	defer endWork()
+	o.Mirror = c.mirrorOf(working, o)
 	o.Published = f.noteGeneration
 	every := cmp.Or(o.every, defaultEvery)
 	dest := &backup.Directory{FS: vfs.KeepingOwners(), Path: filepath.ToSlash(o.dest)}
-	f.follower = dest.Follow(c.storeToBackUp(true), backup.FollowOptions{Options: o.Options, EveryMilli: every.Milliseconds(), Began: f.began})
+	store := c.storeToBackUp(true)
+	f.follower = dest.Follow(store, backup.FollowOptions{Options: o.Options, EveryMilli: every.Milliseconds(), Began: f.began})
 	defer f.follower.Close()
 
-	// Nobody waits for a generation at the end: it can take long, and can be interrupted at any moment.
+	// Nobody waits for this job to end: a generation can take long, and can be interrupted at any moment.
 	go func() {
-		stop(f.repeat(stopping, job{name: "generations", step: f.generate, period: copyPeriod / 4, maxPause: min(every, maxRetryPause), local: true}))
+		stop(f.repeat(working, job{name: "generations", step: f.generate, period: copyPeriod / 4, maxPause: min(every, maxRetryPause), local: true}))
 	}()
 	var mirroring, sendingTail sync.WaitGroup
 	if o.Mirror != nil {
@@ -71,38 +72,51 @@ func (c *toolCall) follow(o *backupOptions, places []string) error {
 		tail := job{name: "tail in the mirror", step: f.mirrorTail, period: period, maxPause: period, wake: make(chan struct{}, 1)}
 		generations := job{name: "generations in the mirror", step: func() error { return f.mirrorGenerations(tail.wake) }, period: copyPeriod, maxPause: time.Minute}
 		sendingTail.Go(func() { stop(f.repeat(stopping, tail)) })
-		mirroring.Go(func() { stop(f.repeat(stopping, generations)) })
+		mirroring.Go(func() { stop(f.repeat(working, generations)) })
 	}
-	context.AfterFunc(stopping, func() { time.AfterFunc(lastUploadTime, endUploads) })
+	context.AfterFunc(stopping, func() { time.AfterFunc(catchUpTime, endWork) })
 	stop(f.repeat(stopping, job{name: "tail", step: f.copyLog, period: copyPeriod, maxPause: 2 * copyPeriod, local: true}))
 
-	refusal := context.Cause(stopping)
-	if errors.Is(refusal, context.Canceled) {
-		refusal = nil
+	err := context.Cause(stopping)
+	if errors.Is(err, context.Canceled) {
+		err = f.catchUp(working, store.NowMilli(), sendingTail.Wait)
+	} else {
+		// The mirror gets the last parts after a refusal too, because the refused store may be the empty one after a lost disk.
+		err = errors.Join(err, f.sendLastParts(sendingTail.Wait))
 	}
-	f.finish(refusal == nil, sendingTail.Wait)
-	endUploads()
+	endWork()
 	mirroring.Wait()
-	return refusal
-}
-
-// finish copies once more, so that nothing is missing if the server was stopped first. The mirror gets the last parts
-// after a refusal too, because the refused store may be the empty one after a lost disk.
-func (f *following) finish(mayCopy bool, awaitUpload func()) {
-	var err error
-	if mayCopy {
-		err = f.copyLog()
-	}
-	if f.o.Mirror != nil {
-		awaitUpload()
-		err = errors.Join(err, f.mirrorTail())
-	}
-	if err != nil {
-		f.warn("the last copy has failed: %v", err)
-	}
 	if safeMilli := f.follower.SafeMilli(); safeMilli != 0 {
 		f.say("stopped. The backup has the writes up to %s\n", backup.TimeText(safeMilli))
 	}
+	return err
+}
+
+// catchUp returns nil once the backup and its mirror have every write before stopMilli. One more copy of the log is
+// not always enough: soon after a start, the tail still waits for its first generation.
+func (f *following) catchUp(ctx context.Context, stopMilli int64, awaitUpload func()) error {
+	for {
+		err := errors.Join(f.copyLog(), f.sendLastParts(awaitUpload))
+		switch {
+		case f.follower.SafeMilli() >= stopMilli:
+			return nil
+		case ctx.Err() != nil:
+			err = fmt.Errorf("a generation or an upload was not finished within %v", catchUpTime)
+		}
+		if err != nil {
+			return fmt.Errorf("stopped, and the backup may lack writes: %w. To complete it, run backup again", err)
+		}
+		time.Sleep(copyPeriod / 4)
+	}
+}
+
+// sendLastParts takes over from the job that sends the tail. awaitUpload returns when that job has ended.
+func (f *following) sendLastParts(awaitUpload func()) error {
+	if f.o.Mirror == nil {
+		return nil
+	}
+	awaitUpload()
+	return f.mirrorTail()
 }
 
 // repeat returns a refusal, or nil when ctx has ended.

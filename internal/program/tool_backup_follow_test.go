@@ -128,3 +128,15 @@ func TestSecretsOfRemotesAreHidden(t *testing.T) {
 		require.NotContains(t, stdout+stderr, "hush")
 	}
 }
+
+func TestStoppedFollowerSucceedsOnlyWithAllWrites(t *testing.T) {
+	t.Parallel()
+	dir, dest := filled(t), t.TempDir()
+	otherBackup, err := vfs.OS().Lock(filepath.Join(dest, datadir.LockName))
+	require.NoError(t, err)
+	defer otherBackup.Close()
+	follower := begin(t, nil, "", "backup", dir, dest, "--follow")
+	follower.await("It begins with a new generation")
+	require.Equal(t, exitFailure, follower.stop())
+	require.Contains(t, follower.stderr.String(), "may lack writes: a generation or an upload was not finished")
+}

@@ -108,7 +108,7 @@ func (r *rclone) execute(ctx context.Context, input []byte, command string, args
 	cmd := exec.CommandContext(ctx, "rclone", append([]string{command, "--ask-password=false", "--progress=false"}, args...)...)
 	var log bytes.Buffer
 	cmd.Env, cmd.Stdin, cmd.Stderr = r.env, bytes.NewReader(input), &log
-	cmd.WaitDelay = lastUploadTime // a child of a killed rclone, such as ssh, may keep its output open
+	cmd.WaitDelay = catchUpTime // a child of a killed rclone, such as ssh, may keep its output open
 	out, err := cmd.Output()
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("rclone %s: %w", command, context.Cause(ctx))
