@@ -2,7 +2,9 @@ package gateway
 
 import (
 	"net/http"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -59,4 +61,25 @@ func TestTheRoutesCredentialsReplaceTheSendersOnlyInTheirHeader(t *testing.T) {
 		g.settled(0, 1, 0)
 		require.Equal(t, []string{want}, s.last.Load().Header["Authorization"])
 	}
+}
+
+func TestBasicAuthenticationNeedsTheSecretOfItsEvent(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		const route, warning = "/, service: shop", "lacks the sender's header Authorization"
+		f.status.Store(http.StatusUnauthorized)
+		g := f.start(f.inbox(route, "old"))
+		g.event("/", "e", "old", "Authorization: "+sendersLogin)
+		retryWith := func(secrets ...string) string {
+			g.reload(f.upstream, fileOf(f.inbox(route, secrets...)))
+			time.Sleep(20 * time.Second)
+			return f.upstream.last.Load().Header.Get("Authorization")
+		}
+		require.NotContains(f, f.alarms(), warning)
+		require.Empty(f, retryWith("new"))
+		require.Equal(f, 1, strings.Count(f.alarms(), warning))
+		f.status.Store(http.StatusOK)
+		retryWith("new", "old")
+		g.logged("outcome=accepted")
+		require.Equal(f, sendersLogin, f.upstream.last.Load().Header.Get("Authorization"))
+	})
 }

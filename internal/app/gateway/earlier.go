@@ -62,6 +62,7 @@ func (g *generation) takeOverPause(ctx context.Context, name string) error {
 		}
 		g.log.Warn("The inbox is paused, because it has the URLs of a paused inbox now. Resume both with hapax inbox resume", "route", name, "from", sources[paused].Route)
 	}
+	registry.EndHandover(ctx, g.store.Values(), name)
 	g.member.handovers.Delete(name)
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +38,7 @@ type fleet struct {
 	store       store.Store // as an operator has it
 	secretDir   string
 	gateways    []*running
+	status      atomic.Int64 // of the service's answers
 
 	mu   sync.Mutex
 	runs map[string]int // by the request's body
@@ -45,9 +47,11 @@ type fleet struct {
 func withFleet(t *testing.T, play func(*fleet)) {
 	t.Parallel()
 	f := &fleet{runs: map[string]int{}, secretDir: t.TempDir()}
+	f.status.Store(http.StatusOK)
 	count := func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		w.Header().Set("Connection", "close") // see startInBubble
+		w.WriteHeader(int(f.status.Load()))
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.runs[string(body)]++
@@ -108,11 +112,12 @@ func (f *fleet) restart(g *running, routes ...string) *running {
 }
 
 // event sends a webhook whose id is its body.
-func (g *running) event(path, id, secret string) {
+func (g *running) event(path, id, secret string, headers ...string) {
 	g.t.Helper()
 	mac := hmac.New(sha256.New, []byte(secret))
 	mac.Write([]byte(id))
-	g.do("POST "+path, id, "X-GitHub-Delivery: "+id, fmt.Sprintf("X-Hub-Signature-256: sha256=%x", mac.Sum(nil))).is(g.t, http.StatusOK, "")
+	headers = append(headers, "X-GitHub-Delivery: "+id, fmt.Sprintf("X-Hub-Signature-256: sha256=%x", mac.Sum(nil)))
+	g.do("POST "+path, id, headers...).is(g.t, http.StatusOK, "")
 }
 
 func (f *fleet) setPaused(paused bool, routes ...string) {

@@ -78,7 +78,7 @@ func (p *places) free() { p.taken.Add(-1) }
 func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, error) {
 	g := &Gateway{store: store, log: log, sweeper: reconcile.NewSweeper(store, log)}
 	g.inboxes, g.runner.Server = store.Inbox(), store.Redis()
-	g.member.init(store.Values(), log)
+	g.member.init(store, log)
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())
 	g.storeUsers.max.Store(math.MaxInt64)

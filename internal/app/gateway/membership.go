@@ -30,8 +30,8 @@ type membership struct {
 	handovers  sync.Map              // a registry.Handover for the name of each inbox that may still have to take over a pause
 }
 
-func (m *membership) init(values store.Values, log *slog.Logger) {
-	m.registry, m.log = registry.New(values), log
+func (m *membership) init(s store.Store, log *slog.Logger) {
+	m.registry, m.log = registry.New(s.Values(), store.Evidence{Store: s}), log
 	m.view.Store(new(registry.View))
 }
 

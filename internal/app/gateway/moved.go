@@ -35,10 +35,10 @@ func (rt *route) checkNotMoved(id string, inboxes []string) error {
 		case err != nil:
 			return err
 		case sameOperation: // the event was not moved, or it has come back
-		case trail.Found:
-			return movedError{trail.End}
-		case trail.Unfinished:
+		case trail.Unfinished && !trail.Found:
 			return errMoveUnfinished
+		default: // the mark is enough, because a delivered copy may have been evicted
+			return movedError{trail.End}
 		}
 	}
 	return nil

@@ -48,6 +48,21 @@ func TestAMovedEventRunsOnce(t *testing.T) {
 			f.move("/hooks", "/hooks/gh")
 			f.setPaused(false, "/hooks/gh")
 		},
+		"its copy is evicted": func(f *fleet, g *running) {
+			f.move("/hooks", "/billing")
+			f.ranOnce("e")
+			f.forgetDelivered("/billing")
+			f.setPaused(false, "/hooks")
+			f.restart(g, f.besideBilling("/hooks/gh")...).event("/hooks/gh", "e", "a")
+		},
+		"it moves back and the mark on its way is evicted": func(f *fleet, g *running) {
+			f.setPaused(true, "/billing")
+			f.move("/hooks", "/billing")
+			f.restart(g, f.besideBilling("/hooks/gh")...)
+			f.move("/billing", "/hooks/gh")
+			f.forgetDelivered("/billing")
+			f.setPaused(false, "/hooks/gh")
+		},
 		"it moves back after a duplicate": func(f *fleet, g *running) {
 			f.setPaused(true, "/billing")
 			f.move("/hooks", "/billing")
@@ -112,4 +127,37 @@ func TestThePauseOfATenantThatLeavesStopsNoOther(t *testing.T) {
 		f.ranOnce("e")
 		g.logged("that pause does not hold their new events.* from=/acme")
 	})
+}
+
+func TestAPauseStaysAwayFromOtherURLs(t *testing.T) {
+	withFleet(t, func(f *fleet) {
+		g := f.start(f.inbox("/hooks", "a"))
+		f.start(f.inbox("/", "a")).stop() // through this canary, /hooks becomes an earlier route of every path
+		f.setPaused(true, "/hooks")
+		g.reload(f.upstream, fileOf(f.besideBilling("/hooks")...))
+		g.event("/billing", "e", "a")
+		f.ranOnce("e")
+	})
+}
+
+func TestAPauseSurvivesACrashDuringItsHandover(t *testing.T) {
+	for _, path := range []string{"/hooks/gh", "/hooks/gh/v2"} {
+		t.Run(path, func(t *testing.T) {
+			withFleet(t, func(f *fleet) {
+				f.withWaitingEvent().stop()
+				crashed := newGateway(f.T, new(f.options), f.upstream.URL, fileOf(f.besideBilling("/hooks/gh")...))
+				_, err := crashed.member.registry.Join(f.Context(), crashed.config)
+				require.NoError(f, err)
+				f.start(f.besideBilling(path)...).event(path, "new", "a")
+				f.ranOnce()
+			})
+		})
+	}
+}
+
+// forgetDelivered leaves an inbox as an eviction does.
+func (f *fleet) forgetDelivered(route string) {
+	page, _, err := f.store.Inbox().List(f.Context(), route, inbox.Filter{State: inbox.Delivered}, "", 1)
+	require.NoError(f, err)
+	require.NoError(f, f.store.Inbox().Apply(f.Context(), route, inbox.Drop, inbox.Delivered, page[0].ID)[0])
 }

@@ -148,6 +148,10 @@ func (m *Mover) takeSteps(ctx context.Context, e Event, request *inbox.Event) er
 		}
 		return errAccepted
 	}
+	err = m.dropEarlierMarks(ctx, p, to)
+	if err != nil {
+		return err
+	}
 	if err := m.addCopy(ctx, p, to, moved); err != nil {
 		return err
 	}
@@ -183,6 +187,31 @@ func prefixesIn(inbox, host string) (all []string) {
 		all = append(all, prefix)
 	}
 	return all
+}
+
+// dropEarlierMarks is for an event that comes back to a URL whose route has changed. The mark of its first move is in an
+// earlier inbox. If a later mark expired, the gateway would take the event for a duplicate of itself, and not deliver it.
+func (m *Mover) dropEarlierMarks(ctx context.Context, p settings.Place, to inbox.Ref) error {
+	for _, name := range p.Inboxes()[1:] {
+		mark := inbox.Ref{Route: name, ID: to.ID}
+		entry, _, err := m.Get(ctx, mark.Route, mark.ID)
+		if err != nil && !errors.Is(err, inbox.ErrNotFound) && !errors.Is(err, inbox.ErrMalformed) {
+			return err
+		}
+		_, moved := entry.MovedTo()
+		if !moved || entry.State != inbox.Delivered {
+			continue
+		}
+		trail, err := inbox.FollowMoves(ctx, m.Store, mark)
+		livesElsewhere := trail.End != to && (trail.Found || trail.Unfinished)
+		if err == nil && !livesElsewhere {
+			err = m.Store.Apply(ctx, mark.Route, inbox.Drop, inbox.Delivered, mark.ID)[0]
+		}
+		if err != nil && !errors.Is(err, inbox.ErrNotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 // addCopy returns nil if the event lives on at the destination, or at a place to which it was moved from there.

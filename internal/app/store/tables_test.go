@@ -119,6 +119,8 @@ func (s site) wantEvents(in inbox.Store, ids ...string) {
 
 // wantFilled checks that the store has only what fill has stored under this name.
 func (s site) wantFilled(in Store, name string) {
+	require.True(s, Evidence{in}.MayHaveRecords(s.Context(), "shop:"))
+	require.False(s, Evidence{in}.MayHaveRecords(s.Context(), "sho"))
 	s.Helper()
 	require.NoError(s, in.Ping(s.Context()))
 	require.Equal(s, name, string(s.look(in, name, ops.Done).Result))

@@ -158,8 +158,9 @@ func (p postgresValues) Get(ctx context.Context, key string) ([]byte, error) {
 	return noteOf(p.notes.Get(ctx, key))
 }
 
+const undefinedTable = "42P01"
+
 func noteOf(value []byte, err error) ([]byte, error) {
-	const undefinedTable = "42P01"
 	if errors.Is(err, pgx.ErrNoRows) || sqltable.State(err) == undefinedTable {
 		return nil, nil
 	}

@@ -22,10 +22,12 @@ const (
 
 // document is what the store remembers. Its methods have no I/O and no clock.
 type document struct {
-	Version int     `json:"version"`
-	Entries []entry `json:"entries"`
+	Version   int        `json:"version"`
+	Entries   []entry    `json:"entries"`
+	Handovers []Handover `json:"handovers,omitempty"` // that no gateway has ended yet
 
-	nowMilli int64
+	nowMilli   int64
+	unresolved []expiry // some of these records are still there, because their outcome is unknown
 }
 
 // entry stands for all gateways that have the same routes and warnings.
@@ -107,5 +109,8 @@ func (d *document) forgetOld() {
 			dead++
 		}
 		return dead > maxDead || d.nowMilli-e.UntilMilli > operation.MaxRetention.Milliseconds()
+	})
+	d.Handovers = slices.DeleteFunc(d.Handovers, func(h Handover) bool {
+		return !slices.ContainsFunc(d.Entries, func(e entry) bool { return receives(e.Routes, h.To) })
 	})
 }

@@ -1,11 +1,8 @@
 package registry
 
 import (
-	"cmp"
 	"context"
-	"slices"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
@@ -40,62 +37,6 @@ func (d *document) owners(s service) map[string]Owner {
 		}
 	}
 	return owners
-}
-
-// Handover says that new events go to the inbox To, which went to the inboxes From until this start or reload.
-type Handover struct {
-	To     string
-	From   []string
-	Merged bool // To was in use before, for other URLs
-}
-
-// handovers compares the routes of s, which have their heritage, with those that had their URLs last.
-func (d *document) handovers(s service) (all []Handover) {
-	for _, p := range s.routes {
-		if !p.Stores || len(p.Earlier) == 0 {
-			continue
-		}
-		last := d.lastWith(p.Inboxes())
-		h := Handover{To: p.InboxName(p.Name())}
-		h.Merged = slices.ContainsFunc(last, func(e entry) bool { return receives(e.Routes, h.To) })
-		for _, from := range p.Inboxes()[1:] {
-			handsOver := func(e entry) bool {
-				return receives(e.Routes, from) && (!h.Merged || receives(e.Routes, h.To) && !receives(s.routes, from))
-			}
-			if slices.ContainsFunc(last, handsOver) {
-				h.From = append(h.From, from)
-			}
-		}
-		if h.From != nil {
-			all = append(all, h)
-		}
-	}
-	return all
-}
-
-// lastWith returns the running entries that store events in one of these inboxes, or else the one that stopped last.
-func (d *document) lastWith(inboxes []string) []entry {
-	var running, stopped []entry
-	for _, e := range d.Entries {
-		switch {
-		case !slices.ContainsFunc(inboxes, func(name string) bool { return receives(e.Routes, name) }):
-		case d.runs(e):
-			running = append(running, e)
-		default:
-			stopped = append(stopped, e)
-		}
-	}
-	if running != nil || stopped == nil {
-		return running
-	}
-	return []entry{slices.MaxFunc(stopped, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.UntilMilli, b.UntilMilli), cmp.Compare(a.Usage.Rank, b.Usage.Rank))
-	})}
-}
-
-// receives reports whether one of the routes stores its new events in the inbox with this name.
-func receives(routes settings.Layout, name string) bool {
-	return slices.ContainsFunc(routes, func(p settings.Place) bool { return p.Stores && p.InboxName(p.Name()) == name })
 }
 
 // SecretLists returns the secrets of each route that stores or has stored its events in the inbox with this name.

@@ -27,16 +27,19 @@ const routesKey = store.ValuePrefix + "routes"
 // Member is one gateway in the registry. Use it from one goroutine at a time.
 type Member struct {
 	values   store.Values
+	evidence Evidence
 	identity identity
 	id       string // of this gateway, in the usage of its entry
 
 	known   []byte // the document as it was last seen. It stands in while the store is down
+	stored  bool   // the last update has reached the store
 	written entry
 	unfit   string // the warning if the store cannot have the document
 	lost    string // the warning if the store had lost the document when the gateway joined
 	view    View
 
 	handovers []Handover
+	resolved  []expiry // none of these records has an unknown outcome, so they need no further search
 }
 
 // View is what a gateway has learned from the registry. It does not change.
@@ -51,9 +54,13 @@ type View struct {
 }
 
 // New does not use the network.
-func New(values store.Values) *Member {
-	const idLength = 10
-	return &Member{values: values, id: rand.Text()[:idLength]}
+func New(values store.Values, evidence Evidence) *Member {
+	return &Member{values: values, evidence: evidence, id: newGatewayID()}
+}
+
+func newGatewayID() string {
+	const length = 10
+	return rand.Text()[:length]
 }
 
 // View returns the result of the last call.
@@ -76,6 +83,8 @@ func (m *Member) Join(ctx context.Context, c *settings.Gateway) (placed *setting
 	if err != nil {
 		return nil, err
 	}
+	search, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
 	err = m.update(ctx, func(d *document) {
 		if moved, err := decode(oldText, time.Now()); err == nil {
 			d.Entries = append(d.Entries, slices.DeleteFunc(moved.Entries, func(e entry) bool { return d.find(e) >= 0 })...)
@@ -87,7 +96,10 @@ func (m *Member) Join(ctx context.Context, c *settings.Gateway) (placed *setting
 		s := serviceOf(c)
 		m.place(d, s, nil)
 		placed, m.handovers = c.Placed(s.routes), d.handovers(s)
-		m.enter(d, s)
+		d.openHandovers(m.handovers)
+		used := m.withEarlierRecords(search, d, s)
+		m.enter(search, d, s)
+		d.noteRequests(s, used)
 	})
 	if err == nil && m.unfit == "" {
 		m.identity.give(ctx, m.values)
@@ -122,19 +134,27 @@ func (m *Member) fromOldStore(ctx context.Context) ([]byte, error) {
 //
 // used has the indexes of the running routes that have had a request.
 func (m *Member) Change(ctx context.Context, running, next *settings.Gateway, used []int) (placed *settings.Gateway, refused error) {
+	search, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
 	_ = m.update(ctx, func(d *document) {
 		before, s := serviceOf(running), serviceOf(next)
-		m.enter(d, before)
+		m.enter(search, d, before)
 		tried, _ := decode(d.encode(), time.UnixMilli(d.nowMilli))
 		m.leave(tried, before, used)
 		m.place(tried, s, before.routes)
+		m.searchUnknown(search, tried, s)
 		placed, refused = nil, refusal(tried.changesByReload(before, s))
 		if refused == nil {
 			placed, m.handovers = next.Placed(s.routes), d.handovers(s)
 			*d = *tried
-			m.enter(d, s)
+			d.openHandovers(m.handovers)
+			m.enter(search, d, s)
 		}
 	})
+	// If the note about the requests is lost, the old id stays in the store. It then counts as a crashed gateway.
+	if refused == nil && len(used) > 0 && !m.stored && m.unfit == "" {
+		m.id = newGatewayID()
+	}
 	return placed, refused
 }
 
@@ -161,7 +181,9 @@ func (m *Member) Renew(ctx context.Context, running *settings.Gateway) error {
 	if err := m.identity.check(ctx, m.values, running.StoreID); err != nil {
 		return err
 	}
-	err := m.update(ctx, func(d *document) { m.enter(d, serviceOf(running)) })
+	search, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	err := m.update(ctx, func(d *document) { m.enter(search, d, serviceOf(running)) })
 	if err == nil && m.unfit == "" {
 		m.identity.give(ctx, m.values)
 	}
@@ -198,7 +220,8 @@ func (m *Member) NoteRequests(ctx context.Context, c *settings.Gateway, used []i
 func serviceOf(c *settings.Gateway) service { return service{c.Layout(), c.Confirmed, c.OwnsStore()} }
 
 // enter puts s into d, in place of what this gateway has written before.
-func (m *Member) enter(d *document, s service) {
+func (m *Member) enter(search context.Context, d *document, s service) {
+	m.searchUnknown(search, d, s)
 	own := entry{Routes: s.routes, Usage: usage{Rank: m.written.Usage.Rank}}
 	if !sameRoutes(own.Routes, m.written.Routes) {
 		d.end(m.written, m.id)
@@ -229,6 +252,7 @@ func (m *Member) enter(d *document, s service) {
 // gets the known document, and update returns the error. A failed write is no error: a full store must not keep
 // a gateway from delivering its events, and the next Renew writes again.
 func (m *Member) update(ctx context.Context, change func(*document)) error {
+	m.stored = false
 	for before := m.written; ; m.written = before {
 		text, err := m.values.Get(ctx, routesKey)
 		d, unreadable := decode(text, time.Now())
@@ -241,12 +265,14 @@ func (m *Member) update(ctx context.Context, change func(*document)) error {
 		m.unfit = ""
 		change(d)
 		if m.known = d.encode(); bytes.Equal(m.known, text) {
+			m.stored = true
 			return nil
 		}
 		switch swapped, err := m.values.Swap(ctx, routesKey, text, m.known); {
 		case isUnfit(err):
 			return m.updateKnown(err, change)
 		case swapped, err != nil:
+			m.stored = err == nil
 			return nil
 		}
 	}

@@ -53,6 +53,10 @@ func (m *memory) Swap(_ context.Context, key string, old, value []byte) (bool, e
 
 func (m *memory) Old() store.Values { return m.old }
 
+func (*memory) MayHaveRecords(context.Context, string) bool { return false }
+
+func (*memory) MayHaveUnknown(context.Context, string, time.Time) bool { return false }
+
 type gateway struct {
 	*Member
 	t      *testing.T
@@ -82,7 +86,7 @@ func read(t *testing.T, lines ...string) *settings.Gateway {
 
 func start(t *testing.T, m *memory, lines ...string) *gateway {
 	t.Helper()
-	g := &gateway{Member: New(m), t: t}
+	g := &gateway{Member: New(m, m), t: t}
 	var err error
 	g.config, err = g.Join(t.Context(), read(t, lines...))
 	require.NoError(t, err)
@@ -328,7 +332,7 @@ func TestTheIDOfTheStore(t *testing.T) {
 	require.ErrorIs(t, pinned.Renew(t.Context(), pinned.config), store.ErrOtherStore)
 	require.Empty(t, m.values, "nothing is written to the wrong store")
 	require.Contains(t, first.warnings(), "emptied or replaced while a gateway ran. Its id was "+id)
-	_, err := New(m).Join(t.Context(), pinned.config)
+	_, err := New(m, m).Join(t.Context(), pinned.config)
 	require.ErrorContains(t, err, fmt.Sprintf("its id is %q", first.View().StoreID))
 }
 

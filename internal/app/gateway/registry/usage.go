@@ -49,7 +49,7 @@ func (d *document) runs(e entry) bool { return d.lives(e) || len(e.Usage.Gateway
 
 // counts reports whether a route of e can have records.
 func (d *document) counts(e entry, route int) bool {
-	return d.runs(e) || e.Usage.Routes[route].RecordsUntilMilli > d.nowMilli
+	return d.runs(e) || e.Usage.Routes[route].RecordsUntilMilli > d.nowMilli || slices.Contains(d.unresolved, e.expiryOf(route))
 }
 
 // signIn adds a gateway of s to the usage of its entry.

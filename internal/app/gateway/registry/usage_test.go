@@ -2,6 +2,7 @@ package registry
 
 import (
 	"encoding/json"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -68,6 +69,22 @@ func TestARouteCountsWhileItCanHaveRecords(t *testing.T) {
 		"a request before a deploy that shortens the retention": {7 * day, func(t *testing.T, m *memory) {
 			start(t, m, "{path: /pay, scope: shared, retention: 7d}").stop()
 			idle(t, m, payments, refunds).stop()
+		}},
+		"a request before a reload while the store is down": {day, func(t *testing.T, m *memory) {
+			g := start(t, m, payments)
+			m.down = io.EOF
+			require.NoError(t, g.reload(payments))
+			m.down = nil
+			g.warnings()
+			g.unused("/pay").stop()
+		}},
+		"a request before a reload while the store is full": {day, func(t *testing.T, m *memory) {
+			g := start(t, m, payments)
+			m.refuses = io.EOF
+			require.NoError(t, g.reload(payments))
+			m.refuses = nil
+			g.warnings()
+			g.unused("/pay").stop()
 		}},
 		"a gateway of v0.5": {30 * day, func(t *testing.T, m *memory) {
 			g := idle(t, m, payments)
@@ -215,5 +232,8 @@ func TestWhichInboxHandsOverItsURLs(t *testing.T) {
 		g.stop()
 		g = start(t, m, step.routes...)
 		require.Equal(t, step.want, g.Handovers(), step.routes)
+		for _, h := range step.want {
+			EndHandover(t.Context(), m, h.To)
+		}
 	}
 }

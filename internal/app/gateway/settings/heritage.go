@@ -120,13 +120,20 @@ func (l Layout) takes(a Area) bool {
 	return slices.ContainsFunc(l, func(p Place) bool { return len(p.Methods) == 0 && p.area().covers(a) })
 }
 
+// GetsURLs reports whether route i gets webhooks that route j of an earlier layout has got, under the same prefix.
+func (l Layout) GetsURLs(i int, earlier Layout, j int) bool {
+	p, old := l[i], earlier[j]
+	shared, _ := p.area().meet(old.area())
+	return p.Overlaps(old) && p.Prefix() == old.Prefix() && !l[:i].takes(shared) && !earlier[:j].takes(shared)
+}
+
 // Inherit lets route i take over its URLs from those routes of an earlier layout that are ours. Call it for the newest
 // layout first, and then call Settle.
 func (l Layout) Inherit(i int, earlier Layout, ours func(Place) bool) {
 	p := &l[i]
 	for j, old := range earlier {
 		shared, _ := p.area().meet(old.area())
-		if !p.Overlaps(old) || p.Prefix() != old.Prefix() || l[:i].takes(shared) || earlier[:j].takes(shared) || !ours(old) {
+		if !l.GetsURLs(i, earlier, j) || !ours(old) {
 			continue
 		}
 		p.Earlier = slices.Concat(p.Earlier, old.Earlier, []string{old.Name()})
