@@ -298,6 +298,7 @@ func TestChartWarns(t *testing.T) {
 		{"gateway-one-node", "gateway.replicas=2", "into gateway.config.store-id"},
 		{"one-node", "server.maxmemory=2gb", "allows only 2Gi"},
 		{"gateway-own", "gateway.config.max-store-memory=4GB", "allows only 3Gi"},
+		{"gateway-own", "gateway.resources.limits.memory=512Mi,gateway.config.store-id=K7Q2M4XWZ3TB6RJ5AFYDHNCE2L", ""},
 		{"gateway-one-node", "server.maxmemory=1500mb,gateway.config.store-id=K7Q2M4XWZ3TB6RJ5AFYDHNCE2L", ""},
 	} {
 		if notes := chartNotes(t, valuesFlag(c.values), "--set", c.set); !strings.Contains(notes, c.want) || strings.Contains(notes, "WARNING") != (c.want != "") {
