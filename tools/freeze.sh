@@ -6,7 +6,7 @@
 #
 # CHANGELOG.md must name the commit of that release.
 # The user of that PostgreSQL URL must be allowed to create databases.
-# It needs pg_dump, npm, and a Python with redis-py and Celery (TEST_PYTHON, or else python3).
+# It needs pg_dump, npm and Python.
 # Read the answers in the new JSON files before you commit them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -34,5 +34,6 @@ cp --parents internal/testkit/releases/*.go conformance/freeze/*.go \
 mkdir "$tree/frozen"
 (cd "$tree" && go build -o bin/ ./cmd/server ./cmd/hapax)
 (cd "$tree/clients/js" && npm ci --prefer-offline --ignore-scripts --no-audit --no-fund --loglevel=error && npm run --silent build)
+PATH=$(dirname "$(clients/python/check.sh which)"):$PATH
 (cd "$tree/conformance" && go run -mod=mod ./freeze "$tree" "$FREEZE_POSTGRES" "$tree/frozen")
 mv "$tree/frozen" "$frozen"

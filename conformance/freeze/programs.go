@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"os"
@@ -77,7 +76,7 @@ func shopOnPostgres(table string) func(dir string) func(releases.Answers) {
 }
 
 func freezePackages() {
-	freezeProgram("python", cmp.Or(os.Getenv("TEST_PYTHON"), "python3"), "clients/python/tests/release_program.py")
+	freezeProgram("python", "python3", "clients/python/tests/release_program.py")
 	freezeProgram("node", "node", "clients/js/test/release-program.mjs")
 }
 
