@@ -62,7 +62,7 @@ func TestTLSReload(t *testing.T) {
 		t.Error("the server shows its old certificate")
 	}
 	for _, c := range []*tls.Conn{old, renewed} {
-		w := &harness.Wire{t, c, bufio.NewReader(c)}
+		w := &harness.Wire{T: t, Conn: c, R: bufio.NewReader(c)}
 		w.Want("+PONG", "PING")
 	}
 }

@@ -168,7 +168,7 @@ var proxyFailures = map[string]func(s *proxiedService){
 	"errors of the service": func(s *proxiedService) {
 		for path, status := range map[string]int{"/own-502": http.StatusBadGateway, "/own-503": http.StatusServiceUnavailable} {
 			for range 2 {
-				if answer, runs := s.send(http.MethodPost, path, path); answer != (harness.WebAnswer{status, "", "from the service"}) || runs != 1 {
+				if answer, runs := s.send(http.MethodPost, path, path); answer != (harness.WebAnswer{Status: status, Body: "from the service"}) || runs != 1 {
 					s.t.Errorf("%s: got %v after %d runs", path, answer, runs)
 				}
 			}
