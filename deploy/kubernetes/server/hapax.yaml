@@ -40,7 +40,7 @@ spec:
       enableServiceLinks: false # Kubernetes would set HAPAX_PORT
       containers:
         - name: hapax
-          image: hapax:0.5.0
+          image: hapax:0.6.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
