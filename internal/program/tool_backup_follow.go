@@ -123,7 +123,7 @@ func (f *following) sendLastParts(awaitUpload func()) error {
 func (f *following) repeat(ctx context.Context, j job) error {
 	var reported time.Time // when the current failure was printed last
 	reason, pause := "", j.period
-	for ctx.Err() == nil {
+	for first := true; ctx.Err() == nil; first = false {
 		began := time.Now()
 		err := explainOwner(j.step(), f.o.dest)
 		switch {
@@ -131,6 +131,10 @@ func (f *following) repeat(ctx context.Context, j job) error {
 			return nil
 		case j.local && errors.As(err, new(backup.RefusedError)):
 			return err
+		case first && errors.Is(err, backup.ErrNoLog):
+			// Compose and Helm start the server and the backup together. The warning comes if the log stays away for a minute (E9).
+			f.say("%s: waiting for the server to create its log\n", f.path)
+			reported, reason = time.Now(), "waiting"
 		case err != nil:
 			// The texts of one failure can differ, as by the id of a request.
 			if since := time.Since(reported); since >= reminderPeriod || err.Error() != reason && since >= reminderPeriod/10 {

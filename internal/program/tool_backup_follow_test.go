@@ -19,9 +19,7 @@ func TestFollowerWaitsForItsStoreAndCopiesAtItsStop(t *testing.T) {
 	dir, dest, fresh := filepath.Join(t.TempDir(), "data"), t.TempDir(), t.TempDir()
 	follower := begin(t, nil, "", "backup", dir, dest, "--follow")
 	t.Cleanup(func() { follower.stop() })
-	warnings := *follower
-	warnings.stdout = follower.stderr
-	warnings.await("has no log yet")
+	follower.await("waiting for the server to create its log")
 	r := onDisk(t, dir)
 	follower.await("generation 1")
 	require.Equal(t, "acquired", r.dial().do("IDEM", "order:2", "BEGIN", "digest", "token", "600000"))

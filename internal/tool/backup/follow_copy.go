@@ -19,6 +19,9 @@ const (
 	endOfLog      = journal.LSN(math.MaxInt64)
 )
 
+// ErrNoLog is in the error of Copy for a data directory that no server has written to.
+var ErrNoLog = errors.New("has no log yet")
+
 // copier is the state of Copy.
 type copier struct {
 	*Follower
@@ -87,7 +90,7 @@ func (s *Store) followable() (*datadir.Manifest, error) {
 	case m != nil && m.OfNode():
 		return nil, RefusedError{fmt.Errorf("%s is of a node of a cluster, and a new leader can replace the end of its log. Leave out --follow, and run backup from a timer", s.Dir)}
 	case m == nil || m.LogID == 0:
-		return nil, fmt.Errorf("%s has no log yet. Start its server, with appendonly yes", s.Dir)
+		return nil, fmt.Errorf("%s %w. Start its server, with appendonly yes", s.Dir, ErrNoLog)
 	}
 	return m, nil
 }
