@@ -224,6 +224,7 @@ def test_row_not_retried(server, db, key, tmp_path):
 def test_a_worker_with_threads_asks_until_it_stops(db, proxy, key, caplog):
     app, client = Celery(set_as_current=False), patient(type(db)("127.0.0.1", proxy.port))
     options = {"hapax_reconcile": lambda self, attempt: None, "hapax_reconcile_after": 0, "shared": False}
+    app.tasks.clear()  # Celery shares the tasks of earlier tests with each new app, and their clients would sweep too
     app.task(name=key, base=IdempotentTask, hapax=client, **options)(test_the_table_has_no_other_rows)
     proxy.fault = lambda request: "forbid" if b"SCAN" in request else None
     worker = type("Consumer", (SimpleNamespace,), {"__hash__": object.__hash__})(app=app, pool=None)
