@@ -55,6 +55,8 @@ func TestNextLeaderUsesTheSafeSettings(t *testing.T) {
 	w.Do("IDEM", "payment", "BEGIN", "digest", "owner", "600000")
 	w.Want("+OK", "CONFIG SET idem-protect yes")
 	w.Want("+OK", "ACL SETUSER app on >its-password +get")
+	// If two nodes tell their changes at once, an older answer can overtake, and count until they tell them again.
+	c.AwaitDifferences("idem-protect,users")
 	harness.Dial(t, small.Server).Want("+OK", "CONFIG SET maxmemory 1mb")
 	c.AwaitDifferences("idem-protect,maxmemory,users")
 	response, err := http.Get("http://127.0.0.1:" + metrics + "/metrics")
