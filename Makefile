@@ -59,9 +59,9 @@ E2E       = $(GO) -C e2e test -count=1 -timeout 60m -parallel 6
 
 # ---- Tier 1 needs only Go
 
-# Several tests build the server. With an empty cache they would all compile it at the same time, so it comes first.
+# Several tests build the server. With an empty cache they would all compile it at the same time, so go list does that first.
 test: ## the tests of `go test ./...`
-	$(FEWER_GCS) $(GO) run ./cmd/server --version
+	$(FEWER_GCS) $(GO) list -export ./cmd/... ./internal/testkit/... >/dev/null
 	$(FEWER_GCS) $(GO) test $(AT_ONCE) ./...
 
 # ---- Tier 2 needs other programs, such as Redis, PostgreSQL and Chromium
@@ -145,7 +145,7 @@ sim: ## the simulation with SEEDS seeds; WHOLE=1 for every crash point; SEED=N R
 ifdef SEED
 	$(GO) test $(FULL_SIZE) -v -run '^$(or $(RUN),TestRandom)$$' ./internal/testkit/sim -show -seed $(SEED)
 else
-	$(GO) test -timeout 0 ./internal/testkit/sim -seeds $(SEEDS) -first $(FIRST) $(if $(WHOLE),-whole)
+	$(GO) test -tags integration -timeout 0 ./internal/testkit/sim -seeds $(SEEDS) -first $(FIRST) $(if $(WHOLE),-whole)
 endif
 
 # ---- Formatters and linters

@@ -183,3 +183,10 @@ func (c *client) line() string {
 	require.NoError(c.t, err)
 	return strings.TrimRight(line, "\r\n")
 }
+
+func succeeds(t *testing.T, args ...string) string {
+	t.Helper()
+	code, stdout, stderr := run(t, nil, args...)
+	require.Zero(t, code, "%v: %s%s", args, stdout, stderr)
+	return stdout
+}

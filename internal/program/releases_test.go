@@ -1,3 +1,5 @@
+//go:build integration
+
 package program
 
 import (
@@ -49,13 +51,6 @@ func awaitEndOfGrace(t *testing.T, rdb *redis.Client) {
 		require.LessOrEqual(t, reply[1], int64(10_000), "more than the grace period is left")
 		time.Sleep(100 * time.Millisecond)
 	}
-}
-
-func succeeds(t *testing.T, args ...string) string {
-	t.Helper()
-	code, stdout, stderr := run(t, nil, args...)
-	require.Zero(t, code, "%v: %s%s", args, stdout, stderr)
-	return stdout
 }
 
 // A server of a release was killed. Its snapshot, log and audit files open whole. A program finds
