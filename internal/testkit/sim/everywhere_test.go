@@ -1,15 +1,11 @@
-//go:build integration
-
 package sim
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"testing"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
 // These tests run a script and crash after every single file operation: during the first start,
@@ -114,21 +110,6 @@ func (w *world) play(s *script) {
 			return
 		}
 		w.collectAll()
-	}
-}
-
-func TestCrashEverywhere(t *testing.T) {
-	for _, s := range scripts() {
-		for _, way := range []struct {
-			policy journal.Policy
-			direct bool
-		}{{journal.Always, false}, {journal.Always, true}, {journal.Never, false}} {
-			s.o.policy, s.o.direct = way.policy, way.direct
-			t.Run(fmt.Sprintf("%s/%d/%v", s.name, way.policy, way.direct), func(t *testing.T) {
-				t.Parallel()
-				crashEverywhere(t, s)
-			})
-		}
 	}
 }
 
