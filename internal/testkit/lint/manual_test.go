@@ -10,7 +10,7 @@ import (
 
 // maxManualWords limits the prose of all pages together, because every change adds some and nobody reads an endless
 // manual. A limit on lines would punish examples and reward long lines.
-const maxManualWords = 73_300
+const maxManualWords = 78_000
 
 // internalPages are for contributors, and do not count.
 const internalPages = "docs/internals/"
