@@ -150,10 +150,13 @@ endif
 
 # ---- Formatters and linters
 
-lint: clients/js/node_modules ## the linters of all three languages
+lint: clients/js/node_modules ## the linters of all languages
+	tools/test-deps.sh clients
 	$(FEWER_GCS) tools/lint.sh
 	clients/python/check.sh lint
 	cd clients/js && npm run lint
+	rubocop --disable-pending-cops --format emacs examples/ruby
+	phpcs --standard=PSR12 --exclude=PSR1.Files.SideEffects examples/php
 
 fmt: clients/js/node_modules
 	git ls-files '*.go' | xargs $(GO) tool -modfile=tools/go.mod goimports -local github.com/hapaxkv/hapax -w

@@ -16,6 +16,7 @@ has() {
 missing=()
 has node npm || missing+=(nodejs npm)
 python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+has rubocop phpcs || missing+=(rubocop php-codesniffer) # they lint the examples
 has openssl || missing+=(openssl)
 # The tests start a PostgreSQL of their own.
 if ! has initdb && ! ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1; then
@@ -37,6 +38,8 @@ if [ "$scope" != clients ]; then
 	has systemd-analyze || missing+=(systemd)
 	ruby -e 'require "sidekiq"' 2>/dev/null || missing+=(ruby-sidekiq)
 	has gunicorn puma uwsgi uwsgi_python3 socat || missing+=(gunicorn puma uwsgi-core uwsgi-plugin-python3 socat) # behind the gateway
+	has rabbitmq-server || missing+=(rabbitmq-server) # for the examples
+	php -r 'new Redis();' >/dev/null 2>&1 || missing+=(php-cli php-redis)
 	has pgbouncer || missing+=(pgbouncer)
 	# Disks that fail and power that is cut: strace makes system calls of the real process fail, and
 	# only root can mount ext4 and xfs that are made in files.

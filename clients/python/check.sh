@@ -41,8 +41,8 @@ test-oldest) # the tests of connections, with the oldest redis-py that the packa
 lint)
 	python=$(venv test)
 	cd "$here"
-	"$python" -m ruff check .
-	"$python" -m ruff format --check .
+	"$python" -m ruff check . ../../examples
+	"$python" -m ruff format --check . ../../examples
 	"$python" -m mypy
 	;;
 wheel)

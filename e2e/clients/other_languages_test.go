@@ -1,0 +1,69 @@
+package clients
+
+import (
+	"testing"
+
+	"github.com/hapaxkv/hapax/e2e/harness"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+)
+
+// TestPaymentOnRawCommands runs the programs of docs/guides/other-languages.md.
+func TestPaymentOnRawCommands(t *testing.T) {
+	t.Parallel()
+	for language, script := range map[string]string{"ruby": "examples/ruby/pay.rb", "php": "examples/php/pay.php"} {
+		t.Run(language, func(t *testing.T) {
+			t.Parallel()
+			s, bank, interpreter := startWithoutGrace(t), startBank(t), testserver.Need(t, language)
+			proxy := testserver.StartProxy(t, s.Addr)
+			pay := func(order, cents string) *harness.Server {
+				return launchExample(t, "HAPAX_URL=redis://"+proxy.Addr, "BANK_URL="+bank.url, interpreter, script, order, cents)
+			}
+
+			wantEnd(t, pay("7", "500"), true, receiptOf("pay:7"))
+			wantEnd(t, pay("7", "500"), true, receiptOf("pay:7"))
+			wantEnd(t, pay("7", "900"), false, "conflict")
+			harness.Dial(t, s).Do("DEDUP", "hapax:pay:7", "ERASE")
+			wantEnd(t, pay("7", "500"), false, "has no result")
+			harness.WantEqual(t, 1, bank.payments("pay:7"))
+
+			for _, action := range []string{"CLAIM", "ACCEPT"} {
+				order, lost := "lost-"+action[:1], proxy.LoseReply(action)
+				wantEnd(t, pay(order, "500"), true, receiptOf("pay:"+order))
+				<-lost
+				wantEnd(t, pay(order, "500"), true, receiptOf("pay:"+order))
+				harness.WantEqual(t, 1, bank.payments("pay:"+order))
+			}
+
+			var killed *harness.Server
+			bank.stall(t, afterTheEffect, func() { killed = pay("8", "500") })
+			killed.Kill()
+			endLease(t, s, "hapax:pay:8")
+			wantEnd(t, pay("8", "500"), false, "unknown")
+			harness.WantEqual(t, 1, bank.payments("pay:8"))
+			_, listed := harness.RunHapax(t, nil, "ops", "list", "--store", "redis://"+s.Addr)
+			harness.WantText(t, "the list", listed, "hapax:pay:8")
+
+			harness.Dial(t, s).Do("LPUSH", "hapax:pay:9", "not a record")
+			wantEnd(t, pay("9", "500"), false, "WRONGTYPE")
+			harness.WantEqual(t, 0, bank.payments("pay:9"))
+		})
+	}
+}
+
+func TestPHPPaymentFollowsAMovedSlot(t *testing.T) {
+	t.Parallel()
+	groups, bank := harness.NewGroups(t, []int{1}), startBank(t)
+	target, php := groups.Add(1), testserver.Need(t, "php")
+	pay := func() *harness.Server {
+		return launchExample(t, "HAPAX_URL=redis://"+groups.Nodes()[0].String(), "BANK_URL="+bank.url,
+			php, "examples/php/pay.php", "7", "500")
+	}
+	var first *harness.Server
+	bank.stall(t, afterTheEffect, func() { first = pay() })
+	slot := harness.SlotOf("hapax:pay:7")
+	groups.Move(slot, slot, target)
+	bank.resume <- struct{}{}
+	wantEnd(t, first, true, receiptOf("pay:7"))
+	wantEnd(t, pay(), true, receiptOf("pay:7"))
+	harness.WantEqual(t, 1, bank.payments("pay:7"))
+}
