@@ -4,7 +4,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )

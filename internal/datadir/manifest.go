@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )

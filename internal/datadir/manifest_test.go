@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // fixtures are frozen. Every later version must read them, and this version writes the

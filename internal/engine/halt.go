@@ -7,7 +7,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // halt adds advice to an error about such a contradiction, and leaves it for the next start. It returns other

@@ -9,10 +9,10 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/engine/transfer"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )

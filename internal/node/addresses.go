@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // The addresses of the members are in the shared log, and only a majority can change them. If most nodes have

@@ -15,8 +15,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // A node that is in no cluster yet asks all nodes in its list:

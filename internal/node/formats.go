@@ -9,8 +9,8 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // During a rolling upgrade an older node can lead next, so nothing is written that it cannot read. Each node says

@@ -12,8 +12,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/engine"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 func TestNewerFormatsWaitForAllMembers(t *testing.T) {

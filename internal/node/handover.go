@@ -8,8 +8,8 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/command"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 var (

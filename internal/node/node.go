@@ -28,9 +28,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
 	"github.com/hapaxkv/hapax/internal/notify/hub"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // Options configures New.

@@ -8,8 +8,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/notify/hub"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 

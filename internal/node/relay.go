@@ -11,8 +11,8 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/command"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // The clients of leader-port are served by the leader. Their connections end in one of three ways:

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // Any node may lead next, so some settings must be the same on all. A node is not refused for them, because a

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // agreeOnTime sets T to that of the nodes that have agreed on it before, or else to the middle of all

@@ -15,7 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 

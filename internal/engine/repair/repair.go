@@ -24,12 +24,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/mover"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/engine/space"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/engine/transfer"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"

@@ -1,7 +1,7 @@
 package storelog
 
 import (
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"

@@ -8,10 +8,10 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/engine/space"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal/journal"

@@ -21,10 +21,10 @@ import (
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/mover"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )

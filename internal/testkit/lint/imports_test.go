@@ -183,9 +183,9 @@ var libraries = map[string][]string{
 	"github.com/prometheus/*/*":           {"internal/server/metrics", "internal/app/gateway"},
 	"github.com/prometheus/*/*/*":         {"internal/server/metrics", "internal/app/gateway"},
 	"golang.org/x/sys/unix":               {"internal/shard/arena", "internal/base/systemd", "internal/base/vfs", "internal/transport/netpoll", "internal/transport", "internal/server", "internal/base/clock", "internal/program", "internal/app/gateway/upstream"},
-	"go.etcd.io/raft/v3":                  {"internal/engine/replica"},
-	"go.etcd.io/raft/v3/*":                {"internal/node/peers", "internal/engine/replica", "internal/engine", "internal/node"},
-	"google.golang.org/protobuf/*":        {"internal/node/peers", "internal/engine/replica"},
+	"go.etcd.io/raft/v3":                  {"internal/replica"},
+	"go.etcd.io/raft/v3/*":                {"internal/node/peers", "internal/replica", "internal/engine", "internal/node"},
+	"google.golang.org/protobuf/*":        {"internal/node/peers", "internal/replica"},
 	"google.golang.org/protobuf/*/*":      {"internal/node/peers"},
 	"google.golang.org/protobuf/*/*/*":    {}, // the well-known types, in tests
 	"github.com/stretchr/testify/*":       {"internal/testkit/inboxtest", "internal/testkit/routertest"},

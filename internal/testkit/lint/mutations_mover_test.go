@@ -40,7 +40,7 @@ var moverMutations = []mutation{
 	{12, "mover: records wait although memory is short", moverDir + "plan.go",
 		"most > 0 {", "most < 0 {",
 		"engine.TestSlowSaveDoesNotFillTheMemory", false},
-	{12, "mover: a node keeps all results of its log in memory", "internal/engine/replica/apply.go",
+	{12, "mover: a node keeps all results of its log in memory", "internal/replica/apply.go",
 		"\ta.g.o.Host.Followed(len(entry.GetData()))\n", "",
 		"sim.TestNodeMovesRecordsWhileItCatchesUp", false},
 	{12, "mover: a start keeps the pages of the records that have moved", "internal/engine/upkeep.go",

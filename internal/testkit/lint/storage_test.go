@@ -41,7 +41,7 @@ func receiverOf(f *ast.FuncDecl) string {
 }
 
 // storeFolders have the code that runs on the files of an open store.
-var storeFolders = []string{"internal/datadir", "internal/engine", "internal/snapshot"}
+var storeFolders = []string{"internal/datadir", "internal/engine", "internal/replica", "internal/snapshot"}
 
 // removals are the functions of vfs and wal that remove files.
 var removals = []string{"Remove", "RemoveBefore", "RemoveSegments", "RemoveCuts"}

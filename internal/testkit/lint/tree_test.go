@@ -140,6 +140,7 @@ type rule struct {
 var rules = []rule{
 	{"imports", checkImports},
 	{"import table", checkImportTable},
+	{"imports between folders", checkFolderCycles},
 	{"imports inside app", checkAppImports},
 	{"clock", checkClock},
 	{"files", checkFiles},

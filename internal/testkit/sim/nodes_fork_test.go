@@ -10,7 +10,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // olderCopy stops n, copies its disk, and starts it again.

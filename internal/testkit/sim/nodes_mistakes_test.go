@@ -14,7 +14,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // damaged does what node.Node does, but does not wait.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 

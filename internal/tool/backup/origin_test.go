@@ -8,7 +8,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 )
 
 // refused requires that a backup fails, and changes nothing.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/engine/replica"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
