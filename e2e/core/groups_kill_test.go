@@ -19,7 +19,7 @@ import (
 
 	client "github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/e2e/harness"
-	"github.com/hapaxkv/hapax/internal/app/inbox/hapaxstore"
+	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/testkit/sim"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
@@ -80,7 +80,7 @@ func newGroupsRun(g *harness.Groups) *groupsRun {
 	r.inbox.urls = []string{harness.StartGateway(t, args...).URL(), harness.StartGateway(t, args...).URL()}
 	rdb := redis.NewClusterClient(&redis.ClusterOptions{Addrs: g.All[0].Addrs(), ReadTimeout: harness.WireTimeout})
 	t.Cleanup(func() { rdb.Close() })
-	r.inbox.inboxes = hapaxstore.New(client.New(rdb))
+	r.inbox.inboxes = hapaxinbox.New(client.New(rdb))
 
 	leader := harness.Dial(t, g.All[0].Leader().Server)
 	for i := range 200 { // so that a move lasts for many messages

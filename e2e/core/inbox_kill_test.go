@@ -17,7 +17,7 @@ import (
 	client "github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/e2e/harness"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/inbox/hapaxstore"
+	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
@@ -112,7 +112,7 @@ func newInboxRun(t *testing.T, dir string, nodes bool) *inboxRun {
 	}
 	t.Cleanup(func() { rdb.Close() })
 	r.store = client.New(rdb)
-	r.inboxes, r.endLeases = hapaxstore.New(r.store), r.endServerLeases
+	r.inboxes, r.endLeases = hapaxinbox.New(r.store), r.endServerLeases
 	for _, g := range r.gateways {
 		r.urls = append(r.urls, g.URL())
 	}
@@ -281,7 +281,7 @@ func (r *inboxRun) endServerLeases() {
 			_ = r.store.DedupRenew(ctx, key, info.Token, time.Millisecond) // it may have ended meanwhile
 		}
 	}
-	const workers = hapaxstore.KeyPrefix + "{/}workers"
+	const workers = hapaxinbox.KeyPrefix + "{/}workers"
 	for _, worker := range r.store.Redis().HKeys(ctx, workers).Val() {
 		if err := r.store.Redis().HSet(ctx, workers, worker, "0 0").Err(); err != nil {
 			r.t.Fatal(err)

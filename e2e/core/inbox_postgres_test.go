@@ -13,8 +13,8 @@ import (
 
 	client "github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/e2e/harness"
-	"github.com/hapaxkv/hapax/internal/app/inbox/hapaxstore"
-	"github.com/hapaxkv/hapax/internal/app/inbox/pgstore"
+	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
+	pginbox "github.com/hapaxkv/hapax/internal/app/store/postgres/inbox"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -27,7 +27,7 @@ func TestInboxOnPostgres(t *testing.T) {
 		g := harness.StartGateway(t, append(args, "--store", p.URL())...)
 		r.gateways, r.urls = append(r.gateways, g), append(r.urls, g.URL())
 	}
-	old := pgstore.New(openPostgres(t, p))
+	old := pginbox.New(openPostgres(t, p))
 	r.inboxes, r.endLeases = old, func() {
 		endLeasesInTable(t, p)
 		if _, err := openPostgres(t, p).Exec(`UPDATE hapax_inbox_routes SET workers = '{}'`); err != nil {
@@ -43,7 +43,7 @@ func TestInboxOnPostgres(t *testing.T) {
 	server := harness.StartPaced(t, t.TempDir())
 	rdb := redis.NewClient(&redis.Options{Addr: server.Addr, ReadTimeout: harness.WireTimeout})
 	defer rdb.Close()
-	to, before := hapaxstore.New(client.New(rdb)), r.sent
+	to, before := hapaxinbox.New(client.New(rdb)), r.sent
 	r.inboxes = old.DrainInto(to)
 	r.round(func() (breaks int) {
 		r.service.Kill()

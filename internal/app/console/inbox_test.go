@@ -10,7 +10,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
-	"github.com/hapaxkv/hapax/internal/testkit/inboxtest"
+	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 )
 
 func TestTheConsoleSaysWhyEventsAreLateOrMissing(t *testing.T) {
@@ -19,7 +19,7 @@ func TestTheConsoleSaysWhyEventsAreLateOrMissing(t *testing.T) {
 	require.Contains(t, all[0].Advice, "paused, service down")
 
 	v := newVisit(t, Options{})
-	b := inboxtest.Open(t, v.inboxes)
+	b := storetest.Open(t, v.inboxes)
 	b.Put("a")
 	b.Worker("w").Take()
 	require.Contains(t, v.send("/inbox", nil).Body.String(), "first attempt")
@@ -29,7 +29,7 @@ func TestTheConsoleSaysWhyEventsAreLateOrMissing(t *testing.T) {
 func TestOnlyAConfirmedPlanChangesTheInbox(t *testing.T) {
 	v := newVisit(t, Options{})
 	require.Contains(t, v.send("/inbox", nil).Body.String(), "No route has an inbox")
-	b := inboxtest.Open(t, v.inboxes)
+	b := storetest.Open(t, v.inboxes)
 	b.Put("a")
 	form := url.Values{"token": {v.guard.token}, "do": {"drop"}, "state": {"waiting"}, "route": {b.Route}, "paused": {"true"}}
 	form.Set("batch", regexp.MustCompile(`name="batch" value="(\w+)"`).FindStringSubmatch(v.send("/inbox/confirm", form).Body.String())[1])

@@ -11,14 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/testkit/inboxtest"
+	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 )
 
 // A URL with the id of an order makes each event a lane. This test has more lanes than TestSimulation.
 
 // newDefaultSimulation has one gateway, and no events. It runs until the good events are delivered.
 func newDefaultSimulation() *simulation {
-	s := &simulation{Rand: rand.New(rand.NewPCG(1, 0)), store: inboxtest.NewMemory(), events: map[string]*event{}}
+	s := &simulation{Rand: rand.New(rand.NewPCG(1, 0)), store: storetest.NewMemory(), events: map[string]*event{}}
 	s.Rules, s.MaxWait = inbox.Rules{RetryDelay: time.Second, RetryFor: time.Hour, Concurrency: 16}, 15*time.Second
 	s.gateways = []*gateway{{Pacer: inbox.NewPacer(s.Rules)}}
 	return s

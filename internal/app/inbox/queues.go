@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// This file says which events a turn takes. hapaxstore/lua/pick.lua is a translation, and inboxtest compares the two.
+// This file says which events a turn takes. store/hapax/inbox/lua/pick.lua is a translation, and storetest compares the two.
 
 // Queue names a list of waiting events, sorted by their due time.
 //

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/testkit/inboxtest"
+	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
@@ -92,7 +92,7 @@ type simulation struct {
 	scenario
 	*rand.Rand
 	now      time.Duration
-	store    *inboxtest.Memory
+	store    *storetest.Memory
 	gateways []*gateway
 	steps    []step
 	calls    []*call
@@ -121,7 +121,7 @@ func (s *simulation) demand(ok bool, format string, args ...any) {
 
 func newSimulation(seed uint64) *simulation {
 	r := rand.New(rand.NewPCG(seed, 0))
-	s := &simulation{Rand: r, store: inboxtest.NewMemory(), events: map[string]*event{}}
+	s := &simulation{Rand: r, store: storetest.NewMemory(), events: map[string]*event{}}
 	s.Rules = inbox.Rules{RetryDelay: time.Second, RetryFor: time.Minute, Concurrency: oneOf(r, 1, 2, 4, 8, 16, 16, 16, 40), Interval: oneOf(r, 0, 0, 0, 10*time.Millisecond)}
 	s.Gateways, s.MaxWait, s.Lanes = oneOf(r, 1, 1, 2, 3), 15*time.Second, []behaviour{accepts}
 	kinds := []behaviour{accepts, stumbles, fails, throttles, resets, hangs, hangs, crashes}

@@ -13,7 +13,7 @@ import (
 )
 
 // Store keeps the inboxes of all routes. Each call is durable when it returns, and may be repeated after an error.
-// Times are on the store's clock. Package inboxtest has the tests that an implementation must pass.
+// Times are on the store's clock. Package storetest has the tests that an implementation must pass.
 //
 // A route is named by its host and path, after its prefix if that is not the default: /stripe or billing:/stripe.
 type Store interface {

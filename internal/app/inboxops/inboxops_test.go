@@ -11,17 +11,17 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/inbox/hapaxstore"
-	"github.com/hapaxkv/hapax/internal/testkit/inboxtest"
+	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
+	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // open returns an inbox with one event in each state. The id of each is its state.
-func open(t *testing.T) (*inboxtest.Inbox, *inboxtest.Worker) {
+func open(t *testing.T) (*storetest.Inbox, *storetest.Worker) {
 	t.Parallel()
 	rdb := redis.NewClient(&redis.Options{Addr: testserver.StartPaced(t).Addr, ReadTimeout: -1, WriteTimeout: -1})
 	t.Cleanup(func() { _ = rdb.Close() })
-	b := inboxtest.Open(t, hapaxstore.New(hapax.New(rdb)))
+	b := storetest.Open(t, hapaxinbox.New(hapax.New(rdb)))
 	b.Put("dead", "delivered")
 	w := b.Worker("w")
 	w.Take()
@@ -37,7 +37,7 @@ func idsOf(events []Event) (ids []string) {
 	return ids
 }
 
-func plan(b *inboxtest.Inbox, a inbox.Action, s Selection) *Batch {
+func plan(b *storetest.Inbox, a inbox.Action, s Selection) *Batch {
 	batch, err := Plan(b.Context(), b.Store, a, s, nil)
 	require.NoError(b, err)
 	return batch
@@ -82,7 +82,7 @@ func TestAnInterruptionLeavesTheRestAlone(t *testing.T) {
 func TestListsJoinTheRoutes(t *testing.T) {
 	b, _ := open(t)
 	whole := strings.Repeat("ab", 32)
-	inboxtest.Open(t, b.Store).Put(whole, "dead")
+	storetest.Open(t, b.Store).Put(whole, "dead")
 	b.Put("last")
 	found, more, err := List(t.Context(), b.Store, Selection{Filter: inbox.Filter{NewestFirst: true}}, 4, nil)
 	require.NoError(t, err)

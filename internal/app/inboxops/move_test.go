@@ -16,10 +16,10 @@ import (
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/inbox/hapaxstore"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
+	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
-	"github.com/hapaxkv/hapax/internal/testkit/inboxtest"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -51,7 +51,7 @@ func openMoves(t *testing.T) *moves {
 	rdb := redis.NewClient(&redis.Options{Addr: testserver.StartPaced(t).Addr, ReadTimeout: -1, WriteTimeout: -1})
 	t.Cleanup(func() { _ = rdb.Close() })
 	m := &moves{T: t, client: hapax.New(rdb), layout: layoutOf(t, "path: /a", "path: /b", "path: /c")}
-	m.Store = hapaxstore.New(m.client)
+	m.Store = hapaxinbox.New(m.client)
 	for _, p := range m.layout {
 		require.NoError(t, m.Attend(t.Context(), p.Inbox))
 	}
@@ -60,7 +60,7 @@ func openMoves(t *testing.T) *moves {
 
 // receive stores an event as a gateway does.
 func (m *moves) receive(route, name string) (id string, known inbox.State) {
-	e := inboxtest.Event(name)
+	e := storetest.Event(name)
 	e.Key, e.URI, e.Target = name, route, route
 	e.ID = m.layout.Find("", route, e.Method).EventID(settings.Endpoint{Host: e.Host, Path: route, Target: route}, name)
 	known, err := m.Add(m.Context(), route, e)
@@ -211,7 +211,7 @@ func TestWhereAnEventGoes(t *testing.T) {
 		if c[1] != "" {
 			to.URL, _ = ParseURL(c[1])
 		}
-		e := inboxtest.Event("e")
+		e := storetest.Event("e")
 		e.Host, e.URI, e.Target = "a", "/old/x?sig=1&v=1", "/old/x?v=1"
 		if moved, p, err := to.copyOf(layouts, Event{Route: "/old"}, e); err != nil {
 			require.ErrorContains(t, err, c[2], c)
@@ -244,7 +244,7 @@ func TestThePlanSaysWhatHappensWithoutTheSecret(t *testing.T) {
 
 func TestARetryOfASendersIDReplaysNoTwin(t *testing.T) {
 	b, w := open(t)
-	twin := inboxtest.Event(strings.Repeat("ab", 32))
+	twin := storetest.Event(strings.Repeat("ab", 32))
 	twin.SenderID = "evt dead"
 	_, err := b.Add(t.Context(), b.Route, twin)
 	require.NoError(t, err)
@@ -258,7 +258,7 @@ func TestARetryOfASendersIDReplaysNoTwin(t *testing.T) {
 	}
 	require.Equal(t, 2, plan(b, inbox.Retry, Selection{Names: []string{"evt dead", twin.ID}}).Total)
 
-	heir := inboxtest.Open(t, b.Store)
+	heir := storetest.Open(t, b.Store)
 	heir.Put("delivered")
 	w = heir.Worker("w")
 	w.Take()

@@ -13,7 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inbox/intakelog"
 	"github.com/hapaxkv/hapax/internal/app/store"
-	"github.com/hapaxkv/hapax/internal/testkit/inboxtest"
+	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 )
 
 // oneValue is a store with one key, for one writer.
@@ -34,7 +34,7 @@ func (v *oneValue) holdRefusal(t *testing.T, status int, reason, path string) {
 
 func TestARouteIsGreenOnlyWhileNothingNeedsAPerson(t *testing.T) {
 	other, _ := open(t)
-	b, values := inboxtest.Open(t, other.Store), &oneValue{}
+	b, values := storetest.Open(t, other.Store), &oneValue{}
 	is := func(condition string) Route {
 		t.Helper()
 		routes, err := NewSurveyor(b.Store, values).Survey(t.Context(), b.Route+"/{tenant}")
@@ -93,7 +93,7 @@ func TestOnlyAnEventOfTheSamePathSettlesASignedRefusal(t *testing.T) {
 		{"it fits no secret", "/hooks", Delivering},
 		{"header:Stripe-Signature " + webhook.ErrUnsigned.Error(), "/wp-login.php", Delivering},
 	} {
-		b, values := inboxtest.Open(t, other.Store), &oneValue{}
+		b, values := storetest.Open(t, other.Store), &oneValue{}
 		values.holdRefusal(t, 401, c.reason, c.path)
 		b.Put("for /hooks")
 		routes, err := NewSurveyor(b.Store, values).Survey(t.Context(), b.Route)
@@ -124,7 +124,7 @@ func TestTheOutageAfterACrashDoesNotHideItsCause(t *testing.T) {
 
 func TestPagesJoinTheRoutesAndSkipNothing(t *testing.T) {
 	b, _ := open(t)
-	inboxtest.Open(t, b.Store).Put("other")
+	storetest.Open(t, b.Store).Put("other")
 	b.Put("last")
 	for newestFirst, want := range map[bool][]string{false: {"dead", "delivered", "waiting", "other", "last"}, true: {"last", "other", "waiting", "delivered", "dead"}} {
 		var got []string

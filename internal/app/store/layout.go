@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/app/inbox/pgstore"
+	pginbox "github.com/hapaxkv/hapax/internal/app/store/postgres/inbox"
 	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
@@ -20,21 +20,21 @@ type layout struct {
 
 	all             sqltable.Tables // with our names, in any schema
 	requests, notes sqltable.Located
-	inbox           pgstore.Tables
+	inbox           pginbox.Tables
 	borrowed        bool // the inbox is not named after the table of requests, or not beside it
 
 	pinned // once the tables are ready
 }
 
 // ownInbox returns the inbox that belongs to a table of requests. Two tables never have the same.
-func ownInbox(schema, table string) pgstore.Tables {
+func ownInbox(schema, table string) pginbox.Tables {
 	switch table {
 	case DefaultTable:
-		return pgstore.Tables{Schema: schema, Prefix: pgstore.DefaultPrefix}
+		return pginbox.Tables{Schema: schema, Prefix: pginbox.DefaultPrefix}
 	case "hapax": // the rule below would give it the default
-		return pgstore.Tables{Schema: schema, Prefix: pgstore.DefaultPrefix + "own_"}
+		return pginbox.Tables{Schema: schema, Prefix: pginbox.DefaultPrefix + "own_"}
 	}
-	return pgstore.Tables{Schema: schema, Prefix: table + "_inbox_"}
+	return pginbox.Tables{Schema: schema, Prefix: table + "_inbox_"}
 }
 
 // survey reads the layout from the catalog. It needs no permission, and changes nothing.

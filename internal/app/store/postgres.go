@@ -14,8 +14,8 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/inbox/pgstore"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	pginbox "github.com/hapaxkv/hapax/internal/app/store/postgres/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
@@ -27,7 +27,7 @@ type postgres struct {
 	*tables
 	pool    *pool
 	grouped sqlstore.Grouped
-	inbox   *pgstore.Store
+	inbox   *pginbox.Store
 }
 
 // groupLimit is a small part of the time that a request has for the store, by default.
@@ -37,7 +37,7 @@ func (d *database) open() *postgres {
 	pool := newPool(d)
 	t, _ := newTables(pool.db, d.table)     // takeOptions has checked the name
 	t.requests.ReportsCancelledWaits = true // see replies
-	return &postgres{t, pool, t.requests.Grouped(groupLimit), pgstore.In(pool.db, t.inboxTables)}
+	return &postgres{t, pool, t.requests.Grouped(groupLimit), pginbox.In(pool.db, t.inboxTables)}
 }
 
 func (p *postgres) Records(compat.HTTP, operation.Mode) operation.Store {

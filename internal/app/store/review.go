@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/hapaxkv/hapax/internal/app/inbox/pgstore"
+	pginbox "github.com/hapaxkv/hapax/internal/app/store/postgres/inbox"
 	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
@@ -26,7 +26,7 @@ func (t *tables) review(ctx context.Context) (warnings []string) {
 	used := t.ready.Load()
 	warnings = t.requests.Doubts(ctx, now.all, t.created.Load())
 	for _, table := range now.all {
-		other := pgstore.Tables{Schema: table.Schema, Prefix: strings.TrimSuffix(table.Name, "routes")}
+		other := pginbox.Tables{Schema: table.Schema, Prefix: strings.TrimSuffix(table.Name, "routes")}
 		if other.Routes() != table.Name || other == used.inbox || table.Rank == 0 && table.Schema != now.home || !table.Writable {
 			continue
 		}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/inbox/hapaxstore"
 	"github.com/hapaxkv/hapax/internal/app/leaders"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -27,7 +27,7 @@ type server struct {
 }
 
 // OnServer returns the store behind a client.
-func OnServer(c *hapax.Client) Store { return server{c, hapaxstore.New(c), watchGroups(c.Redis())} }
+func OnServer(c *hapax.Client) Store { return server{c, hapaxinbox.New(c), watchGroups(c.Redis())} }
 
 func (s server) Records(h compat.HTTP, mode operation.Mode) operation.Store {
 	return h.OnServer(s.Client, mode)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/hapaxkv/hapax/internal/app/inbox/pgstore"
+	pginbox "github.com/hapaxkv/hapax/internal/app/store/postgres/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
 	"github.com/hapaxkv/hapax/internal/sqltable"
 )
@@ -162,9 +162,9 @@ func (t *tables) missing(l *layout) (todo []string) {
 }
 
 // inboxTables says where the inbox is, after create.
-func (t *tables) inboxTables(ctx context.Context) (pgstore.Tables, error) {
+func (t *tables) inboxTables(ctx context.Context) (pginbox.Tables, error) {
 	if err := t.create(ctx); err != nil {
-		return pgstore.Tables{}, err
+		return pginbox.Tables{}, err
 	}
 	l := t.ready.Load()
 	inbox := l.inbox

@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/inbox/pgstore"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	pginbox "github.com/hapaxkv/hapax/internal/app/store/postgres/inbox"
+	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
-	"github.com/hapaxkv/hapax/internal/testkit/inboxtest"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -94,7 +94,7 @@ func (s site) tablesIn(schema string) (names string) {
 func (s site) released(user, options, table string) {
 	t, err := newTables(s.admin, table)
 	require.NoError(s, err)
-	script := strings.Join(append(t.requests.Schema(), t.notes.Schema()...), ";") + ";" + pgstore.Schema
+	script := strings.Join(append(t.requests.Schema(), t.notes.Schema()...), ";") + ";" + pginbox.Schema
 	_, err = s.as(user, options).db.Exec(regexp.MustCompile(`,\s+CONSTRAINT hapax_version.*`).ReplaceAllString(script, ""))
 	require.NoError(s, err)
 }
@@ -109,12 +109,12 @@ func (s site) fill(in Store, name string) {
 func (s site) put(in inbox.Store, id string) {
 	s.Helper()
 	require.NoError(s, in.Attend(s.Context(), "/"))
-	(&inboxtest.Inbox{T: s.T, Store: in, Route: "/"}).Put(id)
+	(&storetest.Inbox{T: s.T, Store: in, Route: "/"}).Put(id)
 }
 
 func (s site) wantEvents(in inbox.Store, ids ...string) {
 	s.Helper()
-	require.ElementsMatch(s, ids, (&inboxtest.Inbox{T: s.T, Store: in, Route: "/"}).IDs(inbox.Filter{}, 10))
+	require.ElementsMatch(s, ids, (&storetest.Inbox{T: s.T, Store: in, Route: "/"}).IDs(inbox.Filter{}, 10))
 }
 
 // wantFilled checks that the store has only what fill has stored under this name.
@@ -291,7 +291,7 @@ func (s site) version1() {
 	s.sql(`GRANT USAGE ON SCHEMA shop TO app; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA shop TO app`)
 	require.NoError(s, s.as("app", table).Probe(s.Context(), "shop:"), "a gateway without an inbox has needed no permission for one")
 	s.sql(`GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO app`)
-	older := pgstore.New(s.admin)
+	older := pginbox.New(s.admin)
 	s.put(older, "before")
 	s.put(s.as("app", table).Inbox(), "no DDL")
 	s.put(s.as("hapax", table).Inbox(), "owner")

@@ -10,20 +10,22 @@ import (
 // allowedInApp says which package below internal/app may import which, by their paths from there. Imports go from what a
 // person or a request meets, over the store, to the rules of the inbox. A row for a package comes before that for its folder.
 var allowedInApp = map[string][]string{
-	"console":         {"gateway", "gateway/*", "inboxops", "store", "inbox", "ops"},
-	"inboxops":        {"gateway/*", "inbox/intakelog", "store", "inbox", "ops"},
-	"clusterops":      {},
-	"gateway":         {"gateway/*", "inbox/intakelog", "store", "inbox"},
-	"gateway/*":       {"gateway/*", "store", "inbox"},
-	"inbox/intakelog": {"store"},
-	"store":           {"inbox/hapaxstore", "inbox/pgstore", "inbox", "ops"},
-	"inbox/*":         {"inbox"},
-	"inbox":           {},
-	"ops":             {},
-	"probe":           {},
-	"leaders":         {},
-	"pemfile":         {},
-	"termtext":        {},
+	"console":          {"gateway", "gateway/*", "inboxops", "store", "inbox", "ops"},
+	"inboxops":         {"gateway/*", "inbox/intakelog", "store", "inbox", "ops"},
+	"clusterops":       {},
+	"gateway":          {"gateway/*", "inbox/intakelog", "store", "inbox"},
+	"gateway/*":        {"gateway/*", "store", "inbox"},
+	"inbox/intakelog":  {"store"},
+	"store":            {"store/hapax/inbox", "store/postgres/inbox", "inbox", "ops"},
+	"store/hapax/*":    {"inbox"},
+	"store/postgres/*": {"inbox"},
+	"store/storetest":  {"store", "inbox"},
+	"inbox":            {},
+	"ops":              {},
+	"probe":            {},
+	"leaders":          {},
+	"pemfile":          {},
+	"termtext":         {},
 }
 
 // basicInApp know nothing of the others, and all may import them.
@@ -64,10 +66,10 @@ func TestAppImportsBroken(t *testing.T) {
 			"internal/app/inbox/a_test.go":      imports("store"),
 		}, nil},
 		{"upwards, or around the store", map[string]string{
-			"internal/app/store/a.go":         imports("gateway/settings"),
-			"internal/app/inbox/pgstore/a.go": imports("store"),
-			"internal/app/gateway/a.go":       imports("inbox/pgstore"),
-		}, []string{"internal/app/store/a.go:2: store may not", "internal/app/inbox/pgstore/a.go:2: ", "internal/app/gateway/a.go:2: "}},
+			"internal/app/store/a.go":                imports("gateway/settings"),
+			"internal/app/store/postgres/inbox/a.go": imports("store"),
+			"internal/app/gateway/a.go":              imports("store/postgres/inbox"),
+		}, []string{"internal/app/store/a.go:2: store may not", "internal/app/store/postgres/inbox/a.go:2: ", "internal/app/gateway/a.go:2: "}},
 		{"unplaced package", map[string]string{"internal/app/mail/a.go": "package mail\n"}, []string{"internal/app/mail/a.go: the import table"}},
 	})
 }

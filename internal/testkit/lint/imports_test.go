@@ -109,7 +109,6 @@ var allowed = map[string][]string{
 
 	"clustertest": anything,
 	"commandtest": anything,
-	"inboxtest":   anything,
 	"releases":    anything,
 	"routertest":  anything,
 	"streamtest":  anything,
@@ -130,16 +129,16 @@ var anything = []string{"*"}
 // "only tests". Public packages may import from internal/ only the packages that name them
 // here.
 var importers = map[string][]string{
-	"sqltable":   {"dedup", "httpidem", "audit", "internal/clientkit/sqlstore", "internal/app/*", "internal/app/inbox/*"}, // the same SQL for all packages that use a table
+	"sqltable":   {"dedup", "httpidem", "audit", "internal/clientkit/sqlstore", "internal/app/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"}, // the same SQL for all packages that use a table
 	"sqlstore":   {"dedup", "httpidem", "internal/app/*"},
-	"leader":     {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*"},
+	"leader":     {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"},
 	"alarm":      {"internal/*", "internal/*/*"},
 	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile", "internal/app/inbox/intakelog"},
 	"operation":  {".", "hapaxtest", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/gateway/registry", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
 	"httpop":     {"httpidem", "internal/app/*", "internal/app/gateway/settings", "internal/app/gateway/attempt", "internal/app/gateway/reconcile"},
 	"compat":     {"httpidem", "internal/clientkit/httpop", "internal/app/*", "internal/app/gateway/reconcile"},
 	"stored":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "cmd/hapax", "internal/app/gateway/attempt", "internal/app/gateway/grpcstatus"},
-	"app":        {"cmd/hapax", "internal/app/*", "internal/app/gateway/*", "internal/app/inbox/*", "internal/testkit/inboxtest"},
+	"app":        {"cmd/hapax", "internal/app/*", "internal/app/gateway/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"},
 	"program":    {"cmd/server", "cmd/hapax", "internal/testkit/pace/paced"},
 	"config":     {"internal/program", "internal/server/tlsfiles", "internal/server/health"},
 	"node":       {"internal/program"},
@@ -153,7 +152,6 @@ var importers = map[string][]string{
 
 	"clustertest": nil,
 	"commandtest": nil,
-	"inboxtest":   nil,
 	"releases":    nil,
 	"routertest":  nil,
 	"streamtest":  nil,
@@ -163,7 +161,7 @@ var importers = map[string][]string{
 	"paced":       nil,
 	"testcert":    nil,
 	"residue":     nil,
-	"testsize":    {"internal/testkit/commandtest"},
+	"testsize":    {"internal/testkit/commandtest", "internal/app/store/storetest"},
 	"vfstest":     {"internal/testkit/testserver/steered"},
 }
 
@@ -173,10 +171,10 @@ var libraries = map[string][]string{
 	"github.com/klauspost/compress/s2":    {"internal/snapshot/results"},
 	"github.com/tidwall/redcon":           {"internal/resp"},
 	"github.com/rabbitmq/amqp091-go":      {"examples/rabbitmq"},
-	"github.com/redis/go-redis/*":         {".", "hapaxtest", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "examples/*", "examples/internal/process"},
+	"github.com/redis/go-redis/*":         {".", "hapaxtest", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*", "examples/*", "examples/internal/process"},
 	"github.com/redis/go-redis/*/logging": {"cmd/hapax"},
-	"github.com/jackc/pgx/v5":             {"internal/app/store", "internal/app/inbox/*"},
-	"github.com/jackc/pgx/v5/*":           {"internal/app/store", "internal/app/inbox/*"},
+	"github.com/jackc/pgx/v5":             {"internal/app/store", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"},
+	"github.com/jackc/pgx/v5/*":           {"internal/app/store", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"},
 	"github.com/spf13/cobra":              {"cmd/hapax"},
 	"golang.org/x/term":                   {"cmd/hapax", "internal/tool/cli"},
 	"golang.org/x/crypto/x509roots/*":     {"cmd/hapax"},
@@ -188,7 +186,7 @@ var libraries = map[string][]string{
 	"google.golang.org/protobuf/*":        {"internal/node/peers", "internal/replica"},
 	"google.golang.org/protobuf/*/*":      {"internal/node/peers"},
 	"google.golang.org/protobuf/*/*/*":    {}, // the well-known types, in tests
-	"github.com/stretchr/testify/*":       {"internal/testkit/inboxtest", "internal/testkit/routertest"},
+	"github.com/stretchr/testify/*":       {"internal/app/store/storetest", "internal/testkit/routertest"},
 	"go.yaml.in/yaml/*":                   {"internal/app/gateway/settings"},
 	"go.opentelemetry.io/otel/*":          {"internal/app/gateway", "internal/app/gateway/tracing"},
 	"go.opentelemetry.io/otel/semconv/*":  {"internal/app/gateway", "internal/app/gateway/tracing"},

@@ -166,11 +166,11 @@ func testFunctions(t *tree) map[string]bool {
 	return names
 }
 
-// shortName is how tables name the package of a test. Families of commands keep their folder,
+// shortName is how tables name the package of a test. Families of commands and stores keep their folder,
 // because some are named like other packages.
 func shortName(dir string) string {
 	below, internal := strings.CutPrefix(dir, "internal/")
-	if !internal || strings.HasPrefix(below, "command/") {
+	if !internal || strings.HasPrefix(below, "command/") || strings.HasPrefix(below, "app/store/") {
 		return below
 	}
 	return path.Base(below)

@@ -2,7 +2,7 @@ package lint
 
 // upgradeMutations lose what a release has stored, or what an operator has set or written.
 var upgradeMutations = []mutation{
-	{0, "the inbox looks for a release's events under other keys", "internal/app/inbox/hapaxstore/store.go",
+	{0, "the inbox looks for a release's events under other keys", "internal/app/store/hapax/inbox/store.go",
 		`const KeyPrefix = "hapax-inbox:"`, `const KeyPrefix = "hapax-inbox2:"`,
 		"e2e/core.TestInboxOfAReleaseOnAServer", false},
 	{0, "a release's notes in PostgreSQL have other names", "internal/clientkit/sqlstore/notes.go",

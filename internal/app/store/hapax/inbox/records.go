@@ -1,0 +1,120 @@
+package hapaxinbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/app/inbox"
+)
+
+// partBytes fits into a record with the smallest proto-max-bulk-len. It is part of the format: a shorter part is the last.
+const partBytes = 1_000_000
+
+// split returns the parts of an encoded event. The last one may be empty.
+func split(data []byte) (parts []any) {
+	for ; len(data) >= partBytes; data = data[partBytes:] {
+		parts = append(parts, data[:partBytes])
+	}
+	return append(parts, data)
+}
+
+var escapeSpaces = strings.NewReplacer("%", "%25", " ", "%20")
+
+// labelOf returns the label of an event's first record, from which lists are made. It has the URL only if that fits.
+// Earlier releases wrote none, and ignore the first word.
+func labelOf(s inbox.Summary) string {
+	const maxLabelBytes = 512
+	rest := fmt.Sprintf(" %d %s %s %s", s.BodyBytes, s.Order, url.QueryEscape(s.Type), s.SenderID)
+	if label := "inbox:" + escapeSpaces.Replace(s.URL) + rest; len(label) <= maxLabelBytes {
+		return label
+	}
+	return "inbox" + rest
+}
+
+func summaryOf(id, label string) inbox.Summary {
+	s := inbox.Summary{ID: id}
+	if words := strings.SplitN(label, " ", 5); len(words) == 5 {
+		_, escaped, _ := strings.Cut(words[0], ":")
+		s.URL, _ = url.PathUnescape(escaped)
+		s.BodyBytes, _ = strconv.Atoi(words[1])
+		s.Type, _ = url.QueryUnescape(words[3])
+		s.Order, s.SenderID = words[2], words[4]
+	}
+	return s
+}
+
+func recordKey(route, received string, part int, copyName string) string {
+	return keyOf(route) + received + copyName + strconv.Itoa(part)
+}
+
+// record is one part of an event, or why it cannot be read.
+type record struct {
+	label, value string
+	err          error
+}
+
+// records reads one part of the events that were received at these times, or only its label. It uses no script,
+// because other clients would wait while a script reads the disk.
+func (s *Store) records(ctx context.Context, route string, received []string, part int, withValues bool) ([]record, error) {
+	all := make([]record, len(received))
+	for i := range all {
+		all[i].err = inbox.ErrNoBody
+	}
+	for _, copyName := range []string{"a", "b"} {
+		replies := map[int]func() (hapax.InfoWithTokens, error){}
+		s.pipelined(ctx, route, func(pipe redis.Pipeliner) {
+			for i := range all {
+				if all[i].err != nil {
+					replies[i] = look(ctx, hapax.On(pipe), recordKey(route, received[i], part, copyName), withValues)
+				}
+			}
+		})
+		for i, reply := range replies {
+			switch info, err := reply(); {
+			case err == nil && info.HasResult:
+				all[i] = record{label: info.Label, value: info.Result}
+			case errors.Is(err, hapax.ErrBadRecord), errors.Is(err, hapax.ErrWrongType), err != nil && strings.Contains(err.Error(), "UNREADABLE "):
+				all[i].err = err
+			case err != nil && !errors.Is(err, hapax.ErrNoRecord):
+				return nil, err
+			}
+		}
+	}
+	return all, nil
+}
+
+func look(ctx context.Context, on hapax.Pipe, key string, withValue bool) func() (hapax.InfoWithTokens, error) {
+	if withValue {
+		return on.DedupInfoWithTokens(ctx, key).Result
+	}
+	reply := on.DedupInfo(ctx, key)
+	return func() (all hapax.InfoWithTokens, err error) {
+		all.Info, err = reply.Result()
+		return all, err
+	}
+}
+
+// event reads the other parts of an event. fault concerns only this event, and err the store.
+func (s *Store) event(ctx context.Context, route, id, received string, first record) (e *inbox.Event, fault, err error) {
+	data, last := []byte(first.value), first
+	for part := 1; len(last.value) == partBytes; part++ {
+		next, err := s.records(ctx, route, []string{received}, part, true)
+		if err != nil {
+			return nil, nil, err
+		}
+		last = next[0]
+		data = append(data, last.value...)
+	}
+	if e, fault = inbox.DecodeEvent(data); fault == nil && e.ID != id { // the server's clock was set back by a restore
+		e, fault = nil, inbox.ErrNoBody
+	}
+	return e, cmp.Or(last.err, fault), nil
+}

@@ -1,0 +1,142 @@
+// Package hapaxinbox keeps inboxes in a Hapax server or cluster. docs/format/inbox.md describes the keys.
+//
+// Each change is one script, and so one unit of the server's log. A request is the result of a DEDUP record, so the
+// server moves it to disk. All keys of a route have one hash tag, so a script locks only their shard,
+// and a route moves to another group as a whole.
+package hapaxinbox
+
+import (
+	"context"
+	"embed"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+)
+
+// Store implements inbox.Store.
+type Store struct {
+	client *hapax.Client
+	rdb    redis.UniversalClient
+	rooms  sync.Map                 // of each group, by its name
+	routes atomic.Pointer[[]string] // as they were last read
+}
+
+var _ inbox.Store = (*Store)(nil)
+
+// New returns the inboxes in the store of this client. It does not use the network.
+func New(client *hapax.Client) *Store { return &Store{client: client, rdb: client.Redis()} }
+
+// KeyPrefix begins all keys of inboxes.
+const KeyPrefix = "hapax-inbox:"
+
+const routesKey = KeyPrefix + "routes"
+
+// keyOf returns the key of a route's hash. All other keys of the route begin with it.
+func keyOf(route string) string { return KeyPrefix + "{" + route + "}" }
+
+//go:embed lua
+var sources embed.FS
+
+// script joins the files with these names. Only new events may be refused while memory is full.
+func script(allowOOM bool, names ...string) *redis.Script {
+	return redis.NewScript(source(allowOOM, names...))
+}
+
+func source(allowOOM bool, names ...string) string {
+	var text strings.Builder
+	if allowOOM {
+		text.WriteString("#!lua flags=allow-oom\n")
+	}
+	for _, name := range slices.Concat([]string{"common"}, names) {
+		file, err := sources.ReadFile("lua/" + name + ".lua")
+		if err != nil {
+			panic(err)
+		}
+		text.Write(file)
+	}
+	return text.String()
+}
+
+var (
+	addScript      = script(false, "queue", "records", "add")
+	exchangeScript = script(true, "queue", "records", "pick", "progress", "exchange")
+	applyScript    = script(true, "queue", "records", "apply")
+	forgetScript   = script(true, "records", "forget")
+	keepScript     = script(true, "records", "keep")
+	entriesScript  = script(false, "entries")
+	statusScript   = script(false, "status")
+	attendScript   = script(true, "attend")
+	pauseScript    = script(true, "pause")
+)
+
+// run runs a script for a route. A script may run twice, because go-redis repeats it if the connection breaks.
+func (s *Store) run(ctx context.Context, script *redis.Script, route string, args ...any) (reply *redis.Cmd) {
+	err := leader.Follow(ctx, s.rdb, keyOf(route), func() error {
+		reply = script.Run(ctx, s.rdb, []string{keyOf(route)}, args...)
+		return reply.Err()
+	})
+	reply.SetErr(err)
+	return reply
+}
+
+// pipelined sends the commands that add queues. It calls add again if the leader changes.
+func (s *Store) pipelined(ctx context.Context, route string, add func(redis.Pipeliner)) {
+	_ = leader.Follow(ctx, s.rdb, keyOf(route), func() error { // each command has its own error
+		pipe := s.rdb.Pipeline()
+		add(pipe)
+		_, err := pipe.Exec(ctx)
+		return err
+	})
+}
+
+// Attend implements inbox.Store.
+func (s *Store) Attend(ctx context.Context, route string) error {
+	err := s.checkServer(ctx, route)
+	if err == nil {
+		err = s.run(ctx, attendScript, route).Err()
+	}
+	if err == nil {
+		err = s.addToSet(ctx, routesKey, route)
+	}
+	if leader.HasCode(err, "NOPERM") || err != nil && strings.Contains(err.Error(), "ACL failure") {
+		return fmt.Errorf("%w: %w. Give its user the permissions in docs/inbox.md", inbox.ErrUnfit, err)
+	}
+	return err
+}
+
+// addToSet reads first, because a full store refuses SADD even for a member that it has.
+func (s *Store) addToSet(ctx context.Context, key, member string) error {
+	return leader.Follow(ctx, s.rdb, key, func() error {
+		known, err := s.rdb.SIsMember(ctx, key, member).Result()
+		if err != nil || known {
+			return err
+		}
+		return s.rdb.SAdd(ctx, key, member).Err()
+	})
+}
+
+// texts converts the rows of a script's reply, which must have so many texts each.
+func texts(rows []any, fields int) (all [][]string, err error) {
+	for _, row := range rows {
+		items, _ := row.([]any)
+		var converted []string
+		for _, item := range items {
+			if text, ok := item.(string); ok {
+				converted = append(converted, text)
+			}
+		}
+		if len(converted) != fields {
+			return nil, hapax.ErrReply
+		}
+		all = append(all, converted)
+	}
+	return all, nil
+}

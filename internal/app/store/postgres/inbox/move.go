@@ -1,0 +1,59 @@
+package pginbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/hapaxkv/hapax/internal/app/inbox"
+)
+
+// SetAside implements inbox.Store.
+func (s *Store) SetAside(ctx context.Context, route, id string, seen, next inbox.Mark) error {
+	refusal := inbox.ErrNotFound
+	err := s.withConn(ctx, func(conn connection) error {
+		c := newChange(conn, route)
+		found := selectIDs(c.Batch, route, []string{id})
+		if err := c.send(ctx); err != nil {
+			return err
+		}
+		for _, r := range *found {
+			refusal = c.setAside(r, seen, next)
+		}
+		c.finish()
+		return c.send(ctx)
+	})
+	return cmp.Or(err, refusal)
+}
+
+func (c *change) setAside(r *row, seen, next inbox.Mark) error {
+	progress, err := r.entry().ProgressAside(seen, next)
+	if err != nil {
+		return err
+	} else if c.runs(r) {
+		return inbox.ErrRunning
+	}
+	if r.progress = progress.Encode(); next.State == inbox.Delivered {
+		c.erased = append(c.erased, r.id)
+	}
+	c.set(r, next.State, 0)
+	return nil
+}
+
+// SetAside marks both copies of an event that both stores have. That of the old store comes first, because Get shows the other one.
+func (d *draining) SetAside(ctx context.Context, route, id string, seen, next inbox.Mark) error {
+	switch _, _, err := d.to.Get(ctx, route, id); {
+	case errors.Is(err, inbox.ErrNotFound):
+		return d.old.SetAside(ctx, route, id, seen, next)
+	case err != nil:
+		return err
+	}
+	old, _, err := d.old.Get(ctx, route, id)
+	if err == nil && old.State != inbox.Delivered {
+		err = d.old.SetAside(ctx, route, id, old.Mark(), next)
+	}
+	if err != nil && !errors.Is(err, inbox.ErrNotFound) {
+		return err
+	}
+	return d.to.SetAside(ctx, route, id, seen, next)
+}

@@ -1,0 +1,203 @@
+// Package pginbox keeps inboxes in PostgreSQL. docs/format/inbox.md describes the tables.
+//
+// Each call is one transaction and leaves nothing in its session, so it works through PgBouncer in transaction mode.
+// Text from strangers is stored as bytea, because text refuses NUL and invalid UTF-8.
+//
+// Locks are taken in this order, so there is no deadlock: the route, lines, rows of events, rows of counts. A line is
+// the waiting events with one value of order-by. Add does not lock the route, so that many events share one sync.
+// All other changes do, and only they lock more than one line.
+package pginbox
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"hash/crc32"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/sqltable"
+)
+
+// Store implements inbox.Store.
+type Store struct {
+	db     *sql.DB
+	tables func(context.Context) (Tables, error)
+
+	patience    time.Duration // with a session that is silent within a transaction
+	lookedMicro atomic.Int64  // for such sessions, on this process's clock
+}
+
+var _ inbox.Store = (*Store)(nil)
+
+// New returns the inboxes in a database that has the Schema. db must have the driver of pgx, without named prepared statements.
+func New(db *sql.DB) *Store {
+	return In(db, func(context.Context) (Tables, error) { return Tables{Prefix: DefaultPrefix}, nil })
+}
+
+// In is New for other tables. Each call asks for them before it takes a connection.
+func In(db *sql.DB, tables func(context.Context) (Tables, error)) *Store {
+	return &Store{db: db, tables: tables, patience: 10 * time.Second}
+}
+
+// connection sends statements to the tables of one inbox.
+type connection struct {
+	conn     *pgx.Conn
+	prefix   string
+	check    string
+	patience time.Duration
+}
+
+func (c connection) send(ctx context.Context, b *pgx.Batch) error {
+	for _, q := range b.QueuedQueries {
+		q.SQL = strings.ReplaceAll(q.SQL, DefaultPrefix, c.prefix)
+		if strings.HasSuffix(q.SQL, sqltable.AtLeastDurable) {
+			q.SQL += c.check
+		}
+	}
+	return c.conn.SendBatch(ctx, b).Close()
+}
+
+// withConn gives use the driver's own connection, because database/sql cannot send several statements in one round trip.
+func (s *Store) withConn(ctx context.Context, use func(connection) error) error {
+	tables, err := s.tables(ctx)
+	if err != nil {
+		return err
+	}
+	pooled, err := s.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer pooled.Close()
+	rawErr := pooled.Raw(func(raw any) error {
+		conn := raw.(*stdlib.Conn).Conn()
+		if err = use(connection{conn, tables.qualified(), tables.Check, s.patience}); conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
+			return driver.ErrBadConn // the pool closes it, which ends the transaction
+		}
+		return nil
+	})
+	return cmp.Or(err, rawErr)
+}
+
+// nowMicro is the database's clock.
+const nowMicro = `(extract(epoch FROM clock_timestamp()) * 1000000)::bigint`
+
+// begin returns the start of a transaction.
+//
+// A statement after a lock must see what the last holder wrote, whatever the database's default isolation is. A backlog
+// grows faster than the statistics, and the planner would then read and sort all of it to find its first event. The timeout
+// frees the locks of a gateway that froze, or lost its network, between two round trips. For the rest, see endSilentSessions.
+func begin() *pgx.Batch {
+	b := &pgx.Batch{}
+	b.Queue(`BEGIN ISOLATION LEVEL READ COMMITTED`)
+	b.Queue(`SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true),
+		set_config('idle_in_transaction_session_timeout', '10s', true), pg_advisory_xact_lock_shared(` + markKey + `, 0), ` + sqltable.AtLeastDurable)
+	return b
+}
+
+// commit runs a whole transaction in one round trip.
+func (s *Store) commit(ctx context.Context, b *pgx.Batch) error {
+	b.Queue(`COMMIT`)
+	return s.withConn(ctx, func(conn connection) error { return conn.send(ctx, b) })
+}
+
+// lock queues the advisory locks with these numbers. 0 is the route's lock, and the others come from lineLock.
+func lock(b *pgx.Batch, route string, numbers ...int32) {
+	b.Queue(`SELECT pg_advisory_xact_lock($1::int, n) FROM unnest($2::int[]) n`, int32(lockKey(route)), numbers)
+}
+
+func lockKey(route string) uint32 { return crc32.ChecksumIEEE([]byte("hapax-inbox " + route)) }
+
+// lineLock lets lines share locks, because PostgreSQL has room for only some thousand.
+func lineLock(line []byte) int32 { return 1 + int32(crc32.ChecksumIEEE(line)%256) }
+
+// Attend implements inbox.Store.
+func (s *Store) Attend(ctx context.Context, route string) error {
+	b := begin()
+	b.Queue(`INSERT INTO hapax_inbox_routes (route, attended) VALUES ($1, `+nowMicro+`) ON CONFLICT (route) DO UPDATE SET attended = excluded.attended`, []byte(route))
+	return s.commit(ctx, b)
+}
+
+// countSlots is how many rows count the new events of a route. With one row, each event would wait for the sync of the last.
+const countSlots = 64
+
+// addSQL writes even for a duplicate, because only a write waits for a synchronous standby. The first copy of the event
+// may not have reached the standby yet. If we acknowledged the duplicate without waiting, a failover could lose the event.
+const addSQL = `
+WITH added AS (
+	INSERT INTO hapax_inbox_events (id, route, state, received, line, place, queue, due, type, sender_id, body_bytes, request)
+	SELECT $2::bytea, $1::bytea, 'waiting', now, $3::bytea, CASE WHEN $3 = '' THEN 0 ELSE last + 1 END, $9::text, CASE WHEN last = 0 THEN now ELSE 0 END,
+		$4::bytea, $5::bytea, $6::bigint, $7::bytea
+	FROM (SELECT ` + nowMicro + ` AS now, coalesce((
+		SELECT place FROM hapax_inbox_events WHERE $3::bytea <> '' AND route = $1::bytea AND line = $3 AND place > 0 ORDER BY place DESC LIMIT 1), 0) AS last) t
+	ON CONFLICT DO NOTHING RETURNING route
+)
+INSERT INTO hapax_inbox_counts AS c SELECT $1::bytea, 'waiting', $8::int, count(*) FROM added
+ON CONFLICT (route, name, slot) DO UPDATE SET events = c.events + excluded.events RETURNING EXISTS (SELECT FROM added)`
+
+// Add implements inbox.Store.
+func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.State, error) {
+	summary, line := e.Summary(), []byte(e.Order)
+	for {
+		b, added := begin(), false
+		if e.Order != "" {
+			lock(b, route, lineLock(line))
+		}
+		b.Queue(addSQL, []byte(route), []byte(e.ID), line, []byte(summary.Type), []byte(summary.SenderID), summary.BodyBytes, e.Encode(), 1+rand.IntN(countSlots), string(inbox.NewQueue(e.Lane()))).
+			QueryRow(func(r pgx.Row) error { return r.Scan(&added) })
+		if err := s.commit(ctx, b); err != nil || added {
+			return "", err
+		}
+		if known, err := s.stateOf(ctx, route, e.ID); !errors.Is(err, inbox.ErrNotFound) { // otherwise it was dropped just now
+			return known, err
+		}
+	}
+}
+
+// stateOf returns when the synchronous standby has the event, because the sender gets an acknowledgement for it.
+func (s *Store) stateOf(ctx context.Context, route, id string) (inbox.State, error) {
+	b := begin()
+	found := selectIDs(b, route, []string{id})
+	b.Queue(`SELECT FROM hapax_inbox_events WHERE route = $1 AND id = $2`+sqltable.Replicated, []byte(route), []byte(id))
+	if err := s.commit(ctx, b); err != nil {
+		return "", err
+	} else if len(*found) == 0 {
+		return "", inbox.ErrNotFound
+	}
+	return (*found)[0].state, nil
+}
+
+// tidyStep is how many events one transaction of Tidy deletes, while the route's deliveries wait.
+const tidyStep = 200
+
+// Tidy implements inbox.Store. No request expires here, so none is lost.
+func (s *Store) Tidy(ctx context.Context, route string, retention time.Duration) (lost int, err error) {
+	for deleted := tidyStep; deleted == tidyStep && err == nil; {
+		b := begin()
+		lock(b, route, 0)
+		b.Queue(`
+WITH gone AS (
+	DELETE FROM hapax_inbox_events WHERE route = $1 AND id = ANY (ARRAY(
+		SELECT id FROM hapax_inbox_events WHERE state = 'delivered' AND route = $1 AND received <= (SELECT `+nowMicro+` - $2::bigint) ORDER BY received LIMIT $3))
+	RETURNING 1
+), counted AS (
+	UPDATE hapax_inbox_counts SET events = events - (SELECT count(*) FROM gone) WHERE route = $1 AND name = 'delivered' AND EXISTS (SELECT FROM gone)
+)
+SELECT count(*) FROM gone`, []byte(route), retention.Microseconds(), tidyStep).QueryRow(func(r pgx.Row) error { return r.Scan(&deleted) })
+		err = s.commit(ctx, b)
+	}
+	if err != nil {
+		return 0, err
+	}
+	b := begin() // Routes now leaves the route out, unless it has events
+	b.Queue(`UPDATE hapax_inbox_routes SET attended = 0 WHERE route = $1 AND attended BETWEEN 1 AND `+nowMicro+` - $2::bigint`, []byte(route), inbox.UnattendedAfter.Microseconds())
+	return 0, s.commit(ctx, b)
+}
