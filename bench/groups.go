@@ -32,6 +32,7 @@ const (
 	groupDuring        = "During a snapshot"
 	groupDisk          = "Disk use"
 	groupLasting       = "Lasting loads"
+	groupOrdinary      = "Ordinary load"
 	groupSteady        = "Steady load"
 	groupBackups       = "Backups"
 	groupSlowDisk      = "Slow disk"
@@ -319,6 +320,9 @@ func allGroups(o options) []group {
 	hot := o.hotKeys()
 	usual := fmt.Sprintf("%d-byte values, %d random keys. The client runs on the same machine.", valueBytes, hot)
 	return []group{
+		{name: groupOrdinary, alone: ordinaryRows(o), asked: true,
+			note: fmt.Sprintf("%d operations a second at random times, with %d bytes of JSON, appendfsync always. Latency is that of both "+
+				"requests, from the planned time. cpu: of the leader, and when idle, per second", ordinaryPerSecond, responseBytes)},
 		{name: groupLasting, alone: lastingRows(o), asked: true,
 			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, appendfsync always, default rules for rewriting the log. "+
 				"pause: the longest wait of another client. written: to files, since the start. Replays and the start find the files in the page cache",

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 )
@@ -61,14 +60,15 @@ func (l *lasting) onNodes(name string, pipeline int) measurement {
 		}
 		defer p.stop()
 		n := wholeBatches(l.keys)
-		before, beforeErr := p.othersMicro()
-		f, err := p.payWatched(heldPayments(), n, pipeline)
-		after, afterErr := p.othersMicro()
-		if err = errors.Join(beforeErr, err, afterErr); err != nil {
+		var f figures
+		leaderMicro, followersMicro, err := p.cpuDuring(func() (err error) {
+			f, err = p.payWatched(heldPayments(), n, pipeline)
+			return err
+		})
+		if err != nil {
 			return nil, err
 		}
-		followers := (after - before) / float64(n)
-		f[metricLeaderCPU], f[metricFollowerCPU] = f[metricCPU]-followers, followers/float64(len(p.others))
+		f[metricLeaderCPU], f[metricFollowerCPU] = leaderMicro/float64(n), followersMicro/float64(n*len(p.others))
 		return [][]figures{{f}}, nil
 	}}
 }

@@ -105,3 +105,17 @@ func statMicro(pid string) (own, ended float64) {
 	}
 	return micro[0] + micro[1], micro[2] + micro[3]
 }
+
+// cpuDuring returns the CPU time that the server takes during work, and that of the other nodes.
+func (p *process) cpuDuring(work func() error) (ownMicro, othersMicro float64, err error) {
+	read := func() (own, others float64) {
+		all, allErr := p.cpuMicro()
+		others, othersErr := p.othersMicro()
+		err = errors.Join(err, allErr, othersErr)
+		return all - others, others
+	}
+	ownBefore, othersBefore := read()
+	err = errors.Join(err, work())
+	ownAfter, othersAfter := read()
+	return ownAfter - ownBefore, othersAfter - othersBefore, err
+}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"net"
 	"strings"
 	"time"
 
@@ -11,7 +12,13 @@ import (
 // startNodes runs three servers of a contender that have the same data. It returns the one that
 // accepts writes.
 func startNodes(c contender, args ...string) (*process, error) {
-	var ports, busPorts, leaderPorts [3]string
+	return startNodesApart(c, 0, args...)
+}
+
+// startNodesApart adds roundTrip to the messages between the nodes of Hapax.
+func startNodesApart(c contender, roundTrip time.Duration, args ...string) (*process, error) {
+	var ports, busPorts, announcedPorts, leaderPorts [3]string
+	var relays [3]net.Listener
 	var all []string
 	for i := range ports {
 		var err, busErr, leaderErr error
@@ -21,7 +28,16 @@ func startNodes(c contender, args ...string) (*process, error) {
 		if err := errors.Join(err, busErr, leaderErr); err != nil {
 			return nil, err
 		}
-		all = append(all, "127.0.0.1:"+ports[i]+"@"+busPorts[i])
+		announcedPorts[i] = busPorts[i]
+		if roundTrip > 0 {
+			relays[i], err = net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				return nil, err
+			}
+			_, announcedPorts[i], _ = net.SplitHostPort(relays[i].Addr().String())
+			go relayWithDelay(relays[i], "127.0.0.1:"+busPorts[i], roundTrip/2)
+		}
+		all = append(all, "127.0.0.1:"+ports[i]+"@"+announcedPorts[i])
 	}
 	var nodes []*process
 	for i, port := range ports {
@@ -32,7 +48,7 @@ func startNodes(c contender, args ...string) (*process, error) {
 		var group []string
 		switch {
 		case c.isHapax():
-			group = []string{"--cluster-port", busPorts[i], "--cluster-nodes", strings.Join(all, ",")}
+			group = []string{"--cluster-port", busPorts[i], "--cluster-announce-bus-port", announcedPorts[i], "--cluster-nodes", strings.Join(all, ",")}
 		case i > 0:
 			group = []string{"--replicaof", "127.0.0.1 " + ports[0]}
 		default:
@@ -45,7 +61,7 @@ func startNodes(c contender, args ...string) (*process, error) {
 		if err != nil {
 			return nil, err // the others are leftovers
 		}
-		p.leaderPort = leaderPorts[i]
+		p.leaderPort, p.relay = leaderPorts[i], relays[i]
 		nodes = append(nodes, p)
 	}
 	return awaitNodes(nodes)

@@ -229,7 +229,7 @@ func (r *run) runAlone(g group, m measurement) error {
 		all = all[:1]
 	}
 	switch g.name {
-	case groupLasting:
+	case groupLasting, groupOrdinary:
 		all, runs = slices.Concat(all, r.peers), r.runs
 	case groupMoves:
 		runs = r.runs

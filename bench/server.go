@@ -70,8 +70,9 @@ type process struct {
 	cmd        *exec.Cmd
 	pid        int // of the server: under strace, not of the command
 	port       string
-	tlsPort    string // "": none
-	leaderPort string // "": none
+	tlsPort    string       // "": none
+	leaderPort string       // "": none
+	relay      net.Listener // through which the other nodes reach it; nil: none
 	dir        string
 	log        bytes.Buffer
 	done       chan struct{}
@@ -180,6 +181,9 @@ func (p *process) stop() {
 	}
 	for _, other := range p.others {
 		other.stop()
+	}
+	if p.relay != nil {
+		p.relay.Close()
 	}
 	p.end()
 	leftovers.remove(p.dir)

@@ -3,7 +3,7 @@
 // batch. One goroutine drives all connections and allocates nothing per request,
 // so that the server is measured and not the client. A closed loop sends no
 // requests while the server stands still: a stall counts once for each connection,
-// not for all requests that an open loop would have sent meanwhile.
+// not for all requests that an open loop would have sent meanwhile. RunOpen is such a loop.
 //
 // Every reply is compared with the expected one, and another reply ends the run.
 // The package needs epoll: on other systems than Linux, Run returns an error.
@@ -119,3 +119,17 @@ func Run(p Plan) ([]Result, error) {
 	}
 	return run(&p)
 }
+
+// OpenPlan is a run in an open loop. Operations arrive at random times, as those of independent users do, whether or
+// not earlier ones have ended. Latency counts from the planned time, so a stall counts for all that it delays.
+type OpenPlan struct {
+	Addr         string
+	Clients      int // connections. Each runs one operation at a time
+	Operations   int
+	PerSecond    float64
+	RequestsEach int // of one operation. Each waits for the reply to the one before
+	New          func(client int) Source
+}
+
+// RunOpen drives the plan to its end. The result counts operations in place of requests.
+func RunOpen(p OpenPlan) (Result, error) { return runOpen(&p) }

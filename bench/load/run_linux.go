@@ -230,27 +230,31 @@ func (l *loop) stop(nowNano int64) {
 	}
 }
 
-// receive reads once: what is left wakes the loop again.
-func (l *loop) receive(i int, counts bool) error {
-	c := l.conns[i]
+// readReplies reads once: what is left wakes the loop again.
+func (l *loop) readReplies(c *conn) (int, error) {
 	n, err := unix.Read(c.fd, l.buf[:])
 	switch {
 	case errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR):
-		return nil
+		return 0, nil
 	case err != nil:
-		return fmt.Errorf("read: %w", err)
+		return 0, fmt.Errorf("read: %w", err)
 	case n == 0:
-		return fmt.Errorf("the server closed a connection: %w", io.ErrUnexpectedEOF)
+		return 0, fmt.Errorf("the server closed a connection: %w", io.ErrUnexpectedEOF)
 	}
-	replies, err := c.read(l.buf[:n])
-	if err != nil {
+	return c.read(l.buf[:n])
+}
+
+func (l *loop) receive(i int, counts bool) error {
+	c := l.conns[i]
+	replies, err := l.readReplies(c)
+	if err != nil || replies == 0 {
 		return err
 	}
 	if c.hears != nil {
 		i = c.hears.publisher
 	}
 	sender := l.conns[i]
-	if replies > 0 && counts && c.publishes == nil { // what counts is who heard it
+	if counts && c.publishes == nil { // what counts is who heard it
 		if c.result.Requests == 0 {
 			l.seen.Add(1)
 		}
