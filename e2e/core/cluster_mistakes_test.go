@@ -69,6 +69,31 @@ func TestNodesGetNewAddresses(t *testing.T) {
 	}
 }
 
+func TestNodeThatListensOnAnotherPortNamesTheSetting(t *testing.T) {
+	t.Parallel()
+	p := harness.Loopback(t)
+	own := "127.0.0.1:" + p[0].ClientPort + "@" + p[0].BusPort
+	s := harness.Launch(t, t.TempDir(), "--cluster-nodes", own, "--cluster-port", p[1].BusPort, "--cluster-node-timeout", "100")
+	s.AwaitLog(p[1].BusPort + ". If its address there ends with @PORT, set cluster-port")
+}
+
+// To a follower, a dead and a paused node look the same as a network that has cut it off.
+func TestFollowerThatHearsNobodyKeepsItsMaster(t *testing.T) {
+	t.Parallel()
+	c := harness.NewCluster(t, "--cluster-enabled", "yes", "--cluster-node-timeout", "500")
+	leader := c.Leader()
+	follower, master := leader.Next(), leader.String()+"@"+leader.BusPort+" master - "
+	follower.Next().Kill()
+	harness.WaitFor(t, func() bool { return strings.Contains(follower.Text("CLUSTER", "NODES"), "slave,fail") }, "a dead replica counts as up")
+	leader.Signal(syscall.SIGSTOP)
+	harness.WaitFor(t, func() bool {
+		leaderless := strings.Contains(follower.Text("CLUSTER", "INFO"), "cluster_state:fail")
+		harness.WantText(t, "CLUSTER NODES", follower.Text("CLUSTER", "NODES"), master, "myself,slave")
+		return leaderless
+	}, "the follower does not miss its leader")
+	harness.WantText(t, "INFO", follower.Text("INFO", "replication"), "master_port:"+leader.ClientPort, "master_link_status:down")
+}
+
 func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
 	t.Parallel()
 	c, leader := paidCluster(t)

@@ -70,6 +70,7 @@ type ClusterView struct {
 	TimeoutMilli int           // cluster-node-timeout
 	Self         uint64        // id of this node
 	Leader       uint64        // 0 if there is none
+	StandIn      uint64        // the node that Master names without a leader. 0: this one, because no other one votes
 	Term         uint64        // grows with each change of the leader
 	Nodes        []ClusterNode // ascending by ID
 
@@ -116,6 +117,17 @@ func (v *ClusterView) Node(id uint64) *ClusterNode {
 		}
 	}
 	return nil
+}
+
+// Master returns the node that clients are told to be the master. In Redis, a replica always has one, also while it
+// cannot reach it. The result is nil until this node has fetched enough data to find itself among the members: until
+// then, what it knows of nodes and slots is missing or old.
+func (v *ClusterView) Master() *ClusterNode {
+	self := v.Node(v.Self)
+	if self == nil && v.Self != 0 { // the view of another group has no Self
+		return nil
+	}
+	return cmp.Or(v.Node(v.Leader), v.Node(v.StandIn), self)
 }
 
 // Leads reports whether this node is the leader.

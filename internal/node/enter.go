@@ -118,7 +118,7 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id datadir.Identity, fo
 		case led && n.invited.Load() == n.id.Load():
 			return datadir.Identity{Cluster: cluster, Node: n.id.Load()}, nil, nil
 		case led && n.self.Load() == nil:
-			w.sayLater(adviceUnlisted)
+			w.sayLater("%s", n.adviceUnlisted())
 		case led:
 			why := n.askToJoin(cluster, n.self.Load(), answers)
 			w.sayLater("Waiting until the leader of cluster %016x takes this node in: %s", cluster,
@@ -127,6 +127,9 @@ func (n *Node) enter(hasData bool, stopped func() bool) (id datadir.Identity, fo
 			w.explainNoLeader(cluster, answers)
 		case len(answers) < len(n.o.Nodes):
 			w.say("Waiting for the other nodes: %d of %d answer. %v", len(answers), len(n.o.Nodes), *n.unanswered.Load())
+			if n.self.Load() == nil && n.settled(w.beganNano) {
+				w.say("%s", n.adviceUnlisted()) // no warning, because the DNS name of a new machine can come late
+			}
 		default:
 			if self, err := n.mayFound(answers); err != nil {
 				return id, nil, err

@@ -57,7 +57,7 @@ func (n *Node) enlist(g *replica.Group) {
 	answers := n.askAll(peers.Hello{})
 	switch self = n.self.Load(); {
 	case self == nil:
-		n.unlisted.Do(func() { n.o.Warnf(adviceUnlisted) })
+		n.unlisted.Do(func() { n.o.Warnf("%s", n.adviceUnlisted()) })
 	case g.Leads():
 		_ = g.Join(*self, 0) // as in giveVotes
 	default:

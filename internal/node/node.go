@@ -99,16 +99,18 @@ type Node struct {
 	forgetting sync.Mutex    // one CLUSTER FORGET at a time
 	detours    detours
 
-	formed     atomic.Bool  // enough nodes vote to serve clients
-	agreed     atomic.Bool  // on T with others, since the start
-	heardNano  atomic.Int64 // when the leader was heard last, monotonic
-	lostNano   atomic.Int64 // since when no leader is known
-	handsOver  atomic.Bool  // commands wait for the next leader
-	unlisted   sync.Once    // it has been logged that cluster-nodes lacks this node
-	outlived   sync.Once    // it has been logged that the other nodes are in another cluster
-	narrowPort sync.Once    // it has been logged that leader-port serves only one of several groups
-	removed    bool         // it has been logged that the others have removed this node
-	wrongClock bool         // it has been logged that the clock of this machine is wrong
+	formed     atomic.Bool   // enough nodes vote to serve clients
+	agreed     atomic.Bool   // on T with others, since the start
+	heardNano  atomic.Int64  // when the leader was heard last, monotonic
+	lostNano   atomic.Int64  // since when no leader is known
+	lastHeard  atomic.Uint64 // the node that sent the last message of the consensus
+	lastLeader atomic.Uint64 // as ledBy, but it stays when no node leads
+	handsOver  atomic.Bool   // commands wait for the next leader
+	unlisted   sync.Once     // it has been logged that cluster-nodes lacks this node
+	outlived   sync.Once     // it has been logged that the other nodes are in another cluster
+	narrowPort sync.Once     // it has been logged that leader-port serves only one of several groups
+	removed    bool          // it has been logged that the others have removed this node
+	wrongClock bool          // it has been logged that the clock of this machine is wrong
 
 	unanswered atomic.Pointer[error] // why a question to another node failed last
 
@@ -267,6 +269,7 @@ func (n *Node) receive(messages []*pb.Message) {
 		return // the store is being loaded; they are sent again
 	}
 	for _, m := range messages {
+		n.lastHeard.Store(m.GetFrom())
 		if t := m.GetType(); t == pb.MsgHeartbeat || t == pb.MsgApp {
 			n.heardNano.Store(n.o.Clock.MonoNano())
 			break
@@ -322,6 +325,7 @@ func (n *Node) changed() {
 		if leader == 0 {
 			n.o.Logf("No node leads")
 		} else {
+			n.lastLeader.Store(leader)
 			n.o.Logf("Node %016x leads, at %s", leader, cmp.Or(addresses[leader], "an address that is not known yet"))
 		}
 	}

@@ -50,13 +50,16 @@ func (n *Node) View() command.ClusterView {
 		v.HeardMilli = (n.o.Clock.MonoNano() - heard) / 1e6
 	}
 	roster, known := g.Members(), g.Peers()
+	others := slices.DeleteFunc(slices.Clone(roster.Conf.GetVoters()), func(id uint64) bool { return id == v.Self })
+	v.StandIn = standIn(others, n.lastLeader.Load(), n.lastHeard.Load(), !n.settled(n.lostNano.Load()) || n.ledBy.Load() != 0)
+	down := n.seemDown(&v)
 	for _, m := range roster.Members {
 		_, port, _ := net.SplitHostPort(m.Bus)
 		bus, _ := strconv.Atoi(port)
 		node := command.ClusterNode{
 			ID: m.ID, Host: m.Host, Port: m.Port, TLSPort: m.TLSPort, BusPort: bus, Bus: m.Bus,
 			Voter: slices.Contains(roster.Conf.GetVoters(), m.ID),
-			Up:    m.ID == v.Self || known == nil && (m.ID != v.Leader || v.HeardMilli < int64(v.TimeoutMilli)),
+			Up:    m.ID == v.Self || known == nil && !slices.Contains(down, m.ID),
 		}
 		for _, p := range known {
 			if p.ID == m.ID {
@@ -72,6 +75,35 @@ func (n *Node) View() command.ClusterView {
 		return 1
 	})
 	return v
+}
+
+// standIn chooses which of the other voters clients are sent to while this node knows no leader. If it named itself, a
+// node that is cut off would draw clients away from the majority.
+//
+// During an election, it is the node that was heard last. If the leader has died, that is a living one, which holds
+// requests until it can run or redirect them. If this node is cut off, it is the leader. When an election should have
+// ended, the nodes that this one still hears are no majority, so it prefers others.
+func standIn(voters []uint64, lastLeader, lastHeard uint64, electing bool) uint64 {
+	switch {
+	case len(voters) == 0:
+		return 0
+	case electing && slices.Contains(voters, lastHeard):
+		return lastHeard
+	case slices.Contains(voters, lastLeader):
+		return lastLeader
+	case voters[0] == lastHeard:
+		return voters[len(voters)-1]
+	}
+	return voters[0]
+}
+
+// seemDown returns the members that a follower takes for failed. It blames the other followers only while it hears
+// the leader, because otherwise it may be cut off itself.
+func (n *Node) seemDown(v *command.ClusterView) []uint64 {
+	if v.Leader == 0 || v.HeardMilli >= int64(v.TimeoutMilli) {
+		return []uint64{v.Leader}
+	}
+	return slices.DeleteFunc(n.peers.Unreached(), func(id uint64) bool { return id == v.Leader })
 }
 
 // interrupted is peers.Options.Interrupted.

@@ -11,10 +11,13 @@ import (
 
 // A node that cannot take part yet waits for the others, and says what the operator can do.
 
-const (
-	adviceUnlisted = "None of the addresses in cluster-nodes is this node, so the others cannot reach it. Add its address on all nodes, or correct port"
-	lastNodePage   = `"Go on with the last node" in docs/operating/replication.md`
-)
+const lastNodePage = `"Go on with the last node" in docs/operating/replication.md`
+
+// adviceUnlisted is for a node that has asked all addresses in cluster-nodes, and has not reached itself.
+func (n *Node) adviceUnlisted() string {
+	return "None of the addresses in cluster-nodes is this node, which listens for other nodes at " + strings.TrimPrefix(n.o.Bus[0], "-") +
+		". If its address there ends with @PORT, set cluster-port to that port. Otherwise add its address on all nodes, or correct port and bind"
+}
 
 // wait logs each reason for waiting once.
 type wait struct {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -50,14 +51,14 @@ func infoMaster(w *infoWriter, s *command.Stats) {
 func infoReplica(w *infoWriter, s *command.Stats) {
 	leader, link, sinceSec := s.Cluster.Node(s.Cluster.Leader), "up", s.Cluster.HeardMilli/1000
 	if leader == nil {
-		leader, link, sinceSec = &command.ClusterNode{}, "down", -1
+		leader, link, sinceSec = cmp.Or(s.Cluster.Master(), &command.ClusterNode{}), "down", -1
 	}
 	w.str("role", "slave")
 	w.str("master_host", leader.Host)
 	w.num("master_port", int64(leader.Port))
 	w.str("master_link_status", link)
 	w.num("master_last_io_seconds_ago", sinceSec)
-	w.num("master_sync_in_progress", 0)
+	w.flag("master_sync_in_progress", s.Cluster.Leader != 0 && s.Cluster.Master() == nil)
 	w.num("slave_read_repl_offset", int64(s.Log.LastLSN))
 	w.num("slave_repl_offset", int64(s.Log.LastLSN))
 	w.num("slave_priority", 100)
@@ -71,6 +72,10 @@ func infoNode(w *infoWriter, s *command.Stats) {
 	v := s.Cluster
 	if v == nil {
 		return
+	}
+	for i, n := range v.Nodes {
+		w.str(fmt.Sprintf("cluster_node%d", i), fmt.Sprintf("id=%016x,ip=%s,port=%d,myself=%t,votes=%t,up=%t,current=%t,offset=%d",
+			n.ID, n.Host, n.Port, n.ID == v.Self, n.Voter, n.Up, n.Informed, n.Synced))
 	}
 	w.str("cluster_different_settings", strings.Join(v.DifferentSettings, ","))
 	w.flag("cluster_leads", v.Leads())

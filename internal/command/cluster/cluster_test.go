@@ -15,8 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
-// Clients find the leader first, then the replicas that answer. Without a leader they find the node that
-// they asked.
+// Clients find the leader first, then the replicas that answer. Without a leader they find its stand-in.
 func TestSlots(t *testing.T) {
 	t.Parallel()
 	h, f := newNode(t, true)
@@ -31,7 +30,41 @@ func TestSlots(t *testing.T) {
 	f.Update(func(v *command.ClusterView) { v.Nodes[1].Up, v.Nodes[2].Up = false, false })
 	check(node(7003, nameC), node(7001, nameA))
 	f.Lead(0)
-	check(node(7001, nameA))
+	check(node(7002, nameB), node(7001, nameA))
+}
+
+// A follower that is cut off, or does not know its leader's address yet, must not draw clients away from the majority.
+func TestAFollowerAlwaysNamesAnotherMaster(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*command.ClusterView){
+		"silent leader":  func(v *command.ClusterView) { v.Nodes[1].Up = false },
+		"no leader":      func(v *command.ClusterView) { v.Leader = 0 },
+		"unknown leader": func(v *command.ClusterView) { v.Leader = 99 },
+	} {
+		h, f := newNode(t, true)
+		f.Lead(clustertest.NodeB)
+		maps := func() []any {
+			return []any{h.Reply("CLUSTER", "SLOTS"), h.Reply("CLUSTER", "SHARDS"), h.Reply("CLUSTER", "NODES"), h.Reply("ROLE").([]any)[:3]}
+		}
+		before := maps()
+		f.Update(change)
+		require.Equal(t, before, maps(), name)
+	}
+}
+
+// A new node knows no members at first, and then those from before it has joined.
+func TestANodeThatFetchesItsDataHasNoMap(t *testing.T) {
+	t.Parallel()
+	for _, missing := range []int{3, 1} {
+		h, f := newNode(t, true)
+		f.Lead(clustertest.NodeB)
+		f.Update(func(v *command.ClusterView) { v.Nodes = v.Nodes[missing:] })
+		for _, line := range []string{"SLOTS", "SHARDS", "NODES", "INFO", "REPLICAS " + nameB} {
+			require.Contains(t, h.Reply(strings.Fields("CLUSTER "+line)...), "LOADING", line)
+		}
+		f.Update(func(v *command.ClusterView) { v.Slots = false })
+		require.Contains(t, h.Reply("SENTINEL", "SENTINELS", "mymaster"), "No such master")
+	}
 }
 
 func TestDescriptionsOfNodes(t *testing.T) {
@@ -156,7 +189,7 @@ func TestRole(t *testing.T) {
 	f.Lead(clustertest.NodeB)
 	require.Equal(t, []any{"slave", "127.0.0.1", int64(7002), "connected", int64(77)}, h.Reply("ROLE"))
 	f.Lead(0)
-	require.Equal(t, []any{"slave", "", int64(0), "connect", int64(77)}, h.Reply("ROLE"))
+	require.Equal(t, []any{"slave", "127.0.0.1", int64(7002), "connect", int64(77)}, h.Reply("ROLE"))
 }
 
 // In a replica set, clients must not take the server for a node of a cluster. Some do so as soon as

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/command"
@@ -30,7 +31,7 @@ func role(c *command.Ctx) error {
 func roleOfReplica(c *command.Ctx, v *command.ClusterView) error {
 	leader, link := v.Node(v.Leader), "connected"
 	if leader == nil {
-		leader, link = &command.ClusterNode{}, "connect"
+		leader, link = cmp.Or(v.Master(), &command.ClusterNode{}), "connect"
 	}
 	c.Out.Array(5)
 	c.Bulks("slave", leader.Host)

@@ -65,7 +65,8 @@ var sentinelSubcommands = []command.Command{
 	},
 }
 
-// sentinel is the replica set. Its master is nil while no node leads.
+// sentinel is the replica set. Its master is nil while this node knows no leader or has no map. A stand-in would not
+// do here, because it cannot redirect these clients. Without an answer they ask the next Sentinel.
 type sentinel struct {
 	command.ClusterView
 	master *command.ClusterNode
@@ -77,7 +78,9 @@ func inReplicaSet(run func(*command.Ctx, *sentinel) error) func(*command.Ctx) er
 			return command.Unknown(c.Args)
 		}
 		s := &sentinel{ClusterView: c.ClusterView()}
-		s.master = s.Node(s.Leader)
+		if s.Master() != nil {
+			s.master = s.Node(s.Leader)
+		}
 		return run(c, s)
 	}
 }

@@ -49,7 +49,7 @@ var subcommands = append([]command.Command{
 		Complexity: "O(1)", DocGroup: "cluster",
 	},
 	{
-		Name: "info", Arity: 2, Flags: command.Stale, Run: withSlots(clusterInfo), Tips: nondeterministic,
+		Name: "info", Arity: 2, Flags: command.Stale, Run: withMap(clusterInfo), Tips: nondeterministic,
 		Summary: "Tells whether the cluster works, and how large it is.", Since: "3.0.0",
 		Complexity: "O(1)", DocGroup: "cluster",
 	},
@@ -79,28 +79,28 @@ var subcommands = append([]command.Command{
 		Complexity: "O(1)", DocGroup: "cluster",
 	},
 	{
-		Name: "nodes", Arity: 2, Flags: command.Stale, Run: withSlots(nodes), Tips: nondeterministic,
+		Name: "nodes", Arity: 2, Flags: command.Stale, Run: withMap(nodes), Tips: nondeterministic,
 		Summary: "Describes each node in a line.", Since: "3.0.0",
 		Complexity: "O(N) for N nodes", DocGroup: "cluster",
 	},
 	{
-		Name: "replicas", Arity: 3, Flags: command.Admin | command.Stale, Run: withSlots(replicas), Tips: nondeterministic,
+		Name: "replicas", Arity: 3, Flags: command.Admin | command.Stale, Run: withMap(replicas), Tips: nondeterministic,
 		Summary: "Describes the replicas of the master.", Since: "5.0.0",
 		Complexity: "O(N) for N nodes", DocGroup: "cluster", Syntax: "node-id",
 	},
 	{
-		Name: "shards", Arity: 2, Flags: command.Stale, Run: withSlots(shards), Tips: nondeterministic,
+		Name: "shards", Arity: 2, Flags: command.Stale, Run: withMap(shards), Tips: nondeterministic,
 		Summary: "Describes the slots and the nodes that have them.", Since: "7.0.0",
 		Complexity: "O(N) for N nodes", DocGroup: "cluster",
 	},
 	{
-		Name: "slaves", Arity: 3, Flags: command.Admin | command.Stale, Run: withSlots(replicas), Tips: nondeterministic,
+		Name: "slaves", Arity: 3, Flags: command.Admin | command.Stale, Run: withMap(replicas), Tips: nondeterministic,
 		Summary: "The same as CLUSTER REPLICAS.", Since: "3.0.0",
 		Complexity: "O(N) for N nodes", DocGroup: "cluster", Syntax: "node-id",
 		DeprecatedSince: "5.0.0", ReplacedBy: "CLUSTER REPLICAS",
 	},
 	{
-		Name: "slots", Arity: 2, Flags: command.Stale, Run: withSlots(slots), Tips: nondeterministic,
+		Name: "slots", Arity: 2, Flags: command.Stale, Run: withMap(slots), Tips: nondeterministic,
 		Summary: "Tells clients which node serves which slots.", Since: "3.0.0",
 		Complexity: "O(N) for N nodes", DocGroup: "cluster",
 		DeprecatedSince: "7.0.0", ReplacedBy: "CLUSTER SHARDS",

@@ -18,15 +18,29 @@ type group struct {
 	master uint64 // id of the node that clients send commands to
 }
 
-// look returns the present groups, this node's first. Without a leader, this node stands in its place. It answers
-// CLUSTERDOWN until there is one, and then MOVED. So clients have a node for each slot, and it is not
-// the one that has just died.
+// withMap returns a handler for a request that describes nodes or slots. A node that has no map yet answers as a
+// Redis that loads, so clients ask another node. Some would believe an empty map.
+func withMap(run func(*command.Ctx) error) func(*command.Ctx) error {
+	return withSlots(func(c *command.Ctx) error {
+		v := c.View()
+		if v.Master() == nil {
+			return command.Error("LOADING This node waits for the data of its cluster")
+		}
+		return run(c)
+	})
+}
+
+// look returns the present groups, this node's first.
 func look(c *command.Ctx) []group { return lookFor(c, c.Sess.TLS) }
 
 func lookFor(c *command.Ctx, tls bool) (all []group) {
 	for _, g := range command.Layout(c.View(), c.SlotMap()) {
 		g.ClusterView = g.For(tls)
-		all = append(all, group{g, cmp.Or(g.Leader, g.Self)})
+		shard, master := group{GroupView: g}, g.Master()
+		if master != nil {
+			shard.master = master.ID
+		}
+		all = append(all, shard)
 	}
 	return all
 }
@@ -42,6 +56,10 @@ func (g *group) masterFirst() (nodes []command.ClusterNode) {
 	}
 	return nodes
 }
+
+// failed tells whether clients should give up on n. In Redis, that takes a majority. A follower whose leader has
+// fallen silent may be the one that is cut off, so it never says this of its master.
+func (g *group) failed(n *command.ClusterNode) bool { return !n.Up && (n.ID != g.master || g.Silent) }
 
 // lastSlot is the number of the last slot.
 const lastSlot = slot.Count - 1
@@ -92,13 +110,13 @@ func shards(c *command.Ctx) error {
 		c.Out.BulkString("nodes")
 		c.Out.Array(len(g.Nodes))
 		for _, n := range g.masterFirst() {
-			describeNode(c, &n, n.ID == g.master)
+			g.describe(c, &n)
 		}
 	}
 	return nil
 }
 
-func describeNode(c *command.Ctx, n *command.ClusterNode, master bool) {
+func (g *group) describe(c *command.Ctx, n *command.ClusterNode) {
 	c.Out.Map(7 + min(n.TLSPort, 1))
 	c.Bulks("id", command.NodeName(n.ID), "port")
 	c.Out.Int(int64(n.Port))
@@ -106,10 +124,10 @@ func describeNode(c *command.Ctx, n *command.ClusterNode, master bool) {
 		c.Bulks("tls-port")
 		c.Out.Int(int64(n.TLSPort))
 	}
-	c.Bulks("ip", n.Host, "endpoint", n.Host, "role", roleOf(master), "replication-offset")
+	c.Bulks("ip", n.Host, "endpoint", n.Host, "role", roleOf(n.ID == g.master), "replication-offset")
 	c.Out.Int(int64(n.Synced))
 	health := "online"
-	if !n.Up {
+	if g.failed(n) {
 		health = "fail"
 	}
 	c.Bulks("health", health)
@@ -148,7 +166,7 @@ func (g *group) line(c *command.Ctx, n *command.ClusterNode) string {
 		flags = "myself," + flags
 	}
 	pongMilli, link := c.Process.UnixMicro()/1000, "connected"
-	if !n.Up {
+	if g.failed(n) {
 		flags, pongMilli, link = flags+",fail", 0, "disconnected"
 	}
 	return fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s%s", command.NodeName(n.ID), n.Host, n.Port, n.BusPort, flags, master, pongMilli, g.Term, link, &slots)

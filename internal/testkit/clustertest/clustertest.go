@@ -32,7 +32,7 @@ const (
 // New returns a cluster that this node leads. With slots, clients see a cluster, otherwise a
 // replica set.
 func New(slots bool) *Cluster {
-	f := &Cluster{changed: func() {}, view: command.ClusterView{ID: 0xd4d4d4d4d4d4d4d4, MasterName: "mymaster", TimeoutMilli: 1000, Self: NodeA}}
+	f := &Cluster{changed: func() {}, view: command.ClusterView{ID: 0xd4d4d4d4d4d4d4d4, MasterName: "mymaster", TimeoutMilli: 1000, Self: NodeA, StandIn: NodeB}}
 	for i, id := range []uint64{NodeA, NodeB, NodeC} {
 		f.view.Nodes = append(f.view.Nodes, command.ClusterNode{
 			ID: id, Host: "127.0.0.1", Port: 7001 + i, BusPort: 17001 + i, Voter: true, Up: true, Informed: true,
