@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
@@ -26,7 +27,7 @@ func TestWhoWarnsOfABacklog(t *testing.T) {
 		require.Empty(f, f.alarms())
 
 		canary.stop()
-		time.Sleep(inbox.UnattendedAfter + watchPause)
+		time.Sleep(inbox.UnattendedAfter + delivery.WatchInterval)
 		stable.logged(warning)
 		stable.reload(f.upstream, fileOf(api))
 		require.Equal(f, 1, strings.Count(f.alarms(), warning), "a reload does not repeat it")

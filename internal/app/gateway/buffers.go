@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
@@ -129,27 +128,3 @@ func (x *exchange) takeWriteTurn(bytes int, patience time.Duration) (done func()
 var parsers = make(chan struct{}, 2)
 
 const longBodyBytes = 256 << 10
-
-// affordableEvents returns how many more events a deliverer may load from the store.
-func (rt *route) affordableEvents() int {
-	const guessBytes = 1 << 20
-	bytes := rt.largestEvent.get()
-	if bytes == 0 {
-		bytes = min(guessBytes, rt.MaxBodyBytes)
-	}
-	if bytes <= memory.SmallBytes {
-		return rt.Inbox.Concurrency
-	}
-	return rt.g.buffers.FreeBytes(rt.owner) / memory.CostOf(bytes)
-}
-
-// peak is the largest of some sizes.
-type peak struct{ bytes atomic.Int64 }
-
-func (p *peak) get() int { return int(p.bytes.Load()) }
-
-func (p *peak) note(bytes int) {
-	for old := p.bytes.Load(); int64(bytes) > old && !p.bytes.CompareAndSwap(old, int64(bytes)); {
-		old = p.bytes.Load()
-	}
-}

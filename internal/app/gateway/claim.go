@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
@@ -104,7 +105,9 @@ func (rt *route) run(x *exchange) error {
 	}
 	addTraceToLabel(&x.claim)
 	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: x, Question: x.event.Question, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
-	x.attempt.Confirm = rt.confirmRequest(x.claim.ID)
+	if rt.inbox != nil {
+		x.attempt.Confirm = rt.inbox.ConfirmRequest(x.claim.ID)
+	}
 	o := x.runCounted()
 	// A stored response must not wait in memory. If it does not fit into the budget, drop it, wait, and ask the store again.
 	if bytes := len(x.body) + o.StoredBytes; o.StoredBytes > memory.SmallBytes && !x.hold(bytes, 0) {
@@ -120,7 +123,7 @@ func (rt *route) run(x *exchange) error {
 	case attempt.Replayed:
 		return rt.answerRetry(x, o.Stored)
 	case attempt.Refused:
-		if isMoved(o.Err) {
+		if delivery.IsMoved(o.Err) {
 			x.outcome = "duplicate"
 			return x.replay(acknowledgement(x.event.Ack))
 		}
@@ -146,7 +149,7 @@ func failureOfAttempt(o attempt.Outcome) error {
 		return o.Err
 	case o.Kind == attempt.Refused: // the quota is in the store too
 		return failureOf(operation.Unavailable, o.Err)
-	case o.Kind == attempt.Denied && errors.Is(o.Err, errManyReplies):
+	case o.Kind == attempt.Denied && errors.Is(o.Err, attempt.ErrManyReplies):
 		return refusal(problemBusy, o.Err)
 	case o.Kind == attempt.Denied, o.Kind == attempt.Unrecorded:
 		return failureOf(o.State, o.Err)

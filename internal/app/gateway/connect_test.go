@@ -103,7 +103,7 @@ func TestALateDeliveryLeavesAMovedEventAlone(t *testing.T) {
 	for _, moves := range []bool{true, false} {
 		s, connected, wake := silentService(t, nil)
 		g := newGateway(t, &redis.Options{Addr: newStore(t).Addr, ReadTimeout: patience, DialTimeout: patience}, s.URL, oneRoute(withInbox+", mode: hold"))
-		rt := g.inboxRoutes["/"].rt
+		rt := g.firstRoute()
 		rt.service.Timeout = patience
 		rt.Lease = 0 // of the inbox. The operation has its own in rt.service
 		g.run(new(net.Dialer).DialContext, func(ctx context.Context) error { return g.Run(ctx, Host{}) })

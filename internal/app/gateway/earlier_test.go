@@ -70,7 +70,7 @@ func TestAReloadGivesSomeURLsToAnotherUpstream(t *testing.T) {
 	g.hookAt("/b", "2").is(t, 200, "")
 	g.reload(rest, "routes: [{upstream: UPSTREAM, "+withInbox+"}, {path: /a, upstream: '"+tenant.URL+"', "+withInbox+"}]")
 	g.logged("The inbox is on. route=/a")
-	until(t, func() bool { return g.deliverers.Load() == 2 }) // that of the old configuration has ended
+	until(t, func() bool { return g.deliveries.Running() == 2 }) // that of the old configuration has ended
 	g.setPaused(false)
 	require.Equal(t, []string{"/a 1", "/b 2"}, []string{<-gotTenant, <-gotRest})
 }

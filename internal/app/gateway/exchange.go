@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
@@ -57,7 +58,7 @@ type exchangeKey struct{}
 
 func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchange {
 	x := &exchange{g: g, w: w, control: http.NewResponseController(w), began: time.Now(), outcome: "passed"}
-	x.conn, x.path = r.Context().Value(connKey{}).(*clientConn), pathOf(r.URL)
+	x.conn, x.path = r.Context().Value(connKey{}).(*clientConn), upstream.PathOf(r.URL)
 	x.users.Store(1)
 	x.buffer, x.writeTurn, x.place = x.share(&g.buffers), x.share(&g.writes), x.share(&g.secondHalf)
 	x.request = r.WithContext(context.WithValue(g.beginRequest(r), exchangeKey{}, x))

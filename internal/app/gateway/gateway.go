@@ -20,6 +20,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
@@ -39,9 +40,8 @@ type Gateway struct {
 	sweeper *reconcile.Sweeper
 
 	inboxes    inbox.Store
-	upkeep     inboxUpkeep
-	intakeLogs sync.Map     // an *intakelog.Writer for the name of each inbox
-	deliverers atomic.Int64 // that run
+	intakeLogs sync.Map // an *intakelog.Writer for the name of each inbox
+	deliveries *delivery.Manager
 
 	requests, connections places
 	budgets
@@ -84,6 +84,11 @@ func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, er
 	g.storeUsers.max.Store(math.MaxInt64)
 	g.budgets.open()
 	g.metrics = newMetrics(g)
+	g.deliveries = delivery.NewManager(delivery.Host{
+		Store: g.inboxes, Values: store.Values(), Log: log, Stopping: g.stopping, Aborted: g.aborted,
+		Buffers: &g.buffers, Writes: &g.writes, View: g.member.view.Load, RefreshView: g.renewRegistration,
+		Trace: g.traceDelivery, CountDelivery: g.metrics.countDelivery, SetLostEvents: g.metrics.setLostEvents,
+	})
 	first, err := g.newGeneration(c)
 	if err != nil {
 		return nil, err

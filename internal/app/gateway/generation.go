@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 )
@@ -12,11 +13,10 @@ import (
 // delivery keeps the generation in which it began. State that must survive a reload belongs into the Gateway.
 type generation struct {
 	*Gateway
-	config       *settings.Gateway
-	routes       map[*settings.Route]*route
-	inboxRoutes  map[string]*deliverer // of all routes with webhooks, by the name of the inbox
-	earlierLines map[string]*lines     // of the inboxes of all earlier routes
-	reconcilers  []*reconcile.Reconciler
+	config      *settings.Gateway
+	routes      map[*settings.Route]*route
+	inboxSet    *delivery.Set
+	reconcilers []*reconcile.Reconciler
 
 	unplaced    atomic.Bool // the registry has not said yet which prefixes its webhooks must use
 	useReported atomic.Bool // the registry has been told which routes have had a request
@@ -27,18 +27,36 @@ type generation struct {
 
 // newGeneration has no effect on the running gateway.
 func (g *Gateway) newGeneration(c *settings.Gateway) (*generation, error) {
-	next := &generation{Gateway: g, config: c, routes: map[*settings.Route]*route{}, inboxRoutes: map[string]*deliverer{}, earlierLines: map[string]*lines{}}
-	for _, r := range c.Routes {
-		var err error
-		if next.routes[r], err = next.newRoute(r); err != nil {
-			return nil, err
-		}
-	}
-	if err := next.addEarlierRoutes(); err != nil {
+	next := &generation{Gateway: g, config: c, routes: map[*settings.Route]*route{}}
+	next.retired, next.retire = context.WithCancel(g.stopping)
+	next.inboxSet = g.deliveries.NewSet(next.retired, c)
+	if err := next.addRoutes(); err != nil {
+		next.retire()
 		return nil, err
 	}
-	next.retired, next.retire = context.WithCancel(g.stopping)
 	return next, nil
+}
+
+func (g *generation) addRoutes() error {
+	for _, r := range g.config.Routes {
+		rt, err := g.newRoute(r)
+		if err != nil {
+			return err
+		}
+		g.routes[r] = rt
+	}
+	// An inbox that has lost its URLs to other routes gets no requests, but its events must still be delivered.
+	for _, heir := range g.config.Routes {
+		for _, earlier := range heir.EarlierRoutes() {
+			if g.inboxSet.Has(earlier.InboxName()) {
+				continue
+			}
+			if _, err := g.newRoute(earlier); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // takeOver gives all new requests to g, and applies its limits to the counters that all generations share.
@@ -78,15 +96,15 @@ func (rt *route) inherit(old *route) {
 	if rt.Proxy == old.Proxy {
 		rt.attempts.Once.LearnFrom(old.attempts.Once)
 	}
-	if rt.deliverer != nil && old.deliverer != nil {
-		rt.deliverer.LearnFrom(old.deliverer.Deliverer)
+	if rt.inbox != nil && old.inbox != nil {
+		rt.inbox.LearnFrom(old.inbox)
 	}
 }
 
 // startBackground starts the deliverers and reconcilers. Those of the previous generation may still be finishing
 // their work. The store keeps the two apart, as it does with two gateways.
 func (g *generation) startBackground() {
-	g.inBackground(g.watchInboxes)
+	g.inBackground(g.inboxSet.Run)
 	g.inBackground(g.writeIntakeLogs)
 	g.sweeper.Use(g.reconcilers)
 }

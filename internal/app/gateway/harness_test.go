@@ -312,3 +312,5 @@ func signed(id, body string) []string {
 	mac.Write([]byte(body))
 	return []string{"X-GitHub-Delivery: " + id, fmt.Sprintf("X-Hub-Signature-256: sha256=%x", mac.Sum(nil))}
 }
+
+func (g *generation) firstRoute() *route { return g.routes[g.config.Routes[0]] }

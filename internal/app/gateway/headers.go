@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"cmp"
 	"net"
 	"net/http"
 	"net/url"
@@ -10,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
@@ -21,8 +21,8 @@ const (
 	fenceHeader     = attempt.FenceHeader
 	startedHeader   = reconcile.StartedHeader
 	labelHeader     = reconcile.LabelHeader
-	attemptHeader   = "Hapax-Attempt" // only from the inbox, like the next
-	receivedHeader  = "Hapax-Received"
+	attemptHeader   = delivery.AttemptHeader
+	receivedHeader  = delivery.ReceivedHeader
 )
 
 // outcomeHeader is how a service or its reconciler says what happened. Clients never see it.
@@ -30,7 +30,7 @@ const outcomeHeader = attempt.OutcomeHeader
 
 var (
 	// neverFromClients are ours, or make IIS and some PHP frameworks route by another path than the gateway.
-	neverFromClients = []string{operationHeader, fenceHeader, startedHeader, labelHeader, attemptHeader, receivedHeader, outcomeHeader, sealedHeader, "X-Original-Url", "X-Rewrite-Url"}
+	neverFromClients = []string{operationHeader, fenceHeader, startedHeader, labelHeader, attemptHeader, receivedHeader, outcomeHeader, delivery.SealedHeader, "X-Original-Url", "X-Rewrite-Url"}
 	overrideHeaders  = []string{"X-Http-Method-Override", "X-Http-Method", "X-Method-Override"}
 	// ownHeaders are set by cleanHeader. A client cannot remove them by naming them in Connection.
 	ownHeaders = []string{"Via", "Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"}
@@ -90,15 +90,6 @@ func meaning(name string) string {
 }
 
 func hostOf(r *http.Request) string { return settings.HostOf(r.Host) }
-
-// pathOf returns the path with the client's own escapes. If the client has left a character such as | without
-// one, URL.EscapedPath decodes all the others, and %2F would become a slash.
-func pathOf(u *url.URL) string {
-	if u.RawPath == "" {
-		return cmp.Or(u.EscapedPath(), "/")
-	}
-	return upstream.Escape(u.RawPath, func(c byte) bool { return c <= ' ' || c > '~' || strings.IndexByte("\"#<>\\^`{|}", c) >= 0 })
-}
 
 // sentPath returns the path for URL.Opaque, so that the service gets a character such as | as the client has sent it.
 // It may have signed that text. # and \ stay escaped, because a service would find another path in them than the

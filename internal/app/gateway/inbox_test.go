@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
@@ -203,7 +204,7 @@ func TestTheInboxObeysRetryAfter(t *testing.T) {
 	g.logged("retry_in_ms=7200000")
 	now := time.Unix(1e9, 0)
 	for text, want := range map[string]time.Duration{now.Add(time.Hour).UTC().Format(http.TimeFormat): time.Hour, "-5": 0, "soon": 0} {
-		require.Equal(t, want, retryAfter(http.Header{"Retry-After": {text}}, now))
+		require.Equal(t, want, upstream.RetryAfter(http.Header{"Retry-After": {text}}, now))
 	}
 }
 
@@ -291,7 +292,7 @@ func TestAFailedStoreLeavesTheIDUnusedAndStopsNoDeliverer(t *testing.T) {
 func TestAGatewayDoesNotStartOnAStoreThatEvictsEvents(t *testing.T) {
 	store := newStore(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
 	g := newGateway(t, &redis.Options{Addr: store.Addr, ReadTimeout: patience}, "http://127.0.0.1:1", oneRoute(withInbox))
-	g.inboxRoutes["/"].rt.service.Timeout = patience
+	g.firstRoute().service.Timeout = patience
 	require.ErrorIs(t, g.Run(t.Context(), Host{}), inbox.ErrUnfit)
 }
 

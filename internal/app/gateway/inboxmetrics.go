@@ -56,3 +56,11 @@ func (m inboxMetrics) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(inboxEvicted, prometheus.CounterValue, float64(s.Evicted), s.Route)
 	}
 }
+
+func (m *metrics) countDelivery(inboxName string, o inbox.Outcome) {
+	m.deliveries.WithLabelValues(inboxName, string(o)).Inc()
+}
+
+func (m *metrics) setLostEvents(inboxName string, events int) {
+	m.lostEvents.WithLabelValues(inboxName).Set(float64(events))
+}

@@ -19,13 +19,13 @@ func (rt *route) intake(x *exchange) error {
 	defer x.takeWriteTurn(len(x.body), rt.Timeout)()
 	ctx, cancel := context.WithTimeout(rt.g.aborted, rt.service.Timeout)
 	defer cancel()
-	defer rt.deliverer.Wake() // after an error too: the store may have the event
+	defer rt.inbox.Wake() // after an error too: the store may have the event
 	e := rt.eventOf(x)
 	rt.noteLookups(e.Order, e.Type)
 	x.addTraceToEvent(e)
-	rt.largestEvent.note(len(e.Body))
+	rt.inbox.NoteSize(len(e.Body))
 	_, span := rt.g.beginStoreCall(x.request.Context(), "add")
-	known, err := rt.g.inboxes.Add(ctx, rt.deliverer.name, e)
+	known, err := rt.g.inboxes.Add(ctx, rt.inbox.Name(), e)
 	if endSpan(span, err) == nil && known != "" {
 		x.linkToFirstEvent(ctx, e.ID)
 		err = rt.takeDuplicate(ctx, x, e, known)
@@ -50,7 +50,7 @@ func (rt *route) eventOf(x *exchange) *inbox.Event {
 	r := x.request
 	e := &inbox.Event{
 		ID: x.claim.ID, Type: x.event.Type, SenderID: x.event.ID, Method: r.Method, Host: r.Host, URI: r.RequestURI, Body: x.body,
-		Key: x.event.Key, OlderKey: x.event.OlderKey, Target: x.event.Target, Secret: x.event.Signer, Header: rt.headerToStore(r, x.event.Signer),
+		Key: x.event.Key, OlderKey: x.event.OlderKey, Target: x.event.Target, Secret: x.event.Signer, Header: rt.inbox.HeaderToStore(r, x.event.Signer),
 	}
 	if rt.Inbox.OrderBy != nil {
 		e.Order = inbox.OrderOf(rt.Webhook.Value(r, x.body, x.event, rt.Inbox.OrderBy))
@@ -61,7 +61,7 @@ func (rt *route) eventOf(x *exchange) *inbox.Event {
 // takeDuplicate returns nil if the sender may be told that we have its event. A duplicate revives a dead letter, because
 // without an inbox a sender's next try runs too.
 func (rt *route) takeDuplicate(ctx context.Context, x *exchange, e *inbox.Event, known inbox.State) error {
-	store, name := rt.g.inboxes, rt.deliverer.name
+	store, name := rt.g.inboxes, rt.inbox.Name()
 	if rt.IDScope == settings.PerRoute { // see answerDuplicate
 		switch _, first, err := store.Get(ctx, name, e.ID); {
 		case err != nil:

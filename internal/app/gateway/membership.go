@@ -27,7 +27,6 @@ type membership struct {
 	// Requests and deliveries read these without the lock.
 	view       atomic.Pointer[registry.View]
 	otherStore atomic.Pointer[error] // while the store lacks the id in store-id
-	handovers  sync.Map              // a registry.Handover for the name of each inbox that may still have to take over a pause
 }
 
 func (m *membership) init(s store.Store, log *slog.Logger) {
@@ -63,15 +62,9 @@ func (m *membership) change(running *generation, next *settings.Gateway) (*setti
 	defer m.publish()
 	placed, err := m.registry.Change(ctx, running.config, next, running.reportUse())
 	if err == nil {
-		m.keepHandovers()
+		running.deliveries.ExpectHandovers(m.registry.Handovers())
 	}
 	return placed, err
-}
-
-func (m *membership) keepHandovers() {
-	for _, h := range m.registry.Handovers() {
-		m.handovers.Store(h.To, h)
-	}
 }
 
 // reportUse returns the indexes of the routes that have had a request, for the registry.
@@ -124,14 +117,14 @@ func (s *server) join(ctx context.Context) error {
 		return err
 	}
 	s.member.publish()
-	s.member.keepHandovers()
+	s.deliveries.ExpectHandovers(s.member.registry.Handovers())
 	moved := c != next.config
 	if moved {
 		if next, err = s.newGeneration(c); err != nil {
 			return err
 		}
 	}
-	if err := next.openInboxes(); err != nil {
+	if err := next.inboxSet.Open(); err != nil {
 		return err
 	}
 	if s.http != nil { // the gateway serves already, and an earlier generation may have had requests

@@ -81,11 +81,11 @@ func TestARouteWithoutAnInboxLeavesThatOfAnotherService(t *testing.T) {
 	staging := startOn(t, shared, s.URL, oneRoute(withSecret(t, "staging")))
 	production := startOn(t, shared, "http://127.0.0.1:"+testserver.FreePort(t), oneRoute(withInbox))
 	production.receives("real")
-	w := staging.newInboxWatch()
-	require.NoError(t, w.look())
-	w.running.Wait()
-	require.Zero(t, staging.deliverers.Load())
+	staging.Gateway.inBackground(staging.inboxSet.Run) // it looks at once, with a view that lacks production
 	staging.logged("Two services share the prefix")
+	require.Zero(t, staging.deliveries.Running())
+	staging.stop()
+	require.Zero(t, s.runs.Load())
 }
 
 // The registry knows nothing of a release. Its event may be another service's, or have a secret that was rotated since.

@@ -2,11 +2,11 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -28,7 +28,7 @@ func (s records) read(ctx context.Context, name, key string, call func(context.C
 		}
 		endSpan(span, err)
 	}()
-	bytes := s.rt.largestResult.get()
+	bytes := s.rt.largestResult.Bytes()
 	if s.rt.reads.Load() < readsToLearn {
 		bytes = max(bytes, s.rt.MaxResponseBytes)
 	}
@@ -39,12 +39,12 @@ func (s records) read(ctx context.Context, name, key string, call func(context.C
 		}
 		grow := func(patience time.Duration) bool { return share.GrowTo(ctx, memory.New, bytes*copies, patience) }
 		if !grow(0) && !s.isNew(ctx, key) && !grow(bufferPatience) {
-			return got, operation.Marked{Mark: operation.ErrRefused, Err: errManyReplies}
+			return got, operation.Marked{Mark: operation.ErrRefused, Err: attempt.ErrManyReplies}
 		}
 		defer share.ShrinkTo(0)
 	}
 	if got, err = call(ctx); err == nil {
-		s.rt.largestResult.note(len(got.Result))
+		s.rt.largestResult.Note(len(got.Result))
 		s.rt.reads.Add(1)
 	}
 	return got, err
@@ -60,8 +60,6 @@ func (s records) isNew(ctx context.Context, key string) bool {
 	found, err := rdb.Exists(ctx, key).Result()
 	return err == nil && found == 0
 }
-
-var errManyReplies = errors.New("too many long replies of the store are on their way")
 
 // Claim implements operation.Store.
 func (s records) Claim(ctx context.Context, q *operation.Request, a operation.Attempt) (operation.Record, error) {
@@ -81,7 +79,7 @@ func (s records) Renew(ctx context.Context, q *operation.Request, own operation.
 
 // Complete implements operation.Store.
 func (s records) Complete(ctx context.Context, q *operation.Request, own operation.Record, result []byte) error {
-	s.rt.largestResult.note(len(result))
+	s.rt.largestResult.Note(len(result))
 	ctx, span := s.rt.g.beginStoreCall(ctx, "complete")
 	return endSpan(span, s.Store.Complete(ctx, q, own, result))
 }

@@ -15,6 +15,8 @@ import (
 // intakeLogPause bounds the writes that strangers can cause to one in this time, for each route.
 const intakeLogPause = time.Second
 
+const intakeLogTimeout = inbox.UnattendedAfter / 4
+
 // beginInbox creates the series that alerts use with 0, so that Prometheus sees their first increase.
 func (m *metrics) beginInbox(rt *route) {
 	for _, p := range []httpop.Problem{problemForged, problemNoID, problemNoStore, problemBusy} {
@@ -106,7 +108,7 @@ func (g *generation) writeIntakeLogs() {
 
 // flush returns false if the store's user may not write the logs. After any other error, the next call writes what is missing.
 func (l *intakeLogger) flush(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, watchPause)
+	ctx, cancel := context.WithTimeout(ctx, intakeLogTimeout)
 	defer cancel()
 	for _, rt := range l.withInbox {
 		switch whole, err := rt.intakeLog().Flush(ctx); {

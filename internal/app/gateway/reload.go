@@ -86,7 +86,7 @@ func (r *reloader) apply(c *settings.Gateway) error {
 		return err
 	}
 	if next.unplaced.Store(previous.unplaced.Load()); !next.unplaced.Load() {
-		err = next.openInboxes()
+		err = next.inboxSet.Open()
 	}
 	if err == nil && r.host.ResizeStore != nil && c.MaxStoreBytes != previous.config.MaxStoreBytes {
 		err = r.host.ResizeStore(c.MaxStoreBytes)

@@ -86,7 +86,7 @@ func TestDeliveriesFollowAReload(t *testing.T) {
 	g.logged(`sender_id=b outcome=accepted`)
 	release()
 	g.logged(`sender_id=a outcome=accepted`)
-	until(t, func() bool { return g.deliverers.Load() == 1 })
+	until(t, func() bool { return g.deliveries.Running() == 1 })
 	require.Equal(t, []int64{1, 1}, []int64{old.runs.Load(), next.runs.Load()})
 }
 
@@ -98,7 +98,7 @@ func TestAServiceStaysDownAcrossAReload(t *testing.T) {
 	g.accepts("a")
 	g.logged("The service is down")
 	g.reload(down, oneRoute(withInbox))
-	require.True(t, g.current.Load().inboxRoutes["/"].Down())
+	require.True(t, g.current.Load().firstRoute().inbox.Down())
 	s := unstartedService(t, nil)
 	require.NoError(t, s.Listener.Close())
 	listener, err := net.Listen("tcp", addr)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
@@ -34,18 +35,14 @@ type route struct {
 
 	owner memory.Owner // of what the route holds for no caller
 
-	largestResult, largestEvent peak
-	reads                       atomic.Int64 // of records
-	used                        atomic.Bool  // it has had a protected request or a delivery
+	largestResult memory.Peak
+	reads         atomic.Int64 // of records
+	used          atomic.Bool  // it has had a protected request or a delivery
 
-	// A route with webhooks has these.
-	deliverer *deliverer
-	place     settings.Place
+	inbox *delivery.Inbox // nil without webhooks
 
-	goneSecrets  sync.Map // a secretVerdict for each pair of an inbox and a secret that the route lacks
-	secretCaller bool     // the name of the caller's header suggests a credential
-
-	credentialsWarning, callerWarning sync.Once
+	secretCaller  bool // the name of the caller's header suggests a credential
+	callerWarning sync.Once
 }
 
 func (g *generation) newRoute(c *settings.Route) (*route, error) {
@@ -63,16 +60,17 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 	if c.Mode == "" {
 		return rt, nil
 	}
-	if rt.stages = rt.keyedStages(); c.Webhook != nil {
-		rt.stages, rt.deliverer, rt.place = rt.webhookStages(), newDeliverer(rt), g.config.PlaceOf(c)
-		g.inboxRoutes[rt.deliverer.name] = rt.deliverer
-	}
 	once := upstream.NewOnce(c.Upstream, upstream.Options{
 		Probe: c.Probe, Receipt: c.Receipt, Timeout: c.Timeout, Log: g.log.With("route", rt.name), SignOfProxy: rt.attempts.SignOfProxy,
 	})
 	rt.attempts = attempt.Route{
 		Route: c, Name: rt.name, Operations: &rt.service, Once: once, Log: g.log, Stopping: g.stopping, Aborted: g.aborted, Rewrite: rt.rewrite, Trace: g.traceCall,
 		ConnectPatience: attempt.ConnectPatience,
+	}
+	rt.stages = rt.keyedStages()
+	if c.Webhook != nil {
+		rt.stages = rt.webhookStages()
+		rt.inbox = g.inboxSet.Add(delivery.Route{Route: &rt.attempts, Owner: &rt.owner, StoreFault: rt.storeFault, NoteUse: rt.noteRequest})
 	}
 	return rt, rt.describeService()
 }
@@ -83,7 +81,7 @@ func (rt *route) rewrite(p httputil.ProxyRequest) {
 	to := p.Out.URL
 	to.Scheme, to.Host, to.User, to.RawQuery = rt.Upstream.Scheme(), rt.Upstream.URL.Host, nil, p.In.URL.RawQuery
 	if to.RawPath != "" {
-		to.RawPath, to.Opaque = pathOf(p.In.URL), sentPath(p.In.URL)
+		to.RawPath, to.Opaque = upstream.PathOf(p.In.URL), sentPath(p.In.URL)
 	}
 	if rt.RewriteHost {
 		p.Out.Host = ""

@@ -23,8 +23,10 @@ func TestRetriesFindTheirRecordsAfterARouteGetsParameters(t *testing.T) {
 			require.Less(t, g.do("POST "+path, "{}", signed("e", "{}")...).status, 300)
 		}
 		require.EqualValues(t, 3, s.runs.Load())
-		for name := range g.current.Load().inboxRoutes {
-			inboxes = append(inboxes, name)
+		for _, rt := range g.current.Load().routes {
+			if rt.inbox != nil {
+				inboxes = append(inboxes, rt.inbox.Name())
+			}
 		}
 	}
 	require.Equal(t, []string{"/hooks", "/hooks", "/hooks"}, inboxes)

@@ -78,12 +78,12 @@ func (rt *route) buffer(x *exchange) ([]byte, error) {
 // If all bodies grew step by step, a crowd would fill the budget with parts, and none could finish. If each kept
 // its announced length, clients that send nothing could take it all. So a body reserves its length only until it is slow.
 func (x *exchange) bufferLong(a arriving, expectedBytes int) (_ arriving, fits bool) {
-	var allocated peak
+	var allocated memory.Peak
 	var slow atomic.Bool
 	readOn := func(until *atomic.Bool) bool {
 		for a.open() && (until == nil || !until.Load()) {
 			size := a.nextBytes()
-			if allocated.note(a.totalBytes + size); !x.hold(a.totalBytes+size, bufferPatience) {
+			if allocated.Note(a.totalBytes + size); !x.hold(a.totalBytes+size, bufferPatience) {
 				return false
 			}
 			a.readPart(size, until)
@@ -94,7 +94,7 @@ func (x *exchange) bufferLong(a arriving, expectedBytes int) (_ arriving, fits b
 		return a, false
 	}
 	defer time.AfterFunc(slowAfter, func() {
-		x.buffer.ShrinkTo(memory.CostOf(allocated.get()))
+		x.buffer.ShrinkTo(memory.CostOf(allocated.Bytes()))
 		slow.Store(true)
 	}).Stop()
 	if fits = readOn(&slow); !fits || !a.open() {

@@ -79,7 +79,7 @@ func (g *generation) beginRequest(r *http.Request) context.Context {
 	}
 	host, port := splitAddress(site)
 	about = append(about, serverAt(host, cmp.Or(port, usualPorts[scheme]))...)
-	about = append(about, semconv.URLScheme(scheme), semconv.URLPath(pathOf(r.URL)), semconv.ClientAddress(client),
+	about = append(about, semconv.URLScheme(scheme), semconv.URLPath(upstream.PathOf(r.URL)), semconv.ClientAddress(client),
 		semconv.NetworkPeerAddress(peer), semconv.NetworkPeerPort(peerPort), protocolVersion(r.ProtoMajor, r.ProtoMinor))
 	if agent := r.UserAgent(); agent != "" {
 		about = append(about, semconv.UserAgentOriginal(spanText(agent)))
@@ -156,22 +156,24 @@ func describe(span trace.Span, outcome, operationID string) {
 	}
 }
 
-// beginDelivery starts a trace of its own, because a delivery can come days after its event.
-func (rt *route) beginDelivery(d inbox.Delivery) context.Context {
-	if rt.g.tracer == nil {
-		return rt.g.aborted
+// traceDelivery starts a trace of its own, because a delivery can come days after its event.
+func (g *Gateway) traceDelivery(inboxName string, d inbox.Delivery, c *httpop.Claim) (end func(attempt.Kind, inbox.Outcome)) {
+	if g.tracer == nil {
+		return func(attempt.Kind, inbox.Outcome) {}
 	}
-	ctx, _ := rt.g.tracer.Start(rt.g.aborted, "process "+rt.InboxName(), trace.WithSpanKind(trace.SpanKindConsumer),
+	ctx, span := g.tracer.Start(c.Request.Context(), "process "+inboxName, trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithLinks(linkTo(d.Event)), trace.WithAttributes(
 			attribute.String("messaging.system", "hapax"), attribute.String("messaging.operation.name", "process"),
-			attribute.String("messaging.operation.type", "process"), attribute.String("messaging.destination.name", rt.InboxName()),
+			attribute.String("messaging.operation.type", "process"), attribute.String("messaging.destination.name", inboxName),
 			attribute.String("messaging.message.id", d.ID), attribute.Int("hapax.delivery.attempt", d.Progress.Count+1)))
-	return ctx
-}
-
-func endDelivery(c *httpop.Claim, o inbox.Outcome) {
-	if span := trace.SpanFromContext(c.Request.Context()); span.IsRecording() {
-		if describe(span, string(o), c.ID); o != inbox.Accepted && o != inbox.Duplicate {
+	c.Request = c.Request.WithContext(ctx)
+	addTraceToLabel(c)
+	return func(kind attempt.Kind, o inbox.Outcome) {
+		if kind == attempt.Replayed {
+			linkToFirstRequest(c)
+		}
+		describe(span, string(o), c.ID)
+		if o != inbox.Accepted && o != inbox.Duplicate {
 			markFailed(span, string(o))
 		}
 		span.End()
@@ -185,7 +187,7 @@ func (g *Gateway) beginCall(r *http.Request, to upstream.Service, h http.Header)
 		return noSpan
 	}
 	name, about := t.methodOf(r)
-	about = append(about, semconv.URLFull(to.Scheme()+"://"+to.URL.Host+pathOf(r.URL)))
+	about = append(about, semconv.URLFull(to.Scheme()+"://"+to.URL.Host+upstream.PathOf(r.URL)))
 	if host, port := splitAddress(to.URL.Host); to.Socket == "" {
 		about = append(about, serverAt(host, cmp.Or(port, usualPorts[to.Scheme()]))...)
 	} else {

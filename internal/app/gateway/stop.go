@@ -77,12 +77,12 @@ func (s *server) takeEvents(deadline time.Time) {
 	defer cancel()
 	admitting, cancel := context.WithTimeout(ctx, admitTime)
 	defer cancel()
-	if await(admitting, func() bool { return s.deliverers.Load()+s.earlyAttempts.Load() == 0 }) || ctx.Err() != nil {
+	if await(admitting, func() bool { return s.deliveries.Running()+s.earlyAttempts.Load() == 0 }) || ctx.Err() != nil {
 		return
 	}
 	s.onlyEvents.Store(true)
 	s.log.Info("Still storing webhooks, until the running deliveries and operations have ended. Other requests get 503, except GET and HEAD")
-	await(ctx, func() bool { return s.deliverers.Load()+s.earlyAttempts.Load()+s.lateAttempts.Load() == 0 })
+	await(ctx, func() bool { return s.deliveries.Running()+s.earlyAttempts.Load()+s.lateAttempts.Load() == 0 })
 }
 
 // runCounted lets a stop know of the attempt.
@@ -117,7 +117,7 @@ func (s *server) drain(limit time.Duration) bool {
 // awaitOperations waits until nothing needs the store. A response that is not stored would become an unknown outcome.
 func (s *server) awaitOperations(ctx context.Context) bool {
 	idle := func() bool {
-		return await(ctx, func() bool { return s.storeUsers.taken.Load()+s.deliverers.Load() == 0 }) && s.runner.Drain(ctx) == nil
+		return await(ctx, func() bool { return s.storeUsers.taken.Load()+s.deliveries.Running() == 0 }) && s.runner.Drain(ctx) == nil
 	}
 	if s.host.StopStore == nil || !idle() {
 		return idle()

@@ -11,7 +11,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
-	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
@@ -42,7 +41,7 @@ func (rt *route) isChallenge(r *http.Request) bool {
 func (rt *route) verify(x *exchange) (err error) {
 	if !rt.isChallenge(x.request) {
 		if x.event, err = rt.Webhook.Verify(x.request, x.body, time.Now()); err == nil {
-			rt.addCredentials(x.request.Header)
+			rt.attempts.AddCredentials(x.request.Header)
 		}
 	}
 	switch {
@@ -57,34 +56,9 @@ func (rt *route) verify(x *exchange) (err error) {
 		rt.plain.ServeHTTP(x, x.request)
 		return cmp.Or(x.failed, errAnswered)
 	}
-	x.claim = rt.claimOf(x.request, &x.event)
+	x.claim = rt.attempts.ClaimOf(x.request, &x.event)
 	return nil
 }
-
-// claimOf names the operation of an event.
-func (rt *route) claimOf(r *http.Request, e *webhook.Event) httpop.Claim {
-	name := rt.nameOf(r, e)
-	caller, start := name.Caller, labelStart(name)
-	c := httpop.Claim{
-		Service: &rt.service, Name: rt.service.NameOf(r, caller, name.Key, nil), Request: r, Label: start + e.Key + " " + r.URL.EscapedPath(),
-	}
-	if e.OlderKey != "" { // lets the claim find what v0.3 stored, which had one id for the whole route
-		c.Older.ID = digest.Operation{Caller: caller, Key: e.OlderKey}.ID()
-	}
-	if rt.IDScope == settings.PerEndpoint {
-		c.Older.Ours = func(label string) bool { return isOfEndpoint(label, start) }
-	}
-	return c
-}
-
-func (rt *route) nameOf(r *http.Request, e *webhook.Event) settings.EventName {
-	return rt.EventName(settings.Endpoint{Host: r.Host, Path: pathOf(r.URL), Target: e.Target}, e.Key)
-}
-
-func labelStart(n settings.EventName) string { return n.Caller + " " + n.Digest + " " }
-
-// isOfEndpoint reports whether a record was made at the URL that labelStart has named. An older server keeps no label.
-func isOfEndpoint(label, start string) bool { return label == "" || strings.HasPrefix(label, start) }
 
 // acknowledgement is the gateway's own answer to an event.
 func acknowledgement(body string) *stored.Response {
@@ -105,7 +79,7 @@ func (rt *route) answerDuplicate(x *exchange, s *stored.Response) error {
 		switch accepted, err := x.claim.Look(x.claim.ID); {
 		case err != nil:
 			return &failure{problemNoStore, "unavailable", err}
-		case !isOfEndpoint(accepted.Label, labelStart(rt.nameOf(x.request, &x.event))):
+		case !rt.attempts.IsLabelOf(accepted.Label, x.request, &x.event):
 			return &failure{problemEndpoint, "conflict", &problemEndpoint}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
@@ -66,7 +67,7 @@ func (y *year) deploy() {
 		y.serving[i] = y.startFile(y.file())
 		y.traffic(y.serving[i])
 		y.traffic(old)
-		time.Sleep(watchPause)
+		time.Sleep(delivery.WatchInterval)
 		old.stop()
 	}
 }
@@ -75,7 +76,7 @@ func (y *year) reload() {
 	for _, g := range y.serving {
 		g.reload(y.upstream, y.file())
 		y.traffic(g)
-		time.Sleep(watchPause)
+		time.Sleep(delivery.WatchInterval)
 	}
 }
 
@@ -100,10 +101,10 @@ func (y *year) canary(route string, use func(*running)) {
 	y.routes["canary"] = route
 	g := y.startFile(y.file())
 	use(g)
-	time.Sleep(watchPause)
+	time.Sleep(delivery.WatchInterval)
 	g.stop()
 	delete(y.routes, "canary")
-	time.Sleep(watchPause)
+	time.Sleep(delivery.WatchInterval)
 }
 
 // rotate replaces the secret while events wait.

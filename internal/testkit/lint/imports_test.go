@@ -131,13 +131,13 @@ var anything = []string{"*"}
 var importers = map[string][]string{
 	"sqltable":   {"dedup", "httpidem", "audit", "internal/clientkit/sqlstore", "internal/app/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"}, // the same SQL for all packages that use a table
 	"sqlstore":   {"dedup", "httpidem", "internal/app/*"},
-	"leader":     {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"},
+	"leader":     {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*", "internal/app/gateway/delivery"},
 	"alarm":      {"internal/*", "internal/*/*"},
-	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile", "internal/app/inbox/intakelog"},
+	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile", "internal/app/inbox/intakelog", "internal/app/gateway/attempt"},
 	"operation":  {".", "hapaxtest", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/gateway/registry", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
-	"httpop":     {"httpidem", "internal/app/*", "internal/app/gateway/settings", "internal/app/gateway/attempt", "internal/app/gateway/reconcile"},
-	"compat":     {"httpidem", "internal/clientkit/httpop", "internal/app/*", "internal/app/gateway/reconcile"},
-	"stored":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "cmd/hapax", "internal/app/gateway/attempt", "internal/app/gateway/grpcstatus"},
+	"httpop":     {"httpidem", "internal/app/*", "internal/app/gateway/settings", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
+	"compat":     {"httpidem", "internal/clientkit/httpop", "internal/app/*", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
+	"stored":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "cmd/hapax", "internal/app/gateway/attempt", "internal/app/gateway/grpcstatus", "internal/app/gateway/delivery"},
 	"app":        {"cmd/hapax", "internal/app/*", "internal/app/gateway/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"},
 	"program":    {"cmd/server", "cmd/hapax", "internal/testkit/pace/paced"},
 	"config":     {"internal/program", "internal/server/tlsfiles", "internal/server/health"},

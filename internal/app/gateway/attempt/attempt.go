@@ -7,6 +7,7 @@ package attempt
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
@@ -27,6 +28,9 @@ const (
 	FenceHeader     = "Hapax-Fence"
 	OutcomeHeader   = "Hapax-Outcome" // the service says what happened
 )
+
+// ErrManyReplies denies an attempt because the gateway has no memory for the record. The store was not asked.
+var ErrManyReplies = errors.New("too many long replies of the store are on their way")
 
 // Route is what all attempts of a route share.
 type Route struct {

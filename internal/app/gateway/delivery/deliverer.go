@@ -1,5 +1,3 @@
-// Package delivery takes the events of an inbox from the store, has them delivered, and reports the results. The pacer of
-// package inbox decides which events, and when. It never looks into an event's body, and sends no request itself.
 package delivery
 
 import (
@@ -13,34 +11,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// Host is what the gateway provides.
-type Host struct {
-	Store   inbox.Store
-	Terms   *operation.Terms // of the route's operations
-	Log     *slog.Logger
-	Running *atomic.Int64 // counts the deliverers that run
-
-	// Deliver makes one attempt. It must call confirm when it has the operation, and send nothing after an error.
-	Deliver    func(_ inbox.Delivery, confirm func() error) inbox.Result
-	Affordable func() int  // how many more events fit into memory
-	Barred     func() bool // no event may be taken now
-	Count      func(inbox.Outcome)
-}
-
-// Deliverer delivers the stored events of one route. One goroutine takes turns at the store: each reports the
+// deliverer delivers the stored events of one route. One goroutine takes turns at the store: each reports the
 // deliveries that have ended and takes new events, so a busy route needs few syncs.
-type Deliverer struct {
-	rt    *settings.Route
-	host  Host
-	name  string // of the inbox
+type deliverer struct {
+	in    *Inbox
 	log   *slog.Logger
 	woken chan struct{}
 	ended chan endedDelivery
@@ -52,8 +31,8 @@ type Deliverer struct {
 	// Only the goroutine uses these.
 	turn    inbox.Turn // has the reports that the store has not confirmed
 	holding map[string]bool
-	failing bool // the last turn
-	full    bool // the last turn has left at most the spare place, so a new event can wait for the next one
+	failing bool // the last call to the store has failed
+	full    bool // at most one more delivery may begin, so a new event does not cause a call to the store
 }
 
 type endedDelivery struct {
@@ -68,44 +47,28 @@ const (
 	turnLimit = time.Minute
 )
 
-// New returns a deliverer that waits for Start.
-func New(rt *settings.Route, host Host) *Deliverer {
-	return &Deliverer{
-		rt: rt, host: host, name: rt.InboxName(), log: host.Log.With("route", rt.InboxName()), woken: make(chan struct{}, 1), ended: make(chan endedDelivery, rt.Inbox.Concurrency),
-		pacer: inbox.NewPacer(rt.Inbox.Rules), holding: map[string]bool{},
-		turn: inbox.Turn{Worker: inbox.WorkerMark + rand.Text(), EraseDelivered: !rt.Inbox.KeepDelivered},
+// newDeliverer returns a deliverer that waits for start.
+func newDeliverer(in *Inbox) *deliverer {
+	return &deliverer{
+		in: in, log: in.host.Log.With("route", in.name),
+		woken: make(chan struct{}, 1), ended: make(chan endedDelivery, in.route.Inbox.Concurrency),
+		pacer: inbox.NewPacer(in.route.Inbox.Rules), holding: map[string]bool{},
+		turn: inbox.Turn{Worker: inbox.WorkerMark + rand.Text(), EraseDelivered: !in.route.Inbox.KeepDelivered},
 	}
 }
 
-// LearnFrom lets d go on with what its predecessor knows about the service. Call it before Start.
-func (d *Deliverer) LearnFrom(old *Deliverer) {
-	d.pacer = old.pacer
-	d.pacer.SetRules(d.rt.Inbox.Rules)
-}
-
-// Down reports whether the service is unreachable.
-func (d *Deliverer) Down() bool { return d.pacer.Down() }
-
-// Start delivers until retired ends. It has no effect after its first call.
-func (d *Deliverer) Start(retired context.Context) {
+// start delivers until retired ends. It has no effect after its first call.
+func (d *deliverer) start(retired context.Context) {
 	d.started.Do(func() {
 		d.retired = retired
-		d.host.Running.Add(1)
+		d.in.set.running.Add(1)
 		go d.run()
 	})
 }
 
-// Wake tells the deliverer that there is a new event.
-func (d *Deliverer) Wake() {
-	select {
-	case d.woken <- struct{}{}:
-	default:
-	}
-}
-
 // run returns after it is retired, when the running deliveries have ended and the store was offered their reports.
-func (d *Deliverer) run() {
-	defer d.host.Running.Add(-1)
+func (d *deliverer) run() {
+	defer d.in.set.running.Add(-1)
 	d.turn.Lease = d.lease()
 	timer, stopping := time.NewTimer(0), d.retired.Done()
 	defer timer.Stop()
@@ -120,7 +83,8 @@ func (d *Deliverer) run() {
 		case e := <-d.ended:
 			d.report(e)
 		case <-stopping:
-			if stopping = nil; len(d.holding)+len(d.turn.Reports) == 0 && !d.failing {
+			stopping = nil
+			if len(d.holding)+len(d.turn.Reports) == 0 && !d.failing {
 				return
 			}
 		}
@@ -135,40 +99,42 @@ func (d *Deliverer) run() {
 	}
 }
 
-// lease is how long a dead gateway takes up places. It can be short, because the operation has its own.
-func (d *Deliverer) lease() time.Duration { return min(d.rt.Lease, d.host.Terms.Timeout) }
+// lease is how long the deliveries of a dead gateway count as running. It can be short, because the operation has its own.
+func (d *deliverer) lease() time.Duration {
+	return min(d.in.route.Lease, d.in.route.Operations.Timeout)
+}
 
 var errWithdrawn = errors.New("the event was moved, dropped or settled while this gateway was delayed")
 
 // confirm returns nil if an event that was taken at this time still waits. While the lease lasts, no operator can move it.
 // After that the store must say so. A move that comes later finds the operation, and stops.
-func (d *Deliverer) confirm(id string, taken time.Time) error {
+func (d *deliverer) confirm(id string, taken time.Time) error {
 	if max(time.Since(taken), time.Since(taken.Round(0))) < d.lease()/2 { // the monotonic clock stands still while a machine sleeps
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), turnLimit)
 	defer cancel()
-	entry, _, err := d.host.Store.Get(ctx, d.name, id)
+	entry, _, err := d.in.host.Store.Get(ctx, d.in.name, id)
 	if errors.Is(err, inbox.ErrNotFound) || err == nil && entry.State != inbox.Waiting {
 		return errWithdrawn
 	}
 	return err
 }
 
-func (d *Deliverer) limits() inbox.Limits {
+func (d *deliverer) limits() inbox.Limits {
 	limits := d.pacer.Limits(time.Now())
-	limits.Running = min(limits.Running, max(len(d.holding)+d.host.Affordable(), 1))
-	if d.retired.Err() != nil || d.host.Barred() {
+	limits.Running = min(limits.Running, max(len(d.holding)+d.in.affordableEvents(), 1))
+	if d.retired.Err() != nil || d.in.mustWait() {
 		limits.Running = 0
 	}
 	return limits
 }
 
 // takeTurn returns when the next turn is due.
-func (d *Deliverer) takeTurn() time.Duration {
+func (d *deliverer) takeTurn() time.Duration {
 	t, limit := &d.turn, turnLimit
 	if d.retired.Err() != nil {
-		limit = d.host.Terms.Timeout
+		limit = d.in.route.Operations.Timeout
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -179,13 +145,14 @@ func (d *Deliverer) takeTurn() time.Duration {
 	began := time.Now()
 	t.Number, t.Holding = max(t.Number+1, began.UnixMicro()), slices.Collect(maps.Keys(d.holding))
 	t.Limits = d.limits()
-	work, err := d.host.Store.Exchange(ctx, d.name, *t)
+	work, err := d.in.host.Store.Exchange(ctx, d.in.name, *t)
 	if err != nil && !d.failing {
 		d.log.Warn("Deliveries wait for the store", "reason", err)
 	} else if err == nil && d.failing {
 		d.log.Info("Deliveries go on, because the store answers again")
 	}
-	if d.failing = err != nil; d.failing {
+	d.failing = err != nil
+	if d.failing {
 		return pollPause
 	}
 	t.Reports, d.full = nil, len(work.Running) >= min(t.Running, max(1, t.Running-1))
@@ -193,19 +160,19 @@ func (d *Deliverer) takeTurn() time.Duration {
 		if !d.holding[delivery.ID] { // if our lease had ended, the event can come again while it still runs here
 			d.holding[delivery.ID] = true
 			confirm := func() error { return d.confirm(delivery.ID, began) }
-			go func() { d.ended <- endedDelivery{delivery, d.host.Deliver(delivery, confirm)} }()
+			go func() { d.ended <- endedDelivery{delivery, d.in.deliver(delivery, confirm)} }()
 		}
 	}
 	return cmp.Or(d.pacer.Took(time.Now(), work), pollPause)
 }
 
 // report decides what becomes of an event, for the next turn.
-func (d *Deliverer) report(e endedDelivery) {
+func (d *deliverer) report(e endedDelivery) {
 	wasDown := d.pacer.Down()
 	report := d.pacer.Report(time.Now(), e.Delivery, e.Result, mathrand.Float64())
 	delete(d.holding, e.ID)
 	d.turn.Reports = append(d.turn.Reports, report)
-	d.host.Count(e.Outcome)
+	d.in.host.CountDelivery(d.in.name, e.Outcome)
 	d.logDelivery(e, report)
 	if down := d.pacer.Down(); down && !wasDown {
 		d.log.Warn("The service is down. It gets one event every few seconds, until it is reachable. Events wait, and use up none of retry-for")
@@ -215,7 +182,7 @@ func (d *Deliverer) report(e endedDelivery) {
 }
 
 // logDelivery leaves out the service's answer, which can hold secrets.
-func (d *Deliverer) logDelivery(e endedDelivery, report inbox.Report) {
+func (d *deliverer) logDelivery(e endedDelivery, report inbox.Report) {
 	line, level := append(make([]slog.Attr, 0, 10), slog.String("event", e.ID)), slog.LevelWarn
 	if e.Event != nil {
 		line = append(line, slog.String("sender_id", e.Event.SenderID))

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
@@ -149,4 +151,16 @@ func refusalIn(res *http.Response, body []byte) *http.Response {
 	}
 	res.Body, res.ContentLength, res.Trailer = &buffered{start: body}, int64(len(body)), nil
 	return res
+}
+
+// RetryAfter returns 0 unless the header has seconds, or a date in the future.
+func RetryAfter(h http.Header, now time.Time) time.Duration {
+	text := h.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(text, 10, 64); err == nil {
+		return time.Duration(min(seconds, math.MaxInt32)) * time.Second
+	}
+	if at, err := http.ParseTime(text); err == nil {
+		return max(0, at.Sub(now))
+	}
+	return 0
 }

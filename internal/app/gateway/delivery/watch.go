@@ -1,4 +1,4 @@
-package gateway
+package delivery
 
 import (
 	"context"
@@ -18,46 +18,50 @@ import (
 )
 
 const (
-	watchPause = inbox.UnattendedAfter / 4
-	tidyPause  = time.Hour
+	// WatchInterval is the time between two heartbeats, and between two looks at all inboxes of the store.
+	WatchInterval = inbox.UnattendedAfter / 4
+	tidyPause     = time.Hour
+	openTimeout   = 10 * time.Second
 )
 
-// openInboxes returns an error if the store is unfit for them. Any other error may pass, and the watch tries again.
-func (g *generation) openInboxes() error {
-	for name, d := range g.inboxRoutes {
-		if d.rt.Inbox.On {
-			if err := g.attend(d); errors.Is(err, inbox.ErrUnfit) {
+// Open returns an error if the store is unfit for inboxes. Any other error may pass, and Run tries again.
+func (set *Set) Open() error {
+	for name, in := range set.inboxes {
+		if in.route.Inbox.On {
+			if err := set.heartbeat(in); errors.Is(err, inbox.ErrUnfit) {
 				return fmt.Errorf("route %s: %w", name, err)
 			} else if errors.Is(err, context.DeadlineExceeded) { // each further route would wait as long
 				return nil
 			}
 		}
 	}
-	// The first request to a route whose inbox is off must know whether that inbox has events: see confirmRequest.
-	if slices.ContainsFunc(g.config.Routes, func(r *settings.Route) bool { return r.Webhook != nil && !r.Inbox.On }) {
-		ctx, cancel := context.WithTimeout(g.retired, registryTimeout)
+	// The first request to a route whose inbox is off must know whether that inbox has events,
+	// because it could be the duplicate of one that was moved.
+	if slices.ContainsFunc(set.config.Routes, func(r *settings.Route) bool { return r.Webhook != nil && !r.Inbox.On }) {
+		ctx, cancel := context.WithTimeout(set.retired, openTimeout)
 		defer cancel()
-		_, _ = g.surveyInboxes(ctx)
+		_, _ = set.surveyInboxes(ctx)
 	}
 	return nil
 }
 
 // surveyInboxes returns the status of all inboxes, and notes which have events.
-func (g *Gateway) surveyInboxes(ctx context.Context) ([]inbox.Status, error) {
-	all, err := g.inboxes.Routes(ctx)
+func (set *Set) surveyInboxes(ctx context.Context) ([]inbox.Status, error) {
+	all, err := set.host.Store.Routes(ctx)
 	for _, s := range all {
-		g.upkeep.occupied.Store(s.Route, s.Waiting+s.Dead+s.Delivered > 0)
+		set.upkeep.occupied.Store(s.Route, s.Waiting+s.Dead+s.Delivered > 0)
 	}
 	return all, err
 }
 
-func (g *generation) attend(d *deliverer) error {
-	ctx, cancel := context.WithTimeout(g.retired, d.rt.service.Timeout)
+// heartbeat tells the store that a gateway has the route of an inbox.
+func (set *Set) heartbeat(in *Inbox) error {
+	ctx, cancel := context.WithTimeout(set.retired, in.route.Operations.Timeout)
 	defer cancel()
-	if err := g.inboxes.Attend(ctx, d.name); err != nil {
+	if err := set.host.Store.Attend(ctx, in.name); err != nil {
 		return err
 	}
-	return errors.Join(g.takeOverPause(ctx, d.name), d.rt.rememberSecrets(ctx))
+	return errors.Join(set.takeOverPause(ctx, in.name), in.rememberSecrets(ctx))
 }
 
 // inboxUpkeep is the state of the watch that survives a reload. Otherwise frequent reloads would repeat the hourly
@@ -113,24 +117,24 @@ func (u *inboxUpkeep) note(s inbox.Status, role inboxRole, interval time.Duratio
 
 // inboxWatch looks after all inboxes of the store, also those that the configuration no longer has.
 type inboxWatch struct {
-	*generation
-	roles   map[string]inboxRole // at the last look of this generation
+	*Set
+	roles   map[string]inboxRole // at the last look under this configuration
 	running sync.WaitGroup
 }
 
-func (g *generation) newInboxWatch() *inboxWatch {
-	return &inboxWatch{generation: g, roles: map[string]inboxRole{}}
+func (set *Set) newInboxWatch() *inboxWatch {
+	return &inboxWatch{Set: set, roles: map[string]inboxRole{}}
 }
 
-// watchInboxes starts the deliverers, and runs until a stop begins. It ends at once if neither the configuration nor the store has an inbox.
-func (g *generation) watchInboxes() {
-	w, configured := g.newInboxWatch(), false
+// Run starts the deliverers, and runs until the set is retired. It ends at once if neither the configuration nor the store has an inbox.
+func (set *Set) Run() {
+	w, configured := set.newInboxWatch(), false
 	defer w.running.Wait()
-	for _, d := range g.inboxRoutes {
-		if d.rt.Inbox.On {
+	for _, in := range set.inboxes {
+		if in.route.Inbox.On {
 			configured = true
-			g.log.Info("The inbox is on", "route", d.name, "secrets", strings.Join(d.rt.Webhook.ListedNames(), ","))
-			d.Start(d.rt.g.retired)
+			set.host.Log.Info("The inbox is on", "route", in.name, "secrets", strings.Join(in.route.Webhook.ListedNames(), ","))
+			in.deliverer.start(in.set.retired)
 		}
 	}
 	for failing := false; ; {
@@ -138,64 +142,64 @@ func (g *generation) watchInboxes() {
 		if !configured && len(w.roles) == 0 && (err == nil || leader.HasCode(err, "NOPERM")) {
 			return
 		}
-		if err != nil && !failing && g.retired.Err() == nil {
-			g.log.Warn("Cannot look after the inboxes", "reason", err)
+		if err != nil && !failing && set.retired.Err() == nil {
+			set.host.Log.Warn("Cannot look after the inboxes", "reason", err)
 		}
 		failing = err != nil
 		select {
-		case <-g.retired.Done():
+		case <-set.retired.Done():
 			return
-		case <-time.After(watchPause):
+		case <-time.After(WatchInterval):
 		}
 	}
 }
 
 func (w *inboxWatch) look() (err error) {
-	err = w.attendAll()
-	ctx, cancel := context.WithTimeout(w.retired, watchPause)
+	err = w.heartbeatAll()
+	ctx, cancel := context.WithTimeout(w.retired, WatchInterval)
 	defer cancel()
 	all, failed := w.surveyInboxes(ctx)
 	for _, s := range all {
-		d := w.inboxRoutes[s.Route]
-		if d != nil && !d.rt.Inbox.On && s.Waiting+s.Dead+s.Delivered > 0 {
+		in := w.inboxes[s.Route]
+		if in != nil && !in.route.Inbox.On && s.Waiting+s.Dead+s.Delivered > 0 {
 			// The inbox can be that of a service which has joined only just now.
-			if w.renewRegistration() == nil && !d.isForeign() {
-				err = errors.Join(err, w.attend(d))
-				d.Start(d.rt.g.retired)
+			if w.host.RefreshView() == nil && !in.isForeign() {
+				err = errors.Join(err, w.heartbeat(in))
+				in.deliverer.start(in.set.retired)
 			} else {
-				d = nil
+				in = nil
 			}
 		}
-		w.lookAfter(s, d)
+		w.lookAfter(s, in)
 	}
 	return errors.Join(err, failed)
 }
 
-// attendAll attends the routes side by side, because each one of a group that is down may take its whole timeout (E6).
-func (w *inboxWatch) attendAll() error {
-	names := slices.Sorted(maps.Keys(w.inboxRoutes))
+// heartbeatAll sends the heartbeats concurrently, because each one to a group that is down may take its whole timeout (E6).
+func (w *inboxWatch) heartbeatAll() error {
+	names := slices.Sorted(maps.Keys(w.inboxes))
 	errs := make([]error, len(names))
-	var attending sync.WaitGroup
+	var sending sync.WaitGroup
 	for i, name := range names {
-		if d := w.inboxRoutes[name]; d.rt.Inbox.On {
-			attending.Go(func() { errs[i] = w.attend(d) })
+		if in := w.inboxes[name]; in.route.Inbox.On {
+			sending.Go(func() { errs[i] = w.heartbeat(in) })
 		}
 	}
-	attending.Wait()
+	sending.Wait()
 	return errors.Join(errs...)
 }
 
-// roleOf returns the role of an inbox. d is nil if this gateway does not deliver from it.
-func (w *inboxWatch) roleOf(s inbox.Status, d *deliverer) inboxRole {
-	owner := w.member.view.Load().Owners[s.Route]
+// roleOf returns the role of an inbox. in is nil if this gateway does not deliver from it.
+func (w *inboxWatch) roleOf(s inbox.Status, in *Inbox) inboxRole {
+	owner := w.host.View().Owners[s.Route]
 	switch {
-	case d != nil:
+	case in != nil:
 		return ownInbox
 	case owner == registry.OtherService:
 		return othersInbox
 	case s.Unattended, w.config.OwnsStore():
 		return orphanedInbox
-	// At a start or a reload, the gateway that attended last may be the one that we replace. Later, the view may be
+	// At a start or a reload, the gateway with the last heartbeat may be the one that we replace. Later, the view may be
 	// too old to know a new gateway.
 	case owner == registry.StoppedGateway && w.roles[s.Route] != othersInbox:
 		return orphanedInbox
@@ -203,19 +207,20 @@ func (w *inboxWatch) roleOf(s inbox.Status, d *deliverer) inboxRole {
 	return othersInbox
 }
 
-// lookAfter tidies an inbox and repeats the warnings about it, when that is due. d is as in roleOf.
-func (w *inboxWatch) lookAfter(s inbox.Status, d *deliverer) {
-	role, retention := w.roleOf(s, d), operation.MaxRetention
+// lookAfter tidies an inbox and repeats the warnings about it, when that is due. in is nil if this gateway
+// does not deliver from it.
+func (w *inboxWatch) lookAfter(s inbox.Status, in *Inbox) {
+	role, retention := w.roleOf(s, in), operation.MaxRetention
 	if role == ownInbox {
-		retention = d.rt.Retention
+		retention = in.route.Retention
 		if w.roles[s.Route] != ownInbox && s.Waiting+s.Dead > 0 {
-			w.running.Go(func() { d.rt.warnOfGoneSecrets(w.retired) })
+			w.running.Go(func() { in.warnOfGoneSecrets(w.retired) })
 		}
 	}
 	w.roles[s.Route] = role
 	before, due := w.upkeep.note(s, role, min(tidyPause, retention/4))
 	if s.Evicted > before.evicted {
-		w.log.Warn("Forgot delivered events early, because the store's memory or disk is nearly full. They cannot be replayed. Raise maxmemory or max-store-memory, or enlarge the disk",
+		w.host.Log.Warn("Forgot delivered events early, because the store's memory or disk is nearly full. They cannot be replayed. Raise maxmemory or max-store-memory, or enlarge the disk",
 			"route", s.Route, "events", s.Evicted-before.evicted)
 	}
 	if !due {
@@ -233,15 +238,15 @@ func (w *inboxWatch) lookAfter(s inbox.Status, d *deliverer) {
 
 // logBacklog says nothing about the events that other gateways deliver (E9).
 func (w *inboxWatch) logBacklog(s inbox.Status, role inboxRole) {
-	log := w.log.With("route", s.Route, "waiting", s.Waiting, "dead", s.Dead)
-	switch d := w.inboxRoutes[s.Route]; {
+	log := w.host.Log.With("route", s.Route, "waiting", s.Waiting, "dead", s.Dead)
+	switch in := w.inboxes[s.Route]; {
 	case role == ownInbox && s.Dead > 0:
 		log.Warn("The inbox has dead letters. Retry or drop them with hapax inbox")
-	case d != nil && d.rt.IsEarlier():
+	case in != nil && in.route.IsEarlier():
 		log.Info("Other routes have the URLs of this inbox now. They deliver its events when no gateway has the old route")
 	case role == orphanedInbox:
 		log.Warn("The store has undelivered events of a route that this gateway lacks, and no other gateway delivers them. Add the route again, or move or drop them with hapax inbox")
-	case role == ownInbox && !d.rt.Inbox.On:
+	case role == ownInbox && !in.route.Inbox.On:
 		log.Info("The inbox is off. The events that it still has are being delivered")
 	}
 }
@@ -249,28 +254,28 @@ func (w *inboxWatch) logBacklog(s inbox.Status, role inboxRole) {
 // warnOfUnknownRoute is for a route that only gateways outside the registry have had, such as those of v0.4. Nothing has
 // compared it with the running routes.
 func (w *inboxWatch) warnOfUnknownRoute(name string) {
-	if w.member.view.Load().Owners[name] != registry.Unknown {
+	if w.host.View().Owners[name] != registry.Unknown {
 		return
 	}
-	ctx, cancel := context.WithTimeout(w.retired, watchPause)
+	ctx, cancel := context.WithTimeout(w.retired, WatchInterval)
 	defer cancel()
 	recent := inbox.Filter{State: inbox.Delivered, Since: time.Now().Add(-operation.MaxRetention), NewestFirst: true}
-	if page, _, _ := w.inboxes.List(ctx, name, recent, "", 1); len(page) > 0 {
-		w.log.Warn("The store has delivered events of a route that this gateway lacks. If another route now gets their duplicates, these run again", "route", name)
+	if page, _, _ := w.host.Store.List(ctx, name, recent, "", 1); len(page) > 0 {
+		w.host.Log.Warn("The store has delivered events of a route that this gateway lacks. If another route now gets their duplicates, these run again", "route", name)
 	}
 }
 
 func (w *inboxWatch) tidy(route string, retention time.Duration) {
 	w.upkeep.tidying.Lock()
 	defer w.upkeep.tidying.Unlock()
-	lost, err := w.inboxes.Tidy(w.stopping, route, retention)
+	lost, err := w.host.Store.Tidy(w.host.Stopping, route, retention)
 	if err == nil {
-		w.metrics.lostEvents.WithLabelValues(route).Set(float64(lost))
-	} else if w.stopping.Err() == nil {
-		w.log.Warn("Cannot tidy the inbox. On a Hapax server, undelivered events expire if this fails for 14 days", "route", route, "reason", err)
+		w.host.SetLostEvents(route, lost)
+	} else if w.host.Stopping.Err() == nil {
+		w.host.Log.Warn("Cannot tidy the inbox. On a Hapax server, undelivered events expire if this fails for 14 days", "route", route, "reason", err)
 	}
 	if lost > 0 {
-		w.log.Error("Undelivered events have lost their bodies: they have expired while no gateway ran, or are damaged. Let the sender send them again, or drop them",
+		w.host.Log.Error("Undelivered events have lost their bodies: they have expired while no gateway ran, or are damaged. Let the sender send them again, or drop them",
 			"route", route, "events", lost)
 	}
 }

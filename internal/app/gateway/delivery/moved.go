@@ -1,4 +1,4 @@
-package gateway
+package delivery
 
 import (
 	"context"
@@ -21,15 +21,15 @@ var errMoveUnfinished = errors.New("it is the duplicate of an event whose move h
 
 // checkNotMoved looks for a mark with this id in the given inboxes. Call it with the claim of the operation: a move makes
 // its mark before it looks for a claim, so one of the two always sees the other.
-func (rt *route) checkNotMoved(id string, inboxes []string) error {
+func (in *Inbox) checkNotMoved(id string, inboxes []string) error {
 	if len(inboxes) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(rt.g.aborted, rt.service.Timeout)
+	ctx, cancel := context.WithTimeout(in.host.Aborted, in.route.Operations.Timeout)
 	defer cancel()
 	for _, name := range inboxes {
-		trail, err := inbox.FollowMoves(ctx, rt.g.inboxes, inbox.Ref{Route: name, ID: id})
-		sameOperation := trail.End.ID == id && slices.Contains(rt.place.Inboxes(), trail.End.Route)
+		trail, err := inbox.FollowMoves(ctx, in.host.Store, inbox.Ref{Route: name, ID: id})
+		sameOperation := trail.End.ID == id && slices.Contains(in.place.Inboxes(), trail.End.Route)
 		switch {
 		case errors.Is(err, inbox.ErrMalformed): // a damaged copy cannot be delivered, and must not stall this inbox
 		case err != nil:
@@ -45,22 +45,22 @@ func (rt *route) checkNotMoved(id string, inboxes []string) error {
 }
 
 // confirmDelivery returns the Confirm of an attempt with an event from the inbox source. It begins with confirm.
-func (rt *route) confirmDelivery(source string, d inbox.Delivery, confirm func() error) func() error {
-	if len(rt.Heritage.Earlier) == 0 || d.Progress.Replay != 0 {
+func (in *Inbox) confirmDelivery(source string, d inbox.Delivery, confirm func() error) func() error {
+	if len(in.route.Heritage.Earlier) == 0 || d.Progress.Replay != 0 {
 		return confirm
 	}
 	return func() error {
 		if err := confirm(); err != nil {
 			return err
 		}
-		return rt.checkNotMoved(d.ID, slices.DeleteFunc(rt.place.Inboxes(), func(name string) bool { return name == source }))
+		return in.checkNotMoved(d.ID, slices.DeleteFunc(in.place.Inboxes(), func(name string) bool { return name == source }))
 	}
 }
 
 // unconfirmed returns the result of a delivery whose Confirm has failed.
 func unconfirmed(err error) inbox.Result {
 	result := inbox.Result{Outcome: inbox.Stalled, Problem: err.Error()}
-	if isMoved(err) { // the problem makes this event a mark too, which a move into this inbox will not take for a delivery
+	if IsMoved(err) { // the problem makes this event a mark too, which a move into this inbox will not take for a delivery
 		result.Outcome = inbox.Duplicate
 	} else if errors.Is(err, errMoveUnfinished) {
 		result.Outcome = inbox.Blocked
@@ -68,12 +68,15 @@ func unconfirmed(err error) inbox.Result {
 	return result
 }
 
-func isMoved(err error) bool { return errors.As(err, new(movedError)) }
+// IsMoved reports whether an attempt was refused because hapax inbox move has taken its event to another inbox.
+func IsMoved(err error) bool { return errors.As(err, new(movedError)) }
 
-// confirmRequest returns the Confirm of a request's attempt, or nil. A route that never had an inbox pays nothing.
-func (rt *route) confirmRequest(id string) func() error {
-	if rt.Webhook == nil || rt.Inbox.On {
+// ConfirmRequest returns the Confirm of a request's attempt, or nil. A route that never had an inbox pays nothing.
+func (in *Inbox) ConfirmRequest(id string) func() error {
+	if in.route.Inbox.On {
 		return nil
 	}
-	return func() error { return rt.checkNotMoved(id, slices.DeleteFunc(rt.place.Inboxes(), rt.g.upkeep.isEmpty)) }
+	return func() error {
+		return in.checkNotMoved(id, slices.DeleteFunc(in.place.Inboxes(), in.set.upkeep.isEmpty))
+	}
 }

@@ -1,4 +1,4 @@
-package gateway
+package delivery
 
 import (
 	"bytes"
@@ -8,22 +8,22 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
-// sealedHeader stands for the sender's Authorization in a stored event, whose format has no other place for it. It has
+// SealedHeader stands for the sender's Authorization in a stored event, whose format has no other place for it. It has
 // the encrypted value of basic authentication. For any other scheme it is empty, because a token may expire while it waits.
-const sealedHeader = "Hapax-Sealed-Authorization"
+const SealedHeader = "Hapax-Sealed-Authorization"
 
-// headerToStore returns the headers of a verified webhook, without any credentials in the clear.
-func (rt *route) headerToStore(r *http.Request, signedBy string) http.Header {
+// HeaderToStore returns the headers of a verified webhook, without any credentials in the clear.
+func (in *Inbox) HeaderToStore(r *http.Request, signedBy string) http.Header {
 	h := maps.Clone(r.Header)
-	if rt.UpstreamSecret != "" {
-		delete(h, rt.UpstreamHeader)
+	if in.route.UpstreamSecret != "" {
+		delete(h, in.route.UpstreamHeader)
 	}
 	switch _, _, basic := r.BasicAuth(); {
-	case h["Authorization"] == nil, rt.Webhook.SignsInAuthorization():
+	case h["Authorization"] == nil, in.route.Webhook.SignsInAuthorization():
 	case basic:
-		h.Set(sealedHeader, rt.Webhook.Seal(h.Get("Authorization"), signedBy))
+		h.Set(SealedHeader, in.route.Webhook.Seal(h.Get("Authorization"), signedBy))
 	default:
-		h.Set(sealedHeader, "")
+		h.Set(SealedHeader, "")
 	}
 	for _, name := range []string{"Authorization", "Proxy-Authorization", "Cookie"} {
 		delete(h, name)
@@ -32,11 +32,11 @@ func (rt *route) headerToStore(r *http.Request, signedBy string) http.Header {
 }
 
 // headerToDeliver returns the headers of a stored event, with the sender's basic authentication.
-func (rt *route) headerToDeliver(e *inbox.Event) http.Header {
+func (in *Inbox) headerToDeliver(e *inbox.Event) http.Header {
 	h := maps.Clone(e.Header)
-	delete(h, sealedHeader)
-	if sealed := e.Header.Get(sealedHeader); sealed != "" {
-		if login := rt.Webhook.Unseal(sealed, e.Secret); login != "" {
+	delete(h, SealedHeader)
+	if sealed := e.Header.Get(SealedHeader); sealed != "" {
+		if login := in.route.Webhook.Unseal(sealed, e.Secret); login != "" {
 			h.Set("Authorization", login)
 		}
 	}
@@ -44,16 +44,16 @@ func (rt *route) headerToDeliver(e *inbox.Event) http.Header {
 }
 
 // warnOfCredentials warns once if the service refuses a delivery that lacks the credentials which its sender had sent.
-func (rt *route) warnOfCredentials(e *inbox.Event, sent *http.Request, status int) {
+func (in *Inbox) warnOfCredentials(e *inbox.Event, sent *http.Request, status int) {
 	refused := status >= http.StatusMultipleChoices && status <= http.StatusNotFound // a login can also redirect, or hide the path
-	if !refused || e.Header[sealedHeader] == nil || sent.Header["Authorization"] != nil {
+	if !refused || e.Header[SealedHeader] == nil || sent.Header["Authorization"] != nil {
 		return
 	}
-	rt.credentialsWarning.Do(func() {
-		rt.g.log.Warn("The service refuses a delivery that lacks the sender's header Authorization. "+
+	in.credentialsWarning.Do(func() {
+		in.host.Log.Warn("The service refuses a delivery that lacks the sender's header Authorization. "+
 			"The inbox keeps only basic authentication, and only while the route lists the event's secret. "+
 			"If the service demands that header, give it to the route in upstream-secret-env or upstream-secret-file",
-			"route", rt.InboxName(), "event", e.ID, "status", status)
+			"route", in.name, "event", e.ID, "status", status)
 	})
 }
 

@@ -1,0 +1,49 @@
+package attempt
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+)
+
+// ClaimOf names the operation of an event.
+func (rt *Route) ClaimOf(r *http.Request, e *webhook.Event) httpop.Claim {
+	name := rt.nameOf(r, e)
+	caller, start := name.Caller, labelStart(name)
+	c := httpop.Claim{
+		Service: rt.Operations, Name: rt.Operations.NameOf(r, caller, name.Key, nil), Request: r, Label: start + e.Key + " " + r.URL.EscapedPath(),
+	}
+	if e.OlderKey != "" { // lets the claim find what v0.3 stored, which had one id for the whole route
+		c.Older.ID = digest.Operation{Caller: caller, Key: e.OlderKey}.ID()
+	}
+	if rt.IDScope == settings.PerEndpoint {
+		c.Older.Ours = func(label string) bool { return isOfEndpoint(label, start) }
+	}
+	return c
+}
+
+func (rt *Route) nameOf(r *http.Request, e *webhook.Event) settings.EventName {
+	return rt.EventName(settings.Endpoint{Host: r.Host, Path: upstream.PathOf(r.URL), Target: e.Target}, e.Key)
+}
+
+func labelStart(n settings.EventName) string { return n.Caller + " " + n.Digest + " " }
+
+// isOfEndpoint reports whether a record has a label that begins with this route and URL. An older server keeps no label.
+func isOfEndpoint(label, start string) bool { return label == "" || strings.HasPrefix(label, start) }
+
+// IsLabelOf reports whether the record with this label was made at the URL of r.
+func (rt *Route) IsLabelOf(label string, r *http.Request, e *webhook.Event) bool {
+	return isOfEndpoint(label, labelStart(rt.nameOf(r, e)))
+}
+
+// AddCredentials sets the header with upstream-secret. It is only for a request that the sender has signed. Anybody can send a challenge.
+func (rt *Route) AddCredentials(h http.Header) {
+	if rt.UpstreamSecret != "" {
+		h[rt.UpstreamHeader] = []string{rt.UpstreamSecret}
+	}
+}
