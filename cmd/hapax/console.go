@@ -85,9 +85,9 @@ func serveDemo(cmd *cobra.Command, l net.Listener, o console.Options) (err error
 		return err
 	}
 	defer os.RemoveAll(dir)
-	own, err := program.Embed(cmd.Context(), []string{
-		"--dir", dir, "--port", "0", "--unixsocket", filepath.Join(dir, store.SocketName), "--maxmemory", "256mb", "--loglevel", "warning",
-	}, cmd.ErrOrStderr())
+	own, err := program.Embed(cmd.Context(), program.Config{
+		Dir: dir, UnixSocket: filepath.Join(dir, store.SocketName), MaxMemoryBytes: 256 << 20, Log: cmd.ErrOrStderr(),
+	})
 	if err != nil {
 		return err
 	}

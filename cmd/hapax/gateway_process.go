@@ -139,11 +139,10 @@ func (p *gatewayProcess) serveWithOwnStore(ctx context.Context, dir string, stor
 	if err := p.awaitDirectory(ctx, dir); err != nil {
 		return err
 	}
-	own, err := program.EmbedWithin(ctx, p.memoryLimit, []string{
-		"--dir", dir, "--port", "0", "--unixsocket", socket, "--unixsocketperm", "600",
-		"--appendonly", "yes", "--appendfsync", "always", "--maxmemory", strconv.Itoa(p.config.MaxStoreBytes), "--maxclients", "500",
-		"--loglevel", "warning", "--log-format", strings.Replace(p.config.LogFormat, "text", "logfmt", 1),
-	}, storeLog)
+	own, err := program.Embed(ctx, program.Config{
+		Dir: dir, UnixSocket: socket, MaxMemoryBytes: p.config.MaxStoreBytes, MaxClients: 500, MemoryLimit: p.memoryLimit,
+		Log: storeLog, LogFormat: strings.Replace(p.config.LogFormat, "text", "logfmt", 1),
+	})
 	if err != nil {
 		return err
 	}

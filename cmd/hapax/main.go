@@ -19,7 +19,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/termtext"
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/program"
+	"github.com/hapaxkv/hapax/internal/tool/subcommand"
 )
 
 // commands makes the commands below hapax.
@@ -46,8 +48,9 @@ func usageError(format string, args ...any) error {
 }
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == program.Subcommand { // the server has its own flags, signals and exit codes
-		os.Exit(program.MainInHapax(version, os.Args[2:]))
+	progname.SetInHapax(true)
+	if len(os.Args) > 1 && os.Args[1] == progname.Subcommand { // the server has its own flags, signals and exit codes
+		os.Exit(program.Run(version, os.Args[2:]))
 	}
 	logging.Disable() // go-redis would print each failed try; the commands report the final error
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -75,9 +78,6 @@ func group(name, short string) *cobra.Command {
 	}
 }
 
-// serverTools are the commands of hapax server. Users of the gateway look for them here.
-var serverTools = []string{"backup", "restore", "check", "repair", "dump", "stat", "export"}
-
 // noArgs is cobra.NoArgs with advice.
 func noArgs(cmd *cobra.Command, args []string) error {
 	err := cobra.NoArgs(cmd, args)
@@ -86,7 +86,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	}
 	word := args[0]
 	switch near := cmd.SuggestionsFor(word); {
-	case !cmd.HasParent() && slices.Contains(serverTools, word):
+	case !cmd.HasParent() && slices.Contains(subcommand.FileTools(), word): // users of the gateway look for them here
 		return fmt.Errorf("%w. Use 'hapax server %s', also for a gateway's own store", err, word)
 	case word == "true" || word == "false":
 		return fmt.Errorf("%w. A flag that is on or off takes its value after '=', as in --NAME=%s", err, word)

@@ -2,7 +2,7 @@
 // serves clients. Its exit code says how it ended.
 //
 //	hapax-server [file] [--directive value…]
-//	hapax-server check|dump|stat|repair|restore|export …
+//	hapax-server TOOL …
 //	hapax-server demo
 //
 // The second form runs a tool that works on files and serves no clients; see docs/operating/tools.md. The

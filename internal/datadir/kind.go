@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -57,7 +58,7 @@ func Identify(fsys vfs.FS, dir string) (Kind, error) {
 }
 
 func restoreAdvice(from string) string {
-	return fmt.Sprintf("run hapax-server restore %s --dir NEW, and then use the directory NEW", from)
+	return fmt.Sprintf("run %s restore %s --dir NEW, and then use the directory NEW", progname.Server(), from)
 }
 
 // HasStore tells whether dir contains a store or a part of one.
@@ -196,7 +197,7 @@ func describeStray(fsys vfs.FS, dir, name string) (what, do string) {
 	begins := head(fsys, file)
 	switch {
 	case numbered && rest == vfs.TempSuffix:
-		return name + " is left from a restore that has not finished", "run hapax-server restore again"
+		return name + " is left from a restore that has not finished", "run " + progname.Server() + " restore again"
 	case packedSnapshot.MatchString(name):
 		return name + " is a packed snapshot", "unpack it to FILE, " + restoreAdvice("FILE")
 	case strings.HasSuffix(name, CheckpointSuffix), strings.HasPrefix(begins, segmentHead), strings.HasPrefix(begins, resultHead):

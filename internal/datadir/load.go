@@ -8,6 +8,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -97,10 +98,10 @@ func (v *Version) withoutBase(why error) error {
 		return fmt.Errorf("%v, and %w", why, ErrNoSnapshot)
 	case m.LogID == 0 && len(m.Snapshots) > 1:
 		return fmt.Errorf("%w; the snapshot before it is older, and there is no log with the changes since then; "+
-			"hapax-server repair can continue with the older one", why)
+			"%s repair can continue with the older one", why, progname.Server())
 	}
 	return fmt.Errorf("%w; no other snapshot is complete and the log does not reach back to its first record. "+
-		"Put a good copy of the file in its place, or restore a backup of it (hapax-server restore)", why)
+		"Put a good copy of the file in its place, or restore a backup of it (%s restore)", why, progname.Server())
 }
 
 // ExplainLog adds to an error of the log why that part was needed. newer is Base.Newer.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -107,11 +108,11 @@ func (e *ManifestError) Error() string {
 		return fmt.Sprintf("%s: %s. Nothing was changed. To go on, start the newer Hapax that wrote it", where, e.Reason)
 	}
 	if e.Outdated {
-		return fmt.Sprintf("%s: %s. Nothing was changed. To go on, see what hapax-server repair can keep. "+
-			"To go back to an older copy on purpose, put it into an empty directory", where, e.Reason)
+		return fmt.Sprintf("%s: %s. Nothing was changed. To go on, see what %s repair can keep. "+
+			"To go back to an older copy on purpose, put it into an empty directory", where, e.Reason, progname.Server())
 	}
 	return fmt.Sprintf("%s: %s. Nothing was changed. To go on, put the file back from a backup of the whole directory, "+
-		"or copy the directory and try hapax-server repair", where, e.Reason)
+		"or copy the directory and try %s repair", where, e.Reason, progname.Server())
 }
 
 // ReadManifest reads the manifest of dir. It returns nil without an error if there is
@@ -133,7 +134,7 @@ func ReadManifest(fsys vfs.FS, dir string) (*Manifest, error) {
 		return nil, err
 	}
 	if string(text) == UnfinishedRestore {
-		return nil, fmt.Errorf("%s: %w. Run hapax-server restore again", dir, ErrUnfinishedRestore)
+		return nil, fmt.Errorf("%s: %w. Run %s restore again", dir, ErrUnfinishedRestore, progname.Server())
 	}
 	m, line, err := parseManifest(string(text))
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -160,8 +161,8 @@ func UnfinishedAside(fsys vfs.FS, dir string) (string, error) {
 
 // WithoutManifest says how to go on with the directory of a node that has no intact manifest, if no other node is left.
 func WithoutManifest(dir string) string {
-	return fmt.Sprintf("Run hapax-server restore with the newest file in %s. hapax-server dump %s --from salvage shows the later records, which are lost then",
-		path.Join(dir, SnapshotDir), dir)
+	return fmt.Sprintf("Run %s restore with the newest file in %s. %s dump %s --from salvage shows the later records, which are lost then",
+		progname.Server(), path.Join(dir, SnapshotDir), progname.Server(), dir)
 }
 
 const maxHaltedBytes = 4 << 10

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -40,10 +41,10 @@ func (r *recovery) orDamage(err error) error {
 	o := &r.e.opts
 	switch {
 	case errors.Is(err, datadir.ErrNoSnapshot):
-		return &nodeDamage{err.Error(), "Restore a backup (hapax-server restore)"}
+		return &nodeDamage{err.Error(), "Restore a backup (" + progname.Server() + " restore)"}
 	case errors.As(err, &log) && log.Kind != wal.DamageVersion && log.Kind != wal.DamagePrepared:
 		return &nodeDamage{fmt.Sprintf("log damaged: %s: %s", path.Join(log.Dir, log.Where()), log.Reason),
-			"hapax-server repair --new-cluster " + o.Dir + " keeps what comes before the damage"}
+			progname.Server() + " repair --new-cluster " + o.Dir + " keeps what comes before the damage"}
 	case errors.As(err, &manifest) && !manifest.Newer && r.survey != nil && r.survey.OfNode:
 		return &nodeDamage{manifest.File + ": " + manifest.Reason, datadir.WithoutManifest(o.Dir)}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/replica"
@@ -20,7 +21,7 @@ func (e *Engine) halt(node uint64, err error) error {
 			"Move the directory away, and start the node with an empty one: it copies the data of the others"
 	case errors.Is(err, replica.ErrForked):
 		advice = "Probably a node was started from an older copy of its directory, and operations have run twice. " +
-			"Keep this directory: hapax-server dump shows its last writes. " +
+			"Keep this directory: " + progname.Server() + " dump shows its last writes. " +
 			"Compare them with the cluster, then start the node with another, empty directory"
 	default:
 		return err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/shard"
@@ -111,7 +112,7 @@ func (r *recovery) fromDisk() error {
 	}
 	if r.m.OfNode() {
 		return fmt.Errorf("%s belongs to node %016x of a cluster. Start it with cluster-nodes, as before. "+
-			"To use its data alone, run hapax-server repair --new-cluster", e.opts.Dir, r.m.Identity.Node)
+			"To use its data alone, run %s repair --new-cluster", e.opts.Dir, r.m.Identity.Node, progname.Server())
 	}
 	if err := r.loadNewest(); err != nil {
 		return err

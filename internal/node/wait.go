@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/node/peers"
 )
 
@@ -70,7 +71,7 @@ func (w *wait) explainNoLeader(cluster uint64, answers []peers.Hello) {
 			"stop %s, and start again with an empty directory. The nodes then found an empty cluster", cluster, named(members))
 	default:
 		w.sayLater("Cluster %016x has lost the directories of too many nodes that vote. Its data is on %s. If you cannot put them back, "+
-			"stop all nodes, run hapax-server repair --new-cluster on one with data, and start the others with empty directories. See "+lastNodePage,
+			"stop all nodes, run "+progname.Server()+" repair --new-cluster on one with data, and start the others with empty directories. See "+lastNodePage,
 			cluster, named(withData))
 	}
 }

@@ -78,6 +78,7 @@ func TestHealthCheckWithACLs(t *testing.T) {
 
 // It is not parallel, because a file cannot run while a forked process still has it open for writing.
 func TestHealthCheckFindsWhatTheContainerRuns(t *testing.T) {
+	runAsHapax(t, true)
 	hapax := mountedFile(t, "hapax", "#!/bin/sh\necho \"$@\"\nexit $3\n")
 	for _, c := range []struct {
 		argv, want string
@@ -93,7 +94,7 @@ func TestHealthCheckFindsWhatTheContainerRuns(t *testing.T) {
 		{"", "refused", exitFailure},
 	} {
 		out := newOutput()
-		p := &process{inHapax: true, env: []string{"HAPAX_PORT=" + testserver.FreePort(t)}, dir: t.TempDir(), stdout: out, stderr: out}
+		p := &process{env: []string{"HAPAX_PORT=" + testserver.FreePort(t)}, dir: t.TempDir(), stdout: out, stderr: out}
 		require.Equal(t, c.code, p.checkContainer(strings.Fields(c.argv), health.TLS{}), c.argv)
 		require.Contains(t, out.String(), c.want, c.argv)
 	}

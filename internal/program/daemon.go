@@ -12,10 +12,12 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/cpus"
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/command/all"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/node"
@@ -39,11 +41,11 @@ func (p *process) daemon() int {
 		return exitFailure
 	}
 	log := newLogger(p.stdout, logPath, levels[cfg.Text("loglevel")])
-	log.named = p.named
 	log.format = cfg.Text("log-format")
 	log.notice("Hapax %s starts, pid %d", version, os.Getpid())
 	announce(cfg, log)
-	if cfg, err = limitClients(cfg, log); err != nil {
+	cfg, err = limitClients(cfg, log)
+	if err != nil {
 		return p.giveUp(log, err)
 	}
 	if renames.Any() {
@@ -92,7 +94,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	}
 	eng, err := engine.Open(options)
 	if err != nil {
-		return p.giveUp(log, explainStoreOwner(err, cfg.Text("dir")))
+		return p.giveUp(log, hostpath.ExplainStoreOwner(err, cfg.Text("dir")))
 	}
 	defer p.memoryLimit.BoundHeap(eng.Store.ArenaBytes)()
 	systemd := newSupervisor(p.env, log)
@@ -127,7 +129,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 		return p.giveUp(log, fmt.Errorf("%w. Check that the disk works and has free space, then start again. "+
 			"All acknowledged writes are in the log in %s", poisoned, cfg.Text("dir")))
 	case served != nil || closed != nil:
-		return p.giveUp(log, errors.Join(explainStoreOwner(served, cfg.Text("dir")), closed))
+		return p.giveUp(log, errors.Join(hostpath.ExplainStoreOwner(served, cfg.Text("dir")), closed))
 	}
 	log.notice("Hapax has stopped")
 	return exitOK
@@ -168,7 +170,7 @@ func (p *process) auditor(cfg *config.Config, log *logger) (*auditfile.Exporter,
 		return nil, errors.New("audit-file needs appendonly yes: its lines come from the log")
 	}
 	name = p.path(name)
-	if belongsToStore(cfg.Text("dir"), name) {
+	if hostpath.BelongsToStore(cfg.Text("dir"), name) {
 		return nil, reservedError("audit-file", name)
 	}
 	return auditfile.New(auditfile.Options{
@@ -288,7 +290,7 @@ func signalName(sig os.Signal) string {
 func (p *process) giveUp(log *logger, err error) int {
 	log.warning("Fatal: %v", err)
 	if log.path != "" {
-		p.complain("hapax-server: %v", err)
+		p.complain("%s: %v", progname.Server(), err)
 	}
 	return exitFailure
 }

@@ -71,7 +71,7 @@ func TestEveryStartRefusesABackup(t *testing.T) {
 			require.Contains(t, r.stdout.String(), advice)
 		}
 		log := newOutput()
-		_, err := Embed(t.Context(), []string{"--dir", dir, "--port", "0", "--unixsocket", d.path(datadir.SocketName)}, log)
+		_, err := Embed(t.Context(), Config{Dir: dir, UnixSocket: d.path(datadir.SocketName), Log: log})
 		require.Error(t, err)
 		require.Contains(t, log.String(), advice)
 		require.Equal(t, before, d.files())

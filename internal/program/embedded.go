@@ -4,13 +4,51 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"path"
+	"path/filepath"
+	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 )
+
+// Config describes an embedded server. Such a server syncs every write before it replies, and opens no TCP port.
+type Config struct {
+	Dir string
+	// UnixSocket is bound only after Dir is locked, so it may be a file in Dir. Only this user may connect to it.
+	UnixSocket string
+	// Listeners are open TCP or Unix sockets. They are closed when the server has ended.
+	Listeners []net.Listener
+
+	MaxMemoryBytes int            // 0: no limit
+	MaxClients     int            // 0: the default of maxclients
+	MemoryLimit    memlimit.Limit // of the whole process, whose heap the server then bounds
+
+	Log       io.Writer // gets only warnings
+	LogFormat string    // a value of log-format, or "" for its default
+}
+
+// directives returns c as a command line, so that it is checked like any configuration and CONFIG GET shows it.
+func (c Config) directives() []string {
+	args := []string{
+		"--dir", c.Dir, "--port", "0", "--appendonly", "yes", "--appendfsync", "always",
+		"--maxmemory", strconv.Itoa(c.MaxMemoryBytes), "--loglevel", "warning",
+	}
+	if c.UnixSocket != "" {
+		args = append(args, "--unixsocket", c.UnixSocket, "--unixsocketperm", "600")
+	}
+	if c.MaxClients != 0 {
+		args = append(args, "--maxclients", strconv.Itoa(c.MaxClients))
+	}
+	if c.LogFormat != "" {
+		args = append(args, "--log-format", c.LogFormat)
+	}
+	return args
+}
 
 // Embedded is a server that runs inside another program.
 type Embedded struct {
@@ -30,24 +68,22 @@ func InUse(dir string) bool {
 	return errors.Is(err, vfs.ErrLocked)
 }
 
-// Embed starts the daemon with these arguments, and returns when it accepts connections. It reads no
-// environment variable, no signal and no cgroup. If a sync hangs, it ends the whole process, as it ends hapax-server.
-func Embed(ctx context.Context, args []string, log io.Writer) (*Embedded, error) {
-	return EmbedWithin(ctx, memlimit.None, args, log)
-}
-
-// EmbedWithin is Embed in a process with a memory limit. The server bounds Go's heap for the whole process.
-func EmbedWithin(ctx context.Context, limit memlimit.Limit, args []string, log io.Writer) (*Embedded, error) {
+// Embed starts the daemon, and returns when it accepts connections. It reads no environment variable, no signal and no
+// cgroup. If a sync hangs, it ends the whole process, as it ends hapax-server.
+func Embed(ctx context.Context, c Config) (*Embedded, error) {
 	e := &Embedded{stop: make(chan struct{}), done: make(chan struct{})}
 	ready := make(chan struct{})
 	p := process{
-		args: args, inHapax: true, stdout: log, stderr: log, stop: e.stop, exit: os.Exit, ready: func() { close(ready) },
-		memoryLimit: limit,
-		dir:         ".", // paths stay relative, because the path of a socket must be short
+		args: c.directives(), listeners: c.Listeners, stdout: c.Log, stderr: c.Log, memoryLimit: c.MemoryLimit,
+		stop: e.stop, exit: os.Exit, ready: func() { close(ready) },
+		dir: ".", // paths stay relative, because the path of a socket must be short
 	}
 	go func() {
 		defer close(e.done)
 		e.code = p.daemon()
+		for _, l := range c.Listeners {
+			_ = l.Close() // after a failed start it is still open, and its clients would wait forever
+		}
 	}()
 	select {
 	case <-ready:
@@ -70,4 +106,9 @@ func (e *Embedded) Stop() error {
 		return errEnded
 	}
 	return nil
+}
+
+// MakeDir creates the directory of an embedded server, which only its own user may enter.
+func MakeDir(dir string) error {
+	return hostpath.ExplainStoreOwner(os.MkdirAll(dir, 0o700), filepath.Clean(dir))
 }

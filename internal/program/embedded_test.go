@@ -1,6 +1,7 @@
 package program
 
 import (
+	"net"
 	"path/filepath"
 	"testing"
 
@@ -13,9 +14,27 @@ import (
 func TestEmbeddedServerStopsWithoutASignal(t *testing.T) {
 	t.Parallel()
 	dir, log := t.TempDir(), newOutput()
-	e, err := Embed(t.Context(), []string{"--dir", dir, "--port", "0", "--unixsocket", filepath.Join(dir, datadir.SocketName)}, log)
+	e, err := Embed(t.Context(), Config{Dir: dir, UnixSocket: filepath.Join(dir, datadir.SocketName), Log: log})
 	require.NoError(t, err, log.String())
 	require.NoError(t, e.Stop())
-	require.Contains(t, log.String(), "Hapax has stopped")
 	require.NotContains(t, log.String(), "SIGTERM")
+}
+
+func TestEmbeddedServerKeepsItsSocketAcrossARestart(t *testing.T) {
+	t.Parallel()
+	first, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	require.NoError(t, err)
+	defer first.Close()
+	socket, err := first.File()
+	require.NoError(t, err)
+	defer socket.Close()
+	dir, log := t.TempDir(), newOutput()
+	for _, want := range []string{":1", ":2"} {
+		l, err := net.FileListener(socket)
+		require.NoError(t, err)
+		e, err := Embed(t.Context(), Config{Dir: dir, Listeners: []net.Listener{l}, Log: log})
+		require.NoError(t, err, log.String())
+		require.Equal(t, want, (&running{t: t, addr: first.Addr().String()}).dial().do("INCR", "starts"))
+		require.NoError(t, e.Stop())
+	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/resp"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/tool/subcommand"
 )
 
 // output collects what a process printed. A test can wait for a text in it.
@@ -68,7 +69,7 @@ func begin(t *testing.T, env []string, stdin string, args ...string) *running {
 		args: args, env: env, dir: t.TempDir(),
 		stdin: strings.NewReader(stdin), stdout: r.stdout, stderr: r.stderr, signals: r.signals,
 	}
-	if len(args) > 0 && slices.ContainsFunc(subcommands, func(s subcommand) bool { return s.name == args[0] }) {
+	if len(args) > 0 && slices.Contains(subcommand.FileTools(), args[0]) {
 		p.clocks = clock.NewManual(time.Now().UnixMilli()) // or a tool prints its progress on a slow machine
 	}
 	go func() { r.exit <- p.main() }()

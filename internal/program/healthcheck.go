@@ -9,8 +9,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/server/health"
+	"github.com/hapaxkv/hapax/internal/tool/subcommand"
 )
 
 // healthCheck checks the server that the arguments describe. The image's own check has no arguments, so it takes them
@@ -28,7 +30,7 @@ func (p *process) healthCheck() int {
 // is healthy while it runs.
 func (p *process) checkContainer(argv []string, secure health.TLS) int {
 	program := filepath.Base(os.Args[0])
-	if p.inHapax {
+	if progname.InHapax() {
 		program = "hapax-server"
 	}
 	p.args = serverArgs(argv, program)
@@ -36,15 +38,11 @@ func (p *process) checkContainer(argv []string, secure health.TLS) int {
 	switch {
 	case hapax != nil && hapax[1] == "gateway":
 		return p.checkGateway(hapax)
-	case hapax != nil && hapax[1] != Subcommand, namesTool(p.args):
+	case hapax != nil && hapax[1] != progname.Subcommand, subcommand.Named(p.args):
 		fmt.Fprintln(p.stdout, "this container runs a tool, which has no health check")
 		return exitOK
 	}
 	return p.checkServer(secure)
-}
-
-func namesTool(args []string) bool {
-	return len(args) > 0 && (findSubcommand(args) != nil || namesCLI(args[0]) || args[0] == demoCommand.name)
 }
 
 // hapaxCommand returns the command line of the program hapax, without an init process in front, or nil for another program.
@@ -85,10 +83,10 @@ func (p *process) checkServer(secure health.TLS) int {
 	if errors.Is(err, health.ErrDenied) && cfg.DescribesDefaultUser() {
 		answer = "it answers, and its ACLs deny PING"
 	} else if err != nil {
-		p.complain("hapax-server at %s: %v", address, err)
+		p.complain("%s at %s: %v", progname.Server(), address, err)
 		return exitFailure
 	}
-	fmt.Fprintf(p.stdout, p.named("hapax-server at %s: %s\n"), address, answer)
+	fmt.Fprintf(p.stdout, "%s at %s: %s\n", progname.Server(), address, answer)
 	return exitOK
 }
 
@@ -128,7 +126,7 @@ func (p *process) takeValue(name string) string {
 // input.
 func serverArgs(argv []string, program string) []string {
 	at := slices.IndexFunc(argv, func(arg string) bool { return filepath.Base(arg) == program })
-	if i := slices.Index(argv, Subcommand); at < 0 && i > 0 && filepath.Base(argv[i-1]) == "hapax" {
+	if i := slices.Index(argv, progname.Subcommand); at < 0 && i > 0 && filepath.Base(argv[i-1]) == "hapax" {
 		at = i
 	}
 	if at < 0 || slices.Contains(argv, "-") {

@@ -3,27 +3,33 @@ package program
 import (
 	"fmt"
 	"io"
+	"os"
+	"regexp"
 	"runtime"
+	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
+	"github.com/hapaxkv/hapax/internal/base/spelling"
 	"github.com/hapaxkv/hapax/internal/server/config"
+	"github.com/hapaxkv/hapax/internal/tool/subcommand"
 )
 
 func printVersion(w io.Writer) {
 	fmt.Fprintf(w, "Hapax server v=%s go=%s %s/%s\n", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
-const helpHead = `Usage: hapax-server [file | -] [--directive value...]
+const helpHead = `Usage: %[1]s [file | -] [--directive value...]
 
-  hapax-server                          serve on 127.0.0.1:6379, data in this directory
-  hapax-server /etc/hapax.conf          read a file in redis.conf syntax
-  hapax-server - < hapax.conf           read it from standard input
-  hapax-server --port 7000 --dir /data  set directives; they win over the file
-  HAPAX_PORT=7000 hapax-server          set directives in the environment; they win too
+  %[1]s                          serve on 127.0.0.1:6379, data in this directory
+  %[1]s /etc/hapax.conf          read a file in redis.conf syntax
+  %[1]s - < hapax.conf           read it from standard input
+  %[1]s --port 7000 --dir /data  set directives; they win over the file
+  HAPAX_PORT=7000 %[1]s          set directives in the environment; they win too
 
-  hapax-server check|dump|stat|repair|backup|restore|export --help
+  %[1]s %[2]s --help
                                         tools that work on files, see docs/operating/tools.md
-  hapax-server cli PING                 run a command, as redis-cli does. See cli --help
-  hapax-server demo                     see a payment that is made once, despite a crash
+  %[1]s cli PING                 run a command, as redis-cli does. See cli --help
+  %[1]s demo                     see a payment that is made once, despite a crash
 
   --check-config   check the configuration, print its errors and exit
   --healthcheck    send PING to the running server with this configuration. With --tls over
@@ -36,7 +42,7 @@ Directives and their defaults:
 
 func (p *process) printHelp() {
 	w := p.stdout
-	fmt.Fprint(w, p.named(helpHead))
+	fmt.Fprintf(w, helpHead, progname.Server(), strings.Join(subcommand.FileTools(), "|"))
 	for _, s := range config.Describe() {
 		if s.Idle {
 			continue
@@ -47,4 +53,29 @@ func (p *process) printHelp() {
 		}
 	}
 	fmt.Fprint(w, "\nMost other directives of Redis are accepted and have no effect. See docs/configuration.md.\n")
+}
+
+// bareWord matches words that look like the name of a tool. Names of configuration files
+// rarely do.
+var bareWord = regexp.MustCompile(`^[A-Za-z]+$`)
+
+// unknownWord returns an error text if the first argument looks like the name of a tool,
+// but is neither a tool nor a file. The text suggests the right name. For all other
+// arguments it returns "".
+func (p *process) unknownWord() string {
+	if len(p.args) == 0 || !bareWord.MatchString(p.args[0]) {
+		return ""
+	}
+	word := p.args[0]
+	if _, err := os.Stat(p.path(word)); err == nil {
+		return ""
+	}
+	names := subcommand.FileTools()
+	guess := ""
+	if near, _ := spelling.Nearest(strings.ToLower(word), names); near != "" {
+		guess = " Did you mean '" + near + "'?"
+	}
+	return fmt.Sprintf("there is no tool and no configuration file '%s'.%s\n"+
+		"The tools are %s. To start the server, leave the word out. See %s --help.",
+		word, guess, strings.Join(names, ", "), progname.Server())
 }

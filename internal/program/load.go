@@ -12,8 +12,10 @@ import (
 	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/command/all"
+	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/server/tlsfiles"
 )
@@ -40,14 +42,9 @@ func (p *process) load() (*config.Config, *command.Renames, error) {
 }
 
 // path makes a configured path absolute, relative to the working directory.
-func (p *process) path(path string) string {
-	if filepath.IsAbs(path) {
-		return filepath.Clean(path)
-	}
-	return filepath.Join(p.dir, path)
-}
+func (p *process) path(path string) string { return hostpath.Abs(p.dir, path) }
 
-// optionalPath is path for a directive that may be empty.
+// optionalPath makes a configured path absolute, unless it is empty.
 func (p *process) optionalPath(path string) string {
 	if path == "" {
 		return ""
@@ -113,7 +110,7 @@ func sources(cfg *config.Config) string {
 		from = append(from, counted(cfg.Variables, "environment variable"))
 	}
 	if len(from) == 0 {
-		return "all defaults, hapax-server --help lists them"
+		return "all defaults, " + progname.Server() + " --help lists them"
 	}
 	return strings.Join(from, ", ")
 }

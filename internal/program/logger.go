@@ -27,7 +27,6 @@ var slogLevels = [...]slog.Level{slog.LevelDebug, slog.LevelDebug, slog.LevelInf
 type logger struct {
 	format string // log-format
 	level  atomic.Uint32
-	named  func(message string) string // process.named
 
 	mu   sync.Mutex
 	out  io.Writer
@@ -35,7 +34,7 @@ type logger struct {
 }
 
 func newLogger(out io.Writer, path string, level loglevel.Level) *logger {
-	l := &logger{out: out, path: path, named: func(message string) string { return message }}
+	l := &logger{out: out, path: path}
 	l.setLevel(level)
 	return l
 }
@@ -46,7 +45,7 @@ func (l *logger) printf(level loglevel.Level, format string, args ...any) {
 	if uint32(level) < l.level.Load() {
 		return
 	}
-	line := l.line(level, harmless(l.named(fmt.Sprintf(format, args...))))
+	line := l.line(level, harmless(fmt.Sprintf(format, args...)))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.path != "" {

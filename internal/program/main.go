@@ -1,11 +1,12 @@
-// Package program is hapax-server without its function main: the daemon from its configuration to its
-// orderly stop, and the command lines of the tools for files. It is a package so that the program hapax can
-// be the server too, and run the same daemon as the gateway's own store.
+// Package program is the daemon, from its configuration to its orderly stop. It passes the command line of a tool on to
+// tool/subcommand. It is a package so that the binary hapax can be the server too, and embed it as the gateway's store.
 package program
 
 import (
 	"cmp"
+	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -14,28 +15,29 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/memlimit"
+	"github.com/hapaxkv/hapax/internal/base/progname"
+	"github.com/hapaxkv/hapax/internal/tool/subcommand"
 )
 
 // Exit codes.
 const (
 	exitOK          = 0
 	exitFailure     = 1
+	exitUsage       = 2
 	exitInterrupted = 130
 )
 
 // Main runs hapax-server with the arguments, files and signals of this process, and returns the exit
 // code. linkedVersion is "" unless the linker has set it.
 func Main(linkedVersion string) int {
-	if filepath.Base(os.Args[0]) == redisCLI {
-		return start(linkedVersion, os.Args, false)
+	if filepath.Base(os.Args[0]) == subcommand.RedisCLI {
+		return Run(linkedVersion, os.Args)
 	}
-	return start(linkedVersion, os.Args[1:], false)
+	return Run(linkedVersion, os.Args[1:])
 }
 
-// MainInHapax is Main for hapax server. args are the arguments after these two words.
-func MainInHapax(linkedVersion string, args []string) int { return start(linkedVersion, args, true) }
-
-func start(linkedVersion string, args []string, inHapax bool) int {
+// Run is Main with other arguments than those of the process.
+func Run(linkedVersion string, args []string) int {
 	version = cmp.Or(linkedVersion, version)
 	dir, err := os.Getwd()
 	if err != nil {
@@ -47,7 +49,6 @@ func start(linkedVersion string, args []string, inHapax bool) int {
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	p := process{
 		args:    args,
-		inHapax: inHapax,
 		env:     os.Environ(),
 		dir:     dir,
 		stdin:   os.Stdin,
@@ -65,12 +66,12 @@ func start(linkedVersion string, args []string, inHapax bool) int {
 // own.
 type process struct {
 	args, env      []string
-	inHapax        bool   // the program is hapax, not hapax-server
 	dir            string // working directory, absolute
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	signals        <-chan os.Signal
 	stop           <-chan struct{} // the program that embeds the server closes it
+	listeners      []net.Listener  // from the program that embeds the server
 	exit           func(code int)  // ends the process at once, if an orderly stop is impossible
 	memoryLimit    memlimit.Limit  // of the cgroup
 	clocks         clock.Source    // nil for those of the machine
@@ -98,17 +99,14 @@ func (p *process) main() int {
 			return exitOK
 		}
 	}
-	if len(p.args) > 0 && p.args[0] == demoCommand.name {
-		return p.runTool(&demoCommand)
-	}
-	if len(p.args) > 0 && namesCLI(p.args[0]) {
-		return p.runCLI()
-	}
-	if s := findSubcommand(p.args); s != nil {
-		return p.tool(s)
+	if subcommand.Named(p.args) {
+		return subcommand.Run(&subcommand.Process{
+			Args: p.args, Env: p.env, Dir: p.dir, Version: version,
+			Stdin: p.stdin, Stdout: p.stdout, Stderr: p.stderr, Signals: p.signals, MemoryLimit: p.memoryLimit, Clocks: p.clocks,
+		})
 	}
 	if what := p.unknownWord(); what != "" {
-		p.complain("hapax-server: %s", what)
+		p.complain("%s: %s", progname.Server(), what)
 		return exitUsage
 	}
 	switch {
@@ -133,3 +131,6 @@ func (p *process) takeFlag(name string) bool {
 	p.args = slices.Delete(slices.Clone(p.args), i, i+1)
 	return true
 }
+
+// complain writes a line to standard error.
+func (p *process) complain(format string, args ...any) { fmt.Fprintf(p.stderr, format+"\n", args...) }

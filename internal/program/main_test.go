@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -107,7 +108,7 @@ func TestAuditFileInPlaceOfTheStores(t *testing.T) {
 		require.ErrorContains(t, err, "this name is reserved for the store", name)
 	}
 	for _, name := range []string{"/data/AUDIT.jsonl", "/AUDIT", "/data2/wal"} {
-		require.False(t, belongsToStore("/data", name), name)
+		require.False(t, hostpath.BelongsToStore("/data", name), name)
 	}
 }
 

@@ -8,9 +8,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/tool"
 )
+
+// runAsHapax changes the name of the whole process, so the test must not be parallel.
+func runAsHapax(t *testing.T, yes bool) {
+	progname.SetInHapax(yes)
+	t.Cleanup(func() { progname.SetInHapax(false) })
+}
 
 func TestAdviceNamesTheProgramThatRuns(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "of hapax-server 1")
@@ -18,21 +24,13 @@ func TestAdviceNamesTheProgramThatRuns(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, datadir.ManifestName), []byte(datadir.UnfinishedRestore), 0o600))
 	for _, line := range []string{"check", "check --json", "stat", "stat --json", "dump", "repair"} {
 		for name, inHapax := range map[string]bool{"hapax server": true, "hapax-server": false} {
+			runAsHapax(t, inHapax)
 			out := newOutput()
-			(&process{args: append(strings.Fields(line), dir), inHapax: inHapax, stdout: out, stderr: out}).main()
+			(&process{args: append(strings.Fields(line), dir), stdout: out, stderr: out}).main()
 			require.Contains(t, out.String(), name+" restore again", line)
 			if strings.HasSuffix(line, "--json") {
 				require.Contains(t, out.String(), `hapax-server 1","in_use"`, "the path stays")
 			}
 		}
 	}
-}
-
-// If a start refuses a directory, its error is the problem, and has the advice in it.
-func TestAdviceInAProblemNamesTheProgramThatRuns(t *testing.T) {
-	out := newOutput()
-	call := &toolCall{p: &process{inHapax: true, stdout: out}}
-	require.NoError(t, call.printJSON(tool.Problem{File: "of hapax-server 1", What: `"a" is damaged; hapax-server repair can go on`}))
-	require.Contains(t, out.String(), `"file":"of hapax-server 1"`)
-	require.Contains(t, out.String(), "; hapax server repair can go on")
 }

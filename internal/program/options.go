@@ -42,6 +42,7 @@ func (p *process) serverOptions(cfg *config.Config, settings *configStore, log *
 		TLS:            settings.tls.Current,
 		UnixSocket:     p.optionalPath(cfg.Text("unixsocket")),
 		UnixSocketPerm: uint32(cfg.Int("unixsocketperm")),
+		Listeners:      p.listeners,
 		Backlog:        int(cfg.Int("tcp-backlog")),
 		IOLoops:        int(cfg.Int("io-loops")),
 		Backend:        backends[cfg.Text("io-backend")],

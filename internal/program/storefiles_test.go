@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 )
 
 func TestNoSettingNamesAFileOfTheStore(t *testing.T) {
@@ -41,12 +43,12 @@ func TestAStartSaysHowToGetAccess(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	denied := func(name string) error { return &fs.PathError{Op: "open", Path: name, Err: syscall.EACCES} }
-	require.ErrorContains(t, explainStoreOwner(denied(dir+"/MANIFEST"), dir), "chown -R")
-	require.NotContains(t, explainStoreOwner(denied(dir+"/audit.log"), dir).Error(), "chown")
-	require.NotContains(t, explainStoreOwner(denied("/MANIFEST"), "/").Error(), "chown")
-	require.Regexp(t, `mkdir -p \S+/lib/hapax && chown -R \d+ \S+/lib/hapax.*--dir /data`, explainStoreOwner(denied(dir+"/lib"), dir+"/lib/hapax"))
+	require.ErrorContains(t, hostpath.ExplainStoreOwner(denied(dir+"/MANIFEST"), dir), "chown -R")
+	require.NotContains(t, hostpath.ExplainStoreOwner(denied(dir+"/audit.log"), dir).Error(), "chown")
+	require.NotContains(t, hostpath.ExplainStoreOwner(denied("/MANIFEST"), "/").Error(), "chown")
+	require.Regexp(t, `mkdir -p \S+/lib/hapax && chown -R \d+ \S+/lib/hapax.*--dir /data`, hostpath.ExplainStoreOwner(denied(dir+"/lib"), dir+"/lib/hapax"))
 
-	readOnly := explainStoreOwner(&fs.PathError{Op: "mkdir", Path: dir, Err: syscall.EROFS}, dir+"/hapax")
+	readOnly := hostpath.ExplainStoreOwner(&fs.PathError{Op: "mkdir", Path: dir, Err: syscall.EROFS}, dir+"/hapax")
 	require.ErrorContains(t, readOnly, "--dir /data")
 	require.NotContains(t, readOnly.Error(), "chown")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
 func TestFollowerWaitsForItsStoreAndCopiesAtItsStop(t *testing.T) {
@@ -73,12 +74,12 @@ func TestMetricsTellOfTheTail(t *testing.T) {
 		require.Contains(t, metrics, "\nhapax_backup_continuous "+continuous)
 	}
 	const old, recent = `\d{10}`, `\d{1,5}`
-	require.NoError(t, noteTail(dir, 1))
-	require.NoError(t, noteTail(dir, 0))
+	require.NoError(t, backup.NoteTail(dir, 1))
+	require.NoError(t, backup.NoteTail(dir, 0))
 	requireBackup(old, "1")
 	succeeds(t, "backup", dir, t.TempDir())
 	requireBackup(recent, "0")
-	require.NoError(t, noteTail(dir, 0)) // as by a follower that has not reached its mirror
+	require.NoError(t, backup.NoteTail(dir, 0)) // as by a follower that has not reached its mirror
 	requireBackup(recent, "1")
 }
 
@@ -100,25 +101,8 @@ func TestWrongUsesOfFollow(t *testing.T) {
 	}
 }
 
-func TestSecretsOfRemotesAreHidden(t *testing.T) {
+func TestToolsHideSecretsOfRemotes(t *testing.T) {
 	t.Parallel()
-	env := []string{"RCLONE_CONFIG_OFFSITE_SECRET_ACCESS_KEY=hush-in-a-variable", "RCLONE_CONFIG_SAFE_REMOTE=:b2,key=hush-wrapped:x", "RCLONE_SFTP_KEY_FILE=/etc/hapax/key"}
-	for remote, want := range map[string]string{
-		"offsite:hapax":    "offsite:hapax",
-		"/etc/hapax/key":   "/etc/hapax/key",
-		"me@host:/backups": "me@host:/backups",
-		":s3,provider=AWS,secret_access_key=hush//a+b:bucket": ":s3,provider=AWS,secret_access_key=***:bucket",
-		`offsite,token="{""a"":""hush,:""}",pass='hush''s':x`: "offsite,token=***,pass=***:x",
-		":crypt,remote=':b2,key=hush:x',password=hush2:":      ":crypt,remote=***,password=***:",
-		":s3,endpoint=http://host:9000,key=hush:x":            ":s3,endpoint=http://host:9000,key=***:x",
-		":webdav,url='https://me:hush@host/a?sig=hush':x":     ":webdav,url='https://***@host/a?***':x",
-		"s3://id:hush/a@bucket/x":                             "s3://***@bucket/x",
-	} {
-		var text strings.Builder
-		fmt.Fprintf(withoutSecrets(&text, []string{remote}, env), "%s\n%[1]q %s hush-in-a-variable hush-wrapped", remote, filepath.Clean(remote))
-		require.Equal(t, want, strings.Split(text.String(), "\n")[0])
-		require.NotContains(t, text.String(), "hush")
-	}
 	const remote = "offsite,secret_access_key=hush/hush:bucket"
 	for _, args := range [][]string{{"backup", "a", remote}, {"backup", "a", "b", remote}, {"restore", remote, "--dir", "a"}, {"check", remote}} {
 		_, stdout, stderr := run(t, nil, args...)

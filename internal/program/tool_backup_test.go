@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -90,17 +89,6 @@ func TestWrongPlacesOfBackups(t *testing.T) {
 	require.NoDirExists(t, fresh)
 	for _, untouched := range []string{dir, other, dest} {
 		succeeds(t, "check", untouched)
-	}
-}
-
-func TestFullRemoteIsRecognized(t *testing.T) {
-	for reason, full := range map[string]bool{
-		"Failed to copy: write /mirror/files/x: no space left on device":     true,
-		"Failed to copy: preallocate: file too big for remaining disk space": true,
-		"Failed to copy: 507 Insufficient Storage":                           true,
-		"Failed to copy: connect: connection refused":                        false,
-	} {
-		require.Equal(t, full, vfs.IsNoSpace(&rcloneError{"copy", reason, 1}), reason)
 	}
 }
 

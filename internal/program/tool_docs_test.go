@@ -21,6 +21,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/tool/subcommand"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
@@ -32,6 +33,7 @@ const toolsPage = "../../docs/operating/tools.md"
 // the lines that begin with $ and compares their output with the lines that follow. Each
 // block starts with the same directory.
 func TestToolDocs(t *testing.T) {
+	runAsHapax(t, true)
 	text, err := os.ReadFile(toolsPage)
 	require.NoError(t, err)
 	blocks := regexp.MustCompile("(?s)```console\n(.*?)```")
@@ -43,8 +45,8 @@ func TestToolDocs(t *testing.T) {
 		require.NoError(t, os.WriteFile(toolsPage, []byte(got), 0o644))
 	}
 	require.Equal(t, string(text), got, "go test ./internal/program -run TestToolDocs -update-docs writes it anew")
-	for _, s := range subcommands {
-		require.Contains(t, string(text), "\n$ hapax server "+s.name+" ", "every tool has an example")
+	for _, name := range subcommand.FileTools() {
+		require.Contains(t, string(text), "\n$ hapax server "+name+" ", "every tool has an example")
 	}
 }
 
@@ -86,7 +88,7 @@ func runExample(t *testing.T, dir, command string) (printed string, code int) {
 		words = append(words, strings.Trim(w, "'"))
 	}
 	out := newOutput()
-	p := &process{args: words, inHapax: true, dir: dir, stdout: out, stderr: out, signals: make(chan os.Signal), clocks: clock.NewManual(1_800_000_010_000)}
+	p := &process{args: words, dir: dir, stdout: out, stderr: out, signals: make(chan os.Signal), clocks: clock.NewManual(1_800_000_010_000)}
 	code = p.main()
 	printed = strings.ReplaceAll(out.String(), filepath.ToSlash(dir)+"/", "")
 	return age.ReplaceAllString(printed, ", 90s old\n"), code

@@ -1,9 +1,7 @@
 package program
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -55,22 +53,6 @@ func TestExportReplacesNothingUnasked(t *testing.T) {
 	text, _ = os.ReadFile(file)
 	require.Equal(t, "REDIS0010", string(text[:9]))
 	requireFiles(t, out, 1)
-}
-
-func TestExportedFileAppearsWhole(t *testing.T) {
-	dir := t.TempDir()
-	file := filepath.Join(dir, "dump.rdb")
-	full := errors.New("the disk is full")
-	require.ErrorIs(t, writeComplete(file, false, func(w io.Writer) error {
-		_, _ = io.WriteString(w, "half")
-		require.NoFileExists(t, file)
-		return full
-	}), full)
-	requireFiles(t, dir, 0)
-	require.ErrorContains(t, writeComplete(file, false, func(io.Writer) error { return os.WriteFile(file, []byte("mine"), 0o600) }), "exists")
-	text, _ := os.ReadFile(file)
-	require.Equal(t, "mine", string(text))
-	requireFiles(t, dir, 1)
 }
 
 func TestExportOfDamage(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
+	"github.com/hapaxkv/hapax/internal/tool"
 )
 
 // asker returns a function that sends commands to a server and returns its replies.
@@ -19,6 +20,6 @@ func asker(t *testing.T, conn net.Conn) func(args ...string) any {
 }
 
 func TestAdviceNamesADocumentThatExists(t *testing.T) {
-	words := strings.Fields(howToCopy)
+	words := strings.Fields(tool.HowToCopy)
 	require.FileExists(t, filepath.Join("..", "..", words[len(words)-1]))
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/tool/subcommand"
 )
 
 // filled returns a data directory with a snapshot, writes after it, and an orderly stop.
@@ -61,29 +61,29 @@ func flip(t *testing.T, file string, offset int64) {
 }
 
 func TestToolHelpAndUsage(t *testing.T) {
-	for _, s := range subcommands {
-		code, stdout, stderr := run(t, nil, s.name, "--help")
+	for _, name := range subcommand.FileTools() {
+		code, stdout, stderr := run(t, nil, name, "--help")
 		require.Zero(t, code)
 		require.Empty(t, stderr)
-		require.Contains(t, stdout, "Usage: hapax-server "+s.name+" ")
+		require.Contains(t, stdout, "Usage: hapax-server "+name+" ")
 		require.Contains(t, stdout, "Exit code: 0 good, 1 damaged or failed, 2 wrong arguments.")
 
 		wrongPaths := []string{"a", "b"}
-		if s.name == "export" || s.name == "backup" {
+		if name == "export" || name == "backup" {
 			wrongPaths = []string{"a"}
 		}
 		for _, args := range [][]string{{}, wrongPaths, {"--no-such-flag", "a"}} {
-			code, stdout, stderr = run(t, nil, append([]string{s.name}, args...)...)
-			require.Equal(t, 2, code, "%s %v", s.name, args)
+			code, stdout, stderr = run(t, nil, append([]string{name}, args...)...)
+			require.Equal(t, 2, code, "%s %v", name, args)
 			require.Empty(t, stdout)
-			require.Contains(t, stderr, "hapax-server "+s.name+": ")
+			require.Contains(t, stderr, "hapax-server "+name+": ")
 			require.Contains(t, stderr, "Usage: ")
 		}
-		args := []string{"hapax-server", s.name, "nowhere/at/all"}
-		if s.name == "restore" {
+		args := []string{"hapax-server", name, "nowhere/at/all"}
+		if name == "restore" {
 			args = append(args, "--dir", filepath.Join(t.TempDir(), "new"))
 		}
-		if s.name == "export" || s.name == "backup" {
+		if name == "export" || name == "backup" {
 			args = append(args, "dump.rdb")
 		}
 		code, _, stderr = run(t, nil, args...)
@@ -100,16 +100,6 @@ func TestToolHelpAndUsage(t *testing.T) {
 		require.Equal(t, 2, code, args)
 		require.Contains(t, stderr, "Usage: ", args)
 	}
-}
-
-func TestProgressIsPrintedEachSecond(t *testing.T) {
-	stderr, clocks := newOutput(), clock.NewManual(0)
-	report := (&process{stderr: stderr, clocks: clocks}).progress()
-	for doneMB := range int64(5) {
-		report("wal", doneMB<<20, 5<<20)
-		clocks.AdvanceMilli(600)
-	}
-	require.Equal(t, "wal: 40% of 5 MB\nwal: 80% of 5 MB\n", stderr.String())
 }
 
 func TestToolsOnAGoodDirectory(t *testing.T) {
@@ -400,25 +390,6 @@ func TestPartOfAStore(t *testing.T) {
 			require.Equal(t, "hapax-server "+tool+": "+file+" is not a snapshot, but a part of the data directory "+dir+". Use that directory, or a file in its snapshot directory\n", stderr)
 		}
 	}
-}
-
-// A signal ends a tool at once.
-func TestASignalEndsATool(t *testing.T) {
-	stuck := make(chan struct{})
-	r := beginTool(t, &subcommand{name: "wait", setup: func(*toolCall) func() error {
-		return func() error { <-stuck; return nil }
-	}})
-	r.signals <- os.Interrupt
-	require.Equal(t, exitInterrupted, <-r.exit)
-	close(stuck)
-}
-
-func beginTool(t *testing.T, s *subcommand) *running {
-	t.Helper()
-	r := &running{t: t, signals: make(chan os.Signal, 1), exit: make(chan int, 1), stdout: newOutput(), stderr: newOutput()}
-	p := &process{args: []string{s.name, "x"}, dir: t.TempDir(), stdout: r.stdout, stderr: r.stderr, signals: r.signals}
-	go func() { r.exit <- p.tool(s) }()
-	return r
 }
 
 func TestToolCheckAudit(t *testing.T) {

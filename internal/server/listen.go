@@ -24,6 +24,9 @@ func (s *Server) Listen() error {
 	if len(s.listeners) > 0 {
 		return errors.New("already listening")
 	}
+	for _, l := range s.opts.Listeners {
+		s.listeners = append(s.listeners, transport.Listener{Listener: l})
+	}
 	if !s.opts.NoTCP {
 		if err := s.listenTCP(s.opts.Port, nil); err != nil {
 			return err

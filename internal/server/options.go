@@ -2,6 +2,7 @@ package server
 
 import (
 	"crypto/tls"
+	"net"
 
 	"github.com/hapaxkv/hapax/internal/acl"
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
@@ -22,6 +23,7 @@ type Options struct {
 	TLS            func() *tls.Config // the settings for a new connection. It must be called for each one
 	UnixSocket     string
 	UnixSocketPerm uint32
+	Listeners      []net.Listener // open sockets to serve as well, without TLS. The server closes them
 	Backlog        int
 	IOLoops        int
 	Backend        string // "", "epoll", "goroutine"

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -235,7 +236,7 @@ func (t *Target) advise(r *CheckReport, start *forecast, logErr error) {
 	} else {
 		r.note("a start loads %s", start.loads())
 		if do = "the next start uses " + sourceText(start.Ref); !t.version.OfNode {
-			do += "; hapax-server repair " + t.Path + " does this now"
+			do += "; " + progname.Server() + " repair " + t.Path + " does this now"
 		}
 	}
 	for i := range r.Problems {
@@ -281,14 +282,14 @@ func (t *Target) adviceToRepair() string {
 	if t.version.OfNode {
 		return adviceForNode
 	}
-	return "restore a backup, or run hapax-server repair " + t.Path + " to see what can be kept"
+	return "restore a backup, or run " + progname.Server() + " repair " + t.Path + " to see what can be kept"
 }
 
 // manifestProblem reports the error of a survey.
 func (t *Target) manifestProblem(r *CheckReport, err error) {
 	p := Problem{File: datadir.ManifestName, Offset: -1, What: err.Error(), Do: "make the file readable"}
 	if errors.Is(err, datadir.ErrUnfinishedRestore) {
-		p.What, p.Do = datadir.ErrUnfinishedRestore.Error(), "run hapax-server restore again"
+		p.What, p.Do = datadir.ErrUnfinishedRestore.Error(), "run "+progname.Server()+" restore again"
 	}
 	if errors.Is(err, datadir.ErrUnfinishedAside) || t.version.Kind == datadir.Stray {
 		p.File, p.Do = "", "" // the error says it

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -63,7 +64,7 @@ func Dump(t *Target, source Source, f *Filter, show func(*Item) error) error {
 	case source == SourceLog && errors.As(err, &refused) && refused.Missing && !t.version.OfNode:
 		return t.dumpLog(0, f, show)
 	case err != nil:
-		return fmt.Errorf("%w; a snapshot can be shown by itself: hapax-server dump FILE", t.advised(err))
+		return fmt.Errorf("%w; a snapshot can be shown by itself: %s dump FILE", t.advised(err), progname.Server())
 	case source == SourceNode:
 		return t.advised(t.dumpNode(f, show))
 	case source == SourceSnapshot && len(refs) == 0:

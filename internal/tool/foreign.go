@@ -66,3 +66,6 @@ func ForeignIn(fsys vfs.FS, dir string, names ...string) []string {
 	}
 	return out
 }
+
+// HowToCopy tells the operator what to do about files that Hapax cannot read.
+const HowToCopy = `To copy the keys, see docs/moving-from-redis.md`

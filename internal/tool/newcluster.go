@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/auditfile"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -73,7 +74,7 @@ func (r *repair) planLeaving() error {
 	audit, err := auditfile.ReadPosition(r.FS, r.Path)
 	if audit != nil && audit.LSN < part.Node.Last().LSN {
 		r.Lost += fmt.Sprintf(", and the lines that the audit file still lacks. "+
-			"To keep their facts, run before the repair: hapax-server dump %s --from log --lsn %d-", r.Path, audit.LSN+1)
+			"To keep their facts, run before the repair: %s dump %s --from log --lsn %d-", progname.Server(), r.Path, audit.LSN+1)
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -101,7 +102,7 @@ func (r *repair) planSnapshot(ref datadir.SnapshotRef) error {
 	case len(r.good) < keptSnapshots && info.ID == ref.ID && info.Checkpoint == ref.Checkpoint && (len(r.good) == 0 || info.LastLSN <= r.good[len(r.good)-1].LastLSN):
 		r.good = append(r.good, datadir.SnapshotRef{ID: info.ID, LastLSN: info.LastLSN, SizeBytes: info.SizeBytes, Checkpoint: info.Checkpoint})
 		if info.Checkpoint { // without it, the keys of a damaged result file would be lost too
-			r.Note = "repair does not read or repair result files. hapax-server check reads them"
+			r.Note = "repair does not read or repair result files. " + progname.Server() + " check reads them"
 		}
 		r.infos = append(r.infos, info)
 		return nil

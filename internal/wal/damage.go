@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -64,7 +65,7 @@ func (e *DamageError) Where() string {
 
 // Error implements error.
 func (e *DamageError) Error() string {
-	what, tools := "damaged", "; else hapax-server restore a backup, or see what hapax-server repair can keep"
+	what, tools := "damaged", "; else "+progname.Server()+" restore a backup, or see what "+progname.Server()+" repair can keep"
 	switch e.Kind {
 	case DamageVersion:
 		what, tools = "not known", ""

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
@@ -76,7 +77,7 @@ func (s *Set) advice(e *results.Error) string {
 	case slices.Contains(s.Unsealed(), e.ID):
 		return "Restart the server before the next checkpoint, because a start does not need this file yet. Check the disk"
 	}
-	return "Put a good copy of the file in its place, or see which keys are affected with hapax-server check"
+	return "Put a good copy of the file in its place, or see which keys are affected with " + progname.Server() + " check"
 }
 
 // Read implements shard.Source.
@@ -237,7 +238,7 @@ func (s *Set) NextID() (uint32, error) {
 	defer s.mu.Unlock()
 	if s.lastID = slices.Max(append(ids, s.lastID)) + 1; s.lastID == 0 {
 		s.lastID--
-		return 0, fmt.Errorf("%s: the numbers of result files are used up. Use SAVE and hapax-server restore", s.Path())
+		return 0, fmt.Errorf("%s: the numbers of result files are used up. Use SAVE and %s restore", s.Path(), progname.Server())
 	}
 	return s.lastID, err
 }

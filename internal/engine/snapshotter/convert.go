@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
@@ -210,7 +211,7 @@ func (c *conversion) end(err error) {
 func (c *conversion) announce() {
 	if c.lost > 0 {
 		c.o.Warnf("Snapshot %d lacks records that cannot be read: %d, such as that of key %.64q. It has their keys, which answer BADRECORD "+
-			"after a restore, so no operation runs twice. Keep your earlier backups, and run hapax-server check", c.from.ID, c.lost, c.firstLost)
+			"after a restore, so no operation runs twice. Keep your earlier backups, and run %s check", c.from.ID, c.lost, c.firstLost, progname.Server())
 	} else if g := c.o.Journal.Group(); g != nil {
 		m := c.from.Entry.Meta
 		m.SizeBytes = c.info.SizeBytes

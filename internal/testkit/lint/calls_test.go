@@ -29,9 +29,10 @@ var fileCalls = map[string][]string{
 	"syscall":               {"Open", "Creat", "Rename", "Unlink", "Mkdir", "Fsync", "Fdatasync", "Pwrite", "Pread", "Ftruncate", "Fallocate"},
 }
 
-// exempt lists single calls that are allowed, because their files or times do not belong to
+// exempt lists single calls and source files that are allowed, because their files or times do not belong to
 // the store.
 var exempt = map[string]string{
+	"internal/tool/backup/tailnote.go":                   "a note for a metric, which everybody may read and nobody syncs",
 	"internal/base/memlimit/cgroup.go os.DirFS":          "the files of the cgroup, which are no storage",
 	"internal/base/systemd/systemd.go unix.ClockGettime": "systemd compares it with its own clock",
 	"internal/server/process_linux.go unix.Open":         "memory figures from the proc file system, which is no storage",
@@ -51,6 +52,8 @@ var exemptPackages = map[string]string{
 	"internal/program":             "the files of the configuration, and the log of the process",
 	"internal/server/tlsfiles":     "certificates, which expire by the machine's clock",
 	"internal/server/health":       "a client in a process of its own",
+	"internal/tool/subcommand":     "the paths of a command line, and the pace of a backup",
+	"internal/datadir/hostpath":    "symbolic links and mount points, which vfs does not have",
 	"internal/tool/cli":            "a client in a process of its own",
 	"internal/tool/demo":           "a client that starts servers as other processes",
 	"internal/testkit/suite":       "it runs the tests as other processes",
@@ -74,7 +77,7 @@ func checkFiles(t *tree) []finding {
 func checkCalls(t *tree, banned map[string][]string, home, why string) []finding {
 	var out []finding
 	for _, s := range t.production() {
-		if s.internalPackage() == "" || s.internalPackage() == "app" || s.dir == home || exemptPackages[s.dir] != "" {
+		if s.internalPackage() == "" || s.internalPackage() == "app" || s.dir == home || exemptPackages[s.dir] != "" || exempt[s.path] != "" {
 			continue
 		}
 		names := importNames(s.file)

@@ -36,6 +36,9 @@ var allowed = map[string][]string{
 	"quotes":     {},
 	"textfile":   {},
 	"spelling":   {},
+	"progname":   {},
+	"hostpath":   {"datadir"},
+	"subcommand": {"backup", "cli", "demo", "fromrdb", "tordb", "tool", "engine", "snapshotter", "datadir", "hostpath", "shard", "snapshot", "rdb", "journal", "op", "clock", "glob", "memlimit", "vfs"},
 	"release":    {},
 	"systemd":    {},
 	"tlsconn":    {"clock"},
@@ -95,7 +98,7 @@ var allowed = map[string][]string{
 	"app":        {"memlimit", "slotmap", "alarm", "systemd", "glob", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
 	"peers":      {"clock", "vfs"},
 	"node":       {"slotmap", "transfer", "datadir", "alarm", "command", "engine", "replica", "peers", "hub", "journal", "vfs", "clock"},
-	"program":    {"memlimit", "snapshotter", "datadir", "acl", "all", "auditfile", "backup", "cli", "clock", "command", "config", "cpus", "demo", "engine", "fromrdb", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "prestop", "quotes", "release", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "tordb", "rdb", "vfs", "snapshot", "op"},
+	"program":    {"memlimit", "snapshotter", "datadir", "acl", "all", "auditfile", "backup", "subcommand", "hostpath", "clock", "command", "config", "cpus", "engine", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "prestop", "quotes", "release", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "vfs"},
 	"transcript": anything,
 	"sim":        anything,
 
@@ -132,6 +135,7 @@ var importers = map[string][]string{
 	"sqltable":   {"dedup", "httpidem", "audit", "internal/clientkit/sqlstore", "internal/app/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"}, // the same SQL for all packages that use a table
 	"sqlstore":   {"dedup", "httpidem", "internal/app/*"},
 	"leader":     {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*", "internal/app/gateway/delivery"},
+	"progname":   {"cmd/hapax", "internal/*", "internal/*/*"},
 	"alarm":      {"internal/*", "internal/*/*"},
 	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile", "internal/app/inbox/intakelog", "internal/app/gateway/attempt"},
 	"operation":  {".", "hapaxtest", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/gateway/registry", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
@@ -144,10 +148,10 @@ var importers = map[string][]string{
 	"node":       {"internal/program"},
 	"transcript": nil,
 	"sim":        nil,
-	"tool":       {"internal/program", "internal/tool/backup", "internal/tool/demo", "internal/tool/tordb"},
-	"tordb":      {"internal/program"},
-	"backup":     {"internal/program"},
-	"fromrdb":    {"internal/program"},
+	"tool":       {"internal/program", "internal/tool/*"},
+	"tordb":      {"internal/tool/subcommand"},
+	"backup":     {"internal/program", "internal/tool/subcommand"},
+	"fromrdb":    {"internal/tool/subcommand"},
 	"lint":       nil,
 
 	"clustertest": nil,

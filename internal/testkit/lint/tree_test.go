@@ -149,6 +149,7 @@ var rules = []rule{
 	{"pure packages", checkPure},
 	{"length", checkLength},
 	{"package comments", checkPackageComments},
+	{"name of the program", checkProgramName},
 	{"unfinished", checkUnfinished},
 	{"invariants cited", checkCitations},
 	{"invariant table", checkInvariantTable},

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -66,7 +67,7 @@ func (d *Directory) Check() (*CheckReport, error) {
 		}
 	}
 	if len(r.Generations) == 0 {
-		r.problem(generationsDir, "there is no generation", "run hapax-server backup")
+		r.problem(generationsDir, "there is no generation", "run "+progname.Server()+" backup")
 	} else if later, name, _ := d.unfinishedAfter(r.Generations[0].Number); name != "" { // generations has just listed them
 		r.problem(name, fmt.Sprintf("the copy of generation %d has not finished", later), "copy this directory again")
 	}
@@ -115,7 +116,7 @@ func (r *CheckReport) add(g listed, faults map[object]error) {
 		if err := faults[o]; err != nil {
 			c.Intact = false
 			r.problem(fileName(o), err.Error(), "copy this directory again if it is a copy. "+
-				"Otherwise run hapax-server backup, which replaces the file if the store still has it, or use an intact generation")
+				"Otherwise run "+progname.Server()+" backup, which replaces the file if the store still has it, or use an intact generation")
 		}
 	}
 	for _, f := range g.results {
@@ -129,7 +130,7 @@ func (r *CheckReport) add(g listed, faults map[object]error) {
 
 // addTail verifies each part, and that the newest generation continues with them.
 func (r *CheckReport) addTail(d *Directory, generations []listed) error {
-	const do = "copy this directory again if it is a copy. Otherwise run hapax-server backup, because a new generation needs no earlier part"
+	do := "copy this directory again if it is a copy. Otherwise run " + progname.Server() + " backup, because a new generation needs no earlier part"
 	all, err := d.tails()
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -73,7 +74,7 @@ func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
 // advice begins with the usual cause. An older generation or --allow-loss would give up records that the original has.
 func (d *Directory) advice() string {
 	return fmt.Sprintf("If %[1]s is a copy, copy it again until that succeeds, and then run restore again. "+
-		"Otherwise hapax-server check %[1]s lists the intact generations. Choose one with --generation, and add --tail if the backups were made with --follow", d.Path)
+		"Otherwise "+progname.Server()+" check %[1]s lists the intact generations. Choose one with --generation, and add --tail if the backups were made with --follow", d.Path)
 }
 
 // choose never takes an older generation by itself, because more operations could then run again.
@@ -388,4 +389,9 @@ func appendTo(log *wal.Log, records *wal.Entry) error {
 		log.Done(append(log.Next(tMilli), payload...))
 		return nil
 	})
+}
+
+// LossAfter completes a sentence about a restored store.
+func LossAfter(upToMilli int64) string {
+	return "has the data up to " + TimeText(upToMilli) + ". Later operations can run again, and later events of an inbox are lost"
 }

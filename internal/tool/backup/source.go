@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/replica"
@@ -156,8 +157,8 @@ func (s *source) readLog(base *datadir.SnapshotRef, visit func(f *wal.Found) err
 
 func explainLogDamage(err error, dir string) error {
 	if damage := (*wal.DamageError)(nil); errors.As(err, &damage) {
-		return fmt.Errorf("the store's log is damaged: %s: %s. If the server runs, BGREWRITEAOF makes this part needless. Otherwise run hapax-server check %s",
-			path.Join(damage.Dir, damage.Where()), damage.Reason, dir)
+		return fmt.Errorf("the store's log is damaged: %s: %s. If the server runs, BGREWRITEAOF makes this part needless. Otherwise run %s check %s",
+			path.Join(damage.Dir, damage.Where()), damage.Reason, progname.Server(), dir)
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
@@ -93,7 +94,7 @@ func (s *survey) choose() (*selection, error) {
 		return nil, err
 	}
 	if damage := (*snapshot.DamageError)(nil); s.best == nil && errors.As(err, &damage) && !damage.Newer {
-		err = fmt.Errorf("%s is damaged: %s. If the server runs, BGREWRITEAOF writes a new one. Otherwise run hapax-server check %s", damage.File, damage.Reason, s.from.dir)
+		err = fmt.Errorf("%s is damaged: %s. If the server runs, BGREWRITEAOF writes a new one. Otherwise run %s check %s", damage.File, damage.Reason, progname.Server(), s.from.dir)
 	}
 	if s.best == nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
@@ -21,9 +22,6 @@ type Options struct {
 	Forget  bool                                        // the server has no log
 	Cluster bool                                        // three servers, one of which is lost
 	PlaceOf func(key []byte, secrets *[4]uint64) uint64 // as in tool.Target
-
-	// Subcommand has the arguments that make the running program a server. hapax-server needs none.
-	Subcommand []string
 }
 
 // demo plays a customer's phone that repeats a request, and the shop that answers.
@@ -144,16 +142,16 @@ func (d *demo) say(text string) {
 
 // sayCommand shows a command line of the server, as the user would type it.
 func (d *demo) sayCommand(args ...string) {
-	name := "hapax-server"
-	if d.Subcommand != nil {
-		name = "hapax " + strings.Join(d.Subcommand, " ")
-	}
-	d.say("  " + name + " " + strings.Join(args, " "))
+	d.say("  " + progname.Server() + " " + strings.Join(args, " "))
 }
 
 func (d *demo) start() (err error) {
+	var subcommand []string
+	if progname.InHapax() {
+		subcommand = []string{progname.Subcommand}
+	}
 	for _, s := range d.servers {
-		if err := s.start(d.ctx, d.Subcommand); err != nil {
+		if err := s.start(d.ctx, subcommand); err != nil {
 			return err
 		}
 		d.sayCommand(s.args...)

@@ -1,4 +1,4 @@
-package program
+package subcommand
 
 import (
 	"errors"
@@ -14,7 +14,7 @@ import (
 )
 
 // restoreRDB makes a data directory from an RDB file of Redis or Valkey.
-func (c *toolCall) restoreRDB(dir string, skipUnknown bool) error {
+func (c *call) restoreRDB(dir string, skipUnknown bool) error {
 	const firstSnapshot = 1
 	if err := tool.EmptyFor(vfs.KeepingOwners(), dir, firstSnapshot); err != nil {
 		return err
@@ -54,16 +54,16 @@ func (c *toolCall) restoreRDB(dir string, skipUnknown bool) error {
 	if store.Expired > 0 {
 		expired = fmt.Sprintf(", without %d that had expired", store.Expired)
 	}
-	_, err = fmt.Fprintf(c.p.stdout, "%s: restored %d keys from %s%s\n", dir, info.Keys, c.path, expired)
+	_, err = fmt.Fprintf(c.p.Stdout, "%s: restored %d keys from %s%s\n", dir, info.Keys, c.path, expired)
 	return err
 }
 
-func (c *toolCall) printLeftOut(head string, all []fromrdb.LeftOut) {
+func (c *call) printLeftOut(head string, all []fromrdb.LeftOut) {
 	if len(all) == 0 {
 		return
 	}
-	fmt.Fprintln(c.p.stdout, head)
+	fmt.Fprintln(c.p.Stdout, head)
 	for _, l := range all {
-		fmt.Fprintf(c.p.stdout, "  %s\n", l)
+		fmt.Fprintf(c.p.Stdout, "  %s\n", l)
 	}
 }

@@ -1,7 +1,6 @@
-package program
+package subcommand
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,11 +10,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
-var checkCommand = subcommand{
-	name: "check",
-	args: "[flags] DIR | SNAPSHOT | BACKUP..., or --audit FILE alone",
-	does: "Verify a data directory or a snapshot file, and the history of its IDEM and DEDUP records.",
-	more: `It reads the manifest, its snapshots and the log completely, with the same checks as
+func checkCommand() *command {
+	return &command{
+		name: "check",
+		args: "[flags] DIR | SNAPSHOT | BACKUP..., or --audit FILE alone",
+		does: "Verify a data directory or a snapshot file, and the history of its IDEM and DEDUP records.",
+		more: `It reads the manifest, its snapshots and the log completely, with the same checks as
 a start, and names the first bad byte. It also verifies that, in the log since the
 older snapshot,
 
@@ -32,27 +32,25 @@ backup directories of all groups of a cluster, it also verifies that their newes
 
 With --audit it also verifies the audit file and the full files before it: that no line
 was changed, removed or moved, and that the lines match the log.`,
-	setup: func(c *toolCall) func() error {
-		c.several = true
-		asJSON := c.flags.Bool("json", false, "print one JSON object")
-		c.flags.Func("audit", "verify the audit `FILE` too", func(name string) error {
-			c.audit, c.pathless = filepath.ToSlash(c.p.path(name)), true
-			return nil
-		})
-		return func() error { return c.check(*asJSON) }
-	},
+		readsBackups: true,
+		setup: func(c *call) func() error {
+			c.several = true
+			asJSON := c.flags.Bool("json", false, "print one JSON object")
+			c.flags.Func("audit", "verify the audit `FILE` too", func(name string) error {
+				c.audit, c.pathless = filepath.ToSlash(c.p.path(name)), true
+				return nil
+			})
+			return func() error { return c.check(*asJSON) }
+		},
+	}
 }
 
-func (c *toolCall) check(asJSON bool) error {
+func (c *call) check(asJSON bool) error {
 	report, err := c.checkReport()
 	if err != nil {
 		return wrongPath(err)
 	}
-	if asJSON {
-		if err := c.printJSON(report); err != nil {
-			return err
-		}
-	} else if err := c.p.printReport(report.WriteText); err != nil {
+	if err := c.printReport(report, asJSON); err != nil {
 		return err
 	}
 	if !report.Good() {
@@ -67,7 +65,7 @@ type checkReport interface {
 	WriteText(w io.Writer) error
 }
 
-func (c *toolCall) checkReport() (checkReport, error) {
+func (c *call) checkReport() (checkReport, error) {
 	if len(c.words) <= 1 && (c.path == "" || !isBackupDir(c.path)) {
 		target := c.target()
 		target.Audit = c.audit
@@ -76,7 +74,8 @@ func (c *toolCall) checkReport() (checkReport, error) {
 	var dirs []*backup.Directory
 	for _, word := range c.words {
 		d := c.backupDir()
-		if d.Path = filepath.ToSlash(c.p.path(word)); !d.Exists() {
+		d.Path = filepath.ToSlash(c.p.path(word))
+		if !d.Exists() {
 			return nil, usageError{fmt.Errorf("only one path is allowed unless all are backup directories, and %s is none", word)}
 		}
 		dirs = append(dirs, d)
@@ -88,13 +87,4 @@ func (c *toolCall) checkReport() (checkReport, error) {
 		return backup.CheckSet(dirs)
 	}
 	return dirs[0].Check()
-}
-
-// printJSON prints v as one line.
-func (c *toolCall) printJSON(v any) error {
-	line, err := json.Marshal(v)
-	if err == nil {
-		_, err = io.WriteString(c.p.stdout, adviceInJSON.ReplaceAllStringFunc(string(line), c.p.named)+"\n")
-	}
-	return err
 }

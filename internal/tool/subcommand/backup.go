@@ -1,4 +1,4 @@
-package program
+package subcommand
 
 import (
 	"cmp"
@@ -9,21 +9,22 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/server/config"
+	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
-var backupCommand = subcommand{
-	name: "backup",
-	args: "[flags] DIR DEST",
-	does: "Add a generation of the data directory DIR to the backup directory DEST.",
-	more: `The server may be running or stopped. The generation has every write that was acknowledged
+func backupCommand() *command {
+	return &command{
+		name: "backup",
+		args: "[flags] DIR DEST",
+		does: "Add a generation of the data directory DIR to the backup directory DEST.",
+		more: `The server may be running or stopped. The generation has every write that was acknowledged
 before the backup began. Only files that DEST lacks are copied, and each is verified. An
 interrupted backup leaves the earlier generations whole. A generation stays if any of the
 --keep flags keeps it. Without them, all stay.
@@ -35,27 +36,29 @@ With --follow, it keeps running. It adds a generation each hour, and copies the 
 the log each second, so a restore lacks only seconds. That is for a standalone server with
 appendonly yes, and for a gateway's own store.
 
-hapax-server check DEST lists and verifies the generations, and restore DEST --dir NEW makes
+` + progname.Server() + ` check DEST lists and verifies the generations, and restore DEST --dir NEW makes
 a data directory from one. See docs/operating/backup.md.`,
-	setup: func(c *toolCall) func() error {
-		var o backupOptions
-		c.output, c.outputIs = &o.dest, "the backup directory"
-		c.flags.Func("keep", "keep the newest `N` generations", positive(&o.Keep))
-		c.flags.Func("keep-daily", "keep the last generation of each of `N` days (UTC)", positive(&o.KeepDaily))
-		c.flags.Func("keep-weekly", "keep the last generation of each of `N` weeks (from Monday)", positive(&o.KeepWeekly))
-		c.flags.Func("mirror", "also keep the generations in this `REMOTE` of rclone, or directory", func(remote string) error {
-			if o.mirror = remote; remote == "" {
-				return errors.New("it is empty")
-			}
-			return nil
-		})
-		c.flags.BoolVar(&o.follow, "follow", false, "keep running, and copy the new records of the log each second")
-		c.flags.Func("every", "with --follow: the `TIME` between two generations (default 1h)", period(&o.every))
-		c.flags.Func("mirror-every", "with --follow: the `TIME` between two uploads of new records (default 10s)", period(&o.mirrorEvery))
-		c.flags.BoolVar(&o.Adopt, "adopt", false, "go on if DEST or REMOTE has the backups of another store or newer ones, or has lost its disk")
-		c.flags.BoolVar(&o.allowStale, "allow-stale", false, "do not wait until a running node has all writes of its cluster")
-		return func() error { return c.backup(&o) }
-	},
+		setup: func(c *call) func() error {
+			var o backupOptions
+			c.output, c.outputIs = &o.dest, "the backup directory"
+			c.flags.Func("keep", "keep the newest `N` generations", positive(&o.Keep))
+			c.flags.Func("keep-daily", "keep the last generation of each of `N` days (UTC)", positive(&o.KeepDaily))
+			c.flags.Func("keep-weekly", "keep the last generation of each of `N` weeks (from Monday)", positive(&o.KeepWeekly))
+			c.flags.Func("mirror", "also keep the generations in this `REMOTE` of rclone, or directory", func(remote string) error {
+				o.mirror = remote
+				if remote == "" {
+					return errors.New("it is empty")
+				}
+				return nil
+			})
+			c.flags.BoolVar(&o.follow, "follow", false, "keep running, and copy the new records of the log each second")
+			c.flags.Func("every", "with --follow: the `TIME` between two generations (default 1h)", period(&o.every))
+			c.flags.Func("mirror-every", "with --follow: the `TIME` between two uploads of new records (default 10s)", period(&o.mirrorEvery))
+			c.flags.BoolVar(&o.Adopt, "adopt", false, "go on if DEST or REMOTE has the backups of another store or newer ones, or has lost its disk")
+			c.flags.BoolVar(&o.allowStale, "allow-stale", false, "do not wait until a running node has all writes of its cluster")
+			return func() error { return c.backup(&o) }
+		},
+	}
 }
 
 type backupOptions struct {
@@ -79,8 +82,8 @@ func (o *backupOptions) refuseConflicts() error {
 	return nil
 }
 
-func (c *toolCall) backup(o *backupOptions) error {
-	c.p.stdout = withoutSecrets(c.p.stdout, c.p.args, c.p.env)
+func (c *call) backup(o *backupOptions) error {
+	c.p.Stdout = withoutSecrets(c.p.Stdout, c.p.Args, c.p.Env)
 	if err := o.refuseConflicts(); err != nil {
 		return usageError{err}
 	}
@@ -88,7 +91,7 @@ func (c *toolCall) backup(o *backupOptions) error {
 	if err != nil {
 		return err
 	}
-	o.SharesDisk, o.Pace = deviceOf(c.path) == deviceOf(o.dest), halfPace()
+	o.SharesDisk, o.Pace = hostpath.DeviceOf(c.path) == hostpath.DeviceOf(o.dest), halfPace()
 	if o.follow {
 		return c.follow(o, places)
 	}
@@ -97,7 +100,7 @@ func (c *toolCall) backup(o *backupOptions) error {
 
 const unnotedBackup = "note: the metric hapax_backup_age_seconds will not show this backup, and the next one cannot notice an unmounted disk: %v\n"
 
-func (c *toolCall) backUpOnce(o *backupOptions, places []string) error {
+func (c *call) backUpOnce(o *backupOptions, places []string) error {
 	disks, err := mountedDisks(c.path, places, o.Adopt)
 	if err != nil {
 		return err
@@ -110,33 +113,33 @@ func (c *toolCall) backUpOnce(o *backupOptions, places []string) error {
 	if errors.Is(err, backup.ErrStale) {
 		return fmt.Errorf("%w. Back up another node, or add --allow-stale to take what this one has", err)
 	}
-	if err = explainOwner(err, o.dest); made == nil {
+	err = explainOwner(err, o.dest)
+	if made == nil {
 		return err
 	}
-	var text strings.Builder
-	printBackup(&text, o, made)
-	fmt.Fprint(c.p.stdout, c.p.named(text.String()))
+	printBackup(c.p.Stdout, o, made)
 	if made.Mirrored != nil {
 		noteErr = noteBackup(c.path, made, disks, places)
 	}
 	if noteErr == nil && err == nil {
-		noteErr = removeTailNote(c.path)
+		noteErr = backup.RemoveTailNote(c.path)
 	}
 	if noteErr != nil {
-		fmt.Fprintf(c.p.stdout, unnotedBackup, noteErr)
+		fmt.Fprintf(c.p.Stdout, unnotedBackup, noteErr)
 	}
 	return err
 }
 
 // backupPlaces checks the paths. It returns DEST, and the mirror if that is a directory.
-func (c *toolCall) backupPlaces(o *backupOptions) ([]string, error) {
+func (c *call) backupPlaces(o *backupOptions) ([]string, error) {
 	if err := refuseRemote(c.words[1], "Back up to a directory, and add --mirror with a remote of rclone"); err != nil {
 		return nil, err
 	}
 	places := []string{o.dest}
 	if o.mirror != "" && !remoteName.MatchString(o.mirror) {
 		o.mirror = c.p.path(o.mirror)
-		if places = append(places, o.mirror); isBelow(resolved(o.mirror), resolved(o.dest)) || isBelow(resolved(o.dest), resolved(o.mirror)) {
+		places = append(places, o.mirror)
+		if hostpath.IsBelow(hostpath.Resolved(o.mirror), hostpath.Resolved(o.dest)) || hostpath.IsBelow(hostpath.Resolved(o.dest), hostpath.Resolved(o.mirror)) {
 			return nil, fmt.Errorf("the mirror %s and %s are one directory, or one is inside the other. Choose a mirror elsewhere", o.mirror, o.dest)
 		}
 		if found, _ := datadir.HasStore(vfs.ReadOnly(), o.mirror); found {
@@ -167,15 +170,15 @@ func halfPace() func() {
 	}
 }
 
-// A node is looked at again after each catchUpPause, for about a minute.
+// A backup waits about a minute for a node that is behind its cluster.
 const (
 	catchUpPause = 500 * time.Millisecond
 	catchUpTries = 120
 )
 
-func (c *toolCall) storeToBackUp(allowStale bool) *backup.Store {
+func (c *call) storeToBackUp(allowStale bool) *backup.Store {
 	store := &backup.Store{FS: vfs.ReadOnly(), Dir: c.path, NowMilli: func() int64 {
-		wallNano, _ := cmp.Or(c.p.clocks, clock.System()).Read()
+		wallNano, _ := cmp.Or(c.p.Clocks, clock.System()).Read()
 		return wallNano / 1e6
 	}}
 	if allowStale {
@@ -183,8 +186,9 @@ func (c *toolCall) storeToBackUp(allowStale bool) *backup.Store {
 	}
 	tries := 0
 	store.Wait = func() bool {
-		if tries++; tries == catchUpTries/10 {
-			fmt.Fprintln(c.p.stderr, "waiting until this node has all writes of its cluster")
+		tries++
+		if tries == catchUpTries/10 {
+			fmt.Fprintln(c.p.Stderr, "waiting until this node has all writes of its cluster")
 		}
 		time.Sleep(catchUpPause)
 		return tries < catchUpTries
@@ -192,15 +196,16 @@ func (c *toolCall) storeToBackUp(allowStale bool) *backup.Store {
 	return store
 }
 
-// refuseSource returns an error unless dir has a store. With mayCome, dir may be empty or missing.
-func refuseSource(dir string, mayCome bool) error {
-	if kind, err := datadir.Identify(vfs.ReadOnly(), dir); mayCome && kind == datadir.Empty && err == nil {
+// refuseSource returns an error unless dir has a store. A follower may start before its server, so it can allow an
+// empty or missing directory.
+func refuseSource(dir string, allowEmpty bool) error {
+	if kind, err := datadir.Identify(vfs.ReadOnly(), dir); allowEmpty && kind == datadir.Empty && err == nil {
 		return nil
 	}
 	if _, err := os.Stat(dir); err != nil {
 		return wrongPath(err)
 	}
-	if !isDir(dir) {
+	if !hostpath.IsDir(dir) {
 		return fmt.Errorf("%s is a file. Give the data directory of the server (dir)", dir)
 	}
 	if kind, err := datadir.Identify(vfs.ReadOnly(), dir); kind != datadir.Store {
@@ -212,29 +217,18 @@ func refuseSource(dir string, mayCome bool) error {
 
 // refusePlace finds the mistakes in the path of the backups before anything is created.
 func refusePlace(dir, dest string) error {
-	if isInside(dest, dir) || isBelow(resolved(dest), resolved(dir)) {
+	if hostpath.IsInside(dest, dir) || hostpath.IsBelow(hostpath.Resolved(dest), hostpath.Resolved(dir)) {
 		return fmt.Errorf("%s is inside the data directory %s, so the backups would be lost with it. Choose a directory outside, best on another disk", dest, dir)
 	}
-	if _, err := os.Stat(dest); err == nil && !isDir(dest) {
+	if _, err := os.Stat(dest); err == nil && !hostpath.IsDir(dest) {
 		return fmt.Errorf("%s is a file, but a backup is a directory. Choose another name", dest)
 	}
 	return nil
 }
 
 // backupDir returns the argument as a backup directory, on a read-only file system.
-func (c *toolCall) backupDir() *backup.Directory {
+func (c *call) backupDir() *backup.Directory {
 	return &backup.Directory{FS: vfs.ReadOnly(), Path: c.path, Progress: c.p.progress()}
-}
-
-// refuseBackupDir returns an error if the first argument is a backup directory, and this tool cannot read one.
-func refuseBackupDir(name, dir string) error {
-	switch {
-	case name == "check" || name == restoreTool || !isBackupDir(dir):
-		return nil
-	case name == "backup":
-		return fmt.Errorf("%s is a backup directory. Give the data directory first, and the backup directory second", dir)
-	}
-	return fmt.Errorf("%s is a backup directory. Make a data directory from it with hapax-server restore, and use that", dir)
 }
 
 func isBackupDir(dir string) bool {
@@ -244,7 +238,7 @@ func isBackupDir(dir string) bool {
 // noteBackup lets everybody read the notes, because the server and the next backup may run as other users.
 func noteBackup(dir string, made *backup.Created, disks backup.Disks, places []string) error {
 	for _, place := range places {
-		if mount := mountPointOf(place); mount != "/" {
+		if mount := hostpath.MountPointOf(place); mount != "/" {
 			disks[mount] = made.TimeMilli
 		}
 	}
@@ -252,21 +246,6 @@ func noteBackup(dir string, made *backup.Created, disks backup.Disks, places []s
 		return err
 	}
 	return errors.Join(os.Chmod(filepath.Join(dir, datadir.BackupName), 0o644), os.Chmod(filepath.Join(dir, datadir.BackupHistoryName), 0o644))
-}
-
-// markUnlogged tells backups that the server writes no log. By the files alone, it could be idle or still loading.
-// It returns the function that ends it.
-func markUnlogged(cfg *config.Config, log *logger) (end func()) {
-	dir := cfg.Text("dir")
-	if m, _ := datadir.ReadManifest(vfs.ReadOnly(), dir); cfg.Bool("appendonly") || m == nil { // the start reports the error
-		return func() {}
-	}
-	lock, err := vfs.OS().Lock(filepath.Join(dir, datadir.NoLogLockName))
-	if err != nil {
-		log.warning("Backups will not say that they lack the writes since this start. Run SAVE before each backup: %v", err)
-		return func() {}
-	}
-	return func() { _ = lock.Close() }
 }
 
 func printBackup(w io.Writer, o *backupOptions, made *backup.Created) {
@@ -277,11 +256,11 @@ func printBackup(w io.Writer, o *backupOptions, made *backup.Created) {
 		} else if d.GoodCopy != "" {
 			cost = "The backup uses an earlier copy, which you can put in its place: " + d.GoodCopy
 		}
-		fmt.Fprintf(w, "DAMAGED in the store: %s: %s. %s. Run hapax-server check on the data directory\n", d.File, d.Reason, cost)
+		fmt.Fprintf(w, "DAMAGED in the store: %s: %s. %s. Run %s check on the data directory\n", d.File, d.Reason, cost, progname.Server())
 	}
 	fmt.Fprintf(w, "%s: generation %d, as of record %d. Copied %d of %d bytes\n", o.dest, made.Number, made.LastLSN, made.NewBytes, made.SizeBytes())
 	if g := made.Group(); g != nil && !g.Alone {
-		fmt.Fprintf(w, "it has %v. Back up the other groups too, and give hapax-server check the directories of all\n", g)
+		fmt.Fprintf(w, "it has %v. Back up the other groups too, and give %s check the directories of all\n", g, progname.Server())
 	}
 	printChanges(w, o.dest, made.Replaced, &made.Pruned)
 	if made.Mirrored != nil {
@@ -337,7 +316,8 @@ func printChanges(w io.Writer, place string, replaced []string, p *backup.Pruned
 // positive returns the parser of a flag whose value is 1 or more.
 func positive(to *int) func(string) error {
 	return func(text string) (err error) {
-		if *to, err = strconv.Atoi(text); err != nil || *to < 1 {
+		*to, err = strconv.Atoi(text)
+		if err != nil || *to < 1 {
 			return errors.New("it must be a whole number from 1 on")
 		}
 		return nil

@@ -1,9 +1,8 @@
-package program
+package subcommand
 
 import (
 	"bufio"
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -13,11 +12,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
-var dumpCommand = subcommand{
-	name: "dump",
-	args: "[flags] DIR | SNAPSHOT",
-	does: "Print the entries of a snapshot and the records of the log, one per line.",
-	more: `Without --from it prints what a start would load: the newest snapshot and the log
+func dumpCommand() *command {
+	return &command{
+		name: "dump",
+		args: "[flags] DIR | SNAPSHOT",
+		does: "Print the entries of a snapshot and the records of the log, one per line.",
+		more: `Without --from it prints what a start would load: the newest snapshot and the log
 after it. --from log begins at the oldest snapshot. --from salvage prints every intact
 record of a damaged log; records between them may be missing. --from node prints the log of
 a node of a cluster as it is: entries, and what the node has promised to the others.
@@ -25,11 +25,12 @@ a node of a cluster as it is: entries, and what the node has promised to the oth
 An entry is printed if it matches all filters. Records about whole databases always
 match --key and --match. Bytes that are not printable UTF-8 are written as \x00 in text.
 In JSON they are base64, in a field whose name ends with _base64.`,
-	setup: func(c *toolCall) func() error {
-		d := &dumpCall{toolCall: c, filter: tool.Filter{DB: -1}, valueBytes: -1}
-		d.declare()
-		return d.run
-	},
+		setup: func(c *call) func() error {
+			d := &dumpCall{call: c, filter: tool.Filter{DB: -1}, valueBytes: -1}
+			d.declare()
+			return d.run
+		},
+	}
 }
 
 // defaultValueBytes is how many bytes of a value a text line shows by default.
@@ -37,7 +38,7 @@ const defaultValueBytes = 64
 
 // dumpCall holds the arguments of one call of dump.
 type dumpCall struct {
-	*toolCall
+	*call
 	filter     tool.Filter
 	source     tool.Source
 	asJSON     bool
@@ -135,7 +136,7 @@ func (d *dumpCall) run() error {
 	if !d.asJSON && !d.valueSet {
 		d.valueBytes = defaultValueBytes
 	}
-	out := bufio.NewWriterSize(d.p.stdout, 64<<10)
+	out := bufio.NewWriterSize(d.p.Stdout, 64<<10)
 	var line []byte
 	err := tool.Dump(d.target(), d.source, &d.filter, func(it *tool.Item) (err error) {
 		if d.asJSON {
@@ -151,8 +152,5 @@ func (d *dumpCall) run() error {
 	if flushed := out.Flush(); err == nil {
 		err = flushed
 	}
-	if err != nil {
-		return fmt.Errorf("%w", wrongPath(err))
-	}
-	return nil
+	return wrongPath(err)
 }

@@ -1,4 +1,4 @@
-package program
+package subcommand
 
 import (
 	"bytes"
@@ -33,12 +33,12 @@ type rclone struct {
 const defaultMirrorTimeout = time.Minute
 
 // mirrorOf returns nil without --mirror.
-func (c *toolCall) mirrorOf(ctx context.Context, o *backupOptions) backup.Remote {
+func (c *call) mirrorOf(ctx context.Context, o *backupOptions) backup.Remote {
 	if o.mirror == "" {
 		return nil
 	}
-	r := &rclone{local: o.dest, remote: o.mirror, env: c.p.env, ctx: ctx, timeout: defaultMirrorTimeout}
-	for _, variable := range c.p.env {
+	r := &rclone{local: o.dest, remote: o.mirror, env: c.p.Env, ctx: ctx, timeout: defaultMirrorTimeout}
+	for _, variable := range c.p.Env {
 		text, found := strings.CutPrefix(variable, "RCLONE_TIMEOUT=")
 		if d, _ := time.ParseDuration(text); found && d > 0 {
 			r.timeout = d
@@ -113,7 +113,8 @@ func (r *rclone) execute(ctx context.Context, input []byte, command string, args
 	if err != nil && ctx.Err() != nil {
 		return nil, fmt.Errorf("rclone %s: %w", command, context.Cause(ctx))
 	}
-	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
+	var exit *exec.ExitError
+	if errors.As(err, &exit) {
 		lines := strings.Split(strings.TrimSpace(exit.Error()+"\n"+log.String()), "\n")
 		return out, &rcloneError{command, rclonePrefix.ReplaceAllString(lines[len(lines)-1], ""), exit.ExitCode()}
 	}
@@ -126,7 +127,8 @@ func (r *rclone) execute(ctx context.Context, input []byte, command string, args
 func (r *rclone) List() (map[string]int64, error) {
 	out, err := r.ask(r.ctx, "lsjson", "--recursive", "--max-depth", "2", "--files-only", "--no-modtime", "--no-mimetype",
 		"--include", "/"+datadir.GenerationsDir+"/*", "--include", "/"+datadir.BackupFilesDir+"/*", "--include", "/"+backup.TailDir+"/*", "--", r.remote)
-	if failed := (*rcloneError)(nil); errors.As(err, &failed) && failed.exitCode == rcloneNoDirectory && !bytes.ContainsRune(out, '{') {
+	var failed *rcloneError
+	if errors.As(err, &failed) && failed.exitCode == rcloneNoDirectory && !bytes.ContainsRune(out, '{') {
 		return nil, nil
 	}
 	if err != nil {

@@ -1,4 +1,4 @@
-package program
+package subcommand
 
 import (
 	"fmt"
@@ -10,11 +10,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/tool"
 )
 
-var repairCommand = subcommand{
-	name: "repair",
-	args: "[flags] DIR",
-	does: "Repair a damaged data directory, so that a server can start with what is left.",
-	more: `Without --yes it changes nothing, and only says what would be lost. If you have a recent
+func repairCommand() *command {
+	return &command{
+		name: "repair",
+		args: "[flags] DIR",
+		does: "Repair a damaged data directory, so that a server can start with what is left.",
+		more: `Without --yes it changes nothing, and only says what would be lost. If you have a recent
 backup, use restore instead: it may lose less. Stop the server first.
 
 With --yes it cuts the log at the first damage, removes damaged snapshots, and writes a
@@ -23,33 +24,34 @@ new manifest. Everything that it removes is kept in DIR/repair-N.
 --new-cluster is for the last node of a cluster whose other nodes are permanently lost. It makes
 DIR a standalone store. Start it with cluster-nodes, and the new nodes with empty
 directories: then it founds a new cluster.`,
-	setup: func(c *toolCall) func() error {
-		o := tool.RepairOptions{}
-		c.flags.BoolVar(&o.Yes, "yes", false, "repair, and do not only report")
-		c.flags.BoolVar(&o.Empty, "empty", false, "with --yes: repair even if nothing can be kept and the store will be empty")
-		newCluster := c.flags.Bool("new-cluster", false, "go on with this node alone, if most nodes of its cluster are permanently lost")
-		return func() error {
-			if *newCluster {
-				return c.newCluster(o.Yes)
+		setup: func(c *call) func() error {
+			o := tool.RepairOptions{}
+			c.flags.BoolVar(&o.Yes, "yes", false, "repair, and do not only report")
+			c.flags.BoolVar(&o.Empty, "empty", false, "with --yes: repair even if nothing can be kept and the store will be empty")
+			newCluster := c.flags.Bool("new-cluster", false, "go on with this node alone, if most nodes of its cluster are permanently lost")
+			return func() error {
+				if *newCluster {
+					return c.newCluster(o.Yes)
+				}
+				return c.repair(o)
 			}
-			return c.repair(o)
-		}
-	},
+		},
+	}
 }
 
-func (c *toolCall) repair(o tool.RepairOptions) error {
+func (c *call) repair(o tool.RepairOptions) error {
 	target := c.target()
 	target.FS = vfs.KeepingOwners()
 	report, err := tool.Repair(target, o)
 	return c.finishRepair(report, err)
 }
 
-func (c *toolCall) newCluster(yes bool) error {
+func (c *call) newCluster(yes bool) error {
 	target := c.target()
 	target.FS = vfs.KeepingOwners()
 	report, err := tool.NewCluster(target, yes, func(databases int) error {
 		return engine.LeaveCluster(engine.Options{
-			Rules: snapshotter.Rules{MaxMemoryBytes: c.p.memoryLimit.DataBytes()},
+			Rules: snapshotter.Rules{MaxMemoryBytes: c.p.MemoryLimit.DataBytes()},
 			FS:    target.FS, Dir: c.path, Databases: databases, Clock: clock.New(clock.System(), nil),
 		})
 	})
@@ -57,9 +59,9 @@ func (c *toolCall) newCluster(yes bool) error {
 }
 
 // finishRepair prints what was done, or would be done.
-func (c *toolCall) finishRepair(report *tool.RepairReport, err error) error {
+func (c *call) finishRepair(report *tool.RepairReport, err error) error {
 	if report != nil {
-		if err := c.p.printReport(report.WriteText); err != nil {
+		if err := report.WriteText(c.p.Stdout); err != nil {
 			return err
 		}
 	}
@@ -67,7 +69,7 @@ func (c *toolCall) finishRepair(report *tool.RepairReport, err error) error {
 		return wrongPath(err)
 	}
 	if report.Needed && !report.Done {
-		fmt.Fprintf(c.p.stdout, "nothing was changed; add --yes to repair\n")
+		fmt.Fprintf(c.p.Stdout, "nothing was changed; add --yes to repair\n")
 		return errFailed
 	}
 	c.printNextSteps(report.Group, false)

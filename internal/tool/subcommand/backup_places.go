@@ -1,16 +1,14 @@
-package program
+package subcommand
 
 import (
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
-	"strings"
-	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
@@ -44,7 +42,7 @@ func mountedDisks(dir string, places []string, adopt bool) (backup.Disks, error)
 // forgets that disk if the backups have moved, or with adopt.
 func refuseUnmounted(place string, disks backup.Disks, adopt bool) error {
 	for mount, milli := range disks {
-		if !isBelow(resolved(place), mount) || isBelow(mountPointOf(place), mount) {
+		if !hostpath.IsBelow(hostpath.Resolved(place), mount) || hostpath.IsBelow(hostpath.MountPointOf(place), mount) {
 			continue
 		}
 		if !adopt && (&backup.Directory{FS: vfs.ReadOnly(), Path: place}).NewestMilli() < milli {
@@ -59,61 +57,8 @@ func refuseUnmounted(place string, disks backup.Disks, adopt bool) error {
 // explainOwner is for files that another user has left in dest, such as root with an earlier release.
 func explainOwner(err error, dest string) error {
 	var failed *fs.PathError
-	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &failed) || !isBelow(failed.Path, dest) {
+	if !errors.Is(err, fs.ErrPermission) || !errors.As(err, &failed) || !hostpath.IsBelow(failed.Path, dest) {
 		return err
 	}
 	return fmt.Errorf("%w. The user of the backups must own their directory. As root, run: mkdir -p %[2]s && chown -R %[3]d %[2]s", failed, dest, os.Geteuid())
-}
-
-// nearest returns name or the nearest of its parents that exists, without symbolic links.
-func nearest(name string) string {
-	name, _ = filepath.Abs(name) // without a working directory, the next use of the name fails too
-	for {
-		resolved, err := filepath.EvalSymlinks(name)
-		if err == nil || name == filepath.Dir(name) {
-			return resolved
-		}
-		name = filepath.Dir(name)
-	}
-}
-
-// isInside reports whether name is dir or below it. name need not exist.
-func isInside(name, dir string) bool {
-	outer, _ := os.Stat(dir) // nil is not the same as any file
-	for name = nearest(name); ; name = filepath.Dir(name) {
-		if info, err := os.Stat(name); err == nil && os.SameFile(info, outer) {
-			return true
-		}
-		if name == filepath.Dir(name) {
-			return false
-		}
-	}
-}
-
-// deviceOf identifies the file system on which name is, or would be created.
-func deviceOf(name string) uint64 {
-	var s syscall.Stat_t
-	_ = syscall.Stat(nearest(name), &s) // the next use of the name reports the error
-	return uint64(s.Dev)
-}
-
-// resolved returns the absolute name without symbolic links. name need not exist.
-func resolved(name string) string {
-	if real, err := filepath.EvalSymlinks(name); err == nil || name == filepath.Dir(name) {
-		return real
-	}
-	return filepath.Join(resolved(filepath.Dir(name)), filepath.Base(name))
-}
-
-// isBelow is isInside by the names alone.
-func isBelow(name, dir string) bool {
-	return strings.HasPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
-}
-
-// mountPointOf returns where the file system of deviceOf begins.
-func mountPointOf(name string) string {
-	for name = nearest(name); name != filepath.Dir(name) && deviceOf(filepath.Dir(name)) == deviceOf(name); {
-		name = filepath.Dir(name)
-	}
-	return name
 }

@@ -1,4 +1,4 @@
-package program
+package subcommand
 
 import (
 	"cmp"
@@ -12,29 +12,32 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 	"github.com/hapaxkv/hapax/internal/snapshot/rdb"
 	"github.com/hapaxkv/hapax/internal/tool/tordb"
 )
 
-var exportCommand = subcommand{
-	name: "export",
-	args: "[flags] DIR | SNAPSHOT  FILE",
-	does: "Write all keys and functions as an RDB file, which Redis and Valkey load (dump.rdb).",
-	more: `Records of IDEM and DEDUP are left out, because Redis and Valkey do not have these commands.
+func exportCommand() *command {
+	return &command{
+		name: "export",
+		args: "[flags] DIR | SNAPSHOT  FILE",
+		does: "Write all keys and functions as an RDB file, which Redis and Valkey load (dump.rdb).",
+		more: `Records of IDEM and DEDUP are left out, because Redis and Valkey do not have these commands.
 Without --for, Redis from 7.0 on and Valkey load the file. If its format cannot hold something
 else, such as fields that expire, export says so and writes no file. It does the same if a library
 of functions uses something that the other server lacks.
 
 It needs about as much memory as the server. FILE appears when it is complete. An interrupted
 export leaves FILE.partial-N, which you can remove.`,
-	setup: func(c *toolCall) func() error {
-		var o exportOptions
-		c.output, c.outputIs = &o.file, "the new file"
-		c.flags.StringVar(&o.server, "for", "", "use the newer format of this `server`: redis-8.8 or valkey-9.1")
-		c.flags.BoolVar(&o.allowLoss, "allow-loss", false, "write the file even if something is lost")
-		c.flags.BoolVar(&o.overwrite, "overwrite", false, "replace FILE if it exists")
-		return func() error { return c.export(&o) }
-	},
+		setup: func(c *call) func() error {
+			var o exportOptions
+			c.output, c.outputIs = &o.file, "the new file"
+			c.flags.StringVar(&o.server, "for", "", "use the newer format of this `server`: redis-8.8 or valkey-9.1")
+			c.flags.BoolVar(&o.allowLoss, "allow-loss", false, "write the file even if something is lost")
+			c.flags.BoolVar(&o.overwrite, "overwrite", false, "replace FILE if it exists")
+			return func() error { return c.export(&o) }
+		},
+	}
 }
 
 type exportOptions struct {
@@ -56,7 +59,7 @@ var exportLosses = []struct {
 	{rdb.WholeKey, "streams are left out, because servers disagree on how to write the size of a value", "use --for redis-8.8 or valkey-9.1"},
 }
 
-func (c *toolCall) export(o *exportOptions) error {
+func (c *call) export(o *exportOptions) error {
 	dialect, ok := dialects[o.server]
 	if !ok {
 		return usageError{fmt.Errorf("--for must be redis-8.8 or valkey-9.1, not %q. Leave it out for older servers", o.server)}
@@ -64,21 +67,23 @@ func (c *toolCall) export(o *exportOptions) error {
 	if err := o.checkFile(c.path); err != nil {
 		return err
 	}
-	nowNano, _ := cmp.Or(c.p.clocks, clock.System()).Read()
+	nowNano, _ := cmp.Or(c.p.Clocks, clock.System()).Read()
 	var r tordb.Report
 	err := writeComplete(o.file, o.overwrite, func(w io.Writer) (err error) {
-		if r, err = tordb.Write(c.target(), w, dialect, nowNano/1e6); err != nil && r.InUse {
+		r, err = tordb.Write(c.target(), w, dialect, nowNano/1e6)
+		if err != nil && r.InUse {
 			return fmt.Errorf("%w. A server is changing the directory: stop it, or try again", err)
-		} else if err != nil {
+		}
+		if err != nil {
 			return wrongPath(err)
 		}
-		if printLosses(c.p.stdout, &r) && !o.allowLoss {
+		if printLosses(c.p.Stdout, &r) && !o.allowLoss {
 			return errors.New("no file was written, because something would be lost. Follow the advice above, or add --allow-loss")
 		}
 		return nil
 	})
 	if err == nil {
-		printExport(c.p.stdout, o.file, &r)
+		printExport(c.p.Stdout, o.file, &r)
 	}
 	return err
 }
@@ -102,7 +107,7 @@ func printLosses(w io.Writer, r *tordb.Report) (lossy bool) {
 
 // checkFile refuses a wrong name before the long work begins.
 func (o *exportOptions) checkFile(source string) error {
-	if !isDir(filepath.Dir(o.file)) {
+	if !hostpath.IsDir(filepath.Dir(o.file)) {
 		return fmt.Errorf("%s: there is no such directory", filepath.Dir(o.file))
 	}
 	file := o.file
@@ -110,7 +115,7 @@ func (o *exportOptions) checkFile(source string) error {
 		file = filepath.Join(dir, filepath.Base(file))
 	}
 	for _, dir := range []string{filepath.Dir(file), filepath.Dir(filepath.Dir(file))} {
-		if found, _ := datadir.HasStore(vfs.ReadOnly(), dir); found && belongsToStore(dir, file) {
+		if found, _ := datadir.HasStore(vfs.ReadOnly(), dir); found && hostpath.BelongsToStore(dir, file) {
 			return fmt.Errorf("%s would be a part of the data directory %s. Choose another name", o.file, dir)
 		}
 	}
@@ -146,10 +151,12 @@ func writeComplete(file string, overwrite bool, fill func(io.Writer) error) erro
 		return err
 	}
 	defer os.Remove(f.Name())
-	if err = fill(f); err == nil {
+	err = fill(f)
+	if err == nil {
 		err = f.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return err
 	}
 	// A link never replaces a file that has appeared meanwhile. But some file systems have no links.

@@ -1,4 +1,4 @@
-package program
+package subcommand
 
 import (
 	"cmp"
@@ -29,7 +29,7 @@ const (
 
 // following is the state of backup --follow.
 type following struct {
-	*toolCall
+	*call
 	o        *backupOptions
 	places   []string
 	follower *backup.Follower
@@ -48,8 +48,8 @@ type job struct {
 }
 
 // follow runs until a signal or a refusal.
-func (c *toolCall) follow(o *backupOptions, places []string) error {
-	f := &following{toolCall: c, o: o, places: places}
+func (c *call) follow(o *backupOptions, places []string) error {
+	f := &following{call: c, o: o, places: places}
 	stopping, stop := context.WithCancelCause(c.handleSignals())
 	defer stop(nil)
 	working, endWork := context.WithCancel(context.Background())
@@ -158,7 +158,7 @@ func (f *following) repeat(ctx context.Context, j job) error {
 func (f *following) say(format string, args ...any) {
 	f.printing.Lock()
 	defer f.printing.Unlock()
-	fmt.Fprint(f.p.stdout, f.p.named(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(f.p.Stdout, format, args...)
 }
 
 func (f *following) warn(format string, args ...any) {
@@ -187,7 +187,7 @@ func (f *following) copyLog() error {
 	if err := f.follower.Copy(); err != nil {
 		return err
 	}
-	err := noteTail(f.path, f.follower.SafeMilli())
+	err := backup.NoteTail(f.path, f.follower.SafeMilli())
 	if err != nil && !f.noteFails {
 		f.say("note: the metric hapax_backup_age_seconds will not show the tail: %v\n", err)
 	}

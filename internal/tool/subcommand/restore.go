@@ -1,4 +1,4 @@
-package program
+package subcommand
 
 import (
 	"errors"
@@ -7,19 +7,19 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
-const restoreTool = "restore"
-
-var restoreCommand = subcommand{
-	name: restoreTool,
-	args: "BACKUP | SNAPSHOT | RDB --dir NEW",
-	does: "Make a data directory from a backup, or from a file of Redis or Valkey (dump.rdb).",
-	more: `A backup is a directory that hapax-server backup has written, or a copy of one .hsnap file.
+func restoreCommand() *command {
+	return &command{
+		name: "restore",
+		args: "BACKUP | SNAPSHOT | RDB --dir NEW",
+		does: "Make a data directory from a backup, or from a file of Redis or Valkey (dump.rdb).",
+		more: `A backup is a directory that ` + progname.Server() + ` backup has written, or a copy of one .hsnap file.
 restore checks every byte while it copies. Then you can start a server with --dir NEW.
 NEW must be empty or must not exist. If restore is interrupted, run it again.
 
@@ -29,19 +29,22 @@ added. With --generation it takes no tail, unless you add --tail.
 It reads RDB files of Redis and Valkey, with all databases, times to live and functions.
 Hapax has no arrays and no types of modules. If the file has some, restore lists them and
 makes no directory. With --skip-unknown it leaves them out.`,
-	setup: func(c *toolCall) func() error {
-		dir := c.flags.String("dir", "", "the new data `directory`")
-		skip := c.flags.Bool("skip-unknown", false, "leave out what Hapax does not have")
-		var o backup.RestoreOptions
-		c.flags.Func("generation", "restore generation `N` of a backup directory, and not the newest", positive(&o.Generation))
-		c.flags.BoolVar(&o.Tail, "tail", false, "with --generation: add the later records that backup --follow has copied")
-		c.flags.BoolVar(&o.AllowLoss, "allow-loss", false, "go on if a result file is damaged in a backup directory, or its tail has a gap")
-		c.flags.BoolVar(&o.Drill, "drill", false, "make a store for a test, whose backups cannot take the place of the real ones")
-		return func() error { return explainStoreOwner(c.restore(*dir, *skip, o), c.p.path(*dir)) }
-	},
+		readsBackups: true,
+		readsRDB:     true,
+		setup: func(c *call) func() error {
+			dir := c.flags.String("dir", "", "the new data `directory`")
+			skip := c.flags.Bool("skip-unknown", false, "leave out what Hapax does not have")
+			var o backup.RestoreOptions
+			c.flags.Func("generation", "restore generation `N` of a backup directory, and not the newest", positive(&o.Generation))
+			c.flags.BoolVar(&o.Tail, "tail", false, "with --generation: add the later records that backup --follow has copied")
+			c.flags.BoolVar(&o.AllowLoss, "allow-loss", false, "go on if a result file is damaged in a backup directory, or its tail has a gap")
+			c.flags.BoolVar(&o.Drill, "drill", false, "make a store for a test, whose backups cannot take the place of the real ones")
+			return func() error { return hostpath.ExplainStoreOwner(c.restore(*dir, *skip, o), c.p.path(*dir)) }
+		},
+	}
 }
 
-func (c *toolCall) restore(dir string, skipUnknown bool, o backup.RestoreOptions) error {
+func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) error {
 	if dir == "" {
 		return usageError{errors.New("--dir is missing")}
 	}
@@ -58,8 +61,8 @@ func (c *toolCall) restore(dir string, skipUnknown bool, o backup.RestoreOptions
 	case isBackupDir(c.path):
 		o.FS, o.Dir = vfs.KeepingOwners(), dir
 		return c.restoreGeneration(o)
-	case isDir(c.path):
-		return fmt.Errorf("%s is a directory; give the one snapshot file to restore, or a directory that hapax-server backup has written", c.path)
+	case hostpath.IsDir(c.path):
+		return fmt.Errorf("%s is a directory; give the one snapshot file to restore, or a directory that %s backup has written", c.path, progname.Server())
 	case o.Generation != 0:
 		return usageError{fmt.Errorf("--generation needs a backup directory, and %s is none", c.path)}
 	case o.Tail:
@@ -72,15 +75,15 @@ func (c *toolCall) restore(dir string, skipUnknown bool, o backup.RestoreOptions
 	if err != nil {
 		return wrongPath(err)
 	}
-	fmt.Fprintf(c.p.stdout, "%s: restored %d keys as of record %d from %s\n", dir, info.Keys, info.LastLSN, c.path)
-	fmt.Fprintf(c.p.stdout, "the store %s\n", lossAfter(info.LastT))
+	fmt.Fprintf(c.p.Stdout, "%s: restored %d keys as of record %d from %s\n", dir, info.Keys, info.LastLSN, c.path)
+	fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(info.LastT))
 	slots, err := c.target().SlotsIn(c.path)
 	c.printNextSteps(slots.Group(), o.Drill)
 	return err
 }
 
-func (c *toolCall) restoreGeneration(o backup.RestoreOptions) error {
-	if isInside(o.Dir, c.path) {
+func (c *call) restoreGeneration(o backup.RestoreOptions) error {
+	if hostpath.IsInside(o.Dir, c.path) {
 		return fmt.Errorf("%s is inside the backup directory %s. Choose a directory outside", o.Dir, c.path)
 	}
 	r, err := c.backupDir().Restore(o)
@@ -88,18 +91,18 @@ func (c *toolCall) restoreGeneration(o backup.RestoreOptions) error {
 		return err
 	}
 	for _, file := range r.Damaged {
-		fmt.Fprintf(c.p.stdout, "DAMAGED: %s was damaged in the backup directory\n", file)
+		fmt.Fprintf(c.p.Stdout, "DAMAGED: %s was damaged in the backup directory\n", file)
 	}
 	if len(r.Damaged) > 0 || r.Lost() > 0 {
-		fmt.Fprintf(c.p.stdout, c.p.named("DAMAGED: some records are unreadable. Their keys stay, so their operations cannot run again. hapax-server check %s --json lists them\n"), o.Dir)
+		fmt.Fprintf(c.p.Stdout, "DAMAGED: some records are unreadable. Their keys stay, so their operations cannot run again. %s check %s --json lists them\n", progname.Server(), o.Dir)
 	}
 	if r.Unused > 0 && o.Generation == 0 {
-		fmt.Fprintf(c.p.stdout, "note: %s has files of no generation (%d), so a backup or a copy was interrupted. "+
+		fmt.Fprintf(c.p.Stdout, "note: %s has files of no generation (%d), so a backup or a copy was interrupted. "+
 			"If it is a copy, it may lack a newer generation: finish the copy, and restore again\n", c.path, r.Unused)
 	}
-	_, err = fmt.Fprintf(c.p.stdout, "%s: restored generation %d of %s, as of record %d, from %s\n", o.Dir, r.Number, backup.TimeText(r.TimeMilli), r.LastLSN, c.path)
-	printTail(c.p.stdout, r)
-	fmt.Fprintf(c.p.stdout, "the store %s\n", lossAfter(r.Tail.TimeMilli))
+	_, err = fmt.Fprintf(c.p.Stdout, "%s: restored generation %d of %s, as of record %d, from %s\n", o.Dir, r.Number, backup.TimeText(r.TimeMilli), r.LastLSN, c.path)
+	printTail(c.p.Stdout, r)
+	fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(r.Tail.TimeMilli))
 	c.printNextSteps(r.Group(), o.Drill)
 	return err
 }
@@ -121,31 +124,8 @@ func printTail(w io.Writer, r *backup.Restored) {
 	}
 }
 
-// lossAfter completes a sentence about a restored store.
-func lossAfter(upToMilli int64) string {
-	return "has the data up to " + backup.TimeText(upToMilli) + ". Later operations can run again, and later events of an inbox are lost"
-}
-
-// announceRestore warns at the first start on a restored store, and notes that start.
-func announceRestore(dir string, r datadir.Restored, log *logger) {
-	if r == datadir.ReadRestored(vfs.ReadOnly(), dir) {
-		return
-	}
-	log.warning("This store was restored from a backup, and %s", lossAfter(r.UpToMilli))
-	_ = r.Write(vfs.OS(), dir) // otherwise the next start warns again
-}
-
-// restoreOf returns the note of a restore as it is after a start at this time. It is zero for other stores.
-func restoreOf(dir string, nowMilli int64) datadir.Restored {
-	r := datadir.ReadRestored(vfs.ReadOnly(), dir)
-	if r.UpToMilli != 0 && r.StartedMilli == 0 {
-		r.StartedMilli = nowMilli
-	}
-	return r
-}
-
 // printNextSteps says how the data of one group among several gets back into service.
-func (c *toolCall) printNextSteps(g *tool.GroupReport, drill bool) {
+func (c *call) printNextSteps(g *tool.GroupReport, drill bool) {
 	if g == nil || g.Alone {
 		return
 	}
@@ -153,7 +133,7 @@ func (c *toolCall) printNextSteps(g *tool.GroupReport, drill bool) {
 	if drill {
 		first = "1. Restore all groups, and give the drill a cluster-secret of its own. With the real one, it can take the place of the real group"
 	}
-	fmt.Fprintf(c.p.stdout, `this is %v. To go on:
+	fmt.Fprintf(c.p.Stdout, `this is %v. To go on:
 %s
 2. Start this node with cluster-nodes and cluster-enabled yes, and its other nodes empty. If the other groups have new addresses, name one in cluster-join
 3. It serves nothing until all groups have answered. Then run hapax cluster check

@@ -1,4 +1,4 @@
-package program
+package backup
 
 import (
 	"errors"
@@ -8,18 +8,16 @@ import (
 	"path/filepath"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
-	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/datadir"
-	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
 // A follower keeps a note in the data directory, for the server's metrics. The note stays when the follower ends, so
 // that an alert fires. A backup without --follow removes it, and a follower that still runs writes it again.
 
-// noteTail keeps an earlier time if safeMilli is 0. It runs each second on the server's disk, so it does not sync.
+// NoteTail keeps an earlier time if safeMilli is 0. It runs each second on the server's disk, so it does not sync.
 // Everybody may read the note, because the server may run as another user.
-func noteTail(dir string, safeMilli int64) error {
-	notedMilli, found := readTailNote(dir)
+func NoteTail(dir string, safeMilli int64) error {
+	notedMilli, found := ReadTailNote(dir)
 	if found && (safeMilli == 0 || safeMilli == notedMilli) {
 		return nil
 	}
@@ -38,21 +36,18 @@ func noteTail(dir string, safeMilli int64) error {
 	return os.Rename(temp, name)
 }
 
-func readTailNote(dir string) (safeMilli int64, found bool) {
+// ReadTailNote returns the time up to which a follower has copied all writes.
+func ReadTailNote(dir string) (safeMilli int64, found bool) {
 	text, err := os.ReadFile(filepath.Join(dir, datadir.BackupTailName))
 	_, _ = fmt.Sscan(string(text), &safeMilli) // a power cut can leave the note empty
 	return safeMilli, err == nil
 }
 
-func removeTailNote(dir string) error {
+// RemoveTailNote says that no follower is expected any more.
+func RemoveTailNote(dir string) error {
 	err := os.Remove(filepath.Join(dir, datadir.BackupTailName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err
-}
-
-func lastBackup(dir string) command.Backup {
-	tailMilli, followed := readTailNote(dir)
-	return command.Backup{UpToMilli: max(backup.ReadLast(vfs.ReadOnly(), dir).TimeMilli, tailMilli), Continuous: followed}
 }
