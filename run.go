@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -160,7 +161,8 @@ func (c *Client) runRequest(key string, o *RunOptions) (q *operation.Request, er
 		Wait: o.Wait, Timeout: o.StoreTimeout, ReconcileAfter: o.ReconcileAfter, Reconciles: o.Reconcile != nil,
 	}}
 	var marks digest.Marks
-	if q.Fingerprint, marks, err = digest.OfRun(o.Fingerprint); err != nil {
+	q.Fingerprint, marks, err = digest.OfRun(o.Fingerprint)
+	if err != nil {
 		return nil, fmt.Errorf("%w: RunOptions.Fingerprint: %w. Pass plain values, or for a protobuf message "+
 			"the result of protojson.Marshal as a json.RawMessage", ErrArgument, err)
 	}
@@ -178,7 +180,8 @@ func (c *Client) runRequest(key string, o *RunOptions) (q *operation.Request, er
 			label, _ := digest.CutMarks(seen.Label)
 			v, err := o.Reconcile(ctx, Unresolved{key, seen.Fence, seen.Started, label})
 			result, unfit := c.encodeValue(v.value)
-			if err = cmp.Or(err, unfit); err != nil {
+			err = cmp.Or(err, unfit)
+			if err != nil {
 				return operation.Verdict{Detail: err.Error()}
 			}
 			return operation.Verdict{Kind: v.kind, Result: result}
@@ -231,7 +234,8 @@ func (c *Client) runOwned(ctx context.Context, op *operation.Operation, public *
 	if public.released.Load() {
 		return Result{Value: result}, err
 	}
-	if finished = true; err != nil {
+	finished = true
+	if err != nil {
 		_, _ = op.End(operation.Finished, tooLarge)
 		return Result{}, fmt.Errorf("%w: %w", ErrNotReplayable, err)
 	}
@@ -241,4 +245,63 @@ func (c *Client) runOwned(ctx context.Context, op *operation.Operation, public *
 	default:
 		return Result{}, errors.Join(runErrors[outcome], err)
 	}
+}
+
+// markedStore is the store of one call of Run whose fingerprint has marks: digests of what JSON leaves out, such as the
+// name of a type. The server compares only fingerprints. So before the call gets a value or asks a reconciler, this
+// compares its marks with those in the record's label (E7).
+type markedStore struct {
+	operation.Store
+	client  *Client
+	marks   digest.Marks
+	refused bool // the marks have made the answer a conflict
+}
+
+var errOtherMarks = errors.New("the first fingerprint had the same JSON, but a type with another name, or a difference in a field that JSON hides")
+
+// addMarks makes a request store and compare the marks.
+func (c *Client) addMarks(q *operation.Request, marks digest.Marks) {
+	if marks == "" {
+		return
+	}
+	limitBytes := maxLabelBytes
+	if q.Mode == operation.Strict {
+		limitBytes = operation.MaxStrictLabelBytes
+	}
+	suffix := marks.Suffix()
+	q.Label, q.Store = cutText(q.Label, limitBytes-len(suffix))+suffix, &markedStore{Store: q.Store, client: c, marks: marks}
+}
+
+// explainMarks returns why the marks have refused a request, or nil.
+func explainMarks(q *operation.Request) error {
+	if s, ok := q.Store.(*markedStore); ok && s.refused {
+		return errOtherMarks
+	}
+	return nil
+}
+
+func (s *markedStore) Claim(ctx context.Context, q *operation.Request, a operation.Attempt) (operation.Record, error) {
+	got, err := s.Store.Claim(ctx, q, a)
+	if err != nil || got.Kind != operation.Done && got.Kind != operation.Unknown {
+		return got, err
+	}
+	var theirs digest.Marks
+	switch seen, err := s.Store.Look(ctx, q, a); {
+	case leader.HasCode(err, "NOPERM"), unknownForm(err): // a released program may run with such a user or server
+	case err != nil:
+		return got, err
+	case seen.Kind != got.Kind, seen.Fingerprint != q.Fingerprint: // the record has just changed
+		return operation.Record{Reply: operation.Reply{Kind: operation.Running}}, nil
+	default:
+		_, theirs = digest.CutMarks(seen.Label)
+		got.Result = seen.Result
+	}
+	switch {
+	case s.marks.Contradict(theirs):
+		got.Kind, got.Result, s.refused = operation.Conflict, nil, true
+	case s.marks.HasHidden() && !theirs.HasHidden() && got.Result != nil: // a retry must get the value that a release has stored
+		s.client.warnOnce("Run returns a stored value without comparing a field of the fingerprint that JSON hides. An earlier release has "+
+			"written the record, or the server does not show its label. If the key was used for another call, this is that call's value", "key", q.Key)
+	}
+	return got, nil
 }

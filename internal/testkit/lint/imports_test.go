@@ -102,6 +102,7 @@ var allowed = map[string][]string{
 	"transcript": anything,
 	"sim":        anything,
 
+	"clienttest":    {}, // has only tests
 	"operationtest": {}, // has only tests
 
 	"cause":       {},

@@ -1,4 +1,4 @@
-package hapax_test
+package clienttest
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package hapax_test
+package clienttest
 
 import (
 	"context"
@@ -17,11 +17,11 @@ import (
 
 // The Go code of docs/run.md is the code of this file, which runs, and the line of example_test.go that connects.
 func TestThePageShowsThisCode(t *testing.T) {
-	page, err := os.ReadFile("docs/run.md")
+	page, err := os.ReadFile("../../../docs/run.md")
 	require.NoError(t, err)
 	source, err := os.ReadFile("page_test.go")
 	require.NoError(t, err)
-	connecting, err := os.ReadFile("example_test.go")
+	connecting, err := os.ReadFile("../../../example_test.go")
 	require.NoError(t, err)
 	unindented := func(code []byte) string { return strings.ReplaceAll(string(code), "\t", "") }
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(page, -1)

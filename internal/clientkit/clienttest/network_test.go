@@ -1,4 +1,4 @@
-package hapax_test
+package clienttest
 
 import (
 	"context"
@@ -332,4 +332,16 @@ func TestDeadLeaderOfAClusterClient(t *testing.T) {
 	first, err := c.Once(t.Context(), "k", time.Minute)
 	require.NoError(t, err)
 	require.True(t, first)
+}
+
+// Redis and Hapax both listen on port 6379 by default. If the server is a Redis, the error says so.
+func TestARedisServerIsNamed(t *testing.T) {
+	c := overPipe(t, redis.Options{ReadTimeout: hangGuard}, func([]string) string {
+		return "-ERR unknown command 'idem', with args beginning with: 'k' \r\n"
+	})
+	_, err := c.IdemBegin(t.Context(), "k", "digest", "owner", time.Minute)
+	require.ErrorIs(t, err, hapax.ErrNoCommand)
+	require.ErrorContains(t, err, "is it a Hapax server? ERR unknown command 'idem'")
+	require.NotErrorIs(t, err, hapax.ErrUncertain)
+	require.ErrorAs(t, err, new(redis.Error), "it is known that a server answered")
 }
