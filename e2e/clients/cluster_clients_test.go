@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -79,7 +81,7 @@ func followTheLeader(t *testing.T, kind, slots string, goClients func(t *testing
 	})
 	if kind == "slots" {
 		// RedisCluster of redis-py 4.3 never finds its way back after a node has died: "cannot pickle".
-		f.looks = f.looks[:len(f.looks)-1]
+		f.givenUp = []string{"redis-py"}
 	}
 	c.Leader().Kill()
 	f.awaitMore()
@@ -119,6 +121,9 @@ type followers struct {
 	// longestMilli is the longest call of each since then.
 	longestMilli map[string]int64
 	ends         []func()
+
+	excused *regexp.Regexp // matches the errors that a planned change may cause; nil for none
+	givenUp []string       // the clients that need not go on any more
 }
 
 func (f *followers) end() {
@@ -131,6 +136,9 @@ func (f *followers) look() map[string]counted {
 	all := map[string]counted{}
 	for _, look := range f.looks {
 		maps.Copy(all, look())
+	}
+	for _, name := range f.givenUp {
+		delete(all, name)
 	}
 	for name, c := range all {
 		f.longestMilli[name] = max(f.longestMilli[name], c.LongestMilli)
@@ -165,7 +173,12 @@ func (f *followers) planned(what string, change func()) {
 	change()
 	f.awaitMore()
 	for name, errors := range f.report(what) {
-		f.t.Errorf("%s gets errors from %s: %q", what, name, errors)
+		if f.excused != nil {
+			errors = slices.DeleteFunc(errors, f.excused.MatchString)
+		}
+		if len(errors) > 0 {
+			f.t.Errorf("%s gets errors from %s: %q", name, what, errors)
+		}
 	}
 }
 

@@ -360,3 +360,21 @@ func TestBackgroundWorkAfterTimeWasSetBack(t *testing.T) {
 		}
 	})
 }
+
+func TestFormerLeaderLetsLettuceResend(t *testing.T) {
+	for _, c := range []struct{ before, request, reply string }{
+		{"PING", "INCR a", ""},
+		{"MULTI", "INCR a", replicaOnly},
+		{"WATCH a", "INCR a", replicaOnly},
+		{"PING", "IDEM a BEGIN digest owner 1000", replicaOnly},
+	} {
+		l, cluster := newNode(t, false)
+		m := l.session()
+		m.ask("CLIENT SETINFO lib-name Lettuce\r\n" + c.before + "\r\n")
+		cluster.Lead(clustertest.NodeB)
+		require.Equal(t, c.reply, strings.TrimSpace(m.ask(c.request+"\r\n")), c)
+		require.True(t, m.Closed())
+		again := l.session().ask("CLIENT SETINFO lib-name Lettuce\r\nINCR a\r\n")
+		require.Contains(t, again, replicaOnly, "a client that knows only this node would resend for ever")
+	}
+}

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"strings"
+
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -35,8 +37,15 @@ func (ex *Executor) dismiss(s *Session, cmd *command.Command, refusal error) (si
 		return refusal == nil || !mustKnowOutcome(cmd)
 	case (refusal == errReplica || refusal == errNoLeader) && (s.ledHere || ex.instance.ledJustBefore(s)):
 		s.end()
+		return s.ledHere && s.resends() && !mustKnowOutcome(cmd)
 	}
 	return false
+}
+
+// resends reports whether the client sends a request to the next leader if it gets no reply, but fails after READONLY.
+// Lettuce does, also under Spring. A request of a transaction would then run without its MULTI or WATCH.
+func (s *Session) resends() bool {
+	return strings.HasPrefix(s.state.LibName, "Lettuce") && s.state.Multi == nil && !s.watching.Any()
 }
 
 // balancerMilli is how long a load balancer may still send new connections to a former leader.
