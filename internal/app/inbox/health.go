@@ -14,6 +14,7 @@ import (
 //   - A queue whose retries fail gets one at a time, with a pause. Each success pays for two more, which need not be due.
 //   - Queues whose deliveries crash the service come last after an outage.
 //   - While nothing succeeds, one retry is taken early now and then. After an outage, each queue gets one.
+//   - That includes the queues that this gateway has forgotten or has never seen, for as long as such retries succeed.
 type health struct {
 	rules     Rules
 	queues    map[Queue]*queueHealth
@@ -29,7 +30,17 @@ type health struct {
 	failingSince time.Time // the first failure of a new event since the last success
 	lastProbe    time.Time
 	lastFailure  time.Time // of a new event
+	recovery     recovery
 }
+
+// recovery is the time in which the backlog of an outage is retried early. It belongs to the whole route, because a
+// backlog can have more lanes than a gateway remembers, and a lane can wait long for its turn.
+type recovery struct {
+	credit int       // how many more early retries may fail. Each one that succeeds pays for two
+	until  time.Time // it ends then, unless another retry succeeds
+}
+
+func (r recovery) lasts(now time.Time) bool { return r.credit > 0 && now.Before(r.until) }
 
 // sighting is what a gateway knows about a delivery that runs.
 type sighting struct {
@@ -60,11 +71,12 @@ type queueHealth struct {
 }
 
 const (
-	hangTime    = time.Second
-	trustTime   = time.Second
-	memoryTime  = time.Hour // for a queue without a delivery or a retry
-	mostCrashes = 6
-	mostQueues  = 1000 // bounds the memory, and the size of a turn
+	hangTime           = time.Second
+	trustTime          = time.Second
+	memoryTime         = time.Hour // for a queue without a delivery or a retry
+	mostCrashes        = 6
+	mostRecoveryCredit = 100  // bounds the useless retries, if many lanes still fail after an outage
+	mostQueues         = 1000 // bounds the memory, and the size of a turn
 )
 
 func newHealth(r Rules) health {
@@ -90,13 +102,14 @@ func (h *health) queue(now time.Time, name Queue) *queueHealth {
 }
 
 // forget drops half of the queues. It keeps the hung ones if it can, because it takes max-wait to find them again.
+// It also keeps the queue of the last probe, which may still wait for its turn.
 func (h *health) forget() {
 	names := make([]Queue, 0, len(h.queues))
 	for name := range h.queues {
 		names = append(names, name)
 	}
 	worth := func(name Queue) time.Time {
-		if q := h.queues[name]; !q.hung {
+		if q := h.queues[name]; !q.hung && (q.credit == 0 || !q.probed.Equal(h.lastProbe)) {
 			return q.touched
 		}
 		return h.queues[name].touched.Add(time.Hour)
@@ -115,6 +128,9 @@ func (h *health) trusts(now time.Time, q *queueHealth) bool {
 func (h *health) limits(now time.Time) Limits {
 	places := h.rules.Concurrency
 	l := Limits{Running: places, Retries: max(1, places/2), Hung: max(1, places*3/4), Share: places, Interval: h.rules.Interval}
+	if h.recovery.lasts(now) {
+		l.Early = 1
+	}
 	if now.Before(h.crowded) {
 		l.Hung, l.Share = max(1, places/4), max(1, places/8)
 	}
@@ -134,7 +150,7 @@ func (h *health) limits(now time.Time) Limits {
 			delete(h.queues, name)
 		case rule.Hung:
 			hung = append(hung, hungRule{rule, q.served})
-		case rule != QueueRule{Queue: name, Most: l.Share}:
+		case rule != l.defaultRule(name):
 			l.Rules = append(l.Rules, rule)
 		}
 	}
@@ -155,13 +171,14 @@ func (h *health) hungLanes() (lanes int) {
 }
 
 func (h *health) ruleFor(now time.Time, name Queue, q *queueHealth, l Limits) QueueRule {
-	// While deliveries hang, any queue may wait long for a place, and so keeps its credit.
-	if !q.hung && now.After(q.creditUntil) && now.Sub(h.lastHang) > h.creditTime() {
+	// While deliveries hang or a backlog drains, any queue may wait long for a place, and so keeps its credit.
+	if q.credit > 0 && !q.hung && l.Early == 0 && now.After(q.creditUntil) && now.Sub(h.lastHang) > h.creditTime() {
 		q.credit = 0
 	}
-	rule := QueueRule{Queue: name, Most: l.Share, Hung: q.hung}
+	rule := l.defaultRule(name)
+	rule.Hung = q.hung
 	rule.Proven = l.Unproven > 0 && !q.hung && (q.success > 0 || name == Requested)
-	if q.credit > 0 && name.mayBeEarly() {
+	if (q.credit > 0 || q.failed) && name.mayBeEarly() {
 		rule.Early = q.credit
 	}
 	switch {
@@ -263,6 +280,9 @@ func (h *health) succeed(now time.Time, d Delivery) {
 	if d.Queue.IsRetry() {
 		h.grant(now, q, min(q.credit+2, 2*h.rules.Concurrency))
 	}
+	if d.Queue.mayBeEarly() && h.recovery.lasts(now) {
+		h.recovery = recovery{min(h.recovery.credit+2, mostRecoveryCredit), now.Add(h.creditTime())}
+	}
 	lane := d.lane()
 	retries, timed := h.queues[RetryQueue(lane)], h.queues[TimedQueue(lane)]
 	recovered := retries != nil && h.endsOutage(now, &retries.failingSince)
@@ -275,6 +295,7 @@ func (h *health) succeed(now time.Time, d Delivery) {
 		h.revive(now, retries, h.rules.Concurrency)
 	}
 	if h.endsOutage(now, &h.failingSince) {
+		h.recovery = recovery{mostRecoveryCredit, now.Add(h.creditTime())}
 		for _, other := range h.queues {
 			if other != retries || !recovered {
 				h.revive(now, other, 1)
@@ -294,6 +315,9 @@ func (h *health) fail(now time.Time, d Delivery, a Attempt, report Report) {
 	}
 	if q.hung = a.Took >= hangTime; report.State == Waiting { // this also corrects what see has assumed
 		h.queue(now, report.Queue).hung = q.hung
+	}
+	if d.Late < 0 {
+		h.recovery.credit--
 	}
 	if d.Queue.IsRetry() {
 		if q.failed, q.credit = true, max(0, q.credit-1); report.State == Waiting { // a dead letter causes no more load

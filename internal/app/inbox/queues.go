@@ -71,6 +71,7 @@ type Limits struct {
 	Hung     int           // how many hung queues may have. Their retries may have half of that
 	Share    int           // how many one queue without a rule may have. With 0, no queue and no lane is limited
 	Unproven int           // how many places the queues that are not Proven may have; 0 for all
+	Early    int           // as in QueueRule, for each RetryQueue without a rule
 	Interval time.Duration // between two events; 0 for none
 	Down     bool          // the service is unreachable, so the turn takes at most one event. Status shows it after a report
 	Rules    []QueueRule   // the hung queues are served in this order
@@ -85,6 +86,15 @@ type QueueRule struct {
 	Trusted bool // its deliveries succeed. Any other queue leaves as many places free as it has
 	Hung    bool
 	Proven  bool // it has succeeded, and does not hang now
+}
+
+// defaultRule is the rule of a queue that is not in Rules.
+func (l *Limits) defaultRule(q Queue) QueueRule {
+	rule := QueueRule{Queue: q, Most: l.Share}
+	if l.Early > 0 && q.mayBeEarly() {
+		rule.Early = l.Early
+	}
+	return rule
 }
 
 // Cursor lets the queues take turns.
@@ -210,7 +220,7 @@ func (p *places) rule(q Queue) QueueRule {
 	if i, ok := p.ranks[q]; ok {
 		return p.Rules[i]
 	}
-	return QueueRule{Most: p.Share}
+	return p.defaultRule(q)
 }
 
 func (p *places) add(q Queue) {

@@ -44,6 +44,7 @@ type scenario struct {
 	inbox.Rules
 	Gateways    int
 	MaxWait     time.Duration
+	Latency     time.Duration // of the service, besides some milliseconds
 	Lanes       []behaviour
 	Outage      behaviour
 	From, Until time.Duration // of the outage
@@ -190,7 +191,7 @@ func (s *simulation) serve(e *event) (r inbox.Result) {
 	} else if s.inOutage() {
 		b = s.Outage
 	}
-	r = inbox.Result{Outcome: inbox.Failed, Attempt: inbox.Attempt{At: s.clock(), Took: time.Millisecond + s.upTo(10*time.Millisecond)}}
+	r = inbox.Result{Outcome: inbox.Failed, Attempt: inbox.Attempt{At: s.clock(), Took: s.Latency + time.Millisecond + s.upTo(10*time.Millisecond)}}
 	switch {
 	case b == accepts, b == stumbles && e.attempts > 0:
 		r.Outcome, r.Attempt.Status = inbox.Accepted, http.StatusOK

@@ -5,7 +5,7 @@ func init() {
 		{0, "all events of an inbox are in one lane", "internal/app/inbox/queues.go",
 			`e.Host + " " + e.Target + " " + e.Type`, "e.Host", "inbox.TestSimulation", false},
 		{0, "the backlog of an outage waits for each event's own delay", "internal/app/inbox/health.go",
-			"		rule.Early = q.credit\n", "", "inbox.TestSimulation", false},
+			"rule.Early = q.credit", "rule.Early = 0", "inbox.TestSimulation", false},
 		{0, "hundreds of hanging lanes take all places", "internal/app/inbox/health.go",
 			"h.hungLanes() >= places", "h.hungLanes() < 0", "inbox.TestAProvenLaneDoesNotWaitForHundredsOfHangingOnes", false},
 		{0, "a lane that crashes the service takes its turn like any other", "internal/app/inbox/health.go",

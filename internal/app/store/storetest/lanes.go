@@ -76,7 +76,7 @@ func picks(b *Inbox) {
 		}
 		places := 1 + random.IntN(14)
 		t.Limits = inbox.Limits{Running: places, Retries: 1 + places/2, Hung: 1 + random.IntN(places), Share: 1 + random.IntN(places), Down: random.IntN(10) == 0, Cursor: t.Cursor}
-		t.Unproven = random.IntN(2) * random.IntN(places)
+		t.Unproven, t.Early = random.IntN(2)*random.IntN(places), random.IntN(2)
 		for _, n := range random.Perm(3 * lanes)[:2*lanes] {
 			queue := []func(string) inbox.Queue{inbox.NewQueue, inbox.RetryQueue, inbox.TimedQueue}[n/lanes](eventOfLane("", n%lanes).Lane())
 			t.Rules = append(t.Rules, inbox.QueueRule{Queue: queue, Most: random.IntN(2 * places), Early: random.IntN(5), Trusted: random.IntN(2) == 0, Hung: random.IntN(2) == 0, Proven: random.IntN(2) == 0})

@@ -43,7 +43,7 @@ func (s *Store) Exchange(ctx context.Context, route string, t inbox.Turn) (inbox
 func argumentsOf(t inbox.Turn) []any {
 	args := []any{
 		t.Worker, t.Number, t.Lease.Microseconds(), t.EraseDelivered, t.Interval.Microseconds(), t.Down, inbox.CutOff, inbox.WorkerMark,
-		t.Running, t.Retries, t.Hung, t.Share, t.Unproven, string(t.Cursor.New), string(t.Cursor.Retry), t.Cursor.Group, len(t.Rules),
+		t.Running, t.Retries, t.Hung, t.Share, t.Unproven, t.Early, string(t.Cursor.New), string(t.Cursor.Retry), t.Cursor.Group, len(t.Rules),
 	}
 	for _, r := range t.Rules {
 		args = append(args, string(r.Queue), r.Most, r.Early, r.Trusted, r.Hung, r.Proven)

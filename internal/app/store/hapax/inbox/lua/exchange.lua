@@ -8,7 +8,7 @@ local function number() return tonumber(argument()) end
 
 local me, turn, lease, erases = argument(), number(), number(), number() == 1
 local interval, down, cutOff, workerMark = number(), number() == 1, argument(), argument()
-local limits = {running = number(), retries = number(), hung = number(), share = number(), unproven = number(), rules = {}}
+local limits = {running = number(), retries = number(), hung = number(), share = number(), unproven = number(), early = number(), rules = {}}
 local cursor = {argument(), argument(), number()}
 for rank = 1, number() do
   local queue = argument()

@@ -33,10 +33,11 @@ end
 
 -- pick calls take for up to most events, and moves the cursor. It returns the time until a retry is due or 0, and the queues of retries.
 local function pick(limits, cursor, running, most, take)
-  local default, unproven = {most = limits.share, early = 0}, 0
+  local default, unproven = {most = limits.share}, 0
   local all, retries, hung, hungRetries, ofQueue, ofLane, retriesOfLane = 0, 0, 0, 0, {}, {}, {}
   local function rule(queue) return limits.rules[queue] or default end
   local function laneOf(queue) return string.match(queue, ':([^:]*)') or '' end
+  local function early(queue) return rule(queue).early or string.match(queue, '^retry:[^:]*$') and limits.early or 0 end
 
   local function add(queue)
     all, ofQueue[queue], ofLane[laneOf(queue)] = all + 1, (ofQueue[queue] or 0) + 1, (ofLane[laneOf(queue)] or 0) + 1
@@ -71,7 +72,7 @@ local function pick(limits, cursor, running, most, take)
       local queue = table.remove(groups[group], 1)
       local id, due, received
       if allow(queue) then id, due, received = front(queue, running) end
-      if id and due > now and isRetry(queue) and (ofQueue[queue] or 0) >= rule(queue).early then
+      if id and due > now and isRetry(queue) and (ofQueue[queue] or 0) >= early(queue) then
         if dueIn == 0 or due - now < dueIn then dueIn = due - now end
       elseif id then
         take(id, queue, due, received)
