@@ -84,7 +84,7 @@ func Ensure(ctx context.Context, db *sql.DB, d Dialect, missing func() ([]string
 		if err = define(ctx, db, d, todo); err == nil {
 			return nil
 		}
-		if State(err) == lockNotAvailable {
+		if State(err) == LockNotAvailable {
 			select {
 			case <-time.After(lockPause):
 				continue

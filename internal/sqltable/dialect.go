@@ -112,7 +112,7 @@ func QuoteTable(d Dialect, table string) (quoted, index string, err error) {
 const (
 	ClassRollback    = "40"
 	LimitExceeded    = "54000"
-	lockNotAvailable = "55P03"
+	LockNotAvailable = "55P03"
 	CannotConnectNow = "57P03" // the server starts, recovers or shuts down
 )
 

@@ -33,6 +33,7 @@ type Table struct {
 	outages *operation.Outages
 
 	expectsRow bool // a claim begins with a read, because its insert has just been tried in a group
+	wasLocked  bool // the call has waited for its row, so the row's owner could not renew its lease either
 }
 
 // New returns the table with this name in db.

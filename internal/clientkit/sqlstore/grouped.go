@@ -21,6 +21,7 @@ const maxGroupedResultBytes = 16 << 10
 type Grouped struct {
 	Requests
 	claims, results *grouper
+	locked          *lockedRows
 }
 
 // Grouped needs PostgreSQL, a driver that takes slices as arrays, and ReportsCancelledWaits. The statement of a
@@ -33,34 +34,62 @@ func (r Requests) Grouped(limit time.Duration) Grouped {
 		}
 		return &grouper{db: r.db, write: write, limit: limit}
 	}
-	return Grouped{r, newGrouper(insertRows, claimColumns), newGrouper(acceptRows, resultColumns)}
+	return Grouped{r, newGrouper(insertRows, claimColumns), newGrouper(acceptRows, resultColumns), newLockedRows(r.Table)}
 }
 
 // Claim implements operation.Store.
 func (g Grouped) Claim(ctx context.Context, q *operation.Request, a operation.Attempt) (got operation.Record, err error) {
 	c := call{q: q, name: g.RowKey(q.Key), token: tokenOf(q, a)}
-	fence, err := g.share(ctx, g.claims, c, func(missed bool) (err error) {
-		alone := *g.Table
-		alone.expectsRow = missed
-		got, err = Requests{&alone}.Claim(ctx, q, a)
+	err = g.locked.do(ctx, *g.Table, rowCall{q.Key, "Claim"}, func(r Requests) error {
+		fence, err := r.share(ctx, g.claims, c, func(missed bool) (err error) {
+			r.expectsRow = r.expectsRow || missed
+			got, err = r.Claim(ctx, q, a)
+			return err
+		})
+		if fence != 0 {
+			got = answer(q, c.token, operation.Record{Reply: operation.Reply{Kind: operation.Granted}, Fence: fence})
+		}
 		return err
 	})
-	if fence != 0 {
-		got = answer(q, c.token, operation.Record{Reply: operation.Reply{Kind: operation.Granted}, Fence: fence})
-	}
 	return got, err
 }
 
 // Complete implements operation.Store.
 func (g Grouped) Complete(ctx context.Context, q *operation.Request, own operation.Record, result []byte) error {
 	c := call{q: q, name: g.RowKey(q.Key), token: own.Token, result: result}
-	_, err := g.share(ctx, g.results, c, func(bool) error { return g.Requests.Complete(ctx, q, own, result) })
-	return err
+	return g.locked.do(ctx, *g.Table, rowCall{q.Key, "Complete"}, func(r Requests) error {
+		_, err := r.share(ctx, g.results, c, func(bool) error { return r.Complete(ctx, q, own, result) })
+		return err
+	})
+}
+
+// Look implements operation.Store.
+func (g Grouped) Look(ctx context.Context, q *operation.Request, a operation.Attempt) (got operation.Record, err error) {
+	err = g.locked.do(ctx, *g.Table, rowCall{q.Key, "Look"}, func(r Requests) (err error) {
+		got, err = r.Look(ctx, q, a)
+		return err
+	})
+	return got, err
+}
+
+// Renew implements operation.Store.
+func (g Grouped) Renew(ctx context.Context, q *operation.Request, own operation.Record, lease time.Duration) error {
+	return g.locked.do(ctx, *g.Table, rowCall{q.Key, "Renew"}, func(r Requests) error { return r.Renew(ctx, q, own, lease) })
+}
+
+// Release implements operation.Store.
+func (g Grouped) Release(ctx context.Context, q *operation.Request, own operation.Record) error {
+	return g.locked.do(ctx, *g.Table, rowCall{q.Key, "Release"}, func(r Requests) error { return r.Release(ctx, q, own) })
+}
+
+// Resolve implements operation.Store.
+func (g Grouped) Resolve(ctx context.Context, q *operation.Request, seen operation.Record, v operation.Verdict) error {
+	return g.locked.do(ctx, *g.Table, rowCall{q.Key, "Resolve"}, func(r Requests) error { return r.Resolve(ctx, q, seen, v) })
 }
 
 // share returns a fence if a group has written the row. Otherwise it calls alone, with missed if a group has passed the row over.
-func (g Grouped) share(ctx context.Context, in *grouper, c call, alone func(missed bool) error) (fence int64, err error) {
-	if len(c.result) > maxGroupedResultBytes || len(c.name) > alwaysFitsBytes || strings.HasPrefix(c.name, digestPrefix) {
+func (r Requests) share(ctx context.Context, in *grouper, c call, alone func(missed bool) error) (fence int64, err error) {
+	if r.wasLocked || len(c.result) > maxGroupedResultBytes || len(c.name) > alwaysFitsBytes || strings.HasPrefix(c.name, digestPrefix) {
 		return 0, alone(false)
 	}
 	began, joined := time.Now(), in.join(c)
@@ -69,7 +98,7 @@ func (g Grouped) share(ctx context.Context, in *grouper, c call, alone func(miss
 		return 0, alone(false)
 	}
 	fence, sent, err := in.await(ctx, joined, c)
-	g.Observe(c.q, began, err)
+	r.Observe(c.q, began, err)
 	switch {
 	case fence != 0, !sent && (ctx.Err() != nil || operation.Unreached(err)):
 		return fence, err

@@ -38,7 +38,7 @@ func (t *Table) Observe(q *operation.Request, began time.Time, err error) {
 		began = now
 	}
 	// A caller that gives up, and a conflict between transactions, are no outage.
-	if !errors.Is(err, context.Canceled) && !strings.HasPrefix(sqltable.State(err), sqltable.ClassRollback) {
+	if !errors.Is(err, context.Canceled) && !isLocked(err) && !strings.HasPrefix(sqltable.State(err), sqltable.ClassRollback) {
 		t.outages.Note(began, now, err == nil || operation.KindOf(err) == operation.Stale, q.Lease)
 	}
 }
@@ -48,6 +48,9 @@ func (t *Table) Observe(q *operation.Request, began time.Time, err error) {
 func (t *Table) extendAfterOutage(ctx context.Context, q *operation.Request, name string, fence int64, began time.Time) error {
 	t.Observe(q, began, nil)
 	grace := min(t.outages.Grace(time.Now()), q.Lease)
+	if t.wasLocked {
+		grace = min(q.Lease, operation.MaxGrace)
+	}
 	if query := sqltable.Grammars[t.dialect].UpMilli; query != "" {
 		var upMilli int64
 		if err := t.on.QueryRowContext(ctx, query).Scan(&upMilli); err != nil {
