@@ -168,6 +168,7 @@ type Turn struct {
 type Work struct {
 	Deliveries []Delivery
 	Next       time.Duration // until a retry is due, or Interval allows the next event; 0 if neither is ahead
+	Deferred   []Report      // that the store cannot take now, because their events are locked. The next turn must repeat them
 
 	// For the pacer:
 	Running     []Run   // of all workers, with the Deliveries

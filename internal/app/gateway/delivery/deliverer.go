@@ -155,7 +155,7 @@ func (d *deliverer) takeTurn() time.Duration {
 	if d.failing {
 		return pollPause
 	}
-	t.Reports, d.full = nil, len(work.Running) >= min(t.Running, max(1, t.Running-1))
+	t.Reports, d.full = work.Deferred, len(work.Running) >= min(t.Running, max(1, t.Running-1))
 	for _, delivery := range work.Deliveries {
 		if !d.holding[delivery.ID] { // if our lease had ended, the event can come again while it still runs here
 			d.holding[delivery.ID] = true

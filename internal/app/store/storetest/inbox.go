@@ -132,7 +132,7 @@ func (w *Worker) Take() (ids []string) {
 	}
 	work, err := w.b.Exchange(w.b.Context(), w.b.Route, w.Turn)
 	require.NoError(w.b, err)
-	w.Reports, w.Next, w.Work = nil, work.Next, work
+	w.Reports, w.Next, w.Work = work.Deferred, work.Next, work
 	for _, d := range work.Deliveries {
 		w.Held[d.ID], ids = d, append(ids, d.ID)
 	}

@@ -3,7 +3,6 @@ package pginbox
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -40,6 +39,7 @@ type change struct {
 	stored  shared
 	workers map[string]worker
 
+	writable       map[string]bool // the ids of the events whose rows this transaction has locked
 	updated        []*row
 	erased, gone   [][]byte // ids
 	lines          [][]byte // that an event joins or leaves
@@ -48,8 +48,8 @@ type change struct {
 
 // newChange queues the lock and the query for the route's row. The caller adds its own queries, and calls send.
 func newChange(conn connection, route string) *change {
-	c := &change{Batch: begin(), conn: conn, route: route, countsToChange: map[inbox.State]int64{}}
-	c.Queue(`SELECT set_config('lock_timeout', $1, true)`, fmt.Sprint(conn.patience.Milliseconds()/2)) // see endSilentSessions
+	c := &change{Batch: begin(), conn: conn, route: route, writable: map[string]bool{}, countsToChange: map[inbox.State]int64{}}
+	limitLockWaits(c.Batch, conn.patience/2) // see endSilentSessions
 	lock(c.Batch, route, 0)
 	c.Queue(`SELECT `+nowMicro+`, paused IS TRUE, down IS TRUE, coalesce(next, 0), coalesce(workers, '{}') FROM (SELECT) one LEFT JOIN hapax_inbox_routes ON route = $1`, []byte(route)).
 		QueryRow(func(r pgx.Row) error {

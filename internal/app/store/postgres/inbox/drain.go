@@ -60,6 +60,7 @@ func (d *draining) Exchange(ctx context.Context, route string, t inbox.Turn) (in
 	}
 	work.Deliveries, work.Running = append(old.Deliveries, work.Deliveries...), append(old.Running, work.Running...)
 	work.RetryQueues, work.Paused = append(old.RetryQueues, work.RetryQueues...), old.Paused || work.Paused
+	work.Deferred = append(old.Deferred, work.Deferred...)
 	work.Next = min(cmp.Or(old.Next, work.Next), cmp.Or(work.Next, old.Next))
 	return work, nil
 }

@@ -25,6 +25,7 @@ func (s *Store) MergeLanes(ctx context.Context, route string) (err error) {
 	for more := true; more && err == nil; {
 		b := begin()
 		lock(b, route, 0)
+		limitLockWaits(b, rowWait)
 		b.Queue(mergeSQL, []byte(route), receivedMicro, id, mergeStep).Query(func(rows pgx.Rows) error {
 			if more = rows.Next(); more {
 				return rows.Scan(&receivedMicro, &id)

@@ -13,6 +13,7 @@ func (s *Store) SetAside(ctx context.Context, route, id string, seen, next inbox
 	refusal := inbox.ErrNotFound
 	err := s.withConn(ctx, func(conn connection) error {
 		c := newChange(conn, route)
+		c.tryLock([]string{id})
 		found := selectIDs(c.Batch, route, []string{id})
 		if err := c.send(ctx); err != nil {
 			return err
@@ -32,6 +33,8 @@ func (c *change) setAside(r *row, seen, next inbox.Mark) error {
 		return err
 	} else if c.runs(r) {
 		return inbox.ErrRunning
+	} else if !c.writable[string(r.id)] {
+		return errLocked
 	}
 	if r.progress = progress.Encode(); next.State == inbox.Delivered {
 		c.erased = append(c.erased, r.id)

@@ -149,6 +149,7 @@ func (s *Store) Apply(ctx context.Context, route string, a inbox.Action, seen in
 	errs := slices.Repeat([]error{inbox.ErrNotFound}, len(ids))
 	err := s.withConn(ctx, func(conn connection) error {
 		c := newChange(conn, route)
+		c.tryLock(ids)
 		found := selectIDs(c.Batch, route, ids)
 		if err := c.send(ctx); err != nil {
 			return err
@@ -173,6 +174,8 @@ func (c *change) apply(a inbox.Action, seen inbox.State, r *row, nowMicro int64)
 		return err
 	} else if c.runs(r) && !a.Interrupts(seen) {
 		return inbox.ErrRunning
+	} else if !c.writable[string(r.id)] {
+		return errLocked
 	}
 	switch r.progress = progress.Encode(); {
 	case a == inbox.Drop:

@@ -2,10 +2,9 @@ package pginbox
 
 import (
 	"context"
-	"errors"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
 // markKey is the first number of a shared advisory lock that each transaction of an inbox takes. It tells them from all others.
@@ -22,9 +21,7 @@ WHERE datname = current_database() AND usename = session_user AND wait_event IN 
 // end at a proxy. So the other gateways end the session: when a turn has waited for a lock in vain, and now and then,
 // because a lock may block only new events.
 func (s *Store) endSilentSessions(ctx context.Context, route string, turnErr error) {
-	const lockNotAvailable = "55P03"
-	refusal, _ := errors.AsType[*pgconn.PgError](turnErr)
-	blocked := refusal != nil && refusal.Code == lockNotAvailable
+	blocked := sqltable.State(turnErr) == sqltable.LockNotAvailable
 	now, last := time.Now().UnixMicro(), s.lookedMicro.Load()
 	if !blocked && time.Duration(now-last).Abs()*time.Microsecond < s.patience/2 {
 		return

@@ -17,6 +17,7 @@ import (
 	"hash/crc32"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,7 @@ type Store struct {
 
 	patience    time.Duration // with a session that is silent within a transaction
 	lookedMicro atomic.Int64  // for such sessions, on this process's clock
+	lockSeen    sync.Map      // for the name of a route: when a turn last found one of its events locked
 }
 
 var _ inbox.Store = (*Store)(nil)
@@ -131,6 +133,7 @@ const countSlots = 64
 
 // addSQL writes even for a duplicate, because only a write waits for a synchronous standby. The first copy of the event
 // may not have reached the standby yet. If we acknowledged the duplicate without waiting, a failover could lose the event.
+// It looks for the event first, because ON CONFLICT would wait for a transaction that has changed its row.
 const addSQL = `
 WITH added AS (
 	INSERT INTO hapax_inbox_events (id, route, state, received, line, place, queue, due, type, sender_id, body_bytes, request)
@@ -138,6 +141,7 @@ WITH added AS (
 		$4::bytea, $5::bytea, $6::bigint, $7::bytea
 	FROM (SELECT ` + nowMicro + ` AS now, coalesce((
 		SELECT place FROM hapax_inbox_events WHERE $3::bytea <> '' AND route = $1::bytea AND line = $3 AND place > 0 ORDER BY place DESC LIMIT 1), 0) AS last) t
+	WHERE NOT EXISTS (SELECT FROM hapax_inbox_events WHERE route = $1::bytea AND id = $2::bytea)
 	ON CONFLICT DO NOTHING RETURNING route
 )
 INSERT INTO hapax_inbox_counts AS c SELECT $1::bytea, 'waiting', $8::int, count(*) FROM added
@@ -165,6 +169,7 @@ func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.St
 // stateOf returns when the synchronous standby has the event, because the sender gets an acknowledgement for it.
 func (s *Store) stateOf(ctx context.Context, route, id string) (inbox.State, error) {
 	b := begin()
+	limitLockWaits(b, rowWait)
 	found := selectIDs(b, route, []string{id})
 	b.Queue(`SELECT FROM hapax_inbox_events WHERE route = $1 AND id = $2`+sqltable.Replicated, []byte(route), []byte(id))
 	if err := s.commit(ctx, b); err != nil {
@@ -186,7 +191,8 @@ func (s *Store) Tidy(ctx context.Context, route string, retention time.Duration)
 		b.Queue(`
 WITH gone AS (
 	DELETE FROM hapax_inbox_events WHERE route = $1 AND id = ANY (ARRAY(
-		SELECT id FROM hapax_inbox_events WHERE state = 'delivered' AND route = $1 AND received <= (SELECT `+nowMicro+` - $2::bigint) ORDER BY received LIMIT $3))
+		SELECT id FROM hapax_inbox_events WHERE state = 'delivered' AND route = $1 AND received <= (SELECT `+nowMicro+` - $2::bigint) ORDER BY received LIMIT $3
+		FOR UPDATE SKIP LOCKED))
 	RETURNING 1
 ), counted AS (
 	UPDATE hapax_inbox_counts SET events = events - (SELECT count(*) FROM gone) WHERE route = $1 AND name = 'delivered' AND EXISTS (SELECT FROM gone)

@@ -48,6 +48,7 @@ func TestStore(t *testing.T) {
 	t.Run("a route that is gone", func(t *testing.T) { aRouteThatIsGone(t, s) })
 	t.Run("a duplicate commits", func(t *testing.T) { aDuplicateCommits(t, s) })
 	t.Run("a gateway loses its network", func(t *testing.T) { aGatewayLosesItsNetwork(t, url) })
+	t.Run("a locked row", func(t *testing.T) { aLockedRow(t, s) })
 	t.Run("drain", func(t *testing.T) { drain(t, s) })
 	t.Run("backlog", func(t *testing.T) { backlog(t, url) })
 }
