@@ -6,6 +6,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/latency"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
 // cron is the state of the background work: expiry, eviction, timeouts and rates. One
@@ -14,8 +15,10 @@ type cron struct {
 	sampleNano int64 // time of the last sample of the rates
 	sweepMilli int64 // time of the last search for idle clients
 	markMilli  int64 // time of the last mark for the other nodes of a cluster
-	expiring   bool  // the last step reclaimed many entries, so there are probably more
 	evicting   bool  // the store is still over maxmemory
+
+	writtenLSN  journal.LSN // of the last write that a tick has seen
+	walkToRound int64       // the round of the expiry walk after which it has met every key since that write. 0: unknown
 }
 
 const (
@@ -26,6 +29,9 @@ const (
 // soonMilli is the pause between two expiry slices while many keys have expired. With a
 // slice of 1 ms, expiry takes less than a quarter of the time.
 const soonMilli = 4
+
+// idleMilli is the longest pause of a server without work. It is well below the second that counts as an outage.
+const idleMilli = 500
 
 // Tick runs the background work that is due, and returns the milliseconds until the
 // next call. It is called in every round while the store is over maxmemory, and more
@@ -64,6 +70,7 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 		s.instance.Sweep(ex)
 	}
 	if ex.Loading() {
+		s.cron.walkToRound = 0
 		return ex.Tunables().TickMilli()
 	}
 	ex.NoteAlarms()
@@ -81,9 +88,37 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 		s.cron.markMilli = ex.NowMilli()
 		ex.Mark()
 	}
-	s.cron.expiring = ex.Expire(now)
-	if s.cron.expiring || s.eng.Purge.AwaitsExpiry() {
+	if s.nothingToExpire(ex.NowMilli() + idleMilli) {
+		ex.ExpireLittle()
+		return s.idlePauseMilli(ex.Tunables().TickMilli())
+	}
+	if ex.Expire(now) || s.eng.Purge.AwaitsExpiry() {
 		return soonMilli
 	}
 	return ex.Tunables().TickMilli()
+}
+
+// idlePauseMilli returns the pause after a tick that has found no work. An event loop ends it when a request arrives.
+// A node of a cluster keeps its pace, because its work comes from other nodes.
+func (s *Server) idlePauseMilli(usualMilli int) int {
+	if s.opts.Cluster != nil || !s.hasEventLoops() {
+		return usualMilli
+	}
+	return max(usualMilli, min(5*usualMilli, idleMilli))
+}
+
+// nothingToExpire tells whether the expiry walk has met every key since the last write, and no deadline up to untilMilli.
+// A walk over all keys takes a hundredth of a core, which an idle server can save.
+func (s *Server) nothingToExpire(untilMilli int64) bool {
+	store, c := s.eng.Store, &s.cron
+	written := store.BeforeMarks(s.eng.Last())
+	if written != c.writtenLSN || c.walkToRound == 0 {
+		c.writtenLSN, c.walkToRound = written, store.ExpiryRounds()+2 // the running round has passed some keys already
+	}
+	return store.ExpiryRounds() >= c.walkToRound && !store.ExpiryDue(untilMilli) && !s.eng.Purge.Status().Running
+}
+
+func (s *Server) hasEventLoops() bool {
+	t := s.transport.Load()
+	return t != nil && (*t).Name() == "epoll"
 }

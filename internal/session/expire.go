@@ -28,10 +28,7 @@ func (ex *Executor) Expire(startNano int64) bool {
 	limit := startNano + int64(ex.tun.expireSlice())
 	steps, reclaimed := 0, 0
 	for {
-		ex.tx.Begin(ex.ctx.NowMilli, 0)
-		n, wrapped := ex.tx.ExpireStep(expireStepBuckets)
-		ex.tx.End()
-		ex.observe(nil)
+		n, wrapped := ex.expireStep(expireStepBuckets)
 		steps, reclaimed = steps+1, reclaimed+n
 		now := ex.instance.Engine.Clock.MonoNano()
 		ex.tally.Counters[command.ExpireNano] += now - startNano
@@ -47,6 +44,21 @@ func (ex *Executor) Expire(startNano int64) bool {
 			return false // the clock stands still, so the time limit cannot end the loop
 		}
 	}
+}
+
+// ExpireLittle replaces Expire while nothing can have expired. It keeps the figures current that the walk provides.
+func (ex *Executor) ExpireLittle() {
+	if ex.pauseNow() == nil {
+		ex.expireStep(1)
+	}
+}
+
+func (ex *Executor) expireStep(buckets int) (reclaimed int, wrapped bool) {
+	ex.tx.Begin(ex.ctx.NowMilli, 0)
+	reclaimed, wrapped = ex.tx.ExpireStep(buckets)
+	ex.tx.End()
+	ex.observe(nil)
+	return reclaimed, wrapped
 }
 
 const expireMaxSteps = 4096

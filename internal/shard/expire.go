@@ -46,6 +46,16 @@ type expiryWalk struct {
 
 	rounds     atomic.Int64
 	leftFields bool // in this round, a hash had more expired fields than one visit removes
+
+	// The earliest deadline of a key or field that this round has met, and that of the last round. 0: none.
+	earliestSoFarMilli int64
+	earliestMilli      atomic.Int64
+}
+
+// ExpiryDue tells whether a deadline has passed that the last round of ExpireStep has met. Safe from any goroutine.
+func (s *Store) ExpiryDue(nowMilli int64) bool {
+	deadlineMilli := s.expiry.earliestMilli.Load()
+	return deadlineMilli != 0 && deadlineMilli <= nowMilli
 }
 
 // emptySlotsPerBucket: visiting so many slots without deadlines costs as much as visiting
@@ -89,7 +99,8 @@ func (tx *Tx) ExpireStep(buckets int) (reclaimed int, wrapped bool) {
 				if !w.leftFields {
 					w.rounds.Add(1)
 				}
-				w.db, wrapped, w.leftFields = 0, true, false
+				w.earliestMilli.Store(w.earliestSoFarMilli)
+				w.db, wrapped, w.leftFields, w.earliestSoFarMilli = 0, true, false, 0
 			}
 		}
 	}
@@ -138,7 +149,7 @@ func (tx *Tx) expireBucket(ks *keyspace, rec *slotRec, slot uint16, position uin
 	index := leaf.home(uint64(position) << 32)
 	b := bucketAt(segment, index)
 	ks.preload(b)
-	removed := false
+	w, removed := &tx.store.expiry, false
 	for i := range bucketCells {
 		if *tagAt(b, i) == 0 {
 			continue
@@ -146,6 +157,7 @@ func (tx *Tx) expireBucket(ks *keyspace, rec *slotRec, slot uint16, position uin
 		r := *refIn(b, i)
 		e := ks.arena.At(r)
 		deadline := ks.deadlineOf(e)
+		w.earliestSoFarMilli = earlier(w.earliestSoFarMilli, deadline)
 		if deadline > tx.now {
 			ttl.add(deadline - tx.now)
 			if holdsRecord(e) {
@@ -156,10 +168,12 @@ func (tx *Tx) expireBucket(ks *keyspace, rec *slotRec, slot uint16, position uin
 			tx.at = cell{segment, n, leaf.home(ks.hashOf(e)), index, i, r, e}
 			if tx.expire(ks, rec, slot, 1) {
 				removed = true
+				w.earliestSoFarMilli = earlier(w.earliestSoFarMilli, tx.now) // a smaller index can hide keys from this round
 			} else if flags == flagFields {
 				x := ks.parse(tx.at.e)
 				first := x.fieldDeadline()
-				tx.store.expiry.leftFields = tx.store.expiry.leftFields || first != 0 && first <= tx.removalMilli(slot)
+				w.earliestSoFarMilli = earlier(w.earliestSoFarMilli, first)
+				w.leftFields = w.leftFields || first != 0 && first <= tx.removalMilli(slot)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package transport
 import (
 	"fmt"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -51,6 +52,7 @@ type loop struct {
 	lookAtBlocks  bool
 	tickAt        int64 // T of the next tick
 	tickedAt      int64 // T of the last one. A node of a cluster may set its T back (clock.Adopt)
+	yieldedIn     int64 // T over yieldMilli, at the end of the last round
 	acceptPaused  bool
 
 	wakes   atomic.Int64 // how often others wanted to wake the loop
@@ -131,8 +133,23 @@ func (l *loop) run() {
 			break
 		}
 		l.round(events)
+		l.yield()
 	}
 	l.shutDown()
+}
+
+// yieldMilli is a little less than the 10 ms after which Go preempts a goroutine.
+const yieldMilli = 7
+
+// yield keeps the runtime from preempting the loop. If that happens during a sync, the loop loses its processor, and
+// the runtime's monitor thread then wakes 60 times in a row. At 500 operations a second, it wakes 160 times a
+// second with yield, and 1,000 times without.
+func (l *loop) yield() {
+	period := l.ex.NowMilli() / yieldMilli
+	if period == l.yieldedIn+1 { // after a longer gap, the loop has parked
+		runtime.Gosched()
+	}
+	l.yieldedIn = period
 }
 
 // round does steps 2 to 6 of the package comment.
@@ -189,6 +206,9 @@ func (l *loop) waitMilli() int {
 // tick runs the background work on the first loop. The other loops wake up as often, to
 // check their blocked clients.
 func (l *loop) tick() {
+	if len(l.dirty) > 0 { // an idle server asks for longer pauses
+		l.tickAt = min(l.tickAt, l.tickedAt+int64(l.ex.Tunables().TickMilli()))
+	}
 	if now := l.ex.NowMilli(); l.tickedAt <= now && now < l.tickAt {
 		return
 	}

@@ -132,9 +132,13 @@ func (l *Log) makeNext(stopped func() bool) error {
 		version: formatVersion, logID: live.logID, seq: live.seq + 1,
 		salt: l.o.salt(), sizeBytes: uint64(size),
 	}
-	var content func(w *chunkWriter) error
-	if p.bulk.Load() {
-		content = func(w *chunkWriter) error { return w.allocateTo(size) }
+	bulk := p.bulk.Load()
+	content := func(w *chunkWriter) error {
+		if bulk {
+			return w.allocateTo(size)
+		}
+		w.uncached = l.Direct()
+		return nil
 	}
 	p.making = true
 	p.mu.Unlock()
@@ -144,7 +148,7 @@ func (l *Log) makeNext(stopped func() bool) error {
 	p.failing.Store(err != nil)
 	if err == nil {
 		l.prepared(next)
-		if content != nil {
+		if bulk {
 			next.unwrittenFrom = segmentHeaderBytes
 		}
 	}

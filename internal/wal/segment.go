@@ -124,6 +124,8 @@ type chunkWriter struct {
 	f       vfs.File
 	off     int64
 	pending []byte
+	// uncached says that the file will be written directly. Its zeros would then only fill the page cache.
+	uncached bool
 }
 
 func (w *chunkWriter) write(b []byte) error {
@@ -162,6 +164,9 @@ func (w *chunkWriter) zeroTo(end int64, stopped func() bool) error {
 		if w.off < end {
 			if err := w.f.Sync(); err != nil {
 				return err
+			}
+			if w.uncached {
+				vfs.DropCache(w.f)
 			}
 		}
 	}

@@ -65,6 +65,18 @@ func NewTicker(period time.Duration) (ticks <-chan time.Time, stop func()) {
 	return t.C, t.Stop
 }
 
+// Sleep waits for d, which is more than 0. It returns false if stop is closed before.
+func Sleep(d time.Duration, stop <-chan struct{}) bool {
+	ticks, stopTicks := NewTicker(d)
+	defer stopTicks()
+	select {
+	case <-ticks:
+		return true
+	case <-stop:
+		return false
+	}
+}
+
 // In returns the moment after d, for deadlines of sockets.
 func In(d time.Duration) time.Time { return time.Now().Add(d) }
 

@@ -22,3 +22,11 @@ func Allocate(f File, sizeBytes int64) error {
 		}
 	}
 }
+
+// DropCache lets the system reuse the memory in which it keeps the synced parts of f. It is only a hint.
+func DropCache(f File) {
+	o, ok := f.(*osFile)
+	if ok {
+		_ = unix.Fadvise(int(o.f.Fd()), 0, 0, unix.FADV_DONTNEED)
+	}
+}

@@ -12,14 +12,20 @@ import (
 // gone by then. Each file has its own moment in the period, which follows from its number. So the work is spread evenly,
 // and a restart forgets nothing.
 
-// stepBytes is how much one call of CheckSome reads. With ten calls a second, a week is enough for 3 TB.
-const stepBytes = 512 << 10
+// CheckSome reads stepBytes for each stepMilli since its last call, so a week is enough for 3 TB. An idle server calls it
+// less often, and a call then makes up to mostSteps.
+const (
+	stepBytes = 512 << 10
+	stepMilli = 100
+	mostSteps = 5
+)
 
 // check is the state of the background check.
 type check struct {
-	upToMilli int64 // the files whose moments came before this T are checked, or wait in queue
-	queue     []results.Info
-	scanner   *results.Scanner // of the first one
+	upToMilli   int64 // the files whose moments came before this T are checked, or wait in queue
+	calledMilli int64
+	queue       []results.Info
+	scanner     *results.Scanner // of the first one
 }
 
 // CheckSome reads a part of the files whose turn has come. Each file has one turn in periodMilli, or none with 0. One
@@ -32,7 +38,9 @@ func (s *Set) CheckSome(nowMilli, periodMilli int64) {
 	case len(c.queue) == 0 && nowMilli >= c.upToMilli+1000:
 		s.enqueue(nowMilli, periodMilli)
 	}
-	for leftBytes := int64(stepBytes); leftBytes > 0 && len(c.queue) > 0; {
+	steps := min(max((nowMilli-c.calledMilli)/stepMilli, 1), mostSteps)
+	c.calledMilli = nowMilli
+	for leftBytes := steps * stepBytes; leftBytes > 0 && len(c.queue) > 0; {
 		readBytes, err := s.checkBlock(c.queue[0])
 		if vfs.IsBusy(err) { // the file keeps its turn
 			c.scanner = nil

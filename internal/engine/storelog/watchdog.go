@@ -1,6 +1,7 @@
 package storelog
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -27,10 +28,11 @@ type watchdog struct {
 	stopping chan struct{} // nil while it does not run
 	running  sync.WaitGroup
 
-	sinceNano    int64 // start of the current write or sync, on the log's clock; 0 if there is none
-	lookedNano   int64 // time of the last check
-	hungNano     int64 // how long it has been hanging, as far as observed
-	reportedNano int64 // hungNano at the last report
+	sinceNano    int64         // start of the current write or sync, on the log's clock; 0 if there is none
+	lookedNano   int64         // time of the last check
+	hungNano     int64         // how long it has been hanging, as far as observed
+	reportedNano int64         // hungNano at the last report
+	extraPause   time.Duration // before the next check, beyond watchPeriod
 	gaveUp       bool
 }
 
@@ -42,19 +44,23 @@ func (j *Journal) SetSyncBounds(report, fatal time.Duration) {
 }
 
 func (w *watchdog) start(log *wal.Log, c *clock.Clock) {
-	ticks, stopTicks := clock.NewTicker(watchPeriod)
 	w.stopping = make(chan struct{})
 	w.running.Go(func() {
-		defer stopTicks()
-		for {
-			select {
-			case <-w.stopping:
-				return
-			case <-ticks:
-				w.look(log.WritingSinceNano(), c.MonoNano())
-			}
+		for clock.Sleep(watchPeriod+w.extraPause, w.stopping) {
+			w.look(log.WritingSinceNano(), c.MonoNano())
+			w.chooseExtraPause()
 		}
 	})
+}
+
+// chooseExtraPause lets an idle server sleep: a write that has not begun needs some time to reach a bound.
+func (w *watchdog) chooseExtraPause() {
+	w.extraPause = 0
+	if w.sinceNano == 0 {
+		const longest = int64(time.Second)
+		boundNano := min(cmp.Or(w.reportNano.Load(), longest), cmp.Or(w.fatalNano.Load(), longest), longest)
+		w.extraPause = max(time.Duration(boundNano)-3*watchPeriod, 0)
+	}
 }
 
 func (w *watchdog) stop() {
@@ -74,7 +80,7 @@ func (w *watchdog) look(sinceNano, nowNano int64) {
 		w.sinceNano, w.hungNano, w.reportedNano = sinceNano, 0, 0
 		w.lookedNano = max(sinceNano, w.lookedNano)
 	}
-	awake := min(nowNano-w.lookedNano, 2*int64(watchPeriod))
+	awake := min(nowNano-w.lookedNano, int64(2*watchPeriod+w.extraPause))
 	w.lookedNano = nowNano
 	if sinceNano == 0 {
 		return

@@ -54,7 +54,7 @@ func generalGroup() *group {
 			str("pidfile", "", "File that holds the process id while the server runs.").immutable(),
 			yesNo("daemonize", "no", "No effect: the server stays in the foreground. Use a supervisor to run it in the background. `yes` is accepted with a warning.").immutable(),
 			choice("supervised", "no", "No effect: with `Type=notify` in its unit, systemd always learns when the server is ready. See [systemd](operating/deploy.md#with-systemd).", "upstart", "systemd", "auto", "no").immutable(),
-			number("hz", "10", 0, maxInt32, "How many times a second background work runs. Values outside 1 to 500 are changed to the nearest of the two."),
+			number("hz", "10", 0, maxInt32, "How many times a second background work runs. An idle server runs it less often. Values outside 1 to 500 are changed to the nearest of the two."),
 			shutdownWords("shutdown-on-sigterm", "What SIGTERM does. `default`: take a last snapshot if there are `save` rules. `save`: always take one. `nosave`: never take one. `force`: stop even if the snapshot fails. `now`: no effect."),
 			shutdownWords("shutdown-on-sigint", "The same for SIGINT."),
 			number("shutdown-timeout", "10", 0, maxInt32, "No effect. At a stop, clients have one second to read their last replies."),

@@ -28,7 +28,7 @@ var allowed = map[string][]string{
 	"budget":     {},
 	"alarm":      {},
 	"vfs":        {},
-	"netpoll":    {},
+	"netpoll":    {"clock"},
 	"config":     {"quotes", "resp", "secretenv", "spelling", "textfile"},
 	"secretenv":  {"textfile"},
 	"glob":       {},

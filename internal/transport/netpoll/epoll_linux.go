@@ -27,6 +27,8 @@ type Poller struct {
 	processors int
 	busy       bool // the last wait ended with an event. An idle poller is never eager
 
+	parker *parker // nil if the system cannot nest epoll instances
+
 	epfd, wakefd int
 	raw          []unix.EpollEvent
 	events       []Event
@@ -53,6 +55,7 @@ func New() (*Poller, error) {
 		p.Close()
 		return nil, err
 	}
+	p.parker, _ = newParker() // it only saves CPU
 	return p, nil
 }
 
@@ -101,7 +104,7 @@ func (p *Poller) Wait(timeoutMilli int) ([]Event, error) {
 		}
 	}
 	if n == 0 && err == nil && (timeoutMilli != 0 || !eager) {
-		n, err = unix.EpollWait(p.epfd, p.raw, timeoutMilli)
+		n, err = p.waitLazily(timeoutMilli, eager || !p.busy)
 	}
 	if waits || n > 0 { // a look that finds nothing does not mean that the clients are idle
 		p.busy = n > 0
@@ -153,6 +156,14 @@ func (p *Poller) waitEagerly(timeoutMilli int) (int, error) {
 	return int(n), nil
 }
 
+// waitLazily leaves the processor to other goroutines. Parking costs more for each event, so only an idle poller parks.
+func (p *Poller) waitLazily(timeoutMilli int, idle bool) (int, error) {
+	if idle && timeoutMilli != 0 && p.parker != nil && p.parker.park(p.epfd, timeoutMilli) == nil {
+		return p.waitEagerly(0)
+	}
+	return unix.EpollWait(p.epfd, p.raw, timeoutMilli)
+}
+
 // drain resets the eventfd, so that a wake-up is reported only once.
 func (p *Poller) drain() {
 	var count [8]byte
@@ -172,6 +183,9 @@ func (p *Poller) Wake() {
 // called afterwards.
 func (p *Poller) Close() {
 	pollers.Add(-1)
+	if p.parker != nil {
+		p.parker.file.Close()
+	}
 	unix.Close(p.wakefd)
 	unix.Close(p.epfd)
 }
