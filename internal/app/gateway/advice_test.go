@@ -87,8 +87,8 @@ func TestTheGatewayWarnsOfTheCallersThatTheLibrariesRefuse(t *testing.T) {
 	for _, word := range slices.Concat(slices.Collect(maps.Values(c.Words))...) {
 		for _, form := range slices.Concat(c.Refused, c.Warned, c.Accepted) {
 			var out strings.Builder
-			rt := &route{Route: &settings.Route{}, g: &generation{Gateway: &Gateway{log: slog.New(slog.NewTextHandler(&out, nil))}}}
-			rt.warnOfMissingID(strings.ReplaceAll(form, "$", word))
+			rt := &route{Route: &settings.Route{}}
+			rt.warnOfMissingID(slog.New(slog.NewTextHandler(&out, nil)), strings.ReplaceAll(form, "$", word))
 			require.Equal(t, slices.Contains(c.Refused, form), out.Len() > 0, "%s with %s", form, word)
 		}
 	}

@@ -55,7 +55,7 @@ func TestARequestThatCrossesAReloadCounts(t *testing.T) {
 		g := f.start("scope: shared")
 		g.reload(f.upstream, fileOf("scope: authorization"))
 		require.Empty(f, f.alarms())
-		g.routes[g.config.Routes[0]].noteRequest() // of the first generation
+		g.noteRequest(g.firstRoute()) // of the first generation
 		g.logged("level=WARN .*scope 'authorization' in place of 'shared'")
 	})
 }

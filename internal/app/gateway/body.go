@@ -96,11 +96,12 @@ func (x *exchange) answersEarly() bool {
 }
 
 // read reads the body into memory, and takes a place of max-operations.
-func (rt *route) read(x *exchange) (err error) {
+func (x *exchange) read() (err error) {
+	rt := x.route
 	r := x.request
 	x.owner = memory.Owner{Route: rt.owner.Route, Caller: x.caller}
 	if r.ContentLength != 0 && r.ContentLength <= int64(rt.MaxBodyBytes) {
-		x.body, err = rt.buffer(x)
+		x.body, err = x.bufferBody()
 	}
 	switch {
 	case max(r.ContentLength, int64(len(x.body))) > int64(rt.MaxBodyBytes):

@@ -71,8 +71,8 @@ func (x *exchange) share(of *memory.Budget) memory.Share {
 }
 
 // ownerName returns the name under which the route shares the budgets with other routes, if there are any.
-func (rt *route) ownerName() string {
-	if slices.ContainsFunc(rt.g.config.Routes, func(r *settings.Route) bool { return r.Mode != "" && r != rt.Route }) {
+func (g *generation) ownerName(rt *route) string {
+	if slices.ContainsFunc(g.config.Routes, func(r *settings.Route) bool { return r.Mode != "" && r != rt.Route }) {
 		return rt.name
 	}
 	return ""

@@ -18,11 +18,11 @@ import (
 )
 
 // describeService says how the requests of a route become operations.
-func (rt *route) describeService() error {
-	g, s := rt.g, &rt.service
+func (g *generation) describeService(rt *route) error {
+	s := &rt.service
 	*s = httpop.Service{
 		Runner: &g.runner, Prefix: rt.Prefix, Marks: g.config.UpgradeMarks, NoBodies: !rt.StoreBody,
-		Store: func(h compat.HTTP) operation.Store { return records{g.store.Records(h, s.Mode), rt} },
+		Store: func(h compat.HTTP) operation.Store { return records{g.store.Records(h, s.Mode), g.Gateway, rt} },
 		Terms: operation.Terms{
 			Mode: operation.Mode(rt.Mode), Lease: rt.Lease, Retention: rt.Retention, UnknownRetention: rt.UnknownRetention,
 			Wait: rt.Wait, ReconcileAfter: rt.ReconcileAfter,
@@ -35,7 +35,7 @@ func (rt *route) describeService() error {
 	if rt.Webhook != nil { // a retry has a new signature, and may have another body
 		s.Naming = httpop.Naming{Profile: httpop.IETF, OwnFingerprint: func(*http.Request, []byte) []byte { return nil }}
 	} else if rt.NewKeys.Keys > 0 {
-		rt.quota = newQuota(rt)
+		rt.quota = newQuota(rt, g.store)
 	}
 	if s.Mode == operation.Hold {
 		s.Origin = reconcile.Origin(&rt.attempts)
@@ -47,7 +47,7 @@ func (rt *route) describeService() error {
 			g.reconcilers = append(g.reconcilers, rc)
 		}
 	}
-	rt.owner.Route = rt.ownerName()
+	rt.owner.Route = g.ownerName(rt)
 	rt.secretCaller = secretHeader.MatchString(rt.CallerHeader)
 	return s.Normal()
 }
@@ -55,12 +55,9 @@ func (rt *route) describeService() error {
 // site is the route's host if it has one: then even an address stands for a service of its own.
 func (rt *route) site(r *http.Request) string { return cmp.Or(rt.Host, siteOf(r)) }
 
-func (rt *route) keyedStages() []stage {
-	return []stage{rt.pinHeaders, rt.identify, rt.read, rt.readKey, rt.run}
-}
-
 // readKey names the operation.
-func (rt *route) readKey(x *exchange) error {
+func (x *exchange) readKey() error {
+	rt := x.route
 	r := x.request
 	key, err := rt.Profile.ParseKey(r.Header[rt.KeyHeader])
 	if err != nil {
@@ -99,8 +96,9 @@ func failureOf(o operation.Outcome, reason error) error {
 }
 
 // run makes the attempt, and answers the client.
-func (rt *route) run(x *exchange) error {
-	if rt.g.onlyEvents.Load() {
+func (x *exchange) run() error {
+	rt := x.route
+	if x.g.onlyEvents.Load() {
 		return refusal(problemStopping, nil)
 	}
 	addTraceToLabel(&x.claim)
@@ -121,7 +119,7 @@ func (rt *route) run(x *exchange) error {
 	}
 	switch o.Kind {
 	case attempt.Replayed:
-		return rt.answerRetry(x, o.Stored)
+		return x.answerRetry(o.Stored)
 	case attempt.Refused:
 		if delivery.IsMoved(o.Err) {
 			x.outcome = "duplicate"
@@ -164,13 +162,13 @@ func failureOfAttempt(o attempt.Outcome) error {
 }
 
 // answerRetry answers a request whose operation has the stored response s.
-func (rt *route) answerRetry(x *exchange, s *stored.Response) error {
+func (x *exchange) answerRetry(s *stored.Response) error {
 	linkToFirstRequest(&x.claim)
 	switch {
-	case rt.Webhook != nil:
-		return rt.answerDuplicate(x, s)
+	case x.route.Webhook != nil:
+		return x.answerDuplicate(s)
 	case s.Reason != 0:
-		return &failure{rt.service.NotReplayed(s), "unreplayable", nil}
+		return &failure{x.route.service.NotReplayed(s), "unreplayable", nil}
 	}
 	x.outcome = "replayed"
 	return x.replay(s)

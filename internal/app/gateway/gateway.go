@@ -100,6 +100,15 @@ func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, er
 // stage is one step of a request. It writes no error itself: it returns a *failure, which ends the request.
 type stage func(*exchange) error
 
+// The stages of a protected request.
+var (
+	keyedStages = []stage{(*exchange).pinHeaders, (*exchange).identify, (*exchange).read, (*exchange).readKey, (*exchange).run}
+
+	webhookStages = []stage{
+		(*exchange).pinHeaders, (*exchange).checkEndpoint, (*exchange).read, (*exchange).verify, (*exchange).intake, (*exchange).run,
+	}
+)
+
 // serve runs the stages until one fails.
 func (x *exchange) serve(stages ...stage) {
 	for _, next := range stages {
@@ -173,7 +182,7 @@ func (g *generation) dispatch(x *exchange) error {
 		} else if g.onlyEvents.Load() {
 			return refusal(problemStopping, nil)
 		}
-		return x.route.pass(x)
+		return x.pass()
 	case x.request.ProtoMajor == 1:
 		g.protect(x)
 	default:
@@ -186,13 +195,13 @@ func (g *generation) protect(x *exchange) {
 	defer x.leave()
 	defer x.cleanUp()
 	x.usesStore = true
-	switch open, fault := g.storeUsers.take(), x.route.storeFault(); {
+	switch open, fault := g.storeUsers.take(), g.storeFault(x.route); {
 	case !open:
 		x.fail(refusal(problemNoStore, errors.New("the gateway is stopping")))
 	case fault != nil:
 		x.fail(refusal(problemNoStore, fault))
 	default:
-		x.route.noteRequest()
+		g.noteRequest(x.route)
 		x.serve(x.route.stages...)
 	}
 }

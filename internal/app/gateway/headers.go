@@ -136,7 +136,8 @@ func overrides(r *http.Request) (methods []string) {
 // pinHeaders makes sure that the service gets the key, the caller and the signature that the gateway checks.
 // A proxy removes the headers that Connection names, so that must happen before the checks. A switch of
 // protocols could not be replayed.
-func (rt *route) pinHeaders(x *exchange) error {
+func (x *exchange) pinHeaders() error {
+	rt := x.route
 	h := x.request.Header
 	for name := range strings.SplitSeq(strings.Join(h["Connection"], ","), ",") {
 		name = http.CanonicalHeaderKey(strings.TrimSpace(name))

@@ -18,7 +18,7 @@ const probeTimeout = 2 * time.Second
 // probe returns why the store would refuse a new operation.
 func (g *generation) probe(ctx context.Context) error {
 	for _, rt := range g.routes {
-		if err := rt.storeFault(); err != nil {
+		if err := g.storeFault(rt); err != nil {
 			return err
 		}
 	}

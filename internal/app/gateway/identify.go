@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"errors"
+	"log/slog"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,13 +13,14 @@ import (
 )
 
 // identify sets the caller of x.
-func (rt *route) identify(x *exchange) (err error) {
+func (x *exchange) identify() (err error) {
+	rt := x.route
 	if rt.Caller == nil {
 		return nil
 	}
 	x.caller, err = rt.Caller(x.request)
 	if err == nil {
-		rt.warnOfMissingID(x.caller)
+		rt.warnOfMissingID(x.g.log, x.caller)
 		return nil
 	}
 	// A client cannot answer a challenge if a proxy in front names the caller.
@@ -46,7 +48,7 @@ var missingIDs = []string{"None", "AnonymousUser", "null", "undefined", "NaN", "
 
 // warnOfMissingID warns once of a caller such as tenant:7:user:None. The client libraries refuse that caller. The gateway
 // does not, because it has always accepted any caller, whose retries must still get their responses.
-func (rt *route) warnOfMissingID(caller string) {
+func (rt *route) warnOfMissingID(log *slog.Logger, caller string) {
 	lost, missing := digest.LostCallerID(caller)
 	if last := caller[strings.LastIndexByte(caller, ':')+1:]; slices.Contains(missingIDs, last) {
 		lost, missing = last, true
@@ -55,7 +57,7 @@ func (rt *route) warnOfMissingID(caller string) {
 		return
 	}
 	rt.callerWarning.Do(func() {
-		rt.g.log.Warn("A caller has "+lost+" in place of its id, so callers without an id can get each other's responses. "+
+		log.Warn("A caller has "+lost+" in place of its id, so callers without an id can get each other's responses. "+
 			"Let your login name no caller if the id is missing. If the caller is right, set verbatim-scope: true", "route", rt.name)
 	})
 }

@@ -12,23 +12,24 @@ import (
 )
 
 // intake stores a verified event and answers its sender, if the route has an inbox.
-func (rt *route) intake(x *exchange) error {
+func (x *exchange) intake() error {
+	rt := x.route
 	if !rt.Inbox.On || x.event.Synchronous {
 		return nil
 	}
 	defer x.takeWriteTurn(len(x.body), rt.Timeout)()
-	ctx, cancel := context.WithTimeout(rt.g.aborted, rt.service.Timeout)
+	ctx, cancel := context.WithTimeout(x.g.aborted, rt.service.Timeout)
 	defer cancel()
 	defer rt.inbox.Wake() // after an error too: the store may have the event
-	e := rt.eventOf(x)
-	rt.noteLookups(e.Order, e.Type)
+	e := x.eventToStore()
+	x.g.noteLookups(rt, e.Order, e.Type)
 	x.addTraceToEvent(e)
 	rt.inbox.NoteSize(len(e.Body))
-	_, span := rt.g.beginStoreCall(x.request.Context(), "add")
-	known, err := rt.g.inboxes.Add(ctx, rt.inbox.Name(), e)
+	_, span := x.g.beginStoreCall(x.request.Context(), "add")
+	known, err := x.g.inboxes.Add(ctx, rt.inbox.Name(), e)
 	if endSpan(span, err) == nil && known != "" {
 		x.linkToFirstEvent(ctx, e.ID)
-		err = rt.takeDuplicate(ctx, x, e, known)
+		err = x.takeDuplicate(ctx, e, known)
 	}
 	switch {
 	case errors.Is(err, &problemEndpoint):
@@ -46,7 +47,8 @@ func (rt *route) intake(x *exchange) error {
 	return errAnswered
 }
 
-func (rt *route) eventOf(x *exchange) *inbox.Event {
+func (x *exchange) eventToStore() *inbox.Event {
+	rt := x.route
 	r := x.request
 	e := &inbox.Event{
 		ID: x.claim.ID, Type: x.event.Type, SenderID: x.event.ID, Method: r.Method, Host: r.Host, URI: r.RequestURI, Body: x.body,
@@ -60,9 +62,9 @@ func (rt *route) eventOf(x *exchange) *inbox.Event {
 
 // takeDuplicate returns nil if the sender may be told that we have its event. A duplicate revives a dead letter, because
 // without an inbox a sender's next try runs too.
-func (rt *route) takeDuplicate(ctx context.Context, x *exchange, e *inbox.Event, known inbox.State) error {
-	store, name := rt.g.inboxes, rt.inbox.Name()
-	if rt.IDScope == settings.PerRoute { // see answerDuplicate
+func (x *exchange) takeDuplicate(ctx context.Context, e *inbox.Event, known inbox.State) error {
+	store, name := x.g.inboxes, x.route.inbox.Name()
+	if x.route.IDScope == settings.PerRoute { // see answerDuplicate
 		switch _, first, err := store.Get(ctx, name, e.ID); {
 		case err != nil:
 			return err

@@ -80,8 +80,7 @@ func (g *generation) reportUse() (used []int) {
 
 // noteRequest must be called before the route makes a record. Requests still arrive for a moment after a stop or a reload
 // has told the registry that the route had none. The first of them corrects that.
-func (rt *route) noteRequest() {
-	g := rt.g
+func (g *generation) noteRequest(rt *route) {
 	if rt.used.Load() || rt.used.Swap(true) || !g.useReported.Load() {
 		return
 	}
@@ -97,11 +96,11 @@ func (rt *route) noteRequest() {
 var errUnplaced = errors.New("the store has not answered since the start")
 
 // storeFault returns why the route must not use the store, although that may answer.
-func (rt *route) storeFault() error {
-	if err := rt.g.member.otherStore.Load(); err != nil {
+func (g *generation) storeFault(rt *route) error {
+	if err := g.member.otherStore.Load(); err != nil {
 		return *err
 	}
-	if rt.g.unplaced.Load() && (rt.Webhook != nil || rt.g.config.StoreID != "") {
+	if g.unplaced.Load() && (rt.Webhook != nil || g.config.StoreID != "") {
 		return errUnplaced
 	}
 	return nil
@@ -129,7 +128,7 @@ func (s *server) join(ctx context.Context) error {
 	}
 	if s.http != nil { // the gateway serves already, and an earlier generation may have had requests
 		for _, rt := range next.routes {
-			rt.noteRequest()
+			next.noteRequest(rt)
 		}
 	}
 	next.unplaced.Store(false)

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
@@ -13,7 +14,8 @@ import (
 // A LIMIT for each key would add a third sync to every operation. So a gateway takes up to a hundredth
 // of the quota at a time. What it has taken but not used is lost when it stops.
 type quota struct {
-	rt *route
+	rt    *route
+	store store.Store
 	*allowances
 }
 
@@ -33,7 +35,9 @@ type allowance struct {
 // maxAllowances bounds the memory, because with some scopes anybody can invent callers.
 const maxAllowances = 50_000
 
-func newQuota(rt *route) *quota { return &quota{rt, &allowances{callers: map[string]*allowance{}}} }
+func newQuota(rt *route, s store.Store) *quota {
+	return &quota{rt, s, &allowances{callers: map[string]*allowance{}}}
+}
 
 func (q *quota) of(caller string) *allowance {
 	id := digest.Of("hapax-gateway-quota-v1", q.rt.name, caller)
@@ -98,10 +102,10 @@ func (q *quota) admit(x *exchange, a *allowance) error {
 func (q *quota) refill(ctx context.Context, a *allowance) error {
 	limit, window := int64(q.rt.NewKeys.Keys), q.rt.NewKeys.Window
 	keys := max(limit/100, 1)
-	got, err := q.rt.g.store.Limit(ctx, a.key, limit, window, keys)
+	got, err := q.store.Limit(ctx, a.key, limit, window, keys)
 	if err == nil && !got.Allowed && keys > 1 {
 		keys = max(min(got.Remaining, keys), 1)
-		got, err = q.rt.g.store.Limit(ctx, a.key, limit, window, keys)
+		got, err = q.store.Limit(ctx, a.key, limit, window, keys)
 	}
 	switch {
 	case err != nil:

@@ -14,6 +14,7 @@ import (
 // records is the store of a route's operations. It traces each call, and limits the memory of replies on their way.
 type records struct {
 	operation.Store
+	g  *Gateway
 	rt *route
 }
 
@@ -21,7 +22,7 @@ type records struct {
 // call counts as much as the largest response of the route. A new route assumes max-response.
 func (s records) read(ctx context.Context, name, key string, call func(context.Context) (operation.Record, error)) (got operation.Record, err error) {
 	const readsToLearn, copies = 48, 2
-	ctx, span := s.rt.g.beginStoreCall(ctx, name)
+	ctx, span := s.g.beginStoreCall(ctx, name)
 	defer func() {
 		if span.IsRecording() && err == nil {
 			span.SetAttributes(attribute.String("hapax.record.state", string(got.Kind)))
@@ -33,7 +34,7 @@ func (s records) read(ctx context.Context, name, key string, call func(context.C
 		bytes = max(bytes, s.rt.MaxResponseBytes)
 	}
 	if bytes > memory.SmallBytes {
-		share := &memory.Share{Budget: &s.rt.g.replies, Owner: &s.rt.owner}
+		share := &memory.Share{Budget: &s.g.replies, Owner: &s.rt.owner}
 		if x, ok := ctx.Value(exchangeKey{}).(*exchange); ok {
 			share.Owner = &x.owner
 		}
@@ -53,7 +54,7 @@ func (s records) read(ctx context.Context, name, key string, call func(context.C
 // isNew reports whether a server has no record with this key. The reply is then short, so a new request need not wait
 // behind long replays (E6). A wrong answer costs only memory.
 func (s records) isNew(ctx context.Context, key string) bool {
-	rdb := s.rt.g.store.Redis()
+	rdb := s.g.store.Redis()
 	if rdb == nil {
 		return false
 	}
@@ -73,25 +74,25 @@ func (s records) Look(ctx context.Context, q *operation.Request, a operation.Att
 
 // Renew implements operation.Store.
 func (s records) Renew(ctx context.Context, q *operation.Request, own operation.Record, lease time.Duration) error {
-	ctx, span := s.rt.g.beginStoreCall(ctx, "renew")
+	ctx, span := s.g.beginStoreCall(ctx, "renew")
 	return endSpan(span, s.Store.Renew(ctx, q, own, lease))
 }
 
 // Complete implements operation.Store.
 func (s records) Complete(ctx context.Context, q *operation.Request, own operation.Record, result []byte) error {
 	s.rt.largestResult.Note(len(result))
-	ctx, span := s.rt.g.beginStoreCall(ctx, "complete")
+	ctx, span := s.g.beginStoreCall(ctx, "complete")
 	return endSpan(span, s.Store.Complete(ctx, q, own, result))
 }
 
 // Release implements operation.Store.
 func (s records) Release(ctx context.Context, q *operation.Request, own operation.Record) error {
-	ctx, span := s.rt.g.beginStoreCall(ctx, "release")
+	ctx, span := s.g.beginStoreCall(ctx, "release")
 	return endSpan(span, s.Store.Release(ctx, q, own))
 }
 
 // Resolve implements operation.Store.
 func (s records) Resolve(ctx context.Context, q *operation.Request, seen operation.Record, v operation.Verdict) error {
-	ctx, span := s.rt.g.beginStoreCall(ctx, "resolve")
+	ctx, span := s.g.beginStoreCall(ctx, "resolve")
 	return endSpan(span, s.Store.Resolve(ctx, q, seen, v))
 }

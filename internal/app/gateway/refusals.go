@@ -28,10 +28,10 @@ func (m *metrics) beginInbox(rt *route) {
 }
 
 // intakeLog returns the writer of the route's inbox. It survives a reload.
-func (rt *route) intakeLog() *intakelog.Writer {
-	w, known := rt.g.intakeLogs.Load(rt.InboxName())
+func (g *Gateway) intakeLog(rt *route) *intakelog.Writer {
+	w, known := g.intakeLogs.Load(rt.InboxName())
 	if !known {
-		w, _ = rt.g.intakeLogs.LoadOrStore(rt.InboxName(), intakelog.NewWriter(rt.g.store.Values(), rt.InboxName()))
+		w, _ = g.intakeLogs.LoadOrStore(rt.InboxName(), intakelog.NewWriter(g.store.Values(), rt.InboxName()))
 	}
 	return w.(*intakelog.Writer)
 }
@@ -46,24 +46,24 @@ func (x *exchange) noteRefusal(f *failure) {
 	if f.reason != nil && !errors.Is(f.reason, &f.problem) {
 		reason = withoutQuotes(f.reason.Error())
 	}
-	rt.g.metrics.refusedWebhooks.WithLabelValues(rt.InboxName(), f.problem.Name).Inc()
-	rt.intakeLog().Refuse(f.problem.Status, f.problem.Name, reason, x.path)
+	x.g.metrics.refusedWebhooks.WithLabelValues(rt.InboxName(), f.problem.Name).Inc()
+	x.g.intakeLog(rt).Refuse(f.problem.Status, f.problem.Name, reason, x.path)
 }
 
 func orderBySetting(place webhook.Source) string   { return "order-by: " + place.String() }
 func eventTypeSetting(place webhook.Source) string { return "event-type: " + place.String() }
 
 // noteLookups tells the log which settings have found a value in an event.
-func (rt *route) noteLookups(order, eventType string) {
+func (g *Gateway) noteLookups(rt *route, order, eventType string) {
 	if place := rt.Inbox.OrderBy; place != nil {
-		rt.intakeLog().Looked(orderBySetting(place), order != "")
+		g.intakeLog(rt).Looked(orderBySetting(place), order != "")
 	}
 	if place := rt.EventType(); place != nil {
-		rt.intakeLog().Looked(eventTypeSetting(place), eventType != "")
+		g.intakeLog(rt).Looked(eventTypeSetting(place), eventType != "")
 	}
 }
 
-// lookupSettings returns the settings of noteLookups.
+// lookupSettings returns the settings that read a value from each event, as the intake log names them.
 func (rt *route) lookupSettings() (all []string) {
 	if place := rt.Inbox.OrderBy; place != nil {
 		all = append(all, orderBySetting(place))
@@ -88,7 +88,7 @@ func (g *generation) writeIntakeLogs() {
 	for _, rt := range g.routes {
 		if rt.Inbox.On {
 			l.withInbox = append(l.withInbox, rt)
-			rt.intakeLog().SetSettings(rt.lookupSettings()...)
+			g.intakeLog(rt).SetSettings(rt.lookupSettings()...)
 			for _, setting := range rt.lookupSettings() {
 				g.metrics.unmatchedSettings.WithLabelValues(rt.InboxName(), setting)
 			}
@@ -111,7 +111,7 @@ func (l *intakeLogger) flush(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, intakeLogTimeout)
 	defer cancel()
 	for _, rt := range l.withInbox {
-		switch whole, err := rt.intakeLog().Flush(ctx); {
+		switch whole, err := l.intakeLog(rt).Flush(ctx); {
 		case store.IsDenied(err):
 			l.log.Warn("hapax inbox and the console cannot show refused webhooks. The store's user needs "+store.ValuePermissions, "reason", err)
 			return false

@@ -19,10 +19,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
-// route is what serves the requests of a settings.Route.
+// route has what the requests of one settings.Route share. It knows neither the gateway nor other routes.
 type route struct {
 	*settings.Route
-	g     *generation
 	name  string // in metrics
 	plain *httputil.ReverseProxy
 
@@ -46,9 +45,9 @@ type route struct {
 }
 
 func (g *generation) newRoute(c *settings.Route) (*route, error) {
-	rt := &route{Route: c, g: g, name: strings.TrimSpace(strings.Join(c.Methods, ",") + " " + c.Host + c.Path)}
+	rt := &route{Route: c, name: strings.TrimSpace(strings.Join(c.Methods, ",") + " " + c.Host + c.Path)}
 	rt.plain = &httputil.ReverseProxy{
-		Rewrite: rt.rewriteTraced, Transport: upstream.NewPlain(c.Upstream, g.config.MaxRequests), ErrorHandler: rt.passFailed,
+		Rewrite: rt.rewriteTraced, Transport: upstream.NewPlain(c.Upstream, g.config.MaxRequests), ErrorHandler: passFailed,
 		BufferPool: &buffers, ErrorLog: LibraryLog(g.log),
 	}
 	rt.plain.ModifyResponse = func(res *http.Response) error {
@@ -67,12 +66,15 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		Route: c, Name: rt.name, Operations: &rt.service, Once: once, Log: g.log, Stopping: g.stopping, Aborted: g.aborted, Rewrite: rt.rewrite, Trace: g.traceCall,
 		ConnectPatience: attempt.ConnectPatience,
 	}
-	rt.stages = rt.keyedStages()
+	rt.stages = keyedStages
 	if c.Webhook != nil {
-		rt.stages = rt.webhookStages()
-		rt.inbox = g.inboxSet.Add(delivery.Route{Route: &rt.attempts, Owner: &rt.owner, StoreFault: rt.storeFault, NoteUse: rt.noteRequest})
+		rt.stages = webhookStages
+		rt.inbox = g.inboxSet.Add(delivery.Route{
+			Route: &rt.attempts, Owner: &rt.owner,
+			StoreFault: func() error { return g.storeFault(rt) }, NoteUse: func() { g.noteRequest(rt) },
+		})
 	}
-	return rt, rt.describeService()
+	return rt, g.describeService(rt)
 }
 
 // rewrite changes where a request goes. It puts back what ReverseProxy has removed from the query and
@@ -95,7 +97,8 @@ func (rt *route) rewrite(p httputil.ProxyRequest) {
 
 func (rt *route) rewriteTraced(p *httputil.ProxyRequest) {
 	rt.rewrite(*p)
-	exchangeOf(p.In).call = rt.g.beginCall(p.Out, rt.Upstream, p.Out.Header)
+	x := exchangeOf(p.In)
+	x.call = x.g.beginCall(p.Out, rt.Upstream, p.Out.Header)
 }
 
 func (rt *route) needsProtection(r *http.Request) bool {
@@ -103,7 +106,7 @@ func (rt *route) needsProtection(r *http.Request) bool {
 }
 
 // pass streams a request to the service, and its response back.
-func (rt *route) pass(x *exchange) error {
+func (x *exchange) pass() error {
 	r := x.request
 	switch last := lastHop(r); {
 	case last && r.Method == http.MethodTrace: // an echo would show what a proxy in front has added
@@ -115,11 +118,11 @@ func (rt *route) pass(x *exchange) error {
 	case r.ContentLength > 0 || r.ContentLength < 0 && r.ProtoMajor == 1: // a stream of HTTP/2 may pause
 		r.Body = x.beginUpload()
 	}
-	rt.plain.ServeHTTP(x, r)
+	x.route.plain.ServeHTTP(x, r)
 	return x.failed
 }
 
-func (rt *route) passFailed(_ http.ResponseWriter, r *http.Request, err error) {
+func passFailed(_ http.ResponseWriter, r *http.Request, err error) {
 	x := exchangeOf(r)
 	if x.call != nil {
 		endCall(x.call, nil)

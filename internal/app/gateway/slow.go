@@ -47,10 +47,10 @@ func (a *arriving) readPart(size int, slow *atomic.Bool) {
 	a.parts, a.totalBytes = append(a.parts, part), a.totalBytes+len(part)
 }
 
-// buffer reads the body of x, but at most one byte more than max-body.
-func (rt *route) buffer(x *exchange) ([]byte, error) {
+// bufferBody reads the body of x, but at most one byte more than max-body.
+func (x *exchange) bufferBody() ([]byte, error) {
 	const guessBytes = 1 << 20
-	a, expected := arriving{from: x.beginUpload(), mostBytes: rt.MaxBodyBytes + 1}, min(guessBytes, rt.MaxBodyBytes)
+	a, expected := arriving{from: x.beginUpload(), mostBytes: x.route.MaxBodyBytes + 1}, min(guessBytes, x.route.MaxBodyBytes)
 	if length := int(x.request.ContentLength); length >= 0 {
 		expected, a.mostBytes = length, length+1
 	}

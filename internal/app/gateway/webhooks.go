@@ -15,12 +15,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
-func (rt *route) webhookStages() []stage {
-	return []stage{rt.pinHeaders, rt.checkEndpoint, rt.read, rt.verify, rt.intake, rt.run}
-}
-
 // checkEndpoint refuses a method or a path that the sender does not use.
-func (rt *route) checkEndpoint(x *exchange) error {
+func (x *exchange) checkEndpoint() error {
+	rt := x.route
 	r := x.request
 	if !slices.Contains(rt.Webhook.Methods, r.Method) && !rt.isChallenge(r) {
 		x.Header().Set("Allow", strings.Join(slices.Concat(rt.Webhook.Methods, rt.ChallengeMethods), ", "))
@@ -38,7 +35,8 @@ func (rt *route) isChallenge(r *http.Request) bool {
 }
 
 // verify checks the signature, and names the operation. What is no event passes.
-func (rt *route) verify(x *exchange) (err error) {
+func (x *exchange) verify() (err error) {
+	rt := x.route
 	if !rt.isChallenge(x.request) {
 		if x.event, err = rt.Webhook.Verify(x.request, x.body, time.Now()); err == nil {
 			rt.attempts.AddCredentials(x.request.Header)
@@ -72,14 +70,14 @@ func acknowledgement(body string) *stored.Response {
 }
 
 // answerDuplicate tells the sender that the service has accepted the event, with the answer s.
-func (rt *route) answerDuplicate(x *exchange, s *stored.Response) error {
+func (x *exchange) answerDuplicate(s *stored.Response) error {
 	// At another URL, 200 would hide that a second endpoint never gets the event. The URL cannot be the fingerprint:
 	// a record keeps that after a failure, so an event that was first sent to a wrong URL could never be delivered.
-	if rt.IDScope == settings.PerRoute {
+	if x.route.IDScope == settings.PerRoute {
 		switch accepted, err := x.claim.Look(x.claim.ID); {
 		case err != nil:
 			return &failure{problemNoStore, "unavailable", err}
-		case !rt.attempts.IsLabelOf(accepted.Label, x.request, &x.event):
+		case !x.route.attempts.IsLabelOf(accepted.Label, x.request, &x.event):
 			return &failure{problemEndpoint, "conflict", &problemEndpoint}
 		}
 	}
