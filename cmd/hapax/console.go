@@ -15,6 +15,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/console"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/webhookdemo"
 	"github.com/hapaxkv/hapax/internal/program"
 )
 
@@ -103,7 +104,7 @@ func serveDemo(cmd *cobra.Command, l net.Listener, o console.Options) (err error
 	defer cancel()
 	traffic.Go(func() { shop.Run(ctx) })
 	traffic.Go(func() {
-		if err := console.RunWebhooks(ctx, target); err != nil && ctx.Err() == nil {
+		if err := webhookdemo.Run(ctx, target); err != nil && ctx.Err() == nil {
 			cmd.PrintErrln("Warning: the demo has no webhooks:", err)
 		}
 	})

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
@@ -69,7 +69,7 @@ func inboxMove(where *storeFlags) *cobra.Command {
 }
 
 // layoutsIn returns the routes of the running gateways, for warnings. An operator may lack the permission to read them.
-func layoutsIn(ctx context.Context, s store.Store) []settings.Layout {
+func layoutsIn(ctx context.Context, s store.Store) []routing.Layout {
 	layouts, _ := registry.Layouts(ctx, s.Values())
 	return layouts
 }

@@ -11,9 +11,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
+	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
@@ -36,7 +36,7 @@ func printEvents(out io.Writer, events []inboxops.Event) error {
 }
 
 // describeEvent returns an event for people. request is nil if it is erased.
-func describeEvent(e inboxops.Event, request *inbox.Event, layouts []settings.Layout) string {
+func describeEvent(e inboxops.Event, request *inbox.Event, layouts []routing.Layout) string {
 	var out strings.Builder
 	field := func(name string, value any) { fmt.Fprintf(&out, "%-12s %v\n", name+":", value) }
 	field("ID", cell(e.ID))

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
 const sendHelp = `Sign a test event as its sender would, and send it to URL: a gateway, or the service itself.

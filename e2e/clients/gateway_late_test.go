@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 

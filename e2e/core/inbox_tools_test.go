@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
 func TestInboxCommands(t *testing.T) {

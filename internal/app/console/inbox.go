@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
@@ -163,7 +163,7 @@ func (c *Console) showEvent(w http.ResponseWriter, r *http.Request) {
 }
 
 // layouts returns the routes of the running gateways, for warnings. The console's user may lack the permission to read them.
-func (c *Console) layouts(ctx context.Context) []settings.Layout {
+func (c *Console) layouts(ctx context.Context) []routing.Layout {
 	layouts, _ := registry.Layouts(ctx, c.monitor.store.Values())
 	return layouts
 }

@@ -11,9 +11,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/leaders"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 

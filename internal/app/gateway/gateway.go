@@ -24,6 +24,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -153,7 +154,7 @@ func (g *generation) findRoute(x *exchange) error {
 	switch {
 	case r.URL.Opaque != "", path[0] != '/':
 		return refusal(problemPath, nil)
-	case errors.Is(err, settings.ErrAmbiguous):
+	case errors.Is(err, routing.ErrAmbiguous):
 		return refusal(problemPath, fmt.Errorf("%s: %w", problemPath.Name, err))
 	case err != nil, g.config.IsReconciler(path):
 		return refusal(problemNoRoute, nil)
@@ -165,7 +166,7 @@ func (g *generation) findRoute(x *exchange) error {
 	}
 	for _, method := range methods {
 		other, err := g.config.Find(host, path, method)
-		if errors.Is(err, settings.ErrAmbiguous) || other != nil && other.Protects(method) && !found.Protects(r.Method) {
+		if errors.Is(err, routing.ErrAmbiguous) || other != nil && other.Protects(method) && !found.Protects(r.Method) {
 			return refusal(problemOverride, nil)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/routing"
 )
 
 // The headers that tell the service which operation it runs.
@@ -89,7 +90,7 @@ func meaning(name string) string {
 	return http.CanonicalHeaderKey(strings.ReplaceAll(name, "_", "-"))
 }
 
-func hostOf(r *http.Request) string { return settings.HostOf(r.Host) }
+func hostOf(r *http.Request) string { return routing.HostOf(r.Host) }
 
 // sentPath returns the path for URL.Opaque, so that the service gets a character such as | as the client has sent it.
 // It may have signed that text. # and \ stay escaped, because a service would find another path in them than the
@@ -113,7 +114,7 @@ func lastHop(r *http.Request) bool {
 	return err == nil && hops == 0
 }
 
-func siteOf(r *http.Request) string { return settings.SiteOf(r.Host) }
+func siteOf(r *http.Request) string { return routing.SiteOf(r.Host) }
 
 // overrides returns the methods that a framework may use in place of the request's own.
 func overrides(r *http.Request) (methods []string) {

@@ -7,8 +7,8 @@ import (
 	"maps"
 	"net/http"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing"
 )
 
 // intake stores a verified event and answers its sender, if the route has an inbox.
@@ -64,7 +64,7 @@ func (x *exchange) eventToStore() *inbox.Event {
 // without an inbox a sender's next try runs too.
 func (x *exchange) takeDuplicate(ctx context.Context, e *inbox.Event, known inbox.State) error {
 	store, name := x.g.inboxes, x.route.inbox.Name()
-	if x.route.IDScope == settings.PerRoute { // see answerDuplicate
+	if x.route.IDScope == routing.PerRoute { // see answerDuplicate
 		switch _, first, err := store.Get(ctx, name, e.ID); {
 		case err != nil:
 			return err

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
@@ -61,10 +61,11 @@ func (m *membership) change(running *generation, next *settings.Gateway) (*setti
 	defer cancel()
 	defer m.publish()
 	placed, err := m.registry.Change(ctx, running.config, next, running.reportUse())
-	if err == nil {
-		running.deliveries.ExpectHandovers(m.registry.Handovers())
+	if err != nil {
+		return nil, err
 	}
-	return placed, err
+	running.deliveries.ExpectHandovers(m.registry.Handovers())
+	return next.Placed(placed), nil
 }
 
 // reportUse returns the indexes of the routes that have had a request, for the registry.
@@ -111,12 +112,13 @@ func (s *server) join(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, registryTimeout)
 	defer cancel()
 	next := s.current.Load()
-	c, err := s.member.registry.Join(ctx, next.config)
+	placed, err := s.member.registry.Join(ctx, next.config)
 	if err != nil {
 		return err
 	}
 	s.member.publish()
 	s.deliveries.ExpectHandovers(s.member.registry.Handovers())
+	c := next.config.Placed(placed)
 	moved := c != next.config
 	if moved {
 		if next, err = s.newGeneration(c); err != nil {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
@@ -23,7 +23,7 @@ func (x *exchange) checkEndpoint() error {
 		x.Header().Set("Allow", strings.Join(slices.Concat(rt.Webhook.Methods, rt.ChallengeMethods), ", "))
 		return refusal(problemMethod, errors.New("no webhook has this method. If the sender checks the URL with it, set challenge-methods"))
 	}
-	if _, ok := settings.Loose(r.URL.EscapedPath()); !ok {
+	if _, ok := routing.Loose(r.URL.EscapedPath()); !ok {
 		return refusal(problemPath, nil)
 	}
 	return nil
@@ -73,7 +73,7 @@ func acknowledgement(body string) *stored.Response {
 func (x *exchange) answerDuplicate(s *stored.Response) error {
 	// At another URL, 200 would hide that a second endpoint never gets the event. The URL cannot be the fingerprint:
 	// a record keeps that after a failure, so an event that was first sent to a wrong URL could never be delivered.
-	if x.route.IDScope == settings.PerRoute {
+	if x.route.IDScope == routing.PerRoute {
 		switch accepted, err := x.claim.Look(x.claim.ID); {
 		case err != nil:
 			return &failure{problemNoStore, "unavailable", err}

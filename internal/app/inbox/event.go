@@ -65,6 +65,9 @@ type Progress struct {
 	Replay   int64         // when an operator last replayed it, in Unix microseconds, or 0
 }
 
+// NotBegunAnswer begins the stored answer of an attempt that has provably had no effect.
+const NotBegunAnswer = "the service has not begun the request"
+
 // Attempt is one request to the service.
 type Attempt struct {
 	At     time.Time // on the gateway's clock, in whole milliseconds

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
@@ -35,19 +35,19 @@ func ParseURL(text string) (*url.URL, error) {
 	if err != nil || u.User != nil || u.Fragment != "" || !strings.HasPrefix(u.Path, "/") || !slices.Contains([]string{"", "http", "https"}, u.Scheme) {
 		return nil, errors.New("it must be a path such as /hooks/stripe, or a URL such as https://example.com/hooks/stripe")
 	}
-	if _, ok := settings.Loose(u.EscapedPath()); !ok {
+	if _, ok := routing.Loose(u.EscapedPath()); !ok {
 		return nil, errors.New(`its path must not have "." or ".." as a segment`)
 	}
 	return u, nil
 }
 
 // copyOf returns the event as its sender would have sent it to the destination, and the route that gets it.
-func (to Destination) copyOf(layouts []settings.Layout, from Event, e *inbox.Event) (*inbox.Event, settings.Place, error) {
+func (to Destination) copyOf(layouts []routing.Layout, from Event, e *inbox.Event) (*inbox.Event, routing.Place, error) {
 	var moved *inbox.Event
-	found := map[string]settings.Place{}
+	found := map[string]routing.Place{}
 	for _, layout := range layouts {
 		candidate := to.addressed(layout, from.Route, e)
-		p := layout.Find(settings.HostOf(candidate.Host), pathIn(candidate.URI), e.Method)
+		p := layout.Find(routing.HostOf(candidate.Host), pathIn(candidate.URI), e.Method)
 		if p != nil && p.Stores && (to.Route == "" || to.Route == p.InboxName(p.Name())) {
 			moved, found[p.InboxName(p.Name())] = candidate, *p
 		}
@@ -55,18 +55,18 @@ func (to Destination) copyOf(layouts []settings.Layout, from Event, e *inbox.Eve
 	names := slices.Sorted(maps.Keys(found))
 	switch {
 	case len(names) == 0 && to.Route != "":
-		return nil, settings.Place{}, noDestination("no running gateway has an inbox %q that takes its URL. Check the route, or name the URL too", to.Route)
+		return nil, routing.Place{}, noDestination("no running gateway has an inbox %q that takes its URL. Check the route, or name the URL too", to.Route)
 	case len(names) == 0:
-		return nil, settings.Place{}, noDestination("no running gateway has an inbox for this URL")
+		return nil, routing.Place{}, noDestination("no running gateway has an inbox for this URL")
 	case len(names) > 1: // they may be different services (E3)
-		return nil, settings.Place{}, noDestination("the routes %q have this URL. Name one of them too", names)
+		return nil, routing.Place{}, noDestination("the routes %q have this URL. Name one of them too", names)
 	}
 	p := found[names[0]]
-	if slices.ContainsFunc(placesOf(layouts, from.Route), func(old settings.Place) bool { return old.Naming["webhook"] != p.Naming["webhook"] }) {
+	if slices.ContainsFunc(placesOf(layouts, from.Route), func(old routing.Place) bool { return old.Naming["webhook"] != p.Naming["webhook"] }) {
 		return nil, p, noDestination("the route %q has another sender, %s", names[0], p.Naming["webhook"])
 	}
 	// With this id, the destination recognises a duplicate. A replay stays an operation of its own.
-	moved.ID = from.OperationID(p.EventID(settings.Endpoint{Host: moved.Host, Path: pathIn(moved.URI), Target: moved.Target}, e.Key))
+	moved.ID = from.OperationID(p.EventID(routing.Endpoint{Host: moved.Host, Path: pathIn(moved.URI), Target: moved.Target}, e.Key))
 	switch stays := names[0] == from.Route; {
 	case stays && moved.Host == e.Host && moved.URI == e.URI:
 		return nil, p, errThere
@@ -80,14 +80,14 @@ func (to Destination) copyOf(layouts []settings.Layout, from Event, e *inbox.Eve
 }
 
 // addressed returns e with the URL that it would get among these routes.
-func (to Destination) addressed(layout settings.Layout, from string, e *inbox.Event) *inbox.Event {
+func (to Destination) addressed(layout routing.Layout, from string, e *inbox.Event) *inbox.Event {
 	u := cmp.Or(to.URL, &url.URL{})
 	host, path := cmp.Or(u.Host, e.Host), cmp.Or(u.EscapedPath(), pathIn(e.URI))
 	for _, p := range layout {
 		if p.Inbox == "" || p.InboxName(p.Name()) != to.Route {
 			continue
 		}
-		if u.Host == "" && p.Host != "" && p.Host != settings.HostOf(host) {
+		if u.Host == "" && p.Host != "" && p.Host != routing.HostOf(host) {
 			host = p.Host
 		}
 		if stem := strings.TrimPrefix(p.Name(), p.Host); to.URL == nil && !isBelow(path, stem) {
@@ -144,7 +144,7 @@ func withQuery(uri, query string) string {
 }
 
 // placesOf returns the routes that deliver from this inbox.
-func placesOf(layouts []settings.Layout, inbox string) (all []settings.Place) {
+func placesOf(layouts []routing.Layout, inbox string) (all []routing.Place) {
 	for _, p := range slices.Concat(layouts...) {
 		if slices.Contains(p.Inboxes(), inbox) {
 			all = append(all, p)

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inbox/intakelog"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
 // refusalsCountFor lets a quiet route become green again after a stranger's request.
@@ -58,8 +58,8 @@ func (s *Surveyor) forgetOldSettings(ctx context.Context, r *Route) {
 }
 
 // isReplaced reports whether gateways run, and none of them puts new events into this inbox.
-func isReplaced(layouts []settings.Layout, route string) bool {
-	return len(layouts) > 0 && !slices.ContainsFunc(slices.Concat(layouts...), func(p settings.Place) bool {
+func isReplaced(layouts []routing.Layout, route string) bool {
+	return len(layouts) > 0 && !slices.ContainsFunc(slices.Concat(layouts...), func(p routing.Place) bool {
 		return p.Stores && p.InboxName(p.Name()) == route
 	})
 }

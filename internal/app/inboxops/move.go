@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
@@ -28,7 +28,7 @@ const stopReleases = "A gateway of an earlier release may have these events. Sto
 type Mover struct {
 	inbox.Store
 	Operations ops.Store
-	Layouts    []settings.Layout // of the gateways that run
+	Layouts    []routing.Layout // of the gateways that run
 	To         Destination
 
 	stopped map[[2]string]bool // by route and order
@@ -75,7 +75,7 @@ func (m *Mover) review(ctx context.Context, b *Batch, e Event, gone goneSecrets)
 	if e.Plain && !slices.Contains(b.held, stopReleases) {
 		b.held = append(b.held, stopReleases)
 	}
-	gone.note([]settings.Place{p}, route, request)
+	gone.note([]routing.Place{p}, route, request)
 	b.add(e)
 	return nil
 }
@@ -160,7 +160,7 @@ func (m *Mover) takeSteps(ctx context.Context, e Event, request *inbox.Event) er
 
 // accepted asks the record of the event's operation, because a gateway may have died before it told the inbox.
 func (m *Mover) accepted(ctx context.Context, e Event, request *inbox.Event) (bool, error) {
-	for _, prefix := range prefixesIn(e.Route, settings.HostOf(request.Host)) {
+	for _, prefix := range prefixesIn(e.Route, routing.HostOf(request.Host)) {
 		switch o, err := ops.Look(ctx, m.Operations, digest.RecordKey(prefix, e.OperationID(e.ID))); {
 		case errors.Is(err, ops.ErrNotFound):
 		case err != nil:
@@ -191,7 +191,7 @@ func prefixesIn(inbox, host string) (all []string) {
 
 // dropEarlierMarks is for an event that comes back to a URL whose route has changed. The mark of its first move is in an
 // earlier inbox. If a later mark expired, the gateway would take the event for a duplicate of itself, and not deliver it.
-func (m *Mover) dropEarlierMarks(ctx context.Context, p settings.Place, to inbox.Ref) error {
+func (m *Mover) dropEarlierMarks(ctx context.Context, p routing.Place, to inbox.Ref) error {
 	for _, name := range p.Inboxes()[1:] {
 		mark := inbox.Ref{Route: name, ID: to.ID}
 		entry, _, err := m.Get(ctx, mark.Route, mark.ID)
@@ -215,7 +215,7 @@ func (m *Mover) dropEarlierMarks(ctx context.Context, p settings.Place, to inbox
 }
 
 // addCopy returns nil if the event lives on at the destination, or at a place to which it was moved from there.
-func (m *Mover) addCopy(ctx context.Context, p settings.Place, to inbox.Ref, moved *inbox.Event) error {
+func (m *Mover) addCopy(ctx context.Context, p routing.Place, to inbox.Ref, moved *inbox.Event) error {
 	known, err := m.Add(ctx, to.Route, moved)
 	if err != nil || known == "" {
 		return err

@@ -17,13 +17,14 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/routing"
 	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-func layoutOf(t *testing.T, routes ...string) settings.Layout {
+func layoutOf(t *testing.T, routes ...string) routing.Layout {
 	text := "routes:\n"
 	for _, route := range routes {
 		if !strings.Contains(route, "webhook:") {
@@ -43,7 +44,7 @@ type moves struct {
 	*testing.T
 	inbox.Store
 	client *hapax.Client
-	layout settings.Layout
+	layout routing.Layout
 }
 
 func openMoves(t *testing.T) *moves {
@@ -62,14 +63,14 @@ func openMoves(t *testing.T) *moves {
 func (m *moves) receive(route, name string) (id string, known inbox.State) {
 	e := storetest.Event(name)
 	e.Key, e.URI, e.Target = name, route, route
-	e.ID = m.layout.Find("", route, e.Method).EventID(settings.Endpoint{Host: e.Host, Path: route, Target: route}, name)
+	e.ID = m.layout.Find("", route, e.Method).EventID(routing.Endpoint{Host: e.Host, Path: route, Target: route}, name)
 	known, err := m.Add(m.Context(), route, e)
 	require.NoError(m, err)
 	return e.ID, known
 }
 
 func (m *moves) move(through inbox.Store, s Selection, to string) Outcome {
-	mover := &Mover{Store: through, Operations: ops.OnServer(m.client), Layouts: []settings.Layout{m.layout}, To: Destination{Route: to}}
+	mover := &Mover{Store: through, Operations: ops.OnServer(m.client), Layouts: []routing.Layout{m.layout}, To: Destination{Route: to}}
 	b, err := mover.Plan(m.Context(), s, nil)
 	require.NoError(m, err)
 	return b.Apply(m.Context(), mover, nil)
@@ -181,7 +182,7 @@ func TestAMoveWarnsOfEarlierReleases(t *testing.T) {
 	m := openMoves(t)
 	id, _ := m.receive("/a", "e")
 	plan := func() []string {
-		b, err := (&Mover{Store: m.Store, Layouts: []settings.Layout{m.layout}, To: Destination{Route: "/b"}}).Plan(t.Context(), Selection{}, nil)
+		b, err := (&Mover{Store: m.Store, Layouts: []routing.Layout{m.layout}, To: Destination{Route: "/b"}}).Plan(t.Context(), Selection{}, nil)
 		require.NoError(t, err)
 		return b.Consequences()
 	}
@@ -191,7 +192,7 @@ func TestAMoveWarnsOfEarlierReleases(t *testing.T) {
 }
 
 func TestWhereAnEventGoes(t *testing.T) {
-	layouts := []settings.Layout{
+	layouts := []routing.Layout{
 		layoutOf(t, "path: /old", "path: /new", "path: /site, host: b", "path: /gh, webhook: github"), layoutOf(t, "path: /new, prefix: 'p:'"), layoutOf(t, "prefix: 'r:', host: c"),
 	}
 	for _, c := range [][3]string{
@@ -228,7 +229,7 @@ func TestWhereAnEventGoes(t *testing.T) {
 func TestThePlanSaysWhatHappensWithoutTheSecret(t *testing.T) {
 	m := openMoves(t)
 	m.receive("/a", "e")
-	layouts := []settings.Layout{m.layout}
+	layouts := []routing.Layout{m.layout}
 	m.layout[0].FormerSecrets = []string{"first"}
 	retry, err := Plan(t.Context(), m.Store, inbox.Retry, Selection{}, nil)
 	require.NoError(t, err)

@@ -6,16 +6,16 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
 // SecretOf returns the name of the secret that has verified an event. The gateway logs these names at its start.
 func SecretOf(e *inbox.Event) string { return webhook.SecretNameOf(e.Secret) }
 
 // SecretNote says what the running gateways of this route do with the event, if they lack its secret. Otherwise it is "".
-func SecretNote(layouts []settings.Layout, route string, e *inbox.Event) string {
+func SecretNote(layouts []routing.Layout, route string, e *inbox.Event) string {
 	switch lacks, signs := lackSecret(placesOf(layouts, route), e); {
 	case signs:
 		return "The route no longer has it, so another secret will sign this event."
@@ -26,20 +26,20 @@ func SecretNote(layouts []settings.Layout, route string, e *inbox.Event) string 
 }
 
 func adviceFor(e *inbox.Event) string {
-	return fmt.Sprintf("list that secret again, or start them with confirm-change: %q.", settings.SecretCode(SecretOf(e)))
+	return fmt.Sprintf("list that secret again, or start them with confirm-change: %q.", routing.SecretCode(SecretOf(e)))
 }
 
 // lackSecret reports whether all places lack the event's secret, and whether one of them then signs with another.
-func lackSecret(places []settings.Place, e *inbox.Event) (lack, signs bool) {
+func lackSecret(places []routing.Place, e *inbox.Event) (lack, signs bool) {
 	name := SecretOf(e)
-	lack = len(places) > 0 && !slices.ContainsFunc(places, func(p settings.Place) bool { return slices.Contains(p.Secrets, name) })
-	return lack, lack && slices.ContainsFunc(places, func(p settings.Place) bool { return p.MaySign(name) })
+	lack = len(places) > 0 && !slices.ContainsFunc(places, func(p routing.Place) bool { return slices.Contains(p.Secrets, name) })
+	return lack, lack && slices.ContainsFunc(places, func(p routing.Place) bool { return p.MaySign(name) })
 }
 
 // goneSecrets has a warning for each pair of a route and a secret that it lacks.
 type goneSecrets map[string]bool
 
-func (g goneSecrets) note(places []settings.Place, route string, e *inbox.Event) {
+func (g goneSecrets) note(places []routing.Place, route string, e *inbox.Event) {
 	start := fmt.Sprintf("The route %q lacks the secret %q, which has verified selected events. ", route, SecretOf(e))
 	if lack, signs := lackSecret(places, e); signs {
 		g[start+"ANOTHER SECRET WILL SIGN THEM."] = true
@@ -52,7 +52,7 @@ func (g goneSecrets) warnings() []string { return slices.Sorted(maps.Keys(g)) }
 
 // CheckSecrets adds to the Consequences of a retry if a route lacks the secret of its events. It reads only the oldest
 // events of each route and state, which have the oldest secrets.
-func (b *Batch) CheckSecrets(ctx context.Context, store inbox.Store, layouts []settings.Layout) {
+func (b *Batch) CheckSecrets(ctx context.Context, store inbox.Store, layouts []routing.Layout) {
 	if b.Action != inbox.Retry {
 		return
 	}

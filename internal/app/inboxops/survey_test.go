@@ -8,12 +8,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inbox/intakelog"
+	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/store/storetest"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
 // oneValue is a store with one key, for one writer.
@@ -103,10 +103,10 @@ func TestOnlyAnEventOfTheSamePathSettlesASignedRefusal(t *testing.T) {
 }
 
 func TestTheSettingsOfAReplacedRouteDoNotCount(t *testing.T) {
-	place := settings.Place{Stores: true, Naming: map[string]string{"prefix": "httpidem:", "path": "/hooks"}}
+	place := routing.Place{Stores: true, Naming: map[string]string{"prefix": "httpidem:", "path": "/hooks"}}
 	place.Earlier = []string{"/"}
-	require.True(t, isReplaced([]settings.Layout{{place}}, "/"))
-	require.False(t, isReplaced([]settings.Layout{{place}}, "/hooks"))
+	require.True(t, isReplaced([]routing.Layout{{place}}, "/"))
+	require.False(t, isReplaced([]routing.Layout{{place}}, "/hooks"))
 	require.False(t, isReplaced(nil, "/"))
 }
 

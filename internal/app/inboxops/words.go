@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
@@ -77,7 +76,7 @@ func Detail(a inbox.Attempt) string {
 }
 
 func reachedService(a inbox.Attempt) bool {
-	return a.Status != 0 || !strings.HasPrefix(a.Answer, upstream.ErrNotBegun.Error())
+	return a.Status != 0 || !strings.HasPrefix(a.Answer, inbox.NotBegunAnswer)
 }
 
 // WhyUnknown says why the inbox may lack an event that a person has named.

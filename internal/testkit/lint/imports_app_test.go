@@ -10,11 +10,16 @@ import (
 // allowedInApp says which package below internal/app may import which, by their paths from there. Imports go from what a
 // person or a request meets, over the store, to the rules of the inbox. A row for a package comes before that for its folder.
 var allowedInApp = map[string][]string{
-	"console":          {"gateway", "gateway/*", "inboxops", "store", "inbox", "ops"},
-	"inboxops":         {"gateway/*", "inbox/intakelog", "store", "inbox", "ops"},
+	"console":          {"routing", "routing/registry", "inboxops", "store", "inbox", "ops"},
+	"inboxops":         {"routing", "routing/registry", "webhook", "inbox/intakelog", "store", "inbox", "ops"},
 	"clusterops":       {},
-	"gateway":          {"gateway/*", "inbox/intakelog", "store", "inbox"},
-	"gateway/*":        {"gateway/*", "store", "inbox"},
+	"webhookdemo":      {"gateway", "gateway/settings", "webhook", "store", "store/open"},
+	"gateway":          {"gateway/*", "routing", "routing/registry", "webhook", "inbox/intakelog", "store", "inbox"},
+	"gateway/*":        {"gateway/*", "routing", "routing/registry", "webhook", "jsonfield", "store", "inbox"},
+	"routing/registry": {"routing", "store", "inbox"},
+	"routing":          {"webhook", "inbox"},
+	"webhook":          {"jsonfield"},
+	"jsonfield":        {},
 	"inbox/intakelog":  {"store"},
 	"store":            {"store/hapax/inbox", "store/postgres/inbox", "inbox", "ops"},
 	"store/hapax/*":    {"inbox"},
@@ -70,6 +75,11 @@ func TestAppImportsBroken(t *testing.T) {
 			"internal/app/store/postgres/inbox/a.go": imports("store"),
 			"internal/app/gateway/a.go":              imports("store/postgres/inbox"),
 		}, []string{"internal/app/store/a.go:2: store may not", "internal/app/store/postgres/inbox/a.go:2: ", "internal/app/gateway/a.go:2: "}},
+		{"an operator's tool needs the gateway", map[string]string{
+			"internal/app/console/a.go":  imports("gateway"),
+			"internal/app/inboxops/a.go": imports("gateway/settings"),
+			"internal/app/routing/a.go":  imports("gateway/settings"),
+		}, []string{"internal/app/console/a.go:2: ", "internal/app/inboxops/a.go:2: ", "internal/app/routing/a.go:2: "}},
 		{"unplaced package", map[string]string{"internal/app/mail/a.go": "package mail\n"}, []string{"internal/app/mail/a.go: the import table"}},
 	})
 }

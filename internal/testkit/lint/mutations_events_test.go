@@ -2,7 +2,7 @@ package lint
 
 // eventMutations strand, double or misdirect events when their routes change.
 var eventMutations = []mutation{
-	{e2, "a URL gets other ids with a new route", "internal/app/gateway/settings/heritage.go",
+	{e2, "a URL gets other ids with a new route", "internal/app/routing/heritage.go",
 		"		return h.Names[i].Name\n", "		return own\n",
 		"gateway.TestADuplicateRunsOnceDuringAChangeOfTheRoute", false},
 	{e3, "a route takes over the URLs of another service", registryDir + "heritage.go",

@@ -1,6 +1,6 @@
 package lint
 
-const registryDir = "internal/app/gateway/registry/"
+const registryDir = "internal/app/routing/registry/"
 
 // registryMutations let a gateway use the wrong store, forget its routes, or take another service's events.
 var registryMutations = []mutation{
@@ -37,7 +37,7 @@ var registryMutations = []mutation{
 	{e2, "the duplicate of a moved event runs after a change of the path", "internal/app/gateway/delivery/moved.go",
 		"			return movedError{trail.End}\n", "			return nil\n",
 		"gateway.TestAMovedEventRunsOnce", false},
-	{e8, "a new tenant is taken for a route that has moved", "internal/app/gateway/settings/layout.go",
+	{e8, "a new tenant is taken for a route that has moved", "internal/app/routing/layout.go",
 		" && p.SharesSecret(gone)", "",
 		"registry.TestWhichNewRouteIsAChange", false},
 	{e9, "a route that had no request raises a warning", registryDir + "changes.go",

@@ -21,8 +21,8 @@ func init() {
 		{0, "clients get the secret that a reconciler echoes", "internal/app/gateway/reconcile/reconcile.go",
 			"return slices.ContainsFunc(values, isIn) })", "return slices.ContainsFunc(values, isIn) && false })",
 			"gateway.TestTheReconcilerGetsItsSecretAndNobodyElse", false},
-		{e4, "an empty parameter avoids its route", "internal/app/gateway/settings/pattern.go",
-			"	return last > 0 && p[last] == parameter", "	return last > 9 && p[last] == parameter",
+		{e4, "an empty parameter avoids its route", "internal/app/routing/pattern.go",
+			"	return last > 0 && p[last] == Parameter", "	return last > 9 && p[last] == Parameter",
 			"settings.TestEmptyParameters", false},
 	}...)
 }

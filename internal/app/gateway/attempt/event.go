@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
@@ -21,17 +21,17 @@ func (rt *Route) ClaimOf(r *http.Request, e *webhook.Event) httpop.Claim {
 	if e.OlderKey != "" { // lets the claim find what v0.3 stored, which had one id for the whole route
 		c.Older.ID = digest.Operation{Caller: caller, Key: e.OlderKey}.ID()
 	}
-	if rt.IDScope == settings.PerEndpoint {
+	if rt.IDScope == routing.PerEndpoint {
 		c.Older.Ours = func(label string) bool { return isOfEndpoint(label, start) }
 	}
 	return c
 }
 
-func (rt *Route) nameOf(r *http.Request, e *webhook.Event) settings.EventName {
-	return rt.EventName(settings.Endpoint{Host: r.Host, Path: upstream.PathOf(r.URL), Target: e.Target}, e.Key)
+func (rt *Route) nameOf(r *http.Request, e *webhook.Event) routing.EventName {
+	return rt.Heritage.EventName(rt.Host+rt.Stem(), rt.IDScope, routing.Endpoint{Host: r.Host, Path: upstream.PathOf(r.URL), Target: e.Target}, e.Key)
 }
 
-func labelStart(n settings.EventName) string { return n.Caller + " " + n.Digest + " " }
+func labelStart(n routing.EventName) string { return n.Caller + " " + n.Digest + " " }
 
 // isOfEndpoint reports whether a record has a label that begins with this route and URL. An older server keeps no label.
 func isOfEndpoint(label, start string) bool { return label == "" || strings.HasPrefix(label, start) }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/jsonfield"
+	"github.com/hapaxkv/hapax/internal/app/jsonfield"
 )
 
 // claims are those of a token whose signature is valid.

@@ -14,9 +14,10 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
-	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
@@ -110,7 +111,7 @@ type Inbox struct {
 	host      *Host
 	route     Route
 	name      string
-	place     settings.Place
+	place     routing.Place
 	deliverer *deliverer
 
 	largestEvent       memory.Peak

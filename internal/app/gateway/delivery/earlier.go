@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 )
 
 // This file lets stored events follow their URL when the routes change. They stay in their inbox, with their ids and their
@@ -58,7 +58,7 @@ func (in *Inbox) heirOf(e *inbox.Event) *Inbox {
 		return in
 	}
 	if target, err := url.ParseRequestURI(e.URI); err == nil {
-		found, _ := in.set.config.Find(settings.HostOf(e.Host), upstream.PathOf(target), e.Method)
+		found, _ := in.set.config.Find(routing.HostOf(e.Host), upstream.PathOf(target), e.Method)
 		if found != nil && slices.Contains(found.EarlierInboxes(), in.name) {
 			return in.set.inboxes[found.InboxName()]
 		}

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/registry"
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
 var errForeignSecret = errors.New("its secret may be another service's")
@@ -34,7 +34,7 @@ func (in *Inbox) checkSecret(inboxName string, e *inbox.Event) error {
 	if err != nil {
 		return err
 	}
-	log, code := in.host.Log.With("route", inboxName, "event", e.ID, "secret", name), settings.SecretCode(name)
+	log, code := in.host.Log.With("route", inboxName, "event", e.ID, "secret", name), routing.SecretCode(name)
 	if ours {
 		if isNews { // each rotation with a backlog gets here, so this is no warning (E9)
 			log.Info("Stored events were verified with a secret that the route does not have. Another one will sign them. "+

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
@@ -20,7 +21,6 @@ func (g *Gateway) finishStop(s *section) {
 
 // finish checks that the settings of a route fit together, and reads its files and secrets.
 func (r *Route) finish(s *section, getenv func(string) string) {
-	r.pattern, r.loosePattern = patternOf(r.Path), patternOf(strings.ToLower(r.Path))
 	if r.Upstream.URL == nil {
 		s.fail("upstream", "is missing. It is the URL of the service, such as http://127.0.0.1:3000")
 	} else {
@@ -75,7 +75,7 @@ func IsForwarded(name string) bool {
 
 func (r *Route) kind() (_ kind, name string) {
 	switch {
-	case r.hook.name == customSender:
+	case r.hook.name == webhook.CustomSender:
 		return described, "webhook custom"
 	case r.hook.name != "":
 		return hooked, "webhook " + r.hook.name

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
 // Inbox says how the stored events of a route are delivered. Events that were stored earlier are delivered also if it is not On.
@@ -21,7 +21,7 @@ type Inbox struct {
 
 // InboxName returns the name of the route's inbox in the store.
 func (r *Route) InboxName() string {
-	return inboxName(r.Prefix, cmp.Or(r.earlierName, r.Host+r.Stem()))
+	return routing.InboxName(r.Prefix, cmp.Or(r.earlierName, r.Host+r.Stem()))
 }
 
 // EarlierRoutes returns copies of r that have the EarlierInboxes. They get no requests, and store no events.
@@ -40,16 +40,9 @@ func (r *Route) IsEarlier() bool { return r.earlierName != "" }
 // EarlierInboxes returns those of the routes that had some of its URLs before.
 func (r *Route) EarlierInboxes() (names []string) {
 	for _, name := range r.Heritage.Earlier {
-		names = append(names, inboxName(r.Prefix, name))
+		names = append(names, routing.InboxName(r.Prefix, name))
 	}
 	return names
-}
-
-func inboxName(prefix, route string) string {
-	if prefix == digest.DefaultPrefix {
-		return route
-	}
-	return prefix + route
 }
 
 // EventType returns the setting event-type, or nil.

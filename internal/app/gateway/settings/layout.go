@@ -2,51 +2,18 @@ package settings
 
 import (
 	"cmp"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
-	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
-// Layout has what decides, for each route of a configuration, whether a retry finds its record. The store keeps
-// it as JSON, so its names and values are a format. It has no secret.
-type Layout []Place
-
-// Place is one route of a Layout.
-type Place struct {
-	Host     string            `json:"host,omitempty"`
-	Path     string            `json:"path"`
-	Methods  []string          `json:"methods,omitempty"`
-	Upstream string            `json:"upstream"`
-	Service  string            `json:"service,omitempty"`
-	Naming   map[string]string `json:"naming,omitempty"` // the settings that name a record; nil if the requests pass
-
-	// A route with webhooks has these.
-	Inbox   string   `json:"inbox,omitempty"`   // the name of its inbox under the configured prefix
-	Stores  bool     `json:"stores,omitempty"`  // its inbox is on
-	Secrets []string `json:"secrets,omitempty"` // their names
-	Alone   bool     `json:"alone,omitempty"`   // the store is the gateway's own, so no other service has put events there
-	Heritage
-
-	// These are not stored, so only the place of a running configuration has them.
-	retention time.Duration
-	needsKey  bool
-}
-
-// Retention is 0 in a place that was read from the store.
-func (p Place) Retention() time.Duration { return p.retention }
-
-// Prefix is empty if the requests pass.
-func (p Place) Prefix() string { return p.Naming["prefix"] }
+// This file describes a configuration to the registry.
 
 // Layout returns the places in the order of g.Routes.
-func (g *Gateway) Layout() Layout {
-	layout := make(Layout, len(g.Routes))
+func (g *Gateway) Layout() routing.Layout {
+	layout := make(routing.Layout, len(g.Routes))
 	for i, r := range g.Routes {
 		layout[i] = g.PlaceOf(r)
 	}
@@ -54,20 +21,20 @@ func (g *Gateway) Layout() Layout {
 }
 
 // PlaceOf returns one place of the Layout.
-func (g *Gateway) PlaceOf(r *Route) Place {
-	p := Place{Host: r.Host, Path: r.pattern.String(), Methods: r.Methods, Upstream: r.Upstream.Address()}
+func (g *Gateway) PlaceOf(r *Route) routing.Place {
+	p := routing.Place{Host: r.Host, Path: r.rule.Pattern.String(), Methods: r.Methods, Upstream: r.Upstream.Address()}
 	if r.Service != storeOwner { // a server may open the same directory later, for gateways that have a name
 		p.Service = r.Service
 	}
 	if r.Mode != "" {
-		p.Naming, p.retention, p.needsKey = r.naming(), r.Retention, r.Scope != "" && !r.Optional
+		p.Naming, p.Retention, p.NeedsKey = r.naming(), r.Retention, r.Scope != "" && !r.Optional
 	}
 	if r.Webhook == nil {
 		return p
 	}
 	p.Inbox, p.Stores, p.Secrets, p.Alone, p.Heritage = r.givenInboxName, r.Inbox.On, r.Webhook.SecretNames(), g.OwnsStore(), r.Heritage
 	for _, code := range g.Confirmed {
-		if name, ok := strings.CutPrefix(code, secretCodePrefix); ok {
+		if name, ok := strings.CutPrefix(code, routing.SecretCodePrefix); ok {
 			p.AddFormerSecrets(name)
 		}
 	}
@@ -76,11 +43,11 @@ func (g *Gateway) PlaceOf(r *Route) Place {
 
 // Placed returns a configuration whose routes have the prefixes and the heritage of l, which is a changed g.Layout().
 // If they have them already, it returns g.
-func (g *Gateway) Placed(l Layout) *Gateway {
+func (g *Gateway) Placed(l routing.Layout) *Gateway {
 	next, result := *g, g
 	next.Routes = slices.Clone(g.Routes)
 	for i, r := range g.Routes {
-		if r.Mode != "" && (r.Prefix != l[i].Prefix() || !r.Heritage.equal(l[i].Heritage)) {
+		if r.Mode != "" && (r.Prefix != l[i].Prefix() || !r.Heritage.Equal(l[i].Heritage)) {
 			moved := *r
 			moved.Prefix, moved.Heritage, next.Routes[i], result = l[i].Prefix(), l[i].Heritage, &moved, &next
 		}
@@ -90,6 +57,12 @@ func (g *Gateway) Placed(l Layout) *Gateway {
 
 // OwnsStore reports whether the gateway runs its own store, which no other service can reach.
 func (g *Gateway) OwnsStore() bool { return g.input.OwnStore }
+
+// ExpectedStoreID returns the setting store-id.
+func (g *Gateway) ExpectedStoreID() string { return g.StoreID }
+
+// ConfirmedChanges returns the setting confirm-change.
+func (g *Gateway) ConfirmedChanges() []string { return g.Confirmed }
 
 // serviceWarning asks for the setting service where the registry would have to tell services apart by their secrets (E8).
 // It returns "" if no route needs it.
@@ -119,159 +92,5 @@ func (r *Route) naming() map[string]string {
 		"mode": r.Mode, "prefix": r.Prefix, "scope": scope, "profile": string(r.Profile), "key-header": r.KeyHeader,
 		"compare-headers": strings.Join(httpop.CanonicalNames(r.CompareHeaders), ","),
 		"webhook":         r.hook.name, "id": strings.Join(r.hook.idPlaces, ","), "id-scope": r.IDScope, "path": sender,
-	}
-}
-
-// Change is a difference between two layouts that lets the retry of an earlier request run again.
-type Change struct {
-	Code string // for the setting confirm-change. It depends only on the text
-	Text string
-}
-
-func newChange(format string, args ...any) Change {
-	const digits = 8
-	text := fmt.Sprintf(format, args...)
-	return Change{"change-" + digest.Of("hapax-gateway-change-v1", text)[:digits], text}
-}
-
-// Fate says what has become of the protected requests of one earlier route.
-type Fate struct {
-	Heirs   []int    // the indexes of the routes that get some of them now, and find their records
-	Changes []Change // some of them miss their records
-	Lost    bool     // some of them are refused now. That runs nothing again, so it is no Change
-}
-
-// FatesOf compares the routes that each protected request had and has. It returns a Fate for each earlier route.
-func (l Layout) FatesOf(earlier Layout) []Fate {
-	fates := make([]Fate, len(earlier))
-	had, has := earlier.finder(), l.finder()
-	for _, at := range slices.Concat(earlier, l, l.crossings(earlier)) {
-		for _, method := range at.route().KeyedMethods() {
-			old, protected := had(at, method)
-			if !protected {
-				continue
-			}
-			before, fate := earlier[old], &fates[old]
-			var c Change
-			switch now, protected := has(at, method); {
-			case now >= 0 && !protected:
-				c = newChange("requests to %s pass without protection", at.Host+at.Path)
-			case now < 0, l[now].refusesSenderOf(before):
-				c, fate.Lost = l.movedWebhook(before, earlier), true
-			case l[now].hasNewSender(before):
-			default:
-				c = namingChange(at, before, l[now])
-				if c.Code == "" && !slices.Contains(fate.Heirs, now) {
-					fate.Heirs = append(fate.Heirs, now)
-				}
-			}
-			if c.Code != "" && !slices.Contains(fate.Changes, c) {
-				fate.Changes = append(fate.Changes, c)
-			}
-		}
-	}
-	return fates
-}
-
-// hasNewSender reports whether p takes webhooks at a path that was only a part of the route before. That route has refused
-// a sender without its key, so the sender has no records there.
-func (p Place) hasNewSender(before Place) bool {
-	return p.Inbox != "" && before.Inbox == "" && p.Path != before.Path && !p.sendsKeyOf(before)
-}
-
-// refusesSenderOf reports whether p is another route than before, and refuses the webhooks that before has accepted.
-func (p Place) refusesSenderOf(before Place) bool {
-	switch {
-	case before.Inbox == "" || p.area() == before.area():
-		return false
-	case p.Inbox == "":
-		return p.needsKey && !before.sendsKeyOf(p)
-	}
-	sender := p.Naming["webhook"]
-	otherSender := sender != before.Naming["webhook"] || sender == customSender && p.Naming["id"] != before.Naming["id"]
-	return otherSender && !p.SharesSecret(before) // with one secret, they can be two descriptions of one sender
-}
-
-// sendsKeyOf reports whether the webhooks of p have their id in the header that the route keyed reads.
-func (p Place) sendsKeyOf(keyed Place) bool {
-	return strings.Contains(strings.ToLower(p.Naming["id"]), strings.ToLower(keyed.Naming["key-header"]))
-}
-
-// SharesSecret reports whether both routes list one signing secret.
-func (p Place) SharesSecret(other Place) bool {
-	return slices.ContainsFunc(p.Secrets, func(name string) bool { return slices.Contains(other.Secrets, name) })
-}
-
-// crossings returns the URLs that a route with webhooks shares with an earlier one. Neither needs to have all URLs of the other.
-func (l Layout) crossings(earlier Layout) (all Layout) {
-	for _, p := range l {
-		for _, old := range earlier {
-			if both, _ := p.area().meet(old.area()); p.Overlaps(old) {
-				all = append(all, Place{Host: both.Host, Path: both.Path})
-			}
-		}
-	}
-	return all
-}
-
-// movedWebhook looks for a new route with the same sender and secret, to which the sender's retries would go.
-// With another secret it is another endpoint, such as that of a new tenant (E8).
-func (l Layout) movedWebhook(gone Place, earlier Layout) Change {
-	added := slices.DeleteFunc(slices.Clone(l), func(p Place) bool {
-		return slices.ContainsFunc(earlier, func(old Place) bool { return old.Inbox == p.Inbox })
-	})
-	if slices.ContainsFunc(added, gone.Overlaps) { // they go to the same URL, which FatesOf compares
-		return Change{}
-	}
-	for _, p := range added {
-		if p.Naming["webhook"] == gone.Naming["webhook"] && p.SharesSecret(gone) {
-			return namingChange(gone, gone, p)
-		}
-	}
-	return Change{}
-}
-
-func namingChange(at, before, after Place) Change {
-	if (before.Inbox == "") != (after.Inbox == "") {
-		return newChange("requests to %s change between a route with scope and one with webhook", at.Host+at.Path)
-	}
-	var differences []string
-	for _, name := range slices.Sorted(maps.Keys(before.Naming)) {
-		was := before.Naming[name]
-		now, known := after.Naming[name]
-		if name == "path" {
-			was, now = before.nameAt(at.area(), was), after.nameAt(at.area(), now)
-		}
-		if known && now != was {
-			differences = append(differences, fmt.Sprintf("%s '%s' in place of '%s'", name, now, was))
-		}
-	}
-	if differences == nil {
-		return Change{}
-	}
-	return newChange("requests to %s have %s", at.Host+at.Path, strings.Join(differences, ", and "))
-}
-
-// route returns enough of a Route to find it, and to ask what it protects.
-func (p Place) route() *Route {
-	r := &Route{Host: p.Host, Methods: p.Methods, Scope: p.Naming["scope"], pattern: patternOf(p.Path)}
-	if p.Inbox != "" {
-		r.Webhook = new(webhook.Verifier)
-	}
-	return r
-}
-
-// finder returns a function that finds the index of the route for a request to the host and path of at, or -1.
-func (l Layout) finder() func(at Place, method string) (index int, protected bool) {
-	g := new(Gateway)
-	for _, p := range l {
-		g.Routes = append(g.Routes, p.route())
-	}
-	return func(at Place, method string) (int, bool) {
-		r := g.first(at.Host, method, func(r *Route) bool { return r.pattern.matches(at.Path) })
-		if r == nil {
-			return -1, false
-		}
-		return slices.Index(g.Routes, r), r.Protects(method)
 	}
 }

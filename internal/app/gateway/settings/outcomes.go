@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"net/url"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/hapaxkv/hapax/internal/app/routing"
 )
 
 func errorStatus(s string) (int, error) {
@@ -25,7 +26,7 @@ func reconcilerURL(s string) (u *url.URL, err error) {
 	if err != nil {
 		return nil, errors.New("must be a URL such as http://127.0.0.1:3000/reconcile, or a path such as /reconcile")
 	}
-	loose, ok := Loose(u.EscapedPath())
+	loose, ok := routing.Loose(u.EscapedPath())
 	return u, must(ok && loose != "/" && u.User == nil, "a URL with a path of its own, such as /reconcile, and without a password")
 }
 
@@ -62,7 +63,8 @@ func (r *Route) finishReconciler(s *section, to *url.URL) {
 	}
 	to = r.Upstream.URL.ResolveReference(to)
 	r.Reconciler.URL = to
-	if r.looseReconciler, _ = Loose(to.EscapedPath()); below(r.loosePattern.String(), r.looseReconciler, "/") {
+	r.looseReconciler, _ = routing.Loose(to.EscapedPath())
+	if routing.PatternOf(strings.ToLower(r.Path)).IsBelow(r.looseReconciler) {
 		s.fail("reconcile", "would hide this route, because clients cannot reach its path. Choose another path")
 	}
 	if r.ReconcileAfter >= r.UnknownRetention {
@@ -74,13 +76,6 @@ func (r *Route) finishReconciler(s *section, to *url.URL) {
 // because one service can have many names.
 func (g *Gateway) IsReconciler(escapedPath string) bool {
 	return slices.ContainsFunc(g.Routes, func(r *Route) bool {
-		if r.looseReconciler == "" {
-			return false
-		}
-		if loose, ok := Loose(escapedPath); ok {
-			return below(loose, r.looseReconciler, "/?#") || hasFormat(loose, r.looseReconciler)
-		}
-		plain, whole := decoded(escapedPath)
-		return !whole || strings.Contains(plain, path.Base(r.looseReconciler))
+		return r.looseReconciler != "" && routing.CouldReach(escapedPath, r.looseReconciler)
 	})
 }

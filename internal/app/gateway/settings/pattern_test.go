@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/routing"
 )
 
 // routesWith returns a file with a route for each line, which begins with the path.
@@ -45,7 +47,7 @@ func TestRoutesWithParameters(t *testing.T) {
 			"/carts/a%2Fb/preview": ambiguous, "/carts/1%3F/preview": ambiguous, "/carts/%20/preview": ambiguous, "/carts/./preview": ambiguous,
 		} {
 			if r, err := g.Find("", path, http.MethodPost); want == ambiguous {
-				require.ErrorIs(t, err, ErrAmbiguous, path)
+				require.ErrorIs(t, err, routing.ErrAmbiguous, path)
 			} else {
 				require.NoError(t, err, path)
 				require.Equal(t, want, r.Path, path)
@@ -67,7 +69,7 @@ func TestEmptyParameters(t *testing.T) {
 		"/t/a": "/", "/t/": "/", "/t/a/b/": "/t/{a}/{b}", "/t/open/": "/t/open", "/orders/": "/orders", "/files/": "/", "/u/a/": "/",
 	} {
 		if r, err := g.Find("", path, http.MethodPost); want == ambiguous {
-			require.ErrorIs(t, err, ErrAmbiguous, path)
+			require.ErrorIs(t, err, routing.ErrAmbiguous, path)
 		} else {
 			require.NoError(t, err, path)
 			require.Equal(t, want, r.Path, path)
@@ -108,7 +110,7 @@ func TestUpstreamsOnASocket(t *testing.T) {
 	a, b := g.Routes[0], g.Routes[1]
 	require.Equal(t, []string{"/run/a.sock", "/run/b.sock", "h2c", ""}, []string{a.Reconciler.Socket, b.Upstream.Socket, b.Upstream.URL.Scheme, b.Reconciler.Socket})
 	_, err = g.Find("", "/A", http.MethodGet)
-	require.ErrorIs(t, err, ErrAmbiguous, "two sockets are two services")
+	require.ErrorIs(t, err, routing.ErrAmbiguous, "two sockets are two services")
 
 	for _, wrong := range []string{"unix:", "unix:a.sock", "unix://run/a.sock", "unix:/run/a.sock:/path", "unix:/" + strings.Repeat("a", 200)} {
 		_, err := read(t, "routes: [{pass: true, upstream: '"+wrong+"'}]")

@@ -9,7 +9,8 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
@@ -31,6 +32,7 @@ type Gateway struct {
 
 	Warnings []string // about settings that are valid, but may be mistakes
 
+	rules             routing.Table // in the order of Routes
 	certFile, keyFile string
 
 	// The next configuration begins with these.
@@ -73,14 +75,14 @@ type Route struct {
 	NewKeys        Quota
 
 	Webhook          *webhook.Verifier
-	IDScope          string   // PerEndpoint or PerRoute
+	IDScope          string   // routing.PerEndpoint or routing.PerRoute
 	ChallengeMethods []string // pass without a signature
 	Inbox            Inbox
-	Heritage         Heritage // from the registry
+	Heritage         routing.Heritage // from the registry
 
 	UpstreamHeader, UpstreamSecret string // the secret is empty if there is none
 
-	pattern, loosePattern     pattern
+	rule                      *routing.Rule
 	looseReconciler           string
 	pass                      bool
 	caFile, certFile, keyFile string
@@ -104,12 +106,6 @@ const (
 	Hold   = "hold"
 	Lease  = "lease"
 	Strict = "strict"
-)
-
-// The scopes of a webhook's id.
-const (
-	PerEndpoint = "endpoint"
-	PerRoute    = "route"
 )
 
 // The values of upstream-proxy.

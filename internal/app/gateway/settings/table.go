@@ -1,7 +1,8 @@
 package settings
 
 import (
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
@@ -83,12 +84,12 @@ func (r *Route) table() []Setting {
 		{"max-response", "1MB", "maximum `SIZE` of a response that can be replayed", size(&r.MaxResponseBytes, 4032<<10), guarded},
 		{"store-body", "", "store the body and the headers of a response. With false, retries get 409 and its status (default true)", boolean(&r.StoreBody), guarded},
 
-		{"webhook", "", "`SENDER`: stripe, github, standard, shopify, slack, twilio, adyen or custom", oneOf(&h.name, append(namesIn(webhook.Senders), customSender)...), webhooks},
+		{"webhook", "", "`SENDER`: stripe, github, standard, shopify, slack, twilio, adyen or custom", oneOf(&h.name, append(namesIn(webhook.Senders), webhook.CustomSender)...), webhooks},
 		{"secret-env", "", "environment `VARIABLES` with a signing secret each", list(&h.secretVariables, variableName), webhooks},
 		{"secret-file", "", "`FILES` with a signing secret each", list(&h.secretFiles, anyText), webhooks},
 		{"tolerance", "5m", "`TIME` by which a signed timestamp may differ from the gateway's clock", duration(&h.tolerance, 30*day), webhooks},
 		{"id", "", "`PLACES` of the event's id, such as header:NAME, body:FIELD, form:FIELD, query:NAME or digest", list(&h.scheme.ID, webhook.ParseSource), webhooks},
-		{"id-scope", PerEndpoint, "`WHERE` an event runs once: at each endpoint, or on the whole route", oneOf(&r.IDScope, PerEndpoint, PerRoute), webhooks},
+		{"id-scope", routing.PerEndpoint, "`WHERE` an event runs once: at each endpoint, or on the whole route", oneOf(&r.IDScope, routing.PerEndpoint, routing.PerRoute), webhooks},
 		{"public-url", "", "`URL` of the route as the sender knows it, if that is signed", one(&h.publicURL, publicURL), webhooks},
 		{"duplicates", "", "`ANSWER` to a duplicate: empty, or replay for the service's first response (default: what the sender needs)", oneOf(&h.duplicates, "empty", "replay"), webhooks},
 		{"pass-if", "", "`CONDITIONS` such as body:type=ping, under which a signed request always passes", list(&h.pass, webhook.ParseCondition), webhooks},

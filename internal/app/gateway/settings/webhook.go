@@ -9,10 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
-
-const customSender = "custom"
 
 // hook has the settings from which Route.Webhook is made.
 type hook struct {
@@ -60,14 +58,14 @@ func (r *Route) finishWebhook(s *section, getenv func(string) string) {
 
 // sender returns the named or described sender, with the changes that the settings make.
 func (h *hook) sender(s *section) (sender webhook.Sender) {
-	if h.name == customSender {
+	if h.name == webhook.CustomSender {
 		h.checkScheme(s)
 		sender = webhook.NewSender(h.scheme)
 		sender.SecretEncoding = h.secretEncoding
 	} else {
 		sender = webhook.Senders[h.name]()
 	}
-	if h.name != customSender && s.has("id") && sender.Schemes[0].Signed.Has(webhook.TheID) {
+	if h.name != webhook.CustomSender && s.has("id") && sender.Schemes[0].Signed.Has(webhook.TheID) {
 		s.fail("id", "cannot be changed, because this sender signs its id")
 	}
 	for i := range sender.Schemes {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/webhook"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
 // sample is a delivery at the Unix time 1700000000. In its texts, HEX, B64 and URL64 stand for the signature.

@@ -12,10 +12,12 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
 // ErrNotBegun is in the error of a request that has provably had no effect.
-var ErrNotBegun = errors.New("the service has not begun the request")
+var ErrNotBegun = errors.New(inbox.NotBegunAnswer)
 
 // ErrUnreachable is an ErrNotBegun for a request of which the service has got no byte. So the request cannot be the cause.
 var ErrUnreachable = fmt.Errorf("%w", ErrNotBegun)

@@ -1,0 +1,191 @@
+package routing
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/webhook"
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+)
+
+// Layout has what decides, for each route of a configuration, whether a retry finds its record. The store keeps
+// it as JSON, so its names and values are a format. It has no secret.
+type Layout []Place
+
+// Place is one route of a Layout.
+type Place struct {
+	Host     string            `json:"host,omitempty"`
+	Path     string            `json:"path"`
+	Methods  []string          `json:"methods,omitempty"`
+	Upstream string            `json:"upstream"`
+	Service  string            `json:"service,omitempty"`
+	Naming   map[string]string `json:"naming,omitempty"` // the settings that name a record; nil if the requests pass
+
+	// A route with webhooks has these.
+	Inbox   string   `json:"inbox,omitempty"`   // the name of its inbox under the configured prefix
+	Stores  bool     `json:"stores,omitempty"`  // its inbox is on
+	Secrets []string `json:"secrets,omitempty"` // their names
+	Alone   bool     `json:"alone,omitempty"`   // the store is the gateway's own, so no other service has put events there
+	Heritage
+
+	// These are not stored, so only the place of a running configuration has them.
+	Retention time.Duration `json:"-"`
+	NeedsKey  bool          `json:"-"`
+}
+
+// Prefix is empty if the requests pass.
+func (p Place) Prefix() string { return p.Naming["prefix"] }
+
+// Change is a difference between two layouts that lets the retry of an earlier request run again.
+type Change struct {
+	Code string // for the setting confirm-change. It depends only on the text
+	Text string
+}
+
+func newChange(format string, args ...any) Change {
+	const digits = 8
+	text := fmt.Sprintf(format, args...)
+	return Change{"change-" + digest.Of("hapax-gateway-change-v1", text)[:digits], text}
+}
+
+// Fate says what has become of the protected requests of one earlier route.
+type Fate struct {
+	Heirs   []int    // the indexes of the routes that get some of them now, and find their records
+	Changes []Change // some of them miss their records
+	Lost    bool     // some of them are refused now. That runs nothing again, so it is no Change
+}
+
+// FatesOf compares the routes that each protected request had and has. It returns a Fate for each earlier route.
+func (l Layout) FatesOf(earlier Layout) []Fate {
+	fates := make([]Fate, len(earlier))
+	had, has := earlier.finder(), l.finder()
+	for _, at := range slices.Concat(earlier, l, l.crossings(earlier)) {
+		for _, method := range at.rule().KeyedMethods() {
+			old, protected := had(at, method)
+			if !protected {
+				continue
+			}
+			before, fate := earlier[old], &fates[old]
+			var c Change
+			switch now, protected := has(at, method); {
+			case now >= 0 && !protected:
+				c = newChange("requests to %s pass without protection", at.Host+at.Path)
+			case now < 0, l[now].refusesSenderOf(before):
+				c, fate.Lost = l.movedWebhook(before, earlier), true
+			case l[now].hasNewSender(before):
+			default:
+				c = namingChange(at, before, l[now])
+				if c.Code == "" && !slices.Contains(fate.Heirs, now) {
+					fate.Heirs = append(fate.Heirs, now)
+				}
+			}
+			if c.Code != "" && !slices.Contains(fate.Changes, c) {
+				fate.Changes = append(fate.Changes, c)
+			}
+		}
+	}
+	return fates
+}
+
+// hasNewSender reports whether p takes webhooks at a path that was only a part of the route before. That route has refused
+// a sender without its key, so the sender has no records there.
+func (p Place) hasNewSender(before Place) bool {
+	return p.Inbox != "" && before.Inbox == "" && p.Path != before.Path && !p.sendsKeyOf(before)
+}
+
+// refusesSenderOf reports whether p is another route than before, and refuses the webhooks that before has accepted.
+func (p Place) refusesSenderOf(before Place) bool {
+	switch {
+	case before.Inbox == "" || p.area() == before.area():
+		return false
+	case p.Inbox == "":
+		return p.NeedsKey && !before.sendsKeyOf(p)
+	}
+	sender := p.Naming["webhook"]
+	otherSender := sender != before.Naming["webhook"] || sender == webhook.CustomSender && p.Naming["id"] != before.Naming["id"]
+	return otherSender && !p.SharesSecret(before) // with one secret, they can be two descriptions of one sender
+}
+
+// sendsKeyOf reports whether the webhooks of p have their id in the header that the route keyed reads.
+func (p Place) sendsKeyOf(keyed Place) bool {
+	return strings.Contains(strings.ToLower(p.Naming["id"]), strings.ToLower(keyed.Naming["key-header"]))
+}
+
+// SharesSecret reports whether both routes list one signing secret.
+func (p Place) SharesSecret(other Place) bool {
+	return slices.ContainsFunc(p.Secrets, func(name string) bool { return slices.Contains(other.Secrets, name) })
+}
+
+// crossings returns the URLs that a route with webhooks shares with an earlier one. Neither needs to have all URLs of the other.
+func (l Layout) crossings(earlier Layout) (all Layout) {
+	for _, p := range l {
+		for _, old := range earlier {
+			if both, _ := p.area().meet(old.area()); p.Overlaps(old) {
+				all = append(all, Place{Host: both.Host, Path: both.Path})
+			}
+		}
+	}
+	return all
+}
+
+// movedWebhook looks for a new route with the same sender and secret, to which the sender's retries would go.
+// With another secret it is another endpoint, such as that of a new tenant (E8).
+func (l Layout) movedWebhook(gone Place, earlier Layout) Change {
+	added := slices.DeleteFunc(slices.Clone(l), func(p Place) bool {
+		return slices.ContainsFunc(earlier, func(old Place) bool { return old.Inbox == p.Inbox })
+	})
+	if slices.ContainsFunc(added, gone.Overlaps) { // they go to the same URL, which FatesOf compares
+		return Change{}
+	}
+	for _, p := range added {
+		if p.Naming["webhook"] == gone.Naming["webhook"] && p.SharesSecret(gone) {
+			return namingChange(gone, gone, p)
+		}
+	}
+	return Change{}
+}
+
+func namingChange(at, before, after Place) Change {
+	if (before.Inbox == "") != (after.Inbox == "") {
+		return newChange("requests to %s change between a route with scope and one with webhook", at.Host+at.Path)
+	}
+	var differences []string
+	for _, name := range slices.Sorted(maps.Keys(before.Naming)) {
+		was := before.Naming[name]
+		now, known := after.Naming[name]
+		if name == "path" {
+			was, now = before.nameAt(at.area(), was), after.nameAt(at.area(), now)
+		}
+		if known && now != was {
+			differences = append(differences, fmt.Sprintf("%s '%s' in place of '%s'", name, now, was))
+		}
+	}
+	if differences == nil {
+		return Change{}
+	}
+	return newChange("requests to %s have %s", at.Host+at.Path, strings.Join(differences, ", and "))
+}
+
+func (p Place) rule() *Rule {
+	r := NewRule(p.Host, p.Path, p.Methods)
+	r.Keyed, r.Signed = p.Naming["scope"] != "", p.Inbox != ""
+	return r
+}
+
+// finder returns a function that finds the index of the route for a request to the host and path of at, or -1.
+func (l Layout) finder() func(at Place, method string) (index int, protected bool) {
+	var rules Table
+	for _, p := range l {
+		rules = append(rules, p.rule())
+	}
+	return func(at Place, method string) (int, bool) {
+		r := rules.Match(at.Host, at.Path, method)
+		if r == nil {
+			return -1, false
+		}
+		return slices.Index(rules, r), r.Protects(method)
+	}
+}

@@ -1,0 +1,75 @@
+package registry
+
+import (
+	"slices"
+
+	"github.com/hapaxkv/hapax/internal/app/routing"
+)
+
+// This file lets events follow their URL when the routes of a service change (E2), and never into another service (E3).
+
+// succeeds reports whether the route p may take over URLs from old, which is in the entry e.
+func (d *document) succeeds(s service, p, old routing.Place, e entry) bool {
+	sameUpstream := p.Upstream == old.Upstream
+	switch {
+	case otherName(p, old):
+		return false
+	case s.alone, sameName(p, old):
+		return true
+	case sameService(p, old): // one secret of a sender can serve several services, each on its own path
+		return sameUpstream || p.Inbox == old.Inbox
+	}
+	return p.Inbox == old.Inbox && p.Service == old.Service && sameUpstream && !d.lives(e) // a restart has replaced all secrets at once
+}
+
+// inherit gives the routes of s their heritage. They must have their prefixes. running has the routes before a reload.
+func (d *document) inherit(s service, running routing.Layout) {
+	d.forgetOld() // for the order
+	for i, p := range s.routes {
+		s.routes.Inherit(i, running, func(old routing.Place) bool { return p.Service == old.Service })
+		for _, e := range d.Entries {
+			s.routes.Inherit(i, e.Routes, func(old routing.Place) bool { return d.succeeds(s, p, old, e) })
+		}
+	}
+	s.routes.Settle()
+}
+
+func hasInbox(routes routing.Layout, given string) bool {
+	return slices.ContainsFunc(routes, func(p routing.Place) bool { return p.Inbox == given })
+}
+
+// givenInboxes returns the inbox of p and those of its earlier routes, under the configured prefix.
+func givenInboxes(p routing.Place) []string {
+	all := []string{p.Inbox}
+	for _, name := range p.Earlier {
+		all = append(all, p.GivenInbox(name))
+	}
+	return all
+}
+
+// leftToOthers returns the inboxes of earlier routes of p that s must not deliver from. Gateways that still have such a
+// route also know the URLs that s lacks.
+func (d *document) leftToOthers(s service, p routing.Place) (inboxes []string) {
+	for _, name := range p.Earlier {
+		has := func(other routing.Place) bool {
+			return other.Inbox != "" && other.Name() == name && other.Prefix() == p.Prefix()
+		}
+		attended := slices.ContainsFunc(d.Entries, func(e entry) bool { return d.lives(e) && slices.ContainsFunc(e.Routes, has) })
+		if !slices.ContainsFunc(s.routes, has) && (attended || d.isForeign(p)) {
+			inboxes = append(inboxes, p.InboxName(name))
+		}
+	}
+	return inboxes
+}
+
+// keepSecrets is inherit for a store that cannot have the document. The routes before a reload were those of the same
+// service, so their secrets were too. The gateway stores that with each inbox.
+func (s service) keepSecrets(running routing.Layout) {
+	for i, p := range s.routes {
+		for _, old := range running {
+			if p.Inbox != "" && p.Inbox == old.Inbox && !otherName(p, old) {
+				s.routes[i].AddFormerSecrets(slices.Concat(old.Secrets, old.FormerSecrets)...)
+			}
+		}
+	}
+}

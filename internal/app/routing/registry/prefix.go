@@ -1,0 +1,96 @@
+package registry
+
+import (
+	"cmp"
+	"net/url"
+	"slices"
+
+	"github.com/hapaxkv/hapax/internal/app/routing"
+)
+
+// This file keeps the inboxes of services apart that are configured with the same prefix (E3).
+//
+// The first service that stores the events of a route keeps the configured prefix. Each further one gets a longer
+// prefix, and with it an inbox and records of its own. Routes without an inbox keep their prefix and get a warning: under a
+// release they may have shared it without harm, and their retries must still find their records.
+//
+// Without the setting service, prefixFor tells services apart by their secrets and upstreams. Its answer is a part of
+// stored keys, so it must not change. Add no further case: the gateway asks for that setting instead.
+
+// place gives each route of s that has webhooks the prefix of its service. running has the routes before a reload.
+func (d *document) place(s service, running routing.Layout) {
+	for i, p := range s.routes {
+		if p.Inbox == "" || s.alone {
+			continue
+		}
+		prefix := d.prefixFor(s, p, running)
+		p.Naming["prefix"] = prefix
+		for holder, state := range d.holders(p.Inbox) {
+			if !state.lives && holder.Prefix() == prefix && p.Stores && !sameService(p, *holder) {
+				holder.Stores = false // if its gateways come back, the old secret must not lead them into this inbox
+			}
+		}
+		s.routes[i] = p
+	}
+}
+
+func (d *document) prefixFor(s service, p routing.Place, running routing.Layout) string {
+	for _, before := range running { // a reload may replace all secrets at once
+		if before.Inbox == p.Inbox && before.Service == p.Service {
+			return before.Prefix()
+		}
+	}
+	var all, ours, abandoned, named, living []string
+	for holder, state := range d.holders(p.Inbox) {
+		prefix := holder.Prefix()
+		all = append(all, prefix)
+		switch {
+		case sameName(p, *holder):
+			return prefix
+		case otherName(p, *holder):
+			named = append(named, prefix)
+		case sameService(p, *holder):
+			ours = append(ours, prefix)
+		case state.lives:
+			living = append(living, prefix)
+		case p.Service == holder.Service && p.Upstream == holder.Upstream:
+			abandoned = append(abandoned, prefix)
+		}
+	}
+	ours, abandoned = without(ours, named), without(abandoned, slices.Concat(named, living))
+	switch earlier := d.earlierPrefix(s, p, running); {
+	case len(ours) > 0:
+		return ours[0]
+	case len(abandoned) == 1: // a restart has replaced all secrets at once
+		return abandoned[0]
+	case earlier != "" && !slices.Contains(all, earlier):
+		return earlier
+	case !p.Stores, !slices.Contains(all, p.Prefix()):
+		return p.Prefix()
+	}
+	return p.Prefix() + cmp.Or(url.QueryEscape(p.Service), p.Secrets[0]) + ":"
+}
+
+// without returns the prefixes that are not taken, sorted and each once. So the configured one is first.
+func without(prefixes, taken []string) []string {
+	slices.Sort(prefixes)
+	return slices.DeleteFunc(slices.Compact(prefixes), func(prefix string) bool { return slices.Contains(taken, prefix) })
+}
+
+// earlierPrefix returns the prefix under which the service has had the URLs of the route p, or "".
+func (d *document) earlierPrefix(s service, p routing.Place, running routing.Layout) string {
+	fits := func(old routing.Place) bool { return p.Overlaps(old) && p.GivenInbox(old.Name()) == old.Inbox }
+	for _, old := range running {
+		if fits(old) && p.Service == old.Service {
+			return old.Prefix()
+		}
+	}
+	for _, e := range d.Entries {
+		for _, old := range e.Routes {
+			if fits(old) && d.succeeds(s, p, old, e) {
+				return old.Prefix()
+			}
+		}
+	}
+	return ""
+}
