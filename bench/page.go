@@ -40,9 +40,18 @@ var (
 // ratioWords name the metrics that have a ratio in any column.
 var ratioWords = map[string]string{metricCPU: "CPU", metricRSS: "memory", metricDisk: "files", metricWritten: "written"}
 
+// word names the column in the heading of its ratio.
+func (c column) word() string { return cmp.Or(ratioWords[c.metric], c.metric) }
+
 // pageTables have the rows that `make bench` measures. For three servers, the lasting loads take nine minutes, and a short one
 // about seven seconds.
 var pageTables = []pageTable{
+	{"ordinary", []column{cpuColumn, {metricP50, "p50, ms"}, p99Column}, []pageRow{
+		{groupOrdinary, "standalone", "standalone"},
+		{groupOrdinary, "three nodes", "three nodes"},
+		{groupOrdinary, "three nodes, 1 ms apart", "three nodes, 1 ms apart"},
+		{groupOrdinary, "idle", "an idle second"},
+	}},
 	{"lasting", []column{rateColumn, cpuColumn, p99Column, pauseColumn}, []pageRow{
 		{groupLasting, "IDEM, no pipeline", "`IDEM`"},
 		{groupLasting, "hold, no pipeline", "hold mode"},
@@ -61,12 +70,6 @@ var pageTables = []pageTable{
 		{groupLasting, "three nodes, no pipeline", "hold mode"},
 		{groupLasting, "three nodes P16", "hold mode, pipelined"},
 	}},
-	{"synced", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
-		{groupDurable, "IDEM operation, 1 client", "`IDEM` operation, 1 client"},
-		{groupDurable, "IDEM operation, 50 clients", "`IDEM` operation"},
-		{groupDurable, "DEDUP CLAIM, 50 clients", "`DEDUP CLAIM`"},
-		{groupDurable, "SET, 50 clients", "`SET`"},
-	}},
 	{"cpu", []column{cpuColumn, rateColumn}, []pageRow{
 		{groupPlain, "SET", "`SET`"},
 		{groupPlain, "GET", "`GET`"},
@@ -84,10 +87,6 @@ var pageTables = []pageTable{
 		{groupMemory, "completed IDEM records", "completed `IDEM` record in memory"},
 		{groupMemory, "DEDUP claims", "`DEDUP` claim"},
 		{groupMemory, "14-byte keys, 32-byte values", "string of 32 bytes"},
-	}},
-	{"nodes", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
-		{groupNodes, "SET, 1 client", "`SET`, 1 client"},
-		{groupNodes, "SET, 50 clients", "`SET`"},
 	}},
 	{"leader-port", []column{rateColumn, {metricKept, "× the leader's own port"}, {metricSeconds, "seconds"}}, []pageRow{
 		{groupLeaderPort, "SET, 50 clients, through a follower", "`SET` through a follower"},
@@ -181,11 +180,11 @@ func (t pageTable) render(r *Report) string {
 		head = append(head, c.heading)
 	}
 	for _, c := range ratios {
-		head = append(head, cmp.Or(ratioWords[c.metric], c.metric)+" × best")
+		head = append(head, c.word()+" × best")
 	}
 	besideFloor := slices.ContainsFunc(t.rows, func(w pageRow) bool { g := r.find(w); return slices.Contains(g.servers(), floor) })
 	if besideFloor {
-		head = append(head, "rate × floor")
+		head = append(head, t.columns[0].word()+" × floor")
 	}
 	threads := slices.ContainsFunc(t.rows, func(w pageRow) bool { g := r.find(w); return g.threaded() != nil })
 	if threads {
@@ -206,7 +205,7 @@ func (t pageTable) render(r *Report) string {
 			cells = append(cells, ratioCell(g.toBest(c.metric)))
 		}
 		if besideFloor {
-			cells = append(cells, ratioCell(g.ratio(g.Rows[0], floor, metricRate)))
+			cells = append(cells, ratioCell(g.ratio(g.Rows[0], floor, t.columns[0].metric)))
 		}
 		if threads {
 			cells = append(cells, cmp.Or(strings.Join(g.threaded(), ", "), "–"))

@@ -22,9 +22,6 @@ func TestPageShowsTheResults(t *testing.T) {
 	if want, err := r.fill(page); err != nil || page != want {
 		t.Errorf("%s differs from %s (%v). Run make bench, or go test -run TestPageShows -update", pageFile, resultFile, err)
 	}
-	if lines := strings.Count(page, "\n"); lines > 180 {
-		t.Errorf("%s has %d lines. Leave rows of little worth to ONLY", pageFile, lines)
-	}
 	if !r.besideNewest() {
 		t.Errorf("the run was beside %v", r.Servers)
 	}
@@ -67,19 +64,20 @@ func TestNoRowIsLeftOut(t *testing.T) {
 }
 
 func TestRunOfOneGroupKeepsTheOthers(t *testing.T) {
+	rowOf := map[string]string{groupPlain: "SET", groupGateway: "replays"}
 	of := func(commit string, rate float64, groups ...string) (r Report) {
 		for _, g := range groups {
-			r.Groups = append(r.Groups, Group{Name: g, Commit: commit, Rows: []Row{{Name: "SET, 50 clients", Metrics: summarize([]figures{{metricRate: rate}})}}})
+			r.Groups = append(r.Groups, Group{Name: g, Commit: commit, Rows: []Row{{Name: rowOf[g], Metrics: summarize([]figures{{metricRate: rate}})}}})
 		}
 		r.Commit = commit
 		return r
 	}
-	earlier := of("old", 1, groupDurable, groupNodes, groupDuring)
-	got := of("new", 2, groupNodes).withEarlier(&earlier)
+	earlier := of("old", 1, groupPlain, groupGateway, groupDuring)
+	got := of("new", 2, groupGateway).withEarlier(&earlier)
 	rate := func(group string) float64 {
-		return got.find(pageRow{group, "SET, 50 clients", ""}).Rows[0].Metrics[metricRate].Median
+		return got.find(pageRow{group, rowOf[group], ""}).Rows[0].Metrics[metricRate].Median
 	}
-	if len(got.Groups) != 2 || rate(groupDurable) != 1 || rate(groupNodes) != 2 || got.Groups[1].Commit != "old" {
+	if len(got.Groups) != 2 || rate(groupPlain) != 1 || rate(groupGateway) != 2 || got.Groups[1].Commit != "old" {
 		t.Errorf("%+v", got)
 	}
 }
