@@ -38,7 +38,7 @@ type holder = operation.Holder
 func New(rdb redis.UniversalClient) *Client {
 	c := &Client{rdb: rdb, waits: newWaits(rdb)}
 	c.now.on = c.send
-	c.runner.Server = rdb
+	c.runner.GroupOf = leader.Groups(rdb, "")
 	operation.SetStore(&c.holder, &serverStore{client: c})
 	return c
 }

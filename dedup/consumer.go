@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/audit"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -83,7 +84,7 @@ func (c *Consumer) Handle(ctx context.Context, key string, record audit.Record, 
 	c.first.Do(func() {
 		c.runner = new(operation.Runner)
 		if h, ok := c.Store.(*Hapax); ok {
-			c.runner.Server, c.runner.KeyPrefix = h.client.Redis(), h.prefix
+			c.runner.GroupOf = leader.Groups(h.client.Redis(), h.prefix)
 		}
 	})
 	e := &exchange{consumer: c, key: key, record: record.Clone(), parent: ctx}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
@@ -204,7 +205,7 @@ func (c *Config) terms(mode operation.Mode) operation.Terms {
 
 func (c *Config) service(b *backend) *httpop.Service {
 	s := &httpop.Service{
-		Terms: c.terms(b.mode), Runner: &operation.Runner{Server: b.server}, Store: b.store, Prefix: c.KeyPrefix, Copies: !c.NoOlderInstances, Marks: !c.NoUpgradeMarks,
+		Terms: c.terms(b.mode), Runner: &operation.Runner{GroupOf: leader.Groups(b.server, "")}, Store: b.store, Prefix: c.KeyPrefix, Copies: !c.NoOlderInstances, Marks: !c.NoUpgradeMarks,
 		NoBodies: c.NoStoreBody,
 		Naming: httpop.Naming{
 			Profile: httpop.Profile(c.Profile), Route: c.Route, PerRoute: c.PerRoute,

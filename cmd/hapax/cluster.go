@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/clusterops"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
@@ -60,12 +61,11 @@ func withCluster(cmd *cobra.Command, where *storeFlags, do func(context.Context,
 	}
 	s := target.Open()
 	defer s.Close()
-	if s.Redis() == nil {
+	cluster, ok := store.As[store.Cluster](s)
+	if !ok {
 		return usageError("PostgreSQL has no groups. Name a Hapax cluster with redis+cluster://")
 	}
-	nodes := clusterops.Connect(s.Redis())
-	defer nodes.Close()
-	r := &clusterRun{Tool: &clusterops.Tool{Nodes: nodes}, cmd: cmd, progress: newProgress(cmd.ErrOrStderr())}
+	r := &clusterRun{Tool: &clusterops.Tool{Nodes: cluster.Nodes()}, cmd: cmd, progress: newProgress(cmd.ErrOrStderr())}
 	r.Progress = r.showProgress
 	if _, err := r.Survey(cmd.Context()); err != nil {
 		return fmt.Errorf("cannot ask the store at %s for its groups: %w", target, target.Explain(err))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/console"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/webhookdemo"
 	"github.com/hapaxkv/hapax/internal/program"
 )
@@ -64,7 +65,7 @@ func consoleCommand() *cobra.Command {
 	return cmd
 }
 
-func serveConsole(ctx context.Context, cmd *cobra.Command, l net.Listener, target *store.Target, o console.Options) error {
+func serveConsole(ctx context.Context, cmd *cobra.Command, l net.Listener, target *open.Target, o console.Options) error {
 	c := console.New(target, o)
 	defer c.Close()
 	at, host := l.Addr().(*net.TCPAddr), o.HostName
@@ -93,7 +94,7 @@ func serveDemo(cmd *cobra.Command, l net.Listener, o console.Options) (err error
 		return err
 	}
 	defer func() { err = errors.Join(err, own.Stop()) }()
-	target := store.InDir(dir, "")
+	target := open.InDir(dir, "")
 	shop, err := console.OpenShop(target)
 	if err != nil {
 		return err

@@ -20,6 +20,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/tracing"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/base/systemd"
 	"github.com/hapaxkv/hapax/internal/program"
@@ -89,7 +90,7 @@ func (p *gatewayProcess) announceMemory(ownStore bool) {
 }
 
 // serveWithSharedStore starts also while the store is down. If the store answers and refuses, waiting would not help.
-func (p *gatewayProcess) serveWithSharedStore(ctx context.Context, target *store.Target) error {
+func (p *gatewayProcess) serveWithSharedStore(ctx context.Context, target *open.Target) error {
 	defer p.memoryLimit.BoundHeap(func() int64 { return 0 })()
 	connect := func(ctx context.Context) error {
 		s, err := target.Connect(ctx)
@@ -101,7 +102,7 @@ func (p *gatewayProcess) serveWithSharedStore(ctx context.Context, target *store
 	const patience = 3 * time.Second // a health check must not wait for an address that drops packets
 	first, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	if err := connect(first); store.IsDown(err) && ctx.Err() == nil {
+	if err := connect(first); open.IsDown(err) && ctx.Err() == nil {
 		p.log.Warn("Starting without the store. The gateway is not ready until the store answers", "reason", err)
 		p.host.Connect = connect
 	} else if err != nil {
@@ -110,7 +111,7 @@ func (p *gatewayProcess) serveWithSharedStore(ctx context.Context, target *store
 	return p.serve(ctx, target)
 }
 
-func (p *gatewayProcess) serve(ctx context.Context, target *store.Target) error {
+func (p *gatewayProcess) serve(ctx context.Context, target *open.Target) error {
 	// Commands share a sync only if they are sent at the same time. The pool opens only the connections that it needs.
 	target.Connections, target.ID = 256, p.config.StoreID
 	s := target.Open()
@@ -152,7 +153,7 @@ func (p *gatewayProcess) serveWithOwnStore(ctx context.Context, dir string, stor
 		<-own.Done()
 		cancel()
 	}()
-	target, stop := store.InDir(dir, ""), sync.OnceValue(own.Stop)
+	target, stop := open.InDir(dir, ""), sync.OnceValue(own.Stop)
 	p.host.StopStore = func() { _ = stop() } // the call below returns the error
 	p.host.ResizeStore = func(maxBytes int) error {
 		rdb := target.Client().Redis()

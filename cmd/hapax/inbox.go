@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
@@ -52,7 +53,7 @@ func withInbox(cmd *cobra.Command, where *storeFlags, do func(context.Context, i
 }
 
 func withInboxStore(cmd *cobra.Command, where *storeFlags, do func(context.Context, store.Store) error) error {
-	return withStore(cmd, where, func(ctx context.Context, s store.Store, _ *store.Target) error {
+	return withStore(cmd, where, func(ctx context.Context, s store.Store, _ *open.Target) error {
 		err := do(ctx, s)
 		if errors.Is(err, inbox.ErrNotFound) || errors.Is(err, inbox.ErrNoRoute) {
 			return exitError{exitNotFound, err}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
@@ -49,14 +50,14 @@ func opsCommand() *cobra.Command {
 }
 
 // withOperations is withStore for the commands of hapax ops.
-func withOperations(cmd *cobra.Command, where *storeFlags, do func(context.Context, ops.Store, *store.Target) error) error {
-	return withStore(cmd, where, func(ctx context.Context, s store.Store, target *store.Target) error {
+func withOperations(cmd *cobra.Command, where *storeFlags, do func(context.Context, ops.Store, *open.Target) error) error {
+	return withStore(cmd, where, func(ctx context.Context, s store.Store, target *open.Target) error {
 		return do(ctx, s.Operations(), target)
 	})
 }
 
 // withStore connects, calls do, and gives its error a hint and an exit code.
-func withStore(cmd *cobra.Command, where *storeFlags, do func(context.Context, store.Store, *store.Target) error) error {
+func withStore(cmd *cobra.Command, where *storeFlags, do func(context.Context, store.Store, *open.Target) error) error {
 	target, err := where.target(cmd)
 	if err != nil {
 		return err
@@ -95,7 +96,7 @@ func opsList(where *storeFlags) *cobra.Command {
 		if err := filter.Validate(); err != nil {
 			return exitError{exitUsage, err}
 		}
-		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, _ *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, _ *open.Target) error {
 			progress := newProgress(cmd.ErrOrStderr())
 			found, err := ops.List(ctx, c, *filter, progress.searching)
 			progress.clear()
@@ -180,7 +181,7 @@ func opsShow(where *storeFlags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, _ *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, _ *open.Target) error {
 			o, err := which.look(ctx, c, key)
 			switch {
 			case err != nil:

@@ -11,7 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
-	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
@@ -44,7 +44,7 @@ func (f *batchFlags) confirm(cmd *cobra.Command) (agreed bool, err error) {
 }
 
 // run asks, and applies a batch that was shown.
-func (a action) run(cmd *cobra.Command, f *batchFlags, c ops.Store, target *store.Target, b *ops.Batch) error {
+func (a action) run(cmd *cobra.Command, f *batchFlags, c ops.Store, target *open.Target, b *ops.Batch) error {
 	out, done := cmd.OutOrStdout(), strings.ToLower(a.done)
 	switch {
 	case len(b.Ready)+len(b.Refused) == 0:

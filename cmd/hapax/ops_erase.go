@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
-	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
@@ -44,7 +44,7 @@ func opsErase(where *storeFlags) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *open.Target) error {
 			b, err := plan(ctx, c)
 			if err != nil {
 				return fmt.Errorf("%w\nNothing was changed", err)

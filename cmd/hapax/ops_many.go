@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
-	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
@@ -62,7 +62,7 @@ func opsResolveMany(where *storeFlags) *cobra.Command {
 		if err != nil {
 			return exitError{exitUsage, err}
 		}
-		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *open.Target) error {
 			progress := newProgress(cmd.ErrOrStderr())
 			b, err := plan(ctx, c, progress.counting("Checking"))
 			progress.clear()

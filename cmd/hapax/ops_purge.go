@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 )
 
 const purgeHelp = `Make erased, deleted and expired data leave the files of the store now, and not only within purge-within.
@@ -23,12 +23,13 @@ func opsPurge(where *storeFlags) *cobra.Command {
 
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return withStore(cmd, where, func(ctx context.Context, s store.Store, _ *store.Target) error {
-				if s.Redis() == nil {
+			return withStore(cmd, where, func(ctx context.Context, s store.Store, _ *open.Target) error {
+				purger, ok := store.As[store.Purger](s)
+				if !ok {
 					return errors.New("only a Hapax server can purge. PostgreSQL reuses the space of erased data after VACUUM")
 				}
 				purged := make(chan error, 1)
-				go func() { purged <- ops.Purge(ctx, s.Redis()) }() // go-redis does not stop reading at an interrupt
+				go func() { purged <- purger.Purge(ctx) }() // go-redis does not stop reading at an interrupt
 				select {
 				case <-ctx.Done():
 					return fmt.Errorf("%w\nA purge that has begun goes on", ctx.Err())

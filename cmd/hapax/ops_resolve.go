@@ -13,7 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
-	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 )
 
 const resolveHelp = `End an open operation, after you have found out whether it took effect.
@@ -81,7 +81,7 @@ func decideOne(cmd *cobra.Command, where *storeFlags, decide func() (ops.Decisio
 		if err != nil {
 			return exitError{exitUsage, err}
 		}
-		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *store.Target) error {
+		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *open.Target) error {
 			o, err := which.look(ctx, c, key)
 			if err == nil {
 				err = f.confirm(cmd, target, o, decision)
@@ -160,7 +160,7 @@ func readFile(cmd *cobra.Command, flag, name string, mostBytes int64) ([]byte, e
 }
 
 // confirm shows the operation and the plan, and asks.
-func (f *confirmFlags) confirm(cmd *cobra.Command, target *store.Target, o ops.Operation, d ops.Decision) error {
+func (f *confirmFlags) confirm(cmd *cobra.Command, target *open.Target, o ops.Operation, d ops.Decision) error {
 	out := cmd.OutOrStdout()
 	fmt.Fprintln(out, describe(o))
 	if f.version != "" && f.version != o.Version {

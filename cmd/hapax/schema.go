@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/postgres"
 )
 
 func init() { commands = append(commands, schemaCommand) }
@@ -17,9 +17,9 @@ func schemaCommand() *cobra.Command {
 			"Give the same --table as in the store's URL. Without a schema in it, the tables go into the first schema of the search_path.",
 		Example: "  hapax schema | psql postgres://owner@host/database",
 	}
-	table := cmd.Flags().String("table", store.DefaultTable, "`NAME` of the table of requests, as in the option table of the store's URL")
+	table := cmd.Flags().String("table", postgres.DefaultTable, "`NAME` of the table of requests, as in the option table of the store's URL")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		text, err := store.Schema(*table)
+		text, err := postgres.Schema(*table)
 		if err != nil {
 			return exitError{exitUsage, err}
 		}

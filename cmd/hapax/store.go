@@ -9,13 +9,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 )
 
 // storeHelp explains the flags of storeFlags.
 const storeHelp = `The store is the one that --store, --dir or ` + store.URLVariable + ` names, in this order.
 Otherwise it is ` + store.DefaultDir + `/` + store.SocketName + ` if that exists, or 127.0.0.1:6379. A URL is one of:
 
-` + store.Forms + `
+` + open.Forms + `
 
 Other users of this machine can read flags. Put the password into ` + store.PasswordVariable + `,
 or the whole URL into ` + store.URLVariable + `. With _FILE after its name, each variable names a file instead.`
@@ -59,7 +60,7 @@ func (f *storeFlags) refuseBlanks(cmd *cobra.Command) error {
 }
 
 // remote returns the store that a URL names, or nil if there is no URL or --dir overrides it.
-func (f *storeFlags) remote(cmd *cobra.Command) (*store.Target, error) {
+func (f *storeFlags) remote(cmd *cobra.Command) (*open.Target, error) {
 	if flags := cmd.Flags(); flags.Changed("store") && flags.Changed("dir") {
 		return nil, usageError("--store and --dir name two stores: give one of them")
 	}
@@ -79,7 +80,7 @@ func (f *storeFlags) remote(cmd *cobra.Command) (*store.Target, error) {
 	case url == "":
 		return nil, nil
 	}
-	target, err := store.Parse(url, os.Getenv(store.PasswordVariable))
+	target, err := open.Parse(url, os.Getenv(store.PasswordVariable))
 	if err == nil && old != "" {
 		err = moveFrom(old, target)
 	}
@@ -89,8 +90,8 @@ func (f *storeFlags) remote(cmd *cobra.Command) (*store.Target, error) {
 	return target, nil
 }
 
-func moveFrom(url string, to *store.Target) error {
-	old, err := store.Parse(url, os.Getenv(store.OldPasswordVariable))
+func moveFrom(url string, to *open.Target) error {
+	old, err := open.Parse(url, os.Getenv(store.OldPasswordVariable))
 	if err != nil {
 		return fmt.Errorf("--old-store: %w", err)
 	}
@@ -98,7 +99,7 @@ func moveFrom(url string, to *store.Target) error {
 }
 
 // target returns the store for a tool. If the user has named none, it says which one it takes.
-func (f *storeFlags) target(cmd *cobra.Command) (*store.Target, error) {
+func (f *storeFlags) target(cmd *cobra.Command) (*open.Target, error) {
 	if target, err := f.remote(cmd); err != nil {
 		return nil, err
 	} else if target != nil {
@@ -107,9 +108,9 @@ func (f *storeFlags) target(cmd *cobra.Command) (*store.Target, error) {
 	}
 	password := os.Getenv(store.PasswordVariable)
 	if f.dir != "" {
-		return store.InDir(f.dir, password), nil
+		return open.InDir(f.dir, password), nil
 	}
-	target := store.Default(password)
+	target := open.Default(password)
 	cmd.PrintErrf("Using the store at %s. Name another with --store or --dir.\n", target)
 	return target, nil
 }

@@ -17,6 +17,7 @@ import (
 	client "github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/e2e/harness"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -189,7 +190,7 @@ func (s *growingShop) plainClientsFail() {
 // Only one group has the id.
 func (s *growingShop) noGroupPassesForAnotherStore() {
 	for _, c := range s.All {
-		target, _ := store.Parse("redis+cluster://"+c.Leader().String(), "")
+		target, _ := open.Parse("redis+cluster://"+c.Leader().String(), "")
 		target.ID = "K7Q2M4XWZ3TB6RJ5AFYDHNCE2L"
 		other := target.Client()
 		for _, key := range []string{"a", "b"} { // one for each group

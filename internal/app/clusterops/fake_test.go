@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/app/leaders"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
@@ -93,13 +93,13 @@ func (f *fake) report(id slotmap.ID) (slotmap.Report, error) {
 	return r, nil
 }
 
-func (f *fake) Groups(context.Context) (found []leaders.Group, _ error) {
+func (f *fake) Groups(context.Context) (found []store.Group, _ error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, g := range f.state.Groups {
 		if !g.Gone {
 			r, err := f.report(g.ID)
-			found = append(found, leaders.Group{Group: g, Report: r, Err: err})
+			found = append(found, store.Group{Group: g, Report: r, Err: err})
 		}
 	}
 	return found, nil

@@ -15,13 +15,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/leaders"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
 // Tool works on one cluster.
 type Tool struct {
-	Nodes Nodes
+	Nodes store.Nodes
 	// Patience is how long it tries again while nothing advances.
 	Patience time.Duration
 	// Progress gets a line about what it does or waits for, many times a second.
@@ -95,9 +95,9 @@ func (t *Tool) Survey(ctx context.Context) (*Cluster, error) {
 	return c, nil
 }
 
-func (t *Tool) group(known slotmap.Group, runs slotmap.Runs, found []leaders.Group) *Group {
+func (t *Tool) group(known slotmap.Group, runs slotmap.Runs, found []store.Group) *Group {
 	g := &Group{Group: known, Slots: runs.Of(known.ID), Address: t.Nodes.Address(known.Contact())}
-	switch i := slices.IndexFunc(found, func(f leaders.Group) bool { return f.ID == known.ID }); {
+	switch i := slices.IndexFunc(found, func(f store.Group) bool { return f.ID == known.ID }); {
 	case i < 0:
 		g.Err = fmt.Errorf("%v is not known to the groups that answer", g)
 	case found[i].Err != nil:

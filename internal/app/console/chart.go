@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
 // The size of a chart's viewBox. The style sheet stretches it.
@@ -14,24 +16,20 @@ const chartWidth, chartHeight = 600, 100
 // measure returns a value for the time between two samples of one run, or false if there is none.
 type measure func(before, after sample) (float64, bool)
 
-// perSecond measures counters. CONFIG RESETSTAT makes them fall.
-func perSecond(counters ...string) measure {
+// perSecond measures a counter. CONFIG RESETSTAT makes it fall.
+func perSecond(counter func(store.Traffic) int64) measure {
 	return func(before, after sample) (float64, bool) {
-		n := after.sum(counters...) - before.sum(counters...)
+		n := counter(after.Traffic) - counter(before.Traffic)
 		return float64(n) / after.at.Sub(before.at).Seconds(), n >= 0
 	}
 }
 
 // commitMilli has no value without writes, because the server's average then stays as it was.
 func commitMilli(before, after sample) (float64, bool) {
-	micro := after.sum("log_sync_usec")
-	if after.has("cluster_commit_usec") {
-		micro = after.sum("cluster_commit_usec")
-	}
-	return float64(micro) / 1000, after.sum("log_enabled") == 1 && after.sum("log_last_lsn") > before.sum("log_last_lsn")
+	return float64(after.Traffic.CommitMicro) / 1000, after.Traffic.LogRecords > before.Traffic.LogRecords
 }
 
-func roundTripMilli(_, after sample) (float64, bool) { return after.took.Seconds() * 1000, true }
+func roundTripMilli(_, after sample) (float64, bool) { return after.RoundTrip.Seconds() * 1000, true }
 
 type chart struct {
 	Title, Unit, Note string
@@ -49,12 +47,12 @@ type line struct {
 func charts(samples []sample, now time.Time) []chart {
 	all := []chart{
 		{Title: "Operations", Unit: "per second", Note: "A replay is a retry that gets the first result.", Lines: []line{
-			{Name: "New", Class: "first", measure: perSecond("idem_acquired", "idem_run_first", "dedup_claimed", "once_first")},
-			{Name: "Replays", Class: "second", measure: perSecond("idem_completed", "idem_run_repeat", "dedup_duplicate", "once_repeat")},
+			{Name: "New", Class: "first", measure: perSecond(func(t store.Traffic) int64 { return t.New })},
+			{Name: "Replays", Class: "second", measure: perSecond(func(t store.Traffic) int64 { return t.Replays })},
 		}},
 		{Title: "Refused", Unit: "per second", Note: "A conflict is another request under a used key.", Lines: []line{
-			{Name: "Conflicts", Class: "conflicts", measure: perSecond("idem_conflict", "dedup_conflict")},
-			{Name: "Errors", Class: "errors", measure: perSecond("total_error_replies")},
+			{Name: "Conflicts", Class: "conflicts", measure: perSecond(func(t store.Traffic) int64 { return t.Conflicts })},
+			{Name: "Errors", Class: "errors", measure: perSecond(func(t store.Traffic) int64 { return t.Errors })},
 		}},
 		{Title: "Latency", Unit: "milliseconds", Note: "Each write waits for a commit. This is the average.", Lines: []line{
 			{Name: "Commit", Class: "first", measure: commitMilli},
@@ -113,7 +111,8 @@ func (c *chart) draw(samples []sample, now time.Time, window time.Duration) {
 				fmt.Fprintf(&path, "M%.1f %.1f", x, y)
 			}
 			fmt.Fprintf(&path, "L%.1f %.1f", x, y)
-			if drawing = true; j == len(samples)-1 && age <= freshFor {
+			drawing = true
+			if j == len(samples)-1 && age <= freshFor {
 				l.Now = figure(v)
 			}
 		}

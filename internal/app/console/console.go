@@ -12,13 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
-	"github.com/hapaxkv/hapax/internal/app/leaders"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
 
@@ -42,7 +40,7 @@ type Options struct {
 // Console is an http.Handler.
 type Console struct {
 	Options
-	target   *store.Target
+	target   *open.Target
 	store    store.Store
 	guard    *guard
 	monitor  *monitor
@@ -60,14 +58,14 @@ type Console struct {
 }
 
 // New returns a console for the store, which need not be up. The caller must Close it.
-func New(target *store.Target, o Options) *Console { return newConsole(target, target.Open(), o) }
+func New(target *open.Target, o Options) *Console { return newConsole(target, target.Open(), o) }
 
-func newConsole(target *store.Target, s store.Store, o Options) *Console {
+func newConsole(target *open.Target, s store.Store, o Options) *Console {
 	inboxes := s.Inbox()
 	surveyor := inboxops.NewSurveyor(inboxes, s.Values())
 	c := &Console{
 		Options: o, target: target, store: s, guard: newGuard(o.HostName), withTimeout: context.WithTimeout,
-		monitor: &monitor{store: s, surveyor: surveyor, finder: leaders.New(s.Redis())}, inboxes: inboxes, surveyor: surveyor, searches: &searches{store: s}, pages: http.NewServeMux(),
+		monitor: &monitor{store: s, surveyor: surveyor}, inboxes: inboxes, surveyor: surveyor, searches: &searches{store: s}, pages: http.NewServeMux(),
 	}
 	c.pages.HandleFunc("GET /{$}", c.overview)
 	c.pages.HandleFunc("GET /operations", c.list)
@@ -95,10 +93,7 @@ func (c *Console) Link(hostPort string) string {
 }
 
 // Close closes the connections to the store.
-func (c *Console) Close() error {
-	c.monitor.finder.Close()
-	return c.store.Close()
-}
+func (c *Console) Close() error { return c.store.Close() }
 
 // Serve answers browsers until ctx ends. Then it waits for operations that are being resolved.
 func (c *Console) Serve(ctx context.Context, l net.Listener) error {
@@ -117,7 +112,7 @@ func (c *Console) Serve(ctx context.Context, l net.Listener) error {
 }
 
 // patiently repeats a read while the leader may be changing.
-func patiently(ctx context.Context, rdb redis.UniversalClient, read func() error) error {
+func patiently(ctx context.Context, s store.Store, read func() error) error {
 	var since time.Time
 	for {
 		err := read()
@@ -127,7 +122,7 @@ func patiently(ctx context.Context, rdb redis.UniversalClient, read func() error
 		if err == nil || !away(err) || ctx.Err() != nil || time.Since(since) > leaderPatience {
 			return err
 		}
-		findLeader(ctx, rdb)
+		findLeader(ctx, s)
 		time.Sleep(200 * time.Millisecond)
 	}
 }
@@ -138,9 +133,8 @@ func away(err error) bool {
 	return errors.As(err, &network) || leader.Changes(err) || says(err, "EOF", "sentinels", "LOADING", "SQLSTATE 57P", "SQLSTATE 08")
 }
 
-// findLeader makes a cluster client ask who leads. It notices a new leader only when a command has a key.
-func findLeader(ctx context.Context, rdb redis.UniversalClient) {
-	if cluster, ok := rdb.(*redis.ClusterClient); ok {
-		cluster.ReloadState(ctx)
+func findLeader(ctx context.Context, s store.Store) {
+	if cluster, ok := store.As[store.Cluster](s); ok {
+		cluster.Refresh(ctx)
 	}
 }

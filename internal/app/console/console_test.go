@@ -17,7 +17,8 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
-	"github.com/hapaxkv/hapax/internal/app/store"
+	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -31,10 +32,10 @@ type visit struct {
 func newVisit(t *testing.T, o Options, flags ...string) visit {
 	t.Parallel()
 	addr := testserver.StartPaced(t, flags...).Addr
-	target, err := store.Parse(addr, "")
+	target, err := open.Parse(addr, "")
 	require.NoError(t, err)
 	// The client and the pages have no deadlines, so that a machine that stalls fails no test.
-	v := visit{newConsole(target, store.OnServer(hapax.New(redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, WriteTimeout: -1}))), o), t}
+	v := visit{newConsole(target, hapaxstore.New(hapax.New(redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, WriteTimeout: -1}))), o), t}
 	v.withTimeout = func(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
@@ -44,7 +45,7 @@ func newVisit(t *testing.T, o Options, flags ...string) visit {
 
 func (v visit) do(args ...any) any {
 	v.t.Helper()
-	reply, err := v.store.Redis().Do(v.t.Context(), args...).Result()
+	reply, err := v.redis().Do(v.t.Context(), args...).Result()
 	require.NoError(v.t, err)
 	return reply
 }
@@ -185,7 +186,7 @@ func TestShowsAFinishedWebhookByItsID(t *testing.T) {
 
 func TestOnlyAPersonStartsASearch(t *testing.T) {
 	v := newVisit(t, Options{})
-	pipe := v.store.Redis().Pipeline()
+	pipe := v.redis().Pipeline()
 	pipe.Do(t.Context(), "idem", "oldest", "begin", "f", "o", 600000)
 	pipe.Do(t.Context(), "dedup", "labelled", "claim", 600000, "label", "acct_17")
 	for i := range maxRows {
@@ -219,10 +220,16 @@ func TestOverviewExplainsWhatItCannotAsk(t *testing.T) {
 		strings.Replace(v.target.String(), "//", "//guest:no@", 1): "refused the login",
 		"unix://" + t.TempDir() + "/s":                             "The store does not answer.",
 	} {
-		target, err := store.Parse(url, "")
+		target, err := open.Parse(url, "")
 		require.NoError(t, err)
 		other := visit{New(target, Options{}), t}
 		other.await("/", text)
 		require.NoError(t, other.Close())
 	}
+}
+
+func (v visit) redis() *redis.Client {
+	rdb := redis.NewClient(&redis.Options{Addr: strings.TrimPrefix(v.target.String(), "redis://"), ReadTimeout: -1, WriteTimeout: -1})
+	v.t.Cleanup(func() { rdb.Close() })
+	return rdb
 }

@@ -27,7 +27,7 @@ type move struct {
 
 // describeGroups fills in the cards, and returns what a person should know. Each group is judged by itself, because a
 // sum would hide one that is full.
-func (o *overview) describeGroups(samples []sample, clusterURL bool) []finding {
+func (o *overview) describeGroups(samples []sample) []finding {
 	var all findings
 	s := last(samples)
 	for _, g := range s.groups {
@@ -51,7 +51,7 @@ func (o *overview) describeGroups(samples []sample, clusterURL bool) []finding {
 	}
 	slices.SortStableFunc(o.Groups, func(a, b groupRow) int { return strings.Compare(a.Address, b.Address) })
 	all.lostSlots(samples)
-	if !clusterURL {
+	if s.OneGroupOnly {
 		all.add(warn, "This address reaches only one group.", "To see all operations and inboxes, start the console with a `redis+cluster://` URL.")
 	}
 	all.operations(s)
@@ -69,7 +69,7 @@ func (o *overview) describeGroup(row *groupRow, g groupSample, samples []sample)
 		own[len(own)-1].Detail = problem
 	}
 	row.Keys, row.Memory, row.Disk = count(g.report.Keys), rooms[0].Amount, rooms[1].Amount
-	row.Nodes = count(g.sum("cluster_nodes_up")) + " of " + count(g.sum("cluster_nodes"))
+	row.Nodes = count(g.Replication.NodesUp) + " of " + count(g.Replication.Nodes)
 	switch state := g.report.State; {
 	case state.Restored:
 		row.State = "Restored"
@@ -80,12 +80,14 @@ func (o *overview) describeGroup(row *groupRow, g groupSample, samples []sample)
 	case row.Slots > 0:
 		row.State = "Serves"
 	default:
-		if row.State = "Empty"; len(o.Moves) == 0 {
+		row.State = "Empty"
+		if len(o.Moves) == 0 {
 			own.add(warn, "It has no slots.", "Give it some with `hapax cluster rebalance`, or remove it with `hapax cluster forget`.")
 		}
 	}
 	own.sort()
-	if row.Tone = good; len(own) > 0 {
+	row.Tone = good
+	if len(own) > 0 {
 		row.Tone = own[0].Tone
 	}
 	o.addRooms(rooms, members, row.Address)
@@ -95,7 +97,8 @@ func (o *overview) describeGroup(row *groupRow, g groupSample, samples []sample)
 // addRooms keeps the fullest memory and the fullest disk, and the nodes that need attention.
 func (o *overview) addRooms(rooms []room, members []node, address string) {
 	for i, r := range rooms {
-		if r.Group = address; len(o.Rooms) == i {
+		r.Group = address
+		if len(o.Rooms) == i {
 			o.Rooms = append(o.Rooms, r)
 		} else if r.Percent > o.Rooms[i].Percent {
 			o.Rooms[i] = r

@@ -8,33 +8,31 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
 var lastQuarter = slotmap.Range{First: 12288, Last: 16383}
 
 // twoGroups returns a sample of a:1 and b:1, which has a quarter of the slots. Each text has fields of one INFO.
-func twoGroups(second int64, a, b string, change func(a, b *groupSample)) sample {
+func twoGroups(second int64, a, b string, change func(a, b *store.GroupStatus)) sample {
 	known := []slotmap.Group{{ID: 1, Nodes: []slotmap.Node{{Host: "a", Port: 1}}}, {ID: 2, Nodes: []slotmap.Node{{Host: "b", Port: 1}}}}
-	groups := make([]groupSample, 2)
+	groups := make([]store.GroupStatus, 2)
 	for i, text := range []string{a, b} {
 		runs := slotmap.Runs{{Range: slotmap.Range{Last: 12287}, Owner: 1, Held: i == 0}, {Range: lastQuarter, Owner: 2, Epoch: 1, Held: i == 1}}
 		state := &slotmap.State{Cluster: 1, Self: known[i].ID, Groups: known, Runs: runs}
-		groups[i] = groupSample{watched("cluster_nodes:1 cluster_nodes_up:1 " + text)[0], known[i], slotmap.Report{State: state, Keys: 5}}
-		groups[i].at = time.Unix(second, 0)
+		groups[i] = store.GroupStatus{Status: watched("cluster_nodes:1 cluster_nodes_up:1 " + text)[0].Status, Group: store.Group{Group: known[i], Report: slotmap.Report{State: state, Keys: 5}}}
 	}
 	if change != nil {
 		change(&groups[0], &groups[1])
 	}
-	s := combine(groups)
-	s.at = time.Unix(second, 0)
-	return s
+	return newSample(time.Unix(second, 0), store.Merge(groups), nil)
 }
 
 func TestHealthOfGroups(t *testing.T) {
 	for _, c := range []struct {
 		want, a, b string
-		change     func(a, b *groupSample)
+		change     func(a, b *store.GroupStatus)
 	}{
 		{want: "All is well."},
 		{want: "Group at b:1: Memory is 95% full.", b: "used_memory:950000"}, // the sum is below half
@@ -43,14 +41,14 @@ func TestHealthOfGroups(t *testing.T) {
 		{want: "3 operations are stuck", a: "dedup_unknown_claims:1", b: "dedup_unknown_claims:2"},
 		{want: "open for 3 min", a: "idem_oldest_pending_msec:100000", b: "idem_oldest_pending_msec:200000"},
 		{want: "stuck operation in 3 days", a: "dedup_unknown_min_ttl_msec:-1", b: "dedup_unknown_claims:1 dedup_unknown_min_ttl_msec:259200000"},
-		{want: "its 4,096 slots are not served", change: func(_, b *groupSample) { b.err, b.report = errors.New("refused"), slotmap.Report{} }},
-		{want: "Group at b:1: It was restored", change: func(_, b *groupSample) { b.report.State.Restored = true }},
-		{want: "Group at a:1: It reports a problem.", change: func(a, _ *groupSample) { a.report.Problems = []string{"no answer"} }},
-		{want: "4,096 slots have no group.", change: func(_, b *groupSample) { b.report.State.Runs[1].Held = false }},
+		{want: "its 4,096 slots are not served", change: func(_, b *store.GroupStatus) { b.Err, b.Report = errors.New("refused"), slotmap.Report{} }},
+		{want: "Group at b:1: It was restored", change: func(_, b *store.GroupStatus) { b.Report.State.Restored = true }},
+		{want: "Group at a:1: It reports a problem.", change: func(a, _ *store.GroupStatus) { a.Report.Problems = []string{"no answer"} }},
+		{want: "4,096 slots have no group.", change: func(_, b *store.GroupStatus) { b.Report.State.Runs[1].Held = false }},
 	} {
 		samples := []sample{twoGroups(0, c.a, c.b, c.change), twoGroups(2, c.a, c.b, c.change)}
 		var titles string
-		for _, f := range new(overview).describeGroups(samples, true) {
+		for _, f := range new(overview).describeGroups(samples) {
 			titles += f.Title
 		}
 		require.Contains(t, titles, c.want)
@@ -66,9 +64,9 @@ func TestChartsAddTheGroups(t *testing.T) {
 
 func TestTheOverviewShowsAMove(t *testing.T) {
 	var o overview
-	o.describeGroups([]sample{twoGroups(0, "", "used_memory:500000", func(a, _ *groupSample) {
-		a.report.Sending = &slotmap.Progress{Move: slotmap.Move{To: 2, Slots: slotmap.Range{First: 7, Last: 9}}, SentBytes: 1 << 20, TotalBytes: 4 << 20}
-	})}, true)
+	o.describeGroups([]sample{twoGroups(0, "", "used_memory:500000", func(a, _ *store.GroupStatus) {
+		a.Report.Sending = &slotmap.Progress{Move: slotmap.Move{To: 2, Slots: slotmap.Range{First: 7, Last: 9}}, SentBytes: 1 << 20, TotalBytes: 4 << 20}
+	})})
 	var page strings.Builder
 	require.NoError(t, templates.ExecuteTemplate(&page, "overview.html", frame{Body: o}))
 	for _, want := range []string{"from a:1 to b:1", `value="25"`, "1.0 MiB of about 4.0 MiB sent", "75%", "4,096 slots", "fullest at b:1"} {

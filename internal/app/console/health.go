@@ -3,11 +3,11 @@ package console
 import (
 	"cmp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/base/alarm"
 )
 
@@ -77,7 +77,7 @@ func (f findings) finish(s sample) []finding {
 	f.sort()
 	switch {
 	case len(f) > 0:
-	case s.sum("records") == 0 && s.has("records"):
+	case s.Records == store.Known(0):
 		f.add(good, "The store is ready, and has no operations yet.",
 			"They appear when a service uses `IDEM`, `DEDUP`, the middleware or the gateway. `hapax console --demo` shows a store with traffic.")
 	default:
@@ -108,54 +108,35 @@ func (f *findings) warnings(lines []string) {
 // writes finds the reasons for which the store refuses writes.
 func (f *findings) writes(samples []sample) {
 	s := last(samples)
-	refused := func(code string) bool {
-		recent := since(samples, s.at.Add(-refusalsCount))
-		before := recent[slices.IndexFunc(recent, s.sameRun)]
-		return s.sum("errorstat_"+code) > before.sum("errorstat_"+code)
-	}
-	switch raised := alarms(s); {
+	recent := since(samples, s.at.Add(-refusalsCount))
+	before := recent[slices.IndexFunc(recent, s.sameRun)]
+	switch raised := s.Alarms; {
 	case raised.Has(alarm.DiskFull):
 		f.add(bad, "The disk is full, and the store refuses new operations.", "Free some disk space. Do not restart the server: a start needs disk space too. Nothing is lost.")
 	case raised.Has(alarm.MemoryFull):
 		f.add(bad, "Memory is full, and the store refuses new operations.", "Raise `maxmemory`, or keep records for a shorter time.")
 	case raised.Stops(alarm.Grow):
 		f.add(bad, "The store refuses new operations: "+raised.Reasons()+".", "Check the disks of all nodes, and read the server's log.")
-	case refused("OOM"):
+	case s.Traffic.RefusedForMemory > before.Traffic.RefusedForMemory:
 		f.add(bad, "The store has just refused writes for lack of memory.", "Raise `maxmemory`, or keep records for a shorter time.")
-	case refused("MISCONF"), refused("NOREPLICAS"):
+	case s.Traffic.RefusedAsUnsafe > before.Traffic.RefusedAsUnsafe:
 		f.add(bad, "The store has just refused writes that it could not keep safe.", "Check the disks of all nodes, and read the server's log.")
 	}
 }
 
-// alarms returns why the store refuses writes. An older server does not say, but other fields show two of the reasons.
-func alarms(s sample) (raised alarm.Set) {
-	if names, says := s.info["alarms"]; says {
-		return alarm.Parse(names)
-	}
-	if s.info["aof_last_write_status"] == "err" {
-		raised |= alarm.DiskFull
-	}
-	if used, limit := memoryUse(s); s.sum("maxmemory") > 0 && used >= limit {
-		raised |= alarm.MemoryFull
-	}
-	return raised
-}
-
 func (f *findings) operations(s sample) {
 	elsewhere := ""
-	for name := range s.info {
-		if db, err := strconv.Atoi(strings.TrimPrefix(name, "db")); err == nil && db != 0 {
-			elsewhere = " This counts all databases; the list has only that of the store's URL."
-		}
+	if s.OtherDatabases {
+		elsewhere = " This counts all databases; the list has only that of the store's URL."
 	}
-	oldest := s.sum("idem_oldest_pending_msec")
-	if unknown := s.sum("dedup_unknown_claims"); unknown > 0 {
+	oldest := s.Open.OldestPendingMilli
+	if unknown := s.Open.Unknown.Value; unknown > 0 {
 		f.add(warn, counted(unknown, "operation is stuck: its outcome is", "operations are stuck: their outcome is")+" unknown.",
 			"Retries are refused until a reconciler or you find out what happened, and resolve it."+elsewhere)
 		(*f)[len(*f)-1].Operations = true
 		f.forgetting(s)
 	} else {
-		oldest = max(oldest, s.sum("dedup_oldest_claimed_msec"))
+		oldest = max(oldest, s.Open.OldestClaimedMilli)
 	}
 	if age := time.Duration(oldest) * time.Millisecond; age > longOpen {
 		f.add(warn, "An operation has been open for "+span(age)+".", "If your operations take less time, its owner has probably died. Find out what happened."+elsewhere)
@@ -165,19 +146,19 @@ func (f *findings) operations(s sample) {
 
 // forgetting warns before the first unknown outcome expires. An older server does not say when.
 func (f *findings) forgetting(s sample) {
-	ttlMilli, err := strconv.ParseInt(s.info["dedup_unknown_min_ttl_msec"], 10, 64)
-	if ttl := time.Duration(ttlMilli) * time.Millisecond; err == nil && ttl >= 0 && ttl < ops.WarningPeriod {
+	ttl := time.Duration(s.Open.UnknownTTLMilli.Value) * time.Millisecond
+	if s.Open.UnknownTTLMilli.Known && ttl < ops.WarningPeriod {
 		f.add(warn, "The store forgets a stuck operation in "+span(ttl)+".", "A retry then runs it again, although it may have happened. Resolve it before.")
 		(*f)[len(*f)-1].Operations = true
 	}
 }
 
 func (f *findings) cluster(s sample, nodes []node) {
-	all, up := s.sum("cluster_nodes"), s.sum("cluster_nodes_up")
+	all, up := s.Replication.Nodes, s.Replication.NodesUp
 	switch {
-	case s.follows() && s.info["master_link_status"] != "up":
+	case s.Replication.Follows && s.Replication.Leader == "":
 		f.add(bad, "This node knows no leader, so it accepts no operations.", "An election takes a few seconds. If this stays, start the nodes that are down, and check the network.")
-	case s.follows():
+	case s.Replication.Follows:
 		f.add(warn, "This node does not lead, so the charts lack the leader's traffic.",
 			"If this stays, start the console with the addresses of all nodes (`redis+sentinel://` or `redis+cluster://`), or with a `leader-port`.")
 	case up < all && 2*up <= all:
@@ -187,30 +168,30 @@ func (f *findings) cluster(s sample, nodes []node) {
 	case slices.ContainsFunc(nodes, func(n node) bool { return n.Tone == warn }):
 		f.add(warn, "A node lags behind the leader.", "That is normal after its start. If it stays, check its disk and the network.")
 	}
-	if s.has("cluster_different_settings") {
-		f.add(warn, "The nodes have different settings.", "The next leader may behave differently. Compare `"+s.info["cluster_different_settings"]+"`.")
+	if s.Replication.DifferentSettings != "" {
+		f.add(warn, "The nodes have different settings.", "The next leader may behave differently. Compare `"+s.Replication.DifferentSettings+"`.")
 	}
 }
 
 func (f *findings) restore(s sample) {
-	if upToMilli := s.sum("restored_up_to_msec"); upToMilli > 0 {
+	if upToMilli := s.Disk.RestoredUpToMilli; upToMilli > 0 {
 		f.add(warn, "The store was restored from a backup, with the data up to "+time.UnixMilli(upToMilli).UTC().Format(time.DateTime)+" UTC.",
 			"Later operations can run again, and later events of an inbox are lost. Compare that time with your own records. This notice stays for a day.")
 	}
 }
 
 func (f *findings) storage(s sample, rooms []room) {
-	if s.info["audit_status"] == "err" {
+	if s.Disk.AuditFailed {
 		f.add(bad, "The audit file cannot be written.", "The server's log says why. Check the disk and the permissions of the file.")
 	}
-	if n := s.sum("result_files_damaged"); n > 0 {
+	if n := s.Disk.DamagedFiles.Value; n > 0 {
 		f.add(bad, counted(n, "result file is", "result files are")+" damaged or missing.",
 			"Retries of the operations in such a file get an error, and backups may lack their results. No operation runs twice. The server's log names the file, and says what to do.")
 	}
-	if s.sum("snapshot_failures") > 0 {
+	if s.Disk.SnapshotFailed {
 		f.add(warn, "The last snapshot has failed.", "The log grows until one succeeds. Free some disk space, and run `SAVE`.")
 	}
-	if s.sum("log_enabled") == 0 {
+	if s.Disk.NoLog {
 		f.add(warn, "The store keeps no log, so a crash loses records.", "Retries would then run again. Set `appendonly yes`.")
 	}
 	if len(*f) > 0 && (*f)[0].Tone == bad {
@@ -222,7 +203,7 @@ func (f *findings) storage(s sample, rooms []room) {
 	} else if memory.lasts > 0 && memory.lasts < fullSoon {
 		f.add(warn, "At this rate, memory is full in about "+span(memory.lasts)+".", "Unless records expire before that, give the server more memory.")
 	}
-	if s.has("disk_free_bytes") && s.sum("disk_free_bytes") < lowDiskBytes+s.sum("snapshot_last_bytes") {
+	if s.Disk.FreeBytes.Known && s.Disk.FreeBytes.Value < lowDiskBytes+s.Disk.SnapshotBytes {
 		f.add(warn, "The disk has only "+disk.Amount+" free.", "The log and the next snapshot need disk space. Remove other files, or enlarge the disk.")
 	}
 }

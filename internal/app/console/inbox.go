@@ -80,7 +80,8 @@ func (c *Console) showInbox(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := c.withTimeout(r.Context(), askTimeout)
 	defer cancel()
 	var err error
-	if p.Routes, err = c.surveyor.Survey(ctx, ""); err == nil {
+	p.Routes, err = c.surveyor.Survey(ctx, "")
+	if err == nil {
 		for _, s := range p.Routes {
 			p.DeadCount += s.Dead
 		}
@@ -107,7 +108,8 @@ func (c *Console) searchEvents(ctx context.Context, p *inboxPage) {
 		p.First = pageLink(p.Form, "")
 	}
 	var more bool
-	switch p.Events, more, err = inboxops.List(ctx, c.inboxes, s, maxEventRows, nil); {
+	p.Events, more, err = inboxops.List(ctx, c.inboxes, s, maxEventRows, nil)
+	switch {
 	case err != nil && ctx.Err() != nil:
 		p.ListProblem = &notice{warn, "The search was stopped after " + span(searchTimeout) + ".", "Choose a route, a state or a period, or use `hapax inbox list`.", ""}
 	case err != nil:

@@ -33,7 +33,8 @@ func (s *batches[Batch]) keep(b *Batch) (id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	id = rand.Text()
-	if s.waiting = append(s.waiting, waitingBatch[Batch]{id, b}); len(s.waiting) > maxBatches {
+	s.waiting = append(s.waiting, waitingBatch[Batch]{id, b})
+	if len(s.waiting) > maxBatches {
 		s.waiting = slices.Delete(s.waiting, 0, 1)
 	}
 	return id
@@ -93,7 +94,8 @@ func filterOf(form url.Values) (f ops.Filter, err error) {
 	if field("until") != "" {
 		f.Until, untilErr = ops.ParseTime(field("until") + "Z")
 	}
-	if f.Label = field("label"); field("route")+field("since")+field("until")+f.Label == "" {
+	f.Label = field("label")
+	if field("route")+field("since")+field("until")+f.Label == "" {
 		return f, errors.New("select the operations by a route, a time or a label")
 	}
 	return f, errors.Join(routeErr, sinceErr, untilErr, f.Validate())
@@ -115,7 +117,8 @@ func (c *Console) planOf(r *http.Request, p *manyPage) (err error) {
 	if d.Reopen {
 		err = errors.New("operations are reopened one by one")
 	}
-	if err = errors.Join(filterErr, err); err == nil {
+	err = errors.Join(filterErr, err)
+	if err == nil {
 		p.Planned = resultOf(d.Result, "")
 		p.Batch, err = ops.PlanFilter(r.Context(), c.store.Operations(), f, r.PostForm.Get("state"), d, nil)
 	}

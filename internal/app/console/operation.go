@@ -101,7 +101,7 @@ func (c *Console) look(w http.ResponseWriter, r *http.Request, form url.Values) 
 	ctx, cancel := c.withTimeout(r.Context(), askTimeout)
 	defer cancel()
 	var missing error // its text has the key, which must not pass for an error of the server
-	err = patiently(ctx, c.store.Redis(), func() (err error) {
+	err = patiently(ctx, c.store, func() (err error) {
 		if key == "" {
 			o, err = ops.Find(ctx, c.store.Operations(), request)
 		} else {
@@ -197,7 +197,8 @@ func (c *Console) resolve(w http.ResponseWriter, r *http.Request) {
 	defer c.resolving.RUnlock()
 	key, keyErr := ops.UnquoteKey(r.PostForm.Get("key")) // the page that asks for confirmation has found it
 	d, err := decisionOf(r.PostForm)
-	if err = errors.Join(keyErr, err); err == nil {
+	err = errors.Join(keyErr, err)
+	if err == nil {
 		ctx, cancel := c.withTimeout(context.WithoutCancel(r.Context()), resolveTimeout) // also if the browser leaves
 		defer cancel()
 		err = c.target.Explain(ops.Resolve(ctx, c.store.Operations(), key, r.PostForm.Get("version"), d))

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
 type overview struct {
@@ -31,29 +31,29 @@ func (c *Console) overview(w http.ResponseWriter, _ *http.Request) {
 		o.Health.notice = notice{neutral, "Waiting for the store to answer.", "This page goes on by itself.", ""}
 	case s.err != nil:
 		o.Health.notice = trouble(c.target.Explain(s.err))
-	case s.has("postgres_version"):
+	case s.System == store.PostgreSQL:
 		o.describePostgres(s)
-	case !s.has("hapax_version"):
+	case s.System != store.HapaxServer:
 		o.Health.notice = notice{bad, "This server is not Hapax.", "Start the console with the address of a Hapax server.", ""}
-	case s.sum("loading") == 1:
+	case s.Loading:
 		o.Health.notice = loading
 	default:
 		var all []finding
-		if _, clusterURL := c.store.Redis().(*redis.ClusterClient); s.groups != nil {
-			all = o.describeGroups(samples, clusterURL)
+		if s.groups != nil {
+			all = o.describeGroups(samples)
 		} else {
 			o.Rooms, o.Nodes = []room{memoryRoom(samples), diskRoom(samples)}, nodes(samples)
 			all = health(samples, o.Nodes, o.Rooms)
 		}
 		o.Health, o.More = all[0], all[1:]
-		o.Records = counted(s.sum("records"), "record", "records")
-		o.Server = "Up for " + span(time.Duration(s.sum("uptime_in_seconds"))*time.Second)
-		if version := s.info["hapax_version"]; version != "unknown" {
-			o.Server += " with Hapax " + version
+		o.Records = counted(s.Records.Value, "record", "records")
+		o.Server = "Up for " + span(s.Uptime)
+		if s.Version != "unknown" {
+			o.Server += " with Hapax " + s.Version
 		}
 	}
 	// During an outage, the charts show what came before it.
-	if slices.ContainsFunc(samples, func(s sample) bool { return s.has("hapax_version") }) {
+	if slices.ContainsFunc(samples, func(s sample) bool { return s.System == store.HapaxServer }) {
 		o.Charts = charts(samples, now)
 	}
 	c.page(w, http.StatusOK, "overview", frame{
@@ -70,20 +70,20 @@ type node struct {
 func nodes(samples []sample) []node {
 	s := last(samples)
 	switch {
-	case !s.has("cluster_nodes"):
+	case s.Replication.Nodes == 0:
 		return []node{{"This server", "Serves", "It runs alone, without other nodes.", good}}
-	case s.follows() && s.info["master_link_status"] != "up":
+	case s.Replication.Follows && s.Replication.Leader == "":
 		return []node{{"This node", "No leader", "", bad}}
-	case s.follows():
-		return []node{{s.leaderAddress(), "Leads", "", good}, {"This node", "Follows", "Only the leader knows who lags.", neutral}}
+	case s.Replication.Follows:
+		return []node{{s.Replication.Leader, "Leads", "", good}, {"This node", "Follows", "Only the leader knows who lags.", neutral}}
 	}
 	all := []node{{"The node that answers", "Leads", "", good}}
-	offsets, before := s.followers(), last(samples[:len(samples)-1])
+	offsets, before := s.Replication.Followers, last(samples[:len(samples)-1])
 	for _, address := range slices.Sorted(maps.Keys(offsets)) {
 		n := node{address, "Follows", "", neutral}
 		// Under load a node always lacks a few records. It lags if it lacks some from the sample before.
-		if s.sameRun(before) && offsets[address] < before.sum("master_repl_offset") {
-			n = node{address, "Lags", counted(s.sum("master_repl_offset")-offsets[address], "record", "records") + " behind", warn}
+		if s.sameRun(before) && offsets[address] < before.Replication.Offset {
+			n = node{address, "Lags", counted(s.Replication.Offset-offsets[address], "record", "records") + " behind", warn}
 		}
 		all = append(all, n)
 	}
@@ -94,7 +94,7 @@ func nodes(samples []sample) []node {
 			all = append(all, node{address, "Down", "", bad})
 		}
 	}
-	for int64(len(all)) < s.sum("cluster_nodes") {
+	for int64(len(all)) < s.Replication.Nodes {
 		all = append(all, node{"Another node", "Down", "", bad})
 	}
 	return all

@@ -8,14 +8,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/app/store"
+	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 )
 
 // watched returns samples of a healthy server, 2 seconds apart. Each text has fields that differ.
 func watched(texts ...string) (samples []sample) {
 	const healthy = "run_id:a role:master records:5 log_enabled:1 used_memory:100 maxmemory:1000000 maxmemory_policy:noeviction disk_free_bytes:9000000000 "
 	for i, text := range texts {
-		samples = append(samples, sample{at: time.Unix(int64(2*i), 0), info: store.ParseInfo(strings.ReplaceAll(healthy+text, " ", "\n"))})
+		samples = append(samples, sample{at: time.Unix(int64(2*i), 0), Status: hapaxstore.ParseStatus(strings.ReplaceAll(healthy+text, " ", "\n"))})
 	}
 	return samples
 }
@@ -52,7 +52,7 @@ func TestForecast(t *testing.T) {
 		}
 		samples := watched(texts...)
 		require.Contains(t, memoryRoom(samples).Trend, c.want)
-		samples[40].info["run_id"] = "b"
+		samples[40].Incarnation = "b"
 		require.Contains(t, memoryRoom(samples).Trend, "The trend needs")
 	}
 }
@@ -106,7 +106,7 @@ func TestDiskUseHasTheResultFiles(t *testing.T) {
 }
 
 func TestTheOverviewShowsTheWarningsOfGateways(t *testing.T) {
-	s := sample{info: map[string]string{"log_enabled": "1"}, gatewayWarnings: []string{"Two services share the prefix 'a:'. Give one its own"}}
+	s := sample{gatewayWarnings: []string{"Two services share the prefix 'a:'. Give one its own"}}
 	want := notice{Tone: warn, Title: "Two services share the prefix 'a:'.", Advice: "Give one its own"}
 	require.Equal(t, want, health([]sample{s}, nil, make([]room, 2))[0].notice)
 	var o overview

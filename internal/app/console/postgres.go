@@ -1,22 +1,18 @@
 package console
 
-import (
-	"slices"
-	"strings"
-)
-
 // describePostgres fills the overview for a store in PostgreSQL, whose own tools show its load, its disk and its standbys.
 func (o *overview) describePostgres(s sample) {
 	var all findings
 	all.operations(s)
 	all.inboxes(s.routes)
 	all.warnings(s.gatewayWarnings)
-	all.warnings(slices.Collect(strings.Lines(s.info["postgres_warnings"])))
-	if all.sort(); len(all) == 0 {
+	all.warnings(s.Warnings)
+	all.sort()
+	if len(all) == 0 {
 		all.add(good, "All is well.", "PostgreSQL answers, and has no operation that has been open for more than "+span(longOpen)+".")
 	}
 	o.Health, o.More = all[0], all[1:]
-	o.Rooms = []room{{Name: "Table of requests", Amount: size(s.sum("postgres_table_bytes")), Of: "with its indexes", Percent: -1}}
+	o.Rooms = []room{{Name: "Table of requests", Amount: size(s.Postgres.TableBytes.Value), Of: "with its indexes", Percent: -1}}
 	o.Nodes = []node{{"PostgreSQL", "Serves", "Its own tools show its load, its disk and its standbys.", good}}
-	o.Server = "PostgreSQL " + s.info["postgres_version"]
+	o.Server = "PostgreSQL " + s.Version
 }

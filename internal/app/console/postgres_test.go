@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
@@ -18,7 +18,7 @@ import (
 
 func TestConsoleOnPostgres(t *testing.T) {
 	t.Parallel()
-	target, err := store.Parse(testserver.StartPostgres(t).URL()+"&connect_timeout=60", "")
+	target, err := open.Parse(testserver.StartPostgres(t).URL()+"&connect_timeout=60", "")
 	require.NoError(t, err)
 	v := visit{New(target, Options{}), t}
 	defer v.Close()

@@ -112,7 +112,8 @@ func shortKey(key string) string {
 
 // span returns a duration in its largest unit that gives at least 2, or 1 for minutes.
 func span(d time.Duration) string {
-	switch d = max(d, 0); {
+	d = max(d, 0)
+	switch {
 	case d < time.Minute:
 		return fmt.Sprintf("%d s", d/time.Second)
 	case d < 2*time.Hour:

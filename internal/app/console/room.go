@@ -19,48 +19,37 @@ type room struct {
 	lasts            time.Duration // 0 unless the use grows steadily
 }
 
-// memoryUse returns what counts towards the limit. Keys that the server may evict do not.
-func memoryUse(s sample) (used, limit int64) {
-	switch limit = s.sum("maxmemory"); {
-	case limit == 0:
-		return s.sum("used_memory_rss"), s.sum("total_system_memory")
-	case s.info["maxmemory_policy"] != "noeviction":
-		return s.sum("memory_record_bytes"), limit
-	}
-	return s.sum("used_memory"), limit
-}
-
 func memoryRoom(samples []sample) room {
 	s := last(samples)
-	used, limit := memoryUse(s)
+	used, limit := s.Memory.Use()
 	r := room{Name: "Memory", Amount: size(used), Of: "of " + size(limit), Percent: -1}
 	switch {
 	case limit == 0:
 		r.Of, r.Trend = "used", "The server has no limit. Set maxmemory to see how long it lasts."
 		return r
-	case s.sum("maxmemory") == 0:
+	case s.Memory.MaxBytes.Value == 0:
 		r.Of += " in the machine; maxmemory is not set"
-	case s.info["maxmemory_policy"] != "noeviction":
+	case s.Memory.Evicts:
 		r.Of += " for records; other keys may be evicted"
 	}
 	r.Percent = min(100, 100*used/limit)
 	// Not the resident memory, which grows and falls with the garbage collector.
-	field := "used_memory"
-	if s.sum("maxmemory") > 0 && s.info["maxmemory_policy"] != "noeviction" {
-		field = "memory_record_bytes"
+	use := func(s sample) int64 { return s.Memory.UsedBytes.Value }
+	if s.Memory.Evicts {
+		use = func(s sample) int64 { return s.Memory.RecordBytes }
 	}
-	r.forecast(samples, limit-used, "Records that expire give memory back.", func(s sample) int64 { return s.sum(field) })
+	r.forecast(samples, limit-used, "Records that expire give memory back.", use)
 	return r
 }
 
 func diskRoom(samples []sample) room {
 	s := last(samples)
-	used, free := s.sum("log_size_bytes", "snapshot_last_bytes", "result_files_bytes"), s.sum("disk_free_bytes")
-	if !s.has("disk_free_bytes") {
+	used, free := s.Disk.UsedBytes, s.Disk.FreeBytes.Value
+	if !s.Disk.FreeBytes.Known {
 		return room{Name: "Disk", Amount: size(used), Of: "in log, snapshot and results", Percent: -1, Trend: "This server does not tell how much is free."}
 	}
 	r := room{Name: "Disk", Amount: size(free), Of: "free; log, snapshot and results take " + size(used), Percent: 100 * used / max(1, used+free)}
-	r.forecast(samples, free, "That counts all programs that use this disk.", func(s sample) int64 { return -s.sum("disk_free_bytes") })
+	r.forecast(samples, free, "That counts all programs that use this disk.", func(s sample) int64 { return -s.Disk.FreeBytes.Value })
 	return r
 }
 

@@ -86,7 +86,7 @@ func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
 			change(&s.now)
 		}
 	}
-	err := patiently(ctx, s.store.Redis(), func() error {
+	err := patiently(ctx, s.store, func() error {
 		update(func(l *listing) { *l = fresh })
 		_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: fresh.Label}, func(p ops.Progress) {
 			update(func(l *listing) { l.add(p) })

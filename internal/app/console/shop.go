@@ -14,7 +14,7 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/httpidem"
-	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 )
 
 const (
@@ -43,7 +43,7 @@ type lostCharge struct {
 }
 
 // OpenShop leaves one stuck payment in the store. The caller must call Run.
-func OpenShop(target *store.Target) (*Shop, error) {
+func OpenShop(target *open.Target) (*Shop, error) {
 	s := &Shop{client: target.Client(), lag: searchLag}
 	once, err := httpidem.New(httpidem.Hold(s.client), httpidem.Config{
 		Scope:     func(r *http.Request) (string, error) { return r.Header.Get("Account"), nil },

@@ -14,7 +14,7 @@ import (
 
 // forgetGateways leaves the store as if only gateways of v0.4 had used it.
 func (f *fleet) forgetGateways() {
-	require.NoError(f, f.store.Redis().Del(f.Context(), store.ValuePrefix+"routes", store.IDKey).Err())
+	require.NoError(f, f.rdb.Del(f.Context(), store.ValuePrefix+"routes", store.IDKey).Err())
 }
 
 func TestWhoWarnsOfABacklog(t *testing.T) {

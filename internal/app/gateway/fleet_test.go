@@ -26,6 +26,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/routing/registry"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -35,6 +36,7 @@ type fleet struct {
 	blue, green *service // two deployments of one service
 	upstream    *service // of the next gateway or reload
 	options     redis.Options
+	rdb         *redis.Client
 	store       store.Store // as an operator has it
 	secretDir   string
 	gateways    []*running
@@ -62,7 +64,7 @@ func withFleet(t *testing.T, play func(*fleet)) {
 		f.T, f.upstream = t, f.blue
 		f.options = redis.Options{Addr: "127.0.0.1:0", Dialer: testserver.StartSteered(t).Dial, Protocol: 2, PoolSize: 1000}
 		rdb := redis.NewClient(new(f.options))
-		f.store = store.OnServer(hapax.New(rdb))
+		f.rdb, f.store = rdb, hapaxstore.New(hapax.New(rdb))
 		t.Cleanup(func() {
 			rdb.Close()
 			time.Sleep(patience) // until each connection has closed

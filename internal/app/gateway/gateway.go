@@ -75,18 +75,21 @@ func (p *places) over() bool { return p.taken.Load() > p.max.Load() }
 
 func (p *places) free() { p.taken.Add(-1) }
 
-// New returns a gateway that keeps its records in store. It does not use the network.
-func New(c *settings.Gateway, store store.Store, log *slog.Logger) (*Gateway, error) {
-	g := &Gateway{store: store, log: log, sweeper: reconcile.NewSweeper(store, log)}
-	g.inboxes, g.runner.Server = store.Inbox(), store.Redis()
-	g.member.init(store, log)
+// New returns a gateway that keeps its records in s. It does not use the network.
+func New(c *settings.Gateway, s store.Store, log *slog.Logger) (*Gateway, error) {
+	g := &Gateway{store: s, log: log, sweeper: reconcile.NewSweeper(s, log)}
+	g.inboxes = s.Inbox()
+	if cluster, ok := store.As[store.Cluster](s); ok {
+		g.runner.GroupOf = cluster.GroupOf
+	}
+	g.member.init(s, log)
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())
 	g.storeUsers.max.Store(math.MaxInt64)
 	g.budgets.open()
 	g.metrics = newMetrics(g)
 	g.deliveries = delivery.NewManager(delivery.Host{
-		Store: g.inboxes, Values: store.Values(), Log: log, Stopping: g.stopping, Aborted: g.aborted,
+		Store: g.inboxes, Values: s.Values(), Log: log, Stopping: g.stopping, Aborted: g.aborted,
 		Buffers: &g.buffers, Writes: &g.writes, View: g.member.view.Load, RefreshView: g.renewRegistration,
 		Trace: g.traceDelivery, CountDelivery: g.metrics.countDelivery, SetLostEvents: g.metrics.setLostEvents,
 	})

@@ -25,7 +25,7 @@ import (
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
-	"github.com/hapaxkv/hapax/internal/app/store"
+	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -165,7 +165,7 @@ func newGateway(t *testing.T, options *redis.Options, upstream, file string) *ru
 	rdb := redis.NewClient(options)
 	t.Cleanup(func() { rdb.Close() })
 	g := &running{t: t, file: path, hangups: make(chan os.Signal), store: hapax.New(rdb), out: &lockedText{}}
-	gateway, err := New(config, store.OnServer(g.store), NewLog(g.out, config.LogFormat).Logger)
+	gateway, err := New(config, hapaxstore.New(g.store), NewLog(g.out, config.LogFormat).Logger)
 	require.NoError(t, err)
 	g.generation = gateway.current.Load()
 	for _, rt := range g.routes {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -70,26 +69,32 @@ func storeGauge(name, help string) *prometheus.Desc {
 }
 
 var (
-	storeUp          = storeGauge("up", "1 if the store answers. With several groups: if all do that have slots.")
-	storeFull        = storeGauge("full", "1 while the store refuses new operations, for example because its memory or disk is full.")
-	storePurgeFailed = storeGauge("purge_failed", "1 if the store's last purge has failed, so erased data may still be on its disk.")
-	// storeFields has the metrics that are fields of INFO.
-	storeFields = map[string]*prometheus.Desc{
-		"used_memory":     storeGauge("memory_used_bytes", "Memory of the store's records and other keys."),
-		"maxmemory":       storeGauge("memory_max_bytes", "The limit of that memory. 0: no limit."),
-		"disk_free_bytes": storeGauge("disk_free_bytes", "Free space on the store's disk."),
-		"backup_age_sec":  storeGauge("backup_age_seconds", "Time since the store's last successful backup began. Missing before the first one."),
-
-		"backup_continuous":           storeGauge("backup_continuous", "1 if the store's last backup was made with --follow, even if that has stopped since."),
-		"result_files_damaged":        storeGauge("result_files_damaged", "Result files of the store that are missing or were found damaged."),
-		"dedup_unknown_claims":        storeGauge("unknown_operations", "Operations in the store whose outcome is unknown."),
-		"postgres_table_bytes":        storeGauge("table_bytes", "Size of the table of requests in PostgreSQL, with its indexes."),
-		"postgres_connections_in_use": storeGauge("connections_in_use", "Connections to PostgreSQL that this gateway uses now."),
-		"postgres_connections_max":    storeGauge("connections_max", "The limit of those connections."),
-	}
+	storeUp   = storeGauge("up", "1 if the store answers. With several groups: if all do that have slots.")
+	storeFull = storeGauge("full", "1 while the store refuses new operations, for example because its memory or disk is full.")
 )
 
-// Describe sends nothing, because the fields of INFO are missing if the store's user may not run it.
+// collectStatus sends the gauges that the store has reported.
+func collectStatus(to chan<- prometheus.Metric, s store.Status) {
+	send := func(g store.Gauge, name, help string) {
+		if g.Known {
+			to <- prometheus.MustNewConstMetric(storeGauge(name, help), prometheus.GaugeValue, float64(g.Value))
+		}
+	}
+	send(s.Disk.PurgeFailed, "purge_failed", "1 if the store's last purge has failed, so erased data may still be on its disk.")
+	send(s.Memory.UsedBytes, "memory_used_bytes", "Memory of the store's records and other keys.")
+	send(s.Memory.MaxBytes, "memory_max_bytes", "The limit of that memory. 0: no limit.")
+	send(s.Disk.FreeBytes, "disk_free_bytes", "Free space on the store's disk.")
+	send(s.Backup.AgeSec, "backup_age_seconds", "Time since the store's last successful backup began. Missing before the first one.")
+
+	send(s.Backup.Continuous, "backup_continuous", "1 if the store's last backup was made with --follow, even if that has stopped since.")
+	send(s.Disk.DamagedFiles, "result_files_damaged", "Result files of the store that are missing or were found damaged.")
+	send(s.Open.Unknown, "unknown_operations", "Operations in the store whose outcome is unknown.")
+	send(s.Postgres.TableBytes, "table_bytes", "Size of the table of requests in PostgreSQL, with its indexes.")
+	send(s.Postgres.ConnectionsInUse, "connections_in_use", "Connections to PostgreSQL that this gateway uses now.")
+	send(s.Postgres.ConnectionsMax, "connections_max", "The limit of those connections.")
+}
+
+// Describe sends nothing, because most gauges are missing if the store's user may not run INFO.
 func (storeMetrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -97,17 +102,10 @@ func (m storeMetrics) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	probed := make(chan error, 1)
-	go func() { probed <- m.g.current.Load().probe(ctx) }() // a slow Info must not use up its time
-	info, _ := m.g.store.Info(ctx)                          // the probe shows the error
-	for name, text := range info {
-		if value, err := strconv.ParseFloat(text, 64); err == nil && storeFields[name] != nil {
-			to <- prometheus.MustNewConstMetric(storeFields[name], prometheus.GaugeValue, value)
-		}
-	}
+	go func() { probed <- m.g.current.Load().probe(ctx) }() // a slow status must not use up its time
+	status, _ := m.g.store.Status(ctx)                      // the probe shows the error
+	collectStatus(to, status)
 	err, number := <-probed, map[bool]float64{true: 1}
-	if status, purges := info["purge_last_status"]; purges {
-		to <- prometheus.MustNewConstMetric(storePurgeFailed, prometheus.GaugeValue, number[status != "ok"])
-	}
 	to <- prometheus.MustNewConstMetric(storeUp, prometheus.GaugeValue, number[err == nil || errors.Is(err, store.ErrFull) && !errors.Is(err, store.ErrGroupAway)])
 	to <- prometheus.MustNewConstMetric(storeFull, prometheus.GaugeValue, number[errors.Is(err, store.ErrFull)])
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 )
 
 func TestMissingCredentialsGetAChallenge(t *testing.T) {
@@ -54,7 +55,7 @@ func TestAnOperatorFindsAHiddenCaller(t *testing.T) {
 	g.pay("k", "X-Api-Key: hidden").is(t, 502, "")
 	g.pay("k", "X-Api-Key: other").is(t, 502, "")
 	g.payWhenEnded("k", "X-Api-Key: hidden").is(t, 409, "outcome-unknown")
-	found, err := ops.List(context.Background(), ops.OnServer(g.store), ops.Filter{Label: "hidden"}, func(ops.Progress) {})
+	found, err := ops.List(context.Background(), hapaxstore.New(g.store).Operations(), ops.Filter{Label: "hidden"}, func(ops.Progress) {})
 	require.NoError(t, err)
 	require.Len(t, found, 1)
 	require.Equal(t, "sha256:e564b4081d7a9ea4 POST /pay k", found[0].Label)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -54,12 +55,12 @@ func (s records) read(ctx context.Context, name, key string, call func(context.C
 // isNew reports whether a server has no record with this key. The reply is then short, so a new request need not wait
 // behind long replays (E6). A wrong answer costs only memory.
 func (s records) isNew(ctx context.Context, key string) bool {
-	rdb := s.g.store.Redis()
-	if rdb == nil {
+	checker, ok := store.As[store.KeyChecker](s.g.store)
+	if !ok {
 		return false
 	}
-	found, err := rdb.Exists(ctx, key).Result()
-	return err == nil && found == 0
+	found, err := checker.HasKey(ctx, key)
+	return err == nil && !found
 }
 
 // Claim implements operation.Store.

@@ -13,7 +13,7 @@ func (f *fleet) useUserOfV04() {
 	for rule := range strings.FieldsSeq("~httpidem:* +dedup +limit +ping +info ~hapax-inbox:* +eval +evalsha +@sortedset +@hash +@set +time +exists +pttl +del") {
 		command = append(command, rule)
 	}
-	require.NoError(f, f.store.Redis().Do(f.Context(), command...).Err())
+	require.NoError(f, f.rdb.Do(f.Context(), command...).Err())
 	f.options.Username, f.options.Password = "gateway", "password"
 }
 

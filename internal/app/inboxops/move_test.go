@@ -16,8 +16,8 @@ import (
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/routing"
+	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
@@ -70,7 +70,7 @@ func (m *moves) receive(route, name string) (id string, known inbox.State) {
 }
 
 func (m *moves) move(through inbox.Store, s Selection, to string) Outcome {
-	mover := &Mover{Store: through, Operations: ops.OnServer(m.client), Layouts: []routing.Layout{m.layout}, To: Destination{Route: to}}
+	mover := &Mover{Store: through, Operations: hapaxstore.New(m.client).Operations(), Layouts: []routing.Layout{m.layout}, To: Destination{Route: to}}
 	b, err := mover.Plan(m.Context(), s, nil)
 	require.NoError(m, err)
 	return b.Apply(m.Context(), mover, nil)

@@ -101,7 +101,7 @@ func PlanFile(ctx context.Context, c Store, content []byte, ownersAreDead bool, 
 
 // plan reads and checks the operation of each item.
 func plan(ctx context.Context, c Store, items []Item, left int, report Report) (*Batch, error) {
-	if err := forEach(ctx, items, report, func(it *Item) error { return it.check(ctx, c) }); err != nil {
+	if err := forEach(ctx, c, items, report, func(it *Item) error { return it.check(ctx, c) }); err != nil {
 		return nil, err
 	}
 	return (&Batch{Left: left}).with(items), nil
@@ -156,9 +156,9 @@ func (b *Batch) Plan() []string {
 // returns those that were not resolved, each with its Err. If ctx ends, it finishes those that it has begun.
 func (b *Batch) Apply(ctx context.Context, c Store, report Report) (failed []Item) {
 	items := slices.Clone(b.Ready)
-	_ = forEach(ctx, items, report, func(it *Item) error { // each item has its error
+	_ = forEach(ctx, c, items, report, func(it *Item) error { // each item has its error
 		if b.erases {
-			return c.erase(context.WithoutCancel(ctx), it.Operation)
+			return c.Erase(context.WithoutCancel(ctx), it.Operation)
 		}
 		return Resolve(context.WithoutCancel(ctx), c, it.Key, it.Version, it.Decision)
 	})
@@ -170,7 +170,7 @@ func (b *Batch) Apply(ctx context.Context, c Store, report Report) (failed []Ite
 
 // forEach sets the Err of each item to what do returns. If the store is away or ctx ends, it gives the
 // remaining items ErrNotTried, and returns why.
-func forEach(ctx context.Context, items []Item, report Report, do func(*Item) error) error {
+func forEach(ctx context.Context, c Store, items []Item, report Report, do func(*Item) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var next atomic.Int64
@@ -185,7 +185,7 @@ func forEach(ctx context.Context, items []Item, report Report, do func(*Item) er
 					it.Err = ErrNotTried
 					continue
 				}
-				if it.Err = do(it); it.Err != nil && !refusal(it.Err) && passing(it.Err) {
+				if it.Err = do(it); it.Err != nil && !refusal(it.Err) && c.IsTransient(it.Err) {
 					stop(it.Err)
 				}
 				if report != nil {

@@ -44,7 +44,7 @@ func TestRoutes(t *testing.T) {
 	} {
 		route, err := ops.ParseRoute(text)
 		require.NoError(t, err)
-		batch, err := ops.PlanFilter(t.Context(), ops.OnServer(b.operator), ops.Filter{Route: route}, "unknown", ops.Decision{}, nil)
+		batch, err := ops.PlanFilter(t.Context(), b.store, ops.Filter{Route: route}, "unknown", ops.Decision{}, nil)
 		require.NoError(t, err)
 		require.ElementsMatch(t, want, keysOf(batch.Ready), text)
 	}
@@ -74,7 +74,7 @@ func TestABatchChangesOnlyWhatIsUnchanged(t *testing.T) {
 	_, token := b.stuck(ops.Hold, "comes back")
 	b.stuck(ops.Lease, "lapsed")
 	b.begin(ops.Hold, "alive", time.Hour)
-	batch, err := ops.PlanFilter(t.Context(), ops.OnServer(b.operator), ops.Filter{}, "unknown", happened, nil)
+	batch, err := ops.PlanFilter(t.Context(), b.store, ops.Filter{}, "unknown", happened, nil)
 	require.NoError(t, err)
 	require.Len(t, batch.Ready, 31)
 	require.Equal(t, 2, batch.Left)
@@ -82,20 +82,20 @@ func TestABatchChangesOnlyWhatIsUnchanged(t *testing.T) {
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	require.ErrorIs(t, batch.Apply(ended, ops.OnServer(b.operator), nil)[30].Err, ops.ErrNotTried)
+	require.ErrorIs(t, batch.Apply(ended, b.store, nil)[30].Err, ops.ErrNotTried)
 
 	require.NoError(t, b.owners.DedupRenew(t.Context(), "comes back", token, time.Hour))
 	var reported [][2]int
-	failed := batch.Apply(t.Context(), ops.OnServer(b.operator), func(done, total int) { reported = append(reported, [2]int{done, total}) })
+	failed := batch.Apply(t.Context(), b.store, func(done, total int) { reported = append(reported, [2]int{done, total}) })
 	require.Len(t, reported, 31)
 	require.Equal(t, [2]int{31, 31}, reported[30])
 	require.Equal(t, []string{"comes back"}, keysOf(failed))
 	require.ErrorIs(t, failed[0].Err, ops.ErrChanged)
-	open, err := ops.List(t.Context(), ops.OnServer(b.operator), ops.Filter{}, nil)
+	open, err := ops.List(t.Context(), b.store, ops.Filter{}, nil)
 	require.NoError(t, err)
 	require.Len(t, open, 3)
 
-	batch, err = ops.PlanFilter(t.Context(), ops.OnServer(b.operator), ops.Filter{}, "running", ops.Decision{OwnerIsDead: true}, nil)
+	batch, err = ops.PlanFilter(t.Context(), b.store, ops.Filter{}, "running", ops.Decision{OwnerIsDead: true}, nil)
 	require.NoError(t, err)
 	require.Empty(t, batch.Ready, "a lease is never overridden")
 	require.Len(t, batch.Refused, 2)
@@ -120,7 +120,7 @@ func TestAFileAsPeopleSaveIt(t *testing.T) {
 		"Friday's outage\n\n" + strings.ReplaceAll(file, "\n", ",,\n,,,\n"),
 		strings.NewReplacer("idempotency-key", "Idempotency Key", "did-not-happen", "Did not happen", "201", "201.0").Replace(file),
 	} {
-		batch, err := ops.PlanFile(t.Context(), ops.OnServer(b.operator), []byte(saved), false, nil)
+		batch, err := ops.PlanFile(t.Context(), b.store, []byte(saved), false, nil)
 		require.NoError(t, err, saved)
 		require.Equal(t, []string{request.Key, "job"}, keysOf(batch.Ready), saved)
 		response := (&ops.Operation{Result: batch.Ready[0].Decision.Result}).Response()
@@ -135,7 +135,7 @@ func TestAFileMayHaveColumnsOfItsOwn(t *testing.T) {
 	b.unknown("job", "")
 	own := []string{"Remarks", "Remarks", "note", "Date", "Person", "Seller", "Session", "Reason", "Done", "#", "Geprüft von", "Bank status", "Response", "Result (bank)"}
 	file := "Ticket,key,state,outcome,result," + strings.Join(own, ",") + "\nT-1,job,,happened,7" + strings.Repeat(",did-not-happen", len(own)) + "\nT-2,later,,,,ask Ann\n"
-	batch, err := ops.PlanFile(t.Context(), ops.OnServer(b.operator), []byte(file), false, nil)
+	batch, err := ops.PlanFile(t.Context(), b.store, []byte(file), false, nil)
 	require.NoError(t, err)
 	require.Equal(t, []string{"job"}, keysOf(batch.Ready))
 	require.Equal(t, ops.Decision{Happened: true, Result: []byte("7")}, batch.Ready[0].Decision)
@@ -147,7 +147,7 @@ func TestAFileMayHaveColumnsOfItsOwn(t *testing.T) {
 		"header": "headers", "HTTP status": "status", "Statuses": "status", "results": "result", "verison": "version", "vresoin": "version",
 		"caler": "caller", "IdempotencyKey": "idempotency-key", "idempotence key": "idempotency-key", "keys": "key", "outcomes": "outcome",
 	} {
-		_, err := ops.PlanFile(t.Context(), ops.OnServer(b.operator), []byte("key,outcome,"+misspelt+"\njob,happened\n"), false, nil)
+		_, err := ops.PlanFile(t.Context(), b.store, []byte("key,outcome,"+misspelt+"\njob,happened\n"), false, nil)
 		require.ErrorContains(t, err, "Did you mean "+meant+"?", misspelt)
 	}
 }
@@ -179,7 +179,7 @@ func TestABadFileIsRefusedWhole(t *testing.T) {
 
 		start + request.Key + ",did-not-happen\n,did-not-happen,,k": "line 4: line 3 names the same",
 	} {
-		_, err := ops.PlanFile(t.Context(), ops.OnServer(b.operator), []byte(file), false, nil)
+		_, err := ops.PlanFile(t.Context(), b.store, []byte(file), false, nil)
 		require.ErrorIs(t, err, ops.ErrDecision, file)
 		require.ErrorContains(t, err, want)
 	}
@@ -192,20 +192,20 @@ func TestAFileThatWeHaveWritten(t *testing.T) {
 	for _, key := range keys {
 		b.unknown(key, key)
 	}
-	open, err := ops.List(t.Context(), ops.OnServer(b.operator), ops.Filter{}, nil)
+	open, err := ops.List(t.Context(), b.store, ops.Filter{}, nil)
 	require.NoError(t, err)
 	var file bytes.Buffer
 	require.NoError(t, ops.WriteCSV(&file, open))
 	require.Contains(t, file.String(), "outcome,status,headers,body,result,")
 	require.NotRegexp(t, `[,;]"?(=|0012)`, file.String())
 	filled := []byte(strings.ReplaceAll(file.String(), "\n,", "\ndid-not-happen,"))
-	batch, err := ops.PlanFile(t.Context(), ops.OnServer(b.operator), filled, false, nil)
+	batch, err := ops.PlanFile(t.Context(), b.store, filled, false, nil)
 	require.NoError(t, err)
 	require.Equal(t, keys, keysOf(batch.Ready))
-	require.Empty(t, batch.Apply(t.Context(), ops.OnServer(b.operator), nil))
+	require.Empty(t, batch.Apply(t.Context(), b.store, nil))
 
 	b.unknown("0012", "the retry")
-	batch, err = ops.PlanFile(t.Context(), ops.OnServer(b.operator), filled, false, nil)
+	batch, err = ops.PlanFile(t.Context(), b.store, filled, false, nil)
 	require.NoError(t, err)
 	require.Empty(t, batch.Ready)
 	require.ErrorIs(t, batch.Refused[1].Err, ops.ErrChanged)

@@ -143,7 +143,7 @@ func (d Decision) checkResult(o Operation) error {
 		return fmt.Errorf("%w: the result is larger than %d bytes", ErrDecision, MaxResultBytes)
 	case d.isResponse() && !o.HTTP():
 		return fmt.Errorf("%w: its key is not that of an HTTP request, so it needs a raw result, or none", ErrDecision)
-	case d.Happened && !d.isResponse() && o.HTTP() && (o.bound != "" || strings.HasPrefix(o.Key, digest.DefaultPrefix)):
+	case d.Happened && !d.isResponse() && o.HTTP() && (o.HasThreeKeys || strings.HasPrefix(o.Key, digest.DefaultPrefix)):
 		return ErrNoResponse
 	}
 	return nil

@@ -8,11 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
-	"github.com/hapaxkv/hapax/internal/clientkit/leader"
-	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
@@ -21,11 +18,12 @@ type unerasable string
 
 func (e unerasable) Error() string { return string(e) }
 
+// These say why an operation cannot be erased.
 const (
-	errEraseOpen  = unerasable("it is open. Let it end or resolve it, then erase it")
-	errEraseIdem  = unerasable("it is a record of IDEM, as in strict mode, and IDEM cannot erase. It stays until it expires")
+	ErrEraseOpen  = unerasable("it is open. Let it end or resolve it, then erase it")
+	ErrEraseIdem  = unerasable("it is a record of IDEM, as in strict mode, and IDEM cannot erase. It stays until it expires")
 	errEraseMoved = unerasable("it only says that the operation has another id or is in another store. Erase it there")
-	errEraseOld   = unerasable("the server is too old for DEDUP ERASE. Upgrade it")
+	ErrEraseOld   = unerasable("the server is too old for DEDUP ERASE. Upgrade it")
 	errEraseWhose = unerasable("its file is damaged, so its caller is unknown. You can erase it by its key")
 )
 
@@ -37,10 +35,11 @@ func PlanErase(o Operation) *Batch {
 // Unreadable returns what is known of the operation with this key, if Look has failed because its file is damaged.
 // Only records that are done are in files.
 func Unreadable(key string, lookErr error) (_ Operation, ok bool) {
-	return Operation{Key: key, State: Done}, key != "" && unreadable(lookErr)
+	return Operation{Key: key, State: Done}, key != "" && errors.Is(lookErr, ErrUnreadable)
 }
 
-func unreadable(err error) bool { return leader.HasCode(err, "UNREADABLE") }
+// ErrUnreadable marks the error of Look for a record whose file is damaged.
+var ErrUnreadable = errors.New("the record is unreadable")
 
 // PlanEraseCaller plans to erase the operations under r.Prefix whose default label names r.Caller. It reads
 // all records under that prefix.
@@ -49,7 +48,7 @@ func PlanEraseCaller(ctx context.Context, c Store, r Request, searching func(Pro
 	for _, named := range r.names() {
 		names = append(names, named.Caller)
 	}
-	s := &search{ended: true, report: searching, wants: func(o Operation) bool {
+	s := &Search{Ended: true, report: searching, Wants: func(o Operation) bool {
 		return o.State == "" || slices.ContainsFunc(names, o.isOfCaller)
 	}}
 	s.Match = literalPattern.Replace(cmp.Or(r.Prefix, digest.DefaultPrefix)) + "{*}"
@@ -61,7 +60,7 @@ func PlanEraseCaller(ctx context.Context, c Store, r Request, searching func(Pro
 	for i, o := range found {
 		items[i].Operation = o
 	}
-	err = forEach(ctx, items, checking, func(it *Item) error {
+	err = forEach(ctx, c, items, checking, func(it *Item) error {
 		if it.State == "" {
 			return errEraseWhose
 		}
@@ -90,12 +89,12 @@ func (o *Operation) isOfCaller(caller string) bool {
 
 func (o *Operation) whyNotErasable() error {
 	switch {
-	case o.Mode == Strict && o.row == nil:
-		return errEraseIdem
+	case o.IsIdem:
+		return ErrEraseIdem
 	case compat.IsMark(o.Label), string(o.Result) == stored.MovedMark:
 		return errEraseMoved
 	case o.State.Open():
-		return errEraseOpen
+		return ErrEraseOpen
 	}
 	return nil
 }
@@ -111,34 +110,8 @@ func confirmErased(ctx context.Context, c Store, items []Item) {
 	if keys == nil {
 		return
 	}
-	err := c.confirmErased(context.WithoutCancel(ctx), keys)
+	err := c.ConfirmErased(context.WithoutCancel(ctx), keys)
 	for i := range items {
 		items[i].Err = cmp.Or(items[i].Err, err)
-	}
-}
-
-// erase removes the result and the label of o, and the keys that have copies of them. These go first: after a
-// failure, the label still leads the next search to them. Each step is safe to repeat.
-func (c server) erase(ctx context.Context, o Operation) error {
-	copies := []string{operation.NoteKey(o.Key)}
-	if o.HTTP() && o.Mode == Lease {
-		copies = append(copies, o.responseKey())
-	}
-	for _, key := range copies {
-		if err := leader.Follow(ctx, c.Redis(), key, func() error { return c.Redis().Do(ctx, "delex", key).Err() }); err != nil {
-			return explain(err)
-		}
-	}
-	switch err := c.DedupErase(ctx, o.Key); {
-	case errors.Is(err, hapax.ErrNoRecord): // it has expired
-		return nil
-	case errors.Is(err, hapax.ErrUnsettled):
-		return errEraseOpen
-	case errors.Is(err, hapax.ErrBadRecord):
-		return errEraseIdem
-	case errors.Is(err, hapax.ErrTooOld):
-		return errEraseOld
-	default:
-		return explain(err)
 	}
 }

@@ -47,11 +47,11 @@ func TestErasingACallerLeavesAllOthers(t *testing.T) {
 	moved := b.finished(prefix, "ann POST /pay moved", stored.MovedMark)
 	erased[moved] = false
 
-	batch, err := ops.PlanEraseCaller(ctx, ops.OnServer(b.operator), ops.Request{Caller: "ann", Prefix: prefix}, nil, nil)
+	batch, err := ops.PlanEraseCaller(ctx, b.store, ops.Request{Caller: "ann", Prefix: prefix}, nil, nil)
 	require.NoError(t, err)
 	require.Len(t, batch.Refused, 1)
 	require.Equal(t, moved, batch.Refused[0].Key)
-	require.Empty(t, batch.Apply(ctx, ops.OnServer(b.operator), nil))
+	require.Empty(t, batch.Apply(ctx, b.store, nil))
 	for key, want := range erased {
 		o := b.look(key)
 		require.Equal(t, ops.Done, o.State)
@@ -65,10 +65,10 @@ func TestErasingReportsALostReplyAndAnOldServer(t *testing.T) {
 	b := newBench(t)
 	batch := ops.PlanErase(b.look(b.finished("p:", "label", "r")))
 	b.network.Answer("erase", "-ERR wrong number of arguments for 'dedup' command\r\n")
-	require.ErrorContains(t, batch.Apply(t.Context(), ops.OnServer(b.operator), nil)[0].Err, "too old")
+	require.ErrorContains(t, batch.Apply(t.Context(), b.store, nil)[0].Err, "too old")
 	b.network.LoseReply("erase")
-	require.ErrorIs(t, batch.Apply(t.Context(), ops.OnServer(b.operator), nil)[0].Err, hapax.ErrUncertain)
-	require.Empty(t, batch.Apply(t.Context(), ops.OnServer(b.operator), nil))
+	require.ErrorIs(t, batch.Apply(t.Context(), b.store, nil)[0].Err, hapax.ErrUncertain)
+	require.Empty(t, batch.Apply(t.Context(), b.store, nil))
 }
 
 // The proxy answers CLUSTER GROUPS for two groups. The first has all slots.
@@ -90,7 +90,7 @@ func TestErasingWaitsForTheCopiesOfAMove(t *testing.T) {
 		report(1, 0, nil) // as the first leader
 		report(2, int64(leftovers), in)
 		clean := report(2, 0, nil)
-		require.Empty(t, batch.Apply(t.Context(), ops.OnServer(b.operator), nil))
+		require.Empty(t, batch.Apply(t.Context(), b.store, nil))
 		select {
 		case <-clean:
 		default:

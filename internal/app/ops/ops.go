@@ -16,9 +16,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
-	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
@@ -78,56 +76,17 @@ type Operation struct {
 	// Reconciler is nil if no reconciler has been asked about this attempt.
 	Reconciler *Reconciliation
 
-	owner       string // of IDEM, or the token of DEDUP
-	fingerprint string
-	retain      time.Duration
-	row         *sqlstore.Row // if it is in a table
-	bound       string        // the fingerprint in the other two keys, if there are three; see readThreeKeys
+	IsIdem       bool // it is a record of IDEM, which cannot be erased
+	HasThreeKeys bool // it has the layout of the first releases of httpidem, whose results must be HTTP responses
+
+	owner string // of IDEM, or the token of DEDUP
 }
 
-func fromIdem(key string, r hapax.IdemRecordWithTokens) Operation {
-	o := Operation{
-		Key: key, Mode: Strict, State: Pending, Label: hapax.OwnerLabel(r.Owner), Age: r.Age, TTL: r.TTL,
-		Began: time.Now().Add(-r.Age), owner: r.Owner, fingerprint: r.Fingerprint,
-	}
-	if r.State == hapax.Completed {
-		o.State = Done
-	}
-	return o.withVersion(0)
-}
-
-func fromDedup(key string, r hapax.InfoWithTokens) Operation {
-	o := Operation{
-		Key: key, Mode: Lease, State: Lapsed, Label: r.Label, Age: r.Age, Lease: r.Lease, TTL: r.TTL, Fence: r.Fence,
-		Began: r.ClaimedAt, owner: r.Token, fingerprint: r.Fingerprint, retain: r.Retain,
-	}
-	if o.Began.IsZero() {
-		o.Began = time.Now().Add(-r.Age)
-	}
-	if r.Hold {
-		o.Mode = Hold
-	}
-	switch {
-	case r.State == hapax.Duplicate:
-		o.State = Done
-	case r.State == hapax.Released:
-		o.State = Released
-	case r.State == hapax.Unknown:
-		o.State = Unknown
-	case r.Lease > 0:
-		o.State = Running
-	}
-	if r.HasResult {
-		o.Result = append([]byte{}, r.Result...)
-	}
-	// Age and TTL add up to the record's lifetime, which only a write changes. So an owner that has
-	// renewed its lease is noticed, even if that lease has ended too.
-	return o.withVersion(r.Age + r.TTL)
-}
-
-func (o Operation) withVersion(lifetime time.Duration) Operation {
+// WithVersion returns o with the Version that follows from the secrets of its record, and from its whole lifetime.
+func (o Operation) WithVersion(owner, fingerprint string, lifetime time.Duration) Operation {
+	o.owner = owner
 	open := strconv.FormatBool(o.State.Open()) // a lease that ends is no change of the record
-	o.Version = digest.Of("hapax-ops-version-v1", o.Key, o.owner, o.fingerprint, open, lifetime.String())[:16]
+	o.Version = digest.Of("hapax-ops-version-v1", o.Key, owner, fingerprint, open, lifetime.String())[:16]
 	return o
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
@@ -24,6 +25,7 @@ type bench struct {
 	server           *testserver.Server
 	network          *testserver.Proxy
 	operator, owners *hapax.Client
+	store            ops.Store // the operator's
 }
 
 func newBench(t *testing.T) *bench {
@@ -36,6 +38,7 @@ func newBench(t *testing.T) *bench {
 	b := &bench{T: t, server: testserver.StartPaced(t)}
 	b.network = testserver.StartProxy(t, b.server.Addr)
 	b.operator, b.owners = connect(b.network.Addr), connect(b.server.Addr)
+	b.store = hapaxstore.New(b.operator).Operations()
 	return b
 }
 
@@ -69,14 +72,14 @@ func (b *bench) afterLease(key string) ops.Operation {
 }
 
 func (b *bench) look(key string) ops.Operation {
-	o, err := ops.Look(b.Context(), ops.OnServer(b.owners), key)
+	o, err := ops.Look(b.Context(), hapaxstore.New(b.owners).Operations(), key)
 	require.NoError(b, err)
 	return o
 }
 
 func (b *bench) resolve(o ops.Operation, d ops.Decision) error {
 	d.OwnerIsDead = true
-	return ops.Resolve(b.Context(), ops.OnServer(b.operator), o.Key, o.Version, d)
+	return ops.Resolve(b.Context(), b.store, o.Key, o.Version, d)
 }
 
 var happened = ops.Decision{Happened: true, Result: []byte("paid")}
@@ -141,7 +144,7 @@ func TestResolveIsUncertainIfTheServerStaysAway(t *testing.T) {
 		b.server.Stop()
 		time.AfterFunc(200*time.Millisecond, cancel)
 	}))
-	require.ErrorIs(t, ops.Resolve(ctx, ops.OnServer(b.operator), "k", o.Version, happened), hapax.ErrUncertain)
+	require.ErrorIs(t, ops.Resolve(ctx, b.store, "k", o.Version, happened), hapax.ErrUncertain)
 }
 
 func TestResolveRefusesARecordThatHasChanged(t *testing.T) {
@@ -175,7 +178,7 @@ func TestResolveRefusesAnOwnerThatMayLive(t *testing.T) {
 		o := b.look(string(mode))
 		for _, d := range []ops.Decision{happened, {}} {
 			d.OwnerIsDead = mode != ops.Strict // it does not override a lease
-			require.ErrorIs(t, ops.Resolve(t.Context(), ops.OnServer(b.operator), o.Key, o.Version, d), ops.ErrAlive)
+			require.ErrorIs(t, ops.Resolve(t.Context(), b.store, o.Key, o.Version, d), ops.ErrAlive)
 		}
 		require.Equal(t, o.Version, b.look(o.Key).Version)
 	}
@@ -263,7 +266,7 @@ func TestListFindsOpenOperationsOldestFirst(t *testing.T) {
 
 	keys := func(f ops.Filter) (keys []string) {
 		reported := 0
-		found, err := ops.List(ctx, ops.OnServer(b.operator), f, func(p ops.Progress) { reported += len(p.New) })
+		found, err := ops.List(ctx, b.store, f, func(p ops.Progress) { reported += len(p.New) })
 		require.NoError(t, err)
 		require.Len(t, found, reported)
 		for _, o := range found {
@@ -284,7 +287,7 @@ func TestListFindsOpenOperationsOldestFirst(t *testing.T) {
 
 	b.network.Answer("pending", "*2\r\n$1\r\n0\r\n*0\r\n") // as v0.4 answers a cursor for all groups
 	lost := b.network.LoseReply("pending")
-	_, err = ops.List(ctx, ops.OnServer(b.operator), ops.Filter{}, nil)
+	_, err = ops.List(ctx, b.store, ops.Filter{}, nil)
 	<-lost
 	require.Error(t, err, "a cursor of v0.4 is not used on another connection")
 
@@ -303,7 +306,7 @@ func TestACancelledSearchReturnsWhatItHas(t *testing.T) {
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	found, err := ops.List(ctx, ops.OnServer(b.operator), ops.Filter{}, func(p ops.Progress) {
+	found, err := ops.List(ctx, b.store, ops.Filter{}, func(p ops.Progress) {
 		if p.Total > 0 {
 			cancel()
 		}
@@ -342,7 +345,7 @@ func TestOnlyANoteAboutThisAttemptCounts(t *testing.T) {
 	}
 	noted := func(value string) ops.Operation {
 		require.NoError(t, b.owners.Redis().Set(t.Context(), "k\xffreconciler", value, time.Hour).Err())
-		listed, err := ops.List(t.Context(), ops.OnServer(b.operator), ops.Filter{}, nil)
+		listed, err := ops.List(t.Context(), b.store, ops.Filter{}, nil)
 		require.NoError(t, err)
 		require.Equal(t, listed[0].Reconciler, b.look("k").Reconciler)
 		return listed[0]

@@ -36,9 +36,9 @@ func (r Reconciliation) At() time.Time { return time.UnixMilli(r.AtMilli) }
 
 const maxDetailBytes = 500
 
-// noteReconciliation takes the value under operation.NoteKey. It is only a hint, so anything that is not a note about
+// NoteReconciliation takes the value under operation.NoteKey. It is only a hint, so anything that is not a note about
 // this attempt is ignored.
-func (o *Operation) noteReconciliation(value string) {
+func (o *Operation) NoteReconciliation(value string) {
 	var note struct {
 		Reconciliation
 		Fence json.Number `json:"fence"`

@@ -14,6 +14,7 @@ import (
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/httpidem"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
@@ -45,13 +46,13 @@ func TestFindKnowsEachProfile(t *testing.T) {
 		{IdempotencyKey: "twice", Path: "/pay"}:        send(httpidem.ACP, "/pay", "twice", ""),
 		{IdempotencyKey: "twice", Path: "/refund"}:     send(httpidem.ACP, "/refund", "twice", ""),
 	} {
-		o, err := ops.Find(t.Context(), ops.OnServer(b.operator), request)
+		o, err := ops.Find(t.Context(), b.store, request)
 		require.NoError(t, err, request)
 		require.Equal(t, "httpidem:{"+id+"}", o.Key, request)
 	}
-	_, err := ops.Find(t.Context(), ops.OnServer(b.operator), ops.Request{IdempotencyKey: "twice"})
+	_, err := ops.Find(t.Context(), b.store, ops.Request{IdempotencyKey: "twice"})
 	require.ErrorContains(t, err, "name the path")
-	_, err = ops.Find(t.Context(), ops.OnServer(b.operator), ops.Request{IdempotencyKey: "s", StripeContext: "acct_B"})
+	_, err = ops.Find(t.Context(), b.store, ops.Request{IdempotencyKey: "s", StripeContext: "acct_B"})
 	require.ErrorIs(t, err, ops.ErrNotFound)
 }
 
@@ -63,10 +64,10 @@ func TestFindTakesAnAuthorizationHeaderForTheCaller(t *testing.T) {
 		"acp":  digest.Operation{Caller: hashed, Key: "acp"}.AtPath("/pay").ID(),
 	} {
 		want := b.unknown("httpidem:{"+id+"}", hashed+" POST /pay "+key)
-		o, err := ops.Find(t.Context(), ops.OnServer(b.operator), ops.Request{Caller: "Bearer a", IdempotencyKey: key})
+		o, err := ops.Find(t.Context(), b.store, ops.Request{Caller: "Bearer a", IdempotencyKey: key})
 		require.NoError(t, err, key)
 		require.Equal(t, want.Key, o.Key)
-		_, err = ops.Find(t.Context(), ops.OnServer(b.operator), ops.Request{Caller: "Bearer b", IdempotencyKey: key})
+		_, err = ops.Find(t.Context(), b.store, ops.Request{Caller: "Bearer b", IdempotencyKey: key})
 		require.ErrorIs(t, err, ops.ErrNotFound)
 	}
 }
@@ -78,19 +79,19 @@ func TestAnIDNamesAnOperationUnlessItIsAKey(t *testing.T) {
 	defer rdb.Close()
 	id, onCall := strings.Repeat("ab", 32), hapax.New(rdb)
 	for prefix, key := range map[string]string{"": "httpidem:{" + id + "}", "shop:": "shop:{" + id + "}"} {
-		_, err := ops.LookByKeyOrID(t.Context(), ops.OnServer(onCall), id, prefix)
+		_, err := ops.LookByKeyOrID(t.Context(), hapaxstore.New(onCall).Operations(), id, prefix)
 		require.ErrorIs(t, err, ops.ErrNotFound)
 		b.unknown(key, "")
 		for _, c := range []*hapax.Client{b.operator, onCall} {
-			o, err := ops.LookByKeyOrID(t.Context(), ops.OnServer(c), id, prefix)
+			o, err := ops.LookByKeyOrID(t.Context(), hapaxstore.New(c).Operations(), id, prefix)
 			require.NoError(t, err)
 			require.Equal(t, key, o.Key)
 		}
 	}
 	b.unknown(id, "")
-	o, err := ops.LookByKeyOrID(t.Context(), ops.OnServer(b.operator), id, "")
+	o, err := ops.LookByKeyOrID(t.Context(), b.store, id, "")
 	require.NoError(t, err)
 	require.Equal(t, id, o.Key)
-	o, _ = ops.LookByKeyOrID(t.Context(), ops.OnServer(onCall), id, "") // it may be refused
+	o, _ = ops.LookByKeyOrID(t.Context(), hapaxstore.New(onCall).Operations(), id, "") // it may be refused
 	require.NotContains(t, o.Key, "httpidem:")
 }

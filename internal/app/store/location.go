@@ -1,12 +1,8 @@
 package store
 
 import (
-	"cmp"
 	"net"
 	"strconv"
-
-	"github.com/hapaxkv/hapax/internal/clientkit/leader"
-	"github.com/hapaxkv/hapax/internal/sqltable"
 )
 
 // Location describes a store in the terms of OpenTelemetry.
@@ -23,26 +19,25 @@ const (
 	PostgreSQL  = "postgresql"
 )
 
-// Location returns that of the store. During a move, it is that of the new one.
-func (t *Target) Location() Location {
-	l := Location{System: HapaxServer, Database: strconv.Itoa(t.db)}
-	if t.kind == postgresql { // without a name, PostgreSQL takes that of the user
-		l.System, l.Database = PostgreSQL, cmp.Or(t.postgres.config.Database, t.postgres.config.User)
-	}
-	if t.kind == socket {
-		l.Host = t.addrs[0]
-	} else if len(t.addrs) == 1 {
-		host, port, _ := net.SplitHostPort(t.addrs[0]) // the URL was checked
+// At returns l with the host and the port, if the URL has only one address.
+func (l Location) At(addresses []string) Location {
+	if len(addresses) == 1 {
+		host, port, _ := net.SplitHostPort(addresses[0]) // the URL was checked
 		l.Host = host
 		l.Port, _ = strconv.Atoi(port)
 	}
 	return l
 }
 
-// ErrorCode returns the code with which a store has refused a call, such as OOM or 53100, or "".
-func ErrorCode(err error) string {
-	if word, _ := leader.Code(err); leader.Answered(err) {
-		return word
-	}
-	return sqltable.State(err)
-}
+const (
+	// URLVariable and PasswordVariable are environment variables. Unlike flags, ps does not show them.
+	URLVariable      = "HAPAX_STORE"
+	PasswordVariable = "HAPAX_STORE_PASSWORD"
+	// These are the same for the old store of a migration.
+	OldURLVariable      = "HAPAX_OLD_STORE"
+	OldPasswordVariable = "HAPAX_OLD_STORE_PASSWORD"
+
+	// DefaultDir and SocketName say where the embedded store listens.
+	DefaultDir = "./data"
+	SocketName = "hapax.sock"
+)

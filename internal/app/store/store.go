@@ -1,15 +1,12 @@
-// Package store gives the commands of cmd/hapax the store that a URL names: a Hapax server or PostgreSQL. It never
-// puts a password into an error or another text.
+// Package store is the contract between the commands of cmd/hapax and their store. It knows no driver. Each backend is a
+// package below it, and package open chooses one by a URL. None of them puts a password into an error or another text.
 package store
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"log/slog"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
@@ -45,23 +42,27 @@ type Store interface {
 	Ping(ctx context.Context) error
 	// Probe returns why the store would refuse a new operation under this prefix. See ErrFull and ErrPartly.
 	Probe(ctx context.Context, prefix string) error
-	// Info returns the state of the store, in the fields of the command INFO. For several groups, see combineInfo.
-	// If some do not answer, it has the fields of the others, and an error.
-	Info(ctx context.Context) (map[string]string, error)
+	// Status returns the state of the store. With an error, it still has what is known, such as the groups that answer.
+	Status(ctx context.Context) (Status, error)
 	// Maintain does the store's background work until ctx ends. Each gateway runs it once.
 	Maintain(ctx context.Context, log *slog.Logger)
-	// Redis returns the connection to a Hapax server, for questions about its nodes. It is nil for PostgreSQL.
-	Redis() redis.UniversalClient
 	// Close closes the connections.
 	Close() error
 }
-
-// ErrFull marks an error of Probe: the store answers, but refuses writes.
-var ErrFull = errors.New("the store is full, or refuses writes")
 
 // Unknown is an operation whose outcome is unknown.
 type Unknown struct {
 	Key, AttemptID string
 	Fence          int64
 	For            time.Duration // since its lease ended
+}
+
+// Options say how a program uses its store.
+type Options struct {
+	// Connections is the limit for each node of a Hapax server, or 0 for the default.
+	Connections int
+	// ForTool is set by a program that works on the records of gateways. It then creates no tables.
+	ForTool bool
+	// ID is the setting store-id. If it is set, no connection to a store with another id is used.
+	ID string
 }

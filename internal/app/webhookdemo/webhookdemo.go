@@ -16,7 +16,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
-	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
@@ -32,7 +32,7 @@ var usualTypes = []string{"payment_intent.succeeded", "invoice.paid", "customer.
 
 // Run sends webhooks through the gateway until ctx ends.
 // Their service goes down and comes back in turns. At first it also has a bug that refuses one event.
-func Run(ctx context.Context, target *store.Target) error {
+func Run(ctx context.Context, target *open.Target) error {
 	service, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err

@@ -83,3 +83,8 @@ func GroupOf(rdb redis.UniversalClient, key string) string {
 	}
 	return node.Options().Addr
 }
+
+// Groups returns GroupOf for one client, which puts this prefix before each key.
+func Groups(rdb redis.UniversalClient, prefix string) func(key string) string {
+	return func(key string) string { return GroupOf(rdb, prefix+key) }
+}

@@ -6,10 +6,6 @@ import (
 	"fmt"
 	"sync"
 	"time"
-
-	"github.com/redis/go-redis/v9"
-
-	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
 
 const (
@@ -27,10 +23,8 @@ var ErrBacklog = errors.New("no operation begins while so many earlier ones wait
 // Its backlog has the calls that it still repeats after their callers have left. It drops none of them,
 // because a retry would then run the work again. A full backlog refuses new work instead.
 type Runner struct {
-	// Server is the client of a store that may have several groups. Set it before the first use, or leave it nil.
-	Server redis.UniversalClient
-	// KeyPrefix is what the store puts before the key of each request.
-	KeyPrefix string
+	// GroupOf names the group of the store that has a key, as leader.GroupOf does. Set it before the first use, or leave it nil.
+	GroupOf func(key string) string
 
 	outages GroupOutages
 
@@ -94,7 +88,10 @@ func (r *Runner) noteLoss(o *Operation) {
 func (r *Runner) Begin(ctx context.Context, q *Request) *Operation {
 	terms := q.Terms
 	terms.Reconciles = q.Reconcile != nil
-	group := leader.GroupOf(r.Server, r.KeyPrefix+q.Key)
+	var group string
+	if r.GroupOf != nil {
+		group = r.GroupOf(q.Key)
+	}
 	for waitEnd := time.Now().Add(terms.Wait); ; {
 		if refused := r.enter(ctx, q, group, &terms.Wait); refused != nil {
 			return refused

@@ -62,7 +62,7 @@ func (*twoGroups) runner(t *testing.T) *Runner {
 		}, nil
 	}})
 	t.Cleanup(func() { rdb.Close() })
-	return &Runner{Server: rdb}
+	return &Runner{GroupOf: leader.Groups(rdb, "")}
 }
 
 func TestOwnersGetTimeAfterAnOutageOfOneGroup(t *testing.T) {

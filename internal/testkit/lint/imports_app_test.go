@@ -10,9 +10,9 @@ import (
 // allowedInApp says which package below internal/app may import which, by their paths from there. Imports go from what a
 // person or a request meets, over the store, to the rules of the inbox. A row for a package comes before that for its folder.
 var allowedInApp = map[string][]string{
-	"console":          {"routing", "routing/registry", "inboxops", "store", "inbox", "ops"},
+	"console":          {"routing", "routing/registry", "inboxops", "store", "store/open", "inbox", "ops"},
 	"inboxops":         {"routing", "routing/registry", "webhook", "inbox/intakelog", "store", "inbox", "ops"},
-	"clusterops":       {},
+	"clusterops":       {"store"},
 	"webhookdemo":      {"gateway", "gateway/settings", "webhook", "store", "store/open"},
 	"gateway":          {"gateway/*", "routing", "routing/registry", "webhook", "inbox/intakelog", "store", "inbox"},
 	"gateway/*":        {"gateway/*", "routing", "routing/registry", "webhook", "jsonfield", "store", "inbox"},
@@ -21,20 +21,23 @@ var allowedInApp = map[string][]string{
 	"webhook":          {"jsonfield"},
 	"jsonfield":        {},
 	"inbox/intakelog":  {"store"},
-	"store":            {"store/hapax/inbox", "store/postgres/inbox", "inbox", "ops"},
+	"store/open":       {"store/migrate", "store/hapax", "store/postgres", "store"},
+	"store/migrate":    {"store/postgres/inbox", "store", "inbox", "ops"},
+	"store/hapax":      {"store/hapax/inbox", "store", "inbox", "ops"},
+	"store/postgres":   {"store/postgres/inbox", "store", "inbox", "ops"},
+	"store":            {"inbox", "ops"},
 	"store/hapax/*":    {"inbox"},
 	"store/postgres/*": {"inbox"},
-	"store/storetest":  {"store", "inbox"},
+	"store/storetest":  {"store", "inbox", "ops"},
 	"inbox":            {},
 	"ops":              {},
 	"probe":            {},
-	"leaders":          {},
 	"pemfile":          {},
 	"termtext":         {},
 }
 
 // basicInApp know nothing of the others, and all may import them.
-var basicInApp = []string{"leaders", "pemfile", "termtext"}
+var basicInApp = []string{"pemfile", "termtext"}
 
 func checkAppImports(t *tree) []finding {
 	var out []finding

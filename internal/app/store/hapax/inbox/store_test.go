@@ -15,7 +15,6 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
-	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -34,9 +33,11 @@ func start(t *testing.T, flags ...string) *Store {
 func TestStore(t *testing.T) {
 	s := start(t)
 	storetest.Run(t, s)
-	open, err := ops.List(t.Context(), ops.OnServer(s.client), ops.Filter{}, nil)
-	require.NoError(t, err)
-	require.Empty(t, open, "events are no operations")
+	for _, state := range []hapax.State{hapax.Claimed, hapax.Unknown} {
+		for key, err := range s.client.DedupScan(t.Context(), state, hapax.Search{}) {
+			t.Errorf("an event looks like an open operation: %s %v", key, err)
+		}
+	}
 }
 
 // The rules are those of docs/inbox.md.

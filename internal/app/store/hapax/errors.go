@@ -1,0 +1,84 @@
+package hapaxstore
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"syscall"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/base/textfile"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+)
+
+// These find a cause in the text of an error, because the Sentinel client of go-redis passes some errors on as text only.
+var (
+	refusesLogin = regexp.MustCompile(`NOAUTH|WRONGPASS|NOPERM`)
+	notNow       = regexp.MustCompile(`LOADING|CLUSTERDOWN|MASTERDOWN|TRYAGAIN|BUSY|max number of clients|sentinels .* unreachable`)
+)
+
+// IsDown reports whether the server is unreachable, starting or stopping, so that err can pass by itself.
+func IsDown(err error) bool {
+	if store.IsTLSFailure(err) || refusesLogin.MatchString(err.Error()) {
+		return false
+	}
+	return store.IsUnreachable(err) || notNow.MatchString(err.Error())
+}
+
+// CheckPing takes the error of the first Ping. It returns nil if that still shows that the login has worked.
+func (t *Target) CheckPing(err error) error {
+	switch {
+	case redis.HasErrorPrefix(err, "NOPERM") && t.kind != sentinel && t.kind != cluster:
+		return nil
+	case t.tls == nil && t.kind != socket && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)):
+		return fmt.Errorf("%w\nIf this port speaks TLS, begin the URL with rediss", err)
+	}
+	return err
+}
+
+// Hint returns the next step after an error that comes from a wrong URL, and otherwise "".
+func (t *Target) Hint(err error) string {
+	// The Sentinel client of go-redis passes some errors on as text only.
+	says := func(text string) bool { return strings.Contains(err.Error(), text) }
+	var authority x509.UnknownAuthorityError
+	var notTLS tls.RecordHeaderError
+	switch {
+	case says("NOAUTH"):
+		return "The server needs a password. Set " + store.PasswordVariable + "."
+	case says("WRONGPASS"):
+		return "Check the user in the URL, and the password in the URL or in " + store.PasswordVariable + "." + passwordHint(t.password)
+	case says("NOPERM"):
+		return "The user lacks a permission. docs/commands/acl.md says what the gateway, hapax inbox and hapax ops need."
+	case errors.As(err, &authority):
+		return "Name the CA's certificate in the URL: ?ca=FILE"
+	case says("certificate required"), says("bad certificate"):
+		return "The server needs a client certificate from its CA. Name it in the URL: cert=FILE&key=FILE"
+	case errors.As(err, &notTLS):
+		return "This port does not speak TLS. Use the server's tls-port, or redis://."
+	case says("READONLY ") && t.kind != sentinel && t.kind != cluster:
+		return "This node does not lead. Use its leader-port, or name all nodes with redis+sentinel://."
+	case says("MOVED ") && t.kind != cluster && !says(leader.UseCluster):
+		return "This node does not lead, or another group has the key. Name all nodes with redis+cluster://."
+	case t.kind == socket && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
+		return "No server or gateway listens on this socket. Start it, or check the path."
+	}
+	return ""
+}
+
+// passwordHint names what a file of variables may have added to a password that the server has refused.
+func passwordHint(password string) string {
+	if odd := textfile.Oddity(password); odd != "" {
+		return " The password has " + odd + "."
+	}
+	if password != strings.Trim(password, "\"' \t\n") {
+		return " The password begins or ends with a quote or a space."
+	}
+	return ""
+}

@@ -1,0 +1,122 @@
+package hapaxstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+)
+
+// scanCount is how many keys the server may look at for one request, while other clients wait.
+const scanCount = 5000
+
+// Scan searches for both kinds of records, side by side.
+func (c operations) Scan(ctx context.Context, s *ops.Search) {
+	s.Begin(2)
+	var errs [2]error
+	ended := func(i int, err error) {
+		errs[i] = err
+		if !errors.Is(err, leader.ErrIncomplete) { // otherwise the other scan may still find some
+			s.Fail(explain(err))
+		}
+	}
+	var scans sync.WaitGroup
+	scans.Go(func() { ended(0, scanFor(ctx, s, c.Redis(), "idem", "pending")) })
+	scans.Go(func() {
+		err := scanFor(ctx, s, c.Redis(), "dedup", "open")
+		if redis.HasErrorPrefix(err, "syntax error") { // an older server, which holds no claims
+			err = scanFor(ctx, s, c.Redis(), "dedup", "claimed")
+		}
+		ended(1, err)
+	})
+	scans.Wait()
+	s.Fail(explain(cmp.Or(errs[:]...)))
+}
+
+func scanFor(ctx context.Context, s *ops.Search, rdb redis.UniversalClient, command, state string) error {
+	step := func(node leader.Node, cursor uint64) ([]string, uint64, error) {
+		args := []any{command, "scan", cursor, "older", s.Older.Milliseconds(), "count", scanCount}
+		if !s.Ended {
+			args = append(args, "state", state)
+		}
+		if s.Match != "" {
+			args = append(args, "match", s.Match)
+		}
+		request := redis.NewScanCmd(ctx, node.Process, args...)
+		_ = node.Process(ctx, request) // Result returns this error
+		return request.Result()
+	}
+	var readErr error
+	found := func(keys []string, slotsDone int) bool {
+		var all []ops.Operation
+		if len(keys) > 0 { // their slots may have moved since the step
+			readErr = leader.Follow(ctx, rdb, keys[0], func() (err error) {
+				all, err = readAll(ctx, s, rdb.Pipeline(), command, keys)
+				return err
+			})
+		}
+		if readErr == nil {
+			s.Add(all, slotsDone)
+		}
+		return readErr == nil
+	}
+	err := leader.Scan{Step: step, Found: found, OneConnection: true}.Run(ctx, rdb)
+	if redis.HasErrorPrefix(err, "unknown command") {
+		return hapax.ErrNoCommand
+	}
+	return cmp.Or(readErr, err)
+}
+
+// readAll returns the operations with these keys, except those that are gone.
+func readAll(ctx context.Context, s *ops.Search, pipe redis.Pipeliner, command string, keys []string) ([]ops.Operation, error) {
+	var results []func() (record, error)
+	for _, key := range keys {
+		switch {
+		case command == "idem":
+			results = append(results, converted(key, hapax.On(pipe).IdemInfoWithTokens(ctx, key), fromIdem))
+		case s.Ended:
+			results = append(results, converted(key, hapax.On(pipe).DedupInfo(ctx, key), func(key string, r hapax.Info) record {
+				return fromDedup(key, hapax.InfoWithTokens{Info: r})
+			}))
+		default:
+			results = append(results, lookAtClaim(ctx, pipe, key))
+		}
+	}
+	_, _ = pipe.Exec(ctx) // each command has its own error
+	var all []ops.Operation
+	for _, result := range results {
+		switch o, err := result(); {
+		case err == nil:
+			all = append(all, o.Operation)
+		case s.Ended && unreadable(err):
+			all = append(all, ops.Operation{Key: o.Key})
+		case !noRecord(err):
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+func converted[T any](key string, cmd *hapax.Cmd[T], convert func(string, T) record) func() (record, error) {
+	return func() (record, error) {
+		info, err := cmd.Result()
+		return convert(key, info), err
+	}
+}
+
+// lookAtClaim adds the commands that read a DEDUP record to the pipeline. Call the result after it has run.
+func lookAtClaim(ctx context.Context, pipe redis.Pipeliner, key string) func() (record, error) {
+	claim, note := converted(key, hapax.On(pipe).DedupInfoWithTokens(ctx, key), fromDedup), pipe.Get(ctx, operation.NoteKey(key))
+	return func() (record, error) {
+		o, err := claim()
+		o.NoteReconciliation(note.Val())
+		return o, err
+	}
+}

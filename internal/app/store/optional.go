@@ -1,0 +1,57 @@
+package store
+
+import (
+	"context"
+
+	"github.com/hapaxkv/hapax/internal/slotmap"
+)
+
+// As returns s as one of the optional interfaces in this file. During a migration, it asks the new store.
+func As[T any](s Store) (T, bool) {
+	if wrapper, ok := s.(interface{ Unwrap() Store }); ok {
+		s = wrapper.Unwrap()
+	}
+	able, ok := s.(T)
+	return able, ok
+}
+
+// Purger is a store that can remove erased, deleted and expired data from its files on demand.
+type Purger interface {
+	Purge(ctx context.Context) error
+}
+
+// KeyChecker is a store that can look for a key at much less cost than reading its record.
+type KeyChecker interface {
+	HasKey(ctx context.Context, key string) (bool, error)
+}
+
+// Cluster is a store that can have several nodes and groups.
+type Cluster interface {
+	// Nodes returns connections to single nodes, which are closed with the store.
+	Nodes() Nodes
+	// GroupOf names the group that has a key, without waiting. With one group, the name is "".
+	GroupOf(key string) string
+	// Members returns the addresses of the nodes that r counts, the leader's first. It returns nil after an error.
+	Members(ctx context.Context, r Replication) []string
+	// Refresh starts to look for new leaders, and does not wait for the result.
+	Refresh(ctx context.Context)
+}
+
+// Nodes reaches the nodes of a cluster. It is safe from any goroutine.
+type Nodes interface {
+	// Groups returns all groups that were not forgotten, ascending by id. It needs an answer from only one node.
+	Groups(ctx context.Context) ([]Group, error)
+	// Address returns where clients reach a node.
+	Address(slotmap.Node) string
+	// Report asks any node, also one outside the cluster.
+	Report(ctx context.Context, address string) (slotmap.Report, error)
+	// Do sends a command once, and returns its reply in RESP2. Only ctx limits its time.
+	Do(ctx context.Context, address string, args ...any) (any, error)
+}
+
+// Group is one group, as its leader describes it. After an error, it is as the others describe it.
+type Group struct {
+	slotmap.Group
+	Report slotmap.Report // with Err, it is that of a follower, or its State is nil
+	Err    error          // why no leader has answered. It does not name the group
+}

@@ -1,0 +1,51 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/sqltable"
+)
+
+type values struct{ *tables }
+
+func (p *Store) Values() store.Values { return values{p.tables} }
+
+func (p values) Get(ctx context.Context, key string) ([]byte, error) {
+	return noteOf(p.notes.Get(ctx, key))
+}
+
+const undefinedTable = "42P01"
+
+func noteOf(value []byte, err error) ([]byte, error) {
+	if errors.Is(err, pgx.ErrNoRows) || sqltable.State(err) == undefinedTable {
+		return nil, nil
+	}
+	return value, err
+}
+
+// checkConnection returns a check that refuses a new connection to a store with another id, or nil if no id is required.
+func (p *Store) checkConnection(required string) func(context.Context, *pgx.Conn) error {
+	if required == "" {
+		return nil
+	}
+	return func(ctx context.Context, c *pgx.Conn) error {
+		var found []byte
+		text, name := p.notes.Query(store.IDKey)
+		err := c.QueryRow(ctx, text, name).Scan(&found)
+		found, err = noteOf(found, err)
+		return store.CheckID(required, found, err)
+	}
+}
+
+func (p values) Swap(ctx context.Context, key string, old, value []byte) (bool, error) {
+	if err := p.create(ctx); err != nil {
+		return false, err
+	}
+	return p.notes.Swap(ctx, key, old, value)
+}
+
+func (values) Old() store.Values { return nil }
