@@ -89,7 +89,7 @@ func New(c *settings.Gateway, s store.Store, log *slog.Logger) (*Gateway, error)
 	g.budgets.open()
 	g.metrics = newMetrics(g)
 	g.deliveries = delivery.NewManager(delivery.Host{
-		Store: g.inboxes, Values: s.Values(), Log: log, Stopping: g.stopping, Aborted: g.aborted,
+		Store: g.inboxes, Values: s.Values(), GroupOf: g.runner.GroupOf, Log: log, Stopping: g.stopping, Aborted: g.aborted,
 		Buffers: &g.buffers, Writes: &g.writes, View: g.member.view.Load, RefreshView: g.renewRegistration,
 		Trace: g.traceDelivery, CountDelivery: g.metrics.countDelivery, SetLostEvents: g.metrics.setLostEvents,
 	})

@@ -227,14 +227,14 @@ func (h *health) see(now time.Time, w Work) {
 
 // probe lets one queue have an early retry, if it is time for that. Without new events that fail, the pause grows,
 // because a quiet route with a bad event looks the same as an outage.
-func (h *health) probe(now time.Time) {
+func (h *health) probe(now time.Time) (granted bool) {
 	if h.lastProbe.IsZero() {
 		h.lastProbe, h.lastFailure = now, now
 	} else if h.failingSince.IsZero() {
 		h.lastProbe = now
 	}
 	if now.Sub(h.lastProbe) < min(max(h.probePause(), now.Sub(h.lastFailure)/20), 12*h.probePause()) {
-		return
+		return false
 	}
 	var next Queue
 	for name, q := range h.queues {
@@ -247,6 +247,7 @@ func (h *health) probe(now time.Time) {
 		h.queues[next].probed = now
 		h.grant(now, h.queues[next], 1)
 	}
+	return next != ""
 }
 
 func (h *health) grant(now time.Time, q *queueHealth, credit int) {

@@ -34,6 +34,7 @@ type Result struct {
 	Problem    string        // if no request was made
 	RetryAfter time.Duration // from the service's answer
 	Foreign    bool          // it is Blocked, because it may be another service's event
+	Isolated   bool          // it is Stalled for a reason that need not concern other events, such as a locked row or a group that is down
 }
 
 // Pacer decides how many events a worker takes, and when a failed one comes again. It reads no clock.
@@ -57,6 +58,7 @@ type span struct{ from, to time.Time }
 const (
 	longestDelay        = 10 * time.Minute
 	longestBlockedDelay = time.Minute // an operator may resolve the outcome at any time
+	longestStalledDelay = 30 * time.Second
 	longestDownPause    = 5 * time.Second
 	shortPause          = time.Second
 )
@@ -103,7 +105,9 @@ func (p *Pacer) Took(now time.Time, w Work) (next time.Duration) {
 	p.see(now, w)
 	if !p.down && !w.Paused {
 		p.noteUptime(now)
-		p.probe(now)
+		if p.probe(now) { // the early retry could expire before a gateway with many routes polls this one
+			w.Next = min(cmp.Or(w.Next, shortPause), shortPause)
+		}
 	} else if p.down && len(w.Deliveries) > 0 { // the next try does not wait for this one, which may hang
 		p.downTries++
 		p.pauseWhileDown(now)
@@ -177,12 +181,16 @@ func (p *Pacer) Report(now time.Time, d Delivery, r Result, jitter float64) Repo
 			p.pauseWhileDown(now)
 		}
 	case Stalled:
-		p.notBefore = now.Add(shortPause)
+		if r.Isolated {
+			report.Delay = delayByAge(now, d, longestStalledDelay)
+		} else {
+			p.notBefore = now.Add(shortPause)
+		}
 	case InProgress:
 		report.Delay = min(p.rules.RetryDelay, shortPause)
 	case Blocked:
 		if r.Foreign { // its owner may be a gateway without lanes, and decides when it is a dead letter
-			report.Queue, report.Delay, progress.Spent = PlainRetry, min(max(now.Sub(d.Received)/10, shortPause), longestBlockedDelay), d.Progress.Spent
+			report.Queue, report.Delay, progress.Spent = PlainRetry, delayByAge(now, d, longestBlockedDelay), d.Progress.Spent
 		} else {
 			p.charge(&report, min(delay, longestBlockedDelay), Result{})
 		}
@@ -194,10 +202,15 @@ func (p *Pacer) Report(now time.Time, d Delivery, r Result, jitter float64) Repo
 		p.reached()
 		p.fail(now, d, r.Attempt, report)
 	}
-	if p.down && r.Attempt.At.IsZero() && r.Outcome != Stalled { // this event could not show whether the service is back
+	if p.down && r.Attempt.At.IsZero() && (r.Outcome != Stalled || r.Isolated) { // this event could not show whether the service is back
 		p.notBefore = time.Time{}
 	}
 	return report
+}
+
+// delayByAge is the backoff of an event whose tries do not count as failures.
+func delayByAge(now time.Time, d Delivery, longest time.Duration) time.Duration {
+	return min(max(now.Sub(d.Received)/10, shortPause), longest)
 }
 
 func (p *Pacer) reached() {

@@ -118,6 +118,9 @@ func TestWithoutARequest(t *testing.T) {
 	r = p.Report(p.now, d, Result{Outcome: Blocked, Foreign: true}, 0)
 	require.Equal(t, Report{State: Waiting, Queue: PlainRetry, Delay: time.Minute, Progress: d.Progress}, r)
 	require.Equal(t, Report{State: Waiting, Queue: timed, Delay: time.Second, Progress: d.Progress}, p.Report(p.now, d, Result{Outcome: InProgress}, 0))
+	r = p.Report(p.now, d, Result{Outcome: Stalled, Isolated: true}, 0)
+	require.Equal(t, Report{State: Waiting, Queue: timed, Delay: 30 * time.Second, Progress: d.Progress}, r)
+	require.Equal(t, 16, p.Limits(p.now).Running, "the other events go on")
 	require.Equal(t, Report{State: Waiting, Queue: timed, Progress: d.Progress}, p.Report(p.now, d, Result{Outcome: Stalled}, 0))
 	require.True(t, p.Took(p.now, Work{}) == time.Second && !p.Down())
 }

@@ -17,9 +17,13 @@ import (
 //
 // A route is named by its host and path, after its prefix if that is not the default: /stripe or billing:/stripe.
 type Store interface {
-	// Attend makes a route known to Routes, and notes that a gateway delivers its events. It returns ErrUnfit if
-	// the store cannot keep events safe.
-	Attend(ctx context.Context, route string) error
+	// GroupOfRoute names the group of nodes that has an inbox, as store.Store.GroupOf does for a key. It does not use the network.
+	GroupOfRoute(route string) string
+	// Attend makes routes of one group known to Routes, and notes that a gateway delivers their events. It returns
+	// ErrUnfit if the store cannot keep events safe.
+	Attend(ctx context.Context, routes ...string) error
+	// Backlogged returns those of the routes that have a waiting event. It costs much less than a turn for each.
+	Backlogged(ctx context.Context, routes ...string) ([]string, error)
 	// Add stores an event as Waiting, and returns "". If the inbox has this id, it returns that event's state instead.
 	// If that event is undelivered and has lost its body, e replaces the body.
 	Add(ctx context.Context, route string, e *Event) (known State, err error)

@@ -138,7 +138,7 @@ var importers = map[string][]string{
 	"leader":     {".", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*", "internal/app/gateway/delivery"},
 	"progname":   {"cmd/hapax", "internal/*", "internal/*/*"},
 	"alarm":      {"internal/*", "internal/*/*", "internal/app/store/hapax"},
-	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile", "internal/app/inbox/intakelog", "internal/app/gateway/attempt"},
+	"digest":     {".", "dedup", "httpidem", "audit", "internal/clientkit/httpop", "internal/app/*", "cmd/hapax", "internal/app/gateway/settings", "internal/app/gateway/reconcile", "internal/app/inbox/intakelog", "internal/app/gateway/attempt", "internal/app/gateway/delivery"},
 	"operation":  {".", "hapaxtest", "dedup", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/store/*", "internal/app/routing/registry", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
 	"httpop":     {"httpidem", "internal/app/*", "internal/app/gateway/settings", "internal/app/gateway/attempt", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
 	"compat":     {"httpidem", "internal/clientkit/httpop", "internal/app/*", "internal/app/store/*", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},

@@ -38,15 +38,18 @@ func (in *Inbox) deliver(d inbox.Delivery, confirm func() error) (result inbox.R
 	if heir == nil {
 		return result
 	}
-	return heir.send(d, heir.confirmDelivery(in.name, d, confirm))
+	return heir.send(in.name, d, heir.confirmDelivery(in.name, d, confirm))
 }
 
-// send calls confirm when it has claimed the operation, and sends nothing if that fails.
-func (in *Inbox) send(d inbox.Delivery, confirm func() error) (result inbox.Result) {
+// send delivers an event of the inbox source. It calls confirm when it has claimed the operation, and sends nothing if that fails.
+func (in *Inbox) send(source string, d inbox.Delivery, confirm func() error) (result inbox.Result) {
 	in.route.NoteUse()
 	claim, body, err := in.requestFor(d)
 	if err != nil {
 		return inbox.Result{Outcome: inbox.Blocked, Problem: err.Error()}
+	}
+	if in.set.needsDownGroup(source, claim) {
+		return inbox.Result{Outcome: inbox.Stalled, Isolated: true, Problem: groupIsDown}
 	}
 	var o attempt.Outcome
 	endTrace := in.host.Trace(in.name, d, claim)
@@ -65,7 +68,11 @@ func (in *Inbox) send(d inbox.Delivery, confirm func() error) (result inbox.Resu
 	case attempt.Replayed:
 		return inbox.Result{Outcome: inbox.Duplicate}
 	case attempt.Denied:
-		return withoutRequest(o)
+		result = withoutRequest(o)
+		if result.Outcome == inbox.Stalled && !errors.Is(o.Err, attempt.ErrManyReplies) && in.host.Aborted.Err() == nil {
+			result.Isolated = in.set.isolate(source, claim, o.Err)
+		}
+		return result
 	case attempt.Refused:
 		return unconfirmed(o.Err)
 	}

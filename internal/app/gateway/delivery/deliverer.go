@@ -7,10 +7,12 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math"
 	mathrand "math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
@@ -19,19 +21,22 @@ import (
 // deliverer delivers the stored events of one route. One goroutine takes turns at the store: each reports the
 // deliveries that have ended and takes new events, so a busy route needs few syncs.
 type deliverer struct {
-	in    *Inbox
-	log   *slog.Logger
-	woken chan struct{}
-	ended chan endedDelivery
-	pacer *inbox.Pacer
+	in     *Inbox
+	log    *slog.Logger
+	woken  chan struct{} // by a new event
+	polled chan struct{}
+	ended  chan endedDelivery
+	pacer  *inbox.Pacer
 
 	started sync.Once
 	retired context.Context
 
+	idle    atomic.Bool // no delivery runs, so it leaves the polls to the poller
+	failing atomic.Bool // the last call to the store has failed
+
 	// Only the goroutine uses these.
 	turn    inbox.Turn // has the reports that the store has not confirmed
 	holding map[string]bool
-	failing bool // the last call to the store has failed
 	full    bool // at most one more delivery may begin, so a new event does not cause a call to the store
 }
 
@@ -40,18 +45,14 @@ type endedDelivery struct {
 	inbox.Result
 }
 
-const (
-	// pollPause is how soon a gateway notices what other gateways and operators have done. Such a turn writes nothing.
-	pollPause = 250 * time.Millisecond
-	// turnLimit allows for reading many large events. The client limits each single call.
-	turnLimit = time.Minute
-)
+// turnLimit allows for reading many large events. The client limits each single call.
+const turnLimit = time.Minute
 
 // newDeliverer returns a deliverer that waits for start.
 func newDeliverer(in *Inbox) *deliverer {
 	return &deliverer{
 		in: in, log: in.host.Log.With("route", in.name),
-		woken: make(chan struct{}, 1), ended: make(chan endedDelivery, in.route.Inbox.Concurrency),
+		woken: make(chan struct{}, 1), polled: make(chan struct{}, 1), ended: make(chan endedDelivery, in.route.Inbox.Concurrency),
 		pacer: inbox.NewPacer(in.route.Inbox.Rules), holding: map[string]bool{},
 		turn: inbox.Turn{Worker: inbox.WorkerMark + rand.Text(), EraseDelivered: !in.route.Inbox.KeepDelivered},
 	}
@@ -74,29 +75,40 @@ func (d *deliverer) run() {
 	defer timer.Stop()
 	for stopping != nil || len(d.holding) > 0 {
 		woken := d.woken
-		if d.failing || d.full {
+		if d.failing.Load() || d.full {
 			woken = nil
 		}
 		select {
 		case <-timer.C:
 		case <-woken:
+		case <-d.polled:
 		case e := <-d.ended:
 			d.report(e)
 		case <-stopping:
 			stopping = nil
-			if len(d.holding)+len(d.turn.Reports) == 0 && !d.failing {
+			if len(d.holding)+len(d.turn.Reports) == 0 && !d.failing.Load() {
 				return
 			}
 		}
 		for len(d.ended) > 0 {
 			d.report(<-d.ended)
 		}
-		pause := min(d.takeTurn(), pollPause)
-		if len(d.holding) > 0 {
-			pause = min(pause, d.turn.Lease/3)
-		}
-		timer.Reset(pause)
+		timer.Reset(d.pauseAfter(d.takeTurn()))
 	}
+}
+
+// pauseAfter takes the results of a turn, and returns the time until the next one that needs no signal.
+func (d *deliverer) pauseAfter(next time.Duration, running int) time.Duration {
+	pause := cmp.Or(next, math.MaxInt64)
+	holds := len(d.holding)+len(d.turn.Reports) > 0
+	d.idle.Store(!holds && running == 0)
+	switch {
+	case holds:
+		return min(pause, pollPause, d.turn.Lease/3)
+	case running > 0:
+		return min(pause, pollPause)
+	}
+	return pause
 }
 
 // lease is how long the deliveries of a dead gateway count as running. It can be short, because the operation has its own.
@@ -130,8 +142,8 @@ func (d *deliverer) limits() inbox.Limits {
 	return limits
 }
 
-// takeTurn returns when the next turn is due.
-func (d *deliverer) takeTurn() time.Duration {
+// takeTurn returns when the next turn can take an event, or 0 if that is unknown. running counts the deliveries of all gateways.
+func (d *deliverer) takeTurn() (next time.Duration, running int) {
 	t, limit := &d.turn, turnLimit
 	if d.retired.Err() != nil {
 		limit = d.in.route.Operations.Timeout
@@ -146,14 +158,14 @@ func (d *deliverer) takeTurn() time.Duration {
 	t.Number, t.Holding = max(t.Number+1, began.UnixMicro()), slices.Collect(maps.Keys(d.holding))
 	t.Limits = d.limits()
 	work, err := d.in.host.Store.Exchange(ctx, d.in.name, *t)
-	if err != nil && !d.failing {
+	wasFailing := d.failing.Swap(err != nil)
+	if err != nil && !wasFailing {
 		d.log.Warn("Deliveries wait for the store", "reason", err)
-	} else if err == nil && d.failing {
+	} else if err == nil && wasFailing {
 		d.log.Info("Deliveries go on, because the store answers again")
 	}
-	d.failing = err != nil
-	if d.failing {
-		return pollPause
+	if err != nil {
+		return 0, 0
 	}
 	t.Reports, d.full = work.Deferred, len(work.Running) >= min(t.Running, max(1, t.Running-1))
 	for _, delivery := range work.Deliveries {
@@ -163,7 +175,7 @@ func (d *deliverer) takeTurn() time.Duration {
 			go func() { d.ended <- endedDelivery{delivery, d.in.deliver(delivery, confirm)} }()
 		}
 	}
-	return cmp.Or(d.pacer.Took(time.Now(), work), pollPause)
+	return d.pacer.Took(time.Now(), work), len(work.Running)
 }
 
 // report decides what becomes of an event, for the next turn.
@@ -173,7 +185,9 @@ func (d *deliverer) report(e endedDelivery) {
 	delete(d.holding, e.ID)
 	d.turn.Reports = append(d.turn.Reports, report)
 	d.in.host.CountDelivery(d.in.name, e.Outcome)
-	d.logDelivery(e, report)
+	if e.Problem != groupIsDown { // the log has one warning for all such events
+		d.logDelivery(e, report)
+	}
 	if down := d.pacer.Down(); down && !wasDown {
 		d.log.Warn("The service is down. It gets one event every few seconds, until it is reachable. Events wait, and use up none of retry-for")
 	} else if wasDown && !down {

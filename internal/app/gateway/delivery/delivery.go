@@ -28,6 +28,9 @@ type Host struct {
 	Values store.Values
 	Log    *slog.Logger
 
+	// GroupOf names the group of the store that has a key. It is nil if the store cannot have groups.
+	GroupOf func(key string) string
+
 	// Stopping ends when a shutdown begins, and Aborted when the time for it is over.
 	Stopping, Aborted context.Context
 
@@ -58,10 +61,11 @@ type Route struct {
 
 // Manager has the state that survives a reload.
 type Manager struct {
-	host      Host
-	upkeep    inboxUpkeep
-	running   atomic.Int64 // the number of deliverers, of all configurations
-	handovers sync.Map     // a registry.Handover for the name of each inbox that may still have to take over a pause
+	host       Host
+	upkeep     inboxUpkeep
+	running    atomic.Int64 // the number of deliverers, of all configurations
+	handovers  sync.Map     // a registry.Handover for the name of each inbox that may still have to take over a pause
+	downGroups sync.Map     // the names of the groups of the store for which no delivery waits now
 }
 
 // NewManager does not use the network.
@@ -135,12 +139,7 @@ func (in *Inbox) Down() bool { return in.deliverer.pacer.Down() }
 func (in *Inbox) NoteSize(bodyBytes int) { in.largestEvent.Note(bodyBytes) }
 
 // Wake says that the store has a new event.
-func (in *Inbox) Wake() {
-	select {
-	case in.deliverer.woken <- struct{}{}:
-	default:
-	}
-}
+func (in *Inbox) Wake() { signal(in.deliverer.woken) }
 
 // mustWait reports whether no event may be taken from the store now.
 func (in *Inbox) mustWait() bool {

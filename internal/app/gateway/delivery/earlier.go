@@ -24,16 +24,36 @@ func (in *Inbox) awaitsHandover() bool {
 	return pending
 }
 
-// takeOverPause pauses an inbox that has just got its URLs from a paused one. It does so only once, so that the operator
-// can resume each inbox. An inbox that was in use before goes on: one tenant's pause must not stop all others (E6).
-func (set *Set) takeOverPause(ctx context.Context, name string) error {
-	pending, ok := set.handovers.Load(name)
-	if !ok {
-		return nil
+// endHandovers lets each of these inboxes take over a pause, if it has just got its URLs from another one.
+func (set *Set) endHandovers(ctx context.Context, batch []*Inbox) (err error) {
+	statuses := sync.OnceValues(func() ([]inbox.Status, error) { return set.host.Store.Routes(ctx) })
+	var ended []string
+	for _, in := range batch {
+		pending, ok := set.handovers.Load(in.name)
+		if !ok {
+			continue
+		}
+		failed := set.takeOverPause(ctx, pending.(registry.Handover), statuses)
+		if failed == nil {
+			ended = append(ended, in.name)
+		}
+		err = cmp.Or(err, failed)
 	}
-	h := pending.(registry.Handover)
-	all, err := set.host.Store.Routes(ctx)
-	sources := slices.DeleteFunc(all, func(s inbox.Status) bool { return !slices.Contains(h.From, s.Route) })
+	if ended != nil {
+		registry.EndHandovers(ctx, set.host.Values, ended...)
+	}
+	for _, name := range ended {
+		set.handovers.Delete(name)
+	}
+	return err
+}
+
+// takeOverPause pauses an inbox that has just got its URLs from a paused one. That happens only once, so that the operator
+// can resume each inbox. An inbox that was in use before goes on: one tenant's pause must not stop all others (E6).
+func (set *Set) takeOverPause(ctx context.Context, h registry.Handover, statuses func() ([]inbox.Status, error)) error {
+	name := h.To
+	all, err := statuses()
+	sources := slices.DeleteFunc(slices.Clone(all), func(s inbox.Status) bool { return !slices.Contains(h.From, s.Route) })
 	switch paused := slices.IndexFunc(sources, func(s inbox.Status) bool { return s.Paused }); {
 	case err != nil && len(sources) < len(h.From):
 		return err
@@ -47,8 +67,6 @@ func (set *Set) takeOverPause(ctx context.Context, name string) error {
 		}
 		set.host.Log.Warn("The inbox is paused, because it has the URLs of a paused inbox now. Resume both with hapax inbox resume", "route", name, "from", sources[paused].Route)
 	}
-	registry.EndHandover(ctx, set.host.Values, name)
-	set.handovers.Delete(name)
 	return nil
 }
 
@@ -79,7 +97,7 @@ func (in *Inbox) routeFor(d inbox.Delivery) (*Inbox, inbox.Result) {
 	case errors.Is(err, errForeignSecret):
 		return nil, inbox.Result{Outcome: inbox.Blocked, Foreign: true, Problem: err.Error()}
 	case err != nil:
-		return nil, inbox.Result{Outcome: inbox.Stalled, Problem: err.Error()}
+		return nil, inbox.Result{Outcome: inbox.Stalled, Isolated: in.set.retired.Err() == nil, Problem: err.Error()}
 	case heir == nil:
 		return nil, inbox.Result{Outcome: inbox.Blocked, Problem: "no route of this sender has the event's URL now. Add one, or use hapax inbox move"}
 	case d.Event.Order == "":
@@ -90,7 +108,7 @@ func (in *Inbox) routeFor(d inbox.Delivery) (*Inbox, inbox.Result) {
 			continue
 		}
 		if waits, err := heir.waitsFor(name, d); err != nil {
-			return nil, inbox.Result{Outcome: inbox.Stalled, Problem: err.Error()}
+			return nil, inbox.Result{Outcome: inbox.Stalled, Isolated: in.set.retired.Err() == nil, Problem: err.Error()}
 		} else if waits {
 			return nil, inbox.Result{Outcome: inbox.InProgress, Problem: "an earlier event of its order is in the inbox " + name}
 		}

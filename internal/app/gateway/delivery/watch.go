@@ -1,9 +1,9 @@
 package delivery
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -26,14 +26,10 @@ const (
 
 // Open returns an error if the store is unfit for inboxes. Any other error may pass, and Run tries again.
 func (set *Set) Open() error {
-	for name, in := range set.inboxes {
-		if in.route.Inbox.On {
-			if err := set.heartbeat(in); errors.Is(err, inbox.ErrUnfit) {
-				return fmt.Errorf("route %s: %w", name, err)
-			} else if errors.Is(err, context.DeadlineExceeded) { // each further route would wait as long
-				return nil
-			}
-		}
+	if err := set.heartbeat(set.enabled()); errors.Is(err, inbox.ErrUnfit) {
+		return err
+	} else if errors.Is(err, context.DeadlineExceeded) { // the next call would wait as long
+		return nil
 	}
 	// The first request to a route whose inbox is off must know whether that inbox has events,
 	// because it could be the duplicate of one that was moved.
@@ -54,14 +50,45 @@ func (set *Set) surveyInboxes(ctx context.Context) ([]inbox.Status, error) {
 	return all, err
 }
 
-// heartbeat tells the store that a gateway has the route of an inbox.
-func (set *Set) heartbeat(in *Inbox) error {
-	ctx, cancel := context.WithTimeout(set.retired, in.route.Operations.Timeout)
+// enabled returns the inboxes that are on, sorted by name.
+func (set *Set) enabled() (all []*Inbox) {
+	for _, name := range slices.Sorted(maps.Keys(set.inboxes)) {
+		if in := set.inboxes[name]; in.route.Inbox.On {
+			all = append(all, in)
+		}
+	}
+	return all
+}
+
+// heartbeat tells the store that a gateway has the routes of these inboxes. It tells all groups concurrently, because
+// one that is down may take the whole timeout (E6).
+func (set *Set) heartbeat(all []*Inbox) (err error) {
+	batches := map[string][]*Inbox{}
+	for _, in := range all {
+		group := set.host.Store.GroupOfRoute(in.name)
+		batches[group] = append(batches[group], in)
+	}
+	results := make(chan error)
+	for _, batch := range batches {
+		go func() { results <- set.heartbeatToGroup(batch) }()
+	}
+	for range batches {
+		err = errors.Join(err, <-results)
+	}
+	return err
+}
+
+func (set *Set) heartbeatToGroup(batch []*Inbox) error {
+	ctx, cancel := context.WithTimeout(set.retired, batch[0].route.Operations.Timeout)
 	defer cancel()
-	if err := set.host.Store.Attend(ctx, in.name); err != nil {
+	if err := set.host.Store.Attend(ctx, namesOf(batch)...); err != nil {
 		return err
 	}
-	return errors.Join(set.takeOverPause(ctx, in.name), in.rememberSecrets(ctx))
+	err := set.endHandovers(ctx, batch)
+	for _, in := range batch {
+		err = cmp.Or(err, in.rememberSecrets(ctx))
+	}
+	return err
 }
 
 // inboxUpkeep is the state of the watch that survives a reload. Otherwise frequent reloads would repeat the hourly
@@ -128,18 +155,19 @@ func (set *Set) newInboxWatch() *inboxWatch {
 
 // Run starts the deliverers, and runs until the set is retired. It ends at once if neither the configuration nor the store has an inbox.
 func (set *Set) Run() {
-	w, configured := set.newInboxWatch(), false
+	w, enabled := set.newInboxWatch(), set.enabled()
 	defer w.running.Wait()
-	for _, in := range set.inboxes {
-		if in.route.Inbox.On {
-			configured = true
-			set.host.Log.Info("The inbox is on", "route", in.name, "secrets", strings.Join(in.route.Webhook.ListedNames(), ","))
-			in.deliverer.start(in.set.retired)
-		}
+	for _, in := range enabled {
+		set.host.Log.Info("The inbox is on", "route", in.name, "secrets", strings.Join(in.route.Webhook.ListedNames(), ","))
+		in.deliverer.start(set.retired)
 	}
+	polling, stopPolling := context.WithCancel(set.retired)
+	defer stopPolling()
+	p := &poller{store: set.host.Store, queue: slices.Collect(maps.Values(set.inboxes))}
+	w.running.Go(func() { p.run(polling) })
 	for failing := false; ; {
 		err := w.look()
-		if !configured && len(w.roles) == 0 && (err == nil || leader.HasCode(err, "NOPERM")) {
+		if enabled == nil && len(w.roles) == 0 && (err == nil || leader.HasCode(err, "NOPERM")) {
 			return
 		}
 		if err != nil && !failing && set.retired.Err() == nil {
@@ -155,16 +183,17 @@ func (set *Set) Run() {
 }
 
 func (w *inboxWatch) look() (err error) {
-	err = w.heartbeatAll()
+	err = w.heartbeat(w.enabled())
 	ctx, cancel := context.WithTimeout(w.retired, WatchInterval)
 	defer cancel()
 	all, failed := w.surveyInboxes(ctx)
+	refreshView := sync.OnceValue(w.host.RefreshView)
 	for _, s := range all {
 		in := w.inboxes[s.Route]
 		if in != nil && !in.route.Inbox.On && s.Waiting+s.Dead+s.Delivered > 0 {
 			// The inbox can be that of a service which has joined only just now.
-			if w.host.RefreshView() == nil && !in.isForeign() {
-				err = errors.Join(err, w.heartbeat(in))
+			if refreshView() == nil && !in.isForeign() {
+				err = errors.Join(err, w.heartbeat([]*Inbox{in}))
 				in.deliverer.start(in.set.retired)
 			} else {
 				in = nil
@@ -173,20 +202,6 @@ func (w *inboxWatch) look() (err error) {
 		w.lookAfter(s, in)
 	}
 	return errors.Join(err, failed)
-}
-
-// heartbeatAll sends the heartbeats concurrently, because each one to a group that is down may take its whole timeout (E6).
-func (w *inboxWatch) heartbeatAll() error {
-	names := slices.Sorted(maps.Keys(w.inboxes))
-	errs := make([]error, len(names))
-	var sending sync.WaitGroup
-	for i, name := range names {
-		if in := w.inboxes[name]; in.route.Inbox.On {
-			sending.Go(func() { errs[i] = w.heartbeat(in) })
-		}
-	}
-	sending.Wait()
-	return errors.Join(errs...)
 }
 
 // roleOf returns the role of an inbox. in is nil if this gateway does not deliver from it.

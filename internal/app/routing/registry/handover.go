@@ -65,7 +65,7 @@ func (d *document) withOpenHandovers(h Handover) Handover {
 	return h
 }
 
-// openHandovers keeps those that can set a pause in the document, until EndHandover.
+// openHandovers keeps those that can set a pause in the document, until EndHandovers.
 func (d *document) openHandovers(all []Handover) {
 	for _, h := range all {
 		if !h.Merged {
@@ -75,13 +75,13 @@ func (d *document) openHandovers(all []Handover) {
 	}
 }
 
-func (d *document) endHandover(to string) {
-	d.Handovers = slices.DeleteFunc(d.Handovers, func(h Handover) bool { return h.To == to })
+func (d *document) endHandover(to ...string) {
+	d.Handovers = slices.DeleteFunc(d.Handovers, func(h Handover) bool { return slices.Contains(to, h.To) })
 }
 
-// EndHandover notes that this inbox has taken over any pause. If that fails, the next start or reload takes it over again.
-func EndHandover(ctx context.Context, values store.Values, to string) {
-	_ = New(values, nil).update(ctx, func(d *document) { d.endHandover(to) })
+// EndHandovers notes that these inboxes have taken over any pause. If that fails, the next start or reload takes it over again.
+func EndHandovers(ctx context.Context, values store.Values, to ...string) {
+	_ = New(values, nil).update(ctx, func(d *document) { d.endHandover(to...) })
 }
 
 // lastWith returns the running entries that store events in one of these inboxes, or else the one that stopped last.

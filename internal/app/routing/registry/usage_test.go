@@ -233,7 +233,7 @@ func TestWhichInboxHandsOverItsURLs(t *testing.T) {
 		g = start(t, m, step.routes...)
 		require.Equal(t, step.want, g.Handovers(), step.routes)
 		for _, h := range step.want {
-			EndHandover(t.Context(), m, h.To)
+			EndHandovers(t.Context(), m, h.To)
 		}
 	}
 }

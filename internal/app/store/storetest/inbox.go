@@ -41,6 +41,7 @@ func Run(t *testing.T, store inbox.Store) {
 		"turns take what Pick chooses":         picks,
 		"more lanes than a turn looks at":      manyLanes,
 		"lanes are merged for a downgrade":     mergeLanes,
+		"several routes in one call":           severalRoutes,
 		"tidy":                                 tidy,
 	} {
 		t.Run(name, func(t *testing.T) { test(Open(t, store)) })
@@ -518,4 +519,25 @@ func crowd(b *Inbox) {
 	all.Wait()
 	require.Equal(b, want, got)
 	require.Equal(b, inbox.Status{Route: b.Route, Delivered: senders * each}, b.Status())
+}
+
+func severalRoutes(b *Inbox) {
+	queued, idle := &Inbox{b.T, b.Store, b.Route + "/queued"}, &Inbox{b.T, b.Store, b.Route + "/idle"}
+	all := []string{b.Route, queued.Route, idle.Route}
+	require.NoError(b, b.Attend(b.Context(), all...))
+	require.False(b, queued.Status().Unattended || idle.Status().Unattended)
+	backlogged := func(want ...string) {
+		found, err := b.Backlogged(b.Context(), all...)
+		require.NoError(b, err)
+		require.ElementsMatch(b, want, found)
+	}
+	queued.Put("a")
+	b.Put("a")
+	w := b.Worker("w")
+	w.gets("a")
+	backlogged(b.Route, queued.Route) // the worker may die
+	w.Report("a", inbox.Dead, 0).gets()
+	backlogged(queued.Route)
+	require.NoError(b, b.Do(inbox.Retry, "a"))
+	backlogged(b.Route, queued.Route)
 }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
@@ -22,6 +24,26 @@ func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.St
 		s.spareDisk(ctx, route)
 	}
 	return inbox.State(known), err
+}
+
+// Backlogged implements inbox.Store.
+func (s *Store) Backlogged(ctx context.Context, routes ...string) (found []string, err error) {
+	if len(routes) == 0 {
+		return nil, nil
+	}
+	replies := make([]*redis.IntCmd, len(routes))
+	s.pipelined(ctx, routes[0], func(pipe redis.Pipeliner) {
+		for i, route := range routes {
+			replies[i] = pipe.Exists(ctx, keyOf(route)+string(inbox.Waiting))
+		}
+	})
+	for i, reply := range replies {
+		err = cmp.Or(err, reply.Err())
+		if reply.Val() > 0 {
+			found = append(found, routes[i])
+		}
+	}
+	return found, err
 }
 
 // Exchange implements inbox.Store.
@@ -139,7 +161,7 @@ func (s *Store) Tidy(ctx context.Context, route string, retention time.Duration)
 		}
 	}
 	// If a gateway returns meanwhile, its next call of Attend names the route again.
-	status, err := s.status(ctx, route)
+	status, err := statusOf(route, s.run(ctx, statusScript, route))
 	if err == nil && status.Unattended && status.Waiting+status.Delivered+status.Dead == 0 {
 		err = leader.Follow(ctx, s.rdb, routesKey, func() error { return s.rdb.SRem(ctx, routesKey, route).Err() })
 	}

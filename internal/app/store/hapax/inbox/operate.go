@@ -21,23 +21,17 @@ func (s *Store) Routes(ctx context.Context) (all []inbox.Status, err error) {
 	routes, err := s.names(ctx)
 	byGroup := map[string][]string{}
 	for _, route := range routes {
-		group := s.groupOf(route)
+		group := s.GroupOfRoute(route)
 		byGroup[group] = append(byGroup[group], route)
 	}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, routes := range byGroup {
 		asking.Go(func() {
-			for _, route := range routes {
-				status, failed := s.status(ctx, route)
-				mu.Lock()
-				if err = cmp.Or(err, failed); failed == nil {
-					all = append(all, status)
-				}
-				if mu.Unlock(); failed != nil {
-					return
-				}
-			}
+			found, failed := s.statuses(ctx, routes...)
+			mu.Lock()
+			defer mu.Unlock()
+			all, err = append(all, found...), cmp.Or(err, failed)
 		})
 	}
 	asking.Wait()
@@ -51,7 +45,7 @@ func (s *Store) names(ctx context.Context) (routes []string, err error) {
 	var elsewhere []string
 	if known := s.routes.Load(); known != nil {
 		home := leader.GroupOf(s.rdb, routesKey)
-		elsewhere = slices.DeleteFunc(slices.Clone(*known), func(route string) bool { return s.groupOf(route) == home })
+		elsewhere = slices.DeleteFunc(slices.Clone(*known), func(route string) bool { return s.GroupOfRoute(route) == home })
 	}
 	if deadline, ok := ctx.Deadline(); ok && len(elsewhere) > 0 { // leave time for them
 		var cancel context.CancelFunc
@@ -69,10 +63,21 @@ func (s *Store) names(ctx context.Context) (routes []string, err error) {
 	return routes, nil
 }
 
-func (s *Store) groupOf(route string) string { return leader.GroupOf(s.rdb, keyOf(route)) }
+// statuses is for routes of one group. With an error, it may return some of them.
+func (s *Store) statuses(ctx context.Context, routes ...string) (all []inbox.Status, err error) {
+	replies, err := s.runForEach(ctx, statusScript, routes)
+	for i, reply := range replies {
+		status, err := statusOf(routes[i], reply)
+		if err != nil {
+			return all, err
+		}
+		all = append(all, status)
+	}
+	return all, err
+}
 
-func (s *Store) status(ctx context.Context, route string) (inbox.Status, error) {
-	n, err := s.run(ctx, statusScript, route).Int64Slice()
+func statusOf(route string, reply *redis.Cmd) (inbox.Status, error) {
+	n, err := reply.Int64Slice()
 	if err != nil || len(n) != 13 {
 		return inbox.Status{}, cmp.Or(err, hapax.ErrReply)
 	}

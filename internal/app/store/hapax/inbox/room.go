@@ -89,7 +89,7 @@ type room struct {
 }
 
 func (s *Store) roomOf(route string) *room {
-	group := s.groupOf(route)
+	group := s.GroupOfRoute(route)
 	r, known := s.rooms.Load(group)
 	if !known {
 		r, _ = s.rooms.LoadOrStore(group, new(room))
@@ -139,8 +139,8 @@ func (s *Store) spareDisk(ctx context.Context, route string) {
 // A new event is worth more than a replay, and the operations still know their duplicates.
 func (s *Store) evict(ctx context.Context, route string) bool {
 	routes, _ := s.names(ctx) // the caller reports a full store
-	group := s.groupOf(route)
-	routes = slices.DeleteFunc(routes, func(other string) bool { return s.groupOf(other) != group })
+	group := s.GroupOfRoute(route)
+	routes = slices.DeleteFunc(routes, func(other string) bool { return s.GroupOfRoute(other) != group })
 	rand.Shuffle(len(routes), func(i, j int) { routes[i], routes[j] = routes[j], routes[i] })
 	return slices.ContainsFunc(routes, func(route string) bool {
 		forgotten, _ := s.run(ctx, forgetScript, route, 0, forgetStep).Int()

@@ -97,14 +97,42 @@ func (s *Store) pipelined(ctx context.Context, route string, add func(redis.Pipe
 	})
 }
 
+// runForEach runs a script without arguments for each of these routes of one group, in two round trips.
+func (s *Store) runForEach(ctx context.Context, script *redis.Script, routes []string) ([]*redis.Cmd, error) {
+	replies := []*redis.Cmd{s.run(ctx, script, routes[0])} // this also loads the script
+	if err := replies[0].Err(); err != nil {
+		return nil, err
+	}
+	pipe := s.rdb.Pipeline()
+	for _, route := range routes[1:] {
+		replies = append(replies, script.EvalSha(ctx, pipe, []string{keyOf(route)}))
+	}
+	_, _ = pipe.Exec(ctx) // each reply has its own error
+	for i, route := range routes {
+		if replies[i].Err() != nil { // the route may have another leader now
+			replies[i] = s.run(ctx, script, route)
+		}
+		if err := replies[i].Err(); err != nil {
+			return replies[:i], err
+		}
+	}
+	return replies, nil
+}
+
+// GroupOfRoute implements inbox.Store.
+func (s *Store) GroupOfRoute(route string) string { return leader.GroupOf(s.rdb, keyOf(route)) }
+
 // Attend implements inbox.Store.
-func (s *Store) Attend(ctx context.Context, route string) error {
-	err := s.checkServer(ctx, route)
+func (s *Store) Attend(ctx context.Context, routes ...string) error {
+	if len(routes) == 0 {
+		return nil
+	}
+	err := s.checkServer(ctx, routes[0])
 	if err == nil {
-		err = s.run(ctx, attendScript, route).Err()
+		_, err = s.runForEach(ctx, attendScript, routes)
 	}
 	if err == nil {
-		err = s.addToSet(ctx, routesKey, route)
+		err = s.addToSet(ctx, routesKey, routes...)
 	}
 	if leader.HasCode(err, "NOPERM") || err != nil && strings.Contains(err.Error(), "ACL failure") {
 		return fmt.Errorf("%w: %w. Give its user the permissions in docs/inbox.md", inbox.ErrUnfit, err)
@@ -113,13 +141,13 @@ func (s *Store) Attend(ctx context.Context, route string) error {
 }
 
 // addToSet reads first, because a full store refuses SADD even for a member that it has.
-func (s *Store) addToSet(ctx context.Context, key, member string) error {
+func (s *Store) addToSet(ctx context.Context, key string, members ...string) error {
 	return leader.Follow(ctx, s.rdb, key, func() error {
-		known, err := s.rdb.SIsMember(ctx, key, member).Result()
-		if err != nil || known {
+		known, err := s.rdb.SMIsMember(ctx, key, members).Result()
+		if err != nil || !slices.Contains(known, false) {
 			return err
 		}
-		return s.rdb.SAdd(ctx, key, member).Err()
+		return s.rdb.SAdd(ctx, key, members).Err()
 	})
 }
 

@@ -23,8 +23,16 @@ type draining struct {
 	to  inbox.Store
 }
 
-func (d *draining) Attend(ctx context.Context, route string) error {
-	return errors.Join(d.to.Attend(ctx, route), d.old.Attend(ctx, route))
+func (d *draining) GroupOfRoute(route string) string { return d.to.GroupOfRoute(route) }
+
+func (d *draining) Attend(ctx context.Context, routes ...string) error {
+	return errors.Join(d.to.Attend(ctx, routes...), d.old.Attend(ctx, routes...))
+}
+
+func (d *draining) Backlogged(ctx context.Context, routes ...string) ([]string, error) {
+	found, err := d.to.Backlogged(ctx, routes...)
+	old, oldErr := d.old.Backlogged(ctx, routes...)
+	return slices.Compact(slices.Sorted(slices.Values(append(found, old...)))), errors.Join(err, oldErr)
 }
 
 // lookLimit leaves time to store an event while the old store hangs.

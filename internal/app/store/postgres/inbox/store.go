@@ -121,13 +121,6 @@ func lockKey(route string) uint32 { return crc32.ChecksumIEEE([]byte("hapax-inbo
 // lineLock lets lines share locks, because PostgreSQL has room for only some thousand.
 func lineLock(line []byte) int32 { return 1 + int32(crc32.ChecksumIEEE(line)%256) }
 
-// Attend implements inbox.Store.
-func (s *Store) Attend(ctx context.Context, route string) error {
-	b := begin()
-	b.Queue(`INSERT INTO hapax_inbox_routes (route, attended) VALUES ($1, `+nowMicro+`) ON CONFLICT (route) DO UPDATE SET attended = excluded.attended`, []byte(route))
-	return s.commit(ctx, b)
-}
-
 // countSlots is how many rows count the new events of a route. With one row, each event would wait for the sync of the last.
 const countSlots = 64
 
