@@ -54,6 +54,32 @@ func TestClusterWithHangingDisk(t *testing.T) {
 	l.check()
 }
 
+// TestClusterWithSlowDisk kills a leader whose replies have overtaken its own disk. Then it kills the leader of a slow
+// follower. No acknowledged write is lost.
+func TestClusterWithSlowDisk(t *testing.T) {
+	t.Parallel()
+	const slow = "delay_enter=200000"
+	strace := testserver.Need(t, "strace")
+	c := harness.NewCluster(t)
+	l := loadCluster(c)
+	l.fail("slow, and then killed", func(leader *harness.ClusterNode) {
+		inject(t, strace, leader.Server, commitCalls, slow)
+		l.awaitReplies()
+		leader.Kill()
+	}, (*harness.ClusterNode).Launch)
+	follower := c.Leader().Next()
+	release := inject(t, strace, follower.Server, commitCalls, slow)
+	l.fail("killed beside a slow node", func(leader *harness.ClusterNode) { leader.Kill() }, func(n *harness.ClusterNode) {
+		follower.AwaitLog("The disk of this node is slow")
+		w := harness.Dial(t, follower.Server)
+		harness.WaitFor(t, func() bool { return w.Info("cluster_disk_slow") == "1" }, "INFO does not tell")
+		release()
+		follower.AwaitLog("No other node reports a much faster disk")
+		n.Launch()
+	})
+	l.check()
+}
+
 // TestClusterWithFullDisk fills the disk of the leader. Another node leads then, and writes go on. The full
 // node does not end. When there is room again, it catches up.
 func TestClusterWithFullDisk(t *testing.T) {

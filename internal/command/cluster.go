@@ -76,6 +76,7 @@ type ClusterView struct {
 
 	HeardMilli    int64 // for how long the leader has been silent; 0 on the leader, -1 if none was heard yet
 	CommitMicro   int64 // how long a commit takes on average, until a majority has it; 0 if this node does not lead
+	SlowDisk      bool  // another node syncs much faster than this one
 	SnapshotsSent int64 // to other nodes, since the start
 
 	DifferentSettings []string // names of those for which another node has another value

@@ -64,6 +64,7 @@ func (n *Node) hello() peers.Hello {
 	alarms := n.srv.Alarms()
 	h.Leader, h.DiskFull, h.AuditRefuses = g.Leader(), alarms.Has(alarm.DiskFull), alarms.Has(alarm.AuditBehind)
 	h.Unconfirmed, h.Damaged = !g.Leased(n.o.Clock.MonoNano()), n.eng.Repair.Damaged()
+	h.SyncMicro, h.HandedOver = n.eng.Log().SyncLatencyMicro(), n.disk.rests(n.o.Clock.MonoNano())
 	roster := g.Members()
 	h.Voters, h.FormerVoters, h.Empty = roster.Conf.GetVoters(), roster.Conf.GetVotersOutgoing(), len(roster.Members) == 0
 	for _, m := range roster.Members {

@@ -79,12 +79,14 @@ type handicap int
 
 const (
 	noHandicap handicap = iota
+	slowDisk            // only in comparison with another node, see slowdisk.go
 	damagedFile
 	auditRefuses
 	fullDisk
 )
 
 var handicapTexts = map[handicap]string{
+	slowDisk:     "The disk of this node has been slow for a minute",
 	damagedFile:  "This node has a damaged result file",
 	auditRefuses: "The audit file of this node does not keep up",
 	fullDisk:     "The disk of this node is full",
@@ -112,11 +114,19 @@ func (n *Node) makeWay(g *replica.Group) {
 		return
 	}
 	for _, a := range betterLeaders(own, n.askAll(peers.Hello{}), g.Peers()) {
-		if a.Node != n.id.Load() && n.HandOver(a.Node) == nil {
-			n.o.Warnf("%s. Node %016x leads instead", handicapTexts[own], a.Node)
+		if a.Node != n.id.Load() && n.yieldTo(a.Node, own) {
 			return
 		}
 	}
+}
+
+// yieldTo begins a hand-over because of a handicap, and tells whether that was possible.
+func (n *Node) yieldTo(id uint64, own handicap) bool {
+	if n.HandOver(id) != nil {
+		return false
+	}
+	n.o.Warnf("%s. Node %016x leads instead", handicapTexts[own], id)
+	return true
 }
 
 // betterLeaders returns the nodes that are better off, the best first. An equal one would hand leadership back.

@@ -121,6 +121,7 @@ type Node struct {
 	settings     settings
 	formats      formats
 	obstacles    obstacles
+	disk         diskWatch
 	startNano    int64
 	relay        relay
 	members      atomic.Pointer[map[uint64]string] // their addresses by id
@@ -250,6 +251,7 @@ func (n *Node) askAround(g *replica.Group, tick int) {
 		n.makeWay(g)
 	}
 	if tick%electionTicks == 0 {
+		n.watchDisk(g)
 		n.explainOtherCluster(g)
 		n.warnOfLeaderPort()
 	}

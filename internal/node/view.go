@@ -35,7 +35,7 @@ func (n *Node) Role() command.Role {
 func (n *Node) View() command.ClusterView {
 	v := command.ClusterView{
 		Role: n.Role(), ID: n.cluster.Load(), MasterName: n.o.MasterName, TimeoutMilli: n.o.TimeoutMilli, Self: n.id.Load(),
-		DifferentSettings: *n.settings.different.Load(),
+		DifferentSettings: *n.settings.different.Load(), SlowDisk: n.disk.slow.Load(),
 	}
 	g := n.group()
 	if g == nil {

@@ -17,7 +17,7 @@ import (
 type applier struct {
 	g         *Group
 	tasks     queue[task]
-	bell      chan struct{}
+	bell      bell
 	busy      bool          // inline only: all is running
 	reloading atomic.Bool   // the store has no complete data
 	index     atomic.Uint64 // the last entry that the store has
@@ -38,27 +38,13 @@ type task struct {
 }
 
 func (a *applier) begin(g *Group, p Point) {
-	a.g, a.bell, a.tx = g, make(chan struct{}, 1), g.o.Store.NewTx()
+	a.g, a.bell, a.tx = g, newBell(), g.o.Store.NewTx()
 	a.index.Store(p.Index)
 }
 
 func (a *applier) put(t task) {
 	a.tasks.put(t)
-	select {
-	case a.bell <- struct{}{}:
-	default:
-	}
-}
-
-func (a *applier) run() {
-	for {
-		select {
-		case <-a.g.stop:
-			return
-		case <-a.bell:
-			a.all()
-		}
-	}
+	a.bell.ring()
 }
 
 // all does all tasks.
@@ -179,8 +165,11 @@ func (a *applier) replays() bool {
 	return a.lastT < a.loadedT && a.lastT < a.g.o.Clock.NowMilli()-freshMilli
 }
 
-// Reloading tells whether the store is being filled again, from the snapshot or from the entries after it.
-func (g *Group) Reloading() bool { return g.applier.reloading.Load() }
+// Reloading tells whether the store is being filled again, from the snapshot or from the entries after it. For a former
+// leader, that includes the durable entries that were still in the writer's queue.
+func (g *Group) Reloading() bool {
+	return g.applier.reloading.Load() || g.Journal.Durable() > g.Journal.Last()
+}
 
 // reload fills the store from the newest snapshot and the entries after it.
 func (a *applier) reload() error {

@@ -10,10 +10,12 @@
 // What it never does: open a socket, read a clock other than that of Options, or answer clients.
 //
 // Read in this order: group.go drives the consensus, journal.go is what transactions and replies
-// see of it, apply.go changes the store of a node that follows, storage.go keeps the entries.
+// see of it, write.go fills the node's own log, apply.go changes the store of a node that follows,
+// storage.go keeps the entries.
 package replica
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -26,7 +28,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
-	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
 // GroupID is the number of the only group. The formats have space for more.
@@ -101,6 +102,7 @@ type Group struct {
 	node     *raft.RawNode
 	term     uint64     // the term in which this node leads, or led last
 	proposed []proposal // by this node in that term, not committed yet
+	ahead    []proposal // committed, but the consensus still waits for their write on this node
 	answers  []*pb.Message
 	members  members
 	restored uint64            // the last entry of the newest snapshot of another node. node has its members already
@@ -123,7 +125,7 @@ type Group struct {
 	handsOver chan bool // until another node leads, or nothing came of it
 
 	writing sync.Mutex // held by the goroutine that writes to the node's own log
-	writes  queue[*pb.Message]
+	writer  writer
 	saved   promise // what was written last, with the newest commit index
 	written uint64  // the commit index that was written
 
@@ -131,6 +133,9 @@ type Group struct {
 	leader     atomic.Uint64 // 0 if there is none
 	inTerm     atomic.Uint64 // the newest term that this node knows
 	leaseUntil atomic.Int64  // monotonic: no other node can lead before
+
+	onlyVoter      atomic.Bool   // as of the last tick
+	proposedChange atomic.Uint64 // the last entry with which this node has changed the members since it leads
 
 	audited   atomic.Bool // the audit file reads the entries, at its own pace
 	fetching  atomic.Bool // a snapshot is coming from another node
@@ -141,7 +146,7 @@ type Group struct {
 	terms     terms
 	hurry     hurry
 	answered  answer
-	bell      chan struct{}
+	bell      bell
 	stop      chan struct{}
 	done      sync.WaitGroup
 }
@@ -154,31 +159,11 @@ type proposal struct {
 	nano  int64 // when it was proposed, monotonic
 }
 
-// queue collects things for a goroutine that is busy.
-type queue[T any] struct {
-	mu   sync.Mutex
-	list []T
-}
-
-func (q *queue[T]) put(v ...T) {
-	q.mu.Lock()
-	q.list = append(q.list, v...)
-	q.mu.Unlock()
-}
-
-func (q *queue[T]) take() []T {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	list := q.list
-	q.list = nil
-	return list
-}
-
 // New returns a group that continues after the snapshot that m describes, whose data the store
 // already has. It keeps the entries after kept, which is m or an older snapshot. Call Replay for the
 // records of the node's own log from there on, then Start.
 func New(o Options, m Meta, kept Point) *Group {
-	g := &Group{o: o, bell: make(chan struct{}, 1), stop: make(chan struct{})}
+	g := &Group{o: o, bell: newBell(), writer: writer{bell: newBell()}, stop: make(chan struct{})}
 	g.own = ownLog{FS: o.FS, Dir: o.Dir}
 	g.storage.own, g.storage.keepBytes, g.storage.offer = &g.own, o.BacklogBytes, g.offer
 	g.storage.begin(kept, m.Conf)
@@ -213,31 +198,35 @@ func (g *Group) Start(log *wal.Log) error {
 	g.saved, g.written = promise{term, s.state.GetVote(), commit}, commit
 	g.known, g.activeTicks = map[uint64]uint64{g.o.ID: commit}, map[uint64]int{}
 	g.inTerm.Store(term)
+	g.Journal.noteStored(s.lastRecord())
 	node, err := raft.NewRawNode(&raft.Config{
 		ID: g.o.ID, Storage: s, Applied: applied, Logger: logger{g.o.Logf},
 		ElectionTick: electionTicks, HeartbeatTick: 1,
 		AsyncStorageWrites: true, CheckQuorum: true, PreVote: true,
 		DisableProposalForwarding: true, StepDownOnRemoval: true,
 		MaxSizePerMsg: maxSendBytes, MaxCommittedSizePerReady: maxSendBytes,
-		MaxInflightMsgs: 256, MaxInflightBytes: uint64(min(max(g.o.BacklogBytes, 2*maxSendBytes), inFlightBytes)),
+		MaxInflightMsgs: 256, MaxInflightBytes: uint64(g.mostQueuedBytes()),
 	})
 	if err != nil {
 		return err
 	}
 	g.node = node
 	if !g.o.Inline {
-		g.done.Go(g.drivePushed)
-		g.done.Go(g.applier.run)
+		g.done.Go(func() { g.bell.serve(g.stop, func() { g.drive(nil) }) })
+		g.done.Go(func() { g.writer.bell.serve(g.stop, func() { _ = g.Sync() }) }) // an error ends the server
+		g.done.Go(func() { g.applier.bell.serve(g.stop, g.applier.all) })
 	}
 	g.drive(nil)
 	return nil
 }
 
-// Close ends the group's goroutines. The node's own log stays open.
+// Close ends the group's goroutines, and writes what is left in the queue. The node's own log stays open.
 func (g *Group) Close() {
 	close(g.stop)
 	g.Journal.stop(false)
 	g.done.Wait()
+	g.writing.Lock()
+	_ = g.writeAndUnlock() // the host has got the error
 }
 
 func (g *Group) ring() {
@@ -245,27 +234,14 @@ func (g *Group) ring() {
 		g.drive(nil)
 		return
 	}
-	select {
-	case g.bell <- struct{}{}:
-	default:
-	}
-}
-
-func (g *Group) drivePushed() {
-	for {
-		select {
-		case <-g.stop:
-			return
-		case <-g.bell:
-			g.drive(nil)
-		}
-	}
+	g.bell.ring()
 }
 
 // Tick tells the group that TickNano have passed.
 func (g *Group) Tick() {
 	g.drive(func() {
 		g.ticks = min(g.ticks+1, electionTicks)
+		g.onlyVoter.Store(slices.Equal(g.members.now().Conf.GetVoters(), []uint64{g.o.ID}))
 		g.ageActive()
 		g.countSpace()
 		if !g.applier.reloading.Load() { // without its data this node must not become the leader
@@ -301,8 +277,7 @@ func (g *Group) firstNeeded() uint64 {
 // alone tells whether this node is the only one that votes. Without entries after its snapshot, no change of
 // that can be on its way. g.mu is held.
 func (g *Group) alone() bool {
-	voters := g.members.now().Conf.GetVoters()
-	return len(voters) == 1 && voters[0] == g.o.ID && g.storage.last() == g.storage.base.Index
+	return g.onlyVoter.Load() && g.storage.last() == g.storage.base.Index
 }
 
 // Receive takes messages from other nodes.
@@ -311,7 +286,8 @@ func (g *Group) Receive(messages []*pb.Message) {
 		return
 	}
 	messages = g.withoutSnapshots(messages)
-	g.drive(func() {
+	writesHere := entriesBytes(messages...) > 0 && g.own.SyncLatencyMicro() <= quickSyncMicro
+	g.driveWriting(writesHere, func() {
 		for _, m := range messages {
 			if g.ticks < electionTicks && asksForVote(m) {
 				// A node that has just started has forgotten its leader. That one may still
@@ -343,12 +319,18 @@ func asksForVote(m *pb.Message) bool {
 //  1. Lock it. Pass new messages to it, and propose what transactions have appended.
 //  2. Take what it wants sent and written, and note what is committed. Unlock it.
 //  3. Send the messages. So the others write at the same time as this node.
-//  4. Write and sync to the node's own log. If another goroutine is writing, leave it to that one.
+//  4. Have the node's own log written and synced (write.go).
 //  5. Tell it that this is written. Repeat until nothing is left.
-func (g *Group) drive(first func()) {
-	for again := true; again; first = nil {
-		g.send(g.consult(first))
-		again = g.write()
+//
+// The writer's goroutine does steps 4 and 5, unless this node is the only voter, whose disk every commit needs.
+func (g *Group) drive(first func()) { g.driveWriting(g.onlyVoter.Load(), first) }
+
+// driveWriting is drive for a caller that says whether it does the first write itself.
+func (g *Group) driveWriting(here bool, first func()) {
+	g.send(g.consult(first))
+	for g.beginWrite(here) {
+		g.send(g.consult(nil))
+		here = false
 	}
 	if g.o.Inline {
 		g.applier.all()
@@ -408,9 +390,9 @@ func (g *Group) send(messages []*pb.Message) {
 	g.o.Send(messages)
 }
 
-// propose offers the open batch to the others, if few entries are on their way.
+// propose offers the open batch to the others, if few entries are on their way and the writer's queue has space.
 func (g *Group) propose() {
-	for g.leads.Load() && g.handsOver == nil && len(g.proposed) < maxOpen {
+	for g.leads.Load() && g.handsOver == nil && len(g.proposed) < maxOpen && g.space.unwrittenBytes.Load() < g.mostQueuedBytes() {
 		data, last := g.Journal.take()
 		if data == nil {
 			return
@@ -440,7 +422,6 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 	g.restored = max(g.restored, rd.Snapshot.GetMetadata().GetIndex())
 	if !raft.IsEmptyHardState(state) {
 		g.inTerm.Store(state.GetTerm())
-		g.storage.commit(state.GetCommit())
 		g.release(state.GetCommit())
 	}
 	for _, s := range rd.ReadStates {
@@ -449,8 +430,7 @@ func (g *Group) ready(rd raft.Ready, out []*pb.Message) []*pb.Message {
 	for _, m := range rd.Messages {
 		switch {
 		case m.GetTo() == raft.LocalAppendThread:
-			g.space.unwrittenBytes.Add(entriesBytes(m))
-			g.writes.put(m)
+			g.enqueue(m)
 		case m.GetTo() == raft.LocalApplyThread:
 			g.apply(m)
 		case g.onlyCommits(m):
@@ -481,7 +461,8 @@ func (g *Group) stepDown() {
 	g.leads.Store(false)
 	g.leaseUntil.Store(0)
 	g.Journal.stop(len(g.proposed) > 0)
-	g.proposed = g.proposed[:0]
+	g.proposed, g.ahead = g.proposed[:0], nil
+	g.proposedChange.Store(0)
 	g.endHandOver(true)
 	g.applier.put(task{stepDown: true})
 }
@@ -506,6 +487,9 @@ func (g *Group) promote(term uint64) {
 // numberProposals notes which indexes the proposals got.
 func (g *Group) numberProposals(entries []*pb.Entry) {
 	for _, e := range entries {
+		if e.GetType() != pb.EntryNormal && g.leads.Load() {
+			g.proposedChange.Store(e.GetIndex())
+		}
 		for i := range g.proposed {
 			if p := &g.proposed[i]; p.index == 0 && holdsRecords(e) {
 				p.index = e.GetIndex()
@@ -524,6 +508,7 @@ func (g *Group) release(commit uint64) {
 	}
 	if n > 0 {
 		g.Journal.took(g.o.Clock.MonoNano() - g.proposed[n-1].nano)
+		g.ahead = append(g.ahead, g.proposed[:n]...)
 		g.proposed = append(g.proposed[:0], g.proposed[n:]...)
 		g.Journal.advance(last)
 	}
@@ -538,119 +523,10 @@ func (g *Group) apply(m *pb.Message) {
 	for _, e := range m.GetEntries() {
 		g.changeMembers(e)
 	}
-	g.applier.skipTo(last(m.GetEntries()))
+	applied := last(m.GetEntries())
+	g.applier.skipTo(applied)
+	g.ahead = slices.Delete(g.ahead, 0, g.aheadUpTo(applied))
 	g.answers = append(g.answers, m.GetResponses()...)
 }
 
 func last(entries []*pb.Entry) uint64 { return entries[len(entries)-1].GetIndex() }
-
-// write writes what the consensus wants stored. It returns true if there are answers for it.
-func (g *Group) write() (answers bool) {
-	for {
-		if !g.writing.TryLock() {
-			return false // the other goroutine looks again after it has unlocked
-		}
-		messages := g.writes.take()
-		if len(messages) == 0 {
-			g.writing.Unlock()
-			if !g.writes.filled() {
-				return answers
-			}
-			continue
-		}
-		err := g.store(messages)
-		g.space.unwrittenBytes.Add(-entriesBytes(messages...))
-		if err != nil {
-			g.writing.Unlock()
-			g.o.Host.Fail(err)
-			return false
-		}
-		out := g.answer(messages)
-		g.writing.Unlock()
-		g.send(out)
-		answers = true
-		return true
-	}
-}
-
-func (q *queue[T]) filled() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return len(q.list) > 0
-}
-
-// answer passes on the answers that waited for a write: those to this node in the order of the
-// writes, and returns the others.
-func (g *Group) answer(messages []*pb.Message) (out []*pb.Message) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.noteKnown(g.o.ID, g.written)
-	for _, m := range messages {
-		for _, r := range m.GetResponses() {
-			if r.GetTo() == g.o.ID {
-				g.answers = append(g.answers, r)
-			} else {
-				out = append(out, r)
-			}
-		}
-	}
-	return out
-}
-
-// store writes entries and promises to the node's own log and syncs them. A commit index alone is
-// no promise. It is written with the next entry. But if it decides a change of the members, it is
-// written at once: after a restart, a node must know how many make a majority.
-func (g *Group) store(messages []*pb.Message) error {
-	for _, m := range messages {
-		if m.GetSnapshot() != nil {
-			if err := g.install(m); err != nil {
-				return err
-			}
-			continue
-		}
-		p := g.promiseOf(m)
-		if len(m.GetEntries()) == 0 && p.term == g.saved.term && p.vote == g.saved.vote && !g.storage.changesMembers(g.written, p.commit) {
-			g.saved = p
-			continue
-		}
-		position := g.append(m.GetEntries(), p)
-		if len(m.GetEntries()) > 0 {
-			if err := g.storage.add(m.GetEntries(), position); err != nil {
-				return err
-			}
-		}
-	}
-	return g.own.Commit(g.own.Last())
-}
-
-// promise is what this node must never forget: whom it voted for in which term. The commit index
-// saves time at a start.
-type promise struct{ term, vote, commit uint64 }
-
-// promiseOf returns what m promises, which includes everything promised before.
-func (g *Group) promiseOf(m *pb.Message) promise {
-	if m.Term == nil {
-		return g.saved
-	}
-	return promise{m.GetTerm(), m.GetVote(), m.GetCommit()}
-}
-
-// append writes entries and a promise after them in one frame. So a log that begins with any of
-// its entries has the newest promise. It returns the position of the first record.
-func (g *Group) append(entries []*pb.Entry, p promise) journal.LSN {
-	g.own.Lock()
-	defer g.own.Unlock()
-	first := g.own.Last() + 1
-	t := g.own.LastT()
-	for _, e := range entries {
-		if records, err := wal.DecodeEntry(e.GetData()); holdsRecords(e) && err == nil {
-			t = max(t, records.FirstT)
-		}
-		g.own.Done(op.AppendRaft(g.own.Next(t), &op.Raft{Code: op.RaftEntry, Group: GroupID,
-			Term: e.GetTerm(), Index: e.GetIndex(), Type: uint8(e.GetType()), Data: e.GetData()}))
-	}
-	g.own.Done(op.AppendRaft(g.own.Next(t), &op.Raft{Code: op.RaftState, Group: GroupID,
-		Term: p.term, Vote: p.vote, Commit: p.commit}))
-	g.saved, g.written = p, p.commit
-	return first
-}

@@ -23,8 +23,9 @@ type Journal struct {
 	last      atomic.Uint64
 	lastT     atomic.Int64
 	durable   atomic.Uint64
-	proposed  atomic.Int64 // bytes that are on their way to the others
-	latencyNs atomic.Int64 // moving average of a commit
+	stored    atomic.Uint64 // the last record that the node's own log has synced
+	proposed  atomic.Int64  // bytes that are on their way to the others
+	latencyNs atomic.Int64  // moving average of a commit
 
 	waiting sync.Mutex
 	moved   *sync.Cond // durable has grown, or this node has stopped leading
@@ -67,9 +68,20 @@ func (j *Journal) Done(buf []byte) journal.LSN {
 func (j *Journal) Last() journal.LSN { return journal.LSN(j.last.Load()) }
 func (j *Journal) LastT() int64      { return j.lastT.Load() }
 
-// Durable returns the last record that a majority of the nodes has synced. Synced is the same.
+// Durable returns the last record that a majority of the nodes has synced.
 func (j *Journal) Durable() journal.LSN { return journal.LSN(j.durable.Load()) }
-func (j *Journal) Synced() journal.LSN  { return j.Durable() }
+
+// Synced returns the last durable record that this node has synced too.
+func (j *Journal) Synced() journal.LSN { return min(j.Durable(), journal.LSN(j.stored.Load())) }
+
+// noteStored notes that the node's own log has synced the records up to lsn.
+func (j *Journal) noteStored(lsn journal.LSN) {
+	before := j.Synced()
+	j.stored.Store(uint64(lsn))
+	if j.Synced() > before {
+		j.tell()
+	}
+}
 
 // SyncLatencyMicro returns a moving average of the time that a commit takes.
 func (j *Journal) SyncLatencyMicro() int64 { return j.latencyNs.Load() / 1000 }
@@ -108,7 +120,7 @@ func (j *Journal) took(nano int64) {
 	j.latencyNs.Store(avg + (nano-avg)/8)
 }
 
-// OnDurable registers f, which is called whenever Durable has grown. f must not block.
+// OnDurable registers f, which is called whenever Durable or Synced has grown. f must not block.
 func (j *Journal) OnDurable(f func()) {
 	j.waiting.Lock()
 	defer j.waiting.Unlock()

@@ -100,7 +100,9 @@ func (g *Group) Remove(id uint64) error {
 // Changing tells whether a change of the members is on its way. The library discards another one silently.
 func (g *Group) Changing() bool {
 	last, _ := g.storage.LastIndex() // it cannot fail
-	return g.storage.changesMembers(g.applier.index.Load(), last) || len(g.Members().Conf.GetVotersOutgoing()) > 0
+	applied := g.applier.index.Load()
+	return g.proposedChange.Load() > applied || g.storage.changesMembers(applied, last) ||
+		len(g.Members().Conf.GetVotersOutgoing()) > 0
 }
 
 // ErrNotLeader means that only the leader can do this.
@@ -210,10 +212,25 @@ func (g *Group) Peers() []Peer {
 		out = append(out, Peer{
 			ID: id, Voter: t == raft.ProgressTypePeer, Active: g.isActive(id, p),
 			Informed: !joint && g.known[id] >= g.members.index(), KeepsUp: g.isLevel(id) && !g.space.full[id],
-			Index: p.Match, Synced: g.storage.upToEntry(p.Match),
+			Index: p.Match, Synced: g.upToEntry(p.Match),
 		})
 	})
 	return out
+}
+
+// upToEntry is storage.upToEntry on a leader, whose own log may end before entry index. g.mu is held.
+func (g *Group) upToEntry(index uint64) journal.LSN {
+	n := g.aheadUpTo(index)
+	if n > 0 {
+		return g.ahead[n-1].last
+	}
+	last, _ := g.storage.LastIndex() // it cannot fail
+	return g.storage.upToEntry(min(index, last))
+}
+
+// aheadUpTo counts the entries up to index in g.ahead. g.mu is held.
+func (g *Group) aheadUpTo(index uint64) int {
+	return sort.Search(len(g.ahead), func(i int) bool { return g.ahead[i].index > index })
 }
 
 // isActive tells whether a member has answered in the last electionTicks. RecentActive is not enough: the library

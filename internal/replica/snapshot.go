@@ -21,34 +21,20 @@ import (
 var ErrOvertaken = errors.New("the members at the end of the snapshot are not known")
 
 // PointAfter returns the meta data of a snapshot with all records up to lsn, and those behind it
-// in the same entry. A majority must have them.
+// in the same entry. A majority must have them, and this node too (Sync).
 func (g *Group) PointAfter(lsn journal.LSN) (Meta, error) {
-	g.awaitOwnDisk(func() bool { return g.storage.has(lsn) })
 	p, err := g.storage.pointAfter(lsn, g.applier.index.Load())
 	if err != nil {
 		return Meta{}, err
 	}
 	g.keepTerms(g.storage.termsUpTo(p.Index))
-	// If p itself is not applied yet, it holds records. So it does not change the members.
-	applied := func() bool { return g.applier.index.Load()+1 >= p.Index }
-	g.awaitOwnDisk(applied)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !applied() || p.Index < g.restored {
+	// If p itself is not applied yet, it holds records. So it does not change the members.
+	if g.applier.index.Load()+1 < p.Index || p.Index < g.restored {
 		return Meta{}, ErrOvertaken
 	}
 	return Meta{Point: p, Roster: g.members.at(p.Index)}, nil
-}
-
-// awaitOwnDisk returns when done is true or this node does not lead. The others can commit an entry
-// before the leader has written it.
-func (g *Group) awaitOwnDisk(done func() bool) {
-	for g.leads.Load() && g.own.Err() == nil && !done() {
-		g.drive(nil)
-		g.writing.Lock()
-		//lint:ignore SA2001 this only waits for the write
-		g.writing.Unlock()
-	}
 }
 
 // Records passes the records from..to of the store to f.
@@ -222,6 +208,8 @@ func (g *Group) fetch(m *pb.Message) {
 		g.applier.put(task{repair: &meta})
 	}
 	g.drive(func() { _ = g.node.Step(m) }) // as in Receive
+	// The next offer must not be fetched while this one waits to be installed. An error ends the server.
+	_ = g.Sync()
 }
 
 // Fetching tells whether this node is fetching a snapshot.

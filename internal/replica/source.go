@@ -14,7 +14,7 @@ type source struct{ g *Group }
 func (s source) ID() uint64             { return s.g.own.ID() }
 func (s source) Err() error             { return s.g.own.Err() }
 func (s source) Policy() journal.Policy { return s.g.own.Policy() }
-func (s source) Sync() error            { return s.g.own.Sync() }
+func (s source) Sync() error            { return s.g.Sync() }
 func (s source) LastT() int64           { return s.g.Journal.LastT() }
 
 // Synced ends with the last entry that was applied. The consensus releases an entry for that when it is
@@ -27,11 +27,7 @@ func (s source) FirstLSN() journal.LSN {
 	return s.g.storage.base.LSN + 1
 }
 
-func (s source) Last() journal.LSN {
-	s.g.storage.mu.Lock()
-	defer s.g.storage.mu.Unlock()
-	return s.g.storage.upTo
-}
+func (s source) Last() journal.LSN { return s.g.storage.lastRecord() }
 
 func (s source) BytesSince(lsn journal.LSN) int64 {
 	if position := s.g.storage.positionOf(lsn); position > 0 {

@@ -34,7 +34,7 @@ type storage struct {
 	runBytes    int64       // of the entries in the last run
 	spareBefore uint64      // nobody is likely to read earlier entries
 	upTo        journal.LSN // the last record of the store in all entries
-	committed   uint64      // the last entry that is known to be committed
+	committed   uint64      // the last entry that is known to be committed and synced
 	change      uint64      // the last entry that changes the members. It may have been replaced since
 	disk        diskReader
 }
@@ -169,7 +169,7 @@ func (s *storage) changesMembers(after, to uint64) bool {
 	return after < s.change && s.change <= to
 }
 
-// commit tells that the entries up to index cannot be replaced any more.
+// commit tells that the entries up to index cannot be replaced any more, and are synced. Only then may they leave memory.
 func (s *storage) commit(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -301,11 +301,11 @@ func (s *storage) upToEntry(index uint64) journal.LSN {
 	return s.recent[index-s.recent[0].index+1].before
 }
 
-// has tells whether record lsn of the store is in an entry that this node has written.
-func (s *storage) has(lsn journal.LSN) bool {
+// lastRecord returns the last record of the store in all entries.
+func (s *storage) lastRecord() journal.LSN {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.upTo >= lsn
+	return s.upTo
 }
 
 // runWith returns the run that has record lsn of the store, -1 if it is older than all.

@@ -6,10 +6,14 @@ import "github.com/hapaxkv/hapax/internal/base/vfs"
 // used now. But filling a segment with zeros writes every byte twice, and with large commits that
 // costs more than it saves. So after such commits, the next segment is only allocated. If commits
 // become small again, zeros are written just ahead of them.
+//
+// On a slow disk, a segment is also only allocated. With syncs of 200 ms its zeros take 13 s, and writes would wait for them.
 
 const (
 	// bulkSyncBytes is the average size of a sync from which the next segment is only allocated.
 	bulkSyncBytes = 128 << 10
+	// slowSyncMicro is the average duration of a sync from which the same is done.
+	slowSyncMicro = 50_000
 	// A frame of less than smallFrameBytes gets aheadBytes of zeros. Without them, the commits of
 	// a single client took 1.8 times as long on ext4.
 	smallFrameBytes = 16 << 10
@@ -22,6 +26,21 @@ func (l *Log) noteBulk(usedBytes int64) {
 	syncs := l.stats.syncs.Load()
 	l.prep.bulk.Store(usedBytes >= (syncs-l.w.syncsBefore)*bulkSyncBytes)
 	l.w.syncsBefore = syncs
+}
+
+// fill gives a new segment its size. It returns from where the space may be only allocated, or 0.
+func (l *Log) fill(w *chunkWriter, sizeBytes int64, stopped func() bool) (unwrittenFrom int64, err error) {
+	w.uncached = l.Direct()
+	allocates := false
+	err = w.zeroTo(sizeBytes, func() bool {
+		allocates = l.prep.bulk.Load() || l.SyncLatencyMicro() >= slowSyncMicro
+		return allocates || stopped()
+	})
+	if !allocates {
+		return 0, err
+	}
+	unwrittenFrom = w.off
+	return unwrittenFrom, w.allocateTo(sizeBytes)
 }
 
 // allocateTo is zeroTo without writing. It does nothing if the file system cannot.

@@ -80,3 +80,19 @@ func TestPreparingRests(t *testing.T) {
 	require.GreaterOrEqual(t, last.Sub(begun), 3*chunkRest, "back to back")
 	require.NoError(t, l.Close())
 }
+
+// When the disk becomes slow, the rest of the next segment is only allocated.
+func TestSlowDiskEndsTheZeros(t *testing.T) {
+	t.Parallel()
+	faulty := vfstest.NewFaulty(directMem())
+	o := testOptions(faulty)
+	o.SegmentBytes = 4 << 20
+	l, _, _ := mustOpen(t, o)
+	faulty.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: segmentName(2), Before: func() { l.observeLatency(int64(time.Second)) }})
+	l.prepareOne()
+	require.EqualValues(t, segmentHeaderBytes+zeroChunkBytes, l.prep.next.unwrittenFrom)
+	require.NoError(t, l.Commit(appendRun(l, 1, strings.Repeat("x", 2<<20))))
+	require.NoError(t, l.Close())
+	_, _, got := mustOpen(t, o)
+	require.Len(t, got, 1)
+}

@@ -132,13 +132,10 @@ func (l *Log) makeNext(stopped func() bool) error {
 		version: formatVersion, logID: live.logID, seq: live.seq + 1,
 		salt: l.o.salt(), sizeBytes: uint64(size),
 	}
-	bulk := p.bulk.Load()
-	content := func(w *chunkWriter) error {
-		if bulk {
-			return w.allocateTo(size)
-		}
-		w.uncached = l.Direct()
-		return nil
+	unwrittenFrom := int64(0)
+	content := func(w *chunkWriter) (err error) {
+		unwrittenFrom, err = l.fill(w, size, stopped)
+		return err
 	}
 	p.making = true
 	p.mu.Unlock()
@@ -148,9 +145,7 @@ func (l *Log) makeNext(stopped func() bool) error {
 	p.failing.Store(err != nil)
 	if err == nil {
 		l.prepared(next)
-		if bulk {
-			next.unwrittenFrom = segmentHeaderBytes
-		}
+		next.unwrittenFrom = unwrittenFrom
 	}
 	p.idle.Broadcast()
 	return err

@@ -78,6 +78,7 @@ func infoNode(w *infoWriter, s *command.Stats) {
 			n.ID, n.Host, n.Port, n.ID == v.Self, n.Voter, n.Up, n.Informed, n.Synced))
 	}
 	w.str("cluster_different_settings", strings.Join(v.DifferentSettings, ","))
+	w.flag("cluster_disk_slow", v.SlowDisk)
 	w.flag("cluster_leads", v.Leads())
 	w.num("cluster_term", int64(v.Term))
 	w.num("cluster_nodes", int64(len(v.Nodes)))

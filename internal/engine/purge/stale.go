@@ -26,7 +26,7 @@ type staleFiles struct {
 // listStale returns the stale files now.
 func listStale(o *Options) (s staleFiles, err error) {
 	if log := o.Journal.Log(); log != nil {
-		err = log.Sync() // records in its buffer would reach the next segment
+		err = o.Journal.Sync() // records that wait for their write would reach the next segment
 		s.segment = log.LiveSegment()
 	} else if segments, failed := wal.Segments(o.Dir.FS(), o.Dir.Path(datadir.WALDir)); len(segments) > 0 {
 		s.segment = slices.Max(segments)

@@ -135,6 +135,14 @@ func (j *Journal) Close() error {
 	return log.Close()
 }
 
+// Sync returns when the log on this machine has synced all durable records. There must be a log.
+func (j *Journal) Sync() error {
+	if g := j.Group(); g != nil {
+		return g.Sync()
+	}
+	return j.Log().Sync()
+}
+
 // Committer returns nil without a log.
 func (j *Journal) Committer() Committer { return j.chosen.Load().committer }
 

@@ -44,6 +44,9 @@ func (t groupTail) Seal(last journal.LSN) (replica.Meta, error) {
 	if t.g.Journal.Durable() < last {
 		return replica.Meta{}, replica.ErrOvertaken // another node leads now
 	}
+	if err := t.g.Sync(); err != nil {
+		return replica.Meta{}, err
+	}
 	return t.g.PointAfter(last)
 }
 

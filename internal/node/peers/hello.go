@@ -28,6 +28,9 @@ type Hello struct {
 	AuditRefuses  bool     `json:"audit_refuses,omitempty"` // it cannot write its audit file, and must
 	Damaged       bool     `json:"damaged,omitempty"`       // it cannot read all its records
 
+	SyncMicro  int64 `json:"sync_micro,omitempty"`  // the average sync of its log. 0: unknown
+	HandedOver bool  `json:"handed_over,omitempty"` // it has lately given up leadership because of a slow disk
+
 	Voters       []uint64 `json:"voters,omitempty"`        // as far as it knows
 	FormerVoters []uint64 `json:"former_voters,omitempty"` // during a change, these must agree too
 	Unconfirmed  bool     `json:"unconfirmed,omitempty"`   // it has no lease as the leader

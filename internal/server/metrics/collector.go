@@ -97,6 +97,7 @@ var singles = append(named(),
 // ofNodes are the metrics of a node of a cluster. They do not exist for a standalone server.
 var ofNodes = []single{
 	gauge("cluster_leads", "1 if this node leads.", func(s *command.Stats) int64 { return truth(s.Cluster.Leads()) }),
+	gauge("cluster_disk_slow", "1 if another node syncs much faster than this one.", func(s *command.Stats) int64 { return truth(s.Cluster.SlowDisk) }),
 	gauge("cluster_term", "Grows with each change of the leader.", func(s *command.Stats) int64 { return int64(s.Cluster.Term) }),
 	gauge("cluster_leader_silent_seconds", "Time since this node has heard the leader. 0 on the leader, negative if none was heard yet.", func(s *command.Stats) float64 {
 		return float64(s.Cluster.HeardMilli) / 1e3

@@ -259,6 +259,8 @@ func (c *cluster) happen(p *promises) {
 		}
 	case what < 9870:
 		n.inquire()
+	case what < 9885:
+		n.slowDown(c.rnd.Int64N(15 * tickNano))
 	default:
 		c.post()
 	}
@@ -347,7 +349,7 @@ func (c *cluster) settle(p *promises) {
 		}
 		n.fs.Clear()
 		n.fs.Full(false)
-		n.thawNano = 0
+		n.thawNano, n.slowNano = 0, 0
 	}
 	for range 600 {
 		c.pass(tickNano / 1e6)

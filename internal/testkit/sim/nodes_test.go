@@ -72,6 +72,7 @@ type node struct {
 	source   *clock.Manual
 	tickNano int64 // true time of its last tick
 	thawNano int64 // its process stands still until the first tick or message after this time. 0: it runs
+	slowNano int64 // its log is written again at the first tick after this time
 	noClock  bool  // its clocks stand still
 	mayHalt  bool  // the test expects it to end by itself
 	ticks    int
@@ -353,6 +354,16 @@ func (n *node) thaw() bool {
 	return n.thawNano == 0
 }
 
+// slowDown makes the next write to the node's log take this long.
+func (n *node) slowDown(nano int64) {
+	if n.eng == nil || n.thawNano > 0 {
+		return
+	}
+	n.c.note("%d: the disk takes %d ms", n.id, nano/1e6)
+	n.slowNano = n.c.realNano + nano
+	n.eng.Group().PauseWrites(nano > 0)
+}
+
 // flush delivers all letters, and the answers to them.
 func (c *cluster) flush() {
 	for len(c.letters) > 0 {
@@ -428,6 +439,7 @@ func (n *node) tick() {
 	if n.ticks++; n.ticks%100 == 0 {
 		n.compareClocks()
 	}
+	n.eng.Group().PauseWrites(n.c.realNano < n.slowNano)
 	n.eng.Group().Tick()
 	if n.check(); n.eng == nil {
 		return
