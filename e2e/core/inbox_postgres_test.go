@@ -14,6 +14,7 @@ import (
 	client "github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/e2e/harness"
 	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
+	"github.com/hapaxkv/hapax/internal/app/store/migrate"
 	pginbox "github.com/hapaxkv/hapax/internal/app/store/postgres/inbox"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -44,7 +45,7 @@ func TestInboxOnPostgres(t *testing.T) {
 	rdb := redis.NewClient(&redis.Options{Addr: server.Addr, ReadTimeout: harness.WireTimeout})
 	defer rdb.Close()
 	to, before := hapaxinbox.New(client.New(rdb)), r.sent
-	r.inboxes = old.DrainInto(to)
+	r.inboxes = migrate.Inbox(old, to)
 	r.round(func() (breaks int) {
 		r.service.Kill()
 		r.awaitIntake()

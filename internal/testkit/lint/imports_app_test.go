@@ -22,7 +22,7 @@ var allowedInApp = map[string][]string{
 	"jsonfield":        {},
 	"inbox/intakelog":  {"store"},
 	"store/open":       {"store/migrate", "store/hapax", "store/postgres", "store"},
-	"store/migrate":    {"store/postgres/inbox", "store", "inbox", "ops"},
+	"store/migrate":    {"store", "inbox", "ops"},
 	"store/hapax":      {"store/hapax/inbox", "store", "inbox", "ops"},
 	"store/postgres":   {"store/postgres/inbox", "store", "inbox", "ops"},
 	"store":            {"inbox", "ops"},

@@ -13,7 +13,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
-	pginbox "github.com/hapaxkv/hapax/internal/app/store/postgres/inbox"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -25,9 +24,9 @@ type migration struct {
 	inbox inbox.Store
 }
 
-// New returns one store of two. old must be PostgreSQL. Closing the result closes both.
+// New returns one store of two. The inbox of old must be an OldInbox. Closing the result closes both.
 func New(old, to store.Store) store.Store {
-	return migration{to, old, old.Inbox().(*pginbox.Store).DrainInto(to.Inbox())}
+	return migration{to, old, Inbox(old.Inbox().(OldInbox), to.Inbox())}
 }
 
 // Unwrap lets store.As find the optional interfaces of the new store.

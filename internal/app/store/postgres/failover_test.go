@@ -20,6 +20,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/store/migrate"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/sqlstore"
 	"github.com/hapaxkv/hapax/internal/sqltable"
@@ -192,7 +193,7 @@ func (s *scene) nothingCounts(p *Store, name string) {
 	}
 	waits("an event", add(p.inbox))
 	waits("its duplicate", add(p.inbox))
-	_, err = s.cancelWaits(0, 100, add(p.inbox.DrainInto(refusingInbox{})))
+	_, err = s.cancelWaits(0, 100, add(migrate.Inbox(p.inbox, refusingInbox{})))
 	require.ErrorIs(s, err, errNewStore, "during a move, the new store must take the duplicate")
 }
 

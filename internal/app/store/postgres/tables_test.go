@@ -39,6 +39,7 @@ func TestTables(t *testing.T) {
 		{"a schema appears", site.aSchemaAppears}, {"duplicates", site.duplicates}, {"out of sight", site.outOfSight}, {"lost tables", site.lostTables},
 		{"first start", site.firstStart}, {"own inboxes", site.ownInboxes}, {"version 1", site.version1}, {"version 1 is shared", site.version1IsShared},
 		{"version 1 had no inbox", site.version1HadNoInbox}, {"later version", site.laterVersion}, {"old store", site.oldStore}, {"marks", site.marks},
+		{"the contract", site.contract}, {"the contract in a migration", site.contractInAMigration},
 		{"behind a pooler", site.behindAPooler}, {"beside version 1", site.besideVersion1}, {"lost beside another inbox", site.lostBesideAnotherInbox},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -431,4 +432,11 @@ func (s site) behindAPooler() {
 	require.ErrorContains(s, err, store.ErrOtherStore.Error())
 	_, err = p.Inbox().Add(s.Context(), "/", &inbox.Event{ID: "b"})
 	require.ErrorContains(s, err, store.ErrOtherStore.Error())
+}
+
+func (s site) contract() { storetest.RunStore(s.T, s.as("app", "")) }
+
+func (s site) contractInAMigration() {
+	require.NoError(s, s.as("app", "").create(s.Context()))
+	storetest.RunStore(s.T, s.moving("app", "", "&table=new"))
 }

@@ -1,4 +1,4 @@
-// Package storetest has the tests that each implementation of inbox.Store must pass. Only tests use it.
+// Package storetest has the tests that each implementation of store.Store and inbox.Store must pass. Only tests use it.
 package storetest
 
 import (

@@ -74,7 +74,7 @@ func backlog(t *testing.T, url string) {
 		}
 		_, err = s.Routes(t.Context())
 		require.NoError(t, err)
-		_, err = s.openLines(t.Context(), b.Route, []string{inbox.OrderOf("x"), inbox.OrderOf("y")})
+		_, err = s.OpenLines(t.Context(), b.Route, []string{inbox.OrderOf("x"), inbox.OrderOf("y")})
 		require.NoError(t, err)
 		_, err = s.Tidy(t.Context(), b.Route, time.Since(time.UnixMicro(1e14)))
 		require.NoError(t, err)

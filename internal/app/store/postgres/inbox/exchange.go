@@ -26,12 +26,12 @@ type turn struct {
 
 // Exchange implements inbox.Store.
 func (s *Store) Exchange(ctx context.Context, route string, t inbox.Turn) (inbox.Work, error) {
-	work, _, err := s.exchange(ctx, route, t)
+	work, _, err := s.ExchangeFirst(ctx, route, t)
 	return work, err
 }
 
-// exchange also returns the limits that this store leaves for another one.
-func (s *Store) exchange(ctx context.Context, route string, asked inbox.Turn) (work inbox.Work, left inbox.Limits, err error) {
+// ExchangeFirst also returns the limits that this store leaves for another one.
+func (s *Store) ExchangeFirst(ctx context.Context, route string, asked inbox.Turn) (work inbox.Work, left inbox.Limits, err error) {
 	err = s.withConn(ctx, func(conn connection) error {
 		t := &turn{change: newChange(conn, route), Turn: asked, skipsLocked: s.hasLockedRows(route)}
 		err := t.run(ctx)
@@ -250,4 +250,19 @@ func (t *turn) left() inbox.Limits {
 		l.Running = 0
 	}
 	return l
+}
+
+// OpenLines returns those of the orders that have a waiting event.
+func (s *Store) OpenLines(ctx context.Context, route string, orders []string) (open []string, err error) {
+	if len(orders) == 0 {
+		return nil, nil
+	}
+	b := begin()
+	b.Queue(`SELECT encode(l, 'escape') FROM unnest($2::bytea[]) l, LATERAL (SELECT FROM hapax_inbox_events WHERE route = $1 AND line = l AND place > 0 LIMIT 1) e`,
+		[]byte(route), asBytes(orders)).Query(func(rows pgx.Rows) (err error) {
+		open, err = pgx.CollectRows(rows, pgx.RowTo[string])
+		return err
+	})
+	err = s.commit(ctx, b)
+	return open, err
 }

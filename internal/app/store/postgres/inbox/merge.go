@@ -2,7 +2,6 @@ package pginbox
 
 import (
 	"context"
-	"errors"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -35,8 +34,4 @@ func (s *Store) MergeLanes(ctx context.Context, route string) (err error) {
 		err = s.commit(ctx, b)
 	}
 	return err
-}
-
-func (d *draining) MergeLanes(ctx context.Context, route string) error {
-	return errors.Join(d.old.MergeLanes(ctx, route), d.to.MergeLanes(ctx, route))
 }

@@ -3,7 +3,6 @@ package pginbox
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
@@ -41,22 +40,4 @@ func (c *change) setAside(r *row, seen, next inbox.Mark) error {
 	}
 	c.set(r, next.State, 0)
 	return nil
-}
-
-// SetAside marks both copies of an event that both stores have. That of the old store comes first, because Get shows the other one.
-func (d *draining) SetAside(ctx context.Context, route, id string, seen, next inbox.Mark) error {
-	switch _, _, err := d.to.Get(ctx, route, id); {
-	case errors.Is(err, inbox.ErrNotFound):
-		return d.old.SetAside(ctx, route, id, seen, next)
-	case err != nil:
-		return err
-	}
-	old, _, err := d.old.Get(ctx, route, id)
-	if err == nil && old.State != inbox.Delivered {
-		err = d.old.SetAside(ctx, route, id, old.Mark(), next)
-	}
-	if err != nil && !errors.Is(err, inbox.ErrNotFound) {
-		return err
-	}
-	return d.to.SetAside(ctx, route, id, seen, next)
 }

@@ -153,14 +153,14 @@ func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.St
 		if err := s.commit(ctx, b); err != nil || added {
 			return "", err
 		}
-		if known, err := s.stateOf(ctx, route, e.ID); !errors.Is(err, inbox.ErrNotFound) { // otherwise it was dropped just now
+		if known, err := s.StateOf(ctx, route, e.ID); !errors.Is(err, inbox.ErrNotFound) { // otherwise it was dropped just now
 			return known, err
 		}
 	}
 }
 
-// stateOf returns when the synchronous standby has the event, because the sender gets an acknowledgement for it.
-func (s *Store) stateOf(ctx context.Context, route, id string) (inbox.State, error) {
+// StateOf returns when the synchronous standby has the event, because the sender gets an acknowledgement for it.
+func (s *Store) StateOf(ctx context.Context, route, id string) (inbox.State, error) {
 	b := begin()
 	limitLockWaits(b, rowWait)
 	found := selectIDs(b, route, []string{id})

@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	hapaxinbox "github.com/hapaxkv/hapax/internal/app/store/hapax/inbox"
+	"github.com/hapaxkv/hapax/internal/app/store/migrate"
 	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -121,7 +122,7 @@ func drain(t *testing.T, s *Store) {
 	rdb := redis.NewClient(&redis.Options{Addr: testserver.Start(t).Addr, ReadTimeout: time.Minute})
 	t.Cleanup(func() { rdb.Close() })
 	to := hapaxinbox.New(hapax.New(rdb))
-	b := storetest.Open(t, s.DrainInto(to))
+	b := storetest.Open(t, migrate.Inbox(s, to))
 	old, fresh := &storetest.Inbox{T: t, Store: s, Route: b.Route}, &storetest.Inbox{T: t, Store: to, Route: b.Route}
 	old.Put("a:x", "b:x", "dead")
 	require.NoError(t, s.SetPaused(t.Context(), b.Route, true))

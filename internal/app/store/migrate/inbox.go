@@ -1,4 +1,4 @@
-package pginbox
+package migrate
 
 import (
 	"cmp"
@@ -9,17 +9,26 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
-// DrainInto returns one inbox of two stores, for a move away from s. It adds events only to the new store, and delivers
-// those of s first. No event is copied. If both stores have an event, its operation lets only one delivery run.
-func (s *Store) DrainInto(to inbox.Store) inbox.Store { return &draining{old: s, to: to} }
+// OldInbox is what a migration needs of the inbox that it leaves.
+type OldInbox interface {
+	inbox.Store
+	// StateOf returns the state of an event once that is durable, or inbox.ErrNotFound.
+	StateOf(ctx context.Context, route, id string) (inbox.State, error)
+	// ExchangeFirst is Exchange, and also returns the limits that are left for another store.
+	ExchangeFirst(ctx context.Context, route string, t inbox.Turn) (inbox.Work, inbox.Limits, error)
+	// OpenLines returns those of the orders that have a waiting event.
+	OpenLines(ctx context.Context, route string, orders []string) ([]string, error)
+}
+
+// Inbox returns one inbox of two stores. It adds events only to the new store, and delivers those of the old one first.
+// If both stores have an event, its operation lets only one delivery run.
+func Inbox(old OldInbox, to inbox.Store) inbox.Store { return &draining{old: old, to: to} }
 
 type draining struct {
-	old *Store
+	old OldInbox
 	to  inbox.Store
 }
 
@@ -42,7 +51,7 @@ const lookLimit = time.Second
 func (d *draining) Add(ctx context.Context, route string, e *inbox.Event) (inbox.State, error) {
 	brief, cancel := context.WithTimeout(ctx, lookLimit)
 	defer cancel()
-	if known, err := d.old.stateOf(brief, route, e.ID); err == nil {
+	if known, err := d.old.StateOf(brief, route, e.ID); err == nil {
 		return known, nil
 	}
 	return d.to.Add(ctx, route, e)
@@ -53,7 +62,7 @@ func (d *draining) Exchange(ctx context.Context, route string, t inbox.Turn) (in
 	// The turn's cursor is that of the new store. A random one is fair too.
 	first, lane := t, (&inbox.Event{Type: rand.Text()}).Lane()
 	first.Cursor.New, first.Cursor.Retry, first.Cursor.Group = inbox.NewQueue(lane), inbox.RetryQueue(lane), int(t.Number%3)
-	old, left, err := d.old.exchange(ctx, route, first)
+	old, left, err := d.old.ExchangeFirst(ctx, route, first)
 	if err != nil {
 		return inbox.Work{}, err
 	}
@@ -79,7 +88,13 @@ const linePause = time.Second
 // postpone gives back the new store's events whose line has not ended in the old store.
 func (d *draining) postpone(ctx context.Context, route string, t inbox.Turn, work *inbox.Work) error {
 	orderOf := func(e inbox.Delivery) string { return cmp.Or(e.Event, &inbox.Event{}).Order }
-	open, err := d.old.openLines(ctx, route, slices.DeleteFunc(column(work.Deliveries, orderOf), func(order string) bool { return order == "" }))
+	var orders []string
+	for _, e := range work.Deliveries {
+		if orderOf(e) != "" {
+			orders = append(orders, orderOf(e))
+		}
+	}
+	open, err := d.old.OpenLines(ctx, route, orders)
 	if err != nil || len(open) == 0 {
 		return err
 	}
@@ -95,21 +110,6 @@ func (d *draining) postpone(ctx context.Context, route string, t inbox.Turn, wor
 	}
 	_, err = d.to.Exchange(ctx, route, t)
 	return err
-}
-
-// openLines returns those of the orders that have a waiting event.
-func (s *Store) openLines(ctx context.Context, route string, orders []string) (open []string, err error) {
-	if len(orders) == 0 {
-		return nil, nil
-	}
-	b := begin()
-	b.Queue(`SELECT encode(l, 'escape') FROM unnest($2::bytea[]) l, LATERAL (SELECT FROM hapax_inbox_events WHERE route = $1 AND line = l AND place > 0 LIMIT 1) e`,
-		[]byte(route), asBytes(orders)).Query(func(rows pgx.Rows) (err error) {
-		open, err = pgx.CollectRows(rows, pgx.RowTo[string])
-		return err
-	})
-	err = s.commit(ctx, b)
-	return open, err
 }
 
 func (d *draining) Tidy(ctx context.Context, route string, retention time.Duration) (int, error) {
@@ -177,12 +177,13 @@ func (d *draining) Get(ctx context.Context, route, id string) (inbox.Entry, *inb
 func (d *draining) Apply(ctx context.Context, route string, a inbox.Action, seen inbox.State, ids ...string) []error {
 	errs := d.to.Apply(ctx, route, a, seen, ids...)
 	var rest []int
+	var restIDs []string
 	for i, err := range errs {
 		if a != inbox.Retry || seen != inbox.Delivered || errors.Is(err, inbox.ErrNotFound) {
-			rest = append(rest, i)
+			rest, restIDs = append(rest, i), append(restIDs, ids[i])
 		}
 	}
-	for j, old := range d.old.Apply(ctx, route, a, seen, column(rest, func(i int) string { return ids[i] })...) {
+	for j, old := range d.old.Apply(ctx, route, a, seen, restIDs...) {
 		if i := rest[j]; errors.Is(errs[i], inbox.ErrNotFound) || errors.Is(errs[i], inbox.ErrChanged) && old == nil {
 			errs[i] = old
 		} else if errs[i] == nil && !errors.Is(old, inbox.ErrNotFound) && !errors.Is(old, inbox.ErrChanged) {
@@ -201,4 +202,43 @@ func (d *draining) SetPaused(ctx context.Context, route string, paused bool) err
 		return err
 	}
 	return errors.Join(err, oldErr)
+}
+
+// SetAside marks both copies of an event that both stores have. That of the old store comes first, because Get shows the other one.
+func (d *draining) SetAside(ctx context.Context, route, id string, seen, next inbox.Mark) error {
+	switch _, _, err := d.to.Get(ctx, route, id); {
+	case errors.Is(err, inbox.ErrNotFound):
+		return d.old.SetAside(ctx, route, id, seen, next)
+	case err != nil:
+		return err
+	}
+	old, _, err := d.old.Get(ctx, route, id)
+	if err == nil && old.State != inbox.Delivered {
+		err = d.old.SetAside(ctx, route, id, old.Mark(), next)
+	}
+	if err != nil && !errors.Is(err, inbox.ErrNotFound) {
+		return err
+	}
+	return d.to.SetAside(ctx, route, id, seen, next)
+}
+
+func (d *draining) MergeLanes(ctx context.Context, route string) error {
+	return errors.Join(d.old.MergeLanes(ctx, route), d.to.MergeLanes(ctx, route))
+}
+
+// The new store keeps the lists of secrets if it needs them.
+var _ inbox.SecretListStore = (*draining)(nil)
+
+func (d *draining) AddSecretList(ctx context.Context, route string, list inbox.SecretList) error {
+	if to, ok := d.to.(inbox.SecretListStore); ok {
+		return to.AddSecretList(ctx, route, list)
+	}
+	return nil
+}
+
+func (d *draining) SecretLists(ctx context.Context, route string) ([]inbox.SecretList, error) {
+	if to, ok := d.to.(inbox.SecretListStore); ok {
+		return to.SecretLists(ctx, route)
+	}
+	return nil, nil
 }
