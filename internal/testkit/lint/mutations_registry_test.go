@@ -11,7 +11,7 @@ var registryMutations = []mutation{
 		"		o.OnConnect = (&idCheck{Target: t, required: use.ID}).checkConnection\n", "",
 		"e2e/core.TestGatewayNoticesAnotherStoreAtOnce", false},
 	{e2, "a write behind a pooler does not check the id", "internal/app/store/postgres/pin.go",
-		"		pairs = append(pairs, sqltable.Durable, sqltable.Durable+check)\n", "",
+		`if l.guard == "" ||`, "if true ||",
 		"app/store/postgres.TestTables", false},
 	{e2, "a leaked search path leads to other tables", "internal/app/store/postgres/pin.go",
 		"	if t.schema == \"\" {", "	if false {",

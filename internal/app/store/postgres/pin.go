@@ -13,7 +13,8 @@ import (
 // pinned has what a statement needs for that.
 type pinned struct {
 	statements *strings.Replacer // for the tables of requests and notes
-	idCheck    string            // follows a condition of a write; "" without store-id
+	idCheck    string            // true, or an error in a database that lacks the id; "" without store-id
+	guard      string            // a WITH clause that evaluates that condition
 }
 
 // otherStoreMark is in the error of a write to a database that lacks the id.
@@ -28,19 +29,29 @@ func (t *tables) pin(l *layout) pinned {
 			}
 		}
 	}
-	var check string
+	p := pinned{statements: strings.NewReplacer(pairs...)}
 	if t.id != "" { // SQL cannot raise an error, but a cast can
-		hasID := strings.NewReplacer(pairs...).Replace(t.notes.Condition(store.IDKey, []byte(t.id)))
-		check = ` AND CAST(CASE WHEN ` + hasID + ` THEN 'true' ELSE '` + otherStoreMark + `' END AS boolean)`
-		pairs = append(pairs, sqltable.Durable, sqltable.Durable+check)
+		hasID := p.statements.Replace(t.notes.Condition(store.IDKey, []byte(t.id)))
+		p.idCheck = `CAST(CASE WHEN ` + hasID + ` THEN 'true' ELSE '` + otherStoreMark + `' END AS boolean)`
+		// PostgreSQL skips a WITH query that nothing refers to, unless it writes. This one never finds a row.
+		p.guard = `WITH store_id_guard AS (UPDATE ` + l.notes.Quoted() + ` SET value = value WHERE NOT ` + p.idCheck + `)`
 	}
-	return pinned{strings.NewReplacer(pairs...), check}
+	return p
 }
 
-// rewrite leaves a statement as it is until the tables have been found.
+// rewrite gets every statement for the tables of requests and notes. It guards all but a plain SELECT, so a write needs
+// to do nothing to be guarded. Until the tables have been found, it leaves a statement as it is.
 func (t *tables) rewrite(text string) string {
-	if l := t.ready.Load(); l != nil {
-		return l.statements.Replace(text)
+	l := t.ready.Load()
+	if l == nil {
+		return text
 	}
-	return text
+	text = l.statements.Replace(text)
+	if l.guard == "" || strings.HasPrefix(text, "SELECT") {
+		return text
+	}
+	if queries, found := strings.CutPrefix(text, "WITH"); found {
+		return l.guard + "," + queries
+	}
+	return l.guard + "\n" + text
 }

@@ -426,12 +426,20 @@ func (s site) behindAPooler() {
 	target := s.url("hapax", "&pool_max_conns=1")
 	p = s.closing(target.Open(store.Options{ID: id}))
 	s.wantFilled(p, "a")
-	s.sql(`UPDATE public.hapax_httpidem_notes SET value = 'another id'`)
-	q := request(p, operation.Hold, "b")
-	_, err = q.Store.Claim(s.Context(), q, operation.Attempt{ID: operation.NewID()})
-	require.ErrorContains(s, err, store.ErrOtherStore.Error())
-	_, err = p.Inbox().Add(s.Context(), "/", &inbox.Event{ID: "b"})
-	require.ErrorContains(s, err, store.ErrOtherStore.Error())
+	storetest.RunStore(s.T, p)
+	ctx, q := s.Context(), request(p, operation.Hold, "b")
+	for name, write := range map[string]func() error{
+		"claim":      func() error { _, err := q.Store.Claim(ctx, q, operation.Attempt{ID: operation.NewID()}); return err },
+		"event":      func() error { _, err := p.Inbox().Add(ctx, "/", &inbox.Event{ID: "b"}); return err },
+		"lock":       func() error { _, err := p.Lock(ctx, "turn", time.Hour); return err },
+		"expiry":     func() error { _, err := p.requests.Expire(ctx); return err },
+		"with a CTE": func() error { return p.requests.Writable(ctx, "shop:") },
+	} {
+		require.NoError(s, p.Ping(ctx)) // a new connection would be refused by its own check
+		s.sql(`UPDATE public.hapax_httpidem_notes SET value = 'another id'`)
+		require.ErrorContains(s, write(), store.ErrOtherStore.Error(), name)
+		s.sql(`UPDATE public.hapax_httpidem_notes SET value = '` + id + `'`)
+	}
 }
 
 func (s site) contract() { storetest.RunStore(s.T, s.as("app", "")) }

@@ -16,6 +16,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -61,9 +62,9 @@ type connection struct {
 func (c connection) send(ctx context.Context, b *pgx.Batch) error {
 	for _, q := range b.QueuedQueries {
 		q.SQL = strings.ReplaceAll(q.SQL, DefaultPrefix, c.prefix)
-		if strings.HasSuffix(q.SQL, sqltable.AtLeastDurable) {
-			q.SQL += c.check
-		}
+	}
+	if c.check != "" && c.conn.PgConn().TxStatus() == 'I' { // the batch begins a transaction, and BEGIN must stay first
+		b.QueuedQueries = slices.Insert(b.QueuedQueries, 1, &pgx.QueuedQuery{SQL: "SELECT " + c.check})
 	}
 	return c.conn.SendBatch(ctx, b).Close()
 }

@@ -21,7 +21,7 @@ const DefaultPrefix = "hapax_inbox_"
 // Tables names the tables of an inbox. Without a Schema, the search path decides. Prefix has only a-z, 0-9 and _.
 type Tables struct {
 	Schema, Prefix string
-	// Check is "", or AND and a condition that raises an error in the wrong database. Each transaction begins with it.
+	// Check is "", or a condition that raises an error in the wrong database. Each transaction begins with it.
 	Check string
 }
 
