@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -19,26 +17,28 @@ import (
 
 func init() { commands = append(commands, clusterCommand) }
 
-const clusterHelp = `Show the groups of a cluster, and move slots between them while clients work.
+const clusterHelp = `Show and change the nodes of a cluster, and move slots between its groups while clients work.
 
-A GROUP is the address of any of its nodes, or its id. Use a redis+cluster:// URL, so that a command
-goes on when a node fails. After an interruption, run the same command again.
+A NODE is its address as status shows it, or its id. A GROUP is the address of any of its nodes, or its id.
+With groups, use a redis+cluster:// URL, so that a command goes on when a node fails. After an
+interruption, run the same command again.
 
 ` + storeHelp + `
 
 Exit codes:
   0    done
-  1    the store cannot be reached, a change has stopped half way, or check has found a problem
+  1    the store cannot be reached, a change has stopped half way, check has found a problem, or --wait ran out
   2    the command line is wrong
-  3    there is no such group
-  4    nothing was changed: the groups are not ready for it, or you said no
+  3    there is no such group or node
+  4    nothing was changed: the cluster is not ready for it, or you said no
   130  interrupted`
 
 func clusterCommand() *cobra.Command {
-	cmd := group("cluster", "Show groups of nodes, and move slots between them")
+	cmd := group("cluster", "Show and change nodes, and move slots between groups")
 	cmd.Long = clusterHelp
 	where := addStoreFlags(cmd)
 	cmd.AddCommand(clusterStatus(where), clusterCheck(where), clusterRebalance(where), clusterMove(where), clusterDrain(where), clusterForget(where))
+	cmd.AddCommand(clusterFailover(where), clusterReplace(where), clusterRemove(where))
 	for _, sub := range cmd.Commands() {
 		sub.ValidArgsFunction = cobra.NoFileCompletions
 	}
@@ -49,12 +49,24 @@ func clusterCommand() *cobra.Command {
 type clusterRun struct {
 	*clusterops.Tool
 	cmd      *cobra.Command
+	target   fmt.Stringer // the address of the store
 	progress *progress
 }
 
-// withCluster calls do, and gives its error a hint and an exit code. It sends no PING first, because a cluster client
-// cannot route one while slots have no owner.
+// withCluster is withNodes for a command that needs groups.
 func withCluster(cmd *cobra.Command, where *storeFlags, do func(context.Context, *clusterRun) error) error {
+	return withNodes(cmd, where, func(ctx context.Context, r *clusterRun) error {
+		_, err := r.Survey(ctx)
+		if err != nil {
+			return fmt.Errorf("cannot ask the store at %s for its groups: %w", r.target, err)
+		}
+		return do(ctx, r)
+	})
+}
+
+// withNodes calls do, and gives its error a hint and an exit code. It sends no PING first, because a cluster client
+// cannot route one while slots have no owner.
+func withNodes(cmd *cobra.Command, where *storeFlags, do func(context.Context, *clusterRun) error) error {
 	target, err := where.target(cmd)
 	if err != nil {
 		return err
@@ -65,14 +77,11 @@ func withCluster(cmd *cobra.Command, where *storeFlags, do func(context.Context,
 	if !ok {
 		return usageError("PostgreSQL has no groups. Name a Hapax cluster with redis+cluster://")
 	}
-	r := &clusterRun{Tool: &clusterops.Tool{Nodes: cluster.Nodes()}, cmd: cmd, progress: newProgress(cmd.ErrOrStderr())}
+	r := &clusterRun{Tool: &clusterops.Tool{Nodes: cluster.Nodes(), Seeds: target.Addresses()}, cmd: cmd, target: target, progress: newProgress(cmd.ErrOrStderr())}
 	r.Progress = r.showProgress
-	if _, err := r.Survey(cmd.Context()); err != nil {
-		return fmt.Errorf("cannot ask the store at %s for its groups: %w", target, target.Explain(err))
-	}
 	defer r.progress.clear()
 	switch err := target.Explain(do(cmd.Context(), r)); {
-	case errors.Is(err, clusterops.ErrNoGroup):
+	case errors.Is(err, clusterops.ErrNoGroup), errors.Is(err, clusterops.ErrNoNode):
 		return exitError{exitNotFound, err}
 	case errors.As(err, &clusterops.Refused{}), errors.Is(err, errDeclined):
 		return exitError{exitRefused, fmt.Errorf("%w\nNothing was changed", err)}
@@ -106,99 +115,6 @@ func (r *clusterRun) groupsNamed(ctx context.Context, names ...string) ([]slotma
 		return nil, err
 	}
 	return r.Find(ctx, c, names...)
-}
-
-func clusterStatus(where *storeFlags) *cobra.Command {
-	var asJSON bool
-	cmd := &cobra.Command{
-		Use: "status [GROUP...]", Short: "Show the groups, their slots and keys, and running moves",
-		Long:    "Show the groups, their slots and keys, and running moves.\n\nIf a new group is missing, name one of its nodes. The command then fails, and says why it has not joined.",
-		Example: "  hapax cluster status --store redis+cluster://a:6379\n  hapax cluster status --store redis+cluster://a:6379 d:6379",
-	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return withCluster(cmd, where, func(ctx context.Context, r *clusterRun) error {
-			c, err := r.Survey(ctx)
-			if err != nil {
-				return err
-			}
-			ids, err := r.Find(ctx, c, args...)
-			if err = errors.Join(err, stillThere(c, ids)); asJSON {
-				return errors.Join(printJSON(r.out(), clusterForJSON(c)), err)
-			}
-			r.printGroups(c)
-			for _, move := range c.Moves() {
-				r.say("Moving: %v", move)
-			}
-			r.printProblems(c.Problems())
-			return err
-		})
-	}
-	return cmd
-}
-
-func stillThere(c *clusterops.Cluster, ids []slotmap.ID) error {
-	for _, id := range ids {
-		if c.Group(id) == nil {
-			return fmt.Errorf("%w: group %v was forgotten. To use its nodes again, start them with empty directories", clusterops.ErrNoGroup, id)
-		}
-	}
-	return nil
-}
-
-func (r *clusterRun) printGroups(c *clusterops.Cluster) {
-	table := tabwriter.NewWriter(r.out(), 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "GROUP\tLEADER\tNODES UP\tKEYS\tSIZE\tSLOTS\tRANGES")
-	for _, g := range c.Groups {
-		facts := "?\t?\t?"
-		if g.Report != nil {
-			up := 0
-			for _, n := range g.Nodes {
-				if n.Up {
-					up++
-				}
-			}
-			facts = fmt.Sprintf("%d of %d\t%d\t%s", up, len(g.Nodes), g.Report.Keys, clusterops.Size(g.Report.SizeBytes))
-		}
-		ranges := clusterops.FormatSlots(g.Slots)
-		if shown := 6; len(g.Slots) > shown {
-			ranges = fmt.Sprintf("%s and %d more", clusterops.FormatSlots(g.Slots[:shown]), len(g.Slots)-shown)
-		}
-		fmt.Fprintf(table, "%v\t%s\t%s\t%d\t%s\n", g.ID, termtext.Line(g.Address), facts, slotmap.Count(g.Slots), cmp.Or(ranges, "-"))
-	}
-	_ = table.Flush() // like the other prints here
-}
-
-func (r *clusterRun) printProblems(problems []string) {
-	for _, p := range problems {
-		r.say("PROBLEM: %s", p)
-	}
-}
-
-func clusterForJSON(c *clusterops.Cluster) any {
-	type groupJSON struct {
-		ID        slotmap.ID      `json:"id"`
-		Leader    string          `json:"leader"`
-		Nodes     []slotmap.Node  `json:"nodes"`
-		Answers   bool            `json:"answers"`
-		Slots     int             `json:"slots"`
-		Ranges    []slotmap.Range `json:"ranges"`
-		Keys      *int64          `json:"keys,omitempty"`
-		SizeBytes *int64          `json:"size_bytes,omitempty"`
-		Leftovers *int64          `json:"leftovers,omitempty"`
-	}
-	groups, moves := []groupJSON{}, []string{}
-	for _, g := range c.Groups {
-		j := groupJSON{ID: g.ID, Leader: g.Address, Nodes: g.Nodes, Slots: slotmap.Count(g.Slots), Ranges: append([]slotmap.Range{}, g.Slots...)}
-		if r := g.Report; r != nil {
-			j.Answers, j.Keys, j.SizeBytes, j.Leftovers = true, &r.Keys, &r.SizeBytes, &r.Leftovers
-		}
-		groups = append(groups, j)
-	}
-	for _, move := range c.Moves() {
-		moves = append(moves, move.Error())
-	}
-	return map[string]any{"groups": groups, "moves": moves, "problems": append([]string{}, c.Problems()...)}
 }
 
 const checkHelp = `Check that all groups answer and reach each other, that each slot has one owner, and that the groups

@@ -10,17 +10,22 @@ import (
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
-// groupsExample returns the arguments of each line of the n-th example of groups.md that begins with a command.
-func groupsExample(t *testing.T, n int, command string, replacements ...string) (lines [][]string) {
+func groupsExample(t *testing.T, n int, command string, replacements ...string) [][]string {
 	t.Helper()
-	for line := range strings.Lines(guideBlock(t, "../operating/groups.md", "sh", n, replacements...)) {
+	return pageExample(t, "groups.md", n, command, replacements...)
+}
+
+// pageExample returns the arguments of each line of the n-th example of a page that begins with a command.
+func pageExample(t *testing.T, page string, n int, command string, replacements ...string) (lines [][]string) {
+	t.Helper()
+	for line := range strings.Lines(guideBlock(t, "../operating/"+page, "sh", n, replacements...)) {
 		line, _, _ = strings.Cut(line, "#")
 		if args, found := strings.CutPrefix(line, command); found {
 			lines = append(lines, strings.Fields(args))
 		}
 	}
 	if lines == nil {
-		t.Fatalf("example %d of groups.md has no %q", n, command)
+		t.Fatalf("example %d of %s has no %q", n, page, command)
 	}
 	return lines
 }
@@ -36,7 +41,7 @@ func keyIn(first, last int) string {
 
 func TestGroupsGrowAndShrinkAsThePageSays(t *testing.T) {
 	t.Parallel()
-	g := harness.NewGroups(t, []int{1}, append([]string{"--user", "mover", "on", ">secret"}, moverRules(t)...)...)
+	g := harness.NewGroups(t, []int{1}, append([]string{"--user", "mover", "on", ">secret"}, permissionsOn(t, "groups.md")...)...)
 	first, tool, keys := g.All[0], g.Tool(), []string{keyIn(0, 99), keyIn(100, 8191), keyIn(8192, 16383)}
 	for _, key := range keys {
 		g.Want("+OK", "SET", key, key)
@@ -88,12 +93,12 @@ func TestGroupsGrowAndShrinkAsThePageSays(t *testing.T) {
 	}
 }
 
-// moverRules returns the permissions that the page names.
-func moverRules(t *testing.T) []string {
-	page, err := os.ReadFile("../docs/operating/groups.md")
+// permissionsOn returns the permissions that the page names.
+func permissionsOn(t *testing.T, name string) []string {
+	page, err := os.ReadFile("../docs/operating/" + name)
 	_, rules, found := strings.Cut(string(page), "Its user needs `")
 	if !found {
-		t.Fatalf("groups.md names no permissions: %v", err)
+		t.Fatalf("%s names no permissions: %v", name, err)
 	}
 	rules, _, _ = strings.Cut(rules, "`")
 	return strings.Fields(rules)

@@ -73,7 +73,7 @@ func (o *obstacles) among(members map[uint64]string) error {
 		case why != "":
 			return fmt.Errorf("the node at %s %s", members[id], why)
 		case !heard && unheard == nil:
-			unheard = fmt.Errorf("the node at %s has not answered yet, so its version and settings are not known: start it, or remove it with CLUSTER FORGET", members[id])
+			unheard = fmt.Errorf("the node at %s has not answered yet, so its version and settings are not known: start it, or remove it with hapax cluster remove", members[id])
 		}
 	}
 	return unheard

@@ -37,9 +37,7 @@ func (t *Tool) find(ctx context.Context, c *Cluster, name string) (id slotmap.ID
 		}
 		return id, nil
 	}
-	if _, _, err := net.SplitHostPort(name); err != nil {
-		name = net.JoinHostPort(strings.Trim(name, "[]"), "6379")
-	}
+	name = withPort(name)
 	var present, gone []slotmap.ID
 	for _, g := range c.Map.Groups {
 		switch {
@@ -69,6 +67,15 @@ func (t *Tool) find(ctx context.Context, c *Cluster, name string) (id slotmap.ID
 	default:
 		return r.State.Self, nil
 	}
+}
+
+// withPort adds the default port to an address that has none.
+func withPort(address string) string {
+	_, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return net.JoinHostPort(strings.Trim(address, "[]"), "6379")
+	}
+	return address
 }
 
 // ParseSlots reads a list such as 0-99,4000.

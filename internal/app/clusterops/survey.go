@@ -1,4 +1,4 @@
-// Package clusterops looks at a cluster of several groups, and moves slots between them, for hapax cluster.
+// Package clusterops shows and changes the nodes of a cluster, and moves slots between its groups, for hapax cluster.
 //
 // What it promises: It keeps no state. So after any interruption, a new plan goes on from where the slots are. It moves
 // no slot that the plan has not shown.
@@ -22,6 +22,8 @@ import (
 // Tool works on one cluster.
 type Tool struct {
 	Nodes store.Nodes
+	// Seeds are the addresses in the URL of the store. Without groups, the other nodes are found through them.
+	Seeds []string
 	// Patience is how long it tries again while nothing advances.
 	Patience time.Duration
 	// Progress gets a line about what it does or waits for, many times a second.

@@ -51,18 +51,27 @@ func (f final) Unwrap() error { return f.error }
 // working is why to look again, while a count of bytes or keys changes. That time is not limited.
 type working struct{ error }
 
-// until surveys the cluster until attempt returns nil or a final error, or until r gives up.
-func (t *Tool) until(ctx context.Context, r *retry, attempt func(*Cluster) error) (*Cluster, error) {
-	for before := ""; ; {
-		c, cause := t.Survey(ctx)
-		if cause == nil {
-			cause = attempt(c)
+// until is repeat with a new survey for each attempt. It returns the last one.
+func (t *Tool) until(ctx context.Context, r *retry, attempt func(*Cluster) error) (c *Cluster, err error) {
+	err = t.repeat(ctx, r, func() (err error) {
+		c, err = t.Survey(ctx)
+		if err != nil {
+			return err
 		}
+		return attempt(c)
+	})
+	return c, err
+}
+
+// repeat calls attempt until it returns nil or a final error, or until r gives up.
+func (t *Tool) repeat(ctx context.Context, r *retry, attempt func() error) error {
+	for before := ""; ; {
+		cause := attempt()
 		switch {
 		case cause == nil || errors.As(cause, &final{}):
-			return c, cause
+			return cause
 		case ctx.Err() != nil:
-			return c, ctx.Err()
+			return ctx.Err()
 		}
 		text, _, _ := strings.Cut(cause.Error(), "\n")
 		t.Progress("Waiting: " + text)
@@ -71,7 +80,7 @@ func (t *Tool) until(ctx context.Context, r *retry, attempt func(*Cluster) error
 		}
 		before = text
 		if err := r.after(ctx, cause); err != nil {
-			return c, err
+			return err
 		}
 	}
 }

@@ -3,6 +3,7 @@ package hapaxstore
 import (
 	"cmp"
 	"context"
+	"path/filepath"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
@@ -71,4 +72,16 @@ func (c *nodes) client(address string) *redis.Client {
 		c.clients[address] = redis.NewClient(o)
 	}
 	return c.clients[address]
+}
+
+// Addresses returns those in the URL, as Nodes.Do takes them.
+func (t *Target) Addresses() []string {
+	if t.kind != socket {
+		return t.addrs
+	}
+	path, err := filepath.Abs(t.addrs[0]) // go-redis knows a socket by its first slash
+	if err != nil {
+		return t.addrs
+	}
+	return []string{path}
 }

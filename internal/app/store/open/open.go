@@ -45,6 +45,14 @@ type described interface {
 	Location() store.Location
 }
 
+// Addresses returns the nodes that the URL of a Hapax server names, and nil for a database.
+func (t *Target) Addresses() []string {
+	if t.server == nil {
+		return nil
+	}
+	return t.server.Addresses()
+}
+
 func (t *Target) backend() described {
 	if t.database != nil {
 		return t.database
