@@ -1,8 +1,31 @@
+import { readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import js from '@eslint/js';
 import { defineConfig } from 'eslint/config';
 import ts from 'typescript-eslint';
 
 const globals = Object.fromEntries(Object.getOwnPropertyNames(globalThis).map((name) => [name, 'readonly']));
+
+const sourceOf = (file, specifier) => resolve(dirname(file), specifier.replace(/js$/, 'ts'));
+
+/** Returns the file and all that it imports, directly or not. */
+function reachableFrom(first) {
+  const files = new Set([first]);
+  for (const file of files)
+    for (const [, specifier] of readFileSync(file, 'utf8').matchAll(/ from '(\.[^']+)';/g))
+      files.add(sourceOf(file, specifier));
+  return files;
+}
+
+/** A file must not import code that imports it back, not even for a type. Types alone may refer to each other. */
+const oneWay = {
+  create: (context) => ({
+    'ImportDeclaration[importKind="value"][source.value=/^\\./]'(node) {
+      if (reachableFrom(sourceOf(context.filename, node.source.value)).has(context.filename))
+        context.report({ node, message: `${node.source.value} depends on this file. Imports must go one way` });
+    },
+  }),
+};
 
 export default defineConfig(
   { ignores: ['dist'] },
@@ -12,5 +35,7 @@ export default defineConfig(
     files: ['src/**/*.ts'],
     extends: [ts.configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },
+    plugins: { imports: { rules: { 'one-way': oneWay } } },
+    rules: { 'imports/one-way': 'error' },
   },
 );

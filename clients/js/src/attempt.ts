@@ -1,4 +1,4 @@
-import { type Cancel, sleep } from './clock.js';
+import { type Cancel, type Clock, sleep } from './clock.js';
 import { newToken } from './commands.js';
 import {
   addDetails,
@@ -10,10 +10,10 @@ import {
   unavailableCodes,
 } from './errors.js';
 import { type Ending, Machine, type Outcome, type Step } from './machine.js';
+import type { Outages } from './outages.js';
 import { ask, type Finding } from './reconciler.js';
-import type { Runner } from './runner.js';
 import { claimRetentionMs, detailsOf, type OperationOptions } from './settings.js';
-import type { Answer, Call } from './store.js';
+import type { Answer, Call, Store } from './store.js';
 import { encodeDone, Reason } from './stored.js';
 
 /** What your code knows and says about the operation that it runs. */
@@ -35,6 +35,17 @@ export type Refusal =
   | { state: 'running' | 'conflict' }
   | { state: 'unknown'; cause?: unknown; seen?: Answer }
   | { state: 'done'; result?: Buffer };
+
+/** What an attempt needs from the runner that has started it. */
+export interface Host {
+  readonly store: Store;
+  readonly clock: Clock;
+  backlogBytes: number;
+  lostResults: number;
+  outagesOf(key: string): Outages;
+  guard(attempt: Attempt): boolean;
+  unguard(attempt: Attempt): void;
+}
 
 class Handle implements Operation {
   readonly #lost: AbortController;
@@ -72,7 +83,7 @@ export class Attempt {
   ending?: Ending;
   /** A job has taken a step, so its key stays bound to its fingerprint. */
   keepsFingerprint = false;
-  readonly #runner: Runner;
+  readonly #runner: Host;
   readonly #machine: Machine;
   readonly #lost = new AbortController();
   readonly #ids: string[] = [];
@@ -91,7 +102,7 @@ export class Attempt {
   #backlogBytes = 0;
 
   constructor(
-    runner: Runner,
+    runner: Host,
     readonly options: OperationOptions,
     waitMs: number,
   ) {

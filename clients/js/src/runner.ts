@@ -1,4 +1,4 @@
-import { Attempt, type Refusal, whyUnavailable } from './attempt.js';
+import { Attempt, type Host, type Refusal, whyUnavailable } from './attempt.js';
 import { type Clock, sleep, systemClock, within } from './clock.js';
 import { StoreUnavailableError } from './errors.js';
 import { Outages } from './outages.js';
@@ -18,7 +18,7 @@ interface Guarded {
  * Runs the operations of one store in a process. Its backlog has the calls that it still retries after their callers
  * were answered. It drops none, because a retry would then run the work again. A full backlog refuses new work instead.
  */
-export class Runner {
+export class Runner implements Host {
   backlogBytes = 0;
   /** How many results were given up. */
   lostResults = 0;
