@@ -37,7 +37,7 @@ const helpHead = `Usage: %[1]s [file | -] [--directive value...]
   -v, --version    print the version
   -h, --help       print this help
 
-Directives and their defaults:
+Directives, with their defaults:
 `
 
 func (p *process) printHelp() {
@@ -50,9 +50,24 @@ func (p *process) printHelp() {
 		fmt.Fprintf(w, "\n%s\n", s.Title)
 		for _, r := range s.Rows {
 			fmt.Fprintf(w, "  %-27s %s\n", r.Name, r.Default)
+			printIndented(w, r.PlainDoc())
 		}
 	}
 	fmt.Fprint(w, "\nMost other directives of Redis are accepted and have no effect. See docs/configuration.md.\n")
+}
+
+// printIndented wraps a paragraph of the help.
+func printIndented(w io.Writer, text string) {
+	const indent, maxColumns = "     ", 100
+	line := indent
+	for word := range strings.FieldsSeq(text) {
+		if len(line)+1+len(word) > maxColumns {
+			fmt.Fprintln(w, line)
+			line = indent
+		}
+		line += " " + word
+	}
+	fmt.Fprintln(w, line)
 }
 
 // bareWord matches words that look like the name of a tool. Names of configuration files

@@ -29,6 +29,21 @@ func TestVersionAndHelp(t *testing.T) {
 	}
 }
 
+func TestHelpExplainsEachDirective(t *testing.T) {
+	help := succeeds(t, "--help")
+	for _, section := range config.Describe() {
+		for _, row := range section.Rows {
+			if !section.Idle {
+				require.Regexp(t, `\n  `+row.Name+` .*\n      \S`, help)
+			}
+		}
+	}
+	unwrapped := strings.Join(strings.Fields(help), " ")
+	require.Contains(t, unwrapped, "Log messages of this level and above. Values: debug, verbose")
+	require.Contains(t, unwrapped, "renew their leases (docs/commands/idempotency.md).")
+	require.NotContains(t, help, "](")
+}
+
 func TestCheckConfigRefusesWhatAStartRefuses(t *testing.T) {
 	for args, want := range map[string]string{
 		"--cluster-nodes 127.0.0.1:6379 --appendfsync everysec": "cluster-nodes needs appendonly yes and appendfsync always",

@@ -1,7 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
+	"path"
+	"regexp"
 	"strconv"
 	"strings"
 )
@@ -17,8 +20,23 @@ type Section struct {
 // Row describes one directive.
 type Row struct {
 	Name, Default, Values string
-	Runtime               bool // CONFIG SET may change it
-	Doc                   string
+	Runtime               bool     // CONFIG SET may change it
+	Doc                   string   // in Markdown, with links relative to docs/
+	Choices               []string // the words that it accepts, if they are a fixed set
+}
+
+var markdownLink = regexp.MustCompile(`\[([^]]+)\]\(([^)#]*)[^)]*\)`)
+
+// PlainDoc returns the meaning of the directive for a terminal, where a link becomes the name of its page.
+func (r Row) PlainDoc() string {
+	text := markdownLink.ReplaceAllStringFunc(r.Doc, func(link string) string {
+		parts := markdownLink.FindStringSubmatch(link)
+		return fmt.Sprintf("%s (%s)", parts[1], path.Join("docs", cmp.Or(parts[2], "configuration.md")))
+	})
+	if len(r.Choices) > 0 {
+		text += " Values: " + r.Values + "."
+	}
+	return strings.ReplaceAll(text, "**", "")
 }
 
 // Describe returns the table in the order of the documentation.
@@ -30,7 +48,7 @@ func Describe() []Section {
 			d := &g.rows[i]
 			s.Rows = append(s.Rows, Row{
 				Name: d.name, Default: d.shownDefault(), Values: d.shownValues(),
-				Runtime: !d.fixed && !d.starting && !d.protected, Doc: d.doc,
+				Runtime: !d.fixed && !d.starting && !d.protected, Doc: d.doc, Choices: d.choices,
 			})
 		}
 		out = append(out, s)
