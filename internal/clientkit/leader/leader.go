@@ -26,7 +26,7 @@ const (
 func Follow(ctx context.Context, rdb redis.UniversalClient, key string, send func() error) error {
 	end := time.Now().Add(patience)
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		err := sendWatched(rdb, send)
+		err := Watch(rdb, send)
 		if err == nil {
 			return nil
 		}

@@ -18,9 +18,9 @@ const (
 	refreshLimit  = 5 * time.Second
 )
 
-// sendWatched calls send. While the reply is late, and after an error that a lost leader can cause, it makes a cluster
+// Watch calls send. While the reply is late, and after an error that a lost leader can cause, it makes a cluster
 // client look for the leader. That helps the next requests: go-redis cannot interrupt the one that waits.
-func sendWatched(rdb redis.UniversalClient, send func() error) error {
+func Watch(rdb redis.UniversalClient, send func() error) error {
 	cluster, ok := rdb.(*redis.ClusterClient)
 	if !ok {
 		return send()
