@@ -44,7 +44,8 @@ func TestPostgres(t *testing.T) {
 		"limits": limits, "maintenance": maintenance, "operator": operator, "lost_replies": lostReplies, "move": move, "bouncer": bouncer,
 		"repeated_claim": repeatedClaim, "own_database": ownDatabase,
 		"half_open": halfOpen, "silent_host": silentHost, "isolation": isolation, "bouncer_refuses": bouncerRefuses,
-		"groups": groups, "group_with_locks": groupWithLocks, "group_with_bad_row": groupWithBadRow, "group_in_doubt": groupInDoubt,
+		"retries_of_locked_rows": retriesOfLockedRows,
+		"groups":                 groups, "group_with_locks": groupWithLocks, "group_with_bad_row": groupWithBadRow, "group_in_doubt": groupInDoubt,
 		"group_without_connection": groupWithoutConnection, "group_overtaken": groupOvertaken, "overlapping_groups": overlappingGroups,
 	} {
 		t.Run(name, func(t *testing.T) {

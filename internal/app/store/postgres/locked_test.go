@@ -1,0 +1,50 @@
+//go:build integration
+
+package postgres
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+)
+
+// The retries of locked payments are more than the pool has connections (E6).
+func retriesOfLockedRows(s *scene) {
+	p := s.openSmall(3)
+	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+	defer cancel()
+	owners := s.attempts(p, "a", "b", "c", "d")
+	retries := s.attempts(p, slices.Repeat([]string{"a", "b", "c", "d"}, 3)...)
+	for _, a := range slices.Concat(owners, retries) {
+		a.q.Mode = operation.Lease
+	}
+	for _, owner := range owners {
+		require.NoError(s, owner.claim(ctx))
+	}
+	s.exec(`UPDATE hapax_httpidem SET lease_until_ms = 1`) // as after renewals that have waited for the lock
+	tx := s.uncommitted(`UPDATE hapax_httpidem SET fence = fence WHERE $1 <> ''`, owners[0])
+	defer tx.Rollback()
+	var ends []func() error
+	for _, retry := range retries {
+		ends = append(ends, startCall(ctx, retry.claim))
+	}
+	s.await(func() (queued bool) {
+		assert.NoError(s, s.owner.db.QueryRow(`SELECT count(*) = 1 AND bool_and(query LIKE '%''250''%') FROM pg_stat_activity
+			WHERE wait_event_type = 'Lock' AND datname = current_database()`).Scan(&queued))
+		return queued
+	})
+
+	other := s.attempts(p, "other")[0]
+	require.NoError(s, other.claim(ctx))
+	require.NoError(s, other.complete(ctx))
+	s.succeed(tx.Commit)
+	s.succeed(ends...)
+	for _, retry := range retries {
+		require.Equal(s, operation.Running, retry.got.Kind, "the owner gets time to renew its lease")
+	}
+}
