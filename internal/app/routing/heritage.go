@@ -114,27 +114,42 @@ func (p Place) Inboxes() []string {
 // GivenInbox returns the name that the inbox of a route with this name has under the configured prefix.
 func (p Place) GivenInbox(name string) string { return strings.TrimSuffix(p.Inbox, p.Name()) + name }
 
-// takes reports whether one of the routes gets all requests to an area.
-func (l Layout) takes(a Area) bool {
-	return slices.ContainsFunc(l, func(p Place) bool { return len(p.Methods) == 0 && p.area().covers(a) })
+// shadows reports whether a route before position i gets all requests to an area.
+func (l indexed) shadows(i int, a Area) bool {
+	return slices.ContainsFunc(l.overlapping(a), func(k int) bool {
+		return k < i && len(l.Layout[k].Methods) == 0 && l.Layout[k].area().covers(a)
+	})
 }
 
-// GetsURLs reports whether route i gets webhooks that route j of an earlier layout has got, under the same prefix.
-func (l Layout) GetsURLs(i int, earlier Layout, j int) bool {
-	p, old := l[i], earlier[j]
-	shared, _ := p.area().meet(old.area())
-	return p.Overlaps(old) && p.Prefix() == old.Prefix() && !l[:i].takes(shared) && !earlier[:j].takes(shared)
-}
-
-// Inherit lets route i take over its URLs from those routes of an earlier layout that are ours. Call it for the newest
-// layout first, and then call Settle.
-func (l Layout) Inherit(i int, earlier Layout, ours func(Place) bool) {
-	p := &l[i]
-	for j, old := range earlier {
-		shared, _ := p.area().meet(old.area())
-		if !l.GetsURLs(i, earlier, j) || !ours(old) {
-			continue
+// Predecessors returns, for each route, the routes of an earlier layout whose webhooks it gets now, under the same prefix.
+func (l Layout) Predecessors(earlier Layout) []Layout {
+	all := make([]Layout, len(l))
+	now, before := indexed{l, l.index()}, indexed{earlier, earlier.index()}
+	for i, p := range l {
+		for _, j := range before.overlapping(p.area()) {
+			old := earlier[j]
+			shared, _ := p.area().meet(old.area())
+			if p.Overlaps(old) && p.Prefix() == old.Prefix() && !now.shadows(i, shared) && !before.shadows(j, shared) {
+				all[i] = append(all[i], old)
+			}
 		}
+	}
+	return all
+}
+
+// Inherit lets each route take over its URLs from those routes of an earlier layout that it succeeds. Call it for the
+// newest layout first, and then call Settle.
+func (l Layout) Inherit(earlier Layout, succeeds func(p, old Place) bool) {
+	now := indexed{l, l.index()}
+	for i, predecessors := range l.Predecessors(earlier) {
+		now.inherit(i, slices.DeleteFunc(predecessors, func(old Place) bool { return !succeeds(l[i], old) }))
+	}
+}
+
+func (l indexed) inherit(i int, predecessors Layout) {
+	p := &l.Layout[i]
+	for _, old := range predecessors {
+		shared, _ := p.area().meet(old.area())
 		p.Earlier = slices.Concat(p.Earlier, old.Earlier, []string{old.Name()})
 		p.AddFormerSecrets(slices.Concat(old.Secrets, old.FormerSecrets)...)
 		if p.Naming["id-scope"] != PerEndpoint { // the route itself is the scope, so two routes must not share a name
@@ -142,7 +157,7 @@ func (l Layout) Inherit(i int, earlier Layout, ours func(Place) bool) {
 		}
 		for _, n := range append(slices.Clone(old.Names), NamedArea{old.area(), old.Name()}) {
 			a, exists := shared.meet(n.Area)
-			if exists && !l[:i].takes(a) && !slices.ContainsFunc(p.Names, func(known NamedArea) bool { return known.covers(a) }) {
+			if exists && !l.shadows(i, a) && !slices.ContainsFunc(p.Names, func(known NamedArea) bool { return known.covers(a) }) {
 				p.Names = append(p.Names, NamedArea{a, n.Name})
 			}
 		}

@@ -61,9 +61,15 @@ type Fate struct {
 // FatesOf compares the routes that each protected request had and has. It returns a Fate for each earlier route.
 func (l Layout) FatesOf(earlier Layout) []Fate {
 	fates := make([]Fate, len(earlier))
-	had, has := earlier.finder(), l.finder()
+	had, has, added := earlier.finder(), l.finder(), l.addedSince(earlier)
+	compared := map[[3]string]bool{} // most routes are in all three lists
 	for _, at := range slices.Concat(earlier, l, l.crossings(earlier)) {
 		for _, method := range at.rule().KeyedMethods() {
+			request := [3]string{at.Host, at.Path, method}
+			if compared[request] {
+				continue
+			}
+			compared[request] = true
 			old, protected := had(at, method)
 			if !protected {
 				continue
@@ -74,7 +80,7 @@ func (l Layout) FatesOf(earlier Layout) []Fate {
 			case now >= 0 && !protected:
 				c = newChange("requests to %s pass without protection", at.Host+at.Path)
 			case now < 0, l[now].refusesSenderOf(before):
-				c, fate.Lost = l.movedWebhook(before, earlier), true
+				c, fate.Lost = movedWebhook(before, added), true
 			case l[now].hasNewSender(before):
 			default:
 				c = namingChange(at, before, l[now])
@@ -121,9 +127,11 @@ func (p Place) SharesSecret(other Place) bool {
 
 // crossings returns the URLs that a route with webhooks shares with an earlier one. Neither needs to have all URLs of the other.
 func (l Layout) crossings(earlier Layout) (all Layout) {
+	before := earlier.index()
 	for _, p := range l {
-		for _, old := range earlier {
-			if both, _ := p.area().meet(old.area()); p.Overlaps(old) {
+		for _, j := range before.overlapping(p.area()) {
+			if p.Overlaps(earlier[j]) {
+				both, _ := p.area().meet(earlier[j].area())
 				all = append(all, Place{Host: both.Host, Path: both.Path})
 			}
 		}
@@ -131,16 +139,24 @@ func (l Layout) crossings(earlier Layout) (all Layout) {
 	return all
 }
 
+// addedSince returns the routes whose inbox an earlier layout lacks.
+func (l Layout) addedSince(earlier Layout) indexed {
+	known := map[string]bool{}
+	for _, old := range earlier {
+		known[old.Inbox] = true
+	}
+	added := slices.DeleteFunc(slices.Clone(l), func(p Place) bool { return known[p.Inbox] })
+	return indexed{added, added.index()}
+}
+
 // movedWebhook looks for a new route with the same sender and secret, to which the sender's retries would go.
 // With another secret it is another endpoint, such as that of a new tenant (E8).
-func (l Layout) movedWebhook(gone Place, earlier Layout) Change {
-	added := slices.DeleteFunc(slices.Clone(l), func(p Place) bool {
-		return slices.ContainsFunc(earlier, func(old Place) bool { return old.Inbox == p.Inbox })
-	})
-	if slices.ContainsFunc(added, gone.Overlaps) { // they go to the same URL, which FatesOf compares
+func movedWebhook(gone Place, added indexed) Change {
+	overlaps := func(i int) bool { return gone.Overlaps(added.Layout[i]) }
+	if slices.ContainsFunc(added.overlapping(gone.area()), overlaps) { // they go to the same URL, which FatesOf compares
 		return Change{}
 	}
-	for _, p := range added {
+	for _, p := range added.Layout {
 		if p.Naming["webhook"] == gone.Naming["webhook"] && p.SharesSecret(gone) {
 			return namingChange(gone, gone, p)
 		}
@@ -181,8 +197,13 @@ func (l Layout) finder() func(at Place, method string) (index int, protected boo
 	for _, p := range l {
 		rules = append(rules, p.rule())
 	}
+	routes := l.index()
 	return func(at Place, method string) (int, bool) {
-		r := rules.Match(at.Host, at.Path, method)
+		var candidates Table
+		for _, i := range routes.overlapping(at.area()) {
+			candidates = append(candidates, rules[i])
+		}
+		r := candidates.Match(at.Host, at.Path, method)
 		if r == nil {
 			return -1, false
 		}

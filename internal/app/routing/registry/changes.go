@@ -26,12 +26,23 @@ func (s service) owns(other routing.Layout) bool {
 		return true
 	case slices.ContainsFunc(s.routes, named) && slices.ContainsFunc(other, named):
 		return anyPair(s.routes, other, sameName)
-	case anyPair(s.routes, other, func(a, b routing.Place) bool {
-		return a.Stores && b.Stores && a.Inbox == b.Inbox && a.Prefix() != b.Prefix()
-	}):
+	case splitsInbox(s.routes, other):
 		return false
 	}
 	return anyPair(s.routes, other, func(a, b routing.Place) bool { return a.Upstream == b.Upstream })
+}
+
+// splitsInbox reports whether both are configured with the same inbox, and store its events under different prefixes.
+func splitsInbox(ours, theirs routing.Layout) bool {
+	prefixes := map[string][]string{}
+	for _, p := range ours {
+		if p.Stores {
+			prefixes[p.Inbox] = append(prefixes[p.Inbox], p.Prefix())
+		}
+	}
+	return slices.ContainsFunc(theirs, func(p routing.Place) bool {
+		return p.Stores && slices.ContainsFunc(prefixes[p.Inbox], func(prefix string) bool { return prefix != p.Prefix() })
+	})
 }
 
 func anyPair(ours, theirs routing.Layout, match func(ours, theirs routing.Place) bool) bool {
@@ -71,9 +82,12 @@ func (d *document) changes(s service, selected func(entry) bool) (all []routing.
 
 // changesByReload returns the changes that s makes, and that the running routes have not made already.
 func (d *document) changesByReload(running, s service) []routing.Change {
-	tolerated := d.changes(running, func(e entry) bool { return running.owns(e.Routes) })
 	// The running routes are of this service, also if the reload changes its name or its upstream.
 	all := d.changes(s, func(e entry) bool { return s.owns(e.Routes) || sameRoutes(e.Routes, running.routes) })
+	if len(all) == 0 {
+		return nil
+	}
+	tolerated := d.changes(running, func(e entry) bool { return running.owns(e.Routes) })
 	return slices.DeleteFunc(all, func(c routing.Change) bool { return slices.Contains(tolerated, c) })
 }
 
@@ -94,8 +108,7 @@ func (d *document) absorb(s service, own []routeUsage) {
 			if !changed && (!fate.Lost || len(fate.Changes) > 0) {
 				old.RecordsUntilMilli = 0
 			}
-			keepsInbox := e.Routes[i].Stores && !s.takesOver(e.Routes[i])
-			needed = needed || changed || fate.Lost || keepsInbox
+			needed = needed || changed || fate.Lost || e.Routes[i].Stores && !s.takesOver(e.Routes[i])
 		}
 		return !needed
 	})
@@ -121,7 +134,12 @@ func (d *document) warnings(s service, rank int64) (all []string) {
 	}
 	for _, p := range s.routes {
 		if p.Naming != nil && !s.alone {
-			all = append(all, d.neighbours(s, p)...)
+			all = append(all, d.neighbours(p)...)
+		}
+	}
+	for _, e := range d.Entries {
+		if d.lives(e) && !s.alone {
+			all = append(all, s.sharedPrefixes(e.Routes)...)
 		}
 	}
 	slices.Sort(all)

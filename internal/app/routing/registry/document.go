@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -67,6 +68,9 @@ func (d *document) find(e entry) int {
 
 // sameRoutes compares what the store keeps of two layouts.
 func sameRoutes(a, b routing.Layout) bool {
+	if !slices.EqualFunc(a, b, func(p, q routing.Place) bool { return p.Host == q.Host && p.Path == q.Path }) { // much cheaper than encoding
+		return false
+	}
 	first, _ := json.Marshal(a)
 	second, _ := json.Marshal(b)
 	return bytes.Equal(first, second)
@@ -110,7 +114,9 @@ func (d *document) forgetOld() {
 		}
 		return dead > maxDead || d.nowMilli-e.UntilMilli > operation.MaxRetention.Milliseconds()
 	})
-	d.Handovers = slices.DeleteFunc(d.Handovers, func(h Handover) bool {
-		return !slices.ContainsFunc(d.Entries, func(e entry) bool { return receives(e.Routes, h.To) })
-	})
+	receiving := map[string]bool{}
+	for _, e := range d.Entries {
+		maps.Copy(receiving, receivingInboxes(e.Routes))
+	}
+	d.Handovers = slices.DeleteFunc(d.Handovers, func(h Handover) bool { return !receiving[h.To] })
 }

@@ -3,8 +3,10 @@ package registry
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -53,12 +55,13 @@ func (m *Member) searchUnknown(ctx context.Context, d *document, s service) {
 		if !s.owns(e.Routes) && !sameRoutes(e.Routes, m.written.Routes) {
 			continue
 		}
+		fates := sync.OnceValue(func() []routing.Fate { return s.routes.FatesOf(e.Routes) })
 		for i, p := range e.Routes {
 			x := e.expiryOf(i)
 			outlasts := p.Naming["mode"] == string(operation.Hold) && d.nowMilli < x.atMilli+operation.MaxRetention.Milliseconds()
 			switch {
 			case !outlasts, d.counts(e, i), slices.Contains(m.resolved, x):
-			case len(s.unconfirmed(s.routes.FatesOf(e.Routes)[i])) == 0:
+			case len(s.unconfirmed(fates()[i])) == 0:
 			case m.evidence.MayHaveUnknown(ctx, x.prefix, time.UnixMilli(x.atMilli)):
 				d.unresolved = append(d.unresolved, x)
 			default:

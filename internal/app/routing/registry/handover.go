@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -20,16 +21,21 @@ type Handover struct {
 
 // handovers compares the routes of s, which have their heritage, with those that had their URLs last.
 func (d *document) handovers(s service) (all []Handover) {
+	own, deployments := receivingInboxes(s.routes), make([]deployment, len(d.Entries))
+	for i, e := range d.Entries {
+		deployments[i] = deployment{e, receivingInboxes(e.Routes), sync.OnceValue(func() []routing.Layout { return s.routes.Predecessors(e.Routes) })}
+	}
 	for i, p := range s.routes {
 		if !p.Stores || len(p.Earlier) == 0 {
 			continue
 		}
-		last := d.lastWith(p.Inboxes())
+		last := d.lastWith(deployments, p.Inboxes())
 		h := Handover{To: p.InboxName(p.Name())}
-		h.Merged = slices.ContainsFunc(last, func(e entry) bool { return receives(e.Routes, h.To) })
+		h.Merged = slices.ContainsFunc(last, func(e deployment) bool { return e.receives[h.To] })
 		for _, from := range p.Inboxes()[1:] {
-			handsOver := func(e entry) bool {
-				return s.getsURLsOf(i, e.Routes, from) && (!h.Merged || receives(e.Routes, h.To) && !receives(s.routes, from))
+			// The heritage alone does not show this, because it also has the inboxes of the predecessors' other URLs.
+			handsOver := func(e deployment) bool {
+				return receivingInboxes(e.predecessors()[i])[from] && (!h.Merged || e.receives[h.To] && !own[from])
 			}
 			if slices.ContainsFunc(last, handsOver) {
 				h.From = append(h.From, from)
@@ -43,15 +49,11 @@ func (d *document) handovers(s service) (all []Handover) {
 	return all
 }
 
-// getsURLsOf reports whether a route of s gets webhooks that the earlier routes have stored in this inbox. The heritage
-// does not show that: it also has the inboxes of the predecessors' other URLs.
-func (s service) getsURLsOf(route int, earlier routing.Layout, inbox string) bool {
-	for i := range earlier {
-		if receives(earlier[i:i+1], inbox) && s.routes.GetsURLs(route, earlier, i) {
-			return true
-		}
-	}
-	return false
+// deployment is an entry, with what the comparison of each new route needs from it.
+type deployment struct {
+	entry
+	receives     map[string]bool         // the inboxes in which it stores new events
+	predecessors func() []routing.Layout // of each new route
 }
 
 // withOpenHandovers adds to h what another gateway has begun and not ended, for example because it has crashed.
@@ -85,12 +87,12 @@ func EndHandovers(ctx context.Context, values store.Values, to ...string) {
 }
 
 // lastWith returns the running entries that store events in one of these inboxes, or else the one that stopped last.
-func (d *document) lastWith(inboxes []string) []entry {
-	var running, stopped []entry
-	for _, e := range d.Entries {
+func (d *document) lastWith(all []deployment, inboxes []string) []deployment {
+	var running, stopped []deployment
+	for _, e := range all {
 		switch {
-		case !slices.ContainsFunc(inboxes, func(name string) bool { return receives(e.Routes, name) }):
-		case d.runs(e):
+		case !slices.ContainsFunc(inboxes, func(name string) bool { return e.receives[name] }):
+		case d.runs(e.entry):
 			running = append(running, e)
 		default:
 			stopped = append(stopped, e)
@@ -99,12 +101,18 @@ func (d *document) lastWith(inboxes []string) []entry {
 	if running != nil || stopped == nil {
 		return running
 	}
-	return []entry{slices.MaxFunc(stopped, func(a, b entry) int {
+	return []deployment{slices.MaxFunc(stopped, func(a, b deployment) int {
 		return cmp.Or(cmp.Compare(a.UntilMilli, b.UntilMilli), cmp.Compare(a.Usage.Rank, b.Usage.Rank))
 	})}
 }
 
-// receives reports whether one of the routes stores its new events in the inbox with this name.
-func receives(routes routing.Layout, name string) bool {
-	return slices.ContainsFunc(routes, func(p routing.Place) bool { return p.Stores && p.InboxName(p.Name()) == name })
+// receivingInboxes returns the names of the inboxes in which the routes store their new events.
+func receivingInboxes(routes routing.Layout) map[string]bool {
+	names := map[string]bool{}
+	for _, p := range routes {
+		if p.Stores {
+			names[p.InboxName(p.Name())] = true
+		}
+	}
+	return names
 }

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/routing"
 )
@@ -25,11 +26,9 @@ func (d *document) succeeds(s service, p, old routing.Place, e entry) bool {
 // inherit gives the routes of s their heritage. They must have their prefixes. running has the routes before a reload.
 func (d *document) inherit(s service, running routing.Layout) {
 	d.forgetOld() // for the order
-	for i, p := range s.routes {
-		s.routes.Inherit(i, running, func(old routing.Place) bool { return p.Service == old.Service })
-		for _, e := range d.Entries {
-			s.routes.Inherit(i, e.Routes, func(old routing.Place) bool { return d.succeeds(s, p, old, e) })
-		}
+	s.routes.Inherit(running, func(p, old routing.Place) bool { return p.Service == old.Service })
+	for _, e := range d.Entries {
+		s.routes.Inherit(e.Routes, func(p, old routing.Place) bool { return d.succeeds(s, p, old, e) })
 	}
 	s.routes.Settle()
 }
@@ -38,13 +37,9 @@ func hasInbox(routes routing.Layout, given string) bool {
 	return slices.ContainsFunc(routes, func(p routing.Place) bool { return p.Inbox == given })
 }
 
-// givenInboxes returns the inbox of p and those of its earlier routes, under the configured prefix.
-func givenInboxes(p routing.Place) []string {
-	all := []string{p.Inbox}
-	for _, name := range p.Earlier {
-		all = append(all, p.GivenInbox(name))
-	}
-	return all
+// hadInbox reports whether an earlier route of p had this inbox, under the configured prefix.
+func hadInbox(p *routing.Place, given string) bool {
+	return slices.ContainsFunc(p.Earlier, func(name string) bool { return strings.HasSuffix(given, name) && p.GivenInbox(name) == given })
 }
 
 // leftToOthers returns the inboxes of earlier routes of p that s must not deliver from. Gateways that still have such a

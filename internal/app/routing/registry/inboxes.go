@@ -23,10 +23,11 @@ const (
 func (d *document) owners(s service) map[string]Owner {
 	owners := map[string]Owner{}
 	for _, e := range d.Entries {
+		foreign := !s.owns(e.Routes) && anyPair(s.routes, e.Routes, otherName)
 		for _, p := range e.Routes {
 			owner := StoppedGateway
 			// If s is configured with the same inbox, it may be that service under a new name.
-			if !s.owns(e.Routes) && anyPair(s.routes, e.Routes, otherName) && !hasInbox(s.routes, p.Inbox) {
+			if foreign && !hasInbox(s.routes, p.Inbox) {
 				owner = OtherService
 			} else if d.runs(e) {
 				owner = RunningGateway

@@ -18,9 +18,13 @@ func sameService(a, b routing.Place) bool {
 
 // takesOver reports whether s has the inbox of p now, and knows the secrets that have verified its events.
 func (s service) takesOver(p routing.Place) bool {
+	name := p.Name()
 	return slices.ContainsFunc(s.routes, func(own routing.Place) bool {
+		if own.Name() != name {
+			return false
+		}
 		knowsSecrets := !slices.ContainsFunc(p.Secrets, func(name string) bool { return !own.MaySign(name) })
-		return own.Stores && own.Name() == p.Name() && own.Prefix() == p.Prefix() && sameService(own, p) && knowsSecrets
+		return own.Stores && own.Prefix() == p.Prefix() && sameService(own, p) && knowsSecrets
 	})
 }
 
@@ -32,9 +36,10 @@ type standing struct{ lives, counts bool }
 func (d *document) holders(inbox string) iter.Seq2[*routing.Place, standing] {
 	return func(yield func(*routing.Place, standing) bool) {
 		for _, e := range d.Entries {
-			for i, p := range e.Routes {
-				holds := p.Inbox == inbox || slices.Contains(givenInboxes(p), inbox) && !hasInbox(e.Routes, inbox)
-				if p.Stores && holds && !yield(&e.Routes[i], standing{d.lives(e), d.counts(e, i)}) {
+			for i := range e.Routes {
+				p := &e.Routes[i]
+				holds := p.Inbox == inbox || hadInbox(p, inbox) && !hasInbox(e.Routes, inbox)
+				if p.Stores && holds && !yield(p, standing{d.lives(e), d.counts(e, i)}) {
 					return
 				}
 			}
@@ -56,8 +61,8 @@ func (d *document) isForeign(p routing.Place) (foreign bool) {
 	return foreign
 }
 
-// neighbours returns the warnings about other services that have the prefix of the route p.
-func (d *document) neighbours(s service, p routing.Place) (warnings []string) {
+// neighbours returns the warnings about other services that have the inbox of the route p.
+func (d *document) neighbours(p routing.Place) (warnings []string) {
 	for holder, state := range d.holders(p.Inbox) {
 		switch {
 		case !p.Stores || holder.Prefix() == p.Prefix() || !strings.HasPrefix(p.Prefix(), holder.Prefix()):
@@ -74,8 +79,20 @@ func (d *document) neighbours(s service, p routing.Place) (warnings []string) {
 				"Give each service its own name in the setting service. If it is the same service with a new secret, list the old secret too", p.Inbox, p.Prefix()))
 		}
 	}
-	for _, e := range d.Entries {
-		if d.lives(e) && slices.ContainsFunc(e.Routes, func(other routing.Place) bool { return sharesRecords(p, other) && s.differs(p, other, e.Routes) }) {
+	return warnings
+}
+
+// sharedPrefixes returns the warnings about routes of another service that have the same records as routes of s.
+func (s service) sharedPrefixes(theirs routing.Layout) (warnings []string) {
+	owned, byName := s.owns(theirs), map[string]routing.Layout{}
+	for _, other := range theirs {
+		byName[other.Name()] = append(byName[other.Name()], other)
+	}
+	for _, p := range s.routes {
+		collides := func(other routing.Place) bool {
+			return (!owned || p.Inbox != "" && !sameService(p, other)) && sharesRecords(p, other)
+		}
+		if p.Naming != nil && slices.ContainsFunc(byName[p.Name()], collides) {
 			warnings = append(warnings, fmt.Sprintf("Two services share the prefix '%s'. One can get the other's response, or miss an event that both receive. "+
 				"Give the newer service its own prefix. If these gateways serve one service, give them the same name in the setting service", p.Prefix()))
 		}
@@ -86,9 +103,4 @@ func (d *document) neighbours(s service, p routing.Place) (warnings []string) {
 // sharesRecords reports whether one key can name the same record on both routes. Only a webhook's path is part of that name.
 func sharesRecords(a, b routing.Place) bool {
 	return b.Naming != nil && a.Prefix() == b.Prefix() && a.Naming["path"] == b.Naming["path"] && (a.Host == b.Host || a.Host == "" || b.Host == "")
-}
-
-// differs reports whether the route other, which is one of theirs, belongs to another service than our route p.
-func (s service) differs(p, other routing.Place, theirs routing.Layout) bool {
-	return p.Inbox != "" && !sameService(p, other) || !s.owns(theirs)
 }

@@ -58,11 +58,13 @@ func (d *document) prefixFor(s service, p routing.Place, running routing.Layout)
 		}
 	}
 	ours, abandoned = without(ours, named), without(abandoned, slices.Concat(named, living))
-	switch earlier := d.earlierPrefix(s, p, running); {
+	switch {
 	case len(ours) > 0:
 		return ours[0]
 	case len(abandoned) == 1: // a restart has replaced all secrets at once
 		return abandoned[0]
+	}
+	switch earlier := d.earlierPrefix(s, p, running); {
 	case earlier != "" && !slices.Contains(all, earlier):
 		return earlier
 	case !p.Stores, !slices.Contains(all, p.Prefix()):
