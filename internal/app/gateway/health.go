@@ -5,10 +5,12 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
@@ -38,8 +40,10 @@ func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.URL.Query().Get("exclude") == "store" {
-		if g.current.Load().unplaced.Load() {
-			http.Error(w, errUnplaced.Error(), http.StatusServiceUnavailable)
+		current := g.current.Load()
+		webhooks := slices.ContainsFunc(current.config.Routes, func(r *settings.Route) bool { return r.Webhook != nil })
+		if err := current.startupFault(webhooks); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
 		_, _ = io.WriteString(w, "ready\n")

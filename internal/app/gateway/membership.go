@@ -94,15 +94,31 @@ func (g *generation) noteRequest(rt *route) {
 	})
 }
 
-var errUnplaced = errors.New("the store has not answered since the start")
+var (
+	errUnplaced = errors.New("the store has not answered since the start")
+	errNoRoutes = errors.New("the gateway could not read the stored routes since its start, and webhooks need them")
+)
 
 // storeFault returns why the route must not use the store, although that may answer.
 func (g *generation) storeFault(rt *route) error {
 	if err := g.member.otherStore.Load(); err != nil {
 		return *err
 	}
-	if g.unplaced.Load() && (rt.Webhook != nil || g.config.StoreID != "") {
+	if rt.Webhook == nil && g.config.StoreID == "" {
+		return nil
+	}
+	return g.startupFault(rt.Webhook != nil)
+}
+
+// startupFault returns what the gateway must still read from the store: its id, and for webhooks also the routes.
+func (g *generation) startupFault(webhooks bool) error {
+	switch {
+	case !g.unplaced.Load():
+		return nil
+	case !g.member.registry.KnowsStore():
 		return errUnplaced
+	case webhooks:
+		return errNoRoutes
 	}
 	return nil
 }

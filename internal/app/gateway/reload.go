@@ -85,7 +85,8 @@ func (r *reloader) apply(c *settings.Gateway) error {
 	if err != nil {
 		return err
 	}
-	if next.unplaced.Store(previous.unplaced.Load()); !next.unplaced.Load() {
+	next.unplaced.Store(previous.unplaced.Load())
+	if !next.unplaced.Load() {
 		err = next.inboxSet.Open()
 	}
 	if err == nil && r.host.ResizeStore != nil && c.MaxStoreBytes != previous.config.MaxStoreBytes {

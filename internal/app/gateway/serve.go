@@ -92,7 +92,8 @@ func (s *server) open(ctx context.Context) error {
 		}
 		s.host.Ports = []net.Listener{port}
 	}
-	if first.unplaced.Store(true); s.host.Connect == nil {
+	first.unplaced.Store(true)
+	if s.host.Connect == nil {
 		if err := s.join(s.stopping); isFatal(err) {
 			return err
 		}
@@ -137,7 +138,7 @@ func (s *server) accept(failed chan<- error) {
 		} else {
 			s.accepting.Go(func() { failed <- s.http.Serve(l) })
 		}
-		s.log.Info(map[bool]string{true: "Ready", false: "Listening"}[s.host.Connect == nil], "url", scheme+"://"+l.Addr().String())
+		s.log.Info(map[bool]string{true: "Ready", false: "Listening"}[!s.current.Load().unplaced.Load()], "url", scheme+"://"+l.Addr().String())
 	}
 }
 
@@ -170,7 +171,11 @@ func (s *server) awaitStore(ctx context.Context, failed chan<- error) {
 			return
 		case time.Since(logged) >= logPause && ctx.Err() == nil:
 			logged = time.Now()
-			s.log.Error("Still not ready, and protected requests get 503. Start the store, or check its URL", "reason", err)
+			if s.member.registry.KnowsStore() {
+				s.log.Error("Requests with a key are served. Webhooks get 503, and deliveries and reconcilers wait, until the rest of the store answers", "reason", err)
+			} else {
+				s.log.Error("Still not ready, and protected requests get 503. Start the store, or check its URL", "reason", err)
+			}
 		}
 		select {
 		case <-ctx.Done():

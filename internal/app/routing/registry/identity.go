@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
@@ -13,10 +14,12 @@ type identity struct {
 	id      string
 	made    bool   // by this gateway
 	warning string // the id has changed while the gateway ran
+	checked atomic.Bool
 }
 
 // check reads the id. required is the setting store-id.
-func (known *identity) check(ctx context.Context, values store.Values, required string) error {
+func (known *identity) check(ctx context.Context, values store.Values, required string) (err error) {
+	defer func() { known.checked.CompareAndSwap(false, err == nil) }()
 	found, err := values.Get(ctx, store.IDKey)
 	switch {
 	case required != "":
@@ -36,7 +39,7 @@ func (known *identity) check(ctx context.Context, values store.Values, required 
 
 // give gives the store an id if it has none. Call it when the store has the routes: an id without them means that they are lost.
 func (known *identity) give(ctx context.Context, values store.Values) {
-	if known.id != "" {
+	if known.id != "" || !known.checked.Load() {
 		return
 	}
 	proposed := rand.Text()

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/routing"
@@ -85,9 +86,9 @@ func (m *Member) View() View {
 func (m *Member) Handovers() []Handover { return m.handovers }
 
 // Join enters a gateway that starts. It returns its routes, with the prefixes and the heritage that they must use. After an error, the
-// gateway knows neither its store nor these prefixes. See store.ErrOtherStore.
+// gateway does not know these prefixes, and KnowsStore says whether it knows its store. See store.ErrOtherStore.
 func (m *Member) Join(ctx context.Context, c Config) (placed routing.Layout, err error) {
-	if err := m.identity.check(ctx, m.values, c.ExpectedStoreID()); err != nil {
+	if err := m.reach(ctx, c.ExpectedStoreID()); err != nil {
 		return nil, err
 	}
 	oldText, err := m.fromOldStore(ctx)
@@ -117,6 +118,32 @@ func (m *Member) Join(ctx context.Context, c Config) (placed routing.Layout, err
 	}
 	return placed, err
 }
+
+// reach returns nil if enough of the store answers for a gateway to join. The id and the routes can be in different
+// groups. Without store-id, the id only tells a new store from one that has lost its routes, so routes are enough.
+func (m *Member) reach(ctx context.Context, requiredID string) error {
+	const patience = 3 * time.Second // a gateway accepts no request before its first try has ended
+	brief, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var routes []byte
+	var routesErr error
+	var reading sync.WaitGroup
+	reading.Go(func() { routes, routesErr = m.values.Get(brief, routesKey) })
+	idErr := m.identity.check(brief, m.values, requiredID)
+	reading.Wait()
+	switch {
+	case errors.Is(idErr, store.ErrOtherStore):
+		return idErr
+	case idErr != nil && (requiredID != "" || len(routes) == 0):
+		return fmt.Errorf("cannot read the store's id: %w", idErr)
+	case routesErr != nil && !isUnfit(routesErr):
+		return fmt.Errorf("cannot read the stored routes: %w", routesErr)
+	}
+	return nil
+}
+
+// KnowsStore reports whether the store's id has been read, and is the one in store-id if that is set. Any goroutine may call it.
+func (m *Member) KnowsStore() bool { return m.identity.checked.Load() }
 
 const lostRoutes = "The store has lost what it knew of the routes. If a route with webhooks has ever had another path or host, or has shared its prefix with another service, " +
 	"duplicates of its earlier events run again. In that case stop the gateways, and restore the key " + routesKey + " from a backup. Otherwise a restart ends this warning"

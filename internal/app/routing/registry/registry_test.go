@@ -26,6 +26,7 @@ type memory struct {
 	old           store.Values
 	down, refuses error
 	beforeSwap    func()
+	downKey       string // its group does not answer
 	writes        int
 }
 
@@ -34,6 +35,9 @@ func newMemory() *memory { return &memory{values: map[string][]byte{}} }
 func (m *memory) Get(_ context.Context, key string) ([]byte, error) {
 	if m.down != nil {
 		return nil, m.down
+	}
+	if key == m.downKey {
+		return nil, context.DeadlineExceeded
 	}
 	return m.values[key], nil
 }
@@ -374,4 +378,21 @@ func TestTheDocumentStaysSmallAndQuiet(t *testing.T) {
 		}
 		require.Equal(t, 2, m.writes)
 	})
+}
+
+func TestAStartWithoutTheIDOrTheRoutes(t *testing.T) {
+	m := newMemory()
+	join := func(downKey string, lines ...string) [2]bool {
+		m.downKey = downKey
+		g := New(m, m)
+		_, err := g.Join(t.Context(), read(t, append(lines, "{scope: shared}")...))
+		return [2]bool{g.KnowsStore(), err == nil}
+	}
+	require.Equal(t, [2]bool{false, false}, join(store.IDKey), "the store may have lost its routes")
+	require.Equal(t, [2]bool{true, true}, join(""))
+	require.Equal(t, [2]bool{false, true}, join(store.IDKey))
+	id := "store-id: " + string(m.values[store.IDKey])
+	require.Equal(t, [2]bool{false, false}, join(store.IDKey, id))
+	require.Equal(t, [2]bool{true, false}, join(routesKey, id))
+	require.Equal(t, [2]bool{false, false}, join(routesKey, "store-id: K7Q2M4XWZ3TB6RJ5AFYDHNCE2L"))
 }

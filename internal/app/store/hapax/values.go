@@ -3,6 +3,7 @@ package hapaxstore
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/redis/go-redis/v9"
 
@@ -10,9 +11,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
 
-type values struct{ rdb redis.UniversalClient }
+type values struct {
+	rdb    redis.UniversalClient
+	groups *groupWatch
+}
 
-func (s *Store) Values() store.Values { return values{s.rdb} }
+func (s *Store) Values() store.Values { return values{s.rdb, s.groups} }
 
 func valueOf(get *redis.StringCmd) ([]byte, error) {
 	value, err := get.Bytes()
@@ -27,7 +31,21 @@ func (s values) Get(ctx context.Context, key string) (value []byte, err error) {
 		value, err = valueOf(s.rdb.Get(ctx, key))
 		return err
 	})
+	if err != nil && !errors.Is(err, context.Canceled) && !leader.HasCode(err, "NOPERM") {
+		return nil, s.withGroup(ctx, key, err)
+	}
 	return value, err
+}
+
+// withGroup adds to an error which group has the key, if the store has several.
+func (s values) withGroup(ctx context.Context, key string, err error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stragglerTime) // the read may have used up the time
+	defer cancel()
+	state := s.groups.several(ctx)
+	if state == nil {
+		return err
+	}
+	return fmt.Errorf("%v: %w", state.Group(state.Runs.At(leader.SlotOf(key)).Owner), err)
 }
 
 func (s values) Swap(ctx context.Context, key string, old, value []byte) (bool, error) {
