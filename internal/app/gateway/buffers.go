@@ -127,4 +127,12 @@ func (x *exchange) takeWriteTurn(bytes int, patience time.Duration) (done func()
 // parsers limits how many long bodies are compared at a time. JSON takes up to 20 times its size meanwhile.
 var parsers = make(chan struct{}, 2)
 
-const longBodyBytes = 256 << 10
+// takeParser waits until this body may be parsed.
+func takeParser(body []byte) (done func()) {
+	const longBodyBytes = 256 << 10
+	if len(body) < longBodyBytes {
+		return func() {}
+	}
+	parsers <- struct{}{}
+	return func() { <-parsers }
+}

@@ -55,27 +55,6 @@ func (g *generation) describeService(rt *route) error {
 // site is the route's host if it has one: then even an address stands for a service of its own.
 func (rt *route) site(r *http.Request) string { return cmp.Or(rt.Host, siteOf(r)) }
 
-// readKey names the operation.
-func (x *exchange) readKey() error {
-	rt := x.route
-	r := x.request
-	key, err := rt.Profile.ParseKey(r.Header[rt.KeyHeader])
-	if err != nil {
-		return refusal(httpop.KeyProblem(err), err)
-	}
-	if len(x.body) >= longBodyBytes {
-		parsers <- struct{}{}
-		defer func() { <-parsers }()
-	}
-	x.claim = httpop.Claim{
-		Service: &rt.service, Name: rt.service.NameOf(r, x.caller, key, x.body), Request: r, Label: httpop.Label(r, rt.shownCaller(x.caller), key),
-	}
-	if rt.quota != nil {
-		rt.quota.charge(x)
-	}
-	return nil
-}
-
 // outcomes has the word in the log and the metrics for each outcome that is a problem.
 var outcomes = map[operation.Outcome]string{
 	operation.InProgress: "in-progress", operation.KeyReused: "conflict", operation.OutcomeUnknown: "unknown",

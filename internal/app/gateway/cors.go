@@ -120,6 +120,9 @@ func (x *exchange) permitFor() permit {
 func (x *exchange) sendPreflight() *http.Response {
 	r := x.request
 	found, err := x.g.config.Find(hostOf(r), x.path, http.MethodOptions)
+	if x.statusURL != nil {
+		found, err = x.route.Route, nil
+	}
 	if err != nil || found.Protects(http.MethodOptions) {
 		return nil
 	}

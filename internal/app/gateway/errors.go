@@ -50,7 +50,7 @@ func (x *exchange) fail(err error) {
 func (x *exchange) render(p httpop.Problem) {
 	profile := httpop.IETF
 	if rt := x.route; rt != nil && rt.Scope != "" {
-		profile, p = rt.Profile, p.ForHeader(rt.KeyHeader)
+		profile, p = rt.Profile, p.ForHeader(rt.keyName())
 	}
 	s := profile.Render(p)
 	status, h := s.Status, x.Header()
@@ -90,6 +90,7 @@ var (
 	problemNoStore  = retry(problem("store-unavailable", http.StatusServiceUnavailable, "The store does not answer", sendAgain))
 	problemStopping = retry(problem("stopping", http.StatusServiceUnavailable, "The gateway is stopping", sendAgain))
 	problemDeep     = problem("json-too-deep", http.StatusBadRequest, "The JSON has too many levels", "")
+	problemNoRecord = problem("no-record", http.StatusNotFound, "This key has no record now", "The request may still arrive, or its record has expired. Retry with the same key.")
 	problemQuota    = problem("too-many-keys", http.StatusTooManyRequests, "The caller has used too many new keys", sendAgain)
 
 	problemAnonymous = problem("missing-credentials", http.StatusUnauthorized, "The request has no credentials", "")

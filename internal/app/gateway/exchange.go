@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -34,12 +35,15 @@ type exchange struct {
 	// A protected request has these.
 	body    []byte
 	caller  string
+	key     string
 	event   webhook.Event
 	claim   httpop.Claim
 	prepaid *allowance // has paid for a new key, which the request has not used yet
 	attempt attempt.Attempt
 	left    chan struct{} // with HTTP/2, it is closed when the client has its 504
 	late    bool          // the client has its 504, and gets nothing more
+
+	statusURL *url.URL // as the client has sent it, if the request is for a status-path
 
 	holdings
 

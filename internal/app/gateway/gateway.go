@@ -106,11 +106,19 @@ type stage func(*exchange) error
 
 // The stages of a protected request.
 var (
-	keyedStages = []stage{(*exchange).pinHeaders, (*exchange).identify, (*exchange).read, (*exchange).readKey, (*exchange).run}
-
-	webhookStages = []stage{
-		(*exchange).pinHeaders, (*exchange).checkEndpoint, (*exchange).read, (*exchange).verify, (*exchange).intake, (*exchange).run,
+	keyedStages = []stage{
+		(*exchange).checkStore, (*exchange).pinHeaders, (*exchange).identify, (*exchange).read,
+		(*exchange).readKey, (*exchange).nameOperation, (*exchange).run,
 	}
+	optionalBodyKeyStages = []stage{
+		(*exchange).pinHeaders, (*exchange).readOptionalKey, (*exchange).checkStore, (*exchange).nameOperation,
+		(*exchange).run,
+	}
+	webhookStages = []stage{
+		(*exchange).checkStore, (*exchange).pinHeaders, (*exchange).checkEndpoint, (*exchange).read,
+		(*exchange).verify, (*exchange).intake, (*exchange).run,
+	}
+	statusStages = []stage{(*exchange).pinHeaders, (*exchange).identify, (*exchange).answerStatus}
 )
 
 // serve runs the stages until one fails.
@@ -153,6 +161,9 @@ func (g *generation) findRoute(x *exchange) error {
 		return refusal(problemMethod, nil)
 	}
 	host, path := hostOf(r), x.path
+	if g.findStatusRoute(x, host) {
+		return nil
+	}
 	found, err := g.config.Find(host, path, r.Method)
 	switch {
 	case r.URL.Opaque != "", path[0] != '/':
@@ -178,8 +189,9 @@ func (g *generation) findRoute(x *exchange) error {
 
 // dispatch lets a request pass, or runs the stages of its route if it needs a key or a signature.
 func (g *generation) dispatch(x *exchange) error {
+	asksStatus := x.statusURL != nil && !isPreflight(x.request)
 	switch {
-	case !x.route.needsProtection(x.request):
+	case !asksStatus && !x.route.needsProtection(x.request):
 		if method := x.request.Method; method == http.MethodGet || method == http.MethodHead {
 			g.downloads.Add(1)
 			defer g.downloads.Add(-1)
@@ -199,15 +211,23 @@ func (g *generation) protect(x *exchange) {
 	defer x.leave()
 	defer x.cleanUp()
 	x.usesStore = true
-	switch open, fault := g.storeUsers.take(), g.storeFault(x.route); {
-	case !open:
+	switch {
+	case !g.storeUsers.take():
 		x.fail(refusal(problemNoStore, errors.New("the gateway is stopping")))
-	case fault != nil:
-		x.fail(refusal(problemNoStore, fault))
+	case x.statusURL != nil:
+		x.serve(statusStages...)
 	default:
-		g.noteRequest(x.route)
 		x.serve(x.route.stages...)
 	}
+}
+
+// checkStore must come before any stage that makes a record.
+func (x *exchange) checkStore() error {
+	if fault := x.g.storeFault(x.route); fault != nil {
+		return refusal(problemNoStore, fault)
+	}
+	x.g.noteRequest(x.route)
+	return nil
 }
 
 // protectApart uses a goroutine of its own. An HTTP/2 response ends only when its handler returns, and

@@ -13,16 +13,30 @@ import (
 )
 
 // identify sets the caller of x.
-func (x *exchange) identify() (err error) {
+func (x *exchange) identify() error {
+	if err := x.findCaller(); err != nil {
+		return x.refuseCaller(err)
+	}
+	x.route.warnOfMissingID(x.g.log, x.caller)
+	return nil
+}
+
+func (x *exchange) findCaller() (err error) {
+	if x.route.Caller == nil {
+		return nil
+	}
+	r := x.request
+	if x.statusURL != nil { // an auth service may check a signature of the URL
+		r = new(*r)
+		r.URL = x.statusURL
+	}
+	x.caller, err = x.route.Caller(r)
+	return err
+}
+
+// refuseCaller returns the answer to a request whose caller is not known.
+func (x *exchange) refuseCaller(err error) error {
 	rt := x.route
-	if rt.Caller == nil {
-		return nil
-	}
-	x.caller, err = rt.Caller(x.request)
-	if err == nil {
-		rt.warnOfMissingID(x.g.log, x.caller)
-		return nil
-	}
 	// A client cannot answer a challenge if a proxy in front names the caller.
 	header := cmp.Or(rt.CallerHeader, "Authorization")
 	missing := strings.Join(x.request.Header[header], "") == "" && secretHeader.MatchString(header) && !strings.HasPrefix(rt.Scope, "auth:")

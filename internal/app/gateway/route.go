@@ -67,6 +67,9 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		ConnectPatience: attempt.ConnectPatience,
 	}
 	rt.stages = keyedStages
+	if c.Optional && rt.keyInBody() {
+		rt.stages = optionalBodyKeyStages
+	}
 	if c.Webhook != nil {
 		rt.stages = webhookStages
 		rt.inbox = g.inboxSet.Add(delivery.Route{
@@ -102,7 +105,7 @@ func (rt *route) rewriteTraced(p *httputil.ProxyRequest) {
 }
 
 func (rt *route) needsProtection(r *http.Request) bool {
-	return rt.Protects(r.Method) && (!rt.Optional || r.Header[rt.KeyHeader] != nil)
+	return rt.Protects(r.Method) && (!rt.Optional || rt.mayHaveKey(r))
 }
 
 // pass streams a request to the service, and its response back.

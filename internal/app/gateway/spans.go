@@ -140,8 +140,13 @@ func (x *exchange) endRequest() {
 		return
 	}
 	if name, _ := x.g.tracer.methodOf(x.request); x.route != nil {
-		span.SetName(name + " " + x.route.Path)
-		span.SetAttributes(semconv.HTTPRoute(x.route.Path))
+		template := x.route.Path
+		if x.statusURL != nil { // the path that the client has sent ends with its key
+			template = x.path
+			span.SetAttributes(semconv.URLPath(x.path))
+		}
+		span.SetName(name + " " + template)
+		span.SetAttributes(semconv.HTTPRoute(template))
 	}
 	describe(span, x.outcome, x.claim.ID)
 	if _, alarms := alarming[x.outcome]; alarms && x.status < http.StatusBadRequest || x.outcome == "left" {

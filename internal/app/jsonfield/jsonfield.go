@@ -1,10 +1,11 @@
-// Package jsonfield finds values in JSON by a path such as data.id, for webhooks and tokens. It never
+// Package jsonfield finds values in JSON by a path such as data.id, for webhooks, tokens and keys. It never
 // changes a number, because two long ids could become the same float.
 package jsonfield
 
 import (
 	"bytes"
 	"encoding/json"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -86,9 +87,12 @@ func (s *search) inArray(elements []member, steps []string) (all []json.RawMessa
 	return all
 }
 
+// member is a field of an object, or an element of an array.
 type member struct {
-	name  string
-	value json.RawMessage
+	name       string
+	value      json.RawMessage
+	inArray    bool
+	start, end int // of the name and the value together, in the text of the object or array
 }
 
 // member returns the last value with this name, as most parsers do.
@@ -107,26 +111,39 @@ func (s *search) member(members []member, name string) (value json.RawMessage) {
 const maxMembers = 10_000
 
 // membersOf returns nothing unless text, which is valid JSON, is an object or an array with at most maxMembers.
-// It uses no json.Decoder, which would copy each value.
 func membersOf(text json.RawMessage) (all []member, isArray bool) {
-	text = skip(text, "")
-	isArray = text[0] == '['
-	if !isArray && text[0] != '{' {
-		return nil, false
-	}
-	for text = skip(text[1:], ""); text[0] != ']' && text[0] != '}'; text = skip(text, ",") {
-		if len(all) == maxMembers {
+	for i, m := range eachMember(text) {
+		if i == maxMembers {
 			return nil, false
 		}
-		var m member
-		if !isArray {
-			name, rest := cutValue(text)
-			m.name, text = nameIn(name), skip(rest, ":")
-		}
-		m.value, text = cutValue(text)
-		all = append(all, m)
+		all, isArray = append(all, m), m.inArray
 	}
 	return all, isArray
+}
+
+// eachMember yields the members of valid JSON with their indexes. It uses no json.Decoder, which would copy each value.
+func eachMember(text json.RawMessage) iter.Seq2[int, member] {
+	return func(yield func(int, member) bool) {
+		rest := skip(text, "")
+		isArray := rest[0] == '['
+		if !isArray && rest[0] != '{' {
+			return
+		}
+		rest = skip(rest[1:], "")
+		for i := 0; rest[0] != ']' && rest[0] != '}'; i++ {
+			m := member{inArray: isArray, start: len(text) - len(rest)}
+			if !isArray {
+				name, after := cutValue(rest)
+				m.name, rest = nameIn(name), skip(after, ":")
+			}
+			m.value, rest = cutValue(rest)
+			m.end = len(text) - len(rest)
+			if !yield(i, m) {
+				return
+			}
+			rest = skip(rest, ",")
+		}
+	}
 }
 
 func skip(text []byte, separator string) []byte { return bytes.TrimLeft(text, " \t\r\n"+separator) }

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -115,9 +116,12 @@ func (p Place) refusesSenderOf(before Place) bool {
 	return otherSender && !p.SharesSecret(before) // with one secret, they can be two descriptions of one sender
 }
 
-// sendsKeyOf reports whether the webhooks of p have their id in the header that the route keyed reads.
+// sendsKeyOf reports whether the webhooks of p have their id in the header or a field that the route keyed reads.
 func (p Place) sendsKeyOf(keyed Place) bool {
-	return strings.Contains(strings.ToLower(p.Naming["id"]), strings.ToLower(keyed.Naming["key-header"]))
+	selectors := strings.Split(cmp.Or(keyed.Naming["key-from"], keyed.Naming["key-header"]), "|")
+	return slices.ContainsFunc(selectors, func(selector string) bool {
+		return strings.Contains(strings.ToLower(p.Naming["id"]), strings.ToLower(selector))
+	})
 }
 
 // SharesSecret reports whether both routes list one signing secret.
@@ -169,13 +173,14 @@ func namingChange(at, before, after Place) Change {
 		return newChange("requests to %s change between a route with scope and one with webhook", at.Host+at.Path)
 	}
 	var differences []string
-	for _, name := range slices.Sorted(maps.Keys(before.Naming)) {
-		was := before.Naming[name]
-		now, known := after.Naming[name]
+	either := maps.Clone(before.Naming)
+	maps.Copy(either, after.Naming)
+	for _, name := range slices.Sorted(maps.Keys(either)) {
+		was, now := before.Naming[name], after.Naming[name] // a missing setting counts as empty
 		if name == "path" {
 			was, now = before.nameAt(at.area(), was), after.nameAt(at.area(), now)
 		}
-		if known && now != was {
+		if now != was {
 			differences = append(differences, fmt.Sprintf("%s '%s' in place of '%s'", name, now, was))
 		}
 	}

@@ -119,6 +119,10 @@ func (r *Route) finishKeys(s *section) {
 	if slices.ContainsFunc(r.Methods, func(m string) bool { return slices.Contains([]string{"GET", "HEAD", "OPTIONS", "TRACE"}, m) }) {
 		s.fail("methods", "must change something, such as POST, PUT, PATCH and DELETE")
 	}
+	if s.has("key-from") && s.has("key-header") {
+		s.fail("key-from", "replaces key-header. Remove one of them")
+	}
+	warnOfJSONPath(s)
 	if r.Profile == httpop.Stripe {
 		if s.has("optional") && !r.Optional {
 			s.fail("optional", "cannot be false with the profile stripe, which lets requests without a key run")

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/routing"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
@@ -88,9 +89,18 @@ func (r *Route) naming() map[string]string {
 	if r.Webhook != nil {
 		sender = r.Host + r.Stem()
 	}
-	return map[string]string{
+	naming := map[string]string{
 		"mode": r.Mode, "prefix": r.Prefix, "scope": scope, "profile": string(r.Profile), "key-header": r.KeyHeader,
 		"compare-headers": strings.Join(httpop.CanonicalNames(r.CompareHeaders), ","),
 		"webhook":         r.hook.name, "id": strings.Join(r.hook.idPlaces, ","), "id-scope": r.IDScope, "path": sender,
 	}
+	// Settings that v0.5 lacks are stored only if they are set, so that the same routes have the same entry in both releases.
+	if r.KeyFrom != nil {
+		naming["key-from"] = r.KeyFrom.String()
+		naming["key-header"] = "" // v0.5 compares only the settings that it knows, and must warn after a rollback
+	}
+	if r.CompareExcept != nil {
+		naming["compare-except"] = webhook.Source(r.CompareExcept).String()
+	}
+	return naming
 }

@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/webhook"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/gateway-reference.md")
@@ -42,6 +44,7 @@ var examples = map[string]string{
 	"scope": "authorization", "jwks": "https://login.example.com/jwks.json; " + withJWT, "issuer": "https://login.example.com/; " + withJWT,
 	"audience": "payments; " + withJWT, "clock-skew": "1m; " + withJWT, "auth-header": "X-User-Id; scope: auth:http://a/check",
 	"profile": "stripe", "key-header": "X-Request-Id", "optional": "true", "compare-headers": "[Api-Version]", "new-keys": "1000/1h",
+	"key-from": "body:requestId", "compare-except": "[body:sentAt]", "status-path": "/operations; scope: authorization",
 	"max-response": "2MB", "store-body": "false", "verbatim-scope": "true", "upstream-proxy": "none",
 
 	"webhook": "stripe", "secret-env": "[NEW_SECRET, OLD_SECRET]", "secret-file": "webhook.secret", "tolerance": "10m", "id": "body:event.id",
@@ -129,6 +132,7 @@ func TestTheReference(t *testing.T) {
 func atAReload(name string) string {
 	changed := &Gateway{Listen: "a", Admin: "a", StoreID: "a", LogFormat: "a", MaxHeaderBytes: 1, ClientTimeout: 1}
 	changed.keepFixed(&Gateway{})
+	withFields := &Route{KeyFrom: webhook.Source{{}}, CompareExcept: []webhook.Field{{}}}
 	switch {
 	case name == "tls-cert", name == "tls-key":
 		return "yes, but restart to turn TLS on or off"
@@ -138,7 +142,7 @@ func atAReload(name string) string {
 		return "confirm, if the route has an inbox"
 	case slices.ContainsFunc(changed.Warnings, func(w string) bool { return strings.HasPrefix(w, name+" ") }):
 		return "restart"
-	case slices.Contains(slices.Collect(maps.Keys(new(Route).naming())), name), name == "auth-header":
+	case slices.Contains(slices.Collect(maps.Keys(withFields.naming())), name), name == "auth-header":
 		return "confirm"
 	}
 	return "yes"

@@ -76,6 +76,7 @@ func (g *Gateway) orderRoutes(sections map[*Route]*section) {
 		} else {
 			g.checkParameters(i, sections)
 		}
+		g.checkStatusPath(r, sections)
 		if r.Host == "" || r.pass {
 			continue
 		}

@@ -70,8 +70,11 @@ type Route struct {
 	VerbatimScope  bool
 	Profile        httpop.Profile
 	KeyHeader      string
+	KeyFrom        webhook.Source // nil if the key is in KeyHeader
 	Optional       bool
 	CompareHeaders []string
+	CompareExcept  []webhook.Field
+	StatusPath     string // empty for none
 	NewKeys        Quota
 
 	Webhook          *webhook.Verifier

@@ -1,0 +1,103 @@
+package gateway
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/fields"
+	"github.com/hapaxkv/hapax/internal/app/webhook"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+)
+
+// keyInBody reports whether the body must be read to find a request's key.
+func (rt *route) keyInBody() bool { return !rt.KeyFrom.Only(webhook.InQuery) }
+
+// keyName returns what errors call the key.
+func (rt *route) keyName() string {
+	if rt.KeyFrom != nil {
+		return rt.KeyFrom[0].Name
+	}
+	return rt.KeyHeader
+}
+
+// mayHaveKey decides without the body.
+func (rt *route) mayHaveKey(r *http.Request) bool {
+	switch {
+	case rt.KeyFrom == nil:
+		return r.Header[rt.KeyHeader] != nil
+	case rt.keyInBody() && r.ContentLength != 0:
+		return true
+	}
+	_, err := fields.Key(rt.KeyFrom, r, nil)
+	return !errors.Is(err, fields.ErrMissing)
+}
+
+// readKey sets the key of x.
+func (x *exchange) readKey() error { return keyRefusal(x.findKey()) }
+
+func (x *exchange) findKey() (err error) {
+	rt := x.route
+	if rt.KeyFrom == nil {
+		x.key, err = rt.Profile.ParseKey(x.request.Header[rt.KeyHeader])
+		return err
+	}
+	defer takeParser(x.body)()
+	x.key, err = fields.Key(rt.KeyFrom, x.request, x.body)
+	return err
+}
+
+// keyRefusal returns nil for nil.
+func keyRefusal(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, fields.ErrMissing):
+		return refusal(httpop.MissingKey.With(err.Error()), err)
+	}
+	return refusal(httpop.KeyProblem(err), err)
+}
+
+// readOptionalKey sets the caller, the body and the key of x, or lets a request pass whose body has no key. Such a
+// request needs no caller. The caller is still looked up first, because the body counts against its share of memory (E6).
+func (x *exchange) readOptionalKey() error {
+	callerErr := x.findCaller()
+	if err := x.read(); err != nil {
+		return err
+	}
+	switch keyErr := x.findKey(); {
+	case errors.Is(keyErr, fields.ErrMissing):
+		return x.passBuffered()
+	case callerErr != nil:
+		return x.refuseCaller(callerErr)
+	default:
+		x.route.warnOfMissingID(x.g.log, x.caller)
+		return keyRefusal(keyErr)
+	}
+}
+
+// passBuffered forwards a request whose body is in memory. It no longer counts as an operation.
+func (x *exchange) passBuffered() error {
+	if x.g.onlyEvents.Load() {
+		return refusal(problemStopping, nil)
+	}
+	withBody := *x.request
+	x.leave()
+	x.route.plain.ServeHTTP(x, &withBody)
+	return cmp.Or(x.failed, errAnswered)
+}
+
+// nameOperation gives the request its id and its fingerprint.
+func (x *exchange) nameOperation() error {
+	rt, r := x.route, x.request
+	defer takeParser(x.body)()
+	compared, comparedBody := fields.Without(rt.CompareExcept, r, x.body)
+	x.claim = httpop.Claim{
+		Service: &rt.service, Name: rt.service.NameOf(compared, x.caller, x.key, comparedBody),
+		Request: r, Label: httpop.Label(r, rt.shownCaller(x.caller), x.key),
+	}
+	if rt.quota != nil {
+		rt.quota.charge(x)
+	}
+	return nil
+}

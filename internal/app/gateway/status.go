@@ -1,0 +1,130 @@
+package gateway
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/clientkit/compat"
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/clientkit/stored"
+)
+
+// This file answers GET below a route's status-path. It writes nothing to the store, and asks no reconciler.
+
+// operationStatus is the body of the answer. The zero value means that there is no record.
+type operationStatus struct {
+	State  string `json:"state"`
+	Status int    `json:"status,omitempty"`
+}
+
+// findStatusRoute reports whether x asks for a status, or is the preflight of such a request. It then sets the route
+// and the key, and takes the key out of the URL. A key may be secret, or look like a path to another route, so neither
+// the log nor the service gets it.
+func (g *generation) findStatusRoute(x *exchange, host string) bool {
+	r := x.request
+	method := r.Method
+	if isPreflight(r) {
+		method = r.Header.Get(requestMethod)
+	}
+	if method != http.MethodGet && method != http.MethodHead {
+		return false
+	}
+	found := g.config.FindStatus(host, x.path)
+	if found == nil {
+		return false
+	}
+	x.route, x.statusURL = g.routes[found], r.URL
+	x.key = strings.TrimPrefix(r.URL.Path, found.StatusPath+"/")
+	x.path = found.StatusPath + "/KEY"
+	r.URL = &url.URL{Path: x.path}
+	return true
+}
+
+// answerStatus tells the caller what the store has under its key.
+func (x *exchange) answerStatus() error {
+	rt := x.route
+	x.owner = memory.Owner{Route: rt.owner.Route, Caller: x.caller}
+	switch fault := x.g.storeFault(rt); {
+	case x.key == "":
+		return refusal(httpop.MissingKey.With("Put the key at the end of the path, as in "+x.path+"."), nil)
+	case fault != nil:
+		return failureOf(operation.Unavailable, fault)
+	case !x.takePlace():
+		return refusal(problemBusy, errNoPlace)
+	}
+	x.claim = httpop.Claim{Service: &rt.service, Name: rt.service.NameOf(x.request, x.caller, x.key, nil), Request: x.request}
+	status, err := lookUp(&x.claim)
+	x.outcome = "status"
+	switch {
+	case errors.Is(err, attempt.ErrManyReplies):
+		return refusal(problemBusy, err)
+	case err != nil:
+		return failureOf(operation.Unavailable, err)
+	case status.State == "":
+		return &failure{problem: problemNoRecord}
+	}
+	h := x.Header()
+	h.Set("Content-Type", "application/json")
+	h.Set("Cache-Control", "no-store")
+	x.shareWithOrigin(h)
+	x.WriteHeader(http.StatusOK)
+	_ = json.NewEncoder(x).Encode(status) // the client may have left
+	return errAnswered
+}
+
+// lookUp finds the record that a retry would end at, and sets c.ID to its id.
+func lookUp(c *httpop.Claim) (status operationStatus, _ error) {
+	if c.Older.ID != "" {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Request.Context()), c.Timeout)
+		defer cancel()
+		found, _, err := c.Older.Find(ctx, c.Operation(c.Older.ID, compat.HTTP{}))
+		if err != nil {
+			return status, err
+		}
+		if found == compat.Ours {
+			c.ID = c.Older.ID
+		}
+	}
+	// A client that follows 307 or 308 sends its key again, and that request has a record of its own.
+	for id := c.ID; ; id = digest.AfterRedirect(id) {
+		record, err := c.Look(id)
+		if err != nil || record.Kind == operation.Absent {
+			return status, err
+		}
+		c.ID = id
+		status, err = statusOf(record, c.Mode)
+		if status.Status != http.StatusTemporaryRedirect && status.Status != http.StatusPermanentRedirect {
+			return status, err
+		}
+	}
+}
+
+func statusOf(record operation.Record, mode operation.Mode) (operationStatus, error) {
+	switch {
+	case record.Kind == operation.Released:
+		return operationStatus{State: "released"}, nil
+	case record.Kind == operation.Running && (mode != operation.Lease || record.LeaseLeft > 0):
+		return operationStatus{State: "in-progress"}, nil
+	case record.Kind != operation.Done:
+		return operationStatus{State: "unknown"}, nil
+	}
+	// Strict mode completes the record however the attempt has ended, so the stored reason decides.
+	switch response, err := httpop.Replay(record.Result); {
+	case err != nil:
+		return operationStatus{}, err
+	case response.Reason == stored.NeverRan:
+		return operationStatus{"not-run", response.Status}, nil
+	case response.Reason == stored.Aborted, response.Reason == stored.Streamed:
+		return operationStatus{"unknown", response.Status}, nil
+	default:
+		return operationStatus{"completed", response.Status}, nil
+	}
+}
