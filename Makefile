@@ -42,7 +42,7 @@ clean:
 LARGE    = github.com/redis github.com/jackc github.com/chromedp google.golang.org/grpc go.opentelemetry.io
 QUICKLY := $(shell $(GO) env GOFLAGS) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
 	$(foreach library,$(LARGE),'-gcflags=$(library)/...=-dwarf=false -l')
-CHECKS   = test test-integration test-tagged test-modules test-e2e test-clients test-python test-js test-release \
+CHECKS   = test test-integration test-tagged test-modules test-e2e test-clients test-python test-js test-java test-release \
 	test-long test-kubernetes prove fuzz cross race e2e-race kill sim pictures lint fmt
 .PHONY: $(CHECKS) test-deps
 $(CHECKS): export GOFLAGS := $(QUICKLY)
@@ -83,9 +83,9 @@ test-modules: test-deps ## the other Go modules
 	$(FEWER_GCS) $(IN_MEMORY) $(GO) -C httpidem/frameworks test -tags nomsgpack -count=1 ./...
 	$(GO) -C bench test -count=1 ./...
 
-# ---- Tier 3 needs Python 3.11. It installs Node and PostgreSQL if they are missing, and packages with pip and npm
+# ---- Tier 3 needs Python 3.11. It installs Node, Java and PostgreSQL if they are missing, and the packages of each language
 
-test-clients: test-python test-js
+test-clients: test-python test-js test-java
 
 test-python:
 	tools/test-deps.sh clients
@@ -94,6 +94,11 @@ test-python:
 
 test-js: clients/js/node_modules
 	cd clients/js && $(IN_MEMORY) npm test
+
+test-java: clients/js/node_modules
+	tools/test-deps.sh clients
+	$(IN_MEMORY) clients/java/check.sh test
+	$(IN_MEMORY) clients/java/check.sh test-example
 
 clients/js/node_modules: clients/js/package-lock.json
 	cd clients/js && npm ci --prefer-offline --no-audit --no-fund
@@ -155,12 +160,14 @@ lint: clients/js/node_modules ## the linters of all languages
 	$(FEWER_GCS) tools/lint.sh
 	clients/python/check.sh lint
 	cd clients/js && npm run lint
+	clients/java/check.sh lint
 	rubocop --disable-pending-cops --format emacs examples/ruby
 	phpcs --standard=PSR12 --exclude=PSR1.Files.SideEffects examples/php
 
 fmt: clients/js/node_modules
 	git ls-files '*.go' | xargs $(GO) tool -modfile=tools/go.mod goimports -local github.com/hapaxkv/hapax -w
 	cd clients/js && npm run format
+	clients/java/check.sh format
 
 # ---- Measuring
 
@@ -197,5 +204,5 @@ image: ## a container image from the local static binary, no registry needed
 image-try: ## build the image and run it with buildah: flags, a file, health check, user
 	tools/image-try.sh
 
-release: ## in bin/release: archives for every system, Debian packages, the Helm chart, the Python wheel, the npm archive, checksums, and the image if a builder is there
+release: ## in bin/release: archives for every system, Debian packages, the Helm chart, the Python wheel, the npm archive, the jar, checksums, and the image if a builder is there
 	tools/release.sh $(VERSION) $(SYSTEMS)

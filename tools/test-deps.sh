@@ -15,6 +15,7 @@ has() {
 
 missing=()
 has node npm || missing+=(nodejs npm)
+has javac mvn || missing+=(default-jdk-headless maven)
 python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 has rubocop phpcs || missing+=(rubocop php-codesniffer) # they lint the examples
 has openssl || missing+=(openssl)

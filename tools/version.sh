@@ -9,7 +9,7 @@ if [ $# -eq 0 ]; then
 	exit
 fi
 
-# Debian, Helm, npm and pip all accept these two forms, and put them in the same order.
+# Debian, Helm, Maven, npm and pip all accept these two forms, and put them in the same order.
 number='(0|[1-9][0-9]*)'
 form="^$number\.$number\.$number(-rc\.$number)?\$"
 if [ $# -gt 1 ] || ! [[ $1 =~ $form ]]; then
@@ -21,7 +21,7 @@ new=$1
 # write FILE BEFORE [LINES] replaces the version after the pattern BEFORE. sed -i differs between systems.
 write() {
 	local text
-	text=$(sed -E "${3:-}s/^($2)[^\"]*/\1$new/" "$1")
+	text=$(sed -E "${3:-}s/^($2)[^\"<]*/\1$new/" "$1")
 	printf '%s\n' "$text" >"$1"
 }
 
@@ -33,3 +33,6 @@ done
 write clients/python/src/hapax/__init__.py '__version__ = "'
 write clients/js/package.json '  "version": "'
 write clients/js/package-lock.json ' +"version": "' '1,/"license"/' # the dependencies follow
+write clients/java/pom.xml '  <version>'
+write clients/java/README.md '  <version>'
+write examples/kafka/pom.xml ' +<hapax.version>'

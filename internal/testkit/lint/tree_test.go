@@ -73,7 +73,7 @@ func find(place, format string, args ...any) finding {
 // skippedDirs contain nothing that a rule checks. The tests of the clients write the last ones at the same time.
 var skippedDirs = map[string]bool{
 	".git": true, "bin": true, "data": true, "testdata": true,
-	"node_modules": true, "dist": true, "__pycache__": true, ".pytest_cache": true,
+	"node_modules": true, "dist": true, "target": true, "__pycache__": true, ".pytest_cache": true,
 }
 
 func load(fsys fs.FS) (*tree, error) {

@@ -23,6 +23,9 @@ var versionCopies = []struct{ file, pattern string }{
 	{"deploy/kubernetes/server/hapax.yaml", `image: hapax:(.*)`},
 	{"deploy/kubernetes/cluster/hapax.yaml", `image: hapax:(.*)`},
 	{"clients/python/src/hapax/__init__.py", `__version__ = "(.*)"`},
+	{"clients/java/pom.xml", `hapax-client</artifactId>\s+<version>(.*)<`},
+	{"clients/java/README.md", `<version>(.*)<`},
+	{"examples/kafka/pom.xml", `<hapax.version>(.*)<`},
 	{"clients/js/package.json", `"name": "@hapaxkv/client",\s+"version": "(.*)"`},
 	{"clients/js/package-lock.json", `"name": "@hapaxkv/client",\s+"version": "(.*)"`},
 }

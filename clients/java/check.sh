@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# check.sh test [ARGUMENT...] | test-example | lint | format
+#
+# The arguments of `test` go to Maven. The formatter covers all Java in the repository.
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+cd "$here/../.."
+
+# These JVMs end before the optimizing compiler would pay off.
+quick=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC)
+export MAVEN_OPTS="${quick[*]} ${MAVEN_OPTS:-}"
+
+# Java ignores TMPDIR, by which the Makefile keeps the files of tests in memory.
+test_jvm="-DargLine=${quick[*]} -Djava.io.tmpdir=${TMPDIR:-/tmp}"
+
+maven() { mvn --batch-mode --quiet --file "$here/pom.xml" "$@"; }
+
+formatter() {
+	local version=1.28.0 cache # later versions do not run on Java 17
+	cache=$(tools/test-cache.sh)
+	local jar=$cache/google-java-format-$version-all-deps.jar
+	[ -e "$jar" ] || maven org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy -DoutputDirectory="$cache" \
+		-Dartifact=com.google.googlejavaformat:google-java-format:$version:jar:all-deps
+	git ls-files -z --cached --others --exclude-standard '*.java' | xargs -0 java "${quick[@]}" -jar "$jar" "$@"
+}
+
+case ${1:-} in
+test)
+	maven test "$test_jvm" "${@:2}"
+	;;
+test-example) # examples/kafka, as a project outside the checkout that uses the installed library
+	maven install -DskipTests
+	project=$(mktemp -d)
+	trap 'rm -rf "$project"' EXIT
+	cp -r examples/kafka/{pom.xml,src} "$project"
+	go run -exec 'cp -f' ./cmd/server "$here/target/example-server"
+	HAPAX_SERVER=$here/target/example-server mvn --batch-mode --quiet --file "$project/pom.xml" test "$test_jvm"
+	;;
+lint)
+	if ! formatter --dry-run --set-exit-if-changed; then
+		echo 'These files are not formatted. Run make fmt.' >&2
+		exit 1
+	fi
+	# Error Prone uses the internals of the compiler.
+	for package in api code comp file main model parser processing tree util; do
+		MAVEN_OPTS+=" --add-opens=jdk.compiler/com.sun.tools.javac.$package=ALL-UNNAMED"
+	done
+	# With --quiet, Maven would fail without showing the warnings.
+	mvn --batch-mode --file "$here/pom.xml" -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -Plint test-compile
+	;;
+format)
+	formatter --replace
+	;;
+*)
+	sed -n 2p "$here/check.sh" >&2
+	exit 2
+	;;
+esac

@@ -1,0 +1,39 @@
+package io.github.hapaxkv;
+
+import java.io.IOException;
+import java.util.Base64;
+
+/**
+ * Writes the value of an operation as JSON of at most 4 MiB, and reads it back.
+ *
+ * @see Jackson2Codec
+ * @see Jackson3Codec
+ */
+public interface Codec<T> {
+  byte[] encode(T value) throws IOException;
+
+  T decode(byte[] json) throws IOException;
+
+  /** Returns the codec for bytes. It stores them as a JSON string in Base64, as Go does. */
+  static Codec<byte[]> bytes() {
+    return new Codec<>() {
+      @Override
+      public byte[] encode(byte[] value) {
+        return Wire.bytes(
+            value == null ? "null" : '"' + Base64.getEncoder().encodeToString(value) + '"');
+      }
+
+      @Override
+      public byte[] decode(byte[] json) throws IOException {
+        String text = Wire.text(json);
+        if (text.equals("null")) {
+          return null;
+        }
+        if (!text.startsWith("\"")) {
+          throw new IOException("the value is not a JSON string");
+        }
+        return Base64.getDecoder().decode(text.substring(1, text.length() - 1));
+      }
+    };
+  }
+}

@@ -1,0 +1,16 @@
+package io.github.hapaxkv;
+
+import java.time.Instant;
+
+/**
+ * Your code that finds out whether an attempt with an unknown outcome took effect. It runs in a
+ * thread of the library, which is interrupted after 30 seconds. An exception counts as {@link
+ * Verdict#unsure}.
+ */
+@FunctionalInterface
+public interface Reconciler<T> {
+  Verdict<T> reconcile(Unresolved attempt) throws Exception;
+
+  /** The attempt whose outcome is unknown, with the id and the fencing token that its work had. */
+  record Unresolved(String id, long fence, Instant started, String label) {}
+}

@@ -1,0 +1,241 @@
+package io.github.hapaxkv;
+
+import io.github.hapaxkv.Reply.Kind;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+
+/**
+ * The calls of docs/protocol.md for one key, as commands: IDEM in strict mode, and DEDUP otherwise.
+ */
+final class Records {
+  private static final int MAX_LABEL_BYTES = 512;
+  private static final int MAX_OWNER_BYTES = 128;
+
+  private final String key;
+  private final String label;
+  private final Fingerprint fingerprint;
+  private final RunOptions<?> options;
+  private final boolean strict;
+
+  Records(String key, String label, Fingerprint fingerprint, RunOptions<?> options) {
+    this.key = key;
+    this.label = Wire.cut(label, MAX_LABEL_BYTES);
+    this.fingerprint = fingerprint;
+    this.options = options;
+    strict = options.mode == Mode.STRICT;
+  }
+
+  /** One of the calls below, with its arguments. */
+  interface Exchange {
+    Reply run() throws CommandException;
+  }
+
+  /** Makes a call, and turns its failure into a reply. */
+  static Reply replyOf(Call call, Exchange exchange) {
+    Reply reply;
+    try {
+      reply = exchange.run();
+    } catch (CommandException e) {
+      if (e.hasCode("STALE", "SETTLED")) {
+        reply = new Reply(Kind.STALE);
+      } else if (e.hasCode("BADRECORD", "WRONGTYPE")) {
+        reply = new Reply(Kind.BROKEN, e);
+      } else {
+        reply = new Reply(e.mayHaveRun() ? Kind.NO_REPLY : Kind.REFUSED, e);
+      }
+    } catch (RuntimeException e) {
+      // The reply could not be read, so nobody knows what the command did.
+      reply = new Reply(Kind.NO_REPLY, e);
+    }
+    reply.hasLostCopy = call.hasLostCopy();
+    return reply;
+  }
+
+  Reply claim(Call call, String attemptId, boolean resent) throws CommandException {
+    if (strict) {
+      return begin(call, ownerOf(attemptId), resent);
+    }
+    Command claim =
+        dedup("CLAIM", options.leaseMs, "RETAIN", options.claimRetentionMs)
+            .with("FINGERPRINT", fingerprint, "ATTEMPT", attemptId, "LABEL", label);
+    var words = (List<?>) call.send(options.mode == Mode.HOLD ? claim.with("HOLD") : claim);
+    if (!Wire.text(words.get(0)).equals("claimed")) {
+      return refusal(words);
+    }
+    var grant = new Reply(Kind.GRANTED);
+    grant.token = Wire.text(words.get(1));
+    grant.fence = Wire.number(words.get(2));
+    return grant;
+  }
+
+  private Reply begin(Call call, String owner, boolean resent) throws CommandException {
+    var words = (List<?>) call.send(idem("BEGIN", fingerprint, owner, options.retentionMs));
+    String state = Wire.text(words.get(0));
+    boolean mayBeMine = state.equals("pending") && (resent || call.hasLostCopy());
+    if (state.equals("acquired")
+        || (mayBeMine && call.send(idem("OWNS", fingerprint, owner)).equals(1L))) {
+      var grant = new Reply(Kind.GRANTED);
+      grant.token = owner;
+      return grant;
+    }
+    return refusal(words);
+  }
+
+  private static Reply refusal(List<?> words) {
+    var reply = new Reply(kindOf(words.get(0)));
+    if (reply.kind == Kind.DONE && words.size() > 1) {
+      reply.result = (byte[]) words.get(1);
+    }
+    return reply;
+  }
+
+  private static Kind kindOf(Object state) {
+    return switch (Wire.text(state)) {
+      case "" -> Kind.ABSENT;
+      case "accepted", "completed", "duplicate" -> Kind.DONE;
+      case "conflict" -> Kind.CONFLICT;
+      case "released" -> Kind.RELEASED;
+      case "unknown" -> Kind.UNKNOWN;
+      default -> Kind.RUNNING;
+    };
+  }
+
+  Reply look(Call call, String attemptId) throws CommandException {
+    Map<String, Object> fields =
+        Wire.fields(call.send(Command.of(strict ? "IDEM" : "DEDUP", key, "INFO", "WITHTOKENS")));
+    var reply = new Reply(kindOf(fields.get("state")));
+    reply.token = Wire.text(fields.get(strict ? "owner" : "token"));
+    reply.mine =
+        strict
+            ? reply.token.equals(ownerOf(attemptId))
+            : Wire.text(fields.get("attempt")).equals(attemptId);
+    reply.label = Wire.text(fields.get("label"));
+    reply.fence = Wire.number(fields.get("fence"));
+    reply.claimedAtMs = Wire.number(fields.get("claimed_at"));
+    reply.leaseLeftMs = Wire.number(fields.get("lease_ms"));
+    reply.unknownForMs =
+        Math.max(Wire.number(fields.get("retain_ms")) - Wire.number(fields.get("ttl_ms")), 0);
+    return reply;
+  }
+
+  Reply renew(Call call, String token, long leaseMs) throws CommandException {
+    return applied(call.send(dedup("RENEW", token, leaseMs)));
+  }
+
+  Reply complete(Call call, String token, byte[] result) throws CommandException {
+    try {
+      return strict
+          ? applied(call.send(idem("COMPLETE", fingerprint, token, result)))
+          : end(call, dedup("ACCEPT", token, "RESULT", result));
+    } catch (CommandException e) {
+      if (e.hasCode("SETTLED")) {
+        // An earlier copy has ended the operation, or an operator, who uses the owner's token.
+        var stored = (byte[]) Wire.fields(call.send(dedup("INFO", "WITHTOKENS"))).get("result");
+        return new Reply(stored == null || Arrays.equals(stored, result) ? Kind.OK : Kind.STALE);
+      }
+      if (e.says("exceeds maximum allowed size", "invalid bulk length")
+          && !NoValue.matches(result)) {
+        return complete(call, token, NoValue.NOT_STORABLE.result());
+      }
+      throw e;
+    }
+  }
+
+  /** Lets the next attempt run, with {@code forget} whatever its fingerprint is. */
+  Reply release(Call call, String token, boolean forget) throws CommandException {
+    if (strict) {
+      return remove(call, token);
+    }
+    return forget
+        ? end(call, dedup("ABANDON", token), "FORGET")
+        : end(call, dedup("ABANDON", token));
+  }
+
+  /**
+   * IDEM cannot release. Its record ends with its owner, so a delayed DELEX removes no other
+   * record.
+   */
+  private Reply remove(Call call, String owner) throws CommandException {
+    try {
+      Object value = call.send(Command.of("GET", key));
+      if (Wire.text(value).endsWith(owner)) {
+        call.send(Command.of("DELEX", key, "IFEQ", value));
+      }
+      return new Reply(Kind.OK);
+    } catch (CommandException e) {
+      if (e.hasCode("PROTECTED", "NOPERM")) {
+        return complete(call, owner, NoValue.NOTHING_DONE.result());
+      }
+      throw e;
+    }
+  }
+
+  /**
+   * Applies what the reconciler has found, if the outcome of the claim that was seen is still
+   * unknown.
+   */
+  Reply resolve(Call call, Reply seen, Reply finding) throws CommandException {
+    String said = "unsure";
+    if (finding.kind == Kind.DONE) {
+      end(call, dedup("ACCEPT", seen.token, "RESULT", finding.result, "RECONCILED"));
+      said = "done";
+    } else if (finding.kind == Kind.NOTHING_DONE) {
+      end(call, dedup("ABANDON", seen.token, "RECONCILED"), "FORGET");
+      said = "nothing-done";
+    }
+    String detail = Wire.cut(Objects.toString(finding.error, ""), MAX_LABEL_BYTES);
+    String note =
+        CanonicalJson.of(
+            Map.of(
+                "at_ms",
+                System.currentTimeMillis(),
+                "fence",
+                seen.fence,
+                "said",
+                said,
+                "detail",
+                detail));
+    // No text has the byte FF, so no operation has the key of a note.
+    byte[] noteKey = Wire.bytes(key + " reconciler");
+    noteKey[Wire.bytes(key).length] = (byte) 0xFF;
+    long keepMs = finding.kind == Kind.UNKNOWN ? options.claimRetentionMs : options.retentionMs;
+    try {
+      call.send(Command.of("SET", noteKey, note, "PX", keepMs));
+    } catch (CommandException ignored) {
+      // The note is only for the operator, and the user may lack the permission for SET.
+    }
+    return new Reply(Kind.OK);
+  }
+
+  /** Sends ACCEPT or ABANDON with the final retention. */
+  private Reply end(Call call, Command command, Object... flags) throws CommandException {
+    try {
+      return applied(call.send(command.with("RETAIN", options.retentionMs).with(flags)));
+    } catch (CommandException e) {
+      // A server before v0.5 lacks some options. It is better to keep a record too long than to
+      // lose it.
+      if (e.says("syntax error", "wrong number of arguments")) {
+        return applied(call.send(command));
+      }
+      throw e;
+    }
+  }
+
+  private static Reply applied(Object reply) {
+    return new Reply(reply.equals(1L) ? Kind.OK : Kind.STALE);
+  }
+
+  private String ownerOf(String attemptId) {
+    return Wire.cut("v" + attemptId.substring(1) + " " + label, MAX_OWNER_BYTES);
+  }
+
+  private Command dedup(Object... arguments) {
+    return Command.of("DEDUP", key).with(arguments);
+  }
+
+  private Command idem(Object... arguments) {
+    return Command.of("IDEM", key).with(arguments);
+  }
+}

@@ -1,0 +1,140 @@
+package io.github.hapaxkv;
+
+import static java.util.Objects.requireNonNull;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * How one kind of operation runs, and how its value is stored. It is immutable, so build it once.
+ */
+public final class RunOptions<T> {
+  final Codec<T> codec;
+  final Mode mode;
+  final long leaseMs;
+  final long retentionMs;
+
+  /** The retention of a record until its operation ends. */
+  final long claimRetentionMs;
+
+  final long waitMs;
+  final Reconciler<T> reconciler;
+  final long reconcileAfterMs;
+  final List<Class<? extends Exception>> nothingDoneOn;
+  final boolean verbatimKey;
+
+  private RunOptions(Builder<T> builder) {
+    codec = builder.codec;
+    mode = builder.mode;
+    leaseMs = Time.checkedMs("lease", builder.lease, 30, 7);
+    retentionMs = Time.checkedMs("retention", builder.retention, 1, mode == Mode.STRICT ? 7 : 30);
+    long unknownRetentionMs =
+        Time.checkedMs("unknownRetention", builder.unknownRetention, retentionMs, 30);
+    claimRetentionMs = mode == Mode.HOLD ? unknownRetentionMs : retentionMs;
+    waitMs = Time.checkedMs("maxWait", builder.maxWait, 0, 7);
+    reconciler = builder.reconciler;
+    reconcileAfterMs = Time.checkedMs("reconcileAfter", builder.reconcileAfter, 0, 30);
+    nothingDoneOn = List.copyOf(builder.nothingDoneOn);
+    verbatimKey = builder.verbatimKey;
+    if (reconciler != null && mode != Mode.HOLD) {
+      throw new IllegalArgumentException("A reconciler needs Mode.HOLD, but the mode is " + mode);
+    }
+  }
+
+  public static <T> Builder<T> builder(Codec<T> codec) {
+    return new Builder<>(codec);
+  }
+
+  /** Collects the options. The defaults are right for payments. */
+  public static final class Builder<T> {
+    private final Codec<T> codec;
+    private final List<Class<? extends Exception>> nothingDoneOn = new ArrayList<>();
+    private Mode mode = Mode.HOLD;
+    private Duration lease = Duration.ofSeconds(30);
+    private Duration retention = Duration.ofDays(1);
+    private Duration unknownRetention = Duration.ofDays(30);
+    private Duration maxWait = Duration.ZERO;
+    private Reconciler<T> reconciler;
+    private Duration reconcileAfter = Duration.ofMinutes(1);
+    private boolean verbatimKey;
+
+    private Builder(Codec<T> codec) {
+      this.codec = requireNonNull(codec, "codec");
+    }
+
+    /** Sets what a retry gets after a crash or an exception. The default is {@link Mode#HOLD}. */
+    public Builder<T> mode(Mode mode) {
+      this.mode = requireNonNull(mode, "mode");
+      return this;
+    }
+
+    /**
+     * Sets how long an attempt counts as alive, by default 30 seconds. The lease is renewed while
+     * the work runs.
+     */
+    public Builder<T> lease(Duration lease) {
+      this.lease = lease;
+      return this;
+    }
+
+    /**
+     * Sets how long a finished operation is remembered, by default 24 hours. A later retry runs
+     * again.
+     */
+    public Builder<T> retention(Duration retention) {
+      this.retention = retention;
+      return this;
+    }
+
+    /** Sets how long an unknown outcome blocks its key, by default 30 days. */
+    public Builder<T> unknownRetention(Duration unknownRetention) {
+      this.unknownRetention = unknownRetention;
+      return this;
+    }
+
+    /** Sets how long a call waits for another attempt that runs. By default it does not wait. */
+    public Builder<T> maxWait(Duration maxWait) {
+      this.maxWait = maxWait;
+      return this;
+    }
+
+    /** Sets the code that is asked when a retry meets an unknown outcome. */
+    public Builder<T> reconciler(Reconciler<T> reconciler) {
+      this.reconciler = requireNonNull(reconciler, "reconciler");
+      return this;
+    }
+
+    /**
+     * Sets how long an outcome is unknown before the reconciler is asked, by default 1 minute.
+     * Choose it longer than a request of the work can be under way.
+     */
+    public Builder<T> reconcileAfter(Duration reconcileAfter) {
+      this.reconcileAfter = reconcileAfter;
+      return this;
+    }
+
+    /**
+     * Adds an exception that, like its subclasses, counts as {@link Operation#release}. Never add a
+     * timeout, because the request may have arrived.
+     */
+    public Builder<T> nothingDoneOn(Class<? extends Exception> type) {
+      nothingDoneOn.add(requireNonNull(type, "type"));
+      return this;
+    }
+
+    /**
+     * Says that keys are right as they are. Otherwise {@code pay:null} is refused, and {@code
+     * 7:null} gets one warning.
+     */
+    public Builder<T> verbatimKey() {
+      verbatimKey = true;
+      return this;
+    }
+
+    /** Returns the options, or throws IllegalArgumentException if one is out of range. */
+    public RunOptions<T> build() {
+      return new RunOptions<>(this);
+    }
+  }
+}

@@ -1,0 +1,102 @@
+package io.github.hapaxkv;
+
+import io.lettuce.core.RedisURI;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
+import java.util.Set;
+import java.util.stream.Collectors;
+import redis.clients.jedis.DefaultJedisClientConfig;
+import redis.clients.jedis.HostAndPort;
+import redis.clients.jedis.JedisCluster;
+import redis.clients.jedis.JedisPool;
+import redis.clients.jedis.JedisSentinelPool;
+import redis.clients.jedis.RedisClient;
+import redis.clients.jedis.RedisClusterClient;
+import redis.clients.jedis.RedisSentinelClient;
+
+/** Opens Redis clients at their default settings, and closes what a test has opened. */
+@SuppressWarnings("deprecation") // The older clients of Jedis are supported too.
+final class Clients {
+  enum Library {
+    JEDIS,
+    OLDER_JEDIS,
+    LETTUCE
+  }
+
+  private final Deque<AutoCloseable> opened = new ArrayDeque<>();
+
+  <T extends AutoCloseable> T keep(T resource) {
+    opened.push(resource);
+    return resource;
+  }
+
+  Store standalone(Library library, int port) {
+    return switch (library) {
+      case JEDIS -> JedisStore.of(keep(RedisClient.create(Kit.HOST, port)));
+      case OLDER_JEDIS -> JedisStore.of(keep(new JedisPool(Kit.HOST, port)));
+      case LETTUCE -> lettuce(RedisURI.create(Kit.HOST, port));
+    };
+  }
+
+  Store sentinel(Library library, List<Server> nodes, String password) {
+    var config = DefaultJedisClientConfig.builder().password(password).build();
+    RedisURI.Builder uri =
+        RedisURI.builder().withSentinelMasterId("mymaster").withPassword(password);
+    uris(nodes, password).forEach(uri::withSentinel);
+    return switch (library) {
+      case JEDIS ->
+          JedisStore.of(
+              keep(
+                  RedisSentinelClient.builder()
+                      .masterName("mymaster")
+                      .sentinels(addresses(nodes))
+                      .clientConfig(config)
+                      .sentinelClientConfig(config)
+                      .build()));
+      case OLDER_JEDIS ->
+          JedisStore.of(keep(new JedisSentinelPool("mymaster", addresses(nodes), config, config)));
+      case LETTUCE -> lettuce(uri.build());
+    };
+  }
+
+  Store cluster(Library library, List<Server> nodes, String password) {
+    var config = DefaultJedisClientConfig.builder().password(password).build();
+    return switch (library) {
+      case JEDIS ->
+          JedisStore.of(
+              keep(
+                  RedisClusterClient.builder()
+                      .nodes(addresses(nodes))
+                      .clientConfig(config)
+                      .build()));
+      case OLDER_JEDIS -> JedisStore.of(keep(new JedisCluster(addresses(nodes), config)));
+      case LETTUCE ->
+          LettuceStore.of(
+              keep(io.lettuce.core.cluster.RedisClusterClient.create(uris(nodes, password))),
+              uris(nodes, password).get(0));
+    };
+  }
+
+  private Store lettuce(RedisURI uri) {
+    return LettuceStore.of(keep(io.lettuce.core.RedisClient.create()), uri);
+  }
+
+  private static Set<HostAndPort> addresses(List<Server> nodes) {
+    return nodes.stream()
+        .map(node -> new HostAndPort(Kit.HOST, node.port))
+        .collect(Collectors.toSet());
+  }
+
+  private static List<RedisURI> uris(List<Server> nodes, String password) {
+    return nodes.stream()
+        .map(node -> RedisURI.Builder.redis(Kit.HOST, node.port).withPassword(password).build())
+        .toList();
+  }
+
+  void close() throws Exception {
+    for (AutoCloseable resource : opened) {
+      resource.close();
+    }
+  }
+}

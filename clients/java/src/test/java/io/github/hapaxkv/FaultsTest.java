@@ -1,0 +1,257 @@
+package io.github.hapaxkv;
+
+import static io.github.hapaxkv.Kit.DEFAULTS;
+import static io.github.hapaxkv.Kit.HOST;
+import static io.github.hapaxkv.Kit.HOUR;
+import static io.github.hapaxkv.Kit.NONE;
+import static io.github.hapaxkv.Kit.await;
+import static io.github.hapaxkv.Kit.awaitRenewal;
+import static io.github.hapaxkv.Kit.newKey;
+import static io.github.hapaxkv.Kit.options;
+import static io.github.hapaxkv.Kit.patient;
+import static io.github.hapaxkv.Kit.send;
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.github.hapaxkv.Clients.Library;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.stream.IntStream;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.EnumSource;
+import redis.clients.jedis.RedisClient;
+
+class FaultsTest {
+  @AutoClose private final Clients clients = new Clients();
+  private final String key = newKey();
+
+  @ParameterizedTest
+  @EnumSource
+  void aLostReplyRunsNothingTwice(Library library) throws Exception {
+    Proxy proxy = clients.keep(new Proxy(Server.shared().port));
+    Hapax hapax = clients.keep(patient(clients.standalone(library, proxy.port())));
+    for (Mode mode : Mode.values()) {
+      proxy.loseRepliesTo("CLAIM", "ACCEPT", "BEGIN", "COMPLETE");
+      assertEquals(
+          new Result<>("paid", false),
+          hapax.run(key + mode, NONE, options(mode).build(), op -> "paid"));
+      assertEquals(
+          "paid", hapax.run(key + mode, NONE, options(mode).build(), Kit::mustNotRun).value());
+    }
+    proxy.loseRepliesTo("ABANDON", "BEGIN", "ONCE", "LIMIT");
+    assertThrows(
+        IOException.class, () -> hapax.run(key, NONE, options(Mode.LEASE).build(), Kit::timesOut));
+    assertFalse(hapax.run(key, NONE, DEFAULTS, Operation::id).replayed());
+    Commands commands = hapax.commands();
+    assertInstanceOf(Commands.Idem.Acquired.class, commands.idemBegin(newKey(), "f", HOUR));
+    assertThrows(StoreUnavailableException.class, () -> commands.once(newKey(), HOUR));
+    assertThrows(StoreUnavailableException.class, () -> commands.limit(key, 3, HOUR));
+    assertEquals(2, commands.limit(key, 3, HOUR, 0).remaining());
+  }
+
+  @ParameterizedTest
+  @EnumSource
+  void aLongWriteToAServerThatHangsEnds(Library library) throws Exception {
+    Server server = clients.keep(Server.standalone());
+    Store store = clients.standalone(library, server.port);
+    clients.keep(patient(store)).commands().once(key, HOUR);
+    server.signal("STOP");
+    assertThrows(
+        CommandException.class,
+        () -> store.send(Command.of("SET", key, new byte[32 << 20]), Time.nowMs() + 100));
+  }
+
+  @ParameterizedTest
+  @EnumSource
+  void theServersRefusalsAreToldApart(Library library) throws Exception {
+    Server server = clients.keep(Server.standalone("--proto-max-bulk-len", "1mb"));
+    Hapax hapax = clients.keep(patient(clients.standalone(library, server.port)));
+    // Lettuce loses a refusal that comes while it still writes, so there only the record is too
+    // long.
+    int length = library == Library.LETTUCE ? (1 << 20) - 2 : 4_000_000;
+    hapax.run(key, NONE, DEFAULTS, op -> "x".repeat(length));
+    assertThrows(
+        NotReplayableException.class, () -> hapax.run(key, NONE, DEFAULTS, Kit::mustNotRun));
+    send(server.admin, "CONFIG", "SET", "maxmemory", 1);
+    assertThrows(
+        StoreUnavailableException.class, () -> hapax.run("k", NONE, DEFAULTS, Kit::mustNotRun));
+    send(server.admin, "ACL", "SETUSER", "default", "-dedup");
+    assertEquals(
+        "NOPERM",
+        assertThrows(ServerException.class, () -> hapax.run("k", NONE, DEFAULTS, Kit::mustNotRun))
+            .code());
+  }
+
+  @Test
+  void aLostRecordStopsTheWorkAndStillGetsItsValue() throws Exception {
+    Store store = Server.shared().admin;
+    Hapax hapax = clients.keep(patient(store));
+    hapax.run(
+        key,
+        NONE,
+        options(Mode.HOLD).lease(Duration.ofMillis(900)).build(),
+        op -> {
+          awaitRenewal(store, key);
+          op.checkOwnership();
+          send(store, "DEL", "hapax:" + key);
+          assertThrows(
+              InProgressException.class, () -> hapax.run(key, NONE, DEFAULTS, Kit::mustNotRun));
+          assertThrows(
+              OwnershipLostException.class,
+              () ->
+                  await(
+                      () -> {
+                        op.checkOwnership();
+                        return false;
+                      }));
+          return "paid";
+        });
+    assertEquals("paid", hapax.run(key, NONE, DEFAULTS, Kit::mustNotRun).value());
+  }
+
+  @Test
+  void theBacklogKeepsValuesAndRefusesNewWorkWhenItIsFull() {
+    var memory = new MemoryStore();
+    var accepts = new AtomicBoolean();
+    Store store =
+        new Store() {
+          @Override
+          Object send(Command command, long deadlineMs) throws CommandException {
+            if (!accepts.get() && Wire.text(command.arguments().get(1)).equals("ACCEPT")) {
+              throw CommandException.errorReply("MISCONF The disk is full");
+            }
+            return memory.send(command, deadlineMs);
+          }
+        };
+    Hapax hapax = clients.keep(Hapax.builder(store).storeTimeout(Duration.ofMillis(1)).build());
+    String large = "x".repeat((4 << 20) - 2);
+    IntStream.range(0, 16)
+        .forEach(
+            i ->
+                assertThrows(
+                    NotRecordedException.class,
+                    () -> hapax.run(key + i, NONE, DEFAULTS, op -> large)));
+    assertThrows(
+        StoreUnavailableException.class, () -> hapax.run(key, NONE, DEFAULTS, Kit::mustNotRun));
+    assertFalse(hapax.drain(Duration.ZERO));
+    accepts.set(true);
+    assertTrue(hapax.drain(HOUR));
+    assertEquals(large, hapax.run(key + 0, NONE, DEFAULTS, Kit::mustNotRun).value());
+  }
+
+  @Test
+  void noWorkBeginsDuringAnOutageOrAfterClose() {
+    var store = new MemoryStore();
+    Hapax hapax = Hapax.create(store);
+    store.setAvailable(false);
+    assertThrows(
+        StoreUnavailableException.class, () -> hapax.run(key, NONE, DEFAULTS, Kit::mustNotRun));
+    store.setAvailable(true);
+    hapax.close();
+    assertThrows(
+        StoreUnavailableException.class, () -> hapax.run(key, NONE, DEFAULTS, Kit::mustNotRun));
+  }
+
+  @Test
+  void closeLetsRunningWorkEndAndBeginsNoOther() throws Exception {
+    Hapax hapax = patient(new MemoryStore());
+    var closer = new Thread(hapax::close);
+    hapax.run(
+        key,
+        NONE,
+        DEFAULTS,
+        op -> {
+          closer.start();
+          await(() -> closer.getState() == Thread.State.TIMED_WAITING);
+          return assertThrows(
+                  StoreUnavailableException.class,
+                  () -> hapax.run("k", NONE, DEFAULTS, Kit::mustNotRun))
+              .key();
+        });
+    closer.join();
+  }
+
+  /** Runs one operation in each mode, until it is killed or its parent ends. */
+  static final class Victim {
+    private Victim() {}
+
+    public static void main(String[] args) throws IOException {
+      Store store = JedisStore.of(RedisClient.create(HOST, Integer.parseInt(args[0])));
+      run(
+          Hapax.builder(store).storeTimeout(Duration.ofMinutes(2)).build(),
+          args[1],
+          List.of(Mode.values()));
+    }
+
+    private static byte[] run(Hapax hapax, String key, List<Mode> modes) throws IOException {
+      if (modes.isEmpty()) {
+        System.out.println("working");
+        return System.in.readAllBytes();
+      }
+      var options =
+          RunOptions.builder(Codec.bytes()).mode(modes.get(0)).lease(Duration.ofSeconds(1)).build();
+      return hapax
+          .run(
+              key + modes.get(0),
+              Fingerprint.none(),
+              options,
+              op -> run(hapax, key, modes.subList(1, modes.size())))
+          .value();
+    }
+  }
+
+  @Test
+  void theModeDecidesAfterAKilledJvm() throws Exception {
+    Server server = Server.shared();
+    // This also shows that an application needs neither Lettuce nor Jackson.
+    String classPath =
+        System.getProperty("java.class.path")
+            .replaceAll("[^:]*/(lettuce|jackson)-[^:/]*\\.jar:?", "");
+    Process victim =
+        new ProcessBuilder(
+                "java",
+                "-XX:TieredStopAtLevel=1",
+                "-cp",
+                classPath,
+                Victim.class.getName(),
+                "" + server.port,
+                key)
+            .redirectError(ProcessBuilder.Redirect.INHERIT)
+            .start();
+    try {
+      assertEquals("working", victim.inputReader(UTF_8).readLine());
+    } finally {
+      // Process.destroyForcibly would also close the input, and so let the work end.
+      victim.toHandle().destroyForcibly();
+      victim.waitFor();
+    }
+    Hapax hapax = clients.keep(patient(server.admin));
+    assertFalse(
+        hapax
+            .run(key + Mode.LEASE, NONE, options(Mode.LEASE).maxWait(HOUR).build(), Operation::id)
+            .replayed());
+    assertThrows(
+        InProgressException.class,
+        () -> hapax.run(key + Mode.STRICT, NONE, options(Mode.STRICT).build(), Kit::mustNotRun));
+    var hold = options(Mode.HOLD).maxWait(HOUR).reconcileAfter(Duration.ZERO);
+    assertThrows(
+        OutcomeUnknownException.class,
+        () -> hapax.run(key + Mode.HOLD, NONE, hold.build(), Kit::mustNotRun));
+    hold.reconciler(attempt -> Verdict.happened("found"));
+    assertEquals("found", hapax.run(key + Mode.HOLD, NONE, hold.build(), Kit::mustNotRun).value());
+    assertTrue(
+        server.says(
+            "\"said\":\"done\"",
+            "GET",
+            ("hapax:" + key + "HOLD\377reconciler").getBytes(ISO_8859_1)));
+  }
+}
