@@ -45,7 +45,7 @@ func blocks(text string) []block {
 // of blocks are an error, so that everything is tested.
 func TestCode(t *testing.T) {
 	var sources []string
-	for _, pattern := range []string{"example_test.go", "examples/*/*.*", "dedup/*_test.go", "httpidem/example_test.go", "dedup/deduptest/example_test.go", "audit/audittest/example_test.go"} {
+	for _, pattern := range []string{"example_test.go", "examples/*/*.*", "examples/kafka/src/main/java/*/*.java", "dedup/*_test.go", "httpidem/example_test.go", "dedup/deduptest/example_test.go", "audit/audittest/example_test.go"} {
 		files, err := filepath.Glob(filepath.Join(root, pattern))
 		require.NoError(t, err)
 		for _, file := range files {
@@ -65,7 +65,7 @@ func TestCode(t *testing.T) {
 		typed := strings.Contains(string(text), "```console\n")
 		for _, b := range blocks(string(text)) {
 			switch b.kind {
-			case "python", "ruby", "php", "sql":
+			case "java", "python", "ruby", "php", "sql":
 				// The tests of the Python library run the README's block.
 				require.True(t, page == root+"/README.md" || occurs(sources, b.text), "%s:%d: this code is in no example", page, b.line)
 			case "go":
@@ -91,7 +91,7 @@ func runByE2E(page string) bool {
 // occurs looks for the code as whole lines, with any indentation.
 func occurs(sources []string, code string) bool {
 	for depth := range 5 {
-		for _, level := range []string{"\t", "    "} {
+		for _, level := range []string{"\t", "  ", "    "} {
 			indented := "\n" + regexp.MustCompile(`(?m)^(.+)$`).ReplaceAllString(code, strings.Repeat(level, depth)+"$1")
 			if slices.ContainsFunc(sources, func(source string) bool { return strings.Contains("\n"+source, indented) }) {
 				return true
