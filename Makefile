@@ -1,4 +1,4 @@
-# Hapax: `make run` and `make test` are all that most people need. docs/testing.md explains the other tests.
+# Hapax: `make run` and `make test` are all that most people need. docs/internals/testing.md explains the other tests.
 
 GO      ?= go
 VERSION ?= $(shell tools/version.sh)

@@ -1,4 +1,4 @@
-"""Verifies the hash chain of audit files that are given in their order: docs/format/audit.md, "The chain"."""
+"""Verifies the hash chain of audit files that are given in their order: docs/internals/format/audit.md, "The chain"."""
 
 import hashlib
 import json

@@ -15,7 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/e2e/harness"
 )
 
-// auditLine has the fields of a line that the tests check, see docs/format/audit.md.
+// auditLine has the fields of a line that the tests check, see docs/internals/format/audit.md.
 type auditLine struct {
 	LSN             uint64
 	User, Peer      string

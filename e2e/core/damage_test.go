@@ -40,7 +40,7 @@ func filled(t *testing.T) (dir string) {
 }
 
 // segmentHeader is the length of the header of a segment. It contains the salt with which each
-// frame of the segment begins, see docs/format/wal.md.
+// frame of the segment begins, see docs/internals/format/wal.md.
 const segmentHeader = 64
 
 func salt(segment []byte) []byte { return bytes.Clone(segment[32:40]) }

@@ -366,7 +366,7 @@ func (c *contest) checkRecord(conn redis.Conn, r record, killedMilli int64) erro
 	return c.began("the-check", r.completed, got, err)
 }
 
-// record is the value of an IDEM key. It is decoded here as docs/format/idem-record.md says,
+// record is the value of an IDEM key. It is decoded here as docs/internals/format/idem-record.md says,
 // without the server's code.
 type record struct {
 	completed                  bool

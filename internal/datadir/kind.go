@@ -119,7 +119,7 @@ func isAsideMarker(name string) bool {
 	return isAside(name) && strings.HasSuffix(name, UnfinishedSuffix)
 }
 
-// The first bytes of files with data. docs/format describes them.
+// The first bytes of files with data. docs/internals/format describes them.
 const (
 	snapshotHead   = "HAPAXSNP"
 	segmentHead    = "HAPAXWAL"

@@ -13,7 +13,7 @@ import (
 
 // The names directly in a data directory. Add a new one to reservedNames too.
 const (
-	// ManifestName names the files of the store. It is always replaced as a whole. docs/format/manifest.md describes its lines.
+	// ManifestName names the files of the store. It is always replaced as a whole. docs/internals/format/manifest.md describes its lines.
 	ManifestName = "MANIFEST"
 	// LockName is the file that a running server holds locked.
 	LockName = "hapax.lock"

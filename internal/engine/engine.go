@@ -16,11 +16,11 @@
 // Files, all below Options.Dir:
 //
 //	hapax.lock   locked while the store is open; the content is irrelevant
-//	MANIFEST     the files of the store, see docs/format/manifest.md
+//	MANIFEST     the files of the store, see docs/internals/format/manifest.md
 //	PURGED       when removed data has last left the files, see package purge
-//	wal/         the segments, see docs/format/wal.md
-//	snapshot/    the snapshots, see docs/format/snapshot.md
-//	results/     completed records that are not in memory, see docs/format/results.md
+//	wal/         the segments, see docs/internals/format/wal.md
+//	snapshot/    the snapshots, see docs/internals/format/snapshot.md
+//	results/     completed records that are not in memory, see docs/internals/format/results.md
 //	damaged-N/   what a node of a cluster could not use any more, see damaged.go
 package engine
 

@@ -2,7 +2,7 @@ package idem
 
 import "encoding/binary"
 
-// The layout, field by field, is in docs/format/idem-record.md. It is frozen:
+// The layout, field by field, is in docs/internals/format/idem-record.md. It is frozen:
 // records are in logs and snapshots.
 const (
 	HeaderBytes = 11

@@ -50,7 +50,7 @@ func Run(s *Stored, digest *Digest) (outcome Running, reply []byte, err error) {
 	return RunRepeat, r.Result, nil
 }
 
-// Digest identifies what RUN covers. It is in records, so its input is frozen (docs/format/idem-record.md).
+// Digest identifies what RUN covers. It is in records, so its input is frozen (docs/internals/format/idem-record.md).
 type Digest [sha256.Size]byte
 
 // Digester computes a Digest from numbers and strings. Each string follows its length, so different

@@ -10,7 +10,7 @@ import (
 //
 // RESP3 alone is not enough for that. It has one null where RESP2 has two, and it does not show
 // which arrays RESP2 flattens, or which maps RESP2 nests. So Neutral is RESP3 with the null array of
-// RESP2 and four more types. It is in records of IDEM RUN, and frozen (docs/format/idem-record.md).
+// RESP2 and four more types. It is in records of IDEM RUN, and frozen (docs/internals/format/idem-record.md).
 const Neutral = 4
 
 // The types that only Neutral has. Like those of other aggregates, their lines have a count.

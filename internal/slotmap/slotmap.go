@@ -3,7 +3,7 @@
 // What it promises: Merging the knowledge of groups gives the same result in any order. It never makes a
 // group hold a slot: only the group's own log does that (I16).
 //
-// What it never does: input or output. The layout of a State is documented in docs/format/slots.md.
+// What it never does: input or output. The layout of a State is documented in docs/internals/format/slots.md.
 package slotmap
 
 import (

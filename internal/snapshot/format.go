@@ -9,7 +9,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
-// The layout on disk. docs/format/snapshot.md describes it byte by byte. Numbers are
+// The layout on disk. docs/internals/format/snapshot.md describes it byte by byte. Numbers are
 // little endian, checksums are CRC32C. To reject unknown fields, decoders of headers and
 // footers encode the result again and compare the bytes.
 const (

@@ -15,7 +15,7 @@
 // What it never does: rename or remove files, or decide which snapshot is used. The
 // engine does that.
 //
-// docs/format/snapshot.md describes the bytes.
+// docs/internals/format/snapshot.md describes the bytes.
 package snapshot
 
 import "github.com/hapaxkv/hapax/internal/wal/journal"

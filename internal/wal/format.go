@@ -9,7 +9,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
-// The layout on disk. docs/format/wal.md describes it byte by byte. Numbers are little
+// The layout on disk. docs/internals/format/wal.md describes it byte by byte. Numbers are little
 // endian, checksums are CRC32C.
 const (
 	segmentMagic       = "HAPAXWAL"

@@ -19,7 +19,7 @@
 // What it never does: retry a sync, reorder records, delay a sync to wait for more work,
 // or read a clock. T comes with each record, and durations come from Options.MonoNano.
 //
-// docs/format/wal.md describes the bytes on disk and every crash case. The steps of a
+// docs/internals/format/wal.md describes the bytes on disk and every crash case. The steps of a
 // commit are in commit.go, those of recovery in recover.go.
 package wal
 

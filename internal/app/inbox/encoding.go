@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The encodings are frozen, and docs/format/inbox.md describes them. The last byte of each start is its version.
+// The encodings are frozen, and docs/internals/format/inbox.md describes them. The last byte of each start is its version.
 const (
 	eventStart    = "\xf1IE\x01"
 	progressStart = "\x01"

@@ -117,7 +117,7 @@ func (b bucket) decide(a arrival, nowMilli int64, cost uint64) (arrival, decisio
 	return a, d
 }
 
-// The format of the record is in docs/format/idem-record.md.
+// The format of the record is in docs/internals/format/idem-record.md.
 const (
 	limitRecordBytes = 20
 	limitVersion     = 1

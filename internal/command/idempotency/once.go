@@ -15,7 +15,7 @@ var (
 )
 
 // onceMark is the value that ONCE stores: a magic number and a version. See
-// docs/format/idem-record.md.
+// docs/internals/format/idem-record.md.
 var onceMark = []byte(idem.OnceMagic + "\x01")
 
 // once marks the key until its TTL expires. Only the call that finds no mark sets one, so

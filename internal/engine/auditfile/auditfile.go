@@ -15,7 +15,7 @@
 // What it never does: delay a commit, or write a line for something that a power cut
 // could still undo.
 //
-// docs/format/audit.md describes the lines.
+// docs/internals/format/audit.md describes the lines.
 package auditfile
 
 import (

@@ -13,7 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// The program to which docs/format/audit.md links shares no code with Verify. It accepts complete
+// The program to which docs/internals/format/audit.md links shares no code with Verify. It accepts complete
 // files and finds changes.
 func TestProgramOfTheDocuments(t *testing.T) {
 	t.Parallel()

@@ -2,7 +2,7 @@ package claim
 
 import "encoding/binary"
 
-// The layout, field by field, is in docs/format/dedup-record.md. It is frozen:
+// The layout, field by field, is in docs/internals/format/dedup-record.md. It is frozen:
 // records are in logs and snapshots.
 const (
 	RecordBytes = 41 // of version 1, with which version 2 begins

@@ -12,7 +12,7 @@ import (
 //
 // A snapshot contains hash positions, where its pieces end, and the secrets that they
 // were made with. So the hash function is part of a file format and can never change. It
-// is defined in docs/format/snapshot.md.
+// is defined in docs/internals/format/snapshot.md.
 var secrets = randomSecrets()
 
 // Secrets returns the secrets of this process.

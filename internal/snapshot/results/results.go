@@ -6,7 +6,7 @@
 //
 // What it never does: change a finished file, or decide when a file is removed. The engine does that.
 //
-// docs/format/results.md describes the bytes.
+// docs/internals/format/results.md describes the bytes.
 package results
 
 import (

@@ -12,7 +12,7 @@ import (
 
 // The page about records has a row for each opcode, and for no other.
 func TestEveryRecordIsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/format/records.md")
+	page, err := os.ReadFile("../../../docs/internals/format/records.md")
 	if err != nil {
 		t.Fatal(err)
 	}

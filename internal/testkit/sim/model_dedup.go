@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// The model of DEDUP, written from docs/commands/idempotency.md and docs/format/dedup-record.md. It
+// The model of DEDUP, written from docs/commands/idempotency.md and docs/internals/format/dedup-record.md. It
 // uses placeholders for tokens and fences, see secrets.go.
 
 const (

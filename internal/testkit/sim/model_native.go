@@ -7,7 +7,7 @@ import (
 )
 
 // The model of IDEM, ONCE and LIMIT, written from docs/commands/idempotency.md and
-// docs/format/idem-record.md.
+// docs/internals/format/idem-record.md.
 
 var nativeCommands = map[string]func(c *call){
 	"IDEM":  on(aString, modelIdem),

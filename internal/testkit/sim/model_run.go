@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The model of IDEM RUN, written from docs/commands/idempotency.md and docs/format/idem-record.md. It
+// The model of IDEM RUN, written from docs/commands/idempotency.md and docs/internals/format/idem-record.md. It
 // covers only commands whose replies are made of strings, integers, nulls and arrays.
 
 const (

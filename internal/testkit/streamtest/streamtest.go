@@ -1,5 +1,5 @@
 // Package streamtest has a model of a stream, for tests. It is a map of elements, and does what
-// docs/format/records.md says about them.
+// docs/internals/format/records.md says about them.
 package streamtest
 
 import (

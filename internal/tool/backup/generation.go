@@ -7,7 +7,7 @@
 //
 // What it never does: change a file of the store, remove a file that is no part of a backup, or read a clock.
 //
-// docs/format/backup.md describes the files.
+// docs/internals/format/backup.md describes the files.
 package backup
 
 import (

@@ -6,7 +6,7 @@ import (
 )
 
 // Elements are encoded elements of a collection. Commands build them, records and snapshots
-// contain them, and the store reads them. docs/format/records.md describes the encoding.
+// contain them, and the store reads them. docs/internals/format/records.md describes the encoding.
 //
 // The names that a Remove lists, and the values of a list, are encoded like the members of a
 // set. Elements of streams are different: see stream.go.

@@ -6,7 +6,7 @@
 // knows where a record begins and ends, which the log's frames define. It does not
 // interpret keys and strings.
 //
-// The layout is documented in docs/format/records.md.
+// The layout is documented in docs/internals/format/records.md.
 package op
 
 // Code is an opcode, the type of a record. Codes are never renumbered or reused (I7).

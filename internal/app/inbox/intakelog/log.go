@@ -17,7 +17,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
-// Log is that of one route, for all gateways. docs/format/inbox.md describes it.
+// Log is that of one route, for all gateways. docs/internals/format/inbox.md describes it.
 type Log struct {
 	Refused  int               `json:"refused,omitempty"`  // since the inbox exists
 	Refusals []Refusal         `json:"refusals,omitempty"` // the last reasons, the newest first

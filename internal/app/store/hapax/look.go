@@ -85,7 +85,7 @@ func (o *record) readIdemResult(ctx context.Context, rdb redis.Cmdable) error {
 
 var errJustGone = fmt.Errorf("%w: the record has just expired or was removed", ops.ErrNotFound)
 
-// runOwner is the owner in each record of IDEM RUN (docs/format/idem-record.md).
+// runOwner is the owner in each record of IDEM RUN (docs/internals/format/idem-record.md).
 const runOwner = "\xf1RUN"
 
 // readRunReply reads the record itself, because AWAIT answers conflict for a record of RUN.

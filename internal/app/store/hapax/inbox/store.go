@@ -1,4 +1,4 @@
-// Package hapaxinbox keeps inboxes in a Hapax server or cluster. docs/format/inbox.md describes the keys.
+// Package hapaxinbox keeps inboxes in a Hapax server or cluster. docs/internals/format/inbox.md describes the keys.
 //
 // Each change is one script, and so one unit of the server's log. A request is the result of a DEDUP record, so the
 // server moves it to disk. All keys of a route have one hash tag, so a script locks only their shard,

@@ -1,4 +1,4 @@
-// Package pginbox keeps inboxes in PostgreSQL. docs/format/inbox.md describes the tables.
+// Package pginbox keeps inboxes in PostgreSQL. docs/internals/format/inbox.md describes the tables.
 //
 // Each call is one transaction and leaves nothing in its session, so it works through PgBouncer in transaction mode.
 // Text from strangers is stored as bytea, because text refuses NUL and invalid UTF-8.
