@@ -213,3 +213,9 @@ func TestConnectionsAcrossGroups(t *testing.T) {
 	to.Kill()
 	figures(" groups:2 groups_silent:1 slots_held:16383 slots_unserved:1 ")
 }
+
+func TestGlideScansDuringAMove(t *testing.T) {
+	t.Parallel()
+	g := harness.NewGroups(t, []int{1, 1}).Spread()
+	runNodeAt(t, g.All[1].Nodes[0].ClientPort, "glide.js", "scan", g.All[0].ID())
+}

@@ -24,14 +24,18 @@ var sendersDir = sync.OnceValues(func() (string, error) {
 func runNode(t *testing.T, program string, args ...string) {
 	t.Helper()
 	t.Parallel()
+	runNodeAt(t, harness.Start(t, t.TempDir()).Port, program, args...)
+}
+
+func runNodeAt(t *testing.T, port, program string, args ...string) {
+	t.Helper()
 	testserver.Need(t, "npm")
 	node := testserver.Need(t, "node")
 	dir, err := harness.NodeDir()
 	if err != nil {
 		t.Fatalf("npm install: %v", err)
 	}
-	s := harness.Start(t, t.TempDir())
-	cmd := exec.Command(node, append([]string{program, s.Port}, args...)...)
+	cmd := exec.Command(node, append([]string{program, port}, args...)...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

@@ -51,6 +51,17 @@ func (g *Groups) Place(size int, args ...string) *Cluster {
 	return c
 }
 
+// NameAll gives all groups a cluster-join that names them all, from their next launch on.
+func (g *Groups) NameAll() {
+	var lists []string
+	for _, c := range g.All {
+		lists = append(lists, c.list())
+	}
+	for _, c := range g.All {
+		c.Args = append(c.Args, "--cluster-join", strings.Join(lists, ","))
+	}
+}
+
 // Add starts a further group, and returns when all know it. It has no slots.
 func (g *Groups) Add(size int, args ...string) *Cluster {
 	g.T.Helper()

@@ -1,7 +1,7 @@
-// valkey-glide against a server: node glide.js PORT pubsub|caching|monitor. Exits non-zero when
+// valkey-glide against a server: node glide.js PORT pubsub|caching|monitor|scan. Exits non-zero when
 // something is not what it should be.
 const assert = require('node:assert/strict');
-const { ClientSideCache, GlideClient, GlideClientConfiguration, GlideMonitorClient } = require('@valkey/valkey-glide');
+const { ClientSideCache, GlideClient, GlideClientConfiguration, GlideClusterClient, ClusterScanCursor, GlideMonitorClient } = require('@valkey/valkey-glide');
 const eventually = require('./eventually');
 
 const options = {
@@ -12,6 +12,29 @@ const options = {
 const { Exact, Pattern } = GlideClientConfiguration.PubSubChannelModes;
 
 const parts = {
+  // PORT is of the group with the upper half of the slots. It gives some to the group whose id is the next argument,
+  // when the scan of that group has passed them.
+  async scan() {
+    const client = await GlideClusterClient.createClient(options);
+    const keys = Array.from({ length: 500 }, (_, i) => `key${i}`);
+    await Promise.all(keys.map((key) => client.set(key, '1')));
+    const route = { type: 'routeByAddress', ...options.addresses[0] };
+    const move = (first, last) => client.customCommand(['CLUSTER', 'MOVESLOTS', first, last, process.argv[4]], { route });
+    await move('12000', '16383');
+    const found = new Set();
+    let moved = false;
+    for (let cursor = new ClusterScanCursor(), some; !cursor.isFinished(); ) {
+      [cursor, some] = await client.scan(cursor, { count: 10 });
+      some.forEach((key) => found.add(key));
+      if (!moved && found.size > 300) {
+        await move('8192', '11000');
+        moved = true;
+      }
+    }
+    assert.equal(found.size, keys.length);
+    client.close();
+  },
+
   // glide uses RESP3: messages are pushes between the replies of one connection.
   async pubsub() {
     const heard = [];

@@ -57,7 +57,7 @@ type Role struct {
 	Serving bool // this node leads, and has everything that was acknowledged before
 	Waits   bool // the node will know soon who serves: commands that it may not run now wait
 	Fresh   bool // it follows a leader, and its data is at most cluster-node-timeout old, so it may answer reads
-	Joins   bool // it has cluster-join, so without a map of slots it has none
+	Joins   bool // without a map of slots it serves none, see slotmap.Join.Waits
 
 	Consensus uint64 // the id of its raft cluster, as in ClusterView.ID
 }

@@ -26,6 +26,6 @@ type Order func() (over bool, result int, err error)
 
 // Standing is what a leader knows about its slots besides the map.
 type Standing struct {
-	Refusal error // why a group without a map serves nothing, or nil
+	Refusal error // why the group serves nothing, whatever its map says, or nil
 	Overdue bool  // the verdict on the slots that it imports takes too long for clients to wait
 }

@@ -15,7 +15,12 @@ type GroupView struct {
 	Silent  bool            // it does not answer the leader of this node's group
 	Gone    bool            // it was forgotten. Only this node's group is shown then
 	Doubted bool            // as in shard.Ownership. Only known of this node's group
+	Edition uint64          // as in slotmap.Group
 }
+
+// Epoch is the config epoch of Redis. It grows with each new leader, and when the group gains or loses slots.
+// valkey-glide counts a node's slots as scanned only if the epoch was the same before and after the scan.
+func (g *GroupView) Epoch() uint64 { return g.Term + g.Edition }
 
 // Works tells whether the group serves its slots, as far as this node knows.
 func (g *GroupView) Works() bool { return g.Leader != 0 && !g.Silent && (!g.Leads() || g.Serving) }
@@ -30,13 +35,14 @@ func Layout(v ClusterView, state *slotmap.State) []GroupView {
 		}
 		return []GroupView{own}
 	}
+	own.Edition = state.Group(state.Self).Edition
 	own.ID, own.Gone = uint64(state.Self), state.Group(state.Self).Gone
 	if own.Doubted = state.Restored || state.Replaced || own.Gone || uint64(state.Consensus) != v.ID; !own.Doubted {
 		own.Slots = ownSlots(state)
 	}
 	all := []GroupView{own}
-	for _, g := range state.Others() {
-		all = append(all, GroupView{ClusterView: viewOf(&g), Slots: state.Runs.Of(g.ID), Silent: g.Silent})
+	for _, g := range state.Peers() {
+		all = append(all, GroupView{ClusterView: viewOf(&g), Slots: state.Runs.Of(g.ID), Silent: g.Silent, Edition: g.Edition})
 	}
 	return all
 }
@@ -65,7 +71,7 @@ func viewOf(g *slotmap.Group) ClusterView {
 	return v
 }
 
-// SlotMap returns nil unless this is a node whose group has ever been one of several.
+// SlotMap returns nil unless this is a node whose group has a map of slots.
 func (c *Ctx) SlotMap() *slotmap.State {
 	if c.Cluster == nil || c.Tx == nil {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine/storelog"
 	"github.com/hapaxkv/hapax/internal/engine/transfer"
 	"github.com/hapaxkv/hapax/internal/replica"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -44,6 +45,7 @@ type Cluster struct {
 	StepDown func()
 	Changed  func()
 
+	Slots        bool // cluster-enabled
 	TickNano     int64
 	BacklogBytes int64
 }
@@ -174,7 +176,10 @@ func (r *recovery) found(id datadir.Identity, self replica.Member) error {
 	if err := standalone.Recover(); err != nil {
 		return err
 	}
-	err := standalone.Snapshots.Take(cause.Found)
+	err := markRestored(standalone, slotmap.ID(id.Cluster), e.opts.Cluster.Slots)
+	if err == nil {
+		err = standalone.Snapshots.Take(cause.Found)
+	}
 	position := standalone.journal.Log().Last() + 1
 	if err = errors.Join(err, standalone.closeLog()); err != nil {
 		return err

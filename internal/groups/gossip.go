@@ -83,13 +83,7 @@ func (l *leader) gossip() {
 }
 
 // askSeeds finds groups that have other addresses now, through cluster-join. It does not know which group is there.
-func (l *leader) askSeeds() {
-	if t := &l.joining.asked; l.joins() && (t.attempts == 0 || l.passed(t.lastNano, repeatTicks)) {
-		seeds := l.o.Network.Seeds()
-		l.send(0, seeds[t.attempts%len(seeds)], message{Kind: kindTell, Asks: true})
-		t.attempts, t.lastNano = t.attempts+1, l.nowNano
-	}
-}
+func (l *leader) askSeeds() { l.repeatToSeeds(message{Kind: kindTell, Asks: true}) }
 
 // knowsOfUs tells whether a group has logged this life of ours, and whether it has ended.
 func (l *leader) knowsOfUs(id slotmap.ID) bool {
@@ -165,12 +159,17 @@ func (l *leader) merge(m *message) bool {
 
 func (l *leader) refused(m *message) {
 	s := l.state()
+	if l.drill() && !m.Drill {
+		l.joining.realSeed = cmp.Or(l.joining.realSeed, m.ReplyTo)
+	}
 	if s == nil {
-		l.joining.refusal = m.Reason
+		if m.Reason != notJoinedText || !l.o.Network.Join().NamesAll() { // that is the usual answer until the cluster is founded
+			l.joining.refusal = m.Reason
+		}
 		return
 	}
 	for _, g := range s.Others() { // the sender may not be the group that is expected at its address
-		if slices.ContainsFunc(g.Nodes, func(n slotmap.Node) bool { return n.Bus == m.ReplyTo }) {
+		if hasNodeAt(&g, m.ReplyTo) {
 			if l.peer(g.ID).refusal = m.Reason; m.Final {
 				l.noteOriginal(l.peer(g.ID))
 			}
@@ -180,6 +179,9 @@ func (l *leader) refused(m *message) {
 
 // silence says why a group does not answer.
 func (l *leader) silence(g *slotmap.Group) string {
+	if !g.Located() {
+		return fmt.Sprintf("%v is not in this drill", g)
+	}
 	reason := l.peer(g.ID).refusal
 	if err := l.o.Network.Unreachable(g.Contact().Bus); err != nil && reason == "" {
 		reason = err.Error()

@@ -9,8 +9,8 @@
 // What it never does: input or output of its own, or read a clock but the engine's. So the simulation can step it.
 //
 // Only the leader acts. Like a reply to a client, nothing that it says leaves before its records are durable (I5). The files:
-// join.go, gossip.go and restore.go keep the map; source.go and target.go are the two sides of a move; brake.go
-// and rest.go set its pace; leftovers.go drops keys; orders.go has what operators ask for.
+// found.go, join.go, gossip.go, restore.go and drill.go keep the map; source.go and target.go are the two sides of a move;
+// brake.go and rest.go set its pace; leftovers.go drops keys; orders.go has what operators ask for.
 package groups
 
 import (
@@ -32,8 +32,8 @@ type Network interface {
 	Post(bus string, message []byte)
 	// Unreachable returns why the last attempt to reach that port has failed, or nil.
 	Unreachable(bus string) error
-	// Seeds returns the ports of the nodes in cluster-join, without those of this group.
-	Seeds() []string
+	// Join returns cluster-join.
+	Join() slotmap.Join
 	// Obstacle returns why this group can neither join nor be joined, or nil.
 	Obstacle() error
 	// Settings returns those that should be the same on all nodes.
@@ -160,7 +160,7 @@ func (m *Machine) takeInput() (inbox [][]byte, orders []*order) {
 func (m *Machine) idle() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.inbox) == 0 && len(m.orders) == 0 && m.store.Ownership() == nil && len(m.o.Network.Seeds()) == 0 &&
+	return len(m.inbox) == 0 && len(m.orders) == 0 && m.store.Ownership() == nil && !m.joins() &&
 		m.standing.Load().Refusal == nil
 }
 
@@ -184,6 +184,7 @@ func (m *Machine) Step() (pause time.Duration, commit bool) {
 	if m.leader == nil || m.leader.term != v.Term {
 		m.Stop()
 		m.leader = &leader{Machine: m, term: v.Term, sinceNano: clock.MonoNano(), tx: m.store.NewTx(), peers: map[slotmap.ID]*peer{}}
+		m.leader.joining.answers = map[string]*message{}
 	}
 	l := m.leader
 	l.view, l.nowNano, l.nowMilli, l.timeoutNano, l.pause = v, clock.MonoNano(), clock.NowMilli(), int64(v.TimeoutMilli)*1e6, tick
@@ -244,7 +245,7 @@ func (l *leader) act() {
 		}
 	}
 	if s := l.state(); s == nil {
-		l.askToJoin()
+		l.seekCluster()
 	} else if !s.Replaced {
 		l.endRestore()
 		l.gossip()
@@ -287,9 +288,9 @@ const (
 	patienceTicks = 30 // after which the other side counts as silent. It has had time for an election
 )
 
-// state returns nil if the group has no map.
-func (l *leader) state() *slotmap.State {
-	if o := l.store.Ownership(); o != nil {
+// state returns nil if the group has not joined a cluster. It may have a map of itself alone, see slotmap.Sole.
+func (m *Machine) state() *slotmap.State {
+	if o := m.store.Ownership(); o != nil && o.State.Joined() {
 		return o.State
 	}
 	return nil
@@ -340,6 +341,7 @@ func (l *leader) putMoved(tx *shard.Tx, s *slotmap.State, fence int64, by shard.
 	if l.o.Host.Audited() {
 		tx.SetWitness(&by)
 	}
+	s.Group(s.Self).Edition++ // see command.GroupView.Epoch
 	tx.PutSlots(s, fence, event)
 	l.later(func() { l.o.Logf("This group %s", event) })
 }

@@ -20,6 +20,9 @@ const (
 	kindTell   kind = "tell"   // the data is the sender's State
 	kindRefuse kind = "refuse" // the sender does not talk to the receiver, for Reason
 
+	kindProbe    kind = "probe"    // is the receiver in a cluster? If so, it answers with kindTell
+	kindUnjoined kind = "unjoined" // Group is in no cluster. With a Reason, it cannot join one
+
 	kindBegin   kind = "begin"   // step 1. The data is the source's State
 	kindWait    kind = "wait"    // the target still drops what an earlier move has left
 	kindHave    kind = "have"    // the target imports, and has the stream up to Offset on disk
@@ -38,6 +41,10 @@ type message struct {
 	To      slotmap.ID `json:"to"`
 	ReplyTo string     `json:"reply_to"` // the sender's cluster port
 	TMilli  int64      `json:"t_milli"`  // its T, a moment before it has sent this
+	Drill   bool       `json:"drill,omitempty"`
+
+	Probe     *probe     `json:"probe,omitempty"`
+	Candidacy *candidacy `json:"candidacy,omitempty"`
 
 	Asks   bool           `json:"asks,omitempty"` // for a kindTell in return
 	Group  *slotmap.Group `json:"group,omitempty"`
@@ -47,7 +54,8 @@ type message struct {
 	Move   slotmap.Move   `json:"move,omitzero"`
 	Offer  *offer         `json:"offer,omitempty"`
 	Offset int64          `json:"offset,omitempty"`
-	Seal   *seal          `json:"seal,omitempty"` // the data ends the stream
+	Fence  int64          `json:"fence,omitempty"` // no record in the data has a greater one
+	Seal   *seal          `json:"seal,omitempty"`  // the data ends the stream
 	Given  *slotmap.Given `json:"given,omitempty"`
 	User   string         `json:"user,omitempty"` // who has asked for the move, and from where
 	Peer   string         `json:"peer,omitempty"`
@@ -92,7 +100,9 @@ func decode(text []byte) (*message, error) {
 	case err != nil:
 		return nil, err
 	case m.state != nil && m.state.Self != m.From, !m.Move.Slots.Valid(),
-		m.Kind == kindJoin && (m.Group == nil || len(m.Group.Nodes) == 0),
+		m.Kind == kindProbe && m.Probe == nil,
+		m.Kind == kindUnjoined && (m.Probe == nil || m.Candidacy == nil),
+		(m.Kind == kindJoin || m.Kind == kindUnjoined) && (m.Group == nil || len(m.Group.Nodes) == 0),
 		m.Kind == kindBegin && (m.Offer == nil || m.Move.ID.From != m.From),
 		m.Kind == kindGiven && m.Given == nil:
 		return nil, errors.New("it lacks a part, or contradicts itself")
@@ -105,11 +115,14 @@ func passedOn(text []byte) []byte { return append([]byte{1}, text[1:]...) }
 
 // send sends m to a node of group to, when all records so far are durable.
 func (l *leader) send(to slotmap.ID, bus string, m message) {
-	m.To, m.From, m.TMilli = to, slotmap.ID(l.view.ID), l.nowMilli
+	if bus == "" { // a drill does not know where that group is
+		return
+	}
+	m.To, m.From, m.TMilli, m.Drill = to, slotmap.ID(l.view.ID), l.nowMilli, l.drill()
 	if own := l.view.Node(l.view.Self); own != nil {
 		m.ReplyTo = own.Bus
 	}
-	if o := l.store.Ownership(); o != nil {
+	if o := l.store.Ownership(); o != nil && o.State.Joined() {
 		m.Cluster, m.From, m.Life = o.State.Cluster, o.State.Self, l.self().Life
 		if m.Kind == kindTell || m.Kind == kindBegin {
 			m.data = o.Text()
@@ -122,9 +135,7 @@ func (l *leader) send(to slotmap.ID, bus string, m message) {
 func (l *leader) reply(to *message, m message) { l.send(to.From, to.ReplyTo, m) }
 
 func (l *leader) refuse(m *message, reason string) {
-	if m.Kind != kindRefuse {
-		l.reply(m, message{Kind: kindRefuse, Reason: reason})
-	}
+	l.reply(m, message{Kind: kindRefuse, Reason: reason})
 }
 
 // telling repeats a message to a group until it has had its effect.
@@ -133,28 +144,50 @@ type telling struct {
 	lastNano int64
 }
 
+// due tells whether it is time for the next attempt, and counts that attempt.
+func (l *leader) due(t *telling, pauseTicks int64) bool {
+	if t.attempts > 0 && !l.passed(t.lastNano, pauseTicks) {
+		return false
+	}
+	t.attempts, t.lastNano = t.attempts+1, l.nowNano
+	return true
+}
+
+// repeatToSeeds sends m to the next node in cluster-join, if it is due.
+func (l *leader) repeatToSeeds(m message) {
+	seeds, t := l.seeds(), &l.joining.asked
+	if len(seeds) > 0 && l.due(t, repeatTicks) {
+		l.send(0, seeds[(t.attempts-1)%len(seeds)], m)
+	}
+}
+
 // repeat sends m if it is due. The first attempt goes to the leader, the next ones to one node after the other.
 func (l *leader) repeat(t *telling, to *slotmap.Group, m message) {
-	if t.attempts > 0 && !l.passed(t.lastNano, repeatTicks) {
+	if !l.due(t, repeatTicks) {
 		return
 	}
 	node := to.Contact()
-	if t.attempts > 0 {
-		node = to.Nodes[t.attempts%len(to.Nodes)]
+	if t.attempts > 1 {
+		node = to.Nodes[(t.attempts-1)%len(to.Nodes)]
 	}
-	t.attempts, t.lastNano = t.attempts+1, l.nowNano
 	l.send(to.ID, node.Bus, m)
 }
 
 // receive passes a message on to the file that knows its kind.
 func (l *leader) receive(m *message) {
 	switch {
-	case m.Kind == kindJoin:
-		l.admit(m)
 	case m.Kind == kindRefuse:
 		l.refused(m)
+	case m.Drill != l.drill():
+		l.keepApart(m)
+	case m.Kind == kindJoin:
+		l.admit(m)
+	case m.Kind == kindProbe:
+		l.answerProbe(m)
+	case m.Kind == kindUnjoined:
+		l.noteAnswer(m)
 	case l.state() == nil:
-		l.receiveWithoutMap(m)
+		l.receiveUnjoined(m)
 	case !l.hear(m):
 	case m.Kind == kindBegin, m.Kind == kindRecords, m.Kind == kindGiven, m.Kind == kindNo:
 		l.receiveAsTarget(m)

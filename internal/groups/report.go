@@ -15,18 +15,25 @@ const replacedText = "This group serves nothing: the cluster has another one in 
 // Standing implements command.Groups.
 func (m *Machine) Standing() *command.Standing { return m.standing.Load() }
 
+// Outside tells whether the group serves nothing because it is not in its cluster.
+func (m *Machine) Outside() bool {
+	v := m.o.Cluster.View()
+	return m.waits(&v) || m.Standing().Refusal != nil
+}
+
 // Report implements command.Groups. That of a leader has only what is durable.
 func (m *Machine) Report() (r slotmap.Report) {
 	v := m.o.Cluster.View()
 	if published := m.report.Load(); published != nil && v.Leads() {
 		r = *published
-	} else if o := m.store.Ownership(); o != nil {
-		r.State, r.Leftovers = o.State, m.store.HiddenKeys()
+	} else if s := m.state(); s != nil {
+		r.State, r.Leftovers = s, m.store.HiddenKeys()
 	} else {
 		r.Leads = v.Serving
 	}
 	if r.State == nil {
-		r.State, r.Joining = m.firstState(&v), m.joins()
+		r.State, r.Joining = m.soleState(&v), m.waits(&v)
+		r.State.Runs[0].Held = !r.Joining
 	}
 	memory, placement := m.store.Memory(), m.store.Placement()
 	r.Keys = m.store.DBStats(0).Keys
@@ -60,11 +67,17 @@ func (m *Machine) freeDiskBytes() int64 {
 // publish renews the report and the standing, and logs new problems.
 func (l *leader) publish() {
 	r, standing := &slotmap.Report{State: l.state(), Leads: true}, command.Standing{}
-	if r.State == nil {
-		if r.Problems = l.joinProblems(); l.joining.mistakenBy != "" {
-			standing.Refusal = command.Error("CLUSTERDOWN " + r.Problems[0])
+	logf, misplaced := l.o.Warnf, l.misplacement()
+	switch {
+	case misplaced != "":
+		r.Problems, standing.Refusal = []string{misplaced}, command.Error("CLUSTERDOWN "+misplaced)
+	case r.State == nil:
+		problems, usual := l.joinProblems()
+		r.Problems = problems
+		if usual {
+			logf = l.o.Logf
 		}
-	} else {
+	default:
 		r.Problems, r.Leftovers = l.problems(), l.leftovers()
 		standing.Overdue = r.State.Import != nil && r.State.Import.Ready && l.passed(l.importing().heardNano, patienceTicks)
 	}
@@ -78,13 +91,13 @@ func (l *leader) publish() {
 	}
 	for _, problem := range r.Problems {
 		if !slices.Contains(l.warned, problem) {
-			l.o.Warnf("%s", problem)
+			logf("%s", problem)
 		}
 	}
 	l.warned = r.Problems
 }
 
-// problems returns those of a group with a map.
+// problems returns those of a group that has joined.
 func (l *leader) problems() (problems []string) {
 	s := l.state()
 	switch {
@@ -92,15 +105,17 @@ func (l *leader) problems() (problems []string) {
 		return []string{replacedText}
 	case l.self().Gone:
 		return []string{"This group was forgotten by its cluster. Stop its nodes"}
+	case s.Restored && s.Drill:
+		problems = append(problems, "This drill was restored, and listens for its other groups before it serves")
 	case s.Restored:
 		problems = append(problems, "This group was restored, and serves nothing until all other groups have answered")
 	case !l.view.Slots && !s.Alone():
 		problems = append(problems, "This group serves nothing: it is one of several, and its leader lacks cluster-enabled yes")
 	}
-	for _, g := range s.Others() {
+	for _, g := range s.Peers() {
 		if g.Silent {
 			problems = append(problems, "The "+l.silence(&g))
 		}
 	}
-	return problems
+	return append(problems, l.drillProblems()...)
 }

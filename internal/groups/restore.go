@@ -17,13 +17,13 @@ func (l *leader) beginRestore(s *slotmap.State) {
 	self.Life = max(self.Life+1, l.nowMilli)
 	s.Consensus, s.Restored = slotmap.ID(l.view.ID), true
 	for i := range s.Groups {
-		s.Groups[i].Silent = false
+		s.Groups[i].Silent = !s.Groups[i].Located()
 	}
 }
 
-// unanswered returns the groups that a restored one waits for.
+// unanswered returns the groups that a restored one waits for. A drill waits only for the groups that it has heard of.
 func (l *leader) unanswered() []slotmap.Group {
-	return slices.DeleteFunc(l.state().Others(), func(g slotmap.Group) bool { return l.knowsOfUs(g.ID) })
+	return slices.DeleteFunc(l.state().Peers(), func(g slotmap.Group) bool { return l.knowsOfUs(g.ID) })
 }
 
 func (l *leader) endRestore() {
@@ -64,5 +64,53 @@ func (l *leader) noteOriginal(p *peer) {
 	}
 	if p.lastRefusedNano = l.nowNano; l.state().Restored && l.passed(p.firstRefusedNano, 3*(l.askTicks()+patienceTicks)) {
 		l.edit(func(s *slotmap.State) { s.Replaced = true })
+	}
+}
+
+// restoredAlone tells whether the data comes from a backup that knows no other groups, and has not been served since.
+// Groups may have joined after that backup, and may have got slots.
+func (m *Machine) restoredAlone(v *view) bool {
+	o := m.store.Ownership()
+	return o != nil && !o.State.Joined() && (o.State.Restored || o.State.Consensus != slotmap.ID(v.ID))
+}
+
+// listen lets such data be served if no other group calls for a while. That proves nothing if the others are down, so a
+// real group with cluster-join waits for their answers instead.
+func (l *leader) listen() {
+	if l.joins() && !l.drill() || l.joining.expectedBy != "" || l.view.Slots && !l.passed(l.sinceNano, patienceTicks) {
+		return
+	}
+	l.o.Host.Missed(0, 0)
+	if l.put(l.soleState(&l.view)) {
+		l.later(func() { l.o.Logf("No other group has called. This restored group serves all slots") })
+	}
+}
+
+// wasFounder tells whether this group has a backup of the founder of another group's cluster, from before the founding.
+// A backup of a standalone server or a single file has no id of a group. For those, the operator says so by restoring
+// them at the founder's address, with cluster-join.
+func (l *leader) wasFounder(theirs *slotmap.State) bool {
+	founder, own := theirs.Group(theirs.Founder()), l.description(&l.view, 0)
+	if !l.restoredAlone(&l.view) || !l.store.HasKeys() || founder == nil || founder.Gone {
+		return false
+	}
+	return l.store.Ownership().State.Self == founder.ID || l.joins() && sharedNode(founder, &own) != nil
+}
+
+// rejoin continues as a restored founder. The backup has the keys of only those slots that have never moved.
+func (l *leader) rejoin(theirs *slotmap.State) {
+	s := l.adopted(theirs, theirs.Founder())
+	s.Runs = s.Runs.Edit(slotmap.All, func(r slotmap.Run) slotmap.Run {
+		r.Held = r.Owner == s.Self && r.Epoch == 0
+		return r
+	})
+	was, is := s.Group(s.Self), l.description(&l.view, s.Self)
+	is.Life, is.Edition = was.Life, was.Edition+1
+	*was = is
+	l.beginRestore(s)
+	if l.putFirst(s) {
+		l.later(func() {
+			l.o.Logf("This backup is from before cluster %v was founded. It continues as group %v", s.Cluster, s.Self)
+		})
 	}
 }

@@ -2,6 +2,7 @@ package groups
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"math"
@@ -113,11 +114,25 @@ func (l *leader) stepSource() {
 		l.repeat(&src.begin, target, message{Kind: kindBegin, Move: src.Move, Offer: &src.offer})
 	default:
 		if err := l.fill(src); err != nil {
-			l.cancel(failed("%v", err))
+			l.cancel(l.exportFailure(err))
 		} else {
 			l.flush(src)
 		}
 	}
+}
+
+// exportFailure returns the reply to an order whose keys could not be read. An unreadable record keeps its slot here,
+// because only this group can still repair it. A placeholder at the target would lose the result for good.
+func (l *leader) exportFailure(err error) error {
+	var unreadable *shard.ExportReadError
+	if !errors.As(err, &unreadable) {
+		return failed("%v", err)
+	}
+	const advice = `Repair or erase the record as docs/operating/failures.md says under "A result file is damaged", and move the slot again`
+	if len(l.view.Nodes) > 1 {
+		return failed("%v. The node tries to get it from another one. If that fails: %s", err, advice)
+	}
+	return refused(slotmap.StuckSlotFormat+" %v. %s", unreadable.Slot, err, advice)
 }
 
 // fill is step 2, and begins step 3.
@@ -175,6 +190,7 @@ func (l *leader) flush(src *source) {
 	for src.sentBytes < l.sizes.windowBytes && (src.sentBytes < len(src.stream) || src.seal != nil && !src.sealSent) {
 		end := min(src.sentBytes+l.sizes.messageBytes, len(src.stream))
 		m := message{Kind: kindRecords, Move: src.Move, Offset: src.confirmed + int64(src.sentBytes), data: src.stream[src.sentBytes:end]}
+		m.Fence = src.export.Fence()
 		if end == len(src.stream) {
 			m.Seal, src.sealSent = src.seal, src.seal != nil
 		}

@@ -27,6 +27,7 @@ type target struct {
 	began         bool
 	receivedBytes int64
 	checksum      uint32
+	fence         int64  // to which it has raised its own
 	rest          []byte // received, and not applied yet
 	seal          *seal
 	lacks         error // why the last message was not taken
@@ -124,7 +125,7 @@ func (l *leader) takeRecords(m *message) {
 	t := l.target
 	if skip := t.receivedBytes - m.Offset; m.Kind == kindRecords && 0 <= skip && skip <= int64(len(m.data)) {
 		fresh := m.data[skip:]
-		if t.lacks = l.lacksRoom(len(t.rest) + len(fresh)); t.lacks != nil {
+		if t.lacks = l.lacksRoom(len(t.rest) + len(fresh)); t.lacks != nil || !l.raiseFences(t, m.Fence) {
 			return
 		}
 		if len(fresh) > 0 {
@@ -139,6 +140,15 @@ func (l *leader) takeRecords(m *message) {
 	}
 	t.asked = telling{attempts: 1, lastNano: l.nowNano}
 	l.reply(m, l.progress())
+}
+
+// raiseFences lets imported DEDUP records move to disk. A record stays in memory while its fence is greater than that of
+// its shard. The new fence is logged, because the followers need it too.
+func (l *leader) raiseFences(t *target, fence int64) bool {
+	return fence <= t.fence || l.fits(l.state()) && l.exclusively(func(tx *shard.Tx) {
+		tx.PutSlots(l.state(), fence, "")
+		t.fence = fence
+	})
 }
 
 // lacksRoom is admission for imported records. They never make the group evict its own keys.
@@ -180,6 +190,7 @@ func (l *leader) apply(t *target) bool {
 func (l *leader) getReady(t *target) (err error) {
 	s := l.state().Clone()
 	s.Import.Ready = true
+	s.Group(s.Self).Edition++ // clients can hear of the new owner from the source, before this group does
 	if !l.fits(s) {
 		return errors.New("its disk is full")
 	}

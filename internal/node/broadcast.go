@@ -14,7 +14,7 @@ import (
 
 const groupIDsBytes = 16
 
-// slotMap returns nil unless the group has ever been one of several.
+// slotMap returns nil if the group has no map of slots.
 func (n *Node) slotMap() *slotmap.State {
 	if o := n.eng.Store.Ownership(); o != nil {
 		return o.State
@@ -29,7 +29,7 @@ func (n *Node) tellGroups(text []byte) {
 		return
 	}
 	n.publications.told++
-	for _, g := range state.Others() {
+	for _, g := range state.Peers() {
 		message := binary.LittleEndian.AppendUint64(make([]byte, 0, groupIDsBytes+len(text)), uint64(state.Self))
 		message = binary.LittleEndian.AppendUint64(message, uint64(g.ID))
 		reachable := func(bus string) bool { return n.peers.Unreachable(bus, peers.Published) == nil }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/hapaxkv/hapax/internal/node/peers"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
 // A cluster with several groups has one consensus for each. This file connects the node with those of other
@@ -19,8 +20,13 @@ func (n *Node) Post(bus string, message []byte) { n.peers.Post(bus, peers.Slots,
 // Unreachable returns why the last attempt of Post to reach this address has failed, or nil.
 func (n *Node) Unreachable(bus string) error { return n.peers.Unreachable(bus, peers.Slots) }
 
-// Seeds returns the cluster ports of the nodes that this group asks to take it in.
-func (n *Node) Seeds() []string { return n.o.Seeds }
+// Join returns cluster-join.
+func (n *Node) Join() slotmap.Join { return n.o.Join }
+
+// joins is command.Role.Joins.
+func (n *Node) joins() bool {
+	return n.o.Join.Waits(func() bool { return n.group() != nil && n.slotMap() == nil && n.eng.Store.HasKeys() })
+}
 
 // Settings returns those that should be the same on all nodes. The caller must not change them.
 func (n *Node) Settings() map[string]string { return n.o.Settings.Shared() }

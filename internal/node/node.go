@@ -31,13 +31,14 @@ import (
 	"github.com/hapaxkv/hapax/internal/node/peers"
 	"github.com/hapaxkv/hapax/internal/notify/hub"
 	"github.com/hapaxkv/hapax/internal/replica"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
 // Options configures New.
 type Options struct {
 	Nodes []replica.Member // all nodes of the first start (cluster-nodes), without their ids
 	Bus   []string         // addresses to listen on for other nodes
-	Seeds []string         // cluster ports in cluster-join, without those of Nodes
+	Join  slotmap.Join
 	// Announce replaces what Nodes says about this node, where it is not empty. In Bus, only the port
 	// counts.
 	Announce     replica.Member
@@ -176,7 +177,7 @@ func (n *Node) Engine() *engine.Cluster {
 		Enter: n.enter, Damaged: n.awaitOthers, Known: n.known, Send: n.peers.Send, Copy: n.fetch, OlderNodes: n.needCopies,
 		SoundNodes: n.soundNodes,
 		StepDown:   n.stepDown, Changed: n.changed,
-		TickNano: n.tickNano(), BacklogBytes: n.o.BacklogBytes,
+		Slots: n.o.Slots, TickNano: n.tickNano(), BacklogBytes: n.o.BacklogBytes,
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 
 // Role implements command.Cluster.
 func (n *Node) Role() command.Role {
-	r := command.Role{Slots: n.o.Slots, Joins: len(n.o.Seeds) > 0, Consensus: n.cluster.Load()}
+	r := command.Role{Slots: n.o.Slots, Joins: n.joins(), Consensus: n.cluster.Load()}
 	g, leader := n.group(), uint64(0) // no group before the store has been read
 	if g != nil {
 		leader = g.Leader()

@@ -21,6 +21,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/server/tlsfiles"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
@@ -40,7 +41,8 @@ func (p *process) joinCluster(settings *configStore, certificates *tlsfiles.Sour
 			Host: cmp.Or(cfg.Text("cluster-announce-hostname"), cfg.Text("cluster-announce-ip")),
 			Port: int(cfg.Int("cluster-announce-port")), TLSPort: int(cfg.Int("cluster-announce-tls-port")),
 		},
-		Peers: peerOptions(cfg, certificates), Bus: busAddresses(cfg), Seeds: cfg.Seeds(), LeaderPort: hasLeaderPort(cfg),
+		Peers: peerOptions(cfg, certificates), Bus: busAddresses(cfg), LeaderPort: hasLeaderPort(cfg),
+		Join: slotmap.Join{Named: cfg.JoinBuses(), Seeds: cfg.Seeds()},
 	}
 	o.Peers.Logf, o.Peers.Warnf = log.notice, log.warning
 	if cfg.Int("port") != 0 { // otherwise cluster-nodes has the TLS port

@@ -192,7 +192,7 @@ func (p *process) listen(settings *configStore, eng *engine.Engine, audit *audit
 	dir := cfg.Text("dir")
 	options.LastBackup = func() command.Backup { return lastBackup(dir) }
 	restored := restoreOf(dir, eng.Clock.NowMilli())
-	options.Restored = command.Restored(restored)
+	options.Restored = command.Restored{UpToMilli: restored.UpToMilli, StartedMilli: restored.StartedMilli}
 	options.Ready = func() {
 		announceRestore(dir, restored, log)
 		if node == nil && eng.Last() == 0 && all.Commands.Lookup([]byte("idem")) != nil { // only in an empty store: the example would add a record to real data

@@ -109,7 +109,7 @@ func TestBackupsOfGroupsMustHaveAllSlots(t *testing.T) {
 		require.Contains(t, said, "with slots "+slots+". To go on:\n1. Stop all earlier nodes")
 		require.Contains(t, succeeds(t, "check", fresh), "with slots "+slots+"\n")
 	}
-	require.Contains(t, succeeds(t, "restore", b.backups, "--dir", t.TempDir(), "--drill"), "a cluster-secret of its own")
+	require.Contains(t, succeeds(t, "restore", b.backups, "--dir", t.TempDir(), "--drill"), "It serves its own slots")
 	require.NotContains(t, succeeds(t, "restore", a.backups, "--dir", t.TempDir(), "--generation", "1"), "group")
 
 	b.replaced = true

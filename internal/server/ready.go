@@ -26,6 +26,9 @@ func (s *Server) Unserving() error {
 			return errors.New("no node of the cluster leads, or this one does not hear it or has not caught up")
 		}
 	}
+	if s.groups != nil && s.groups.Outside() {
+		return errors.New("this group has not joined its cluster. The log of its leader says why")
+	}
 	if s.instance.Sealed() {
 		return errors.New("the server stops")
 	}
@@ -36,6 +39,9 @@ func (s *Server) Unserving() error {
 func (s *Server) Unready() error {
 	if err := s.Unserving(); err != nil {
 		return err
+	}
+	if o := s.eng.Store.Ownership(); o != nil && o.Doubted && s.groups != nil {
+		return errors.New("this group was restored and waits for the others, or is no part of the cluster any more")
 	}
 	if s.instance.IsBusy(s.eng.Clock.NowMilli()) {
 		return s.instance.Busy()

@@ -16,6 +16,7 @@ const (
 	errDoubted    = command.Error("CLUSTERDOWN This group was restored and waits for the others, or is no part of the cluster any more")
 	errNeedsSlots = command.Error("CLUSTERDOWN This group is one of several, and needs cluster-enabled yes")
 	errUnserved   = command.Error("CLUSTERDOWN Hash slot not served. Run hapax cluster check")
+	errNotInDrill = command.Error("CLUSTERDOWN This is a drill, and the group of this slot is not in it. Restore that group with --drill, and name both in cluster-join")
 	errOverdue    = command.Error("CLUSTERDOWN This slot is on its way from a group that does not answer")
 	errForeignKey = command.Error("ERR Script attempted to access a non local key in a cluster node")
 
@@ -31,7 +32,7 @@ func (ex *Executor) routeToGroup(s *Session, writes bool, slots command.Slots) e
 		return nil
 	case o == nil && role.Joins && (role.Serving || role.Fresh):
 		return errNotJoined
-	case o == nil:
+	case o == nil, ex.standing.Refusal != nil:
 		return ex.standing.Refusal
 	case !role.Slots && !o.State.Alone():
 		return errNeedsSlots
@@ -44,6 +45,9 @@ func (ex *Executor) routeToGroup(s *Session, writes bool, slots command.Slots) e
 	owner := o.State.Group(o.State.Runs.At(int(slots.First)).Owner)
 	switch arrives := slots.Any && o.Imports(slots.First) && o.State.Import.Ready; {
 	case slots.Any && !arrives && owner.ID != o.State.Self && !owner.Gone:
+		if !owner.Located() {
+			return errNotInDrill
+		}
 		return moved(slots.First, owner.Contact(), s.state.TLS)
 	case role.Waits:
 		return errUndecided

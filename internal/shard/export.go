@@ -29,6 +29,7 @@ type Export struct {
 	mu           sync.Mutex
 	tapped       []byte // records that Read has not taken yet
 	changedBytes int64  // of all records that were ever in tapped
+	fence        int64
 	err          error
 }
 
@@ -49,11 +50,26 @@ var (
 	errExportFlushed = errors.New("the keys were flushed")
 )
 
+// ExportReadError says that an export could not read a record from its result file.
+type ExportReadError struct {
+	Slot  uint16
+	key   []byte
+	cause error
+}
+
+func (e *ExportReadError) Error() string {
+	return fmt.Sprintf("the record of key %.64q cannot be read: %v", e.key, e.cause)
+}
+func (e *ExportReadError) Unwrap() error { return e.cause }
+
 // Export begins an export. The caller holds LockAll.
 func (tx *Tx) Export(slots slotmap.Range) *Export {
 	w := &Walk{store: tx.store, at: placeAt(slots.First, 0), end: placeAt(slots.Last+1, 0), slot: -1}
 	w.Reads = func(uint32) bool { return true }
 	e := &Export{slots: slots, walk: w}
+	for i := range tx.store.shards {
+		e.fence = max(e.fence, tx.store.shards[i].fence)
+	}
 	tx.store.export.Store(e)
 	return e
 }
@@ -69,6 +85,13 @@ func (e *Export) ChangedBytes() int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.changedBytes
+}
+
+// Fence returns a fence that no DEDUP record in the stream exceeds.
+func (e *Export) Fence() int64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.fence
 }
 
 // Frozen tells whether an export has frozen its slots. It is safe from any goroutine.
@@ -133,7 +156,7 @@ func (e *Export) readDisk(stream []byte) ([]byte, error) {
 		d := &entries[i]
 		value, err := e.walk.store.shards[0].source.Read(d.ref, d.key)
 		if err != nil {
-			return stream, fmt.Errorf("the record of key %.64q cannot be read: %w", d.key, err)
+			return stream, &ExportReadError{Slot: slot.Of(d.key), key: d.key, cause: err}
 		}
 		stream = appendRecord(stream, &op.Op{Code: op.Put, Key: d.key, Value: value, DeadlineMilli: d.deadlineMilli})
 	}
@@ -159,6 +182,11 @@ func (e *Export) passed(key []byte) bool {
 func (e *Export) tap(tx *Tx) {
 	var whole [][]byte
 	tx.eachRecord(func(o *op.Op) {
+		if o.Code == op.DedupPut && e.slots.Has(int(slot.Of(o.Key))) {
+			e.mu.Lock()
+			e.fence = max(e.fence, o.Fence)
+			e.mu.Unlock()
+		}
 		switch {
 		case o.Code == op.FlushAll, o.Code == op.FlushDB:
 			e.fail(errExportFlushed)
@@ -183,7 +211,7 @@ func (e *Export) fail(err error) {
 
 func (e *Export) add(o op.Op) {
 	if o.Code == op.IdempotencyPut || o.Code == op.DedupPut {
-		o.Code = op.Put // in the other group's log it is no transition (I13). The fence follows with the decision
+		o.Code = op.Put // in the other group's log it is no transition (I13). The fence travels apart, see Fence
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -22,7 +22,7 @@ type Ownership struct {
 	hidden slotmap.Set
 }
 
-// Ownership returns nil unless the group has ever been one of several. It is safe from any goroutine.
+// Ownership returns nil if the group has no map of slots. It is safe from any goroutine.
 func (s *Store) Ownership() *Ownership { return s.ownership.Load() }
 
 // Ownership is that of the store.
@@ -34,6 +34,11 @@ func (o *Ownership) Holds(slot uint16) bool { return !o.hidden.Has(slot) }
 // Imports tells whether the slot is on its way to this group.
 func (o *Ownership) Imports(slot uint16) bool {
 	return o.State.Import != nil && o.State.Import.Slots.Has(int(slot))
+}
+
+// AwaitsVerdict tells whether the group has all keys of an import, and its source answers. o may be nil.
+func (o *Ownership) AwaitsVerdict() bool {
+	return o != nil && o.State.Import != nil && o.State.Import.Ready && !o.State.Group(o.State.Import.ID.From).Silent
 }
 
 // Text returns State as it is in the log. Nobody may change it.
@@ -161,6 +166,9 @@ func (tx *Tx) LoadOf(r slotmap.Range, limitBytes int64) (l Load, last int) {
 	}
 	return l, r.Last
 }
+
+// HasKeys tells whether clients of a Redis Cluster can see any key. It is safe from any goroutine.
+func (s *Store) HasKeys() bool { return s.DBStats(0).Keys > 0 }
 
 // HiddenKeys returns how many keys are in hidden slots. It is safe from any goroutine.
 func (s *Store) HiddenKeys() (keys int64) {

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
@@ -14,6 +15,9 @@ import (
 
 // SlotCursor returns the cursor with which a scan begins at the keys of a slot.
 func SlotCursor(slot uint16) uint64 { return uint64(slot) << 32 }
+
+// EndCursor is behind the last slot. A scan from there finds nothing, and ends.
+const EndCursor = slotmap.Slots << 32
 
 // A cluster cursor has ClusterCursor as its two highest bits. Its scan ends a call at the first hidden slot, where an
 // ordinary one goes past it. So a client can go from group to group, and misses no slot that moves meanwhile.

@@ -4,7 +4,7 @@ package slotmap
 type Report struct {
 	// State is never nil. A group that no other one has joined describes itself as the owner of all slots.
 	State *State `json:"state"`
-	// Joining: the group has cluster-join, and the cluster has not taken it in yet. It holds no slots.
+	// Joining: the group has cluster-join or was restored, and has not found its cluster yet. It serves no slots.
 	Joining bool `json:"joining,omitempty"`
 	// Leads: the node is the leader. Otherwise State may be old, and the fields after Leftovers are empty.
 	Leads bool `json:"leads"`
@@ -30,3 +30,6 @@ type Progress struct {
 	SentBytes  int64 `json:"sent_bytes"`
 	TotalBytes int64 `json:"total_bytes"` // an estimate
 }
+
+// StuckSlotFormat begins the error of CLUSTER MOVESLOTS, after ERR, if only this slot is the obstacle.
+const StuckSlotFormat = "Slot %d cannot move:"

@@ -47,12 +47,14 @@ func (id *ID) UnmarshalText(text []byte) error {
 // State is what one group has in its log. A State that others can see never changes: edit a Clone.
 type State struct {
 	Version int `json:"version"`
-	Cluster ID  `json:"cluster"` // the id of the first group
+	Cluster ID  `json:"cluster"` // the id of the first group, but see ForDrill
 	Self    ID  `json:"self"`
 	// Consensus is the id of the raft cluster that wrote this. A restore founds another one, and so shows itself.
 	Consensus ID `json:"consensus"`
 	// Restored: the group may have given slots away since its backup. It serves none until all groups have answered.
 	Restored bool `json:"restored,omitempty"`
+	// Drill: the data was restored for a test. Such a group and a real one refuse each other.
+	Drill bool `json:"drill,omitempty"`
 	// Replaced: the cluster has another group in its place: a restored backup of this one, or the original.
 	Replaced bool    `json:"replaced,omitempty"`
 	Groups   []Group `json:"groups"` // ascending by id, with Self
@@ -144,6 +146,11 @@ func (s *State) Others() []Group {
 	return slices.DeleteFunc(slices.Clone(s.Groups), func(g Group) bool { return g.Gone || g.ID == s.Self })
 }
 
+// Peers returns those of Others whose addresses are known.
+func (s *State) Peers() []Group {
+	return slices.DeleteFunc(s.Others(), func(g Group) bool { return !g.Located() })
+}
+
 // Alone tells whether this group holds all slots and knows no other one. Such data needs no cluster.
 func (s *State) Alone() bool {
 	return len(s.Others()) == 0 && !slices.ContainsFunc(s.Runs, func(r Run) bool { return !r.Held })
@@ -158,7 +165,12 @@ func (g *Group) Contact() Node {
 func (n Node) Address() string { return net.JoinHostPort(n.Host, strconv.Itoa(n.Port)) }
 
 // String names the group in messages.
-func (g *Group) String() string { return fmt.Sprintf("group %v at %s", g.ID, g.Contact().Address()) }
+func (g *Group) String() string {
+	if !g.Located() {
+		return fmt.Sprintf("group %v", g.ID)
+	}
+	return fmt.Sprintf("group %v at %s", g.ID, g.Contact().Address())
+}
 
 // Encode returns the text of s.
 func (s *State) Encode() []byte {

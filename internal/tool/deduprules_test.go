@@ -228,7 +228,7 @@ func TestRestoreKeepsFences(t *testing.T) {
 	s.stop()
 	require.NotZero(t, greatest)
 	to := vfstest.NewMem()
-	info, err := Restore(target(fsys, path.Join(dir, datadir.SnapshotRef{ID: 1}.File())), to, dir)
+	info, err := Restore(target(fsys, path.Join(dir, datadir.SnapshotRef{ID: 1}.File())), to, dir, false)
 	require.NoError(t, err)
 	require.Equal(t, greatest, info.Fence)
 	require.Equal(t, greatest, check(t, to, dir).Dedup.GreatestFence)

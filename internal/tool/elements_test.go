@@ -165,7 +165,7 @@ func TestLargeCollectionInASnapshot(t *testing.T) {
 	}
 	require.Equal(t, 2*members, met)
 
-	_, err := Restore(target(fsys, path.Join(dir, file)), fsys, "fresh")
+	_, err := Restore(target(fsys, path.Join(dir, file)), fsys, "fresh", false)
 	require.NoError(t, err)
 	require.True(t, check(t, fsys, "fresh").Good())
 }

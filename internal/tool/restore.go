@@ -31,7 +31,7 @@ var ErrNotEmpty = errors.New("the directory is not empty")
 //  4. the manifest is written.
 //
 // Files that an interrupted restore of the same snapshot left are allowed in dir.
-func Restore(t *Target, to vfs.FS, dir string) (info snapshot.Info, err error) {
+func Restore(t *Target, to vfs.FS, dir string, drill bool) (info snapshot.Info, err error) {
 	if info, err = t.verify(t.FS, t.Path); err != nil {
 		return info, err
 	}
@@ -47,7 +47,7 @@ func Restore(t *Target, to vfs.FS, dir string) (info snapshot.Info, err error) {
 		} else if again != info {
 			return info, fmt.Errorf("the copy in %s differs from the original: did the file change during the copy?", copied)
 		}
-		return info, datadir.Restored{UpToMilli: info.LastT}.Write(to, dir)
+		return info, datadir.Restored{UpToMilli: info.LastT, Drill: drill}.Write(to, dir)
 	})
 }
 

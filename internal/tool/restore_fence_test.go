@@ -27,7 +27,7 @@ func TestRestoreKeepsTheFences(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, names, 1)
 	to := vfstest.NewMem()
-	info, err := Restore(target(fsys, dir+"/snapshot/"+names[0]), to, dir)
+	info, err := Restore(target(fsys, dir+"/snapshot/"+names[0]), to, dir, false)
 	require.NoError(t, err)
 	require.Equal(t, fence, info.Fence)
 	back := start(t, to)

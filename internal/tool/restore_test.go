@@ -29,7 +29,7 @@ func TestRestore(t *testing.T) {
 	from := st.backup(t)
 	requireGood(t, check(t, from, "backup"))
 	to := vfstest.NewMem()
-	info, err := Restore(target(from, "backup"), to, dir)
+	info, err := Restore(target(from, "backup"), to, dir, false)
 	require.NoError(t, err)
 	require.Equal(t, st.m.Snapshots[0].LastLSN, info.LastLSN)
 	requireGood(t, check(t, to, dir))
@@ -40,7 +40,7 @@ func TestRestore(t *testing.T) {
 	st.holds(t, to, info.LastLSN)
 	st.holdsMore(t, to)
 
-	_, err = Restore(target(from, "backup"), to, dir)
+	_, err = Restore(target(from, "backup"), to, dir, false)
 	require.ErrorIs(t, err, ErrNotEmpty)
 }
 
@@ -72,7 +72,7 @@ func TestRestoreRefuses(t *testing.T) {
 	f, err := to.Create(path.Join(dir, "letter"))
 	require.NoError(t, err)
 	require.NoError(t, f.Close())
-	_, err = Restore(target(from, "backup"), to, dir)
+	_, err = Restore(target(from, "backup"), to, dir, false)
 	require.ErrorIs(t, err, ErrNotEmpty)
 	require.ErrorContains(t, err, "letter")
 	names, err := to.List(dir)
@@ -81,7 +81,7 @@ func TestRestoreRefuses(t *testing.T) {
 
 	damage(t, from, "backup", 400)
 	to = vfstest.NewMem()
-	_, err = Restore(target(from, "backup"), to, dir)
+	_, err = Restore(target(from, "backup"), to, dir, false)
 	var bad *snapshot.DamageError
 	require.ErrorAs(t, err, &bad)
 	_, err = to.List(dir)
@@ -89,7 +89,7 @@ func TestRestoreRefuses(t *testing.T) {
 
 	other := tell(t, 3)
 	require.NoError(t, other.fs.Remove(path.Join(dir, datadir.ManifestName)))
-	_, err = Restore(target(st.backup(t), "backup"), other.fs, dir)
+	_, err = Restore(target(st.backup(t), "backup"), other.fs, dir, false)
 	require.ErrorIs(t, err, ErrNotEmpty, "a directory that only lost its manifest is not empty")
 }
 
@@ -103,7 +103,7 @@ func TestRestoreFailsAndRunsAgain(t *testing.T) {
 		mem := vfstest.NewMem()
 		to := vfstest.NewFaulty(mem)
 		to.Inject(vfstest.Fault{Op: vfstest.OpChange, Nth: n, Err: errNoSpace})
-		_, err := Restore(target(from, "backup"), to, dir)
+		_, err := Restore(target(from, "backup"), to, dir, false)
 		if err == nil {
 			require.Greater(t, n, 8)
 			return
@@ -114,7 +114,7 @@ func TestRestoreFailsAndRunsAgain(t *testing.T) {
 			requireGood(t, check(t, mem, dir)) // only the sync of the manifest's name failed
 			continue
 		}
-		_, err = Restore(target(from, "backup"), to, dir)
+		_, err = Restore(target(from, "backup"), to, dir, false)
 		require.NoError(t, err, "change %d had failed", n)
 		requireGood(t, check(t, mem, dir))
 	}
@@ -131,7 +131,7 @@ func TestRestoreCrashes(t *testing.T) {
 		mem := vfstest.NewMem()
 		to := vfstest.NewFaulty(mem)
 		to.HaltAfter(n)
-		if _, err := Restore(target(from, "backup"), to, dir); err == nil {
+		if _, err := Restore(target(from, "backup"), to, dir, false); err == nil {
 			st.holds(t, mem.Crash(uint64(n)), want)
 			require.Greater(t, n, 8)
 			return
@@ -147,7 +147,7 @@ func TestRestoreCrashes(t *testing.T) {
 				require.False(t, ok, "half of a store was served")
 				s.stop()
 			}
-			_, err := Restore(target(from, "backup"), after, dir)
+			_, err := Restore(target(from, "backup"), after, dir, false)
 			require.NoError(t, err, "stopped after %d changes, seed %d", n, seed)
 			st.holds(t, after, want)
 		}

@@ -67,7 +67,7 @@ func TestToolsReadResultFiles(t *testing.T) {
 	require.Regexp(t, `disk: results: .* in 2 files`, textOf(t, stat.WriteText))
 
 	file := path.Join(dir, r.Snapshots[0].File)
-	_, err = Restore(target(fs, file), fs, "restored")
+	_, err = Restore(target(fs, file), fs, "restored", false)
 	require.ErrorIs(t, err, errCheckpoint)
 	require.False(t, check(t, fs, file).Good(), "it is no backup")
 }

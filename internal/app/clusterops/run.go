@@ -1,19 +1,26 @@
 package clusterops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
-// Run carries out a plan, and returns how many of its slots it has seen move.
+// Run carries out a plan, and returns how many of its slots it has seen move. It goes on past single slots that
+// cannot move, and reports them at the end.
 func (t *Tool) Run(ctx context.Context, p *Plan) (moved int, err error) {
 	r := &run{Tool: t, plan: p, retry: retry{patience: t.Patience}}
 	for err == nil && !r.done {
 		_, err = t.until(ctx, &r.retry, func(c *Cluster) error { return r.next(ctx, c) })
+	}
+	if err == nil && len(r.stuck) > 0 {
+		err = fmt.Errorf("all slots have moved, except %s. %w", FormatSlots(r.stuck), r.whyStuck)
 	}
 	return r.moved, err
 }
@@ -25,6 +32,9 @@ type run struct {
 	moved    int
 	rejected error // the last reply, if it was a refusal
 	done     bool
+
+	stuck    []slotmap.Range // single slots that were taken out of plan
+	whyStuck error           // the reply for the first of them
 }
 
 // next makes one move.
@@ -58,11 +68,37 @@ func (r *run) next(ctx context.Context, c *Cluster) error {
 		}
 	}
 	err = r.move(ctx, c.Group(s.From), s)
-	if errors.As(err, &final{}) {
-		r.rejected = err
-		return nil
+	if !errors.As(err, &final{}) {
+		return err
 	}
-	return err
+	slot, stuck := stuckSlot(err)
+	if stuck && s.Slots.Has(slot) {
+		r.skip(slot, err)
+	} else {
+		r.rejected = err
+	}
+	return nil
+}
+
+// stuckSlot returns the slot that a refusal names as its only cause.
+func stuckSlot(refused error) (slot int, found bool) {
+	_, reply, _ := strings.Cut(refused.Error(), ": ERR ")
+	_, err := fmt.Sscanf(reply, slotmap.StuckSlotFormat, &slot)
+	return slot, err == nil
+}
+
+// skip continues with a copy of the plan that lacks this slot.
+func (r *run) skip(slot int, why error) {
+	rest := *r.plan
+	rest.Steps = nil
+	for _, s := range r.plan.Steps {
+		below, above := s, s
+		below.Slots.Last, above.Slots.First = min(s.Slots.Last, slot-1), max(s.Slots.First, slot+1)
+		rest.Steps = append(rest.Steps, below, above)
+	}
+	rest.Steps = slices.DeleteFunc(rest.Steps, func(s Step) bool { return !s.Slots.Valid() })
+	r.plan, r.stuck, r.whyStuck = &rest, append(r.stuck, slotmap.Range{First: slot, Last: slot}), cmp.Or(r.whyStuck, why)
+	r.advanced()
 }
 
 // left returns the slots of the plan that have not moved yet. Two different plans could undo each other's moves for

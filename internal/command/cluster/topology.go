@@ -169,7 +169,7 @@ func (g *group) line(c *command.Ctx, n *command.ClusterNode) string {
 	if g.failed(n) {
 		flags, pongMilli, link = flags+",fail", 0, "disconnected"
 	}
-	return fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s%s", command.NodeName(n.ID), n.Host, n.Port, n.BusPort, flags, master, pongMilli, g.Term, link, &slots)
+	return fmt.Sprintf("%s %s:%d@%d %s %s 0 %d %d %s%s", command.NodeName(n.ID), n.Host, n.Port, n.BusPort, flags, master, pongMilli, g.Epoch(), link, &slots)
 }
 
 func replicas(c *command.Ctx) error {
@@ -206,7 +206,7 @@ func clusterInfo(c *command.Ctx) error {
 	var assigned, served, known, size, present, epoch int
 	for _, g := range all {
 		n := slotmap.Count(g.Slots)
-		assigned, known, size, epoch = assigned+n, known+len(g.Nodes), size+min(n, 1), max(epoch, int(g.Term))
+		assigned, known, size, epoch = assigned+n, known+len(g.Nodes), size+min(n, 1), max(epoch, int(g.Epoch()))
 		if g.Works() {
 			served += n
 		}
@@ -226,7 +226,7 @@ func clusterInfo(c *command.Ctx) error {
 		n    int
 	}{
 		{"slots_assigned", assigned}, {"slots_ok", served}, {"slots_pfail", 0}, {"slots_fail", slot.Count - served},
-		{"known_nodes", known}, {"size", size}, {"current_epoch", epoch}, {"my_epoch", int(all[0].Term)},
+		{"known_nodes", known}, {"size", size}, {"current_epoch", epoch}, {"my_epoch", int(all[0].Epoch())},
 		{"stats_messages_sent", 0}, {"stats_messages_received", 0},
 	} {
 		b.WriteString("cluster_" + f.name + ":" + strconv.Itoa(f.n) + "\r\n")

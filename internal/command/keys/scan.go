@@ -46,6 +46,11 @@ func scan(c *command.Ctx) error {
 			n++
 		}
 	})
+	if next == 0 && cursor < shard.ClusterCursor && c.Tx.Ownership().AwaitsVerdict() {
+		// The source of a move may already name this group as the owner of slots that are still hidden here. A client
+		// whose scan ended now would count them as scanned.
+		next = shard.EndCursor
+	}
 	c.ScanReply(mark, next, n)
 	return nil
 }

@@ -15,7 +15,7 @@ func clusterGroup() *group {
 		intro: "Several servers that keep the same data. See [Three nodes](operating/replication.md).",
 		rows: []directive{
 			several("cluster-nodes", "", "Addresses of all nodes, such as `a:6379,b:6379,c:6379`, the same list on each. Empty: the server is alone. The nodes reach each other at these ports plus 10000. For another port, write `a:6379@7000`.", readNodes).immutable(),
-			several("cluster-join", "", "Makes the nodes in `cluster-nodes` a further group of a cluster, which begins without slots: addresses of nodes that are in it already, written as above. Those of this group are ignored. It needs `cluster-enabled yes`, and excludes `leader-port`.", readNodes).immutable(),
+			several("cluster-join", "", "Addresses of the nodes of all [groups](operating/groups.md), written as above, the same list on each. If the list lacks this group, it can join a cluster but not found one. It needs `cluster-enabled yes`, and excludes `leader-port`.", readNodes).immutable(),
 			number("leader-port", "0", 0, 65535, "TCP port whose clients are served by the leader, whichever node they connect to. A standalone server serves them itself. 0: none.").immutable(),
 			number("tls-leader-port", "0", 0, 65535, "The same for clients that use TLS. They see the certificate of the leader. 0: none.").immutable(),
 			yesNo("cluster-enabled", "no", "What clients see. `yes`: a Redis Cluster, whose keys have slots. Without `cluster-nodes`, it has [one node](commands/cluster.md#a-standalone-server). `no`: a leader with replicas, found through Sentinel's commands, with all databases.").immutable(),
@@ -79,16 +79,22 @@ func parseNode(text string) (a NodeAddress, err error) {
 // ClusterNodes returns the addresses in cluster-nodes.
 func (c *Config) ClusterNodes() []NodeAddress { return c.addresses("cluster-nodes") }
 
-// Seeds returns the cluster ports of the nodes in cluster-join that are not in cluster-nodes. So all groups can
-// have the same cluster-join, which names the first one.
-func (c *Config) Seeds() (buses []string) {
-	own := c.ClusterNodes()
+// JoinBuses returns the cluster ports of the nodes in cluster-join, each once.
+func (c *Config) JoinBuses() (buses []string) {
 	for _, a := range c.addresses("cluster-join") {
-		if !slices.ContainsFunc(own, func(o NodeAddress) bool { return strings.EqualFold(o.Bus, a.Bus) }) && !slices.Contains(buses, a.Bus) {
+		if !slices.Contains(buses, a.Bus) {
 			buses = append(buses, a.Bus)
 		}
 	}
 	return buses
+}
+
+// Seeds returns those of JoinBuses that are not in cluster-nodes.
+func (c *Config) Seeds() []string {
+	own := c.ClusterNodes()
+	return slices.DeleteFunc(c.JoinBuses(), func(bus string) bool {
+		return slices.ContainsFunc(own, func(o NodeAddress) bool { return strings.EqualFold(o.Bus, bus) })
+	})
 }
 
 func (c *Config) addresses(name string) (out []NodeAddress) {

@@ -98,7 +98,7 @@ var allowed = map[string][]string{
 	"app":        {"memlimit", "slotmap", "alarm", "systemd", "glob", "httpop", "operation", "compat", "digest", "spelling", "textfile", "stored", "leader"}, // clients of the server, for cmd/hapax
 	"peers":      {"clock", "vfs"},
 	"node":       {"slotmap", "transfer", "datadir", "alarm", "command", "engine", "replica", "peers", "hub", "journal", "vfs", "clock"},
-	"program":    {"memlimit", "snapshotter", "datadir", "acl", "all", "auditfile", "backup", "subcommand", "hostpath", "clock", "command", "config", "cpus", "engine", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "prestop", "quotes", "release", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "vfs"},
+	"program":    {"slotmap", "memlimit", "snapshotter", "datadir", "acl", "all", "auditfile", "backup", "subcommand", "hostpath", "clock", "command", "config", "cpus", "engine", "glob", "health", "journal", "loglevel", "metrics", "node", "peers", "prestop", "quotes", "release", "replica", "server", "session", "shard", "spelling", "systemd", "textfile", "tlsfiles", "tool", "vfs"},
 	"transcript": anything,
 	"sim":        anything,
 
@@ -144,7 +144,7 @@ var importers = map[string][]string{
 	"compat":     {"httpidem", "internal/clientkit/httpop", "internal/app/*", "internal/app/store/*", "internal/app/gateway/reconcile", "internal/app/gateway/delivery"},
 	"stored":     {".", "httpidem", "internal/clientkit/*", "internal/app/*", "internal/app/store/*", "cmd/hapax", "internal/app/gateway/attempt", "internal/app/gateway/grpcstatus", "internal/app/gateway/delivery"},
 	"app":        {"cmd/hapax", "internal/app/*", "internal/app/gateway/*", "internal/app/routing/*", "internal/app/inbox/*", "internal/app/store/*", "internal/app/store/*/*"},
-	"program":    {"cmd/server", "cmd/hapax", "internal/testkit/pace/paced"},
+	"program":    {"slotmap", "cmd/server", "cmd/hapax", "internal/testkit/pace/paced"},
 	"config":     {"internal/program", "internal/server/tlsfiles", "internal/server/health"},
 	"node":       {"internal/program"},
 	"transcript": nil,

@@ -20,6 +20,7 @@ type storm struct {
 	*crowd
 	most     int  // groups
 	restores bool // groups also lose all their data
+	namesAll bool // cluster-join names all groups. Otherwise it names the earlier ones, as with v0.5
 	happened map[string]int
 
 	orders  [3]*errand
@@ -75,7 +76,7 @@ func TestRandomGroups(t *testing.T) {
 	}
 	for _, what := range []string{
 		"moves that end after begin", "moves that end after have", "moves that end after seal", "moves that end after ready", "moves that end after given",
-		"groups that join", "groups that leave", "restores", "lost ranges that are taken", "scans",
+		"groups that join", "groups that leave", "restores", "lost ranges that are taken", "scans", "emptied groups", "drills",
 	} {
 		if happened[what] == 0 {
 			t.Errorf("the runs had no %s", what)
@@ -88,12 +89,19 @@ func runStorm(t *testing.T, seed uint64, groups int, happened map[string]int) {
 	f := newFleet(t, seed)
 	f.onDisk, f.audited = seed%4 < 2, seed%4 == 1
 	s := &storm{
-		crowd: newCrowd(f, 12), most: min(groups+1, slotmap.MaxGroups), restores: seed%2 == 0, happened: happened,
+		crowd: newCrowd(f, 12), most: min(groups+1, slotmap.MaxGroups), restores: seed%2 == 0, namesAll: seed%8 < 5, happened: happened,
 		backups: map[*group]*groupBackup{}, moves: map[slotmap.MoveID]*progress{},
 	}
 	f.watch = s.sawMail
 	for range groups {
 		s.grow()
+	}
+	f.stormy = true
+	for range 300 { // nodes and the network also fail while the cluster is founded
+		s.turn()
+		if g := s.anyGroup(); s.rnd.IntN(40) == 0 {
+			s.hit(g, g.leader())
+		}
 	}
 	s.calmDown()
 	for range 6 {
@@ -137,6 +145,9 @@ func (s *storm) grow() {
 		nodes = 1
 	}
 	s.add(nodes, skewMilli)
+	if s.namesAll {
+		nameAll(s.groups...)
+	}
 }
 
 func (s *storm) anyGroup() *group { return s.groups[s.rnd.IntN(len(s.groups))] }
@@ -264,6 +275,8 @@ func (s *storm) misfortune() {
 		switch what := s.rnd.IntN(2000); {
 		case what < 60 && n.eng == nil:
 			n.restart()
+		case what < 5 && g.emptied:
+			s.restore(g)
 		case n.eng == nil || n.thawNano > 0:
 		case what < 70:
 			_, _ = n.eng.Snapshots.Start(causeFor(s.onDisk, n.eng)) // one may be running
@@ -280,7 +293,7 @@ func (s *storm) misfortune() {
 	}
 	switch g := s.anyGroup(); s.rnd.IntN(12_000) {
 	case 0, 1, 2, 3:
-		if len(s.groups)+len(s.dead) < s.most {
+		if len(s.groups)+len(s.dead) < s.most && !s.hasEmptied() {
 			s.grow()
 			s.happened["groups that join"]++
 		}
@@ -301,7 +314,31 @@ func (s *storm) misfortune() {
 			s.rollBack(nil)
 			s.happened["groups that are destroyed"]++
 		}
+	case 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23:
+		if s.namesAll && s.leaving == nil && !s.hasEmptied() && s.mayRestore(g) && s.allKnowAll() {
+			g.empty()
+			s.rollBack(s.backups[g])
+			s.happened["emptied groups"]++
+		}
+	case 24, 25, 26, 27:
+		if b := s.backups[g]; b != nil && len(s.drills) < 2 { // with the settings of the real group, while that is cut off
+			s.drill(1, b.mem).join = g.join
+			g.apartNano = s.realNano + 80*tickNano
+			s.happened["drills"]++
+		}
 	}
+}
+
+func (s *storm) hasEmptied() bool {
+	return slices.ContainsFunc(s.groups, func(g *group) bool { return g.emptied })
+}
+
+func (s *storm) allKnowAll() bool {
+	return !slices.ContainsFunc(s.groups, func(g *group) bool { return !s.knowsAll(g.committed) })
+}
+
+func (s *storm) mayRestore(g *group) bool {
+	return s.backups[g] != nil && s.knowsAll(s.backups[g].state) && g != s.leaving
 }
 
 // restart starts a node again after its process was killed, or its power was cut.
@@ -318,7 +355,7 @@ func (n *node) restart() {
 
 // mayLose tells whether enough groups stay without g, which know each other.
 func (s *storm) mayLose(g *group) bool {
-	return len(s.groups) > 2 && !slices.ContainsFunc(s.groups, func(other *group) bool { return !s.knowsAll(other.committed) }) &&
+	return len(s.groups) > 2 && s.allKnowAll() &&
 		slices.ContainsFunc(s.groups, func(other *group) bool { return other != g && max(other.skewMilli, -other.skewMilli) < 250 })
 }
 
@@ -347,7 +384,7 @@ func (s *storm) backUp(g *group) {
 // restore restores groups from their last backups. Groups cannot wait for one of which none of them knows, so these
 // backups must be from after the last join.
 func (s *storm) restore(groups ...*group) {
-	if slices.ContainsFunc(groups, func(g *group) bool { return s.backups[g] == nil || !s.knowsAll(s.backups[g].state) || g == s.leaving }) {
+	if slices.ContainsFunc(groups, func(g *group) bool { return !s.mayRestore(g) }) {
 		return
 	}
 	for _, g := range groups {
@@ -489,6 +526,9 @@ func (s *storm) calmDown() {
 	s.note("all is calm")
 	s.stormy = false
 	for _, g := range s.groups {
+		if g.emptied {
+			s.restore(g)
+		}
 		clear(g.cut)
 		g.apartNano = 0
 		for _, n := range g.nodes {

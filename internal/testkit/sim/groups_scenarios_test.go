@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
@@ -418,7 +419,7 @@ func TestRestoredCopyGivesUp(t *testing.T) {
 	drill := &group{f: f, name: "copy.", id: source.id}
 	backup := source.backUp()
 	f.wait(2000)
-	drill.foundFrom(1, backup)
+	drill.foundFrom(1, backup, datadir.Restored{})
 	f.groups = append(f.groups, drill)
 	f.wait(15_000)
 	require.True(t, drill.report().State.Replaced)

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -57,7 +58,7 @@ func TestAllGroupsGetNewAddresses(t *testing.T) {
 		}
 	}
 	f.withhold = func(m *mail) bool { return !strings.HasPrefix(m.to, "new-") }
-	target.seeds = []string{source.nodes[0].site.address}
+	target.join = []string{source.nodes[0].site.address}
 	f.wait(8000)
 	require.Contains(t, target.say("GET k"), " new-")
 	source.move(target).succeeds()
@@ -84,4 +85,54 @@ func TestFirstGroupAsksForSeeds(t *testing.T) {
 	warnings := slices.DeleteFunc(f.events, func(event string) bool { return !strings.Contains(event, "to its cluster-join") })
 	require.Len(t, warnings, 1)
 	require.Contains(t, warnings[0], source.name)
+}
+
+// A scan that has ended with the epoch of its beginning has seen all slots that any group assigns to this one.
+func TestEpochShowsAScanThatSlotsHaveMoved(t *testing.T) {
+	f, source, target := calmFleet(t, 0)
+	epochs := map[*group]int{}
+	grows := func(g *group) {
+		t.Helper()
+		_, rest, _ := strings.Cut(g.say("CLUSTER INFO"), "cluster_my_epoch:")
+		epoch, _ := strconv.Atoi(strings.Fields(rest)[0])
+		require.Greater(t, epoch, epochs[g])
+		epochs[g] = epoch
+	}
+	scan := func(cursor string) string { return textOf(itemsOf(target.say("SCAN " + cursor + " COUNT 100000"))[0]) }
+	grows(source)
+	grows(target)
+	f.hold("given", "tell")
+	move := source.move(target)
+	f.held("given")
+	grows(source)
+	grows(target)
+	cursor := scan("0")
+	require.NotEqual(t, "0", cursor)
+	f.hold()
+	move.succeeds()
+	require.Equal(t, "0", scan(cursor))
+	grows(target)
+}
+
+func TestImportedRecordsLeaveTheMemoryDuringTheMove(t *testing.T) {
+	f := newFleet(t, 1)
+	f.onDisk = true
+	source, target := f.add(1, 0), f.add(3, 0)
+	f.rest()
+	accept := func(key string) {
+		token := textOf(itemsOf(source.say("DEDUP " + key + " CLAIM 60000"))[1])
+		require.Contains(t, source.tell("DEDUP", key, "ACCEPT", token, "RESULT", strings.Repeat("x", 2000)).reply(), ":1")
+	}
+	accept("{k}before")
+	f.hold("have")
+	source.move(target)
+	f.held("have")
+	accept("{k}during")
+	f.hold("ready")
+	f.held("ready")
+	f.wait(300)
+	for _, n := range target.nodes {
+		stepMover(n.eng, 100, true)
+		require.Greater(t, n.eng.Store.Placement().OnDiskBytes, int64(4000))
+	}
 }

@@ -3,10 +3,12 @@ package sim
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/cryptotest"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/server"
 	"github.com/hapaxkv/hapax/internal/session"
@@ -24,10 +27,12 @@ import (
 
 // fleet is several groups and the network between them. Like a cluster, it depends only on the seed.
 type fleet struct {
-	cluster // without nodes: it has the seed, the true time, the events, and the settings for new groups
-	groups  []*group
-	founded int // groups so far
-	sites   map[string]*site
+	cluster  // without nodes: it has the seed, the true time, the events, and the settings for new groups
+	groups   []*group
+	drills   []*group
+	warnings []string
+	founded  int // groups so far
+	sites    map[string]*site
 
 	mails    []*mail
 	stormy   bool               // messages get lost, doubled and delayed
@@ -44,7 +49,8 @@ type group struct {
 	name      string
 	id        slotmap.ID
 	consensus uint64
-	seeds     []string
+	join      []string // cluster-join
+	emptied   bool     // it has lost its data, and has not been restored
 	skewMilli int64
 	apartNano int64          // until then it reaches no other group
 	committed *slotmap.State // the latest that a leader was seen with
@@ -80,7 +86,7 @@ func newFleet(t *testing.T, seed uint64) *fleet {
 	cryptotest.SetGlobalRandom(t, seed)
 	f := &fleet{cluster: cluster{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 2))}, sites: map[string]*site{}}
 	t.Cleanup(func() {
-		for _, g := range f.groups {
+		for _, g := range f.all() {
 			g.stop()
 		}
 	})
@@ -94,7 +100,7 @@ func (f *fleet) add(nodes int, skewMilli int64) *group {
 	f.founded++
 	g := &group{f: f, name: "g" + strconv.Itoa(f.founded) + ".", skewMilli: skewMilli}
 	for _, other := range f.groups {
-		g.seeds = append(g.seeds, other.nodes[0].site.address)
+		g.join = append(g.join, other.nodes[0].site.address)
 	}
 	g.found(nodes, vfstest.NewMem())
 	g.id = slotmap.ID(g.consensus)
@@ -102,10 +108,41 @@ func (f *fleet) add(nodes int, skewMilli int64) *group {
 	return g
 }
 
+func (f *fleet) all() []*group { return slices.Concat(f.groups, f.drills) }
+
+// nameAll gives the groups a cluster-join with all their nodes.
+func nameAll(groups ...*group) {
+	var join []string
+	for _, g := range groups {
+		for _, n := range g.nodes {
+			join = append(join, n.site.address)
+		}
+	}
+	for _, g := range groups {
+		g.join = slices.Clone(join)
+	}
+}
+
+// drill starts a backup that was restored with --drill, at new addresses.
+func (f *fleet) drill(nodes int, backup *vfstest.Mem) *group {
+	g := &group{f: f, name: "drill" + strconv.Itoa(len(f.drills)) + "."}
+	g.foundFrom(nodes, backup, datadir.Restored{Drill: true})
+	f.drills = append(f.drills, g)
+	return g
+}
+
+// empty starts the group again without any data.
+func (g *group) empty() {
+	g.note(" has lost its data")
+	g.stop()
+	g.found(len(g.nodes), vfstest.NewMem())
+	g.emptied = true
+}
+
 // found starts a new raft cluster, whose first node has this disk.
 func (g *group) found(nodes int, mem *vfstest.Mem) {
 	f := g.f
-	g.consensus, g.committed = f.rnd.Uint64(), nil
+	g.consensus, g.committed, g.emptied = f.rnd.Uint64(), nil, false
 	g.cluster = &cluster{
 		t: f.t, seed: f.seed, rnd: f.rnd, realNano: f.realNano, salt: f.rnd.Uint64(), group: g, onDisk: f.onDisk, audited: f.audited,
 		cut: map[[2]uint64]bool{}, records: map[journal.LSN]string{}, tunables: session.Tunables{GraceMilli: graceMilli},
@@ -136,13 +173,15 @@ func (g *group) backUp() *vfstest.Mem {
 func (g *group) restore(backup *vfstest.Mem) {
 	g.note(" is restored")
 	g.stop()
-	g.foundFrom(len(g.nodes), backup)
+	g.foundFrom(len(g.nodes), backup, datadir.Restored{})
 }
 
-func (g *group) foundFrom(nodes int, backup *vfstest.Mem) {
+func (g *group) foundFrom(nodes int, backup *vfstest.Mem, note datadir.Restored) {
 	mem, source := backup.Kill(), clock.NewManual(g.f.nowMilli()+g.skewMilli)
 	o := engine.Options{FS: mem, Dir: dataDir, Shards: 4, Databases: databases, Clock: clock.New(source, nil), Inline: true}
-	if err := engine.LeaveCluster(o); err != nil {
+	_ = mem.Remove(dataDir + "/" + datadir.TermsName) // a real node would get a new id, and so ignore this file
+	note.UpToMilli = startMilli
+	if err := errors.Join(engine.LeaveCluster(o), note.Write(mem, dataDir)); err != nil {
 		g.f.fail("the backup is of no use: %v", err)
 	}
 	g.found(nodes, mem)
@@ -164,14 +203,17 @@ func (g *group) holds(slot int) bool {
 func (s *site) attach(o *server.Options) {
 	s.idle, s.dueNano = nil, 0
 	o.Cluster, o.Network, o.TinyMoves = s, s, true
-	o.Logf = func(_ loglevel.Level, format string, args ...any) {
+	o.Logf = func(level loglevel.Level, format string, args ...any) {
+		if f := s.c.group.f; level == loglevel.Warning {
+			f.warnings = append(f.warnings, fmt.Sprintf(format, args...))
+		}
 		s.c.note("%d: %s", s.id, fmt.Sprintf(format, args...))
 	}
 }
 
 func (s *site) Role() command.Role {
 	r := s.node.Role()
-	r.Slots, r.Joins, r.Consensus = true, len(s.c.group.seeds) > 0, s.c.group.consensus
+	r.Slots, r.Joins, r.Consensus = true, s.eng == nil || s.Join().Waits(s.eng.Store.HasKeys), s.c.group.consensus
 	return r
 }
 
@@ -186,9 +228,13 @@ func (s *site) View() command.ClusterView {
 }
 
 func (s *site) Unreachable(string) error    { return nil }
-func (s *site) Seeds() []string             { return s.c.group.seeds }
 func (s *site) Obstacle() error             { return nil }
 func (s *site) Settings() map[string]string { return nil }
+
+func (s *site) Join() slotmap.Join {
+	g := s.c.group
+	return slotmap.Join{Named: g.join, Seeds: slices.DeleteFunc(slices.Clone(g.join), func(bus string) bool { return strings.HasPrefix(bus, g.name) })}
+}
 
 func (s *site) Post(bus string, text []byte) {
 	f, m := s.c.group.f, &mail{from: s, to: bus, text: text}
@@ -220,6 +266,9 @@ func (s *site) Post(bus string, text []byte) {
 func (f *fleet) carry() {
 	f.mails = slices.DeleteFunc(f.mails, func(m *mail) bool {
 		to := f.sites[m.to]
+		if to == nil {
+			return true
+		}
 		if m.dueNano > f.realNano || to.thawNano > 0 && to.eng != nil || f.withhold != nil && f.withhold(m) {
 			return false
 		}
@@ -249,11 +298,11 @@ func (s *site) step() {
 // round lets some time pass, and every process do what is due.
 func (f *fleet) round(milli int64) {
 	f.realNano += milli * 1e6
-	for _, g := range f.groups {
+	for _, g := range f.all() {
 		g.pass(milli)
 	}
 	f.carry()
-	for _, g := range f.groups {
+	for _, g := range f.all() {
 		for _, n := range g.nodes {
 			if n.check(); n.eng != nil && !n.noClock && f.realNano-n.tickNano >= tickNano {
 				n.tick()
@@ -279,6 +328,9 @@ func (f *fleet) checkOwners() {
 		n := g.leader()
 		if n == nil || !n.Role().Serving {
 			continue
+		}
+		if g.emptied && n.srv.Unserving() == nil {
+			g.fail("it serves without its data")
 		}
 		if o := n.eng.Store.Ownership(); o != nil && uint64(o.State.Consensus) == g.consensus {
 			if o.LSN <= n.eng.Durable() {

@@ -161,6 +161,7 @@ func (n *node) open() (err error) {
 		Cluster: &engine.Cluster{
 			Enter: n.enter, Damaged: n.damaged, Known: func(datadir.Identity) {}, Changed: n.changed, StepDown: n.stepDown,
 			SoundNodes: n.c.soundNodes, Send: n.send, Copy: n.copy, OlderNodes: func() bool { return n.c.olderNodes }, TickNano: tickNano, BacklogBytes: 4 << 10,
+			Slots: n.site != nil,
 		},
 	}
 	if n.c.audited {

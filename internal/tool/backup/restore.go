@@ -27,7 +27,7 @@ type RestoreOptions struct {
 	Generation int    // 0 is the newest, with its tail
 	Tail       bool   // continue the chosen Generation with its tail too
 	AllowLoss  bool   // go on if a result file is damaged in the backup directory, or the tail has a gap
-	Drill      bool   // the new store may not continue the backups of the old one
+	Drill      bool   // the new store may not continue the backups of the old one, nor meet the groups of its cluster
 }
 
 // Restored is the result of Restore.
@@ -170,7 +170,8 @@ func (r *restore) writeNotes() error {
 	if r.Drill {
 		*point = restorePoint{}
 	}
-	return errors.Join(r.notes.write(r.FS, r.Dir), datadir.Restored{UpToMilli: upToMilli}.Write(r.FS, r.Dir))
+	note := datadir.Restored{UpToMilli: upToMilli, Consensus: r.Restored.origin.cluster, Drill: r.Drill}
+	return errors.Join(r.notes.write(r.FS, r.Dir), note.Write(r.FS, r.Dir))
 }
 
 var storeDirs = []string{datadir.SnapshotDir, results.DirName, datadir.WALDir}

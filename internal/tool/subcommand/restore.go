@@ -38,7 +38,7 @@ makes no directory. With --skip-unknown it leaves them out.`,
 			c.flags.Func("generation", "restore generation `N` of a backup directory, and not the newest", positive(&o.Generation))
 			c.flags.BoolVar(&o.Tail, "tail", false, "with --generation: add the later records that backup --follow has copied")
 			c.flags.BoolVar(&o.AllowLoss, "allow-loss", false, "go on if a result file is damaged in a backup directory, or its tail has a gap")
-			c.flags.BoolVar(&o.Drill, "drill", false, "make a store for a test, whose backups cannot take the place of the real ones")
+			c.flags.BoolVar(&o.Drill, "drill", false, "make a store for a test, which cannot replace the real backups or meet the real groups")
 			return func() error { return hostpath.ExplainStoreOwner(c.restore(*dir, *skip, o), c.p.path(*dir)) }
 		},
 	}
@@ -71,7 +71,7 @@ func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) er
 	if tool.IsRDB(vfs.ReadOnly(), c.path) {
 		return c.restoreRDB(dir, skipUnknown)
 	}
-	info, err := tool.Restore(c.target(), vfs.KeepingOwners(), dir)
+	info, err := tool.Restore(c.target(), vfs.KeepingOwners(), dir, o.Drill)
 	if err != nil {
 		return wrongPath(err)
 	}
@@ -129,13 +129,12 @@ func (c *call) printNextSteps(g *tool.GroupReport, drill bool) {
 	if g == nil || g.Alone {
 		return
 	}
-	first := "1. Stop all earlier nodes of this group for good. While one of them leads, the other groups refuse this one"
+	steps := `1. Stop all earlier nodes of this group for good. While one of them leads, the other groups refuse this one
+2. Start this node with cluster-nodes and cluster-enabled yes, and its other nodes empty. Name all groups in cluster-join
+3. It serves nothing until all groups have answered. Then run hapax cluster check`
 	if drill {
-		first = "1. Restore all groups, and give the drill a cluster-secret of its own. With the real one, it can take the place of the real group"
+		steps = `1. Start this node at a new address, with cluster-nodes and cluster-enabled yes. It serves its own slots
+2. For the other slots, restore their groups with --drill too, and name the groups of the drill in cluster-join`
 	}
-	fmt.Fprintf(c.p.Stdout, `this is %v. To go on:
-%s
-2. Start this node with cluster-nodes and cluster-enabled yes, and its other nodes empty. If the other groups have new addresses, name one in cluster-join
-3. It serves nothing until all groups have answered. Then run hapax cluster check
-`, g, first)
+	fmt.Fprintf(c.p.Stdout, "this is %v. To go on:\n%s\n", g, steps)
 }
