@@ -35,7 +35,7 @@ var chartValues = map[string]string{
 	"gateway-one-node":    "ConfigMap ConfigMap Deployment Service Service Service StatefulSet",
 	"gateway-three-nodes": "ConfigMap ConfigMap Deployment PodDisruptionBudget PodDisruptionBudget Service Service Service Service StatefulSet",
 	"everything":          "ConfigMap ConfigMap CronJob Deployment Job PersistentVolumeClaim PodDisruptionBudget Service Service Service ServiceAccount StatefulSet",
-	"groups": "ConfigMap ConfigMap CronJob CronJob Deployment Job Job PersistentVolumeClaim PersistentVolumeClaim " +
+	"groups": "ConfigMap ConfigMap ConfigMap CronJob CronJob Deployment Job Job PersistentVolumeClaim PersistentVolumeClaim " +
 		"PodDisruptionBudget PodDisruptionBudget PodDisruptionBudget Service Service Service Service Service StatefulSet StatefulSet",
 }
 
@@ -218,27 +218,27 @@ func TestChartExplainsBadValues(t *testing.T) {
 	}
 }
 
-// A further group changes no object that is there, so no pod restarts. Nor does its restore.
+// A third group changes only the list of groups, so no pod restarts. Nor does its restore.
 func TestChartKeepsGroupsApart(t *testing.T) {
 	t.Parallel()
-	objects := func(set string) (ofSecond string, others []string) {
+	objects := func(set string) (ofThird string, others []string) {
 		text := harness.OutputOf(t, nil, testserver.Need(t, "helm"), "template", "shop", chart, valuesFlag("groups"), "--set", set)
 		for object := range strings.SplitSeq(text, "\n---\n") {
-			if strings.Contains(object, "shop-hapax-g2") {
-				ofSecond += object
+			if strings.Contains(object, "shop-hapax-g3") || strings.Contains(object, "cluster-join: ") {
+				ofThird += object
 			} else {
 				others = append(others, strings.TrimSpace(strings.TrimPrefix(object, "---")))
 			}
 		}
-		return ofSecond, others
+		return ofThird, others
 	}
-	_, alone := objects("server.groups=1")
+	_, two := objects("server.groups=2")
 	for set, want := range map[string]string{
-		"server.groups=2":                      `"--mirror=offsite:hapax/g2"`,
-		"backup.restore=mirror,backup.group=2": `"offsite:hapax/g2", /backup]`,
+		"server.groups=3": `"--mirror=offsite:hapax/g3"`,
+		"server.groups=3,backup.restore=mirror,backup.group=3": `"offsite:hapax/g3", /backup]`,
 	} {
-		if second, others := objects(set); !slices.Equal(others, alone) || !strings.Contains(second, want) {
-			t.Errorf("%s has changed the first group, or the second lacks %s:\n%s", set, want, second)
+		if third, others := objects(set); !slices.Equal(others, two) || !strings.Contains(third, want) {
+			t.Errorf("%s has changed another group, or the third lacks %s:\n%s", set, want, third)
 		}
 	}
 }

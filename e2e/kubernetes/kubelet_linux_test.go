@@ -195,6 +195,7 @@ func (k *kubelet) start(p *pod, c containerObject) *harness.Server {
 			value, found = k.files("secrets/" + from.Name)[from.Key]
 		} else if from := e.ValueFrom.ConfigMapKeyRef; from.Name != "" {
 			value, found = k.files("configmaps/" + from.Name)[from.Key]
+			value = moved.Replace(value)
 		}
 		if command = append(command, e.Name+"="+value); !found {
 			return nil

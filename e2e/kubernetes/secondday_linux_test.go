@@ -362,20 +362,25 @@ func growAndShrinkGroups(k *kubelet) {
 
 	notes := k.do(helmUpgrade + " --set server.groups=2")
 	second := k.awaitReady(secondPods, 3)
+	nodes = k.awaitReady(serverPods, 3, nodes...) // they get cluster-join
+	k.awaitReply("hapax-0", "6379", k.host("hapax-g2-2"), "CONFIG", "GET", "cluster-join")
 	k.awaitEndpoints("hapax-cluster", slices.Concat(nodes, second)...)
 	k.awaitReply("hapax-0", "6379", "cluster_known_nodes:6", "CLUSTER", "INFO")
 	k.do(k.withoutExec(notes))
 	k.awaitReply("hapax-0", "6379", "cluster_size:2", "CLUSTER", "INFO")
 	payAll()
 
-	k.do("helm $n rollback hapax; kubectl $n get statefulset/hapax-g2 service/hapax-g2")
+	k.do("helm $n rollback hapax; kubectl $n get statefulset/hapax-g2 service/hapax-g2 configmap/hapax-groups")
+	nodes = k.awaitReady(serverPods, 3, nodes...)
 	k.do(helmUpgrade + " --set server.groups=2")
+	nodes = k.awaitReady(serverPods, 3, nodes...)
 	k.do(k.withoutExec(k.refused(helmUpgrade+" --set server.groups=1", "they may have keys")))
 	k.do(helmUpgrade + " --set server.groups=1")
 	k.awaitReady(secondPods, 0)
+	nodes = k.awaitReady(serverPods, 3, nodes...)
 	payAll()
-	if slices.ContainsFunc(slices.Concat(nodes, gateways), func(p *pod) bool { return !p.runs() }) {
-		k.t.Error("a change of the number of groups has restarted a pod")
+	if slices.ContainsFunc(gateways, func(p *pod) bool { return !p.runs() }) {
+		k.t.Error("a change of the number of groups has restarted a gateway")
 	}
 	k.do(helmUpgrade + " --set server.clusterEnabled=false")
 	k.awaitReady(serverPods, 3, nodes...)

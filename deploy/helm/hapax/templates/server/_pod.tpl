@@ -40,10 +40,6 @@ spec:
         - "yes"
         - --cluster-announce-hostname # clients in other namespaces are sent there too
         - $(POD_NAME).{{ $name }}.$(POD_NAMESPACE).svc
-        {{- if include "hapax.groupTag" . }}
-        - --cluster-join
-        - {{ include "hapax.name" . | include "hapax.nodes" }}
-        {{- end }}
         {{- else if $cluster }}
         - --leader-port
         - "6380"
@@ -70,6 +66,11 @@ spec:
         - name: HAPAX_STORE_PASSWORD
           valueFrom:
             secretKeyRef: {name: {{ include "hapax.serverSecret" . | quote }}, key: password}
+        {{- end }}
+        {{- if gt (include "hapax.groups" . | int) 1 }}
+        - name: HAPAX_CLUSTER_JOIN
+          valueFrom:
+            configMapKeyRef: {name: {{ include "hapax.name" . }}-groups, key: cluster-join}
         {{- end }}
         {{- with $server.env }}
         {{- toYaml . | nindent 8 }}
