@@ -50,6 +50,9 @@ func (t *Tool) statusOfGroups(ctx context.Context, c *Cluster) *Status {
 // inspectGroup fails only if the user lacks a permission. If no node answers, it lists those that the other groups know.
 func (t *Tool) inspectGroup(ctx context.Context, g *Group) (*ReplicaSet, error) {
 	down := &ReplicaSet{Group: g.ID, Voters: len(g.Nodes), Nodes: []*Node{}}
+	if !g.Located() {
+		return down, nil
+	}
 	for _, n := range g.Nodes {
 		down.Nodes = append(down.Nodes, &Node{ID: n.ID, Address: t.Nodes.Address(n), Role: Down})
 	}
