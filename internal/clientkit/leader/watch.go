@@ -18,27 +18,40 @@ const (
 	refreshLimit  = 5 * time.Second
 )
 
-// Watch calls send. While the reply is late, and after an error that a lost leader can cause, it makes a cluster
+// Watch calls send. While the reply is late, and after an error that a lost leader can cause, it makes the
 // client look for the leader. That helps the next requests: go-redis cannot interrupt the one that waits.
 func Watch(rdb redis.UniversalClient, send func() error) error {
-	cluster, ok := rdb.(*redis.ClusterClient)
-	if !ok {
+	search := searchOf(rdb)
+	if search == nil {
 		return send()
 	}
 	done := make(chan struct{})
 	defer close(done)
-	late := time.AfterFunc(lateAfter, func() { refreshUntil(done, cluster) })
+	late := time.AfterFunc(lateAfter, func() { repeatUntil(done, search) })
 	defer late.Stop()
 	err := send()
 	if _, replied := Code(err); err != nil && (!replied || Changes(err)) {
-		refresh(cluster)
+		search()
 	}
 	return err
 }
 
-func refreshUntil(done <-chan struct{}, cluster *redis.ClusterClient) {
+// searchOf returns a function that starts a search for the leader, or nil if the client has only one address.
+func searchOf(rdb redis.UniversalClient) func() {
+	switch client := rdb.(type) {
+	case *redis.ClusterClient:
+		return func() { refresh(client) }
+	case *redis.Client:
+		if client.Options().Addr == sentinelClientAddr {
+			return func() { checkSentinel(client) }
+		}
+	}
+	return nil
+}
+
+func repeatUntil(done <-chan struct{}, search func()) {
 	for {
-		refresh(cluster)
+		search()
 		select {
 		case <-done:
 			return
@@ -47,16 +60,16 @@ func refreshUntil(done <-chan struct{}, cluster *redis.ClusterClient) {
 	}
 }
 
-// justRefreshed has the clients that have begun to read the slots a moment ago, so that many requests share one reading.
-var justRefreshed sync.Map
+// searching has the clients that need no further search now, so that many requests share one.
+var searching sync.Map
 
 // refresh reads the slots in the background. ReloadState would not do: it runs one reading at a time, and that one
 // asks a random node, which may be the one that hangs.
 func refresh(cluster *redis.ClusterClient) {
-	if _, found := justRefreshed.LoadOrStore(cluster, nil); found {
+	if _, found := searching.LoadOrStore(cluster, nil); found {
 		return
 	}
-	time.AfterFunc(refreshPeriod/2, func() { justRefreshed.Delete(cluster) })
+	time.AfterFunc(refreshPeriod/2, func() { searching.Delete(cluster) })
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), refreshLimit)
 		defer cancel()

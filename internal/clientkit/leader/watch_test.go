@@ -1,7 +1,9 @@
 package leader
 
 import (
+	"bytes"
 	"context"
+	"net"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -63,4 +65,47 @@ func TestAClusterClientLeavesALostLeader(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASentinelClientLeavesALeaderThatIsItsSentinel(t *testing.T) {
+	const old, other, next = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
+	var lost atomic.Bool
+	found, find := context.WithTimeout(t.Context(), time.Minute)
+	defer find()
+	rdb := redis.NewFailoverClient(&redis.FailoverOptions{
+		MasterName: "mymaster", SentinelAddrs: []string{old, other}, ReadTimeout: -1, Protocol: 2, DisableIdentity: true,
+		Dialer: func(_ context.Context, _, addr string) (net.Conn, error) {
+			switch {
+			case addr == old && !lost.Load():
+				return sentinelNaming("1", &lost), nil
+			case addr == other && lost.Load():
+				return sentinelNaming("3", new(atomic.Bool)), nil
+			case addr == next:
+				find()
+			}
+			return nil, net.ErrClosed
+		},
+	})
+	defer rdb.Close()
+	require.NoError(t, dialLeader(t.Context(), rdb))
+	lost.Store(true)
+	require.ErrorIs(t, Watch(rdb, func() error { <-found.Done(); return found.Err() }), context.Canceled)
+}
+
+// sentinelNaming returns a connection to a Sentinel that names a leader on a port of one digit.
+func sentinelNaming(port string, silent *atomic.Bool) net.Conn {
+	client, server := net.Pipe()
+	go func() {
+		request := make([]byte, 1024)
+		for n, err := server.Read(request); err == nil; n, err = server.Read(request) {
+			reply := "-ERR unknown command\r\n"
+			if bytes.Contains(request[:n], []byte("get-master-addr-by-name")) {
+				reply = "*2\r\n$9\r\n127.0.0.1\r\n$1\r\n" + port + "\r\n"
+			}
+			if !silent.Load() {
+				_, _ = server.Write([]byte(reply)) // the next read fails too
+			}
+		}
+	}()
+	return client
 }

@@ -1,0 +1,64 @@
+package leader
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A Sentinel client of go-redis keeps one Sentinel until a question fails before its context has ended. With the default
+// timeouts, a silent Sentinel never fails that early. Our nodes are their own Sentinels, so a client that has kept the
+// leader would never learn of the next one. The server steers clients to other nodes, but cannot reach all of them.
+
+const (
+	sentinelClientAddr = "FailoverClient" // what NewFailoverClient puts into Options.Addr
+	sentinelLimit      = time.Second
+)
+
+// checkSentinel makes the client choose another Sentinel if its own is silent. It works in the background.
+func checkSentinel(client *redis.Client) {
+	if _, found := searching.LoadOrStore(client, nil); found {
+		return
+	}
+	go func() {
+		if sentinelIsSilent(client) {
+			_ = dialLeader(abandoned{ended}, client)
+			ctx, cancel := context.WithTimeout(context.Background(), refreshLimit)
+			defer cancel()
+			_ = dialLeader(ctx, client) // after a failure, the next connection asks again
+		}
+		time.AfterFunc(sentinelLimit, func() { searching.Delete(client) })
+	}()
+}
+
+func sentinelIsSilent(client *redis.Client) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), sentinelLimit)
+	defer cancel()
+	dialled := make(chan error, 1)
+	go func() { dialled <- dialLeader(ctx, client) }()
+	select {
+	case err := <-dialled:
+		return err != nil && ctx.Err() != nil && !DialFailed(err) // a failed dial comes after the Sentinel's answer
+	case <-time.After(sentinelLimit + refreshPeriod): // by default, go-redis ignores the context while it reads
+		return true
+	}
+}
+
+// dialLeader asks the client's Sentinel for the leader. If that has changed, go-redis closes its connections to the old one.
+func dialLeader(ctx context.Context, client *redis.Client) error {
+	conn, err := client.Options().Dialer(ctx, "tcp", "")
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// abandoned is a context that has ended with an error of its own. go-redis takes that for a failure of the Sentinel, and
+// drops it. It has no method that does this.
+type abandoned struct{ context.Context }
+
+var errSilentSentinel = errors.New("hapax: leaving a Sentinel that does not answer")
+
+func (abandoned) Err() error { return errSilentSentinel }
