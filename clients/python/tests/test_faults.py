@@ -514,6 +514,31 @@ def test_a_waiter_outlasts_a_blocked_event_loop(proxy, db, key, loop, clock, mon
     loop.run_until_complete(client.aclose())
 
 
+@pytest.mark.parametrize("slots", ["yes", "no"])
+def test_a_late_reply_is_given_up_when_another_node_leads(tmp_path, loop, slots):
+    ports = [free_port() for _ in range(3)]
+    flags = "--cluster-nodes", cluster_nodes(*ports), "--cluster-enabled", slots
+
+    def leader():
+        return next((node for node in nodes if node.ask("INFO").get("min_slaves_good_slaves") == 2), None)
+
+    def connect(library):
+        if slots == "yes":
+            return library.RedisCluster("127.0.0.1", first.port)
+        return library.sentinel.Sentinel([("127.0.0.1", port) for port in ports]).master_for("mymaster")
+
+    with ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(Server(tmp_path / str(port), *flags, port=port)) for port in ports]
+        first = eventually(leader, [redis.RedisError])
+        blocking = hapax.Client(connect(redis), timeout=2 * TIMEOUT)
+        waiting = hapax.AsyncClient(connect(redis.asyncio), timeout=2 * TIMEOUT)
+        calls = [lambda: blocking.dedup_info("k"), lambda: loop.run_until_complete(waiting.dedup_info("k"))]
+        assert [call() for call in calls] == [None, None]
+        os.kill(first.process.pid, signal.SIGSTOP)
+        assert list(pool.map(lambda call: call(), calls, timeout=TIMEOUT)) == [None, None]
+        loop.run_until_complete(waiting.aclose())
+
+
 def test_a_leader_that_hangs_is_left(tmp_path, loop):
     ports = [free_port() for _ in range(3)]
     flags = "--cluster-nodes", cluster_nodes(*ports), "--cluster-enabled", "no"

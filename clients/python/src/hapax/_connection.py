@@ -25,7 +25,7 @@ from redis import exceptions
 from . import _clock
 from ._errors import StoreUnavailable
 from ._slots import Address, Group, Run, SlotMap, slot_of
-from ._timeout import LoopTimeout
+from ._timeout import STEP_S, GiveUp, LoopTimeout, wait_readable
 
 T = TypeVar("T")
 
@@ -45,6 +45,8 @@ _BACKGROUND_REPLY_S = 5.0  # a call in the background may wait so long, also if 
 _DEFAULT_CONNECTIONS = 64
 _NO_LIMIT = 2**31  # what redis-py makes of max_connections=None
 _POLL_S = 0.1
+_MIN_CONNECT_S = 2.0  # enough to resend a lost SYN
+_SEARCH_S = 1.0  # short, because a blocking call does not read its own reply meanwhile
 NEEDS_CLUSTER = "this node has only a part of the keys, or does not lead: give Hapax a RedisCluster of redis-py"
 _encoder: Any = redis.connection.Encoder("utf-8", "strict", False)  # type: ignore[attr-defined, no-untyped-call]
 
@@ -145,7 +147,7 @@ class Connection:
     async def reload_map(self, slot: int) -> None:
         """Ask who has the slot. Raise Unanswered."""
         try:
-            await self._find_leader(self.map.owners[slot], slot)
+            await self._find_leader(self.map.owners[slot], slot, self.reply_timeout_s)
         except (*_BROKEN_TYPES, *_NOT_LEADING_TYPES) as error:
             raise Unanswered(error) from error
 
@@ -210,8 +212,9 @@ class Connection:
                 if await self._done(check()):
                     raise exceptions.ConnectionError("the server has closed the connection")
             sent = True
+            give_up = (lambda: self._is_replaced(connection, group, slot)) if repeatable and group.guides else None
             try:
-                reply = await self._ask(connection, request, limit_s)
+                reply = await self._ask(connection, request, limit_s, give_up)
             except exceptions.ResponseError as error:
                 if not (self.is_cluster and _is_moved(error)):
                     raise
@@ -235,7 +238,9 @@ class Connection:
                 raise
             if not not_leading and not isinstance(error, _BROKEN_TYPES):
                 raise
-            group.leader, group.silent_since = None, group.silent_since or _clock.now_s()
+            if not (connection and _has_other_leader(group, connection)):
+                group.leader = None
+            group.silent_since = group.silent_since or _clock.now_s()
             await self._discard_all(idle)
             cause = f"{NEEDS_CLUSTER} ({error})" if _is_moved(error) else error
             raise Unanswered(cause, sent and not not_leading, group.silent_since) from error
@@ -306,14 +311,17 @@ class Connection:
     async def _done(self, result: Any) -> Any:
         return await result if self.is_async else result
 
-    async def _ask(self, connection: Any, request: bytes, limit_s: float | None = None) -> Any:
+    async def _ask(
+        self, connection: Any, request: bytes, limit_s: float | None = None, give_up: GiveUp | None = None
+    ) -> Any:
         limit_s = limit_s or self.reply_timeout_s
         if not self.is_async:
             connection.send_packed_command([request])
-            if limit_s != self.reply_timeout_s and not connection.can_read(limit_s):
+            needs_own_limit = give_up or limit_s != connection.socket_timeout
+            if needs_own_limit and not await wait_readable(connection, limit_s, give_up):
                 raise exceptions.TimeoutError("Timeout reading from the server")
             return connection.read_response()
-        with LoopTimeout(limit_s):
+        with LoopTimeout(limit_s, give_up):
             await connection.send_packed_command([request])
             return await connection.read_response()
 
@@ -324,17 +332,31 @@ class Connection:
 
     async def _connect(self, group: Group, slot: int) -> Any:
         if not group.guides:  # the client has one address
-            return await self._open(self._source, {})
-        leader = group.leader or await self._find_leader(group, slot)
+            return await self._open(self._source, {}, self.reply_timeout_s)
+        leader = group.leader or await self._find_leader(group, slot, self._connect_limit_s(group))
         if self.map.owners[slot] is not group:
             raise _OtherGroup
-        return await self._open(self._source, {"host": leader[0], "port": leader[1]})
+        return await self._open(self._source, {"host": leader[0], "port": leader[1]}, self._connect_limit_s(group))
 
-    async def _open(self, source: Any, where: dict[str, Any]) -> Any:
+    def _connect_limit_s(self, group: Group) -> float:
+        """One node that hangs must not use up a call's timeout. The limit grows, in case all nodes are only slow."""
+        silent_since = group.silent_since
+        silent_s = _clock.now_s() - silent_since if silent_since else 0
+        return min(self.reply_timeout_s, max(_MIN_CONNECT_S, self.timeout_s / 3) + silent_s)
+
+    async def _is_replaced(self, connection: Any, group: Group, slot: int) -> bool:
+        """Ask another node whether the node of this connection, whose reply is late, has lost the lead."""
+        if not _has_other_leader(group, connection) and _clock.now_s() >= group.next_search_s:
+            group.next_search_s = _clock.now_s() + STEP_S
+            with contextlib.suppress(exceptions.RedisError, OSError):
+                await self._find_leader(group, slot, _SEARCH_S, avoid=(connection.host, connection.port))
+        return _has_other_leader(group, connection)
+
+    async def _open(self, source: Any, where: dict[str, Any], limit_s: float) -> Any:
         settings = {k: v for k, v in source.connection_kwargs.items() if not k.startswith(_POOL_SETTINGS)}
-        settings.update(where, decode_responses=False, encoding="utf-8", socket_timeout=self.reply_timeout_s)
+        settings.update(where, decode_responses=False, encoding="utf-8", socket_timeout=limit_s)
         if connect_s := settings.get("socket_connect_timeout"):
-            settings["socket_connect_timeout"] = min(connect_s, self.reply_timeout_s)
+            settings["socket_connect_timeout"] = min(connect_s, limit_s)
         if "protocol" in settings:
             settings["protocol"] = 2
         # Sentinel's connections would ask their pool for the leader.
@@ -344,7 +366,7 @@ class Connection:
             connection.connect()
             return connection
         connection = kind(**settings | {"socket_timeout": None, "socket_connect_timeout": None})
-        connect_s = settings.get("socket_connect_timeout") or self.reply_timeout_s
+        connect_s = settings.get("socket_connect_timeout") or limit_s
         try:
             with LoopTimeout(connect_s):
                 await connection.connect()
@@ -355,14 +377,13 @@ class Connection:
         connection.socket_connect_timeout = connect_s  # it also limits the time to disconnect
         return connection
 
-    async def _find_leader(self, group: Group, slot: int) -> Address:
-        guides = group.guides
-        group.guides = guides[1:] + guides[:1]  # the next search begins at another node
-        connection = await self._open(self._guide_source, {"host": guides[0][0], "port": guides[0][1]})
+    async def _find_leader(self, group: Group, slot: int, limit_s: float, avoid: Address | None = None) -> Address:
+        host, port = group.next_guide(avoid)
+        connection = await self._open(self._guide_source, {"host": host, "port": port}, limit_s)
         try:
             if not self._service:
-                return await self._load_map(connection, slot)
-            found = await self._ask(connection, _pack(("SENTINEL", "GET-MASTER-ADDR-BY-NAME", self._service)))
+                return await self._load_map(connection, slot, limit_s)
+            found = await self._ask(connection, _pack(("SENTINEL", "GET-MASTER-ADDR-BY-NAME", self._service)), limit_s)
         finally:
             await self._discard(connection)
         if not found:
@@ -370,9 +391,9 @@ class Connection:
         leader = group.leader = self._address(found, connection)
         return leader
 
-    async def _load_map(self, connection: Any, slot: int) -> Address:
+    async def _load_map(self, connection: Any, slot: int, limit_s: float | None = None) -> Address:
         """Return the leader of the slot."""
-        entries = await self._ask(connection, _pack(("CLUSTER", "SLOTS")))
+        entries = await self._ask(connection, _pack(("CLUSTER", "SLOTS")), limit_s)
         runs = [
             Run(first, last, [self._address(node, connection) for node in nodes if node])
             for first, last, *nodes in entries
@@ -389,6 +410,11 @@ class Connection:
         if self._remap:
             address = self._remap(address)
         return address[0], int(address[1])
+
+
+def _has_other_leader(group: Group, connection: Any) -> bool:
+    leader = group.leader
+    return leader is not None and leader != (connection.host, connection.port)
 
 
 def _no_leader(asked: Any) -> Exception:

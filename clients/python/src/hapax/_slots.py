@@ -21,6 +21,13 @@ class Group:
         self.leader: Address | None = None  # None: ask a guide
         self.guides = guides  # nodes that know the leader, in the order in which to ask them
         self.silent_since: float | None = None
+        self.next_search_s = 0.0  # calls whose replies are late share one search for another leader
+
+    def next_guide(self, avoid: Address | None) -> Address:
+        """Return the node to ask for the leader. The next search begins at another one."""
+        guides = sorted(self.guides, key=lambda guide: guide == avoid)
+        self.guides = guides[1:] + guides[:1]
+        return guides[0]
 
 
 class Run(NamedTuple):
