@@ -9,6 +9,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
@@ -179,7 +180,12 @@ public final class JedisStore {
       int ownTimeoutMs = connection.getSoTimeout();
       connection.setSoTimeout((int) timeoutMs);
       try {
-        return flatten(connection.executeCommand(arguments));
+        Object reply = connection.executeCommand(arguments);
+        if (!finished.complete(null)) {
+          // The timer is closing this connection, so it must not return to the pool.
+          throw CommandException.noReply(new TimeoutException());
+        }
+        return flatten(reply);
       } finally {
         if (!connection.isBroken()) {
           connection.setSoTimeout(ownTimeoutMs);

@@ -1,5 +1,7 @@
 package io.github.hapaxkv;
 
+import static java.util.concurrent.TimeUnit.SECONDS;
+
 import io.lettuce.core.AbstractRedisClient;
 import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisCommandExecutionException;
@@ -85,7 +87,12 @@ final class LettuceConnections {
   }
 
   void close() {
-    client.shutdownAsync().join();
+    // If the application has stopped Lettuce's threads first, nothing would end this wait.
+    client
+        .shutdownAsync()
+        .exceptionally(failure -> null)
+        .completeOnTimeout(null, 5, SECONDS)
+        .join();
   }
 
   private record Keyword(String word) implements ProtocolKeyword {

@@ -95,7 +95,7 @@ class FailoverTest {
         RunOptions<String> options =
             renews
                 ? options(Mode.HOLD).lease(Duration.ofSeconds(3)).build()
-                : options(Mode.values()[i % 3]).build();
+                : options(List.of(Mode.values()).get(i % 3)).build();
         var runs = new AtomicInteger();
         calls.add(
             inThread(

@@ -70,7 +70,8 @@ class ValuesTest {
 
   @Test
   void doublesAreWrittenAsNodeWritesThem() throws Exception {
-    List<Double> numbers = new ArrayList<>(List.of(2e23, 1e23, -0.0));
+    List<Double> numbers =
+        new ArrayList<>(List.of(Double.valueOf("2e23"), Double.valueOf("1e23"), -0.0));
     IntStream.range(-100, 100).forEach(power -> numbers.add(Math.scalb(1.0, power)));
     new Random(1)
         .longs(500)
