@@ -27,8 +27,7 @@ type growingShop struct {
 	*harness.Groups
 	url, admin     string // of the store, and of the gateway
 	gateway        *harness.WebProgram
-	plain          *harness.WebProgram // a gateway whose URL names one node
-	plainAdmin     string
+	plain          *harness.WebProgram // a gateway whose URL names one node, and whose user may not ask for others
 	ops, inbox     harness.Operator
 	knows, accepts atomic.Bool // the reconciler has answers, and the service takes webhooks
 
@@ -94,7 +93,7 @@ func (s *growingShop) send(path, prefix string, count, want int) {
 }
 
 func newGrowingShop(t *testing.T) *growingShop {
-	s := &growingShop{Groups: harness.NewGroups(t, []int{1}), runs: map[string]int{}, keys: map[string]string{}}
+	s := &growingShop{Groups: harness.NewGroups(t, []int{1}, "--user", "plain on >pw ~* +@all -cluster"), runs: map[string]int{}, keys: map[string]string{}}
 	service := httptest.NewServer(s)
 	t.Cleanup(service.Close)
 	s.url, s.admin = "redis+cluster://"+s.All[0].Nodes[0].String(), "127.0.0.1:"+testserver.FreePort(t)
@@ -104,8 +103,7 @@ func newGrowingShop(t *testing.T) *growingShop {
 		to+"path: /hook, service: shop, webhook: github, secret-env: SECRET, inbox: true, retry-delay: 10ms")}
 	args = append(args, "--store-id", storeIDOf(t, append(args, "--store", s.url)...))
 	s.gateway = harness.StartGateway(t, append(args, "--store", s.url, "--admin", s.admin)...)
-	s.plainAdmin = "127.0.0.1:" + testserver.FreePort(t)
-	s.plain = harness.StartGateway(t, "--upstream", service.URL, "--scope", "shared", "--prefix", "plain:", "--new-keys", "off", "--store", s.All[0].Nodes[0].String(), "--admin", s.plainAdmin)
+	s.plain = harness.StartGateway(t, "--upstream", service.URL, "--scope", "shared", "--prefix", "plain:", "--new-keys", "off", "--store", "plain:pw@"+s.All[0].Nodes[0].String())
 	s.ops, s.inbox = harness.OperatorAt(t, s.url), harness.OperatorAt(t, s.url)
 	s.inbox.Tool = "inbox"
 	return s
@@ -122,7 +120,7 @@ func TestClientsSeeAllGroups(t *testing.T) {
 		harness.Post(s.gateway.URL()+"/pay", fmt.Sprint("lost", i))
 	}
 	s.scanWhileTheClusterGrows()
-	s.plainClientsFail()
+	s.plainURLs()
 	s.noGroupPassesForAnotherStore()
 	s.inboxMoves()
 	s.eraseAndPurge()
@@ -171,19 +169,23 @@ func (s *growingShop) scanWhileTheClusterGrows() {
 	s.send("/pay", "paid", payments, http.StatusOK)
 }
 
-func (s *growingShop) plainClientsFail() {
-	const advice = "redis+cluster://"
+// A URL that names one node reaches all groups, unless its user may not ask for them.
+func (s *growingShop) plainURLs() {
 	for _, c := range s.All {
-		harness.OperatorAt(s.T, c.Leader().String()).Want(1, advice, "list")
+		var list []harness.Shown
+		harness.OperatorAt(s.T, c.Leader().String()).JSON(&list, "list", "--match", "httpidem:*")
+		if len(list) < lostPayments {
+			s.T.Errorf("through %s, hapax ops lists %d of %d operations", c.Leader(), len(list), lostPayments)
+		}
 	}
-	harness.WaitForPage(s.T, "http://"+s.plainAdmin+"/readyz", advice)
 	for i, status := 0, 0; status != http.StatusServiceUnavailable; i++ {
 		name := fmt.Sprint("plain", i)
-		if status, _ = harness.Post(s.plain.URL(), name); status == http.StatusServiceUnavailable && s.keyOf(name) != "" {
+		status, _ = harness.Post(s.plain.URL(), name)
+		if status == http.StatusServiceUnavailable && s.keyOf(name) != "" {
 			s.T.Errorf("%s has run", name)
 		}
 	}
-	s.plain.AwaitLog(advice)
+	s.plain.AwaitLog("+cluster|slots")
 	s.plain.Kill()
 }
 

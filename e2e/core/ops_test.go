@@ -75,8 +75,15 @@ func TestOpsOnThreeNodes(t *testing.T) {
 
 			const key = "httpidem:other"
 			leader.Ask("IDEM", key, "BEGIN", "f", "o", "600000")
+			leader.Ask("IDEM", key+"2", "BEGIN", "f", "o", "600000")
 			harness.WaitFor(t, func() bool { return follower.Ask("DBSIZE") == leader.Ask("DBSIZE") }, "the follower lacks keys")
-			harness.OperatorAt(t, follower.Addr).Want(1, "all nodes with "+scheme, "resolve", key, "--happened", "--owner-is-dead", "--yes")
+			resolve := []string{"resolve", key + "2", "--happened", "--owner-is-dead", "--yes"}
+			throughFollower := harness.OperatorAt(t, "oncall:a-long-password@"+follower.Addr)
+			if enabled == "no" { // only INFO would name the leader, and this user may not run it
+				throughFollower.Want(1, "all nodes with "+scheme, resolve...)
+				throughFollower = harness.OperatorAt(t, follower.Addr)
+			}
+			throughFollower.Want(0, "Resolved", resolve...)
 			follower.Lead()
 			leader.Kill()
 			o.Want(0, "Resolved", "resolve", key, "--happened", "--result", "paid", "--owner-is-dead", "--yes")

@@ -130,7 +130,7 @@ func patiently(ctx context.Context, s store.Store, read func() error) error {
 // away reports whether err says that no leader has answered.
 func away(err error) bool {
 	var network net.Error
-	return errors.As(err, &network) || leader.Changes(err) || says(err, "EOF", "sentinels", "LOADING", "SQLSTATE 57P", "SQLSTATE 08")
+	return errors.As(err, &network) || leader.Changes(err) || says(err, "EOF", "no node names a leader", "LOADING", "SQLSTATE 57P", "SQLSTATE 08")
 }
 
 func findLeader(ctx context.Context, s store.Store) {

@@ -30,7 +30,7 @@ type finding struct {
 	Inbox      bool // or the inbox
 }
 
-// says looks into the text of an error, because the Sentinel client of go-redis passes some on as text only.
+// says looks into the text of an error, because some errors are passed on as text only.
 func says(err error, words ...string) bool {
 	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(err.Error(), word) })
 }

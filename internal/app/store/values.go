@@ -45,7 +45,7 @@ func (otherStore) Is(target error) bool { return target == ErrOtherStore }
 func CheckID(required string, found []byte, err error) error {
 	const advice = "Retries would run again there. Check the URL or the directory, or restore a backup. To begin anew, remove store-id"
 	switch why, checked := errors.AsType[otherStore](err); {
-	case checked: // a Sentinel client calls the node unreachable
+	case checked: // a new connection was refused for this reason
 		return why
 	case IsDenied(err):
 		return otherStore(fmt.Sprintf(", as far as its user can tell: %v. Its user needs %s", err, ValuePermissions))

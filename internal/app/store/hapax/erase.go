@@ -53,9 +53,7 @@ func awaitNoCopies(ctx context.Context, g group, slots []int) (err error) {
 }
 
 // eachGroup calls do for the leader of each group. alone is true, and nothing was called, if the store has no other group.
-func eachGroup(ctx context.Context, rdb redis.UniversalClient, do func(group) error) (alone bool, _ error) {
-	finder := newFinder(rdb)
-	defer finder.Close()
+func eachGroup(ctx context.Context, finder *finder, do func(group) error) (alone bool, _ error) {
 	state, err := finder.State(ctx)
 	if errors.Is(err, store.ErrNoGroups) || err == nil && len(state.Others()) == 0 {
 		return true, nil
@@ -74,7 +72,7 @@ func (c operations) ConfirmErased(ctx context.Context, keys []string) error {
 	slices.Sort(slots)
 	slots = slices.Compact(slots)
 	// Users from before there were groups lack the permission. CLUSTER SLOTS has then shown no other group.
-	_, err := eachGroup(ctx, c.Redis(), func(g group) error { return awaitNoCopies(ctx, g, slots) })
+	_, err := eachGroup(ctx, c.finder, func(g group) error { return awaitNoCopies(ctx, g, slots) })
 	if err != nil && !leader.HasCode(err, "NOPERM") {
 		return fmt.Errorf("clients no longer get it, but another group may still have a copy. When all groups answer, run hapax ops purge\n%w", err)
 	}
@@ -84,7 +82,6 @@ func (c operations) ConfirmErased(ctx context.Context, keys []string) error {
 // Purge makes erased, deleted and expired data leave the files of a Hapax server, or of the leader of every group.
 // The other nodes follow. A group that fails does not keep the others from their purges.
 func (s *Store) Purge(ctx context.Context) error {
-	rdb := s.rdb
 	purge := func(node *redis.Client) error {
 		return node.WithTimeout(purgeLimit).Process(ctx, leader.Once{Cmd: redis.NewCmd(ctx, "purge")})
 	}
@@ -92,7 +89,7 @@ func (s *Store) Purge(ctx context.Context) error {
 	for slot := range all {
 		all[slot] = slot
 	}
-	alone, err := eachGroup(ctx, rdb, func(g group) error {
+	alone, err := eachGroup(ctx, s.groups.finder, func(g group) error {
 		if err := awaitNoCopies(ctx, g, all); err != nil {
 			return err
 		}
@@ -103,7 +100,7 @@ func (s *Store) Purge(ctx context.Context) error {
 	} else if !alone {
 		return err
 	}
-	node, err := leader.Of(ctx, rdb, leader.Tag(0))
+	node, err := firstLeader(ctx, s.rdb)
 	if err != nil {
 		return err
 	}

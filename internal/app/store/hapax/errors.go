@@ -18,10 +18,10 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
 
-// These find a cause in the text of an error, because the Sentinel client of go-redis passes some errors on as text only.
+// These find a cause in the text of an error, because some errors are passed on as text only.
 var (
 	refusesLogin = regexp.MustCompile(`NOAUTH|WRONGPASS|NOPERM`)
-	notNow       = regexp.MustCompile(`LOADING|CLUSTERDOWN|MASTERDOWN|TRYAGAIN|BUSY|max number of clients|sentinels .* unreachable`)
+	notNow       = regexp.MustCompile(`LOADING|CLUSTERDOWN|MASTERDOWN|TRYAGAIN|BUSY|max number of clients`)
 )
 
 // IsDown reports whether the server is unreachable, starting or stopping, so that err can pass by itself.
@@ -29,7 +29,7 @@ func IsDown(err error) bool {
 	if store.IsTLSFailure(err) || refusesLogin.MatchString(err.Error()) {
 		return false
 	}
-	return store.IsUnreachable(err) || notNow.MatchString(err.Error())
+	return store.IsUnreachable(err) || errors.Is(err, errNoLeader) || notNow.MatchString(err.Error())
 }
 
 // CheckPing takes the error of the first Ping. It returns nil if that still shows that the login has worked.
@@ -45,7 +45,6 @@ func (t *Target) CheckPing(err error) error {
 
 // Hint returns the next step after an error that comes from a wrong URL, and otherwise "".
 func (t *Target) Hint(err error) string {
-	// The Sentinel client of go-redis passes some errors on as text only.
 	says := func(text string) bool { return strings.Contains(err.Error(), text) }
 	var authority x509.UnknownAuthorityError
 	var notTLS tls.RecordHeaderError
@@ -63,7 +62,7 @@ func (t *Target) Hint(err error) string {
 	case errors.As(err, &notTLS):
 		return "This port does not speak TLS. Use the server's tls-port, or redis://."
 	case says("READONLY ") && t.kind != sentinel && t.kind != cluster:
-		return "This node does not lead. Use its leader-port, or name all nodes with redis+sentinel://."
+		return "This node does not lead. Use its leader-port, give the user +info, or name all nodes with redis+sentinel://."
 	case says("MOVED ") && t.kind != cluster && !says(leader.UseCluster):
 		return "This node does not lead, or another group has the key. Name all nodes with redis+cluster://."
 	case t.kind == socket && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):

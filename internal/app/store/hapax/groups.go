@@ -18,13 +18,13 @@ import (
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
-// errOneGroup is for a URL that names one node.
+// errOneGroup is for a Unix socket.
 var errOneGroup = errors.New("the store has several groups of nodes, and this URL reaches only one. Begin it with redis+cluster:// or rediss+cluster://")
 
 // groupWatch notices whether a server is in a cluster with several groups.
 type groupWatch struct {
 	*finder
-	cluster *redis.ClusterClient // or nil
+	cluster *redis.ClusterClient // nil for a Unix socket
 
 	enabled     atomic.Bool  // INFO has shown cluster_enabled
 	incarnation atomic.Value // of the server that has last answered INFO
@@ -32,9 +32,9 @@ type groupWatch struct {
 	blind       atomic.Bool  // there are several groups, but the user may not ask about them
 }
 
-func watchGroups(rdb redis.UniversalClient) *groupWatch {
+func watchGroups(rdb redis.UniversalClient, r *router) *groupWatch {
 	cluster, _ := rdb.(*redis.ClusterClient)
-	return &groupWatch{finder: newFinder(rdb), cluster: cluster}
+	return &groupWatch{finder: newFinder(rdb, r), cluster: cluster}
 }
 
 // note takes each reply to INFO.
@@ -42,11 +42,19 @@ func (w *groupWatch) note(fields info) {
 	w.enabled.Store(fields["cluster_enabled"] == "1")
 	if w.incarnation.Swap(fields.incarnation()) != fields.incarnation() {
 		w.refused.Store(false)
+		if fields["cluster_nodes"] != "" { // the console learns of the other nodes while this one still answers
+			refresh(context.Background(), w.rdb)
+		}
 	}
 }
 
 // mayAsk avoids questions that a server refuses, because they would fill its ACL log and count as errors.
-func (w *groupWatch) mayAsk() bool { return w.cluster != nil || w.enabled.Load() && !w.refused.Load() }
+func (w *groupWatch) mayAsk() bool {
+	if w.router != nil && (w.router.target.kind == cluster || len(w.router.leaders()) > 1) {
+		return true
+	}
+	return w.enabled.Load() && !w.refused.Load()
+}
 
 // several returns the map of slots if the store is known to have more than one group, and otherwise nil.
 func (w *groupWatch) several(ctx context.Context) *slotmap.State {

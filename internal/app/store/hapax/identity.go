@@ -2,6 +2,7 @@ package hapaxstore
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
@@ -20,15 +21,13 @@ type idCheck struct {
 
 // checkConnection keeps a new connection from being used if the store was replaced, as by a restart on an empty disk.
 func (t *idCheck) checkConnection(ctx context.Context, c *redis.Conn) error {
-	if t.kind == sentinel && t.db != 0 { // go-redis selects no database where it asks for the leader
-		if err := c.Select(ctx, t.db).Err(); err != nil {
-			return err
-		}
+	if t.required == "" {
+		return nil
 	}
 	found, err := valueOf(c.Get(ctx, store.IDKey))
 	if leader.HasCode(err, "MOVED", "CLUSTERDOWN") {
 		if report, failed := askGroups(ctx, c); failed == nil && len(report.State.Others()) > 0 {
-			return t.checkCluster(ctx, report.State.Cluster, err)
+			return t.checkCluster(ctx, report.State, err)
 		} else if failed != nil && !leader.Answered(failed) {
 			return failed
 		}
@@ -41,24 +40,27 @@ func (t *idCheck) checkConnection(ctx context.Context, c *redis.Conn) error {
 
 // checkCluster is for a node that has refused to read the id, and that may still serve other slots. It follows the
 // redirections only once for a cluster, so that the other groups do not depend on the one with the id (E6).
-func (t *idCheck) checkCluster(ctx context.Context, cluster slotmap.ID, err error) error {
-	if t.cluster.Load() == uint64(cluster) {
+func (t *idCheck) checkCluster(ctx context.Context, state *slotmap.State, err error) error {
+	if t.cluster.Load() == uint64(state.Cluster) {
 		return nil
 	}
 	const redirections = 3
 	var found []byte
 	for range redirections {
 		if address, moved := redis.IsMovedError(err); moved {
-			node := redis.NewClient(&redis.Options{
-				Addr: address, Username: t.user, Password: t.password, TLSConfig: t.tls, ContextTimeoutEnabled: true, MaxRetries: -1, DialerRetries: 1,
-			})
+			node := redis.NewClient(t.optionsAt(address))
 			found, err = valueOf(node.Get(ctx, store.IDKey))
 			_ = node.Close() // it has only read
 		}
 	}
+	if err != nil && IsDown(err) {
+		owner := state.Group(state.Runs.At(leader.SlotOf(store.IDKey)).Owner)
+		named := fmt.Errorf("the store's id is in %v: %w", owner, err)
+		return fmt.Errorf("%w", named) // go-redis passes on only what the error of a new connection wraps
+	}
 	err = store.CheckID(t.required, found, err)
 	if err == nil {
-		t.cluster.Store(uint64(cluster))
+		t.cluster.Store(uint64(state.Cluster))
 	}
 	return err
 }

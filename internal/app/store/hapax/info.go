@@ -165,16 +165,16 @@ func (f info) replication() store.Replication {
 	if f["master_link_status"] == "up" {
 		r.Leader = net.JoinHostPort(f["master_host"], f["master_port"])
 	}
-	for _, follower := range f.followers() {
+	for _, follower := range f.list("slave") {
 		r.Followers[follower["ip"]+":"+follower["port"]] = follower.sum("offset")
 	}
 	return r
 }
 
-// followers returns the fields ip, port and offset of each node that answers the leader.
-func (f info) followers() (all []info) {
-	for i := 0; f["slave"+strconv.Itoa(i)] != ""; i++ {
-		all = append(all, parseInfo(strings.NewReplacer(",", "\n", "=", ":").Replace(f["slave"+strconv.Itoa(i)])))
+// list returns the parts of numbered fields, such as slave0:ip=a,port=6379.
+func (f info) list(name string) (all []info) {
+	for i := 0; f[name+strconv.Itoa(i)] != ""; i++ {
+		all = append(all, parseInfo(strings.NewReplacer(",", "\n", "=", ":").Replace(f[name+strconv.Itoa(i)])))
 	}
 	return all
 }

@@ -33,7 +33,8 @@ type group struct {
 // finder finds the leader of every group, also of a group without slots, which CLUSTER SLOTS leaves out. It remembers the
 // nodes, so it still works when those in the URL have left. It is safe from any goroutine.
 type finder struct {
-	rdb redis.UniversalClient
+	rdb    redis.UniversalClient
+	router *router // that of rdb, or nil
 
 	mu      sync.Mutex
 	clients map[string]*redis.Client // by address; nil after Close
@@ -41,8 +42,8 @@ type finder struct {
 }
 
 // newFinder returns a finder that logs in as rdb does, with its TLS. It does not use the network. The caller must close it.
-func newFinder(rdb redis.UniversalClient) *finder {
-	return &finder{rdb: rdb, clients: map[string]*redis.Client{}}
+func newFinder(rdb redis.UniversalClient, r *router) *finder {
+	return &finder{rdb: rdb, router: r, clients: map[string]*redis.Client{}}
 }
 
 // Close closes the clients of the leaders, but not the one that was passed to newFinder.
@@ -139,6 +140,10 @@ func forgotten(id slotmap.ID, groups []group) bool {
 
 // findLeader fills in all of g but its id and nodes.
 func (f *finder) findLeader(ctx context.Context, g *group, seed answer) {
+	if !g.Located() {
+		g.Err = errors.New("it is not in this drill")
+		return
+	}
 	leads := func(a answer) bool { return a.report.Leads && a.report.State.Self == g.ID }
 	a := seed
 	if !leads(a) {
@@ -170,7 +175,7 @@ func (f *finder) addresses(g slotmap.Group) (all []string) {
 
 func (f *finder) remember(answered []string, groups []slotmap.Group) {
 	for _, g := range groups {
-		if !g.Gone {
+		if !g.Gone && g.Located() {
 			answered = append(answered, f.addresses(g)...)
 		}
 	}
@@ -183,6 +188,9 @@ func (f *finder) seeds() []*redis.Client {
 	cluster, ok := f.rdb.(*redis.ClusterClient)
 	if !ok {
 		return []*redis.Client{f.rdb.(*redis.Client)} // a store has no other kind of client
+	}
+	if f.router != nil && f.router.target.kind == single { // only the router knows whether other addresses can be trusted
+		return f.clientsAt(slices.Concat(f.router.target.addrs, f.router.known.confirmed()))
 	}
 	f.mu.Lock()
 	addresses := slices.Concat(f.known, cluster.Options().Addrs)

@@ -13,7 +13,10 @@ import (
 )
 
 // operations implements ops.Store with the records of IDEM and DEDUP.
-type operations struct{ *hapax.Client }
+type operations struct {
+	*hapax.Client
+	finder *finder
+}
 
 // record is an operation with the secrets that are needed to change it.
 type record struct {

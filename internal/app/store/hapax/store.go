@@ -38,8 +38,10 @@ var _ interface {
 } = (*Store)(nil)
 
 // New returns the store behind a client. Closing the store closes the client.
-func New(c *hapax.Client) *Store {
-	groups := watchGroups(c.Redis())
+func New(c *hapax.Client) *Store { return newStore(c, nil) }
+
+func newStore(c *hapax.Client, r *router) *Store {
+	groups := watchGroups(c.Redis(), r)
 	return &Store{client: c, rdb: c.Redis(), inbox: hapaxinbox.New(c), groups: groups, nodes: newNodes(groups.finder)}
 }
 
@@ -47,7 +49,7 @@ func (s *Store) Records(h compat.HTTP, mode operation.Mode) operation.Store {
 	return h.OnServer(s.client, mode)
 }
 
-func (s *Store) Operations() ops.Store { return operations{s.client} }
+func (s *Store) Operations() ops.Store { return operations{s.client, s.groups.finder} }
 
 func (s *Store) Inbox() inbox.Store { return s.inbox }
 
@@ -85,7 +87,7 @@ func (s *Store) Relock(ctx context.Context, key string, ttl time.Duration) error
 	return s.rdb.PExpire(ctx, key, ttl).Err()
 }
 
-// Ping is content with any group. A cluster client would choose one at random, which may be down (E6).
+// Ping needs an answer from any one group, because the first one may be down (E6).
 func (s *Store) Ping(ctx context.Context) error {
 	if s.groups.cluster != nil && s.groups.several(ctx) != nil {
 		return nil
@@ -146,6 +148,9 @@ func (s *Store) isEmpty(ctx context.Context) bool {
 }
 
 func (s *Store) Close() error {
+	if s.groups.router != nil {
+		s.groups.router.scouts.close()
+	}
 	s.nodes.close()
 	s.groups.Close()
 	return s.rdb.Close()

@@ -45,39 +45,31 @@ func (t *Target) String() string {
 // User returns the name under which the server knows this client, also in its audit file.
 func (t *Target) User() string { return cmp.Or(t.user, "default") }
 
-// Client returns a client of a Hapax server, which connects when it is first used. The caller must close its Redis().
-func (t *Target) Client(use store.Options) *hapax.Client {
-	o := &redis.UniversalOptions{
-		Addrs: t.addrs, DB: t.db, MasterName: t.master, TLSConfig: t.tls,
-		Username: t.user, Password: t.password, SentinelUsername: t.user, SentinelPassword: t.password,
-		ContextTimeoutEnabled: true, PoolSize: use.Connections,
-	}
-	if t.kind != socket { // the batches on a socket need larger buffers, and few connections
-		const bufferBytes = 8 << 10 // with the 32 KB of go-redis, the 256 connections of a gateway take 16 MB
-		o.ReadBufferSize, o.WriteBufferSize = bufferBytes, bufferBytes
-	}
-	if use.ID != "" {
-		o.OnConnect = (&idCheck{Target: t, required: use.ID}).checkConnection
-	}
-	if t.kind == cluster {
-		// Otherwise each command sends COMMAND to any nodes until that has once succeeded, which it never does for a user
-		// without the permission. A group that is down would then delay the requests of all others (E6).
-		options := o.Cluster()
-		options.DisableRoutingPolicies = true
-		return hapax.New(redis.NewClusterClient(options))
-	}
+// Open returns the store without using the network. The caller must close it.
+func (t *Target) Open(use store.Options) *Store {
 	if t.kind != socket {
-		return hapax.New(redis.NewUniversalClient(o))
+		r := newRouter(t, use)
+		return newStore(hapax.New(r.rdb), r)
 	}
-	simple := o.Simple()
-	simple.Network = "unix"
-	rdb := redis.NewClient(simple)
+	rdb := redis.NewClient(&redis.Options{
+		Network: "unix", Addr: t.addrs[0], DB: t.db, Username: t.user, Password: t.password,
+		ContextTimeoutEnabled: true, PoolSize: use.Connections,
+		OnConnect: (&idCheck{Target: t, required: use.ID}).checkConnection,
+	})
 	rdb.AddHook(&batcher{rdb: rdb})
-	return hapax.New(rdb)
+	return New(hapax.New(rdb))
 }
 
-// Open returns the store without using the network. The caller must close it.
-func (t *Target) Open(use store.Options) *Store { return New(t.Client(use)) }
+// Client returns the client of a new store. The caller must close its Redis().
+func (t *Target) Client(use store.Options) *hapax.Client { return t.Open(use).client }
+
+// optionsAt returns the options for a client of one node that retries nothing.
+func (t *Target) optionsAt(address string) *redis.Options {
+	return &redis.Options{
+		Addr: address, DB: t.db, Username: t.user, Password: t.password, TLSConfig: t.tls,
+		ContextTimeoutEnabled: true, MaxRetries: -1, DialerRetries: 1,
+	}
+}
 
 // Location describes the store for traces.
 func (t *Target) Location() store.Location {

@@ -1,0 +1,60 @@
+package hapaxstore
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+)
+
+// says returns the view of a node in the store with this id.
+func says(address, id, leader string) view {
+	return view{address: address, ids: []string{id}, slots: allAt(leader, address), members: []string{leader, address}}
+}
+
+func TestOneOldViewDoesNotDecide(t *testing.T) {
+	ofAnotherGroup := view{address: "x", slots: allAt("a", "b", "c")}
+	for name, views := range map[string][]view{
+		"a leader that is cut off": {says("a", "1", "a"), says("b", "1", "b"), says("c", "1", "b")},
+		"other groups lag":         {ofAnotherGroup, ofAnotherGroup, says("c", "1", "b")},
+		"a node knows no leader":   {{address: "a"}, says("c", "1", "b")},
+	} {
+		for range 50 { // the views are shuffled
+			require.Equal(t, "b", elect(views)[0].Nodes[0].Addr, name)
+		}
+	}
+}
+
+func TestAnAddressThatPassesToAnotherStore(t *testing.T) {
+	var known knownNodes
+	trusted := func(views ...view) []string {
+		known.learn(&Target{kind: cluster, addrs: []string{"a"}}, views)
+		return known.confirmed()
+	}
+	require.Equal(t, []string{"a", "b"}, trusted(says("a", "1", "a"), says("b", "1", "a")))
+	require.Empty(t, trusted(says("b", "2", "z")), "an announced address")
+	require.NotContains(t, known.addresses(), "z")
+	require.Equal(t, []string{"b"}, trusted(says("a", "2", "a"), says("b", "1", "b")), "the URL's, while the store answers")
+	require.Equal(t, []string{"a"}, trusted(says("a", "2", "a")), "the URL's, as after a restore")
+	require.Empty(t, trusted(says("b", "1", "b")), "there is no way back")
+}
+
+func TestARedirectionToAnotherStoreIsRefused(t *testing.T) {
+	other, network := testserver.StartPaced(t), testserver.StartProxy(t, testserver.StartPaced(t).Addr)
+	s := opened(t, "redis", network.Addr)
+	network.Answer("payment", "-MOVED 1 "+other.Addr+"\r\n")
+	_, err := s.client.DedupClaim(t.Context(), "payment", time.Hour, time.Hour)
+	require.ErrorContains(t, err, "not known to be one of its nodes")
+	require.Equal(t, operation.Refused, operation.KindOf(err))
+	for range 20 {
+		require.NoError(t, s.Ping(t.Context()), "a command without a key stays with the URL")
+	}
+}
+
+func TestASentinelURLRefusesAStandaloneServer(t *testing.T) {
+	s := opened(t, "redis+sentinel", testserver.StartPaced(t).Addr)
+	require.ErrorContains(t, s.Ping(t.Context()), "is standalone")
+}
