@@ -29,7 +29,7 @@ var registryMutations = []mutation{
 		"	case !p.Stores, !slices.Contains(all, p.Prefix()):", "	case len(all) >= 0:",
 		"gateway.TestEachServiceGetsOnlyItsOwnEvents", false},
 	{e3, "a route without an inbox delivers another service's events", "internal/app/gateway/delivery/watch.go",
-		"refreshView() == nil && !in.isForeign()", "!in.isForeign()",
+		"refreshView() == nil && !in.isForeign()", "refreshView != nil && !in.isForeign()",
 		"gateway.TestARouteWithoutAnInboxLeavesThatOfAnotherService", false},
 	{e3, "another service's event is signed again", "internal/app/gateway/delivery/secrets.go",
 		"	if ours {", "	if ours || true {",
