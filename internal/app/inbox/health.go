@@ -206,18 +206,21 @@ func (h *health) see(now time.Time, w Work) {
 			h.ticks++
 			seen, q.served = sighting{now, slices.ContainsFunc(w.Deliveries, func(d Delivery) bool { return d.ID == run.ID })}, h.ticks
 		} else if !seen.since.IsZero() && now.Sub(seen.since) >= hangTime {
-			if seen.since, q.hung = (time.Time{}), true; !seen.own {
+			seen.since, q.hung = (time.Time{}), true
+			if !seen.own {
 				h.queue(now, run.Queue.afterHang()).hung = true
 			}
 		}
 		if seen.since.IsZero() {
 			h.lastHang = now
 		}
-		if runs[run] = seen; h.trusts(now, q) {
+		runs[run] = seen
+		if h.trusts(now, q) {
 			trusted++
 		}
 	}
-	if h.runs = runs; trusted > max(1, h.rules.Concurrency/4) {
+	h.runs = runs
+	if trusted > max(1, h.rules.Concurrency/4) {
 		h.crowded = now.Add(trustTime)
 	}
 	for _, name := range w.RetryQueues {
@@ -243,7 +246,8 @@ func (h *health) probe(now time.Time) (granted bool) {
 			next = name
 		}
 	}
-	if h.lastProbe = now; next != "" {
+	h.lastProbe = now
+	if next != "" {
 		h.queues[next].probed = now
 		h.grant(now, h.queues[next], 1)
 	}
@@ -308,20 +312,23 @@ func (h *health) succeed(now time.Time, d Delivery) {
 // fail notes a request that the service has got, and what becomes of its event.
 func (h *health) fail(now time.Time, d Delivery, a Attempt, report Report) {
 	q := h.queue(now, d.Queue)
-	if q.unanswered = a.Status == 0; !q.unanswered {
+	q.unanswered = a.Status == 0
+	if !q.unanswered {
 		q.crashes = 0
 	} else if report.State == Waiting { // the event takes the suspicion along, with this delivery counted
 		next := h.queue(now, report.Queue)
 		next.crashes = max(next.crashes, min(q.crashes+1, mostCrashes))
 	}
-	if q.hung = a.Took >= hangTime; report.State == Waiting { // this also corrects what see has assumed
+	q.hung = a.Took >= hangTime
+	if report.State == Waiting { // this also corrects what see has assumed
 		h.queue(now, report.Queue).hung = q.hung
 	}
 	if d.Late < 0 {
 		h.recovery.credit--
 	}
 	if d.Queue.IsRetry() {
-		if q.failed, q.credit = true, max(0, q.credit-1); report.State == Waiting { // a dead letter causes no more load
+		q.failed, q.credit = true, max(0, q.credit-1)
+		if report.State == Waiting { // a dead letter causes no more load
 			q.restUntil = now.Add(min(h.rules.RetryDelay, shortPause))
 		}
 		return
@@ -345,7 +352,8 @@ func (h *health) miss(now time.Time, d Delivery) {
 			q.unanswered, q.crashes = false, min(q.crashes+1, mostCrashes)
 		}
 	}
-	if h.queue(now, d.Queue).hung = false; h.failingSince.IsZero() {
+	h.queue(now, d.Queue).hung = false
+	if h.failingSince.IsZero() {
 		h.failingSince = now
 	}
 }

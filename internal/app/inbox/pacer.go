@@ -88,7 +88,8 @@ func (p *Pacer) Limits(now time.Time) Limits {
 		p.lastDown = now
 	}
 	l := p.limits(now)
-	if l.Cursor, l.Down = p.cursor, p.down; now.Before(p.notBefore) {
+	l.Cursor, l.Down = p.cursor, p.down
+	if now.Before(p.notBefore) {
 		l.Running = 0
 	}
 	if p.down { // hung queues come last: their tries would not show that the service is back
@@ -176,7 +177,8 @@ func (p *Pacer) Report(now time.Time, d Delivery, r Result, jitter float64) Repo
 	case Duplicate:
 		report.State = Delivered
 	case Unreachable: // it keeps its place, so the backlog stays in order
-		if p.miss(now, d); !p.down {
+		p.miss(now, d)
+		if !p.down {
 			p.down = true
 			p.pauseWhileDown(now)
 		}

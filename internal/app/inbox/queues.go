@@ -133,7 +133,8 @@ type Choice struct {
 // Allowance returns how many events Interval allows now, and from when on. nextMicro is the stored time of the next event.
 func (l Limits) Allowance(nowMicro, nextMicro int64) (events int, fromMicro int64) {
 	intervalMicro := l.Interval.Microseconds()
-	if events, fromMicro = l.Running, nowMicro; intervalMicro > 0 {
+	events, fromMicro = l.Running, nowMicro
+	if intervalMicro > 0 {
 		if nextMicro <= nowMicro+intervalMicro { // otherwise the rate has changed
 			// A turn that comes up to 10 ms late catches up, because a timer is not exact.
 			fromMicro = max(nextMicro, nowMicro-min(intervalMicro*100, 10_000))
@@ -170,7 +171,8 @@ func (l Limits) Pick(running []Run, fresh, retries []Front, most int) Choice {
 	takeFrom := func(group int) bool {
 		for len(groups[group]) > 0 {
 			f := groups[group][0]
-			if groups[group] = groups[group][1:]; len(f.Events) == 0 || !p.allow(f.Queue) {
+			groups[group] = groups[group][1:]
+			if len(f.Events) == 0 || !p.allow(f.Queue) {
 				continue
 			}
 			e := f.Events[0]
@@ -188,7 +190,8 @@ func (l Limits) Pick(running []Run, fresh, retries []Front, most int) Choice {
 		return false
 	}
 	for idle := 0; idle < len(groups) && len(c.Taken) < most && p.all < l.Running; c.Cursor.Group = (c.Cursor.Group + 1) % len(groups) {
-		if idle++; takeFrom(c.Cursor.Group) {
+		idle++
+		if takeFrom(c.Cursor.Group) {
 			idle = 0
 		}
 	}
@@ -236,7 +239,8 @@ func (p *places) add(q Queue) {
 	}
 	if q.IsRetry() {
 		p.retriesOfLane[q.Lane()]++
-		if p.retries++; hung {
+		p.retries++
+		if hung {
 			p.hungRetries++
 		}
 	}

@@ -19,9 +19,9 @@ import (
 type Store interface {
 	// GroupOfRoute names the group of nodes that has an inbox, as store.Store.GroupOf does for a key. It does not use the network.
 	GroupOfRoute(route string) string
-	// Attend makes routes of one group known to Routes, and notes that a gateway delivers their events. It returns
+	// Heartbeat makes routes of one group known to Routes, and notes that a gateway delivers their events. It returns
 	// ErrUnfit if the store cannot keep events safe.
-	Attend(ctx context.Context, routes ...string) error
+	Heartbeat(ctx context.Context, routes ...string) error
 	// Backlogged returns those of the routes that have a waiting event. It costs much less than a turn for each.
 	Backlogged(ctx context.Context, routes ...string) ([]string, error)
 	// Add stores an event as Waiting, and returns "". If the inbox has this id, it returns that event's state instead.
@@ -107,10 +107,10 @@ type Status struct {
 	Moving                   bool          // there is an old store
 	Paused                   bool
 	Down                     bool // the service is unreachable
-	Unattended               bool // no gateway has called Attend for UnattendedAfter
+	Unattended               bool // no gateway has called Heartbeat for UnattendedAfter
 }
 
-// UnattendedAfter is several times the pause between a gateway's calls of Attend.
+// UnattendedAfter is several times the pause between a gateway's calls of Heartbeat.
 const UnattendedAfter = time.Minute
 
 // Entry is what a store knows about an event, without its request.

@@ -54,7 +54,7 @@ func openMoves(t *testing.T) *moves {
 	m := &moves{T: t, client: hapax.New(rdb), layout: layoutOf(t, "path: /a", "path: /b", "path: /c")}
 	m.Store = hapaxinbox.New(m.client)
 	for _, p := range m.layout {
-		require.NoError(t, m.Attend(t.Context(), p.Inbox))
+		require.NoError(t, m.Heartbeat(t.Context(), p.Inbox))
 	}
 	return m
 }

@@ -81,7 +81,7 @@ func (set *Set) heartbeat(all []*Inbox) (err error) {
 func (set *Set) heartbeatToGroup(batch []*Inbox) error {
 	ctx, cancel := context.WithTimeout(set.retired, batch[0].route.Operations.Timeout)
 	defer cancel()
-	if err := set.host.Store.Attend(ctx, namesOf(batch)...); err != nil {
+	if err := set.host.Store.Heartbeat(ctx, namesOf(batch)...); err != nil {
 		return err
 	}
 	err := set.endHandovers(ctx, batch)

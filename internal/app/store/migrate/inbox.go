@@ -34,8 +34,8 @@ type draining struct {
 
 func (d *draining) GroupOfRoute(route string) string { return d.to.GroupOfRoute(route) }
 
-func (d *draining) Attend(ctx context.Context, routes ...string) error {
-	return errors.Join(d.to.Attend(ctx, routes...), d.old.Attend(ctx, routes...))
+func (d *draining) Heartbeat(ctx context.Context, routes ...string) error {
+	return errors.Join(d.to.Heartbeat(ctx, routes...), d.old.Heartbeat(ctx, routes...))
 }
 
 func (d *draining) Backlogged(ctx context.Context, routes ...string) ([]string, error) {

@@ -188,7 +188,7 @@ func permissions(s *scene) {
 	require.ErrorIs(s, p.Probe(s.Context(), "shop:"), store.ErrFull)
 	s.exec(`GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA permissions TO plain`)
 	require.NoError(s, p.Probe(s.Context(), "shop:"))
-	require.NoError(s, p.Inbox().Attend(s.Context(), "/"))
+	require.NoError(s, p.Inbox().Heartbeat(s.Context(), "/"))
 	require.Len(s, p.maintainOnce(s.Context()), 1, "only fsync")
 }
 

@@ -109,7 +109,7 @@ func (s site) fill(in store.Store, name string) {
 
 func (s site) put(in inbox.Store, id string) {
 	s.Helper()
-	require.NoError(s, in.Attend(s.Context(), "/"))
+	require.NoError(s, in.Heartbeat(s.Context(), "/"))
 	(&storetest.Inbox{T: s.T, Store: in, Route: "/"}).Put(id)
 }
 
@@ -145,7 +145,7 @@ func (s site) wantRefusal(in store.Store, text string) {
 	require.ErrorContains(s, err, text)
 	require.False(s, IsDown(err))
 	require.ErrorContains(s, in.Probe(s.Context(), "shop:"), text)
-	require.ErrorContains(s, in.Inbox().Attend(s.Context(), "/"), text)
+	require.ErrorContains(s, in.Inbox().Heartbeat(s.Context(), "/"), text)
 	q := request(in, operation.Hold, "refused")
 	_, err = q.Store.Claim(s.Context(), q, operation.Attempt{ID: operation.NewID()})
 	require.ErrorContains(s, err, text)
@@ -201,7 +201,7 @@ func (s site) outOfSight() {
 	require.ErrorContains(s, s.tool("app", path).Ping(s.Context()), "there is no table hapax_httpidem, but there is public.hapax_httpidem")
 	_, err := s.tool("app", path).Status(s.Context())
 	require.Error(s, err)
-	require.Error(s, s.tool("app", path).Inbox().Attend(s.Context(), "/"))
+	require.Error(s, s.tool("app", path).Inbox().Heartbeat(s.Context(), "/"))
 	require.Empty(s, s.tablesIn("a.B"))
 	s.wantWarnings(s.as("app", path), "but public.hapax_httpidem has records")
 	s.fill(s.as("app", path), "a")

@@ -60,7 +60,7 @@ var routes atomic.Int64
 // Open makes a new route known to the store.
 func Open(t *testing.T, store inbox.Store) *Inbox {
 	b := &Inbox{t, store, fmt.Sprint("/hooks/", routes.Add(1))}
-	require.NoError(t, store.Attend(t.Context(), b.Route))
+	require.NoError(t, store.Heartbeat(t.Context(), b.Route))
 	return b
 }
 
@@ -451,7 +451,7 @@ func tidy(b *Inbox) {
 func anyBytes(b *Inbox) {
 	const odd = "\x00\xff\\'\"{,} %"
 	b.Route += odd
-	require.NoError(b, b.Attend(b.Context(), b.Route))
+	require.NoError(b, b.Heartbeat(b.Context(), b.Route))
 	e := Event("a" + odd + ":" + odd)
 	e.Type, e.SenderID, e.URI = odd, odd, odd
 	_, err := b.Add(b.Context(), b.Route, e)
@@ -524,7 +524,7 @@ func crowd(b *Inbox) {
 func severalRoutes(b *Inbox) {
 	queued, idle := &Inbox{b.T, b.Store, b.Route + "/queued"}, &Inbox{b.T, b.Store, b.Route + "/idle"}
 	all := []string{b.Route, queued.Route, idle.Route}
-	require.NoError(b, b.Attend(b.Context(), all...))
+	require.NoError(b, b.Heartbeat(b.Context(), all...))
 	require.False(b, queued.Status().Unattended || idle.Status().Unattended)
 	backlogged := func(want ...string) {
 		found, err := b.Backlogged(b.Context(), all...)

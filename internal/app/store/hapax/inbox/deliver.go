@@ -49,7 +49,7 @@ func (s *Store) Backlogged(ctx context.Context, routes ...string) (found []strin
 // Exchange implements inbox.Store.
 func (s *Store) Exchange(ctx context.Context, route string, t inbox.Turn) (inbox.Work, error) {
 	if len(t.Reports) > 0 {
-		_ = s.reserve(ctx, route, len(t.Reports)*overheadBytes) // only to make room for the next operations
+		_ = s.reserve(ctx, route, len(t.Reports)*overheadBytes) // only to free memory for the next operations
 	}
 	reply, err := s.run(ctx, exchangeScript, route, argumentsOf(t)...).Slice()
 	if err != nil || len(reply) == 0 { // a later turn has overtaken this one
@@ -121,8 +121,10 @@ func (s *Store) deliveries(ctx context.Context, route string, turn int64, taken 
 	}
 	for i, row := range taken {
 		d := inbox.Delivery{ID: row[0], Turn: turn, Queue: inbox.Queue(row[1]), Late: durationOf(row[4]), Received: timeOf(row[2])}
-		if d.Progress, d.Err = inbox.DecodeProgress([]byte(row[3])); d.Err == nil {
-			if d.Event, d.Err, err = s.event(ctx, route, d.ID, row[2], records[i]); err != nil {
+		d.Progress, d.Err = inbox.DecodeProgress([]byte(row[3]))
+		if d.Err == nil {
+			d.Event, d.Err, err = s.event(ctx, route, d.ID, row[2], records[i])
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -156,11 +158,12 @@ func (s *Store) Tidy(ctx context.Context, route string, retention time.Duration)
 		}
 	}
 	for forgotten := 1; forgotten > 0; {
-		if forgotten, err = s.run(ctx, forgetScript, route, retention.Microseconds(), forgetStep).Int(); err != nil {
+		forgotten, err = s.run(ctx, forgetScript, route, retention.Microseconds(), forgetStep).Int()
+		if err != nil {
 			return lost, err
 		}
 	}
-	// If a gateway returns meanwhile, its next call of Attend names the route again.
+	// If a gateway returns meanwhile, its next call of Heartbeat names the route again.
 	status, err := statusOf(route, s.run(ctx, statusScript, route))
 	if err == nil && status.Unattended && status.Waiting+status.Delivered+status.Dead == 0 {
 		err = leader.Follow(ctx, s.rdb, routesKey, func() error { return s.rdb.SRem(ctx, routesKey, route).Err() })

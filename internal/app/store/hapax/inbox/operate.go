@@ -177,7 +177,8 @@ func (s *Store) Get(ctx context.Context, route, id string) (inbox.Entry, *inbox.
 	}
 	e := found[0]
 	event, fault, err := s.event(ctx, route, id, e.received, e.first)
-	if e.Erased = errors.Is(fault, inbox.ErrNoBody); e.Erased {
+	e.Erased = errors.Is(fault, inbox.ErrNoBody)
+	if e.Erased {
 		fault = nil
 	} else if event != nil {
 		e.URL = event.URL()
@@ -270,7 +271,8 @@ func (s *Store) Apply(ctx context.Context, route string, a inbox.Action, seen in
 			}
 			e := found[at]
 			var after inbox.Progress
-			if after, errs[i] = e.ProgressAfter(a, seen, time.Now()); errs[i] == nil {
+			after, errs[i] = e.ProgressAfter(a, seen, time.Now())
+			if errs[i] == nil {
 				replies[i] = run(ctx, pipe, []string{keyOf(route)}, string(a), id, string(e.State), e.progress, after.Encode(), e.Order, e.first.label, a.Interrupts(seen))
 				run = applyScript.EvalSha
 			}

@@ -113,7 +113,8 @@ func (s *Store) event(ctx context.Context, route, id, received string, first rec
 		last = next[0]
 		data = append(data, last.value...)
 	}
-	if e, fault = inbox.DecodeEvent(data); fault == nil && e.ID != id { // the server's clock was set back by a restore
+	e, fault = inbox.DecodeEvent(data)
+	if fault == nil && e.ID != id { // the server's clock was set back by a restore
 		e, fault = nil, inbox.ErrNoBody
 	}
 	return e, cmp.Or(last.err, fault), nil

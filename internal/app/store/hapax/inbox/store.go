@@ -23,10 +23,10 @@ import (
 
 // Store implements inbox.Store.
 type Store struct {
-	client *hapax.Client
-	rdb    redis.UniversalClient
-	rooms  sync.Map                 // of each group, by its name
-	routes atomic.Pointer[[]string] // as they were last read
+	client    *hapax.Client
+	rdb       redis.UniversalClient
+	headrooms sync.Map                 // of each group, by its name
+	routes    atomic.Pointer[[]string] // as they were last read
 }
 
 var _ inbox.Store = (*Store)(nil)
@@ -66,15 +66,15 @@ func source(allowOOM bool, names ...string) string {
 }
 
 var (
-	addScript      = script(false, "queue", "records", "add")
-	exchangeScript = script(true, "queue", "records", "pick", "progress", "exchange")
-	applyScript    = script(true, "queue", "records", "apply")
-	forgetScript   = script(true, "records", "forget")
-	keepScript     = script(true, "records", "keep")
-	entriesScript  = script(false, "entries")
-	statusScript   = script(false, "status")
-	attendScript   = script(true, "attend")
-	pauseScript    = script(true, "pause")
+	addScript       = script(false, "queue", "records", "add")
+	exchangeScript  = script(true, "queue", "records", "pick", "progress", "exchange")
+	applyScript     = script(true, "queue", "records", "apply")
+	forgetScript    = script(true, "records", "forget")
+	keepScript      = script(true, "records", "keep")
+	entriesScript   = script(false, "entries")
+	statusScript    = script(false, "status")
+	heartbeatScript = script(true, "heartbeat")
+	pauseScript     = script(true, "pause")
 )
 
 // run runs a script for a route. A script may run twice, because go-redis repeats it if the connection breaks.
@@ -122,14 +122,14 @@ func (s *Store) runForEach(ctx context.Context, script *redis.Script, routes []s
 // GroupOfRoute implements inbox.Store.
 func (s *Store) GroupOfRoute(route string) string { return leader.GroupOf(s.rdb, keyOf(route)) }
 
-// Attend implements inbox.Store.
-func (s *Store) Attend(ctx context.Context, routes ...string) error {
+// Heartbeat implements inbox.Store.
+func (s *Store) Heartbeat(ctx context.Context, routes ...string) error {
 	if len(routes) == 0 {
 		return nil
 	}
 	err := s.checkServer(ctx, routes[0])
 	if err == nil {
-		_, err = s.runForEach(ctx, attendScript, routes)
+		_, err = s.runForEach(ctx, heartbeatScript, routes)
 	}
 	if err == nil {
 		err = s.addToSet(ctx, routesKey, routes...)

@@ -33,7 +33,7 @@ func start(t *testing.T, flags ...string) *Store {
 func TestStore(t *testing.T) {
 	s := start(t)
 	storetest.Run(t, s)
-	for _, state := range []hapax.State{hapax.Claimed, hapax.Unknown} {
+	for _, state := range []hapax.ClaimState{hapax.Claimed, hapax.Unknown} {
 		for key, err := range s.client.DedupScan(t.Context(), state, hapax.Search{}) {
 			t.Errorf("an event looks like an open operation: %s %v", key, err)
 		}
@@ -47,24 +47,24 @@ func TestStoreWithAllRestrictions(t *testing.T) {
 	admin := connect(t, &redis.UniversalOptions{Addrs: []string{addr}}).rdb
 	user := &redis.UniversalOptions{Addrs: []string{addr}, IsClusterMode: true, Username: "gateway", Password: "secret"}
 	require.NoError(t, admin.ACLSetUser(t.Context(), "gateway", "on", ">secret", "~httpidem:*", "+dedup", "+cluster|slots", "+command").Err())
-	require.ErrorIs(t, connect(t, user).Attend(t.Context(), "/"), inbox.ErrUnfit)
+	require.ErrorIs(t, connect(t, user).Heartbeat(t.Context(), "/"), inbox.ErrUnfit)
 	require.NoError(t, admin.ACLSetUser(t.Context(), "gateway", strings.Fields("~hapax-inbox:* +eval +evalsha +@sortedset +@hash +@set +time +exists +pttl +del +info")...).Err())
 	storetest.Run(t, connect(t, user))
 }
 
 func TestUnfitServers(t *testing.T) {
 	s := start(t, "--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru")
-	require.NoError(t, s.Attend(t.Context(), "/"))
+	require.NoError(t, s.Heartbeat(t.Context(), "/"))
 	require.NoError(t, s.rdb.ConfigSet(t.Context(), "idem-evict", "yes").Err())
-	require.ErrorContains(t, s.Attend(t.Context(), "/"), "idem-evict no")
+	require.ErrorContains(t, s.Heartbeat(t.Context(), "/"), "idem-evict no")
 	require.NoError(t, s.rdb.ConfigSet(t.Context(), "maxmemory-policy", "allkeys-lru").Err())
-	require.ErrorContains(t, s.Attend(t.Context(), "/"), "allkeys-lru would evict")
+	require.ErrorContains(t, s.Heartbeat(t.Context(), "/"), "allkeys-lru would evict")
 	_, err := s.Add(t.Context(), "/", storetest.Event("a"))
 	require.ErrorIs(t, err, inbox.ErrUnfit)
 
 	proxy := testserver.StartProxy(t, s.rdb.(*redis.Client).Options().Addr)
 	proxy.Answer("erase", "-ERR unknown DEDUP action\r\n")
-	require.ErrorContains(t, connect(t, &redis.UniversalOptions{Addrs: []string{proxy.Addr}}).Attend(t.Context(), "/"), "Upgrade the server")
+	require.ErrorContains(t, connect(t, &redis.UniversalOptions{Addrs: []string{proxy.Addr}}).Heartbeat(t.Context(), "/"), "Upgrade the server")
 }
 
 func TestBacklogLeavesMemoryForItsDelivery(t *testing.T) {
@@ -82,7 +82,7 @@ func TestBacklogLeavesMemoryForItsDelivery(t *testing.T) {
 	require.NoError(t, err)
 
 	require.NoError(t, s.rdb.ConfigSet(t.Context(), "maxmemory", "1mb").Err())
-	require.NoError(t, s.Attend(t.Context(), b.Route))
+	require.NoError(t, s.Heartbeat(t.Context(), b.Route))
 	w := b.Worker("w")
 	require.NotEmpty(t, w.Take())
 	w.Report("0", inbox.Dead, 0).Take()
@@ -132,7 +132,7 @@ func TestDeliveredEventsMakeRoomOnALowDisk(t *testing.T) {
 	w.Take()
 	require.Zero(t, b.Status().Evicted)
 	freeBytes--
-	s.rooms.Clear()
+	s.headrooms.Clear()
 	for i := range 30 {
 		b.Put(fmt.Sprint("new", i))
 	}

@@ -49,7 +49,7 @@ type change struct {
 // newChange queues the lock and the query for the route's row. The caller adds its own queries, and calls send.
 func newChange(conn connection, route string) *change {
 	c := &change{Batch: begin(), conn: conn, route: route, writable: map[string]bool{}, countsToChange: map[inbox.State]int64{}}
-	limitLockWaits(c.Batch, conn.patience/2) // see endSilentSessions
+	limitLockWaits(c.Batch, conn.silenceLimit/2) // after this timeout, the caller looks for a dead session that has the lock
 	lock(c.Batch, route, 0)
 	c.Queue(`SELECT `+nowMicro+`, paused IS TRUE, down IS TRUE, coalesce(next, 0), coalesce(workers, '{}') FROM (SELECT) one LEFT JOIN hapax_inbox_routes ON route = $1`, []byte(route)).
 		QueryRow(func(r pgx.Row) error {
@@ -81,7 +81,8 @@ func (c *change) set(r *row, state inbox.State, dueMicro int64) {
 			c.lines, dueMicro = append(c.lines, r.line), 0 // flush decides whether it is the first of its line
 		}
 	}
-	if r.state, r.due, r.worker, r.turn = state, dueMicro, "", 0; state == "" {
+	r.state, r.due, r.worker, r.turn = state, dueMicro, "", 0
+	if state == "" {
 		c.gone = append(c.gone, r.id)
 	} else {
 		c.updated = append(c.updated, r)
@@ -115,14 +116,16 @@ WHERE route = $1 AND due = 0 AND worker = '' AND id = ANY (ARRAY(
 // finish queues all that is left, and the commit.
 func (c *change) finish() {
 	c.flush()
-	if delete(c.countsToChange, ""); len(c.countsToChange) > 0 {
+	delete(c.countsToChange, "")
+	if len(c.countsToChange) > 0 {
 		names := slices.Collect(maps.Keys(c.countsToChange))
 		c.Queue(`INSERT INTO hapax_inbox_counts AS c SELECT $1::bytea, name, 0, events FROM unnest($2::text[], $3::bigint[]) u (name, events)
 			ON CONFLICT (route, name, slot) DO UPDATE SET events = c.events + excluded.events`,
 			[]byte(c.route), column(names, func(s inbox.State) string { return string(s) }), column(names, func(s inbox.State) int64 { return c.countsToChange[s] }))
 	}
 	workers, _ := json.Marshal(c.workers) // it has only numbers
-	if c.shared.workers = string(workers); c.shared != c.stored {
+	c.shared.workers = string(workers)
+	if c.shared != c.stored {
 		c.Queue(`INSERT INTO hapax_inbox_routes (route, down, next, workers) VALUES ($1, $2, $3, $4)
 			ON CONFLICT (route) DO UPDATE SET down = $2, next = $3, workers = $4`, []byte(c.route), c.down, c.nextMicro, c.shared.workers)
 	}

@@ -17,7 +17,7 @@ type turn struct {
 	*change
 	inbox.Turn
 	work    inbox.Work
-	holds   bool // this worker
+	holds   bool // this worker has events after the turn, so it needs a lease
 	limited bool // rate allows no more events
 	picked  []inbox.Queued
 
@@ -42,7 +42,8 @@ func (s *Store) ExchangeFirst(ctx context.Context, route string, asked inbox.Tur
 		work, left = t.work, t.left()
 		return err
 	})
-	if s.endSilentSessions(ctx, route, err); err != nil {
+	s.endSilentSessions(ctx, route, err)
+	if err != nil {
 		return inbox.Work{}, left, err
 	}
 	return work, left, nil
@@ -96,7 +97,8 @@ func (t *turn) delivery(e inbox.Queued, r *row, request []byte) inbox.Delivery {
 	if e.Queue.IsRetry() && t.nowMicro+e.DueIn.Microseconds() != r.received {
 		d.Late = -e.DueIn
 	}
-	if d.Progress, d.Err = inbox.DecodeProgress(r.progress); d.Err == nil {
+	d.Progress, d.Err = inbox.DecodeProgress(r.progress)
+	if d.Err == nil {
 		d.Event, d.Err = decodeRequest(request)
 	}
 	return d
@@ -148,7 +150,8 @@ func (t *turn) requeue(ctx context.Context, abandoned []*row) error {
 
 func (t *turn) report(r *row, report inbox.Report) {
 	erases, progress := t.Erases(report)
-	if r.progress = progress.Encode(); erases {
+	r.progress = progress.Encode()
+	if erases {
 		t.erased = append(t.erased, r.id)
 	}
 	switch {
@@ -180,7 +183,8 @@ func (t *turn) pick(ctx context.Context) error {
 	if t.picked != nil && t.Interval > 0 {
 		t.nextMicro = allowedMicro
 	}
-	if t.limited = allowedMicro > t.nowMicro; t.limited {
+	t.limited = allowedMicro > t.nowMicro
+	if t.limited {
 		t.work.Next = time.Duration(allowedMicro-t.nowMicro) * time.Microsecond
 	}
 	return nil
@@ -242,7 +246,8 @@ func (t *turn) renewLease() {
 func (t *turn) left() inbox.Limits {
 	l := t.Limits
 	for _, run := range t.work.Running {
-		if l.Running = max(0, l.Running-1); run.Queue.IsRetry() {
+		l.Running = max(0, l.Running-1)
+		if run.Queue.IsRetry() {
 			l.Retries = max(0, l.Retries-1)
 		}
 	}

@@ -26,7 +26,8 @@ func (s *Store) MergeLanes(ctx context.Context, route string) (err error) {
 		lock(b, route, 0)
 		limitLockWaits(b, rowWait)
 		b.Queue(mergeSQL, []byte(route), receivedMicro, id, mergeStep).Query(func(rows pgx.Rows) error {
-			if more = rows.Next(); more {
+			more = rows.Next()
+			if more {
 				return rows.Scan(&receivedMicro, &id)
 			}
 			return nil

@@ -35,7 +35,8 @@ func (c *change) setAside(r *row, seen, next inbox.Mark) error {
 	} else if !c.writable[string(r.id)] {
 		return errLocked
 	}
-	if r.progress = progress.Encode(); next.State == inbox.Delivered {
+	r.progress = progress.Encode()
+	if next.State == inbox.Delivered {
 		c.erased = append(c.erased, r.id)
 	}
 	c.set(r, next.State, 0)

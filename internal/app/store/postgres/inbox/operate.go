@@ -69,7 +69,8 @@ func (s *Store) Get(ctx context.Context, route, id string) (inbox.Entry, *inbox.
 	}
 	(*found)[0].url, _ = inbox.URLIn(requests[id])
 	entry := (*found)[0].entry()
-	if entry.Erased = requests[id] == nil; entry.Erased {
+	entry.Erased = requests[id] == nil
+	if entry.Erased {
 		return entry, nil, nil
 	}
 	event, err := inbox.DecodeEvent(requests[id])
@@ -132,7 +133,8 @@ SELECT e.* FROM unnest($2::text[]) s, LATERAL (
 func (s *Store) addURLs(ctx context.Context, route string, rows []*row) error {
 	for _, r := range rows {
 		var ok bool
-		if r.url, ok = inbox.URLIn(r.start); !ok && !r.erased {
+		r.url, ok = inbox.URLIn(r.start)
+		if !ok && !r.erased {
 			b := begin()
 			requests := selectRequests(b, route, []string{string(r.id)})
 			if err := s.commit(ctx, b); err != nil {
@@ -177,7 +179,8 @@ func (c *change) apply(a inbox.Action, seen inbox.State, r *row, nowMicro int64)
 	} else if !c.writable[string(r.id)] {
 		return errLocked
 	}
-	switch r.progress = progress.Encode(); {
+	r.progress = progress.Encode()
+	switch {
 	case a == inbox.Drop:
 		if r.state != inbox.Delivered {
 			c.countsToChange[dropped]++
@@ -187,7 +190,8 @@ func (c *change) apply(a inbox.Action, seen inbox.State, r *row, nowMicro int64)
 		c.erased = append(c.erased, r.id)
 		c.set(r, r.state, 0)
 	case r.state == inbox.Waiting && r.worker == "": // it keeps its place in its line
-		if r.queue = inbox.Requested; r.due > 0 {
+		r.queue = inbox.Requested
+		if r.due > 0 {
 			r.due = nowMicro
 		}
 		c.set(r, r.state, r.due)

@@ -21,12 +21,12 @@ WITH renewed AS (
 )
 SELECT unnest($1::bytea[]) EXCEPT SELECT route FROM renewed EXCEPT SELECT route FROM added`
 
-// Attend implements inbox.Store.
-func (s *Store) Attend(ctx context.Context, routes ...string) error {
+// Heartbeat implements inbox.Store.
+func (s *Store) Heartbeat(ctx context.Context, routes ...string) error {
 	skipped, err := s.queryRoutes(ctx, heartbeatSQL, routes)
 	for _, route := range skipped { // usually a turn has the row for a moment
 		b := begin()
-		limitLockWaits(b, s.patience/4)
+		limitLockWaits(b, s.silenceLimit/4)
 		b.Queue(`UPDATE hapax_inbox_routes SET attended = `+nowMicro+` WHERE route = $1`, []byte(route))
 		err = cmp.Or(err, s.commit(ctx, b))
 	}

@@ -21,7 +21,7 @@ type row struct {
 	bodyBytes          int
 	erased             bool
 
-	start, firstOfLine []byte // only selectEntries reads these. start is that of the request
+	start, firstOfLine []byte // only for operators: the first bytes of the request, and the id at the head of its line
 	url                string
 }
 
@@ -42,7 +42,7 @@ func selectRows(b *pgx.Batch, sql string, args ...any) *[]*row {
 	return all
 }
 
-// selectEntries is selectRows for an operator. The query must return the columns, and have the route in $1. The URL has no column,
+// selectEntries queues a query for events as an operator sees them. The query must return the columns, and have the route in $1. The URL has no column,
 // so it comes from the start of the request.
 func selectEntries(b *pgx.Batch, sql, order string, args ...any) *[]*row {
 	return selectRows(b, `
@@ -103,7 +103,8 @@ func (r *row) entry() inbox.Entry {
 	if string(r.firstOfLine) != e.ID {
 		e.Behind = string(r.firstOfLine)
 	}
-	if e.Plain = r.state == inbox.Waiting && r.queue.Lane() == ""; r.due > 0 {
+	e.Plain = r.state == inbox.Waiting && r.queue.Lane() == ""
+	if r.due > 0 {
 		e.Due = time.UnixMicro(r.due)
 	}
 	return e

@@ -23,9 +23,9 @@ WHERE datname = current_database() AND usename = session_user AND wait_event IN 
 func (s *Store) endSilentSessions(ctx context.Context, route string, turnErr error) {
 	blocked := sqltable.State(turnErr) == sqltable.LockNotAvailable
 	now, last := time.Now().UnixMicro(), s.lookedMicro.Load()
-	if !blocked && time.Duration(now-last).Abs()*time.Microsecond < s.patience/2 {
+	if !blocked && time.Duration(now-last).Abs()*time.Microsecond < s.silenceLimit/2 {
 		return
 	}
 	s.lookedMicro.Store(now)
-	_, _ = s.db.ExecContext(ctx, endSilentSQL, int64(lockKey(route)), s.patience.Milliseconds()) // a user without this permission can still deliver
+	_, _ = s.db.ExecContext(ctx, endSilentSQL, int64(lockKey(route)), s.silenceLimit.Milliseconds()) // a user without this permission can still deliver
 }

@@ -63,7 +63,7 @@ func aGatewayLosesItsNetwork(t *testing.T, url string) {
 		return err == nil && locked
 	}, time.Minute, time.Millisecond)
 
-	s.patience = 200 * time.Millisecond
+	s.silenceLimit = 200 * time.Millisecond
 	turn := w.Report("a:x", inbox.Delivered, 0).Turn
 	var work inbox.Work
 	require.Eventually(t, func() bool {

@@ -34,9 +34,9 @@ type Store struct {
 	db     *sql.DB
 	tables func(context.Context) (Tables, error)
 
-	patience    time.Duration // with a session that is silent within a transaction
-	lookedMicro atomic.Int64  // for such sessions, on this process's clock
-	lockSeen    sync.Map      // for the name of a route: when a turn last found one of its events locked
+	silenceLimit time.Duration // a session that sends nothing for this long within a transaction is ended
+	lookedMicro  atomic.Int64  // when this process has last looked for such sessions
+	lockSeen     sync.Map      // for the name of a route: when a turn last found one of its events locked
 }
 
 var _ inbox.Store = (*Store)(nil)
@@ -48,15 +48,15 @@ func New(db *sql.DB) *Store {
 
 // In is New for other tables. Each call asks for them before it takes a connection.
 func In(db *sql.DB, tables func(context.Context) (Tables, error)) *Store {
-	return &Store{db: db, tables: tables, patience: 10 * time.Second}
+	return &Store{db: db, tables: tables, silenceLimit: 10 * time.Second}
 }
 
 // connection sends statements to the tables of one inbox.
 type connection struct {
-	conn     *pgx.Conn
-	prefix   string
-	check    string
-	patience time.Duration
+	conn         *pgx.Conn
+	prefix       string
+	check        string
+	silenceLimit time.Duration
 }
 
 func (c connection) send(ctx context.Context, b *pgx.Batch) error {
@@ -82,7 +82,8 @@ func (s *Store) withConn(ctx context.Context, use func(connection) error) error 
 	defer pooled.Close()
 	rawErr := pooled.Raw(func(raw any) error {
 		conn := raw.(*stdlib.Conn).Conn()
-		if err = use(connection{conn, tables.qualified(), tables.Check, s.patience}); conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
+		err = use(connection{conn, tables.qualified(), tables.Check, s.silenceLimit})
+		if conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
 			return driver.ErrBadConn // the pool closes it, which ends the transaction
 		}
 		return nil
@@ -112,7 +113,7 @@ func (s *Store) commit(ctx context.Context, b *pgx.Batch) error {
 	return s.withConn(ctx, func(conn connection) error { return conn.send(ctx, b) })
 }
 
-// lock queues the advisory locks with these numbers. 0 is the route's lock, and the others come from lineLock.
+// lock queues the advisory locks with these numbers. 0 locks the route, and each other number some of its lines.
 func lock(b *pgx.Batch, route string, numbers ...int32) {
 	b.Queue(`SELECT pg_advisory_xact_lock($1::int, n) FROM unnest($2::int[]) n`, int32(lockKey(route)), numbers)
 }

@@ -78,8 +78,8 @@ func (s *Store) memory(ctx context.Context, route string) (m memory, err error) 
 	return m, err
 }
 
-// room is how much may be added to one group before its memory is read again.
-type room struct {
+// headroom is how much may be added to one group before its memory is read again.
+type headroom struct {
 	mu    sync.Mutex
 	bytes int64
 	until time.Time
@@ -88,13 +88,13 @@ type room struct {
 	lowAdds   atomic.Int64 // events that have come while it was
 }
 
-func (s *Store) roomOf(route string) *room {
+func (s *Store) headroomOf(route string) *headroom {
 	group := s.GroupOfRoute(route)
-	r, known := s.rooms.Load(group)
+	r, known := s.headrooms.Load(group)
 	if !known {
-		r, _ = s.rooms.LoadOrStore(group, new(room))
+		r, _ = s.headrooms.LoadOrStore(group, new(headroom))
 	}
-	return r.(*room)
+	return r.(*headroom)
 }
 
 var errFull = errors.New("the store's memory is nearly full, and the rest is kept for deliveries. Raise maxmemory or max-store-memory")
@@ -105,20 +105,21 @@ const overheadBytes = 500
 // reserve keeps an eighth of maxmemory free of new events. A delivery needs memory for its operation, so a backlog that
 // had filled the store could never shrink, and would stop all other routes too. Records move to disk from three quarters on.
 func (s *Store) reserve(ctx context.Context, route string, bytes int) error {
-	room := s.roomOf(route)
-	if room.take(bytes) {
+	headroom := s.headroomOf(route)
+	if headroom.take(bytes) {
 		return nil
 	}
 	m, err := s.memory(ctx, route)
-	room.diskIsLow.Store(m.diskIsLow())
+	headroom.diskIsLow.Store(m.diskIsLow())
 	free := int64(math.MaxInt64) // also after a failure: the script will tell whether the store is there
 	if errors.Is(err, inbox.ErrUnfit) {
-		room.set(0)
+		headroom.set(0)
 		return err
 	} else if m.maxBytes > 0 {
 		free = m.maxBytes/8*7 - m.usedBytes - int64(bytes)
 	}
-	if room.set(free / 4); free < 0 && !s.evict(ctx, route) { // other gateways add events too
+	headroom.set(free / 4)
+	if free < 0 && !s.evict(ctx, route) { // other gateways add events too
 		return errFull
 	}
 	return nil
@@ -130,7 +131,7 @@ const forgetStep = 50
 // spareDisk forgets two delivered events for each new one while the disk is low. To forget until there is space would
 // forget all, because the space comes back much later.
 func (s *Store) spareDisk(ctx context.Context, route string) {
-	if room := s.roomOf(route); room.diskIsLow.Load() && room.lowAdds.Add(1)%(forgetStep/2) == 0 {
+	if headroom := s.headroomOf(route); headroom.diskIsLow.Load() && headroom.lowAdds.Add(1)%(forgetStep/2) == 0 {
 		s.evict(ctx, route)
 	}
 }
@@ -149,18 +150,19 @@ func (s *Store) evict(ctx context.Context, route string) bool {
 }
 
 // take returns false if the caller must read the server's memory. One caller does so each second in any case.
-func (r *room) take(bytes int) bool {
+func (r *headroom) take(bytes int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 	old := now.After(r.until)
-	if r.bytes -= int64(bytes); old {
+	r.bytes -= int64(bytes)
+	if old {
 		r.until = now.Add(time.Second)
 	}
 	return r.bytes >= 0 && !old
 }
 
-func (r *room) set(bytes int64) {
+func (r *headroom) set(bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.bytes = bytes
