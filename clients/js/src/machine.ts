@@ -1,33 +1,10 @@
 // The rules of docs/protocol.md. The names of steps, replies and outcomes are those of its scenarios.
 import type { Outages } from './outages.js';
 import { claimRetentionMs, type OperationOptions } from './settings.js';
+import type { Reply } from './store.js';
 
 /** `ask` calls the reconciler, and the others call the store. */
 export type Step = 'claim' | 'look' | 'renew' | 'complete' | 'release' | 'fail' | 'ask' | 'resolve';
-
-/** After `no-reply`, the call may have taken effect. After `refused` it has not. After `broken`, no retry can help. */
-export type Failure = 'no-reply' | 'refused' | 'broken';
-
-export interface Reply {
-  kind:
-    | 'granted'
-    | 'conflict'
-    | 'absent'
-    | 'released'
-    | 'running'
-    | 'unknown'
-    | 'done'
-    | 'nothing-done'
-    | 'ok'
-    | 'stale'
-    | Failure;
-  /** The connection has sent the call more than once, so another copy may still arrive. */
-  retried?: boolean;
-  /** Only a look has these. */
-  mine?: boolean;
-  leaseLeftMs?: number;
-  unknownForMs?: number;
-}
 
 export interface DueCall {
   step: Step;

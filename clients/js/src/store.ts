@@ -1,6 +1,29 @@
-import type { Reply } from './machine.js';
 import type { Finding } from './reconciler.js';
 import type { OperationOptions } from './settings.js';
+
+/** After `no-reply`, the call may have taken effect. After `refused` it has not. After `broken`, no retry can help. */
+export type Failure = 'no-reply' | 'refused' | 'broken';
+
+export interface Reply {
+  kind:
+    | 'granted'
+    | 'conflict'
+    | 'absent'
+    | 'released'
+    | 'running'
+    | 'unknown'
+    | 'done'
+    | 'nothing-done'
+    | 'ok'
+    | 'stale'
+    | Failure;
+  /** The connection has sent the call more than once, so another copy may still arrive. */
+  retried?: boolean;
+  /** Only a look has these. */
+  mine?: boolean;
+  leaseLeftMs?: number;
+  unknownForMs?: number;
+}
 
 export interface Call {
   /** 32 random hexadecimal digits. Claims with the same id are copies of one claim. */

@@ -3,7 +3,8 @@ import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:
 import type { Attempt } from '../attempt.js';
 import { hasBody, type HeaderMap, Reason, type Reply } from '../stored.js';
 import { describeError, releaseIfNothingDone, saysNothingDone, type Thrown } from '../thrown.js';
-import type { Guard, Incoming } from './guard.js';
+import type { Guard } from './guard.js';
+import type { Incoming } from './incoming.js';
 import type { Body } from './identity.js';
 import type { Placement } from './methods.js';
 import {

@@ -24,31 +24,14 @@ import {
   splitTarget,
   type Target,
 } from './identity.js';
-import { Methods, type Placement } from './methods.js';
+import type { Incoming } from './incoming.js';
+import { Methods } from './methods.js';
 import { checkHttpOptions, httpOptionNames, type HttpOptions } from './options.js';
 import { bodyNotStored, Problem, type Profile, whyNotReplayable } from './problem.js';
 import { toReply } from './reconciled.js';
 import { followRedirects, isRedirect, redirectsToItself } from './redirect.js';
 import { over, ResponseEncoder } from './replay.js';
 import { ScopeReader } from './scope.js';
-
-/** A request, as each framework's adapter describes it. */
-export interface Incoming<R> {
-  request: R;
-  method: string;
-  /** As the client sent it, before any router has cut it. */
-  target: string;
-  /** What the client has sent, if `target` may be only a part of it. */
-  sentTarget?: string;
-  /** The lines of a header as the handler sees them. Each character is one byte. */
-  header: (name: string) => string[];
-  /** The lines as the client sent them, if earlier middleware can change them. v0.3 read these. */
-  sentHeader?: (name: string) => string[];
-  body(maxBytes: number): Body | Promise<Body>;
-  left(): boolean;
-  /** Undefined if the adapter is on a whole application. */
-  placement?: Placement;
-}
 
 /** These statuses ask the client to send the same request again. */
 const askAgain = [401, 403, 407, 408, 411, 417, 419, 421, 425, 426, 428, 429, 431];

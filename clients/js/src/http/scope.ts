@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { unicode } from '../digest.js';
 import { lostIdIn, namesNoCaller } from '../lost-id.js';
 import { idText, warn, warnOnce } from '../options.js';
-import type { Incoming } from './guard.js';
+import type { Incoming } from './incoming.js';
 import { splitTarget } from './identity.js';
 import type { HttpOptions } from './options.js';
 import { Problem } from './problem.js';

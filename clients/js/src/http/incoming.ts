@@ -1,0 +1,20 @@
+import type { Body } from './identity.js';
+import type { Placement } from './methods.js';
+
+/** A request, as each framework's adapter describes it. */
+export interface Incoming<R> {
+  request: R;
+  method: string;
+  /** As the client sent it, before any router has cut it. */
+  target: string;
+  /** What the client has sent, if `target` may be only a part of it. */
+  sentTarget?: string;
+  /** The lines of a header as the handler sees them. Each character is one byte. */
+  header: (name: string) => string[];
+  /** The lines as the client sent them, if earlier middleware can change them. v0.3 read these. */
+  sentHeader?: (name: string) => string[];
+  body(maxBytes: number): Body | Promise<Body>;
+  left(): boolean;
+  /** Undefined if the adapter is on a whole application. */
+  placement?: Placement;
+}
