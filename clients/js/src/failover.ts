@@ -15,7 +15,7 @@ class Watched {
 }
 
 /**
- * Leaves a server that hangs. At their default settings, both libraries wait for it for ever. When the user's client
+ * Leaves a server that hangs or is cut off. By default, both libraries can stay with it for ever. When the user's client
  * has been silent for a second, commands go to a duplicate of it, which looks for the leader anew. They return when
  * the user's client answers again. Reconnecting that client instead would fail or repeat the user's own commands.
  */
@@ -24,6 +24,8 @@ export class Failover {
   #spare?: Watched;
   #turn = 0;
   #lastKey: Bytes = '';
+  /** IDEM or DEDUP. The user's ACL may allow only the one that the program uses. */
+  #recordCommand = 'DEDUP';
   #timer?: NodeJS.Timeout;
 
   constructor(main: Library) {
@@ -44,6 +46,7 @@ export class Failover {
 
   send(key: Bytes, words: Bytes[]): Promise<unknown> {
     this.#lastKey = key;
+    if (words[0] === 'IDEM' || words[0] === 'DEDUP') this.#recordCommand = words[0];
     if (this.#spare && this.#spare.library.copiedDatabase !== this.#main.library.database)
       this.#replaceSpare(undefined);
     return this.#sendOn(this.#spare ?? this.#main, words);
@@ -56,7 +59,8 @@ export class Failover {
     try {
       return await client.library.send(this.#lastKey, words);
     } catch (error) {
-      answered = isErrorReply(error);
+      // A node that is cut off from the others says CLUSTERDOWN, and node-redis would never ask another one.
+      answered = isErrorReply(error) && !error.message.startsWith('CLUSTERDOWN ');
       if (isErrorReply(error) && /^(READONLY|MASTERDOWN) /.test(error.message)) client.library.leaveFollower();
       throw error;
     } finally {
@@ -87,12 +91,20 @@ export class Failover {
       this.#timer = undefined;
       return;
     }
-    if (spare && main.pending === 0 && !main.library.connecting) this.#sendOn(main, ['PING']).catch(() => undefined);
-    // Each duplicate gets a second more than the last, in case the network is only slow.
-    if (current.awaited && ++current.silentTicks > ticksPerSecond * Math.min(1 + this.#turn, 4)) {
+    if (spare && main.pending === 0 && !main.library.connecting) this.#probeMain();
+    // The first duplicate may come before the election, and the second may ask the node that hangs, so both get only a
+    // second. Each later one gets a second more, in case the network is only slow.
+    const limitSeconds = Math.min(Math.max(this.#turn - 1, 1), 4);
+    if (current.awaited && ++current.silentTicks > ticksPerSecond * limitSeconds) {
       const library = main.library.duplicate(++this.#turn);
       this.#replaceSpare(library && new Watched(library));
     }
+  }
+
+  /** In a cluster, PING would not do, because a node that is cut off still answers it. */
+  #probeMain(): void {
+    const probe = this.#main.library.isCluster ? [this.#recordCommand, this.#lastKey, 'INFO'] : ['PING'];
+    this.#sendOn(this.#main, probe).catch(() => undefined);
   }
 
   #replaceSpare(next: Watched | undefined): void {

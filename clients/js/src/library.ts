@@ -52,6 +52,8 @@ interface Redis {
 
 const asBuffers = { typeMapping: { ['$'.charCodeAt(0)]: Buffer } };
 
+const reconnectMs = 500;
+
 const ignore = () => undefined;
 
 /** Both libraries report the server's errors by their text. */
@@ -206,16 +208,19 @@ export class Library {
     }
     // destroy() does not close the connection on which node-redis waits for such a node.
     const sockets = new AbortController();
-    const closable = (options?: SocketOptions) => ({
+    const closable = (options?: SocketOptions, more?: object) => ({
       ...options,
-      socket: { ...options?.socket, signal: sockets.signal },
+      socket: { ...options?.socket, signal: sockets.signal, ...more },
     });
     // The options already have the parts of the URL, and its database would override ours.
     let overrides: object = { url: undefined, database };
     if (redis.getSlotMaster) {
       overrides = {
         rootNodes: rotated(redis._self?._options?.rootNodes).slice(0, 1),
-        defaults: closable(redis._self?._options?.defaults),
+        // A connection that is being made during destroy() would otherwise be tried again for ever.
+        defaults: closable(redis._self?._options?.defaults, {
+          reconnectStrategy: () => !sockets.signal.aborted && reconnectMs,
+        }),
         minimizeConnections: true, // or it would wait for a group that is down
       };
     } else if (redis.getMasterNode) {

@@ -6,7 +6,19 @@ import { describe, test } from 'node:test';
 import { Client } from '@hapaxkv/client';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster, createSentinel } from 'redis';
-import { bin, eventually, freePort, gate, host, libraries, newKey, patient, start, tempDir } from './kit.mjs';
+import {
+  bin,
+  eventually,
+  freePort,
+  gate,
+  host,
+  libraries,
+  newKey,
+  patient,
+  start,
+  startServer,
+  tempDir,
+} from './kit.mjs';
 
 const kinds = {
   Sentinel: (nodes) => [
@@ -106,6 +118,28 @@ describe('a leader that hangs', { concurrency: true }, () => {
       await replays();
     });
   }
+});
+
+test('node-redis leaves a leader that is cut off from the other nodes', async (t) => {
+  const next = await startServer('--cluster-enabled', 'yes');
+  t.after(next.stop);
+  const redis = await createCluster({ rootNodes: [{ url: next.url }] })
+    .on('error', () => {})
+    .connect();
+  t.after(() => redis.destroy());
+  // The user's client gets the answers of such a leader. A duplicate finds the next one.
+  const cutOff = t.mock.method(redis, 'sendCommand', async (key, readOnly, [name]) => {
+    if (name !== 'PING') throw new Error('CLUSTERDOWN The cluster is down');
+  });
+  const client = new Client(redis, patient);
+  const failover = client.connection.groups.of('');
+  const main = failover.current;
+  await client.run(newKey(), () => 'paid');
+  const probes = cutOff.mock.callCount();
+  await eventually(() => cutOff.mock.callCount() > probes + 1);
+  assert.notEqual(failover.current, main);
+  cutOff.mock.restore();
+  await eventually(() => failover.current === main);
 });
 
 describe('three nodes', { concurrency: true }, () => {
