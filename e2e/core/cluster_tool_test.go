@@ -64,6 +64,12 @@ func TestNodesAreMaintainedAsThePageSays(t *testing.T) {
 	t.Run("groups", func(t *testing.T) {
 		t.Parallel()
 		g := harness.NewGroups(t, []int{3, 1}, user...)
+		for _, n := range g.Nodes() {
+			harness.WantEqual(t, "+OK", n.Ask("ACL", "SETUSER", "old", "on", ">secret", "+cluster"))
+		}
+		withoutInfo := clusterTool(t, "redis+cluster://old:secret@"+g.All[0].Addrs()[0])
+		withoutInfo.Want(0, "needs +info", "status")
+		withoutInfo.Want(1, "needs +info", "status", "--wait", "1m")
 		g.Tool().Want(4, "several groups", "failover", "--yes")
 		maintain(t, g.All[0], "redis+cluster://admin:secret@"+strings.Join(g.All[0].Addrs(), ","), ", [leader] false")
 	})

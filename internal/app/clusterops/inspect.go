@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/slotmap"
@@ -86,7 +87,12 @@ func (a *answer) rank() []int64 {
 	return nil
 }
 
+// nodeTimeout is short, because the answers of the other nodes grow old while one node hangs.
+const nodeTimeout = 3 * time.Second
+
 func (t *Tool) askNode(ctx context.Context, address string) *answer {
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
 	reply, err := t.ask(ctx, address, "info", "persistence", "replication", "cluster", "hapax")
 	if err != nil {
 		return &answer{err: err}
@@ -104,7 +110,7 @@ func (t *Tool) askNode(ctx context.Context, address string) *answer {
 	if len(a.members) == 0 && (a.leads() || a.info["master_link_status"] == "up") {
 		a.members, a.err = t.membersOfOlderNode(ctx, address, a.info)
 	}
-	if len(a.members) == 0 {
+	if a.standalone() {
 		a.members = []member{{address: address, myself: true, votes: true}}
 	}
 	return a
@@ -136,6 +142,11 @@ func (t *Tool) inspect(ctx context.Context, addresses []string) (*ReplicaSet, er
 	}
 	if best.err != nil {
 		return nil, best.err
+	}
+	if len(best.members) == 0 { // they all load, or are older nodes without a leader
+		for address := range answers {
+			best.members = append(best.members, member{address: address, votes: true})
+		}
 	}
 	return newReplicaSet(best, answers), ctx.Err()
 }

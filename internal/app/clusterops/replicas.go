@@ -128,10 +128,10 @@ func roleOf(m member, best, own *answer) Role {
 	switch {
 	case own.err != nil:
 		return Down
-	case own.info["loading"] == "1" || own.info["master_sync_in_progress"] == "1":
-		return CatchingUp
 	case m.myself && own.standalone():
 		return Standalone
+	case own.info["loading"] == "1" || own.info["master_sync_in_progress"] == "1":
+		return CatchingUp
 	case m.myself && best.leads():
 		return Leader
 	case own.info["master_link_status"] != "up" || own.info["master_replid"] != best.info["master_replid"] || own.term() != best.term():

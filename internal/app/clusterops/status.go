@@ -61,7 +61,7 @@ func (t *Tool) inspectGroup(ctx context.Context, g *Group) (*ReplicaSet, error) 
 		return nil, fmt.Errorf("to see the nodes, the user needs +info and +cluster: %w", err)
 	}
 	// Another group may run on the machines of a lost one.
-	if err != nil || down.find(func(n *Node) bool { return set.node(n.ID.String()) != nil }) == nil {
+	if err != nil || set.Leader() != nil && down.find(func(n *Node) bool { return set.node(n.ID.String()) != nil }) == nil {
 		return down, nil
 	}
 	set.Group = g.ID

@@ -94,5 +94,7 @@ func TestStatusOfOlderNodes(t *testing.T) {
 		require.Equal(t, "leader follower follower true", nodes.summary(t))
 		nodes.setInfo(1, leader+"min_slaves_good_slaves:1")
 		require.Equal(t, "leader follower follower false", nodes.summary(t))
+		nodes.setInfo(2, mode+"master_link_status:down")
+		require.Equal(t, "leaderless false", nodes.summary(t))
 	}
 }
