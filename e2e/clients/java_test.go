@@ -44,6 +44,7 @@ var javaExcuses = regexp.MustCompile(strings.Join([]string{
 	`Timeout|timed out|deadline exceeded|slaves were synced`, // a slow machine can exceed the default timeouts
 	`JedisDataException: READONLY`,                           // Jedis repeats no request in Sentinel mode
 	`command: \(WAIT\)|RedisClient is shutdown`,              // Redisson's lock, whose master has become a replica
+	`RedisReadonlyException|RedisNodeNotFoundException`,      // Redisson polls for changes, and its retries can run out first
 }, "|"))
 
 // startJava returns when all clients count.
