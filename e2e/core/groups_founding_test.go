@@ -65,6 +65,7 @@ func TestDrillOfGroups(t *testing.T) {
 	if got := lone.Ask("GET", high); !strings.Contains(got, "This is a drill") {
 		t.Errorf("for a key of another group, a lone drill replies %s", got)
 	}
+	(&harness.Groups{T: t, All: drill.All[:1]}).Tool().Want(1, "not in this drill", "check")
 	drill.All[1].Launch()
 	drill.AwaitGood()
 	drill.Tool().Want(0, "Moved 8192", "drain", lone.Addrs()[0], "--yes")
