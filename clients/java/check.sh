@@ -24,6 +24,18 @@ formatter() {
 	git ls-files -z --cached --others --exclude-standard '*.java' | xargs -0 java "${quick[@]}" -jar "$jar" "$@"
 }
 
+# isolated_java PATH writes a java that runs in a network namespace of its own, where the system allows that.
+# Kafka's test broker listens on all addresses, and has no setting against it.
+isolated_java() {
+	local command='java "$@"'
+	if unshare -rn ip link set lo up 2>/dev/null; then
+		command="unshare -rn sh -c 'ip link set lo up && exec $command' $command"
+	fi
+	mkdir -p "$(dirname "$1")"
+	printf '#!/bin/sh\nexec %s\n' "$command" >"$1"
+	chmod +x "$1"
+}
+
 case ${1:-} in
 test)
 	maven test "$test_jvm" "${@:2}"
@@ -34,7 +46,9 @@ test-example) # examples/kafka, as a project outside the checkout that uses the 
 	trap 'rm -rf "$project"' EXIT
 	cp -r examples/kafka/{pom.xml,src} "$project"
 	go run -exec 'cp -f' ./cmd/server "$here/target/example-server"
-	HAPAX_SERVER=$here/target/example-server mvn --batch-mode --quiet --file "$project/pom.xml" test "$test_jvm"
+	isolated_java "$project/bin/java"
+	HAPAX_SERVER=$here/target/example-server mvn --batch-mode --quiet --file "$project/pom.xml" test "$test_jvm" \
+		-Djvm="$project/bin/java"
 	;;
 lint)
 	if ! formatter --dry-run --set-exit-if-changed; then
