@@ -47,6 +47,7 @@ type settings struct {
 	different atomic.Pointer[[]string] // names, ascending
 	shortNano atomic.Int64             // by how much the shortest cluster-node-timeout is below this node's
 	look      chan struct{}            // own, the members or their formats may have changed
+	compared  chan struct{}            // shortNano may have changed
 
 	mu     sync.Mutex
 	others map[uint64]map[string]string // by node. It stays while a member is down
@@ -56,6 +57,7 @@ type settings struct {
 func (s *settings) begin(own map[string]string) {
 	s.own.Store(&own)
 	s.different.Store(new([]string))
+	s.compared = make(chan struct{}, 1)
 	s.look, s.others, s.warned = make(chan struct{}, 1), map[uint64]map[string]string{}, map[uint64]string{}
 }
 
@@ -103,6 +105,10 @@ func (n *Node) compareSettings() {
 	slices.Sort(different)
 	s.different.Store(new(slices.Compact(different)))
 	s.shortNano.Store(int64(n.o.TimeoutMilli-shortestMilli) * 1e6)
+	select {
+	case s.compared <- struct{}{}:
+	default:
+	}
 	n.o.Settings.Adapt(slices.Collect(maps.Values(s.others)))
 }
 
@@ -196,17 +202,18 @@ func (n *Node) leased(g *replica.Group, monoNano int64) bool {
 // keepShortLease sends the further heartbeats that such a node expects, and that such a lease needs, until Close.
 func (n *Node) keepShortLease() {
 	for n.stop.Err() == nil {
-		shortNano, pause := n.settings.shortNano.Load(), settingsPause/10
-		if g := n.group(); g != nil && shortNano > 0 {
+		g, shortNano := n.group(), n.settings.shortNano.Load()
+		if shortNano <= 0 {
+			select {
+			case <-n.stop.Done():
+			case <-n.settings.compared:
+			}
+			continue
+		}
+		if g != nil {
 			g.RenewLease()
-			pause = time.Duration(n.tickNano() - shortNano/electionTicks)
 		}
-		ticks, stop := clock.NewTicker(pause)
-		select {
-		case <-n.stop.Done():
-		case <-ticks:
-		}
-		stop()
+		clock.Sleep(time.Duration(n.tickNano()-shortNano/electionTicks), n.stop.Done())
 	}
 }
 

@@ -15,12 +15,14 @@ import (
 // applier keeps the store of a node that does not lead up to date. It does its tasks in order, in
 // one goroutine. A leader applies its own entries before it proposes them, so its applier rests.
 type applier struct {
-	g         *Group
-	tasks     queue[task]
-	bell      bell
-	busy      bool          // inline only: all is running
-	reloading atomic.Bool   // the store has no complete data
-	index     atomic.Uint64 // the last entry that the store has
+	g             *Group
+	tasks         queue[task]
+	bell          bell
+	busy          bool          // inline only: all is running
+	reloading     atomic.Bool   // the store has no complete data
+	index         atomic.Uint64 // the last entry that the store has
+	wokenNano     atomic.Int64  // when wake began the last batch, monotonic
+	gatheredBytes atomic.Int64  // of the entries since then
 
 	tx      *shard.Tx
 	records []op.Op
@@ -47,6 +49,40 @@ func (a *applier) put(t task) {
 	a.bell.ring()
 }
 
+// While entries arrive, the committed ones gather up to these limits. No commit waits for a follower's store, and waking
+// the applier for each entry cost a seventh of a follower's CPU.
+const (
+	batchNano  = 10e6
+	batchBytes = 512 << 10
+)
+
+// gather takes committed entries. They wait for wake.
+func (a *applier) gather(m *pb.Message) {
+	a.gatheredBytes.Add(entriesBytes(m))
+	a.tasks.put(task{message: m})
+}
+
+// wake has the waiting tasks done. With mayGather it leaves them to a later call, unless the batch is due or a client
+// waits for one of its records. That needs no timer: the next heartbeat or tick calls it too, and the last entry has to
+// wait for that heartbeat anyway (hurry.go).
+func (a *applier) wake(mayGather bool) {
+	if !a.tasks.filled() {
+		return
+	}
+	g := a.g
+	nowNano, awaited := g.o.Clock.MonoNano(), g.hurry.awaited.Load() > uint64(g.Journal.Durable())
+	if mayGather && !awaited && nowNano-a.wokenNano.Load() < batchNano && a.gatheredBytes.Load() < batchBytes {
+		return
+	}
+	a.wokenNano.Store(nowNano)
+	a.gatheredBytes.Store(0)
+	if g.o.Inline {
+		a.all()
+		return
+	}
+	a.bell.ring()
+}
+
 // all does all tasks.
 func (a *applier) all() {
 	if a.busy {
@@ -55,11 +91,16 @@ func (a *applier) all() {
 	a.busy = true
 	defer func() { a.busy = false }()
 	for tasks := a.tasks.take(); len(tasks) > 0; tasks = a.tasks.take() {
+		var answers []*pb.Message
 		for i := range tasks {
 			if err := a.do(&tasks[i]); err != nil {
 				a.g.o.Host.Fail(fmt.Errorf("this node cannot follow the others: %w", err))
 				return
 			}
+			answers = append(answers, tasks[i].message.GetResponses()...)
+		}
+		if len(answers) > 0 {
+			a.g.drive(func() { a.g.answers = append(a.g.answers, answers...) })
 		}
 	}
 }
@@ -84,7 +125,6 @@ func (a *applier) do(t *task) error {
 				return err
 			}
 		}
-		g.drive(func() { g.answers = append(g.answers, t.message.GetResponses()...) })
 	}
 	return nil
 }

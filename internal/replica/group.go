@@ -328,13 +328,10 @@ func (g *Group) drive(first func()) { g.driveWriting(g.onlyVoter.Load(), first) 
 // driveWriting is drive for a caller that says whether it does the first write itself.
 func (g *Group) driveWriting(here bool, first func()) {
 	g.send(g.consult(first))
-	for g.beginWrite(here) {
+	for mine := here; g.beginWrite(mine); mine = false {
 		g.send(g.consult(nil))
-		here = false
 	}
-	if g.o.Inline {
-		g.applier.all()
-	}
+	g.applier.wake(here && !g.onlyVoter.Load()) // other nodes write here only when entries have arrived
 }
 
 // consult does steps 1 and 2 of drive, and returns the messages to others.
@@ -517,7 +514,7 @@ func (g *Group) release(commit uint64) {
 // apply handles committed entries. A leader has applied its own ones before it proposed them.
 func (g *Group) apply(m *pb.Message) {
 	if !g.leads.Load() {
-		g.applier.put(task{message: m})
+		g.applier.gather(m)
 		return
 	}
 	for _, e := range m.GetEntries() {

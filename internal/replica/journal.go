@@ -93,8 +93,8 @@ func (j *Journal) BufferBytes() int64 {
 	return int64(j.open.Bytes()) + j.proposed.Load()
 }
 
-// Kick asks a background goroutine to commit everything.
-func (j *Journal) Kick() { j.g.ring() }
+// Kick begins to commit everything, and waits for no write.
+func (j *Journal) Kick() { j.g.driveWriting(false, nil) }
 
 // Commit returns when the records up to lsn are durable, or when this node does not lead any
 // more. Then they never become durable here, and their replies must not leave.

@@ -22,6 +22,12 @@ func (q *queue[T]) take() []T {
 	return list
 }
 
+func (q *queue[T]) filled() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.list) > 0
+}
+
 // bell wakes a goroutine. It has space for one signal, so all rings while that goroutine works cause one more round.
 type bell chan struct{}
 

@@ -4,6 +4,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
+	"github.com/hapaxkv/hapax/internal/base/rawio"
 	"github.com/hapaxkv/hapax/internal/transport/netpoll"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
@@ -22,7 +23,7 @@ func (l *loop) readAll() {
 			l.readSome(rest[:n])
 		} else {
 			c := rest[0]
-			got, err := readNow(c.FD(), c.room(l.shared))
+			got, err := rawio.Read(c.FD(), c.room(l.shared))
 			l.received(c, l.shared, got, err)
 		}
 		rest = rest[n:]
@@ -101,7 +102,7 @@ const writeBytes = 256<<10 + 64
 func (l *loop) write(c *conn) {
 	if c.tls != nil || !c.Lends() {
 		b := l.front(c)
-		n, err := writeNow(c.FD(), b)
+		n, err := rawio.Write(c.FD(), b)
 		l.sent(c, len(b), n, err)
 		return
 	}

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hapaxkv/hapax/internal/base/rawio"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/transport/netpoll"
 )
@@ -152,9 +153,9 @@ func (s *shuttle) round(calls *socketCalls, ready []*end) {
 		passTogether(calls, ready)
 	} else {
 		for _, e := range ready {
-			n, err := readNow(e.fd, calls.slots[0])
+			n, err := rawio.Read(e.fd, calls.slots[0])
 			if e.read(calls.slots[0], n, err); len(e.got) > 0 {
-				e.wrote(writeNow(e.other.fd, e.got))
+				e.wrote(rawio.Write(e.other.fd, e.got))
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/cpus"
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
+	"github.com/hapaxkv/hapax/internal/base/rawio"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/session/buffers"
@@ -200,5 +201,5 @@ func (c *conn) endTLS() {
 		return
 	}
 	c.tls.End()
-	_, _ = writeNow(c.FD(), c.tls.Pending())
+	_, _ = rawio.Write(c.FD(), c.tls.Pending())
 }

@@ -108,6 +108,7 @@ func (p *Peers) receive(conn net.Conn) error {
 	if err := writeNote(conn, p.o.Self()); err != nil {
 		return err
 	}
+	eager := readEagerly(conn)
 	var msgs []*raftpb.Message
 	buf, have := make([]byte, readBytes), 0
 	for {
@@ -126,8 +127,12 @@ func (p *Peers) receive(conn net.Conn) error {
 		var used int
 		msgs, used, err = decode(msgs[:0], buf[:have+n])
 		if len(msgs) > 0 {
+			hasEntries := msgs[0].GetType() == raftpb.MsgApp
 			p.o.Receive(msgs)
 			clear(msgs)
+			if hasEntries {
+				eager.noteEntries()
+			}
 		}
 		if err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"runtime"
@@ -20,6 +21,7 @@ type socket struct {
 	raw     syscall.RawConn
 	timeout time.Duration // 0: none
 	unhook  func() bool
+	reader  io.Reader // TCPConn, or an eagerReader
 }
 
 // tcpUserTimeout is TCP_USER_TIMEOUT of Linux, which package syscall does not have everywhere.
@@ -42,13 +44,15 @@ func newSocket(ctx context.Context, conn *net.TCPConn, timeout time.Duration) (*
 		})
 	}
 	unhook := context.AfterFunc(ctx, func() { conn.Close() })
-	return &socket{TCPConn: conn, raw: raw, timeout: timeout, unhook: unhook}, nil
+	return &socket{TCPConn: conn, reader: conn, raw: raw, timeout: timeout, unhook: unhook}, nil
 }
 
 func (s *socket) Close() error {
 	s.unhook()
 	return s.TCPConn.Close()
 }
+
+func (s *socket) Read(b []byte) (int, error) { return s.reader.Read(b) }
 
 // Write writes b, however long that takes. It fails when nothing was taken for the timeout.
 func (s *socket) Write(b []byte) (done int, err error) {

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/hapaxkv/hapax/internal/base/rawio"
 )
 
 const (
@@ -39,7 +41,7 @@ func newStream(conn net.Conn, all *sync.WaitGroup) *stream {
 		s.raw = plain.raw
 	}
 	s.take = func(fd uintptr) bool {
-		s.taken, _ = syscall.Write(int(fd), s.unsent.bytes)
+		s.taken, _ = rawio.Write(int(fd), s.unsent.bytes)
 		return true // don't wait until the socket has room
 	}
 	return s

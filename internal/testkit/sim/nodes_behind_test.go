@@ -132,3 +132,22 @@ func TestNodeFarBehindKeepsItsResults(t *testing.T) {
 		})
 	}
 }
+
+// A follower lets committed entries gather for a moment, but not when a client waits for them.
+func TestFollowerAppliesInBatches(t *testing.T) {
+	c, leader, second, _ := calmCluster(t)
+	lacks := func() int { return int(leader.eng.Last() - second.eng.Last()) }
+	leader.push(5)
+	require.Greater(t, lacks(), 2)
+	c.pass(10)
+	leader.push(1)
+	require.Equal(t, 1, lacks(), "it does not know yet that the last one is committed")
+	leader.push(3)
+	leader.eng.Group().Hurry(leader.eng.Durable())
+	c.flush()
+	require.Zero(t, lacks())
+	leader.push(3)
+	pushed := leader.eng.Last()
+	c.rounds(1, leader)
+	require.GreaterOrEqual(t, second.eng.Last(), pushed, "a heartbeat ends the batch")
+}

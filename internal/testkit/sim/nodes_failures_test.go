@@ -221,6 +221,7 @@ func TestFlippedBitInAMinority(t *testing.T) {
 		c, leader, second, third := calmCluster(t)
 		for range 2 {
 			leader.push(5)
+			c.rounds(1, leader)
 			second.snapshot()
 		}
 		leader.push(5)

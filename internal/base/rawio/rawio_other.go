@@ -1,0 +1,7 @@
+//go:build !linux
+
+package rawio
+
+import "syscall"
+
+var read, write = syscall.Read, syscall.Write
