@@ -12,8 +12,6 @@ import "github.com/hapaxkv/hapax/internal/base/vfs"
 const (
 	// bulkSyncBytes is the average size of a sync from which the next segment is only allocated.
 	bulkSyncBytes = 128 << 10
-	// slowSyncMicro is the average duration of a sync from which the same is done.
-	slowSyncMicro = 50_000
 	// A frame of less than smallFrameBytes gets aheadBytes of zeros. Without them, the commits of
 	// a single client took 1.8 times as long on ext4.
 	smallFrameBytes = 16 << 10
@@ -33,7 +31,7 @@ func (l *Log) fill(w *chunkWriter, sizeBytes int64, stopped func() bool) (unwrit
 	w.uncached = l.Direct()
 	allocates := false
 	err = w.zeroTo(sizeBytes, func() bool {
-		allocates = l.prep.bulk.Load() || l.SyncLatencyMicro() >= slowSyncMicro
+		allocates = l.prep.bulk.Load() || l.slow()
 		return allocates || stopped()
 	})
 	if !allocates {

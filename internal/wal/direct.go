@@ -37,6 +37,9 @@ func (l *Log) directFile(frameBytes int) vfs.DirectFile {
 	if !l.o.DirectIO || s.notDirect || !l.syncsEveryCommit() {
 		return nil
 	}
+	if frameBytes > directBufferBytes && l.slow() {
+		return nil // each piece would wait for the disk, and the next frame would be larger still
+	}
 	if s.direct == nil {
 		direct, err := l.o.FS.OpenDirect(l.o.path(s.name))
 		if err != nil {

@@ -245,3 +245,16 @@ func TestDirectCommitAllocatesNothing(t *testing.T) {
 		require.NoError(t, l.Close())
 	}
 }
+
+func TestSlowDiskGetsALargeFrameInOneWrite(t *testing.T) {
+	t.Parallel()
+	o := testOptions(directMem())
+	o.SegmentBytes, o.DirectIO = 4<<20, true
+	l, _, _ := mustOpen(t, o)
+	require.NoError(t, l.Commit(appendRun(l, 1, "in the first segment, which is small")))
+	require.NoError(t, l.Commit(appendRun(l, 1, string(make([]byte, firstSegmentBytes)))))
+	require.NotNil(t, l.directFile(2*directBufferBytes))
+	l.observeLatency(1e9)
+	require.Nil(t, l.directFile(2*directBufferBytes))
+	require.NotNil(t, l.directFile(100))
+}

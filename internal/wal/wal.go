@@ -233,6 +233,12 @@ func (l *Log) poison(doing string, err error) error {
 // SyncLatencyMicro returns a moving average of the time that a write and its sync take.
 func (l *Log) SyncLatencyMicro() int64 { return l.stats.latencyNano.Load() / 1000 }
 
+// slow tells whether each request to the disk takes so long that only their number matters.
+func (l *Log) slow() bool {
+	const slowSyncMicro = 50_000
+	return l.SyncLatencyMicro() >= slowSyncMicro
+}
+
 // Stats are the numbers that INFO shows.
 type Stats struct {
 	SizeBytes, BufferBytes int64
