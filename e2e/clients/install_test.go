@@ -48,7 +48,7 @@ func TestInstallFromGit(t *testing.T) {
 	}
 
 	t.Run("programs", func(t *testing.T) {
-		out := follow(t, `export GOBIN=$PWD/bin CGO_ENABLED=0`, "docs/operating/deploy.md", "go install",
+		out := follow(t, `export GOBIN=$PWD/bin CGO_ENABLED=0`, "docs/operating/install.md", "go install",
 			`cd "$GOBIN"; ./hapax version; ./hapax server --version | cut -d' ' -f3`)
 		endsWith(t, out, "hapax "+release.Version+"\nv="+release.Version)
 	})
