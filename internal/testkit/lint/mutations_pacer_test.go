@@ -12,5 +12,7 @@ func init() {
 			"q.crashes > h.tolerated", "q.crashes > mostCrashes", "inbox.TestEventsThatCrashTheServiceDoNotStarveGoodOnes", false},
 		{0, "a gateway does not expect the retries of another gateway's hanging deliveries to hang", "internal/app/inbox/health.go",
 			"run.Queue.afterHang()", "run.Queue", "inbox.TestHangsOnOneGatewayDoNotTakeAllRetryPlacesOnAnother", false},
+		{0, "an event whose group of the store is down stops its route", "internal/app/inbox/pacer.go",
+			"		if r.Isolated {", "		if false {", "inbox.TestWithoutARequest", false},
 	}...)
 }
