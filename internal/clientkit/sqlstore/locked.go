@@ -35,8 +35,9 @@ type lockedRows struct {
 	first, later statements    // with firstLockWait and laterLockWait
 	connections  chan struct{} // a semaphore
 
-	mu     sync.Mutex
-	queues map[rowCall]*lockQueue
+	mu      sync.Mutex
+	queues  map[rowCall]*lockQueue
+	waiting map[string]int // the number of calls for each key
 }
 
 // rowCall names the calls that wait in one queue. Each method has its own, so that the owner's result does not wait
@@ -51,7 +52,7 @@ type lockQueue struct {
 func newLockedRows(t *Table) *lockedRows {
 	return &lockedRows{
 		first: t.text.withLockTimeout(firstLockWait), later: t.text.withLockTimeout(laterLockWait),
-		connections: make(chan struct{}, max(1, t.db.Stats().MaxOpenConnections/3)), queues: map[rowCall]*lockQueue{},
+		connections: make(chan struct{}, max(1, t.db.Stats().MaxOpenConnections/3)), queues: map[rowCall]*lockQueue{}, waiting: map[string]int{},
 	}
 }
 
@@ -59,7 +60,7 @@ func isLocked(err error) bool { return sqltable.State(err) == sqltable.LockNotAv
 
 // do repeats call until it gets past the lock of its row, or ctx ends. The call must use the table that it is given.
 func (l *lockedRows) do(ctx context.Context, t Table, name rowCall, call func(Requests) error) error {
-	if !l.hasQueue(name) {
+	if !l.hasQueue(name.key) {
 		t.text = l.first
 		if err := call(Requests{&t}); !isLocked(err) {
 			return err
@@ -91,10 +92,11 @@ func holding(ctx context.Context, semaphore chan struct{}, do func() error) erro
 	}
 }
 
-func (l *lockedRows) hasQueue(name rowCall) bool {
+// hasQueue looks at all methods, so that a claim cannot overtake the renewal that waits for the same row.
+func (l *lockedRows) hasQueue(key string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.queues[name] != nil
+	return l.waiting[key] > 0
 }
 
 func (l *lockedRows) enter(name rowCall) *lockQueue {
@@ -104,6 +106,7 @@ func (l *lockedRows) enter(name rowCall) *lockQueue {
 		l.queues[name] = &lockQueue{head: make(chan struct{}, 1)}
 	}
 	l.queues[name].calls++
+	l.waiting[name.key]++
 	return l.queues[name]
 }
 
@@ -113,5 +116,9 @@ func (l *lockedRows) leave(name rowCall, queue *lockQueue) {
 	queue.calls--
 	if queue.calls == 0 {
 		delete(l.queues, name)
+	}
+	l.waiting[name.key]--
+	if l.waiting[name.key] == 0 {
+		delete(l.waiting, name.key)
 	}
 }

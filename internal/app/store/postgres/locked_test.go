@@ -29,22 +29,24 @@ func retriesOfLockedRows(s *scene) {
 	s.exec(`UPDATE hapax_httpidem SET lease_until_ms = 1`) // as after renewals that have waited for the lock
 	tx := s.uncommitted(`UPDATE hapax_httpidem SET fence = fence WHERE $1 <> ''`, owners[0])
 	defer tx.Rollback()
-	var ends []func() error
-	for _, retry := range retries {
-		ends = append(ends, startCall(ctx, retry.claim))
-	}
+	ends := []func() error{startCall(ctx, retries[0].claim)}
 	s.await(func() (queued bool) {
 		assert.NoError(s, s.owner.db.QueryRow(`SELECT count(*) = 1 AND bool_and(query LIKE '%''250''%') FROM pg_stat_activity
 			WHERE wait_event_type = 'Lock' AND datname = current_database()`).Scan(&queued))
 		return queued
 	})
+	for _, retry := range retries[1:] {
+		ends = append(ends, startCall(ctx, retry.claim))
+	}
 
 	other := s.attempts(p, "other")[0]
 	require.NoError(s, other.claim(ctx))
 	require.NoError(s, other.complete(ctx))
+	unlocked := time.Now()
 	s.succeed(tx.Commit)
 	s.succeed(ends...)
-	for _, retry := range retries {
-		require.Equal(s, operation.Running, retry.got.Kind, "the owner gets time to renew its lease")
-	}
+	var leaseEndMilli int64
+	require.NoError(s, s.owner.db.QueryRow(`SELECT lease_until_ms FROM hapax_httpidem WHERE key = $1`, p.requests.RowKey(owners[0].q.Key)).Scan(&leaseEndMilli))
+	require.GreaterOrEqual(s, leaseEndMilli, unlocked.Add(operation.MaxGrace).UnixMilli(), "the owner gets time to renew its lease")
+	require.Equal(s, operation.Running, retries[0].got.Kind)
 }
