@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	_ "golang.org/x/crypto/x509roots/fallback" // the container image has no certificates of authorities
 
 	"github.com/hapaxkv/hapax/internal/app/gateway"
@@ -40,6 +41,7 @@ func gatewayCommand() *cobra.Command {
 	onlyHealth := flags.Bool("healthcheck", false, "ask the running gateway with these settings whether it serves, and exit")
 	where := addStoreFlags(cmd)
 	flags.AddFlagSet(cmd.PersistentFlags())
+	cmd.SetUsageFunc(printGatewayUsage)
 	for _, s := range settings.Flags() {
 		flag := flags.VarPF(settingFlag{s, in.Flags}, s.Name, "", s.Help)
 		if s.Switch {
@@ -93,6 +95,28 @@ func gatewayCommand() *cobra.Command {
 		return p.serveWithOwnStore(cmd.Context(), cmp.Or(where.dir, store.DefaultDir), cmd.ErrOrStderr())
 	}
 	return cmd
+}
+
+// printGatewayUsage replaces cobra's usage, which has no headings between flags.
+func printGatewayUsage(cmd *cobra.Command) error {
+	headingOf, headings := map[string]string{}, []string{""}
+	for _, topic := range settings.Topics() {
+		headings = append(headings, topic.Heading)
+		for _, s := range topic.Settings {
+			headingOf[s.Name] = topic.Heading
+		}
+	}
+	cmd.Printf("Usage:\n  %s\n\nExamples:\n%s\n", cmd.UseLine(), cmd.Example)
+	for _, heading := range headings {
+		var below pflag.FlagSet
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if headingOf[f.Name] == heading {
+				below.AddFlag(f)
+			}
+		})
+		cmd.Printf("\n%s:\n%s", cmp.Or(heading, "Flags"), below.FlagUsages())
+	}
+	return nil
 }
 
 // settingFlag collects the texts of a flag. Package settings parses them.

@@ -27,117 +27,157 @@ type Setting struct {
 	of kind // the routes that may have it
 }
 
-// Flags returns all settings. Those of a route describe the only route of a gateway without a file.
-func Flags() []Setting { return append(new(Gateway).table(), new(Route).table()...) }
+// Topic is the settings under one heading of the help.
+type Topic struct {
+	Heading  string
+	Settings []Setting
+}
 
-func (g *Gateway) table() []Setting {
-	return []Setting{
-		{"listen", "127.0.0.1:8080", "`ADDRESS` on which the gateway accepts requests", address(&g.Listen), 0},
-		{"admin", "", "`ADDRESS` for /metrics, /healthz and /readyz", address(&g.Admin), 0},
-		{"tls-cert", "", "`FILE` with the TLS certificate that clients get", text(&g.certFile), 0},
-		{"tls-key", "", "`FILE` with the private key of tls-cert", text(&g.keyFile), 0},
-		{"trust-forwarded", "", "keep the X-Forwarded headers of a proxy in front", boolean(&g.TrustForwarded), 0},
-		{"upgrade-marks", "", "keep older gateways on the same store from running a retry again (default true with --store)", boolean(&g.UpgradeMarks), 0},
-		{"store-id", "", "`ID` that the store must have. The gateway refuses any other store, and an empty one", one(&g.StoreID, storeID), 0},
-		{"confirm-change", "", "`CODES` of changes that you accept, although retries would miss their records, or another secret would sign stored events", list(&g.Confirmed, changeCode), 0},
-		{"log-format", "text", "`FORMAT` of the log: text or json", oneOf(&g.LogFormat, "text", "json"), 0},
-		{"max-headers", "32KB", "maximum `SIZE` of the headers of a request", size(&g.MaxHeaderBytes, 1<<20), 0},
-		{"max-connections", "10000", "maximum `NUMBER` of client connections", count(&g.MaxConnections), 0},
-		{"max-requests", "10000", "maximum `NUMBER` of concurrent requests", count(&g.MaxRequests), 0},
-		{"max-operations", "1000", "maximum `NUMBER` of concurrent protected requests", count(&g.MaxOperations), 0},
-		{"max-buffer-memory", "256MB", "maximum `SIZE` of the memory for the bodies and responses of protected requests. The default is lower in a small container", size(&g.MaxBufferBytes, 1<<40), 0},
-		{"max-store-memory", "1GB", "maximum `SIZE` of the records in the gateway's own store. The default is lower in a small container", size(&g.MaxStoreBytes, 1<<50), 0},
-		{"client-timeout", "10s", "`TIME` that the gateway waits for a slow client", duration(&g.ClientTimeout, day), 0},
-		{"stop-delay", "", "`TIME` for which the gateway is not ready, but still serves after SIGTERM (default 5s with --store and admin, otherwise 0s)", delay(&g.StopDelay), 0},
-		{"stop-timeout", "18s", "`TIME` that a stop then waits for running requests", duration(&g.StopTimeout, day), 0},
+// Topics returns all settings. Those of a route describe the only route of a gateway without a file.
+func Topics() []Topic { return append(new(Gateway).topics(), new(Route).topics()...) }
+
+// Flags returns all settings in one list.
+func Flags() []Setting { return flatten(Topics()) }
+
+func (g *Gateway) table() []Setting { return flatten(g.topics()) }
+
+func (r *Route) table() []Setting { return flatten(r.topics()) }
+
+func flatten(topics []Topic) (all []Setting) {
+	for _, s := range topics {
+		all = append(all, s.Settings...)
+	}
+	return all
+}
+
+func (g *Gateway) topics() []Topic {
+	return []Topic{
+		{"The gateway", []Setting{
+			{"listen", "127.0.0.1:8080", "`ADDRESS` on which the gateway accepts requests", address(&g.Listen), 0},
+			{"admin", "", "`ADDRESS` for /metrics, /healthz and /readyz", address(&g.Admin), 0},
+			{"tls-cert", "", "`FILE` with the TLS certificate that clients get", text(&g.certFile), 0},
+			{"tls-key", "", "`FILE` with the private key of tls-cert", text(&g.keyFile), 0},
+			{"trust-forwarded", "", "keep the X-Forwarded headers of a proxy in front", boolean(&g.TrustForwarded), 0},
+			{"upgrade-marks", "", "keep older gateways on the same store from running a retry again (default true with --store)", boolean(&g.UpgradeMarks), 0},
+			{"store-id", "", "`ID` that the store must have. The gateway refuses any other store, and an empty one", one(&g.StoreID, storeID), 0},
+			{"confirm-change", "", "`CODES` of changes that you accept, although retries would miss their records, or another secret would sign stored events", list(&g.Confirmed, changeCode), 0},
+			{"log-format", "text", "`FORMAT` of the log: text or json", oneOf(&g.LogFormat, "text", "json"), 0},
+		}},
+		{"Limits and shutdown", []Setting{
+			{"max-headers", "32KB", "maximum `SIZE` of the headers of a request", size(&g.MaxHeaderBytes, 1<<20), 0},
+			{"max-connections", "10000", "maximum `NUMBER` of client connections", count(&g.MaxConnections), 0},
+			{"max-requests", "10000", "maximum `NUMBER` of concurrent requests", count(&g.MaxRequests), 0},
+			{"max-operations", "1000", "maximum `NUMBER` of concurrent protected requests", count(&g.MaxOperations), 0},
+			{"max-buffer-memory", "256MB", "maximum `SIZE` of the memory for the bodies and responses of protected requests. The default is lower in a small container", size(&g.MaxBufferBytes, 1<<40), 0},
+			{"max-store-memory", "1GB", "maximum `SIZE` of the records in the gateway's own store. The default is lower in a small container", size(&g.MaxStoreBytes, 1<<50), 0},
+			{"client-timeout", "10s", "`TIME` that the gateway waits for a slow client", duration(&g.ClientTimeout, day), 0},
+			{"stop-delay", "", "`TIME` for which the gateway is not ready, but still serves after SIGTERM (default 5s with --store and admin, otherwise 0s)", delay(&g.StopDelay), 0},
+			{"stop-timeout", "18s", "`TIME` that a stop then waits for running requests", duration(&g.StopTimeout, day), 0},
+		}},
 	}
 }
 
-func (r *Route) table() []Setting {
+func (r *Route) topics() []Topic {
 	h := &r.hook
-	return []Setting{
-		{"upstream", "", "`URL` of the service, such as http://127.0.0.1:3000 or unix:/run/app.sock", service(&r.Upstream), anyKind},
-		{"upstream-ca", "", "`FILE` with the CA certificates that verify the service", text(&r.caFile), anyKind},
-		{"upstream-cert", "", "`FILE` with a client certificate for the service", text(&r.certFile), anyKind},
-		{"upstream-key", "", "`FILE` with the private key of upstream-cert", text(&r.keyFile), anyKind},
-		{"upstream-probe", "", "in hold and strict mode, send OPTIONS requests to learn whether a request has begun (default true)", boolean(&r.Probe), guarded},
-		{"upstream-receipt", "", "send Expect: 100-continue to learn whether a request has begun (default: only to servers whose restarts need it)", optionalBoolean(&r.Receipt), guarded},
-		{"upstream-proxy", "", "`KIND` of proxy between the gateway and the service: none or no-retries (default: what the responses show)", oneOf(&r.Proxy, NoProxy, ProxyWithoutRetries), guarded},
-		{"rewrite-host", "", "send the Host of the upstream URL, not the client's", boolean(&r.RewriteHost), anyKind},
-		{"host", "", "only requests for this `HOST`", host(&r.Host), anyKind},
-		{"path", "/", "only requests for this `PATH` and below. A segment such as {id} matches any value", root(&r.Path), anyKind},
-		{"methods", "", "`METHODS` of the route. With a scope, they need a key (default POST,PATCH)", list(&r.Methods, method), keyed | passing},
-		{"pass", "", "do not protect the requests", boolean(&r.pass), anyKind},
-
-		{"scope", "", "`WHO` the caller is: header:NAME, jwt:CLAIM, auth:URL, authorization or shared", scope(&r.Scope), keyed},
-		{"verbatim-scope", "", "do not warn of a caller that ends in None, null or the like", boolean(&r.VerbatimScope), keyed},
-		{"jwks", "", "`URL` of the keys for jwt:CLAIM", webAddress(&r.tokens.JWKS), keyed},
-		{"issuer", "", "`TEXT` in the claim iss, for jwt:CLAIM. List each spelling that the issuer uses", texts(&r.tokens.Issuers, exactText), keyed},
-		{"audience", "", "`TEXT` in the claim aud, for jwt:CLAIM. It may be a list", texts(&r.tokens.Audiences, exactText), keyed},
-		{"clock-skew", "30s", "`TIME` by which the issuer's clock may differ", duration(&r.tokens.ClockSkew, day), keyed},
-		{"auth-header", "Hapax-Caller", "`HEADER` in which auth:URL names the caller", one(&r.authHeader, headerName), keyed},
-		{"profile", "ietf", "`NAME` of the API convention for keys and errors: ietf, stripe or acp", oneOf(&r.Profile, "ietf", "stripe", "acp"), keyed},
-		{"key-header", "Idempotency-Key", "`HEADER` with the idempotency key", one(&r.KeyHeader, headerName), keyed},
-		{"key-from", "", "`FIELD` with the idempotency key, in place of a header: body:FIELD, form:FIELD or query:NAME", one(&r.KeyFrom, keyFields), keyed},
-		{"optional", "", "let requests without a key pass", boolean(&r.Optional), keyed},
-		{"compare-headers", "", "`HEADERS` that must be the same in a retry", list(&r.CompareHeaders, headerName), keyed},
-		{"compare-except", "", "`FIELDS` that may differ in a retry: body:FIELD, form:FIELD or query:NAME", fieldSet(&r.CompareExcept), keyed},
-		{"status-path", "", "`PATH` at which GET PATH/KEY returns the state of the caller's operation", one(&r.StatusPath, statusPath), keyed},
-		{"new-keys", "60000/1m", "`QUOTA` of new keys for each caller, or off", quota(&r.NewKeys), keyed},
-		{"max-response", "1MB", "maximum `SIZE` of a response that can be replayed", size(&r.MaxResponseBytes, 4032<<10), guarded},
-		{"store-body", "", "store the body and the headers of a response. With false, retries get 409 and its status (default true)", boolean(&r.StoreBody), guarded},
-
-		{"webhook", "", "`SENDER`: stripe, github, standard, shopify, slack, twilio, adyen or custom", oneOf(&h.name, append(namesIn(webhook.Senders), webhook.CustomSender)...), webhooks},
-		{"secret-env", "", "environment `VARIABLES` with a signing secret each", list(&h.secretVariables, variableName), webhooks},
-		{"secret-file", "", "`FILES` with a signing secret each", list(&h.secretFiles, anyText), webhooks},
-		{"tolerance", "5m", "`TIME` by which a signed timestamp may differ from the gateway's clock", duration(&h.tolerance, 30*day), webhooks},
-		{"id", "", "`PLACES` of the event's id, such as header:NAME, body:FIELD, form:FIELD, query:NAME or digest", list(&h.scheme.ID, webhook.ParseSource), webhooks},
-		{"id-scope", routing.PerEndpoint, "`WHERE` an event runs once: at each endpoint, or on the whole route", oneOf(&r.IDScope, routing.PerEndpoint, routing.PerRoute), webhooks},
-		{"public-url", "", "`URL` of the route as the sender knows it, if that is signed", one(&h.publicURL, publicURL), webhooks},
-		{"duplicates", "", "`ANSWER` to a duplicate: empty, or replay for the service's first response (default: what the sender needs)", oneOf(&h.duplicates, "empty", "replay"), webhooks},
-		{"pass-if", "", "`CONDITIONS` such as body:type=ping, under which a signed request always passes", list(&h.pass, webhook.ParseCondition), webhooks},
-		{"challenge-methods", "", "`METHODS` that pass without a signature: GET, HEAD or OPTIONS", list(&r.ChallengeMethods, challengeMethod), webhooks},
-		{"upstream-secret-env", "", "environment `VARIABLE` with credentials that the service gets in upstream-header, with each signed request", one(&r.upstreamSecret.variable, variableName), webhooks},
-		{"upstream-secret-file", "", "`FILE` with those credentials", text(&r.upstreamSecret.file), webhooks},
-		{"upstream-header", "Authorization", "`HEADER` whose whole value is the service's credentials", one(&r.UpstreamHeader, headerName), webhooks},
-		{"signature-header", "", "`HEADER` with the signature of a custom sender", one(&h.scheme.Signature, headerSource), described},
-		{"signature", "", "`PLACE` of the signature, if it is not in a header", one(&h.scheme.Signature, signatureSource), described},
-		{"signature-prefix", "", "`TEXT` before the signature", one(&h.scheme.Prefix, plainText), described},
-		{"signature-separators", webhook.Separators, "`CHARACTERS` that separate the signature from other items", one(&h.scheme.Separators, plainText), described},
-		{"signature-encoding", "hex", "`ENCODING` of the signature: hex, base64, base64url or base64-of-hex", oneOf(&h.scheme.Encoding, namesIn(webhook.Encodings)...), described},
-		{"signature-hash", "sha256", "`HASH` of the HMAC, such as sha1, sha256 or sha512", one(&h.scheme.Hash, hashNamed), described},
-		{"secret-encoding", "text", "`ENCODING` of the secret: text, hex or base64", oneOf(&h.secretEncoding, "text", "hex", "base64"), described},
-		{"signed", "{body}", "`TEXT` that is signed, with values such as {timestamp}, {url} and {body}", one(&h.scheme.Signed, template), described},
-		{"timestamp", "", "`PLACE` of the signed timestamp, such as header:NAME or signature:PREFIX", one(&h.scheme.Timestamp, webhook.ParseSource), described},
-		{"event-type", "", "`PLACE` of the event's type, for hapax inbox (default body:type|body:event_type|body:event)", one(&h.scheme.Type, webhook.ParseSource), described},
-		{"ack-body", "", "`TEXT` in the body of the gateway's own 200, for a stored event or a duplicate", one(&h.scheme.Ack, plainText), described},
-		{"items", "", "`FIELD` such as events.*, if each element has its own signature", one(&h.scheme.Items, plainText), described},
-
-		{"inbox", "", "store each webhook, answer at once, and deliver it until the service accepts it", boolean(&r.Inbox.On), webhooks},
-		{"retry-delay", "1s", "`TIME` before the first retry of a delivery. It doubles up to 10m", duration(&r.Inbox.RetryDelay, day), webhooks},
-		{"retry-for", "3d", "`TIME` of retries, after which an event is a dead letter", duration(&r.Inbox.RetryFor, 30*day), webhooks},
-		{"concurrency", "16", "maximum `NUMBER` of concurrent deliveries, by all gateways together", count(&r.Inbox.Concurrency), webhooks},
-		{"rate", "off", "`RATE` of deliveries by all gateways together, such as 100/1s", rate(&r.Inbox.Interval), webhooks},
-		{"order-by", "", "`PLACE` such as body:data.object.customer. Events with the same value are delivered in order", one(&r.Inbox.OrderBy, webhook.ParseSource), webhooks},
-		{"keep-delivered", "true", "keep the bodies of delivered events, so that they can be replayed", boolean(&r.Inbox.KeepDelivered), webhooks},
-
-		{"mode", "", "`MODE`: hold, lease or strict (default hold, for webhooks lease)", oneOf(&r.Mode, Hold, Lease, Strict), guarded},
-		{"lease", "30s", "`TIME` after which an operation's lease expires if its gateway stops renewing it", duration(&r.Lease, day), guarded},
-		{"retention", "", "`TIME` for which a key is kept (default 24h, for webhooks 30d)", duration(&r.Retention, 30*day), guarded},
-		{"unknown-retention", "", "`TIME` for which an unknown outcome is kept (default 30d)", duration(&r.UnknownRetention, 30*day), guarded},
-		{"wait", "", "`TIME` for which a retry waits for the first request, before it gets 409", duration(&r.Wait, day), guarded},
-		{"nothing-done-on", "", "`STATUSES` with which the service has done nothing, so that a retry runs", list(&r.NothingDoneOn, errorStatus), guarded},
-		{"unknown-on", "", "`STATUSES` that leave the outcome unknown, such as 502,504 of a proxy", list(&r.UnknownOn, errorStatus), guarded},
-		{"reconcile", "", "`URL`, or a path of the upstream, that the gateway asks about an unknown outcome", one(&r.Reconciler.URL, reconcilerURL), guarded},
-		{"reconcile-after", "1m", "`TIME` for which an outcome is unknown before the reconciler is asked", duration(&r.ReconcileAfter, 30*day), guarded},
-		{"reconcile-secret-env", "", "environment `VARIABLE` with a secret that the reconciler gets in reconcile-header", one(&r.reconcileSecret.variable, variableName), guarded},
-		{"reconcile-secret-file", "", "`FILE` with that secret", text(&r.reconcileSecret.file), guarded},
-		{"reconcile-header", "Authorization", "`HEADER` whose whole value is the reconciler's secret", one(&r.ReconcileHeader, headerName), guarded},
-		{"service", "", "`NAME` that all gateways of this service have, and no others. It keeps events and reconcilers apart", one(&r.Service, exactText), guarded},
-		{"timeout", "30s", "`TIME` after which the client gets 504", duration(&r.Timeout, day), guarded},
-		{"max-wait", "", "`TIME` after which the gateway stops waiting for the service's response (default 10 times timeout)", duration(&r.MaxWait, 10*day), guarded},
-		{"prefix", digest.DefaultPrefix, "`TEXT` before the keys in the store. Each service needs its own", one(&r.Prefix, keyPrefix), guarded},
-		{"max-body", "1MB", "maximum `SIZE` of the body of a protected request. For webhooks the default is 5MB, for GitHub 25MB", size(&r.MaxBodyBytes, 1<<30), guarded},
-		{"max-json-depth", "128", "maximum `NUMBER` of nested levels in a JSON body. Webhooks have no limit by default", count(&r.MaxJSONDepth), guarded},
+	return []Topic{
+		{"The service", []Setting{
+			{"upstream", "", "`URL` of the service, such as http://127.0.0.1:3000 or unix:/run/app.sock", service(&r.Upstream), anyKind},
+			{"upstream-ca", "", "`FILE` with the CA certificates that verify the service", text(&r.caFile), anyKind},
+			{"upstream-cert", "", "`FILE` with a client certificate for the service", text(&r.certFile), anyKind},
+			{"upstream-key", "", "`FILE` with the private key of upstream-cert", text(&r.keyFile), anyKind},
+			{"upstream-probe", "", "in hold and strict mode, send OPTIONS requests to learn whether a request has begun (default true)", boolean(&r.Probe), guarded},
+			{"upstream-receipt", "", "send Expect: 100-continue to learn whether a request has begun (default: only to servers whose restarts need it)", optionalBoolean(&r.Receipt), guarded},
+			{"upstream-proxy", "", "`KIND` of proxy between the gateway and the service: none or no-retries (default: what the responses show)", oneOf(&r.Proxy, NoProxy, ProxyWithoutRetries), guarded},
+			{"rewrite-host", "", "send the Host of the upstream URL, not the client's", boolean(&r.RewriteHost), anyKind},
+		}},
+		{"Which requests the route takes", []Setting{
+			{"host", "", "only requests for this `HOST`", host(&r.Host), anyKind},
+			{"path", "/", "only requests for this `PATH` and below. A segment such as {id} matches any value", root(&r.Path), anyKind},
+			{"methods", "", "`METHODS` of the route. With a scope, they need a key (default POST,PATCH)", list(&r.Methods, method), keyed | passing},
+			{"pass", "", "do not protect the requests", boolean(&r.pass), anyKind},
+		}},
+		{"Callers", []Setting{
+			{"scope", "", "`WHO` the caller is: header:NAME, jwt:CLAIM, auth:URL, authorization or shared", scope(&r.Scope), keyed},
+			{"verbatim-scope", "", "do not warn of a caller that ends in None, null or the like", boolean(&r.VerbatimScope), keyed},
+			{"jwks", "", "`URL` of the keys for jwt:CLAIM", webAddress(&r.tokens.JWKS), keyed},
+			{"issuer", "", "`TEXT` in the claim iss, for jwt:CLAIM. List each spelling that the issuer uses", texts(&r.tokens.Issuers, exactText), keyed},
+			{"audience", "", "`TEXT` in the claim aud, for jwt:CLAIM. It may be a list", texts(&r.tokens.Audiences, exactText), keyed},
+			{"clock-skew", "30s", "`TIME` by which the issuer's clock may differ", duration(&r.tokens.ClockSkew, day), keyed},
+			{"auth-header", "Hapax-Caller", "`HEADER` in which auth:URL names the caller", one(&r.authHeader, headerName), keyed},
+		}},
+		{"Idempotency keys and responses", []Setting{
+			{"profile", "ietf", "`NAME` of the API convention for keys and errors: ietf, stripe or acp", oneOf(&r.Profile, "ietf", "stripe", "acp"), keyed},
+			{"key-header", "Idempotency-Key", "`HEADER` with the idempotency key", one(&r.KeyHeader, headerName), keyed},
+			{"key-from", "", "`FIELD` with the idempotency key, in place of a header: body:FIELD, form:FIELD or query:NAME", one(&r.KeyFrom, keyFields), keyed},
+			{"optional", "", "let requests without a key pass", boolean(&r.Optional), keyed},
+			{"compare-headers", "", "`HEADERS` that must be the same in a retry", list(&r.CompareHeaders, headerName), keyed},
+			{"compare-except", "", "`FIELDS` that may differ in a retry: body:FIELD, form:FIELD or query:NAME", fieldSet(&r.CompareExcept), keyed},
+			{"status-path", "", "`PATH` at which GET PATH/KEY returns the state of the caller's operation", one(&r.StatusPath, statusPath), keyed},
+			{"new-keys", "60000/1m", "`QUOTA` of new keys for each caller, or off", quota(&r.NewKeys), keyed},
+			{"max-response", "1MB", "maximum `SIZE` of a response that can be replayed", size(&r.MaxResponseBytes, 4032<<10), guarded},
+			{"store-body", "", "store the body and the headers of a response. With false, retries get 409 and its status (default true)", boolean(&r.StoreBody), guarded},
+		}},
+		{"Webhooks", []Setting{
+			{"webhook", "", "`SENDER`: stripe, github, standard, shopify, slack, twilio, adyen or custom", oneOf(&h.name, append(namesIn(webhook.Senders), webhook.CustomSender)...), webhooks},
+			{"secret-env", "", "environment `VARIABLES` with a signing secret each", list(&h.secretVariables, variableName), webhooks},
+			{"secret-file", "", "`FILES` with a signing secret each", list(&h.secretFiles, anyText), webhooks},
+			{"tolerance", "5m", "`TIME` by which a signed timestamp may differ from the gateway's clock", duration(&h.tolerance, 30*day), webhooks},
+			{"id", "", "`PLACES` of the event's id, such as header:NAME, body:FIELD, form:FIELD, query:NAME or digest", list(&h.scheme.ID, webhook.ParseSource), webhooks},
+			{"id-scope", routing.PerEndpoint, "`WHERE` an event runs once: at each endpoint, or on the whole route", oneOf(&r.IDScope, routing.PerEndpoint, routing.PerRoute), webhooks},
+			{"public-url", "", "`URL` of the route as the sender knows it, if that is signed", one(&h.publicURL, publicURL), webhooks},
+			{"duplicates", "", "`ANSWER` to a duplicate: empty, or replay for the service's first response (default: what the sender needs)", oneOf(&h.duplicates, "empty", "replay"), webhooks},
+			{"pass-if", "", "`CONDITIONS` such as body:type=ping, under which a signed request always passes", list(&h.pass, webhook.ParseCondition), webhooks},
+			{"challenge-methods", "", "`METHODS` that pass without a signature: GET, HEAD or OPTIONS", list(&r.ChallengeMethods, challengeMethod), webhooks},
+			{"upstream-secret-env", "", "environment `VARIABLE` with credentials that the service gets in upstream-header, with each signed request", one(&r.upstreamSecret.variable, variableName), webhooks},
+			{"upstream-secret-file", "", "`FILE` with those credentials", text(&r.upstreamSecret.file), webhooks},
+			{"upstream-header", "Authorization", "`HEADER` whose whole value is the service's credentials", one(&r.UpstreamHeader, headerName), webhooks},
+		}},
+		{"Webhooks of a custom sender", []Setting{
+			{"signature-header", "", "`HEADER` with the signature of a custom sender", one(&h.scheme.Signature, headerSource), described},
+			{"signature", "", "`PLACE` of the signature, if it is not in a header", one(&h.scheme.Signature, signatureSource), described},
+			{"signature-prefix", "", "`TEXT` before the signature", one(&h.scheme.Prefix, plainText), described},
+			{"signature-separators", webhook.Separators, "`CHARACTERS` that separate the signature from other items", one(&h.scheme.Separators, plainText), described},
+			{"signature-encoding", "hex", "`ENCODING` of the signature: hex, base64, base64url or base64-of-hex", oneOf(&h.scheme.Encoding, namesIn(webhook.Encodings)...), described},
+			{"signature-hash", "sha256", "`HASH` of the HMAC, such as sha1, sha256 or sha512", one(&h.scheme.Hash, hashNamed), described},
+			{"secret-encoding", "text", "`ENCODING` of the secret: text, hex or base64", oneOf(&h.secretEncoding, "text", "hex", "base64"), described},
+			{"signed", "{body}", "`TEXT` that is signed, with values such as {timestamp}, {url} and {body}", one(&h.scheme.Signed, template), described},
+			{"timestamp", "", "`PLACE` of the signed timestamp, such as header:NAME or signature:PREFIX", one(&h.scheme.Timestamp, webhook.ParseSource), described},
+			{"event-type", "", "`PLACE` of the event's type, for hapax inbox (default body:type|body:event_type|body:event)", one(&h.scheme.Type, webhook.ParseSource), described},
+			{"ack-body", "", "`TEXT` in the body of the gateway's own 200, for a stored event or a duplicate", one(&h.scheme.Ack, plainText), described},
+			{"items", "", "`FIELD` such as events.*, if each element has its own signature", one(&h.scheme.Items, plainText), described},
+		}},
+		{"The inbox", []Setting{
+			{"inbox", "", "store each webhook, answer at once, and deliver it until the service accepts it", boolean(&r.Inbox.On), webhooks},
+			{"retry-delay", "1s", "`TIME` before the first retry of a delivery. It doubles up to 10m", duration(&r.Inbox.RetryDelay, day), webhooks},
+			{"retry-for", "3d", "`TIME` of retries, after which an event is a dead letter", duration(&r.Inbox.RetryFor, 30*day), webhooks},
+			{"concurrency", "16", "maximum `NUMBER` of concurrent deliveries, by all gateways together", count(&r.Inbox.Concurrency), webhooks},
+			{"rate", "off", "`RATE` of deliveries by all gateways together, such as 100/1s", rate(&r.Inbox.Interval), webhooks},
+			{"order-by", "", "`PLACE` such as body:data.object.customer. Events with the same value are delivered in order", one(&r.Inbox.OrderBy, webhook.ParseSource), webhooks},
+			{"keep-delivered", "true", "keep the bodies of delivered events, so that they can be replayed", boolean(&r.Inbox.KeepDelivered), webhooks},
+		}},
+		{"Modes and retention", []Setting{
+			{"mode", "", "`MODE`: hold, lease or strict (default hold, for webhooks lease)", oneOf(&r.Mode, Hold, Lease, Strict), guarded},
+			{"lease", "30s", "`TIME` after which an operation's lease expires if its gateway stops renewing it", duration(&r.Lease, day), guarded},
+			{"retention", "", "`TIME` for which a key is kept (default 24h, for webhooks 30d)", duration(&r.Retention, 30*day), guarded},
+			{"unknown-retention", "", "`TIME` for which an unknown outcome is kept (default 30d)", duration(&r.UnknownRetention, 30*day), guarded},
+			{"wait", "", "`TIME` for which a retry waits for the first request, before it gets 409", duration(&r.Wait, day), guarded},
+		}},
+		{"Unknown outcomes", []Setting{
+			{"nothing-done-on", "", "`STATUSES` with which the service has done nothing, so that a retry runs", list(&r.NothingDoneOn, errorStatus), guarded},
+			{"unknown-on", "", "`STATUSES` that leave the outcome unknown, such as 502,504 of a proxy", list(&r.UnknownOn, errorStatus), guarded},
+			{"reconcile", "", "`URL`, or a path of the upstream, that the gateway asks about an unknown outcome", one(&r.Reconciler.URL, reconcilerURL), guarded},
+			{"reconcile-after", "1m", "`TIME` for which an outcome is unknown before the reconciler is asked", duration(&r.ReconcileAfter, 30*day), guarded},
+			{"reconcile-secret-env", "", "environment `VARIABLE` with a secret that the reconciler gets in reconcile-header", one(&r.reconcileSecret.variable, variableName), guarded},
+			{"reconcile-secret-file", "", "`FILE` with that secret", text(&r.reconcileSecret.file), guarded},
+			{"reconcile-header", "Authorization", "`HEADER` whose whole value is the reconciler's secret", one(&r.ReconcileHeader, headerName), guarded},
+		}},
+		{"Names and limits of the route", []Setting{
+			{"service", "", "`NAME` that all gateways of this service have, and no others. It keeps events and reconcilers apart", one(&r.Service, exactText), guarded},
+			{"timeout", "30s", "`TIME` after which the client gets 504", duration(&r.Timeout, day), guarded},
+			{"max-wait", "", "`TIME` after which the gateway stops waiting for the service's response (default 10 times timeout)", duration(&r.MaxWait, 10*day), guarded},
+			{"prefix", digest.DefaultPrefix, "`TEXT` before the keys in the store. Each service needs its own", one(&r.Prefix, keyPrefix), guarded},
+			{"max-body", "1MB", "maximum `SIZE` of the body of a protected request. For webhooks the default is 5MB, for GitHub 25MB", size(&r.MaxBodyBytes, 1<<30), guarded},
+			{"max-json-depth", "128", "maximum `NUMBER` of nested levels in a JSON body. Webhooks have no limit by default", count(&r.MaxJSONDepth), guarded},
+		}},
 	}
 }
