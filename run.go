@@ -228,6 +228,7 @@ func (c *Client) runOwned(ctx context.Context, op *operation.Operation, public *
 	}()
 	value, err := fn(ctx, public)
 	if err != nil {
+		op.Explain(operation.FailedWithError, operation.ErrorType(err))
 		return Result{}, err
 	}
 	result, err := c.encodeValue(value)

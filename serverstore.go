@@ -193,7 +193,11 @@ func (s *serverStore) Resolve(ctx context.Context, q *operation.Request, seen op
 	case unknownForm(err):
 		note.Detail, keep = "the server is too old to apply this answer", q.ClaimRetention()
 	}
-	text, _ := json.Marshal(note)                                         // it has only numbers and text
-	_ = s.client.rdb.Set(ctx, operation.NoteKey(q.Key), text, keep).Err() // the user may lack the permission
+	text, _ := json.Marshal(note) // it has only numbers and text
+	s.SetNote(ctx, operation.NoteKey(q.Key), text, keep)
 	return err
+}
+
+func (s *serverStore) SetNote(ctx context.Context, key string, text []byte, ttl time.Duration) {
+	_ = s.client.rdb.Set(ctx, key, text, ttl).Err() // the user may lack the permission
 }

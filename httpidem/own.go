@@ -67,6 +67,9 @@ func (q *request) own(op *operation.Operation) {
 func (o *owned) aborted() {
 	err := o.out.failed
 	if o.ending == "" {
+		if o.running.unknown.Load() {
+			o.op.Explain(operation.FailedAsDeclared, "")
+		}
 		err = o.end(operation.Aborted, nil)
 	}
 	o.observe(Aborted, err)

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -161,4 +162,27 @@ func TestARetryWaitsForTheFirstRequest(t *testing.T) {
 		(<-got).is(t, 200, "late")
 	}
 	require.EqualValues(t, 1, s.runs.Load())
+}
+
+func TestTheGatewaySaysWhyAnOutcomeIsUnknown(t *testing.T) {
+	t.Parallel()
+	s := newService(t, func(w http.ResponseWriter, r *http.Request) {
+		switch r.Header.Get("Idempotency-Key") {
+		case "declared":
+			w.Header().Set(outcomeHeader, "unknown")
+		case "status":
+			w.WriteHeader(http.StatusBadGateway)
+		case "connection":
+			_, _ = io.Copy(io.Discard, r.Body)
+			panic(http.ErrAbortHandler)
+		}
+	})
+	g := start(t, s, oneRoute("scope: shared, unknown-on: [502]"))
+	for kind, detail := range map[string]string{"declared": "200", "status": "502", "connection": ""} {
+		g.pay(kind)
+		key := "httpidem:{" + s.last.Load().Header.Get(operationHeader) + "}\xfffailure"
+		note := func() string { return g.store.Redis().Get(t.Context(), key).Val() }
+		until(t, func() bool { return note() != "" })
+		require.Contains(t, note(), fmt.Sprintf(`"kind":%q,"detail":%q`, kind, detail))
+	}
 }

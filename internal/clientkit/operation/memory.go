@@ -194,3 +194,6 @@ func (m *Memory) end(ctx context.Context, q *Request, own Record, v Verdict, onl
 		return nil
 	})
 }
+
+// SetNote implements Store. No operator could read the note.
+func (*Memory) SetNote(context.Context, string, []byte, time.Duration) {}

@@ -33,6 +33,7 @@ type Operation struct {
 	attempts    []string
 	record      Record // the last answer to Claim or Look
 	verdict     Verdict
+	failure     *Failure
 	result      []byte
 	keepsLonger bool
 	forgets     bool
@@ -244,7 +245,11 @@ func (o *Operation) do(ctx context.Context, c Call) (Reply, error) {
 		o.record.Forget = o.forgets
 		return ok, q.Store.Release(ctx, q, o.record)
 	case Fail:
-		return ok, q.Store.Renew(ctx, q, o.record, 0)
+		err := q.Store.Renew(ctx, q, o.record, 0)
+		if err == nil {
+			o.noteFailure(q)
+		}
+		return ok, err
 	case Ask:
 		o.runner.guard(o) // so that further retries do not pile up at a slow reconciler
 		o.verdict = ask(ctx, o.request, o.record)

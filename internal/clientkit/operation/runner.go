@@ -33,7 +33,8 @@ type Runner struct {
 	backlogBytes map[string]int        // by group, so that one that is down stops no other one (E6)
 	backlogErr   error                 // the last one
 	active       int                   // operations that claim, work or are in the backlog
-	idle         chan struct{}         // is closed when none is active; nil if nobody waits
+	notes        int                   // that are on their way to the store
+	idle         chan struct{}         // is closed when active and notes are 0; nil if nobody waits
 
 	goroutines sync.WaitGroup
 	life       context.Context // ends with Close; nil until a goroutine needs it
@@ -115,10 +116,10 @@ func (r *Runner) Guards(key string) bool {
 	return r.open[key] != nil
 }
 
-// Drain waits until no work runs, and the backlog is empty.
+// Drain waits until no work runs, and the backlog is empty. It also waits for notes, but never fails because of one.
 func (r *Runner) Drain(ctx context.Context) error {
 	r.mu.Lock()
-	if r.active > 0 && r.idle == nil {
+	if r.active+r.notes > 0 && r.idle == nil {
 		r.idle = make(chan struct{})
 	}
 	idle := r.idle
@@ -130,8 +131,13 @@ func (r *Runner) Drain(ctx context.Context) error {
 	case <-idle:
 		return nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.active == 0 {
+		return nil
+	}
+	return context.Cause(ctx)
 }
 
 // enter returns an answer if the process knows better than the store. It takes from wait what it has waited.
@@ -207,7 +213,18 @@ func (r *Runner) account(o *Operation) {
 			r.backlogErr = o.lastErr
 		}
 	}
-	if r.active == 0 && r.idle != nil {
+	r.wakeIfIdle()
+}
+
+func (r *Runner) countNotes(change int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.notes += change
+	r.wakeIfIdle()
+}
+
+func (r *Runner) wakeIfIdle() {
+	if r.active+r.notes == 0 && r.idle != nil {
 		close(r.idle)
 		r.idle = nil
 	}

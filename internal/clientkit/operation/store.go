@@ -100,6 +100,9 @@ type Store interface {
 	Release(ctx context.Context, q *Request, own Record) error
 	// Resolve applies a verdict, but only if the outcome of the claim that Look has seen is still unknown.
 	Resolve(ctx context.Context, q *Request, seen Record, v Verdict) error
+
+	// SetNote tries to store a hint for the operator. A store may lack the permission, or a place for notes.
+	SetNote(ctx context.Context, key string, text []byte, ttl time.Duration)
 }
 
 // Complete stores the result of this claim. The claim may be accepted already: by an earlier copy of the call, or

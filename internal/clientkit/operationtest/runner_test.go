@@ -149,6 +149,8 @@ func (p *play) Resolve(_ context.Context, _ *Request, seen Record, v Verdict) er
 	return p.change(Resolve, func(ctx context.Context, q *Request) error { return q.Store.Resolve(ctx, q, seen, v) })
 }
 
+func (*play) SetNote(context.Context, string, []byte, time.Duration) {}
+
 func (p *play) reconcile(context.Context, Record) Verdict {
 	got, _ := p.hold(Ask, nil)
 	return Verdict{Kind: got.Kind, Result: []byte("reconciled")}

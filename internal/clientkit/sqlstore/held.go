@@ -74,3 +74,6 @@ func (t *Table) End(ctx context.Context, h Held, happened bool, result []byte) e
 	}
 	return operation.ErrOwnershipLost
 }
+
+// SetNote implements operation.Store. Only the gateway has a table for notes, and its store replaces this method.
+func (*Table) SetNote(context.Context, string, []byte, time.Duration) {}

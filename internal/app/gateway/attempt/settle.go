@@ -3,6 +3,7 @@ package attempt
 import (
 	"errors"
 	"net/http"
+	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
@@ -15,6 +16,7 @@ import (
 func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
 	rt, op, res := a.Route, a.op, o.Response
 	if a.op = nil; res == nil {
+		rt.explain(op, o)
 		o.State, o.Remark = op.End(o.Ending, nil)
 		return o
 	}
@@ -37,6 +39,7 @@ func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
 	case op.Mode == operation.Strict:
 		result = (&stored.Response{Status: res.StatusCode, Reason: why}).Encode()
 	}
+	rt.explain(op, o)
 	o.State, o.Err = op.End(o.Ending, result)
 	a.WriteTurn.ShrinkTo(0)
 	switch {
@@ -49,6 +52,23 @@ func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
 		a.giveUp.Stop()
 	}
 	return o
+}
+
+// explain tells the operator why an outcome is unknown.
+func (rt *Route) explain(op *operation.Operation, o Outcome) {
+	switch res := o.Response; {
+	case o.Ending != operation.Aborted:
+	case res != nil && Said(res.Header) == operation.Aborted:
+		op.Explain(operation.FailedAsDeclared, strconv.Itoa(res.StatusCode))
+	case res != nil:
+		op.Explain(operation.FailedWithStatus, strconv.Itoa(res.StatusCode))
+	case o.Kind == TimedOut:
+		op.Explain(operation.FailedByTimeout, "")
+	case rt.Aborted.Err() != nil:
+		op.Explain(operation.FailedByShutdown, "")
+	default:
+		op.Explain(operation.FailedConnection, "")
+	}
 }
 
 // Result returns what is stored of a response.

@@ -95,9 +95,13 @@ func (r records) Resolve(ctx context.Context, q *operation.Request, seen operati
 	if v.Kind != operation.Done && v.Kind != operation.NotDone {
 		note.Said, keep = "unsure", q.ClaimRetention()
 	}
-	text, _ := json.Marshal(note)                                     // it has only numbers and text
-	_ = r.tables.notes.Set(ctx, operation.NoteKey(q.Key), text, keep) // it is only a hint
+	text, _ := json.Marshal(note) // it has only numbers and text
+	r.SetNote(ctx, operation.NoteKey(q.Key), text, keep)
 	return nil
+}
+
+func (r records) SetNote(ctx context.Context, key string, text []byte, ttl time.Duration) {
+	_ = r.tables.notes.Set(ctx, key, text, ttl) // it is only a hint
 }
 
 func (p *Store) Operations() ops.Store { return operations{p.requests, p.verify} }
