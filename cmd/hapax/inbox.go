@@ -5,15 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
-	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
@@ -108,31 +105,6 @@ func addSelection(cmd *cobra.Command) func(ids []string) (inboxops.Selection, er
 			return s, exitError{exitUsage, err}
 		}
 		return s, nil
-	}
-}
-
-// intoSpan reads a duration. Like the gateway's settings, it also takes days.
-func intoSpan(d *time.Duration) func(string) error {
-	return func(text string) (err error) {
-		days, ok := strings.CutSuffix(text, "d")
-		if n, notDays := strconv.ParseInt(days, 10, 16); ok && notDays == nil {
-			*d = time.Duration(n) * 24 * time.Hour
-		} else if *d, err = time.ParseDuration(text); err != nil {
-			return errors.New("it must be a time such as 90s, 5m, 2h or 7d")
-		}
-		return nil
-	}
-}
-
-// intoMoment reads a time, or how long ago it was.
-func intoMoment(t *time.Time) func(string) error {
-	return func(text string) error {
-		var ago time.Duration
-		err := intoSpan(&ago)(text)
-		if *t = time.Now().Add(-ago); err != nil || ago <= 0 {
-			*t, err = ops.ParseTime(text)
-		}
-		return err
 	}
 }
 

@@ -75,13 +75,10 @@ func changeEvents(where *storeFlags, a inbox.Action, cmd *cobra.Command) *cobra.
 				}
 				return exitError{exitNotFound, errors.New("no event is selected. Nothing was changed")}
 			}
-			if agreed, err := f.confirm(cmd); !agreed {
-				return err
-			}
-			return applyEventBatch(cmd, s, b)
+			return applyEventBatch(cmd, f, s, b)
 		})
 	}
-	return cmd
+	return f.withJSON(cmd)
 }
 
 func showEventBatch(out io.Writer, b *inboxops.Batch) {
@@ -101,7 +98,13 @@ func showEventBatch(out io.Writer, b *inboxops.Batch) {
 	}
 }
 
-func applyEventBatch(cmd *cobra.Command, s inbox.Store, b *inboxops.Batch) error {
+// applyEventBatch asks, and applies a batch that was shown.
+func applyEventBatch(cmd *cobra.Command, flags *batchFlags, s inbox.Store, b *inboxops.Batch) error {
+	flags.report.Selected = b.Total
+	agreed, err := flags.confirm(cmd)
+	if !agreed {
+		return err
+	}
 	out, verbs := cmd.OutOrStdout(), inboxops.VerbsOf(b.Action)
 	if b.Total > inboxops.MaxShown {
 		cmd.PrintErrf("%s %s. Ctrl-C leaves the rest alone.\n", verbs.Doing, inboxops.Events(b.Total, ""))
@@ -109,7 +112,9 @@ func applyEventBatch(cmd *cobra.Command, s inbox.Store, b *inboxops.Batch) error
 	progress := newProgress(cmd.ErrOrStderr())
 	o := b.Apply(cmd.Context(), s, progress.counting(verbs.Doing))
 	progress.clear()
+	flags.report.Applied = o.Done
 	for _, f := range o.Refused {
+		flags.report.Failed = append(flags.report.Failed, changeFailure{f.ID, f.Err.Error()})
 		fmt.Fprintf(out, "Not changed: %s: %s\n", cell(f.ID), termtext.Line(f.Err.Error()))
 	}
 	fmt.Fprintf(out, "%s %d of %s.\n", verbs.Done, o.Done, inboxops.Events(b.Total, ""))

@@ -59,13 +59,10 @@ func inboxMove(where *storeFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if agreed, err := f.confirm(cmd); !agreed {
-				return err
-			}
-			return applyEventBatch(cmd, m, b)
+			return applyEventBatch(cmd, f, m, b)
 		})
 	}
-	return cmd
+	return f.withJSON(cmd)
 }
 
 // layoutsIn returns the routes of the running gateways, for warnings. An operator may lack the permission to read them.

@@ -19,7 +19,7 @@ func printRoutes(out io.Writer, routes []inboxops.Route) error {
 	for _, r := range routes {
 		oldest := "-"
 		if r.Waiting > 0 {
-			oldest = r.OldestAge.Round(time.Second).String()
+			oldest = termtext.Span(r.OldestAge)
 		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%d\t%s\n", cell(r.Route), r.Waiting, oldest, r.Dead, r.Delivered, r.Condition())
 	}

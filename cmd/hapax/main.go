@@ -99,6 +99,10 @@ func noArgs(cmd *cobra.Command, args []string) error {
 // credentials matches the user and password of a URL, which cobra quotes if it is a misplaced argument.
 var credentials = regexp.MustCompile(`://\S*@`)
 
+func withoutCredentials(err error) string {
+	return credentials.ReplaceAllString(err.Error(), "://***@")
+}
+
 // execute runs the command line, prints its error, and returns the exit code.
 func execute(ctx context.Context, root *cobra.Command) int {
 	started := false
@@ -117,7 +121,7 @@ func execute(ctx context.Context, root *cobra.Command) int {
 	case ctx.Err() != nil:
 		code = exitInterrupted
 	}
-	root.PrintErrln("hapax:", termtext.Lines(credentials.ReplaceAllString(err.Error(), "://***@")))
+	root.PrintErrln("hapax:", termtext.Lines(withoutCredentials(err)))
 	if code == exitUsage {
 		root.PrintErrf("See '%s --help'.\n", cmd.CommandPath())
 	}

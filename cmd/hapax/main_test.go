@@ -5,8 +5,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
 func TestAWrongWordGetsAdvice(t *testing.T) {
@@ -41,8 +45,31 @@ func TestTheReferenceHasTheFlagsOfTheGateway(t *testing.T) {
 	root.SetArgs([]string{"gateway", "--help"})
 	root.SetOut(&help)
 	require.Zero(t, execute(t.Context(), root))
+	require.Regexp(t, `\nThe inbox:\n +--inbox `, help.String())
 	page, err := os.ReadFile("../../docs/gateway-reference.md")
 	require.NoError(t, err)
 	rows := names("(?m)^\\| `(?:--)?([a-z-]+)` \\|", string(page))
 	require.ElementsMatch(t, names(`(?m)^ +(?:-\w, )?--([a-z-]+)`, help.String()), append(rows, "help"))
+}
+
+func TestFlagsTakeTimesAsTheyArePrinted(t *testing.T) {
+	for given, want := range map[string]string{
+		"719h59m57s": "30d", "1d12h": "1d12h", "23h59m45s": "1d", "23h40m": "23h40m", "59m40s": "59m40s", "59.7s": "1m", "45s": "45s", "-1d": "0s",
+	} {
+		var d time.Duration
+		require.NoError(t, intoSpan(&d)(given))
+		require.Equal(t, want, termtext.Span(d))
+	}
+}
+
+func TestTheToolsAgreeOnTheirFlags(t *testing.T) {
+	for _, tool := range []*cobra.Command{opsCommand(), inboxCommand()} {
+		for _, cmd := range tool.Commands() {
+			for flag, companions := range map[string][]string{"yes": {"dry-run", "json"}, "since": {"until", "older", "state", "json"}} {
+				for _, companion := range companions {
+					require.False(t, cmd.Flag(flag) != nil && cmd.Flag(companion) == nil, "%s lacks --%s", cmd.CommandPath(), companion)
+				}
+			}
+		}
+	}
 }

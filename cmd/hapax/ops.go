@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -35,7 +36,7 @@ Exit codes:
   0    done
   1    the store cannot be reached, or refuses the command; a list is incomplete
   2    the command line or the file of decisions is wrong
-  3    there is no such operation
+  3    no such operation was found
   4    nothing was changed: the record has changed or ended, its owner may be alive, or you said no
   5    the reply was lost and the store is still unreachable: show the operation when it is back
   6    resolve-many or erase has left out some selected operations; it names each
@@ -45,7 +46,7 @@ func opsCommand() *cobra.Command {
 	cmd := group("ops", "Find, show and end operations that are stuck")
 	cmd.Long = opsHelp
 	where := addStoreFlags(cmd)
-	cmd.AddCommand(opsList(where), opsShow(where), opsResolve(where), opsResolveMany(where), opsReopen(where), opsErase(where), opsPurge(where))
+	cmd.AddCommand(opsList(where), opsFind(where), opsShow(where), opsResolve(where), opsResolveMany(where), opsReopen(where), opsErase(where), opsPurge(where))
 	return cmd
 }
 
@@ -84,11 +85,16 @@ func opsList(where *storeFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Short: "List open operations, the oldest first", Args: cobra.NoArgs,
 		Long:    "List open operations, the oldest first. Their states are:\n\n" + openStates(),
-		Example: "  hapax ops list --older 5m\n  hapax ops list --label acct_17 --json\n  hapax ops list --route 'POST /payments' --csv > decisions.csv",
+		Example: "  hapax ops list --state unknown --since 2h\n  hapax ops list --label acct_17 --json\n  hapax ops list --route 'POST /payments' --csv > decisions.csv",
 
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	filter := addFilter(cmd)
+	var state string
+	singleFlag(cmd, "state", "only operations in this `STATE`: unknown, lapsed or running", func(text string) (err error) {
+		state, err = openState(text)
+		return err
+	})
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON array")
 	cmd.Flags().BoolVar(&asCSV, "csv", false, "print a file of decisions to fill in, for resolve-many")
 	cmd.MarkFlagsMutuallyExclusive("json", "csv")
@@ -100,6 +106,7 @@ func opsList(where *storeFlags) *cobra.Command {
 			progress := newProgress(cmd.ErrOrStderr())
 			found, err := ops.List(ctx, c, *filter, progress.searching)
 			progress.clear()
+			found = slices.DeleteFunc(found, func(o ops.Operation) bool { return state != "" && o.State.String() != state })
 			defer warnOfForgetting(cmd, found) // below the list, where it is seen
 			if err != nil {
 				err = fmt.Errorf("the list is incomplete: %w", err)
@@ -202,7 +209,7 @@ has its own. Or name an HTTP request by --idempotency-key and --caller, which is
 sent it. For a gateway with --scope authorization, the caller is that header's whole value, such as
 'Bearer abc', or its SHA-256 in hex.`
 
-const searchHint = "To find the KEY of an open request, run 'hapax ops list --label IDEMPOTENCY-KEY'"
+const searchHint = "To search without the caller, run 'hapax ops find IDEMPOTENCY-KEY'"
 
 // selector has the flags that name an HTTP request.
 type selector struct {

@@ -21,31 +21,10 @@ type action struct {
 	afterLoss   string // what to do if replies were lost
 }
 
-// batchFlags say how a change of many records is confirmed.
-type batchFlags struct{ yes, dryRun bool }
-
-func addBatchFlags(cmd *cobra.Command) *batchFlags {
-	f := &batchFlags{}
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show what would happen")
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask")
-	return f
-}
-
-// confirm returns false without an error for a dry run.
-func (f *batchFlags) confirm(cmd *cobra.Command) (agreed bool, err error) {
-	if f.dryRun {
-		fmt.Fprintln(cmd.OutOrStdout(), "This was a dry run. Nothing was changed.")
-		return false, nil
-	}
-	if !f.yes {
-		err = ask(cmd)
-	}
-	return err == nil, err
-}
-
 // run asks, and applies a batch that was shown.
 func (a action) run(cmd *cobra.Command, f *batchFlags, c ops.Store, target *open.Target, b *ops.Batch) error {
 	out, done := cmd.OutOrStdout(), strings.ToLower(a.done)
+	f.report.Selected, f.report.Failed = len(b.Ready)+len(b.Refused), mapped(b.Refused, failureOf)
 	switch {
 	case len(b.Ready)+len(b.Refused) == 0:
 		return exitError{exitNotFound, errors.New("no operation is selected. Nothing was changed")}
@@ -62,7 +41,8 @@ func (a action) run(cmd *cobra.Command, f *batchFlags, c ops.Store, target *open
 	failed := b.Apply(cmd.Context(), c, progress.counting(a.doing))
 	progress.clear()
 	a.printFailures(out, failed)
-	all, missed := len(b.Ready)+len(b.Refused), len(failed)+len(b.Refused)
+	all, missed := f.report.Selected, len(failed)+len(b.Refused)
+	f.report.Applied, f.report.Failed = all-missed, append(f.report.Failed, mapped(failed, failureOf)...)
 	fmt.Fprintf(out, "%s %d of %s.\n", a.done, all-missed, operations(all))
 	switch {
 	case slices.ContainsFunc(failed, func(it ops.Item) bool { return errors.Is(it.Err, hapax.ErrUncertain) }):
@@ -72,6 +52,8 @@ func (a action) run(cmd *cobra.Command, f *batchFlags, c ops.Store, target *open
 	}
 	return nil
 }
+
+func failureOf(it ops.Item) changeFailure { return changeFailure{it.Name(), it.Err.Error()} }
 
 func (a action) printFailures(out io.Writer, items []ops.Item) {
 	for _, it := range items {

@@ -53,7 +53,7 @@ func opsErase(where *storeFlags) *cobra.Command {
 			return erasing.run(cmd, f, c, target, b)
 		})
 	}
-	return cmd
+	return f.withJSON(cmd)
 }
 
 // erasePlanner checks the command line.

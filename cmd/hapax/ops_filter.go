@@ -1,7 +1,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,17 +17,23 @@ var filterFlags = []string{"route", "since", "until", "older", "label", "match"}
 
 func addFilter(cmd *cobra.Command) *ops.Filter {
 	f := &ops.Filter{}
-	into := func(t *time.Time) func(string) error {
-		return func(text string) (err error) { *t, err = ops.ParseTime(text); return err }
-	}
 	singleFlag(cmd, "route", "only HTTP requests with this `ROUTE` in their label, such as 'POST /payments' or '/orders/*/refunds'",
 		func(text string) (err error) { f.Route, err = ops.ParseRoute(text); return err })
-	singleFlag(cmd, "since", "only operations that began at this `TIME` or later, such as 2027-01-15T08:00Z", into(&f.Since))
-	singleFlag(cmd, "until", "only operations that began before this `TIME`", into(&f.Until))
+	singleFlag(cmd, "since", "only operations that began at this `TIME` or later, such as 2027-01-15T08:00Z, 2h or 3d", intoMoment(&f.Since))
+	singleFlag(cmd, "until", "only operations that began before this `TIME`", intoMoment(&f.Until))
 	singleFlag(cmd, "older", "only operations that began at least this `TIME` ago, such as 90s, 5m or 7d", intoSpan(&f.Older))
 	singleFlag(cmd, "match", "only keys that match this `PATTERN`, such as 'httpidem:*'", func(text string) error { f.Match = text; return nil })
 	singleFlag(cmd, "label", "only operations whose label contains this `TEXT`", func(text string) error { f.Label = text; return nil })
 	return f
+}
+
+// openState returns the name that people read for the value of --state. It also takes the name that JSON has.
+func openState(text string) (string, error) {
+	name := ops.State(text).String()
+	if !slices.Contains([]ops.State{ops.Unknown, ops.Lapsed, ops.Running}, ops.State(name)) {
+		return "", errors.New("--state must be unknown, lapsed or running. For an operation that has ended, use 'hapax ops find'")
+	}
+	return name, nil
 }
 
 // warnOfForgetting names the stuck operation that expires first, if that is soon.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -73,7 +72,7 @@ func opsResolveMany(where *storeFlags) *cobra.Command {
 			return resolving.run(cmd, f.batchFlags, c, target, b)
 		})
 	}
-	return cmd
+	return f.withJSON(cmd)
 }
 
 // planner checks the flags and reads the files that they name.
@@ -92,15 +91,16 @@ func (f *manyFlags) planner(cmd *cobra.Command) (func(context.Context, ops.Store
 			return nil, fmt.Errorf("--%s must not be empty", name)
 		}
 	}
-	switch {
-	case firstChanged(cmd, filterFlags...) == "":
+	if firstChanged(cmd, filterFlags...) == "" {
 		return nil, errors.New("select the operations with --route, --since, --until, --older, --label or --match, or give a --file. For all of them, say --match '*'")
-	case !slices.Contains([]ops.State{ops.Unknown, ops.Lapsed, ops.Running}, ops.State(f.state)):
-		return nil, errors.New("--state must be unknown, lapsed or running")
+	}
+	state, err := openState(f.state)
+	if err != nil {
+		return nil, err
 	}
 	d, err := f.decision(cmd)
 	return func(ctx context.Context, c ops.Store, report ops.Report) (*ops.Batch, error) {
-		return ops.PlanFilter(ctx, c, *f.filter, f.state, d, report)
+		return ops.PlanFilter(ctx, c, *f.filter, state, d, report)
 	}, errors.Join(f.filter.Validate(), err)
 }
 
@@ -109,7 +109,7 @@ func (f *manyFlags) show(out io.Writer, b *ops.Batch) {
 		table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(table, "DECISION\tAGE\tSTATE\tKEY\tLABEL")
 		for _, it := range b.Ready {
-			fmt.Fprintf(table, "%v\t%v\t%v\t%s\t%s\n", it.Decision, it.Age.Round(time.Second), it.State, ops.QuoteKey(it.Key), termtext.Line(it.Label))
+			fmt.Fprintf(table, "%v\t%v\t%v\t%s\t%s\n", it.Decision, termtext.Span(it.Age), it.State, ops.QuoteKey(it.Key), termtext.Line(it.Label))
 		}
 		_ = table.Flush() // like the other prints here
 		fmt.Fprintf(out, "\n%s\n\n", strings.Join(b.Plan(), "\n"))

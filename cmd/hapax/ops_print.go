@@ -36,7 +36,7 @@ func printList(out io.Writer, found []ops.Operation) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "AGE\tSTATE\tMODE\tKEY\tLABEL")
 	for _, o := range found {
-		fmt.Fprintf(table, "%v\t%s\t%s\t%s\t%s\n", o.Age.Round(time.Second), o.State, o.Mode, ops.QuoteKey(o.Key), termtext.Line(o.Label))
+		fmt.Fprintf(table, "%v\t%s\t%s\t%s\t%s\n", termtext.Span(o.Age), o.State, o.Mode, ops.QuoteKey(o.Key), termtext.Line(o.Label))
 	}
 	return table.Flush()
 }
@@ -52,6 +52,13 @@ func describe(o ops.Operation) string {
 	field("Mode", o.Mode)
 	field("State", fmt.Sprintf("%s (%s)", o.State, o.State.Meaning()))
 	field("Since", moment(-o.Age))
+	if o.State == ops.Unknown {
+		field("Cause", termtext.Line(o.WhyUnknown()))
+	}
+	if o.Failure != nil {
+		field("Host", termtext.Line(o.Failure.Host))
+		field("Failed", moment(time.Until(time.UnixMilli(o.Failure.AtMilli))))
+	}
 	if o.State == ops.Running {
 		field("Lease", "until "+moment(o.Lease))
 	}
@@ -75,9 +82,9 @@ func describe(o ops.Operation) string {
 func moment(d time.Duration) string {
 	at := time.Now().Add(d).UTC().Format(time.RFC3339)
 	if d <= 0 {
-		return fmt.Sprintf("%s (%v ago)", at, -d.Round(time.Second))
+		return fmt.Sprintf("%s (%v ago)", at, termtext.Span(-d))
 	}
-	return fmt.Sprintf("%s (in %v)", at, d.Round(time.Second))
+	return fmt.Sprintf("%s (in %v)", at, termtext.Span(d))
 }
 
 // describeResult returns a result for people, as an HTTP response if it is one.

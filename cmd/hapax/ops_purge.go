@@ -35,7 +35,7 @@ func opsPurge(where *storeFlags) *cobra.Command {
 					return fmt.Errorf("%w\nA purge that has begun goes on", ctx.Err())
 				case err := <-purged:
 					if err != nil {
-						return fmt.Errorf("%w\nThe store may still have erased data. Run the command again when that is mended", err)
+						return fmt.Errorf("%w\nThe store may still have erased data. Run the command again when that is fixed", err)
 					}
 				}
 				fmt.Fprintln(cmd.OutOrStdout(), "Purged.")

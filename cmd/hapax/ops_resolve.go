@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -61,14 +60,13 @@ func opsResolve(where *storeFlags) *cobra.Command {
 // confirmFlags say how a decision about one operation is confirmed.
 type confirmFlags struct {
 	version string
-	yes     bool
+	*batchFlags
 }
 
 // decideOne makes cmd show one operation, ask, and apply the decision.
 func decideOne(cmd *cobra.Command, where *storeFlags, decide func() (ops.Decision, error)) {
-	which, f := addSelector(cmd), &confirmFlags{}
+	which, f := addSelector(cmd), &confirmFlags{batchFlags: addBatchFlags(cmd)}
 	cmd.Flags().StringVar(&f.version, "if-version", "", "change nothing unless the record still has this `VERSION` from list or show")
-	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		key, err := which.key(cmd, args)
 		if err != nil {
@@ -84,14 +82,24 @@ func decideOne(cmd *cobra.Command, where *storeFlags, decide func() (ops.Decisio
 		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *open.Target) error {
 			o, err := which.look(ctx, c, key)
 			if err == nil {
-				err = f.confirm(cmd, target, o, decision)
+				f.report.Selected = 1
+				err = f.showPlan(cmd, target, o, decision)
 			}
 			if err != nil {
 				return err
 			}
-			return resolve(cmd, c, o, decision)
+			agreed, err := f.confirm(cmd)
+			if !agreed {
+				return err
+			}
+			err = resolve(cmd, c, o, decision)
+			if err == nil {
+				f.report.Applied = 1
+			}
+			return err
 		})
 	}
+	f.withJSON(cmd)
 }
 
 func addDecisionFlags(cmd *cobra.Command) *decisionFlags {
@@ -159,8 +167,8 @@ func readFile(cmd *cobra.Command, flag, name string, mostBytes int64) ([]byte, e
 	return content, nil
 }
 
-// confirm shows the operation and the plan, and asks.
-func (f *confirmFlags) confirm(cmd *cobra.Command, target *open.Target, o ops.Operation, d ops.Decision) error {
+// showPlan shows the operation and the plan, or returns why the decision does not fit.
+func (f *confirmFlags) showPlan(cmd *cobra.Command, target *open.Target, o ops.Operation, d ops.Decision) error {
 	out := cmd.OutOrStdout()
 	fmt.Fprintln(out, describe(o))
 	if f.version != "" && f.version != o.Version {
@@ -178,32 +186,7 @@ func (f *confirmFlags) confirm(cmd *cobra.Command, target *open.Target, o ops.Op
 	if d.Result != nil {
 		fmt.Fprintln(out, describeResult(d.Result, o.Label))
 	}
-	if f.yes {
-		return nil
-	}
-	return ask(cmd)
-}
-
-func ask(cmd *cobra.Command) error {
-	if !isTerminal(cmd.InOrStdin()) {
-		return usageError("nothing was changed: there is no terminal to ask. In a script, say --yes")
-	}
-	cmd.PrintErr("Type yes to go on: ")
-	answer := make(chan string, 1)
-	go func() { // a read cannot be interrupted
-		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
-		answer <- line
-	}()
-	select {
-	case line := <-answer:
-		if !strings.EqualFold(strings.TrimSpace(line), "yes") {
-			return errDeclined
-		}
-		return nil
-	case <-cmd.Context().Done():
-		cmd.PrintErrln()
-		return errors.New("interrupted: nothing was changed")
-	}
+	return nil
 }
 
 func resolve(cmd *cobra.Command, c ops.Store, o ops.Operation, d ops.Decision) error {

@@ -29,11 +29,15 @@ func resolveBothWays(o harness.Operator, s *harness.Shop, state string) {
 	if len(list) != 2 || list[0].State != state || !strings.Contains(list[0].Label, "acct_17") {
 		o.T.Fatalf("want two operations that are %s, with labels: %+v", state, list)
 	}
+	o.Want(0, "/payments made", "list", "--state", state, "--since", "2h")
+	o.Want(0, `"changed": false`, ofCustomer("resolve", "made", "--did-not-happen", "--owner-is-dead", "--yes", "--dry-run", "--json")...)
 	o.Want(0, "Resolved", ofCustomer("resolve", "made", "--happened", "--status", "201", "-H", "Location: /p/9", "--body", `{"id":9}`, "--owner-is-dead", "--yes")...)
 	if h := s.WantAnswer("made", `201 {"id":9}`); h.Get("Location") != "/p/9" || h.Get("Content-Type") != "application/json" {
 		o.T.Errorf("the replay has the headers %v", h)
 	}
 	o.Want(0, "| 201 Created\n  | Content-Type: application/json\n  | Location: /p/9\n  |\n  | {\n  |   \"id\": 9\n", ofCustomer("show", `"made"`)...)
+	o.Want(0, "done   201", "find", "made")
+	o.Want(3, "no proof", "find", "mad")
 	o.Want(0, "RUNS THE OPERATION AGAIN", ofCustomer("resolve", "lost", "--did-not-happen", "--owner-is-dead", "--yes")...)
 	s.WantAnswer("lost", "200 ran")
 	o.Want(4, "not open", ofCustomer("resolve", "lost", "--did-not-happen", "--yes")...)
@@ -197,6 +201,7 @@ func TestOpsRefuses(t *testing.T) {
 	o.Want(4, "its lease runs", "resolve-many", "--match", "*", "--state", "running", "--did-not-happen", "--yes")
 	o.Want(3, "no operation is selected", "resolve-many", "--route", "/none", "--did-not-happen", "--yes")
 	o.Open("alive")
+	o.Want(0, "No open operations", "list", "--state", "lapsed")
 	o.Want(0, "1 of 1: The claim will be released", "resolve-many", "--match", "*", "--did-not-happen", "--dry-run", "--yes")
 	o.Want(3, "something else", "show", "string")
 	for text, args := range map[string]string{
@@ -209,7 +214,7 @@ func TestOpsRefuses(t *testing.T) {
 		"must not be empty":     "resolve k --yes --happened --if-version=",
 		"twice":                 "show k --caller c",
 		"name the operation":    "show --idempotency-key k",
-		"ops list --label":      "show --idempotency-key k",
+		"hapax ops find":        "show --idempotency-key k",
 		"select the operation":  "resolve-many --did-not-happen --yes",
 		"--label must not be":   "resolve-many --label= --did-not-happen --yes",
 		"no terminal to ask":    "resolve-many --match * --did-not-happen",
@@ -254,6 +259,11 @@ func TestOpsResolvesAFileInPart(t *testing.T) {
 	}
 	if out := o.Want(0, "late", "list"); strings.Contains(out, "Warning") {
 		t.Errorf("it warns 30 days before:\n%s", out)
+	}
+	var report struct{ Selected, Applied int }
+	o.JSON(&report, "resolve-many", "--since", "1d", "--did-not-happen", "--yes")
+	if report.Selected != 1 || report.Applied != 1 {
+		t.Errorf("the report is %+v", report)
 	}
 }
 

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"encoding/base64"
+	"fmt"
 	"html"
 	"net/http"
 	"net/http/httptest"
@@ -232,4 +233,16 @@ func (v visit) redis() *redis.Client {
 	rdb := redis.NewClient(&redis.Options{Addr: strings.TrimPrefix(v.target.String(), "redis://"), ReadTimeout: -1, WriteTimeout: -1})
 	v.t.Cleanup(func() { rdb.Close() })
 	return rdb
+}
+
+func TestTheConsoleFindsAKeyAndExplainsAnUnknownOutcome(t *testing.T) {
+	v := newVisit(t, Options{})
+	key := "httpidem:{" + strings.Repeat("0", 64) + "}"
+	claim := v.do("DEDUP", key, "CLAIM", 1, "HOLD", "RETAIN", 86400000, "LABEL", "ann POST /pay order-1").([]any)
+	v.do("SET", key+"\xfffailure", fmt.Sprintf(`{"fence":%d,"kind":"timeout","host":"<web-1>"}`, claim[2]))
+	require.Contains(t, v.await(operationLink(key), "within max-wait"), "&lt;web-1&gt;")
+	v.do("DEDUP", key, "ACCEPT", claim[1], "RESULT", (&stored.Response{Status: 402}).Encode())
+	require.Contains(t, v.await("/operations?find=order-1", "1 found, as of"), "Result: 402")
+	v.do("DEDUP", key, "ERASE")
+	require.Contains(t, v.await("/operations?find=order-1", "no proof"), "could not be checked: 1.")
 }

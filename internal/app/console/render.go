@@ -121,7 +121,7 @@ func span(d time.Duration) string {
 	case d < 48*time.Hour:
 		return fmt.Sprintf("%d h", d/time.Hour)
 	}
-	return count(int64(d/(24*time.Hour))) + " days"
+	return count(int64(d.Round(time.Hour)/(24*time.Hour))) + " days"
 }
 
 // moment returns a time to look up in logs.

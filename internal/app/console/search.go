@@ -23,7 +23,7 @@ const (
 
 var errAbandoned = errors.New("the search was stopped")
 
-// row is an open operation in the list.
+// row is an operation in the list.
 type row struct {
 	ops.Operation
 	since time.Time // by our clock
@@ -31,10 +31,17 @@ type row struct {
 
 func (r row) Open() time.Duration { return time.Since(r.since) }
 
+// question is what a person searches for.
+type question struct {
+	Label string // a text in the labels of open operations
+	Key   string // or the key that a client sent, in any state
+}
+
 // listing is the state of a search.
 type listing struct {
-	Label          string
-	Rows           []row // the oldest
+	question
+	Caveat         string // about the records that could not be checked
+	Rows           []row  // the oldest
 	Total, Percent int
 	Running        bool
 	Began          time.Time
@@ -56,15 +63,15 @@ type searches struct {
 }
 
 // start begins a search unless the same one is running. It returns its id when it has ended, or after pageWait.
-func (s *searches) start(label string) int {
+func (s *searches) start(q question) int {
 	s.mu.Lock()
 	l := s.now
-	if l.Label != label || !l.Running {
+	if l.question != q || !l.Running {
 		if l.Running {
 			s.stop(errAbandoned)
 		}
 		ctx, stop := context.WithCancelCause(context.Background())
-		s.now = listing{Label: label, Running: true, Began: time.Now(), id: l.id + 1}
+		s.now = listing{question: q, Running: true, Began: time.Now(), id: l.id + 1}
 		s.stop, s.done, s.idle = stop, make(chan struct{}), time.AfterFunc(abandonAfter, func() { stop(errAbandoned) })
 		go s.run(ctx, s.now, s.done)
 	}
@@ -88,6 +95,9 @@ func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
 	}
 	err := patiently(ctx, s.store, func() error {
 		update(func(l *listing) { *l = fresh })
+		if fresh.Key != "" {
+			return s.findKey(ctx, fresh.Key, update)
+		}
 		_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: fresh.Label}, func(p ops.Progress) {
 			update(func(l *listing) { l.add(p) })
 		})
@@ -95,6 +105,20 @@ func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
 	})
 	update(func(l *listing) { l.Running, l.err = false, err })
 }
+
+// findKey adds its rows at the end, because only then are their states and results known.
+func (s *searches) findKey(ctx context.Context, key string, update func(func(*listing))) error {
+	found, err := ops.FindKey(ctx, s.store.Operations(), key, "", func(p ops.Progress) {
+		update(func(l *listing) { l.Total, l.Percent = p.Total, p.Percent })
+	})
+	update(func(l *listing) {
+		l.Total, l.Caveat = 0, found.Caveat()
+		l.add(ops.Progress{New: found.Operations})
+	})
+	return err
+}
+
+func (*listing) NoProof() string { return ops.NoProof }
 
 func (l *listing) add(p ops.Progress) {
 	l.Total, l.Percent = l.Total+len(p.New), p.Percent
@@ -107,11 +131,11 @@ func (l *listing) add(p ops.Progress) {
 }
 
 // state returns the search with this id, and keeps it running.
-func (s *searches) state(id int, label string) listing {
+func (s *searches) state(id int, q question) listing {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if id == 0 || id != s.now.id {
-		return listing{Label: label, err: errAbandoned}
+		return listing{question: q, err: errAbandoned}
 	}
 	s.idle.Reset(abandonAfter)
 	l := s.now
@@ -121,16 +145,16 @@ func (s *searches) state(id int, label string) listing {
 
 func (c *Console) list(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	label := strings.TrimSpace(query.Get("label"))
+	q := question{Label: strings.TrimSpace(query.Get("label")), Key: strings.TrimSpace(query.Get("find"))}
 	id, err := strconv.Atoi(query.Get("search"))
 	if err != nil {
-		id = c.searches.start(label)
+		id = c.searches.start(q)
 	}
-	l := c.searches.state(id, label)
+	l := c.searches.state(id, q)
 	f := frame{Title: "Operations", Tab: "operations", Body: &l}
 	switch {
 	case l.Running:
-		f.Poll, f.PollMilli = "/operations?"+url.Values{"search": {strconv.Itoa(id)}, "label": {label}}.Encode(), progressEvery.Milliseconds()
+		f.Poll, f.PollMilli = "/operations?"+url.Values{"search": {strconv.Itoa(id)}, "label": {q.Label}, "find": {q.Key}}.Encode(), progressEvery.Milliseconds()
 	case errors.Is(l.err, errAbandoned):
 		l.Problem = &notice{neutral, "The search was stopped.", "Its page was not in view, or another search has begun. Search again.", ""}
 	case l.err != nil:

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
 // The conditions of a route. If several apply, it has the first.
@@ -72,10 +73,10 @@ func (r Route) Explanation() string {
 		Paused:      "Events are still accepted.",
 		NoGateway:   "No gateway delivers these events.",
 		ServiceDown: "The service cannot be reached. Events wait, and use up none of retry-for.",
-		Hanging:     "A delivery has waited " + seconds(r.LongestRun) + " for the service's answer.",
+		Hanging:     "A delivery has waited " + termtext.Span(r.LongestRun) + " for the service's answer.",
 		Blocked:     Events(r.blocked, "") + " cannot be sent.",
 		Failing:     "The service has not accepted " + Events(r.failing, "waiting") + ".",
-		Behind:      "An event has waited for " + seconds(r.OldestAge) + ".",
+		Behind:      "An event has waited for " + termtext.Span(r.OldestAge) + ".",
 		DeadLetters: "They stay until you retry or drop them.",
 	}[r.Condition()]
 	if r.Condition() == Refusing {

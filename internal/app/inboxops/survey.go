@@ -12,6 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/inbox/intakelog"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
 const (
@@ -139,7 +140,7 @@ func (e Event) trouble() (result, detail string, at time.Time) {
 	}
 	switch {
 	case e.Running && !e.Started.IsZero() && time.Since(e.Started) > hangsAfter:
-		return Hanging, "no answer for " + seconds(time.Since(e.Started)), time.Now()
+		return Hanging, "no answer for " + termtext.Span(time.Since(e.Started)), time.Now()
 	case e.Erased:
 		return Blocked, "the body has expired", time.Now()
 	case e.Problem != "":

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/termtext"
 )
 
 // Wait is what a waiting event waits for. It is zero in any other state.
@@ -24,7 +25,7 @@ func (e Event) Wait() Wait {
 	case e.Running && e.Started.IsZero():
 		return Wait{"answer", "an answer", "it is being delivered, and waits for the service's answer"}
 	case e.Running:
-		return Wait{"answer", "an answer, " + seconds(time.Since(e.Started)) + " so far", "it is being delivered, and has waited " + seconds(time.Since(e.Started)) + " for the service's answer"}
+		return Wait{"answer", "an answer, " + termtext.Span(time.Since(e.Started)) + " so far", "it is being delivered, and has waited " + termtext.Span(time.Since(e.Started)) + " for the service's answer"}
 	case e.Erased:
 		return Wait{"body", "its lost body", "its body has expired. Let the sender send it again, or drop it"}
 	case route.Paused:
@@ -39,14 +40,12 @@ func (e Event) Wait() Wait {
 	case route.Down:
 		return Wait{"service", "the service", "it waits until the service can be reached"}
 	case dueIn > 0 && e.Count > 0:
-		return Wait{"retry", "its retry in " + seconds(dueIn), "its last attempt has failed, and it waits for its retry in " + seconds(dueIn)}
+		return Wait{"retry", "its retry in " + termtext.Span(dueIn), "its last attempt has failed, and it waits for its retry in " + termtext.Span(dueIn)}
 	case route.Throttled:
 		return Wait{"rate", "the rate limit", "it is due, and waits until rate allows it"}
 	}
 	return Wait{"place", "its turn", "it is due, and waits for its turn. URLs and types share the places of concurrency, and failing ones get fewer"}
 }
-
-func seconds(d time.Duration) string { return max(d, 0).Round(time.Second).String() }
 
 // WhyNoRequest explains an event without a request.
 func (e Event) WhyNoRequest() string {

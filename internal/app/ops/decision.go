@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/termtext"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
@@ -123,10 +124,10 @@ func (d Decision) Check(o Operation) error {
 	case !o.State.Open():
 		return fmt.Errorf("%w: it is %s", ErrEnded, o.State)
 	case o.State == Running:
-		return fmt.Errorf("%w: its lease runs for another %v. A living owner renews it: stop that process, or wait", ErrAlive, o.Lease)
+		return fmt.Errorf("%w: its lease runs for another %v. A living owner renews it: stop that process, or wait", ErrAlive, termtext.Span(max(o.Lease, time.Second)))
 	case o.Mode == Strict && o.Age < StrictPatience && !d.OwnerIsDead:
 		return fmt.Errorf("%w: the operation began only %v ago, and strict mode has no lease that could tell. Wait until it is %v old, or make sure that its process has ended",
-			ErrAlive, o.Age.Round(time.Second), StrictPatience)
+			ErrAlive, termtext.Span(o.Age), termtext.Span(StrictPatience))
 	}
 	return d.checkResult(o)
 }

@@ -38,6 +38,8 @@ type Search struct {
 	Filter
 	Ended bool // it also reads operations that have ended, but none of the secrets and results of DEDUP
 	Wants func(Operation) bool
+	// ToleratesDenied treats a record that the user may not read like a damaged one: Wants gets only its key.
+	ToleratesDenied bool
 
 	report func(Progress)
 	stop   context.CancelCauseFunc

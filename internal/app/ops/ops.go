@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
@@ -75,6 +76,8 @@ type Operation struct {
 
 	// Reconciler is nil if no reconciler has been asked about this attempt.
 	Reconciler *Reconciliation
+	// Failure is nil unless the outcome is unknown, and the attempt has said why.
+	Failure *operation.Failure
 
 	IsIdem       bool // it is a record of IDEM, which cannot be erased
 	HasThreeKeys bool // it has the layout of the first releases of httpidem, whose results must be HTTP responses
@@ -162,10 +165,11 @@ func (o Operation) MarshalJSON() ([]byte, error) {
 		Result       *string   `json:"result,omitempty"`
 		ResultBase64 []byte    `json:"result_base64,omitempty"`
 
-		Reconciler *Reconciliation `json:"reconciler,omitempty"`
+		Reconciler *Reconciliation    `json:"reconciler,omitempty"`
+		Failure    *operation.Failure `json:"failure,omitempty"`
 	}{
 		Key: QuoteKey(o.Key), Mode: o.Mode, State: o.State, Label: o.Label, Fence: o.Fence, Version: o.Version,
-		AgeMilli: o.Age.Milliseconds(), LeaseMilli: o.Lease.Milliseconds(), TTLMilli: o.TTL.Milliseconds(), Reconciler: o.Reconciler,
+		AgeMilli: o.Age.Milliseconds(), LeaseMilli: o.Lease.Milliseconds(), TTLMilli: o.TTL.Milliseconds(), Reconciler: o.Reconciler, Failure: o.Failure,
 	}
 	if r := o.Response(); r != nil {
 		out.Response = &response{Status: r.Status, NotKept: WhyNotKept(r.Reason, o.Label), Headers: r.Header}

@@ -67,7 +67,9 @@ func eachGroup(ctx context.Context, finder *finder, do func(group) error) (alone
 func (c operations) ConfirmErased(ctx context.Context, keys []string) error {
 	var slots []int
 	for _, key := range keys {
-		slots = append(slots, leader.SlotOf(key), leader.SlotOf(operation.NoteKey(key)))
+		for _, erased := range append(operation.NoteKeys(key), key) {
+			slots = append(slots, leader.SlotOf(erased))
+		}
 	}
 	slices.Sort(slots)
 	slots = slices.Compact(slots)
@@ -110,7 +112,7 @@ func (s *Store) Purge(ctx context.Context) error {
 // Erase removes the result and the label of o, and the keys that have copies of them. These go first: after a
 // failure, the label still leads the next search to them. Each step is safe to repeat.
 func (c operations) Erase(ctx context.Context, o ops.Operation) error {
-	copies := []string{operation.NoteKey(o.Key)}
+	copies := operation.NoteKeys(o.Key)
 	if o.HTTP() && o.Mode == ops.Lease {
 		copies = append(copies, (&record{Operation: o}).responseKey())
 	}

@@ -95,7 +95,7 @@ func readAll(ctx context.Context, s *ops.Search, pipe redis.Pipeliner, command s
 		switch o, err := result(); {
 		case err == nil:
 			all = append(all, o.Operation)
-		case s.Ended && unreadable(err):
+		case s.Ended && unreadable(err), s.ToleratesDenied && redis.IsPermissionError(err):
 			all = append(all, ops.Operation{Key: o.Key})
 		case !noRecord(err):
 			return nil, err
@@ -114,9 +114,11 @@ func converted[T any](key string, cmd *hapax.Cmd[T], convert func(string, T) rec
 // lookAtClaim adds the commands that read a DEDUP record to the pipeline. Call the result after it has run.
 func lookAtClaim(ctx context.Context, pipe redis.Pipeliner, key string) func() (record, error) {
 	claim, note := converted(key, hapax.On(pipe).DedupInfoWithTokens(ctx, key), fromDedup), pipe.Get(ctx, operation.NoteKey(key))
+	failure := pipe.Get(ctx, operation.FailureKey(key))
 	return func() (record, error) {
 		o, err := claim()
 		o.NoteReconciliation(note.Val())
+		o.NoteFailure(failure.Val())
 		return o, err
 	}
 }

@@ -68,14 +68,18 @@ func (t operations) read(ctx context.Context, key string) (o ops.Operation, row 
 		return o, row, err
 	}
 	o = fromRow(row)
-	t.readNote(ctx, &o)
+	t.readNotes(ctx, &o)
 	return o, row, nil
 }
 
-// readNote ignores errors, because a note is only a hint. A database that only httpidem uses has no table for notes.
-func (t operations) readNote(ctx context.Context, o *ops.Operation) {
+// readNotes ignores errors, because a note is only a hint. A database that only httpidem uses has no table for notes.
+func (t operations) readNotes(ctx context.Context, o *ops.Operation) {
 	note, _ := t.rows.Notes().Get(ctx, operation.NoteKey(o.Key))
 	o.NoteReconciliation(string(note))
+	if o.State == ops.Unknown {
+		note, _ = t.rows.Notes().Get(ctx, operation.FailureKey(o.Key))
+		o.NoteFailure(string(note))
+	}
 }
 
 func (operations) Lacks(_ context.Context, _ string, err error) bool {
@@ -105,7 +109,7 @@ func (t operations) Scan(ctx context.Context, s *ops.Search) {
 				continue
 			}
 			if o.State == ops.Unknown {
-				t.readNote(ctx, &o)
+				t.readNotes(ctx, &o)
 			}
 			found = append(found, o)
 		}
@@ -141,8 +145,11 @@ func (t operations) write(ctx context.Context, row sqlstore.Row, d ops.Decision)
 func (t operations) Erase(ctx context.Context, planned ops.Operation) error {
 	ctx, cancel := context.WithTimeout(ctx, tableTimeout)
 	defer cancel()
-	if err := t.rows.Notes().Delete(ctx, operation.NoteKey(planned.Key)); err != nil && sqltable.State(err) != undefinedTable {
-		return err
+	for _, key := range operation.NoteKeys(planned.Key) {
+		err := t.rows.Notes().Delete(ctx, key)
+		if err != nil && sqltable.State(err) != undefinedTable {
+			return err
+		}
 	}
 	for {
 		o, row, err := t.read(ctx, planned.Key)

@@ -54,16 +54,20 @@ func locksAndQuotas(t *testing.T, s store.Store) {
 // unknownOutcome follows one operation through the eyes of a gateway, its metrics, its reconciler and an operator.
 func unknownOutcome(t *testing.T, s store.Store) {
 	ctx, key := t.Context(), "shop:{"+strings.Repeat("a", 64)+"}"
+	var runner operation.Runner
 	begin := func(want operation.Outcome) *operation.Operation {
-		op := new(operation.Runner).Begin(ctx, &operation.Request{
-			Store: s.Records(compat.HTTP{}, operation.Hold), Key: key, Fingerprint: "f",
+		op := runner.Begin(ctx, &operation.Request{
+			Store: s.Records(compat.HTTP{}, operation.Hold), Key: key, Fingerprint: "f", Label: "ann POST /pay order-1",
 			Terms: operation.Terms{Mode: operation.Hold, Lease: time.Hour, Retention: 24 * time.Hour, Timeout: time.Minute},
 		})
 		require.Equal(t, want, op.Outcome, op.Err)
 		return op
 	}
-	_, err := begin(operation.Run).End(operation.Aborted, nil)
+	failed := begin(operation.Run)
+	failed.Explain(operation.FailedWithStatus, "502")
+	_, err := failed.End(operation.Aborted, nil)
 	require.NoError(t, err)
+	require.NoError(t, runner.Drain(ctx))
 	require.Eventually(t, func() bool { // a server counts in the background
 		status, _ := s.Status(ctx)
 		return status.Open.Unknown == store.Known(1) && status.Open.UnknownTTLMilli.Value > 0
@@ -77,11 +81,19 @@ func unknownOutcome(t *testing.T, s store.Store) {
 	open, err := ops.List(ctx, s.Operations(), ops.Filter{}, nil)
 	require.NoError(t, err)
 	require.Len(t, open, 1)
+	require.Contains(t, open[0].WhyUnknown(), "(502)")
 	require.NoError(t, ops.Resolve(ctx, s.Operations(), key, open[0].Version, ops.Decision{Happened: true, Result: []byte("paid")}))
 	require.ErrorIs(t, ops.Resolve(ctx, s.Operations(), key, open[0].Version, ops.Decision{}), ops.ErrChanged)
 	require.Equal(t, "paid", string(begin(operation.Replay).Result))
-	done, err := ops.Look(ctx, s.Operations(), key)
+	found, err := ops.FindKey(ctx, s.Operations(), "order-1", "", nil)
 	require.NoError(t, err)
-	require.Empty(t, ops.PlanErase(done).Apply(ctx, s.Operations(), nil))
+	require.Len(t, found.Operations, 1)
+	require.Empty(t, ops.PlanErase(found.Operations[0]).Apply(ctx, s.Operations(), nil))
+	found, err = ops.FindKey(ctx, s.Operations(), "order-1", "", nil)
+	require.NoError(t, err)
+	require.Equal(t, ops.Found{Operations: []ops.Operation{}, Unchecked: 1}, found)
+	note, err := s.Values().Get(ctx, operation.FailureKey(key))
+	require.NoError(t, err)
+	require.Nil(t, note)
 	require.Nil(t, begin(operation.Replay).Result)
 }
