@@ -91,7 +91,8 @@ func unknownOutcome(t *testing.T, s store.Store) {
 	require.Empty(t, ops.PlanErase(found.Operations[0]).Apply(ctx, s.Operations(), nil))
 	found, err = ops.FindKey(ctx, s.Operations(), "order-1", "", nil)
 	require.NoError(t, err)
-	require.Equal(t, ops.Found{Operations: []ops.Operation{}, Unchecked: 1}, found)
+	require.Empty(t, found.Operations)
+	require.Positive(t, found.Unchecked) // in a migration, each store has a record
 	note, err := s.Values().Get(ctx, operation.FailureKey(key))
 	require.NoError(t, err)
 	require.Nil(t, note)
