@@ -182,6 +182,7 @@ var libraries = map[string][]string{
 	"github.com/jackc/pgx/v5":             {"internal/app/store/postgres", "internal/app/store/postgres/*"},
 	"github.com/jackc/pgx/v5/*":           {"internal/app/store/postgres", "internal/app/store/postgres/*"},
 	"github.com/spf13/cobra":              {"cmd/hapax"},
+	"github.com/spf13/pflag":              {"cmd/hapax"},
 	"golang.org/x/term":                   {"cmd/hapax", "internal/tool/cli"},
 	"golang.org/x/crypto/x509roots/*":     {"cmd/hapax"},
 	"github.com/prometheus/*/*":           {"internal/server/metrics", "internal/app/gateway"},
