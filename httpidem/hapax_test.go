@@ -124,7 +124,7 @@ func TestModeIsNotChangedSilently(t *testing.T) {
 	}
 }
 
-// In lease mode the store has the keys that docs/protocol.md lists.
+// In lease mode the store has the keys that docs/internals/format/operation.md lists.
 func TestLeaseKeys(t *testing.T) {
 	c := connect(t, testserver.Start(t).Addr)
 	var op Operation

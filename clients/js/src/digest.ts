@@ -7,7 +7,7 @@ export type Part = string | Uint8Array | number;
 
 const scratch = Buffer.alloc(16 * 1024);
 
-/** The digest of docs/protocol.md. */
+/** The digest of docs/internals/format/operation.md. */
 export function digest(parts: Part[]): string {
   // One buffer, because each call of the hash costs more than copying a usual request.
   let maxBytes = 0;

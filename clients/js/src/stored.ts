@@ -1,4 +1,4 @@
-// The frozen encoding of results: docs/protocol.md.
+// The frozen encoding of results: docs/internals/format/operation.md.
 
 /** Header names are in lower case. Each character of a value is one byte, as in node:http. */
 export type HeaderMap = Map<string, string[]>;

@@ -78,7 +78,7 @@ func ParseCondition(text string) (Condition, error) {
 	place, value, _ := strings.Cut(text, "=")
 	source, err := ParseSource(place)
 	if err != nil || value == "" {
-		return Condition{}, errors.New("must be a place and its value, such as body:type=ping")
+		return Condition{}, errors.New("must be a selector and its value, such as body:type=ping")
 	}
 	return Condition{Source: source, Value: value}, nil
 }

@@ -65,7 +65,7 @@ func parseValue(text string) (p piece, err error) {
 	if source, err := ParseSource(name); err == nil && len(source) == 1 && name != string(Digest) {
 		p.field = source[0]
 	} else if p.field.Place = Place(name); !slices.Contains(wholeValues, p.field.Place) {
-		return p, errors.New("has an unknown value in braces. There are {body}, {id}, {timestamp}, {method}, {url}, {host}, {path}, {query}, {form}, and places such as {header:NAME}")
+		return p, errors.New("has an unknown value in braces. There are {body}, {id}, {timestamp}, {method}, {url}, {host}, {path}, {query}, {form}, and selectors such as {header:NAME}")
 	}
 	for name := range strings.FieldsSeq(filters) {
 		filter := filterNamed(name)

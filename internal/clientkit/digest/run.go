@@ -42,7 +42,8 @@ func canonicalOf(value any) ([]byte, error) {
 	return canonical, nil
 }
 
-// Marks are short digests at the end of a label, which tell apart calls with one fingerprint: see docs/protocol.md.
+// Marks are short digests at the end of a label, which tell apart calls with one fingerprint.
+// See docs/internals/format/operation.md.
 // They stand for the names of Go types, and for fields that JSON hides. The fingerprint itself cannot have
 // those, because earlier releases and other languages must compute the same one.
 type Marks string

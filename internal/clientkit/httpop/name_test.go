@@ -28,7 +28,7 @@ func fingerprintOf(t *testing.T, c Naming, method, target, body string, header .
 	return fingerprint
 }
 
-// by8 puts the length before s, and count encodes a number, both as docs/protocol.md describes.
+// by8 puts the length before s, and count encodes a number, both as docs/internals/format/operation.md describes.
 func by8(s string) string { return count(len(s)) + s }
 func count(n int) string  { return string([]byte{0, 0, 0, 0, 0, 0, byte(n >> 8), byte(n)}) }
 

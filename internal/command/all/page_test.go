@@ -18,11 +18,13 @@ var update = flag.Bool("update", false, "write the list in docs/commands/README.
 const (
 	listPage = "../../../docs/commands/README.md"
 
+	listColumns = 100
+
 	// listMark divides the page: people write what is above it, and the test writes the rest.
 	listMark = "<!-- The rest is made from the command table: go test ./internal/command/all -run TestPage -update -->\n"
 )
 
-// listSection is a row of the list, with the commands of some values of DocGroup.
+// listSection is a part of the list, with the commands of some values of DocGroup.
 type listSection struct {
 	title  string
 	groups []string
@@ -66,23 +68,31 @@ func listText(t *testing.T) string {
 		names[i] = append(names[i], listEntry(c))
 	}
 	var b strings.Builder
-	b.WriteString("\n| Family | Commands |\n|---|---|\n")
 	for i, s := range listSections {
-		fmt.Fprintf(&b, "| %s | %s |\n", s.title, strings.Join(names[i], ", "))
+		fmt.Fprintln(&b, s.title)
+		line := " "
+		for word := range strings.FieldsSeq(strings.Join(names[i], " ")) {
+			if len(line)+len(word) >= listColumns {
+				fmt.Fprintln(&b, line)
+				line = " "
+			}
+			line += " " + word
+		}
+		fmt.Fprintln(&b, line)
 	}
-	return b.String()
+	return "\n```text\n" + b.String() + "```\n"
 }
 
 // listEntry returns the name of a command, and its subcommands in parentheses.
 func listEntry(c *command.Command) string {
-	entry := "`" + strings.ToUpper(c.Name) + "`"
+	entry := strings.ToUpper(c.Name)
 	var subs []string
 	for _, sub := range c.Sub {
 		subs = append(subs, strings.ToUpper(sub.Name))
 	}
 	if len(subs) > 0 {
 		slices.Sort(subs)
-		entry += " (`" + strings.Join(subs, "`, `") + "`)"
+		entry += " (" + strings.Join(subs, " ") + ")"
 	}
 	return entry
 }

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,7 +54,7 @@ const docsHead = `# Configuration
 <!-- Made from the table in internal/server/config: go test ./internal/server/config -run Documentation -update -->
 
 Hapax uses the names of Redis's directives. To begin, set ~dir~ and ~maxmemory~. If clients
-connect from other machines, also set ~bind~ and ~requirepass~. A later place in this list wins over an earlier one:
+connect from other machines, also set ~bind~ and ~requirepass~. Settings come from three sources, and a later one overrides an earlier one:
 
 1. a file in the syntax of ~redis.conf~, as the first argument: ~hapax server /etc/hapax.conf~. ~-~ reads standard input
 2. environment variables: ~HAPAX_MAXMEMORY_POLICY~ sets ~maxmemory-policy~. An empty variable counts as not set, so write ~save ""~ as ~HAPAX_SAVE='""'~.
@@ -61,7 +62,7 @@ connect from other machines, also set ~bind~ and ~requirepass~. A later place in
 3. flags: ~--maxmemory 64mb~, ~--maxmemory=64mb~, ~--save 60 1 --save ""~
 
 **Check your configuration before you start the server**: add ~--check-config~ to the same arguments. It prints what is wrong, and exits with 0 (good) or 1.
-~CONFIG SET~ changes the directives that have *yes* in its column below. ~CONFIG REWRITE~ writes the current values to the file, and keeps its comments.
+~CONFIG SET~ changes the directives that are marked ✓ below. ~CONFIG REWRITE~ writes the current values to the file, and keeps its comments.
 
 - If a directive is repeated, the last line counts. But the lines of ~save~ add up, and each line of ~client-output-buffer-limit~ sets only its classes.
 - ~include~, ~rename-command~ and [~user~](commands/acl.md) work as in Redis, and also as variables and flags. The path of ~include~ is relative
@@ -72,9 +73,9 @@ connect from other machines, also set ~bind~ and ~requirepass~. A later place in
 Hapax reads the stock files of Redis 6.2 to 8 and of Valkey. **They turn the log off**, so set ~appendonly yes~.
 
 - **Errors** are an unknown name, and a line that would be dangerous to ignore: ~replicaof~ with an address, ~preload-file~, and ~loadmodule~.
-  A module that comes with Redis 8 only gets a warning. For replicas, run [three nodes](operating/replication.md).
+  A module that comes with Redis 8 only gets a warning. For replicas, see [High availability](operating/replication.md).
 - **All other directives of Redis and Valkey that are not on this page have no effect**, such as ~io-threads~, ~masterauth~ and ~maxmemory-clients~.
-  ~CONFIG GET~ shows them. The start and ~--check-config~ warn of each one that is not at its default.
+  ~CONFIG GET~ shows them. The server warns of each one that is not at its default.
 `
 
 func docsText() string {
@@ -88,6 +89,9 @@ func docsText() string {
 	return b.String()
 }
 
+// obviousValues are left off the page, because the default and the meaning already show them.
+var obviousValues = []string{"text", "words", "yes, no", "from 0", "from 0 bytes"}
+
 func writeSection(b *strings.Builder, s Section) {
 	fmt.Fprintf(b, "\n## %s\n\n", s.Title)
 	if s.Intro != "" {
@@ -95,10 +99,13 @@ func writeSection(b *strings.Builder, s Section) {
 	}
 	b.WriteString("| directive | default | values | `CONFIG SET` | meaning |\n|---|---|---|---|---|\n")
 	for _, r := range s.Rows {
-		runtime := "no"
+		runtime, values := "", r.Values
 		if r.Runtime {
-			runtime = "yes"
+			runtime = "✓"
 		}
-		fmt.Fprintf(b, "| `%s` | `%s` | %s | %s | %s |\n", r.Name, r.Default, r.Values, runtime, r.Doc)
+		if slices.Contains(obviousValues, values) {
+			values = ""
+		}
+		fmt.Fprintf(b, "| `%s` | `%s` | %s | %s | %s |\n", r.Name, r.Default, values, runtime, r.Doc)
 	}
 }

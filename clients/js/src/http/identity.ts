@@ -1,4 +1,4 @@
-// What makes two requests the same: docs/protocol.md.
+// What makes two requests the same: docs/internals/format/operation.md.
 import { type OperationOptions, optionsOf } from '../settings.js';
 import { canonicalDocument, digest, type Part } from '../digest.js';
 import { Problem, type Profile } from './problem.js';

@@ -1,4 +1,4 @@
-"""Tells apart the users of Django who have the same primary key in different tenants: docs/protocol.md, "HTTP".
+"""Tells apart Django users with one primary key in different tenants: docs/internals/format/operation.md.
 
 The host is not a part of an operation's id, because a retry that reaches one site by another name would run again.
 

@@ -1,4 +1,4 @@
-"""Finds the records of v0.3, whose ids and fingerprints differ: docs/protocol.md, "Earlier releases"."""
+"""Finds the records of v0.3, whose ids and fingerprints differ: docs/internals/format/operation.md."""
 
 import contextlib
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""What makes two HTTP requests the same: docs/protocol.md."""
+"""What makes two HTTP requests the same: docs/internals/format/operation.md."""
 
 import re
 from collections.abc import Callable, Sequence

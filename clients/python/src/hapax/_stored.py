@@ -1,4 +1,4 @@
-"""The encoding of a stored response: docs/protocol.md, "HTTP"."""
+"""The encoding of a stored response: docs/internals/format/operation.md, "HTTP"."""
 
 import functools
 import io

@@ -1,4 +1,4 @@
-"""The value of a function as it is stored: docs/protocol.md, "Functions"."""
+"""The value of a function as it is stored: docs/internals/format/operation.md, "Functions"."""
 
 import contextlib
 import enum

@@ -85,14 +85,14 @@ const referenceHead = "# Settings of the gateway\n\n" +
 	"Each setting of [the gateway](gateway.md) is a name in the file of `--config`, and a flag: `max-body: 10MB` is `--max-body 10MB`.\n" +
 	"Without a file, the flags describe one route. With a file, only the top-level settings may be flags, and a flag overrides the file.\n" +
 	"A `SIZE` is in bytes, `KB`, `MB` or `GB`, in steps of 1024. A `TIME` is in `ms`, `s`, `m`, `h` or `d`.\n\n" +
-	"The last column says whether SIGHUP applies a change. With *restart*, the old value stays until the gateway restarts.\n" +
+	"SIGHUP applies a change, unless the last column says otherwise. With *restart*, the old value stays until the gateway restarts.\n" +
 	"With *confirm*, retries can miss their records, so the reload fails until you [confirm the change](operating/gateway.md#changes-that-hide-records).\n" +
 	// These flags belong to cmd/hapax, whose test compares the whole page with --help.
 	"\n## Only as flags\n\n| flag | default | meaning |\n|---|---|---|\n" +
-	"| `--config` | none | YAML `FILE` with the routes |\n" +
+	"| `--config` | | YAML `FILE` with the routes |\n" +
 	"| `--check-config` | `false` | check the configuration, print its mistakes and exit |\n" +
 	"| `--healthcheck` | `false` | ask the running gateway with these settings whether it serves, and exit |\n" +
-	"| `--dir` | `./data` | `DIR` of [the gateway's own store](gateway.md#the-store) |\n" +
+	"| `--dir` | `./data` | `DIR` of [the embedded store](gateway.md#the-store) |\n" +
 	"| `--store` | `$HAPAX_STORE` | `URL` of a shared store, in place of `--dir`. `hapax ops --help` lists the forms. Put its password into `HAPAX_STORE_PASSWORD` |\n" +
 	"| `--old-store` | `$HAPAX_OLD_STORE` | `URL` of the PostgreSQL from which the gateways [move](operating/postgres.md#move-to-a-hapax-server) to `--store` |\n"
 
@@ -104,7 +104,10 @@ func TestTheReference(t *testing.T) {
 			if !slices.Contains(chapter.of, s.of) {
 				continue
 			}
-			standard := map[bool]string{true: "`false`", false: "none"}[s.Switch]
+			standard := ""
+			if s.Switch {
+				standard = "`false`"
+			}
 			if s.Default != "" {
 				standard = "`" + s.Default + "`"
 			}
@@ -135,7 +138,7 @@ func atAReload(name string) string {
 	withFields := &Route{KeyFrom: webhook.Source{{}}, CompareExcept: []webhook.Field{{}}}
 	switch {
 	case name == "tls-cert", name == "tls-key":
-		return "yes, but restart to turn TLS on or off"
+		return "restart to turn TLS on or off"
 	case name == "path", name == "host", name == "methods", name == "pass":
 		return "confirm, if protected requests get another route"
 	case name == "service":
@@ -145,7 +148,7 @@ func atAReload(name string) string {
 	case slices.Contains(slices.Collect(maps.Keys(withFields.naming())), name), name == "auth-header":
 		return "confirm"
 	}
-	return "yes"
+	return ""
 }
 
 func TestTheReferenceHasValidExamples(t *testing.T) {

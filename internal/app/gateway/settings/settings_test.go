@@ -88,7 +88,7 @@ func TestAMistakeNamesItsLineAndWhatIsRight(t *testing.T) {
 		head + "  audience: ${A}":     "does not expand variables",
 		head + "  signed: '{bdy}'":    "g.yaml:3: signed has an unknown value in braces",
 		head + "  signed: '{body x}'": "g.yaml:3: signed has an unknown word",
-		head + "  pass-if: body:type": "g.yaml:3: pass-if must be a place and its value",
+		head + "  pass-if: body:type": "g.yaml:3: pass-if must be a selector and its value",
 
 		head + "  webhook: github\n  rate: 5/s":                                                "rate needs inbox",
 		head + "  webhook: github\n  rate: fast":                                               "rate must be a number and a time",

@@ -1,7 +1,8 @@
 package io.github.hapaxkv;
 
 /**
- * The results that say why a finished operation has no value. Their bytes are in docs/protocol.md.
+ * The results that say why a finished operation has no value. Their bytes are in
+ * docs/internals/format/operation.md.
  */
 enum NoValue {
   NOT_STORABLE(1),
