@@ -1,3 +1,4 @@
+import type { Cause } from './cause.js';
 import { type Cancel, type Clock, sleep } from './clock.js';
 import { newToken } from './commands.js';
 import {
@@ -45,6 +46,7 @@ export interface Host {
   outagesOf(key: string): Outages;
   guard(attempt: Attempt): boolean;
   unguard(attempt: Attempt): void;
+  noteCause(attempt: Attempt): void;
 }
 
 class Handle implements Operation {
@@ -81,6 +83,8 @@ export class Attempt {
   verdict?: 'nothing-done' | 'unknown';
   /** How the operation's code has ended. */
   ending?: Ending;
+  /** What has gone wrong, in case the outcome stays unknown. */
+  cause?: Cause;
   /** A job has taken a step, so its key stays bound to its fingerprint. */
   keepsFingerprint = false;
   readonly #runner: Host;
@@ -229,6 +233,7 @@ export class Attempt {
     this.#error = answer.error;
     if ((step === 'claim' || step === 'look') && !answer.error) this.#record = answer;
     if (step === 'look') this.#seen = answer;
+    if (step === 'fail' && answer.kind === 'ok') this.#runner.noteCause(this);
     this.#machine.receive(clock.now(), answer);
   }
 

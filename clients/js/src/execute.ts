@@ -51,6 +51,7 @@ export async function execute(
   try {
     value = await fn(attempt.operation);
   } catch (error) {
+    attempt.cause = { kind: 'error', error };
     releaseIfNothingDone(attempt, error, nothingDoneOn);
     const digest = attempt.verdict ? undefined : nextDigest(error);
     if (digest)

@@ -1,4 +1,5 @@
 import { Attempt, type Host, type Refusal, whyUnavailable } from './attempt.js';
+import { writeCause } from './cause.js';
 import { type Clock, sleep, systemClock, within } from './clock.js';
 import { StoreUnavailableError } from './errors.js';
 import { Outages } from './outages.js';
@@ -26,6 +27,7 @@ export class Runner implements Host {
   readonly #open = new Map<string, Guarded>();
   readonly #outages = new Map<object | undefined, Outages>();
   #calls = 0;
+  #notes = 0;
 
   constructor(
     readonly store: Store & Notes,
@@ -96,6 +98,14 @@ export class Runner implements Host {
     guarded.free?.();
   }
 
+  /** The caller does not wait for the note. `drain` does, but never fails because of it. */
+  noteCause({ options, operation, cause, verdict }: Attempt): void {
+    this.#notes++;
+    void writeCause(this.store, options, operation.fence, cause ?? { kind: verdict ? 'declared' : 'error' }).then(
+      () => this.#notes--,
+    );
+  }
+
   /** Makes `drain` wait for a call, because an operation may follow. */
   async track<T>(call: Promise<T>): Promise<T> {
     this.#calls++;
@@ -111,7 +121,8 @@ export class Runner implements Host {
     const [startedAt, reported] = [this.clock.now(), this.#reportedLosses];
     for (;;) {
       const [running, backlog] = [this.#calls > 0 || this.#open.size > 0, this.backlogBytes > 0];
-      const leftMs = startedAt + Math.max(running ? runningMs : 0, backlog ? backlogMs : 0) - this.clock.now();
+      const leftMs =
+        startedAt + Math.max(running || this.#notes > 0 ? runningMs : 0, backlog ? backlogMs : 0) - this.clock.now();
       if (leftMs <= 0) {
         this.#reportedLosses = this.lostResults;
         return !running && !backlog && this.lostResults === reported;

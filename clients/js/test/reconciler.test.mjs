@@ -1,5 +1,6 @@
 // Unknown outcomes: how long they are kept, and how a reconciler ends them.
 import assert from 'node:assert/strict';
+import { hostname } from 'node:os';
 import { after, describe, test } from 'node:test';
 import { Client, didNotHappen, happened, OutcomeUnknownError } from '@hapaxkv/client';
 import { eventually, fieldOf, gate, libraries, newKey, startServer, steer, waiting } from './kit.mjs';
@@ -10,7 +11,8 @@ const dayMs = 86_400_000;
 const never = () => assert.fail('this must not run');
 const connect = (t, settings) =>
   new Client(libraries.ioredis(t, server.port), { ...waiting, reconcileAfterMs: 0, ...settings });
-const noteOf = async (key) => JSON.parse(await server.db.get(Buffer.from(`hapax:${key}\xffreconciler`, 'latin1')));
+const noteOf = async (key, name = 'reconciler') =>
+  JSON.parse(await server.db.get(Buffer.from(`hapax:${key}\xff${name}`, 'latin1')));
 
 /** Leaves an operation whose outcome is unknown. */
 async function unknown(client, options) {
@@ -21,6 +23,19 @@ async function unknown(client, options) {
 
 /** Waits for the value. In a grace period after a stall, the server applies no verdict. */
 const resolved = (client, key, fn, reconcile) => eventually(() => client.run(key, fn, { reconcile }));
+
+test('an attempt says why its outcome is unknown', async (t) => {
+  const [client, failed] = [connect(t), newKey()];
+  const { key, fence } = await unknown(client);
+  await assert.rejects(
+    client.run(failed, () => Promise.reject(new RangeError('the card of Ann'))),
+    RangeError,
+  );
+  assert.ok(await client.drain());
+  const [declared, error] = [await noteOf(key, 'failure'), await noteOf(failed, 'failure')];
+  assert.deepEqual(declared, { at_ms: declared.at_ms, fence, kind: 'declared', detail: '', host: hostname() });
+  assert.deepEqual([error.kind, error.detail], ['error', 'RangeError']);
+});
 
 describe('a reconciler', { concurrency: true }, () => {
   test('gives the value of an attempt that took effect', async (t) => {

@@ -103,7 +103,7 @@ def site(library, loop, server, key):
 
 
 def record_key(site, db):
-    (name,) = db.keys(site.app.prefix + "*")
+    (name,) = db.keys(site.app.prefix + "*}")
     return name
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import socket
 import sys
 import threading
 from datetime import timedelta
@@ -64,6 +65,28 @@ def test_a_server_that_cannot_shorten_the_retention(connect, proxy, db, key, clo
     proxy.repair()
     clock.skip(61)
     assert [run("c"), run("d")] == [1, 30]
+
+
+def test_an_attempt_says_why_its_outcome_is_unknown(client, db, key):
+    def fail(op):
+        raise TimeoutError("the card of Ann")
+
+    with pytest.raises(TimeoutError):
+        client.run(key + "error", fail)
+    client.run(key + "declared", lambda op: op.outcome_unknown())
+    assert client.drain(HOUR)
+    for kind, detail in ("error", "TimeoutError"), ("declared", ""):
+        said, fence = (
+            json.loads(db.get(f"hapax:{key}{kind}".encode() + b"\xfffailure")),
+            record(db, key + kind)["fence"],
+        )
+        assert said == {
+            "at_ms": said["at_ms"],
+            "fence": fence,
+            "kind": kind,
+            "detail": detail,
+            "host": socket.gethostname(),
+        }
 
 
 def test_it_happened(client, db, key, unknown):

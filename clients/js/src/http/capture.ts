@@ -288,6 +288,7 @@ export class Capture<R extends NodeRequest> {
       this.attempt.verdict = undefined; // error handlers call outcomeUnknown() for all errors, but the thrower knows better
       releaseIfNothingDone(this.attempt, this.#error);
     }
+    if (this.#error) this.attempt.cause = { kind: 'error', error: this.#error };
     if (this.#hasSucceeded && head.status >= 400) this.#thrown ??= { chosen: false, afterHandler: true };
     this.guard
       .end(this.request, this.attempt, this.outer, head, body, this.#thrown)

@@ -275,6 +275,11 @@ export class Guard<R extends object> {
     thrown?: Thrown,
   ): Promise<Reply | undefined> {
     const { status, headers } = head;
+    attempt.cause ??= {
+      kind: thrown ? 'error' : attempt.verdict ? 'declared' : 'status',
+      error: thrown?.error,
+      status,
+    };
     let stores = false;
     try {
       if (!(status >= 200 && status <= 999)) attempt.operation.outcomeUnknown();
@@ -336,6 +341,7 @@ export class Guard<R extends object> {
 
   /** Ends an operation whose handler has failed without a whole response. Never throws. */
   async abort(request: R, attempt: Attempt, error?: unknown): Promise<void> {
+    attempt.cause = { kind: 'error', error };
     releaseIfNothingDone(attempt, error);
     await (attempt.verdict === 'nothing-done' ? attempt.release() : attempt.giveUp()).catch((error: unknown) =>
       this.report(error, request),

@@ -100,6 +100,7 @@ class Commands:
                 return reply
 
     async def _close(self) -> None:
+        await self._runner.wait_for_notes(_clock.now_ms() + self._runner.timeout_ms)
         await self._runner.process.renewer.close()
         await self._connection.close()
 

@@ -63,6 +63,7 @@ def judge(operation: Operation, status: int, stores: Callable[[int], bool]) -> N
                 status,
                 type(error).__name__,
             )
+            operation._error_type = type(error).__name__
             return operation.outcome_unknown()
 
 

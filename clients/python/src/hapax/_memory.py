@@ -148,7 +148,7 @@ class Records:
         return int(self._do_get(key) == value and bool(self._records.pop(key)))
 
     def _do_set(self, key: bytes, *note: bytes) -> bytes:
-        """This is the reconciler's note, which only an operator reads."""
+        """This is a note, which only an operator reads."""
         return b"OK"
 
     def _do_dedup_claim(self, key: bytes, lease_ms: bytes, *words: bytes) -> list[Any]:

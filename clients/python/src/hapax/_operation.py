@@ -20,6 +20,7 @@ class Operation:
         self.id, self.fence = id, 0
         self._safe_until_ms = -math.inf
         self._said: Reason | None = None
+        self._error_type: str | None = None  # for the operator. The text of an error could have personal data
         self._handled: list[BaseException] = []  # errors of which a web framework may have made the response
         self._nothing_done_on: tuple[type[BaseException], ...] = ()
 
@@ -38,6 +39,7 @@ class Operation:
 
     def _note(self, error: BaseException | None) -> Reason:
         """Take an exception of the function, and return what it means for the operation."""
+        self._error_type = self._error_type or ("" if error is None else type(error).__name__)
         if self._did_nothing(error):
             self.release()
         if isinstance(error, NothingDone):

@@ -61,6 +61,7 @@ class _Process:
     renewer: Renewers
     open: dict[str, "Attempt"] = dataclasses.field(default_factory=dict)  # by key, the attempts that guard it
     active: set["Attempt"] = dataclasses.field(default_factory=set)  # claiming, working, or in the backlog
+    noting: set["Attempt"] = dataclasses.field(default_factory=set)  # their notes for the operator are not sent yet
     backlog_bytes: dict["Attempt", int] = dataclasses.field(default_factory=dict)
 
 
@@ -121,7 +122,12 @@ class Runner:
             if _clock.now_ms() >= deadline:
                 return False
             await _clock.sleep(_POLL_S, self.is_async)
+        await self.wait_for_notes(deadline)
         return True
+
+    async def wait_for_notes(self, deadline_ms: float) -> None:
+        while self.process.noting and _clock.now_ms() < deadline_ms:
+            await _clock.sleep(_POLL_S, self.is_async)
 
     async def _wait_for_own_attempt(self, spec: Spec, wait_end: float) -> None:
         """While this process has the key, it knows better than the store, which may have lost the record."""
@@ -262,7 +268,24 @@ class Attempt:
                 await store.release(spec, self._record, limit_ms, self._forget)
             case Step.FAIL:
                 await store.fail(spec, self._record, limit_ms)
+                self._note_failure()
         return Reply(Kind.OK)
+
+    def _note_failure(self) -> None:
+        """Tell the operator why the outcome is unknown. It is only a hint, so the caller does not wait for it."""
+        runner, error_type = self._runner, self.operation._error_type
+        kind = "declared" if error_type is None and self.operation._said else "error"
+
+        async def send() -> None:
+            with contextlib.suppress(Exception):  # for example from the user's credential provider
+                await runner.store.note_failure(self.spec, self._record, kind, error_type or "", runner.timeout_ms)
+            runner.process.noting.discard(self)
+
+        runner.process.noting.add(self)
+        try:
+            runner.process.renewer.add(Job(send, _clock.now_ms(), key=self.spec.key))
+        except RuntimeError:  # no thread can start, as while Python exits
+            runner.process.noting.discard(self)
 
     def _start_renewing(self) -> None:
         machine, own, operation = self._machine, self._record, self.operation

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import socket
 import time
 from typing import Any
 
@@ -148,6 +149,16 @@ class ServerStore:
         await self._send(limit_ms, b"DEDUP", spec.key, b"RENEW", own.token, 1)
         await _clock.sleep(0.002, self._connection.is_async)  # so that the next attempt finds the lease ended
 
+    async def note_failure(self, spec: Spec, own: Record, kind: str, detail: str, limit_ms: float) -> None:
+        note = {"fence": own.fence, "kind": kind, "detail": detail, "host": socket.gethostname()}
+        await self._set_note(spec, b"failure", note, spec.options.claim_retention_ms, limit_ms)
+
+    async def _set_note(self, spec: Spec, name: bytes, note: dict[str, Any], keep_ms: float, limit_ms: float) -> None:
+        key = spec.key.encode() + b"\xff" + name  # no text has this byte, so no operation has this key
+        text = json.dumps({"at_ms": time.time_ns() // 1_000_000, **note})
+        with contextlib.suppress(CallFailed):  # the user may lack the permission
+            await self._send(limit_ms, b"SET", key, text, b"PX", keep_ms)
+
     async def resolve(self, spec: Spec, seen: Record, resolution: Resolution, limit_ms: float) -> None:
         options, detail = spec.options, resolution.detail
         knows = resolution.kind is not Kind.UNKNOWN
@@ -168,14 +179,11 @@ class ServerStore:
             keep_ms = options.claim_retention_ms
             log.warning("The reconciler has answered for %r, but %s", spec.key, detail)
         note = {
-            "at_ms": time.time_ns() // 1_000_000,
             "fence": seen.fence,
             "said": resolution.kind.value if knows else "unsure",
             "detail": _cut(detail, _MAX_LABEL_BYTES).decode(),
         }
-        note_key = spec.key.encode() + b"\xffreconciler"  # no text has this byte, so no operation has this key
-        with contextlib.suppress(CallFailed):  # the user may lack the permission
-            await self._send(limit_ms, b"SET", note_key, json.dumps(note), b"PX", keep_ms)
+        await self._set_note(spec, b"reconciler", note, keep_ms, limit_ms)
         if failure:
             raise failure
 

@@ -71,5 +71,8 @@ class Store(Protocol):
     async def fail(self, spec: Spec, own: Record, limit_ms: float) -> None:
         """End a held lease at once, which leaves the outcome unknown."""
 
+    async def note_failure(self, spec: Spec, own: Record, kind: str, detail: str, limit_ms: float) -> None:
+        """Tell the operator why the outcome is unknown."""
+
     async def resolve(self, spec: Spec, seen: Record, resolution: Resolution, limit_ms: float) -> None:
         """Apply what a reconciler has said, but only if the outcome of the claim in `seen` is still unknown."""
