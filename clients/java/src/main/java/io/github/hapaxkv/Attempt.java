@@ -42,6 +42,7 @@ final class Attempt<T> implements Operation {
   private Reply finding;
   private Throwable storeError;
   private Ending ending;
+  private String errorType = "";
   private byte[] result;
   private long backlogBytes;
   private Future<?> nextRenewal;
@@ -154,6 +155,28 @@ final class Attempt<T> implements Operation {
     return answer();
   }
 
+  /**
+   * Ends work that may have had its effect. The error's message could have personal data, so only
+   * its class is kept.
+   */
+  void fail(Throwable error) {
+    errorType = error.getClass().getName();
+    end(Ending.UNKNOWN, NoValue.FAILED.result());
+  }
+
+  private void noteFailureInBackground() {
+    session.unsentNotes.incrementAndGet();
+    session.background.retryAt(
+        Time.nowMs(),
+        () -> {
+          try {
+            records.noteFailure(session.newCall(session.timeoutMs), seen.fence, errorType);
+          } finally {
+            session.unsentNotes.decrementAndGet();
+          }
+        });
+  }
+
   private boolean guard() {
     return session.guards.computeIfAbsent(key, unused -> this) == this;
   }
@@ -215,6 +238,9 @@ final class Attempt<T> implements Operation {
       case FAIL -> {
         Reply reply = records.renew(call, seen.token, 1);
         session.store.awaitTick(); // The next attempt must find the lease ended.
+        if (reply.kind == Kind.OK) {
+          noteFailureInBackground();
+        }
         yield reply;
       }
       case ASK -> throw new AssertionError("ASK is no call to the store");

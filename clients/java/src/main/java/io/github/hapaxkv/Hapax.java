@@ -137,7 +137,7 @@ public final class Hapax implements AutoCloseable {
           || options.nothingDoneOn.stream().anyMatch(type -> type.isInstance(e))) {
         attempt.end(Ending.NOTHING_DONE, NoValue.NOTHING_DONE.result());
       } else {
-        attempt.end(Ending.UNKNOWN, NoValue.FAILED.result());
+        attempt.fail(e);
       }
       throw e;
     }
@@ -210,6 +210,12 @@ public final class Hapax implements AutoCloseable {
       if (Time.nowMs() >= deadlineMs) {
         return false;
       }
+      Time.sleepUntil(Time.nowMs() + 10);
+    }
+    // Notes are only hints, so a lost one does not make the result false.
+    while (session.unsentNotes.get() > 0
+        && !session.background.isClosed()
+        && Time.nowMs() < deadlineMs) {
       Time.sleepUntil(Time.nowMs() + 10);
     }
     return true;

@@ -1,7 +1,10 @@
 package io.github.hapaxkv;
 
 import io.github.hapaxkv.Reply.Kind;
+import java.net.InetAddress;
+import java.net.UnknownHostException;
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -186,27 +189,45 @@ final class Records {
       said = "nothing-done";
     }
     String detail = Wire.cut(Objects.toString(finding.error, ""), MAX_LABEL_BYTES);
-    String note =
-        CanonicalJson.of(
-            Map.of(
-                "at_ms",
-                System.currentTimeMillis(),
-                "fence",
-                seen.fence,
-                "said",
-                said,
-                "detail",
-                detail));
-    // No text has the byte FF, so no operation has the key of a note.
-    byte[] noteKey = Wire.bytes(key + " reconciler");
-    noteKey[Wire.bytes(key).length] = (byte) 0xFF;
     long keepMs = finding.kind == Kind.UNKNOWN ? options.claimRetentionMs : options.retentionMs;
+    setNote(
+        call, "reconciler", Map.of("fence", seen.fence, "said", said, "detail", detail), keepMs);
+    return new Reply(Kind.OK);
+  }
+
+  /** Tells the operator why the outcome is unknown. */
+  void noteFailure(Call call, long fence, String errorType) {
+    setNote(
+        call,
+        "failure",
+        Map.of("fence", fence, "kind", "error", "detail", errorType, "host", Host.NAME),
+        options.claimRetentionMs);
+  }
+
+  /** Java may ask DNS for the name, so it is looked up once, and only when a note needs it. */
+  private static final class Host {
+    static final String NAME = lookUp();
+
+    private static String lookUp() {
+      try {
+        return InetAddress.getLocalHost().getHostName();
+      } catch (UnknownHostException e) {
+        return System.getenv().getOrDefault("HOSTNAME", "");
+      }
+    }
+  }
+
+  private void setNote(Call call, String name, Map<String, Object> fields, long keepMs) {
+    var note = new HashMap<>(fields);
+    note.put("at_ms", System.currentTimeMillis());
+    // No text has the byte FF, so no operation has the key of a note.
+    byte[] noteKey = Wire.bytes(key + " " + name);
+    noteKey[Wire.bytes(key).length] = (byte) 0xFF;
     try {
-      call.send(Command.of("SET", noteKey, note, "PX", keepMs));
-    } catch (CommandException ignored) {
+      call.send(Command.of("SET", noteKey, CanonicalJson.of(note), "PX", keepMs));
+    } catch (CommandException | RuntimeException ignored) {
       // The note is only for the operator, and the user may lack the permission for SET.
     }
-    return new Reply(Kind.OK);
   }
 
   /** Sends ACCEPT or ABANDON with the final retention. */

@@ -17,6 +17,7 @@ final class Session {
   final long timeoutMs;
   final Background background = new Background();
   final AtomicLong backlogBytes = new AtomicLong();
+  final AtomicLong unsentNotes = new AtomicLong();
 
   /** The attempts that run here or have a result in the backlog, by their keys. */
   final Map<String, Attempt<?>> guards = new ConcurrentHashMap<>();

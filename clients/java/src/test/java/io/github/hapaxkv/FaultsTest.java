@@ -34,6 +34,17 @@ class FaultsTest {
   @AutoClose private final Clients clients = new Clients();
   private final String key = newKey();
 
+  @Test
+  void anAttemptSaysWhyItsOutcomeIsUnknown() throws Exception {
+    Hapax hapax = clients.keep(patient(Server.shared().admin));
+    var error =
+        assertThrows(IOException.class, () -> hapax.run(key, NONE, DEFAULTS, Kit::timesOut));
+    assertTrue(hapax.drain(HOUR));
+    byte[] noteKey = ("hapax:" + key + "\377failure").getBytes(ISO_8859_1);
+    assertTrue(
+        Server.shared().says("\"detail\":\"" + error.getClass().getName() + "\"", "GET", noteKey));
+  }
+
   @ParameterizedTest
   @EnumSource
   void aLostReplyRunsNothingTwice(Library library) throws Exception {
