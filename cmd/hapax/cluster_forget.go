@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -47,7 +48,7 @@ func clusterForget(where *storeFlags) *cobra.Command {
 			return r.remove(ctx, f, c, removal)
 		})
 	}
-	return cmd
+	return f.withJSON(cmd)
 }
 
 func (r *clusterRun) remove(ctx context.Context, f *changeFlags, c *clusterops.Cluster, removal *clusterops.Removal) error {
@@ -56,12 +57,14 @@ func (r *clusterRun) remove(ctx context.Context, f *changeFlags, c *clusterops.C
 		return nil
 	}
 	r.printRemoval(c, removal)
+	f.report.Selected = cmp.Or(len(removal.Groups), removal.Takes.Count())
 	if agreed, err := f.confirm(r.cmd); !agreed {
 		return err
 	}
 	if err := r.Remove(ctx, removal); err != nil {
 		return unfinished(ctx, err)
 	}
+	f.report.Applied = f.report.Selected
 	if len(removal.Groups) > 0 {
 		r.say("Forgotten: %s. Stop these nodes, delete their directories, and take their addresses out of cluster-join and out of the URLs of clients.", joinIDs(removal.Groups))
 	}

@@ -72,7 +72,7 @@ func clusterRebalance(where *storeFlags) *cobra.Command {
 			return nil
 		})
 	}
-	return cmd
+	return f.withJSON(cmd)
 }
 
 func clusterMove(where *storeFlags) *cobra.Command {
@@ -102,7 +102,7 @@ func clusterMove(where *storeFlags) *cobra.Command {
 			return nil
 		})
 	}
-	return cmd
+	return f.withJSON(cmd)
 }
 
 func clusterDrain(where *storeFlags) *cobra.Command {
@@ -136,7 +136,7 @@ func clusterDrain(where *storeFlags) *cobra.Command {
 			return nil
 		})
 	}
-	return cmd
+	return f.withJSON(cmd)
 }
 
 // moveSlots shows a plan, asks, and carries it out.
@@ -146,11 +146,13 @@ func (r *clusterRun) moveSlots(ctx context.Context, f *changeFlags, c *clusterop
 		return err
 	}
 	r.printPlan(c, plan)
+	f.report.Selected = steps.Count()
 	if agreed, err := f.confirm(r.cmd); !agreed {
 		return err
 	}
 	r.cmd.PrintErrf("Moving %s. It is safe to stop this with Ctrl-C.\n", counted(steps.Count(), "slot"))
 	moved, err := r.Run(ctx, plan)
+	f.report.Applied = moved
 	r.say("Moved %d of %s.", moved, counted(steps.Count(), "slot"))
 	if moved > 0 || ctx.Err() != nil { // then a move may still end
 		r.say("Back up all groups now. Their earlier backups do not fit together with later ones.")

@@ -63,7 +63,7 @@ func TestFlagsTakeTimesAsTheyArePrinted(t *testing.T) {
 }
 
 func TestTheToolsAgreeOnTheirFlags(t *testing.T) {
-	for _, tool := range []*cobra.Command{opsCommand(), inboxCommand()} {
+	for _, tool := range []*cobra.Command{opsCommand(), inboxCommand(), clusterCommand()} {
 		for _, cmd := range tool.Commands() {
 			for flag, companions := range map[string][]string{"yes": {"dry-run", "json"}, "since": {"until", "older", "state", "json"}} {
 				for _, companion := range companions {
