@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
@@ -86,7 +87,7 @@ func TestEntriesStayInMemoryUntilTheirSync(t *testing.T) {
 	leader.fs.Inject(vfstest.Fault{Op: vfstest.OpSync, Path: datadir.WALDir, Before: func() {
 		g := leader.eng.Group()
 		g.Tick()
-		require.NoError(t, g.Records(first+1, first+50, func(journal.LSN, int64, []byte) error { read++; return nil }))
+		assert.NoError(t, g.Records(first+1, first+50, func(journal.LSN, int64, []byte) error { read++; return nil }))
 	}})
 	leader.slowDown(0)
 	require.Equal(t, 50, read)
