@@ -1,7 +1,11 @@
+import { transientCodes } from './errors.js';
 import { type Bytes, isErrorReply, type Library } from './library.js';
 
 const tickMs = 250;
 const ticksPerSecond = 1000 / tickMs;
+
+const hasCode = (error: unknown, codes: string[]): boolean =>
+  isErrorReply(error) && codes.some((code) => error.message.startsWith(`${code} `));
 
 /** A client, and what it has answered. */
 class Watched {
@@ -52,16 +56,17 @@ export class Failover {
     return this.#sendOn(this.#spare ?? this.#main, words);
   }
 
-  async #sendOn(client: Watched, words: Bytes[]): Promise<unknown> {
+  async #sendOn(client: Watched, words: Bytes[], { isProbe = false } = {}): Promise<unknown> {
     this.#await(client);
     client.pending++;
     let answered = true;
     try {
       return await client.library.send(this.#lastKey, words);
     } catch (error) {
-      // A node that is cut off from the others says CLUSTERDOWN, and node-redis would never ask another one.
-      answered = isErrorReply(error) && !error.message.startsWith('CLUSTERDOWN ');
-      if (isErrorReply(error) && /^(READONLY|MASTERDOWN) /.test(error.message)) client.library.leaveFollower();
+      // A node that is cut off from the others can refuse for ever, so its refusals count as silence.
+      answered = isErrorReply(error) && !hasCode(error, transientCodes);
+      // Probes go on while the program is idle, so they must not reconnect the user's client.
+      if (!isProbe && hasCode(error, ['READONLY', 'MASTERDOWN'])) client.library.leaveFollower();
       throw error;
     } finally {
       client.pending--;
@@ -101,10 +106,10 @@ export class Failover {
     }
   }
 
-  /** In a cluster, PING would not do, because a node that is cut off still answers it. */
+  /** PING would not do, because a node that is cut off still answers it. */
   #probeMain(): void {
-    const probe = this.#main.library.isCluster ? [this.#recordCommand, this.#lastKey, 'INFO'] : ['PING'];
-    this.#sendOn(this.#main, probe).catch(() => undefined);
+    const probe = [this.#recordCommand, this.#lastKey, 'INFO'];
+    this.#sendOn(this.#main, probe, { isProbe: true }).catch(() => undefined);
   }
 
   #replaceSpare(next: Watched | undefined): void {

@@ -6,19 +6,7 @@ import { describe, test } from 'node:test';
 import { Client } from '@hapaxkv/client';
 import { Cluster, Redis } from 'ioredis';
 import { createCluster, createSentinel } from 'redis';
-import {
-  bin,
-  eventually,
-  freePort,
-  gate,
-  host,
-  libraries,
-  newKey,
-  patient,
-  start,
-  startServer,
-  tempDir,
-} from './kit.mjs';
+import { bin, eventually, freePort, gate, host, libraries, newKey, patient, start, tempDir } from './kit.mjs';
 
 const kinds = {
   Sentinel: (nodes) => [
@@ -120,26 +108,36 @@ describe('a leader that hangs', { concurrency: true }, () => {
   }
 });
 
-test('node-redis leaves a leader that is cut off from the other nodes', async (t) => {
-  const next = await startServer('--cluster-enabled', 'yes');
-  t.after(next.stop);
-  const redis = await createCluster({ rootNodes: [{ url: next.url }] })
-    .on('error', () => {})
-    .connect();
-  t.after(() => redis.destroy());
-  // The user's client gets the answers of such a leader. A duplicate finds the next one.
-  const cutOff = t.mock.method(redis, 'sendCommand', async (key, readOnly, [name]) => {
-    if (name !== 'PING') throw new Error('CLUSTERDOWN The cluster is down');
-  });
-  const client = new Client(redis, patient);
-  const failover = client.connection.groups.of('');
-  const main = failover.current;
-  await client.run(newKey(), () => 'paid');
-  const probes = cutOff.mock.callCount();
-  await eventually(() => cutOff.mock.callCount() > probes + 1);
-  assert.notEqual(failover.current, main);
-  cutOff.mock.restore();
-  await eventually(() => failover.current === main);
+describe('a leader that is cut off from the other nodes', { concurrency: true }, () => {
+  for (const [kind, codes] of Object.entries({ Sentinel: ['READONLY', 'MASTERDOWN'], cluster: ['CLUSTERDOWN'] })) {
+    test(`${kind}: commands go to the next leader until the user's client has found it`, async (t) => {
+      const { ports } = await startNodes(t, kind);
+      const [ioredis, nodeRedis] = kinds[kind](ports.map((port) => ({ host, port }))).map((redis) =>
+        redis.on('error', () => {}),
+      );
+      t.after(() => (ioredis.disconnect(), void nodeRedis.destroy()));
+      const leaves = async (redis) => {
+        const client = new Client(redis, patient);
+        const failover = client.connection.groups.of('');
+        const main = failover.current;
+        // The user's client gets the answers of such a leader. A duplicate finds the next one.
+        let refusals = 0;
+        const cutOff = t.mock.method(main, 'send', async (key, [name]) => {
+          if (name !== 'PING') throw new Error(`${codes[refusals++ % codes.length]} No node leads`);
+        });
+        const reconnects = t.mock.method(main, 'leaveFollower', () => {});
+        await client.run(newKey(), () => 'paid');
+        cutOff.mock.resetCalls();
+        reconnects.mock.resetCalls();
+        await eventually(() => cutOff.mock.callCount() > codes.length);
+        assert.notEqual(failover.current, main);
+        assert.equal(reconnects.mock.callCount(), 0);
+        cutOff.mock.restore();
+        await eventually(() => failover.current === main);
+      };
+      await Promise.all([ioredis, await nodeRedis.connect()].map(leaves));
+    });
+  }
 });
 
 describe('three nodes', { concurrency: true }, () => {
