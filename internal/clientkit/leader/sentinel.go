@@ -17,29 +17,36 @@ const (
 	sentinelLimit      = time.Second
 )
 
+// mayUseSentinel is true for a client of NewFailoverClusterClient. A client whose program supplies the slots looks the
+// same, and checkSentinel finds its leader too.
+func mayUseSentinel(cluster *redis.ClusterClient) bool {
+	return cluster.Options().ClusterSlots != nil && len(cluster.Options().Addrs) == 0
+}
+
 // checkSentinel makes the client choose another Sentinel if its own is silent. It works in the background.
-func checkSentinel(client *redis.Client) {
+// ask makes the client ask its Sentinel for the leader.
+func checkSentinel(client redis.UniversalClient, ask func(context.Context) error) {
 	if _, found := searching.LoadOrStore(client, nil); found {
 		return
 	}
 	go func() {
-		if sentinelIsSilent(client) {
-			_ = dialLeader(abandoned{ended}, client)
+		if sentinelIsSilent(ask) {
+			_ = ask(abandoned{ended})
 			ctx, cancel := context.WithTimeout(context.Background(), refreshLimit)
 			defer cancel()
-			_ = dialLeader(ctx, client) // after a failure, the next connection asks again
+			_ = ask(ctx) // after a failure, the next search asks again
 		}
 		time.AfterFunc(sentinelLimit, func() { searching.Delete(client) })
 	}()
 }
 
-func sentinelIsSilent(client *redis.Client) bool {
+func sentinelIsSilent(ask func(context.Context) error) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), sentinelLimit)
 	defer cancel()
-	dialled := make(chan error, 1)
-	go func() { dialled <- dialLeader(ctx, client) }()
+	asked := make(chan error, 1)
+	go func() { asked <- ask(ctx) }()
 	select {
-	case err := <-dialled:
+	case err := <-asked:
 		return err != nil && ctx.Err() != nil && !DialFailed(err) // a failed dial comes after the Sentinel's answer
 	case <-time.After(sentinelLimit + refreshPeriod): // by default, go-redis ignores the context while it reads
 		return true

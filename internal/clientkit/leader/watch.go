@@ -40,10 +40,18 @@ func Watch(rdb redis.UniversalClient, send func() error) error {
 func searchOf(rdb redis.UniversalClient) func() {
 	switch client := rdb.(type) {
 	case *redis.ClusterClient:
+		if mayUseSentinel(client) {
+			ask := func(ctx context.Context) error {
+				reload(ctx, client)
+				return ctx.Err()
+			}
+			return func() { checkSentinel(client, ask) }
+		}
 		return func() { refresh(client) }
 	case *redis.Client:
 		if client.Options().Addr == sentinelClientAddr {
-			return func() { checkSentinel(client) }
+			ask := func(ctx context.Context) error { return dialLeader(ctx, client) }
+			return func() { checkSentinel(client, ask) }
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -38,7 +39,7 @@ func TestAClusterClientLeavesALostLeader(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var readings atomic.Int32
-				rdb := redis.NewClusterClient(&redis.ClusterOptions{ClusterSlots: func(ctx context.Context) ([]redis.ClusterSlot, error) {
+				rdb := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{old}, ClusterSlots: func(ctx context.Context) ([]redis.ClusterSlot, error) {
 					addr, n := next, readings.Add(1)
 					if n == 1 {
 						addr = old
@@ -68,28 +69,58 @@ func TestAClusterClientLeavesALostLeader(t *testing.T) {
 }
 
 func TestASentinelClientLeavesALeaderThatIsItsSentinel(t *testing.T) {
-	const old, other, next = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
-	var lost atomic.Bool
-	found, find := context.WithTimeout(t.Context(), time.Minute)
-	defer find()
-	rdb := redis.NewFailoverClient(&redis.FailoverOptions{
-		MasterName: "mymaster", SentinelAddrs: []string{old, other}, ReadTimeout: -1, Protocol: 2, DisableIdentity: true,
-		Dialer: func(_ context.Context, _, addr string) (net.Conn, error) {
+	t.Parallel()
+	var nodes sentinels
+	rdb := redis.NewFailoverClient(nodes.options())
+	defer rdb.Close()
+	require.NoError(t, dialLeader(t.Context(), rdb))
+	nodes.loseLeader(t, rdb, nodes.nextDialled.Load)
+}
+
+func TestAFailoverClusterClientLeavesALeaderThatIsItsSentinel(t *testing.T) {
+	t.Parallel()
+	var nodes sentinels
+	rdb := redis.NewFailoverClusterClient(nodes.options())
+	defer rdb.Close()
+	uses := func(addr string) bool {
+		node, err := rdb.MasterForKey(t.Context(), "k")
+		return err == nil && strings.HasSuffix(addr, node.Options().Addr) // go-redis drops a loopback host
+	}
+	require.True(t, uses(oldLeader))
+	nodes.loseLeader(t, rdb, func() bool { return uses(nextLeader) })
+}
+
+const oldLeader, follower, nextLeader = "127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"
+
+// sentinels are three nodes in memory. At first only the leader answers, so a client keeps it as its Sentinel.
+type sentinels struct{ lost, nextDialled atomic.Bool }
+
+func (s *sentinels) options() *redis.FailoverOptions {
+	return &redis.FailoverOptions{
+		MasterName: "mymaster", SentinelAddrs: []string{oldLeader, follower}, ReadTimeout: -1, Protocol: 2, DisableIdentity: true,
+		Dialer: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			switch {
-			case addr == old && !lost.Load():
-				return sentinelNaming("1", &lost), nil
-			case addr == other && lost.Load():
+			case addr == oldLeader && !s.lost.Load():
+				return sentinelNaming("1", &s.lost), nil
+			case addr == oldLeader:
+				<-ctx.Done()
+			case addr == follower && s.lost.Load():
 				return sentinelNaming("3", new(atomic.Bool)), nil
-			case addr == next:
-				find()
+			case addr == nextLeader:
+				s.nextDialled.Store(true)
 			}
 			return nil, net.ErrClosed
 		},
-	})
-	defer rdb.Close()
-	require.NoError(t, dialLeader(t.Context(), rdb))
-	lost.Store(true)
-	require.ErrorIs(t, Watch(rdb, func() error { <-found.Done(); return found.Err() }), context.Canceled)
+	}
+}
+
+// loseLeader silences the leader, and lets a request wait until the client has found the next one.
+func (s *sentinels) loseLeader(t *testing.T, rdb redis.UniversalClient, found func() bool) {
+	s.lost.Store(true)
+	require.NoError(t, Watch(rdb, func() error {
+		require.Eventually(t, found, time.Minute, 10*time.Millisecond)
+		return nil
+	}))
 }
 
 // sentinelNaming returns a connection to a Sentinel that names a leader on a port of one digit.
@@ -101,6 +132,9 @@ func sentinelNaming(port string, silent *atomic.Bool) net.Conn {
 			reply := "-ERR unknown command\r\n"
 			if bytes.Contains(request[:n], []byte("get-master-addr-by-name")) {
 				reply = "*2\r\n$9\r\n127.0.0.1\r\n$1\r\n" + port + "\r\n"
+			}
+			if bytes.Contains(request[:n], []byte("replicas")) {
+				reply = "*0\r\n"
 			}
 			if !silent.Load() {
 				_, _ = server.Write([]byte(reply)) // the next read fails too
