@@ -39,13 +39,18 @@ var javaClassPath = sync.OnceValues(func() (string, error) {
 	return classes + string(os.PathListSeparator) + string(jars), nil
 })
 
-// javaExcuses are the errors that are no fault of the server.
-var javaExcuses = regexp.MustCompile(strings.Join([]string{
-	`Timeout|timed out|deadline exceeded|slaves were synced`, // a slow machine can exceed the default timeouts
-	`JedisDataException: READONLY`,                           // Jedis repeats no request in Sentinel mode
-	`command: \(WAIT\)|RedisClient is shutdown`,              // Redisson's lock, whose master has become a replica
-	`RedisReadonlyException|RedisNodeNotFoundException`,      // Redisson polls for changes, and its retries can run out first
-}, "|"))
+// javaExcuses matches the errors that are no fault of the server.
+func javaExcuses(kind string) *regexp.Regexp {
+	excuses := []string{`Timeout|timed out|deadline exceeded|slaves were synced`} // a slow machine can exceed the default timeouts
+	if kind != "standalone" {
+		// Redisson polls for changes. Its retries can run out first, and it then closes connections that calls still use.
+		excuses = append(excuses, `Redis(Readonly|NodeNotFound|Wait)Exception|RedisClient is shutdown`)
+	}
+	if kind == "sentinel" {
+		excuses = append(excuses, `JedisDataException: READONLY`) // Jedis retries no request in this mode
+	}
+	return regexp.MustCompile(strings.Join(excuses, "|"))
+}
 
 // startJava returns when all clients count.
 func startJava(t *testing.T, kind string, ports ...string) *followers {
@@ -55,7 +60,7 @@ func startJava(t *testing.T, kind string, ports ...string) *followers {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &followers{t: t, longestMilli: map[string]int64{}, excused: javaExcuses}
+	f := &followers{t: t, longestMilli: map[string]int64{}, excused: javaExcuses(kind)}
 	t.Cleanup(f.end)
 	f.planned("the start", func() {
 		f.program(".", testserver.Need(t, "java"), append([]string{quickJVM, "-XX:+UseSerialGC", "-cp", classPath, "Failover", kind}, ports...))

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
 )
@@ -32,6 +33,27 @@ func TestFollowersShowWhatClientsKnow(t *testing.T) {
 		}
 		others[0].Want(strconv.Quote(v), "GET announced")
 	}
+}
+
+func TestAHandOverLetsWaitFinish(t *testing.T) {
+	t.Parallel()
+	c := harness.NewCluster(t, rareHeartbeats...)
+	client, _ := c.Readers()
+	next := c.Leader().Next()
+	late := next.Next()
+	client.Want("2", "WAIT 2 0")
+	late.Signal(syscall.SIGSTOP)
+	client.Want("+OK", "SET k v")
+	client.Send([]byte("FAILOVER TO " + next.Host + " " + next.ClientPort + "\r\nWAIT 2 0\r\n"))
+	c.Clock.Sleep(200 * time.Millisecond)
+	late.Signal(syscall.SIGCONT)
+	for _, want := range []string{"+OK", "2"} {
+		got := client.Reply().String()
+		if got != want {
+			t.Fatalf("got %s, want %s", got, want)
+		}
+	}
+	harness.WaitFor(t, func() bool { return c.Leader() == next }, "the node does not lead")
 }
 
 func TestBackupHasAllOrIsRefused(t *testing.T) {

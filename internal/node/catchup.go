@@ -1,10 +1,12 @@
 package node
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/replica"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -53,8 +55,13 @@ func (n *Node) Copies(lsn journal.LSN) int {
 	if g == nil {
 		return 0
 	}
+	n.copiesUsed.Store(true)
 	n.copiesAwaited.Store(true) // first, so that no answer is missed
 	copies, members := 0, g.Peers()
+	handed := n.handedCopies.Load()
+	if members == nil && handed != nil && lsn <= handed.lsn { // only a leader knows its peers
+		return handed.copies
+	}
 	for _, p := range members {
 		if p.ID != n.id.Load() && g.Applied(p) >= lsn {
 			copies++
@@ -64,4 +71,27 @@ func (n *Node) Copies(lsn journal.LSN) int {
 		g.Hurry(min(lsn, g.Journal.Durable()))
 	}
 	return copies
+}
+
+// copyCount says how many other nodes have all records up to lsn.
+type copyCount struct {
+	lsn    journal.LSN
+	copies int
+}
+
+// finishWaits lets the followers that keep up reach the committed record lsn before a hand-over. Otherwise a WAIT would
+// get UNBLOCKED, which fails a lock of Redisson. The count is kept, because a WAIT may wake only after the hand-over.
+func (n *Node) finishWaits(g *replica.Group, lsn journal.LSN) {
+	if !n.copiesUsed.Load() {
+		return
+	}
+	ticks, stop := clock.NewTicker(time.Millisecond)
+	defer stop()
+	lags := func(p replica.Peer) bool { return p.ID != n.id.Load() && p.KeepsUp && g.Applied(p) < lsn }
+	endNano := n.o.Clock.MonoNano() + int64(handOverPatience)
+	g.Hurry(lsn)
+	for slices.ContainsFunc(g.Peers(), lags) && n.o.Clock.MonoNano() < endNano && n.stop.Err() == nil {
+		<-ticks
+	}
+	n.handedCopies.Store(&copyCount{lsn, n.Copies(lsn)})
 }

@@ -21,8 +21,8 @@ var (
 	errInProgress = command.Error("ERR FAILOVER already in progress.")
 )
 
-// scriptPatience is how long a hand-over waits for a script.
-const scriptPatience = time.Second
+// handOverPatience is how long a hand-over waits for a script, and then for the copies that WAIT counts.
+const handOverPatience = time.Second
 
 // HandOver implements command.Cluster.
 func (n *Node) HandOver(to uint64) error {
@@ -57,10 +57,12 @@ func (n *Node) handOver(to uint64) (over <-chan struct{}, err error) {
 	done := make(chan struct{})
 	n.done.Go(func() {
 		defer close(done)
-		ticks, stop := clock.NewTicker(scriptPatience)
+		ticks, stop := clock.NewTicker(handOverPatience)
 		defer stop()
 		n.srv.FinishCommands(ticks)
-		_ = g.Journal.Commit(g.Journal.Last()) // an error ends the server
+		last := g.Journal.Last()
+		_ = g.Journal.Commit(last) // an error ends the server
+		n.finishWaits(g, last)
 		handed := false
 		select {
 		case handed = <-g.HandOver(to):

@@ -116,7 +116,9 @@ type Node struct {
 	unanswered atomic.Pointer[error] // why a question to another node failed last
 
 	snapshotsSent atomic.Int64
-	copiesAwaited atomic.Bool // a WAIT may want to know of the next answer
+	copiesAwaited atomic.Bool               // a WAIT may want to know of the next answer
+	copiesUsed    atomic.Bool               // a client has sent WAIT or WAITAOF to this node
+	handedCopies  atomic.Pointer[copyCount] // the count before the last hand-over, or nil
 
 	publications publications
 	settings     settings

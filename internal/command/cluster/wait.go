@@ -95,13 +95,13 @@ func copiesOf(c *command.Ctx) func() int64 {
 }
 
 // waitForCopies blocks until there are enough copies, the deadline passes, or another node leads. In
-// the last case nobody here can tell the number any more.
+// the last case this node learns of no further copies.
 func waitForCopies(c *command.Ctx, deadlineMilli int64, enough func() bool, reply func(out *resp.Writer)) {
 	c.Wait(0, nil, deadlineMilli, reply)
 	cluster, done := c.Cluster, c.Block.Done
 	c.Block.Ready = func() bool { return enough() || !leads(cluster) }
 	c.Block.Done = func(out *resp.Writer, why command.Wake) error {
-		if !leads(cluster) {
+		if !leads(cluster) && !enough() {
 			return command.Error("UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)")
 		}
 		return done(out, why)

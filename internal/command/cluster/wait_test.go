@@ -68,6 +68,8 @@ func TestWaitCountsCopies(t *testing.T) {
 	require.True(t, h.Ctx.Block.Ready())
 	require.Equal(t, int64(2), h.Woken(command.WakeReady))
 	f.Lead(clustertest.NodeB)
+	require.Equal(t, int64(2), h.Woken(command.WakeReady), "the copies were made before the hand-over")
+	syncedTo(f, 6, 4)
 	require.True(t, h.Ctx.Block.Ready())
 	require.Equal(t, demoted, h.Woken(command.WakeReady))
 
