@@ -15,7 +15,7 @@ func clusterGroup() *group {
 		intro: "See [High availability](operating/replication.md).",
 		rows: []directive{
 			several("cluster-nodes", "", "Addresses of all nodes, such as `a:6379,b:6379,c:6379`, the same list on each. Empty: a standalone server. The nodes reach each other at these ports plus 10000. For another port, write `a:6379@7000`.", readNodes).immutable(),
-			several("cluster-join", "", "Addresses of the nodes of all [groups](operating/groups.md), written as above, the same list on each. A group that is not listed can only join an existing cluster. It needs `cluster-enabled yes`, and excludes `leader-port`.", readNodes).immutable(),
+			several("cluster-join", "", "Addresses of the nodes of all [groups](operating/groups.md), written as above. Give every node the same list. The listed groups form the cluster, and others can join later. This setting needs `cluster-enabled yes`, and cannot be used with `leader-port`.", readNodes).immutable(),
 			number("leader-port", "0", 0, 65535, "TCP port whose clients are served by the leader, whichever node they connect to. A standalone server serves them itself. 0: none.").immutable(),
 			number("tls-leader-port", "0", 0, 65535, "The same for clients that use TLS. They see the certificate of the leader. 0: none.").immutable(),
 			yesNo("cluster-enabled", "no", "What clients see. `yes`: a Redis Cluster, whose keys have slots. Without `cluster-nodes`, it has [one node](commands/cluster.md#a-standalone-server). `no`: a leader with replicas, found through Sentinel's commands, with all databases.").immutable(),

@@ -71,7 +71,7 @@ func (g *Gateway) topics() []Topic {
 			{"max-buffer-memory", "256MB", "maximum `SIZE` of the memory for the bodies and responses of protected requests. The default is lower in a small container", size(&g.MaxBufferBytes, 1<<40), 0},
 			{"max-store-memory", "1GB", "maximum `SIZE` of the records in the embedded store. The default is lower in a small container", size(&g.MaxStoreBytes, 1<<50), 0},
 			{"client-timeout", "10s", "`TIME` that the gateway waits for a slow client", duration(&g.ClientTimeout, day), 0},
-			{"stop-delay", "", "`TIME` for which the gateway is not ready, but still serves after SIGTERM (default 5s with --store and admin, otherwise 0s)", delay(&g.StopDelay), 0},
+			{"stop-delay", "", "`TIME` for which the gateway keeps serving after SIGTERM, while /readyz fails (default 5s with --store and admin, otherwise 0s)", delay(&g.StopDelay), 0},
 			{"stop-timeout", "18s", "`TIME` that a shutdown then waits for running requests", duration(&g.StopTimeout, day), 0},
 		}},
 	}
@@ -123,7 +123,7 @@ func (r *Route) topics() []Topic {
 			{"secret-file", "", "`FILES` with a signing secret each", list(&h.secretFiles, anyText), webhooks},
 			{"tolerance", "5m", "`TIME` by which a signed timestamp may differ from the gateway's clock", duration(&h.tolerance, 30*day), webhooks},
 			{"id", "", "`SELECTORS` of the event's id, such as header:NAME, body:FIELD, form:FIELD, query:NAME or digest", list(&h.scheme.ID, webhook.ParseSource), webhooks},
-			{"id-scope", routing.PerEndpoint, "`WHERE` an event runs once: at each endpoint, or on the whole route", oneOf(&r.IDScope, routing.PerEndpoint, routing.PerRoute), webhooks},
+			{"id-scope", routing.PerEndpoint, "`SCOPE` of an event's id. With endpoint, an event runs once for each URL. With route, it runs once for the whole route", oneOf(&r.IDScope, routing.PerEndpoint, routing.PerRoute), webhooks},
 			{"public-url", "", "`URL` of the route as the sender knows it, if that is signed", one(&h.publicURL, publicURL), webhooks},
 			{"duplicates", "", "`ANSWER` to a duplicate: empty, or replay for the service's first response (default: what the sender needs)", oneOf(&h.duplicates, "empty", "replay"), webhooks},
 			{"pass-if", "", "`CONDITIONS` such as body:type=ping, under which a signed request always passes", list(&h.pass, webhook.ParseCondition), webhooks},
@@ -163,7 +163,7 @@ func (r *Route) topics() []Topic {
 			{"wait", "", "`TIME` for which a retry waits for the first request, before it gets 409", duration(&r.Wait, day), guarded},
 		}},
 		{"Unknown outcomes", []Setting{
-			{"nothing-done-on", "", "`STATUSES` with which the service has done nothing, so that a retry runs", list(&r.NothingDoneOn, errorStatus), guarded},
+			{"nothing-done-on", "", "`STATUSES` that mean the service did nothing, so a retry may run", list(&r.NothingDoneOn, errorStatus), guarded},
 			{"unknown-on", "", "`STATUSES` that leave the outcome unknown, such as 502,504 of a proxy", list(&r.UnknownOn, errorStatus), guarded},
 			{"reconcile", "", "`URL`, or a path of the upstream, that the gateway asks about an unknown outcome", one(&r.Reconciler.URL, reconcilerURL), guarded},
 			{"reconcile-after", "1m", "`TIME` for which an outcome is unknown before the reconciler is asked", duration(&r.ReconcileAfter, 30*day), guarded},
@@ -172,7 +172,7 @@ func (r *Route) topics() []Topic {
 			{"reconcile-header", "Authorization", "`HEADER` whose whole value is the reconciler's secret", one(&r.ReconcileHeader, headerName), guarded},
 		}},
 		{"Names and limits of the route", []Setting{
-			{"service", "", "`NAME` that all gateways of this service have, and no others. It keeps events and reconcilers apart", one(&r.Service, exactText), guarded},
+			{"service", "", "unique `NAME` of the service, the same on all its gateways. It separates the inboxes and reconcilers of services that share a store", one(&r.Service, exactText), guarded},
 			{"timeout", "30s", "`TIME` after which the client gets 504", duration(&r.Timeout, day), guarded},
 			{"max-wait", "", "`TIME` after which the gateway stops waiting for the service's response (default 10 times timeout)", duration(&r.MaxWait, 10*day), guarded},
 			{"prefix", digest.DefaultPrefix, "`TEXT` before the keys in the store. Each service needs its own", one(&r.Prefix, keyPrefix), guarded},
