@@ -81,6 +81,9 @@ func (p *Peers) reach(ctx context.Context, to *peer) (net.Conn, error) {
 	err = readNote(conn, &other)
 	switch {
 	case err != nil:
+	case other.Node != to.id && other.Cluster == 0 && !other.Entering:
+		// A node has a temporary id until it has read its directory.
+		err = errors.New("it is still starting")
 	case other.Node != to.id:
 		err = errors.New("another node has this address now")
 	case self.Cluster != 0 && other.Cluster != 0 && self.Cluster != other.Cluster:

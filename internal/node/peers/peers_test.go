@@ -210,6 +210,14 @@ func TestAddressOfAnotherNode(t *testing.T) {
 	require.Empty(t, c.got)
 }
 
+// A node that restarts answers before it has read its id.
+func TestStartingNodeIsNotAnotherNode(t *testing.T) {
+	t.Parallel()
+	a, b := start(t, 1, "", nil), start(t, 99, "", nil)
+	a.SetMembers(map[uint64]string{1: a.addr, 2: b.addr})
+	a.logs("it is still starting")
+}
+
 // silent returns the address of a node with this id that accepts each connection, and then never
 // reads. The channel gets these connections.
 func silent(t *testing.T, id uint64) (addr string, conns <-chan net.Conn) {
