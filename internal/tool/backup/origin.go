@@ -48,7 +48,8 @@ func (o origin) sameStore(other origin) bool {
 }
 
 const adoptAdvice = "No generation was added or removed there. " +
-	"To back up this store, use another directory. With --adopt, it continues the generations there, and --keep removes the earlier ones"
+	"To back up this store, use another directory. With --adopt, it continues the generations there, and --keep removes the earlier ones. " +
+	"Never use --adopt on the store of a drill"
 
 // RefusedError says that a backup must not be made. Trying again does not help.
 type RefusedError struct{ error }
