@@ -98,6 +98,7 @@ test-js: clients/js/node_modules
 test-java: clients/js/node_modules
 	tools/test-deps.sh clients
 	$(IN_MEMORY) clients/java/check.sh test
+	$(IN_MEMORY) clients/java/check.sh test-oldest
 	$(IN_MEMORY) clients/java/check.sh test-example
 
 clients/js/node_modules: clients/js/package-lock.json

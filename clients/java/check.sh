@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# check.sh test [ARGUMENT...] | test-example | lint | format
+# check.sh test [ARGUMENT...] | test-oldest | test-example | lint | format
 #
 # The arguments of `test` go to Maven. The formatter covers all Java in the repository.
 set -euo pipefail
@@ -39,6 +39,10 @@ isolated_java() {
 case ${1:-} in
 test)
 	maven test "$test_jvm" "${@:2}"
+	;;
+test-oldest) # runs the classes that `test` has compiled with the Redis clients of Spring Boot 3.2
+	maven surefire:test "$test_jvm" -Djedis.version=5.0.2 -Dlettuce.version=6.3.2.RELEASE \
+		-Dtest='FaultsTest#aLostReply*+aLongWrite*,FailoverTest#operationsFollow*'
 	;;
 test-example) # examples/kafka, as a project outside the checkout that uses the installed library
 	maven install -DskipTests

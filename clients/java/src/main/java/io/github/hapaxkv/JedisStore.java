@@ -29,6 +29,9 @@ import redis.clients.jedis.util.Pool;
 /**
  * Makes a store of your Jedis client. Each command borrows a connection from its pool, so leave one
  * free for the renewals. A key preprocessor of Jedis does not apply.
+ *
+ * <p>The methods for older clients have their own names, because a call of {@code of} compiles only
+ * if your Jedis has the classes of all its overloads.
  */
 public final class JedisStore {
   /** A command with a longer argument may not fit into the socket's buffer. */
@@ -49,12 +52,6 @@ public final class JedisStore {
         Function.identity());
   }
 
-  /** Returns a store for a {@code JedisPool} or a {@code JedisSentinelPool}. */
-  public static Store of(Pool<Jedis> pool) {
-    requireNonNull(pool, "pool");
-    return pooled(() -> pool, Jedis::getConnection);
-  }
-
   /** Returns a store for a cluster. */
   public static Store of(RedisClusterClient client) {
     return new Cluster(client::getClusterNodes, client::refreshClusterTopology);
@@ -62,8 +59,21 @@ public final class JedisStore {
 
   /** Returns a store for a cluster. */
   @SuppressWarnings("deprecation") // Many applications still have this client.
-  public static Store of(JedisCluster client) {
-    return new Cluster(client::getClusterNodes, client::refreshClusterTopology);
+  public static Store ofCluster(JedisCluster client) {
+    return new Cluster(
+        client::getClusterNodes, () -> JedisCompatibility.refreshClusterTopology(client));
+  }
+
+  /** Returns a store for a {@code JedisPool} or a {@code JedisSentinelPool}. */
+  public static Store ofPool(Pool<Jedis> pool) {
+    requireNonNull(pool, "pool");
+    return pooled(() -> pool, Jedis::getConnection);
+  }
+
+  /** Returns a store for a pool of connections, such as that of {@code JedisPooled.getPool()}. */
+  public static Store ofConnections(Pool<Connection> pool) {
+    requireNonNull(pool, "pool");
+    return pooled(() -> pool, Function.identity());
   }
 
   private static <T> Store pooled(Supplier<Pool<T>> pool, Function<T, Connection> connectionOf) {
@@ -166,7 +176,7 @@ public final class JedisStore {
     var arguments = new CommandArguments(() -> Wire.bytes(command.name()));
     var finished = new CompletableFuture<Void>();
     for (byte[] argument : command.arguments()) {
-      arguments.add(argument);
+      arguments.add((Object) argument); // Jedis 5.0 has no overload for bytes.
       if (argument.length > LONG_ARGUMENT_BYTES) {
         // A socket's timeout covers only reads, so a write to a node that hangs would never end.
         var unused =
@@ -207,7 +217,7 @@ public final class JedisStore {
 
   private static Void disconnect(Connection connection) {
     try {
-      connection.forceDisconnect();
+      JedisCompatibility.forceDisconnect(connection);
       return null;
     } catch (IOException e) {
       throw new UncheckedIOException(e);

@@ -95,15 +95,16 @@ final class LettuceConnections {
         .join();
   }
 
-  private record Keyword(String word) implements ProtocolKeyword {
+  @SuppressWarnings("deprecation") // Lettuce 6.3 still calls name().
+  private record Keyword(String name) implements ProtocolKeyword {
     @Override
     public byte[] getBytes() {
-      return Wire.bytes(word);
+      return Wire.bytes(name);
     }
 
     @Override
     public String toString() {
-      return word;
+      return name;
     }
   }
 

@@ -32,9 +32,9 @@ final class Clients {
   }
 
   Store standalone(Library library, int port) {
-    return switch (library) {
+    return switch (available(library)) {
       case JEDIS -> JedisStore.of(keep(RedisClient.create(Kit.HOST, port)));
-      case OLDER_JEDIS -> JedisStore.of(keep(new JedisPool(Kit.HOST, port)));
+      case OLDER_JEDIS -> JedisStore.ofPool(keep(new JedisPool(Kit.HOST, port)));
       case LETTUCE -> lettuce(RedisURI.create(Kit.HOST, port));
     };
   }
@@ -44,7 +44,7 @@ final class Clients {
     RedisURI.Builder uri =
         RedisURI.builder().withSentinelMasterId("mymaster").withPassword(password);
     uris(nodes, password).forEach(uri::withSentinel);
-    return switch (library) {
+    return switch (available(library)) {
       case JEDIS ->
           JedisStore.of(
               keep(
@@ -55,14 +55,15 @@ final class Clients {
                       .sentinelClientConfig(config)
                       .build()));
       case OLDER_JEDIS ->
-          JedisStore.of(keep(new JedisSentinelPool("mymaster", addresses(nodes), config, config)));
+          JedisStore.ofPool(
+              keep(new JedisSentinelPool("mymaster", addresses(nodes), config, config)));
       case LETTUCE -> lettuce(uri.build());
     };
   }
 
   Store cluster(Library library, List<Server> nodes, String password) {
     var config = DefaultJedisClientConfig.builder().password(password).build();
-    return switch (library) {
+    return switch (available(library)) {
       case JEDIS ->
           JedisStore.of(
               keep(
@@ -70,12 +71,18 @@ final class Clients {
                       .nodes(addresses(nodes))
                       .clientConfig(config)
                       .build()));
-      case OLDER_JEDIS -> JedisStore.of(keep(new JedisCluster(addresses(nodes), config)));
+      case OLDER_JEDIS -> JedisStore.ofCluster(keep(new JedisCluster(addresses(nodes), config)));
       case LETTUCE ->
           LettuceStore.of(
               keep(io.lettuce.core.cluster.RedisClusterClient.create(uris(nodes, password))),
               uris(nodes, password).get(0));
     };
+  }
+
+  /** The oldest supported Jedis has only the older clients. */
+  private static Library available(Library library) {
+    boolean hasNewClients = JedisPool.class.getResource("RedisClient.class") != null;
+    return library == Library.JEDIS && !hasNewClients ? Library.OLDER_JEDIS : library;
   }
 
   private Store lettuce(RedisURI uri) {

@@ -16,8 +16,9 @@ import java.util.Comparator;
 import java.util.List;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.stream.Stream;
+import redis.clients.jedis.ConnectionPool;
 import redis.clients.jedis.DefaultJedisClientConfig;
-import redis.clients.jedis.RedisClient;
+import redis.clients.jedis.HostAndPort;
 
 /** A real server, with a directory and a port of its own. */
 final class Server implements AutoCloseable {
@@ -31,7 +32,7 @@ final class Server implements AutoCloseable {
   /** A direct connection, which always asks this node. */
   final Store admin;
 
-  private final RedisClient client;
+  private final ConnectionPool pool;
   private final Path directory = Files.createTempDirectory("hapax");
   private final Process process;
 
@@ -58,13 +59,9 @@ final class Server implements AutoCloseable {
             return false;
           }
         });
-    client =
-        RedisClient.builder()
-            .hostAndPort(Kit.HOST, port)
-            .clientConfig(
-                DefaultJedisClientConfig.builder().password(password).timeoutMillis(0).build())
-            .build();
-    admin = JedisStore.of(client);
+    var config = DefaultJedisClientConfig.builder().password(password).timeoutMillis(0).build();
+    pool = new ConnectionPool(new HostAndPort(Kit.HOST, port), config);
+    admin = JedisStore.ofConnections(pool);
   }
 
   private static void build() throws Exception {
@@ -129,7 +126,7 @@ final class Server implements AutoCloseable {
     if (!Files.exists(directory)) {
       return;
     }
-    try (client;
+    try (pool;
         Stream<Path> files = Files.walk(directory)) {
       for (Path file : files.sorted(Comparator.reverseOrder()).toList()) {
         Files.delete(file);
