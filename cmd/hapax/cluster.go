@@ -80,7 +80,8 @@ func withNodes(cmd *cobra.Command, where *storeFlags, do func(context.Context, *
 	r := &clusterRun{Tool: &clusterops.Tool{Nodes: cluster.Nodes(), Seeds: target.Addresses()}, cmd: cmd, target: target, progress: newProgress(cmd.ErrOrStderr())}
 	r.Progress = r.showProgress
 	defer r.progress.clear()
-	switch err := target.Explain(do(cmd.Context(), r)); {
+	err = target.Explain(target.SuggestTLS(do(cmd.Context(), r)))
+	switch {
 	case errors.Is(err, clusterops.ErrNoGroup), errors.Is(err, clusterops.ErrNoNode):
 		return exitError{exitNotFound, err}
 	case errors.As(err, &clusterops.Refused{}), errors.Is(err, errDeclined):

@@ -34,6 +34,13 @@ func TestClusterTellsTLSPorts(t *testing.T) {
 				}
 			}
 		}
+		s := secure[other.ClientPort]
+		files := "?ca=" + s.Path("ca.crt") + "&cert=" + s.Path("client.crt") + "&key=" + s.Path("client.key")
+		tool := clusterTool(t, "rediss://127.0.0.1:"+s.TlsPort+files)
+		for _, port := range []string{other.ClientPort, s.TlsPort} { // both name the node
+			tool.Want(4, "still runs", "remove", "127.0.0.1:"+port, "--yes")
+		}
+		clusterTool(t, "redis://127.0.0.1:"+s.TlsPort).Want(1, "begin the URL with rediss", "status")
 		if slots == "no" {
 			next := harness.Listen(t, append(overTLS, "SUBSCRIBE", "+switch-master")...)
 			for _, want := range []string{"subscribe", `\+switch-master`, "1"} {

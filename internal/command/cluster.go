@@ -94,6 +94,8 @@ type ClusterNode struct {
 	Up       bool        // it answered within cluster-node-timeout
 	Informed bool        // it has caught up, and knows who the members are now; false if this node does not lead
 	Synced   journal.LSN // it has the records up to this one on disk, at least; 0 if this node does not lead
+
+	PlainPort int // the Port that For has replaced, or 0
 }
 
 // For returns the view of a client: one that uses TLS gets the TLS ports in Port.
@@ -101,7 +103,7 @@ func (v ClusterView) For(tls bool) ClusterView {
 	if tls {
 		v.Nodes = slices.Clone(v.Nodes)
 		for i, n := range v.Nodes {
-			v.Nodes[i].Port = cmp.Or(n.TLSPort, n.Port)
+			v.Nodes[i].Port, v.Nodes[i].PlainPort = cmp.Or(n.TLSPort, n.Port), n.Port
 		}
 	}
 	return v

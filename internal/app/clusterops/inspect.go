@@ -57,7 +57,7 @@ func parseID(text string) (id slotmap.ID) {
 // member is what one node says of another, or of itself. Only a leader knows up, current and offset.
 type member struct {
 	id                         slotmap.ID
-	address                    string
+	address, plainAddress      string
 	myself, votes, up, current bool
 	offset                     int64
 }
@@ -104,7 +104,8 @@ func (t *Tool) askNode(ctx context.Context, address string) *answer {
 	for _, f := range a.info.list("cluster_node") {
 		a.members = append(a.members, member{
 			id: parseID(f["id"]), address: f.address(), offset: f.number("offset"),
-			myself: f["myself"] == "true", votes: f["votes"] == "true", up: f["up"] == "true", current: f["current"] == "true",
+			plainAddress: net.JoinHostPort(f["ip"], f["plain_port"]),
+			myself:       f["myself"] == "true", votes: f["votes"] == "true", up: f["up"] == "true", current: f["current"] == "true",
 		})
 	}
 	if len(a.members) == 0 && (a.leads() || a.info["master_link_status"] == "up") {

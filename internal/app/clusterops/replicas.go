@@ -33,6 +33,7 @@ type Node struct {
 	DiskFreeBytes *int64     `json:"disk_free_bytes,omitempty"`
 	Problems      []string   `json:"problems,omitempty"`
 
+	plainAddress  string // as in cluster-nodes. Over TLS, Address has another port
 	votes         bool
 	answersLeader bool
 }
@@ -55,7 +56,10 @@ func (s *ReplicaSet) Leader() *Node { return s.find(func(n *Node) bool { return 
 
 // node returns the node with this id or address, or nil.
 func (s *ReplicaSet) node(name string) *Node {
-	return s.find(func(n *Node) bool { return n.ID.String() == name || strings.EqualFold(n.Address, withPort(name)) })
+	address := withPort(name)
+	return s.find(func(n *Node) bool {
+		return n.ID.String() == name || strings.EqualFold(n.Address, address) || strings.EqualFold(n.plainAddress, address)
+	})
 }
 
 func (s *ReplicaSet) find(wanted func(*Node) bool) *Node {
@@ -114,7 +118,7 @@ func newNode(m member, best, own *answer) *Node {
 	n := &Node{
 		ID: m.id, Address: m.address, Role: roleOf(m, best, own), Version: own.info["hapax_version"], Problems: own.problems(),
 		SyncMicro: own.info.optional("log_sync_usec"), DiskFreeBytes: own.info.optional("disk_free_bytes"),
-		votes: m.votes, answersLeader: m.up,
+		plainAddress: m.plainAddress, votes: m.votes, answersLeader: m.up,
 	}
 	if best.leads() && m.up && !m.myself {
 		n.LagRecords = new(max(best.info.number("master_repl_offset")-m.offset, 0))

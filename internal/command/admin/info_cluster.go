@@ -74,8 +74,8 @@ func infoNode(w *infoWriter, s *command.Stats) {
 		return
 	}
 	for i, n := range v.Nodes {
-		w.str(fmt.Sprintf("cluster_node%d", i), fmt.Sprintf("id=%016x,ip=%s,port=%d,myself=%t,votes=%t,up=%t,current=%t,offset=%d",
-			n.ID, n.Host, n.Port, n.ID == v.Self, n.Voter, n.Up, n.Informed, n.Synced))
+		w.str(fmt.Sprintf("cluster_node%d", i), fmt.Sprintf("id=%016x,ip=%s,port=%d,myself=%t,votes=%t,up=%t,current=%t,offset=%d,plain_port=%d",
+			n.ID, n.Host, n.Port, n.ID == v.Self, n.Voter, n.Up, n.Informed, n.Synced, cmp.Or(n.PlainPort, n.Port)))
 	}
 	w.str("cluster_different_settings", strings.Join(v.DifferentSettings, ","))
 	w.flag("cluster_disk_slow", v.SlowDisk)

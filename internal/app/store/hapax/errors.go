@@ -34,10 +34,15 @@ func IsDown(err error) bool {
 
 // CheckPing takes the error of the first Ping. It returns nil if that still shows that the login has worked.
 func (t *Target) CheckPing(err error) error {
-	switch {
-	case redis.HasErrorPrefix(err, "NOPERM") && t.kind != sentinel && t.kind != cluster:
+	if redis.HasErrorPrefix(err, "NOPERM") && t.kind != sentinel && t.kind != cluster {
 		return nil
-	case t.tls == nil && t.kind != socket && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)):
+	}
+	return t.SuggestTLS(err)
+}
+
+// SuggestTLS explains a closed connection. It is no part of Hint, because it would mislead after the URL has worked.
+func (t *Target) SuggestTLS(err error) error {
+	if t.tls == nil && t.kind != socket && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
 		return fmt.Errorf("%w\nIf this port speaks TLS, begin the URL with rediss", err)
 	}
 	return err
@@ -59,6 +64,8 @@ func (t *Target) Hint(err error) string {
 		return "Name the CA's certificate in the URL: ?ca=FILE"
 	case says("certificate required"), says("bad certificate"):
 		return "The server needs a client certificate from its CA. Name it in the URL: cert=FILE&key=FILE"
+	case errors.As(err, &x509.HostnameError{}):
+		return "Each node's certificate must name the host in the URL, and in a cluster also the node's host in cluster-nodes."
 	case errors.As(err, &notTLS):
 		return "This port does not speak TLS. Use the server's tls-port, or redis://."
 	case says("READONLY ") && t.kind != sentinel && t.kind != cluster:

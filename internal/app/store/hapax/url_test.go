@@ -1,6 +1,8 @@
 package hapaxstore
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"strings"
 	"testing"
 
@@ -23,4 +25,9 @@ func TestParse(t *testing.T) {
 		require.NoError(t, err, text)
 		require.Equal(t, want, *got, text)
 	}
+}
+
+func TestHintForACertificateWithAnotherName(t *testing.T) {
+	wrongName := x509.HostnameError{Certificate: &x509.Certificate{}, Host: "a"}
+	require.Contains(t, new(Target).Hint(&tls.CertificateVerificationError{Err: wrongName}), "cluster-nodes")
 }

@@ -173,6 +173,14 @@ func (t *Target) Explain(err error) error {
 	return fmt.Errorf("%w\n%s", err, hint)
 }
 
+// SuggestTLS adds the hint that Connect gives for a closed connection. It is for a tool that does not use Connect.
+func (t *Target) SuggestTLS(err error) error {
+	if !t.isOfServer(err) {
+		return err
+	}
+	return t.server.SuggestTLS(err)
+}
+
 // IsDown reports whether an error of Connect can pass by itself: the store is unreachable, or is starting or stopping.
 // It is false if the store has answered and refused, as it does with a wrong password, certificate or database.
 func IsDown(err error) bool {
