@@ -36,6 +36,8 @@ type router struct {
 	slots  atomic.Pointer[[]redis.ClusterSlot] // the last map; nil before the first command
 	detour atomic.Bool                         // the address of a redis:// URL does not serve all slots
 
+	obstacle atomic.Pointer[string] // why the last survey could not use the announced leader, or nil
+
 	mu        sync.Mutex
 	surveying bool
 	next      *survey // has not begun yet, or nil
@@ -161,7 +163,7 @@ func (r *router) newClient(o *redis.Options) *redis.Client {
 	o.Dialer = r.links.tracking(redis.NewDialer(o))
 	o.OnConnect = func(ctx context.Context, c *redis.Conn) error { return r.admit(ctx, o.Addr, c) }
 	client := redis.NewClient(o)
-	client.AddHook(watcher{r.rdb})
+	client.AddHook(watcher{r})
 	return client
 }
 
@@ -196,27 +198,37 @@ func (r *router) verify(ctx context.Context, address string, c *redis.Conn) erro
 	return nil
 }
 
-// unverified has the form of a server's refusal, so that callers know that their command did not run.
-type unverified string
+// errorReply has the form of a server's refusal, so that callers know that their command did not run.
+type errorReply string
 
-func (unverified) RedisError() {}
+func (errorReply) RedisError()     {}
+func (r errorReply) Error() string { return string(r) }
 
-func (address unverified) Error() string {
-	return "UNVERIFIED the store refers to " + string(address) + ", but the server there is not known to be one of its nodes. " +
-		"Give the store's user +info +cluster|slots, and check that the nodes announce addresses that this machine can use"
+func unverified(address string) error {
+	return errorReply("UNVERIFIED the store refers to " + address + ", but the server there is not known to be one of its nodes. " +
+		"Give the store's user +info +cluster|slots, and check that the nodes announce addresses that this machine can use")
+}
+
+// explain adds to a follower's refusal why the command did not go to the leader. Only a survey meets that error.
+func (r *router) explain(err error) error {
+	obstacle := r.obstacle.Load()
+	if obstacle == nil || !leader.HasCode(err, "READONLY") {
+		return err
+	}
+	return errorReply(err.Error() + " " + *obstacle)
 }
 
 // watcher is a go-redis hook that looks for a new leader when any command fails or is late.
-type watcher struct{ rdb *redis.ClusterClient }
+type watcher struct{ *router }
 
 func (watcher) DialHook(next redis.DialHook) redis.DialHook { return next }
 
 func (w watcher) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if cmd.NoRetry() { // package hapax sends these, and watches them itself
-			return next(ctx, cmd)
+			return w.explain(next(ctx, cmd))
 		}
-		return leader.Watch(w.rdb, func() error { return next(ctx, cmd) })
+		return w.explain(leader.Watch(w.rdb, func() error { return next(ctx, cmd) }))
 	}
 }
 

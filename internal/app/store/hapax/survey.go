@@ -1,7 +1,9 @@
 package hapaxstore
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -29,6 +31,7 @@ func (r *router) findSlots() ([]redis.ClusterSlot, error) {
 	}
 	trusted := r.known.learn(r.target, views)
 	if r.target.kind == single {
+		r.obstacle.Store(leaderObstacle(views, trusted))
 		r.detour.Store(!r.urlServesAll(trusted) && len(trusted) > 0 && r.known.areReachable())
 		if !r.detour.Load() {
 			return allAt(r.target.addrs[0]), nil
@@ -38,6 +41,25 @@ func (r *router) findSlots() ([]redis.ClusterSlot, error) {
 		return slots, nil
 	}
 	return nil, whyNoLeader(views)
+}
+
+// leaderObstacle says why the leader that the trusted nodes name is not among them. It returns nil if it is.
+func leaderObstacle(views, trusted []view) *string {
+	slots := elect(trusted)
+	if slots == nil {
+		return nil
+	}
+	address := slots[0].Nodes[0].Addr
+	isLeader := func(v view) bool { return v.address == address }
+	if slices.ContainsFunc(trusted, isLeader) {
+		return nil
+	}
+	cause := os.ErrDeadlineExceeded
+	i := slices.IndexFunc(views, isLeader)
+	if i >= 0 {
+		cause = cmp.Or(views[i].err, errors.New("another store answers there"))
+	}
+	return new(fmt.Sprintf("The leader announces the address %s, which this machine cannot use: %v", address, cause))
 }
 
 // candidates returns the addresses of the URL and those that the nodes have announced.

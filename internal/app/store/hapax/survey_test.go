@@ -1,11 +1,15 @@
 package hapaxstore
 
 import (
+	"fmt"
+	"net"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -57,4 +61,20 @@ func TestARedirectionToAnotherStoreIsRefused(t *testing.T) {
 func TestASentinelURLRefusesAStandaloneServer(t *testing.T) {
 	s := opened(t, "redis+sentinel", testserver.StartPaced(t).Addr)
 	require.ErrorContains(t, s.Ping(t.Context()), "is standalone")
+}
+
+func TestARefusalSaysWhyTheLeaderIsNotUsed(t *testing.T) {
+	other, follower := testserver.StartPaced(t), testserver.StartProxy(t, testserver.StartPaced(t).Addr)
+	_, port, _ := net.SplitHostPort(other.Addr)
+	info := "master_replid:1\r\nmaster_link_status:up\r\nmaster_host:127.0.0.1\r\nmaster_port:" + port
+	for range 1000 { // for every survey and every retry
+		follower.Answer("\ninfo\r", fmt.Sprintf("$%d\r\n%s\r\n", len(info), info))
+		follower.Answer("payment", "-READONLY This is a follower.\r\n")
+	}
+	s := opened(t, "redis", follower.Addr)
+	_, err := s.groups.finder.router.awaitSurvey(t.Context())
+	require.NoError(t, err)
+	err = s.rdb.Set(t.Context(), "payment", 1, 0).Err()
+	require.ErrorContains(t, err, other.Addr+", which this machine cannot use")
+	require.True(t, redis.IsReadOnlyError(err) && leader.Changes(err), "it is still a refusal")
 }
