@@ -2,9 +2,11 @@ package hapaxstore
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // links has the open connections of a client. Closing one is the only way to interrupt a command of go-redis.
@@ -22,8 +24,11 @@ func (l *links) tracking(dial dialer) dialer {
 		}
 		l.open.Store(conn, address)
 		tracked := link{conn, l}
-		if raw, ok := conn.(syscall.Conn); ok {
-			return rawLink{tracked, raw}, nil
+		switch conn := conn.(type) {
+		case *tls.Conn:
+			return tlsLink{tracked, conn.NetConn().(syscall.Conn)}, nil
+		case syscall.Conn:
+			return rawLink{tracked, conn}, nil
 		}
 		return tracked, nil
 	}
@@ -52,4 +57,22 @@ func (c link) Close() error {
 type rawLink struct {
 	link
 	syscall.Conn
+}
+
+// tlsLink does the same for TLS, where go-redis makes no such check by itself. After a restart of the server, a request
+// would spend all its retries on the dead connections in the pool.
+type tlsLink struct {
+	link
+	socket syscall.Conn
+}
+
+// SyscallConn also limits the read that go-redis makes if the socket has data. That may be only a record of TLS itself,
+// such as a session ticket, and then the read would never end. The next command sets its own deadline.
+func (c tlsLink) SyscallConn() (syscall.RawConn, error) {
+	const checkLimit = 200 * time.Millisecond
+	err := c.SetReadDeadline(time.Now().Add(checkLimit))
+	if err != nil {
+		return nil, err
+	}
+	return c.socket.SyscallConn()
 }
