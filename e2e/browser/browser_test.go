@@ -119,8 +119,10 @@ func (b browser) click(selector string) {
 // follow clicks, and waits for the next page.
 func (b browser) follow(selector string) {
 	b.t.Helper()
-	b.eval("window.left = true")
-	b.click(selector)
+	// A live page replaces its elements, so the page itself finds this one and clicks it in one step.
+	element := fmt.Sprintf("document.querySelector(%q)", selector)
+	b.until(element + "?.checkVisibility()")
+	b.eval("(setTimeout(() => " + element + ".click()), window.left = true)")
 	b.until("!window.left")
 }
 
