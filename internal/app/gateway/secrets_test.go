@@ -9,12 +9,7 @@ import (
 
 // useUserOfV04 gives the next gateways the permissions from the manual of v0.4, which lack the registry.
 func (f *fleet) useUserOfV04() {
-	command := []any{"ACL", "SETUSER", "gateway", "on", ">password"}
-	for rule := range strings.FieldsSeq("~httpidem:* +dedup +limit +ping +info ~hapax-inbox:* +eval +evalsha +@sortedset +@hash +@set +time +exists +pttl +del") {
-		command = append(command, rule)
-	}
-	require.NoError(f, f.rdb.Do(f.Context(), command...).Err())
-	f.options.Username, f.options.Password = "gateway", "password"
+	f.useUser("~httpidem:* +dedup +limit +ping +info ~hapax-inbox:* +eval +evalsha +@sortedset +@hash +@set +time +exists +pttl +del")
 }
 
 func TestARotationWithTheUserOfV04(t *testing.T) {

@@ -199,6 +199,7 @@ func (s *server) joinLate(ctx context.Context) error {
 // useStore starts all work that must not touch the wrong store, or the wrong inbox.
 func (s *server) useStore() {
 	s.current.Load().startBackground()
+	s.inBackground(s.current.Load().checkPermissions)
 	s.inBackground(s.stayRegistered)
 	s.inBackground(func() { s.sweeper.Run(s.stopping) })
 	s.inBackground(func() { s.store.Maintain(s.stopping, s.log) })

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,13 +23,15 @@ func (e Evidence) MayHaveUnknown(ctx context.Context, prefix string, since time.
 	if err == nil && status.Open.Unknown == Known(0) {
 		return false
 	}
-	for u, err := range e.Store.Unknown(ctx) {
-		if err != nil || IsUnder(u.Key, prefix) && u.For >= time.Since(since) {
+	for u, err := range e.Store.Unknown(ctx, prefix) {
+		if err != nil || u.For >= time.Since(since) {
 			return true
 		}
 	}
 	return false
 }
 
-// IsUnder reports whether a record has this prefix. It needs the brace that follows, because one prefix can be the start of another.
-func IsUnder(key, prefix string) bool { return strings.HasPrefix(key, prefix+"{") }
+// IsUnder reports whether a record has one of these prefixes. It needs the brace that follows, because one prefix can be the start of another.
+func IsUnder(key string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix+"{") })
+}

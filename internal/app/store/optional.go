@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
@@ -23,6 +24,20 @@ type Purger interface {
 // KeyChecker is a store that can look for a key at much less cost than reading its record.
 type KeyChecker interface {
 	HasKey(ctx context.Context, key string) (bool, error)
+}
+
+// PermissionChecker is a store whose users have ACLs.
+type PermissionChecker interface {
+	// MissingPermissions returns the rules that would allow a use which the store denies. If the store allows it, or
+	// does not answer, the result is empty.
+	MissingPermissions(ctx context.Context, use Use) (rules []string)
+}
+
+// Use is what a route of the gateway does in the store.
+type Use struct {
+	Prefix string
+	Mode   operation.Mode
+	Quota  bool
 }
 
 // Cluster is a store that can have several nodes and groups.

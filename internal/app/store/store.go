@@ -29,8 +29,8 @@ type Store interface {
 
 	// Limit spends a part of a quota, as the command LIMIT does.
 	Limit(ctx context.Context, key string, limit int64, window time.Duration, cost int64) (hapax.Limit, error)
-	// Unknown yields the operations whose outcome is unknown. It ends after an error.
-	Unknown(ctx context.Context) iter.Seq2[Unknown, error]
+	// Unknown yields the operations under these prefixes whose outcome is unknown. It ends after an error.
+	Unknown(ctx context.Context, prefixes ...string) iter.Seq2[Unknown, error]
 	// HasRecords reports whether an operation has this prefix. It may have to look at every key.
 	HasRecords(ctx context.Context, prefix string) (bool, error)
 	// Lock returns true to one caller, and false to all others until ttl has passed.

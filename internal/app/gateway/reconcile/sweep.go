@@ -135,7 +135,11 @@ func (s *Sweeper) note(ctx context.Context, err error) {
 // search returns the rounds by the addresses of their reconcilers. After an error, it returns what it has found.
 func (s *Sweeper) search(ctx context.Context) (map[string]*round, error) {
 	rounds := map[string]*round{}
-	for u, err := range s.store.Unknown(ctx) {
+	var prefixes []string
+	for _, rc := range *s.reconcilers.Load() {
+		prefixes = append(prefixes, rc.Prefix)
+	}
+	for u, err := range s.store.Unknown(ctx, prefixes...) {
 		if err != nil || ctx.Err() != nil {
 			return rounds, err
 		}

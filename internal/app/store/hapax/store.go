@@ -34,6 +34,7 @@ var _ interface {
 	store.Store
 	store.Cluster
 	store.KeyChecker
+	store.PermissionChecker
 	store.Purger
 } = (*Store)(nil)
 
@@ -53,9 +54,12 @@ func (s *Store) Operations() ops.Store { return operations{s.client, s.groups.fi
 
 func (s *Store) Inbox() inbox.Store { return s.inbox }
 
-func (s *Store) Unknown(ctx context.Context) iter.Seq2[store.Unknown, error] {
+func (s *Store) Unknown(ctx context.Context, prefixes ...string) iter.Seq2[store.Unknown, error] {
 	return func(yield func(store.Unknown, error) bool) {
 		for key, err := range s.client.DedupScan(ctx, hapax.Unknown, hapax.Search{}) {
+			if err == nil && !store.IsUnder(key, prefixes...) {
+				continue // Reading the record of another service would be denied, and show in ACL LOG.
+			}
 			var info hapax.InfoWithTokens
 			if err == nil {
 				info, err = s.client.DedupInfoWithTokens(ctx, key)

@@ -50,10 +50,10 @@ func (m migration) Operations() ops.Store {
 
 func (m migration) Inbox() inbox.Store { return m.inbox }
 
-func (m migration) Unknown(ctx context.Context) iter.Seq2[store.Unknown, error] {
+func (m migration) Unknown(ctx context.Context, prefixes ...string) iter.Seq2[store.Unknown, error] {
 	return func(yield func(store.Unknown, error) bool) {
 		for _, s := range []store.Store{m.old, m.Store} {
-			for u, err := range s.Unknown(ctx) {
+			for u, err := range s.Unknown(ctx, prefixes...) {
 				if !yield(u, err) || err != nil {
 					return
 				}

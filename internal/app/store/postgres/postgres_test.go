@@ -361,7 +361,7 @@ func move(s *scene) {
 		require.Equal(s, operation.Unknown, seen.Kind, "a reconciler must find it: %v", err)
 	}
 	unknown := 0
-	for _, err := range both.Unknown(ctx) {
+	for _, err := range both.Unknown(ctx, "shop:") {
 		require.NoError(s, err)
 		unknown++
 	}

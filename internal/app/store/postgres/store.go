@@ -125,7 +125,7 @@ func (p *Store) Limit(ctx context.Context, key string, limit int64, window time.
 	return got, err
 }
 
-func (p *Store) Unknown(ctx context.Context) iter.Seq2[store.Unknown, error] {
+func (p *Store) Unknown(ctx context.Context, prefixes ...string) iter.Seq2[store.Unknown, error] {
 	return func(yield func(store.Unknown, error) bool) {
 		if err := p.create(ctx); err != nil {
 			yield(store.Unknown{}, err)
@@ -136,7 +136,8 @@ func (p *Store) Unknown(ctx context.Context) iter.Seq2[store.Unknown, error] {
 				yield(store.Unknown{}, err)
 			}
 			for _, row := range page {
-				if row.Kind == operation.Unknown && !yield(store.Unknown{Key: row.Key, AttemptID: row.AttemptID, Fence: row.Fence, For: -row.LeaseLeft}, nil) {
+				if row.Kind == operation.Unknown && store.IsUnder(row.Key, prefixes...) &&
+					!yield(store.Unknown{Key: row.Key, AttemptID: row.AttemptID, Fence: row.Fence, For: -row.LeaseLeft}, nil) {
 					return
 				}
 			}
