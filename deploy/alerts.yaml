@@ -1,8 +1,106 @@
+# For the server's metrics-port. Give each cluster its own job. With several groups, give each group its own job.
 groups:
   - name: hapax
     rules:
+      - alert: HapaxDown
+        # A target counts as a server if it has had this metric, whatever its job is called.
+        expr: up == 0 and on (job, instance) last_over_time(hapax_uptime_seconds[1d])
+        for: 2m
+        annotations:
+          summary: "The server {{ $labels.instance }} does not answer. Read its log, and start it again."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md
+      - alert: HapaxRefusesWrites
+        # An alarm can come and go between scrapes, as keys expire on a full server. The errors show that case.
+        expr: |
+          sum by (job, instance) (hapax_alarm) > 0
+          or sum by (job, instance) (increase(hapax_errors_total{code=~"OOM|MISCONF|NOREPLICAS"}[5m])) > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} refuses new operations. Usually its memory or disk is full. /readyz says why."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md
+      - alert: HapaxMemoryLow
+        # Results wait in memory until a batch moves to disk, so the lowest value counts. A cache may be full, but
+        # its records are never evicted.
+        expr: |
+          (
+            min_over_time(hapax_memory_used_bytes[15m]) and on (job, instance) hapax_info{maxmemory_policy="noeviction"}
+            or min_over_time(hapax_memory_record_bytes[15m])
+          ) / (hapax_memory_max_bytes > 0) > 0.75
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory. At the limit, it refuses new operations. Raise the limit."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/results.md#how-much-you-need
+      - alert: HapaxDiskLow
+        # The server reserves about the size of its memory for a snapshot. The rest of the sum is time to react.
+        expr: hapax_disk_free_bytes < hapax_memory_used_bytes + hapax_result_files_bytes / 10 + 2^29
+        for: 10m
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free. Add space before writes are refused."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md#the-disk-is-full
+      - alert: HapaxDiskSlow
+        # An idle server keeps the duration of its last syncs, however old they are.
+        expr: hapax_cluster_disk_slow == 1 or (hapax_log_sync_seconds > 0.1 and rate(hapax_log_syncs_total[5m]) > 0)
+        for: 15m
+        annotations:
+          summary: "The disk of {{ $labels.instance }} syncs slowly, which can delay every write. Check the disk."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md#a-nodes-disk-is-slow
+      - alert: HapaxSnapshotFailed
+        expr: hapax_snapshot_failures > 0
+        for: 15m
+        annotations:
+          summary: "The last snapshot of {{ $labels.instance }} has failed. Its data directory grows until one succeeds."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md#a-snapshot-has-failed
+      - alert: HapaxAuditBehind
+        expr: hapax_audit_failing == 1 or hapax_audit_lag_bytes > 2^24
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit file, or writes it too slowly. Check the disk of that file."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/audit.md
+      - alert: HapaxNoLeader
+        expr: max by (job) (hapax_cluster_leads) == 0
+        for: 1m
+        annotations:
+          summary: "No node of {{ $labels.job }} leads, so it accepts no writes. Run hapax cluster status."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/replication.md#when-something-is-broken
+      - alert: HapaxNodeDown
+        expr: max by (job, node) (hapax_cluster_node_up) == 0
+        for: 5m
+        annotations:
+          summary: "The leader cannot reach {{ $labels.node }}. If another node fails, writes may stop. Run hapax cluster status."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/replication.md#when-something-is-broken
+      - alert: HapaxNodeBehind
+        expr: max by (job, node) (hapax_cluster_node_behind_records and hapax_cluster_node_up == 1) > 10000
+        for: 15m
+        annotations:
+          summary: "{{ $labels.node }} is {{ $value | humanize }} records behind the leader. Check its disk and the network."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/replication.md#when-something-is-broken
+      - alert: HapaxLeaderUnstable
+        # An upgrade and a rollback of three nodes can change the leader six times.
+        expr: changes((max by (job) (hapax_cluster_term))[1h:1m]) > 6
+        annotations:
+          summary: "The leader of {{ $labels.job }} changes often. Check the network and the disks, or raise cluster-node-timeout."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/replication.md#limits
+      - alert: HapaxSettingsDiffer
+        expr: max by (job) (hapax_cluster_different_settings) > 0
+        for: 30m
+        annotations:
+          summary: "The nodes of {{ $labels.job }} have different settings or users. Their logs name the differences."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/replication.md#settings
+      - alert: HapaxGroupDown
+        expr: max by (job) (hapax_cluster_slots_unserved + hapax_cluster_groups_silent) > 0
+        for: 2m
+        annotations:
+          summary: "{{ $labels.job }} cannot reach another group, or some slots are not served. Run hapax cluster status."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/groups.md
+      - alert: HapaxOperationStuck
+        # Raise the limit if your operations take longer.
+        expr: max by (job) (hapax_idem_oldest_pending_seconds) > 3600
+        for: 5m
+        annotations:
+          summary: "An operation in strict mode has been pending for {{ $value | humanizeDuration }}. Resolve it before its record expires."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/stuck.md
       - alert: HapaxOutcomeUnknown
-        # All nodes of a cluster count the same claims. Give each cluster a job of its own, and each group if it has several.
+        # All nodes of a cluster count the same claims.
         expr: max by (job) (hapax_dedup_unknown_claims) > 0
         for: 1m # a late owner may still settle its claim
         annotations:

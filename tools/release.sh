@@ -42,6 +42,8 @@ debian_version=${version#v}
 debian_version=${debian_version/-rc/~rc}
 debian_version=${debian_version//-/+}
 
+examples=(deploy/gateway.yaml deploy/users.acl deploy/*alerts.yaml deploy/backup/hapax-backup.*)
+
 # debian ARCHITECTURE makes a package around the programs in $dir.
 debian() {
 	local root=$stage/debian-$1
@@ -50,7 +52,7 @@ debian() {
 	install -Dm 644 "$stage/completion.zsh" "$root/usr/share/zsh/vendor-completions/_hapax"
 	install -Dm 644 "$stage/completion.fish" "$root/usr/share/fish/vendor_completions.d/hapax.fish"
 	install -Dm 644 -t "$root/usr/lib/systemd/system" deploy/systemd/*
-	install -Dm 644 deploy/gateway.yaml "$root/usr/share/hapax/gateway.yaml"
+	install -Dm 644 -t "$root/usr/share/hapax" "${examples[@]}"
 	install -Dm 644 "$stage/LICENSE" "$root/usr/share/doc/hapax/copyright"
 	install -dm 750 "$root/etc/hapax"
 	install -m 640 deploy/hapax.conf "$root/etc/hapax/hapax.conf"
@@ -76,7 +78,7 @@ for system; do
 		GOOS=${system%/*} GOARCH=${system#*/} CGO_ENABLED=0 go build -trimpath -buildvcs=false \
 			-ldflags "-s -w -X main.version=$version" -o "$dir/${program#*:}" "./cmd/${program%:*}"
 	done
-	cp "$stage/LICENSE" README.md deploy/hapax.conf deploy/gateway.yaml deploy/systemd/* "$dir"
+	cp "$stage/LICENSE" README.md deploy/hapax.conf "${examples[@]}" deploy/systemd/* "$dir"
 	archive "$name" "$name.tar.gz"
 	[[ $system != linux/* ]] || debian "${system#*/}"
 done

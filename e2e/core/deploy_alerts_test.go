@@ -15,19 +15,69 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-const gatewayAlerts = "../deploy/gateway-alerts.yaml"
+const (
+	serverAlerts  = "../deploy/alerts.yaml"
+	gatewayAlerts = "../deploy/gateway-alerts.yaml"
+)
 
-func TestGatewayAlertsFireWhenTheyShould(t *testing.T) {
+func TestAlertsFireWhenTheyShould(t *testing.T) {
 	t.Parallel()
-	const cases = "testdata/gateway-alerts.yaml"
 	promtool := testserver.Need(t, "promtool")
 	harness.OutputOf(t, nil, promtool, "check", "config", "../deploy/prometheus.yaml")
-	harness.OutputOf(t, nil, promtool, "test", "rules", cases)
-	for _, alert := range regexp.MustCompile(`- alert: (\w+)`).FindAllSubmatch(harness.Read(t, gatewayAlerts), -1) {
-		if !strings.Contains(string(harness.Read(t, cases)), fmt.Sprintf("%q", alert[1])) {
-			t.Errorf("no test makes %s fire", alert[1])
+	for _, rules := range []string{serverAlerts, gatewayAlerts} {
+		cases := filepath.Join("testdata", filepath.Base(rules))
+		harness.OutputOf(t, nil, promtool, "test", "rules", cases)
+		for _, alert := range regexp.MustCompile(`- alert: (\w+)`).FindAllSubmatch(harness.Read(t, rules), -1) {
+			if !strings.Contains(string(harness.Read(t, cases)), fmt.Sprintf("%q", alert[1])) {
+				t.Errorf("no test makes %s fire", alert[1])
+			}
 		}
 	}
+}
+
+func TestAlertsAreOnThePageWithTheirRunbooks(t *testing.T) {
+	t.Parallel()
+	list := func(file, pattern string) (lines string) {
+		for _, match := range regexp.MustCompile(pattern).FindAllSubmatch(harness.Read(t, file), -1) {
+			lines += fmt.Sprintf("%s %s\n", match[1], match[2])
+		}
+		return lines
+	}
+	inFile := list(serverAlerts, `(?s)- alert: (\w+).*?/docs/operating/(\S+)`)
+	harness.WantText(t, "the list of alerts", inFile, "HapaxNoLeader")
+	harness.WantEqual(t, inFile, list("../docs/operating/monitoring.md", `\| \[.(Hapax\w+).\]\((.*?)\)`))
+}
+
+func TestAlertsAreSilentOnHealthyGroups(t *testing.T) {
+	t.Parallel()
+	port := testserver.FreePort(t)
+	harness.NewGroups(t, []int{1}).Add(1, "--metrics-port", port)
+	for _, name := range []string{"hapax_cluster_slots_unserved", "hapax_cluster_groups_silent"} {
+		harness.WaitForPage(t, "http://127.0.0.1:"+port+"/metrics", "\n"+name+" 0")
+	}
+	wantNoAlert(t, "127.0.0.1:"+port)
+}
+
+// machineMetrics depend on the speed or the disk of the machine that runs the test.
+var machineMetrics = regexp.MustCompile(`^hapax_(cluster_disk_slow|cluster_node_behind_records|disk_free_bytes)`)
+
+// wantNoAlert scrapes the nodes of one job, and checks that no alert would fire if their metrics stayed so for an hour.
+func wantNoAlert(t *testing.T, targets ...string) {
+	t.Helper()
+	rules, _ := filepath.Abs(serverAlerts)
+	ruleText := string(harness.Read(t, rules))
+	test := fmt.Sprintf("rule_files: [%q]\ntests:\n- interval: 1m\n  promql_expr_test: [{expr: ALERTS, eval_time: 1h}]\n  input_series:\n", rules)
+	sample := regexp.MustCompile(`(?m)^(hapax_\w+)(?:\{(.*)\})? (\S+)$`)
+	for _, target := range targets {
+		page := harness.Exchange(http.MethodGet, "http://"+target+"/metrics", "", nil).Body
+		harness.WantText(t, "the metrics of "+target, page, "hapax_alarm")
+		for _, m := range sample.FindAllStringSubmatch(page, -1) {
+			if strings.Contains(ruleText, m[1]) && !machineMetrics.MatchString(m[1]) {
+				test += fmt.Sprintf("  - {series: '%s{instance=%q,%s}', values: '%s'}\n", m[1], target, m[2], strings.Repeat(" "+m[3], 60))
+			}
+		}
+	}
+	harness.OutputOf(t, nil, testserver.Need(t, "promtool"), "test", "rules", saveFile(t, "healthy.yaml", test))
 }
 
 // A query with a wrong name or label is no error in Prometheus. It is only empty for ever.

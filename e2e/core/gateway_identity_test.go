@@ -1,7 +1,6 @@
 package core
 
 import (
-	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -117,22 +116,18 @@ func TestGatewayNoticesAnotherStoreAtOnce(t *testing.T) {
 	})
 }
 
-func TestGatewayWithThePermissionsOfTheManual(t *testing.T) {
+func TestGatewayWithThePermissionsOfARelease(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/commands/acl.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rules := regexp.MustCompile("\\| the gateway \\| `(.*?) (\\(.*?\\))`").FindStringSubmatch(string(page))
-	s, service := harness.Start(t, t.TempDir(), "--user", "now on >pw "+rules[1]+" "+rules[2], "--user", "released on >pw "+rules[1]), harness.StartService(t, "python3")
+	const records, registry = "~httpidem:* +dedup +limit +ping +info +exists", "(~hapax-gateways:* +get +set)"
+	s, service := harness.Start(t, t.TempDir(), "--user", "now on >pw "+records+" "+registry, "--user", "released on >pw "+records), harness.StartService(t, "python3")
 	as := func(user string) []string {
 		return []string{"--store", "redis://" + user + ":pw@" + s.Addr, "--upstream", service.URL(), "--scope", "shared"}
 	}
 	id := storeIDOf(t, as("now")...)
 	g := harness.StartGateway(t, as("released")...)
-	g.AwaitLog("Its user needs " + rules[2])
+	g.AwaitLog("Its user needs " + registry)
 	if status, body := harness.Post(g.URL(), "a"); status != 200 {
 		t.Errorf("with the permissions of a release: %d %s", status, body)
 	}
-	refusesToStart(t, rules[2], append(as("released"), "--store-id", id)...)
+	refusesToStart(t, registry, append(as("released"), "--store-id", id)...)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// serverOfRelease builds the server of a release from the commit that CHANGELOG.md names.
-func serverOfRelease(t *testing.T, name string) (bin string) {
+// programOfRelease builds a program of a release from the commit that CHANGELOG.md names.
+func programOfRelease(t *testing.T, name, pkg string) (bin string) {
 	changes, err := os.ReadFile("../CHANGELOG.md")
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func serverOfRelease(t *testing.T, name string) (bin string) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	bin = filepath.Join(tree, "older")
-	if err := testserver.Build(tree, bin, "./cmd/server"); err != nil {
+	if err := testserver.Build(tree, bin, pkg); err != nil {
 		t.Fatal(err)
 	}
 	return bin
@@ -43,7 +43,7 @@ func serverOfRelease(t *testing.T, name string) (bin string) {
 // A cluster of v0.4 can grow as soon as its last node is upgraded, and not before.
 func TestClusterOfAReleaseIsUpgradedAndGrows(t *testing.T) {
 	t.Parallel()
-	older := []string{"sh", "-c", `shift; exec "$0" "$@"`, serverOfRelease(t, "v0.4")}
+	older := []string{"sh", "-c", `shift; exec "$0" "$@"`, programOfRelease(t, "v0.4", "./cmd/server")}
 	g := &harness.Groups{T: t} // that server knows only the machine's clock
 	first := g.Place(3)
 	for _, n := range first.Nodes {

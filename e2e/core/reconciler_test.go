@@ -251,10 +251,7 @@ var libraryPrograms = map[string]func(t *testing.T) []string{
 		return []string{"env", "PYTHONPATH=../clients/python/src", python, "-B", withBlock(t, "testdata/reconciler.py", guideBlock(t, "reconciler.md", "python", 0))}
 	},
 	"Node": func(t *testing.T) []string {
-		modules, source := nodeModules(t), withBlock(t, "testdata/reconciler.js", guideBlock(t, "reconciler.md", "js", 1))
-		harness.OutputOf(t, nil, filepath.Join(modules, ".bin", "esbuild"), "../clients/js/src/index.ts", "--bundle", "--platform=node",
-			"--outfile="+filepath.Join(filepath.Dir(source), "hapax.js"))
-		return []string{"env", "NODE_PATH=" + modules, "node", source}
+		return withNodeLibrary(t, withBlock(t, "testdata/reconciler.js", guideBlock(t, "reconciler.md", "js", 1)))
 	},
 }
 

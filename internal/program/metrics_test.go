@@ -110,6 +110,9 @@ func TestDashboard(t *testing.T) {
 	names := regexp.MustCompile(`hapax_[a-z_]+`).FindAllString(string(dashboard)+string(alerts), -1)
 	require.Greater(t, len(names), 30)
 	for _, name := range names {
+		if name == "hapax_cluster_slots_unserved" || name == "hapax_cluster_groups_silent" {
+			continue // Only groups have them: see TestAlertsAreSilentOnHealthyGroups.
+		}
 		require.Regexp(t, `(?m)^`+name+`[ {]`, text)
 	}
 }

@@ -144,6 +144,7 @@ var (
 	rejectedDesc = describe("command_rejected_total", "Requests that were refused before they ran.", "command")
 	upDesc       = describe("cluster_node_up", "1 if this node answers the leader. Only the leader has this.", "node")
 	behindDesc   = describe("cluster_node_behind_records", "Records that this node lacks. Only the leader has this.", "node")
+	diskDesc     = describe("disk_free_bytes", "Free space on the disk of the data directory.")
 	backupDesc   = describe("backup_age_seconds", "Time since the last successful hapax server backup began, or how far --follow is behind. Missing before the first one.")
 	followDesc   = describe("backup_continuous", "1 if the last backup was made with --follow, even if that has stopped since.")
 	durationDesc = describe("command_duration_seconds", "Durations of the calls that were timed. Under load, this is one in 16 of short commands.", "command")
@@ -171,6 +172,12 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(desc, kind, float64(n), labels...)
 	}
 	labeled(infoDesc, prometheus.GaugeValue, 1, s.Process.Version, s.Transport.Backend, s.Log.FsyncPolicy, s.Memory.Policy)
+	if s.Log.DiskFreeBytes != nil {
+		free, err := s.Log.DiskFreeBytes()
+		if err == nil {
+			labeled(diskDesc, prometheus.GaugeValue, free)
+		}
+	}
 	if last, ok := s.LastBackup(); ok {
 		labeled(backupDesc, prometheus.GaugeValue, last.AgeSec(s.T))
 		labeled(followDesc, prometheus.GaugeValue, truth(last.Continuous))

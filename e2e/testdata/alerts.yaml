@@ -1,0 +1,142 @@
+# For promtool test rules. Each test lists all alerts that have fired in an hour. A series has one value a minute.
+rule_files: [../../deploy/alerts.yaml]
+tests:
+  - name: rolling restarts, a full cache, an idle disk, and another program that is down
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="other"}', values: '0x60'}
+      - {series: 'up', values: '1x9 0 1x50'}
+      - {series: 'hapax_uptime_seconds', values: '0+60x60'}
+      - {series: 'hapax_cluster_leads{instance="a"}', values: '1x9 0x50'}
+      - {series: 'hapax_cluster_leads{instance="b"}', values: '0x10 1x49'}
+      - {series: 'hapax_cluster_node_up', values: '1x9 0x2 1x47'}
+      - {series: 'hapax_cluster_node_behind_records', values: '9x9 90000x5 9x44'}
+      - {series: 'hapax_cluster_term', values: '1+1x6 7x53'}
+      - {series: 'hapax_cluster_different_settings', values: '1x15 0x44'}
+      - {series: 'hapax_errors_total{code="READONLY"}', values: '0+1x60'}
+      - {series: 'hapax_errors_total{code="OOM"}', values: '7x60'}
+      - {series: 'hapax_info{maxmemory_policy="allkeys-lru"}', values: '1x60'}
+      - {series: 'hapax_memory_used_bytes', values: '100x60'}
+      - {series: 'hapax_memory_record_bytes', values: '10x60'}
+      - {series: 'hapax_memory_max_bytes', values: '100x60'}
+      - {series: 'hapax_result_files_bytes', values: '0x60'}
+      - {series: 'hapax_disk_free_bytes', values: '900000000x60'}
+      - {series: 'hapax_log_sync_seconds', values: '0.2x60'}
+      - {series: 'hapax_log_syncs_total', values: '3x60'}
+    promql_expr_test:
+      - expr: &fired count by (alertname) (last_over_time(ALERTS{alertstate="firing"}[1h]))
+        eval_time: 1h
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: 'up', values: '1 0x60'}
+      - {series: 'hapax_uptime_seconds', values: '9 stale'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxDown"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_alarm{name="disk_full"}', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxRefusesWrites"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_errors_total{code="OOM"}', values: '0+1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxRefusesWrites"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_memory_used_bytes', values: '80x60'}
+      - {series: 'hapax_memory_max_bytes', values: '100x60'}
+      - {series: 'hapax_info{maxmemory_policy="noeviction"}', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxMemoryLow"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_memory_record_bytes', values: '80x60'}
+      - {series: 'hapax_memory_max_bytes', values: '100x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxMemoryLow"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_disk_free_bytes', values: '2000000000x60'}
+      - {series: 'hapax_memory_used_bytes', values: '1000000000x60'}
+      - {series: 'hapax_result_files_bytes', values: '7000000000x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxDiskLow"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_cluster_disk_slow', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxDiskSlow"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_log_sync_seconds', values: '0.2x60'}
+      - {series: 'hapax_log_syncs_total', values: '0+9x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxDiskSlow"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_snapshot_failures', values: '2x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxSnapshotFailed"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_audit_failing', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxAuditBehind"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_audit_lag_bytes', values: '30000000x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxAuditBehind"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_cluster_leads{instance="a"}', values: '0x60'}
+      - {series: 'hapax_cluster_leads{instance="b"}', values: '0x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxNoLeader"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_cluster_node_up{node="a"}', values: '1x60'}
+      - {series: 'hapax_cluster_node_up{node="b"}', values: '0x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxNodeDown"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_cluster_node_up', values: '1x60'}
+      - {series: 'hapax_cluster_node_behind_records', values: '50000x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxNodeBehind"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_cluster_term', values: '1+1x9 10x50'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxLeaderUnstable"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_cluster_different_settings', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxSettingsDiffer"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_cluster_slots_unserved', values: '0x60'}
+      - {series: 'hapax_cluster_groups_silent', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxGroupDown"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_cluster_slots_unserved', values: '1x60'}
+      - {series: 'hapax_cluster_groups_silent', values: '0x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxGroupDown"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_idem_oldest_pending_seconds', values: '3000+60x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxOperationStuck"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_dedup_unknown_claims', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxOutcomeUnknown"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_dedup_unknown_min_ttl_seconds', values: '86400x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxOutcomeSoonForgotten"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_result_files_damaged', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxResultFileDamaged"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_purge_failed', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxPurgeFailed"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_backup_age_seconds', values: '0+60x60'}
+      - {series: 'hapax_backup_continuous', values: '1x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxBackupBehind"}', value: 1}]}]
+  - interval: 1m
+    input_series:
+      - {series: 'hapax_backup_age_seconds', values: '10000+60x60'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxBackupOld"}', value: 1}]}]
