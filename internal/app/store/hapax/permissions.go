@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/store"
-	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -21,7 +20,7 @@ func (s *Store) MissingPermissions(ctx context.Context, use store.Use) (rules []
 	if use.Mode == operation.Strict {
 		command = "idem"
 	}
-	try(command, digest.RecordKey(use.Prefix, id), "info")
+	try(command, use.Prefix+"{"+id+"}", "info")
 	if use.Quota {
 		const limit, windowMilli, cost = 1, 1, 0
 		try("limit", use.Prefix+"quota:"+id, limit, windowMilli, cost)
