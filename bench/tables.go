@@ -147,7 +147,7 @@ func (r *Report) describe() string {
 	m := r.Machine
 	earlier := ""
 	if slices.ContainsFunc(r.Groups, func(g Group) bool { return g.Commit != r.Commit }) {
-		earlier = " Some tables are from an earlier run."
+		earlier = "\n  Some tables are from an earlier run."
 	}
 	text := fmt.Sprintf("- %s, %s keys, load average %s before the run. Short loads: %d repetitions of %g s.%s\n"+
 		"- %s, %d CPUs (%s), %.0f GB, Linux %s.\n", r.StartedAt.Format(time.DateOnly), short(float64(r.Keys)), r.Load,
@@ -159,7 +159,7 @@ func (r *Report) describe() string {
 		version = hapaxBuild.ReplaceAllString(version, "Hapax built with ")
 		versions = append(versions, version)
 	}
-	return text + "- " + strings.Join(versions, "; ") + ".\n"
+	return text + "- " + strings.Join(versions, ";\n  ") + ".\n"
 }
 
 // hapaxBuild is the beginning of Hapax's version, which can name a commit.

@@ -155,6 +155,7 @@ var rules = []rule{
 	{"invariant table", checkInvariantTable},
 	{"links", checkLinks},
 	{"length of the manual", checkManualLength},
+	{"width of the manual", checkManualWidth},
 	{"pages named in code", checkPagesInCode},
 	{"hashes", checkHashes},
 	{"first tier needs only Go", checkFirstTierNeeds},
