@@ -37,11 +37,13 @@ func TestDocumentationIsTheTable(t *testing.T) {
 
 // The page says that every directive without a row has no effect, except those that it names as errors.
 func TestPageNamesTheRefusedDirectives(t *testing.T) {
-	_, errorsText, _ := strings.Cut(docsHead, "**Errors**")
+	page, err := os.ReadFile(docsPage)
+	require.NoError(t, err)
+	_, errorsText, _ := strings.Cut(string(page), "**Errors**")
 	errorsText, _, _ = strings.Cut(errorsText, "\n- ")
 	for _, d := range directives {
 		if d.refuse != "" {
-			require.Contains(t, errorsText, "~"+d.name+"~")
+			require.Contains(t, errorsText, "`"+d.name+"`")
 		}
 	}
 }
