@@ -96,7 +96,7 @@ func TestGroupsGrowAndShrinkAsThePageSays(t *testing.T) {
 // permissionsOn returns the permissions that the page names.
 func permissionsOn(t *testing.T, name string) []string {
 	page, err := os.ReadFile("../docs/operating/" + name)
-	_, rules, found := strings.Cut(string(page), "Its user needs `")
+	_, rules, found := strings.Cut(strings.ReplaceAll(string(page), "\n", " "), "Its user needs `")
 	if !found {
 		t.Fatalf("%s names no permissions: %v", name, err)
 	}
