@@ -47,7 +47,9 @@ func javaExcuses(kind string) *regexp.Regexp {
 		excuses = append(excuses, `Redis(Readonly|NodeNotFound|Wait)Exception|RedisClient is shutdown`)
 	}
 	if kind == "sentinel" {
-		excuses = append(excuses, `JedisDataException: READONLY`) // Jedis retries no request in this mode
+		// A former leader answers READONLY and closes the connection. Jedis retries no request in this mode, and it puts
+		// that connection back into its pool, where the next request finds it closed.
+		excuses = append(excuses, `JedisDataException: READONLY|JedisConnectionException`)
 	}
 	return regexp.MustCompile(strings.Join(excuses, "|"))
 }
