@@ -34,14 +34,19 @@ var (
 	cpuColumn  = column{metricCPU, "CPU, µs"}
 	p99Column  = column{metricP99, "p99, ms"}
 
-	pauseColumn = column{metricPause, "longest wait, ms"}
+	pauseColumn = column{metricPause, "maximum latency, ms"}
 )
 
 // ratioWords name the metrics that have a ratio in any column.
 var ratioWords = map[string]string{metricCPU: "CPU", metricRSS: "memory", metricDisk: "files", metricWritten: "written"}
 
+// firstColumnWords name the metrics that have a ratio only in the first column.
+var firstColumnWords = map[string]string{metricRate: "throughput", metricPause: "latency"}
+
 // word names the column in the heading of its ratio.
-func (c column) word() string { return cmp.Or(ratioWords[c.metric], c.metric) }
+func (c column) word() string {
+	return cmp.Or(ratioWords[c.metric], firstColumnWords[c.metric], c.metric)
+}
 
 // pageTables have the rows that `make bench` measures. For three servers, the lasting loads take nine minutes, and a short one
 // about seven seconds.
@@ -238,12 +243,16 @@ func (r *Report) fill(page string) (string, error) {
 
 // withEarlier returns r with those groups of an earlier report that it lacks, and that are still on the page.
 func (r Report) withEarlier(earlier *Report) Report {
+	measured := len(r.Groups)
 	r.Groups = slices.Clone(r.Groups)
 	for _, g := range earlier.Groups {
 		if !slices.ContainsFunc(r.Groups, func(own Group) bool { return own.Name == g.Name }) &&
 			slices.ContainsFunc(g.Rows, func(w Row) bool { return pageMetric(g.Name, w.Name) != "" }) {
 			r.Groups = append(r.Groups, g)
 		}
+	}
+	if len(r.Groups) == measured {
+		return r
 	}
 	for _, s := range earlier.Servers { // PostgreSQL takes part in some groups only
 		if !slices.ContainsFunc(r.Servers, func(own ServerInfo) bool { return own.Name == s.Name }) {
