@@ -80,6 +80,11 @@ func TestRunOfOneGroupKeepsTheOthers(t *testing.T) {
 	if len(got.Groups) != 2 || rate(groupPlain) != 1 || rate(groupGateway) != 2 || got.Groups[1].Commit != "old" {
 		t.Errorf("%+v", got)
 	}
+	earlier.Servers = []ServerInfo{{postgresName, "15"}}
+	part, whole := of("new", 2, groupGateway).withEarlier(&earlier), of("new", 2, groupPlain, groupGateway).withEarlier(&earlier)
+	if len(part.Servers) != 1 || len(whole.Servers) != 0 {
+		t.Errorf("earlier servers after one group: %v. After all groups: %v", part.Servers, whole.Servers)
+	}
 }
 
 func TestPageNamesNoCommit(t *testing.T) {
