@@ -37,7 +37,7 @@ type diskSpace struct {
 
 // MayGrow is wal.Log.MayGrow for the shared log.
 func (j *Journal) MayGrow(sizeBytes int64) error {
-	err := j.g.own.MayGrow(sizeBytes + j.comingBytes())
+	err := j.g.own.MayGrow(sizeBytes + j.ComingBytes())
 	if err == nil && j.g.OthersFull() {
 		return errOthersFull
 	}
@@ -49,15 +49,15 @@ func (g *Group) OthersFull() bool { return g.space.othersFull.Load() && g.Leads(
 
 // MayAppend is wal.Log.MayAppend for the shared log.
 func (j *Journal) MayAppend(sizeBytes int64) error {
-	return j.g.own.MayAppend(sizeBytes + j.comingBytes())
+	return j.g.own.MayAppend(sizeBytes + j.ComingBytes())
 }
 
 // SpaceErr returns why the node's own log cannot grow, or nil.
 func (j *Journal) SpaceErr() error { return j.g.own.SpaceErr() }
 
-// comingBytes is the space for all that has not reached the node's own log yet. The places are read in the order in
+// ComingBytes is the space for all that has not reached the node's own log yet. The places are read in the order in
 // which records pass them, so none is missed.
-func (j *Journal) comingBytes() int64 {
+func (j *Journal) ComingBytes() int64 {
 	j.mu.Lock()
 	openBytes := int64(j.open.Bytes())
 	j.mu.Unlock()

@@ -14,13 +14,14 @@ import (
 // EndSegment makes the log leave segment seq with one of its next frames, so that a snapshot can replace all of its records.
 // Besides what the log leaves for a checkpoint, workBytes must stay free for the caller. It returns an error, and the
 // segment goes on, if the disk lacks this space. If writes are refused already, it needs only the space for a small segment.
+// queuedBytes returns the size of the records that were promised space, but are not appended yet.
 //
 // When the log has left seq, a further call prepares the next segment, so that Budget counts it.
-func (l *Log) EndSegment(seq uint64, workBytes int64) error {
+func (l *Log) EndSegment(seq uint64, workBytes int64, queuedBytes func() int64) error {
 	p := &l.prep
 	l.prepareOne()
 	p.mu.Lock()
-	no, broken := l.mayEnd(seq, workBytes)
+	no, broken := l.mayEnd(seq, workBytes, queuedBytes)
 	p.mu.Unlock()
 	if broken != nil {
 		return l.poison("next segment", broken)
@@ -39,7 +40,7 @@ func (l *Log) EndSegment(seq uint64, workBytes int64) error {
 }
 
 // mayEnd returns the answer in no, or in broken an error that must poison the log. It is called and returns with prep.mu held.
-func (l *Log) mayEnd(seq uint64, workBytes int64) (no, broken error) {
+func (l *Log) mayEnd(seq uint64, workBytes int64, queuedBytes func() int64) (no, broken error) {
 	p := &l.prep
 	for p.making {
 		p.idle.Wait()
@@ -51,8 +52,8 @@ func (l *Log) mayEnd(seq uint64, workBytes int64) (no, broken error) {
 	if no = l.refusalAfter(hadBytes, 0, workBytes); no == nil {
 		return nil, nil
 	}
-	// What is appended but not written yet may count on the prepared segment.
-	sizeBytes := budget.Disk{}.SegmentBytes(hadBytes, int64(p.after.sizeBytes)) + l.BufferBytes()
+	// Records that are accepted but not written yet may count on the prepared segment.
+	sizeBytes := budget.Disk{}.SegmentBytes(hadBytes, int64(p.after.sizeBytes)) + queuedBytes() + l.BufferBytes()
 	if sizeBytes >= hadBytes {
 		return no, nil
 	}

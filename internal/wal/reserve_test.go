@@ -485,17 +485,34 @@ func appendAndKick(l *Log, sizeBytes int) {
 	l.Kick()
 }
 
+func noQueue() int64 { return 0 }
+
+// A slow leader has acknowledged entries in its queue. Their space must stay, because their write cannot be refused.
+func TestEndSegmentKeepsTheSpaceOfQueuedRecords(t *testing.T) {
+	t.Parallel()
+	const queuedBytes = 8 << 20
+	l, _, mem := tightLog(t, 6<<20)
+	require.NoError(t, l.MayGrow(queuedBytes))
+	refusal := l.EndSegment(2, 0, func() int64 { return queuedBytes })
+	freeBytes, err := l.DiskFreeBytes()
+	require.NoError(t, err)
+	mem.SizeBytes -= freeBytes
+	appendAndKick(l, queuedBytes)
+	require.NoError(t, l.Err())
+	require.ErrorIs(t, refusal, syscall.ENOSPC)
+}
+
 func TestEndSegmentStopsNoWrites(t *testing.T) {
 	t.Parallel()
 	l, fsys, mem := tightLog(t, 6<<20)
-	require.ErrorIs(t, l.EndSegment(2, 8<<20), syscall.ENOSPC, "the caller needs too much")
+	require.ErrorIs(t, l.EndSegment(2, 8<<20, noQueue), syscall.ENOSPC, "the caller needs too much")
 	fsys.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: vfs.TempSuffix, Err: syscall.ENOSPC})
-	require.ErrorIs(t, l.EndSegment(2, 0), syscall.ENOSPC)
+	require.ErrorIs(t, l.EndSegment(2, 0, noQueue), syscall.ENOSPC)
 	appendAndKick(l, 1)
 	require.EqualValues(t, 2, l.LiveSegment())
 	require.NoError(t, l.MayGrow(8<<20), "the large segment is still there")
 
-	require.NoError(t, l.EndSegment(2, 0))
+	require.NoError(t, l.EndSegment(2, 0, noQueue))
 	appendAndKick(l, 1)
 	require.EqualValues(t, 3, l.LiveSegment())
 	require.NoError(t, l.MayGrow(1))
@@ -511,5 +528,5 @@ func TestEndSegmentWhileWritesAreRefused(t *testing.T) {
 		appendAndKick(l, 1<<20)
 	}
 	require.ErrorIs(t, l.MayGrow(1), syscall.ENOSPC)
-	require.NoError(t, l.EndSegment(3, 0))
+	require.NoError(t, l.EndSegment(3, 0, noQueue))
 }

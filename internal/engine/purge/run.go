@@ -124,7 +124,8 @@ func (r *run) endSegment() error {
 		return r.beginReplacing()
 	}
 	before := o.Snapshots.Status()
-	err := log.EndSegment(r.stale.segment, o.Disk.WorkBytes(o.Results.LargestCopyBytes(o.Store.LiveBytes(), r.stale.results)))
+	workBytes := o.Disk.WorkBytes(o.Results.LargestCopyBytes(o.Store.LiveBytes(), r.stale.results))
+	err := log.EndSegment(r.stale.segment, workBytes, o.Journal.QueuedBytes)
 	switch {
 	case log.LiveSegment() > r.stale.segment:
 		return r.beginReplacing()

@@ -143,6 +143,15 @@ func (j *Journal) Sync() error {
 	return j.Log().Sync()
 }
 
+// QueuedBytes returns the size of the records that are accepted, but have not reached the log on this machine yet.
+func (j *Journal) QueuedBytes() int64 {
+	g := j.Group()
+	if g == nil {
+		return 0
+	}
+	return g.Journal.ComingBytes()
+}
+
 // Committer returns nil without a log.
 func (j *Journal) Committer() Committer { return j.chosen.Load().committer }
 
