@@ -46,6 +46,9 @@ func (a around) Tick(ex *session.Executor) int {
 			return next
 		}
 		c.startDue(ex)
+		if c.running { // a request could not end an idle pause, because its tick would only compact
+			c.tickMilli = min(c.tickMilli, ex.NowMilli()+int64(ex.Tunables().TickMilli()))
+		}
 	}
 	if s.cron.evicting = ex.Decides() && ex.EvictMore(); s.cron.evicting {
 		return 0
@@ -99,9 +102,9 @@ func (s *Server) wholeTick(ex *session.Executor) int {
 }
 
 // idlePauseMilli returns the pause after a tick that has found no work. An event loop ends it when a request arrives.
-// A node of a cluster keeps its pace, because its work comes from other nodes.
+// The pace stays if work can arrive unseen by the loop that ticks: from other nodes, or through other loops.
 func (s *Server) idlePauseMilli(usualMilli int) int {
-	if s.opts.Cluster != nil || !s.hasEventLoops() {
+	if s.opts.Cluster != nil || s.opts.IOLoops > 1 || !s.hasEventLoops() {
 		return usualMilli
 	}
 	return max(usualMilli, min(5*usualMilli, idleMilli))

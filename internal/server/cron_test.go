@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/command"
+	"github.com/hapaxkv/hapax/internal/transport"
 )
 
 func TestExpiryRestsOnlyUntilADeadlineOrAWrite(t *testing.T) {
@@ -39,4 +40,26 @@ func TestExpiryRestsOnlyUntilADeadlineOrAWrite(t *testing.T) {
 	rest()
 	m.ask("PEXPIRE lasting:7 5\r\n")
 	require.Equal(t, [2]int64{2, 1}, expiredAfter(6))
+}
+
+// eventLoops makes a server believe that it has event loops, while the test runs its ticks.
+type eventLoops struct{ transport.Transport }
+
+func (eventLoops) Name() string { return "epoll" }
+
+func TestPauseIsLongOnlyIfEveryRequestEndsIt(t *testing.T) {
+	pauseMilli := func(loops int, request string) int64 {
+		l := newLab(t, func(s *setup) { s.options.IOLoops = loops })
+		m := l.session()
+		for range 4 {
+			m.Tick()
+		}
+		m.ask(request)
+		before := l.srv.transport.Swap(new(transport.Transport(eventLoops{})))
+		defer l.srv.transport.Store(before)
+		m.Tick()
+		return l.srv.compactor.tickMilli - l.eng.Clock.NowMilli()
+	}
+	got := []int64{pauseMilli(1, "PING\r\n"), pauseMilli(2, "PING\r\n"), pauseMilli(1, "MEMORY PURGE\r\n")}
+	require.Equal(t, []int64{idleMilli, 100, 100}, got)
 }
