@@ -164,7 +164,7 @@ func (l *leader) refused(m *message) {
 	}
 	if s == nil {
 		if m.Reason != notJoinedText || !l.o.Network.Join().NamesAll() { // that is the usual answer until the cluster is founded
-			l.joining.refusal = m.Reason
+			l.joining.refusal, l.joining.refusedNano = m.Reason, l.nowNano
 		}
 		return
 	}

@@ -19,6 +19,7 @@ type joining struct {
 	asked, probed telling
 	answers       map[string]*message // to probes, by the cluster port that was asked
 	refusal       string
+	refusedNano   int64
 	realSeed      string // the cluster port of a real group that has refused this drill
 	warned        bool   // see warnOfNoSeeds
 
@@ -236,6 +237,13 @@ func (l *leader) misplacement() string {
 		"Restore a backup at the addresses of the group that made it, and name all groups in cluster-join. A new group needs empty directories"
 }
 
+// stillRefused tells whether the last refusal is current. The nodes in cluster-join are asked in turn, so a group repeats
+// its refusal within one round.
+func (l *leader) stillRefused() bool {
+	roundTicks := int64(len(l.seeds())) * (repeatTicks + 1) // a step can come up to a tick after it is due
+	return l.joining.refusal != "" && !l.passed(l.joining.refusedNano, roundTicks+patienceTicks)
+}
+
 // joinProblems returns why the group has not joined. usual is true if every correct start passes through that state.
 func (l *leader) joinProblems() (problems []string, usual bool) {
 	restored, namesAll := l.restoredAlone(&l.view), l.o.Network.Join().NamesAll()
@@ -253,7 +261,7 @@ func (l *leader) joinProblems() (problems []string, usual bool) {
 		return []string{cannot + err.Error()}, false
 	case l.hasData() && !namesAll:
 		return []string{cannot + hasKeysText}, false
-	case l.joining.refusal != "":
+	case l.stillRefused():
 		return []string{cannot + "the group in cluster-join refuses, because " + l.joining.refusal}, false
 	}
 	_, silent := l.census()

@@ -90,6 +90,21 @@ func TestListsThatFoundNothing(t *testing.T) {
 	}
 }
 
+func TestRefusalEndsWithItsCause(t *testing.T) {
+	f := namedFleet(t, 1, 1, 1)
+	first, second, third := f.groups[0], f.groups[1], f.groups[2]
+	third.cutOff()
+	f.wait(2000)
+	backup := second.backUp()
+	second.stop()
+	second.foundFrom(1, backup, datadir.Restored{Drill: true})
+	f.wait(2000)
+	first.servesNothing("--drill")
+	second.empty()
+	f.wait(6000)
+	first.servesNothing("have not: " + third.nodes[0].site.address)
+}
+
 func TestTwoGroupsWithKeysFoundNothing(t *testing.T) {
 	f := newFleet(t, 1)
 	a := f.add(1, 0)
