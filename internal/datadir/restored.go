@@ -1,9 +1,7 @@
 package datadir
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"path"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
@@ -11,7 +9,7 @@ import (
 
 // Restored is the content of RestoredName. It lets the server say what a restore has lost (E2).
 type Restored struct {
-	UpToMilli    int64  // the store has the writes that were acknowledged before this time
+	UpToMilli    int64  // the store has the writes that were acknowledged before this time. 0 for an RDB file
 	StartedMilli int64  // when a server first started on the store, or 0
 	Consensus    uint64 // Identity.Cluster of the node that was backed up, or 0
 	Drill        bool   // the store is for a test
@@ -25,14 +23,11 @@ func ReadRestored(fsys vfs.FS, dir string) Restored {
 	return r
 }
 
-// LoadRestored is ReadRestored, but returns an error if the file exists and cannot be read.
+// LoadRestored is ReadRestored, but returns the error. That is fs.ErrNotExist if the store was not restored.
 func LoadRestored(fsys vfs.FS, dir string) (r Restored, err error) {
 	const maxBytes = 128
 	name := path.Join(dir, RestoredName)
 	text, err := vfs.ReadSmall(fsys, name, maxBytes)
-	if errors.Is(err, fs.ErrNotExist) {
-		return r, nil
-	}
 	if err != nil {
 		return r, err
 	}

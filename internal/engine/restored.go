@@ -2,7 +2,9 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/slotmap"
@@ -12,6 +14,9 @@ import (
 // Only this node has the note, but any node may lead later and must know that the data is restored, or is a drill.
 func markRestored(e *Engine, consensus slotmap.ID, clusterEnabled bool) error {
 	note, err := datadir.LoadRestored(e.opts.FS, e.opts.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("cannot tell whether this store is a drill: %w. Restore it again, or remove that file if it is no drill", err)
 	}
@@ -19,7 +24,7 @@ func markRestored(e *Engine, consensus slotmap.ID, clusterEnabled bool) error {
 	if o := e.Store.Ownership(); o != nil {
 		s = o.State
 	}
-	needsMap := s == nil && clusterEnabled && note != datadir.Restored{}
+	needsMap := s == nil && clusterEnabled
 	if !needsMap && !note.Drill {
 		return nil // a map shows a restore by itself, because another consensus has written it
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/testkit/commandtest"
 )
 
@@ -54,6 +56,15 @@ func TestRestoreRDB(t *testing.T) {
 	code, _, stderr = run(t, nil, "restore", dump, "--dir", dir)
 	require.Equal(t, exitFailure, code)
 	require.Contains(t, stderr, "the directory is not empty")
+
+	drill := t.TempDir()
+	code, _, stderr = run(t, nil, "restore", dump, "--dir", drill, "--drill")
+	require.Zero(t, code, stderr)
+	for _, restored := range []string{dir, drill} {
+		note, err := datadir.LoadRestored(vfs.OS(), restored)
+		require.NoError(t, err)
+		require.Equal(t, datadir.Restored{Drill: restored == drill}, note)
+	}
 
 	code, stdout, _ = run(t, nil, "check", dir)
 	require.Zero(t, code, stdout)

@@ -176,11 +176,11 @@ func (g *group) restore(backup *vfstest.Mem) {
 	g.foundFrom(len(g.nodes), backup, datadir.Restored{})
 }
 
+// foundFrom starts the group on a backup. An empty note is that of an RDB file, and must count as a restore too.
 func (g *group) foundFrom(nodes int, backup *vfstest.Mem, note datadir.Restored) {
 	mem, source := backup.Kill(), clock.NewManual(g.f.nowMilli()+g.skewMilli)
 	o := engine.Options{FS: mem, Dir: dataDir, Shards: 4, Databases: databases, Clock: clock.New(source, nil), Inline: true}
 	_ = mem.Remove(dataDir + "/" + datadir.TermsName) // a real node would get a new id, and so ignore this file
-	note.UpToMilli = startMilli
 	if err := errors.Join(engine.LeaveCluster(o), note.Write(mem, dataDir)); err != nil {
 		g.f.fail("the backup is of no use: %v", err)
 	}

@@ -69,7 +69,7 @@ func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) er
 		return usageError{fmt.Errorf("--tail needs a backup directory, and %s is none", c.path)}
 	}
 	if tool.IsRDB(vfs.ReadOnly(), c.path) {
-		return c.restoreRDB(dir, skipUnknown)
+		return c.restoreRDB(dir, skipUnknown, o.Drill)
 	}
 	info, err := tool.Restore(c.target(), vfs.KeepingOwners(), dir, o.Drill)
 	if err != nil {

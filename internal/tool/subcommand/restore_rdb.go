@@ -8,13 +8,14 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/tool/fromrdb"
 )
 
 // restoreRDB makes a data directory from an RDB file of Redis or Valkey.
-func (c *call) restoreRDB(dir string, skipUnknown bool) error {
+func (c *call) restoreRDB(dir string, skipUnknown, drill bool) error {
 	const firstSnapshot = 1
 	if err := tool.EmptyFor(vfs.KeepingOwners(), dir, firstSnapshot); err != nil {
 		return err
@@ -39,12 +40,17 @@ func (c *call) restoreRDB(dir string, skipUnknown bool) error {
 		return errors.New("nothing was written. To leave these out, add --skip-unknown")
 	}
 	info, err := tool.NewStore(vfs.KeepingOwners(), dir, firstSnapshot, func(file string) (info snapshot.Info, err error) {
-		return info, vfs.Replace(vfs.KeepingOwners(), file, func(f vfs.File) error {
+		err = vfs.Replace(vfs.KeepingOwners(), file, func(f vfs.File) error {
 			info, err = store.Write(f, firstSnapshot, func(done, total int64) {
 				progress("writing "+path.Base(file), done, total)
 			})
 			return err
 		})
+		if err != nil {
+			return info, err
+		}
+		// The note has no time, so that a move from Redis causes no warning about lost writes.
+		return info, datadir.Restored{Drill: drill}.Write(vfs.KeepingOwners(), dir)
 	})
 	if err != nil {
 		return err
