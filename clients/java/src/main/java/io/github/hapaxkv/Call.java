@@ -1,5 +1,7 @@
 package io.github.hapaxkv;
 
+import java.util.function.Predicate;
+
 /** Sends the commands of one call within one time limit, and repeats them through a failover. */
 final class Call {
   private static final long MAX_PAUSE_MS = 200;
@@ -8,6 +10,7 @@ final class Call {
   private final long deadlineMs;
   private final long patienceMs;
   private boolean hasLostCopy;
+  private boolean metOutage;
   private volatile boolean cancelled;
 
   Call(Store store, long storeTimeoutMs, long limitMs) {
@@ -19,22 +22,29 @@ final class Call {
 
   /** Sends a command that does no harm if it runs twice. */
   Object send(Command command) throws CommandException {
-    return repeat(command, true);
+    return repeat(command, failure -> true);
   }
 
   /** Sends a command again only if it has certainly not run. */
   Object sendAtMostOnce(Command command) throws CommandException {
-    return repeat(command, false);
+    return repeat(command, failure -> !failure.mayHaveRun());
   }
 
-  private Object repeat(Command command, boolean isIdempotent) throws CommandException {
+  /** Sends a command again only while the store answers. */
+  Object sendUntilOutage(Command command) throws CommandException {
+    return repeat(command, CommandException::isErrorReply);
+  }
+
+  private Object repeat(Command command, Predicate<CommandException> allowsRepeat)
+      throws CommandException {
     for (long pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
       try {
         return store.send(command, Math.min(Time.nowMs() + patienceMs, deadlineMs));
       } catch (CommandException e) {
         hasLostCopy |= e.mayHaveRun();
+        metOutage |= !e.isErrorReply();
         long nextMs = Time.nowMs() + pauseMs;
-        if (!e.isTransient() || (e.mayHaveRun() && !isIdempotent) || nextMs >= deadlineMs) {
+        if (!e.isTransient() || !allowsRepeat.test(e) || nextMs >= deadlineMs) {
           throw e;
         }
         Time.sleepUntil(nextMs);
@@ -48,6 +58,11 @@ final class Call {
   /** Returns whether a command got no reply, so that it may have run or may still run. */
   boolean hasLostCopy() {
     return hasLostCopy;
+  }
+
+  /** Returns whether any try got no connection or no reply. */
+  boolean metOutage() {
+    return metOutage;
   }
 
   /** Stops the repeats. Any thread may call it. */

@@ -1,5 +1,6 @@
 package io.github.hapaxkv;
 
+import java.io.IOException;
 import java.util.List;
 import java.util.stream.Stream;
 
@@ -17,7 +18,12 @@ final class CommandException extends Exception {
   }
 
   static CommandException errorReply(String text) {
-    return new CommandException(text.split(" ", 2)[0], false, text, null);
+    String code = text.split(" ", 2)[0];
+    // The server's codes are in capitals. A proxy may fail after it has passed the command on.
+    if (code.chars().anyMatch(Character::isLowerCase)) {
+      return noReply(new IOException(text));
+    }
+    return new CommandException(code, false, text, null);
   }
 
   static CommandException notSent(Throwable cause) {
@@ -57,7 +63,9 @@ final class CommandException extends Exception {
   }
 
   HapaxException forCaller(String key) {
-    if (isTransient() || hasCode("OOM", "MISCONF", "NOREPLICAS", "UPGRADING", "BUSY")) {
+    if (isTransient()
+        || hasCode("OOM", "MISCONF", "NOREPLICAS", "UPGRADING", "BUSY")
+        || says("max number of clients")) {
       return new StoreUnavailableException(
           key, "the store is unavailable (" + getMessage() + ")", this);
     }

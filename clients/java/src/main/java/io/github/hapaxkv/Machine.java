@@ -176,6 +176,9 @@ final class Machine {
   }
 
   void receive(long now, Reply reply) {
+    if (reply.metOutage) {
+      outages.note(sentAt, now, false, options.leaseMs);
+    }
     if (step != Step.ASK && reply.kind != Kind.BROKEN) {
       outages.note(sentAt, now, !reply.failed(), options.leaseMs);
     }
@@ -215,7 +218,9 @@ final class Machine {
   private void claimed(long now, Reply reply) {
     if (reply.failed()) {
       // A refusal is an answer. But after a lost reply, only a retry finds out what happened.
-      boolean isFinal = reply.kind == Kind.BROKEN || (reply.kind == Kind.REFUSED && !unanswered);
+      boolean isFinal =
+          reply.kind == Kind.BROKEN
+              || (reply.kind == Kind.REFUSED && !unanswered && !reply.metOutage);
       if (isFinal || !retry(now)) {
         refuse(now, Outcome.STORE_UNAVAILABLE);
       }

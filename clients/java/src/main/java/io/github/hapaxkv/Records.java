@@ -53,6 +53,7 @@ final class Records {
       reply = new Reply(Kind.NO_REPLY, e);
     }
     reply.hasLostCopy = call.hasLostCopy();
+    reply.metOutage = call.metOutage();
     return reply;
   }
 
@@ -63,7 +64,10 @@ final class Records {
     Command claim =
         dedup("CLAIM", options.leaseMs, "RETAIN", options.claimRetentionMs)
             .with("FINGERPRINT", fingerprint, "ATTEMPT", attemptId, "LABEL", label);
-    var words = (List<?>) call.send(options.mode == Mode.HOLD ? claim.with("HOLD") : claim);
+    // After an outage, a claim without HOLD could take over from an owner that is still alive.
+    Object answer =
+        options.mode == Mode.HOLD ? call.send(claim.with("HOLD")) : call.sendUntilOutage(claim);
+    var words = (List<?>) answer;
     if (!Wire.text(words.get(0)).equals("claimed")) {
       return refusal(words);
     }

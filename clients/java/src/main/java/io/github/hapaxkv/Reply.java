@@ -27,6 +27,9 @@ final class Reply {
   /** An earlier copy of the call got no reply, and may still arrive. */
   boolean hasLostCopy;
 
+  /** A try got no connection or no reply, even if a later one has succeeded. */
+  boolean metOutage;
+
   String token;
   long fence;
   byte[] result;
