@@ -30,6 +30,9 @@ func Follow(ctx context.Context, rdb redis.UniversalClient, key string, send fun
 		if err == nil {
 			return nil
 		}
+		if wasClosed(err) {
+			dropClosed(ctx, rdb, key)
+		}
 		// A cluster client returns MOVED after a few redirections, as while the groups learn of a move.
 		moved := HasCode(err, "MOVED")
 		if _, follows := rdb.(*redis.ClusterClient); moved && !follows {
