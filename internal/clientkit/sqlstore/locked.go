@@ -20,14 +20,19 @@ const (
 	laterLockWait = 250 * time.Millisecond
 )
 
-// withLockTimeout returns the statements with a limit on their waits for a row. The limit is a part of the expression
-// for the key, so it is set before the row is found, and costs no round trip.
+// withLockTimeout returns the statements with a limit on their waits for a row.
 func (s statements) withLockTimeout(limit time.Duration) statements {
-	key := fmt.Sprintf(`(SELECT $1::text WHERE set_config('lock_timeout', '%d', true) <> '')`, limit.Milliseconds())
+	key := keyWithLockTimeout("$1::text", limit)
 	for _, text := range []*string{&s.look, &s.insert, &s.read, &s.extend, &s.take, &s.accept, &s.abandon, &s.renew, &s.holder, &s.end} {
 		*text = strings.ReplaceAll(*text, "$1", key)
 	}
 	return s
+}
+
+// keyWithLockTimeout makes the limit a part of the expression for the key, so it is set before the row is found, and
+// costs no round trip.
+func keyWithLockTimeout(key string, limit time.Duration) string {
+	return fmt.Sprintf(`(SELECT %s WHERE set_config('lock_timeout', '%d', true) <> '')`, key, limit.Milliseconds())
 }
 
 // lockedRows queues the calls that have found their row locked.
@@ -77,7 +82,7 @@ func (l *lockedRows) do(ctx context.Context, t Table, name rowCall, call func(Re
 		}
 	})
 	if err != nil && operation.KindOf(err) != operation.Stale { // an earlier try may have written the row, even if the last one has sent nothing
-		return operation.Marked{Mark: operation.ErrNoReply, Err: fmt.Errorf("another transaction has locked the operation's row: %w", err)}
+		return operation.Marked{Mark: operation.ErrNoReply, Err: fmt.Errorf("another transaction has locked a row that this call needs: %w", err)}
 	}
 	return err
 }

@@ -82,10 +82,22 @@ func (n Notes) Delete(ctx context.Context, key string) error {
 	return err
 }
 
-// Extend adds a step to the time that a key has left, unless the sum would be more than limit. This is the generic
+// Extend adds a step to the time that a note has left, unless the sum would be more than limit. This is the generic
 // cell rate algorithm of LIMIT. step must not be more than limit.
-func (n Notes) Extend(ctx context.Context, key string, step, limit time.Duration) (extended bool, left time.Duration, err error) {
-	leftMicro, extended, err := first[int64](ctx, n, `INSERT INTO {table} AS old VALUES ($1, NULL, {now} + $2)
+func (g Grouped) Extend(ctx context.Context, key string, step, limit time.Duration) (extended bool, left time.Duration, err error) {
+	err = g.locked.do(ctx, *g.Table, rowCall{key, "Extend"}, func(r Requests) (err error) {
+		extended, left, err = r.Notes().extend(ctx, key, step, limit)
+		return err
+	})
+	return extended, left, err
+}
+
+func (n Notes) extend(ctx context.Context, key string, step, limit time.Duration) (extended bool, left time.Duration, err error) {
+	lockWait := firstLockWait
+	if n.of.wasLocked {
+		lockWait = laterLockWait
+	}
+	leftMicro, extended, err := first[int64](ctx, n, `INSERT INTO {table} AS old VALUES (`+keyWithLockTimeout("$1::bytea", lockWait)+`, NULL, {now} + $2)
 ON CONFLICT (key) DO UPDATE SET expires_at_us = GREATEST(old.expires_at_us, {now}) + $2
 WHERE GREATEST(old.expires_at_us - {now}, 0) + $2 <= $3
 RETURNING expires_at_us - {now}`, noteName(key), step.Microseconds(), limit.Microseconds())

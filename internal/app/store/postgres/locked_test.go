@@ -50,3 +50,38 @@ func retriesOfLockedRows(s *scene) {
 	require.GreaterOrEqual(s, leaseEndMilli, unlocked.Add(operation.MaxGrace).UnixMilli(), "the owner gets time to renew its lease")
 	require.Equal(s, operation.Running, retries[0].got.Kind)
 }
+
+// As many quotas are locked as the pool has connections (E6).
+func lockedQuotas(s *scene) {
+	p := s.openSmall(3)
+	ctx, cancel := context.WithTimeout(s.Context(), time.Minute)
+	defer cancel()
+	take := func(key string, wantRemaining int64) func(context.Context) error {
+		return func(ctx context.Context) error {
+			got, err := p.Limit(ctx, key, 10, 24*time.Hour, 1)
+			assert.Equal(s, wantRemaining, got.Remaining)
+			return err
+		}
+	}
+	keys := []string{"a", "b", "c"}
+	for _, key := range keys {
+		require.NoError(s, take(key, 9)(ctx))
+	}
+	other := s.attempts(p, "other")[0]
+	tx := s.uncommitted(`UPDATE hapax_httpidem_notes SET value = value WHERE $1 <> ''`, other)
+	defer tx.Rollback()
+	var ends []func() error
+	for _, key := range keys {
+		ends = append(ends, startCall(ctx, take(key, 8)))
+	}
+	s.await(func() (queuedOrAllWaiting bool) {
+		assert.NoError(s, s.owner.db.QueryRow(`SELECT count(*) = 3 OR bool_or(query LIKE '%''250''%') IS TRUE FROM pg_stat_activity
+			WHERE wait_event_type = 'Lock' AND datname = current_database()`).Scan(&queuedOrAllWaiting))
+		return queuedOrAllWaiting
+	})
+
+	require.NoError(s, take("other", 9)(ctx))
+	require.NoError(s, other.claim(ctx))
+	s.succeed(tx.Commit)
+	s.succeed(ends...)
+}

@@ -45,6 +45,7 @@ func TestPostgres(t *testing.T) {
 		"repeated_claim": repeatedClaim, "own_database": ownDatabase,
 		"half_open": halfOpen, "silent_host": silentHost, "isolation": isolation, "bouncer_refuses": bouncerRefuses,
 		"retries_of_locked_rows": retriesOfLockedRows,
+		"locked_quotas":          lockedQuotas,
 		"groups":                 groups, "group_with_locks": groupWithLocks, "group_with_bad_row": groupWithBadRow, "group_in_doubt": groupInDoubt,
 		"group_without_connection": groupWithoutConnection, "group_overtaken": groupOvertaken, "overlapping_groups": overlappingGroups,
 	} {

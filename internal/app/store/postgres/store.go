@@ -117,7 +117,7 @@ func (p *Store) Limit(ctx context.Context, key string, limit int64, window time.
 	}
 	unit := float64(window) / float64(limit)
 	step := min(time.Duration(unit*float64(cost)), window)
-	allowed, spent, err := p.notes.Extend(ctx, key, step, window)
+	allowed, spent, err := p.grouped.Extend(ctx, key, step, window)
 	got := hapax.Limit{Allowed: allowed, Remaining: max(int64(float64(window-spent)/unit), 0), Reset: spent}
 	if !allowed {
 		got.RetryAfter = max(spent+step-window, time.Millisecond)
@@ -151,7 +151,7 @@ func (p *Store) Lock(ctx context.Context, key string, ttl time.Duration) (bool, 
 	if err := p.create(ctx); err != nil {
 		return false, err
 	}
-	mine, _, err := p.notes.Extend(ctx, key, ttl, ttl)
+	mine, _, err := p.grouped.Extend(ctx, key, ttl, ttl)
 	return mine, err
 }
 
