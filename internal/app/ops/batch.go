@@ -129,7 +129,8 @@ func (it *Item) check(ctx context.Context, c Store) (err error) {
 		return err
 	}
 	seen := it.Version
-	if it.Operation = now; seen != "" && seen != now.Version {
+	it.Operation = now
+	if seen != "" && seen != now.Version {
 		return fmt.Errorf("%w: it is %s now", ErrChanged, now.State)
 	}
 	return it.Decision.Check(now)
@@ -185,7 +186,8 @@ func forEach(ctx context.Context, c Store, items []Item, report Report, do func(
 					it.Err = ErrNotTried
 					continue
 				}
-				if it.Err = do(it); it.Err != nil && !refusal(it.Err) && c.IsTransient(it.Err) {
+				it.Err = do(it)
+				if it.Err != nil && !refusal(it.Err) && c.IsTransient(it.Err) {
 					stop(it.Err)
 				}
 				if report != nil {

@@ -141,8 +141,10 @@ func readDecisions(content []byte) (d decisions, err error) {
 			return d, problems.err()
 		}
 		line, _ := r.FieldPos(0)
-		if line += linesBefore; header == nil {
-			if header, d.ownColumns, err = readHeader(cells); err != nil {
+		line += linesBefore
+		if header == nil {
+			header, d.ownColumns, err = readHeader(cells)
+			if err != nil {
 				problems.add(line, "%v", err)
 				return d, problems.err()
 			}
@@ -202,7 +204,8 @@ func misspeltColumn(name string, header []string) string {
 func readRow(header, cells []string) (it Item, decided bool, err error) {
 	row := map[string]string{}
 	for i, cell := range cells {
-		if cell = strings.TrimSpace(cell); cell == "" {
+		cell = strings.TrimSpace(cell)
+		if cell == "" {
 			continue
 		}
 		if i >= len(header) || header[i] == "" {
@@ -213,12 +216,14 @@ func readRow(header, cells []string) (it Item, decided bool, err error) {
 	if row["outcome"]+row["status"]+row["headers"]+row["body"]+row["result"] == "" {
 		return it, false, nil
 	}
-	if it.Decision, err = decisionIn(row); err != nil {
+	it.Decision, err = decisionIn(row)
+	if err != nil {
 		return it, false, err
 	}
 	it.request = Request{Caller: row["caller"], IdempotencyKey: row["idempotency-key"]}
 	it.Version = strings.TrimPrefix(strings.ToLower(row["version"]), versionMark)
-	switch it.Key, err = UnquoteKey(row["key"]); {
+	it.Key, err = UnquoteKey(row["key"])
+	switch {
 	case err != nil:
 	case (it.Key == "") == (it.request.IdempotencyKey == ""):
 		err = errors.New("give either a key or an idempotency-key")
@@ -232,7 +237,8 @@ func decisionIn(row map[string]string) (d Decision, err error) {
 	happened, known := outcomes[word(row["outcome"])]
 	response := row["status"] + row["headers"] + row["body"]
 	status, statusErr := strconv.Atoi(strings.TrimSuffix(row["status"], ".0")) // as pandas writes a column with gaps
-	switch d.Happened = happened; {
+	d.Happened = happened
+	switch {
 	case !known:
 		err = fmt.Errorf("the outcome is %q. Write happened or did-not-happen", row["outcome"])
 	case !happened && response+row["result"] != "":

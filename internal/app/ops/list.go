@@ -81,7 +81,8 @@ func (s *Search) Add(operations []Operation, slotsDone int) {
 	}
 	s.slotsDone += slotsDone
 	p.Percent = min(99, 100*s.slotsDone/(s.scans*leader.Slots))
-	if p.Total = len(s.found); s.report != nil {
+	p.Total = len(s.found)
+	if s.report != nil {
 		s.report(p)
 	}
 }
