@@ -90,7 +90,7 @@ func (s *Store) followable() (*datadir.Manifest, error) {
 	case m != nil && m.OfNode():
 		return nil, RefusedError{fmt.Errorf("%s is of a node of a cluster, and a new leader can replace the end of its log. Leave out --follow, and run backup from a timer", s.Dir)}
 	case m == nil || m.LogID == 0:
-		return nil, fmt.Errorf("%s %w. Start its server, with appendonly yes", s.Dir, ErrNoLog)
+		return nil, fmt.Errorf("%s %w. For a new store, start its server with appendonly yes. If the data is lost, stop this backup and run restore", s.Dir, ErrNoLog)
 	}
 	return m, nil
 }

@@ -281,7 +281,7 @@ func TestMirrorGetsTheLastPartsOfALostStore(t *testing.T) {
 	w.round()
 	w.payParts(1)
 	w.f.store.FS = vfstest.NewMem()
-	require.ErrorContains(t, w.f.Copy(), "has no log yet")
+	require.ErrorContains(t, w.f.Copy(), "If the data is lost")
 	w.clock.AdvanceMilli(lookEveryMilli)
 	require.NoError(t, w.f.MirrorTail())
 	requireResults(t, r.there, 0, w.paid)

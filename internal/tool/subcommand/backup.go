@@ -279,7 +279,7 @@ func printBackup(w io.Writer, o *backupOptions, made *backup.Created) {
 	if made.PurgedMilli != 0 {
 		since = " after " + backup.TimeText(made.PurgedMilli)
 	}
-	fmt.Fprintf(w, "generation %d may still have data that was erased or deleted%s. To leave that out, run PURGE first\n", made.Number, since)
+	fmt.Fprintf(w, "if you have erased or deleted data%s, generation %d may still have it. To leave it out, run PURGE first\n", since, made.Number)
 }
 
 func printMirrored(w io.Writer, mirror string, m *backup.Mirrored) {
