@@ -180,14 +180,14 @@ func TestArgumentsOfTheContainersServer(t *testing.T) {
 }
 
 // The log suggests an example command only for an empty store, because it would add a
-// record to real data. It also needs IDEM to exist.
+// record to real data. It also needs IDEM and the default user.
 func TestNoCommandToPasteIntoRealData(t *testing.T) {
 	dir := t.TempDir()
 	first := serve(t, nil, "--dir", dir, "--save", "3600 1")
 	first.await("Try: ")
 	require.Equal(t, "+OK", first.dial().do("SET", "k", "v"))
 	require.Zero(t, first.stop())
-	for _, args := range [][]string{{"--dir", dir}, {"--rename-command", "IDEM", ""}} {
+	for _, args := range [][]string{{"--dir", dir}, {"--rename-command", "IDEM", ""}, {"--user", "default off"}} {
 		r := serve(t, nil, args...)
 		require.Zero(t, r.stop())
 		require.NotContains(t, r.stdout.String(), "Try: ", "%q", args)
