@@ -68,7 +68,8 @@ var errUnclearResponse = errors.New("the response leaves open whether the servic
 func failureOf(o operation.Outcome, reason error) error {
 	p := httpop.Problems[o]
 	if o == operation.KeyReused {
-		p = p.With("An operation with this key exists, and its request was different. A deploy can change a retry, and a new key would then run it twice. " +
+		p = p.With("An operation with this key exists, and its request was different: in the method, host name, path, query, body or a compared header. " +
+			"A deploy or a proxy can change a retry, and a new key would then run it twice. " +
 			"First send the original request again to get its response, or ask the operator, who can look it up with hapax ops show.")
 	}
 	return &failure{p, outcomes[o], reason}

@@ -320,8 +320,8 @@ func (m *Member) update(ctx context.Context, change func(*document)) error {
 // updateKnown returns cause, unless waiting would not help.
 func (m *Member) updateKnown(cause error, change func(*document)) error {
 	if isUnfit(cause) {
-		m.unfit = fmt.Sprintf("The store cannot remember the routes. So the gateway notices neither a change at a restart, nor another service with its prefix. "+
-			"Its user needs %s. The key %s gave: %v", store.ValuePermissions, routesKey, cause)
+		m.unfit = fmt.Sprintf("The store cannot remember the routes in the key %s: %v. So the gateway notices neither a change at a restart, "+
+			"nor another service with its prefix. Its user needs %s", routesKey, cause, store.ValuePermissions)
 		cause = nil
 	}
 	d, _ := decode(m.known, time.Now())
