@@ -35,7 +35,8 @@ _ERRORS: dict[Outcome, tuple[type[HapaxError], str]] = {
     Outcome.IN_PROGRESS: (InProgress, "another attempt runs {key!r}: try again later"),
     Outcome.UNKNOWN: (
         OutcomeUnknown,
-        "{key!r} began and did not end: find out what happened, and use 'hapax ops'. "
+        "{key!r} began and did not end. If you have a reconciler, a retry asks it once reconcile_after has passed. "
+        "Otherwise find out what happened, and use 'hapax ops'. "
         "After an exception, a retry runs only if nothing_done_on lists it",
     ),
     Outcome.UNAVAILABLE: (StoreUnavailable, "{key!r} cannot begin: {cause}"),
