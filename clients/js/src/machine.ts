@@ -127,6 +127,7 @@ export class Machine {
 
   /** Takes the reply to the last call. */
   receive(now: number, reply: Reply): void {
+    if (reply.metOutage) this.#outages.note(this.#sentAt, now, false, this.#options.leaseMs);
     if (this.#step !== 'ask' && reply.kind !== 'broken')
       this.#outages.note(this.#sentAt, now, !failed(reply), this.#options.leaseMs);
     if ((reply.kind === 'no-reply' || reply.retried) && (this.#step === 'claim' || this.#phase === 'settling'))

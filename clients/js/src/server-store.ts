@@ -55,7 +55,14 @@ export class ServerStore implements Store, Notes {
 
   claim(options: OperationOptions, call: Call): Promise<Answer> {
     const { key, mode, fingerprint, label, leaseMs, retentionMs } = options;
-    return this.#send(key, call, async () => {
+    let isOver = false;
+    return this.#send(key, call, async (metOutage) => {
+      if (metOutage && mode === 'lease') {
+        // The owner may be alive. Only the machine knows whether it gets a grace period, so leave the retry to that.
+        const { kind, mine, leaseLeftMs = 0 } = await this.#look(options, call);
+        if (isOver || (kind === 'running' && !mine && leaseLeftMs < leaseMs / 2))
+          return { kind: 'no-reply', error: new StoreUnavailableError('The store was out of reach a moment ago') };
+      }
       if (mode === 'strict') {
         const begun = await sendBegin(this.#to, key, fingerprint, ownerOf(call.attemptId, label), retentionMs);
         if (begun.state === 'acquired') return { kind: 'granted', token: begun.owner };
@@ -72,39 +79,41 @@ export class ServerStore implements Store, Notes {
       if (claim.state === 'claimed') return { kind: 'granted', token: claim.token, fence: claim.fence };
       if (claim.state === 'duplicate') return { kind: 'done', result: claim.result };
       return { kind: claim.state === 'inflight' ? 'running' : claim.state };
-    });
+    }).finally(() => (isOver = true));
   }
 
-  look({ key, mode, label }: OperationOptions, call: Call): Promise<Answer> {
-    return this.#send(key, call, async () => {
-      const fields = await sendRawInfo(this.#to, mode === 'strict' ? 'IDEM' : 'DEDUP', key, 'WITHTOKENS');
-      if (!fields) return { kind: 'absent' };
-      const text = (name: string) => String(fields.get(name) ?? '');
-      const number = (name: string) => Number(text(name));
-      const [kind, fingerprint] = [kinds[text('state')] ?? 'running', text('fingerprint')];
-      if (mode === 'strict') {
-        const [, result] =
-          kind === 'done' && call.withResult
-            ? ((await this.#to.send('IDEM', key, 'AWAIT', fingerprint, 0)) as Buffer[])
-            : [];
-        const owner = text('owner');
-        const mine = Buffer.from(ownerOf(call.attemptId, label)).toString() === owner;
-        return { kind, fingerprint, result, mine, token: owner, label: owner.replace(/^\S* ?/, '') };
-      }
-      return {
-        kind,
-        fingerprint,
-        result: fields.get('result') as Buffer | undefined,
-        mine: text('attempt') === call.attemptId,
-        token: text('token'),
-        label: text('label'),
-        fence: number('fence'),
-        startedMs: number('claimed_at'),
-        leaseLeftMs: number('lease_ms'),
-        ttlMs: number('ttl_ms'),
-        unknownForMs: Math.max(number('retain_ms') - number('ttl_ms'), 0),
-      };
-    });
+  look(options: OperationOptions, call: Call): Promise<Answer> {
+    return this.#send(options.key, call, () => this.#look(options, call));
+  }
+
+  async #look({ key, mode, label }: OperationOptions, call: Call): Promise<Answer> {
+    const fields = await sendRawInfo(this.#to, mode === 'strict' ? 'IDEM' : 'DEDUP', key, 'WITHTOKENS');
+    if (!fields) return { kind: 'absent' };
+    const text = (name: string) => String(fields.get(name) ?? '');
+    const number = (name: string) => Number(text(name));
+    const [kind, fingerprint] = [kinds[text('state')] ?? 'running', text('fingerprint')];
+    if (mode === 'strict') {
+      const [, result] =
+        kind === 'done' && call.withResult
+          ? ((await this.#to.send('IDEM', key, 'AWAIT', fingerprint, 0)) as Buffer[])
+          : [];
+      const owner = text('owner');
+      const mine = Buffer.from(ownerOf(call.attemptId, label)).toString() === owner;
+      return { kind, fingerprint, result, mine, token: owner, label: owner.replace(/^\S* ?/, '') };
+    }
+    return {
+      kind,
+      fingerprint,
+      result: fields.get('result') as Buffer | undefined,
+      mine: text('attempt') === call.attemptId,
+      token: text('token'),
+      label: text('label'),
+      fence: number('fence'),
+      startedMs: number('claimed_at'),
+      leaseLeftMs: number('lease_ms'),
+      ttlMs: number('ttl_ms'),
+      unknownForMs: Math.max(number('retain_ms') - number('ttl_ms'), 0),
+    };
   }
 
   renew({ key, leaseMs }: OperationOptions, call: Call, { token = '' }: Answer): Promise<Answer> {
@@ -253,11 +262,15 @@ export class ServerStore implements Store, Notes {
   }
 
   /** Within the time limit, the connection connects again and follows the leader. This turns its errors into answers. */
-  async #send(key: string, call: Call, send: () => Promise<Answer>): Promise<Answer> {
+  async #send(key: string, call: Call, send: (metOutage: boolean) => Promise<Answer>): Promise<Answer> {
     let copies = 0;
+    const sendCopy = async (metOutage: boolean) => {
+      copies++;
+      return { ...(await send(metOutage)), metOutage };
+    };
     let answer: Answer;
     try {
-      answer = await this.#to.retry(() => (copies++, send()), call.limitMs, this.#to.prefixed(key));
+      answer = await this.#to.retry(sendCopy, call.limitMs, this.#to.prefixed(key));
     } catch (error) {
       if (hasCode(error, 'STALE')) answer = { kind: 'stale' };
       else if (

@@ -19,6 +19,8 @@ export interface Reply {
     | Failure;
   /** The connection has sent the call more than once, so another copy may still arrive. */
   retried?: boolean;
+  /** An earlier try of this call got no connection or no reply. */
+  metOutage?: boolean;
   /** Only a look has these. */
   mine?: boolean;
   leaseLeftMs?: number;
