@@ -565,3 +565,22 @@ def test_a_leader_that_hangs_is_left(tmp_path, loop):
         assert loop.run_until_complete(outer) == (1, False)
         assert [blocking.run(name, never, mode="lease") for name in ("inner", "outer")] == [(1, True)] * 2
         loop.run_until_complete(waiting.aclose())
+
+
+@pytest.mark.parametrize("mode", ["hold", "lease"])
+def test_a_claim_that_outlasts_an_outage_leaves_the_owner_time_to_renew(connect, server, db, key, mode, monkeypatch):
+    def run_after_one_failed_connection(key, work):
+        async def refuse(*args):
+            monkeypatch.undo()
+            raise ConnectionRefusedError
+
+        monkeypatch.setattr("hapax._connection.Connection._open", refuse)
+        return connect(server).run(key, work, mode=mode, lease=HOUR)
+
+    def work(operation):
+        end_lease(db, "hapax:" + key)
+        with pytest.raises(hapax.InProgress):
+            run_after_one_failed_connection(key, never)
+
+    assert run_after_one_failed_connection(key + "-new", lambda op: 7) == (7, False)
+    patient(db).run(key, work, mode=mode, lease=HOUR)

@@ -70,6 +70,7 @@ class ServerStore:
             *(b"DEDUP", spec.key, b"CLAIM", options.lease_ms, b"RETAIN", retention_ms),
             *(b"FINGERPRINT", spec.fingerprint, b"ATTEMPT", attempt, b"LABEL", _cut(spec.label, _MAX_LABEL_BYTES)),
             *[b"HOLD"] * (options.mode == "hold"),
+            until_outage=True,
         )
         reply = Reply(_KIND_OF_CLAIM[state])
         if reply.kind is Kind.GRANTED:
@@ -214,9 +215,9 @@ class ServerStore:
                 return
         await self._send(limit_ms, b"DEDUP", spec.key, *action)
 
-    async def _send(self, limit_ms: float, *command: Any) -> Any:
+    async def _send(self, limit_ms: float, *command: Any, until_outage: bool = False) -> Any:
         try:
-            return await self._connection.send_to_leader(*command, limit_s=limit_ms / 1000)
+            return await self._connection.send_to_leader(*command, limit_s=limit_ms / 1000, until_outage=until_outage)
         except Unanswered as error:
             kind = Kind.NO_REPLY if error.sent else Kind.REFUSED
             raise CallFailed(kind, f"the Hapax server did not answer: {error}") from error
