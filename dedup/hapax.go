@@ -58,8 +58,18 @@ func (h *Hapax) Claim(ctx context.Context, key string) (Claim, error) {
 	return Claim{}, fmt.Errorf("dedup: claim: the client returned the state %v", c.State)
 }
 
-// claim sends CLAIM with the attempt, or without it if the server does not know attempts.
-func (h *Hapax) claim(ctx context.Context, key, attempt string) (c hapax.Claim, err error) {
+// claim starts again after an outage, because the owner may need its turn then.
+func (h *Hapax) claim(ctx context.Context, key, attempt string) (hapax.Claim, error) {
+	for {
+		c, err := h.tryClaim(leader.UntilOutage(ctx), key, attempt)
+		if !errors.Is(err, leader.ErrOutageEnded) {
+			return c, err
+		}
+	}
+}
+
+// tryClaim sends CLAIM with the attempt, or without it if the server does not know attempts.
+func (h *Hapax) tryClaim(ctx context.Context, key, attempt string) (c hapax.Claim, err error) {
 	if wait, err := h.ownersTurn(ctx, key, attempt); err != nil || wait > 0 {
 		return hapax.Claim{State: hapax.InFlight, Remaining: wait}, err
 	}

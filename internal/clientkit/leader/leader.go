@@ -41,6 +41,9 @@ func Follow(ctx context.Context, rdb redis.UniversalClient, key string, send fun
 		if time.Until(end) < pause || !moved && !Changes(err) && !found(ctx, rdb, key, err) {
 			return err
 		}
+		if DialFailed(err) && Interrupts(ctx, time.Now()) {
+			return ErrOutageEnded
+		}
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -100,7 +103,7 @@ func found(ctx context.Context, rdb redis.UniversalClient, key string, err error
 	if err == nil {
 		err = node.Process(ctx, Once{redis.NewCmd(ctx, "ping")})
 	}
-	return err == nil || HasCode(err, "NOPERM", "BUSY")
+	return err == nil || HasCode(err, "NOPERM", "BUSY") || errors.Is(err, ErrOutageEnded)
 }
 
 // Once is a command that go-redis does not repeat. It would only return the last error, and so hide

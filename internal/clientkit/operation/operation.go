@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
@@ -266,6 +267,8 @@ func (o *Operation) read(ctx context.Context, c Call) (Reply, error) {
 	read := q.Store.Claim
 	if c.Step == Look {
 		read = q.Store.Look
+	} else if q.Mode != Strict {
+		ctx = leader.UntilOutage(ctx) // its error counts as NoReply, so the machine notes the outage and tries again
 	}
 	got, err := read(ctx, q, Attempt{o.attempts[c.Attempt], c.Resent})
 	if err == nil {

@@ -161,9 +161,16 @@ func forDriver(slots []redis.ClusterSlot) []redis.ClusterSlot {
 func (r *router) newClient(o *redis.Options) *redis.Client {
 	o.Addr, o.DB = strings.TrimPrefix(o.Addr, literal), r.target.db
 	o.Dialer = r.links.tracking(redis.NewDialer(o))
-	o.OnConnect = func(ctx context.Context, c *redis.Conn) error { return r.admit(ctx, o.Addr, c) }
+	w := watcher{r, new(atomic.Pointer[time.Time])}
+	o.OnConnect = func(ctx context.Context, c *redis.Conn) error {
+		failedAt := w.dialFailedAt.Load()
+		if failedAt != nil && leader.Interrupts(ctx, *failedAt) {
+			return leader.ErrOutageEnded
+		}
+		return r.admit(ctx, o.Addr, c)
+	}
 	client := redis.NewClient(o)
-	client.AddHook(watcher{r})
+	client.AddHook(w)
 	return client
 }
 
@@ -219,9 +226,21 @@ func (r *router) explain(err error) error {
 }
 
 // watcher is a go-redis hook that looks for a new leader when any command fails or is late.
-type watcher struct{ *router }
+type watcher struct {
+	*router
+	dialFailedAt *atomic.Pointer[time.Time]
+}
 
-func (watcher) DialHook(next redis.DialHook) redis.DialHook { return next }
+// DialHook notes each failure, because go-redis dials several times and reports only the last result.
+func (w watcher) DialHook(next redis.DialHook) redis.DialHook {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := next(ctx, network, address)
+		if err != nil {
+			w.dialFailedAt.Store(new(time.Now()))
+		}
+		return conn, err
+	}
+}
 
 func (w watcher) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
