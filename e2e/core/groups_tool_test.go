@@ -65,7 +65,7 @@ func TestGroupsGrowAndShrinkAsThePageSays(t *testing.T) {
 	second := g.Add(1)
 	d := second.Addrs()[0]
 	tool.Want(2, "--yes", "rebalance")
-	tool.Want(0, "all programs a cluster client", "rebalance", "--dry-run")
+	tool.Want(0, "all programs to cluster clients", "rebalance", "--dry-run")
 	tool.Env = []string{"HAPAX_STORE=redis+cluster://mover:secret@" + first.Addrs()[0]}
 	says := []string{"1 of 1", "It gets those of group", "Moved 8192 of 8192 slots", "Moved 100 of 100 slots", "good: 2 groups"}
 	for i, args := range groupsExample(t, 1, "hapax cluster", "d:6379", d) {
