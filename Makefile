@@ -65,7 +65,7 @@ IN_MEMORY = TMPDIR='$(shell tools/memory-dir.sh)'
 # Go's cache of results does not see the programs that these tests start.
 E2E       = $(GO) -C e2e test -count=1 -timeout 60m -parallel 6
 # These packages of e2e test Hapax with the software of others. All the rest test our own programs.
-OTHERS    = clients browser guides
+OTHERS    = clients browser guides kubernetes
 PROGRAMS  = $(filter-out $(OTHERS:%=./%),$(patsubst e2e/%/main_test.go,./%,$(shell grep -L '^//go:build' e2e/*/main_test.go)))
 # A target begins with this if it needs more than Go. It installs nothing, and says what is missing.
 HAS_DEPS  = @tools/test-deps.sh --check $@
@@ -106,7 +106,6 @@ test-clients: test-python test-js test-java ## the whole tier
 test-python: ## the library for Python
 	$(HAS_DEPS)
 	$(IN_MEMORY) clients/python/check.sh test
-	$(IN_MEMORY) clients/python/check.sh test-oldest
 
 test-js: clients/js/node_modules ## the library for Node
 	$(HAS_DEPS)
@@ -115,7 +114,6 @@ test-js: clients/js/node_modules ## the library for Node
 test-java: clients/js/node_modules ## the library for Java
 	$(HAS_DEPS)
 	$(IN_MEMORY) clients/java/check.sh test
-	$(IN_MEMORY) clients/java/check.sh test-oldest
 	$(IN_MEMORY) clients/java/check.sh test-starter
 
 clients/js/node_modules: clients/js/package-lock.json
@@ -142,9 +140,11 @@ test-release: ## the whole tier, which takes hours
 nightly-parts: ## list its parts, each of which can run alone
 	@printf '%s\n' $(NIGHTLY)
 
-test-others: ## other people's Redis clients, job queues, brokers and libraries, the browser, and the benchmark
+test-others: clients/js/node_modules ## other people's Redis clients, job queues, brokers and libraries, Helm, the browser, and the benchmark
 	$(HAS_DEPS)
-	$(E2E) $(FULL_SIZE) $(OTHERS:%=./%)
+	$(E2E) $(FULL_SIZE) -skip '^TestKubernetes$$' $(OTHERS:%=./%)
+	$(IN_MEMORY) clients/python/check.sh test-oldest
+	$(IN_MEMORY) clients/java/check.sh test-oldest
 	$(IN_MEMORY) clients/java/check.sh test-example
 	$(GO) -C bench test -count=1 ./...
 
@@ -154,7 +154,7 @@ test-long: ## tier 1 and the tagged files at their full size, with a new seed; L
 
 test-long-e2e: ## the same for our programs and conformance, with proxies and older releases; PART=1/2 for some
 	$(HAS_DEPS)
-	packages=$$(tools/part.sh $(PART) $(PROGRAMS)) && $(E2E) $(FULL_SIZE) -skip '^TestKubernetes$$' $$packages
+	packages=$$(tools/part.sh $(PART) $(PROGRAMS)) && $(E2E) $(FULL_SIZE) $$packages
 	$(if $(filter 1/%,$(PART)),$(GO) -C conformance test $(FULL_SIZE) -count=1 ./...)
 
 test-outage: ## each library and the gateway through network outages of up to two minutes

@@ -40,7 +40,8 @@ case ${1:-} in
 test)
 	maven test "$test_jvm" "${@:2}"
 	;;
-test-oldest) # runs the classes that `test` has compiled with the Redis clients of Spring Boot 3.2
+test-oldest) # compiles as for a release, and runs with the Redis clients of Spring Boot 3.2
+	maven test-compile
 	maven surefire:test "$test_jvm" -Djedis.version=5.0.2 -Dlettuce.version=6.3.2.RELEASE \
 		-Dtest='FaultsTest#aLostReply*+aLongWrite*,FailoverTest#operationsFollow*'
 	;;

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hapaxkv/hapax/e2e/harness"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 const (
@@ -27,7 +28,9 @@ func TestAlertsFireWhenTheyShould(t *testing.T) {
 	harness.OutputOf(t, nil, promtool, "check", "config", "../deploy/prometheus.yaml")
 	for _, rules := range []string{serverAlerts, gatewayAlerts} {
 		cases := filepath.Join("testdata", filepath.Base(rules))
-		harness.OutputOf(t, nil, promtool, "test", "rules", cases)
+		if testsize.Long() { // promtool evaluates each rule for each minute of a case
+			harness.OutputOf(t, nil, promtool, "test", "rules", cases)
+		}
 		for _, alert := range regexp.MustCompile(`- alert: (\w+)`).FindAllSubmatch(harness.Read(t, rules), -1) {
 			if !strings.Contains(string(harness.Read(t, cases)), fmt.Sprintf("%q", alert[1])) {
 				t.Errorf("no test makes %s fire", alert[1])
