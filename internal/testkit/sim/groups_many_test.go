@@ -10,6 +10,6 @@ import (
 
 func TestRandomManyGroups(t *testing.T) {
 	happened := map[string]int{}
-	runStorm(t, seedsOr(1)[0], slotmap.MaxGroups, happened)
+	runStorm(t, seedsOr(t, 1)[0], slotmap.MaxGroups, happened)
 	t.Log(happened)
 }

@@ -64,7 +64,7 @@ var moveSteps = []string{"begin", "have", "seal", "ready", "given"}
 // TestRandomGroups moves slots between groups that fail in every way, while clients use them. No slot is served by two
 // groups, nothing that a client was told gets lost, and in the end everything is at rest.
 func TestRandomGroups(t *testing.T) {
-	all, happened := seedsOr(ordinaryNodeSeeds*2/5), map[string]int{}
+	all, happened := seedsOr(t, ordinaryNodeSeeds*2/5), map[string]int{}
 	for _, seed := range all {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { runStorm(t, seed, 2+int(seed%3), happened) })
 	}
@@ -497,15 +497,24 @@ func (s *storm) dismiss() {
 	})
 }
 
-// repair forgets the groups that are no more, and takes the slots that Check reports as lost.
+func (s *storm) isKnown(g *group) bool {
+	return slices.ContainsFunc(s.groups, func(other *group) bool { return other.committed != nil && other.committed.Group(g.id) != nil })
+}
+
+// repair forgets the groups that are no more, and takes the slots that Check reports as lost. Like hapax cluster, it
+// does not ask a new group that is in no map yet. That group may be waiting for this repair.
 func (s *storm) repair() {
 	var states []*slotmap.State
 	for _, g := range s.groups {
-		r := g.report()
-		if r == nil || r.Joining {
+		switch r := g.report(); {
+		case r != nil && !r.Joining:
+			states = append(states, r.State)
+		case r == nil || g.emptied || s.isKnown(g):
 			return
 		}
-		states = append(states, r.State)
+	}
+	if len(states) == 0 {
+		return
 	}
 	found, g := slotmap.Check(states), s.anyGroup()
 	for _, missing := range found.Missing {

@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 var (
 	seedFlag  = flag.Uint64("seed", 0, "run this seed alone")
 	seedsFlag = flag.Int("seeds", 0, "how many seeds the random tests run, 0 for the usual number")
-	firstFlag = flag.Uint64("first", 1, "the first of them")
+	firstFlag = flag.Uint64("first", 0, "the first of them, 0 for HAPAX_SEED or else 1")
 	wholeFlag = flag.Bool("whole", false, "crash at every pair of operations, not at a sample")
 	showFlag  = flag.Bool("show", false, "print what happens, with -seed")
 )
@@ -50,15 +51,16 @@ func (c *counts) String() string {
 }
 
 // seeds returns the seeds for the random tests.
-func seeds() []uint64 { return seedsOr(ordinarySeeds) }
+func seeds(t *testing.T) []uint64 { return seedsOr(t, ordinarySeeds) }
 
-func seedsOr(ordinary int) []uint64 {
+func seedsOr(t *testing.T, ordinary int) []uint64 {
 	if *seedFlag != 0 {
 		return []uint64{*seedFlag}
 	}
 	var out []uint64
+	first := cmp.Or(*firstFlag, testsize.Seed(t))
 	for i := range uint64(cmp.Or(*seedsFlag, ordinary)) {
-		out = append(out, *firstFlag+i)
+		out = append(out, first+i)
 	}
 	return out
 }

@@ -38,7 +38,7 @@ var claimedToken = regexp.MustCompile(`claimed\r\n\$32\r\n(\w+)\r\n:(\d+)`)
 // And when the owner is dead, one attempt that keeps asking gets its answer. If that owner has followed a dead one,
 // the answer goes to the attempt after it, at once.
 func TestRandomGrace(t *testing.T) {
-	for _, seed := range seedsOr(max(ordinaryNodeSeeds/3, 4)) {
+	for _, seed := range seedsOr(t, max(ordinaryNodeSeeds/3, 4)) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			c, _, _, _ := calmed(newCluster(t, seed, nodesAtFirst, false))
 			k := &contest{cluster: c, rnd: rand.New(rand.NewPCG(seed, 1)), hold: []string{"", " HOLD"}[seed%2]}

@@ -450,7 +450,7 @@ func (n *node) prove(want string) {
 // Known bug in RedisRaft #17, #28, #44, NATS #7545: lost data or two leaders, when members changed during partitions and
 // kills.
 func TestRandomNodes(t *testing.T) {
-	for _, seed := range seedsOr(ordinaryNodeSeeds) {
+	for _, seed := range seedsOr(t, ordinaryNodeSeeds) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			runRandomNodes(newCluster(t, seed, nodesAtFirst, seed%2 == 0))
 		})

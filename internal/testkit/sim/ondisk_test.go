@@ -129,7 +129,7 @@ func (r *random) operate(c *client) {
 }
 
 func TestRandomOnDisk(t *testing.T) {
-	for i, seed := range seeds() {
+	for i, seed := range seeds(t) {
 		if i%2 == 0 || *seedsFlag > 0 {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Parallel()
@@ -156,12 +156,12 @@ func onDiskScript(o options) script {
 }
 
 func TestRandomNodesOnDisk(t *testing.T) {
-	for _, seed := range seedsOr(max(ordinaryNodeSeeds/3, 2)) {
+	for _, seed := range seedsOr(t, max(ordinaryNodeSeeds/3, 2)) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			runRandomNodes(newClusterOnDisk(t, seed, seed%2 == 0))
 		})
 	}
-	for _, seed := range seedsOr(1) {
+	for _, seed := range seedsOr(t, 1) {
 		t.Run(fmt.Sprint("older nodes ", seed), func(t *testing.T) {
 			runRandomNodes(startCluster(&cluster{t: t, seed: seed, onDisk: true, olderNodes: true}, nodesAtFirst))
 		})

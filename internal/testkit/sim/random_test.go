@@ -28,7 +28,7 @@ const (
 )
 
 func TestRandom(t *testing.T) {
-	for _, seed := range seeds() {
+	for _, seed := range seeds(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			runRandom(t, seed, false)
@@ -40,7 +40,7 @@ func TestRandom(t *testing.T) {
 // the same for the whole process, so these tests do not run in parallel.
 func TestRandomSecrets(t *testing.T) {
 	defer keyhash.Use(keyhash.FromSeed(hashSeed))
-	for i, seed := range seeds() {
+	for i, seed := range seeds(t) {
 		if i%4 == 0 {
 			keyhash.Use(keyhash.FromSeed(seed))
 			runRandom(t, seed, true)
