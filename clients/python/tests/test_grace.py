@@ -14,7 +14,7 @@ import pytest
 import redis.asyncio
 from celery import Celery
 from celery.exceptions import Retry
-from kit import HOUR, TIMEOUT, Process, Server, eventually, never, patient
+from kit import HOUR, TIMEOUT, Process, Server, end_lease, eventually, never, patient
 
 import hapax
 from hapax import asgi, wsgi
@@ -102,6 +102,20 @@ def test_a_task_with_a_time_limit_spends_the_grace_period_in_its_queue(server, d
     with Process(sys.executable, "-m", "celery", "-A", "tasks", "worker", *flags, C_FORCE_ROOT="1"):
         assert eventually(lambda: db.lpop("ends:" + key)) == (b"1" if mode == "lease" else b"reconciled")
     assert int(db.get("again:" + key)) >= 1
+
+
+def test_an_idle_worker_reconciles_the_task_of_a_dead_one(server, db, key, monkeypatch):
+    """No copy comes, because the broker keeps the message of a dead worker for an hour."""
+    monkeypatch.setenv("HAPAX_URL", server.url)
+    Celery(broker=server.url, set_as_current=False).send_task("limited-hold", (key, "slow"), task_id=key)
+    flags = "--concurrency=1", "--without-mingle", "--without-gossip", "--without-heartbeat"
+    worker, name = (sys.executable, "-m", "celery", "-A", "tasks", "worker", *flags), f"hapax:celery:limited-hold:{key}"
+    with Process(*worker, C_FORCE_ROOT="1"):
+        eventually(lambda: db.get("pid:" + key))
+    end_lease(db, name)
+    with Process(*worker, C_FORCE_ROOT="1"):
+        eventually(lambda: patient(db).dedup_info(name)["state"] == "accepted")
+    assert db.get("runs:" + key) == b"1"
 
 
 @pytest.mark.parametrize(("grace", "sent"), [(10, b"10000"), (3, b"3000")])

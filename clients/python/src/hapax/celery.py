@@ -642,15 +642,20 @@ def _clients(app: Any) -> set[Client]:
     return {task.hapax for task in app.tasks.values() if isinstance(getattr(task, "hapax", None), Client)}
 
 
-def _start_asking(sender: Any = None, **_: Any) -> None:
-    """Start background reconciliation in each process that runs tasks.
+def _start_asking(app: Any) -> None:
+    for client in _clients(app):
+        _reconcile_in_background(app, client)
 
-    The parent of a prefork pool is left out, because it must be able to fork.
-    """
-    if sender is None or not isinstance(sender.pool, PreforkPool):
-        app = current_app if sender is None else sender.app
-        for client in _clients(app):
-            _reconcile_in_background(app, client)
+
+def _start_asking_in_pool_process(**_: Any) -> None:
+    """The signal's sender does not lead to the app: it is None, or in newer versions of Celery a host name."""
+    _start_asking(current_app)
+
+
+def _start_asking_in_worker(sender: Any, **_: Any) -> None:
+    """Cover the pools that run tasks in the worker's own process. The parent of a prefork pool must be able to fork."""
+    if not isinstance(sender.pool, PreforkPool):
+        _start_asking(sender.app)
 
 
 def _stop_asking(sender: Any, **_: Any) -> None:
@@ -658,6 +663,6 @@ def _stop_asking(sender: Any, **_: Any) -> None:
         client._sweep.stop()
 
 
-signals.worker_process_init.connect(_start_asking)
-signals.worker_ready.connect(_start_asking)
+signals.worker_process_init.connect(_start_asking_in_pool_process)
+signals.worker_ready.connect(_start_asking_in_worker)
 signals.worker_shutdown.connect(_stop_asking)
