@@ -221,7 +221,7 @@ func inboxShow(where *storeFlags) *cobra.Command {
 			case errors.Is(err, inboxops.ErrAmbiguous):
 				return usageError("%w. 'hapax inbox list ID' prints their own ids", err)
 			case errors.Is(err, inbox.ErrNotFound):
-				return fmt.Errorf("%w\n%s An erased event has lost the sender's id.\n'hapax inbox status' counts the refused webhooks", err, inboxops.WhyUnknown)
+				return fmt.Errorf("%w\n%s Only 'hapax ops find' knows an erased event by its sender's id.\n'hapax inbox status' counts the refused webhooks", err, inboxops.WhyUnknown)
 			case err != nil:
 			case *asJSON:
 				err = printJSON(out, wholeEventForJSON(e, request))
