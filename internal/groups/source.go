@@ -222,7 +222,7 @@ func (l *leader) receiveAsSource(m *message) {
 	case m.Kind == kindAbort:
 		l.cancel(failed("%v does not take the slots now: %s", target, m.Reason))
 	case m.TMilli > l.nowMilli+mostSkewMilli || m.TMilli < src.beganT-mostSkewMilli:
-		l.cancel(refused("the clock of %v differs by %d ms from that of this group, and at most %d are allowed. Set the clocks",
+		l.cancel(refused(slotmap.ClockRefusal+"%v differs by %d ms from that of this group, and at most %d are allowed. Set the clocks",
 			target, m.TMilli-l.nowMilli, mostSkewMilli))
 	case m.Kind == kindWait:
 		src.heardNano = l.nowNano

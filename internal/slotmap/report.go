@@ -35,3 +35,6 @@ type Progress struct {
 
 // StuckSlotFormat begins the error of CLUSTER MOVESLOTS, after ERR, if only this slot is the obstacle.
 const StuckSlotFormat = "Slot %d cannot move:"
+
+// ClockRefusal begins that error if the times of the two groups differ too much.
+const ClockRefusal = "the clock of "

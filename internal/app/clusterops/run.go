@@ -68,8 +68,12 @@ func (r *run) next(ctx context.Context, c *Cluster) error {
 		}
 	}
 	err = r.move(ctx, c.Group(s.From), s)
-	if !errors.As(err, &final{}) {
+	var refused final
+	if !errors.As(err, &refused) {
 		return err
+	}
+	if strings.Contains(err.Error(), ": ERR "+slotmap.ClockRefusal) {
+		return refused.error // after a restart on busy machines, a group's time can be late. It catches up by itself
 	}
 	slot, stuck := stuckSlot(err)
 	if stuck && s.Slots.Has(slot) {

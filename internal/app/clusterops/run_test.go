@@ -14,9 +14,11 @@ import (
 
 var upperHalf = slotmap.Range{First: 8192, Last: 16383}
 
+var errClocks = serverError("ERR the clock of group 2 differs by -300 ms from that of this group, and at most 250 are allowed. Set the clocks")
+
 func TestRunOutlastsFaults(t *testing.T) {
 	withFake(t, 4, func(t *testing.T, f *fake, tool *Tool) {
-		faults, next := []error{serverError("MOVEFAILED no leader"), serverError("LOADING"), io.ErrUnexpectedEOF, io.EOF}, 0
+		faults, next := []error{serverError("MOVEFAILED no leader"), serverError("LOADING"), errClocks, io.ErrUnexpectedEOF, io.EOF}, 0
 		f.fault = func() error {
 			next++
 			if g := f.groups[1]; next%len(faults) == 0 {
@@ -37,9 +39,10 @@ func TestRunEndsWithTheCause(t *testing.T) {
 		fault error
 		lasts time.Duration
 	}{
-		"ERR the clocks differ": {serverError("ERR the clocks differ"), 0},
-		"MOVEFAILED busy":       {serverError("MOVEFAILED busy"), time.Minute},
-		"stands still":          {errHangs, time.Minute},
+		"ERR no other group": {serverError("ERR no other group"), 0},
+		"Set the clocks":     {errClocks, time.Minute},
+		"MOVEFAILED busy":    {serverError("MOVEFAILED busy"), time.Minute},
+		"stands still":       {errHangs, time.Minute},
 	} {
 		withFake(t, 2, func(t *testing.T, f *fake, tool *Tool) {
 			f.later(2500*time.Millisecond, func() { f.fault = func() error { return c.fault } })
