@@ -57,7 +57,11 @@ func (d *LoopDisk) attach() {
 	if err := os.Mkdir(d.Mount, 0o700); err != nil {
 		d.t.Fatal(err)
 	}
-	if err := RunSystem("mount", "-t", d.kind, "-o", "loop", d.image, d.Mount); err != nil {
+	options := "loop"
+	if d.kind == "xfs" {
+		options += ",nouuid" // another test's mount namespace may still hold the image of which this is a copy
+	}
+	if err := RunSystem("mount", "-t", d.kind, "-o", options, d.image, d.Mount); err != nil {
 		d.t.Fatal(err)
 	}
 }
