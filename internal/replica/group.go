@@ -221,6 +221,9 @@ func (g *Group) Start(log *wal.Log) error {
 		return err
 	}
 	g.node = node
+	// A start can leave the live segment without space for a vote. Then this waits for the next segment. If the disk has
+	// no space for that either, the first vote ends the server.
+	_ = g.own.MayAppend(promisesBytes)
 	if !g.o.Inline {
 		g.done.Go(func() { g.bell.serve(g.stop, func() { g.drive(nil) }) })
 		g.done.Go(func() { g.writer.bell.serve(g.stop, func() { _ = g.Sync() }) }) // an error ends the server

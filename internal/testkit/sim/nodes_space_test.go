@@ -115,6 +115,21 @@ func (n *node) outgrow(other *node) {
 	require.Less(n.c.t, other.eng.Last(), n.eng.Last())
 }
 
+// A start shrinks a segment that was enlarged for an entry to its contents. So not even a vote fits into it.
+func TestVoteRightAfterAStart(t *testing.T) {
+	c, leader, second, _ := calmCluster(t)
+	require.Equal(t, ":1\r\n", leader.say("RPUSH list "+strings.Repeat("x", 60_000)))
+	c.allHave(1)
+	second.stop()
+	leader.stop()
+	second.mem = second.mem.Kill()
+	second.start()
+	second.fs.Full(true)
+	c.rounds(60, c.nodes...)
+	require.NoError(t, second.eng.Err())
+	require.Equal(t, ":1\r\n", c.leader().say("LLEN list"))
+}
+
 // Each snapshot adds a record to the node's own log. It must fail before the log does.
 func TestSnapshotsOfANodeWithoutSpace(t *testing.T) {
 	c, leader, second, _ := calmCluster(t)
