@@ -140,7 +140,7 @@ test-release: ## the whole tier, which takes hours
 nightly-parts: ## list its parts, each of which can run alone
 	@printf '%s\n' $(NIGHTLY)
 
-test-others: clients/js/node_modules ## other people's Redis clients, job queues, brokers and libraries, Helm, the browser, and the benchmark
+test-others: ## other people's Redis clients, job queues, brokers and libraries, Helm, the browser, and the benchmark
 	$(HAS_DEPS)
 	$(E2E) $(FULL_SIZE) -skip '^TestKubernetes$$' $(OTHERS:%=./%)
 	$(IN_MEMORY) clients/python/check.sh test-oldest
