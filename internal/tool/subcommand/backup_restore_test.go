@@ -21,6 +21,7 @@ func followed(t *testing.T, write func(c client)) (dest string) {
 	follower := begin(t, "", "backup", dir, dest, "--follow")
 	t.Cleanup(func() { follower.stop() })
 	follower.await("generation 1")
+	follower.clock.AdvanceMilli(1) // or a copy while the server still runs would have the time of the generation
 	write(r.dial())
 	r.Stop()
 	require.Zero(t, follower.stop())

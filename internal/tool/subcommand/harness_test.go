@@ -41,6 +41,7 @@ func (o *output) String() string {
 
 // running is a tool that runs in this process.
 type running struct {
+	clock          *clock.Manual
 	t              *testing.T
 	signals        chan os.Signal
 	done           chan struct{}
@@ -49,10 +50,10 @@ type running struct {
 }
 
 func begin(t *testing.T, stdin string, args ...string) *running {
-	r := &running{t: t, signals: make(chan os.Signal, 4), done: make(chan struct{})}
+	r := &running{t: t, clock: clock.NewManual(time.Now().UnixMilli()), signals: make(chan os.Signal, 4), done: make(chan struct{})}
 	p := &Process{
 		Args: args, Dir: t.TempDir(), Stdin: strings.NewReader(stdin), Stdout: &r.stdout, Stderr: &r.stderr, Signals: r.signals,
-		Clocks: clock.NewManual(time.Now().UnixMilli()), // or a tool prints its progress on a slow machine
+		Clocks: r.clock, // it stands still, or a tool prints its progress on a slow machine
 	}
 	go func() {
 		defer close(r.done)
