@@ -153,7 +153,7 @@ func TestSuccessorMustBeASpareThatHasCaughtUp(t *testing.T) {
 
 // TestRandomMembers has spares, replacements, slow loads, distant nodes, full disks and one clock that is a day ahead.
 func TestRandomMembers(t *testing.T) {
-	for _, seed := range seedsOr(t, ordinaryNodeSeeds / 4) {
+	for _, seed := range seedsOr(t, ordinaryNodeSeeds/4) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			c := newBusyCluster(t, seed)
 			c.nodes[c.rnd.IntN(len(c.nodes))].source.StepWallMilli(dayMilli)
