@@ -221,8 +221,8 @@ func (g *Group) Start(log *wal.Log) error {
 		return err
 	}
 	g.node = node
-	// A start can leave the live segment without space for a vote. Then this waits for the next segment. If the disk has
-	// no space for that either, the first vote ends the server.
+	// Wait until the log has space for a vote, because a restart can leave its current segment full. If the disk is
+	// full too, the node starts anyway, and exits when it must store a vote.
 	_ = g.own.MayAppend(promisesBytes)
 	if !g.o.Inline {
 		g.done.Go(func() { g.bell.serve(g.stop, func() { g.drive(nil) }) })

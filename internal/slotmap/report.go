@@ -36,5 +36,5 @@ type Progress struct {
 // StuckSlotFormat begins the error of CLUSTER MOVESLOTS, after ERR, if only this slot is the obstacle.
 const StuckSlotFormat = "Slot %d cannot move:"
 
-// ClockRefusal begins that error if the times of the two groups differ too much.
+// ClockRefusal begins the error of CLUSTER MOVESLOTS, after ERR, if the clocks of the two groups differ too much.
 const ClockRefusal = "the clock of "

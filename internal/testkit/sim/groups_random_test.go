@@ -502,7 +502,7 @@ func (s *storm) isKnown(g *group) bool {
 }
 
 // repair forgets the groups that are no more, and takes the slots that Check reports as lost. Like hapax cluster, it
-// does not ask a new group that is in no map yet. That group may be waiting for this repair.
+// ignores a new group that has not joined yet, because that group may be unable to join until the repair is done.
 func (s *storm) repair() {
 	var states []*slotmap.State
 	for _, g := range s.groups {

@@ -115,7 +115,7 @@ func (n *node) outgrow(other *node) {
 	require.Less(n.c.t, other.eng.Last(), n.eng.Last())
 }
 
-// A start shrinks a segment that was enlarged for an entry to its contents. So not even a vote fits into it.
+// A large entry enlarges its segment, and a restart removes the unused space. The next vote then needs a new segment.
 func TestVoteRightAfterAStart(t *testing.T) {
 	c, leader, second, _ := calmCluster(t)
 	require.Equal(t, ":1\r\n", leader.say("RPUSH list "+strings.Repeat("x", 60_000)))
