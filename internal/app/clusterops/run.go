@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -72,8 +73,8 @@ func (r *run) next(ctx context.Context, c *Cluster) error {
 	if !errors.As(err, &refused) {
 		return err
 	}
-	if strings.Contains(err.Error(), ": ERR "+slotmap.ClockRefusal) {
-		return refused.error // after a restart on busy machines, a group's time can be late. It catches up by itself
+	if slightSkew.MatchString(err.Error()) {
+		return refused.error
 	}
 	slot, stuck := stuckSlot(err)
 	if stuck && s.Slots.Has(slot) {
@@ -83,6 +84,10 @@ func (r *run) next(ctx context.Context, c *Cluster) error {
 	}
 	return nil
 }
+
+// slightSkew matches a refusal because two clocks differ by less than a second. After a restart on busy machines, a
+// group's time can be that late, and it catches up within a minute.
+var slightSkew = regexp.MustCompile(": ERR " + slotmap.ClockRefusal + `.* differs by -?\d{1,3} ms`)
 
 // stuckSlot returns the slot that a refusal names as its only cause.
 func stuckSlot(refused error) (slot int, found bool) {

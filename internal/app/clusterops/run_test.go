@@ -39,10 +39,11 @@ func TestRunEndsWithTheCause(t *testing.T) {
 		fault error
 		lasts time.Duration
 	}{
-		"ERR no other group": {serverError("ERR no other group"), 0},
-		"Set the clocks":     {errClocks, time.Minute},
-		"MOVEFAILED busy":    {serverError("MOVEFAILED busy"), time.Minute},
-		"stands still":       {errHangs, time.Minute},
+		"ERR the clocks differ": {serverError("ERR the clocks differ"), 0},
+		"differs by 1000 ms":    {serverError("ERR the clock of group 2 differs by 1000 ms from that of this group"), 0},
+		"Set the clocks":        {errClocks, time.Minute},
+		"MOVEFAILED busy":       {serverError("MOVEFAILED busy"), time.Minute},
+		"stands still":          {errHangs, time.Minute},
 	} {
 		withFake(t, 2, func(t *testing.T, f *fake, tool *Tool) {
 			f.later(2500*time.Millisecond, func() { f.fault = func() error { return c.fault } })
