@@ -204,9 +204,10 @@ race: ## tier 1 with the race detector; RACE=PACKAGES, SKIP=PATTERN or PART=1/2 
 	packages=$$(tools/part.sh $(PART) $$($(GO) list $(or $(RACE),./...))) && CGO_ENABLED=1 $(FEWER_GCS) $(GO) test -race -timeout 60m -skip '$(SKIP)' $(AT_ONCE) $$packages
 
 # The detector makes each server several times slower, and deadlines of sockets stay. So fewer tests run at once.
+# It also needs memory that the server does not count, so the tests of the memory limit cannot pass with it.
 e2e-race: ## the end-to-end tests, with the race detector in the server; RUN=PATTERN or PART=1/2 for some
 	$(HAS_DEPS)
-	packages=$$(tools/part.sh $(PART) $(PROGRAMS) ./clients ./guides) && CGO_ENABLED=1 $(E2E) -parallel 2 -run '$(RUN)' $$packages -race-server
+	packages=$$(tools/part.sh $(PART) $(PROGRAMS) ./clients ./guides) && CGO_ENABLED=1 $(E2E) -parallel 2 -run '$(RUN)' -skip 'Below.*MemoryLimit' $$packages -race-server
 
 # ---- Looking for a fault
 
