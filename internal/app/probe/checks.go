@@ -241,7 +241,11 @@ func (p *prober) checkClientLeaves(ctx context.Context) (string, error) {
 			if p.replay == nil {
 				return nil
 			}
-			return p.replays(ctx, "after a client had left, its second repeat", r, got)
+			again, err := p.sendPatiently(ctx, r) // the request that was left may not have ended yet
+			if err != nil {
+				return err
+			}
+			return same("after a client had left, its second repeat", got, again)
 		})
 		if err != nil {
 			return "", err

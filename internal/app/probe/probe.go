@@ -88,7 +88,7 @@ func (c Config) Validate() error {
 func (c Config) Plan() (requests, operations int) {
 	const patient = 1 + polls // a request that is repeated while it gets 409
 	// The first request, new-key, repeat, concurrent, no-key, client-leaves.
-	requests = 1 + 1 + (patient + 1) + (c.Parallel + patient) + 1 + 2*(1+patient+1)
+	requests = 1 + 1 + (patient + 1) + (c.Parallel + patient) + 1 + 2*(1+2*patient)
 	operations = 5
 	if profiles[c.Profile].noKey.status == 0 {
 		operations++

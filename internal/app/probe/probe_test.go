@@ -136,6 +136,8 @@ type flawed struct {
 	flaw    string
 	mu      sync.Mutex
 	records map[string]*record
+
+	untilConflict atomic.Int64 // counts repeats down to the one that gets 409
 }
 
 type record struct{ request, response string }
@@ -167,7 +169,7 @@ func (f *flawed) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusUnprocessableEntity)
 	case known.response == "" && f.flaw == "crashes on a running key":
 		w.WriteHeader(http.StatusInternalServerError)
-	case known.response == "":
+	case known.response == "", f.untilConflict.Add(-1) == 0:
 		w.WriteHeader(http.StatusConflict)
 	default:
 		f.replay(w, known)
@@ -200,6 +202,9 @@ func (f *flawed) run(w http.ResponseWriter, r *http.Request, id, body string) {
 	case left && f.flaw == "stays locked when the client leaves":
 	case left && f.flaw == "stores the cancellation":
 		f.store(id, &record{body, "canceled"})
+	case left && f.flaw == "none, but the left request ends after the first replay":
+		f.untilConflict.Store(2)
+		f.store(id, &record{body, response})
 	default:
 		f.store(id, &record{body, response})
 	}
@@ -232,6 +237,7 @@ func TestBrokenServicesFail(t *testing.T) {
 		needsCount  bool
 	}{
 		{flaw: "none", alone: true},
+		{flaw: "none, but the left request ends after the first replay", alone: true},
 		{flaw: "ignores keys", check: "repeat"},
 		{flaw: "takes the body for the key", check: "new-key"},
 		{flaw: "runs and then replays", check: "repeat", needsCount: true},
