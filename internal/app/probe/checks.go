@@ -241,7 +241,7 @@ func (p *prober) checkClientLeaves(ctx context.Context) (string, error) {
 			if p.replay == nil {
 				return nil
 			}
-			again, err := p.sendPatiently(ctx, r) // the request that was left may not have ended yet
+			again, err := p.sendPatiently(ctx, r) // the abandoned request may still be running, and cause a 409
 			if err != nil {
 				return err
 			}
