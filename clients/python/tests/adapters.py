@@ -59,6 +59,7 @@ class Flask(Site):
     def request(self, method, headers, amount, upload):
         body = {"data": {"file": (io.BytesIO(upload), "f")}} if upload else {"json": amount}
         response = self.http.open("/pay", method=method, headers=headers, **body)
+        response.request.input_stream.close()  # Flask's client leaves the temporary file of a large upload open
         return response.status_code, response.headers, response.get_json
 
 

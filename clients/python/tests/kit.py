@@ -11,6 +11,8 @@ import subprocess
 import sys
 import threading
 import time
+import warnings
+from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
@@ -26,6 +28,14 @@ VECTORS = json.loads((ROOT / "conformance/testdata/vectors.json").read_text(enco
 MODES = ["hold", "lease", "strict"]
 HOUR = 3600  # a lease that never ends by itself
 TIMEOUT = 60  # a timeout that a busy machine does not reach
+
+# The garbage collector gives a ResourceWarning at any time, also for what an earlier test has left open.
+warnings_fail = pytest.mark.filterwarnings("error", "ignore::ResourceWarning")
+
+
+def own_warnings(recorded: Iterable[warnings.WarningMessage]) -> list[warnings.WarningMessage]:
+    """Leave out those of the garbage collector, as `warnings_fail` does."""
+    return [one for one in recorded if one.category is not ResourceWarning]
 
 
 def eventually(check, ignoring=()):

@@ -8,6 +8,7 @@ import warnings
 
 import pytest
 import redis
+from kit import own_warnings
 
 import hapax
 
@@ -248,7 +249,7 @@ def test_run_inside_a_transaction_warns(runs, store):
 
     with pytest.warns(hapax.TransactionWarning) as seen, db.transaction.atomic():
         pay("inside")
-    assert [warning.filename for warning in seen] == [__file__]
+    assert [warning.filename for warning in own_warnings(seen)] == [__file__]
     with warnings.catch_warnings():
         warnings.simplefilter("error", hapax.TransactionWarning)
         pay("outside")

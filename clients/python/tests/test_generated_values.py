@@ -25,7 +25,7 @@ from typing import Any, NamedTuple, TypedDict
 from uuid import UUID
 
 import pytest
-from kit import HOUR, PACKAGE
+from kit import HOUR, PACKAGE, own_warnings
 from released import import_release
 
 import hapax
@@ -122,7 +122,7 @@ class Observer:
                     self._seen.append(described(self._client.run(key, fn, fingerprint=fingerprint, lease=HOUR).value))
                 except Exception as error:
                     self._seen.append((type(error).__name__, str(error)))
-        return [*self._seen, *(str(one.message) for one in warned)]
+        return [*self._seen, *(str(one.message) for one in own_warnings(warned))]
 
 
 def described(value: Any) -> object:

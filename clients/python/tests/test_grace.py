@@ -14,7 +14,7 @@ import pytest
 import redis.asyncio
 from celery import Celery
 from celery.exceptions import Retry
-from kit import HOUR, TIMEOUT, Process, Server, end_lease, eventually, never, patient
+from kit import HOUR, TIMEOUT, Process, Server, end_lease, eventually, never, patient, warnings_fail
 
 import hapax
 from hapax import asgi, wsgi
@@ -137,7 +137,7 @@ def test_a_task_goes_back_into_its_queue_for_at_most_a_second(proxy, db, key, gr
     assert deliver() == (60, 0)
 
 
-@pytest.mark.filterwarnings("error")
+@warnings_fail
 def test_a_task_keeps_its_own_names_that_resemble_grace(db):
     options = {"hapax_trace": True, "grace": 5, "shared": False, "lazy": False}
     assert Celery(set_as_current=False).task(base=IdempotentTask, hapax=patient(db), **options)(never).grace == 5

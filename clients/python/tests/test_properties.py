@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 
 import pydantic
 import pytest
-from kit import never, patient, store_as_released
+from kit import never, patient, store_as_released, warnings_fail
 
 import hapax
 from hapax._digest import run_fingerprint
@@ -108,7 +108,7 @@ def meaning(value):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.filterwarnings("error")
+@warnings_fail
 def test_a_value_comes_back_equal_and_of_its_own_type(store, seed, caplog):
     rng, client = random.Random(seed), store.client()
     for n in range(250):

@@ -19,7 +19,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 import pytest
-from kit import MODES, never, patient, store_as_released
+from kit import MODES, never, own_warnings, patient, store_as_released
 
 import hapax
 
@@ -313,7 +313,7 @@ def test_an_object_without_an_annotation_comes_back_as_data(store):
     with pytest.warns(hapax.ReturnTypeWarning, match="Paid, State.*returns=") as seen:
         first = store.client().run("k", lambda op: [Paid(Decimal(1)), State.PAID])
     assert first.value == store.client().run("k", never).value == [{"amount": Decimal(1)}, "paid"]
-    assert seen[0].filename == __file__
+    assert own_warnings(seen)[0].filename == __file__
 
 
 @pytest.mark.parametrize("name", ["this.Zen", "test_values.Refunded", "subprocess.Popen"])
