@@ -63,11 +63,11 @@ func modelRun(c *call) {
 }
 
 // execCovered is EXEC of a queue that begins with RUN. changed tells whether a watched key has changed.
-func (c *call) execCovered(queue [][]string, changed bool) {
+func (c *call) execCovered(queue [][]string, changed func() bool) {
 	exec := c.args
 	c.args = queue[0]
 	c.cover(runDigest("\x05multi", queue[1:]...), func() (failed bool) {
-		if changed {
+		if changed() {
 			c.reply = "*-1\r\n"
 			return true
 		}

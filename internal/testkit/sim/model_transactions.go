@@ -96,15 +96,19 @@ func modelExec(c *call) {
 		c.fail("EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
-	changed := s.changed
-	for p, was := range s.watched {
-		changed = c.countIn(p.db, p.name) != was || changed
+	// The reply depends on the watched keys only if this is called. A replay of RUN does not look at them.
+	changed := func() bool {
+		differs := s.changed
+		for p, was := range s.watched {
+			differs = c.countIn(p.db, p.name) != was || differs
+		}
+		return differs
 	}
 	if len(s.queue) > 0 && len(s.queue[0]) == 4 && isRun(s.queue[0]) {
 		c.execCovered(s.queue, changed)
 		return
 	}
-	if changed {
+	if changed() {
 		c.reply = "*-1\r\n"
 		return
 	}

@@ -90,3 +90,23 @@ func TestRunInTheAuditFile(t *testing.T) {
 	w.discard()
 	w.prove()
 }
+
+// A replay says nothing about a watched key, so it does not wait until a write of that key is durable.
+func TestReplayDoesNotWaitForAWatchedKey(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 1, options{clients: 2, shards: 4, segmentBytes: 64 << 10})
+	payer, other := w.clients[0], w.clients[1]
+	pay := func() {
+		for _, request := range []string{"MULTI", "IDEM r0 RUN 60000", "INCR pk1", "EXEC"} {
+			w.send(payer, strings.Fields(request)...)
+		}
+	}
+	pay()
+	w.do(payer, "WATCH", "pk0")
+	w.send(other, "INCR", "pk0")
+	pay()
+	w.collectAll()
+	require.Empty(t, payer.expected, "the replay has not come")
+	require.NotEmpty(t, other.expected, "the write is already acknowledged")
+	w.restart(power)
+}
