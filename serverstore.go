@@ -177,8 +177,12 @@ func (s *serverStore) Release(ctx context.Context, q *operation.Request, own ope
 		err = s.client.rdb.Do(ctx, "delex", q.Key, "ifeq", record).Err()
 	}
 	switch {
-	case leader.HasCode(err, "PROTECTED", "NOPERM"): // retries then learn that they need a new key
-		return s.Complete(ctx, q, own, stored.Without(stored.NeverRan))
+	case leader.HasCode(err, "PROTECTED", "NOPERM"):
+		// Without a record, GET was refused. A DELEX may have been sent twice, so the record must still be there.
+		if own.KeepIfProtected && (record == "" || s.client.rdb.Get(ctx, q.Key).Val() == record) {
+			return operation.ErrProtected
+		}
+		return s.Complete(ctx, q, own, stored.Without(stored.NeverRan)) // retries then learn that they need a new key
 	case errors.Is(err, redis.Nil):
 		return nil
 	}

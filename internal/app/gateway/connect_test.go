@@ -67,6 +67,19 @@ func TestARequestHoldsNoClaimWhileItConnects(t *testing.T) {
 	}
 }
 
+// A release would use up the key there, and the request would then get not-replayable for its own record.
+func TestARequestKeepsAProtectedClaimWhileItConnects(t *testing.T) {
+	t.Parallel()
+	s, connected, wake := silentService(t, nil)
+	g := startImpatient(t, newStore(t, "--idem-protect", "yes"), s, oneRoute("scope: shared, mode: strict"))
+	waiting := g.inBackground(func() answer { return g.pay("k") })
+	<-connected
+	wake()
+	(<-waiting).is(t, 201, "run 1")
+	require.Equal(t, "true", g.pay("k").is(t, 201, "run 1").header.Get("Idempotency-Replayed"))
+	require.EqualValues(t, 1, s.runs.Load())
+}
+
 func TestRequestsThatHaveReleasedTheirClaimRunOnce(t *testing.T) {
 	t.Parallel()
 	s, connected, wake := silentService(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Header.Get(fenceHeader)) })

@@ -149,6 +149,22 @@ func (o *Operation) End(how Ending, result []byte) (Outcome, error) {
 	return o.drive(o.values)
 }
 
+// Yield ends the operation as NeverBegan, for a caller that will claim again. In strict mode that would use up a key
+// that the store protects. Then Yield returns false, and the attempt keeps its claim.
+func (o *Operation) Yield() bool {
+	if o.Mode == Strict {
+		q, own := cmp.Or(o.record.Via, o.request), o.record
+		own.KeepIfProtected = true
+		ctx, cancel := context.WithTimeout(hang.Guard(o.values, 0), cmp.Or(q.CallLimit, q.Timeout))
+		defer cancel()
+		if errors.Is(q.Store.Release(ctx, q, own), ErrProtected) {
+			return false
+		}
+	}
+	_, _ = o.End(NeverBegan, nil) // the runner goes on trying
+	return true
+}
+
 // drive makes calls until the caller can be answered.
 func (o *Operation) drive(ctx context.Context) (Outcome, error) {
 	for o.machine.Outcome == "" {

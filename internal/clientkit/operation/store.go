@@ -71,6 +71,9 @@ type Record struct {
 	Result []byte // Done: nil if the store has none
 	Forget bool   // for Release: drop the fingerprint too
 
+	// KeepIfProtected asks Release for ErrProtected if the store may not free the key. Otherwise it uses the key up.
+	KeepIfProtected bool
+
 	// Only Look sets these.
 	Label, Fingerprint string
 	AttemptID          string
@@ -155,6 +158,8 @@ var (
 	ErrOwnershipLost = errors.New("hapax: this attempt no longer owns the operation")
 	// ErrSettled is the reply Stale for a token that has completed its operation.
 	ErrSettled = errors.New("hapax: the claim was accepted with this token already")
+	// ErrProtected says that Release has changed nothing, and the attempt still has its claim.
+	ErrProtected = errors.New("hapax: the store does not let this user free the key")
 	// ErrNoReply is the reply NoReply, whatever else the error wraps.
 	ErrNoReply = errors.New("hapax: it is not known whether the command took effect")
 	// ErrUnreached is the reply Refused: no connection could be made, so nothing was sent.

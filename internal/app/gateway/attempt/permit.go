@@ -17,6 +17,7 @@ import (
 // a crash in this time would leave an unknown outcome although nothing was sent. So an attempt does not wait with a claim:
 // it releases the claim, and claims again when it has a connection. A delivery connects before its first claim. A request
 // cannot do that, because a replay must not wait for the service. Lease mode needs neither, because it runs again after a crash.
+// Strict mode keeps its claim if the store does not let it free the key, as with idem-protect.
 
 // ConnectPatience is the usual value of Route.ConnectPatience. It is enough for a handshake and a probe in most networks.
 const ConnectPatience = 250 * time.Millisecond
@@ -58,8 +59,9 @@ func (p *permit) Connecting() {
 	a, released := p.Attempt, make(chan struct{})
 	p.released, p.slow = released, time.AfterFunc(p.Route.ConnectPatience, func() {
 		defer close(released)
-		_, _ = a.op.End(operation.NeverBegan, nil) // the runner goes on trying
-		a.op = nil
+		if a.op.Yield() {
+			a.op = nil
+		}
 	})
 }
 
