@@ -178,7 +178,7 @@ func (s *serverStore) Release(ctx context.Context, q *operation.Request, own ope
 	}
 	switch {
 	case leader.HasCode(err, "PROTECTED", "NOPERM"):
-		// Without a record, GET was refused. A DELEX may have been sent twice, so the record must still be there.
+		// If GET was refused, nothing was deleted. A refused DELEX may be the retry of one that worked, so read again.
 		if own.KeepIfProtected && (record == "" || s.client.rdb.Get(ctx, q.Key).Val() == record) {
 			return operation.ErrProtected
 		}

@@ -67,7 +67,7 @@ func TestARequestHoldsNoClaimWhileItConnects(t *testing.T) {
 	}
 }
 
-// A release would use up the key there, and the request would then get not-replayable for its own record.
+// With idem-protect, the gateway cannot free a strict key. So a request keeps its claim while it connects, and then runs.
 func TestARequestKeepsAProtectedClaimWhileItConnects(t *testing.T) {
 	t.Parallel()
 	s, connected, wake := silentService(t, nil)

@@ -149,8 +149,8 @@ func (o *Operation) End(how Ending, result []byte) (Outcome, error) {
 	return o.drive(o.values)
 }
 
-// Yield ends the operation as NeverBegan, for a caller that will claim again. In strict mode that would use up a key
-// that the store protects. Then Yield returns false, and the attempt keeps its claim.
+// Yield frees the key before the work has begun, so that the caller can claim it again later. It returns false if the
+// store refuses to free a strict key. The attempt then still has its claim.
 func (o *Operation) Yield() bool {
 	if o.Mode == Strict {
 		q, own := cmp.Or(o.record.Via, o.request), o.record

@@ -71,7 +71,7 @@ type Record struct {
 	Result []byte // Done: nil if the store has none
 	Forget bool   // for Release: drop the fingerprint too
 
-	// KeepIfProtected asks Release for ErrProtected if the store may not free the key. Otherwise it uses the key up.
+	// KeepIfProtected is for Release. If the server refuses to free the key, keep the claim and return ErrProtected.
 	KeepIfProtected bool
 
 	// Only Look sets these.

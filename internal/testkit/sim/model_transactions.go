@@ -96,7 +96,7 @@ func modelExec(c *call) {
 		c.fail("EXECABORT Transaction discarded because of previous errors.")
 		return
 	}
-	// The reply depends on the watched keys only if this is called. A replay of RUN does not look at them.
+	// changed reads the watched keys, which makes the reply depend on them. A replay of RUN does not call it.
 	changed := func() bool {
 		differs := s.changed
 		for p, was := range s.watched {

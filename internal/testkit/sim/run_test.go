@@ -91,7 +91,7 @@ func TestRunInTheAuditFile(t *testing.T) {
 	w.prove()
 }
 
-// A replay says nothing about a watched key, so it does not wait until a write of that key is durable.
+// An EXEC that replays a RUN ignores the watched keys. So its reply does not wait for their writes to be synced.
 func TestReplayDoesNotWaitForAWatchedKey(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, options{clients: 2, shards: 4, segmentBytes: 64 << 10})

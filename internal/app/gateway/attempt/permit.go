@@ -17,7 +17,7 @@ import (
 // a crash in this time would leave an unknown outcome although nothing was sent. So an attempt does not wait with a claim:
 // it releases the claim, and claims again when it has a connection. A delivery connects before its first claim. A request
 // cannot do that, because a replay must not wait for the service. Lease mode needs neither, because it runs again after a crash.
-// Strict mode keeps its claim if the store does not let it free the key, as with idem-protect.
+// In strict mode, the store can refuse to free a key, for example with idem-protect. The attempt then waits with its claim.
 
 // ConnectPatience is the usual value of Route.ConnectPatience. It is enough for a handshake and a probe in most networks.
 const ConnectPatience = 250 * time.Millisecond
