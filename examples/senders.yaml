@@ -9,6 +9,9 @@
 # - An id must be unique at one URL. Give each account or bot its own path, unless its route says otherwise.
 # - "|digest" gives an event without an id the SHA-256 of its body. Such an event runs again if its retry has another
 #   body, and is dropped if an earlier event had the same body.
+# - A retry may have the timestamp of the first attempt. So tolerance covers a sender's retries, unless the sender
+#   promises a new timestamp, as Stripe and Standard Webhooks do. Keep retention, which is 30d, longer than tolerance.
+#   Without the inbox, a service that checks the timestamp itself needs the same tolerance.
 # - Add "inbox: true" to keep events while your service is down. On a shared store, also set service.
 
 routes:
@@ -38,6 +41,7 @@ routes:
   secret-env: STANDARD_SECRET
 
 # Shopify. The secret is your app's client secret. Several shops can share the URL.
+# A notice to a fulfillment service has no id, so each one reaches your service, even with the inbox.
 # Largest body: not found.
 - path: /shopify
   upstream: http://127.0.0.1:3000
@@ -45,11 +49,14 @@ routes:
   secret-env: SHOPIFY_SECRET
 
 # Slack. The secret is your app's signing secret. Events, commands and clicks can share the URL.
+# It retries for 6 minutes, and with Delayed Events for a day. Without that option, "tolerance: 10m" is enough. Within
+# the tolerance, a copy of a search in a menu gets your service's answer.
 # Largest body: not found.
 - path: /slack
   upstream: http://127.0.0.1:3000
   webhook: slack
   secret-env: SLACK_SECRET
+  tolerance: 25h
 
 # Twilio. The secret is your auth token. The URL is signed: if a proxy changes it, set public-url.
 # Largest body: not found.
@@ -59,16 +66,22 @@ routes:
   secret-env: TWILIO_SECRET
 
 # Adyen. Choose JSON or a form, not SOAP, and generate an HMAC key.
+# After CAPTURE_FAILED, Adyen may capture again. Only the unsigned reason tells that CAPTURE from the first, and only
+# an unsigned type tells a dispute's second ISSUER_COMMENTS from its first. id-version counts the known values, so a
+# changed copy of a CAPTURE can run twice more, and one of ISSUER_COMMENTS once more. Any other event that repeats all
+# signed fields, such as a second CAPTURE_FAILED, is dropped as a duplicate.
 # Largest body: not found.
 - path: /adyen
   upstream: http://127.0.0.1:3000
   webhook: adyen
   secret-env: ADYEN_SECRET
+  id-version: 2
 
 # ---- Other senders with an HMAC ----
 
 # Paddle Billing. Create a notification destination, and copy its secret key.
 # The id is not notification_id, of which one event can have several.
+# It retries for 3 days.
 # Largest body: not found.
 - path: /paddle
   upstream: http://127.0.0.1:3000
@@ -79,8 +92,10 @@ routes:
   signature-prefix: h1=
   timestamp: signature:ts=
   signed: "{timestamp}:{body}"
+  tolerance: 4d
 
 # Zoom. Add an event subscription, and copy the secret token. Your service must answer endpoint.url_validation.
+# It retries for 85 minutes.
 # Largest body: not found.
 - path: /zoom
   upstream: http://127.0.0.1:3000
@@ -92,10 +107,11 @@ routes:
   timestamp: header:X-Zm-Request-Timestamp
   signed: "v0:{timestamp}:{body}"
   pass-if: body:event=endpoint.url_validation
+  tolerance: 2h
 
 # Linear. Create a webhook, and copy its signing secret.
 # Only changes of data have data.id. Other events, such as a revoked app, get the digest. Their retries may run again,
-# because the body has the time of sending.
+# because the body has the time of sending. Linear retries for about 7 hours.
 # Largest body: not found.
 - path: /linear
   upstream: http://127.0.0.1:3000
@@ -108,6 +124,7 @@ routes:
     - body:createdAt|digest
   signature-header: Linear-Signature
   timestamp: body:webhookTimestamp
+  tolerance: 8h
 
 # Square. Add a subscription, and copy its signature key. The URL is signed: if a proxy changes it, set public-url.
 # Largest body: not found.
@@ -122,7 +139,7 @@ routes:
 
 # HubSpot. The secret is your app's client secret. The URL is signed: if a proxy changes it, set public-url.
 # HubSpot says that eventId alone is not unique. Several accounts can share the URL. An event that comes again in
-# another batch runs again.
+# another batch runs again. HubSpot retries for a day.
 # Largest body: not found.
 - path: /hubspot
   upstream: http://127.0.0.1:3000
@@ -133,9 +150,13 @@ routes:
   signature-encoding: base64
   timestamp: header:X-HubSpot-Request-Timestamp
   signed: "{method}{url unescape}{body}{timestamp}"
+  tolerance: 25h
 
 # Mailgun's events, not its inbound mail. The secret is the webhook signing key. The event itself is not signed.
 # An event's id is unique only within a day. Mailgun does not retry the event "delivered", so consider the inbox.
+# It retries other events for 8 hours. The tolerance for that has a cost: anybody with a copy of one request can send
+# events of their own for 9 hours, and not only for 5 minutes. So keep the bodies out of your logs. With the inbox, only
+# an outage of the gateway or its store causes retries, so the tolerance need only cover such an outage.
 # Largest body: not found.
 - path: /mailgun
   upstream: http://127.0.0.1:3000
@@ -145,9 +166,11 @@ routes:
   signature: body:signature.signature
   timestamp: body:signature.timestamp
   signed: "{timestamp}{body:signature.token}"
+  tolerance: 9h
 
-# Mux. Create a webhook in each environment, and copy its signing secret.
-# Calendly (with "id: digest") and WorkOS sign likewise, each in its own header.
+# Mux. Create a webhook in each environment, and copy its signing secret. It retries for a day.
+# Calendly (with "id: digest") and WorkOS sign likewise, each in its own header. Calendly retries for a day too. For
+# WorkOS, look up how long it retries.
 # Largest body: not found.
 - path: /mux
   upstream: http://127.0.0.1:3000
@@ -158,15 +181,22 @@ routes:
   signature-prefix: v1=
   timestamp: signature:t=
   signed: "{timestamp}.{body}"
+  tolerance: 25h
 
 # Mollie. Create a next-gen webhook, and copy its secret. A payment's classic webhookUrl is not signed, and needs
 # another route with "pass: true".
+# Mollie's guide shows an event, which has an entityId. Its reference shows the bare entity, whose id stays the same in
+# all its events. This route takes both. It knows an event by its id, and a bare payment, which has a sequenceType, by
+# its id and status. It knows any other entity by its body, so a retry with a newer body runs again.
 # Largest body: not found.
 - path: /mollie
   upstream: http://127.0.0.1:3000
   webhook: custom
   secret-env: MOLLIE_SECRET
-  id: body:id
+  id:
+    - body:id
+    - body:entityId|body:status|digest
+    - body:entityId|body:sequenceType|digest
   signature-header: X-Mollie-Signature
   signature-prefix: sha256=
 
@@ -180,6 +210,7 @@ routes:
   signature-header: X-Razorpay-Signature
 
 # Recurly with JSON. Copy the endpoint's secret key. For XML, see /recurly-xml.
+# It retries for a little over 3 days.
 # Largest body: not found.
 - path: /recurly
   upstream: http://127.0.0.1:3000
@@ -189,6 +220,7 @@ routes:
   signature-header: Recurly-Signature
   timestamp: signature:#1
   signed: "{timestamp}.{body}"
+  tolerance: 4d
 
 # Lemon Squeezy. Give the webhook a signing secret. It retries for only about three minutes, so consider the inbox.
 # Largest body: not found.
@@ -402,6 +434,7 @@ routes:
 # Telnyx, API version 2. Copy your account's public key.
 # conference.floor.changed has its id at the top. link_clicked has none, and its retry may run again, because a body
 # can count the attempts. The status of a 10DLC campaign has neither an id nor a time, so each one reaches your service.
+# It retries the events of a call for at most a minute, which the default tolerance covers. We found no time for others.
 # Largest body: not found.
 - path: /telnyx
   upstream: http://127.0.0.1:3000

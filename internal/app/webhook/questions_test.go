@@ -22,6 +22,8 @@ func TestARequestWhoseAnswerTheSenderReadsIsNeverDeliveredLater(t *testing.T) {
 		{"standard", `{"type":"key.checked","data":{"valid":false}}`, stored},
 		{"shopify", `{"rate":{"origin":{"country":"CA"}}}`, each},
 		{"shopify", `{"action_run_id":"1"}`, each},
+		{"shopify", `{"kind":"FULFILLMENT_REQUEST"}`, each},
+		{"shopify", `{"kind":"CANCELLATION_REQUEST"}`, each},
 		{"adyen", `{"authorisationDecision":{"status":"Authorised"}}`, once},
 		{"adyen", `{"type":"balancePlatform.authentication.relayed"}`, once},
 		{"adyen", `{"type":"balancePlatform.transfer.created"}`, stored},

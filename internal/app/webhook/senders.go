@@ -75,6 +75,7 @@ func standard() Sender {
 // shopify can send one event under several topics with the same body, and once for each subscription, with
 // its own webhook id. Its newer Events have the same headers without X-. Requests for shipping rates and actions of Flow
 // have the same signature, but are no webhooks. Flow sends an action again after a 202, and needs a new answer then.
+// A notice to a fulfillment service has only its kind in the body, so nothing tells a retry from the next notice.
 func shopify() Sender {
 	both := func(name string) string { return "header:X-Shopify-" + name + "|header:Shopify-" + name }
 	s := signs(both("Hmac-Sha256"), "", "base64", "{body}")
@@ -82,7 +83,7 @@ func shopify() Sender {
 	s.Qualifiers = []Source{source(both("Webhook-Id")), source(both("Shop-Domain")), source("header:X-Shopify-Name|header:Shopify-Handle")}
 	s.Name, s.Type = source(both("Webhook-Id")+"|"+both("Event-Id")), s.ID[1]
 	sender := NewSender(s)
-	sender.Calls = conditions("body:rate.origin.country=* body:action_run_id=*")
+	sender.Calls = conditions("body:rate.origin.country=* body:action_run_id=* body:kind=FULFILLMENT_REQUEST body:kind=CANCELLATION_REQUEST")
 	sender.Example = Sample{Type: "orders/create", Body: `{"id":1,"test":true}`, Header: http.Header{
 		"X-Shopify-Shop-Domain": {"example.myshopify.com"}, "X-Shopify-Api-Version": {"2026-01"},
 	}}
@@ -131,6 +132,10 @@ func adyen() Sender {
 		s.ID = sources(at("@eventCode"))
 		s.Qualifiers = sources(at("@pspReference @success @originalReference @merchantAccountCode @merchantReference @amount.value @amount.currency"))
 		s.Ack, s.Name, s.Type = "[accepted]", source(at("@pspReference")), s.ID[0]
+		s.Sequels = []Sequel{
+			{"CAPTURE", source(at("@reason")), []string{"Transaction Recaptured", "Transaction Auto-recaptured"}},
+			{"ISSUER_COMMENTS", source(at("@additionalData.issuerComments.type")), []string{"preArbitration"}},
+		}
 		return s
 	}
 	items, other := payment("body:", "amount."), signs("header:HmacSignature", "", "base64", "{body}")

@@ -161,7 +161,7 @@ func (v *Verifier) checkTime(d delivery, now time.Time) error {
 		return fmt.Errorf("%v is missing, or no Unix time, RFC 3339 time or HTTP date", d.scheme.Timestamp)
 	}
 	if now.Sub(signed).Abs() > v.Tolerance {
-		return fmt.Errorf("its time is more than %v from the gateway's clock", v.Tolerance)
+		return fmt.Errorf("its time is more than %v from the gateway's clock. If the sender retries with its first timestamp, raise tolerance", v.Tolerance)
 	}
 	return nil
 }

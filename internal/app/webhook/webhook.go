@@ -69,6 +69,9 @@ type Scheme struct {
 	Recurring []Condition
 	SentAt    Source
 
+	// Sequels are the events that have the ID and the Qualifiers of an earlier event. See Verifier.SeparatesSequels.
+	Sequels []Sequel
+
 	Replay bool   // a duplicate needs the service's answer
 	Ack    string // otherwise it gets 200 with this body
 
@@ -105,6 +108,9 @@ type Verifier struct {
 	Tolerance time.Duration
 	Root      string   // the path of the route, up to its first parameter
 	PublicURL *url.URL // by which the sender knows Root. If it is nil, the request tells
+
+	// SeparatesSequels gives each of Scheme.Sequels its own key. It is an option, because v0.8 stored them without one.
+	SeparatesSequels bool
 
 	Keys         []PublicKey  // see AddKey. None of them is ever a secret
 	Certificates Certificates // for a scheme that FetchesKeys, if there are no Keys
@@ -214,6 +220,9 @@ func (v *Verifier) eventOf(d delivery, items []delivery, by signer) (Event, erro
 		} else if err != nil {
 			return Event{}, err
 		}
+		if v.SeparatesSequels {
+			key += item.sequelSuffix()
+		}
 		keys = append(keys, key)
 	}
 	e.Key = strings.Join(keys, ` "" `) // no part is empty
@@ -270,7 +279,9 @@ func (d delivery) key() (string, error) {
 	for i, source := range d.scheme.ID {
 		value, from := d.lookup(source)
 		if value == "" {
-			return "", fmt.Errorf("%w: %v is missing, empty or repeated. If some events lack it, add |digest to it in the setting id", ErrNoID, source)
+			// pass-if comes first, because hapax inbox status cuts a long reason, and |digest alone can lose events.
+			return "", fmt.Errorf("%w: %v is missing, empty or repeated. Match requests that lack it with pass-if. "+
+				"Or, if no two of them have the same body, add |digest to it in the setting id", ErrNoID, source)
 		}
 		parts = append(parts, quoted(value))
 		unsigned = unsigned || !d.scheme.Signed.Covers(from) && (i > 0 || !d.scheme.Signed.Has(TheID))

@@ -24,7 +24,7 @@ const publicOrigin = "https://example.com"
 // recognise such a retry. Events with different ids differ as little as two real events can.
 func Events(id string, attempt int, began time.Time) []Request {
 	d := delivery{id, attempt, began, began.Add(time.Duration(attempt) * time.Second)}
-	return slices.Concat(d.ofNamedSenders(), d.withAnHMAC(), d.ofLinear(), d.ofDropboxSign(), d.withAToken(), d.withASharedKey(), d.withAnOwnKey())
+	return slices.Concat(d.ofNamedSenders(), d.ofAdyen(), d.withAnHMAC(), d.ofLinear(), d.ofDropboxSign(), d.withAToken(), d.withASharedKey(), d.withAnOwnKey())
 }
 
 // delivery is one attempt of a sender.
@@ -61,7 +61,6 @@ func (d delivery) ofNamedSenders() []Request {
 	const form = "application/x-www-form-urlencoded"
 	standard := Base64(mac(crypto.SHA256, must(base64.StdEncoding.DecodeString(Secret)), d.fill("$id.$time.{}")))
 	twilio := Base64(mac(crypto.SHA1, []byte(Secret), publicOrigin+"/twilioMessageSidSM1MessageStatussent"))
-	adyen := Base64(mac(crypto.SHA256, must(hex.DecodeString(Secret)), d.fill("$id::Shop:r:5:EUR:CAPTURE:true")))
 	slack := func(body string) Request {
 		return d.signed("/slack", "v0:$time:", body, "X-Slack-Request-Timestamp", "$time", "X-Slack-Signature", "v0=$hex")
 	}
@@ -73,12 +72,32 @@ func (d delivery) ofNamedSenders() []Request {
 		slack(`{"type":"event_callback","event_id":"$id"}`),
 		slack("command=%2Fpay&trigger_id=$id").With("Content-Type", form),
 		request("/twilio", "MessageSid=SM1&MessageStatus=sent", "Content-Type", form, "I-Twilio-Idempotency-Token", d.id, "X-Twilio-Signature", twilio),
-		request("/adyen", d.fill(`{"notificationItems":[{"NotificationRequestItem":{"pspReference":"$id","merchantAccountCode":"Shop","merchantReference":"r",`+
-			`"amount":{"value":5,"currency":"EUR"},"eventCode":"CAPTURE","success":"true","eventDate":"$time","additionalData":{"hmacSignature":"`+adyen+`"}}}]}`)),
+	}
+}
+
+// Adyen returns an event about the payment with this reference. The signature covers neither reason nor commentsType.
+func Adyen(reference, eventCode, reason, commentsType string, at time.Time) Request {
+	signature := Base64(mac(crypto.SHA256, must(hex.DecodeString(Secret)), reference+"::Shop:r:5:EUR:"+eventCode+":true"))
+	return request("/adyen", JSON(Fields{"notificationItems": []Fields{{"NotificationRequestItem": Fields{
+		"pspReference": reference, "merchantAccountCode": "Shop", "merchantReference": "r", "amount": Fields{"value": 5, "currency": "EUR"},
+		"eventCode": eventCode, "success": "true", "eventDate": unix(at), "reason": reason,
+		"additionalData": Fields{"hmacSignature": signature, "issuerComments.type": commentsType},
+	}}}}))
+}
+
+func (d delivery) ofAdyen() []Request {
+	return []Request{
+		Adyen(d.id, "CAPTURE", "", "", d.at),
+		Adyen(d.id, "CAPTURE_FAILED", d.fill("rejected $attempt"), "", d.at),
+		Adyen(d.id, "CAPTURE", "Transaction Recaptured", "", d.at),
+		Adyen(d.id, "CAPTURE", "Transaction Auto-recaptured", "", d.at),
+		Adyen(d.id, "ISSUER_COMMENTS", "", "chargeback", d.at),
+		Adyen(d.id, "ISSUER_COMMENTS", "", "preArbitration", d.at),
 	}
 }
 
 func (d delivery) withAnHMAC() []Request {
+	mollie := func(body string) Request { return d.signed("/mollie", "", body, "X-Mollie-Signature", "sha256=$hex") }
 	hubSpot := func(fields string) Request {
 		body := d.fill(`[{"portalId":1,"subscriptionId":2,"attemptNumber":$attempt,` + fields + `}]`)
 		signature := inBase64("POST" + publicOrigin + "/hubspot" + body + unix(d.at) + "000")
@@ -97,7 +116,11 @@ func (d delivery) withAnHMAC() []Request {
 		mailgun(`{"id":"$id","timestamp":1700000000.25}`),
 		mailgun(`{"id":"of-another-day","timestamp":"$id"}`),
 		d.signed("/mux", "$time.", `{"id":"$id","object":{"id":"asset"}}`, "Mux-Signature", "t=$time,v1=$hex"),
-		d.signed("/mollie", "", `{"resource":"event","id":"$id","entityId":"link"}`, "X-Mollie-Signature", "sha256=$hex"),
+		mollie(`{"resource":"event","id":"$id","entityId":"link","_embedded":{"entity":{"description":"$attempt"}}}`),
+		mollie(`{"resource":"payment","id":"tr_$id","sequenceType":"oneoff","status":"authorized","description":"$attempt"}`),
+		mollie(`{"resource":"payment","id":"tr_$id","sequenceType":"oneoff","status":"paid","description":"$attempt"}`),
+		mollie(`{"resource":"payment-link","id":"link","paidAt":"$id"}`),
+		mollie(`{"resource":"dispute","id":"dispute","status":"open","updatedAt":"$id"}`),
 		d.signed("/razorpay", "", "{}", "X-Razorpay-Event-Id", "$id", "X-Razorpay-Signature", "$hex"),
 		d.signed("/recurly", "$time.", "{}", "Recurly-Notification-Id", "$id", "Recurly-Signature", "$time,$hex"),
 		d.signed("/lemonsqueezy", "", `{"data":{"id":"1","attributes":{"updated_at":"$id"}}}`, "X-Signature", "$hex"),
@@ -190,6 +213,8 @@ func Calls() []Request {
 	d := delivery{at: time.Now()}
 	return []Request{
 		d.signed("/zoom", "v0:$time:", `{"event":"endpoint.url_validation"}`, "X-Zm-Request-Timestamp", "$time", "X-Zm-Signature", "v0=$hex"),
+		d.signed("/shopify", "", `{"kind":"FULFILLMENT_REQUEST"}`, "X-Shopify-Hmac-Sha256", "$base64"),
+		d.signed("/shopify", "", `{"kind":"CANCELLATION_REQUEST"}`, "X-Shopify-Hmac-Sha256", "$base64"),
 		d.signed("/dropbox", "", `{"list_folder":{"accounts":["a"]}}`, "X-Dropbox-Signature", "$hex"),
 		Telnyx(`{"campaignId":"c","type":"TELNYX_EVENT","status":"DORMANT"}`, d.at),
 		Discord("interactions", `{"type":1,"id":"p"}`, d.at),

@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -122,6 +123,7 @@ func TestAnAlternativeChangesNoIDOfV07(t *testing.T) {
 		if err != nil {
 			require.ErrorIs(t, err, webhook.ErrNoID)
 			require.ErrorContains(t, err, "|digest")
+			require.ErrorContains(t, err, "pass-if")
 			refused[r.Path] = true
 			continue
 		}
@@ -160,4 +162,93 @@ func TestEachRouteOfTheExampleHasATestEvent(t *testing.T) {
 			require.True(t, keys[0] == keys[1] && keys[0] != keys[2], "%s %q", route.Path, keys)
 		}
 	}
+}
+
+func TestTheExampleAcceptsTheLastRetryWithTheFirstTimestamp(t *testing.T) {
+	const minute, hour = time.Minute, time.Hour
+	retriesFor := map[string]time.Duration{
+		"/slack": day + 6*minute, "/paddle": 3 * day, "/zoom": 85 * minute, "/linear": 7*hour + minute, "/hubspot": day, "/mailgun": 8 * hour,
+		"/mux": day, "/recurly": 73 * hour, "/paypal": 3 * day, "/sns": hour, "/app-store": 157 * hour, "/sendgrid": day, "/telnyx": minute,
+		"/discord-events": 10 * minute,
+		"/stripe":         0, "/standard": 0, // each retry has a new timestamp
+		"/discord-interactions": 0, // Discord waits 3 s for the answer
+	}
+	g, _ := example(t)
+	began := time.Now()
+	for _, r := range testsender.Events("a", 0, began) {
+		route, err := g.Find("", r.To("http://a").URL.Path, http.MethodPost)
+		require.NoError(t, err)
+		if route.Webhook.Schemes[0].Timestamp == nil {
+			continue
+		}
+		require.Contains(t, retriesFor, route.Path, "for how long does this sender retry?")
+		verifyAfter := func(age time.Duration) error {
+			_, err := route.Webhook.Verify(r.To("http://a"), []byte(r.Body), began.Add(age))
+			return err
+		}
+		require.NoError(t, verifyAfter(retriesFor[route.Path]+minute), route.Path)
+		require.ErrorIs(t, verifyAfter(route.Retention), webhook.ErrSignature, "a copy for %s outlasts its record", route.Path)
+	}
+}
+
+func TestAToleranceThatOutlastsTheRecordCausesAWarning(t *testing.T) {
+	for settings, warns := range map[string]bool{
+		"webhook: slack, tolerance: 25h, retention: 1d": true, "webhook: slack, tolerance: 30d": true,
+		"webhook: slack, tolerance: 25h, retention: 2d": false, "webhook: slack, retention: 1m": false, "webhook: github, tolerance: 30d": false,
+	} {
+		g, err := read(t, "routes: [{upstream: 'http://a', secret-env: SET, "+settings+"}]")
+		require.NoError(t, err, settings)
+		require.Equal(t, warns, strings.Contains(strings.Join(g.Warnings, ""), "retention must be longer than tolerance"), settings)
+	}
+}
+
+func TestOnlyKnownValuesMakeANewEventOfAdyen(t *testing.T) {
+	_, judge := example(t)
+	_, judgeOfV08 := exampleWith(t, func(path string) []string { return map[string][]string{"/adyen": {"id-version: 1"}}[path] })
+	for _, c := range []struct{ eventCode, reason, commentsType, suffix string }{
+		{"CAPTURE", "Transaction Recaptured", "", ` reason="Transaction Recaptured"`},
+		{"CAPTURE", "Transaction Auto-recaptured", "preArbitration", ` reason="Transaction Auto-recaptured"`},
+		{"ISSUER_COMMENTS", "Transaction Recaptured", "preArbitration", " additionalData.issuerComments.type=preArbitration"},
+		{"CAPTURE", "Transaction Recaptured 2", "preArbitration", ""},
+		{"ISSUER_COMMENTS", "Transaction Recaptured", "chargeback", ""},
+		{"ISSUER_COMMENTS", "", "any other", ""},
+		{"AUTHORISATION", "Transaction Recaptured", "preArbitration", ""},
+	} {
+		inJSON := testsender.Adyen("p", c.eventCode, c.reason, c.commentsType, time.Now())
+		inForm := inJSON.With("Content-Type", "application/x-www-form-urlencoded")
+		inForm.Body = url.Values{
+			"pspReference": {"p"}, "merchantAccountCode": {"Shop"}, "merchantReference": {"r"}, "value": {"5"}, "currency": {"EUR"},
+			"eventCode": {c.eventCode}, "success": {"true"}, "reason": {c.reason}, "additionalData.issuerComments.type": {c.commentsType},
+			"additionalData.hmacSignature": regexp.MustCompile(`"hmacSignature":"(.*?)"`).FindStringSubmatch(inJSON.Body)[1:],
+		}.Encode()
+		for amount, r := range map[string]testsender.Request{"amount.value=5 amount.": inJSON, "value=5 ": inForm} {
+			ofV08 := c.eventCode + " pspReference=p success=true merchantAccountCode=Shop merchantReference=r " + amount + "currency=EUR"
+			before, err := judgeOfV08(r)
+			require.NoError(t, err)
+			after, err := judge(r)
+			require.NoError(t, err)
+			require.Equal(t, []string{ofV08, ofV08 + c.suffix}, []string{before.Key, after.Key})
+		}
+	}
+}
+
+func TestAnIDVersionNeedsTheIDsOfAdyen(t *testing.T) {
+	for settings, reason := range map[string]string{
+		"webhook: github, id-version: 2": "is only for adyen", "webhook: adyen, id-version: 2, id: digest": "and id exclude each other",
+		"webhook: adyen, id-version: 3": "must be",
+	} {
+		_, err := read(t, "routes: [{upstream: 'http://a', secret-file: "+testsender.File(t, testsender.Secret)+", "+settings+"}]")
+		require.ErrorContains(t, err, "id-version "+reason)
+	}
+}
+
+func TestAFulfillmentNoticeWithAnIDKeepsIt(t *testing.T) {
+	_, judge := example(t)
+	calls := testsender.Calls()
+	notice := calls[slices.IndexFunc(calls, func(r testsender.Request) bool { return r.Path == "/shopify" })]
+	event, err := judge(notice.With("X-Shopify-Webhook-Id", "w").With("X-Shopify-Topic", "t"))
+	require.NoError(t, err)
+	require.NotEmpty(t, event.Key)
+	_, err = judge(notice.With("X-Shopify-Hmac-Sha256", "AAAA"))
+	require.ErrorIs(t, err, webhook.ErrSignature)
 }

@@ -98,6 +98,9 @@ func (r *Route) naming() map[string]string {
 	if r.Webhook != nil && r.Webhook.Kind() != webhook.KindHMAC { // the kind decides whether an id has the body's digest
 		naming["proof"] = string(r.Webhook.Kind())
 	}
+	if r.Webhook != nil && r.Webhook.SeparatesSequels {
+		naming["id-version"] = r.hook.idVersion
+	}
 	if r.KeyFrom != nil {
 		naming["key-from"] = r.KeyFrom.String()
 		naming["key-header"] = "" // v0.5 compares only the settings that it knows, and must warn after a rollback

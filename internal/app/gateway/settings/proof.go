@@ -191,8 +191,13 @@ func (r *Route) hasPublicProof() bool {
 func (r *Route) checkAge(s *section) {
 	v := r.Webhook
 	hasTime := slices.ContainsFunc(v.Schemes, func(s webhook.Scheme) bool { return s.Timestamp != nil })
-	if r.hasPublicProof() && hasTime && v.Tolerance >= r.Retention {
-		s.fail("retention", "must be longer than tolerance, which is %v. Otherwise a copy of an event runs again when its record has expired", v.Tolerance)
+	const tooShort = "must be longer than tolerance, which is %v. Otherwise a copy of an event runs again when its record has expired"
+	switch {
+	case !hasTime || v.Tolerance < r.Retention:
+	case r.hasPublicProof():
+		s.fail("retention", tooShort, v.Tolerance)
+	case s.has("tolerance"): // v0.8 accepted this route, so it must still start
+		s.warn("retention", tooShort, v.Tolerance)
 	}
 	if r.Inbox.On && r.UpstreamSecret == "" && v.LosesProof() {
 		s.warn("inbox", "cannot renew this sender's signature or JWT, so a service that checks it refuses late events. Let the service check upstream-secret-env instead")

@@ -55,7 +55,7 @@ var examples = map[string]string{
 	"timestamp": `header:X-Timestamp; signed: "{timestamp}.{body}"`, "items": `events.*; signature: body:sig; signed: "{body:id}"; signature-header: ` + withoutName,
 
 	"token": "header:X-Gitlab-Token; signature-header: " + withoutName, "accept-if": "body:account=acct_1",
-	"public-key-file": "cert.pem; webhook: standard",
+	"public-key-file": "cert.pem; webhook: standard", "id-version": "2; webhook: adyen",
 
 	"ack-body": "Hello API Event Received", "upstream-secret-env": "SERVICE_AUTH", "upstream-secret-file": "service.secret",
 	"upstream-header": "X-Api-Key; upstream-secret-env: S",
@@ -147,7 +147,7 @@ func atAReload(name string) string {
 		return "confirm, if the route has an inbox"
 	case slices.ContainsFunc(changed.Warnings, func(w string) bool { return strings.HasPrefix(w, name+" ") }):
 		return "restart"
-	case slices.Contains(slices.Collect(maps.Keys(withFields.naming())), name), name == "auth-header":
+	case slices.Contains(slices.Collect(maps.Keys(withFields.naming())), name), name == "auth-header", name == "id-version":
 		return "confirm"
 	}
 	return ""

@@ -128,6 +128,7 @@ func (r *Route) topics() []Topic {
 			{"accept-if", "", "`CONDITIONS` such as body:account=acct_1 that identify your events. Each field must be signed, occur once, and have one of the values listed for it. Other events get 403", list(&h.accept, webhook.ParseCondition), webhooks},
 			{"tolerance", "", "`TIME` by which a signed timestamp may differ from the gateway's clock (default 5m, for paypal 4d, sns 1d, app-store 8d)", duration(&h.tolerance, 30*day), webhooks},
 			{"id", "", "`SELECTORS` of the event's id, such as header:NAME, body:FIELD, form:FIELD, query:NAME or digest. An event without its id gets 400", list(&h.scheme.ID, webhook.ParseSource), webhooks},
+			{"id-version", "1", "`VERSION` of the ids of adyen. With 2, a recapture and the comments of a pre-arbitration are new events, and no duplicates", oneOf(&h.idVersion, "1", "2"), webhooks},
 			{"id-scope", routing.PerEndpoint, "`SCOPE` of an event's id. With endpoint, an event runs once for each URL, and IP addresses and localhost count as one host. " +
 				"With route, it runs once for the whole route, and a duplicate at another URL gets 409", oneOf(&r.IDScope, routing.PerEndpoint, routing.PerRoute), webhooks},
 			{"public-url", "", "`URL` that the sender calls, if the sender signs the URL and a proxy changes it. For a route such as /sms/{tenant}, end it before the parameter", one(&h.publicURL, publicURL), webhooks},

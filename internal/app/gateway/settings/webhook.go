@@ -23,6 +23,7 @@ type hook struct {
 	pass                         []webhook.Condition
 	secretEncoding               string
 	idPlaces                     []string // as the user wrote them
+	idVersion                    string
 	secretVariables, secretFiles []string
 	keyFiles                     []string
 	token                        string // a selector, or basic
@@ -34,6 +35,12 @@ func (r *Route) finishWebhook(s *section, getenv func(string) string) {
 	h.idPlaces, r.givenInboxName = splitAtCommas(s.given["id"].texts), r.InboxName()
 	r.Webhook = &webhook.Verifier{Sender: h.sender(s), Name: h.name, Root: r.Stem(), PublicURL: h.publicURL, AcceptIf: h.accept}
 	r.Webhook.Tolerance = cmp.Or(h.tolerance, r.Webhook.UsualTolerance, 5*time.Minute)
+	r.Webhook.SeparatesSequels = h.idVersion == "2"
+	if s.has("id-version") && r.Webhook.Schemes[0].Sequels == nil {
+		s.fail("id-version", "is only for adyen. Remove it")
+	} else if s.has("id-version") && s.has("id") {
+		s.fail("id-version", "and id exclude each other. Remove one")
+	}
 	if r.Mode == Strict {
 		s.fail("mode", "must be lease or hold for webhooks. In strict mode a failed delivery would never run")
 	}

@@ -52,7 +52,7 @@ func (s sample) check(t *testing.T, v *webhook.Verifier, h func() hash.Hash, sec
 	require.Equal(t, strings.Replace(s.key, "DIGEST", fmt.Sprintf("%x", sha256.Sum256([]byte(s.body))), 1), event.Key, "%v", s)
 	_, err = verify("forged", 0)
 	require.ErrorIs(t, err, webhook.ErrSignature, "%v", s)
-	_, err = verify(secret, time.Hour)
+	_, err = verify(secret, v.Tolerance+time.Hour)
 	require.Equal(t, v.Schemes[0].Timestamp != nil, err != nil, "%v", s)
 
 	r, body, err := v.NewRequest(t.Context(), "http://a.example/in", webhook.Sample{}, sent)
@@ -96,7 +96,7 @@ func TestTheCustomHMACsOfTheExample(t *testing.T) {
 		{"/mailgun", "", `{"signature":{"timestamp":"1700000000","token":"t","signature":"HEX"},"event-data":{"id":"e","timestamp":1.5}}`, "1700000000t", "e 1.5"},
 		{"/mux", "mux-signature: t=1700000000,v1=HEX", `{"id":"e"}`, "1700000000.BODY", "e"},
 		{"/mux", "mux-signature: t=1700000000123, v1=HEX", `{"id":"e"}`, "1700000000123.BODY", "e"}, // as WorkOS writes it
-		{"/mollie", "X-Mollie-Signature: sha256=00\nX-Mollie-Signature: sha256=HEX", `{"id":"e"}`, "BODY", "e"},
+		{"/mollie", "X-Mollie-Signature: sha256=00\nX-Mollie-Signature: sha256=HEX", `{"id":"e","entityId":"p"}`, "BODY", "e p p"},
 		{"/razorpay", "X-Razorpay-Signature: HEX\nx-razorpay-event-id: e", "{}", "BODY", "e DIGEST"},
 		{"/recurly", "Recurly-Signature: 1700000000123,00,HEX\nRecurly-Notification-Id: e", "{}", "1700000000123.BODY", "e DIGEST"},
 		{"/lemonsqueezy", "X-Signature: HEX", "{}", "BODY", "DIGEST"},

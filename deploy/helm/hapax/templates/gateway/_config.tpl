@@ -12,7 +12,7 @@
 {{/* A line for each text that Helm has read as a boolean or a number. The chart cannot know whether 007 or 7 was written. */}}
 {{- define "hapax.misreadSettings" -}}
 {{- $switches := "^(trust-forwarded|upgrade-marks|rewrite-host|pass|upstream-probe|upstream-receipt|store-body|optional|null-is-missing|inbox|keep-delivered|verbatim-scope)$" }}
-{{- $numbers := "^(max-.*|concurrency|nothing-done-on|unknown-on|stop-delay)$" }}
+{{- $numbers := "^(max-.*|concurrency|id-version|nothing-done-on|unknown-on|stop-delay)$" }}
 {{- $config := include "hapax.gatewayConfig" . | fromYaml }}
 {{- range $section := append ($config.routes | default list) (omit $config "routes") }}
   {{- range $setting, $value := $section }}
