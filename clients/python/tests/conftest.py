@@ -10,7 +10,7 @@ import redis.asyncio
 from kit import PROGRAMS, ROOT, TIMEOUT, Clock, Proxy, Server
 
 import hapax
-from hapax import _clock, _log, _sharing
+from hapax import _clock, _exit, _log, _sharing
 from hapax._renewer import Renewer
 from hapax.testing import MemoryStore
 
@@ -43,6 +43,7 @@ def session_clock():
 def clock(session_clock):
     yield session_clock
     session_clock.stop_threads()
+    _exit._unsent.clear()  # no thread sends them any more
 
 
 @pytest.fixture(autouse=True)

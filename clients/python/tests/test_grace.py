@@ -9,18 +9,20 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 import redis.asyncio
-from celery import Celery
-from celery.exceptions import Retry
+from celery import Celery, signals
+from celery.exceptions import Reject, Retry
 from kit import HOUR, TIMEOUT, Process, Server, end_lease, eventually, never, patient, warnings_fail
 
 import hapax
 from hapax import asgi, wsgi
+from hapax._celery_reconcile import reconcile_in_background
 from hapax._connection import block
 from hapax._run import Run
-from hapax.celery import IdempotentTask, _reconcile_in_background
+from hapax.celery import IdempotentTask
 
 MODES = pytest.mark.parametrize("mode", ["hold", "lease"])
 
@@ -137,6 +139,104 @@ def test_a_task_goes_back_into_its_queue_for_at_most_a_second(proxy, db, key, gr
     assert deliver() == (60, 0)
 
 
+class Delivered:
+    """A task in a process that has seen its worker start. Each claim takes 400 ms on the package's clock."""
+
+    def __init__(self, proxy, clock, key, conf=(), flags=(), message=(None, None), **options):
+        self.app, self.message = Celery(broker="memory://", set_as_current=False), message
+        self.app.conf.update(conf)
+        self.record, client = f"hapax:celery:{key}:1", patient(redis.Redis("127.0.0.1", proxy.port))
+        options = {"hapax_lease": HOUR, "hapax_mode": "lease", "shared": False, "lazy": False, **options}
+        self.task = self.app.task(name=key, base=IdempotentTask, hapax=client, **options)(pay)
+        self.worker = Mock(app=self.app, **{"time_limit": None, "soft_time_limit": None, **dict(flags)})
+        signals.worker_init.send(self.worker)
+        proxy.before_reply = lambda request: b"CLAIM" in request and clock.skip(0.4)
+
+    def __call__(self):
+        self.task.push_request(id="1", args=[], kwargs={}, called_directly=False, timelimit=self.message)
+        try:
+            return self.task()
+        except Retry:
+            return "requeued"
+        finally:
+            self.task.pop_request()
+
+
+def pay():
+    return "paid"
+
+
+def graces(proxy):
+    return [int(request.split()[-1]) for request in claims(proxy)]
+
+
+def test_a_task_without_a_limit_waits_in_the_worker(proxy, clock, db, key):
+    deliver = Delivered(proxy, clock, key, hapax_grace=0.2)
+    cut_off_owner(db, deliver.record, "lease")
+    assert deliver() == "paid" and set(graces(proxy)) == {200}
+
+
+@pytest.mark.parametrize(
+    "limits",
+    [
+        {"time_limit": 3},
+        {"soft_time_limit": 3, "time_limit": HOUR},
+        {"message": (3, None), "time_limit": HOUR},
+        {"message": (None, 3)},
+        {"conf": {"task_time_limit": 3}},
+        {"conf": {"task_soft_time_limit": 3}},
+        {"flags": {"time_limit": 3}},
+        {"flags": {"soft_time_limit": 3}, "time_limit": HOUR},
+    ],
+    ids=str,
+)
+def test_a_task_waits_for_a_third_of_its_shortest_limit(proxy, clock, db, key, limits):
+    deliver = Delivered(proxy, clock, key, **limits)
+    cut_off_owner(db, deliver.record, "lease")
+    assert deliver() == "requeued"
+    first, *others = graces(proxy)
+    assert first == 10_000 and 1 <= len(others) <= 3 and min(others) > first
+
+
+@MODES
+def test_a_task_with_a_limit_leaves_the_work_to_its_next_delivery(proxy, clock, db, key, mode):
+    reconciles = {"hapax_reconcile": lambda self, attempt: hapax.Happened("paid"), "hapax_reconcile_after": 0}
+    options = reconciles if mode == "hold" else {}
+    deliver = Delivered(proxy, clock, key, time_limit=HOUR, hapax_grace=0.3, hapax_mode=mode, **options)
+    proxy.before_reply = lambda request: None
+    cut_off_owner(db, deliver.record, mode)
+    assert [deliver(), deliver()] == ["requeued", "paid"]
+
+
+@pytest.mark.parametrize(
+    ("words", "end", "state"),
+    [
+        (["ABANDON"], "requeued", "released"),
+        (["RENEW", 1], "requeued", "unknown"),
+        (["RENEW", 60_000_000], "requeued", "claimed"),
+        (["ACCEPT", "RESULT", '"first"'], "first", "accepted"),
+    ],
+)
+def test_an_owner_comes_back_while_a_task_with_a_limit_waits(proxy, clock, db, key, words, end, state):
+    options = {"hapax_mode": "hold", "hapax_reconcile": lambda self, attempt: hapax.Happened("asked")}
+    deliver = Delivered(proxy, clock, key, time_limit=HOUR, hapax_reconcile_after=0, **options)
+    token = cut_off_owner(db, deliver.record, "hold")
+    at_third_claim(proxy, lambda: db.execute_command("DEDUP", deliver.record, words[0], token, *words[1:]))
+    assert deliver() == end
+    eventually(lambda: patient(db).dedup_info(deliver.record, tokens=True)["state"] == state)
+
+
+@pytest.mark.parametrize("acks_late", [True, False])
+def test_a_task_whose_message_cannot_be_published(proxy, clock, db, key, monkeypatch, acks_late):
+    deliver, pauses = Delivered(proxy, clock, key, acks_late=acks_late), []
+    patient(db).dedup_claim(deliver.record, HOUR)
+    monkeypatch.setattr("hapax._celery_requeue.time", SimpleNamespace(sleep=pauses.append))
+    monkeypatch.setattr(deliver.app.amqp, "send_task_message", Mock(side_effect=OSError("the broker is full")))
+    with pytest.raises(Reject if acks_late else OSError, match="the broker is full") as raised:
+        deliver()
+    assert not acks_late or (raised.value.requeue and pauses == [1])
+
+
 @warnings_fail
 def test_a_task_keeps_its_own_names_that_resemble_grace(db):
     options = {"hapax_trace": True, "grace": 5, "shared": False, "lazy": False}
@@ -212,7 +312,7 @@ def test_the_grace_periods_of_crashed_jobs_run_side_by_side(db, key, monkeypatch
     monkeypatch.setattr("hapax._sweep._MAX_WAITS", 2)
     monkeypatch.setattr(Run, "wait_for_owner", wait_in_pairs)
     with contextlib.closing(client):
-        _reconcile_in_background(app, client)
+        reconcile_in_background(app, client)
         eventually(lambda: all(client.dedup_info("hapax:" + job)["state"] == "accepted" for job in jobs))
     assert asked == [2, 2, 4, 4]
 

@@ -37,11 +37,14 @@ def test_install(tmp_path, server, key):
         "\n".join(blocks).replace("redis.Redis()", f"redis.Redis.from_url({server.url!r})").replace("order-7", key)
     )
     (tmp_path / "test_readme.py").write_text(f"""
-import pytest, types
+import celery, pytest, types
 from decimal import Decimal
 from uuid import UUID
 bank = types.SimpleNamespace(refund=lambda id, amount: amount)
+app = celery.Celery()
 {example}
+def test_the_task(hapax_store):
+    assert pay(UUID(int=1), 5) == f"paid 5 for celery:pay:{{UUID(int=1)}}"
 def test_the_package(hapax_operation):
     assert hapax.__file__.startswith({str(target)!r})
     assert (value, replayed, hapax.current_operation()) == ("paid 5 for {key}", False, hapax_operation)

@@ -202,7 +202,7 @@ celery.signals.worker_process_init.connect(lambda **_: pay.hapax.close(), weak=F
 """
 
 
-def test_row_not_retried(server, db, key, tmp_path):
+def test_row_not_retried(server, db, key, tmp_path, capfd):
     (tmp_path / "lonely.py").write_text(WORKER)
     flags = "--concurrency=1", "--without-mingle", "--without-gossip", "--without-heartbeat"
     command = sys.executable, "-m", "celery", "--workdir", tmp_path, "-A", "lonely", "worker", *flags
@@ -219,6 +219,7 @@ def test_row_not_retried(server, db, key, tmp_path):
         eventually(lambda: not db.keys(b"*" + key.encode() + b"*\xffjob*"))  # no arguments stay behind
     assert json.loads(client.dedup_info(names["paid"], tokens=True)["result"]) == [key, "shop"]
     assert db.get("runs:" + key) == b"3"
+    assert f"task_id='{key}unpaid'" in capfd.readouterr().err  # the only safe way to send the task again
 
 
 def test_a_worker_with_threads_asks_until_it_stops(db, proxy, key, caplog):

@@ -132,6 +132,7 @@ class Client:
         nothing_done_on: ErrorClasses = (),
         returns: object = None,
         verbatim_key: bool = False,
+        _requeue_after_s: float | None = None,  # only for hapax.celery
     ) -> Result[T]:
         """Call `fn` once for this key, and give its value to every caller until `retention` has passed.
 
@@ -187,6 +188,7 @@ class Client:
             nothing_done_on=nothing_done_on,
             returns=returns,
             verbatim_key=verbatim_key,
+            requeue_after_s=_requeue_after_s,
         )
         attempt = block(run.begin(key, fn, fingerprint))
         if isinstance(attempt, Result):

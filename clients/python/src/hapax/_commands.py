@@ -110,6 +110,9 @@ class Commands:
 
         Return False if `timeout` has passed first. It does not keep new operations from beginning, but a retry that
         waits for the owner of an ended lease gets InProgress.
+
+        Without this call, a process that ends normally waits up to 25 seconds for its results, and logs the key of each
+        that is left. A process that a signal or `os._exit` ends cannot do that.
         """
         if not seconds(timeout) >= 0:
             raise ValueError(f"timeout must be 0 or more, not {timeout!r}")

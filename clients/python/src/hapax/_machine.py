@@ -82,6 +82,7 @@ class Call(NamedTuple):
     limit_ms: float  # after this time, the reply is NO_REPLY
     attempt: int  # each number needs its own random id
     resent: bool  # an earlier claim of this attempt got no reply
+    only_counts: bool = False  # the claim must not take the key when the grace period is over
 
 
 class Reply(NamedTuple):
@@ -93,6 +94,7 @@ class Reply(NamedTuple):
 
 class _Phase(Enum):
     CLAIMING = auto()
+    COUNTING = auto()  # a job advances the grace period before it goes back into its queue
     RECONCILING = auto()  # the claim has met an unknown outcome
     WORKING = auto()
     SETTLING = auto()
@@ -117,6 +119,7 @@ class Machine:
         self._lease_from = now  # the lease began at this time or later
         self._deadline = now + timeout_ms  # of the retries
         self._wait_end = now + options.wait_ms
+        self._count_end = now
         self._watch_end: float | None = None  # of the watch for a late claim
         self._attempt = 0
         self._unanswered = False  # a claim of this attempt, or while settling any call, has got no reply
@@ -155,13 +158,16 @@ class Machine:
         if claims and not self._unanswered:
             self._lease_from = now
         self._sent_at, self.due = now, None
-        return Call(self._step, self._limit_ms(now), self._attempt, claims and self._unanswered)
+        only_counts = self._phase is _Phase.COUNTING
+        return Call(self._step, self._limit_ms(now), self._attempt, claims and self._unanswered, only_counts)
 
     def receive(self, now: float, reply: Reply) -> None:
         """Take the reply to the last call."""
         match self._phase:
             case _Phase.CLAIMING:
                 self._claimed(now, reply.kind)
+            case _Phase.COUNTING:
+                self._counted(now, reply.kind)
             case _Phase.RECONCILING:
                 self._reconciled(now, reply)
             case _Phase.WORKING:
@@ -213,7 +219,10 @@ class Machine:
             # shows whether the claim holds the key.
             if kind is Kind.BROKEN or (kind is Kind.REFUSED and not self._unanswered) or not self._retry(now):
                 self._refuse(now, Outcome.UNAVAILABLE)
-        elif kind is Kind.LAPSED and not self._options.requeues:
+        elif kind is Kind.LAPSED and (requeue_after_ms := self._options.requeue_after_ms) is not None:
+            self._phase, self._count_end = _Phase.COUNTING, now + min(requeue_after_ms, self._options.claim_grace_ms)
+            self._count(now)
+        elif kind is Kind.LAPSED:
             # Wait out the grace period even beyond the caller's `wait`. Otherwise each crash would cost a retry.
             self.due = now + self._longer_pause(_MAX_WAIT_PAUSE_MS)
             self._deadline = self.due + self._timeout_ms
@@ -226,13 +235,31 @@ class Machine:
         elif kind is Kind.STALE:  # the claim was lost before the work began
             self._attempt, self._unanswered = self._attempt + 1, False
             self._wait(now)
-        elif kind in (Kind.RUNNING, Kind.LAPSED):
+        elif kind is Kind.RUNNING:
             self._wait(now)
         elif self._options.reconciles and not self._asked:
             self._phase, self._asked = _Phase.RECONCILING, True
             self._start(now, Step.LOOK)
         else:
             self._refuse(now, Outcome.UNKNOWN)
+
+    def _counted(self, now: float, kind: Kind) -> None:
+        """The job has used up some of its time, so it neither works nor asks the reconciler in this delivery."""
+        if kind is Kind.LAPSED:
+            self._count(now)
+        elif kind is Kind.DONE:
+            self._finish(Outcome.REPLAY)
+        else:  # a claim succeeds if the owner has come back and has released the key
+            self._unanswered |= kind in (Kind.NO_REPLY, Kind.GRANTED)
+            self._refuse(now, Outcome.UNAVAILABLE if kind.failed else Outcome.IN_PROGRESS)
+
+    def _count(self, now: float) -> None:
+        """Claim again, and a last time at the end of the count."""
+        if now >= self._count_end:
+            self._refuse(now, Outcome.IN_PROGRESS)
+        else:
+            self.due = min(now + self._longer_pause(_MAX_WAIT_PAUSE_MS), self._count_end)
+            self._deadline = self.due + min(self._timeout_ms, self._options.requeue_after_ms or 0)
 
     def _granted(self, now: float, kind: Kind) -> None:
         """Start the work. After a late grant, the key may have another owner, so a renewal must confirm it first."""

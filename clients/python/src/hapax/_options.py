@@ -26,14 +26,6 @@ DEFAULT_PREFIX = "hapax:"
 DEFAULT_TIMEOUT: Seconds = 5
 
 
-class _Requeue(int):
-    pass
-
-
-REQUEUE = _Requeue(0)
-"""As `wait`: the caller is a job that goes back into its queue, so it does not even wait for a grace period."""
-
-
 def seconds(value: Seconds) -> float:
     if isinstance(value, timedelta):
         return value.total_seconds()
@@ -56,7 +48,12 @@ class Options:
     reconcile_after_ms: float
     reconciles: bool
     grace_ms: int = _MAX_GRACE_S * 1000  # a shorter lease takes its place
-    requeues: bool = False
+    # For a job with a time limit: it spends at most so much of a grace period here, and then goes back into its queue.
+    requeue_after_ms: float | None = None
+
+    @property
+    def claim_grace_ms(self) -> int:
+        return min(self.lease_ms, self.grace_ms)
 
     @property
     def claim_retention_ms(self) -> int:
@@ -89,6 +86,7 @@ def checked_options(
     reconcile_after: Seconds,
     reconciles: bool,
     grace: Seconds = DEFAULT_GRACE,
+    requeue_after_s: float | None = None,
 ) -> Options:
     """Convert what the user has set. An error names the option."""
     if mode not in ("hold", "lease", "strict"):
@@ -120,7 +118,8 @@ def checked_options(
         )
     wait_ms, after_ms = seconds(wait) * 1000, seconds(reconcile_after) * 1000  # both may be infinite
     times_ms = ms(lease), ms(retention), ms(unknown_retention), wait_ms, after_ms
-    return Options(mode, *times_ms, reconciles, ms(grace), wait is REQUEUE)
+    requeue_after_ms = None if requeue_after_s is None else requeue_after_s * 1000
+    return Options(mode, *times_ms, reconciles, ms(grace), requeue_after_ms)
 
 
 _CONSTANT = frozenset((type(None), bool, int, float, str, timedelta))

@@ -9,7 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable
 from typing import NamedTuple
 
-from . import _clock
+from . import _clock, _exit
 from ._errors import (
     HapaxError,
     InProgress,
@@ -136,6 +136,7 @@ class Runner:
         while self.process.active:
             self.end_grace_waits()
             if _clock.now_ms() >= deadline:
+                _exit.give_up(self.process.active.copy())  # the program has said how long it can wait
                 return False
             await _clock.sleep(_POLL_S, self.is_async)
         await self.wait_for_notes(deadline)
@@ -273,6 +274,7 @@ class Attempt:
         store, spec, limit_ms = self._runner.store, self.spec, call.limit_ms
         match call.step:
             case Step.CLAIM:
+                spec = dataclasses.replace(spec, only_counts=True) if call.only_counts else spec
                 self._record = await store.claim(spec, self._ids[call.attempt], call.resent, limit_ms)
                 return self._record.reply
             case Step.LOOK:
@@ -305,15 +307,20 @@ class Attempt:
         async def send() -> None:
             with contextlib.suppress(Exception):  # for example from the user's credential provider
                 await runner.store.note_failure(self.spec, self._record, kind, error_type or "", runner.timeout_ms)
+            forget()
+
+        def forget() -> None:
             runner.process.noting.discard(self)
+            _exit.discard(send)
 
         runner.process.noting.add(self)
+        _exit.add(send)
         try:
             runner.process.renewer.add(
                 Job(send, _clock.now_ms(), key=self.spec.key, limit_ms=runner.background_limit_ms)
             )
         except RuntimeError:  # no thread can start, as while Python exits
-            runner.process.noting.discard(self)
+            forget()
 
     def _start_renewing(self) -> None:
         machine, own, operation = self._machine, self._record, self.operation
@@ -374,7 +381,9 @@ class Attempt:
         if self._machine.in_backlog:
             process.backlog_bytes[self] = _CALL_BYTES + len(self._result)
             process.active.add(self)
+            _exit.add(self, self.spec.key, has_result=bool(self._result))
         else:
+            _exit.discard(self)
             process.backlog_bytes.pop(self, None)
             process.active.discard(self)
 

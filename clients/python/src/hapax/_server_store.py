@@ -19,6 +19,7 @@ from ._stored import Reason, encode_done
 _MAX_LABEL_BYTES = 512
 _MAX_OWNER_LABEL_BYTES = 95
 _OPTION_RETRY_MS = 60_000  # then an older server may have been upgraded
+_ENDLESS_GRACE_MS = 604_800_000  # the server's maximum
 _NO_GRACE = (
     "The server is too old for DEDUP CLAIM with GRACE. After a network outage that outlasts a lease, an operation "
     "can run twice. Upgrade the server"
@@ -73,7 +74,7 @@ class ServerStore:
         options = spec.options
         retention_ms = options.claim_retention_ms if self._retain_refused_at is None else options.retention_ms
         state, *rest = await self._send_with_grace(
-            min(options.lease_ms, options.grace_ms),
+            _ENDLESS_GRACE_MS if spec.only_counts else options.claim_grace_ms,
             limit_ms,
             *(b"DEDUP", spec.key, b"CLAIM", options.lease_ms, b"RETAIN", retention_ms),
             *[b"FINGERPRINT", spec.fingerprint] * bool(spec.fingerprint),

@@ -17,6 +17,7 @@ class Spec:
     label: str
     options: Options
     forgets: bool = False  # after nothing was done, the next attempt may have another fingerprint
+    only_counts: bool = False  # a claim advances the grace period, but does not act when that is over
 
 
 class Record(NamedTuple):
