@@ -23,9 +23,9 @@ func dropClosed(ctx context.Context, rdb redis.UniversalClient, key string) {
 	if !ok || client.Options().TLSConfig == nil {
 		return
 	}
+	p := newProbe(client)
 	for range client.PoolStats().IdleConns {
-		err := client.Process(ctx, Once{redis.NewCmd(ctx, "ping")})
-		if !wasClosed(err) {
+		if !wasClosed(p.ping(ctx)) {
 			return
 		}
 	}

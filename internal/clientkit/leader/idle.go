@@ -50,10 +50,9 @@ func closeIdle(rdb redis.UniversalClient, key string, began time.Time) {
 	}
 	hang.CloseIdle(client, began, func() []func(context.Context) {
 		ping := func(ctx context.Context) redis.Cmder { return Once{redis.NewCmd(ctx, "ping", unwritable{})} }
-		alone := func(ctx context.Context) { _ = client.Process(ctx, ping(ctx)) }
-		inPipeline := func(ctx context.Context) {
-			_, _ = client.Pipelined(ctx, func(pipe redis.Pipeliner) error { return pipe.Process(ctx, ping(ctx)) })
-		}
+		p := newProbe(client)
+		alone := func(ctx context.Context) { _ = p.alone(ctx, ping(ctx)) }
+		inPipeline := func(ctx context.Context) { _ = p.inPipeline(ctx, []redis.Cmder{ping(ctx)}) }
 		stats := client.PoolStats()
 		closers := slices.Repeat([]func(context.Context){alone}, int(stats.IdleConns))
 		if stats.PipelineStats != nil { // pipelines have a pool of their own

@@ -106,7 +106,7 @@ func found(ctx context.Context, rdb redis.UniversalClient, key string, err error
 	reload(ctx, cluster)
 	node, err := cluster.MasterForKey(ctx, key) // other groups may be down (E6)
 	if err == nil {
-		err = node.Process(ctx, Once{redis.NewCmd(ctx, "ping")})
+		err = newProbe(node).ping(ctx)
 	}
 	return err == nil || HasCode(err, "NOPERM", "BUSY") || errors.Is(err, ErrOutageEnded)
 }

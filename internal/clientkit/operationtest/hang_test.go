@@ -2,6 +2,7 @@ package operationtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -154,5 +155,47 @@ func TestAHungLeaderCostsNoLease(t *testing.T) {
 			time.Sleep(75 * time.Second)
 		})
 		require.NotZero(t, hangs.Dropped.Load())
+	})
+}
+
+// breaker counts failures, as a Limiter and as a hook. Users build circuit breakers in both ways.
+type breaker struct{ reported, hooked atomic.Int64 }
+
+func (*breaker) Allow() error { return nil }
+
+func (b *breaker) ReportResult(err error) { _ = countFailure(&b.reported, err) }
+
+func (*breaker) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (b *breaker) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error { return countFailure(&b.hooked, next(ctx, cmd)) }
+}
+
+func (b *breaker) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error { return countFailure(&b.hooked, next(ctx, cmds)) }
+}
+
+func countFailure(failures *atomic.Int64, err error) error {
+	if _, replied := errors.AsType[redis.Error](err); err != nil && !replied {
+		failures.Add(1)
+	}
+	return err
+}
+
+func TestACircuitBreakerSeesOnlyTheRealTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var firewall testserver.Firewall
+		var b breaker
+		server := steeredServer(t)
+		rdb := connect(t, firewall.Around(server.Dial), true)
+		rdb.Options().Limiter = &b
+		rdb.AddHook(&b)
+		fillPool(t, rdb)
+		_, err := rdb.Pipelined(t.Context(), func(pipe redis.Pipeliner) error { return pipe.Ping(t.Context()).Err() })
+		require.NoError(t, err)
+		runsOnce(t, hapax.New(rdb), hapax.New(connect(t, server.Dial, true)), firewall.Forget)
+		require.EqualValues(t, 1, b.reported.Load())
+		require.EqualValues(t, 1, b.hooked.Load())
+		require.Same(t, &b, rdb.Options().Limiter)
 	})
 }
