@@ -157,7 +157,7 @@ func (c *Client) Run(ctx context.Context, key string, fn func(context.Context, *
 func (c *Client) Drain(ctx context.Context) error { return c.runner.Drain(ctx) }
 
 // Close ends the goroutines of Run, and waits for them. A value that waits for the server gets one more try. If that
-// fails, Close returns [ErrNotRecorded], so call Drain first. Later calls of Run get [ErrStoreUnavailable].
+// fails, Close returns [ErrNotRecorded] with the keys, so call Drain first. Later calls of Run get [ErrStoreUnavailable].
 //
 // Close neither waits for functions that still run, nor closes the go-redis client.
 func (c *Client) Close() error {

@@ -75,7 +75,7 @@ type Consumer struct {
 // If fn succeeded and the store does not answer, the outcome is OutcomeUncertain. The Consumer
 // then goes on with steps 3 and 4 in the background, for up to a day. If the store has lost the claim,
 // the Consumer claims the key again, only to accept it.
-// While 4,096 messages wait like this, Handle refuses new ones.
+// While 4,096 messages wait like this, Handle refuses new ones. [Consumer.Drain] waits for them.
 //
 // The key is any non-empty UTF-8 text without NUL. The claim has no timeout of its own, so give ctx
 // a deadline. If the claim fails, the key may stay claimed until the lease ends. If ctx ends while
@@ -94,14 +94,24 @@ func (c *Consumer) Handle(ctx context.Context, key string, record audit.Record, 
 	if err := c.prepare(key, &record, fn); err != nil {
 		return OutcomeUnclaimed, err
 	}
-	c.first.Do(func() {
-		c.runner = new(operation.Runner)
-		if h, ok := c.Store.(*Hapax); ok {
-			c.runner.GroupOf = leader.Groups(h.client.Redis(), h.prefix)
-		}
-	})
+	c.first.Do(c.makeRunner)
 	e := &exchange{consumer: c, key: key, record: record.Clone(), parent: ctx}
 	return e.handle(fn)
+}
+
+// Drain waits until no handler runs, and every handled message is accepted. Call it at shutdown, before you close the
+// store's client and the Audit sink: a message with OutcomeUncertain is accepted only in the background, and would be
+// handled again. If ctx ends first, the error names each key that is left.
+func (c *Consumer) Drain(ctx context.Context) error {
+	c.first.Do(c.makeRunner)
+	return c.runner.DrainOrName(ctx)
+}
+
+func (c *Consumer) makeRunner() {
+	c.runner = new(operation.Runner)
+	if h, ok := c.Store.(*Hapax); ok {
+		c.runner.GroupOf = leader.Groups(h.client.Redis(), h.prefix)
+	}
 }
 
 // prepare finds mistakes that would fail every attempt. It runs before the handler, because

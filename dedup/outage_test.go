@@ -153,3 +153,24 @@ func TestLateAcceptThatFailsIsLogged(t *testing.T) {
 		})
 	}
 }
+
+func TestDrainWaitsForTheAccept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newFaulty(map[string]fault{"accept": outage(10*lease, false)})
+		ending := &dedup.Consumer{Store: store}
+		require.NoError(t, ending.Drain(t.Context()), "it has handled nothing")
+		var runs atomic.Int64
+		outcome, _ := ending.Handle(t.Context(), key, audit.Record{}, works(&runs, time.Second))
+		require.Equal(t, dedup.OutcomeUncertain, outcome)
+
+		ctx, cancel := context.WithTimeout(t.Context(), lease)
+		defer cancel()
+		err := ending.Drain(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, key)
+
+		require.NoError(t, ending.Drain(t.Context()))
+		outcome, _ = (&dedup.Consumer{Store: store}).Handle(t.Context(), key, audit.Record{}, works(&runs, 0))
+		require.Equal(t, dedup.OutcomeDuplicate, outcome)
+	})
+}

@@ -28,6 +28,8 @@ type backend struct {
 	check func(*Config) error
 	// anyRetention is true if the store can keep a record for longer than a server does.
 	anyRetention bool
+	// runners is for Drain.
+	runners runners
 }
 
 func (b *backend) parts() *backend { return b }

@@ -52,7 +52,7 @@
 //
 // If the handler has run, but its response cannot be stored, the client gets 503 not-recorded,
 // unless [Config.SendUnrecorded] is set. Unsaved responses are queued in memory, and retried every
-// second until [Config.Retention] has passed. When the queue reaches 64 MiB, new requests get 503.
+// second until [Config.Retention] has passed. When the queue reaches 64 MiB, new requests get 503. At shutdown, [Drain] waits for the queue.
 //
 // After an outage longer than the lease, running handlers get a grace period to renew their leases.
 // A retry waits for that period to end, even if its client disconnects. If you call

@@ -43,6 +43,7 @@ func New(b Backend, c Config) (func(http.Handler) http.Handler, error) {
 		return nil, errors.New("httpidem: Config.Reconcile needs hold mode")
 	}
 	in := &instance{Config: c, backend: b, service: c.service(b.parts()), methodsChosen: methodsChosen}
+	b.parts().runners.add(in.service.Runner)
 	if c.Scope != nil && !c.mayCompareHost() {
 		in.hosts = new(recentHosts)
 	}

@@ -229,7 +229,8 @@ func (c claiming) Claim(ctx context.Context, q *operation.Request, a operation.A
 }
 
 func withClaim(b Backend, claim claimFunc) Backend {
-	changed := *b.parts()
+	p := b.parts()
+	changed := backend{mode: p.mode, records: p.records, server: p.server, check: p.check, anyRetention: p.anyRetention}
 	changed.store = func(h compat.HTTP) operation.Store { return claiming{b.parts().store(h), claim} }
 	return &changed
 }

@@ -8,14 +8,13 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/httpidem"
 )
 
 // newAPI returns the handler of all requests. Authentication is outside, so that a refused
 // request does not use up a key. Inside, each payment is made once.
-func newAPI(client *hapax.Client, b *bank) (http.Handler, error) {
-	once, err := httpidem.New(httpidem.Hold(client), httpidem.Config{
+func newAPI(records httpidem.Backend, b *bank) (http.Handler, error) {
+	once, err := httpidem.New(records, httpidem.Config{
 		Scope: func(r *http.Request) (string, error) { return account(r), nil },
 		Observe: func(_ *http.Request, e httpidem.Event) {
 			if e.Err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/hapaxkv/hapax"
+	"github.com/hapaxkv/hapax/httpidem"
 )
 
 func main() {
@@ -39,7 +40,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 
 	rdb := redis.NewClient(&redis.Options{Addr: *server, ContextTimeoutEnabled: true})
 	defer rdb.Close()
-	api, err := newAPI(hapax.New(rdb), new(bank))
+	records := httpidem.Hold(hapax.New(rdb))
+	api, err := newAPI(records, new(bank))
 	if err != nil {
 		return err
 	}
@@ -56,6 +58,12 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	case err := <-served:
 		return err
 	case <-ctx.Done():
-		return srv.Shutdown(context.WithoutCancel(ctx))
 	}
+	if err := srv.Shutdown(context.WithoutCancel(ctx)); err != nil {
+		return err
+	}
+	// If the server was unreachable, some responses may exist only in this process.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
+	defer cancel()
+	return httpidem.Drain(ctx, records)
 }

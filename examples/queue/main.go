@@ -67,5 +67,9 @@ func run(ctx context.Context, args []string, out io.Writer) (err error) {
 		out:      out,
 	}
 	fmt.Fprintf(out, "waiting for messages in %s\n", messages)
-	return w.work(ctx)
+	err = w.work(ctx)
+	// If the server was unreachable, a message may be paid but not accepted yet.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
+	defer cancel()
+	return errors.Join(err, consumer.Drain(ctx))
 }

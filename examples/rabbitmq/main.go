@@ -125,9 +125,12 @@ func consume(ctx context.Context) error {
 	}
 	handlers.Wait()
 	if ctx.Err() == nil {
-		return errors.New("RabbitMQ has closed the subscription")
+		err = errors.New("RabbitMQ has closed the subscription")
 	}
-	return nil
+	// If Hapax was unreachable, some receipts may exist only in this process. Close names those that are left.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
+	defer cancel()
+	return errors.Join(err, c.client.Drain(ctx), c.client.Close())
 }
 
 func main() {

@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"io"
 	"log"
@@ -55,5 +56,9 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		work:     *work,
 		out:      out,
 	}
-	return s.run(ctx)
+	err := s.run(ctx)
+	// If the server was unreachable, an order may be handled but not accepted yet.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 20*time.Second)
+	defer cancel()
+	return errors.Join(err, s.consumer.Drain(ctx))
 }

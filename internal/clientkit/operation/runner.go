@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 )
@@ -39,7 +41,7 @@ type Runner struct {
 	life       context.Context // ends with Close; nil until a goroutine needs it
 	end        context.CancelFunc
 	closed     bool
-	losses     int // calls of the backlog that Close has given up
+	lostKeys   []string // of the calls in the backlog that Close has given up
 }
 
 // ErrClosed is the reason for Unavailable after Close.
@@ -56,8 +58,8 @@ func (r *Runner) Close() error {
 	r.goroutines.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.losses > 0 {
-		return errors.Join(fmt.Errorf("operations whose end the store has not learned: %d", r.losses), r.backlogErr)
+	if len(r.lostKeys) > 0 {
+		return unsettled(r.lostKeys, r.backlogErr)
 	}
 	return nil
 }
@@ -86,7 +88,7 @@ func (r *Runner) noteLoss(o *Operation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if o.machine.InBacklog() {
-		r.losses++
+		r.lostKeys = append(r.lostKeys, o.request.Key)
 	}
 }
 
@@ -154,6 +156,22 @@ func (r *Runner) Drain(ctx context.Context) error {
 		return nil
 	}
 	return context.Cause(ctx)
+}
+
+// DrainOrName is Drain with an error for a log: it names the keys whose work still runs, or whose result is not stored.
+func (r *Runner) DrainOrName(ctx context.Context) error {
+	err := r.Drain(ctx)
+	if err == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return unsettled(slices.Collect(maps.Keys(r.open)), err)
+}
+
+func unsettled(keys []string, cause error) error {
+	slices.Sort(keys)
+	return errors.Join(fmt.Errorf("the store has not learned how these operations end: %q", keys), cause)
 }
 
 // enter decides whether an attempt may go to the store, and otherwise returns its answer. While another attempt of this

@@ -299,7 +299,8 @@ public final class Hapax implements AutoCloseable {
       Log.write(
           Level.WARNING,
           "Hapax is closed before the store knows how all operations have ended. They count as"
-              + " crashed. To wait longer, call drain first",
+              + " crashed. To wait longer, call drain first. Their keys: "
+              + session.guards.keySet(),
           null);
     }
     session.background.close();

@@ -23,6 +23,7 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.logging.Logger;
 import java.util.stream.IntStream;
@@ -211,6 +212,25 @@ class FaultsTest {
               .key();
         });
     closer.join();
+  }
+
+  @Test
+  void closeNamesTheKeyOfAnUnstoredValue() {
+    var store = new MemoryStore();
+    Hapax hapax = Hapax.builder(store).storeTimeout(Duration.ofMillis(200)).build();
+    Work<String, RuntimeException> payDuringOutage =
+        op -> {
+          store.setAvailable(false);
+          return "paid";
+        };
+    assertThrows(NotRecordedException.class, () -> hapax.run(key, NONE, DEFAULTS, payDuringOutage));
+    // A retry in the background may log too, so Warnings would be too strict.
+    var lines = new CopyOnWriteArrayList<String>();
+    Logger logger = Logger.getLogger(Hapax.class.getPackageName());
+    logger.setFilter(line -> lines.add(line.getMessage()));
+    hapax.close();
+    logger.setFilter(null);
+    assertTrue(lines.stream().anyMatch(line -> line.endsWith("Their keys: [" + key + "]")));
   }
 
   /** Runs one operation in each mode, until it is killed or its parent ends. */
