@@ -3,6 +3,8 @@ package lua
 import (
 	"math"
 	"math/bits"
+
+	"github.com/hapaxkv/hapax/internal/base/strictmath"
 )
 
 // arithmetic runs an operator whose operands are not both numbers: they are strings with numbers,
@@ -64,34 +66,34 @@ func calculate(op token, a, b float64) float64 {
 	return -a
 }
 
-// modulo is a - floor(a/b)*b.
+// modulo is a - floor(a/b)*b. The product is rounded first: with a fused subtraction, 1 % 0.1 would be negative.
 func modulo(a, b float64) float64 {
 	if b > 0 && a >= 0 && a < 1<<53 && b < 1<<53 {
 		if x, y := int64(a), int64(b); float64(x) == a && float64(y) == b {
 			return float64(x % y)
 		}
 	}
-	return a - math.Floor(a/b)*b
+	return a - float64(math.Floor(a/b)*b)
 }
 
 func power(a, b float64) float64 {
 	if b == 2 {
 		return a * a
 	}
-	rough := math.Pow(a, b)
+	rough := strictmath.Pow(a, b)
 	if size := math.Abs(rough); b == math.Trunc(b) && math.Abs(b) < 1<<20 && size > 1e-250 && size < 1e250 {
 		return wholePower(a, int(b))
 	}
 	return rough
 }
 
-// wholePower computes with twice the precision, as the sum of two floats. math.Pow rounds after each
+// wholePower computes with twice the precision, as the sum of two floats. Pow rounds after each
 // multiplication, so its last two digits of 1.1^50 differ from those of Redis.
 func wholePower(a float64, n int) float64 {
 	high, low := 1.0, 0.0
 	times := func(h, l float64) {
 		product := float64(high * h)
-		rest := math.FMA(high, h, -product) + (high*l + low*h)
+		rest := math.FMA(high, h, -product) + (float64(high*l) + float64(low*h))
 		high = product + rest
 		low = rest - (high - product)
 	}
@@ -105,7 +107,7 @@ func wholePower(a float64, n int) float64 {
 		return high
 	}
 	inverse := 1 / high
-	return inverse + inverse*(math.FMA(-inverse, high, 1)-inverse*low)
+	return inverse + float64(inverse*(math.FMA(-inverse, high, 1)-float64(inverse*low)))
 }
 
 // toNumber converts a number or a string with a number.

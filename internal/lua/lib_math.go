@@ -1,6 +1,10 @@
 package lua
 
-import "math"
+import (
+	"math"
+
+	"github.com/hapaxkv/hapax/internal/base/strictmath"
+)
 
 func oneFloat(f func(float64) float64) native {
 	return func(m *Machine, args []Value) Value { return number(f(m.floatArgument(args, 0))) }
@@ -15,9 +19,9 @@ func twoFloats(f func(a, b float64) float64) native {
 
 func (m *Machine) openMath() {
 	t := m.openTable("math", functions{
-		"abs": oneFloat(math.Abs), "acos": oneFloat(math.Acos), "asin": oneFloat(math.Asin),
-		"atan": oneFloat(math.Atan), "atan2": twoFloats(math.Atan2), "ceil": oneFloat(math.Ceil),
-		"cos": oneFloat(math.Cos), "cosh": oneFloat(math.Cosh), "exp": oneFloat(math.Exp),
+		"abs": oneFloat(math.Abs), "acos": oneFloat(strictmath.Acos), "asin": oneFloat(strictmath.Asin),
+		"atan": oneFloat(strictmath.Atan), "atan2": twoFloats(strictmath.Atan2), "ceil": oneFloat(math.Ceil),
+		"cos": oneFloat(strictmath.Cos), "cosh": oneFloat(strictmath.Cosh), "exp": oneFloat(strictmath.Exp),
 		"deg":   oneFloat(func(x float64) float64 { return x / (math.Pi / 180) }),
 		"floor": oneFloat(math.Floor), "fmod": mathMod, "mod": mathMod,
 		"frexp": func(m *Machine, args []Value) Value {
@@ -27,14 +31,14 @@ func (m *Machine) openMath() {
 		"ldexp": func(m *Machine, args []Value) Value {
 			return number(math.Ldexp(m.floatArgument(args, 0), m.intArgument(args, 1)))
 		},
-		"log": oneFloat(math.Log), "log10": oneFloat(math.Log10),
+		"log": oneFloat(strictmath.Log), "log10": oneFloat(strictmath.Log10),
 		"max":  extreme(func(a, b float64) bool { return a > b }),
 		"min":  extreme(func(a, b float64) bool { return a < b }),
 		"modf": mathModf, "pow": twoFloats(power),
 		"rad":    oneFloat(func(x float64) float64 { return x * (math.Pi / 180) }),
 		"random": mathRandom, "randomseed": mathRandomSeed,
-		"sin": oneFloat(math.Sin), "sinh": oneFloat(math.Sinh), "sqrt": oneFloat(math.Sqrt),
-		"tan": oneFloat(math.Tan), "tanh": oneFloat(math.Tanh),
+		"sin": oneFloat(strictmath.Sin), "sinh": oneFloat(strictmath.Sinh), "sqrt": oneFloat(math.Sqrt),
+		"tan": oneFloat(strictmath.Tan), "tanh": oneFloat(strictmath.Tanh),
 	})
 	t.setText(constant("pi"), number(math.Pi))
 	t.setText(constant("huge"), number(math.Inf(1)))

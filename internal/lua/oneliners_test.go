@@ -2,6 +2,8 @@ package lua
 
 import (
 	"os"
+	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -32,13 +34,24 @@ func oneLiners(t testing.TB, file string) []oneLiner {
 	return list
 }
 
+var signedNaN = regexp.MustCompile(`^\$\d+|-(nan)`)
+
+// onThisProcessor removes the sign of NaN from a reply, and the length that counts it, except on amd64. The processor
+// chooses that sign, also in Redis, and the expected replies are those of amd64.
+func onThisProcessor(reply string) string {
+	if runtime.GOARCH == "amd64" || !strings.Contains(reply, "nan") {
+		return reply
+	}
+	return signedNaN.ReplaceAllString(reply, "$1")
+}
+
 // TestOneLiners runs all scripts on one machine, so that they also show what one run leaves to the next.
 func TestOneLiners(t *testing.T) {
 	host := newTestHost()
 	m := New(host, DefaultLimits)
 	for _, s := range append(oneLiners(t, "oneliners.txt"), oneLiners(t, "strings.txt")...) {
 		clear(host.data)
-		if got := eval(m, s.script, 2); got != s.reply {
+		if got := eval(m, s.script, 2); onThisProcessor(got) != onThisProcessor(s.reply) {
 			t.Errorf("%s\n got %q\nwant %q", s.script, got, s.reply)
 		}
 	}

@@ -97,7 +97,7 @@ func (m *Machine) isKey(a, b Value) bool { return a == b || a.isString() && m.eq
 func position(v Value) int {
 	if v.isNumber() {
 		f := v.number()
-		if i := int(f); float64(i) == f {
+		if i := int(f); float64(i) == f && i != math.MaxInt { // arm64 converts 2^63 to MaxInt
 			return i - 1
 		}
 	}

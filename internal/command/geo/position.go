@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/strictmath"
 	"github.com/hapaxkv/hapax/internal/command"
 )
 
@@ -53,8 +54,20 @@ func share(v, limit float64) uint32 {
 
 // positionOf decodes a score to the middle of its cell.
 func positionOf(score float64) position {
-	bits := uint64(score)
+	bits := bitsOf(score)
 	return position{middle(gather(bits>>1), maxLongitude), middle(gather(bits), maxLatitude)}
+}
+
+// bitsOf converts a score as amd64 does. ZADD can store any score, and Go leaves it to the processor what one becomes
+// that does not fit.
+func bitsOf(score float64) uint64 {
+	switch {
+	case score < math.MinInt64 || score >= 1<<64:
+		return 1 << 63
+	case score < 0:
+		return uint64(int64(score))
+	}
+	return uint64(score)
 }
 
 // middle is the opposite of share. The conversions keep compilers from rounding only once.
@@ -100,19 +113,19 @@ func (p position) geohash() string {
 	return string(text)
 }
 
-func radians(degrees float64) float64 { return degrees * (math.Pi / 180) }
+func radians(degrees float64) float64 { return float64(degrees * (math.Pi / 180)) }
 func degrees(radians float64) float64 { return radians / (math.Pi / 180) }
 
 // metersTo returns the distance on a sphere, by the haversine formula.
 func (p position) metersTo(q position) float64 {
-	v := math.Sin((radians(q.longitude) - radians(p.longitude)) / 2)
+	v := strictmath.Sin((radians(q.longitude) - radians(p.longitude)) / 2)
 	if v == 0 {
 		return p.metersNorth(q)
 	}
 	from, to := radians(p.latitude), radians(q.latitude)
-	u := math.Sin((to - from) / 2)
-	a := float64(u*u) + float64(math.Cos(from)*math.Cos(to)*v*v)
-	return 2 * earthRadiusMeters * math.Asin(math.Sqrt(a))
+	u := strictmath.Sin((to - from) / 2)
+	a := float64(u*u) + float64(strictmath.Cos(from)*strictmath.Cos(to)*v*v)
+	return 2 * earthRadiusMeters * strictmath.Asin(math.Sqrt(a))
 }
 
 // metersNorth is metersTo for positions with the same longitude.

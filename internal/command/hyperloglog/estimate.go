@@ -17,10 +17,11 @@ func (h *histogram) estimate() int64 {
 	}
 	z += float64(m * sigma(float64(h[0])/m))
 	const alpha = 0.721347520444481703680 // 1 / (2 ln 2)
-	if z == 0 {                           // every register is full: no command creates such a value
-		return math.MinInt64 // as redis-server answers
+	estimate := math.Round(alpha * m * m / z)
+	if estimate >= 1<<63 { // every register is full, or nearly: no command creates such a value
+		return math.MinInt64 // as redis-server answers on amd64
 	}
-	return int64(math.Round(alpha * m * m / z))
+	return int64(estimate)
 }
 
 func sigma(x float64) float64 {

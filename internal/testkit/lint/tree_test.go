@@ -133,6 +133,7 @@ var rules = []rule{
 	{"deliberate breaks", checkBreaks},
 	{"clock", checkClock},
 	{"files", checkFiles},
+	{"math", checkMath},
 	{"one remover", checkRemovers},
 	{"methods of the engine", checkEngineMethods},
 	{"pure packages", checkPure},
