@@ -280,8 +280,10 @@ export class Attempt {
         );
       case 'release':
         return store.release(this.options, call, this.#record, this.#forgets);
-      default:
-        return store[step](this.options, call, this.#record);
+      case 'renew':
+        return store.renew({ ...this.options, leaseMs: this.#machine.renewalMs }, call, this.#record);
+      case 'fail':
+        return store.fail(this.options, call, this.#record);
     }
   }
 
@@ -298,10 +300,10 @@ export class Attempt {
   }
 
   async #renew(): Promise<void> {
-    const { store, clock } = this.#runner;
+    const { clock } = this.#runner;
     this.#expectLapse();
     const call: Call = (this.#renewal = { attemptId: '', limitMs: this.#machine.send(clock.now()).limitMs });
-    const answer = await store.renew(this.options, call, this.#record);
+    const answer = await this.#perform('renew', call);
     if (call.dropped) return;
     this.#machine.receive(clock.now(), answer);
     if (answer.kind === 'ok') this.#cancelLapse?.();

@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { type Argument, Connection } from './connection.js';
+import type { Copies } from './copies.js';
 import { hasCode, ServerError } from './errors.js';
 import type { Bytes, RedisLike } from './library.js';
 import { checkNames } from './options.js';
@@ -47,12 +48,14 @@ export function cut(text: string, maxBytes: number): string {
 
 export async function sendBegin(
   to: Connection,
+  copies: Copies,
   key: Bytes,
   fingerprint: Bytes,
   owner: string,
   ttlMs: number,
 ): Promise<Begun> {
-  const [word, result] = (await to.send('IDEM', key, 'BEGIN', fingerprint, owner, ttlMs)) as [Bytes, Buffer];
+  const reply = await to.sendRevocable(copies, 'IDEM', key, 'BEGIN', fingerprint, owner, ttlMs);
+  const [word, result] = reply as [Bytes, Buffer];
   const state = String(word) as Begun['state'];
   // ioredis sends a command again without telling us, so any `pending` may be the answer to our own BEGIN.
   if (state === 'acquired' || (state === 'pending' && Number(await to.send('IDEM', key, 'OWNS', fingerprint, owner)))) {
@@ -63,6 +66,7 @@ export async function sendBegin(
 
 export async function sendClaim(
   to: Connection,
+  copies: Copies,
   key: Bytes,
   leaseMs: number,
   attempt: string,
@@ -76,7 +80,7 @@ export async function sendClaim(
   if (options.label) args.push('LABEL', cut(options.label, 512));
   if (options.hold) args.push('HOLD');
   if (graceMs) args.push('GRACE', graceMs);
-  const [word, first, second] = (await to.send('DEDUP', key, ...args)) as [Bytes, unknown, unknown];
+  const [word, first, second] = (await to.sendRevocable(copies, 'DEDUP', key, ...args)) as [Bytes, unknown, unknown];
   const state = String(word) as Claim['state'] | 'lapsed';
   if (state === 'claimed') return { state, token: String(first), fence: Number(second) };
   if (state === 'inflight') return { state, remainingMs: Number(first) };
@@ -138,8 +142,12 @@ export class Commands {
     this.connection = new Connection(redis);
   }
 
-  async #retry<T>(key: Bytes, call: (to: Connection) => Promise<T>): Promise<T> {
-    return this.connection.retry(() => call(this.connection), this.storeTimeoutMs, this.connection.prefixed(key));
+  async #retry<T>(key: Bytes, call: (to: Connection, copies: Copies) => Promise<T>): Promise<T> {
+    return this.connection.retry(
+      (copies) => call(this.connection, copies),
+      this.storeTimeoutMs,
+      this.connection.prefixed(key),
+    );
   }
 
   #sendOnce(name: string, key: Bytes, ...args: Argument[]): Promise<unknown> {
@@ -150,7 +158,7 @@ export class Commands {
   /** `IDEM BEGIN` with a new owner. After `acquired`, run the operation, and pass the owner to `idemComplete`. */
   idemBegin(key: Bytes, fingerprint: Bytes, ttlMs: number, label = ''): Promise<Begun> {
     const owner = ownerOf(newToken(), label);
-    return this.#retry(key, (to) => sendBegin(to, key, fingerprint, owner, ttlMs));
+    return this.#retry(key, (to, copies) => sendBegin(to, copies, key, fingerprint, owner, ttlMs));
   }
 
   /** Returns false if the record is gone, is another owner's, or has another result. */
@@ -178,7 +186,7 @@ export class Commands {
     checkNames(options, ['retainMs', 'fingerprint', 'hold', 'label']);
     const attempt = newToken();
     // Only a claim with GRACE can be told `lapsed`.
-    return this.#retry(key, (to) => sendClaim(to, key, leaseMs, attempt, options) as Promise<Claim>);
+    return this.#retry(key, (to, copies) => sendClaim(to, copies, key, leaseMs, attempt, options) as Promise<Claim>);
   }
 
   /**

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Copies } from './copies.js';
 import { ServerError, StoreUnavailableError, transientCodes } from './errors.js';
 import { Groups } from './groups.js';
 import { type Bytes, isErrorReply, Library, type RedisLike } from './library.js';
@@ -38,10 +39,16 @@ export class Connection {
     return this.sendTo(full, [name, full, ...args]);
   }
 
+  /** Sends a claim, as `send` does. `copies` comes from `retry`. */
+  sendRevocable(copies: Copies, name: string, key: Bytes, ...args: Argument[]): Promise<unknown> {
+    const full = this.prefixed(key);
+    return this.sendTo(full, [name, full, ...args], copies);
+  }
+
   /** Sends a command as it is, to the node that has `key`. */
-  async sendTo(key: Bytes, command: Argument[]): Promise<unknown> {
+  async sendTo(key: Bytes, command: Argument[], copies?: Copies): Promise<unknown> {
     try {
-      return await this.groups.of(key).send(key, command.map(toWord));
+      return await this.groups.of(key).send(key, command.map(toWord), copies);
     } catch (error) {
       // Without `cause`: ioredis puts the arguments into its errors, and tokens and results must stay out of logs.
       throw isErrorReply(error) ? new ServerError(withHint(error.message)) : error;
@@ -56,26 +63,42 @@ export class Connection {
     return this.#library.closed;
   }
 
-  /** Calls `call` until it succeeds, fails for good, or `timeoutMs` has passed. It goes to the node of `fullKey`. */
-  async retry<T>(call: () => Promise<T>, timeoutMs: number, fullKey: Bytes, isRetryable = isTransient): Promise<T> {
+  /**
+   * Calls `call` until it succeeds, fails for good, or `timeoutMs` has passed. It goes to the node of `fullKey`.
+   * Afterwards, the Redis client sends none of the `copies` that it still has.
+   */
+  async retry<T>(
+    call: (copies: Copies) => Promise<T>,
+    timeoutMs: number,
+    fullKey: Bytes,
+    isRetryable = isTransient,
+  ): Promise<T> {
     const countdown = new Countdown(timeoutMs);
     let reason = 'the Redis client is not connected';
     const tries: Promise<T>[] = [];
-    for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, 500)) {
-      try {
-        const failover = this.groups.of(fullKey);
-        const [library, endMs] = [failover.current, countdown.leftMs - oneTryMs];
-        if (failover.ready())
-          return await countdown.limit(
-            orEarlier(call(), tries),
-            () => countdown.leftMs <= endMs || failover.current !== library || this.closed,
-          );
-      } catch (error) {
-        if (!isRetryable(error)) throw error;
-        reason = error instanceof Error ? error.message : String(error);
+    const copies = new Copies();
+    let hasFailed = false;
+    try {
+      for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, 500)) {
+        try {
+          const failover = this.groups.of(fullKey);
+          const [library, endMs] = [failover.current, countdown.leftMs - oneTryMs];
+          if (failover.ready())
+            return await countdown.limit(
+              orEarlier(call(copies), tries),
+              () => countdown.leftMs <= endMs || failover.current !== library || this.closed,
+            );
+        } catch (error) {
+          hasFailed = true;
+          if (!isRetryable(error)) throw error;
+          reason = error instanceof Error ? error.message : String(error);
+        }
+        if (countdown.leftMs > 0 && !this.closed) await countdown.sleep(pauseMs);
+        if (countdown.leftMs <= 0 || this.closed)
+          throw new StoreUnavailableError(`The store is unavailable: ${reason}`);
       }
-      if (countdown.leftMs > 0 && !this.closed) await countdown.sleep(pauseMs);
-      if (countdown.leftMs <= 0 || this.closed) throw new StoreUnavailableError(`The store is unavailable: ${reason}`);
+    } finally {
+      if (hasFailed) copies.revoke();
     }
   }
 

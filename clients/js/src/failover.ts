@@ -1,3 +1,4 @@
+import type { Copies } from './copies.js';
 import { transientCodes } from './errors.js';
 import { type Bytes, isErrorReply, type Library } from './library.js';
 
@@ -48,20 +49,25 @@ export class Failover {
     return false;
   }
 
-  send(key: Bytes, words: Bytes[]): Promise<unknown> {
+  send(key: Bytes, words: Bytes[], copies?: Copies): Promise<unknown> {
     this.#lastKey = key;
     if (words[0] === 'IDEM' || words[0] === 'DEDUP') this.#recordCommand = words[0];
     if (this.#spare && this.#spare.library.copiedDatabase !== this.#main.library.database)
       this.#replaceSpare(undefined);
-    return this.#sendOn(this.#spare ?? this.#main, key, words);
+    return this.#sendOn(this.#spare ?? this.#main, key, words, { copies });
   }
 
-  async #sendOn(client: Watched, key: Bytes, words: Bytes[], { isProbe = false } = {}): Promise<unknown> {
+  async #sendOn(
+    client: Watched,
+    key: Bytes,
+    words: Bytes[],
+    { isProbe, copies }: { isProbe?: boolean; copies?: Copies },
+  ): Promise<unknown> {
     this.#await(client);
     client.pending++;
     let answered = true;
     try {
-      return await client.library.send(key, words);
+      return await client.library.send(key, words, copies);
     } catch (error) {
       // A node that is cut off from the others can refuse for ever, so its refusals count as silence.
       answered = isErrorReply(error) && !hasCode(error, transientCodes);

@@ -2,6 +2,7 @@
 // node-redis also has a pool.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { setImmediate } from 'node:timers/promises';
+import type { Copies } from './copies.js';
 
 export type Bytes = string | Buffer;
 
@@ -56,6 +57,7 @@ interface Redis {
 
 /** A command of ioredis. */
 interface Command {
+  args: unknown[];
   getKeys(): Bytes[];
 }
 
@@ -160,8 +162,8 @@ export class Library {
   }
 
   /** Sends a command to the node that has `key`. Strings in the reply are Buffers. */
-  send(key: Bytes, words: Bytes[]): Promise<unknown> {
-    if (this.#toSelect === 0) return this.#send(key, words);
+  send(key: Bytes, words: Bytes[], copies?: Copies): Promise<unknown> {
+    if (this.#toSelect === 0) return this.#send(key, words, copies);
     this.#selecting ??= this.#send(key, ['SELECT', String(this.#toSelect)]).then(
       () => (this.#toSelect = 0),
       () => {
@@ -169,27 +171,29 @@ export class Library {
         throw new Error('a second connection could not select the database of your Redis client');
       },
     );
-    return this.#selecting.then(() => this.#send(key, words));
+    return this.#selecting.then(() => this.#send(key, words, copies));
   }
 
-  #send(key: Bytes, words: Bytes[]): Promise<unknown> {
+  #send(key: Bytes, words: Bytes[], copies?: Copies): Promise<unknown> {
     const redis = this.#redis;
     if (redis.callBuffer) {
       // ioredis builds the command, and we tell a cluster the key, from which it computes the slot.
       const sendCommand = (command: Command) => {
         if (redis.isCluster) command.getKeys = () => [key];
+        copies?.add(command);
         return redis.sendCommand(command);
       };
       return redis.callBuffer.apply({ options: {}, sendCommand }, words);
     }
-    if (redis.getSlotMaster) return redis.sendCommand(key, false, words, asBuffers);
-    if (redis.getMasterNode) return redis.sendCommand(false, words, asBuffers);
+    const options = copies ? { typeMapping: asBuffers.typeMapping, abortSignal: copies.signal } : asBuffers;
+    if (redis.getSlotMaster) return redis.sendCommand(key, false, words, options);
+    if (redis.getMasterNode) return redis.sendCommand(false, words, options);
     if (!this.#used) {
       this.#used = true;
       this.#checkDatabase();
       redis.execute?.((member) => this.#meet(member)).catch(() => (this.#used = false));
     }
-    return redis.sendCommand(words, asBuffers);
+    return redis.sendCommand(words, options);
   }
 
   /** Makes a client of the pool its stand-in, after asking the server which database that client has selected. */

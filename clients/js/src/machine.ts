@@ -52,9 +52,13 @@ export class Machine {
   outcome?: Outcome;
   /** The time of the next call, if there is one. */
   dueAt?: number;
+  /** The lease that the last renewal has asked for. */
+  renewalMs = 0;
 
   readonly #options: OperationOptions;
   readonly #waitEnd: number;
+  /** The caller's deadline, if the options have `minLeaseMs`. */
+  readonly #firstLeaseEnd: number;
   #phase: Phase = 'claiming';
   #step: Step = 'claim';
   #sentAt = 0;
@@ -65,6 +69,7 @@ export class Machine {
   #watchEnd?: number;
   /** The lease began at this time or later. */
   #leaseAt = 0;
+  #leaseMs: number;
   #attempt = 0;
   /** A claim of this attempt, or while settling any call, has got no reply. */
   #unanswered = false;
@@ -77,6 +82,8 @@ export class Machine {
   constructor(options: OperationOptions, now: number, waitMs = options.waitMs) {
     this.#options = options;
     this.#waitEnd = now + waitMs;
+    this.#leaseMs = options.leaseMs;
+    this.#firstLeaseEnd = now + options.leaseMs;
     this.#deadline = now + options.storeTimeoutMs;
     this.dueAt = now;
   }
@@ -94,7 +101,7 @@ export class Machine {
 
   /** From this time on, another attempt may run the work, unless a renewal succeeds before. */
   get safeUntil(): number {
-    const { mode, leaseMs, retentionMs } = this.#options;
+    const [{ mode, retentionMs }, leaseMs] = [this.#options, this.#leaseMs];
     if (this.#stale) return this.#sentAt;
     return (
       this.#leaseAt + { lease: leaseMs, hold: leaseMs + claimRetentionMs(this.#options), strict: retentionMs }[mode]
@@ -105,15 +112,20 @@ export class Machine {
   send(now: number): DueCall {
     const step = this.#step;
     if (step === 'claim' && !this.#unanswered) this.#leaseAt = now;
+    if (step === 'renew') {
+      const { leaseMs, minLeaseMs = leaseMs } = this.#options;
+      this.renewalMs = Math.min(Math.max(Math.ceil(this.#firstLeaseEnd - now), minLeaseMs), leaseMs);
+    }
     this.#sentAt = now;
     this.dueAt = undefined;
     return { step, limitMs: this.#limitMs(now), attempt: this.#attempt, resent: step === 'claim' && this.#unanswered };
   }
 
   #limitMs(now: number): number {
-    const { leaseMs, storeTimeoutMs } = this.#options;
+    const { storeTimeoutMs } = this.#options;
     if (this.#step === 'ask') return askLimitMs;
-    if (this.#phase === 'working') return Math.min(leaseMs / 3, Math.max(this.#leaseAt + leaseMs - now, quietCallMs));
+    if (this.#phase === 'working')
+      return Math.min(this.renewalMs / 3, Math.max(this.#leaseAt + this.#leaseMs - now, quietCallMs));
     if (this.outcome) return Math.max(storeTimeoutMs, quietCallMs);
     return Math.max(Math.min(storeTimeoutMs, this.#deadline - now), 1);
   }
@@ -183,8 +195,8 @@ export class Machine {
 
   /** Starts the work, unless the grant is so late that the key may have another owner. Then a renewal must confirm it. */
   #granted(now: number, byRenewal: boolean): void {
-    const { mode, leaseMs } = this.#options;
-    if (byRenewal) this.#leaseAt = this.#sentAt;
+    if (byRenewal) this.#noteRenewal();
+    const [{ mode }, leaseMs] = [this.#options, this.#leaseMs];
     if (mode === 'strict' || now - this.#leaseAt <= (leaseMs * 2) / 3) {
       this.outcome = 'run';
       this.#phase = 'working';
@@ -222,13 +234,18 @@ export class Machine {
   /** Renewals go on after the lease has ended, because after an outage the owner must be the first to ask. */
   #renewed(now: number, { kind }: Reply): void {
     if (kind === 'ok') {
-      this.#leaseAt = this.#sentAt;
-      this.dueAt = this.#sentAt + this.#options.leaseMs / 3;
+      this.#noteRenewal();
+      this.dueAt = this.#sentAt + this.#leaseMs / 3;
     } else if (kind === 'stale') {
       this.#stale = true;
     } else if (kind !== 'broken') {
       this.dueAt = now + this.#maxRetryPauseMs;
     }
+  }
+
+  #noteRenewal(): void {
+    this.#leaseAt = this.#sentAt;
+    this.#leaseMs = this.renewalMs;
   }
 
   #settled(now: number, reply: Reply): void {

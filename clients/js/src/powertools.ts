@@ -32,7 +32,8 @@ export interface PersistenceOptions extends Pick<
 
 /**
  * A persistence layer for Powertools for AWS Lambda. The server decides each takeover in one step and by its own
- * clock, and only the owner of a claim can complete or delete it. The lease is the invocation's remaining time.
+ * clock, and only the owner of a claim can complete or delete it. The lease is the invocation's remaining time,
+ * and ends at most `leaseMs` after a timeout.
  * Powertools does not show errors to this layer, so the mode alone decides whether a function runs again after one.
  *
  * Give each function its own layer and `keyPrefix`. Otherwise two functions with equal events share one value.
@@ -164,7 +165,9 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     const payload = this.#payload;
     // With a deadline there is no grace period. Lambda has killed the last owner when its lease ends, and a wait would
     // only use up this invocation's time.
-    const options = this.#hasDeadline ? { ...this.#options(record), graceMs: 0 } : this.#options(record);
+    // Renewals of the first lease's length would block the key until Lambda has used up its retries.
+    const withDeadline = this.#hasDeadline && { graceMs: 0, minLeaseMs: this.#settings.leaseMs };
+    const options = { ...this.#options(record), ...withDeadline };
     const answer = await this.#client.runner.begin(options);
     const earlier = this.#begun.get(payload as object);
     const isInUse = earlier !== undefined && this.#owned.get(earlier.idempotencyKey)?.payload === payload;

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Clock } from './clock.js';
 import { cut, ownerOf, sendAsOwner, sendBegin, sendClaim, sendRawInfo } from './commands.js';
 import { type Argument, type Connection, isTransient } from './connection.js';
+import type { Copies } from './copies.js';
 import { hasCode, ServerError, StoreUnavailableError } from './errors.js';
 import { warnOnce } from './options.js';
 import { scan } from './scan.js';
@@ -55,27 +56,27 @@ export class ServerStore implements Store, Notes {
 
   claim(options: OperationOptions, call: Call): Promise<Answer> {
     const { key, mode, fingerprint, label, retentionMs } = options;
-    return this.#send(key, call, async () => {
+    return this.#send(key, call, async (copies) => {
       if (mode === 'strict') {
-        const begun = await sendBegin(this.#to, key, fingerprint, ownerOf(call.attemptId, label), retentionMs);
+        const begun = await sendBegin(this.#to, copies, key, fingerprint, ownerOf(call.attemptId, label), retentionMs);
         if (begun.state === 'acquired') return { kind: 'granted', token: begun.owner };
         if (begun.state === 'completed') return { kind: 'done', result: begun.result };
         return { kind: begun.state === 'pending' ? 'running' : begun.state };
       }
-      const claim = await this.#claimWithGrace(options, call);
+      const claim = await this.#claimWithGrace(options, call, copies);
       if (claim.state === 'claimed') return { kind: 'granted', token: claim.token, fence: claim.fence };
       if (claim.state === 'duplicate') return { kind: 'done', result: claim.result };
       return { kind: claim.state === 'inflight' ? 'running' : claim.state };
     });
   }
 
-  async #claimWithGrace(options: OperationOptions, { attemptId }: Call): ReturnType<typeof sendClaim> {
+  async #claimWithGrace(options: OperationOptions, { attemptId }: Call, copies: Copies): ReturnType<typeof sendClaim> {
     const { key, mode, fingerprint, label, leaseMs, retentionMs } = options;
     const retainMs = this.#retainRefusedAt === undefined ? claimRetentionMs(options) : retentionMs;
     const words = { retainMs, fingerprint: fingerprint || undefined, label, hold: mode === 'hold' };
     if (options.graceMs > 0 && performance.now() >= this.#noGraceUntil) {
       try {
-        return await sendClaim(this.#to, key, leaseMs, attemptId, words, Math.min(leaseMs, options.graceMs));
+        return await sendClaim(this.#to, copies, key, leaseMs, attemptId, words, Math.min(leaseMs, options.graceMs));
       } catch (error) {
         if (!isUnknownOption(error)) throw error;
         this.#noGraceUntil = performance.now() + optionRetryMs;
@@ -84,7 +85,7 @@ export class ServerStore implements Store, Notes {
         );
       }
     }
-    return sendClaim(this.#to, key, leaseMs, attemptId, words);
+    return sendClaim(this.#to, copies, key, leaseMs, attemptId, words);
   }
 
   look(options: OperationOptions, call: Call): Promise<Answer> {
@@ -270,11 +271,11 @@ export class ServerStore implements Store, Notes {
   }
 
   /** Sends a call, and turns its errors into answers. Within the time limit, it reconnects and follows the leader. */
-  async #send(key: string, call: Call, send: () => Promise<Answer>): Promise<Answer> {
-    let copies = 0;
-    const sendCopy = () => {
-      copies++;
-      return send();
+  async #send(key: string, call: Call, send: (copies: Copies) => Promise<Answer>): Promise<Answer> {
+    let tries = 0;
+    const sendCopy = (copies: Copies) => {
+      tries++;
+      return send(copies);
     };
     let answer: Answer;
     try {
@@ -287,9 +288,9 @@ export class ServerStore implements Store, Notes {
         !(error instanceof ServerError || isTransient(error))
       )
         answer = { kind: 'broken', error };
-      else answer = { kind: error instanceof StoreUnavailableError && copies > 0 ? 'no-reply' : 'refused', error };
+      else answer = { kind: error instanceof StoreUnavailableError && tries > 0 ? 'no-reply' : 'refused', error };
     }
-    if (copies > 1) answer.retried = true;
+    if (tries > 1) answer.retried = true;
     return answer;
   }
 }

@@ -24,8 +24,8 @@ export interface Settings {
   leaseMs?: number;
   /**
    * How long a retry waits for the owner of an ended lease, which may only have been cut off. Default and maximum:
-   * 10 s, or `leaseMs` if that is shorter. Shorten it only if no owner of these keys can outlive its lease, as on
-   * AWS Lambda. Otherwise the work can run twice.
+   * 10 s, or `leaseMs` if that is shorter. Shorten it only if no owner of these keys can outlive its lease. Otherwise
+   * the work can run twice. A lease beyond your platform's time limit has its own risk: docs/libraries.md#time-limits.
    * @example graceMs: 0 // no wait
    */
   graceMs?: number;
@@ -94,6 +94,8 @@ export interface OperationOptions extends Required<Settings> {
   reconciler?: Reconciler;
   /** The caller is a job that goes back into its queue, so it waits for a grace period only during `waitMs`. */
   requeues?: boolean;
+  /** `leaseMs` is the time until the caller's deadline. A renewal asks for what is left of it, but at least for this. */
+  minLeaseMs?: number;
 }
 
 /**

@@ -53,7 +53,7 @@ test('one retry takes over from a dead owner, also if its caller has left', asyn
 
 test('graceMs shortens the grace period, and 0 turns it off', async (t) => {
   const client = connect(t, { graceMs: 3000, mode: 'lease' });
-  const { mock } = t.mock.method(client.connection, 'send');
+  const { mock } = t.mock.method(client.connection, 'sendRevocable');
   const sentGrace = async (options, key = newKey()) => {
     mock.resetCalls();
     assert.deepEqual(await client.run(key, () => 7, options), { value: 7, replayed: false });
@@ -100,11 +100,11 @@ test('a shutdown ends the wait', async (t) => {
 
 test('an older server gets claims without GRACE, and is tried again after a minute', async (t) => {
   const [client, withGrace] = [connect(t), []];
-  const send = client.connection.send.bind(client.connection);
+  const send = client.connection.sendRevocable.bind(client.connection);
   let now = 0;
   t.mock.method(performance, 'now', () => now);
   const { mock } = t.mock.method(process, 'emitWarning', () => {});
-  client.connection.send = async (...words) => {
+  client.connection.sendRevocable = async (...words) => {
     if (words.includes('CLAIM')) withGrace.push(words.includes('GRACE'));
     if (words.includes('GRACE')) throw new ServerError('ERR syntax error');
     return send(...words);

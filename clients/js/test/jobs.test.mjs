@@ -357,7 +357,7 @@ describe('Powertools', { concurrency: true }, () => {
 
   test('no invocation spends its time on a grace period for one that Lambda has ended', async (t) => {
     const client = connect(t);
-    const { mock } = t.mock.method(client.connection, 'send');
+    const { mock } = t.mock.method(client.connection, 'sendRevocable');
     const sendsGrace = async (...lambda) => {
       mock.resetCalls();
       await wrap(client, () => 'paid')({ id: newKey() }, ...lambda);
