@@ -13,6 +13,7 @@ import {
 import { type Ending, Machine, type Outcome, type Step } from './machine.js';
 import { ask } from './reconciler.js';
 import { claimRetentionMs, detailsOf, type OperationOptions } from './settings.js';
+import { forget, logLoss, remember, type Unstored } from './shutdown.js';
 import type { Answer, Call, Finding, Store } from './store.js';
 import { encodeDone, Reason } from './stored.js';
 
@@ -49,7 +50,7 @@ export interface Host {
   readonly isShuttingDown: boolean;
   guard(attempt: Attempt): boolean;
   unguard(attempt: Attempt): void;
-  noteCause(attempt: Attempt): void;
+  noteCause(attempt: Attempt): Promise<void>;
 }
 
 class Handle implements Operation {
@@ -107,6 +108,7 @@ export class Attempt {
   #cancelLapse?: Cancel;
   #cancelExpiry?: Cancel;
   #backlogBytes = 0;
+  #unstored?: Unstored;
 
   constructor(
     runner: Host,
@@ -193,6 +195,7 @@ export class Attempt {
     if (this.ending) return false;
     [this.ending, this.#result] = [ending, result];
     this.#stopTimers();
+    this.#noteUnstored(true);
     this.#machine.end(this.#runner.clock.now(), ending);
     const [outcome, cause] = [await this.#drive(), this.#error];
     void this.#finishInBackground();
@@ -232,11 +235,22 @@ export class Attempt {
       runner.backlogBytes -= this.#backlogBytes;
       this.#backlogBytes = machine.inBacklog ? callBytes + (this.#result?.length ?? 0) : 0;
       runner.backlogBytes += this.#backlogBytes;
+      this.#noteUnstored(machine.inBacklog);
       if (machine.dueAt === undefined) break;
       await sleep(runner.clock, machine.dueAt - runner.clock.now(), machine.inBacklog);
       await this.#call();
     }
-    if (this.#result && machine.outcome === 'not-recorded') runner.lostResults++;
+    if (machine.outcome !== 'not-recorded') return;
+    if (this.#result) runner.lostResults++;
+    if (this.#unstored) logLoss(this.#unstored);
+  }
+
+  /** Tells a shutdown whether to wait for this attempt. A unit test with a MemoryStore has nothing to lose. */
+  #noteUnstored(isUnstored: boolean): void {
+    const runner = this.#runner;
+    if (!isUnstored || runner.clock.advance) return this.#unstored && forget(this.#unstored);
+    this.#unstored ??= { runner, key: this.options.key, hasResult: this.ending === 'done' };
+    remember(this.#unstored, this.#machine.inBacklog);
   }
 
   async #call(): Promise<void> {
@@ -248,7 +262,7 @@ export class Attempt {
     this.#error = answer.error;
     if ((step === 'claim' || step === 'look') && !answer.error) this.#record = answer;
     if (step === 'look') this.#seen = answer;
-    if (step === 'fail' && answer.kind === 'ok') this.#runner.noteCause(this);
+    if (step === 'fail' && answer.kind === 'ok') await this.#runner.noteCause(this);
     this.#machine.receive(clock.now(), answer);
   }
 

@@ -1,5 +1,6 @@
 import type { Operation } from './attempt.js';
 import type { AnyClient, Client } from './client.js';
+import { sleep } from './clock.js';
 import {
   KeyReusedError,
   InProgressError,
@@ -10,12 +11,14 @@ import {
   StoreUnavailableError,
 } from './errors.js';
 import { execute, functionOptionNames, type FunctionOptions, functionOptionsOf, replay } from './execute.js';
+import { drainWhenClosed, drainWhenSandboxStops } from './jobs/closing.js';
 import { beginJob, identify, type JobLike, named, reportReusedId } from './jobs/identity.js';
 import { postpones, watchMoves } from './jobs/moves.js';
 import { JobReconciler } from './jobs/reconciler.js';
 import { checkBooleans, checkFunction, checkRange } from './options.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
 import { settingNames, type Settings, withSettings } from './settings.js';
+import { drainAtClose } from './shutdown.js';
 import { encodeValue, type Serializer, type Value } from './value.js';
 
 export type { JobLike };
@@ -37,17 +40,24 @@ export interface JobOptions<J> extends Settings, FunctionOptions {
   fingerprint?: (job: J) => unknown;
   /**
    * For how long a job is delayed while another attempt runs, or the store is unreachable. Default: 1 s.
-   * During a grace period, the delay is at most 1 s.
+   * The job then goes to the back of its queue.
    * @example retryDelayMs: 10_000
    */
   retryDelayMs?: number;
+  /**
+   * After a crash, a job waits out the grace period in one delivery, instead of being delivered once a second. Set this
+   * in a sandboxed processor whose worker has `maxStartedAttempts`, because a sandbox cannot see that option.
+   * A timeout around the wrapped processor then counts the wait.
+   */
+  graceInWorker?: boolean;
   /**
    * Finds out what became of an earlier delivery whose outcome is unknown. Its value takes the place of the processor's.
    * Until it knows, a job that has an attempt left is delayed by `reconcileAfterMs` each time. After half of
    * `unknownRetentionMs`, the job fails. From its first job on, a worker also asks in the background about jobs that are
    * not delivered again. For that, the store keeps a job's data until its outcome is known.
    * A worker asks only about the job names that it has processed since startup. After `didNotHappen()` it logs a
-   * warning, and you may add the job again.
+   * warning. Call `job.retry()` if the job has failed. A waiting job runs by itself. Do not add the job again unless
+   * BullMQ has removed it: without a `key` or `jobId`, the new job is another operation, and both can run.
    * @example reconcile: async ({ id }, job) => ((await bank.hasCharge(id)) ? happened('paid') : undefined)
    */
   reconcile?: Reconcile<unknown, [job: J]>;
@@ -65,11 +75,15 @@ const optionNames = [
   'oncePerJobId',
   'fingerprint',
   'retryDelayMs',
+  'graceInWorker',
   'reconcile',
   'noUpgradeMarks',
 ] as const;
 
-/** Each delivery counts for at most so much of a grace period. */
+/**
+ * Each delivery counts for at most so much of a grace period. After a shorter pause, the store would still wait for the
+ * last delivery's attempt, and tell the next one that the job is in progress.
+ */
 const graceStepMs = 1000;
 
 type Processor<J, T> = (job: J, operation: Operation, token?: string, signal?: AbortSignal) => T;
@@ -90,8 +104,11 @@ export function idempotent<J extends JobLike, T>(
  * This needs hold or lease mode, and the key must stay the same. Other jobs with its key wait for its value. If it fails
  * or is removed, they wait until `retentionMs` has passed, so retry that job instead of adding another.
  *
- * Each job from a job scheduler is a separate operation. After a crash, a job spends the grace period in its queue, and
- * is delivered once a second. If the worker has `maxStartedAttempts`, the job waits in the worker instead.
+ * Each job from a job scheduler is a separate operation. During the grace period after a crash, a job pauses for a
+ * second, and returns to the front of its queue. If BullMQ has no `job.moveToWait`, the job goes to the back. If the
+ * worker has `maxStartedAttempts`, the job waits in the worker instead: see `graceInWorker`.
+ *
+ * `worker.close()` waits up to 20 s for results that are not stored yet, and logs each key that is left.
  *
  * @example
  * const pay = (job: Job<Order>, op: Operation) => bank.charge(op.id, job.data.cents);
@@ -118,15 +135,17 @@ export function idempotent<J extends JobLike>(
   const reconcileDelayMs = Math.max(retryDelayMs, settings.reconcileAfterMs);
   const { runner } = client;
   const { reconcile, noUpgradeMarks, oncePerJobId } = options;
-  checkBooleans(options, 'noUpgradeMarks', 'oncePerJobId');
+  checkBooleans(options, 'noUpgradeMarks', 'oncePerJobId', 'graceInWorker');
   const encode = (value: unknown) => encodeValue(value, serializer).result;
   const background = reconcile && new JobReconciler(runner, settings, reconcile, encode);
+  drainWhenSandboxStops();
   return async (job, token, signal) => {
     const identity = identify(job, options, settings, background?.reconcilerOf(job));
     background?.watch(job);
     let threw = false;
     let awaitsReconciler = false;
-    let delayMs = retryDelayMs;
+    let isLapsed = false;
+    const closeDrains = drainWhenClosed(runner, job);
     const run = async (operation: Operation) => {
       try {
         return await watchMoves(job, () => processor(job, operation, token, signal));
@@ -141,7 +160,7 @@ export function idempotent<J extends JobLike>(
       // A job that still waited when the record expires would run again.
       const { ttlMs = 0, unknownForMs = 0 } = (answer.state === 'unknown' && answer.seen) || {};
       awaitsReconciler = ttlMs > unknownForMs + 2 * reconcileDelayMs;
-      if (answer.state === 'running' && answer.isLapsed) delayMs = Math.min(delayMs, graceStepMs);
+      isLapsed = answer.state === 'running' && answer.isLapsed === true;
       if (identity.older && !oncePerJobId && own.id === identity.options.id) await reportReusedId(runner, own, answer);
       if (answer.state !== 'owned') return replay(own, answer, serializer);
       const perform = () => execute(answer, run, functionOptions);
@@ -153,8 +172,17 @@ export function idempotent<J extends JobLike>(
         throw named('UnrecoverableError', error as Error);
       if (!awaitsReconciler && !isOneOf(InProgressError, NotRecordedError, OwnershipLostError, StoreUnavailableError))
         throw error;
-      await job.moveToDelayed(Date.now() + (awaitsReconciler ? reconcileDelayMs : delayMs), token);
+      if (isLapsed && job.moveToWait) {
+        await sleep(runner.clock, graceStepMs + 1, true); // a timer of Node can fire 1 ms early
+        await job.moveToWait(token);
+      } else {
+        const delayMs = isLapsed ? Math.min(retryDelayMs, graceStepMs) : retryDelayMs;
+        await job.moveToDelayed(Date.now() + (awaitsReconciler ? reconcileDelayMs : delayMs), token);
+      }
+      // BullMQ treats WaitingError in the same way, but some versions with moveToWait do not know that name.
       throw named('DelayedError', error as Error);
+    } finally {
+      if (!closeDrains) await drainAtClose(runner);
     }
   };
 }

@@ -17,6 +17,7 @@ import {
   toHeaderMap,
 } from './http/node.js';
 import { warn, warnOnce } from './options.js';
+import { drainAtClose } from './shutdown.js';
 import { type HeaderMap, Reason, type Reply } from './stored.js';
 import { describeError, isNewFailure, type Thrown } from './thrown.js';
 
@@ -43,7 +44,8 @@ interface State {
 
 /**
  * A plugin for the routes of the context that registers it. It asks the store in a `preHandler` hook, so
- * authenticate in `onRequest`, or in a hook that you add earlier.
+ * authenticate in `onRequest`, or in a hook that you add earlier. `app.close()` waits up to 20 s for results that are
+ * not stored yet, so register the plugin of your Redis client before this one.
  *
  * @example
  * app.register(idempotency(client, { scope: (request) => request.user.id }));
@@ -52,6 +54,7 @@ export function idempotency(client: AnyClient, options: HttpOptions<FastifyReque
   const guard = new Guard(client, options);
   const plugin: FastifyPluginCallback = (app, _, done) => {
     addHooks(app, guard);
+    app.addHook('onClose', () => drainAtClose(client.runner));
     done();
   };
   return Object.assign(plugin, { [Symbol.for('skip-override')]: true, [Symbol.for('fastify.display-name')]: 'hapax' });

@@ -18,6 +18,7 @@ import { type Ending, watchHandler } from './http/nest-handler.js';
 import { toHeaderMap } from './http/node.js';
 import { checkHttpOptions, type HttpOptions } from './http/options.js';
 import { warnOnce } from './options.js';
+import { drainAtClose } from './shutdown.js';
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in NestJS, because guards add their own properties
 type AnyRequest = any;
@@ -57,10 +58,22 @@ const skipsOuter = (routeOrController: object): boolean => metadata.getMetadata(
  */
 export class IdempotencyInterceptor<R = AnyRequest> implements NestInterceptor {
   private readonly guard: Guard<PlatformRequest>;
+  readonly #client: AnyClient;
 
   constructor(client: AnyClient, options: HttpOptions<R>) {
     checkHttpOptions(options, true);
     this.guard = new Guard(client, options as HttpOptions<unknown>);
+    this.#client = client;
+  }
+
+  /** Waits up to 20 s for results that are not stored yet. Many modules close their Redis client in this phase. */
+  onModuleDestroy(): Promise<void> {
+    return drainAtClose(this.#client.runner);
+  }
+
+  /** Waits for the results of requests that ended while the server closed. */
+  onApplicationShutdown(): Promise<void> {
+    return drainAtClose(this.#client.runner);
   }
 
   intercept(context: ExecutionContext, next: CallHandler): Observable<unknown> {

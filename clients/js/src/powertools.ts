@@ -2,10 +2,12 @@ import { IdempotencyItemAlreadyExistsError, IdempotencyItemNotFoundError } from 
 import { BasePersistenceLayer, IdempotencyRecord } from '@aws-lambda-powertools/idempotency/persistence';
 import type { Attempt, Refusal } from './attempt.js';
 import type { AnyClient } from './client.js';
+import { NotRecordedError } from './errors.js';
 import { completeWithValue, replay } from './execute.js';
 import { warnOnce } from './options.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
 import { settingNames, type Settings, type OperationOptions, optionsOf, withSettings } from './settings.js';
+import { drainAtClose, drainLimitMs } from './shutdown.js';
 import { checkSerializer, decodeValue, encodeValue, type Serializer, whatIsLost } from './value.js';
 
 type Payload = Parameters<BasePersistenceLayer['saveInProgress']>[0];
@@ -17,6 +19,16 @@ interface Stored {
 
 /** The default of `expiresAfterSeconds`. */
 const defaultExpiryMs = 3_600_000;
+
+/** What an invocation keeps of its time, to log and to answer. */
+const lastWordsMs = 1000;
+
+interface Owned {
+  attempt: Attempt;
+  payload: Payload;
+  /** The end of the invocation's time limit, if it has one. */
+  deadlineMs?: number;
+}
 
 export interface PersistenceOptions extends Pick<
   Settings,
@@ -57,7 +69,7 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
    * changed its event.
    */
   readonly #begun = new WeakMap<object, IdempotencyRecord>();
-  readonly #owned = new Map<string, { attempt: Attempt; payload: Payload }>();
+  readonly #owned = new Map<string, Owned>();
   /**
    * The payload of the current call, which the base class does not pass on. It calls us without an await in between.
    */
@@ -183,7 +195,8 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
         'A call that still runs has the same event object with another key. Pass a copy of the event',
       );
     }
-    this.#owned.set(record.idempotencyKey, { attempt: answer, payload });
+    const deadlineMs = withDeadline ? record.inProgressExpiryTimestamp : undefined;
+    this.#owned.set(record.idempotencyKey, { attempt: answer, payload, deadlineMs });
   }
 
   protected async _updateRecord(record: IdempotencyRecord): Promise<void> {
@@ -192,7 +205,7 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     // A durable function that is resumed has no claim in this process.
     const answer = owned?.attempt ?? (await this.#client.runner.begin(this.#options(record)));
     const stored = { data: record.responseData, expiration: record.expiryTimestamp };
-    if (answer.state === 'owned') await completeWithValue(answer, stored, this.#serializer);
+    if (answer.state === 'owned') await this.#beforeFreeze(completeWithValue(answer, stored, this.#serializer), owned);
     else replay(this.#options(record), answer, this.#serializer);
     this.#withResponse(record, encodeValue(stored, this.#serializer).result);
   }
@@ -201,7 +214,19 @@ export class HapaxPersistenceLayer extends BasePersistenceLayer {
     const owned = this.#owned.get(idempotencyKey);
     if (!owned || owned.payload !== this.#payload) return; // a call that was refused must not release the one that runs
     this.#owned.delete(idempotencyKey);
-    await owned.attempt.giveUp();
+    await this.#beforeFreeze(owned.attempt.giveUp(), owned);
+  }
+
+  /** Lambda freezes the process after the invocation, and may never wake it. So nothing can wait in the background. */
+  async #beforeFreeze(ending: Promise<unknown>, owned?: Owned): Promise<void> {
+    try {
+      await ending;
+    } catch (error) {
+      if (!(error instanceof NotRecordedError) || owned?.deadlineMs === undefined) throw error;
+      const limitMs = Math.min(owned.deadlineMs - Date.now() - lastWordsMs, drainLimitMs);
+      await drainAtClose(this.#client.runner, limitMs, owned.attempt.options.key);
+      if (!owned.attempt.isRecorded) throw error;
+    }
   }
 
   protected async _getRecord(idempotencyKey: string): Promise<IdempotencyRecord> {

@@ -3,9 +3,11 @@ import { writeCause } from './cause.js';
 import { type Clock, sleep, systemClock, within } from './clock.js';
 import { StoreUnavailableError } from './errors.js';
 import { detailsOf, type OperationOptions } from './settings.js';
+import { isEnding } from './shutdown.js';
 import type { Answer, Notes, Store } from './store.js';
 
 const maxBacklogBytes = 64 * 1024 * 1024;
+const causeWaitMs = 100;
 
 interface Guarded {
   attempt: Attempt;
@@ -34,7 +36,7 @@ export class Runner implements Host {
   ) {}
 
   get isShuttingDown(): boolean {
-    return this.#drains > 0 || this.store.closed;
+    return this.#drains > 0 || this.store.closed || isEnding();
   }
 
   /** Claims an operation. Waiting polls, because a blocking command would stop everything else on the connection. */
@@ -50,6 +52,7 @@ export class Runner implements Host {
         await within(this.clock, leftMs, (guarded.freed ??= new Promise((resolve) => (guarded.free = resolve))));
       if (leftMs <= 0 || callerLeft?.()) return { state: 'running' };
     }
+    if (isEnding()) throw new StoreUnavailableError('No operation begins while the process ends', detailsOf(options));
     if (this.backlogBytes >= maxBacklogBytes)
       throw new StoreUnavailableError(
         'No operation begins while so many earlier ones wait for the store',
@@ -59,8 +62,8 @@ export class Runner implements Host {
     // The attempt has ended early, because another one of this process asks the reconciler.
     if (answer.state === 'running' && this.clock.now() < waitEnd && !callerLeft?.() && !this.isShuttingDown)
       return this.#begin(options, waitEnd, callerLeft);
-    if (answer.state !== 'owned' || this.guard(answer)) return answer;
-    // A slow claim has taken over from work that runs here.
+    if (answer.state !== 'owned' || (!isEnding() && this.guard(answer))) return answer;
+    // A slow claim has taken over from work that runs here, or the process would end in the middle of the work.
     await answer.cancel().catch(() => undefined);
     return { state: 'running' };
   }
@@ -101,11 +104,17 @@ export class Runner implements Host {
     guarded.free?.();
   }
 
-  /** The caller does not wait for the note. `drain` does, but never fails because of it. */
-  noteCause({ options, operation, cause, verdict }: Attempt): void {
+  /**
+   * The caller waits only briefly for the note, because its error may end the process. `drain` waits longer, but never
+   * fails because of the note.
+   */
+  async noteCause({ options, operation, cause, verdict }: Attempt): Promise<void> {
     this.#notes++;
-    void writeCause(this.store, options, operation.fence, cause ?? { kind: verdict ? 'declared' : 'error' }).then(
-      () => this.#notes--,
+    const written = writeCause(this.store, options, operation.fence, cause ?? { kind: verdict ? 'declared' : 'error' });
+    await within(
+      this.clock,
+      causeWaitMs,
+      written.then(() => this.#notes--),
     );
   }
 

@@ -71,13 +71,14 @@ test('graceMs shortens the grace period, and 0 turns it off', async (t) => {
   assert.equal(await sentGrace({ traceMs: 5 }), 3000);
 });
 
-for (const [where, limits] of [
+for (const [where, limits, graceInWorker] of [
   ['its queue', {}],
   ['its worker if deliveries are limited', { maxStartedAttempts: 1 }],
+  ['its worker with graceInWorker', {}, true],
 ]) {
   test(`a job of BullMQ spends the grace period in ${where}`, async (t) => {
     const [name, connection] = [newKey(), { host, port: server.port }];
-    const options = { mode: 'lease', key: () => 'k', graceMs: 1500, retryDelayMs: 3_600_000 };
+    const options = { mode: 'lease', key: () => 'k', graceMs: 1500, retryDelayMs: 3_600_000, graceInWorker };
     await cutOffOwner(`bull:${name}:k`, 'lease');
     const processor = idempotent(connect(t), () => 'paid', options);
     const [queue, worker] = [new Queue(name, { connection }), new Worker(name, processor, { connection, ...limits })];
@@ -85,7 +86,30 @@ for (const [where, limits] of [
     const { id } = await queue.add('pay', {});
     await eventually(async () => (await queue.getJob(id)).finishedOn > 0);
     const job = await queue.getJob(id);
-    assert.deepEqual([job.returnvalue, job.attemptsStarted > 1], ['paid', !limits.maxStartedAttempts]);
+    assert.deepEqual(
+      [job.returnvalue, job.attemptsStarted > 1],
+      ['paid', !limits.maxStartedAttempts && !graceInWorker],
+    );
+  });
+}
+
+for (const [where, want] of [
+  ['front', [10, 20, 30]],
+  ['back without moveToWait', [20, 30, 10]],
+]) {
+  test(`during the grace period, a job returns to the ${where}`, async (t) => {
+    const [name, connection, prices] = [newKey(), { host, port: server.port }, []];
+    await cutOffOwner(`bull:${name}:10`, 'lease');
+    const options = { mode: 'lease', key: (job) => job.data, graceMs: 2000, retryDelayMs: 0 };
+    const wrapped = idempotent(connect(t), (job) => prices.push(job.data), options);
+    const processor = (job, token) =>
+      wrapped(where === 'front' ? job : Object.assign(job, { moveToWait: null }), token);
+    const queue = new Queue(name, { connection });
+    await queue.addBulk([10, 20, 30].map((data) => ({ name: 'price', data })));
+    const worker = new Worker(name, processor, { connection });
+    t.after(() => Promise.all([worker.close(true), queue.close()]));
+    await eventually(() => prices.length === 3);
+    assert.deepEqual(prices, want);
   });
 }
 

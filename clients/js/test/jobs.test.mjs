@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { after, describe, test } from 'node:test';
 import * as powertools from '@aws-lambda-powertools/idempotency';
 import { makeHandlerIdempotent } from '@aws-lambda-powertools/idempotency/middleware';
@@ -8,6 +9,8 @@ import { HapaxPersistenceLayer } from '@hapaxkv/client/powertools';
 import middy from '@middy/core';
 import { DelayedError, Queue, RateLimitError, WaitingChildrenError, Worker } from 'bullmq';
 import superjson from 'superjson';
+import { Machine } from '../dist/machine.js';
+import { defaults } from '../dist/settings.js';
 import {
   endLease,
   eventually,
@@ -62,6 +65,22 @@ describe('BullMQ', { concurrency: true }, () => {
     const other = await queue.add('pay', { order: '7', amount: 6 }, { attempts: 5 });
     assert.match(await ended(other), /another fingerprint/);
     assert.equal((await queue.getJob(other.id)).attemptsMade, 1);
+  });
+
+  test("with the README's example, a payment that is added again is charged once", async (t) => {
+    const [, example] = /bullmq';\n\n([^`]+)```/.exec(readFileSync(new URL('../README.md', import.meta.url), 'utf8'));
+    const [charge, queue] = [t.mock.fn(), new Queue('pay', { connection })];
+    const names = { Worker, idempotent, client: connect(t), connection, charge, BankBusyError: RangeError };
+    const worker = new Function(...Object.keys(names), example.replace('new Worker', 'return $&'))(
+      ...Object.values(names),
+    );
+    t.after(() => Promise.all([worker.close(true), queue.close()]));
+    for (let i = 0; i < 2; i++) await queue.add('pay', { orderId: 7, cents: 500 });
+    await eventually(async () => (await queue.getCompletedCount()) === 2);
+    assert.deepEqual(
+      charge.mock.calls.map((call) => call.arguments),
+      [['bull:pay:7', 500]],
+    );
   });
 
   test('a job runs again only if nothing was done', async (t) => {
@@ -231,6 +250,7 @@ describe('BullMQ', { concurrency: true }, () => {
     const processors = { pay: processorOf('pay'), refund: processorOf('refund') };
     const skip = steer(client);
     const { mock } = t.mock.method(client.runner.store, 'unknownKeys');
+    const warnings = t.mock.method(process, 'emitWarning', () => {}).mock;
     const worker = new Worker(queue.name, (job, token) => processors[job.name](job, token), { connection });
     t.after(() => Promise.all([worker.close(true), queue.close()]));
     const names = ['pay', 'refund', 'pay', 'refund'];
@@ -240,6 +260,8 @@ describe('BullMQ', { concurrency: true }, () => {
         async () => (await fieldOf(server.db, `hapax:bull:${queue.name}:job-${i}`, 'state')) === 'released',
       );
     assert.deepEqual([...new Set(asked)].sort(), ['pay pay', 'refund refund']);
+    const advice = await eventually(() => warnings.calls.find((call) => /job-0/.test(call.arguments[0])) ?? false);
+    assert.match(advice.arguments[0], /did not happen. If it has failed, call job.retry\(\).* Do not add it again/);
     await worker.close();
     const searches = mock.callCount();
     for (let pauses = 0; pauses < 3; pauses++) {
@@ -364,6 +386,37 @@ describe('Powertools', { concurrency: true }, () => {
       return mock.calls.some((call) => call.arguments.includes('GRACE'));
     };
     assert.deepEqual([await sendsGrace(context(3_600_000)), await sendsGrace()], [false, true]);
+  });
+
+  test('renewals keep the lease until the deadline, and then for one normal lease', () => {
+    const leasesOf = (leaseMs, untilMs) => {
+      const machine = new Machine({ ...defaults, leaseMs, minLeaseMs: 30_000 }, 0);
+      machine.send(0);
+      machine.receive(0, { kind: 'granted' });
+      const leases = [];
+      for (let now; (now = machine.dueAt) < untilMs; machine.receive(now, { kind: 'ok' })) {
+        assert.ok(machine.send(now).limitMs <= machine.renewalMs / 3);
+        leases.push([Math.round(now / 1000), Math.round((now + machine.renewalMs) / 1000)]);
+      }
+      return leases.join(' ');
+    };
+    assert.equal(leasesOf(300_000, 310_000), '100,300 167,300 211,300 241,300 260,300 274,304 284,314 294,324 304,334');
+    assert.equal(leasesOf(3000, 4500), '1,4 2,5 3,6 4,7');
+  });
+
+  test('a renewal asks the store for the remaining time', async (t) => {
+    const [client, prefix, started, done] = [connect(t), `${newKey()}:`, gate(), gate()];
+    const skip = steer(client);
+    const { mock } = t.mock.method(client.connection, 'send');
+    const pay = wrap(client, () => (started.open(), done), {}, { prefix, leaseMs: 30_000 });
+    const paid = pay({ id: newKey() }, context(3_000_000));
+    await started;
+    skip(1_000_000);
+    await eventually(() => mock.calls.some((call) => call.arguments.includes('RENEW')));
+    const leaseMs = await fieldOf(server.db, (await server.db.keys(`${prefix}*`))[0], 'lease_ms');
+    done.open('paid');
+    await paid;
+    assert.ok(leaseMs > 1_500_000 && leaseMs <= 2_000_000, `the lease is ${leaseMs} ms`);
   });
 
   test('a call that Middy refuses does not delete the record of the one that runs', async (t) => {

@@ -20,8 +20,19 @@ export interface JobLike {
   repeatJobKey?: string;
   queueQualifiedName: string;
   moveToDelayed(timestamp: number, token?: string): Promise<void>;
+  moveToWait?(token?: string): Promise<unknown>;
   updateData?(data: never): Promise<void>;
 }
+
+/** What the wrapper uses of BullMQ's Worker. */
+export interface Worker {
+  opts?: { maxStartedAttempts?: number };
+  closing?: unknown;
+  close?(force?: boolean): Promise<void>;
+}
+
+/** The `queue` of a job that runs is its Worker. In a sandbox, a job has none. */
+export const workerOf = (job: JobLike): Worker | undefined => (job as { queue?: Worker }).queue;
 
 interface Identity {
   options: OperationOptions;
@@ -34,16 +45,14 @@ interface Identity {
 /** Identifies one job. It includes the timestamp, because ids start again when a queue is obliterated. */
 export const instanceOf = (job: JobLike): string => `${job.id}:${job.timestamp}`;
 
-/**
- * Whether the worker has the option maxStartedAttempts. A job normally spends a grace period in its queue, because a
- * timeout around the processor would count the wait. With that option, the extra deliveries would make the job fail.
- */
-const limitsDeliveries = (job: object): boolean =>
-  Boolean((job as { queue?: { opts?: { maxStartedAttempts?: number } } }).queue?.opts?.maxStartedAttempts);
-
 export function identify<J extends JobLike>(
   job: J,
-  config: { key?: (job: J) => unknown; fingerprint?: (job: J) => unknown; verbatimKey?: boolean },
+  config: {
+    key?: (job: J) => unknown;
+    fingerprint?: (job: J) => unknown;
+    verbatimKey?: boolean;
+    graceInWorker?: boolean;
+  },
   settings: Required<Settings>,
   reconciler?: Reconciler,
 ): Identity {
@@ -56,10 +65,13 @@ export function identify<J extends JobLike>(
     throw named('UnrecoverableError', error as Error);
   }
   if (!config.key && !config.verbatimKey && job.opts?.jobId) warnOfLostId(key);
+  // A job normally returns to its queue during a grace period, because a timeout around the processor would count the
+  // wait. With maxStartedAttempts, those deliveries would make the job fail.
+  const requeues = !config.graceInWorker && !workerOf(job)?.opts?.maxStartedAttempts;
   const at = (key: string, fingerprint: string, labelEnd = '') => {
     const id = `${job.queueQualifiedName}:${key}`;
     const options = optionsOf(settings, id, settings.prefix + id, fingerprint, id + labelEnd, reconciler, key);
-    return Object.assign(options, { requeues: !limitsDeliveries(job) });
+    return Object.assign(options, { requeues });
   };
   const withName = (content: string) => digest(['hapax-job-v1', job.queueQualifiedName, job.name ?? '', content]);
   const compared = config.fingerprint ? config.fingerprint(job) : config.key && job.data;

@@ -6,14 +6,9 @@ import type { Reconcile } from '../reconciler.js';
 import type { Runner } from '../runner.js';
 import { claimRetentionMs, type OperationOptions, optionsOf, type Reconciler, type Settings } from '../settings.js';
 import type { Answer } from '../store.js';
-import { instanceOf, type JobLike } from './identity.js';
+import { instanceOf, type JobLike, type Worker, workerOf } from './identity.js';
 import { Steps } from './steps.js';
 import { askInTurn, Sweeper, takeTurn, type Turn } from './sweeper.js';
-
-/** The `queue` of a job that runs is its Worker. In a sandbox, a job has none. */
-interface Worker {
-  closing?: unknown;
-}
 
 interface JobClass<J> {
   new (worker: Worker, name: unknown, data: unknown, opts: unknown, id?: string): J;
@@ -139,11 +134,12 @@ export class JobReconciler<J extends JobLike> {
     const verdict = await askInTurn(runner, { ...options, reconciler }, seen);
     if (verdict) await steps.shorten();
     if (verdict === 'nothing-done')
-      warn(`The reconciler says that the job ${job.id} (${options.id}) did not happen. You may send it again`);
+      warn(
+        `The reconciler says that the job ${job.id} (${options.id}) did not happen. If it has failed, call job.retry(). ` +
+          'If it is waiting, it runs by itself. Do not add it again unless BullMQ has removed it, or both jobs can run',
+      );
   }
 }
-
-const workerOf = (job: JobLike): Worker | undefined => (job as { queue?: Worker }).queue;
 
 /** Prefers the job in the queue, which has the data of its last step. */
 async function restore<J extends JobLike>({ job: kept }: Note, sample: J): Promise<J> {

@@ -1,0 +1,71 @@
+// A process that ends gives its unstored results some time, and names those that are left.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { appendFileSync, writeFileSync } from 'node:fs';
+import { after, describe, test } from 'node:test';
+import { eventually, exec, fieldOf, host, newKey, root, start, startProxy, startServer, tempDir } from './kit.mjs';
+
+const server = await startServer();
+after(server.stop);
+
+/** Starts a program of stopping.mjs, cuts its store off after the work, and sends it SIGTERM. */
+async function stop(t, kind) {
+  const [proxy, clockFile] = [await startProxy(t, server.port), `${tempDir()}/clock`];
+  writeFileSync(clockFile, '');
+  const cut = proxy.drop('ACCEPT', 'request', proxy.cut);
+  const STOPPING = JSON.stringify({ kind, name: newKey(), storePort: proxy.port, brokerPort: server.port, clockFile });
+  const program = start(process.execPath, [`${root}clients/js/test/testdata/stopping.mjs`], { env: { STOPPING } });
+  t.after(program.kill);
+  const ended = once(program.child, 'close');
+  const [, key] = await program.says(/claimed (\S+) /);
+  await Promise.all([cut, program.says(/ready to stop/)]);
+  program.child.kill('SIGTERM');
+  const passTimeUntil = async (text) => {
+    const said = program.says(new RegExp(`${text}.*${JSON.stringify(key).replace(/[^\w" :-]/g, '\\$&')}`));
+    const timer = setInterval(() => appendFileSync(clockFile, '.'), 20);
+    await said.finally(() => clearInterval(timer));
+  };
+  return { ...program, proxy, key, ended, passTimeUntil };
+}
+
+const waits = 'Waiting for the store';
+const lost = 'The result of an operation is not stored';
+
+describe('a shutdown', { concurrency: 3 }, () => {
+  const sandboxes = ['a sandbox of BullMQ', 'a thread of BullMQ'];
+  for (const kind of ['BullMQ', ...sandboxes, 'Fastify', 'NestJS', 'Express', 'Powertools']) {
+    test(`${kind} waits until its result is stored`, async (t) => {
+      const { proxy, key, ended, says, passTimeUntil } = await stop(t, kind);
+      await passTimeUntil(waits);
+      proxy.restore();
+      const [code, signal] = await ended;
+      assert.equal(await fieldOf(server.db, key, 'state'), 'accepted');
+      if (kind === 'Powertools') await says(/answered paid/);
+      else assert.equal(signal ?? code, kind === 'Express' ? 'SIGTERM' : 0);
+    });
+  }
+
+  for (const kind of ['BullMQ', 'a script', 'a script that exits', 'a script that closes its Redis client']) {
+    test(`${kind} ends although the store stays unreachable, and logs the key`, async (t) => {
+      const { ended, passTimeUntil } = await stop(t, kind);
+      await passTimeUntil(lost);
+      await ended;
+    });
+  }
+});
+
+for (const [library, connect] of [
+  ['ioredis', `new (require('ioredis'))(${server.port}, '${host}')`],
+  ['node-redis', `await require('redis').createClient({ url: '${server.url}' }).connect()`],
+]) {
+  test(`${library}: a script that ends with the error of its function leaves the cause`, async () => {
+    const key = newKey();
+    const script = `(async () => {
+      const client = new (require('@hapaxkv/client').Client)(${connect}, { storeTimeoutMs: 60_000 });
+      await client.run('${key}', () => { throw new RangeError('declined'); });
+    })()`;
+    await assert.rejects(exec(process.execPath, ['-e', script], { cwd: `${root}clients/js` }), /declined/);
+    const noteKey = Buffer.from(`hapax:${key}\xfffailure`, 'latin1');
+    assert.match(await eventually(async () => (await server.db.get(noteKey)) ?? false), /RangeError/);
+  });
+}
