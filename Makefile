@@ -52,6 +52,7 @@ QUICKLY := $(AS_GIVEN) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
 CHECKS   = test test-programs test-e2e test-tagged test-modules test-python test-js test-java test-others test-long test-long-e2e \
 	test-outage test-kubernetes test-kotlin test-rust test-dotnet test-artefacts vulncheck prove fuzz cross race e2e-race kill sim \
 	pictures lint-go lint-clients lint-scripts fmt-go fmt
+CHECKS  += test-bullmq-trial
 .PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts lint
 $(CHECKS): export GOFLAGS := $(QUICKLY)
 export PATH := $(shell tools/test-cache.sh)/bin:$(PATH):/usr/sbin:/sbin
@@ -130,7 +131,7 @@ PART     ?= 1/1
 # The parts of the tier. Each is a job of the nightly workflow, and must end within an hour on two cores.
 in_parts = $(foreach i,$(shell seq $(2)),'$(1) PART=$(i)/$(2)')
 NIGHTLY  = test-others $(call in_parts,test-long,2) $(call in_parts,test-long-e2e,2) test-outage test-kubernetes test-kotlin \
-	test-rust test-dotnet test-artefacts vulncheck fuzz cross $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove,10)
+	test-bullmq-trial test-rust test-dotnet test-artefacts vulncheck fuzz cross $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove,10)
 
 test-others test-long test-long-e2e e2e-race kill: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
 
@@ -172,6 +173,11 @@ test-rust: ## the crate for Rust, with rustfmt and clippy
 	tools/cargo.sh clean $(CRATE) --locked --package hapax
 	tools/cargo.sh fmt $(CRATE) --check
 	$(IN_MEMORY) $(E2E) -tags rust ./rust
+
+test-bullmq-trial: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
+test-bullmq-trial: clients/js/node_modules ## the same jobs and faults in BullMQ without Hapax and with it, with a new seed; TRIALS=N
+	$(HAS_DEPS)
+	cd clients/js && npm run pretest && HAPAX_TRIALS=$(or $(TRIALS),120) $(IN_MEMORY) node --test-reporter=spec test/bullmq-trial.test.mjs
 
 test-dotnet: ## ASP.NET Core behind the gateway
 	$(HAS_DEPS)

@@ -16,10 +16,10 @@ groups_of() {
 	test | lint-go | fmt-go | fuzz | cross | sim) ;;
 	race) echo gcc ;;
 	vulncheck) echo curl ;;
-	test-js) echo node python ;;
+	test-js | test-bullmq-trial) echo node python redis ;;
 	test-python) echo python node postgres ;;
 	test-java | test-kotlin | lint-clients) echo java node python ;;
-	test-clients) echo java node python postgres ;;
+	test-clients) echo java node python postgres redis ;;
 	fmt) echo java node ;;
 	lint-scripts) echo linters ;;
 	lint) echo java node python linters ;;
@@ -49,6 +49,7 @@ conda() { has "${3:-$2}" || forge+=("$1 $2 ${3:-$2}"); }
 
 need_gcc() { has gcc || debian+=(gcc libc6-dev); } # for the race detector, and as Rust's linker
 need_curl() { has curl || debian+=(curl); }
+need_redis() { has redis-server || debian+=(redis-server); } # as the broker of a job queue
 need_java() { has javac mvn || debian+=(default-jdk-headless maven); }
 need_python() { python3 -c 'import ensurepip' 2>/dev/null || debian+=(python3-venv); }
 
