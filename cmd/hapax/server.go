@@ -12,7 +12,7 @@ func init() { commands = append(commands, serverCommand) }
 // serverCommand is for help and completion. Function main starts the server before cobra sees its flags.
 func serverCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: progname.Subcommand, Short: "Run the server, or one of its tools for files. The same as hapax-server",
+		Use: progname.Subcommand, Short: "Run the server, or back up, restore or check a store. The same as hapax-server",
 		DisableFlagParsing: true,
 		Run:                func(*cobra.Command, []string) {}, // without it, help would not list this as a command
 	}

@@ -19,25 +19,43 @@ func printVersion(w io.Writer) {
 }
 
 const helpHead = `Usage: %[1]s [file | -] [--directive value...]
+       %[1]s TOOL [argument...]
 
-  %[1]s                          serve on 127.0.0.1:6379, data in this directory
-  %[1]s /etc/hapax.conf          read a file in redis.conf syntax
-  %[1]s - < hapax.conf           read it from standard input
-  %[1]s --port 7000 --dir /data  set directives; they win over the file
-  HAPAX_PORT=7000 %[1]s          set directives in the environment; they win too
+Run the server:
+  %[1]s                             serve on 127.0.0.1:6379, data in this directory
+  %[1]s --port 7000 --dir /data     choose the port and the data directory
+  %[1]s /etc/hapax/hapax.conf       read a file in redis.conf syntax
 
+Back up and restore the data directory of a server or a gateway:
+  %[1]s backup DIR BACKUP           back up a store, running or stopped
+  %[1]s backup DIR BACKUP --follow  keep running, and copy new writes each second
+  %[1]s check BACKUP                verify a backup or a data directory
+  %[1]s restore BACKUP --dir NEW    make a data directory from a backup, or from dump.rdb
+
+Other tools:
+  %[1]s cli PING                    run a command, as redis-cli does. See cli --help
+  %[1]s demo                        see a payment that is made once, despite a crash
   %[1]s %[2]s --help
-                                        tools that work on files, see docs/command-line.md
-  %[1]s cli PING                 run a command, as redis-cli does. See cli --help
-  %[1]s demo                     see a payment that is made once, despite a crash
+                                           explain a tool for files, as docs/command-line.md does
 
+Flags:
   --check-config   check the configuration, print its errors and exit
   --healthcheck    send PING to the running server with this configuration. With --tls over
                    TLS, and with --cacert, --cert, --key, --sni, --insecure as in redis-cli
   -v, --version    print the version
   -h, --help       print this help
 
+A directive is a line of the file (port 7000), a flag (--port 7000) or a variable (HAPAX_PORT=7000).
+Flags and variables win over the file. The file - is standard input. Most servers need only dir,
+bind, port, maxmemory, and requirepass or aclfile. See docs/operating/production.md.
+
 Directives, with their defaults:
+`
+
+// helpFoot is what a terminal still shows after the long list of directives.
+const helpFoot = `
+Most other directives of Redis are accepted and have no effect. See docs/configuration.md.
+Examples, backup, restore and the other tools are at the top: %s --help | more
 `
 
 func (p *process) printHelp() {
@@ -53,7 +71,7 @@ func (p *process) printHelp() {
 			printIndented(w, r.PlainDoc())
 		}
 	}
-	fmt.Fprint(w, "\nMost other directives of Redis are accepted and have no effect. See docs/configuration.md.\n")
+	fmt.Fprintf(w, helpFoot, progname.Server())
 }
 
 // printIndented wraps a paragraph of the help.

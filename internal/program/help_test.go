@@ -3,6 +3,7 @@ package program
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -45,5 +46,16 @@ func TestWordsThatAreNoTools(t *testing.T) {
 		require.Zero(t, code, args)
 		require.Contains(t, got, "--check-config")
 		require.Contains(t, got, "hapax-server check|dump|stat|repair|backup|restore|export --help")
+	}
+}
+
+func TestTheFirstScreenOfTheHelpHasBackupAndRestore(t *testing.T) {
+	const screenLines, screenColumns = 24, 100
+	lines := strings.Split(succeeds(t, "--help"), "\n")[:screenLines]
+	for _, want := range []string{"--dir /data", "backup DIR BACKUP", "restore BACKUP --dir NEW"} {
+		require.Contains(t, strings.Join(lines, "\n"), want)
+	}
+	for _, line := range lines {
+		require.LessOrEqual(t, len(line), screenColumns, line)
 	}
 }
