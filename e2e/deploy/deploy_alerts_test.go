@@ -50,18 +50,24 @@ func TestAlertsAreSilentOnHealthyGroups(t *testing.T) {
 }
 
 // machineMetrics depend on the speed or the disk of the machine that runs the test.
-var machineMetrics = regexp.MustCompile(`^hapax_(cluster_disk_slow|cluster_node_behind_records|disk_free_bytes|disk_warning_percent)`)
+var machineMetrics = regexp.MustCompile(`^hapax_(cluster_disk_slow|cluster_node_behind_records|(gateway_store_)?disk_(free_bytes|warning_percent))`)
 
 // wantNoAlert scrapes the nodes of one job, and checks that no alert would fire if their metrics stayed so for an hour.
 func wantNoAlert(t *testing.T, targets ...string) {
 	t.Helper()
-	rules, _ := filepath.Abs(serverAlerts)
+	wantSilentRules(t, serverAlerts, "hapax_alarm", targets...)
+}
+
+// wantSilentRules is wantNoAlert for any file of rules. Each target must have the given metric.
+func wantSilentRules(t *testing.T, file, metric string, targets ...string) {
+	t.Helper()
+	rules, _ := filepath.Abs(file)
 	ruleText := string(harness.Read(t, rules))
 	test := fmt.Sprintf("rule_files: [%q]\ntests:\n- interval: 1m\n  promql_expr_test: [{expr: ALERTS, eval_time: 1h}]\n  input_series:\n", rules)
 	sample := regexp.MustCompile(`(?m)^(hapax_\w+)(?:\{(.*)\})? (\S+)$`)
 	for _, target := range targets {
 		page := harness.Exchange(http.MethodGet, "http://"+target+"/metrics", "", nil).Body
-		harness.WantText(t, "the metrics of "+target, page, "hapax_alarm")
+		harness.WantText(t, "the metrics of "+target, page, metric)
 		for _, m := range sample.FindAllStringSubmatch(page, -1) {
 			if strings.Contains(ruleText, m[1]) && !machineMetrics.MatchString(m[1]) {
 				test += fmt.Sprintf("  - {series: '%s{instance=%q,%s}', values: '%s'}\n", m[1], target, m[2], strings.Repeat(" "+m[3], 60))

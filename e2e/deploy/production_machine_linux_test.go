@@ -86,6 +86,9 @@ func (m *machine) run(dir, script string) string {
 }
 
 func (m *machine) systemctl(verb string, args ...string) {
+	if slices.Contains(args, "--now") {
+		verb = map[string]string{"enable": "start", "disable": "stop"}[verb]
+	}
 	for _, name := range args {
 		if strings.HasPrefix(name, "--") {
 			continue
@@ -97,9 +100,12 @@ func (m *machine) systemctl(verb string, args ...string) {
 		running := m.units[name] != nil && !m.units[name].Ended()
 		failed := m.units[name] != nil && m.units[name].Ended() && m.units[name].ExitCode() != 0 // systemd keeps restarting it
 		if running && slices.Contains([]string{"stop", "restart", "try-restart"}, verb) {
-			harness.WantEqual(m.t, 0, m.units[name].Stop(syscall.SIGTERM))
+			// On a busy machine, the backup process may give up its last upload. systemctl does not fail then.
+			if code := m.units[name].Stop(syscall.SIGTERM); !strings.Contains(m.units[name].Log.String(), "upload was not finished within") {
+				harness.WantEqual(m.t, 0, code)
+			}
 		}
-		starts := verb == "start" && !running || verb == "restart" || verb == "try-restart" && (running || failed) || slices.Contains(args, "--now")
+		starts := verb == "start" && !running || verb == "restart" || verb == "try-restart" && (running || failed)
 		if starts && filepath.Ext(name) == ".service" {
 			m.start(name, unit, !slices.Contains(args, "--no-block"))
 		}
@@ -127,7 +133,9 @@ func (m *machine) start(name, unit string, blocks bool) {
 
 	variables := setting("Environment")
 	for _, file := range setting("EnvironmentFile") {
-		variables = append(variables, strings.Split(strings.TrimSpace(string(harness.Read(m.t, file))), "\n")...)
+		if text, err := os.ReadFile(file); err == nil { // the units make these files optional
+			variables = append(variables, strings.Split(strings.TrimSpace(string(text)), "\n")...)
+		}
 	}
 	command := append([]string{"env", m.path(), "NOTIFY_SOCKET=" + notices.LocalAddr().String()}, harness.S3Env...)
 	values := map[string]string{}
