@@ -45,6 +45,7 @@ func clusterForget(where *storeFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			r.printWarnings(c)
 			return r.remove(ctx, f, c, removal)
 		})
 	}

@@ -51,6 +51,7 @@ func clusterStatus(where *storeFlags) *cobra.Command {
 			if status.Denied != nil {
 				cmd.PrintErrln(termtext.Line("Note: " + status.Denied.Error()))
 			}
+			r.printWarnings(status.Cluster)
 			if *asJSON {
 				return errors.Join(printJSON(r.out(), clusterForJSON(status)), err)
 			}

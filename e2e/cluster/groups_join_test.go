@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
@@ -36,6 +37,42 @@ func TestJoinsThatAreRefused(t *testing.T) {
 		other.Args = alone
 		other.Launch().Want(`"own"`, "GET", "k")
 	})
+}
+
+func TestTheToolsWarnOfAGroupWithoutClusterJoin(t *testing.T) {
+	t.Parallel()
+	const warning = "has a node without cluster-join"
+	g := harness.NewGroups(t, []int{3})
+	first := g.All[0]
+	wantWarnings := func(n int, args ...string) {
+		t.Helper()
+		harness.WantEqual(t, n, strings.Count(g.Tool().Want(0, "", args...), warning))
+	}
+	wantWarnings(0, "check") // one group needs none
+
+	second := g.Add(1)
+	wantAll := func(n int) {
+		t.Helper()
+		g.AwaitGood()
+		wantWarnings(n, "check")
+		wantWarnings(n, "status")
+		wantWarnings(n, "forget", second.ID(), "--dry-run")
+	}
+	wantAll(1)
+
+	g.NameAll()
+	for i, n := range first.Nodes {
+		n.Kill()
+		n.Launch()
+		g.AwaitAll()
+		if i == 1 { // only a follower lacks it
+			n.Lead()
+			first.AwaitDifferences("cluster-join")
+			wantAll(1)
+		}
+	}
+	first.AwaitDifferences("")
+	wantAll(0)
 }
 
 func TestLeaderPortAfterAJoinIsWarnedOf(t *testing.T) {

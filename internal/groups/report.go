@@ -36,6 +36,8 @@ func (m *Machine) Report() (r slotmap.Report) {
 		r.State.Runs[0].Held = !r.Joining
 	}
 	r.DifferentPasswords = v.DifferentPasswords
+	// The nodes compare only whether cluster-join is set, so a difference means that one lacks it.
+	r.LacksJoin = len(r.State.Others()) > 0 && !r.State.Drill && (!m.joins() || slices.Contains(v.DifferentSettings, "cluster-join"))
 	memory, placement := m.store.Memory(), m.store.Placement()
 	r.Keys = m.store.DBStats(0).Keys
 	if r.Keys > 0 {

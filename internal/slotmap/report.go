@@ -23,6 +23,8 @@ type Report struct {
 	Problems []string `json:"problems,omitempty"`
 	// DifferentPasswords names the users without a password that all nodes accept. Unlike Problems, they stop no move.
 	DifferentPasswords []string `json:"different_passwords,omitempty"`
+	// LacksJoin: the group is one of several, and one of its nodes has no cluster-join that names another group.
+	LacksJoin bool `json:"lacks_join,omitempty"`
 }
 
 // Progress is how far a source has come.

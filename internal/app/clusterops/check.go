@@ -48,6 +48,10 @@ func (c *Cluster) Warnings() (warnings []string) {
 		if g.Report == nil {
 			continue
 		}
+		if g.Report.LacksJoin {
+			warnings = append(warnings, fmt.Sprintf("%v has a node without cluster-join. If that group loses its data, it can serve all slots, "+
+				"and operations can run again. Name all groups in cluster-join on every node. See docs/operating/groups.md", g))
+		}
 		for _, user := range g.Report.DifferentPasswords {
 			warnings = append(warnings, fmt.Sprintf("the user %q has no password that all nodes accept, so its clients can fail "+
 				"after a move or a failover. See docs/operating/rotation.md", user))
