@@ -26,7 +26,10 @@ func (a action) run(cmd *cobra.Command, f *batchFlags, c ops.Store, target *open
 	out, done := cmd.OutOrStdout(), strings.ToLower(a.done)
 	f.report.Selected, f.report.Failed = len(b.Ready)+len(b.Refused), mapped(b.Refused, failureOf)
 	switch {
-	case len(b.Ready)+len(b.Refused) == 0:
+	case f.report.Selected == 0 && b.Met > 0:
+		fmt.Fprintln(out, "Nothing needs to be changed.")
+		return nil
+	case f.report.Selected == 0:
 		return exitError{exitNotFound, errors.New("no operation is selected. Nothing was changed")}
 	case len(b.Ready) == 0:
 		return exitError{exitRefused, fmt.Errorf("no selected operation can be %s. Nothing was changed", done)}

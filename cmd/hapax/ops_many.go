@@ -14,6 +14,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
 const resolveManyHelp = `End many open operations, after you have found out whether they took effect.
@@ -33,15 +34,18 @@ You may add columns of your own, unless a name looks like a misspelling of one o
 each header on its own line. The file may be in UTF-8 or UTF-16, with commas, semicolons or tabs.
 
 A file with a mistake is refused whole. The command shows what it will do, and asks. It then resolves
-each operation that has not changed meanwhile, and names each one that it has not resolved.`
+each operation that has not changed meanwhile, and names each one that it has not resolved.
+
+` + createHelp + `
+With --create --happened, the file needs only the column key, as in a list from a ledger.`
 
 var resolving = action{"Resolving", "Resolved", "look with 'hapax ops list'"}
 
 // manyFlags are the flags of hapax ops resolve-many.
 type manyFlags struct {
 	*decisionFlags
-	filter      *ops.Filter
-	state, file string
+	filter              *ops.Filter
+	state, file, prefix string
 	*batchFlags
 }
 
@@ -50,13 +54,15 @@ func opsResolveMany(where *storeFlags) *cobra.Command {
 		Use: "resolve-many (--file FILE | FILTER... (--happened | --did-not-happen))", Short: "End many operations: by route, by time, or from a file",
 		Long: resolveManyHelp, Args: cobra.NoArgs,
 		Example: `  hapax ops resolve-many --route 'POST /payments' --since 2027-01-15T08:00Z --until 2027-01-15T08:05Z --did-not-happen
-  hapax ops resolve-many --file decisions.csv --dry-run`,
+  hapax ops resolve-many --file decisions.csv --dry-run
+  hapax ops resolve-many --file ledger.csv --happened --create`,
 
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	f, flags := &manyFlags{decisionFlags: addDecisionFlags(cmd), filter: addFilter(cmd), batchFlags: addBatchFlags(cmd)}, cmd.Flags()
 	flags.StringVar(&f.state, "state", ops.Unknown.String(), "the `STATE` of the operations: unknown, lapsed, or running for strict mode")
 	flags.StringVar(&f.file, "file", "", "the CSV `FILE` of decisions, or - for standard input")
+	flags.StringVar(&f.prefix, "prefix", digest.DefaultPrefix, "with --file: the prefix of the service's keys in the store, for its ids and Idempotency-Keys")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		plan, err := f.planner(cmd)
 		if err != nil {
@@ -76,16 +82,29 @@ func opsResolveMany(where *storeFlags) *cobra.Command {
 	return f.withJSON(cmd)
 }
 
+// batchPlanner reads the operations of a batch from the store.
+type batchPlanner func(context.Context, ops.Store, ops.Report) (*ops.Batch, error)
+
+func (f *manyFlags) filePlanner(cmd *cobra.Command) (batchPlanner, error) {
+	needless := slices.Concat(filterFlags, outcomeFlags, []string{"state"})
+	needless = slices.DeleteFunc(needless, func(name string) bool { return name == "happened" && f.create })
+	if flag := firstChanged(cmd, needless...); flag != "" {
+		return nil, fmt.Errorf("--file has the operations and the decisions: leave out --%s", flag)
+	}
+	options := ops.FileOptions{OwnersAreDead: f.ownerIsDead, Create: f.create, AllHappened: f.happened, Prefix: f.prefix}
+	content, err := readFile(cmd, "file", f.file, ops.MaxFileBytes)
+	return func(ctx context.Context, c ops.Store, report ops.Report) (*ops.Batch, error) {
+		return ops.PlanFile(ctx, c, content, options, report)
+	}, err
+}
+
 // planner checks the flags and reads the files that they name.
-func (f *manyFlags) planner(cmd *cobra.Command) (func(context.Context, ops.Store, ops.Report) (*ops.Batch, error), error) {
+func (f *manyFlags) planner(cmd *cobra.Command) (batchPlanner, error) {
 	if cmd.Flags().Changed("file") {
-		if flag := firstChanged(cmd, slices.Concat(filterFlags, outcomeFlags, []string{"state"})...); flag != "" {
-			return nil, fmt.Errorf("--file has the operations and the decisions: leave out --%s", flag)
-		}
-		content, err := readFile(cmd, "file", f.file, ops.MaxFileBytes)
-		return func(ctx context.Context, c ops.Store, report ops.Report) (*ops.Batch, error) {
-			return ops.PlanFile(ctx, c, content, f.ownerIsDead, report)
-		}, err
+		return f.filePlanner(cmd)
+	}
+	if flag := firstChanged(cmd, "create", "prefix"); flag != "" {
+		return nil, fmt.Errorf("--%s needs a --file that names the operations", flag)
 	}
 	for _, name := range []string{"label", "match"} { // an unset variable of a script must not select more
 		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
@@ -121,6 +140,9 @@ func (f *manyFlags) show(out io.Writer, b *ops.Batch) {
 	resolving.printFailures(out, b.Refused)
 	if b.OwnColumns != nil {
 		fmt.Fprintf(out, "These columns are not read: %s.\n", termtext.Line(strings.Join(b.OwnColumns, ", ")))
+	}
+	if b.Met > 0 {
+		fmt.Fprintf(out, "Left alone, because the store has this outcome already: %s.\n", operations(b.Met))
 	}
 	switch {
 	case b.Left > 0 && f.file != "":

@@ -67,8 +67,13 @@ func describe(o ops.Operation) string {
 		field(fact.Name, termtext.Line(fact.Value))
 	}
 	field("Record", ops.QuoteKey(o.Key))
+	state := fmt.Sprintf("%s (%s)", o.State, o.State.Meaning())
+	if o.State == ops.Missing {
+		field("State", state)
+		return out.String()
+	}
 	field("Mode", o.Mode)
-	field("State", fmt.Sprintf("%s (%s)", o.State, o.State.Meaning()))
+	field("State", state)
 	if milestone := o.Milestone(); milestone != "" {
 		field(milestone, moment(-o.Age))
 	}
@@ -87,6 +92,9 @@ func describe(o ops.Operation) string {
 		field("Fence", o.Fence)
 	}
 	field("Version", o.Version)
+	if id := o.ID(); id != "" {
+		field("ID", id+" (Hapax-Operation-Id)")
+	}
 	if r := o.Reconciler; r != nil {
 		fmt.Fprintf(&out, "\nThe reconciler last said at %s: %s.\n%s", moment(time.Until(r.At())), r.Said.Meaning(), indented(termtext.Line(r.Detail)))
 	}

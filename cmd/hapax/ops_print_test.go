@@ -34,3 +34,19 @@ func TestOnlyAKnownTimeIsShown(t *testing.T) {
 		require.Contains(t, table.String(), "\n"+c.age+" ", name)
 	}
 }
+
+func TestTheIDForTheProviderIsShown(t *testing.T) {
+	id := strings.Repeat("0f", 32)
+	request, job := ops.Operation{Key: "shop:{" + id + "}", State: ops.Unknown, Version: "1"}, ops.Operation{Key: "hapax:job", State: ops.Unknown, Version: "2"}
+	require.Contains(t, describe(request), "\nID:       "+id+" (Hapax-Operation-Id)\n")
+	require.NotContains(t, describe(job), "ID:")
+
+	var out strings.Builder
+	require.NoError(t, printJSON(&out, []ops.Operation{request, job}))
+	require.Contains(t, out.String(), `"operation_id": "`+id+`"`)
+	require.Equal(t, 1, strings.Count(out.String(), "operation_id"))
+
+	out.Reset()
+	require.NoError(t, ops.WriteCSV(&out, []ops.Operation{request, job}))
+	require.Regexp(t, "^outcome,status,headers,body,result,label,state,began,expires,reconciler,key,version,operation-id\n.*,v1,"+id+"\n.*,v2,\n$", out.String())
+}

@@ -26,7 +26,14 @@ It shows what it will do, and asks. It changes nothing if the record has changed
 its owner's lease runs. Strict mode has no lease: there, an operation must be 10 minutes old, or
 you must say --owner-is-dead.
 
+` + createHelp + `
+
 ` + selectorHelp
+
+const createHelp = `After a restore, --create also completes an operation that has no record, or a released one. Name
+it by its Hapax-Operation-Id, or by its record's whole key, such as hapax:refund-7. A mistyped name
+blocks nothing. For 30 days, a retry gets your response, or else not-replayable. In strict mode it
+gets an error, such as 503. An operation that is done stays as it is. The store must be Hapax.`
 
 var errDeclined = errors.New("you did not answer yes")
 
@@ -34,7 +41,7 @@ const actingAs = "You act as the user %q. The server's audit file, if it has one
 
 // decisionFlags say what a person has found out.
 type decisionFlags struct {
-	happened, didNotHappen, ownerIsDead bool
+	happened, didNotHappen, ownerIsDead, create bool
 
 	status                             int
 	headers                            []string
@@ -48,7 +55,8 @@ func opsResolve(where *storeFlags) *cobra.Command {
 		Use: "resolve [RECORD | ID] (--happened | --did-not-happen)", Short: "End an operation: it happened, or it may run again",
 		Long: resolveHelp, Args: cobra.MaximumNArgs(1),
 		Example: `  hapax ops resolve --caller acct_17 --idempotency-key 8e03978e --happened --status 201 --body '{"id":"pay_9"}'
-  hapax ops resolve order:42 --did-not-happen`,
+  hapax ops resolve order:42 --did-not-happen
+  hapax ops resolve "$OPERATION_ID" --happened --create`,
 
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -68,6 +76,9 @@ func decideOne(cmd *cobra.Command, where *storeFlags, decide func() (ops.Decisio
 	which, f := addSelector(cmd), &confirmFlags{batchFlags: addBatchFlags(cmd)}
 	cmd.Flags().StringVar(&f.version, "if-version", "", "change nothing unless the record still has this `VERSION` from list or show")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if create, _ := cmd.Flags().GetBool("create"); create && len(args) == 0 { // reopen lacks the flag
+			return usageError("--create needs a RECORD or an ID: %s", ops.WhyNotByCaller)
+		}
 		key, err := which.key(cmd, args)
 		if err != nil {
 			return err
@@ -80,26 +91,41 @@ func decideOne(cmd *cobra.Command, where *storeFlags, decide func() (ops.Decisio
 			return exitError{exitUsage, err}
 		}
 		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *open.Target) error {
-			o, err := which.look(ctx, c, key)
-			if err == nil {
-				f.report.Selected = 1
-				err = f.showPlan(cmd, target, o, decision)
+			var o ops.Operation
+			if decision.Create {
+				o, err = ops.LookToCreate(ctx, c, key, which.Prefix)
+			} else {
+				o, err = which.look(ctx, c, key)
 			}
 			if err != nil {
 				return err
 			}
-			agreed, err := f.confirm(cmd)
-			if !agreed {
-				return err
-			}
-			err = resolve(cmd, c, o, decision)
-			if err == nil {
-				f.report.Applied = 1
-			}
-			return err
+			return f.apply(cmd, c, target, o, decision)
 		})
 	}
 	f.withJSON(cmd)
+}
+
+// apply shows the plan, asks, and resolves o.
+func (f *confirmFlags) apply(cmd *cobra.Command, c ops.Store, target *open.Target, o ops.Operation, d ops.Decision) error {
+	f.report.Selected = 1
+	fmt.Fprintln(cmd.OutOrStdout(), describe(o))
+	if d.IsMetBy(o) {
+		fmt.Fprintln(cmd.OutOrStdout(), "The operation is done already. Nothing was changed.")
+		return nil
+	}
+	if err := f.showPlan(cmd, target, o, d); err != nil {
+		return err
+	}
+	agreed, err := f.confirm(cmd)
+	if !agreed {
+		return err
+	}
+	err = resolve(cmd, c, o, d)
+	if err == nil {
+		f.report.Applied = 1
+	}
+	return err
 }
 
 func addDecisionFlags(cmd *cobra.Command) *decisionFlags {
@@ -113,6 +139,7 @@ func addDecisionFlags(cmd *cobra.Command) *decisionFlags {
 	flags.StringVar(&f.result, "result", "", "the raw result of an operation that is no HTTP request")
 	flags.StringVar(&f.resultFile, "result-file", "", "the `FILE` with the raw result, or - for standard input")
 	flags.BoolVar(&f.ownerIsDead, "owner-is-dead", false, "strict mode: you know that the process that began the operation has ended")
+	flags.BoolVar(&f.create, "create", false, "after a restore: also complete an operation that has no record, or a released one")
 	cmd.MarkFlagsMutuallyExclusive("body", "body-file")
 	cmd.MarkFlagsMutuallyExclusive("status", "result", "result-file")
 	return f
@@ -120,10 +147,12 @@ func addDecisionFlags(cmd *cobra.Command) *decisionFlags {
 
 // decision reads the flags and the files that they name.
 func (f *decisionFlags) decision(cmd *cobra.Command) (d ops.Decision, err error) {
-	d = ops.Decision{Happened: f.happened, OwnerIsDead: f.ownerIsDead}
+	d = ops.Decision{Happened: f.happened, OwnerIsDead: f.ownerIsDead, Create: f.create}
 	part := firstChanged(cmd, "status", "header", "body", "body-file")
 	raw := firstChanged(cmd, "result", "result-file")
 	switch {
+	case f.create && !f.happened:
+		return d, errors.New("--create needs --happened. An operation without a record can run already")
 	case f.happened == f.didNotHappen:
 		return d, errors.New("say either --happened or --did-not-happen")
 	case f.didNotHappen && part+raw != "":
@@ -167,10 +196,9 @@ func readFile(cmd *cobra.Command, flag, name string, mostBytes int64) ([]byte, e
 	return content, nil
 }
 
-// showPlan shows the operation and the plan, or returns why the decision does not fit.
+// showPlan shows the plan, or returns why the decision does not fit.
 func (f *confirmFlags) showPlan(cmd *cobra.Command, target *open.Target, o ops.Operation, d ops.Decision) error {
 	out := cmd.OutOrStdout()
-	fmt.Fprintln(out, describe(o))
 	if f.version != "" && f.version != o.Version {
 		return ops.ErrChanged
 	}

@@ -128,6 +128,8 @@ type site struct {
 	steps    []string // the sections of the page that are still to do
 	payments *paymentLedger
 	troubled bool // each block of a runbook fails halfway, and runs twice
+
+	beforeGateways func() // runs in a restore, when the store is back
 }
 
 func newSite(t *testing.T) *site {

@@ -86,10 +86,16 @@ func (s *site) restore(way string) {
 		if title, _, _ := strings.Cut(section, "\n"); title != way && (title == "After a mistake" || title == "If the data is lost") {
 			continue
 		}
+		if strings.HasPrefix(section, lostOperations) { // step 5 leads there
+			continue
+		}
 		for _, block := range harness.FencedBlocks(section, "sh") {
 			where, script, _ := strings.Cut(block.Text, "\n")
 			if places[where] == nil {
 				s.t.Fatalf("%q names no machine", where)
+			}
+			if where == "# On each machine with a gateway" && s.beforeGateways != nil {
+				s.beforeGateways()
 			}
 			for _, m := range places[where] {
 				output := s.runBlock(m, page, "UNTIL="+until+"\n"+script)

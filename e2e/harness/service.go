@@ -15,10 +15,11 @@ type CountingService struct {
 	*httptest.Server
 	mu   sync.Mutex
 	runs map[string]int
+	ids  map[string]string
 }
 
 func NewCountingService(t *testing.T) *CountingService {
-	s := &CountingService{runs: map[string]int{}}
+	s := &CountingService{runs: map[string]int{}, ids: map[string]string{}}
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch body, _ := io.ReadAll(r.Body); r.Method {
 		case http.MethodGet:
@@ -27,6 +28,7 @@ func NewCountingService(t *testing.T) *CountingService {
 		case http.MethodPost:
 			s.mu.Lock()
 			s.runs[string(body)]++
+			s.ids[string(body)] = r.Header.Get("Hapax-Operation-Id")
 			s.mu.Unlock()
 			time.Sleep(20 * time.Millisecond) // so that each fault meets requests that run
 			fmt.Fprintf(w, "did %s", body)
@@ -34,6 +36,13 @@ func NewCountingService(t *testing.T) *CountingService {
 	}))
 	t.Cleanup(s.Close)
 	return s
+}
+
+// IDOf returns the Hapax-Operation-Id with which a body has arrived, as a ledger would have it.
+func (s *CountingService) IDOf(body string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ids[body]
 }
 
 func (s *CountingService) RunsOf(body string) int {

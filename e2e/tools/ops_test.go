@@ -293,3 +293,25 @@ func TestOpsKeepsUsersTextAwayFromTheTerminal(t *testing.T) {
 	o.Want(3, `\x1b`, "show", text)
 	o.Want(2, `\x1b`, "show", "--"+text)
 }
+
+func TestOpsCreatesRecordsInEveryGroup(t *testing.T) {
+	t.Parallel()
+	g := harness.NewGroups(t, []int{1, 1}, "--idem-protect", "yes").Spread()
+	o, low, high := harness.OperatorAt(t, g.URL()), harness.KeyIn(0, 8191), harness.KeyIn(8192, 16383)
+	ledger := harness.CreateFile(t, filepath.Join(t.TempDir(), "ran.csv"), "key,result\n"+low+",1\n"+high+",2\n")
+	o.Want(2, "leave out --happened", "resolve-many", "--file", ledger, "--happened")
+	o.Want(2, "--create needs a --file", "resolve-many", "--match", "*", "--happened", "--create")
+	o.Want(2, "--create needs --happened", "resolve", low, "--did-not-happen", "--create")
+	o.Want(2, "the response of another", ofCustomer("resolve", "k", "--happened", "--create", "--yes")...)
+	o.Want(0, "BLOCKS NOTHING", "resolve", low, "--happened", "--create", "--dry-run")
+	o.Want(3, "no record", "resolve", low, "--happened", "--yes")
+
+	o.Want(0, "Resolved 2 of 2", "resolve-many", "--file", ledger, "--happened", "--create", "--yes")
+	o.Want(0, "done already", "resolve", low, "--happened", "--create", "--result", "3", "--yes")
+	g.Want(`["duplicate" "1"]`, "DEDUP", low, "CLAIM", "1000", "FINGERPRINT", "f")
+	g.Want(`["duplicate" "2"]`, "DEDUP", high, "CLAIM", "1000", "FINGERPRINT", "f")
+
+	id := strings.Repeat("0f", 32)
+	o.Want(0, "Resolved", "resolve", id, "--prefix", "shop:", "--happened", "--create", "--status", "201", "--yes")
+	o.Want(0, "201 Created", "show", "shop:{"+id+"}")
+}

@@ -184,6 +184,7 @@ func TestShowsAFinishedWebhookByItsID(t *testing.T) {
 	page := v.send("/operations/show?key="+id, nil).Body.String()
 	require.Contains(t, page, "stores only the status for a webhook")
 	require.NotContains(t, page, "too large")
+	require.Contains(t, page, `id="operation-id">`+id+"<")
 	require.Contains(t, v.send("/operations/show?prefix=shop:&key="+id, nil).Body.String(), "it was too large")
 }
 

@@ -109,7 +109,7 @@ func (c *Console) planOf(r *http.Request, p *manyPage) (err error) {
 		content, err := io.ReadAll(file)
 		if err == nil {
 			p.FromFile = true
-			p.Batch, err = ops.PlanFile(r.Context(), c.store.Operations(), content, false, nil)
+			p.Batch, err = ops.PlanFile(r.Context(), c.store.Operations(), content, ops.FileOptions{}, nil)
 		}
 		return err
 	}

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ type Item struct {
 	Line      int   // in the file of decisions, or 0
 	Err       error // why it is not resolved
 
-	request Request // names the operation if there is no key
+	request Request // names the operation if there is no key. Otherwise it has only the prefix
 }
 
 // Name returns the operation as the person has named it. It is safe to print.
@@ -42,6 +43,7 @@ type Batch struct {
 	Ready   []Item
 	Refused []Item // these cannot be resolved now. Each has its Err
 	Left    int    // rows without an outcome, or operations that the filter has found in another state
+	Met     int    // operations that need no change: see Decision.IsMetBy
 	// OwnColumns are the user's own columns in the file. Show them, because one may have been meant as one of ours.
 	OwnColumns []string
 
@@ -63,53 +65,64 @@ func PlanFilter(ctx context.Context, c Store, f Filter, state string, d Decision
 			items = append(items, Item{Operation: o, Decision: d})
 		}
 	}
-	return plan(ctx, c, items, len(found)-len(items), report)
+	if err := checkEach(ctx, c, items, report); err != nil {
+		return nil, err
+	}
+	return (&Batch{Left: len(found) - len(items)}).with(items), nil
+}
+
+// FileOptions apply to each row of a file.
+type FileOptions struct {
+	OwnersAreDead, Create bool   // as in Decision
+	AllHappened           bool   // the file has no column outcome
+	Prefix                string // of the ids and requests, or empty for the default
 }
 
 // PlanFile plans the decisions in a file. If one of them does not fit its operation, it refuses the whole
 // file with ErrDecision.
-func PlanFile(ctx context.Context, c Store, content []byte, ownersAreDead bool, report Report) (*Batch, error) {
-	file, err := readDecisions(content)
+func PlanFile(ctx context.Context, c Store, content []byte, options FileOptions, report Report) (*Batch, error) {
+	if err := checkCreator(c); options.Create && err != nil {
+		return nil, err
+	}
+	file, err := options.read(content)
+	if err == nil {
+		err = checkEach(ctx, c, file.items, report)
+	}
 	if err != nil {
 		return nil, err
 	}
-	items := file.items
-	for i := range items {
-		items[i].Decision.OwnerIsDead = ownersAreDead
-	}
-	b, err := plan(ctx, c, items, file.undecided, report)
-	if err != nil {
-		return nil, err
-	}
-	b.OwnColumns = file.ownColumns
 	var problems fileProblems
-	lines := map[string]int{}
-	for _, it := range items {
-		switch first := lines[it.Key]; {
-		case first != 0:
-			problems.add(it.Line, "line %d names the same operation", first)
+	var items []Item
+	firsts := map[string]*Item{}
+	for i, it := range file.items {
+		switch first := firsts[it.Key]; {
+		case first != nil && options.Create && first.Decision.Happened == it.Decision.Happened && bytes.Equal(first.Decision.Result, it.Decision.Result):
+			continue // a ledger can have several rows for one payment
+		case first != nil:
+			problems.add(it.Line, "line %d names the same operation", first.Line)
 		case errors.Is(it.Err, ErrDecision):
 			problems.add(it.Line, "%v", it.Err)
 		case it.Key != "":
-			lines[it.Key] = it.Line
+			firsts[it.Key] = &file.items[i]
 		}
+		items = append(items, it)
 	}
-	return b, problems.err()
+	return (&Batch{Left: file.undecided, OwnColumns: file.ownColumns}).with(items), problems.err()
 }
 
-// plan reads and checks the operation of each item.
-func plan(ctx context.Context, c Store, items []Item, left int, report Report) (*Batch, error) {
-	if err := forEach(ctx, c, items, report, func(it *Item) error { return it.check(ctx, c) }); err != nil {
-		return nil, err
-	}
-	return (&Batch{Left: left}).with(items), nil
+// checkEach reads and checks the operation of each item.
+func checkEach(ctx context.Context, c Store, items []Item, report Report) error {
+	return forEach(ctx, c, items, report, func(it *Item) error { return it.check(ctx, c) })
 }
 
 func (b *Batch) with(items []Item) *Batch {
 	for _, it := range items {
-		if it.Err == nil {
+		switch {
+		case it.Decision.IsMetBy(it.Operation):
+			b.Met++
+		case it.Err == nil:
 			b.Ready = append(b.Ready, it)
-		} else {
+		default:
 			b.Refused = append(b.Refused, it)
 		}
 	}
@@ -118,9 +131,12 @@ func (b *Batch) with(items []Item) *Batch {
 
 func (it *Item) check(ctx context.Context, c Store) (err error) {
 	var now Operation
-	if it.Key != "" {
-		now, err = LookByKeyOrID(ctx, c, it.Key, "")
-	} else {
+	switch {
+	case it.Decision.Create:
+		now, err = LookToCreate(ctx, c, it.Key, it.request.Prefix)
+	case it.Key != "":
+		now, err = LookByKeyOrID(ctx, c, it.Key, it.request.Prefix)
+	default:
 		now, err = Find(ctx, c, it.request)
 	}
 	if err != nil {

@@ -108,7 +108,7 @@ func TestAFileAsPeopleSaveIt(t *testing.T) {
 		"Friday's outage\n\n" + strings.ReplaceAll(file, "\n", ",,\n,,,\n"),
 		strings.NewReplacer("idempotency-key", "Idempotency Key", "did-not-happen", "Did not happen", "201", "201.0").Replace(file),
 	} {
-		batch, err := ops.PlanFile(t.Context(), b.store, []byte(saved), false, nil)
+		batch, err := ops.PlanFile(t.Context(), b.store, []byte(saved), ops.FileOptions{}, nil)
 		require.NoError(t, err, saved)
 		require.Equal(t, []string{request.Key, "job"}, keysOf(batch.Ready), saved)
 		response := (&ops.Operation{Result: batch.Ready[0].Decision.Result}).Response()
@@ -123,7 +123,7 @@ func TestAFileMayHaveColumnsOfItsOwn(t *testing.T) {
 	b.unknown("job", "")
 	own := []string{"Remarks", "Remarks", "note", "Date", "Person", "Seller", "Session", "Reason", "Done", "#", "Geprüft von", "Bank status", "Response", "Result (bank)"}
 	file := "Ticket,key,state,outcome,result," + strings.Join(own, ",") + "\nT-1,job,,happened,7" + strings.Repeat(",did-not-happen", len(own)) + "\nT-2,later,,,,ask Ann\n"
-	batch, err := ops.PlanFile(t.Context(), b.store, []byte(file), false, nil)
+	batch, err := ops.PlanFile(t.Context(), b.store, []byte(file), ops.FileOptions{}, nil)
 	require.NoError(t, err)
 	require.Equal(t, []string{"job"}, keysOf(batch.Ready))
 	require.Equal(t, ops.Decision{Happened: true, Result: []byte("7")}, batch.Ready[0].Decision)
@@ -135,7 +135,7 @@ func TestAFileMayHaveColumnsOfItsOwn(t *testing.T) {
 		"header": "headers", "HTTP status": "status", "Statuses": "status", "results": "result", "verison": "version", "vresoin": "version",
 		"caler": "caller", "IdempotencyKey": "idempotency-key", "idempotence key": "idempotency-key", "keys": "key", "outcomes": "outcome",
 	} {
-		_, err := ops.PlanFile(t.Context(), b.store, []byte("key,outcome,"+misspelt+"\njob,happened\n"), false, nil)
+		_, err := ops.PlanFile(t.Context(), b.store, []byte("key,outcome,"+misspelt+"\njob,happened\n"), ops.FileOptions{}, nil)
 		require.ErrorContains(t, err, "Did you mean "+meant+"?", misspelt)
 	}
 }
@@ -167,7 +167,7 @@ func TestABadFileIsRefusedWhole(t *testing.T) {
 
 		start + request.Key + ",did-not-happen\n,did-not-happen,,k": "line 4: line 3 names the same",
 	} {
-		_, err := ops.PlanFile(t.Context(), b.store, []byte(file), false, nil)
+		_, err := ops.PlanFile(t.Context(), b.store, []byte(file), ops.FileOptions{}, nil)
 		require.ErrorIs(t, err, ops.ErrDecision, file)
 		require.ErrorContains(t, err, want)
 	}
@@ -187,13 +187,13 @@ func TestAFileThatWeHaveWritten(t *testing.T) {
 	require.Contains(t, file.String(), "outcome,status,headers,body,result,")
 	require.NotRegexp(t, `[,;]"?(=|0012)`, file.String())
 	filled := []byte(strings.ReplaceAll(file.String(), "\n,", "\ndid-not-happen,"))
-	batch, err := ops.PlanFile(t.Context(), b.store, filled, false, nil)
+	batch, err := ops.PlanFile(t.Context(), b.store, filled, ops.FileOptions{}, nil)
 	require.NoError(t, err)
 	require.Equal(t, keys, keysOf(batch.Ready))
 	require.Empty(t, batch.Apply(t.Context(), b.store, nil))
 
 	b.unknown("0012", "the retry")
-	batch, err = ops.PlanFile(t.Context(), b.store, filled, false, nil)
+	batch, err = ops.PlanFile(t.Context(), b.store, filled, ops.FileOptions{}, nil)
 	require.NoError(t, err)
 	require.Empty(t, batch.Ready)
 	require.ErrorIs(t, batch.Refused[1].Err, ops.ErrChanged)

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"encoding/csv"
 	"encoding/json"
 	"errors"
@@ -24,7 +25,7 @@ const MaxFileBytes = 64 << 20
 var (
 	columns = []string{"key", "caller", "idempotency-key", "outcome", "status", "headers", "body", "result", "version"}
 	// shownColumns are written for the reader. They and the user's own columns are not read.
-	shownColumns = []string{"label", "state", "began", "expires", "reconciler"}
+	shownColumns = []string{"label", "state", "began", "expires", "reconciler", "operation-id"}
 
 	outcomes = map[string]bool{"happened": true, "done": true, "did-not-happen": false, "nothing-done": false}
 )
@@ -34,7 +35,7 @@ const versionMark = "v"
 
 // WriteCSV writes a file of decisions in which no outcome is filled in.
 func WriteCSV(out io.Writer, operations []Operation) error {
-	rows := [][]string{{"outcome", "status", "headers", "body", "result", "label", "state", "began", "expires", "reconciler", "key", "version"}}
+	rows := [][]string{{"outcome", "status", "headers", "body", "result", "label", "state", "began", "expires", "reconciler", "key", "version", "operation-id"}}
 	now := time.Now()
 	for _, o := range operations {
 		said := ""
@@ -42,7 +43,7 @@ func WriteCSV(out io.Writer, operations []Operation) error {
 			said = string(o.Reconciler.Said)
 		}
 		rows = append(rows, []string{"", "", "", "", "", inert(o.Label), o.State.String(), o.Began.UTC().Format(time.RFC3339),
-			now.Add(o.TTL).UTC().Format(time.RFC3339), said, inert(o.Key), versionMark + o.Version})
+			now.Add(o.TTL).UTC().Format(time.RFC3339), said, inert(o.Key), versionMark + o.Version, o.ID()})
 	}
 	return csv.NewWriter(out).WriteAll(rows)
 }
@@ -94,21 +95,34 @@ func word(cell string) string {
 }
 
 // findHeader returns the text from the header on, its separator, and the number of lines before it, such as a title.
-func findHeader(text string) (rest string, separator rune, linesBefore int, err error) {
+func (o FileOptions) findHeader(text string) (rest string, separator rune, linesBefore int, err error) {
+	advice := "such as key,outcome. 'hapax ops list --csv' writes a file to fill in"
+	if o.Create {
+		advice = "such as key. Give that name to the column with the Hapax-Operation-Id or the record's key"
+	}
 	rest = text
 	for line := range strings.Lines(text) {
 		for _, separator := range ",;\t|" {
 			cells := strings.Split(line, string(separator))
-			if len(cells) > 1 && slices.ContainsFunc(cells, func(cell string) bool { return word(cell) == "outcome" }) {
+			has := func(name string) bool {
+				return slices.ContainsFunc(cells, func(cell string) bool { return word(cell) == name })
+			}
+			if len(cells) > 1 && has("outcome") || o.Create && has("key") {
 				return rest, separator, linesBefore, nil
 			}
-			if slices.ContainsFunc(cells, func(cell string) bool { _, ok := outcomes[word(cell)]; return ok }) {
-				return "", 0, 0, fmt.Errorf("%w:\nline %d: a decision comes before the names of the columns, such as key,outcome", errBadFile, linesBefore+1)
+			if slices.ContainsFunc(cells, o.isOfARow) {
+				return "", 0, 0, fmt.Errorf("%w:\nline %d: a decision comes before the names of the columns, %s", errBadFile, linesBefore+1, advice)
 			}
 		}
 		rest, linesBefore = rest[len(line):], linesBefore+1
 	}
-	return "", 0, 0, fmt.Errorf("%w: no line has the names of the columns, such as key,outcome. 'hapax ops list --csv' writes a file to fill in", errBadFile)
+	return "", 0, 0, fmt.Errorf("%w: no line has the names of the columns, %s", errBadFile, advice)
+}
+
+// isOfARow reports whether a cell cannot be part of a title.
+func (o FileOptions) isOfARow(cell string) bool {
+	_, isOutcome := outcomes[word(cell)]
+	return isOutcome || o.Create && IsID(word(cell))
 }
 
 // decisions is the content of a file.
@@ -118,13 +132,13 @@ type decisions struct {
 	ownColumns []string
 }
 
-// readDecisions reports all mistakes at once.
-func readDecisions(content []byte) (d decisions, err error) {
+// read reports all mistakes at once.
+func (o FileOptions) read(content []byte) (d decisions, err error) {
 	text, err := textOf(content)
 	if err != nil {
 		return d, err
 	}
-	text, separator, linesBefore, err := findHeader(text)
+	text, separator, linesBefore, err := o.findHeader(text)
 	if err != nil {
 		return d, err
 	}
@@ -144,13 +158,13 @@ func readDecisions(content []byte) (d decisions, err error) {
 		line += linesBefore
 		if header == nil {
 			header, d.ownColumns, err = readHeader(cells)
-			if err != nil {
+			if err = cmp.Or(err, o.checkHeader(header)); err != nil {
 				problems.add(line, "%v", err)
 				return d, problems.err()
 			}
 			continue
 		}
-		switch it, decided, err := readRow(header, cells); {
+		switch it, decided, err := o.readRow(header, cells); {
 		case err != nil:
 			problems.add(line, "%v", err)
 		case decided:
@@ -184,6 +198,18 @@ func readHeader(cells []string) (header, own []string, err error) {
 	return header, own, nil
 }
 
+func (o FileOptions) checkHeader(header []string) error {
+	switch has := func(name string) bool { return slices.Contains(header, name) }; {
+	case o.Create && (has("caller") || has("idempotency-key")):
+		return errors.New(WhyNotByCaller + ". Put these into the column key, and remove or rename the columns caller and idempotency-key")
+	case o.AllHappened && has("outcome"):
+		return errors.New("the file has the column outcome, so leave out --happened. If the column is your own, give it another name")
+	case !o.AllHappened && !has("outcome"):
+		return errors.New("the column outcome is missing. If all these operations happened, say --happened")
+	}
+	return nil
+}
+
 // decoration matches what people add to our names, as in "Response body" and "Body (JSON)".
 var decoration = regexp.MustCompile(`^(http-?)?(response-?)?|-?\(.*\)$`)
 
@@ -201,7 +227,7 @@ func misspeltColumn(name string, header []string) string {
 	return meant
 }
 
-func readRow(header, cells []string) (it Item, decided bool, err error) {
+func (o FileOptions) readRow(header, cells []string) (it Item, decided bool, err error) {
 	row := map[string]string{}
 	for i, cell := range cells {
 		cell = strings.TrimSpace(cell)
@@ -213,6 +239,9 @@ func readRow(header, cells []string) (it Item, decided bool, err error) {
 		}
 		row[header[i]] = cell
 	}
+	if o.AllHappened && len(row) > 0 {
+		row["outcome"] = "happened"
+	}
 	if row["outcome"]+row["status"]+row["headers"]+row["body"]+row["result"] == "" {
 		return it, false, nil
 	}
@@ -220,11 +249,14 @@ func readRow(header, cells []string) (it Item, decided bool, err error) {
 	if err != nil {
 		return it, false, err
 	}
-	it.request = Request{Caller: row["caller"], IdempotencyKey: row["idempotency-key"]}
+	it.Decision.OwnerIsDead, it.Decision.Create = o.OwnersAreDead, o.Create
+	it.request = Request{Caller: row["caller"], IdempotencyKey: row["idempotency-key"], Prefix: o.Prefix}
 	it.Version = strings.TrimPrefix(strings.ToLower(row["version"]), versionMark)
 	it.Key, err = UnquoteKey(row["key"])
 	switch {
 	case err != nil:
+	case it.Key == "" && o.Create:
+		err = errors.New("the key is empty. If the row is no operation, remove it")
 	case (it.Key == "") == (it.request.IdempotencyKey == ""):
 		err = errors.New("give either a key or an idempotency-key")
 	case it.Version == "" && slices.Contains(header, "version"):
@@ -250,7 +282,7 @@ func decisionIn(row map[string]string) (d Decision, err error) {
 	case row["result"] != "":
 		d.Result = []byte(row["result"])
 	case response != "" && statusErr != nil:
-		err = fmt.Errorf("the status is %q. A response needs a number, such as 201", row["status"])
+		err = fmt.Errorf("the status is %q. A response needs a number, such as 201. If the column is your own, give it another name", row["status"])
 	case response != "":
 		d.Result, err = EncodeResponse(status, strings.FieldsFunc(row["headers"], func(r rune) bool { return r == '\n' }), []byte(row["body"]))
 	}

@@ -32,6 +32,9 @@ type Decision struct {
 	OwnerIsDead bool
 	// Reopen removes the record of an operation that is done. The other fields stay empty.
 	Reopen bool
+	// Create says that the store may have lost the operation. If it happened, and is Missing or Released, it gets a new
+	// record. An HTTP request then needs no response, because a ledger seldom has one.
+	Create bool
 }
 
 // String returns the decision in a few words, for a table.
@@ -122,6 +125,8 @@ func (d Decision) Check(o Operation) error {
 		return fmt.Errorf("%w: this record only says that the operation is under another key, or in another store. Reopen it there", ErrDecision)
 	case d.Reopen:
 		return nil
+	case d.Creates(o):
+		return d.checkCreation(o)
 	case !o.State.Open():
 		return fmt.Errorf("%w: it is %s", ErrEnded, o.State)
 	case o.State == Running:
@@ -143,6 +148,7 @@ func (d Decision) checkResult(o Operation) error {
 		return fmt.Errorf("%w: an operation that did not happen has no result", ErrDecision)
 	case len(d.Result) > MaxResultBytes:
 		return fmt.Errorf("%w: the result is larger than %d bytes", ErrDecision, MaxResultBytes)
+	case d.Create && d.Result == nil:
 	case d.isResponse() && !o.HTTP():
 		return fmt.Errorf("%w: its key is not that of an HTTP request, so it needs a raw result, or none", ErrDecision)
 	case d.Happened && !d.isResponse() && o.HTTP() && (o.HasThreeKeys || strings.HasPrefix(o.Key, digest.DefaultPrefix)):
@@ -170,6 +176,8 @@ func (d Decision) Plan(o Operation) []string {
 			plan = append(plan, "If an inbox has stored this webhook, it still drops the sender's retry, so NOTHING RUNS. Use 'hapax inbox retry' instead.")
 		}
 		return plan
+	case d.Creates(o):
+		plan = d.planCreation(o)
 	case !d.Happened && o.Mode == Strict:
 		plan = []string{"The record will be removed. The next request with this key RUNS THE OPERATION AGAIN."}
 	case !d.Happened:
@@ -179,7 +187,7 @@ func (d Decision) Plan(o Operation) []string {
 	default:
 		plan = []string{"The operation will be marked as done. Retries will not run, and will get your result. This is final."}
 	}
-	if d.Happened && o.HTTP() && !d.isResponse() {
+	if d.Happened && o.HTTP() && !d.isResponse() && (!d.Create || d.Result != nil) {
 		plan = append(plan, "The key looks like that of an HTTP request. If it is one, retries need a response with a status.")
 	}
 	if d.Result != nil && !d.isResponse() && !json.Valid(d.Result) { // programs in Go may store any bytes
@@ -191,7 +199,10 @@ func (d Decision) Plan(o Operation) []string {
 	if r := o.Reconciler; r != nil && r.Said != SaidUnsure && (r.Said == SaidDone) != d.Happened {
 		plan = append(plan, "The reconciler has said THE OPPOSITE: "+r.Said.Meaning()+".")
 	}
-	if o.Mode == Strict {
+	switch {
+	case d.Creates(o):
+		return plan
+	case o.Mode == Strict:
 		return append(plan, "Strict mode has no lease: the server cannot tell whether the owner is still working.")
 	}
 	return append(plan, "The owner's lease has ended. An owner that is only paused or cut off may still be working.")

@@ -9,6 +9,7 @@ var meanings = map[State]string{
 	Lapsed:   "its lease has ended; the next request runs it again",
 	Done:     "retries do not run",
 	Released: "nothing was done; the next request runs it",
+	Missing:  "it has no record; the next request runs it",
 }
 
 // Meaning explains the state to a person.
@@ -28,7 +29,7 @@ func (o Operation) Milestone() string {
 	switch {
 	case o.State.Open(), o.IsRow:
 		return "Began"
-	case o.IsIdem:
+	case o.IsIdem, o.State == Missing:
 		return ""
 	}
 	return "Ended"

@@ -50,10 +50,14 @@ const (
 	Lapsed   State = "lapsed"   // lease: the lease has ended, and the next request runs
 	Done     State = "done"     // repeats get the result
 	Released State = "released" // nothing was done, and the next request runs
+	Missing  State = "missing"  // there is no record. Only LookToCreate returns it
 )
 
 // Open reports whether the operation has begun and not ended.
-func (s State) Open() bool { return s != Done && s != Released }
+func (s State) Open() bool { return s != Done && !s.isFree() }
+
+// isFree reports whether nobody has the key.
+func (s State) isFree() bool { return s == Released || s == Missing }
 
 // Operation is a record of IDEM or DEDUP, or a row of a table, as it was at one moment.
 type Operation struct {
@@ -97,6 +101,15 @@ func (o Operation) WithVersion(owner, fingerprint string, lifetime time.Duration
 
 // HTTP reports whether the key has the form that the middleware and the gateway use.
 func (o *Operation) HTTP() bool { return o.record().ID() != "" }
+
+// ID returns the Hapax-Operation-Id of a request or a webhook, which the service may have sent to its provider. For other
+// records it returns "". A library's id is its key without the prefix, and a record does not say where that ends.
+func (o Operation) ID() string {
+	if o.Kind() != KindOperation {
+		return ""
+	}
+	return o.record().ID()
+}
 
 // Response returns the result as an HTTP response, or nil if it is none.
 func (o *Operation) Response() *stored.Response {
@@ -169,8 +182,9 @@ func (o Operation) MarshalJSON() ([]byte, error) {
 
 		Reconciler *Reconciliation    `json:"reconciler,omitempty"`
 		Failure    *operation.Failure `json:"failure,omitempty"`
+		ID         string             `json:"operation_id,omitempty"`
 	}{
-		Key: QuoteKey(o.Key), Mode: o.Mode, State: o.State, Label: o.Label, Fence: o.Fence, Version: o.Version,
+		Key: QuoteKey(o.Key), ID: o.ID(), Mode: o.Mode, State: o.State, Label: o.Label, Fence: o.Fence, Version: o.Version,
 		AgeMilli: o.Age.Milliseconds(), LeaseMilli: o.Lease.Milliseconds(), TTLMilli: o.TTL.Milliseconds(), Reconciler: o.Reconciler, Failure: o.Failure,
 	}
 	if s := o.Subject(); s.IsDefault {

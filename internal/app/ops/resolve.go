@@ -18,12 +18,15 @@ const (
 )
 
 // Resolve ends or reopens the operation with this key, if it still has the Version that the person has seen
-// and d passes Check. The server's audit file names the user of c.
+// and d passes Check. A Missing operation has the version "". The server's audit file names the user of c.
 //
 // If a reply is lost, Resolve looks at the record again and goes on from there. If the server stays
 // unreachable, the error is hapax.ErrUncertain. After any other error, nothing was changed.
 func Resolve(ctx context.Context, c Store, key, version string, d Decision) error {
 	if err := checkKey(key); err != nil {
+		return err
+	}
+	if err := checkCreator(c); d.Create && err != nil {
 		return err
 	}
 	return c.Resolve(ctx, &Resolution{Decision: d, Key: key, version: version})
@@ -70,11 +73,14 @@ func (r *Resolution) Examine(o Operation, err error) (reached bool, _ error) {
 		return false, err
 	case r.sent != nil && r.reached(o):
 		return true, nil
+	case gone && r.Create && r.version == "":
+		o = Operation{Key: r.Key, State: Missing}
 	case gone:
 		return false, fmt.Errorf("%w: it is gone", ErrChanged)
 	case o.Version != r.version:
 		return false, fmt.Errorf("%w: it is %s now", ErrChanged, o.State)
 	}
+	r.Result = r.resultFor(o)
 	return false, r.Check(o)
 }
 
@@ -82,6 +88,9 @@ func (r *Resolution) Examine(o Operation, err error) (reached bool, _ error) {
 // transaction would have left. A released operation may already have a new owner.
 func (r *Resolution) reached(now Operation) bool {
 	same := now.owner == r.sent.owner
+	if r.Creates(*r.sent) { // the server has chosen the token. The record of a retry that got there first has a label
+		same = now.Label == ""
+	}
 	if r.Happened {
 		return same && now.State == Done && bytes.Equal(now.Result, r.Result)
 	}

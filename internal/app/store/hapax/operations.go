@@ -84,7 +84,7 @@ func explain(err error) error {
 		return fmt.Errorf("%w\nidem-protect is on. To reopen an operation, or to let a strict one run again, the user needs the rules: +delex skip-idem-protect", err)
 	case redis.HasErrorPrefix(err, "NOPERM"):
 		return fmt.Errorf("%w\nTo list and show, the user needs the rules: %%R~* +idem +dedup +get, and ~PATTERN for the keys of the operations."+
-			" To resolve or erase, also: +@transaction +delex +set +pexpire", err)
+			" To resolve or erase, also: +@transaction +delex +set +pexpire. To create a record, also: +eval", err)
 	}
 	return err
 }

@@ -40,6 +40,9 @@ func (r *resolution) try(ctx context.Context, tx *redis.Tx) error {
 	if reached, err := r.Examine(o.Operation, err); reached || err != nil {
 		return err
 	}
+	if err != nil { // Examine lets only a decision with Create go on without a record
+		o.Key, o.State = r.Key, ops.Missing
+	}
 	r.first = cmp.Or(r.first, &o)
 	err = r.write(ctx, tx, o)
 	switch {
@@ -54,7 +57,7 @@ func (r *resolution) try(ctx context.Context, tx *redis.Tx) error {
 }
 
 // copies reports whether the response must also be stored under a key of its own, where older instances read it.
-func (r *resolution) copies(o record) bool { return r.Happened && o.bound != "" }
+func (r *resolution) copies(o record) bool { return r.Happened && o.State.Open() && o.bound != "" }
 
 // copyOf returns the value in which older instances expect this response.
 func copyOf(o record, response []byte) string {
@@ -90,6 +93,8 @@ func (r *resolution) write(ctx context.Context, tx *redis.Tx, o record) error {
 	}
 	var result func() error
 	switch on := hapax.On(pipe); {
+	case r.Creates(o.Operation):
+		result = r.create(ctx, pipe).Err
 	case o.Mode == ops.Strict && r.Happened:
 		result = on.IdemComplete(ctx, o.Key, o.fingerprint, o.owner, r.Result).Err
 	case o.Mode == ops.Strict, r.Reopen: // the server keeps the greatest fence, so the next claim gets a greater one

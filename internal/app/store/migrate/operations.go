@@ -44,6 +44,12 @@ func (m operations) Resolve(ctx context.Context, r *ops.Resolution) error {
 	return in.Resolve(ctx, r)
 }
 
+// CanCreate asks the new store, because a gateway goes there with an operation that the old store lacks.
+func (m operations) CanCreate() bool {
+	creator, ok := m.to.(ops.Creator)
+	return ok && creator.CanCreate()
+}
+
 // Erase erases in both stores, because the mark in the old one has the label too.
 func (m operations) Erase(ctx context.Context, o ops.Operation) error {
 	if err := m.from.Erase(ctx, o); err != nil {
