@@ -214,6 +214,31 @@ func TestTwoDisksAreLost(t *testing.T) {
 	c.AllHaveTheReceipt()
 }
 
+// The nodes have the machine's clock, because a backup compares it with the time in their logs.
+func TestTheLastNodeTakesOverTheBackups(t *testing.T) {
+	t.Parallel()
+	c := (&harness.Groups{T: t}).Add(3)
+	c.Want("+OK", "SET", "paid", harness.Receipt)
+	c.AwaitAll()
+	last, backups := c.Leader(), t.TempDir()
+	harness.MustRun(t, "backup", last.Next().Dir, backups)
+	c.Kill()
+	last.Next().Wipe()
+	last.Next().Next().Wipe()
+	harness.MustRun(t, "repair", "--new-cluster", "--yes", last.Dir)
+	wantAdvice := func() {
+		code, out := harness.Hapax(t, nil, "backup", last.Dir, backups)
+		harness.WantEqual(t, 1, code)
+		harness.WantText(t, "the refusal", out, "After repair --new-cluster, run this once with --adopt")
+	}
+	wantAdvice()
+	c.Launch().AwaitAll()
+	wantAdvice()
+	harness.MustRun(t, "backup", last.Dir, backups, "--adopt")
+	c.Want("+OK", "SET", "later", "1")
+	harness.MustRun(t, "backup", c.Leader().Dir, backups)
+}
+
 // A node that was taken for lost comes back with its old directory, intact or damaged.
 func TestNodeOfAReplacedClusterIsTold(t *testing.T) {
 	t.Parallel()

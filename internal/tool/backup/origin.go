@@ -51,6 +51,9 @@ const adoptAdvice = "No generation was added or removed there. " +
 	"To back up this store, use another directory. With --adopt, it continues the generations there, and --keep removes the earlier ones. " +
 	"Never use --adopt on the store of a drill"
 
+// lastNodeAdvice is for a store that has got a new id. Only the node that made the backups knows that they are its own.
+const lastNodeAdvice = "After repair --new-cluster, run this once with --adopt"
+
 // RefusedError says that a backup must not be made. Trying again does not help.
 type RefusedError struct{ error }
 
@@ -134,9 +137,11 @@ func (c *applicant) admit(place string, there contents) (takesOver bool, err err
 		return refuse("%s was restored from a backup, but %s has a later one of the original store: generation %d, with the writes up to %s. That store may still be in use. %s",
 			dir, place, newest.Number, TimeText(end.TimeMilli), adoptAdvice)
 	case c.ofNode:
-		return refuse("%s has the backups of another store than %s. If this cluster was made from that store, back up the node that had its data first. %s", place, dir, adoptAdvice)
+		return refuse("%s has the backups of another store than %s. %s. If this cluster was made from a standalone server, back up the node that had its data first. %s",
+			place, dir, lastNodeAdvice, adoptAdvice)
 	}
-	return refuse("%s has the backups of another store than %s. If this server should have their data, stop it and restore them. %s", place, dir, adoptAdvice)
+	return refuse("%s has the backups of another store than %s. %s. If this server should have their data, stop it and restore them. %s",
+		place, dir, lastNodeAdvice, adoptAdvice)
 }
 
 // NewClusterID returns the id for a cluster that is founded with the store in dir. The upper half of the id names the
