@@ -24,11 +24,13 @@ from types import ModuleType
 from typing import Any, NamedTuple, TypedDict
 from uuid import UUID
 
+import pydantic
 import pytest
 from kit import HOUR, PACKAGE, own_warnings
 from released import import_release
 
 import hapax
+from hapax._annotation import Annotation
 
 SEED, VALUES = int(os.environ.get("HAPAX_SEED", 1)), int(os.environ.get("HAPAX_VALUES", 1000))
 
@@ -174,6 +176,56 @@ def test_a_name_can_change_between_calls(released: ModuleType, monkeypatch: pyte
         monkeypatch.setitem(globals(), "Amount", kind)
 
 
+def test_a_string_or_a_model_is_compiled_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    now, compiled, compile = Observer(hapax), [], Annotation.__init__
+
+    @dataclasses.dataclass
+    class Order:
+        total: "Decimal | None"
+
+    class Model(pydantic.BaseModel):
+        order: Order
+        url: pydantic.HttpUrl
+
+    def by_string(op: object) -> "list[Order] | pydantic.BaseModel":
+        return [Order(None)]
+
+    def by_model(op: object) -> list[Model]:
+        return []
+
+    monkeypatch.setattr("hapax._annotation._remembered", {})
+    monkeypatch.setattr(Annotation, "__init__", lambda self, hint: compiled.append(1) or compile(self, hint))
+    for fn in [by_string, by_model] * 3:
+        now(fn)
+    assert len(compiled) == 2
+
+
+def test_a_name_that_is_defined_late(released: ModuleType, monkeypatch: pytest.MonkeyPatch) -> None:
+    now, before, module, table = Observer(hapax), Observer(released), ModuleType("models"), {}
+
+    class Model(pydantic.BaseModel):
+        total: "Late"  # noqa: F821
+
+    def by_name(op: object) -> "dict[str, Late]":  # noqa: F821
+        return {"total": "1"}
+
+    def by_attribute(op: object) -> "dict[str, module.Late]":
+        return module and {"total": "1"}
+
+    def by_item(op: object) -> "dict[str, table[0]]":
+        return {"total": "1"} if table is not None else {}
+
+    def by_model(op: object) -> Model:
+        return Model.model_construct(total=Box(1))
+
+    for kind in Decimal, Box, str, None:
+        for fn in [by_name, by_attribute, by_item, by_model] * 2:
+            assert now(fn) == before(fn)
+        monkeypatch.setitem(globals(), "Late", kind)
+        module.Late = table[0] = kind
+        Model.model_rebuild(force=True)
+
+
 def test_a_call_learns_nothing_from_an_earlier_one(released: ModuleType) -> None:
     now, before = Observer(hapax), Observer(released)
 
@@ -212,9 +264,10 @@ def test_remembered_annotations_let_go() -> None:
 
     local = type("Local", (list,), {})
     captured, kind = call(local), weakref.ref(local)
+    by_string = call("list[int]")
     del local
     gc.collect()
-    assert captured() is None
+    assert captured() is by_string() is None
     for _ in range(300):
         call(list[int])
     gc.collect()

@@ -13,18 +13,17 @@ import sys
 import types
 import typing
 import warnings
-from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from datetime import timedelta
 from decimal import Decimal
 from typing import Any, NamedTuple
 
 from . import _objects
+from ._bindings import Bindings, Names
 from ._errors import ReturnTypeWarning
 from ._function import closure_of, full_name
 from ._log import callers_stack_level
 from ._scalars import SCALARS
-
-Names = Mapping[str, Any]
 
 _JSON = (type(None), bool, int, float, str, list, dict)
 _BUILT_IN = (*_JSON, tuple, set, frozenset, types.MappingProxyType, *(scalar.kind for scalar in SCALARS.values()))
@@ -64,7 +63,7 @@ def return_hint(function: Any) -> Hint:
         return Hint(Any, {})
     if annotation is inspect.Signature.empty:
         return Hint(Any, {})
-    if id(annotation) in _remembered:  # it uses no names
+    if (id(annotation), None) in _remembered:
         return Hint(annotation, {})
     body = inspect.unwrap(getattr(function, "func", function))  # of a partial
     body = inspect.unwrap(body if hasattr(body, "__code__") else type(body).__call__)
@@ -94,8 +93,10 @@ class Annotation:
     def __init__(self, hint: Hint, also: Callable[[type], bool] = lambda kind: False) -> None:
         self._shapes: dict[object, tuple[object, _Shape]] = {}  # the object keeps the id in its key in use
         self._classes: dict[type, None] = {}
-        self._uses_names = False  # a name may stand for another class in the next call
+        self._annotation, self._bindings = hint.annotation, Bindings()
+        self._root: Names | None = hint.names  # only while it is compiled
         self._shape = self._compile(hint)
+        self._root = None
         self._named = {shape.kind for _, shape in self._shapes.values()}
         self._subclasses = tuple(kind for kind in self._named if kind and self._is_subclass(kind))
         self._is_json = all(_leaves_json_alone(shape) for _, shape in self._shapes.values())
@@ -176,10 +177,10 @@ class Annotation:
             return False
         return kind is types.MappingProxyType or (issubclass(kind, _BUILT_IN) and kind not in _BUILT_IN)
 
-    def _is_constant(self) -> bool:
-        """Whether compiling again would give the same, and no warning. pydantic can rebuild the fields of a model."""
-        return not self._uses_names and all(
-            not _objects.is_model(kind) and (_objects.has_fields(kind) or issubclass(kind, (*_BUILT_IN, enum.Enum)))
+    def _is_current(self, names: Names) -> bool:
+        """Whether compiling again would give the same, and no warning. SQLAlchemy can map a class later."""
+        return self._bindings.hold(names) and all(
+            _objects.has_fields(kind) or issubclass(kind, (*_BUILT_IN, enum.Enum)) or _objects.is_pydantic_scalar(kind)
             for kind in self._classes
         )
 
@@ -202,7 +203,10 @@ class Annotation:
 
     def _fill(self, shape: _Shape, annotation: Any, names: Names) -> None:
         if (choices := _choices(annotation, names)) is not None:
-            self._uses_names |= isinstance(annotation, str) or _is_self(annotation) or _is_alias(annotation)
+            if self._root is not None:
+                if isinstance(annotation, str) or _is_self(annotation):
+                    self._bindings.add_source(annotation if isinstance(annotation, str) else "Self", names, self._root)
+                self._bindings.is_complete &= not _is_alias(annotation)  # its value may fail now, and work later
             shape.kind, shape.items = None, [self._compile(hint) for hint in choices]
             return
         kind, arguments = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
@@ -218,23 +222,33 @@ class Annotation:
         shape.items = [self._compile(Hint(one, names)) for one in arguments if one is not ...]
         undefined: list[type] = []
         shape.fields = {name: self._compile(hint) for name, hint in _field_hints(kind, names, undefined).items()}
-        self._uses_names |= bool(undefined)
+        if self._root is not None:
+            self._bindings.is_complete &= not undefined
+            if _objects.is_model(kind):
+                self._bindings.add_model(kind)
 
 
 # By the id of the annotation, which each entry keeps in use. Equality would ignore the order of a union.
+# If it uses the function's names, the key also has the id of the module's: all modules share a text such as "Receipt".
 # Each change is one step on the dict, and no entry changes, so threads need no lock.
-_remembered: dict[int, Annotation] = {}
+_remembered: dict[tuple[int, int | None], Annotation] = {}
 
 
 def compile_hint(hint: Hint) -> Annotation:
-    """Return `Annotation(hint)`, and compile it only once if it cannot change."""
-    if (found := _remembered.get(id(hint.annotation))) and found._is_constant():  # SQLAlchemy can map a class later
+    """Return `Annotation(hint)`, and compile it again only if the result could differ."""
+    annotation, names = hint
+    module = id(names.maps[-1]) if isinstance(names, collections.ChainMap) else 0
+    found = _remembered.get((id(annotation), None)) or _remembered.get((id(annotation), module))
+    if found and found._is_current(names):
         return found._copy()
     compiled = Annotation(hint)
-    if compiled._is_constant():
+    if compiled._is_current(names):
         if len(_remembered) >= _MAX_REMEMBERED:
             _remembered.clear()
-        _remembered[id(hint.annotation)] = compiled._copy()
+        kept = compiled._copy()
+        # The entries of strings have the function's closure, which must not stay in memory.
+        kept._shapes = {key: entry for key, entry in kept._shapes.items() if isinstance(key, int)}
+        _remembered[id(annotation), module if kept._bindings.uses_function else None] = kept
     return compiled
 
 
