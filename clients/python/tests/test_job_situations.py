@@ -13,6 +13,7 @@ from celery.exceptions import Ignore, Reject
 from kit import MODES, ROOT, Process, eventually, patient, store_as_released
 
 import hapax
+from hapax._call import Fingerprint
 from hapax.celery import IdempotentTask
 
 ROWS = json.loads((ROOT / "conformance/testdata/situations.json").read_bytes())["jobs"]
@@ -106,6 +107,14 @@ def test_row_own_key(make, db, key, name, function):
     assert make(**{name: function}, hapax_verbatim_key=True)("None", id="5") == 3
     store_as_released(db, f"hapax:celery:{key}:6", None, b'"old"')  # v0.4 ignored the option
     assert pay("q", id="6") == "old"
+
+
+def test_an_own_key_that_is_the_id_of_its_task(make, db, key):
+    pay = make(key=lambda order, cents: order)
+    assert [pay("o", 5, id="o"), pay("o", 5, id="o"), pay("o", 5, id="2")] == [1, 1, 1]
+    assert pay("o", 6, id="o") is hapax.KeyReused
+    store_as_released(db, f"hapax:celery:{key}:p", Fingerprint.of(None).current, b'"old"')  # v0.4 ignored the option
+    assert pay("p", 5, id="p") == "old"
 
 
 def test_further_options(make):

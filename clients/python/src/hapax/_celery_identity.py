@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import inspect
+import itertools
 from collections.abc import Callable, Iterator
 from typing import Any
 from uuid import UUID
@@ -85,7 +86,7 @@ class Identity:
         marks = Marks.of((("arguments", one) for one in first.split()), "fingerprint= chooses the arguments that count")
         return Fingerprint.of(None)._replace(marks=marks)
 
-    def fingerprint(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> object:
+    def fingerprint(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Fingerprint:
         own = self.option("fingerprint") or self._task.idempotency_fingerprint
         if getattr(own, "__func__", None) is not self._base.idempotency_fingerprint:
             return Fingerprint.of(self._apply(own, args, kwargs), _as_sent)
@@ -102,6 +103,11 @@ class Identity:
             yield from _earlier.task_fingerprints(released)
 
         return Fingerprint(call.fingerprint(self._task.name), earlier)
+
+
+def or_of_an_id(own: Fingerprint) -> Fingerprint:
+    """Also accept the record of a task whose key was its id."""
+    return own._replace(earlier=lambda: itertools.chain([Fingerprint.of(None).current], own.earlier()))
 
 
 def overrides(task: type, base: type, name: str) -> bool:

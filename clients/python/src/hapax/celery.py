@@ -11,7 +11,7 @@ from celery.exceptions import Ignore, Reject
 from . import _celery_call, _celery_reconcile, _celery_worker
 from ._annotation import Annotation, return_hint
 from ._celery_canvas import fix_ids, nesting_of, send_nesting
-from ._celery_identity import FIRST_ARGUMENTS, Identity
+from ._celery_identity import FIRST_ARGUMENTS, Identity, or_of_an_id
 from ._celery_options import check_options
 from ._celery_requeue import WHILE_REQUEUED, requeue, requeue_after_s
 from ._celery_result import VALUE_PREFIX, Body, End, TaskAnnotation, celery_can_send, decode
@@ -120,7 +120,9 @@ class IdempotentTask(Task):  # type: ignore[misc]
         own_key = identity.own_key(args, kwargs)
         # A task that calls itself still sees the request of the outer call.
         delivered = bool(request.id) and not getattr(request, "hapax_inside", False)
-        if own_key is not None and delivered and identity.option("key") and self._hapax_ran_by_id():
+        was_by_id = own_key is not None and delivered and identity.option("key")  # in v0.4, which ignored the option
+        key_is_id = was_by_id and str(own_key) == request.id  # then only the fingerprint shows who made a record
+        if was_by_id and not key_is_id and self._hapax_ran_by_id():
             own_key = None
         key = f"celery:{self.name}:{request.id if own_key is None else own_key}"
         call = self.run if delivered else functools.partial(Task.__call__, self)
@@ -130,6 +132,8 @@ class IdempotentTask(Task):  # type: ignore[misc]
         check_kind(function, may_be_async=False)
         check_arguments(function, args, kwargs)
         fingerprint = identity.id_fingerprint() if own_key is None else identity.fingerprint(args, kwargs)
+        if key_is_id:
+            fingerprint = or_of_an_id(fingerprint)
         queued = delivered and not request.is_eager
         if queued:
             fix_ids(request.callbacks, f"{self.name} {request.id} {nesting_of(request)}")
@@ -186,7 +190,7 @@ class IdempotentTask(Task):  # type: ignore[misc]
         return client
 
     def _hapax_ran_by_id(self) -> bool:
-        """Return whether this message has a record under the task's id. v0.4 ignored `key=`, and stored it there."""
+        """Return whether this message has a record under the task's id."""
         commands = self._hapax_client._commands
         key = f"{commands.prefix}celery:{self.name}:{self.request.id}"
         try:
