@@ -52,7 +52,7 @@ QUICKLY := $(AS_GIVEN) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
 CHECKS   = test test-programs test-e2e test-tagged test-modules test-python test-js test-java test-others test-long test-long-e2e \
 	test-outage test-kubernetes test-kotlin test-rust test-dotnet test-artefacts vulncheck prove fuzz cross race e2e-race kill sim \
 	pictures lint-go lint-clients lint-scripts fmt-go fmt
-CHECKS  += test-bullmq-trial
+CHECKS  += test-bullmq-trial test-celery-trial
 .PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts lint
 $(CHECKS): export GOFLAGS := $(QUICKLY)
 export PATH := $(shell tools/test-cache.sh)/bin:$(PATH):/usr/sbin:/sbin
@@ -131,7 +131,8 @@ PART     ?= 1/1
 # The parts of the tier. Each is a job of the nightly workflow, and must end within an hour on two cores.
 in_parts = $(foreach i,$(shell seq $(2)),'$(1) PART=$(i)/$(2)')
 NIGHTLY  = test-others $(call in_parts,test-long,2) $(call in_parts,test-long-e2e,2) test-outage test-kubernetes test-kotlin \
-	test-bullmq-trial test-rust test-dotnet test-artefacts vulncheck fuzz cross $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove,10)
+	test-bullmq-trial test-celery-trial \
+	test-rust test-dotnet test-artefacts vulncheck fuzz cross $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove,10)
 
 test-others test-long test-long-e2e e2e-race kill: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
 
@@ -161,6 +162,11 @@ test-long-e2e: ## the same for our programs and conformance, with proxies and ol
 test-outage: ## each library and the gateway through network outages of up to two minutes
 	$(HAS_DEPS)
 	$(E2E) $(FULL_SIZE) ./outage
+
+test-celery-trial: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
+test-celery-trial: ## the same jobs and faults in Celery with and without Hapax; TRIAL_SEEDS=N, and TRIAL_RELEASE=v0.8 for a release
+	$(HAS_DEPS)
+	$(IN_MEMORY) TRIAL_SEEDS=$(or $(TRIAL_SEEDS),60) clients/python/check.sh test tests/test_celery_trial.py
 
 test-kotlin: ## the Java library, called from Kotlin
 	$(HAS_DEPS)

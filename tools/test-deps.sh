@@ -17,7 +17,8 @@ groups_of() {
 	race) echo gcc ;;
 	vulncheck) echo curl ;;
 	test-js | test-bullmq-trial) echo node python redis ;;
-	test-python) echo python node postgres ;;
+	test-python) echo python node postgres redis ;;
+	test-celery-trial) echo python redis ;;
 	test-java | test-kotlin | lint-clients) echo java node python ;;
 	test-clients) echo java node python postgres redis ;;
 	fmt) echo java node ;;

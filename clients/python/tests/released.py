@@ -10,8 +10,8 @@ from types import ModuleType
 ROOT = Path(__file__).resolve().parents[3]
 
 
-def import_release(release: str, folder: Path) -> ModuleType:
-    """Unpack the package into `folder`, and import it under a name of its own, so that it runs beside today's."""
+def unpack_release(release: str, folder: Path) -> Path:
+    """Return the package's folder, which is below `folder`."""
     found = re.search(rf"{re.escape(release)} is `([0-9a-f]+)`", (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"))
     if not found:
         raise LookupError(f"CHANGELOG.md names no commit for {release}")
@@ -19,6 +19,12 @@ def import_release(release: str, folder: Path) -> ModuleType:
     target = folder / release / "hapax"
     target.mkdir(parents=True)
     subprocess.run(["tar", "-x", "-C", target], input=archive, check=True)
+    return target
+
+
+def import_release(release: str, folder: Path) -> ModuleType:
+    """Unpack the package into `folder`, and import it under a name of its own, so that it runs beside today's."""
+    target = unpack_release(release, folder)
     spec = importlib.util.spec_from_file_location("hapax_" + release.replace(".", "_"), target / "__init__.py")
     assert spec and spec.loader
     package = sys.modules[spec.name] = importlib.util.module_from_spec(spec)
