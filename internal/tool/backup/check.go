@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/progname"
+	"github.com/hapaxkv/hapax/internal/base/timetext"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -23,7 +24,9 @@ type CheckReport struct {
 	Tail        *Reach              `json:"tail,omitempty"` // how far it continues the newest generation
 	// TailGroup is the group at the end of the tail, if its slots have changed since the newest generation.
 	TailGroup *tool.GroupReport `json:"tail_group,omitempty"`
-	Problems  []Problem         `json:"problems,omitempty"`
+	// Spans are the times that a restore with --until reaches exactly, the newest first. Single generations are left out.
+	Spans    []Span    `json:"spans,omitempty"`
+	Problems []Problem `json:"problems,omitempty"`
 
 	slots *slotmap.State // that a restore gets, from the newest generation and the tail
 	next  *Generation    // that add has got last
@@ -151,6 +154,7 @@ func (r *CheckReport) addTail(d *Directory, generations []listed) error {
 			}
 		}
 	}
+	r.addSpans(all, generations)
 	if len(generations) == 0 || generations[0].err != nil {
 		return nil
 	}
@@ -179,6 +183,22 @@ func (r *CheckReport) addTail(d *Directory, generations []listed) error {
 			"copy this directory again, with its hidden directory "+TailDir+". If it is no copy, run "+progname.Server()+" backup")
 	}
 	return unlessDamage(err) // add has reported the damage of a generation
+}
+
+// addSpans needs the problems of all generations and parts.
+func (r *CheckReport) addSpans(all tails, generations []listed) {
+	damaged := map[string]bool{}
+	for _, p := range r.Problems {
+		damaged[p.File] = true
+	}
+	intact := slices.DeleteFunc(slices.Clone(generations), func(g listed) bool {
+		return !slices.ContainsFunc(r.Generations, func(c CheckedGeneration) bool { return c.Number == g.number && c.Intact })
+	})
+	for _, c := range slices.Backward(all.without(damaged).chains(intact)) {
+		if c.hasTail {
+			r.Spans = append(r.Spans, c.Span)
+		}
+	}
 }
 
 // problem adds a problem to the report, unless the file already has one.
@@ -228,6 +248,9 @@ func (r *CheckReport) appendFindings(b []byte) []byte {
 			b = append(b, ", the last before a restore or another store or log"...)
 		}
 		b = append(b, '\n')
+	}
+	for _, s := range r.Spans {
+		b = fmt.Appendf(b, "point-in-time recovery: from %s to %s\n", timetext.FormatMilli(s.FromMilli), timetext.FormatMilli(s.ToMilli))
 	}
 	for _, p := range r.Problems {
 		b = fmt.Appendf(b, "DAMAGED: %s: %s\n  to go on, %s\n", p.File, p.What, p.Do)

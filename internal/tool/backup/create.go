@@ -183,20 +183,22 @@ func (c *creation) longerTail() (since int) {
 // freeSpace removes the generations now that would be removed after the backup. It reports whether there were any.
 func (c *creation) freeSpace() bool {
 	all, err := c.to.inventory()
-	if err != nil {
+	archived, tailsErr := c.to.tails()
+	if err != nil || tailsErr != nil {
 		return false
 	}
 	files := verified{c.to, map[object]bool{}, nil}
-	old, _ := c.planFor(c.Generation, all, func(g listed) bool { return g.whole && !slices.ContainsFunc(g.objects(), files.lacks) })
+	old, _ := c.planFor(c.Generation, all, archived, func(g listed) bool { return g.whole && !slices.ContainsFunc(g.objects(), files.lacks) })
 	c.Removed, _ = c.to.prune(old, c.objects()) // the next write fails again if this has not helped
 	return len(c.Removed) > 0
 }
 
 func (c *creation) removeOld() error {
 	all, err := c.to.inventory()
-	if err == nil {
+	archived, tailsErr := c.to.tails()
+	if err = errors.Join(err, tailsErr); err == nil {
 		early := c.Removed
-		c.Pruned, _ = c.plan(all)
+		c.Pruned, _ = c.plan(all, archived)
 		if c.uploading != nil {
 			held := c.uploading()
 			c.Removed = slices.DeleteFunc(c.Removed, func(number int) bool { return number == held })

@@ -62,6 +62,18 @@ func promised(own, generations []listed) []listed {
 	return slices.DeleteFunc(slices.Clone(own), func(g listed) bool { return g.number < oldest })
 }
 
+// starts returns the numbers of the generations with which the tails begin that --keep-tail retains. Without its first
+// generation, a tail is useless up to the next one. generations is sorted newest first.
+func (all tails) starts(generations []listed) map[int]bool {
+	starts := map[int]bool{}
+	for _, t := range all {
+		if kept := promised(all.generationsOf(t, generations), generations); len(kept) > 0 && kept[0].LastLSN < t.end.last {
+			starts[kept[0].number] = true
+		}
+	}
+	return starts
+}
+
 // needless returns the record up to which t can be pruned, because no restore needs it. unreachable also says that no
 // generation ends before that record, so a part that spans it may be trimmed.
 func (all tails) needless(t tail, generations []listed) (upTo journal.LSN, unreachable bool) {

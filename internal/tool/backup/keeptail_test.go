@@ -201,3 +201,29 @@ func TestDamagedPartIsNotJoined(t *testing.T) {
 	_, err := w.d.Restore(RestoreOptions{FS: vfstest.NewMem(), Dir: dataDir, Generation: 1, Tail: true})
 	require.ErrorContains(t, err, "has a gap")
 }
+
+// One period has three generations, and the second begins a new tail.
+func TestGenerationStaysWithTheTailThatItBegins(t *testing.T) {
+	t.Parallel()
+	for keep, want := range map[int][]int{48: {3, 2, 1}, 1: {3, 1}} {
+		r := mirrorOf(newDirectory(), newDirectory())
+		o := Options{Keep: keep, KeepTail: keep, Mirror: r}
+		w := start(t).follow(r.local, o)
+		w.payParts(1)
+		w.f.Close()
+		w.dropLog()
+		w = w.follow(r.local, o)
+		w.payParts(2)
+		between := moment{w.Clock.NowMilli(), maps.Clone(w.paid)}
+		w.payParts(1)
+		_, err := w.f.create(w.f.current())
+		require.NoError(t, err)
+		w.round()
+		for _, d := range []*Directory{r.local, r.there} {
+			require.Equal(t, want, requireGood(t, d))
+			if keep > 1 {
+				requireResultsUntil(t, d, between.milli, between.paid)
+			}
+		}
+	}
+}

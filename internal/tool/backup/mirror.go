@@ -137,7 +137,7 @@ func (m *mirror) find(number int) (listed, bool) {
 func (m *mirror) update(d *Directory, newest *Generation, o *Options) (*Mirrored, error) {
 	err := m.send(d, newest, o)
 	if vfs.IsNoSpace(err) {
-		removed, kept := o.planFor(newest, m.all, func(g listed) bool { return g.whole })
+		removed, kept := o.planFor(newest, m.all, m.tailsWith(d), func(g listed) bool { return g.whole })
 		if err = m.remove(removed, kept); err == nil {
 			err = m.look()
 		}
@@ -158,12 +158,18 @@ func (m *mirror) update(d *Directory, newest *Generation, o *Options) (*Mirrored
 		return nil, errors.New("the copy has ended without an error, but files are missing there or damaged. Check the mirror, and the settings of rclone")
 	}
 	m.Newest = newest
-	p, kept := o.plan(m.all)
+	p, kept := o.plan(m.all, m.tailsWith(d))
 	m.Spared, m.Incomplete, m.Unlisted, m.Unread = p.Spared, p.Incomplete, p.Unlisted, p.Unread
 	if err := m.remove(p.Removed, kept); err != nil {
 		return &m.Mirrored, err
 	}
 	return &m.Mirrored, m.tails.prune(m, kept)
+}
+
+// tailsWith returns the tails of the mirror with the parts of d, which it may get later.
+func (m *mirror) tailsWith(d *Directory) tails {
+	local, _ := d.tailNames() // the upload of the tail reports this error
+	return tailsIn(append(m.tails.partNames(), local...))
 }
 
 // send copies the files first, so that each manifest in the mirror has all its files at every moment.
@@ -223,7 +229,7 @@ func (m *mirror) wanted(d *Directory, newest *Generation, o *Options) ([]listed,
 	})
 	both := slices.Concat(local, m.all)
 	slices.SortStableFunc(both, func(a, b listed) int { return b.number - a.number })
-	p, _ := o.plan(slices.CompactFunc(both, func(a, b listed) bool { return a.number == b.number }))
+	p, _ := o.plan(slices.CompactFunc(both, func(a, b listed) bool { return a.number == b.number }), m.tailsWith(d))
 	return slices.DeleteFunc(local, func(g listed) bool { return slices.Contains(p.Removed, g.number) }), err
 }
 

@@ -68,14 +68,18 @@ func (o *Options) removesGenerations() bool { return o.Keep+o.KeepDaily+o.KeepWe
 
 // plan decides which generations to remove, and also returns those that stay. all is sorted newest first. Directories
 // and mirrors both use it, each on its own generations.
-func (o *Options) plan(all []listed) (p Pruned, kept []listed) {
+func (o *Options) plan(all []listed, archived tails) (p Pruned, kept []listed) {
 	const thursday = 3 // day 0 of Unix time, in a week that begins with Monday
 	last := rule{max(o.Keep, 1), o.periodOf, map[int64]bool{}}
 	daily := rule{o.KeepDaily, func(g listed) int64 { return g.TimeMilli / dayMilli }, map[int64]bool{}}
 	weekly := rule{o.KeepWeekly, func(g listed) int64 { return (g.TimeMilli/dayMilli + thursday) / 7 }, map[int64]bool{}}
 	var newest, next *Generation // both are whole
+	starts := archived.starts(all)
 	for i, g := range all {
 		stays := last.keeps(g) || last.begins(g, all[i+1:]) || errors.Is(g.err, errUnread) || !o.removesGenerations()
+		// After a break in the log, a period has a further generation that a restore needs. Keep 1 must still remove
+		// purged data.
+		stays = stays || o.Keep > 1 && starts[g.number] && last.taken[o.periodOf(g)]
 		if g.err == nil {
 			byDay, byWeek := daily.keeps(g), weekly.keeps(g)
 			if stays = stays || byDay || byWeek; !stays {
@@ -124,9 +128,9 @@ func (g *Generation) mayHaveLostRecordsOf(f resultFile) bool {
 
 // planFor is plan for a full disk: it counts the coming generation, which is not written yet. That write may fail
 // again, so the newest intact generation stays, with all later ones.
-func (o *Options) planFor(coming *Generation, all []listed, intact func(g listed) bool) (removed []int, kept []listed) {
+func (o *Options) planFor(coming *Generation, all []listed, archived tails, intact func(g listed) bool) (removed []int, kept []listed) {
 	all = append([]listed{{number: coming.Number, Generation: coming, whole: true}}, all...)
-	p, _ := o.plan(all)
+	p, _ := o.plan(all, archived)
 	needed := true
 	for i, g := range all {
 		if needed || !slices.Contains(p.Removed, g.number) {

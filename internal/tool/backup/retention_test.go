@@ -17,7 +17,7 @@ func keptAfter(o Options, times []time.Time) (left []string) {
 	var all []listed
 	for i, at := range times {
 		g := &Generation{Number: i + 1, TimeMilli: at.UnixMilli()}
-		_, all = o.plan(append([]listed{{number: g.Number, Generation: g, whole: true}}, all...))
+		_, all = o.plan(append([]listed{{number: g.Number, Generation: g, whole: true}}, all...), nil)
 	}
 	for _, g := range all {
 		left = append(left, time.UnixMilli(g.TimeMilli).UTC().Format("2006-01-02 15"))
