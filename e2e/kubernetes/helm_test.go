@@ -235,8 +235,9 @@ func TestChartKeepsGroupsApart(t *testing.T) {
 	_, two := objects("server.groups=2")
 	for set, want := range map[string]string{
 		"server.groups=3": `"--mirror=offsite:hapax/g3"`,
-		"server.groups=3,backup.restore=disk,backup.group=3,backup.until=2027-01-15T08:00:10.250Z": `--until, "2027-01-15T08:00:10.250Z"]`,
-		"server.groups=3,backup.restore=mirror,backup.group=3":                                     `"offsite:hapax/g3", /backup]`,
+		"server.groups=3,backup.restore=disk,backup.group=3,backup.until=2027-01-15T08:00:10.250Z":                        `--until, "2027-01-15T08:00:10.250Z"]`,
+		"server.groups=3,backup.restore=disk,backup.group=3,backup.until=2027-01-15T08:00:10Z,backup.keepOperations=true": `10Z", --keep-operations]`,
+		"server.groups=3,backup.restore=mirror,backup.group=3":                                                            `"offsite:hapax/g3", /backup]`,
 	} {
 		if third, others := objects(set); !slices.Equal(others, two) || !strings.Contains(third, want) {
 			t.Errorf("%s has changed another group, or the third lacks %s:\n%s", set, want, third)

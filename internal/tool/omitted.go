@@ -40,6 +40,7 @@ type Tally struct {
 	Omitted
 	seen        map[uint64]struct{} // hashes of the operations' keys and the events' ids, because there can be millions
 	undelivered map[string]int      // by an event's id, the index of its line
+	onlyEvents  bool                // it counts no operations
 }
 
 // Add takes the next record of the log.
@@ -47,8 +48,8 @@ func (t *Tally) Add(tMilli int64, o *op.Op) {
 	if o.Code != op.IdempotencyPut && o.Code != op.DedupPut {
 		return
 	}
-	if t.seen == nil {
-		t.seen, t.undelivered = map[uint64]struct{}{}, map[string]int{}
+	if t.undelivered == nil {
+		t.undelivered = map[string]int{}
 	}
 	switch r, done := subjectOf(o); r.Kind() {
 	case subject.KindInbox:
@@ -92,12 +93,22 @@ func (t *Tally) addOperation(r subject.Record, done bool, db int) {
 		}
 		return
 	}
-	if t.isNew(r.Key, db) {
+	if !t.onlyEvents && t.isNew(r.Key, db) {
 		t.Operations.add(func() string { return describeOperation(r) })
 	}
 }
 
+// list adds an operation with this line, unless its key is listed already.
+func (t *Tally) list(db int, key, line string) {
+	if t.isNew(key, db) {
+		t.Operations.add(func() string { return line })
+	}
+}
+
 func (t *Tally) isNew(name string, db int) bool {
+	if t.seen == nil {
+		t.seen = map[uint64]struct{}{}
+	}
 	before := len(t.seen)
 	t.seen[hashIn(db, name)] = struct{}{}
 	return len(t.seen) > before

@@ -115,6 +115,7 @@ backup:
   group: 0 # to restore. 0 is all of them
   generation: 0 # to restore. 0 is the newest
   until: "" # the restore leaves out the writes from this time on, such as "2027-01-15T08:00:10.250Z"
+  keepOperations: false # with until: keep the records of later operations, so that they do not run again
   env: []
   resources: {}
   podLabels: {}

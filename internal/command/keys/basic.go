@@ -125,7 +125,7 @@ func warnOfFlush(c *command.Ctx, what string, records int64) {
 		return
 	}
 	c.Process.Warn(fmt.Sprintf("%s by the user %q at %s has removed records of IDEM, ONCE or DEDUP: %d. Their operations can run again. "+
-		"If this was a mistake, stop the clients, and restore with --until %s. See docs/operating/restore.md#point-in-time-recovery",
+		"If this was a mistake, stop the clients, and restore with --until %s --keep-operations. See docs/operating/restore.md#point-in-time-recovery",
 		what, c.Sess.User.Name, c.Sess.Addr, records, timetext.FormatMilli(c.NowMilli)))
 }
 

@@ -30,6 +30,7 @@ const (
 	Retry
 	Found
 	Leave
+	Amend
 )
 
 // Purpose is what a snapshot is needed for.
@@ -62,6 +63,7 @@ var causes = [...]struct {
 	Retry:    {ForStart, "the last one failed"},
 	Found:    {ForStart, "founding a cluster"},
 	Leave:    {ForStart, "leaving the cluster"},
+	Amend:    {ForStart, "a restore has added records"},
 }
 
 // String implements fmt.Stringer.

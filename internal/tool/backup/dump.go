@@ -25,32 +25,45 @@ func (d *Directory) Dump(filter *tool.Filter, show func(*tool.Item) error) error
 	}
 	var damage error
 	for _, t := range all {
-		var shown journal.LSN // parts may overlap
-		for _, p := range t.parts {
-			if p.last <= shown {
-				continue
-			}
-			next, err := p.readAfter(d.parts(), max(shown, p.after.lsn))
-			if errors.Is(err, fs.ErrNotExist) {
-				p = d.joinedInto(p)
-				next, err = p.readAfter(d.parts(), max(shown, p.after.lsn))
-			}
-			switch {
-			case errors.Is(err, fs.ErrNotExist): // it was pruned meanwhile
-				continue
-			case isDamage(err):
+		err := d.eachPart(t, func(_ part, err error) {
+			if !errors.Is(err, fs.ErrNotExist) { // otherwise it was pruned meanwhile
 				damage = errors.Join(damage, err)
-				continue
-			case err == nil:
-				err = showPart(p, next, filter, show)
 			}
-			if err != nil {
-				return err
-			}
-			shown = p.last
+		}, func(p part, next *draft) error { return showPart(p, next, filter, show) })
+		if err != nil {
+			return err
 		}
 	}
 	return damage
+}
+
+// eachPart passes each record of t to visit once, part by part. It goes on after a gap. It calls unread for a part that
+// is damaged or has gone.
+func (d *Directory) eachPart(t tail, unread func(part, error), visit func(part, *draft) error) error {
+	var visited journal.LSN // parts may overlap
+	for _, named := range t.parts {
+		if named.last <= visited {
+			continue
+		}
+		p := named
+		next, err := p.readAfter(d.parts(), max(visited, p.after.lsn))
+		if errors.Is(err, fs.ErrNotExist) {
+			p = d.joinedInto(p)
+			next, err = p.readAfter(d.parts(), max(visited, p.after.lsn))
+		}
+		switch {
+		case errors.Is(err, fs.ErrNotExist), isDamage(err):
+			unread(named, err)
+			continue
+		case err == nil:
+			err = visit(p, next)
+		}
+		if err != nil {
+			return err
+		}
+		visited = p.last
+	}
+	return nil
 }
 
 // DumpTheStore says where to find the recent writes that a backup directory has no tail for.

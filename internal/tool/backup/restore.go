@@ -29,6 +29,8 @@ type RestoreOptions struct {
 	UntilMilli int64  // leave out the records from this time on, or 0. It chooses the generation, and implies Tail
 	AllowLoss  bool   // go on if a result file is damaged in the backup directory, or the tail has a gap
 	Drill      bool   // the new store may not continue the backups of the old one, nor meet the groups of its cluster
+
+	Keep *KeepOptions // with UntilMilli: keep the records of later operations. nil leaves them out
 }
 
 // Restored is the result of Restore.
@@ -39,9 +41,12 @@ type Restored struct {
 	// LacksTail says that the generation had a tail, of which the directory has no part.
 	LacksTail bool
 	Others    []History // those with writes that an earlier restore of this store has not seen
-	LeftOut   *LeftOut  // by UntilMilli, or nil
+	LeftOut   *LeftOut  // by UntilMilli without Keep, or nil
+	Kept      *Kept     // by Keep, or nil
 	Damaged   []string  // result files whose copy in the backup directory was damaged
 	Unused    int       // files that no generation needs. They may be of a newer one, whose manifest a copy lacks
+	// UndoneMilli is the time of the flush that the earlier restore has undone by leaving out Others[0], or 0.
+	UndoneMilli int64
 	// GivenUpMilli is the time from which an earlier restore has left out writes that UntilMilli brings back, or 0.
 	GivenUpMilli int64
 	// PrunedMilli is the earliest time that the tail still covers, if pruning has removed the records up to UntilMilli.
@@ -72,8 +77,9 @@ func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &restore{RestoreOptions: o, from: d, meter: d.meter("restoring", g.SizeBytes()), Restored: Restored{Generation: g, Unused: d.countUnused(all)}}
-	if err := r.plan(readableOf(all)); err != nil {
+	r := &restore{RestoreOptions: o, from: d, generations: readableOf(all), meter: d.meter("restoring", g.SizeBytes())}
+	r.Restored = Restored{Generation: g, Unused: d.countUnused(all)}
+	if err := r.plan(r.generations); err != nil {
 		return nil, err
 	}
 	lock, err := r.claim()
@@ -86,8 +92,8 @@ func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
 		err = fmt.Errorf("a backup has removed generation %d from %s during the restore. Run restore again. If that happens again, pause the backups", g.Number, d.Path)
 	case isDamage(err):
 		err = fmt.Errorf("generation %d is damaged: %w. %s", g.Number, err, d.advice())
-	case err == nil && o.UntilMilli != 0:
-		r.Restored.LeftOut = d.leftOut(&r.Restored, readableOf(all))
+	case err == nil && o.UntilMilli != 0 && o.Keep == nil:
+		r.Restored.LeftOut = d.leftOut(&r.Restored, r.generations)
 	}
 	return &r.Restored, err
 }
@@ -148,6 +154,8 @@ type restore struct {
 	from     *Directory
 	meter    *meter
 	notes    notes
+
+	generations []listed // the readable ones, newest first
 }
 
 // plan notes where the backups end, and finds a gap in the tail before anything is copied.
@@ -165,6 +173,7 @@ func (r *restore) plan(generations []listed) error {
 	}
 	if g == newest {
 		r.Restored.Others = all.otherHistories(generations)
+		r.Restored.UndoneMilli = r.from.undoneFlush(all, generations, r.Restored.Others)
 	}
 	if r.Generation == 0 && r.UntilMilli != 0 {
 		r.Restored.GivenUpMilli = all.givenUpMilli(g, generations, r.UntilMilli)
@@ -262,15 +271,25 @@ func (r *restore) refuseOthers() error {
 // clear removes what an interrupted restore has left.
 func (r *restore) clear() error {
 	for _, dir := range storeDirs {
-		names, err := datadir.List(r.FS, path.Join(r.Dir, dir))
-		for _, name := range names {
-			err = errors.Join(err, r.FS.Remove(path.Join(r.Dir, dir, name)))
-		}
-		if err != nil {
+		if err := r.clearDir(dir, ""); err != nil {
 			return err
 		}
 	}
+	if err := r.FS.Remove(path.Join(r.Dir, unpublishedName)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	return nil
+}
+
+// clearDir removes all files but spared from one of storeDirs.
+func (r *restore) clearDir(dir, spared string) error {
+	names, err := datadir.List(r.FS, path.Join(r.Dir, dir))
+	for _, name := range names {
+		if name != spared {
+			err = errors.Join(err, r.FS.Remove(path.Join(r.Dir, dir, name)))
+		}
+	}
+	return err
 }
 
 func (r *restore) write() error {
@@ -296,6 +315,13 @@ func (r *restore) write() error {
 	}
 	if err := r.writeLog(&m, after); err != nil {
 		return err
+	}
+	if r.Keep != nil {
+		amended, err := r.keepOperations(&m)
+		if err != nil {
+			return err
+		}
+		m = *amended
 	}
 	if err := r.syncDirs(); err != nil {
 		return err

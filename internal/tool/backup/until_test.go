@@ -157,3 +157,26 @@ func TestRestoreNamesALongerHistoryWithoutAMark(t *testing.T) {
 	require.NoError(t, d.FS.Remove(path.Join(destDir, made.lastingMarks()[0]))) // as v0.6 has left it
 	require.Equal(t, []History{{2, s.Clock.NowMilli()}}, requireRestored(t, d, RestoreOptions{}, first).Others)
 }
+
+func TestLaterRestoreKnowsThatAFlushWasUndone(t *testing.T) {
+	t.Parallel()
+	for marginMilli, undone := range map[int64]bool{0: true, 2 * undoMarginMilli: false} {
+		w := start(t).follow(newDirectory(), withTail)
+		w.payParts(1)
+		untilMilli := w.Clock.NowMilli()
+		w.clock.AdvanceMilli(marginMilli)
+		tx := w.Store.NewTx()
+		tx.Begin(w.Clock.NowMilli(), 0)
+		tx.LockAll()
+		tx.FlushAll()
+		tx.End()
+		w.commit()
+		w.copy()
+		w.f.Close()
+		next := w.restartOn(restoredFiles(t, w.d, RestoreOptions{UntilMilli: untilMilli}), w.paid)
+		next.backUp(w.d, Options{})
+		r := requireRestored(t, w.d, RestoreOptions{}, next.paid)
+		require.Len(t, r.Others, 1)
+		require.Equal(t, undone, r.UndoneMilli == untilMilli)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/progname"
+	"github.com/hapaxkv/hapax/internal/base/timetext"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
 	"github.com/hapaxkv/hapax/internal/tool"
@@ -29,6 +30,8 @@ backup --follow has added. With --generation it takes no tail, unless you add --
 
 --until is point-in-time recovery: it leaves out the writes from that time on, such as a
 FLUSHALL, and never splits a transaction. dump BACKUP shows the times in the tail.
+With --keep-operations, the store also gets the later records of IDEM, DEDUP and ONCE, so
+their operations do not run again. That needs about as much memory as the server.
 See docs/operating/restore.md.
 
 It reads RDB files of Redis and Valkey, with all databases, times to live and functions.
@@ -43,9 +46,15 @@ makes no directory. With --skip-unknown it leaves them out.`,
 			c.flags.Func("generation", "restore generation `N` of a backup directory, and not the newest", positive(&o.Generation))
 			c.flags.BoolVar(&o.Tail, "tail", false, "with --generation: add the later records that backup --follow has copied")
 			c.flags.Func("until", "point-in-time recovery: leave out the writes from this `TIME` on, such as 2027-01-15T08:00:10.250Z, or 2h for two hours ago", moment(&o.UntilMilli))
+			keep := c.flags.Bool("keep-operations", false, "with --until: keep the records of later operations, so that they do not run again")
 			c.flags.BoolVar(&o.AllowLoss, "allow-loss", false, "go on if a result file is damaged in a backup directory, or its tail has a gap")
 			c.flags.BoolVar(&o.Drill, "drill", false, "make a store for a test, which cannot replace the real backups or meet the real groups")
-			return func() error { return hostpath.ExplainStoreOwner(c.restore(*dir, *skip, o), c.p.path(*dir)) }
+			return func() error {
+				if *keep {
+					o.Keep = &backup.KeepOptions{NowMilli: time.Now().UnixMilli(), MaxMemoryBytes: c.p.MemoryLimit.DataBytes()}
+				}
+				return hostpath.ExplainStoreOwner(c.restore(*dir, *skip, o), c.p.path(*dir))
+			}
 		},
 	}
 }
@@ -53,6 +62,9 @@ makes no directory. With --skip-unknown it leaves them out.`,
 func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) error {
 	if dir == "" {
 		return usageError{errors.New("--dir is missing")}
+	}
+	if o.Keep != nil && o.UntilMilli == 0 {
+		return usageError{errors.New("--keep-operations needs --until. Without it, restore leaves out no operation of the tail")}
 	}
 	if _, err := os.Stat(c.path); err != nil {
 		if err := refuseRemote(c.words[0], "Fetch the backups first, as with rclone copy REMOTE DIRECTORY"); err != nil {
@@ -111,14 +123,28 @@ func (c *call) restoreGeneration(o backup.RestoreOptions) error {
 	_, err = fmt.Fprintf(c.p.Stdout, "%s: restored generation %d of %s, as of record %d, from %s\n", o.Dir, r.Number, backup.TimeText(r.TimeMilli), r.LastLSN, c.path)
 	printTail(c.p.Stdout, r)
 	c.printLaterOperations(r, o.UntilMilli)
-	for _, other := range r.Others {
-		fmt.Fprintf(c.p.Stdout, "WARNING: this store comes from an earlier restore, and lacks writes of the store before it, up to %s. "+
-			"If you did not mean to leave them out, restore with --generation %d --tail\n", backup.TimeText(other.LastMilli), other.Generation)
+	printOtherHistories(c.p.Stdout, r)
+	if r.Kept != nil {
+		fmt.Fprintf(c.p.Stdout, "the store has the operations up to %s, and all other data up to %s. Later operations can run again\n",
+			backup.TimeText(r.Kept.UpToMilli), backup.TimeText(r.Tail.TimeMilli))
+	} else {
+		fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(r.Tail.TimeMilli))
 	}
-	fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(r.Tail.TimeMilli))
-	c.warnOfFlushes(o)
+	c.warnOfFlushes(r, o)
 	c.printNextSteps(r.Group(), o.Drill)
 	return err
+}
+
+func printOtherHistories(w io.Writer, r *backup.Restored) {
+	for i, other := range r.Others {
+		if i == 0 && r.UndoneMilli != 0 {
+			fmt.Fprintf(w, "note: this store comes from an earlier restore, which has undone the flush at %s\n", timetext.FormatMilli(r.UndoneMilli))
+			continue
+		}
+		fmt.Fprintf(w, "WARNING: this store comes from an earlier restore, and lacks writes of the store before it, up to %s. "+
+			"If that restore has undone a mistake, do nothing. Otherwise --generation %d --tail restores the store before it, without the writes of this one\n",
+			backup.TimeText(other.LastMilli), other.Generation)
+	}
 }
 
 func printTail(w io.Writer, r *backup.Restored) {
@@ -145,7 +171,7 @@ func printTail(w io.Writer, r *backup.Restored) {
 // printLaterOperations names the operations that --until has left out.
 func (c *call) printLaterOperations(r *backup.Restored, untilMilli int64) {
 	w := c.p.Stdout
-	if r.LeftOut == nil {
+	if untilMilli == 0 {
 		return
 	}
 	if r.PrunedMilli != 0 {
@@ -153,13 +179,22 @@ func (c *call) printLaterOperations(r *backup.Restored, untilMilli int64) {
 			"The tail covers the times from %s on. backup --keep-tail keeps a longer one\n",
 			backup.TimeText(r.Tail.TimeMilli), r.Number, time.UnixMilli(r.PrunedMilli).UTC().Format(time.RFC3339Nano))
 	} else if !r.Tail.Cut && r.Tail.TimeMilli < untilMilli {
-		fmt.Fprintf(w, "note: generation %d and its tail end before the time of --until\n", r.Number)
+		printEarlyEnd(w, r, untilMilli)
 	}
 	if r.GivenUpMilli != 0 {
 		fmt.Fprintf(w, "WARNING: this store has writes that an earlier restore has left out. The store of that restore has no generation before the time of --until. "+
 			"To leave them out again, restore with --until %s\n", time.UnixMilli(r.GivenUpMilli).UTC().Format(time.RFC3339Nano))
 	}
-	c.printOmitted(r, untilMilli)
+	// If the backup has later writes, the time is not in the store's future, and this machine's clock is wrong.
+	if now := time.Now().UnixMilli(); untilMilli > now && !r.Tail.Cut {
+		fmt.Fprintf(w, "WARNING: --until %s is in the future, because it is %s now. Check the time zone: this store may still have the mistake\n",
+			backup.TimeText(untilMilli), backup.TimeText(now))
+	}
+	if r.Kept != nil {
+		c.printKept(r)
+	} else {
+		c.printOmitted(r)
+	}
 }
 
 // printNextSteps says how the data of one group among several gets back into service.

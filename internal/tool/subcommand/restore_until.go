@@ -3,6 +3,8 @@ package subcommand
 import (
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/progname"
@@ -27,27 +29,73 @@ func moment(toMilli *int64) func(string) error {
 	}
 }
 
-// printOmitted says what --until has left out.
-func (c *call) printOmitted(r *backup.Restored, untilMilli int64) {
-	left, w := r.LeftOut, c.p.Stdout
-	// If the backup has later writes, the time is not in the store's future, and this machine's clock is wrong.
-	if now := time.Now().UnixMilli(); untilMilli > now && !r.Tail.Cut {
-		fmt.Fprintf(w, "WARNING: --until %s is in the future, because it is %s now. Check the time zone: this store may still have the mistake\n",
-			backup.TimeText(untilMilli), backup.TimeText(now))
+// usualLagMilli is how far the tail of a busy store can be behind it while the backup process works.
+const usualLagMilli = 5000
+
+// printEarlyEnd is for a restore that has found no record from the time of --until on.
+func printEarlyEnd(w io.Writer, r *backup.Restored, untilMilli int64) {
+	end, until := timetext.FormatMilli(r.Tail.TimeMilli), timetext.FormatMilli(untilMilli)
+	switch {
+	case r.LeftOut != nil && r.LeftOut.UnlistedMilli != 0, r.Kept != nil && r.Kept.UpToMilli > r.Tail.TimeMilli:
+		fmt.Fprintf(w, "WARNING: this store ends at %s, and not at %s, because the tail has a hole there. Operations between these times can run again. "+
+			"%s check lists the times that the tail covers\n", end, until, progname.Server())
+	case untilMilli-r.Tail.TimeMilli > usualLagMilli:
+		fmt.Fprintf(w, "WARNING: this store ends at %s, and not at %s, because the backups end there. Unless the store was idle, operations between these times can run again. "+
+			"If you have the old data directory, see docs/operating/restore.md#if-the-backup-is-behind\n", end, until)
+	default:
+		fmt.Fprintf(w, "note: generation %d and its tail end before the time of --until\n", r.Number)
 	}
+}
+
+const lostEvents = "webhooks that an inbox accepted later, and that are lost"
+
+// printOmitted says what --until has left out.
+func (c *call) printOmitted(r *backup.Restored) {
+	left, w := r.LeftOut, c.p.Stdout
 	c.printList("operations that began or changed later, and can run again", left.Operations)
-	c.printList("webhooks that an inbox accepted later, and that are lost", left.Events)
+	c.printList(lostEvents, left.Events)
 	if left.Events.Count > 0 {
 		fmt.Fprintln(w, "ask their senders to send the undelivered ones again. A delivered one would run again")
 	}
-	if left.Operations.Count > len(left.Operations.Lines) || left.Events.Count > len(left.Events.Lines) {
-		fmt.Fprintf(w, "to see all: %s dump %s --lsn %d- --op idempotency-put,dedup-put\n", progname.Server(), c.path, r.Tail.LastLSN+1)
+	c.printHowToSeeAll(r, left.Operations, left.Events)
+	if left.Operations.Count+left.Events.Count > 0 {
+		fmt.Fprintln(w, "to keep the later operations, so that they do not run again, restore into an empty directory with --keep-operations too")
 	}
 	if left.UnlistedMilli != 0 {
 		fmt.Fprintf(w, "note: later backups, up to %s, may have further operations. They can run again too, and are not listed\n", backup.TimeText(left.UnlistedMilli))
 	}
 	if r.Tail.Cut || left.UnlistedMilli != 0 {
 		fmt.Fprintf(w, "note: any data that was erased after %s is back. Erase it again\n", backup.TimeText(r.Tail.TimeMilli))
+	}
+}
+
+// printKept says what --keep-operations has kept, and what can still run again.
+func (c *call) printKept(r *backup.Restored) {
+	kept, w := r.Kept, c.p.Stdout
+	fmt.Fprintf(w, "kept the later operations: %d completed, and %d in progress or unknown\n", kept.Completed, kept.Open)
+	c.printList("WARNING: operations that were completed a second time, and keep their first result", kept.Repeated)
+	c.printList("WARNING: operations that were not kept, and can run again", kept.Refused)
+	for _, hole := range kept.Holes {
+		fmt.Fprintf(w, "WARNING: the tail has a hole from %s to %s. Operations between these times can run again, and are not listed\n",
+			timetext.FormatMilli(hole.FromMilli), timetext.FormatMilli(hole.ToMilli))
+	}
+	if kept.Runs > 0 {
+		fmt.Fprintf(w, "note: later calls of IDEM RUN: %d. The restore has undone their commands, so a retry runs them again\n", kept.Runs)
+	}
+	c.printList(lostEvents, kept.Events)
+	if kept.Events.Count > 0 {
+		fmt.Fprintln(w, "ask their senders to send them again. A delivered one does not run again")
+	}
+	c.printHowToSeeAll(r, kept.Repeated, kept.Refused, kept.Events)
+	if r.Tail.Cut || len(kept.Holes) > 0 {
+		fmt.Fprintf(w, "note: data that was erased after %s may be back. Erase it again\n", backup.TimeText(r.Tail.TimeMilli))
+	}
+}
+
+// printHowToSeeAll prints a command if one of the lists was cut.
+func (c *call) printHowToSeeAll(r *backup.Restored, lists ...tool.List) {
+	if slices.ContainsFunc(lists, func(l tool.List) bool { return l.Count > len(l.Lines) }) {
+		fmt.Fprintf(c.p.Stdout, "to see all: %s dump %s --lsn %d- --op idempotency-put,dedup-put\n", progname.Server(), c.path, r.Tail.LastLSN+1)
 	}
 }
 
@@ -63,16 +111,20 @@ func (c *call) printList(title string, l tool.List) {
 
 // warnOfFlushes reads the new store, and warns if the restore has repeated a flush of records. The restore is complete,
 // so an error changes no exit code.
-func (c *call) warnOfFlushes(o backup.RestoreOptions) {
+func (c *call) warnOfFlushes(r *backup.Restored, o backup.RestoreOptions) {
 	store := &tool.Target{FS: vfs.ReadOnly(), Path: o.Dir, PlaceOf: placeOf}
 	flushes, err := tool.Flushes(store)
+	log := o.Dir + " --from log"
+	if r.Kept != nil { // the new store has no log then
+		flushes, log = r.Kept.Flushes, c.path
+	}
 	for i, f := range flushes {
 		switch {
 		case i == 0 || i == len(flushes)-1:
 			err = errors.Join(err, c.warnOfFlush(store, f, o))
 		case i == 1:
-			fmt.Fprintf(c.p.Stdout, "note: further flushes of records before the last one: %d. To see their times: %s dump %s --from log --op flush-all,flush-db\n",
-				len(flushes)-2, progname.Server(), o.Dir)
+			fmt.Fprintf(c.p.Stdout, "note: further flushes of records before the last one: %d. To see their times: %s dump %s --op flush-all,flush-db\n",
+				len(flushes)-2, progname.Server(), log)
 		}
 	}
 	if err != nil {
@@ -90,15 +142,19 @@ func (c *call) warnOfFlush(store *tool.Target, f tool.Flush, o backup.RestoreOpt
 		fmt.Fprintf(c.p.Stdout, "  %s has no generation from before the flush. To undo the flush, you need an older copy of the backups\n", c.path)
 		return nil
 	}
-	later, err := tool.OmittedFrom(store, f.TMilli)
-	if err != nil {
-		return err
-	}
 	flags := "--until " + at
 	if o.Generation != 0 {
 		flags += " and without --generation"
 	}
 	fmt.Fprintf(c.p.Stdout, "  to undo the flush, restore into an empty directory with %s\n", flags)
-	fmt.Fprintf(c.p.Stdout, "  later operations that this would drop: %d, and accepted webhooks: %d\n", later.Operations.Count, later.Events.Count)
+	if o.Keep != nil {
+		return nil
+	}
+	later, err := tool.OmittedFrom(store, f.TMilli)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(c.p.Stdout, "  later operations that this would drop: %d, and accepted webhooks: %d. To keep the operations, add --keep-operations\n",
+		later.Operations.Count, later.Events.Count)
 	return nil
 }

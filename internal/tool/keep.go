@@ -1,0 +1,161 @@
+package tool
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/hapaxkv/hapax/internal/base/subject"
+	"github.com/hapaxkv/hapax/internal/engine"
+	"github.com/hapaxkv/hapax/internal/idem/claim"
+	"github.com/hapaxkv/hapax/internal/shard/slot"
+	"github.com/hapaxkv/hapax/internal/wal/op"
+)
+
+// Kept says what a Keeper has done with the operations after the restored time.
+type Kept struct {
+	Completed, Open int
+	Repeated        List // they ran a second time, because the mistake had removed their records
+	Refused         List // they were not kept, and can run again
+	Runs            int  // calls of IDEM RUN. They are not kept, because the restore has undone their commands
+	Events          List // webhooks that an inbox has accepted. They are not kept
+}
+
+// Keeper copies the records of operations from a later log into a restored store, by the rules in keeprules.go. It
+// ignores deletions, flushes and all other data. Besides the store, it needs memory only for open operations, and a few
+// bytes for each one that it lists.
+type Keeper struct {
+	store *engine.Amendment
+	slots SlotMap // of the restored store
+	kept  Kept
+	// opened has the keys whose open record began after the restored time. It is false for a mark.
+	opened map[dbKey]bool
+	// doubts describes the open attempts that were not kept. Those that are never released can run again.
+	doubts                    map[attemptKey]string
+	repeated, refused, events Tally
+}
+
+type attemptKey struct {
+	dbKey
+	owner string
+}
+
+// NewKeeper returns a Keeper for a store with this map of slots.
+func NewKeeper(store *engine.Amendment, slots SlotMap) *Keeper {
+	return &Keeper{store: store, slots: slots, opened: map[dbKey]bool{}, doubts: map[attemptKey]string{}, events: Tally{onlyEvents: true}}
+}
+
+// Add takes the next record of the later log.
+func (k *Keeper) Add(tMilli int64, o *op.Op) error {
+	k.events.Add(tMilli, o)
+	if o.Fence > 0 {
+		k.store.RaiseFence(o.Fence) // also of a record that is not kept, because other systems have seen it
+	}
+	switch o.Code {
+	case op.SetDeadline:
+		return k.prolong(o)
+	case op.Put, op.IdempotencyPut, op.DedupPut: // ERASE, ONCE and the move of a slot write a Put
+	default:
+		return nil
+	}
+	if o.Type != 0 || o.DeadlineMilli == 0 {
+		return nil
+	}
+	switch next := decodeRecord(o.Key, o.Value); {
+	case next == nil || !isKept(next):
+	case next.ofRun:
+		k.kept.Runs++
+	case k.slots.State != nil && !k.slots.State.Runs.At(int(slot.Of(o.Key))).Held:
+		k.refuse(o, next, "the group did not hold its slot")
+	default:
+		return k.merge(tMilli, o, next)
+	}
+	return nil
+}
+
+// isKept leaves out our own records, such as the events of an inbox, which are useless without its queues.
+func isKept(a *keyRecord) bool { return a.isMark() || a.subject.Kind() == subject.KindOperation }
+
+// merge compares the later record next, which o writes, with the one that the store has.
+func (k *Keeper) merge(tMilli int64, o *op.Op, next *keyRecord) error {
+	value, deadlineMilli, found := k.store.Record(o.DB, o.Key)
+	have := decodeRecord(o.Key, value)
+	_, openedLater := k.opened[dbKey{o.DB, next.subject.Key}]
+	switch {
+	case !found, have != nil && have.yieldsTo(next, !openedLater):
+		return k.take(tMilli, o, next, have)
+	case have == nil: // the key has an unreadable record or another value, so no retry runs
+	case !have.sameRequest(next):
+		k.refuse(o, next, "its key has the record of another request")
+	case have.state == attemptOpen && have.dedup != nil && !have.sameOwner(next):
+		k.refuse(o, next, "a reconciler is asked only about an earlier attempt")
+	case have.state != attemptCompleted:
+	case o.Code == op.Put && next.isErased() && have.dedup != nil:
+		erased := have.dedup.Erased()
+		return k.store.Put(o.DB, o.Key, claim.Append(nil, &erased), deadlineMilli, tMilli)
+	case next.state == attemptCompleted && !next.isMark() && !have.sameCompletion(next):
+		k.repeated.list(o.DB, next.subject.Key, describeOperation(next.subject))
+	}
+	return nil
+}
+
+// take stores next in place of have, which may be nil.
+func (k *Keeper) take(tMilli int64, o *op.Op, next, have *keyRecord) error {
+	key, live := dbKey{o.DB, next.subject.Key}, o.DeadlineMilli > k.store.NowMilli
+	delete(k.doubts, attemptKey{key, string(next.owner)})
+	switch {
+	case !live && have == nil:
+		return nil
+	case !live || next.state != attemptOpen:
+		delete(k.opened, key)
+	case have == nil || !have.sameOwner(next) || have.state != attemptOpen:
+		k.opened[key] = !next.isMark()
+	}
+	if live && next.state == attemptCompleted && !next.isMark() {
+		k.kept.Completed++
+	}
+	return k.store.Put(o.DB, o.Key, o.Value, o.DeadlineMilli, tMilli)
+}
+
+// refuse notes that the record next, which o writes, is not kept.
+func (k *Keeper) refuse(o *op.Op, next *keyRecord, why string) {
+	key := attemptKey{dbKey{o.DB, next.subject.Key}, string(next.owner)}
+	delete(k.doubts, key)
+	if o.Code == op.Put || next.isMark() || o.DeadlineMilli <= k.store.NowMilli {
+		return // no operation has run here, or its retention is over
+	}
+	switch line := describeOperation(next.subject) + ": " + why; next.state {
+	case attemptOpen:
+		k.doubts[key] = line
+	case attemptCompleted:
+		k.refused.list(o.DB, next.subject.Key, line)
+	}
+}
+
+// prolong applies the second record of an ACCEPT with a long retention. Any other change of a deadline may be the mistake.
+func (k *Keeper) prolong(o *op.Op) error {
+	if o.DeadlineMilli <= k.store.NowMilli {
+		return nil
+	}
+	value, deadlineMilli, _ := k.store.Record(o.DB, o.Key)
+	have := decodeRecord(o.Key, value)
+	if have == nil || have.dedup == nil || !isKept(have) || o.DeadlineMilli <= deadlineMilli || !have.dedup.Prolonged(o.DeadlineMilli) {
+		return nil
+	}
+	return k.store.Put(o.DB, o.Key, value, o.DeadlineMilli, 0)
+}
+
+// Finish returns the result. Call it once, after the last Add.
+func (k *Keeper) Finish() Kept {
+	byKey := func(a, b attemptKey) int { return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.owner, b.owner)) }
+	for _, key := range slices.SortedFunc(maps.Keys(k.doubts), byKey) {
+		k.refused.list(key.db, key.key, k.doubts[key])
+	}
+	for _, isOperation := range k.opened {
+		if isOperation {
+			k.kept.Open++
+		}
+	}
+	k.kept.Repeated, k.kept.Refused, k.kept.Events = k.repeated.Operations, k.refused.Operations, k.events.Events
+	return k.kept
+}
