@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,13 +12,24 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// TestUndoAMistakeOnThreeNodes notices a FLUSHALL five generations later, and follows the runbook.
 func TestUndoAMistakeOnThreeNodes(t *testing.T) {
 	t.Parallel()
+	undoAMistake(t, 3)
+}
+
+func TestUndoAMistakeOnOneNode(t *testing.T) {
+	t.Parallel()
+	undoAMistake(t, 1)
+}
+
+// undoAMistake notices a FLUSHALL five generations later, when the backup process has stalled too. It follows the
+// runbook, and retries all payments.
+func undoAMistake(t *testing.T, nodes int) {
 	testserver.Need(t, "rclone")
 	testserver.Need(t, "redis-cli")
 	s := newSite(t)
 	first := s.machines[0]
+	s.machines = s.machines[:nodes]
 	s.unpack(harness.HapaxProgram(t), todaysServer(t))
 	for _, step := range []string{"Install", "TLS and users", "Memory and disk", "Start the server and the gateway", "Alerts"} {
 		s.follow(step)
@@ -28,27 +40,55 @@ func TestUndoAMistakeOnThreeNodes(t *testing.T) {
 	s.steps[0] = strings.NewReplacer("--keep 48", "--every 2s --keep 4800", "--keep-tail 48", "--keep-tail 4800").Replace(s.steps[0])
 	s.follow("Backups")
 	s3.AwaitGeneration(first.units[followUnit].Log, "1")
-	s.follow("Three nodes")
-	first.awaitGenerations(2) // the second has begun after the server became a node
+	if nodes > 1 {
+		s.follow("Three nodes")
+		first.awaitGenerations(2) // the second has begun after the server became a node
+	}
 
 	stopPaying := s.payments.begin()
 	s.payments.awaitMore()
 	stopPaying()
 	s.payments.pay("just-before-the-mistake")
-	earlier := append(s.payments.acknowledged(), "just-before-the-mistake")
 	harness.WaitFor(t, func() bool { return s.flushAll() }, "no node accepts FLUSHALL")
 	s.payments.pay("after-the-mistake")
+	stopPaying = s.payments.begin()
+	s.payments.awaitMore()
+	stopPaying()
 	first.awaitGenerations(5)
+	first.systemctl("stop", followUnit)
+	s.payments.pay("while-the-backup-stalls")
+	if nodes > 1 {
+		first.awaitCommitOf("while-the-backup-stalls")
+	}
 
-	s.troubled = true
-	s.restore("After a mistake")
-	s.payments.wantReplays(earlier)
+	s.troubled = nodes > 1
+	s.restore("After a mistake", "If the backup is behind")
+	s.payments.wantReplays(append(s.payments.acknowledged(), "just-before-the-mistake", "after-the-mistake", "while-the-backup-stalls"))
 	s.payments.pay("after-the-restore")
 	first.units[followUnit].AwaitLog("this store now continues the backups")
 	for _, m := range s.machines {
-		old, _ := filepath.Glob(m.root + "/var/lib/hapax-old-*/MANIFEST")
-		harness.WantEqual(t, 1, len(old))
+		harness.WantEqual(t, 1, len(m.oldDirectories()))
 	}
+	drill := harness.MustRun(t, "restore", first.root+"/var/lib/hapax-backup", "--dir", t.TempDir(), "--drill")
+	harness.WantText(t, "a later restore", drill, "which has undone the flush")
+}
+
+// awaitCommitOf waits until the node's log says that a payment is committed. The next time record of the leader does that.
+func (m *machine) awaitCommitOf(key string) {
+	committed := regexp.MustCompile(`(?s)accepted[^\n]*` + key + `.* mark\n.* mark\n`)
+	harness.WaitFor(m.t, func() bool {
+		_, log := harness.Hapax(m.t, nil, "dump", m.root+"/var/lib/hapax", "--from", "log")
+		return committed.MatchString(log)
+	}, "the node lacks "+key)
+}
+
+// oldDirectories returns the data directories that the runbook has moved aside.
+func (m *machine) oldDirectories() (dirs []string) {
+	manifests, _ := filepath.Glob(m.root + "/var/lib/hapax-old-*/MANIFEST")
+	for _, name := range manifests {
+		dirs = append(dirs, filepath.Dir(name))
+	}
+	return dirs
 }
 
 // awaitGenerations waits until the backup has made so many more.
@@ -71,8 +111,8 @@ ask ACL LOAD > /dev/null`
 	return false
 }
 
-// restore runs the blocks of the runbook for a cluster. Of the two sections of step 3, it takes the one with this title.
-func (s *site) restore(way string) {
+// restore runs the blocks of the runbook. Of the sections that depend on what has happened, it takes those with these titles.
+func (s *site) restore(cases ...string) {
 	s.t.Helper()
 	places := map[string][]*machine{
 		"# On each machine":                s.machines,
@@ -81,9 +121,15 @@ func (s *site) restore(way string) {
 		"# On each machine with a gateway": s.machines[:1],
 	}
 	page, until := string(harness.Read(s.t, "../docs/operating/restore.md")), ""
-	harness.WantText(s.t, "the runbook", page, "### "+way+"\n")
+	if len(s.machines) > 1 {
+		cases = append(cases, "In a cluster")
+	}
+	for _, title := range cases {
+		harness.WantText(s.t, "the runbook", page, "### "+title+"\n")
+	}
+	optional := []string{"If the backup is behind", "If the data is lost", "After a mistake", "In a cluster"}
 	for _, section := range regexp.MustCompile(`\n###? `).Split(page, -1) {
-		if title, _, _ := strings.Cut(section, "\n"); title != way && (title == "After a mistake" || title == "If the data is lost") {
+		if title, _, _ := strings.Cut(section, "\n"); slices.Contains(optional, title) && !slices.Contains(cases, title) {
 			continue
 		}
 		if strings.HasPrefix(section, lostOperations) { // step 5 leads there
@@ -98,7 +144,8 @@ func (s *site) restore(way string) {
 				s.beforeGateways()
 			}
 			for _, m := range places[where] {
-				output := s.runBlock(m, page, "UNTIL="+until+"\n"+script)
+				variables := fmt.Sprintf("UNTIL=%s OLD=%s\n", until, strings.TrimPrefix(strings.Join(m.oldDirectories(), ""), m.root))
+				output := s.runBlock(m, page, variables+script)
 				if strings.Contains(script, " dump ") {
 					until = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z`).FindString(output)
 				}
