@@ -195,7 +195,7 @@ def test_a_task_waits_for_a_third_of_its_shortest_limit(proxy, clock, db, key, l
     cut_off_owner(db, deliver.record, "lease")
     assert deliver() == "requeued"
     first, *others = graces(proxy)
-    assert first == 10_000 and 1 <= len(others) <= 3 and min(others) > first
+    assert first == 10_000 and 1 <= len(others) <= 4 and min(others) > first
 
 
 @MODES

@@ -255,11 +255,12 @@ class Machine:
 
     def _count(self, now: float) -> None:
         """Claim again, and a last time at the end of the count."""
-        if now >= self._count_end:
+        limit_ms = self._options.requeue_after_ms
+        if not limit_ms or self._sent_at >= self._count_end:
             self._refuse(now, Outcome.IN_PROGRESS)
         else:
-            self.due = min(now + self._longer_pause(_MAX_WAIT_PAUSE_MS), self._count_end)
-            self._deadline = self.due + min(self._timeout_ms, self._options.requeue_after_ms or 0)
+            self.due = min(now + self._longer_pause(_MAX_WAIT_PAUSE_MS), max(self._count_end, now))
+            self._deadline = self.due + min(self._timeout_ms, limit_ms)
 
     def _granted(self, now: float, kind: Kind) -> None:
         """Start the work. After a late grant, the key may have another owner, so a renewal must confirm it first."""
