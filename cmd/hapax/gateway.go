@@ -20,10 +20,18 @@ func init() { commands = append(commands, gatewayCommand) }
 
 const gatewayHelp = `A reverse proxy that makes requests and webhooks take effect once, for any HTTP service.
 
+Most gateways need only a few flags:
+  to protect an API      --upstream and --scope, which says who the caller is
+  to receive webhooks    --upstream, --webhook and --secret-env. With --inbox, events wait while the service is down
+  for several routes     --config. Its file has the names of the flags from --listen on, and SIGHUP reloads it
+  in production          --listen, --admin and --store-id
+
 It runs a durable store of its own in --dir (default ` + store.DefaultDir + `). Several gateways share a server,
 a cluster or PostgreSQL with --store or ` + store.URLVariable + `. The password may be in ` + store.PasswordVariable + `.
+See docs/gateway.md.`
 
-The flags from --listen on are also the names in the file of --config. SIGHUP reloads that file. See docs/gateway.md.`
+// gatewayHelpColumns is the width to which the descriptions of flags are wrapped.
+const gatewayHelpColumns = 120
 
 const gatewayExamples = `  hapax gateway --upstream http://127.0.0.1:3000 --scope authorization
   hapax gateway --upstream http://127.0.0.1:3000 --webhook stripe --secret-env STRIPE_SECRET --inbox
@@ -118,7 +126,7 @@ func printGatewayUsage(cmd *cobra.Command) error {
 				below.AddFlag(f)
 			}
 		})
-		cmd.Printf("\n%s:\n%s", cmp.Or(heading, "Flags"), below.FlagUsages())
+		cmd.Printf("\n%s:\n%s", cmp.Or(heading, "Flags"), below.FlagUsagesWrapped(gatewayHelpColumns))
 	}
 	return nil
 }

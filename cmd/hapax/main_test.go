@@ -46,10 +46,11 @@ func TestTheReferenceHasTheFlagsOfTheGateway(t *testing.T) {
 	root.SetOut(&help)
 	require.Zero(t, execute(t.Context(), root))
 	require.Regexp(t, `\nThe inbox:\n +--inbox `, help.String())
+	require.NotRegexp(t, `.{121}`, help.String(), "a line is too long")
 	page, err := os.ReadFile("../../docs/gateway-reference.md")
 	require.NoError(t, err)
 	rows := names("(?m)^\\| `(?:--)?([a-z-]+)` \\|", string(page))
-	require.ElementsMatch(t, names(`(?m)^ +(?:-\w, )?--([a-z-]+)`, help.String()), append(rows, "help"))
+	require.ElementsMatch(t, names(`(?m)^(?:  -\w,| {5}) --([a-z-]+)`, help.String()), append(rows, "help"))
 }
 
 func TestFlagsTakeTimesAsTheyArePrinted(t *testing.T) {
