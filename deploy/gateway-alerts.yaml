@@ -161,7 +161,7 @@ groups:
         expr: hapax_gateway_config_warnings > 0
         for: 5m # old and new gateways differ during a deployment
         annotations:
-          summary: "With the routes or the store of {{ $labels.instance }}, a retry can run again or reach another service. Its log and the console say why."
+          summary: "With the routes or the store of {{ $labels.instance }}, a retry can run again, be refused or reach another service. Its log and the console say why."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/running-the-gateway.md#changes-that-hide-records
       - alert: HapaxGatewayOverloaded
         expr: |

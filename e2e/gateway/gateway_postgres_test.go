@@ -39,6 +39,26 @@ func endLeasesInTable(t *testing.T, pg *testserver.Postgres) {
 	}
 }
 
+// On a Hapax server these retries get 503, and the warning about the change names this exception.
+func TestPostgresReplaysAfterAChangeToOrFromStrictMode(t *testing.T) {
+	t.Parallel()
+	pg, service := testserver.StartPostgres(t), startPathCounter(t)
+	var paths []string
+	for _, mode := range []string{"hold", "strict", "lease"} {
+		g := harness.StartGateway(t, "--store", pg.URL(), "--upstream", service.url, "--scope", "shared", "--mode", mode, "--upstream-probe=false")
+		paths = append(paths, "/"+mode)
+		for _, path := range paths {
+			harness.WaitFor(t, func() bool {
+				return harness.Exchange(http.MethodPost, g.URL()+path, "", http.Header{"Idempotency-Key": {path}}).Status == http.StatusOK
+			}, "a request is refused in the mode "+mode)
+		}
+		g.Stop(syscall.SIGTERM)
+	}
+	if !service.has(map[string]int{"/hold": 1, "/strict": 1, "/lease": 1}) {
+		t.Fatal("a retry has run again")
+	}
+}
+
 func TestGatewayOnPostgresKilledAtEachStep(t *testing.T) {
 	t.Parallel()
 	pg := testserver.StartPostgres(t)

@@ -68,7 +68,7 @@ func newMetrics(g *Gateway) *metrics {
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "buffer_bytes", Help: "The memory that max-buffer-memory limits."},
 		func() float64 { return float64(g.buffers.UsedBytes()) }))
 	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: metricPrefix + "config_warnings", Help: "Ways in which a request can run again, or reach another service. The log and the console name them.",
+		Name: metricPrefix + "config_warnings", Help: "Ways in which a request can run again, be refused, or reach another service. The log and the console name them.",
 	}, func() float64 { return float64(len(g.member.view.Load().Warnings)) }))
 	for name, p := range map[string]*places{"connections": &g.connections, "requests": &g.requests, "operations": &g.operations} {
 		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "open_" + name, Help: "The number that max-" + name + " limits."},

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/webhook"
-	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
 // Layout has what decides, for each route of a configuration, whether a retry finds its record. The store keeps
@@ -40,22 +39,10 @@ type Place struct {
 // Prefix is empty if the requests pass.
 func (p Place) Prefix() string { return p.Naming["prefix"] }
 
-// Change is a difference between two layouts that lets the retry of an earlier request run again.
-type Change struct {
-	Code string // for the setting confirm-change. It depends only on the text
-	Text string
-}
-
-func newChange(format string, args ...any) Change {
-	const digits = 8
-	text := fmt.Sprintf(format, args...)
-	return Change{"change-" + digest.Of("hapax-gateway-change-v1", text)[:digits], text}
-}
-
 // Fate says what has become of the protected requests of one earlier route.
 type Fate struct {
 	Heirs   []int    // the indexes of the routes that get some of them now, and find their records
-	Changes []Change // some of them miss their records
+	Changes []Change // the retries of some of them are affected
 	Lost    bool     // some of them are refused now. That runs nothing again, so it is no Change
 }
 
@@ -79,7 +66,7 @@ func (l Layout) FatesOf(earlier Layout) []Fate {
 			var c Change
 			switch now, protected := has(at, method); {
 			case now >= 0 && !protected:
-				c = newChange("requests to %s pass without protection", at.Host+at.Path)
+				c = newChange(runsAgain, "requests to %s pass without protection", at.Host+at.Path)
 			case now < 0, l[now].refusesSenderOf(before):
 				c, fate.Lost = movedWebhook(before, added), true
 			case l[now].hasNewSender(before):
@@ -170,9 +157,10 @@ func movedWebhook(gone Place, added indexed) Change {
 
 func namingChange(at, before, after Place) Change {
 	if (before.Inbox == "") != (after.Inbox == "") {
-		return newChange("requests to %s change between a route with scope and one with webhook", at.Host+at.Path)
+		return newChange(runsAgain, "requests to %s change between a route with scope and one with webhook", at.Host+at.Path)
 	}
 	var differences []string
+	var effect Effect
 	either := maps.Clone(before.Naming)
 	maps.Copy(either, after.Naming)
 	for _, name := range slices.Sorted(maps.Keys(either)) {
@@ -182,12 +170,13 @@ func namingChange(at, before, after Place) Change {
 		}
 		if now != was {
 			differences = append(differences, fmt.Sprintf("%s '%s' in place of '%s'", name, now, was))
+			effect = max(effect, effectOf(name, was, now))
 		}
 	}
 	if differences == nil {
 		return Change{}
 	}
-	return newChange("requests to %s have %s", at.Host+at.Path, strings.Join(differences, ", and "))
+	return newChange(effect, "requests to %s have %s", at.Host+at.Path, strings.Join(differences, ", and "))
 }
 
 func (p Place) rule() *Rule {

@@ -114,8 +114,11 @@ func (d *document) absorb(s service, own []routeUsage) {
 	})
 }
 
+// unique puts the worst effect first.
 func unique(changes []routing.Change) []routing.Change {
-	slices.SortFunc(changes, func(a, b routing.Change) int { return cmp.Compare(a.Text, b.Text) })
+	slices.SortFunc(changes, func(a, b routing.Change) int {
+		return cmp.Or(cmp.Compare(b.Effect, a.Effect), cmp.Compare(a.Text, b.Text))
+	})
 	return slices.Compact(changes)
 }
 
@@ -130,7 +133,7 @@ func (d *document) warnings(s service, rank int64) (all []string) {
 		if !s.alone && !slices.ContainsFunc(s.routes, func(p routing.Place) bool { return p.Service != "" }) {
 			advice += ". If two services share this store, give each its own name in the setting service"
 		}
-		all = append(all, fmt.Sprintf("A change of the routes lets retries run again. Now %s. %s", c.Text, advice))
+		all = append(all, fmt.Sprintf("A change of the routes %v. Now %s. %s", c.Effect, c.Text, advice))
 	}
 	for _, p := range s.routes {
 		if p.Naming != nil && !s.alone {

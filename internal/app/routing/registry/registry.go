@@ -167,7 +167,7 @@ func (m *Member) fromOldStore(ctx context.Context) ([]byte, error) {
 	return old.Get(ctx, routesKey)
 }
 
-// Change is Join for a reload. It refuses changes that let retries run again, unless they are confirmed or the running
+// Change is Join for a reload. It refuses changes that affect retries, unless they are confirmed or the running
 // configuration has them too. It works while the store is down, with what it has last seen there.
 //
 // used has the indexes of the running routes that have had a request.
@@ -204,13 +204,19 @@ func Compare(running, next Config) (refused error) {
 
 func refusal(changes []routing.Change) error {
 	var texts, codes []string
-	for _, c := range changes {
-		texts, codes = append(texts, c.Text), append(codes, c.Code)
+	for i, c := range changes {
+		text := c.Text
+		if i == 0 {
+			text = fmt.Sprintf("a change of the routes %v: %s", c.Effect, text)
+		} else if c.Effect != changes[i-1].Effect {
+			text = fmt.Sprintf("another %v: %s", c.Effect, text)
+		}
+		texts, codes = append(texts, text), append(codes, c.Code)
 	}
 	if codes == nil {
 		return nil
 	}
-	return fmt.Errorf("retries would miss their records and run again, because %s. Undo that, or add this at the top of the file: confirm-change: [%s]",
+	return fmt.Errorf("%s. Undo that, or add this at the top of the file: confirm-change: [%s]",
 		strings.Join(texts, "; "), strings.Join(codes, ", "))
 }
 

@@ -1,0 +1,59 @@
+package routing
+
+import (
+	"fmt"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+)
+
+// Change is a difference between two layouts that affects the retries of earlier requests.
+type Change struct {
+	Code   string // for the setting confirm-change. It depends only on the text, so users' codes need each text to stay
+	Text   string
+	Effect Effect
+}
+
+func newChange(effect Effect, format string, args ...any) Change {
+	const digits = 8
+	text := fmt.Sprintf(format, args...)
+	return Change{"change-" + digest.Of("hapax-gateway-change-v1", text)[:digits], text, effect}
+}
+
+// Effect is what a Change does to retries. A change of several settings has the greatest of their effects, because a
+// retry meets them in that order: it must find its record, read it, and then match its fingerprint.
+type Effect int
+
+const (
+	keepsMode Effect = iota
+	mayMismatch
+	cannotRead
+	mayRunAgain
+	runsAgain
+)
+
+// String continues a sentence that begins with "A change of the routes".
+func (e Effect) String() string {
+	return [...]string{
+		keepsMode:   "applies only to new operations, and retries keep their old mode",
+		mayMismatch: "can make retries get the error for a reused key, usually 422",
+		cannotRead:  "makes retries get 503 until their records expire, unless the store is PostgreSQL",
+		mayRunAgain: "lets retries run again if it gives them another caller, key or id",
+		runsAgain:   "lets retries run again",
+	}[e]
+}
+
+// effectOf returns the effect of a changed entry of Place.Naming. That may be an entry of a later release.
+func effectOf(name, was, now string) Effect {
+	switch name {
+	case "mode":
+		if was == "strict" || now == "strict" {
+			return cannotRead
+		}
+		return keepsMode
+	case "compare-headers", "compare-except":
+		return mayMismatch
+	case "prefix", "path", "id-scope":
+		return runsAgain
+	}
+	return mayRunAgain
+}
