@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
@@ -55,7 +56,7 @@ func undoAMistake(t *testing.T, nodes int) {
 	s.payments.awaitMore()
 	stopPaying()
 	first.awaitGenerations(5)
-	first.systemctl("stop", followUnit)
+	first.units[followUnit].Stop(syscall.SIGTERM) // its exit code only says whether the mirror has caught up
 	s.payments.pay("while-the-backup-stalls")
 	if nodes > 1 {
 		first.awaitCommitOf("while-the-backup-stalls")
