@@ -55,9 +55,10 @@ export interface JobOptions<J> extends Settings, FunctionOptions {
    * Until it knows, a job that has an attempt left is delayed by `reconcileAfterMs` each time. After half of
    * `unknownRetentionMs`, the job fails. From its first job on, a worker also asks in the background about jobs that are
    * not delivered again. For that, the store keeps a job's data until its outcome is known.
-   * A worker asks only about the job names that it has processed since startup. After `didNotHappen()` it logs a
-   * warning. Call `job.retry()` if the job has failed. A waiting job runs by itself. Do not add the job again unless
-   * BullMQ has removed it: without a `key` or `jobId`, the new job is another operation, and both can run.
+   * A worker asks only about the job names that it has processed since startup. A sandbox begins at its second job.
+   *
+   * After `didNotHappen()`, the worker logs a warning. Call `job.retry()` if the job has failed. A waiting job runs by
+   * itself. Do not add the job again unless BullMQ has removed it: without a `key` or `jobId`, both jobs can run.
    * @example reconcile: async ({ id }, job) => ((await bank.hasCharge(id)) ? happened('paid') : undefined)
    */
   reconcile?: Reconcile<unknown, [job: J]>;

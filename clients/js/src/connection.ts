@@ -99,6 +99,7 @@ export class Connection {
       }
     } finally {
       if (hasFailed) copies.revoke();
+      else copies.recycle();
     }
   }
 

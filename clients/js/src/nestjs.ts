@@ -58,22 +58,22 @@ const skipsOuter = (routeOrController: object): boolean => metadata.getMetadata(
  */
 export class IdempotencyInterceptor<R = AnyRequest> implements NestInterceptor {
   private readonly guard: Guard<PlatformRequest>;
-  readonly #client: AnyClient;
+  private readonly runner: object;
 
   constructor(client: AnyClient, options: HttpOptions<R>) {
     checkHttpOptions(options, true);
     this.guard = new Guard(client, options as HttpOptions<unknown>);
-    this.#client = client;
+    this.runner = client.runner;
   }
 
   /** Waits up to 20 s for results that are not stored yet. Many modules close their Redis client in this phase. */
   onModuleDestroy(): Promise<void> {
-    return drainAtClose(this.#client.runner);
+    return drainAtClose(this.runner);
   }
 
   /** Waits for the results of requests that ended while the server closed. */
   onApplicationShutdown(): Promise<void> {
-    return drainAtClose(this.#client.runner);
+    return drainAtClose(this.runner);
   }
 
   intercept(context: ExecutionContext, next: CallHandler): Observable<unknown> {

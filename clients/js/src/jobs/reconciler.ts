@@ -30,6 +30,9 @@ const sources = new Set<string>();
 
 const maxNames = 10_000;
 
+/** BullMQ loads the file of a sandbox only when it has a job for it. So the first job is older than any wrapper. */
+let isFirstJob = true;
+
 export class JobReconciler<J extends JobLike> {
   readonly #runner: Runner;
   readonly #settings: Required<Settings>;
@@ -63,6 +66,9 @@ export class JobReconciler<J extends JobLike> {
   watch(job: J): void {
     if (job.processedOn === undefined) return; // a unit test has made this job
     const queue = job.queueQualifiedName;
+    const mayHaveLoadedUs = isFirstJob && !workerOf(job);
+    isFirstJob = false;
+    if (job.processedOn <= this.#createdMs && mayHaveLoadedUs) return;
     // Such a reconciler may be a closure over its one job, and would answer for that job whichever we ask about.
     if (job.processedOn <= this.#createdMs)
       return warnOnce(

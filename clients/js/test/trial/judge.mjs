@@ -63,7 +63,15 @@ function* prompt(plan, _, run) {
   }
 }
 
+/** The trial's application is correct, so it gets only the warnings that its faults explain. */
+function* quiet(plan, _, run) {
+  const expected = hasOutage(plan)
+    ? /did not happen|Look it up|Waiting for the store|Cannot (keep|reconcile)/
+    : /did not happen/;
+  yield* run.output.split('\n').filter((line) => line.includes('Warning: ') && !expected.test(line));
+}
+
 export const violations = (plan, plain, run) =>
-  [once, finished, ordered, prompt].flatMap((property) =>
+  [once, finished, ordered, prompt, quiet].flatMap((property) =>
     [...property(plan, plain, run)].map((violation) => `${property.name}: ${violation}`),
   );
