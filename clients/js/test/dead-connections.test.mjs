@@ -101,30 +101,6 @@ describe('dead connections', { concurrency: true }, () => {
       assert.equal(await redis.exists(`hapax:${key}`), 1);
     });
 
-    test(`${kind}: a claim that the client still has does not take the key after its attempt`, async (t) => {
-      const { firewall, redis, client } = await connect(t, kind);
-      const key = newKey();
-      // The application's connections lose the claim, and reconnect only after the spare one has released the key.
-      const sendCommand = redis.sendCommand.bind(redis);
-      const breakConnections = () => {
-        firewall.handshakesToHang = firewall.open.size;
-        firewall.open.forEach((socket) => socket.destroy());
-      };
-      redis.sendCommand = (...args) => {
-        delete redis.sendCommand;
-        // ioredis resends what it has written, and node-redis keeps what it could not write.
-        if (redis.callBuffer) return (breakConnections(), sendCommand(...args));
-        breakConnections();
-        return eventually(() => firewall.handshakesToHang === 0).then(() => sendCommand(...args));
-      };
-      const settings = { leaseMs: patient.leaseMs };
-      await client.run(key, (op) => op.release(), settings);
-      await client.run(key, (op) => op.release(), settings);
-      firewall.remember();
-      await eventually(() => redis.get(key));
-      assert.deepEqual(await client.run(key, () => 7, settings), { value: 7, replayed: false });
-    });
-
     test(`${kind}: the handshakes of the next two connections get no answer`, async (t) => {
       const { firewall, client } = await connect(t, kind);
       const work = async () => {
@@ -162,4 +138,32 @@ describe('dead connections', { concurrency: true }, () => {
     await client.run(newKey(), () => 7);
     assert.equal(client.connection.groups.of('').current.duplicate(1), undefined);
   });
+});
+
+describe('late claims', { concurrency: true }, () => {
+  for (const kind of Object.keys(kinds)) {
+    test(`${kind}: a claim that the client still has does not take the key after its attempt`, async (t) => {
+      const { firewall, redis, client } = await connect(t, kind);
+      const key = newKey();
+      // The application's connections lose the claim, and reconnect only after the spare one has released the key.
+      const sendCommand = redis.sendCommand.bind(redis);
+      const breakConnections = () => {
+        firewall.handshakesToHang = firewall.open.size;
+        firewall.open.forEach((socket) => socket.destroy());
+      };
+      redis.sendCommand = (...args) => {
+        delete redis.sendCommand;
+        // ioredis resends what it has written. node-redis does not, so it gets the claim while it reconnects.
+        if (redis.callBuffer) return (breakConnections(), sendCommand(...args));
+        breakConnections();
+        return eventually(() => firewall.handshakesToHang === 0).then(() => sendCommand(...args));
+      };
+      const settings = { leaseMs: patient.leaseMs };
+      await client.run(key, (op) => op.release(), settings);
+      await client.run(key, (op) => op.release(), settings);
+      firewall.remember();
+      await eventually(() => redis.get(key));
+      assert.deepEqual(await client.run(key, () => 7, settings), { value: 7, replayed: false });
+    });
+  }
 });

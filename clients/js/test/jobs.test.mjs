@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { after, describe, test } from 'node:test';
 import * as powertools from '@aws-lambda-powertools/idempotency';
 import { makeHandlerIdempotent } from '@aws-lambda-powertools/idempotency/middleware';
-import { Client, didNotHappen, happened, NothingDoneError } from '@hapaxkv/client';
+import { Client, didNotHappen, happened, NothingDoneError, StoreUnavailableError } from '@hapaxkv/client';
 import { idempotent } from '@hapaxkv/client/bullmq';
 import { HapaxPersistenceLayer } from '@hapaxkv/client/powertools';
 import middy from '@middy/core';
@@ -220,6 +220,19 @@ describe('BullMQ', { concurrency: true }, () => {
     await assert.rejects(connect(t).run(`bull:${queue.name}:order-7:${job.timestamp}`, assert.fail), {
       name: 'NotReplayableError',
     });
+  });
+
+  test('if the store cannot say whether a jobId was reused, the job is delayed without advice', async (t) => {
+    const client = connect(t);
+    const moveToDelayed = t.mock.fn();
+    const job = { id: 'a', opts: { jobId: 'a' }, timestamp: 1, queueQualifiedName: newKey(), moveToDelayed };
+    const processor = idempotent(client, () => 'paid');
+    await processor(job);
+    const look = client.runner.look.bind(client.runner);
+    client.runner.look = (options) =>
+      options.id.endsWith(':a') ? Promise.reject(new StoreUnavailableError('down')) : look(options);
+    await assert.rejects(processor(job), { name: 'DelayedError' });
+    assert.equal(moveToDelayed.mock.callCount(), 1);
   });
 
   test('a job with a jobId may change its data, and so may an operator', async (t) => {

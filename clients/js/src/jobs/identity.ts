@@ -100,7 +100,8 @@ export async function reportReusedId(runner: Runner, own: OperationOptions, { st
   const advice = 'If this jobId must run again, pass key: (job) => `${job.id}:${job.timestamp}`';
   if (state === 'conflict') throw keyReused(own, `. ${advice}`);
   // The label has the time at which the job was added, so the same label means a second delivery of one job.
-  if (state === 'done' && (await runner.look(own).catch(() => undefined))?.label !== own.label)
+  // If the store fails here, the job is delayed. A guess would give advice that makes a finished job run again.
+  if (state === 'done' && (await runner.look(own))?.label !== own.label)
     warn(`The job ${own.id} does not run, because its jobId is done. ${advice}. If not, set oncePerJobId`);
 }
 

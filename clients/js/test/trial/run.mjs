@@ -156,10 +156,11 @@ export class Run {
 
   async #awaitEmpty(queue) {
     const { db } = this.#broker;
-    for (let least = Infinity, progressMs; ; await sleep(100)) {
+    for (let before, progressMs; ; await sleep(100)) {
       if (this.#errors.length > 0) throw this.#errors[0];
       const left = await queue.getJobCountByTypes('waiting', 'active', 'delayed', 'prioritized');
-      if (left < least) [least, progressMs] = [left, Date.now()];
+      const state = `${left} ${this.reports.length} ${this.#workers.size}`;
+      if (state !== before) [before, progressMs] = [state, Date.now()];
       if (left === 0 || Date.now() - progressMs > stuckMs) return;
       const buried = [...this.#workers.values()].filter(({ isBuried }) => isBuried);
       for (const id of await db.lrange(queue.toKey('active'), 0, -1)) {
