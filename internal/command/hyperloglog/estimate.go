@@ -11,7 +11,7 @@ type histogram [64]int
 // the same result.
 func (h *histogram) estimate() int64 {
 	const m = float64(registers)
-	z := m * tau((m-float64(h[countedBits+1]))/m)
+	z := float64(m * tau(float64((m-float64(h[countedBits+1]))/m)))
 	for value := countedBits; value >= 1; value-- {
 		z = (z + float64(h[value])) * 0.5
 	}

@@ -30,12 +30,12 @@ func (t *Totals) Sample(nowNano int64) {
 	r.last, r.lastAt = t.count, nowNano
 }
 
-// mean returns the average of the samples.
+// mean returns the average of the samples. The conversions keep arm64 from fusing the operations.
 func (r *rates) mean() (m rateSample) {
 	for _, s := range r.samples {
-		m.commands += s.commands / rateSamples
-		m.in += s.in / rateSamples
-		m.out += s.out / rateSamples
+		m.commands += float64(s.commands / rateSamples)
+		m.in += float64(s.in / rateSamples)
+		m.out += float64(s.out / rateSamples)
 	}
 	return m
 }

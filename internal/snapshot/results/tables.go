@@ -75,7 +75,7 @@ func entropyBytes(counts *histogram, total int) int {
 	bits := 0.0
 	for _, n := range counts {
 		if n > 0 {
-			bits += float64(n) * math.Log2(float64(total)/float64(n))
+			bits += float64(float64(n) * math.Log2(float64(total)/float64(n)))
 		}
 	}
 	return int(bits / 8)
