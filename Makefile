@@ -51,7 +51,7 @@ QUICKLY := $(AS_GIVEN) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
 	$(foreach library,$(LARGE),'-gcflags=$(library)/...=-dwarf=false -l')
 CHECKS   = test test-programs test-e2e test-tagged test-modules test-python test-js test-java test-others test-long test-long-e2e \
 	test-outage test-kubernetes test-kotlin test-rust test-dotnet test-artefacts vulncheck prove fuzz cross race e2e-race kill sim \
-	pictures lint-go lint-clients lint-scripts fmt-go fmt
+	test-arm64 test-architectures pictures lint-go lint-clients lint-scripts fmt-go fmt
 CHECKS  += test-bullmq-trial test-celery-trial
 .PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts lint
 $(CHECKS): export GOFLAGS := $(QUICKLY)
@@ -131,10 +131,10 @@ PART     ?= 1/1
 # The parts of the tier. Each is a job of the nightly workflow, and must end within an hour on two cores.
 in_parts = $(foreach i,$(shell seq $(2)),'$(1) PART=$(i)/$(2)')
 NIGHTLY  = test-others $(call in_parts,test-long,2) $(call in_parts,test-long-e2e,2) test-outage test-kubernetes test-kotlin \
-	test-bullmq-trial test-celery-trial \
-	test-rust test-dotnet test-artefacts vulncheck fuzz cross $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove,10)
+	test-bullmq-trial test-celery-trial test-rust test-dotnet test-artefacts vulncheck fuzz cross \
+	$(call in_parts,test-arm64,4) test-architectures $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove,10)
 
-test-others test-long test-long-e2e e2e-race kill: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
+test-others test-long test-long-e2e test-architectures e2e-race kill: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
 
 test-release: ## the whole tier, which takes hours
 	for part in $(NIGHTLY); do $(MAKE) $$part || exit 1; done
@@ -194,6 +194,7 @@ test-kubernetes: ## the Helm chart in a real API server
 	$(E2E) $(FULL_SIZE) -run TestKubernetes ./kubernetes
 
 test-artefacts: release ## install each file of the release outside the checkout, and pay with it; RUN=PATTERN for some
+	$(HAS_DEPS)
 	$(E2E) -tags artefacts -run '$(RUN)' ./artefacts
 
 vulncheck: ## known vulnerabilities that our Go code can reach; VULNDB=URL for a mirror of Go's database
@@ -210,6 +211,15 @@ fuzz: ## each fuzz target for FUZZTIME
 cross: ## the code and its tests compile for each of SYSTEMS, and the Go clients for Windows
 	for system in $(SYSTEMS); do GOOS=$${system%/*} GOARCH=$${system#*/} $(FEWER_GCS) $(GO) vet ./... || exit 1; done
 	GOOS=windows GOARCH=amd64 $(FEWER_GCS) $(GO) build . ./audit ./dedup ./hapaxtest ./httpidem
+
+# The emulator makes each test several times slower, so fewer run at once.
+test-arm64: ## tier 1 for linux/arm64 under qemu; ARM=PACKAGES or PART=1/4 for some, QEMU_PAGESIZE=65536 for large pages
+	$(HAS_DEPS)
+	packages=$$(tools/part.sh $(PART) $$($(GO) list $(or $(ARM),./...))) && $(FEWER_GCS) tools/on-arm64.sh $(GO) test -timeout 60m -p 2 -parallel 4 $$packages
+
+test-architectures: ## amd64 beside arm64 under qemu: the same replies, each other's files, and one cluster
+	$(HAS_DEPS)
+	$(FEWER_GCS) $(E2E) $(FULL_SIZE) ./architectures
 
 race: ## tier 1 with the race detector; RACE=PACKAGES, SKIP=PATTERN or PART=1/2 for some
 	$(HAS_DEPS)
@@ -307,8 +317,8 @@ image: ## a container image from the local static binary, no registry needed
 image-try: ## build the image and run it with buildah: flags, a file, health check, user
 	tools/image-try.sh
 
-release-deps: ## install the programs that a release needs
-	tools/test-deps.sh release
+release-deps: ## install the programs that a release and its test need
+	tools/test-deps.sh release test-artefacts
 
 # As a prerequisite of a test, it would inherit the flags that leave out the profile.
 release: export GOFLAGS := $(AS_GIVEN)

@@ -29,8 +29,10 @@ groups_of() {
 	test-kubernetes) echo "$programs" kubernetes ;;
 	test-dotnet) echo "$programs" dotnet ;;
 	test-rust) echo rust ;;
-	release | test-artefacts) echo node java python rust release ;;
-	test-release) echo "$programs" others kubernetes dotnet rust release ;;
+	test-arm64 | test-architectures) echo qemu ;;
+	release) echo node java python rust release ;;
+	test-artefacts) echo node java python rust release qemu ;;
+	test-release) echo "$programs" others kubernetes dotnet rust release qemu ;;
 	*)
 		echo "tools/test-deps.sh: the Makefile has no test or linter \"$1\". make help lists them" >&2
 		return 2
@@ -52,6 +54,7 @@ need_gcc() { has gcc || debian+=(gcc libc6-dev); } # for the race detector, and 
 need_curl() { has curl || debian+=(curl); }
 need_redis() { has redis-server || debian+=(redis-server); } # as the broker of a job queue
 need_java() { has javac mvn || debian+=(default-jdk-headless maven); }
+need_qemu() { has qemu-aarch64-static || debian+=(qemu-user-static); }
 need_python() { python3 -c 'import ensurepip' 2>/dev/null || debian+=(python3-venv); }
 
 need_node() {

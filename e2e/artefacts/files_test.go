@@ -20,7 +20,7 @@ func TestEachFileHasAChecksum(t *testing.T) {
 	}
 }
 
-// The binaries for other systems cannot run here, but they say what they were built for, and from which modules.
+// The binaries for macOS cannot run here, but all binaries say what they were built for, and from which modules.
 func TestBinariesMatchTheirArchivesAndTheSBOM(t *testing.T) {
 	t.Parallel()
 	var sbom struct {

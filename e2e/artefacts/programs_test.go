@@ -5,6 +5,7 @@ package artefacts
 import (
 	"bufio"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"runtime"
 	"slices"
@@ -80,6 +81,18 @@ func TestArchive(t *testing.T) {
 	download(t, root.path+"/download", nativeArchive)
 	root.run(strings.Join(manual(t, "From an archive"), ""))
 	root.serveAndPay("/etc/systemd/system/hapax.service")
+}
+
+func TestArchiveForArm64(t *testing.T) {
+	t.Parallel()
+	archives, _ := filepath.Glob(releaseDir + "/hapax-*-linux-arm64.tar.gz")
+	if archives == nil {
+		t.Skip("SYSTEMS has left out linux/arm64")
+	}
+	dir := t.TempDir()
+	harness.OutputOf(t, nil, "tar", "-xzf", archives[0], "-C", dir, "--strip-components", "1")
+	server := startServer(t, append(harness.OnArm64(t, dir+"/hapax-server"), "--dir", t.TempDir())...)
+	payThroughGateway(t, server, harness.OnArm64(t, dir+"/hapax")...)
 }
 
 func TestDebianPackage(t *testing.T) {

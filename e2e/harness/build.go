@@ -49,3 +49,9 @@ func BuildProgram(name string, args ...string) (string, error) {
 	bin := filepath.Join(WorkDir, name)
 	return bin, testserver.Build("..", bin, args...)
 }
+
+// OnArm64 returns the command that runs a program for linux/arm64 under qemu, with pages of 64 KiB.
+func OnArm64(t *testing.T, program string) []string {
+	t.Helper()
+	return []string{testserver.Need(t, "qemu-aarch64-static"), "-cpu", "neoverse-n1", "-p", "65536", program}
+}
