@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // Whoever reads the log of a gateway that has ended by itself must not look for the sender of a signal.
 func TestEmbeddedServerStopsWithoutASignal(t *testing.T) {
 	t.Parallel()
-	dir, log := t.TempDir(), newOutput()
+	dir, log := testserver.SocketDir(t), newOutput()
 	e, err := Embed(t.Context(), Config{Dir: dir, UnixSocket: filepath.Join(dir, datadir.SocketName), Log: log})
 	require.NoError(t, err, log.String())
 	require.NoError(t, e.Stop())

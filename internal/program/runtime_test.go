@@ -270,7 +270,7 @@ func TestCommandToPaste(t *testing.T) {
 }
 
 func TestHealthCheckOverUnixSocket(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(testserver.SocketDir(t), "s")
 	serve(t, nil, "--unixsocket", socket)
 	code, stdout, stderr := run(t, nil, "--healthcheck", "--port", "0", "--unixsocket", socket)
 	require.Zero(t, code, stderr)

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -32,10 +33,13 @@ func notifySocket(t *testing.T, name string) (next func() string) {
 // without a file.
 func TestSystemdIsTold(t *testing.T) {
 	for name, socket := range map[string]string{
-		"file":     filepath.Join(t.TempDir(), "notify"),
+		"file":     filepath.Join(testserver.SocketDir(t), "notify"),
 		"abstract": fmt.Sprintf("@hapax-test-%d-%s", os.Getpid(), testserver.FreePort(t)),
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "abstract" && runtime.GOOS != "linux" {
+				t.Skip("only Linux has sockets without a file")
+			}
 			next := notifySocket(t, socket)
 			r := serve(t, []string{"NOTIFY_SOCKET=" + socket})
 			require.Equal(t, "READY=1", firstLine(next()))
@@ -53,7 +57,7 @@ func firstLine(s string) string {
 
 // A long load gets more time as long as it makes progress.
 func TestLoadGetsMoreTime(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "notify")
+	socket := filepath.Join(testserver.SocketDir(t), "notify")
 	next := notifySocket(t, socket)
 	s := newSupervisor([]string{"NOTIFY_SOCKET=" + socket}, newLogger(newOutput(), "", loglevel.Notice))
 	s.tellLoading(5<<20, 20<<20)

@@ -13,12 +13,13 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/session"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // overUnix runs a test with connections over a Unix socket, whose buffers are small.
 func overUnix(t *testing.T, test func(t *testing.T, l *lab, dial func() *peer), change ...func(s *setup)) {
 	everywhere(t, func(t *testing.T, v variant) {
-		path := t.TempDir() + "/s"
+		path := testserver.SocketDir(t) + "/s"
 		l := serve(t, v, append([]func(s *setup){func(s *setup) { s.options.UnixSocket = path }}, change...)...)
 		test(t, l, func() *peer {
 			c, err := net.Dial("unix", path)

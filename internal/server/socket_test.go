@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/session"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 func TestManyClientsAtOnce(t *testing.T) {
@@ -221,7 +222,7 @@ func TestProtectedModeLetsLoopbackIn(t *testing.T) {
 
 func TestUnixSocket(t *testing.T) {
 	everywhere(t, func(t *testing.T, v variant) {
-		path := t.TempDir() + "/s"
+		path := testserver.SocketDir(t) + "/s"
 		l := serve(t, v, func(s *setup) {
 			s.options.UnixSocket, s.options.UnixSocketPerm, s.options.NoTCP = path, 0o700, true
 		})

@@ -125,9 +125,7 @@ func TestAReloadStartsAReconciler(t *testing.T) {
 
 func TestTheReloadSocketTellsTheOutcome(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "reload") // the path of a socket must be short
-	require.NoError(t, err)
-	defer os.RemoveAll(dir)
+	dir := testserver.SocketDir(t)
 	socket := dir + "/socket"
 	crashed, err := ListenForReloads(socket)
 	require.NoError(t, err)

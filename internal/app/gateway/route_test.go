@@ -3,10 +3,11 @@ package gateway
 import (
 	"net"
 	"net/http"
-	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 func TestRetriesFindTheirRecordsAfterARouteGetsParameters(t *testing.T) {
@@ -34,9 +35,7 @@ func TestRetriesFindTheirRecordsAfterARouteGetsParameters(t *testing.T) {
 
 func TestAServiceOnASocket(t *testing.T) {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "") // the path of t.TempDir can be too long for a socket
-	require.NoError(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := testserver.SocketDir(t)
 	g := startOn(t, newStore(t), "unix:"+dir+"/s", `routes:
 - {upstream: UPSTREAM, scope: shared}
 - {upstream: UPSTREAM, path: /own, pass: true, rewrite-host: true}
@@ -45,6 +44,7 @@ func TestAServiceOnASocket(t *testing.T) {
 
 	s := unstartedService(t, nil)
 	s.Listener.Close()
+	var err error
 	s.Listener, err = net.Listen("unix", dir+"/s")
 	require.NoError(t, err)
 	s.Start()

@@ -2,6 +2,7 @@ package testserver
 
 import (
 	"fmt"
+	"os"
 	"strconv"
 	"sync"
 	"syscall"
@@ -17,6 +18,18 @@ func FreePort(t testing.TB) string {
 	}
 	t.Cleanup(release)
 	return port
+}
+
+// SocketDir is t.TempDir for Unix sockets. Their paths may have only 103 bytes on macOS, where TMPDIR alone has 49,
+// and t.TempDir adds the name of the test.
+func SocketDir(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
 }
 
 // ReservePort is FreePort for a program that is no test.

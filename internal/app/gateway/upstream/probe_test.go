@@ -13,7 +13,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"os"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -59,9 +58,7 @@ func newFakeOnSocket(t *testing.T, usual behaviour) *fake {
 }
 
 func listenOnSocket(t *testing.T) (*net.UnixListener, Service) {
-	dir, err := os.MkdirTemp("", "") // the path of t.TempDir can be too long for a socket
-	require.NoError(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
+	dir := testserver.SocketDir(t)
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: dir + "/s"})
 	require.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
