@@ -34,15 +34,18 @@ func oneLiners(t testing.TB, file string) []oneLiner {
 	return list
 }
 
-var signedNaN = regexp.MustCompile(`^\$\d+|-(nan)`)
+var signAndLength = regexp.MustCompile(`^\$\d+|-(nan)`)
 
-// onThisProcessor removes the sign of NaN from a reply, and the length that counts it, except on amd64. The processor
-// chooses that sign, also in Redis, and the expected replies are those of amd64.
+// onThisProcessor removes the sign of NaN from a reply, except on amd64. The processor chooses that sign, also in
+// Redis, and the expected replies are those of amd64.
 func onThisProcessor(reply string) string {
-	if runtime.GOARCH == "amd64" || !strings.Contains(reply, "nan") {
+	switch {
+	case runtime.GOARCH == "amd64":
 		return reply
+	case strings.Contains(reply, "nan"):
+		return signAndLength.ReplaceAllString(reply, "$1")
 	}
-	return signedNaN.ReplaceAllString(reply, "$1")
+	return strings.ReplaceAll(reply, "cb ff f8", "cb 7f f8") // in MessagePack
 }
 
 // TestOneLiners runs all scripts on one machine, so that they also show what one run leaves to the next.
