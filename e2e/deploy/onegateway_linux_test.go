@@ -48,6 +48,10 @@ func TestOneGatewayAsThePageSays(t *testing.T) {
 	s.payments.wantReplays(s.payments.acknowledged())
 	s.host.units[followUnit].AwaitLog("this store now continues the backups")
 
+	s.undoAMistake()
+	s.payments.wantReplays(append(s.payments.acknowledged(), "after-the-mistake"))
+	s.host.units[followUnit].AwaitLog("this store now continues the backups")
+
 	s.growToThreeNodes()
 	s.payments.wantReplays(s.payments.acknowledged())
 	s.sendWebhook("evt_early")
@@ -133,6 +137,20 @@ func (s *shop) loseTheDisk() {
 	harness.WantEqual(s.t, nil, os.RemoveAll(s.host.root+"/var/lib"))
 	refusal := s.host.run(s.t.TempDir(), "! SECRET="+harness.WebhookSecret+" hapax gateway --config /etc/hapax/gateway.yaml")
 	harness.WantText(s.t, "the start without data", refusal, "store-id is set, but")
+}
+
+// undoAMistake deletes the records of all payments, pays once more, and restores with the flags that the page names.
+func (s *shop) undoAMistake() {
+	s.awaitMirror()
+	s.host.run(s.archive, `cd /var/lib/hapax-gateway; ask() { hapax server cli -e -s data/hapax.sock "$@"; }
+date -u -d @$(ask TIME | sed -n 1p) +%FT%TZ > until
+ask DEL $(ask KEYS 'httpidem:*')`)
+	s.payments.pay("after-the-mistake")
+	s.awaitMirror()
+	flags := regexp.MustCompile("`(--until .*?)`").FindStringSubmatch(s.sections["Restore"])[1]
+	s.sections["Restore"] = strings.Replace(s.sections["Restore"], "sudo -u hapax hapax server restore",
+		"UNTIL=$(cat /var/lib/hapax-gateway/until)\nsudo -u hapax hapax server restore "+flags, 1)
+	s.do("Restore")
 }
 
 // growToThreeNodes follows production.md, while payments arrive and a webhook waits.
