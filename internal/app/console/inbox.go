@@ -207,7 +207,7 @@ func (f *findings) inboxes(routes []inboxops.Route) {
 		}
 	}
 	add(refusing, "route refuses webhooks.", "routes refuse webhooks.", "They are not stored, and some senders never retry. The inbox has the reasons.")
-	add(dead, "webhook is a dead letter.", "webhooks are dead letters.", "Their retries have ended without a success. Fix the cause, and retry them in the inbox.")
+	add(dead, "webhook is a dead letter.", "webhooks are dead letters.", "All retries have failed. Fix the cause, and retry from the inbox.")
 	since := " for delivery, the oldest for " + span(oldest) + "."
 	add(late, "webhook waits"+since, "webhooks wait"+since, "They are stored. State: "+strings.Join(slices.Compact(slices.Sorted(slices.Values(why))), ", ")+". The inbox has the details.")
 	add(unmatched, "setting matches no webhook.", "settings match no webhook.", "Such a setting has no effect. The inbox names it.")
