@@ -52,7 +52,7 @@ type RunOptions struct {
 	// lease has ended, Run first gives it up to 10 s to come back, also with a shorter Wait. Only ctx and Close end that early.
 	Wait time.Duration
 	// Grace shortens those 10 s, and new(time.Duration(0)) turns them off. Default: 10 s or Lease, whichever is shorter.
-	// That is safe only if no process that runs these keys can outlive its lease, as on AWS Lambda.
+	// That is safe only if no process that runs these keys can outlive its lease. See docs/libraries.md#time-limits.
 	Grace *time.Duration
 	// StoreTimeout limits the time for the server before the function, and again after it. Default 5 s.
 	StoreTimeout time.Duration

@@ -157,7 +157,7 @@ class Client:
                 All times are seconds or timedeltas.
             grace: How long a retry waits for the owner of an ended lease, which may only have been cut off. The default
                 and the maximum are 10 seconds, or the lease if that is shorter. 0 turns the wait off. Shorten it only
-                if no owner of these keys can outlive its lease, as on AWS Lambda. Otherwise `fn` can run twice.
+                if no owner of these keys can outlive its lease. Otherwise `fn` can run twice.
             retention: How long the value is kept. After that, a retry runs again. The default is 24 hours.
                 The maximum is 30 days, or 7 in strict mode. For up to 400 days, use `dedup_claim` and `dedup_accept`.
             unknown_retention: How long an unknown outcome is kept. The default and the maximum are 30 days.
