@@ -35,12 +35,12 @@ export function remember(entry: Unstored, isInBacklog: boolean): void {
   if (!logsAtExit) process.on('exit', () => unstored.forEach((left) => logLoss(left, logNow)));
   logsAtExit = true;
   unstored.add(entry);
-  if (isInBacklog && !backlog.has(entry) && backlog.add(entry).size === 1) listen();
+  if (isInBacklog && backlog.add(entry).size === 1) listen();
 }
 
 export function forget(entry: Unstored): void {
   unstored.delete(entry);
-  if (backlog.delete(entry) && backlog.size === 0) listen();
+  backlog.delete(entry);
 }
 
 /** Logs the key, once. */
@@ -89,11 +89,15 @@ async function waitUntil(isDone: () => boolean, limitMs: number): Promise<boolea
 /**
  * The listener comes first and is removed before the others run. So a library that ends the process only if it is the
  * sole listener, as signal-exit does, works as it does without us.
+ *
+ * It stays when the backlog is empty again. Node drops a signal that it has caught if the last listener is removed
+ * before the next turn of the event loop, and the process would then go on running.
  */
 function listen(): void {
   for (const signal of signals) {
-    process.off(signal, onSignal);
-    if (backlog.size > 0 && !ending) process.prependOnceListener(signal, onSignal);
+    if (ending) process.off(signal, onSignal);
+    else if (backlog.size > 0 && !process.listeners(signal).includes(onSignal))
+      process.prependOnceListener(signal, onSignal);
   }
 }
 

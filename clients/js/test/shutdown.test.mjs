@@ -54,6 +54,17 @@ describe('a shutdown', { concurrency: 3 }, () => {
   }
 });
 
+test('a signal ends the process also if the last result is stored in the same turn of the event loop', async () => {
+  const script = `
+    const { remember, forget } = await import('${root}clients/js/dist/shutdown.js');
+    const entry = { runner: {}, key: 'k', hasResult: true };
+    remember(entry, true);
+    process.kill(process.pid, 'SIGTERM');
+    forget(entry);
+    setImmediate(() => setImmediate(() => setImmediate(() => {})));`;
+  await assert.rejects(exec(process.execPath, ['--input-type=module', '-e', script]), { signal: 'SIGTERM' });
+});
+
 for (const [library, connect] of [
   ['ioredis', `new (require('ioredis'))(${server.port}, '${host}')`],
   ['node-redis', `await require('redis').createClient({ url: '${server.url}' }).connect()`],
