@@ -37,6 +37,7 @@ def session_clock():
         patch.setattr(_clock, "monotonic", clock)
         patch.setattr(Renewer, "add", lambda self, job: clock.renewers.add(self) or add(self, job))
         yield clock
+    _exit._unsent.clear()
 
 
 @pytest.fixture(autouse=True)

@@ -171,7 +171,14 @@ def test_a_script_that_raises_tells_the_operator_why(start, proxy, db, key):
 
 
 @pytest.fixture
-def unstored(proxy, clock, key):
+def only_this_key(monkeypatch, key):
+    """A call of an earlier test can return to the backlog after that test has ended."""
+    own = _exit._own
+    monkeypatch.setattr(_exit, "_own", lambda: [one for one in own() if key in one.key])
+
+
+@pytest.fixture
+def unstored(proxy, clock, key, only_this_key):
     """A client with a result that the server keeps refusing."""
     client = patient(redis.Redis("127.0.0.1", proxy.port))
     proxy.lose("refuse", "ACCEPT", then="refuse", meanwhile=clock.time_out)
@@ -197,3 +204,12 @@ def test_a_program_that_has_drained_does_not_wait_again(unstored, key, caplog):
     assert not unstored.drain(0)
     _exit.drain()
     assert "waits up to" not in caplog.text and f"hapax ops show hapax:{key}" in caplog.text
+
+
+def test_a_script_does_not_wait_for_a_claim_that_began_no_work(proxy, clock, key, caplog, only_this_key):
+    client = patient(redis.Redis("127.0.0.1", proxy.port))
+    proxy.lose("reply", "CLAIM", then="refuse", meanwhile=clock.time_out)
+    with pytest.raises(hapax.StoreUnavailable):
+        client.run(key, lambda op: 7)
+    _exit.drain()
+    assert "waits up to" not in caplog.text and f"its claim of 'hapax:{key}' is ended" in caplog.text

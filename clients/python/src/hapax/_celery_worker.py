@@ -58,13 +58,13 @@ def _start_asking_in_worker(sender: Any, **_: Any) -> None:
 
 def _end_pool_process(**_: Any) -> None:
     """The process ends with os._exit, which runs none of Python's exit handlers."""
-    _exit.drain()
+    _exit.drain(with_claims=True)  # or the task's next delivery would find its outcome unknown
 
 
 def _end_worker(sender: Any, **_: Any) -> None:
     for client in _clients(sender.app):
         client._sweep.stop()
-    _exit.drain()
+    _exit.drain(with_claims=True)
 
 
 def connect_signals() -> None:

@@ -28,16 +28,17 @@ class _Unsent:
     pid: int  # a forked child has no threads, so it cannot send its parent's calls
     key: str  # empty for a note, whose loss needs no action
     has_result: bool
+    is_claim: bool  # its reply was lost, and no work has begun
     waits: bool = True
 
 
 _unsent: dict[object, _Unsent] = {}  # each change is one step, so threads need no lock
 
 
-def add(owner: object, key: str = "", has_result: bool = False) -> None:
+def add(owner: object, key: str = "", has_result: bool = False, is_claim: bool = False) -> None:
     """Say that a thread is trying to send a call, until `discard`."""
     _install(pid := os.getpid())
-    _unsent.setdefault(owner, _Unsent(pid, key, has_result))
+    _unsent.setdefault(owner, _Unsent(pid, key, has_result, is_claim))
 
 
 def discard(owner: object) -> None:
@@ -51,13 +52,19 @@ def give_up(owners: Iterable[object]) -> None:
             unsent.waits = False
 
 
-def drain() -> None:
-    """Wait until all calls are sent, or the time is over. Log each key that is left."""
-    block(_drain(is_async=False))
+def drain(with_claims: bool = False) -> None:
+    """Wait until all calls are sent, or the time is over. Log each key that is left.
+
+    Only `with_claims` waits to release a claim whose reply was lost. Without that release nothing runs twice, and a
+    script that has got StoreUnavailable must be able to end at once.
+    """
+    block(_drain(is_async=False, with_claims=with_claims))
 
 
-async def _drain(is_async: bool) -> None:
+async def _drain(is_async: bool, with_claims: bool = False) -> None:
     deadline_s = _clock.now_s() + _LIMIT_S
+    for one in _own():
+        one.waits &= with_claims or not one.is_claim
     if keys := [one.key for one in _own() if one.key and one.waits]:  # in case the process is killed meanwhile
         log.warning("The process is ending, and waits up to %d s for the Hapax server to store %r", _LIMIT_S, keys)
     try:

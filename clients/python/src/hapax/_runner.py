@@ -381,7 +381,7 @@ class Attempt:
         if self._machine.in_backlog:
             process.backlog_bytes[self] = _CALL_BYTES + len(self._result)
             process.active.add(self)
-            _exit.add(self, self.spec.key, has_result=bool(self._result))
+            _exit.add(self, self.spec.key, has_result=bool(self._result), is_claim=not self.ended)
         else:
             _exit.discard(self)
             process.backlog_bytes.pop(self, None)
