@@ -91,7 +91,7 @@ func (f *manyFlags) filePlanner(cmd *cobra.Command) (batchPlanner, error) {
 	if flag := firstChanged(cmd, needless...); flag != "" {
 		return nil, fmt.Errorf("--file has the operations and the decisions: leave out --%s", flag)
 	}
-	options := ops.FileOptions{OwnersAreDead: f.ownerIsDead, Create: f.create, AllHappened: f.happened, Prefix: f.prefix}
+	options := ops.FileOptions{OwnersAreDead: f.ownerIsDead, Create: f.create, VerbatimKeys: f.verbatimKey, AllHappened: f.happened, Prefix: f.prefix}
 	content, err := readFile(cmd, "file", f.file, ops.MaxFileBytes)
 	return func(ctx context.Context, c ops.Store, report ops.Report) (*ops.Batch, error) {
 		return ops.PlanFile(ctx, c, content, options, report)

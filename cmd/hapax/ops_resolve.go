@@ -41,7 +41,7 @@ const actingAs = "You act as the user %q. The server's audit file, if it has one
 
 // decisionFlags say what a person has found out.
 type decisionFlags struct {
-	happened, didNotHappen, ownerIsDead, create bool
+	happened, didNotHappen, ownerIsDead, create, verbatimKey bool
 
 	status                             int
 	headers                            []string
@@ -140,6 +140,7 @@ func addDecisionFlags(cmd *cobra.Command) *decisionFlags {
 	flags.StringVar(&f.resultFile, "result-file", "", "the `FILE` with the raw result, or - for standard input")
 	flags.BoolVar(&f.ownerIsDead, "owner-is-dead", false, "strict mode: you know that the process that began the operation has ended")
 	flags.BoolVar(&f.create, "create", false, "after a restore: also complete an operation that has no record, or a released one")
+	flags.BoolVar(&f.verbatimKey, "verbatim-key", false, "with --create: a key that does not begin with hapax: is whole, and lacks no prefix")
 	cmd.MarkFlagsMutuallyExclusive("body", "body-file")
 	cmd.MarkFlagsMutuallyExclusive("status", "result", "result-file")
 	return f
@@ -147,7 +148,7 @@ func addDecisionFlags(cmd *cobra.Command) *decisionFlags {
 
 // decision reads the flags and the files that they name.
 func (f *decisionFlags) decision(cmd *cobra.Command) (d ops.Decision, err error) {
-	d = ops.Decision{Happened: f.happened, OwnerIsDead: f.ownerIsDead, Create: f.create}
+	d = ops.Decision{Happened: f.happened, OwnerIsDead: f.ownerIsDead, Create: f.create, VerbatimKey: f.verbatimKey}
 	part := firstChanged(cmd, "status", "header", "body", "body-file")
 	raw := firstChanged(cmd, "result", "result-file")
 	switch {

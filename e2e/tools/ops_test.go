@@ -303,10 +303,11 @@ func TestOpsCreatesRecordsInEveryGroup(t *testing.T) {
 	o.Want(2, "--create needs a --file", "resolve-many", "--match", "*", "--happened", "--create")
 	o.Want(2, "--create needs --happened", "resolve", low, "--did-not-happen", "--create")
 	o.Want(2, "the response of another", ofCustomer("resolve", "k", "--happened", "--create", "--yes")...)
-	o.Want(0, "BLOCKS NOTHING", "resolve", low, "--happened", "--create", "--dry-run")
+	o.Want(2, "write hapax:"+low, "resolve", low, "--happened", "--create", "--yes")
+	o.Want(0, "will be created", "resolve", low, "--happened", "--create", "--verbatim-key", "--dry-run")
 	o.Want(3, "no record", "resolve", low, "--happened", "--yes")
 
-	o.Want(0, "Resolved 2 of 2", "resolve-many", "--file", ledger, "--happened", "--create", "--yes")
+	o.Want(0, "Resolved 2 of 2", "resolve-many", "--file", ledger, "--happened", "--create", "--verbatim-key", "--yes")
 	o.Want(0, "done already", "resolve", low, "--happened", "--create", "--result", "3", "--yes")
 	g.Want(`["duplicate" "1"]`, "DEDUP", low, "CLAIM", "1000", "FINGERPRINT", "f")
 	g.Want(`["duplicate" "2"]`, "DEDUP", high, "CLAIM", "1000", "FINGERPRINT", "f")

@@ -73,9 +73,9 @@ func PlanFilter(ctx context.Context, c Store, f Filter, state string, d Decision
 
 // FileOptions apply to each row of a file.
 type FileOptions struct {
-	OwnersAreDead, Create bool   // as in Decision
-	AllHappened           bool   // the file has no column outcome
-	Prefix                string // of the ids and requests, or empty for the default
+	OwnersAreDead, Create, VerbatimKeys bool   // as in Decision
+	AllHappened                         bool   // the file has no column outcome
+	Prefix                              string // of the ids and requests, or empty for the default
 }
 
 // PlanFile plans the decisions in a file. If one of them does not fit its operation, it refuses the whole

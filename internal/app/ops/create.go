@@ -23,6 +23,9 @@ import (
 // CreatedRetention is how long a created record stays. It is the most that every release of the server can store.
 const CreatedRetention = 30 * 24 * time.Hour
 
+// libraryPrefix is the default prefix of run. A ledger has the operation's id, which lacks it.
+const libraryPrefix = "hapax:"
+
 // Creator is a Store that may be able to create records.
 type Creator interface {
 	// CanCreate reports whether Store.Resolve knows Decision.Create.
@@ -83,6 +86,9 @@ func (d Decision) checkCreation(o Operation) error {
 	switch {
 	case o.IsRow: // in the old store of a migration
 		return errNoCreator
+	case o.State == Missing && !o.HTTP() && !strings.HasPrefix(o.Key, libraryPrefix) && !d.VerbatimKey:
+		return fmt.Errorf("%w: %s is no Hapax-Operation-Id, and may block nothing. For the id of a library's operation, write %s. "+
+			"If your records have another prefix or none, give their whole keys, and add --verbatim-key", ErrDecision, QuoteKey(o.Key), QuoteKey(libraryPrefix+o.Key))
 	case response != nil && (response.Status == http.StatusTemporaryRedirect || response.Status == http.StatusPermanentRedirect):
 		return fmt.Errorf("%w: the request that follows a %d would get the same redirect for ever. Give the response at the last URL, or none",
 			ErrDecision, response.Status)
@@ -90,19 +96,15 @@ func (d Decision) checkCreation(o Operation) error {
 	return d.checkResult(o)
 }
 
-func (d Decision) planCreation(o Operation) []string {
+func (d Decision) planCreation() []string {
 	answer := "your result"
 	if d.Result == nil {
 		answer = "not-replayable"
 	}
-	plan := []string{
+	return []string{
 		"A record will be created that says done, for 30 days. Retries will not run, and will get " + answer + ".",
 		"It has no fingerprint, so a different request with this key gets the same answer. In strict mode, each gets an error instead, such as 503.",
 	}
-	if !o.HTTP() && !strings.Contains(o.Key, ":") {
-		plan = append(plan, "The name is no Hapax-Operation-Id of 64 digits, and has no prefix such as hapax:. Unless your records have such keys, it BLOCKS NOTHING.")
-	}
-	return plan
 }
 
 // resultFor returns what d stores in o. Strict mode and the layout with three keys cannot store "no result" for an HTTP

@@ -18,7 +18,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
 
-var created = ops.Decision{Happened: true, Create: true, Result: []byte(`"paid"`)}
+var created = ops.Decision{Happened: true, Create: true, VerbatimKey: true, Result: []byte(`"paid"`)}
 
 func (b *bench) create(name string, d ops.Decision) error {
 	o, err := ops.LookToCreate(b.Context(), b.store, name, "")
@@ -148,7 +148,7 @@ func TestARefusedCreationLeavesNothing(t *testing.T) {
 	require.Equal(t, "mine", rdb.Get(t.Context(), "cache").Val())
 
 	require.NoError(t, rdb.ConfigSet(t.Context(), "proto-max-bulk-len", "1mb").Err())
-	require.ErrorContains(t, b.create("large", ops.Decision{Happened: true, Create: true, Result: make([]byte, 1<<20)}), "maximum allowed size")
+	require.ErrorContains(t, b.create("large", ops.Decision{Happened: true, Create: true, VerbatimKey: true, Result: make([]byte, 1<<20)}), "maximum allowed size")
 	b.wantMissing("large")
 
 	table := struct{ ops.Store }{b.store} // like PostgreSQL, it is no Creator
@@ -165,10 +165,14 @@ func TestAListFromALedger(t *testing.T) {
 	require.NoError(t, b.owners.DedupAcceptResult(t.Context(), "hapax:done", b.begin(ops.Hold, "hapax:done", time.Hour), []byte("first")))
 	ledger := "Payments of 15 January\r\n\r\nAmount;Key\r\n5,00;" + lost + "\r\n-5,00;" + lost + "\r\n1;hapax:open\r\n;\r\n2;hapax:done\r\n3;order-1\r\n"
 
+	_, err := ops.PlanFile(t.Context(), b.store, []byte(ledger+"4;celery:pay:7\r\n"), options, nil)
+	require.ErrorContains(t, err, "write hapax:order-1", "a library would look under another key, and pay again")
+	require.ErrorContains(t, err, "write hapax:celery:pay:7")
+
+	options.VerbatimKeys = true
 	batch, err := ops.PlanFile(t.Context(), b.store, []byte(ledger), options, nil)
 	require.NoError(t, err)
 	require.Equal(t, []int{3, 1, 0}, []int{len(batch.Ready), batch.Met, len(batch.Refused)})
-	require.Regexp(t, `(?m)^1 of 3: .*BLOCKS NOTHING`, strings.Join(batch.Plan(), "\n"))
 	require.Empty(t, batch.Apply(t.Context(), b.store, nil))
 	require.Equal(t, ops.Done, b.look("shop:{"+lost+"}").State)
 	require.Equal(t, ops.Done, b.look("hapax:open").State)
@@ -178,7 +182,7 @@ func TestAListFromALedger(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []int{0, 4, 0}, []int{len(batch.Ready), batch.Met, len(batch.Refused)})
 
-	batch, err = ops.PlanFile(t.Context(), b.store, []byte("key,outcome\na:1,happened\na:2,did-not-happen\n"), ops.FileOptions{Create: true}, nil)
+	batch, err = ops.PlanFile(t.Context(), b.store, []byte("key,outcome\na:1,happened\na:2,did-not-happen\n"), ops.FileOptions{Create: true, VerbatimKeys: true}, nil)
 	require.NoError(t, err)
 	require.Empty(t, batch.Apply(t.Context(), b.store, nil))
 	require.Equal(t, ops.Done, b.look("a:1").State)

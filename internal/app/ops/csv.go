@@ -249,7 +249,7 @@ func (o FileOptions) readRow(header, cells []string) (it Item, decided bool, err
 	if err != nil {
 		return it, false, err
 	}
-	it.Decision.OwnerIsDead, it.Decision.Create = o.OwnersAreDead, o.Create
+	it.Decision.OwnerIsDead, it.Decision.Create, it.Decision.VerbatimKey = o.OwnersAreDead, o.Create, o.VerbatimKeys
 	it.request = Request{Caller: row["caller"], IdempotencyKey: row["idempotency-key"], Prefix: o.Prefix}
 	it.Version = strings.TrimPrefix(strings.ToLower(row["version"]), versionMark)
 	it.Key, err = UnquoteKey(row["key"])

@@ -35,6 +35,8 @@ type Decision struct {
 	// Create says that the store may have lost the operation. If it happened, and is Missing or Released, it gets a new
 	// record. An HTTP request then needs no response, because a ledger seldom has one.
 	Create bool
+	// VerbatimKey says that a key without the libraries' default prefix is whole. Otherwise no record is created for it.
+	VerbatimKey bool
 }
 
 // String returns the decision in a few words, for a table.
@@ -177,7 +179,7 @@ func (d Decision) Plan(o Operation) []string {
 		}
 		return plan
 	case d.Creates(o):
-		plan = d.planCreation(o)
+		plan = d.planCreation()
 	case !d.Happened && o.Mode == Strict:
 		plan = []string{"The record will be removed. The next request with this key RUNS THE OPERATION AGAIN."}
 	case !d.Happened:
