@@ -88,7 +88,7 @@ func (k *Keeper) merge(tMilli int64, o *op.Op, next *keyRecord) error {
 	case !have.sameRequest(next):
 		k.refuse(o, next, "its key has the record of another request")
 	case have.state == attemptOpen && have.dedup != nil && !have.sameOwner(next):
-		k.refuse(o, next, "a reconciler is asked only about an earlier attempt")
+		k.refuse(o, next, "it began twice, and only the first attempt is kept. Check both before you resolve it")
 	case have.state != attemptCompleted:
 	case o.Code == op.Put && next.isErased() && have.dedup != nil:
 		erased := have.dedup.Erased()
@@ -124,7 +124,11 @@ func (k *Keeper) refuse(o *op.Op, next *keyRecord, why string) {
 	if o.Code == op.Put || next.isMark() || o.DeadlineMilli <= k.store.NowMilli {
 		return // no operation has run here, or its retention is over
 	}
-	switch line := describeOperation(next.subject) + ": " + why; next.state {
+	line := describeOperation(next.subject) + ": " + why
+	if id := next.subject.ID(); id != "" { // for hapax ops, and for the ledger
+		line += ". Its id is " + id
+	}
+	switch next.state {
 	case attemptOpen:
 		k.doubts[key] = line
 	case attemptCompleted:

@@ -136,7 +136,7 @@ func TestKeepOperationsOfDedup(t *testing.T) {
 		"not kept, and can run again: 3\n",
 		`"paid, then reused": its key has the record of another request`,
 		`"held, then reused": its key has the record of another request`,
-		`"held, another is open": a reconciler is asked only about an earlier attempt`,
+		`"held, another is open": it began twice, and only the first attempt is kept`,
 	} {
 		require.Contains(t, out, want)
 	}
