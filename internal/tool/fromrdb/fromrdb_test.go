@@ -200,6 +200,9 @@ func TestFailedSyncIsReported(t *testing.T) {
 }
 
 func TestFileIsCutWhileItIsRead(t *testing.T) {
+	if os.Getenv("QEMU_CPU") != "" { // tools/on-arm64.sh sets it
+		t.Skip("qemu reports SIGBUS with the address 0, so Go takes the fault for a nil pointer")
+	}
 	name := filepath.Join(t.TempDir(), "dump.rdb")
 	require.NoError(t, os.WriteFile(name, []byte("REDIS0011"+manyKeys(nil)+"\xff12345678"), 0o600))
 	content, unmap, err := vfs.Map(name)
