@@ -71,7 +71,7 @@ func undoAMistake(t *testing.T, nodes int) {
 		harness.WantEqual(t, 1, len(m.oldDirectories()))
 	}
 	drill := harness.MustRun(t, "restore", first.root+"/var/lib/hapax-backup", "--dir", t.TempDir(), "--drill")
-	harness.WantText(t, "a later restore", drill, "which has undone the flush")
+	harness.WantText(t, "a later restore", drill, "That restore has undone the flush")
 }
 
 // awaitCommitOf waits until the node's log says that a payment is committed. The next time record of the leader does that.

@@ -137,13 +137,13 @@ func (c *call) restoreGeneration(o backup.RestoreOptions) error {
 
 func printOtherHistories(w io.Writer, r *backup.Restored) {
 	for i, other := range r.Others {
+		advice := fmt.Sprintf("If that restore has undone a mistake, do nothing. Otherwise --generation %d --tail restores the store before it, "+
+			"without the writes of this one", other.Generation)
 		if i == 0 && r.UndoneMilli != 0 {
-			fmt.Fprintf(w, "note: this store comes from an earlier restore, which has undone the flush at %s\n", timetext.FormatMilli(r.UndoneMilli))
-			continue
+			advice = "That restore has undone the flush at " + timetext.FormatMilli(r.UndoneMilli) + ", so do nothing"
 		}
-		fmt.Fprintf(w, "WARNING: this store comes from an earlier restore, and lacks writes of the store before it, up to %s. "+
-			"If that restore has undone a mistake, do nothing. Otherwise --generation %d --tail restores the store before it, without the writes of this one\n",
-			backup.TimeText(other.LastMilli), other.Generation)
+		fmt.Fprintf(w, "WARNING: this store comes from an earlier restore, and lacks writes of the store before it, up to %s. %s\n",
+			backup.TimeText(other.LastMilli), advice)
 	}
 }
 
