@@ -217,6 +217,12 @@ func answerTo(s sampleRequest, method, addr, key string) string {
 
 var expectLine = regexp.MustCompile(`(?m)^expect: .*\n`)
 
+// undici gives a chunked body a length if all of it has arrived in time, so even two direct requests can differ.
+var (
+	usesUndici = map[string]bool{"Hono's proxy": true, "Fastify's http-proxy": true}
+	lengthLine = regexp.MustCompile(`(?m)^content-length: .*\n`)
+)
+
 // The same request gets the same answer, directly and through the gateway (E5).
 func TestGatewayChangesNoAnswer(t *testing.T) {
 	t.Parallel()
@@ -238,6 +244,9 @@ func TestGatewayChangesNoAnswer(t *testing.T) {
 						}
 					}
 					want := answerTo(sample, method, addr, key)
+					if sample.chunked && usesUndici[name] {
+						got, want = lengthLine.ReplaceAllString(got, ""), lengthLine.ReplaceAllString(want, "")
+					}
 					if got != want {
 						t.Errorf("%s with %s: got\n%.1500s\n\nbut directly\n%.1500s", method, about, got, want)
 					}
