@@ -387,6 +387,23 @@ func TestQuietServerCompressesHurriedFilesOnce(t *testing.T) {
 	require.False(t, works(w, hourMilli) || w.cron(0), "a file that cannot be copied gets no second attempt")
 }
 
+func TestMoverNoticesWritesAndReplaysFromDisk(t *testing.T) {
+	w := stored(t, 2)
+	w.checkpoints(2)
+	hasClients := func(afterMilli int64) bool {
+		w.clock.AdvanceMilli(afterMilli)
+		w.eng.Mover.Work(w.eng.Snapshots.Closed)
+		return w.eng.Mover.Status().HasClients
+	}
+	replay := func() { _, err := w.get("r0"); require.NoError(t, err) }
+	for _, request := range []func(){func() { w.store("s", 1, dayMilli) }, replay} {
+		request()
+		require.True(t, hasClients(0))
+		require.True(t, hasClients(999))
+		require.False(t, hasClients(1), "without clients, it works at full speed again")
+	}
+}
+
 func TestBusyServerKeepsALongerLog(t *testing.T) {
 	w := stored(t, 1)
 	w.checkpoints(2)

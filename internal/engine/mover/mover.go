@@ -48,6 +48,7 @@ type Mover struct {
 	hurriesUntilNano atomic.Int64
 	batches          atomic.Int64 // that have ended
 	busy, lacksSpace atomic.Bool
+	clients          clients
 
 	work           sync.Mutex // held during a step, so it comes before the locks of the directory and the shards
 	files          *resultset.Appender
@@ -79,20 +80,22 @@ func (m *Mover) SetMaxMemory(mostBytes int64) { m.maxMemoryBytes.Store(mostBytes
 type Status struct {
 	Busy       bool  // it has a job, which may not be due yet
 	Hurries    bool  // records are completed so quickly that it saves processor time rather than disk space
+	HasClients bool  // it pauses between its steps for them, unless it hurries
 	LacksSpace bool  // its last batch has failed for that reason
 	Batches    int64 // since the start
 }
 
 // Status never waits.
 func (m *Mover) Status() Status {
-	return Status{m.busy.Load(), m.hurries(), m.lacksSpace.Load(), m.batches.Load()}
+	return Status{m.busy.Load(), m.hurries(), m.hasClients(), m.lacksSpace.Load(), m.batches.Load()}
 }
 
-// Work does all that is due. It pauses, unless memory would grow meanwhile, or nobody writes.
+// Work does all that is due. It pauses, unless memory would grow meanwhile, or there are no clients.
 func (m *Mover) Work(stopped func() bool) {
 	m.lookForDeadFiles()
-	t, began := throttle.New(m.o.Clock), m.o.Journal.Last()
-	hurries := func() bool { return m.hurries() || m.pressed() || m.o.Store.BeforeMarks(m.o.Journal.Last()) <= began }
+	m.lookForClients()
+	t := throttle.New(m.o.Clock)
+	hurries := func() bool { m.lookForClients(); return m.hurries() || m.pressed() || !m.hasClients() }
 	for !stopped() && m.Step() && !m.o.Inline {
 		t.Rest(hurries)
 	}

@@ -105,6 +105,9 @@ func (s *Set) ReadCached(buf []byte, ref results.Ref, key []byte) (value []byte,
 	return value, ok
 }
 
+// Reads returns how many records were read for commands and for the log. It takes no lock.
+func (s *Set) Reads() int64 { return s.reads.Load() }
+
 // GivesUp is for shard.Store.SetSource. One damaged record must not keep all others from being served. But after an
 // error that may pass, the next start may still get the record.
 func (s *Set) GivesUp(key []byte, err error) bool {
