@@ -117,7 +117,7 @@ func memoryRows(o options) (all []measurement) {
 }
 
 // poll is how often the server is looked at while it comes to rest.
-func (o options) poll() time.Duration { return time.Duration(o.seconds * float64(time.Second) / 4) }
+func (o options) poll() time.Duration { return o.units(0.25) }
 
 // rest waits until the resident memory no longer falls, and returns it.
 func (p *process) rest(poll time.Duration) (rss float64, err error) {

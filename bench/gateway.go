@@ -50,6 +50,7 @@ var httpLoads = []httpLoad{
 	{name: "replays", method: http.MethodPost, clients: 50, keys: 200},
 	{name: "requests that pass", method: http.MethodPut, clients: 50},
 	{name: "new requests, on PostgreSQL", method: http.MethodPost, clients: 50, onPostgres: true},
+	{name: "new requests, on PostgreSQL, 2 clients", method: http.MethodPost, clients: 2, onPostgres: true},
 	{name: "replays, on PostgreSQL", method: http.MethodPost, clients: 50, keys: 200, onPostgres: true},
 	{name: "new requests, 1 client", method: http.MethodPost, clients: 1},
 }
@@ -82,9 +83,9 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 	}
 	line := []string{filepath.Join(filepath.Dir(c.binary), "hapax"), "gateway", "--listen", "ADDRESS",
 		"--upstream", service.URL, "--scope", "header:X-Account", "--new-keys", "about 6000000/1m"}
+	var db *postgres
 	if l.onPostgres {
-		db, err := startPostgres(postgresBin())
-		if err != nil {
+		if db, err = startPostgres(postgresBin()); err != nil {
 			return nil, err
 		}
 		defer db.stop()
@@ -104,12 +105,12 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 	defer gateway.stop()
 	var sent atomic.Uint64
 	var all []figures
-	for range 1 + o.reps { // the first one opens connections, and stores what is replayed
-		quiet, err := l.drive(other, &sent, o.seconds)
+	for _, duration := range o.httpDurations() {
+		quiet, err := l.drive(other, nil, &sent, duration)
 		if err != nil {
 			return nil, err
 		}
-		f, err := l.drive(gateway, &sent, o.seconds)
+		f, err := l.drive(gateway, db, &sent, duration)
 		if err == nil && l.clients == 1 {
 			var syncMilli float64
 			syncMilli, err = timeOfSync(o, c)
@@ -122,6 +123,11 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 		all = append(all, f)
 	}
 	return [][]figures{all[1:]}, nil
+}
+
+// httpDurations are those of a warm-up, which opens connections and stores what is replayed, and of the repetitions.
+func (o options) httpDurations() []time.Duration {
+	return append([]time.Duration{o.units(2)}, slices.Repeat([]time.Duration{o.units(20)}, o.reps)...)
 }
 
 // timeOfSync returns how much longer one client waits for a write than for a read, in milliseconds.
@@ -186,19 +192,37 @@ func startProxyIn(dir string, line ...string) (p *process, err error) {
 	}
 }
 
-func (l httpLoad) drive(p *process, sent *atomic.Uint64, seconds float64) (figures, error) {
-	began := time.Now()
-	end := began.Add(time.Duration(seconds * float64(time.Second)))
-	waits, errs := make([][]time.Duration, l.clients), make([]error, l.clients)
-	var clients sync.WaitGroup
-	for i := range l.clients {
-		clients.Go(func() { waits[i], errs[i] = l.client(p.addr(), i, sent, end) })
+func (l httpLoad) drive(p *process, db *postgres, sent *atomic.Uint64, duration time.Duration) (figures, error) {
+	return measureHTTP(p, db, func() ([]time.Duration, error) {
+		end := time.Now().Add(duration)
+		waits, errs := make([][]time.Duration, l.clients), make([]error, l.clients)
+		var clients sync.WaitGroup
+		for i := range l.clients {
+			clients.Go(func() { waits[i], errs[i] = l.client(p.addr(), i, sent, end) })
+		}
+		clients.Wait()
+		return slices.Concat(waits...), errors.Join(errs...)
+	})
+}
+
+// measureHTTP runs a load that returns the latency of each request. The CPU is that of the proxy and of db, which may be nil.
+func measureHTTP(p *process, db *postgres, send func() ([]time.Duration, error)) (figures, error) {
+	both := process{pid: p.pid}
+	if db != nil {
+		both.others = []*process{&db.process}
 	}
-	clients.Wait()
-	if err := errors.Join(errs...); err != nil {
+	var waits []time.Duration
+	began := time.Now()
+	ownMicro, storeMicro, err := both.cpuDuring(func() (err error) {
+		waits, err = send()
+		return err
+	})
+	if err != nil {
 		return nil, err
 	}
-	return figuresOfWaits(slices.Concat(waits...), time.Since(began)), nil
+	f := figuresOfWaits(waits, time.Since(began))
+	f[metricCPU] = (ownMicro + storeMicro) / float64(len(waits))
+	return f, nil
 }
 
 func figuresOfWaits(all []time.Duration, took time.Duration) figures {

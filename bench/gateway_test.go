@@ -8,6 +8,7 @@ import (
 func TestGatewayRows(t *testing.T) {
 	t.Parallel()
 	r := tiny(t, groupGateway)
+	r.seconds = 0.005
 	if err := builtGateway(); err != nil {
 		t.Fatal(err)
 	}
@@ -28,13 +29,14 @@ func TestGatewayRows(t *testing.T) {
 
 func testInboxRows(t *testing.T) {
 	r := tiny(t, groupInbox)
+	r.seconds = 0.005
 	if err := r.runAll(); err != nil {
 		t.Fatal(err)
 	}
 	rows := r.report.Groups[0].Rows
 	metrics := []string{metricKept, metricKept, metricP50}
 	if postgresBin() != "" {
-		metrics = append(metrics, metrics[:2]...)
+		metrics = append(metrics, metricKept, metricCPU, metricKept)
 	}
 	for i, metric := range metrics {
 		if len(rows[i].Metrics[metric].All) == 0 {

@@ -40,10 +40,11 @@ type group struct {
 	rows     []row
 }
 
-// contest is a row that starts its own servers, and has them take turns. run returns their names, and the repetitions of each.
+// contest is some rows that start their own servers, and have them take turns. run returns their names, and the repetitions
+// by row and server.
 type contest struct {
-	row row
-	run func(r *run) (servers []string, results [][]figures, err error)
+	rows []row
+	run  func(r *run) (servers []string, results [][][]figures, err error)
 }
 
 // row is one load.
@@ -121,7 +122,7 @@ func allGroups(o options) []group {
 	hot := o.hotKeys()
 	usual := fmt.Sprintf("%d-byte values, %d random keys. The client runs on the same machine.", valueBytes, hot)
 	return []group{
-		{name: groupOrdinary, alone: ordinaryRows(o), asked: true,
+		{name: groupOrdinary, contests: ordinaryRows(), asked: true,
 			note: fmt.Sprintf("%d operations a second at random times, with %d bytes of JSON, appendfsync always. Latency is that of both "+
 				"requests, from the planned time. cpu when idle: per second", ordinaryPerSecond, responseBytes)},
 		{name: groupLasting, alone: lastingRows(o), asked: true,
@@ -129,7 +130,7 @@ func allGroups(o options) []group {
 				"pause: the longest wait of another client. written: to files, since the start. The start finds the files in the page cache",
 				wholeBatches(o.keys), responseBytes)},
 		{name: groupReplays, contests: replayRows(), asked: true,
-			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients. Hapax has ended its background work, and its result files are in the page cache",
+			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients. Result files are in the page cache. A server is frozen between its turns",
 				3*wholeBatches(o.keys), responseBytes)},
 		{name: groupReplication, contests: replicationRows(), asked: true,
 			note: fmt.Sprintf("Operations with %d bytes of JSON, 50 clients. Two of three servers sync each write. With Redis, WAITAOF 1 1 0 ends each batch. "+
@@ -143,10 +144,10 @@ func allGroups(o options) []group {
 				"cpu: of both groups. pause: the longest request. kept: the rate over that of one group. rss: at rest, before or after", wholeBatches(o.keys), responseBytes)},
 		{name: groupGateway, alone: gatewayRows(o), ours: true,
 			note: "hapax gateway with its own store or on PostgreSQL, 50 clients, responses of 1 KB. quiet: a bare httputil.ReverseProxy just before. " +
-				"kept: the rate over that. beyond_syncs: p50 without the time of two syncs"},
+				"kept: the rate over that. cpu: of the gateway and its store. beyond_syncs: p50 without the time of two syncs"},
 		{name: groupInbox, alone: inboxRows(o), asked: true, ours: true,
 			note: fmt.Sprintf("hapax gateway with its own store or on PostgreSQL, 50 senders, events of %d bytes. quiet: the same route without inbox just before. "+
-				"kept: the rate over that", eventBytes)},
+				"kept: the rate over that. cpu: of the gateway and its store", eventBytes)},
 		{name: groupMemory, alone: memoryRows(o),
 			note: fmt.Sprintf("%d keys, persistence off. bytes: growth of the resident memory per key", o.keys)},
 		{name: groupScripts, rows: evalRows(),

@@ -33,7 +33,8 @@ func inboxRows(o options) []measurement {
 			m.rows = append(m.rows, row{name: name})
 		}
 		m.run = func(c contender) ([][]figures, error) {
-			b := &inboxRun{options: o, program: filepath.Join(filepath.Dir(c.binary), "hapax"), arrival: make(chan time.Time, 1)}
+			b := &inboxRun{options: o, program: filepath.Join(filepath.Dir(c.binary), "hapax"), arrival: make(chan time.Time, 1),
+				databases: map[*process]*postgres{}}
 			b.service = httptest.NewServer(http.HandlerFunc(b.serve))
 			defer b.service.Close()
 			defer func() {
@@ -56,12 +57,14 @@ func inboxRows(o options) []measurement {
 	}
 	accepted := func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(false) }
 	delivered := func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(true) }
+	withMarks := func(b *inboxRun) ([][]figures, error) { b.upgradeMarks = true; return delivered(b) }
 	return []measurement{
 		rows(accepted, "accepted, service down (goal: kept 1)"),
 		rows(delivered, "accepted and delivered (goal: kept 0.6)"),
 		rows((*inboxRun).delay, "from the 200 to the delivery (goal: p50 10 ms)"),
 		rows(onPostgres(accepted), "PostgreSQL: accepted, service down"),
 		rows(onPostgres(delivered), "PostgreSQL: accepted and delivered"),
+		rows(onPostgres(withMarks), "PostgreSQL: accepted and delivered, with marks"),
 	}
 }
 
@@ -70,9 +73,10 @@ type inboxRun struct {
 	options
 	program       string
 	onPostgres    bool
-	store         string      // the URL of a server; "": none
-	flags         []string    // more of them for the gateway
-	databases     []*postgres // one for each gateway
+	upgradeMarks  bool
+	store         string                 // the URL of a server; "": none
+	flags         []string               // more of them for the gateway
+	databases     map[*process]*postgres // by their gateway
 	service       *httptest.Server
 	sent, arrived atomic.Int64
 	arrival       chan time.Time // of the first event since it was last read
@@ -104,28 +108,24 @@ func (b *inboxRun) start(inbox, serviceUp bool) (*process, error) {
 		}
 		upstream = "http://127.0.0.1:" + closed
 	}
-	store, err := b.storeFlag()
-	if err != nil {
-		return nil, err
-	}
-	return startProxyIn(dir, append([]string{b.program, "gateway", "--listen", "ADDRESS", store, "--upstream", upstream,
-		"--webhook", "github", "--secret-file", "secret", fmt.Sprint("--inbox=", inbox)}, b.flags...)...)
-}
-
-// storeFlag starts a database if the gateway needs one.
-func (b *inboxRun) storeFlag() (string, error) {
+	store, db := "--dir=data", (*postgres)(nil)
 	if b.store != "" {
-		return "--store=" + b.store, nil
+		store = "--store=" + b.store
+	} else if b.onPostgres {
+		if db, err = startPostgres(postgresBin()); err != nil {
+			return nil, err
+		}
+		store = "--store=" + db.url()
 	}
-	if !b.onPostgres {
-		return "--dir=data", nil
+	line := []string{b.program, "gateway", "--listen", "ADDRESS", store, "--upstream", upstream, "--webhook", "github", "--secret-file", "secret"}
+	if inbox {
+		line = append(line, "--inbox", fmt.Sprint("--upgrade-marks=", b.upgradeMarks))
 	}
-	p, err := startPostgres(postgresBin())
-	if err != nil {
-		return "", err
+	p, err := startProxyIn(dir, append(line, b.flags...)...)
+	if db != nil {
+		b.databases[p] = db
 	}
-	b.databases = append(b.databases, p)
-	return "--store=" + p.url(), nil
+	return p, err
 }
 
 // besideSynchronous measures a route without an inbox and one with it, in turns. With delivered, the time
@@ -142,12 +142,12 @@ func (b *inboxRun) besideSynchronous(delivered bool) ([][]figures, error) {
 	}
 	defer p.stop()
 	var all []figures
-	for range 1 + b.reps { // the first one opens connections
-		quiet, err := b.drive(direct, false)
+	for _, duration := range b.httpDurations() {
+		quiet, err := b.drive(direct, duration, false)
 		if err != nil {
 			return nil, err
 		}
-		f, err := b.drive(p, delivered)
+		f, err := b.drive(p, duration, delivered)
 		if err != nil {
 			return nil, err
 		}
@@ -167,7 +167,7 @@ func (b *inboxRun) delay() ([][]figures, error) {
 	var all []figures
 	for range b.reps {
 		var waits []time.Duration
-		for end := b.end(); len(waits) == 0 || time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		for end := time.Now().Add(b.units(4)); len(waits) == 0 || time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 			if _, err := b.send(p, 1, never); err != nil {
 				return nil, err
 			}
@@ -188,22 +188,17 @@ func (b *inboxRun) delay() ([][]figures, error) {
 
 func never() bool { return false }
 
-func (b *inboxRun) end() time.Time {
-	return time.Now().Add(time.Duration(b.seconds * float64(time.Second)))
-}
-
-func (b *inboxRun) drive(p *process, untilDelivered bool) (figures, error) {
-	began, end, before := time.Now(), b.end(), b.arrived.Load()
-	waits, err := b.send(p, eventSenders, func() bool { return time.Now().Before(end) })
-	if err != nil {
-		return nil, err
-	}
-	for ; untilDelivered && b.arrived.Load()-before < int64(len(waits)); time.Sleep(time.Millisecond) {
-		if time.Since(end) > 10*time.Minute {
-			return nil, errors.New("not all events are delivered")
+func (b *inboxRun) drive(p *process, duration time.Duration, untilDelivered bool) (figures, error) {
+	return measureHTTP(p, b.databases[p], func() ([]time.Duration, error) {
+		end, before := time.Now().Add(duration), b.arrived.Load()
+		waits, err := b.send(p, eventSenders, func() bool { return time.Now().Before(end) })
+		for ; err == nil && untilDelivered && b.arrived.Load()-before < int64(len(waits)); time.Sleep(time.Millisecond) {
+			if time.Since(end) > 10*time.Minute {
+				return nil, errors.New("not all events are delivered")
+			}
 		}
-	}
-	return figuresOfWaits(waits, time.Since(began)), nil
+		return waits, err
+	})
 }
 
 // send lets each sender send one event, and go on while more returns true.

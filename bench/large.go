@@ -196,7 +196,7 @@ func searchRows(o options) []measurement {
 		}
 		all := make([][]figures, 2)
 		for range o.reps {
-			quiet, err := s.p.payAtRandomTimes(time.Duration(20 * o.seconds * float64(time.Second)))
+			quiet, err := s.p.payAtRandomTimes(o.units(20))
 			if err != nil {
 				return nil, err
 			}

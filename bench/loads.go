@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"strings"
-	"time"
 
 	"github.com/hapaxkv/hapax/bench/load"
 )
@@ -133,7 +132,7 @@ func (r *run) group(p *process, w *row) load.Group {
 
 // plan is the row's load for the length of a repetition.
 func (r *run) plan(p *process, w *row) load.Plan {
-	seconds := time.Duration(r.seconds * float64(time.Second))
+	seconds := r.units(1)
 	plan := load.Plan{Warmup: seconds / 5, Duration: seconds, Groups: []load.Group{r.group(p, w)}}
 	plan.Addr, plan.TLS = p.forClients()
 	return plan

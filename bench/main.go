@@ -14,6 +14,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"time"
 )
 
 // options are what the command line and the environment chose.
@@ -33,6 +34,11 @@ type options struct {
 
 // hotKeys is how many keys a load chooses from.
 func (o options) hotKeys() int { return min(o.keys, 1_000_000) }
+
+// units returns so many times the length of a short repetition. By default, two units are a second.
+func (o options) units(n float64) time.Duration {
+	return time.Duration(n * o.seconds * float64(time.Second))
+}
 
 func main() {
 	becomeBareProxyIfAsked()

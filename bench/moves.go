@@ -136,7 +136,7 @@ func (m *moving) atRest() error {
 }
 
 func (m *moving) underLoad() error {
-	wait := func() error { time.Sleep(time.Duration(20 * m.seconds * float64(time.Second))); return nil }
+	wait := func() error { time.Sleep(m.units(20)); return nil }
 	if err := m.measure(oneGroup, 50, wait); err != nil {
 		return err
 	}

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hapaxkv/hapax/bench/load"
@@ -10,24 +13,57 @@ import (
 
 const ordinaryPerSecond = 500
 
-func ordinaryRows(o options) []measurement {
-	// By default this is 20 s.
-	duration := time.Duration(40 * o.seconds * float64(time.Second))
-	standalone := measurement{[]row{{name: "standalone"}, {name: "idle"}}, func(c contender) ([][]figures, error) {
+func ordinaryRows() []contest {
+	return []contest{{[]row{{name: "standalone"}, {name: "idle"}}, (*run).ordinaryInTurns}}
+}
+
+// ordinaryInTurns gives each server three turns of a minute by default. So many operations make Hapax move results and
+// take a checkpoint, and Redis rewrite its log.
+func (r *run) ordinaryInTurns() (names []string, results [][][]figures, err error) {
+	var servers []*process
+	for _, c := range slices.Concat(r.all, r.peers) {
 		p, err := start(c, keeping...)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		defer p.stop()
-		loaded, err := p.payAtRandomTimes(duration)
-		if err != nil || c.name == floor {
-			return [][]figures{{loaded}}, err
+		names, servers = append(names, c.name), append(servers, p)
+		// The first files of Hapax's log grow fourfold, and each is filled with zeros. After these, they have their full size.
+		if _, err := p.pay(p.payments(retention), wholeBatches(max(r.keys/40, 1)), 16); err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", c.name, err)
 		}
-		time.Sleep(duration / 2) // for the work that the load has left
-		idle, err := p.idleFor(duration / 4)
-		return [][]figures{{loaded}, {idle}}, err
-	}}
-	return []measurement{standalone}
+		if err := p.endBackgroundWork(r.options); err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", c.name, err)
+		}
+	}
+	loaded, err := r.inTurns(names, func(n int) (figures, error) { return servers[n].ordinaryTurn(r.options) })
+	if err != nil {
+		return nil, nil, err
+	}
+	time.Sleep(r.units(20)) // the servers notice that they are idle
+	idle, err := r.inTurns(names[:len(r.all)], func(n int) (figures, error) { return servers[n].idleFor(r.units(5)) })
+	return names, [][][]figures{loaded, append(idle, make([][]figures, len(r.peers))...)}, err
+}
+
+// ordinaryTurn ends with the work that the load has left, which counts as its CPU and would slow the next server.
+func (p *process) ordinaryTurn(o options) (f figures, err error) {
+	begun := p.begun
+	micro, _, err := p.cpuDuring(func() (err error) {
+		f, err = p.payAtRandomTimes(o.units(120))
+		return errors.Join(err, p.endBackgroundWork(o))
+	})
+	if err != nil {
+		return nil, err
+	}
+	f[metricCPU] = micro / float64(p.begun-begun)
+	return f, nil
+}
+
+func (p *process) endBackgroundWork(o options) (err error) {
+	if p.name != floor { // which has none
+		_, err = p.settle(o)
+	}
+	return err
 }
 
 // payAtRandomTimes measures whole operations, from their planned times.

@@ -36,7 +36,8 @@ var (
 	cpuColumn  = column{metricCPU, "CPU, µs"}
 	p99Column  = column{metricP99, "p99, ms"}
 
-	pauseColumn = column{metricPause, "maximum latency, ms"}
+	pauseColumn    = column{metricPause, "maximum latency, ms"}
+	p99RangeColumn = column{metricP99, "range of p99, ms"}
 )
 
 // ratioWords name the metrics that have a ratio in any column.
@@ -50,6 +51,14 @@ func (c column) word() string {
 	return cmp.Or(ratioWords[c.metric], firstColumnWords[c.metric], c.metric)
 }
 
+// cell has the figures of all servers. g has the rows of one load.
+func (c column) cell(g *Group) string {
+	if c == p99RangeColumn {
+		return g.cell(g.Rows[0], c.metric, func(s Sample) string { return number(s.Min) + "–" + number(s.Max) })
+	}
+	return g.medians(g.Rows[0], c.metric, c.heading[strings.LastIndex(c.heading, " ")+1:])
+}
+
 var replicationPageRows = []pageRow{
 	{groupReplication, rowOrdinary, "500 a second"},
 	{groupReplication, rowApart, "500 a second, 1 ms apart"},
@@ -57,10 +66,9 @@ var replicationPageRows = []pageRow{
 	{groupReplication, rowPipelined, "full load, pipelined"},
 }
 
-// pageTables have the rows that `make bench` measures. For three servers, the lasting loads take nine minutes, and a short one
-// about seven seconds.
+// pageTables have the rows that `make bench` measures.
 var pageTables = []pageTable{
-	{"ordinary", []column{cpuColumn, {metricP50, "p50, ms"}, p99Column}, []pageRow{
+	{"ordinary", []column{cpuColumn, {metricP50, "p50, ms"}, p99Column, p99RangeColumn}, []pageRow{
 		{groupOrdinary, "standalone", "standalone"},
 		{groupOrdinary, "idle", "an idle second"},
 	}},
@@ -70,7 +78,11 @@ var pageTables = []pageTable{
 		{groupLasting, "IDEM P16", "`IDEM`, pipelined"},
 		{groupLasting, "hold P16", "hold mode, pipelined"},
 		{groupLasting, "IDEM P16, twice as many more", "`IDEM`, pipelined, on to three million"},
-		{groupReplays, "random replays", "replays of random ones of these"},
+	}},
+	{"replays", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
+		{groupReplays, "recent", "recent results"},
+		{groupReplays, "old", "old results"},
+		{groupReplays, "old, after a burst", "old results, after a burst"},
 	}},
 	{"store", []column{{metricRSS, "resident memory, MB"}, {metricDisk, "files, MB"}, {metricWritten, "written to disk, MB"}, {metricSeconds, "seconds"}}, []pageRow{
 		{groupLasting, "greatest under load", "at most, under load"},
@@ -107,7 +119,7 @@ var pageTables = []pageTable{
 		{groupLeaderPort, "next write after SIGKILL", "next write after the leader is killed"},
 		{groupLeaderPort, "next write after SIGSTOP", "next write after the leader hangs"},
 	}},
-	{"gateway", []column{rateColumn, {metricKept, "× a bare proxy"}, {metricBeyondSyncs, "ms beyond two syncs"}}, []pageRow{
+	{"gateway", []column{rateColumn, {metricKept, "× a bare proxy"}, cpuColumn, {metricBeyondSyncs, "ms beyond two syncs"}}, []pageRow{
 		{groupGateway, "new requests", "new requests"},
 		{groupGateway, "new requests of new callers", "new requests, each from a new caller"},
 		{groupGateway, "new requests, on PostgreSQL", "new requests, on PostgreSQL"},
@@ -116,11 +128,12 @@ var pageTables = []pageTable{
 		{groupGateway, "requests that pass", "requests that need no key"},
 		{groupGateway, "new requests, 1 client", "new requests, 1 client"},
 	}},
-	{"inbox", []column{rateColumn, {metricKept, "× the route without an inbox"}, {metricP50, "p50, ms"}}, []pageRow{
+	{"inbox", []column{rateColumn, {metricKept, "× the route without an inbox"}, cpuColumn, {metricP50, "p50, ms"}}, []pageRow{
 		{groupInbox, "accepted, service down (goal: kept 1)", "accepted while the service is down"},
 		{groupInbox, "PostgreSQL: accepted, service down", "accepted while the service is down, on PostgreSQL"},
 		{groupInbox, "accepted and delivered (goal: kept 0.6)", "accepted and delivered"},
 		{groupInbox, "PostgreSQL: accepted and delivered", "accepted and delivered, on PostgreSQL"},
+		{groupInbox, "PostgreSQL: accepted and delivered, with marks", "the same with `upgrade-marks`"},
 		{groupInbox, "from the 200 to the delivery (goal: p50 10 ms)", "from the 200 to the delivery"},
 	}},
 }
@@ -187,7 +200,7 @@ func (g *Group) threaded() (names []string) {
 func (t pageTable) ratios(r *Report) (all []column) {
 	compared := slices.ContainsFunc(t.rows, func(w pageRow) bool { g := r.find(w); return slices.Contains(g.servers(), reference) })
 	for i, c := range t.columns {
-		if compared && (i == 0 || ratioWords[c.metric] != "") {
+		if compared && (i == 0 || ratioWords[c.metric] != "" || c == p99RangeColumn) {
 			all = append(all, c)
 		}
 	}
@@ -220,7 +233,7 @@ func (t pageTable) render(r *Report) string {
 		}
 		cells := []string{w.label}
 		for _, c := range t.columns {
-			cells = append(cells, g.medians(g.Rows[0], c.metric, c.heading[strings.LastIndex(c.heading, " ")+1:]))
+			cells = append(cells, c.cell(&g))
 		}
 		for _, c := range ratios {
 			cells = append(cells, ratioCell(g.toBest(c.metric)))

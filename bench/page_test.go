@@ -39,7 +39,7 @@ func TestRowsOfThePage(t *testing.T) {
 			rows = append(rows, m.rows...)
 		}
 		for _, c := range g.contests {
-			rows = append(rows, c.row)
+			rows = append(rows, c.rows...)
 		}
 		for _, w := range rows {
 			if r.wants(g, w) {

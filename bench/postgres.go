@@ -86,8 +86,7 @@ func (p *postgres) start(bin string) (err error) {
 	if err != nil {
 		return err
 	}
-	// The table is empty when the statements are planned, so the planner might not use the index.
-	return run("postgres", "-h", "127.0.0.1", "-p", p.port, "-k", "", "-c", "enable_seqscan=off")
+	return run("postgres", "-h", "127.0.0.1", "-p", p.port, "-k", "")
 }
 
 // unprivileged gives the files to another user if we are root, because PostgreSQL refuses to run as root.

@@ -3,19 +3,34 @@ package main
 import (
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hapaxkv/hapax/bench/load"
 )
 
-// replayRows ask for random ones of three times o.keys operations. Hapax has them in result files by then.
+// The rows of replayRows, in the order in which they are measured.
+const (
+	oldAfterBurst = iota
+	oldAtRest
+	recent
+)
+
+// replayRows ask for random ones of three times o.keys operations, which Hapax has in result files by then. Then they ask
+// for a few more that were stored just before.
 func replayRows() []contest {
-	return []contest{{row{name: "random replays"}, (*run).replaysInTurns}}
+	return []contest{{[]row{oldAfterBurst: {name: "old, after a burst"}, oldAtRest: {name: "old"}, recent: {name: "recent"}}, (*run).replaysInTurns}}
 }
 
-func (r *run) replaysInTurns() (names []string, results [][]figures, err error) {
-	var servers []*process
-	var stored []payments
+// replayer is a server with its operations.
+type replayer struct {
+	*process
+	all   payments
+	first uint64 // replays ask for the operations from this one on
+}
+
+func (r *run) replaysInTurns() (names []string, results [][][]figures, err error) {
+	var servers []*replayer
 	for _, c := range slices.Concat(r.all, r.peers) {
 		if c.name == floor { // it keeps nothing
 			continue
@@ -29,36 +44,68 @@ func (r *run) replaysInTurns() (names []string, results [][]figures, err error) 
 			return nil, nil, err
 		}
 		defer p.stop()
-		all := p.payments(retention)
-		if _, err := p.pay(all, 3*wholeBatches(r.keys), 16); err != nil {
+		s := &replayer{process: p, all: p.payments(retention)}
+		names, servers = append(names, c.name), append(servers, s)
+		// A server is frozen between its turns. Otherwise its background work would end early, and slow the others.
+		defer s.thaw()
+		if _, err := p.pay(s.all, 3*wholeBatches(r.keys), 16); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", c.name, err)
 		}
-		names, servers, stored = append(names, c.name), append(servers, p), append(stored, all)
+		time.Sleep(r.units(20))
+		s.freeze()
 	}
-	for _, p := range servers {
-		polls := 3
-		if p.isHapax() {
-			polls = quietPolls
+	results = make([][][]figures, recent+1)
+	for row, prepare := range []func(*replayer, options) error{oldAfterBurst: nil, oldAtRest: (*replayer).comeToRest, recent: (*replayer).storeMore} {
+		for _, s := range servers {
+			if prepare != nil {
+				s.thaw()
+				err = prepare(s, r.options)
+				s.freeze()
+			}
+			if err != nil {
+				return nil, nil, fmt.Errorf("%s: %w", s.name, err)
+			}
 		}
-		if _, err := p.settleFor(polls, r.options); err != nil {
-			return nil, nil, fmt.Errorf("%s: %w", p.name, err)
+		results[row], err = r.inTurns(names, func(n int) (figures, error) { return servers[n].replay(r.units(6)) })
+		if err != nil {
+			return nil, nil, err
 		}
 	}
-	results, err = r.inTurns(names, func(n int) (figures, error) { return servers[n].replay(stored[n], 4*r.seconds) })
-	return names, results, err
+	return names, results, nil
 }
 
-// replay asks for the results of random operations.
-func (p *process) replay(all payments, seconds float64) (figures, error) {
-	if err := p.cacheFiles(); err != nil {
+func (s *replayer) freeze() { syscall.Kill(s.pid, syscall.SIGSTOP) }
+func (s *replayer) thaw()   { syscall.Kill(s.pid, syscall.SIGCONT) }
+
+func (s *replayer) comeToRest(o options) error {
+	polls := 3
+	if s.isHapax() {
+		polls = quietPolls
+	}
+	_, err := s.settleFor(polls, o)
+	return err
+}
+
+// storeMore stores fewer results than Hapax keeps in memory.
+func (s *replayer) storeMore(o options) error {
+	s.first = s.begun
+	_, err := s.pay(s.all, wholeBatches(max(o.keys/100, 1)), 16)
+	return err
+}
+
+// replay asks a frozen server for the results of random operations.
+func (s *replayer) replay(duration time.Duration) (figures, error) {
+	if err := s.cacheFiles(); err != nil {
 		return nil, err
 	}
-	duration, completed := time.Duration(seconds*float64(time.Second)), p.replies(responseBytes).Completed
-	f, _, err := p.drive(load.Plan{Addr: p.addr(), Warmup: duration / 5, Duration: duration, Groups: []load.Group{{Clients: 50, New: func(i int) load.Source {
-		next := load.Uniform(int(p.begun), uint64(i))
+	s.thaw()
+	defer s.freeze()
+	completed := s.replies(responseBytes).Completed
+	f, _, err := s.drive(load.Plan{Addr: s.addr(), Warmup: duration / 5, Duration: duration, Groups: []load.Group{{Clients: 50, New: func(i int) load.Source {
+		next := load.Uniform(int(s.begun-s.first), uint64(i))
 		return func(b []byte) ([]byte, load.Want) {
-			n := next()
-			return all.pairs[n%responses].Begin.Append(b, n), completed
+			n := s.first + next()
+			return s.all.pairs[n%responses].Begin.Append(b, n), completed
 		}
 	}}}})
 	return figures{metricRate: f[metricRate], metricCPU: f[metricCPU], metricP99: f[metricP99]}, err

@@ -63,10 +63,10 @@ func (r *run) setUpsApart() (all []setUp) {
 }
 
 func replicationRows() []contest {
-	// By default, 16 units take 8 s.
 	of := func(name string, setUps func(*run) []setUp, units float64, pay func(*process, time.Duration) (figures, error)) contest {
-		return contest{row{name: name}, func(r *run) ([]string, [][]figures, error) {
-			return r.onSetUps(setUps(r), time.Duration(units*r.seconds*float64(time.Second)), pay)
+		return contest{[]row{{name: name}}, func(r *run) ([]string, [][][]figures, error) {
+			names, results, err := r.onSetUps(setUps(r), r.units(units), pay)
+			return names, [][][]figures{results}, err
 		}}
 	}
 	atFullLoad := func(pipeline int) func(*process, time.Duration) (figures, error) {

@@ -143,14 +143,16 @@ func (r *run) runGroup(g group) error {
 		}
 	}
 	for _, c := range g.contests {
-		if !r.wants(g, c.row) {
+		if !r.wants(g, c.rows[0]) {
 			continue
 		}
 		servers, results, err := c.run(r)
 		if err != nil {
-			return fmt.Errorf("%s: %w", c.row.name, err)
+			return fmt.Errorf("%s: %w", c.rows[0].name, err)
 		}
-		r.add(g, c.row, servers, results)
+		for i, w := range c.rows {
+			r.add(g, w, servers, results[i])
+		}
 	}
 	for _, f := range g.files {
 		if err := r.runImport(g, f); err != nil {
@@ -212,10 +214,10 @@ func (r *run) runAlone(g group, m measurement) error {
 	}
 	all, runs := r.all, 1
 	if g.ours {
-		all = all[:1]
+		all = slices.DeleteFunc(slices.Clone(all), func(c contender) bool { return !c.isHapax() })
 	}
 	switch g.name {
-	case groupLasting, groupOrdinary:
+	case groupLasting:
 		all, runs = slices.Concat(all, r.peers), r.runs
 	case groupMoves:
 		runs = r.runs

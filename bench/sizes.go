@@ -71,7 +71,7 @@ func (p *process) usedBytesOfOneKey() (float64, error) {
 // deliverTo sends events through a real gateway, whose store is p. That is slow, so they are a twentieth of o.keys.
 func (o options) deliverTo(p *process, upgradeMarks bool) (events int, err error) {
 	b := &inboxRun{options: o, program: filepath.Join(filepath.Dir(p.binary), "hapax"),
-		flags: []string{"--service=shop", fmt.Sprint("--upgrade-marks=", upgradeMarks)}, store: "redis://" + p.addr()}
+		flags: []string{"--service=shop"}, upgradeMarks: upgradeMarks, store: "redis://" + p.addr()}
 	b.service = httptest.NewServer(http.HandlerFunc(b.serve))
 	defer b.service.Close()
 	gateway, err := b.start(true, true)

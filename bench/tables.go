@@ -68,19 +68,23 @@ func ratioCell(s Sample) string {
 	return fmt.Sprintf("%.2f [%.2f–%.2f]", s.Median, s.Min, s.Max)
 }
 
-// medians has a dash for each server without the metric, and one when all are.
 func (g *Group) medians(load Row, metric, unit string) string {
 	by := 1.0
 	if unit == "MB" {
 		by = 1 << 20
 	}
+	return g.cell(load, metric, func(s Sample) string { return number(s.Median / by) })
+}
+
+// cell has a dash for each server without the metric, and one when all are.
+func (g *Group) cell(load Row, metric string, show func(Sample) string) string {
 	var cells []string
 	found := false
 	for _, server := range g.servers() {
 		text := "–"
 		for _, row := range g.Rows {
 			if s := row.Metrics[metric]; row.Server == server && row.Name == load.Name && len(s.All) > 0 {
-				text, found = number(s.Median/by), true
+				text, found = show(s), true
 			}
 		}
 		cells = append(cells, text)

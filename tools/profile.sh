@@ -16,7 +16,7 @@ run 'Lasting loads: hold P16' 0.5 400000
 run 'Lasting loads: hold, no pipeline' 0.5 60000
 run 'Lasting loads: three nodes P16' 0.5 100000
 run 'Replication: no pipeline, full' 0.1
-run 'Replays: random' 0.25 50000
+run 'Replays: old' 0.25 50000
 run 'Persistence off' 0.3
 run 'P16, 10k' 0.5
 run Scripts 1
