@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -24,7 +25,7 @@ func (p *Store) maintainOnce(ctx context.Context) (warnings []string) {
 	if err != nil {
 		return []string{"Cannot use PostgreSQL: " + err.Error()}
 	}
-	warnings = append(warnings, p.review(ctx)...)
+	warnings = slices.Concat(warnings, p.review(ctx), p.pool.naming.warnings())
 	if p.outdated.Load() != nil {
 		return warnings
 	}

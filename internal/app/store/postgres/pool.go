@@ -36,11 +36,13 @@ const (
 )
 
 // pool has the connections to PostgreSQL. Each statement may reach another backend, as behind PgBouncer in
-// transaction mode. So statements use no session state, and none is prepared under a name.
+// transaction mode. So statements use no session state, and pgx prepares none under a name. On a direct connection,
+// a namer does that.
 type pool struct {
 	database *Target
 	db       *sql.DB
 	size     int
+	naming   naming
 
 	afterConnect func(context.Context, *pgx.Conn) error // its error refuses a new connection; nil for none
 
@@ -51,7 +53,7 @@ type pool struct {
 }
 
 func newPool(d *Target) *pool {
-	p := &pool{database: d, size: d.poolSize}
+	p := &pool{database: d, size: d.poolSize, naming: naming{now: time.Now}}
 	p.db = sql.OpenDB(p)
 	p.db.SetConnMaxIdleTime(idleTime)
 	p.db.SetConnMaxLifetime(lifetime)
@@ -96,8 +98,10 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 			p.closeIdle()
 		}
 	}
+	var names *namer // of the last host that was tried
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
-		return pgproto3.NewFrontend(&replies{from: bufio.NewReaderSize(watchedReader{r, dead}, 8<<10)}, w)
+		names = &namer{from: bufio.NewReaderSize(watchedReader{r, dead}, 8<<10), to: w, naming: &p.naming}
+		return pgproto3.NewFrontend(&replies{from: bufio.NewReaderSize(names, 8<<10)}, names)
 	}
 	staysOpen := config.OnPgError
 	config.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
@@ -114,12 +118,13 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 	hosts, first := hostsOf(config), p.firstHost.Load()
 	setHosts(config, slices.Concat(hosts[first:], hosts[:first]))
 	began := time.Now()
-	conn, err := stdlib.GetConnector(*config, stdlib.OptionShouldPing(failsPing)).Connect(ctx)
+	replan := func(ctx context.Context, _ *pgx.Conn) error { return names.dropOldPlans(ctx) }
+	conn, err := stdlib.GetConnector(*config, stdlib.OptionShouldPing(failsPing), stdlib.OptionResetSession(replan)).Connect(ctx)
 	if pgconn.Timeout(err) && strings.Contains(err.Error(), "ValidateConnect") {
 		err = fmt.Errorf("%w. The login has worked, but no backend is free. If this is PgBouncer, set pool_mode = transaction", err)
 	}
-	if err == nil && p.afterConnect != nil {
-		err = p.afterConnect(ctx, conn.(*stdlib.Conn).Conn())
+	if err == nil {
+		err = p.setUp(ctx, conn.(*stdlib.Conn).Conn(), names)
 		if err != nil {
 			_, conn = conn.Close(), nil
 		}
@@ -130,6 +135,17 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 		p.firstHost.CompareAndSwap(first, (first+1)%int64(len(hosts)))
 	}
 	return conn, err
+}
+
+// setUp follows the login.
+func (p *pool) setUp(ctx context.Context, conn *pgx.Conn, names *namer) (err error) {
+	if !p.database.choosesExecMode() {
+		err = names.startIfDirect(ctx, conn.PgConn(), p.database.config.ConnectTimeout)
+	}
+	if err == nil && p.afterConnect != nil {
+		err = p.afterConnect(ctx, conn)
+	}
+	return err
 }
 
 // failsPing tries a connection that was idle. If it returns true, the connection is closed, and pgx discards it.

@@ -80,10 +80,21 @@ type lossyConn struct {
 	net.Conn
 	s      *scene
 	doomed atomic.Bool
+	named  sync.Map // the SQL for each name
 }
 
 func (c *lossyConn) Write(p []byte) (int, error) {
-	if text := c.s.drop.Load(); text != nil && bytes.Contains(p, []byte(*text)) && bytes.Contains(p, []byte("shop:")) {
+	statements := string(p)
+	for kind, body := range messages(p) {
+		switch fields := strings.SplitN(string(body), "\x00", 3); {
+		case kind == parseMessage && len(fields) == 3 && fields[0] != "":
+			c.named.Store(fields[0], fields[1])
+		case kind == bindMessage && len(fields) == 3:
+			text, _ := c.named.Load(fields[1])
+			statements += fmt.Sprint(text)
+		}
+	}
+	if text := c.s.drop.Load(); text != nil && strings.Contains(statements, *text) && bytes.Contains(p, []byte("shop:")) {
 		c.doomed.Store(c.s.drop.CompareAndSwap(text, nil))
 	}
 	return c.Conn.Write(p)

@@ -3,7 +3,6 @@ package postgres
 import (
 	"bufio"
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"io"
 	"os"
@@ -33,19 +32,18 @@ func (r *replies) Read(p []byte) (int, error) {
 }
 
 func (r *replies) nextMessage() error {
-	const headerBytes, noticeResponse, errorResponse = 5, 'N', 'E' // both responses have the same fields
 	header, err := r.from.Peek(headerBytes)
 	if err != nil {
 		return err
 	}
-	size := 1 + max(int(int32(binary.BigEndian.Uint32(header[1:]))), headerBytes-1) // pgx refuses a wrong length
+	size := messageBytes(header)
 	if header[0] == noticeResponse {
 		notice, err := r.from.Peek(min(size, r.from.Size()))
 		if err != nil {
 			return err
 		}
 		if bytes.Contains(notice, []byte("\x00VWARNING\x00")) && bytes.Contains(notice, []byte("\x00F"+syncRepFile+"\x00")) {
-			notice[0] = errorResponse
+			notice[0] = errorResponse // both have the same fields
 		}
 	}
 	r.leftBytes = size

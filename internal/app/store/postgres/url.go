@@ -146,13 +146,16 @@ func withoutURL(err error) error {
 // setDefaults sets what the URL leaves open.
 func (t *Target) setDefaults(c *pgx.ConnConfig) {
 	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 3*time.Second) // for each host, so that a request has time for the next
-	if !strings.Contains(t.url, "default_query_exec_mode=") {  // PgBouncer before 1.24 loses named statements by default
+	if !t.choosesExecMode() {                                  // PgBouncer before 1.24 loses named statements by default
 		c.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
 	if c.ValidateConnect == nil && !strings.Contains(t.url, "target_session_attrs=") && os.Getenv("PGTARGETSESSIONATTRS") == "" {
 		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
 	}
 }
+
+// choosesExecMode reports whether the URL says how statements are sent.
+func (t *Target) choosesExecMode() bool { return strings.Contains(t.url, "default_query_exec_mode=") }
 
 // takeOptions removes the parameters that are not for the server.
 func (t *Target) takeOptions() (err error) {
