@@ -13,6 +13,16 @@ import (
 // maxGroupedResultBytes keeps the time to send and compress a long result from other callers.
 const maxGroupedResultBytes = 16 << 10
 
+// call is the part of one caller in the statement of a group.
+type call struct {
+	q           *operation.Request
+	name, token string
+	result      []byte
+}
+
+// grouper tells each call the fence of its row.
+type grouper = Grouper[call, int64]
+
 // Grouped is Requests with group commit: concurrent claims share one statement, and so do concurrent results.
 // PostgreSQL needs much more CPU to plan and commit a statement than to write a row.
 //
@@ -32,7 +42,7 @@ func (r Requests) Grouped(limit time.Duration) Grouped {
 		write := func(ctx context.Context, conn *sql.Conn, calls []call) (map[string]int64, error) {
 			return r.On(conn).writeRows(ctx, text, arguments(calls))
 		}
-		return &grouper{db: r.db, write: write, limit: limit}
+		return NewGrouper(r.db, limit, write)
 	}
 	return Grouped{r, newGrouper(insertRows, claimColumns), newGrouper(acceptRows, resultColumns), newLockedRows(r.Table)}
 }
@@ -92,12 +102,12 @@ func (r Requests) share(ctx context.Context, in *grouper, c call, alone func(mis
 	if r.wasLocked || len(c.result) > maxGroupedResultBytes || len(c.name) > alwaysFitsBytes || strings.HasPrefix(c.name, digestPrefix) {
 		return 0, alone(false)
 	}
-	joined := in.join(c)
+	joined := in.join(c.name, c)
 	if joined == nil {
 		defer in.ended(1)
 		return 0, alone(false)
 	}
-	fence, sent, err := in.await(ctx, joined, c)
+	fence, sent, err := in.await(ctx, joined, c.name)
 	switch {
 	case fence != 0, !sent && (ctx.Err() != nil || operation.Unreached(err)):
 		return fence, err

@@ -53,6 +53,8 @@ func backlog(t *testing.T, url string) {
 		b.Put(id, fmt.Sprint(round))
 		_, err := s.Add(t.Context(), b.Route, storetest.Event(id))
 		require.NoError(t, err)
+		together := newGateway(t, s, b.Route).group(fmt.Sprint("a", id), fmt.Sprint("b", id), id)
+		require.Equal(t, []any{added, added, inbox.Waiting}, together())
 		b.Entry(id)
 		w := b.Worker("w")
 		w.EraseDelivered = true

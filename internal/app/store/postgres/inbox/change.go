@@ -105,10 +105,7 @@ func (c *change) flush() {
 		c.Queue(`DELETE FROM hapax_inbox_events WHERE route = $1 AND id = ANY ($2::bytea[])`, route, c.gone)
 	}
 	if c.lines != nil {
-		c.Queue(`
-UPDATE hapax_inbox_events SET due = received
-WHERE route = $1 AND due = 0 AND worker = '' AND id = ANY (ARRAY(
-	SELECT (SELECT id FROM hapax_inbox_events WHERE route = $1 AND line = l AND place > 0 ORDER BY place LIMIT 1) FROM unnest($2::bytea[]) l))`, route, c.lines)
+		advance(c.Batch, c.route, c.lines)
 	}
 	c.updated, c.erased, c.gone, c.lines = nil, nil, nil, nil
 }

@@ -122,3 +122,11 @@ WHERE e.route = $1 AND e.id = u.id`,
 		column(rows, func(r *row) string { return string(r.queue) }), column(rows, func(r *row) int64 { return r.due }),
 		column(rows, func(r *row) string { return r.worker }), column(rows, func(r *row) int64 { return r.turn }), column(rows, func(r *row) []byte { return r.progress }))
 }
+
+// advance queues the statement that puts the first event of each line into its queue. The lines must be locked.
+func advance(b *pgx.Batch, route string, lines [][]byte) {
+	b.Queue(`
+UPDATE hapax_inbox_events SET due = received
+WHERE route = $1 AND due = 0 AND worker = '' AND id = ANY (ARRAY(
+	SELECT (SELECT id FROM hapax_inbox_events WHERE route = $1 AND line = l AND place > 0 ORDER BY place LIMIT 1) FROM unnest($2::bytea[]) l))`, []byte(route), lines)
+}

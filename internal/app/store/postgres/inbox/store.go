@@ -5,7 +5,7 @@
 //
 // Locks are taken in this order, so there is no deadlock: the route, lines, rows of events, rows of counts. A line is
 // the waiting events with one value of order-by. Add does not lock the route, so that many events share one sync.
-// All other changes do, and only they lock more than one line.
+// All other changes do. Lines are locked in the order of their numbers, and new events are inserted in that of their ids.
 package pginbox
 
 import (
@@ -13,9 +13,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
 	"hash/crc32"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -37,6 +35,9 @@ type Store struct {
 	silenceLimit time.Duration // a session that sends nothing for this long within a transaction is ended
 	lookedMicro  atomic.Int64  // when this process has last looked for such sessions
 	lockSeen     sync.Map      // for the name of a route: when a turn last found one of its events locked
+
+	groupLimit, groupWait time.Duration // for the transaction of a group of new events, and for each lock in it
+	groupers              sync.Map      // for the name of a route: its *grouper
 }
 
 var _ inbox.Store = (*Store)(nil)
@@ -48,7 +49,7 @@ func New(db *sql.DB) *Store {
 
 // In is New for other tables. Each call asks for them before it takes a connection.
 func In(db *sql.DB, tables func(context.Context) (Tables, error)) *Store {
-	return &Store{db: db, tables: tables, silenceLimit: 10 * time.Second}
+	return &Store{db: db, tables: tables, silenceLimit: 10 * time.Second, groupLimit: groupLimit, groupWait: groupWait}
 }
 
 // connection sends statements to the tables of one inbox.
@@ -80,6 +81,10 @@ func (s *Store) withConn(ctx context.Context, use func(connection) error) error 
 		return err
 	}
 	defer pooled.Close()
+	return s.useConn(pooled, tables, use)
+}
+
+func (s *Store) useConn(pooled *sql.Conn, tables Tables, use func(connection) error) (err error) {
 	rawErr := pooled.Raw(func(raw any) error {
 		conn := raw.(*stdlib.Conn).Conn()
 		err = use(connection{conn, tables.qualified(), tables.Check, s.silenceLimit})
@@ -115,51 +120,13 @@ func (s *Store) commit(ctx context.Context, b *pgx.Batch) error {
 
 // lock queues the advisory locks with these numbers. 0 locks the route, and each other number some of its lines.
 func lock(b *pgx.Batch, route string, numbers ...int32) {
-	b.Queue(`SELECT pg_advisory_xact_lock($1::int, n) FROM unnest($2::int[]) n`, int32(lockKey(route)), numbers)
+	b.Queue(`SELECT pg_advisory_xact_lock($1::int, n) FROM unnest($2::int[]) n`, int32(lockKey(route)), slices.Sorted(slices.Values(numbers)))
 }
 
 func lockKey(route string) uint32 { return crc32.ChecksumIEEE([]byte("hapax-inbox " + route)) }
 
 // lineLock lets lines share locks, because PostgreSQL has room for only some thousand.
 func lineLock(line []byte) int32 { return 1 + int32(crc32.ChecksumIEEE(line)%256) }
-
-// countSlots is how many rows count the new events of a route. With one row, each event would wait for the sync of the last.
-const countSlots = 64
-
-// addSQL writes even for a duplicate, because only a write waits for a synchronous standby. The first copy of the event
-// may not have reached the standby yet. If we acknowledged the duplicate without waiting, a failover could lose the event.
-// It looks for the event first, because ON CONFLICT would wait for a transaction that has changed its row.
-const addSQL = `
-WITH added AS (
-	INSERT INTO hapax_inbox_events (id, route, state, received, line, place, queue, due, type, sender_id, body_bytes, request)
-	SELECT $2::bytea, $1::bytea, 'waiting', now, $3::bytea, CASE WHEN $3 = '' THEN 0 ELSE last + 1 END, $9::text, CASE WHEN last = 0 THEN now ELSE 0 END,
-		$4::bytea, $5::bytea, $6::bigint, $7::bytea
-	FROM (SELECT ` + nowMicro + ` AS now, coalesce((
-		SELECT place FROM hapax_inbox_events WHERE $3::bytea <> '' AND route = $1::bytea AND line = $3 AND place > 0 ORDER BY place DESC LIMIT 1), 0) AS last) t
-	WHERE NOT EXISTS (SELECT FROM hapax_inbox_events WHERE route = $1::bytea AND id = $2::bytea)
-	ON CONFLICT DO NOTHING RETURNING route
-)
-INSERT INTO hapax_inbox_counts AS c SELECT $1::bytea, 'waiting', $8::int, count(*) FROM added
-ON CONFLICT (route, name, slot) DO UPDATE SET events = c.events + excluded.events RETURNING EXISTS (SELECT FROM added)`
-
-// Add implements inbox.Store.
-func (s *Store) Add(ctx context.Context, route string, e *inbox.Event) (inbox.State, error) {
-	summary, line := e.Summary(), []byte(e.Order)
-	for {
-		b, added := begin(), false
-		if e.Order != "" {
-			lock(b, route, lineLock(line))
-		}
-		b.Queue(addSQL, []byte(route), []byte(e.ID), line, []byte(summary.Type), []byte(summary.SenderID), summary.BodyBytes, e.Encode(), 1+rand.IntN(countSlots), string(inbox.NewQueue(e.Lane()))).
-			QueryRow(func(r pgx.Row) error { return r.Scan(&added) })
-		if err := s.commit(ctx, b); err != nil || added {
-			return "", err
-		}
-		if known, err := s.StateOf(ctx, route, e.ID); !errors.Is(err, inbox.ErrNotFound) { // otherwise it was dropped just now
-			return known, err
-		}
-	}
-}
 
 // StateOf returns when the synchronous standby has the event, because the sender gets an acknowledgement for it.
 func (s *Store) StateOf(ctx context.Context, route, id string) (inbox.State, error) {
