@@ -28,6 +28,7 @@ func TestNames(t *testing.T) {
 	for name, test := range map[string]func(*scene){
 		"who_names": whoNames, "growing_tables": growingTables, "missed_pooler": missedPooler, "lost_names": lostNames,
 		"lost_in_batch": lostInBatch, "new_column_type": newColumnType, "many_statements": manyStatements, "inbox_suite": inboxSuite,
+		"backlog": backlog,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &scene{T: t, server: server, schema: name}
@@ -73,7 +74,6 @@ func deliver(b *storetest.Inbox, w *storetest.Worker, id string) {
 	require.Empty(b, w.Report(id, inbox.Delivered, 0).Take())
 }
 
-// reportsTheEndOnce also shows that each connection has stopped using names.
 func (s *scene) reportsTheEndOnce(p *Store, code string) {
 	s.Helper()
 	require.Regexp(s, "prepares no more statements.*"+code, fmt.Sprint(p.maintainOnce(s.Context())))
@@ -110,6 +110,22 @@ func inboxSuite(s *scene) {
 	require.False(s, p.pool.naming.ended.Load())
 }
 
+// blocksOfOneCall returns how many blocks of a table and its indexes a call uses on average. p has one connection.
+func (s *scene) blocksOfOneCall(p *Store, table string, call func()) int {
+	const rounds = 12 // PostgreSQL keeps a plan from the sixth use on
+	blocks := func() int {
+		_, err := p.db.Exec(`SELECT pg_stat_force_next_flush()`)
+		require.NoError(s, err)
+		return s.number(p, `SELECT heap_blks_read + heap_blks_hit + idx_blks_read + idx_blks_hit FROM pg_statio_user_tables
+			WHERE relid = '`+s.schema+"."+table+`'::regclass`)
+	}
+	before := blocks()
+	for range rounds {
+		call()
+	}
+	return (blocks() - before) / rounds
+}
+
 // The plans are made while the tables are empty, and no ANALYZE replaces them.
 func growingTables(s *scene) {
 	p := s.openAt(s.server.URL())
@@ -122,19 +138,7 @@ func growingTables(s *scene) {
 		"hapax_inbox_events": func() { deliver(b, w, fmt.Sprint(calls, ":line")) },
 	}
 	blocksOfOneCall := func(table string) int {
-		const rounds = 12 // PostgreSQL keeps a plan from the sixth use on
-		blocks := func() int {
-			_, err := p.db.Exec(`SELECT pg_stat_force_next_flush()`)
-			require.NoError(s, err)
-			return s.number(p, `SELECT heap_blks_read + heap_blks_hit + idx_blks_read + idx_blks_hit FROM pg_statio_user_tables
-				WHERE relid = 'growing_tables.`+table+`'::regclass`)
-		}
-		before := blocks()
-		for range rounds {
-			calls++
-			work[table]()
-		}
-		return (blocks() - before) / rounds
+		return s.blocksOfOneCall(p, table, func() { calls++; work[table]() })
 	}
 	for table := range work {
 		s.exec(`ALTER TABLE ` + table + ` SET (autovacuum_enabled = off); ANALYZE ` + table)
@@ -145,6 +149,7 @@ func growingTables(s *scene) {
 		s.exec(fmt.Sprintf(`INSERT INTO hapax_httpidem SELECT 'old' || n, 'accepted', 't', 1, 1, 9e12 + n, '' FROM generate_series(%[1]d, %[2]d) n;
 			INSERT INTO hapax_inbox_events (id, route, state, received, line, place, queue, due)
 			SELECT ('old' || n)::bytea, '%[3]s', 'delivered', n, '', 0, 'new', 0 FROM generate_series(%[1]d, %[2]d) n`, rows[0], rows[1], b.Route))
+		s.exec(`SELECT pg_stat_force_next_flush()`) // or these blocks would count for a call
 		passed.Add(int64(planLifetime))
 		for table, most := range map[string]int{"hapax_httpidem": 60, "hapax_inbox_events": 300} {
 			blocks := blocksOfOneCall(table)
@@ -341,4 +346,51 @@ func manyStatements(s *scene) {
 		require.True(s, bytes.Equal(large, echo))
 	}
 	require.False(s, p.pool.naming.ended.Load())
+}
+
+// A plan that is kept does not know its arguments. With a backlog, it must be as good as one that does.
+func backlog(s *scene) {
+	named, unnamed := s.openAt(s.server.URL()), s.openAt(s.server.URL(), "pool_max_conns=1", "default_query_exec_mode=cache_describe")
+	b := storetest.Open(s.T, named.Inbox())
+	// A third each is delivered, queued, and in one long line.
+	s.exec(fmt.Sprintf(`ALTER TABLE hapax_inbox_events SET (autovacuum_enabled = off);
+		INSERT INTO hapax_inbox_events (id, route, state, received, line, place, queue, due, request)
+		SELECT ('old' || n)::bytea, '%s', CASE n %% 3 WHEN 0 THEN 'delivered' ELSE 'waiting' END, 1e15 + n,
+			CASE n %% 3 WHEN 1 THEN '%s' ELSE '' END::bytea, CASE n %% 3 WHEN 1 THEN n ELSE 0 END, 'new',
+			CASE WHEN n %% 3 = 2 OR n = 1 THEN n ELSE 0 END, 'x'
+		FROM generate_series(1, 60000) n`, b.Route, inbox.OrderOf("x")))
+	s.exec(`SELECT pg_stat_force_next_flush()`) // or these blocks would count for a call
+	w, calls := b.Worker("w"), 0
+	for _, statistics := range []string{`SELECT`, `ANALYZE hapax_inbox_events`} {
+		s.exec(statistics)
+		for name, call := range map[string]func(){
+			"add": func() { b.Put(fmt.Sprint(calls), fmt.Sprint(calls, ":x")) },
+			"deliver": func() {
+				for _, id := range w.Take() {
+					w.Report(id, inbox.Delivered, 0)
+				}
+			},
+			"list": func() {
+				for _, f := range []inbox.Filter{{}, {State: inbox.Dead}, {NewestFirst: true}} {
+					_, _, err := b.List(s.Context(), b.Route, f, "", 100)
+					require.NoError(s, err)
+				}
+			},
+			"tidy": func() {
+				b.Status()
+				_, err := b.Tidy(s.Context(), b.Route, time.Since(time.UnixMicro(1e14)))
+				require.NoError(s, err)
+			},
+		} {
+			var blocks []int
+			for _, p := range []*Store{unnamed, named} {
+				b.Store = p.Inbox()
+				blocks = append(blocks, s.blocksOfOneCall(p, "hapax_inbox_events", func() { calls++; call() }))
+			}
+			s.Log(statistics, name, blocks)
+			if blocks[1] > 2*blocks[0]+50 {
+				s.Errorf("%s reads %d blocks in place of %d, after %s", name, blocks[1], blocks[0], statistics)
+			}
+		}
+	}
 }
