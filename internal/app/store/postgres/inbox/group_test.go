@@ -202,8 +202,8 @@ func oneIDTwice(s *scene) {
 
 // refuse makes PostgreSQL refuse some new events, but only at the commit, when it has returned their rows already.
 func (s *scene) refuse(condition string) (undo func()) {
-	require.NoError(s, s.uncommitted(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''a bad event''; END';
-		CREATE CONSTRAINT TRIGGER refuse AFTER INSERT ON hapax_inbox_events INITIALLY DEFERRED FOR EACH ROW WHEN (`+condition+`) EXECUTE FUNCTION refuse()`).Commit())
+	require.NoError(s, s.uncommitted(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN IF `+condition+` THEN RAISE 'a bad event'; END IF; RETURN NULL; END$$;
+		CREATE CONSTRAINT TRIGGER refuse AFTER INSERT ON hapax_inbox_events INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION refuse()`).Commit())
 	return func() { require.NoError(s, s.uncommitted(`DROP FUNCTION refuse CASCADE`).Commit()) }
 }
 
