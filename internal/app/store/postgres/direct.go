@@ -43,9 +43,13 @@ func (n *namer) startIfDirect(ctx context.Context, conn *pgconn.PgConn, limit ti
 	return nil // a server that refuses either step works without names
 }
 
+func (n *namer) hasOldPlans() bool {
+	return n.active() && n.naming.now().Sub(n.planned) >= planLifetime
+}
+
 // dropOldPlans precedes each use of a connection.
 func (n *namer) dropOldPlans(ctx context.Context) error {
-	if !n.active() || n.naming.now().Sub(n.planned) < planLifetime {
+	if !n.hasOldPlans() {
 		return nil
 	}
 	n.planned = n.naming.now()

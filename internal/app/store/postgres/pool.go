@@ -119,7 +119,8 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 	setHosts(config, slices.Concat(hosts[first:], hosts[:first]))
 	began := time.Now()
 	replan := func(ctx context.Context, _ *pgx.Conn) error { return names.dropOldPlans(ctx) }
-	conn, err := stdlib.GetConnector(*config, stdlib.OptionShouldPing(failsPing), stdlib.OptionResetSession(replan)).Connect(ctx)
+	ping := func(ctx context.Context, c stdlib.ShouldPingParams) bool { return failsPing(ctx, c, names) }
+	conn, err := stdlib.GetConnector(*config, stdlib.OptionShouldPing(ping), stdlib.OptionResetSession(replan)).Connect(ctx)
 	if pgconn.Timeout(err) && strings.Contains(err.Error(), "ValidateConnect") {
 		err = fmt.Errorf("%w. The login has worked, but no backend is free. If this is PgBouncer, set pool_mode = transaction", err)
 	}
@@ -150,12 +151,15 @@ func (p *pool) setUp(ctx context.Context, conn *pgx.Conn, names *namer) (err err
 
 // failsPing tries a connection that was idle. If it returns true, the connection is closed, and pgx discards it.
 // The ping of pgx would spend all the caller's time on a half-open connection.
-func failsPing(ctx context.Context, c stdlib.ShouldPingParams) bool {
+func failsPing(ctx context.Context, c stdlib.ShouldPingParams, names *namer) bool {
 	if c.IdleDuration <= pingAfter {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, pingLimit)
 	defer cancel()
+	if names.hasOldPlans() { // one round trip does both
+		return names.dropOldPlans(ctx) != nil
+	}
 	return c.Conn.Ping(ctx) != nil
 }
 
