@@ -63,7 +63,8 @@ func TestGatewayOnPostgresKilledAtEachStep(t *testing.T) {
 	t.Parallel()
 	pg := testserver.StartPostgres(t)
 	trap := newTrap(t, "unix", pg.Dir+"/.s.PGSQL.5432", map[string]string{"claim": "INSERT INTO", "accept": "SET state = 'accepted'"})
-	killAtEachStep(t, trap, "postgres://hapax@"+trap.addr+"/postgres?sslmode=disable", pg.URL(), func() { endLeasesInTable(t, pg) })
+	const unprepared = "default_query_exec_mode=cache_describe" // the trap needs the text of each statement
+	killAtEachStep(t, trap, "postgres://hapax@"+trap.addr+"/postgres?sslmode=disable&"+unprepared, pg.URL(), func() { endLeasesInTable(t, pg) })
 }
 
 func TestGatewaysOnPostgresKilledUnderLoad(t *testing.T) {
