@@ -15,6 +15,9 @@ import (
 // plan reads the whole table, or a whole index, so enable_seqscan = off is no cure.
 const planLifetime = time.Second
 
+// The SQLSTATE codes with which PostgreSQL refuses a prepared statement.
+const unknownStatement, duplicateStatement, notSupported = "26000", "42P05", "0A000"
+
 // naming decides whether the connections of a pool give names to their statements.
 type naming struct {
 	now        func() time.Time
@@ -61,9 +64,8 @@ func (n *namer) dropOldPlans(ctx context.Context) error {
 
 // endsAfter ends the naming if err would not have happened without names, and reports whether it is such an error.
 func (n *naming) endsAfter(err *pgconn.PgError) bool {
-	const missing, existsAlready, notSupported = "26000", "42P05", "0A000"
 	otherResultType := err.Code == notSupported && err.Routine == "RevalidateCachedQuery" // a column has a new type
-	if err.Code != missing && err.Code != existsAlready && !otherResultType {
+	if err.Code != unknownStatement && err.Code != duplicateStatement && !otherResultType {
 		return false
 	}
 	if n.ended.CompareAndSwap(false, true) {
@@ -78,6 +80,10 @@ func (n *naming) warnings() []string {
 	if cause == nil {
 		return nil
 	}
+	advice := "Behind a pooler, add default_query_exec_mode=cache_describe to the URL."
+	if cause.Code == notSupported {
+		advice = "A column of a table has a new type."
+	}
 	return []string{"This gateway prepares no more statements until it restarts, which costs PostgreSQL more CPU. " +
-		"Behind a pooler, add default_query_exec_mode=cache_describe to the URL. The cause: " + cause.Error()}
+		advice + " The cause: " + cause.Error()}
 }

@@ -321,7 +321,7 @@ func newColumnType(s *scene) {
 		s.pay(p, fmt.Sprint(i))
 		deliver(b, w, fmt.Sprint(i))
 	}
-	s.reportsTheEndOnce(p, "0A000")
+	s.reportsTheEndOnce(p, "has a new type.*0A000")
 	s.reportsTheEndOnce(q, "0A000")
 }
 
