@@ -404,6 +404,24 @@ func TestMoverNoticesWritesAndReplaysFromDisk(t *testing.T) {
 	}
 }
 
+func TestMoverTellsAStormFromOrdinaryReplays(t *testing.T) {
+	w := stored(t, 2)
+	w.checkpoints(2)
+	seesStorm := func(replays int, withinMilli int64) bool {
+		for range replays {
+			_, err := w.get("r0")
+			require.NoError(t, err)
+		}
+		w.clock.AdvanceMilli(withinMilli)
+		w.eng.Mover.Work(w.eng.Snapshots.Closed)
+		return w.eng.Mover.SeesStorm()
+	}
+	require.False(t, seesStorm(0, 1000) || seesStorm(999, 200) || seesStorm(1000, 300))
+	require.True(t, seesStorm(1000, 200))
+	require.True(t, seesStorm(0, 999))
+	require.False(t, seesStorm(0, 1))
+}
+
 func TestBusyServerKeepsALongerLog(t *testing.T) {
 	w := stored(t, 1)
 	w.checkpoints(2)

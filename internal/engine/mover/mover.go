@@ -90,11 +90,12 @@ func (m *Mover) Status() Status {
 	return Status{m.busy.Load(), m.hurries(), m.hasClients(), m.lacksSpace.Load(), m.batches.Load()}
 }
 
-// Work does all that is due. It pauses, unless memory would grow meanwhile, or there are no clients.
+// Work does all that is due. It pauses, unless memory would grow meanwhile, or there are no clients. One goroutine at
+// a time may call it.
 func (m *Mover) Work(stopped func() bool) {
 	m.lookForDeadFiles()
 	m.lookForClients()
-	t := throttle.New(m.o.Clock)
+	t := throttle.New(m.o.Clock).Yielding(m.SeesStorm)
 	hurries := func() bool { m.lookForClients(); return m.hurries() || m.pressed() || !m.hasClients() }
 	for !stopped() && m.Step() && !m.o.Inline {
 		t.Rest(hurries)

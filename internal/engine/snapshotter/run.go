@@ -113,6 +113,9 @@ func newRun(s *Scheduler, p plan, automatic bool) *run {
 	if !o.Inline && p.cause != cause.Shutdown {
 		r.throttle = throttle.New(o.Clock)
 	}
+	if p.cause == cause.Growth || p.cause == cause.Expired {
+		r.throttle = r.throttle.Yielding(o.Mover.SeesStorm)
+	}
 	r.step = r.begin
 	return r
 }

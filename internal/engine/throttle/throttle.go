@@ -15,6 +15,8 @@ import (
 const (
 	workNano = int64(250 * time.Microsecond)
 	mostRest = 10 * time.Millisecond // after a step that waited for the disk
+
+	stormFactor = 5 // see Yielding
 )
 
 // RestFactor returns how much longer a pause is than the work before it.
@@ -29,10 +31,17 @@ func RestFactor() int64 {
 type Throttle struct {
 	clock      *clock.Clock
 	restedNano int64
+	storm      func() bool
 }
 
 // New returns the throttle for work that begins now.
-func New(c *clock.Clock) Throttle { return Throttle{c, c.MonoNano()} }
+func New(c *clock.Clock) Throttle { return Throttle{clock: c, restedNano: c.MonoNano()} }
+
+// Yielding returns the throttle for work that nobody waits for. Its pauses are longer while storm returns true.
+func (t Throttle) Yielding(storm func() bool) Throttle {
+	t.storm = storm
+	return t
+}
 
 // Rest sleeps if it is time for a pause, unless hurries returns true.
 func (t *Throttle) Rest(hurries func() bool) {
@@ -44,7 +53,15 @@ func (t *Throttle) Rest(hurries func() bool) {
 		return
 	}
 	if !hurries() {
-		time.Sleep(min(time.Duration(worked*RestFactor()), mostRest))
+		time.Sleep(t.pause(worked))
 	}
 	t.restedNano = t.clock.MonoNano()
+}
+
+func (t *Throttle) pause(workedNano int64) time.Duration {
+	pause := min(time.Duration(workedNano*RestFactor()), mostRest)
+	if t.storm != nil && t.storm() {
+		return stormFactor * pause
+	}
+	return pause
 }
