@@ -33,11 +33,11 @@ func (d *Dir) ReadCached(buf []byte, ref Ref, key []byte) (value []byte, ok bool
 }
 
 // readCached is readStored, and asks for little more than the recent blocks had. Most have a quarter of firstReadBytes, and the
-// kernel would copy the rest from memory that is not in the processor's cache.
+// kernel would copy the rest from memory that is not in the processor's cache. But many with Quick have more than that.
 func (b *block) readCached(h *handle, offset uint32) error {
 	err := b.readStored((*cachedFile)(h), int64(offset), cmp.Or(b.usualBytes, firstReadBytes))
 	if err == nil {
-		b.usualBytes = min(max(len(b.stored)+len(b.stored)/8, b.usualBytes-b.usualBytes/64), firstReadBytes)
+		b.usualBytes = min(max(len(b.stored)+len(b.stored)/8, b.usualBytes-b.usualBytes/64), 2*firstReadBytes)
 	}
 	return err
 }
