@@ -18,7 +18,6 @@ run 'Lasting loads: three nodes P16' 0.5 100000
 run 'Replication: no pipeline, full' 0.1
 run 'Replays: old' 0.25 50000
 run 'Persistence off' 0.3
-run 'P16, 10k' 0.5
 run Scripts 1
 run 'return 1' 3
 run 'lock release' 4
