@@ -28,8 +28,9 @@ func (r *run) ordinaryInTurns() (names []string, results [][][]figures, err erro
 		}
 		defer p.stop()
 		names, servers = append(names, c.name), append(servers, p)
-		// The first files of Hapax's log grow fourfold, and each is filled with zeros. After these, they have their full size.
-		if _, err := p.pay(p.payments(retention), wholeBatches(max(r.keys/40, 1)), 16); err != nil {
+		// The first files of Hapax's log grow fourfold, and each is filled with zeros. After these, they have their full size,
+		// and the first results are on disk.
+		if _, err := p.pay(p.payments(retention), wholeBatches(max(r.keys/30, 1)), 16); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", c.name, err)
 		}
 		if err := p.endBackgroundWork(r.options); err != nil {
