@@ -18,6 +18,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+import pydantic
 import redis
 import redis.asyncio
 from released import import_release
@@ -47,12 +48,41 @@ RECEIPT = Receipt("ch_" + "7" * 24, True, [Line(f"sku-{n:04}", "a thing of some 
 VALUE = dataclasses.asdict(RECEIPT)
 
 
+@dataclasses.dataclass
+class PostponedReceipt:
+    """As with `from __future__ import annotations`."""
+
+    id: "str"
+    paid: "bool"
+    lines: "list[Line]"
+
+
+POSTPONED = PostponedReceipt(RECEIPT.id, RECEIPT.paid, RECEIPT.lines)
+
+
+class ReceiptModel(pydantic.BaseModel):
+    id: str
+    paid: bool
+    lines: list[Line]
+
+
+MODEL = ReceiptModel(**VALUE)
+
+
 def pay(operation: object) -> dict[str, Any]:
     return VALUE
 
 
 def pay_with_classes(operation: object) -> Receipt:
     return RECEIPT
+
+
+def pay_with_strings(operation: object) -> "PostponedReceipt":
+    return POSTPONED
+
+
+def pay_with_a_model(operation: object) -> ReceiptModel:
+    return MODEL
 
 
 def raw_claim() -> tuple[object, ...]:
@@ -106,6 +136,8 @@ async def main(url: str, packages: dict[str, ModuleType]) -> None:
     for name, calls, at_once in (
         ("a def", blocking(url, modules, pay), 1),
         ("with dataclasses", blocking(url, modules, pay_with_classes), 1),
+        ("with strings", blocking(url, modules, pay_with_strings), 1),
+        ("with a model", blocking(url, modules, pay_with_a_model), 1),
         (f"{AT_ONCE} at once", with_asyncio(url, modules), AT_ONCE),
     ):
         rounds = [[await cpu_s(call, at_once) for call in calls] for _ in range(ROUNDS)]
