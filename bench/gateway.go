@@ -125,7 +125,8 @@ func (l httpLoad) measure(o options, c contender) ([][]figures, error) {
 	return [][]figures{all[1:]}, nil
 }
 
-// httpDurations are those of a warm-up, which opens connections and stores what is replayed, and of the repetitions.
+// httpDurations returns how long each load runs. The first is a warm-up: it opens connections, and stores the responses
+// that are replayed.
 func (o options) httpDurations() []time.Duration {
 	return append([]time.Duration{o.units(2)}, slices.Repeat([]time.Duration{o.units(20)}, o.reps)...)
 }

@@ -51,7 +51,7 @@ func (r *run) replaysInTurns() (names []string, results [][][]figures, err error
 		if _, err := p.pay(s.all, 3*wholeBatches(r.keys), 16); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", c.name, err)
 		}
-		time.Sleep(r.units(20))
+		time.Sleep(r.units(20)) // the pause between the burst and its retries
 		s.freeze()
 	}
 	results = make([][][]figures, recent+1)

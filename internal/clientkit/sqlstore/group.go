@@ -32,7 +32,7 @@ type group[C, R any] struct {
 }
 
 // Grouper forms the groups for one kind of statement. While the database keeps up, there are none.
-// C is the part of one caller in the statement, and R is what it learns about its row.
+// C has the arguments of one caller, and R is the result for that caller's row.
 type Grouper[C, R any] struct {
 	db    *sql.DB
 	write func(context.Context, *sql.Conn, []C) (map[string]R, error)

@@ -9,7 +9,7 @@ const (
 	// clientsGoneNano is how long clients, or their storm, still count as present after the mover has last seen them.
 	clientsGoneNano = int64(time.Second)
 
-	// A storm of retries has a replay from a result file each stormGapNano, on average over stormLeastNano.
+	// 5,000 replays a second from result files count as a storm of retries. The rate is measured over stormLeastNano or more.
 	stormGapNano   = int64(time.Second / 5000)
 	stormLeastNano = int64(200 * time.Millisecond)
 )

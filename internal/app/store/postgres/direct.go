@@ -12,7 +12,7 @@ import (
 )
 
 // planLifetime is short, because PostgreSQL keeps a plan that it made for an empty table until the next ANALYZE. That
-// plan reads the whole table, or a whole index, so enable_seqscan = off is no cure.
+// plan reads the whole table. Turning enable_seqscan off does not help: it then reads a whole index.
 const planLifetime = time.Second
 
 // The SQLSTATE codes with which PostgreSQL refuses a prepared statement.

@@ -227,7 +227,7 @@ func missedPooler(s *scene) {
 	}
 }
 
-// Each kind of call is the first to find that the backend has lost the statements.
+// The backend loses its statements. The next call must succeed, whatever its kind.
 func lostNames(s *scene) {
 	for kind, call := range map[string]func(p *Store, name string){
 		"request": s.pay,

@@ -19,7 +19,7 @@ import (
 const (
 	// maxGroupedBytes keeps the time to send and compress a long event from the others.
 	maxGroupedBytes = 32 << 10
-	// groupLimit leaves the events of a group time to go on alone.
+	// groupLimit is the timeout of a group. It is short, so that its events still have time for a second try, each alone.
 	groupLimit = operation.DefaultTimeout / 5
 	// groupWait is far below deadlock_timeout. v0.8 locks lines in any order, and the group must then give way to its turn.
 	groupWait = 100 * time.Millisecond

@@ -88,7 +88,7 @@ func (s *scene) locking(order string) *sql.Tx {
 	return s.uncommitted(`SELECT pg_advisory_xact_lock($1::int, $2::int)`, int32(lockKey(s.Route)), lineLock([]byte(inbox.OrderOf(order))))
 }
 
-// deliverAll returns the events of each turn, until none is left.
+// deliverAll takes turns until no event is left, and returns the ids that each turn has delivered.
 func (s *scene) deliverAll() (turns [][]string) {
 	w := s.Worker("w")
 	for taken := w.Take(); len(taken) > 0; taken = w.Take() {
@@ -253,7 +253,7 @@ func callersLeave(s *scene) {
 	require.Equal(s, [][]string{{"late", "stays"}}, s.deliverAll())
 }
 
-// deafConn breaks in place of the next reply to a commit.
+// deafConn loses the reply to the next commit, and fails the read.
 type deafConn struct {
 	net.Conn
 	armed *atomic.Bool
