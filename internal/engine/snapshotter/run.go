@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
+	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
@@ -110,14 +111,23 @@ func newRun(s *Scheduler, p plan, automatic bool) *run {
 	for db := range o.Store.Databases() {
 		r.keysTotal += o.Store.DBStats(db).Keys
 	}
-	if !o.Inline && p.cause != cause.Shutdown {
-		r.throttle = throttle.New(o.Clock)
-	}
-	if p.cause == cause.Growth || p.cause == cause.Expired {
-		r.throttle = r.throttle.Yielding(o.Mover.SeesStorm)
+	if !o.Inline {
+		r.throttle = throttleFor(p.cause, o.Clock, o.Mover.SeesStorm)
 	}
 	r.step = r.begin
 	return r
+}
+
+// throttleFor returns the pauses of a snapshot. Only one that nobody waits for gives way to a storm of retries.
+func throttleFor(why cause.Cause, c *clock.Clock, storm func() bool) throttle.Throttle {
+	switch why {
+	case cause.Shutdown:
+		return throttle.Throttle{}
+	case cause.Growth, cause.Expired:
+		return throttle.New(c).Yielding(storm)
+	default:
+		return throttle.New(c)
+	}
 }
 
 // toEnd does all steps.
