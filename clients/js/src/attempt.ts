@@ -13,7 +13,7 @@ import {
 import { type Ending, Machine, type Outcome, type Step } from './machine.js';
 import { ask } from './reconciler.js';
 import { claimRetentionMs, detailsOf, type OperationOptions } from './settings.js';
-import { forget, logLoss, remember, type Unstored } from './shutdown.js';
+import { type Drainable, forget, logLoss, remember, type Unstored } from './shutdown.js';
 import type { Answer, Call, Finding, Store } from './store.js';
 import { encodeDone, Reason } from './stored.js';
 
@@ -42,7 +42,7 @@ export type Refusal =
   | { state: 'done'; result?: Buffer };
 
 /** What an attempt needs from the runner that has started it. */
-export interface Host {
+export interface Host extends Drainable {
   readonly store: Store;
   readonly clock: Clock;
   backlogBytes: number;

@@ -5,7 +5,7 @@ import { runFingerprint } from './digest.js';
 import { execute, functionOptionNames, type FunctionOptions, functionOptionsOf, replay } from './execute.js';
 import type { RedisLike } from './library.js';
 import { checkKey } from './lost-id.js';
-import { checkFunction } from './options.js';
+import { checkBooleans, checkFunction } from './options.js';
 import { checkReconcile, type Reconcile } from './reconciler.js';
 import { Runner } from './runner.js';
 import { ServerStore } from './server-store.js';
@@ -19,6 +19,11 @@ export interface ClientOptions<S extends Serializer | undefined = undefined> ext
    * @example serializer: superjson
    */
   serializer?: S;
+  /**
+   * A shutdown waits up to 20 seconds for results that are not stored yet. With false it does not, and Hapax listens
+   * for no signal. A retry may then run the work again, or find the outcome unknown. Default: true.
+   */
+  drainAtExit?: boolean;
 }
 
 export interface RunOptions extends Settings, FunctionOptions {
@@ -78,11 +83,12 @@ export class Client<S extends Serializer | undefined = undefined> extends Comman
         'reconcile belongs to the options of run, of the middleware or of a job, not to those of the Client',
       );
     }
-    this.settings = withSettings(defaults, options, [...settingNames, 'serializer']);
+    this.settings = withSettings(defaults, options, [...settingNames, 'serializer', 'drainAtExit']);
+    checkBooleans(options, 'drainAtExit');
     checkSerializer(options.serializer);
     this.serializer = options.serializer as S;
     const { hapaxClock: clock = systemClock } = redis as { hapaxClock?: Clock }; // of a MemoryStore
-    this.runner = new Runner(new ServerStore(this.connection, clock), clock);
+    this.runner = new Runner(new ServerStore(this.connection, clock), clock, options.drainAtExit ?? true);
   }
 
   /** Runs `fn` once for this key. Every call, also the first, gets its value after a round trip through the serializer. */

@@ -18,7 +18,7 @@ import { type Ending, watchHandler } from './http/nest-handler.js';
 import { toHeaderMap } from './http/node.js';
 import { checkHttpOptions, type HttpOptions } from './http/options.js';
 import { warnOnce } from './options.js';
-import { drainAtClose } from './shutdown.js';
+import { type Drainable, drainAtClose } from './shutdown.js';
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- as in NestJS, because guards add their own properties
 type AnyRequest = any;
@@ -58,7 +58,7 @@ const skipsOuter = (routeOrController: object): boolean => metadata.getMetadata(
  */
 export class IdempotencyInterceptor<R = AnyRequest> implements NestInterceptor {
   private readonly guard: Guard<PlatformRequest>;
-  private readonly runner: object;
+  private readonly runner: Drainable;
 
   constructor(client: AnyClient, options: HttpOptions<R>) {
     checkHttpOptions(options, true);

@@ -1,6 +1,6 @@
 import { Attempt, type Host, type Refusal, whyUnavailable } from './attempt.js';
 import { writeCause } from './cause.js';
-import { type Clock, sleep, systemClock, within } from './clock.js';
+import { type Clock, sleep, within } from './clock.js';
 import { StoreUnavailableError } from './errors.js';
 import { detailsOf, type OperationOptions } from './settings.js';
 import { isEnding } from './shutdown.js';
@@ -32,7 +32,8 @@ export class Runner implements Host {
 
   constructor(
     readonly store: Store & Notes,
-    readonly clock: Clock = systemClock,
+    readonly clock: Clock,
+    readonly drainAtExit: boolean,
   ) {}
 
   get isShuttingDown(): boolean {

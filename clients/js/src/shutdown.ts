@@ -4,9 +4,14 @@ import { setImmediate } from 'node:timers/promises';
 import { sleep, systemClock } from './clock.js';
 import { warn } from './options.js';
 
+export interface Drainable {
+  /** If false, no shutdown waits for its attempts. */
+  readonly drainAtExit: boolean;
+}
+
 /** An attempt that has ended, and still has to update the store. */
 export interface Unstored {
-  readonly runner: object;
+  readonly runner: Drainable;
   readonly key: string;
   readonly hasResult: boolean;
   /** A shutdown has given up on it, and has said so. */
@@ -22,6 +27,7 @@ const quietMs = 1000;
 const signals = ['SIGTERM', 'SIGINT'] as const;
 
 const unstored = new Set<Unstored>();
+const awaited = (): Unstored[] => [...unstored].filter((entry) => entry.runner.drainAtExit);
 /** Those whose callers have their answer. Only they make us listen for signals, so the usual path never does. */
 const backlog = new Set<Unstored>();
 let logsAtExit = false;
@@ -35,7 +41,7 @@ export function remember(entry: Unstored, isInBacklog: boolean): void {
   if (!logsAtExit) process.on('exit', () => unstored.forEach((left) => logLoss(left, logNow)));
   logsAtExit = true;
   unstored.add(entry);
-  if (isInBacklog && backlog.add(entry).size === 1) listen();
+  if (isInBacklog && entry.runner.drainAtExit && backlog.add(entry).size === 1) listen();
 }
 
 export function forget(entry: Unstored): void {
@@ -55,8 +61,8 @@ export function logLoss(entry: Unstored, log = warn): void {
 }
 
 /** Waits for what the runner has to store now, and logs what is left. No later hook of a shutdown waits for that again. */
-export async function drainAtClose(runner: object, limitMs = drainLimitMs, key?: string): Promise<void> {
-  const own = [...unstored].filter((entry) => entry.runner === runner && entry.key === (key ?? entry.key));
+export async function drainAtClose(runner: Drainable, limitMs = drainLimitMs, key?: string): Promise<void> {
+  const own = awaited().filter((entry) => entry.runner === runner && entry.key === (key ?? entry.key));
   if (own.length === 0) return;
   await drain(() => own.filter((entry) => unstored.has(entry)), limitMs, warn);
   await setImmediate(); // Node prints a warning in the next tick, and the caller may exit at once
@@ -64,9 +70,9 @@ export async function drainAtClose(runner: object, limitMs = drainLimitMs, key?:
 
 /** Calls `end` when all results are stored or the time is over, and at once if there are none. */
 export function endAfterDrain(end: () => void): void {
-  if (unstored.size === 0) return end();
+  if (awaited().length === 0) return end();
   // The first process of a container survives a signal, and must then serve again.
-  ending ??= drain(() => [...unstored], drainLimitMs, logNow).then(() => (ending = undefined));
+  ending ??= drain(awaited, drainLimitMs, logNow).then(() => (ending = undefined));
   void ending.then(end);
 }
 

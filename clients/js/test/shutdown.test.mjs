@@ -9,11 +9,12 @@ const server = await startServer();
 after(server.stop);
 
 /** Starts a program of stopping.mjs, cuts its store off after the work, and sends it SIGTERM. */
-async function stop(t, kind) {
+async function stop(t, kind, drainAtExit) {
   const [proxy, clockFile] = [await startProxy(t, server.port), `${tempDir()}/clock`];
   writeFileSync(clockFile, '');
   const cut = proxy.drop('ACCEPT', 'request', proxy.cut);
-  const STOPPING = JSON.stringify({ kind, name: newKey(), storePort: proxy.port, brokerPort: server.port, clockFile });
+  const ports = { storePort: proxy.port, brokerPort: server.port };
+  const STOPPING = JSON.stringify({ kind, name: newKey(), ...ports, clockFile, drainAtExit });
   const program = start(process.execPath, [`${root}clients/js/test/testdata/stopping.mjs`], { env: { STOPPING } });
   t.after(program.kill);
   const ended = once(program.child, 'close');
@@ -52,12 +53,21 @@ describe('a shutdown', { concurrency: 3 }, () => {
       await ended;
     });
   }
+
+  for (const kind of ['BullMQ', ...sandboxes, 'Fastify', 'NestJS', 'Express']) {
+    test(`${kind} does not wait with drainAtExit: false`, async (t) => {
+      const { ended, says } = await stop(t, kind, false);
+      const [code, signal] = await ended; // the program's clock stands still, so a wait would never end
+      assert.equal(signal ?? code, kind === 'Express' ? 'SIGTERM' : 0);
+      if (kind === 'Fastify') await says(new RegExp(lost));
+    });
+  }
 });
 
 test('a signal ends the process also if the last result is stored in the same turn of the event loop', async () => {
   const script = `
     const { remember, forget } = await import('${root}clients/js/dist/shutdown.js');
-    const entry = { runner: {}, key: 'k', hasResult: true };
+    const entry = { runner: { drainAtExit: true }, key: 'k', hasResult: true };
     remember(entry, true);
     process.kill(process.pid, 'SIGTERM');
     forget(entry);

@@ -40,6 +40,13 @@ def forked_child():
 def spawned_child():
     multiprocessing.get_context("spawn").Process(target=script).start()
 
+def hasty_script():
+    hapax.Client(redis.Redis(**WHERE), timeout=60, drain_at_exit=False).run(KEY, lambda op: 7)
+
+def hasty_async_script():
+    hasty = hapax.AsyncClient(redis.asyncio.Redis(**WHERE), timeout=60, drain_at_exit=False)
+    asyncio.run(hasty.run(KEY, lambda op: 7))
+
 def raising_script():
     client.run(KEY, lambda op: 1 / 0)
 
@@ -120,6 +127,18 @@ def wait_for_refusal(proxy):
 @pytest.mark.parametrize("kind", ["script", "async_script", "forked_child", "spawned_child"])
 def test_a_script(start, is_stored_at_the_end, kind):
     assert is_stored_at_the_end(start("program.py", kind))
+
+
+@pytest.mark.parametrize("kind", ["hasty_script", "hasty_async_script"])
+def test_without_drain_at_exit_a_script_only_logs_the_key(start, tmp_path, key, kind):
+    start("program.py", kind).wait(TIMEOUT)
+    log = (tmp_path / "log").read_text()
+    assert "waits up to" not in log and f"The process ends before the result of 'hapax:{key}' is stored" in log
+
+
+def test_drain_at_exit_is_not_text(db):
+    with pytest.raises(TypeError, match="drain_at_exit must be True or False"):
+        hapax.Client(db, drain_at_exit="false")
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import { Client } from '@hapaxkv/client';
 import { idempotent } from '@hapaxkv/client/bullmq';
 import { Redis } from 'ioredis';
 
-const { kind, name, storePort, brokerPort, clockFile } = JSON.parse(process.env.STOPPING);
+const { kind, name, storePort, brokerPort, clockFile, drainAtExit } = JSON.parse(process.env.STOPPING);
 const host = '127.0.0.1';
 const file = fileURLToPath(import.meta.url);
 
@@ -14,7 +14,7 @@ const file = fileURLToPath(import.meta.url);
 performance.now = () => statSync(clockFile).size * 250;
 
 const redis = new Redis(storePort, host).on('error', () => {});
-const client = new Client(redis, { leaseMs: 3_600_000, storeTimeoutMs: 60_000 });
+const client = new Client(redis, { leaseMs: 3_600_000, storeTimeoutMs: 60_000, drainAtExit });
 const http = { scope: () => 'alice', onError() {} };
 const pay = () => 'paid';
 

@@ -93,6 +93,8 @@ class Client:
         prefix: Begins the keys of `run` in the server.
         timeout: Limits the wait for a reply, and the time for which a call is retried, also across a change of the
             leader. The default is 5 seconds.
+        drain_at_exit: A process that ends waits up to 25 seconds for results that are not stored yet. With False, it
+            only logs their keys, and a retry may run the work again or find the outcome unknown.
     """
 
     def __init__(
@@ -101,10 +103,11 @@ class Client:
         *,
         prefix: str = DEFAULT_PREFIX,
         timeout: Seconds = DEFAULT_TIMEOUT,
+        drain_at_exit: bool = True,
     ) -> None:
         if asyncio_client(redis):
             raise TypeError("this client is of redis.asyncio: use hapax.AsyncClient")
-        self._commands = Commands(redis, prefix, timeout)
+        self._commands = Commands(redis, prefix, timeout, drain_at_exit)
         self._runs = Runs()
         self._sweep = Sweep(self._commands)
 
@@ -304,10 +307,11 @@ class AsyncClient(Commands):
         *,
         prefix: str = DEFAULT_PREFIX,
         timeout: Seconds = DEFAULT_TIMEOUT,
+        drain_at_exit: bool = True,
     ) -> None:
         if not asyncio_client(redis):
             raise TypeError("this client is not of redis.asyncio: use hapax.Client")
-        super().__init__(redis, prefix, timeout)
+        super().__init__(redis, prefix, timeout, drain_at_exit)
         self._runs = Runs()
 
     @overload

@@ -61,13 +61,16 @@ substitutes: list[Callable[[Backend], Backend]] = []
 class Commands:
     """Keys are used as they are, without the prefix. An error of the server raises redis.ResponseError."""
 
-    def __init__(self, redis: Any, prefix: str, timeout: Seconds) -> None:
+    def __init__(self, redis: Any, prefix: str, timeout: Seconds, drain_at_exit: bool) -> None:
         if not seconds(timeout) > 0:
             raise ValueError(f"timeout must be positive, not {timeout!r}")
         if not isinstance(prefix, str):
             raise TypeError(f"prefix must be text, not {prefix!r}")
+        if not isinstance(drain_at_exit, bool):  # the text "false" would count as True
+            raise TypeError(f"drain_at_exit must be True or False, not {drain_at_exit!r}")
         self.prefix = prefix
         self._own_backend = Backend.on(Connection(redis, seconds(timeout)))
+        self._own_backend.runner.drain_at_exit = drain_at_exit
         self._encoder = redis.get_encoder()
 
     @property
@@ -111,8 +114,8 @@ class Commands:
         Return False if `timeout` has passed first. It does not keep new operations from beginning, but a retry that
         waits for the owner of an ended lease gets InProgress.
 
-        Without this call, a process that ends normally waits up to 25 seconds for its results, and logs the key of each
-        that is left. A process that a signal or `os._exit` ends cannot do that.
+        Without this call, a process that ends normally waits up to 25 seconds for its results, unless `drain_at_exit`
+        is False. It logs the key of each that is left. A process that a signal or `os._exit` ends can do neither.
         """
         if not seconds(timeout) >= 0:
             raise ValueError(f"timeout must be 0 or more, not {timeout!r}")

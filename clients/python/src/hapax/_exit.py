@@ -29,16 +29,16 @@ class _Unsent:
     key: str  # empty for a note, whose loss needs no action
     has_result: bool
     is_claim: bool  # its reply was lost, and no work has begun
-    waits: bool = True
+    waits: bool
 
 
 _unsent: dict[object, _Unsent] = {}  # each change is one step, so threads need no lock
 
 
-def add(owner: object, key: str = "", has_result: bool = False, is_claim: bool = False) -> None:
-    """Say that a thread is trying to send a call, until `discard`."""
+def add(owner: object, key: str = "", *, waits: bool, has_result: bool = False, is_claim: bool = False) -> None:
+    """Say that a thread is trying to send a call, until `discard`. Without `waits`, the process only logs its key."""
     _install(pid := os.getpid())
-    _unsent.setdefault(owner, _Unsent(pid, key, has_result, is_claim))
+    _unsent.setdefault(owner, _Unsent(pid, key, has_result, is_claim, waits))
 
 
 def discard(owner: object) -> None:

@@ -87,6 +87,7 @@ class Runner:
     ) -> None:
         self.store, self.timeout_ms, self.is_async = store, timeout_ms, is_async
         self.shutdowns = 0
+        self.drain_at_exit = True
         self.background_limit_ms = max(timeout_ms, QUIET_CALL_LIMIT_MS)  # of one call
         self._thread_context, self._group_of = thread_context, group_of
         self._processes: dict[int, _Process] = {}
@@ -314,7 +315,7 @@ class Attempt:
             _exit.discard(send)
 
         runner.process.noting.add(self)
-        _exit.add(send)
+        _exit.add(send, waits=runner.drain_at_exit)
         try:
             runner.process.renewer.add(
                 Job(send, _clock.now_ms(), key=self.spec.key, limit_ms=runner.background_limit_ms)
@@ -381,7 +382,8 @@ class Attempt:
         if self._machine.in_backlog:
             process.backlog_bytes[self] = _CALL_BYTES + len(self._result)
             process.active.add(self)
-            _exit.add(self, self.spec.key, has_result=bool(self._result), is_claim=not self.ended)
+            waits = self._runner.drain_at_exit
+            _exit.add(self, self.spec.key, waits=waits, has_result=bool(self._result), is_claim=not self.ended)
         else:
             _exit.discard(self)
             process.backlog_bytes.pop(self, None)
