@@ -20,8 +20,8 @@ export interface ClientOptions<S extends Serializer | undefined = undefined> ext
    */
   serializer?: S;
   /**
-   * A shutdown waits up to 20 seconds for results that are not stored yet. With false it does not, and Hapax listens
-   * for no signal. A retry may then run the work again, or find the outcome unknown. Default: true.
+   * A shutdown waits up to 20 seconds for results that are not stored yet. With false it does not, so a retry may run
+   * the work again or find the outcome unknown. An unhandled SIGTERM then logs no key. Default: true.
    */
   drainAtExit?: boolean;
 }
