@@ -161,8 +161,9 @@ func (w *witness) ending(h http.Handler) {
 	time.Sleep(10 * time.Second) // the grace period begins with the store's first answer
 	for key, op := range w.ops {
 		got := w.send(w.Context(), h, key, op.payload)
-		assert.Empty(w, got.Header.Get("Retry-After"), "operation %s has no end", key)
-		unknown := strings.Contains(bodyOf(w, got), httpop.OutcomeUnknown.Name)
+		body := bodyOf(w, got)
+		assert.Empty(w, got.Header.Get("Retry-After"), "operation %s has no end: %s", key, body)
+		unknown := strings.Contains(body, httpop.OutcomeUnknown.Name)
 		assert.Equal(w, w.in == operation.Hold && op.aborted, unknown, "operation %s has an unknown outcome", key)
 	}
 }
