@@ -161,6 +161,12 @@ func (w *witness) ending(h http.Handler) {
 	time.Sleep(10 * time.Second) // the grace period begins with the store's first answer
 	for key, op := range w.ops {
 		got := w.send(w.Context(), h, key, op.payload)
+		// After two dead owners, the store holds back the attempt that has waited, and answers the next one. A late copy of
+		// a claim renews a failed owner's lease, and so makes it look dead.
+		if got.StatusCode == http.StatusConflict && got.Header.Get("Retry-After") != "" {
+			w.Logf("operation %s was held back", key)
+			got = w.send(w.Context(), h, key, op.payload)
+		}
 		body := bodyOf(w, got)
 		assert.Empty(w, got.Header.Get("Retry-After"), "operation %s has no end: %s", key, body)
 		unknown := strings.Contains(body, httpop.OutcomeUnknown.Name)
