@@ -160,17 +160,18 @@ func (w *witness) ending(h http.Handler) {
 	w.send(w.Context(), h, "after-the-faults", "a")
 	time.Sleep(10 * time.Second) // the grace period begins with the store's first answer
 	for key, op := range w.ops {
+		began, failed := time.Now(), w.in == operation.Hold && op.aborted
 		got := w.send(w.Context(), h, key, op.payload)
-		// After two dead owners, the store holds back the attempt that has waited, and answers the next one. A late copy of
-		// a claim renews a failed owner's lease, and so makes it look dead.
-		if got.StatusCode == http.StatusConflict && got.Header.Get("Retry-After") != "" {
+		// A late copy of a claim can renew the lease of a failed owner. The retry then waits for the whole grace period, and
+		// may still get 409: see "After two dead owners" in docs/internals/commands.md. The next retry must get the outcome.
+		if failed && time.Since(began) >= 10*time.Second && got.Header.Get("Retry-After") != "" && got.StatusCode == 409 {
 			w.Logf("operation %s was held back", key)
 			got = w.send(w.Context(), h, key, op.payload)
 		}
 		body := bodyOf(w, got)
 		assert.Empty(w, got.Header.Get("Retry-After"), "operation %s has no end: %s", key, body)
 		unknown := strings.Contains(body, httpop.OutcomeUnknown.Name)
-		assert.Equal(w, w.in == operation.Hold && op.aborted, unknown, "operation %s has an unknown outcome", key)
+		assert.Equal(w, failed, unknown, "operation %s has an unknown outcome", key)
 	}
 }
 
