@@ -118,7 +118,7 @@ func newRun(s *Scheduler, p plan, automatic bool) *run {
 	return r
 }
 
-// throttleFor returns the pauses of a snapshot. Only one that nobody waits for gives way to a storm of retries.
+// throttleFor decides how a snapshot pauses. If nobody waits for the snapshot, it pauses longer during a storm of retries.
 func throttleFor(why cause.Cause, c *clock.Clock, storm func() bool) throttle.Throttle {
 	switch why {
 	case cause.Shutdown:
