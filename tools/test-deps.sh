@@ -59,9 +59,9 @@ need_python() { python3 -c 'import ensurepip' 2>/dev/null || debian+=(python3-ve
 
 need_node() {
 	has openssl || debian+=(openssl) # for the certificates of the libraries' tests
-	# Debian's Node is older than the 20.12 that the client library needs, and its npm runs with no other.
-	if ! has npm || ! node -e 'process.exit(require("node:crypto").hash ? 0 : 1)' 2>/dev/null; then
-		forge+=("nodejs=22 node node" "nodejs=22 npm npm")
+	# A Node before 22 gets no more fixes. Debian's is one of them, and its npm runs with no other.
+	if ! has npm || ! node -e 'process.exit(parseInt(process.versions.node) >= 22 ? 0 : 1)' 2>/dev/null; then
+		forge+=("nodejs=24 node node" "nodejs=24 npm npm" "nodejs=24 npx npx")
 	fi
 }
 
