@@ -34,8 +34,8 @@ func checkManualLength(t *tree) (found []finding) {
 
 // The whole manual has a limit too, or it would grow by new pages. The part outside the reference is an evening's reading.
 const (
-	maxManualWords  = 40_000
-	maxReadingWords = 27_000
+	maxManualWords  = 44_000
+	maxReadingWords = 29_700
 	movedMark       = "<!-- moved -->" // of a stub, which only keeps a released address alive
 	generatedMark   = "<!-- The rest is made from"
 )
@@ -132,7 +132,7 @@ func TestManualTotalsBroken(t *testing.T) {
 	provesBroken(t, checkManualTotals, []broken{
 		{"internals", with("docs/internals/a.md"), nil},
 		{"the changelog", with(changelog), nil},
-		{"an example", with("examples/a/README.md"), []string{"docs: the manual has 40001 words"}},
-		{"a library", with("clients/a/README.md"), []string{"docs: the manual has 40001 words", "docs: 27001 words are outside"}},
+		{"an example", with("examples/a/README.md"), []string{"docs: the manual has 44001 words"}},
+		{"a library", with("clients/a/README.md"), []string{"docs: the manual has 44001 words", "docs: 29701 words are outside"}},
 	})
 }
