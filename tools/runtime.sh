@@ -13,7 +13,13 @@ if [ "$version" = latest ]; then
 	version=$(date +%F)
 fi
 
-prefix=$("$tools/test-cache.sh")/runtimes/$package-$version
+cache=$("$tools/test-cache.sh")
+# PostgreSQL refuses to run as root. So the tests run it as another user, who cannot enter the home directory of root.
+if [ "$package" = postgresql ] && [ "$(id -u)" -eq 0 ]; then
+	cache=/var/cache/hapax-tests
+	umask 022
+fi
+prefix=$cache/runtimes/$package-$version
 mkdir -p "$(dirname "$prefix")"
 # A prefix cannot be moved into place, because its programs contain its path. So a lock and a marker file keep other
 # runs from using one that is half installed.
