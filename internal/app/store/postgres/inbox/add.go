@@ -52,7 +52,7 @@ WITH added AS (
 		$4::bytea, $5::bytea, $6::bigint, $7::bytea
 	FROM (SELECT ` + nowMicro + ` AS now, coalesce((
 		SELECT place FROM hapax_inbox_events WHERE $3::bytea <> '' AND route = $1::bytea AND line = $3 AND place > 0 ORDER BY place DESC LIMIT 1), 0) AS last) t
-	WHERE NOT EXISTS (SELECT FROM hapax_inbox_events WHERE route = $1::bytea AND id = $2::bytea)
+	WHERE NOT EXISTS (SELECT FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1::bytea AND id = $2::bytea)
 	ON CONFLICT DO NOTHING RETURNING route
 )
 INSERT INTO hapax_inbox_counts AS c SELECT $1::bytea, 'waiting', $8::int, count(*) FROM added

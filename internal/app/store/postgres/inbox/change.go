@@ -99,10 +99,10 @@ func (c *change) flush() {
 		update(c.Batch, c.route, c.updated)
 	}
 	if c.erased != nil {
-		c.Queue(`UPDATE hapax_inbox_events SET line = '', type = NULL, sender_id = NULL, body_bytes = NULL, request = NULL WHERE route = $1 AND id = ANY ($2::bytea[])`, route, c.erased)
+		c.Queue(`UPDATE hapax_inbox_events SET line = '', type = NULL, sender_id = NULL, body_bytes = NULL, request = NULL WHERE route IS NOT DISTINCT FROM $1 AND id = ANY ($2::bytea[])`, route, c.erased)
 	}
 	if c.gone != nil {
-		c.Queue(`DELETE FROM hapax_inbox_events WHERE route = $1 AND id = ANY ($2::bytea[])`, route, c.gone)
+		c.Queue(`DELETE FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1 AND id = ANY ($2::bytea[])`, route, c.gone)
 	}
 	if c.lines != nil {
 		advance(c.Batch, c.route, c.lines)

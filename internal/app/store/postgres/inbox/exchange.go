@@ -75,8 +75,8 @@ func (t *turn) run(ctx context.Context) error {
 		return t.send(ctx)
 	}
 	ids := column(t.picked, func(e inbox.Queued) string { return e.ID })
-	taken := selectRows(t.Batch, `UPDATE hapax_inbox_events SET due = 0, worker = $3, turn = $4 WHERE route = $1 AND id = ANY (ARRAY(
-		SELECT id FROM hapax_inbox_events WHERE route = $1 AND id = ANY ($2::bytea[])`+skipLocked+`)) RETURNING `+columns,
+	taken := selectRows(t.Batch, `UPDATE hapax_inbox_events SET due = 0, worker = $3, turn = $4 WHERE route IS NOT DISTINCT FROM $1 AND id = ANY (ARRAY(
+		SELECT id FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1 AND id = ANY ($2::bytea[])`+skipLocked+`)) RETURNING `+columns,
 		[]byte(t.route), asBytes(ids), t.Worker, t.Number)
 	t.finish()
 	requests := selectRequests(t.Batch, t.route, ids) // after the commit, so that no other gateway waits while large events travel

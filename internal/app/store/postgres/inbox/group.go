@@ -64,7 +64,7 @@ WITH added AS (
 			SELECT place FROM hapax_inbox_events WHERE e.line <> '' AND route = $1::bytea AND line = e.line AND place > 0 ORDER BY place DESC LIMIT 1), 0) AS last
 		FROM unnest($2::bytea[], $3::bytea[], $4::bytea[], $5::bytea[], $6::bigint[], $7::bytea[], $8::text[])
 			WITH ORDINALITY e (id, line, type, sender_id, body_bytes, request, queue, n)
-		WHERE (SELECT true FROM hapax_inbox_events WHERE route = $1::bytea AND id = e.id) IS NULL) fresh
+		WHERE (SELECT true FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1::bytea AND id = e.id) IS NULL) fresh
 	WINDOW in_line AS (PARTITION BY line ORDER BY n) ORDER BY id
 	ON CONFLICT DO NOTHING RETURNING id
 )

@@ -17,10 +17,10 @@ const skipLocked = ` FOR NO KEY UPDATE SKIP LOCKED`
 
 // tryLockSQL also locks the next event of the same line, because that one becomes due when this one leaves.
 const tryLockSQL = `
-SELECT e.id FROM (SELECT id, line, place FROM hapax_inbox_events WHERE route = $1 AND id = ANY ($2::bytea[])` + skipLocked + `) e
+SELECT e.id FROM (SELECT id, line, place FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1 AND id = ANY ($2::bytea[])` + skipLocked + `) e
 LEFT JOIN LATERAL (
 	SELECT id FROM hapax_inbox_events WHERE e.place > 0 AND route = $1 AND line = e.line AND place > 0 AND place > e.place ORDER BY place LIMIT 1) follower ON true
-WHERE follower.id IS NULL OR EXISTS (SELECT FROM hapax_inbox_events WHERE route = $1 AND id = follower.id` + skipLocked + `)`
+WHERE follower.id IS NULL OR EXISTS (SELECT FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1 AND id = follower.id` + skipLocked + `)`
 
 // tryLock queues a statement that locks these events without waiting. After send, c.writable has those that it has got.
 func (c *change) tryLock(ids []string) {

@@ -14,7 +14,7 @@ const mergeSQL = `
 WITH step AS (
 	SELECT received, id FROM hapax_inbox_events WHERE state = 'waiting' AND route = $1 AND (received, id) > ($2::bigint, $3::bytea) ORDER BY received, id LIMIT $4
 ), merged AS (
-	UPDATE hapax_inbox_events SET queue = split_part(queue, ':', 1) WHERE route = $1 AND id = ANY (ARRAY(SELECT id FROM step)) AND queue LIKE '%:%'
+	UPDATE hapax_inbox_events SET queue = split_part(queue, ':', 1) WHERE route IS NOT DISTINCT FROM $1 AND id = ANY (ARRAY(SELECT id FROM step)) AND queue LIKE '%:%'
 )
 SELECT received, id FROM step ORDER BY received DESC, id DESC LIMIT 1`
 

@@ -60,7 +60,7 @@ func (s *Store) SetPaused(ctx context.Context, route string, paused bool) error 
 // Get implements inbox.Store.
 func (s *Store) Get(ctx context.Context, route, id string) (inbox.Entry, *inbox.Event, error) {
 	b := begin()
-	found := selectEntries(b, `SELECT `+columns+` FROM hapax_inbox_events WHERE route = $1 AND id = $2`, "", []byte(route), []byte(id))
+	found := selectEntries(b, `SELECT `+columns+` FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1 AND id = $2`, "", []byte(route), []byte(id))
 	requests := selectRequests(b, route, []string{id})
 	if err := s.commit(ctx, b); err != nil {
 		return inbox.Entry{}, nil, err

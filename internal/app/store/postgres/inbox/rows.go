@@ -46,16 +46,17 @@ func selectRows(b *pgx.Batch, sql string, args ...any) *[]*row {
 // so it comes from the start of the request.
 func selectEntries(b *pgx.Batch, sql, order string, args ...any) *[]*row {
 	return selectRows(b, `
-SELECT e.*, (SELECT substring(request FOR 2000) FROM hapax_inbox_events WHERE route = $1 AND id = e.id),
+SELECT e.*, (SELECT substring(request FOR 2000) FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1 AND id = e.id),
 	(SELECT id FROM hapax_inbox_events WHERE e.state = 'waiting' AND e.line <> '' AND route = $1 AND line = e.line AND place > 0 ORDER BY place LIMIT 1) AS first_of_line
 FROM (`+sql+`) e `+order, args...)
 }
 
 func selectIDs(b *pgx.Batch, route string, ids []string) *[]*row {
-	return selectRows(b, `SELECT `+columns+` FROM hapax_inbox_events WHERE route = $1 AND id = ANY ($2::bytea[])`, []byte(route), asBytes(ids))
+	return selectRows(b, `SELECT `+columns+` FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1 AND id = ANY ($2::bytea[])`, []byte(route), asBytes(ids))
 }
 
-// selectRequests queues a query for the encoded events, by their ids.
+// selectRequests queues a query for the encoded events, by their ids. It can follow the commit, when sequential scans
+// are allowed again. With IS NOT DISTINCT FROM in place of =, the planner then prefers to read the whole table.
 func selectRequests(b *pgx.Batch, route string, ids []string) map[string][]byte {
 	all := map[string][]byte{}
 	b.Queue(`SELECT id, request FROM hapax_inbox_events WHERE route = $1 AND id = ANY ($2::bytea[])`, []byte(route), asBytes(ids)).Query(func(rows pgx.Rows) error {
@@ -117,7 +118,7 @@ UPDATE hapax_inbox_events e SET state = u.state, queue = u.queue, due = u.due, w
 	place = CASE WHEN u.state <> 'waiting' OR e.line = '' THEN 0 WHEN e.place > 0 THEN e.place
 		ELSE u.n + coalesce((SELECT place FROM hapax_inbox_events WHERE route = $1 AND line = e.line AND place > 0 ORDER BY place DESC LIMIT 1), 0) END
 FROM unnest($2::bytea[], $3::text[], $4::text[], $5::bigint[], $6::text[], $7::bigint[], $8::bytea[]) WITH ORDINALITY u (id, state, queue, due, worker, turn, progress, n)
-WHERE e.route = $1 AND e.id = u.id`,
+WHERE e.route IS NOT DISTINCT FROM $1 AND e.id = u.id`,
 		[]byte(route), column(rows, func(r *row) []byte { return r.id }), column(rows, func(r *row) string { return string(r.state) }),
 		column(rows, func(r *row) string { return string(r.queue) }), column(rows, func(r *row) int64 { return r.due }),
 		column(rows, func(r *row) string { return r.worker }), column(rows, func(r *row) int64 { return r.turn }), column(rows, func(r *row) []byte { return r.progress }))
@@ -127,6 +128,6 @@ WHERE e.route = $1 AND e.id = u.id`,
 func advance(b *pgx.Batch, route string, lines [][]byte) {
 	b.Queue(`
 UPDATE hapax_inbox_events SET due = received
-WHERE route = $1 AND due = 0 AND worker = '' AND id = ANY (ARRAY(
+WHERE route IS NOT DISTINCT FROM $1 AND due = 0 AND worker = '' AND id = ANY (ARRAY(
 	SELECT (SELECT id FROM hapax_inbox_events WHERE route = $1 AND line = l AND place > 0 ORDER BY place LIMIT 1) FROM unnest($2::bytea[]) l))`, []byte(route), lines)
 }

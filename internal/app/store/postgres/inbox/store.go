@@ -133,7 +133,7 @@ func (s *Store) StateOf(ctx context.Context, route, id string) (inbox.State, err
 	b := begin()
 	limitLockWaits(b, rowWait)
 	found := selectIDs(b, route, []string{id})
-	b.Queue(`SELECT FROM hapax_inbox_events WHERE route = $1 AND id = $2`+sqltable.Replicated, []byte(route), []byte(id))
+	b.Queue(`SELECT FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1 AND id = $2`+sqltable.Replicated, []byte(route), []byte(id))
 	if err := s.commit(ctx, b); err != nil {
 		return "", err
 	} else if len(*found) == 0 {
@@ -152,7 +152,7 @@ func (s *Store) Tidy(ctx context.Context, route string, retention time.Duration)
 		lock(b, route, 0)
 		b.Queue(`
 WITH gone AS (
-	DELETE FROM hapax_inbox_events WHERE route = $1 AND id = ANY (ARRAY(
+	DELETE FROM hapax_inbox_events WHERE route IS NOT DISTINCT FROM $1 AND id = ANY (ARRAY(
 		SELECT id FROM hapax_inbox_events WHERE state = 'delivered' AND route = $1 AND received <= (SELECT `+nowMicro+` - $2::bigint) ORDER BY received LIMIT $3
 		FOR UPDATE SKIP LOCKED))
 	RETURNING 1

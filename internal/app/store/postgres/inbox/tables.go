@@ -12,6 +12,9 @@ import (
 // Schema creates the tables with their default names. A query can use only one of the indexes, so that old statistics
 // cannot mislead the planner. That is why the first two do not begin with the route.
 //
+// PostgreSQL 18 can skip the first column of an index. For a route that is newer than the statistics, it would then find
+// an id by reading all events of the route. So a look-up by id says "route IS NOT DISTINCT FROM", which no index serves.
+//
 //go:embed schema.sql
 var Schema string
 
