@@ -2,6 +2,7 @@
 
 import _thread
 import asyncio
+import contextlib
 import math
 import sys
 import threading
@@ -38,9 +39,24 @@ class Renewers:
     def __init__(self, is_async: bool, context: ThreadContext, group_of: Callable[[str], Hashable]) -> None:
         self._is_async, self._context, self._group_of = is_async, context, group_of
         self._by_group: dict[Hashable, Renewer] = {}
+        self._postponed: list[Job] = []  # no thread could start for them
 
     def add(self, job: Job) -> None:
+        """Raise RuntimeError if no thread can start, as at the system's limit or while Python exits."""
         self._renewer_of(job).add(job)
+
+    def add_or_postpone(self, job: Job) -> None:
+        """If no thread can start, keep the job for `resume`."""
+        try:
+            self.add(job)
+        except RuntimeError:
+            self._postponed.append(job)
+
+    def resume(self) -> None:
+        """Try again to start threads for the postponed jobs."""
+        for _ in range(len(self._postponed)):
+            with contextlib.suppress(IndexError):  # another thread may take the last one
+                self.add_or_postpone(self._postponed.pop(0))
 
     def remove(self, job: Job) -> None:
         job.removed = True
@@ -131,8 +147,9 @@ class Renewer:
         if job.removed or job not in self._jobs:
             return False
         if job.key and (other := self._renewer_of(job)) is not self:  # its slot has moved
-            other.add(job)
-            return False
+            with contextlib.suppress(RuntimeError):  # if no thread can start, this one keeps the job
+                other.add(job)
+                return False
         if (due_ms := await job.step()) is not None:
             job.due_ms = due_ms
         return due_ms is not None

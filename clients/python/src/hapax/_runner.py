@@ -119,6 +119,7 @@ class Runner:
     async def begin(self, spec: Spec, reconciler: Reconciler | None = None) -> "Attempt | Replay":
         """Claim an operation. After an Attempt, do the work, and then call its `store`, `end` or `fail`."""
         wait_end = _clock.now_ms() + spec.options.wait_ms
+        self.process.renewer.resume()
         while True:
             await self._wait_for_own_attempt(spec, wait_end)
             if sum(self.process.backlog_bytes.copy().values()) >= _MAX_BACKLOG_BYTES:
@@ -136,6 +137,7 @@ class Runner:
         deadline = _clock.now_ms() + timeout_ms
         while self.process.active:
             self.end_grace_waits()
+            self.process.renewer.resume()
             if _clock.now_ms() >= deadline:
                 _exit.give_up(self.process.active.copy())  # the program has said how long it can wait
                 return False
@@ -182,17 +184,23 @@ class Attempt:
         """Claim the operation. Return None if a slow claim has taken over from work that runs in this process."""
         process, machine = self._runner.process, self._machine
         process.active.add(self)
+        no_thread = None
         try:
             outcome = await self._drive()
             if outcome is Outcome.RUN and process.open.setdefault(self.spec.key, self) is self:
-                self._start_renewing()
-                return self
+                try:
+                    self._start_renewing()
+                    return self
+                except RuntimeError as failed_start:  # then no thread could release the claim either
+                    no_thread = failed_start
         except BaseException:  # also a cancelled task, and Ctrl-C
             machine.leave(_clock.now_ms())
             self._detach()
             raise
         if outcome is Outcome.RUN:
             await self._settle(Ending.NEVER_BEGAN, b"")
+            if no_thread:
+                raise no_thread
             return None
         record, failure = self._record, self._failure  # from now on, the thread may change them
         self._detach()
@@ -359,7 +367,7 @@ class Attempt:
         self._account()
         if (due_ms := self._machine.due) is not None:
             job = Job(self._call_in_background, due_ms, key=self.spec.key, limit_ms=self._runner.background_limit_ms)
-            self._runner.process.renewer.add(job)
+            self._runner.process.renewer.add_or_postpone(job)
 
     async def _call_in_background(self) -> float | None:
         machine = self._machine
