@@ -270,7 +270,8 @@ def request_of(owner):
     ],
 )
 def test_an_object_that_the_key_ignores_gives_one_question_before_the_work(store, caplog, recwarn, bind, mode):
-    with warnings.catch_warnings(action="error"), pytest.raises(hapax.SharedKeysWarning):
+    with warnings.catch_warnings(), pytest.raises(hapax.SharedKeysWarning):
+        warnings.simplefilter("error")
         bind(in_a_new_process(store, mode=mode), "ann")("o")
     assert not (store.client().idem_info if mode == "strict" else store.client().dedup_info)("hapax:k")
     warnings.simplefilter("always")
@@ -618,3 +619,20 @@ def test_a_wrong_call_does_not_use_the_key(once):
         with pytest.raises(TypeError, match="argument"):
             pay(*arguments)
     assert pay("o") == 1
+
+
+@pytest.mark.parametrize(
+    "default",
+    [uuid.uuid4, lambda: 1, time.time, Decimal, types.FunctionType, functools.partial(uuid.uuid4), uuid, [uuid.uuid4]],
+    ids=lambda default: type(default).__name__,
+)
+def test_a_default_that_is_code(once, default: object) -> None:
+    @once(name="pay")
+    def pay(order: str, stamp: object = default) -> str:
+        return str(uuid.uuid4())
+
+    assert pay("a") == pay("a")
+    with pytest.raises(hapax.KeyReused):
+        pay("b")
+    with pytest.raises(TypeError, match=r"'stamp' cannot be in a fingerprint: it has a builtins\.function"):
+        pay("a", stamp=uuid.uuid1)

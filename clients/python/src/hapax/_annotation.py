@@ -24,9 +24,11 @@ from ._errors import ReturnTypeWarning
 from ._function import closure_of, full_name
 from ._log import callers_stack_level
 from ._scalars import SCALARS
+from ._signature import annotations_of, signature_of
 
 _JSON = (type(None), bool, int, float, str, list, dict)
-_BUILT_IN = (*_JSON, tuple, set, frozenset, types.MappingProxyType, *(scalar.kind for scalar in SCALARS.values()))
+_READ_ONLY = (types.MappingProxyType, *_objects.FROZENDICT)  # they are stored as a dict
+_BUILT_IN = (*_JSON, tuple, set, frozenset, *_READ_ONLY, *(scalar.kind for scalar in SCALARS.values()))
 _WITHOUT_TEXT = (bytes, bytearray, timedelta)  # plain JSON does not show their encoding or unit
 _LOADERS = {scalar.kind: scalar.load for scalar in SCALARS.values() if scalar.kind not in _WITHOUT_TEXT}
 _QUALIFIERS = ("Required", "NotRequired", "ReadOnly", "Final", "Annotated")
@@ -56,10 +58,10 @@ def return_hint(function: Any) -> Hint:
     """Return a function's return annotation. The names include its closure, which has any local class that it uses."""
     try:
         if type(function) is types.FunctionType and not function.__dict__:  # no wrapper and no signature of its own
-            annotation = function.__annotations__.get("return", inspect.Signature.empty)
+            annotation = annotations_of(function).get("return", inspect.Signature.empty)
         else:
-            annotation = inspect.signature(function).return_annotation
-    except (ValueError, NameError):  # a function in C has no signature, and Python 3.14 evaluates annotations here
+            annotation = signature_of(function).return_annotation
+    except (ValueError, NameError):  # a function in C has no signature, and a proxy may evaluate annotations itself
         return Hint(Any, {})
     if annotation is inspect.Signature.empty:
         return Hint(Any, {})
@@ -118,7 +120,7 @@ class Annotation:
     def names(self, kind: type) -> bool:
         """Whether the annotation promises that an object of this class comes back as one."""
         if kind in self._named and kind in _BUILT_IN:
-            return True
+            return kind not in _objects.FROZENDICT  # `with_subclasses` restores it from plain JSON
         return bool(_objects.has_fields(kind) or _objects.scalar_base(kind)) and self.knows(kind)
 
     def class_finder(self) -> Callable[[str], type]:
@@ -175,7 +177,7 @@ class Annotation:
         """Whether objects of this class are stored as those of a built-in type."""
         if _is_typed_dict(kind) or _objects.has_fields(kind) or _objects.scalar_base(kind):
             return False
-        return kind is types.MappingProxyType or (issubclass(kind, _BUILT_IN) and kind not in _BUILT_IN)
+        return kind in _READ_ONLY or (issubclass(kind, _BUILT_IN) and kind not in _BUILT_IN)
 
     def _is_current(self, names: Names) -> bool:
         """Whether compiling again would give the same, and no warning. SQLAlchemy can map a class later."""
@@ -194,7 +196,11 @@ class Annotation:
         annotation, names = hint
         if isinstance(annotation, typing.ForwardRef):
             module = sys.modules.get(annotation.__forward_module__ or "")
-            annotation, names = annotation.__forward_arg__, vars(module) if module else names
+            names = vars(module) if module else names
+            # Python 3.14 makes one ForwardRef of `Receipt | Undefined`, in which Receipt has a made-up name.
+            if made_up := getattr(annotation, "__extra_names__", None):
+                names = collections.ChainMap[str, Any](made_up, typing.cast(Any, names))
+            annotation = annotation.__forward_arg__
         key = (annotation, id(names)) if isinstance(annotation, str) else id(annotation)
         if key not in self._shapes:
             self._shapes[key] = names if isinstance(annotation, str) else annotation, (shape := _Shape())
@@ -327,9 +333,11 @@ def _field_hints(kind: Any, outer: Names, undefined: list[type]) -> dict[str, Hi
         module = getattr(sys.modules.get(base.__module__), "__dict__", {})
         names = collections.ChainMap[str, Any]({base.__name__: base, "Self": kind}, module, typing.cast(Any, outer))
         try:
-            hints |= {name: Hint(annotation, names) for name, annotation in inspect.get_annotations(base).items()}
-        except NameError:  # Python 3.14 evaluates annotations here
+            annotations = inspect.get_annotations(base)
+        except Exception:  # Python 3.14 evaluates annotations here
+            annotations = annotations_of(base)
             undefined.append(base)
+        hints |= {name: Hint(annotation, names) for name, annotation in annotations.items()}
     if _objects.is_model(kind):  # pydantic has put in the arguments of a generic model
         return {
             name: Hint(field.annotation, hints.get(name, Hint(Any, outer)).names)
@@ -436,7 +444,7 @@ def differences(value: Any, copy: Any) -> Iterator[tuple[object, object]]:
         return
     if type(value) is not type(copy) or (_objects.scalar_base(type(value)) and _objects.attributes(value)):
         yield value, copy
-    if isinstance(value, dict) and isinstance(copy, dict):
+    if isinstance(value, _objects.JSON_OBJECTS) and isinstance(copy, dict):
         for one, other in zip(value.items(), copy.items(), strict=False):
             yield from differences(one, other)
     elif isinstance(value, (list, tuple)) and isinstance(copy, (list, tuple)):
@@ -481,7 +489,7 @@ def _conform_dict(data: dict[str, Any], shape: _Shape, doubts: set[Doubt]) -> An
             return fields
         doubts.add(Doubt.CONSTRUCTED)
         return kind(**fields)
-    if not (issubclass(kind, dict) or issubclass(dict, kind)):
+    if not (issubclass(kind, _objects.JSON_OBJECTS) or issubclass(dict, kind)):
         raise TypeError
     if len(shape.items) != 2:
         return data

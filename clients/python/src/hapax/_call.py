@@ -57,10 +57,11 @@ class Call:
         self.values = {name: value for name, value in bound.arguments.items() if name != receiver}
         self.json: dict[str, Canonical] = {}  # lacks the defaults that cannot be encoded
         for name, value in self.values.items():
-            try:
-                self.json[name] = self._canonical(value)
+            is_default = value is self.parameters[name].default
+            try:  # in stored fingerprints, a frozendict is a default that cannot be encoded
+                self.json[name] = canonical(value, other, released, takes_frozendict=not is_default)
             except (TypeError, ValueError) as error:
-                if value is not self.parameters[name].default:
+                if not is_default:
                     raise (TypeError if isinstance(error, TypeError) else ValueError)(
                         f"the argument {name!r} cannot be in a fingerprint: {error}. "
                         "Pass its id instead, or choose the fingerprint yourself"

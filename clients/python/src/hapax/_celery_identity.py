@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import inspect
 import itertools
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -18,6 +17,7 @@ from ._log import log
 from ._lost_id import check_key
 from ._marks import Marks
 from ._objects import attributes
+from ._signature import signature_of
 
 FIRST_ARGUMENTS = "hapax_first_arguments"  # a header of a retry, which may have other arguments
 
@@ -35,7 +35,7 @@ class Identity:
         if "_decorated" not in options or not callable(function) or overrides(type(self._task), self._base, name):
             return None
         with contextlib.suppress(ValueError):  # a function in C has no signature
-            if next(iter(inspect.signature(function).parameters), "") == "self":
+            if next(iter(signature_of(function).parameters), "") == "self":
                 return functools.partial(function, self._task)
         return function
 
@@ -47,7 +47,7 @@ class Identity:
         try:
             check_arguments(function, args, kwargs)
         except TypeError:
-            bound = inspect.signature(self._task.run).bind(*args, **kwargs)
+            bound = signature_of(self._task.run).bind(*args, **kwargs)
             bound.apply_defaults()
             args, kwargs = bound.args, bound.kwargs
         return function(*args, **kwargs)
@@ -72,7 +72,7 @@ class Identity:
             args, kwargs = list(request.args or ()), request.kwargs or {}
             forms: list[object] = [[args, kwargs]]
             with contextlib.suppress(TypeError):  # a decorator adds arguments, so their names are unknown
-                forms.append(inspect.signature(self._task.run).bind(*args, **kwargs).arguments)
+                forms.append(signature_of(self._task.run).bind(*args, **kwargs).arguments)
             if own := self.option("fingerprint"):
                 forms = [self._apply(own, args, kwargs)]
             try:
@@ -91,7 +91,7 @@ class Identity:
         if getattr(own, "__func__", None) is not self._base.idempotency_fingerprint:
             return Fingerprint.of(self._apply(own, args, kwargs), _as_sent)
         try:
-            bound = inspect.signature(self._task.run).bind(*args, **kwargs)
+            bound = signature_of(self._task.run).bind(*args, **kwargs)
         except TypeError:  # a decorator adds arguments, so their names are unknown
             return Fingerprint.of([args, kwargs], _as_sent)
         call = Call(bound, other=_as_sent)

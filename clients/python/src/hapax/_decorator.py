@@ -18,6 +18,7 @@ from ._marks import Marks
 from ._namesakes import Namesake, Runs, has_state
 from ._result import Result
 from ._run import about, annotation_of
+from ._signature import signature_of
 
 
 class _Guards(NamedTuple):
@@ -62,7 +63,7 @@ class Decorated:
         self._shared_keys, self._may_differ, self._identity = shared_keys, may_differ, Identity(function, may_differ)
         self._function, self._key, self._fingerprint = function, key, fingerprint
         self._options, self._runs, self._has_name = options, runs, bool(name)
-        self._signature = inspect.signature(function)
+        self._signature = signature_of(function)
         # With the name, a refund never gets the value of the payment that has the same key and arguments.
         self._name = name or name_of(function)
         unnamed = "The function's module, name and captured constants count, unless it has name="

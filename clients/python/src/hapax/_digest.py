@@ -8,7 +8,8 @@ from decimal import Decimal
 from json.encoder import encode_basestring
 from typing import Any, NamedTuple
 
-from ._tagged import FingerprintWriter, OtherEncoder, ReleasedWriter, class_counts
+from ._objects import FROZENDICT
+from ._tagged import FingerprintWriter, FrozendictWriter, OtherEncoder, ReleasedWriter, class_counts
 
 _MAX_DEPTH = 128
 _MAX_EXACT_INT = 2**53
@@ -46,15 +47,22 @@ def run_fingerprint(value: object, other: OtherEncoder | None = None, released: 
     return digest("hapax-run-v1", "json", canonical(value, other, released).text)
 
 
-def canonical(value: object, other: OtherEncoder | None = None, released: bool = False) -> Canonical:
+def canonical(
+    value: object, other: OtherEncoder | None = None, released: bool = False, takes_frozendict: bool = True
+) -> Canonical:
     """Return the canonical form of a value.
 
     A value that is not JSON gets a form that only Python computes. `released` gives the form of v0.4.
     """
     with contextlib.suppress(TypeError, ValueError):
         return Canonical(_canonical(value, 0, not released))
-    writer = (ReleasedWriter if released else FingerprintWriter)(other)
-    return Canonical(_TAGGED + json.dumps(writer.write(value), sort_keys=True, allow_nan=False))
+    try:
+        form = (ReleasedWriter if released else FingerprintWriter)(other).write(value)
+    except TypeError:
+        if released or not (FROZENDICT and takes_frozendict):
+            raise
+        form = FrozendictWriter(other).write(value)
+    return Canonical(_TAGGED + json.dumps(form, sort_keys=True, allow_nan=False))
 
 
 def is_json(value: object) -> bool:

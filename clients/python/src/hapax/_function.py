@@ -14,6 +14,8 @@ from types import CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 from uuid import UUID
 
+from ._signature import signature_of
+
 MAX_DEPTH = 6  # closures can refer to each other
 IMMUTABLE = (type(None), str, bytes, int, float, Decimal, UUID, PurePath, datetime.date, datetime.timedelta)
 _NOT_PLAIN = inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
@@ -33,7 +35,7 @@ def check_kind(function: Any, may_be_async: bool) -> None:
 def check_arguments(function: Callable[..., Any], args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Raise TypeError if the function does not take these arguments."""
     try:
-        signature = inspect.signature(function, follow_wrapped=False)  # a wrapper may add arguments
+        signature = signature_of(function, follow_wrapped=False)  # a wrapper may add arguments
     except ValueError:  # some functions in C have no signature
         return
     signature.bind(*args, **kwargs)
@@ -132,8 +134,8 @@ def is_constant(value: Any) -> bool:
 def full_name(value: Any) -> str:
     """The module and the qualified name of a function or a class."""
     module = getattr(value, "__module__", None) or ""
-    names = getattr(value, "__globals__", {})
-    if names.get("__name__") != module:
+    names = getattr(value, "__globals__", None)  # the class of functions has a descriptor here
+    if not isinstance(names, dict) or names.get("__name__") != module:
         names = getattr(sys.modules.get(module), "__dict__", {"__name__": module})
     return f"{_module_name(names)}.{getattr(value, '__qualname__', type(value).__qualname__)}"
 

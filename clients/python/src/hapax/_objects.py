@@ -1,5 +1,6 @@
 """Takes dataclasses, named tuples and pydantic's objects apart, and builds them again. It imports no pydantic."""
 
+import builtins
 import contextlib
 import dataclasses
 import functools
@@ -14,6 +15,9 @@ from typing import Any
 from ._log import log
 
 FIELDS_SET, _EXTRA, _PRIVATE = "__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__"
+FROZENDICT: tuple[Any, ...] = (vars(builtins)["frozendict"],) if sys.version_info >= (3, 15) else ()
+JSON_OBJECTS: tuple[Any, ...] = (dict, *FROZENDICT)  # what the module json encodes as an object
+_CONTAINERS: tuple[Any, ...] = (*JSON_OBJECTS, MappingProxyType, list, tuple, set, frozenset)
 _SCALARS = (str, int, float, Decimal)
 
 
@@ -102,8 +106,9 @@ def container_base(kind: Any) -> type | None:
     """Return the plain type from which `kind(plain)` makes this container, or None if that would run user code."""
     if kind in (OrderedDict, Counter, MappingProxyType):
         return dict
-    bases: tuple[Any, ...] = dict, list, tuple, set, frozenset, bytes, bytearray
-    return next((base for base in bases if (kind.__new__, kind.__init__) == (base.__new__, base.__init__)), None)
+    bases: tuple[Any, ...] = *JSON_OBJECTS, list, tuple, set, frozenset, bytes, bytearray
+    found = next((base for base in bases if (kind.__new__, kind.__init__) == (base.__new__, base.__init__)), None)
+    return dict if found in FROZENDICT else found
 
 
 def instances(value: Any, kinds: tuple[type, ...]) -> Iterator[tuple[type, bool]]:
@@ -111,7 +116,7 @@ def instances(value: Any, kinds: tuple[type, ...]) -> Iterator[tuple[type, bool]
     if isinstance(value, kinds):
         yield type(value), bool(container_base(type(value)) and attributes(value).keys() - {"__orig_class__"})
     parts = fields_of(value) if has_fields(type(value)) else value
-    if isinstance(parts, (dict, MappingProxyType, list, tuple, set, frozenset)):
+    if isinstance(parts, _CONTAINERS):
         for part in parts.items() if isinstance(parts, Mapping) else parts:
             yield from instances(part, kinds)
 
@@ -165,7 +170,7 @@ def _default(kind: Any, name: str) -> object:
     elif is_named_tuple(kind):
         if name in kind._field_defaults:
             return kind._field_defaults[name]
-    elif (field := kind.__dataclass_fields__[name]).default is not dataclasses.MISSING:
+    elif (field := {one.name: one for one in dataclasses.fields(kind)}[name]).default is not dataclasses.MISSING:
         return field.default
     elif field.default_factory is not dataclasses.MISSING:
         return _made_up(kind, name, field.default_factory)

@@ -30,6 +30,8 @@ _EQUAL_KINDS: dict[type, Any] = {frozenset: set, bytearray: bytes}
 class Writer:
     """Makes the tagged form of a result. An object whose class is not `known` is written as its plain data."""
 
+    _mappings: tuple[Any, ...] = (*_objects.JSON_OBJECTS, MappingProxyType)
+
     def __init__(self, known: Callable[[type], bool]) -> None:
         self._known = known
         self._names: dict[type, str] = {}  # of the known classes with fields that this value has had so far
@@ -56,7 +58,7 @@ class Writer:
             return _tagged(tag, SCALARS[tag].dump(value))
         if isinstance(value, list):
             return [self.write(item, depth + 1) for item in value]
-        if isinstance(value, (dict, MappingProxyType)):
+        if isinstance(value, self._mappings):
             return self._write_dict(value, depth + 1)
         for tag, collection in _COLLECTIONS.items():
             if isinstance(value, collection):
@@ -123,6 +125,8 @@ class Writer:
 class ReleasedWriter(Writer):
     """Makes the fingerprints of v0.4, so it may not change. Equal amounts and dicts have the same form."""
 
+    _mappings: tuple[Any, ...] = (dict, MappingProxyType)
+
     def __init__(self, other: OtherEncoder | None) -> None:
         super().__init__(lambda kind: True)
         self._other = other
@@ -169,6 +173,16 @@ class FingerprintWriter(ReleasedWriter):
         if has_several_values(value):
             return _tagged("lists", self.write({name: value.getlist(name) for name in value}, depth))
         return super()._write_dict({_representative(name): item for name, item in value.items()}, depth)
+
+
+class FrozendictWriter(FingerprintWriter):
+    """Makes the fingerprint of a value that FingerprintWriter refuses because it has a frozendict.
+
+    It is not for other values. FingerprintWriter leaves out a frozendict in a private attribute, and gives one to
+    Celery's encoder, and stored fingerprints depend on both.
+    """
+
+    _mappings = Writer._mappings
 
 
 def class_counts(value: object) -> bool:

@@ -94,7 +94,7 @@ def decode(result: bytes, annotation: Annotation) -> Any:
 
 def check_nothing_lost(value: Any, decoded: Any) -> None:
     """Raise an error if `decoded` lacks data of `value`. A tuple may become a list, and a key may become text."""
-    if isinstance(value, dict):
+    if isinstance(value, _objects.JSON_OBJECTS):
         if len(value) != len(decoded):
             raise ValueError("a dict would lose entries, as with the keys 1 and '1', which are the same in JSON")
         _tagged.check_single_values(value)
