@@ -14,7 +14,6 @@ of keys. If two tenants then use the same user id and key, the second gets 409.
 
 import asyncio
 import contextlib
-import copy
 import functools
 import itertools
 from collections.abc import Awaitable, Callable, Iterator
@@ -145,7 +144,7 @@ class _Protection(Middleware[None, Client]):
         return raw.META
 
     def _with_host(self, raw: Any, host: str) -> Any:
-        request = copy.copy(_django_request.plain(raw))
+        request = _django_request.copy_of(_django_request.plain(raw))
         request.META = {**raw.META, "HTTP_HOST": host}
         return request
 
