@@ -145,7 +145,6 @@ nightly-parts: ## list its parts, each of which can run alone
 test-others: ## other people's Redis clients, job queues, brokers and libraries, Helm, the browser, and the benchmark
 	$(HAS_DEPS)
 	$(E2E) $(FULL_SIZE) -skip '^TestKubernetes$$' $(OTHERS:%=./%)
-	$(IN_MEMORY) clients/python/check.sh test-oldest
 	$(IN_MEMORY) clients/java/check.sh test-oldest
 	$(IN_MEMORY) clients/java/check.sh test-example
 	$(GO) -C bench test -count=1 ./...

@@ -4,6 +4,8 @@ import asyncio
 import io
 import types
 
+from kit import has
+
 import hapax
 
 METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"]
@@ -77,8 +79,10 @@ class Starlette(Site):
         from starlette.background import BackgroundTask
 
         def transaction():
+            runs = self.runs
             yield
-            if self.how == "bad-commit":
+            # Before FastAPI 0.118, this error would also replace the answer to a retry, which has nothing to commit.
+            if self.how == "bad-commit" and (self.runs > runs or has("fastapi", "0.118")):
                 raise OSError("the commit has failed")
 
         def after_endpoint():
@@ -92,7 +96,9 @@ class Starlette(Site):
         self.app, self.background, self.events = FastAPI(), None, []
         outer, inner = APIRouter(route_class=self.protect(store.async_client())), APIRouter()
         router = inner if self.shape == "nested" else outer
-        dependencies = [Depends(transaction), Depends(after_endpoint, scope="function")]
+        # Before FastAPI 0.118, each dependency ends before the response is sent.
+        early = {"scope": "function"} if has("fastapi", "0.121") else {}
+        dependencies = [Depends(transaction), Depends(after_endpoint, **early)]
         router.add_api_route("/pay", pay, methods=METHODS, dependencies=dependencies)
         outer.include_router(inner)
         self.app.include_router(outer)

@@ -3,6 +3,7 @@
 import atexit
 import contextlib
 import functools
+import importlib.metadata
 import json
 import os
 import signal
@@ -17,6 +18,7 @@ from pathlib import Path
 
 import pytest
 import redis
+from packaging.version import Version
 
 import hapax
 from hapax._renewer import Job, Renewer
@@ -31,6 +33,15 @@ TIMEOUT = 60  # a timeout that a busy machine does not reach
 
 # The garbage collector gives a ResourceWarning at any time, also for what an earlier test has left open.
 warnings_fail = pytest.mark.filterwarnings("error", "ignore::ResourceWarning")
+
+
+def has(package: str, first_version: str) -> bool:
+    """Whether this version of the package is installed, or a later one."""
+    return Version(importlib.metadata.version(package)) >= Version(first_version)
+
+
+def since(package: str, first_version: str, what: str) -> pytest.MarkDecorator:
+    return pytest.mark.skipif(not has(package, first_version), reason=f"{what} needs {package} {first_version}")
 
 
 def own_warnings(recorded: Iterable[warnings.WarningMessage]) -> list[warnings.WarningMessage]:
@@ -256,6 +267,6 @@ def _message(stream):
     line = stream.readline()
     if line[:1] == b"$" and int(line[1:]) >= 0:
         return line + stream.read(int(line[1:]) + 2)
-    if line[:1] in (b"*", b"%"):
+    if line[:1] in (b"*", b"%", b"~"):
         return line + b"".join(_message(stream) for _ in range(int(line[1:]) * (2 if line[:1] == b"%" else 1)))
     return line

@@ -30,7 +30,9 @@ def fastapi():
 
     app = FastAPI()
     app.post("/pay/{name}")(pay)
-    app.add_middleware(CORSMiddleware, ORIGINS, allow_methods=["*"], allow_headers=["*"], allow_credentials=True)
+    app.add_middleware(
+        CORSMiddleware, allow_origins=ORIGINS, allow_methods=["*"], allow_headers=["*"], allow_credentials=True
+    )
     app.add_middleware(around_asgi)
     return app
 
@@ -42,7 +44,9 @@ def fastapi_with_cors_outside():
     app = FastAPI()
     app.post("/pay/{name}")(pay)
     app.add_middleware(around_asgi)
-    app.add_middleware(CORSMiddleware, ORIGINS, allow_credentials=True, expose_headers=["Idempotency-Replayed"])
+    app.add_middleware(
+        CORSMiddleware, allow_origins=ORIGINS, allow_credentials=True, expose_headers=["Idempotency-Replayed"]
+    )
     return app
 
 

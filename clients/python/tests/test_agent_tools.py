@@ -6,9 +6,10 @@ import sys
 from types import ModuleType, SimpleNamespace
 
 import pytest
-from kit import ROOT
+from kit import ROOT, since
 
 
+@since("pydantic", "2.11", "the SDK of MCP")
 def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
     from mcp import McpError, types
     from mcp.shared.memory import create_connected_server_and_client_session as connect

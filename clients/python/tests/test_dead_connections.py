@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 import redis
-from kit import HOUR, TIMEOUT, Proxy, Server, cluster_nodes, eventually, free_port
+from kit import HOUR, TIMEOUT, Proxy, Server, cluster_nodes, eventually, free_port, since
 
 import hapax
 
@@ -76,7 +76,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
         yield node
 
 
-@pytest.fixture(params=["server", "cluster"])
+@pytest.fixture(params=["server", pytest.param("cluster", marks=since("redis", "4.5.5", "address_remap"))])
 def behind_firewall(request: pytest.FixtureRequest, library: Any, wrap: Any) -> Iterator[tuple[Firewall, Any]]:
     """The client has a timeout of 60 s, and a handshake in each version of redis-py."""
     with Firewall(request.getfixturevalue(request.param).port) as firewall:

@@ -8,7 +8,7 @@ import warnings
 
 import pytest
 import redis
-from kit import own_warnings
+from kit import own_warnings, since
 
 import hapax
 
@@ -39,6 +39,7 @@ def shop(tmp_path_factory):
             ROOT_URLCONF="shop",
             ALLOWED_HOSTS=["*"],
             SECRET_KEY="test",
+            USE_TZ=True,
             MIDDLEWARE=MIDDLEWARE,
             INSTALLED_APPS=APPS,
             MIGRATION_MODULES={app.rpartition(".")[2]: None for app in APPS},
@@ -273,6 +274,7 @@ def test_a_value_with_lazy_text(shop, store):
     assert results == [({"state": "paid"}, False), ({"state": "paid"}, True)]
 
 
+@since("celery", "5.4", "delay_on_commit")
 @pytest.mark.parametrize(
     "send", [lambda task: task.delay_on_commit(order=7), lambda task: task.apply_async_on_commit([7])]
 )

@@ -148,7 +148,8 @@ class Delivered:
         self.record, client = f"hapax:celery:{key}:1", patient(redis.Redis("127.0.0.1", proxy.port))
         options = {"hapax_lease": HOUR, "hapax_mode": "lease", "shared": False, "lazy": False, **options}
         self.task = self.app.task(name=key, base=IdempotentTask, hapax=client, **options)(pay)
-        self.worker = Mock(app=self.app, **{"time_limit": None, "soft_time_limit": None, **dict(flags)})
+        of_app = {"time_limit": self.app.conf.task_time_limit, "soft_time_limit": self.app.conf.task_soft_time_limit}
+        self.worker = Mock(app=self.app, **of_app | dict(flags))
         signals.worker_init.send(self.worker)
         proxy.before_reply = lambda request: b"CLAIM" in request and clock.skip(0.4)
 

@@ -452,3 +452,11 @@ def test_no_thread_is_left_after_close(client, library, key):
         assert set(threading.enumerate()) - before
         client.close() if library is redis else client.aclose()
         assert not [thread for thread in set(threading.enumerate()) - before if thread.name.startswith("hapax")]
+
+
+def test_the_settings_that_undo_the_defaults_of_redis_py_8(library, wrap, server: Server, key: str) -> None:
+    """The README gives these two."""
+    patient_client = library.Redis(host="127.0.0.1", port=server.port, socket_timeout=None)
+    assert hapax._connection.Connection(patient_client, 30).reply_timeout_s == 30
+    client = wrap(library.Redis.from_url(server.url, **({"protocol": 2} if redis.VERSION[0] >= 5 else {})))
+    assert client.execute_once("ZINCRBY", key, 1.5, "a") == b"1.5"

@@ -8,7 +8,7 @@ import adapters
 import django.db
 import pytest
 from adapters import Django, DjangoMiddleware, FastApiRoute, Flask, RestFramework, RestFrameworkMiddleware, Starlette
-from kit import ROOT
+from kit import ROOT, since
 from test_django import shop  # noqa: F401, because the fixture configures Django
 
 import hapax
@@ -238,7 +238,10 @@ def test_an_error_that_is_listed_frees_the_key(site):
 
 
 @pytest.mark.parametrize("adapter", [Starlette, FastApiRoute])
-@pytest.mark.parametrize(("how", "retry"), [("pay", REPLAY), ("bad-commit", "outcome-unknown")])
+@pytest.mark.parametrize(
+    ("how", "retry"),
+    [("pay", REPLAY), pytest.param("bad-commit", "outcome-unknown", marks=since("fastapi", "0.118", "a late commit"))],
+)
 def test_a_commit_after_a_background_task(site, how, retry):
     s = site(how)
     seen = []

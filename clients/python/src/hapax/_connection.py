@@ -119,7 +119,7 @@ class Connection:
     def __init__(self, client: Any, timeout_s: float) -> None:
         self.is_async = asyncio_client(client)
         self.timeout_s = timeout_s
-        self.is_cluster = hasattr(client, "nodes_manager")
+        self.is_cluster = isinstance(client, (redis.RedisCluster, redis.asyncio.RedisCluster))
         self._pools: dict[tuple[int, asyncio.AbstractEventLoop | None], dict[Group, Pool]] = {}
         seeds: list[Address] = []
         self._service = self._remap = None
@@ -219,7 +219,8 @@ class Connection:
                 connection = await self._connect(group, slot, limit_s)
                 limit_s = min(limit_s, _left_s(end_s))
             elif not repeatable:  # find out now whether the server has closed the connection
-                check = getattr(connection, "can_read_destructive", None) or connection.can_read
+                # From redis-py 4.4 to 7, an asyncio connection has only the second method. Later it is deprecated.
+                check = getattr(connection, "can_read", None) or connection.can_read_destructive
                 if await self._done(check()):
                     raise exceptions.ConnectionError("the server has closed the connection")
             sent = True

@@ -20,7 +20,9 @@ def _connections() -> list[Any]:
     handler = getattr(sys.modules.get("django.db"), "connections", None)
     if handler is None or not sys.modules["django.conf"].settings.configured:
         return []
-    # Before Django 4.1, all() would load the driver of every database.
+    if sys.modules["django"].VERSION >= (4, 1):
+        return [connection for connection in handler.all(initialized_only=True) if connection.connection]
+    # In earlier versions, all() would load the driver of every database.
     return [handler[alias] for alias in handler if hasattr(handler._connections, alias) and handler[alias].connection]
 
 
