@@ -84,15 +84,17 @@ class Client:
 
     It opens its own connections, because those of redis-py repeat commands without telling. It copies the address,
     TLS, credentials, database, sentinels and `address_remap` of `redis`. It ignores retry settings, and methods that
-    you override in a client, pool or Sentinel. Each process and event loop opens up to `max_connections`, 64 if you
-    set none. Renewals take one more, or a few if leases and `timeout` differ widely. In a cluster with several groups,
-    that holds for each group.
+    you override in a client, pool or Sentinel. Each process and event loop opens up to `max_connections`. If you set
+    none, that is 64, or 100 with redis-py 8. Renewals take one more, or a few if leases and `timeout` differ widely. In
+    a cluster with several groups, that holds for each group.
 
     Args:
         redis: A client of redis-py. Anything else raises TypeError.
         prefix: Begins the keys of `run` in the server.
         timeout: Limits the wait for a reply, and the time for which a call is retried, also across a change of the
-            leader. The default is 5 seconds.
+            leader. The default is 5 seconds. A shorter `socket_timeout` of `redis` limits each reply, and redis-py 8
+            sets that to 5 seconds. `once` and `limit` are not resent, so they then raise StoreUnavailable. To wait
+            longer, pass `socket_timeout=None` to redis-py.
         drain_at_exit: A process that ends waits up to 25 seconds for results that are not stored yet. With False, it
             only logs their keys, and a retry may run the work again or find the outcome unknown.
     """
@@ -147,7 +149,8 @@ class Client:
         back, with a ReturnTypeWarning. In plain JSON without an annotation, tuples become lists, and keys text.
 
         If the annotation has a class that cannot be stored, that warning comes before the claim. If the value
-        cannot be stored, this call and each retry raise NotReplayable, and `fn` does not run again.
+        cannot be stored, this call and each retry raise NotReplayable, and `fn` does not run again. If no thread can
+        start to renew the lease, the claim is released, and the call raises that RuntimeError before `fn` runs.
 
         Args:
             key: Names the operation. A retry must have the same key.
@@ -237,7 +240,8 @@ class Client:
         Put the object's id into the key, or pass `shared_keys=True`. Until then, the library guesses whether two
         objects are the same, from the constants that they got from their constructors, and raises KeyReused if these
         differ. The guess can refuse a correct retry, for example if the object has a new access token. It can also
-        miss a difference, and return another object's result.
+        miss a difference, and return another object's result. What it misses depends on the version of Python, so only
+        the key keeps objects apart.
 
         Arguments are compared by value and class, so `Charge(500)` is not `Refund(500)`, and `5` is not `Decimal(5)`.
         In a pydantic model, an unset field counts as equal to a field that is set to its default. To tell them apart,

@@ -134,6 +134,9 @@ class Commands:
         """Run any write once with IDEM RUN, also if replies are lost, and return the server's reply.
 
         Pass a `key` if you may retry the call yourself. In a cluster it needs the hash tag of the command's keys.
+
+        The reply is that of RESP2, with one exception. A client from `from_url` of redis-py 8 gets that of RESP3, such
+        as 1.5 in place of b"1.5". Pass `protocol=2` to `from_url` to get the same with each version.
         """
         words = [self._encoder.encode(word) for word in command]
         if key is None:

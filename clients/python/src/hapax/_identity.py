@@ -1,7 +1,8 @@
-"""Refuses `Wallet("bob")` the value of `Wallet("ann")` in every process, until the question of _sharing is answered.
+"""Guesses whether `Wallet("bob")` is another object than `Wallet("ann")`, until the question of _sharing is answered.
 
-It compares the constants that the constructor takes from its arguments, and that no method assigns. That is a guess.
-It stays because programs and records of v0.5 rely on it, and it gets no further case.
+It compares the constants that the constructor takes from its arguments, and that no method assigns. It reads bytecode,
+so it misses cases, such as `self.owner = owner or "house"` since Python 3.12. Only the key keeps objects apart.
+The guess stays because programs and records of v0.5 rely on it, and it gets no further case.
 """
 
 import builtins

@@ -55,7 +55,11 @@ running: ContextVar[Operation | None] = ContextVar("hapax_operation", default=No
 
 
 def current_operation() -> Operation:
-    """Return the operation of the function, request or task that is running. Raise LookupError outside of one."""
+    """Return the operation of the function, request or task that is running. Raise LookupError outside of one.
+
+    Do not call this in a thread pool. Pass the id to the thread as an argument instead. In a Python without the GIL, a
+    thread keeps the context of the code that has started it, so this would return an earlier operation.
+    """
     if operation := running.get():
         return operation
     raise LookupError("this code does not run as a Hapax operation: in a test, use hapax.testing.operation()")
