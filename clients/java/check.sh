@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# check.sh test [ARGUMENT...] | test-oldest | test-starter | test-example | test-kotlin | lint | format
+# check.sh test [ARGUMENT...] | test-at END | test-across | test-starter | test-example | test-kotlin | lint | format
 #
-# The arguments of `test` go to Maven. The formatter covers all Java in the repository.
+# The arguments of `test` go to Maven. END is that of tools/versions.sh. The formatter covers all Java in the repository.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/../.."
@@ -36,23 +36,58 @@ isolated_java() {
 	chmod +x "$1"
 }
 
+# version_at END PACKAGE prints a version of tools/versions.txt for Maven, whose word for the latest is RELEASE.
+version_at() { tools/versions.sh "$1" maven "$2" | sed 's/^latest$/RELEASE/'; }
+
+# run_at END [ARGUMENT...] runs tests with the JVM and the libraries of that end. The classes stay as a release compiles
+# them, because users get those.
+run_at() {
+	local jdk package versions=()
+	jdk=$(tools/runtime.sh "$1" openjdk)
+	for package in $(tools/versions.sh "$1" maven | cut -d ' ' -f 1); do
+		versions+=("-D$package.version=$(version_at "$1" "$package")")
+	done
+	maven surefire:test "$test_jvm" -Djvm="$jdk/java" "${versions[@]}" "${@:2}"
+}
+
+# test_starter PHASE [ARGUMENT...] builds the library and its starter up to that phase of Maven, with the starter's tests.
+test_starter() {
+	export HAPAX_SERVER=$here/target/example-server
+	mkdir -p "$here/target"
+	go run -exec 'cp -f' ./cmd/server "$HAPAX_SERVER"
+	mvn --batch-mode --quiet --file "$here/all.xml" "$test_jvm" -Dtest=StarterTest -Dsurefire.failIfNoSpecifiedTests=false "$@"
+}
+
 case ${1:-} in
 test)
 	maven test "$test_jvm" "${@:2}"
 	;;
-test-oldest) # compiles as for a release, and runs with the Redis clients of Spring Boot 3.2
+test-at)
 	maven test-compile
-	maven surefire:test "$test_jvm" -Djedis.version=5.0.2 -Dlettuce.version=6.3.2.RELEASE \
-		-Dtest='FaultsTest#aLostReply*+aLongWrite*,FailoverTest#operationsFollow*'
+	if [ "$2" = oldest ]; then
+		run_at oldest -DwithoutSpring
+		run_at oldest -Dtest=SpringStoreTest,DeadConnectionsTest,FailoverTest \
+			-Djedis.version="$(version_at oldest spring-jedis)" -Dlettuce.version="$(version_at oldest spring-lettuce)"
+	else
+		run_at "$2"
+	fi
+	jdk=$(tools/runtime.sh "$2" openjdk)
+	test_starter test -Djvm="$jdk/java" -Dspring-boot.version="$(version_at "$2" spring-boot)"
+	;;
+test-across)
+	maven test-compile
+	data=$(mktemp -d)
+	trap 'rm -rf "$data"' EXIT
+	across=(-Dtest=AcrossVersions "-Dacross.dir=$data")
+	run_at oldest "${across[@]}" -Dacross.store=oldest
+	run_at newest "${across[@]}" -Dacross.store=newest -Dacross.replay=oldest
+	run_at oldest "${across[@]}" -Dacross.replay=newest
 	;;
 test-kotlin)
 	maven test "$test_jvm" -Pkotlin -Dtest=KotlinTest
 	;;
 test-starter | test-example) # the second goes on to examples/kafka, as a project outside the checkout that uses the installed starter
-	export HAPAX_SERVER=$here/target/example-server
-	mkdir -p "$here/target"
-	go run -exec 'cp -f' ./cmd/server "$HAPAX_SERVER"
-	mvn --batch-mode --quiet --file "$here/all.xml" install "$test_jvm" -Dtest=StarterTest -Dsurefire.failIfNoSpecifiedTests=false
+	test_starter install
 	[ "$1" = test-example ] || exit 0
 	project=$(mktemp -d)
 	trap 'rm -rf "$project"' EXIT

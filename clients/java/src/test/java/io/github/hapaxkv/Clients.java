@@ -39,6 +39,12 @@ final class Clients {
 
   static final String PASSWORD = "a-password-for-tests";
 
+  /** The oldest supported Jedis has only the older clients. */
+  static final boolean HAS_NEW_JEDIS = JedisPool.class.getResource("RedisClient.class") != null;
+
+  /** Spring needs newer Redis clients than our oldest, so check.sh tests it in a second run. */
+  static final boolean WITH_SPRING = !Boolean.getBoolean("withoutSpring");
+
   private final Deque<AutoCloseable> opened = new ArrayDeque<>();
 
   <T extends AutoCloseable> T keep(T resource) {
@@ -98,20 +104,20 @@ final class Clients {
 
   Store cluster(Library library, List<Server> nodes, String password) {
     var config = DefaultJedisClientConfig.builder().password(password).build();
-    return switch (available(library)) {
-      case JEDIS ->
-          JedisStore.of(
-              keep(
-                  RedisClusterClient.builder()
-                      .nodes(addresses(nodes))
-                      .clientConfig(config)
-                      .build()));
-      case OLDER_JEDIS -> JedisStore.ofCluster(keep(new JedisCluster(addresses(nodes), config)));
+    return switch (library) {
+      case JEDIS, OLDER_JEDIS -> jedisCluster(library, addresses(nodes), config);
       case LETTUCE ->
           LettuceStore.of(
               keep(io.lettuce.core.cluster.RedisClusterClient.create(uris(nodes, password))),
               uris(nodes, password).get(0));
     };
+  }
+
+  Store jedisCluster(Library library, Set<HostAndPort> nodes, DefaultJedisClientConfig config) {
+    return available(library) == Library.JEDIS
+        ? JedisStore.of(
+            keep(RedisClusterClient.builder().nodes(nodes).clientConfig(config).build()))
+        : JedisStore.ofCluster(keep(new JedisCluster(nodes, config)));
   }
 
   /**
@@ -173,10 +179,8 @@ final class Clients {
         : new JedisConnectionFactory((RedisStandaloneConfiguration) settings, client);
   }
 
-  /** The oldest supported Jedis has only the older clients. */
   private static Library available(Library library) {
-    boolean hasNewClients = JedisPool.class.getResource("RedisClient.class") != null;
-    return library == Library.JEDIS && !hasNewClients ? Library.OLDER_JEDIS : library;
+    return library == Library.JEDIS && !HAS_NEW_JEDIS ? Library.OLDER_JEDIS : library;
   }
 
   private Store lettuce(RedisURI uri) {

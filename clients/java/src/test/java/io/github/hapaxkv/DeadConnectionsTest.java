@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.github.hapaxkv.Clients.Library;
 import io.lettuce.core.RedisURI;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -20,7 +21,7 @@ import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.EnumSource;
+import org.junit.jupiter.params.provider.MethodSource;
 import org.springframework.data.redis.connection.RedisClusterConfiguration;
 import org.springframework.data.redis.connection.RedisStandaloneConfiguration;
 import redis.clients.jedis.Connection;
@@ -28,7 +29,6 @@ import redis.clients.jedis.ConnectionPool;
 import redis.clients.jedis.ConnectionPoolConfig;
 import redis.clients.jedis.DefaultJedisClientConfig;
 import redis.clients.jedis.HostAndPort;
-import redis.clients.jedis.RedisClusterClient;
 
 /**
  * Connections that never answer. The Redis clients have timeouts of an hour, so a try that waits
@@ -51,6 +51,10 @@ class DeadConnectionsTest {
 
   @AutoClose private final Clients clients = new Clients();
   private final String key = Kit.newKey();
+
+  private static List<Client> available() {
+    return Clients.WITH_SPRING ? List.of(Client.values()) : List.of(Client.JEDIS, Client.LETTUCE);
+  }
 
   private static DefaultJedisClientConfig.Builder jedisConfig() {
     return DefaultJedisClientConfig.builder().timeoutMillis((int) HOUR.toMillis());
@@ -83,12 +87,10 @@ class DeadConnectionsTest {
     return closedAtTheEnd(
         switch (client) {
           case JEDIS ->
-              JedisStore.of(
-                  clients.keep(
-                      RedisClusterClient.builder()
-                          .nodes(Set.of(new HostAndPort(HOST, seed.port())))
-                          .clientConfig(jedisConfig().password(PASSWORD).build())
-                          .build()));
+              clients.jedisCluster(
+                  Library.JEDIS,
+                  Set.of(new HostAndPort(HOST, seed.port())),
+                  jedisConfig().password(PASSWORD).build());
           case LETTUCE ->
               LettuceStore.of(
                   clients.keep(io.lettuce.core.cluster.RedisClusterClient.create(uri)), uri);
@@ -115,7 +117,7 @@ class DeadConnectionsTest {
   }
 
   @ParameterizedTest
-  @EnumSource
+  @MethodSource("available")
   void aFirewallThatForgetsAFullPoolCostsOneTry(Client client) throws Exception {
     Proxy proxy = clients.keep(new Proxy(Server.shared().port));
     Store store = standalone(client, proxy);
@@ -149,7 +151,7 @@ class DeadConnectionsTest {
     await(() -> first.says("8191", "CLUSTER", "MOVESLOTS", 0, 8191, group));
     await(() -> first.says("MOVED", "EXISTS", "b") && second.says("0", "EXISTS", "b"));
 
-    for (Client client : Client.values()) {
+    for (Client client : available()) {
       List<Proxy> proxies =
           List.of(clients.keep(new Proxy(first.port)), clients.keep(new Proxy(second.port)));
       for (Proxy proxy : proxies) {
@@ -173,7 +175,7 @@ class DeadConnectionsTest {
   }
 
   @ParameterizedTest
-  @EnumSource
+  @MethodSource("available")
   void handshakesThatHangDoNotStopTheRenewals(Client client) throws Exception {
     Proxy proxy = clients.keep(new Proxy(Server.shared().port));
     Store store = standalone(client, proxy);

@@ -48,7 +48,9 @@ class FailoverTest {
               ? clients.cluster(library, nodes, PASSWORD)
               : clients.sentinel(library, nodes, PASSWORD));
     }
-    Clients.ofSpring(cluster, nodes, PASSWORD).forEach(this::startApplication);
+    if (Clients.WITH_SPRING) {
+      Clients.ofSpring(cluster, nodes, PASSWORD).forEach(this::startApplication);
+    }
     runThrough(
         () -> {
           hung.signal("STOP");

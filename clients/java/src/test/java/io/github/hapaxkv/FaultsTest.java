@@ -31,7 +31,9 @@ import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
-import redis.clients.jedis.RedisClient;
+import redis.clients.jedis.ConnectionPool;
+import redis.clients.jedis.DefaultJedisClientConfig;
+import redis.clients.jedis.HostAndPort;
 
 class FaultsTest {
   @AutoClose private final Clients clients = new Clients();
@@ -238,7 +240,9 @@ class FaultsTest {
     private Victim() {}
 
     public static void main(String[] args) throws IOException {
-      Store store = JedisStore.of(RedisClient.create(HOST, Integer.parseInt(args[0])));
+      var address = new HostAndPort(HOST, Integer.parseInt(args[0]));
+      var config = DefaultJedisClientConfig.builder().build();
+      Store store = JedisStore.ofConnections(new ConnectionPool(address, config));
       run(
           Hapax.builder(store).storeTimeout(Duration.ofMinutes(2)).build(),
           args[1],
@@ -288,8 +292,9 @@ class FaultsTest {
     String classPath =
         System.getProperty("java.class.path")
             .replaceAll("[^:]*/(lettuce|jackson|spring)-[^:/]*\\.jar:?", "");
+    String java = System.getProperty("java.home") + "/bin/java";
     var command =
-        new ProcessBuilder("java", "-XX:TieredStopAtLevel=1", "-cp", classPath, main.getName());
+        new ProcessBuilder(java, "-XX:TieredStopAtLevel=1", "-cp", classPath, main.getName());
     Collections.addAll(command.command(), arguments);
     return command;
   }

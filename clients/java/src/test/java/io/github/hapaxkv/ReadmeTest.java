@@ -3,6 +3,7 @@ package io.github.hapaxkv;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import java.io.IOException;
 import java.nio.file.Files;
@@ -23,6 +24,7 @@ class ReadmeTest {
 
   @Test
   void aClientWithoutSpringAndTheCommands() throws Exception {
+    assumeTrue(Clients.HAS_NEW_JEDIS, "The example uses RedisClient");
     try (RedisClient jedis = RedisClient.create(Kit.HOST, Server.shared().port)) {
       Hapax hapax = Hapax.create(JedisStore.of(jedis));
       var mailer = new Mailer(new ArrayList<>());

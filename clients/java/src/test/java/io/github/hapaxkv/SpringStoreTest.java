@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.DisabledIfSystemProperty;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.data.redis.connection.RedisConfiguration;
@@ -17,6 +18,7 @@ import org.springframework.data.redis.connection.RedisStandaloneConfiguration;
 import org.springframework.data.redis.connection.RedisStaticMasterReplicaConfiguration;
 
 /** Stores from Spring's connection factories. FailoverTest has them with Sentinel and a cluster. */
+@DisabledIfSystemProperty(named = "withoutSpring", matches = "true")
 class SpringStoreTest {
   @AutoClose private final Clients clients = new Clients();
 

@@ -33,6 +33,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import tools.jackson.core.type.TypeReference;
+import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.JsonNode;
 
 class ValuesTest {
@@ -44,6 +45,9 @@ class ValuesTest {
     JsonNode vectors =
         JSON.readTree(ROOT.resolve("conformance/testdata/vectors.json")).get("runFingerprints");
     assertFalse(vectors.isEmpty());
+    // It reads text. From bytes, Jackson 3.0 cannot read a name with an escaped surrogate pair.
+    var exact =
+        JSON.readerFor(Object.class).with(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS);
     for (JsonNode vector : vectors) {
       Fingerprint fingerprint =
           switch (vector.get("kind").asString()) {
@@ -51,7 +55,7 @@ class ValuesTest {
             case "text" -> Fingerprint.of(vector.get("text").asString());
             case "bytes" ->
                 Fingerprint.of(HexFormat.of().parseHex(vector.get("bytesHex").asString()));
-            default -> Fingerprint.of(untyped.decode(Wire.bytes(vector.get("json").asString())));
+            default -> Fingerprint.of(exact.<Object>readValue(vector.get("json").asString()));
           };
       assertEquals(vector.get("fingerprint").asString(), fingerprint.toString(), vector.toString());
     }
