@@ -52,8 +52,8 @@ QUICKLY := $(AS_GIVEN) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
 CHECKS   = test test-programs test-e2e test-tagged test-modules test-python test-js test-java test-others test-long test-long-e2e \
 	test-outage test-kubernetes test-kotlin test-rust test-dotnet test-artefacts vulncheck prove fuzz cross race e2e-race kill sim \
 	test-arm64 test-architectures pictures lint-go lint-clients lint-scripts fmt-go fmt
-CHECKS  += test-bullmq-trial test-celery-trial
-.PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts lint
+CHECKS  += test-bullmq-trial test-celery-trial test-go-at test-python-at test-js-at test-java-at test-across
+.PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts weekly-parts lint
 $(CHECKS): export GOFLAGS := $(QUICKLY)
 export PATH := $(shell tools/test-cache.sh)/bin:$(PATH):/usr/sbin:/sbin
 
@@ -127,10 +127,13 @@ SYSTEMS   = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 FULL_SIZE = -tags integration,release -timeout 0
 FUZZTIME ?= 20s
 PART     ?= 1/1
+END      ?= newest
 
 # The parts of the tier. Each is a job of the nightly workflow, and must end within an hour on two cores.
 in_parts = $(foreach i,$(shell seq $(2)),'$(1) PART=$(i)/$(2)')
+at_end   = $(foreach library,go python js java,'test-$(library)-at END=$(1)')
 NIGHTLY  = test-others $(call in_parts,test-long,2) $(call in_parts,test-long-e2e,2) test-outage test-kubernetes test-kotlin \
+	$(call at_end,oldest) $(call at_end,newest) test-across \
 	test-bullmq-trial test-celery-trial test-rust test-dotnet test-artefacts vulncheck fuzz cross \
 	$(call in_parts,test-arm64,4) test-architectures $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove,10)
 
@@ -142,10 +145,35 @@ test-release: ## the whole tier, which takes hours
 nightly-parts: ## list its parts, each of which can run alone
 	@printf '%s\n' $(NIGHTLY)
 
+weekly-parts: ## list the parts that try the latest version of everything, and block no release
+	@printf '%s\n' $(call at_end,latest)
+
+test-go-at: ## the Go libraries and the PostgreSQL store with the versions of one end; END=oldest, newest or latest
+	$(HAS_DEPS)
+	$(FEWER_GCS) tools/test-go-at.sh $(END)
+
+test-python-at: ## the same for Python, with the trial for Celery
+	$(HAS_DEPS)
+	$(IN_MEMORY) clients/python/check.sh test-at $(END)
+
+test-js-at: clients/js/node_modules ## the same for Node, with the trial for BullMQ
+	$(HAS_DEPS)
+	$(IN_MEMORY) clients/js/check.sh test-at $(END)
+
+test-java-at: clients/js/node_modules ## the same for Java
+	$(HAS_DEPS)
+	$(IN_MEMORY) clients/java/check.sh test-at $(END)
+
+test-across: clients/js/node_modules ## in each language, the oldest versions replay the records of the newest, and the reverse
+	$(HAS_DEPS)
+	$(FEWER_GCS) $(IN_MEMORY) tools/test-go-at.sh across
+	$(IN_MEMORY) clients/python/check.sh test-across
+	$(IN_MEMORY) clients/js/check.sh test-across
+	$(IN_MEMORY) clients/java/check.sh test-across
+
 test-others: ## other people's Redis clients, job queues, brokers and libraries, Helm, the browser, and the benchmark
 	$(HAS_DEPS)
 	$(E2E) $(FULL_SIZE) -skip '^TestKubernetes$$' $(OTHERS:%=./%)
-	$(IN_MEMORY) clients/java/check.sh test-oldest
 	$(IN_MEMORY) clients/java/check.sh test-example
 	$(GO) -C bench test -count=1 ./...
 

@@ -26,13 +26,14 @@ groups_of() {
 	lint) echo java node python linters ;;
 	test-integration | test-programs | test-tagged | test-modules | test-long | test-long-e2e | test-outage | kill) echo "$programs" ;;
 	test-others | test-e2e | e2e-race | prove | pictures) echo "$programs" others ;;
+	test-go-at | test-python-at | test-js-at | test-java-at | test-across) echo "$programs" runtimes ;;
 	test-kubernetes) echo "$programs" kubernetes ;;
 	test-dotnet) echo "$programs" dotnet ;;
 	test-rust) echo rust ;;
 	test-arm64 | test-architectures) echo qemu ;;
 	release) echo node java python rust release ;;
 	test-artefacts) echo node java python rust release qemu ;;
-	test-release) echo "$programs" others kubernetes dotnet rust release qemu ;;
+	test-release) echo "$programs" others runtimes kubernetes dotnet rust release qemu ;;
 	*)
 		echo "tools/test-deps.sh: the Makefile has no test or linter \"$1\". make help lists them" >&2
 		return 2
@@ -110,6 +111,13 @@ need_others() {
 	has chromium || [ -n "${HAPAX_CHROMIUM:-}" ] || debian+=(chromium)
 	/usr/bin/python3 -c 'import celery' 2>/dev/null || debian+=(python3-celery)
 	ruby -e 'require "sidekiq"' 2>/dev/null || debian+=(ruby-sidekiq)
+}
+
+# tools/runtime.sh installs the runtimes of both ends when a test asks for one.
+need_runtimes() {
+	has micromamba && return
+	echo "The tests of the oldest and the newest versions need micromamba. Install it, and run this again" >&2
+	exit 1
 }
 
 need_kubernetes() {

@@ -5,7 +5,12 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
-  workflow_call: # for release.yml
+  workflow_call: # for release.yml and weekly.yml
+    inputs:
+      list:
+        description: The target of the Makefile that lists the parts.
+        type: string
+        default: nightly-parts
 
 permissions:
   contents: read
@@ -22,7 +27,9 @@ jobs:
           persist-credentials: false
       - id: list
         shell: bash # with pipefail
-        run: make --silent nightly-parts | jq --raw-input --null-input --raw-output '"parts=\([inputs] | tojson)"' >>"$GITHUB_OUTPUT"
+        run: make --silent "$LIST" | jq --raw-input --null-input --raw-output '"parts=\([inputs] | tojson)"' >>"$GITHUB_OUTPUT"
+        env:
+          LIST: ${{ inputs.list || 'nightly-parts' }}
 
   part:
     needs: list

@@ -1,0 +1,17 @@
+# The libraries' tests with the latest version of everything, unpinned. No release waits for it, because anybody's new
+# version can make it fail. When it passes, the newest end in tools/versions.txt can move.
+name: Weekly
+
+on:
+  schedule:
+    - cron: "41 5 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  latest:
+    uses: ./.github/workflows/nightly.yml
+    with:
+      list: weekly-parts
