@@ -44,7 +44,7 @@ func OmittedFrom(t *Target, fromMilli int64) (Omitted, error) {
 		}
 		return nil
 	})
-	return tally.Omitted, err
+	return tally.Omitted(), err
 }
 
 // flushWatch tracks which databases have records. It stores no keys, so a deleted record counts until its deadline.

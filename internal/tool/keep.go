@@ -16,9 +16,11 @@ import (
 type Kept struct {
 	Completed, Open int
 	Repeated        List // they ran a second time, because the mistake had removed their records
+	MaybeRepeated   List // they had two attempts that were not released, and are not in Repeated
 	Refused         List // they were not kept, and can run again
 	Runs            int  // calls of IDEM RUN. They are not kept, because the restore has undone their commands
-	Events          List // webhooks that an inbox has accepted. They are not kept
+	Events          List // webhooks that an inbox has accepted, the undelivered ones first. They are not kept
+	Undelivered     int  // of Events
 }
 
 // Keeper copies the records of operations from a later log into a restored store, by the rules in keeprules.go. It
@@ -31,8 +33,10 @@ type Keeper struct {
 	// opened has the keys whose open record began after the restored time. It is false for a mark.
 	opened map[dbKey]bool
 	// doubts describes the open attempts that were not kept. Those that are never released can run again.
-	doubts                    map[attemptKey]string
-	repeated, refused, events Tally
+	doubts    map[attemptKey]string
+	histories histories
+
+	repeated, maybeRepeated, refused, events Tally
 }
 
 type attemptKey struct {
@@ -40,9 +44,13 @@ type attemptKey struct {
 	owner string
 }
 
-// NewKeeper returns a Keeper for a store with this map of slots.
-func NewKeeper(store *engine.Amendment, slots SlotMap) *Keeper {
-	return &Keeper{store: store, slots: slots, opened: map[dbKey]bool{}, doubts: map[attemptKey]string{}, events: Tally{onlyEvents: true}}
+// NewKeeper returns a Keeper for a store with this map of slots. fullLists is as in Tally.
+func NewKeeper(store *engine.Amendment, slots SlotMap, fullLists bool) *Keeper {
+	empty := Tally{FullLists: fullLists}
+	return &Keeper{
+		store: store, slots: slots, opened: map[dbKey]bool{}, doubts: map[attemptKey]string{}, histories: histories{},
+		repeated: empty, maybeRepeated: empty, refused: empty, events: Tally{FullLists: fullLists, onlyEvents: true},
+	}
 }
 
 // Add takes the next record of the later log.
@@ -54,6 +62,9 @@ func (k *Keeper) Add(tMilli int64, o *op.Op) error {
 	switch o.Code {
 	case op.SetDeadline:
 		return k.prolong(o)
+	case op.Delete:
+		k.noteDeletion(tMilli, o)
+		return nil
 	case op.Put, op.IdempotencyPut, op.DedupPut: // ERASE, ONCE and the move of a slot write a Put
 	default:
 		return nil
@@ -81,8 +92,12 @@ func (k *Keeper) merge(tMilli int64, o *op.Op, next *keyRecord) error {
 	value, deadlineMilli, found := k.store.Record(o.DB, o.Key)
 	have := decodeRecord(o.Key, value)
 	_, openedLater := k.opened[dbKey{o.DB, next.subject.Key}]
+	takes := !found || have != nil && have.yieldsTo(next, !openedLater)
+	if takes || have != nil && have.sameRequest(next) {
+		k.histories.add(tMilli, o, next, have, deadlineMilli)
+	}
 	switch {
-	case !found, have != nil && have.yieldsTo(next, !openedLater):
+	case takes:
 		return k.take(tMilli, o, next, have)
 	case have == nil: // the key has an unreadable record or another value, so no retry runs
 	case !have.sameRequest(next):
@@ -95,14 +110,31 @@ func (k *Keeper) merge(tMilli int64, o *op.Op, next *keyRecord) error {
 		return k.store.Put(o.DB, o.Key, claim.Append(nil, &erased), deadlineMilli, tMilli)
 	case next.state == attemptCompleted && !next.isMark() && !have.sameCompletion(next):
 		k.repeated.list(o.DB, next.subject.Key, describeOperation(next.subject))
+		delete(k.histories, dbKey{o.DB, next.subject.Key})
 	}
 	return nil
+}
+
+// noteDeletion tells the history of an open operation that its key was deleted. The record stays in the store.
+func (k *Keeper) noteDeletion(tMilli int64, o *op.Op) {
+	key := dbKey{o.DB, string(o.Key)}
+	h := k.histories[key]
+	if h == nil {
+		value, deadlineMilli, _ := k.store.Record(o.DB, o.Key)
+		have := decodeRecord(o.Key, value)
+		if have == nil || have.state != attemptOpen {
+			return
+		}
+		h = k.histories.start(key, have, deadlineMilli)
+	}
+	h.deleted(tMilli)
 }
 
 // take stores next in place of have, which may be nil.
 func (k *Keeper) take(tMilli int64, o *op.Op, next, have *keyRecord) error {
 	key, live := dbKey{o.DB, next.subject.Key}, o.DeadlineMilli > k.store.NowMilli
 	delete(k.doubts, attemptKey{key, string(next.owner)})
+	k.histories.forgetIfPlain(key, next)
 	switch {
 	case !live && have == nil:
 		return nil
@@ -124,16 +156,22 @@ func (k *Keeper) refuse(o *op.Op, next *keyRecord, why string) {
 	if o.Code == op.Put || next.isMark() || o.DeadlineMilli <= k.store.NowMilli {
 		return // no operation has run here, or its retention is over
 	}
-	line := describeOperation(next.subject) + ": " + why
-	if id := next.subject.ID(); id != "" { // for hapax ops, and for the ledger
-		line += ". Its id is " + id
-	}
+	line := describeAttempt(next, why)
 	switch next.state {
 	case attemptOpen:
 		k.doubts[key] = line
 	case attemptCompleted:
 		k.refused.list(o.DB, next.subject.Key, line)
 	}
+}
+
+// describeAttempt returns the line of a list: the operation, what has happened to it, and its id if it has one.
+func describeAttempt(r *keyRecord, what string) string {
+	line := describeOperation(r.subject) + ": " + what
+	if id := r.subject.ID(); id != "" { // for hapax ops, and for the ledger
+		line += ". Its id is " + id
+	}
+	return line
 }
 
 // prolong applies the second record of an ACCEPT with a long retention. Any other change of a deadline may be the mistake.
@@ -155,11 +193,18 @@ func (k *Keeper) Finish() Kept {
 	for _, key := range slices.SortedFunc(maps.Keys(k.doubts), byKey) {
 		k.refused.list(key.db, key.key, k.doubts[key])
 	}
+	for _, key := range k.histories.ranTwice() {
+		if !k.repeated.has(key.db, key.key) {
+			k.maybeRepeated.list(key.db, key.key, k.histories[key].line)
+		}
+	}
 	for _, isOperation := range k.opened {
 		if isOperation {
 			k.kept.Open++
 		}
 	}
-	k.kept.Repeated, k.kept.Refused, k.kept.Events = k.repeated.Operations, k.refused.Operations, k.events.Events
+	lost := k.events.Omitted()
+	k.kept.Events, k.kept.Undelivered = lost.Events, lost.Undelivered
+	k.kept.Repeated, k.kept.MaybeRepeated, k.kept.Refused = k.repeated.operations, k.maybeRepeated.operations, k.refused.operations
 	return k.kept
 }

@@ -1,8 +1,11 @@
 package tool
 
 import (
+	"cmp"
 	"fmt"
 	"hash/maphash"
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/hapaxkv/hapax/internal/base/subject"
@@ -15,6 +18,8 @@ import (
 type Omitted struct {
 	Operations List // that began or changed, and can run again
 	Events     List // webhooks that an inbox has accepted. Their senders will not send them again
+	// Undelivered counts the Events that have not reached the service. They come first, because only they are needed.
+	Undelivered int
 }
 
 // List counts items, and describes the first few in terms that their user knows. The lines are safe to print.
@@ -25,22 +30,38 @@ type List struct {
 
 const maxListLines = 20
 
-// add counts an item. If the list is not full, it also appends the item's description and returns true.
-func (l *List) add(describe func() string) bool {
-	l.Count++
-	if l.Count > maxListLines {
-		return false
-	}
-	l.Lines = append(l.Lines, describe())
-	return true
-}
-
 // Tally computes Omitted from records of a log. The zero value is ready.
 type Tally struct {
-	Omitted
-	seen        map[uint64]struct{} // hashes of the operations' keys and the events' ids, because there can be millions
-	undelivered map[string]int      // by an event's id, the index of its line
-	onlyEvents  bool                // it counts no operations
+	FullLists bool // describe every item, and not only the first few
+
+	operations, delivered List
+	seen                  map[uint64]struct{}     // hashes of the operations' keys and the events' ids, because there can be millions
+	undelivered           map[dbKey]subject.Event // by the event's id
+	onlyEvents            bool                    // it counts no operations
+}
+
+// Omitted returns the result for the records so far.
+func (t *Tally) Omitted() Omitted {
+	byArrival := func(a, b subject.Event) int {
+		return cmp.Or(cmp.Compare(a.ReceivedMicro, b.ReceivedMicro), cmp.Compare(a.ID, b.ID))
+	}
+	o := Omitted{Operations: t.operations, Undelivered: len(t.undelivered)}
+	for _, e := range slices.SortedFunc(maps.Values(t.undelivered), byArrival) {
+		t.count(&o.Events, func() string { return describeEvent(e) })
+	}
+	for _, line := range t.delivered.Lines {
+		t.count(&o.Events, func() string { return line })
+	}
+	o.Events.Count = o.Undelivered + t.delivered.Count
+	return o
+}
+
+// count counts an item. If the list is not full, it also appends the item's description.
+func (t *Tally) count(l *List, describe func() string) {
+	l.Count++
+	if t.FullLists || l.Count <= maxListLines {
+		l.Lines = append(l.Lines, describe())
+	}
 }
 
 // Add takes the next record of the log.
@@ -49,7 +70,7 @@ func (t *Tally) Add(tMilli int64, o *op.Op) {
 		return
 	}
 	if t.undelivered == nil {
-		t.undelivered = map[string]int{}
+		t.undelivered = map[dbKey]subject.Event{}
 	}
 	switch r, done := subjectOf(o); r.Kind() {
 	case subject.KindInbox:
@@ -76,33 +97,35 @@ const copyAgeMilli = 24 * 3600 * 1000
 
 func (t *Tally) addEvent(tMilli int64, r subject.Record, db int) {
 	e, ok := r.Event()
-	if !ok || tMilli-e.ReceivedMicro/1000 > copyAgeMilli || !t.isNew(e.ID, db) {
-		return
-	}
-	if t.Events.add(func() string { return describeEvent(e) }) {
-		t.undelivered[e.ID] = len(t.Events.Lines) - 1
+	if ok && tMilli-e.ReceivedMicro/1000 <= copyAgeMilli && t.isNew(e.ID, db) {
+		t.undelivered[dbKey{db, e.ID}] = e
 	}
 }
 
 func (t *Tally) addOperation(r subject.Record, done bool, db int) {
 	id := r.ID()
-	if _, deliversEvent := t.seen[hashIn(db, id)]; id != "" && deliversEvent {
-		if line, listed := t.undelivered[id]; listed && done {
-			t.Events.Lines[line] += ", already delivered"
-			delete(t.undelivered, id)
+	if deliversEvent := t.has(db, id); id != "" && deliversEvent {
+		if e, waits := t.undelivered[dbKey{db, id}]; waits && done {
+			t.count(&t.delivered, func() string { return describeEvent(e) + ", already delivered" })
+			delete(t.undelivered, dbKey{db, id})
 		}
 		return
 	}
 	if !t.onlyEvents && t.isNew(r.Key, db) {
-		t.Operations.add(func() string { return describeOperation(r) })
+		t.count(&t.operations, func() string { return describeOperation(r) })
 	}
 }
 
 // list adds an operation with this line, unless its key is listed already.
 func (t *Tally) list(db int, key, line string) {
 	if t.isNew(key, db) {
-		t.Operations.add(func() string { return line })
+		t.count(&t.operations, func() string { return line })
 	}
+}
+
+func (t *Tally) has(db int, name string) bool {
+	_, seen := t.seen[hashIn(db, name)]
+	return seen
 }
 
 func (t *Tally) isNew(name string, db int) bool {

@@ -56,7 +56,7 @@ func (r *restore) keepOperations(m *datadir.Manifest) (*datadir.Manifest, error)
 	now := clock.NewManual(min(later.endMilli(), r.Keep.NowMilli))
 	o := engine.Options{FS: files, Dir: r.Dir, Databases: databases, Clock: clock.New(now, nil), Rules: snapshotter.Rules{MaxMemoryBytes: r.Keep.MaxMemoryBytes}}
 	err = engine.Amend(o, func(a *engine.Amendment) error {
-		keeper := tool.NewKeeper(a, r.Restored.Tail.slots)
+		keeper := tool.NewKeeper(a, r.Restored.Tail.slots, r.FullLists)
 		err := later.each(keeper.Add)
 		kept.Kept = keeper.Finish()
 		return err

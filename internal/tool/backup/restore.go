@@ -29,6 +29,7 @@ type RestoreOptions struct {
 	UntilMilli int64  // leave out the records from this time on, or 0. It chooses the generation, and implies Tail
 	AllowLoss  bool   // go on if a result file is damaged in the backup directory, or the tail has a gap
 	Drill      bool   // the new store may not continue the backups of the old one, nor meet the groups of its cluster
+	FullLists  bool   // with UntilMilli: the lists of operations and events have a line for every item
 
 	Keep *KeepOptions // with UntilMilli: keep the records of later operations. nil leaves them out
 }
@@ -93,7 +94,7 @@ func (d *Directory) Restore(o RestoreOptions) (done *Restored, err error) {
 	case isDamage(err):
 		err = fmt.Errorf("generation %d is damaged: %w. %s", g.Number, err, d.advice())
 	case err == nil && o.UntilMilli != 0 && o.Keep == nil:
-		r.Restored.LeftOut = d.leftOut(&r.Restored, r.generations)
+		r.Restored.LeftOut = d.leftOut(&r.Restored, r.generations, o.FullLists)
 	}
 	return &r.Restored, err
 }

@@ -79,9 +79,9 @@ type LeftOut struct {
 }
 
 // leftOut tallies the operations and events in the tail after the restored records. generations is sorted newest first.
-func (d *Directory) leftOut(r *Restored, generations []listed) *LeftOut {
+func (d *Directory) leftOut(r *Restored, generations []listed, fullLists bool) *LeftOut {
 	var record op.Op
-	var tally tool.Tally
+	tally := tool.Tally{FullLists: fullLists}
 	// The restore is complete, so an error here only shortens the list, and UnlistedMilli says so.
 	got, err := d.readTail(r.Generation, 0, func(next *draft) error {
 		return next.records().Each(func(lsn journal.LSN, tMilli int64, payload []byte) error {
@@ -95,7 +95,7 @@ func (d *Directory) leftOut(r *Restored, generations []listed) *LeftOut {
 			return nil
 		})
 	})
-	left := &LeftOut{Omitted: tally.Omitted}
+	left := &LeftOut{Omitted: tally.Omitted()}
 	all, _ := d.tails() // without them, the newest generation still tells of most
 	newest := generations[0]
 	if end := all.endAfter(newest.Generation); err != nil || end.LastLSN > got.LastLSN || !newest.origin.follows(r.origin) {

@@ -47,6 +47,7 @@ makes no directory. With --skip-unknown it leaves them out.`,
 			c.flags.BoolVar(&o.Tail, "tail", false, "with --generation: add the later records that backup --follow has copied")
 			c.flags.Func("until", "point-in-time recovery: leave out the writes from this `TIME` on, such as 2027-01-15T08:00:10.250Z, or 2h for two hours ago", moment(&o.UntilMilli))
 			keep := c.flags.Bool("keep-operations", false, "with --until: keep the records of later operations, so that they do not run again")
+			c.flags.BoolVar(&o.FullLists, "full-lists", false, "with --until: print each list of operations and webhooks whole, and not only its first 20 lines")
 			c.flags.BoolVar(&o.AllowLoss, "allow-loss", false, "go on if a result file is damaged in a backup directory, or its tail has a gap")
 			c.flags.BoolVar(&o.Drill, "drill", false, "make a store for a test, which cannot replace the real backups or meet the real groups")
 			return func() error {

@@ -2,6 +2,8 @@ package subcommand
 
 import (
 	"encoding/json"
+	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -141,6 +143,96 @@ func TestKeepOperationsOfDedup(t *testing.T) {
 		require.Contains(t, out, want)
 	}
 	require.NotContains(t, out, "hole")
+}
+
+// Each story is that of one key: before the mistake, after it, and after a flush that follows it.
+func TestKeepOperationsNamesWhatMayHaveRunTwice(t *testing.T) {
+	t.Parallel()
+	type step = func(c client, key string)
+	tokens := map[string]string{}
+	hold := func(c client, key string) { tokens[key] = c.hold(key, "f") }
+	lease := func(c client, key string) { tokens[key] = c.claim(key, "FINGERPRINT", "f") }
+	plain := func(c client, key string) { tokens[key] = c.claim(key) } // its release deletes the key
+	lapse := func(c client, key string) {
+		c.settle(key, "RENEW", tokens[key], "1")
+		c.nextMilli()
+	}
+	release := func(c client, key string) { c.settle(key, "ABANDON", tokens[key]) }
+	finish := func(c client, key string) { c.settle(key, "ACCEPT", tokens[key], "RESULT", "finished") }
+	pay := func(c client, key string) { c.pay(key, "f", "paid") }
+	reuse := func(c client, key string) { c.hold(key, "another request") }
+	remove := func(c client, key string) { c.do("DEL", key) }
+	begin := func(c client, key string) {
+		tokens[key] += "x"
+		require.Equal(t, "acquired", c.do("IDEM", key, "BEGIN", "f", tokens[key], hour))
+	}
+	complete := func(c client, key string) {
+		require.Equal(t, "1", c.do("IDEM", key, "COMPLETE", "f", tokens[key], "paid"))
+	}
+	mark := func(c client, key string) {
+		c.settle(key, "ACCEPT", c.claim(key, "FINGERPRINT", "f"), "RESULT", subject.MovedResult)
+	}
+	const stuck, completed, running, released = "was stuck", "was completed", "was still in progress", "was released while its outcome was unknown"
+	stories := map[string]struct {
+		before, after, flushed []step
+		want                   string // about the first attempt, or "" if the key is not listed
+	}{
+		"stuck, paid":                 {[]step{hold, lapse}, nil, []step{pay}, stuck},
+		"stuck later, paid":           {nil, []step{hold, lapse}, []step{pay}, stuck},
+		"stuck, deleted, paid":        {[]step{hold, lapse}, []step{remove, pay}, nil, stuck},
+		"stuck, refused, paid":        {[]step{hold, lapse}, nil, []step{hold, release, pay}, stuck},
+		"stuck, resolved, paid":       {[]step{hold, lapse}, []step{release, pay}, nil, released},
+		"stuck twice":                 {[]step{hold, lapse}, nil, []step{hold, lapse}, stuck},
+		"running, paid":               {[]step{hold}, nil, []step{pay}, running},
+		"paid, stuck":                 {[]step{pay}, nil, []step{hold, lapse}, completed},
+		"paid later, stuck":           {nil, []step{pay}, []step{hold, lapse}, completed},
+		"paid, lapsed, refused":       {[]step{pay}, nil, []step{lease, lapse, lease, release}, completed},
+		"refused, stuck, paid":        {[]step{hold}, []step{release, hold, lapse}, []step{pay}, stuck},
+		"leased, paid":                {[]step{lease}, nil, []step{lease, finish}, running},
+		"strict: stuck, paid":         {[]step{begin}, nil, []step{begin, complete}, stuck},
+		"strict: stuck twice":         {[]step{begin}, nil, []step{begin}, stuck},
+		"strict: deleted, paid":       {[]step{begin}, []step{remove, begin, complete}, nil, released},
+		"strict: paid, stuck":         {[]step{begin, complete}, nil, []step{begin}, completed},
+		"only stuck":                  {[]step{hold, lapse}, nil, nil, ""},
+		"finished late":               {[]step{hold, lapse}, []step{finish}, nil, ""},
+		"stuck, refused":              {[]step{hold, lapse}, nil, []step{hold, release}, ""},
+		"paid, refused":               {[]step{pay}, nil, []step{hold, release}, ""},
+		"paid, plain refusal":         {[]step{pay}, nil, []step{plain, release}, ""},
+		"paid, marked":                {[]step{pay}, nil, []step{mark}, ""},
+		"refused, paid":               {[]step{hold}, []step{release, pay}, nil, ""},
+		"stuck later, resolved, paid": {nil, []step{hold, lapse, release, pay}, nil, ""},
+		"taken over":                  {[]step{lease, lapse}, []step{lease, lapse, lease, finish}, nil, ""},
+		"taken over after the flush":  {[]step{lease, lapse}, nil, []step{lease, finish}, ""},
+		"lease refused, paid":         {[]step{lease}, []step{release, lease, finish}, nil, ""},
+		"plain refusal, paid":         {[]step{plain}, []step{release, plain, finish}, nil, ""},
+		"strict: refused, paid":       {nil, []step{begin, remove, begin, complete}, nil, ""},
+		"strict: paid, refused":       {[]step{begin, complete}, nil, []step{begin, remove}, ""},
+		"in the list of second runs":  {[]step{pay}, nil, []step{lease, lapse, pay}, ""},
+		"paid, reused":                {[]step{pay}, nil, []step{reuse}, ""},
+	}
+	dest := followed(t, func(c client) {
+		for phase, between := range []func(){c.mistake, func() { c.do("FLUSHALL") }, func() {}} {
+			for key, story := range stories {
+				for _, step := range [][]step{story.before, story.after, story.flushed}[phase] {
+					step(c, key)
+				}
+			}
+			between()
+		}
+	})
+	_, out := restoreKeeping(t, dest)
+	want, got := map[string]string{}, map[string]string{}
+	for key, story := range stories {
+		if story.want != "" {
+			want[key] = story.want
+		}
+	}
+	for _, line := range regexp.MustCompile(`(?m)^  "(.*)": it (.*), and then began again$`).FindAllStringSubmatch(out, -1) {
+		got[line[1]] = line[2]
+	}
+	require.Equal(t, want, got)
+	require.Contains(t, out, fmt.Sprintf("WARNING: operations that may have run twice: %d\n", len(want)))
+	require.Contains(t, out, "keep their first result: 1\n  \"in the list of second runs\"\n")
 }
 
 func TestKeepOperationsOfOtherCommands(t *testing.T) {

@@ -47,16 +47,19 @@ func printEarlyEnd(w io.Writer, r *backup.Restored, untilMilli int64) {
 	}
 }
 
-const lostEvents = "webhooks that an inbox accepted later, and that are lost"
+// printLostEvents ends with the advice, if there are any events.
+func (c *call) printLostEvents(events tool.List, undelivered int, advice string) {
+	c.printList("webhooks that an inbox accepted later, and that are lost", events)
+	if events.Count > 0 {
+		fmt.Fprintf(c.p.Stdout, "undelivered, and listed first: %d\n%s\n", undelivered, advice)
+	}
+}
 
 // printOmitted says what --until has left out.
 func (c *call) printOmitted(r *backup.Restored) {
 	left, w := r.LeftOut, c.p.Stdout
 	c.printList("operations that began or changed later, and can run again", left.Operations)
-	c.printList(lostEvents, left.Events)
-	if left.Events.Count > 0 {
-		fmt.Fprintln(w, "ask their senders to send the undelivered ones again. A delivered one would run again")
-	}
+	c.printLostEvents(left.Events, left.Undelivered, "ask their senders to send the undelivered ones again. A delivered one would run again")
 	c.printHowToSeeAll(r, left.Operations, left.Events)
 	if left.Operations.Count+left.Events.Count > 0 {
 		fmt.Fprintln(w, "to keep the later operations, so that they do not run again, restore into an empty directory with --keep-operations too")
@@ -74,6 +77,10 @@ func (c *call) printKept(r *backup.Restored) {
 	kept, w := r.Kept, c.p.Stdout
 	fmt.Fprintf(w, "kept the later operations: %d completed, and %d in progress or unknown\n", kept.Completed, kept.Open)
 	c.printList("WARNING: operations that were completed a second time, and keep their first result", kept.Repeated)
+	c.printList("WARNING: operations that may have run twice", kept.MaybeRepeated)
+	if kept.MaybeRepeated.Count > 0 {
+		fmt.Fprintln(w, "look for a second effect of each in your ledger or at your provider. The store keeps only one attempt, so hapax ops cannot show you this")
+	}
 	c.printList("WARNING: operations that were not kept, and can run again", kept.Refused)
 	for _, hole := range kept.Holes {
 		fmt.Fprintf(w, "WARNING: the tail has a hole from %s to %s. Operations between these times can run again, and are not listed\n",
@@ -82,19 +89,17 @@ func (c *call) printKept(r *backup.Restored) {
 	if kept.Runs > 0 {
 		fmt.Fprintf(w, "note: later calls of IDEM RUN: %d. The restore has undone their commands, so a retry runs them again\n", kept.Runs)
 	}
-	c.printList(lostEvents, kept.Events)
-	if kept.Events.Count > 0 {
-		fmt.Fprintln(w, "ask their senders to send them again. A delivered one does not run again")
-	}
-	c.printHowToSeeAll(r, kept.Repeated, kept.Refused, kept.Events)
+	c.printLostEvents(kept.Events, kept.Undelivered, "ask their senders to send them again. A delivered one does not run again")
+	c.printHowToSeeAll(r, kept.Repeated, kept.MaybeRepeated, kept.Refused, kept.Events)
 	if r.Tail.Cut || len(kept.Holes) > 0 {
 		fmt.Fprintf(w, "note: data that was erased after %s may be back. Erase it again\n", backup.TimeText(r.Tail.TimeMilli))
 	}
 }
 
-// printHowToSeeAll prints a command if one of the lists was cut.
+// printHowToSeeAll says how to get the rest if one of the lists was cut.
 func (c *call) printHowToSeeAll(r *backup.Restored, lists ...tool.List) {
 	if slices.ContainsFunc(lists, func(l tool.List) bool { return l.Count > len(l.Lines) }) {
+		fmt.Fprintln(c.p.Stdout, "note: a list above is cut. To get each list whole, add --full-lists and restore into another empty directory. The next command prints only raw records")
 		fmt.Fprintf(c.p.Stdout, "to see all: %s dump %s --lsn %d- --op idempotency-put,dedup-put\n", progname.Server(), c.path, r.Tail.LastLSN+1)
 	}
 }

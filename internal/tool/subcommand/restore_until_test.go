@@ -127,10 +127,44 @@ func TestRestoreListsWhatItLeavesOutInTheUsersWords(t *testing.T) {
   key "refund-1" of "POST /refunds"
   "`+key("own")+`" with the label "a label of the user"
 webhooks that an inbox accepted later, and that are lost: 2
-  event "evt_large" of type "invoice.paid" to "/hooks", already delivered
   event "evt_waiting" of type "invoice.paid" to "/hooks"
+  event "evt_large" of type "invoice.paid" to "/hooks", already delivered
 `)
 	require.Regexp(t, `data that was erased after \S+ is back`, out)
+}
+
+func TestRestoreListsUndeliveredWebhooksFirstAndEachListWhole(t *testing.T) {
+	t.Parallel()
+	const delivered = 25
+	dest := followed(t, func(c client) {
+		rdb := redis.NewClient(&redis.Options{Addr: c.conn.RemoteAddr().String(), ReadTimeout: time.Minute})
+		defer rdb.Close()
+		c.mistake()
+		for n := range delivered + 1 {
+			name := fmt.Sprint("evt_", n)
+			id := digest.Of("test", name)
+			_, err := hapaxinbox.New(hapax.New(rdb)).Add(t.Context(), "/hooks", &inbox.Event{ID: id, SenderID: name})
+			require.NoError(t, err)
+			if n < delivered {
+				c.accept("httpidem:{"+id+"}", "webhook:/hooks @"+id[:32]+" "+name+" /hooks", "ok")
+			}
+			c.hold(fmt.Sprint("order-", n), "f")
+			c.do("DEL", fmt.Sprint("order-", n))
+			c.pay(fmt.Sprint("order-", n), "f", "second")
+		}
+	})
+	until := strings.Fields(succeeds(t, "dump", dest, "--key", "the mistake"))[1]
+	for _, flags := range [][]string{{"--until", until}, {"--until", until, "--keep-operations"}} {
+		out := succeeds(t, append([]string{"restore", dest, "--dir", t.TempDir()}, flags...)...)
+		require.Regexp(t, `are lost: 26\n  event "evt_25" to "/hooks" at \S+\n(.*, already delivered\n){19}undelivered, and listed first: 1\n`, out)
+		require.Equal(t, 20, strings.Count(out, `  "order-`))
+
+		advice := regexp.MustCompile(`whole, add (\S+)`).FindStringSubmatch(out)[1]
+		out = succeeds(t, append([]string{"restore", dest, "--dir", t.TempDir(), advice}, flags...)...)
+		require.Regexp(t, `are lost: 26\n  event "evt_25" .*\n(.*, already delivered\n){25}undelivered`, out)
+		require.Equal(t, delivered+1, strings.Count(out, `  "order-`))
+		require.NotContains(t, out, "is cut")
+	}
 }
 
 func TestDumpOfANodesBackupPointsToTheNode(t *testing.T) {
