@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/termtext"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
@@ -25,6 +26,7 @@ Only operations whose outcome is unknown are selected, unless you give --state.
 Or give a --file of decisions, in CSV. 'hapax ops list --csv' writes one to fill in. Its columns are:
 
   key                     or idempotency-key, with caller unless all callers share their keys
+  operation-id            in place of key, if the file has neither key nor idempotency-key
   outcome                 happened or did-not-happen. A row without one is left alone
   status, headers, body   the response of an HTTP request that happened
   result                  the raw result of another operation that happened
@@ -35,6 +37,7 @@ each header on its own line. The file may be in UTF-8 or UTF-16, with commas, se
 
 A file with a mistake is refused whole. The command shows what it will do, and asks. It then resolves
 each operation that has not changed meanwhile, and names each one that it has not resolved.
+Read each warning, because warnings do not change the exit code.
 
 ` + createHelp + `
 With --create --happened, the file needs only the column key, as in a list from a ledger.`
@@ -68,14 +71,18 @@ func opsResolveMany(where *storeFlags) *cobra.Command {
 		if err != nil {
 			return exitError{exitUsage, err}
 		}
-		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *open.Target) error {
-			progress := newProgress(cmd.ErrOrStderr())
+		return withStore(cmd, where, func(ctx context.Context, s store.Store, target *open.Target) error {
+			c, progress := s.Operations(), newProgress(cmd.ErrOrStderr())
 			b, err := plan(ctx, c, progress.counting("Checking"))
 			progress.clear()
 			if err != nil {
 				return fmt.Errorf("%w\nNothing was changed", err)
 			}
 			f.show(cmd.OutOrStdout(), b)
+			for _, text := range b.Warnings { // below the list, where they are seen
+				where.warn(text)
+			}
+			warnOfPrefix(ctx, s, where, f.prefix, b.Named...)
 			return resolving.run(cmd, f.batchFlags, c, target, b)
 		})
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/app/store/open"
 )
 
@@ -31,9 +33,10 @@ you must say --owner-is-dead.
 ` + selectorHelp
 
 const createHelp = `After a restore, --create also completes an operation that has no record, or a released one. Name
-it by its Hapax-Operation-Id, or by its record's whole key, such as hapax:refund-7. A mistyped name
-blocks nothing. For 30 days, a retry gets your response, or else not-replayable. In strict mode it
-gets an error, such as 503. An operation that is done stays as it is. The store must be Hapax.`
+it by its Hapax-Operation-Id, or by its record's whole key, such as hapax:refund-7. If the gateway has
+its own prefix, add --prefix. A mistyped name blocks nothing, and neither does an Idempotency-Key.
+For 30 days, a retry gets your response, or else not-replayable. In strict mode it gets an error,
+such as 503. An operation that is done stays as it is. The store must be Hapax.`
 
 var errDeclined = errors.New("you did not answer yes")
 
@@ -90,7 +93,8 @@ func decideOne(cmd *cobra.Command, where *storeFlags, decide func() (ops.Decisio
 		if err != nil {
 			return exitError{exitUsage, err}
 		}
-		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, target *open.Target) error {
+		return withStore(cmd, where, func(ctx context.Context, s store.Store, target *open.Target) error {
+			c := s.Operations()
 			var o ops.Operation
 			if decision.Create {
 				o, err = ops.LookToCreate(ctx, c, key, which.Prefix)
@@ -100,10 +104,24 @@ func decideOne(cmd *cobra.Command, where *storeFlags, decide func() (ops.Decisio
 			if err != nil {
 				return err
 			}
+			if decision.Create {
+				warnOfPrefix(ctx, s, where, which.Prefix, o)
+			}
 			return f.apply(cmd, c, target, o, decision)
 		})
 	}
 	f.withJSON(cmd)
+}
+
+// warnOfPrefix warns if --create gives the named operations a prefix that the store's gateways do not use.
+func warnOfPrefix(ctx context.Context, s store.Store, where *storeFlags, prefix string, named ...ops.Operation) {
+	if len(named) == 0 {
+		return
+	}
+	ofGateways, _ := registry.Prefixes(ctx, s.Values()) // a user who may not read the registry can still create records
+	if text := ops.PrefixWarning(named, prefix, ofGateways); text != "" {
+		where.warn(text)
+	}
 }
 
 // apply shows the plan, asks, and resolves o.

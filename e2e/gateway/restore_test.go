@@ -154,3 +154,38 @@ func (s *restoredShop) awaitDelivered(events int) {
 		return json.Unmarshal(out, &delivered) == nil && len(delivered) == events
 	}, "an event is not delivered")
 }
+
+// The store stands for a restored one: it remembers a stopped gateway, and lacks the payment.
+func TestCreateWarnsOfAPrefixThatNoGatewayHas(t *testing.T) {
+	t.Parallel()
+	var runs atomic.Int64
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			runs.Add(1)
+			fmt.Fprint(w, r.Header.Get("Hapax-Operation-Id"))
+		}
+	}))
+	t.Cleanup(service.Close)
+	url := "redis://" + harness.Start(t, t.TempDir()).Addr
+	flags := []string{"--store", url, "--upstream", service.URL, "--scope", "shared", "--prefix", "shop:"}
+	gateway, o := harness.StartGateway(t, flags...), harness.OperatorAt(t, url)
+	pay := func() harness.WebAnswer {
+		return harness.Exchange(http.MethodPost, gateway.URL()+"/pay", "5", http.Header{"Idempotency-Key": {"order-1"}})
+	}
+	id := pay().Body
+	gateway.Stop(syscall.SIGTERM)
+	o.Want(0, "Reopened", "reopen", id, "--prefix", "shop:", "--yes")
+
+	const warning = `warning: no gateway of this store has the prefix "httpidem:"`
+	ledger := harness.CreateFile(t, filepath.Join(t.TempDir(), "ran.csv"), "hapax:refund-7\noperation_id\n"+id+"\n")
+	create := []string{"resolve-many", "--file", ledger, "--happened", "--create", "--yes"}
+	o.Want(0, warning, "resolve", id, "--happened", "--create", "--dry-run")
+	o.Want(0, warning, create...)
+	harness.WantText(t, "the second run, which finds its own record", o.Want(0, warning, create...), `have only "shop:"`)
+	out := o.Want(0, "warning: line 1: hapax:refund-7 is above", append(create, "--prefix", "shop:")...)
+	harness.WantEqual(t, 1, strings.Count(out, "warning"))
+
+	gateway = harness.StartGateway(t, flags...)
+	harness.WantEqual(t, http.StatusConflict, pay().Status)
+	harness.WantEqual(t, int64(1), runs.Load())
+}

@@ -46,6 +46,10 @@ type Batch struct {
 	Met     int    // operations that need no change: see Decision.IsMetBy
 	// OwnColumns are the user's own columns in the file. Show them, because one may have been meant as one of ours.
 	OwnColumns []string
+	// Warnings name the lines of the file that may not be read as they were meant. They are safe to print.
+	Warnings []string
+	// Named has the operations that a file with Create says have happened, also those that need no change.
+	Named []Operation
 
 	erases bool
 }
@@ -107,7 +111,7 @@ func PlanFile(ctx context.Context, c Store, content []byte, options FileOptions,
 		}
 		items = append(items, it)
 	}
-	return (&Batch{Left: file.undecided, OwnColumns: file.ownColumns}).with(items), problems.err()
+	return (&Batch{Left: file.undecided, OwnColumns: file.ownColumns, Warnings: file.warnings.shortened()}).with(items), problems.err()
 }
 
 // checkEach reads and checks the operation of each item.
@@ -117,6 +121,9 @@ func checkEach(ctx context.Context, c Store, items []Item, report Report) error 
 
 func (b *Batch) with(items []Item) *Batch {
 	for _, it := range items {
+		if it.Decision.Create && it.Decision.Happened {
+			b.Named = append(b.Named, it.Operation)
+		}
 		switch {
 		case it.Decision.IsMetBy(it.Operation):
 			b.Met++

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,13 +88,30 @@ func (d Decision) checkCreation(o Operation) error {
 	case o.IsRow: // in the old store of a migration
 		return errNoCreator
 	case o.State == Missing && !o.HTTP() && !strings.HasPrefix(o.Key, libraryPrefix) && !d.VerbatimKey:
-		return fmt.Errorf("%w: %s is no Hapax-Operation-Id, and may block nothing. For the id of a library's operation, write %s. "+
-			"If your records have another prefix or none, give their whole keys, and add --verbatim-key", ErrDecision, QuoteKey(o.Key), QuoteKey(libraryPrefix+o.Key))
+		return fmt.Errorf("%w: %s is no Hapax-Operation-Id. If it is an Idempotency-Key, neither a prefix nor --verbatim-key blocks its retry: "+
+			"give the Hapax-Operation-Id that your service got with the request, or let the service recognise the retry. "+
+			"Only if it is the id of a library's operation, write %s. "+
+			"If that library uses another prefix or none, give the record's whole key, and add --verbatim-key", ErrDecision, QuoteKey(o.Key), QuoteKey(libraryPrefix+o.Key))
 	case response != nil && (response.Status == http.StatusTemporaryRedirect || response.Status == http.StatusPermanentRedirect):
 		return fmt.Errorf("%w: the request that follows a %d would get the same redirect for ever. Give the response at the last URL, or none",
 			ErrDecision, response.Status)
 	}
 	return d.checkResult(o)
+}
+
+// PrefixWarning is for a decision with Create whose ids get a prefix that none of the store's gateways has. No retry
+// through a gateway finds such a record. It returns "" if the store knows no gateway, or if one of the operations has
+// a label, which shows that a middleware uses the prefix.
+func PrefixWarning(named []Operation, prefix string, ofGateways []string) string {
+	prefix = cmp.Or(prefix, digest.DefaultPrefix)
+	affected := slices.DeleteFunc(slices.Clone(named), func(o Operation) bool { return o.Key != digest.RecordKey(prefix, o.ID()) })
+	isInUse := slices.Contains(ofGateways, prefix) || slices.ContainsFunc(affected, func(o Operation) bool { return o.Label != "" })
+	if len(affected) == 0 || len(ofGateways) == 0 || isInUse {
+		return ""
+	}
+	return fmt.Sprintf("no gateway of this store has the prefix %q, so records with it do not block a retry through a gateway, and that retry RUNS THE OPERATION AGAIN. "+
+		"The gateways have only %s. Give the ids again, with the prefix of their route in --prefix. If a middleware with the prefix %[1]q has served them, do nothing",
+		prefix, strings.Trim(fmt.Sprintf("%q", ofGateways), "[]"))
 }
 
 func (d Decision) planCreation() []string {

@@ -168,6 +168,7 @@ func TestAListFromALedger(t *testing.T) {
 	_, err := ops.PlanFile(t.Context(), b.store, []byte(ledger+"4;celery:pay:7\r\n"), options, nil)
 	require.ErrorContains(t, err, "write hapax:order-1", "a library would look under another key, and pay again")
 	require.ErrorContains(t, err, "write hapax:celery:pay:7")
+	require.ErrorContains(t, err, "If it is an Idempotency-Key, neither a prefix nor --verbatim-key blocks its retry")
 
 	options.VerbatimKeys = true
 	batch, err := ops.PlanFile(t.Context(), b.store, []byte(ledger), options, nil)
@@ -203,4 +204,15 @@ func TestAListFromALedger(t *testing.T) {
 	}
 	_, err = ops.PlanFile(t.Context(), b.store, []byte("key\na:3\n"), ops.FileOptions{Create: true}, nil)
 	require.ErrorContains(t, err, "say --happened")
+}
+
+func TestPrefixWarning(t *testing.T) {
+	id := idOfPayment("k")
+	lost, served := ops.Operation{Key: "httpidem:{" + id + "}"}, ops.Operation{Key: "httpidem:{" + id + "}", Label: "POST /pay k"}
+	shop := []string{"shop:"}
+	require.Contains(t, ops.PrefixWarning([]ops.Operation{lost}, "", []string{"a:", "shop:"}), `have only "a:" "shop:"`)
+	require.Empty(t, ops.PrefixWarning([]ops.Operation{lost}, "", nil))
+	require.Empty(t, ops.PrefixWarning([]ops.Operation{lost}, "", []string{"httpidem:", "shop:"}))
+	require.Empty(t, ops.PrefixWarning([]ops.Operation{lost, served}, "", shop), "a middleware has this prefix")
+	require.Empty(t, ops.PrefixWarning([]ops.Operation{{Key: "hapax:refund-7"}, {Key: "billing:{" + id + "}"}}, "", shop), "whole keys get no prefix")
 }

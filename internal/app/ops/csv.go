@@ -25,7 +25,7 @@ const MaxFileBytes = 64 << 20
 var (
 	columns = []string{"key", "caller", "idempotency-key", "outcome", "status", "headers", "body", "result", "version"}
 	// shownColumns are written for the reader. They and the user's own columns are not read.
-	shownColumns = []string{"label", "state", "began", "expires", "reconciler", "operation-id"}
+	shownColumns = []string{"label", "state", "began", "expires", "reconciler", idColumn}
 
 	outcomes = map[string]bool{"happened": true, "done": true, "did-not-happen": false, "nothing-done": false}
 )
@@ -77,14 +77,18 @@ func (p *fileProblems) add(line int, format string, args ...any) {
 	*p = append(*p, fmt.Sprintf("line %d: %s", line, text))
 }
 
+func (p fileProblems) shortened() []string {
+	if len(p) <= maxProblems {
+		return p
+	}
+	return append(p[:maxProblems:maxProblems], fmt.Sprintf("and %d more", len(p)-maxProblems))
+}
+
 func (p fileProblems) err() error {
 	if len(p) == 0 {
 		return nil
 	}
-	if len(p) > maxProblems {
-		p = append(p[:maxProblems:maxProblems], fmt.Sprintf("and %d more", len(p)-maxProblems))
-	}
-	return fmt.Errorf("%w:\n%s", errBadFile, strings.Join(p, "\n"))
+	return fmt.Errorf("%w:\n%s", errBadFile, strings.Join(p.shortened(), "\n"))
 }
 
 // word returns the name of a column or an outcome as this package spells it.
@@ -94,8 +98,19 @@ func word(cell string) string {
 	}), "-")
 }
 
+// idColumn takes the place of the column key in a file that has neither key nor idempotency-key.
+const idColumn = "operation-id"
+
 // findHeader returns the text from the header on, its separator, and the number of lines before it, such as a title.
 func (o FileOptions) findHeader(text string) (rest string, separator rune, linesBefore int, err error) {
+	rest, separator, linesBefore, err = o.findHeaderWith("key", text)
+	if err != nil { // only then, because a title above the column key may say "Operation ID"
+		return o.findHeaderWith(idColumn, text)
+	}
+	return rest, separator, linesBefore, nil
+}
+
+func (o FileOptions) findHeaderWith(keyColumn, text string) (rest string, separator rune, linesBefore int, err error) {
 	advice := "such as key,outcome. 'hapax ops list --csv' writes a file to fill in"
 	if o.Create {
 		advice = "such as key. Give that name to the column with the Hapax-Operation-Id or the record's key"
@@ -107,7 +122,7 @@ func (o FileOptions) findHeader(text string) (rest string, separator rune, lines
 			has := func(name string) bool {
 				return slices.ContainsFunc(cells, func(cell string) bool { return word(cell) == name })
 			}
-			if len(cells) > 1 && has("outcome") || o.Create && has("key") {
+			if len(cells) > 1 && has("outcome") || o.Create && has(keyColumn) {
 				return rest, separator, linesBefore, nil
 			}
 			if slices.ContainsFunc(cells, o.isOfARow) {
@@ -130,6 +145,7 @@ type decisions struct {
 	items      []Item // the rows that have an outcome
 	undecided  int    // the other rows
 	ownColumns []string
+	warnings   fileProblems
 }
 
 // read reports all mistakes at once.
@@ -138,11 +154,11 @@ func (o FileOptions) read(content []byte) (d decisions, err error) {
 	if err != nil {
 		return d, err
 	}
-	text, separator, linesBefore, err := o.findHeader(text)
+	table, separator, linesBefore, err := o.findHeader(text)
 	if err != nil {
 		return d, err
 	}
-	r := csv.NewReader(strings.NewReader(text))
+	r := csv.NewReader(strings.NewReader(table))
 	r.Comma, r.FieldsPerRecord, r.TrimLeadingSpace = separator, -1, separator != '\t'
 	var header []string
 	var problems fileProblems
@@ -162,8 +178,10 @@ func (o FileOptions) read(content []byte) (d decisions, err error) {
 				problems.add(line, "%v", err)
 				return d, problems.err()
 			}
+			layout{o, header, string(separator)}.checkTitle(strings.TrimSuffix(text, table), &d.warnings)
 			continue
 		}
+		layout{o, header, string(separator)}.checkRow(line, cells, &d.warnings)
 		switch it, decided, err := o.readRow(header, cells); {
 		case err != nil:
 			problems.add(line, "%v", err)
@@ -180,6 +198,12 @@ func (o FileOptions) read(content []byte) (d decisions, err error) {
 func readHeader(cells []string) (header, own []string, err error) {
 	for _, cell := range cells {
 		header = append(header, word(cell))
+	}
+	if i := slices.Index(header, idColumn); i >= 0 && !slices.Contains(header, "key") && !slices.Contains(header, "idempotency-key") {
+		if slices.Contains(header[i+1:], idColumn) {
+			return nil, nil, fmt.Errorf("the column %s is there twice", idColumn)
+		}
+		header[i] = "key"
 	}
 	for i, name := range header {
 		switch meant := misspeltColumn(name, header); {
@@ -201,7 +225,7 @@ func readHeader(cells []string) (header, own []string, err error) {
 func (o FileOptions) checkHeader(header []string) error {
 	switch has := func(name string) bool { return slices.Contains(header, name) }; {
 	case o.Create && (has("caller") || has("idempotency-key")):
-		return errors.New(WhyNotByCaller + ". Put these into the column key, and remove or rename the columns caller and idempotency-key")
+		return errors.New(WhyNotByCaller + ". Put each Hapax-Operation-Id or record's key into the column key, and remove or rename the columns caller and idempotency-key")
 	case o.AllHappened && has("outcome"):
 		return errors.New("the file has the column outcome, so leave out --happened. If the column is your own, give it another name")
 	case !o.AllHappened && !has("outcome"):

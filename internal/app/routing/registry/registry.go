@@ -375,6 +375,24 @@ func Layouts(ctx context.Context, values store.Values) (all []routing.Layout, er
 	return all, nil
 }
 
+// Prefixes returns the prefixes of all gateways that the store remembers, sorted. Stopped ones count too, because no
+// gateway runs during a restore.
+func Prefixes(ctx context.Context, values store.Values) (all []string, err error) {
+	d, err := load(ctx, values)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range d.Entries {
+		for _, p := range e.Routes {
+			if p.Naming != nil {
+				all = append(all, p.Prefix())
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all), nil
+}
+
 func load(ctx context.Context, values store.Values) (*document, error) {
 	text, err := values.Get(ctx, routesKey)
 	if err != nil {
