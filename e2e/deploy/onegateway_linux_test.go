@@ -18,12 +18,17 @@ import (
 
 const gatewayUnit = "hapax-gateway.service"
 
+// secretVariables are the only source of the webhook's secret. A shell must expand nothing in them, and their last line
+// has no end.
+const secretVariables = "STRIPE_SECRET=" + harness.WebhookSecret + "\nOTHER_SECRET=a$b`c`\\d"
+
 // TestOneGatewayAsThePageSays runs all commands of the page in order, and ends on three nodes. No payment runs twice.
 func TestOneGatewayAsThePageSays(t *testing.T) {
 	t.Parallel()
 	testserver.Need(t, "rclone")
 	s := newShop(t)
 	s.do("1. Install")
+	variables := harness.CreateFile(t, s.host.root+"/etc/default/hapax-gateway", secretVariables)
 	s.do("2. Start the gateway")
 	s.do("2. Start the gateway")
 	harness.WantEqual(t, 1, strings.Count(string(harness.Read(t, s.config)), "\nstore-id: "))
@@ -53,6 +58,7 @@ func TestOneGatewayAsThePageSays(t *testing.T) {
 	s.host.units[followUnit].AwaitLog("this store now continues the backups")
 
 	s.growToThreeNodes()
+	harness.WantText(t, "the variables after the move", string(harness.Read(t, variables)), secretVariables+"\nHAPAX_STORE=")
 	s.payments.wantReplays(s.payments.acknowledged())
 	s.sendWebhook("evt_early")
 	s.sendWebhook("evt_late")
@@ -90,7 +96,7 @@ func newShop(t *testing.T) *shop {
 	t.Cleanup(service.Close)
 	routes := s.archive + "/gateway.yaml"
 	harness.WriteText(t, routes, string(harness.Read(t, routes))+fmt.Sprintf(`    service: shop
-  - {path: /stripe, upstream: %q, webhook: stripe, secret-env: SECRET, inbox: true, service: shop, retry-delay: 10ms}
+  - {path: /stripe, upstream: %q, webhook: stripe, secret-env: STRIPE_SECRET, inbox: true, service: shop, retry-delay: 10ms}
 `, service.URL))
 	return s
 }
@@ -135,7 +141,7 @@ func (s *shop) loseTheDisk() {
 	s.host.units[gatewayUnit].Kill()
 	s.host.units[followUnit].Kill()
 	harness.WantEqual(s.t, nil, os.RemoveAll(s.host.root+"/var/lib"))
-	refusal := s.host.run(s.t.TempDir(), "! SECRET="+harness.WebhookSecret+" hapax gateway --config /etc/hapax/gateway.yaml")
+	refusal := s.host.run(s.t.TempDir(), "! STRIPE_SECRET="+harness.WebhookSecret+" hapax gateway --config /etc/hapax/gateway.yaml")
 	harness.WantText(s.t, "the start without data", refusal, "store-id is set, but")
 }
 
