@@ -89,6 +89,7 @@ need_services() {
 	compgen -G "/usr/lib/apache2/modules/libphp*.so" >/dev/null || debian+=(libapache2-mod-php)
 	has gunicorn puma uwsgi uwsgi_python3 socat || debian+=(gunicorn puma uwsgi-core uwsgi-plugin-python3 socat) # behind the gateway
 	has pgbouncer || debian+=(pgbouncer)
+	has pgpool || debian+=(pgpool2)
 	has rclone || debian+=(rclone)       # for the recipe of backups
 	conda rclone=1.73 rclone rclone-1.73 # as an S3 server, which Debian's rclone cannot be
 	has prometheus promtool || debian+=(prometheus) # for the alerts and the dashboard

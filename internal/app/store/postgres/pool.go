@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -33,16 +34,19 @@ const (
 
 	pingAfter = time.Second // without use
 	pingLimit = time.Second // leaves the caller time for a new connection
+
+	mostStatements = 256 // that a connection keeps prepared. It limits the memory of a backend
 )
 
 // pool has the connections to PostgreSQL. Each statement may reach another backend, as behind PgBouncer in
-// transaction mode. So statements use no session state, and pgx prepares none under a name. On a direct connection,
-// a namer does that.
+// transaction mode. So statements use no session state, and only a direct connection keeps them prepared.
 type pool struct {
 	database *Target
 	db       *sql.DB
 	size     int
-	naming   naming
+	now      func() time.Time // for the age of plans
+
+	preparing preparing
 
 	afterConnect func(context.Context, *pgx.Conn) error // its error refuses a new connection; nil for none
 
@@ -53,7 +57,7 @@ type pool struct {
 }
 
 func newPool(d *Target) *pool {
-	p := &pool{database: d, size: d.poolSize, naming: naming{now: time.Now}}
+	p := &pool{database: d, size: d.poolSize, now: time.Now}
 	p.db = sql.OpenDB(p)
 	p.db.SetConnMaxIdleTime(idleTime)
 	p.db.SetConnMaxLifetime(lifetime)
@@ -87,10 +91,22 @@ func (p *pool) Connect(ctx context.Context) (driver.Conn, error) {
 	return nil, operation.Marked{Mark: driver.ErrBadConn, Err: err}
 }
 
+// connect connects twice when it first meets a pooler, because pgx needs the mode of a connection before it connects.
 func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := p.open(ctx, !p.database.choosesExecMode() && !p.preparing.ended.Load())
+	if errors.Is(err, errPooler) {
+		return p.open(ctx, false)
+	}
+	return conn, err
+}
+
+func (p *pool) open(ctx context.Context, prepares bool) (driver.Conn, error) {
 	config, err := p.database.currentConfig()
 	if err != nil {
 		return nil, err
+	}
+	if prepares {
+		config.DefaultQueryExecMode, config.StatementCacheCapacity = pgx.QueryExecModeCacheStatement, mostStatements
 	}
 	var established atomic.Bool // a host that fails before that says nothing about the other connections
 	dead := func() {
@@ -98,10 +114,8 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 			p.closeIdle()
 		}
 	}
-	var names *namer // of the last host that was tried
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
-		names = &namer{from: bufio.NewReaderSize(watchedReader{r, dead}, 8<<10), to: w, naming: &p.naming}
-		return pgproto3.NewFrontend(&replies{from: bufio.NewReaderSize(names, 8<<10)}, names)
+		return pgproto3.NewFrontend(&replies{from: bufio.NewReaderSize(watchedReader{r, dead}, 8<<10)}, w)
 	}
 	staysOpen := config.OnPgError
 	config.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
@@ -118,49 +132,40 @@ func (p *pool) connect(ctx context.Context) (driver.Conn, error) {
 	hosts, first := hostsOf(config), p.firstHost.Load()
 	setHosts(config, slices.Concat(hosts[first:], hosts[:first]))
 	began := time.Now()
-	replan := func(ctx context.Context, _ *pgx.Conn) error { return names.dropOldPlans(ctx) }
-	ping := func(ctx context.Context, c stdlib.ShouldPingParams) bool { return failsPing(ctx, c, names) }
-	conn, err := stdlib.GetConnector(*config, stdlib.OptionShouldPing(ping), stdlib.OptionResetSession(replan)).Connect(ctx)
-	if pgconn.Timeout(err) && strings.Contains(err.Error(), "ValidateConnect") {
-		err = fmt.Errorf("%w. The login has worked, but no backend is free. If this is PgBouncer, set pool_mode = transaction", err)
-	}
-	if err == nil {
-		err = p.setUp(ctx, conn.(*stdlib.Conn).Conn(), names)
-		if err != nil {
-			_, conn = conn.Close(), nil
-		}
-	}
+	conn, err := p.logIn(ctx, config, prepares)
 	established.Store(err == nil)
 	// A host that drops packets would cost each new connection its connect_timeout, and a renewal may have less time.
-	if took := time.Since(began); (took >= config.ConnectTimeout || err != nil && took >= pingLimit) && config.ValidateConnect != nil {
+	failed := err != nil && !errors.Is(err, errPooler)
+	if took := time.Since(began); (took >= config.ConnectTimeout || failed && took >= pingLimit) && config.ValidateConnect != nil {
 		p.firstHost.CompareAndSwap(first, (first+1)%int64(len(hosts)))
 	}
 	return conn, err
 }
 
-// setUp follows the login.
-func (p *pool) setUp(ctx context.Context, conn *pgx.Conn, names *namer) (err error) {
-	if !p.database.choosesExecMode() {
-		err = names.startIfDirect(ctx, conn.PgConn(), p.database.config.ConnectTimeout)
+func (p *pool) logIn(ctx context.Context, config *pgx.ConnConfig, prepares bool) (driver.Conn, error) {
+	c := &connection{pool: p, prepares: prepares, planned: p.now()}
+	conn, err := stdlib.GetConnector(*config, stdlib.OptionShouldPing(c.failsPing), stdlib.OptionResetSession(c.dropOldPlans)).Connect(ctx)
+	if pgconn.Timeout(err) && strings.Contains(err.Error(), "ValidateConnect") {
+		err = fmt.Errorf("%w. The login has worked, but no backend is free. If this is PgBouncer, set pool_mode = transaction", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.driverConn = conn.(*stdlib.Conn)
+	if prepares {
+		err = p.preparing.checkDirect(ctx, c.Conn().PgConn(), config.ConnectTimeout)
 	}
 	if err == nil && p.afterConnect != nil {
-		err = p.afterConnect(ctx, conn)
+		err = p.afterConnect(ctx, c.Conn())
 	}
-	return err
-}
-
-// failsPing tries a connection that was idle. If it returns true, the connection is closed, and pgx discards it.
-// The ping of pgx would spend all the caller's time on a half-open connection.
-func failsPing(ctx context.Context, c stdlib.ShouldPingParams, names *namer) bool {
-	if c.IdleDuration <= pingAfter {
-		return false
+	if c.LostStatement(err) {
+		err = errPooler
 	}
-	ctx, cancel := context.WithTimeout(ctx, pingLimit)
-	defer cancel()
-	if names.hasOldPlans() { // one round trip does both
-		return names.dropOldPlans(ctx) != nil
+	if err != nil {
+		_ = c.Close()
+		return nil, err
 	}
-	return c.Conn.Ping(ctx) != nil
+	return c, nil
 }
 
 // closeIdle follows the death of one connection. After a failover the others are half-open too, and each would take a

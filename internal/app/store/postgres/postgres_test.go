@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax"
@@ -85,12 +86,16 @@ type lossyConn struct {
 
 func (c *lossyConn) Write(p []byte) (int, error) {
 	statements := string(p)
-	for kind, body := range messages(p) {
-		switch fields := strings.SplitN(string(body), "\x00", 3); {
-		case kind == parseMessage && len(fields) == 3 && fields[0] != "":
-			c.named.Store(fields[0], fields[1])
-		case kind == bindMessage && len(fields) == 3:
-			text, _ := c.named.Load(fields[1])
+	for from := pgproto3.NewBackend(bytes.NewReader(p), nil); len(p) > 0 && p[0] != 0; { // the first message of a connection has no type
+		message, err := from.Receive()
+		if err != nil {
+			break
+		}
+		switch m := message.(type) {
+		case *pgproto3.Parse:
+			c.named.Store(m.Name, m.Query)
+		case *pgproto3.Bind:
+			text, _ := c.named.Load(m.PreparedStatement)
 			statements += fmt.Sprint(text)
 		}
 	}

@@ -3,6 +3,7 @@ package postgres
 import (
 	"bufio"
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"os"
@@ -12,6 +13,11 @@ import (
 // syncRepFile is the source file of PostgreSQL that warns of a cancelled wait for the synchronous standby. The warning
 // has no code of its own, and its text depends on lc_messages.
 const syncRepFile = "syncrep.c"
+
+const (
+	headerBytes                   = 5 // of a message: its type and its length
+	noticeResponse, errorResponse = 'N', 'E'
+)
 
 // replies reads the messages of one connection for pgx. It turns the warning of a cancelled wait into an error, because
 // the commit is then in doubt. No hook of pgx can fail a call because of a warning.
@@ -48,6 +54,10 @@ func (r *replies) nextMessage() error {
 	}
 	r.leftBytes = size
 	return nil
+}
+
+func messageBytes(header []byte) int {
+	return 1 + max(int(int32(binary.BigEndian.Uint32(header[1:]))), headerBytes-1) // pgx refuses a wrong length
 }
 
 // watchedReader calls dead when a connection breaks, or has been silent until its caller gave up.

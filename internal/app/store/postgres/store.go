@@ -1,6 +1,6 @@
 // Package postgres keeps a store in PostgreSQL. It uses tables where it finds them, and never replaces a lost table
 // with an empty one (E2). No statement depends on the state of a session, so it works behind PgBouncer.
-// Only direct connections prepare their statements under names.
+// Only direct connections keep prepared statements.
 // PgBouncer's session mode works only if its pool is as large as all gateways' pools together. The database's default
 // isolation level does not matter.
 //

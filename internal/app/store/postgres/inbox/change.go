@@ -126,5 +126,5 @@ func (c *change) finish() {
 		c.Queue(`INSERT INTO hapax_inbox_routes (route, down, next, workers) VALUES ($1, $2, $3, $4)
 			ON CONFLICT (route) DO UPDATE SET down = $2, next = $3, workers = $4`, []byte(c.route), c.down, c.nextMicro, c.shared.workers)
 	}
-	c.Queue(`COMMIT`)
+	c.Queue(commitSQL)
 }

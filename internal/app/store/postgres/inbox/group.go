@@ -90,8 +90,8 @@ func (s *Store) addAll(ctx context.Context, pooled *sql.Conn, route string, all 
 	if len(toLock) > 1 { // ON CONFLICT passes over the first of a line if its id has just been stored with another order
 		advance(b, route, toLock)
 	}
-	b.Queue(`COMMIT`)
-	if err := s.useConn(pooled, all[0].tables, func(conn connection) error { return conn.send(ctx, b) }); err != nil {
+	b.Queue(commitSQL)
+	if _, err := s.useConn(pooled, all[0].tables, func(conn connection) error { return conn.send(ctx, b) }); err != nil {
 		return nil, err
 	}
 	added := make(map[string]bool, len(ids))

@@ -9,8 +9,9 @@ import (
 
 // SetAside implements inbox.Store.
 func (s *Store) SetAside(ctx context.Context, route, id string, seen, next inbox.Mark) error {
-	refusal := inbox.ErrNotFound
+	var refusal error
 	err := s.withConn(ctx, func(conn connection) error {
+		refusal = inbox.ErrNotFound
 		c := newChange(conn, route)
 		c.tryLock([]string{id})
 		found := selectIDs(c.Batch, route, []string{id})

@@ -29,7 +29,7 @@ WHERE attended > 0 OR waiting + delivered + dead > 0 ORDER BY route`
 func (s *Store) Routes(ctx context.Context) (all []inbox.Status, err error) {
 	b := begin()
 	b.Queue(routesSQL, inbox.UnattendedAfter.Microseconds()).Query(func(rows pgx.Rows) (err error) {
-		all, err = pgx.AppendRows(all, rows, func(r pgx.CollectableRow) (s inbox.Status, err error) {
+		all, err = pgx.AppendRows([]inbox.Status(nil), rows, func(r pgx.CollectableRow) (s inbox.Status, err error) {
 			var route []byte
 			var firstTurn, nowMicro, allowedMicro, ageMicro int64
 			err = r.Scan(&route, &s.Waiting, &s.Delivered, &s.Dead, &s.Dropped, &s.Paused, &s.Down, &s.Unattended, &s.Running, &firstTurn, &nowMicro, &allowedMicro, &ageMicro)
@@ -148,8 +148,9 @@ func (s *Store) addURLs(ctx context.Context, route string, rows []*row) error {
 
 // Apply implements inbox.Store.
 func (s *Store) Apply(ctx context.Context, route string, a inbox.Action, seen inbox.State, ids ...string) []error {
-	errs := slices.Repeat([]error{inbox.ErrNotFound}, len(ids))
+	var errs []error
 	err := s.withConn(ctx, func(conn connection) error {
+		errs = slices.Repeat([]error{inbox.ErrNotFound}, len(ids))
 		c := newChange(conn, route)
 		c.tryLock(ids)
 		found := selectIDs(c.Batch, route, ids)

@@ -9,19 +9,15 @@
 package pginbox
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"hash/crc32"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/sqltable"
@@ -42,7 +38,8 @@ type Store struct {
 
 var _ inbox.Store = (*Store)(nil)
 
-// New returns the inboxes in a database that has the Schema. db must have the driver of pgx, without named prepared statements.
+// New returns the inboxes in a database that has the Schema. db must have the driver of pgx. If its connections
+// keep prepared statements, they should be Preparers.
 func New(db *sql.DB) *Store {
 	return In(db, func(context.Context) (Tables, error) { return Tables{Prefix: DefaultPrefix}, nil })
 }
@@ -50,50 +47,6 @@ func New(db *sql.DB) *Store {
 // In is New for other tables. Each call asks for them before it takes a connection.
 func In(db *sql.DB, tables func(context.Context) (Tables, error)) *Store {
 	return &Store{db: db, tables: tables, silenceLimit: 10 * time.Second, groupLimit: groupLimit, groupWait: groupWait}
-}
-
-// connection sends statements to the tables of one inbox.
-type connection struct {
-	conn         *pgx.Conn
-	prefix       string
-	check        string
-	silenceLimit time.Duration
-}
-
-func (c connection) send(ctx context.Context, b *pgx.Batch) error {
-	for _, q := range b.QueuedQueries {
-		q.SQL = strings.ReplaceAll(q.SQL, DefaultPrefix, c.prefix)
-	}
-	if c.check != "" && c.conn.PgConn().TxStatus() == 'I' { // the batch begins a transaction, and BEGIN must stay first
-		b.QueuedQueries = slices.Insert(b.QueuedQueries, 1, &pgx.QueuedQuery{SQL: "SELECT " + c.check})
-	}
-	return c.conn.SendBatch(ctx, b).Close()
-}
-
-// withConn gives use the driver's own connection, because database/sql cannot send several statements in one round trip.
-func (s *Store) withConn(ctx context.Context, use func(connection) error) error {
-	tables, err := s.tables(ctx)
-	if err != nil {
-		return err
-	}
-	pooled, err := s.db.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer pooled.Close()
-	return s.useConn(pooled, tables, use)
-}
-
-func (s *Store) useConn(pooled *sql.Conn, tables Tables, use func(connection) error) (err error) {
-	rawErr := pooled.Raw(func(raw any) error {
-		conn := raw.(*stdlib.Conn).Conn()
-		err = use(connection{conn, tables.qualified(), tables.Check, s.silenceLimit})
-		if conn.IsClosed() || conn.PgConn().TxStatus() != 'I' {
-			return driver.ErrBadConn // the pool closes it, which ends the transaction
-		}
-		return nil
-	})
-	return cmp.Or(err, rawErr)
 }
 
 // nowMicro is the database's clock.
@@ -114,7 +67,7 @@ func begin() *pgx.Batch {
 
 // commit runs a whole transaction in one round trip.
 func (s *Store) commit(ctx context.Context, b *pgx.Batch) error {
-	b.Queue(`COMMIT`)
+	b.Queue(commitSQL)
 	return s.withConn(ctx, func(conn connection) error { return conn.send(ctx, b) })
 }
 

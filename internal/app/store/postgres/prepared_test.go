@@ -5,30 +5,34 @@ package postgres
 import (
 	"bytes"
 	"context"
+	"database/sql"
+	"database/sql/driver"
 	"encoding/binary"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/store/storetest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
+	"github.com/hapaxkv/hapax/internal/sqltable"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-func TestNames(t *testing.T) {
+func TestPreparedStatements(t *testing.T) {
 	server := testserver.StartPostgres(t)
 	for name, test := range map[string]func(*scene){
-		"who_names": whoNames, "growing_tables": growingTables, "missed_pooler": missedPooler, "lost_names": lostNames,
-		"lost_in_batch": lostInBatch, "new_column_type": newColumnType, "many_statements": manyStatements, "inbox_suite": inboxSuite,
-		"backlog": backlog,
+		"who_prepares": whoPrepares, "growing_tables": growingTables, "missed_pooler": missedPooler, "lost_statements": lostStatements,
+		"each_statement_lost": eachStatementLost, "each_name_taken": eachNameTaken, "lost_after_commit": lostAfterCommit,
+		"new_column_type": newColumnType, "many_statements": manyStatements, "inbox_suite": inboxSuite, "backlog": backlog,
+		"pgpool": pgpool, "raw_pgpool": rawPgpool,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := &scene{T: t, server: server, schema: name}
@@ -54,7 +58,10 @@ func (s *scene) number(p *Store, query string) (n int) {
 	return n
 }
 
-const countNames = `SELECT count(*) FROM pg_prepared_statements WHERE name LIKE 'hapax%'`
+// cached are the statements that pgx keeps prepared.
+const cached = ` FROM pg_prepared_statements WHERE name LIKE 'stmtcache%'`
+
+const countNames = `SELECT count(*)` + cached
 
 // pay makes a new request and its replay.
 func (s *scene) pay(p *Store, name string) {
@@ -80,10 +87,11 @@ func (s *scene) reportsTheEndOnce(p *Store, code string) {
 	require.NotContains(s, fmt.Sprint(p.maintainOnce(s.Context())), "prepares no more")
 }
 
-func whoNames(s *scene) {
+func whoPrepares(s *scene) {
 	direct := s.server.URL()
 	for way, p := range map[string]*Store{
 		"direct":      s.openAt(direct),
+		"no cache":    s.openAt(direct, "pool_max_conns=1", "statement_cache_capacity=0"),
 		"by the URL":  s.openAt(direct, "pool_max_conns=1", "default_query_exec_mode=cache_describe"),
 		"session":     s.openAt(s.server.StartBouncer(s, "pool_mode = session")),
 		"transaction": s.openAt(s.server.StartBouncer(s)),
@@ -98,16 +106,17 @@ func whoNames(s *scene) {
 			deliver(b, b.Worker("w"), "a")
 		}
 		reused := s.number(p, countNames+` AND generic_plans + custom_plans >= 3`)
-		require.Equal(s, way == "direct", reused > 0, way)
-		require.Equal(s, way == "direct", s.number(p, countNames) > 0, way)
-		require.False(s, p.pool.naming.ended.Load(), way)
+		prepares := way == "direct" || way == "no cache"
+		require.Equal(s, prepares, reused > 0, way)
+		require.Equal(s, prepares, s.number(p, countNames) > 0, way)
+		require.Empty(s, p.pool.preparing.warnings(), way)
 	}
 }
 
 func inboxSuite(s *scene) {
 	p := s.openAt(s.server.URL(), "pool_max_conns=10")
 	storetest.Run(s.T, p.Inbox())
-	require.False(s, p.pool.naming.ended.Load())
+	require.False(s, p.pool.preparing.ended.Load())
 }
 
 // blocksOfOneCall returns how many blocks of a table and its indexes a call uses on average. p has one connection.
@@ -130,7 +139,7 @@ func (s *scene) blocksOfOneCall(p *Store, table string, call func()) int {
 func growingTables(s *scene) {
 	p := s.openAt(s.server.URL())
 	var passed atomic.Int64
-	p.pool.naming.now = func() time.Time { return time.Unix(0, passed.Load()) }
+	p.pool.now = func() time.Time { return time.Unix(0, passed.Load()) }
 	b := storetest.Open(s.T, p.Inbox())
 	w, calls := b.Worker("w"), 0
 	work := map[string]func(){
@@ -177,10 +186,13 @@ func (c *disguisedConn) Read(p []byte) (int, error) {
 }
 
 func (c *disguisedConn) Write(p []byte) (int, error) {
-	if p[0] != queryMessage || !bytes.Contains(p, []byte("pg_backend_pid")) {
+	if p[0] != 'Q' || !bytes.Contains(p, []byte("pg_backend_pid")) {
 		return c.Conn.Write(p)
 	}
-	_, err := c.Conn.Write(appendMessage(nil, queryMessage, "", fmt.Sprint("SELECT ", c.pid.Load()), nil))
+	query, err := (&pgproto3.Query{String: fmt.Sprint("SELECT ", c.pid.Load())}).Encode(nil)
+	if err == nil {
+		_, err = c.Conn.Write(query)
+	}
 	return len(p), err
 }
 
@@ -228,7 +240,7 @@ func missedPooler(s *scene) {
 }
 
 // The backend loses its statements. The next call must succeed, whatever its kind.
-func lostNames(s *scene) {
+func lostStatements(s *scene) {
 	for kind, call := range map[string]func(p *Store, name string){
 		"request": s.pay,
 		"webhook": func(p *Store, name string) {
@@ -240,7 +252,7 @@ func lostNames(s *scene) {
 			require.NoError(s, err)
 			require.EqualValues(s, 9, got.Remaining)
 		},
-		"transaction": func(p *Store, name string) { // it begins without the marker
+		"transaction": func(p *Store, name string) {
 			tx, err := p.db.Begin()
 			require.NoError(s, err)
 			require.NoError(s, tx.QueryRow(`SELECT $1::text`, name).Scan(&name))
@@ -260,92 +272,167 @@ func lostNames(s *scene) {
 	}
 }
 
-// sendBatches sends each list of statements in one round trip, all on one connection.
-func (s *scene) sendBatches(p *Store, batches ...[]string) error {
-	conn, err := p.db.Conn(s.Context())
+// texts returns the only column of a query.
+func (s *scene) texts(p *Store, query string) []string {
+	s.Helper()
+	all, err := sqltable.All(s.Context(), p.db, func(text *string) []any { return []any{text} }, query)
 	require.NoError(s, err)
-	defer conn.Close()
-	return conn.Raw(func(raw any) error {
-		for _, statements := range batches {
-			b := &pgx.Batch{}
-			for _, text := range statements {
-				b.Queue(text)
-			}
-			if err := raw.(*stdlib.Conn).Conn().SendBatch(s.Context(), b).Close(); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return all
 }
 
-func lostInBatch(s *scene) {
-	const write, read = `INSERT INTO lost_in_batch.writes VALUES (1)`, `SELECT 'read'`
-	const loseRead = `DO $$ BEGIN EXECUTE (SELECT format('DEALLOCATE %I', name) FROM pg_prepared_statements WHERE statement = 'SELECT ''read'''); END $$`
-	const takeNext = `DO $$ BEGIN EXECUTE format('PREPARE %I AS SELECT 1', (SELECT min(name) || '_' || count(*) FROM pg_prepared_statements)); END $$`
-	s.exec(`CREATE TABLE writes (n int)`)
-	for name, c := range map[string]struct {
-		harm, code string
-		batches    [][]string
-		fails      bool
-	}{
-		"all, before a transaction": {`DEALLOCATE ALL`, "26000", [][]string{{`BEGIN`, `SELECT 'new'`}, {write, read, `COMMIT`}}, false},
-		"one, in a transaction":     {loseRead, "26000", [][]string{{`BEGIN`, write, read, `COMMIT`}}, false},
-		"one, without BEGIN":        {loseRead, "26000", [][]string{{write, read}}, false},
-		"a name exists":             {takeNext, "42P05", [][]string{{`BEGIN`, write, `SELECT 'new'`, `COMMIT`}}, false},
-		"one, after the commit":     {loseRead, "26000", [][]string{{`BEGIN`, write, `COMMIT`, read}}, true}, // no pooler does that
-	} {
+// useEverything makes calls of each kind, and checks that each has taken effect once.
+func (s *scene) useEverything(p *Store, name string) {
+	s.Helper()
+	s.pay(p, name)
+	got, err := p.Limit(s.Context(), name, 10, 1000*time.Hour, 1)
+	require.NoError(s, err)
+	require.EqualValues(s, 9, got.Remaining)
+
+	b := storetest.Open(s.T, p.Inbox())
+	w := b.Worker("w")
+	deliver(b, w, "a:line")
+	b.Put("b")
+	require.NoError(s, b.Apply(s.Context(), b.Route, inbox.Drop, inbox.Waiting, "b")[0])
+	entry, _ := b.Entry("a:line")
+	require.EqualValues(s, 1, entry.Progress.Failures, "each report adds one")
+	all, err := b.Routes(s.Context())
+	require.NoError(s, err)
+	all = slices.DeleteFunc(all, func(r inbox.Status) bool { return r.Route != b.Route })
+	require.Equal(s, []inbox.Status{{Route: b.Route, Delivered: 1, Dropped: 1}}, all)
+}
+
+// afterCommit finds the only statement that follows a commit in its round trip.
+const afterCommit = `statement LIKE 'SELECT id, request FROM%'`
+
+// harmEach runs the command once for each statement that useEverything prepares, with its name, and then makes the calls.
+// With warm, the connection has prepared the statements before. A name depends only on the SQL.
+func (s *scene) harmEach(command, condition, code string, warm bool) {
+	first := s.openAt(s.server.URL())
+	require.NoError(s, first.create(s.Context()))
+	first.pool.closeIdle() // so that only the statements of the calls are left
+	s.useEverything(first, "first")
+	// The search for silent sessions runs only now and then.
+	names := s.texts(first, `SELECT name`+cached+` AND statement !~ 'pg_prepared_statements|pg_terminate_backend' AND `+condition)
+	require.Greater(s, len(names), 20)
+	for _, name := range names {
 		p := s.openAt(s.server.URL())
-		require.NoError(s, s.sendBatches(p, []string{`BEGIN`, write, read, `COMMIT`}))
-		s.exec(`DELETE FROM writes`)
-		_, err := p.db.Exec(c.harm)
+		require.NoError(s, p.create(s.Context()))
+		p.pool.closeIdle()
+		if warm {
+			s.useEverything(p, "before"+name)
+		}
+		_, err := p.db.Exec(fmt.Sprintf(command, name))
 		require.NoError(s, err)
-		err = s.sendBatches(p, c.batches...)
-		require.Equal(s, c.fails, err != nil, "%s: %v", name, err)
-		require.Equal(s, 1, s.number(s.owner, `SELECT count(*) FROM writes`), name)
-		s.reportsTheEndOnce(p, c.code)
+		s.useEverything(p, name)
+		require.Regexp(s, code, fmt.Sprint(p.pool.preparing.warnings()))
+		require.NoError(s, p.Close())
 	}
+}
+
+// A statement can be anywhere in its transaction: BEGIN, a query after a write, one in a later round trip, or COMMIT.
+func eachStatementLost(s *scene) { s.harmEach(`DEALLOCATE %s`, `NOT `+afterCommit, "26000", true) }
+
+func eachNameTaken(s *scene) { s.harmEach(`PREPARE %s AS SELECT 1`, `true`, "42P05", false) }
+
+// The turn has taken an event. Its repeat would take another one, or take the same one again.
+func lostAfterCommit(s *scene) {
+	p := s.openAt(s.server.URL())
+	b := storetest.Open(s.T, p.Inbox())
+	w := b.Worker("w")
+	deliver(b, w, "before")
+	b.Put("a")
+	_, err := p.db.Exec(`DEALLOCATE ` + s.texts(p, `SELECT name`+cached+` AND `+afterCommit)[0])
+	require.NoError(s, err)
+	w.Number++
+	_, err = b.Exchange(s.Context(), b.Route, w.Turn)
+	require.ErrorContains(s, err, "26000")
+	require.EqualValues(s, 1, b.Status().Running)
+	require.Equal(s, []string{"a"}, w.Take(), "as after a lost reply")
+	s.reportsTheEndOnce(p, "26000")
 }
 
 func newColumnType(s *scene) {
-	p, q := s.openAt(s.server.URL()), s.openAt(s.server.URL())
-	b := storetest.Open(s.T, q.Inbox())
-	w := b.Worker("w")
+	const connections = 4 // more than database/sql tries for one call
+	p := s.openAt(s.server.URL(), fmt.Sprint("pool_max_conns=", connections))
 	for i, change := range []string{
-		`SELECT`,
 		`ALTER TABLE hapax_httpidem ADD later int; ALTER TABLE hapax_inbox_events ADD later int`,
 		`ALTER TABLE hapax_httpidem ALTER token TYPE varchar; ALTER TABLE hapax_inbox_events ALTER worker TYPE varchar`,
 	} {
-		require.False(s, p.pool.naming.ended.Load() || q.pool.naming.ended.Load())
+		var held []*sql.Conn
+		for n := range connections { // each prepares all statements
+			s.useEverything(p, fmt.Sprint(i, "-", n))
+			conn, err := p.db.Conn(s.Context())
+			require.NoError(s, err)
+			held = append(held, conn)
+		}
+		for _, conn := range held {
+			require.NoError(s, conn.Close())
+		}
 		s.exec(change)
-		s.pay(p, fmt.Sprint(i))
-		deliver(b, w, fmt.Sprint(i))
+		s.useEverything(p, fmt.Sprint(i))
 	}
-	s.reportsTheEndOnce(p, "has a new type.*0A000")
-	s.reportsTheEndOnce(q, "0A000")
+	require.False(s, p.pool.preparing.ended.Load())
 }
 
 func manyStatements(s *scene) {
 	p := s.openAt(s.server.URL())
 	for range 2 {
-		for i := range mostNames + 10 {
+		for i := range mostStatements + 10 {
 			require.Equal(s, i, s.number(p, fmt.Sprint(`SELECT `, i)))
 		}
-		require.ErrorContains(s, s.sendBatches(p, []string{`SELECT 1 / (random() * 0)::int`, `SELECT 1`}), "division by zero")
+		require.ErrorContains(s, p.db.QueryRow(`SELECT 1 / (random() * 0)::int`).Scan(new(int)), "division by zero")
 	}
-	require.Equal(s, 1+mostNames, s.number(p, countNames))
-
-	// A statement that an error has kept from being parsed has no name yet.
-	p = s.openAt(s.server.URL())
-	require.Error(s, s.sendBatches(p, []string{`SELECT 1 / (random() * 0)::int`, `SELECT 7`}))
-	require.Equal(s, 7, s.number(p, `SELECT 7`))
+	require.InDelta(s, mostStatements, s.number(p, countNames), 1)
 	large := bytes.Repeat([]byte("large"), 1<<20)
 	for range 2 {
 		var echo []byte
 		require.NoError(s, p.db.QueryRow(`SELECT $1::bytea`, large).Scan(&echo))
 		require.True(s, bytes.Equal(large, echo))
 	}
-	require.False(s, p.pool.naming.ended.Load())
+	require.False(s, p.pool.preparing.ended.Load())
+}
+
+func pgpool(s *scene) {
+	p := s.openAt(s.server.StartPgpool(s, "streaming_replication"))
+	var passed atomic.Int64
+	p.pool.now = func() time.Time { return time.Unix(0, passed.Load()) }
+	for i := range 3 {
+		s.useEverything(p, fmt.Sprint(i))
+		passed.Add(int64(planLifetime))
+	}
+	require.Zero(s, s.number(p, countNames))
+	require.Empty(s, p.pool.preparing.warnings())
+}
+
+// In raw mode, Pgpool-II begins a transaction before the first write on a backend, and never commits it. Without its
+// cache of connections, each new connection has a new backend.
+func rawPgpool(s *scene) {
+	require.NoError(s, s.openAt(s.server.URL()).create(s.Context()))
+	url := s.server.StartPgpool(s, "raw", "connection_cache = off")
+	for _, mode := range []string{"", "default_query_exec_mode=cache_describe"} {
+		q := request(s.openAt(url, mode), operation.Hold, "payment")
+		got, err := q.Store.Claim(s.Context(), q, operation.Attempt{ID: "attempt"})
+		require.ErrorIs(s, err, errNotCommitted)
+		require.Zero(s, got, "the work must not run")
+	}
+
+	const write = `INSERT INTO raw_pgpool.writes VALUES ($1)`
+	s.exec(`CREATE TABLE writes (n int)`)
+	p := s.openAt(url)
+	for kind, call := range map[string]func(*sql.Conn) error{
+		"no result": func(c *sql.Conn) error {
+			_, err := c.ExecContext(s.Context(), write, 1)
+			return err
+		},
+		"one row": func(c *sql.Conn) error { return c.QueryRowContext(s.Context(), write+` RETURNING n`, 1).Scan(new(int)) },
+		"no row":  func(c *sql.Conn) error { return c.QueryRowContext(s.Context(), write, 1).Scan() },
+	} {
+		conn, err := p.db.Conn(s.Context())
+		require.NoError(s, err)
+		require.ErrorIs(s, call(conn), errNotCommitted, kind)
+		require.ErrorIs(s, call(conn), driver.ErrBadConn, "%s: the next statement must not join that transaction", kind)
+	}
+	require.Zero(s, s.number(s.owner, `SELECT count(*) FROM writes`))
 }
 
 // A plan that is kept does not know its arguments. With a backlog, it must be as good as one that does.
