@@ -3,9 +3,10 @@
 import os
 
 import redis
-from celery import Celery, chord, signals, signature
+from celery import Celery, chord, group, signals, signature
 from celery.backends.redis import RedisBackend
 from celery.exceptions import Ignore, Reject
+from celery.result import AsyncResult, GroupResult
 
 import hapax
 from hapax.celery import IdempotentTask
@@ -23,7 +24,7 @@ class Results(RedisBackend):
 
 
 app = Celery(broker=URL, backend="flows:Results+" + URL)
-app.conf.update(task_default_queue="flows", broker_connection_retry_on_startup=True)
+app.conf.update(task_default_queue="flows", broker_connection_retry_on_startup=True, accept_content=["json", "pickle"])
 
 
 class Base(IdempotentTask):
@@ -56,6 +57,16 @@ def step(before, key, name):
 def gated(key):
     db.blpop("gate:" + key)
     return "through"
+
+
+@app.task(base=Base)
+def split(key, cents):
+    return repr(cents)
+
+
+@app.task(base=Base)
+def forward(key, grouped) -> AsyncResult | GroupResult:
+    return (group(plain.s(key)) if grouped else plain.s(key)).delay()
 
 
 def replace(self, key, replacement):

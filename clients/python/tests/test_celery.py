@@ -8,7 +8,7 @@ from decimal import Decimal
 from uuid import UUID
 
 import pytest
-from kit import Process, eventually, never, patient, store_as_released
+from kit import HOUR, Process, eventually, never, patient, store_as_released
 
 import hapax
 
@@ -69,6 +69,41 @@ def test_a_copy_that_goes_back_into_the_queue_stores_no_state(flows, db, key, en
     state = result.state
     db.rpush("gate:" + key, 1)
     assert (state, ends(2), value(result)) == ("PENDING", ["SUCCESS"] * 2, "through")
+
+
+def test_a_task_that_was_sent_with_pickle_keeps_its_arguments_while_it_waits(flows, db, key):
+    client, record = patient(db), f"hapax:celery:flows.split:{key}"
+    token = client.dedup_claim(record, HOUR).token
+    result = flows.split.apply_async((key, {7: 500}), task_id=key, serializer="pickle")
+    eventually(lambda: db.llen("again:" + key) >= 2)
+    client.dedup_abandon(record, token)
+    assert value(result) == "{7: 500}"
+
+
+@pytest.mark.parametrize("grouped", [False, True])
+def test_a_task_returns_the_result_of_another(flows, db, key, ends, grouped):
+    from celery.result import result_from_tuple
+
+    result = twice(flows.forward.s(key, grouped))
+    assert (ends(3), runs(db, key)) == (["SUCCESS"] * 3, ["plain"])
+    other = result_from_tuple(value(result), flows.app)
+    assert value(other[0] if grouped else other) == "plain"
+
+
+@pytest.mark.filterwarnings("error:The function's return type")
+def test_only_a_delivered_task_can_return_the_result_of_another(db, key):
+    from celery import Celery
+    from celery.result import AsyncResult
+
+    app = Celery(set_as_current=False)
+
+    @app.task(base=hapax.celery.IdempotentTask, hapax=patient(db), key=lambda order: order, shared=False)
+    def forward(order) -> AsyncResult:
+        return app.AsyncResult("other")
+
+    assert [forward.apply([key], throw=True).result for _ in range(2)] == [[["other", None], None]] * 2
+    with pytest.raises(hapax.NotReplayable, match="cannot be stored"):
+        forward(key + "direct")
 
 
 def test_a_task_that_replaces_itself_in_eager_mode(flows, db, key):

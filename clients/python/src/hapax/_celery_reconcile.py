@@ -39,7 +39,7 @@ def reconciler_of(task: Any, noted: list[tuple[str, int]]) -> Reconcile | None:
         finally:
             task.request_stack.pop()
         if isinstance(verdict, Happened):
-            return dataclasses.replace(verdict, value=storable(verdict.value))
+            return dataclasses.replace(verdict, value=storable(verdict.value, delivered=bool(request.id)))
         return verdict
 
     return reconcile

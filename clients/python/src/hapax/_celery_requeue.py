@@ -6,7 +6,10 @@ import time
 from typing import Any
 
 from celery.exceptions import Reject, Retry, SoftTimeLimitExceeded
+from kombu import serialization
+from kombu.exceptions import SerializerNotInstalled
 
+from ._celery_route import keep_route
 from ._celery_worker import time_limit_s
 from ._errors import HapaxError, InProgress
 from ._log import log
@@ -35,6 +38,8 @@ def requeue(task: Any, error: HapaxError) -> Exception:
         delay_s = min(delay_s, _GRACE_STEP_S)
     try:
         again = task.signature_from_request(countdown=delay_s, retries=task.request.retries)
+        keep_route(again, task.app)
+        _keep_serializer(again, task)
         again.apply_async()
     except Exception as failure:
         if not task.acks_late:  # the broker no longer has the message
@@ -44,6 +49,17 @@ def requeue(task: Any, error: HapaxError) -> Exception:
     # write. So RETRY could overwrite the result, and the copy of a replaced task would never store it again.
     task.request.ignore_result = task.request.hapax_requeued = True
     return Retry(exc=error, when=delay_s, sig=again)  # type: ignore[no-any-return]
+
+
+def _keep_serializer(signature: Any, task: Any) -> None:
+    """Celery would use the task's own serializer. If that is JSON, it changes arguments that were sent with pickle."""
+    content_type = (task.request.get("properties") or {}).get("content_type")
+    if content_type == serialization.registry.name_to_type.get(task.serializer):  # several can share a type
+        return
+    if name := serialization.registry.type_to_name.get(content_type):
+        with contextlib.suppress(SerializerNotInstalled):  # the application has only registered a decoder
+            serialization.dumps([signature.args, signature.kwargs], serializer=name)
+            signature.options.setdefault("serializer", name)
 
 
 def _reject(task: Any, failure: Exception) -> Exception:

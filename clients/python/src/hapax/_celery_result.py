@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from celery.exceptions import Ignore, Reject, Retry
+from celery.result import AsyncResult, GroupResult
 from kombu.utils import json as celery_json
 
 from . import _value
@@ -16,6 +17,7 @@ from ._options import Mode
 from ._run import RawResult
 from ._stored import MAX_RESULT_BYTES
 
+_RESULTS = (AsyncResult, GroupResult)
 _END_PREFIX = "hapax-celery-v1"
 VALUE_PREFIX = b"hapax-celery-json-v1 "  # without it, an older process would replay the type tags as the value
 
@@ -37,6 +39,10 @@ class End(NamedTuple):
                 return cls(how, int(nesting), task_id)
         return None
 
+    def is_before(self, request: Any) -> bool:
+        """Return whether this is the end of a task that the request's task replaces."""
+        return self.how == "replaced" and self.task_id == request.id and self.nesting < nesting_of(request)
+
 
 class Body:
     """Calls the task as the function of an operation, and tells Celery's signals from failures."""
@@ -44,12 +50,14 @@ class Body:
     def __init__(self, call: Callable[[Operation], Any], request: Any, delivered: bool, mode: Mode) -> None:
         self._call, self._request, self._delivered, self._mode = call, request, delivered, mode
         self.error: Exception | None = None
+        self.began = False
 
     def __call__(self, operation: Operation) -> Any:
+        self.began = True
         try:
             if self._delivered:
                 self._request.hapax_inside = True
-            return storable(self._call(operation))
+            return storable(self._call(operation), self._delivered)
         except Exception as error:
             self.error = error
             cause = _cause(error, operation)
@@ -88,6 +96,10 @@ class TaskAnnotation(Annotation):
 
 
 def celery_can_send(kind: type) -> bool:
+    return _json_can_carry(kind) or issubclass(kind, _RESULTS)
+
+
+def _json_can_carry(kind: type) -> bool:
     # Return whether Celery's JSON can encode this class.
     #
     # That includes the types of kombu's register_type, and Django's lazy text. Celery 5.2 has neither.
@@ -95,8 +107,11 @@ def celery_can_send(kind: type) -> bool:
     return hasattr(kind, "__json__") or issubclass(kind, registered)
 
 
-def storable(value: object) -> object:
+def storable(value: Any, delivered: bool) -> object:
     """Encode a value that only Celery's JSON can carry, such as a Decimal. Leave every other value to `run`."""
+    # Celery stores the value of `return other.delay()` in this form. A direct caller would expect the object.
+    if delivered and isinstance(value, _RESULTS) and not _json_can_carry(type(value)):
+        value = value.as_tuple()
     with contextlib.suppress(Exception):
         _value.encode_plain(value)
         return value

@@ -1,4 +1,4 @@
-"""Follows the start and the end of a Celery worker and of its pool's processes."""
+"""Follows a Celery worker: its start and end, those of its pool's processes, and the messages that it receives."""
 
 import math
 import weakref
@@ -36,6 +36,13 @@ def _remember_worker(sender: Any, **_: Any) -> None:
     _workers.add(sender)
 
 
+def _note_content_type(request: Any, **_: Any) -> None:
+    """Tell the task how its message was serialized. Only with AMQP is that among the message's properties."""
+    if hasattr(request.task, "_hapax_call"):
+        fields = request.request_dict
+        fields["properties"] = {**(fields.get("properties") or {}), "content_type": request.message.content_type}
+
+
 def _clients(app: Any) -> set[Client]:
     return {task.hapax for task in app.tasks.values() if isinstance(getattr(task, "hapax", None), Client)}
 
@@ -69,6 +76,7 @@ def _end_worker(sender: Any, **_: Any) -> None:
 
 def connect_signals() -> None:
     signals.worker_init.connect(_remember_worker)
+    signals.task_received.connect(_note_content_type)
     signals.worker_process_init.connect(_start_asking_in_pool_process)
     signals.worker_ready.connect(_start_asking_in_worker)
     signals.worker_process_shutdown.connect(_end_pool_process)

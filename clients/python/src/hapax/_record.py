@@ -15,10 +15,11 @@ class Record(NamedTuple):
     fingerprint: str
     result: bytes | None
     token: bytes
+    lapsed: bool  # in lease mode, the lease has ended and nobody has taken over
 
     @property
     def running(self) -> bool:
-        return self.state in ("claimed", "pending")
+        return self.state in ("claimed", "pending") and not self.lapsed
 
     @property
     def ended(self) -> bool:
@@ -44,4 +45,5 @@ async def read_record(client: Commands, mode: Mode, key: str, whole: bool = True
         kind = Forbidden if isinstance(error, NoPermissionError) else StoreUnavailable
         raise kind(f"the Hapax server has refused to read {key!r}: {error}", key=key) from error
     token = info["owner"] if mode == "strict" else info.get("token", "").encode()
-    return Record(info["state"], label, fingerprint.decode(errors="replace"), result, token)
+    lapsed = info["state"] == "claimed" and info["lease_ms"] == 0
+    return Record(info["state"], label, fingerprint.decode(errors="replace"), result, token, lapsed)

@@ -10,6 +10,7 @@ from celery.exceptions import Ignore, Reject
 
 from . import _celery_call, _celery_reconcile, _celery_worker
 from ._annotation import Annotation, return_hint
+from ._call import Fingerprint
 from ._celery_canvas import fix_ids, nesting_of, send_nesting
 from ._celery_identity import FIRST_ARGUMENTS, Identity, or_of_an_id
 from ._celery_options import check_options
@@ -17,7 +18,7 @@ from ._celery_requeue import WHILE_REQUEUED, requeue, requeue_after_s
 from ._celery_result import VALUE_PREFIX, Body, End, TaskAnnotation, celery_can_send, decode
 from ._client import Client
 from ._connection import block
-from ._errors import HapaxError, InProgress, NotReplayable, StoreUnavailable
+from ._errors import HapaxError, InProgress, KeyReused, NotReplayable, StoreUnavailable
 from ._function import check_arguments, check_kind
 from ._operation import Operation
 from ._options import (
@@ -60,7 +61,8 @@ class IdempotentTask(Task):  # type: ignore[misc]
     ... def pay(order: UUID, amount: Decimal) -> Decimal: ...
 
     `self.replace()` and `Ignore` end the operation, and a copy is ignored. A copy that gets the stored value sends
-    the next tasks of a chain, a chord or a `link` again, with the same ids. So give those this base class too.
+    the next tasks of a chain, a chord or a `link` again, with the same ids. So give those this base class too. A copy
+    that fails sends `link_error` again with a new id, so an error callback also needs `key=`.
     """
 
     hapax: Client
@@ -148,7 +150,8 @@ class IdempotentTask(Task):  # type: ignore[misc]
         body = Body(work, request, delivered, self.hapax_mode)
         try:
             options = self._hapax_options(noted) | {"_requeue_after_s": requeue_after_s(self) if queued else None}
-            return self._hapax_run(self._hapax_key(key) if delivered else key, body, fingerprint, options)
+            run = self._hapax_run_replacement if delivered and nesting_of(request) else self._hapax_run
+            return run(key, body, fingerprint, options)
         except HapaxError as error:
             # Requeue only after a retryable error. If the reconciler does not know, the task fails, because a copy that
             # stayed in the queue would run when the record expires.
@@ -223,6 +226,8 @@ class IdempotentTask(Task):  # type: ignore[misc]
                 return decode(error._result)
             if error is body.error or not (end := End.decode(error._result)):
                 raise
+            if end.is_before(self.request):  # it has ended during the claim, and Ignore would lose its replacement
+                raise _in_progress(key) from None
             if end.how == "replaced" and end.task_id != self.request.id:
                 # Fail here. With Ignore, a caller that waits for the result of this message would wait for ever.
                 with about(key):
@@ -238,28 +243,38 @@ class IdempotentTask(Task):  # type: ignore[misc]
     def _hapax_annotation(self) -> Annotation:
         return TaskAnnotation(return_hint(getattr(self, "_orig_run", self.run)), also=celery_can_send)
 
-    def _hapax_key(self, key: str) -> str:
-        """Return the key of a delivered task, which is a separate one if the task has replaced itself.
+    def _hapax_run_replacement(self, key: str, body: Body, fingerprint: Fingerprint, options: dict[str, Any]) -> Any:
+        """Run a task that comes after `self.replace()`. It gets a separate key if a task has replaced itself.
 
         A replacement inherits the task's id, so with the same key it would be mistaken for a copy.
         """
-        if not (nesting := nesting_of(self.request)):
-            return key
+        commands = self._hapax_client._commands
         with about(key):
-            record = block(
-                read_record(self._hapax_client._commands, self.hapax_mode, self._hapax_client._commands.prefix + key)
-            )
-            if record and record.running:
-                raise InProgress(f"another attempt runs {key!r}: try again later")
-        end = End.decode(record.result) if record else None
-        if end and end.how == "replaced" and end.task_id == self.request.id and end.nesting < nesting:
-            return f"celery-replacement:{nesting}:{key}"
-        return key
+            record = block(read_record(commands, self.hapax_mode, commands.prefix + key))
+        if record and record.running:
+            raise _in_progress(key)
+        if record and (end := End.decode(record.result)) and end.is_before(self.request):
+            key = f"celery-replacement:{nesting_of(self.request)}:{key}"
+        if not record or not record.lapsed:
+            return self._hapax_run(key, body, fingerprint, options)
+        # The lapsed claim may be this task's own, from before a crash. With other arguments, it belongs to the replaced
+        # task. That task may only have paused, so wait until it has stored its end.
+        try:
+            fingerprint.marks.check(commands.prefix + key, record.label)  # a claim does not compare them
+            return self._hapax_run(key, body, fingerprint, options)
+        except KeyReused:
+            if body.began:
+                raise
+            raise _in_progress(key) from None
 
     def _hapax_is_eager_replacement(self) -> bool:
         """Return whether this is an eager replacement, which runs inside the operation of the task that it replaces."""
         request, outer = self.request, self.request_stack.stack[:-1]
         return request.is_eager and any(one.id == request.id and one.get("hapax_replaced") for one in outer)
+
+
+def _in_progress(key: str) -> InProgress:
+    return InProgress(f"another attempt runs {key!r}: try again later", key=key, operation_id=key)
 
 
 _celery_worker.connect_signals()
