@@ -193,7 +193,7 @@ test-outage: ## each library and the gateway through network outages of up to tw
 test-celery-trial: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
 test-celery-trial: ## the same jobs and faults in Celery with and without Hapax; TRIAL_SEEDS=N, and TRIAL_RELEASE=v0.8 for a release
 	$(HAS_DEPS)
-	$(IN_MEMORY) TRIAL_SEEDS=$(or $(TRIAL_SEEDS),60) clients/python/check.sh test tests/test_celery_trial.py
+	$(IN_MEMORY) TRIAL_SEEDS=$(or $(TRIAL_SEEDS),120) clients/python/check.sh test tests/test_celery_trial.py
 
 test-kotlin: ## the Java library, called from Kotlin
 	$(HAS_DEPS)

@@ -18,7 +18,7 @@ groups_of() {
 	vulncheck) echo curl ;;
 	test-js | test-bullmq-trial) echo node python redis ;;
 	test-python) echo python node postgres redis ;;
-	test-celery-trial) echo python redis ;;
+	test-celery-trial) echo python redis rabbitmq ;;
 	test-java | test-kotlin | lint-clients) echo java node python ;;
 	test-clients) echo java node python postgres redis ;;
 	fmt) echo java node ;;
@@ -33,7 +33,7 @@ groups_of() {
 	test-arm64 | test-architectures) echo qemu ;;
 	release) echo node java python rust release ;;
 	test-artefacts) echo node java python rust release qemu ;;
-	test-release) echo "$programs" others runtimes kubernetes dotnet rust release qemu ;;
+	test-release) echo "$programs" others runtimes rabbitmq kubernetes dotnet rust release qemu ;;
 	*)
 		echo "tools/test-deps.sh: the Makefile has no test or linter \"$1\". make help lists them" >&2
 		return 2
@@ -68,6 +68,9 @@ need_node() {
 
 # The tests start a PostgreSQL of their own.
 need_postgres() { has initdb || compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null || debian+=(postgresql); }
+
+# Debian's RabbitMQ has no delivery limit for quorum queues. The script in the package's bin is only a wrapper.
+need_rabbitmq() { conda rabbitmq-server=4.2 ../lib/rabbitmq/sbin/rabbitmq-server rabbitmq-server-4.2; }
 
 need_linters() {
 	has rubocop phpcs || debian+=(rubocop php-codesniffer)

@@ -5,9 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 import redis
-from celery import VERSION, Celery
+from celery import Celery
 from celery.exceptions import Ignore, Retry
-from kit import HOUR, Server, eventually, patient
+from kit import HOUR, Server, eventually, patient, since
 from kombu import Exchange, Queue, binding, serialization
 from kombu.common import Broadcast
 
@@ -24,7 +24,7 @@ QUEUES = [
     Queue("bound", routing_key="a", bindings=[binding(TOPIC, "a"), binding(TOPIC, "b")], queue_arguments=QUORUM),
     Broadcast("news", routing_key="news"),
 ]
-delays_in_rabbitmq = pytest.mark.skipif(VERSION < (5, 5), reason="earlier versions of Celery delay in the worker")
+delays_in_rabbitmq = since("celery", "5.5", "a delay in RabbitMQ")
 
 
 @pytest.fixture(scope="module")
@@ -224,16 +224,3 @@ def test_a_replacement_whose_own_work_raises_key_reused_fails(db, proxy, key):
     countdown.runs = SimpleNamespace(append=append)
     with pytest.raises(hapax.KeyReused):
         countdown.deliver_replacement(0)
-
-
-def test_the_parts_of_celery_and_kombu_that_their_manuals_do_not_promise():
-    assert serialization.registry.type_to_name["application/json"] == "json"
-    assert serialization.registry.name_to_type["pickle"] == "application/x-python-serialize"
-    app = Celery(set_as_current=False)
-    app.conf.task_queues = QUEUES
-    app.select_queues(["payments"])
-    assert list(app.amqp.queues.consume_from) == ["payments"]
-    if VERSION >= (5, 5):
-        from kombu.transport.native_delayed_delivery import calculate_routing_key
-
-        assert calculate_routing_key(1, "payments") == ONE_SECOND + "payments"

@@ -244,6 +244,26 @@ def test_the_types_that_kombu_can_send() -> None:
     assert [celery_can_send(kind) for kind in (Decimal, Promise, object)] == [True, True, False]
 
 
+def test_the_content_types_of_kombu() -> None:
+    from kombu.serialization import registry
+
+    assert registry.type_to_name[registry.name_to_type["pickle"]] == "pickle"
+
+
+def test_the_queues_that_a_worker_consumes(task: Any) -> None:
+    task.app.select_queues(["payments"])
+    assert [queue.name for queue in task.app.amqp.queues.consume_from.values()] == ["payments"]
+
+
+@since("kombu", "5.5", "a delay in RabbitMQ")
+def test_the_routing_key_of_a_delayed_message() -> None:
+    from kombu.transport.native_delayed_delivery import calculate_routing_key
+
+    from hapax._celery_route import _DELAY_PREFIX
+
+    assert _DELAY_PREFIX.subn("", calculate_routing_key(5, "1.payments")) == ("1.payments", 1)
+
+
 # redis-py
 
 

@@ -1,4 +1,4 @@
-"""The four properties. Each function yields what is wrong with the run that has Hapax."""
+"""The five properties. Each function yields what is wrong with the run that has Hapax."""
 
 import itertools
 
@@ -7,7 +7,7 @@ DRAIN_S = 20  # a process that has waited so long for the store has done what it
 
 def judge(plan, plain, events):
     plain, events = Events(plain), Events(events)
-    checks = effects_happen_once, jobs_finish, the_order_is_kept, a_crash_costs_little
+    checks = effects_happen_once, jobs_finish, the_order_is_kept, a_crash_costs_little, jobs_stay_in_their_queue
     return [f"{n}: {text}" for n, check in enumerate(checks, 1) for text in check(plan, plain, events)]
 
 
@@ -52,9 +52,28 @@ def jobs_finish(plan, plain, events):
         if not events.of("effect", job=job):
             yield f"{job} succeeded without its effect"
     for job in plain.of("returned", state="SUCCESS").jobs:
-        never_sent = job.endswith("+") and job[:-1] not in finished
-        if job not in finished and not never_sent and not has_an_excuse(plan, events, job):
+        if job not in finished and is_due(plan, events, job) and not has_an_excuse(plan, events, job):
             yield f"{job} did not finish: {[one.state for one in events.of('returned', job=job)]}"
+
+
+def is_due(plan, events, job):
+    """Whether the jobs before this one in its canvas have ended in the way that sends it."""
+
+    def ends(name):
+        return {one.state for one in events.of("returned", job=name)} - {"RETRY", "REJECTED"}
+
+    if job.endswith("-"):
+        return bool(ends(job[:-1]) - {"SUCCESS"})
+    if len(parts := jobs_before(plan, job)) > 1:  # one failed copy of a part fails the chord
+        return all(ends(part) == {"SUCCESS"} and not events.of("timed out", job=part) for part in parts)
+    return all("SUCCESS" in ends(part) for part in parts)
+
+
+def jobs_before(plan, follower):
+    for job in plan.jobs:
+        if follower == job.name + "+":
+            return [job.name, job.name + "&"] if job.canvas == "chord" else [job.name]
+    return []
 
 
 def has_an_excuse(plan, events, job):
@@ -67,22 +86,25 @@ def has_an_excuse(plan, events, job):
         if sum(one.late_s for one in events.between(timeout.at - plan.limit_s, timeout.at).of("stall")) > 1:
             return True
     # With Redis, Celery itself loses a message that a worker is taking at the moment when it stops.
-    stops = events.of("worker stopped")
+    stops = events.of("worker stopped") if plan.broker == "redis" else []
     is_waiting = not own.of("returned") or own.of("returned")[-1].state == "RETRY"
     restarts = events.between(stops[-1].at).of("worker started") if stops else []
     return bool(restarts) and is_waiting and not own.between(restarts[0].at).of("received")
 
 
 def the_order_is_kept(plan, plain, events):
-    """A chain keeps its order. So does a worker that has one message at a time, until the job must leave it."""
-    for follower in (one for one in events.of("began") if one.job.endswith("+")):
-        if not events.between(end=follower.at).of("effect", job=follower.job[:-1]):
-            yield f"{follower.job} began before {follower.job[:-1]}"
+    """A canvas keeps its order. So does a worker that has one message at a time, until the job must leave it."""
+    for follower in events.of("began"):
+        for job in jobs_before(plan, follower.job):
+            if not events.between(end=follower.at).of("effect", job=job):
+                yield f"{follower.job} began before {job}"
     has_timers = plan.rate_limit or any(job.options.get("countdown") for job in plan.jobs)
     if plan.concurrency > 1 or plan.prefetch > 1 or has_timers:
         return
     reasons = events.of("store is gone") + events.of("reply", reply="failed") + events.of("reply", reply="running")
-    reasons += events.of("timed out") + events.of("expired")
+    reasons += events.of("timed out") + events.of("expired") + events.of("cut")
+    replacements = [job.name for job in plan.jobs if job.canvas == "replace"]  # they look before they claim
+    reasons += [one for one in events.of("returned", state="RETRY") if one.job in replacements]
     if plan.limit_s or plan.pool == "spawn":
         reasons += events.of("reply", reply="lapsed")
     if plan.reconcile_after_s:
@@ -98,9 +120,9 @@ def a_crash_costs_little(plan, plain, events):
 
     The other pass is the one in which the lease ends. A reconciler adds `reconcile_after` and a pass.
     """
-    if (plan.limit_s or 30) < 30 or plan.pool == "spawn":
+    if (plan.limit_s or 30) < 30 or plan.pool == "spawn" or events.of("cut"):  # a cut makes copies
         return
-    for job in (job.name for job in plan.jobs if job.copies == 1):
+    for job in (job.name for job in plan.jobs if job.copies == 1 and job.canvas != "replace"):
         own = events.of(job=job)
         if not (lapsed := [one for one in own.of("reply", reply="lapsed") if one.delivery]):
             continue
@@ -117,6 +139,14 @@ def a_crash_costs_little(plan, plain, events):
         passes = later.between(first[-1].at + (plan.reconcile_after_s or 0)).of("delivered")
         if len(passes) > 1 + bool(plan.reconcile_after_s):
             yield f"{job} passed through the queue {len(passes)} times after its lease had ended"
+
+
+def jobs_stay_in_their_queue(plan, plain, events):
+    for job in events.of("received").jobs:
+        # Celery's delayed delivery puts a prefix before the routing key.
+        queues = {one.route.rpartition(".")[2] for one in events.of("received", job=job)}
+        if len(queues) > 1:
+            yield f"{job} was in the queues {sorted(queues)}"
 
 
 def met_an_outage(events, start, end, own):

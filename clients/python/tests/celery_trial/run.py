@@ -4,44 +4,51 @@ import contextlib
 import dataclasses
 import json
 import os
+import secrets
 import signal
 import sys
 import time
 from types import SimpleNamespace
 
-import kombu
 import redis
-from celery import Celery
-from kit import PACKAGE, TIMEOUT, Process, Proxy, Server, eventually, free_port, patient
+from celery import Celery, chord
+from kit import PACKAGE, Process, Proxy, Server, eventually, free_port, patient
 
+from . import readme
+from .brokers import RabbitQueues, RedisQueues
 from .plan import HOUR
+from .settings import configure
 
 PATIENCE_S = 180  # for the next effect or end of a job
 OUTAGE_DELIVERIES = 8
 TICK_S = 0.05
 
 
-def run(plan, folder, package=None):
+def run(plan, folder, rabbitmq, package=None):
     """`package` is the folder that has the package `hapax`. Without it, Celery runs alone."""
     folder.mkdir()
     with contextlib.ExitStack() as stack:
-        return Run(plan, folder, package, stack).play()
+        return Run(plan, folder, rabbitmq, package, stack).play()
 
 
 class Run:
-    def __init__(self, plan, folder, package, stack):
+    def __init__(self, plan, folder, rabbitmq, package, stack):
         self.plan, self.folder, self.package, self.stack = plan, folder, package, stack
         self.events, self.file = [], stack.enter_context((folder / "worker.events").open("w+b", buffering=0))
         self.unread = b""
         self.dead, self.owners = set(), {}  # process ids, and the process and job of each attempt
-        self.outage = self.proxy = None
+        self.outage = self.proxy = self.outlasting = None
         port = free_port()
         flags = "--port", port, "--bind", "127.0.0.1", "--dir", folder, "--save", "", "--logfile", "broker.log"
         stack.enter_context(Process("redis-server", *flags))
         self.url = f"redis://127.0.0.1:{port}"
-        self.broker, self.db = (stack.enter_context(redis.Redis.from_url(f"{self.url}/{n}")) for n in (0, 1))
-        eventually(self.broker.ping, [redis.RedisError])
-        self.app = stack.enter_context(Celery(broker=self.url, set_as_current=False))
+        self.db = stack.enter_context(redis.Redis.from_url(f"{self.url}/1"))
+        eventually(self.db.ping, [redis.RedisError])
+        self.name = secrets.token_hex(4)  # the runs share one RabbitMQ
+        self.app = stack.enter_context(Celery(broker=rabbitmq.url if rabbitmq else self.url, set_as_current=False))
+        configure(self.app, plan, self.name, self.url)
+        self.queues = stack.enter_context(RabbitQueues(self.app, rabbitmq) if rabbitmq else RedisQueues(self.url))
+        self.app.backend.remove_pending_result = lambda result: result  # it would talk to Redis after the run
         if package:
             # After a stall, the server's own grace period would answer in place of the one under test.
             server = stack.enter_context(Server(folder, "--dedup-grace-period", 0)).ready()
@@ -49,8 +56,11 @@ class Run:
             self.store = stack.enter_context(contextlib.closing(patient(redis.Redis.from_url(server.url))))
 
     def play(self):
-        for job in self.plan.jobs:
-            self.send(job)
+        if self.plan.from_readme:
+            readme.send(self.app)
+        else:
+            for job in self.plan.jobs:
+                self.send(job)
         self.start_worker()
         pinged_at = None  # the number of events by then
         while True:
@@ -59,7 +69,7 @@ class Run:
                 continue
             # For a moment, a message that the worker takes is nowhere in the broker. A later one shows that it is over.
             kinds = {event.kind for event in self.events[pinged_at or 0 :]}
-            if pinged_at is None or "delivered" in kinds or "worker started" in kinds:
+            if pinged_at is None or kinds & {"received", "delivered", "worker started"}:
                 pinged_at = len(self.events)
                 self.app.send_task("ping")
             elif "pong" in kinds:
@@ -68,12 +78,30 @@ class Run:
     def send(self, job):
         limit = {self.plan.limit_name: self.plan.limit_s} if self.plan.limit_from == "message" else {}
 
-        def task(name, **options):
-            return self.app.signature("pay", [name], immutable=True).set(task_id=name, **limit, **options)
+        route = {"queue": self.name + ".payments"} if self.plan.routing == "queue" else {}
+
+        def message(kind, *args, kwargs=None, **options):
+            headers = {"trial_message": secrets.token_hex(8)}
+            return self.app.signature(kind, args, kwargs, immutable=True).set(headers=headers, **options)
+
+        def task(name, kind="pay", **options):
+            return message(kind, name, **limit, **route, **options)
 
         for _ in range(job.copies):
-            first = task(job.name, **job.options)
-            (first | task(job.name + "+") if job.chained else first).apply_async()
+            first, follower = task(job.name, task_id=job.name, **job.options), job.name + "+"
+            match job.canvas:
+                case "chain":
+                    first |= task(follower, task_id=follower)
+                case "link":  # without an id, as with any callback
+                    first.link(task(follower))
+                case "chord":
+                    header = [first, task(job.name + "&", task_id=job.name + "&")]
+                    first = chord(header, task(follower, task_id=follower), app=self.app)
+                case "link_error":
+                    first.link_error(task(job.name + "-", "refund"))
+                case "replace":
+                    first = message("forward", kwargs={"replacement": first}, task_id=job.name)
+            first.apply_async()
 
     def start_worker(self):
         plan = self.plan
@@ -82,7 +110,8 @@ class Run:
         if plan.limit_s and plan.limit_from == "flag":
             flags.append(f"--{plan.limit_name.replace('_', '-')}={plan.limit_s}")
         store = self.proxy and f"redis://127.0.0.1:{self.proxy.port}"
-        settings = {"plan": dataclasses.asdict(plan), "broker": self.url, "store": store, "events": self.file.name}
+        settings = {"plan": dataclasses.asdict(plan), "name": self.name, "events": self.file.name}
+        settings |= {"broker": self.queues.url, "redis": self.url, "store": store}
         env = {
             "TRIAL": json.dumps(settings),
             "PYTHONPATH": os.pathsep.join(map(str, filter(None, [self.package, PACKAGE / "tests"]))),
@@ -106,6 +135,8 @@ class Run:
         for text in lines:
             self.events.append(event := SimpleNamespace(**json.loads(text)))
             self.react(event)
+        if self.outlasting and "PRECONDITION_FAILED" in (self.folder / "worker.log").read_text():
+            self.db.set("go:" + self.outlasting, 1)  # RabbitMQ has closed the channel
         self.find_the_dead(has_ended)
         if self.proxy:
             self.end_leases()
@@ -116,7 +147,7 @@ class Run:
         if has_ended:
             stopped = [one.worker for one in self.events if one.kind == "worker stopped"]
             assert self.worker.process.pid in stopped, "the worker has ended by itself"
-            self.restore_messages()
+            self.queues.restore_messages()
             self.start_worker()
         progress = (one.at for one in reversed(self.events) if one.kind in ("began", "fault"))
         if time.monotonic() > next(progress, self.events[0].at) + PATIENCE_S:
@@ -147,7 +178,12 @@ class Run:
                 os.killpg(event.worker, signal.SIGKILL)
         if "deploy" in fault or fault == "kill worker":
             self.note("worker stopped", worker=event.worker)
-        if "kill" not in fault:
+        if fault == "cut":
+            self.queues.cut()
+            self.note("cut")
+        if fault == "outlast":
+            self.outlasting = event.job
+        elif "kill" not in fault:
             self.db.set("go:" + event.job, 1)
 
     def find_the_dead(self, worker_has_ended):
@@ -161,24 +197,19 @@ class Run:
         for attempt, claim in list(self.owners.items()):
             if claim.pid not in self.dead or self.plan.lease_s != HOUR:
                 continue
-            info = self.store.dedup_info(key := f"hapax:celery:pay:{claim.job}", tokens=True)
+            info = self.store.dedup_info(claim.record, tokens=True)
             if info and info["state"] == "claimed" and info["attempt"] == attempt.encode() and info["lease_ms"]:
                 met = (one for one in self.events if one.job == claim.job and one.at > claim.at)
-                if self.plan.lease_ends_late and not any(getattr(one, "reply", "") == "running" for one in met):
+                # A replacement finds the claim with a look, so its requeue is the only sign.
+                waits = sum(getattr(one, "state", "") in ("RETRY", "REJECTED") for one in met)
+                if waits < self.plan.lease_ends_after:
                     continue
-                self.store.dedup_renew(key, info["token"], 0.002)
+                self.store.dedup_renew(claim.record, info["token"], 0.002)
             del self.owners[attempt]
-
-    def restore_messages(self):
-        """Do now what Celery does after its visibility_timeout."""
-        options = {"visibility_timeout": 0}
-        with kombu.Connection(self.url, transport_options=options, connect_timeout=TIMEOUT) as connection:
-            self.broker.delete("unacked_mutex")  # the dead worker may have had it
-            connection.default_channel.qos.restore_visible(num=10_000, interval=1)
 
     def broker_is_empty(self):
         """It counts only if all events that led to it have been read."""
-        if any(name == b"unacked" or name.startswith(b"celery") for name in self.broker.keys("*")):
+        if not self.queues.are_empty(self.events):
             return False
         return not self.unread and self.file.tell() == os.path.getsize(self.file.name)
 

@@ -8,18 +8,20 @@ from contextvars import ContextVar
 from pathlib import Path
 
 import redis
-from celery import Celery, Task, signals
+from celery import Celery, Task, signals, signature
 from celery.worker.request import Request
 
 from .plan import HOUR, Job, Plan
+from .settings import configure
 
 SETTINGS = json.loads(os.environ["TRIAL"])
 plan = Plan(**SETTINGS["plan"] | {"jobs": [Job(**job) for job in SETTINGS["plan"]["jobs"]]})
 jobs = {job.name: job for job in plan.jobs}
-db = redis.Redis.from_url(SETTINGS["broker"] + "/1")
+db = redis.Redis.from_url(SETTINGS["redis"] + "/1")
 delivery = ContextVar("delivery", default=None)
 
 app = Celery(broker=SETTINGS["broker"])
+configure(app, plan, SETTINGS["name"], SETTINGS["redis"])
 app.conf.update(worker_lost_wait=0.1, broker_connection_retry_on_startup=True, worker_proc_alive_timeout=60)
 app.conf.update(worker_prefetch_multiplier=plan.prefetch, worker_max_tasks_per_child=plan.tasks_per_child)
 if plan.pool == "spawn":
@@ -38,9 +40,24 @@ def on(*events):
     return lambda receiver: [event.connect(receiver, weak=False) for event in events]
 
 
-on(signals.task_received)(lambda request, **_: request.args and emit("received", request.args[0]))
 on(signals.task_revoked)(lambda request, expired, **_: emit("expired" if expired else "revoked", request.args[0]))
 on(signals.worker_process_shutdown, signals.worker_shutdown)(lambda **_: emit("ending"))  # before Hapax's receivers
+
+
+def message_of(headers):
+    """Return what tells a message from the other messages of its task. A redelivery is the same message."""
+    return headers.get("trial_message") or headers.get("id")
+
+
+on(signals.before_task_publish)(lambda headers, **_: headers.update(trial_message=secrets.token_hex(8)))
+on(signals.after_task_publish)(lambda headers, **_: emit("message open", message=message_of(headers)))
+
+
+@on(signals.task_received)
+def receive(request, **_):
+    emit("message open", message=message_of(request.request_dict))
+    if request.args:
+        emit("received", request.args[0], route=request.delivery_info["routing_key"])
 
 
 @on(signals.task_prerun)
@@ -51,19 +68,27 @@ def begin_delivery(args, **_):
 
 
 @on(signals.task_postrun)
-def end_delivery(args, state, retval, **_):
+def end_delivery(task, args, state, retval, **_):
     if args:
         emit("returned", args[0], state=type(retval).__name__ if state == "FAILURE" else state)
+    if state != "REJECTED":  # the broker delivers that one again, or drops it
+        emit("message closed", message=message_of(task.request))
 
 
 class Watched(Request):
     def on_timeout(self, soft, timeout):
         emit("timed out", self.args[0])
+        if not soft:
+            emit("message closed", message=message_of(self.request_dict))
         super().on_timeout(soft, timeout)
 
 
 class Busy(Exception):
     """The bank has done nothing."""
+
+
+class Declined(Exception):
+    """The job has failed for good."""
 
 
 def strike(job):
@@ -87,6 +112,9 @@ def pay(name):
     if strikes and job.after_effect:
         strike(job)
     time.sleep(0.05)
+    if job.canvas == "link_error":
+        emit("raised", name)
+        raise Declined
     return name
 
 
@@ -99,7 +127,7 @@ def hapax_options():
 
     async def watched_claim(self, spec, attempt, *rest):
         job, reply = spec.id.rpartition(":")[2], "failed"
-        emit("claim", job, attempt=attempt)
+        emit("claim", job, attempt=attempt, record=spec.key)
         try:
             record = await claim(self, spec, attempt, *rest)
             reply = record.reply.kind.value
@@ -129,8 +157,19 @@ options = hapax_options() if SETTINGS["store"] else {"base": Task, "acks_late": 
 if plan.limit_from == "task":
     options[plan.limit_name] = plan.limit_s
 options |= {"rate_limit": plan.rate_limit, "autoretry_for": (Busy, TimeoutError), "default_retry_delay": 0}
-app.task(name="pay", Request=Watched, **options)(pay)
+if plan.from_readme:
+    from . import readme  # it imports Hapax, which the plain run lacks
+
+    readme.load(app, options["hapax"], pay)
+else:
+    app.task(name="pay", Request=Watched, **options)(pay)
+    app.task(name="refund", Request=Watched, **options | {"key": lambda name: name})(pay)
 on(signals.worker_process_shutdown, signals.worker_shutdown)(lambda **_: emit("ended"))  # after Hapax's receivers
+
+
+@app.task(name="forward", bind=True, acks_late=True, reject_on_worker_lost=True)
+def forward(self, replacement):
+    return self.replace(signature(replacement))
 
 
 @app.task(name="ping", acks_late=True)
