@@ -15,18 +15,28 @@ import (
 // This file repeats the rules by which encoding/json chooses the methods and fields of a struct. That
 // package has no way to ask for them.
 
-var jsonMarshaler, textMarshaler = reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler]()
+var (
+	jsonMarshaler = reflect.TypeFor[json.Marshaler]()
+	textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
+	textAppender  = reflect.TypeFor[encoding.TextAppender]()
+)
 
 // layout is how encoding/json writes the values of one type. It never changes once it is in layouts.
 type layout struct {
-	method, addressableMethod method
+	methods, addressableMethods methods
 
 	own   []field // of a struct, as declared
 	flat  []field // see flatFields
 	shown bool    // some of these are meant for the JSON
 }
 
-// method is the marshaler of a type. The zero value is none.
+// methods are the marshalers of a type that encoding/json may call.
+type methods struct {
+	older             method // MarshalJSON, or else MarshalText
+	encoder, appender method // MarshalJSONTo and AppendText, if this program's encoding/json calls them
+}
+
+// method is a marshaler of a type. The zero value is none.
 type method struct {
 	marshaler reflect.Type
 	promoted  bool // see isPromoted
@@ -40,7 +50,7 @@ func layoutOf(t reflect.Type) *layout {
 	if l, ok := layouts.Load(t); ok {
 		return l.(*layout)
 	}
-	l := &layout{method: methodOf(t, false), addressableMethod: methodOf(t, true)}
+	l := &layout{methods: methodsOf(t, false), addressableMethods: methodsOf(t, true)}
 	if t.Kind() == reflect.Struct {
 		l.own, l.flat = ownFields(t, field{}), flatFields(t)
 		l.shown = slices.ContainsFunc(l.flat, func(f field) bool { return f.IsExported() || f.Anonymous || f.within != nil })
@@ -49,19 +59,51 @@ func layoutOf(t reflect.Type) *layout {
 	return l
 }
 
-func methodOf(t reflect.Type, addressable bool) method {
-	marshaler := marshalerOf(t, addressable)
-	return method{marshaler, marshaler != nil && isPromoted(t, marshaler)}
+func (l *layout) methodsAt(p position) *methods {
+	if p.addressable {
+		return &l.addressableMethods
+	}
+	return &l.methods
 }
 
-// marshalerOf returns the interface that writes a value of this type, or nil.
-func marshalerOf(t reflect.Type, addressable bool) reflect.Type {
-	for _, marshaler := range [...]reflect.Type{jsonMarshaler, textMarshaler} {
-		if t.Implements(marshaler) || addressable && reflect.PointerTo(t).Implements(marshaler) {
-			return marshaler
+func methodsOf(t reflect.Type, addressable bool) methods {
+	m := methods{older: methodOf(t, addressable, jsonMarshaler, textMarshaler)}
+	if jsonEncoder != nil {
+		m.encoder, m.appender = methodOf(t, addressable, jsonEncoder), methodOf(t, addressable, textAppender)
+	}
+	return m
+}
+
+// methodOf returns the first of the marshalers that a type has.
+func methodOf(t reflect.Type, addressable bool, marshalers ...reflect.Type) method {
+	for _, marshaler := range marshalers {
+		if implements(t, addressable, marshaler) {
+			return method{marshaler, isPromoted(t, marshaler)}
 		}
 	}
-	return nil
+	return method{}
+}
+
+func implements(t reflect.Type, addressable bool, marshaler reflect.Type) bool {
+	return t.Implements(marshaler) || addressable && reflect.PointerTo(t).Implements(marshaler)
+}
+
+func hasOlderMarshaler(t reflect.Type) bool {
+	return implements(t, true, jsonMarshaler) || implements(t, true, textMarshaler)
+}
+
+// provides reports whether a field is embedded, and has a marshaler that its struct may get from it.
+func provides(f reflect.StructField, marshaler reflect.Type) bool {
+	return f.Anonymous && implements(f.Type, true, marshaler)
+}
+
+func countProviders(fields []field, marshaler reflect.Type) (n int) {
+	for i := range fields {
+		if provides(fields[i].StructField, marshaler) {
+			n++
+		}
+	}
+	return n
 }
 
 // isPromoted reports whether a type has its marshaler only from an embedded field. Package reflect does not
@@ -72,11 +114,7 @@ func isPromoted(t, marshaler reflect.Type) bool {
 	}
 	name, _, _ := strings.Cut(t.Name(), "[")
 	for _, receiver := range [...]reflect.Type{t, reflect.PointerTo(t)} {
-		// The names must be constants. Otherwise the linker would keep every method of the user's program.
-		method, ok := receiver.MethodByName("MarshalJSON")
-		if marshaler == textMarshaler {
-			method, ok = receiver.MethodByName("MarshalText")
-		}
+		method, ok := findMethod(receiver, marshaler)
 		if !ok || name == "" {
 			continue
 		}
@@ -85,11 +123,26 @@ func isPromoted(t, marshaler reflect.Type) bool {
 			return false
 		}
 	}
-	embeds := false
-	for i := range t.NumField() {
-		embeds = embeds || t.Field(i).Anonymous && marshalerOf(t.Field(i).Type, true) != nil
+	for f := range t.Fields() {
+		if provides(f, marshaler) || f.Anonymous && hasOlderMarshaler(f.Type) {
+			return true
+		}
 	}
-	return embeds
+	return false
+}
+
+// findMethod looks up a marshaler's method. The names must be constants. Otherwise the linker would keep every method
+// of the user's program.
+func findMethod(receiver, marshaler reflect.Type) (reflect.Method, bool) {
+	switch marshaler {
+	case jsonMarshaler:
+		return receiver.MethodByName("MarshalJSON")
+	case textMarshaler:
+		return receiver.MethodByName("MarshalText")
+	case textAppender:
+		return receiver.MethodByName("AppendText")
+	}
+	return receiver.MethodByName("MarshalJSONTo")
 }
 
 // field is a field of a struct type, or of a struct that it embeds. Its Index is the path from the outermost struct.
@@ -189,7 +242,7 @@ func embeddedFields(f field, t reflect.Type, outer []reflect.Type) []field {
 	fields := flatten(t, f, append(slices.Clip(outer), t))
 	for i := range fields {
 		fields[i].route = f.Name + "." + fields[i].route
-		if marshalerOf(t, true) != nil {
+		if hasOlderMarshaler(t) {
 			fields[i].within = &f
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -27,16 +26,23 @@ type inspection struct {
 	path   []string
 	hiding int // how many hidden fields the path has
 
+	trial bool // see tryOlder
+	depth int  // of the value that a trial has reached
+
 	types, hidden []finding // of a fingerprint
+	overridden    []finding // of a fingerprint: what only the newer methods hide
 	dropped       string    // of a value
 	err           error
 }
+
+var errContainsItself = errors.New("it contains itself")
 
 type finding struct{ path, text string }
 
 type position struct {
 	addressable bool // encoding/json calls methods that have a pointer as their receiver
 	open        bool // no named type around the value determines its type
+	key         bool // of a map, so encoding/json calls only the methods that write text
 }
 
 func (in *inspection) note(list *[]finding, text string) {
@@ -58,24 +64,39 @@ func (in *inspection) walk(v reflect.Value, p position) {
 	switch {
 	case in.err != nil, !v.IsValid():
 		return
-	case v.Kind() == reflect.Pointer:
-		in.walk(v.Elem(), position{addressable: true, open: p.open})
-		return
-	case v.Kind() == reflect.Interface:
-		in.walk(v.Elem(), position{open: in.exact})
+	case in.trial && in.depth > maxTrialDepth:
+		in.err = errContainsItself
 		return
 	}
+	in.depth++
+	switch v.Kind() {
+	case reflect.Pointer:
+		in.walk(v.Elem(), position{addressable: true, open: p.open, key: p.key})
+	case reflect.Interface:
+		in.walk(v.Elem(), position{open: in.exact, key: p.key})
+	default:
+		in.walkConcrete(v, p)
+	}
+	in.depth--
+}
+
+func (in *inspection) walkConcrete(v reflect.Value, p position) {
 	t := v.Type()
 	if p.open && t.PkgPath() != "" && t != reflect.TypeFor[json.RawMessage]() && t != reflect.TypeFor[json.Number]() {
 		in.note(&in.types, t.Name()) // without the package, so that the type can move
 		p.open = false
 	}
 	l := layoutOf(t)
-	m := l.method
-	if p.addressable {
-		m = l.addressableMethod
+	if newer := newerMethodOf(v, l, p); newer.marshaler != nil {
+		in.walkNewer(withAddress(v), l, newer, p)
+	} else {
+		in.walkOlder(v, l, p)
 	}
-	switch {
+}
+
+// walkOlder inspects a value as Go 1.26 writes it: with MarshalJSON, with MarshalText, or by its parts.
+func (in *inspection) walkOlder(v reflect.Value, l *layout, p position) {
+	switch m := l.methodsAt(p).older; {
 	case m.promoted:
 		in.walkPromoted(withAddress(v), l.own, m.marshaler, p)
 	case m.marshaler == nil:
@@ -99,10 +120,12 @@ func (in *inspection) walkParts(v reflect.Value, l *layout, p position) {
 		}
 	case reflect.Map:
 		for key, item := range v.Seq2() {
+			before := len(in.overridden)
 			in.at(func() string { return keyText(key) }, func() {
-				in.at(func() string { return "key" }, func() { in.walk(key, position{open: p.open}) })
+				in.at(func() string { return "key" }, func() { in.walk(key, position{open: p.open, key: true}) })
 				in.walk(item, position{open: p.open})
 			})
+			useKeyOfJSON(in.overridden[before:], key)
 		}
 	case reflect.Struct:
 		in.walkFields(withAddress(v), l, p)
@@ -122,13 +145,10 @@ func keyText(key reflect.Value) string {
 
 // walkPromoted inspects a struct whose marshaler comes from an embedded field. The JSON then has only that field.
 func (in *inspection) walkPromoted(v reflect.Value, fields []field, marshaler reflect.Type, p position) {
-	provides := func(f field) bool {
-		return f.Anonymous && (f.Type.Implements(marshaler) || reflect.PointerTo(f.Type).Implements(marshaler))
-	}
-	providers := len(fields) - len(slices.DeleteFunc(slices.Clone(fields), provides))
+	providers := countProviders(fields, marshaler)
 	for _, f := range fields {
 		switch value := f.valueIn(v); {
-		case provides(f) && providers == 1:
+		case provides(f.StructField, marshaler) && providers == 1:
 			in.walk(value, p)
 		case f.excluded():
 		case !in.exact && f.IsExported() && !value.IsZero():
@@ -146,7 +166,8 @@ func (in *inspection) walkFields(v reflect.Value, l *layout, p position) {
 		switch value := f.valueIn(v); {
 		case !value.IsValid(): // it is behind a nil pointer
 		case f.name != "":
-			in.at(func() string { return f.name }, func() { in.walk(value, position{p.addressable || f.behindPointer, p.open}) })
+			inner := position{addressable: p.addressable || f.behindPointer, open: p.open}
+			in.at(func() string { return f.name }, func() { in.walk(value, inner) })
 		case f.IsExported(), f.Anonymous:
 			in.hide(f, value)
 		case f.within != nil:
@@ -169,7 +190,7 @@ func (in *inspection) hide(f *field, value reflect.Value) {
 	}
 	text, err := canonicalOf(value.Addr().Interface())
 	if in.hiding++; err == nil && in.hiding > maxJSONDepth {
-		err = errors.New("it contains itself")
+		err = errContainsItself
 	}
 	if err != nil {
 		in.err = cmp.Or(in.err, fmt.Errorf("JSON would drop the field %s of %v: %w", f.Name, f.owner, err))

@@ -56,6 +56,10 @@ const (
 // Two marks stand for the hidden fields, because those may be amounts, and one mark has only 32 bits.
 var hiddenNames = [...]string{"go hidden fields", "go hidden fields 2"}
 
+// What only the newer methods hide has marks of its own. Go 1.26 and v0.9 do not compute them, and would answer
+// key-reused to a retry if the record had more hidden fields than they have found.
+var overriddenNames = [...]string{"go overridden fields", "go overridden fields 2"}
+
 func mark(name string, texts ...string) Marks {
 	return Marks(Of(name)[:nameDigits] + Of(name, texts...)[:markDigits-nameDigits])
 }
@@ -68,8 +72,12 @@ func (in *inspection) marks() (m Marks) {
 	if paths, names := sorted(in.types); names != nil {
 		m += mark(Of("go types", paths...), names...)
 	}
-	if paths, texts := sorted(in.hidden); texts != nil {
-		for _, name := range hiddenNames {
+	return m + marksOfFields(hiddenNames, in.hidden) + marksOfFields(overriddenNames, in.overridden)
+}
+
+func marksOfFields(names [2]string, fields []finding) (m Marks) {
+	if paths, texts := sorted(fields); texts != nil {
+		for _, name := range names {
 			m += mark(name, append(paths, texts...)...)
 		}
 	}
