@@ -3,8 +3,6 @@ package lua
 import (
 	"math"
 	"math/bits"
-
-	"github.com/hapaxkv/hapax/internal/base/strictmath"
 )
 
 // arithmetic runs an operator whose operands are not both numbers: they are strings with numbers,
@@ -80,7 +78,7 @@ func power(a, b float64) float64 {
 	if b == 2 {
 		return a * a
 	}
-	rough := strictmath.Pow(a, b)
+	rough := pow(a, b)
 	if size := math.Abs(rough); b == math.Trunc(b) && math.Abs(b) < 1<<20 && size > 1e-250 && size < 1e250 {
 		return wholePower(a, int(b))
 	}

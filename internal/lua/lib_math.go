@@ -1,10 +1,6 @@
 package lua
 
-import (
-	"math"
-
-	"github.com/hapaxkv/hapax/internal/base/strictmath"
-)
+import "math"
 
 func oneFloat(f func(float64) float64) native {
 	return func(m *Machine, args []Value) Value { return number(f(m.floatArgument(args, 0))) }
@@ -19,9 +15,9 @@ func twoFloats(f func(a, b float64) float64) native {
 
 func (m *Machine) openMath() {
 	t := m.openTable("math", functions{
-		"abs": oneFloat(math.Abs), "acos": oneFloat(strictmath.Acos), "asin": oneFloat(strictmath.Asin),
-		"atan": oneFloat(strictmath.Atan), "atan2": twoFloats(strictmath.Atan2), "ceil": oneFloat(math.Ceil),
-		"cos": oneFloat(strictmath.Cos), "cosh": oneFloat(strictmath.Cosh), "exp": oneFloat(strictmath.Exp),
+		"abs": oneFloat(math.Abs), "acos": oneFloat(math.Acos), "asin": oneFloat(math.Asin),
+		"atan": oneFloat(math.Atan), "atan2": twoFloats(math.Atan2), "ceil": oneFloat(math.Ceil),
+		"cos": oneFloat(math.Cos), "cosh": oneFloat(cosh), "exp": oneFloat(exp),
 		"deg":   oneFloat(func(x float64) float64 { return x / (math.Pi / 180) }),
 		"floor": oneFloat(math.Floor), "fmod": mathMod, "mod": mathMod,
 		"frexp": func(m *Machine, args []Value) Value {
@@ -31,14 +27,14 @@ func (m *Machine) openMath() {
 		"ldexp": func(m *Machine, args []Value) Value {
 			return number(math.Ldexp(m.floatArgument(args, 0), m.intArgument(args, 1)))
 		},
-		"log": oneFloat(strictmath.Log), "log10": oneFloat(strictmath.Log10),
+		"log": oneFloat(log), "log10": oneFloat(log10),
 		"max":  extreme(func(a, b float64) bool { return a > b }),
 		"min":  extreme(func(a, b float64) bool { return a < b }),
 		"modf": mathModf, "pow": twoFloats(power),
 		"rad":    oneFloat(func(x float64) float64 { return x * (math.Pi / 180) }),
 		"random": mathRandom, "randomseed": mathRandomSeed,
-		"sin": oneFloat(strictmath.Sin), "sinh": oneFloat(strictmath.Sinh), "sqrt": oneFloat(math.Sqrt),
-		"tan": oneFloat(strictmath.Tan), "tanh": oneFloat(strictmath.Tanh),
+		"sin": oneFloat(math.Sin), "sinh": oneFloat(sinh), "sqrt": oneFloat(math.Sqrt),
+		"tan": oneFloat(math.Tan), "tanh": oneFloat(math.Tanh),
 	})
 	t.setText(constant("pi"), number(math.Pi))
 	t.setText(constant("huge"), number(math.Inf(1)))

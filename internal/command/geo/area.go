@@ -3,7 +3,6 @@ package geo
 import (
 	"math"
 
-	"github.com/hapaxkv/hapax/internal/base/strictmath"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
@@ -70,7 +69,7 @@ func (a *area) reach() (longitude, latitude float64) {
 	if math.Abs(a.center.latitude)+latitude >= 90 { // around a pole
 		return maxLongitude, latitude
 	}
-	return degrees(strictmath.Asin(min(strictmath.Sin(angle)/strictmath.Cos(radians(a.center.latitude)), 1))) + margin, latitude
+	return degrees(math.Asin(min(math.Sin(angle)/math.Cos(radians(a.center.latitude)), 1))) + margin, latitude
 }
 
 // cells visits ranges of scores, from least to below end, that together have all positions in the

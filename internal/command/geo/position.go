@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/hapaxkv/hapax/internal/base/strictmath"
 	"github.com/hapaxkv/hapax/internal/command"
 )
 
@@ -118,14 +117,14 @@ func degrees(radians float64) float64 { return radians / (math.Pi / 180) }
 
 // metersTo returns the distance on a sphere, by the haversine formula.
 func (p position) metersTo(q position) float64 {
-	v := strictmath.Sin((radians(q.longitude) - radians(p.longitude)) / 2)
+	v := math.Sin((radians(q.longitude) - radians(p.longitude)) / 2)
 	if v == 0 {
 		return p.metersNorth(q)
 	}
 	from, to := radians(p.latitude), radians(q.latitude)
-	u := strictmath.Sin((to - from) / 2)
-	a := float64(u*u) + float64(strictmath.Cos(from)*strictmath.Cos(to)*v*v)
-	return 2 * earthRadiusMeters * strictmath.Asin(math.Sqrt(a))
+	u := math.Sin((to - from) / 2)
+	a := float64(u*u) + float64(math.Cos(from)*math.Cos(to)*v*v)
+	return 2 * earthRadiusMeters * math.Asin(math.Sqrt(a))
 }
 
 // metersNorth is metersTo for positions with the same longitude.

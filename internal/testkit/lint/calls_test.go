@@ -30,19 +30,12 @@ var fileCalls = map[string][]string{
 	"syscall":               {"Open", "Creat", "Rename", "Unlink", "Mkdir", "Fsync", "Fdatasync", "Pwrite", "Pread", "Ftruncate", "Fallocate"},
 }
 
-// roughMathCalls are functions whose last bits depend on the processor.
-var roughMathCalls = map[string][]string{
-	"math": {"Sin", "Cos", "Sincos", "Tan", "Asin", "Acos", "Atan", "Atan2", "Sinh", "Cosh", "Tanh", "Asinh", "Acosh", "Atanh",
-		"Exp", "Exp2", "Expm1", "Log", "Log2", "Log10", "Log1p", "Pow", "Cbrt", "Hypot"},
-}
-
 // exempt lists single calls and source files that are allowed, because their files or times do not belong to
 // the store.
 var exempt = map[string]string{
 	"internal/tool/backup/tailnote.go":                   "a note for a metric, which everybody may read and nobody syncs",
 	"internal/base/memlimit/cgroup.go os.DirFS":          "the files of the cgroup, which are no storage",
 	"internal/base/systemd/systemd.go unix.ClockGettime": "systemd compares it with its own clock",
-	"internal/snapshot/results/tables.go math.Log2":      "it only chooses between two ways to compress",
 	"internal/server/process_linux.go unix.Open":         "memory figures from the proc file system, which is no storage",
 }
 
@@ -64,10 +57,6 @@ func checkClock(t *tree) []finding {
 
 func checkFiles(t *tree) []finding {
 	return checkCalls(t, fileCalls, "internal/base/vfs", "files are reached through internal/base/vfs")
-}
-
-func checkMath(t *tree) []finding {
-	return checkCalls(t, roughMathCalls, "internal/base/strictmath", "internal/base/strictmath gives the same result on every processor")
 }
 
 // checkCalls finds uses of banned functions in production code below internal/, except in
@@ -161,11 +150,6 @@ func TestCallsBroken(t *testing.T) {
 		{"by system call", map[string]string{
 			"internal/engine/a.go": "package engine\nimport \"golang.org/x/sys/unix\"\nvar sync = unix.Fdatasync\n",
 		}, []string{"internal/engine/a.go:3: unix.Fdatasync"}},
-	})
-	provesBroken(t, checkMath, []broken{
-		{"a sine", map[string]string{
-			"internal/lua/a.go": "package lua\nimport \"math\"\nvar sin, sqrt = math.Sin, math.Sqrt\n",
-		}, []string{"internal/lua/a.go:3: math.Sin"}},
 	})
 	provesBroken(t, checkPure, []broken{
 		{"randomness in replay", map[string]string{

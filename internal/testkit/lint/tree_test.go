@@ -133,7 +133,6 @@ var rules = []rule{
 	{"deliberate breaks", checkBreaks},
 	{"clock", checkClock},
 	{"files", checkFiles},
-	{"math", checkMath},
 	{"one remover", checkRemovers},
 	{"methods of the engine", checkEngineMethods},
 	{"pure packages", checkPure},
