@@ -5,6 +5,8 @@ package architectures
 import (
 	"math"
 	"math/rand/v2"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -19,14 +21,40 @@ var edges = strings.Fields(`0 -0 0.1 0.5 1 -1 -1.5 3 255 256 2147483648 -2147483
 	18446744073709551616 1e20 1e39 1e300 -1e300 5e-324 709.5 inf -inf`)
 
 // expressions of Lua get the numbers a and b.
-var expressions = strings.Split(`a % b; a ^ b; a ^ math.floor(b); a * b + a; a / b - b; math.fmod(a, b); math.modf(a)
-	math.sin(a); math.cos(a); math.tan(a); math.asin(a); math.acos(a); math.atan(a); math.atan2(a, b); math.sinh(a)
-	math.cosh(a); math.tanh(a); math.exp(a); math.log(a); math.log10(a); math.sqrt(a); math.deg(a); math.rad(a)
+var expressions = strings.Split(`a % b; a ^ math.floor(b); a * b + a; a / b - b; math.fmod(a, b); math.modf(a)
+	math.sqrt(a); math.deg(a); math.rad(a)
 	math.ldexp(a, b); math.frexp(a); math.floor(a); math.ceil(a); math.randomseed(a) or math.random(b); math.random(a, b)
 	tostring(a); string.format('%c', a); string.format('%d %x %o %u %e', a, a, a, a, a)
 	('abc'):sub(a, b); ('abc'):byte(a, b); ('abc'):find('b', a); string.char(a); select(a, 1, 2); tonumber('11', a)
 	({1, 2})[a]; next({[a] = b}); bit.tobit(a); bit.lshift(a, b); bit.tohex(a); cjson.encode({a, b}); cjson.encode({[a] = 1})
 	cmsgpack.pack(a); struct.pack('>i8I8i4I4Bfd', a, a, a, a, a, a, a); redis.call('ECHO', a)`, "\n")
+
+// roughExpressions may differ in their last bits. acos subtracts its result from π/2, so its error is that of a number
+// near 1 also where the result is much smaller.
+var roughExpressions = strings.Fields(`a^b math.sin(a) math.cos(a) math.tan(a) math.asin(a) 1+math.acos(a) math.atan(a)
+	math.atan2(a,b) math.sinh(a) math.cosh(a) math.tanh(a) math.exp(a) math.log(a) math.log10(a)`)
+
+// roughCommands returns the commands whose numbers may differ in their last bits. They follow floatCommands.
+func roughCommands(a, b string) (commands [][]string) {
+	for _, expression := range roughExpressions {
+		commands = append(commands, []string{"EVAL", `local a, b = tonumber(ARGV[1]), tonumber(ARGV[2])
+			return string.format('%.17g', ` + expression + `)`, "0", a, b})
+	}
+	return append(commands, strings.Fields("ZRANGE near 0 -1 WITHSCORES")) // distances that were stored without rounding
+}
+
+var decimal = regexp.MustCompile(`\d+(\.\d+)?(e[-+]\d+)?`)
+
+// nearlyEqual reports whether two replies differ only from the 13th digit of their numbers on. A power has the largest
+// error, because it multiplies that of a logarithm by up to 372.
+func nearlyEqual(a, b string) bool {
+	return decimal.ReplaceAllString(a, "0") == decimal.ReplaceAllString(b, "0") &&
+		slices.EqualFunc(decimal.FindAllString(a, -1), decimal.FindAllString(b, -1), func(a, b string) bool {
+			x, errX := strconv.ParseFloat(a, 64)
+			y, errY := strconv.ParseFloat(b, 64)
+			return a == b || errX == nil && errY == nil && math.Abs(x-y) <= 1e-12*x
+		})
+}
 
 // floatCommands returns commands that compute with the floats a and b, or convert them.
 func floatCommands(a, b string) (commands [][]string) {
@@ -55,7 +83,6 @@ func floatCommands(a, b string) (commands [][]string) {
 		GEOADD places $a $b $a,$b
 		ZSCORE places $a,$b
 		GEOSEARCHSTORE near places FROMLONLAT $a $b BYRADIUS 9000 km ASC COUNT 5 STOREDIST
-		ZRANGE near 0 -1 WITHSCORES
 		GEOSEARCH places FROMLONLAT 10 20 BYBOX $a $b mi ASC COUNT 5 WITHCOORD WITHDIST
 		PFADD seen $a $b
 		PFCOUNT seen
@@ -85,7 +112,8 @@ func TestFloatsGetTheSameReplies(t *testing.T) {
 	}
 	different := map[int]bool{} // so that each command is reported once
 	for _, pair := range pairs {
-		commands := floatCommands(pair[0], pair[1])
+		exact := floatCommands(pair[0], pair[1])
+		commands := slices.Concat(exact, roughCommands(pair[0], pair[1]))
 		var pipeline []byte
 		for _, command := range commands {
 			pipeline = append(pipeline, harness.Encode(command...)...)
@@ -94,7 +122,7 @@ func TestFloatsGetTheSameReplies(t *testing.T) {
 		emulated.Send(pipeline)
 		for i, command := range commands {
 			want, got := withoutSignOfNaN(native.Reply().String()), withoutSignOfNaN(emulated.Reply().String())
-			if got != want && !different[i] {
+			if same := got == want || i >= len(exact) && nearlyEqual(want, got); !same && !different[i] {
 				different[i] = true
 				t.Errorf("%q\namd64: %s\narm64: %s", command, want, got)
 			}
