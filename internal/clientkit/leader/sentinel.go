@@ -62,10 +62,15 @@ func dialLeader(ctx context.Context, client *redis.Client) error {
 	return conn.Close()
 }
 
-// abandoned is a context that has ended with an error of its own. go-redis takes that for a failure of the Sentinel, and
+// abandoned is a context that ends with an error of its own. go-redis takes that for a failure of the Sentinel, and
 // drops it. It has no method that does this.
 type abandoned struct{ context.Context }
 
 var errSilentSentinel = errors.New("hapax: leaving a Sentinel that does not answer")
 
-func (abandoned) Err() error { return errSilentSentinel }
+func (a abandoned) Err() error {
+	if a.Context.Err() == nil {
+		return nil
+	}
+	return errSilentSentinel
+}

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,7 +43,7 @@ func searchOf(rdb redis.UniversalClient) func() {
 	case *redis.ClusterClient:
 		if mayUseSentinel(client) {
 			ask := func(ctx context.Context) error {
-				reload(ctx, client)
+				reload(abandoned{ctx}, client) // go-redis 9.24 begins no reading with a context that has ended already
 				return ctx.Err()
 			}
 			return func() { checkSentinel(client, ask) }
@@ -71,6 +72,18 @@ func repeatUntil(done <-chan struct{}, search func()) {
 // searching has the clients that need no further search now, so that many requests share one.
 var searching sync.Map
 
+// sharesReadings says that go-redis reads the slots only once at a time, as it does since 9.24. A reading that asks the
+// node that hangs then holds up all others.
+var sharesReadings = !strings.HasPrefix(redis.Version(), "9.23.") // go.mod allows no earlier one
+
+// readingLimit is the time for one reading. It is short if others wait for it.
+func readingLimit() time.Duration {
+	if sharesReadings {
+		return time.Second
+	}
+	return refreshLimit
+}
+
 // refresh reads the slots in the background. ReloadState would not do: it runs one reading at a time, and that one
 // asks a random node, which may be the one that hangs.
 func refresh(cluster *redis.ClusterClient) {
@@ -79,7 +92,7 @@ func refresh(cluster *redis.ClusterClient) {
 	}
 	time.AfterFunc(refreshPeriod/2, func() { searching.Delete(cluster) })
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), refreshLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), readingLimit())
 		defer cancel()
 		reload(ctx, cluster)
 	}()

@@ -80,8 +80,18 @@ func TestASentinelClientLeavesALeaderThatIsItsSentinel(t *testing.T) {
 func TestAFailoverClusterClientLeavesALeaderThatIsItsSentinel(t *testing.T) {
 	t.Parallel()
 	var nodes sentinels
-	rdb := redis.NewFailoverClusterClient(nodes.options())
+	options := nodes.options()
+	options.ContextTimeoutEnabled = sharesReadings // otherwise nothing ends the one reading, because there is no ReadTimeout
+	rdb := redis.NewFailoverClusterClient(options)
 	defer rdb.Close()
+	if read := rdb.Options().ClusterSlots; sharesReadings { // nor would anything end a reading that go-redis begins itself
+		rdb.Options().ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
+			if ctx.Done() == nil {
+				return nil, net.ErrClosed
+			}
+			return read(ctx)
+		}
+	}
 	uses := func(addr string) bool {
 		node, err := rdb.MasterForKey(t.Context(), "k")
 		return err == nil && strings.HasSuffix(addr, node.Options().Addr) // go-redis drops a loopback host

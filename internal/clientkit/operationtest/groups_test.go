@@ -60,6 +60,8 @@ func (*twoGroups) runner(t *testing.T) *Runner {
 		}, nil
 	}})
 	t.Cleanup(func() { rdb.Close() })
+	_, err := rdb.MasterForKey(t.Context(), near) // it reads the slots, as the first command of a real store would
+	require.NoError(t, err)
 	return &Runner{GroupOf: leader.Groups(rdb, "")}
 }
 
