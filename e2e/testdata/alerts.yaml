@@ -93,6 +93,10 @@ tests:
     promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxRefusesWrites"}', value: 1}]}]
   - interval: 1m
     input_series:
+      - {series: 'hapax_alarm{name="directory_gone"}', values: '0x30 1 0x28'}
+    promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxDirectoryGone"}', value: 1}]}]
+  - interval: 1m
+    input_series:
       - {series: 'hapax_errors_total{code="OOM"}', values: '0+1x60'}
     promql_expr_test: [{expr: *fired, eval_time: 1h, exp_samples: [{labels: '{alertname="HapaxRefusesWrites"}', value: 1}]}]
   - interval: 1m

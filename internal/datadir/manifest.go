@@ -296,7 +296,7 @@ func (m *Manifest) Write(fsys vfs.FS, dir string) error {
 		return fmt.Errorf("manifest: %w", err)
 	}
 	if err := fsys.Rename(temp, name); err != nil {
-		if !vfs.IsNoSpace(err) {
+		if !vfs.IsNoSpace(err) && !errors.Is(err, vfs.ErrGone) {
 			return &UncertainError{fmt.Errorf("manifest: %w", err)}
 		}
 		_ = fsys.Remove(temp) // as above

@@ -21,9 +21,12 @@ func (e *Engine) do(c *chore, step func()) {
 }
 
 // Cron continues the mover, the purge, and the check and repair of result files, and starts a snapshot if one is due. The server calls it about
-// every 100 ms.
+// every 100 ms. While the directory is gone, it only looks for its return.
 func (e *Engine) Cron(nowMilli int64) {
 	if e.Loading() || e.Err() != nil {
+		return
+	}
+	if e.watchDir(); e.DirGone() {
 		return
 	}
 	e.Snapshots.Saved.Yield(e.Mover.Status().LacksSpace)

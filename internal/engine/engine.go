@@ -10,8 +10,8 @@
 // removed when the new one is durable.
 //
 // What it assumes: Nobody uses the store before Recover has returned. Nobody else writes
-// below Options.Dir. The engine never answers clients, and never decides when the log is
-// synced.
+// below Options.Dir, but somebody may remove or replace it as a whole (gone.go). The engine
+// never answers clients, and never decides when the log is synced.
 //
 // Files, all below Options.Dir:
 //
@@ -116,20 +116,24 @@ type Engine struct {
 	Repair    *repair.Repairer
 	Searches  *search.Searcher
 
-	opts     Options
-	dir      *datadir.Dir
-	journal  *storelog.Journal
-	results  *resultset.Set
-	disk     *space.Disk
-	receiver *transfer.Receiver
-	upkeep   *loadUpkeep
+	opts        Options // its FS refuses changes while the directory is gone
+	unguardedFS vfs.FS
+	dir         *datadir.Dir
+	journal     *storelog.Journal
+	results     *resultset.Set
+	disk        *space.Disk
+	receiver    *transfer.Receiver
+	upkeep      *loadUpkeep
 
 	stopping atomic.Bool // StopRecovery was called
 	loading  atomic.Bool
 	done     atomic.Int64
 	total    atomic.Int64
 
-	moving, purging, checking, repairing chore
+	loggedGone     atomic.Bool
+	dirCheckedNano atomic.Int64
+
+	moving, purging, checking, repairing, watching chore
 }
 
 // Open locks Dir and returns an empty store. Recover loads the data, so that a server can
@@ -143,7 +147,10 @@ func Open(o Options) (*Engine, error) {
 		o.Warnf = o.Logf
 	}
 	store := shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline, QueueFromBytes: o.queueFromBytes()})
-	e := &Engine{Store: store, Clock: o.Clock, opts: o}
+	e := &Engine{Store: store, Clock: o.Clock, opts: o, unguardedFS: o.FS}
+	if o.Log {
+		e.opts.FS = vfs.Guarded(o.FS, e.CheckDir)
+	}
 	e.results = newResults(e)
 	e.Store.SetSource(e.results, e.results.GivesUp)
 	e.Searches = search.New(e.Store, e.results.Dir, e.Clock)
@@ -237,6 +244,11 @@ func (e *Engine) noteEnd(l *wal.Log) error {
 	m := e.dir.Manifest()
 	m.ReachLSN, m.ReachT = l.Synced(), max(m.ReachT, e.journal.ReachedMilli())
 	err := e.dir.Publish(m)
+	if errors.Is(err, vfs.ErrGone) {
+		e.opts.Warnf("The data directory %s is still gone. Before the next start, move it back, or restore the file of a SAVE or a backup. "+
+			"Otherwise operations can run again", e.opts.Dir)
+		return nil
+	}
 	if vfs.IsNoSpace(err) {
 		e.opts.Warnf("The disk is full, so MANIFEST could not be updated. Nothing is lost: %v", err)
 		return nil

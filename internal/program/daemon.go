@@ -81,7 +81,8 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	}
 	log.warn(users.warnings...)
 	clk := clock.New(cmp.Or(p.clocks, clock.System()), log.warning)
-	audit, err := p.auditor(cfg, log)
+	dir := &dirGuard{}
+	audit, err := p.auditor(cfg, dir.fs(), log)
 	if err != nil {
 		return p.giveUp(log, err)
 	}
@@ -93,7 +94,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	settings := &configStore{cfg: cfg, log: log, tls: certificates, users: users, followWall: clk.FollowWall,
 		memoryLimit: p.memoryLimit, embedded: p.stop != nil}
 	settings.announceMemory()
-	node, err := p.joinCluster(settings, certificates, clk, log)
+	node, err := p.joinCluster(settings, certificates, dir.fs(), clk, log)
 	if err != nil {
 		return p.giveUp(log, err)
 	}
@@ -104,6 +105,7 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	if err != nil {
 		return p.giveUp(log, hostpath.ExplainStoreOwner(err, cfg.Text("dir")))
 	}
+	dir.eng.Store(eng)
 	defer p.memoryLimit.BoundHeap(eng.Store.ArenaBytes)()
 	systemd := newSupervisor(p.env, log)
 	srv, err := p.listen(settings, eng, audit, node, systemd)
@@ -136,6 +138,9 @@ func (p *process) run(cfg *config.Config, log *logger) int {
 	case errors.Is(poisoned, replica.ErrAbandoned): // the next start goes on
 	case errors.As(poisoned, new(datadir.HaltedError)):
 		return p.giveUp(log, poisoned)
+	case errors.Is(poisoned, vfs.ErrGone):
+		return p.giveUp(log, fmt.Errorf("%w. Put the directory back if it was only moved. Otherwise start this node with an empty one, "+
+			"never with an older copy: it fetches the data from the other nodes", poisoned))
 	case poisoned != nil:
 		// No reply was sent after the failure (I8), so no acknowledged write is lost.
 		return p.giveUp(log, fmt.Errorf("%w. Check that the disk works and has free space, then start again. "+
@@ -173,7 +178,7 @@ func (p *process) engineOptions(cfg *config.Config, clk *clock.Clock, log *logge
 }
 
 // auditor creates the exporter of the audit file, or returns nil if none is configured.
-func (p *process) auditor(cfg *config.Config, log *logger) (*auditfile.Exporter, error) {
+func (p *process) auditor(cfg *config.Config, dirFS vfs.FS, log *logger) (*auditfile.Exporter, error) {
 	name := cfg.Text("audit-file")
 	if name == "" {
 		return nil, nil
@@ -185,8 +190,13 @@ func (p *process) auditor(cfg *config.Config, log *logger) (*auditfile.Exporter,
 	if hostpath.BelongsToStore(cfg.Text("dir"), name) {
 		return nil, reservedError("audit-file", name)
 	}
+	fsys := vfs.OS() // a file outside the data directory goes on without it
+	if hostpath.IsBelow(hostpath.Resolved(name), hostpath.Resolved(cfg.Text("dir"))) {
+		fsys = dirFS
+	}
 	return auditfile.New(auditfile.Options{
-		FS:          vfs.OS(),
+		FS:          fsys,
+		DirFS:       dirFS,
 		Path:        filepath.ToSlash(name),
 		Dir:         cfg.Text("dir"),
 		Durable:     cfg.Text("audit-mode") == "durable",
@@ -322,7 +332,14 @@ func (p *process) writePID(cfg *config.Config, log *logger) (remove func()) {
 		log.warning("Failed to write PID file: %v", err)
 		return func() {}
 	}
+	written, _ := vfs.OS().OpenRead(path) // without it, the file is removed unchecked
 	return func() {
+		if written != nil {
+			defer written.Close() // only read from
+		}
+		if displaced, _ := vfs.Displaced(written); displaced {
+			return // the name may belong to another server by now
+		}
 		if err := os.Remove(path); err != nil {
 			log.warning("Failed to remove PID file: %v", err)
 		}

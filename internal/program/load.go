@@ -13,6 +13,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
 	"github.com/hapaxkv/hapax/internal/base/progname"
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/command/all"
 	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
@@ -66,7 +67,7 @@ func (p *process) checkConfig() int {
 		return exitFailure
 	}
 	users, usersErr := p.newUserSource(cfg)
-	_, auditErr := p.auditor(cfg, log)
+	_, auditErr := p.auditor(cfg, vfs.OS(), log)
 	if err := errors.Join(usersErr, auditErr, checkNode(cfg, certificates), certificates.CheckForNode()); err != nil {
 		printProblems(p.stderr, err)
 		return exitFailure

@@ -119,7 +119,7 @@ func TestAuditFileInPlaceOfTheStores(t *testing.T) {
 	p := &process{dir: "/"}
 	cfg := config.Default().With("dir", "/data")
 	for _, name := range []string{"/data/AUDIT", "/data/BACKUP", "data/BACKUP-HISTORY.tmp", "data/MANIFEST.tmp", "/data/hapax.lock", "data/wal/audit.jsonl", "data/results", "/data/../data/snapshot/x"} {
-		_, err := p.auditor(cfg.With("audit-file", name), nil)
+		_, err := p.auditor(cfg.With("audit-file", name), nil, nil)
 		require.ErrorContains(t, err, "this name is reserved for the store", name)
 	}
 	for _, name := range []string{"/data/AUDIT.jsonl", "/AUDIT", "/data2/wal"} {

@@ -3,10 +3,25 @@ package program
 import (
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
+	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/server/config"
 )
+
+// dirGuard keeps those who are created before the engine from writing to a data directory that is no longer its own.
+type dirGuard struct{ eng atomic.Pointer[engine.Engine] }
+
+func (g *dirGuard) fs() vfs.FS {
+	return vfs.Guarded(vfs.OS(), func() error {
+		if eng := g.eng.Load(); eng != nil {
+			return eng.CheckDir()
+		}
+		return nil
+	})
+}
 
 func reservedError(directive, name string) error {
 	return fmt.Errorf("%s %s: this name is reserved for the store. Choose another name", directive, name)

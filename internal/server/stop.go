@@ -73,7 +73,7 @@ func (s *Server) tryStop() bool {
 		s.instance.Seal() // requests sent during the snapshot do not run
 		resume()
 		return true
-	case !mode.Save && s.eng.Snapshots.OnlyBackupFails(err):
+	case !mode.Save && s.eng.Snapshots.OnlyBackupFails(err) && s.eng.CheckDir() == nil:
 		s.logf(loglevel.Warning, "Exiting without a final snapshot. The log has every write. (%v)", err)
 		s.instance.Seal()
 		resume()
@@ -96,7 +96,7 @@ func (s *Server) tryStop() bool {
 // quickerStop is advice for an operator whose supervisor kills the server during a long final snapshot, as docker stop does
 // after 10 s. Without the log, that snapshot is the only copy of the latest writes.
 func (s *Server) quickerStop() string {
-	if !s.eng.KeepsLog() {
+	if !s.eng.KeepsLog() || s.eng.CheckDir() != nil {
 		return ""
 	}
 	return " It rewrites all data, which can take long. The log has every write, so you can skip it: set shutdown-on-sigterm nosave"

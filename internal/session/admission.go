@@ -21,14 +21,16 @@ import (
 //
 // Snapshots, as in Redis: with save rules and stop-writes-on-bgsave-error, writes
 // are refused after a snapshot has failed, until one succeeds.
+//
+// While the data directory is gone, only results are accepted. No start would find them, but a save has them.
 type admission struct {
 	log disk // nil without a log
 	// Bytes that the log has granted and this round has not used.
-	mayGrow, mayAppend int64
-	growErr, appendErr error // why the log refused, if it did in this round
-	saveFailed         bool
-	replicas           replicaCount
-	evictUntilNano     int64 // end of this round's time for eviction, 0 before eviction begins
+	mayGrow, mayAppend  int64
+	growErr, appendErr  error // why the log refused, if it did in this round
+	saveFailed, dirGone bool
+	replicas            replicaCount
+	evictUntilNano      int64 // end of this round's time for eviction, 0 before eviction begins
 }
 
 // disk is the part of the log that knows how much room there is for records.
@@ -53,6 +55,8 @@ const errSaveFailed = command.Error("MISCONF Redis is configured to save RDB sna
 	"Commands that may modify the data set are disabled, because this instance is configured to report errors during writes if RDB " +
 	"snapshotting fails (stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB error.")
 
+const errDirGone = command.Error("MISCONF The data directory was removed or replaced, so new writes would be lost. " + alarm.DirectoryGoneAdvice)
+
 // disk returns the log, or nil if there is none.
 func (c *Instance) disk() disk {
 	if g := c.Engine.Group(); g != nil {
@@ -66,7 +70,7 @@ func (c *Instance) disk() disk {
 
 // beginAdmission prepares the admission checks of a new round.
 func (ex *Executor) beginAdmission() {
-	ex.admission = admission{log: ex.instance.disk(), saveFailed: ex.instance.WritesFail.Load()}
+	ex.admission = admission{log: ex.instance.disk(), saveFailed: ex.instance.WritesFail.Load(), dirGone: ex.instance.Engine.DirGone()}
 	if a := ex.instance.Audit; a != nil {
 		ex.ctx.Audited, ex.ctx.Unaudited = true, a.Refusal()
 	}
@@ -144,6 +148,8 @@ func (ex *Executor) refusal(kind alarm.Write, bytes int64) error {
 // standingRefusal is the part of refusal that does not depend on the size.
 func (ex *Executor) standingRefusal(kind alarm.Write) error {
 	switch {
+	case ex.dirGone && alarm.DirectoryGone.Stops(kind):
+		return errDirGone
 	case ex.saveFailed && alarm.SaveFailed.Stops(kind):
 		return errSaveFailed
 	case ex.lacksReplicas() && alarm.NoReplicas.Stops(kind):

@@ -1,8 +1,11 @@
 package session
 
 import (
+	"errors"
+
 	"github.com/hapaxkv/hapax/internal/base/alarm"
 	"github.com/hapaxkv/hapax/internal/base/loglevel"
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
@@ -19,13 +22,29 @@ func (c *Instance) Alarms() (raised alarm.Set) {
 	t, e := c.Tunables(), c.Engine
 	raise(alarm.SaveFailed, c.WritesFail.Load())
 	raise(alarm.NoReplicas, t.MinReplicas > 0 && (c.Cluster == nil || c.Cluster.Role().Serving) && c.GoodReplicas() < t.MinReplicas)
-	if log := c.disk(); log != nil && log.SpaceErr() != nil {
-		raise(alarm.DiskFull, true)
-		raise(alarm.ReserveUsedUp, log.MayAppend(argBytes+grantBytes) != nil)
+	raise(alarm.DirectoryGone, e.DirGone())
+	if log := c.disk(); log != nil {
+		raised |= logAlarms(log)
 	}
 	raise(alarm.OtherDisksFull, e.Group() != nil && e.Group().OthersFull())
 	raise(alarm.MemoryFull, t.MaxMemory > 0 && e.Store.UsedBytes()+claimBytes > t.MaxMemory && (t.PolicyAtLimit() == shard.NoEviction || c.nothingToEvict.Load()))
 	raise(alarm.AuditBehind, c.Audit != nil && c.Audit.Refusal() != nil)
+	return raised
+}
+
+// logAlarms returns the alarms of a log that cannot get its next segment.
+func logAlarms(log disk) (raised alarm.Set) {
+	switch err := log.SpaceErr(); {
+	case err == nil:
+		return 0
+	case errors.Is(err, vfs.ErrGone): // this outlasts the return of the directory, until the log's next attempt
+		raised = alarm.DirectoryGone
+	default:
+		raised = alarm.DiskFull
+	}
+	if log.MayAppend(argBytes+grantBytes) != nil {
+		raised |= alarm.ReserveUsedUp
+	}
 	return raised
 }
 

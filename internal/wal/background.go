@@ -177,6 +177,9 @@ func (l *Log) seal() error {
 }
 
 func (l *Log) closeFiles() error {
+	l.CheckPlace() // the last answer, because a closed file cannot be compared
+	open := l.place.segments()
+	l.closeEnded(open[:len(open)-1])
 	err := l.w.live.close()
 	if next := l.prep.next; next != nil {
 		_ = next.file.Close() // nothing was written to it through this handle

@@ -44,7 +44,9 @@ func Follow(fsys vfs.FS, dir string, from journal.LSN) *Follower {
 }
 
 // Follow implements journal.Source.
-func (l *Log) Follow(from journal.LSN) journal.Follower { return Follow(l.o.FS, l.o.Dir, from) }
+func (l *Log) Follow(from journal.LSN) journal.Follower {
+	return Follow(ownFiles{l.o.FS, &l.place}, l.o.Dir, from)
+}
 
 // Next returns the record that the next Read begins with.
 func (r *Follower) Next() journal.LSN { return r.last + 1 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -375,6 +376,10 @@ func (r *recovery) newLog(live, next *segment) *Log {
 		l.stats.sizeBytes.Add(s.bytes)
 	}
 	l.becameLive(live, r.end)
+	l.place.began(live)
+	if l.place.blind, _ = vfs.Displaced(live.file); l.place.blind {
+		r.o.Logf("The file system of %s does not identify its files, so the server cannot notice if somebody removes them", r.o.Dir)
+	}
 	l.stats.frames.Store(r.report.Frames)
 	l.stats.segments.Store(int64(r.report.Segments))
 	if next != nil {

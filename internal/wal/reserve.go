@@ -2,6 +2,7 @@ package wal
 
 import (
 	"errors"
+	"io/fs"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
@@ -194,4 +195,7 @@ func (l *Log) closing() bool {
 
 // retryable tells whether creating a segment may be tried again later. Nothing was stored
 // in the failed file, so this is safe. Errors that mean a broken disk end the log (I8).
-func retryable(err error) bool { return vfs.IsNoSpace(err) || vfs.IsBusy(err) }
+func retryable(err error) bool {
+	return vfs.IsNoSpace(err) || vfs.IsBusy(err) || errors.Is(err, vfs.ErrGone) ||
+		errors.Is(err, fs.ErrNotExist) // rm -r has not reached the live segment yet
+}

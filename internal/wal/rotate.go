@@ -73,16 +73,15 @@ func (l *Log) rotate() error {
 		return errors.Join(err, next.file.Close())
 	}
 	l.syncMu.Lock() // the ticker may be syncing the live file
-	old, usedBytes := l.w.live, l.w.offset-segmentHeaderBytes
+	usedBytes := l.w.offset - segmentHeaderBytes
 	l.w.live, l.w.offset, l.w.direct.at = next, segmentHeaderBytes, 0
 	l.syncMu.Unlock()
 	l.noteBulk(usedBytes)
+	ended := l.place.began(next) // before the keeper may remove the old segment
 	l.keep.began(next.header.seq, journal.LSN(l.written.lsn.Load())+1, usedBytes)
 	l.stats.segments.Add(1)
 	l.prepareAfter(&next.header)
-	if err := old.close(); err != nil {
-		l.logf("closing %s: %v; it was synced before, so nothing is lost", old.name, err)
-	}
+	l.closeEnded(ended)
 	return nil
 }
 

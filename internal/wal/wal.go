@@ -138,6 +138,7 @@ type Log struct {
 
 	prep  preparer
 	keep  keeper
+	place openSegments
 	space spaceCounters
 	busy  busySince
 

@@ -20,7 +20,12 @@ const (
 	OtherDisksFull
 	MemoryFull
 	AuditBehind
+	DirectoryGone
 )
+
+// DirectoryGoneAdvice ends the messages about DirectoryGone.
+const DirectoryGoneAdvice = "Do not stop the server, because it may have the only copy of the data. " +
+	"See docs/operating/failures.md#the-data-directory-is-gone"
 
 // Write is a kind of write.
 type Write uint8
@@ -37,9 +42,9 @@ const (
 // Few alarms stop Finish, because a lost result makes the operation run again, or leaves it stuck. New operations are
 // refused meanwhile, so only the open ones can need space. Renewals could go on for ever, so they get none of the reserve.
 var stoppedBy = [...]Set{
-	Grow:   SaveFailed | NoReplicas | ReserveUsedUp | DiskFull | OtherDisksFull | MemoryFull | AuditBehind,
-	Renew:  SaveFailed | NoReplicas | ReserveUsedUp | DiskFull | OtherDisksFull | AuditBehind,
-	Delete: SaveFailed | NoReplicas | ReserveUsedUp | AuditBehind,
+	Grow:   SaveFailed | NoReplicas | ReserveUsedUp | DiskFull | OtherDisksFull | MemoryFull | AuditBehind | DirectoryGone,
+	Renew:  SaveFailed | NoReplicas | ReserveUsedUp | DiskFull | OtherDisksFull | AuditBehind | DirectoryGone,
+	Delete: SaveFailed | NoReplicas | ReserveUsedUp | AuditBehind | DirectoryGone,
 	Finish: NoReplicas | ReserveUsedUp | AuditBehind,
 }
 
@@ -65,6 +70,7 @@ var All = []Info{
 	{OtherDisksFull, "other_disks_full", "the disks of other nodes have no space left"},
 	{MemoryFull, "memory_full", "maxmemory is reached, and no key can be evicted"},
 	{AuditBehind, "audit_behind", "the audit file does not keep up"},
+	{DirectoryGone, "directory_gone", "the data directory was removed or replaced"},
 }
 
 // String returns the names of the alarms, with commas between them.

@@ -34,9 +34,10 @@ import (
 
 // Options configures New.
 type Options struct {
-	FS   vfs.FS
-	Path string // of the audit file
-	Dir  string // the data directory, which holds the position
+	FS    vfs.FS
+	Path  string // of the audit file
+	Dir   string // the data directory, which holds the position
+	DirFS vfs.FS // for writes of the position. nil uses FS
 
 	Durable     bool  // refuse transitions if lines cannot be written, and keep the log until they are
 	MaxLagBytes int64 // how far the file may be behind the log in durable mode
@@ -116,6 +117,9 @@ type refusal struct{ error }
 // New returns an exporter. It reads and writes nothing before Begin.
 func New(o Options) *Exporter {
 	discard := func(string, ...any) {}
+	if o.DirFS == nil {
+		o.DirFS = o.FS
+	}
 	if o.Notef == nil {
 		o.Notef = discard
 	}

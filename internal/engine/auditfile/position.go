@@ -69,7 +69,7 @@ func (x *Exporter) save() error {
 	if p == x.saved {
 		return nil
 	}
-	err := vfs.Replace(x.o.FS, path.Join(x.o.Dir, datadir.AuditName), func(f vfs.File) error {
+	err := vfs.Replace(x.o.DirFS, path.Join(x.o.Dir, datadir.AuditName), func(f vfs.File) error {
 		_, err := f.WriteAt([]byte(p.encode()), 0)
 		return err
 	})

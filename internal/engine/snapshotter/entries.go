@@ -59,8 +59,12 @@ func (r *run) entry(db int, key []byte, v shard.Value) {
 
 // endPiece writes the remaining entries of a piece. No lock is held. Only a snapshot's own end removes result files, so they are still there.
 func (r *run) endPiece(piece shard.Piece) (err error) {
+	read := r.o.Results.Read
+	if r.rescue != nil {
+		read = r.rescue.read
+	}
 	for _, e := range r.unread {
-		if e.Value, err = r.o.Results.Read(e.ref, e.Key); err != nil {
+		if e.Value, err = read(e.ref, e.Key); err != nil {
 			return err
 		}
 		r.w.Entry(&e.Op)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/wal"
@@ -36,7 +37,7 @@ func (r *run) publish() error {
 		return err
 	}
 	if err := dir.Publish(m); err != nil {
-		if errors.As(err, new(*datadir.UncertainError)) {
+		if errors.As(err, new(*datadir.UncertainError)) && !errors.Is(err, vfs.ErrGone) {
 			r.o.Journal.Fail(fmt.Errorf("the data directory %s is in an unknown state: %w", dir.Path(), err))
 		}
 		return err

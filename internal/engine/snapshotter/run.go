@@ -72,6 +72,7 @@ type run struct {
 	logFrom       journal.LSN  // where that log begins
 	round         *mover.Round // during step 0
 	removedFiles  bool         // result files, in step 7
+	rescue        *rescue      // nil unless the data directory is gone
 
 	cancelled    atomic.Bool
 	keysDone     atomic.Int64
@@ -169,6 +170,9 @@ func (r *run) once() (done bool) {
 
 func (r *run) begin() error {
 	o := r.o
+	if o.CheckDir() != nil {
+		return r.writeRescue()
+	}
 	if saved := r.s.Saved; saved.SizeBytes() > 0 {
 		saved.Yield(o.Disk.Budget().Grant(budget.Checkpoint) < o.Disk.CheckpointBytes())
 	}
@@ -205,19 +209,25 @@ func (r *run) create() error {
 		return err
 	}
 	r.file = o.Disk.SnapshotFile(file)
-	h := snapshot.Header{ID: id, HashSecrets: keyhash.Secrets(), Databases: o.Store.Databases(), CreatedMilli: r.startT,
+	r.beginWalk(r.file)
+	return nil
+}
+
+// beginWalk prepares step 2.
+func (r *run) beginWalk(file vfs.File) {
+	o := r.o
+	h := snapshot.Header{ID: r.id, HashSecrets: keyhash.Secrets(), Databases: o.Store.Databases(), CreatedMilli: r.startT,
 		Checkpoint: r.checkpoint, LogID: o.Journal.ID()}
 	r.tail = o.Journal.NewTail()
-	r.w = snapshot.NewWriter(r.file, h)
+	r.w = snapshot.NewWriter(file, h)
 	r.walk = o.Store.NewWalk()
 	r.walk.OnLock = func() { r.lockNano, r.markT = o.Clock.MonoNano(), o.Store.MarkedMilli() }
 	if !r.checkpoint {
 		r.walk.Reads = func(uint32) bool { return true }
 	}
 	r.used, r.secrets, r.plannedBytes = map[uint32]bool{}, h.HashSecrets, o.Disk.CheckpointBytes()
-	o.Logf("%s %d started (%s), about %d keys", r.kind(), id, r.cause, r.keysTotal)
+	o.Logf("%s %d started (%s), about %d keys", r.kind(), r.id, r.cause, r.keysTotal)
 	r.step = r.piece
-	return nil
 }
 
 // hold keeps the files of snapshot id.
@@ -345,7 +355,11 @@ func (r *run) records() error {
 			return fmt.Errorf("the log ends at record %d, but is needed up to record %d", r.copied, to)
 		}
 	}
-	if r.copied == r.last {
+	switch {
+	case r.copied != r.last:
+	case r.rescue != nil:
+		r.step = nil
+	default:
 		r.step = r.listFiles
 	}
 	return nil

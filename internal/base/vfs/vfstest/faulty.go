@@ -304,6 +304,9 @@ func (x *faultyFile) Size() (int64, error) {
 	return x.inner.Size()
 }
 
+// Displaced is for vfs.Displaced.
+func (x *faultyFile) Displaced() (bool, error) { return vfs.Displaced(x.inner) }
+
 func (x *faultyFile) Close() error {
 	_, err := x.f.check(OpClose, x.name)
 	closed := x.inner.Close()

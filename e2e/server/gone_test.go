@@ -1,0 +1,67 @@
+package server
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hapaxkv/hapax/e2e/harness"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+)
+
+// The steps of failures.md. After its restart, the server has not opened the first result file.
+func TestTheRunbookRescuesAServerWithoutItsDirectory(t *testing.T) {
+	t.Parallel()
+	dir, metrics := filepath.Join(t.TempDir(), "hapax"), testserver.FreePort(t)
+	if err := os.Mkdir(dir, 0o750); err != nil {
+		t.Fatal(err)
+	}
+	s := harness.Start(t, dir, "--results-on-disk-after", "0")
+	c := harness.Dial(t, s)
+	c.Want(`["acquired"]`, "IDEM closed BEGIN f o 3600000")
+	c.Want("1", "IDEM closed COMPLETE f o receipt")
+	c.Want("+OK", "SAVE") // it seals the result file
+	s.Kill()
+	s = harness.Start(t, dir, "--results-on-disk-after", "0", "--metrics-port", metrics, "--results-check-period", "0")
+	c = harness.Dial(t, s)
+	c.Want(`["acquired"]`, "IDEM open BEGIN f o 3600000")
+	c.Want("1", "IDEM open COMPLETE f o receipt")
+	harness.WaitFor(t, func() bool { return c.InfoInt("results_on_disk") == 2 }, "the result stays in memory")
+	c.Want(`["acquired"]`, "IDEM running BEGIN f o 3600000")
+
+	if err := os.Rename(dir, dir+"-old"); err != nil { // in one step, because the server may be creating a file
+		t.Fatal(err)
+	}
+	s.AwaitLog("failures.md#the-data-directory-is-gone")
+	if err := os.RemoveAll(dir + "-old"); err != nil {
+		t.Fatal(err)
+	}
+	harness.WaitForPage(t, "http://127.0.0.1:"+metrics+"/metrics", `hapax_alarm{name="directory_gone"} 1`)
+	if ready := harness.Exchange("GET", "http://127.0.0.1:"+metrics+"/readyz", "", nil); ready.Status != 503 {
+		t.Errorf("/readyz: %+v", ready)
+	}
+	c.Want("1", "IDEM running COMPLETE f o late")
+
+	bin, err := harness.ServerBinary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps := harness.GuideBlock(t, "operating/failures.md", "sh", 0, "/var/lib/hapax", dir, "sudo -u hapax hapax-server", bin, "sudo ", "",
+		" -o hapax -g hapax", "", "redis-cli", fmt.Sprint(testserver.Need(t, "redis-cli"), " -p ", s.Port))
+	harness.OutputOf(t, nil, "sh", "-c", steps)
+	harness.WantEqual(t, 0, s.Wait())
+	harness.WantText(t, "the log", s.Log.String(), "lacks the results of 1 operations")
+
+	unrestored := harness.Launch(t, dir+"-rescue")
+	harness.WantEqual(t, 1, unrestored.Wait())
+	harness.WantText(t, "a start without restore", unrestored.Log.String(), "restore "+dir+"-rescue/rescue.hsnap")
+
+	c = harness.Dial(t, harness.Start(t, dir))
+	c.Want(`["completed" "receipt"]`, "IDEM open BEGIN f retry 60000")
+	c.Want(`["completed" "late"]`, "IDEM running BEGIN f retry 60000")
+	if reply := c.Do(strings.Fields("IDEM closed BEGIN f retry 60000")...); !strings.Contains(reply, "BADRECORD") {
+		t.Errorf("the retry of a lost result got %s", reply)
+	}
+}

@@ -1,0 +1,54 @@
+package engine
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/base/alarm"
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+)
+
+// If somebody removes or replaces the data directory, the log goes on in a file that no start would find. A node then
+// fails, because the others have its data. A standalone store may have the only copy. So it stays open, and changes
+// nothing at its path until the log is back. Only a save may write there, see snapshotter/rescue.go.
+
+// dirCheckNano is the time between two checks by Cron.
+const dirCheckNano = int64(time.Second)
+
+// DirGone tells whether the last CheckDir has failed. It takes no lock.
+func (e *Engine) DirGone() bool {
+	log := e.Log()
+	return log != nil && log.Displaced()
+}
+
+// CheckDir returns vfs.ErrGone if the open log is no longer the file at its path, and logs each change. It may wait for the
+// disk. Safe from any goroutine.
+func (e *Engine) CheckDir() error {
+	log := e.Log()
+	if log == nil {
+		return nil
+	}
+	gone := log.CheckPlace()
+	switch changed := e.loggedGone.Swap(gone) != gone; {
+	case !changed:
+	case !gone:
+		e.opts.Warnf("The data directory %s is back, and writes are accepted again", e.opts.Dir)
+	case e.opts.Cluster != nil:
+		e.journal.Fail(fmt.Errorf("%s: %w", e.opts.Dir, vfs.ErrGone))
+	default:
+		e.opts.Warnf("The data directory %s was removed or replaced: the open log is no longer there. New writes are refused. %s",
+			e.opts.Dir, alarm.DirectoryGoneAdvice)
+	}
+	if gone {
+		return vfs.ErrGone
+	}
+	return nil
+}
+
+// watchDir is the part of Cron that calls CheckDir.
+func (e *Engine) watchDir() {
+	if nowNano := e.Clock.MonoNano(); nowNano-e.dirCheckedNano.Load() >= dirCheckNano {
+		e.dirCheckedNano.Store(nowNano)
+		e.do(&e.watching, func() { _ = e.CheckDir() }) // DirGone has the answer
+	}
+}
