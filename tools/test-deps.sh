@@ -26,7 +26,8 @@ groups_of() {
 	lint) echo java node python linters ;;
 	test-integration | test-programs | test-tagged | test-modules | test-long | test-long-e2e | test-outage | kill) echo "$programs" ;;
 	test-others | test-e2e | e2e-race | prove | pictures) echo "$programs" others ;;
-	test-go-at | test-python-at | test-js-at | test-java-at | test-across) echo "$programs" runtimes ;;
+	test-python-at) echo "$programs" runtimes rabbitmq ;;
+	test-go-at | test-js-at | test-java-at | test-across) echo "$programs" runtimes ;;
 	test-kubernetes) echo "$programs" kubernetes ;;
 	test-dotnet) echo "$programs" dotnet ;;
 	test-rust) echo rust ;;

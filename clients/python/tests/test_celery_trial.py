@@ -13,7 +13,7 @@ from celery_trial.brokers import RabbitMQ
 from celery_trial.judge import Events, judge
 from celery_trial.plan import BEYOND_DELIVERY_LIMIT, Job, Plan, draw
 from celery_trial.run import run
-from kit import PACKAGE
+from kit import PACKAGE, has, since
 from released import unpack_release
 
 SHORT_SEED = 41667  # Redis, one process, a killed worker, and a deploy while the store is unreachable
@@ -21,6 +21,7 @@ FIRST = int(os.environ.get("HAPAX_SEED") or 1)
 SEEDS = range(FIRST, FIRST + int(os.environ["TRIAL_SEEDS"])) if "TRIAL_SEEDS" in os.environ else [SHORT_SEED]
 
 nightly = pytest.mark.skipif("TRIAL_SEEDS" not in os.environ, reason="make test-celery-trial runs it")
+quorum = since("celery", "5.5", "a quorum queue")
 
 
 @pytest.fixture(scope="module")
@@ -58,10 +59,14 @@ def compare(request, package, tmp_path):
 def test_a_job_does_what_it_would_do_without_hapax_and_does_it_once(seed, compare, tmp_path):
     print(f"To repeat: make test-celery-trial HAPAX_SEED={seed} TRIAL_SEEDS=1")
     (tmp_path / "seed").write_text(str(seed))
-    assert not compare(draw(seed))
+    plan = draw(seed)
+    if plan.broker == "quorum" and not has("celery", "5.5"):
+        plan.broker = "classic"
+    assert not compare(plan)
 
 
 @nightly
+@quorum
 @pytest.mark.parametrize("routing", ["default", "queue", "routing key", "bindings"])
 def test_a_job_waits_long_in_a_quorum_queue(compare, routing):
     jobs = [Job("job", "kill process", after_effect=False)]
@@ -75,7 +80,7 @@ def test_a_killed_replacement_runs_again(compare):
 
 
 @nightly
-@pytest.mark.parametrize("broker", ["classic", "quorum"])
+@pytest.mark.parametrize("broker", ["classic", pytest.param("quorum", marks=quorum)])
 def test_each_step_of_the_canvas_in_the_readme_happens_once(rabbitmq, package, tmp_path, broker):
     plan = Plan(readme.jobs(), broker, from_readme=True, concurrency=2)
     events = Events(run(plan, tmp_path / "hapax", rabbitmq, package))
@@ -96,6 +101,7 @@ def test_a_job_that_outlasts_the_consumer_timeout_ends_its_worker(rabbitmq, pack
 
 
 @nightly
+@since("celery", "5.3", "broker_channel_error_retry")
 def test_a_worker_that_reconnects_finishes_such_a_job_once(rabbitmq, package, tmp_path):
     events = Events(run(outlasting(reconnects=True), tmp_path / "hapax", rabbitmq, package))
     assert [one.job for one in events.of("effect")] == ["job", "job+"]
