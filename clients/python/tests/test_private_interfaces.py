@@ -18,6 +18,7 @@ import threading
 import typing
 from decimal import Decimal
 from typing import Any
+from unittest import mock
 
 import pytest
 import typing_extensions
@@ -233,6 +234,18 @@ def test_the_time_limits_of_a_worker() -> None:
     app.conf.task_time_limit = 9
     worker = app.WorkController(pool_cls="threads", soft_time_limit=3)
     assert (worker.app, worker.time_limit, worker.soft_time_limit) == (app, 9, 3)
+
+
+def test_a_task_sees_what_is_added_to_its_received_message(task: Any) -> None:
+    from celery.worker.request import Request
+    from kombu import Message
+
+    message = Message(b"[[], {}, {}]", headers={"id": "1", "task": task.name}, content_type="application/json")
+    request = Request(message, app=task.app, task=task)
+    request.request_dict["properties"] = {"content_type": request.message.content_type}
+    with mock.patch("celery.worker.request.trace_task", return_value=(None,) * 4) as trace:
+        request.execute()
+    assert trace.call_args.args[4]["properties"] == {"content_type": "application/json"}
 
 
 @since("kombu", "5.3", "register_type")
