@@ -47,6 +47,7 @@ export interface JobOptions<J> extends Settings, FunctionOptions {
   /**
    * After a crash, a job waits out the grace period in one delivery, instead of being delivered once a second. Set this
    * in a sandboxed processor whose worker has `maxStartedAttempts`, because a sandbox cannot see that option.
+   * Also set it before BullMQ 5.62.1 if jobs have a `priority`, because those versions wake no worker for such a job.
    * A timeout around the wrapped processor then counts the wait.
    */
   graceInWorker?: boolean;
@@ -64,7 +65,8 @@ export interface JobOptions<J> extends Settings, FunctionOptions {
   reconcile?: Reconcile<unknown, [job: J]>;
   /**
    * Turns off the second record of a job with a `jobId`, which keeps workers of earlier releases from running the job
-   * again. Set this only if no such worker shares the queue. Their records are found either way.
+   * again. A job in a sandbox of BullMQ 5.56 or older has such a record too. Set this only if no such worker
+   * shares the queue. Their records are found either way.
    */
   noUpgradeMarks?: boolean;
 }
@@ -175,7 +177,9 @@ export function idempotent<J extends JobLike>(
         throw error;
       if (isLapsed && job.moveToWait) {
         await sleep(runner.clock, graceStepMs + 1, true); // a timer of Node can fire 1 ms early
-        await job.moveToWait(token);
+        // A wrapper, such as that of NestJS, may not pass the token on. BullMQ then takes '0', which skips the check of
+        // the lock. But 5.41 to 5.54 lack this default in moveToWait.
+        await job.moveToWait(token ?? '0');
       } else {
         const delayMs = isLapsed ? Math.min(retryDelayMs, graceStepMs) : retryDelayMs;
         await job.moveToDelayed(Date.now() + (awaitsReconciler ? reconcileDelayMs : delayMs), token);

@@ -1,6 +1,6 @@
 import type { AnyClient } from './client.js';
 import { Guard } from './http/guard.js';
-import type { Placement } from './http/methods.js';
+import { placementOf } from './http/hono-routes.js';
 import type { HttpOptions } from './http/options.js';
 import { Problem } from './http/problem.js';
 import { describe, learnCors, readBody, serve, toHeaderMap, whole } from './http/web.js';
@@ -17,8 +17,8 @@ export interface HonoContext {
 }
 
 /**
- * Middleware for Hono. Put it after authentication, compression and CORS. `app.mount()` hides a part of the path, so
- * outside Node's server, return that part from `route`.
+ * Middleware for Hono. Put it after authentication, compression and CORS. Mounting an application hides a part of the
+ * path, so outside Node's server, return that part from `route`.
  *
  * @example
  * app.use(idempotency(client, { scope: (c: Context) => c.get('userId') }));
@@ -64,14 +64,4 @@ function outerHeaders(c: HonoContext): HeaderMap {
   const headers = toHeaderMap(c.res.headers);
   if (headers.size === 0 && !c.finalized) Object.assign(c, { res: undefined, finalized: false });
   return headers;
-}
-
-/** `app.use` and `app.all` put middleware on the method ALL. */
-function placementOf({ req }: HonoContext): Placement | undefined {
-  const { matchedRoutes, routeIndex = 0 } = req as {
-    matchedRoutes?: { method: string; path: string }[];
-    routeIndex?: number;
-  };
-  const route = matchedRoutes?.[routeIndex];
-  return route?.method === req.raw.method ? { name: route.path } : undefined;
 }

@@ -1,8 +1,10 @@
 // The differences between ioredis and node-redis, and between their clients for one server, Sentinel and a cluster.
 // node-redis also has a pool.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { setMaxListeners } from 'node:events';
 import { setImmediate } from 'node:timers/promises';
 import type { Copies } from './copies.js';
+import { slotOf } from './slots.js';
 
 export type Bytes = string | Buffer;
 
@@ -46,6 +48,8 @@ interface Redis {
   // node-redis
   _self?: { _keyPrefix?: Bytes; _options?: RedisOptions };
   getSlotMaster?: unknown;
+  /** Of a cluster: the leaders that it has found. */
+  masters?: unknown[];
   getMasterNode?: unknown;
   /** Of a pool: lends one of its clients. */
   execute?: (use: (member: Redis) => Promise<void>) => Promise<void>;
@@ -145,8 +149,9 @@ export class Library {
 
   /** Whether the client is still connecting. It would queue a command, and send it after its caller has given up. */
   get connecting(): boolean {
-    const { status, isReady } = this.#redis;
-    return !this.closed && (status ? status !== 'ready' && status !== 'wait' : isReady === false);
+    // The cluster client of node-redis 6.0 and 6.1 has no isReady.
+    const { status, masters, isReady = masters?.length !== 0 } = this.#redis;
+    return !this.closed && (status ? status !== 'ready' && status !== 'wait' : !isReady);
   }
 
   /** The database that the client has selected, or undefined if that is not certain. */
@@ -185,8 +190,10 @@ export class Library {
       };
       return redis.callBuffer.apply({ options: {}, sendCommand }, words);
     }
-    const options = copies ? { typeMapping: asBuffers.typeMapping, abortSignal: copies.signal } : asBuffers;
-    if (redis.getSlotMaster) return redis.sendCommand(key, false, words, options);
+    // The signal replaces the client's timeout. With both, node-redis 6.0 and 6.1 remove a queued command twice. They
+    // then miscount their queue, and close() waits for ever.
+    const options = copies ? { typeMapping: asBuffers.typeMapping, abortSignal: copies.signal, timeout: 0 } : asBuffers;
+    if (redis.getSlotMaster) return this.#sendToCluster(key, words, options);
     if (redis.getMasterNode) return redis.sendCommand(false, words, options);
     if (!this.#used) {
       this.#used = true;
@@ -194,6 +201,14 @@ export class Library {
       redis.execute?.((member) => this.#meet(member)).catch(() => (this.#used = false));
     }
     return redis.sendCommand(words, options);
+  }
+
+  /** node-redis throws a TypeError if it knows no node for the slot. That would count as a mistake, and get no retry. */
+  #sendToCluster(key: Bytes, words: Bytes[], options: object): Promise<unknown> {
+    return this.#redis.sendCommand(key, false, words, options).catch((error: unknown) => {
+      if (!(error instanceof TypeError) || this.leaderOf(slotOf(key))) throw error;
+      throw new Error('the Redis client knows no node for this key');
+    });
   }
 
   /** Makes a client of the pool its stand-in, after asking the server which database that client has selected. */
@@ -247,6 +262,7 @@ export class Library {
     }
     // The signal closes the sockets. destroy() leaves the one open on which node-redis waits for a node that hangs.
     const sockets = new AbortController();
+    setMaxListeners(0, sockets.signal); // each try to connect adds a listener, and Node 20 would warn of the eleventh
     const closable = (options?: SocketOptions, more?: object) => ({
       ...options,
       socket: { ...options?.socket, signal: sockets.signal, ...more },

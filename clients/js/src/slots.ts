@@ -1,5 +1,4 @@
 // The hash slots of a cluster.
-import type { Bytes } from './library.js';
 
 export const slotCount = 16384;
 
@@ -10,7 +9,7 @@ function addByte(crc: number, byte: number): number {
   return crc;
 }
 
-export function slotOf(key: Bytes): number {
+export function slotOf(key: string | Buffer): number {
   const bytes = Buffer.from(key);
   const start = bytes.indexOf('{') + 1;
   const end = start && bytes.indexOf('}', start);

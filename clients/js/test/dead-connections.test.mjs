@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { after, describe, test } from 'node:test';
 import { Client } from '@hapaxkv/client';
-import { Cluster, Redis } from 'ioredis';
+import Redis, { Cluster } from 'ioredis';
 import { Redis as Redis5 } from 'ioredis5';
 import { createClient, createClientPool, createCluster } from 'redis';
-import { eventually, host, newKey, patient, startServer } from './kit.mjs';
+import { eventually, host, isBefore, newKey, patient, startServer } from './kit.mjs';
 
 const [server, node] = await Promise.all([startServer(), startServer('--cluster-enabled', 'yes')]);
 after(() => (server.stop(), node.stop()));
@@ -44,7 +44,11 @@ async function startFirewall(t, port) {
 
 /** Without commandTimeout, it waits for ever. The timers of that option would keep the process alive. */
 const ioredis = { connectTimeout: timeoutMs };
-const nodeRedis = (port) => ({ socket: { host, port, connectTimeout: timeoutMs } });
+// A pool of an early node-redis 6 loses track of some clients. They would keep the process alive.
+let isOver = false;
+after(() => (isOver = true));
+const ending = isBefore('redis', '6.2.0') && { reconnectStrategy: () => !isOver && 100 };
+const nodeRedis = (port) => ({ socket: { host, port, connectTimeout: timeoutMs, ...ending } });
 const throughFirewall = (port) => ({ [`${host}:${node.port}`]: { host, port } });
 const kinds = {
   ioredis: (port) => new Redis(port, host, ioredis),
@@ -166,4 +170,20 @@ describe('late claims', { concurrency: true }, () => {
       assert.deepEqual(await client.run(key, () => 7, settings), { value: 7, replayed: false });
     });
   }
+});
+
+test('a cluster client of node-redis closes after an outage in which a claim was revoked', async (t) => {
+  const { firewall, redis } = await connect(t, 'node-redis cluster');
+  firewall.handshakesToHang = 1;
+  firewall.open.forEach((socket) => socket.destroy());
+  await eventually(() => firewall.handshakesToHang === 0);
+  // Both commands wait in the client's queue. There, the client's timeout ends before the claim is revoked.
+  const own = redis.withCommandOptions({ timeout: 0 }).incr(newKey());
+  const client = new Client(redis.withCommandOptions({ timeout: 1 }), { ...patient, storeTimeoutMs: 200 });
+  await assert.rejects(client.run(newKey(), assert.fail), { name: 'StoreUnavailableError' });
+  firewall.remember();
+  assert.equal(await own, 1);
+  let isClosed = false;
+  void redis.close().then(() => (isClosed = true));
+  await eventually(() => isClosed);
 });

@@ -113,6 +113,18 @@ for (const [where, want] of [
   });
 }
 
+test('a job passes the grace period also if its wrapper drops the token, as that of NestJS does', async (t) => {
+  const [name, connection] = [newKey(), { host, port: server.port }];
+  await cutOffOwner(`bull:${name}:k`, 'lease');
+  const wrapped = idempotent(connect(t), () => 'paid', { mode: 'lease', key: () => 'k', graceMs: 1000 });
+  const [queue, worker] = [new Queue(name, { connection }), new Worker(name, (job) => wrapped(job), { connection })];
+  t.after(() => Promise.all([worker.close(true), queue.close()]));
+  const { id } = await queue.add('pay', {});
+  await eventually(async () => (await queue.getJob(id)).finishedOn > 0);
+  const job = await queue.getJob(id);
+  assert.deepEqual([job.returnvalue ?? job.failedReason, job.attemptsStarted > 1], ['paid', true]);
+});
+
 test('a shutdown ends the wait', async (t) => {
   const [key, client] = [newKey(), connect(t, { mode: 'lease', waitMs: 3_600_000 })];
   await cutOffOwner(key, 'lease');

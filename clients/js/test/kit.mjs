@@ -2,20 +2,41 @@ import { execFile, spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import dgram from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import http from 'node:http';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { Redis } from 'ioredis';
+import Redis from 'ioredis'; // the first versions of ioredis 5 have no export named Redis
 
 export { randomUUID as newKey } from 'node:crypto';
 export const root = fileURLToPath(new URL('../../..', import.meta.url));
+/** clients/js, or the copy of it in which check.sh runs the tests. */
+export const packageDir = fileURLToPath(new URL('..', import.meta.url));
 export const bin = `${root}bin/js`;
 export const exec = promisify(execFile);
 export const host = '127.0.0.1';
+
+/** Reports whether the installed version of a package is older than `version`. */
+export function isBefore(name, version) {
+  const installed = JSON.parse(readFileSync(`${packageDir}node_modules/${name}/package.json`, 'utf8')).version;
+  return installed.localeCompare(version, 'en', { numeric: true }) < 0;
+}
+
+/** The reason to skip a test that gives node-redis a prefix, or false. */
+export const lacksKeyPrefix = isBefore('redis', '6.1.0') && 'node-redis 6.0 has no keyPrefix';
+
+/** The reason to skip a test in which a timer clears itself under fake timers, or false. */
+export const hasBrokenFakeTimers = process.version.startsWith('v20.12.') && "Node 20.12's fake timers then throw";
+
+/** Returns a program of the manual, with an import that the installed ioredis has. */
+export const forInstalledIoredis = (program) =>
+  Redis.Redis ? program : program.replace('import { Redis }', 'import Redis');
+
+/** The reason why a thread of BullMQ cannot wait for its results, or false. */
+export const terminatesThreads = isBefore('bullmq', '6.7.0') && 'BullMQ before 6.7 terminates its threads at once';
 
 const hourMs = 3_600_000;
 
@@ -150,6 +171,13 @@ export async function startServer(...flags) {
   await server.says(/Ready to accept/);
   const db = new Redis(port, host).on('error', () => {});
   return { port, db, url: `redis://${host}:${port}`, stop: () => (db.disconnect(), server.kill()) };
+}
+
+/** Returns the processor testdata/sandbox.mjs for a Worker, with this store. Older BullMQ takes .mjs only as a URL. */
+export function sandboxWith(store) {
+  process.env.SANDBOX_STORE = store.url;
+  process.execArgv = []; // Node's test runner passes --inspect-publish-uid, which BullMQ would damage for its sandbox
+  return new URL('testdata/sandbox.mjs', import.meta.url);
 }
 
 /** Each library at its default settings. It is closed after the test. */

@@ -34,12 +34,23 @@ export interface Worker {
 /** The `queue` of a job that runs is its Worker. In a sandbox, a job has none. */
 export const workerOf = (job: JobLike): Worker | undefined => (job as { queue?: Worker }).queue;
 
+/** Returns the queue's name with its prefix. A sandbox of BullMQ 5.56 or older has only the two parts. */
+export function queueOf(job: JobLike): string {
+  const { queueName, prefix = 'bull' } = job as { queueName?: string; prefix?: string };
+  return job.queueQualifiedName ?? (queueName === undefined ? unnamedQueue : `${prefix}:${queueName}`);
+}
+
+/** What v0.9 and earlier releases took for the queue of each job without `queueQualifiedName`. */
+const unnamedQueue = 'undefined';
+
 interface Identity {
   options: OperationOptions;
   /** The fingerprint in v0.3. If it is the same, the job's data does not count. */
   olderFingerprint: string;
   /** Earlier releases took each job with a `jobId` for an operation of its own. */
   older?: Identity;
+  /** The operation that earlier releases made of this job, if they did not find the name of its queue. */
+  unnamed?: OperationOptions;
 }
 
 /** Identifies one job. It includes the timestamp, because ids start again when a queue is obliterated. */
@@ -68,12 +79,13 @@ export function identify<J extends JobLike>(
   // A job normally returns to its queue during a grace period, because a timeout around the processor would count the
   // wait. With maxStartedAttempts, those deliveries would make the job fail.
   const requeues = !config.graceInWorker && !workerOf(job)?.opts?.maxStartedAttempts;
-  const at = (key: string, fingerprint: string, labelEnd = '') => {
-    const id = `${job.queueQualifiedName}:${key}`;
+  const queue = queueOf(job);
+  const at = (queue: string, key: string, fingerprint: string, labelEnd = '') => {
+    const id = `${queue}:${key}`;
     const options = optionsOf(settings, id, settings.prefix + id, fingerprint, id + labelEnd, reconciler, key);
     return Object.assign(options, { requeues });
   };
-  const withName = (content: string) => digest(['hapax-job-v1', job.queueQualifiedName, job.name ?? '', content]);
+  const withName = (content: string) => digest(['hapax-job-v1', queue, job.name ?? '', content]);
   const compared = config.fingerprint ? config.fingerprint(job) : config.key && job.data;
   if (config.fingerprint && compared === undefined)
     warnOnce(
@@ -81,15 +93,17 @@ export function identify<J extends JobLike>(
     );
   const content = runFingerprint(compared);
   const own = {
-    options: at(key, config.key || config.fingerprint ? withName(content) : content),
+    options: at(queue, key, config.key || config.fingerprint ? withName(content) : content),
     olderFingerprint: content,
   };
+  // Only v0.3 ran such a job if it had a key or a fingerprint, so the old record never has the job's name.
+  const unnamed = queue === job.queueQualifiedName ? undefined : at(unnamedQueue, key, content);
   // A scheduler chooses the ids of its jobs, and may use one again when its template changes.
-  if (config.key || !job.opts?.jobId || job.repeatJobKey) return own;
+  if (config.key || !job.opts?.jobId || job.repeatJobKey) return { ...own, unnamed };
   // parsedForm takes all that JSON.parse can return, as earlier releases did here.
   const chosen = config.fingerprint ? content : digest([parsedForm(job.data ?? null)]);
-  const options = at(job.opts.jobId, withName(chosen), ` added at ${job.timestamp}`);
-  return { options, olderFingerprint: chosen, older: own };
+  const options = at(queue, job.opts.jobId, withName(chosen), ` added at ${job.timestamp}`);
+  return { options, olderFingerprint: chosen, older: own, unnamed };
 }
 
 /**
@@ -112,7 +126,10 @@ interface Begun {
 }
 
 export async function beginJob(runner: Runner, job: JobLike, identity: Identity, mark: boolean): Promise<Begun> {
-  const { options: own, olderFingerprint, older } = identity;
+  const { options: own, olderFingerprint, older, unnamed } = identity;
+  // The old record wins, although it may be that of another queue's job. Otherwise its own job would run again.
+  if (unnamed && (await chooseId(runner, own, unnamed, mark)) !== own)
+    return { own: unnamed, answer: await runner.begin(unnamed) };
   if (older && (await chooseId(runner, own, older.options, mark)) !== own) return beginJob(runner, job, older, mark);
   if (own.fingerprint === olderFingerprint) return { own, answer: await runner.begin(own) };
   const steps = new Steps(runner, own, instanceOf(job));

@@ -6,7 +6,7 @@ import type { Reconcile } from '../reconciler.js';
 import type { Runner } from '../runner.js';
 import { claimRetentionMs, type OperationOptions, optionsOf, type Reconciler, type Settings } from '../settings.js';
 import type { Answer } from '../store.js';
-import { instanceOf, type JobLike, type Worker, workerOf } from './identity.js';
+import { instanceOf, type JobLike, queueOf, type Worker, workerOf } from './identity.js';
 import { Steps } from './steps.js';
 import { askInTurn, Sweeper, takeTurn, type Turn } from './sweeper.js';
 
@@ -65,7 +65,7 @@ export class JobReconciler<J extends JobLike> {
   /** Starts to search the queue of this job, which only a job shows. */
   watch(job: J): void {
     if (job.processedOn === undefined) return; // a unit test has made this job
-    const queue = job.queueQualifiedName;
+    const queue = queueOf(job);
     const mayHaveLoadedUs = isFirstJob && !workerOf(job);
     isFirstJob = false;
     if (job.processedOn <= this.#createdMs && mayHaveLoadedUs) return;
@@ -98,7 +98,7 @@ export class JobReconciler<J extends JobLike> {
     };
     await write().catch(() =>
       warnOnce(
-        `Cannot keep a job of ${job.queueQualifiedName} for its reconciler, which needs the permission for SET. Retries still ask the reconciler`,
+        `Cannot keep a job of ${queueOf(job)} for its reconciler, which needs the permission for SET. Retries still ask the reconciler`,
       ),
     );
     try {
@@ -125,7 +125,7 @@ export class JobReconciler<J extends JobLike> {
     const note = JSON.parse(text) as Note;
     // A source that this process lacks is that of an earlier deployment.
     const isOfAnother = note.by !== this.#source && sources.has(note.by);
-    if (isOfAnother || !this.#queues.get(sample.queueQualifiedName)?.names.has(note.job.name)) return undefined;
+    if (isOfAnother || !this.#queues.get(queueOf(sample))?.names.has(note.job.name)) return undefined;
     if (!(await takeTurn(runner, options, seen))) return undefined;
     return {
       waitForOwner: () => runner.isOwnerGone(options, seen.label),
@@ -150,7 +150,7 @@ export class JobReconciler<J extends JobLike> {
 /** Prefers the job in the queue, which has the data of its last step. */
 async function restore<J extends JobLike>({ job: kept }: Note, sample: J): Promise<J> {
   const [worker, Job] = [workerOf(sample), sample.constructor as JobClass<J>];
-  if (!worker) return { ...kept, queueQualifiedName: sample.queueQualifiedName } as J;
+  if (!worker) return { ...kept, queueQualifiedName: queueOf(sample) } as J;
   const queued = await Job.fromId?.(worker, kept.id);
   if (queued?.timestamp === kept.timestamp) return queued;
   return Object.assign(new Job(worker, kept.name, kept.data, kept.opts, kept.id), { timestamp: kept.timestamp });

@@ -1,0 +1,48 @@
+// Finds the route of Hono on which the running middleware is.
+import type { Placement } from './methods.js';
+
+interface Route {
+  method: string;
+  path: string;
+}
+
+interface Context {
+  req: { raw: Request; matchedRoutes?: Route[]; routeIndex?: number };
+}
+
+/** The answer of Hono's router: each handler with its route and its parameters, and then the parameters' values. */
+type MatchResult = [handlers: [[handler: unknown, route: Route], parameters: unknown][], values?: unknown];
+
+/** `app.use` and `app.all` put middleware on the method ALL. */
+export function placementOf(c: Context): Placement | undefined {
+  // Hono 4 has the property. Its helper would fail here, because `require` loads a second copy of an imported Hono 4.
+  const routes = c.req.matchedRoutes ?? routesByHelper(c) ?? routesBySymbol(c);
+  const route = routes?.[c.req.routeIndex ?? 0];
+  return route?.method === c.req.raw.method ? { name: route.path } : undefined;
+}
+
+/** Undefined until the first use, and null after a failure. */
+let helper: { matchedRoutes(c: Context): Route[] } | null | undefined;
+
+/** The public way of Hono 5. Bundlers accept a missing module only if it is required inside a `try`. */
+function routesByHelper(c: Context): Route[] | undefined {
+  try {
+    // eslint-disable-next-line @typescript-eslint/no-require-imports -- an import fails where the module is missing
+    if (helper === undefined) helper = require('hono/route') as typeof helper;
+    return helper?.matchedRoutes(c);
+  } catch {
+    helper = null;
+    return undefined;
+  }
+}
+
+/**
+ * Reads the getter that the helper reads. The helper fails if this package finds no Hono, or another copy than the
+ * application, as in a monorepo. Each copy has its own symbol for that getter.
+ */
+function routesBySymbol({ req }: Context): Route[] | undefined {
+  const result = Object.getOwnPropertySymbols(Object.getPrototypeOf(req))
+    .map((symbol): unknown => Reflect.get(req, symbol))
+    .find((value): value is MatchResult => Array.isArray(value) && Array.isArray(value[0]));
+  return result?.[0].map(([[, route]]) => route);
+}
