@@ -2,7 +2,7 @@
 // HAPAX_SEED repeats a run, and HAPAX_TRIALS sets the number of trials.
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
-import { Redis } from 'ioredis';
+import Redis from 'ioredis';
 import { freePort, host, start, startServer, tempDir } from './kit.mjs';
 import { violations } from './trial/judge.mjs';
 import { drawPlan } from './trial/plan.mjs';

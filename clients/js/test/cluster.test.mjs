@@ -2,20 +2,41 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import net from 'node:net';
 import { pipeline } from 'node:stream';
-import { describe, test } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { Client } from '@hapaxkv/client';
-import { Cluster, Redis } from 'ioredis';
+import Redis, { Cluster } from 'ioredis';
 import { createCluster, createSentinel } from 'redis';
-import { bin, eventually, freePort, gate, host, libraries, newKey, patient, start, tempDir } from './kit.mjs';
+import {
+  bin,
+  eventually,
+  freePort,
+  gate,
+  host,
+  isBefore,
+  lacksKeyPrefix,
+  libraries,
+  newKey,
+  patient,
+  start,
+  tempDir,
+} from './kit.mjs';
+
+const keyPrefix = lacksKeyPrefix ? '' : 'p:';
+// In node-redis 6.0 and 6.1, a Sentinel client outlives destroy() if its leader is dead, and keeps the process alive.
+let isOver = false;
+after(() => (isOver = true));
+const ending = isBefore('redis', '6.2.0') && {
+  nodeClientOptions: { socket: { reconnectStrategy: () => !isOver && 100 } },
+};
 
 const kinds = {
   Sentinel: (nodes) => [
-    new Redis({ sentinels: nodes, name: 'mymaster', keyPrefix: 'p:' }),
-    createSentinel({ name: 'mymaster', sentinelRootNodes: nodes, keyPrefix: 'p:' }),
+    new Redis({ sentinels: nodes, name: 'mymaster', keyPrefix }),
+    createSentinel({ name: 'mymaster', sentinelRootNodes: nodes, keyPrefix, ...ending }),
   ],
   cluster: (nodes) => [
-    new Cluster(nodes, { keyPrefix: 'p:' }),
-    createCluster({ rootNodes: nodes.map((socket) => ({ socket })), keyPrefix: 'p:' }),
+    new Cluster(nodes, { keyPrefix }),
+    createCluster({ rootNodes: nodes.map((socket) => ({ socket })), keyPrefix }),
   ],
 };
 
@@ -147,7 +168,7 @@ describe('three nodes', { concurrency: true }, () => {
       const [ioredis, nodeRedis] = connect(ports.map((port) => ({ host, port }))).map((redis) =>
         redis.on('error', () => {}),
       );
-      t.after(() => (ioredis.disconnect(), nodeRedis.destroy()));
+      t.after(() => (ioredis.disconnect(), void nodeRedis.destroy()));
       await nodeRedis.connect();
       const clients = [ioredis, nodeRedis].map((redis) => new Client(redis, patient));
 
@@ -169,14 +190,14 @@ describe('three nodes', { concurrency: true }, () => {
         }
       };
       await across((old) => eventually(async () => (await leader()) !== old || (await old.db.call('FAILOVER'), false)));
-      assert.equal((await eventually(async () => (await leader()).db.keys('p:hapax:*'))).length, 6);
+      assert.equal((await eventually(async () => (await leader()).db.keys(`${keyPrefix}hapax:*`))).length, 6);
       await across((old) => old.kill());
 
       if (kind === 'cluster') {
         const sendCommand = t.mock.method(ioredis, 'sendCommand');
         await clients[0].dedupInfo('routed');
         const slot = sendCommand.mock.calls[0].arguments[0].getSlot();
-        assert.equal(slot, await eventually(() => ioredis.cluster('KEYSLOT', 'p:routed')));
+        assert.equal(slot, await eventually(() => ioredis.cluster('KEYSLOT', `${keyPrefix}routed`)));
       }
     });
   }

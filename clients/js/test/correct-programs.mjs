@@ -9,7 +9,7 @@ import { HapaxPersistenceLayer } from '@hapaxkv/client/powertools';
 import { Queue, Worker } from 'bullmq';
 import express from 'express';
 import createError from 'http-errors';
-import { Redis } from 'ioredis';
+import Redis from 'ioredis';
 import { warned } from '../dist/options.js';
 import { host, newKey, patient, send } from './kit.mjs';
 

@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
-import { root, tempDir } from './kit.mjs';
+import { packageDir, root, tempDir } from './kit.mjs';
 
 const require = createRequire(import.meta.url);
 const [seed, count] = [Number(process.env.HAPAX_SEED ?? 1), Number(process.env.HAPAX_VALUES ?? 3000)];
@@ -25,7 +25,7 @@ function buildRelease() {
 }
 
 const load = (dir) => ({ ...require(`${dir}/value.js`), ...require(`${dir}/digest.js`) });
-const [released, current] = [load(buildRelease()), load(`${root}clients/js/dist`)];
+const [released, current] = [load(buildRelease()), load(`${packageDir}dist`)];
 
 let state = seed;
 const below = (n) => (state = (state * 48271) % 2147483647) % n;

@@ -21,6 +21,7 @@ import {
   exec,
   gate,
   host,
+  isBefore,
   libraries,
   newKey,
   patient,
@@ -164,7 +165,8 @@ for (const [name, stack] of Object.entries(stacks)) {
       assert.equal(seen.runs, 4);
     });
 
-    test('accepts an empty body', async (t) => {
+    const skip = name === 'Hono behind c.req.json' && isBefore('hono', '4.8.4') && 'Hono keeps only the parsed body';
+    test('accepts an empty body', { skip }, async (t) => {
       const { port } = await serve(t);
       // Fastify itself refuses empty JSON.
       for (const type of [name === 'Fastify' ? 'text/plain' : 'application/json', undefined]) {
@@ -635,10 +637,9 @@ test('Fastify: a handler that answers twice, or with a bad header, does not end 
 test('Hono: the path of a mounted application counts', async (t) => {
   const [app, client, key] = [new Hono(), connect(t), newKey()];
   for (const path of ['/cards', '/banks']) {
-    app.mount(
-      path,
-      new Hono().use(forHono.idempotency(client, { scope: 'shared' })).post('/pay', (c) => c.text(path)).fetch,
-    );
+    const inner = new Hono().use(forHono.idempotency(client, { scope: 'shared' })).post('/pay', (c) => c.text(path));
+    if (isBefore('hono', '5.0.0')) app.mount(path, inner.fetch);
+    else app.all(`${path}/*`, (await import('hono/mount')).mount(inner.fetch));
   }
   const port = await listening(t, serveHono({ fetch: app.fetch, port: 0, hostname: host }));
   for (const replayed of [false, true])

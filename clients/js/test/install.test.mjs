@@ -1,9 +1,9 @@
 // The packed archive, in a project outside the checkout.
 import assert from 'node:assert/strict';
-import { copyFileSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, test } from 'node:test';
-import { exec, newKey, send, start, startServer, tempDir } from './kit.mjs';
+import { exec, forInstalledIoredis, newKey, send, start, startServer, tempDir } from './kit.mjs';
 
 const cwd = tempDir();
 const { stdout: archive } = await exec('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', cwd]);
@@ -41,7 +41,7 @@ describe('the archive', { concurrency: true }, () => {
   test('runs the example', async (t) => {
     const server = await startServer();
     t.after(server.stop);
-    copyFileSync('example/server.mjs', `${cwd}/server.mjs`);
+    writeFileSync(`${cwd}/server.mjs`, forInstalledIoredis(readFileSync('example/server.mjs', 'utf8')));
     const example = start(process.execPath, ['server.mjs'], { cwd, env: { HAPAX_URL: server.url, PORT: '0' } });
     t.after(example.kill);
     const [[, port], key] = [await example.says(/listening on (\d+)\n/), newKey()];

@@ -11,6 +11,7 @@ import {
   eventually,
   exec,
   freePort,
+  forInstalledIoredis,
   host,
   libraries,
   newKey,
@@ -132,7 +133,7 @@ hapax.Client(redis.Redis.from_url("${server.url}"), timeout=60).run("long", lamb
       new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 's').exec(readFileSync(root + page, 'utf8'))[1];
     // Each program runs as it is on its page, and must end by itself.
     const inJS = async (page) => {
-      const program = block(page, 'js').replace('new Redis()', `new Redis('${server.url}')`);
+      const program = forInstalledIoredis(block(page, 'js')).replace('new Redis()', `new Redis('${server.url}')`);
       return (await exec(process.execPath, ['--input-type=module', '-e', program])).stdout;
     };
     const inPython = async (page) => {

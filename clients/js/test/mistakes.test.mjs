@@ -14,7 +14,7 @@ import fastify from 'fastify';
 import { Hono } from 'hono';
 import { HTTPException } from 'hono/http-exception';
 import createError from 'http-errors';
-import { ReplyError } from 'ioredis';
+import Redis from 'ioredis';
 import superjson from 'superjson';
 import { eventually, host, libraries, newKey, send, startServer, waiting } from './kit.mjs';
 import { listening } from './stacks.mjs';
@@ -301,7 +301,7 @@ test('a server that is not Hapax', async (t) => {
   const { sendCommand } = redis;
   redis.sendCommand = function (command, ...rest) {
     if (!/^dedup$/i.test(command.name)) return sendCommand.call(this, command, ...rest);
-    command.reject(new ReplyError("ERR unknown command 'DEDUP'"));
+    command.reject(new Redis.ReplyError("ERR unknown command 'DEDUP'"));
     return command.promise;
   };
   await assert.rejects(new Client(redis, waiting).run(newKey(), never), /Is it a Hapax server/);

@@ -24,6 +24,9 @@ const texts = [
   'json',
   '9007199254740993',
 ];
+// After the name "\\", JSON.parse of Node 24 and 26 takes other escaped names for it: nodejs/node#63785.
+const confusesNames = ['\\', '"'].some((name) => !(name in JSON.parse(JSON.stringify({ probe: 0, [name]: 0 }))));
+const names = confusesNames ? texts.filter((text) => text !== '\\') : texts;
 const json = [null, true, false, 0, 1, -1, 0.1, 1e21, 5e-324, 2 ** 53, 2 ** 63, ...texts];
 const bigints = [
   0n,
@@ -44,7 +47,7 @@ function randomValues(seed, count, leaves, containers = []) {
   const pick = (items) => items[Math.floor(((seed = (seed * 48271) % 2147483647) / 2147483647) * items.length)];
   const all = [
     (items) => items.map((item) => item ?? null),
-    (items) => Object.fromEntries(items.map((item) => [pick(texts), item])),
+    (items) => Object.fromEntries(items.map((item) => [pick(names), item])),
     ...containers,
   ];
   const value = (depth) =>

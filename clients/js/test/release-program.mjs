@@ -15,7 +15,7 @@ import { Queue, Worker } from 'bullmq';
 import express from 'express';
 import fastify from 'fastify';
 import { Hono } from 'hono';
-import { Redis } from 'ioredis';
+import Redis from 'ioredis';
 
 const [port, text] = [Number(process.argv[2]), process.argv[3]];
 const first = text === 'stored';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { exec, root, startServer } from './kit.mjs';
+import { exec, packageDir, root, startServer } from './kit.mjs';
 
 const fileOf = (release) => `${root}internal/testkit/releases/testdata/${release}/node.json`;
 const releases = readdirSync(`${root}internal/testkit/releases/testdata`).filter((release) =>
@@ -25,7 +25,7 @@ for (const release of releases) {
       if (words[1] === 'CLAIM') token = reply[1];
     }
     const { stdout } = await exec(process.execPath, [
-      `${root}clients/js/test/release-program.mjs`,
+      `${packageDir}test/release-program.mjs`,
       String(server.port),
       'run again',
     ]);

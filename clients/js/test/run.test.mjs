@@ -10,6 +10,7 @@ import {
   eventually,
   gate,
   host,
+  lacksKeyPrefix,
   libraries,
   newKey,
   patient,
@@ -42,7 +43,8 @@ const variants = {
 
 for (const [name, connect] of Object.entries(variants)) {
   test(`${name}: commands are binary-safe and obey keyPrefix`, async (t) => {
-    const keyPrefix = `${newKey()}:`;
+    const keyPrefix = lacksKeyPrefix && name.startsWith('node-redis') ? '' : `${newKey()}:`;
+    if (keyPrefix === '') await server.db.flushall();
     const client = new Client(await connect(t, server.port, { keyPrefix }), patient);
     const result = Buffer.from([0xff, 0, 0x80]);
 

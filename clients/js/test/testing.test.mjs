@@ -13,6 +13,7 @@ import {
 } from '@hapaxkv/client';
 import { idempotency } from '@hapaxkv/client/fetch';
 import { MemoryStore, withOperation } from '@hapaxkv/client/testing';
+import { hasBrokenFakeTimers } from './kit.mjs';
 
 const dayMs = 86_400_000;
 const never = () => assert.fail('this must not run');
@@ -23,7 +24,7 @@ const counter =
 
 /** Fake timers stand still, so a call that needed one would never end. */
 function withFakeTimers(name, check) {
-  test(name, (t) => {
+  test(name, { skip: hasBrokenFakeTimers }, (t) => {
     t.mock.timers.enable();
     return check(new MemoryStore(), t.mock.timers);
   });

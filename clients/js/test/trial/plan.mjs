@@ -1,5 +1,6 @@
 // Draws the options, jobs and faults of one trial from a seed.
 import { createHash } from 'node:crypto';
+import { isBefore, terminatesThreads } from '../kit.mjs';
 
 /** A worker is killed, or a sandbox exits. */
 export const isCrash = ({ kind }) => kind === 'kill' || kind === 'exit';
@@ -46,6 +47,9 @@ export function drawPlan(seed, index) {
   const crashes = plan.jobs.filter(({ fault }) => fault && isCrash(fault)).length;
   if (crashes > 1) plan.worker.maxStalledCount = crashes;
   if (theme === 'limited') plan.worker.maxStartedAttempts = plan.attempts + crashes;
+  // An older BullMQ gives a thread no time to drain, and keeps a sandboxed job's place only with graceInWorker.
+  if (terminatesThreads && plan.sandbox && hasOutage(plan)) plan.sandbox = 'process';
+  plan.lacksMoveToWait = Boolean(plan.sandbox) && isBefore('bullmq', '5.55.0');
   return plan;
 }
 

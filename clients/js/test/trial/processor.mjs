@@ -4,7 +4,7 @@ import http from 'node:http';
 import { threadId } from 'node:worker_threads';
 import { Client, didNotHappen, happened } from '@hapaxkv/client';
 import { idempotent } from '@hapaxkv/client/bullmq';
-import { Redis } from 'ioredis';
+import Redis from 'ioredis';
 
 export const setup = JSON.parse(process.env.TRIAL);
 const { plan, host, trialPort, storePort, workerName, settings } = setup;
@@ -45,7 +45,7 @@ function protect() {
     nothingDoneOn: [Declined],
     ...(plan.identity === 'key' && { key: (job) => job.data.order, fingerprint: (job) => job.data.order }),
     ...(plan.reconciles && { reconcile }),
-    ...(plan.sandbox && plan.worker.maxStartedAttempts && { graceInWorker: true }),
+    ...(plan.sandbox && (plan.worker.maxStartedAttempts || plan.lacksMoveToWait) && { graceInWorker: true }),
   });
 }
 

@@ -1,21 +1,16 @@
 // A worker of a trial. It stops as BullMQ's manual says, and knows nothing of Hapax.
-import { fileURLToPath } from 'node:url';
 import { Worker } from 'bullmq';
 import processor, { report, setup } from './processor.mjs';
 
 const { plan, host, brokerPort, queueName } = setup;
-const worker = new Worker(
-  queueName,
-  plan.sandbox ? fileURLToPath(new URL('processor.mjs', import.meta.url)) : processor,
-  {
-    ...plan.worker,
-    connection: { host, port: brokerPort },
-    useWorkerThreads: plan.sandbox === 'thread',
-    lockDuration: 3_600_000, // the trial removes the locks of a dead worker
-    stalledInterval: 100,
-    autorun: false,
-  },
-);
+const worker = new Worker(queueName, plan.sandbox ? new URL('processor.mjs', import.meta.url) : processor, {
+  ...plan.worker,
+  connection: { host, port: brokerPort },
+  useWorkerThreads: plan.sandbox === 'thread',
+  lockDuration: 3_600_000, // the trial removes the locks of a dead worker
+  stalledInterval: 100,
+  autorun: false,
+});
 
 async function stop() {
   await report('closing');
