@@ -20,8 +20,10 @@ export interface ClientOptions<S extends Serializer | undefined = undefined> ext
    */
   serializer?: S;
   /**
-   * A shutdown waits up to 20 seconds for results that are not stored yet. With false it does not, so a retry may run
-   * the work again or find the outcome unknown. An unhandled SIGTERM then logs no key. Default: true.
+   * The fallback for a program that does not call `drain`: a shutdown waits up to 20 seconds for results that are not
+   * stored yet. A signal causes no wait if anybody else listens for it, as signal-exit does. So prefer your own
+   * handler, which the README shows, and set this to false. If nobody waits, a retry may run the work again or find the
+   * outcome unknown. Default: true.
    */
   drainAtExit?: boolean;
 }

@@ -1,12 +1,12 @@
 // Programs that pay once, and stop while their store is unreachable. This file is also the processor of a sandbox.
 import { once } from 'node:events';
-import { statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Client } from '@hapaxkv/client';
 import { idempotent } from '@hapaxkv/client/bullmq';
-import { Redis } from 'ioredis';
+import Redis from 'ioredis';
 
-const { kind, name, storePort, brokerPort, clockFile, drainAtExit } = JSON.parse(process.env.STOPPING);
+const { kind, name, storePort, brokerPort, clockFile, drainAtExit, signalExit } = JSON.parse(process.env.STOPPING);
 const host = '127.0.0.1';
 const file = fileURLToPath(import.meta.url);
 
@@ -14,7 +14,26 @@ const file = fileURLToPath(import.meta.url);
 performance.now = () => statSync(clockFile).size * 250;
 
 const redis = new Redis(storePort, host).on('error', () => {});
-const client = new Client(redis, { leaseMs: 3_600_000, storeTimeoutMs: 60_000, drainAtExit });
+const patient = { leaseMs: 3_600_000, storeTimeoutMs: 60_000 };
+
+/** Runs the README's example for a shutdown, and returns its client. */
+function clientOfReadme() {
+  const readme = readFileSync(new URL('../../README.md', import.meta.url), 'utf8');
+  const [, example] = /## Shutdown.*?```js\n(.*?)```/s.exec(readme);
+  class PatientClient extends Client {
+    constructor(redis, options) {
+      super(redis, { ...patient, ...options });
+    }
+  }
+  const worker = { close: async () => console.log('the worker is closed') };
+  return new Function('Client', 'redis', 'worker', `${example}return client;`)(PatientClient, redis, worker);
+}
+
+const loadSignalExit = async () => (await import('signal-exit')).onExit(() => {});
+
+if (signalExit === 'first') await loadSignalExit();
+const client = kind === 'the README' ? clientOfReadme() : new Client(redis, { ...patient, drainAtExit });
+if (signalExit === 'last') await loadSignalExit();
 const http = { scope: () => 'alice', onError() {} };
 const pay = () => 'paid';
 
@@ -40,14 +59,15 @@ async function work(processor, options) {
   return () => worker.close();
 }
 
-const processor = idempotent(client, pay, { retryDelayMs: 3_600_000 });
+// A mark would be the first result, in a sandbox of an older BullMQ.
+const processor = idempotent(client, pay, { retryDelayMs: 3_600_000, noUpgradeMarks: true });
 export default processor;
 
 /** Each returns what the program does at SIGTERM before it exits, or nothing if it has no listener. */
 const programs = {
   BullMQ: () => work(processor),
-  'a sandbox of BullMQ': () => work(file),
-  'a thread of BullMQ': () => work(file, { useWorkerThreads: true }),
+  'a sandbox of BullMQ': () => work(new URL(import.meta.url)),
+  'a thread of BullMQ': () => work(new URL(import.meta.url), { useWorkerThreads: true }),
   async Fastify() {
     const [{ fastify }, { idempotency }] = [await import('fastify'), await import('@hapaxkv/client/fastify')];
     const app = fastify().register(idempotency(client, http)).post('/', pay);
@@ -81,6 +101,7 @@ const programs = {
     await once(server, 'listening');
     await post(`http://${host}:${server.address().port}`);
   },
+  'the README': () => run(),
   'a script': () => run(),
   'a script that exits': () => run().then(() => () => {}),
   'a script that closes its Redis client': () => run().then(() => () => (redis.disconnect(), client.drain())),
