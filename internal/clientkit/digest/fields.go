@@ -154,6 +154,7 @@ type field struct {
 
 	name   string // in the JSON, in quotes; empty if the JSON lacks the field
 	tagged bool
+	merged bool // its tag has the option embed
 	depth  int
 	within *field // an embedded marshaler that is not called, because another one has the same method
 }
@@ -218,7 +219,8 @@ func flatFields(t reflect.Type) []field {
 
 func flatten(owner reflect.Type, via field, outer []reflect.Type) (fields []field) {
 	for _, f := range ownFields(owner, via) {
-		tag, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		tag, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		f.merged = slices.Contains(strings.Split(options, ","), "embed")
 		t := f.Type
 		if t.Kind() == reflect.Pointer {
 			t = t.Elem()

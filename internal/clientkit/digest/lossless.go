@@ -30,7 +30,7 @@ type inspection struct {
 	depth int  // of the value that a trial has reached
 
 	types, hidden []finding // of a fingerprint
-	overridden    []finding // of a fingerprint: what only the newer methods hide
+	overridden    []finding // of a fingerprint: what newer.go finds
 	dropped       string    // of a value
 	err           error
 }
@@ -89,8 +89,11 @@ func (in *inspection) walkConcrete(v reflect.Value, p position) {
 	l := layoutOf(t)
 	if newer := newerMethodOf(v, l, p); newer.marshaler != nil {
 		in.walkNewer(withAddress(v), l, newer, p)
-	} else {
-		in.walkOlder(v, l, p)
+		return
+	}
+	in.walkOlder(v, l, p)
+	if p.key {
+		in.walkKey(v, l, p)
 	}
 }
 
@@ -167,7 +170,10 @@ func (in *inspection) walkFields(v reflect.Value, l *layout, p position) {
 		case !value.IsValid(): // it is behind a nil pointer
 		case f.name != "":
 			inner := position{addressable: p.addressable || f.behindPointer, open: p.open}
-			in.at(func() string { return f.name }, func() { in.walk(value, inner) })
+			in.at(func() string { return f.name }, func() {
+				in.walk(value, inner)
+				in.walkEmbedOption(f, value)
+			})
 		case f.IsExported(), f.Anonymous:
 			in.hide(f, value)
 		case f.within != nil:

@@ -78,7 +78,7 @@ func (in *inspection) walkOverridden(v reflect.Value, marshaler reflect.Type, p 
 		return
 	}
 	v, l := withAddress(v), layoutOf(v.Type())
-	if m := l.addressableMethods; m.encoder != (method{marshaler, true}) && m.appender != (method{marshaler, true}) {
+	if !methodOf(v.Type(), true, marshaler).promoted {
 		return
 	}
 	if own := ownOlderMarshaler(v.Type(), l, p); own != nil {
@@ -96,6 +96,22 @@ func (in *inspection) walkOverridden(v reflect.Value, marshaler reflect.Type, p 
 				in.overrideField(&f, value)
 			}
 		})
+	}
+}
+
+// walkKey records what a map's key loses if it has its own MarshalJSON. JSON writes a key with MarshalText, which may
+// come from an embedded field. This is so on every Go, but v0.9 has no marks for it.
+func (in *inspection) walkKey(v reflect.Value, l *layout, p position) {
+	if in.exact && v.Kind() == reflect.Struct && l.methodsAt(p).older == (method{jsonMarshaler, false}) {
+		in.walkOverridden(v, textMarshaler, p)
+	}
+}
+
+// walkEmbedOption records a field with the option embed. Since Go 1.27, JSON merges its fields into the struct around
+// it, and drops those whose names clash.
+func (in *inspection) walkEmbedOption(f *field, value reflect.Value) {
+	if jsonEncoder != nil && in.exact && f.merged {
+		in.overrideField(f, value)
 	}
 }
 

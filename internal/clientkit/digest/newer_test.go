@@ -1,7 +1,9 @@
 package digest
 
 import (
+	"encoding/json"
 	"math/big"
+	"net/netip"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -83,4 +85,29 @@ func TestTheMarksOfTheLastReleaseStay(t *testing.T) {
 		require.False(t, marks.Contradict(c.marks), i)
 		require.False(t, c.marks.Contradict(marks), i)
 	}
+}
+
+// fare has its own JSON. But as a map's key, it gets the MarshalText of netip.Addr.
+type fare struct {
+	netip.Addr
+	Currency string
+}
+
+func (f fare) MarshalJSON() ([]byte, error) { return json.Marshal(f.String() + " " + f.Currency) }
+
+func TestAKeyThatLosesItsOwnMarshalJSON(t *testing.T) {
+	in := func(currency string) any { return map[fare]int{{netip.IPv6Loopback(), currency}: 1} }
+	require.False(t, same(t, in("EUR"), in("USD")))
+	require.True(t, same(t, in("EUR"), in("EUR")))
+}
+
+// Since Go 1.27, the option embed moves the fields of Fee into the order, whose own Cents then hide those of the fee.
+func TestAFieldThatTheOptionEmbedHides(t *testing.T) {
+	type fee struct{ Cents int }
+	type order struct {
+		Cents int
+		Fee   fee `json:",embed"` //lint:ignore SA5008 the option is new in Go 1.27
+	}
+	require.False(t, same(t, order{5, fee{1}}, order{5, fee{2}}))
+	require.True(t, same(t, order{5, fee{1}}, order{5, fee{1}}))
 }

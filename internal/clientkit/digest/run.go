@@ -56,7 +56,7 @@ const (
 // Two marks stand for the hidden fields, because those may be amounts, and one mark has only 32 bits.
 var hiddenNames = [...]string{"go hidden fields", "go hidden fields 2"}
 
-// What only the newer methods hide has marks of its own. Go 1.26 and v0.9 do not compute them, and would answer
+// What newer.go finds has marks of its own. v0.9 does not compute them, and Go 1.26 only for keys. They would answer
 // key-reused to a retry if the record had more hidden fields than they have found.
 var overriddenNames = [...]string{"go overridden fields", "go overridden fields 2"}
 
