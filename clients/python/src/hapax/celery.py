@@ -76,6 +76,8 @@ class IdempotentTask(Task):  # type: ignore[misc]
 
     A copy that meets an unknown outcome goes back into the queue until `hapax_reconcile_after` has passed. If no
     copy comes, a worker asks in the background. For that, the request is stored until the outcome is known.
+    It is stored as JSON, also if the task was sent with pickle. So look up the work by `attempt.id`, and not by such
+    arguments: `{7: 500}` comes back as `{"7": 500}`, and a wrong "did not happen" lets the task run twice.
     """
     hapax_reconcile_after: Seconds = DEFAULT_RECONCILE_AFTER
     hapax_verbatim_key: bool = False
