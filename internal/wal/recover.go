@@ -377,7 +377,8 @@ func (r *recovery) newLog(live, next *segment) *Log {
 	}
 	l.becameLive(live, r.end)
 	l.place.began(live)
-	if l.place.blind, _ = vfs.Displaced(live.file); l.place.blind {
+	l.place.blind, _ = vfs.Displaced(live.file)
+	if l.place.blind {
 		r.o.Logf("The file system of %s does not identify its files, so the server cannot notice if somebody removes them", r.o.Dir)
 	}
 	l.stats.frames.Store(r.report.Frames)
