@@ -112,6 +112,33 @@ def test_the_worker_delays_a_task_that_rabbitmq_cannot_delay(requeue, caplog, ro
     assert (datetime.fromisoformat(message.headers["eta"]) - before).total_seconds() >= delay_s
 
 
+OTHER, PLAIN = Exchange("other", "topic"), Exchange("plain")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "rival", "route"),
+    [
+        # Celery's delayed delivery has one exchange for all queues, and ignores the first words of a key.
+        (QUORUM, {"exchange": OTHER, "routing_key": "#"}, ("shop", "eu.payments")),
+        (QUORUM, {"exchange": OTHER, "routing_key": "eu.payments"}, ("", "payments")),
+        (QUORUM, {"exchange": TOPIC, "routing_key": "payments"}, ("shop", "eu.payments")),
+        (QUORUM, {"bindings": [binding(OTHER, "*.eu.*")]}, ("celery_delayed_delivery", ONE_SECOND + "eu.payments")),
+        (None, {"exchange": TOPIC, "routing_key": "eu.#"}, ("shop", "eu.payments")),
+        (None, {"bindings": [binding(TOPIC, "*.payments")]}, ("", "payments")),
+    ],
+)
+def test_a_waiting_task_is_not_copied_to_another_queue_that_matches(requeue, arguments, rival, route):
+    own = Queue("payments", TOPIC, "eu.payments", queue_arguments=arguments)
+    message = requeue(*route, conf={"task_queues": [own, Queue("default", queue_arguments=arguments, **rival)]})
+    assert message.route == ("", "payments") and message.headers["eta"]
+
+
+@pytest.mark.parametrize(("exchange", "routing_key"), [(OTHER, "#"), (TOPIC, "payments"), (PLAIN, "eu.payments")])
+def test_a_queue_that_gets_no_copy_changes_no_route(requeue, exchange, routing_key):
+    queues = [Queue("payments", TOPIC, "eu.payments"), Queue("default", exchange, routing_key)]
+    assert requeue("shop", "eu.payments", conf={"task_queues": queues}).route == ("shop", "eu.payments")
+
+
 def test_a_requeue_binds_no_new_routing_key(requeue):
     message = requeue("shop", "card.visa", hapax_requeue_delay=0.5)
     assert [queue.no_declare for queue in message.declare] == [True]
