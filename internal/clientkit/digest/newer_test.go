@@ -106,7 +106,7 @@ func TestAFieldThatTheOptionEmbedHides(t *testing.T) {
 	type fee struct{ Cents int }
 	type order struct {
 		Cents int
-		Fee   fee `json:",embed"` //lint:ignore SA5008 the option is new in Go 1.27
+		Fee   fee `json:",embed"`
 	}
 	require.False(t, same(t, order{5, fee{1}}, order{5, fee{2}}))
 	require.True(t, same(t, order{5, fee{1}}, order{5, fee{1}}))
