@@ -98,8 +98,7 @@ class Run:
             if lost_classes:
                 warnings.warn(
                     f"The value of {key!r} has the data of {', '.join(sorted(lost_classes))} without its class. "
-                    "Name the class in the function's return annotation, or pass it as returns=. "
-                    "A class that is imported only under TYPE_CHECKING does not count.",
+                    "Name the class in the function's return annotation, or pass it as returns=.",
                     ReturnTypeWarning,
                     stacklevel=callers_stack_level(),
                 )
