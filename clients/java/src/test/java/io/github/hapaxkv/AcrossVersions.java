@@ -22,8 +22,9 @@ class AcrossVersions {
 
   record Booking(Instant at, Receipt receipt) {}
 
-  // Java 19 changed the digits that Double.toString prints for the first two.
-  private static final List<Double> DOUBLES = List.of(2e23, 2e-3, 0.1, Double.MIN_VALUE, 1e21);
+  // Before Java 19, Double.toString prints the first one as 1.9999999999999998E23.
+  private static final List<Double> DOUBLES =
+      List.of(Double.parseDouble("2e23"), 2e-3, 0.1, Double.MIN_VALUE, 1e21);
 
   private static final Receipt RECEIPT =
       new Receipt(new UUID(1, 2), new BigDecimal("1.50"), DayOfWeek.MONDAY, DOUBLES, "Zoë 😀");
