@@ -62,9 +62,6 @@ def test_a_job_does_what_it_would_do_without_hapax_and_does_it_once(seed, compar
     plan = draw(seed)
     if plan.broker == "quorum" and not has("celery", "5.5"):
         plan.broker = "classic"
-    if any(job.fault == "cut" for job in plan.jobs) and not has("celery", "5.7"):
-        # Celery 5.2 clears its timers when it loses the broker, so no time limit would end a job that overruns.
-        plan.jobs = [job for job in plan.jobs if job.fault != "overrun"]
     assert not compare(plan)
 
 
