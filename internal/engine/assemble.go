@@ -66,7 +66,7 @@ func assemble(e *Engine, claimed bool) {
 	e.Repair = repair.New(repair.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Results: e.results, Disk: e.disk, Mover: e.Mover,
 		Snapshots: e.Snapshots, Sender: e.Sender, Receiver: e.receiver, Warnf: o.Warnf})
 	e.Purge = purge.New(purge.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Disk: e.disk,
-		Mover: e.Mover, Snapshots: e.Snapshots, Sender: e.Sender, Ended: e.notifyEnd, Logf: o.Logf, Warnf: o.Warnf})
+		Mover: e.Mover, Snapshots: e.Snapshots, Sender: e.Sender, Freer: e.freer, Ended: e.notifyEnd, Logf: o.Logf, Warnf: o.Warnf})
 	e.Snapshots.Peers, e.receiver.Arriving = e.Sender, e.Purge.Invalidate
 }
 

@@ -47,6 +47,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -76,6 +77,7 @@ type Options struct {
 	Policy       journal.Policy
 	SegmentBytes int64 // 0 for the log's default
 	DirectIO     bool  // wal.Options.DirectIO
+	FreeingFiles int   // how many removed files a vfs.Freer may keep open; 0 frees each file at once
 	Shards       int
 	Databases    int
 	Clock        *clock.Clock
@@ -118,6 +120,7 @@ type Engine struct {
 
 	opts        Options // its FS refuses changes while the directory is gone
 	unguardedFS vfs.FS
+	freer       *vfs.Freer // nil without Options.FreeingFiles
 	dir         *datadir.Dir
 	journal     *storelog.Journal
 	results     *resultset.Set
@@ -148,8 +151,12 @@ func Open(o Options) (*Engine, error) {
 	}
 	store := shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline, QueueFromBytes: o.queueFromBytes()})
 	e := &Engine{Store: store, Clock: o.Clock, opts: o, unguardedFS: o.FS}
+	if o.FreeingFiles > 0 {
+		e.freer = vfs.NewFreer(o.FS, o.FreeingFiles, func() int64 { return e.disk.Budget().KeptFrom(budget.Backup) })
+		e.opts.FS = e.freer
+	}
 	if o.Log {
-		e.opts.FS = vfs.Guarded(o.FS, e.CheckDir)
+		e.opts.FS = vfs.Guarded(e.opts.FS, e.CheckDir)
 	}
 	e.results = newResults(e)
 	e.Store.SetSource(e.results, e.results.GivesUp)
@@ -220,6 +227,9 @@ func (e *Engine) Close() error {
 	e.Searches.Interrupt()
 	err := e.closeLog()
 	e.results.Close()
+	if e.freer != nil {
+		e.freer.Close()
+	}
 	err = errors.Join(err, e.dir.Close())
 	e.Store.Close()
 	return err

@@ -160,6 +160,7 @@ func (p *process) engineOptions(cfg *config.Config, clk *clock.Clock, log *logge
 		Policy:        fsyncPolicy(cfg),
 		SegmentBytes:  cfg.Int("wal-segment-size"),
 		DirectIO:      cfg.Text("wal-direct-io") == "auto",
+		FreeingFiles:  int(freeingFiles(cfg, fileLimit())),
 		Shards:        int(cfg.Int("shards")),
 		Databases:     int(cfg.Int("databases")),
 		Clock:         clk,

@@ -19,13 +19,25 @@ const (
 
 func dataFiles(limit int64) int64 { return min(limit/8, mostDataFiles) }
 
-// readableFiles returns how many result files may be open for reading. A checkpoint and the loops need the rest.
-func readableFiles() int {
-	var limit unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
+// freeingFiles returns how many removed files may stay open for free-files-slowly. One checkpoint of a large store
+// replaces hundreds of segments.
+func freeingFiles(cfg *config.Config, limit int64) int64 {
+	if !cfg.Bool("free-files-slowly") {
 		return 0
 	}
-	return max(int(dataFiles(int64(min(limit.Cur, math.MaxInt64)))/2), 1)
+	return min(limit/8, 1024)
+}
+
+// readableFiles returns how many result files may be open for reading. A checkpoint and the loops need the rest.
+func readableFiles() int { return max(int(dataFiles(fileLimit())/2), 1) }
+
+// fileLimit returns the limit of open files. If the system does not tell, it assumes that there are enough.
+func fileLimit() int64 {
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
+		return math.MaxInt64
+	}
+	return int64(min(limit.Cur, math.MaxInt64))
 }
 
 // limitClients raises the limit of open files for maxclients. If the system does not allow
@@ -47,9 +59,9 @@ func limitClients(cfg *config.Config, log *logger) (*config.Config, error) {
 // grantClients requests the open files that maxclients needs, and returns for how many clients the limit is enough.
 func grantClients(cfg *config.Config) (clients, needed, limit int64) {
 	each := filesPerClient(cfg)
-	needed = cfg.Int("maxclients")*each + fixedFiles + mostDataFiles
+	needed = cfg.Int("maxclients")*each + fixedFiles + mostDataFiles + freeingFiles(cfg, math.MaxInt64)
 	limit = raiseFileLimit(uint64(needed))
-	return (limit - fixedFiles - dataFiles(limit)) / each, needed, limit
+	return (limit - fixedFiles - dataFiles(limit) - freeingFiles(cfg, limit)) / each, needed, limit
 }
 
 // filesPerClient returns how many open files a client can need. A node that passes one on to the leader has two

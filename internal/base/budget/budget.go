@@ -40,6 +40,9 @@ func (d Disk) KeptFrom(c Class) (bytes int64) {
 // Grant returns how many bytes a writer of class c may use. It is negative if earlier classes lack some.
 func (d Disk) Grant(c Class) int64 { return d.FreeBytes - d.KeptFrom(c) }
 
+// PlentyBytes is the free space, beyond the needs of all classes, from which background work may take its time.
+const PlentyBytes = 1 << 30
+
 // SmallFileBytes is the size up to which a file counts as a part of a restart. After FLUSHALL, a small snapshot is what
 // frees space again. Three such files, two snapshots and an unfinished one, are smaller than the megabyte that a restart
 // needs besides its copy of a segment.

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/mover"
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
@@ -23,7 +24,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/shard"
 )
 
-// Options configures New. All fields are required.
+// Options configures New. All fields but Freer are required.
 type Options struct {
 	Store     *shard.Store
 	Clock     *clock.Clock
@@ -34,6 +35,7 @@ type Options struct {
 	Mover     *mover.Mover
 	Snapshots *snapshotter.Scheduler
 	Sender    *transfer.Sender
+	Freer     *vfs.Freer
 
 	Ended       func() // is called after each purge
 	Logf, Warnf func(format string, args ...any)

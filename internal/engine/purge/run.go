@@ -20,7 +20,7 @@ import (
 //  1. A node waits until it has all that was committed at the beginning. Then expiry must visit every key.
 //  2. It lists the stale files (stale.go), and ends the live segment of the log.
 //  3. It takes snapshots until the stale files are gone. Usually two do: the store keeps the one before the newest.
-//  4. It syncs the directories, and notes its time.
+//  4. It waits until the removed files are freed, syncs the directories, and notes its time.
 
 // run is one purge.
 type run struct {
@@ -45,6 +45,8 @@ type run struct {
 	ended       int64  // the last snapshot after which it has looked at the files
 	left        int64  // what was left then, see staleFiles.remove
 	idleRuns    int    // consecutive snapshots that have removed nothing
+
+	freed func() bool // from vfs.Freer.Drain
 }
 
 const (
@@ -188,7 +190,7 @@ func (r *run) replace() error {
 		}
 		name, left, err := r.stale.remove(r.spares)
 		if err != nil || name == "" {
-			r.step = r.finish
+			r.step = r.awaitFreeing
 			return err
 		}
 		if r.idleRuns++; left < r.left {
@@ -233,7 +235,19 @@ func (r *run) spares(name string) bool {
 	return true
 }
 
-// finish does step 4.
+// awaitFreeing begins step 4. A file in the queue of free-files-slowly still has its data. The purge does not close such
+// files at once, because each daily purge would then stall commits.
+func (r *run) awaitFreeing() error {
+	if r.o.Freer != nil && r.freed == nil {
+		r.freed = r.o.Freer.Drain()
+	}
+	if r.freed != nil && !r.freed() {
+		return errWait
+	}
+	return r.finish()
+}
+
+// finish ends step 4.
 func (r *run) finish() error {
 	r.step = nil
 	if err := syncRemovals(r.o.Dir); err != nil {
