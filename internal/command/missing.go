@@ -62,5 +62,5 @@ func missingNote(name string) string {
 	if !Missing(name) {
 		return ""
 	}
-	return "(Hapax does not have " + strings.ToUpper(strings.Replace(name, "|", " ", 1)) + " yet)"
+	return "(Hapax does not have " + strings.ToUpper(strings.Replace(name, "|", " ", 1)) + ")"
 }

@@ -30,11 +30,11 @@ func TestMissingCommandSaysSo(t *testing.T) {
 		t.Helper()
 		require.Equal(t, commandtest.ReplyError(want), h.Reply(args...))
 	}
-	f("ERR unknown command 'VSim', with args beginning with: 'k' 'v' (Hapax does not have VSIM yet)", "VSim", "k", "v")
-	f("ERR unknown command 'vadd', with args beginning with: (Hapax does not have VADD yet)", "vadd")
-	f("ERR unknown command 'JSON.SET', with args beginning with: 'k' (Hapax does not have JSON.SET yet)", "JSON.SET", "k")
+	f("ERR unknown command 'VSim', with args beginning with: 'k' 'v' (Hapax does not have VSIM)", "VSim", "k", "v")
+	f("ERR unknown command 'vadd', with args beginning with: (Hapax does not have VADD)", "vadd")
+	f("ERR unknown command 'JSON.SET', with args beginning with: 'k' (Hapax does not have JSON.SET)", "JSON.SET", "k")
 	f("ERR unknown command 'XDAD', with args beginning with: 'k' ", "XDAD", "k")
-	f("ERR unknown subcommand 'malloc-stats'. Try MEMORY HELP. (Hapax does not have MEMORY MALLOC-STATS yet)", "memory", "malloc-stats")
+	f("ERR unknown subcommand 'malloc-stats'. Try MEMORY HELP. (Hapax does not have MEMORY MALLOC-STATS)", "memory", "malloc-stats")
 	f("ERR unknown subcommand 'puase'. Try CLIENT HELP.", "client", "puase", "1")
 }
 
