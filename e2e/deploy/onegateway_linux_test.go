@@ -22,7 +22,7 @@ const gatewayUnit = "hapax-gateway.service"
 // has no end.
 const secretVariables = "STRIPE_SECRET=" + harness.WebhookSecret + "\nOTHER_SECRET=a$b`c`\\d"
 
-// TestOneGatewayAsThePageSays runs all commands of the page in order, and ends on three nodes. No payment runs twice.
+// TestOneGatewayAsThePageSays follows the page from top to bottom, and ends on three nodes. No payment runs twice.
 func TestOneGatewayAsThePageSays(t *testing.T) {
 	t.Parallel()
 	testserver.Need(t, "rclone")
@@ -49,7 +49,7 @@ func TestOneGatewayAsThePageSays(t *testing.T) {
 	s.awaitDelivery("evt_early")
 
 	s.loseTheDisk()
-	s.do("Restore")
+	s.restoreSteps("", stopAndFetch, "If the data is lost", startAgain)
 	s.payments.wantReplays(s.payments.acknowledged())
 	s.host.units[followUnit].AwaitLog("this store now continues the backups")
 
@@ -143,20 +143,6 @@ func (s *shop) loseTheDisk() {
 	harness.WantEqual(s.t, nil, os.RemoveAll(s.host.root+"/var/lib"))
 	refusal := s.host.run(s.t.TempDir(), "! STRIPE_SECRET="+harness.WebhookSecret+" hapax gateway --config /etc/hapax/gateway.yaml")
 	harness.WantText(s.t, "the start without data", refusal, "store-id is set, but")
-}
-
-// undoAMistake deletes the records of all payments, pays once more, and restores with the flags that the page names.
-func (s *shop) undoAMistake() {
-	s.awaitMirror()
-	s.host.run(s.archive, `cd /var/lib/hapax-gateway; ask() { hapax server cli -e -s data/hapax.sock "$@"; }
-date -u -d @$(ask TIME | sed -n 1p) +%FT%TZ > until
-ask DEL $(ask KEYS 'httpidem:*')`)
-	s.payments.pay("after-the-mistake")
-	s.awaitMirror()
-	flags := regexp.MustCompile("`(--until .*?)`").FindStringSubmatch(s.sections["Restore"])[1]
-	s.sections["Restore"] = strings.Replace(s.sections["Restore"], "sudo -u hapax hapax server restore",
-		"UNTIL=$(cat /var/lib/hapax-gateway/until)\nsudo -u hapax hapax server restore "+flags, 1)
-	s.do("Restore")
 }
 
 // growToThreeNodes follows production.md, while payments arrive and a webhook waits.

@@ -67,6 +67,7 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 	}
 	backedUp := s.payments.acknowledged()
 	first.awaitNextGeneration(s3)
+	first.run(s.archive, harness.GuideBlock(t, "operating/upgrading.md", "sh", 0)) // the older programs may be those of v0.7
 	s.follow("Roll back")
 	s.payments.awaitMore()
 	stopPaying()

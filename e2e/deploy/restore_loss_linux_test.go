@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
@@ -31,58 +30,29 @@ func TestNothingRunsTwiceAfterALoss(t *testing.T) {
 	s3.AwaitGeneration(first.units[followUnit].Log, "1")
 	s.follow("Three nodes")
 	first.systemctl("stop", followUnit)
-	s.payAndList()
+	s.payAndList(lostBlock(t, "csv"))
 	for _, m := range s.machines {
 		m.systemctl("stop", "hapax-gateway", "hapax")
 		harness.WantEqual(t, nil, os.RemoveAll(m.root+"/var/lib/hapax"))
 	}
 
-	s.beforeGateways = func() { s.completeLost(first, lostBlock(t, "sh", 0)) }
+	s.beforeGateways = func() { s.completeLost(first, lostBlock(t, "sh")) }
 	s.restore("If the data is lost")
 	s.retryAll()
+	harness.WantText(t, "the library's result", first.run(s.archive, "./hapax ops show hapax:refund-7"), "re_9")
 }
 
-func TestNothingRunsTwiceAfterALossOfTheEmbeddedStore(t *testing.T) {
-	t.Parallel()
-	s := newSite(t)
-	m := s.machines[0]
-	s.unpack(harness.HapaxProgram(t), todaysServer(t))
-	s.follow("Install")
-	harness.CreateFile(t, m.root+"/etc/default/hapax-gateway", "HAPAX_UNUSED=1\n")
-	m.run(s.archive, "cp gateway.yaml /etc/hapax; systemctl start hapax-gateway")
-	s.payments.pay("backed-up")
-	m.run(s.archive, "hapax server backup /var/lib/hapax-gateway/data /var/lib/hapax-backup")
-	s.payAndList()
-	m.run(s.archive, `systemctl stop hapax-gateway
-rm -r /var/lib/hapax-gateway/data
-hapax server restore /var/lib/hapax-backup --dir /var/lib/hapax-gateway/data`)
-
-	// The path of a socket must be short, so these commands run in the directory of the gateway.
-	home := m.root + "/var/lib/hapax-gateway"
-	lines := strings.Split(strings.ReplaceAll(lostBlock(t, "sh", 1), "/var/lib/hapax-gateway/", ""), "\n")
-	server := &harness.WebProgram{
-		Server: &harness.Server{T: t}, Dir: home, Command: append([]string{"env", m.path()}, strings.Fields(strings.TrimPrefix(lines[1], "sudo -u hapax"))...),
-	}
-	server.Launch()
-	server.AwaitLog("Ready")
-	s.completeLost(m, "cp ran.csv /var/lib/hapax-gateway; cd /var/lib/hapax-gateway; "+lines[2])
-	harness.WantEqual(t, 0, server.Stop(syscall.SIGINT))
-	m.systemctl("start", "hapax-gateway")
-	s.retryAll()
-}
-
-// lostBlock returns the n-th block with this tag in the runbook's section on lost operations.
-func lostBlock(t *testing.T, tag string, n int) string {
+// lostBlock returns the block with this tag in the runbook's section on lost operations.
+func lostBlock(t *testing.T, tag string) string {
 	_, section, _ := strings.Cut(string(harness.Read(t, "../docs/operating/restore.md")), "\n## "+lostOperations)
-	return harness.FencedBlocks(section, tag)[n].Text
+	return harness.FencedBlocks(section, tag)[0].Text
 }
 
 // payAndList makes the payments that will be lost, and adds them to the page's list. The ledger lacks one response.
-func (s *site) payAndList() {
+func (s *site) payAndList(list string) {
 	stopPaying := s.payments.begin()
 	s.payments.awaitMore()
 	stopPaying()
-	list := lostBlock(s.t, "csv", 0)
 	for client := range s.payments.paid { // the next payment of each may have run without an answer
 		s.payments.pay(paymentKey(client, s.payments.paid[client].Add(1)-1))
 	}
@@ -96,7 +66,7 @@ func (s *site) payAndList() {
 // completeLost runs the page's command twice.
 func (s *site) completeLost(m *machine, script string) {
 	script = strings.TrimSpace(script) + " --yes"
-	lost := len(s.payments.acknowledged()) + 3 // the page's two, and the one without a response
+	lost := strings.Count(string(harness.Read(s.t, s.archive+"/ran.csv")), "\n") - 2 // all but the heading and "backed-up"
 	output := m.run(s.archive, script)
 	harness.WantText(s.t, "the output", output, fmt.Sprintf("Resolved %d of %d operations.", lost, lost))
 	harness.WantText(s.t, "the output", output, "has this outcome already: 1 operation.")
