@@ -33,6 +33,7 @@ def test_install(tmp_path, server, key):
     )
     assert (target / "hapax/py.typed").exists() and (target / "hapax/_result.pyi").exists()
     blocks = re.findall(r"```python\n(.*?)```", (PACKAGE / "README.md").read_text(), re.S)
+    blocks = [block for block in blocks if "flask_jwt_extended" not in block]  # test_flask_jwt.py runs that one
     example = (
         "\n".join(blocks).replace("redis.Redis()", f"redis.Redis.from_url({server.url!r})").replace("order-7", key)
     )
