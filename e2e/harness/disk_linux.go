@@ -119,6 +119,12 @@ const (
 
 func NewLoopDisk(t *testing.T, kind string) *LoopDisk {
 	t.Helper()
+	return NewLoopDiskOf(t, kind, LoopDiskBytes)
+}
+
+// NewLoopDiskOf makes a sparse image, so its size costs little.
+func NewLoopDiskOf(t *testing.T, kind string, sizeBytes int64) *LoopDisk {
+	t.Helper()
 	testserver.NeedRoot(t)
 	mkfs := testserver.Need(t, "mkfs."+kind)
 	d := &LoopDisk{t: t, kind: kind, dir: t.TempDir()}
@@ -126,7 +132,7 @@ func NewLoopDisk(t *testing.T, kind string) *LoopDisk {
 	if err := os.WriteFile(d.image, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Truncate(d.image, LoopDiskBytes); err != nil {
+	if err := os.Truncate(d.image, sizeBytes); err != nil {
 		t.Fatal(err)
 	}
 	args := []string{"-q", d.image}
@@ -139,4 +145,19 @@ func NewLoopDisk(t *testing.T, kind string) *LoopDisk {
 	d.attach()
 	t.Cleanup(d.detach)
 	return d
+}
+
+// RemovedFiles returns the sizes of the removed files below dir that a process has open, by their former names. It opens
+// none of them.
+func RemovedFiles(pid int, dir string) map[string]int64 {
+	sizes := map[string]int64{}
+	descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
+	for _, fd := range descriptors {
+		target, _ := os.Readlink(fd)
+		name, removed := strings.CutSuffix(target, " (deleted)")
+		if info, err := os.Stat(fd); err == nil && removed && strings.HasPrefix(name, dir+"/") {
+			sizes[filepath.Base(name)] = info.Size()
+		}
+	}
+	return sizes
 }
