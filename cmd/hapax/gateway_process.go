@@ -148,7 +148,7 @@ func (p *gatewayProcess) serveWithOwnStore(ctx context.Context, dir string, stor
 	}
 	own, err := program.Embed(ctx, program.Config{
 		Dir: dir, UnixSocket: socket, MaxMemoryBytes: p.config.MaxStoreBytes, MaxClients: 500, MemoryLimit: p.memoryLimit,
-		Log: storeLog, LogFormat: strings.Replace(p.config.LogFormat, "text", "logfmt", 1),
+		Log: storeLog, LogFormat: strings.Replace(p.config.LogFormat, "text", "logfmt", 1), FreeFilesSlowly: p.config.FreeFilesSlowly,
 	})
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/clock"
 	"github.com/hapaxkv/hapax/internal/base/cpus"
+	"github.com/hapaxkv/hapax/internal/base/profiling"
 	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/command"
@@ -49,6 +50,11 @@ func (p *process) daemon() int {
 	if err != nil {
 		return p.giveUp(log, err)
 	}
+	stopProfiles, err := profiling.Serve(int(cfg.Int("profile-port")), func(message string) { log.notice("%s", message) })
+	if err != nil {
+		return p.giveUp(log, err)
+	}
+	defer stopProfiles()
 	if renames.Any() {
 		defer renames.Use()()
 	}

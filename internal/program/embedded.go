@@ -28,6 +28,8 @@ type Config struct {
 	MaxClients     int            // 0: the default of maxclients
 	MemoryLimit    memlimit.Limit // of the whole process, whose heap the server then bounds
 
+	FreeFilesSlowly bool
+
 	Log       io.Writer // gets only warnings
 	LogFormat string    // a value of log-format, or "" for its default
 }
@@ -43,6 +45,9 @@ func (c Config) directives() []string {
 	}
 	if c.MaxClients != 0 {
 		args = append(args, "--maxclients", strconv.Itoa(c.MaxClients))
+	}
+	if c.FreeFilesSlowly {
+		args = append(args, "--free-files-slowly", "yes")
 	}
 	if c.LogFormat != "" {
 		args = append(args, "--log-format", c.LogFormat)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/base/profiling"
 )
 
 // idleTimeout is longer than that of common load balancers, so that they close a connection first.
@@ -45,6 +46,8 @@ type server struct {
 	accepting  sync.WaitGroup
 	closed     time.Time // when the ports were closed
 	closeAdmin func()
+
+	stopProfiles func()
 }
 
 // ServeOn is Run on a port that is open already.
@@ -79,6 +82,7 @@ func (g *Gateway) Run(ctx context.Context, host Host) (err error) {
 		delay = g.current.Load().config.StopDelay
 	}
 	cancel()
+	s.stopProfiles() // the next gateway may need that port before this one has ended
 	s.leave(delay)
 	return errors.Join(err, s.shutDown())
 }
@@ -109,7 +113,9 @@ func (s *server) open(ctx context.Context) error {
 	if admin != nil {
 		s.closeAdmin = s.serveAdmin(admin)
 	}
-	return nil
+	var err error
+	s.stopProfiles, err = profiling.Serve(first.config.ProfilePort, func(message string) { s.log.Info(message) })
+	return err
 }
 
 // listen opens a port. If the port is in use and the gateway has an inbox, it waits, because such a gateway's

@@ -163,6 +163,7 @@ func monitoringGroup() *group {
 		rows: []directive{
 			number("metrics-port", "0", 0, 65535, "HTTP port with metrics for Prometheus and health checks. 0: none.").immutable(),
 			str("metrics-bind", "127.0.0.1", "Address of this port. `*` is every address. The port has no password, so let only your own network reach it.").immutable(),
+			number("profile-port", "0", 0, 65535, "HTTP port on 127.0.0.1 with [Go's profiles and execution traces](../CONTRIBUTING.md#reporting-a-bug). It has no password. 0: none.").immutable(),
 			number("slowlog-log-slower-than", "10000", -1, maxInt64, "Commands that take at least this many microseconds appear in `SLOWLOG`. 0: all commands, which makes each of them slower. -1: none."),
 			number("slowlog-max-len", "128", 0, maxInt64, "How many commands `SLOWLOG` keeps. Each takes up to 5 KB."),
 			number("latency-monitor-threshold", "0", 0, maxInt64, "Commands and syncs that take at least this many milliseconds appear in `LATENCY`. 0: none."),

@@ -6,15 +6,14 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/hapaxkv/hapax/internal/base/connlimit"
 	"github.com/hapaxkv/hapax/internal/command"
 )
 
@@ -66,7 +65,7 @@ func NewServer(s Source, expiring func() *x509.Certificate) *http.Server {
 		_, _ = io.WriteString(w, "leader\n")
 	})
 	return &http.Server{
-		Handler: pages, ConnState: limitConnections(),
+		Handler: pages, ConnState: connlimit.AtMost(connections),
 		ReadTimeout: requestTimeout, WriteTimeout: requestTimeout, MaxHeaderBytes: headerBytes,
 	}
 }
@@ -78,19 +77,5 @@ func readiness(problem func() error) http.HandlerFunc {
 			return
 		}
 		_, _ = io.WriteString(w, "ready\n")
-	}
-}
-
-func limitConnections() func(net.Conn, http.ConnState) {
-	var open atomic.Int64
-	return func(c net.Conn, state http.ConnState) {
-		switch state {
-		case http.StateNew:
-			if open.Add(1) > connections {
-				c.Close()
-			}
-		case http.StateClosed:
-			open.Add(-1)
-		}
 	}
 }

@@ -29,6 +29,8 @@ var drivers = map[string][]string{
 	"internal/app/store/postgres": {"internal/app/store/postgres", "internal/app/store/open"},
 }
 
+const profiling = "internal/base/profiling"
+
 func isServer(dir string) bool {
 	return within(dir, "internal", "cmd/server") && !within(dir, "internal/app", "internal/clientkit")
 }
@@ -115,6 +117,8 @@ func refuseImport(lists map[string]layers, from, target string) string {
 		}
 	}
 	switch {
+	case to == "net/http/pprof" && from != profiling, to == profiling && from != "internal/program" && from != "internal/app/gateway":
+		return "only our binaries may link net/http/pprof, through " + profiling + ": it adds pages to http.DefaultServeMux"
 	case ours:
 		return refuseOurs(lists, from, to)
 	case isServer(from) && strings.Contains(to, ".") && !within(to, serverLibraries...):
@@ -155,7 +159,7 @@ func TestImportsBroken(t *testing.T) {
 		for _, folder := range strings.Fields("base acl wal shard command app/inbox/log app/store") {
 			files["internal/"+folder+"/doc.go"] = "package p"
 		}
-		if !strings.Contains(target, ".") {
+		if within(target, "internal") {
 			target = modulePath + "/" + target
 		}
 		files[dir+"/a.go"] = "package p\nimport _ \"" + target + "\""
@@ -183,6 +187,8 @@ func TestImportsBroken(t *testing.T) {
 		sample("internal/wal", "example.com/json", ":2: example.com/json is not among"),
 		sample("internal/app/store", "github.com/jackc/pgx/v5", ":2: a driver"),
 		sample("internal/app/inbox/log", "internal/app/store/postgres/inbox", ":2: a driver"),
+		sample("httpidem", "net/http/pprof", ":2: only our binaries"),
+		sample("internal/base/clock", profiling, ":2: only our binaries"),
 		sample("internal/gossip", "internal/base", ": give this folder a layer"),
 		{"a folder is gone", map[string]string{architecture: "```layers\ninternal/ base\n```"}, []string{architecture + ": the layers have"}},
 	})

@@ -35,7 +35,7 @@ var examples = map[string]string{
 	"trust-forwarded": "true", "upgrade-marks": "false", "store-id": "K7Q2M4XWZ3TB6RJ5AFYDHNCE2L", "confirm-change": "[change-1f0c9a7e]",
 	"log-format": "json", "max-headers": "64KB", "max-connections": "2000",
 	"max-requests": "2000", "max-operations": "200", "max-buffer-memory": "64MB", "max-store-memory": "4GB", "client-timeout": "30s",
-	"stop-delay": "10s", "stop-timeout": "1m",
+	"stop-delay": "10s", "stop-timeout": "1m", "profile-port": "6060", "free-files-slowly": "true",
 
 	"upstream": "http://127.0.0.1:3000", "upstream-ca": "ca.pem; upstream: https://a", "upstream-cert": "cert.pem; " + withMTLS,
 	"upstream-key": "key.pem; " + withMTLS, "upstream-probe": "false", "upstream-receipt": "false", "rewrite-host": "true", "host": "api.example.com",
@@ -135,7 +135,7 @@ func TestTheReference(t *testing.T) {
 
 // atAReload asks the code that decides it.
 func atAReload(name string) string {
-	changed := &Gateway{Listen: "a", Admin: "a", StoreID: "a", LogFormat: "a", MaxHeaderBytes: 1, ClientTimeout: 1}
+	changed := &Gateway{Listen: "a", Admin: "a", StoreID: "a", LogFormat: "a", MaxHeaderBytes: 1, ClientTimeout: 1, ProfilePort: 1, FreeFilesSlowly: true}
 	changed.keepFixed(&Gateway{})
 	withFields := &Route{KeyFrom: webhook.Source{{}}, CompareExcept: []webhook.Field{{}}}
 	switch {

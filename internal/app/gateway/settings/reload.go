@@ -27,6 +27,8 @@ func (g *Gateway) CloseIdleConnections() { g.callers.CloseIdleConnections() }
 func (g *Gateway) keepFixed(running *Gateway) {
 	keep(g, "listen", &g.Listen, running.Listen)
 	keep(g, "admin", &g.Admin, running.Admin)
+	keep(g, "profile-port", &g.ProfilePort, running.ProfilePort)
+	keep(g, "free-files-slowly", &g.FreeFilesSlowly, running.FreeFilesSlowly)
 	keep(g, "store-id", &g.StoreID, running.StoreID)
 	keep(g, "log-format", &g.LogFormat, running.LogFormat)
 	keep(g, "max-headers", &g.MaxHeaderBytes, running.MaxHeaderBytes)

@@ -25,6 +25,9 @@ type Gateway struct {
 	StoreID        string   // empty for any store
 	Confirmed      []string // codes of changes
 
+	ProfilePort     int // 0 for none
+	FreeFilesSlowly bool
+
 	MaxHeaderBytes, MaxStoreBytes, MaxBufferBytes int
 	MaxConnections, MaxRequests, MaxOperations    int
 	ClientTimeout, StopDelay, StopTimeout         time.Duration

@@ -195,3 +195,10 @@ func FuzzPath(f *testing.F) {
 		}
 	})
 }
+
+func TestProfilePortTakesOnlyAPort(t *testing.T) {
+	for _, wrong := range []string{"65536", "-1", "0.0.0.0:6060"} {
+		_, err := read(t, "profile-port: "+wrong+"\n"+routes("pass: true"))
+		require.ErrorContains(t, err, "a port from 1 to 65535", wrong)
+	}
+}

@@ -56,6 +56,7 @@ func (g *Gateway) topics() []Topic {
 		{"The gateway", []Setting{
 			{"listen", "127.0.0.1:8080", "`ADDRESS` on which the gateway accepts requests", address(&g.Listen), 0},
 			{"admin", "", "`ADDRESS` for /metrics, /healthz and /readyz", address(&g.Admin), 0},
+			{"profile-port", "", "`PORT` on 127.0.0.1 that serves Go's profiles and execution traces, without a password", optionalPort(&g.ProfilePort), 0},
 			{"tls-cert", "", "`FILE` with the TLS certificate that clients get", text(&g.certFile), 0},
 			{"tls-key", "", "`FILE` with the private key of tls-cert", text(&g.keyFile), 0},
 			{"trust-forwarded", "", "keep the X-Forwarded headers of a proxy in front", boolean(&g.TrustForwarded), 0},
@@ -71,6 +72,7 @@ func (g *Gateway) topics() []Topic {
 			{"max-operations", "1000", "maximum `NUMBER` of concurrent protected requests", count(&g.MaxOperations), 0},
 			{"max-buffer-memory", "256MB", "maximum `SIZE` of the memory for the bodies and responses of protected requests. The default is lower in a small container", size(&g.MaxBufferBytes, 1<<40), 0},
 			{"max-store-memory", "1GB", "maximum `SIZE` of the records in the embedded store. The default is lower in a small container", size(&g.MaxStoreBytes, 1<<50), 0},
+			{"free-files-slowly", "", "free the disk space of the embedded store's deleted files in small steps, so that commits do not stall", boolean(&g.FreeFilesSlowly), 0},
 			{"client-timeout", "10s", "`TIME` that the gateway waits for a slow client", duration(&g.ClientTimeout, day), 0},
 			{"stop-delay", "", "`TIME` for which the gateway keeps serving after SIGTERM, while /readyz fails (default 5s with --store and admin, otherwise 0s)", delay(&g.StopDelay), 0},
 			{"stop-timeout", "18s", "`TIME` that a shutdown then waits for running requests", duration(&g.StopTimeout, day), 0},

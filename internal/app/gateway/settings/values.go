@@ -119,6 +119,13 @@ func count(field *int) value {
 	})
 }
 
+func optionalPort(field *int) value {
+	return one(field, func(s string) (int, error) {
+		n, err := strconv.ParseUint(s, 10, 16)
+		return int(n), must(err == nil, "a port from 1 to 65535, or 0 for none")
+	})
+}
+
 var sizeShifts = map[string]int{"": 0, "B": 0, "KB": 10, "KIB": 10, "MB": 20, "MIB": 20, "GB": 30, "GIB": 30}
 
 func size(field *int, maxBytes int64) value {
