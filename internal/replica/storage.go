@@ -275,6 +275,7 @@ func (s *storage) release(p Point) error {
 		runs = append(runs, s.runs[s.runOf(p.Index+1)+1:]...)
 	}
 	s.runs, s.base = runs, p
+	s.disk.close() // its segment may be removed now, and would keep its data and its space while it is open
 	n := 0
 	for ; n < len(s.recent) && s.recent[n].index <= p.Index; n++ {
 		s.recentBytes -= s.recent[n].bytes()

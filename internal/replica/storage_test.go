@@ -30,3 +30,12 @@ func TestEntriesStayInMemoryOnlyWhileTheyAreNeeded(t *testing.T) {
 	require.EqualValues(t, 21-perRun, oldest(22), "the run before that of the entry stays")
 	require.EqualValues(t, entries-10, oldest(entries), "the last committed one stays")
 }
+
+// An open segment would keep its disk space and its data after a purge has removed it.
+func TestASnapshotEndsTheReadingOfOldSegments(t *testing.T) {
+	s := &newGroup(t).storage
+	require.NoError(t, s.add([]*pb.Entry{{Index: new(uint64(1))}}, 1))
+	s.disk.log = wal.Follow(nil, "", 1)
+	require.NoError(t, s.release(Point{Index: 1}))
+	require.True(t, s.disk.log == nil)
+}
