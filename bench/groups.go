@@ -24,6 +24,8 @@ const (
 	groupSizes       = "Record sizes"
 	groupLarge       = "Large store"
 	groupSearch      = "Search"
+	groupReplaced    = "Replaced files"
+	groupContainer   = "Container"
 )
 
 // group is rows with the same settings. It has loads, which all servers get in turns, or measurements
@@ -129,6 +131,12 @@ func allGroups(o options) []group {
 			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, appendfsync always, default rules for rewriting the log. "+
 				"pause: the longest wait of another client. written: to files, since the start. The start finds the files in the page cache",
 				wholeBatches(o.keys), responseBytes)},
+		{name: groupContainer, contests: containerRows(o), asked: true,
+			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, no pipeline, appendfsync always, default rules for rewriting the log. "+
+				"pause: the maximum latency of another client", o.containerOperations(), responseBytes)},
+		{name: groupReplaced, contests: replacedRows(o), asked: true,
+			note: fmt.Sprintf("%d operations a second during %d checkpoints of %d MB and, on Hapax, a backup. pause: the maximum latency of an operation. "+
+				"checkpoint_pause: the same before the backup", ordinaryPerSecond, measuredCheckpoints, o.checkpointMB)},
 		{name: groupReplays, contests: replayRows(), asked: true,
 			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients. Result files are in the page cache. A server is frozen between its turns",
 				3*wholeBatches(o.keys), responseBytes)},

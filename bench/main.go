@@ -1,7 +1,7 @@
 // Command bench compares Hapax with redis-server and valkey-server, if they are on the PATH, or
 // with another build of Hapax. All servers get the same load on the same machine, in turns. The
-// tables show the median and the range of several repetitions. On another machine, expect
-// similar ratios, but other absolute figures.
+// tables show the median and the range of several repetitions. The figures and their
+// ratios depend on the machine.
 //
 //	make bench                       the rows of README.md and docs/performance.md
 //	make bench GROUP=Gateway         one group of them; the pages keep the others
@@ -30,6 +30,8 @@ type options struct {
 	records int     // in the large store
 	again   string  // of the page's groups, only those whose name contains this
 	page    string  // the root of the tree whose page gets the figures, or ""
+
+	checkpointMB int // of the store whose files are replaced
 }
 
 // hotKeys is how many keys a load chooses from.
@@ -51,7 +53,7 @@ func main() {
 }
 
 func command() error {
-	o := options{reps: 3, runs: 3, seconds: 0.5, keys: 1_000_000, records: 50_000_000}
+	o := options{reps: 3, runs: 3, seconds: 0.5, keys: 1_000_000, records: 50_000_000, checkpointMB: 1024}
 	flag.StringVar(&o.hapax, "hapax", "bin/hapax-server", "the server to measure")
 	flag.StringVar(&o.before, "before", "", "compare with this other build of Hapax, and not with Redis and Valkey")
 	flag.StringVar(&o.only, "only", "", "run the rows whose group or name contains this, and not those of the page")
@@ -62,10 +64,11 @@ func command() error {
 	flag.Float64Var(&o.seconds, "seconds", o.seconds, "seconds of a repetition")
 	flag.IntVar(&o.keys, "keys", o.keys, "operations of a lasting load, and keys of the rows about memory")
 	flag.IntVar(&o.records, "records", o.records, "records of the large store. It is also measured at a tenth of them")
+	flag.IntVar(&o.checkpointMB, "checkpoint-mb", o.checkpointMB, "size of a checkpoint in the group "+groupReplaced)
 	page := flag.String("page", "", "the root of the tree: after a run beside Redis and Valkey, rewrite "+pageFile+" and "+resultFile+" there")
 	flag.Parse()
-	if o.reps < 1 || o.runs < 1 || o.seconds <= 0 || o.keys < 1 || o.records < 10 {
-		return errors.New("-reps, -runs, -seconds and -keys must be greater than 0, and -records at least 10")
+	if o.reps < 1 || o.runs < 1 || o.seconds <= 0 || o.keys < 1 || o.checkpointMB < 1 || o.records < 10 {
+		return errors.New("-reps, -runs, -seconds, -keys and -checkpoint-mb must be greater than 0, and -records at least 10")
 	}
 	leftovers.onInterrupt()
 	r, err := newRun(o, os.Stdout, os.Stderr)

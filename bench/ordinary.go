@@ -74,10 +74,8 @@ func (p *process) payAtRandomTimes(duration time.Duration) (figures, error) {
 
 // payAtRandomTimesUntil ends early when done, which may be nil, returns true.
 func (p *process) payAtRandomTimesUntil(duration time.Duration, done func() bool) (figures, error) {
-	source, batch := p.replicatedPayments(1)
-	operations := max(int(duration.Seconds()*ordinaryPerSecond), 1)
-	plan := load.OpenPlan{Clients: 50, Operations: operations, PerSecond: ordinaryPerSecond, RequestsEach: 2 * batch, Pipeline: batch, New: source, Done: done}
-	plan.Addr, plan.TLS = p.forClients()
+	plan := p.ordinaryPlan(max(int(duration.Seconds()*ordinaryPerSecond), 1))
+	plan.Done = done
 	var result load.Result
 	ownMicro, othersMicro, err := p.cpuFrom(func(begin func()) (err error) {
 		plan.Begin = begin
@@ -87,7 +85,7 @@ func (p *process) payAtRandomTimesUntil(duration time.Duration, done func() bool
 	if err != nil {
 		return nil, err
 	}
-	operations = int(result.Requests)
+	operations := int(result.Requests)
 	f := figures{metricP50: result.Milli(0.5), metricP99: result.Milli(0.99)}
 	if len(p.others) == 0 {
 		f[metricCPU] = ownMicro / float64(operations)
@@ -95,6 +93,13 @@ func (p *process) payAtRandomTimesUntil(duration time.Duration, done func() bool
 		f[metricLeaderCPU], f[metricFollowerCPU] = ownMicro/float64(operations), othersMicro/float64(operations*len(p.others))
 	}
 	return f, nil
+}
+
+func (p *process) ordinaryPlan(operations int) load.OpenPlan {
+	source, batch := p.replicatedPayments(1)
+	plan := load.OpenPlan{Clients: 50, Operations: operations, PerSecond: ordinaryPerSecond, RequestsEach: 2 * batch, Pipeline: batch, New: source}
+	plan.Addr, plan.TLS = p.forClients()
+	return plan
 }
 
 // idleFor has the CPU of each second as metricCPU.

@@ -38,6 +38,7 @@ var (
 
 	pauseColumn    = column{metricPause, "maximum latency, ms"}
 	p99RangeColumn = column{metricP99, "range of p99, ms"}
+	p99RatioColumn = column{metricP99, "p99 of an operation, ms"} // has a ratio
 )
 
 // ratioWords name the metrics that have a ratio in any column.
@@ -78,6 +79,16 @@ var pageTables = []pageTable{
 		{groupLasting, "IDEM P16", "`IDEM`, pipelined"},
 		{groupLasting, "hold P16", "hold mode, pipelined"},
 		{groupLasting, "IDEM P16, twice as many more", "`IDEM`, pipelined, on to three million"},
+	}},
+	{"container", []column{rateColumn, cpuColumn, p99Column, pauseColumn}, []pageRow{
+		{groupContainer, rowWithURing, "hold mode"},
+		{groupContainer, rowWithoutURing, "hold mode without io_uring"},
+	}},
+	{"replaced", []column{pauseColumn, {metricCheckpointPause, "maximum before the backup, ms"}, p99RatioColumn, {metricElections, "elections"}}, []pageRow{
+		{groupReplaced, rowOneNode, "one node"},
+		{groupReplaced, rowOneNode + freeingSlowly, "one node, `free-files-slowly`"},
+		{groupReplaced, rowThreeNodes, "three nodes"},
+		{groupReplaced, rowThreeNodes + freeingSlowly, "three nodes, `free-files-slowly`"},
 	}},
 	{"replays", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
 		{groupReplays, "recent", "recent results"},
@@ -200,7 +211,7 @@ func (g *Group) threaded() (names []string) {
 func (t pageTable) ratios(r *Report) (all []column) {
 	compared := slices.ContainsFunc(t.rows, func(w pageRow) bool { g := r.find(w); return slices.Contains(g.servers(), reference) })
 	for i, c := range t.columns {
-		if compared && (i == 0 || ratioWords[c.metric] != "" || c == p99RangeColumn) {
+		if compared && (i == 0 || ratioWords[c.metric] != "" || c == p99RangeColumn || c == p99RatioColumn) {
 			all = append(all, c)
 		}
 	}

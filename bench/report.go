@@ -98,6 +98,9 @@ const (
 	metricGCShare     = "gc_share" // the garbage collector's part of the CPU
 	metricDisk        = "disk"     // size of all files
 	metricWritten     = "written"  // bytes of keys and values
+
+	metricCheckpointPause = "checkpoint_pause" // the longest latency during checkpoints
+	metricElections       = "elections"        // growth of the cluster's term
 )
 
 // metrics are the columns of a table, in this order.
@@ -111,6 +114,8 @@ var metrics = []struct{ name, unit string }{
 	{metricP999, "ms"},
 	{metricMax, "ms"},
 	{metricPause, "ms"},
+	{metricCheckpointPause, "ms"},
+	{metricElections, ""},
 	{metricKept, ""},
 	{metricBeyondSyncs, "ms"},
 	{metricQuietRate, "/s"},

@@ -44,7 +44,7 @@ func (g *Group) table() string {
 				cells = append(cells, g.medians(row, m.name, m.unit))
 			}
 		}
-		for _, m := range []string{metricCPU, metricRate, metricP99, metricSeconds, metricBytes} {
+		for _, m := range []string{metricCPU, metricRate, metricP99, metricPause, metricSeconds, metricBytes} {
 			if against != "" && g.has(m) {
 				head = append(head, m+" × "+strings.Replace(against, reference, "Redis", 1))
 				cells = append(cells, ratioCell(g.ratio(row, against, m)))

@@ -69,6 +69,8 @@ type Result struct {
 	Requests int64 // replies that came
 	Seconds  float64
 	Latency  *hdrhistogram.Histogram // nanoseconds from sending the batch to reading the reply
+
+	UnansweredSince time.Time // only from RunOpen: the planned time of the oldest operation that has not ended
 }
 
 // Latencies are kept from 100 ns to two minutes, to three digits.
@@ -80,6 +82,17 @@ const (
 func (r *Result) count(replies int, nano int64) {
 	r.Requests += int64(replies)
 	r.Latency.RecordValues(min(max(nano, leastNano), mostNano), int64(replies))
+}
+
+// Add counts the requests of another run too.
+func (r *Result) Add(other Result) {
+	r.Requests += other.Requests
+	r.Seconds += other.Seconds
+	if r.Latency == nil {
+		r.Latency = other.Latency
+	} else if other.Latency != nil {
+		r.Latency.Merge(other.Latency)
+	}
 }
 
 // Rate is requests a second.
@@ -117,6 +130,7 @@ type OpenPlan struct {
 	Clients      int         // connections. Each runs one operation at a time
 	Operations   int
 	Done         func() bool // ends the run before all Operations, but after the first; may be nil
+	Since        time.Time   // planned time of the first operation, to continue a run that has failed; zero: now
 	PerSecond    float64
 	RequestsEach int // of one operation. Each batch of them waits for the replies to the batch before
 	Pipeline     int // requests of a batch; 0: one

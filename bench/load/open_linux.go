@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -48,11 +49,25 @@ func runOpen(p *OpenPlan) (result Result, err error) {
 		p.Begin()
 	}
 	l.began = time.Now()
+	if !p.Since.IsZero() {
+		l.nextNano = int64(p.Since.Sub(l.began))
+	}
 	for err == nil && !l.ended() {
 		err = l.round()
 	}
 	l.stop(l.nowNano())
+	l.results[0].UnansweredSince = l.unansweredSince()
 	return l.results[0], err
+}
+
+func (l *openLoop) unansweredSince() time.Time {
+	oldestNano := l.nextNano
+	for i, op := range l.running {
+		if !slices.Contains(l.free, i) {
+			oldestNano = min(oldestNano, op.plannedNano)
+		}
+	}
+	return l.began.Add(time.Duration(oldestNano))
 }
 
 func (l *openLoop) ended() bool {
