@@ -34,7 +34,8 @@ you must say --owner-is-dead.
 
 const createHelp = `After a restore, --create also completes an operation that has no record, or a released one. Name
 it by its Hapax-Operation-Id, or by its record's whole key, such as hapax:refund-7. If the gateway has
-its own prefix, add --prefix. A mistyped name blocks nothing, and neither does an Idempotency-Key.
+its own prefix, add --prefix. Check each id. If you mistype it, or give the client's Idempotency-Key,
+Hapax does not recognise the retry, and the customer can be charged again.
 For 30 days, a retry gets your response, or else not-replayable. In strict mode it gets an error,
 such as 503. An operation that is done stays as it is. The store must be Hapax.`
 
