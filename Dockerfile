@@ -9,22 +9,32 @@ RUN go mod download
 
 FROM modules AS build-payments
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -o /payments ./examples/httpapi
+RUN CGO_ENABLED=0 go build -trimpath -o /payments ./examples/httpapi && sh tools/licenses.sh ./examples/httpapi >/LICENSE
 
 FROM scratch AS payments
-COPY --from=build-payments /payments /payments
+COPY --from=build-payments /payments /LICENSE /
 USER 65532:65532
 EXPOSE 8080
 ENTRYPOINT ["/payments"]
 
 FROM modules AS build
 COPY . .
-ARG VERSION
+ARG VERSION=""
 RUN sh tools/image-files.sh /image "$VERSION"
 
 FROM scratch AS programs
 COPY --from=build /image/programs/ /
 COPY --from=build --chown=65532:65532 /image/volumes/ /
+
+ARG VERSION=""
+ARG REVISION=""
+ARG SOURCE_URL=https://github.com/hapaxkv/hapax
+LABEL org.opencontainers.image.title="Hapax" \
+      org.opencontainers.image.description="Makes a retried payment, webhook or queue message take effect once" \
+      org.opencontainers.image.licenses="BSD-3-Clause" \
+      org.opencontainers.image.source="$SOURCE_URL" \
+      org.opencontainers.image.version="$VERSION" \
+      org.opencontainers.image.revision="$REVISION"
 
 # Inside a container only what is published reaches the server, so it listens on
 # every address and protected mode is off, as in the official Redis image. Set
@@ -44,9 +54,10 @@ STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s CMD ["/hapax-server", "--healthcheck"]
 ENTRYPOINT ["/hapax-server"]
 
-FROM docker.io/rclone/rclone:1 AS rclone
+FROM docker.io/rclone/rclone:1.76.0 AS rclone
 
-# For hapax-server backup --mirror.
+# For hapax-server backup --mirror. No release has this image. Before you distribute it, add the licenses of rclone and
+# of the certificates, because /LICENSE covers only our programs.
 FROM programs AS backup
 COPY --from=rclone /usr/local/bin/rclone /usr/local/bin/rclone
 COPY --from=rclone /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt

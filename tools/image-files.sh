@@ -11,6 +11,7 @@ go build -trimpath -buildvcs=false -ldflags "$flags" -o "$out/programs/hapax-ser
 go build -trimpath -buildvcs=false -ldflags "$flags" -o "$bin/hapax" ./cmd/hapax
 ln -s ../../../hapax-server "$bin/hapax-server"
 ln -s ../../../hapax-server "$bin/redis-cli"
+sh tools/licenses.sh ./cmd/server ./cmd/hapax >"$out/programs/LICENSE"
 
 # A new volume takes its mode from the image, so any user id can write to it. COPY keeps the mode of a directory only if
 # it copies the parent, and Docker ignores --chmod=777 for the destination itself.

@@ -8,8 +8,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 version=${1:-$(tools/version.sh)}
 image=${IMAGE:-hapax:$version}
-tags=(--tag "$image")
-[ -n "${IMAGE:-}" ] || tags+=(--tag hapax:latest)
+flags=(--build-arg "VERSION=$version" --tag "$image")
+[ -n "${IMAGE:-}" ] || flags+=(--tag hapax:latest)
 
 # What the Dockerfile's build stage would have made.
 stage=bin/image
@@ -17,11 +17,11 @@ rm -rf "$stage"
 tools/image-files.sh "$stage/image" "$version"
 
 if [ "${BUILDER:-}" != buildah ] && docker version >/dev/null 2>&1 && docker buildx version >/dev/null 2>&1; then
-	docker buildx build --load --build-context "build=$stage" "${tags[@]}" "${@:2}" .
+	docker buildx build --load --build-context "build=$stage" "${flags[@]}" "${@:2}" .
 elif command -v buildah >/dev/null; then
 	# The docker format keeps HEALTHCHECK, which the OCI one has no place for.
 	buildah --storage-driver "${STORAGE_DRIVER:-vfs}" build --isolation chroot --format docker \
-		--timestamp "${SOURCE_DATE_EPOCH:-$(date +%s)}" --build-context "build=$stage" "${tags[@]}" "${@:2}" .
+		--timestamp "${SOURCE_DATE_EPOCH:-$(date +%s)}" --build-context "build=$stage" "${flags[@]}" "${@:2}" .
 else
 	echo "neither a docker daemon with buildx nor buildah is here" >&2
 	exit 1

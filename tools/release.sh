@@ -2,6 +2,7 @@
 # Builds a release in bin/release: an archive for each system, a Debian package and an image for each Linux, the Helm
 # chart, the client libraries, an SBOM, and the checksums of all.
 #   tools/release.sh VERSION linux/amd64 darwin/arm64 …
+# SOURCE_URL names the repository in the labels of the images.
 # The same commit and the same versions of the tools give the same bytes, except in the SBOM. Needs GNU tar.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -16,19 +17,7 @@ trap 'rm -rf "$stage"' EXIT
 rm -rf "$out"
 mkdir -p "$out"
 
-# licenses prints ours, and those of the libraries in the programs.
-licenses() {
-	cat LICENSE
-	GOOS=linux go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Dir}}{{end}}{{end}}' ./cmd/server ./cmd/hapax | sort -u |
-		while read -r module dir; do
-			printf '\n\n%s\n\n' "=== $module"
-			cat "$dir"/LICENSE*
-			[ ! -e "$dir/NOTICE" ] || cat "$dir/NOTICE"
-		done
-	printf '\n\n%s\n\n' "=== Go"
-	cat "$(go env GOROOT)/LICENSE"
-}
-licenses >"$stage/LICENSE"
+tools/licenses.sh ./cmd/server ./cmd/hapax >"$stage/LICENSE"
 
 # A program for another system cannot run here, and the completions are the same for all.
 CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$stage/completer" ./cmd/hapax
@@ -67,7 +56,8 @@ debian() {
 # The file is not compressed, because Podman 4.3 failed to load it after gzip.
 image() {
 	GOARCH=$1 BUILDER=buildah IMAGE=docker-archive:$out/hapax-image-$version-$1.tar:hapax:$version \
-		tools/image.sh "$version" --platform "linux/$1" --build-arg "VERSION=$version" --pull-never --quiet
+		tools/image.sh "$version" --platform "linux/$1" --pull-never --quiet \
+		--build-arg "REVISION=$(git rev-parse HEAD)" ${SOURCE_URL:+--build-arg "SOURCE_URL=$SOURCE_URL"}
 }
 
 # archive DIRECTORY FILE packs a directory.
@@ -102,6 +92,7 @@ SYFT_CHECK_FOR_APP_UPDATE=false syft scan "dir:$stage/programs" --quiet --source
 chart_version=${version#v}
 [[ $chart_version =~ ^[0-9]+\.[0-9]+\.[0-9]+ ]] || chart_version=0.0.0+$version
 cp -r deploy/helm/hapax "$stage"
+cp LICENSE "$stage/hapax"
 sed -i "/^#/d; s/^version:.*/version: $chart_version/; s/^appVersion:.*/appVersion: \"$version\"/" "$stage/hapax/Chart.yaml"
 archive "$stage/hapax" "hapax-chart-$chart_version.tgz"
 
