@@ -328,7 +328,7 @@ bench-compare: ## Go benchmarks of the working tree against REF: make bench-comp
 
 # ---- Releasing
 
-.PHONY: manifests image image-try release-deps release check-tag publish
+.PHONY: manifests image image-try release-deps release check-tag push publish
 
 pictures: ## every page of the console in bin/pictures, and the picture of the README; needs Chromium
 	@mkdir -p bin/pictures
@@ -355,6 +355,9 @@ release: ## in bin/release: archives for SYSTEMS, Debian packages, images, the H
 
 check-tag: ## refuse a TAG that is not the version of this tree
 	@tools/check-tag.sh "$$TAG"
+
+push: ## push the images and the chart of bin/release to a REGISTRY, such as ghcr.io/OWNER; the tag's workflow calls it
+	@tools/push.sh "$$REGISTRY" $(VERSION)
 
 publish: check-tag ## attach bin/release and the file PROVENANCE to a new release of TAG on GitHub; the tag's workflow calls it
 	tools/publish.sh "$$TAG" "$$PROVENANCE"

@@ -33,8 +33,8 @@ groups_of() {
 	test-rust) echo rust ;;
 	test-arm64 | test-architectures) echo qemu ;;
 	release) echo node java python rust release ;;
-	test-artefacts) echo node java python rust release qemu ;;
-	test-release) echo "$programs" others runtimes rabbitmq kubernetes dotnet rust release qemu ;;
+	test-artefacts) echo node java python rust release qemu artefacts ;;
+	test-release) echo "$programs" others runtimes rabbitmq kubernetes dotnet rust release qemu artefacts ;;
 	*)
 		echo "tools/test-deps.sh: the Makefile has no test or linter \"$1\". make help lists them" >&2
 		return 2
@@ -149,6 +149,8 @@ need_release() {
 	conda syft=1.44 syft                              # for the SBOM
 	conda kubernetes-helm helm
 }
+
+need_artefacts() { has docker-registry unzip || debian+=(docker-registry unzip); }
 
 install_from_debian() {
 	if ! has apt-get; then

@@ -29,6 +29,10 @@ jobs:
     needs: tag
     uses: ./.github/workflows/nightly.yml
 
+  container:
+    needs: tag
+    uses: ./.github/workflows/container.yml
+
   build:
     needs: tag
     runs-on: ubuntu-24.04
@@ -48,6 +52,8 @@ jobs:
         with:
           init-shell: none
       - run: make release-deps release test-artefacts # of the very files that are published
+        env:
+          SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: release
@@ -57,11 +63,12 @@ jobs:
 
   # A job of its own, so that no build tool or dependency runs with these permissions.
   publish:
-    needs: [ci, nightly, build]
+    needs: [ci, nightly, container, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
       contents: write # to create the release
+      packages: write # to push the image and the chart
       id-token: write # to sign the provenance
       attestations: write # to store it
     steps:
@@ -72,6 +79,26 @@ jobs:
         with:
           name: release
           path: bin/release
+      - run: echo "$TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
+        env:
+          TOKEN: ${{ github.token }}
+      # The push comes before the release, because only the push can be repeated if a later step fails.
+      - run: make --silent push >>"$GITHUB_OUTPUT"
+        id: push
+        env:
+          REGISTRY: ghcr.io/${{ github.repository_owner }}
+      - uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
+        with:
+          subject-name: ${{ steps.push.outputs.image }}
+          subject-digest: ${{ steps.push.outputs.image-digest }}
+          push-to-registry: true
+          create-storage-record: false # it would need one more permission
+      - uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
+        with:
+          subject-name: ${{ steps.push.outputs.chart }}
+          subject-digest: ${{ steps.push.outputs.chart-digest }}
+          push-to-registry: true
+          create-storage-record: false # it would need one more permission
       - uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
         id: provenance
         with:

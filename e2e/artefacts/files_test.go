@@ -6,7 +6,6 @@ import (
 	"debug/buildinfo"
 	"encoding/json"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
@@ -61,6 +60,5 @@ func buildOf(t *testing.T, program string) (info *buildinfo.BuildInfo, settings 
 
 func TestHelmChart(t *testing.T) {
 	t.Parallel()
-	version := strings.TrimSuffix(strings.TrimPrefix(filepath.Base(released(t, "*.spdx.json")[0]), "hapax-"), ".spdx.json")
-	harness.WantText(t, "the chart", harness.OutputOf(t, nil, "helm", "template", released(t, "hapax-chart-*")[0]), "hapax:"+version)
+	harness.WantText(t, "the chart", harness.OutputOf(t, nil, "helm", "template", released(t, "hapax-chart-*")[0]), "hapax:"+releasedVersion(t))
 }

@@ -38,6 +38,11 @@ func TestWheel(t *testing.T) {
 	project := newProject(t, "pay.py", "*.whl")
 	shell(t, project, "python3 -m venv venv\n. venv/bin/activate\n"+manual(t, "Python")[0], "PIP_DISABLE_PIP_VERSION_CHECK=1")
 	payTwice(t, project, "venv/bin/python -I pay.py")
+
+	// The manual's line for a requirements file must not need PyPI, where hapax is another project.
+	version := strings.Split(filepath.Base(released(t, "*.whl")[0]), "-")[1]
+	harness.WriteText(t, project+"/requirements.txt", harness.GuideBlock(t, "operating/install.md", "text", 0, "VERSION", version))
+	shell(t, project, "venv/bin/pip uninstall --yes hapax; venv/bin/pip install --no-index -r requirements.txt; venv/bin/pip show hapax")
 }
 
 func TestNpmArchive(t *testing.T) {

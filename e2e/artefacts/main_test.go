@@ -30,6 +30,10 @@ func released(t *testing.T, pattern string) []string {
 	return harness.FilesIn(t, dir, pattern)
 }
 
+func releasedVersion(t *testing.T) string {
+	return strings.TrimSuffix(strings.TrimPrefix(filepath.Base(released(t, "*.spdx.json")[0]), "hapax-"), ".spdx.json")
+}
+
 // download copies files of the release into dir, and returns dir.
 func download(t *testing.T, dir string, patterns ...string) string {
 	t.Helper()

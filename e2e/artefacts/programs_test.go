@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -110,33 +109,4 @@ func TestDebianPackage(t *testing.T) {
 	harness.WantEqual(t, "/etc/hapax/hapax.conf\n/var/lib/hapax/MANIFEST", root.run(leftovers))
 	root.run("apt purge --yes hapax")
 	harness.WantEqual(t, "", root.run(leftovers))
-}
-
-// No container engine is needed: the image's entry point runs in a chroot, as the image's user.
-func TestImages(t *testing.T) {
-	t.Parallel()
-	testserver.NeedRoot(t)
-	buildah := func(storage string, args ...string) string {
-		flags := []string{testserver.Need(t, "buildah"), "--storage-driver", "vfs", "--root", storage + "/root", "--runroot", storage + "/run"}
-		return harness.OutputOf(t, nil, append(flags, args...)...)
-	}
-	released(t, "hapax-image-*-"+runtime.GOARCH+".tar")
-	for _, file := range released(t, "hapax-image-*") {
-		storage := t.TempDir()
-		container := buildah(storage, "from", "--quiet", "docker-archive:"+file)
-		root := buildah(storage, "mount", container)
-		inspect := func(field string) string {
-			return buildah(storage, "inspect", "--format", "{{"+field+"}}", container)
-		}
-		architecture := inspect(".Docker.Architecture")
-		_, settings := buildOf(t, root+"/hapax-server")
-		harness.WantEqual(t, architecture, settings["GOARCH"])
-		harness.WantText(t, "the image's file", file, "-"+architecture+".tar")
-		if architecture != runtime.GOARCH {
-			continue
-		}
-		inside := []string{"chroot", "--userspec", inspect(".Docker.Config.User"), root}
-		server := startServer(t, slices.Concat(inside, []string{inspect("index .Docker.Config.Entrypoint 0"), "--dir", "/data"})...)
-		payThroughGateway(t, server, slices.Concat(inside, []string{"/usr/local/bin/hapax"})...)
-	}
 }
