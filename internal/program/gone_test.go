@@ -159,3 +159,22 @@ func TestADirectoryThatComesBackHasEveryWrite(t *testing.T) {
 	defer r.stop()
 	require.Contains(t, r.dial().do("IDEM", last, "BEGIN", "f", "other", "60000"), "completed")
 }
+
+// A volume's mount point stays when its files are removed. A restart on an empty store would run every retry again.
+func TestAStopSavesIntoAnEmptiedDirectory(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	r := onDisk(t, dir)
+	beginOperations(r.dial())
+	require.NoError(t, os.Rename(dir, dir+"-old"))
+	r.await(goneWarning)
+	require.NoError(t, os.Mkdir(dir, 0o750))
+	require.Zero(t, r.stop())
+	_, refusal := HasStore(dir)
+	require.ErrorContains(t, refusal, "restore "+dir+"/rescue.hsnap")
+
+	succeeds(t, "restore", dir+"/rescue.hsnap", "--dir", dir+"-new")
+	r = onDisk(t, dir+"-new")
+	defer r.stop()
+	require.Equal(t, "pending", r.dial().do("IDEM", "a", "BEGIN", "f", "other", "60000"))
+}

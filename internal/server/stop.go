@@ -56,6 +56,10 @@ func (s *Server) tryStop() bool {
 	if s.opts.Cluster != nil {
 		s.opts.Cluster.Leave()
 	}
+	// If the data directory was emptied, a rescue file keeps the only copy, and keeps the next start from serving an empty store.
+	if !s.savesAtStop(mode) && s.opts.Cluster == nil && s.eng.CheckDir() != nil {
+		mode.Save, mode.Force = true, true
+	}
 	if !s.savesAtStop(mode) {
 		return true
 	}

@@ -59,7 +59,7 @@ func (r *run) writeRescue() error {
 	return nil
 }
 
-// mayRescue returns an error unless a user has asked for the snapshot, and the path leads to a directory without a store.
+// mayRescue returns an error unless the snapshot is for SAVE or a shutdown, and the path leads to a directory without a store.
 func (r *run) mayRescue() error {
 	if r.cause != cause.Save && r.cause != cause.Shutdown || r.o.Journal.Group() != nil {
 		return vfs.ErrGone
