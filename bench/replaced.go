@@ -179,23 +179,12 @@ func (s *replacingStore) awaitFreed(p *process) error {
 	return nil
 }
 
-// holdsRemovedFile ignores a segment that is open only for reading. A leader can keep one open for an unlimited time,
-// after a follower has needed its entries.
 func (p *process) holdsRemovedFile() bool {
 	descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.pid))
-	var removed, ignored []string
-	for _, path := range descriptors {
+	return slices.ContainsFunc(descriptors, func(path string) bool {
 		target, _ := os.Readlink(path) // it may be closed by now
-		name, deleted := strings.CutSuffix(target, " (deleted)")
-		if !deleted || !strings.Contains(name, "/"+filepath.Base(p.dir)+"/") {
-			continue
-		}
-		removed = append(removed, name)
-		if link, err := os.Lstat(path); err == nil && link.Mode()&0o200 == 0 && filepath.Ext(name) == ".seg" {
-			ignored = append(ignored, name)
-		}
-	}
-	return !containsAll(ignored, removed)
+		return strings.HasSuffix(target, " (deleted)") && strings.Contains(target, "/"+filepath.Base(p.dir)+"/")
+	})
 }
 
 func containsAll(list, names []string) bool {
