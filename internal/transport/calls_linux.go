@@ -10,9 +10,16 @@ import (
 // system call makes several.
 type socketCalls struct {
 	*netpoll.Vector          // nil without io_uring: one system call per socket
-	slots           [][]byte // a read buffer for each call of the vector
+	slots           [][]byte // a read buffer for each connection of a batch
+	reads           [netpoll.VectorCalls]readResult
 	sends           []send
 	broken          bool
+}
+
+// readResult is what the read into a slot has returned.
+type readResult struct {
+	sizeBytes int
+	err       error
 }
 
 // send is a write that the vector will make.
@@ -24,7 +31,10 @@ type send struct {
 // newSocketCalls returns an error if io_uring is wanted but not available. The result
 // is usable nevertheless.
 func newSocketCalls(wanted bool) (*socketCalls, error) {
-	s := &socketCalls{}
+	s := &socketCalls{slots: make([][]byte, netpoll.VectorCalls)}
+	for i := range s.slots {
+		s.slots[i] = make([]byte, session.ReadBytes)
+	}
 	if !wanted {
 		return s, nil
 	}
@@ -33,10 +43,6 @@ func newSocketCalls(wanted bool) (*socketCalls, error) {
 		return s, err
 	}
 	s.Vector = v
-	s.slots = make([][]byte, netpoll.VectorCalls)
-	for i := range s.slots {
-		s.slots[i] = make([]byte, session.ReadBytes)
-	}
 	return s, nil
 }
 

@@ -12,13 +12,13 @@ import (
 // readAll reads once from each readable connection and runs the requests. If a socket
 // has more data, epoll reports it again. A read may return requests that were sent
 // while others were running, and a lease must not begin before its request was sent. So
-// T is read again before each read except the round's first.
+// T is read again before each batch of reads except the round's first.
 func (l *loop) readAll() {
 	for rest := l.readable; len(rest) > 0; {
 		if len(rest) < len(l.readable) {
 			l.ex.ReadClock()
 		}
-		n := l.calls.fit(len(rest))
+		n := min(len(rest), len(l.calls.slots))
 		if n > 1 {
 			l.readSome(rest[:n])
 		} else {
@@ -32,21 +32,36 @@ func (l *loop) readAll() {
 	l.readable = l.readable[:0]
 }
 
-// readSome reads from several connections with one system call, and runs their
-// requests.
+// readSome reads from several connections, and then runs their requests. Without io_uring, hold mode takes about 5% less
+// CPU this way than if each request runs right after its read.
 func (l *loop) readSome(conns []*conn) {
-	for i, c := range conns {
-		l.calls.Recv(c.FD(), c.room(l.calls.slots[i]))
-	}
-	l.runCalls()
+	l.fillSlots(conns)
 	l.prefetch(conns)
 	for i, c := range conns {
-		n, err := l.calls.Result(i)
-		if !c.closed {
-			l.received(c, l.calls.slots[i], n, err)
+		if r := l.calls.reads[i]; !c.closed {
+			l.received(c, l.calls.slots[i], r.sizeBytes, r.err)
 		}
 	}
-	l.calls.Reset()
+}
+
+// fillSlots reads from each connection into its slot, if possible with one system call.
+func (l *loop) fillSlots(conns []*conn) {
+	calls := l.calls
+	if calls.fit(len(conns)) == 1 {
+		for i, c := range conns {
+			calls.reads[i].sizeBytes, calls.reads[i].err = rawio.Read(c.FD(), c.room(calls.slots[i]))
+		}
+		l.ex.ReadClock() // a request may have been sent during these calls
+		return
+	}
+	for i, c := range conns {
+		calls.Recv(c.FD(), c.room(calls.slots[i]))
+	}
+	l.runCalls()
+	for i := range conns {
+		calls.reads[i].sizeBytes, calls.reads[i].err = calls.Result(i)
+	}
+	calls.Reset()
 }
 
 // prefetch guesses the key of each connection's request, and prefetches the memory for
@@ -55,7 +70,7 @@ func (l *loop) readSome(conns []*conn) {
 // after the other.
 func (l *loop) prefetch(conns []*conn) {
 	for i, c := range conns {
-		if n, _ := l.calls.Result(i); n > 0 && c.tls == nil {
+		if n := l.calls.reads[i].sizeBytes; n > 0 && c.tls == nil {
 			l.ex.Expect(&c.Session, l.calls.slots[i], n)
 		}
 	}

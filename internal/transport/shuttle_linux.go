@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hapaxkv/hapax/internal/base/rawio"
-	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/transport/netpoll"
 )
 
@@ -121,9 +120,6 @@ func (s *shuttle) run(poll *netpoll.Poller) {
 	calls, _ := newSocketCalls(!s.noURing) // it works without io_uring, too
 	defer calls.close()
 	defer poll.Close()
-	if calls.Vector == nil {
-		calls.slots = [][]byte{make([]byte, session.ReadBytes)}
-	}
 	var ready []*end
 	for running := true; running; {
 		events, err := poll.Wait(shuttleIdleMilli)

@@ -4,8 +4,8 @@
 // second core, a GET without pipelining took 8% less CPU this way, and an idle node of a cluster a fifth less.
 package rawio
 
-// Read is read(2).
+// Read is read(2) for a socket.
 func Read(fd int, b []byte) (int, error) { return read(fd, b) }
 
-// Write is write(2).
+// Write is write(2) for a socket.
 func Write(fd int, b []byte) (int, error) { return write(fd, b) }
