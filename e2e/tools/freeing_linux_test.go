@@ -1,6 +1,7 @@
 package tools
 
 import (
+	"bytes"
 	"maps"
 	"os"
 	"os/exec"
@@ -9,8 +10,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"unsafe"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 )
 
 // freeingStore is a server with free-files-slowly, whose log has reached segments of 8 MB.
@@ -116,6 +119,20 @@ func TestFreeingEndsBeforeAPurge(t *testing.T) {
 	}
 	harness.WantText(t, "PURGE", s.c.Do("PURGE"), "OK")
 	harness.WantEqual(t, 0, len(s.queued()))
+}
+
+func TestFreeingKeepsSnapshotsOutOfThePageCache(t *testing.T) {
+	t.Parallel()
+	s := startFreeing(t, "ext4")
+	harness.WantText(t, "SAVE", s.c.Do("SAVE"), "OK")
+	content, unmap, err := vfs.Map(harness.FilesIn(t, s.dir, "snapshot/*")[0])
+	succeeds(t, err)
+	defer unmap()
+	cached := make([]byte, len(content)/os.Getpagesize()+1)
+	_, _, errno := syscall.Syscall(syscall.SYS_MINCORE, uintptr(unsafe.Pointer(&content[0])), uintptr(len(content)), uintptr(unsafe.Pointer(&cached[0])))
+	if pages := bytes.Count(cached, []byte{1}); errno != 0 || pages > len(cached)/2 {
+		t.Fatalf("%d of %d pages are cached: %v", pages, len(cached), errno)
+	}
 }
 
 func TestFreeingLosesNothingInAPowerCut(t *testing.T) {

@@ -44,7 +44,8 @@ func assemble(e *Engine, claimed bool) {
 		Claimed: claimed})
 	e.dir.Hold("keys refer to it", liveResults(e.Store, e.results))
 
-	where := space.Options{FS: o.FS, SnapshotDir: e.snapshotDir(), Store: e.Store, Journal: e.journal, Results: e.results}
+	where := space.Options{FS: o.FS, SnapshotDir: e.snapshotDir(), Store: e.Store, Journal: e.journal, Results: e.results,
+		UncachedSnapshots: o.FreeingFiles > 0}
 	if o.Log {
 		where.LogDir = e.walDir()
 	}

@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"bytes"
+	"errors"
 	"path"
 	"sync"
 	"sync/atomic"
@@ -41,13 +42,17 @@ func BenchmarkRemoval(b *testing.B) {
 	}
 }
 
+// writeMebibytes keeps the file out of the page cache. Otherwise its removal would free memory too, and a virtual
+// machine can stall while it returns memory to its host.
 func writeMebibytes(b *testing.B, name string, n int64) {
 	chunk := bytes.Repeat([]byte{'x'}, 1<<20)
 	require.NoError(b, Replace(OS(), name, func(f File) error {
 		for i := range n {
-			if _, err := f.WriteAt(chunk, i<<20); err != nil {
+			_, err := f.WriteAt(chunk, i<<20)
+			if err = errors.Join(err, f.Sync()); err != nil {
 				return err
 			}
+			DropCache(f)
 		}
 		return nil
 	}))

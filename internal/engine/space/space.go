@@ -26,6 +26,9 @@ type Options struct {
 	Store       *shard.Store
 	Journal     *storelog.Journal
 	Results     *resultset.Set
+	// UncachedSnapshots keeps snapshots out of the page cache, so that their removal frees no memory. A virtual machine that
+	// returns free memory to its host can otherwise stall its disk for 200 ms, even if the file is freed in steps.
+	UncachedSnapshots bool
 }
 
 // Disk is the disk of one data directory.
@@ -56,7 +59,12 @@ type budgetedFile struct {
 }
 
 // SnapshotFile returns f for a snapshot.
-func (d *Disk) SnapshotFile(f vfs.File) vfs.File { return budgetedFile{f, d, budget.SmallFileBytes} }
+func (d *Disk) SnapshotFile(f vfs.File) vfs.File {
+	if d.o.UncachedSnapshots {
+		f = vfs.Uncached(f)
+	}
+	return budgetedFile{f, d, budget.SmallFileBytes}
+}
 
 // ResultFile returns f for a result file. A checkpoint on a full disk may need many small ones.
 func (d *Disk) ResultFile(f vfs.File) vfs.File { return budgetedFile{f, d, budget.SmallFileBytes / 32} }
