@@ -19,6 +19,8 @@ import (
 // When the log has left seq, a further call prepares the next segment, so that Budget counts it.
 func (l *Log) EndSegment(seq uint64, workBytes int64, queuedBytes func() int64) error {
 	p := &l.prep
+	p.waiters.Add(1)
+	defer p.waiters.Add(-1)
 	l.prepareOne()
 	p.mu.Lock()
 	no, broken := l.mayEnd(seq, workBytes, queuedBytes)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
@@ -36,6 +35,8 @@ type preparer struct {
 	endsEarly atomic.Uint64
 	// bulk means that the next segment is only allocated. See allocate.go.
 	bulk atomic.Bool
+	// waiters counts the rotations and purges that need the next segment now. Writes that wait are in busySince.
+	waiters atomic.Int32
 }
 
 // mustRotate tells whether a frame of this size must go to the next segment. Space for the
@@ -91,6 +92,8 @@ func (l *Log) nextSegment() (*segment, error) {
 	p := &l.prep
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.waiters.Add(1)
+	defer p.waiters.Add(-1)
 	for p.making {
 		p.idle.Wait()
 	}
@@ -182,42 +185,6 @@ func (l *Log) prepareOne() {
 	if err := l.tryPrepare(); err != nil {
 		_ = l.poison("next segment", err) // errors are in Err
 	}
-}
-
-// chunkRest is the pause between two chunks while a segment is created. A commit at the
-// same time as a chunk takes several times as long as others. Without pauses, this would
-// be one in a hundred commits of a single client.
-const chunkRest = 8 * time.Millisecond
-
-// unhurried returns a function like closing that also pauses between chunks, unless the
-// segment is needed soon.
-func (l *Log) unhurried() (stopped func() bool) {
-	chunks := 0
-	return func() bool {
-		switch chunks++; {
-		case chunks == 1:
-		case l.gentle():
-			time.Sleep(chunkRest / (zeroChunkBytes / gentleChunkBytes))
-		case !l.hurried():
-			time.Sleep(chunkRest)
-		}
-		return l.closing()
-	}
-}
-
-// gentle tells whether to fill the next segment in small chunks. A commit may have to wait for the sync of a chunk. On a
-// fast disk, a large chunk makes that commit several times slower. On a slow disk, each sync takes long whatever its
-// size, so large chunks are better.
-func (l *Log) gentle() bool {
-	const fastSyncMicro = 2000
-	syncMicro := l.SyncLatencyMicro() // 0 before the first commit
-	return syncMicro > 0 && syncMicro < fastSyncMicro && !l.hurried()
-}
-
-// hurried tells whether the next segment is needed now or soon.
-func (l *Log) hurried() bool {
-	reserve := l.space.reserve.Load()
-	return l.o.Inline || l.busy.wait.Load() != 0 || l.space.live.Load()-reserve < (l.space.capacity.Load()-reserve)/3
 }
 
 // tryPrepare creates the next segment if there is none. It returns only errors that
