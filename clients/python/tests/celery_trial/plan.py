@@ -56,7 +56,7 @@ class Plan:
 def draw(seed):
     chance = random.Random(seed)
     pick = chance.choice
-    plan = Plan([], pick(["prefork"] * 6 + ["threads", "threads", "solo", "gevent", "gevent", "spawn"]))
+    plan = Plan([], pool=pick(["prefork"] * 6 + ["threads", "threads", "solo", "gevent", "gevent", "spawn"]))
     if plan.pool != "solo" and chance.random() < 0.6:
         plan.concurrency, plan.prefetch = pick([2, 3]), pick([1, 4])
     if plan.pool == "prefork":
