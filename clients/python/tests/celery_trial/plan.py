@@ -109,6 +109,9 @@ def _draw_for_rabbitmq(plan, chance):
         job.options.pop("expires", None)  # RabbitMQ drops such a message without an event
         if plan.broker == "quorum":  # the sender's countdown needs the bindings that only a worker makes
             job.options.pop("countdown", None)
+    # With gevent, Celery alone can stall after a cut: if an ack meets it first, kombu reconnects without the consumer.
+    if plan.pool == "gevent":
+        return
     for job in chance.sample([job for job in plan.jobs[:10] if not job.fault], chance.randint(0, 2)):
         job.fault, job.copies, job.after_effect = "cut", 1, chance.random() < 0.6
         job.canvas = chance.choice(["", "chain", "link", "chord", "link_error", "replace"])
