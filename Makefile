@@ -171,9 +171,11 @@ test-across: clients/js/node_modules ## in each language, the oldest versions re
 	$(IN_MEMORY) clients/js/check.sh test-across
 	$(IN_MEMORY) clients/java/check.sh test-across
 
+# The browser's tests run alone. As root, Chromium raises its own priority, and would starve the clients of other tests.
 test-others: ## other people's Redis clients, job queues, brokers and libraries, Helm, the browser, and the benchmark
 	$(HAS_DEPS)
-	$(E2E) $(FULL_SIZE) -skip '^TestKubernetes$$' $(OTHERS:%=./%)
+	$(E2E) $(FULL_SIZE) -skip '^TestKubernetes$$' $(filter-out ./browser,$(OTHERS:%=./%))
+	$(E2E) $(FULL_SIZE) ./browser
 	$(IN_MEMORY) clients/java/check.sh test-example
 	$(GO) -C bench test -count=1 ./...
 
