@@ -45,7 +45,9 @@ class RabbitQueues(contextlib.AbstractContextManager):
 
     def are_empty(self, events):
         """AMQP does not count messages that are delayed or unacknowledged, so the worker's events follow those."""
-        last = {event.message: event.kind for event in events if event.kind.startswith("message ")}
+        # A sender may report its message only after another process has finished it.
+        last = {event.message: "message open" for event in events if event.kind == "message sent"}
+        last |= {event.message: event.kind for event in events if event.kind in ("message open", "message closed")}
         if "message open" in last.values():
             return False
         return not any(queue.queue_declare(passive=True).message_count for queue in self.queues)

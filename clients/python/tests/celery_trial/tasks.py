@@ -50,7 +50,7 @@ def message_of(headers):
 
 
 on(signals.before_task_publish)(lambda headers, **_: headers.update(trial_message=secrets.token_hex(8)))
-on(signals.after_task_publish)(lambda headers, **_: emit("message open", message=message_of(headers)))
+on(signals.after_task_publish)(lambda headers, **_: emit("message sent", message=message_of(headers)))
 
 
 @on(signals.task_received)
