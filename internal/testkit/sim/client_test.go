@@ -96,10 +96,11 @@ func (w *world) sendAlone(c *client, args []string) {
 const abortedForRoom = "-EXECABORT Transaction discarded because of: MISCONF "
 
 // stoodStill reports whether out can be the reply at a T that stood still, so that nothing was
-// written. If the model writes at now and gives the same reply, there was space.
+// written. A write at now may give the same reply, as when IDEM RUN runs again after its record
+// has expired. Then only the log's T shows whether there was space.
 func (w *world) stoodStill(c *client, frozen, now int64, out []byte) bool {
 	still, moved := w.dryRun(c, frozen, string(out)), w.dryRun(c, now, string(out))
-	if still.wrote || moved.wrote && moved.answers(string(out)) {
+	if still.wrote || moved.wrote && moved.answers(string(out)) && w.eng.Log().LastT() >= now {
 		return false
 	}
 	_, same := w.sameReply(still, string(out))
