@@ -45,7 +45,7 @@ func Follow(fsys vfs.FS, dir string, from journal.LSN) *Follower {
 
 // Follow implements journal.Source.
 func (l *Log) Follow(from journal.LSN) journal.Follower {
-	return Follow(ownFiles{l.o.FS, &l.place}, l.o.Dir, from)
+	return Follow(ownFiles{l.o.FS, l}, l.o.Dir, from)
 }
 
 // Next returns the record that the next Read begins with.

@@ -93,27 +93,28 @@ func (l *Log) closeEnded(ended []*segment) {
 	}
 }
 
-// ownFiles is the log's directory for a Follower. While the log is displaced, it has only the open segments.
+// ownFiles is the log's directory for a Follower. While the log is displaced, it has only the open segments. Each
+// call checks that anew, because a copy at the path would lack the newest records.
 type ownFiles struct {
 	vfs.FS
-	place *openSegments
+	log *Log
 }
 
 func (o ownFiles) List(dir string) (names []string, err error) {
-	if !o.place.displaced.Load() {
+	if !o.log.CheckPlace() {
 		return o.FS.List(dir)
 	}
-	for _, s := range o.place.segments() {
+	for _, s := range o.log.place.segments() {
 		names = append(names, s.name)
 	}
 	return names, nil
 }
 
 func (o ownFiles) OpenRead(name string) (vfs.File, error) {
-	if !o.place.displaced.Load() {
+	if !o.log.CheckPlace() {
 		return o.FS.OpenRead(name)
 	}
-	for _, s := range o.place.segments() {
+	for _, s := range o.log.place.segments() {
 		if s.name == path.Base(name) {
 			return borrowedFile{s.file}, nil
 		}
@@ -121,7 +122,7 @@ func (o ownFiles) OpenRead(name string) (vfs.File, error) {
 	return nil, vfs.ErrGone
 }
 
-// borrowedFile stays open for the log.
+// borrowedFile stays open for the log. When the log is back and has closed it, a read gives fs.ErrClosed.
 type borrowedFile struct{ vfs.File }
 
 func (borrowedFile) Close() error { return nil }

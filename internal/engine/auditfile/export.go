@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -25,9 +26,9 @@ func (x *Exporter) Step() error {
 	if err == nil {
 		err = x.step()
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		// The file was moved away during the step. Begin a new one at once. Otherwise
-		// transitions would be refused until the next Step.
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrGone) || errors.Is(err, fs.ErrClosed) {
+		// The audit file or the data directory was moved away during the step, or the log is back and has closed a
+		// segment that it had lent. Try again at once. Otherwise transitions would be refused until the next Step.
 		x.closeFile()
 		x.forget()
 		err = x.step()
