@@ -31,9 +31,9 @@ func (l *Log) Displaced() bool { return l.place.displaced.Load() }
 func (l *Log) CheckPlace() (displaced bool) {
 	p := &l.place
 	for !p.blind {
-		open := p.segments()
+		open, before := p.segments(), l.Displaced()
 		displaced, err := anyDisplaced(open)
-		if ended, current := p.note(open, displaced, err == nil); current {
+		if ended, current := p.note(open, before, displaced, err == nil); current {
 			l.closeEnded(ended)
 			break
 		}
@@ -56,11 +56,12 @@ func (p *openSegments) segments() []*segment {
 	return p.open
 }
 
-// note stores the result of a check, unless the log has rotated meanwhile: a segment that has ended may be removed on purpose.
-func (p *openSegments) note(checked []*segment, displaced, known bool) (ended []*segment, current bool) {
+// note stores the result of a check, unless it may be stale. That is so if another check has changed the answer from before,
+// or if the log has rotated: a segment that has ended may be removed on purpose.
+func (p *openSegments) note(checked []*segment, before, displaced, known bool) (ended []*segment, current bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !slices.Equal(checked, p.open) {
+	if !slices.Equal(checked, p.open) || p.displaced.Load() != before {
 		return nil, false
 	}
 	if known {

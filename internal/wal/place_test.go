@@ -16,7 +16,8 @@ import (
 // checkedFS is the machine's file system. Its function, if set, runs at the next check of a segment, and may fail it.
 type checkedFS struct {
 	vfs.FS
-	atCheck atomic.Pointer[func() error]
+	atCheck    atomic.Pointer[func() error]
+	afterCheck func() // runs once, when a check has its answer
 }
 
 type checkedFile struct {
@@ -36,6 +37,10 @@ func (f checkedFile) Displaced() (bool, error) {
 		if err := (*do)(); err != nil {
 			return false, err
 		}
+	}
+	if after := f.fs.afterCheck; after != nil {
+		f.fs.afterCheck = nil
+		defer after()
 	}
 	return vfs.Displaced(f.File)
 }
@@ -77,6 +82,16 @@ func TestAnErrorOfTheDiskChangesNoAnswer(t *testing.T) {
 	require.NoError(t, os.RemoveAll(l.o.Dir))
 	require.True(t, l.CheckPlace())
 	fsys.once(func() error { return syscall.EIO })
+	require.True(t, l.CheckPlace())
+}
+
+func TestASlowCheckDoesNotUndoANewerAnswer(t *testing.T) {
+	t.Parallel()
+	l, fsys := logOnDisk(t)
+	fsys.afterCheck = func() {
+		require.NoError(t, os.RemoveAll(l.o.Dir))
+		require.True(t, l.CheckPlace())
+	}
 	require.True(t, l.CheckPlace())
 }
 
