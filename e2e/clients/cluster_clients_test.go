@@ -150,10 +150,14 @@ func (f *followers) look() map[string]counted {
 func (f *followers) awaitMore() {
 	f.t.Helper()
 	before := f.look()
+	seen := maps.Clone(before)
 	for deadline := time.Now().Add(harness.WireTimeout); ; time.Sleep(50 * time.Millisecond) {
 		var behind []string
 		for name, now := range f.look() {
 			if now.Done < before[name].Done+20 {
+				if now.Done > seen[name].Done { // a slow client is not a stuck one
+					seen[name], deadline = now, time.Now().Add(harness.WireTimeout)
+				}
 				behind = append(behind, fmt.Sprintf("%s %+v", name, now))
 			}
 		}

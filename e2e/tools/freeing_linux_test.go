@@ -109,8 +109,8 @@ func TestFreeingSparesTheBackupOfARelease(t *testing.T) {
 	})
 }
 
+// It is not parallel: a child of another test would hold its open files until exec, and the disk could not be unmounted.
 func TestFreeingEndsBeforeAPurge(t *testing.T) {
-	t.Parallel()
 	s := startFreeing(t, "xfs")
 	defer holdSegments(t, s.dir)()
 	s.replaceFiles()

@@ -53,7 +53,8 @@ func finishOperations(c *client) (last string) {
 	result := "small"
 	for _, key := range operations {
 		if reply := c.do("IDEM", key, "COMPLETE", "f", "o", result); reply != ":1" {
-			require.Contains(c.t, reply, "its reserve is used up: the data directory was removed")
+			// The words depend on whether the preparer or this command was the first to try for a segment.
+			require.Regexp(c.t, "(its reserve is used up|the log cannot grow): the data directory was removed", reply)
 			require.NotEmpty(c.t, last)
 			return last
 		}

@@ -143,7 +143,7 @@ func (c *connection) failsPing(ctx context.Context, ping stdlib.ShouldPingParams
 	if ping.IdleDuration <= pingAfter {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, pingLimit)
+	ctx, cancel := context.WithTimeout(ctx, c.pool.pingLimit)
 	defer cancel()
 	if c.hasOldPlans() { // one round trip does both
 		return c.dropOldPlans(ctx, ping.Conn) != nil

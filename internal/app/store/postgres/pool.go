@@ -46,6 +46,8 @@ type pool struct {
 	size     int
 	now      func() time.Time // for the age of plans
 
+	pingLimit time.Duration
+
 	preparing preparing
 
 	afterConnect func(context.Context, *pgx.Conn) error // its error refuses a new connection; nil for none
@@ -57,7 +59,7 @@ type pool struct {
 }
 
 func newPool(d *Target) *pool {
-	p := &pool{database: d, size: d.poolSize, now: time.Now}
+	p := &pool{database: d, size: d.poolSize, now: time.Now, pingLimit: pingLimit}
 	p.db = sql.OpenDB(p)
 	p.db.SetConnMaxIdleTime(idleTime)
 	p.db.SetConnMaxLifetime(lifetime)

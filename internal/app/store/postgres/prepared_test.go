@@ -9,6 +9,7 @@ import (
 	"database/sql/driver"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -316,6 +317,7 @@ func (s *scene) harmEach(command, condition, code string, warm bool) {
 	require.Greater(s, len(names), 20)
 	for _, name := range names {
 		p := s.openAt(s.server.URL())
+		p.pool.pingLimit = math.MaxInt64 // a slow ping must not replace the connection that the command harms
 		require.NoError(s, p.create(s.Context()))
 		p.pool.closeIdle()
 		if warm {
