@@ -157,6 +157,7 @@ type sampleRequest struct {
 	target, body string
 	header       http.Header
 	chunked      bool
+	waits        bool // for 100 Continue, before it sends the body
 }
 
 var jsonType = http.Header{"Content-Type": {"application/json"}}
@@ -202,7 +203,11 @@ func answerTo(s sampleRequest, method, addr, key string) string {
 	if s.chunked {
 		r.ContentLength = -1
 	}
-	res, err := harness.WebClient.Transport.RoundTrip(r)
+	transport := harness.WebClient.Transport
+	if s.waits {
+		transport = &http.Transport{ExpectContinueTimeout: harness.WireTimeout}
+	}
+	res, err := transport.RoundTrip(r)
 	if err != nil {
 		return err.Error()
 	}
@@ -243,6 +248,8 @@ func TestGatewayChangesNoAnswer(t *testing.T) {
 							got = expectLine.ReplaceAllString(got, "")
 						}
 					}
+					// HAProxy 2.6 now and then drops the answer's body if a client with Expect does not wait. The gateway waits.
+					sample.waits = name == "HAProxy"
 					want := answerTo(sample, method, addr, key)
 					if sample.chunked && usesUndici[name] {
 						got, want = lengthLine.ReplaceAllString(got, ""), lengthLine.ReplaceAllString(want, "")
