@@ -175,15 +175,19 @@ func (g *Groups) Move(first, last int, to *Cluster) {
 			g.T.Logf("the last reply to CLUSTER MOVESLOTS: %s", reply)
 		}
 	}()
-	WaitForWork(g.T, func() int64 { return int64(first) }, func() bool {
+	atOnce := last - first + 1
+	WaitForWork(g.T, func() int64 { return int64(first - atOnce) }, func() bool {
 		from, held := g.Owner(first)
 		if from == to {
 			first = held.Last + 1
 			return first > last
 		}
-		reply = from.Ask("CLUSTER", "MOVESLOTS", strconv.Itoa(first), strconv.Itoa(min(last, held.Last)), to.ID())
+		reply = from.Ask("CLUSTER", "MOVESLOTS", strconv.Itoa(first), strconv.Itoa(min(last, held.Last, first+atOnce-1)), to.ID())
 		if strings.HasPrefix(reply, "-ERR") {
 			g.T.Fatal("a move is refused")
+		}
+		if strings.Contains(reply, "was not ready within") { // a slow target needs fewer keys in the last second of a move
+			atOnce = max(atOnce/2, 1)
 		}
 		return false
 	}, "the slots do not move")
