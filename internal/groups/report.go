@@ -24,6 +24,7 @@ func (m *Machine) Outside() bool {
 // Report implements command.Groups. That of a leader has only what is durable.
 func (m *Machine) Report() (r slotmap.Report) {
 	v := m.o.Cluster.View()
+	waits := m.waits(&v) // before the state, because the group may join meanwhile
 	if published := m.report.Load(); published != nil && v.Leads() {
 		r = *published
 	} else if s := m.state(); s != nil {
@@ -32,7 +33,7 @@ func (m *Machine) Report() (r slotmap.Report) {
 		r.Leads = v.Serving
 	}
 	if r.State == nil {
-		r.State, r.Joining = m.soleState(&v), m.waits(&v)
+		r.State, r.Joining = m.soleState(&v), r.Joining || waits
 		r.State.Runs[0].Held = !r.Joining
 	}
 	r.DifferentPasswords = v.DifferentPasswords
@@ -76,7 +77,7 @@ func (l *leader) publish() {
 		r.Problems, standing.Refusal = []string{misplaced}, command.Error("CLUSTERDOWN "+misplaced)
 	case r.State == nil:
 		problems, usual := l.joinProblems()
-		r.Problems = problems
+		r.Problems, r.Joining = problems, l.waits(&l.view) // this report stands until the join is durable
 		if usual {
 			logf = l.o.Logf
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
 // How a cluster is founded, and what empty groups, early backups and drills may serve.
@@ -53,6 +54,17 @@ func TestFirstNamedGroupFoundsWhenAllHaveAnswered(t *testing.T) {
 	require.Equal(t, "+OK\r\n", first.say("SET k v"))
 	require.NoError(t, late.server().srv.Unready())
 	require.Empty(t, f.warnings)
+}
+
+// hapax cluster would take such a group for the whole cluster, and all others for forgotten.
+func TestAJoiningGroupNeverReportsThatItIsAlone(t *testing.T) {
+	f := namedFleet(t, 1, 3)
+	var r *slotmap.Report
+	f.until("the second group has joined", func() bool {
+		r = f.groups[1].report()
+		return r != nil && !r.Joining
+	})
+	require.True(t, r.State.Joined())
 }
 
 func TestGroupWithKeysGoesOnAndFounds(t *testing.T) {
