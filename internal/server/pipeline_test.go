@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,10 +31,34 @@ func overUnix(t *testing.T, test func(t *testing.T, l *lab, dial func() *peer), 
 	})
 }
 
-// patient makes a test fail instead of hang.
+// patient makes a test fail instead of hang. Call it before the first read.
 func (p *peer) patient() *peer {
-	require.NoError(p.t, p.SetDeadline(time.Now().Add(time.Minute)))
+	p.Conn = movingConn{p.Conn}
+	p.r.Reset(p.Conn)
 	return p
+}
+
+// movingConn fails if its bytes stop moving. A whole transfer has no limit, because that depends on the machine.
+type movingConn struct{ net.Conn }
+
+func (c movingConn) Read(b []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+		return 0, err
+	}
+	return c.Conn.Read(b)
+}
+
+func (c movingConn) Write(b []byte) (written int, err error) {
+	for piece := range slices.Chunk(b, 1<<20) {
+		if err := c.SetWriteDeadline(time.Now().Add(time.Minute)); err != nil {
+			return written, err
+		}
+		n, err := c.Conn.Write(piece)
+		if written += n; err != nil {
+			return written, err
+		}
+	}
+	return written, nil
 }
 
 // echoes returns a pipeline of about sizeBytes, and its replies. It has commands that wait for earlier replies,
@@ -53,9 +78,10 @@ func TestPipelineIsWrittenBeforeItIsRead(t *testing.T) {
 	test := func(sizeBytes int) func(*testing.T, *lab, func() *peer) {
 		requests, replies := echoes(sizeBytes)
 		return func(t *testing.T, l *lab, dial func() *peer) {
-			p := dial().patient()
-			p.send(requests)
-			require.NoError(t, p.Conn.(interface{ CloseWrite() error }).CloseWrite())
+			p := dial()
+			socket := p.Conn.(interface{ CloseWrite() error })
+			p.patient().send(requests)
+			require.NoError(t, socket.CloseWrite())
 			p.expect(replies)
 			p.expectEnd()
 		}
