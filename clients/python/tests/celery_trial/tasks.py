@@ -1,5 +1,6 @@
 """The worker's application. It reports what happens as events, which it appends to a file."""
 
+import fcntl
 import json
 import os
 import secrets
@@ -8,6 +9,7 @@ from contextvars import ContextVar
 from pathlib import Path
 
 import redis
+from billiard.connection import Connection
 from celery import Celery, Task, signals, signature
 from celery.worker.request import Request
 
@@ -28,6 +30,16 @@ if plan.pool == "spawn":
     app.conf.worker_pool_start_method = "spawn"
 if plan.limit_from == "app":
     app.conf["task_" + plan.limit_name] = plan.limit_s
+
+
+def send_in_one_piece(pipe, message):
+    """If Celery reconnects while it has half of a result from its pool, the worker stalls, also without Hapax."""
+    fcntl.fcntl(pipe.fileno(), fcntl.F_SETPIPE_SZ, 1 << 20)
+    pipe._send(len(message).to_bytes(4, "big") + bytes(message))
+
+
+if hasattr(fcntl, "F_SETPIPE_SZ") and any(job.fault in ("cut", "outlast") for job in plan.jobs):
+    Connection._send_bytes = send_in_one_piece
 
 
 def emit(kind, job=None, **fields):
