@@ -1,6 +1,7 @@
 """Celery's tasks that are replaced, ignored and chained. Hapax is the broker and has the results."""
 
 import os
+from signal import SIGKILL
 
 import redis
 from celery import Celery, chord, group, signals, signature
@@ -25,6 +26,7 @@ class Results(RedisBackend):
 
 app = Celery(broker=URL, backend="flows:Results+" + URL)
 app.conf.update(task_default_queue="flows", broker_connection_retry_on_startup=True, accept_content=["json", "pickle"])
+app.conf.worker_lost_wait = 0.1
 
 
 class Base(IdempotentTask):
@@ -41,6 +43,12 @@ def note_end(task, args, state, retval, **_):
         db.rpush(prefix + key, type(retval).__name__ if state == "FAILURE" else state)
 
 
+@signals.before_task_publish.connect
+def die_before_sending(headers, **_):
+    if db.delete("die before:" + headers["id"]):
+        os.kill(os.getpid(), SIGKILL)
+
+
 @app.task
 def plain(key):
     db.rpush("ran:" + key, "plain")
@@ -51,6 +59,13 @@ def plain(key):
 def step(before, key, name):
     db.rpush("ran:" + key, name)
     return [before, name] if before else name
+
+
+@app.task(base=Base, bind=True)  # Celery always queues a bound error callback
+def part(self, key, name):
+    db.rpush("ran:" + key, name)
+    if name == "fails":
+        raise ValueError
 
 
 @app.task(base=Base, store_errors_even_if_ignored=True)

@@ -8,7 +8,7 @@ from decimal import Decimal
 from uuid import UUID
 
 import pytest
-from kit import HOUR, Process, eventually, never, patient, store_as_released
+from kit import HOUR, Process, eventually, never, patient, since, store_as_released
 
 import hapax
 
@@ -156,6 +156,21 @@ def test_the_tasks_after_a_copy_run_once(flows, db, key, ends, kind):
         twice(first | b | c if kind == "chain" else first.set(link=links[kind]))
         assert ends(6) == ["SUCCESS"] * 6
     assert sorted(runs(db, key)) == ["a", "b", "c"]
+
+
+@pytest.mark.parametrize("part", ["succeeds", pytest.param("fails", marks=since("celery", "5.7", "a chord's claim"))])
+def test_a_chord_goes_on_if_the_process_that_ends_it_dies(flows, db, key, part):
+    from celery import chord
+
+    follower = flows.part.si(key, "follower").set(task_id=key)
+    body = follower if part == "succeeds" else flows.part.si(key, "body").on_error(follower)
+    db.set("die before:" + key, 1)
+    header = chord([flows.part.si(key, part)], body, app=flows.app).delay().parent
+    eventually(lambda: db.exists("again:" + key, "ends:" + key))  # the copy has met the dead process's claim
+    db.pexpire(flows.app.backend.get_key_for_group(header.id, ".c"), 1)
+    eventually(lambda: db.llen("ends:" + key) == 2)
+    assert runs(db, key) == [part, "follower"]
+    assert not db.exists("die before:" + key)
 
 
 def pay_task(db, function, **options):

@@ -12,6 +12,7 @@ from . import _celery_call, _celery_reconcile, _celery_worker
 from ._annotation import Annotation, return_hint
 from ._call import Fingerprint
 from ._celery_canvas import fix_ids, nesting_of, send_nesting
+from ._celery_chord import chord_is_claimed
 from ._celery_identity import FIRST_ARGUMENTS, Identity, or_of_an_id
 from ._celery_options import check_options
 from ._celery_requeue import WHILE_REQUEUED, requeue, requeue_after_s
@@ -153,16 +154,19 @@ class IdempotentTask(Task):  # type: ignore[misc]
         try:
             options = self._hapax_options(noted) | {"_requeue_after_s": requeue_after_s(self) if queued else None}
             run = self._hapax_run_replacement if delivered and nesting_of(request) else self._hapax_run
-            return run(key, body, fingerprint, options)
+            value = run(key, body, fingerprint, options)
         except HapaxError as error:
-            # Requeue only after a retryable error. If the reconciler does not know, the task fails, because a copy that
-            # stayed in the queue would run when the record expires.
-            if not error.retryable or error is body.error or not queued:
-                raise
-            raise requeue(self, error) from error
+            # Requeue after a retryable error. If the reconciler does not know, the task fails, because a copy that
+            # stayed in the queue would run when the record expires. A chord's claim lasts only for seconds.
+            if queued and error is not body.error and (error.retryable or (not body.began and chord_is_claimed(self))):
+                raise requeue(self, error) from error
+            raise
         finally:
             for attempt in noted:
                 self._hapax_client._sweep.remove_note(*attempt)
+        if queued and not body.began and chord_is_claimed(self):
+            raise requeue(self, _in_progress(key))
+        return value
 
     def delay_on_commit(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call `delay` after Django's commit. Celery has this in its class for Django, which `base=` replaces."""

@@ -154,6 +154,8 @@ class Run:
             raise TimeoutError(f"no job has begun for {PATIENCE_S} s. The last events: {self.events[-20:]}")
 
     def react(self, event):
+        if event.kind == "returned" and event.state == "RETRY":
+            self.end_chord_claims(event.job)
         if event.kind == "claim":
             self.owners[event.attempt] = event
         elif event.kind == "fault":
@@ -206,6 +208,15 @@ class Run:
                     continue
                 self.store.dedup_renew(claim.record, info["token"], 0.002)
             del self.owners[attempt]
+
+    def end_chord_claims(self, waiting):
+        """With the trial's `broker_connection_timeout`, the claim of a dead process would last for five minutes."""
+        if not any(job.canvas == "chord" and job.name == waiting.rstrip("&") for job in self.plan.jobs):
+            return
+        results = self.app.backend.client
+        for claim in results.keys("celery-taskset-meta-*.c"):
+            if results.get(claim) != b"done":
+                results.delete(claim)
 
     def broker_is_empty(self):
         """It counts only if all events that led to it have been read."""
