@@ -248,6 +248,34 @@ def test_a_task_sees_what_is_added_to_its_received_message(task: Any) -> None:
     assert trace.call_args.args[4]["properties"] == {"content_type": "application/json"}
 
 
+@since("celery", "5.7", "a chord's claim")
+@pytest.mark.parametrize("state", ["SUCCESS", "FAILURE"])
+def test_the_keys_of_a_chord(server: Server, key: str, state: str) -> None:
+    import celery
+    from celery.app.task import Context
+    from celery.worker.request import Request
+
+    from hapax._celery_chord import _chord_needs, chord_is_claimed
+
+    def look(*_: Any, **__: Any) -> None:
+        task = mock.Mock(backend=backend, request=Context(first))
+        seen.append((_chord_needs(backend, first), chord_is_claimed(task)))
+
+    app = celery.Celery(set_as_current=False, backend=server.url, broker="memory://")
+    backend, body, seen = app.backend, app.signature("body"), []
+    first, last = ({"id": f"{key}{n}", "group": key, "group_index": n, "chord": body} for n in range(2))
+    body.delay = backend.chord_error_from_stack = look
+    backend.set_chord_size(key, 1)
+    backend.add_to_chord(key, None)
+    look()
+    backend.on_chord_part_return(Context(first), "SUCCESS", None)
+    look()
+    backend.on_chord_part_return(Context(last), state, ValueError() if state == "FAILURE" else None)
+    look()
+    assert seen == [(True, False), (False, False), (True, True), (False, False)]
+    assert "self._success_was_stored()" in inspect.getsource(Request.on_failure)
+
+
 @since("kombu", "5.3", "register_type")
 def test_the_types_that_kombu_can_send() -> None:
     from django.utils.functional import Promise

@@ -1,48 +1,59 @@
 """Keeps a chord going if a process dies after it has stored the result of a part.
 
-With Redis as the result backend, Celery 5.7 lets the last part claim the chord, and then send its body or its error
-callback. If that process dies, only a copy that comes after the claim has expired sends them. Celery has no public
-interface for the claim, so this reads its keys. Versions without the claim are not affected.
+With Redis as the result backend, Celery 5.7 lets the last part claim the chord, and then send its body. If that process
+dies, only a copy that comes after the claim has expired sends it. Celery has no public interface for the claim, so this
+reads its keys.
 """
 
+import functools
 import weakref
 from typing import Any
 
-from celery.backends.redis import RedisBackend
 from redis import RedisError
 
-_CLAIM, _SIZE = ".c", ".s"  # the ends of a chord's keys. The size is removed when the chord has ended in any way
+# The ends of a chord's keys. The size is removed when the chord has ended, also if it has failed.
+_CLAIM, _SIZE, _ADDED_SIZE, _COUNTED_PARTS = ".c", ".s", ".t", ".d"
 _BODY_WAS_SENT = b"done", "done"  # in place of a claim
 
 
 def chord_is_claimed(task: Any) -> bool:
     """Return whether another delivery has begun to end the chord of the running task, and has not finished."""
-    group = task.request.group
-    if not task.request.chord or not group or not isinstance(task.backend, RedisBackend):
+    if not task.request.chord or not task.request.group or not _has_claims(backend := task.backend):
         return False
-    return bool(_read(task.backend, group, _CLAIM) not in (None, *_BODY_WAS_SENT) and _read(task.backend, group, _SIZE))
+    keys = [backend.get_key_for_group(task.request.group, end) for end in (_CLAIM, _SIZE)]
+    try:
+        claim, size = backend.ensure(backend.mget, [keys])  # with the retries that the application has configured
+    except RedisError:  # Celery's own next call reports the outage
+        return False
+    return bool(claim and size) and claim not in _BODY_WAS_SENT
 
 
-def redeliver_until_body_is_sent(request: Any, **_: Any) -> None:
+def redeliver_if_chord_needs_it(request: Any, **_: Any) -> None:
     """Celery acknowledges the message of a dead process if its result is stored, though the chord comes after that."""
-    task = request.task
+    task, fields = request.task, request.request_dict
     if not hasattr(task, "_hapax_call") or not hasattr(request, "_success_was_stored"):
         return
-    group = request.request_dict.get("group")
-    if not (group and request.chord and task.acks_late and task.reject_on_worker_lost):
+    if not (fields.get("group") and request.chord and task.acks_late and task.reject_on_worker_lost):
         return
     original: Any = weakref.WeakMethod(request._success_was_stored)  # the worker tracks its requests in weak sets
-
-    def success_was_stored() -> Any:
-        if isinstance(task.backend, RedisBackend) and _read(task.backend, group, _CLAIM) not in _BODY_WAS_SENT:
-            return False
-        return original()()
-
-    request._success_was_stored = success_was_stored
+    request._success_was_stored = lambda: not _chord_needs(task.backend, fields) and original()()
 
 
-def _read(backend: Any, group: str, suffix: str) -> Any:
+def _chord_needs(backend: Any, part: dict[str, Any]) -> bool:
+    """Return whether the chord has not counted this part, or has all its parts and has not ended."""
+    if not _has_claims(backend):
+        return False
+    key, index = functools.partial(backend.get_key_for_group, part["group"]), part.get("group_index")
     try:
-        return backend.client.get(backend.get_key_for_group(group, suffix))
-    except RedisError:  # Celery's own next call handles an unreachable backend, as the application has configured it
-        return None
+        is_counted = backend.client.sismember(key(_COUNTED_PARTS), f"{part['id']}:{'+inf' if index is None else index}")
+        counted = backend.client.scard(key(_COUNTED_PARTS))
+        claim, size, added = backend.mget([key(_CLAIM), key(_SIZE), key(_ADDED_SIZE)])
+    except RedisError:  # Celery too delivers the task again if it cannot tell
+        return True
+    is_complete = bool(size) and counted == int(size) + int(added or 0)
+    return claim not in _BODY_WAS_SENT and (is_complete or not is_counted)
+
+
+def _has_claims(backend: Any) -> bool:
+    """Celery's module for this backend cannot be imported with an old redis-py, which is enough for RabbitMQ."""
+    return hasattr(type(backend), "_chord_claim_extend_script")

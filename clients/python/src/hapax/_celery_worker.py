@@ -8,7 +8,7 @@ from celery import current_app, signals
 from celery.concurrency.prefork import TaskPool as PreforkPool
 
 from . import _exit
-from ._celery_chord import redeliver_until_body_is_sent
+from ._celery_chord import redeliver_if_chord_needs_it
 from ._celery_reconcile import reconcile_in_background
 from ._client import Client
 
@@ -78,7 +78,7 @@ def _end_worker(sender: Any, **_: Any) -> None:
 def connect_signals() -> None:
     signals.worker_init.connect(_remember_worker)
     signals.task_received.connect(_note_content_type)
-    signals.task_received.connect(redeliver_until_body_is_sent)
+    signals.task_received.connect(redeliver_if_chord_needs_it)
     signals.worker_process_init.connect(_start_asking_in_pool_process)
     signals.worker_ready.connect(_start_asking_in_worker)
     signals.worker_process_shutdown.connect(_end_pool_process)

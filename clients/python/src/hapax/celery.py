@@ -157,7 +157,7 @@ class IdempotentTask(Task):  # type: ignore[misc]
             value = run(key, body, fingerprint, options)
         except HapaxError as error:
             # Requeue after a retryable error. If the reconciler does not know, the task fails, because a copy that
-            # stayed in the queue would run when the record expires. A chord's claim lasts only for seconds.
+            # stayed in the queue would run when the record expires. A chord's claim expires by itself.
             if queued and error is not body.error and (error.retryable or (not body.began and chord_is_claimed(self))):
                 raise requeue(self, error) from error
             raise
