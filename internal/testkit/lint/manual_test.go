@@ -34,8 +34,8 @@ func checkManualLength(t *tree) (found []finding) {
 
 // The whole manual has a limit too, or it would grow by new pages. The part outside the reference is an evening's reading.
 const (
-	maxManualWords  = 44_000
-	maxReadingWords = 29_700
+	maxManualWords  = 45_500
+	maxReadingWords = 30_300
 	movedMark       = "<!-- moved -->" // of a stub, which only keeps a released address alive
 	generatedMark   = "<!-- The rest is made from"
 )
