@@ -107,6 +107,8 @@ type scan struct {
 	peek    func(ks *keyspace, c cell) // only for PeekRecords, in place of emit
 	started bool                       // it has visited a whole leaf
 
+	sinceMilli int64 // only for PeekRecords
+
 	stopsAtHidden, atHidden bool // only for a cluster cursor
 }
 

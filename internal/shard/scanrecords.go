@@ -37,6 +37,11 @@ func (w *scan) selects(ks *keyspace, e unsafe.Pointer) bool {
 	_, behind := ks.keyOf(e)
 	value := ks.valueAt(behind, flags)
 	if isRef(flags, value) {
+		if w.sinceMilli != 0 { // most references end here, so this must not need the key
+			if ref, _ := results.ParseRef(value); ref.AcceptedBefore(w.sinceMilli) {
+				return false
+			}
+		}
 		value = magics[value[0]]
 	}
 	return w.wants(value)

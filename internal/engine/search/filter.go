@@ -18,6 +18,10 @@ const maxWords = 16
 type Filter struct {
 	Words  [][]byte // the key or the label has one, and no ASCII letter or digit is next to it
 	Unlike *Unlike  // or nil
+
+	// SinceMilli, unless it is 0, lets the search skip records on disk that were accepted before that time, even if they
+	// fit. It is only a prefilter: older records in memory, and those without a time, are still returned.
+	SinceMilli int64
 }
 
 // Unlike selects a record if its key matches a pattern, and its label does not match a regular expression.

@@ -161,7 +161,7 @@ func (st *Step) gather(tx *shard.Tx, count int) bool {
 	st.piece, st.buffer = st.piece[:0], st.buffer[:0]
 	tx.Begin(st.nowMilli, st.db)
 	defer tx.End()
-	next := tx.PeekRecords(st.page.Cursor, count, st.query.Kind, func(key, value []byte, ref results.Ref) {
+	next := tx.PeekRecords(st.page.Cursor, count, st.query.Kind, st.query.SinceMilli, func(key, value []byte, ref results.Ref) {
 		var label []byte
 		if value != nil {
 			var ok bool

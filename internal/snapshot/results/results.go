@@ -94,6 +94,12 @@ func (r Ref) Lost() Ref {
 	return r
 }
 
+// AcceptedBefore tells whether the record is known to have been accepted before that time. A record of IDEM has no time,
+// and that of a lost reference may have changed.
+func (r Ref) AcceptedBefore(milli int64) bool {
+	return r.AcceptedMilli != 0 && r.AcceptedMilli < milli && r.Offset != lostOffset
+}
+
 // Fits tells whether value has the length, the checksum and the summary of the record of key. No value fits a lost reference.
 func (r Ref) Fits(key, value []byte) bool {
 	return r.Offset != lostOffset && len(value) == int(r.ValueBytes) && sumOf(value) == r.sum && Summarize(key, value, math.MaxInt64) == r.Summary
