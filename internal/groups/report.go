@@ -43,7 +43,8 @@ func (m *Machine) Report() (r slotmap.Report) {
 	r.Keys = m.store.DBStats(0).Keys
 	if r.Keys > 0 {
 		share := float64(r.Keys) / float64(r.Keys+m.store.HiddenKeys())
-		r.SizeBytes, r.MemoryBytes = int64(share*float64(memory.EntryBytes+placement.OnDiskBytes)), int64(share*float64(memory.UsedBytes))
+		r.SizeBytes = int64(share * float64(memory.UnpackedBytes()+placement.OnDiskBytes))
+		r.MemoryBytes = int64(share * float64(memory.UsedBytes+memory.SavedBytes)) // as in shard.Load
 	}
 	r.FreeMemoryBytes, r.FreeDiskBytes = m.freeMemoryBytes(), m.freeDiskBytes()
 	return r

@@ -17,12 +17,10 @@ const aheadSec = 24 * 3600
 
 // isPending tells whether the entry at e is a pending IDEM operation.
 func (ks *keyspace) isPending(e unsafe.Pointer) bool {
-	flags := flagsOf(e)
-	if flags&(flagType|flagBigValue) != typeRecord {
+	if flagsOf(e)&(flagType|flagBigValue) != typeRecord {
 		return false
 	}
-	_, behind := ks.keyOf(e)
-	return idem.IsPending(ks.valueAt(behind, flags))
+	return idem.IsPending(ks.valueIn(e))
 }
 
 // secondsSince returns how long before nowMilli an LRU clock was set. It is negative if that was later.

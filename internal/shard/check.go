@@ -229,7 +229,7 @@ func (a *checker) entry(r arena.Ref, e unsafe.Pointer, slot uint16) error {
 	a.blocks = append(a.blocks, r)
 	a.keys++
 	a.entryBytes += ks.entryBytesAt(r)
-	x := ks.parse(e)
+	x, key := ks.parse(e), ks.keyOf(e)
 	if x.deadline() != 0 {
 		a.expires++
 	}
@@ -237,7 +237,7 @@ func (a *checker) entry(r arena.Ref, e unsafe.Pointer, slot uint16) error {
 		a.fields++
 	}
 	if x.onDisk() && x.deadline() != 0 || !isCollection(x.flags) && x.flags&flagType != typeRaw && isRecord(x.value, x.deadline()) {
-		a.disk.add(&x, 1)
+		a.disk.add(&x, 1, ks.savedBytes(&x))
 		a.records++
 		a.recordBytes += ks.entryBytesAt(r)
 	} else if x.deadline() != 0 {
@@ -247,22 +247,22 @@ func (a *checker) entry(r arena.Ref, e unsafe.Pointer, slot uint16) error {
 		a.open.of(kind).Add(uint64(placeAt(int(slot), uint64(position(ks.hashOf(e))))))
 		a.indexBytes += openPlaceBytes
 	}
-	if k := MakeKey(x.key); k.Slot != slot || k.Hash != ks.hashOf(e) {
-		return fmt.Errorf("key %q of slot %d with hash %x", x.key, k.Slot, ks.hashOf(e))
+	if k := MakeKey(key); k.Slot != slot || k.Hash != ks.hashOf(e) {
+		return fmt.Errorf("key %q of slot %d with hash %x", key, k.Slot, ks.hashOf(e))
 	}
 	handles := bigOf(ks, e)
 	switch {
 	case !isCollection(x.flags):
 	case coll.SpaceOf(x.value) != 0:
 		if err := a.own(&x, coll.SpaceOf(x.value)); err != nil {
-			return fmt.Errorf("collection %.64q: %w", x.key, err)
+			return fmt.Errorf("collection %.64q: %w", key, err)
 		}
 	default:
 		var c coll.Collection
 		ks.openElements(&x, &c)
 		if x.flags&flagType == byte(Hash) {
 			if first, known := c.FirstDeadline(), x.fieldDeadline(); first != 0 && (known == 0 || known > first) {
-				return fmt.Errorf("hash %.64q: a field expires at %d, but its entry says %d", x.key, first, known)
+				return fmt.Errorf("hash %.64q: a field expires at %d, but its entry says %d", key, first, known)
 			}
 		}
 		c.Blocks(a.block, func(h arena.Handle) { handles = append(handles, h) })
@@ -279,7 +279,7 @@ func (a *checker) entry(r arena.Ref, e unsafe.Pointer, slot uint16) error {
 // own checks a collection with memory of its own.
 func (a *checker) own(x *entry, number int) error {
 	m := a.ks.owned[number-1]
-	if a.owned[number] || m == nil || string(m.key.Bytes) != string(x.key) {
+	if a.owned[number] || m == nil || string(m.key.Bytes) != string(a.ks.keyOf(x.at)) {
 		return fmt.Errorf("memory %d is not its own", number)
 	}
 	a.owned[number] = true

@@ -56,7 +56,7 @@ func (tx *Tx) locateCollection(k *Key, t Type) (value []byte, err error) {
 	if flags&flagType != byte(t) {
 		return nil, ErrWrongType
 	}
-	return tx.ks.valueAt(behind, flags), nil
+	return tx.ks.valueAt(tx.at.e, behind), nil
 }
 
 // Elements returns an empty buffer for the elements that a command is going to write. Each

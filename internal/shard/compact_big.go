@@ -5,7 +5,7 @@ import "unsafe"
 // moveBig moves the big blocks of entry e out of the chunks that are being emptied.
 func (c *compaction) moveBig(e unsafe.Pointer) (cost int) {
 	flags := flagsOf(e)
-	if flags&(flagBigKey|flagBigValue) == 0 {
+	if flags&(flagBigKey|flagBigValue) == 0 || isPacked(e) {
 		return 0
 	}
 	p := unsafe.Add(e, entryHead)

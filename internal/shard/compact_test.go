@@ -210,7 +210,7 @@ func dumpSum(s *Store) (sum uint64) {
 				}
 				for _, r := range ks.entriesOf(ks.recs[j].word) {
 					x := ks.parse(ks.arena.At(r))
-					sum += keyhash.Of(x.key) * (keyhash.Of(x.value) | 1) * uint64(x.deadline()+1)
+					sum += keyhash.Of(ks.keyOf(x.at)) * (keyhash.Of(x.value) | 1) * uint64(x.deadline()+1)
 				}
 			}
 		}

@@ -17,7 +17,7 @@ func (c *compaction) moveElements(e unsafe.Pointer) (cost int) {
 		return 0 // its own memory comes later
 	}
 	if x.value[0] == 0 {
-		key := bytes.Clone(x.key)
+		key := bytes.Clone(ks.keyOf(e))
 		c.trees = append(c.trees, MakeKey(key))
 		return touchedCost
 	}

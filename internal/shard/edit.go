@@ -105,17 +105,21 @@ func (ks *keyspace) splice(slot uint16, c *cell, s *splicing, b []byte) (old are
 }
 
 // prepareDeadline allocates a new entry if the new deadline has another length than the
-// old one. It returns 0 if the deadline can be written in place.
+// old one, or the entry is packed. It returns 0 if the deadline can be written in place.
 func (ks *keyspace) prepareDeadline(k *Key, c *cell, milli int64) (arena.Ref, bool) {
 	x := ks.parse(c.e)
-	if x.flags&flagFields == deadlineFlag(milli, 0) {
+	if x.flags&flagFields == deadlineFlag(milli, 0) && !isPacked(c.e) {
 		return 0, true
+	}
+	if ref, onDisk := x.ref(); onDisk {
+		r, err := ks.newRef(k, ref, milli, clockOf(c.e))
+		return r, err == nil
 	}
 	_, big := ks.bigHandles(c.e)
 	typ, raw := typeOf(x.flags)
 	d := draft{
 		key: k, typ: typ, raw: raw, deadlineMilli: milli, fieldMilli: x.fieldDeadline(),
-		record: x.onDisk() || typ == String && isRecord(x.value, milli), clock: clockOf(c.e), valueBytes: len(x.value), value: big,
+		record: typ == String && isRecord(x.value, milli), clock: clockOf(c.e), valueBytes: len(x.value), value: big,
 	}
 	r, p, ok := ks.newEntry(&d)
 	if ok && big == 0 {

@@ -107,8 +107,7 @@ func firstDeadline(x entry, ed *coll.Editor, code op.Code) int64 {
 
 // valueIn returns the value of an entry.
 func (ks *keyspace) valueIn(e unsafe.Pointer) []byte {
-	_, behind := ks.keyOf(e)
-	return ks.valueAt(behind, flagsOf(e))
+	return ks.valueAt(e, ks.keyEnd(e))
 }
 
 // appendInPlace tries the short way to add to the stream whose entry holds value.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/shard/arena"
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
+	"github.com/hapaxkv/hapax/internal/shard/keypack"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
@@ -22,6 +23,8 @@ import (
 //	      the value; or, when the entry would be over 4 KiB, the handle of a big block.
 //	      That of a collection is described in package coll and always in the entry
 //
+// The entry of a record on disk may be packed instead, see packed.go.
+//
 // Flags and clock are also used as one word, which is why Hapax supports
 // little-endian machines only.
 //
@@ -32,7 +35,7 @@ const (
 	flagType     = 0x07 // a Type, or
 	typeRecord   = 0x06 // String with a record of IDEM, ONCE or DEDUP, see idemrecords.go
 	typeRaw      = 0x07 // String with Value.Raw
-	flagBigKey   = 0x08
+	flagBigKey   = 0x08 // or a packed entry
 	flagShort    = 0x10 // deadline of 5 bytes
 	flagLong     = 0x20 // deadline of 8 bytes
 	flagFields   = 0x30 // both: a hash with fields that expire
@@ -80,12 +83,12 @@ func deadlineBytes(flags byte) int {
 	return 0
 }
 
-// entry is a parsed entry. Its pointers refer to memory of the keyspace.
+// entry is a parsed entry, without its key. Its pointers refer to memory of the keyspace.
 type entry struct {
 	flags      byte
-	key        []byte
+	at         unsafe.Pointer
 	deadlineAt unsafe.Pointer
-	value      []byte
+	value      []byte // of a record on disk, only the first byte counts: its results.Kind. See ref
 }
 
 func flagsOf(e unsafe.Pointer) byte { return *(*byte)(e) }
@@ -120,45 +123,95 @@ func handleAt(p unsafe.Pointer) arena.Handle {
 	return arena.Handle(binary.LittleEndian.Uint64((*[8]byte)(p)[:]))
 }
 
-// keyOf returns e's key, and the address where the key ends in the entry.
-func (ks *keyspace) keyOf(e unsafe.Pointer) (key []byte, end unsafe.Pointer) {
+// keyOf returns e's key. It stays valid for as long as the entry does, because a packed key gets memory of its own.
+func (ks *keyspace) keyOf(e unsafe.Pointer) []byte {
+	if isPacked(e) {
+		return ks.unpackKey(e, new(keypack.Buffer))
+	}
+	return ks.plainKey(e)
+}
+
+// keyIn is keyOf for callers that visit many entries. It allocates nothing, but the next use of buf may overwrite the key.
+func (ks *keyspace) keyIn(e unsafe.Pointer, buf *keypack.Buffer) []byte {
+	if isPacked(e) {
+		return ks.unpackKey(e, buf)
+	}
+	return ks.plainKey(e)
+}
+
+// plainKey returns the key of an entry that is not packed.
+func (ks *keyspace) plainKey(e unsafe.Pointer) []byte {
 	p := unsafe.Add(e, entryHead)
 	n, width := uvarintAt(p)
 	p = unsafe.Add(p, width)
-	if flagsOf(e)&flagBigKey == 0 {
-		return unsafe.Slice((*byte)(p), n), unsafe.Add(p, n)
+	if flagsOf(e)&flagBigKey != 0 {
+		p = ks.big.Payload(handleAt(unsafe.Add(p, 8)))
 	}
-	return unsafe.Slice((*byte)(ks.big.Payload(handleAt(unsafe.Add(p, 8)))), n), unsafe.Add(p, 8+handleBytes)
+	return unsafe.Slice((*byte)(p), n)
+}
+
+// keyEnd returns the address behind e's key, where the deadline or the value begins.
+func (ks *keyspace) keyEnd(e unsafe.Pointer) unsafe.Pointer {
+	p := unsafe.Add(e, entryHead)
+	n, width := uvarintAt(p)
+	switch {
+	case flagsOf(e)&flagBigKey == 0:
+		return unsafe.Add(p, width+n)
+	case isPacked(e):
+		_, _, behind := ks.packedKey(e)
+		return behind
+	}
+	return unsafe.Add(p, width+8+handleBytes)
+}
+
+// storedBytes returns the length that the key and the value of x have in a snapshot.
+func (ks *keyspace) storedBytes(x *entry) int {
+	if isPacked(x.at) {
+		keyBytes, valueBytes := ks.unpackedLengths(x)
+		return keyBytes + valueBytes
+	}
+	keyBytes, _ := uvarintAt(unsafe.Add(x.at, entryHead))
+	return keyBytes + len(x.value)
 }
 
 // hashOf returns the hash of e's key. The hash of a big key is stored in the entry, so
 // that a segment can grow without reading half a gigabyte.
 func (ks *keyspace) hashOf(e unsafe.Pointer) uint64 {
-	if flagsOf(e)&flagBigKey != 0 {
-		_, width := uvarintAt(unsafe.Add(e, entryHead))
-		return binary.LittleEndian.Uint64((*[8]byte)(unsafe.Add(e, entryHead+width))[:])
-	}
-	key, _ := ks.keyOf(e)
-	return keyhash.Of(key)
-}
-
-// behindKey returns the address behind e's key, where the deadline or the value begins.
-// It returns nil if e has another key than k.
-func (ks *keyspace) behindKey(e unsafe.Pointer, k *Key) unsafe.Pointer {
 	p := unsafe.Add(e, entryHead)
 	n, width := uvarintAt(p)
-	if n != len(k.Bytes) {
-		return nil
+	switch {
+	case flagsOf(e)&flagBigKey == 0:
+		return keyhash.Of(unsafe.Slice((*byte)(unsafe.Add(p, width)), n))
+	case isPacked(e):
+		var buf keypack.Buffer
+		return keyhash.Of(ks.unpackKey(e, &buf))
 	}
-	p = unsafe.Add(p, width)
-	key, end := p, unsafe.Add(p, n)
+	return binary.LittleEndian.Uint64((*[8]byte)(unsafe.Add(p, width))[:])
+}
+
+// behindKey is keyEnd for a lookup. It returns nil if e has another key than k.
+func (ks *keyspace) behindKey(e unsafe.Pointer, k *Key) unsafe.Pointer {
 	if flagsOf(e)&flagBigKey != 0 {
-		key, end = ks.big.Payload(handleAt(unsafe.Add(p, 8))), unsafe.Add(p, 8+handleBytes)
+		return ks.behindBigKey(e, k)
 	}
-	if string(unsafe.Slice((*byte)(key), n)) != string(k.Bytes) {
+	p := unsafe.Add(e, entryHead)
+	n, width := uvarintAt(p)
+	p = unsafe.Add(p, width)
+	if string(unsafe.Slice((*byte)(p), n)) != string(k.Bytes) {
 		return nil
 	}
-	return end
+	return unsafe.Add(p, n)
+}
+
+// behindBigKey is behindKey for an entry with flagBigKey.
+func (ks *keyspace) behindBigKey(e unsafe.Pointer, k *Key) unsafe.Pointer {
+	if isPacked(e) {
+		return ks.behindPackedKey(e, k)
+	}
+	if string(ks.plainKey(e)) != string(k.Bytes) {
+		return nil
+	}
+	return ks.keyEnd(e)
 }
 
 // deadlineOf returns e's deadline, or 0 for none.
@@ -167,8 +220,7 @@ func (ks *keyspace) deadlineOf(e unsafe.Pointer) int64 {
 	if flags&flagFields == 0 {
 		return 0
 	}
-	_, p := ks.keyOf(e)
-	return readDeadline(p, flags)
+	return readDeadline(ks.keyEnd(e), flags)
 }
 
 func readDeadline(p unsafe.Pointer, flags byte) int64 {
@@ -200,15 +252,18 @@ func writeDeadline(p unsafe.Pointer, milli, fieldMilli int64) unsafe.Pointer {
 
 // parse splits e into its parts.
 func (ks *keyspace) parse(e unsafe.Pointer) (x entry) {
-	x.flags = flagsOf(e)
-	x.key, x.deadlineAt = ks.keyOf(e)
-	x.value = ks.valueAt(x.deadlineAt, x.flags)
+	x.flags, x.at, x.deadlineAt = flagsOf(e), e, ks.keyEnd(e)
+	x.value = ks.valueAt(e, x.deadlineAt)
 	return x
 }
 
-// valueAt returns the value of an entry whose key ends at p.
-func (ks *keyspace) valueAt(p unsafe.Pointer, flags byte) []byte {
+// valueAt returns the value of entry e, whose key ends at p.
+func (ks *keyspace) valueAt(e, p unsafe.Pointer) []byte {
+	flags := flagsOf(e)
 	p = unsafe.Add(p, deadlineBytes(flags))
+	if isPacked(e) {
+		return packedValue(p)
+	}
 	n, width := uvarintAt(p)
 	p = unsafe.Add(p, width)
 	if flags&flagBigValue != 0 {
@@ -242,7 +297,7 @@ func (x *entry) asValue() Value {
 // bigHandles returns the handles of an entry's big blocks, 0 where it has none.
 func (ks *keyspace) bigHandles(e unsafe.Pointer) (key, value arena.Handle) {
 	flags := flagsOf(e)
-	if flags&(flagBigKey|flagBigValue) == 0 {
+	if flags&(flagBigKey|flagBigValue) == 0 || isPacked(e) {
 		return 0, 0
 	}
 	p := unsafe.Add(e, entryHead)

@@ -126,7 +126,7 @@ func (tx *Tx) Evict(o Eviction) (done Evicted) {
 	defer func() { tx.db = db }()
 	for i := range worst.n {
 		v := &worst.list[i]
-		key, _ := v.ks.keyOf(v.e)
+		key := v.ks.keyOf(v.e) // the log record borrows it until End
 		if need := int64(len(key)) + recordBytes; need <= o.LogBytes {
 			o.LogBytes -= need
 		} else {
@@ -193,7 +193,7 @@ func (tx *Tx) sampleVictims(policy EvictionPolicy, o *Eviction) (worst victims) 
 	var db int
 	sawHidden, sawRegistry := false, false
 	consider := func(e unsafe.Pointer) {
-		switch key, _ := ks.keyOf(e); {
+		switch key := ks.keyIn(e, &tx.visitedKey); {
 		case isRegistryKey(key):
 			sawRegistry = true
 		case of.noRecord && ks.remembersMessages(e, tx.now):

@@ -16,8 +16,7 @@ import (
 func (tx *Tx) reclaim(ks *keyspace, rec *slotRec, slot uint16, deadline int64) {
 	tx.observeExpiry(ks, rec, deadline)
 	if tx.heard(slot) {
-		key, _ := ks.keyOf(tx.at.e)
-		tx.addChange(tx.db, key, EventExpired)
+		tx.addChange(tx.db, ks.keyOf(tx.at.e), EventExpired)
 	}
 	tx.discard(ks, ks.remove(slot, &tx.at))
 	tx.Expired++

@@ -143,8 +143,7 @@ func (e *Export) entry(stream, key []byte, v *Value) []byte {
 	if v.OnDisk == results.None {
 		return appendRecord(stream, &op.Op{Code: op.Put, Type: uint8(v.Type), Raw: v.Raw, Key: key, Value: v.Bytes, DeadlineMilli: v.DeadlineMilli})
 	}
-	ref, _ := results.ParseRef(e.walk.Ref())
-	e.onDisk = append(e.onDisk, diskEntry{bytes.Clone(key), ref, v.DeadlineMilli})
+	e.onDisk = append(e.onDisk, diskEntry{bytes.Clone(key), e.walk.Ref(), v.DeadlineMilli})
 	return stream
 }
 

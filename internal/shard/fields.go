@@ -32,7 +32,7 @@ func (tx *Tx) locateExpiring(k *Key) (behind unsafe.Pointer, deadlineMilli int64
 	if tx.hides(tx.ks) {
 		return nil, 0
 	}
-	_, behind = tx.ks.keyOf(tx.at.e)
+	behind = tx.ks.keyEnd(tx.at.e)
 	return behind, readDeadline(behind, flagsOf(tx.at.e))
 }
 
@@ -49,7 +49,7 @@ func (tx *Tx) expire(ks *keyspace, rec *slotRec, slot uint16, steps int) (remove
 		return false
 	}
 	fields := 0
-	key, _ := ks.keyOf(tx.at.e)
+	key := ks.keyOf(tx.at.e)
 	k := Key{key, slot, ks.hashOf(tx.at.e)}
 	for ; steps > 0 && tx.at.e != nil; steps-- {
 		x := ks.parse(tx.at.e)

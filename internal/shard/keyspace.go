@@ -5,6 +5,7 @@ import (
 	"unsafe"
 
 	"github.com/hapaxkv/hapax/internal/shard/arena"
+	"github.com/hapaxkv/hapax/internal/shard/keypack"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -38,12 +39,13 @@ type keyspace struct {
 	owned  []*ownMemory // by number-1: see memory_own.go
 
 	keys, expires             atomic.Int64
-	hiddenKeys, hiddenExpires atomic.Int64 // their part in hidden slots, see Ownership
-	fields                    atomic.Int64 // hashes with fields that expire
-	records                   atomic.Int64 // see idemrecords.go
-	recordBytes               atomic.Int64 // what they take of entryTotal
-	volatileBytes             atomic.Int64 // what other keys with a deadline take of it
-	disk                      diskCounts   // see ondisk.go
+	hiddenKeys, hiddenExpires atomic.Int64  // their part in hidden slots, see Ownership
+	fields                    atomic.Int64  // hashes with fields that expire
+	records                   atomic.Int64  // see idemrecords.go
+	recordBytes               atomic.Int64  // what they take of entryTotal
+	volatileBytes             atomic.Int64  // what other keys with a deadline take of it
+	disk                      diskCounts    // see ondisk.go
+	patterns                  keypack.Table // of packed keys
 	avgTTLMilli               atomic.Int64
 	oldestIdem                oldest // see oldest.go
 	oldestDedup               oldest
@@ -65,9 +67,10 @@ type counters struct {
 
 func newKeyspace(sh *shard) *keyspace {
 	ks := &keyspace{
-		first:  sh.first,
-		recs:   make([]slotRec, sh.slots),
-		groups: make([]group, (sh.slots+groupSlots-1)/groupSlots),
+		first:    sh.first,
+		recs:     make([]slotRec, sh.slots),
+		groups:   make([]group, (sh.slots+groupSlots-1)/groupSlots),
+		patterns: keypack.NewTable(sh.prefixRepeats),
 	}
 	ks.init(sh)
 	ks.addIndex(int64(sh.slots * slotRecBytes))

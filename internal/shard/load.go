@@ -273,7 +273,7 @@ func (ks *keyspace) removeIf(slot uint16, lsn journal.LSN, gone func(key []byte)
 	}
 	for _, r := range ks.entriesOf(rec.word) {
 		e := ks.arena.At(r)
-		key, _ := ks.keyOf(e)
+		key := ks.keyOf(e)
 		if !gone(key) {
 			continue
 		}

@@ -18,7 +18,7 @@ type ownMemory struct {
 	key Key // of the collection, for compaction
 }
 
-// limits are sizes of collections.
+// limits are the sizes that Options.Tiny makes smaller.
 type limits struct {
 	// From largeBytes on, a snapshot reads a collection from a view, and a Take gives it to another key.
 	// To copy so much under the shard's lock would take over 0.1 ms.
@@ -27,12 +27,14 @@ type limits struct {
 	// The move copies it under the shard's lock, which takes over 1 ms for each MiB, mostly to get new pages.
 	// A lower limit wastes more memory in half empty slabs: a hash of 1 MiB would take 6% more.
 	ownBytes int64
+	// prefixRepeats is how often a prefix must repeat until packed keys store a number for it.
+	prefixRepeats uint8
 }
 
 var (
-	usualLimits = limits{largeBytes: 64 << 10, ownBytes: 1536 << 10}
-	// tinyLimits let tests meet everything that is special about large collections.
-	tinyLimits = limits{largeBytes: 100, ownBytes: 2000}
+	usualLimits = limits{largeBytes: 64 << 10, ownBytes: 1536 << 10, prefixRepeats: 32}
+	// tinyLimits let tests meet everything that is special about large collections and packed keys.
+	tinyLimits = limits{largeBytes: 100, ownBytes: 2000, prefixRepeats: 2}
 )
 
 // addOwn makes memory for the collection of k. It returns 0 if there is no number left.

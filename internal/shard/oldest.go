@@ -33,8 +33,7 @@ func earlier(a, b int64) int64 { return int64(tree.Earlier(uint64(a), uint64(b))
 // notePending notes the record at e if it is pending and the oldest so far. Its age is that in IDEM
 // INFO and DEDUP INFO.
 func (tx *Tx) notePending(ks *keyspace, e unsafe.Pointer, deadlineMilli int64) {
-	_, behind := ks.keyOf(e)
-	value := ks.valueAt(behind, flagsOf(e))
+	value := ks.valueIn(e)
 	if sinceMilli := tx.now - 1000*tx.ageSec(e); ks.oldestIdem.beats(sinceMilli) && idem.IsPending(value) {
 		ks.oldestIdem.soFar = sinceMilli
 	}

@@ -17,7 +17,7 @@ import (
 
 // A completed record can be on disk. Its entry then has typeRecord, its deadline, and a results.Ref in
 // place of the value. No client can forge that: typeRecord is only given to values that begin like a
-// record, and a reference does not. Only Adopt and Loader make such entries (I15).
+// record, and a reference does not. Only Adopt and Loader make such entries (I15). Most are packed, see packed.go.
 //
 // The bytes of a reference never leave this package as a Value. Reads get the record through
 // Tx.valueOnDisk. Scans and walks get no bytes, and Value.OnDisk. A write that keeps a part of the
@@ -43,12 +43,25 @@ func (s *Store) SetSource(source Source, givesUp func(key []byte, err error) boo
 // that stays takes little more memory than one that has moved. A DEDUP record without options and result stays.
 const MovableBytes = 2 * results.MaxRefBytes
 
-// refInValue returns the reference in a value of an entry with these flags, if it is one.
-func refInValue(flags byte, value []byte) (results.Ref, bool) {
-	if !isRef(flags, value) {
+// ref returns the reference of a record on disk. For every other entry it returns false.
+func (x *entry) ref() (_ results.Ref, onDisk bool) {
+	switch {
+	case !x.onDisk():
 		return results.Ref{}, false
+	case isPacked(x.at):
+		return packedRef(x.deadlineAt, x.flags), true
 	}
-	return results.ParseRef(value)
+	return mustParseRef(x.value), true
+}
+
+// mustParseRef decodes a reference that newRef has encoded. Going on with an empty one would let a checkpoint drop the
+// record's result file.
+func mustParseRef(encoded []byte) results.Ref {
+	ref, ok := results.ParseRef(encoded)
+	if !ok {
+		panic("shard: an entry has a malformed reference") // (I15)
+	}
+	return ref
 }
 
 func isRef(flags byte, value []byte) bool {
@@ -62,6 +75,7 @@ type diskCounts struct {
 	movableBytes atomic.Int64 // values in memory that have at least MovableBytes
 	records      atomic.Int64 // on disk
 	valueBytes   atomic.Int64 // of these
+	savedBytes   atomic.Int64 // what their entries would take more if none were packed
 	byFile       map[uint32]int64
 }
 
@@ -71,17 +85,18 @@ func (ks *keyspace) countPlace(slot uint16, e unsafe.Pointer, n int64) {
 		return
 	}
 	x := ks.parse(e)
-	if ks.disk.add(&x, n); n > 0 {
+	if ks.disk.add(&x, n, ks.savedBytes(&x)); n > 0 {
 		ks.shard().enqueue(ks, slot, e, &x)
 	}
 }
 
 func (c *diskCounts) String() string {
-	return fmt.Sprintf("%d movable bytes, %d on disk with %d bytes in %v", c.movableBytes.Load(), c.records.Load(), c.valueBytes.Load(), c.byFile)
+	return fmt.Sprintf("%d movable bytes, %d on disk with %d bytes in %v, %d bytes saved",
+		c.movableBytes.Load(), c.records.Load(), c.valueBytes.Load(), c.byFile, c.savedBytes.Load())
 }
 
-func (c *diskCounts) add(x *entry, n int64) {
-	ref, onDisk := refInValue(x.flags, x.value)
+func (c *diskCounts) add(x *entry, n, savedBytes int64) {
+	ref, onDisk := x.ref()
 	if !onDisk {
 		if len(x.value) >= MovableBytes {
 			c.movableBytes.Add(n * int64(len(x.value)))
@@ -89,6 +104,7 @@ func (c *diskCounts) add(x *entry, n int64) {
 		return
 	}
 	c.records.Add(n)
+	c.savedBytes.Add(n * savedBytes)
 	c.valueBytes.Add(n * int64(ref.ValueBytes))
 	if c.byFile == nil {
 		c.byFile = map[uint32]int64{}
@@ -170,10 +186,9 @@ func (s *Store) adopt(k *Key, a *Adoption) {
 			continue
 		}
 		x := ks.parse(c.e)
-		if ref, onDisk := refInValue(x.flags, x.value); onDisk && ref == a.From || !onDisk && a.From.File == 0 && bytes.Equal(x.value, a.Value) {
-			var buf [results.MaxRefBytes]byte
+		if ref, onDisk := x.ref(); onDisk && ref == a.From || !onDisk && a.From.File == 0 && bytes.Equal(x.value, a.Value) {
 			s.noteOnDisk()
-			if ks.replaceRecord(k, &c, a.Ref.Append(buf[:0])) != nil { // the system has no memory for the reference
+			if ks.putRef(k, &c, a.Ref, x.deadline()) != nil { // the system has no memory for the reference
 				sh.enqueue(ks, k.Slot, c.e, &x)
 			}
 			return
@@ -190,7 +205,7 @@ func (s *Store) CopyRecord(db int, key []byte, deadlineMilli int64) (value []byt
 		if x.deadline() != deadlineMilli {
 			return
 		}
-		if on, onDisk := refInValue(x.flags, x.value); onDisk {
+		if on, onDisk := x.ref(); onDisk {
 			ref, source = on, ks.shard().source
 		} else {
 			value = bytes.Clone(x.value)
@@ -208,7 +223,7 @@ func (s *Store) Restore(db int, key []byte, ref results.Ref, value []byte) {
 		return
 	}
 	s.atRecord(db, key, func(ks *keyspace, k *Key, c *cell, x *entry) {
-		if has, onDisk := refInValue(x.flags, x.value); onDisk && has == ref {
+		if has, onDisk := x.ref(); onDisk && has == ref {
 			_ = ks.replaceRecord(k, c, value) // without memory, the reference stays
 		}
 	})
@@ -236,7 +251,7 @@ func (s *Store) noteOnDisk() {
 	}
 }
 
-// newRecord makes an entry with a record or a reference. Nothing refers to it yet.
+// newRecord makes an entry with a record or an encoded reference. Nothing refers to it yet.
 func (ks *keyspace) newRecord(k *Key, value []byte, deadlineMilli int64, clock uint32) (arena.Ref, error) {
 	r, p, ok := ks.newEntry(&draft{key: k, record: true, deadlineMilli: deadlineMilli, clock: clock, valueBytes: len(value)})
 	if !ok {
@@ -246,7 +261,16 @@ func (ks *keyspace) newRecord(k *Key, value []byte, deadlineMilli int64, clock u
 	return r, nil
 }
 
-// replaceRecord exchanges the record at c for its reference, or the reverse. Nothing borrows the old entry.
+// putRef replaces the record or the reference at c by ref. Nothing borrows the old entry.
+func (ks *keyspace) putRef(k *Key, c *cell, ref results.Ref, deadlineMilli int64) error {
+	r, err := ks.newRef(k, ref, deadlineMilli, clockOf(c.e))
+	if err == nil {
+		ks.freeEntry(ks.swap(k.Slot, c, r))
+	}
+	return err
+}
+
+// replaceRecord is the reverse: it replaces the reference at c by its record.
 func (ks *keyspace) replaceRecord(k *Key, c *cell, value []byte) error {
 	r, err := ks.newRecord(k, value, ks.deadlineOf(c.e), clockOf(c.e))
 	if err == nil {
@@ -260,10 +284,11 @@ func (ks *keyspace) loadRef(k *Key, rec *slotRec, o *op.Op) error {
 	if ks.lookup(k, &cell{}) {
 		return &LoadError{fmt.Sprintf("key %.64q appears twice", k.Bytes)}
 	}
-	if ref, ok := results.ParseRef(o.Value); !ok || ref.ValueBytes == 0 || o.DeadlineMilli == 0 || o.Raw {
+	ref, ok := results.ParseRef(o.Value)
+	if !ok || ref.ValueBytes == 0 || o.DeadlineMilli == 0 || o.Raw {
 		return &LoadError{fmt.Sprintf("the reference of key %.64q is malformed", k.Bytes)}
 	}
-	r, err := ks.newRecord(k, o.Value, o.DeadlineMilli, 0)
+	r, err := ks.newRef(k, ref, o.DeadlineMilli, 0)
 	if err != nil {
 		return err
 	}
@@ -283,7 +308,7 @@ func (ks *keyspace) bringBack(k *Key, c *cell, fetched Fetched) error {
 		return nil
 	}
 	x := ks.parse(c.e)
-	ref, onDisk := refInValue(x.flags, x.value)
+	ref, onDisk := x.ref()
 	if !onDisk {
 		return nil
 	}
@@ -297,16 +322,13 @@ func (ks *keyspace) bringBack(k *Key, c *cell, fetched Fetched) error {
 // applyLost applies an edit to a record on disk whose bytes are not known. The key must stay, or its operation would
 // run again. It must not keep its reference, or a good copy of the file would bring back the bytes before the edit.
 func (ks *keyspace) applyLost(k *Key, c *cell, o *op.Op) error {
-	ref, _ := results.ParseRef(ks.parse(c.e).value)
-	deadlineMilli := ks.deadlineOf(c.e)
+	x := ks.parse(c.e)
+	ref, _ := x.ref()
+	deadlineMilli := x.deadline()
 	if o.Code == op.SetDeadline {
 		deadlineMilli = math.MaxInt64 // a reference always has a deadline
 	}
-	r, err := ks.newRecord(k, ref.Lost().Append(nil), deadlineMilli, clockOf(c.e))
-	if err == nil {
-		ks.freeEntry(ks.swap(k.Slot, c, r))
-	}
-	return err
+	return ks.putRef(k, c, ref.Lost(), deadlineMilli)
 }
 
 // Fetched has the outcomes of reads that were done before a transaction, so that it does not wait for
@@ -343,7 +365,7 @@ func (s *Store) RefOf(db int, k *Key, nowMilli int64) (results.Ref, bool) {
 		return results.Ref{}, false
 	}
 	x := ks.parse(c.e)
-	ref, onDisk := refInValue(x.flags, x.value)
+	ref, onDisk := x.ref()
 	return ref, onDisk && x.deadline() > nowMilli
 }
 
@@ -352,9 +374,10 @@ func (s *Store) RefOf(db int, k *Key, nowMilli int64) (results.Ref, bool) {
 // and the call has changed nothing. Whoever runs commands recovers, and answers with Err.
 type Unreadable struct{ Err error }
 
-// valueOnDisk returns the record of k, whose entry has this reference.
-func (tx *Tx) valueOnDisk(k *Key, encoded []byte) []byte {
-	ref, _ := results.ParseRef(encoded)
+// valueOnDisk returns the record of k, whose entry locate has found with a reference.
+func (tx *Tx) valueOnDisk(k *Key) []byte {
+	x := tx.ks.parse(tx.at.e)
+	ref, _ := x.ref()
 	value, err := tx.Fetched.read(tx.ks.shard().source, ref, k.Bytes)
 	if err != nil {
 		panic(Unreadable{err})
@@ -397,7 +420,7 @@ func (tx *Tx) AcceptedMilli(k *Key) int64 {
 		return 0
 	}
 	x := tx.ks.parse(tx.at.e)
-	ref, _ := refInValue(x.flags, x.value)
+	ref, _ := x.ref()
 	return ref.AcceptedMilli
 }
 
@@ -407,7 +430,7 @@ func (tx *Tx) DamagedDedup(k *Key) (acceptedMilli, deadlineMilli int64, damaged 
 		return 0, 0, false
 	}
 	x := tx.ks.parse(tx.at.e)
-	ref, onDisk := refInValue(x.flags, x.value)
+	ref, onDisk := x.ref()
 	if !onDisk || ref.Kind != results.Dedup {
 		return 0, 0, false
 	}
@@ -416,5 +439,8 @@ func (tx *Tx) DamagedDedup(k *Key) (acceptedMilli, deadlineMilli int64, damaged 
 	return ref.AcceptedMilli, x.deadline(), errors.As(err, &unread) && unread.Damaged
 }
 
-// Ref returns the encoded results.Ref of the record that Next is emitting with Value.OnDisk. It is borrowed.
-func (w *Walk) Ref() []byte { return w.value }
+// Ref returns the reference of the record that Next is emitting with Value.OnDisk.
+func (w *Walk) Ref() results.Ref {
+	ref, _ := w.emitted.ref()
+	return ref
+}

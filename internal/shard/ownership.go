@@ -137,7 +137,8 @@ func (tx *Tx) Serves(slot uint16) bool {
 	return !tx.store.shardOf(slot).hides(slot) && !tx.store.Freezes(slot)
 }
 
-// Load is what some slots have. The bytes are estimates, from the averages of their shards.
+// Load is what some slots have. The bytes are estimates, from the averages of their shards. They are those of
+// unpacked entries, because the target of a move may be an older release.
 type Load struct {
 	Keys        int64
 	MemoryBytes int64 // without the records that are in memory only until they move to disk
@@ -154,11 +155,12 @@ func (tx *Tx) LoadOf(r slotmap.Range, limitBytes int64) (l Load, last int) {
 		}
 		keys := int64(ks.rec(uint16(slot)).keys)
 		share := float64(keys) / float64(ks.keys.Load())
-		sizeBytes := int64(share * float64(ks.entryTotal+ks.disk.valueBytes.Load()))
+		entryBytes := ks.entryTotal + ks.disk.savedBytes.Load()
+		sizeBytes := int64(share * float64(entryBytes+ks.disk.valueBytes.Load()))
 		if l.Keys > 0 && l.SizeBytes+sizeBytes > limitBytes {
 			return l, slot - 1
 		}
-		memoryBytes := ks.entryTotal + ks.indexTotal - int64(len(ks.recs)*slotRecBytes)
+		memoryBytes := entryBytes + ks.indexTotal - int64(len(ks.recs)*slotRecBytes)
 		if ks.shard().queue.leastBytes > 0 {
 			memoryBytes -= ks.disk.movableBytes.Load()
 		}

@@ -24,11 +24,12 @@ func (tx *Tx) PeekRecords(cursor uint64, count int, kind results.Kind, sinceMill
 		if x.deadline() <= tx.now {
 			return
 		}
-		if ref, onDisk := refInValue(x.flags, x.value); onDisk {
+		key := ks.keyIn(c.e, &tx.visitedKey)
+		if ref, onDisk := x.ref(); onDisk {
 			w.count -= int(ref.ValueBytes / peekedBytes)
-			emit(x.key, nil, ref)
+			emit(key, nil, ref)
 		} else {
-			emit(x.key, x.value, results.Ref{})
+			emit(key, x.value, results.Ref{})
 		}
 	}
 	return w.run(cursor)

@@ -35,7 +35,7 @@ type queue struct {
 // enqueue queues x if it is a completed record in memory.
 func (sh *shard) enqueue(ks *keyspace, slot uint16, e unsafe.Pointer, x *entry) {
 	q := &sh.queue
-	if !q.takes(x) || results.Summarize(x.key, x.value, math.MaxInt64).Kind == results.None {
+	if !q.takes(x) || results.Summarize(ks.keyOf(e), x.value, math.MaxInt64).Kind == results.None {
 		return
 	}
 	q.valueBytes.Add(int64(len(x.value)))
@@ -163,15 +163,15 @@ func (p *Pick) Next(limitBytes int, emit func(r *Picked)) {
 // picks tells whether the record at e should move, and describes it in r.
 func (p *Pick) picks(pt *part, e unsafe.Pointer, r *Picked) bool {
 	x, sh := pt.ks.parse(e), pt.ks.shard()
-	*r = Picked{Record: results.Record{DB: pt.db, Key: x.key}, DeadlineMilli: x.deadline()}
+	*r = Picked{Record: results.Record{DB: pt.db, Key: pt.ks.keyIn(e, &p.walk.key)}, DeadlineMilli: x.deadline()}
 	if p.files != nil {
-		r.Ref, _ = refInValue(x.flags, x.value)
+		r.Ref, _ = x.ref()
 		return p.files[r.Ref.File]
 	}
 	if !sh.queue.takes(&x) {
 		return false
 	}
-	if r.Value, r.Ref.Summary = x.value, results.Summarize(x.key, x.value, sh.fence); r.Ref.Kind == results.None {
+	if r.Value, r.Ref.Summary = x.value, results.Summarize(r.Key, x.value, sh.fence); r.Ref.Kind == results.None {
 		if fence := results.FenceOf(x.value); fence > sh.fence { // a client has copied it from another shard or store
 			sh.queue.awaitedFence = min(fence, cmp.Or(sh.queue.awaitedFence, fence))
 		}

@@ -35,8 +35,7 @@ func (tx *Tx) Random(rnd uint64) ([]byte, bool) {
 		if tx.expire(ks, x.rec, x.slot, math.MaxInt) {
 			ks.shrinkIndex(x.rec, position)
 		} else if !tx.hides(ks) {
-			key, _ := ks.keyOf(tx.at.e)
-			return key, true
+			return ks.keyOf(tx.at.e), true
 		}
 	}
 	return tx.walkForLive(rnd)
@@ -80,7 +79,7 @@ func (tx *Tx) walkForLive(rnd uint64) (key []byte, ok bool) {
 	first := int(rnd % uint64(slots))
 	w := scan{tx: tx, count: randomWalk, buckets: randomWalk}
 	w.emit = func(k []byte, _ Value) {
-		key, ok = k, true
+		key, ok = append([]byte{}, k...), true
 		w.count = 0
 	}
 	for _, from := range []int{first, 0} {

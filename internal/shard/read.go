@@ -110,9 +110,9 @@ func (tx *Tx) peek(k *Key, v *Value) bool {
 	v.DeadlineMilli = deadlineMilli
 	v.Bytes = nil
 	if v.Type == String {
-		if v.Bytes = tx.ks.valueAt(behind, flags); isRef(flags, v.Bytes) {
+		if v.Bytes = tx.ks.valueAt(tx.at.e, behind); isRef(flags, v.Bytes) {
 			v.Bytes = nil // also if the next line panics
-			v.Bytes = tx.valueOnDisk(k, tx.ks.valueAt(behind, flags))
+			v.Bytes = tx.valueOnDisk(k)
 		}
 	}
 	return true

@@ -224,6 +224,6 @@ func (w *scan) visit(ks *keyspace, rec *slotRec, slot uint16, c cell) (removed b
 		c.e = w.tx.at.e
 	}
 	x := ks.parse(c.e)
-	w.emit(x.key, x.asValue())
+	w.emit(ks.keyIn(c.e, &w.tx.visitedKey), x.asValue())
 	return false
 }

@@ -34,17 +34,16 @@ func (w *scan) selects(ks *keyspace, e unsafe.Pointer) bool {
 	if flags&flagFields == 0 || isCollection(flags) {
 		return false
 	}
-	_, behind := ks.keyOf(e)
-	value := ks.valueAt(behind, flags)
-	if isRef(flags, value) {
-		if w.sinceMilli != 0 { // most references end here, so this must not need the key
-			if ref, _ := results.ParseRef(value); ref.AcceptedBefore(w.sinceMilli) {
-				return false
-			}
-		}
-		value = magics[value[0]]
+	x := ks.parse(e)
+	if !x.onDisk() {
+		return w.wants(x.value)
 	}
-	return w.wants(value)
+	if w.sinceMilli != 0 { // most references end here, so this must not need the key
+		if ref, _ := x.ref(); ref.AcceptedBefore(w.sinceMilli) {
+			return false
+		}
+	}
+	return w.wants(magics[x.value[0]])
 }
 
 // step visits keys of a slot from position on, and returns the position after them. ScanRecords

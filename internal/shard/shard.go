@@ -21,8 +21,8 @@
 // may have lent before the end of that Tx. It keeps no data about single keys on the Go
 // heap, but for eight bytes while a record waits to move to disk.
 //
-// Package arena allocates the memory. The files, from the bottom up: entry (one key),
-// bucket and index (one slot), keyspace (one database in one shard), kept (what must not be
+// Package arena allocates the memory. The files, from the bottom up: entry (one key)
+// with packed (that of a record on disk), bucket and index (one slot), keyspace (one database in one shard), kept (what must not be
 // lost), store, and tx
 // (transactions) with read, write, scan, expire and evict. Snapshots use walk and load.
 // compact and release give memory back to the system.

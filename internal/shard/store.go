@@ -131,8 +131,14 @@ type Memory struct {
 	RecordBytes int64 // what they take of EntryBytes
 	// VolatileBytes is what the other keys with a deadline take of EntryBytes.
 	VolatileBytes int64
-	PeakBytes     int64 // greatest UsedBytes that any call has returned
+	// SavedBytes is how much more the entries would take if none were packed. Files, messages and older releases
+	// do not pack.
+	SavedBytes int64
+	PeakBytes  int64 // greatest UsedBytes that any call has returned
 }
+
+// UnpackedBytes is EntryBytes without the saving of packed entries. It is about the size of a checkpoint.
+func (m Memory) UnpackedBytes() int64 { return m.EntryBytes + m.SavedBytes }
 
 // Pool returns where the store gets its memory, so that tests can refuse it.
 func (s *Store) Pool() *arena.Pool { return s.pool }
@@ -150,6 +156,7 @@ func (s *Store) Memory() Memory {
 				m.Records += ks.records.Load()
 				m.RecordBytes += ks.recordBytes.Load()
 				m.VolatileBytes += ks.volatileBytes.Load()
+				m.SavedBytes += ks.disk.savedBytes.Load()
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/shard/arena"
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
+	"github.com/hapaxkv/hapax/internal/shard/keypack"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -70,6 +71,8 @@ type Tx struct {
 	unwalked       []missed    // collections that a walk would miss
 	discarded      []discarded // entries to free after the command
 	flushed        []*keyspace // keyspaces to free after the command
+
+	visitedKey keypack.Buffer // for the one key that a scan or a sample looks at
 }
 
 // discarded is an entry that was removed from the index, while the command may still

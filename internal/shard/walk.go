@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/hapaxkv/hapax/internal/shard/coll"
+	"github.com/hapaxkv/hapax/internal/shard/keypack"
 	"github.com/hapaxkv/hapax/internal/shard/slot"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -64,8 +65,9 @@ type Walk struct {
 	order  []placed
 	bytes  int // of found
 
-	emitted found  // the entry that Next is emitting
-	value   []byte // as that entry has it
+	emitted entry          // the one that Next is emitting
+	in      *keyspace      // of that entry
+	key     keypack.Buffer // for its key
 
 	elements op.Elements // of the collection that is being emitted
 	large    []large     // what Rest has not emitted yet
@@ -145,13 +147,12 @@ func (w *Walk) Next(limitBytes int, emit func(db int, key []byte, v Value)) (p P
 	for i := range w.found {
 		f := &w.found[i]
 		pt := &w.parts[f.part]
-		x := pt.ks.parse(f.e)
-		v := x.asValue()
+		w.emitted, w.in = pt.ks.parse(f.e), pt.ks
+		v := w.emitted.asValue()
 		if v.Type != String {
-			v.Bytes = w.elementsOf(pt, &x, v.Type)
+			v.Bytes = w.elementsOf(pt, &w.emitted, v.Type)
 		}
-		w.emitted, w.value = *f, x.value
-		emit(pt.db, x.key, v)
+		emit(pt.db, pt.ks.keyIn(f.e, &w.key), v)
 	}
 	w.at = p.End
 	w.passed.Store(uint64(p.End))
@@ -161,7 +162,7 @@ func (w *Walk) Next(limitBytes int, emit func(db int, key []byte, v Value)) (p P
 // BeganMilli is for the emit of Next: if the entry is a pending IDEM operation, it returns when that
 // began, and otherwise 0. nowMilli is a recent T.
 func (w *Walk) BeganMilli(nowMilli int64) int64 {
-	return w.parts[w.emitted.part].ks.beganMilli(w.emitted.e, nowMilli)
+	return w.in.beganMilli(w.emitted.at, nowMilli)
 }
 
 // elementsOf returns the elements of a collection. If the collection is large, it returns only
@@ -177,7 +178,7 @@ func (w *Walk) elementsOf(pt *part, x *entry, t Type) []byte {
 		return w.elements.Bytes
 	}
 	next := c.AppendFrom(0, 1, &w.elements)
-	w.large = append(w.large, large{pt.db, bytes.Clone(x.key), t, v, m, next})
+	w.large = append(w.large, large{pt.db, bytes.Clone(pt.ks.keyOf(x.at)), t, v, m, next})
 	return w.elements.Bytes
 }
 
@@ -368,12 +369,12 @@ func (w *Walk) gatherBucket(pt int, b unsafe.Pointer, in func(hash uint64) bool)
 			continue
 		}
 		x := ks.parse(e)
-		size := min(len(x.key)+len(x.value)+entryExtra, 1<<30)
+		size := min(ks.storedBytes(&x)+entryExtra, 1<<30)
 		if isCollection(x.flags) {
 			size += int(min(ks.outsideBytes(&x), ks.shard().largeBytes))
 		}
 		if w.Reads != nil {
-			if ref, onDisk := refInValue(x.flags, x.value); onDisk && w.Reads(ref.File) {
+			if ref, onDisk := x.ref(); onDisk && w.Reads(ref.File) {
 				size += int(ref.ValueBytes)
 			}
 		}

@@ -295,7 +295,7 @@ func contents(s *Store, db int, now int64) map[string]stored {
 					value = encodeCollection(v.Type, &c)
 				}
 				if left, ok := (stored{value, v.Raw, v.DeadlineMilli, v.Type}).at(now); ok {
-					out[string(x.key)] = left
+					out[string(ks.keyOf(x.at))] = left
 				}
 			}
 		}

@@ -118,4 +118,4 @@ func (m *Mover) lookForDeadFiles() {
 }
 
 // LeanBytes returns about how large a checkpoint of the store would be. It locks no shard.
-func (m *Mover) LeanBytes() int64 { return m.o.Store.Memory().EntryBytes - m.WaitingBytes() }
+func (m *Mover) LeanBytes() int64 { return m.o.Store.Memory().UnpackedBytes() - m.WaitingBytes() }

@@ -22,8 +22,9 @@ type entries struct {
 	unread []unreadEntry
 
 	// Only of a checkpoint.
-	used         map[uint32]bool // files that it refers to
-	lastUsed     [64]uint32      // some of them, by their low bits. That is quicker than the map
+	used         map[uint32]bool           // files that it refers to
+	lastUsed     [64]uint32                // some of them, by their low bits. That is quicker than the map
+	encodedRef   [results.MaxRefBytes]byte // of the entry that is being written
 	ended        []shard.Piece
 	secrets      [4]uint64
 	plannedBytes int64 // space.Disk.CheckpointBytes at the beginning
@@ -44,14 +45,14 @@ func (r *run) entry(db int, key []byte, v shard.Value) {
 	case v.OnDisk == results.None:
 		o.TMilli = r.walk.BeganMilli(r.startT)
 	case r.checkpoint:
-		o.Type, o.Value = results.EntryType, r.walk.Ref()
-		if file := results.FileOf(o.Value); r.lastUsed[file%64] != file {
+		ref := r.walk.Ref()
+		o.Type, o.Value = results.EntryType, ref.Append(r.encodedRef[:0])
+		if file := ref.File; r.lastUsed[file%64] != file {
 			r.lastUsed[file%64], r.used[file] = file, true
 		}
 	default:
-		ref, _ := results.ParseRef(r.walk.Ref())
 		o.Key = bytes.Clone(key)
-		r.unread = append(r.unread, unreadEntry{*o, ref})
+		r.unread = append(r.unread, unreadEntry{*o, r.walk.Ref()})
 		return
 	}
 	r.w.Entry(o)

@@ -104,12 +104,12 @@ func (d *Disk) SnapshotFreesLog() bool {
 
 // FitsSnapshot tells whether a snapshot or checkpoint would probably fit.
 func (d *Disk) FitsSnapshot() bool {
-	return d.o.Store.Memory().EntryBytes <= d.Budget().GrantSnapshot(budget.Checkpoint)
+	return d.o.Store.Memory().UnpackedBytes() <= d.Budget().GrantSnapshot(budget.Checkpoint)
 }
 
 // CheckpointBytes returns how much disk space a checkpoint needs with its new result files, if no record compresses.
 // It adds an eighth, because an entry is a little larger in the file than in memory.
-func (d *Disk) CheckpointBytes() int64 { return d.o.Store.Memory().EntryBytes / 8 * 9 }
+func (d *Disk) CheckpointBytes() int64 { return d.o.Store.Memory().UnpackedBytes() / 8 * 9 }
 
 // SetWalked takes the part of CheckpointBytes that the running checkpoint has done, and 0 at its end.
 func (d *Disk) SetWalked(doneBytes int64) { d.walkedBytes.Store(doneBytes) }
@@ -139,7 +139,7 @@ func (d *Disk) UpkeepErr(removableBytes int64) error {
 	if d.o.Journal.SpaceErr() != nil {
 		return nil // it may compress better than we know, and has nothing to spoil
 	}
-	b, needBytes := d.Budget(), d.o.Store.Memory().EntryBytes
+	b, needBytes := d.Budget(), d.o.Store.Memory().UnpackedBytes()
 	if free, err := d.o.FS.FreeBytes(d.o.SnapshotDir); err == nil {
 		b.FreeBytes = free // without a log, the budget has not looked
 	}

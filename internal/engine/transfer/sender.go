@@ -190,5 +190,5 @@ func (s *Sender) TransferBytes() int64 {
 	if sizeBytes, valueBytes := s.o.Results.Totals(); valueBytes > 0 && !s.OlderNodes() {
 		diskBytes = int64(float64(sizeBytes) * min(resultset.SparseDivisor*float64(diskBytes)/float64(valueBytes), 1))
 	}
-	return s.o.Store.Memory().EntryBytes + diskBytes
+	return s.o.Store.Memory().UnpackedBytes() + diskBytes
 }

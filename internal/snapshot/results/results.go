@@ -82,6 +82,14 @@ const (
 	low24 = 1<<24 - 1
 )
 
+// RefBytes returns the length of an encoded reference of this kind.
+func (k Kind) RefBytes() int {
+	if k == Dedup {
+		return MaxRefBytes
+	}
+	return idemRefBytes
+}
+
 func sumOf(value []byte) uint32 { return crc32.ChecksumIEEE(value) & low24 }
 
 // lostOffset is in the header of a file, so no block has it.
@@ -131,9 +139,6 @@ func ParseRef(b []byte) (r Ref, ok bool) {
 	r.item, r.sum = b[12], binary.LittleEndian.Uint32(b[12:])>>8
 	return r, true
 }
-
-// FileOf returns the number of the file in an encoded reference.
-func FileOf(ref []byte) uint32 { return binary.LittleEndian.Uint32(ref[4:]) }
 
 // Info describes a finished result file. A checkpoint has one for each file that it refers to.
 type Info struct {
