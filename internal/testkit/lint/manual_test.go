@@ -132,7 +132,7 @@ func TestManualTotalsBroken(t *testing.T) {
 	provesBroken(t, checkManualTotals, []broken{
 		{"internals", with("docs/internals/a.md"), nil},
 		{"the changelog", with(changelog), nil},
-		{"an example", with("examples/a/README.md"), []string{"docs: the manual has 44001 words"}},
-		{"a library", with("clients/a/README.md"), []string{"docs: the manual has 44001 words", "docs: 29701 words are outside"}},
+		{"an example", with("examples/a/README.md"), []string{"docs: the manual has 45501 words"}},
+		{"a library", with("clients/a/README.md"), []string{"docs: the manual has 45501 words", "docs: 30301 words are outside"}},
 	})
 }
