@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/gomodule/redigo/redis"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
 )
 
 // deliveries has the DEDUP keys for which all clients compete, and what the clients were told.
@@ -43,6 +45,7 @@ type delivery struct {
 	home     *deliveries
 	key      string
 	lease    time.Duration
+	options  []any        // of CLAIM
 	claims   []*heldClaim // claims that a client was told of
 	accepted bool         // a client was told that the message is accepted
 }
@@ -65,6 +68,9 @@ func (h *deliveries) pick(w *killWorker) *delivery {
 		d := &delivery{home: h, key: fmt.Sprintf("dedup:%d", len(h.all)), lease: longLease}
 		if len(h.all)%2 == 1 {
 			d.lease = shortLease
+		}
+		if n := len(h.all); n%8 > 1 { // contests have the even ones
+			d.key, d.options = testkeys.Nth(2*n+1), []any{"RETAIN", testkeys.RetentionMilli(n)}
 		}
 		h.all = append(h.all, d)
 		return d
@@ -112,7 +118,8 @@ func (d *delivery) step(w *killWorker) request {
 
 func (d *delivery) claim(w *killWorker) request {
 	sent, accepted := w.beforeRound, d.accepted
-	return request{name: "DEDUP", args: []any{d.key, "CLAIM", d.lease.Milliseconds()}, reply: func(got any, err error) error {
+	args := append([]any{d.key, "CLAIM", d.lease.Milliseconds()}, d.options...)
+	return request{name: "DEDUP", args: args, reply: func(got any, err error) error {
 		now := time.Now()
 		reply, err := redis.Values(got, err)
 		if err != nil || len(reply) == 0 {

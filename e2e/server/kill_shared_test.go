@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/gomodule/redigo/redis"
+
+	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
 )
 
 // shared has the keys for which all clients compete, and what the clients were told.
@@ -74,6 +76,9 @@ func (h *shared) contest(w *killWorker) *contest {
 			key: fmt.Sprintf("idem:%d", n), once: fmt.Sprintf("once:%d", n), fingerprint: fmt.Sprintf("digest-%d", n),
 			asked: map[string]bool{}, results: map[string]string{},
 		})
+		if n%4 > 0 { // deliveries have the odd ones
+			h.contests[n].key = testkeys.Nth(2 * n)
+		}
 		return h.contests[n]
 	}
 	// Sometimes use a contest of an earlier cycle, because its record must still exist after

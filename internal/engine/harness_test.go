@@ -272,6 +272,9 @@ func (w *world) random() {
 		key = "{tag}" + key
 	}
 	value := strings.Repeat(string(rune('a'+w.rnd.IntN(26))), 1+w.rnd.IntN(90))
+	if w.onDisk && w.rnd.IntN(2) == 0 {
+		db, key = 0, w.longKey()
+	}
 	if w.onDisk && w.rnd.IntN(3) > 0 {
 		w.randomRecord(db, key, value)
 		return

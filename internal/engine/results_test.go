@@ -16,9 +16,11 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine/resultset"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/idem"
+	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
+	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
 )
 
 // onDiskSeeds is the first seed of the worlds in which every completed record moves to disk.
@@ -35,6 +37,8 @@ func (w *world) randomRecord(db int, key, text string) {
 	deadline := startMilli + int64(1+w.rnd.IntN(2)*1000)*1_000_000
 	had, exists := w.now()[cell{db, key}]
 	switch n := w.rnd.IntN(8); {
+	case n > 5:
+		w.accept(db, key, text, testkeys.RetentionMilli(len(text)))
 	case n > 2 || !exists:
 		w.put(db, key, completed(text), deadline)
 	case n == 2:
@@ -45,6 +49,40 @@ func (w *world) randomRecord(db int, key, text string) {
 	default:
 		w.setDeadline(db, key, deadline*int64(n))
 	}
+}
+
+// longKey returns a key that ends with an id. In half of the calls it is from the family of an existing key.
+func (w *world) longKey() string {
+	n := w.rnd.IntN(testkeys.AllForms)
+	for i := range testkeys.AllForms * w.rnd.IntN(2) {
+		at := (n + i) % testkeys.AllForms
+		if _, exists := w.now()[cell{0, longKeys[at]}]; exists {
+			return longKeys[at-at%testkeys.Twins+w.rnd.IntN(testkeys.Twins)]
+		}
+	}
+	return longKeys[n]
+}
+
+var longKeys = func() (keys [testkeys.AllForms]string) {
+	for n := range keys {
+		keys[n] = testkeys.Nth(n)
+	}
+	return keys
+}()
+
+func acceptedRecord(result string, retainMilli int64) []byte {
+	return claim.Append(nil, &claim.Record{
+		State: claim.Accepted, RetainMilli: retainMilli, Fence: 1, MomentMilli: startMilli, HasResult: true, Result: []byte(result),
+	})
+}
+
+// accept stores a DEDUP record that was accepted at the start.
+func (w *world) accept(db int, key, result string, retainMilli int64) {
+	record := acceptedRecord(result, retainMilli)
+	w.do(db, func(tx *shard.Tx) error {
+		k := shard.MakeKey([]byte(key))
+		return tx.PutDedup(&k, record, nil, startMilli+retainMilli, tx.Fence(&k)+1)
+	}, func(s state) { s[cell{db, key}] = held{string(record), startMilli + retainMilli} })
 }
 
 func (w *world) setDeadline(db int, key string, deadline int64) {

@@ -16,6 +16,8 @@ type generator struct {
 	values int  // counter that makes each value different
 	// tokens returns the tokens that clients got for a key, oldest first.
 	tokens func(key string) []string
+	// idemKeys and dedupKeys end with ids, so the store packs them when their records are on disk. They may be empty.
+	idemKeys, dedupKeys []string
 }
 
 func (g *generator) of(words ...string) string { return words[g.rnd.IntN(len(words))] }
@@ -39,6 +41,9 @@ func cat(parts ...[]string) []string {
 // key returns a key. Some keys are in different slots, some share one, and some hold records of
 // Hapax's own commands.
 func (g *generator) key() string {
+	if len(g.idemKeys) > 0 && g.rnd.IntN(4) == 0 {
+		return g.of(g.idemKeys...)
+	}
 	switch g.rnd.IntN(12) {
 	case 0, 1, 2:
 		return fmt.Sprintf("{t}%d", g.rnd.IntN(4))
@@ -187,7 +192,12 @@ func (g *generator) databaseCommand() []string {
 	return []string{"SELECT", g.db()}
 }
 
-func (g *generator) dedupKey() string { return fmt.Sprintf("d%d", g.rnd.IntN(4)) }
+func (g *generator) dedupKey() string {
+	if len(g.dedupKeys) > 0 && g.rnd.IntN(2) == 0 {
+		return g.of(g.dedupKeys...)
+	}
+	return fmt.Sprintf("d%d", g.rnd.IntN(4))
+}
 
 // dedup returns an ACCEPT, ABANDON or RENEW, mostly with the latest token.
 func (g *generator) dedup() []string {

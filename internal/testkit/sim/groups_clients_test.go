@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
 )
 
 // thing is one or two keys in a slot, and the only client that uses them. So it knows what they may contain.
@@ -174,11 +175,16 @@ type crowd struct {
 
 func newCrowd(f *fleet, tags int) *crowd {
 	c := &crowd{fleet: f}
-	for range tags {
+	for n := range tags {
 		tag := fmt.Sprintf("{%d}", f.rnd.IntN(1e6))
 		for i, kind := range thingKinds {
 			name := fmt.Sprint(tag, kind.name, i)
-			c.things = append(c.things, &thing{kind: kind, keys: []string{name + "a", name + "b"}, slot: int(shard.MakeKey([]byte(tag)).Slot), history: []contents{{}}})
+			keys := []string{name + "a", name + "b"}
+			if f.onDisk && n%3 > 0 && (kind.name == "idem" || kind.name == "dedup") {
+				first := len(c.things) * testkeys.Twins
+				keys = []string{tag + testkeys.Nth(first), tag + testkeys.Nth(first+1+n%(testkeys.Twins-1))}
+			}
+			c.things = append(c.things, &thing{kind: kind, keys: keys, slot: int(shard.MakeKey([]byte(tag)).Slot), history: []contents{{}}})
 		}
 	}
 	return c

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -20,6 +21,7 @@ type Recorder struct {
 	// Pause is the longest time that a client waits between two pipelines.
 	Pause time.Duration
 	// Renamed: the server gets other names for the keys. ReadAll then skips the records of RUN, whose digests cover names.
+	// Clients use no long keys.
 	Renamed bool
 
 	start   time.Time
@@ -67,6 +69,9 @@ func (r *Recorder) Client(c net.Conn, id int, rnd *rand.Rand) {
 	in := bufio.NewReader(c)
 	for goesOn := true; goesOn; {
 		if rnd.IntN(6) == 0 && !r.replace(c, in, id, rnd) {
+			return
+		}
+		if !r.Renamed && rnd.IntN(6) == 0 && !r.useLongKey(c, in, id, rnd) {
 			return
 		}
 		goesOn = r.pipeline(c, in, id, rnd)
@@ -125,7 +130,7 @@ func (r *Recorder) ReadAll(c net.Conn) (complete bool) {
 		[]string{"IDEM", "i0", "BEGIN", "f", "reader", "600000"}, []string{"IDEM", "i1", "BEGIN", "f", "reader", "600000"},
 		[]string{"DEDUP", "d0", "CLAIM", "600000", "HOLD"}, []string{"DEDUP", "d1", "CLAIM", "600000"},
 		consume("c0", "0-0"), consume("c1", "0-0"), consume("c0", ">"),
-	))
+	)) && (r.Renamed || r.retryLongKeys(c, in))
 }
 
 func readerAsks(commands ...[]string) (batch []operation) {
@@ -208,15 +213,16 @@ func (r *Recorder) command(rnd *rand.Rand, id int) []string {
 	return linearCommand(rnd, id)
 }
 
+func (r *Recorder) latestToken(key string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return cmp.Or(r.tokens[key], "none")
+}
+
 // dedupCommand returns a claim, or a command with the latest token.
 func (r *Recorder) dedupCommand(rnd *rand.Rand) []string {
 	key := "d" + strconv.Itoa(rnd.IntN(2))
-	token := "none"
-	r.mu.Lock()
-	if known, ok := r.tokens[key]; ok {
-		token = known
-	}
-	r.mu.Unlock()
+	token := r.latestToken(key)
 	switch rnd.IntN(12) {
 	case 0:
 		return []string{"DEDUP", key, "ACCEPT", token}

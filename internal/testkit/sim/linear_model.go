@@ -77,7 +77,7 @@ func (o *operation) commands() [][]string {
 func (o *operation) wire() string {
 	var text strings.Builder
 	for _, args := range o.commands() {
-		text.WriteString(wire(args))
+		text.WriteString(wire(withLongKey(args)))
 	}
 	return text.String()
 }

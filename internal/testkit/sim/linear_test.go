@@ -24,7 +24,7 @@ import (
 const (
 	linearClients = 6
 	linearRounds  = 3   // each round ends with a crash
-	linearReplies = 500 // replies in a round before the crash
+	linearReplies = 650 // replies in a round before the crash
 )
 
 // lab is a real server on sockets, with files in memory.

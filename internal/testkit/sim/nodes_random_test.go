@@ -12,6 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/server"
 	"github.com/hapaxkv/hapax/internal/session"
+	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
 
@@ -99,7 +100,11 @@ func (c *cluster) ask(p *promises) {
 		if c.rnd.IntN(3) == 0 {
 			args = p.seen.dedupCommand(c.rnd)
 		}
-		q.op, text = p.begin(args), strings.Join(args, " ")
+		if c.onDisk && c.rnd.IntN(2) == 0 {
+			first := int(c.seed%uint64(testkeys.AllForms)) * testkeys.Twins
+			args = p.seen.longKeyCommand(first+c.rnd.IntN(2*testkeys.Twins), longKeyStep(c.rnd.IntN(21)/10))
+		}
+		q.op, text = p.begin(args), strings.Join(withLongKey(args), " ")
 	case 0, 1:
 		q.kind, q.least, text = "INCR", p.counters[key]+1, "INCR n"+key
 	case 2:

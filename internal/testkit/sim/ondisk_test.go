@@ -20,6 +20,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
+	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
 	"github.com/hapaxkv/hapax/internal/tool"
 )
 
@@ -112,6 +113,26 @@ func moverScript(o options) script {
 		[]action{acked("DEL", "i0", "i4", "i5", "i6", "i7", "i9")}, between(), complete(0, 2), moving(false), []action{restarted(nil)}, changes[:1])}
 }
 
+// chooseLongKeys gives IDEM and DEDUP three families of keys each.
+func (g *generator) chooseLongKeys() {
+	const each = 3 * testkeys.Twins
+	first := g.rnd.IntN(testkeys.AllForms) * testkeys.Twins
+	for n := first; n < first+each; n++ {
+		g.idemKeys, g.dedupKeys = append(g.idemKeys, testkeys.Nth(n)), append(g.dedupKeys, testkeys.Nth(n+each))
+	}
+}
+
+// operateOnLongKeys completes an operation and accepts a claim, or repeats that.
+func (r *random) operateOnLongKeys(c *client) {
+	retention := r.gen.of(fmt.Sprint(testkeys.RetentionMilli(r.rnd.IntN(100))), "86400000", "3000")
+	key := r.gen.of(r.gen.idemKeys...)
+	r.send(c, "IDEM", key, "BEGIN", "f", "me", retention)
+	r.send(c, "IDEM", key, "COMPLETE", "f", "me", "result of "+key)
+	key = r.gen.of(r.gen.dedupKeys...)
+	r.send(c, "DEDUP", key, "CLAIM", "60000", "RETAIN", retention, "FINGERPRINT", "f")
+	r.send(c, "DEDUP", key, "ACCEPT", r.token(key), "RESULT", "result of "+key)
+}
+
 // operate completes an operation and accepts a claim, or repeats that, and continues the mover and the checkpoint.
 func (r *random) operate(c *client) {
 	n := strconv.Itoa(r.rnd.IntN(12))
@@ -121,6 +142,7 @@ func (r *random) operate(c *client) {
 		r.send(c, "DEDUP", key, "CLAIM", "60000")
 		r.send(c, "DEDUP", key, "ACCEPT", r.token(key))
 	}
+	r.operateOnLongKeys(c)
 	stepMover(r.eng, r.rnd.IntN(12), r.rnd.IntN(2) == 0)
 	if r.rnd.IntN(4) == 0 {
 		r.startSnapshot()
@@ -152,6 +174,11 @@ func onDiskScript(o options) script {
 		acked("IDEM", "i0", "BEGIN", "f", "other", "1000"), cmd("DEDUP", "d0", "CLAIM", "1000"), cmd("APPEND", "d1", "x"),
 		pass(200), acked("KEYS", "*"), cmd("COPY", "d0", "d0", "DB", "2"), acked("PERSIST", "d0"), cmd("GET", "i0"), settled(),
 	}
+	paid, twin, accepted := testkeys.Nth(0), testkeys.Nth(2), testkeys.Nth(4)
+	fill = append(fill, cmd("IDEM", paid, "BEGIN", "f", "me", "86400000"), cmd("IDEM", paid, "COMPLETE", "f", "me", "paid"),
+		acked("DEDUP", accepted, "CLAIM", "60000"), dedup("ACCEPT", accepted), settled())
+	uses = append(uses, cmd("IDEM", twin, "BEGIN", "f", "other", "100"), cmd("IDEM", paid, "BEGIN", "f", "other", "100"),
+		cmd("PEXPIRE", accepted, "86400001"), cmd("DEDUP", accepted, "INFO"), settled())
 	return script{"on disk", o, join(fill, between(), between(uses...), between(fill...), between(), []action{restarted(nil)}, uses[:2])}
 }
 

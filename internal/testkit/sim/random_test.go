@@ -70,6 +70,9 @@ func runRandomWith(t *testing.T, seed uint64, r *random) uint64 {
 	w.seed = seed
 	r.world, r.gen = w, generator{rnd: w.rnd, gentle: seed%4 == 0, short: seed%5 == 0, large: seed%7 == 0}
 	r.audited = seed%3 == 1
+	if r.onDisk {
+		r.gen.chooseLongKeys()
+	}
 	r.gen.tokens = func(key string) []string { return w.tokens[key] }
 	r.choose()
 	if err := w.open(); err != nil {
