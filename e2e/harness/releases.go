@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -32,6 +33,19 @@ func BesideReleases(t *testing.T, older string, test func(t *testing.T, release 
 
 // ProgramOfRelease builds a program of a release. args are a package, or Go files.
 func ProgramOfRelease(t *testing.T, name string, args ...string) (bin string) {
+	return buildIn(t, treeOfRelease(t, name), args...)
+}
+
+// OurProgramOnRelease builds a package of this tree with all other code of a release. pkg begins at the root, as in ./cmd/x.
+func OurProgramOnRelease(t *testing.T, name, pkg string) (bin string) {
+	tree := treeOfRelease(t, name)
+	if err := os.CopyFS(filepath.Join(tree, pkg), os.DirFS(filepath.Join("..", pkg))); err != nil {
+		t.Fatal(err)
+	}
+	return buildIn(t, tree, pkg)
+}
+
+func treeOfRelease(t *testing.T, name string) string {
 	commits, _ := releases(t)
 	if commits[name] == "" {
 		t.Fatalf("CHANGELOG.md names no commit for %s", name)
@@ -44,6 +58,10 @@ func ProgramOfRelease(t *testing.T, name string, args ...string) (bin string) {
 	if out, err := exec.Command("tar", "-xf", archive, "-C", tree).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	return tree
+}
+
+func buildIn(t *testing.T, tree string, args ...string) (bin string) {
 	bin = filepath.Join(tree, "older")
 	if err := testserver.Build(tree, bin, args...); err != nil {
 		t.Fatal(err)
