@@ -1,0 +1,231 @@
+package cluster
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/hapaxkv/hapax/e2e/harness"
+	"github.com/hapaxkv/hapax/internal/slotmap"
+	"github.com/hapaxkv/hapax/internal/testkit/pace"
+	"github.com/hapaxkv/hapax/internal/testkit/testkeys"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+)
+
+// unpackedRelease is the last release that packs no keys.
+const unpackedRelease = "v0.10"
+
+// insteadOfOurs returns what makes the harness start another program.
+func insteadOfOurs(program string) []string {
+	return []string{"sh", "-c", `shift; exec "$0" "$@"`, program}
+}
+
+// payments are records of IDEM and DEDUP under keys of every form. Each seventh key stays unused.
+const payments = 4 * testkeys.AllForms
+
+const storedPayments = int64(payments - payments/7)
+
+// askForEachPayment sends one pipeline, with a command for each key.
+func askForEachPayment(w *harness.Wire, command func(n int, key string) []string) (replies []string) {
+	var requests []byte
+	for n := range payments {
+		requests = append(requests, harness.Encode(command(n, testkeys.Nth(n))...)...)
+	}
+	w.Send(requests)
+	for range payments {
+		replies = append(replies, w.Reply().String())
+	}
+	return replies
+}
+
+func storePayments(w *harness.Wire) { storePaymentsAs(w, strings.Clone) }
+
+func storePaymentsAs(w *harness.Wire, spelling func(key string) string) {
+	const (
+		idem  = `redis.call('IDEM', KEYS[1], 'BEGIN', 'f', 'me', ARGV[1]); return redis.call('IDEM', KEYS[1], 'COMPLETE', 'f', 'me', ARGV[2])`
+		dedup = `return redis.call('DEDUP', KEYS[1], 'ACCEPT', redis.call('DEDUP', KEYS[1], 'CLAIM', 60000, 'RETAIN', ARGV[1])[2], 'RESULT', ARGV[2])`
+	)
+	replies := askForEachPayment(w, func(n int, key string) []string {
+		if n%7 == 0 {
+			return []string{"EVAL", "return 1", "0"}
+		}
+		return []string{"EVAL", []string{idem, dedup}[n%2], "1", spelling(key), fmt.Sprint(testkeys.RetentionMilli(n)), "result of " + key}
+	})
+	harness.WantEqual(w.T, strings.Repeat("1", payments), strings.Join(replies, ""))
+}
+
+// readPayments returns the record and the deadline of each key. It also retries each operation.
+func readPayments(w *harness.Wire) []string {
+	retries := askForEachPayment(w, func(n int, key string) []string {
+		switch {
+		case n%7 == 0:
+			return []string{"EXISTS", key}
+		case n%2 == 0:
+			return []string{"IDEM", key, "BEGIN", "f", "other", "1000"}
+		}
+		return []string{"DEDUP", key, "CLAIM", "1000", "FINGERPRINT", "f"}
+	})
+	for n, reply := range retries {
+		if n%7 == 0 && reply != "0" || n%7 > 0 && !strings.HasSuffix(reply, ` "result of `+testkeys.Nth(n)+`"]`) {
+			w.T.Fatalf("%s: %s", testkeys.Nth(n), reply)
+		}
+	}
+	return askForEachPayment(w, func(_ int, key string) []string {
+		return []string{"EVAL", `return {redis.call('GET', KEYS[1]), redis.call('PEXPIRETIME', KEYS[1])}`, "1", key}
+	})
+}
+
+// wantPayments waits until all records are on disk, and compares them.
+func wantPayments(t *testing.T, s *harness.Server, want []string) {
+	t.Helper()
+	sealPayments(t, s)
+	for n, got := range readPayments(harness.Dial(t, s)) {
+		harness.WantEqual(t, want[n], got)
+	}
+}
+
+func sealPayments(t *testing.T, s *harness.Server) {
+	t.Helper()
+	(&harness.ClusterNode{Server: s, C: &harness.Cluster{T: t}}).SealResults(storedPayments)
+}
+
+func TestWeAndTheUnpackedReleaseOpenEachOthersFiles(t *testing.T) {
+	t.Parallel()
+	theirs := harness.ProgramOfRelease(t, unpackedRelease, "./cmd/server")
+	ours, err := harness.ServerBinary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	start := func(program, dir string) *harness.Server {
+		port := testserver.FreePort(t)
+		s := harness.LaunchAt(t, port, dir, nil, insteadOfOurs(program), append([]string{"--port", port, "--dir", dir}, harness.EveryRecordOnDisk...))
+		s.Ready()
+		return s
+	}
+	for writer, reader := range map[string]string{ours: theirs, theirs: ours} {
+		dir, backup, restored := t.TempDir(), t.TempDir(), t.TempDir()
+		s := start(writer, dir)
+		storePayments(harness.Dial(t, s))
+		want := readPayments(harness.Dial(t, s))
+		wantPayments(t, s, want)
+		harness.OutputOf(t, nil, writer, "backup", dir, backup)
+		s.Kill()
+
+		harness.OutputOf(t, nil, reader, "restore", backup, "--dir", restored)
+		for _, dir := range []string{dir, restored} {
+			harness.OutputOf(t, nil, reader, "check", dir)
+			wantPayments(t, start(reader, dir), want)
+		}
+	}
+}
+
+func pacedUnpackedRelease(t *testing.T) []string {
+	return insteadOfOurs(harness.ProgramOfRelease(t, unpackedRelease, "./internal/testkit/pace/paced"))
+}
+
+// Each release leads once while a node of the other one loses its files, and fetches the leader's checkpoint.
+func TestWeAndTheUnpackedReleaseFormACluster(t *testing.T) {
+	t.Parallel()
+	places := harness.Loopback(t)
+	places[0].Run = pacedUnpackedRelease(t)
+	c := harness.NewClusterAt(t, places, harness.EveryRecordOnDisk...)
+	leader, other := c.Nodes[1], c.Nodes[0]
+	leader.Lead()
+	storePayments(harness.Dial(t, leader.Server))
+	want := readPayments(harness.Dial(t, leader.Server))
+	for range 2 {
+		wantPayments(t, leader.Server, want)
+		leader.DropLog()
+		other.Wipe()
+		other.Launch()
+		other.AwaitKey("written")
+		c.AwaitAll()
+		other.Lead()
+		leader, other = other, leader
+	}
+	wantPayments(t, leader.Server, want)
+}
+
+var neededMemory = regexp.MustCompile(`they need about (\d+) bytes of memory`)
+
+// refusedMove leaves the target so much memory, and returns how much the source says that all slots need.
+func refusedMove(from, to *harness.Cluster, freeBytes int64) (neededBytes int64) {
+	t := from.T
+	t.Helper()
+	harness.WaitFor(t, func() bool { return to.Report().Leftovers == 0 }, "the target keeps its old keys")
+	limitBytes := harness.Dial(t, to.Leader().Server).InfoInt("used_memory") + freeBytes
+	to.Want("+OK", "CONFIG", "SET", "maxmemory", fmt.Sprint(limitBytes))
+	to.Want("+OK", "CONFIG", "SET", "maxmemory", fmt.Sprint(limitBytes-to.Report().FreeMemoryBytes+freeBytes))
+	var reply string
+	harness.WaitFor(t, func() bool {
+		reply = from.Ask("CLUSTER", "MOVESLOTS", "0", strconv.Itoa(slotmap.Slots-1), to.ID())
+		return !strings.HasPrefix(reply, "-TRYAGAIN")
+	}, "the last move does not end")
+	m := neededMemory.FindStringSubmatch(reply)
+	if m == nil {
+		t.Fatalf("a move into %d free bytes got %s", freeBytes, reply)
+	}
+	to.Want("+OK", "CONFIG", "SET", "maxmemory", "0")
+	neededBytes, _ = strconv.ParseInt(m[1], 10, 64)
+	return neededBytes
+}
+
+// sizes is what a group says about its keys.
+type sizes struct {
+	slotmap.Report
+	entryBytes int64
+}
+
+func sizesOf(c *harness.Cluster) sizes {
+	return sizes{c.Report(), harness.Dial(c.T, c.Leader().Server).InfoInt("memory_entry_bytes")}
+}
+
+// wantUnpackedReport checks that packing saves memory, and that the report of the group does not show it.
+func wantUnpackedReport(t *testing.T, plain, packed sizes) {
+	t.Helper()
+	savedBytes := plain.entryBytes - packed.entryBytes
+	if savedBytes < 15*storedPayments {
+		t.Fatalf("packing saves only %d bytes", savedBytes)
+	}
+	if max(plain.SizeBytes-packed.SizeBytes, plain.MemoryBytes-packed.MemoryBytes) > savedBytes/4 {
+		t.Errorf("the report has a size of %d bytes and memory of %d, and without packing %d and %d",
+			packed.SizeBytes, packed.MemoryBytes, plain.SizeBytes, plain.MemoryBytes)
+	}
+}
+
+// hapax cluster plans its moves with these reports. A key with an x among its last digits is not packed.
+func TestAGroupReportsItsKeysUnpacked(t *testing.T) {
+	t.Parallel()
+	sizesWith := func(spelling func(key string) string) sizes {
+		c := harness.NewGroups(t, []int{1}, harness.EveryRecordOnDisk...).All[0]
+		storePaymentsAs(harness.Dial(t, c.Leader().Server), spelling)
+		sealPayments(t, c.Leader().Server)
+		return sizesOf(c)
+	}
+	wantUnpackedReport(t, sizesWith(func(key string) string { return key[:len(key)-3] + "x" + key[len(key)-2:] }), sizesWith(strings.Clone))
+}
+
+// The target of a move may be unable to pack, so a group must describe its keys as if they were not packed.
+func TestSlotsMoveToAndFromTheUnpackedRelease(t *testing.T) {
+	t.Parallel()
+	g := &harness.Groups{T: t, Clock: pace.New(t), Args: harness.EveryRecordOnDisk}
+	theirs := g.Place(1)
+	theirs.Nodes[0].Run = pacedUnpackedRelease(t)
+	g.All = append(g.All, theirs.Launch())
+	ours := g.Add(1)
+	storePayments(harness.Dial(t, theirs.Leader().Server))
+	want := readPayments(harness.Dial(t, theirs.Leader().Server))
+	wantPayments(t, theirs.Leader().Server, want)
+	plain, neededBytes := sizesOf(theirs), refusedMove(theirs, ours, 10_000)
+
+	g.Move(0, slotmap.Slots-1, ours)
+	wantPayments(t, ours.Leader().Server, want)
+	packed := sizesOf(ours)
+	wantUnpackedReport(t, plain, packed)
+	refusedMove(ours, theirs, neededBytes-(plain.entryBytes-packed.entryBytes)/4) // the packed keys would fit
+
+	g.Move(0, slotmap.Slots-1, theirs)
+	wantPayments(t, theirs.Leader().Server, want)
+}
