@@ -164,16 +164,6 @@ func (ks *keyspace) keyEnd(e unsafe.Pointer) unsafe.Pointer {
 	return unsafe.Add(p, width+8+handleBytes)
 }
 
-// storedBytes returns the length that the key and the value of x have in a snapshot.
-func (ks *keyspace) storedBytes(x *entry) int {
-	if isPacked(x.at) {
-		keyBytes, valueBytes := ks.unpackedLengths(x)
-		return keyBytes + valueBytes
-	}
-	keyBytes, _ := uvarintAt(unsafe.Add(x.at, entryHead))
-	return keyBytes + len(x.value)
-}
-
 // hashOf returns the hash of e's key. The hash of a big key is stored in the entry, so
 // that a segment can grow without reading half a gigabyte.
 func (ks *keyspace) hashOf(e unsafe.Pointer) uint64 {
@@ -255,6 +245,16 @@ func (ks *keyspace) parse(e unsafe.Pointer) (x entry) {
 	x.flags, x.at, x.deadlineAt = flagsOf(e), e, ks.keyEnd(e)
 	x.value = ks.valueAt(e, x.deadlineAt)
 	return x
+}
+
+// parseWithKey is parse and keyIn together, for walks and scans. It fills x in place, because copying it is slow.
+func (ks *keyspace) parseWithKey(e unsafe.Pointer, x *entry, buf *keypack.Buffer) (key []byte) {
+	if isPacked(e) {
+		return ks.parsePacked(e, x, buf)
+	}
+	x.flags, x.at, x.deadlineAt = flagsOf(e), e, ks.keyEnd(e)
+	x.value = ks.valueAt(e, x.deadlineAt)
+	return ks.plainKey(e)
 }
 
 // valueAt returns the value of entry e, whose key ends at p.

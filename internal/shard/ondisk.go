@@ -440,7 +440,7 @@ func (tx *Tx) DamagedDedup(k *Key) (acceptedMilli, deadlineMilli int64, damaged 
 }
 
 // Ref returns the reference of the record that Next is emitting with Value.OnDisk.
-func (w *Walk) Ref() results.Ref {
-	ref, _ := w.emitted.ref()
-	return ref
-}
+func (w *Walk) Ref() results.Ref { return mustParseRef(w.EncodedRef()) }
+
+// EncodedRef is Ref as a checkpoint has it. The bytes are borrowed.
+func (w *Walk) EncodedRef() []byte { return w.emitted.encodedRef(&w.ref) }

@@ -96,6 +96,18 @@ func packedRef(behind unsafe.Pointer, flags byte) results.Ref {
 	return mustParseRef(unsafe.Slice((*byte)(p), results.Kind(first).RefBytes()))
 }
 
+// encodedRef returns the whole reference of a record on disk, in buf or in the entry.
+func (x *entry) encodedRef(buf *[results.MaxRefBytes]byte) []byte {
+	if !isPacked(x.at) {
+		return x.value
+	}
+	p := unsafe.Add(x.deadlineAt, deadlineBytes(x.flags))
+	if results.IsShort(*(*byte)(p)) {
+		return (*results.ShortRef)(p).Encode(buf, x.deadline())
+	}
+	return unsafe.Slice((*byte)(p), results.Kind(x.value[0]).RefBytes())
+}
+
 // kindValues stand in for the values of packed entries. Like a reference, each begins with its kind.
 var kindValues = [...][]byte{results.Idem: {byte(results.Idem)}, results.Dedup: {byte(results.Dedup)}}
 
@@ -107,10 +119,12 @@ func packedValue(p unsafe.Pointer) []byte {
 	return kindValues[(*results.ShortRef)(p).Kind()]
 }
 
-// unpackedLengths returns the lengths that the key and the value of a packed entry have in a checkpoint.
-func (ks *keyspace) unpackedLengths(x *entry) (keyBytes, valueBytes int) {
-	_, keyBytes, _ = ks.packedKey(x.at)
-	return keyBytes, results.Kind(x.value[0]).RefBytes()
+// parsePacked is parseWithKey for a packed entry.
+func (ks *keyspace) parsePacked(e unsafe.Pointer, x *entry, buf *keypack.Buffer) (key []byte) {
+	packed, _, behind := ks.packedKey(e)
+	x.flags, x.at, x.deadlineAt = flagsOf(e), e, behind
+	x.value = packedValue(unsafe.Add(behind, deadlineBytes(x.flags)))
+	return ks.patterns.Unpack(buf, packed)
 }
 
 // savedBytes returns how much more memory x would take if it were not packed.
@@ -118,7 +132,8 @@ func (ks *keyspace) savedBytes(x *entry) int64 {
 	if !isPacked(x.at) {
 		return 0
 	}
-	keyBytes, valueBytes := ks.unpackedLengths(x)
+	_, keyBytes, _ := ks.packedKey(x.at)
+	valueBytes := results.Kind(x.value[0]).RefBytes()
 	unpackedBytes := entryHead + uvarintBytes(keyBytes) + keyBytes + deadlineBytes(x.flags) + 1 + valueBytes
 	refAt := unsafe.Add(x.deadlineAt, deadlineBytes(x.flags))
 	if results.IsShort(*(*byte)(refAt)) {

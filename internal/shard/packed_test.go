@@ -98,6 +98,7 @@ func FuzzPackedEntry(f *testing.F) {
 			got, onDisk := x.ref()
 			require.True(t, onDisk)
 			require.Equal(t, encoded, got.Append(nil))
+			require.Equal(t, encoded, x.encodedRef(new([results.MaxRefBytes]byte)))
 			require.Equal(t, string(key), string(ks.keyOf(e)))
 			require.Equal(t, k.Hash, ks.hashOf(e))
 			require.Equal(t, Value{OnDisk: ref.Kind, DeadlineMilli: milli}, x.asValue())
@@ -108,7 +109,6 @@ func FuzzPackedEntry(f *testing.F) {
 			plain, err := ks.newRecord(&k, encoded, milli, 0)
 			require.NoError(t, err)
 			require.Equal(t, ks.entryBytesAt(plain), ks.entryBytesAt(r)+ks.savedBytes(&x))
-			require.Equal(t, len(key)+len(encoded), ks.storedBytes(&x))
 		}
 	})
 }

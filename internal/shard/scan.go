@@ -223,7 +223,8 @@ func (w *scan) visit(ks *keyspace, rec *slotRec, slot uint16, c cell) (removed b
 		}
 		c.e = w.tx.at.e
 	}
-	x := ks.parse(c.e)
-	w.emit(ks.keyIn(c.e, &w.tx.visitedKey), x.asValue())
+	var x entry
+	key := ks.parseWithKey(c.e, &x, &w.tx.visitedKey)
+	w.emit(key, x.asValue())
 	return false
 }

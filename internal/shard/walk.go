@@ -9,6 +9,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/shard/coll"
 	"github.com/hapaxkv/hapax/internal/shard/keypack"
 	"github.com/hapaxkv/hapax/internal/shard/slot"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -65,9 +66,10 @@ type Walk struct {
 	order  []placed
 	bytes  int // of found
 
-	emitted entry          // the one that Next is emitting
-	in      *keyspace      // of that entry
-	key     keypack.Buffer // for its key
+	emitted entry                     // the one that Next is emitting
+	in      *keyspace                 // of that entry
+	key     keypack.Buffer            // for its key
+	ref     [results.MaxRefBytes]byte // for its reference
 
 	elements op.Elements // of the collection that is being emitted
 	large    []large     // what Rest has not emitted yet
@@ -147,12 +149,13 @@ func (w *Walk) Next(limitBytes int, emit func(db int, key []byte, v Value)) (p P
 	for i := range w.found {
 		f := &w.found[i]
 		pt := &w.parts[f.part]
-		w.emitted, w.in = pt.ks.parse(f.e), pt.ks
+		w.in = pt.ks
+		key := pt.ks.parseWithKey(f.e, &w.emitted, &w.key)
 		v := w.emitted.asValue()
 		if v.Type != String {
 			v.Bytes = w.elementsOf(pt, &w.emitted, v.Type)
 		}
-		emit(pt.db, pt.ks.keyIn(f.e, &w.key), v)
+		emit(pt.db, key, v)
 	}
 	w.at = p.End
 	w.passed.Store(uint64(p.End))
@@ -368,19 +371,31 @@ func (w *Walk) gatherBucket(pt int, b unsafe.Pointer, in func(hash uint64) bool)
 		if in != nil && !in(ks.hashOf(e)) {
 			continue
 		}
-		x := ks.parse(e)
-		size := min(ks.storedBytes(&x)+entryExtra, 1<<30)
-		if isCollection(x.flags) {
-			size += int(min(ks.outsideBytes(&x), ks.shard().largeBytes))
-		}
-		if w.Reads != nil {
-			if ref, onDisk := x.ref(); onDisk && w.Reads(ref.File) {
-				size += int(ref.ValueBytes)
-			}
-		}
+		size := w.sizeOf(ks, e)
 		w.found = append(w.found, found{e, int32(pt), int32(size)})
 		w.bytes += size
 	}
+}
+
+// sizeOf returns about how many bytes the entry at e adds to a piece.
+func (w *Walk) sizeOf(ks *keyspace, e unsafe.Pointer) (size int) {
+	if isPacked(e) {
+		_, keyBytes, _ := ks.packedKey(e)
+		size = keyBytes + results.MaxRefBytes + entryExtra
+	} else {
+		size = min(len(ks.plainKey(e))+len(ks.valueIn(e))+entryExtra, 1<<30)
+	}
+	if isCollection(flagsOf(e)) {
+		x := ks.parse(e)
+		size += int(min(ks.outsideBytes(&x), ks.shard().largeBytes))
+	}
+	if w.Reads != nil {
+		x := ks.parse(e)
+		if ref, onDisk := x.ref(); onDisk && w.Reads(ref.File) {
+			size += int(ref.ValueBytes)
+		}
+	}
+	return size
 }
 
 // cut shortens a piece that is too large. Only the entries from number n on may be

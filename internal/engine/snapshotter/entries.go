@@ -22,9 +22,8 @@ type entries struct {
 	unread []unreadEntry
 
 	// Only of a checkpoint.
-	used         map[uint32]bool           // files that it refers to
-	lastUsed     [64]uint32                // some of them, by their low bits. That is quicker than the map
-	encodedRef   [results.MaxRefBytes]byte // of the entry that is being written
+	used         map[uint32]bool // files that it refers to
+	lastUsed     [64]uint32      // some of them, by their low bits. That is quicker than the map
 	ended        []shard.Piece
 	secrets      [4]uint64
 	plannedBytes int64 // space.Disk.CheckpointBytes at the beginning
@@ -45,9 +44,8 @@ func (r *run) entry(db int, key []byte, v shard.Value) {
 	case v.OnDisk == results.None:
 		o.TMilli = r.walk.BeganMilli(r.startT)
 	case r.checkpoint:
-		ref := r.walk.Ref()
-		o.Type, o.Value = results.EntryType, ref.Append(r.encodedRef[:0])
-		if file := ref.File; r.lastUsed[file%64] != file {
+		o.Type, o.Value = results.EntryType, r.walk.EncodedRef()
+		if file := results.FileOf(o.Value); r.lastUsed[file%64] != file {
 			r.lastUsed[file%64], r.used[file] = file, true
 		}
 	default:

@@ -140,6 +140,9 @@ func ParseRef(b []byte) (r Ref, ok bool) {
 	return r, true
 }
 
+// FileOf returns the number of the file in an encoded reference.
+func FileOf(ref []byte) uint32 { return binary.LittleEndian.Uint32(ref[4:]) }
+
 // Info describes a finished result file. A checkpoint has one for each file that it refers to.
 type Info struct {
 	ID         uint32

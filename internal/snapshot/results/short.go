@@ -41,16 +41,26 @@ func (s *ShortRef) Kind() Kind {
 	return Dedup
 }
 
-func (s *ShortRef) days() int64 { return int64(s[0]&^shortMark) | int64(s[1]&0x03)<<7 }
+func (s *ShortRef) days() int64        { return int64(s[0]&^shortMark) | int64(s[1]&0x03)<<7 }
+func (s *ShortRef) valueBytes() uint32 { return binary.LittleEndian.Uint32(s[:]) >> 10 & (1<<20 - 1) }
+func (s *ShortRef) file() uint32       { return uint32(binary.LittleEndian.Uint64(s[:])>>30) & (1<<22 - 1) }
+func (s *ShortRef) offset() uint32     { return binary.LittleEndian.Uint32(s[6:]) >> 4 }
 
 // Ref returns the reference. deadlineMilli must be the one that Shorten got.
 func (s *ShortRef) Ref(deadlineMilli int64) (r Ref) {
 	if r.Kind = s.Kind(); r.Kind == Dedup {
 		r.AcceptedMilli = deadlineMilli - s.days()*dayMilli
 	}
-	word := binary.LittleEndian.Uint64(s[:])
-	r.ValueBytes, r.File = uint32(word>>10)&(1<<20-1), uint32(word>>30)&(1<<22-1)
-	r.Offset = uint32(word>>52) | uint32(binary.LittleEndian.Uint16(s[8:]))<<12
+	r.ValueBytes, r.File, r.Offset = s.valueBytes(), s.file(), s.offset()
 	r.item, r.sum = s[10], binary.LittleEndian.Uint32(s[10:])>>8
 	return r
+}
+
+// Encode returns in buf what Ref and Append would give. Copying a Ref between those calls took a sixth of a checkpoint.
+func (s *ShortRef) Encode(buf *[MaxRefBytes]byte, deadlineMilli int64) []byte {
+	kind := s.Kind()
+	binary.LittleEndian.PutUint64(buf[:], uint64(kind)|uint64(s.valueBytes())<<8|uint64(s.file())<<32)
+	binary.LittleEndian.PutUint64(buf[8:], uint64(s.offset())|uint64(binary.LittleEndian.Uint32(s[10:]))<<32)
+	binary.LittleEndian.PutUint64(buf[idemRefBytes:], uint64(deadlineMilli-s.days()*dayMilli))
+	return buf[:kind.RefBytes()]
 }

@@ -32,6 +32,7 @@ func TestShortRefHoldsWhatFits(t *testing.T) {
 		require.Equal(t, c.fits, fits, name)
 		if fits {
 			require.Equal(t, r, short.Ref(deadline), name)
+			require.Equal(t, r.Append(nil), short.Encode(new([MaxRefBytes]byte), deadline), name)
 			require.True(t, IsShort(short[0]), name)
 		}
 		require.False(t, IsShort(r.Append(nil)[0]), name)
