@@ -64,6 +64,7 @@ func (l *Log) gentle() bool {
 // hurried tells whether the next segment is needed now or soon.
 func (l *Log) hurried() bool {
 	reserve := l.space.reserve.Load()
-	awaited := l.busy.wait.Load() != 0 || l.prep.waiters.Load() > 0
+	// After a failed attempt, writes do not wait for the segment. They are refused until it exists.
+	awaited := l.busy.wait.Load() != 0 || l.prep.failing.Load() || l.prep.waiters.Load() > 0
 	return l.o.Inline || awaited || l.space.live.Load()-reserve < (l.space.capacity.Load()-reserve)/3
 }

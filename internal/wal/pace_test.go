@@ -65,3 +65,24 @@ func TestZerosStayAheadOfTheWrites(t *testing.T) {
 	require.Equal(t, chunkRest, l.restBefore(zeroChunkBytes, 200_000))
 	require.Greater(t, l.restBefore(zeroChunkBytes, 400_000), chunkRest)
 }
+
+// Writes that are refused do not wait for the segment, so nothing else shows that it is needed.
+func TestZerosAreNotSpreadAfterAFullDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfstest.NewFaulty(diskWith{vfstest.NewMem(), 2 * budget.PlentyBytes})
+		o := testOptions(disk)
+		o.Inline, o.SegmentBytes = false, zeroChunkBytes*3/2 // two chunks, with one pause
+		l, _, _ := mustOpen(t, o)
+		defer l.Close()
+		synctest.Wait() // for the pause
+		disk.Full(true)
+		time.Sleep(spreadTime)
+		require.Error(t, l.MayGrow(1))
+
+		disk.Full(false)
+		l.wantSegment()
+		synctest.Wait()
+		require.NoError(t, l.MayGrow(1))
+	})
+}
