@@ -92,7 +92,7 @@ func (l *loop) received(c *conn, buf []byte, n int, err error) {
 	case err == unix.EAGAIN || err == unix.EINTR:
 		return
 	default: // reset or timed out: the client has gone
-		l.close(c)
+		l.closeAfter(c, err)
 		return
 	}
 	l.afterRun(c)
@@ -208,8 +208,18 @@ func (l *loop) sent(c *conn, size, n int, err error) {
 	case err == unix.EAGAIN || err == unix.EINTR || err == nil && (n < size || c.MayContinue()):
 		c.full = true
 	case err != nil: // the client went away
-		l.close(c)
+		l.closeAfter(c, err)
 	}
+}
+
+// closeAfter closes c after a read or a write has failed. No client can cause the errors with which a filter of system
+// calls answers. They hit every connection, so only the first one is logged.
+func (l *loop) closeAfter(c *conn, err error) {
+	if (err == unix.EPERM || err == unix.EACCES || err == unix.ENOSYS) && !l.all.denied.Swap(true) {
+		l.instance.Logf(loglevel.Warning, "Closing client %s, because the system denies a call on its socket: %v. "+
+			"If a filter of system calls is in use, such as seccomp, allow recvfrom and sendto. This is logged only once", c.Addr(), err)
+	}
+	l.close(c)
 }
 
 // flushed closes the session if it has finished. Otherwise it lets the session continue

@@ -21,6 +21,7 @@ type loops struct {
 	batched  atomic.Bool  // one system call reads or writes many sockets
 	signals  atomic.Int64 // number of Signals
 	halting  atomic.Bool
+	denied   atomic.Bool // it has been logged that the system denies a call on a socket
 
 	mu     sync.RWMutex // held by wake-ups, so that no poller is closed meanwhile
 	closed bool
