@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 	"sync"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
@@ -71,6 +72,7 @@ type Dir struct {
 	fs          vfs.FS
 	path        string
 	descriptors chan struct{} // has an element for each handle
+	gone        func() bool   // see KeepOpenWhile. It may be nil
 
 	mu     sync.Mutex
 	open   map[uint32]*handle
@@ -92,6 +94,32 @@ func NewDir(fsys vfs.FS, dataDir string) *Dir {
 func (d *Dir) LimitOpenFiles(n int) {
 	d.descriptors = make(chan struct{}, min(max(n, minOpenFiles), MaxOpenFiles))
 }
+
+// KeepOpenWhile makes d close no file after an error while gone returns true, because it could not open the file again.
+// Call it before the first read.
+func (d *Dir) KeepOpenWhile(gone func() bool) { d.gone = gone }
+
+// mayReopen tells whether a file that is closed now can be opened again.
+func (d *Dir) mayReopen() bool { return d.gone == nil || !d.gone() }
+
+// OpenNewest opens those of these files that have the greatest numbers, as many as may stay open. Files that are open
+// remain so. It reports no error, because the first read of that file will.
+func (d *Dir) OpenNewest(ids []uint32) {
+	for _, id := range slices.Backward(slices.Sorted(slices.Values(ids))) {
+		d.mu.Lock()
+		full := d.full()
+		d.mu.Unlock()
+		if full {
+			return
+		}
+		if h, err := d.acquire(id); err == nil {
+			d.release(h)
+		}
+	}
+}
+
+// full tells whether no further file may stay open. mu is held.
+func (d *Dir) full() bool { return len(d.open) >= cap(d.descriptors)*2/3 }
 
 // Path returns the directory, and PathOf the path of file id.
 func (d *Dir) Path() string            { return d.path }
@@ -137,7 +165,7 @@ func (d *Dir) acquire(id uint32) (*handle, error) {
 	h = &handle{f, 1}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.open[id] == nil && len(d.open) < cap(d.descriptors)*2/3 && !d.closed {
+	if d.open[id] == nil && !d.full() && !d.closed {
 		d.open[id], h.users = h, 2
 	}
 	return h, nil
@@ -146,7 +174,7 @@ func (d *Dir) acquire(id uint32) (*handle, error) {
 // openFile opens a file and checks its header.
 func (d *Dir) openFile(id uint32) (vfs.File, error) {
 	f, err := d.fs.OpenRead(d.PathOf(id))
-	if vfs.IsBusy(err) {
+	if vfs.IsBusy(err) && d.mayReopen() {
 		d.forgetAll()
 		f, err = d.fs.OpenRead(d.PathOf(id))
 	}
@@ -187,6 +215,13 @@ func (d *Dir) forget(id uint32) {
 	d.mu.Unlock()
 	if h != nil {
 		d.release(h)
+	}
+}
+
+// forgetFailed closes file id after an error, so that the next read sees a good copy that was put in its place.
+func (d *Dir) forgetFailed(id uint32) {
+	if d.mayReopen() {
+		d.forget(id)
 	}
 }
 
@@ -244,7 +279,7 @@ func (d *Dir) readBlock(b *block, id, offset uint32, ahead *readAhead, goesOn bo
 		ahead.file, from = h, ahead
 	}
 	if err := b.read(from, id, offset); err != nil {
-		d.forget(id) // so the next read sees a good copy that was put in its place
+		d.forgetFailed(id)
 		return errorAt(id, int64(offset), err)
 	}
 	if goesOn {
@@ -277,7 +312,7 @@ func (d *Dir) Read(ref Ref, key []byte) ([]byte, error) {
 func (d *Dir) valueIn(records []byte, ref Ref, key []byte) ([]byte, error) {
 	value, err := valueIn(records, ref, key)
 	if err != nil {
-		d.forget(ref.File)
+		d.forgetFailed(ref.File)
 		return nil, errorAt(ref.File, int64(ref.Offset), err)
 	}
 	return value, nil

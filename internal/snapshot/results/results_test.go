@@ -280,3 +280,60 @@ func FuzzReader(f *testing.F) {
 		}
 	})
 }
+
+// filesWith writes the files 1 to n, each with this record. refs[0] is unused.
+func filesWith(t *testing.T, d *Dir, record Record, n uint32) (refs []Ref) {
+	require.NoError(t, d.fs.MkdirAll(d.Path()))
+	refs = make([]Ref, n+1)
+	for id := uint32(1); id <= n; id++ {
+		f, err := d.fs.Create(d.PathOf(id))
+		require.NoError(t, err)
+		w := NewWriter(f, id)
+		refs[id], err = w.Add(&record, Summarize(record.Key, record.Value, 1<<62))
+		require.NoError(t, err)
+		_, err = w.Sync()
+		require.NoError(t, err)
+		require.NoError(t, f.Close())
+	}
+	return refs
+}
+
+func TestTheNewestFilesTakeTheFreeDescriptors(t *testing.T) {
+	d, record := NewDir(vfs.OS(), t.TempDir()), samples()[0]
+	defer d.Close()
+	d.LimitOpenFiles(6) // four stay open
+	refs := filesWith(t, d, record, 7)
+	_, err := d.Read(refs[1], record.Key)
+	require.NoError(t, err)
+	d.OpenNewest([]uint32{3, 7, 1, 8, 5, 2, 6, 4}) // 8 is missing
+	require.NoError(t, os.RemoveAll(d.Path()))
+	var readable []uint32
+	for _, ref := range refs[1:] {
+		if _, err := d.Read(ref, record.Key); err == nil {
+			readable = append(readable, ref.File)
+		}
+	}
+	require.Equal(t, []uint32{1, 5, 6, 7}, readable)
+}
+
+func TestNoErrorClosesAFileWhileTheDirectoryIsGone(t *testing.T) {
+	record := samples()[0]
+	for name, spoil := range map[string]func(ref *Ref, key *[]byte){
+		"a bad block":   func(ref *Ref, _ *[]byte) { ref.Offset++ },
+		"a bad record":  func(_ *Ref, key *[]byte) { *key = []byte("another") },
+		"no descriptor": func(ref *Ref, _ *[]byte) { ref.File++ },
+	} {
+		d := NewDir(&fewDescriptors{vfs.OS(), 1}, t.TempDir())
+		d.KeepOpenWhile(func() bool { return true })
+		ref := filesWith(t, d, record, 1)[1]
+		d.OpenNewest([]uint32{1})
+		require.NoError(t, os.RemoveAll(d.Path()))
+		bad, key := ref, record.Key
+		spoil(&bad, &key)
+		_, err := d.Read(bad, key)
+		require.Error(t, err, name)
+		_, err = d.Read(ref, record.Key)
+		require.NoError(t, err, name)
+		d.Close()
+	}
+}
