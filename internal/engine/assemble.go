@@ -25,7 +25,7 @@ func newResults(e *Engine) *resultset.Set {
 	o := &e.opts
 	return resultset.New(resultset.Options{FS: o.FS, Dir: o.Dir, OpenFiles: cmp.Or(o.Results.OpenFiles, results.MaxOpenFiles),
 		OfNode: o.Cluster != nil, GivenUpFile: path.Join(o.Dir, datadir.GivenUpName), CheckedFile: path.Join(o.Dir, datadir.CheckedName),
-		Logf: o.Logf, Warnf: o.Warnf,
+		DirGone: func() bool { return e.CheckDir() != nil }, Logf: o.Logf, Warnf: o.Warnf,
 		Budgeted: func(f vfs.File) vfs.File { return e.disk.ResultFile(f) },
 		Collect: func(paths ...string) error {
 			e.dir.Lock()
@@ -55,7 +55,7 @@ func assemble(e *Engine, claimed bool) {
 	e.upkeep = newLoadUpkeep(e)
 	e.Snapshots = snapshotter.New(snapshotter.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results,
 		Disk: e.disk, Mover: e.Mover, Rules: o.Rules, MoveAfterBytes: o.Results.AfterBytes, Loading: e.Loading, Inline: o.Inline,
-		CheckDir: e.CheckDir, UnguardedFS: e.unguardedFS, Logf: o.Logf, Warnf: o.Warnf})
+		CheckDir: e.CheckDir, UnguardedFS: e.unguardedFS, RescueDir: o.rescueDir, Logf: o.Logf, Warnf: o.Warnf})
 
 	transfers := transfer.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Mover: e.Mover,
 		Snapshots: e.Snapshots, Damaged: func() bool { return e.Repair.Damaged() }, Stopped: e.isEnding, Inline: o.Inline, Warnf: o.Warnf}

@@ -105,6 +105,8 @@ type Options struct {
 	Cluster *Cluster
 	// NeedsAllSlots makes a standalone store refuse the data of one group among several.
 	NeedsAllSlots bool
+	// RescueDir returns the directory for a rescue file, while Dir is gone. nil means Dir.
+	RescueDir func() string
 }
 
 // Engine is one open store.

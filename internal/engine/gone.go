@@ -9,8 +9,8 @@ import (
 )
 
 // If somebody removes or replaces the data directory, the log goes on in a file that no start would find. A node then
-// fails, because the others have its data. A standalone store may have the only copy. So it stays open, and changes
-// nothing at its path until the log is back. Only a save may write there, see snapshotter/rescue.go.
+// fails if others vote too, because they have its data. A standalone store or the only voter may have the only copy. So it
+// stays open, and changes nothing at its path until the log is back. Only a save may write there, see snapshotter/rescue.go.
 
 // dirCheckNano is the time between two checks by Cron.
 const dirCheckNano = int64(time.Second)
@@ -30,11 +30,11 @@ func (e *Engine) CheckDir() error {
 	}
 	gone := log.CheckPlace()
 	switch changed := e.loggedGone.Swap(gone) != gone; {
+	case gone && e.opts.Cluster != nil && (e.Group() == nil || !e.Group().OnlyVoter()):
+		e.journal.Fail(fmt.Errorf("%s: %w", e.opts.Dir, vfs.ErrGone))
 	case !changed:
 	case !gone:
 		e.opts.Warnf("The data directory %s is back, and writes are accepted again", e.opts.Dir)
-	case e.opts.Cluster != nil:
-		e.journal.Fail(fmt.Errorf("%s: %w", e.opts.Dir, vfs.ErrGone))
 	default:
 		e.opts.Warnf("The data directory %s was removed or replaced: the open log is no longer there. New writes are refused. %s",
 			e.opts.Dir, alarm.DirectoryGoneAdvice)
@@ -51,4 +51,11 @@ func (e *Engine) watchDir() {
 		e.dirCheckedNano.Store(nowNano)
 		e.do(&e.watching, func() { _ = e.CheckDir() }) // DirGone has the answer
 	}
+}
+
+func (o *Options) rescueDir() string {
+	if o.RescueDir == nil {
+		return o.Dir
+	}
+	return o.RescueDir()
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -97,4 +98,18 @@ func TestARescueFileHasTheWritesThatCameMeanwhile(t *testing.T) {
 	saved, err := snapshot.Open(f, "rescue.hsnap")
 	require.NoError(t, err)
 	require.Equal(t, before+1, saved.Info().LastLSN)
+}
+
+func TestOneBadReadCostsARescueNoOtherResult(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	w := worldOnDisk(t, dir, func(o *Options) { o.Results = ResultOptions{OnDisk: true} })
+	w.store("r", 5, dayMilli)
+	w.move(nil)
+	require.Equal(t, 5, w.recordsOnDisk())
+	require.NoError(t, os.RemoveAll(dir))
+	require.NoError(t, os.Mkdir(dir, 0o750))
+	w.fs.Inject(vfstest.Fault{Op: vfstest.OpRead, Path: ".hres", Err: syscall.EIO})
+	require.NoError(t, w.eng.Snapshots.Take(cause.Save))
+	require.Contains(t, w.log.text(), "lacks the results of 1 operations")
 }

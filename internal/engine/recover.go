@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -78,7 +79,7 @@ func (e *Engine) Recover() error {
 	return nil
 }
 
-// settleResults ends what the mover has done during the load. batches is its count before that.
+// settleResults ends what the mover has done during the load, and opens the files. batches is its count before the load.
 func (r *recovery) settleResults(batches int64) {
 	switch e := r.e; {
 	case !e.Mover.Moves():
@@ -87,6 +88,9 @@ func (r *recovery) settleResults(batches int64) {
 	case e.Mover.Status().Batches > batches:
 		e.opts.Logf("Completed records were moved to %s while they were loaded", e.results.Path())
 		e.Snapshots.Ask(cause.Loaded) // otherwise the next start would move them again
+	}
+	if e := r.e; e.opts.Results.OpenAtStart {
+		e.results.OpenNewest(slices.Collect(maps.Keys(e.Store.LiveBytes())))
 	}
 }
 

@@ -12,7 +12,8 @@
 // found.go, join.go, gossip.go, restore.go and drill.go keep the map; source.go and target.go are the two sides of a move;
 // brake.go and rest.go set its pace; leftovers.go drops keys; orders.go has what operators ask for.
 //
-// Restores and drills are marked in the map, so that every later leader knows about them.
+// Restores and drills are marked in the map, so that every later leader knows about them. While the leader's data directory
+// is gone, its group neither gives nor takes slots, because no start would find these records.
 //
 // A move takes about 64 MB of slots from a source to a target. Every message has the move's id. Its steps are:
 //

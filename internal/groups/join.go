@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
@@ -74,6 +75,9 @@ func (l *leader) obstacle() error {
 	if err := l.o.Network.Obstacle(); err != nil {
 		return err
 	}
+	if l.o.Engine.DirGone() {
+		return vfs.ErrGone
+	}
 	for db := 1; db < l.store.Databases(); db++ {
 		if l.store.DBStats(db).Keys > 0 {
 			return fmt.Errorf("it has keys in database %d, and only those of database 0 can move", db)
@@ -124,6 +128,10 @@ func (l *leader) admit(m *message) {
 		s = l.soleState(&l.view)
 	}
 	if s.Group(m.Group.ID) == nil {
+		if l.o.Engine.DirGone() {
+			l.refuse(m, vfs.ErrGone.Error())
+			return
+		}
 		if err := mayAdmit(s, m.Group); err != nil {
 			l.refuse(m, err.Error())
 			return

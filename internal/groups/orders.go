@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/base/alarm"
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/slotmap"
@@ -39,6 +41,7 @@ func refused(format string, args ...any) error {
 var (
 	errNotLeader = failed("This node does not lead its group")
 	errDeposed   = failed("This node has stopped leading its group. Look at CLUSTER GROUPS for the outcome")
+	errDirGone   = refused("This group moves no slots, because %v. %s", vfs.ErrGone, alarm.DirectoryGoneAdvice)
 )
 
 func (o *order) end(result int, err error) { o.outcome.CompareAndSwap(nil, &outcome{result, err}) }
@@ -152,6 +155,10 @@ func (m *Machine) Take(slots slotmap.Range, by shard.Witness) command.Order {
 	return m.order(by, func(l *leader, o *order) {
 		if !slots.Valid() {
 			l.finish(o, 0, refused("Invalid slots"))
+			return
+		}
+		if l.o.Engine.DirGone() {
+			l.finish(o, 0, errDirGone)
 			return
 		}
 		if err := l.lost(slots, o.sinceNano); err != nil {

@@ -108,6 +108,8 @@ func (l *leader) stepSource() {
 	}
 	target := l.state().Group(src.To)
 	switch {
+	case l.o.Engine.DirGone():
+		l.cancel(errDirGone)
 	case l.passed(src.heardNano, 2*patienceTicks): // the target gives up first, and knows more of the reason
 		l.cancel(failed("%v has stopped answering", target))
 	case src.bus == "":
@@ -217,6 +219,8 @@ func (l *leader) receiveAsSource(m *message) {
 	}
 	target := l.state().Group(src.To)
 	switch {
+	case l.o.Engine.DirGone():
+		l.cancel(errDirGone)
 	case m.Kind == kindAbort && m.Final:
 		l.cancel(refused("%v refuses the slots: %s", target, m.Reason))
 	case m.Kind == kindAbort:

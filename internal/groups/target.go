@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 )
@@ -84,6 +85,8 @@ func (l *leader) beginImport(m *message) {
 	switch err := cmp.Or(differences(m.Offer.Settings, l.settings()), l.lacksSpace(m.Offer.MemoryBytes, m.Offer.SizeBytes)); {
 	case l.self().Gone:
 		abort(true, "it was forgotten")
+	case l.o.Engine.DirGone():
+		abort(true, vfs.ErrGone.Error())
 	case s.Restored:
 		abort(false, "it was restored, and waits for the other groups")
 	case s.Import != nil || s.Given != nil || l.source != nil:
@@ -220,7 +223,10 @@ func (l *leader) stepTarget() {
 		return
 	}
 	t, source := l.importing(), l.state().Group(in.ID.From)
-	switch {
+	switch gone := l.o.Engine.DirGone(); {
+	case gone && !in.Ready:
+		l.giveUp(vfs.ErrGone, true)
+	case gone && t.verdict != nil: // until this group owns the slots, the source keeps its copy of the keys
 	case t.verdict != nil && t.verdict.Life == source.Life:
 		l.own(t.verdict)
 	case source.Gone: // nobody can give the verdict. The keys stay as leftovers, for an operator who takes the slots

@@ -256,9 +256,14 @@ func majorityWithout(members []replica.Peer, id uint64) bool {
 const farewell = time.Second
 
 // Leave hands leadership over before the server stops. It returns at once if no other node can lead, or
-// if this one does not.
+// if this one does not. But a node that must rescue its data first waits until it leads: after a start, only then
+// has it applied its last entries.
 func (n *Node) Leave() {
 	g := n.group()
+	if g != nil && g.OnlyVoter() && n.eng.CheckDir() != nil {
+		const elections = 10
+		n.await(elections*time.Duration(n.o.TimeoutMilli)*time.Millisecond, func() bool { return g.Leads() || n.eng.Err() != nil })
+	}
 	if g == nil || !g.Leads() {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/engine/transfer"
 	"github.com/hapaxkv/hapax/internal/node/peers"
 	"github.com/hapaxkv/hapax/internal/replica"
@@ -25,7 +26,7 @@ func (n *Node) giveVotes(g *replica.Group) {
 			ready = append(ready, p.ID)
 		}
 	}
-	if len(ready) == 0 || voters >= n.o.Voters || g.Changing() {
+	if len(ready) == 0 || voters >= n.o.Voters || g.Changing() || n.eng.DirGone() {
 		return
 	}
 	ready = ready[:min(len(ready), n.o.Voters-voters)]
@@ -130,6 +131,9 @@ func (n *Node) takeIn(payload []byte) error {
 		if old.Bus == m.Bus {
 			replaced = old.ID
 		}
+	}
+	if n.eng.DirGone() { // the new node would need a snapshot
+		return vfs.ErrGone
 	}
 	for _, p := range g.Peers() {
 		if p.ID == replaced && p.Active {

@@ -162,6 +162,7 @@ func (p *process) engineOptions(cfg *config.Config, clk *clock.Clock, log *logge
 	return engine.Options{
 		FS:            vfs.OS(),
 		Dir:           cfg.Text("dir"),
+		RescueDir:     rescueDir(cfg.Text("dir")),
 		Log:           cfg.Bool("appendonly"),
 		Policy:        fsyncPolicy(cfg),
 		SegmentBytes:  cfg.Int("wal-segment-size"),
@@ -174,9 +175,11 @@ func (p *process) engineOptions(cfg *config.Config, clk *clock.Clock, log *logge
 		Logf:          log.notice,
 		Warnf:         log.warning,
 		Rules:         tunablesWithin(cfg, p.memoryLimit).Checkpoint,
-		Results:       engine.ResultOptions{OnDisk: cfg.Bool("results-on-disk"), AfterBytes: cfg.Int("results-on-disk-after"), OpenFiles: readableFiles()},
-		SyncReport:    milliseconds(cfg.Int("sync-hang-report-ms")),
-		SyncFatal:     milliseconds(cfg.Int("sync-hang-fatal-ms")),
+		Results: engine.ResultOptions{
+			OnDisk: cfg.Bool("results-on-disk"), AfterBytes: cfg.Int("results-on-disk-after"), OpenFiles: readableFiles(), OpenAtStart: true,
+		},
+		SyncReport: milliseconds(cfg.Int("sync-hang-report-ms")),
+		SyncFatal:  milliseconds(cfg.Int("sync-hang-fatal-ms")),
 		Fatal: func(err error) {
 			// The loop that commits hangs in that sync, so an orderly stop is impossible.
 			p.exit(p.giveUp(log, err))

@@ -3,10 +3,13 @@ package program
 import (
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -178,4 +181,218 @@ func TestAStopSavesIntoAnEmptiedDirectory(t *testing.T) {
 	r = onDisk(t, dir+"-new")
 	defer r.stop()
 	require.Equal(t, "pending", r.dial().do("IDEM", "a", "BEGIN", "f", "other", "60000"))
+}
+
+// empty has the effect of rm -r dir/*. The files leave in one step, because the server may be creating another one.
+func empty(t *testing.T, dir string) {
+	t.Helper()
+	require.NoError(t, os.Rename(dir, dir+"-old"))
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	require.NoError(t, os.RemoveAll(dir+"-old"))
+}
+
+// restoreInPlace follows the runbook after a rescue.
+func restoreInPlace(t *testing.T, dir string) {
+	t.Helper()
+	_, refusal := HasStore(dir)
+	require.ErrorContains(t, refusal, "restore "+dir+"/rescue.hsnap")
+	require.NoError(t, os.Rename(dir, dir+"-rescue"))
+	succeeds(t, "restore", dir+"-rescue/rescue.hsnap", "--dir", dir)
+}
+
+func pay(c *client, key string) {
+	c.t.Helper()
+	require.Equal(c.t, "acquired", c.do("IDEM", key, "BEGIN", "f", "o", "3600000"))
+	require.Equal(c.t, ":1", c.do("IDEM", key, "COMPLETE", "f", "o", "receipt-"+key))
+}
+
+func wantReplay(c *client, key string) {
+	c.t.Helper()
+	require.Equal(c.t, "completed receipt-"+key, c.do("IDEM", key, "BEGIN", "f", "retry", "60000"))
+}
+
+func TestNoSettingForASignalLosesTheOnlyCopy(t *testing.T) {
+	t.Parallel()
+	for sig, setting := range map[syscall.Signal]string{syscall.SIGTERM: "--shutdown-on-sigterm", syscall.SIGINT: "--shutdown-on-sigint"} {
+		for _, words := range []string{"default", "now", "force", "save", "save force", "nosave", "nosave now force"} {
+			for _, rules := range []string{"", "3600 1"} {
+				t.Run(fmt.Sprint(setting, " ", words, ", save ", rules), func(t *testing.T) {
+					t.Parallel()
+					dir := filepath.Join(t.TempDir(), "data")
+					r := onDisk(t, dir, setting, words, "--wal-segment-size", "1mb")
+					c := r.dial()
+					require.Equal(t, "+OK", c.do("CONFIG", "SET", "save", rules))
+					pay(c, "a")
+					empty(t, dir)
+					r.signals <- sig
+					require.Zero(t, <-r.exit)
+					require.Contains(t, r.stdout.String(), "rescue.hsnap has all 1 keys")
+					_, refusal := HasStore(dir)
+					require.ErrorContains(t, refusal, "restore "+dir+"/rescue.hsnap")
+				})
+			}
+		}
+	}
+}
+
+func TestNosaveExitsEvenIfItsRescueFails(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	r := onDisk(t, dir, "--shutdown-on-sigterm", "nosave")
+	require.Equal(t, "+OK", r.dial().do("CONFIG", "SET", "save", "3600 1"))
+	require.NoError(t, os.Rename(dir, dir+"-old"))
+	r.signals <- syscall.SIGTERM
+	require.False(t, r.prints("can't exit"))
+	require.Zero(t, <-r.exit)
+	require.Equal(t, 1, strings.Count(r.stdout.String(), "Exit anyway. (the data directory was removed or replaced, and a save needs an empty directory"))
+	require.NoDirExists(t, dir)
+}
+
+// People remove data on purpose too.
+func TestShutdownNosaveRescuesNothing(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	r := onDisk(t, dir)
+	c := r.dial()
+	pay(c, "a")
+	empty(t, dir)
+	c.send("SHUTDOWN", "NOSAVE")
+	require.Zero(t, <-r.exit)
+	require.NoFileExists(t, dir+"/rescue.hsnap")
+}
+
+func TestARescueHasTheResultsThatNobodyHasReadSinceTheStart(t *testing.T) {
+	t.Parallel()
+	dir, args := filepath.Join(t.TempDir(), "data"), []string{"--results-on-disk-after", "0", "--results-check-period", "0"}
+	r := onDisk(t, dir, args...)
+	c := r.dial()
+	for _, key := range operations[:3] {
+		pay(c, key)
+		require.Equal(t, "+OK", c.do("SAVE")) // it seals a result file
+	}
+	require.Zero(t, r.stop())
+
+	r = onDisk(t, dir, args...)
+	empty(t, dir)
+	require.Zero(t, r.stop())
+	require.NotContains(t, r.stdout.String(), "lacks the results")
+	restoreInPlace(t, dir)
+	r = onDisk(t, dir)
+	defer r.stop()
+	for _, key := range operations[:3] {
+		wantReplay(r.dial(), key)
+	}
+}
+
+// embedIn starts an embedded store on ./data in a new working directory, with one completed operation.
+func embedIn(t *testing.T, work string) (*Embedded, *client) {
+	t.Helper()
+	require.NoError(t, os.MkdirAll(work+"/data", 0o700))
+	t.Chdir(work)
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	e, err := Embed(t.Context(), Config{Dir: "./data", UnixSocket: "data/socket", Listeners: []net.Listener{l}, Log: io.Discard})
+	require.NoError(t, err)
+	c := (&running{t: t, addr: l.Addr().String()}).dial()
+	pay(c, "a")
+	return e, c
+}
+
+func TestAnEmbeddedStoreIsRescuedWithoutItsWorkingDirectory(t *testing.T) {
+	work := filepath.Join(t.TempDir(), "work")
+	e, _ := embedIn(t, work)
+	empty(t, work+"/data")
+	require.NoError(t, os.RemoveAll(work))
+	require.NoError(t, os.MkdirAll(work+"/data", 0o700))
+	require.NoError(t, e.Stop())
+
+	t.Chdir(work)
+	restoreInPlace(t, work+"/data")
+	r := onDisk(t, work+"/data")
+	defer r.stop()
+	wantReplay(r.dial(), "a")
+}
+
+func TestAnEmbeddedStoreFollowsItsRenamedWorkingDirectory(t *testing.T) {
+	work := filepath.Join(t.TempDir(), "work")
+	e, c := embedIn(t, work)
+	require.NoError(t, os.Rename(work, work+"-renamed"))
+	require.NoError(t, os.MkdirAll(work+"/data", 0o700))
+	require.Equal(t, "+OK", c.do("SAVE")) // it checks the directory
+	pay(c, "b")
+
+	empty(t, work+"-renamed/data")
+	require.NoError(t, e.Stop())
+	require.FileExists(t, work+"-renamed/data/rescue.hsnap")
+	require.NoFileExists(t, work+"/data/rescue.hsnap")
+}
+
+// onlyMember returns a function that starts the only node of a group, always at the same addresses. The node may not lead yet.
+func onlyMember(t *testing.T, dir string, args ...string) (start func() *running) {
+	port, bus := testserver.FreePort(t), testserver.FreePort(t)
+	return func() *running {
+		t.Helper()
+		r := begin(t, nil, "", append(args, "--dir", dir, "--port", port, "--cluster-port", bus, "--cluster-nodes", "127.0.0.1:"+port+"@"+bus)...)
+		r.addr = "127.0.0.1:" + port
+		r.await("Ready to accept connections")
+		return r
+	}
+}
+
+// served returns a connection as soon as the node serves.
+func (r *running) served() *client {
+	r.t.Helper()
+	c := r.dial()
+	for reply := ""; reply != ":0"; reply = c.do("DEL", "nothing") {
+		require.NotContains(r.t, reply, "MISCONF")
+	}
+	return c
+}
+
+func TestAGroupsOnlyMemberIsRescued(t *testing.T) {
+	t.Parallel()
+	for _, slots := range []string{"no", "yes"} {
+		t.Run("cluster-enabled "+slots, func(t *testing.T) {
+			t.Parallel()
+			dir := filepath.Join(t.TempDir(), "data")
+			start := onlyMember(t, dir, "--cluster-enabled", slots, "--cluster-node-timeout", "200", "--results-on-disk-after", "0")
+			r := start()
+			c := r.served()
+			pay(c, "paid")
+			require.Equal(t, "+OK", c.do("SAVE"))
+			beginOperations(c)
+			empty(t, dir)
+			r.await(goneWarning)
+			require.Contains(t, c.do("IDEM", "new", "BEGIN", "f", "o", "60000"), goneReply)
+			require.Equal(t, "+OK", c.do("SAVE"))
+			last := finishOperations(c)
+			require.Zero(t, r.stop(), r.stdout)
+
+			restoreInPlace(t, dir)
+			r = start()
+			defer r.stop()
+			c = r.served()
+			wantReplay(c, "paid")
+			require.Contains(t, c.do("IDEM", last, "BEGIN", "f", "retry", "60000"), "completed")
+		})
+	}
+}
+
+// A node that has just started does not know yet that its last entry is committed.
+func TestAnOnlyMemberRescuesItsLastWriteRightAfterAStart(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	start := onlyMember(t, dir, "--cluster-node-timeout", "500")
+	r := start()
+	pay(r.served(), "a")
+	require.Zero(t, r.stop())
+
+	r = start()
+	empty(t, dir)
+	require.Zero(t, r.stop(), r.stdout)
+	require.NotContains(t, r.stdout.String(), "could not be written", "a rescue needs no other file")
+	restoreInPlace(t, dir)
+	r = onDisk(t, dir)
+	defer r.stop()
+	wantReplay(r.dial(), "a")
 }

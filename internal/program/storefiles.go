@@ -1,7 +1,10 @@
 package program
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"sync/atomic"
 
@@ -21,6 +24,18 @@ func (g *dirGuard) fs() vfs.FS {
 		}
 		return nil
 	})
+}
+
+// rescueDir returns engine.Options.RescueDir. The dir of an embedded store stays relative, so it follows a working directory
+// that is renamed. But nobody can create anything in one that was removed. Then the path that dir had at the start counts.
+func rescueDir(dir string) func() string {
+	atStart, unknown := filepath.Abs(dir)
+	return func() string {
+		if _, err := os.Getwd(); unknown == nil && errors.Is(err, fs.ErrNotExist) {
+			return atStart
+		}
+		return dir
+	}
 }
 
 func reservedError(directive, name string) error {

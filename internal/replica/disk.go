@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/wal"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
@@ -13,7 +12,6 @@ import (
 
 // ownLog is the log of this node, which has the entries as records.
 type ownLog struct {
-	FS  vfs.FS
 	Dir string
 	*wal.Log
 }
@@ -21,8 +19,8 @@ type ownLog struct {
 // diskReader reads entries that are not in memory any more. A node that was away for a while needs
 // them in order, so it continues where the last read ended.
 type diskReader struct {
-	log  *wal.Follower // nil if it is nowhere
-	next place         // the entry that log is at, or before
+	log  journal.Follower // nil if it is nowhere
+	next place            // the entry that log is at, or before
 }
 
 var errEnough = errors.New("enough entries")
@@ -32,7 +30,7 @@ func (d *diskReader) read(s *storage, lo, hi, maxBytes uint64) ([]stored, error)
 	if d.log == nil || d.next.index != lo {
 		d.close()
 		d.next = s.runs[s.runOf(lo)]
-		d.log = wal.Follow(s.own.FS, s.own.Dir, d.next.position)
+		d.log = s.own.Follow(d.next.position)
 	}
 	var out []stored
 	size := uint64(0)

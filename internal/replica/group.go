@@ -174,7 +174,7 @@ type proposal struct {
 // records of the node's own log from there on, then Start.
 func New(o Options, m Meta, kept Point) *Group {
 	g := &Group{o: o, bell: newBell(), writer: writer{bell: newBell()}, stop: make(chan struct{})}
-	g.own = ownLog{FS: o.FS, Dir: o.Dir}
+	g.own = ownLog{Dir: o.Dir}
 	g.storage.own, g.storage.keepBytes, g.storage.offer = &g.own, o.BacklogBytes, g.offer
 	g.storage.begin(kept, m.Conf)
 	g.members.begin(m)

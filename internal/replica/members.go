@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -46,7 +47,8 @@ type Meta struct {
 
 // members are the rosters since the oldest snapshot. A snapshot needs the one of its own entry.
 type members struct {
-	since []rosterAt // ascending, never empty
+	since     []rosterAt    // ascending, never empty
+	soleVoter atomic.Uint64 // of the newest roster. 0 unless exactly one member votes
 }
 
 type rosterAt struct {
@@ -141,7 +143,23 @@ func (g *Group) Members() Roster {
 	return g.members.now()
 }
 
-func (m *members) begin(meta Meta) { m.since = []rosterAt{{meta.Index, meta.Roster}} }
+// OnlyVoter tells whether this node commits without any other, so that it may have the only copy of a write. It takes no lock.
+func (g *Group) OnlyVoter() bool { return g.members.soleVoter.Load() == g.o.ID }
+
+func (m *members) begin(meta Meta) {
+	m.since = nil
+	m.add(meta.Index, meta.Roster)
+}
+
+// add notes the members after entry index.
+func (m *members) add(index uint64, r Roster) {
+	m.since = append(m.since, rosterAt{index, r})
+	sole := uint64(0)
+	if voters := r.Conf.GetVoters(); len(voters) == 1 {
+		sole = voters[0]
+	}
+	m.soleVoter.Store(sole)
+}
 
 // at returns the members after entry index.
 func (m *members) at(index uint64) Roster {
@@ -188,7 +206,7 @@ func (g *Group) changeMembers(e *pb.Entry) {
 		next.remove(c.Add.ID)
 		next.Members = append(next.Members, *c.Add)
 	}
-	g.members.since = append(g.members.since, rosterAt{e.GetIndex(), next})
+	g.members.add(e.GetIndex(), next)
 	g.applier.put(task{changed: true})
 }
 

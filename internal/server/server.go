@@ -226,7 +226,7 @@ func (a around) Shutdown(m command.ShutdownMode) (refused func() bool, err error
 	if !m.NoSave && a.Server.eng.Store.Suspended() {
 		return nil, a.Server.instance.Busy()
 	}
-	goesOn := a.Stop(m)
+	goesOn := a.requestStop(m, m.NoSave)
 	return func() bool {
 		select {
 		case <-goesOn:

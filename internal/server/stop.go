@@ -13,8 +13,9 @@ import (
 
 // stopRequest is a request to stop the server, from SHUTDOWN or a signal.
 type stopRequest struct {
-	mode    command.ShutdownMode
-	refused chan struct{} // closed if the server continues instead
+	mode     command.ShutdownMode
+	discards bool          // a client has sent SHUTDOWN NOSAVE, which gives up even the only copy of the data
+	refused  chan struct{} // closed if the server continues instead
 }
 
 // stops holds the present stop request, if any.
@@ -25,7 +26,13 @@ type stops struct {
 
 // Stop asks for an orderly stop and returns at once. If the server continues because
 // its final snapshot failed, refused is closed. Stop is safe from any goroutine.
+//
+// Stop is for signals. Their mode was configured when the log had every write, so NoSave does not skip a rescue.
 func (s *Server) Stop(m command.ShutdownMode) (refused <-chan struct{}) {
+	return s.requestStop(m, false)
+}
+
+func (s *Server) requestStop(m command.ShutdownMode, discards bool) (refused <-chan struct{}) {
 	s.stops.mu.Lock()
 	defer s.stops.mu.Unlock()
 	r := s.stops.now
@@ -35,6 +42,7 @@ func (s *Server) Stop(m command.ShutdownMode) (refused <-chan struct{}) {
 		s.stop <- struct{}{} // never blocks: there is only one request at a time
 	}
 	r.mode.NoSave = r.mode.NoSave || m.NoSave // the first request may wait for a script
+	r.discards = r.discards || discards
 	return r.refused
 }
 
@@ -57,8 +65,8 @@ func (s *Server) tryStop() bool {
 		s.opts.Cluster.Leave()
 	}
 	// If the data directory was emptied, a rescue file keeps the only copy, and keeps the next start from serving an empty store.
-	if !s.savesAtStop(mode) && s.opts.Cluster == nil && s.eng.CheckDir() != nil {
-		mode.Save, mode.Force = true, true
+	if !s.savesAtStop(mode) && s.needsRescue() {
+		mode = command.ShutdownMode{Save: true, Force: true}
 	}
 	if !s.savesAtStop(mode) {
 		return true
@@ -71,7 +79,11 @@ func (s *Server) tryStop() bool {
 		return true
 	}
 	s.logf(loglevel.Notice, "Saving the final snapshot before exiting.%s", s.quickerStop())
+	rescues := s.needsRescue()
 	err := s.lastSnapshot()
+	if !rescues && s.needsRescue() { // the directory has gone meanwhile, and that snapshot with it
+		err = s.lastSnapshot()
+	}
 	switch {
 	case err == nil:
 		s.instance.Seal() // requests sent during the snapshot do not run
@@ -106,10 +118,18 @@ func (s *Server) quickerStop() string {
 	return " It rewrites all data, which can take long. The log has every write, so you can skip it: set shutdown-on-sigterm nosave"
 }
 
+// needsRescue tells whether the data directory is gone, and no other node is sure to have the data.
+func (s *Server) needsRescue() bool {
+	g := s.eng.Group()
+	return (s.opts.Cluster == nil || g != nil && g.OnlyVoter()) && s.eng.CheckDir() != nil
+}
+
+// withoutSave tells whether the requests so far give up the final snapshot.
 func (s *Server) withoutSave(r *stopRequest) bool {
 	s.stops.mu.Lock()
-	defer s.stops.mu.Unlock()
-	return r.mode.NoSave
+	noSave, discards := r.mode.NoSave, r.discards
+	s.stops.mu.Unlock()
+	return discards || noSave && !s.needsRescue()
 }
 
 // pauseBetweenScripts pauses all connections when no script is suspended, or when giveUp returns true.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/command"
 	"github.com/hapaxkv/hapax/internal/datadir"
@@ -210,4 +212,18 @@ func TestStopWhileLoadingAgain(t *testing.T) {
 	l.srv.Stop(command.ShutdownMode{})
 	require.NoError(t, l.srv.await(t.Context(), nil))
 	require.False(t, l.eng.Stopping(), "a cancelled load counts as a failure of the node")
+}
+
+func TestADirectoryThatIsEmptiedDuringTheFinalSnapshotGetsARescueFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	l := serve(t, variants()[0], func(s *setup) { s.files = vfstest.NewFaulty(vfs.OS()) })
+	require.Equal(t, "+OK", l.dial().do("SET", "a", "1"))
+	l.fs.Inject(vfstest.Fault{Op: vfstest.OpWrite, Path: datadir.SnapshotDir, Before: func() {
+		if err := errors.Join(os.Rename("data", "away"), os.Mkdir("data", 0o750)); err != nil {
+			t.Error(err)
+		}
+	}})
+	l.srv.Stop(command.ShutdownMode{Save: true, Force: true})
+	require.NoError(t, l.over())
+	require.FileExists(t, "data/rescue.hsnap")
 }

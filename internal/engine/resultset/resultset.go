@@ -26,11 +26,12 @@ import (
 // Options configures New. All fields are required.
 type Options struct {
 	FS          vfs.FS
-	Dir         string // the data directory
-	OpenFiles   int    // how many descriptors reads may take
-	OfNode      bool   // other nodes have the same records
-	GivenUpFile string // see givenup.go
-	CheckedFile string // see check.go
+	Dir         string      // the data directory
+	OpenFiles   int         // how many descriptors reads may take
+	OfNode      bool        // other nodes have the same records
+	GivenUpFile string      // see givenup.go
+	CheckedFile string      // see check.go
+	DirGone     func() bool // see results.Dir.KeepOpenWhile
 	Logf, Warnf func(format string, args ...any)
 	// Budgeted returns a new file that takes only the disk space which it may.
 	Budgeted func(f vfs.File) vfs.File
@@ -62,6 +63,7 @@ type Set struct {
 func New(o Options) *Set {
 	dir := results.NewDir(o.FS, o.Dir)
 	dir.LimitOpenFiles(o.OpenFiles)
+	dir.KeepOpenWhile(o.DirGone)
 	return &Set{Dir: dir, o: o, known: map[uint32]results.Info{}, damaged: map[uint32]bool{},
 		unsealed: map[uint32]bool{}, displaced: map[uint32]bool{}, hurried: map[uint32]bool{}, replaced: map[uint32]bool{}}
 }

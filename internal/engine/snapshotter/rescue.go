@@ -3,6 +3,7 @@ package snapshotter
 import (
 	"errors"
 	"fmt"
+	"path"
 	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/alarm"
@@ -28,14 +29,15 @@ type rescue struct {
 
 // writeRescue does all steps of such a run.
 func (r *run) writeRescue() error {
-	if err := r.mayRescue(); err != nil {
+	dir := r.o.RescueDir()
+	if err := r.mayRescue(dir); err != nil {
 		return err
 	}
 	r.s.mu.Lock() // INFO reads the plan
 	r.checkpoint = false
 	r.s.mu.Unlock()
 	r.rescue, r.id, r.needed = &rescue{cache: r.o.Results.NewCache()}, 1, r.logFrom
-	name := r.o.Dir.Path(rescueName)
+	name := path.Join(dir, rescueName)
 	err := vfs.Replace(r.o.UnguardedFS, name, func(f vfs.File) (err error) {
 		for r.beginWalk(f); r.step != nil; r.pace() {
 			if r.cancelled.Load() {
@@ -59,12 +61,13 @@ func (r *run) writeRescue() error {
 	return nil
 }
 
-// mayRescue returns an error unless the snapshot is for SAVE or a shutdown, and the path leads to a directory without a store.
-func (r *run) mayRescue() error {
-	if r.cause != cause.Save && r.cause != cause.Shutdown || r.o.Journal.Group() != nil {
+// mayRescue returns an error unless the snapshot is for SAVE or a shutdown, and dir is a directory without a store. A node
+// that leaves its data to other voters writes nothing, because it must start again with an empty directory.
+func (r *run) mayRescue(dir string) error {
+	if g := r.o.Journal.Group(); r.cause != cause.Save && r.cause != cause.Shutdown || g != nil && !g.OnlyVoter() {
 		return vfs.ErrGone
 	}
-	fsys, dir := r.o.UnguardedFS, r.o.Dir.Path()
+	fsys := r.o.UnguardedFS
 	if _, err := fsys.List(dir); err != nil {
 		return fmt.Errorf("%w, and a save needs an empty directory in its place: %v. %s", vfs.ErrGone, err, alarm.DirectoryGoneAdvice)
 	}

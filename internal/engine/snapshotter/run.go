@@ -329,7 +329,12 @@ func (r *run) endPieces() error {
 // syncLog does step 3.
 func (r *run) syncLog() (err error) {
 	o := r.o
-	if r.ends, err = r.tail.Seal(r.last); errors.Is(err, replica.ErrOvertaken) {
+	if r.rescue != nil {
+		err = o.Journal.Settle(r.last)
+	} else {
+		r.ends, err = r.tail.Seal(r.last)
+	}
+	if errors.Is(err, replica.ErrOvertaken) {
 		return ErrCancelled
 	} else if err != nil {
 		return err

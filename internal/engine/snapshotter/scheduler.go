@@ -44,8 +44,9 @@ type Options struct {
 	Disk    *space.Disk
 	Mover   *mover.Mover
 
-	CheckDir    func() error // returns an error if the data directory is gone
-	UnguardedFS vfs.FS       // can write to its path even then
+	CheckDir    func() error  // returns an error if the data directory is gone
+	UnguardedFS vfs.FS        // can write to its path even then
+	RescueDir   func() string // returns that path
 
 	Rules          Rules
 	MoveAfterBytes int64       // with so many completed records in memory, a snapshot is a checkpoint

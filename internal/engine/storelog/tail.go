@@ -21,6 +21,15 @@ type Tail interface {
 // NewTail returns the records from now on. Only one tail may be open, and no shard may be locked.
 func (j *Journal) NewTail() Tail { return j.chosen.Load().newTail() }
 
+// Settle returns when no crash can undo the records up to last (I5), and a Tail can read them. It takes the place of Seal
+// for a file that need not end with an entry, and reads no older segment. There must be a log.
+func (j *Journal) Settle(last journal.LSN) error {
+	if g := j.Group(); g != nil {
+		return groupTail{g}.settle(last)
+	}
+	return j.Log().Sync()
+}
+
 func endAt(last journal.LSN) replica.Meta { return replica.Meta{Point: replica.Point{LSN: last}} }
 
 type logTail struct{ log *wal.Log }
@@ -37,14 +46,18 @@ func (logTail) Close() {}
 
 type groupTail struct{ g *replica.Group }
 
-func (t groupTail) Seal(last journal.LSN) (replica.Meta, error) {
+func (t groupTail) settle(last journal.LSN) error {
 	if err := t.g.Journal.Commit(last); err != nil {
-		return replica.Meta{}, err
+		return err
 	}
 	if t.g.Journal.Durable() < last {
-		return replica.Meta{}, replica.ErrOvertaken // another node leads now
+		return replica.ErrOvertaken // another node leads now
 	}
-	if err := t.g.Sync(); err != nil {
+	return t.g.Sync()
+}
+
+func (t groupTail) Seal(last journal.LSN) (replica.Meta, error) {
+	if err := t.settle(last); err != nil {
 		return replica.Meta{}, err
 	}
 	return t.g.PointAfter(last)

@@ -55,7 +55,7 @@ func generalGroup() *group {
 			yesNo("daemonize", "no", "No effect: the server stays in the foreground.").immutable(),
 			choice("supervised", "no", "No effect: with `Type=notify` in its unit, systemd always learns when the server is ready. See [systemd](operating/deploy.md#with-systemd).", "upstart", "systemd", "auto", "no").immutable(),
 			number("hz", "10", 0, maxInt32, "How many times a second background work runs, from 1 to 500."),
-			shutdownWords("shutdown-on-sigterm", "What SIGTERM does. `default`: take a last snapshot if there are `save` rules. `save`: always take one. `nosave`: never take one. `force`: stop even if the snapshot fails. `now`: no effect."),
+			shutdownWords("shutdown-on-sigterm", "What SIGTERM does. `default`: take a last snapshot if there are `save` rules. `save`: always take one. `nosave`: take none. `force`: stop even if the snapshot fails. `now`: no effect. With every value, the server tries to [rescue its data](operating/failures.md#the-data-directory-is-gone) if its directory is gone."),
 			shutdownWords("shutdown-on-sigint", "The same for SIGINT."),
 			number("shutdown-timeout", "10", 0, maxInt32, "No effect. At shutdown, clients have one second to read their last replies."),
 		},

@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
@@ -67,6 +68,8 @@ type Faulty struct {
 	changes int // OpChange calls so far
 	limit   int // greatest value of changes; -1 for no limit
 	full    bool
+
+	displaced atomic.Bool
 }
 
 // NewFaulty returns a Faulty without faults.
@@ -94,6 +97,9 @@ func (f *Faulty) Full(full bool) {
 	defer f.mu.Unlock()
 	f.full = full
 }
+
+// Displace makes vfs.Displaced true for every open file, as if the directory had been moved away, or ends that.
+func (f *Faulty) Displace(displaced bool) { f.displaced.Store(displaced) }
 
 func (f *Faulty) isFull() bool {
 	f.mu.Lock()
@@ -305,7 +311,12 @@ func (x *faultyFile) Size() (int64, error) {
 }
 
 // Displaced is for vfs.Displaced.
-func (x *faultyFile) Displaced() (bool, error) { return vfs.Displaced(x.inner) }
+func (x *faultyFile) Displaced() (bool, error) {
+	if x.f.displaced.Load() {
+		return true, nil
+	}
+	return vfs.Displaced(x.inner)
+}
 
 func (x *faultyFile) Close() error {
 	_, err := x.f.check(OpClose, x.name)
