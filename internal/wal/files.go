@@ -203,6 +203,10 @@ func (r *recovery) checkPlace(i int) error {
 func (r *recovery) findTail() error {
 	for i := len(r.files) - 1; i >= 0; i-- {
 		file := r.files[i]
+		if file.first > 0 { // it has a frame header, so it need not be read twice
+			r.tail = i
+			return nil
+		}
 		last, err := lastNonZero(file.file, segmentHeaderBytes, file.size)
 		if err != nil {
 			return r.readError(file, segmentHeaderBytes, err)

@@ -45,6 +45,7 @@ type recovery struct {
 	read  int64 // bytes of finished files, for progress
 	told  int64 // when progress was last called within a file
 	total int64
+	asked int64 // how far prefetch has got
 
 	ended, sealed  bool     // the last valid frame is an end frame, or a seal
 	end            int64    // offset after the last valid frame
@@ -195,6 +196,7 @@ func (r *recovery) replayFile(i int) error {
 		if err := r.replayFrame(i, &f); err != nil {
 			return err
 		}
+		r.prefetch(r.read + fr.offset)
 		r.tell(r.read + fr.offset)
 	}
 	r.want, r.end = fr.want, fr.offset
@@ -204,6 +206,25 @@ func (r *recovery) replayFile(i int) error {
 		return r.checkEnded(i)
 	}
 	return nil
+}
+
+// prefetchBytes is how far the disk reads ahead of a replay. Direct writes leave the log out of the page cache, and the
+// kernel's own read-ahead is too short to go on while the replay waits for something else.
+const prefetchBytes = 4 << 20
+
+// prefetch asks for the part of the log that follows the first done bytes. It is only a hint.
+func (r *recovery) prefetch(done int64) {
+	const stepBytes = 128 << 10 // Linux cuts a request to the size of its read-ahead, which is this by default
+	for r.asked = max(r.asked, done); r.asked < done+prefetchBytes; r.asked += stepBytes {
+		offset := r.asked
+		for _, f := range r.files[:r.tail+1] {
+			if offset < f.size {
+				vfs.Prefetch(f.file, offset, stepBytes)
+				break
+			}
+			offset -= f.size
+		}
+	}
 }
 
 // tell reports progress, but not for every small frame.
