@@ -231,9 +231,10 @@ func (r *recovery) replay() (log *wal.Log, stopTick func(), err error) {
 	e := r.e
 	p := newReplayer(e.Store, loadWorkers(&e.opts), e.stopping.Load)
 	p.upkeep, p.keepsExpired = e.upkeep, r.keepsExpired
+	p.mover = replayMover{mover: e.Mover, inline: e.opts.Inline}
 	defer p.end()
 	options := r.logOptions(r.loaded)
-	options.Applied = p.waitApplied
+	options.Applied = p.finish
 	startNano := e.Clock.MonoNano()
 	progress := e.progress("log", r.info.SizeBytes)
 	if !e.opts.Log {

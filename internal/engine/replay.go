@@ -29,6 +29,7 @@ type replayer struct {
 	failed  atomic.Pointer[applyFailure]
 
 	upkeep       *loadUpkeep // nil for none
+	mover        replayMover // of the upkeep
 	keepsExpired bool        // the upkeep removes no key
 	removedKeys  bool        // it has removed some
 }
@@ -113,8 +114,8 @@ func (p *replayer) freeMemory(tMilli int64) error {
 		return err
 	}
 	if p.keepsExpired {
-		p.upkeep.run(0)
-	} else if p.upkeep.run(tMilli - expiryLagMilli) {
+		p.upkeep.runWith(p.mover.keepUp, 0)
+	} else if p.upkeep.runWith(p.mover.keepUp, tMilli-expiryLagMilli) {
 		p.removedKeys = true
 	}
 	return nil
@@ -169,8 +170,15 @@ func (p *replayer) waitApplied() error {
 	return nil
 }
 
-// end stops the workers.
+// finish waits until all records are applied, and no result file is written. The log then needs disk space for its tail.
+func (p *replayer) finish() error {
+	defer p.mover.wait()
+	return p.waitApplied()
+}
+
+// end stops the workers, and waits for the mover.
 func (p *replayer) end() {
+	p.mover.wait()
 	for _, w := range p.workers {
 		close(w.todo)
 	}

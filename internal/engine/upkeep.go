@@ -10,7 +10,8 @@ import (
 
 // loadUpkeep does for a store that is being loaded what the background work does for a running one. It removes expired
 // keys, moves completed records to disk, compacts memory and gives free pages back. The load waits meanwhile, because it
-// repeats hours of writes in seconds. So a start needs no more memory than the running server did.
+// repeats hours of writes in seconds. So a start needs no more memory than the running server did. Only a replay may go
+// on while records move: see replayMover.
 //
 // Its methods are safe from any goroutine that holds no lock.
 type loadUpkeep struct {
@@ -57,6 +58,11 @@ func (u *loadUpkeep) loaded(sizeBytes int) {
 
 // run frees memory. It may remove keys whose deadline is not after expiredMilli, and tells whether it did.
 func (u *loadUpkeep) run(expiredMilli int64) (removedKeys bool) {
+	return u.runWith(u.mover.KeepUpWithLoad, expiredMilli)
+}
+
+// runWith is run with another way to move records.
+func (u *loadUpkeep) runWith(keepUp func() (moved bool), expiredMilli int64) (removedKeys bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	defer u.addedBytes.Store(0) // last, so that the other workers of the load wait too
@@ -65,7 +71,7 @@ func (u *loadUpkeep) run(expiredMilli int64) (removedKeys bool) {
 		u.expiry.Run(expiredMilli)
 	}
 	// Only its own shard can use a free page again, and a snapshot fills one shard after the other.
-	if u.mover.KeepUpWithLoad() || u.store.CanReleasePages() {
+	if keepUp() || u.store.CanReleasePages() {
 		u.releasePages()
 	}
 	u.compact()

@@ -125,16 +125,34 @@ func (m *Mover) KeepUp(addedBytes int) {
 
 // KeepUpWithLoad is KeepUp for a start. It lets fewer records wait than a running server does, which leaves memory for the
 // buffers of the load. The first records move no sooner than usual, so a small store still gets no result files.
-func (m *Mover) KeepUpWithLoad() (moved bool) {
-	if !m.o.Moves {
-		return false
-	}
+func (m *Mover) KeepUpWithLoad() (moved bool) { return m.o.Moves && m.moveFrom(m.LoadLimitBytes()) }
+
+// LoadLimitBytes returns how much memory waiting records may take before KeepUpWithLoad moves them.
+func (m *Mover) LoadLimitBytes() int64 {
 	l := m.limits()
 	fromBytes := l.pressBytes / 3
 	if !m.o.Store.UsesDisk() {
 		fromBytes *= 2
 	}
-	return m.moveFrom(min(fromBytes, l.mostBytes))
+	return min(fromBytes, l.mostBytes)
+}
+
+// NearMaxMemory tells whether the store would have little memory left even if no record waited.
+func (m *Mover) NearMaxMemory() bool { return m.limits().mostBytes <= 2*mostExcessBytes }
+
+// TakeWaiting and MoveTaken are the halves of KeepUpWithLoad, for a start that moves records before it must, and in
+// another goroutine. TakeWaiting takes nothing during the pause after a failure.
+func (m *Mover) TakeWaiting() (taken bool) {
+	m.work.Lock()
+	defer m.work.Unlock()
+	return m.takeWaiting()
+}
+
+// MoveTaken moves the records that TakeWaiting has taken.
+func (m *Mover) MoveTaken() {
+	m.work.Lock()
+	defer m.work.Unlock()
+	m.moveTaken()
 }
 
 // moveFrom moves all waiting records in a hurry, if they take more than so many bytes. It does not end the pause after a
@@ -145,15 +163,26 @@ func (m *Mover) moveFrom(waitingBytes int64) (moved bool) {
 	}
 	m.work.Lock()
 	defer m.work.Unlock()
+	if !m.takeWaiting() {
+		return false
+	}
+	m.moveTaken()
+	return true
+}
+
+func (m *Mover) takeWaiting() (taken bool) {
 	if m.pauses() {
 		return false
 	}
 	m.hurry()
 	m.takeQueued(0)
 	m.hasten()
+	return true
+}
+
+func (m *Mover) moveTaken() {
 	for slices.ContainsFunc(m.jobs, (*job).fromMemory) && m.step() {
 	}
-	return true
 }
 
 // Seal returns when all result files that keys refer to have their final size, so that a checkpoint may name them.
