@@ -40,7 +40,7 @@ const scanMaxCount = math.MaxInt32
 
 // ParseScan reads the options after the cursor. own is the option that only this command
 // has: "type" for SCAN, "novalues" for HSCAN, "noscores" for ZSCAN, "state" for IDEM and
-// DEDUP, which also have "older", "word" and "unlike".
+// DEDUP, which also have "older", "word", "unlike" and "since".
 func ParseScan(args [][]byte, own string) (ScanOptions, error) {
 	o := ScanOptions{Count: scanDefaultCount}
 	for ; len(args) > 0; args = args[1:] {
@@ -78,6 +78,12 @@ func ParseScan(args [][]byte, own string) (ScanOptions, error) {
 				return o, err
 			}
 			o.OlderMilli = n
+		case own == "state" && Is(option, "since"):
+			n, err := RangeArg(args[0], 1, math.MaxInt64, nil)
+			if err != nil {
+				return o, err
+			}
+			o.Filter.SinceMilli = n
 		case own == "state" && Is(option, "word"):
 			o.Filter.Words = append(o.Filter.Words, bytes.Clone(args[0]))
 		case own == "state" && Is(option, "unlike") && len(args) > 1:

@@ -108,7 +108,7 @@ func TestWhichIdemErrorWins(t *testing.T) {
 			reply string
 		}
 		order := []mistake{
-			{2, "NOSUCH", "-ERR unknown IDEM action, use IDEM key BEGIN fingerprint owner ttl_ms or IDEM key COMPLETE fingerprint owner result or IDEM key OWNS fingerprint owner or IDEM key AWAIT fingerprint timeout_ms or IDEM key RUN ttl_ms [command [argument ...]] or IDEM key INFO [WITHTOKENS] or IDEM SCAN cursor [STATE pending|completed] [OLDER ms] [MATCH pattern] [COUNT count] [WORD text] [UNLIKE pattern regexp]"},
+			{2, "NOSUCH", "-ERR unknown IDEM action, use IDEM key BEGIN fingerprint owner ttl_ms or IDEM key COMPLETE fingerprint owner result or IDEM key OWNS fingerprint owner or IDEM key AWAIT fingerprint timeout_ms or IDEM key RUN ttl_ms [command [argument ...]] or IDEM key INFO [WITHTOKENS] or IDEM SCAN cursor [STATE pending|completed] [OLDER ms] [MATCH pattern] [COUNT count] [WORD text] [UNLIKE pattern regexp] [SINCE unix_ms]"},
 			{3, "", "-ERR IDEM fingerprint must have 1 to 128 bytes"},
 			{4, strings.Repeat("o", 129), "-ERR IDEM owner must have 1 to 128 bytes"},
 		}

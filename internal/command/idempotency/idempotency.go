@@ -31,7 +31,7 @@ var Family = []command.Command{
 		Summary: "Admits an operation once and replays its result.", Since: "0.1.0",
 		Complexity: "O(N) for tokens and a result of N bytes", DocGroup: command.HapaxGroup,
 		Syntax:        "key <BEGIN fingerprint owner ttl-ms | COMPLETE fingerprint owner result | OWNS fingerprint owner | AWAIT fingerprint timeout-ms | RUN ttl-ms [command [argument ...]] | INFO [WITHTOKENS]>",
-		KeylessSyntax: "SCAN cursor [STATE pending|completed] [OLDER ms] [MATCH pattern] [COUNT count] [WORD text] [UNLIKE pattern regexp]",
+		KeylessSyntax: "SCAN cursor [STATE pending|completed] [OLDER ms] [MATCH pattern] [COUNT count] [WORD text] [UNLIKE pattern regexp] [SINCE unix-ms]",
 	},
 	{
 		Name: "once", Arity: 3, Flags: command.Write | command.DenyOOM | command.Fast, Cats: "string idempotency", Keys: recordKey,
@@ -51,7 +51,7 @@ var Family = []command.Command{
 		Summary: "Claims a message for a time, to be accepted or abandoned.", Since: "0.1.0",
 		Complexity: "O(N) for options and a result of N bytes", DocGroup: command.HapaxGroup,
 		Syntax:        "key <CLAIM lease-ms [RETAIN retain-ms] [WAIT timeout-ms] [FINGERPRINT fingerprint] [ATTEMPT id] [HOLD] [LABEL text] [GRACE grace-ms] | ACCEPT token [RESULT result] [RETAIN retain-ms] [RECONCILED] | ABANDON token [RETAIN retain-ms] [RECONCILED] [FORGET] | RENEW token lease-ms | ERASE | INFO [WITHTOKENS]>",
-		KeylessSyntax: "SCAN cursor [STATE claimed|unknown|open|accepted|released] [OLDER ms] [MATCH pattern] [COUNT count] [WORD text] [UNLIKE pattern regexp]",
+		KeylessSyntax: "SCAN cursor [STATE claimed|unknown|open|accepted|released] [OLDER ms] [MATCH pattern] [COUNT count] [WORD text] [UNLIKE pattern regexp] [SINCE unix-ms]",
 	},
 }
 

@@ -128,6 +128,9 @@ func scanRecords(c *command.Ctx, kind results.Kind, states []string, read func(k
 	if o.Filter.Words != nil || o.Filter.Unlike != nil {
 		return searchRecords(c, kind, cursor, &o)
 	}
+	if o.Filter.SinceMilli != 0 {
+		return errSinceAlone
+	}
 	mark, n := len(c.Out.Buf), 0
 	emit := func(key []byte, v shard.Value) {
 		if !o.Matches(key) {

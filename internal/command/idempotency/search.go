@@ -11,7 +11,10 @@ import (
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
-const errSearchOptions = command.Error("ERR WORD and UNLIKE cannot be combined with STATE or OLDER")
+const (
+	errSearchOptions = command.Error("ERR WORD and UNLIKE cannot be combined with STATE or OLDER")
+	errSinceAlone    = command.Error("ERR SINCE needs WORD or UNLIKE")
+)
 
 // searchRecords is IDEM SCAN and DEDUP SCAN with WORD or UNLIKE. These need the labels, which may be on disk.
 func searchRecords(c *command.Ctx, kind results.Kind, cursor uint64, o *command.ScanOptions) error {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/hapaxkv/hapax/internal/base/glob"
 	"github.com/hapaxkv/hapax/internal/idem"
 	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -33,7 +32,8 @@ type Unlike struct {
 // matcher is a Filter that is ready for use.
 type matcher struct {
 	Filter
-	usual *regexp.Regexp
+	usual       *regexp.Regexp
+	fitsPattern func(key []byte) bool // for Unlike.KeyPattern
 }
 
 func (f Filter) compile() (*matcher, error) {
@@ -44,6 +44,7 @@ func (f Filter) compile() (*matcher, error) {
 	if f.Unlike == nil {
 		return m, nil
 	}
+	m.fitsPattern = compilePattern(f.Unlike.KeyPattern)
 	var err error
 	m.usual, err = compileRegexp(f.Unlike.LabelRegexp)
 	return m, err
@@ -59,7 +60,7 @@ func (m *matcher) hasWordIn(text []byte) bool {
 }
 
 func (m *matcher) isUnlike(key, label []byte) bool {
-	return m.usual != nil && glob.Match(m.Unlike.KeyPattern, key) && !m.usual.Match(label)
+	return m.usual != nil && m.fitsPattern(key) && !m.usual.Match(label)
 }
 
 // hasWord reports whether text contains word with no ASCII letter or digit next to it. An empty word always matches.
