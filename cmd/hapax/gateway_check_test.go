@@ -9,15 +9,25 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCheckConfigShowsAPathThatGets400(t *testing.T) {
-	const routes = `routes: [{upstream: "http://127.0.0.1:3000", pass: true}, {upstream: "http://127.0.0.1:3000", path: "/orders/{id}", scope: shared}]`
+// checkConfig returns what --check-config prints for a valid file.
+func checkConfig(t *testing.T, config string) string {
 	file := filepath.Join(t.TempDir(), "gateway.yaml")
-	require.NoError(t, os.WriteFile(file, []byte(routes), 0o600))
+	require.NoError(t, os.WriteFile(file, []byte(config), 0o600))
 	var out strings.Builder
 	root := newRoot()
 	root.SetArgs([]string{"gateway", "--check-config", "--config", file})
 	root.SetOut(&out)
 	root.SetErr(&out)
 	require.Zero(t, execute(t.Context(), root))
-	require.Regexp(t, `^note: POST /orders/ gets 400.*optional: true.*\nthe configuration is valid\n$`, out.String())
+	return out.String()
+}
+
+func TestCheckConfigShowsAPathThatGets400(t *testing.T) {
+	const routes = `routes: [{upstream: "http://127.0.0.1:3000", pass: true}, {upstream: "http://127.0.0.1:3000", path: "/orders/{id}", scope: shared}]`
+	require.Regexp(t, `^note: POST /orders/ gets 400.*optional: true.*\nthe configuration is valid\n$`, checkConfig(t, routes))
+}
+
+func TestCheckConfigWarnsOfAStoreThatHoldsNoRecord(t *testing.T) {
+	const config = "max-store-memory: 17\n" + `routes: [{upstream: "http://127.0.0.1:3000", scope: shared}]`
+	require.Regexp(t, `^warning: .*gateway.yaml:1: max-store-memory is only 17 bytes.*\nthe configuration is valid\n$`, checkConfig(t, config))
 }

@@ -8,6 +8,18 @@ const (
 	ownStoreBufferDivisor = 6
 )
 
+// leastStoreBytes is about what the embedded store needs for its first record. Each shard that has a key takes 32 KB, and
+// the gateway stores keys of its own.
+const leastStoreBytes = 128 << 10
+
+// warnOfTinyStore finds a size whose unit was forgotten. It is only a warning, because earlier releases start with it.
+func (g *Gateway) warnOfTinyStore(top *section) {
+	if g.input.OwnStore && g.MaxStoreBytes < leastStoreBytes {
+		top.warn("max-store-memory", "is only %d bytes, so the store is full at once and new requests get 503. "+
+			"Give a larger size with its unit, such as 512MB or 17GB", g.MaxStoreBytes)
+	}
+}
+
 // fitMemory lowers the defaults that do not fit into the memory limit of the process, and warns about given values that
 // do not. It never raises a default.
 func (g *Gateway) fitMemory(top *section) {

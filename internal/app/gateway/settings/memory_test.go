@@ -26,6 +26,10 @@ func TestSettingsWithinAMemoryLimit(t *testing.T) {
 		}
 	}
 	f(0, true, "", 256, 1024, "^$")
+	f(0, true, "max-store-memory: 17", 256, 0, "^[^\n]*g.yaml:1: max-store-memory is only 17 bytes, .* 503.* 17GB$")
+	f(256, true, "max-store-memory: 64KB", 42, 0, "max-store-memory is only 65536 bytes")
+	f(0, true, "max-store-memory: 128KB", 256, 0, "^$")
+	f(0, false, "max-store-memory: 17", 256, 0, "^$")
 	f(256, true, "", 42, 123, "^$")
 	f(1536, true, "", 256, 1024, "^$")
 	f(16384, true, "", 256, 1024, "^$")

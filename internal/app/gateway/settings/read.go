@@ -65,6 +65,7 @@ func readWith(in Input, known files, callers *caller.Services) (*Gateway, error)
 	if top.apply() {
 		g.finish(top)
 		g.finishStop(top)
+		g.warnOfTinyStore(top)
 		g.fitMemory(top)
 	}
 	sections := map[*Route]*section{}
