@@ -163,6 +163,13 @@ func (p *progress) show(format string, args ...any) {
 	}
 }
 
+// printAbove prints text that stays. The line of progress follows it with the next report.
+func (p *progress) printAbove(text string) {
+	p.clear()
+	fmt.Fprintln(p.out, text)
+	p.next = time.Time{}
+}
+
 func (p *progress) clear() {
 	if p.shown {
 		fmt.Fprint(p.out, "\r\x1b[K")

@@ -66,7 +66,7 @@ func TestASearchMissesNothingWhileSlotsMoveAndTheLeaderChanges(t *testing.T) {
 	var err error
 	go func() {
 		defer close(reached)
-		found, err = ops.FindKey(t.Context(), hapaxstore.New(hapax.New(rdb)).Operations(), "order-1", "", nil)
+		found, err = ops.FindKey(t.Context(), hapaxstore.New(hapax.New(rdb)).Operations(), ops.Query{Key: "order-1"}, nil)
 	}()
 	events := []func(slot int){
 		func(int) { first.Leader().Next().Lead() },

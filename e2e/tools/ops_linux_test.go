@@ -1,14 +1,19 @@
 package tools
 
 import (
+	"bytes"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -113,4 +118,65 @@ func TestOpsAsks(t *testing.T) {
 		w.Want("1", "IDEM k COMPLETE f o paid")
 		fmt.Fprintln(keyboard, "yes")
 	})
+}
+
+// scanDelay passes requests on. The first scan, and all that come meanwhile, wait until a search shows its progress.
+type scanDelay struct {
+	io.Writer
+	once *sync.Once
+}
+
+func (d scanDelay) Write(request []byte) (int, error) {
+	if bytes.Contains(request, []byte("scan")) {
+		d.once.Do(func() { time.Sleep(time.Second) })
+	}
+	return d.Writer.Write(request)
+}
+
+// slowScans returns an address of the server at which a search takes at least a second.
+func slowScans(t *testing.T, addr string) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	var once sync.Once
+	relay := func(client net.Conn) {
+		defer client.Close()
+		if server, err := net.Dial("tcp", addr); err == nil {
+			defer server.Close()
+			go io.Copy(client, server)
+			io.Copy(scanDelay{server, &once}, client)
+		}
+	}
+	go func() {
+		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
+			go relay(client)
+		}
+	}()
+	return l.Addr().String()
+}
+
+func TestALongSearchShowsItsMatchesOnATerminal(t *testing.T) {
+	t.Parallel()
+	s := harness.Start(t, t.TempDir())
+	harness.Dial(t, s).Do("DEDUP", "hapax:order-1", "CLAIM", "600000", "LABEL", "\x1b[2J")
+	for flags, want := range map[string]struct{ match, hint bool }{"": {true, true}, "--since 1d": {true, false}, "--json": {}} {
+		t.Run(flags, func(t *testing.T) {
+			t.Parallel()
+			screen, tty := terminal(t)
+			cmd := harness.OperatorAt(t, slowScans(t, s.Addr)).Command(append([]string{"find", "order-1"}, strings.Fields(flags)...)...)
+			cmd.Stderr = tty
+			result, err := cmd.Output()
+			tty.Close()
+			shown, _ := io.ReadAll(screen) // a closed terminal ends with an error
+			has := func(text string) bool { return bytes.Contains(shown, []byte(text)) }
+			if err != nil || has("running  -  hapax:order-1") != want.match || has("--since 1d, is quicker") != want.hint || has("\x1b[2J") {
+				t.Errorf("%v. The terminal shows %q", err, shown)
+			}
+			if bytes.Count(result, []byte("hapax:order-1")) != 1 {
+				t.Errorf("the result is %s", result)
+			}
+		})
+	}
 }

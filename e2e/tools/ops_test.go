@@ -41,6 +41,11 @@ func resolveBothWays(o harness.Operator, s *harness.Shop, state string) {
 	o.Want(0, "| 201 Created\n  | Content-Type: application/json\n  | Location: /p/9\n  |\n  | {\n  |   \"id\": 9\n", ofCustomer("show", `"made"`)...)
 	o.Want(0, "done   201", "find", "made")
 	o.Want(3, "no proof", "find", "mad")
+	o.Want(0, "done   201", "find", "made", "--since", "2h")
+	o.Want(3, "at 2100-01-01T00:00:00Z or later were searched", "find", "lost", "--since", "2100-01-01T00:00Z")
+	if state == "pending" {
+		o.Want(0, "may be older than the period: 1.", "find", "made", "--since", "2100-01-01T00:00Z")
+	}
 	o.Want(0, "RUNS THE OPERATION AGAIN", ofCustomer("resolve", "lost", "--did-not-happen", "--owner-is-dead", "--yes")...)
 	s.WantAnswer("lost", "200 ran")
 	o.Want(4, "not open", ofCustomer("resolve", "lost", "--did-not-happen", "--yes")...)

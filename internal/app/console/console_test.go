@@ -18,6 +18,7 @@ import (
 
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/store/storetest"
@@ -285,4 +286,52 @@ func TestOneBoxFindsKeysCallersAndEvents(t *testing.T) {
 	require.Contains(t, v.send("/operations/resolve", form).Body.String(), "Nothing was changed.")
 	_, event := b.Entry("e1")
 	require.NotNil(t, event)
+}
+
+func TestTheSearchTakesAPeriod(t *testing.T) {
+	v := newVisit(t, Options{})
+	id := digest.Operation{Key: "order-1"}.ID()
+	v.do("DEDUP", digest.RecordKey(digest.DefaultPrefix, id), "CLAIM", 600000, "LABEL", "POST /pay order-1")
+	storetest.Open(t, v.inboxes).Put("e1")
+	for _, text := range []string{"order-1", id, "/pay", "e1", ""} {
+		path := "/operations?find=" + url.QueryEscape(text)
+		require.Contains(t, v.await(path+"&since=1d", "or later were searched"), ">1 ", text)
+		page := v.await(path+"&since=2100-01-01T01:00%2B01:00", "at 2100-01-01T00:00:00Z or later")
+		require.Contains(t, page, "Nothing was found in this period.", text)
+		require.Contains(t, page, `name="since" value="2100-01-01T01:00&#43;01:00"`)
+	}
+
+	v.do("IDEM", "hapax:k", "BEGIN", "f", "o", 600000)
+	v.do("IDEM", "hapax:k", "COMPLETE", "f", "o", "r")
+	require.Contains(t, v.await("/operations?find=k&since=2100-01-01T00:00Z", "1 found, as of"), "may be older than the period: 1.")
+
+	refused := v.send("/operations?find=k&since=%3Cb%3E", nil)
+	require.Equal(t, http.StatusBadRequest, refused.Code)
+	require.Contains(t, refused.Body.String(), "&lt;b&gt;&#34; is not a time")
+}
+
+// unfinished is a store whose searches of all records do not end.
+type unfinished struct{ store.Store }
+
+func (s unfinished) Operations() ops.Store { return unfinishedScan{s.Store.Operations()} }
+
+type unfinishedScan struct{ ops.Store }
+
+func (c unfinishedScan) Scan(ctx context.Context, s *ops.Search) {
+	if c.Store.Scan(ctx, s); s.Ended {
+		<-ctx.Done()
+	}
+}
+
+func TestASearchShowsItsMatchesWhileItRuns(t *testing.T) {
+	v := newVisit(t, Options{})
+	v.searches.store = unfinished{v.store}
+	key := digest.RecordKey("shop:", digest.Of("1"))
+	claim := v.do("DEDUP", key, "CLAIM", 600000, "LABEL", "ann POST /pay order-1").([]any)
+	v.do("DEDUP", key, "ACCEPT", claim[1], "RESULT", (&stored.Response{Status: 402}).Encode())
+	page := v.await("/operations?find=order-1", "Result: 402")
+	require.Contains(t, page, "A search with a period is quicker.")
+	page = v.await("/operations?find=order-1&since=1d", "Result: 402")
+	require.Regexp(t, `data-poll="[^"]*since=1d`, page)
+	require.NotContains(t, page, "is quicker")
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
+	"github.com/hapaxkv/hapax/internal/base/timetext"
 )
 
 const (
@@ -38,12 +39,21 @@ func (r row) Open() time.Duration { return time.Since(r.since) }
 type question struct {
 	Text  string // of the search box
 	Label string // or a text in the labels of open operations, as in the links of earlier releases
+	Since string // a time or an age, as for --since
+}
+
+// since returns the start of the period, or the zero time for a search of all records.
+func (q question) since() (time.Time, error) {
+	if q.Since == "" {
+		return time.Time{}, nil
+	}
+	return timetext.ParseTimeOrAge(q.Since, time.Now())
 }
 
 // listing is the state of a search.
 type listing struct {
 	question
-	Caveat             string // about the records that could not be checked
+	Caveat             string // about the records that could not be checked, or have no time
 	Rows               []row  // the named ones, and then the oldest
 	Events             []inboxops.Event
 	Total, Percent     int
@@ -52,6 +62,7 @@ type listing struct {
 	Problem            *notice
 
 	id   int
+	from time.Time       // the start of the period
 	seen map[string]bool // the keys of all rows, also of those that are not shown
 	err  error
 }
@@ -68,7 +79,7 @@ type searches struct {
 }
 
 // start begins a search unless the same one is running. It returns its id when it has ended, or after pageWait.
-func (s *searches) start(q question) int {
+func (s *searches) start(q question, since time.Time) int {
 	s.mu.Lock()
 	l := s.now
 	if l.question != q || !l.Running {
@@ -76,7 +87,7 @@ func (s *searches) start(q question) int {
 			s.stop(errAbandoned)
 		}
 		ctx, stop := context.WithCancelCause(context.Background())
-		s.now = listing{question: q, Running: true, Began: time.Now(), id: l.id + 1}
+		s.now = listing{question: q, Running: true, Began: time.Now(), id: l.id + 1, from: since}
 		s.stop, s.done, s.idle = stop, make(chan struct{}), time.AfterFunc(abandonAfter, func() { stop(errAbandoned) })
 		go s.run(ctx, s.now, s.done)
 	}
@@ -100,16 +111,16 @@ func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
 	}
 	err := patiently(ctx, s.store, func() error {
 		update(func(l *listing) { *l = fresh })
-		return s.search(ctx, fresh.question, update)
+		return s.search(ctx, fresh.question, fresh.from, update)
 	})
 	update(func(l *listing) { l.Running, l.err = false, err })
 }
 
 // search takes the quick steps first, so that their rows are shown while it reads all records.
-func (s *searches) search(ctx context.Context, q question, update func(func(*listing))) error {
-	named := ops.LookByText(ctx, s.store.Operations(), q.Text)
+func (s *searches) search(ctx context.Context, q question, since time.Time, update func(func(*listing))) error {
+	named := slices.DeleteFunc(ops.LookByText(ctx, s.store.Operations(), q.Text), func(o ops.Operation) bool { return o.BeganBefore(since) })
 	update(func(l *listing) { l.add(named, true) })
-	_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: cmp.Or(q.Text, q.Label)}, func(p ops.Progress) {
+	_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: cmp.Or(q.Text, q.Label), Since: since}, func(p ops.Progress) {
 		update(func(l *listing) {
 			l.add(p.New, false)
 			if q.Text == "" {
@@ -120,19 +131,36 @@ func (s *searches) search(ctx context.Context, q question, update func(func(*lis
 	if err != nil || q.Text == "" {
 		return err
 	}
-	found, err := inboxops.FindKey(ctx, s.store, q.Text, "", func(p ops.Progress) {
+	query := inboxops.Query{Query: ops.Query{Key: q.Text, Since: since}}
+	query.OnOperation = func(o ops.Operation) { update(func(l *listing) { l.add([]ops.Operation{o}, true) }) }
+	query.OnEvent = func(e inboxops.Event) { update(func(l *listing) { l.addEvent(e) }) }
+	found, err := inboxops.FindKey(ctx, s.store, query, func(p ops.Progress) {
 		update(func(l *listing) { l.Percent = p.Percent })
 	})
 	update(func(l *listing) {
 		l.add(found.Operations, true)
-		l.Caveat, l.Unchecked = found.Caveat(), found.Unchecked > 0
+		l.Caveat, l.Unchecked = strings.TrimSpace(found.TimelessNote()+" "+found.Caveat()), found.Unchecked > 0
 		l.Events = found.Events[:min(len(found.Events), maxRows)]
-		l.Total += len(found.Events)
 	})
 	return err
 }
 
 func (*listing) NoProof() string { return ops.NoProof }
+
+// Period says which period was searched, or returns "" if there is none.
+func (l *listing) Period() string {
+	if l.from.IsZero() {
+		return ""
+	}
+	return ops.Period(l.from)
+}
+
+// addEvent counts an event, and shows it in the order of the search. At its end, the search sorts the events.
+func (l *listing) addEvent(e inboxops.Event) {
+	if l.Total++; len(l.Events) < maxRows {
+		l.Events = append(l.Events, e)
+	}
+}
 
 // Shown counts the rows of both tables.
 func (l *listing) Shown() int { return len(l.Rows) + len(l.Events) }
@@ -182,16 +210,23 @@ func (s *searches) state(id int, q question) listing {
 
 func (c *Console) list(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	q := question{Label: strings.TrimSpace(query.Get("label")), Text: strings.TrimSpace(query.Get("find"))}
+	q := question{Label: strings.TrimSpace(query.Get("label")), Text: strings.TrimSpace(query.Get("find")), Since: strings.TrimSpace(query.Get("since"))}
+	since, err := q.since()
+	if err != nil {
+		l := listing{question: q, Problem: &notice{warn, "Nothing was searched.", "Correct the period, or leave it empty.", err.Error()}}
+		c.page(w, http.StatusBadRequest, "operations", frame{Title: "Operations", Tab: "operations", Body: &l})
+		return
+	}
 	id, err := strconv.Atoi(query.Get("search"))
 	if err != nil {
-		id = c.searches.start(q)
+		id = c.searches.start(q, since)
 	}
 	l := c.searches.state(id, q)
 	f := frame{Title: "Operations", Tab: "operations", Body: &l}
 	switch {
 	case l.Running:
-		f.Poll, f.PollMilli = "/operations?"+url.Values{"search": {strconv.Itoa(id)}, "label": {q.Label}, "find": {q.Text}}.Encode(), progressEvery.Milliseconds()
+		same := url.Values{"search": {strconv.Itoa(id)}, "label": {q.Label}, "find": {q.Text}, "since": {q.Since}}
+		f.Poll, f.PollMilli = "/operations?"+same.Encode(), progressEvery.Milliseconds()
 	case errors.Is(l.err, errAbandoned):
 		l.Problem = &notice{neutral, "The search was stopped.", "Its page was not in view, or another search has begun. Search again.", ""}
 	case l.err != nil:

@@ -5,9 +5,16 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
+
+// Query says what FindKey searches for. For an event, Since is compared with its arrival.
+type Query struct {
+	ops.Query
+	OnEvent func(Event) // if set, it gets each matching event as soon as it is found
+}
 
 // Found is all that a store has under a key that a client or a sender has chosen.
 type Found struct {
@@ -25,29 +32,38 @@ func (f Found) Caveat() string {
 }
 
 // FindKey is ops.FindKey, and also finds the events that the inboxes have under this id. The operation of an event does
-// not tell its state: a waiting event may have none, and that of a dead letter is released. With a pattern in match,
+// not tell its state: a waiting event may have none, and that of a dead letter is released. With a pattern in Match,
 // FindKey reads no inbox.
 //
 // If it finds nothing, a damaged file is an error, because that file may have the answer.
-func FindKey(ctx context.Context, s store.Store, key, match string, report func(ops.Progress)) (Found, error) {
-	found, err := findKey(ctx, s, key, match, report)
+func FindKey(ctx context.Context, s store.Store, q Query, report func(ops.Progress)) (Found, error) {
+	found, err := findKey(ctx, s, q, report)
 	if err == nil && len(found.Operations)+len(found.Events) == 0 {
 		err = found.Damage
 	}
 	return found, err
 }
 
-func findKey(ctx context.Context, s store.Store, key, match string, report func(ops.Progress)) (found Found, err error) {
-	found.Found, err = ops.FindKey(ctx, s.Operations(), key, match, report)
-	if err != nil || match != "" {
+func findKey(ctx context.Context, s store.Store, q Query, report func(ops.Progress)) (found Found, err error) {
+	found.Found, err = ops.FindKey(ctx, s.Operations(), q.Query, report)
+	if err != nil || q.Match != "" {
 		return found, err
 	}
+	key := q.Key
 	if bare, err := ops.UnquoteKey(key); err == nil {
 		key = bare
 	}
-	err = each(ctx, s.Inbox(), Selection{}, 0, nil, func(e Event) bool {
+	afterPage := func(int) {
+		if report != nil { // the size of the inboxes is not known, so the estimate stays where the scan has left it
+			report(ops.Progress{Percent: 99, Total: len(found.Operations) + len(found.Events)})
+		}
+	}
+	err = each(ctx, s.Inbox(), Selection{Filter: inbox.Filter{Since: q.Since}}, 0, afterPage, func(e Event) bool {
 		if isNamed(e.Entry, key) || ops.HasWords(e.SenderID, key) {
 			found.Events = append(found.Events, e)
+			if q.OnEvent != nil {
+				q.OnEvent(e)
+			}
 		}
 		return true
 	})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
@@ -14,10 +15,26 @@ import (
 // NoProof is what a person must be told when FindKey has found nothing.
 const NoProof = "This is no proof that the operation did not run. Its record may have expired, or may have been reopened."
 
+// Query says what FindKey searches for.
+type Query struct {
+	Key   string    // that the client sent
+	Match string    // a pattern of Redis for the keys of the records, or "" for all
+	Since time.Time // leaves out the operations that are known to have begun earlier
+
+	// OnOperation, if set, gets each match as soon as it is found, one call at a time.
+	OnOperation func(Operation)
+}
+
+// Period tells a person which period a search with this Since has covered.
+func Period(since time.Time) string {
+	return "Only operations that began and webhooks that arrived at " + since.UTC().Format(time.RFC3339) + " or later were searched."
+}
+
 // Found is the result of FindKey.
 type Found struct {
 	Operations []Operation `json:"operations"` // the oldest first, with their results
 	Unchecked  int64       `json:"unchecked"`  // records that may have the key, but do not show it
+	Timeless   int         `json:"-"`          // how many of the operations may have begun before Query.Since
 	SawInbox   bool        `json:"-"`          // the store has records of KindInbox
 	Damage     error       `json:"-"`          // why the first of the unchecked records with a damaged file cannot be read, or nil
 }
@@ -34,40 +51,90 @@ func (f Found) Caveat() string {
 	return count + "Their labels are erased, truncated or custom, or they are unreadable for this user."
 }
 
+// TimelessNote explains Timeless to a person, or returns "".
+func (f Found) TimelessNote() string {
+	if f.Timeless == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Operations that are shown, but may be older than the period: %d. A completed record of IDEM, as in strict mode, has no time.", f.Timeless)
+}
+
 // FindKey finds the operations of all callers, in any state, by the key that a client sent. There is no index, so the
-// store reads the label of each record whose key fits the pattern match, if there is one. After an error, the result is incomplete.
-func FindKey(ctx context.Context, c Store, key, match string, report func(Progress)) (Found, error) {
-	key = Request{IdempotencyKey: key}.operation().Key
+// store reads the label of each record that the query does not exclude. After an error, the result is incomplete.
+func FindKey(ctx context.Context, c Store, q Query, report func(Progress)) (Found, error) {
+	q.Key = Request{IdempotencyKey: q.Key}.operation().Key
 	var unchecked atomic.Int64
-	s := &Search{Filter: Filter{Match: match}, Ended: true, Sieve: sieveForKey(key), ToleratesDenied: true, report: report, Wants: func(o Operation) bool {
-		if o.isUpgradeMark() {
+	s := &Search{Filter: Filter{Match: q.Match}, Ended: true, Sieve: sieveForKey(q.Key), ToleratesDenied: true}
+	s.Sieve.Since = q.Since
+	s.Wants = func(o Operation) bool {
+		if o.isUpgradeMark() || o.BeganBefore(q.Since) {
 			return false
 		}
-		match := o.matchKey(key)
+		match := o.matchKey(q.Key)
 		if match == hiddenKey {
 			unchecked.Add(1)
 		}
 		return match == sameKey
-	}}
+	}
+	s.report = func(p Progress) {
+		q.announce(ctx, c, p.New)
+		if report != nil {
+			report(p)
+		}
+	}
 	candidates, err := s.run(ctx, c)
 	found := Found{Operations: []Operation{}, Unchecked: unchecked.Load(), SawInbox: s.sawInbox.Load()}
 	if damage := s.damage.Load(); damage != nil {
 		found.Damage = *damage
 	}
 	for _, candidate := range candidates {
-		// The scan reads no results. During a migration it also sees the old store's mark, which looks like a finished operation.
-		o, lookErr := Look(ctx, c, candidate.Key)
-		if lookErr == nil {
-			if o.hasIDOf(key) {
-				o.wholeKey = key
-			}
-			found.Operations = append(found.Operations, o)
-		} else if !errors.Is(lookErr, ErrNotFound) {
+		o, lookErr := q.look(ctx, c, candidate.Key)
+		if errors.Is(lookErr, ErrNotFound) {
+			continue
+		} else if lookErr != nil {
 			return found, cmp.Or(err, lookErr)
+		}
+		found.Operations = append(found.Operations, o)
+		if !q.Since.IsZero() && !o.hasTime() {
+			found.Timeless++
 		}
 	}
 	return found, err
 }
+
+// look reads an operation that the scan has found. The scan reads no results. During a migration it also sees the old
+// store's mark, which looks like a finished operation and has a time of its own.
+func (q Query) look(ctx context.Context, c Store, record string) (Operation, error) {
+	o, err := Look(ctx, c, record)
+	switch {
+	case err != nil:
+		return Operation{}, err
+	case o.BeganBefore(q.Since):
+		return Operation{}, ErrNotFound
+	case o.hasIDOf(q.Key):
+		o.wholeKey = q.Key
+	}
+	return o, nil
+}
+
+// announce passes new matches to OnOperation. It ignores errors, because FindKey reads each match again at its end.
+func (q Query) announce(ctx context.Context, c Store, candidates []Operation) {
+	if q.OnOperation == nil {
+		return
+	}
+	for _, candidate := range candidates {
+		if o, err := q.look(ctx, c, candidate.Key); err == nil {
+			q.OnOperation(o)
+		}
+	}
+}
+
+// hasTime reports whether it is known when the operation began. A completed record of IDEM has no time, and a record
+// that cannot be read has only its key.
+func (o Operation) hasTime() bool { return o.State != "" && o.Milestone() != "" }
+
+// BeganBefore reports whether the operation is known to have begun before t.
+func (o Operation) BeganBefore(t time.Time) bool { return o.hasTime() && o.Began.Before(t) }
 
 // Summary says in a word what retries get, or returns "". The state alone does not tell, because a stored error is done too.
 func (o Operation) Summary() string {

@@ -41,7 +41,7 @@ func TestFindingAKeyCountsWhatItCannotCheck(t *testing.T) {
 	b.finished("denied:", "ann POST /pay another", "r") // or the count would tell its label to a user who may not read it
 	require.NoError(t, b.owners.Redis().Do(ctx, "acl", "setuser", "default", "resetkeys", "%R~*", "~p:*", "~hapax:*").Err())
 
-	found, err := ops.FindKey(ctx, b.store, `"order-1"`, "", nil)
+	found, err := ops.FindKey(ctx, b.store, ops.Query{Key: `"order-1"`}, nil)
 	require.NoError(t, err)
 	var keys []string
 	for _, o := range found.Operations {
@@ -71,7 +71,7 @@ func TestFindingAKeyThatItsCallerHasPushedOutOfTheLabel(t *testing.T) {
 	begin("a:", "/pay", digest.Operation{Caller: caller, Key: neighbour})
 	begin("a:", "/pay", digest.Operation{Caller: caller, Key: strings.Repeat("0", 36)})
 
-	found, err := ops.FindKey(ctx, b.store, key, "", nil)
+	found, err := ops.FindKey(ctx, b.store, ops.Query{Key: key}, nil)
 	require.NoError(t, err)
 	var records []string
 	for _, o := range found.Operations {

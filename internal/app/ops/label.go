@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/hapaxkv/hapax/internal/base/subject"
@@ -76,6 +77,8 @@ type Sieve struct {
 	Words []string // the key or the label has one of them, and no ASCII letter or digit is next to it
 	// The key matches the pattern Keys, if that is set, and the label does not match the regular expression OtherLabels.
 	Keys, OtherLabels string
+	// Since, if set, drops records although they meet a condition. The store may drop those whose Operation.Began is earlier.
+	Since time.Time
 }
 
 const traceMark = "trace="
@@ -84,7 +87,11 @@ const traceMark = "trace="
 // matchKey returns sameKey or hiddenKey.
 func sieveForKey(key string) *Sieve {
 	words := []string{strings.TrimSuffix(InboxKeyPrefix, ":")}
-	for _, text := range []string{key, strconv.Quote(key)} {
+	texts := []string{key}
+	if quoted := strconv.Quote(key); quoted != `"`+key+`"` { // otherwise the key is a word of it, and each word costs time
+		texts = append(texts, quoted)
+	}
+	for _, text := range texts {
 		word, _, _ := strings.Cut(text, " "+traceMark) // a webhook's path stands between its event and its trace
 		words = append(words, word)
 	}

@@ -66,7 +66,7 @@ type Operation struct {
 	State State
 	Label string
 	Age   time.Duration // since the Milestone. Show it only if there is one
-	Began time.Time     // of an open operation. By the server's clock if the record has that time, otherwise by ours
+	Began time.Time     // of its last attempt. By the server's clock if the record has that time, otherwise by ours
 	Lease time.Duration // Running: until the lease ends
 	TTL   time.Duration // until the server forgets the operation
 	Fence int64         // 0 in strict mode

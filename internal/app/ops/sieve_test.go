@@ -30,8 +30,10 @@ import (
 // scans is a hook that sees the scans of a client.
 type scans struct {
 	oldServer bool   // the server gets an option that it does not know, as v0.6 does with WORD
+	noSince   bool   // the same for SINCE, as on v0.10
 	before    func() // if set, each step is small, and follows a call
 	keys      atomic.Int64
+	refusals  atomic.Int64
 }
 
 func (*scans) DialHook(next redis.DialHook) redis.DialHook { return next }
@@ -50,11 +52,17 @@ func (s *scans) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 		if i := slices.Index(args, "word"); i >= 0 && s.oldServer {
 			args[i] = "unknown"
 		}
+		if i := slices.Index(args, "since"); i >= 0 && s.noSince {
+			args[i] = "unknown"
+		}
 		if s.before != nil {
 			args[slices.Index(args, "count")+1] = 100
 			s.before()
 		}
 		err := next(ctx, cmd)
+		if redis.HasErrorPrefix(err, "syntax error") {
+			s.refusals.Add(1)
+		}
 		keys, _ := scan.Val()
 		s.keys.Add(int64(len(keys)))
 		return err
@@ -69,7 +77,7 @@ type diskBench struct {
 
 func newDiskBench(t *testing.T) diskBench {
 	t.Parallel()
-	b := &bench{T: t, server: testserver.Start(t, "--results-on-disk-after", "0", "--appendfsync", "no")}
+	b := &bench{T: t, server: testserver.Start(t, "--results-on-disk-after", "0", "--appendfsync", "no", "--dedup-grace-period", "0")}
 	rdb := redis.NewClient(&redis.Options{Addr: b.server.Addr, ReadTimeout: time.Minute})
 	t.Cleanup(func() { _ = rdb.Close() })
 	b.owners = hapax.New(rdb)
@@ -139,7 +147,7 @@ type answer struct {
 }
 
 func (b diskBench) find(c ops.Store, key string) answer {
-	found, err := ops.FindKey(b.Context(), c, key, "", nil)
+	found, err := ops.FindKey(b.Context(), c, ops.Query{Key: key}, nil)
 	require.NoError(b, err)
 	a := answer{Unchecked: found.Unchecked, SawInbox: found.SawInbox}
 	for _, o := range found.Operations {
@@ -220,7 +228,7 @@ func TestADamagedFileIsNotTakenForAMissingKey(t *testing.T) {
 	require.NoError(t, os.Truncate(files[0], 20))
 	for _, hook := range []*scans{{}, {oldServer: true}} {
 		s := b.through(hook)
-		found, err := inboxops.FindKey(ctx, s, "order-1", "", nil)
+		found, err := inboxops.FindKey(ctx, s, inboxops.Query{Query: ops.Query{Key: "order-1"}}, nil)
 		require.ErrorContains(t, err, filepath.Base(files[0]))
 		require.False(t, errors.Is(err, ops.ErrNotFound))
 		require.EqualValues(t, 1, found.Unchecked)
@@ -231,7 +239,7 @@ func TestADamagedFileIsNotTakenForAMissingKey(t *testing.T) {
 
 	b.finished("p:", "bob POST /pay order-1", "r")
 	for _, hook := range []*scans{{}, {oldServer: true}} {
-		found, err := inboxops.FindKey(ctx, b.through(hook), "order-1", "", nil)
+		found, err := inboxops.FindKey(ctx, b.through(hook), inboxops.Query{Query: ops.Query{Key: "order-1"}}, nil)
 		require.NoError(t, err)
 		require.Len(t, found.Operations, 1)
 		require.Contains(t, found.Caveat(), filepath.Base(files[0]), "another caller's operation hides the damage")

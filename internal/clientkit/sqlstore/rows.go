@@ -101,23 +101,31 @@ FROM {table} WHERE key = $1 AND expires_at_ms > {now}`)
 }
 
 // Pages yields the rows in the order of their keys, without their results. It holds no connection between two pages.
-func (r Requests) Pages(ctx context.Context, onlyOpen bool) iter.Seq2[[]Row, error] {
+// It leaves out most of the rows that began before since.
+func (r Requests) Pages(ctx context.Context, onlyOpen bool, since time.Time) iter.Seq2[[]Row, error] {
 	const pageRows, pageTimeout = 1000, time.Minute // the driver would wait for a lost server for ever
 	which := ""
 	if onlyOpen {
 		which = ` AND state = 'claimed'`
 	}
 	text := r.postgres(selectRows + ` FROM {table} WHERE key > $1 AND expires_at_ms > {now}` + which + ` ORDER BY key LIMIT $2`)
+	args, fewestRows := []any{pageRows}, pageRows // a page with fewer is the last
+	if sinceMilli := since.UnixMilli() - operation.FenceEpochMilli; sinceMilli > 0 {
+		// No index has the time. With the condition before the LIMIT, one statement might read the whole table, and time out.
+		// The last row of a page is always returned, because the next page begins there.
+		text = `WITH page AS (` + text + `) SELECT * FROM page WHERE fence >> 12 >= $3 OR key = (SELECT max(key) FROM page) ORDER BY key`
+		args, fewestRows = append(args, sinceMilli), 1
+	}
 	return func(yield func([]Row, error) bool) {
 		for after := ""; ; {
 			limited, cancel := context.WithTimeout(ctx, pageTimeout)
-			page, err := all(limited, r.Table, (*Row).fields, text, after, pageRows)
+			page, err := all(limited, r.Table, (*Row).fields, text, append([]any{after}, args...)...)
 			cancel()
 			for i := range page {
 				page[i].derive()
 				after = page[i].name
 			}
-			if !yield(page, err) || err != nil || len(page) < pageRows {
+			if !yield(page, err) || err != nil || len(page) < fewestRows {
 				return
 			}
 		}

@@ -41,10 +41,7 @@ func fromIdem(key string, r hapax.IdemRecordWithTokens) record {
 func fromDedup(key string, r hapax.InfoWithTokens) record {
 	o := ops.Operation{
 		Key: key, Mode: ops.Lease, State: ops.Lapsed, Label: r.Label, Age: r.Age, Lease: r.Lease, TTL: r.TTL, Fence: r.Fence,
-		Began: r.ClaimedAt,
-	}
-	if o.Began.IsZero() {
-		o.Began = time.Now().Add(-r.Age)
+		Began: beganAt(r.Info),
 	}
 	if r.Hold {
 		o.Mode = ops.Hold
@@ -66,6 +63,22 @@ func fromDedup(key string, r hapax.InfoWithTokens) record {
 	// renewed its lease is noticed, even if that lease has ended too.
 	o = o.WithVersion(r.Token, r.Fingerprint, r.Age+r.TTL)
 	return record{Operation: o, owner: r.Token, fingerprint: r.Fingerprint, retain: r.Retain}
+}
+
+// beganAt returns when the last attempt of a DEDUP record began. That is never after the record was accepted, so a scan
+// with SINCE, which compares the time of acceptance, drops no operation that began within its period.
+//
+// The time of a claim comes from its fence, and fences never fall. So that time is too late after the server's clock was
+// ahead, or after slots came from a group whose clock is.
+func beganAt(r hapax.Info) time.Time {
+	accepted := r.State == hapax.Duplicate
+	switch {
+	case accepted && (r.ClaimedAt.IsZero() || r.ClaimedAt.After(r.Accepted)):
+		return r.Accepted
+	case r.ClaimedAt.IsZero():
+		return time.Now().Add(-r.Age)
+	}
+	return r.ClaimedAt
 }
 
 func (operations) IsTransient(err error) bool {

@@ -55,15 +55,15 @@ func scanFor(ctx context.Context, s *ops.Search, rdb redis.UniversalClient, comm
 		_ = node.Process(ctx, request) // Result returns this error
 		return request.Result()
 	}
-	sieve := sieveOptions(s.Sieve)
+	// The groups may run different releases. The cursor means the same with any options, so the scan goes on after a refusal.
+	choices, refused := scanOptions(s), map[leader.Node]int{}
 	step := func(node leader.Node, cursor uint64) ([]string, uint64, error) {
-		if sieve != nil {
-			if keys, next, err := ask(node, cursor, sieve...); !redis.HasErrorPrefix(err, "syntax error") {
+		for ; ; refused[node]++ {
+			keys, next, err := ask(node, cursor, choices[refused[node]]...)
+			if refused[node] == len(choices)-1 || !redis.HasErrorPrefix(err, "syntax error") {
 				return keys, next, err
 			}
-			sieve = nil // v0.6 and older return all keys. The cursor means the same, so the scan goes on from here
 		}
-		return ask(node, cursor, "older", s.Older.Milliseconds(), "count", scanCount)
 	}
 	var readErr error
 	found := func(keys []string, slotsDone int) bool {
@@ -86,11 +86,21 @@ func scanFor(ctx context.Context, s *ops.Search, rdb redis.UniversalClient, comm
 	return cmp.Or(readErr, err)
 }
 
-// sieveOptions returns the options of SCAN that make the server apply the sieve, or nil without one.
-func sieveOptions(sieve *ops.Sieve) []any {
-	if sieve == nil {
-		return nil
+// scanOptions returns the options of SCAN for the newest server first, and then those for older ones. v0.10 and older
+// do not know SINCE. v0.6 and older do not know WORD either, and return all keys.
+func scanOptions(s *ops.Search) (choices [][]any) {
+	if s.Sieve != nil {
+		words := wordOptions(s.Sieve)
+		if sinceMilli := s.Sieve.Since.UnixMilli(); sinceMilli > 0 {
+			choices = append(choices, slices.Concat(words, []any{"since", sinceMilli}))
+		}
+		choices = append(choices, words)
 	}
+	return append(choices, []any{"older", s.Older.Milliseconds(), "count", scanCount})
+}
+
+// wordOptions returns the options of SCAN that make the server compare keys and labels.
+func wordOptions(sieve *ops.Sieve) []any {
 	options := []any{"count", math.MaxInt32} // the server limits the time of a step, and nobody waits for it
 	for _, word := range sieve.Words {
 		options = append(options, "word", word)

@@ -94,8 +94,12 @@ func (t operations) Scan(ctx context.Context, s *ops.Search) {
 		s.Fail(err)
 		return
 	}
+	var since time.Time
+	if s.Sieve != nil {
+		since = s.Sieve.Since
+	}
 	slotsDone := 0
-	for page, err := range t.rows.Pages(ctx, !s.Ended) {
+	for page, err := range t.rows.Pages(ctx, !s.Ended, since) {
 		s.Fail(err)
 		var found []ops.Operation
 		before := slotsDone

@@ -139,7 +139,7 @@ func (p *Store) Unknown(ctx context.Context, prefixes ...string) iter.Seq2[store
 			yield(store.Unknown{}, err)
 			return
 		}
-		for page, err := range p.requests.Pages(ctx, true) {
+		for page, err := range p.requests.Pages(ctx, true, time.Time{}) {
 			if err != nil {
 				yield(store.Unknown{}, err)
 			}
@@ -223,7 +223,7 @@ func (p *Store) Status(ctx context.Context) (s store.Status, _ error) {
 func (p *Store) Close() error { return p.db.Close() }
 
 func (p *Store) HasRecords(ctx context.Context, prefix string) (bool, error) {
-	for page, err := range p.requests.Pages(ctx, false) {
+	for page, err := range p.requests.Pages(ctx, false, time.Time{}) {
 		if err != nil && sqltable.State(err) != undefinedTable {
 			return false, err
 		}

@@ -39,7 +39,7 @@ func TestTables(t *testing.T) {
 		{"a schema appears", site.aSchemaAppears}, {"duplicates", site.duplicates}, {"out of sight", site.outOfSight}, {"lost tables", site.lostTables},
 		{"first start", site.firstStart}, {"own inboxes", site.ownInboxes}, {"version 1", site.version1}, {"version 1 is shared", site.version1IsShared},
 		{"version 1 had no inbox", site.version1HadNoInbox}, {"later version", site.laterVersion}, {"old store", site.oldStore}, {"marks", site.marks},
-		{"the contract", site.contract}, {"the contract in a migration", site.contractInAMigration},
+		{"a period", site.aPeriod}, {"the contract", site.contract}, {"the contract in a migration", site.contractInAMigration},
 		{"behind a pooler", site.behindAPooler}, {"beside version 1", site.besideVersion1}, {"lost beside another inbox", site.lostBesideAnotherInbox},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -440,6 +440,28 @@ func (s site) behindAPooler() {
 		require.ErrorContains(s, write(), store.ErrOtherStore.Error(), name)
 		s.sql(`UPDATE public.hapax_httpidem_notes SET value = '` + id + `'`)
 	}
+}
+
+// aPeriod has pages without a row of the period, and rows of the period at the ends of pages.
+func (s site) aPeriod() {
+	p, since := s.as("app", ""), time.Now().Add(-time.Hour)
+	require.NoError(s, p.create(s.Context()))
+	s.sql(fmt.Sprintf(`INSERT INTO public.hapax_httpidem (key, state, token, fingerprint, fence, lease_until_ms, expires_at_ms)
+		SELECT 'r' || lpad(n::text, 4, '0') || ':order-1', 'accepted', 't', 'f', (%d - (n NOT IN (1, 1000, 3001, 3499))::int) * 4096 + 4095, 0, 9e12
+		FROM generate_series(1, 3500) n`, since.UnixMilli()-operation.FenceEpochMilli))
+	found, err := ops.FindKey(s.Context(), p.Operations(), ops.Query{Key: "order-1", Since: since.Truncate(time.Millisecond)}, nil)
+	require.NoError(s, err)
+	var keys []string
+	for _, o := range found.Operations {
+		keys = append(keys, strings.TrimSuffix(o.Key, ":order-1"))
+	}
+	require.Equal(s, []string{"r0001", "r1000", "r3001", "r3499"}, keys)
+	sent := 0
+	for page, err := range p.requests.Pages(s.Context(), false, since) {
+		require.NoError(s, err)
+		sent += len(page)
+	}
+	require.Equal(s, len(keys)+3, sent, "the rows of the period, and the last ones of the other pages")
 }
 
 func (s site) contract() { storetest.RunStore(s.T, s.as("app", "")) }

@@ -14,7 +14,7 @@ import (
 // ownRecords checks that nothing which Hapax stores for itself passes for an operation.
 func ownRecords(t *testing.T, s store.Store) {
 	ctx, operations := t.Context(), s.Operations()
-	before, err := ops.FindKey(ctx, operations, "e1", "", nil)
+	before, err := ops.FindKey(ctx, operations, ops.Query{Key: "e1"}, nil)
 	require.NoError(t, err)
 
 	b := Open(t, s.Inbox())
@@ -27,7 +27,7 @@ func ownRecords(t *testing.T, s store.Store) {
 	_, err = s.Lock(ctx, "lock:e1", time.Hour)
 	require.NoError(t, err)
 
-	found, err := ops.FindKey(ctx, operations, "e1", "", nil)
+	found, err := ops.FindKey(ctx, operations, ops.Query{Key: "e1"}, nil)
 	require.NoError(t, err)
 	require.Empty(t, found.Operations)
 	require.Equal(t, before.Unchecked, found.Unchecked)

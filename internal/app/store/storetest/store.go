@@ -86,11 +86,16 @@ func unknownOutcome(t *testing.T, s store.Store) {
 	require.NoError(t, ops.Resolve(ctx, s.Operations(), key, open[0].Version, ops.Decision{Happened: true, Result: []byte("paid")}))
 	require.ErrorIs(t, ops.Resolve(ctx, s.Operations(), key, open[0].Version, ops.Decision{}), ops.ErrChanged)
 	require.Equal(t, "paid", string(begin(operation.Replay).Result))
-	found, err := ops.FindKey(ctx, s.Operations(), "order-1", "", nil)
+	found, err := ops.FindKey(ctx, s.Operations(), ops.Query{Key: "order-1"}, nil)
 	require.NoError(t, err)
 	require.Len(t, found.Operations, 1)
+	for later, want := range map[time.Duration]int{-time.Hour: 1, 0: 1, time.Millisecond: 0} {
+		inPeriod, err := ops.FindKey(ctx, s.Operations(), ops.Query{Key: "order-1", Since: found.Operations[0].Began.Add(later)}, nil)
+		require.NoError(t, err)
+		require.Len(t, inPeriod.Operations, want, later)
+	}
 	require.Empty(t, ops.PlanErase(found.Operations[0]).Apply(ctx, s.Operations(), nil))
-	found, err = ops.FindKey(ctx, s.Operations(), "order-1", "", nil)
+	found, err = ops.FindKey(ctx, s.Operations(), ops.Query{Key: "order-1"}, nil)
 	require.NoError(t, err)
 	require.Empty(t, found.Operations)
 	require.Positive(t, found.Unchecked) // in a migration, each store has a record
