@@ -27,11 +27,12 @@ const (
 	lineStart      = "start after a checkpoint, s"
 	lineCheckpoint = "checkpoint, s"
 	lineFind       = "`hapax ops find`, s"
+	lineFindSince  = "the same with `--since`, for the newest 3%, s"
 	lineBackup     = "first backup, s"
 	lineNode       = "a new node gets the store, s"
 )
 
-var largeLines = []string{lineFill, lineMemory, lineFiles, lineStart, lineCheckpoint, lineBackup, lineNode, lineFind}
+var largeLines = []string{lineFill, lineMemory, lineFiles, lineStart, lineCheckpoint, lineBackup, lineNode, lineFind, lineFindSince}
 
 // largeStepLimit ends a step that hangs, so that the later steps still get their figures.
 const largeStepLimit = 8 * time.Minute
@@ -43,6 +44,7 @@ type largeStore struct {
 	last    bool // it does not grow any more
 	stored  uint64
 	took    time.Duration // to store them
+	recent  time.Time     // when the filling came to the newest 3% of the records
 	tell    func(format string, args ...any)
 }
 
@@ -82,8 +84,15 @@ func (r *run) runLarge(g group) (failed error) {
 
 func (s *largeStore) fill() (map[string]float64, error) {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the generator shares its processors with the server
+	older := s.records - max(s.records*3/100, 1)
 	for s.stored < uint64(s.records) {
-		n, began := min(s.records-int(s.stored), 2_000_000), time.Now()
+		end := s.records
+		if int(s.stored) < older {
+			end = older
+		} else if int(s.stored) == older {
+			s.recent = time.Now().Truncate(time.Millisecond)
+		}
+		n, began := min(end-int(s.stored), 2_000_000), time.Now()
 		serverMicro, _, err := s.p.cpuDuring(func() error { return s.p.store(gatewayUse, s.stored, n) })
 		if err != nil {
 			return nil, err
@@ -151,22 +160,29 @@ func (p *process) checkpoint() error {
 }
 
 func (s *largeStore) find() (map[string]float64, error) {
-	f, err := s.findBesideLoad()
+	// The period comes first, or it would also have the many records that the load stores during the whole search.
+	period, err := s.findBesideLoad("--since", s.recent.Format(time.RFC3339Nano))
 	if err != nil {
 		return nil, err
 	}
-	return map[string]float64{lineFind: f[metricSeconds]}, nil
+	lines := map[string]float64{lineFindSince: period[metricSeconds]}
+	whole, err := s.findBesideLoad()
+	if err == nil {
+		lines[lineFind] = whole[metricSeconds]
+	}
+	return lines, err
 }
 
-// findBesideLoad looks for one record, and measures an ordinary load that runs meanwhile.
-func (s *largeStore) findBesideLoad() (figures, error) {
-	wanted := seedOf(uint64(s.records / 2))
+// findBesideLoad looks for the newest record of the filling, and measures an ordinary load that runs meanwhile.
+func (s *largeStore) findBesideLoad(flags ...string) (figures, error) {
+	wanted := seedOf(uint64(s.records - 1))
+	args := append([]string{"ops", "find", wanted.uuid(), "--store", "redis://" + s.p.addr(), "--json"}, flags...)
 	var out string
 	var seconds float64
 	ended := make(chan error, 1)
 	go func() {
 		var err error
-		out, seconds, err = runLimited(filepath.Join(filepath.Dir(s.p.binary), "hapax"), "ops", "find", wanted.uuid(), "--store", "redis://"+s.p.addr(), "--json")
+		out, seconds, err = runLimited(filepath.Join(filepath.Dir(s.p.binary), "hapax"), args...)
 		ended <- err
 	}()
 	f, err := s.p.payAtRandomTimesUntil(2*largeStepLimit, func() bool { return len(ended) > 0 })
