@@ -2,68 +2,144 @@
 
 declare(strict_types=1);
 
-const DAY_MS = 86_400_000;
-
-function connect(array $url): Redis
+/** Throw this only with proof that the work had no effect. A timeout or a reset is no proof. */
+final class NothingDone extends RuntimeException
 {
-    $scheme = ['redis' => 'tcp', 'rediss' => 'tls'][$url['scheme'] ?? ''] ?? null;
-    if (!$scheme || !isset($url['host']) || isset($url['query']) || !preg_match('~^(/\d*)?$~', $url['path'] ?? '')) {
-        throw new InvalidArgumentException('HAPAX_URL must look like redis[s]://user:password@host:port/database');
-    }
-    $hapax = new Redis();
-    $hapax->connect("$scheme://$url[host]", $url['port'] ?? 6379, 5, null, 0, 5); // both timeouts are in seconds
-    $user = rawurldecode($url['user'] ?? '') ?: 'default';
-    $database = (int) substr($url['path'] ?? '', 1);
-    if (isset($url['pass']) && !$hapax->auth([$user, rawurldecode($url['pass'])])) {
-        throw new RedisException("Hapax has refused the user $user: {$hapax->getLastError()}");
-    } elseif ($database !== 0 && !$hapax->select($database)) {
-        throw new RedisException("Hapax has refused database $database: {$hapax->getLastError()}");
-    }
-    return $hapax;
 }
 
-function dedup(string|int ...$arguments): mixed
+final class Hapax
 {
-    $url = parse_url(getenv('HAPAX_URL') ?: 'redis://localhost:6379') ?: [];
-    for ($try = 1;; $try++) {
+    private const LEASE_MS = 90_000;
+    private const RETAIN_MS = 30 * 86_400_000;
+    /** The errors that a resend cannot cure. */
+    private const FINAL_ERROR = '/^(STALE|SETTLED|OOM|NOPERM|NOAUTH|WRONGPASS|ERR|WRONGTYPE|BADRECORD)\b/';
+
+    private array $url;
+    private ?Redis $connection;
+
+    public function __construct(string $url)
+    {
+        $this->url = parse_url($url) ?: [];
+        $this->connection = self::connect($this->url);
+    }
+
+    /** Runs the work at most once in 30 days for this key, and gives later calls its result. */
+    public function once(string $key, string $request, callable $work): string
+    {
+        // Each try sends the same ATTEMPT, so a CLAIM whose reply was lost gets the same claim again.
+        $identity = ['FINGERPRINT', hash('sha256', $request), 'ATTEMPT', bin2hex(random_bytes(16))];
+        $claim = $this->dedup($key, 'CLAIM', self::LEASE_MS, 'HOLD', 'RETAIN', self::RETAIN_MS, ...$identity);
+        if ($claim[0] === 'duplicate') {
+            return $claim[1] ?? throw new RuntimeException("$key has run, but has no result");
+        } elseif ($claim[0] !== 'claimed') {
+            throw new RuntimeException("$key did not run now: $claim[0]");
+        }
         try {
-            $hapax = connect($url);
-            // phpredis throws for some errors, and returns false for others.
-            return $hapax->rawCommand('DEDUP', ...$arguments) ?: throw new RedisException("{$hapax->getLastError()}");
+            $result = $work($request);
+        } catch (NothingDone $error) { // Any other exception keeps the claim: the work may have taken effect.
+            $this->abandon($key, $claim[1]);
+            throw $error;
+        }
+        $this->accept($key, $claim[1], $result);
+        return $result;
+    }
+
+    /** The work is done, so this does not throw: the caller would lose the only copy of the result. */
+    private function accept(string $key, string $token, string $result): void
+    {
+        try {
+            $this->dedup($key, 'ACCEPT', $token, 'RESULT', $result, 'RETAIN', self::RETAIN_MS);
         } catch (RedisException $error) {
-            $words = explode(' ', trim($error->getMessage()));
-            if ($words[0] === 'SETTLED') {
-                return 1; // the first ACCEPT has arrived, and only its reply was lost
-            } elseif ($try === 4) {
-                throw $error;
+            if (!str_starts_with($error->getMessage(), 'SETTLED')) { // An earlier try has stored the result.
+                error_log("$key has run, but its result may be unsaved: {$error->getMessage()}");
             }
-            $url = $words[0] === 'MOVED' ? parse_url("//$words[2]") + $url : $url;
         }
     }
-}
 
-function once(string $key, string $request, callable $work): string
-{
-    $identity = ['FINGERPRINT', hash('sha256', $request), 'ATTEMPT', bin2hex(random_bytes(16))];
-    $claim = dedup($key, 'CLAIM', 30_000, 'HOLD', 'RETAIN', 30 * DAY_MS, ...$identity);
-    if ($claim[0] === 'duplicate') {
-        return $claim[1] ?? throw new RuntimeException("$key has run, but has no result");
-    } elseif ($claim[0] !== 'claimed') {
-        throw new RuntimeException("$key did not run now: $claim[0]");
+    private function abandon(string $key, string $token): void
+    {
+        try {
+            $this->dedup($key, 'ABANDON', $token);
+        } catch (RedisException $error) {
+            if (!str_starts_with($error->getMessage(), 'STALE')) { // An earlier try has released the claim.
+                throw $error;
+            }
+        }
     }
-    $result = $work($request);
-    dedup($key, 'ACCEPT', $claim[1], 'RESULT', $result, 'RETAIN', DAY_MS);
-    return $result;
+
+    /** Resends through a restart or a failover. The limit is a time, because a try may fail at once or time out. */
+    private function dedup(string|int ...$words): mixed
+    {
+        for ($url = $this->url, $deadlineNs = hrtime(true) + 90e9;;) {
+            try {
+                $redis = $this->connection ??= self::connect($url);
+                // phpredis throws for some errors, and returns false for others.
+                return $redis->rawCommand('DEDUP', ...$words) ?: throw self::lastError($redis);
+            } catch (RedisException $error) {
+                // After a timeout, the next call on this connection would read the late reply. close() is not
+                // enough, because phpredis then reconnects to database 0, where a paid key is new.
+                $redis = $this->connection = null;
+                if (preg_match(self::FINAL_ERROR, $error->getMessage()) || hrtime(true) > $deadlineNs) {
+                    throw $error;
+                }
+                $moved = preg_match('/^MOVED \d+ (\S+)/', $error->getMessage(), $match);
+                $url = $moved ? parse_url("//$match[1]") + $this->url : $this->url;
+                usleep($moved ? 1_000 : 500_000);
+            }
+        }
+    }
+
+    private static function connect(array $url): Redis
+    {
+        $scheme = ['redis' => 'tcp', 'rediss' => 'tls'][$url['scheme'] ?? ''] ?? null;
+        $path = $url['path'] ?? '';
+        if (!$scheme || !isset($url['host']) || isset($url['query']) || !preg_match('~^(/\d*)?$~', $path)) {
+            throw new InvalidArgumentException('HAPAX_URL must look like redis[s]://user:password@host:port/database');
+        }
+        $redis = new Redis();
+        $user = rawurldecode($url['user'] ?? '') ?: 'default';
+        $database = (int) substr($path, 1);
+        $ready = $redis->connect("$scheme://$url[host]", $url['port'] ?? 6379, 5, null, 0, 5) // timeouts in seconds
+            && (!isset($url['pass']) || $redis->auth([$user, rawurldecode($url['pass'])]))
+            && ($database === 0 || $redis->select($database));
+        return $ready ? $redis : throw self::lastError($redis);
+    }
+
+    private static function lastError(Redis $redis): RedisException
+    {
+        return new RedisException(trim($redis->getLastError() ?? 'Hapax is unreachable'));
+    }
 }
 
 function charge(string $request): string
 {
     $post = ['method' => 'POST', 'header' => 'Content-Type: application/json', 'content' => $request];
-    $context = stream_context_create(['http' => $post + ['ignore_errors' => true]]);
-    $receipt = file_get_contents(getenv('BANK_URL') . '/payments', context: $context);
+    // The timeout is shorter than the lease, so that a running charge does not show as unknown.
+    $options = ['timeout' => 60, 'follow_location' => 0, 'ignore_errors' => true];
+    $context = stream_context_create(['http' => $post + $options]);
+    error_clear_last();
+    $receipt = @file_get_contents(getenv('BANK_URL') . '/payments', context: $context);
+    $failure = error_get_last()['message'] ?? $http_response_header[0] ?? '';
+    // This is proof only without follow_location. After a redirect, PHP says the same, and the bank may have charged.
+    if ($receipt === false && str_ends_with($failure, 'Connection refused')) {
+        throw new NothingDone("Nothing was charged, so you can retry: $failure");
+    }
     $answered = $receipt !== false && preg_match('/^\S+ (201|402)/', $http_response_header[0]);
-    return $answered ? $receipt : throw new RuntimeException('the bank gave no receipt');
+    return $answered ? $receipt : throw new RuntimeException("the bank gave no receipt: $failure");
 }
 
-$request = json_encode(['reference' => "pay:$argv[1]", 'cents' => (int) $argv[2]], JSON_THROW_ON_ERROR);
-echo once("hapax:pay:$argv[1]", $request, charge(...)), "\n";
+if ($argc === 1 || $argc % 2 === 0) {
+    throw new InvalidArgumentException('Usage: php pay.php ORDER CENTS [ORDER CENTS ...]');
+}
+$hapax = new Hapax(getenv('HAPAX_URL') ?: 'redis://localhost:6379');
+$exitCode = 0;
+foreach (array_chunk(array_slice($argv, 1), 2) as [$order, $cents]) {
+    try {
+        $request = json_encode(['reference' => "pay:$order", 'cents' => (int) $cents], JSON_THROW_ON_ERROR);
+        echo $hapax->once("hapax:pay:$order", $request, charge(...)), "\n";
+    } catch (Exception $error) {
+        error_log("Order $order: {$error->getMessage()}");
+        $exitCode = 255;
+    }
+}
+exit($exitCode);

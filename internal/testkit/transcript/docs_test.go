@@ -24,7 +24,7 @@ func TestDocs(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, guides)
 	pages = append(pages, guides...)
-	for _, page := range append(pages, filepath.Join(root, "README.md")) {
+	for _, page := range append(pages, filepath.Join(root, "README.md"), filepath.Join(root, "docs", "without-a-library.md")) {
 		text, err := os.ReadFile(page)
 		if os.IsNotExist(err) {
 			continue
