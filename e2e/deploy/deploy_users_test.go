@@ -20,11 +20,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-const shippedUsers = "../deploy/users.acl"
-
 func TestShippedUsersHaveNoPassword(t *testing.T) {
 	t.Parallel()
-	file := harness.SaveFile(t, "users.acl", string(harness.Read(t, shippedUsers))+"user test on >secret +@all\n")
+	file := harness.SaveFile(t, "users.acl", string(harness.Read(t, harness.ShippedUsers))+"user test on >secret +@all\n")
 	s := harness.Launch(t, t.TempDir(), "--aclfile", file)
 	s.FirstReply("-NOAUTH")
 	w := harness.Dial(t, s)
@@ -35,16 +33,15 @@ func TestShippedUsersHaveNoPassword(t *testing.T) {
 	}
 }
 
-// withShippedUsers returns the flags of a server. The user default stays on, because the harness needs it.
-func withShippedUsers(t *testing.T) []string {
-	users := strings.NewReplacer("resetpass", ">secret", "user default off", "").Replace(string(harness.Read(t, shippedUsers)))
-	return []string{"--aclfile", harness.SaveFile(t, "users.acl", users), "--idem-protect", "yes"}
-}
-
 func TestShippedUsersOnOneNode(t *testing.T) {
 	t.Parallel()
-	s := harness.StartPaced(t, t.TempDir(), withShippedUsers(t)...)
+	s := harness.StartPaced(t, t.TempDir(), harness.WithShippedUsers(t)...)
 	roles{t, "redis", s}.useAll()
+	// StackExchange.Redis cannot connect without ECHO, and several Sentinel clients need ROLE.
+	app := harness.Dial(t, s)
+	app.Want("+OK", "AUTH app secret")
+	app.Want(`"hello"`, "ECHO hello")
+	harness.WantText(t, "ROLE", app.Do("ROLE"), "master")
 	harness.Dial(t, s).Want("[]", "ACL LOG")
 
 	for user, commands := range map[string][]string{
@@ -63,14 +60,14 @@ func TestShippedUsersOnOneNode(t *testing.T) {
 
 func TestShippedUsersOnThreeNodes(t *testing.T) {
 	t.Parallel()
-	c := harness.NewCluster(t, withShippedUsers(t)...)
+	c := harness.NewCluster(t, harness.WithShippedUsers(t)...)
 	roles{t, "redis+sentinel", c.Leader().Next().Server}.useAll()
 	wantNothingDenied(t, c.Nodes)
 }
 
 func TestShippedUsersOnGroups(t *testing.T) {
 	t.Parallel()
-	g := harness.NewGroups(t, []int{1, 1}, withShippedUsers(t)...)
+	g := harness.NewGroups(t, []int{1, 1}, harness.WithShippedUsers(t)...)
 	r := roles{t, "redis+cluster", g.Nodes()[0].Server}
 	r.tool("operator", "cluster").Want(0, "Moved 8192", "rebalance", "--yes")
 	g.AwaitAll()

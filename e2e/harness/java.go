@@ -11,7 +11,7 @@ import (
 // QuickJVM turns off the optimizing compiler, which costs a short program more processor time than it saves.
 const QuickJVM = "-XX:TieredStopAtLevel=1"
 
-// JavaClassPath compiles java/Failover.java, and returns a class path with it and the libraries of java/pom.xml.
+// JavaClassPath compiles the clients in java, and returns a class path with them and the libraries of java/pom.xml.
 var JavaClassPath = sync.OnceValues(func() (string, error) {
 	classes, list := filepath.Join(WorkDir, "classes"), filepath.Join(WorkDir, "classpath")
 	maven := exec.Command("mvn", "-q", "-B", "-f", "java/pom.xml", "dependency:build-classpath", "-Dmdep.outputFile="+list)
@@ -24,7 +24,7 @@ var JavaClassPath = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	out, err = exec.Command("javac", "-J"+QuickJVM, "-proc:none", "-cp", string(jars), "-d", classes, "java/Failover.java").CombinedOutput()
+	out, err = exec.Command("javac", "-J"+QuickJVM, "-proc:none", "-cp", string(jars), "-d", classes, "java/Failover.java", "java/PayAsApp.java").CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("javac: %w\n%s", err, out)
 	}

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The libraries of Failover.java. The tests ask Maven only for their class path. -->
+<!-- The libraries of Failover.java and PayAsApp.java. The tests ask Maven only for their class path. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>test</groupId>

@@ -54,7 +54,7 @@ func startCaller(t *testing.T, program string, args ...string) *caller {
 // begin starts an operation with a new key. The function that it returns waits for the ending, which must have a text.
 func (c *caller) begin(tag string, timeoutSeconds int) (want func(text string)) {
 	c.keys++
-	key := fmt.Sprintf("{%s}:%d:%d", tag, c.pid, c.keys)
+	key := fmt.Sprintf("hapax:{%s}:%d:%d", tag, c.pid, c.keys)
 	fmt.Fprintln(c.input, key, timeoutSeconds)
 	line := regexp.MustCompile(regexp.QuoteMeta(key) + " .*\n")
 	return func(text string) {

@@ -81,6 +81,15 @@ func TestProjectOutsideTheCheckout(t *testing.T) {
 	}
 	t.Run("failovers", func(t *testing.T) { runThroughFailovers(t, programs+"/failover") })
 	t.Run("groups and TLS", func(t *testing.T) { runOnGroups(t, programs+"/calls") })
+	for mode, constructor := range map[string]string{"standalone": "open", "cluster": "cluster"} {
+		t.Run("as the shipped user app in mode "+mode, func(t *testing.T) {
+			node, admins := harness.StartForApp(t, mode)
+			startCaller(t, programs+"/calls", constructor, "redis://app:secret@"+node.Addr).succeedsIn(inFirstGroup, inSecondGroup)
+			for _, admin := range admins {
+				admin.Want("[]", "ACL LOG")
+			}
+		})
+	}
 }
 
 func runThroughFailovers(t *testing.T, program string) {
