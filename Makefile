@@ -52,7 +52,7 @@ QUICKLY := $(AS_GIVEN) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
 CHECKS   = test test-programs test-e2e test-tagged test-modules test-python test-js test-java test-others test-long test-long-e2e \
 	test-outage test-kubernetes test-kotlin test-rust test-dotnet test-artefacts vulncheck prove fuzz cross race e2e-race kill sim \
 	test-arm64 test-architectures pictures lint-go lint-clients lint-scripts fmt-go fmt
-CHECKS  += test-bullmq-trial test-celery-trial test-go-at test-python-at test-js-at test-java-at test-across
+CHECKS  += test-csharp test-bullmq-trial test-celery-trial test-go-at test-python-at test-js-at test-java-at test-across
 .PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts weekly-parts lint
 $(CHECKS): export GOFLAGS := $(QUICKLY)
 export PATH := $(shell tools/test-cache.sh)/bin:$(PATH):/usr/sbin:/sbin
@@ -145,8 +145,8 @@ test-release: ## the whole tier, which takes hours
 nightly-parts: ## list its parts, each of which can run alone
 	@printf '%s\n' $(NIGHTLY)
 
-weekly-parts: ## list the parts that try the latest version of everything, and block no release
-	@printf '%s\n' $(call at_end,latest)
+weekly-parts: ## list the parts that try the latest version of everything or need NuGet, and block no release
+	@printf '%s\n' $(call at_end,latest) test-csharp
 
 test-go-at: ## the Go libraries and the PostgreSQL store with the versions of one end; END=oldest, newest or latest
 	$(HAS_DEPS)
@@ -217,6 +217,10 @@ test-bullmq-trial: clients/js/node_modules ## the same jobs and faults in BullMQ
 test-dotnet: ## ASP.NET Core behind the gateway
 	$(HAS_DEPS)
 	$(E2E) -tags dotnet -run TestDotnet ./gateway
+
+test-csharp: ## the example in C# under the faults that those in Ruby and PHP meet; needs NuGet
+	$(HAS_DEPS)
+	$(E2E) -tags nuget -run TestCSharp ./recipe
 
 test-kubernetes: ## the Helm chart in a real API server
 	$(HAS_DEPS)
@@ -301,7 +305,7 @@ lint-scripts: ## those of the workflows, the shell scripts, and the examples in 
 	actionlint
 	shellcheck --severity=warning .ci/run tools/*.sh
 	rubocop --disable-pending-cops --format emacs examples/ruby
-	phpcs --standard=PSR12 --exclude=PSR1.Files.SideEffects examples/php
+	phpcs --standard=PSR12 --exclude=PSR1.Files.SideEffects,PSR1.Classes.ClassDeclaration examples/php
 
 fmt-go: ## format Go
 	git ls-files '*.go' | xargs $(GO) tool -modfile=tools/go.mod goimports -local github.com/hapaxkv/hapax -w

@@ -29,7 +29,7 @@ groups_of() {
 	test-python-at) echo "$programs" runtimes rabbitmq ;;
 	test-go-at | test-js-at | test-java-at | test-across) echo "$programs" runtimes ;;
 	test-kubernetes) echo "$programs" kubernetes ;;
-	test-dotnet) echo "$programs" dotnet ;;
+	test-dotnet | test-csharp) echo "$programs" dotnet ;;
 	test-rust) echo rust ;;
 	test-arm64 | test-architectures) echo qemu ;;
 	release) echo node java python rust release ;;
@@ -116,6 +116,7 @@ need_others() {
 	has chromium || [ -n "${HAPAX_CHROMIUM:-}" ] || debian+=(chromium)
 	/usr/bin/python3 -c 'import celery' 2>/dev/null || debian+=(python3-celery)
 	ruby -e 'require "sidekiq"' 2>/dev/null || debian+=(ruby-sidekiq)
+	php -r 'require "Predis/Autoloader.php";' >/dev/null 2>&1 || debian+=(php-predis)
 }
 
 # tools/runtime.sh installs the runtimes of both ends when a test asks for one.

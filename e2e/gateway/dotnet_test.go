@@ -12,10 +12,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// dotnetEnv keeps dotnet from calling home, and from needing libraries that a machine may lack.
-var dotnetEnv = []string{"env", "DOTNET_CLI_TELEMETRY_OPTOUT=1", "DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE=1", "DOTNET_NOLOGO=1",
-	"DOTNET_GENERATE_ASPNET_CERTIFICATE=false", "DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1", "DOTNET_EnableDiagnostics=0"}
-
 // buildDotnet builds a web service outside the checkout, and returns the command that runs it.
 func buildDotnet(t *testing.T, sources ...string) []string {
 	t.Helper()
@@ -23,14 +19,14 @@ func buildDotnet(t *testing.T, sources ...string) []string {
 	for _, file := range append(sources, "dotnet/service.csproj", "dotnet/nuget.config") {
 		harness.Write(t, filepath.Join(dir, filepath.Base(file)), harness.Read(t, file))
 	}
-	harness.OutputOf(t, nil, slices.Concat(dotnetEnv, []string{"DOTNET_CLI_HOME=" + t.TempDir(),
+	harness.OutputOf(t, nil, slices.Concat(harness.DotnetEnv, []string{"DOTNET_CLI_HOME=" + t.TempDir(),
 		dotnet, "build", "--disable-build-servers", "--output", filepath.Join(dir, "out"), dir})...)
 	return []string{dotnet, filepath.Join(dir, "out/service.dll"), "--Logging:LogLevel:Microsoft.AspNetCore=Warning"}
 }
 
 func TestDotnetRestarts(t *testing.T) {
 	t.Parallel()
-	command := slices.Concat(dotnetEnv, buildDotnet(t, "dotnet/GatewayLedger.cs"), []string{"--urls", "http://ADDRESS"})
+	command := slices.Concat(harness.DotnetEnv, buildDotnet(t, "dotnet/GatewayLedger.cs"), []string{"--urls", "http://ADDRESS"})
 	start := func(t *testing.T, protocol string) *ledgerService {
 		flags := []string{"--Kestrel:EndpointDefaults:Protocols=" + protocol}
 		return startLedger(t, payingClients, "Application is shutting down", slices.Concat(command, flags)...)
@@ -56,7 +52,7 @@ func TestDotnetRecipe(t *testing.T) {
 	program := buildDotnet(t, harness.SaveFile(t, "Program.cs", recipe), "dotnet/Libpq.cs")
 	start := func(t *testing.T, flags ...string) (*ledger, *harness.WebProgram) {
 		l, port := newLedger(t), testserver.FreePort(t)
-		command := slices.Concat(dotnetEnv, l.env, program, flags, []string{"--urls", "http://127.0.0.1:" + port})
+		command := slices.Concat(harness.DotnetEnv, l.env, program, flags, []string{"--urls", "http://127.0.0.1:" + port})
 		return l, harness.StartWebProgram(t, t.TempDir(), port, command...)
 	}
 

@@ -10,7 +10,7 @@ import (
 )
 
 // Proxy stands between clients and a server. On request it simulates one network
-// failure: a lost reply, a late request or a false answer.
+// failure: a lost or late reply, a late request or a false answer.
 type Proxy struct {
 	Addr string // host:port, for clients
 
@@ -27,6 +27,7 @@ type Proxy struct {
 type fault struct {
 	word   string
 	lose   bool          // lose the reply and break the connection
+	held   chan struct{} // if set: keep the reply until held is closed
 	late   chan struct{} // if set: break the connection, and send the request to the server when late is closed
 	answer string        // otherwise: the answer, in place of the server's
 	hit    chan struct{} // closed when the failure happens
@@ -49,6 +50,13 @@ func StartProxy(t testing.TB, addr string) *Proxy {
 // has replied, it breaks the connection instead of passing on the reply, and closes the
 // channel.
 func (p *Proxy) LoseReply(word string) <-chan struct{} { return p.arm(&fault{word: word, lose: true}) }
+
+// HoldReply passes the next request that contains word to the server, and closes the
+// channel when the server has replied. The client gets that reply only after it has given
+// up: when it sends its next request on that connection.
+func (p *Proxy) HoldReply(word string) <-chan struct{} {
+	return p.arm(&fault{word: word, held: make(chan struct{})})
+}
 
 // Delay breaks the connection of the next request that contains word. The server gets
 // the request when deliver is called. The test must call deliver.
@@ -125,15 +133,21 @@ func (p *Proxy) keep(conns ...net.Conn) bool {
 func (p *Proxy) requests(client, server net.Conn, lost chan<- *fault) {
 	defer server.Close()
 	buf := make([]byte, 64<<10)
+	var held chan struct{}
 	for {
 		n, err := client.Read(buf)
+		if held != nil {
+			close(held)
+			held = nil
+		}
 		if err != nil {
 			return
 		}
 		switch f := p.takeFault(buf[:n]); {
 		case f == nil:
-		case f.lose:
+		case f.lose, f.held != nil:
 			lost <- f
+			held = f.held
 		case f.late != nil:
 			close(f.hit)
 			client.Close()
@@ -164,7 +178,10 @@ func replies(client, server net.Conn, lost <-chan *fault) {
 		select {
 		case f := <-lost:
 			close(f.hit)
-			return
+			if f.lose {
+				return
+			}
+			<-f.held
 		default:
 		}
 		if _, err := client.Write(buf[:n]); err != nil {
