@@ -68,6 +68,7 @@ func TestProjectOutsideTheCheckout(t *testing.T) {
 		"pay":      strings.Replace(harness.FencedBlocks(readme, "rust,no_run")[0].Text, `"redis://localhost:6379"`, `std::env::var("HAPAX_URL")?`, 1),
 		"failover": string(harness.Read(t, "rust/testdata/failover.rs")),
 		"calls":    string(harness.Read(t, "rust/testdata/calls.rs")),
+		"ruvio":    string(harness.Read(t, "rust/testdata/ruvio.rs")),
 	})
 
 	for _, action := range []string{"CLAIM", "ACCEPT"} {
@@ -81,14 +82,20 @@ func TestProjectOutsideTheCheckout(t *testing.T) {
 	}
 	t.Run("failovers", func(t *testing.T) { runThroughFailovers(t, programs+"/failover") })
 	t.Run("groups and TLS", func(t *testing.T) { runOnGroups(t, programs+"/calls") })
-	for mode, constructor := range map[string]string{"standalone": "open", "cluster": "cluster"} {
-		t.Run("as the shipped user app in mode "+mode, func(t *testing.T) {
-			node, admins := harness.StartForApp(t, mode)
-			startCaller(t, programs+"/calls", constructor, "redis://app:secret@"+node.Addr).succeedsIn(inFirstGroup, inSecondGroup)
-			for _, admin := range admins {
-				admin.Want("[]", "ACL LOG")
-			}
-		})
+	for _, mode := range harness.Modes {
+		t.Run("as the shipped user app in mode "+mode, func(t *testing.T) { payAsApp(t, programs, mode) })
+	}
+}
+
+func payAsApp(t *testing.T, programs, mode string) {
+	node, admins := harness.StartForApp(t, mode)
+	harness.OutputOf(t, nil, programs+"/ruvio", mode, node.Port, "hapax:{a}ruvio", "hapax:{b}ruvio")
+	// The crate redis takes no node for a Sentinel, whatever the user.
+	if constructor, ok := map[string]string{"standalone": "open", "cluster": "cluster"}[mode]; ok {
+		startCaller(t, programs+"/calls", constructor, "redis://app:secret@"+node.Addr).succeedsIn(inFirstGroup, inSecondGroup)
+	}
+	for _, admin := range admins {
+		admin.Want("[]", "ACL LOG")
 	}
 }
 
