@@ -18,6 +18,7 @@ const (
 	groupPauses      = "Pauses"
 	groupImport      = "Import"
 	groupLasting     = "Lasting loads"
+	groupCrash       = "Crash under load"
 	groupOrdinary    = "Ordinary load"
 	groupReplication = "Replication"
 	groupReplays     = "Replays"
@@ -131,6 +132,9 @@ func allGroups(o options) []group {
 			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, appendfsync always, default rules for rewriting the log. "+
 				"pause: the longest wait of another client. written: to files, since the start. The start finds the files in the page cache",
 				wholeBatches(o.keys), responseBytes)},
+		{name: groupCrash, alone: crashRows(o), asked: true,
+			note: fmt.Sprintf("%d pipelined operations with %d bytes of JSON, 50 clients, appendfsync always, default rules for rewriting the log. "+
+				"SIGKILL follows the last reply. The page cache stays as the server has left it", 3*wholeBatches(o.keys), responseBytes)},
 		{name: groupContainer, contests: containerRows(o), asked: true,
 			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, no pipeline, appendfsync always, default rules for rewriting the log. "+
 				"pause: the maximum latency of another client", o.containerOperations(), responseBytes)},

@@ -24,6 +24,7 @@ const (
 	lineFill       = "filling at full speed, s"
 	lineMemory     = "resident memory, MB"
 	lineFiles      = "files, MB"
+	lineCrash      = "start after SIGKILL at the end of the filling, s"
 	lineStart      = "start after a checkpoint, s"
 	lineCheckpoint = "checkpoint, s"
 	lineFind       = "`hapax ops find`, s"
@@ -32,7 +33,7 @@ const (
 	lineNode       = "a new node gets the store, s"
 )
 
-var largeLines = []string{lineFill, lineMemory, lineFiles, lineStart, lineCheckpoint, lineBackup, lineNode, lineFind, lineFindSince}
+var largeLines = []string{lineFill, lineMemory, lineFiles, lineCrash, lineStart, lineCheckpoint, lineBackup, lineNode, lineFind, lineFindSince}
 
 // largeStepLimit ends a step that hangs, so that the later steps still get their figures.
 const largeStepLimit = 8 * time.Minute
@@ -60,8 +61,9 @@ func (r *run) runLarge(g group) (failed error) {
 	defer func() { s.p.kill(); s.p.stop() }() // the last one
 	r.report.Groups = append(r.report.Groups, Group{Name: g.name, Note: g.note, Commit: r.report.Commit, CPU: r.report.Machine.CPU})
 	table := &r.report.Groups[len(r.report.Groups)-1]
-	const essentialSteps = 2
-	steps := []largeStep{(*largeStore).fill, (*largeStore).restart, (*largeStore).checkpoint, (*largeStore).find, (*largeStore).backup, (*largeStore).newNode}
+	const essentialSteps = 3
+	steps := []largeStep{(*largeStore).fill, (*largeStore).crash, (*largeStore).restart,
+		(*largeStore).checkpoint, (*largeStore).find, (*largeStore).backup, (*largeStore).newNode}
 	for _, s.records = range []int{max(r.records/10, 1), r.records} {
 		s.last = s.records == r.records
 		for i, step := range steps {
@@ -105,6 +107,25 @@ func (s *largeStore) fill() (map[string]float64, error) {
 	return map[string]float64{lineFill: s.took.Seconds()}, nil
 }
 
+// crash follows the filling at once, so the start has a log to replay.
+func (s *largeStore) crash() (map[string]float64, error) {
+	keys, err := s.p.keys()
+	if err != nil {
+		return nil, err
+	}
+	s.p.kill()
+	return s.startAgain(lineCrash, keys)
+}
+
+func (s *largeStore) startAgain(line string, keys int) (map[string]float64, error) {
+	p, seconds, err := s.p.startAgain(keys)
+	if p == nil {
+		return nil, err
+	}
+	s.p = p
+	return map[string]float64{line: seconds}, err
+}
+
 // restart also keeps the server from compressing its files again, which would take as long as the filling.
 func (s *largeStore) restart() (map[string]float64, error) {
 	keys, err := s.p.keys()
@@ -115,13 +136,7 @@ func (s *largeStore) restart() (map[string]float64, error) {
 	if err := (&process{dir: filepath.Join(s.p.dir, "snapshot")}).cacheFiles(); err != nil {
 		return nil, err
 	}
-	began := time.Now()
-	p, err := startIn(s.p.contender, s.p.dir, keeping...)
-	if err != nil {
-		return nil, err
-	}
-	p.begun, s.p = s.p.begun, p
-	return map[string]float64{lineStart: time.Since(began).Seconds()}, p.mustAsk(fmt.Sprintf(":%d", keys), "DBSIZE")
+	return s.startAgain(lineStart, keys)
 }
 
 func (s *largeStore) checkpoint() (map[string]float64, error) {

@@ -99,7 +99,8 @@ var pageTables = []pageTable{
 		{groupLasting, "greatest under load", "at most, under load"},
 		{groupLasting, "after the load", "when the last rewrite has ended"},
 		{groupLasting, "at rest", "when all background work has ended"},
-		{groupLasting, "start after SIGKILL", "start after SIGKILL"},
+		{groupLasting, "start after SIGKILL", "start after SIGKILL at rest"},
+		{groupCrash, rowCrash, "start after SIGKILL under load"},
 	}},
 	{"search", []column{{metricP50, "p50, ms"}, p99Column, {metricTimes, "p99 × before"}}, []pageRow{
 		{groupSearch, "before", "before"},

@@ -219,7 +219,7 @@ func (r *run) runAlone(g group, m measurement) error {
 	switch g.name {
 	case groupLasting:
 		all, runs = slices.Concat(all, r.peers), r.runs
-	case groupMoves:
+	case groupMoves, groupCrash:
 		runs = r.runs
 	}
 	var servers []string
