@@ -1,4 +1,5 @@
 // Finds the route of Hono on which the running middleware is.
+import { createRequire } from 'node:module';
 import type { Placement } from './methods.js';
 
 interface Route {
@@ -24,11 +25,13 @@ export function placementOf(c: Context): Placement | undefined {
 /** Undefined until the first use, and null after a failure. */
 let helper: { matchedRoutes(c: Context): Route[] } | null | undefined;
 
-/** The public way of Hono 5. Bundlers accept a missing module only if it is required inside a `try`. */
+/**
+ * The public way of Hono 5. Hono before 4.8 lacks the module, and Vite resolves a plain `require` even inside a `try`.
+ * So `createRequire` hides the module from bundlers. In a bundle this function fails, and `routesBySymbol` answers.
+ */
 function routesByHelper(c: Context): Route[] | undefined {
   try {
-    // eslint-disable-next-line @typescript-eslint/no-require-imports -- an import fails where the module is missing
-    if (helper === undefined) helper = require('hono/route') as typeof helper;
+    if (helper === undefined) helper = createRequire(__filename)('hono/route') as typeof helper;
     return helper?.matchedRoutes(c);
   } catch {
     helper = null;
