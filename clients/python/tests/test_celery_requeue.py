@@ -178,6 +178,17 @@ def test_a_task_keeps_the_serializer_of_its_message(requeue, monkeypatch, conten
     assert requeue(request={"properties": {"content_type": content_type}}, serializer=own).serializer == used
 
 
+def test_a_task_waits_with_a_serializer_that_unpacks_the_body(requeue, monkeypatch):
+    def encode(body):
+        args, kwargs, embed = body
+        return repr((args, kwargs, embed["chain"]))
+
+    for table in "_encoders", "_decoders", "type_to_name", "name_to_type":
+        monkeypatch.setattr(serialization.registry, table, dict(getattr(serialization.registry, table)))
+    serialization.register("unpacking", encode, str, "application/x-unpacking")
+    assert requeue(request={"properties": {"content_type": "application/x-unpacking"}}).serializer == "unpacking"
+
+
 class Countdown:
     """A task in lease mode that stands for one that has replaced itself, and for its replacement."""
 

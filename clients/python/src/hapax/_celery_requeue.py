@@ -19,6 +19,8 @@ from ._log import log
 WHILE_REQUEUED = {"ignore_result": True, "store_errors_even_if_ignored": False}
 _GRACE_STEP_S = 1  # a time in the queue counts for at most so much of a grace period
 _REJECT_PAUSE_S = 1  # a rejected message comes back at once
+# The third part of a message's body, which a serializer may unpack.
+_NO_CANVAS = {"callbacks": None, "errbacks": None, "chain": None, "chord": None}
 
 
 def requeue_after_s(task: Any) -> float | None:
@@ -58,7 +60,7 @@ def _keep_serializer(signature: Any, task: Any) -> None:
         return
     if name := serialization.registry.type_to_name.get(content_type):
         with contextlib.suppress(SerializerNotInstalled):  # the application has only registered a decoder
-            serialization.dumps([signature.args, signature.kwargs], serializer=name)
+            serialization.dumps((signature.args, signature.kwargs, _NO_CANVAS), serializer=name)
             signature.options.setdefault("serializer", name)
 
 
