@@ -31,10 +31,12 @@ type CheckReport struct {
 	Audit     *AuditReport      `json:"audit,omitempty"` // nil if no audit file was given
 	Problems  []Problem         `json:"problems,omitempty"`
 	Lost      []LostRecord      `json:"unreadable_records,omitempty"`
+	Missing   []MissingResult   `json:"missing_results,omitempty"`
 	Notes     []string          `json:"notes,omitempty"` // remarks that are no problems
 
 	lost       lostKeys    // from the snapshot that a start would load
-	lostLSN    journal.LSN // the last record that lost has followed
+	missing    missingKeys // from the same snapshot
+	lostLSN    journal.LSN // the last record that lost and missing have followed
 	incomplete bool        // a snapshot was read without some of its records
 }
 
@@ -163,7 +165,7 @@ func (t *Target) checkWith(check func(t *Target) *CheckReport) (r *CheckReport, 
 	} else {
 		r = t.withLittleMemory(check)
 	}
-	storeProblems = len(r.Problems)
+	storeProblems, r.Missing = len(r.Problems), r.missing.sorted()
 	if err = t.checkAudit(r); watch.err() != nil && (err != nil || !r.Good()) {
 		return nil, 0, fmt.Errorf("the check could not read everything: %w", watch.err())
 	}
@@ -205,7 +207,7 @@ func (t *Target) checkFile() *CheckReport {
 // after the oldest good snapshot. While it reads, it also checks the rules of IDEM and
 // DEDUP, and that snapshots and log contain the same records.
 func (t *Target) checkDir() (r *CheckReport) {
-	r = &CheckReport{Path: t.Path, InUse: t.inUse()}
+	r = &CheckReport{Path: t.Path, InUse: t.inUse(), missing: missingKeys{}}
 	t, err := t.surveyed()
 	if err != nil {
 		t.manifestProblem(r, err)
@@ -334,7 +336,7 @@ func (t *Target) checkSnapshots(r *CheckReport) forecast {
 
 // followLost begins with the keys that are unreadable after a start from s.
 func (r *CheckReport) followLost(s *SnapshotReport) {
-	r.lost, r.lostLSN = s.lost, s.Info.LastLSN
+	r.lost, r.missing, r.lostLSN = s.lost, s.proof.missing, s.Info.LastLSN
 	if p := s.proof; p.placeholders > 0 {
 		r.note("%s has %s in place of records that SAVE could not read, such as that of key %.64q. These keys answer BADRECORD",
 			s.File, counted(p.placeholders, "placeholder"), p.firstPlaceholder)

@@ -92,6 +92,7 @@ func (t *Target) followLog(r *CheckReport, b *base) (LogReport, error) {
 	report, err := t.eachRecord(part, func(at *wal.Found, o *op.Op) error {
 		if pass(at.LSN); at.LSN > r.lostLSN {
 			r.lost.follow(o)
+			r.missing.follow(o)
 			r.lostLSN = at.LSN // the log may be read again from another base
 		}
 		if err := b.proof.followSlots(o); err != nil {

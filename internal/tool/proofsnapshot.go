@@ -26,12 +26,13 @@ type snapshotProof struct {
 	changed ChangedKeys
 
 	placeholders     int64
-	firstPlaceholder string // its key
+	firstPlaceholder string      // its key
+	missing          missingKeys // the placeholders that are left after the snapshot's records
 }
 
 func (t *Target) newSnapshotProof(file string, i *snapshot.Info) *snapshotProof {
 	s := &snapshotProof{proof: newProof(), file: file, header: i.Header, fence: i.Fence, placeOf: t.PlaceOf, changed: t.changed}
-	s.dedup.GreatestFence, s.baseT = i.Fence, i.LastT
+	s.dedup.GreatestFence, s.baseT, s.missing = i.Fence, i.LastT, missingKeys{}
 	return s
 }
 
@@ -41,6 +42,7 @@ func (s *snapshotProof) Entries(ops []op.Op) error {
 		o := &ops[i]
 		if results.IsPlaceholder(o.Value) {
 			s.placeholders, s.firstPlaceholder = s.placeholders+1, cmp.Or(s.firstPlaceholder, string(o.Key))
+			s.missing.add(o)
 		}
 		if s.changed.Has(o.Key) {
 			s.entry(o, 0)
@@ -83,15 +85,19 @@ func (s *snapshotProof) Record(lsn journal.LSN, tMilli int64, o *op.Op) error {
 	switch o.Code {
 	case op.FlushDB, op.FlushAll:
 		s.flushBefore(at, o, end)
+		s.missing.follow(o)
 	case op.SwapDB, op.Tick, op.Note, op.Mark, op.Library, op.Slots:
 		s.record(at, o)
+		s.missing.follow(o)
 	case op.Take:
 		if s.placeOf(o.Value, &s.header.HashSecrets) < end {
 			s.record(at, o)
+			s.missing.follow(o)
 		}
 	default:
 		if s.placeOf(o.Key, &s.header.HashSecrets) < end {
 			s.record(at, o)
+			s.missing.follow(o)
 		}
 	}
 	return s.followSlots(o)

@@ -21,6 +21,12 @@ var mayBeThere = []string{datadir.LockName, "lost+found", datadir.BackupTailName
 // ErrNotEmpty is returned if the target directory of a restore has other files.
 var ErrNotEmpty = errors.New("the directory is not empty")
 
+// Restored describes the snapshot that Restore has copied.
+type Restored struct {
+	snapshot.Info
+	MissingResults int64 // keys that have a placeholder
+}
+
 // Restore creates a data directory in dir with the store of one snapshot. The log begins
 // after it. After a crash, dir has the whole store, or no server takes it for a store. The
 // steps:
@@ -31,14 +37,16 @@ var ErrNotEmpty = errors.New("the directory is not empty")
 //  4. the manifest is written.
 //
 // Files that an interrupted restore of the same snapshot left are allowed in dir.
-func Restore(t *Target, to vfs.FS, dir string, drill bool) (info snapshot.Info, err error) {
-	if info, err = t.verify(t.FS, t.Path); err != nil {
-		return info, err
+func Restore(t *Target, to vfs.FS, dir string, drill bool) (Restored, error) {
+	var missing missingCounter
+	info, err := t.readSnapshot(t.Path, func(*snapshot.Info) snapshot.Sink { return &missing })
+	if err != nil {
+		return Restored{}, err
 	}
 	if info.Checkpoint {
-		return info, fmt.Errorf("%s: %w", t.Path, errCheckpoint)
+		return Restored{}, fmt.Errorf("%s: %w", t.Path, errCheckpoint)
 	}
-	return NewStore(to, dir, info.ID, func(copied string) (snapshot.Info, error) {
+	_, err = NewStore(to, dir, info.ID, func(copied string) (snapshot.Info, error) {
 		if err := copyFile(t.FS, t.Path, to, copied, t.progress("copy of "+path.Base(t.Path))); err != nil {
 			return info, err
 		}
@@ -49,6 +57,7 @@ func Restore(t *Target, to vfs.FS, dir string, drill bool) (info snapshot.Info, 
 		}
 		return info, datadir.Restored{UpToMilli: info.LastT, Drill: drill}.Write(to, dir)
 	})
+	return Restored{info, missing.placeholders}, err
 }
 
 // NewStore creates a data directory in dir, which has one snapshot. write gets the name of its file

@@ -121,7 +121,8 @@ func (s *Store) followable() (*datadir.Manifest, error) {
 		return nil, notStarted(s.Dir) // without records after the snapshot, its first start begins the log
 	case m == nil || m.LogID == 0:
 		return nil, fmt.Errorf("%s %w. For a new store, start its server with appendonly yes. A node of a cluster fetches the data from the other nodes when it starts. "+
-			"If the data is lost, and no other node has it, stop this backup and run restore", s.Dir, ErrNoLog)
+			"If the data is lost, and no other node has it, stop this backup and run restore. "+
+			"But if its server or gateway still runs, do not stop that process: see docs/operating/rescue.md", s.Dir, ErrNoLog)
 	}
 	return m, nil
 }

@@ -54,6 +54,9 @@ const adoptAdvice = "No generation was added or removed there. " +
 // lastNodeAdvice is for a store that has got a new id. Only the node that made the backups knows that they are its own.
 const lastNodeAdvice = "After repair --new-cluster, run this once with --adopt"
 
+// rescueAdvice names the file, because an empty store gets the same refusal as a rescued one, and must not use --adopt.
+const rescueAdvice = "After restoring rescue.hsnap, run once with --adopt"
+
 // RefusedError says that a backup must not be made. Trying again does not help.
 type RefusedError struct{ error }
 
@@ -137,11 +140,11 @@ func (c *applicant) admit(place string, there contents) (takesOver bool, err err
 		return refuse("%s was restored from a backup, but %s has a later one of the original store: generation %d, with the writes up to %s. That store may still be in use. %s",
 			dir, place, newest.Number, TimeText(end.TimeMilli), adoptAdvice)
 	case c.ofNode:
-		return refuse("%s has the backups of another store than %s. %s. If this cluster was made from a standalone server, back up the node that had its data first. %s",
-			place, dir, lastNodeAdvice, adoptAdvice)
+		return refuse("%s has the backups of another store than %s. %s. %s. If this cluster was made from a standalone server, back up the node that had its data first. %s",
+			place, dir, lastNodeAdvice, rescueAdvice, adoptAdvice)
 	}
-	return refuse("%s has the backups of another store than %s. %s. If this server should have their data, stop it and restore them. %s",
-		place, dir, lastNodeAdvice, adoptAdvice)
+	return refuse("%s has the backups of another store than %s. %s. %s. If this server should have their data, stop it and restore them. %s",
+		place, dir, lastNodeAdvice, rescueAdvice, adoptAdvice)
 }
 
 // NewClusterID returns the id for a cluster that is founded with the store in dir. The upper half of the id names the

@@ -27,6 +27,9 @@ older snapshot,
 It changes nothing, and can run while a server uses the directory. The end of the log
 may then look unfinished.
 
+With --json, missing_results lists each key whose record a rescue or SAVE could not read.
+Such keys do not change the exit code.
+
 Of a backup directory, it lists the generations and verifies all their files, and the tail. Given the
 backup directories of all groups of a cluster, it also verifies that their newest generations have all slots.
 

@@ -97,6 +97,10 @@ func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) er
 		return wrongPath(err)
 	}
 	fmt.Fprintf(c.p.Stdout, "%s: restored %d keys as of record %d from %s\n", dir, info.Keys, info.LastLSN, c.path)
+	if info.MissingResults > 0 {
+		fmt.Fprintf(c.p.Stdout, "WARNING: missing results: %d. Their keys answer BADRECORD, so their operations cannot run again. %s check %s --json lists them. "+
+			"Copy your backups aside, because they may have these results. See docs/operating/rescue.md#if-results-are-missing\n", info.MissingResults, progname.Server(), dir)
+	}
 	fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(info.LastT))
 	slots, err := c.target().SlotsIn(c.path)
 	c.printNextSteps(slots.Group(), o.Drill)
