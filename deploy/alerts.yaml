@@ -28,7 +28,7 @@ groups:
         expr: hapax_alarm{name="directory_gone"} == 1
         annotations:
           summary: "The data directory of {{ $labels.instance }} was removed or replaced. Do not stop the server: it may have the only copy of the data."
-          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/failures.md#the-data-directory-is-gone
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/rescue.md
       - alert: HapaxMemoryLow
         # The server decides, as for the warning in its log. The rest is for servers before v0.7: their results wait in
         # memory until a batch moves to disk, so the lowest value counts. A cache may be full, but its records are never evicted.

@@ -94,13 +94,20 @@ groups:
           summary: "The store's last backup is {{ $value | humanizeDuration }} old. After a restore, all operations since then can run again."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/backup.md#monitoring
       - alert: HapaxGatewayStoreDown
-        expr: hapax_gateway_store_up == 0
+        # A gateway cannot open connections to an embedded store whose directory is gone. That has an alert of its own.
+        expr: hapax_gateway_store_up == 0 unless hapax_gateway_store_directory_gone == 1
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} cannot reach its store. Protected requests and new events get 503."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/running-the-gateway.md
+      - alert: HapaxGatewayStoreDirectoryGone
+        expr: hapax_gateway_store_directory_gone == 1
+        annotations:
+          summary: "The data directory of the store of {{ $labels.instance }} was removed or replaced. Do not stop the gateway or the server: it may have the only copy of the data."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/rescue.md
       - alert: HapaxGatewayStoreFull
-        expr: hapax_gateway_store_full == 1
+        # It is silent beside the alert above, because a restart with a higher limit could lose the data.
+        expr: hapax_gateway_store_full == 1 unless hapax_gateway_store_directory_gone == 1
         for: 1m
         annotations:
           summary: "The store of {{ $labels.instance }} is full, or refuses writes. New operations and events get 503. /readyz says why."

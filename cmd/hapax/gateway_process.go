@@ -161,6 +161,7 @@ func (p *gatewayProcess) serveWithOwnStore(ctx context.Context, dir string, stor
 	}()
 	target, stop := open.InDir(dir, ""), sync.OnceValue(own.Stop)
 	p.host.StopStore = func() { _ = stop() } // the call below returns the error
+	p.host.StoreDirGone = own.DirGone
 	p.host.ResizeStore = func(maxBytes int) error {
 		rdb := target.Client().Redis()
 		defer rdb.Close()

@@ -8,6 +8,7 @@ tests:
       - {series: 'up{job="g", instance="other"}', values: '0x60'}
       - {series: 'hapax_gateway_store_up{job="g"}', values: '1x60'}
       - {series: 'hapax_gateway_store_full{job="g"}', values: '0x60'}
+      - {series: 'hapax_gateway_store_directory_gone{job="g"}', values: '0x60'}
       - {series: 'hapax_gateway_config_reload_ok{job="g"}', values: '1x60'}
       - {series: 'hapax_gateway_store_unknown_operations{job="g"}', values: '0x60'}
       - {series: 'hapax_gateway_store_memory_used_bytes{job="g"}', values: '50x60'}
@@ -85,6 +86,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'hapax_gateway_store_full{job="g"}', values: '1x40'}
+      - {series: 'hapax_gateway_store_directory_gone{job="g"}', values: '0x40'}
       - {series: 'hapax_gateway_store_memory_used_bytes{job="g"}', values: '80x40'}
       - {series: 'hapax_gateway_store_memory_max_bytes{job="g"}', values: '100x40'}
       - {series: 'hapax_gateway_store_disk_free_bytes{job="g"}', values: '1000x40'}
@@ -95,6 +97,15 @@ tests:
           - {labels: '{alertname="HapaxGatewayStoreFull"}', value: 1}
           - {labels: '{alertname="HapaxGatewayStoreMemoryLow"}', value: 1}
           - {labels: '{alertname="HapaxGatewayStoreDiskLow"}', value: 1}
+  - name: the store's directory is gone, which more memory or a restart would not repair
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_store_full{job="g"}', values: '0x4 1x5'}
+      - {series: 'hapax_gateway_store_directory_gone{job="g"}', values: '0x4 1x5'}
+      - {series: 'hapax_gateway_store_up{job="g"}', values: '1x4 0x5'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="HapaxGatewayStoreDirectoryGone"}', value: 1}]}
+      - {expr: *firing, eval_time: 10m, exp_samples: [{labels: '{alertname="HapaxGatewayStoreDirectoryGone"}', value: 1}]}
   - name: the store warns of its memory and its disk
     interval: 1m
     input_series:

@@ -237,7 +237,7 @@ func (p *process) listen(settings *configStore, eng *engine.Engine, audit *audit
 		}
 		systemd.tell("READY=1", "STATUS=Ready to accept connections")
 		if p.ready != nil {
-			p.ready()
+			p.ready(eng)
 		}
 	}
 	if node != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/datadir/hostpath"
+	"github.com/hapaxkv/hapax/internal/engine"
 )
 
 // Config describes an embedded server. Such a server syncs every write before it replies, and opens no TCP port.
@@ -60,6 +61,7 @@ type Embedded struct {
 	stop chan struct{}
 	done chan struct{}
 	code int
+	eng  *engine.Engine
 }
 
 var errEnded = errors.New("the store has ended with an error, which is in the log")
@@ -87,7 +89,11 @@ func Embed(ctx context.Context, c Config) (*Embedded, error) {
 	ready := make(chan struct{})
 	p := process{
 		args: c.directives(), listeners: c.Listeners, stdout: c.Log, stderr: c.Log, memoryLimit: c.MemoryLimit,
-		stop: e.stop, exit: os.Exit, ready: func() { close(ready) },
+		stop: e.stop, exit: os.Exit,
+		ready: func(eng *engine.Engine) {
+			e.eng = eng
+			close(ready)
+		},
 		dir: ".", // paths stay relative, because the path of a socket must be short
 	}
 	go func() {
@@ -109,6 +115,10 @@ func Embed(ctx context.Context, c Config) (*Embedded, error) {
 
 // Done is closed when the server has ended, also by itself.
 func (e *Embedded) Done() <-chan struct{} { return e.done }
+
+// DirGone tells whether the data directory is removed or replaced. A client may be unable to ask, because a socket in
+// that directory is gone too.
+func (e *Embedded) DirGone() bool { return e.eng.DirGone() }
 
 // Stop ends the server in order. Call it once.
 func (e *Embedded) Stop() error {

@@ -17,6 +17,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/coredump"
 	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/base/progname"
+	"github.com/hapaxkv/hapax/internal/engine"
 	"github.com/hapaxkv/hapax/internal/tool/subcommand"
 )
 
@@ -72,12 +73,12 @@ type process struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	signals        <-chan os.Signal
-	stop           <-chan struct{} // the program that embeds the server closes it
-	listeners      []net.Listener  // from the program that embeds the server
-	exit           func(code int)  // ends the process at once, if an orderly stop is impossible
-	memoryLimit    memlimit.Limit  // of the cgroup
-	clocks         clock.Source    // nil for those of the machine
-	ready          func()          // if not nil, it is called when the server accepts connections
+	stop           <-chan struct{}      // the program that embeds the server closes it
+	listeners      []net.Listener       // from the program that embeds the server
+	exit           func(code int)       // ends the process at once, if an orderly stop is impossible
+	memoryLimit    memlimit.Limit       // of the cgroup
+	clocks         clock.Source         // nil for those of the machine
+	ready          func(*engine.Engine) // if not nil, it is called when the server accepts connections
 }
 
 // programNames may stand before the arguments, as in the commands of some containers.

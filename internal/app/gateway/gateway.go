@@ -47,7 +47,8 @@ type Gateway struct {
 	requests, connections places
 	budgets
 
-	tracer *tracer // nil unless traces are on
+	tracer     *tracer     // nil unless traces are on
+	ownDirGone func() bool // nil unless the store is embedded
 
 	// A stop looks at these.
 	storeUsers       places       // operations and work in the background that still need the store

@@ -76,6 +76,7 @@ var (
 	storeUp   = storeGauge("up", "1 if the store answers. With several groups: if all do that have slots.")
 	storeRun  = prometheus.NewDesc(metricPrefix+"store_run_info", "Always 1. The label names a server that has answered, as in its hapax_run_info.", []string{"run_id"}, nil)
 	storeFull = storeGauge("full", "1 while the store refuses new operations, for example because its memory or disk is full.")
+	storeGone = storeGauge("directory_gone", "1 while the store's data directory is removed or replaced. Its process may have the only copy of the data.")
 )
 
 // collectStatus sends the gauges that the store has reported.
@@ -117,6 +118,13 @@ func (m storeMetrics) Collect(to chan<- prometheus.Metric) {
 	go func() { probed <- m.g.current.Load().probe(ctx) }() // a slow status must not use up its time
 	status, _ := m.g.store.Status(ctx)                      // the probe shows the error
 	collectStatus(to, status)
+	gone := status.DirectoryGone()
+	if m.g.ownDirGone != nil && m.g.ownDirGone() { // the socket is gone too, so the status may be missing
+		gone = store.Known(1)
+	}
+	if gone.Known {
+		to <- prometheus.MustNewConstMetric(storeGone, prometheus.GaugeValue, float64(gone.Value))
+	}
 	err, number := <-probed, map[bool]float64{true: 1}
 	to <- prometheus.MustNewConstMetric(storeUp, prometheus.GaugeValue, number[err == nil || errors.Is(err, store.ErrFull) && !errors.Is(err, store.ErrGroupAway)])
 	to <- prometheus.MustNewConstMetric(storeFull, prometheus.GaugeValue, number[errors.Is(err, store.ErrFull)])

@@ -34,8 +34,9 @@ type Host struct {
 	Connect func(context.Context) error
 
 	// The gateway's own store has these. StopStore may be called more than once.
-	ResizeStore func(maxBytes int) error
-	StopStore   func()
+	ResizeStore  func(maxBytes int) error
+	StopStore    func()
+	StoreDirGone func() bool
 }
 
 // server is a gateway on its ports.
@@ -57,6 +58,7 @@ func (g *Gateway) ServeOn(ctx context.Context, port net.Listener) error {
 
 // Run serves until ctx ends, and then stops as stop-delay and stop-timeout say. It closes the ports.
 func (g *Gateway) Run(ctx context.Context, host Host) (err error) {
+	g.ownDirGone = host.StoreDirGone
 	s := &server{Gateway: g, host: host, closeAdmin: func() {}}
 	defer func() { s.closeAdmin() }()
 	if err := s.open(ctx); err != nil {

@@ -36,6 +36,14 @@ type Status struct {
 	OneGroupOnly bool
 }
 
+// DirectoryGone is a flag for the alarm of that name, which only a Hapax server has.
+func (s Status) DirectoryGone() Gauge {
+	if s.Alarms.Has(alarm.DirectoryGone) {
+		return Known(1)
+	}
+	return Gauge{Known: s.System == HapaxServer}
+}
+
 // GroupStatus is the status of one group's leader. It is empty if Err is set.
 type GroupStatus struct {
 	Group
