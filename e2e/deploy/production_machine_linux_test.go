@@ -19,12 +19,13 @@ import (
 )
 
 // machine stands in for a host with systemd. It has its own loopback address, and a directory as its root. It runs the
-// commands of the installed units, but has no users, sandbox, socket activation or timers.
+// commands of the installed units, but has no users, socket activation or timers.
 type machine struct {
 	t             *testing.T
 	address, root string
 	local         *strings.Replacer // turns the paths and addresses of the manual into those of this machine
 	units         map[string]*service
+	sandboxed     bool // units with ProtectSystem=strict get that part of their sandbox, which needs root
 }
 
 // service is a running unit.
@@ -38,7 +39,7 @@ func newMachine(t *testing.T, address string, replacements ...string) *machine {
 	m := &machine{t: t, address: address, root: t.TempDir(), units: map[string]*service{}}
 	harness.OutputOf(t, nil, "bash", "-c", `cd "$0" && mkdir -p etc/{default,systemd/system} usr/local/bin var/lib && touch variables`, m.root)
 	paths := []string{"/etc/", m.root + "/etc/", "/usr/local/", m.root + "/usr/local/", "/var/", m.root + "/var/", "/run/", m.root + "/run/"}
-	m.local = strings.NewReplacer(slices.Concat(replacements, paths, []string{" -u hapax", "", " -o hapax", "", " -g hapax", ""})...)
+	m.local = strings.NewReplacer(slices.Concat(replacements, paths, []string{"id -u hapax", "id -u", "id -g hapax", "id -g", " -u hapax", "", " -o hapax", "", " -g hapax", ""})...)
 	return m
 }
 
@@ -49,7 +50,7 @@ exec 3>&1 >&2
 trap 'export -p | grep " HAPAX_" > "$ROOT/variables" || true' EXIT
 sudo() { "$@"; }
 useradd() { :; }
-systemctl() { echo "$*" >&3; read -r; }
+systemctl() { echo "$*" >&3; read -r; printf %s "$REPLY"; }
 `
 
 func (m *machine) path() string { return "PATH=" + m.root + "/usr/local/bin:" + os.Getenv("PATH") }
@@ -74,6 +75,10 @@ func (m *machine) run(dir, script string) string {
 	harness.WantEqual(m.t, nil, cmd.Start())
 	for lines := bufio.NewScanner(calls); lines.Scan(); {
 		words := strings.Fields(lines.Text())
+		if words[0] == "show" {
+			fmt.Fprintln(done, m.mainPID(words[len(words)-1]+".service"))
+			continue
+		}
 		m.systemctl(words[0], words[1:]...)
 		fmt.Fprintln(done)
 	}
@@ -84,6 +89,18 @@ func (m *machine) run(dir, script string) string {
 	}
 	return output.String()
 }
+
+// mainPID is 0 unless the unit runs.
+func (m *machine) mainPID(name string) int {
+	if unit := m.units[name]; unit != nil && !unit.Ended() {
+		return unit.Cmd.Process.Pid
+	}
+	return 0
+}
+
+// backupGaveUp matches the log of a backup process that exits with 1, because the machine is busy or the data directory
+// is gone. systemctl stop does not fail then.
+var backupGaveUp = regexp.MustCompile(`upload was not finished within|stopped, and the backup may lack writes: \S+ has no (log yet|store)`)
 
 func (m *machine) systemctl(verb string, args ...string) {
 	if slices.Contains(args, "--now") {
@@ -100,8 +117,7 @@ func (m *machine) systemctl(verb string, args ...string) {
 		running := m.units[name] != nil && !m.units[name].Ended()
 		failed := m.units[name] != nil && m.units[name].Ended() && m.units[name].ExitCode() != 0 // systemd keeps restarting it
 		if running && slices.Contains([]string{"stop", "restart", "try-restart"}, verb) {
-			// On a busy machine, the backup process may give up its last upload. systemctl does not fail then.
-			if code := m.units[name].Stop(syscall.SIGTERM); !strings.Contains(m.units[name].Log.String(), "upload was not finished within") {
+			if code := m.units[name].Stop(syscall.SIGTERM); !backupGaveUp.MatchString(m.units[name].Log.String()) {
 				harness.WantEqual(m.t, 0, code)
 			}
 		}
@@ -111,6 +127,9 @@ func (m *machine) systemctl(verb string, args ...string) {
 		}
 	}
 }
+
+// protectSystem mounts as systemd does for ProtectSystem=strict: $0 is read-only, but for the state directory $1.
+const protectSystem = `mount --bind "$0" "$0" && mount --bind "$1" "$1" && mount -o remount,bind,ro "$0" && cd "$1" && shift && exec "$@"`
 
 // start runs a unit. If it blocks, it waits until the program reports that it is ready, or ends with success.
 func (m *machine) start(name, unit string, blocks bool) {
@@ -146,6 +165,9 @@ func (m *machine) start(name, unit string, blocks bool) {
 	expand := func(line string) string { return os.Expand(line, func(key string) string { return values[key] }) }
 	p.WebProgram = &harness.WebProgram{
 		Server: &harness.Server{T: m.t, Addr: m.address}, Dir: dir, Command: slices.Concat(command, strings.Fields(expand(setting("ExecStart")[0]))),
+	}
+	if m.sandboxed && slices.Contains(setting("ProtectSystem"), "strict") {
+		p.Command = slices.Concat([]string{"unshare", "--mount", "sh", "-c", protectSystem, m.root + "/var/lib", dir}, p.Command)
 	}
 	p.Launch()
 	values["MAINPID"] = fmt.Sprint(p.Cmd.Process.Pid)

@@ -1,18 +1,16 @@
 package server
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// The steps of failures.md. After its restart, the server has not opened the first result file.
-func TestTheRunbookRescuesAServerWithoutItsDirectory(t *testing.T) {
+// Nobody reads the first result file after the restart. e2e/deploy follows the runbook's own commands.
+func TestARescueHasTheResultsFromBeforeTheStartAndAfterTheLoss(t *testing.T) {
 	t.Parallel()
 	dir, metrics := filepath.Join(t.TempDir(), "hapax"), testserver.FreePort(t)
 	if err := os.Mkdir(dir, 0o750); err != nil {
@@ -44,24 +42,17 @@ func TestTheRunbookRescuesAServerWithoutItsDirectory(t *testing.T) {
 	}
 	c.Want("1", "IDEM running COMPLETE f o late")
 
-	bin, err := harness.ServerBinary()
-	if err != nil {
-		t.Fatal(err)
-	}
-	steps := harness.GuideBlock(t, "operating/failures.md", "sh", 0, "/var/lib/hapax", dir, "sudo -u hapax hapax-server", bin, "sudo ", "",
-		" -o hapax -g hapax", "", "redis-cli", fmt.Sprint(testserver.Need(t, "redis-cli"), " -p ", s.Port))
-	harness.OutputOf(t, nil, "sh", "-c", steps)
+	harness.WantEqual(t, nil, os.Mkdir(dir, 0o750))
+	harness.OutputOf(t, nil, testserver.Need(t, "redis-cli"), "-p", s.Port, "-e", "SHUTDOWN", "SAVE")
 	harness.WantEqual(t, 0, s.Wait())
-	harness.WantText(t, "the log", s.Log.String(), "lacks the results of 1 operations")
 
-	unrestored := harness.Launch(t, dir+"-rescue")
+	unrestored := harness.Launch(t, dir)
 	harness.WantEqual(t, 1, unrestored.Wait())
-	harness.WantText(t, "a start without restore", unrestored.Log.String(), "restore "+dir+"-rescue/rescue.hsnap")
+	harness.WantText(t, "a start without restore", unrestored.Log.String(), "restore "+dir+"/rescue.hsnap")
 
-	c = harness.Dial(t, harness.Start(t, dir))
+	harness.MustRun(t, "restore", dir+"/rescue.hsnap", "--dir", dir+"-new")
+	c = harness.Dial(t, harness.Start(t, dir+"-new"))
 	c.Want(`["completed" "receipt"]`, "IDEM open BEGIN f retry 60000")
 	c.Want(`["completed" "late"]`, "IDEM running BEGIN f retry 60000")
-	if reply := c.Do(strings.Fields("IDEM closed BEGIN f retry 60000")...); !strings.Contains(reply, "BADRECORD") {
-		t.Errorf("the retry of a lost result got %s", reply)
-	}
+	c.Want(`["completed" "receipt"]`, "IDEM closed BEGIN f retry 60000")
 }

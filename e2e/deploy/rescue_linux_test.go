@@ -1,0 +1,251 @@
+package deploy
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hapaxkv/hapax/e2e/harness"
+	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
+)
+
+// The sections of rescue.md that have commands.
+const (
+	saveServer, saveGateway = "A server", "One gateway"
+	restoreTheFile          = "2. Restore the file"
+	resultsAreMissing       = "If results are missing"
+	startAndBackUp          = "3. Start, and make a backup"
+)
+
+const serverUnit = "hapax.service"
+
+// rescue follows rescue.md on the first machine of a site.
+type rescue struct {
+	*site
+	host      *machine
+	s3        *harness.S3
+	page      string
+	variables string // begin each script
+}
+
+// newRescue takes the variables from the row of the page's table that has this text.
+func newRescue(s *site, s3 *harness.S3, row string) *rescue {
+	page := string(harness.Read(s.t, "../docs/operating/rescue.md"))
+	variables := regexp.MustCompile(row + ".*`(DATA=.*)`").FindStringSubmatch(page)[1]
+	return &rescue{site: s, host: s.machines[0], s3: s3, page: page, variables: variables + "\n"}
+}
+
+func (r *rescue) block(title string) string {
+	r.t.Helper()
+	_, rest, found := strings.Cut(r.page, "# "+title+"\n")
+	if !found {
+		r.t.Fatalf("the page has no section %q", title)
+	}
+	return harness.FencedBlocks(rest, "sh")[0].Text
+}
+
+func (r *rescue) run(script string) string {
+	r.t.Helper()
+	return r.host.run(r.archive, r.variables+script)
+}
+
+func (r *rescue) do(title string) string {
+	r.t.Helper()
+	return r.run(r.block(title))
+}
+
+// wantRefusal runs a block that must fail with this text, and must leave the unit running.
+func (r *rescue) wantRefusal(block, text, unit string) {
+	r.t.Helper()
+	harness.WantText(r.t, "the output", r.run("set +e\n"+block+"\ntest $? != 0"), text)
+	harness.WantEqual(r.t, false, r.host.units[unit].Ended())
+}
+
+// remove takes a directory away in one step, because the store may be creating a file.
+func (r *rescue) remove(dir, unit string) {
+	r.run("mv " + dir + " /var/removed && rm -r /var/removed")
+	r.host.units[unit].AwaitLog("was removed or replaced")
+}
+
+// finish runs the last step. Retries must get their responses, and a new payment must reach the mirror.
+func (r *rescue) finish(paid ...string) {
+	r.do(startAndBackUp)
+	r.payments.wantReplays(paid)
+	r.payments.pay("after-the-rescue")
+	now, note := time.Now(), r.run("printf %s $DATA/BACKUP-TAIL")
+	r.s3.Await(func() bool {
+		text, _ := os.ReadFile(note)
+		var milli int64
+		fmt.Sscan(string(text), &milli)
+		return milli > now.UnixMilli()
+	}, "the tail")
+	drill := r.t.TempDir()
+	harness.MustRun(r.t, "restore", r.s3.Bucket, "--dir", drill, "--drill")
+	harness.WantText(r.t, "the mirror", harness.MustRun(r.t, "dump", drill), "after-the-rescue")
+}
+
+// atFullSize leaves a case to the nightly run, because each one starts rclone many times.
+func atFullSize(t *testing.T) {
+	if !testsize.Long() {
+		t.Skip("only with the tag release")
+	}
+	t.Parallel()
+}
+
+// gatewayToRescue returns a gateway that has taken two payments. Its backup process keeps running.
+func gatewayToRescue(t *testing.T) (*rescue, *shop) {
+	testserver.NeedRoot(t)
+	testserver.Need(t, "rclone")
+	s := newShop(t)
+	s.host.sandboxed = true
+	s.do("1. Install")
+	harness.CreateFile(t, s.host.root+"/etc/default/hapax-gateway", secretVariables)
+	s.do("2. Start the gateway")
+	s.payments.pay("early")
+	harness.CreateFile(t, s.host.root+"/etc/hapax/rclone.conf", s.s3.Config)
+	s.do("3. Backups")
+	s.s3.AwaitGeneration(s.host.units[followUnit].Log, "1")
+	s.payments.pay("late")
+	return newRescue(s.site, s.s3, "one gateway"), s
+}
+
+// The unit's state directory is also the gateway's working directory, and the only one that it may write to.
+func TestRescueAGatewayWithoutItsStateDirectory(t *testing.T) {
+	t.Parallel()
+	r, s := gatewayToRescue(t)
+	s.refuseWebhooks(true)
+	s.sendWebhook("evt_waiting")
+	r.wantRefusal(r.block(saveGateway), "MANIFEST", gatewayUnit)
+	r.remove("/var/lib/hapax-gateway", gatewayUnit)
+	r.wantRefusal(r.block(restoreTheFile), "No such file", gatewayUnit)
+	withoutMount := regexp.MustCompile(`.*mount --bind.*\n`).ReplaceAllString(r.block(saveGateway), "")
+	r.wantRefusal(withoutMount, "Read-only file system", gatewayUnit)
+
+	r.do(saveGateway)
+	r.do(restoreTheFile)
+	harness.WantText(t, "the backup's advice", r.host.units[followUnit].Log.String(), "see docs/operating/rescue.md")
+	s.refuseWebhooks(false)
+	r.finish("early", "late")
+	s.awaitDelivery("evt_waiting")
+}
+
+// Nobody has read the page before the restart.
+func TestRescueAGatewayThatHasStopped(t *testing.T) {
+	atFullSize(t)
+	r, _ := gatewayToRescue(t)
+	r.remove("$DATA", gatewayUnit)
+	r.run("mkdir $DATA; systemctl stop hapax-gateway")
+	refusal := r.run("cd $DATA/..; ! STRIPE_SECRET=" + harness.WebhookSecret + " hapax gateway --config /etc/hapax/gateway.yaml")
+	harness.WantText(t, "the next start", refusal, "rescue.hsnap")
+	r.do(restoreTheFile)
+	r.finish("early", "late")
+}
+
+// serverToRescue returns the server of production.md. The payment "early" is in a result file, and in the backup.
+func serverToRescue(t *testing.T, settings ...string) *rescue {
+	testserver.NeedRoot(t)
+	testserver.Need(t, "rclone")
+	testserver.Need(t, "redis-cli")
+	s := newSite(t)
+	s.machines = s.machines[:1]
+	r := newRescue(s, harness.StartS3(t), "a server")
+	r.host.sandboxed = true
+	r.variables += `redis-cli() { command redis-cli --tls --cacert secrets/tls.crt -h $ADDRESS -p 6379 --user operator --pass $(cat secrets/operator) --no-auth-warning "$@"; }` + "\n"
+	s.unpack(harness.HapaxProgram(t), todaysServer(t))
+	for _, step := range []string{"Install", "TLS and users", "Memory and disk"} {
+		s.follow(step)
+	}
+	for _, line := range append(settings, "results-on-disk-after 0") {
+		r.run("echo " + line + " >> /etc/hapax/hapax.conf")
+	}
+	s.follow("Start the server and the gateway")
+	s.follow("Alerts")
+	s.payments.pay("early")
+	harness.WaitFor(t, func() bool { return strings.Contains(r.run("redis-cli INFO"), "\nresults_on_disk:1\r") }, "the result stays in memory")
+	r.run("redis-cli -e SAVE") // it seals the result file
+	harness.CreateFile(t, r.host.root+"/etc/hapax/rclone.conf", r.s3.Config)
+	s.follow("Backups")
+	r.s3.AwaitGeneration(r.host.units[followUnit].Log, "1")
+	return r
+}
+
+// loseAResult loses that of "early" with the directory, and follows the page until it has to choose a source. An empty
+// result file stands for one of the older files of a large store, which the server does not keep open.
+func (r *rescue) loseAResult() (backupIsBetter bool) {
+	r.run("truncate -s 0 $DATA/results/*01.*")
+	r.remove("$DATA", serverUnit)
+	r.do(saveServer)
+	harness.WantEqual(r.t, 0, r.host.units[serverUnit].Wait())
+	restored := r.do(restoreTheFile)
+	harness.WantText(r.t, "restore", restored, "WARNING: missing results: 1.")
+	checked, _, _ := strings.Cut(r.do(resultsAreMissing), "\n")
+	return r.recordIn(checked) >= r.recordIn(restored)
+}
+
+func (r *rescue) recordIn(output string) int {
+	r.t.Helper()
+	found := regexp.MustCompile(`record (\d+)`).FindStringSubmatch(output)
+	if found == nil {
+		r.t.Fatalf("no record number in %q", output)
+	}
+	number, _ := strconv.Atoi(found[1])
+	return number
+}
+
+func TestRescueAServerWhoseBackupIsBehind(t *testing.T) {
+	t.Parallel()
+	r := serverToRescue(t)
+	r.host.systemctl("stop", followUnit)
+	r.payments.pay("late")
+	harness.WantEqual(t, false, r.loseAResult())
+	r.finish("late")
+	harness.WantEqual(t, false, r.payments.try("early"))
+	r.copyTheMissingRecord()
+	r.payments.pay("early")
+}
+
+// copyTheMissingRecord follows failures.md, with the backups that were copied aside.
+func (r *rescue) copyTheMissingRecord() {
+	var report struct {
+		Missing []struct{ Key string } `json:"missing_results"`
+	}
+	harness.WantEqual(r.t, nil, json.Unmarshal([]byte(r.run("hapax server check $DATA --json")), &report))
+	harness.WantEqual(r.t, 1, len(report.Missing))
+	kept, _ := filepath.Glob(r.host.root + "/var/lib/hapax-kept-*")
+	harness.WantEqual(r.t, 1, len(kept))
+	dir := r.t.TempDir()
+	harness.MustRun(r.t, "restore", kept[0], "--dir", dir, "--drill")
+	drill := "command redis-cli -e -p " + harness.Start(r.t, dir).Port
+	r.run("key='" + report.Missing[0].Key + "'\n" + harness.GuideBlock(r.t, "operating/failures.md", "sh", 0, "redis-cli -e -p 6380", drill))
+}
+
+func TestRescueAServerWhoseBackupHasEveryWrite(t *testing.T) {
+	atFullSize(t)
+	r := serverToRescue(t)
+	r.payments.pay("late")
+	r.host.systemctl("stop", gatewayUnit) // or it could write after the backup has caught up
+	r.host.systemctl("stop", followUnit)
+	harness.WantEqual(t, true, r.loseAResult())
+	r.restore("If the data is lost")
+	r.payments.wantReplays([]string{"early", "late"})
+	r.host.units[followUnit].AwaitLog("this store now continues the backups")
+}
+
+func TestRescueTheOnlyNodeOfAGroup(t *testing.T) {
+	atFullSize(t)
+	r := serverToRescue(t, "cluster-nodes $ADDRESS:6379", "tls-cluster yes")
+	r.host.systemctl("stop", followUnit)
+	r.payments.pay("late")
+	r.remove("$DATA", serverUnit)
+	r.do(saveServer)
+	harness.WantEqual(t, 0, r.host.units[serverUnit].Wait())
+	harness.WantEqual(t, false, strings.Contains(r.do(restoreTheFile), "WARNING"))
+	r.finish("early", "late")
+}
