@@ -154,15 +154,15 @@ var neededMemory = regexp.MustCompile(`they need about (\d+) bytes of memory`)
 func refusedMove(from, to *harness.Cluster, freeBytes int64) (neededBytes int64) {
 	t := from.T
 	t.Helper()
-	harness.WaitFor(t, func() bool { return to.Report().Leftovers == 0 }, "the target keeps its old keys")
+	harness.WaitFor(t, func() bool {
+		r := to.Report()
+		return r.Leftovers == 0 && r.State.Given == nil && from.Report().State.Import == nil
+	}, "the last move does not end")
 	limitBytes := harness.Dial(t, to.Leader().Server).InfoInt("used_memory") + freeBytes
 	to.Want("+OK", "CONFIG", "SET", "maxmemory", fmt.Sprint(limitBytes))
-	to.Want("+OK", "CONFIG", "SET", "maxmemory", fmt.Sprint(limitBytes-to.Report().FreeMemoryBytes+freeBytes))
-	var reply string
-	harness.WaitFor(t, func() bool {
-		reply = from.Ask("CLUSTER", "MOVESLOTS", "0", strconv.Itoa(slotmap.Slots-1), to.ID())
-		return !strings.HasPrefix(reply, "-TRYAGAIN")
-	}, "the last move does not end")
+	limitBytes += freeBytes - to.Report().FreeMemoryBytes // used_memory need not be what the limit counts
+	to.Want("+OK", "CONFIG", "SET", "maxmemory", fmt.Sprint(limitBytes))
+	reply := from.Ask("CLUSTER", "MOVESLOTS", "0", strconv.Itoa(slotmap.Slots-1), to.ID())
 	m := neededMemory.FindStringSubmatch(reply)
 	if m == nil {
 		t.Fatalf("a move into %d free bytes got %s", freeBytes, reply)
