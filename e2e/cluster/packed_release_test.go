@@ -160,8 +160,6 @@ func refusedMove(from, to *harness.Cluster, freeBytes int64) (neededBytes int64)
 	}, "the last move does not end")
 	limitBytes := harness.Dial(t, to.Leader().Server).InfoInt("used_memory") + freeBytes
 	to.Want("+OK", "CONFIG", "SET", "maxmemory", fmt.Sprint(limitBytes))
-	limitBytes += freeBytes - to.Report().FreeMemoryBytes // used_memory need not be what the limit counts
-	to.Want("+OK", "CONFIG", "SET", "maxmemory", fmt.Sprint(limitBytes))
 	reply := from.Ask("CLUSTER", "MOVESLOTS", "0", strconv.Itoa(slotmap.Slots-1), to.ID())
 	m := neededMemory.FindStringSubmatch(reply)
 	if m == nil {

@@ -5,7 +5,7 @@ import (
 	"bytes"
 	"encoding/gob"
 	"errors"
-	"io/fs"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -13,10 +13,16 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/snapshot"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/testkit/transcript"
+	"github.com/hapaxkv/hapax/internal/wal/journal"
+	"github.com/hapaxkv/hapax/internal/wal/op"
 )
 
 const lockstepProgram = "./internal/testkit/lockstep"
@@ -76,18 +82,55 @@ func (s *stepped) info(field string) int {
 	return n
 }
 
-func (s *stepped) files() map[string][]byte {
+// stored returns the segments of the log and the entries of the checkpoints, by their files. The other bytes depend on
+// where a walk ends its pieces, which no format says.
+func (s *stepped) stored() map[string][]byte {
 	all := map[string][]byte{}
-	err := fs.WalkDir(os.DirFS(s.dataDir), ".", func(name string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() {
-			all[name] = harness.Read(s.t, filepath.Join(s.dataDir, name))
+	for dir, read := range map[string]func(string) ([]byte, error){"wal": os.ReadFile, "snapshot": entriesIn} {
+		for _, path := range harness.FilesIn(s.t, s.dataDir, dir+"/*") {
+			content, err := read(path)
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			all[filepath.Base(path)] = content
 		}
-		return err
-	})
-	if err != nil {
-		s.t.Fatal(err)
 	}
 	return all
+}
+
+// entryList is a sink that keeps a line for each entry of a snapshot.
+type entryList []string
+
+func (l *entryList) Entries(entries []op.Op) error {
+	for _, o := range entries {
+		if o.Type == results.EntryType {
+			o.Value = slices.Concat(o.Value[:4], o.Value[13:]) // without the place in a result file
+		}
+		*l = append(*l, fmt.Sprintf("%d %q %d %t %q %d %d", o.DB, o.Key, o.Type, o.Raw, o.Value, o.DeadlineMilli, o.TMilli))
+	}
+	return nil
+}
+
+func (*entryList) Elements(*op.Op) error                   { return nil }
+func (*entryList) Library(*op.Op) error                    { return nil }
+func (*entryList) Slots(*op.Op) error                      { return nil }
+func (*entryList) Taken(journal.LSN, *op.Op) error         { return nil }
+func (*entryList) Pieces([]snapshot.Piece) error           { return nil }
+func (*entryList) Record(journal.LSN, int64, *op.Op) error { return nil }
+
+func entriesIn(path string) ([]byte, error) {
+	f, err := vfs.OS().OpenRead(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	var lines entryList
+	r, err := snapshot.Open(f, path)
+	if err == nil {
+		err = r.Load(&lines, snapshot.LoadOptions{})
+	}
+	slices.Sort(lines)
+	return []byte(strings.Join(lines, "\n")), err
 }
 
 // lockstep is our server and that of a release. Both get the same steps.
@@ -111,17 +154,20 @@ func (l *lockstep) do(step ...string) transcript.Reply {
 	return got
 }
 
-// exchangeFiles compares the files of two closed stores, and gives each those of the other.
-func (l *lockstep) exchangeFiles() {
-	got, want := l.ours.files(), l.theirs.files()
+// compareFiles is for closed stores.
+func (l *lockstep) compareFiles() {
+	got, want := l.ours.stored(), l.theirs.stored()
 	harness.WantEqual(l.t, slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got)))
 	for name := range want {
 		if !bytes.Equal(got[name], want[name]) {
-			l.t.Fatalf("after step %d, %s has other bytes", l.count, name)
+			l.t.Fatalf("after step %d, %s has other contents", l.count, name)
 		}
 	}
-	a, b := l.ours.dataDir, l.theirs.dataDir
-	if err := errors.Join(os.Rename(a, a+".aside"), os.Rename(b, a), os.Rename(a+".aside", b)); err != nil {
-		l.t.Fatal(err)
+}
+
+// takeFiles replaces the files of a closed store by those of another.
+func (s *stepped) takeFiles(from *stepped) {
+	if err := errors.Join(os.RemoveAll(s.dataDir), os.CopyFS(s.dataDir, os.DirFS(from.dataDir))); err != nil {
+		s.t.Fatal(err)
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
-// v0.10 is the last release that packs no keys. Random commands must get its replies and key events, and leave its
-// files, byte for byte. Only the figures of memory may differ.
+// v0.10 is the last release that packs no keys. Random commands must get its replies and key events, and leave the
+// same log and the same entries of checkpoints. Only the figures of memory may differ.
 func TestPackedKeysAnswerAsTheUnpackedRelease(t *testing.T) {
 	t.Parallel()
 	theirs := harness.OurProgramOnRelease(t, "v0.10", lockstepProgram)
@@ -62,7 +62,12 @@ func (d *differential) run(lastFile uint32, policy string) {
 		}
 		d.readAll()
 		d.do("!close")
-		d.exchangeFiles()
+		d.compareFiles()
+		if round%2 == 0 {
+			d.theirs.takeFiles(d.ours)
+		} else {
+			d.ours.takeFiles(d.theirs)
+		}
 		if round == rounds-2 {
 			d.damageResultFiles()
 		}
@@ -70,9 +75,20 @@ func (d *differential) run(lastFile uint32, policy string) {
 	}
 	d.fill()
 	d.evictAll(policy)
+	left := d.theirs.sortedKeys()
+	harness.WantEqual(d.t, left, d.ours.sortedKeys())
 	d.do("!close")
 	d.open()
-	d.readAll()
+	harness.WantEqual(d.t, left, d.ours.sortedKeys()) // the log has the keys that were evicted
+}
+
+func (s *stepped) sortedKeys() (keys []string) {
+	reply, _ := s.do("KEYS", "*")
+	for _, key := range reply.Items {
+		keys = append(keys, string(key.Text))
+	}
+	slices.Sort(keys)
+	return keys
 }
 
 func (d *differential) open() { d.do("!open", map[bool]string{true: "slots"}[d.slots]) }
