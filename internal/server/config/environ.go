@@ -39,8 +39,8 @@ func (l *loader) environment() {
 	}
 }
 
-// isServiceLink recognises variables that Kubernetes adds to every pod if there is a
-// service named hapax or hapax-leader: HAPAX_PORT=tcp://10.0.0.1:6379.
+// isServiceLink recognises the variable that Kubernetes adds to every pod for each Service. One named hapax-metrics
+// gives HAPAX_METRICS_PORT=tcp://10.0.0.1:9121.
 func isServiceLink(name, value string) bool {
-	return (name == "port" || name == "leader-port") && strings.Contains(value, "://")
+	return (name == "port" || strings.HasSuffix(name, "-port")) && strings.Contains(value, "://")
 }

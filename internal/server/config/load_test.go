@@ -312,6 +312,22 @@ func TestEnvironment(t *testing.T) {
 	require.NotContains(t, warnings, "SERVICE_HOST")
 }
 
+// Kubernetes sets such variables for a Service named hapax-metrics, hapax-cluster, hapax-tls and so on.
+func TestNoServiceOfKubernetesStopsTheStart(t *testing.T) {
+	for _, name := range []string{"port", "metrics-port", "cluster-port", "tls-port", "leader-port", "tls-leader-port", "profile-port"} {
+		variable := "HAPAX_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		c, err := world{env: []string{variable + "=tcp://10.0.0.1:9121", variable + "_9121_TCP_PORT=9121"}}.load()
+		require.NoError(t, err)
+		require.False(t, c.IsSet(name), name)
+		require.Equal(t, []string{variable + " is ignored: tcp://10.0.0.1:9121 is the address of a service, not a port"}, c.Warnings)
+	}
+	c, err := world{env: []string{"HAPAX_METRICS_PORT=9121", "HAPAX_REQUIREPASS=tcp://secret"}}.load()
+	require.NoError(t, err)
+	require.Equal(t, []string{"9121", "tcp://secret"}, []string{c.Text("metrics-port"), c.Text("requirepass")})
+	_, err = world{env: []string{"HAPAX_METRICS_PORT=ninety"}}.load()
+	require.ErrorContains(t, err, "HAPAX_METRICS_PORT")
+}
+
 // Directives without effect are listed in a warning. Those that somebody may rely on get a
 // warning of their own.
 func TestWarnings(t *testing.T) {
