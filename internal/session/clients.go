@@ -26,12 +26,12 @@ type Owner interface {
 type client struct {
 	id          int64
 	addr, laddr string
-	fd          int
 	unixSocket  bool
 	bornMilli   int64
 	owner       Owner
 
 	// ---- safe from any goroutine
+	fd         atomic.Int32
 	killed     atomic.Bool
 	blocked    atomic.Int32 // notBlocked, isBlocked, …
 	proto      atomic.Int32 // version of the protocol
@@ -84,7 +84,8 @@ func (p *shown) subscribed() bool { return p.sub+p.psub+p.ssub > 0 }
 
 func (c *client) open(all *Instance, o Owner, addr, laddr string, fd int, unixSocket bool) {
 	c.id = all.clients.nextID.Add(1)
-	c.owner, c.addr, c.laddr, c.fd, c.unixSocket = o, addr, laddr, fd, unixSocket
+	c.owner, c.addr, c.laddr, c.unixSocket = o, addr, laddr, unixSocket
+	c.SetFD(fd)
 	c.bornMilli = all.Engine.Clock.NowMilli()
 	c.seenMilli = c.bornMilli
 	c.mu = o.ShowLock()
@@ -93,8 +94,11 @@ func (c *client) open(all *Instance, o Owner, addr, laddr string, fd int, unixSo
 	c.shown = shown{seenMilli: c.seenMilli, proto: 2, multi: -1}
 }
 
+// SetFD is for a connection that gets another descriptor after its TLS handshake.
+func (c *client) SetFD(fd int) { c.fd.Store(int32(fd)) }
+
 func (c *client) Addr() string     { return c.addr }
-func (c *client) FD() int          { return c.fd }
+func (c *client) FD() int          { return int(c.fd.Load()) }
 func (c *client) Proto() int       { return int(c.proto.Load()) }
 func (c *client) Subscribed() bool { return c.subscribed.Load() }
 
@@ -144,7 +148,7 @@ const sessionBytes = 1 << 10
 func (c *client) info(nowMilli int64) command.ClientInfo {
 	p := c.lastShown()
 	ci := command.ClientInfo{
-		ID: c.id, Addr: c.addr, LAddr: c.laddr, FD: c.fd,
+		ID: c.id, Addr: c.addr, LAddr: c.laddr, FD: c.FD(),
 		Name: p.name, User: c.user.Load().Name, LibName: p.libName, LibVer: p.libVer,
 		AgeSec: (nowMilli - c.bornMilli) / 1000, IdleSec: max(nowMilli-p.seenMilli, 0) / 1000,
 		DB: p.db, Resp: p.proto, Cmd: "NULL", Type: "normal",

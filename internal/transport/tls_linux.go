@@ -75,51 +75,65 @@ func (a *loops) Adopt(socket net.Conn, config func() *tls.Config, from *command.
 			return
 		}
 	}
-	go a.startConn(socket, config, from)
+	if c := a.admit(socket, config != nil, from); c != nil {
+		go a.startConn(c, socket, config)
+	}
 }
 
-// startConn does the handshake of a new connection, if it has TLS, and gives it to a loop. The loop has its own
-// copy of the descriptor, because that of socket belongs to the Go runtime.
-func (a *loops) startConn(socket net.Conn, config func() *tls.Config, from *command.Origin) {
+// admit returns the connection for a new socket, or closes the socket and returns nil. It runs before the next socket is
+// accepted, or a burst of clients beyond maxclients could take all descriptors for a moment.
+func (a *loops) admit(socket net.Conn, useTLS bool, from *command.Origin) *conn {
 	if !a.tls.begin(socket) {
 		socket.Close()
-		return
+		return nil
 	}
-	defer a.tls.done(socket)
-	defer a.instance.ReportPanic("handshake")
-	defer socket.Close()
-	fd, err := duplicate(socket.(syscall.Conn))
-	if err != nil {
-		a.instance.Logf(loglevel.Warning, "Accepting client connection: %v", err)
-		return
-	}
-	l := a.next()
-	c := &conn{loop: l}
+	c := &conn{loop: a.next()}
 	addr, laddr, unixSocket := ends(socket, from)
-	c.Session.Init(a.instance, c, addr, laddr, fd, unixSocket)
+	c.Session.Init(a.instance, c, addr, laddr, descriptor(socket), unixSocket)
 	c.ComesFrom(from)
-	if config != nil {
+	if useTLS {
 		c.shaking = socket
 		c.UseTLS()
 	}
-	if text := a.instance.Accept(&c.Session); text != "" {
-		if config == nil {
-			_, _ = unix.Write(fd, []byte(text))
-		}
-		unix.Close(fd)
-		return
+	text := a.instance.Accept(&c.Session)
+	if text == "" {
+		return c
 	}
+	if !useTLS {
+		_, _ = io.WriteString(socket, text) // it fits into the empty buffer of a new socket
+	}
+	socket.Close()
+	a.tls.done(socket)
+	return nil
+}
+
+// startConn does the handshake of a new connection, if it has TLS, and gives it to its loop. The loop has its own
+// copy of the descriptor, because that of socket belongs to the Go runtime. The copy is made after the handshake,
+// because maxclients counts one descriptor for each client, and in a burst most clients wait for their handshake.
+func (a *loops) startConn(c *conn, socket net.Conn, config func() *tls.Config) {
+	defer a.tls.done(socket)
+	defer a.instance.ReportPanic("handshake")
+	defer socket.Close()
 	if config != nil {
+		var err error
 		if c.tls, err = a.tls.run.Run(socket, config()); err != nil {
 			a.instance.Logf(loglevel.Verbose, "TLS with client %s: %v", c.Addr(), err)
 			c.Release(&buffers.Pool{})
-			unix.Close(fd)
 			return
 		}
 	}
+	fd, err := duplicate(socket.(syscall.Conn))
+	if err != nil {
+		if !errors.Is(err, net.ErrClosed) { // by CLIENT KILL or by the shutdown
+			a.instance.Logf(loglevel.Warning, "Accepting client connection: %v", err)
+		}
+		c.Release(&buffers.Pool{})
+		return
+	}
+	c.SetFD(fd)
 	tuneSocket(fd, a.instance.Tunables().TCPKeepaliveSec)
 	socket.Close() // before the loop watches the copy, so that Go's runtime watches it no more
-	l.post(func(in *inbox) { in.fresh = append(in.fresh, c) })
+	c.loop.post(func(in *inbox) { in.fresh = append(in.fresh, c) })
 }
 
 // duplicate returns a copy of a socket's descriptor.

@@ -60,6 +60,12 @@ type Listener struct {
 // handshakeTimeout is how long a client may take to agree on the keys of TLS.
 const handshakeTimeout = 10 * time.Second
 
+// What each event loop needs, even without a client.
+const (
+	LoopFiles       = 4       // two epoll instances, an eventfd and an io_uring
+	LoopBufferBytes = 2 << 20 // on Go's heap, for the reads of one system call
+)
+
 // Options choose a transport.
 type Options struct {
 	Kind    string // "epoll", "goroutine", or "" for the best one on this system

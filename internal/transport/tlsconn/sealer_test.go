@@ -27,9 +27,8 @@ type sealer struct {
 }
 
 const (
-	alertRecord     = 21
-	handshakeRecord = 22
-	dataRecord      = 23
+	alertRecord = 21
+	dataRecord  = 23
 )
 
 // connectSealer connects a client and takes its keys.
