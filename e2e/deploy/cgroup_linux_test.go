@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,6 +45,30 @@ func inCgroup(t *testing.T, version int, limitBytes int64) []string {
 		harness.WriteText(t, name, text+"\n")
 	}
 	return []string{testserver.Need(t, "unshare"), "--mount", "--propagation", "private", "sh", "-c", mountCgroup, dir}
+}
+
+// host is the variables that make a program behave as on another machine, or nil for this one.
+type host []string
+
+func (h host) inCgroup(t *testing.T, version int, limitBytes int64) []string {
+	t.Helper()
+	return slices.Concat(inCgroup(t, version, limitBytes), []string{"env"}, h)
+}
+
+// onHosts runs a test on this machine. At the full size, it also runs it as if the host had 64 processors.
+func onHosts(t *testing.T, test func(*testing.T, host)) {
+	t.Parallel()
+	hosts := map[string]host{"this machine": nil}
+	if testsize.Long() {
+		hosts["64 processors"] = host{"GOMAXPROCS=64"}
+		hosts["16 loops"] = host{"GOMAXPROCS=64", "HAPAX_IO_LOOPS=16"}
+	}
+	for name, h := range hosts {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, h)
+		})
+	}
 }
 
 // wantPeakBelow checks the most memory that a process has had.
@@ -121,31 +146,38 @@ func (f *filler) check(c *harness.Wire) {
 	}
 }
 
-// saveAll returns a new snapshot with all results. The server has only checkpoints so far.
+// saveAll returns a new snapshot with all results.
 func saveAll(c *harness.Wire, dir string) string {
+	pattern := filepath.Join(dir, "snapshot/*.hsnap") // it is valid, so Glob cannot fail
+	older, _ := filepath.Glob(pattern)                // from the time before the first result has moved
 	c.Do("BGSAVE", "SCHEDULE")
 	var found []string
 	progress := map[int64]bool{} // the count begins again after the checkpoint
 	harness.WaitForWork(c.T, func() int64 { return int64(len(progress)) }, func() bool {
 		progress[c.InfoInt("current_save_keys_processed")] = true
-		found, _ = filepath.Glob(filepath.Join(dir, "snapshot/*.hsnap")) // the pattern is valid
+		found, _ = filepath.Glob(pattern)
+		found = slices.DeleteFunc(found, func(name string) bool { return slices.Contains(older, name) })
 		return len(found) > 0
 	}, "the save does not end")
 	return found[0]
 }
 
-// The short run fills a lower limit with long keys.
-func TestFullServerStaysBelowItsMemoryLimit(t *testing.T) {
-	t.Parallel()
+// The short run fills a lower limit. Long keys save time there, and on the other hosts.
+func TestFullServerStaysBelowItsMemoryLimit(t *testing.T) { onHosts(t, fullServerStaysBelow) }
+
+func fullServerStaysBelow(t *testing.T, h host) {
 	limitBytes, leastOperations := testsize.Of[int64](128, 256)<<20, testsize.Of(40_000, 1_500_000)
 	start := func(dir string, cgroupVersion int) (*harness.Server, *harness.Wire) {
 		port := testserver.FreePort(t)
-		s := harness.LaunchAt(t, port, dir, nil, inCgroup(t, cgroupVersion, limitBytes), []string{"--port", port, "--dir", dir})
+		s := harness.LaunchAt(t, port, dir, nil, h.inCgroup(t, cgroupVersion, limitBytes), []string{"--port", port, "--dir", dir})
 		s.Ready()
 		s.AwaitLog(fmt.Sprintf("The cgroup limits this process to %d MB", limitBytes>>20))
 		return s, harness.Dial(t, s)
 	}
 	dir, f := t.TempDir(), filler{keyBytes: testsize.Of(1000, 37)}
+	if h != nil {
+		f.keyBytes, leastOperations = 1000, 130_000
+	}
 	s, c := start(dir, 2)
 	f.fill(c)
 	if len(f.stored) < leastOperations {
@@ -171,12 +203,13 @@ func TestFullServerStaysBelowItsMemoryLimit(t *testing.T) {
 }
 
 // One node is down while the others fill up. Then it catches up, and then all start from their own files.
-func TestFullNodesStayBelowTheirMemoryLimit(t *testing.T) {
-	t.Parallel()
+func TestFullNodesStayBelowTheirMemoryLimit(t *testing.T) { onHosts(t, fullNodesStayBelow) }
+
+func fullNodesStayBelow(t *testing.T, h host) {
 	const limitBytes = 128 << 20
 	places := harness.Loopback(t)
 	for i := range places {
-		places[i].Run = inCgroup(t, 2, limitBytes)
+		places[i].Run = h.inCgroup(t, 2, limitBytes)
 	}
 	cluster, f := harness.NewClusterAt(t, places), filler{keyBytes: 1000}
 	wantAllBelow := func(what string) {
@@ -200,10 +233,11 @@ func TestFullNodesStayBelowTheirMemoryLimit(t *testing.T) {
 	f.check(harness.Dial(t, leader.Server))
 }
 
-func TestOwnStoreOfAGatewayFitsIntoItsMemoryLimit(t *testing.T) {
-	t.Parallel()
+func TestOwnStoreOfAGatewayFitsIntoItsMemoryLimit(t *testing.T) { onHosts(t, ownStoreFits) }
+
+func ownStoreFits(t *testing.T, h host) {
 	service, port, admin := harness.NewCountingService(t), testserver.FreePort(t), "127.0.0.1:"+testserver.FreePort(t)
-	g := harness.StartWebProgram(t, t.TempDir(), port, append(inCgroup(t, 2, 256<<20), harness.HapaxProgram(t), "gateway",
+	g := harness.StartWebProgram(t, t.TempDir(), port, append(h.inCgroup(t, 2, 256<<20), harness.HapaxProgram(t), "gateway",
 		"--listen", "127.0.0.1:"+port, "--admin", admin, "--upstream", service.URL, "--scope", "shared")...)
 	harness.WantPost(t, g.URL(), "a", http.StatusOK)
 	g.AwaitLog("The cgroup limits this process to 256 MB")

@@ -170,6 +170,7 @@ func (p *process) engineOptions(cfg *config.Config, clk *clock.Clock, log *logge
 		FreeingFiles:  int(freeingFiles(cfg, fileLimit())),
 		Shards:        int(cfg.Int("shards")),
 		Databases:     int(cfg.Int("databases")),
+		LoadWorkers:   loaders(cfg, p.memoryLimit, cpus.Count()),
 		Clock:         clk,
 		NeedsAllSlots: true,
 		Logf:          log.notice,

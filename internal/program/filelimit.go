@@ -8,16 +8,22 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hapaxkv/hapax/internal/server/config"
+	"github.com/hapaxkv/hapax/internal/transport"
 )
 
-// Besides its clients, the server needs fixedFiles for listeners and the log. Result files and loops get an eighth of
-// the limit, up to mostDataFiles. Without their share, a server with many clients could not read its results.
+// Besides its clients, the server needs fixedFiles for listeners and the log. Result files and the first loop get an
+// eighth of the limit, up to mostDataFiles. Without their share, a server with many clients could not read its results.
 const (
 	fixedFiles    = 32
 	mostDataFiles = 256
 )
 
 func dataFiles(limit int64) int64 { return min(limit/8, mostDataFiles) }
+
+// ownFiles returns fixedFiles, and the files of each further event loop.
+func ownFiles(cfg *config.Config) int64 {
+	return fixedFiles + max(eventLoops(cfg)-1, 0)*transport.LoopFiles
+}
 
 // freeingFiles returns how many removed files may stay open for free-files-slowly. One checkpoint of a large store
 // replaces hundreds of segments.
@@ -28,7 +34,7 @@ func freeingFiles(cfg *config.Config, limit int64) int64 {
 	return min(limit/8, 1024)
 }
 
-// readableFiles returns how many result files may be open for reading. A checkpoint and the loops need the rest.
+// readableFiles returns how many result files may be open for reading. A checkpoint and the first loop need the rest.
 func readableFiles() int { return max(int(dataFiles(fileLimit())/2), 1) }
 
 // fileLimit returns the limit of open files. If the system does not tell, it assumes that there are enough.
@@ -49,7 +55,7 @@ func limitClients(cfg *config.Config, log *logger) (*config.Config, error) {
 		return cfg, nil
 	}
 	if granted < 1 {
-		return nil, fmt.Errorf("the limit of open files (ulimit -n) is too low to accept clients: raise it to %d or more", 2*fixedFiles)
+		return nil, fmt.Errorf("the limit of open files (ulimit -n) is too low to accept clients: raise it to %d or more", 2*ownFiles(cfg))
 	}
 	log.warning("You requested maxclients of %d requiring at least %d max file descriptors.", wanted, needed)
 	log.warning("Current maximum open files is %d. maxclients has been reduced to %d to compensate for low ulimit. If you need higher maxclients increase 'ulimit -n'.", limit, granted)
@@ -59,9 +65,9 @@ func limitClients(cfg *config.Config, log *logger) (*config.Config, error) {
 // grantClients requests the open files that maxclients needs, and returns for how many clients the limit is enough.
 func grantClients(cfg *config.Config) (clients, needed, limit int64) {
 	each := filesPerClient(cfg)
-	needed = cfg.Int("maxclients")*each + fixedFiles + mostDataFiles + freeingFiles(cfg, math.MaxInt64)
+	needed = cfg.Int("maxclients")*each + ownFiles(cfg) + mostDataFiles + freeingFiles(cfg, math.MaxInt64)
 	limit = raiseFileLimit(uint64(needed))
-	return (limit - fixedFiles - dataFiles(limit) - freeingFiles(cfg, limit)) / each, needed, limit
+	return (limit - ownFiles(cfg) - dataFiles(limit) - freeingFiles(cfg, limit)) / each, needed, limit
 }
 
 // filesPerClient returns how many open files a client can need. A node that passes one on to the leader has two

@@ -6,6 +6,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/session"
+	"github.com/hapaxkv/hapax/internal/transport"
 )
 
 // The memory limit of the process lowers some defaults. These values never enter the configuration, because CONFIG REWRITE
@@ -17,6 +18,12 @@ const (
 	requestDivisor = 3
 	// bufferDivisor bounds each buffer that only saves time. From 1.5 GB on, these have their usual size.
 	bufferDivisor = 24
+
+	// loaderBytes is the share of the memory beside the data for each goroutine that loads the store. Its buffers are
+	// smaller, but the mover and the garbage of the start need that memory too. So 256 MB allow 8 loaders.
+	loaderBytes = 12 * memlimit.MB
+	// loaderCacheBytes is what a loader needs besides, if it reads the result files back into memory.
+	loaderCacheBytes = 16 * memlimit.MB
 )
 
 // tunablesWithin is tunables for a process with this limit.
@@ -37,6 +44,24 @@ func tunablesWithin(cfg *config.Config, limit memlimit.Limit) session.Tunables {
 	t.QueryBufferLimit = sizeWithin(cfg, "client-query-buffer-limit", limit, requestDivisor)
 	t.ScriptMemoryBytes = sizeWithin(cfg, "script-max-memory", limit, requestDivisor)
 	return t
+}
+
+// mostDataBytes returns how much memory a full store takes in a process with this limit.
+func mostDataBytes(cfg *config.Config, limit memlimit.Limit) int64 {
+	return tunablesWithin(cfg, limit).Checkpoint.MaxMemoryBytes
+}
+
+// loaders returns how many goroutines may load the store, so that a full store can start again within the limit.
+func loaders(cfg *config.Config, limit memlimit.Limit, processors int) int {
+	if limit == memlimit.None {
+		return processors
+	}
+	eachBytes := int64(loaderBytes)
+	if !cfg.Bool("results-on-disk") {
+		eachBytes += loaderCacheBytes
+	}
+	spare := limit - memlimit.Limit(mostDataBytes(cfg, limit))
+	return max(spare, 1).Workers(processors, eachBytes)
 }
 
 // derivesMaxMemory is false after an explicit maxmemory 0, which means no limit.
@@ -79,7 +104,7 @@ func (s *configStore) memoryAdvice(cfg *config.Config) []string {
 	return memoryAdvice(cfg, s.memoryLimit)
 }
 
-// memoryAdvice warns about settings with which the kernel would kill the process.
+// memoryAdvice warns about settings with which the kernel would kill the process, or the garbage collector would never rest.
 func memoryAdvice(cfg *config.Config, limit memlimit.Limit) (out []string) {
 	if limit == memlimit.None {
 		return nil
@@ -93,9 +118,15 @@ func memoryAdvice(cfg *config.Config, limit memlimit.Limit) (out []string) {
 	}
 	// The backlog fills whenever another node is down. It lies on the heap, which gets about half of what the data leaves.
 	const backlog = "repl-backlog-size"
-	heapBytes := (int64(limit) - tunablesWithin(cfg, limit).Checkpoint.MaxMemoryBytes) / 2
+	heapBytes := (int64(limit) - mostDataBytes(cfg, limit)) / 2
 	if len(cfg.ClusterNodes()) > 0 && cfg.IsSet(backlog) && cfg.Int(backlog) > heapBytes {
 		warn(backlog, heapBytes/2)
+	}
+	// The collector needs as much free heap as there is live heap, or it runs more often than usual.
+	if loops, fitting := eventLoops(cfg), limit.HeapBytes(mostDataBytes(cfg, limit))/2/transport.LoopBufferBytes; loops > fitting {
+		out = append(out, fmt.Sprintf("io-loops %d needs %d MB of buffers. Within the cgroup's memory limit of %v, garbage collection "+
+			"will slow the server down as the store fills. Set io-loops %d or less, or leave more memory beside maxmemory",
+			loops, loops*transport.LoopBufferBytes/memlimit.MB, limit, fitting))
 	}
 	return out
 }

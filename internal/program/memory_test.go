@@ -12,6 +12,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/transport"
 )
 
 // serveWithin is serve for a process with a memory limit.
@@ -103,7 +104,28 @@ func TestSettingsWithinAMemoryLimit(t *testing.T) {
 	f("--maxmemory 1gb", 1024, 160, 85, "^maxmemory 1024mb does not fit .* Set maxmemory 160mb or less")
 	f("--repl-backlog-size 64mb", 160, 160, 85, "^$")
 	f("--repl-backlog-size 64mb --cluster-nodes 127.0.0.1:7001", 160, 160, 85, "Set repl-backlog-size 24mb or less")
+	f("--io-loops 13", 160, 160, 85, "^$")
+	f("--io-loops 64 --io-backend goroutine", 160, 160, 85, "^$")
+	f("--io-loops 32 --maxmemory 50mb", 50, 50, 85, "^$")
+	if transport.Available {
+		f("--io-loops 64", 160, 160, 85, "^io-loops 64 needs 128 MB of buffers.* Set io-loops 13 or less")
+	}
 
 	borrowed, _ := safest(load("--maxmemory 50mb"), []map[string]string{{"maxmemory": "0"}}, 0)
 	require.EqualValues(t, 160*mb, tunablesWithin(borrowed, limit).MaxMemory, "another node without maxmemory does not lift the derived limit")
+}
+
+func TestLoadersFollowTheMemoryLimit(t *testing.T) {
+	f := func(cfg *config.Config, limitMB memlimit.Limit, processors, want int) {
+		t.Helper()
+		require.Equal(t, want, loaders(cfg, limitMB*memlimit.MB, processors))
+	}
+	usual := config.Default()
+	f(usual, 256, 2, 2)
+	f(usual, 256, 128, 8)
+	f(usual, 1, 128, 1)
+	f(usual, 16384, 128, 21)
+	f(usual, memlimit.None, 128, 128)
+	f(usual.With("maxmemory", "8gb"), 16384, 128, 128)
+	f(usual.With("results-on-disk", "no"), 256, 128, 3)
 }

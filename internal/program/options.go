@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/server/config"
 	"github.com/hapaxkv/hapax/internal/session"
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/transport"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 )
 
@@ -56,6 +57,14 @@ func (p *process) serverOptions(cfg *config.Config, settings *configStore, log *
 		Tunables:       tunablesWithin(cfg, p.memoryLimit),
 		Audit:          audit,
 	}
+}
+
+// eventLoops returns how many event loops the server will have. The goroutine backend has none.
+func eventLoops(cfg *config.Config) int64 {
+	if !transport.Available || cfg.Text("io-backend") == "goroutine" {
+		return 0
+	}
+	return cfg.Int("io-loops")
 }
 
 // maxBulkBytes is the greatest effective value of proto-max-bulk-len. With it, a key and a

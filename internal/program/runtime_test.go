@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -330,6 +331,18 @@ func TestLowFileLimit(t *testing.T) {
 	same, err := limitClients(config.Default().With("maxclients", "10"), log)
 	require.NoError(t, err)
 	require.EqualValues(t, 10, same.Int("maxclients"))
+}
+
+func TestEachFurtherLoopTakesTheFilesOfFourClients(t *testing.T) {
+	clients := func(backend, loops string) int64 {
+		granted, _, _ := grantClients(config.Default().With("maxclients", "4294967295").With("io-backend", backend).With("io-loops", loops))
+		return granted
+	}
+	require.Equal(t, clients("goroutine", "1"), clients("auto", "1"))
+	require.Equal(t, clients("goroutine", "1"), clients("goroutine", "16"))
+	if runtime.GOOS == "linux" {
+		require.Equal(t, clients("auto", "1")-60, clients("auto", "16"))
+	}
 }
 
 func TestLogger(t *testing.T) {

@@ -18,9 +18,9 @@ const (
 	heapPeriod = 100 * time.Millisecond
 )
 
-// heapBytes returns the soft limit of Go's heap. A quarter of the free memory is left for data that arrives before the
-// heap has shrunk.
-func (l Limit) heapBytes(outsideBytes int64) int64 {
+// HeapBytes returns the soft limit of Go's heap while the process has outsideBytes beside it. A quarter of the free memory
+// is left for data that arrives before the heap has shrunk.
+func (l Limit) HeapBytes(outsideBytes int64) int64 {
 	return max((int64(l)-outsideBytes-codeBytes)/4*3, leastHeapBytes)
 }
 
@@ -31,7 +31,7 @@ func (l Limit) BoundHeap(outsideBytes func() int64) (stop func()) {
 	if l == None || debug.SetMemoryLimit(-1) != math.MaxInt64 {
 		return func() {}
 	}
-	boundBytes := l.heapBytes(outsideBytes())
+	boundBytes := l.HeapBytes(outsideBytes())
 	debug.SetMemoryLimit(boundBytes)
 	ticks, stopTicks := clock.NewTicker(heapPeriod)
 	stopped := make(chan struct{})
@@ -44,7 +44,7 @@ func (l Limit) BoundHeap(outsideBytes func() int64) (stop func()) {
 			case <-ticks:
 			}
 			// Setting the limit stops all goroutines for a moment, so small changes are ignored.
-			wantedBytes := l.heapBytes(outsideBytes())
+			wantedBytes := l.HeapBytes(outsideBytes())
 			if max(wantedBytes-boundBytes, boundBytes-wantedBytes) > boundBytes/16 {
 				boundBytes = wantedBytes
 				debug.SetMemoryLimit(boundBytes)

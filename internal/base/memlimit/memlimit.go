@@ -43,5 +43,14 @@ func (l Limit) Share(divisor, usualBytes int64) int64 {
 	return min(max(int64(l)/divisor/MB, 1)*MB, usualBytes)
 }
 
+// Workers returns how many goroutines may do work that needs eachBytes: one for each processor, as far as they fit into l,
+// and at least one. A small container often sees all processors of a large host.
+func (l Limit) Workers(processors int, eachBytes int64) int {
+	if l == None {
+		return processors
+	}
+	return int(min(max(int64(l)/eachBytes, 1), int64(processors)))
+}
+
 // String returns a text such as "256 MB".
 func (l Limit) String() string { return fmt.Sprintf("%d MB", int64(l)/MB) }

@@ -55,6 +55,12 @@ func TestDataGetsAllButACappedReserve(t *testing.T) {
 	}
 }
 
+func TestWorkersFollowTheLimitAndTheProcessors(t *testing.T) {
+	for limitMB, want := range map[Limit]int{0: 64, 1: 1, 256: 8, 65536: 64} {
+		require.Equal(t, want, (limitMB*MB).Workers(64, 32*MB), limitMB*MB)
+	}
+}
+
 func TestBoundOfTheHeapFollowsTheData(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
 	synctest.Test(t, func(t *testing.T) {

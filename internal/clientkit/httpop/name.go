@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hapaxkv/hapax/internal/base/memlimit"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
@@ -189,9 +190,14 @@ func (c *Naming) addBody(d *digest.Digest, r *http.Request, body, boundary []byt
 
 // longJSON has an item for each long body that is being parsed. An object with short names needs 20 times
 // its size meanwhile. Parsing only uses the processor, so more at a time would not end sooner.
-var longJSON = make(chan struct{}, runtime.GOMAXPROCS(0))
+var longJSON = make(chan struct{}, parsers(memlimit.OfProcess(), runtime.GOMAXPROCS(0)))
 
 const longJSONBytes = 16 << 10
+
+// parsers returns how many long bodies may be parsed at a time. With bodies of 1 MB, they take a sixth of the limit.
+func parsers(limit memlimit.Limit, processors int) int {
+	return limit.Workers(processors, 128*memlimit.MB)
+}
 
 // addJSON adds nothing and returns false if body has no canonical form.
 func addJSON(d *digest.Digest, body []byte) bool {

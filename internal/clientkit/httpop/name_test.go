@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/base/memlimit"
 )
 
 // fingerprintOf returns the fingerprint of a request with a configuration.
@@ -174,4 +176,9 @@ func TestFewLongJSONBodiesAreParsedAtATime(t *testing.T) {
 	waiting := regexp.MustCompile(`\[chan send.*\n.*httpop.addJSON`)
 	stacks := make([]byte, 8<<20)
 	require.Eventually(t, func() bool { return waiting.Match(stacks[:runtime.Stack(stacks, true)]) }, 30*time.Second, time.Millisecond)
+}
+
+func TestParsersFollowTheMemoryLimit(t *testing.T) {
+	require.Equal(t, 2, parsers(256*memlimit.MB, 64))
+	require.Equal(t, 64, parsers(memlimit.None, 64))
 }

@@ -44,6 +44,7 @@ func serve(t *testing.T, mem *vfstest.Mem, backend string, loops int, policy jou
 	l.eng, err = engine.Open(engine.Options{
 		FS: mem, Dir: dataDir, Log: true, SegmentBytes: 64 << 10, Policy: policy, DirectIO: true,
 		Shards: 4, Databases: databases, Clock: clock.New(clock.System(), nil), Results: engine.ResultOptions{OnDisk: true},
+		LoadWorkers: runtime.GOMAXPROCS(0),
 	})
 	require.NoError(t, err)
 	require.NoError(t, l.eng.Recover())
@@ -66,19 +67,30 @@ func (l *lab) close() {
 }
 
 func TestLinearizable(t *testing.T) {
-	variants := []struct {
-		backend string
-		loops   int
-	}{{"goroutine", 1}}
+	variants := []linearVariant{{"goroutine", 1}}
 	if runtime.GOOS == "linux" {
-		variants = append(variants, struct {
-			backend string
-			loops   int
-		}{"epoll", 1}, struct {
-			backend string
-			loops   int
-		}{"epoll", 4})
+		variants = append(variants, linearVariant{"epoll", 1}, linearVariant{"epoll", 4})
 	}
+	checkLinearizable(t, variants)
+}
+
+// It is not parallel, because the processors are those of the whole process.
+func TestLinearizableOnALargeHost(t *testing.T) {
+	usual := runtime.GOMAXPROCS(64)
+	t.Cleanup(func() { runtime.GOMAXPROCS(usual) })
+	variants := []linearVariant{{"goroutine", 1}}
+	if runtime.GOOS == "linux" {
+		variants = append(variants, linearVariant{"epoll", 1}, linearVariant{"epoll", 16})
+	}
+	checkLinearizable(t, variants)
+}
+
+type linearVariant struct {
+	backend string
+	loops   int
+}
+
+func checkLinearizable(t *testing.T, variants []linearVariant) {
 	for _, v := range variants {
 		t.Run(fmt.Sprintf("%s-%d", v.backend, v.loops), func(t *testing.T) {
 			t.Parallel()

@@ -16,6 +16,7 @@ import (
 const (
 	bucketBytes = 128 << 10 // of the file, on average. So the values of a bucket stay in the processor's cache
 	mostBuckets = 1 << 14   // before they are cut
+	mostBatches = 32        // in memory at a time. One goroutine writes them all, so more would only wait for it
 )
 
 // bucket is the keys of a range of places.
@@ -95,7 +96,7 @@ type batch struct {
 
 // batches iterates over the buckets in order. Meanwhile, other goroutines fill the batches of the next ones.
 func (s *Store) batches(yield func(int, *batch) bool) {
-	ring := make([]batch, min(4*runtime.GOMAXPROCS(0), len(s.buckets)))
+	ring := make([]batch, min(4*runtime.GOMAXPROCS(0), mostBatches, len(s.buckets)))
 	begin := func(i int) {
 		if b := &ring[i%len(ring)]; i < len(s.buckets) {
 			b.busy.Go(func() { b.err = s.reading(func() error { return b.fill(s.buckets[i]) }) })

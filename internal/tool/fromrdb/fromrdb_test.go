@@ -255,23 +255,29 @@ type nowhere struct{ vfs.File }
 func (nowhere) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
 func (nowhere) Sync() error                            { return nil }
 
+// allocatedBytes returns how much memory the conversion of so many keys allocates. format makes a name of 11 bytes.
+func allocatedBytes(t *testing.T, processors, keys int, format string) uint64 {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(processors))
+	var content []byte
+	for i := range keys {
+		content = fmt.Appendf(content, "\x00\x0b"+format+"\x20%032d", i, i)
+	}
+	s, err := read(t, string(content))
+	require.NoError(t, err)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	info, err := s.Write(nowhere{}, 1, func(int64, int64) {})
+	runtime.ReadMemStats(&after)
+	require.NoError(t, err)
+	require.EqualValues(t, keys, info.Keys)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
 // Keys with one hash tag are all in one slot. Their values are still converted a part at a time.
 func TestOneHashTagTakesNoMoreMemory(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	allocatedBytes := func(format string) uint64 {
-		var content []byte
-		for i := range 200_000 {
-			content = fmt.Appendf(content, "\x00\x0b"+format+"\x20%032d", i, i)
-		}
-		s, err := read(t, string(content))
-		require.NoError(t, err)
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		info, err := s.Write(nowhere{}, 1, func(int64, int64) {})
-		runtime.ReadMemStats(&after)
-		require.NoError(t, err)
-		require.EqualValues(t, 200_000, info.Keys)
-		return after.TotalAlloc - before.TotalAlloc
-	}
-	require.Less(t, allocatedBytes("{tag}%06d"), 2*allocatedBytes("(tag)%06d"))
+	require.Less(t, allocatedBytes(t, 1, 200_000, "{tag}%06d"), 2*allocatedBytes(t, 1, 200_000, "(tag)%06d"))
+}
+
+func TestManyProcessorsTakeNoMoreMemory(t *testing.T) {
+	require.Less(t, allocatedBytes(t, 64, 200_000, "(tag)%06d"), allocatedBytes(t, 8, 200_000, "(tag)%06d")/2*3)
 }
