@@ -71,3 +71,20 @@ func TestEveryKindOfCompletedRecordFitsTheSizingTable(t *testing.T) {
 		}
 	}
 }
+
+// A write does not wait for the mover, because a renewal behind it on the same connection would wait too.
+func TestABurstOfResultsStopsOnlyNewOperationsUntilTheyHaveMoved(t *testing.T) {
+	const limitBytes = 1 << 20
+	l := newLab(t, onDisk, tuned(func(t *session.Tunables) { t.MaxMemory, t.Checkpoint.MaxMemoryBytes = limitBytes, limitBytes }))
+	s := l.session()
+	for _, key := range []string{"a", "b", "c"} {
+		require.Contains(t, s.do("IDEM", key, "BEGIN", "f", "me", "600000"), "acquired")
+	}
+	for _, key := range []string{"a", "b", "c"} {
+		require.Contains(t, s.do("IDEM", key, "COMPLETE", "f", "me", strings.Repeat("-", limitBytes/2)), ":1")
+	}
+	require.Equal(t, refusedOOM, s.do("IDEM", "new", "BEGIN", "f", "me", "600000"))
+	require.Contains(t, s.do("IDEM", "a", "BEGIN", "f", "other", "600000"), "completed")
+	l.tickUntil(s, "the results move", func() bool { return l.eng.ResultStatus().Records == 3 })
+	require.Contains(t, s.do("IDEM", "new", "BEGIN", "f", "other", "600000"), "acquired")
+}
