@@ -27,6 +27,7 @@ const (
 	groupSearch      = "Search"
 	groupReplaced    = "Replaced files"
 	groupContainer   = "Container"
+	groupLoops       = "Event loops"
 )
 
 // group is rows with the same settings. It has loads, which all servers get in turns, or measurements
@@ -138,6 +139,9 @@ func allGroups(o options) []group {
 		{name: groupContainer, contests: containerRows(o), asked: true,
 			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, no pipeline, appendfsync always, default rules for rewriting the log. "+
 				"pause: the maximum latency of another client", o.containerOperations(), responseBytes)},
+		{name: groupLoops, alone: loopRows(o), asked: true,
+			note: fmt.Sprintf("%d operations with %d bytes of JSON, %d clients, appendfsync always, hold mode. The number in a row is io-loops for Hapax, "+
+				"and io-threads for the others. The clients take up to %d processors of the same machine", loopGenerators*o.operationsPerGenerator(), responseBytes, loopGenerators*generatorClients, loopGenerators)},
 		{name: groupReplaced, contests: replacedRows(o), asked: true,
 			note: fmt.Sprintf("%d operations a second during %d checkpoints of %d MB and, on Hapax, a backup. pause: the maximum latency of an operation. "+
 				"checkpoint_pause: the same before the backup", ordinaryPerSecond, measuredCheckpoints, o.checkpointMB)},
