@@ -18,7 +18,7 @@ import (
 //
 // It has flagBigKey, and the byte after its head is below 128. The length of a big key never begins with such a byte.
 //
-// Only this file reads the packed bytes. All other code gets the whole key from keyOf or keyIn, and the whole reference
+// Only this file finds the packed bytes. All other code gets the whole key from keyOf or keyIn, and the whole reference
 // from entry.ref. A short reference depends on the deadline, so a packed entry gets no other deadline in place (I15).
 
 // maxPackedBytes is the greatest size of a packed entry.
@@ -96,16 +96,23 @@ func packedRef(behind unsafe.Pointer, flags byte) results.Ref {
 	return mustParseRef(unsafe.Slice((*byte)(p), results.Kind(first).RefBytes()))
 }
 
+// shortRefOf returns the short reference of entry e, whose key ends at behind, or nil if it has none.
+func shortRefOf(e, behind unsafe.Pointer) *results.ShortRef {
+	if p := unsafe.Add(behind, deadlineBytes(flagsOf(e))); isPacked(e) && results.IsShort(*(*byte)(p)) {
+		return (*results.ShortRef)(p)
+	}
+	return nil
+}
+
 // encodedRef returns the whole reference of a record on disk, in buf or in the entry.
 func (x *entry) encodedRef(buf *[results.MaxRefBytes]byte) []byte {
+	if short := shortRefOf(x.at, x.deadlineAt); short != nil {
+		return short.Encode(buf, x.deadline())
+	}
 	if !isPacked(x.at) {
 		return x.value
 	}
-	p := unsafe.Add(x.deadlineAt, deadlineBytes(x.flags))
-	if results.IsShort(*(*byte)(p)) {
-		return (*results.ShortRef)(p).Encode(buf, x.deadline())
-	}
-	return unsafe.Slice((*byte)(p), results.Kind(x.value[0]).RefBytes())
+	return unsafe.Slice((*byte)(unsafe.Add(x.deadlineAt, deadlineBytes(x.flags))), results.Kind(x.value[0]).RefBytes())
 }
 
 // kindValues stand in for the values of packed entries. Like a reference, each begins with its kind.

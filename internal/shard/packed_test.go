@@ -99,6 +99,7 @@ func FuzzPackedEntry(f *testing.F) {
 			require.True(t, onDisk)
 			require.Equal(t, encoded, got.Append(nil))
 			require.Equal(t, encoded, x.encodedRef(new([results.MaxRefBytes]byte)))
+			require.Equal(t, ref.AcceptedBefore(laterMilli), ks.acceptedBefore(e, x.deadlineAt, laterMilli))
 			require.Equal(t, string(key), string(ks.keyOf(e)))
 			require.Equal(t, k.Hash, ks.hashOf(e))
 			require.Equal(t, Value{OnDisk: ref.Kind, DeadlineMilli: milli}, x.asValue())

@@ -34,16 +34,26 @@ func (w *scan) selects(ks *keyspace, e unsafe.Pointer) bool {
 	if flags&flagFields == 0 || isCollection(flags) {
 		return false
 	}
+	behind := ks.keyEnd(e)
+	if w.sinceMilli != 0 && ks.acceptedBefore(e, behind, w.sinceMilli) { // most entries end here, so this must not need the key
+		return false
+	}
+	value := ks.valueAt(e, behind)
+	if isRef(flags, value) {
+		value = magics[value[0]]
+	}
+	return w.wants(value)
+}
+
+// acceptedBefore is results.Ref.AcceptedBefore for the entry at e, whose key ends at behind. It is false for a record in
+// memory. Decoding the whole of each short reference took a third of a search.
+func (ks *keyspace) acceptedBefore(e, behind unsafe.Pointer, milli int64) bool {
+	if short := shortRefOf(e, behind); short != nil {
+		return short.AcceptedBefore(readDeadline(behind, flagsOf(e)), milli)
+	}
 	x := ks.parse(e)
-	if !x.onDisk() {
-		return w.wants(x.value)
-	}
-	if w.sinceMilli != 0 { // most references end here, so this must not need the key
-		if ref, _ := x.ref(); ref.AcceptedBefore(w.sinceMilli) {
-			return false
-		}
-	}
-	return w.wants(magics[x.value[0]])
+	ref, _ := x.ref()
+	return ref.AcceptedBefore(milli)
 }
 
 // step visits keys of a slot from position on, and returns the position after them. ScanRecords

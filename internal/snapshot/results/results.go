@@ -105,7 +105,11 @@ func (r Ref) Lost() Ref {
 // AcceptedBefore tells whether the record is known to have been accepted before that time. A record of IDEM has no time,
 // and that of a lost reference may have changed.
 func (r Ref) AcceptedBefore(milli int64) bool {
-	return r.AcceptedMilli != 0 && r.AcceptedMilli < milli && r.Offset != lostOffset
+	return acceptedBefore(r.AcceptedMilli, r.Offset, milli)
+}
+
+func acceptedBefore(acceptedMilli int64, offset uint32, milli int64) bool {
+	return acceptedMilli != 0 && acceptedMilli < milli && offset != lostOffset
 }
 
 // Fits tells whether value has the length, the checksum and the summary of the record of key. No value fits a lost reference.

@@ -56,6 +56,12 @@ func (s *ShortRef) Ref(deadlineMilli int64) (r Ref) {
 	return r
 }
 
+// AcceptedBefore is that of the Ref, and decodes only what it needs.
+func (s *ShortRef) AcceptedBefore(deadlineMilli, milli int64) bool {
+	days := s.days()
+	return days != 0 && acceptedBefore(deadlineMilli-days*dayMilli, s.offset(), milli)
+}
+
 // Encode returns in buf what Ref and Append would give. Copying a Ref between those calls took a sixth of a checkpoint.
 func (s *ShortRef) Encode(buf *[MaxRefBytes]byte, deadlineMilli int64) []byte {
 	kind := s.Kind()
