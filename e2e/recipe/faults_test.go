@@ -47,6 +47,7 @@ var faults = []struct {
 	{"the bank refuses", quick, bankRefuses},
 	{"the bank redirects", quick, bankRedirects},
 	{"the bank closes the connection", quick, bankChargesAnd(closeConnection)},
+	{"the bank's receipt is cut off", quick, bankChargesAnd(cutReceipt)},
 	{"the bank answers 500", quick, bankChargesAnd(giveReceipt(http.StatusInternalServerError, hit))},
 	{"retries", quick, retries},
 }
@@ -186,6 +187,12 @@ func hang(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
 func closeConnection(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 
+func cutReceipt(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Length", "100")
+	w.WriteHeader(http.StatusCreated)
+	_, _ = w.Write([]byte("rece"))
+}
+
 // A client that follows this redirect reports "Connection refused", although the bank has charged.
 func bankRedirects(s *shop) {
 	bankChargesAnd(http.RedirectHandler(closedPort(s.t), http.StatusSeeOther).ServeHTTP)(s)
@@ -197,6 +204,8 @@ func retries(s *shop) {
 	s.bank.answerNext(giveReceipt(http.StatusPaymentRequired, hit))
 	s.start(hit, "500", hit, "500", hit, "900").want(false, "conflict", hit, hit)
 	s.wantPaidOnce(hit)
+	s.start(next, "12.50").want(false, "Order next: ")
+	s.wantCharges(0, next)
 
 	// The examples agree on the fingerprint, so they can share keys, also with their earlier versions.
 	const sha256OfTheRequest = "50b3ea83ee3d65e2e9ffda37a1ef9dcd76dd74c3a0a9fa8396740cfe679b49bb"

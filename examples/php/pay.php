@@ -113,18 +113,23 @@ final class Hapax
 
 function charge(string $request): string
 {
+    $url = (getenv('BANK_URL') ?: throw new NothingDone('Set BANK_URL')) . '/payments';
     $post = ['method' => 'POST', 'header' => 'Content-Type: application/json', 'content' => $request];
     // The timeout is shorter than the lease, so that a running charge does not show as unknown.
     $options = ['timeout' => 60, 'follow_location' => 0, 'ignore_errors' => true];
     $context = stream_context_create(['http' => $post + $options]);
     error_clear_last();
-    $receipt = @file_get_contents(getenv('BANK_URL') . '/payments', context: $context);
+    $receipt = @file_get_contents($url, context: $context);
     $failure = error_get_last()['message'] ?? $http_response_header[0] ?? '';
     // This is proof only without follow_location. After a redirect, PHP says the same, and the bank may have charged.
     if ($receipt === false && str_ends_with($failure, 'Connection refused')) {
         throw new NothingDone("Nothing was charged, so you can retry: $failure");
     }
     $answered = $receipt !== false && preg_match('/^\S+ (201|402)/', $http_response_header[0]);
+    // PHP reports no error if the connection ends before the body does. If your bank sends no length, check the text.
+    if ($answered && preg_match('/^Content-Length: *(\d+)/mi', implode("\n", $http_response_header), $length)) {
+        return strlen($receipt) >= (int) $length[1] ? $receipt : throw new RuntimeException('the receipt was cut off');
+    }
     return $answered ? $receipt : throw new RuntimeException("the bank gave no receipt: $failure");
 }
 
@@ -135,6 +140,9 @@ $hapax = new Hapax(getenv('HAPAX_URL') ?: 'redis://localhost:6379');
 $exitCode = 0;
 foreach (array_chunk(array_slice($argv, 1), 2) as [$order, $cents]) {
     try {
+        if (!preg_match('/^[+-]?\d{1,18}$/D', $cents)) {
+            throw new InvalidArgumentException("$cents is not a whole number of cents");
+        }
         $request = json_encode(['reference' => "pay:$order", 'cents' => (int) $cents], JSON_THROW_ON_ERROR);
         echo $hapax->once("hapax:pay:$order", $request, charge(...)), "\n";
     } catch (Exception $error) {

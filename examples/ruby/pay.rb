@@ -61,16 +61,24 @@ def dedup(hapax, *words)
 end
 
 def charge(request)
-  url = URI("#{ENV.fetch('BANK_URL')}/payments")
+  url = URI("#{ENV.fetch('BANK_URL') { raise NothingDone, 'Set BANK_URL' }}/payments")
   # Together, the timeouts are shorter than the lease, so that a running charge does not show as unknown.
   options = { use_ssl: url.scheme == 'https', open_timeout: 10, read_timeout: 60 }
   response = Net::HTTP.start(url.hostname, url.port, options) do |bank|
-    bank.post(url.request_uri, request, 'Content-Type' => 'application/json')
+    bank.post(url.request_uri, request, 'Content-Type' => 'application/json', 'Accept-Encoding' => 'identity')
   end
-  %w[201 402].include?(response.code) ? response.body : raise("the bank answered #{response.code}")
+  receipt_of(response)
 rescue Errno::ECONNREFUSED => e
   # This is proof only because Net::HTTP follows no redirect, and never sends a POST again.
   raise NothingDone, "Nothing was charged, so you can retry: #{e.message}"
+end
+
+# Net::HTTP raises no error if the connection ends before the body does.
+def receipt_of(response)
+  raise "the bank answered #{response.code}" unless %w[201 402].include?(response.code)
+  raise 'the receipt was cut off' if response.body.bytesize < response.content_length.to_i
+
+  response.body
 end
 
 abort 'Usage: ruby pay.rb ORDER CENTS [ORDER CENTS ...]' if ARGV.empty? || ARGV.size.odd?
