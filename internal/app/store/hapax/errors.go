@@ -73,7 +73,8 @@ func (t *Target) Hint(err error) string {
 	case says("MOVED ") && t.kind != cluster && !says(leader.UseCluster):
 		return "This node does not lead, or another group has the key. Name all nodes with redis+cluster://."
 	case t.kind == socket && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED)):
-		return "No server or gateway listens on this socket. Start it, or check the path."
+		return "No server or gateway listens on this socket. Start it, or check the path. " +
+			"If it runs and its directory was removed, do not restart it: see docs/operating/rescue.md."
 	}
 	return ""
 }
