@@ -37,6 +37,8 @@ func atPort(t *testing.T, test func(t *testing.T, p *port)) {
 		}}
 		test(t, p)
 		time.Sleep(2 * timeLimit)
+		p.handshakes.turns.mu.Lock()
+		defer p.handshakes.turns.mu.Unlock()
 		require.Equal(t, 1, p.handshakes.turns.free, "a turn was lost, or ended twice")
 		require.Zero(t, p.handshakes.turns.waiting.Len())
 	})
