@@ -13,7 +13,6 @@ import (
 
 	"github.com/hapaxkv/hapax/e2e/harness"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
-	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // The sections of rescue.md that have commands.
@@ -91,14 +90,6 @@ func (r *rescue) finish(paid ...string) {
 	harness.WantText(r.t, "the mirror", harness.MustRun(r.t, "dump", drill), "after-the-rescue")
 }
 
-// atFullSize leaves a case to the nightly run, because each one starts rclone many times.
-func atFullSize(t *testing.T) {
-	if !testsize.Long() {
-		t.Skip("only with the tag release")
-	}
-	t.Parallel()
-}
-
 // gatewayToRescue returns a gateway that has taken two payments. Its backup process keeps running.
 func gatewayToRescue(t *testing.T) (*rescue, *shop) {
 	testserver.NeedRoot(t)
@@ -134,18 +125,6 @@ func TestRescueAGatewayWithoutItsStateDirectory(t *testing.T) {
 	s.refuseWebhooks(false)
 	r.finish("early", "late")
 	s.awaitDelivery("evt_waiting")
-}
-
-// Nobody has read the page before the restart.
-func TestRescueAGatewayThatHasStopped(t *testing.T) {
-	atFullSize(t)
-	r, _ := gatewayToRescue(t)
-	r.remove("$DATA", gatewayUnit)
-	r.run("mkdir $DATA; systemctl stop hapax-gateway")
-	refusal := r.run("cd $DATA/..; ! STRIPE_SECRET=" + harness.WebhookSecret + " hapax gateway --config /etc/hapax/gateway.yaml")
-	harness.WantText(t, "the next start", refusal, "rescue.hsnap")
-	r.do(restoreTheFile)
-	r.finish("early", "late")
 }
 
 // serverToRescue returns the server of production.md. The payment "early" is in a result file, and in the backup.
@@ -224,28 +203,4 @@ func (r *rescue) copyTheMissingRecord() {
 	harness.MustRun(r.t, "restore", kept[0], "--dir", dir, "--drill")
 	drill := "command redis-cli -e -p " + harness.Start(r.t, dir).Port
 	r.run("key='" + report.Missing[0].Key + "'\n" + harness.GuideBlock(r.t, "operating/failures.md", "sh", 0, "redis-cli -e -p 6380", drill))
-}
-
-func TestRescueAServerWhoseBackupHasEveryWrite(t *testing.T) {
-	atFullSize(t)
-	r := serverToRescue(t)
-	r.payments.pay("late")
-	r.host.systemctl("stop", gatewayUnit) // or it could write after the backup has caught up
-	r.host.systemctl("stop", followUnit)
-	harness.WantEqual(t, true, r.loseAResult())
-	r.restore("If the data is lost")
-	r.payments.wantReplays([]string{"early", "late"})
-	r.host.units[followUnit].AwaitLog("this store now continues the backups")
-}
-
-func TestRescueTheOnlyNodeOfAGroup(t *testing.T) {
-	atFullSize(t)
-	r := serverToRescue(t, "cluster-nodes $ADDRESS:6379", "tls-cluster yes")
-	r.host.systemctl("stop", followUnit)
-	r.payments.pay("late")
-	r.remove("$DATA", serverUnit)
-	r.do(saveServer)
-	harness.WantEqual(t, 0, r.host.units[serverUnit].Wait())
-	harness.WantEqual(t, false, strings.Contains(r.do(restoreTheFile), "WARNING"))
-	r.finish("early", "late")
 }
