@@ -12,8 +12,6 @@ const (
 // noURing selects the same code that the server uses when the system refuses io_uring_setup.
 var noURing = []string{"--io-uring", "no"}
 
-func (o options) containerOperations() int { return wholeBatches(max(o.keys/2, 1)) }
-
 func containerRows(o options) []contest {
 	return []contest{variantContest([]variant{{rowWithURing, nil}, {rowWithoutURing, noURing}}, o.runs, o.holdFromEmpty)}
 }
@@ -25,11 +23,11 @@ func (o options) holdFromEmpty(c contender) (figures, error) {
 	}
 	defer p.stop()
 	if !c.isHapax() {
-		return p.payWatched(p.payments(retention), o.containerOperations(), 1)
+		return p.payWatched(p.payments(retention), wholeBatches(o.keys), 1)
 	}
 	// If this machine forbids io_uring, the row with io_uring gets no figures.
 	if used, err := p.info("hapax", "io_uring"); err != nil || used != "1" && !slices.Equal(c.args, noURing) {
 		return nil, err
 	}
-	return p.payWatched(heldPayments(), o.containerOperations(), 1)
+	return p.payWatched(heldPayments(), wholeBatches(o.keys), 1)
 }

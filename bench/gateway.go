@@ -30,9 +30,24 @@ func becomeBareProxyIfAsked() {
 	}
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: os.Args[3]})
 	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: 100} // with the default of 2, it would mostly connect
+	proxy.BufferPool = &copyBuffers{}
 	fmt.Fprintln(os.Stderr, http.ListenAndServe(os.Args[2], proxy))
 	os.Exit(1)
 }
+
+// copyBuffers saves the proxy from allocating 32 KB for each response. The gateway has such a pool too.
+type copyBuffers struct{ pool sync.Pool }
+
+type copyBuffer = [32 << 10]byte
+
+func (c *copyBuffers) Get() []byte {
+	if b, ok := c.pool.Get().(*copyBuffer); ok {
+		return b[:]
+	}
+	return new(copyBuffer)[:]
+}
+
+func (c *copyBuffers) Put(b []byte) { c.pool.Put((*copyBuffer)(b)) }
 
 // httpLoad is what clients send to a proxy.
 type httpLoad struct {

@@ -59,7 +59,7 @@ func (r *run) runLarge(g group) (failed error) {
 		return failed
 	}
 	defer func() { s.p.kill(); s.p.stop() }() // the last one
-	r.report.Groups = append(r.report.Groups, Group{Name: g.name, Note: g.note, Commit: r.report.Commit, CPU: r.report.Machine.CPU})
+	r.report.begin(g.name, g.note)
 	table := &r.report.Groups[len(r.report.Groups)-1]
 	const essentialSteps = 3
 	steps := []largeStep{(*largeStore).fill, (*largeStore).crash, (*largeStore).restart,
@@ -323,7 +323,7 @@ func (r *Report) largeTable() string {
 	if len(sizes.Rows) == 0 {
 		return "Not measured.\n"
 	}
-	lines := [][]string{slices.Concat([]string{"records"}, sizes.servers(), []string{"growth"})}
+	lines := [][]string{slices.Concat([]string{"records" + r.releaseOf(groupLarge)}, sizes.servers(), []string{"growth"})}
 	for _, name := range largeLines {
 		cells, growth := []string{name}, "–"
 		rows := r.find(pageRow{group: groupLarge, name: name}).Rows

@@ -54,8 +54,11 @@ func (c column) word() string {
 
 // cell has the figures of all servers. g has the rows of one load.
 func (c column) cell(g *Group) string {
-	if c == p99RangeColumn {
+	switch {
+	case c == p99RangeColumn:
 		return g.cell(g.Rows[0], c.metric, func(s Sample) string { return number(s.Min) + "–" + number(s.Max) })
+	case c.metric == metricTimes:
+		return g.cell(g.Rows[0], c.metric, ratioCell)
 	}
 	return g.medians(g.Rows[0], c.metric, c.heading[strings.LastIndex(c.heading, " ")+1:])
 }
@@ -102,7 +105,7 @@ var pageTables = []pageTable{
 		{groupLasting, "start after SIGKILL", "start after SIGKILL at rest"},
 		{groupCrash, rowCrash, "start after SIGKILL under load"},
 	}},
-	{"search", []column{{metricP50, "p50, ms"}, p99Column, {metricTimes, "p99 × before"}}, []pageRow{
+	{"search", []column{{metricP50, "p50, ms"}, p99Column, p99RangeColumn, {metricTimes, "p99 × before"}}, []pageRow{
 		{groupSearch, "before", "before"},
 		{groupSearch, "during", "during `hapax ops find`"},
 	}},
@@ -178,6 +181,16 @@ func (r *Report) find(w pageRow) (found Group) {
 	return found
 }
 
+// releaseOf returns " (v0.11)" or the like, for a heading or a label. It is empty if the group was not measured.
+func (r *Report) releaseOf(group string) string {
+	for _, g := range r.Groups {
+		if g.Name == group && g.Release != "" {
+			return " (" + g.Release + ")"
+		}
+	}
+	return ""
+}
+
 // better tells whether a is a better figure than b.
 func better(metric string, a, b float64) bool {
 	if metric == metricRate {
@@ -221,7 +234,8 @@ func (t pageTable) ratios(r *Report) (all []column) {
 
 // render has a line for every row, also for one that the report lacks.
 func (t pageTable) render(r *Report) string {
-	head, ratios := []string{"load"}, t.ratios(r)
+	release := r.releaseOf(t.rows[0].group)
+	head, ratios := []string{"load" + release}, t.ratios(r)
 	for _, c := range t.columns {
 		head = append(head, c.heading)
 	}
@@ -244,6 +258,9 @@ func (t pageTable) render(r *Report) string {
 			continue
 		}
 		cells := []string{w.label}
+		if own := r.releaseOf(w.group); own != release {
+			cells[0] += own
+		}
 		for _, c := range t.columns {
 			cells = append(cells, c.cell(&g))
 		}

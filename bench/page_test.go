@@ -27,6 +27,25 @@ func TestPageShowsTheResults(t *testing.T) {
 	if !r.besideNewest() {
 		t.Errorf("the run was beside %v", r.Servers)
 	}
+	for _, g := range r.Groups {
+		if g.Release == "" {
+			t.Errorf("%s names no release", g.Name)
+		}
+	}
+}
+
+func TestPageNamesTheReleaseOfEachRow(t *testing.T) {
+	var r Report
+	for group, version := range map[string]string{groupPlain: "0.9.0", groupScripts: "0.11.0-rc.1"} {
+		r.Servers = []ServerInfo{{hapax, "Hapax server v=" + version + " go=go1.26.8 linux/amd64"}}
+		r.begin(group, "")
+		r.Groups[len(r.Groups)-1].Rows = []Row{{Name: "a", Metrics: summarize([]figures{{metricRate: 100}})}}
+	}
+	table := pageTable{columns: []column{rateColumn}, rows: []pageRow{{groupPlain, "a", "old"}, {groupScripts, "a", "new"}}}
+	const want = "| load (v0.9) | per second |\n| --- | --- |\n| old | 100 |\n| new (v0.11) | 100 |\n"
+	if got := table.render(&r); got != want {
+		t.Error(got)
+	}
 }
 
 // Without ONLY, exactly the rows of the page are measured.

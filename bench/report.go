@@ -41,11 +41,23 @@ type ServerInfo struct {
 
 // Group is one table.
 type Group struct {
-	Name   string
-	Note   string // holds for all rows
-	Commit string // differs from that of the report if the group is from an earlier run
-	CPU    string // likewise
-	Rows   []Row
+	Name    string
+	Note    string // holds for all rows
+	Commit  string // differs from that of the report if the group is from an earlier run
+	Release string // likewise, as in v0.11. It is the release that the commit leads to
+	CPU     string // likewise
+	Rows    []Row
+}
+
+var releaseInVersion = regexp.MustCompile(` v=v?(\d+\.\d+)`)
+
+// begin adds a group of this run, without rows.
+func (r *Report) begin(name, note string) {
+	g := Group{Name: name, Note: note, Commit: r.Commit, CPU: r.Machine.CPU}
+	if m := releaseInVersion.FindStringSubmatch(r.Servers[0].Version); m != nil {
+		g.Release = "v" + m[1]
+	}
+	r.Groups = append(r.Groups, g)
 }
 
 // Row is what one server did under one load. The rows of a load follow each

@@ -122,7 +122,7 @@ func (r *run) save() (err error) {
 // add puts the figures of one row, by server, into the report.
 func (r *run) add(g group, w row, servers []string, results [][]figures) {
 	if n := len(r.report.Groups); n == 0 || r.report.Groups[n-1].Name != g.name {
-		r.report.Groups = append(r.report.Groups, Group{Name: g.name, Note: g.note, Commit: r.report.Commit, CPU: r.report.Machine.CPU})
+		r.report.begin(g.name, g.note)
 	}
 	to := &r.report.Groups[len(r.report.Groups)-1]
 	for i, server := range servers {
