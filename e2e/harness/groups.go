@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/clusterops"
 	"github.com/hapaxkv/hapax/internal/shard/slot"
 	"github.com/hapaxkv/hapax/internal/slotmap"
 	"github.com/hapaxkv/hapax/internal/testkit/pace"
@@ -175,19 +176,23 @@ func (g *Groups) Move(first, last int, to *Cluster) {
 			g.T.Logf("the last reply to CLUSTER MOVESLOTS: %s", reply)
 		}
 	}()
-	atOnce := last - first + 1
-	WaitForWork(g.T, func() int64 { return int64(first - atOnce) }, func() bool {
+	var batch clusterops.Batch // as hapax cluster has it
+	halved := 0
+	WaitForWork(g.T, func() int64 { return int64(first + halved) }, func() bool {
 		from, held := g.Owner(first)
 		if from == to {
 			first = held.Last + 1
 			return first > last
 		}
-		reply = from.Ask("CLUSTER", "MOVESLOTS", strconv.Itoa(first), strconv.Itoa(min(last, held.Last, first+atOnce-1)), to.ID())
+		slots := batch.Of(slotmap.Range{First: first, Last: min(last, held.Last)})
+		reply = from.Ask("CLUSTER", "MOVESLOTS", strconv.Itoa(slots.First), strconv.Itoa(slots.Last), to.ID())
 		if strings.HasPrefix(reply, "-ERR") {
 			g.T.Fatal("a move is refused")
 		}
-		if strings.Contains(reply, "was not ready within") { // a slow target needs fewer keys in the last second of a move
-			atOnce = max(atOnce/2, 1)
+		if !strings.HasPrefix(reply, "-") {
+			batch.Succeeded()
+		} else if batch.Failed(slots, reply) {
+			halved++
 		}
 		return false
 	}, "the slots do not move")

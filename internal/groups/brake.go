@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/slotmap"
 )
 
 // Clients may change slots more quickly than the target takes the changes, and then the move would never end. So their
@@ -68,6 +69,6 @@ func (l *leader) limitFreeze() {
 		l.thaw(src)
 		src.brake.owedBytes = 0 // so that the requests which have waited get their turn
 	default:
-		l.cancel(failed("%v was not ready within %v", l.state().Group(src.To), mostFrozen))
+		l.cancel(failed("%v"+slotmap.SlowTarget+"%v", l.state().Group(src.To), mostFrozen))
 	}
 }

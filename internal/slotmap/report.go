@@ -38,5 +38,8 @@ type Progress struct {
 // StuckSlotFormat begins the error of CLUSTER MOVESLOTS, after ERR, if only this slot is the obstacle.
 const StuckSlotFormat = "Slot %d cannot move:"
 
+// SlowTarget is in the error of CLUSTER MOVESLOTS if the target could not store the rest of a move while its slots were frozen.
+const SlowTarget = " was not ready within "
+
 // ClockRefusal begins the error of CLUSTER MOVESLOTS, after ERR, if the clocks of the two groups differ too much.
 const ClockRefusal = "the clock of "

@@ -25,7 +25,9 @@ type fake struct {
 	groups    map[slotmap.ID]*fakeGroup
 	strangers map[string]slotmap.Report
 	// fault may answer a MOVESLOTS instead. A move goes on if its error is io.EOF.
-	fault   func() error
+	fault func() error
+	// slow tells for how long a move runs before it fails because of its target, or 0.
+	slow    func(slots slotmap.Range) time.Duration
 	changes []string
 }
 
@@ -49,7 +51,7 @@ func (serverError) RedisError()     {}
 // withFake runs a test on a clock of its own. Group 1 has all slots.
 func withFake(t *testing.T, groups int, test func(t *testing.T, f *fake, tool *Tool)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{groups: map[slotmap.ID]*fakeGroup{}, fault: func() error { return nil }}
+		f := &fake{groups: map[slotmap.ID]*fakeGroup{}, fault: func() error { return nil }, slow: func(slotmap.Range) time.Duration { return 0 }}
 		f.state = &slotmap.State{Version: slotmap.Version, Cluster: 1, Runs: slotmap.Runs{{Range: slotmap.All, Owner: 1}}}
 		for _, id := range firstIDs(groups) {
 			f.state.Learn(slotmap.Group{ID: id, Nodes: []slotmap.Node{{Host: fmt.Sprint("g", int(id)), Port: 6379}}})
@@ -167,6 +169,7 @@ var errHangs = errors.New("no reply ever comes")
 
 func (f *fake) move(ctx context.Context, from slotmap.ID, slots slotmap.Range, to slotmap.ID) (err error) {
 	g, ended := f.groups[from], make(chan struct{})
+	var failure error
 	f.locked(func() {
 		switch err = f.fault(); {
 		case err != nil && err != io.EOF:
@@ -176,6 +179,13 @@ func (f *fake) move(ctx context.Context, from slotmap.ID, slots slotmap.Range, t
 			err = serverError("ERR not the owner")
 		default:
 			g.Sending = &slotmap.Progress{Move: slotmap.Move{ID: slotmap.MoveID{From: from}, To: to, Slots: slots}, SentBytes: 1}
+			if wasted := f.slow(slots); wasted > 0 {
+				f.later(wasted, func() {
+					g.Sending, failure = nil, serverError("MOVEFAILED group 2"+slotmap.SlowTarget+"1s")
+					close(ended)
+				})
+				return
+			}
 			f.later(time.Second, func() {
 				f.give(slots, to)
 				g.Sending, f.changes = nil, append(f.changes, "moved "+slots.String())
@@ -188,7 +198,7 @@ func (f *fake) move(ctx context.Context, from slotmap.ID, slots slotmap.Range, t
 	}
 	select {
 	case <-ended:
-		return nil
+		return failure
 	case <-ctx.Done():
 		return ctx.Err()
 	}

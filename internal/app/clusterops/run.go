@@ -30,6 +30,7 @@ type run struct {
 	*Tool
 	retry
 	plan     *Plan
+	batch    Batch
 	moved    int
 	rejected error // the last reply, if it was a refusal
 	done     bool
@@ -68,7 +69,13 @@ func (r *run) next(ctx context.Context, c *Cluster) error {
 			return refusal(fmt.Errorf("cannot copy the functions to group %v: %w", s.To, err))
 		}
 	}
-	err = r.move(ctx, c.Group(s.From), s)
+	s.Slots = r.batch.Of(s.Slots)
+	tried, err := r.move(ctx, c.Group(s.From), s)
+	if err == nil {
+		r.batch.Succeeded()
+	} else if r.batch.Failed(tried, err.Error()) {
+		r.advanced() // a slow target can need longer than the patience for one attempt
+	}
 	var refused final
 	if !errors.As(err, &refused) {
 		return err
@@ -157,7 +164,8 @@ func (r *run) handedOver(c *Cluster) error {
 const lookPause = 200 * time.Millisecond
 
 // move asks for one move, and watches it. One slot can be of any size, so only a move that stands still has a time limit.
-func (r *run) move(ctx context.Context, from *Group, s Step) error {
+// It returns the slots that the source has tried, which are fewer than those of s if they have much data.
+func (r *run) move(ctx context.Context, from *Group, s Step) (tried slotmap.Range, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
@@ -165,18 +173,17 @@ func (r *run) move(ctx context.Context, from *Group, s Step) error {
 		_, err := r.Nodes.Do(ctx, from.Address, "CLUSTER", "MOVESLOTS", s.Slots.First, s.Slots.Last, s.To.String())
 		ended <- err
 	}()
-	var last slotmap.Progress
+	last := slotmap.Progress{Move: slotmap.Move{Slots: s.Slots}}
 	for changed := time.Now(); ; {
 		line := fmt.Sprintf("Moved %d of %d slots", r.moved, r.plan.Steps.Count())
 		if last.SentBytes > 0 {
 			line += fmt.Sprintf(". Slots %v: %s of about %s", last.Slots, Size(last.SentBytes), Size(max(last.SentBytes, last.TotalBytes)))
 		}
 		r.Progress(line)
-		var err error
 		select {
 		case err = <-ended:
 			if err == nil {
-				return nil
+				return last.Slots, nil
 			}
 		case <-time.After(lookPause):
 			var now slotmap.Report
@@ -189,7 +196,7 @@ func (r *run) move(ctx context.Context, from *Group, s Step) error {
 			}
 		}
 		if err != nil {
-			return refusal(fmt.Errorf("%v has not moved slots %v to group %v: %w", from, s.Slots, s.To, err))
+			return last.Slots, refusal(fmt.Errorf("%v has not moved slots %v to group %v: %w", from, s.Slots, s.To, err))
 		}
 	}
 }

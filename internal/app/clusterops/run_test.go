@@ -56,6 +56,40 @@ func TestRunEndsWithTheCause(t *testing.T) {
 	}
 }
 
+func TestASlowTargetGetsFewerSlotsAtOnce(t *testing.T) {
+	withFake(t, 2, func(t *testing.T, f *fake, tool *Tool) {
+		var failed []int
+		f.slow = func(slots slotmap.Range) time.Duration {
+			if slots.Count() <= 100 {
+				return 0
+			}
+			failed = append(failed, slots.Count())
+			return 40 * time.Second // two attempts are longer than the patience
+		}
+		moved, err := tool.Run(t.Context(), mustPlan(t, tool, evenly))
+		require.NoError(t, err)
+		require.Equal(t, 8192, moved)
+		require.Equal(t, []int{1000, 500, 250, 125}, failed[:4], "half of what the source has tried")
+		require.Less(t, 4*len(failed), len(f.changes), "clients wait during each failure")
+	})
+}
+
+func TestMovesGrowAgainAfterASlowSpell(t *testing.T) {
+	for spell, ends := range map[time.Duration]bool{30 * time.Second: true, time.Hour: false} {
+		withFake(t, 2, func(t *testing.T, f *fake, tool *Tool) {
+			began := time.Now()
+			f.slow = func(slotmap.Range) time.Duration { return min(spell-time.Since(began), time.Second) }
+			_, err := tool.Run(t.Context(), mustPlan(t, tool, evenly))
+			require.Less(t, time.Since(began), 2*time.Minute)
+			if ends {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, "has not moved slots 8192 to group")
+			}
+		})
+	}
+}
+
 func TestTheSameCommandGoesOn(t *testing.T) {
 	withFake(t, 2, func(t *testing.T, f *fake, tool *Tool) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
