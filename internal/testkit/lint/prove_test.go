@@ -15,8 +15,9 @@ import (
 )
 
 var (
-	onlyFlag = flag.String("only", "", "make only the breaks whose description or file contains this text")
-	partFlag = flag.String("part", "1/1", "make only this part of the breaks")
+	onlyFlag  = flag.String("only", "", "make only the breaks whose description or file contains this text")
+	sinceFlag = flag.String("since", "", "make only the breaks that have changed since this revision of git, or since "+lastRelease)
+	partFlag  = flag.String("part", "1/1", "make only this part of the breaks")
 )
 
 // TestEveryBreakIsSeen makes each break in a copy of the tree and runs the test that must
@@ -37,12 +38,18 @@ func TestEveryBreakIsSeen(t *testing.T) {
 		return goIn(filepath.Join(dir, dirs[pkg]), append([]string{"test", ".", "-tags=integration,release", "-trimpath", "-vet=off", "-count=1", "-run", "^" + test + "$"}, flags...)...)
 	}
 	mutations, _ := collectBreaks(tree) // TestTree reports malformed ones
+	if *sinceFlag != "" {
+		if mutations, err = changedBreaks("../../..", tree, *sinceFlag); err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("%d breaks have changed since %s", len(mutations), *sinceFlag)
+	}
 	mutations = slices.DeleteFunc(mutations, func(m mutation) bool { return !strings.Contains(m.what+" "+m.file, *onlyFlag) })
 	mutations, err = partOf(mutations, *partFlag)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(mutations) == 0 {
+	if len(mutations) == 0 && (*sinceFlag == "" || *onlyFlag != "") { // just after a release, nothing has changed
 		t.Fatalf("part %s has no break with %q", *partFlag, *onlyFlag)
 	}
 	intact := map[string]string{} // by test: what is wrong without a break, or ""

@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -20,11 +18,6 @@ import (
 const benchResults = "bench/results.json"
 
 var errNoHistory = errors.New("this copy lacks the history")
-
-func git(root string, args ...string) (string, error) {
-	out, err := exec.Command("git", append([]string{"-C", root}, args...)...).CombinedOutput()
-	return strings.TrimSpace(string(out)), err
-}
 
 // checkMeasuredCommits finds the published figures that nobody can measure again, because the history lacks their code.
 // "unknown" and a name that ends with "-dirty" are no commits, so git refuses them too.
