@@ -9,7 +9,7 @@ COMMON = run demo console build test fmt-go lint-go test-deps
 
 # ---- Building and running
 
-.PHONY: help build build-server run demo console clean
+.PHONY: help build check-go build-server run demo console clean
 BUILD = $(GO) build -trimpath -ldflags '-s -w -X main.version=$(VERSION)'
 BIN   = bin/hapax-server
 PORT ?= 6379
@@ -21,7 +21,10 @@ build: build-server ## hapax-server and hapax, static, in bin/
 help:
 	@awk -F ':.*## ' -v common='$(COMMON)' -f tools/help.awk Makefile
 
-build-server:
+check-go:
+	@GO='$(GO)' tools/check-go.sh
+
+build-server: check-go
 	$(BUILD) -o $(BIN) ./cmd/server
 
 run: build-server ## build and serve on 6379, data in ./data
@@ -32,7 +35,7 @@ demo: build-server ## a payment, retries, a crash, and one charge
 	$(BIN) demo
 	@echo 'To see live traffic and a stuck payment in a browser: make console'
 
-console: ## the console, with a payment that needs a person, and webhooks whose service goes down
+console: check-go ## the console, with a payment that needs a person, and webhooks whose service goes down
 	$(BUILD) -o bin/hapax ./cmd/hapax
 	bin/hapax console --demo
 
@@ -46,15 +49,16 @@ clean: ## remove bin/
 # - debug information, and the vet of go test, since `make lint` runs all of vet;
 # - inlining in the largest libraries. Each package that imports go-redis compiles 1,500 of its methods again.
 LARGE    = github.com/redis github.com/jackc github.com/chromedp google.golang.org/grpc go.opentelemetry.io
-AS_GIVEN := $(shell $(GO) env GOFLAGS)
-QUICKLY := $(AS_GIVEN) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
+# These are not set with :=, or every target would run Go, and perhaps download one, also where a token can publish.
+AS_GIVEN = $(shell $(GO) env GOFLAGS)
+QUICKLY  = $(AS_GIVEN) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
 	$(foreach library,$(LARGE),'-gcflags=$(library)/...=-dwarf=false -l')
 CHECKS   = test test-programs test-e2e test-tagged test-modules test-python test-js test-java test-others test-long test-long-e2e \
 	test-outage test-kubernetes test-kotlin test-rust test-dotnet test-artefacts vulncheck prove fuzz cross race e2e-race kill sim \
 	test-arm64 test-architectures pictures lint-go lint-clients lint-scripts fmt-go fmt
 CHECKS  += test-csharp test-bullmq-trial test-celery-trial test-go-at test-python-at test-js-at test-java-at test-across
-.PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts weekly-parts lint
-$(CHECKS): export GOFLAGS := $(QUICKLY)
+.PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts release-parts weekly-parts lint
+$(CHECKS): export GOFLAGS = $(QUICKLY)
 export PATH := $(shell tools/test-cache.sh)/bin:$(PATH):/usr/sbin:/sbin
 
 # The compiler and most tests have a small heap, which Go would collect all the time.
@@ -135,7 +139,7 @@ at_end   = $(foreach library,go python js java,'test-$(library)-at END=$(1)')
 NIGHTLY  = test-others $(call in_parts,test-long,2) $(call in_parts,test-long-e2e,2) test-outage test-kubernetes test-kotlin \
 	$(call at_end,oldest) $(call at_end,newest) test-across \
 	test-bullmq-trial test-celery-trial test-rust test-dotnet test-artefacts vulncheck fuzz cross \
-	$(call in_parts,test-arm64,4) test-architectures $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove,10)
+	$(call in_parts,test-arm64,4) test-architectures $(call in_parts,race,2) $(call in_parts,e2e-race,2) $(call in_parts,prove SINCE=last-release,5)
 
 test-others test-long test-long-e2e test-architectures e2e-race kill: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
 
@@ -145,8 +149,11 @@ test-release: ## the whole tier, which takes hours
 nightly-parts: ## list its parts, each of which can run alone
 	@printf '%s\n' $(NIGHTLY)
 
-weekly-parts: ## list the parts that try the latest version of everything or need NuGet, and block no release
-	@printf '%s\n' $(call at_end,latest) test-csharp
+release-parts: ## list those that a tag starts. Another job tests the very files that are published
+	@printf '%s\n' $(filter-out test-artefacts,$(NIGHTLY))
+
+weekly-parts: ## list the parts that block no release: the latest version of everything, C#, and all breaks
+	@printf '%s\n' $(call at_end,latest) test-csharp $(call in_parts,prove,10)
 
 test-go-at: ## the Go libraries and the PostgreSQL store with the versions of one end; END=oldest, newest or latest
 	$(HAS_DEPS)
@@ -234,15 +241,16 @@ vulncheck: ## known vulnerabilities that our Go code can reach; VULNDB=URL for a
 	$(HAS_DEPS)
 	tools/vulncheck.sh $(VULNDB)
 
-prove: ## break each promise and see its test fail; ONLY=TEXT or PART=1/10 for some
+prove: ## break each promise and see its test fail; ONLY=TEXT, SINCE=last-release, SINCE=main or PART=1/10 for some
 	$(HAS_DEPS)
-	$(FEWER_GCS) $(GO) test $(FULL_SIZE) -count=1 -v -run TestEveryBreakIsSeen ./internal/testkit/lint -only '$(ONLY)' -part '$(PART)'
+	$(FEWER_GCS) $(GO) test $(FULL_SIZE) -count=1 -v -run TestEveryBreakIsSeen ./internal/testkit/lint -only '$(ONLY)' -since '$(SINCE)' -part '$(PART)'
 
 fuzz: ## each fuzz target for FUZZTIME
 	$(FEWER_GCS) tools/fuzz.sh $(FUZZTIME)
 
-cross: ## the code and its tests compile for each of SYSTEMS, and the Go clients for Windows
-	for system in $(SYSTEMS); do GOOS=$${system%/*} GOARCH=$${system#*/} $(FEWER_GCS) $(GO) vet ./... || exit 1; done
+# The tests run on the other SYSTEMS, and so compile for them.
+cross: ## the code and its tests compile for macOS on amd64, and the Go clients for Windows
+	GOOS=darwin GOARCH=amd64 $(FEWER_GCS) $(GO) vet ./...
 	GOOS=windows GOARCH=amd64 $(FEWER_GCS) $(GO) build . ./audit ./dedup ./hapaxtest ./httpidem
 
 # The emulator makes each test several times slower, so fewer run at once.
@@ -334,7 +342,7 @@ bench-compare: ## Go benchmarks of the working tree against REF: make bench-comp
 
 # ---- Releasing
 
-.PHONY: manifests image image-try release-deps release check-tag push publish
+.PHONY: manifests image image-try release-deps release check-tag notes push publish
 
 pictures: ## every page of the console in bin/pictures, and the picture of the README; needs Chromium
 	@mkdir -p bin/pictures
@@ -354,15 +362,19 @@ release-deps: ## install the programs that a release and its test need
 	tools/test-deps.sh release test-artefacts
 
 # As a prerequisite of a test, it would inherit the flags that leave out the profile.
-release: export GOFLAGS := $(AS_GIVEN)
-release: ## in bin/release: archives for SYSTEMS, Debian packages, images, the Helm chart, the client libraries, an SBOM and checksums
+release: export GOFLAGS = $(AS_GIVEN)
+release: check-go ## in bin/release: archives for SYSTEMS, Debian packages, images, the Helm chart, the client libraries, an SBOM and checksums
 	$(HAS_DEPS)
 	tools/release.sh $(VERSION) $(SYSTEMS)
 
 check-tag: ## refuse a TAG that is not the version of this tree
 	@tools/check-tag.sh "$$TAG"
 
+notes: ## print the release notes of TAG, from the changelog
+	@tools/notes.sh "$$TAG"
+
 push: ## push the images and the chart of bin/release to a REGISTRY, such as ghcr.io/OWNER; the tag's workflow calls it
+	$(HAS_DEPS)
 	@tools/push.sh "$$REGISTRY" $(VERSION)
 
 publish: check-tag ## attach bin/release and the file PROVENANCE to a new release of TAG on GitHub; the tag's workflow calls it

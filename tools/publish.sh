@@ -5,11 +5,11 @@ set -euo pipefail
 tag=$1
 provenance=${2:-}
 provenance=$(realpath -e "${provenance:?is not set. Push a tag, and its workflow publishes the release}")
+notes=$("$(dirname "$0")/notes.sh" "$tag")
 cd "$(dirname "$0")/../bin/release"
 sha256sum --check --quiet SHA256SUMS
 cp "$provenance" "hapax-${tag#v}.sigstore.json"
 
 flags=(--verify-tag --title "Hapax ${tag#v}")
 [[ $tag != *-rc.* ]] || flags+=(--prerelease)
-gh release create "$tag" "${flags[@]}" \
-	--notes 'In the source of this tag, CHANGELOG.md says what is new, and docs/operating/install.md says which file to take.' ./*
+gh release create "$tag" "${flags[@]}" --notes-file - ./* <<<"$notes"

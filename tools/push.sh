@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # push.sh REGISTRY VERSION pushes the images in bin/release as REGISTRY/hapax:VERSION, one name for all architectures,
-# and the chart as REGISTRY/charts/hapax. It builds nothing. buildah and helm both use the credentials of `docker login`.
+# and the chart as REGISTRY/charts/hapax, with that image as its default. It compiles nothing.
+# buildah and helm both use the credentials of `docker login`. test-deps.sh installs their pinned versions.
 # It prints the names and digests as KEY=VALUE, from which the workflow makes the provenance.
 set -euo pipefail
 if [[ ! ${1:-} =~ ^[^/]+[.:][^/]+(/[^/]+)*$ ]]; then
@@ -14,7 +15,7 @@ sha256sum --check --quiet SHA256SUMS >&2
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-manifest() { buildah --storage-driver vfs --root "$work/root" --runroot "$work/run" manifest "$@" >&2; }
+manifest() { buildah-1.43.0 --storage-driver vfs --root "$work/root" --runroot "$work/run" manifest "$@" >&2; }
 
 manifest create hapax
 for file in "hapax-image-$version"-*.tar; do
@@ -23,7 +24,11 @@ done
 # v2s2 is Docker's format. The OCI format would lose the health check.
 manifest push --all --format v2s2 --digestfile "$work/image" hapax "docker://$registry/hapax:$version"
 
-helm push hapax-chart-*.tgz "oci://$registry/charts" 2>&1 | tee "$work/chart" >&2
+# The chart in bin/release keeps the name that `docker load` gives the image.
+tar -xzf hapax-chart-*.tgz -C "$work"
+sed -i "s|^  repository: hapax .*|  repository: $registry/hapax|" "$work/hapax/values.yaml"
+tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner -czf "$work/chart.tgz" hapax
+helm-4.2.0 push "$work/chart.tgz" "oci://$registry/charts" 2>&1 | tee "$work/chart" >&2
 chart_digest=$(grep '^Digest: ' "$work/chart")
 
 echo "image=$registry/hapax"

@@ -33,8 +33,9 @@ groups_of() {
 	test-rust) echo rust ;;
 	test-arm64 | test-architectures) echo qemu ;;
 	release) echo node java python rust release ;;
-	test-artefacts) echo node java python rust release qemu artefacts ;;
-	test-release) echo "$programs" others runtimes rabbitmq kubernetes dotnet rust release qemu artefacts ;;
+	push) echo push ;;
+	test-artefacts) echo node java python rust release qemu artefacts push ;;
+	test-release) echo "$programs" others runtimes rabbitmq kubernetes dotnet rust release qemu artefacts push ;;
 	*)
 		echo "tools/test-deps.sh: the Makefile has no test or linter \"$1\". make help lists them" >&2
 		return 2
@@ -48,6 +49,8 @@ has() {
 
 debian=() # the missing packages
 forge=()  # the missing programs of conda-forge, as arguments of install_from_forge
+
+helm=kubernetes-helm=4.2.0 # a package has one prefix, so all groups need the same version
 
 # conda PACKAGE PROGRAM [NAME] asks for a program from conda-forge, unless the PATH has it.
 conda() { has "${3:-$2}" || forge+=("$1 $2 ${3:-$2}"); }
@@ -98,7 +101,7 @@ need_services() {
 	conda rclone=1.73 rclone rclone-1.73 # as an S3 server, which Debian's rclone cannot be
 	has prometheus promtool || debian+=(prometheus) # for the alerts and the dashboard
 	has systemd-analyze || debian+=(systemd)
-	conda kubernetes-helm helm
+	conda "$helm" helm
 	# For the examples.
 	has rabbitmq-server || debian+=(rabbitmq-server)
 	ruby -e 'require "redis"' 2>/dev/null || debian+=(ruby-redis)
@@ -148,7 +151,13 @@ need_release() {
 	has dpkg-deb || debian+=(dpkg)
 	has buildah newuidmap || debian+=(buildah uidmap) # for the images
 	conda syft=1.44 syft                              # for the SBOM
-	conda kubernetes-helm helm
+	conda "$helm" helm
+}
+
+# These get the token that publishes a release. Their names keep the machine's own versions from standing in.
+need_push() {
+	conda buildah=1.43.0 buildah buildah-1.43.0
+	conda "$helm" helm helm-4.2.0
 }
 
 need_artefacts() { has docker-registry unzip || debian+=(docker-registry unzip); }

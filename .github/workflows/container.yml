@@ -21,4 +21,5 @@ jobs:
       - run: sudo apt-get update -q && sudo apt-get install -y -q redis-tools
       - run: tools/readme-container.sh
       - name: The pinned rclone exists and runs
+        if: github.ref_type != 'tag' # no release has this image
         run: docker build --target backup -t hapax-backup . && docker run --rm --entrypoint rclone hapax-backup version

@@ -19,7 +19,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: make check-tag
+      - run: make check-tag notes
 
   ci:
     needs: tag
@@ -28,6 +28,8 @@ jobs:
   nightly:
     needs: tag
     uses: ./.github/workflows/nightly.yml
+    with:
+      list: release-parts
 
   container:
     needs: tag
@@ -51,6 +53,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           init-shell: none
+      - run: tools/check-go.sh --refuse
       - run: make release-deps release test-artefacts # of the very files that are published
         env:
           SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}
@@ -61,7 +64,7 @@ jobs:
           if-no-files-found: error
           retention-days: 7
 
-  # A job of its own, so that no build tool or dependency runs with these permissions.
+  # A job of its own, so that no compiler or dependency runs with these permissions.
   publish:
     needs: [ci, nightly, container, build]
     runs-on: ubuntu-24.04
@@ -79,12 +82,19 @@ jobs:
         with:
           name: release
           path: bin/release
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          micromamba-version: 2.9.0-0
+          init-shell: none
+      - run: make test-deps FOR=push # the versions of buildah and Helm that the job build has tested
       - run: echo "$TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
         env:
           TOKEN: ${{ github.token }}
       # The push comes before the release, because only the push can be repeated if a later step fails.
-      - run: make --silent push >>"$GITHUB_OUTPUT"
+      # It runs as root, because Ubuntu's AppArmor gives a user namespace only to the system's own buildah.
+      - run: sudo env "HOME=$HOME" "REGISTRY=$REGISTRY" make --silent push | tee -a "$GITHUB_OUTPUT"
         id: push
+        shell: bash # with pipefail
         env:
           REGISTRY: ghcr.io/${{ github.repository_owner }}
       - uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2

@@ -1,6 +1,6 @@
 # The libraries' tests with the latest version of everything, unpinned. No release waits for it, because anybody's new
 # version can make it fail. When it passes, the newest end in tools/versions.txt can move.
-# It also tests the example in C#, which needs NuGet.
+# It also tests the example in C#, which needs NuGet, and proves all deliberate breaks.
 name: Weekly
 
 on:
@@ -12,7 +12,7 @@ permissions:
   contents: read
 
 jobs:
-  latest:
+  parts:
     uses: ./.github/workflows/nightly.yml
     with:
       list: weekly-parts

@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -30,6 +31,79 @@ func TestOnlyTheTagOfThisVersionIsReleased(t *testing.T) {
 			harness.WantText(t, "the refusal", output, `"`+tag+`", but this tree has the version `+release.Version)
 		}
 	}
+}
+
+// withPrograms returns the setting of a PATH that begins with these shell scripts.
+func withPrograms(t *testing.T, scripts map[string]string) string {
+	dir := t.TempDir()
+	for name, script := range scripts {
+		// A shell writes the file. If this process did, the children of other tests could keep it open, and so busy.
+		harness.OutputOf(t, nil, "sh", "-c", `printf '#!/bin/sh\n%s\n' "$1" >"$0" && chmod +x "$0"`, filepath.Join(dir, name), script)
+	}
+	return "PATH=" + dir + ":" + os.Getenv("PATH")
+}
+
+func TestAnOldGoWarnsAndOnlyTheReleaseRefusesIt(t *testing.T) {
+	t.Parallel()
+	for version, old := range map[string]bool{
+		"go1.25.14": true, "go1.26rc1": true, "go1.26.0": true, "go1.26.9 X:jsonv2": true,
+		"go1.26.10": false, "go1.27.3": false, "devel go1.28-0a1b": false,
+	} {
+		env := []string{withPrograms(t, map[string]string{"go": `if [ "$1" = env ]; then echo '` + version + `'; else echo built; fi`})}
+		output, ok := inCheckout(env, "make", "--silent", "build")
+		warning, built := strings.CutSuffix(output, "built\nbuilt\n")
+		if !ok || !built || old != (warning != "") || old && (strings.Count(warning, "\n") != 1 || !strings.Contains(warning, "GOTOOLCHAIN=go1.")) {
+			t.Errorf("%s: make build printed %q", version, output)
+		}
+		_, ok = inCheckout(env, "tools/check-go.sh", "--refuse")
+		harness.WantEqual(t, !old, ok)
+	}
+}
+
+func TestTheJobThatPublishesRunsNoGo(t *testing.T) {
+	t.Parallel()
+	env := []string{withPrograms(t, map[string]string{"go": "echo Go has run >&2"}), "TAG=v" + release.Version}
+	for target, runs := range map[string]bool{"cross": true, "test-deps": false, "push": false, "publish": false} {
+		output, _ := inCheckout(env, "make", target, "FOR=test") // the last two lack their input, and stop
+		if strings.Contains(output, "Go has run") != runs {
+			t.Errorf("make %s printed: %s", target, output)
+		}
+	}
+}
+
+func TestATagRunsEachPartOnceAndAWeekAllBreaks(t *testing.T) {
+	t.Parallel()
+	parts := func(list string) string {
+		return harness.OutputOf(t, nil, "make", "--silent", "--no-print-directory", "-C", "..", list)
+	}
+	harness.WantText(t, "the nightly parts", parts("nightly-parts"), "\ntest-artefacts\n")
+	harness.WantEqual(t, strings.Replace(parts("nightly-parts"), "test-artefacts\n", "", 1), parts("release-parts"))
+	harness.WantText(t, "the parts of a tag", parts("release-parts"), "\nprove SINCE=last-release PART=1/")
+	harness.WantText(t, "the weekly parts", parts("weekly-parts"), "\nprove PART=1/")
+}
+
+func TestReleaseNotesAreTheSectionOfTheChangelog(t *testing.T) {
+	t.Parallel()
+	root := t.TempDir()
+	harness.OutputOf(t, nil, "mkdir", "-p", root+"/bin/release", root+"/tools")
+	harness.OutputOf(t, nil, "cp", "../tools/notes.sh", "../tools/publish.sh", root+"/tools")
+	harness.OutputOf(t, nil, "sh", "-c", `cd "$0" && touch file ../provenance && sha256sum file >SHA256SUMS`, root+"/bin/release")
+	const fence = "```"
+	harness.WriteText(t, root+"/CHANGELOG.md", "# Changelog\n\n## v1.10\n\nNewer.\n\n## v1.1\n\n### Added\n\n"+
+		"- [A page](docs/a.md#b), [a section](#v10)\n  and [a site](https://example.com/a).\n  - Nested.\n\n"+
+		fence+"\n## one\ntwo\n"+fence+"\n\n## v1.0\n\nOlder.\n")
+	env := []string{withPrograms(t, map[string]string{"gh": "cat"}), "GH_REPO=owner/name"}
+	for _, tag := range []string{"v1.1.0", "v1.1.0-rc.2"} {
+		output, ok := inCheckout(env, root+"/tools/publish.sh", tag, root+"/bin/provenance")
+		_, section, _ := strings.Cut(output, "\n\n")
+		source := "https://github.com/owner/name/blob/" + tag
+		harness.WantEqual(t, "### Added\n\n- [A page]("+source+"/docs/a.md#b), [a section]("+source+"/CHANGELOG.md#v10) and "+
+			"[a site](https://example.com/a).\n  - Nested.\n\n"+fence+"\n## one\ntwo\n"+fence+"\n", section)
+		harness.WantEqual(t, true, ok)
+	}
+	output, ok := inCheckout(env, root+"/tools/publish.sh", "v1.1.1", root+"/bin/provenance")
+	harness.WantEqual(t, false, ok)
+	harness.WantText(t, "the refusal", output, `no section "## v1.1.1"`)
 }
 
 func TestVulncheckSaysWhenItHasNotRun(t *testing.T) {

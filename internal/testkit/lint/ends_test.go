@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -25,6 +26,16 @@ func TestTheVersionsPage(t *testing.T) {
 		return
 	}
 	require.Equal(t, want, got, "run: go test ./internal/testkit/lint -run TestTheVersionsPage -update")
+}
+
+// An update of go.mod would force users of the oldest version to upgrade.
+func TestDependabotKeepsTheOldestEnds(t *testing.T) {
+	const root = "../../.."
+	rows := regexp.MustCompile(`(?m)^gomod +(\S+)`).FindAllStringSubmatch(readText(t, root, "tools/versions.txt"), -1)
+	require.NotEmpty(t, rows)
+	for _, row := range rows {
+		require.Contains(t, readText(t, root, ".github/dependabot.yml"), "- dependency-name: "+row[1]+"\n")
+	}
 }
 
 // versionTables returns one table in Markdown for each section of the list.
