@@ -37,7 +37,7 @@ Exit codes:
   1    the store cannot be reached, or refuses the command; a list is incomplete
   2    the command line or the file of decisions is wrong
   3    no such operation was found
-  4    nothing was changed: the record has changed or ended, is no operation, its owner may be alive, or you said no
+  4    nothing was changed: the record has changed or ended, is no operation, its worker may be alive, or you said no
   5    the reply was lost and the store is still unreachable: show the operation when it is back
   6    resolve-many or erase has left out some selected operations; it names each
   130  interrupted`

@@ -40,7 +40,7 @@ each operation that has not changed meanwhile, and names each one that it has no
 Read each warning, because warnings do not change the exit code.
 
 ` + createHelp + `
-With --create --happened, the file needs only the column key, as in a list from a ledger.`
+With --create --happened, the file needs only the column operation-id, as in a list from a ledger.`
 
 var resolving = action{"Resolving", "Resolved", "look with 'hapax ops list'"}
 

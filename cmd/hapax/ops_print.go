@@ -101,7 +101,7 @@ func describe(o ops.Operation) string {
 	if o.State == ops.Done {
 		out.WriteString("\n" + describeResult(o.Result, o.Label))
 	} else if o.Result != nil {
-		out.WriteString("\nThe handler has run. Its owner stored this, but did not end the operation.\n" + describeResult(o.Result, o.Label))
+		out.WriteString("\nThe handler has run. Its worker stored this, but did not end the operation.\n" + describeResult(o.Result, o.Label))
 	}
 	return out.String()
 }

@@ -18,6 +18,7 @@ import (
 )
 
 const resolveHelp = `End an open operation, after you have found out whether it took effect.
+Before you look, stop the process that can still pay. Behind a gateway, that is your service.
 
   --happened         Retries do not run. For an HTTP request, give the response that they get.
                      For another operation, give its raw result, or none.
@@ -25,7 +26,7 @@ const resolveHelp = `End an open operation, after you have found out whether it 
   --did-not-happen   The next request runs the operation again.
 
 It shows what it will do, and asks. It changes nothing if the record has changed meanwhile, or if
-its owner's lease runs. Strict mode has no lease: there, an operation must be 10 minutes old, or
+its worker's lease runs. Strict mode has no lease: there, an operation must be 10 minutes old, or
 you must say --owner-is-dead.
 
 ` + createHelp + `
@@ -157,7 +158,7 @@ func addDecisionFlags(cmd *cobra.Command) *decisionFlags {
 	flags.StringVar(&f.bodyFile, "body-file", "", "the `FILE` with the body, or - for standard input")
 	flags.StringVar(&f.result, "result", "", "the raw result of an operation that is no HTTP request")
 	flags.StringVar(&f.resultFile, "result-file", "", "the `FILE` with the raw result, or - for standard input")
-	flags.BoolVar(&f.ownerIsDead, "owner-is-dead", false, "strict mode: you know that the process that began the operation has ended")
+	flags.BoolVar(&f.ownerIsDead, "owner-is-dead", false, "strict mode: you know that the worker has ended, and behind a gateway also the service's handler")
 	flags.BoolVar(&f.create, "create", false, "after a restore: also complete an operation that has no record, or a released one")
 	flags.BoolVar(&f.verbatimKey, "verbatim-key", false, "with --create: a key that does not begin with hapax: is whole, and lacks no prefix")
 	cmd.MarkFlagsMutuallyExclusive("body", "body-file")
@@ -223,7 +224,7 @@ func (f *confirmFlags) showPlan(cmd *cobra.Command, target *open.Target, o ops.O
 		return ops.ErrChanged
 	}
 	if err := d.Check(o); errors.Is(err, ops.ErrAlive) && o.Mode == ops.Strict {
-		return fmt.Errorf("%w and say --owner-is-dead", err)
+		return fmt.Errorf("%w. Then say --owner-is-dead", err)
 	} else if errors.Is(err, ops.ErrNoResponse) {
 		return fmt.Errorf("%w. Give --status, and --body if the response has one", err)
 	} else if err != nil {

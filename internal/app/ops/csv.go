@@ -113,7 +113,7 @@ func (o FileOptions) findHeader(text string) (rest string, separator rune, lines
 func (o FileOptions) findHeaderWith(keyColumn, text string) (rest string, separator rune, linesBefore int, err error) {
 	advice := "such as key,outcome. 'hapax ops list --csv' writes a file to fill in"
 	if o.Create {
-		advice = "such as key. Give that name to the column with the Hapax-Operation-Id or the record's key"
+		advice = "such as operation-id. Give that name to the column with the Hapax-Operation-Id or the record's key"
 	}
 	rest = text
 	for line := range strings.Lines(text) {
@@ -225,7 +225,7 @@ func readHeader(cells []string) (header, own []string, err error) {
 func (o FileOptions) checkHeader(header []string) error {
 	switch has := func(name string) bool { return slices.Contains(header, name) }; {
 	case o.Create && (has("caller") || has("idempotency-key")):
-		return errors.New(WhyNotByCaller + ". Put each Hapax-Operation-Id or record's key into the column key, and remove or rename the columns caller and idempotency-key")
+		return errors.New(WhyNotByCaller + ". Put each Hapax-Operation-Id or record's key into the column operation-id, and remove or rename the columns caller and idempotency-key")
 	case o.AllHappened && has("outcome"):
 		return errors.New("the file has the column outcome, so leave out --happened. If the column is your own, give it another name")
 	case !o.AllHappened && !has("outcome"):

@@ -132,9 +132,9 @@ func (d Decision) Check(o Operation) error {
 	case !o.State.Open():
 		return fmt.Errorf("%w: it is %s", ErrEnded, o.State)
 	case o.State == Running:
-		return fmt.Errorf("%w: its lease runs for another %v. A living owner renews it: stop that process, or wait", ErrAlive, termtext.Span(max(o.Lease, time.Second)))
+		return fmt.Errorf("%w: its lease runs for another %v. A living worker renews it: stop that worker, or wait", ErrAlive, termtext.Span(max(o.Lease, time.Second)))
 	case o.Mode == Strict && o.Age < StrictPatience && !d.OwnerIsDead:
-		return fmt.Errorf("%w: the operation began only %v ago, and strict mode has no lease that could tell. Wait until it is %v old, or make sure that its process has ended",
+		return fmt.Errorf("%w: the operation began only %v ago, and strict mode has no lease that could tell. Wait until it is %v old, or make sure that nothing can still pay, which behind a gateway includes your service",
 			ErrAlive, termtext.Span(o.Age), termtext.Span(StrictPatience))
 	}
 	return d.checkResult(o)
@@ -163,6 +163,10 @@ func (d Decision) isResponse() bool {
 	_, err := stored.Decode(d.Result)
 	return err == nil
 }
+
+// StopFirst comes before a decision about an open operation. It does not say "the worker", because a gateway that has
+// died or given up leaves the service's handler running.
+const StopFirst = "First stop the process that can still pay, even if it is only paused or cut off. Behind a gateway, that is your service, and not the gateway."
 
 // Plan says in whole sentences what d does to o, and what the server cannot know. Show it before you ask.
 func (d Decision) Plan(o Operation) []string {
@@ -196,7 +200,7 @@ func (d Decision) Plan(o Operation) []string {
 		plan = append(plan, "The result is NOT JSON. If the packages for Python or Node run this operation, retries will get an error.")
 	}
 	if !d.Happened && o.Result != nil {
-		plan = append(plan, "The owner has stored a response, so its handler HAS RUN.")
+		plan = append(plan, "The worker has stored a response, so its handler HAS RUN.")
 	}
 	if r := o.Reconciler; r != nil && r.Said != SaidUnsure && (r.Said == SaidDone) != d.Happened {
 		plan = append(plan, "The reconciler has said THE OPPOSITE: "+r.Said.Meaning()+".")
@@ -205,7 +209,7 @@ func (d Decision) Plan(o Operation) []string {
 	case d.Creates(o):
 		return plan
 	case o.Mode == Strict:
-		return append(plan, "Strict mode has no lease: the server cannot tell whether the owner is still working.")
+		return append(plan, "Strict mode has no lease: the server cannot tell whether the worker has ended.", StopFirst)
 	}
-	return append(plan, "The owner's lease has ended. An owner that is only paused or cut off may still be working.")
+	return append(plan, "The worker's lease has ended, but the work may go on.", StopFirst)
 }

@@ -3,8 +3,8 @@ package ops
 import "time"
 
 var meanings = map[State]string{
-	Pending:  "strict mode has no lease, so its owner may be alive or dead",
-	Running:  "its owner holds a lease",
+	Pending:  "strict mode has no lease, so its worker may be alive or dead",
+	Running:  "its worker holds a lease",
 	Unknown:  "its lease has ended; retries are refused until it is resolved",
 	Lapsed:   "its lease has ended; the next request runs it again",
 	Done:     "retries do not run",

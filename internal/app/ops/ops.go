@@ -25,7 +25,7 @@ import (
 var (
 	ErrNotFound = errors.New("there is no such operation")
 	ErrChanged  = errors.New("the record has changed since it was shown")
-	ErrAlive    = errors.New("the owner may still be working")
+	ErrAlive    = errors.New("the worker may still be running")
 	ErrEnded    = errors.New("the operation is not open")
 	ErrNotDone  = errors.New("only an operation that is done can be reopened")
 	ErrDecision = errors.New("the decision does not fit the operation")
