@@ -38,6 +38,19 @@ func (b browser) decide(fields ...string) {
 	b.follow("#decide button")
 }
 
+// pastesTheID copies the operation's id with its button, and pastes it into the form.
+func (b browser) pastesTheID() {
+	b.t.Helper()
+	const field, button = `document.querySelector("[name=body]")`, `document.querySelector("[data-copy]")`
+	b.click(`[value="happened"]`)
+	b.click("[data-copy]")
+	b.until(button + `.textContent == "Copied"`)
+	b.eval(field + ".focus()")
+	inBrowser(b, chromedp.KeyEvent("v", chromedp.KeyModifiers(chromedp.ModifierCtrl)))
+	b.until(field + `.value == document.getElementById("operation-id").textContent`)
+	b.eval(field + `.value = "", ` + button + `.textContent = "Copy"`)
+}
+
 // The stories share one browser, because it takes longer to start than they take to run.
 func TestConsoleInBrowser(t *testing.T) {
 	t.Parallel()
@@ -69,14 +82,20 @@ func consoleResolves(t *testing.T, b browser) {
 	b.sees("This console needs its link.")
 	b.open(c.Link)
 	b.sees("1 operation is stuck", "free; log, snapshot and results take")
+	b.until(`document.querySelector("#health .note.warn strong").textContent == "No backup is known."`)
 	b.follow("#health a")
 	b.sees("order-1\nacct_17 · POST /payments", "Unknown")
 	b.followOldest()
+	b.sees("Operation\nID\n", "that is your service, and not the gateway")
+	b.pastesTheID()
+	b.eval(`Object.defineProperty(navigator, "clipboard", {}), ""`) // as on another host than loopback
+	b.eval(`document.getElementById("operation-id").textContent = "another"`)
+	b.pastesTheID()
 	b.decide("status", "99", "body", `{"id":9}`)
 	b.sees("Nothing was changed.", "is 99, not 200 to 599")
 	b.eval(`document.querySelector("[name=status]").value = ""`)
 	b.decide("status", "201")
-	b.sees("This is final.", "201 Created", `"id": 9`, `the user oncall`)
+	b.sees("This is final.", "that is your service", "201 Created", `"id": 9`, `the user oncall`)
 	shop.WantAnswer("order-1", "409")
 	inBrowser(b, chromedp.SendKeys(chromedp.CSS("#confirm button"), "\r"))
 	b.sees("Resolved: the operation is done.")

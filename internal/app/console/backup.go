@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -87,6 +88,19 @@ func (f *findings) backup(s sample) {
 	case age > backupOld && (s.Replication.Nodes == 0 || s.knowsAllBackups): // otherwise an unreachable node may make the backups
 		f.add(warn, "The last backup is "+span(age)+" old.", "After a restore, all operations since then can run again. Check that the backups run.")
 	}
+}
+
+// missingBackup returns a notice if the store, or one of its groups, is known to have no backup. It never becomes the
+// headline, because the store works, and its operator may have backups that it cannot know of.
+func missingBackup(s sample) (n notice, missing bool) {
+	lacks := func(s sample) bool { return !s.Backup.AgeSec.Known && !s.Backup.Continuous.Known } // findings.backup has the rest
+	if s.groups != nil {
+		missing = slices.ContainsFunc(s.groups, func(g groupSample) bool { return lacks(g.sample) })
+	} else {
+		missing = lacks(s) && (s.Replication.Nodes == 0 || s.knowsAllBackups)
+	}
+	return notice{warn, backupAge(s) + ".", "If the data is lost, retries run again, and waiting webhooks are gone. " +
+		"Set up `hapax server backup`. The store does not know of backups that you make in another way.", ""}, missing
 }
 
 // backupAge is for the foot of the overview.

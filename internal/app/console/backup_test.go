@@ -59,3 +59,19 @@ func TestEachGroupHasABackupOfItsOwn(t *testing.T) {
 		require.Equal(t, want, backupAge(s))
 	}
 }
+
+func TestAMissingBackupGetsANotice(t *testing.T) {
+	for info, want := range map[string]bool{
+		"": true, "backup_age_sec:180": false,
+		"backup_continuous:1": false, // it has a notice of its own
+		"cluster_nodes:3":     false, // a node that has not answered may have one
+	} {
+		_, missing := missingBackup(watched(info)[0])
+		require.Equal(t, want, missing, info)
+	}
+	for second, want := range map[string]bool{"": true, "backup_age_sec:180": false} {
+		n, missing := missingBackup(twoGroups(0, "backup_age_sec:60", second, func(_, _ *store.GroupStatus) {}))
+		require.Equal(t, want, missing, second)
+		require.Equal(t, want, n.Title == "No backup is known of 1 group.")
+	}
+}

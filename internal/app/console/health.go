@@ -139,7 +139,7 @@ func (f *findings) operations(s sample) {
 		oldest = max(oldest, s.Open.OldestClaimedMilli)
 	}
 	if age := time.Duration(oldest) * time.Millisecond; age > longOpen {
-		f.add(warn, "An operation has been open for "+span(age)+".", "If your operations take less time, its owner has probably died. Find out what happened."+elsewhere)
+		f.add(warn, "An operation has been open for "+span(age)+".", "If your operations take less time, its worker has probably died. Find out what happened."+elsewhere)
 		(*f)[len(*f)-1].Operations = true
 	}
 }

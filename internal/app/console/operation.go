@@ -24,7 +24,7 @@ type operationPage struct {
 	*ops.Operation
 	Since, LeaseEnd, Expires time.Time
 	Stored                   *result
-	AskOwner                 bool // it is strict and young, so the person must say that its owner is dead
+	AskOwner                 bool // it is strict and young, so the person must say that its worker has ended
 
 	Form    url.Values // what the person has entered
 	Problem *notice    // with that form
@@ -42,6 +42,9 @@ func pageOf(o ops.Operation) *operationPage {
 		Stored: resultOf(o.Result, o.Label), AskOwner: o.Mode == ops.Strict && o.Age < ops.StrictPatience,
 	}
 }
+
+// StopFirst is for the template.
+func (*operationPage) StopFirst() string { return ops.StopFirst }
 
 // result is a stored result as text.
 type result struct {

@@ -48,7 +48,11 @@ func (c *Console) overview(w http.ResponseWriter, _ *http.Request) {
 		}
 		o.Health, o.More = all[0], all[1:]
 		o.Records = counted(s.Records.Value, "record", "records")
-		o.Backup = backupAge(s)
+		if n, missing := missingBackup(s); missing && !c.Demo {
+			o.More = append(o.More, finding{notice: n})
+		} else {
+			o.Backup = backupAge(s)
+		}
 		o.Server = "Up for " + span(s.Uptime)
 		if s.Version != "unknown" {
 			o.Server += " with Hapax " + s.Version

@@ -23,6 +23,21 @@ function submit(event) {
   form.elements.token.value = localStorage.getItem("token") ?? "";
 }
 
+// copy serves the buttons with data-copy. Over plain HTTP, only a page on loopback has navigator.clipboard.
+async function copy(event) {
+  const button = event.target.closest("[data-copy]");
+  if (!button) return;
+  const source = document.getElementById(button.dataset.copy);
+  getSelection().selectAllChildren(source);
+  let copied = true;
+  try {
+    await navigator.clipboard.writeText(source.textContent);
+  } catch {
+    copied = document.execCommand("copy");
+  }
+  button.textContent = copied ? "Copied" : "Copy the selected text";
+}
+
 // show takes the live parts of a newer page. It keeps the keyboard's place.
 function show(page) {
   for (const part of document.querySelectorAll("[data-live]")) {
@@ -60,5 +75,6 @@ async function poll() {
 }
 
 document.addEventListener("submit", submit);
+document.addEventListener("click", copy);
 poll();
 keepToken();
