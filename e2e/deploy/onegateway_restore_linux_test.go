@@ -38,7 +38,7 @@ func TestOneGatewayAfterALoss(t *testing.T) {
 	server := &harness.WebProgram{Server: &harness.Server{T: t}, Dir: s.archive, Command: append([]string{"env", s.host.path()}, command...)}
 	server.Launch()
 	server.AwaitLog("Ready")
-	s.completeLost(s.host, blocks[1].Text)
+	s.completeLost(s.host, blocks[1:])
 	harness.WantEqual(t, 0, server.Stop(syscall.SIGINT))
 	s.restoreSteps("", startAgain)
 	s.retryAll()
@@ -60,7 +60,10 @@ ask DEL $(ask KEYS 'httpidem:*')`)
 	if mistake == nil {
 		s.t.Fatal("the page's dump does not show the mistake")
 	}
-	s.host.run(s.archive, "UNTIL="+mistake[1]+"\n"+blocks[1].Text)
+	output := s.host.run(s.archive, "UNTIL="+mistake[1]+"\n"+blocks[1].Text)
+	times := regexp.MustCompile(`operations up to (\S+), and all other data up to (\S+)\.`).FindStringSubmatch(output)
+	harness.WantEqual(s.t, 3, len(times))
+	harness.WantText(s.t, "the named times", output, "\ncheck your ledger since: "+times[1]+"\nresend webhooks since:   "+times[2]+"\n")
 	s.restoreSteps("", startAgain)
 }
 

@@ -30,22 +30,22 @@ func TestNothingRunsTwiceAfterALoss(t *testing.T) {
 	s3.AwaitGeneration(first.units[followUnit].Log, "1")
 	s.follow("Three nodes")
 	first.systemctl("stop", followUnit)
-	s.payAndList(lostBlock(t, "csv"))
+	s.payAndList(lostBlocks(t, "csv")[0].Text)
 	for _, m := range s.machines {
 		m.systemctl("stop", "hapax-gateway", "hapax")
 		harness.WantEqual(t, nil, os.RemoveAll(m.root+"/var/lib/hapax"))
 	}
 
-	s.beforeGateways = func() { s.completeLost(first, lostBlock(t, "sh")) }
+	s.beforeGateways = func() { s.completeLost(first, lostBlocks(t, "sh")) }
 	s.restore("If the data is lost")
 	s.retryAll()
 	harness.WantText(t, "the library's result", first.run(s.archive, "./hapax ops show hapax:refund-7"), "re_9")
 }
 
-// lostBlock returns the block with this tag in the runbook's section on lost operations.
-func lostBlock(t *testing.T, tag string) string {
+// lostBlocks returns the blocks with this tag in the runbook's section on lost operations.
+func lostBlocks(t *testing.T, tag string) []harness.Block {
 	_, section, _ := strings.Cut(string(harness.Read(t, "../docs/operating/restore.md")), "\n## "+lostOperations)
-	return harness.FencedBlocks(section, tag)[0].Text
+	return harness.FencedBlocks(section, tag)
 }
 
 // payAndList makes the payments that will be lost, and adds them to the page's list. The ledger lacks one response.
@@ -63,9 +63,10 @@ func (s *site) payAndList(list string) {
 	harness.CreateFile(s.t, s.archive+"/ran.csv", list+s.payments.service.IDOf("no-response")+"\n")
 }
 
-// completeLost runs the page's command twice.
-func (s *site) completeLost(m *machine, script string) {
-	script = strings.TrimSpace(script) + " --yes"
+// completeLost runs the page's dry run, and then its command twice.
+func (s *site) completeLost(m *machine, blocks []harness.Block) {
+	harness.WantText(s.t, "the dry run", m.run(s.archive, blocks[0].Text), "the store has this outcome already: 1 operation.")
+	script := strings.TrimSpace(blocks[1].Text) + " --yes"
 	lost := strings.Count(string(harness.Read(s.t, s.archive+"/ran.csv")), "\n") - 2 // all but the heading and "backed-up"
 	output := m.run(s.archive, script)
 	harness.WantText(s.t, "the output", output, fmt.Sprintf("Resolved %d of %d operations.", lost, lost))

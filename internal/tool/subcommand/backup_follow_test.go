@@ -24,7 +24,7 @@ func TestFollowerWaitsForItsStoreAndCopiesAtItsStop(t *testing.T) {
 	require.Zero(t, follower.stop())
 
 	require.Contains(t, succeeds(t, "check", dest), "tail: intact up to 20")
-	require.Regexp(t, `added the tail.*\nthe store has the data up to 20\S+ Later operations can run again`, succeeds(t, "restore", dest, "--dir", fresh))
+	require.Regexp(t, `added the tail.*\ncheck your ledger since: 20.*\nresend webhooks since: +20.*\nthe store has the data up to 20\S+ Later operations can run again`, succeeds(t, "restore", dest, "--dir", fresh))
 	r = onDisk(t, fresh)
 	require.Equal(t, "pending", r.dial().do("IDEM", "order:2", "BEGIN", "digest", "other", "600000"))
 	r.Stop()

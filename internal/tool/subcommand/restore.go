@@ -101,6 +101,7 @@ func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) er
 		fmt.Fprintf(c.p.Stdout, "WARNING: missing results: %d. Their keys answer BADRECORD, so their operations cannot run again. %s check %s --json lists them. "+
 			"Copy your backups aside, because they may have these results. See docs/operating/rescue.md#if-results-are-missing\n", info.MissingResults, progname.Server(), dir)
 	}
+	c.printRepairTimes(info.LastT, info.LastT)
 	fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(info.LastT))
 	slots, err := c.target().SlotsIn(c.path)
 	c.printNextSteps(slots.Group(), o.Drill)
@@ -130,9 +131,11 @@ func (c *call) restoreGeneration(o backup.RestoreOptions) error {
 	c.printLaterOperations(r, o.UntilMilli)
 	printOtherHistories(c.p.Stdout, r)
 	if r.Kept != nil {
+		c.printRepairTimes(r.Kept.UpToMilli, r.Tail.TimeMilli)
 		fmt.Fprintf(c.p.Stdout, "the store has the operations up to %s, and all other data up to %s. Later operations can run again\n",
 			backup.TimeText(r.Kept.UpToMilli), backup.TimeText(r.Tail.TimeMilli))
 	} else {
+		c.printRepairTimes(r.Tail.TimeMilli, r.Tail.TimeMilli)
 		fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(r.Tail.TimeMilli))
 	}
 	c.warnOfFlushes(r, o)

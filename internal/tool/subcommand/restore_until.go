@@ -47,6 +47,12 @@ func printEarlyEnd(w io.Writer, r *backup.Restored, untilMilli int64) {
 	}
 }
 
+// printRepairTimes names the two times that the runbooks need. They differ after --keep-operations, which keeps no webhook.
+// The summary follows them, because scripts may read it as the last line.
+func (c *call) printRepairTimes(operationsMilli, webhooksMilli int64) {
+	fmt.Fprintf(c.p.Stdout, "check your ledger since: %s\nresend webhooks since:   %s\n", backup.TimeText(operationsMilli), backup.TimeText(webhooksMilli))
+}
+
 // printLostEvents ends with the advice, if there are any events.
 func (c *call) printLostEvents(events tool.List, undelivered int, advice string) {
 	c.printList("webhooks that an inbox accepted later, and that are lost", events)
