@@ -202,5 +202,5 @@ func (r *rescue) copyTheMissingRecord() {
 	dir := r.t.TempDir()
 	harness.MustRun(r.t, "restore", kept[0], "--dir", dir, "--drill")
 	drill := "command redis-cli -e -p " + harness.Start(r.t, dir).Port
-	r.run("key='" + report.Missing[0].Key + "'\n" + harness.GuideBlock(r.t, "operating/failures.md", "sh", 0, "redis-cli -e -p 6380", drill))
+	r.run("key='" + report.Missing[0].Key + "'\n" + harness.GuideBlock(r.t, "operating/failures.md", "sh", 1, "redis-cli -e -p 6380", drill))
 }

@@ -47,6 +47,26 @@ func TestFullDisk(t *testing.T) {
 	allThere(t, dir, acknowledged)
 }
 
+func TestTheRunbookDeletesOldOperationsOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	dir, _ := harness.SmallDisk(t)
+	s := harness.Start(t, dir, "--wal-segment-size", "4mb")
+	c := harness.Dial(t, s)
+	const completed = 2500 // several pages of the scan
+	c.Do("EVAL", `for i = 1, ARGV[1] + 1 do
+		local key = i > tonumber(ARGV[1]) and 'hapax-inbox:{a}' or 'httpidem:{a} ' .. i
+		redis.call('DEDUP', key, 'ACCEPT', redis.call('DEDUP', key, 'CLAIM', 60000, 'HOLD')[2], 'RESULT', 'paid')
+	end`, "0", fmt.Sprint(completed))
+	c.Do("DEDUP", "httpidem:{open}", "CLAIM", "1", "HOLD")
+	acknowledged, _ := harness.FillUp(t, s, 1, 200_000)
+	block := harness.GuideBlock(t, "operating/failures.md", "sh", 0, "redis-cli", "redis-cli -p "+s.Port)
+	for _, run := range []struct{ days, left int }{{1, completed}, {0, 0}} {
+		harness.OutputOf(t, []string{fmt.Sprint("DAYS=", run.days)}, "bash", "-c", block)
+		c.Want(fmt.Sprint(acknowledged[0]+2+run.left), "DBSIZE")
+	}
+	c.Want("2", "EXISTS httpidem:{open} hapax-inbox:{a}")
+}
+
 // The disk stays full, and snapshots fail because of that. Meanwhile a client deletes more than
 // the reserve of the log can record. Deletes without room are then refused, but the server
 // never fails. When there is room again, writes and snapshots succeed without help.
