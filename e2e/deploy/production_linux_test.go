@@ -67,7 +67,8 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 	}
 	backedUp := s.payments.acknowledged()
 	first.awaitNextGeneration(s3)
-	first.run(s.archive, harness.GuideBlock(t, "operating/upgrading.md", "sh", 0)) // the older programs may be those of v0.7
+	_, rollback, _ := strings.Cut(string(harness.Read(t, "../CHANGELOG.md")), "\n## Rolling back to v0.7")
+	first.run(s.archive, harness.FencedBlocks(rollback, "sh")[0].Text) // the older programs may be those of v0.7
 	s.follow("Roll back")
 	s.payments.awaitMore()
 	stopPaying()

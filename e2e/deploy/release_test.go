@@ -90,14 +90,14 @@ func TestReleaseNotesAreTheSectionOfTheChangelog(t *testing.T) {
 	harness.OutputOf(t, nil, "sh", "-c", `cd "$0" && touch file ../provenance && sha256sum file >SHA256SUMS`, root+"/bin/release")
 	const fence = "```"
 	harness.WriteText(t, root+"/CHANGELOG.md", "# Changelog\n\n## v1.10\n\nNewer.\n\n## v1.1\n\n### Added\n\n"+
-		"- [A page](docs/a.md#b), [a section](#v10)\n  and [a site](https://example.com/a).\n  - Nested.\n\n"+
+		"- [A page](folder/page#b), [a section](#v10)\n  and [a site](https://example.com/a).\n  - Nested.\n\n"+
 		fence+"\n## one\ntwo\n"+fence+"\n\n## v1.0\n\nOlder.\n")
 	env := []string{withPrograms(t, map[string]string{"gh": "cat"}), "GH_REPO=owner/name"}
 	for _, tag := range []string{"v1.1.0", "v1.1.0-rc.2"} {
 		output, ok := inCheckout(env, root+"/tools/publish.sh", tag, root+"/bin/provenance")
 		_, section, _ := strings.Cut(output, "\n\n")
 		source := "https://github.com/owner/name/blob/" + tag
-		harness.WantEqual(t, "### Added\n\n- [A page]("+source+"/docs/a.md#b), [a section]("+source+"/CHANGELOG.md#v10) and "+
+		harness.WantEqual(t, "### Added\n\n- [A page]("+source+"/folder/page#b), [a section]("+source+"/CHANGELOG.md#v10) and "+
 			"[a site](https://example.com/a).\n  - Nested.\n\n"+fence+"\n## one\ntwo\n"+fence+"\n", section)
 		harness.WantEqual(t, true, ok)
 	}

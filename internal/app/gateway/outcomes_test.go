@@ -41,7 +41,7 @@ func obeying(t *testing.T, reconcile http.HandlerFunc) *service {
 func TestTheServiceSaysWhatHappened(t *testing.T) {
 	t.Parallel()
 	s := obeying(t, nil)
-	g := start(t, s, oneRoute("scope: shared, nothing-done-on: [422], unknown-on: [502, 504]"))
+	g := start(t, s, oneRoute("scope: shared, nothing-done-on: [422], unknown-on: [401, 502, 504]"))
 	const stored, freed, unknown = "run 1", "run 2", "#outcome-unknown"
 	for i, c := range []struct {
 		status int
@@ -53,6 +53,7 @@ func TestTheServiceSaysWhatHappened(t *testing.T) {
 		{200, "Say: unknown", unknown}, {422, "Say: unknown", unknown},
 		{422, "A: b", freed}, {504, "A: b", unknown}, {403, "Say: nothing done", unknown},
 		{403, "Say: done, done", stored}, {200, "Say: done, nothing-done", unknown},
+		{403, "A: b", freed}, {401, "A: b", unknown}, // the limit in guarantees.md, and its way out
 		{503, "A: b", stored}, {503, "Retry-After: 5", freed},
 		{500, "Hapax-Outcome: nothing-done", stored}, {500, "Hapax_Outcome: nothing-done", stored},
 	} {

@@ -18,7 +18,7 @@ import (
 
 // The files must have the names of functions without the binary. go test strips its binary, as a release does.
 func TestTheCommandsForABugReport(t *testing.T) {
-	page, err := os.ReadFile("../../../CONTRIBUTING.md")
+	page, err := os.ReadFile("../../../docs/operating/slow.md")
 	require.NoError(t, err)
 	script := strings.Join(regexp.MustCompile(`(?m)^curl .*127\.0\.0\.1:6060/.*`).FindAllString(string(page), -1), "\n")
 	script = regexp.MustCompile(`seconds=\d+`).ReplaceAllString(script, "seconds=1")

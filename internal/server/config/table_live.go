@@ -108,7 +108,7 @@ func memoryGroup() *group {
 			choice("maxmemory-policy", "noeviction", "Which keys are evicted. Records of IDEM, ONCE and DEDUP are not, unless `idem-evict` is `yes`.", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"),
 			yesNo("idem-evict", "no", "Whether records of IDEM, ONCE and DEDUP may be evicted like other keys. **Keep `no`**: without its record, an operation can run twice."),
 			yesNo("idem-protect", "no", "Let only IDEM and DEDUP change, move or delete their live records. Other commands are refused, unless the user has the rule `skip-idem-protect`. See [Protecting records](operating/security.md#protecting-records)."),
-			number("dedup-grace-period", "10000", 0, 3600e3, "For this many milliseconds after an outage of the server, existing DEDUP claims cannot be taken over, so that owners can [renew their leases](commands/idempotency.md#after-an-outage). 0: no grace period."),
+			number("dedup-grace-period", "10000", 0, 3600e3, "For this many milliseconds after an outage of the server, existing DEDUP claims cannot be taken over, so that workers can [renew their leases](commands/idempotency.md#after-an-outage). 0: no grace period."),
 			number("maxmemory-samples", "5", 1, maxInt32, "How many keys are compared to find one to evict, at most 64."),
 			size("hll-sparse-max-bytes", "3000", 0, maxInt64, "Longest HyperLogLog in the sparse encoding. A longer one takes 12304 bytes."),
 			number("set-max-intset-entries", "512", 0, maxInt64, "A set of at most this many integers is listed in ascending order, as in Redis."),
@@ -163,7 +163,7 @@ func monitoringGroup() *group {
 		rows: []directive{
 			number("metrics-port", "0", 0, 65535, "HTTP port with metrics for Prometheus and health checks. 0: none.").immutable(),
 			str("metrics-bind", "127.0.0.1", "Address of this port. `*` is every address. The port has no password, so let only your own network reach it.").immutable(),
-			number("profile-port", "0", 0, 65535, "HTTP port on 127.0.0.1 with [Go's profiles and execution traces](../CONTRIBUTING.md#reporting-a-bug). It has no password. 0: none.").immutable(),
+			number("profile-port", "0", 0, 65535, "HTTP port on 127.0.0.1 with [Go's profiles and execution traces](operating/slow.md#take-a-profile). It has no password. 0: none.").immutable(),
 			number("slowlog-log-slower-than", "10000", -1, maxInt64, "Commands that take at least this many microseconds appear in `SLOWLOG`. 0: all commands, which makes each of them slower. -1: none."),
 			number("slowlog-max-len", "128", 0, maxInt64, "How many commands `SLOWLOG` keeps. Each takes up to 5 KB."),
 			number("latency-monitor-threshold", "0", 0, maxInt64, "Commands and syncs that take at least this many milliseconds appear in `LATENCY`. 0: none."),
