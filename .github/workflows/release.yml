@@ -92,7 +92,7 @@ jobs:
           TOKEN: ${{ github.token }}
       # The push comes before the release, because only the push can be repeated if a later step fails.
       # It runs as root, because Ubuntu's AppArmor gives a user namespace only to the system's own buildah.
-      - run: sudo env "HOME=$HOME" "REGISTRY=$REGISTRY" make --silent push | tee -a "$GITHUB_OUTPUT"
+      - run: sudo env "HOME=$HOME" "DOCKER_CONFIG=$HOME/.docker" "REGISTRY=$REGISTRY" make --silent push | tee -a "$GITHUB_OUTPUT"
         id: push
         shell: bash # with pipefail
         env:

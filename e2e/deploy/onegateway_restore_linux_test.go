@@ -61,9 +61,10 @@ ask DEL $(ask KEYS 'httpidem:*')`)
 		s.t.Fatal("the page's dump does not show the mistake")
 	}
 	output := s.host.run(s.archive, "UNTIL="+mistake[1]+"\n"+blocks[1].Text)
-	times := regexp.MustCompile(`operations up to (\S+), and all other data up to (\S+)\.`).FindStringSubmatch(output)
-	harness.WantEqual(s.t, 3, len(times))
-	harness.WantText(s.t, "the named times", output, "\ncheck your ledger since: "+times[1]+"\nresend webhooks since:   "+times[2]+"\n")
+	for _, name := range []string{"check your ledger since", "resend webhooks since"} {
+		harness.WantText(s.t, "the page", s.sections["Restore"], "`"+name+"`")
+		harness.WantText(s.t, "the output of restore", output, "\n"+name+":")
+	}
 	s.restoreSteps("", startAgain)
 }
 

@@ -62,9 +62,9 @@ func TestAnOldGoWarnsAndOnlyTheReleaseRefusesIt(t *testing.T) {
 
 func TestTheJobThatPublishesRunsNoGo(t *testing.T) {
 	t.Parallel()
-	env := []string{withPrograms(t, map[string]string{"go": "echo Go has run >&2"}), "TAG=v" + release.Version}
+	env := []string{withPrograms(t, map[string]string{"go": "echo Go has run >&2"}), "TAG=v" + release.Version, "REGISTRY=", "PROVENANCE="}
 	for target, runs := range map[string]bool{"cross": true, "test-deps": false, "push": false, "publish": false} {
-		output, _ := inCheckout(env, "make", target, "FOR=test") // the last two lack their input, and stop
+		output, _ := inCheckout(env, "make", target, "FOR=test") // push and publish lack their input, and stop
 		if strings.Contains(output, "Go has run") != runs {
 			t.Errorf("make %s printed: %s", target, output)
 		}

@@ -280,6 +280,22 @@ func TestKeepOperationsOfOtherCommands(t *testing.T) {
 	require.Equal(t, "completed first", begin("elsewhere"))
 }
 
+func TestRestoreNamesTheTimesForTheLedgerAndForWebhooks(t *testing.T) {
+	t.Parallel()
+	dest := followed(t, func(c client) {
+		c.mistake()
+		second := func() string { return strings.Fields(c.do("TIME"))[0] } // the output has no milliseconds
+		for before := second(); second() == before; {
+			time.Sleep(10 * time.Millisecond)
+		}
+		c.pay("late", "f", "first")
+	})
+	_, out := restoreKeeping(t, dest)
+	times := regexp.MustCompile(`\ncheck your ledger since: (\S+)\nresend webhooks since: +(\S+)\nthe store has the operations up to .*\n$`).FindStringSubmatch(out)
+	require.NotNil(t, times, out)
+	require.Greater(t, times[1], times[2], "the later payment is kept, but a later webhook would be lost")
+}
+
 func TestKeepOperationsNamesAnEarlierFlush(t *testing.T) {
 	t.Parallel()
 	dest := followed(t, func(c client) {
