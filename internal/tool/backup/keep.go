@@ -34,6 +34,14 @@ type Kept struct {
 	Flushes   []tool.Flush // that the restore has repeated, because they came before its time
 }
 
+// WholeUpToMilli returns the time before which no operation is missing. Those in a hole are in no list.
+func (k *Kept) WholeUpToMilli() int64 {
+	if len(k.Holes) > 0 {
+		return k.Holes[0].FromMilli
+	}
+	return k.UpToMilli
+}
+
 // keepOperations amends the store that m describes, and returns its new manifest.
 func (r *restore) keepOperations(m *datadir.Manifest) (*datadir.Manifest, error) {
 	later, err := r.laterLog(m)

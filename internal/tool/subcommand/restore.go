@@ -131,7 +131,7 @@ func (c *call) restoreGeneration(o backup.RestoreOptions) error {
 	c.printLaterOperations(r, o.UntilMilli)
 	printOtherHistories(c.p.Stdout, r)
 	if r.Kept != nil {
-		c.printRepairTimes(r.Kept.UpToMilli, r.Tail.TimeMilli)
+		c.printRepairTimes(r.Kept.WholeUpToMilli(), r.Tail.TimeMilli)
 		fmt.Fprintf(c.p.Stdout, "the store has the operations up to %s, and all other data up to %s. Later operations can run again\n",
 			backup.TimeText(r.Kept.UpToMilli), backup.TimeText(r.Tail.TimeMilli))
 	} else {

@@ -280,20 +280,52 @@ func TestKeepOperationsOfOtherCommands(t *testing.T) {
 	require.Equal(t, "completed first", begin("elsewhere"))
 }
 
+// nextSecond returns when restore would print a later time for the server's time. It prints no milliseconds.
+func (c client) nextSecond() {
+	now := func() string { return strings.Fields(c.do("TIME"))[0] }
+	for before := now(); now() == before; {
+		time.Sleep(10 * time.Millisecond)
+	}
+	c.nextMilli()
+}
+
+var repairTimes = regexp.MustCompile(`\ncheck your ledger since: (\S+)\nresend webhooks since: +(\S+)\nthe store has the operations up to (\S+),.*\n$`)
+
 func TestRestoreNamesTheTimesForTheLedgerAndForWebhooks(t *testing.T) {
 	t.Parallel()
-	dest := followed(t, func(c client) {
-		c.mistake()
-		second := func() string { return strings.Fields(c.do("TIME"))[0] } // the output has no milliseconds
-		for before := second(); second() == before; {
-			time.Sleep(10 * time.Millisecond)
-		}
-		c.pay("late", "f", "first")
-	})
+	dir, dest := t.TempDir(), t.TempDir()
+	r := onDisk(t, dir)
+	follower := begin(t, "", "backup", dir, dest, "--follow")
+	t.Cleanup(func() { follower.stop() })
+	follower.await("generation 1")
+	c := r.dial()
+	c.mistake()
+	c.nextSecond()
+	c.pay("late", "f", "first")
+	follower.clock.AdvanceMilli(time.Now().UnixMilli() - follower.clock.WallMilli() + 1) // the tail ends no later than its time
+	r.Stop()
+	require.Zero(t, follower.stop())
 	_, out := restoreKeeping(t, dest)
-	times := regexp.MustCompile(`\ncheck your ledger since: (\S+)\nresend webhooks since: +(\S+)\nthe store has the operations up to .*\n$`).FindStringSubmatch(out)
+	times := repairTimes.FindStringSubmatch(out)
 	require.NotNil(t, times, out)
 	require.Greater(t, times[1], times[2], "the later payment is kept, but a later webhook would be lost")
+}
+
+func TestTheLedgerIsCheckedFromTheFirstHole(t *testing.T) {
+	t.Parallel()
+	dir, dest := t.TempDir(), t.TempDir()
+	c := onDisk(t, dir).dial()
+	c.pay("early", "f", "first")
+	succeeds(t, "backup", dir, dest)
+	c.nextSecond()
+	c.pay("in the hole", "f", "first")
+	c.mistake()
+	succeeds(t, "backup", dir, dest)
+	until := strings.Fields(succeeds(t, "dump", dir, "--from", "log", "--key", "the mistake"))[1]
+	out := succeeds(t, "restore", dest, "--dir", t.TempDir(), "--until", until, "--keep-operations")
+	times := repairTimes.FindStringSubmatch(out)
+	require.NotNil(t, times, out)
+	require.Less(t, times[1], times[3], out)
 }
 
 func TestKeepOperationsNamesAnEarlierFlush(t *testing.T) {
