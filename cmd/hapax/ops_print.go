@@ -21,7 +21,7 @@ func openStates() string {
 	for _, state := range []ops.State{ops.Unknown, ops.Lapsed, ops.Running} {
 		lines = append(lines, fmt.Sprintf("  %-8s %s", state, state.Meaning()))
 	}
-	return strings.Join(lines, "\n") + ". In strict mode there is no lease, and --json says pending"
+	return strings.Join(lines, "\n") + ".\n           In strict mode there is no lease, and --json says pending"
 }
 
 func printJSON(out io.Writer, v any) error {

@@ -132,7 +132,7 @@ func (d Decision) Check(o Operation) error {
 	case !o.State.Open():
 		return fmt.Errorf("%w: it is %s", ErrEnded, o.State)
 	case o.State == Running:
-		return fmt.Errorf("%w: its lease runs for another %v. A living worker renews it: stop that worker, or wait", ErrAlive, termtext.Span(max(o.Lease, time.Second)))
+		return fmt.Errorf("%w: its lease runs for another %v. Wait: a living worker renews it, and a restart of the store extends it", ErrAlive, termtext.Span(max(o.Lease, time.Second)))
 	case o.Mode == Strict && o.Age < StrictPatience && !d.OwnerIsDead:
 		return fmt.Errorf("%w: the operation began only %v ago, and strict mode has no lease that could tell. Wait until it is %v old, or make sure that nothing can still pay, which behind a gateway includes your service",
 			ErrAlive, termtext.Span(o.Age), termtext.Span(StrictPatience))

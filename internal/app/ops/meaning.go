@@ -4,7 +4,7 @@ import "time"
 
 var meanings = map[State]string{
 	Pending:  "strict mode has no lease, so its worker may be alive or dead",
-	Running:  "its worker holds a lease",
+	Running:  "its worker holds a lease, or the store has just restarted",
 	Unknown:  "its lease has ended; retries are refused until it is resolved",
 	Lapsed:   "its lease has ended; the next request runs it again",
 	Done:     "retries do not run",
