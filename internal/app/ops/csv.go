@@ -182,6 +182,7 @@ func (o FileOptions) read(content []byte) (d decisions, err error) {
 			continue
 		}
 		layout{o, header, string(separator)}.checkRow(line, cells, &d.warnings)
+		layout{o, header, string(separator)}.checkID(line, cells, &d.warnings)
 		switch it, decided, err := o.readRow(header, cells); {
 		case err != nil:
 			problems.add(line, "%v", err)

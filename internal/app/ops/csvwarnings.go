@@ -64,6 +64,19 @@ func (l layout) checkRow(line int, cells []string, warnings *fileProblems) {
 	}
 }
 
+// checkID warns if the column key, which is read, names another operation than the column operation-id. A ledger can
+// have a column key of its own.
+func (l layout) checkID(line int, cells []string, warnings *fileProblems) {
+	keyAt, idAt := slices.Index(l.header, "key"), slices.Index(l.header, idColumn)
+	if !l.Create || min(keyAt, idAt) < 0 || max(keyAt, idAt) >= len(cells) {
+		return
+	}
+	if id := word(cells[idAt]); IsID(id) && !strings.Contains(word(cells[keyAt]), id) {
+		warnings.add(line, "the columns key and %s name different operations, and only key is read. If %[1]s has the Hapax-Operation-Id, "+
+			"its retry can run again: rename the column key, and repeat the command", idColumn)
+	}
+}
+
 // hidesRow reports whether a cell of several lines has a key or an outcome just where a row would have it.
 func (l layout) hidesRow(column int, cell string) bool {
 	separatorsOfRow := max(column, slices.Index(l.header, "key"), slices.Index(l.header, "outcome"))

@@ -34,6 +34,7 @@ func TestARowThatIsNotReadGetsAWarning(t *testing.T) {
 		{"charge-7\nkey\n" + id, ofLedger, "line 1: charge-7 is above"},
 		{"billing:march\nkey\nshop:march", verbatim, "line 1: billing:march is above"},
 		{"key\nhapax:refund-7\t5.00\n", ofLedger, `line 2: the key "hapax:refund-7\t5.00" has a tab`},
+		{"key,operation-id\nhapax:order-1," + id, ofLedger, "line 2: the columns key and operation-id name different operations"},
 		{"key,note\nhapax:a,\"big\nhapax:b,x\nhapax:c,5 inch\"\n", ofLedger, "line 2: quotes make one cell of the lines 2 to 4"},
 		{"Title\nnote;key\n\";" + id + "\n\";hapax:b\n", ofLedger, "line 3: quotes make one cell of the lines 3 to 4"},
 		{"key\n\"hapax:a\nhapax:b\"\n", ofLedger, "the lines 2 to 3"},
@@ -59,6 +60,8 @@ func TestACorrectFileGetsNoWarning(t *testing.T) {
 			require.Equal(t, []string{"hapax:a"}, keysOf(batch.Ready))
 		}
 	}
+	id := idOfPayment("k")
+	require.Empty(t, b.planFile("key,operation-id\nhttpidem:{"+id+"},"+id+"\nhapax:a,op_17\nhapax:b\n", ofLedger).Warnings)
 	require.Empty(t, b.planFile("key\tcents\nhapax:a\t5\n", ofLedger).Warnings)
 
 	var file bytes.Buffer
