@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 minor=26 patch=10 # raise them when make vulncheck reports a fault in Go itself
 
-version=$("${GO:-go}" env GOVERSION)
+version=$(${GO:-go} env GOVERSION) # as in the Makefile, GO may have several words
 [[ $version =~ ^go1\.([0-9]+)(\.([0-9]+))? ]] || exit 0 # a development version has no number to compare
 if ((BASH_REMATCH[1] < minor || BASH_REMATCH[1] == minor && ${BASH_REMATCH[3]:-0} < patch)); then
 	echo "${BASH_REMATCH[0]} is too old: Hapax can reach its known vulnerabilities. Update Go, or set GOTOOLCHAIN=go1.$minor.$patch to download a fixed one." >&2

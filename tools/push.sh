@@ -27,7 +27,8 @@ manifest push --all --format v2s2 --digestfile "$work/image" hapax "docker://$re
 # The chart in bin/release keeps the name that `docker load` gives the image.
 tar -xzf hapax-chart-*.tgz -C "$work"
 sed -i "s|^  repository: hapax .*|  repository: $registry/hapax|" "$work/hapax/values.yaml"
-tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner -czf "$work/chart.tgz" hapax
+# With the time of an unchanged file, a repeated push sends the same bytes.
+tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime="$work/hapax/Chart.yaml" -c hapax | gzip -9n >"$work/chart.tgz"
 helm-4.2.0 push "$work/chart.tgz" "oci://$registry/charts" 2>&1 | tee "$work/chart" >&2
 chart_digest=$(grep '^Digest: ' "$work/chart")
 
