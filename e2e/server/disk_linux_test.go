@@ -3,6 +3,7 @@ package server
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -52,19 +53,48 @@ func TestTheRunbookDeletesOldOperationsOnAFullDisk(t *testing.T) {
 	dir, _ := harness.SmallDisk(t)
 	s := harness.Start(t, dir, "--wal-segment-size", "4mb")
 	c := harness.Dial(t, s)
-	const completed = 2500 // several pages of the scan
-	c.Do("EVAL", `for i = 1, ARGV[1] + 1 do
-		local key = i > tonumber(ARGV[1]) and 'hapax-inbox:{a}' or 'httpidem:{a} ' .. i
-		redis.call('DEDUP', key, 'ACCEPT', redis.call('DEDUP', key, 'CLAIM', 60000, 'HOLD')[2], 'RESULT', 'paid')
-	end`, "0", fmt.Sprint(completed))
-	c.Do("DEDUP", "httpidem:{open}", "CLAIM", "1", "HOLD")
-	acknowledged, _ := harness.FillUp(t, s, 1, 200_000)
-	block := harness.GuideBlock(t, "operating/failures.md", "sh", 0, "redis-cli", "redis-cli -p "+s.Port)
-	for _, run := range []struct{ days, left int }{{1, completed}, {0, 0}} {
-		harness.OutputOf(t, []string{fmt.Sprint("DAYS=", run.days)}, "bash", "-c", block)
-		c.Want(fmt.Sprint(acknowledged[0]+2+run.left), "DBSIZE")
+	complete := func(prefix string, count int) {
+		harness.WantEqual(t, "+OK", c.Do("EVAL", `for i = 1, ARGV[2] do
+			local key = ARGV[1] .. i
+			redis.call('DEDUP', key, 'ACCEPT', redis.call('DEDUP', key, 'CLAIM', 60000, 'HOLD')[2], 'RESULT', 'paid')
+		end return redis.status_reply('OK')`, "0", prefix, fmt.Sprint(count)))
 	}
-	c.Want("2", "EXISTS httpidem:{open} hapax-inbox:{a}")
+	const old, running = 2500, 40 // several pages of the scan; enough results to use up the reserve
+	complete("httpidem:{a} ", old)
+	complete("hapax:", 1)
+	complete("hapax-inbox:", 1)
+	for i := range running {
+		c.Do("IDEM", fmt.Sprint("httpidem:", i), "BEGIN", "digest", "owner", "3600000")
+	}
+	c.Do("DEDUP", "httpidem:{open}", "CLAIM", "1", "HOLD")
+	run := func(days, pattern string) (output string, err error) {
+		block := harness.GuideBlock(t, "operating/failures.md", "sh", 0, "redis-cli", "redis-cli -p "+s.Port, "httpidem:*", pattern)
+		out, err := exec.Command("bash", "-c", "DAYS="+days+"\n"+block).CombinedOutput()
+		return string(out), err
+	}
+	if output, err := run("1", "httpidem:*"); err != nil {
+		t.Errorf("before the disk is full: %s", output)
+	}
+	acknowledged, _ := harness.FillUp(t, s, 1, 200_000)
+	for _, want := range []struct {
+		days  string
+		fails bool
+		left  int
+	}{{"seven", true, old}, {"1", false, old}, {"0", false, 0}} {
+		if output, err := run(want.days, "httpidem:*"); want.fails != (err != nil) {
+			t.Errorf("DAYS=%s: %v: %s", want.days, err, output)
+		}
+		c.Want(fmt.Sprint(acknowledged[0]+running+3+want.left), "DBSIZE")
+	}
+	c.Want("3", "EXISTS httpidem:{open} hapax:1 hapax-inbox:1")
+
+	// The block must refuse while the reserve still has space for a result.
+	for i, output := 0, ""; !strings.Contains(output, "running operations need the rest"); i++ {
+		output, _ = run("1", "hapax:*")
+		if reply := c.Do("IDEM", fmt.Sprint("httpidem:", i), "COMPLETE", "digest", "owner", strings.Repeat("r", 400_000)); reply != "1" {
+			t.Fatalf("result %d: %s", i, reply)
+		}
+	}
 }
 
 // The disk stays full, and snapshots fail because of that. Meanwhile a client deletes more than
