@@ -22,10 +22,11 @@ func (b *Batch) Of(slots slotmap.Range) slotmap.Range {
 
 // Failed takes the error of a move. It halves the limit if the target was too slow, and tells whether the next move is smaller.
 func (b *Batch) Failed(tried slotmap.Range, reply string) (smaller bool) {
-	if tried.Count() == 1 || !strings.Contains(reply, slotmap.SlowTarget) {
+	count := b.Of(tried).Count() // the source may have reported the larger move of another tool
+	if count == 1 || !strings.Contains(reply, slotmap.SlowTarget) {
 		return false
 	}
-	b.mostSlots = tried.Count() / 2
+	b.mostSlots = count / 2
 	return true
 }
 
