@@ -79,8 +79,9 @@ func TestMovesGrowAgainAfterASlowSpell(t *testing.T) {
 		withFake(t, 2, func(t *testing.T, f *fake, tool *Tool) {
 			began := time.Now()
 			f.slow = func(slotmap.Range) time.Duration { return min(spell-time.Since(began), time.Second) }
-			_, err := tool.Run(t.Context(), mustPlan(t, tool, evenly))
-			require.Less(t, time.Since(began), 2*time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // single slots would take hours
+			defer cancel()
+			_, err := tool.Run(ctx, mustPlan(t, tool, evenly))
 			if ends {
 				require.NoError(t, err)
 			} else {
