@@ -17,7 +17,8 @@ import (
 // inCheckout runs a command that may fail in the root of the repository.
 func inCheckout(env []string, command ...string) (output string, ok bool) {
 	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Dir, cmd.Env = "..", harness.CleanEnv(env...)
+	// A make that runs these tests must not pass on its flags, or the inner one prints warnings about them.
+	cmd.Dir, cmd.Env = "..", append(harness.CleanEnv(env...), "MAKEFLAGS=", "MAKELEVEL=")
 	out, err := cmd.CombinedOutput()
 	return string(out), err == nil
 }
@@ -74,7 +75,9 @@ func TestTheJobThatPublishesRunsNoGo(t *testing.T) {
 func TestATagRunsEachPartOnceAndAWeekAllBreaks(t *testing.T) {
 	t.Parallel()
 	parts := func(list string) string {
-		return harness.OutputOf(t, nil, "make", "--silent", "--no-print-directory", "-C", "..", list)
+		output, ok := inCheckout(nil, "make", list)
+		harness.WantEqual(t, true, ok)
+		return output
 	}
 	harness.WantText(t, "the nightly parts", parts("nightly-parts"), "\ntest-artefacts\n")
 	harness.WantEqual(t, strings.Replace(parts("nightly-parts"), "test-artefacts\n", "", 1), parts("release-parts"))
