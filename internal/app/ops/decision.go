@@ -165,8 +165,8 @@ func (d Decision) isResponse() bool {
 }
 
 // StopFirst comes before a decision about an open operation. It does not say "the worker", because a gateway that has
-// died or given up leaves the service's handler running.
-const StopFirst = "First stop the process that can still pay, even if it is only paused or cut off. Behind a gateway, that is your service, and not the gateway."
+// died or given up leaves the service's handler running. A gateway that hangs may still send its request later.
+const StopFirst = "First stop the process that can still pay, even if it is only paused or cut off. Behind a gateway, that is your service, and not the gateway. But if the gateway hangs, stop it too."
 
 // Plan says in whole sentences what d does to o, and what the server cannot know. Show it before you ask.
 func (d Decision) Plan(o Operation) []string {

@@ -280,7 +280,7 @@ func TestKeepOperationsOfOtherCommands(t *testing.T) {
 	require.Equal(t, "completed first", begin("elsewhere"))
 }
 
-// nextSecond returns when restore would print a later time for the server's time. It prints no milliseconds.
+// nextSecond waits for the server's next second, because restore prints its times without milliseconds.
 func (c client) nextSecond() {
 	now := func() string { return strings.Fields(c.do("TIME"))[0] }
 	for before := now(); now() == before; {
