@@ -17,7 +17,7 @@ var update = flag.Bool("update", false, "write the tables in docs/versions.md an
 // The page promises only versions that the nightly parts test, because both read one file.
 func TestTheVersionsPage(t *testing.T) {
 	const root, page = "../../..", "docs/versions.md"
-	const mark = generatedMark + " tools/versions.txt: go test ./internal/testkit/lint -run TestTheVersionsPage -update -->\n"
+	const mark = "<!-- The rest is made from tools/versions.txt: go test ./internal/testkit/lint -run TestTheVersionsPage -update -->\n"
 	head, got, found := strings.Cut(readText(t, root, page), mark)
 	require.True(t, found, "the page lacks the line %s", mark)
 	want := versionTables(t, readText(t, root, "tools/versions.txt"))

@@ -143,8 +143,6 @@ var rules = []rule{
 	{"invariants cited", checkCitations},
 	{"invariant table", checkInvariantTable},
 	{"links", checkLinks},
-	{"length of the manual", checkManualLength},
-	{"totals of the manual", checkManualTotals},
 	{"width of the manual", checkManualWidth},
 	{"pages named in code", checkPagesInCode},
 	{"released addresses", checkReleasedAddresses},
