@@ -103,6 +103,12 @@ func (m *Machine) SafeUntil() (at time.Time, ok bool) {
 	}
 }
 
+// leaseOver reports whether the lease is lost, or has ended by either clock. The monotonic clock stands still while a
+// machine sleeps, and the wall clock can be set back.
+func (m *Machine) leaseOver(now time.Time) bool {
+	return m.stale || m.renews() && max(now.Sub(m.leaseAt), now.Sub(m.leaseAt.Round(0))) >= m.terms.Lease
+}
+
 // Send returns the call that is due.
 func (m *Machine) Send(now time.Time) Call {
 	if m.next == Claim && !m.unanswered {

@@ -44,6 +44,8 @@ type Operation struct {
 	lost        func(error) // nil unless the work runs
 	renewal     *time.Timer
 	lapse       *time.Timer
+	hasLapsed   bool          // the reply to a renewal has come after the end of the lease
+	renewed     chan struct{} // nil unless AwaitLease waits
 
 	// These are under the runner's lock.
 	detached     bool
@@ -73,56 +75,6 @@ func (o *Operation) begin(ctx context.Context) (next *Operation) {
 	return next
 }
 
-// Keep renews the lease until End. It calls lost when another attempt may run the work: with the
-// store's error, or with nil if the time has run out. lost may be called more than once.
-func (o *Operation) Keep(lost func(error)) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.lost = lost
-	o.schedule()
-}
-
-func (o *Operation) schedule() {
-	if at, ok := o.machine.Due(); ok {
-		o.renewal = time.AfterFunc(time.Until(at), o.renew)
-	}
-	if o.lapse != nil {
-		o.lapse.Stop()
-	}
-	switch at, ok := o.machine.SafeUntil(); {
-	case o.machine.stale:
-		o.lost(o.lastErr)
-	case ok && !time.Now().Before(at):
-		o.lost(nil)
-	case ok:
-		lost := o.lost
-		o.lapse = time.AfterFunc(time.Until(at), func() { lost(nil) })
-	}
-}
-
-// renew renews the lease once. It releases the lock during the call, so that End does not wait for a call that hangs.
-func (o *Operation) renew() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.lost == nil {
-		return
-	}
-	if o.runner.hold() != nil { // work that outlives Close still needs its lease
-		defer o.runner.goroutines.Done()
-	}
-	ctx, cancel := o.contextOf(o.machine.Send(time.Now()))
-	defer cancel()
-	q, own := cmp.Or(o.record.Via, o.request), o.record
-	o.mu.Unlock()
-	err := q.Store.Renew(ctx, q, own, q.Lease)
-	o.mu.Lock()
-	if o.lost != nil {
-		o.lastErr = err
-		o.machine.Receive(time.Now(), Reply{Kind: KindOf(err)})
-		o.schedule()
-	}
-}
-
 // KeepLonger gives the result the retention of an unknown outcome. Call it before End.
 func (o *Operation) KeepLonger() {
 	o.keepsLonger = true
@@ -131,14 +83,7 @@ func (o *Operation) KeepLonger() {
 // End settles the operation. The error is nil only with the outcome Recorded. Strict mode stores the result
 // also if the work has not finished; without one, it stores the reason.
 func (o *Operation) End(how Ending, result []byte) (Outcome, error) {
-	o.mu.Lock()
-	for _, timer := range [...]*time.Timer{o.renewal, o.lapse} {
-		if timer != nil {
-			timer.Stop()
-		}
-	}
-	o.lost = nil
-	o.mu.Unlock()
+	o.stopRenewing()
 	o.result = result
 	if result == nil && how != Finished && o.Mode == Strict {
 		o.result = stored.Without(map[Ending]stored.Reason{NothingDone: stored.NeverRan, Aborted: stored.Aborted}[how])

@@ -115,11 +115,11 @@ func TestBreaksBroken(t *testing.T) {
 	provesBroken(t, checkBreaks, []broken{
 		{"in order", with("fails\n", "hangs\n\n"), nil},
 		{"moved code", with("c2 = 0", "c = 0"), []string{list + ":4: the code to break is 0 times"}},
-		{"code twice", with(`const c2 = 0\n`, "const"), []string{list + ":4: the code to break is 25 times"}},
+		{"code twice", with(`const c2 = 0\n`, "const"), []string{list + ":4: the code to break is 26 times"}},
 		{"no break", with("``", `"const c1 = 0\n"`), []string{list + ":1: nothing is broken"}},
 		{"no test", with("TestAll", "TestNone"), []string{list + ":1: there is no test wal.TestNone", invariantTable + ": I1: no break"}},
 		{"invariant without a break", with("I1: ", ""), []string{invariantTable + ": I1: no break shows"}},
-		{"malformed", with("E9: broken\n\t", "E9: broken\n"), []string{list + ":73: these three lines", invariantTable + ": E9: no break"}},
+		{"malformed", with("E10: broken\n\t", "E10: broken\n"), []string{list + ":76: these three lines", invariantTable + ": E10: no break"}},
 	})
 }
 

@@ -11,10 +11,10 @@ import (
 	"testing"
 )
 
-// The invariants are I1 to I16 of the server, and then E1 to E9 at the edges.
+// The invariants are I1 to I16 of the server, and then E1 to E10 at the edges.
 const (
 	e1             = 17
-	invariantCount = e1 + 8
+	invariantCount = e1 + 9
 )
 
 func nameOf(invariant int) string {

@@ -152,6 +152,7 @@ func (a *Attempt) claim() Outcome {
 // take sets a.op, unless Confirm objects.
 func (a *Attempt) take(op *operation.Operation) Outcome {
 	if a.Confirm != nil {
+		op.Keep(func(error) {}) // otherwise a slow Confirm would use up each lease
 		if err := a.Confirm(); err != nil {
 			_, _ = op.End(operation.NeverBegan, nil) // the runner goes on trying
 			return Outcome{Kind: Refused, Err: err}

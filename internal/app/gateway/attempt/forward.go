@@ -65,6 +65,11 @@ func (a *Attempt) forward(body []byte) Outcome {
 		o.Kind, o.Response = Answered, a.response
 	case errors.Is(o.Err, errNotGranted):
 		return p.denied
+	case errors.Is(o.Err, upstream.ErrNotBegun) && errors.Is(context.Cause(ctx), operation.ErrOwnershipLost):
+		if p.op != nil {
+			_ = p.Yield() // a stale token needs no call
+		}
+		return Outcome{Kind: Denied, State: operation.InProgress} // Run claims again
 	case errors.Is(o.Err, upstream.ErrUnreachable):
 		o.Kind, o.Ending = Unreachable, operation.NeverBegan
 	case errors.Is(o.Err, upstream.ErrNotBegun):

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
@@ -82,9 +83,9 @@ func alreadyEnded(*http.Request) context.Context {
 
 // Connected implements upstream.Permit. Its claim waits for no other attempt or owner, and asks no reconciler: a service
 // with one thread could answer none of them while this connection is open.
-func (p *permit) Connected() error {
+func (p *permit) Connected() (upstream.Lease, error) {
 	if p.stopTimer(); p.op != nil {
-		return nil
+		return p.op, nil
 	}
 	c, quick := p.Claim, *p.Claim.Service
 	quick.Wait, quick.Reconcile, quick.Stopping = 0, nil, alreadyEnded
@@ -92,9 +93,20 @@ func (p *permit) Connected() error {
 	c.Service, c.Request = &quick, c.Request.WithContext(context.WithoutCancel(c.Request.Context())) // its client may have left
 	p.denied = p.claim()
 	if p.op == nil {
-		return errNotGranted
+		return nil, errNotGranted
 	}
 	p.out.Header = maps.Clone(p.out.Header) // the connection of an earlier try may still read it
 	p.use()
+	return p.op, nil
+}
+
+// Yield implements upstream.Permit. Connected then claims again, so the store decides whether the request still runs.
+func (p *permit) Yield() error {
+	op := p.op
+	p.op = nil
+	if state, err := op.End(operation.NeverBegan, nil); state == operation.NotRecorded { // the runner goes on trying
+		p.denied = Outcome{Kind: Denied, State: operation.Unavailable, Err: err}
+		return errNotGranted
+	}
 	return nil
 }

@@ -22,14 +22,6 @@ var ErrNotBegun = errors.New(inbox.NotBegunAnswer)
 // ErrUnreachable is an ErrNotBegun for a request of which the service has got no byte. So the request cannot be the cause.
 var ErrUnreachable = fmt.Errorf("%w", ErrNotBegun)
 
-// Permit is the right to send a request.
-type Permit interface {
-	// Connecting is called before each new connection, which can take seconds.
-	Connecting()
-	// Connected is called before each try. After an error, Send closes the connection and returns that error.
-	Connected() error
-}
-
 // Once sends the requests that the gateway protects.
 //
 // http.Transport cannot do this. It repeats requests by itself, over HTTP/2 even after the service has
@@ -105,14 +97,21 @@ func (o *Once) SendNow(r *http.Request, body []byte, b Buffer, p Permit) (*http.
 
 func (o *Once) send(r *http.Request, body []byte, b Buffer, p Permit, patience time.Duration) (*http.Response, error) {
 	var firstFailure time.Time
-	for try, kind := 1, ErrUnreachable; ; try++ {
+	for try, kind := 1, ErrUnreachable; ; {
 		c, err := o.connection(r, len(body) > 0, try == 1, p)
 		if err == nil {
-			if err := p.Connected(); err != nil {
+			lease, denied := p.Connected()
+			if denied != nil {
 				_ = c.Close()
-				return nil, err
+				return nil, denied
 			}
-			res, v, failure := o.offer(c, r, body)
+			res, v, failure := o.offer(c, r, body, lease)
+			if v == leaseLapsed {
+				if err := p.Yield(); err != nil {
+					return nil, err
+				}
+				continue
+			}
 			if failure == nil {
 				res.Request = r
 				return o.read(c, res, b)
@@ -134,6 +133,7 @@ func (o *Once) send(r *http.Request, body []byte, b Buffer, p Permit, patience t
 		if overdue && (c == nil || try >= minTries) || permanent(err) || pause(r.Context(), try-1) != nil {
 			return nil, fmt.Errorf("%w: %w", kind, err)
 		}
+		try++
 	}
 }
 
@@ -162,8 +162,8 @@ func (o *Once) connection(r *http.Request, hasBody, reuse bool, p Permit) (*conn
 	return o.connect(r, hasBody)
 }
 
-// offer sends r once. After an error, c is closed and the verdict is notSent, notBegun or mayHaveBegun.
-func (o *Once) offer(c *connection, r *http.Request, body []byte) (*http.Response, verdict, error) {
+// offer sends r once. After an error, c is closed and the verdict is any but receiptMissing.
+func (o *Once) offer(c *connection, r *http.Request, body []byte, lease Lease) (*http.Response, verdict, error) {
 	if c.announces && !c.afterProbe && canAnnounce(r.Method) {
 		rest, err := announce(c, r)
 		if err != nil {
@@ -175,9 +175,18 @@ func (o *Once) offer(c *connection, r *http.Request, body []byte) (*http.Respons
 	if c.receipts {
 		o.note(func(f *findings) { c.receipts = !f.distrusted })
 	}
+	if lease.Lapsed() { // the wire checks too, but a 408 that has come during the wait would count as the answer
+		_ = c.Close()
+		return nil, leaseLapsed, errLapsed
+	}
 	out, unsent, heard := outgoing(r, body, c.receipts)
 	out.Close = c.single // if the gateway closed first, it would run out of ports in TIME_WAIT
-	asked, before := c.receipts && len(body) > 0, c.wire.writtenBytes()
+	asked, before := c.receipts && len(body) > 0, c.wire.beginRequest(lease)
+	var held *heldBody
+	if asked || len(body) > shortBodyBytes || c.http2 && len(body) > 0 { // any other body leaves together with the head
+		held = holdBody(r.Context(), unsent, lease, c)
+		out.Body = held
+	}
 	res, err := c.RoundTrip(out)
 	if err == nil {
 		a := heard.answer(res, asked)
@@ -189,23 +198,35 @@ func (o *Once) offer(c *connection, r *http.Request, body []byte) (*http.Respons
 		}
 		return res, mayHaveBegun, nil
 	}
-	o.note(func(f *findings) { f.failed(time.Now()) })
+	defer c.Close()
 	sentBytes := c.wire.closeAndCount() - before
-	f := failedRequest{
+	switch {
+	case c.wire.lapsed.Load():
+		return nil, leaseLapsed, errLapsed
+	case held != nil && held.refused.Load() && sentBytes > 0:
+		return nil, mayHaveBegun, err
+	}
+	v, err := o.judge(c, r, err, sentBytes, failedRequest{
 		written: sentBytes > 0 && !certificateRefused(err), declined: declined(err),
 		withheld: asked && unsent.Len() == len(body), heard: heard.anyByte.Load(),
-	}
+	})
+	return nil, v, err
+}
+
+// judge says whether the service may have begun a request that has failed with err. It closes c.
+func (o *Once) judge(c *connection, r *http.Request, err error, sentBytes int64, f failedRequest) (verdict, error) {
+	o.note(func(f *findings) { f.failed(time.Now()) })
 	if f.written && r.Context().Err() == nil {
 		f.ending = c.wire.ending(err, sentBytes)
 	}
 	_ = c.Close()
 	if v := f.verdict(); v != receiptMissing {
-		return nil, v, err
+		return v, err
 	}
 	if doubt := o.confirm(r, f.ending); doubt != nil {
-		return nil, mayHaveBegun, fmt.Errorf("%w. The receipt is missing, but %w", err, doubt)
+		return mayHaveBegun, fmt.Errorf("%w. The receipt is missing, but %w", err, doubt)
 	}
-	return nil, notBegun, err
+	return notBegun, err
 }
 
 // outgoing returns a copy of r for one try, because the connection of an earlier try may still read its own.

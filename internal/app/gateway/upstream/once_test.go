@@ -35,8 +35,11 @@ func sendWith(ctx context.Context, o *Once, body string) error {
 
 type granted struct{}
 
-func (granted) Connecting()      {}
-func (granted) Connected() error { return nil }
+func (granted) Connecting()                      {}
+func (granted) Connected() (Lease, error)        { return granted{}, nil }
+func (granted) Yield() error                     { return nil }
+func (granted) Lapsed() bool                     { return false }
+func (granted) AwaitLease(context.Context) error { return nil }
 
 func onceFor(scheme string, l net.Listener) *Once {
 	return NewOnce(Service{URL: &url.URL{Scheme: scheme, Host: l.Addr().String()}}, Options{})

@@ -31,6 +31,7 @@ type verdict int
 const (
 	mayHaveBegun   verdict = iota
 	notSent                // no byte of it has reached the service
+	leaseLapsed            // as notSent, but the service is not at fault
 	notBegun               // whatever the server is
 	receiptMissing         // not begun, if the server that got it sends receipts. See Once.confirm
 )

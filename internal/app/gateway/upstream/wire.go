@@ -20,6 +20,7 @@ type wire struct {
 	firstRead chan error // if set, it gets the result of the first read
 
 	closed atomic.Bool // by the gateway
+	lapsed atomic.Bool // it has done so in place of a write, because of the lease
 	eof    atomic.Bool // the service has closed the connection
 	reset  atomic.Bool // it has done so without reading everything
 	broken atomic.Bool // EPIPE. Without reset, the service has closed and then rejected bytes
@@ -27,6 +28,7 @@ type wire struct {
 
 	mu    sync.Mutex // held during a write
 	bytes int64
+	lease Lease // if set, the next write fails if it has lapsed
 }
 
 var dialer = net.Dialer{Timeout: connectTimeout}
@@ -64,6 +66,12 @@ func (w *wire) Write(p []byte) (int, error) {
 	if w.closed.Load() {
 		return 0, net.ErrClosed
 	}
+	if w.lease != nil && w.lease.Lapsed() {
+		w.lapsed.Store(true)
+		_ = w.Close()
+		return 0, errLapsed
+	}
+	w.lease = nil
 	n, err := w.Conn.Write(p)
 	w.bytes += int64(n)
 	if w.note(err); errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
@@ -116,6 +124,22 @@ func (w *wire) Close() error {
 		return w.SetDeadline(time.Unix(1, 0))
 	}
 	return w.Conn.Close()
+}
+
+// abort is Close with a reset. After an orderly close, gunicorn gives its handler a short body without an error.
+func (w *wire) abort() {
+	if tcp, ok := w.Conn.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0)
+	}
+	_ = w.Close()
+}
+
+// beginRequest makes the next write depend on the lease, and returns the count of bytes so far.
+func (w *wire) beginRequest(lease Lease) (writtenBytes int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.lease = lease
+	return w.bytes
 }
 
 func (w *wire) release() error {

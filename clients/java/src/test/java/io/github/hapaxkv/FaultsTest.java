@@ -76,6 +76,24 @@ class FaultsTest {
 
   @ParameterizedTest
   @EnumSource
+  void aLateGrantRunsNothingTwice(Library library) throws Exception {
+    Proxy proxy = clients.keep(new Proxy(Server.shared().port));
+    Hapax late = clients.keep(patient(clients.standalone(library, proxy.port())));
+    Hapax other = clients.keep(patient(Server.shared().admin));
+    var takesOver = options(Mode.LEASE).grace(Duration.ZERO).maxWait(HOUR).build();
+    proxy.editReplies(
+        reply -> {
+          if (reply.contains("claimed")) {
+            other.run(key, NONE, takesOver, op -> "retry");
+          }
+          return reply;
+        });
+    var brief = options(Mode.LEASE).lease(Duration.ofMillis(300)).maxWait(HOUR).build();
+    assertEquals(new Result<>("retry", true), late.run(key, NONE, brief, Kit::mustNotRun));
+  }
+
+  @ParameterizedTest
+  @EnumSource
   void aLongWriteToAServerThatHangsEnds(Library library) throws Exception {
     Server server = clients.keep(Server.standalone());
     Store store = clients.standalone(library, server.port);

@@ -1,0 +1,111 @@
+package upstream
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// scripted is a permit whose lease gives the answers of a test.
+type scripted struct {
+	granted
+	lapsed func() bool
+	stale  func() bool
+	yields int
+}
+
+var errStale = errors.New("stale")
+
+func (p *scripted) Connected() (Lease, error) { return p, nil }
+func (p *scripted) Lapsed() bool              { return p.lapsed != nil && p.lapsed() }
+
+func (p *scripted) Yield() error {
+	p.yields++
+	return nil
+}
+
+func (p *scripted) AwaitLease(context.Context) error {
+	if p.stale != nil && p.stale() {
+		return errStale
+	}
+	return nil
+}
+
+func (p *scripted) send(o *Once, bodyBytes int) error {
+	r, _ := http.NewRequest(http.MethodPost, "http://"+o.service.URL.Host, nil)
+	r.ContentLength = int64(bodyBytes)
+	_, err := o.SendNow(r, make([]byte, bodyBytes), Buffer{WholeBytes: 1 << 10}, p)
+	return err
+}
+
+// The lease ends between Send's own check and the write of net/http's goroutine. That is no failure of the service, so
+// it may happen more often than minTries.
+func TestTheHeadIsCheckedAtItsWrite(t *testing.T) {
+	var runs, checks atomic.Int64
+	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { runs.Add(1) }))
+	p := &scripted{lapsed: func() bool { return checks.Add(1)%2 == 0 && checks.Load() <= 10 }}
+	require.NoError(t, p.send(onceFor("http", s.Listener), 1))
+	s.Close()
+	require.Equal(t, 5, p.yields)
+	require.EqualValues(t, 1, runs.Load())
+}
+
+func TestABodyIsCheckedIfTheReceiptNeverComes(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	headRead, bodyRead := make(chan bool), make(chan error)
+	go func() {
+		c, _ := l.Accept()
+		r, _ := http.ReadRequest(bufio.NewReader(c))
+		close(headRead)
+		_, err := io.ReadAll(r.Body)
+		c.Close()
+		bodyRead <- err
+	}()
+	o := onceFor("http", l)
+	o.transport.ExpectContinueTimeout = time.Millisecond
+	c, err := o.dial(t.Context())
+	require.NoError(t, err)
+	c.receipts = true
+	r, _ := http.NewRequest(http.MethodPost, "http://service", nil)
+	r.ContentLength = 1
+	_, v, err := o.offer(c, r, []byte("a"), &scripted{stale: func() bool { return !<-headRead }})
+	require.ErrorIs(t, <-bodyRead, syscall.ECONNRESET, "a handler must not take the end for an empty body")
+	require.ErrorIs(t, err, errStale)
+	require.Equal(t, mayHaveBegun, v)
+}
+
+// The service reads slowly, and the lease is lost meanwhile.
+func TestTheEndOfALongBodyIsChecked(t *testing.T) {
+	for _, scheme := range []string{"http", "h2c"} {
+		begun, read := make(chan bool), make(chan error, 1)
+		s := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			close(begun)
+			_, err := io.ReadAll(r.Body)
+			read <- err
+		}))
+		s.Config.Protocols = new(http.Protocols)
+		s.Config.Protocols.SetHTTP1(true)
+		s.Config.Protocols.SetUnencryptedHTTP2(true)
+		s.Start()
+		var checks atomic.Int64
+		p := &scripted{stale: func() bool { return checks.Add(1) > 1 && !<-begun }}
+		err := p.send(onceFor(scheme, s.Listener), shortBodyBytes+1)
+		require.ErrorIs(t, err, errStale, scheme)
+		require.NotErrorIs(t, err, ErrNotBegun, scheme)
+		require.Error(t, <-read, scheme)
+		require.Zero(t, p.yields, scheme)
+		s.Close()
+	}
+}
