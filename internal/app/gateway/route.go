@@ -43,7 +43,7 @@ type route struct {
 	secretCaller  bool // the name of the caller's header suggests a credential
 	callerWarning sync.Once
 
-	arrayWarning, headerWarning sync.Once // of a key that the route does not read
+	arrayWarning, headerWarning, methodWarning sync.Once // of a key that the route does not read
 }
 
 func (g *generation) newRoute(c *settings.Route) (*route, error) {

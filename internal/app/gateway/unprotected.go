@@ -2,6 +2,8 @@ package gateway
 
 import (
 	"errors"
+	"net/http"
+	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/fields"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
@@ -19,7 +21,25 @@ func (x *exchange) noteStreamed() {
 	if rt := x.route; rt.Protects(x.request.Method) {
 		_, _, err := rt.keyRule().Key(x.request, nil)
 		x.noteUnprotected(err)
+	} else if rt.Scope != "" {
+		x.warnOfMethod()
 	}
+}
+
+// warnOfMethod warns once if a client relies on a key with a method that the route does not protect (E4).
+func (x *exchange) warnOfMethod() {
+	rt, r := x.route, x.request
+	if r.Method != http.MethodPut && r.Method != http.MethodDelete {
+		return
+	}
+	if key, _, _ := rt.keyRule().Key(r, nil); key == "" && r.Header[rt.KeyHeader] == nil && r.Header[httpop.KeyHeader] == nil {
+		return
+	}
+	rt.methodWarning.Do(func() { // the whole list, because [PUT] would leave POST unprotected
+		x.g.log.Warn("A "+r.Method+" has passed unprotected, although it has a key, so its retry runs again. To protect it, set methods: ["+
+			strings.Join(rt.KeyedMethods(), ", ")+", "+r.Method+"]. Other methods, such as GET, then need a route of their own",
+			"route", rt.name, "see", "https://github.com/hapaxkv/hapax/blob/main/docs/gateway-details.md#methods")
+	})
 }
 
 // noteUnprotected counts a request that passes because its key is missing. If the client has sent a key in a place that
