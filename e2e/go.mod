@@ -5,6 +5,7 @@ go 1.26.0
 replace github.com/hapaxkv/hapax => ../
 
 require (
+	connectrpc.com/connect v1.21.1
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
 	github.com/go-redis/redis_rate/v10 v10.0.1

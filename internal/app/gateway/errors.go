@@ -54,8 +54,11 @@ func (x *exchange) render(p httpop.Problem) {
 	}
 	s := profile.Render(p)
 	status, h := s.Status, x.Header()
-	if grpcstatus.IsCall(x.request.Header) {
-		s = grpcstatus.OfError(s, x.request.Header.Get("Content-Type"))
+	switch r := x.request; {
+	case grpcstatus.IsCall(r.Header):
+		s = grpcstatus.OfError(s, r.Header.Get("Content-Type"))
+	case x.route != nil && x.route.GRPCRules && r.Method == http.MethodPost && x.statusURL == nil: // a call of Connect can look like any POST
+		s = grpcstatus.OfConnectError(s, r.Header.Get("Content-Type"))
 	}
 	maps.Copy(h, s.Header)
 	profile.Echo(h, x.request.Header)

@@ -18,9 +18,9 @@ import (
 // and then given up. It returns "" if there is no such reason.
 func (rt *Route) doubt(res *http.Response) string {
 	status, h := res.StatusCode, res.Header
-	switch {
-	case grpcstatus.IsCall(h) && status == http.StatusOK:
-		return grpcstatus.Doubt(res)
+	switch ofCall := grpcstatus.Of(res, rt.GRPCRules).Doubt(); {
+	case ofCall != "":
+		return ofCall
 	case status < http.StatusInternalServerError && status != http.StatusRequestTimeout: // Envoy has sent 408 for a slow service
 		return ""
 	case proxyError.MatchString(strings.Join(h["Proxy-Status"], ",")):

@@ -120,6 +120,10 @@ func (a *Attempt) outgoing(ctx context.Context) *http.Request {
 	h["Accept-Encoding"] = []string{"identity"} // a later client may not accept the encodings of this one
 	delete(h, "Grpc-Accept-Encoding")
 	delete(h, "Grpc-Timeout") // the service would stop halfway, and no retry could get the answer
+	if a.Route.GRPCRules {
+		delete(h, "Connect-Accept-Encoding")
+		delete(h, "Connect-Timeout-Ms")
+	}
 	return out
 }
 

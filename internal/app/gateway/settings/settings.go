@@ -74,6 +74,7 @@ type Route struct {
 	CallerHeader   string      // with the scope header:NAME
 	VerbatimScope  bool
 	Profile        httpop.Profile
+	GRPCRules      bool // for Connect and gRPC-Web
 	KeyHeader      string
 	KeyFrom        webhook.Source // nil if the key is in KeyHeader
 	NullIsMissing  bool           // for KeyFrom

@@ -110,6 +110,7 @@ func (r *Route) topics() []Topic {
 		}},
 		{"Idempotency keys and responses", []Setting{
 			{"profile", "ietf", "`NAME` of the API convention for keys and errors: ietf, stripe or acp", oneOf(&r.Profile, "ietf", "stripe", "acp"), keyed},
+			{"grpc-rules", "", "apply the rules of gRPC to Connect and gRPC-Web: remove deadlines, read statuses, and send errors with their codes", boolean(&r.GRPCRules), keyed},
 			{"key-header", "Idempotency-Key", "`HEADER` with the idempotency key", one(&r.KeyHeader, headerName), keyed},
 			{"key-from", "", "`FIELD` with the idempotency key, in place of key-header: body:FIELD, form:FIELD, query:NAME or header:NAME", one(&r.KeyFrom, keyFields), keyed},
 			{"null-is-missing", "", "with key-from: treat a null key as missing", boolean(&r.NullIsMissing), keyed},
