@@ -26,6 +26,7 @@ const (
 	// Backup is a directory that hapax-server backup has written.
 	Backup
 	// Stray has no store, or an empty one, but a file with data of Hapax that no start loads, such as a snapshot of another name.
+	// The marker of a failed rescue counts as such a file.
 	Stray
 )
 
@@ -42,6 +43,9 @@ func Identify(fsys vfs.FS, dir string) (Kind, error) {
 	names, _ := fsys.List(dir) // HasStore has just listed it
 	if slices.ContainsFunc(names, isAside) {
 		return Empty, nil // a node that joins again gets its data from the others, whatever was kept beside its store
+	}
+	if err := failedRescue(dir, names); err != nil {
+		return Stray, err
 	}
 	if isBackup(fsys, dir) {
 		return Backup, fmt.Errorf("%s is a backup directory, not a data directory. Nothing was changed. To use its data, %s", dir, restoreAdvice(dir))

@@ -54,6 +54,9 @@ const (
 	// GivenUpName lists the result files that a node has removed to make space for those of the leader.
 	GivenUpName = "GIVEN-UP"
 
+	// RescueFailedName is an empty file. It says that a stop has not saved a store whose directory was gone.
+	RescueFailedName = "RESCUE-FAILED"
+
 	// RepairPrefix and a number name a directory to which hapax-server repair moves what it removes from the store.
 	RepairPrefix = "repair-"
 	// AsidePrefix and a number name a directory to which a node moves its damaged files.
@@ -73,7 +76,7 @@ const (
 
 var (
 	reservedNames = []string{ManifestName, LockName, SocketName, WALDir, SnapshotDir, ResultDir, AuditName, BackupName, BackupHistoryName, PurgedName,
-		BackupTailName, RestoredName, NoLogLockName, HaltedName, TermsName, FormatsName, GivenUpName, CheckedName}
+		BackupTailName, RestoredName, NoLogLockName, HaltedName, TermsName, FormatsName, GivenUpName, CheckedName, RescueFailedName}
 	numberedName = regexp.MustCompile(`^(` + RepairPrefix + `|` + AsidePrefix + `)\d+(\` + UnfinishedSuffix + `)?$`)
 )
 

@@ -232,6 +232,7 @@ func (e *Engine) Close() error {
 	if e.freer != nil {
 		e.freer.Close()
 	}
+	e.Snapshots.RetryRescueMarker()
 	err = errors.Join(err, e.dir.Close())
 	e.Store.Close()
 	return err

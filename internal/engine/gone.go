@@ -6,6 +6,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/alarm"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 )
 
 // If somebody removes or replaces the data directory, the log goes on in a file that no start would find. A node then
@@ -36,8 +37,8 @@ func (e *Engine) CheckDir() error {
 	case !gone:
 		e.opts.Warnf("The data directory %s is back, and writes are accepted again", e.opts.Dir)
 	default:
-		e.opts.Warnf("The data directory %s was removed or replaced: the open log is no longer there. New writes are refused. %s",
-			e.opts.Dir, alarm.DirectoryGoneAdvice)
+		e.opts.Warnf("The data directory %s was removed or replaced: the open log is no longer there. New writes are refused. "+
+			"A rescue needs about %d bytes of disk space. %s", e.opts.Dir, snapshotter.RescueBytes(e.Store), alarm.DirectoryGoneAdvice)
 	}
 	if gone {
 		return vfs.ErrGone

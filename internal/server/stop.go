@@ -80,9 +80,9 @@ func (s *Server) tryStop() bool {
 	}
 	s.logf(loglevel.Notice, "Saving the final snapshot before exiting.%s", s.quickerStop())
 	rescues := s.needsRescue()
-	err := s.lastSnapshot()
+	err := s.lastSnapshot(mode)
 	if !rescues && s.needsRescue() { // the directory has gone meanwhile, and that snapshot with it
-		err = s.lastSnapshot()
+		err = s.lastSnapshot(mode)
 	}
 	switch {
 	case err == nil:
@@ -152,15 +152,19 @@ func (s *Server) savesAtStop(m command.ShutdownMode) bool {
 }
 
 // lastSnapshot takes the final snapshot. No connection runs commands meanwhile.
-func (s *Server) lastSnapshot() error {
+func (s *Server) lastSnapshot(mode command.ShutdownMode) error {
+	why := cause.Shutdown
+	if mode.Force {
+		why = cause.Exit
+	}
 	s.eng.Snapshots.Unschedule(cause.Save, cause.BgSave, cause.Rewrite)
-	number, err := s.eng.Snapshots.Start(cause.Shutdown)
+	number, err := s.eng.Snapshots.Start(why)
 	for errors.Is(err, snapshotter.ErrRunning) {
 		s.snaps.Cancel()
 		if err := s.awaitAnyEnd(); err != nil {
 			return err
 		}
-		number, err = s.eng.Snapshots.Start(cause.Shutdown)
+		number, err = s.eng.Snapshots.Start(why)
 	}
 	if err != nil {
 		return err

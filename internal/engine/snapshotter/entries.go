@@ -43,6 +43,9 @@ func (r *run) entry(db int, key []byte, v shard.Value) {
 	switch {
 	case v.OnDisk == results.None:
 		o.TMilli = r.walk.BeganMilli(r.startT)
+		if r.rescue != nil {
+			o.Value = r.rescue.shorten(key, v)
+		}
 	case r.checkpoint:
 		o.Type, o.Value = results.EntryType, r.walk.EncodedRef()
 		if file := results.FileOf(o.Value); r.lastUsed[file%64] != file {

@@ -122,7 +122,7 @@ func newRun(s *Scheduler, p plan, automatic bool) *run {
 // throttleFor decides how a snapshot pauses. If nobody waits for the snapshot, it pauses longer during a storm of retries.
 func throttleFor(why cause.Cause, c *clock.Clock, storm func() bool) throttle.Throttle {
 	switch why {
-	case cause.Shutdown:
+	case cause.Shutdown, cause.Exit:
 		return throttle.Throttle{}
 	case cause.Growth, cause.Expired:
 		return throttle.New(c).Yielding(storm)

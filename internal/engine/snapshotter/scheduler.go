@@ -9,6 +9,7 @@ package snapshotter
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/budget"
 	"github.com/hapaxkv/hapax/internal/base/clock"
@@ -79,6 +80,7 @@ type Scheduler struct {
 	o          Options
 	background sync.WaitGroup
 	damaged    datadir.SnapshotRef // see ReplaceDamaged. The directory's lock guards it
+	owesMarker atomic.Bool         // see RetryRescueMarker
 
 	mu         sync.Mutex // taken after the directory's lock
 	planner    planner

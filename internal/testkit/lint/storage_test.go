@@ -48,8 +48,9 @@ var removals = []string{"Remove", "RemoveBefore", "RemoveSegments", "RemoveCuts"
 
 // removers may use them.
 var removers = map[string]string{
-	"internal/datadir Dir.Collect":    "it knows the manifest and the holds",
-	"internal/datadir Manifest.Write": "only its own temporary file, as vfs.Replace does",
+	"internal/datadir Dir.Collect":         "it knows the manifest and the holds",
+	"internal/datadir Manifest.Write":      "only its own temporary file, as vfs.Replace does",
+	"internal/datadir .UnmarkRescueFailed": "only its marker, in a directory without a store",
 }
 
 // checkRemovers looks only at calls, because fields have these names too.
