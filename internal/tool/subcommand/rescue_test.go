@@ -52,7 +52,7 @@ func TestRestoreAndCheckNameEveryMissingResult(t *testing.T) {
 	}
 	listed = append(listed, "0 /w==")
 	file, dir := savedWithout(t, append(keys, "\xff")...), filepath.Join(t.TempDir(), "new")
-	require.Contains(t, succeeds(t, "restore", file, "--dir", dir), "\nWARNING: missing results: 151. ")
+	require.Regexp(t, `\nWARNING: missing results: 151\. .*\nnote: webhooks that were waiting`, succeeds(t, "restore", file, "--dir", dir))
 	require.Equal(t, listed, missingResults(t, file))
 	require.Equal(t, listed, missingResults(t, dir))
 

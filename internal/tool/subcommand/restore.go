@@ -100,6 +100,7 @@ func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) er
 	if info.MissingResults > 0 {
 		fmt.Fprintf(c.p.Stdout, "WARNING: missing results: %d. Their keys answer BADRECORD, so their operations cannot run again. %s check %s --json lists them. "+
 			"Copy your backups aside, because they may have these results. See docs/operating/rescue.md#if-results-are-missing\n", info.MissingResults, progname.Server(), dir)
+		fmt.Fprintln(c.p.Stdout, lostWebhooksNote)
 	}
 	c.printRepairTimes(info.LastT, info.LastT)
 	fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(info.LastT))
@@ -121,6 +122,7 @@ func (c *call) restoreGeneration(o backup.RestoreOptions) error {
 	}
 	if len(r.Damaged) > 0 || r.Lost() > 0 {
 		fmt.Fprintf(c.p.Stdout, "DAMAGED: some records are unreadable. Their keys stay, so their operations cannot run again. %s check %s --json lists them\n", progname.Server(), o.Dir)
+		fmt.Fprintln(c.p.Stdout, lostWebhooksNote)
 	}
 	if r.Unused > 0 && o.Generation == 0 {
 		fmt.Fprintf(c.p.Stdout, "note: %s has files of no generation (%d), so a backup or a copy was interrupted. "+
@@ -130,18 +132,39 @@ func (c *call) restoreGeneration(o backup.RestoreOptions) error {
 	printTail(c.p.Stdout, r)
 	c.printLaterOperations(r, o.UntilMilli)
 	printOtherHistories(c.p.Stdout, r)
-	if r.Kept != nil {
-		c.printRepairTimes(r.Kept.WholeUpToMilli(), r.Tail.TimeMilli)
-		fmt.Fprintf(c.p.Stdout, "the store has the operations up to %s, and all other data up to %s. Later operations can run again\n",
-			backup.TimeText(r.Kept.UpToMilli), backup.TimeText(r.Tail.TimeMilli))
-	} else {
-		c.printRepairTimes(r.Tail.TimeMilli, r.Tail.TimeMilli)
-		fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(r.Tail.TimeMilli))
+	store := &tool.Target{FS: vfs.ReadOnly(), Path: o.Dir, PlaceOf: placeOf}
+	flushes, searchErr := tool.Flushes(store)
+	if r.Kept != nil { // the new store has no log then
+		flushes = r.Kept.Flushes
 	}
-	c.warnOfFlushes(r, o)
+	c.printSummary(r, len(flushes) > 0)
+	// The restore is complete, so these errors change no exit code.
+	if err := errors.Join(searchErr, c.warnOfFlushes(store, flushes, o)); err != nil {
+		fmt.Fprintf(c.p.Stdout, "WARNING: the search for a FLUSHALL in the new store has failed: %v. Run %s check %s\n", err, progname.Server(), o.Dir)
+	}
 	c.printNextSteps(r.Group(), o.Drill)
 	return err
 }
+
+// printSummary says from when on data is missing. A flush has removed records of any age, so no such time is true after it.
+func (c *call) printSummary(r *backup.Restored, flushed bool) {
+	switch {
+	case flushed:
+		fmt.Fprintf(c.p.Stdout, "the store lacks all operations and webhooks that a flush has removed, however old, and can lack those after %s. "+
+			"Undo the flush, or check your ledger and resend webhooks for the whole retention period\n", backup.TimeText(r.Tail.TimeMilli))
+	case r.Kept != nil:
+		c.printRepairTimes(r.Kept.WholeUpToMilli(), r.Tail.TimeMilli)
+		fmt.Fprintf(c.p.Stdout, "the store has the operations up to %s, and all other data up to %s. Later operations can run again\n",
+			backup.TimeText(r.Kept.UpToMilli), backup.TimeText(r.Tail.TimeMilli))
+	default:
+		c.printRepairTimes(r.Tail.TimeMilli, r.Tail.TimeMilli)
+		fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(r.Tail.TimeMilli))
+	}
+}
+
+// lostWebhooksNote follows each report of missing results, because an inbox stores its events as results.
+const lostWebhooksNote = "note: webhooks that were waiting in an inbox may be lost too, even if they are older than the times below. " +
+	"See docs/operating/rescue.md#if-webhooks-are-missing"
 
 func printOtherHistories(w io.Writer, r *backup.Restored) {
 	for i, other := range r.Others {

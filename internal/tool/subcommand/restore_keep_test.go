@@ -339,6 +339,7 @@ func TestKeepOperationsNamesAnEarlierFlush(t *testing.T) {
 	})
 	_, out := restoreKeeping(t, dest)
 	require.Regexp(t, `WARNING: this restore has repeated the FLUSHALL .*\n.* with --until `, out)
+	require.NotRegexp(t, timeThatHidesAFlush, out)
 	require.Contains(t, succeeds(t, "restore", dest, "--dir", t.TempDir(), "--until", untilInAdvice.FindStringSubmatch(out)[1]), "with --keep-operations too")
 
 	code, _, stderr := run(t, "restore", dest, "--dir", t.TempDir(), "--keep-operations")

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/progname"
 	"github.com/hapaxkv/hapax/internal/base/timetext"
-	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/tool"
 	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
@@ -120,14 +119,11 @@ func (c *call) printList(title string, l tool.List) {
 	}
 }
 
-// warnOfFlushes reads the new store, and warns if the restore has repeated a flush of records. The restore is complete,
-// so an error changes no exit code.
-func (c *call) warnOfFlushes(r *backup.Restored, o backup.RestoreOptions) {
-	store := &tool.Target{FS: vfs.ReadOnly(), Path: o.Dir, PlaceOf: placeOf}
-	flushes, err := tool.Flushes(store)
+// warnOfFlushes names the flushes of records that the restore has repeated in the new store.
+func (c *call) warnOfFlushes(store *tool.Target, flushes []tool.Flush, o backup.RestoreOptions) (err error) {
 	log := o.Dir + " --from log"
-	if r.Kept != nil { // the new store has no log then
-		flushes, log = r.Kept.Flushes, c.path
+	if o.Keep != nil { // the new store has no log then
+		log = c.path
 	}
 	for i, f := range flushes {
 		switch {
@@ -138,9 +134,7 @@ func (c *call) warnOfFlushes(r *backup.Restored, o backup.RestoreOptions) {
 				len(flushes)-2, progname.Server(), log)
 		}
 	}
-	if err != nil {
-		fmt.Fprintf(c.p.Stdout, "WARNING: the search for a FLUSHALL in the new store has failed: %v. Run %s check %s\n", err, progname.Server(), o.Dir)
-	}
+	return err
 }
 
 func (c *call) warnOfFlush(store *tool.Target, f tool.Flush, o backup.RestoreOptions) error {

@@ -27,6 +27,8 @@ func (c client) accept(key, label, result string) {
 		redis.call('DEDUP', KEYS[1], 'ACCEPT', claim[2], 'RESULT', ARGV[2]) return claim[1]`, "1", key, label, result), "claimed")
 }
 
+const timeThatHidesAFlush = `since:|the store has`
+
 var untilInAdvice = regexp.MustCompile(`with --until (\S+)`)
 
 func TestRestoreWarnsOfEachFlushOfRecords(t *testing.T) {
@@ -42,6 +44,8 @@ func TestRestoreWarnsOfEachFlushOfRecords(t *testing.T) {
 	})
 	out := succeeds(t, "restore", dest, "--dir", t.TempDir())
 	require.Regexp(t, `WARNING: .* the FLUSHALL at .*\n.*\n.* would drop: 3, .*\nnote: further flushes .*: 1\. .*\nWARNING: .* the FLUSHDB of database 0 at .*\n.*\n.* would drop: 1, `, out)
+	require.NotRegexp(t, timeThatHidesAFlush, out)
+	require.Contains(t, out, "for the whole retention period")
 	advice := untilInAdvice.FindAllStringSubmatch(out, -1)
 
 	out = succeeds(t, "restore", dest, "--dir", t.TempDir(), "--until", advice[1][1])
