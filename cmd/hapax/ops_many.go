@@ -27,6 +27,7 @@ Or give a --file of decisions, in CSV. 'hapax ops list --csv' writes one to fill
 
   key                     or idempotency-key, with caller unless all callers share their keys
   operation-id            in place of key, if the file has neither key nor idempotency-key
+  Hapax-Operation-Id      the same, if the file has no operation-id either
   outcome                 happened or did-not-happen. A row without one is left alone
   status, headers, body   the response of an HTTP request that happened
   result                  the raw result of another operation that happened

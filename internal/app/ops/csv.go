@@ -98,19 +98,38 @@ func word(cell string) string {
 	}), "-")
 }
 
+func words(cells []string) (names []string) {
+	for _, cell := range cells {
+		names = append(names, word(cell))
+	}
+	return names
+}
+
 // idColumn takes the place of the column key in a file that has neither key nor idempotency-key.
 const idColumn = "operation-id"
 
-// findHeader returns the text from the header on, its separator, and the number of lines before it, such as a title.
-func (o FileOptions) findHeader(text string) (rest string, separator rune, linesBefore int, err error) {
-	rest, separator, linesBefore, err = o.findHeaderWith("key", text)
-	if err != nil { // only then, because a title above the column key may say "Operation ID"
-		return o.findHeaderWith(idColumn, text)
-	}
-	return rest, separator, linesBefore, nil
+// headerIDColumn matches a column that is named after the header Hapax-Operation-Id, also as in hapaxOperationId or
+// HTTP_HAPAX_OPERATION_ID. It is the user's own column if another one names the operation.
+var headerIDColumn = regexp.MustCompile(`^(http-?)?(x-?)?hapax[-.]?operation[-.]?id$`)
+
+// keyColumns recognise the columns that can have the key. The first that a file has is read.
+var keyColumns = []func(name string) bool{
+	func(name string) bool { return name == "key" },
+	func(name string) bool { return name == idColumn },
+	headerIDColumn.MatchString,
 }
 
-func (o FileOptions) findHeaderWith(keyColumn, text string) (rest string, separator rune, linesBefore int, err error) {
+// findHeader returns the text from the header on, its separator, and the number of lines before it, such as a title.
+func (o FileOptions) findHeader(text string) (rest string, separator rune, linesBefore int, err error) {
+	for _, isKeyColumn := range keyColumns { // one at a time, because a title above the column key may say "Operation ID"
+		if rest, separator, linesBefore, err = o.findHeaderWith(isKeyColumn, text); err == nil {
+			break
+		}
+	}
+	return rest, separator, linesBefore, err
+}
+
+func (o FileOptions) findHeaderWith(isKeyColumn func(name string) bool, text string) (rest string, separator rune, linesBefore int, err error) {
 	advice := "such as key,outcome. 'hapax ops list --csv' writes a file to fill in"
 	if o.Create {
 		advice = "such as operation-id. Give that name to the column with the Hapax-Operation-Id or the record's key"
@@ -119,10 +138,8 @@ func (o FileOptions) findHeaderWith(keyColumn, text string) (rest string, separa
 	for line := range strings.Lines(text) {
 		for _, separator := range ",;\t|" {
 			cells := strings.Split(line, string(separator))
-			has := func(name string) bool {
-				return slices.ContainsFunc(cells, func(cell string) bool { return word(cell) == name })
-			}
-			if len(cells) > 1 && has("outcome") || o.Create && has(keyColumn) {
+			names := words(cells)
+			if len(cells) > 1 && slices.Contains(names, "outcome") || o.Create && slices.ContainsFunc(names, isKeyColumn) {
 				return rest, separator, linesBefore, nil
 			}
 			if slices.ContainsFunc(cells, o.isOfARow) {
@@ -197,12 +214,14 @@ func (o FileOptions) read(content []byte) (d decisions, err error) {
 
 // readHeader also returns the user's own columns, as the file spells them.
 func readHeader(cells []string) (header, own []string, err error) {
-	for _, cell := range cells {
-		header = append(header, word(cell))
-	}
-	if i := slices.Index(header, idColumn); i >= 0 && !slices.Contains(header, "key") && !slices.Contains(header, "idempotency-key") {
-		if slices.Contains(header[i+1:], idColumn) {
-			return nil, nil, fmt.Errorf("the column %s is there twice", idColumn)
+	header = words(cells)
+	for _, isKeyColumn := range keyColumns {
+		i := slices.IndexFunc(header, isKeyColumn)
+		if i < 0 || slices.Contains(header, "key") || slices.Contains(header, "idempotency-key") {
+			continue
+		}
+		if slices.ContainsFunc(header[i+1:], isKeyColumn) {
+			return nil, nil, fmt.Errorf("the column %s is there twice", header[i])
 		}
 		header[i] = "key"
 	}

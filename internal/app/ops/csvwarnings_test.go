@@ -79,6 +79,18 @@ func TestTheColumnOperationID(t *testing.T) {
 		"operation-id\n" + id:                       key,
 		"March\ncents;operation_id\n5;" + id:        key,
 		"Operation ID,key\n" + id + ",hapax:refund": "hapax:refund",
+
+		"Hapax-Operation-Id\n" + id:                key,
+		"March\ncents;hapax_operation_id\n5;" + id: key,
+		"hapaxOperationId\n" + id:                  key,
+		"\"Hapax Operation ID\"\n" + id:            key,
+		"HTTP_HAPAX_OPERATION_ID\n" + id:           key,
+
+		// Files that v0.11 takes.
+		"Hapax-Operation-Id,key\n" + id + ",hapax:refund":          "hapax:refund",
+		"Hapax-Operation-Id,operation-id\n" + id + ",hapax:refund": "hapax:refund",
+		"Hapax-Operation-Id\noperation-id\n" + id:                  key,
+		"Hapax-Operation-Id,hapax_operation_id,key\n,," + id:       key,
 	} {
 		require.Equal(t, []string{want}, keysOf(b.planFile(file, ofLedger).Ready), file)
 	}
@@ -87,6 +99,9 @@ func TestTheColumnOperationID(t *testing.T) {
 		"operation-id,idempotency-key\n": "remove or rename the columns caller and idempotency-key",
 		"operation-id,key\n" + id + ",":  "the key is empty",
 		id + "\noperation-id\n":          "line 1: a decision comes before",
+
+		"Hapax-Operation-Id,hapaxOperationId\n": "the column hapax-operation-id is there twice",
+		"Hapax-Operation-Id,idempotency-key\n":  "remove or rename the columns caller and idempotency-key",
 	} {
 		_, err := ops.PlanFile(t.Context(), b.store, []byte(file), ofLedger, nil)
 		require.ErrorContains(t, err, want, file)
@@ -94,6 +109,8 @@ func TestTheColumnOperationID(t *testing.T) {
 
 	b.unknown(key, "")
 	other := b.unknown(ops.Request{IdempotencyKey: "other"}.Key(), "")
-	require.Equal(t, []string{key}, keysOf(b.planFile("operation_id,outcome\n"+id+",did-not-happen", ops.FileOptions{}).Ready))
-	require.Equal(t, []string{other.Key}, keysOf(b.planFile("operation_id,idempotency-key,outcome\n"+id+",other,did-not-happen", ops.FileOptions{}).Ready))
+	for _, name := range []string{"operation_id", "Hapax-Operation-Id"} {
+		require.Equal(t, []string{key}, keysOf(b.planFile(name+",outcome\n"+id+",did-not-happen", ops.FileOptions{}).Ready))
+		require.Equal(t, []string{other.Key}, keysOf(b.planFile(name+",idempotency-key,outcome\n"+id+",other,did-not-happen", ops.FileOptions{}).Ready))
+	}
 }
