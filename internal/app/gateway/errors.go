@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/grpcstatus"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
@@ -27,6 +28,15 @@ func (f *failure) cause() error {
 	return f.reason
 }
 
+// shown returns the problem that the client gets. A store without the id in store-id does answer, so it gets other words.
+func (f *failure) shown() httpop.Problem {
+	p := f.problem
+	if p == problemNoStore && errors.Is(f.reason, store.ErrOtherStore) {
+		p.Title, p.Detail = "The store does not have the expected id", "It may have been flushed or replaced. "+sendAgain
+	}
+	return p
+}
+
 func (f *failure) Error() string { return cmp.Or(f.reason, error(&f.problem)).Error() }
 
 // refusal is the error for a request that does not reach the service.
@@ -41,7 +51,7 @@ func (x *exchange) fail(err error) {
 		x.outcome, x.err = cmp.Or(f.outcome, x.outcome), errors.Join(x.err, f.cause())
 		x.noteRefusal(f)
 		if !x.late {
-			x.render(f.problem)
+			x.render(f.shown())
 		}
 	}
 }
