@@ -32,6 +32,7 @@ type rescue struct {
 	s3        *harness.S3
 	page      string
 	variables string // begin each script
+	login     string // the flags of cli for the server
 }
 
 // newRescue takes the variables from the row of the page's table that has this text.
@@ -52,7 +53,7 @@ func (r *rescue) block(title string) string {
 
 func (r *rescue) run(script string) string {
 	r.t.Helper()
-	return r.host.run(r.archive, r.variables+script)
+	return r.host.run(r.archive, r.variables+strings.ReplaceAll(script, " cli -e ", " cli -e "+r.login+" "))
 }
 
 func (r *rescue) do(title string) string {
@@ -67,10 +68,17 @@ func (r *rescue) wantRefusal(block, text, unit string) {
 	harness.WantEqual(r.t, false, r.host.units[unit].Ended())
 }
 
-// remove takes a directory away in one step, because the store may be creating a file.
+// remove takes a directory away in one step, because the store may be creating a file. It sets BYTES from the log.
 func (r *rescue) remove(dir, unit string) {
 	r.run("mv " + dir + " /var/removed && rm -r /var/removed")
 	r.host.units[unit].AwaitLog("was removed or replaced")
+	needed := regexp.MustCompile(`A rescue needs about (\d+) bytes`).FindStringSubmatch(r.host.units[unit].Log.String())
+	r.variables += "BYTES=" + needed[1] + "\n"
+}
+
+// withFreeBytes returns a block whose df reports this arithmetic expression.
+func (r *rescue) withFreeBytes(expression, title string) string {
+	return "df() { echo $((" + expression + ")); }\n" + r.block(title)
 }
 
 // finish runs the last step. Retries must get their responses, and a new payment must reach the mirror.
@@ -118,6 +126,7 @@ func TestRescueAGatewayWithoutItsStateDirectory(t *testing.T) {
 	r.wantRefusal(r.block(restoreTheFile), "No such file", gatewayUnit)
 	withoutMount := regexp.MustCompile(`.*mount --bind.*\n`).ReplaceAllString(r.block(saveGateway), "")
 	r.wantRefusal(withoutMount, "Read-only file system", gatewayUnit)
+	r.wantRefusal(r.withFreeBytes("BYTES - 1", saveGateway), " -ge ", gatewayUnit)
 
 	r.do(saveGateway)
 	r.do(restoreTheFile)
@@ -131,12 +140,12 @@ func TestRescueAGatewayWithoutItsStateDirectory(t *testing.T) {
 func serverToRescue(t *testing.T, settings ...string) *rescue {
 	testserver.NeedRoot(t)
 	testserver.Need(t, "rclone")
-	testserver.Need(t, "redis-cli")
 	s := newSite(t)
 	s.machines = s.machines[:1]
 	r := newRescue(s, harness.StartS3(t), "a server")
 	r.host.sandboxed = true
-	r.variables += `redis-cli() { command redis-cli --tls --cacert secrets/tls.crt -h $ADDRESS -p 6379 --user operator --pass $(cat secrets/operator) --no-auth-warning "$@"; }` + "\n"
+	login := regexp.MustCompile("`(export REDISCLI.*)`, and put\n`(.*)` after `cli`").FindSubmatch(harness.Read(t, "../docs/operating/failures.md"))
+	r.variables, r.login = r.variables+string(login[1])+"\n", string(login[2])
 	s.unpack(harness.HapaxProgram(t), todaysServer(t))
 	for _, step := range []string{"Install", "TLS and users", "Memory and disk"} {
 		s.follow(step)
@@ -147,8 +156,8 @@ func serverToRescue(t *testing.T, settings ...string) *rescue {
 	s.follow("Start the server and the gateway")
 	s.follow("Alerts")
 	s.payments.pay("early")
-	harness.WaitFor(t, func() bool { return strings.Contains(r.run("redis-cli INFO"), "\nresults_on_disk:1\r") }, "the result stays in memory")
-	r.run("redis-cli -e SAVE") // it seals the result file
+	harness.WaitFor(t, func() bool { return strings.Contains(r.run("hapax server cli -e INFO"), "\nresults_on_disk:1\r") }, "the result stays in memory")
+	r.run("hapax server cli -e SAVE") // it seals the result file
 	harness.CreateFile(t, r.host.root+"/etc/hapax/rclone.conf", r.s3.Config)
 	s.follow("Backups")
 	r.s3.AwaitGeneration(r.host.units[followUnit].Log, "1")
@@ -160,6 +169,7 @@ func serverToRescue(t *testing.T, settings ...string) *rescue {
 func (r *rescue) loseAResult() (backupIsBetter bool) {
 	r.run("truncate -s 0 $DATA/results/*01.*")
 	r.remove("$DATA", serverUnit)
+	r.wantRefusal(r.withFreeBytes("2 * BYTES - 1", saveServer), " -ge ", serverUnit)
 	r.do(saveServer)
 	harness.WantEqual(r.t, 0, r.host.units[serverUnit].Wait())
 	restored := r.do(restoreTheFile)
@@ -201,6 +211,6 @@ func (r *rescue) copyTheMissingRecord() {
 	harness.WantEqual(r.t, 1, len(kept))
 	dir := r.t.TempDir()
 	harness.MustRun(r.t, "restore", kept[0], "--dir", dir, "--drill")
-	drill := "command redis-cli -e -p " + harness.Start(r.t, dir).Port
-	r.run("key='" + report.Missing[0].Key + "'\n" + harness.GuideBlock(r.t, "operating/failures.md", "sh", 1, "redis-cli -e -p 6380", drill))
+	drill := "cli -p " + harness.Start(r.t, dir).Port + " -e" // in this order, it gets no login
+	r.run("key='" + report.Missing[0].Key + "'\n" + harness.GuideBlock(r.t, "operating/failures.md", "sh", 1, "cli -e -p 6380", drill))
 }

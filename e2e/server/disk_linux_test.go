@@ -68,7 +68,7 @@ func TestTheRunbookDeletesOldOperationsOnAFullDisk(t *testing.T) {
 	}
 	c.Do("DEDUP", "httpidem:{open}", "CLAIM", "1", "HOLD")
 	run := func(days, pattern string) (output string, err error) {
-		block := harness.GuideBlock(t, "operating/failures.md", "sh", 0, "redis-cli", "redis-cli -p "+s.Port, "httpidem:*", pattern)
+		block := harness.GuideBlock(t, "operating/failures.md", "sh", 0, "hapax server cli", s.Cmd.Path+" cli -p "+s.Port, "httpidem:*", pattern)
 		out, err := exec.Command("bash", "-c", "DAYS="+days+"\n"+block).CombinedOutput()
 		return string(out), err
 	}
