@@ -208,7 +208,7 @@ func dumpSum(s *Store) (sum uint64) {
 				if ks.recs[j].word == 0 {
 					continue
 				}
-				for _, r := range ks.entriesOf(ks.recs[j].word) {
+				for r := range ks.entriesOf(ks.recs[j].word) {
 					x := ks.parse(ks.arena.At(r))
 					sum += keyhash.Of(ks.keyOf(x.at)) * (keyhash.Of(x.value) | 1) * uint64(x.deadline()+1)
 				}

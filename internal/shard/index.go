@@ -74,6 +74,9 @@ func bucketsFor(entries int) int {
 	return min(max((entries+8)/9, 1), maxBuckets)
 }
 
+// grown returns the next size of a segment that is full.
+func grown(buckets int) int { return min(buckets+max(buckets/4, 1), maxBuckets) }
+
 // leaf returns the leaf that position leads to.
 func (ks *keyspace) leaf(w word, position uint32) word {
 	for w.isNode() {
@@ -144,7 +147,7 @@ func (ks *keyspace) makeRoom(rec *slotRec, hash uint64) (word, bool) {
 		case entries < capacity(n):
 			return t.leaf, true
 		case n < maxBuckets:
-			if !ks.resize(&t, position(hash), min(n+max(n/4, 1), maxBuckets)) {
+			if !ks.resize(&t, position(hash), grown(n)) {
 				return 0, false
 			}
 		case t.leaf.depth() < maxDepth:

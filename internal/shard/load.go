@@ -2,10 +2,10 @@ package shard
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 	"sync"
 
-	"github.com/hapaxkv/hapax/internal/shard/arena"
 	"github.com/hapaxkv/hapax/internal/shard/keyhash"
 	"github.com/hapaxkv/hapax/internal/shard/slot"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
@@ -62,9 +62,9 @@ var loadedKeys = sync.Pool{New: func() any { return new([]Key) }}
 func (l *Loader) Insert(entries []op.Op) error {
 	held := loadedKeys.Get().(*[]Key)
 	defer loadedKeys.Put(held)
-	keys := (*held)[:0]
+	keys := slices.Grow((*held)[:0], len(entries))[:len(entries)]
 	for i := range entries {
-		keys = append(keys, MakeKey(entries[i].Key))
+		keys[i].Set(entries[i].Key)
 	}
 	*held = keys
 	err := l.insert(entries, keys)
@@ -101,23 +101,22 @@ func (l *Loader) insertRun(sh *shard, entries []op.Op, keys []Key) error {
 	}
 	ks := l.store.keyspace(sh, entries[0].DB)
 	rec := ks.rec(keys[0].Slot)
-	if n := len(keys); n > 1 {
-		ks.presize(rec, n)
-	}
-	for i := range keys {
-		load := ks.load
+	l.presize(ks, rec, keys)
+	var refs loadedRefs
+	var err error
+	for i := 0; i < len(keys) && err == nil; i++ {
 		if l.Checkpoint && entries[i].Type == results.EntryType {
-			load = ks.loadRef
 			l.store.noteOnDisk()
-		}
-		if err := load(&keys[i], rec, &entries[i]); err != nil {
-			if rec.keys == 0 {
-				ks.shrinkIndex(rec, 0) // an empty slot keeps no segment
-			}
-			return err
+			err = ks.loadRef(&keys[i], rec, &entries[i], &refs)
+		} else {
+			err = ks.load(&keys[i], rec, &entries[i])
 		}
 	}
-	return nil
+	ks.countLoaded(keys[0].Slot, &refs)
+	if rec.keys == 0 {
+		ks.shrinkIndex(rec, 0) // an empty slot keeps no segment
+	}
+	return err
 }
 
 // load adds one entry of a snapshot.
@@ -154,26 +153,7 @@ func (l *Loader) Add(o *op.Op) error {
 	return err
 }
 
-// presize makes the slot's segment large enough for n more entries, up to the limit of
-// one segment. If the system refuses memory, it does nothing.
-func (ks *keyspace) presize(rec *slotRec, n int) {
-	if rec.word.isNode() {
-		return
-	}
-	if rec.word == 0 {
-		if w, ok := ks.newSegment(bucketsFor(n), 0); ok {
-			rec.word.store(w)
-		}
-		return
-	}
-	buckets := bucketsFor(ks.entries(rec.word) + n)
-	if buckets > rec.word.buckets() {
-		t := ks.descend(rec, 0)
-		ks.resize(&t, 0, buckets)
-	}
-}
-
-// Pieces sets the pieces of the snapshot. Call it after Insert and Add.
+// Pieces sets the pieces of the snapshot, and frees what the entries do not need. Call it after Insert and Add.
 func (l *Loader) Pieces(p []Piece) error {
 	at, lsn := Place(0), journal.LSN(0)
 	for i := range p {
@@ -186,6 +166,26 @@ func (l *Loader) Pieces(p []Piece) error {
 		return &LoadError{fmt.Sprintf("its last piece ends at %x, which is not the end of the keys", uint64(at))}
 	}
 	l.pieces = append([]Piece(nil), p...)
+	for i := range l.store.shards {
+		if err := l.store.shards[i].trimLoaded(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// trimLoaded corrects the guesses that the load had to make before it knew all keys.
+func (sh *shard) trimLoaded() error {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	for db := range sh.dbs {
+		if ks := sh.dbs[db].ks.Load(); ks != nil {
+			ks.trimIndexes()
+			if err := ks.renumberPrefixes(); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
 }
 
@@ -271,7 +271,7 @@ func (ks *keyspace) removeIf(slot uint16, lsn journal.LSN, gone func(key []byte)
 	if rec.word == 0 {
 		return
 	}
-	for _, r := range ks.entriesOf(rec.word) {
+	for _, r := range slices.Collect(ks.entriesOf(rec.word)) {
 		e := ks.arena.At(r)
 		key := ks.keyOf(e)
 		if !gone(key) {
@@ -285,23 +285,6 @@ func (ks *keyspace) removeIf(slot uint16, lsn journal.LSN, gone func(key []byte)
 		ks.freeEntry(r)
 	}
 	ks.stamp(rec, lsn)
-}
-
-// entriesOf returns the entries below w, in the hash order of their buckets.
-func (ks *keyspace) entriesOf(w word) (refs []arena.Ref) {
-	for at := uint64(0); at < slotEnd; {
-		leaf := ks.leaf(w, uint32(at))
-		segment := ks.arena.At(leaf.ref())
-		for i := range leaf.buckets() {
-			for c := range bucketCells {
-				if r := *refIn(bucketAt(segment, i), c); r != 0 {
-					refs = append(refs, r)
-				}
-			}
-		}
-		_, at = leaf.bounds(uint32(at))
-	}
-	return refs
 }
 
 // Reset empties the store, so that another snapshot can be tried.

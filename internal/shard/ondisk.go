@@ -106,11 +106,16 @@ func (c *diskCounts) add(x *entry, n, savedBytes int64) {
 	c.records.Add(n)
 	c.savedBytes.Add(n * savedBytes)
 	c.valueBytes.Add(n * int64(ref.ValueBytes))
+	c.addToFile(ref.File, n*int64(ref.ValueBytes))
+}
+
+func (c *diskCounts) addToFile(file uint32, valueBytes int64) {
 	if c.byFile == nil {
 		c.byFile = map[uint32]int64{}
 	}
-	if c.byFile[ref.File] += n * int64(ref.ValueBytes); n < 0 && c.byFile[ref.File] == 0 {
-		delete(c.byFile, ref.File)
+	c.byFile[file] += valueBytes
+	if valueBytes <= 0 && c.byFile[file] == 0 {
+		delete(c.byFile, file)
 	}
 }
 
@@ -277,28 +282,6 @@ func (ks *keyspace) replaceRecord(k *Key, c *cell, value []byte) error {
 		ks.freeEntry(ks.swap(k.Slot, c, r))
 	}
 	return err
-}
-
-// loadRef adds an entry of a checkpoint whose record is on disk.
-func (ks *keyspace) loadRef(k *Key, rec *slotRec, o *op.Op) error {
-	if ks.lookup(k, &cell{}) {
-		return &LoadError{fmt.Sprintf("key %.64q appears twice", k.Bytes)}
-	}
-	ref, ok := results.ParseRef(o.Value)
-	if !ok || ref.ValueBytes == 0 || o.DeadlineMilli == 0 || o.Raw {
-		return &LoadError{fmt.Sprintf("the reference of key %.64q is malformed", k.Bytes)}
-	}
-	r, err := ks.newRef(k, ref, o.DeadlineMilli, 0)
-	if err != nil {
-		return err
-	}
-	leaf, ok := ks.makeRoom(rec, k.Hash)
-	if !ok {
-		ks.freeEntry(r)
-		return ErrNoMemory
-	}
-	ks.insert(k, leaf, r)
-	return nil
 }
 
 // bringBack puts the record at c into memory if it is on disk. fetched may be nil. The error is ErrNoMemory,

@@ -18,8 +18,9 @@ import (
 //
 // It has flagBigKey, and the byte after its head is below 128. The length of a big key never begins with such a byte.
 //
-// Only this file finds the packed bytes. All other code gets the whole key from keyOf or keyIn, and the whole reference
-// from entry.ref. A short reference depends on the deadline, so a packed entry gets no other deadline in place (I15).
+// Only this file and load_prefixes.go see the packed bytes. All other code gets the whole key from keyOf or keyIn, and
+// the whole reference from entry.ref. A short reference depends on the deadline, so a packed entry gets
+// no other deadline in place (I15).
 
 // maxPackedBytes is the greatest size of a packed entry.
 const maxPackedBytes = entryHead + keypack.MaxPackedBytes + 8 + results.MaxRefBytes
@@ -140,12 +141,20 @@ func (ks *keyspace) savedBytes(x *entry) int64 {
 		return 0
 	}
 	_, keyBytes, _ := ks.packedKey(x.at)
-	valueBytes := results.Kind(x.value[0]).RefBytes()
-	unpackedBytes := entryHead + uvarintBytes(keyBytes) + keyBytes + deadlineBytes(x.flags) + 1 + valueBytes
-	refAt := unsafe.Add(x.deadlineAt, deadlineBytes(x.flags))
-	if results.IsShort(*(*byte)(refAt)) {
-		valueBytes = len(results.ShortRef{})
+	units := unpackedUnits(keyBytes, x.flags, results.Kind(x.value[0]).RefBytes())
+	return int64(units-entryUnits(packedEntryBytes(x.at, x.deadlineAt))) * arena.UnitBytes
+}
+
+// unpackedUnits returns the size of the block that a packed entry would need with its whole key and reference.
+func unpackedUnits(keyBytes int, flags byte, refBytes int) int {
+	return entryUnits(entryHead + uvarintBytes(keyBytes) + keyBytes + deadlineBytes(flags) + 1 + refBytes)
+}
+
+// packedEntryBytes returns the length of the packed entry e, whose key ends at behind.
+func packedEntryBytes(e, behind unsafe.Pointer) int {
+	refAt, refBytes := unsafe.Add(behind, deadlineBytes(flagsOf(e))), len(results.ShortRef{})
+	if first := *(*byte)(refAt); !results.IsShort(first) {
+		refBytes = results.Kind(first).RefBytes()
 	}
-	packedBytes := int(uintptr(refAt)-uintptr(x.at)) + valueBytes
-	return int64(entryUnits(unpackedBytes)-entryUnits(packedBytes)) * arena.UnitBytes
+	return int(uintptr(refAt)-uintptr(e)) + refBytes
 }

@@ -285,7 +285,7 @@ func contents(s *Store, db int, now int64) map[string]stored {
 			if ks.recs[j].word == 0 {
 				continue
 			}
-			for _, r := range ks.entriesOf(ks.recs[j].word) {
+			for r := range ks.entriesOf(ks.recs[j].word) {
 				x := ks.parse(ks.arena.At(r))
 				v := x.asValue()
 				value := string(v.Bytes)

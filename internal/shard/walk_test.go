@@ -36,7 +36,7 @@ func TestGatherTiles(t *testing.T) {
 		ks := s.shards[0].dbs[0].ks.Load()
 		k := MakeKey([]byte("{tag}"))
 		var at []uint64
-		for _, r := range ks.entriesOf(ks.rec(k.Slot).word) {
+		for r := range ks.entriesOf(ks.rec(k.Slot).word) {
 			at = append(at, ks.hashOf(ks.arena.At(r))>>32)
 		}
 		slices.Sort(at)

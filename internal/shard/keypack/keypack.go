@@ -7,11 +7,15 @@
 //	0|1..   only if the pattern has no prefix of its own: the length of the prefix, and the prefix
 //	16|32   the digits
 //
-// It promises that Unpack returns exactly the key that Pack got, for as long as the table exists. One key may be packed
+// It promises that Unpack returns exactly the key that Pack got, until a Census has it packed anew. One key may be packed
 // in different ways at different times, so compare unpacked keys only. Packed keys are no format: they never leave memory.
 package keypack
 
-import "github.com/hapaxkv/hapax/internal/shard/keyhash"
+import (
+	"bytes"
+
+	"github.com/hapaxkv/hapax/internal/shard/keyhash"
+)
 
 const (
 	// MaxPatterns keeps the first byte of a packed key below 128.
@@ -41,17 +45,28 @@ var firstPatterns = [...]pattern{
 
 const inlinePatterns = 6
 
-// Table numbers the patterns. It only grows, so a number never means another prefix. It is not safe for concurrent use.
+// Table numbers the patterns. Only Census.Renumber gives a number to another prefix. It is not safe for concurrent use.
 type Table struct {
-	patterns   []pattern
-	repeats    uint8
-	candidates *[128]candidate // nil until a key has an unknown pattern
+	patterns    []pattern
+	tags        []byte // by number, a byte of each learned pattern's hash, so that a search compares few prefixes
+	repeats     uint8
+	candidates  *candidates // nil until a key has an unknown pattern
+	missedBytes int64
 }
 
-// candidate counts how many more keys had one pattern than had other patterns of the same cell.
-type candidate struct {
-	hash uint16
-	lead uint8
+// retired is the tag of a pattern that Pack no longer finds, and that Unpack still knows.
+const retired = 0
+
+func hashOf(prefix []byte, id idForm, brace bool) uint64 {
+	return keyhash.Of(prefix) + uint64(inlineNumber(id, brace))
+}
+
+func tagOf(hash uint64) byte { return max(byte(hash>>32), retired+1) }
+
+func (p *pattern) tag() byte { return tagOf(hashOf([]byte(p.prefix), p.id, p.brace)) }
+
+func (p *pattern) is(prefix []byte, id idForm, brace bool) bool {
+	return p.id == id && p.brace == brace && p.prefix == string(prefix)
 }
 
 // NewTable returns a table in which a prefix gets a place after it has been packed about so many times. Without that
@@ -89,35 +104,64 @@ func inlineNumber(id idForm, brace bool) byte {
 
 // number returns the place of a pattern, and gives it one if it has become common.
 func (t *Table) number(prefix []byte, id idForm, brace bool) (number byte, has bool) {
-	for i := inlinePatterns; i < len(t.patterns); i++ {
-		if p := &t.patterns[i]; p.id == id && p.brace == brace && p.prefix == string(prefix) {
+	for i := inlinePatterns; i < len(firstPatterns); i++ {
+		if firstPatterns[i].is(prefix, id, brace) {
 			return byte(i), true
 		}
 	}
-	if len(t.patterns) == MaxPatterns || !t.isCommon(keyhash.Of(prefix)+uint64(inlineNumber(id, brace))) {
+	hash := hashOf(prefix, id, brace)
+	if number, has = t.learned(hash, prefix, id, brace); has {
+		return number, true
+	}
+	inlineBytes := int64(len(prefix)) + 8 // with its length, and the most padding that it can cause
+	if len(t.patterns) == MaxPatterns {
+		t.missedBytes += inlineBytes
 		return 0, false
 	}
-	t.patterns = append(t.patterns, pattern{string(prefix), id, brace})
+	if t.candidates == nil {
+		t.candidates = new(candidates)
+	}
+	if !t.candidates.isCommon(hash, t.repeats) {
+		return 0, false
+	}
+	t.missedBytes += int64(t.repeats-1) * inlineBytes
+	t.learn(pattern{string(prefix), id, brace})
 	return byte(len(t.patterns) - 1), true
 }
 
-// isCommon counts a key of the pattern with this hash. Patterns that share a cell cancel each other out, so thousands of
-// rare ones never add up. A collision of hashes can only waste a place.
-func (t *Table) isCommon(hash uint64) bool {
-	if t.candidates == nil {
-		t.candidates = new([128]candidate)
+// learned finds a pattern that is not among firstPatterns.
+func (t *Table) learned(hash uint64, prefix []byte, id idForm, brace bool) (number byte, has bool) {
+	for i := len(firstPatterns); i < len(t.tags); i++ {
+		skipped := bytes.IndexByte(t.tags[i:], tagOf(hash))
+		if skipped < 0 {
+			break
+		}
+		if i += skipped; t.patterns[i].is(prefix, id, brace) {
+			return byte(i), true
+		}
 	}
-	c, high := &t.candidates[hash%uint64(len(t.candidates))], uint16(hash>>48)
-	if c.lead > 0 && c.hash != high {
-		c.lead--
-		return false
+	return 0, false
+}
+
+func (t *Table) learn(p pattern) {
+	if t.tags == nil {
+		t.tags = make([]byte, len(firstPatterns))
 	}
-	c.hash, c.lead = high, c.lead+1
-	if c.lead < t.repeats {
-		return false
+	t.patterns, t.tags = append(t.patterns, p), append(t.tags, p.tag())
+}
+
+// MissedBytes returns about the most that a Census can save. It counts the keys that came before their prefix had a
+// place, and those that found the table full.
+func (t *Table) MissedBytes() int64 { return t.missedBytes }
+
+// BothLengths returns the length of a packed key if it stores its prefix, and if it has a number for it.
+func (t *Table) BothLengths(packed []byte) (inlineBytes, numberedBytes int) {
+	p := &t.patterns[packed[0]]
+	numberedBytes = 1 + p.id.packedBytes()
+	if packed[0] < inlinePatterns {
+		return len(packed), numberedBytes
 	}
-	c.lead = 0
-	return true
+	return numberedBytes + 1 + len(p.prefix), numberedBytes
 }
 
 // Lengths returns the length of the packed key that begins with these two bytes, and that of the unpacked key.
