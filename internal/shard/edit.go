@@ -112,7 +112,7 @@ func (ks *keyspace) prepareDeadline(k *Key, c *cell, milli int64) (arena.Ref, bo
 		return 0, true
 	}
 	if ref, onDisk := x.ref(); onDisk {
-		r, err := ks.newRef(k, ref, milli, clockOf(c.e))
+		r, err := ks.newRef(k, &ref, milli, clockOf(c.e))
 		return r, err == nil
 	}
 	_, big := ks.bigHandles(c.e)

@@ -42,7 +42,7 @@ func (ks *keyspace) loadRef(k *Key, rec *slotRec, o *op.Op, n *loadedRefs) error
 	if !ok || ref.ValueBytes == 0 || o.DeadlineMilli == 0 || o.Raw {
 		return &LoadError{fmt.Sprintf("the reference of key %.64q is malformed", k.Bytes)}
 	}
-	r, err := ks.newRef(k, ref, o.DeadlineMilli, 0)
+	r, err := ks.newRef(k, &ref, o.DeadlineMilli, 0)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func grownCheckpoint(t testing.TB, seed uint64, keys []string) (c checkpoint) {
 		for i, key := range keys {
 			k, ref := MakeKey([]byte(key)), refNumber(results.Dedup, i)
 			ref.File = uint32(1 + i%400)
-			r, err := ks.newRef(&k, ref, inAMonth, 0)
+			r, err := ks.newRef(&k, &ref, inAMonth, 0)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -268,7 +268,7 @@ func (ks *keyspace) newRecord(k *Key, value []byte, deadlineMilli int64, clock u
 
 // putRef replaces the record or the reference at c by ref. Nothing borrows the old entry.
 func (ks *keyspace) putRef(k *Key, c *cell, ref results.Ref, deadlineMilli int64) error {
-	r, err := ks.newRef(k, ref, deadlineMilli, clockOf(c.e))
+	r, err := ks.newRef(k, &ref, deadlineMilli, clockOf(c.e))
 	if err == nil {
 		ks.freeEntry(ks.swap(k.Slot, c, r))
 	}

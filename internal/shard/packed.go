@@ -30,7 +30,7 @@ func isPacked(e unsafe.Pointer) bool {
 }
 
 // newRef makes the entry of a record on disk. Nothing refers to it yet.
-func (ks *keyspace) newRef(k *Key, ref results.Ref, deadlineMilli int64, clock uint32) (arena.Ref, error) {
+func (ks *keyspace) newRef(k *Key, ref *results.Ref, deadlineMilli int64, clock uint32) (arena.Ref, error) {
 	var buf [maxPackedBytes]byte
 	packed := ks.pack(&buf, k, ref, deadlineMilli, clock)
 	if packed == nil {
@@ -46,7 +46,7 @@ func (ks *keyspace) newRef(k *Key, ref results.Ref, deadlineMilli int64, clock u
 
 // pack builds a packed entry in buf. It returns nil unless a lookup finds the key in that entry, and the reference comes
 // back exactly. A record that no lookup finds would look new, and its operation would run again.
-func (ks *keyspace) pack(buf *[maxPackedBytes]byte, k *Key, ref results.Ref, deadlineMilli int64, clock uint32) []byte {
+func (ks *keyspace) pack(buf *[maxPackedBytes]byte, k *Key, ref *results.Ref, deadlineMilli int64, clock uint32) []byte {
 	flags := typeRecord | flagBigKey | deadlineFlag(deadlineMilli, 0)
 	b, ok := ks.patterns.Pack(binary.LittleEndian.AppendUint32(buf[:0], uint32(flags)|clock<<clockShift), k.Bytes)
 	if !ok {
@@ -59,7 +59,7 @@ func (ks *keyspace) pack(buf *[maxPackedBytes]byte, k *Key, ref results.Ref, dea
 	} else {
 		b = ref.Append(b)
 	}
-	if behind := ks.behindPackedKey(unsafe.Pointer(buf), k); behind == nil || packedRef(behind, flags) != ref {
+	if behind := ks.behindPackedKey(unsafe.Pointer(buf), k); behind == nil || !hasRef(unsafe.Pointer(buf), behind, ref) {
 		return nil
 	}
 	return b
@@ -95,6 +95,14 @@ func packedRef(behind unsafe.Pointer, flags byte) results.Ref {
 		return (*results.ShortRef)(p).Ref(readDeadline(behind, flags))
 	}
 	return mustParseRef(unsafe.Slice((*byte)(p), results.Kind(first).RefBytes()))
+}
+
+// hasRef tells whether packedRef would return ref for the packed entry e.
+func hasRef(e, behind unsafe.Pointer, ref *results.Ref) bool {
+	if short := shortRefOf(e, behind); short != nil {
+		return short.Is(ref, readDeadline(behind, flagsOf(e)))
+	}
+	return packedRef(behind, flagsOf(e)) == *ref
 }
 
 // shortRefOf returns the short reference of entry e, whose key ends at behind, or nil if it has none.

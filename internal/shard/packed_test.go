@@ -89,9 +89,9 @@ func FuzzPackedEntry(f *testing.F) {
 		ks, k, o := s.keyspace(&s.shards[0], 0), MakeKey(key), MakeKey(other)
 		// The prefix gets its place in the table between the first entry and the last.
 		for _, milli := range []int64{deadlineMilli, laterMilli, deadlineMilli} {
-			r, err := ks.newRef(&k, ref, milli, 12345)
+			r, err := ks.newRef(&k, &ref, milli, 12345)
 			require.NoError(t, err)
-			_, err = ks.newRef(&o, ref, milli, 0)
+			_, err = ks.newRef(&o, &ref, milli, 0)
 			require.NoError(t, err)
 			e := ks.arena.At(r)
 			x := ks.parse(e)

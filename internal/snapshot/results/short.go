@@ -22,7 +22,7 @@ func IsShort(first byte) bool { return first&shortMark != 0 }
 
 // Shorten returns false if the short form would not give r back: a field is too large, or the time from the record's
 // acceptance to deadlineMilli is not a whole number of days.
-func (r Ref) Shorten(deadlineMilli int64) (s ShortRef, ok bool) {
+func (r *Ref) Shorten(deadlineMilli int64) (s ShortRef, ok bool) {
 	var days uint64
 	if r.Kind == Dedup {
 		days = uint64((deadlineMilli - r.AcceptedMilli) / dayMilli)
@@ -30,7 +30,7 @@ func (r Ref) Shorten(deadlineMilli int64) (s ShortRef, ok bool) {
 	binary.LittleEndian.PutUint64(s[:], days&0x7F|shortMark|days>>7<<8|uint64(r.ValueBytes)<<10|uint64(r.File)<<30|uint64(r.Offset)<<52)
 	binary.LittleEndian.PutUint16(s[8:], uint16(r.Offset>>12))
 	binary.LittleEndian.PutUint32(s[10:], uint32(r.item)|r.sum<<8)
-	return s, s.Ref(deadlineMilli) == r
+	return s, s.Is(r, deadlineMilli)
 }
 
 // Kind returns the kind of the record.
@@ -48,12 +48,25 @@ func (s *ShortRef) offset() uint32     { return binary.LittleEndian.Uint32(s[6:]
 
 // Ref returns the reference. deadlineMilli must be the one that Shorten got.
 func (s *ShortRef) Ref(deadlineMilli int64) (r Ref) {
-	if r.Kind = s.Kind(); r.Kind == Dedup {
+	s.decode(&r, deadlineMilli)
+	return r
+}
+
+// Is tells whether Ref would return r. It copies no Ref: such copies took a tenth of the load of a checkpoint.
+func (s *ShortRef) Is(r *Ref, deadlineMilli int64) bool {
+	var decoded Ref
+	s.decode(&decoded, deadlineMilli)
+	return decoded == *r
+}
+
+// decode fills r, which is zero.
+func (s *ShortRef) decode(r *Ref, deadlineMilli int64) {
+	r.Kind = s.Kind()
+	if r.Kind == Dedup {
 		r.AcceptedMilli = deadlineMilli - s.days()*dayMilli
 	}
 	r.ValueBytes, r.File, r.Offset = s.valueBytes(), s.file(), s.offset()
 	r.item, r.sum = s[10], binary.LittleEndian.Uint32(s[10:])>>8
-	return r
 }
 
 // AcceptedBefore is that of the Ref, and decodes only what it needs.
