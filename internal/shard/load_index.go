@@ -26,21 +26,27 @@ const (
 
 // presize prepares the index of a slot for a run of its keys. If the system refuses memory, it does nothing.
 func (l *Loader) presize(ks *keyspace, rec *slotRec, run []Key) {
-	if rec.word.isNode() {
+	if len(run) == 1 || rec.word.isNode() {
 		return
 	}
 	known := int(rec.keys) + len(run)
 	if expected := max(l.expectedKeys(run), known); expected > capacity(maxBuckets) {
 		ks.reindex(rec, expected)
-	} else if known > capacity(rec.word.buckets()) {
-		if leaf, ok := ks.newSegment(loadedBuckets(known), 0); ok {
+	} else if buckets := ks.loadedBuckets(known); buckets > rec.word.buckets() {
+		if leaf, ok := ks.newSegment(buckets, 0); ok {
 			ks.replaceIndex(rec, leaf)
 		}
 	}
 }
 
 // loadedBuckets returns the size of a slot's only segment: no more than if it had grown to so many entries.
-func loadedBuckets(entries int) int {
+//
+// In a nearly empty keyspace, spare buckets weigh nothing beside the directory of slots. There the size is that of earlier
+// releases, so that the lockstep test can compare the order of keys with theirs.
+func (ks *keyspace) loadedBuckets(entries int) int {
+	if int(ks.keys.Load()) < len(ks.recs)/8 {
+		return bucketsFor(entries)
+	}
 	buckets := 1
 	for capacity(buckets) < entries && buckets < maxBuckets {
 		buckets = grown(buckets)

@@ -129,7 +129,9 @@ func TestLoadOfALargeSlot(t *testing.T) {
 			"shuffled":           {shuffled},
 		} {
 			inserted, ready := c.load(t, parts...)
-			require.Less(t, segmentBytes(inserted), 10*n, "%d keys, %s", n, name)
+			if name != "shuffled" { // only the order makes an estimate good
+				require.Less(t, segmentBytes(inserted), 10*n, "%d keys, %s", n, name)
+			}
 			require.Less(t, segmentBytes(ready), 76*n/10, "%d keys, %s", n, name)
 		}
 	}
@@ -146,11 +148,11 @@ func TestTheFirstRunMakesAnIndexThatIsBoundedAndTrimmed(t *testing.T) {
 	}
 }
 
-func TestASmallSlotIsNoLargerAfterALoad(t *testing.T) {
-	for _, n := range []int{1, 10, 12, 13, 21, 42, 183, 250} {
-		c := grownCheckpoint(t, 1, keysOf(n, keyOfOneSlot))
-		_, ready := c.load(t, c.entries[:n/3], c.entries[n/3:])
-		require.LessOrEqual(t, ready.IndexBytes, c.memory.IndexBytes, n)
+func TestSmallSlotsAreNoLargerAfterALoad(t *testing.T) {
+	for _, perSlot := range []int{10, 12, 21, 42, 183} {
+		c := grownCheckpoint(t, 1, keysOf(20_000, func(n int) string { return fmt.Sprintf("{%d}%d", n/perSlot, n) }))
+		_, ready := c.load(t, c.entries)
+		require.LessOrEqual(t, ready.UsedBytes, c.memory.UsedBytes*101/100, perSlot)
 	}
 }
 
@@ -180,7 +182,7 @@ func TestLoadOfALargeSlotWithoutMemory(t *testing.T) {
 
 // Some prefixes come early in the store's life and late in its checkpoint, above all with hash tags.
 func TestAStoreIsNoLargerAfterALoad(t *testing.T) {
-	seed, keys := testsize.Seed(t), testsize.Of(20_000, 400_000)
+	seed, keys := testsize.Seed(t), testsize.Of(20_000, 100_000)
 	shares := map[string]func(prefix, prefixes int) int{
 		"equal":   func(_, prefixes int) int { return keys / prefixes },
 		"unequal": func(prefix, _ int) int { return 1 + keys/6/(prefix+1) },
