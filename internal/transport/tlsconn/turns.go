@@ -5,12 +5,14 @@ import (
 	"sync"
 )
 
-// turns is a semaphore that serves the newest waiter first. Under overload, the client of the oldest is about to give up.
-// Of 400 clients that retried after 2 s, the usual order served 97 in 30 s, and this order served all.
+// turns is a semaphore that serves its newest and its oldest waiter alternately. Either order alone fails under overload:
+//   - The client of the oldest is about to give up. Of 400 clients that retried after 2 s, that order served 97 in 30 s.
+//   - The newest is often a client that was just served. Of 40 that connected for each request, up to 37 timed out.
 type turns struct {
-	mu      sync.Mutex
-	free    int
-	waiting list.List // of *waiter, the newest last
+	mu           sync.Mutex
+	free         int
+	waiting      list.List // of *waiter, the newest last
+	oldestIsNext bool
 }
 
 // waiter is a handshake that waits for a turn.
@@ -46,12 +48,16 @@ func (t *turns) leave(w *waiter) (hasTurn bool) {
 func (t *turns) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	newest := t.waiting.Back()
-	if newest == nil {
+	if t.waiting.Len() == 0 {
 		t.free++
 		return
 	}
-	w := t.waiting.Remove(newest).(*waiter)
+	next := t.waiting.Back()
+	if t.oldestIsNext {
+		next = t.waiting.Front()
+	}
+	t.oldestIsNext = !t.oldestIsNext
+	w := t.waiting.Remove(next).(*waiter)
 	w.hasTurn = true
 	w.wake()
 }

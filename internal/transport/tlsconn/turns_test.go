@@ -86,12 +86,12 @@ func (p *port) signatures() (names []string) {
 }
 
 // Each handshake ends directly after its own signature, although others wait for theirs.
-func TestTheNewestHandshakeComesFirstAndWaitsOnlyOnce(t *testing.T) {
+func TestTheNewestAndTheOldestHandshakeAlternateAndWaitOnlyOnce(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		atPort(t, func(t *testing.T, p *port) {
 			began := time.Now()
 			a, b, c, d := p.dial("a", version), p.dial("b", version), p.dial("c", version), p.dial("d", version)
-			for i, v := range []*visit{a, d, c, b} {
+			for i, v := range []*visit{a, d, b, c} {
 				require.NoError(t, <-v.ended)
 				require.Equal(t, time.Duration(i+1)*signingTime, time.Since(began))
 			}
@@ -115,10 +115,27 @@ func TestAClosedSocketLeavesAtOnceWithoutASignature(t *testing.T) {
 	})
 }
 
-// A newer client always waits, so the old one never gets a turn.
+func TestNewClientsDoNotStarveAnOldOne(t *testing.T) {
+	atPort(t, func(t *testing.T, p *port) {
+		p.dial("first", tls.VersionTLS13)
+		old := p.dial("old", tls.VersionTLS13)
+		time.Sleep(signingTime / 2)
+		for range timeLimit / signingTime {
+			p.dial("new", tls.VersionTLS13)
+			time.Sleep(signingTime)
+		}
+		require.NoError(t, <-old.ended)
+	})
+}
+
+// An older and a newer client always wait, so the one between them never gets a turn.
 func TestAWaiterLeavesAtItsDeadline(t *testing.T) {
 	atPort(t, func(t *testing.T, p *port) {
 		p.dial("first", tls.VersionTLS13)
+		time.Sleep(signingTime / 4) // so that no turn ends at the instant of a deadline
+		for range timeLimit / signingTime {
+			p.dial("older", tls.VersionTLS13)
+		}
 		old := p.dial("old", tls.VersionTLS13)
 		time.Sleep(signingTime / 2)
 		for range timeLimit / signingTime {
