@@ -135,6 +135,7 @@ func payWithGoRedis(p payment) {
 
 func payWithRueidis(p payment) {
 	options := rueidis.ClientOption{InitAddress: []string{p.node.Addr}, Username: "app", Password: "secret"}
+	options.DisableCache = true // as acl.md says, because app may not send CLIENT TRACKING
 	options.Dialer.Timeout = harness.WireTimeout
 	if p.mode == "sentinel" {
 		options.Sentinel = rueidis.SentinelOption{MasterSet: "mymaster", Username: "app", Password: "secret", Dialer: options.Dialer}

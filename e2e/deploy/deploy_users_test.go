@@ -46,7 +46,7 @@ func TestShippedUsersOnOneNode(t *testing.T) {
 
 	for user, commands := range map[string][]string{
 		"gateway":  {"GET hapax:a", "DEDUP hapax:a INFO", "IDEM hapax:a INFO", "DEL httpidem:a", "CONFIG GET *", "CLUSTER FAILOVER"},
-		"app":      {"GET hapax-inbox:a", "DEDUP other:a INFO", "SET hapax-gateways:a 1", "DEL hapax:a", "SENTINEL FAILOVER mymaster"},
+		"app":      {"GET hapax-inbox:a", "DEDUP other:a INFO", "SET hapax-gateways:a 1", "DEL hapax:a", "SENTINEL FAILOVER mymaster", "CLIENT TRACKING ON BCAST"},
 		"operator": {"FLUSHALL"},
 		"monitor":  {"GET hapax:a", "DEDUP SCAN 0", "CONFIG GET *", "CLUSTER FAILOVER"},
 	} {
