@@ -2,6 +2,7 @@ package recipe
 
 import (
 	"net/http"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -48,6 +49,8 @@ var faults = []struct {
 	{"the bank redirects", quick, bankRedirects},
 	{"the bank closes the connection", quick, bankChargesAnd(closeConnection)},
 	{"the bank's receipt is cut off", quick, bankChargesAnd(cutReceipt)},
+	{"the bank's chunked receipt is cut off", quick, bankChargesAnd(cutChunkedReceipt)},
+	{"the bank's chunked receipt is whole", quick, wholeChunkedReceipt},
 	{"the bank answers 500", quick, bankChargesAnd(giveReceipt(http.StatusInternalServerError, hit))},
 	{"retries", quick, retries},
 }
@@ -146,7 +149,7 @@ func errorsOfAFailover(s *shop) {
 	proxy := s.behindAProxy()
 	var last <-chan struct{}
 	for _, action := range []string{"CLAIM", "ACCEPT"} {
-		for _, code := range []string{"READONLY", "LOADING", "CLUSTERDOWN"} {
+		for _, code := range []string{"READONLY", "LOADING", "CLUSTERDOWN", "NOREPLICAS"} {
 			last = proxy.Answer(action, "-"+code+" try again\r\n")
 		}
 	}
@@ -191,6 +194,28 @@ func cutReceipt(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Length", "100")
 	w.WriteHeader(http.StatusCreated)
 	_, _ = w.Write([]byte("rece"))
+}
+
+func sendChunks(w http.ResponseWriter, chunks ...string) {
+	w.WriteHeader(http.StatusCreated)
+	for _, chunk := range chunks {
+		_, _ = w.Write([]byte(chunk))
+		w.(http.Flusher).Flush()
+	}
+}
+
+func cutChunkedReceipt(w http.ResponseWriter, r *http.Request) {
+	sendChunks(w, `{"receipt":`)
+	closeConnection(w, r)
+}
+
+func wholeChunkedReceipt(s *shop) {
+	s.onOneServer()
+	s.bank.answerNext(func(w http.ResponseWriter, _ *http.Request) { sendChunks(w, `{"receipt":`, `42}`) })
+	r := s.pay(hit, hit)
+	<-r.done
+	harness.WantEqual(s.t, strings.Repeat(`{"receipt":42}`+"\n", 2), r.receipts.String())
+	s.wantCharges(1, hit)
 }
 
 // A client that follows this redirect reports "Connection refused", although the bank has charged.

@@ -3,6 +3,8 @@ package recipe
 
 import (
 	"os"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
@@ -34,4 +36,16 @@ func TestRuby(t *testing.T) {
 func TestPHP(t *testing.T) {
 	t.Parallel()
 	runFaults(t, php(t), quick)
+}
+
+func TestThePageListsTheFinalErrorsOfTheExamples(t *testing.T) {
+	t.Parallel()
+	list, code := regexp.MustCompile(`(?s)STALE.*?BADRECORD`), regexp.MustCompile(`[A-Z]+`)
+	finalErrors := func(file string) string {
+		return strings.Join(code.FindAllString(list.FindString(string(harness.Read(t, file))), -1), " ")
+	}
+	onThePage := finalErrors("../docs/without-a-library.md")
+	harness.WantText(t, "the page's list", onThePage, "OOM")
+	harness.WantEqual(t, onThePage, finalErrors("../examples/ruby/pay.rb"))
+	harness.WantEqual(t, onThePage, finalErrors("../examples/php/pay.php"))
 }

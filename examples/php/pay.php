@@ -125,12 +125,20 @@ function charge(string $request): string
     if ($receipt === false && str_ends_with($failure, 'Connection refused')) {
         throw new NothingDone("Nothing was charged, so you can retry: $failure");
     }
-    $answered = $receipt !== false && preg_match('/^\S+ (201|402)/', $http_response_header[0]);
-    // PHP reports no error if the connection ends before the body does. If your bank sends no length, check the text.
-    if ($answered && preg_match('/^Content-Length: *(\d+)/mi', implode("\n", $http_response_header), $length)) {
-        return strlen($receipt) >= (int) $length[1] ? $receipt : throw new RuntimeException('the receipt was cut off');
+    if ($receipt === false || !preg_match('/^\S+ (201|402)/', $http_response_header[0])) {
+        throw new RuntimeException("the bank gave no receipt: $failure");
     }
-    return $answered ? $receipt : throw new RuntimeException("the bank gave no receipt: $failure");
+    return isWhole($receipt, $http_response_header) ? $receipt : throw new RuntimeException('the receipt was cut off');
+}
+
+/** PHP reports no error if the connection ends before the body does, not even in the middle of a chunk. */
+function isWhole(string $receipt, array $headers): bool
+{
+    if (preg_match('/^Content-Length: *(\d+)/mi', implode("\n", $headers), $length)) {
+        return strlen($receipt) >= (int) $length[1];
+    }
+    // A part of a JSON object does not parse. If your bank's receipts have another format, check that format here.
+    return is_array(json_decode($receipt, true));
 }
 
 if ($argc === 1 || $argc % 2 === 0) {
