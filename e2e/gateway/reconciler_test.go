@@ -18,6 +18,7 @@ import (
 	client "github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/e2e/harness"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
+	"github.com/hapaxkv/hapax/internal/testkit/testsize"
 )
 
 // ledger is a PostgreSQL with the tables and functions of the reconciler's guide.
@@ -68,7 +69,11 @@ func (l *ledger) startShop() *harness.WebProgram {
 	l.t.Helper()
 	port := testserver.FreePort(l.t)
 	source := harness.SaveFile(l.t, "shop.js", harness.GuideBlock(l.t, "reconcilers.md", "js", 0, "3000", port))
-	command := append([]string{"env", "NODE_PATH=" + harness.NodeModules(l.t)}, l.env...)
+	modules := harness.NodeModules(l.t)
+	if testsize.Long() {
+		modules = harness.NpmInstallOf(l.t, "docs/reconcilers.md") + "/node_modules"
+	}
+	command := append([]string{"env", "NODE_PATH=" + modules}, l.env...)
 	return harness.StartWebProgram(l.t, l.t.TempDir(), port, append(command, "node", source)...)
 }
 

@@ -99,7 +99,7 @@ func TestSQSConsumerPaysOnceUnderKills(t *testing.T) {
 	t.Parallel()
 	queues := startMoto(t)
 	consumeUnderKills(t, queues, "AWS_ENDPOINT_URL="+queues.url, "AWS_DEFAULT_REGION=us-east-1", "AWS_ACCESS_KEY_ID=test",
-		"AWS_SECRET_ACCESS_KEY=test", "AWS_EC2_METADATA_DISABLED=true", harness.VenvPython(t), "examples/sqs/consumer.py")
+		"AWS_SECRET_ACCESS_KEY=test", "AWS_EC2_METADATA_DISABLED=true", harness.PipInstallOf(t, "docs/brokers.md"), "examples/sqs/consumer.py")
 	harness.WaitFor(t, func() bool { return queues.length("payments") == 0 }, "a message is not deleted")
 }
 

@@ -14,7 +14,7 @@ import (
 // TestDepositIsBookedOnceUnderKills checks the table of examples/postgres/README.md.
 func TestDepositIsBookedOnceUnderKills(t *testing.T) {
 	t.Parallel()
-	s, postgres, python := startWithoutGrace(t), testserver.StartPostgres(t), harness.VenvPython(t)
+	s, postgres, python := startWithoutGrace(t), testserver.StartPostgres(t), harness.PipInstallOf(t, "examples/postgres/README.md")
 	db, err := pgx.Connect(t.Context(), postgres.URL())
 	if err != nil {
 		t.Fatal(err)

@@ -58,11 +58,8 @@ func TestInstallFromGit(t *testing.T) {
 			"docs/go.md", "go mod edit", "go build")
 	})
 	t.Run("Python", func(t *testing.T) {
-		python := harness.VenvPython(t)
-		// setuptools and redis-py come from that Python, so that the test needs no registry.
-		out := follow(t, `pip() { '`+python+`' -m pip "$@" --no-index --no-deps --no-build-isolation --no-compile --target .; }`,
-			"clients/python/README.md", "pip install",
-			`'`+python+`' -c 'import hapax, importlib.metadata as m; print(hapax.__version__, m.version("hapax"))'`)
+		out := follow(t, "python3 -m venv venv; . venv/bin/activate", "clients/python/README.md", "pip install",
+			`python -c 'import hapax, importlib.metadata as m; print(hapax.__version__, m.version("hapax"))'`)
 		endsWith(t, out, release.Version+" "+strings.Replace(release.Version, "-rc.", "rc", 1))
 	})
 	t.Run("Node", func(t *testing.T) {
@@ -70,7 +67,7 @@ func TestInstallFromGit(t *testing.T) {
 		if exec.Command("node", "-e", `process.exit(require("node:crypto").hash ? 0 : 1)`).Run() != nil {
 			testserver.Missing(t, "Node 20.12")
 		}
-		before, load := "echo {} >package.json; export npm_config_prefer_offline=true npm_config_audit=false\n", `node -e "require('@hapaxkv/client')"; `
+		before, load := "echo {} >package.json; export npm_config_audit=false\n", `node -e "require('@hapaxkv/client')"; `
 		if !testsize.Long() { // the compiler and its types take 40 s of a processor. The package's own tests build and load an archive
 			before, load = before+`npm() { [ "$1" = ci ] || command npm "$@" --ignore-scripts; }`, ""
 		}

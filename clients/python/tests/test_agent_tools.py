@@ -9,10 +9,9 @@ import pytest
 from kit import ROOT, since
 
 
-@since("pydantic", "2.11", "the SDK of MCP")
+@since("pydantic", "2.12", "the SDK of MCP")
 def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
-    from mcp import McpError, types
-    from mcp.shared.memory import create_connected_server_and_client_session as connect
+    from mcp import Client
 
     transfers, bank_has_it, bank_answers = [], asyncio.Event(), asyncio.Event()
 
@@ -31,9 +30,9 @@ def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
     exec(re.search(r"```python\n(.*?)```", (ROOT / "examples/agent-tools/README.md").read_text(), re.S)[1], vars(guide))
 
     async def pay(invoice, amount):
-        async with connect(guide.server) as session:  # each call is of an agent that has restarted
+        async with Client(guide.server) as session:  # each call is of an agent that has restarted
             result = await session.call_tool("pay_invoice", {"invoice": invoice, "amount": amount})
-        return result.content[0].text if result.isError else result.structuredContent
+        return result.content[0].text if result.is_error else result.structured_content
 
     async def agent():
         assert await pay(7, "5.00") == await pay("7", 5) == {"id": "transfer-1", "amount": "5.00"}
@@ -41,12 +40,11 @@ def test_an_agent_that_retries_pays_once(store, loop, monkeypatch):
         assert (await pay(8, 5))["id"] == "transfer-2"  # a new key is a new request
         await pay(9, 5)
         assert "pay-9 may have been made. Do not pay again" in await pay(9, 5)
-        async with connect(guide.server) as session:
+        async with Client(guide.server) as session:
             impatient = asyncio.create_task(session.call_tool("pay_invoice", {"invoice": 10, "amount": 5}))
             await bank_has_it.wait()
-            timeout = types.CancelledNotification(params=types.CancelledNotificationParams(requestId=1))
-            await session.send_notification(types.ClientNotification(timeout))
-            with pytest.raises(McpError, match="cancelled"):
+            impatient.cancel()  # the SDK then cancels the tool
+            with pytest.raises(asyncio.CancelledError):
                 await impatient
         bank_answers.set()
         assert await pay(10, 5) == {"id": "transfer-4", "amount": "5"}

@@ -146,6 +146,7 @@ var rules = []rule{
 	{"width of the manual", checkManualWidth},
 	{"pages named in code", checkPagesInCode},
 	{"released addresses", checkReleasedAddresses},
+	{"what pages install", checkInstalls},
 	{"hashes", checkHashes},
 	{"first tier needs only Go", checkFirstTierNeeds},
 	{"first tier has each invariant", checkFirstTierInvariants},
