@@ -4,6 +4,7 @@ name: Release
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch: # a rehearsal, which does everything but publish
 
 permissions:
   contents: read
@@ -19,7 +20,10 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: make check-tag notes
+      # A branch has no tag, so its rehearsal takes the tag that its version would get.
+      - run: |
+          [ "$GITHUB_REF_TYPE" = tag ] || TAG="v$(tools/version.sh)"
+          TAG=$TAG make check-tag notes
 
   ci:
     needs: tag
@@ -66,6 +70,7 @@ jobs:
 
   # A job of its own, so that no compiler or dependency runs with these permissions.
   publish:
+    if: github.event_name == 'push' # a rehearsal can be started on a tag too
     needs: [ci, nightly, container, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
