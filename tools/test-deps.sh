@@ -21,16 +21,15 @@ groups_of() {
 	test-celery-trial) echo python redis rabbitmq ;;
 	test-java | test-kotlin | lint-clients) echo java node python ;;
 	test-clients) echo java node python postgres redis ;;
-	fmt) echo java node ;;
-	lint-scripts) echo linters ;;
-	lint) echo java node python linters ;;
+	lint-scripts) echo node python rust linters ;;
+	lint | fmt) echo java node python rust linters ;;
 	test-integration | test-programs | test-tagged | test-modules | test-long | test-long-e2e | test-outage | kill) echo "$programs" ;;
 	test-others | test-e2e | e2e-race | prove | pictures) echo "$programs" others ;;
 	test-python-at) echo "$programs" runtimes rabbitmq ;;
 	test-go-at | test-js-at | test-java-at | test-across) echo "$programs" runtimes ;;
 	test-kubernetes) echo "$programs" kubernetes ;;
 	test-dotnet | test-csharp) echo "$programs" dotnet ;;
-	test-rust) echo rust ;;
+	test-rust | lint-rust) echo rust ;;
 	test-arm64 | test-architectures) echo qemu ;;
 	release) echo node java python rust release ;;
 	push) echo push ;;
@@ -169,13 +168,8 @@ install_from_debian() {
 	fi
 	local sudo=
 	[ "$(id -u)" -eq 0 ] || sudo=sudo
-	if [[ " $* " = *" postgresql "* && ! -e /etc/postgresql-common/createcluster.conf ]]; then
-		# The tests need the programs, not the cluster that the package would start.
-		$sudo mkdir -p /etc/postgresql-common
-		echo "create_main_cluster = false" | $sudo tee /etc/postgresql-common/createcluster.conf >/dev/null
-	fi
 	$sudo apt-get update -q
-	$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"
+	$sudo tools/apt-install.sh "$@"
 }
 
 # install_from_forge PACKAGE PROGRAM NAME links a program of a package under a name. Each package gets a prefix of its
@@ -191,6 +185,11 @@ install_from_forge() {
 	ln -sf "$prefix/bin/$2" "$cache/bin/$3"
 }
 
+print_missing() {
+	((${#debian[@]} == 0)) || echo "  Debian's packages: ${debian[*]}"
+	((${#forge[@]} == 0)) || echo "  From conda-forge: $(printf '%s\n' "${forge[@]}" | cut -d ' ' -f 1 | sort -u | xargs)"
+}
+
 only_check=false
 if [ "${1:-}" = --check ]; then
 	only_check=true
@@ -203,12 +202,13 @@ for group in $groups; do "need_$group"; done
 if $only_check; then
 	{
 		echo "make $* needs programs that are not installed."
-		((${#debian[@]} == 0)) || echo "  Debian's packages: ${debian[*]}"
-		((${#forge[@]} == 0)) || echo "  From conda-forge: $(printf '%s\n' "${forge[@]}" | cut -d ' ' -f 1 | sort -u | xargs)"
+		print_missing
 		echo "Put them on the PATH, or install them with apt-get and micromamba: make test-deps FOR=$*"
 	} >&2
 	exit 1
 fi
+echo "Installing these, with their dependencies. No service will start, now or at the next boot."
+print_missing
 ((${#debian[@]} == 0)) || install_from_debian "${debian[@]}"
 ((${#forge[@]} > 0)) || exit 0
 for program in "${forge[@]}"; do
