@@ -55,7 +55,7 @@ QUICKLY  = $(AS_GIVEN) -trimpath -pgo=off -vet=off -gcflags=all=-dwarf=false \
 	$(foreach library,$(LARGE),'-gcflags=$(library)/...=-dwarf=false -l')
 CHECKS   = test test-programs test-e2e test-tagged test-modules test-python test-js test-java test-others test-long test-long-e2e \
 	test-outage test-kubernetes test-kotlin test-rust test-dotnet test-artefacts vulncheck prove fuzz cross race e2e-race kill sim \
-	test-arm64 test-architectures pictures lint-go lint-clients lint-scripts fmt-go fmt
+	test-arm64 test-architectures pictures lint-go lint-clients lint-rust lint-scripts fmt-go fmt
 CHECKS  += test-csharp test-bullmq-trial test-celery-trial test-go-at test-python-at test-js-at test-java-at test-across
 .PHONY: $(CHECKS) test-deps test-integration test-clients test-release nightly-parts release-parts weekly-parts lint
 $(CHECKS): export GOFLAGS = $(QUICKLY)
@@ -210,10 +210,9 @@ test-kotlin: ## the Java library, called from Kotlin
 
 # All checkouts share cargo's output, and cargo tells changes by the files' times. So the crate itself is always built anew.
 CRATE = --manifest-path clients/rust/Cargo.toml
-test-rust: ## the crate for Rust, with rustfmt and clippy
+test-rust: ## the crate for Rust
 	$(HAS_DEPS)
 	tools/cargo.sh clean $(CRATE) --locked --package hapax
-	tools/cargo.sh fmt $(CRATE) --check
 	$(IN_MEMORY) $(E2E) -tags rust ./rust
 
 test-bullmq-trial: export HAPAX_SEED := $(or $(HAPAX_SEED),$(shell date +%s))
@@ -297,7 +296,7 @@ endif
 # No linter has a time limit, so they leave the processors to tests that run beside them.
 GENTLY = nice -n 19
 
-lint: lint-go lint-clients lint-scripts ## the linters of all languages
+lint: lint-go lint-clients lint-rust lint-scripts ## the linters of all languages
 
 lint-go: ## the linters of Go, which need only Go
 	$(FEWER_GCS) $(GENTLY) tools/lint.sh
@@ -308,20 +307,24 @@ lint-clients: clients/js/node_modules ## those of Python, TypeScript and Java
 	cd clients/js && $(GENTLY) npm run lint
 	$(GENTLY) clients/java/check.sh lint
 
-lint-scripts: ## those of the workflows, the shell scripts, and the examples in Ruby and PHP
+lint-rust: ## clippy for the crate and its tests
+	$(HAS_DEPS)
+	tools/cargo.sh clean $(CRATE) --locked --package hapax
+	$(GENTLY) tools/cargo.sh check $(CRATE) --locked --quiet --all-targets --all-features
+
+lint-scripts: clients/js/node_modules ## those of the workflows, and of the scripts, examples and tests in any folder
 	$(HAS_DEPS)
 	actionlint
-	shellcheck --severity=warning .ci/run tools/*.sh
-	rubocop --disable-pending-cops --format emacs examples/ruby
-	phpcs --standard=PSR12 --exclude=PSR1.Files.SideEffects,PSR1.Classes.ClassDeclaration examples/php
+	$(GENTLY) tools/lint-scripts.sh
 
 fmt-go: ## format Go
-	git ls-files '*.go' | xargs $(GO) tool -modfile=tools/go.mod goimports -local github.com/hapaxkv/hapax -w
+	git ls-files --cached --others --exclude-standard '*.go' | xargs $(GO) tool -modfile=tools/go.mod goimports -local github.com/hapaxkv/hapax -w
 
-fmt: fmt-go clients/js/node_modules ## format Go, TypeScript and Java
+fmt: fmt-go clients/js/node_modules ## format all languages but the Python library
 	$(HAS_DEPS)
 	cd clients/js && npm run format
 	clients/java/check.sh format
+	tools/lint-scripts.sh --fix
 
 # ---- Measuring
 

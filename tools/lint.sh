@@ -6,13 +6,14 @@ tool=(go tool "-modfile=$PWD/tools/go.mod")
 # nomsgpack halves the code of Gin. lint keeps the short size of tests, so that their compiled code is in Go's cache.
 tags=integration,release,rust,dotnet,nuget,artefacts,nomsgpack,lint
 
-unformatted=$(git ls-files '*.go' | xargs "${tool[@]}" goimports -local github.com/hapaxkv/hapax -l)
+unformatted=$(git ls-files --cached --others --exclude-standard '*.go' | xargs "${tool[@]}" goimports -local github.com/hapaxkv/hapax -l)
 if [ -n "$unformatted" ]; then
 	printf 'These files are not formatted. Run make fmt.\n%s\n' "$unformatted" >&2
 	exit 1
 fi
 
-for module in . e2e bench conformance httpidem/frameworks; do
+# The module in tools has no code.
+for module in $(git ls-files --cached --others --exclude-standard go.mod '*/go.mod' ':!tools/go.mod' | xargs -n 1 dirname); do
 	echo "== $module"
 	(
 		cd "$module"

@@ -6,7 +6,7 @@ import sys
 
 before = None
 for name in sys.argv[1:]:
-    for number, line in enumerate(open(name, "rb"), 1):
+    for number, line in enumerate(open(name, "rb"), 1):  # noqa: SIM115 (the file closes when its loop ends)
         text, mark, end = line.rpartition(b',"chain":"')
         if not mark or not end.endswith(b'"}\n'):
             sys.exit(f"{name}, line {number}: the line is incomplete")

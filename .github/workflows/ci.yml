@@ -17,7 +17,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 70 # .ci/run may take 60, and the steps before it need time too
     container:
       # Root on Debian 12, whose packages tools/test-deps.sh installs.
       image: docker.io/library/golang:1.26-bookworm

@@ -44,7 +44,7 @@ venv_at() {
 	pins=$(echo "${rows// /==}" && sed -nE "s/^($extras)==/\1<=/p" "$here/requirements/test.txt")
 	case $1 in
 	newest) pins+=$'\n'$(grep '^mcp==' "$here/requirements/test.txt") ;; # it refuses the oldest pydantic
-	latest) pins=$(tr '<' = <<<"$pins" | cut -d = -f 1 && echo 'mcp<2' && date '+# %F') ;; # a new venv each day
+	latest) pins=$(tr '<' = <<<"$pins" | cut -d = -f 1 && echo mcp && date '+# %F') ;; # a new venv each day
 	esac
 	install "$1" "$runtime/python" "$pins"
 }
@@ -76,8 +76,8 @@ test-across) # what one end has stored replays at the other
 lint)
 	python=$(venv test)
 	cd "$here"
-	"$python" -m ruff check . ../../examples
-	"$python" -m ruff format --check . ../../examples
+	"$python" -m ruff check .
+	"$python" -m ruff format --check .
 	"$python" -m mypy
 	;;
 wheel)
