@@ -25,6 +25,7 @@ type ScanOptions struct {
 	State      []byte // nil for all
 	OlderMilli int64
 	Filter     search.Filter // it borrows nothing from the request
+	Redacts    bool          // MONITOR must not show the options
 }
 
 // Matches reports whether MATCH selects this name.
@@ -40,12 +41,16 @@ const scanMaxCount = math.MaxInt32
 
 // ParseScan reads the options after the cursor. own is the option that only this command
 // has: "type" for SCAN, "novalues" for HSCAN, "noscores" for ZSCAN, "state" for IDEM and
-// DEDUP, which also have "older", "word", "unlike" and "since".
+// DEDUP, which also have "older", "word", "unlike", "since" and "redact".
 func ParseScan(args [][]byte, own string) (ScanOptions, error) {
 	o := ScanOptions{Count: scanDefaultCount}
 	for ; len(args) > 0; args = args[1:] {
 		if (own == "novalues" || own == "noscores") && Is(args[0], own) {
 			o.noValues = true
+			continue
+		}
+		if own == "state" && Is(args[0], "redact") {
+			o.Redacts = true
 			continue
 		}
 		if len(args) == 1 {

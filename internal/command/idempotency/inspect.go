@@ -118,6 +118,12 @@ func scanRecords(c *command.Ctx, kind results.Kind, states []string, read func(k
 	if err != nil {
 		return err
 	}
+	if o.Redacts {
+		if o.Filter.Words == nil {
+			return command.ErrSyntax
+		}
+		defer command.Redact(c.Args[3:])
+	}
 	wanted := strings.ToLower(string(o.State))
 	if o.State != nil && !slices.Contains(states, wanted) {
 		return command.ErrSyntax
