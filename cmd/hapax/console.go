@@ -28,9 +28,10 @@ It prints a link with a random token. Whoever has the link can do what the store
 
 The list shows the 200 oldest open operations. Search for the others. A client's key, a webhook's id, a
 Hapax-Operation-Id or a record's key finds operations and stored webhooks in any state. Any other text, such
-as a caller or a path, finds the open operations that have it in their labels. If a label is erased or custom,
-type the caller, a space and the key. That needs the default prefix, and keys that are not separated by route.
-Otherwise use 'hapax ops show'.
+as a path, finds the open operations that have it in their labels. The field Caller finds that caller's 200
+newest operations in any state, and keeps the caller out of URLs. If a label is erased or custom, give both
+the key and the caller. That needs the default prefix, and keys that are not separated by route. Otherwise
+use 'hapax ops show'.
 
 The charts can have gaps, because the console asks the store only while the overview is visible. "Lasts about"
 extends the growth of that time, and ignores that records expire. A file of decisions may have 16 MiB.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -86,12 +87,12 @@ func opsList(where *storeFlags) *cobra.Command {
 	var asJSON, asCSV bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List open operations, the oldest first", Args: cobra.NoArgs,
-		Long:    "List open operations, the oldest first. Their states are:\n\n" + openStates() + "\n\n" + shortIDHelp,
-		Example: "  hapax ops list --state unknown --since 2h\n  hapax ops list --label acct_17 --json\n  hapax ops list --route 'POST /payments' --csv > decisions.csv",
+		Long:    "List open operations, the oldest first. Their states are:\n\n" + openStates() + "\n\n" + shortIDHelp + "\n\n" + listLagHelp,
+		Example: "  hapax ops list --state unknown\n  hapax ops list --label acct_17 --json\n  hapax ops list --route 'POST /payments' --csv > decisions.csv",
 
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	filter := addFilter(cmd)
+	filter, since := addFilterWithoutSince(cmd), addSince(cmd, "operations that began")
 	var state string
 	singleFlag(cmd, "state", "only operations in this `STATE`: unknown, lapsed or running", func(text string) (err error) {
 		state, err = openState(text)
@@ -101,10 +102,17 @@ func opsList(where *storeFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&asCSV, "csv", false, "print a file of decisions to fill in, for resolve-many")
 	cmd.MarkFlagsMutuallyExclusive("json", "csv")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if asCSV && since.IsDate {
+			return usageError("with --csv, --since needs a time with a zone, such as 2027-01-15T08:00Z, because the file is for decisions")
+		}
+		filter.Since = since.Time
 		if err := filter.Validate(); err != nil {
 			return exitError{exitUsage, err}
 		}
 		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, _ *open.Target) error {
+			var note string
+			filter.Since, note = startOfList(since.WithLag(ctx, c, false), asJSON || asCSV)
+			defer printNote(cmd, note)
 			progress := newProgress(cmd.ErrOrStderr())
 			found, err := ops.List(ctx, c, *filter, progress.searching)
 			progress.clear()
@@ -121,12 +129,24 @@ func opsList(where *storeFlags) *cobra.Command {
 			case len(found) > 0:
 				return errors.Join(err, printList(cmd.OutOrStdout(), found))
 			case err == nil:
-				cmd.PrintErrln("No open operations found.")
+				cmd.PrintErrln(noneOpen(cmd))
 			}
 			return err
 		})
 	}
 	return cmd
+}
+
+const listLagHelp = `If the store's clock is behind, the table begins that much before --since. --json and --csv only warn of it,
+because decisions are made from them, and a wider period could release payments that were made.`
+
+// startOfList returns where a list begins by the store's clock, and what the person must know about that.
+func startOfList(since ops.Since, forDecisions bool) (_ time.Time, note string) {
+	if forDecisions && since.Lag > 0 {
+		since.Lag = 0
+		note = " The store's clock is behind this machine's, so this list may lack recent operations. To see them, leave out --since."
+	}
+	return since.InStore(), strings.TrimSpace(since.Note() + note)
 }
 
 // progress tells a person that a long search or batch goes on.
@@ -275,7 +295,7 @@ func (s *selector) look(ctx context.Context, c ops.Store, key string) (o ops.Ope
 		o, err = ops.Find(ctx, c, s.Request)
 	}
 	switch {
-	case !errors.Is(err, ops.ErrNotFound):
+	case !errors.Is(err, ops.ErrNotFound), errors.Is(err, ops.ErrUnusable):
 	case ops.IsID(key):
 		err = fmt.Errorf("%w\nIts retention has ended, or it was reopened. Or the service has another prefix: check --prefix", err)
 	case s.IdempotencyKey == "":

@@ -15,11 +15,50 @@ import (
 // filterFlags are the flags that select open operations.
 var filterFlags = []string{"route", "since", "until", "older", "label", "match"}
 
+// addFilter adds the flags of a command that changes what it selects.
 func addFilter(cmd *cobra.Command) *ops.Filter {
+	f := addFilterWithoutSince(cmd)
+	singleFlag(cmd, "since", "only operations that began at this `TIME` or later, such as 2027-01-15T08:00Z, 2h or 3d", intoMoment(&f.Since))
+	return f
+}
+
+// addSince adds --since to a command that only shows what it selects.
+func addSince(cmd *cobra.Command, what string) *ops.Since {
+	since := &ops.Since{}
+	singleFlag(cmd, "since", "only "+what+" at this `TIME` or later, such as 2h, 3d, 2027-01-15T08:00Z, or 2027-01-15 in UTC",
+		func(text string) (err error) { *since, err = ops.ParseSince(text, time.Now()); return err })
+	return since
+}
+
+// printNote prints a remark about a result, if there is one.
+func printNote(cmd *cobra.Command, note string) {
+	if note != "" {
+		cmd.PrintErrln(note)
+	}
+}
+
+// noneOpen names the filters of an empty list, because one of them may hide the operation that the person wants.
+func noneOpen(cmd *cobra.Command) string {
+	var given []string
+	for _, name := range append([]string{"state"}, filterFlags...) {
+		switch flag := cmd.Flag(name); {
+		case !flag.Changed:
+		case name == "label": // it may be a caller, and so a secret
+			given = append(given, "--label")
+		default:
+			given = append(given, "--"+name+" "+ops.QuoteKey(flag.Value.String()))
+		}
+	}
+	if given == nil {
+		return "No open operations found."
+	}
+	return "No open operations found. The filters were: " + strings.Join(given, ", ") + ". To see all, leave them out."
+}
+
+func addFilterWithoutSince(cmd *cobra.Command) *ops.Filter {
 	f := &ops.Filter{}
 	singleFlag(cmd, "route", "only HTTP requests with this `ROUTE` in their label, such as 'POST /payments' or '/orders/*/refunds'",
 		func(text string) (err error) { f.Route, err = ops.ParseRoute(text); return err })
-	singleFlag(cmd, "since", "only operations that began at this `TIME` or later, such as 2027-01-15T08:00Z, 2h or 3d", intoMoment(&f.Since))
 	singleFlag(cmd, "until", "only operations that began before this `TIME`", intoMoment(&f.Until))
 	singleFlag(cmd, "older", "only operations that began at least this `TIME` ago, such as 90s, 5m or 7d", intoSpan(&f.Older))
 	singleFlag(cmd, "match", "only keys that match this `PATTERN`, such as 'httpidem:*'", func(text string) error { f.Match = text; return nil })

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,59 +28,98 @@ HTTP requests with a custom or erased label slow the search down, and so does a 
 it can miss a long key, if the operation also has a Stripe account, a route with a pattern, or a caller shown as sha256:.
 A completed record of IDEM, as in strict mode, stores no time: its age_ms in --json counts from the last use of the key.
 --since cannot skip such a record, so it is shown even if it is older. A server of v0.10 or older skips nothing.
-Finding nothing is no proof that the operation did not run.`
+If the store's clock is behind, the search begins that much before --since, and says so.
+Finding nothing is no proof that the operation did not run.
+
+With --caller, it lists that caller's operations under all prefixes, the newest first, and those without a time last.
+For a gateway with --scope authorization, give that header's whole value, such as 'Bearer abc', or its SHA-256 in hex.
+It misses operations with an erased or custom label, unless you give KEY too, and reads no inbox. --json then has
+began_at, only the status of each response, and "more": true if --limit has left out older operations.`
 
 func opsFind(where *storeFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "find KEY", Short: "Find operations by the key that the client sent, also finished ones", Long: findHelp, Args: cobra.ExactArgs(1),
-		Example:    "  hapax ops find 8e03978e\n  hapax ops find order-7 --since 1d\n  hapax ops find order-7 --match 'hapax:*' --json",
+		Use: "find [KEY] [--caller CALLER]", Short: "Find operations by the client's key or by their caller, also finished ones", Long: findHelp, Args: cobra.MaximumNArgs(1),
+		Example: "  hapax ops find 8e03978e\n  hapax ops find order-7 --since 1d\n  hapax ops find order-7 --match 'hapax:*' --json\n" +
+			"  hapax ops find --caller acct_17 --since 2027-01-15",
 		SuggestFor: []string{"search"}, ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var q inboxops.Query
-	singleFlag(cmd, "since", "only operations that began and webhooks that arrived at this `TIME` or later, such as 2027-01-15T08:00Z, 2h or 3d", intoMoment(&q.Since))
+	since := addSince(cmd, "operations that began and webhooks that arrived")
 	textFlag(cmd, &q.Match, "match", "read only records whose keys match this `PATTERN`, such as 'httpidem:*', and no inbox")
+	cmd.Flags().StringVar(&q.Caller, "caller", "", "only the operations of this `CALLER`") // the warning of textFlag would print it
+	cmd.Flags().IntVar(&q.Limit, "limit", ops.DefaultLimit, "with --caller: show only the newest `N` operations")
 	asJSON := cmd.Flags().Bool("json", false, "print a JSON object")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if strings.Trim(args[0], ` "`) == "" {
+		switch {
+		case cmd.Flags().Changed("caller") && strings.TrimSpace(q.Caller) == "":
+			return usageError("--caller must not be empty")
+		case len(args) == 0 && q.Caller == "":
+			return usageError("say what to find: give a KEY, --caller, or both")
+		case cmd.Flags().Changed("limit") && (q.Caller == "" || q.Limit < 1):
+			return usageError("--limit needs --caller, and must be at least 1")
+		case len(args) > 0 && strings.Trim(args[0], ` "`) == "":
 			return usageError("KEY must not be empty")
+		case len(args) > 0:
+			q.Key = args[0]
 		}
 		return withStore(cmd, where, func(ctx context.Context, s store.Store, _ *open.Target) error {
-			q.Key = args[0]
-			progress := newProgress(cmd.ErrOrStderr())
-			report := progress.searching
-			if !*asJSON && isTerminal(cmd.ErrOrStderr()) {
-				report = preview(progress, &q)
-			}
-			found, err := inboxops.FindKey(ctx, s, q, report)
-			progress.clear()
-			if note := found.TimelessNote(); note != "" {
-				defer cmd.PrintErrln(note)
-			}
-			if found.Unchecked > 0 {
-				defer cmd.PrintErrln(found.Caveat() + "\n'hapax ops show --caller CALLER --idempotency-key KEY' needs no label.")
-			} else if found.Denied {
-				defer cmd.PrintErrln(found.Caveat())
-			}
-			if err != nil {
-				err = fmt.Errorf("the search is incomplete: %w", err)
-			} else if len(found.Operations)+len(found.Events) == 0 {
-				err = nothingFound(q.Since)
-			}
-			if *asJSON {
-				return errors.Join(err, printJSON(cmd.OutOrStdout(), foundJSON{found.Found, mapped(found.Events, eventForJSON)}))
-			}
-			return errors.Join(err, printFound(cmd.OutOrStdout(), found))
+			return findAndPrint(cmd, s, q, since.WithLag(ctx, s.Operations(), true), *asJSON)
 		})
 	}
 	return cmd
 }
 
-func nothingFound(since time.Time) error {
-	advice := ops.NoProof
+func findAndPrint(cmd *cobra.Command, s store.Store, q inboxops.Query, since ops.Since, asJSON bool) error {
+	q.Since = since.InStore()
+	progress := newProgress(cmd.ErrOrStderr())
+	report := progress.searching
+	if !asJSON && isTerminal(cmd.ErrOrStderr()) {
+		report = preview(progress, &q)
+	}
+	found, err := inboxops.FindKey(cmd.Context(), s, q, report)
+	progress.clear()
+	defer printFindNotes(cmd, found, since) // below the table, where they are seen
+	if err != nil {
+		err = fmt.Errorf("the search is incomplete: %w", err)
+	} else if len(found.Operations)+len(found.Events) == 0 {
+		err = cmp.Or(found.Unusable, nothingFound(q.Query, since.Time))
+	}
+	switch {
+	case asJSON:
+		return errors.Join(err, printJSON(cmd.OutOrStdout(), foundJSON{found.Found, mapped(found.Events, eventForJSON)}))
+	case q.Caller != "":
+		return errors.Join(err, printOfCaller(cmd.OutOrStdout(), found.Operations))
+	}
+	return errors.Join(err, printFound(cmd.OutOrStdout(), found))
+}
+
+func printFindNotes(cmd *cobra.Command, found inboxops.Found, since ops.Since) {
+	printNote(cmd, found.Caveat())
+	if found.Unchecked > 0 {
+		cmd.PrintErrln("'hapax ops show --caller CALLER --idempotency-key KEY' needs no label.")
+	}
+	printNote(cmd, found.TimelessNote())
+	printNote(cmd, since.Note())
+	if found.More {
+		cmd.PrintErrln("This caller has older operations too. To see them, raise --limit.")
+	}
+}
+
+func nothingFound(q ops.Query, since time.Time) error {
+	what, advice := "this key", ops.NoProof
+	if q.Caller != "" {
+		what, advice = "this caller", ops.CallerLimits+"\n"+advice
+		if q.Key != "" {
+			what += " with this key"
+		}
+	}
+	if q.Match != "" {
+		what += " among those that match " + ops.QuoteKey(q.Match)
+	}
 	if !since.IsZero() {
 		advice = ops.Period(since) + " To search all records, leave out --since.\n" + advice
 	}
-	return exitError{exitNotFound, fmt.Errorf("no record shows this key\n%s", advice)}
+	return exitError{exitNotFound, fmt.Errorf("no record shows %s\n%s", what, advice)}
 }
 
 // preview makes a search show each match above its line of progress, and returns the function for its reports. A search
@@ -131,4 +171,21 @@ func printFound(out io.Writer, found inboxops.Found) error {
 
 func foundCells(o ops.Operation) string {
 	return fmt.Sprintf("%s\t%s\t%s\t%s", ageCell(o), o.State, cell(o.Summary()), operationCells(o))
+}
+
+// printOfCaller prints times and not ages, because a customer or an auditor names a day.
+func printOfCaller(out io.Writer, found []ops.Operation) error {
+	if len(found) == 0 {
+		return nil
+	}
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "BEGAN\tSTATE\tRESULT\t"+operationColumns)
+	for _, o := range found {
+		began := "-"
+		if o.Milestone() != "" {
+			began = o.Began.UTC().Format(time.RFC3339)
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", began, o.State, cell(o.Summary()), operationCells(o))
+	}
+	return table.Flush()
 }

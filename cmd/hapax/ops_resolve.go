@@ -18,7 +18,15 @@ import (
 )
 
 const resolveHelp = `End an open operation, after you have found out whether it took effect.
-Before you look, stop the process that can still pay. Behind a gateway, that is your service.
+
+  1. Ask your payment provider or your ledger. If the payment was made, use --happened. Nothing needs
+     to stop, unless the operation is still running.
+  2. If you find nothing, note the record's version. Restart your service's instances one by one until
+     every old process has exited, and any gateway that hangs. That stops no request in a queue, a
+     proxy, the database or at the provider. THEN LOOK AGAIN. Only then use --did-not-happen, with
+     --if-version. If you are unsure, leave the operation unresolved.
+
+With a reconciler that uses the fence, nothing needs to stop at all.
 
   --happened         Retries do not run. For an HTTP request, give the response that they get.
                      For another operation, give its raw result, or none.
@@ -60,7 +68,7 @@ func opsResolve(where *storeFlags) *cobra.Command {
 		Use: "resolve [RECORD | ID] (--happened | --did-not-happen)", Short: "End an operation: it happened, or it may run again",
 		Long: resolveHelp, Args: cobra.MaximumNArgs(1),
 		Example: `  hapax ops resolve --caller acct_17 --idempotency-key 8e03978e --happened --status 201 --body '{"id":"pay_9"}'
-  hapax ops resolve order:42 --did-not-happen
+  hapax ops resolve order:42 --did-not-happen --if-version 5c1f0e7a9b3d2468
   hapax ops resolve "$OPERATION_ID" --happened --create`,
 
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -231,6 +239,9 @@ func (f *confirmFlags) showPlan(cmd *cobra.Command, target *open.Target, o ops.O
 		return err
 	}
 	fmt.Fprintln(out, strings.Join(d.Plan(o), "\n"))
+	if !d.Happened && !d.Reopen && f.version == "" {
+		fmt.Fprintln(out, "Give that version with --if-version. Otherwise this may release a later attempt, which may have paid.")
+	}
 	fmt.Fprintf(out, actingAs, target.User())
 	if d.Result != nil {
 		fmt.Fprintln(out, describeResult(d.Result, o.Label))

@@ -40,6 +40,11 @@ func resolveBothWays(o harness.Operator, s *harness.Shop, state string) {
 	}
 	o.Want(0, "| 201 Created\n  | Content-Type: application/json\n  | Location: /p/9\n  |\n  | {\n  |   \"id\": 9\n", ofCustomer("show", `"made"`)...)
 	o.Want(0, "done   201", "find", "made")
+	o.Want(0, "read in UTC, as 2026-01-01T00:00:00Z", "find", "--caller", "acct_17", "--since", "2026-01-01")
+	o.Want(0, "done   201", "find", "made", "--caller", "acct_17")
+	o.Want(0, `"more": true`, "find", "--caller", "acct_17", "--limit", "1", "--json")
+	o.Want(3, "no record shows this caller with this key", "find", "made", "--caller", "acct_1")
+	o.Want(0, "The filters were: --since 2100-01-01, --label.", "list", "--since", "2100-01-01", "--label", "Bearer abc")
 	o.Want(3, "no proof", "find", "mad")
 	o.Want(0, "done   201", "find", "made", "--since", "2h")
 	o.Want(3, "at 2100-01-01T00:00:00Z or later were searched", "find", "lost", "--since", "2100-01-01T00:00Z")

@@ -69,6 +69,7 @@ func newConsole(target *open.Target, s store.Store, o Options) *Console {
 	}
 	c.pages.HandleFunc("GET /{$}", c.overview)
 	c.pages.HandleFunc("GET /operations", c.list)
+	c.pages.HandleFunc("POST /operations", c.submitSearch)
 	c.pages.HandleFunc("GET /operations/show", c.show)
 	c.pages.HandleFunc("POST /operations/confirm", c.changing(c.confirm))
 	c.pages.HandleFunc("POST /operations/resolve", c.changing(c.resolve))

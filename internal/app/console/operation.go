@@ -43,8 +43,10 @@ func pageOf(o ops.Operation) *operationPage {
 	}
 }
 
-// StopFirst is for the template.
-func (*operationPage) StopFirst() string { return ops.StopFirst }
+// Steps is for the template.
+func (*operationPage) Steps() []string {
+	return []string{ops.LookFirst, ops.StopOldAttempt, ops.LookAgain}
+}
 
 // result is a stored result as text.
 type result struct {
@@ -120,6 +122,8 @@ func (c *Console) look(w http.ResponseWriter, r *http.Request, form url.Values) 
 		c.say(w, http.StatusBadGateway, trouble(c.target.Explain(err)))
 	case errors.Is(missing, ops.ErrNoOperation):
 		c.say(w, http.StatusNotFound, notice{neutral, "This record is no operation.", "It belongs to Hapax itself. Stored webhooks are in the inbox.", missing.Error()})
+	case errors.Is(missing, ops.ErrUnusable):
+		c.say(w, http.StatusNotFound, unusable(missing))
 	case missing != nil:
 		advice := "It has not arrived, it was released, or its retention has ended."
 		if form.Get("key") == "" {
@@ -130,6 +134,10 @@ func (c *Console) look(w http.ResponseWriter, r *http.Request, form url.Values) 
 		c.say(w, http.StatusNotFound, notice{neutral, "The store has no such operation.", advice, missing.Error()})
 	}
 	return o, err == nil && missing == nil
+}
+
+func unusable(err error) notice {
+	return notice{warn, "The store has this record, but cannot use it.", "", err.Error()}
 }
 
 func (c *Console) show(w http.ResponseWriter, r *http.Request) {

@@ -15,7 +15,6 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/inboxops"
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/app/store"
-	"github.com/hapaxkv/hapax/internal/base/timetext"
 )
 
 const (
@@ -39,30 +38,37 @@ func (r row) Open() time.Duration { return time.Since(r.since) }
 type question struct {
 	Text  string // of the search box
 	Label string // or a text in the labels of open operations, as in the links of earlier releases
-	Since string // a time or an age, as for --since
+	Since string // a time, a date or an age, as for --since
+
+	caller string // private, so that no template can print it
+}
+
+func questionOf(form url.Values) question {
+	return question{Label: strings.TrimSpace(form.Get("label")), Text: strings.TrimSpace(form.Get("find")), Since: strings.TrimSpace(form.Get("since"))}
 }
 
 // since returns the start of the period, or the zero time for a search of all records.
-func (q question) since() (time.Time, error) {
+func (q question) since() (ops.Since, error) {
 	if q.Since == "" {
-		return time.Time{}, nil
+		return ops.Since{}, nil
 	}
-	return timetext.ParseTimeOrAge(q.Since, time.Now())
+	return ops.ParseSince(q.Since, time.Now())
 }
 
 // listing is the state of a search.
 type listing struct {
 	question
 	Caveat             string // about the records that could not be checked, or have no time
-	Rows               []row  // the named ones, and then the oldest
+	Rows               []row  // the named ones, and then the oldest. For a caller: the newest
 	Events             []inboxops.Event
 	Total, Percent     int
 	Unchecked, Running bool
+	More               bool // the caller has older operations too
 	Began              time.Time
 	Problem            *notice
 
 	id   int
-	from time.Time       // the start of the period
+	from ops.Since       // the start of the period
 	seen map[string]bool // the keys of all rows, also of those that are not shown
 	err  error
 }
@@ -79,7 +85,7 @@ type searches struct {
 }
 
 // start begins a search unless the same one is running. It returns its id when it has ended, or after pageWait.
-func (s *searches) start(q question, since time.Time) int {
+func (s *searches) start(q question, since ops.Since) int {
 	s.mu.Lock()
 	l := s.now
 	if l.question != q || !l.Running {
@@ -111,7 +117,12 @@ func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
 	}
 	err := patiently(ctx, s.store, func() error {
 		update(func(l *listing) { *l = fresh })
-		return s.search(ctx, fresh.question, fresh.from, update)
+		from := fresh.from.WithLag(ctx, s.store.Operations(), fresh.Text != "" || fresh.ByCaller())
+		update(func(l *listing) { l.from = from })
+		if fresh.ByCaller() {
+			return s.searchCaller(ctx, fresh.question, from.InStore(), update)
+		}
+		return s.search(ctx, fresh.question, from.InStore(), update)
 	})
 	update(func(l *listing) { l.Running, l.err = false, err })
 }
@@ -139,20 +150,28 @@ func (s *searches) search(ctx context.Context, q question, since time.Time, upda
 	})
 	update(func(l *listing) {
 		l.add(found.Operations, true)
-		l.Caveat, l.Unchecked = strings.TrimSpace(found.TimelessNote()+" "+found.Caveat()), found.Unchecked > 0
+		l.noteGaps(found)
 		l.Events = found.Events[:min(len(found.Events), maxRows)]
 	})
 	return err
+}
+
+// noteGaps takes what a search could not check or show.
+func (l *listing) noteGaps(found inboxops.Found) {
+	l.Caveat, l.Unchecked = strings.TrimSpace(found.TimelessNote()+" "+found.Caveat()), found.Unchecked > 0
+	if found.Unusable != nil {
+		l.Problem = new(unusable(found.Unusable))
+	}
 }
 
 func (*listing) NoProof() string { return ops.NoProof }
 
 // Period says which period was searched, or returns "" if there is none.
 func (l *listing) Period() string {
-	if l.from.IsZero() {
+	if l.from.Time.IsZero() {
 		return ""
 	}
-	return ops.Period(l.from)
+	return strings.TrimSpace(ops.Period(l.from.Time) + " " + l.from.Note())
 }
 
 // addEvent counts an event, and shows it in the order of the search. At its end, the search sorts the events.
@@ -210,7 +229,7 @@ func (s *searches) state(id int, q question) listing {
 
 func (c *Console) list(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	q := question{Label: strings.TrimSpace(query.Get("label")), Text: strings.TrimSpace(query.Get("find")), Since: strings.TrimSpace(query.Get("since"))}
+	q := questionOf(query)
 	since, err := q.since()
 	if err != nil {
 		l := listing{question: q, Problem: &notice{warn, "Nothing was searched.", "Correct the period, or leave it empty.", err.Error()}}

@@ -164,9 +164,16 @@ func (d Decision) isResponse() bool {
 	return err == nil
 }
 
-// StopFirst comes before a decision about an open operation. It does not say "the worker", because a gateway that has
-// died or given up leaves the service's handler running. A gateway that hangs may still send its request later.
-const StopFirst = "First stop the process that can still pay, even if it is only paused or cut off. Behind a gateway, that is your service, and not the gateway. But if the gateway hangs, stop it too."
+// These are the steps before a decision about an open operation, in the order of docs/operating/stuck.md. They do not
+// say "the worker", because a gateway that has died or given up leaves the service's handler running.
+const (
+	LookFirst = "First ask your payment provider or your ledger. If the payment was made, say that it happened. Nothing needs to stop, unless the operation is still running."
+	// StopOldAttempt names the gateway too, because it can hang between its last look at the lease and the request.
+	StopOldAttempt = "If you find nothing, note the record's version, and make sure that the old attempt cannot act. " +
+		"Restart your service's instances one by one until every old process has exited, and any gateway that hangs. " +
+		"That stops no request in a queue, a proxy, the database or at the provider."
+	LookAgain = "THEN LOOK AGAIN. Only then say that it did not happen, and only for the version that you noted. If you are unsure, leave it unresolved."
+)
 
 // Plan says in whole sentences what d does to o, and what the server cannot know. Show it before you ask.
 func (d Decision) Plan(o Operation) []string {
@@ -209,7 +216,12 @@ func (d Decision) Plan(o Operation) []string {
 	case d.Creates(o):
 		return plan
 	case o.Mode == Strict:
-		return append(plan, "Strict mode has no lease: the server cannot tell whether the worker has ended.", StopFirst)
+		plan = append(plan, "Strict mode has no lease: the server cannot tell whether the worker has ended.")
+	default:
+		plan = append(plan, "The worker's lease has ended, but the work may go on.")
 	}
-	return append(plan, "The worker's lease has ended, but the work may go on.", StopFirst)
+	if d.Happened {
+		return append(plan, LookFirst)
+	}
+	return append(plan, LookFirst, StopOldAttempt, LookAgain)
 }

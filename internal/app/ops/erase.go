@@ -41,10 +41,7 @@ var ErrUnreadable = errors.New("the record is unreadable")
 // PlanEraseCaller plans to erase the operations under r.Prefix whose default label names r.Caller. It reads
 // all records under that prefix.
 func PlanEraseCaller(ctx context.Context, c Store, r Request, searching func(Progress), checking Report) (*Batch, error) {
-	names := []string{"sha256:" + digest.OfCaller(r.Caller)}
-	for _, named := range r.names() {
-		names = append(names, named.Caller)
-	}
+	names := callerNames(r.Caller)
 	s := &Search{Ended: true, Sieve: sieveForCallers(names), report: searching, Wants: func(o Operation) bool {
 		return o.State == "" || slices.ContainsFunc(names, o.isOfCaller)
 	}}

@@ -13,13 +13,17 @@ import (
 )
 
 // NoProof is what a person must be told when FindKey has found nothing.
-const NoProof = "This is no proof that the operation did not run. Its record may have expired, or may have been reopened."
+const NoProof = "This is no proof that the operation did not run. Its record may have expired, or may have been reopened. " +
+	"A search also omits a record that has lost its expiry, as after PERSIST. To check that, give the caller and the key."
 
-// Query says what FindKey searches for.
+// Query says what FindKey or FindCaller searches for.
 type Query struct {
 	Key   string    // that the client sent
 	Match string    // a pattern of Redis for the keys of the records, or "" for all
 	Since time.Time // leaves out the operations that are known to have begun earlier
+
+	Caller string // for FindCaller. It may be a secret, so never print it
+	Limit  int    // for FindCaller, or 0 for DefaultLimit
 
 	// OnOperation, if set, gets each match as soon as it is found, one call at a time.
 	OnOperation func(Operation)
@@ -30,13 +34,15 @@ func Period(since time.Time) string {
 	return "Only operations that began and webhooks that arrived at " + since.UTC().Format(time.RFC3339) + " or later were searched."
 }
 
-// Found is the result of FindKey.
+// Found is the result of FindKey or FindCaller.
 type Found struct {
-	Operations []Operation `json:"operations"` // the oldest first, with their results
-	Unchecked  int64       `json:"unchecked"`  // records that may have the key, but do not show it
-	Timeless   int         `json:"-"`          // how many of the operations may have begun before Query.Since
-	SawInbox   bool        `json:"-"`          // the store has records of KindInbox
-	Damage     error       `json:"-"`          // why the first of the unchecked records with a damaged file cannot be read, or nil
+	Operations []Operation `json:"operations"`     // of FindKey: the oldest first, with their results
+	Unchecked  int64       `json:"unchecked"`      // records that may have the key, but do not show it
+	Timeless   int         `json:"-"`              // how many of the operations may have begun before Query.Since
+	SawInbox   bool        `json:"-"`              // the store has records of KindInbox
+	Damage     error       `json:"-"`              // why the first of the unchecked records with a damaged file cannot be read, or nil
+	Unusable   error       `json:"-"`              // the ErrUnusable of a record that the query names, or nil
+	More       bool        `json:"more,omitempty"` // Query.Limit has left out older operations
 }
 
 // Caveat explains Unchecked to a person, or returns "".
@@ -83,23 +89,56 @@ func FindKey(ctx context.Context, c Store, q Query, report func(Progress)) (Foun
 		}
 	}
 	candidates, err := s.run(ctx, c)
-	found := Found{Operations: []Operation{}, Unchecked: unchecked.Load(), SawInbox: s.sawInbox.Load()}
+	found := s.summary(unchecked.Load())
+	err = cmp.Or(err, found.read(ctx, c, q, candidates))
+	if err == nil && len(found.Operations) == 0 && q.Match == "" {
+		found.Unusable = unusableWithKey(ctx, c, q.Key)
+	}
+	return found, err
+}
+
+// unusableWithKey looks where the record of this key would be if it has no caller, because no scan returns a record
+// without an expiry.
+func unusableWithKey(ctx context.Context, c Store, key string) error {
+	records := []string{libraryPrefix + key, Request{IdempotencyKey: key}.Key()}
+	if IsID(key) {
+		records = append(records, Request{}.keyOf(key))
+	}
+	for _, record := range records {
+		if _, err := Look(ctx, c, record); errors.Is(err, ErrUnusable) {
+			return err
+		}
+	}
+	return nil
+}
+
+// summary returns the result of a search that has run, still without its operations.
+func (s *Search) summary(unchecked int64) Found {
+	found := Found{Operations: []Operation{}, Unchecked: unchecked, SawInbox: s.sawInbox.Load(), More: s.dropped > 0}
 	if damage := s.damage.Load(); damage != nil {
 		found.Damage = *damage
 	}
+	return found
+}
+
+// read adds the candidates that still exist.
+func (f *Found) read(ctx context.Context, c Store, q Query, candidates []Operation) error {
 	for _, candidate := range candidates {
-		o, lookErr := q.look(ctx, c, candidate.Key)
-		if errors.Is(lookErr, ErrNotFound) {
+		o, err := q.look(ctx, c, candidate.Key)
+		if errors.Is(err, ErrNotFound) {
 			continue
-		} else if lookErr != nil {
-			return found, cmp.Or(err, lookErr)
+		} else if err != nil {
+			return err
 		}
-		found.Operations = append(found.Operations, o)
+		if q.Caller != "" {
+			o = o.abridged()
+		}
+		f.Operations = append(f.Operations, o)
 		if !q.Since.IsZero() && !o.hasTime() {
-			found.Timeless++
+			f.Timeless++
 		}
 	}
-	return found, err
+	return nil
 }
 
 // look reads an operation that the scan has found. The scan reads no results. During a migration it also sees the old

@@ -79,6 +79,8 @@ type Sieve struct {
 	Keys, OtherLabels string
 	// Since, if set, drops records although they meet a condition. The store may drop those whose Operation.Began is earlier.
 	Since time.Time
+	// IsSecret says that a word may be a secret, which the store must keep out of its logs.
+	IsSecret bool
 }
 
 const traceMark = "trace="
@@ -131,7 +133,7 @@ func departingFrom(texts ...string) string {
 
 // sieveForCallers returns the prefilter for a search by caller. It passes every record for which isOfCaller is true
 // with one of these names.
-func sieveForCallers(names []string) *Sieve { return &Sieve{Words: names} }
+func sieveForCallers(names []string) *Sieve { return &Sieve{Words: names, IsSecret: true} }
 
 // hasIDOf reports whether the record's id was computed from this key. That finds a key which a long caller or path has
 // pushed out of the label. It fails if the id depends on something that the label lacks: a route's pattern, a Stripe

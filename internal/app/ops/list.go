@@ -33,6 +33,7 @@ func (s *Search) run(ctx context.Context, c Store) ([]Operation, error) {
 	wants := s.Wants
 	s.Wants = func(o Operation) bool { return !s.Skips(o.Key) && wants(o) }
 	c.Scan(ctx, s)
+	s.dropOlder()
 	return slices.SortedFunc(maps.Values(s.found), olderFirst), context.Cause(ctx)
 }
 
@@ -46,6 +47,7 @@ type Search struct {
 	// ToleratesDenied treats a record that the user may not read like a damaged one: Wants gets only its key.
 	ToleratesDenied bool
 
+	newest   int // if it is not 0, the search keeps only so many operations
 	report   func(Progress)
 	stop     context.CancelCauseFunc
 	sawInbox atomic.Bool
@@ -54,6 +56,7 @@ type Search struct {
 	mu               sync.Mutex
 	found            map[string]Operation // a scan may return a key twice
 	scans, slotsDone int                  // of all scans together
+	dropped          int                  // by dropOlder
 }
 
 // Skips is true for the key of one of Hapax's own records. A store need not read such a record.
@@ -99,8 +102,22 @@ func (s *Search) Add(operations []Operation, slotsDone int) {
 	}
 	s.slotsDone += slotsDone
 	p.Percent = min(99, 100*s.slotsDone/(s.scans*leader.Slots))
-	p.Total = len(s.found)
+	p.Total = len(s.found) + s.dropped
+	if len(s.found)/2 > s.newest { // not at each step, because it sorts
+		s.dropOlder()
+	}
 	if s.report != nil {
 		s.report(p)
+	}
+}
+
+// dropOlder keeps the newest operations of a search with a limit.
+func (s *Search) dropOlder() {
+	if s.newest == 0 || len(s.found) <= s.newest {
+		return
+	}
+	for _, o := range slices.SortedFunc(maps.Values(s.found), newerFirst)[s.newest:] {
+		delete(s.found, o.Key)
+		s.dropped++
 	}
 }

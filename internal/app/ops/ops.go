@@ -31,6 +31,10 @@ var (
 	ErrDecision = errors.New("the decision does not fit the operation")
 )
 
+// ErrUnusable marks the ErrNotFound for a record that exists, but that the store refuses, as after PERSIST. The text of
+// such an error has the cause, so add no guess.
+var ErrUnusable = fmt.Errorf("%w: its record cannot be used", ErrNotFound)
+
 // Mode says what happens to an operation whose owner dies.
 type Mode string
 
@@ -89,6 +93,8 @@ type Operation struct {
 
 	owner    string // of IDEM, or the token of DEDUP
 	wholeKey string // that the client sent, if the label lacks it and a search has found it out
+
+	isAbridged bool // Result has at most the status of a response
 }
 
 // WithVersion returns o with its Version set. The version is a digest of the record's secrets and its total lifetime.
@@ -183,6 +189,7 @@ func (o Operation) MarshalJSON() ([]byte, error) {
 		Reconciler *Reconciliation    `json:"reconciler,omitempty"`
 		Failure    *operation.Failure `json:"failure,omitempty"`
 		ID         string             `json:"operation_id,omitempty"`
+		BeganAt    time.Time          `json:"began_at,omitzero"`
 	}{
 		Key: QuoteKey(o.Key), ID: o.ID(), Mode: o.Mode, State: o.State, Label: o.Label, Fence: o.Fence, Version: o.Version,
 		AgeMilli: o.Age.Milliseconds(), LeaseMilli: o.Lease.Milliseconds(), TTLMilli: o.TTL.Milliseconds(), Reconciler: o.Reconciler, Failure: o.Failure,
@@ -198,6 +205,15 @@ func (o Operation) MarshalJSON() ([]byte, error) {
 		out.Response.Body, out.Response.BodyBase64 = textOrBytes(r.Body)
 	} else {
 		out.Result, out.ResultBase64 = textOrBytes(o.Result)
+	}
+	if o.isAbridged {
+		out.Result = nil
+		if out.Response != nil {
+			out.Response.Body = nil
+		}
+		if o.hasTime() {
+			out.BeganAt = o.Began.UTC().Truncate(time.Millisecond)
+		}
 	}
 	return json.Marshal(out)
 }

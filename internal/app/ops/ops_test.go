@@ -232,7 +232,7 @@ func TestAnOperationWithThreeKeys(t *testing.T) {
 	require.ErrorIs(t, b.resolve(o, happened), ops.ErrDecision)
 	require.NoError(t, rdb.Set(ctx, responseKey, fingerprint+"of the owner", time.Minute).Err())
 	require.Contains(t, ops.Decision{}.Plan(b.look(key)), "The worker has stored a response, so its handler HAS RUN.")
-	require.Contains(t, ops.Decision{}.Plan(b.look(key)), ops.StopFirst)
+	require.Contains(t, ops.Decision{}.Plan(b.look(key)), ops.StopOldAttempt)
 
 	require.NoError(t, b.resolve(o, ops.Decision{Happened: true, Result: response}))
 	require.Equal(t, fingerprint+string(response), rdb.Get(ctx, responseKey).Val())

@@ -60,16 +60,21 @@ func Find(ctx context.Context, c Store, r Request) (Operation, error) {
 	for _, named := range r.names() {
 		candidates = append(candidates, named, named.InStripeAccount(r.StripeContext, r.StripeAccount), named.AtPath(r.Path))
 	}
+	var unusable error
 	for _, candidate := range candidates {
 		o, err := r.lastHop(ctx, c, candidate.ID())
 		if !errors.Is(err, ErrNotFound) && !o.isUpgradeMark() {
 			return o, err
+		} else if errors.Is(err, ErrUnusable) {
+			unusable = err
 		}
 	}
 	if r.Path == "" {
-		return r.findAtAnyPath(ctx, c)
+		if o, err := r.findAtAnyPath(ctx, c); err == nil || unusable == nil {
+			return o, err
+		}
 	}
-	return Operation{}, r.notFound()
+	return Operation{}, cmp.Or(unusable, r.notFound())
 }
 
 func (r Request) notFound() error {

@@ -205,7 +205,7 @@ func OtherMode(key string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("%s has a record of another mode: strict mode cannot read the records of hold and lease mode, nor they its records. "+
-		"Use the earlier mode until its records have expired (%w)", key, err)
+		"Use the earlier mode until its records have expired. Or the record was changed, as by PERSIST: 'hapax ops show' tells (%w)", key, err)
 }
 
 // Unreached reports whether the error proves that the store is down. After a timeout, or if all

@@ -15,7 +15,7 @@ function keepToken() {
 
 function submit(event) {
   const form = event.target;
-  if (form.method !== "post") return;
+  if (!form.elements.token) return;
   // After a double click, the second answer would say that nothing was changed.
   if (form.dataset.sent) return event.preventDefault();
   form.dataset.sent = "yes";

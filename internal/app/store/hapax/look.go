@@ -53,7 +53,7 @@ func look(ctx context.Context, rdb redis.Cmdable, key string) (record, error) {
 	case !noRecord(dedupErr):
 		return record{}, dedupErr
 	}
-	return record{}, fmt.Errorf("%w: the key %s holds something else than a record of IDEM or DEDUP", ops.ErrNotFound, ops.QuoteKey(key))
+	return record{}, whyUnusable(ctx, rdb, key)
 }
 
 // noRecord reports whether INFO has found no record of its kind.

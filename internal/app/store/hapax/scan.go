@@ -86,8 +86,8 @@ func scanFor(ctx context.Context, s *ops.Search, rdb redis.UniversalClient, comm
 	return cmp.Or(readErr, err)
 }
 
-// scanOptions returns the options of SCAN for the newest server first, and then those for older ones. v0.10 and older
-// do not know SINCE. v0.6 and older do not know WORD either, and return all keys.
+// scanOptions returns the options of SCAN for the newest server first, and then those for older ones. REDACT needs v0.12,
+// and SINCE v0.11. v0.6 and older do not know WORD either, and return all keys.
 func scanOptions(s *ops.Search) (choices [][]any) {
 	if s.Sieve != nil {
 		words := wordOptions(s.Sieve)
@@ -95,6 +95,9 @@ func scanOptions(s *ops.Search) (choices [][]any) {
 			choices = append(choices, slices.Concat(words, []any{"since", sinceMilli}))
 		}
 		choices = append(choices, words)
+		if s.Sieve.IsSecret {
+			choices = slices.Insert(choices, 0, slices.Concat(choices[0], []any{"redact"}))
+		}
 	}
 	return append(choices, []any{"older", s.Older.Milliseconds(), "count", scanCount})
 }

@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
@@ -48,6 +49,14 @@ func (m operations) Resolve(ctx context.Context, r *ops.Resolution) error {
 func (m operations) CanCreate() bool {
 	creator, ok := m.to.(ops.Creator)
 	return ok && creator.CanCreate()
+}
+
+// Lag asks the new store, because the old one is a table.
+func (m operations) Lag(ctx context.Context, ended bool) time.Duration {
+	if lagger, ok := m.to.(ops.Lagger); ok {
+		return lagger.Lag(ctx, ended)
+	}
+	return 0
 }
 
 // Erase erases in both stores, because the mark in the old one has the label too.

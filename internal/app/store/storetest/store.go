@@ -93,6 +93,9 @@ func unknownOutcome(t *testing.T, s store.Store) {
 		inPeriod, err := ops.FindKey(ctx, s.Operations(), ops.Query{Key: "order-1", Since: found.Operations[0].Began.Add(later)}, nil)
 		require.NoError(t, err)
 		require.Len(t, inPeriod.Operations, want, later)
+		inPeriod, err = ops.FindCaller(ctx, s.Operations(), ops.Query{Caller: "ann", Since: found.Operations[0].Began.Add(later)}, nil)
+		require.NoError(t, err)
+		require.Len(t, inPeriod.Operations, want, later)
 	}
 	require.Empty(t, ops.PlanErase(found.Operations[0]).Apply(ctx, s.Operations(), nil))
 	found, err = ops.FindKey(ctx, s.Operations(), ops.Query{Key: "order-1"}, nil)

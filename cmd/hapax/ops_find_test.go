@@ -1,0 +1,41 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/ops"
+)
+
+func TestOnlyATableGetsAWiderPeriod(t *testing.T) {
+	since := ops.Since{Time: time.Unix(7200, 0), Lag: time.Hour}
+	start, note := startOfList(since, false)
+	require.EqualValues(t, 3600, start.Unix())
+	require.Contains(t, note, "began 1h earlier")
+	start, note = startOfList(since, true)
+	require.Equal(t, since.Time, start)
+	require.Contains(t, note, "may lack")
+}
+
+func TestWrongSearchesAreRefused(t *testing.T) {
+	for line, want := range map[string]string{
+		"find":             "give a KEY, --caller, or both",
+		"find k --caller=": "--caller must not be empty",
+		"find k --limit 5": "--limit needs --caller",
+		"find --caller sk_1 --caller sk_2 --limit 0":       "at least 1",
+		"find k --since 2027-02-30":                        "or a date",
+		"list --csv --since 2027-01-15":                    "a time with a zone",
+		"resolve-many --did-not-happen --since 2027-01-15": "a time with a zone",
+	} {
+		var stderr strings.Builder
+		root := newRoot()
+		root.SetArgs(append(strings.Fields("ops "+line), "--dir", t.TempDir()))
+		root.SetErr(&stderr)
+		require.Equal(t, exitUsage, execute(t.Context(), root), line)
+		require.Contains(t, stderr.String(), want, line)
+		require.NotContains(t, stderr.String(), "sk_", line)
+	}
+}

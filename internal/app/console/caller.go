@@ -1,0 +1,56 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/inboxops"
+	"github.com/hapaxkv/hapax/internal/app/ops"
+)
+
+// A caller can be a secret, such as an API key. So it comes in the body of a POST, and stays in the console's memory.
+// No URL has it, and no page repeats what was typed.
+
+const maxSearchFormBytes = 64 << 10
+
+// submitSearch takes the search form, and redirects to the results. It changes nothing, so it needs no token.
+func (c *Console) submitSearch(w http.ResponseWriter, r *http.Request) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxSearchFormBytes)
+	if err := r.ParseForm(); err != nil {
+		c.say(w, http.StatusBadRequest, notice{bad, "The form could not be read.", "Nothing was searched.", err.Error()})
+		return
+	}
+	q := questionOf(r.PostForm)
+	q.caller = strings.TrimSpace(r.PostForm.Get("caller"))
+	next := url.Values{"find": {q.Text}, "since": {q.Since}}
+	if since, err := q.since(); err == nil && q.ByCaller() { // the next page explains the error
+		next.Set("search", strconv.Itoa(c.searches.start(q, since)))
+	}
+	http.Redirect(w, r, "/operations?"+next.Encode(), http.StatusSeeOther)
+}
+
+// searchCaller shows its rows only at the end, because any step may find newer ones.
+func (s *searches) searchCaller(ctx context.Context, q question, since time.Time, update func(func(*listing))) error {
+	query := inboxops.Query{Query: ops.Query{Caller: q.caller, Key: q.Text, Since: since, Limit: maxRows}}
+	found, err := inboxops.FindKey(ctx, s.store, query, func(p ops.Progress) {
+		update(func(l *listing) { l.Percent, l.Total = p.Percent, p.Total })
+	})
+	update(func(l *listing) {
+		for _, o := range found.Operations {
+			l.Rows = append(l.Rows, row{Operation: o, since: time.Now().Add(-o.Age)})
+		}
+		l.Total, l.More = len(l.Rows), found.More
+		l.noteGaps(found)
+	})
+	return err
+}
+
+// ByCaller reports whether the search is for the operations of one caller.
+func (q question) ByCaller() bool { return q.caller != "" }
+
+// CallerLimits is for the template.
+func (*listing) CallerLimits() string { return ops.CallerLimits }

@@ -1,0 +1,101 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/stored"
+)
+
+// CallerLimits tells a person what FindCaller cannot find.
+const CallerLimits = "A search by caller misses operations with an erased or custom label, unless you give their key too. " +
+	"Operations of a library's run have no caller. With the scope authorization, the caller is that header's whole value, such as 'Bearer abc'."
+
+// DefaultLimit is how many operations FindCaller returns unless the query has a Limit.
+const DefaultLimit = 1000
+
+// callerNames returns the texts that a default label may have for this caller.
+func callerNames(caller string) []string {
+	names := []string{"sha256:" + digest.OfCaller(caller)}
+	for _, named := range (Request{Caller: caller}).names() {
+		names = append(names, named.Caller)
+	}
+	return names
+}
+
+// FindCaller finds the newest operations of q.Caller in any state, and only those with q.Key if that is set. Its memory
+// depends on q.Limit, and not on the store. So it keeps only the status of each response. It never calls q.OnOperation,
+// because a newer match may displace any other. After an error, the result is incomplete.
+func FindCaller(ctx context.Context, c Store, q Query, report func(Progress)) (Found, error) {
+	q.Key = Request{IdempotencyKey: q.Key}.operation().Key
+	var unchecked atomic.Int64
+	s := q.callerSearch(&unchecked)
+	s.report = report
+	candidates, err := s.run(ctx, c)
+	found := s.summary(unchecked.Load())
+	if err == nil && q.Key != "" && q.Match == "" {
+		// This needs no label. It guesses the prefix, so the user may lack the permission, and its errors do not count.
+		o, lookErr := Find(ctx, c, Request{Caller: q.Caller, IdempotencyKey: q.Key})
+		if lookErr == nil && len(candidates) == 0 {
+			candidates = append(candidates, o)
+		} else if errors.Is(lookErr, ErrUnusable) {
+			found.Unusable = lookErr
+		}
+	}
+	err = cmp.Or(err, found.read(ctx, c, q, candidates))
+	slices.SortFunc(found.Operations, newerFirst)
+	return found, err
+}
+
+func (q Query) callerSearch(unchecked *atomic.Int64) *Search {
+	names := callerNames(q.Caller)
+	s := &Search{Ended: true, Sieve: sieveForCallers(names), ToleratesDenied: true, newest: cmp.Or(q.Limit, DefaultLimit)}
+	if q.Key != "" { // far fewer records have the key
+		s.Sieve = sieveForKey(q.Key)
+	}
+	s.Match, s.Sieve.Since = q.Match, q.Since
+	s.Wants = func(o Operation) bool {
+		match := sameKey
+		switch {
+		case !o.HTTP(), o.BeganBefore(q.Since):
+			return false
+		case o.State == "":
+			match = hiddenKey
+		case !slices.ContainsFunc(names, o.isOfCaller):
+			return false
+		case q.Key != "":
+			match = o.matchKey(q.Key)
+		}
+		if match == hiddenKey {
+			unchecked.Add(1)
+		}
+		return match == sameKey
+	}
+	return s
+}
+
+// newerFirst puts the operations without a time last.
+func newerFirst(a, b Operation) int {
+	switch {
+	case a.hasTime() == b.hasTime():
+		return olderFirst(b, a)
+	case a.hasTime():
+		return -1
+	}
+	return 1
+}
+
+// abridged returns o with only as much of its result as Summary needs.
+func (o Operation) abridged() Operation {
+	if r := o.Response(); r != nil {
+		o.Result = (&stored.Response{Status: r.Status, Reason: r.Reason}).Encode()
+	} else if o.Result != nil && o.Kind() != KindMark {
+		o.Result = []byte{}
+	}
+	o.isAbridged = true
+	return o
+}
