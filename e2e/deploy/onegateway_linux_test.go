@@ -94,8 +94,9 @@ func newShop(t *testing.T) *shop {
 	}
 	service := httptest.NewServer(http.HandlerFunc(s.receiveWebhook))
 	t.Cleanup(service.Close)
+	s.putRoutes(s.sections["2. Start the gateway"])
 	routes := s.archive + "/gateway.yaml"
-	harness.WriteText(t, routes, string(harness.Read(t, routes))+fmt.Sprintf(`    service: shop
+	harness.WriteText(t, routes, string(harness.Read(t, routes))+fmt.Sprintf(`
   - {path: /stripe, upstream: %q, webhook: stripe, secret-env: STRIPE_SECRET, inbox: true, service: shop, retry-delay: 10ms}
 `, service.URL))
 	return s

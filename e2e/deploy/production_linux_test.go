@@ -41,6 +41,7 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 	s.unpack(harness.HapaxProgram(t), todaysServer(t))
 	s.follow("TLS and users")
 	s.follow("Memory and disk")
+	s.putRoutes(s.steps[0])
 	s.follow("Start the server and the gateway")
 	stopPaying := s.payments.begin()
 
@@ -75,6 +76,8 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 	s.payments.wantReplays(s.payments.acknowledged())
 	first.run(s.archive, "./hapax cluster status --wait 10m")
 	wantNoAlert(t, targets[:3]...)
+	harness.WantText(t, "a customer's payment", first.run(s.archive, "./hapax ops find --caller 'Bearer shop' --limit 1 --json"), `"ttl_ms": 25`) // 30 days
+	harness.WantText(t, "the audit file", string(harness.Read(t, first.root+"/var/log/hapax/audit.jsonl")), `"user":"gateway"`)
 
 	first.systemctl("stop", followUnit)
 	harness.WantEqual(t, nil, os.RemoveAll(first.root+"/var/lib/hapax-backup"))
@@ -152,6 +155,13 @@ func newSite(t *testing.T) *site {
 	routes := s.archive + "/gateway.yaml"
 	harness.WriteText(t, routes, s.machines[0].local.Replace(string(harness.Read(t, routes))))
 	return s
+}
+
+// putRoutes replaces the routes in the archive with those of a section.
+func (s *site) putRoutes(section string) {
+	file := s.archive + "/gateway.yaml"
+	settings, _, _ := strings.Cut(string(harness.Read(s.t, file)), "routes:")
+	harness.WriteText(s.t, file, settings+s.machines[0].local.Replace(harness.FencedBlocks(section, "yaml")[0].Text))
 }
 
 func (s *site) unpack(hapax, server string) {

@@ -11,13 +11,11 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/e2e/harness"
-	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
 // The gateway last starts before the CA changes, and the restarts for the secret then end all its connections.
 func TestRotationAsThePageSays(t *testing.T) {
 	t.Parallel()
-	testserver.Need(t, "redis-cli")
 	s := newSite(t)
 	s.unpack(harness.HapaxProgram(t), todaysServer(t))
 	for _, title := range []string{"Install", "TLS and users", "Memory and disk", "Start the server and the gateway"} {

@@ -115,9 +115,9 @@ const faultPrelude = `call() {
     for ((; $# > 1; )); do [[ $1 == -out || $1 == -keyout ]] && : > "$2"; shift; done
     return 1
   fi
-  case $1 in systemctl | redis-cli | useradd) ;; *) command "$@" ;; esac
+  case $1 in systemctl | useradd) ;; hapax) [[ $3 == cli ]] || command "$@" ;; *) command "$@" ;; esac
 }
-for name in cat cp cut grep install mkdir mv openssl redis-cli sed sha256sum systemctl tee tr useradd ./hapax; do
+for name in cat cp cut grep hapax install mkdir mv openssl sed sha256sum systemctl tee tr useradd ./hapax; do
   eval "$name() { call $name \"\$@\"; }"
 done
 sudo() { "$@"; }

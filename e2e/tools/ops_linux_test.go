@@ -56,9 +56,11 @@ func TestOpsRunbook(t *testing.T) {
 	o.Open()
 	shop.WantAnswer("order-1", "409")
 
-	var script string
+	var seen harness.Shown
+	o.JSON(&seen, ofCustomer("show", "order-2")...)
+	script := "VERSION=" + seen.Version + "\n"
 	for _, b := range harness.Runbook(t, "sh") {
-		script += strings.ReplaceAll(b.Text, "localhost:6379", s.Addr) + "\n"
+		script += strings.ReplaceAll(b.Text, "operator@localhost:6379", "oncall@"+s.Addr) + "\n" // the narrower user is enough
 	}
 	if !strings.Contains(script, "HAPAX_STORE=redis://oncall@"+s.Addr) {
 		t.Fatalf("the commands would not use the server of this test:\n%s", script)
