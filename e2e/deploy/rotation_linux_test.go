@@ -21,7 +21,7 @@ func TestRotationAsThePageSays(t *testing.T) {
 	for _, title := range []string{"Install", "TLS and users", "Memory and disk", "Start the server and the gateway"} {
 		s.follow(title)
 	}
-	targets := regexp.MustCompile(`127[\d.]+:\d+`).FindAllString(s.machines[0].local.Replace(s.follow("Alerts")), -1)
+	targets := regexp.MustCompile(`127[\d.]+:\d+`).FindAllString(s.machines[0].local.Replace(harness.FencedBlocks(s.follow("Alerts"), "yaml")[0].Text), -1)
 	targets = slices.DeleteFunc(targets, func(target string) bool { return strings.HasPrefix(target, "127.0.0.1:") })
 	s.steps = s.steps[1:] // no backups
 	s.follow("Three nodes")
