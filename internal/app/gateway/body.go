@@ -23,6 +23,7 @@ type upload struct {
 	x             *exchange
 	ended         atomic.Bool
 	stalled       atomic.Bool
+	atEOF         bool
 
 	// The body of a protected request must also keep a pace: owedBytes must arrive while reads wait for timeLeft.
 	owedBytes int
@@ -50,6 +51,11 @@ func (u *upload) pace() {
 
 // Read implements io.Reader. The transport may call it after the handler has returned.
 func (u *upload) Read(p []byte) (int, error) {
+	// The transport reads once more after the last byte. If the response has begun by then, net/http has closed the
+	// body, and its error would make the transport close the connection that carries the response.
+	if u.atEOF {
+		return 0, io.EOF
+	}
 	deadline := time.Now().Add(u.timeLeft)
 	u.setDeadline(deadline)
 	n, err := u.ReadCloser.Read(p)
@@ -62,6 +68,7 @@ func (u *upload) Read(p []byte) (int, error) {
 		u.setDeadline(time.Time{})
 	}
 	if err != nil { // with HTTP/1, a later deadline would cancel the request
+		u.atEOF = err == io.EOF
 		u.ended.Store(true)
 		u.stalled.CompareAndSwap(false, errors.Is(err, os.ErrDeadlineExceeded))
 		u.detach()
