@@ -20,7 +20,7 @@ const (
 	// Replies get half as much as max-buffer-memory, within these bounds. The least lets four records of 1 MB be read at a time.
 	leastReplyBytes, mostReplyBytes = 8 << 20, 48 << 20
 	writeBytes                      = 4 << 20
-	// filesPerBuffer is the disk space for slow clients, as a multiple of max-buffer-memory.
+	// filesPerBuffer is the disk space for slow clients and streams, as a multiple of max-buffer-memory.
 	filesPerBuffer = 4
 
 	// bufferPatience is how long a request waits for memory, before it gets 503.
@@ -41,6 +41,8 @@ type budgets struct {
 	operations, firstHalf places
 	secondHalf            memory.Budget
 
+	streams memory.Budget // counts streams, for their file descriptors
+
 	noFiles sync.Once // for the warning
 }
 
@@ -54,6 +56,7 @@ func (b *budgets) resize(c *settings.Gateway) {
 	b.buffers.SetMax(c.MaxBufferBytes)
 	b.replies.SetMax(min(max(c.MaxBufferBytes/2, leastReplyBytes), mostReplyBytes))
 	b.files.SetMax(c.MaxBufferBytes * filesPerBuffer)
+	b.streams.SetMax(mostStreams(descriptorLimit()))
 	b.operations.max.Store(int64(c.MaxOperations))
 	b.firstHalf.max.Store(int64(c.MaxOperations - c.MaxOperations/2))
 	b.secondHalf.SetMax(c.MaxOperations / 2)
@@ -63,7 +66,8 @@ func (b *budgets) resize(c *settings.Gateway) {
 type holdings struct {
 	owner                    memory.Owner
 	buffer, writeTurn, place memory.Share
-	counted, inFirstHalf     bool // in operations, and in firstHalf
+	streamPlace              *memory.Share // nil unless the response may be streamed
+	counted, inFirstHalf     bool          // in operations, and in firstHalf
 }
 
 func (x *exchange) share(of *memory.Budget) memory.Share {

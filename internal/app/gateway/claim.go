@@ -83,6 +83,9 @@ func (x *exchange) run() error {
 	if x.g.onlyEvents.Load() {
 		return refusal(problemStopping, nil)
 	}
+	if rt.Stream {
+		x.admitStream()
+	}
 	addTraceToLabel(&x.claim)
 	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: x, Question: x.event.Question, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
 	if rt.inbox != nil {
@@ -108,6 +111,9 @@ func (x *exchange) run() error {
 			x.outcome = "duplicate"
 			return x.replay(acknowledgement(x.event.Ack))
 		}
+		if o.Err == errNoDescriptors && x.request.ProtoMajor == 1 { // an idle connection would keep one
+			x.Header().Set("Connection", "close")
+		}
 	case attempt.Answered:
 		x.outcome, x.err = endings[o.Ending], errors.Join(x.err, o.Err)
 		if o.State == operation.KeyReused {
@@ -118,6 +124,9 @@ func (x *exchange) run() error {
 		if rt.Webhook != nil && o.Ending != operation.Finished && o.Response.StatusCode/100 == 2 {
 			o.Response.StatusCode = http.StatusServiceUnavailable // after a 2xx, the sender would never try again
 		}
+		if x.live != nil {
+			return x.finishStream(o)
+		}
 		return x.relay(o.Response)
 	}
 	return failureOfAttempt(o)
@@ -125,9 +134,9 @@ func (x *exchange) run() error {
 
 // failureOfAttempt returns the error for an attempt that has no response for the client.
 func failureOfAttempt(o attempt.Outcome) error {
-	_, overQuota := o.Err.(*failure)
+	_, notAdmitted := o.Err.(*failure)
 	switch p := problemNoAnswer; {
-	case overQuota:
+	case notAdmitted:
 		return o.Err
 	case o.Kind == attempt.Refused: // the quota is in the store too
 		return failureOf(operation.Unavailable, o.Err)

@@ -50,7 +50,9 @@ func (x *exchange) fail(err error) {
 	if f, ok := errors.AsType[*failure](err); ok {
 		x.outcome, x.err = cmp.Or(f.outcome, x.outcome), errors.Join(x.err, f.cause())
 		x.noteRefusal(f)
-		if !x.late {
+		if x.live != nil { // it is too late for an error
+			x.breakOff(nil)
+		} else if !x.late {
 			x.render(f.shown())
 		}
 	}

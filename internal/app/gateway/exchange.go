@@ -44,6 +44,7 @@ type exchange struct {
 	attempt attempt.Attempt
 	left    chan struct{} // with HTTP/2, it is closed when the client has its 504
 	late    bool          // the client has its 504, and gets nothing more
+	live    *liveResponse // nil unless the client has got the head before the response was stored
 
 	statusURL *url.URL // as the client has sent it, if the request is for a status-path
 
@@ -83,7 +84,7 @@ func (x *exchange) Header() http.Header { return x.w.Header() }
 // WriteHeader implements http.ResponseWriter.
 func (x *exchange) WriteHeader(status int) {
 	if status >= http.StatusOK {
-		if x.finishHeader(x.w.Header()); !x.late { // after a 504, the operation goes on
+		if x.finishHeader(x.w.Header()); !x.late && x.live == nil { // after a 504 or the head of a stream, the operation goes on
 			x.leave()
 		}
 	} else if !x.request.ProtoAtLeast(1, 1) { // HTTP/1.0 has no 1xx

@@ -210,6 +210,7 @@ func (g *generation) dispatch(x *exchange) error {
 }
 
 func (g *generation) protect(x *exchange) {
+	defer x.closeStream() // last, because it waits for the client
 	defer x.leave()
 	defer x.cleanUp()
 	x.usesStore = true

@@ -20,22 +20,27 @@ func (x *exchange) relay(res *http.Response) error {
 	attempt.UnfoldTrailers(h)
 	requestBytes := len(x.body)
 	x.WriteHeader(res.StatusCode)
+	x.relayBody(res, body, whole, requestBytes)
+	return nil
+}
+
+// relayBody sends what upstream.Take has returned, and then the rest of a long response.
+func (x *exchange) relayBody(res *http.Response, body []byte, whole bool, requestBytes int) {
 	if whole {
 		res.Request = nil // it refers to the request's body
 		_ = x.send(body, 0)
-		return nil
+		return
 	}
 	if gone := x.send(body, requestBytes); gone != nil { // the connection to the service keeps the request's body
-		return nil
+		return
 	}
 	if err := x.stream(); err != nil {
 		x.outcome = "aborted"
 		x.breakOff(err)
 	}
 	for name, values := range res.Trailer {
-		h[http.TrailerPrefix+name] = values
+		x.Header()[http.TrailerPrefix+name] = values
 	}
-	return nil
 }
 
 // stream sends the rest of a body that is too long to store.

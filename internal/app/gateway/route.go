@@ -44,6 +44,8 @@ type route struct {
 	callerWarning sync.Once
 
 	arrayWarning, headerWarning, methodWarning sync.Once // of a key that the route does not read
+
+	oldClientWarning, unframedWarning sync.Once // of a stream whose end is only the end of its connection
 }
 
 func (g *generation) newRoute(c *settings.Route) (*route, error) {

@@ -125,7 +125,7 @@ func (x *exchange) newFile() *memory.File {
 func (g *Gateway) noteFileError(err error) {
 	if err != nil && !errors.Is(err, memory.ErrFull) {
 		g.noFiles.Do(func() {
-			g.log.Warn("Cannot write a temporary file, so slow clients hold memory that others need. Set TMPDIR to a directory with free space", "reason", err)
+			g.log.Warn("Cannot write a temporary file, so slow clients hold memory that others need, and streams are buffered. Set TMPDIR to a directory with free space", "reason", err)
 		})
 	}
 }
@@ -174,17 +174,19 @@ func (x *exchange) send(body []byte, keptBytes int) (gone error) {
 	x.buffer.ShrinkTo(memory.CostOf(keptBytes + len(body)))
 	defer x.buffer.ShrinkTo(memory.CostOf(keptBytes))
 	if len(body) <= memory.SmallBytes {
+		x.catchUp()
 		_, gone = x.Write(body)
 		return gone
 	}
 	d := &departing{rest: bytes.NewReader(body), file: x.newFile()}
 	defer d.end()
-	defer x.paceReader()()
 	defer time.AfterFunc(slowAfter, func() {
 		if d.moveToFile(x.g.Gateway) {
 			x.buffer.ShrinkTo(memory.CostOf(keptBytes))
 		}
 	}).Stop()
+	x.catchUp() // body can leave memory meanwhile
+	defer x.paceReader()()
 	part := buffers.Get() // a write that waits must not refer to body
 	defer buffers.Put(part)
 	for {

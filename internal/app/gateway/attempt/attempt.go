@@ -8,6 +8,7 @@ package attempt
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
@@ -57,6 +58,10 @@ type Route struct {
 type Client interface {
 	// AnswerLate is called from another goroutine when the route's timeout has passed. The attempt goes on.
 	AnswerLate()
+	// CanFollow reports whether the client can get a response while it arrives. Only a route with stream asks.
+	CanFollow() bool
+	// Follow is an upstream.Recorder that also sends the response to the client, but does not end it.
+	Follow(res *http.Response, body io.Reader) (again io.Reader, sizeBytes int)
 }
 
 // Attempt is one request. Set the exported fields, call Run, and always call Close.
@@ -77,6 +82,7 @@ type Attempt struct {
 	response *http.Response
 	cancel   func(error) // ends the request to the service
 	giveUp   *time.Timer // calls cancel after max-wait
+	streams  bool        // the head of a stream has ended the route's timeout
 }
 
 // Kind says how far an attempt has come.

@@ -31,17 +31,22 @@ func (a *Attempt) forward(body []byte) Outcome {
 		cancel(cause)
 	}
 	a.giveUp = time.AfterFunc(rt.MaxWait, func() { cancel(errGivenUp) })
+	var late *time.Timer
 	if rt.Timeout < rt.MaxWait && a.Client != nil {
 		answered := make(chan struct{})
-		late := time.AfterFunc(rt.Timeout, func() {
+		late = time.AfterFunc(rt.Timeout, func() {
 			defer close(answered)
 			a.Client.AnswerLate()
 		})
 		defer func() {
-			if !late.Stop() {
+			if !a.streams && !late.Stop() {
 				<-answered
 			}
 		}()
+	}
+	buffer := a.responseBuffer(len(body), o.Began.Add(rt.MaxWait))
+	if rt.Stream {
+		buffer.Record = a.recorder(late)
 	}
 	p := &a.permit
 	if *p = (permit{Attempt: a, out: a.outgoing(ctx)}); a.op != nil {
@@ -55,7 +60,7 @@ func (a *Attempt) forward(body []byte) Outcome {
 	if a.Client == nil {
 		send = rt.Once.SendNow
 	}
-	if a.response, o.Err = send(p.out, body, a.responseBuffer(len(body), o.Began.Add(rt.MaxWait)), p); p.endSpan != nil {
+	if a.response, o.Err = send(p.out, body, buffer, p); p.endSpan != nil {
 		p.endSpan(a.response)
 	}
 	switch o.Took = time.Since(o.Began); {

@@ -22,6 +22,11 @@ type File struct {
 // Append moves what r has to the file. No byte is lost if that fails: rest has what follows the bytes in the file.
 // Without a failure, that is only the error with which r has ended.
 func (f *File) Append(r io.Reader) (rest io.Reader, failure error) {
+	return f.AppendInParts(r, 16<<10, func() {})
+}
+
+// AppendInParts is Append with reads of at most partBytes. It calls grown when the bytes of a read are in the file.
+func (f *File) AppendInParts(r io.Reader, partBytes int, grown func()) (rest io.Reader, failure error) {
 	if f.file == nil {
 		if f.file, failure = os.CreateTemp("", "hapax-gateway-"); failure != nil {
 			return r, failure
@@ -29,14 +34,15 @@ func (f *File) Append(r io.Reader) (rest io.Reader, failure error) {
 		_ = os.Remove(f.file.Name()) // so that a crash leaves nothing behind
 	}
 	// io.Copy would lose the bytes that it has read and cannot write.
-	for part := make([]byte, 16<<10); ; {
+	for part := make([]byte, partBytes); ; {
 		n, readErr := r.Read(part)
 		if readErr != nil {
 			r = Ended{readErr}
 		}
 		if failure = f.write(part[:n]); failure != nil {
 			return io.MultiReader(bytes.NewReader(part[:n]), r), failure
-		} else if readErr != nil {
+		}
+		if grown(); readErr != nil {
 			return r, nil
 		}
 	}
@@ -52,6 +58,9 @@ func (f *File) write(p []byte) error {
 	}
 	return err
 }
+
+// ReadAt implements io.ReaderAt. Another goroutine may call it during an append, for bytes that are in the file.
+func (f *File) ReadAt(p []byte, offsetBytes int64) (int, error) { return f.file.ReadAt(p, offsetBytes) }
 
 // SizeBytes returns how much Append has moved.
 func (f *File) SizeBytes() int { return f.sizeBytes }

@@ -46,8 +46,9 @@ func (r *Route) finishOutcomes(s *section) {
 	if i := slices.IndexFunc(r.UnknownOn, func(status int) bool { return slices.Contains(r.NothingDoneOn, status) }); i >= 0 {
 		s.fail("unknown-on", "has %d, and so has nothing-done-on. Remove it from one of them", r.UnknownOn[i])
 	}
-	if r.Webhook != nil && r.Webhook.Schemes[0].Replay { // Twilio would end a call after a 409
-		r.Wait = cmp.Or(r.Wait, r.Timeout)
+	// After a 409, Twilio would end a call, and OpenAI's SDKs would give up long before a stream ends.
+	if !s.has("wait") && (r.Stream || r.Webhook != nil && r.Webhook.Schemes[0].Replay) {
+		r.Wait = r.Timeout
 	}
 	switch to := r.Reconciler.URL; {
 	case to == nil && s.has("reconcile-after"):

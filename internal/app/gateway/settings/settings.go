@@ -66,7 +66,7 @@ type Route struct {
 	ReconcileAfter                     time.Duration
 	ReconcileHeader, ReconcileSecret   string // the secret is empty if there is none
 	MaxBodyBytes, MaxResponseBytes     int
-	StoreBody                          bool
+	StoreBody, Stream                  bool
 	MaxJSONDepth                       int
 
 	Scope          string

@@ -120,6 +120,7 @@ func (r *Route) topics() []Topic {
 			{"status-path", "", "`PATH` at which GET PATH/KEY returns the state of the caller's operation", one(&r.StatusPath, statusPath), keyed},
 			{"new-keys", "about 60000/1m", "`QUOTA` of new keys for each caller, or off", quota(&r.NewKeys), keyed},
 			{"max-response", "1MB", "maximum `SIZE` of a response that can be replayed", size(&r.MaxResponseBytes, 4032<<10), guarded},
+			{"stream", "", "send a 2xx response without Content-Length while it arrives, and end it when it is stored", boolean(&r.Stream), keyed},
 			{"store-body", "", "store the body and the headers of a response. With false, a retry gets a 409 that names the original status (default true)", boolean(&r.StoreBody), guarded},
 		}},
 		{"Webhooks", []Setting{
@@ -174,7 +175,7 @@ func (r *Route) topics() []Topic {
 			{"lease", "30s", "`TIME` after which an operation's lease expires if its gateway stops renewing it", duration(&r.Lease, day), guarded},
 			{"retention", "", "`TIME` for which a key is kept: at most 30d, or 7d in strict mode (default 24h, for webhooks 30d)", retention(&r.Retention), guarded},
 			{"unknown-retention", "", "`TIME` for which an unknown outcome is kept: at most 30d (default 30d)", duration(&r.UnknownRetention, 30*day), guarded},
-			{"wait", "", "`TIME` for which a retry waits for the first request, before it gets 409", duration(&r.Wait, day), guarded},
+			{"wait", "", "`TIME` for which a retry waits for the first request, before it gets 409 (default 0s, or timeout with stream or replayed duplicates)", delay(&r.Wait), guarded},
 		}},
 		{"Unknown outcomes", []Setting{
 			{"nothing-done-on", "", "`STATUSES` that mean the service did nothing, so a retry may run", list(&r.NothingDoneOn, errorStatus), guarded},

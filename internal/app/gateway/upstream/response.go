@@ -21,7 +21,13 @@ type Buffer struct {
 	Reserve func(bytes int) bool
 	// Insist follows a failed Reserve, and takes the memory anyway. It may wait only if the whole body is in the file.
 	Insist func(bytes int, inFile bool)
+	// Record, if set, gets a body of unknown length first.
+	Record Recorder
 }
+
+// Recorder may read a body, or its start, without holding it in memory. again has the body from its first byte, or
+// the error with which it broke off. sizeBytes is the size of again, or -1 if the recorder has not read to the end.
+type Recorder func(res *http.Response, body io.Reader) (again io.Reader, sizeBytes int)
 
 const freeBytes = 16 << 10
 
@@ -32,6 +38,11 @@ const StreamWindowBytes = 64 << 10
 func (b Buffer) fill(c *connection, res *http.Response) ([]byte, error) {
 	limited := &io.LimitedReader{R: res.Body, N: int64(b.WholeBytes) + 1}
 	length, body := int(min(res.ContentLength, int64(b.WholeBytes))), io.Reader(limited)
+	inFile := false
+	if length < 0 && b.Record != nil {
+		body, length = b.Record(res, body)
+		inFile = length >= 0
+	}
 	most, began := length, time.Now()
 	if length < 0 {
 		head, err := readAll(io.LimitReader(body, freeBytes+1), 0)
@@ -43,12 +54,14 @@ func (b Buffer) fill(c *connection, res *http.Response) ([]byte, error) {
 		return readAll(body, length)
 	}
 	if !b.Reserve(most) {
-		var file memory.File
-		defer file.Close()
-		rest, err := file.Append(body)
-		body = file.Then(rest)
+		if !inFile {
+			var file memory.File
+			defer file.Close()
+			rest, err := file.Append(body)
+			body, inFile = file.Then(rest), err == nil
+		}
 		// A body that is too long may still be in its connection, and the service would give up on it.
-		b.Insist(most, err == nil && limited.N > 0)
+		b.Insist(most, inFile && limited.N > 0)
 	}
 	if time.Since(began) > idleTime { // the service may have counted this time as idle, and be about to close
 		c.single = true

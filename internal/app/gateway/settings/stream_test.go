@@ -1,0 +1,26 @@
+package settings
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheRetryOfAStreamWaitsByDefault(t *testing.T) {
+	for settings, want := range map[string]time.Duration{
+		"stream: false": 0, "stream: true": 30 * time.Second, "stream: true, timeout: 2m": 2 * time.Minute,
+		"stream: true, wait: 5s": 5 * time.Second, "stream: true, wait: 0s": 0,
+	} {
+		g, err := read(t, "routes:\n- {upstream: 'http://a', scope: shared, "+settings+"}")
+		require.NoError(t, err, settings)
+		require.Equal(t, want, g.Routes[0].Wait, settings)
+	}
+}
+
+func TestOnlyARouteWithAScopeStreams(t *testing.T) {
+	for _, kind := range []string{"pass: true", "webhook: github, secret-env: SECRET"} {
+		_, err := read(t, "routes:\n- {upstream: 'http://a', stream: true, "+kind+"}")
+		require.ErrorContains(t, err, "stream does not fit a route with")
+	}
+}

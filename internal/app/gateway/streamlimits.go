@@ -1,0 +1,69 @@
+package gateway
+
+import (
+	"errors"
+	"math"
+	"os"
+	"syscall"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/base/vfs"
+)
+
+// A stream that cannot write its file stands still until the service has finished. So new streams leave space in which
+// the running ones can grow.
+const (
+	spareFilesDivisor  = 8 // of the budget for files
+	spareDiskResponses = 4 // times max-response
+)
+
+var (
+	errFilesNearlyFull = refusal(problemBusy, errors.New("the temporary files have nearly reached their limit, or the share of this caller or route. Raise max-buffer-memory"))
+	errDiskNearlyFull  = refusal(problemBusy, errors.New("the disk of the temporary files is nearly full. Set TMPDIR to a directory with more free space"))
+	errNoDescriptors   = refusal(problemBusy, errors.New("the limit of open files allows no further stream, or none of this caller or route. Raise ulimit -n"))
+)
+
+// admitStream lets the claim refuse a new key if the gateway cannot take another stream. A known key goes on, because
+// most of those are replayed. If it runs again while the shortage lasts, its response is buffered.
+func (x *exchange) admitStream() {
+	if refused := x.takeStreamPlace(); refused != nil {
+		x.claim.Admit = func() error { return refused }
+	}
+}
+
+func (x *exchange) takeStreamPlace() (refused error) {
+	g := x.g
+	if g.files.FreeBytes(x.owner) < g.config.MaxBufferBytes*filesPerBuffer/spareFilesDivisor {
+		return errFilesNearlyFull
+	}
+	// A missing directory is no reason to refuse, because waiting would not help. noteFileError reports it.
+	if freeBytes, err := vfs.OS().FreeBytes(os.TempDir()); err == nil && freeBytes < spareDiskResponses*int64(x.route.MaxResponseBytes) {
+		return errDiskNearlyFull
+	}
+	place := new(x.share(&g.streams))
+	if !place.GrowTo(g.stopping, memory.New, 1, 0) {
+		return errNoDescriptors
+	}
+	x.streamPlace = place
+	return nil
+}
+
+// mostStreams returns how many streams fit into a limit of open files, beside all that an embedded store may need.
+// Without descriptors, the store could not record the streams that have already run.
+func mostStreams(descriptors int) int {
+	const (
+		perStream        = 3       // the client, the service and the file
+		storeConnections = 2 * 256 // both ends of the pool
+		storeFiles       = 1312    // the most that package program sets aside
+	)
+	return (descriptors - min(descriptors/2, storeConnections) - min(descriptors/4, storeFiles)) / perStream
+}
+
+// descriptorLimit returns the limit of open files. If the system does not tell, it assumes that there are enough.
+func descriptorLimit() int {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+		return math.MaxInt32
+	}
+	return int(min(limit.Cur, math.MaxInt32))
+}
