@@ -10,6 +10,32 @@ import (
 	"github.com/hapaxkv/hapax/e2e/harness"
 )
 
+func TestAStreamInABrowser(t *testing.T) {
+	t.Parallel()
+	b, model := newBrowser(t), harness.StartModel(t, nil)
+	g := harness.StartGateway(t, "--upstream", model.URL, "--scope", "shared", "--stream")
+	b.open(model.URL) // another origin than the gateway's
+	fetch := func(key string) {
+		b.eval(fmt.Sprintf(`window.text = window.end = "", fetch(%q, {method: "POST", headers: {"Idempotency-Key": %q}}).then(async r => {
+			for await (const part of r.body.pipeThrough(new TextDecoderStream())) window.text += part;
+		}).then(() => window.end = "whole", () => window.end = "broken")`, g.URL(), key))
+		b.until(`window.text.includes("Hello")`)
+	}
+	wantEnd := func(want string) {
+		b.until("!!window.end")
+		harness.WantEqual(t, want, b.eval("window.end + window.text"))
+	}
+	for range 2 {
+		fetch("k")
+		model.Finish("k")
+		wantEnd("whole" + harness.FirstEvent + harness.LastEvents)
+	}
+	harness.WantEqual(t, 1, model.Runs("k"))
+	fetch("dies")
+	model.CloseClientConnections()
+	wantEnd("broken" + harness.FirstEvent)
+}
+
 func TestGatewayInABrowser(t *testing.T) {
 	t.Parallel()
 	b := newBrowser(t)
