@@ -74,7 +74,7 @@ func gatewayRows(o options) (all []measurement) {
 	for _, l := range httpLoads {
 		all = append(all, measurement{[]row{{name: l.name}}, func(c contender) ([][]figures, error) { return l.measure(o, c) }})
 	}
-	return all
+	return append(all, measurement{[]row{{name: rowFirstByte}, {name: rowOpenStream}}, func(c contender) ([][]figures, error) { return measureStreams(o, c) }})
 }
 
 func newService() *httptest.Server {

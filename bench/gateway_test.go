@@ -17,7 +17,11 @@ func TestGatewayRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := r.report.Groups[0].Rows
-	if len(rows) != len(httpLoads) || len(rows[len(rows)-1].Metrics[metricBeyondSyncs].All) == 0 {
+	rows, streams := rows[:len(httpLoads)], rows[len(httpLoads):]
+	if len(streams) != 2 || len(streams[0].Metrics[metricValue].All) == 0 || len(streams[1].Metrics[metricValue].All) == 0 {
+		t.Fatalf("%+v", streams)
+	}
+	if len(rows[len(rows)-1].Metrics[metricBeyondSyncs].All) == 0 {
 		t.Fatalf("%+v", rows)
 	}
 	for i, row := range rows {
