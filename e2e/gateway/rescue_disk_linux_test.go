@@ -49,7 +49,7 @@ func eachDoomedShop(t *testing.T, test func(t *testing.T, s *doomedShop)) {
 func (s *doomedShop) start() {
 	s.store = []string{"--dir", s.dir}
 	if !s.embedded {
-		s.server = harness.Start(s.t, s.dir, "--results-on-disk-after", "0")
+		s.server = harness.Start(s.t, s.dir, "--results-on-disk-after", "0", "--idem-protect", "yes")
 		s.store = []string{"--store", "redis://" + s.server.Addr}
 	}
 	routes := harness.WriteRoutes(s.t, fmt.Sprintf("path: /pay, upstream: %q, scope: shared", s.service.URL),

@@ -1,3 +1,11 @@
+-- eraseRecord leaves the placeholder of a lost result, as after a rescue. It has nothing to erase, and ERASE refuses it.
+-- A record without a deadline is refused in the same words, but it still has its data.
+local function eraseRecord(key)
+  local reply = redis.pcall('DEDUP', key, 'ERASE')
+  if type(reply) ~= 'table' or reply.err:find('^BADRECORD') and call('PTTL', key) >= 0 then return end
+  call('DEDUP', key, 'ERASE') -- raises the error
+end
+
 -- erase empties the records of an event. If the event is forgotten too, it deletes them, unless idem-protect forbids that.
 local function erase(received, forgotten)
   call('HDEL', route .. 'labels', received)
@@ -7,7 +15,7 @@ local function erase(received, forgotten)
       local key = recordKey(received, part, copy)
       if call('EXISTS', key) == 1 then
         found = true
-        if not forgotten or type(redis.pcall('DEL', key)) == 'table' then call('DEDUP', key, 'ERASE') end
+        if not forgotten or type(redis.pcall('DEL', key)) == 'table' then eraseRecord(key) end
       end
     end
     if not found then return end
