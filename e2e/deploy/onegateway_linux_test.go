@@ -42,8 +42,10 @@ func TestOneGatewayAsThePageSays(t *testing.T) {
 	s.do("The runbooks' commands")
 
 	old := s.host.units[gatewayUnit]
+	s.host.run(s.archive, "! ls /var/lib/hapax-gateway/data/snapshot/snap-*")
 	s.do("Upgrade")
 	harness.WantEqual(t, true, old.Ended())
+	s.host.run(s.archive, "ls /var/lib/hapax-gateway/data/snapshot/snap-*") // a stop takes no checkpoint
 	s.payments.awaitMore()
 	stopPaying()
 	s.awaitDelivery("evt_early")
