@@ -143,6 +143,10 @@ var pageTables = []pageTable{
 		{groupGateway, "requests that pass", "requests that need no key"},
 		{groupGateway, "new requests, 1 client", "new requests, 1 client"},
 	}},
+	{"streams", []column{{metricValue, "measured"}}, []pageRow{
+		{groupGateway, rowFirstByte, "delay of the first byte beyond `pass` and one sync, ms"},
+		{groupGateway, rowOpenStream, "memory of an open stream, KB"},
+	}},
 	{"inbox", []column{rateColumn, {metricKept, "× the route without an inbox"}, cpuColumn, {metricP50, "p50, ms"}}, []pageRow{
 		{groupInbox, "accepted, service down (goal: kept 1)", "accepted while the service is down"},
 		{groupInbox, "PostgreSQL: accepted, service down", "accepted while the service is down, on PostgreSQL"},
@@ -279,7 +283,7 @@ func (t pageTable) render(r *Report) string {
 }
 
 // inManual names the tables that go into the manual. All others go onto the benchmark's own page.
-var inManual = []string{"ordinary", "gateway", "inbox"}
+var inManual = []string{"ordinary", "gateway", "streams", "inbox"}
 
 // blocks returns the figures, by page and by the name of their mark.
 func (r *Report) blocks() map[string]map[string]string {
