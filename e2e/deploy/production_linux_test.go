@@ -68,7 +68,7 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 	}
 	backedUp := s.payments.acknowledged()
 	first.awaitNextGeneration(s3)
-	_, rollback, _ := strings.Cut(string(harness.Read(t, "../CHANGELOG.md")), "\n## Rolling back to v0.7")
+	_, rollback, _ := strings.Cut(string(harness.Read(t, "../docs/operating/upgrading.md")), "\n### To v0.7")
 	first.run(s.archive, harness.FencedBlocks(rollback, "sh")[0].Text) // the older programs may be those of v0.7
 	s.follow("Roll back")
 	s.payments.awaitMore()
