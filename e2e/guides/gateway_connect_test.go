@@ -122,6 +122,7 @@ func tryConnect(t *testing.T, p connectPair) {
 		return harness.StartGateway(t, append(flags, "--upstream", p.url, "--scope", "shared")...).URL()
 	}
 	plain, rules, hasty := start(), start("--grpc-rules"), start("--grpc-rules", "--timeout", "20ms", "--max-wait", "1h")
+	live := start("--grpc-rules", "--stream")
 	const tooLarge, limited, stuck = "resource_exhausted: message size", "resource_exhausted: refuse", "failed_precondition: "
 	for i, c := range []struct {
 		gateway, protocol, method, order string
@@ -138,6 +139,8 @@ func tryConnect(t *testing.T, p connectPair) {
 		{rules, "connect", "Watch", "refuse for now", limited, limited, 1},
 		{rules, "connect", "Pay", "refuse too many pings", limited, stuck, 1},
 		{rules, "connect", "Pay", "unclear", "paid", stuck, 1},
+		{live, "connect", "Watch", "book", "paid []", "paid []", 1},
+		{live, "web", "Pay", "refuse for now", limited, limited, 2},
 		{rules, "web", "Pay", "book", "paid", "paid", 1},
 		{rules, "web", "Pay", "huge", tooLarge, tooLarge, 1},
 		{rules, "web", "Pay", "refuse for now", limited, limited, 2},

@@ -18,6 +18,7 @@ func TestWhichCallsOfConnectAndGRPCWebRunAgain(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		status, _ := strconv.Atoi(r.Header.Get("Status"))
 		w.Header()["Content-Type"], w.Header()[outcomeHeader] = r.Header["Type"], r.Header["Say"]
+		w.Header()["Grpc-Status"] = r.Header["Code"]
 		w.WriteHeader(status)
 		w.Write(body)
 	})
@@ -48,10 +49,13 @@ func TestWhichCallsOfConnectAndGRPCWebRunAgain(t *testing.T) {
 		{"/freed", tooLarge, unary, "runs"},
 		{"/unknown", tooLarge, unary, "refused"},
 		{"/hook", tooLarge, unary, "runs"},
+		{"/rules", exhausted("trying to send message larger than max (9 vs. 8)"), unary, "replayed"},
 		{"/rules", exhausted("bandwidth exhausted"), unary, "refused"},
 
 		{"/plain", limited, web, "replayed"},
 		{"/rules", limited, web, "runs"},
+		{"/rules", frame(0x80, ""), append(web, "Code: 8"), "runs"},
+		{"/rules", frame(0, ""), append(web, "Code: 8"), "replayed"},
 		{"/rules", frame(0x80, "Grpc-Status:16"), web, "runs"},
 		{"/rules", frame(0x80, "grpc-status: 8\r\ngrpc-message: message%20too%20large\r\n"), web, "replayed"},
 		{"/rules", frame(0x80, "grpc-status: 8\r\ngrpc-message: too%20many%20pings\r\n"), web, "refused"},

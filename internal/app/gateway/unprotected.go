@@ -21,7 +21,7 @@ func (x *exchange) noteStreamed() {
 	if rt := x.route; rt.Protects(x.request.Method) {
 		_, _, err := rt.keyRule().Key(x.request, nil)
 		x.noteUnprotected(err)
-	} else if rt.Scope != "" {
+	} else if rt.Scope != "" && len(rt.Methods) == 0 { // with a list, the user has chosen
 		x.warnOfMethod()
 	}
 }
@@ -37,7 +37,7 @@ func (x *exchange) warnOfMethod() {
 	}
 	rt.methodWarning.Do(func() { // the whole list, because [PUT] would leave POST unprotected
 		x.g.log.Warn("A "+r.Method+" has passed unprotected, although it has a key, so its retry runs again. To protect it, set methods: ["+
-			strings.Join(rt.KeyedMethods(), ", ")+", "+r.Method+"]. Other methods, such as GET, then need a route of their own",
+			strings.Join(rt.KeyedMethods(), ", ")+", "+r.Method+"]. List each method that your clients send with a key",
 			"route", rt.name, "see", "https://github.com/hapaxkv/hapax/blob/main/docs/gateway-details.md#methods")
 	})
 }

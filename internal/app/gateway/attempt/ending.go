@@ -65,7 +65,7 @@ func (rt *Route) endingByStatus(c *httpop.Claim, res *http.Response) (operation.
 		stores = status/100 == 2
 	}
 	switch {
-	case rt.Scope != "" && grpcstatus.ResponseTooLarge(res): // for a webhook, a stored answer would count as a delivery
+	case rt.Scope != "" && grpcstatus.ResponseTooLarge(res, rt.GRPCRules): // for a webhook, a stored answer would count as a delivery
 	case grpcstatus.Of(res, rt.GRPCRules).RunsAgain(rt.Mode == settings.Lease):
 		return operation.NothingDone, stored.NeverRan
 	case !stores, c.NeverStores(status, h), status == http.StatusServiceUnavailable && h["Retry-After"] != nil:

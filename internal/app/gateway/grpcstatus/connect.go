@@ -65,7 +65,11 @@ func ofConnect(res *http.Response) Status {
 var tooLargeToSend = regexp.MustCompile(`message size \d+ (exceeds sendMaxBytes|is larger than configured writeMaxBytes) \d+`)
 
 // ResponseTooLarge reports whether a 429 is how a Connect service says that it cannot send its response. The handler has
-// run by then.
-func ResponseTooLarge(res *http.Response) bool {
-	return res.StatusCode == http.StatusTooManyRequests && tooLargeToSend.MatchString(ofConnect(res).message)
+// run by then. With grpcRules, the text of grpc-go counts too, which a transcoder passes on.
+func ResponseTooLarge(res *http.Response, grpcRules bool) bool {
+	if res.StatusCode != http.StatusTooManyRequests {
+		return false
+	}
+	message := ofConnect(res).message
+	return tooLargeToSend.MatchString(message) || grpcRules && strings.Contains(message, "trying to send message larger than max")
 }

@@ -20,18 +20,21 @@ type Status struct {
 
 // Of returns the status of a response from upstream.Once. With inBody, it also looks where gRPC-Web and Connect have it.
 func Of(res *http.Response, inBody bool) Status {
+	alone := res.ContentLength == 0
 	switch {
 	case inBody && res.StatusCode != http.StatusOK:
 		return ofConnect(res)
 	case res.StatusCode != http.StatusOK || !IsCall(res.Header):
 		return Status{}
 	case inBody && strings.HasPrefix(res.Header.Get("Content-Type"), "application/grpc-web"):
-		if trailer := onlyTrailer(res); len(trailer["Grpc-Status"]) == 1 {
+		trailer := onlyTrailer(res)
+		if len(trailer["Grpc-Status"]) == 1 {
 			return Status{trailer.Get("Grpc-Status"), percentDecoded(trailer.Get("Grpc-Message")), true}
 		}
+		alone = alone || trailer != nil && trailer["Grpc-Status"] == nil // some servers have the status in the headers
 	}
 	field := func(name string) string { return cmp.Or(res.Trailer.Get(name), res.Header.Get(name)) }
-	return Status{field("Grpc-Status"), percentDecoded(field("Grpc-Message")), res.ContentLength == 0}
+	return Status{field("Grpc-Status"), percentDecoded(field("Grpc-Message")), alone}
 }
 
 // A frame of gRPC-Web or Connect has one byte of flags, four of length, and the content.
