@@ -79,6 +79,9 @@ func findAndPrint(cmd *cobra.Command, s store.Store, q inboxops.Query, since ops
 	found, err := inboxops.FindKey(cmd.Context(), s, q, report)
 	progress.clear()
 	defer printFindNotes(cmd, found, since) // below the table, where they are seen
+	if q.Caller != "" && len(found.Operations) > 0 && !asJSON {
+		defer cmd.PrintErrln(ops.OnlyRetained)
+	}
 	if err != nil {
 		err = fmt.Errorf("the search is incomplete: %w", err)
 	} else if len(found.Operations)+len(found.Events) == 0 {

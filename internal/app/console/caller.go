@@ -26,12 +26,32 @@ func (c *Console) submitSearch(w http.ResponseWriter, r *http.Request) {
 	}
 	q := questionOf(r.PostForm)
 	q.caller = strings.TrimSpace(r.PostForm.Get("caller"))
+	if earlier := r.PostForm.Get("same-caller"); earlier != "" && q.caller == "" {
+		q.caller = c.searches.callerOf(earlier)
+		if !q.ByCaller() { // otherwise the operations of all callers would pass for this one's
+			c.say(w, http.StatusConflict, notice{neutral, "Another search has taken the place of yours.", "Go back, and type the caller again.", ""})
+			return
+		}
+	}
 	next := url.Values{"find": {q.Text}, "since": {q.Since}}
 	if since, err := q.since(); err == nil && q.ByCaller() { // the next page explains the error
 		next.Set("search", strconv.Itoa(c.searches.start(q, since)))
 	}
 	http.Redirect(w, r, "/operations?"+next.Encode(), http.StatusSeeOther)
 }
+
+// callerOf returns the caller of the search with this id, or "" if another search has replaced it.
+func (s *searches) callerOf(id string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if id != s.now.ID() {
+		return ""
+	}
+	return s.now.caller
+}
+
+// ID lets the form refer to the caller of this search.
+func (l *listing) ID() string { return strconv.Itoa(l.id) }
 
 // searchCaller shows its rows only at the end, because any step may find newer ones.
 func (s *searches) searchCaller(ctx context.Context, q question, since time.Time, update func(func(*listing))) error {

@@ -30,6 +30,9 @@ func TestSupportFindsACallerThatIsASecret(t *testing.T) {
 		require.NotContains(t, next+v.await(next, want), caller)
 	}
 	search("", "", "More than 200 found")
+	again := url.Values{"same-caller": {"1"}, "since": {"2d"}}
+	require.Contains(t, v.await(v.send("/operations", again).Header().Get("Location"), "More than 200 found"), `name="same-caller" value="2"`)
+	require.Equal(t, http.StatusConflict, v.send("/operations", again).Code)
 	search("order-7", "", ">1 found, as of")
 	search("", "2026-01-01", "The date was read in UTC")
 	search("", "2100-01-01", "Nothing was found in this period.")

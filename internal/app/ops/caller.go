@@ -11,8 +11,11 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
+// OnlyRetained keeps a person from taking a caller's list for all that the caller has ever done.
+const OnlyRetained = "Operations whose retention has ended are missing, by default after 24 hours."
+
 // CallerLimits tells a person what FindCaller cannot find.
-const CallerLimits = "A search by caller misses operations with an erased or custom label, unless you give their key too. " +
+const CallerLimits = OnlyRetained + " A search by caller misses operations with an erased or custom label, unless you give their key too. " +
 	"Operations of a library's run have no caller. With the scope authorization, the caller is that header's whole value, such as 'Bearer abc'."
 
 // DefaultLimit is how many operations FindCaller returns unless the query has a Limit.

@@ -90,6 +90,7 @@ func (d Decision) checkCreation(o Operation) error {
 	case o.State == Missing && !o.HTTP() && !strings.HasPrefix(o.Key, libraryPrefix) && !d.VerbatimKey:
 		return fmt.Errorf("%w: %s is no Hapax-Operation-Id. If it is an Idempotency-Key, neither a prefix nor --verbatim-key blocks its retry: "+
 			"give the Hapax-Operation-Id that your service got with the request, or let the service recognise the retry. "+
+			"In a file, a column named key wins over the column of ids, so rename it. "+
 			"Only if it is the id of a library's operation, write %s. "+
 			"If that library uses another prefix or none, give the record's whole key, and add --verbatim-key", ErrDecision, QuoteKey(o.Key), QuoteKey(libraryPrefix+o.Key))
 	case response != nil && (response.Status == http.StatusTemporaryRedirect || response.Status == http.StatusPermanentRedirect):
