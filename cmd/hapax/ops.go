@@ -110,10 +110,10 @@ func opsList(where *storeFlags) *cobra.Command {
 			return exitError{exitUsage, err}
 		}
 		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, _ *open.Target) error {
+			progress := newProgress(cmd.ErrOrStderr())
 			var note string
 			filter.Since, note = startOfList(since.WithLag(ctx, c, false), asJSON || asCSV)
 			defer printNote(cmd, note)
-			progress := newProgress(cmd.ErrOrStderr())
 			found, err := ops.List(ctx, c, *filter, progress.searching)
 			progress.clear()
 			found = slices.DeleteFunc(found, func(o ops.Operation) bool { return state != "" && o.State.String() != state })

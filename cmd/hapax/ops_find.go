@@ -62,16 +62,17 @@ func opsFind(where *storeFlags) *cobra.Command {
 		case len(args) > 0:
 			q.Key = args[0]
 		}
-		return withStore(cmd, where, func(ctx context.Context, s store.Store, _ *open.Target) error {
-			return findAndPrint(cmd, s, q, since.WithLag(ctx, s.Operations(), true), *asJSON)
+		return withStore(cmd, where, func(_ context.Context, s store.Store, _ *open.Target) error {
+			return findAndPrint(cmd, s, q, *since, *asJSON)
 		})
 	}
 	return cmd
 }
 
 func findAndPrint(cmd *cobra.Command, s store.Store, q inboxops.Query, since ops.Since, asJSON bool) error {
-	q.Since = since.InStore()
 	progress := newProgress(cmd.ErrOrStderr())
+	since = since.WithLag(cmd.Context(), s.Operations(), true)
+	q.Since = since.InStore()
 	report := progress.searching
 	if !asJSON && isTerminal(cmd.ErrOrStderr()) {
 		report = preview(progress, &q)
