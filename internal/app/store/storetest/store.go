@@ -58,7 +58,7 @@ func unknownOutcome(t *testing.T, s store.Store) {
 	var runner operation.Runner
 	begin := func(want operation.Outcome) *operation.Operation {
 		op := runner.Begin(ctx, &operation.Request{
-			Store: s.Records(compat.HTTP{}, operation.Hold), Key: key, Fingerprint: "f", Label: "ann POST /pay order-1",
+			Store: s.Records(compat.HTTP{}, operation.Hold), Key: key, Fingerprint: "f", Label: "acct_17 POST /pay order-1",
 			Terms: operation.Terms{Mode: operation.Hold, Lease: time.Hour, Retention: 24 * time.Hour, Timeout: time.Minute},
 		})
 		require.Equal(t, want, op.Outcome, op.Err)
@@ -93,7 +93,7 @@ func unknownOutcome(t *testing.T, s store.Store) {
 		inPeriod, err := ops.FindKey(ctx, s.Operations(), ops.Query{Key: "order-1", Since: found.Operations[0].Began.Add(later)}, nil)
 		require.NoError(t, err)
 		require.Len(t, inPeriod.Operations, want, later)
-		inPeriod, err = ops.FindCaller(ctx, s.Operations(), ops.Query{Caller: "ann", Since: found.Operations[0].Began.Add(later)}, nil)
+		inPeriod, err = ops.FindCaller(ctx, s.Operations(), ops.Query{Caller: "acct_17", Since: found.Operations[0].Began.Add(later)}, nil)
 		require.NoError(t, err)
 		require.Len(t, inPeriod.Operations, want, later)
 	}
