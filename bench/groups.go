@@ -24,7 +24,6 @@ const (
 	groupReplays     = "Replays"
 	groupSizes       = "Record sizes"
 	groupLarge       = "Large store"
-	groupSearch      = "Search"
 	groupReplaced    = "Replaced files"
 	groupContainer   = "Container"
 	groupLoops       = "Event loops"
@@ -175,8 +174,6 @@ func allGroups(o options) []group {
 				"Others: from the start of the process to its first PONG", o.keys, o.elements())},
 		{name: groupSizes, alone: sizeMeasurements(o), asked: true, ours: true,
 			note: fmt.Sprintf("%d records, or a twentieth as many events of %d bytes. bytes: growth of used_memory for each, after all results have moved to disk", o.keys, eventBytes)},
-		{name: groupSearch, alone: searchRows(o), asked: true, ours: true,
-			note: fmt.Sprintf("%d operations a second, before and during hapax ops find among %d records of the gateway. times: p99 over that before", ordinaryPerSecond, o.records/10)},
 		{name: groupLarge, asked: true, ours: true,
 			note: "Records of the gateway with small results, appendfsync always. All processes run on the same machine and disk"},
 	}

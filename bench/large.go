@@ -176,70 +176,37 @@ func (p *process) checkpoint() error {
 
 func (s *largeStore) find() (map[string]float64, error) {
 	// The period comes first, or it would also have the many records that the load stores during the whole search.
-	period, err := s.findBesideLoad("--since", s.recent.Format(time.RFC3339Nano))
+	periodSeconds, err := s.findBesideLoad("--since", s.recent.Format(time.RFC3339Nano))
 	if err != nil {
 		return nil, err
 	}
-	lines := map[string]float64{lineFindSince: period[metricSeconds]}
-	whole, err := s.findBesideLoad()
+	lines := map[string]float64{lineFindSince: periodSeconds}
+	wholeSeconds, err := s.findBesideLoad()
 	if err == nil {
-		lines[lineFind] = whole[metricSeconds]
+		lines[lineFind] = wholeSeconds
 	}
 	return lines, err
 }
 
-// findBesideLoad looks for the newest record of the filling, and measures an ordinary load that runs meanwhile.
-func (s *largeStore) findBesideLoad(flags ...string) (figures, error) {
+// findBesideLoad looks for the newest record of the filling, while an ordinary load runs.
+func (s *largeStore) findBesideLoad(flags ...string) (seconds float64, err error) {
 	wanted := seedOf(uint64(s.records - 1))
 	args := append([]string{"ops", "find", wanted.uuid(), "--store", "redis://" + s.p.addr(), "--json"}, flags...)
 	var out string
-	var seconds float64
 	ended := make(chan error, 1)
 	go func() {
 		var err error
 		out, seconds, err = runLimited(filepath.Join(filepath.Dir(s.p.binary), "hapax"), args...)
 		ended <- err
 	}()
-	f, err := s.p.payAtRandomTimesUntil(2*largeStepLimit, func() bool { return len(ended) > 0 })
+	_, err = s.p.payAtRandomTimesUntil(2*largeStepLimit, func() bool { return len(ended) > 0 })
 	if err = errors.Join(err, <-ended); err != nil {
-		return nil, err
+		return 0, err
 	}
 	if !strings.Contains(out, gatewayUse.key(wanted)) {
-		return nil, fmt.Errorf("hapax ops find has missed %s:\n%s", gatewayUse.key(wanted), out)
+		return 0, fmt.Errorf("hapax ops find has missed %s:\n%s", gatewayUse.key(wanted), out)
 	}
-	f[metricSeconds] = seconds
-	return f, nil
-}
-
-// searchRows compare the p99 during a search with that just before, in the smaller of the large stores. They repeat
-// that, because a single stall decides the p99 of some seconds.
-func searchRows(o options) []measurement {
-	return []measurement{{[]row{{name: "before"}, {name: "during"}}, func(c contender) (_ [][]figures, err error) {
-		s := &largeStore{options: o, records: max(o.records/10, 1), tell: func(string, ...any) {}}
-		if s.p, err = start(c, keeping...); err != nil {
-			return nil, err
-		}
-		defer func() { s.p.kill(); s.p.stop() }() // the last one
-		for _, step := range []largeStep{(*largeStore).fill, (*largeStore).restart, (*largeStore).checkpoint} {
-			if _, err := step(s); err != nil {
-				return nil, err
-			}
-		}
-		all := make([][]figures, 2)
-		for range o.reps {
-			quiet, err := s.p.payAtRandomTimes(o.units(20))
-			if err != nil {
-				return nil, err
-			}
-			f, err := s.findBesideLoad()
-			if err != nil {
-				return nil, err
-			}
-			f[metricTimes] = f[metricP99] / quiet[metricP99]
-			all[0], all[1] = append(all[0], quiet), append(all[1], f)
-		}
-		return all, nil
-	}}}
+	return seconds, nil
 }
 
 func (s *largeStore) backup() (map[string]float64, error) {

@@ -21,18 +21,6 @@ func TestLargeStoreHasEveryLineAtBothSizes(t *testing.T) {
 	}
 }
 
-func TestSearchHasItsRatio(t *testing.T) {
-	t.Parallel()
-	r := tiny(t, groupSearch)
-	r.records, r.seconds = 5000, 0.005
-	if err := errors.Join(builtGateway(), r.runAll()); err != nil {
-		t.Fatal(err)
-	}
-	if rows := r.report.Groups[0].Rows; len(rows) != 2 || len(rows[1].Metrics[metricTimes].All) != 1 {
-		t.Errorf("%+v", rows)
-	}
-}
-
 func TestEachUseHasItsSize(t *testing.T) {
 	t.Parallel()
 	r := tiny(t, groupSizes)

@@ -54,11 +54,8 @@ func (c column) word() string {
 
 // cell has the figures of all servers. g has the rows of one load.
 func (c column) cell(g *Group) string {
-	switch {
-	case c == p99RangeColumn:
+	if c == p99RangeColumn {
 		return g.cell(g.Rows[0], c.metric, func(s Sample) string { return number(s.Min) + "–" + number(s.Max) })
-	case c.metric == metricTimes:
-		return g.cell(g.Rows[0], c.metric, ratioCell)
 	}
 	return g.medians(g.Rows[0], c.metric, c.heading[strings.LastIndex(c.heading, " ")+1:])
 }
@@ -104,10 +101,6 @@ var pageTables = []pageTable{
 		{groupLasting, "at rest", "when all background work has ended"},
 		{groupLasting, "start after SIGKILL", "start after SIGKILL at rest"},
 		{groupCrash, rowCrash, "start after SIGKILL under load"},
-	}},
-	{"search", []column{{metricP50, "p50, ms"}, p99Column, p99RangeColumn, {metricTimes, "p99 × before"}}, []pageRow{
-		{groupSearch, "before", "before"},
-		{groupSearch, "during", "during `hapax ops find`"},
 	}},
 	{"replication", []column{rateColumn, {metricLeaderCPU, "the leader's CPU, µs"}, {metricFollowerCPU, "a follower's CPU, µs"}, {metricP50, "p50, ms"}, p99Column, pauseColumn},
 		replicationPageRows},
@@ -185,10 +178,11 @@ func (r *Report) find(w pageRow) (found Group) {
 	return found
 }
 
-// releaseOf returns " (v0.11)" or the like, for a heading or a label. It is empty if the group was not measured.
+// releaseOf returns " (v0.11)" or the like, for a heading or a label. It is empty if the group was not measured,
+// or if all groups have measured the same release.
 func (r *Report) releaseOf(group string) string {
 	for _, g := range r.Groups {
-		if g.Name == group && g.Release != "" {
+		if g.Name == group && g.Release != r.release() {
 			return " (" + g.Release + ")"
 		}
 	}
@@ -340,7 +334,7 @@ func (r Report) withEarlier(earlier *Report) Report {
 	return r
 }
 
-// publish writes the result file and the pages below root. They keep the groups that r lacks.
+// publish writes the result file, the pages and the chart below root. They keep the groups that r lacks.
 func (r Report) publish(root string) error {
 	if earlier, err := readReport(filepath.Join(root, resultFile)); err == nil {
 		r = r.withEarlier(earlier)
@@ -358,7 +352,7 @@ func (r Report) publish(root string) error {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	return nil
+	return os.WriteFile(filepath.Join(root, chartFile), []byte(r.chart()), 0o644)
 }
 
 // newest matches the versions that the page compares with: Redis from 8.8 on, and Valkey from 9.1 on.

@@ -24,6 +24,9 @@ func TestPageShowsTheResults(t *testing.T) {
 			t.Errorf("%s differs from %s (%v). Run make bench, or go test -run TestPageShows -update", name, resultFile, err)
 		}
 	}
+	if chart := r.chart(); fileText("../"+chartFile) != chart || strings.Contains(chart, "not measured") {
+		t.Errorf("%s differs from %s, or lacks a bar", chartFile, resultFile)
+	}
 	if !r.besideNewest() {
 		t.Errorf("the run was beside %v", r.Servers)
 	}
@@ -34,7 +37,7 @@ func TestPageShowsTheResults(t *testing.T) {
 	}
 }
 
-func TestPageNamesTheReleaseOfEachRow(t *testing.T) {
+func TestPageNamesTheReleaseOfARowOnlyIfTheyDiffer(t *testing.T) {
 	var r Report
 	for group, version := range map[string]string{groupPlain: "0.9.0", groupScripts: "0.11.0-rc.1"} {
 		r.Servers = []ServerInfo{{hapax, "Hapax server v=" + version + " go=go1.26.8 linux/amd64"}}
@@ -45,6 +48,10 @@ func TestPageNamesTheReleaseOfEachRow(t *testing.T) {
 	const want = "| load (v0.9) | per second |\n| --- | --- |\n| old | 100 |\n| new (v0.11) | 100 |\n"
 	if got := table.render(&r); got != want {
 		t.Error(got)
+	}
+	r.Groups[0].Release, r.Groups[1].Release = "v0.12", "v0.12"
+	if got := table.render(&r); strings.Contains(got, "v0.") || !strings.Contains(r.describe(), "Hapax v0.12 built") {
+		t.Error(got, r.describe())
 	}
 }
 

@@ -60,6 +60,14 @@ func (r *Report) begin(name, note string) {
 	r.Groups = append(r.Groups, g)
 }
 
+// release returns the release that all groups have measured, or "" if they differ.
+func (r *Report) release() string {
+	if len(r.Groups) == 0 || slices.ContainsFunc(r.Groups, func(g Group) bool { return g.Release != r.Groups[0].Release }) {
+		return ""
+	}
+	return r.Groups[0].Release
+}
+
 // Row is what one server did under one load. The rows of a load follow each
 // other, Hapax first.
 type Row struct {
@@ -104,7 +112,6 @@ const (
 	metricBytes       = "bytes"    // per key
 	metricRSS         = "rss"      // resident memory at the end
 	metricPeak        = "peak"     // the most resident memory
-	metricTimes       = "times"    // a figure over another one, which the note of the group names
 	metricValue       = "value"    // whose unit is in the name of the row
 	metricGoHeap      = "go_heap"  // the part of it that is the Go heap
 	metricGCShare     = "gc_share" // the garbage collector's part of the CPU
@@ -139,7 +146,6 @@ var metrics = []struct{ name, unit string }{
 	{metricGCShare, "%"},
 	{metricDisk, "MB"},
 	{metricWritten, "MB"},
-	{metricTimes, ""},
 	{metricValue, ""},
 }
 

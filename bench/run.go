@@ -42,7 +42,7 @@ func newRun(o options, out, progress io.Writer) (*run, error) {
 	if text, err := exec.Command("git", "describe", "--always", "--abbrev=12").Output(); err == nil {
 		r.report.Commit = strings.TrimSpace(string(text))
 		// The figures of an earlier run are no change of the code.
-		if exec.Command("git", "diff", "--quiet", "HEAD", "--", ":/", ":/!"+pageFile, ":/!"+tablesFile, ":/!"+sizingFile, ":/!"+resultFile).Run() != nil {
+		if exec.Command("git", "diff", "--quiet", "HEAD", "--", ":/", ":/!"+pageFile, ":/!"+tablesFile, ":/!"+sizingFile, ":/!"+chartFile, ":/!"+resultFile).Run() != nil {
 			r.report.Commit += "-dirty"
 		}
 	}
