@@ -345,7 +345,7 @@ bench-compare: ## Go benchmarks of the working tree against REF: make bench-comp
 
 # ---- Releasing
 
-.PHONY: manifests image image-try release-deps release check-tag notes push publish
+.PHONY: manifests image image-try archive release-deps release check-tag notes push publish
 
 pictures: ## every page of the console in bin/pictures, and the picture of the README; needs Chromium
 	@mkdir -p bin/pictures
@@ -360,6 +360,10 @@ image: ## a container image from the local static binary, no registry needed
 
 image-try: ## build the image and run it with buildah: flags, a file, health check, user
 	tools/image-try.sh
+
+archive: SYSTEMS = $(shell $(GO) env GOOS)/$(shell $(GO) env GOARCH)
+archive: check-go ## in bin/archive: the release's archive for this machine, or for SYSTEMS; needs Go, git and GNU tar
+	tools/release.sh --archives $(VERSION) $(SYSTEMS)
 
 release-deps: ## install the programs that a release and its test need
 	tools/test-deps.sh release test-artefacts

@@ -1,29 +1,39 @@
 #!/usr/bin/env bash
 # Builds a release in bin/release: an archive for each system, a Debian package and an image for each Linux, the Helm
 # chart, the client libraries, an SBOM, and the checksums of all.
-#   tools/release.sh VERSION linux/amd64 darwin/arm64 …
+#   tools/release.sh [--archives] VERSION linux/amd64 darwin/arm64 …
+# With --archives it builds only the archives, in bin/archive. They need no toolchain but Go.
 # SOURCE_URL names the repository in the labels of the images.
 # The same commit and the same versions of the tools give the same bytes, except in the SBOM. Needs GNU tar.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+only_archives=false
+if [ "$1" = --archives ]; then
+	only_archives=true
+	shift
+fi
 version=$1
 shift
 export SOURCE_DATE_EPOCH
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) # the time of every file
 umask 022
-out=bin/release
+tar=$(command -v gtar || echo tar) # GNU tar is gtar on macOS
+if [[ $("$tar" --version) != *"GNU tar"* ]]; then
+	echo "tools/release.sh needs GNU tar. On macOS, run: brew install gnu-tar" >&2
+	exit 1
+fi
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
-rm -rf "$out"
+if $only_archives; then
+	out=bin/archive
+	rm -f "$out"/hapax-*.tar.gz # an archive that was unpacked here stays, because it may hold data and secrets
+else
+	out=bin/release
+	rm -rf "$out"
+fi
 mkdir -p "$out"
 
 tools/licenses.sh ./cmd/server ./cmd/hapax >"$stage/LICENSE"
-
-# A program for another system cannot run here, and the completions are the same for all.
-CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$stage/completer" ./cmd/hapax
-for shell in bash zsh fish; do
-	"$stage/completer" completion "$shell" >"$stage/completion.$shell"
-done
 
 # The version of a Debian package begins with a number, and a candidate is older than its release.
 debian_version=${version#v}
@@ -62,8 +72,8 @@ image() {
 
 # archive DIRECTORY FILE packs a directory.
 archive() {
-	tar -C "${1%/*}" --sort=name --owner=0 --group=0 --numeric-owner --mode=go=u-w --mtime="@$SOURCE_DATE_EPOCH" -c "${1##*/}" |
-		gzip -9n >"$out/$2"
+	"$tar" -C "${1%/*}" --sort=name --owner=0 --group=0 --numeric-owner --mode=go=u-w --mtime="@$SOURCE_DATE_EPOCH" \
+		-c "${1##*/}" | gzip -9n >"$out/$2"
 	echo "built $out/$2"
 }
 
@@ -78,7 +88,20 @@ for system; do
 	done
 	cp "$stage/LICENSE" README.md deploy/hapax.conf "${examples[@]}" deploy/systemd/* "$dir"
 	archive "$dir" "$name.tar.gz"
+done
+if $only_archives; then
+	exit 0
+fi
+
+# A program for another system cannot run here, and the completions are the same for all.
+CGO_ENABLED=0 go build -trimpath -buildvcs=false -o "$stage/completer" ./cmd/hapax
+for shell in bash zsh fish; do
+	"$stage/completer" completion "$shell" >"$stage/completion.$shell"
+done
+
+for system; do
 	if [[ $system == linux/* ]]; then
+		dir=$stage/programs/hapax-$version-${system/\//-}
 		debian "${system#*/}"
 		image "${system#*/}"
 	fi

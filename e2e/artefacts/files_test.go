@@ -13,7 +13,7 @@ import (
 
 func TestEachFileHasAChecksum(t *testing.T) {
 	t.Parallel()
-	checked := shell(t, releaseDir, manual(t, "Check the download")[0])
+	checked := shell(t, releaseDir, manual(t, "Check the files")[0])
 	for _, file := range released(t, "hapax*") {
 		harness.WantText(t, "sha256sum", checked, filepath.Base(file)+": OK")
 	}

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -51,6 +52,17 @@ func TestInstallFromGit(t *testing.T) {
 		out := follow(t, `export GOBIN=$PWD/bin CGO_ENABLED=0`, "docs/operating/install.md", "go install",
 			`cd "$GOBIN"; ./hapax version; ./hapax server --version | cut -d' ' -f3`)
 		endsWith(t, out, "hapax "+release.Version+"\nv="+release.Version)
+	})
+	t.Run("archive", func(t *testing.T) {
+		const page = "operating/install.md"
+		for _, guide := range []string{"operating/one-gateway.md", "operating/production.md"} {
+			harness.WantEqual(t, harness.GuideBlock(t, page, "sh", 0), harness.GuideBlock(t, guide, "sh", 0))
+		}
+		unpack := harness.GuideBlock(t, page, "sh", 1, "linux-amd64", runtime.GOOS+"-"+runtime.GOARCH)
+		// Through MAKEFLAGS, the make that runs this test would pass on its SYSTEMS and VERSION.
+		out := follow(t, "unset MAKEFLAGS VERSION", "docs/"+page, "make archive",
+			"cd bin/archive\n"+unpack+"ls hapax-server hapax.conf gateway.yaml users.acl *.service *.timer >/dev/null")
+		endsWith(t, out, "hapax "+release.Version)
 	})
 	t.Run("Go", func(t *testing.T) {
 		// With our go.sum, tidy needs no network to check the modules.
