@@ -30,8 +30,7 @@ groups:
           summary: "The data directory of {{ $labels.instance }} was removed or replaced. Do not stop the server: it may have the only copy of the data."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/rescue.md
       - alert: HapaxMemoryLow
-        # The server decides, as for the warning in its log. The rest is for servers before v0.7: their results wait in
-        # memory until a batch moves to disk, so the lowest value counts. A cache may be full, but its records are never evicted.
+        # The server decides, as for the warning in its log. The rest applies only if that metric is missing.
         expr: |
           hapax_memory_warning_percent > 0
           or (
@@ -46,8 +45,7 @@ groups:
           summary: "{{ $labels.instance }} uses at least {{ $value | humanize }}% of maxmemory. At the limit, it refuses new operations. Raise the limit."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/sizing.md#how-much-you-need
       - alert: HapaxDiskLow
-        # The second line is for servers before v0.7. They reserve about the size of their memory for a snapshot, and the
-        # rest of the sum is time to react.
+        # The second line applies only if the metric of the warning is missing.
         expr: |
           hapax_disk_free_bytes and hapax_disk_warning_percent > 0
           or hapax_disk_free_bytes < hapax_memory_used_bytes + hapax_result_files_bytes / 10 + 2^29 unless hapax_disk_warning_percent
