@@ -84,13 +84,13 @@ func TestAFailoverClusterClientLeavesALeaderThatIsItsSentinel(t *testing.T) {
 	options.ContextTimeoutEnabled = sharesReadings // otherwise nothing ends the one reading, because there is no ReadTimeout
 	rdb := redis.NewFailoverClusterClient(options)
 	defer rdb.Close()
-	if read := rdb.Options().ClusterSlots; sharesReadings { // nor would anything end a reading that go-redis begins itself
-		rdb.Options().ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
-			if ctx.Done() == nil {
-				return nil, net.ErrClosed
-			}
-			return read(ctx)
+	// Nothing can end a reading that go-redis begins itself, as it does when it has chosen a Sentinel.
+	read := rdb.Options().ClusterSlots
+	rdb.Options().ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
+		if ctx.Done() == nil {
+			return nil, net.ErrClosed
 		}
+		return read(ctx)
 	}
 	uses := func(addr string) bool {
 		node, err := rdb.MasterForKey(t.Context(), "k")
