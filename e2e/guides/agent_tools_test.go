@@ -3,6 +3,7 @@ package guides
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -15,8 +16,13 @@ func TestAgentToolsRunWithWhatThePageInstalls(t *testing.T) {
 	const page, helpers = "examples/agent-tools/README.md", "e2e/guides/testdata/agent"
 	s, bank, python := startWithoutGrace(t), startBank(t), harness.PipInstallOf(t, page)
 	pay := func(server []string, invoice int) *harness.Server {
-		return launchExample(t, slices.Concat([]string{"PYTHONPATH=" + helpers, "HAPAX_URL=redis://" + s.Addr, "BANK_URL=" + bank.url,
+		agent := launchExample(t, slices.Concat([]string{"PYTHONPATH=" + helpers, "HAPAX_URL=redis://" + s.Addr, "BANK_URL=" + bank.url,
 			python, helpers + "/agent.py", fmt.Sprintf(`{"invoice":%d,"amount":5,"cents":500}`, invoice)}, server)...)
+		// The agent and its server each need seconds of CPU time to import the SDK.
+		for _, step := range []string{"connecting", "connected"} {
+			harness.WaitFor(t, func() bool { return strings.Contains(agent.Log.String(), step) }, "the agent is not "+step)
+		}
+		return agent
 	}
 
 	source := harness.GuideBlock(t, "../"+page, "python", 0, "Redis()", "Redis.from_url('redis://"+s.Addr+"')")
