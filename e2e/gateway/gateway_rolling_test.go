@@ -185,6 +185,11 @@ func (f *fleet) reload() {
 }
 
 func (f *fleet) check() {
+	// On a slow machine the inbox has a long backlog, so the time limit restarts with each delivery.
+	for key := range f.sent.Range {
+		name := key.(string)
+		harness.WaitForWork(f.t, f.service.Served, func() bool { return f.service.RunsOf(name) > 0 }, name+" never ran")
+	}
 	harness.WaitForPage(f.t, f.members[0].admin+"/metrics", `hapax_gateway_inbox_events{route="/hook",state="waiting"} 0`+"\n")
 	for key := range f.sent.Range {
 		name := key.(string)

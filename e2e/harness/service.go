@@ -45,6 +45,13 @@ func (s *CountingService) IDOf(body string) string {
 	return s.ids[body]
 }
 
+// Served returns how many different bodies have arrived.
+func (s *CountingService) Served() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return int64(len(s.runs))
+}
+
 func (s *CountingService) RunsOf(body string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
