@@ -52,7 +52,7 @@ func buildProject(t *testing.T, readme string, programs map[string]string) strin
 	for name, source := range programs {
 		harness.WriteText(t, project+"/examples/"+name+".rs", source)
 	}
-	dependencies := strings.Replace(harness.FencedBlocks(readme, "toml")[0].Text, "https://github.com/hapaxkv/hapax", publish(t), 1)
+	dependencies := strings.Replace(harness.FencedBlocks(readme, "toml")[0].Text, "URL", publish(t), 1)
 	// The crate's dev-dependencies turn on the same features as in TestCrate, so that redis and Tokio are compiled once.
 	dependencies += devDependencies.FindString(string(harness.Read(t, crate+"/Cargo.toml")))
 	harness.WriteText(t, project+"/Cargo.toml", "[package]\nname = \"shop\"\nedition = \"2024\"\n"+dependencies)
