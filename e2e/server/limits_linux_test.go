@@ -90,6 +90,7 @@ func TestAnOverloadOfHandshakesLeavesDescriptorsForTheStore(t *testing.T) {
 	limit, port, hello := testsize.Of(128, 1024), testserver.FreePort(t), clientHello(t)
 	s := startWithFileLimit(t, limit, append(rsaSettings(t, testsize.Of(2048, 4096)), "--tls-port", port)...)
 	c, address := harness.Dial(t, s), "127.0.0.1:"+port
+	maxClients := c.InfoInt("maxclients") // the reply shows that c has its place, before the crowd takes them all
 	overload, end := context.WithCancel(t.Context())
 	var crowd sync.WaitGroup
 	defer crowd.Wait()
@@ -108,7 +109,7 @@ func TestAnOverloadOfHandshakesLeavesDescriptorsForTheStore(t *testing.T) {
 		})
 	}
 	admitted := func() int64 { return c.InfoInt("total_connections_received") }
-	harness.WaitForCount(t, admitted, testsize.Of[int64](1, 3)*c.InfoInt("maxclients"), "the server admits no more clients")
+	harness.WaitForCount(t, admitted, testsize.Of[int64](1, 3)*maxClients, "the server admits no more clients")
 	wantNewSegments(s, c)
 
 	end()
