@@ -18,7 +18,7 @@ type panel struct {
 }
 
 var panels = []panel{
-	{pageRow{groupContainer, rowWithURing, "New operations a second"}, metricRate, thousands},
+	{pageRow{groupLasting, rowHold, "New operations a second"}, metricRate, thousands},
 	{pageRow{groupReplays, "old", "Old replays a second"}, metricRate, thousands},
 	{pageRow{groupLasting, "greatest under load", "Peak memory"}, metricRSS, func(bytes float64) string { return number(bytes/(1<<20)) + " MB" }},
 	{pageRow{groupCrash, rowCrash, "Restart after a crash"}, metricSeconds, func(seconds float64) string { return fmt.Sprintf("%.1f s", seconds) }},

@@ -25,7 +25,6 @@ const (
 	groupSizes       = "Record sizes"
 	groupLarge       = "Large store"
 	groupReplaced    = "Replaced files"
-	groupContainer   = "Container"
 	groupLoops       = "Event loops"
 )
 
@@ -135,9 +134,6 @@ func allGroups(o options) []group {
 		{name: groupCrash, alone: crashRows(o), asked: true,
 			note: fmt.Sprintf("%d pipelined operations with %d bytes of JSON, 50 clients, appendfsync always, default rules for rewriting the log. "+
 				"SIGKILL follows the last reply. The page cache stays as the server has left it", 3*wholeBatches(o.keys), responseBytes)},
-		{name: groupContainer, contests: containerRows(o), asked: true,
-			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, no pipeline, appendfsync always, default rules for rewriting the log. "+
-				"pause: the maximum latency of another client", wholeBatches(o.keys), responseBytes)},
 		{name: groupLoops, alone: loopRows(o), asked: true,
 			note: fmt.Sprintf("%d operations with %d bytes of JSON, %d clients, appendfsync always, hold mode. The number in a row is io-loops for Hapax, "+
 				"and io-threads for the others. The clients take up to %d processors of the same machine", loopGenerators*o.operationsPerGenerator(), responseBytes, loopGenerators*generatorClients, loopGenerators)},

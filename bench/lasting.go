@@ -3,49 +3,70 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
-// lasting makes the rows whose loads have o.keys operations each.
+// The rows without a pipeline.
+const (
+	rowHold             = "hold, no pipeline"
+	rowHoldWithoutURing = "hold, no pipeline, without io_uring"
+	rowIdem             = "IDEM, no pipeline"
+)
+
+// lasting makes the rows whose loads have o.keys operations each. Only Hapax has a hold mode, so the others have one
+// load, whose figures stand beside both modes.
 type lasting struct {
 	options
-	// Only Hapax has a hold mode. The figures of the others stand beside both modes, so each run waits here for its second row.
-	strict map[lastingLoad][]figures
-}
-
-type lastingLoad struct {
-	server   string
-	pipeline int
+	pipelined map[string][]figures // by server, the runs of growing that wait for the row of hold mode
 }
 
 func lastingRows(o options) []measurement {
-	l := &lasting{o, map[lastingLoad][]figures{}}
-	return []measurement{l.fromEmpty("IDEM, no pipeline", false, 1), l.fromEmpty("hold, no pipeline", true, 1),
-		l.growing(), l.fromEmpty("hold P16", true, 16), l.onNodes("three nodes P16", 16)}
+	l := &lasting{o, map[string][]figures{}}
+	return []measurement{l.unpipelined(), l.growing(), l.pipelinedHold(), l.onNodes("three nodes P16", 16)}
 }
 
-func (l *lasting) fromEmpty(name string, hold bool, pipeline int) measurement {
-	return measurement{[]row{{name: name}}, func(c contender) ([][]figures, error) {
-		key := lastingLoad{c.name, pipeline}
-		if runs := l.strict[key]; hold && len(runs) > 0 && !c.isHapax() {
-			l.strict[key] = runs[1:]
-			return [][]figures{runs[:1]}, nil
+// unpipelined has all its loads in one turn, so that they meet the same machine as the others' load does.
+func (l *lasting) unpipelined() measurement {
+	return measurement{[]row{{name: rowHold}, {name: rowHoldWithoutURing}, {name: rowIdem}}, func(c contender) ([][]figures, error) {
+		idem, err := l.fromEmpty(c, false, 1)
+		if err != nil || !c.isHapax() {
+			return [][]figures{{idem}, {idem}, {idem}}, err
 		}
-		p, err := start(c, keeping...)
+		hold, err := l.fromEmpty(c, true, 1)
 		if err != nil {
 			return nil, err
 		}
-		defer p.stop()
-		all := p.payments(retention)
-		if hold && c.isHapax() {
-			all = heldPayments()
+		// This selects the code that the server uses when a container's profile refuses io_uring_setup.
+		c.args = slices.Concat(c.args, []string{"--io-uring", "no"})
+		withoutURing, err := l.fromEmpty(c, true, 1)
+		return [][]figures{{hold}, {withoutURing}, {idem}}, err
+	}}
+}
+
+func (l *lasting) pipelinedHold() measurement {
+	return measurement{[]row{{name: "hold P16"}}, func(c contender) ([][]figures, error) {
+		if runs := l.pipelined[c.name]; len(runs) > 0 && !c.isHapax() {
+			l.pipelined[c.name] = runs[1:]
+			return [][]figures{runs[:1]}, nil
 		}
-		f, err := p.payWatched(all, wholeBatches(l.keys), pipeline)
-		if !hold {
-			l.strict[key] = append(l.strict[key], f)
-		}
+		f, err := l.fromEmpty(c, c.isHapax(), 16)
 		return [][]figures{{f}}, err
 	}}
+}
+
+func (l *lasting) fromEmpty(c contender, hold bool, pipeline int) (figures, error) {
+	p, err := start(c, keeping...)
+	if err != nil {
+		return nil, err
+	}
+	defer l.restDisk()
+	defer p.stop()
+	all := p.payments(retention)
+	if hold {
+		all = heldPayments()
+	}
+	return p.payWatched(all, wholeBatches(l.keys), pipeline)
 }
 
 // onNodes is hold mode on three nodes of Hapax.
@@ -108,8 +129,8 @@ func (l *lasting) growing() measurement {
 			results[row] = []figures{paid}
 		}
 		loaded()
-		key := lastingLoad{c.name, 16}
-		if l.strict[key] = append(l.strict[key], results[firstThird]...); c.name == floor {
+		l.pipelined[c.name] = append(l.pipelined[c.name], results[firstThird]...)
+		if c.name == floor {
 			return results, nil // it keeps nothing
 		}
 		results[underLoad] = []figures{{metricRSS: peakResident(p.pid), metricDisk: <-largestDisk}}

@@ -22,8 +22,9 @@ func TestLastingRows(t *testing.T) {
 		row, metric string
 		servers     []string
 	}{
-		{"IDEM, no pipeline", metricPause, all},
-		{"hold, no pipeline", metricRate, all},
+		{rowIdem, metricPause, all},
+		{rowHold, metricRate, all},
+		{rowHoldWithoutURing, metricRate, all},
 		{"IDEM P16", metricCPU, all},
 		{"hold P16", metricRate, all},
 		{"greatest under load", metricDisk, stores},

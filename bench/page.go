@@ -74,15 +74,12 @@ var pageTables = []pageTable{
 		{groupOrdinary, "idle", "an idle second"},
 	}},
 	{"lasting", []column{rateColumn, cpuColumn, p99Column, pauseColumn}, []pageRow{
-		{groupLasting, "IDEM, no pipeline", "`IDEM`"},
-		{groupLasting, "hold, no pipeline", "hold mode"},
+		{groupLasting, rowIdem, "`IDEM`"},
+		{groupLasting, rowHold, "hold mode"},
+		{groupLasting, rowHoldWithoutURing, "hold mode without io_uring"},
 		{groupLasting, "IDEM P16", "`IDEM`, pipelined"},
 		{groupLasting, "hold P16", "hold mode, pipelined"},
 		{groupLasting, "IDEM P16, twice as many more", "`IDEM`, pipelined, on to three million"},
-	}},
-	{"container", []column{rateColumn, cpuColumn, p99Column, pauseColumn}, []pageRow{
-		{groupContainer, rowWithURing, "hold mode"},
-		{groupContainer, rowWithoutURing, "hold mode without io_uring"},
 	}},
 	{"replaced", []column{pauseColumn, {metricCheckpointPause, "maximum before the backup, ms"}, p99RatioColumn, {metricElections, "elections"}}, []pageRow{
 		{groupReplaced, rowOneNode, "one node"},

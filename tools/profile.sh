@@ -13,7 +13,7 @@ go -C bench build -o "$PROFILES/bench" .
 run() { "$PROFILES/bench" -hapax "$server" -before "$server" -reps 1 -runs 1 -keys "${3:-200000}" -only "$1" -seconds "$2" >/dev/null; }
 run 'Lasting loads: IDEM P16' 0.5 150000
 run 'Lasting loads: hold P16' 0.5 400000
-run 'Lasting loads: hold, no pipeline' 0.5 60000
+run 'Lasting loads: hold, no pipeline' 0.5 30000
 run 'Lasting loads: three nodes P16' 0.5 100000
 run 'Replication: no pipeline, full' 0.1
 run 'Replays: old' 0.25 50000
