@@ -337,7 +337,7 @@ bench: build ## measure, and rewrite the pages; bench/README.md explains the var
 	$(GO) -C bench build -o ../bin/bench .
 	PATH='$(SERVERS)'"$$PATH" exec bin/bench -hapax $(BIN) -page . -before '$(BEFORE)' -only '$(ONLY)' -group '$(GROUP)' $(ARGS)
 
-profile: ## renew default.pgo, by which Go optimizes both programs; some minutes
+profile: ## renew default.pgo, by which Go optimizes both programs; some minutes, and needs redis-server
 	tools/profile.sh
 
 bench-compare: ## Go benchmarks of the working tree against REF: make bench-compare REF=main PKG=./internal/wal

@@ -4,6 +4,10 @@
 # a copy. Go's cache knows a profile by its content, so both programs share their compiled packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+if ! command -v redis-server >/dev/null; then # otherwise only the last load would fail, minutes later
+	echo "make profile needs redis-server on the PATH, to write the files for the import." >&2
+	exit 1
+fi
 PROFILES=$(mktemp -d)
 export PROFILES
 trap 'rm -rf "$PROFILES"' EXIT
