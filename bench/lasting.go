@@ -26,7 +26,7 @@ func lastingRows(o options) []measurement {
 	return []measurement{l.unpipelined(), l.growing(), l.pipelinedHold(), l.onNodes("three nodes P16", 16)}
 }
 
-// unpipelined has all its loads in one turn, so that they meet the same machine as the others' load does.
+// unpipelined runs Hapax's three loads in one turn, so that a slow spell of the machine also hits Redis and Valkey.
 func (l *lasting) unpipelined() measurement {
 	return measurement{[]row{{name: rowHold}, {name: rowHoldWithoutURing}, {name: rowIdem}}, func(c contender) ([][]figures, error) {
 		idem, err := l.fromEmpty(c, false, 1)
