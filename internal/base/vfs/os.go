@@ -4,12 +4,10 @@ package vfs
 
 import (
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -119,27 +117,6 @@ func (osFS) FreeBytes(dir string) (int64, error) {
 		return 0, pathError("statfs", dir, err)
 	}
 	return freeBytes(&s), nil
-}
-
-// A ReadOnly takes the lock briefly to check whether a server holds it. So Lock retries
-// for a little longer than that takes.
-const (
-	lockTries = 20
-	lockPause = 5 * time.Millisecond
-)
-
-func (osFS) Lock(name string) (io.Closer, error) {
-	for try := 1; ; try++ {
-		f, err := os.OpenFile(filepath.FromSlash(name), os.O_RDWR|os.O_CREATE, filePerm)
-		if err != nil {
-			return nil, err
-		}
-		lock, err := flock(f, name, unix.LOCK_EX)
-		if err == nil || try == lockTries || !errors.Is(err, ErrLocked) {
-			return lock, err
-		}
-		time.Sleep(lockPause)
-	}
 }
 
 func (o *osFile) ReadAt(p []byte, off int64) (int, error)  { return o.f.ReadAt(p, off) }

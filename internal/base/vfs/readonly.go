@@ -2,15 +2,7 @@
 
 package vfs
 
-import (
-	"errors"
-	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
-
-	"golang.org/x/sys/unix"
-)
+import "golang.org/x/sys/unix"
 
 // ReadOnly returns the machine's file system for tools that only read. It needs no write
 // permission, and everything that would change a file fails with EROFS. Lock takes a
@@ -36,25 +28,3 @@ func (readOnlyFS) Remove(name string) error { return pathError("remove", name, u
 func (readOnlyFS) MkdirAll(dir string) error { return pathError("mkdir", dir, unix.EROFS) }
 
 func (readOnlyFS) SyncDir(dir string) error { return pathError("syncdir", dir, unix.EROFS) }
-
-func (readOnlyFS) Lock(name string) (io.Closer, error) {
-	f, err := os.Open(filepath.FromSlash(name))
-	if err != nil {
-		return nil, err
-	}
-	return flock(f, name, unix.LOCK_SH)
-}
-
-// flock locks f. If that fails, it closes f. The lock belongs to the open file, so the
-// kernel releases it when the process ends, for whatever reason.
-func flock(f *os.File, name string, how int) (io.Closer, error) {
-	err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
-	if err == nil {
-		return f, nil
-	}
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = ErrLocked
-	}
-	_ = f.Close()
-	return nil, &fs.PathError{Op: "lock", Path: name, Err: err}
-}

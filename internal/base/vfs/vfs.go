@@ -41,7 +41,7 @@ type FS interface {
 	FreeBytes(dir string) (int64, error)
 	// Lock takes an exclusive advisory lock until Close. If somebody else holds it, it
 	// returns ErrLocked. The lock file is not removed. The lock is released when its
-	// holder's process ends.
+	// holder's process ends. On Linux, it also holds if somebody removes the file.
 	Lock(name string) (io.Closer, error)
 }
 
