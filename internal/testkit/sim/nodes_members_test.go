@@ -218,6 +218,9 @@ func (c *busyCluster) revive(n *node) {
 	default:
 		n.mem = n.mem.Crash(c.rnd.Uint64())
 		c.restart(n, c.rnd.Int64N(2)*slowLoadNano)
+		if !n.hasBacklog { // its snapshot has all that it knows as committed, so it loads nothing and may lead
+			n.loadNano = 0
+		}
 	}
 }
 

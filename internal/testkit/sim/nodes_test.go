@@ -79,6 +79,7 @@ type node struct {
 	thawNano   int64 // its process stands still until the first tick or message after this time. 0: it runs
 	slowNano   int64 // its log is written again at the first tick after this time
 	loadNano   int64 // it applies no entries until this time
+	hasBacklog bool  // it has had entries to apply since its start
 	farNano    int64 // how long a message to or from it takes
 	noClock    bool  // its clocks stand still
 	mayHalt    bool  // the test expects it to end by itself
@@ -172,7 +173,11 @@ func (n *node) open() (err error) {
 	o.Cluster = n.process.Engine()
 	o.Cluster.Enter, o.Cluster.Damaged = n.enter, n.damaged
 	o.Cluster.OlderNodes = func() bool { return n.c.olderNodes }
-	o.Cluster.Stalled = func() bool { return n.c.realNano < n.loadNano }
+	n.hasBacklog = false
+	o.Cluster.Stalled = func() bool {
+		n.hasBacklog = true
+		return n.c.realNano < n.loadNano
+	}
 	if n.c.audited {
 		n.audit = newAudit(n.fs, o.Logf)
 		o.Audit = n.audit
