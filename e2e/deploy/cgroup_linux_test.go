@@ -214,7 +214,13 @@ func fullNodesStayBelow(t *testing.T, h host) {
 	cluster, f := harness.NewClusterAt(t, places), filler{keyBytes: 1000}
 	wantAllBelow := func(what string) {
 		for _, n := range cluster.Nodes {
-			harness.WaitFor(t, func() bool { return strings.Contains(n.Text("INFO", "keyspace"), f.countInInfo()) }, "a node does not catch up")
+			var keys int64
+			harness.WaitForWork(t, func() int64 { return keys }, func() bool {
+				info := n.Text("INFO", "keyspace")
+				_, count, _ := strings.Cut(info, "db0:keys=")
+				fmt.Sscanf(count, "%d", &keys) // an empty store has no such line
+				return strings.Contains(info, f.countInInfo())
+			}, "a node does not catch up")
 			wantPeakBelow(n.Server, what, limitBytes)
 		}
 	}
