@@ -174,6 +174,8 @@
       <id>kotlin</id>
       <properties>
         <kotlin.version>2.4.21</kotlin.version>
+        <!-- The daemon would outlive the test. -->
+        <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
       </properties>
       <dependencies>
         <dependency>
