@@ -125,7 +125,7 @@ func (r *groupsRun) moveThrough(fault groupsFault, stage int) (killed bool) {
 	tool, leader := r.Tool().Command(args...), victim.Leader()
 	var out strings.Builder
 	tool.Stdout, tool.Stderr = &out, &out
-	began, err := time.Now(), tool.Start()
+	err := tool.Start()
 	if err != nil {
 		r.T.Fatal(err)
 	}
@@ -152,11 +152,7 @@ func (r *groupsRun) moveThrough(fault groupsFault, stage int) (killed bool) {
 			n.Cmd.Process.Kill() // all at once
 		}
 		victim.Kill()
-		victim.Launch().Leader()
-		if running.Err() != nil && time.Since(began) >= harness.WireTimeout { // the restart has outlasted the tool's --timeout
-			err = nil
-			r.Tool().Want(0, "", args...)
-		}
+		victim.Launch()
 	default:
 		leader.Kill()
 		victim.Leader()

@@ -322,20 +322,13 @@ func (s *simulation) recovery() time.Duration {
 	return pause + map[behaviour]time.Duration{hangs: s.MaxWait, throttles: retryAfter, isSilent: dialTimeout}[s.Outage]
 }
 
-// diedOfCrashes is the limit in promise 3. Among many lanes that crash the service, each of the nine or so attempts that
-// fit into retry-for can meet a crash, as with the seed 1798984588.
-func (s *simulation) diedOfCrashes(e *event) bool {
-	const manyLanes = 4
-	return e.state == inbox.Dead && s.count(crashes) >= manyLanes && e.done-e.first >= s.RetryFor-time.Second
-}
-
 func (s *simulation) check() {
 	timely := s.timely()
 	slowest := cmp.Or(min(time.Duration(s.count(hangs)), 1)*s.MaxWait, time.Second)
 	for _, e := range s.events {
 		switch limit := s.waitForAPlace(); {
 		case e.good():
-			s.demand(e.state == inbox.Delivered || s.diedOfCrashes(e), "1: the good event %s is %s", e.id, e.state)
+			s.demand(e.state == inbox.Delivered, "1: the good event %s is %s", e.id, e.state)
 			if e.lane == stumbles {
 				limit *= 2
 			}

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// People remove a lock file that they take for stale. A second server would then lock a new one, and both would answer
-// for the same keys. So the holder also marks the name, with a lock on one byte of the directory. This is not flock,
-// which scripts and systemd-tmpfiles use on directories. Where a mark cannot be set, the lock file alone must do.
+// If somebody removes a lock file, a second server could lock a new one, and both would use the directory. So the holder
+// also sets a mark: an fcntl lock on one byte of the directory, at an offset that the file's name gives. It does not use
+// flock, because a script may hold that on the directory. If the mark cannot be set, only the lock file protects.
 
 func markRange(name string, kind int16) *unix.Flock_t {
 	return &unix.Flock_t{Type: kind, Start: int64(crc32.ChecksumIEEE([]byte(filepath.Base(name)))), Len: 1}
