@@ -22,3 +22,6 @@ func TestEventsThatCrashTheServiceDoNotStarveGoodOnes(t *testing.T) {
 		require.LessOrEqual(t, int(s.downTime/restartTime), 5, "crashes until the good events were delivered, with %d bad events", crashing)
 	}
 }
+
+// With this seed, a good event came back in the same turn as a crashing one, nine times, and became a dead letter.
+func TestAGoodEventDoesNotShareTheFateOfACrashingOne(t *testing.T) { holds(t, 1798984588) }

@@ -12,7 +12,7 @@ import (
 //   - Queues whose deliveries hang leave places for the others.
 //   - If as many lanes hang as there are places, the next unknown one will probably hang too. Some places are then kept for proven queues.
 //   - A queue whose retries fail gets one at a time, with a pause. Each success pays for two more, which need not be due.
-//   - Queues whose deliveries crash the service come last after an outage.
+//   - Queues whose deliveries crash the service come last after an outage. Those that are suspects go one at a time.
 //   - While nothing succeeds, one retry is taken early now and then. After an outage, each queue gets one.
 //   - That includes the queues that this gateway has forgotten or has never seen, for as long as such retries succeed.
 type health struct {
@@ -56,8 +56,10 @@ type queueHealth struct {
 	success         int  // the value of health.successes then
 	unanswered      bool // the last delivery, since the service was last unreachable
 	crashes         int  // how often the service was unreachable after such a delivery, since the last answer
+	blamed          int  // as crashes, but without the suspicion that events have brought along
 
 	// For retries:
+	offered     int  // the value of health.ticks when it last had the turn of the suspects
 	failed      bool // the last one
 	restUntil   time.Time
 	credit      int // how many may fail before it rests
@@ -145,9 +147,14 @@ func (h *health) limits(now time.Time) Limits {
 		served int
 	}
 	var hung []hungRule
+	aside := h.suspectsAside(now)
 	forgetBefore := now.Add(-memoryTime)
 	for name, q := range h.queues {
-		switch rule := h.ruleFor(now, name, q, l); {
+		rule := h.ruleFor(now, name, q, l)
+		if slices.Contains(aside, name) {
+			rule.Most = 0
+		}
+		switch {
 		case q.touched.Before(forgetBefore):
 			delete(h.queues, name)
 		case rule.Hung:
@@ -184,7 +191,7 @@ func (h *health) ruleFor(now time.Time, name Queue, q *queueHealth, l Limits) Qu
 		rule.Early = q.credit
 	}
 	switch {
-	case name != Requested && q.crashes > h.tolerated && now.Sub(h.lastDown) < time.Duration(q.crashes-1)*min(h.probePause(), longestDownPause):
+	case name != Requested && h.comesLast(now, q):
 		rule.Most = 0
 	case q.failed && q.credit == 0 && now.Before(q.restUntil):
 		rule.Most = 0
@@ -285,7 +292,7 @@ func (h *health) endsOutage(now time.Time, since *time.Time) bool {
 func (h *health) succeed(now time.Time, d Delivery) {
 	h.successes++
 	q := h.queue(now, d.Queue)
-	q.unanswered, q.crashes = false, 0
+	q.unanswered, q.crashes, q.blamed = false, 0, 0
 	q.hung, q.failed, q.succeeded, q.success, q.revivals = false, false, now, h.successes, 0
 	if d.Queue.IsRetry() {
 		h.grant(now, q, min(q.credit+2, 2*h.rules.Concurrency))
@@ -319,7 +326,7 @@ func (h *health) fail(now time.Time, d Delivery, a Attempt, report Report) {
 	q := h.queue(now, d.Queue)
 	q.unanswered = a.Status == 0
 	if !q.unanswered {
-		q.crashes = 0
+		q.crashes, q.blamed = 0, 0
 	} else if report.State == Waiting { // the event takes the suspicion along, with this delivery counted
 		next := h.queue(now, report.Queue)
 		next.crashes = max(next.crashes, min(q.crashes+1, mostCrashes))
@@ -344,22 +351,4 @@ func (h *health) fail(now time.Time, d Delivery, a Attempt, report Report) {
 		}
 	}
 	h.lastFailure = now
-}
-
-// miss records that the service was unreachable. That is not held against the queue, however long it took.
-//
-// Any earlier delivery without an answer may have crashed the service. Most of them only happened to run at that
-// moment, so one crash is tolerated. The other queues get an answer sooner or later, which resets their counts, while
-// the count of the queue that causes the crashes grows.
-func (h *health) miss(now time.Time, d Delivery) {
-	h.tolerated = 1
-	for _, q := range h.queues {
-		if q.unanswered {
-			q.unanswered, q.crashes = false, min(q.crashes+1, mostCrashes)
-		}
-	}
-	h.queue(now, d.Queue).hung = false
-	if h.failingSince.IsZero() {
-		h.failingSince = now
-	}
 }

@@ -149,3 +149,28 @@ func TestTheQueueOfARetryIsHungIfTheDeliveryBeforeWasSlow(t *testing.T) {
 		require.False(t, isHung(), "an event that has failed fast does not wait with the hanging ones")
 	}
 }
+
+func TestSuspectsOfCrashesTakeTurns(t *testing.T) {
+	a, b := RetryQueue("1"), RetryQueue("2")
+	p := newDriven()
+	crash := func() {
+		for _, queue := range []Queue{a, b} {
+			p.try(&Delivery{Queue: queue, Progress: Progress{Failures: 2}}, 0, 0)
+		}
+		p.try(fresh(0), -1, 0)
+		p.try(fresh(0), http.StatusOK, 0)
+		p.now = p.now.Add(time.Minute)
+	}
+	withAPlace := func() (queues []Queue) {
+		places := newPlaces(p.Limits(p.now), nil)
+		return slices.DeleteFunc([]Queue{a, b}, func(q Queue) bool { return !places.allow(q) })
+	}
+	crash()
+	require.Equal(t, []Queue{a, b}, withAPlace(), "one crash can have any cause")
+	crash()
+	require.Equal(t, [][]Queue{{a}, {b}, {a}}, [][]Queue{withAPlace(), withAPlace(), withAPlace()})
+	p.Took(p.now, Work{Running: []Run{{ID: "1", Queue: a}}})
+	require.Empty(t, withAPlace(), "a suspect runs")
+	p.try(&Delivery{ID: "1", Queue: a}, http.StatusOK, 0)
+	require.Equal(t, []Queue{a, b}, withAPlace(), "an answer clears a queue")
+}

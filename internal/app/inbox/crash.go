@@ -1,0 +1,67 @@
+package inbox
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// This file finds the queues whose deliveries crash the service.
+
+// mostSuspects bounds the wait for the suspects' turn. With more of them, the service probably fails by itself.
+const mostSuspects = 32
+
+// miss records that the service was unreachable. That is not held against the queue, however long it took.
+//
+// Any earlier delivery without an answer may have crashed the service. Most of them only happened to run at that
+// moment, so one crash is tolerated. The other queues get an answer sooner or later, which resets their counts, while
+// the count of the queue that causes the crashes grows.
+func (h *health) miss(now time.Time, d Delivery) {
+	h.tolerated = 1
+	for _, q := range h.queues {
+		if q.unanswered {
+			q.unanswered, q.crashes, q.blamed = false, min(q.crashes+1, mostCrashes), q.blamed+1
+		}
+	}
+	h.queue(now, d.Queue).hung = false
+	if h.failingSince.IsZero() {
+		h.failingSince = now
+	}
+}
+
+// comesLast reports whether q still waits for the queues with fewer crashes.
+func (h *health) comesLast(now time.Time, q *queueHealth) bool {
+	return q.crashes > h.tolerated && now.Sub(h.lastDown) < time.Duration(q.crashes-1)*min(h.probePause(), longestDownPause)
+}
+
+// suspectsAside returns the suspects that get no place in the next turn. A suspect is a queue of retries whose last
+// delivery, and an earlier one, came before a crash.
+//
+// The cause of a crash and its victims have the same count, so their wait ends at the same moment. If they then ran
+// together, a victim would never get the answer that clears it. So the suspects take turns, and only one runs.
+func (h *health) suspectsAside(now time.Time) (suspects []Queue) {
+	for name, q := range h.queues {
+		if name.IsRetry() && q.blamed >= 2 && !q.unanswered {
+			suspects = append(suspects, name)
+		}
+	}
+	if len(suspects) > mostSuspects {
+		return nil
+	}
+	for run := range h.runs {
+		if slices.Contains(suspects, run.Queue) {
+			return suspects
+		}
+	}
+	slices.SortFunc(suspects, func(a, b Queue) int {
+		return cmp.Or(h.queues[a].offered-h.queues[b].offered, cmp.Compare(a, b))
+	})
+	for i, name := range suspects {
+		if q := h.queues[name]; !h.comesLast(now, q) {
+			h.ticks++
+			q.offered = h.ticks
+			return slices.Delete(suspects, i, i+1)
+		}
+	}
+	return suspects
+}
