@@ -426,7 +426,7 @@ func (n *node) operate() {
 				other.loseDisk(0)
 				other.start()
 			}
-		case known && n.allVote():
+		case known && n.allVote() && !g.Changing(): // until a change is committed, the old members vote
 			other.replaced, other.joins = 0, false
 		}
 	}
