@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -122,7 +121,7 @@ func startRabbitMQ(t *testing.T) rabbitMQ {
 		"RABBITMQ_DIST_PORT="+testserver.FreePort(t), "RABBITMQ_CONFIG_FILE="+dir+"/rabbitmq.conf", "RABBITMQ_LOGS=-",
 		"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_ENABLED_PLUGINS_FILE="+dir+"/plugins",
 		"RABBITMQ_ALLOW_INPUT=1", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-noinput +S 1", server)
-	harness.WaitForWork(t, func() int64 { return cpuSeconds(broker) },
+	harness.WaitForWork(t, broker.StartupCPUSeconds,
 		func() bool { return strings.Contains(broker.Log.String(), "Server startup complete") }, "RabbitMQ does not start")
 
 	url := "amqp://127.0.0.1:" + port
@@ -136,21 +135,6 @@ func startRabbitMQ(t *testing.T) rabbitMQ {
 		t.Fatal(err)
 	}
 	return rabbitMQ{t, url, channel}
-}
-
-// cpuSeconds shows the progress of a process that prints nothing while it starts. It includes children that have ended.
-func cpuSeconds(p *harness.Server) int64 {
-	const firstTime, times, ticksPerSecond = 11, 4, 100 // see proc_pid_stat(5)
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.Cmd.Process.Pid))
-	_, afterName, _ := strings.Cut(string(stat), ") ")
-	var sum int64
-	for i, field := range strings.Fields(afterName) {
-		if firstTime <= i && i < firstTime+times {
-			ticks, _ := strconv.ParseInt(field, 10, 64)
-			sum += ticks
-		}
-	}
-	return sum / ticksPerSecond
 }
 
 func (r rabbitMQ) publish(body string) {

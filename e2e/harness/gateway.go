@@ -56,7 +56,7 @@ func (p *WebProgram) Start() {
 	p.T.Helper()
 	p.Launch()
 	s, isGateway := p.Server, strings.Contains(strings.Join(p.Command, " "), " gateway ")
-	WaitFor(p.T, func() bool {
+	WaitForWork(p.T, s.StartupCPUSeconds, func() bool {
 		c, err := net.Dial("tcp", s.Addr)
 		if err == nil {
 			c.Close()

@@ -283,6 +283,23 @@ func Hapax(t *testing.T, env []string, args ...string) (code int, output string)
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
+// StartupCPUSeconds shows the progress of a process that prints nothing while it starts. It includes children that have
+// ended. It stops growing at a limit, so that a wait for a process that spins still ends.
+func (s *Server) StartupCPUSeconds() int64 {
+	const firstTime, times, ticksPerSecond = 11, 4, 100 // see proc_pid_stat(5)
+	const mostSeconds = 120
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.Cmd.Process.Pid))
+	_, afterName, _ := strings.Cut(string(stat), ") ")
+	var sum int64
+	for i, field := range strings.Fields(afterName) {
+		if firstTime <= i && i < firstTime+times {
+			ticks, _ := strconv.ParseInt(field, 10, 64)
+			sum += ticks
+		}
+	}
+	return min(sum/ticksPerSecond, mostSeconds)
+}
+
 // Memory returns a value from the process status, such as VmRSS or VmHWM (the peak), in bytes.
 func (s *Server) Memory(line string) int64 {
 	s.T.Helper()
