@@ -283,8 +283,8 @@ func Hapax(t *testing.T, env []string, args ...string) (code int, output string)
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
-// StartupCPUSeconds shows the progress of a process that prints nothing while it starts. It includes children that have
-// ended. It stops growing at a limit, so that a wait for a process that spins still ends.
+// StartupCPUSeconds returns the CPU time of the process and of its children that have exited. WaitForWork uses it to
+// tell a slow start from a hang. The value is capped, so a process in a busy loop still times out.
 func (s *Server) StartupCPUSeconds() int64 {
 	const firstTime, times, ticksPerSecond = 11, 4, 100 // see proc_pid_stat(5)
 	const mostSeconds = 120
