@@ -39,7 +39,8 @@ func TestNodeFarBehindCatchesUpOnATightDisk(t *testing.T) {
 		}
 	}
 	complete(0, before)
-	tight.AwaitKey(fmt.Sprint("op", before-1))
+	// A result that is still in memory at the kill would move to a new file after the restart.
+	tight.SealResults(before)
 	other.AwaitKey(fmt.Sprint("op", before-1))
 	tight.DropLog()
 	// The leader may still have the snapshot that the others fetched when they joined. Drop it now. Once a node is
