@@ -128,6 +128,14 @@ func TestPageNamesNoCommit(t *testing.T) {
 	}
 }
 
+func TestComparedBuildKeepsItsVersion(t *testing.T) {
+	r := Report{Servers: []ServerInfo{{hapax, "Hapax server v=0.12.0 go=go1.26.8"}, {before, "Hapax server v=0.11.0 go=go1.26.8"}}}
+	r.begin(groupPlain, "")
+	if got := r.describe(); strings.Count(got, "0.12") != 1 || !strings.Contains(got, "0.11.0") {
+		t.Error(got)
+	}
+}
+
 func TestPageNamesTheCPUOfAnEarlierRun(t *testing.T) {
 	r := Report{Machine: Machine{CPU: "new"}, Groups: []Group{{Name: "A", CPU: "old"}, {Name: "B", CPU: "new"}}}
 	if got := r.describe(); !strings.Contains(got, "ran on old:\n  A.\n") || strings.Contains(got, "ran on new") {

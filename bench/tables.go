@@ -135,7 +135,9 @@ func (r *Report) describe() string {
 	for _, s := range r.Servers {
 		version, _, _ := strings.Cut(s.Version, " sha=")
 		version, _, _ = strings.Cut(version, " (commit ") // of Kvrocks
-		version = hapaxBuild.ReplaceAllString(version, strings.TrimSpace("Hapax "+r.release())+" built with ")
+		if s.Name != before { // the other build may be of another release
+			version = hapaxBuild.ReplaceAllString(version, strings.TrimSpace("Hapax "+r.release())+" built with ")
+		}
 		versions = append(versions, version)
 	}
 	return text + r.otherCPUs() + "- " + strings.Join(versions, ";\n  ") + ".\n"
