@@ -125,13 +125,16 @@ func (p *process) settleFor(polls int, o options) (figures, error) {
 		if err != nil {
 			return nil, err
 		}
-		moving := 0.0
-		if p.name == hapax { // the build of BEFORE may lack the field
-			if moving, err = p.infoNumber("hapax", "results_moving"); err != nil {
+		moving := "" // an old build of BEFORE lacks the field
+		if p.isHapax() {
+			if moving, err = p.info("hapax", "results_moving"); err != nil {
 				return nil, err
 			}
 		}
-		if quiet++; running != 0 || moving != 0 {
+		if moving == "" && p.name == hapax {
+			return nil, errors.New("INFO lacks results_moving")
+		}
+		if quiet++; running != 0 || moving == "1" {
 			quiet = 0
 		}
 	}
