@@ -135,7 +135,7 @@ func (r *Report) describe() string {
 	for _, s := range r.Servers {
 		version, _, _ := strings.Cut(s.Version, " sha=")
 		version, _, _ = strings.Cut(version, " (commit ") // of Kvrocks
-		if s.Name != before { // the other build may be of another release
+		if s.Name != before {                             // the other build may be of another release
 			version = hapaxBuild.ReplaceAllString(version, strings.TrimSpace("Hapax "+r.release())+" built with ")
 		}
 		versions = append(versions, version)
