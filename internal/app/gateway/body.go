@@ -80,7 +80,7 @@ func (u *upload) setDeadline(t time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if !u.detached {
-		_ = u.x.control.SetReadDeadline(t)
+		_ = u.x.response.control.SetReadDeadline(t)
 	}
 }
 
@@ -91,15 +91,6 @@ func (u *upload) detach() {
 		u.detached = true
 		u.x.conn.renewBytes.Store(0)
 	}
-}
-
-// answersEarly reports whether an HTTP/1 client may still be sending a body that is not worth waiting for.
-// To keep the connection, net/http would read the rest first, even while the service reads it too.
-func (x *exchange) answersEarly() bool {
-	const shortBytes = 64 << 10
-	r := x.request
-	short := x.upload.ReadCloser == nil && r.ContentLength > 0 && r.ContentLength <= shortBytes && !r.Close
-	return r.ProtoMajor == 1 && r.ContentLength != 0 && !x.upload.ended.Load() && !short
 }
 
 // read reads the body into memory, and takes a place of max-operations.

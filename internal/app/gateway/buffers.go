@@ -66,8 +66,7 @@ func (b *budgets) resize(c *settings.Gateway) {
 type holdings struct {
 	owner                    memory.Owner
 	buffer, writeTurn, place memory.Share
-	streamPlace              *memory.Share // nil unless the response may be streamed
-	counted, inFirstHalf     bool          // in operations, and in firstHalf
+	counted, inFirstHalf     bool // in operations, and in firstHalf
 }
 
 func (x *exchange) share(of *memory.Budget) memory.Share {

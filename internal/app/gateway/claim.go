@@ -84,10 +84,10 @@ func (x *exchange) run() error {
 		return refusal(problemStopping, nil)
 	}
 	if rt.Stream {
-		x.admitStream()
+		x.response.admitStream(rt, &x.claim)
 	}
 	addTraceToLabel(&x.claim)
-	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: x, Question: x.event.Question, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
+	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: &x.response, Question: x.event.Question, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
 	if rt.inbox != nil {
 		x.attempt.Confirm = rt.inbox.ConfirmRequest(x.claim.ID)
 	}
@@ -112,7 +112,7 @@ func (x *exchange) run() error {
 			return x.replay(acknowledgement(x.event.Ack))
 		}
 		if o.Err == errNoDescriptors && x.request.ProtoMajor == 1 { // an idle connection would keep one
-			x.Header().Set("Connection", "close")
+			x.response.Header().Set("Connection", "close")
 		}
 	case attempt.Answered:
 		x.outcome, x.err = endings[o.Ending], errors.Join(x.err, o.Err)
@@ -124,10 +124,11 @@ func (x *exchange) run() error {
 		if rt.Webhook != nil && o.Ending != operation.Finished && o.Response.StatusCode/100 == 2 {
 			o.Response.StatusCode = http.StatusServiceUnavailable // after a 2xx, the sender would never try again
 		}
-		if x.live != nil {
-			return x.finishStream(o)
+		if err := x.response.relay(o, len(x.body), x.attempt.ReadOn); err != nil {
+			x.outcome = "aborted"
+			x.response.breakOff(err)
 		}
-		return x.relay(o.Response)
+		return nil
 	}
 	return failureOfAttempt(o)
 }
@@ -168,17 +169,17 @@ func (x *exchange) answerRetry(s *stored.Response) error {
 }
 
 func (x *exchange) replay(s *stored.Response) error {
-	if x.late { // another attempt has finished while this one connected
+	if x.response.is(stateLate) { // another attempt has finished while this one connected
 		return errAnswered
 	}
-	h := x.Header()
+	h := x.response.Header()
 	maps.Copy(h, s.Header)
 	x.claim.Profile.MarkReplay(h)
 	x.claim.Profile.Echo(h, x.request.Header)
 	x.shareWithOrigin(h)
 	attempt.UnfoldTrailers(h)
-	x.WriteHeader(s.Status)
-	_ = x.send(s.Body, 0)
+	x.response.WriteHeader(s.Status)
+	_ = x.response.send(s.Body, 0)
 	return errAnswered
 }
 

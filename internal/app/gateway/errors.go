@@ -50,9 +50,9 @@ func (x *exchange) fail(err error) {
 	if f, ok := errors.AsType[*failure](err); ok {
 		x.outcome, x.err = cmp.Or(f.outcome, x.outcome), errors.Join(x.err, f.cause())
 		x.noteRefusal(f)
-		if x.live != nil { // it is too late for an error
-			x.breakOff(nil)
-		} else if !x.late {
+		if x.response.is(stateStreaming) { // it is too late for an error
+			x.response.breakOff(nil)
+		} else if x.response.is(stateWaiting) {
 			x.render(f.shown())
 		}
 	}
@@ -65,7 +65,7 @@ func (x *exchange) render(p httpop.Problem) {
 		profile, p = rt.Profile, p.ForHeader(rt.keyName())
 	}
 	s := profile.Render(p)
-	status, h := s.Status, x.Header()
+	status, h := s.Status, x.response.Header()
 	switch r := x.request; {
 	case grpcstatus.IsCall(r.Header):
 		s = grpcstatus.OfError(s, r.Header.Get("Content-Type"))
@@ -79,9 +79,9 @@ func (x *exchange) render(p httpop.Problem) {
 	}
 	h.Set("Content-Length", strconv.Itoa(len(s.Body))) // after a 504, the handler does not return at once
 	x.shareWithOrigin(h)
-	x.WriteHeader(s.Status)
-	_, _ = x.Write(s.Body)
-	x.status = status
+	x.response.WriteHeader(s.Status)
+	_, _ = x.response.Write(s.Body)
+	x.response.status = status
 }
 
 const usualMethods = "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"

@@ -199,7 +199,7 @@ func (g *generation) dispatch(x *exchange) error {
 		} else if g.onlyEvents.Load() {
 			return refusal(problemStopping, nil)
 		}
-		x.noteStreamed()
+		x.notePassed()
 		return x.pass()
 	case x.request.ProtoMajor == 1:
 		g.protect(x)
@@ -210,7 +210,7 @@ func (g *generation) dispatch(x *exchange) error {
 }
 
 func (g *generation) protect(x *exchange) {
-	defer x.closeStream() // last, because it waits for the client
+	defer x.response.closeStream() // last, because it waits for the client
 	defer x.leave()
 	defer x.cleanUp()
 	x.usesStore = true
@@ -236,19 +236,14 @@ func (x *exchange) checkStore() error {
 // protectApart uses a goroutine of its own. An HTTP/2 response ends only when its handler returns, and
 // after a 504 the operation must go on.
 func (g *generation) protectApart(x *exchange) {
-	x.left = make(chan struct{})
-	ended := make(chan any, 1)
+	x.response.ended = make(chan any, 2) // for a 504, and for the end
 	x.users.Add(1)
 	go func() {
 		defer x.report()
-		defer func() { ended <- recover() }()
+		defer func() { x.response.ended <- recover() }()
 		g.protect(x)
 	}()
-	select {
-	case <-x.left:
-	case cause := <-ended:
-		if cause != nil {
-			panic(cause) // net/http resets the stream
-		}
+	if cause := <-x.response.ended; cause != nil {
+		panic(cause) // net/http resets the stream
 	}
 }

@@ -46,13 +46,13 @@ func (x *exchange) refuseCaller(err error) error {
 		p = problemNoAuth
 	case missing:
 		p = problemAnonymous
-		x.Header().Set("WWW-Authenticate", challenge(header, false))
+		x.response.Header().Set("WWW-Authenticate", challenge(header, false))
 	case errors.Is(err, caller.ErrRejected):
 		p = problemRejected
-		x.Header().Set("WWW-Authenticate", challenge(header, x.request.Header[header] != nil))
+		x.response.Header().Set("WWW-Authenticate", challenge(header, x.request.Header[header] != nil))
 	}
 	if refused, ok := errors.AsType[*caller.Refusal](err); ok && strings.Join(refused.Challenges, "") != "" {
-		x.Header()["Www-Authenticate"] = refused.Challenges
+		x.response.Header()["Www-Authenticate"] = refused.Challenges
 	}
 	return refusal(p, err)
 }

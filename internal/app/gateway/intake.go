@@ -42,9 +42,9 @@ func (x *exchange) intake() error {
 		return x.replay(acknowledgement(x.event.Ack))
 	}
 	x.outcome = "stored"
-	maps.Copy(x.Header(), acknowledgement(x.event.Ack).Header)
-	x.WriteHeader(http.StatusOK)
-	_, _ = io.WriteString(x, x.event.Ack)
+	maps.Copy(x.response.Header(), acknowledgement(x.event.Ack).Header)
+	x.response.WriteHeader(http.StatusOK)
+	_, _ = io.WriteString(&x.response, x.event.Ack)
 	return errAnswered
 }
 

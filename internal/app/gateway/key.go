@@ -101,7 +101,7 @@ func (x *exchange) passBuffered(keyErr error) error {
 	x.noteUnprotected(keyErr)
 	withBody := *x.request
 	x.leave()
-	x.route.plain.ServeHTTP(x, &withBody)
+	x.route.plain.ServeHTTP(&x.response, &withBody)
 	return cmp.Or(x.failed, errAnswered)
 }
 

@@ -7,50 +7,54 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// relay sends the service's response to the client.
-func (x *exchange) relay(res *http.Response) error {
-	if x.late {
-		return nil
-	}
+// relay sends the service's response, or what a stream's file lacks of it. readOn has the rest of a body that is too long
+// to store, and broken is its error. Only the end of a stream tells the client that the operation is recorded (I5).
+func (w *responder) relay(o attempt.Outcome, requestBytes int, readOn func([]byte) (int, error)) (broken error) {
+	res := o.Response
 	body, whole := upstream.Take(res)
-	h := x.Header()
-	maps.Copy(h, res.Header)
-	attempt.UnfoldTrailers(h)
-	requestBytes := len(x.body)
-	x.WriteHeader(res.StatusCode)
-	x.relayBody(res, body, whole, requestBytes)
-	return nil
-}
-
-// relayBody sends what upstream.Take has returned, and then the rest of a long response.
-func (x *exchange) relayBody(res *http.Response, body []byte, whole bool, requestBytes int) {
+	switch {
+	case w.is(stateLate):
+		return nil
+	case w.is(stateWaiting):
+		w.copyHeader(res.Header)
+		w.WriteHeader(res.StatusCode)
+	case o.State != operation.Recorded || o.Ending != operation.Finished:
+		w.breakOff(nil)
+	default:
+		body = append([]byte(nil), body[min(w.stream.file.SizeBytes(), len(body)):]...) // even an empty slice would keep all of body in memory
+		w.asker.leave()
+	}
 	if whole {
 		res.Request = nil // it refers to the request's body
-		_ = x.send(body, 0)
-		return
+		_ = w.send(body, 0)
+	} else if gone := w.send(body, requestBytes); gone == nil { // the connection to the service keeps the request's body
+		broken = w.sendRest(readOn)
+		for name, values := range res.Trailer {
+			w.Header()[http.TrailerPrefix+name] = values
+		}
 	}
-	if gone := x.send(body, requestBytes); gone != nil { // the connection to the service keeps the request's body
-		return
+	if w.is(stateStreaming) {
+		w.copyHeader(res.Header) // only the trailers among them are still sent
 	}
-	if err := x.stream(); err != nil {
-		x.outcome = "aborted"
-		x.breakOff(err)
-	}
-	for name, values := range res.Trailer {
-		x.Header()[http.TrailerPrefix+name] = values
-	}
+	return broken
 }
 
-// stream sends the rest of a body that is too long to store.
-func (x *exchange) stream() error {
+func (w *responder) copyHeader(from http.Header) {
+	maps.Copy(w.Header(), from)
+	attempt.UnfoldTrailers(w.Header())
+}
+
+// sendRest sends the rest of a body that is too long to store.
+func (w *responder) sendRest(readOn func([]byte) (int, error)) (broken error) {
 	part := buffers.Get()
 	defer buffers.Put(part)
-	defer x.paceReader()()
-	for gone := x.FlushError(); gone == nil; {
-		n, err := x.attempt.ReadOn(part)
-		if _, gone = x.Write(part[:n]); gone != nil || x.FlushError() != nil || err == io.EOF {
+	defer w.paceReader()()
+	for gone := w.FlushError(); gone == nil; {
+		n, err := readOn(part)
+		if _, gone = w.Write(part[:n]); gone != nil || w.FlushError() != nil || err == io.EOF {
 			break
 		} else if err != nil {
 			return err

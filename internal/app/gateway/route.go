@@ -119,13 +119,13 @@ func (x *exchange) pass() error {
 	case last && r.Method == http.MethodTrace: // an echo would show what a proxy in front has added
 		return refusal(problemMethod, nil)
 	case last:
-		x.Header().Set("Allow", usualMethods)
-		x.WriteHeader(http.StatusOK)
+		x.response.Header().Set("Allow", usualMethods)
+		x.response.WriteHeader(http.StatusOK)
 		return nil
 	case r.ContentLength > 0 || r.ContentLength < 0 && r.ProtoMajor == 1: // a stream of HTTP/2 may pause
 		r.Body = x.beginUpload()
 	}
-	x.route.plain.ServeHTTP(x, r)
+	x.route.plain.ServeHTTP(&x.response, r)
 	return x.failed
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -101,7 +100,7 @@ func (x *exchange) bufferLong(a arriving, expectedBytes int) (_ arriving, fits b
 		return a, fits
 	}
 
-	file, unread := x.newFile(), io.LimitReader(a.from, int64(a.mostBytes-a.totalBytes))
+	file, unread := x.g.newFile(&x.owner), io.LimitReader(a.from, int64(a.mostBytes-a.totalBytes))
 	defer file.Close()
 	parts := a.parts
 	a.parts, a.totalBytes = nil, 0
@@ -118,8 +117,8 @@ func (x *exchange) bufferLong(a arriving, expectedBytes int) (_ arriving, fits b
 	return a, fits
 }
 
-func (x *exchange) newFile() *memory.File {
-	return &memory.File{Disk: new(x.share(&x.g.files))}
+func (g *Gateway) newFile(owner *memory.Owner) *memory.File {
+	return &memory.File{Disk: &memory.Share{Budget: &g.files, Owner: owner}}
 }
 
 func (g *Gateway) noteFileError(err error) {
@@ -169,47 +168,32 @@ func (d *departing) moveToFile(g *Gateway) (left bool) {
 	return err == nil
 }
 
-// send writes a response body from memory, and then shrinks the buffer of x to keptBytes. Nothing else may refer to body.
-func (x *exchange) send(body []byte, keptBytes int) (gone error) {
-	x.buffer.ShrinkTo(memory.CostOf(keptBytes + len(body)))
-	defer x.buffer.ShrinkTo(memory.CostOf(keptBytes))
+// send writes a response body from memory, and then shrinks the buffer to keptBytes. Nothing else may refer to body.
+func (w *responder) send(body []byte, keptBytes int) (gone error) {
+	w.buffer.ShrinkTo(memory.CostOf(keptBytes + len(body)))
+	defer w.buffer.ShrinkTo(memory.CostOf(keptBytes))
 	if len(body) <= memory.SmallBytes {
-		x.catchUp()
-		_, gone = x.Write(body)
+		w.catchUp()
+		_, gone = w.Write(body)
 		return gone
 	}
-	d := &departing{rest: bytes.NewReader(body), file: x.newFile()}
+	d := &departing{rest: bytes.NewReader(body), file: w.g.newFile(w.buffer.Owner)}
 	defer d.end()
 	defer time.AfterFunc(slowAfter, func() {
-		if d.moveToFile(x.g.Gateway) {
-			x.buffer.ShrinkTo(memory.CostOf(keptBytes))
+		if d.moveToFile(w.g.Gateway) {
+			w.buffer.ShrinkTo(memory.CostOf(keptBytes))
 		}
 	}).Stop()
-	x.catchUp() // body can leave memory meanwhile
-	defer x.paceReader()()
+	w.catchUp() // body can leave memory meanwhile
+	defer w.paceReader()()
 	part := buffers.Get() // a write that waits must not refer to body
 	defer buffers.Put(part)
 	for {
 		n, err := d.Read(part)
-		if _, gone = x.Write(part[:n]); gone != nil || err == io.EOF {
+		if _, gone = w.Write(part[:n]); gone != nil || err == io.EOF {
 			return gone
 		} else if err != nil {
-			x.breakOff(err)
+			w.breakOff(err)
 		}
 	}
-}
-
-// paceReader demands paceBytes in each client-timeout until end is called. A stream of HTTP/2 always has such a limit: see Write.
-func (x *exchange) paceReader() (end func()) {
-	if x.request.ProtoMajor > 1 {
-		return func() {}
-	}
-	x.conn.paced.Store(true)
-	return func() { x.conn.paced.Store(false) }
-}
-
-// breakOff ends the response so that the client notices that a part is missing.
-func (x *exchange) breakOff(reason error) {
-	x.err = errors.Join(x.err, reason)
-	panic(http.ErrAbortHandler)
 }

@@ -149,10 +149,10 @@ func (x *exchange) endRequest() {
 		span.SetAttributes(semconv.HTTPRoute(template))
 	}
 	describe(span, x.outcome, x.claim.ID)
-	if _, alarms := alarming[x.outcome]; alarms && x.status < http.StatusBadRequest || x.outcome == "left" {
+	if _, alarms := alarming[x.outcome]; alarms && x.response.status < http.StatusBadRequest || x.outcome == "left" {
 		markFailed(span, x.outcome)
 	}
-	endHTTP(span, x.status, http.StatusInternalServerError)
+	endHTTP(span, x.response.status, http.StatusInternalServerError)
 }
 
 func describe(span trace.Span, outcome, operationID string) {

@@ -71,12 +71,12 @@ func (x *exchange) answerStatus() error {
 	case status.State == "":
 		return &failure{problem: problemNoRecord}
 	}
-	h := x.Header()
+	h := x.response.Header()
 	h.Set("Content-Type", "application/json")
 	h.Set("Cache-Control", "no-store")
 	x.shareWithOrigin(h)
-	x.WriteHeader(http.StatusOK)
-	_ = json.NewEncoder(x).Encode(status) // the client may have left
+	x.response.WriteHeader(http.StatusOK)
+	_ = json.NewEncoder(&x.response).Encode(status) // the client may have left
 	return errAnswered
 }
 

@@ -1,18 +1,13 @@
 package gateway
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
 	"sync/atomic"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
-	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
-	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
 const (
@@ -26,8 +21,10 @@ const (
 // goroutine sends that file. So a slow or absent client cannot delay the service, and the body needs no memory until
 // it is stored.
 type liveResponse struct {
+	route *route
+	place *memory.Share // nil unless the response may be streamed
+
 	file       *memory.File
-	fileErr    error         // why the file lacks the rest of the body
 	readyBytes atomic.Int64  // of the file
 	grown      chan struct{} // wakes the sender. It is closed when the file grows no more
 
@@ -44,15 +41,15 @@ func (l *liveResponse) announce() {
 	}
 }
 
-// sendTo sends the file while it grows. Nothing else may write to x until sent is closed.
-func (l *liveResponse) sendTo(x *exchange) {
+// sendTo sends the file while it grows. Nothing else may write to w until sent is closed.
+func (l *liveResponse) sendTo(w *responder) {
 	defer close(l.sent)
-	defer x.paceReader()()
+	defer w.paceReader()()
 	sentBytes, part := int64(0), make([]byte, streamPartBytes)
 	for range l.grown {
-		n, err := io.CopyBuffer(x, io.NewSectionReader(l.file, sentBytes, l.readyBytes.Load()-sentBytes), part)
+		n, err := io.CopyBuffer(w, io.NewSectionReader(l.file, sentBytes, l.readyBytes.Load()-sentBytes), part)
 		if sentBytes += n; err == nil {
-			err = x.FlushError()
+			err = w.FlushError()
 		}
 		if err != nil {
 			l.sendErr = err
@@ -61,36 +58,31 @@ func (l *liveResponse) sendTo(x *exchange) {
 	}
 }
 
-// CanFollow implements attempt.Client.
-func (x *exchange) CanFollow() bool {
-	if rt := x.route; !x.request.ProtoAtLeast(1, 1) {
-		rt.oldClientWarning.Do(func() {
-			x.g.log.Warn("A stream is buffered, because its client uses HTTP/1.0, in which half a stream would look whole. "+
-				"If nginx is in front of the gateway, set proxy_http_version 1.1", "route", rt.name, "see", streamsURL)
-		})
-		return false
-	}
-	return x.streamPlace != nil || x.takeStreamPlace() == nil
-}
-
 // Follow implements attempt.Client.
-func (x *exchange) Follow(res *http.Response, body io.Reader) (again io.Reader, sizeBytes int) {
-	if x.late { // the timeout has passed under an earlier claim
+func (w *responder) Follow(res *http.Response, body io.Reader) (again io.Reader, sizeBytes int) {
+	l := &w.stream
+	if !w.request.ProtoAtLeast(1, 1) {
+		l.route.oldClientWarning.Do(func() {
+			w.g.log.Warn("A stream is buffered, because its client uses HTTP/1.0, in which half a stream would look whole. "+
+				"If nginx is in front of the gateway, set proxy_http_version 1.1", "route", l.route.name, "see", streamsURL)
+		})
 		return body, -1
 	}
-	x.warnIfUnframed(res)
-	l := &liveResponse{file: x.newFile(), grown: make(chan struct{}, 1), sent: make(chan struct{})}
-	x.live = l
+	if l.place == nil && w.takeStreamPlace() != nil || !w.state.CompareAndSwap(stateWaiting, stateStreaming) {
+		return body, -1
+	}
+	w.warnIfUnframed(res)
+	l.file, l.grown, l.sent = w.g.newFile(w.buffer.Owner), make(chan struct{}, 1), make(chan struct{})
 	defer close(l.grown)
-	go l.sendTo(x)
-	maps.Copy(x.Header(), res.Header)
-	x.Header().Set("X-Accel-Buffering", "no") // nginx would hold the events back
-	x.WriteHeader(res.StatusCode)
+	go l.sendTo(w)
+	maps.Copy(w.Header(), res.Header)
+	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the events back
+	w.WriteHeader(res.StatusCode)
 	l.announce() // the head does not wait for the first event
 
 	rest, err := l.file.AppendInParts(body, streamPartBytes, l.announce)
-	if x.g.noteFileError(err); err != nil {
-		l.fileErr = fmt.Errorf("the rest of the stream was buffered: %w", err)
+	if w.g.noteFileError(err); err != nil {
+		w.err = fmt.Errorf("the rest of the stream was buffered: %w", err)
 		return l.file.Then(rest), -1
 	}
 	if _, end := rest.Read(nil); end != io.EOF { // a broken stream is not worth loading
@@ -99,51 +91,31 @@ func (x *exchange) Follow(res *http.Response, body io.Reader) (again io.Reader, 
 	return l.file.Then(rest), l.file.SizeBytes()
 }
 
-func (x *exchange) warnIfUnframed(res *http.Response) {
-	if rt := x.route; res.ProtoMajor == 1 && len(res.TransferEncoding) == 0 {
+func (w *responder) warnIfUnframed(res *http.Response) {
+	if rt := w.stream.route; res.ProtoMajor == 1 && len(res.TransferEncoding) == 0 {
 		rt.unframedWarning.Do(func() {
-			x.g.log.Warn("The service ends a stream by closing its connection. If it crashes, half a stream is stored as the whole response. "+
+			w.g.log.Warn("The service ends a stream by closing its connection. If it crashes, half a stream is stored as the whole response. "+
 				"Let it use chunked encoding or HTTP/2", "route", rt.name, "see", streamsURL)
 		})
 	}
 }
 
-// finishStream sends what the file lacks, and lets the response end. Only that end tells the client that the
-// operation is recorded (I5).
-func (x *exchange) finishStream(o attempt.Outcome) error {
-	if o.State != operation.Recorded || o.Ending != operation.Finished {
-		x.breakOff(nil)
-	}
-	res, requestBytes := o.Response, len(x.body)
-	body, whole := upstream.Take(res)
-	var unsent []byte // a slice of body would keep all of it in memory, even an empty one
-	if fileBytes := x.live.file.SizeBytes(); fileBytes < len(body) {
-		unsent = bytes.Clone(body[fileBytes:])
-	}
-	x.leave()
-	x.relayBody(res, unsent, whole, requestBytes)
-	maps.Copy(x.Header(), res.Header) // only the trailers among them are still sent
-	attempt.UnfoldTrailers(x.Header())
-	return nil
-}
-
 // catchUp waits until the client of a stream has the whole file. It breaks the response off if that fails.
-func (x *exchange) catchUp() {
-	if l := x.live; l != nil {
-		if <-l.sent; l.sendErr != nil {
-			x.breakOff(nil)
+func (w *responder) catchUp() {
+	if w.is(stateStreaming) {
+		if <-w.stream.sent; w.stream.sendErr != nil {
+			w.breakOff(nil)
 		}
 	}
 }
 
 // closeStream frees what a stream holds. The client of a broken stream first gets all that has arrived.
-func (x *exchange) closeStream() {
-	if l := x.live; l != nil {
-		<-l.sent
-		l.file.Close()
-		x.err = errors.Join(x.err, l.fileErr)
+func (w *responder) closeStream() {
+	if w.is(stateStreaming) {
+		<-w.stream.sent
+		w.stream.file.Close()
 	}
-	if x.streamPlace != nil {
-		x.streamPlace.ShrinkTo(0)
+	if w.stream.place != nil {
+		w.stream.place.ShrinkTo(0)
 	}
 }

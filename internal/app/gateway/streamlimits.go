@@ -8,6 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/base/vfs"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
 // A stream that cannot write its file stands still until the service has finished. So new streams leave space in which
@@ -25,26 +26,27 @@ var (
 
 // admitStream lets the claim refuse a new key if the gateway cannot take another stream. A known key goes on, because
 // most of those are replayed. If it runs again while the shortage lasts, its response is buffered.
-func (x *exchange) admitStream() {
-	if refused := x.takeStreamPlace(); refused != nil {
-		x.claim.Admit = func() error { return refused }
+func (w *responder) admitStream(rt *route, claim *httpop.Claim) {
+	w.stream.route = rt
+	if refused := w.takeStreamPlace(); refused != nil {
+		claim.Admit = func() error { return refused }
 	}
 }
 
-func (x *exchange) takeStreamPlace() (refused error) {
-	g := x.g
-	if g.files.FreeBytes(x.owner) < g.config.MaxBufferBytes*filesPerBuffer/spareFilesDivisor {
+func (w *responder) takeStreamPlace() (refused error) {
+	g := w.g
+	if g.files.FreeBytes(*w.buffer.Owner) < g.config.MaxBufferBytes*filesPerBuffer/spareFilesDivisor {
 		return errFilesNearlyFull
 	}
 	// A missing directory is no reason to refuse, because waiting would not help. noteFileError reports it.
-	if freeBytes, err := vfs.OS().FreeBytes(os.TempDir()); err == nil && freeBytes < spareDiskResponses*int64(x.route.MaxResponseBytes) {
+	if freeBytes, err := vfs.OS().FreeBytes(os.TempDir()); err == nil && freeBytes < spareDiskResponses*int64(w.stream.route.MaxResponseBytes) {
 		return errDiskNearlyFull
 	}
-	place := new(x.share(&g.streams))
+	place := &memory.Share{Budget: &g.streams, Owner: w.buffer.Owner}
 	if !place.GrowTo(g.stopping, memory.New, 1, 0) {
 		return errNoDescriptors
 	}
-	x.streamPlace = place
+	w.stream.place = place
 	return nil
 }
 

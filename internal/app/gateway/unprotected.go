@@ -16,8 +16,8 @@ const (
 	reasonKeyInHeader = "key-in-header"
 )
 
-// noteStreamed is noteUnprotected for a request that passes without a look at its body.
-func (x *exchange) noteStreamed() {
+// notePassed is noteUnprotected for a request that passes without a look at its body.
+func (x *exchange) notePassed() {
 	if rt := x.route; rt.Protects(x.request.Method) {
 		_, _, err := rt.keyRule().Key(x.request, nil)
 		x.noteUnprotected(err)

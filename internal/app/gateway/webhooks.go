@@ -20,7 +20,7 @@ func (x *exchange) checkEndpoint() error {
 	rt := x.route
 	r := x.request
 	if !slices.Contains(rt.Webhook.Methods, r.Method) && !rt.isChallenge(r) {
-		x.Header().Set("Allow", strings.Join(slices.Concat(rt.Webhook.Methods, rt.ChallengeMethods), ", "))
+		x.response.Header().Set("Allow", strings.Join(slices.Concat(rt.Webhook.Methods, rt.ChallengeMethods), ", "))
 		return refusal(problemMethod, errors.New("no webhook has this method. If the sender checks the URL with it, set challenge-methods"))
 	}
 	if _, ok := routing.Loose(r.URL.EscapedPath()); !ok {
@@ -48,7 +48,7 @@ func (x *exchange) verify() (err error) {
 		if errors.Is(err, webhook.ErrBadProbe) { // the sender's events will probably be refused
 			x.err = err
 		}
-		x.WriteHeader(http.StatusOK)
+		x.response.WriteHeader(http.StatusOK)
 		return errAnswered
 	case errors.Is(err, webhook.ErrNoID):
 		return refusal(problemNoID, err)
@@ -58,11 +58,11 @@ func (x *exchange) verify() (err error) {
 		return refusal(problemForeign, err)
 	case err != nil:
 		if challenge := rt.Webhook.Challenge(); challenge != "" {
-			x.Header().Set("WWW-Authenticate", challenge)
+			x.response.Header().Set("WWW-Authenticate", challenge)
 		}
 		return refusal(problemForged, err)
 	case x.event.Key == "":
-		rt.plain.ServeHTTP(x, x.request)
+		rt.plain.ServeHTTP(&x.response, x.request)
 		return cmp.Or(x.failed, errAnswered)
 	}
 	x.claim = rt.attempts.ClaimOf(x.request, &x.event)

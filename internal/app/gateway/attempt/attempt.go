@@ -56,11 +56,9 @@ type Route struct {
 
 // Client is somebody who waits for an attempt.
 type Client interface {
-	// AnswerLate is called from another goroutine when the route's timeout has passed. The attempt goes on.
+	// AnswerLate is called from another goroutine when the route's timeout has passed, also during Follow. The attempt goes on.
 	AnswerLate()
-	// CanFollow reports whether the client can get a response while it arrives. Only a route with stream asks.
-	CanFollow() bool
-	// Follow is an upstream.Recorder that also sends the response to the client, but does not end it.
+	// Follow is an upstream.Recorder that may also send the response to the client, but does not end it. Only a route with stream calls it.
 	Follow(res *http.Response, body io.Reader) (again io.Reader, sizeBytes int)
 }
 
@@ -82,7 +80,6 @@ type Attempt struct {
 	response *http.Response
 	cancel   func(error) // ends the request to the service
 	giveUp   *time.Timer // calls cancel after max-wait
-	streams  bool        // the head of a stream has ended the route's timeout
 }
 
 // Kind says how far an attempt has come.

@@ -31,22 +31,21 @@ func (a *Attempt) forward(body []byte) Outcome {
 		cancel(cause)
 	}
 	a.giveUp = time.AfterFunc(rt.MaxWait, func() { cancel(errGivenUp) })
-	var late *time.Timer
 	if rt.Timeout < rt.MaxWait && a.Client != nil {
 		answered := make(chan struct{})
-		late = time.AfterFunc(rt.Timeout, func() {
+		late := time.AfterFunc(rt.Timeout, func() {
 			defer close(answered)
 			a.Client.AnswerLate()
 		})
 		defer func() {
-			if !a.streams && !late.Stop() {
+			if !late.Stop() {
 				<-answered
 			}
 		}()
 	}
 	buffer := a.responseBuffer(len(body), o.Began.Add(rt.MaxWait))
 	if rt.Stream {
-		buffer.Record = a.recorder(late)
+		buffer.Record = a.record
 	}
 	p := &a.permit
 	if *p = (permit{Attempt: a, out: a.outgoing(ctx)}); a.op != nil {

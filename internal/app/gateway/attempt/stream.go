@@ -3,23 +3,18 @@ package attempt
 import (
 	"io"
 	"net/http"
-	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/grpcstatus"
-	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
-// recorder lets the client follow a response that may be streamed. late is the timer of the route's timeout, or nil.
-func (a *Attempt) recorder(late *time.Timer) upstream.Recorder {
-	return func(res *http.Response, body io.Reader) (io.Reader, int) {
-		a.streams = mayStream(res) && a.Client.CanFollow() && (late == nil || late.Stop())
-		if !a.streams {
-			return body, -1
-		}
-		removeHopByHop(res.Header)
-		return a.Client.Follow(res, body)
+// record is an upstream.Recorder. It lets the client follow a response that may be streamed.
+func (a *Attempt) record(res *http.Response, body io.Reader) (again io.Reader, sizeBytes int) {
+	if !mayStream(res) {
+		return body, -1
 	}
+	removeHopByHop(res.Header)
+	return a.Client.Follow(res, body)
 }
 
 // mayStream reports whether the head shows that the response will be stored, and that the gateway can hold its end
