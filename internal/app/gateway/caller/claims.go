@@ -71,9 +71,5 @@ func (t Tokens) callerOf(c claims) (string, error) {
 	if meant, claim := c.audiences(); !slices.ContainsFunc(t.Audiences, meant.Contains) {
 		return "", fmt.Errorf("the claim %s does not have the setting audience", claim)
 	}
-	name := c.text(t.Claim)
-	if name == "" {
-		return "", fmt.Errorf("the token has no text or number in the claim %s", t.Claim)
-	}
-	return name, nil
+	return c.callerFrom(t.Claim)
 }

@@ -16,7 +16,7 @@ import (
 type Tokens struct {
 	JWKS               string
 	Issuers, Audiences []string // a token needs one of each
-	Claim              string   // names the caller
+	Claim              string   // names the caller. It may be several, with commas between them
 	ClockSkew          time.Duration
 }
 
