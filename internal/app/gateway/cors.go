@@ -99,11 +99,14 @@ func (g *generation) notePreflight(r *http.Request, res *http.Response) {
 
 // permitFor asks the service unless it has just answered. The browser may have cached its preflight, or
 // sent it to another gateway.
+//
+// A careless handler takes a preflight for a payment, so none is sent where the browser checks nothing. An earlier
+// answer still counts there, because a proxy that changes Host can make another origin look like the gateway's own.
 func (x *exchange) permitFor() permit {
 	g, r := x.g, x.request
 	key := permitKeyOf(r, r.Method)
 	p := g.permits.get(key)
-	if time.Since(p.asked) > permitFresh && !g.requests.over() && !g.operations.over() {
+	if time.Since(p.asked) > permitFresh && needsCORS(r.Header) && !g.requests.over() && !g.operations.over() {
 		if res := x.sendPreflight(); res != nil {
 			p = permitIn(res, r.Header.Get("Origin"))
 		}

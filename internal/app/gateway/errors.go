@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/grpcstatus"
@@ -67,6 +68,10 @@ func (x *exchange) render(p httpop.Problem) {
 	s := profile.Render(p)
 	status, h := s.Status, x.response.Header()
 	switch r := x.request; {
+	case x.route != nil && x.route.ErrorPage != "" && isNavigation(r.Header):
+		// The status stays. After a redirect, a reload would not send the key again, and the shopper would pay with a new one.
+		s.Header.Set("Content-Type", "text/html; charset=utf-8")
+		s.Body = []byte(strings.ReplaceAll(x.route.ErrorPage, "{error}", p.Name))
 	case grpcstatus.IsCall(r.Header):
 		s = grpcstatus.OfError(s, r.Header.Get("Content-Type"))
 	case x.route != nil && x.route.GRPCRules && r.Method == http.MethodPost && x.statusURL == nil: // a call of Connect can look like any POST

@@ -97,7 +97,7 @@
     {{- end }}
   {{- end }}
   {{- range append $gateway.config.routes $gateway.config }}
-    {{- range pick . "secret-file" "upstream-ca" "upstream-cert" "upstream-key" "tls-cert" "tls-key" | toJson | splitList "\"" }}
+    {{- range pick . "secret-file" "upstream-ca" "upstream-cert" "upstream-key" "tls-cert" "tls-key" "error-page" | toJson | splitList "\"" }}
       {{- if and (hasPrefix "/secrets/" .) (not (has (index (splitList "/" .) 2) $gateway.secrets)) }}
         {{- fail (printf "gateway.config names the file %s. Add the name of its Secret to gateway.secrets" .) }}
       {{- end }}

@@ -44,6 +44,7 @@ func (r *Route) finish(s *section, getenv func(string) string) {
 		r.Mode, r.Retention = cmp.Or(r.Mode, Lease), cmp.Or(r.Retention, 30*day)
 		r.finishWebhook(s, getenv)
 	}
+	r.readErrorPage(s)
 	r.Probe = (r.Mode == Hold || r.Mode == Strict) && (r.Probe || !s.has("upstream-probe"))
 	if r.Receipt != nil && *r.Receipt && !r.Probe {
 		s.fail("upstream-receipt", "needs hold or strict mode and upstream-probe, because the probe shows whether a server sends receipts")

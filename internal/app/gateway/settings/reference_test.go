@@ -45,7 +45,7 @@ var examples = map[string]string{
 	"audience": "payments; " + withJWT, "clock-skew": "1m; " + withJWT, "auth-header": "X-User-Id; scope: auth:http://a/check",
 	"profile": "stripe", "key-header": "X-Request-Id", "optional": "true", "compare-headers": "[Api-Version]", "new-keys": "1000/1h",
 	"key-from": "body:requestId", "null-is-missing": "true; key-from: body:requestId", "compare-except": "[body:sentAt]", "status-path": "/operations; scope: authorization",
-	"max-response": "2MB", "store-body": "false", "verbatim-scope": "true", "upstream-proxy": "none",
+	"max-response": "2MB", "store-body": "false", "verbatim-scope": "true", "upstream-proxy": "none", "error-page": "error.html",
 
 	"webhook": "stripe", "secret-env": "[OLD_SECRET, NEW_SECRET]", "secret-file": "webhook.secret", "tolerance": "10m", "id": "body:event.id",
 	"id-scope": "route", "public-url": "https://example.com/sms; webhook: twilio", "duplicates": "replay", "pass-if": "body:type=ping",
@@ -162,7 +162,7 @@ func TestTheReferenceHasValidExamples(t *testing.T) {
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certified.Certificate().Raw})
 	for name, content := range map[string][]byte{
 		"cert.pem": cert, "ca.pem": cert, "key.pem": pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), "webhook.secret": []byte("a"),
-		"reconcile.secret": []byte("a"), "service.secret": []byte("a"),
+		"reconcile.secret": []byte("a"), "service.secret": []byte("a"), "error.html": []byte("<p>{error}"),
 	} {
 		require.NoError(t, os.WriteFile(name, content, 0o600))
 	}

@@ -56,6 +56,7 @@ type Route struct {
 	Probe       bool   // never in lease mode
 	Receipt     *bool  // nil lets the gateway choose
 	Proxy       string // NoProxy, ProxyWithoutRetries, or "" if the user has not said
+	ErrorPage   string // HTML, or "" for none
 
 	Service                            string // the same in all gateways of one service. It may be empty
 	Mode, Prefix                       string
@@ -95,6 +96,7 @@ type Route struct {
 	rule                      *routing.Rule
 	looseReconciler           string
 	pass                      bool
+	errorPageFile             string
 	caFile, certFile, keyFile string
 	pair                      *pemfile.Pair // from the last two, or nil
 	tokens                    caller.Tokens

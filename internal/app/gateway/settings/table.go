@@ -100,7 +100,7 @@ func (r *Route) topics() []Topic {
 			{"pass", "", "do not protect the requests", boolean(&r.pass), anyKind},
 		}},
 		{"Callers", []Setting{
-			{"scope", "", "`WHO` the caller is: header:NAME, jwt:CLAIM, auth:URL, authorization or shared", scope(&r.Scope), keyed},
+			{"scope", "", "`WHO` the caller is: header:NAME, jwt:CLAIM, jwt:CLAIM,CLAIM, auth:URL or authorization. Use shared only for forms whose key your server draws at random", scope(&r.Scope), keyed},
 			{"verbatim-scope", "", "do not warn if a caller's id ends in None, null or the like", boolean(&r.VerbatimScope), keyed},
 			{"jwks", "", "`URL` of the keys for jwt:CLAIM, or for a custom sender's JWT", webAddress(&r.tokens.JWKS), keyed | described},
 			{"issuer", "", "`TEXT` in the claim iss, with jwks. List each spelling that the issuer uses", texts(&r.tokens.Issuers, exactText), keyed | described},
@@ -188,6 +188,7 @@ func (r *Route) topics() []Topic {
 		}},
 		{"Names and limits of the route", []Setting{
 			{"service", "", "unique `NAME` of the service, the same on all its gateways. It separates the inboxes and reconcilers of services that share a store", one(&r.Service, exactText), guarded},
+			{"error-page", "", "`FILE` with the HTML that a browser shows in place of the gateway's JSON errors. {error} becomes the error's name", text(&r.errorPageFile), keyed | passing},
 			{"timeout", "30s", "`TIME` after which the client gets 504", duration(&r.Timeout, day), guarded},
 			{"max-wait", "", "`TIME` after which the gateway stops waiting for the service's response (default 10 times timeout)", duration(&r.MaxWait, 10*day), guarded},
 			{"prefix", digest.DefaultPrefix, "`TEXT` before the keys in the store. Each service needs its own", one(&r.Prefix, keyPrefix), guarded},

@@ -260,7 +260,7 @@ func scope(field *string) value {
 		case how == "jwt" && detail != "":
 			_, err = plainText(detail)
 		default:
-			err = must(s == "authorization" || s == "shared", "header:NAME, jwt:CLAIM, auth:URL, authorization or shared")
+			err = must(s == "authorization" || s == "shared", "header:NAME, jwt:CLAIM, auth:URL or authorization")
 		}
 		return s, err
 	})
