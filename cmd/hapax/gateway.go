@@ -12,6 +12,7 @@ import (
 	_ "golang.org/x/crypto/x509roots/fallback" // the container image has no certificates of authorities
 
 	"github.com/hapaxkv/hapax/internal/app/gateway"
+	"github.com/hapaxkv/hapax/internal/app/gateway/process"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
@@ -92,7 +93,7 @@ func gatewayCommand() *cobra.Command {
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), "the configuration is valid")
 			return err
 		}
-		p.config, p.log = config, gateway.NewLog(cmd.OutOrStdout(), config.LogFormat)
+		p.config, p.log = config, process.NewLog(cmd.OutOrStdout(), config.LogFormat)
 		defer p.log.Flush()
 		// http.Transport has no logger of its own.
 		stdlog.SetFlags(0)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway"
+	"github.com/hapaxkv/hapax/internal/app/gateway/process"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/tracing"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -28,10 +29,10 @@ import (
 
 // gatewayProcess connects a gateway to its signals, its inherited sockets and its store.
 type gatewayProcess struct {
-	host     gateway.Host
+	host     process.Host
 	warnings []string
 	config   *settings.Gateway
-	log      *gateway.Log
+	log      *process.Log
 
 	memoryLimit memlimit.Limit
 }
@@ -41,7 +42,7 @@ func newGatewayProcess() (*gatewayProcess, error) {
 	signal.Notify(hangups, syscall.SIGHUP)
 	signal.Notify(interrupts, os.Interrupt)
 	signal.Ignore(syscall.SIGPIPE) // the end of the log's reader must not end the gateway
-	p := &gatewayProcess{memoryLimit: memlimit.OfProcess(), host: gateway.Host{
+	p := &gatewayProcess{memoryLimit: memlimit.OfProcess(), host: process.Host{
 		Hangups: hangups, Interrupts: firstOnly(interrupts),
 		Notify: func(message string) error { return systemd.Notify(os.Getenv("NOTIFY_SOCKET"), message) },
 	}}
@@ -119,13 +120,13 @@ func (p *gatewayProcess) serve(ctx context.Context, target *open.Target) error {
 	s := target.Open()
 	defer s.Close()
 	p.log.Info("Using the store", "store", target.String())
-	g, err := gateway.New(p.config, s, p.log.Logger)
+	g, err := process.New(p.config, s, p.log.Logger)
 	if err != nil {
 		return err
 	}
 	if traces := tracing.Start(p.log.Logger); traces != nil {
 		defer traces.Stop()
-		g.Trace(gateway.Traces{Provider: traces.Provider, Propagator: traces.Propagator, Methods: traces.Methods, Store: target.Location()})
+		g.Gateway.Trace(gateway.Traces{Provider: traces.Provider, Propagator: traces.Propagator, Methods: traces.Methods, Store: target.Location()})
 	}
 	p.listenForReloads() // not earlier: this gateway may have waited for the directory of another, which had the socket
 	return g.Run(ctx, p.host)
@@ -186,7 +187,7 @@ func (p *gatewayProcess) requireStore(dir string) error {
 // listenEarly takes the port as soon as it is free. Webhooks then wait while the old store closes and the new one loads.
 // After an error, the gateway tries again, and reports it.
 func (p *gatewayProcess) listenEarly() {
-	if len(p.host.Ports) == 0 && gateway.HasInbox(p.config) {
+	if len(p.host.Ports) == 0 && process.HasInbox(p.config) {
 		if port, err := net.Listen("tcp", p.config.Listen); err == nil {
 			p.host.Ports = []net.Listener{port}
 		}
@@ -199,7 +200,7 @@ func (p *gatewayProcess) awaitDirectory(ctx context.Context, dir string) error {
 	if !program.InUse(dir) {
 		return nil
 	}
-	limit := gateway.LongestStop(p.config.StopDelay, p.config.StopTimeout)
+	limit := process.LongestStop(p.config.StopDelay, p.config.StopTimeout)
 	p.log.Warn("Waiting for the data directory, which is in use by another server. Unless that one is stopping, give this gateway another --dir",
 		"dir", dir, "limit", limit.String())
 	for began := time.Now(); program.InUse(dir) && time.Since(began) < limit; {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway"
+	"github.com/hapaxkv/hapax/internal/app/gateway/process"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/program"
@@ -24,7 +24,7 @@ import (
 // A supervisor restarts the gateway after its directory is lost, and restore then needs an empty directory.
 func TestWithStoreIDAGatewayCreatesNoStore(t *testing.T) {
 	t.Chdir(t.TempDir()) // the path of a socket must be short
-	p := &gatewayProcess{config: &settings.Gateway{StoreID: "K7Q2M4XWZ3TB6RJ5AFYDHNCE2L"}, log: gateway.NewLog(io.Discard, "text")}
+	p := &gatewayProcess{config: &settings.Gateway{StoreID: "K7Q2M4XWZ3TB6RJ5AFYDHNCE2L"}, log: process.NewLog(io.Discard, "text")}
 	require.NoError(t, os.Mkdir("emptied", 0o700))
 	for _, dir := range []string{"deleted", "emptied"} {
 		require.ErrorContains(t, p.serveWithOwnStore(t.Context(), dir, io.Discard), dir+" has no store")
@@ -49,7 +49,7 @@ func startGateway(t *testing.T, dir string, flags map[string][]string) (stop fun
 	config, err := settings.Read(settings.Input{Flags: flags, OwnStore: true})
 	require.NoError(t, err)
 	starting, started := context.WithCancel(t.Context())
-	p := &gatewayProcess{config: config, log: gateway.NewLog(io.Discard, "text")}
+	p := &gatewayProcess{config: config, log: process.NewLog(io.Discard, "text")}
 	p.host.Notify = func(message string) error {
 		if strings.Contains(message, "READY=1") {
 			started()

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway"
+	"github.com/hapaxkv/hapax/internal/app/gateway/process"
 )
 
 // reloadSocketVariable has the path of the Unix socket on which a gateway waits for --reload. It is no flag, because
@@ -21,7 +21,7 @@ func (p *gatewayProcess) listenForReloads() {
 		return
 	}
 	var err error
-	p.host.Reloads, err = gateway.ListenForReloads(path)
+	p.host.Reloads, err = process.ListenForReloads(path)
 	if err != nil {
 		p.log.Warn("Cannot open "+reloadSocketVariable+", so only this log shows a refused reload. Give each gateway its own path, in a directory that it can write", "reason", err)
 	}
@@ -35,7 +35,7 @@ func reloadGateway(cmd *cobra.Command) error {
 	case path == "":
 		return usageError("--reload needs %s: the path of a Unix socket. Give the gateway the same variable when it starts", reloadSocketVariable)
 	}
-	if err := gateway.AskToReload(cmd.Context(), path); err != nil {
+	if err := process.AskToReload(cmd.Context(), path); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), "the gateway has reloaded")

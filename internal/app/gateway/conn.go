@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,11 @@ type clientListener struct {
 	timeout time.Duration
 }
 
+// Listener returns port for the server of a gateway, which also needs ConnContext and ConnState.
+func Listener(port net.Listener, clientTimeout time.Duration) net.Listener {
+	return clientListener{port, clientTimeout}
+}
+
 // Accept implements net.Listener.
 func (l clientListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
@@ -44,7 +50,8 @@ func (l clientListener) Accept() (net.Conn, error) {
 
 type connKey struct{}
 
-func withConn(ctx context.Context, c net.Conn) context.Context {
+// ConnContext is for http.Server.
+func ConnContext(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, clientConnOf(c))
 }
 
@@ -107,4 +114,38 @@ func (c *clientConn) Close() error {
 		_, _ = io.Copy(io.Discard, c.Conn)
 	}
 	return c.Conn.Close()
+}
+
+const tooManyConnections = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nConnection: close\r\nContent-Length: 38\r\n\r\n" +
+	"The gateway has too many connections.\n"
+
+// ConnState is for http.Server. It applies max-connections.
+func (g *Gateway) ConnState(c net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		g.freshConnections.Add(1)
+		if !g.connections.take() {
+			g.refuse(c)
+		}
+	case http.StateIdle:
+		g.noteUse(clientConnOf(c))
+	case http.StateClosed, http.StateHijacked: // a WebSocket goes on counting as a request
+		g.noteUse(clientConnOf(c))
+		g.connections.free()
+	}
+}
+
+// noteUse notes that a connection no longer waits for its first request.
+func (g *Gateway) noteUse(c *clientConn) {
+	if !c.used.Swap(true) {
+		g.freshConnections.Add(-1)
+	}
+}
+
+func (g *Gateway) refuse(c net.Conn) {
+	g.metrics.refusedConnections.Inc()
+	if _, secure := c.(*tls.Conn); !secure { // a handshake would delay the loop that accepts
+		_, _ = c.Write([]byte(tooManyConnections))
+	}
+	_ = c.Close()
 }

@@ -40,11 +40,9 @@ func TestAnUnknownOutcomeCountsUntilItIsResolved(t *testing.T) {
 		g.do("POST /", "pay", "Idempotency-Key: k")
 		g = f.restart(g, route+"shared")
 		time.Sleep(2 * time.Minute)
-		next := newGateway(f.T, new(f.options), f.upstream.URL, fileOf(route+"authorization"))
-		g.member.Lock()
-		_, refused := g.member.change(g.current.Load(), next.config)
-		g.member.Unlock()
-		require.ErrorContains(f, refused, scopeWarning)
+		g.reload(f.upstream, fileOf(route+"authorization"))
+		require.Contains(f, g.logged("Refused to reload.*"), scopeWarning)
+		f.gateways = nil // their logs have the warning already
 		g = f.restart(g, route+"authorization")
 		require.Contains(f, f.alarms(), scopeWarning)
 
@@ -52,10 +50,10 @@ func TestAnUnknownOutcomeCountsUntilItIsResolved(t *testing.T) {
 		require.NoError(f, err)
 		g.do("POST /", "pay", "Idempotency-Key: later", "Authorization: a") // retries find this one
 		time.Sleep(2 * registry.RenewEvery)
-		require.NotEmpty(f, g.member.view.Load().Warnings)
+		require.NotEmpty(f, g.registry.View().Warnings)
 		require.NoError(f, ops.Resolve(f.Context(), f.store.Operations(), stuck[0].Key, stuck[0].Version, ops.Decision{}))
 		time.Sleep(2 * registry.RenewEvery)
-		require.Empty(f, g.member.view.Load().Warnings)
+		require.Empty(f, g.registry.View().Warnings)
 	})
 }
 

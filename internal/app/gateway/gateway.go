@@ -3,7 +3,8 @@
 // A protected request reaches the service only after the store has granted it, and at most once for
 // each grant. Package operation decides about retries. This package adds what a proxy needs: routes,
 // limits, and the knowledge of what the service may have done. It keeps no state that another gateway
-// would need. It assumes that nobody can reach the service in another way.
+// would need. It assumes that nobody can reach the service in another way. It opens no port, and never decides when to
+// start, reload or stop: package process does that.
 //
 // A request goes through a row of stages: admit and dispatch, and if it is protected, those of its route,
 // such as identify, read and run. Package attempt does the work of run. A stage returns its error, and exchange.render writes it.
@@ -20,6 +21,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
@@ -31,14 +34,14 @@ import (
 
 // Gateway is the handler of all requests. It has what survives a reload, and its generation has the rest.
 type Gateway struct {
-	current atomic.Pointer[generation]
-	store   store.Store
-	log     *slog.Logger
-	runner  operation.Runner
-	metrics *metrics
-	permits permits
-	member  membership
-	sweeper *reconcile.Sweeper
+	current  atomic.Pointer[generation]
+	registry Registry
+	store    store.Store
+	log      *slog.Logger
+	runner   operation.Runner
+	metrics  *metrics
+	permits  permits
+	sweeper  *reconcile.Sweeper
 
 	inboxes    inbox.Store
 	intakeLogs sync.Map // an *intakelog.Writer for the name of each inbox
@@ -47,10 +50,9 @@ type Gateway struct {
 	requests, connections places
 	budgets
 
-	tracer     *tracer     // nil unless traces are on
-	ownDirGone func() bool // nil unless the store is embedded
+	tracer *tracer // nil unless traces are on
 
-	// A stop looks at these.
+	// A stop looks at these: see Work and WindDown.
 	storeUsers       places       // operations and work in the background that still need the store
 	freshConnections atomic.Int64 // whose first request has not arrived
 	downloads        atomic.Int64 // GET and HEAD requests that pass
@@ -77,21 +79,20 @@ func (p *places) over() bool { return p.taken.Load() > p.max.Load() }
 func (p *places) free() { p.taken.Add(-1) }
 
 // New returns a gateway that keeps its records in s. It does not use the network.
-func New(c *settings.Gateway, s store.Store, log *slog.Logger) (*Gateway, error) {
-	g := &Gateway{store: s, log: log, sweeper: reconcile.NewSweeper(s, log)}
+func New(c *settings.Gateway, s store.Store, r Registry, m prometheus.Registerer, log *slog.Logger) (*Gateway, error) {
+	g := &Gateway{store: s, registry: r, log: log, sweeper: reconcile.NewSweeper(s, log)}
 	g.inboxes = s.Inbox()
 	if cluster, ok := store.As[store.Cluster](s); ok {
 		g.runner.GroupOf = cluster.GroupOf
 	}
-	g.member.init(s, log)
 	g.stopping, g.stop = context.WithCancel(context.Background())
 	g.aborted, g.abort = context.WithCancel(context.Background())
 	g.storeUsers.max.Store(math.MaxInt64)
 	g.budgets.open()
-	g.metrics = newMetrics(g)
+	g.metrics = newMetrics(g, m)
 	g.deliveries = delivery.NewManager(delivery.Host{
 		Store: g.inboxes, Values: s.Values(), GroupOf: g.runner.GroupOf, Log: log, Stopping: g.stopping, Aborted: g.aborted,
-		Buffers: &g.buffers, Writes: &g.writes, View: g.member.view.Load, RefreshView: g.renewRegistration,
+		Buffers: &g.buffers, Writes: &g.writes, View: r.View, RefreshView: r.Renew,
 		Trace: g.traceDelivery, CountDelivery: g.metrics.countDelivery, SetLostEvents: g.metrics.setLostEvents,
 	})
 	first, err := g.newGeneration(c)

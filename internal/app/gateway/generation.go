@@ -18,11 +18,76 @@ type generation struct {
 	inboxSet    *delivery.Set
 	reconcilers []*reconcile.Reconciler
 
-	unplaced    atomic.Bool // the registry has not said yet which prefixes its webhooks must use
+	placed      atomic.Bool // the registry has said which prefixes its webhooks must use
 	useReported atomic.Bool // the registry has been told which routes have had a request
 
 	retired context.Context // a reload has replaced it, or a stop has begun. Its work in the background ends
 	retire  context.CancelFunc
+}
+
+// Config returns the settings that new requests get.
+func (g *Gateway) Config() *settings.Gateway { return g.current.Load().config }
+
+// Place opens the inboxes, with the settings c to which the registry has given their prefixes. If the gateway is serving
+// already, any route may have had a request. Only one of Place, Start and Reload may run at a time.
+func (g *Gateway) Place(c *settings.Gateway, serving bool) (err error) {
+	g.deliveries.ExpectHandovers(g.registry.Handovers())
+	next := g.current.Load()
+	moved := c != next.config
+	if moved {
+		if next, err = g.newGeneration(c); err != nil {
+			return err
+		}
+	}
+	if err := next.inboxSet.Open(); err != nil {
+		return err
+	}
+	if serving {
+		for _, rt := range next.routes {
+			next.noteRequest(rt)
+		}
+	}
+	next.placed.Store(true)
+	if moved {
+		next.takeOver()
+	}
+	return nil
+}
+
+// Start starts the work that must not touch the wrong store, or the wrong inbox. Call it once, after Place.
+func (g *Gateway) Start() {
+	g.current.Load().startBackground()
+	g.Go(g.current.Load().checkPermissions)
+	g.Go(func() { g.sweeper.Run(g.stopping) })
+}
+
+// Reload replaces the generation by one with the settings c. It calls commit as the last step that can fail. After an
+// error, the running generation stays.
+func (g *Gateway) Reload(c *settings.Gateway, commit func() error) error {
+	previous := g.current.Load()
+	placed := previous.placed.Load()
+	if placed {
+		g.deliveries.ExpectHandovers(g.registry.Handovers())
+	}
+	next, err := g.newGeneration(c)
+	if err != nil {
+		return err
+	}
+	if next.placed.Store(placed); placed {
+		err = next.inboxSet.Open()
+	}
+	if err == nil {
+		err = commit()
+	}
+	if err != nil {
+		next.retire()
+		return err
+	}
+	next.inherit(previous)
+	if next.takeOver(); placed {
+		next.startBackground()
+	}
+	return nil
 }
 
 // newGeneration has no effect on the running gateway.
@@ -104,16 +169,7 @@ func (rt *route) inherit(old *route) {
 // startBackground starts the deliverers and reconcilers. Those of the previous generation may still be finishing
 // their work. The store keeps the two apart, as it does with two gateways.
 func (g *generation) startBackground() {
-	g.inBackground(g.inboxSet.Run)
-	g.inBackground(g.writeIntakeLogs)
+	g.Go(g.inboxSet.Run)
+	g.Go(g.writeIntakeLogs)
 	g.sweeper.Use(g.reconcilers)
-}
-
-// inBackground runs work that needs the store, so a stop waits for it.
-func (g *Gateway) inBackground(work func()) {
-	g.storeUsers.take()
-	go func() {
-		defer g.storeUsers.free()
-		work()
-	}()
 }

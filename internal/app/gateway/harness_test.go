@@ -25,6 +25,7 @@ import (
 	"github.com/hapaxkv/hapax"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/store"
 	hapaxstore "github.com/hapaxkv/hapax/internal/app/store/hapax"
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
@@ -73,18 +74,38 @@ func held(t *testing.T) (s *service, arrived <-chan struct{}, release func()) {
 	return s, arrivals, release
 }
 
+// NewProcess is process.New. That package imports this one, so only process_test.go can call it.
+var NewProcess func(c *settings.Gateway, s store.Store, log io.Writer) (*Gateway, Process, error)
+
+// Process is process.Process.
+type Process interface {
+	Run(context.Context, Host) error
+	ServeOn(context.Context, net.Listener) error
+}
+
+// Host has the fields of process.Host that these tests use.
+type Host struct {
+	Ports               []net.Listener
+	Hangups, Interrupts <-chan os.Signal
+	StopStore           func()
+}
+
+// These are as in package process.
+const secretPause, crossingTime = time.Second, 500 * time.Millisecond
+
 // running is a gateway in this process.
 type running struct {
 	*generation // the first
-	t           *testing.T
-	store       *hapax.Client // nil on PostgreSQL
-	file        string
-	hangups     chan os.Signal
-	url         string
-	dial        func(ctx context.Context, network, addr string) (net.Conn, error)
-	client      *http.Client
-	out         *lockedText
-	stop        func()
+	Process
+	t       *testing.T
+	store   *hapax.Client // nil on PostgreSQL
+	file    string
+	hangups chan os.Signal
+	url     string
+	dial    func(ctx context.Context, network, addr string) (net.Conn, error)
+	client  *http.Client
+	out     *lockedText
+	stop    func()
 }
 
 type lockedText struct {
@@ -171,7 +192,8 @@ func newGateway(t *testing.T, options *redis.Options, upstream, file string) *ru
 	rdb := redis.NewClient(options)
 	t.Cleanup(func() { rdb.Close() })
 	g := &running{t: t, file: path, hangups: make(chan os.Signal), store: hapax.New(rdb), out: &lockedText{}}
-	gateway, err := New(config, hapaxstore.New(g.store), NewLog(g.out, config.LogFormat).Logger)
+	var gateway *Gateway
+	gateway, g.Process, err = NewProcess(config, hapaxstore.New(g.store), g.out)
 	require.NoError(t, err)
 	g.generation = gateway.current.Load()
 	for _, rt := range g.routes {

@@ -81,7 +81,7 @@ func TestARouteWithoutAnInboxLeavesThatOfAnotherService(t *testing.T) {
 	staging := startOn(t, shared, s.URL, oneRoute(withSecret(t, "staging")))
 	production := startOn(t, shared, "http://127.0.0.1:"+testserver.FreePort(t), oneRoute(withInbox))
 	production.receives("real")
-	staging.Gateway.inBackground(staging.inboxSet.Run) // it looks at once, with a view that lacks production
+	staging.Go(staging.inboxSet.Run) // it looks at once, with a view that lacks production
 	staging.logged("Two services share the prefix")
 	require.Zero(t, staging.deliveries.Running())
 	staging.stop()
@@ -118,12 +118,12 @@ func TestAStoreThatLosesItsID(t *testing.T) {
 	g := startOn(t, shared, s.URL, withAdmin+"store-id: "+id+"\n"+oneRoute("scope: shared"))
 	g.pay("k").is(t, 201, "run 1")
 	require.NoError(t, g.store.Redis().FlushAll(t.Context()).Err())
-	require.ErrorIs(t, g.renewRegistration(), store.ErrOtherStore)
+	require.ErrorIs(t, g.registry.Renew(), store.ErrOtherStore)
 	g.pay("k").is(t, 503, "gateway.md#store-unavailable")
 	g.pay("k").is(t, 503, "The store does not have the expected id")
 	answerOf(http.Get(g.logged(`admin=(\S+)`)+"/readyz")).is(t, 503, "store-id")
 	g.logged(`flushed.*eviction.*failures.md#the-store-has-no-id.*restore.md#point-in-time-recovery`)
 	require.NoError(t, g.store.Redis().Set(t.Context(), store.IDKey, id, 0).Err())
-	require.NoError(t, g.renewRegistration())
+	require.NoError(t, g.registry.Renew())
 	g.pay("other").is(t, 201, "run 2")
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/inbox"
+	"github.com/hapaxkv/hapax/internal/app/routing/registry"
+	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
 // withWaitingEvent starts a gateway with the routes /hooks and /billing. The first is paused, and has the event e.
@@ -146,7 +148,7 @@ func TestAPauseSurvivesACrashDuringItsHandover(t *testing.T) {
 			withFleet(t, func(f *fleet) {
 				f.withWaitingEvent().stop()
 				crashed := newGateway(f.T, new(f.options), f.upstream.URL, fileOf(f.besideBilling("/hooks/gh")...))
-				_, err := crashed.member.registry.Join(f.Context(), crashed.config)
+				_, err := registry.New(f.store.Values(), store.Evidence{Store: f.store}).Join(f.Context(), crashed.config)
 				require.NoError(f, err)
 				f.start(f.besideBilling(path)...).event(path, "new", "a")
 				f.ranOnce()

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"net/http"
@@ -11,7 +10,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
@@ -121,36 +119,4 @@ func TestAReloadStartsAReconciler(t *testing.T) {
 	g.reload(s, oneRoute(shared+", service: shop, reconcile: /reconcile, reconcile-after: 10ms"))
 	g.logged("msg=reconciler .*said=done")
 	g.payWhenEnded("k").is(t, 200, "/reconcile")
-}
-
-func TestTheReloadSocketTellsTheOutcome(t *testing.T) {
-	t.Parallel()
-	dir := testserver.SocketDir(t)
-	socket := dir + "/socket"
-	crashed, err := ListenForReloads(socket)
-	require.NoError(t, err)
-	require.NoError(t, crashed.Close())
-	require.ErrorContains(t, AskToReload(t.Context(), socket), "does not answer")
-
-	s, notices := newService(t, nil), &lockedText{}
-	g := newGateway(t, &redis.Options{Addr: newStore(t).Addr, ReadTimeout: patience, DialTimeout: patience}, s.URL, oneRoute(shared))
-	host := Host{Notify: func(message string) error { _, err := fmt.Fprintln(notices, message); return err }}
-	host.Reloads, err = ListenForReloads(socket)
-	require.NoError(t, err)
-	g.run(new(net.Dialer).DialContext, func(ctx context.Context) error { return g.Run(ctx, host) })
-	g.pay("k").is(t, 201, "run 1")
-	_, err = ListenForReloads(socket)
-	require.ErrorContains(t, err, "another gateway listens")
-	reload := func(settings string) error {
-		require.NoError(t, os.WriteFile(g.file, []byte(strings.ReplaceAll(oneRoute(settings), "UPSTREAM", `"`+s.URL+`"`)), 0o600))
-		return AskToReload(t.Context(), socket)
-	}
-	require.ErrorContains(t, reload(shared+", prefix: other"), "prefix 'other' in place of")
-	require.Regexp(t, `STATUS=Refused to reload.*prefix 'other'.*\n$`, notices.String())
-	require.NoError(t, reload(shared))
-	require.Regexp(t, `\nSTATUS=\n$`, notices.String())
-
-	_, err = ListenForReloads(g.file)
-	require.Error(t, err, "it replaces only a socket")
-	require.FileExists(t, g.file)
 }

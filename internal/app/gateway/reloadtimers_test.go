@@ -76,8 +76,8 @@ func TestAValidCertificateStaysUntilTheNextOneIsValid(t *testing.T) {
 		g := startReloadable(t, s, file)
 		wantUntil := func(year int) {
 			t.Helper()
-			require.Len(t, g.certificates(), 2)
-			for _, pair := range g.certificates() {
+			require.Len(t, g.Config().Certificates(), 2)
+			for _, pair := range g.Config().Certificates() {
 				require.Equal(t, year, pair.Current().Leaf.NotAfter.Year())
 			}
 		}

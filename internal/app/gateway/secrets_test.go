@@ -67,7 +67,7 @@ func TestARotationIsRolledBack(t *testing.T) {
 		f.setPaused(true, "/")
 		canary.event("/", "e", "b")
 		canary.stop()
-		require.NoError(f, stable.renewRegistration())
+		require.NoError(f, stable.registry.Renew())
 		f.setPaused(false, "/")
 		f.ranOnce("e")
 		require.Empty(f, f.alarms())

@@ -172,15 +172,3 @@ func TestTheLogDoesNotQuoteABrokenResponse(t *testing.T) {
 	require.Contains(t, g.out.String(), "malformed HTTP response")
 	require.NotContains(t, g.out.String(), "hidden")
 }
-
-func TestASlowReaderOfTheLogDelaysNoRequest(t *testing.T) {
-	t.Parallel()
-	out := &lockedText{}
-	out.mu.Lock()
-	log := NewLog(out, "json")
-	for range 3 * maxWaitingBytes >> 16 {
-		log.Info(strings.Repeat("x", 1<<16))
-	}
-	out.mu.Unlock()
-	until(t, func() bool { return strings.Contains(out.String(), `"msg":"Dropped lines`) })
-}

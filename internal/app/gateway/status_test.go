@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/httpidem"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -132,14 +135,29 @@ func TestAStatusFindsTheRecordOfARetry(t *testing.T) {
 	g.statusOf("older", "Stripe-Account: a").is(t, 200, `"status":200`)
 }
 
+// otherStore is a registry that finds the wrong store while it is on.
+type otherStore struct {
+	Registry
+	on atomic.Bool
+}
+
+func (r *otherStore) Fault(c *settings.Gateway, placed, webhook bool) error {
+	if r.on.Load() {
+		return errors.New("another store")
+	}
+	return r.Registry.Fault(c, placed, webhook)
+}
+
 func TestAFailingStoreIsNoMissingRecord(t *testing.T) {
 	t.Parallel()
-	g := start(t, newService(t, nil), oneRoute(withStatus+", optional: true, key-from: 'body:id'"))
-	g.member.Lock() // no renewal may find the right store meanwhile
-	g.member.otherStore.Store(new(errors.New("another store")))
+	g := newGateway(t, &redis.Options{Addr: newStore(t).Addr, ReadTimeout: patience, DialTimeout: patience}, newService(t, nil).URL,
+		oneRoute(withStatus+", optional: true, key-from: 'body:id'"))
+	registry := &otherStore{Registry: g.registry}
+	g.registry = registry
+	g.runPatiently()
+	registry.on.Store(true)
 	status, keyed, keyless := g.statusOf("k"), g.do("POST /pay", `{"id":1}`, asAnn), g.do("POST /pay", "{}")
-	g.member.otherStore.Store(nil)
-	g.member.Unlock()
+	registry.on.Store(false)
 	status.is(t, 503, "store-unavailable")
 	keyed.is(t, 503, "store-unavailable")
 	keyless.is(t, 201, "run 1")

@@ -15,8 +15,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
-
-	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 )
 
 func startWithHost(t *testing.T, s *service, file string, host Host) *running {
@@ -26,12 +24,6 @@ func startWithHost(t *testing.T, s *service, file string, host Host) *running {
 	}
 	g.run(new(net.Dialer).DialContext, func(ctx context.Context) error { return g.Run(ctx, host) })
 	return g
-}
-
-func TestAStopFitsTheGracePeriodOfKubernetes(t *testing.T) {
-	c, err := settings.Read(settings.Input{Flags: map[string][]string{"upstream": {"http://a"}, "pass": {"true"}, "admin": {":1"}}})
-	require.NoError(t, err)
-	require.LessOrEqual(t, LongestStop(c.StopDelay, c.StopTimeout), 30*time.Second)
 }
 
 func TestAGatewayServesDuringStopDelay(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway"
+	"github.com/hapaxkv/hapax/internal/app/gateway/process"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/store/open"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
@@ -48,7 +48,7 @@ func Run(ctx context.Context, target *open.Target) error {
 	}
 	client := target.Open()
 	defer client.Close()
-	g, err := gateway.New(config, client, slog.New(slog.DiscardHandler))
+	g, err := process.New(config, client, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}

@@ -117,7 +117,7 @@ func refuseImport(lists map[string]layers, from, target string) string {
 		}
 	}
 	switch {
-	case to == "net/http/pprof" && from != profiling, to == profiling && from != "internal/program" && from != "internal/app/gateway":
+	case to == "net/http/pprof" && from != profiling, to == profiling && from != "internal/program" && from != "internal/app/gateway/process":
 		return "only our binaries may link net/http/pprof, through " + profiling + ": it adds pages to http.DefaultServeMux"
 	case ours:
 		return refuseOurs(lists, from, to)

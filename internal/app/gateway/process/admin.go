@@ -1,48 +1,77 @@
-package gateway
+package process
 
 import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
-const probeTimeout = 2 * time.Second
+const (
+	probeTimeout = 2 * time.Second
+	metricPrefix = "hapax_gateway_"
+)
+
+// addMetrics adds those that do not come from requests and deliveries.
+func (p *Process) addMetrics() {
+	warnings := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: metricPrefix + "config_warnings", Help: "Ways in which a request can run again, be refused, or reach another service. The log and the console name them.",
+	}, func() float64 { return float64(len(p.member.View().Warnings)) })
+	p.metrics.MustRegister(warnings, certificateMetrics{p}, storeMetrics{p}, inboxMetrics{p.store.Inbox()},
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+}
+
+// serveAdmin serves metrics and health checks on their own port, so that all paths belong to the service.
+func (p *Process) serveAdmin(l net.Listener) (stop func()) {
+	pages := http.NewServeMux()
+	pages.Handle("GET /metrics", promhttp.HandlerFor(p.metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	pages.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "alive\n") })
+	pages.HandleFunc("GET /readyz", p.readiness)
+	const timeout = 10 * time.Second
+	srv := &http.Server{Handler: pages, ReadTimeout: timeout, WriteTimeout: timeout, MaxHeaderBytes: 8 << 10}
+	go func() { _ = srv.Serve(l) }()
+	p.log.Info("Metrics and health checks", "admin", "http://"+l.Addr().String())
+	return func() { _, _ = srv.Close(), l.Close() } // Serve may not have begun
+}
 
 // probe returns why the store would refuse a new operation.
-func (g *generation) probe(ctx context.Context) error {
-	for _, rt := range g.routes {
-		if err := g.storeFault(rt); err != nil {
-			return err
-		}
+func (p *Process) probe(ctx context.Context) error {
+	joined, c := p.member.joined.Load(), p.Gateway.Config()
+	if err := p.member.Fault(c, joined, hasWebhooks(c)); err != nil {
+		return err
 	}
-	for _, r := range g.config.Routes {
+	for _, r := range c.Routes {
 		if r.Mode != "" {
-			return g.store.Probe(ctx, r.Prefix)
+			return p.store.Probe(ctx, r.Prefix)
 		}
 	}
-	return g.store.Ping(ctx)
+	return p.store.Ping(ctx)
+}
+
+func hasWebhooks(c *settings.Gateway) bool {
+	return slices.ContainsFunc(c.Routes, func(r *settings.Route) bool { return r.Webhook != nil })
 }
 
 // readiness ignores the store with ?exclude=store. All gateways share it, so none could take over from this one, and GETs need no store.
 // But the store must have answered once, or a gateway with a wrong URL would replace those that work.
 // This is no page of its own, because a chart may run the image of v0.4, which would answer 404.
-func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
-	if g.leaving.Load() {
+func (p *Process) readiness(w http.ResponseWriter, r *http.Request) {
+	if p.leaving.Load() {
 		http.Error(w, "stopping", http.StatusServiceUnavailable)
 		return
 	}
 	if r.URL.Query().Get("exclude") == "store" {
-		current := g.current.Load()
-		webhooks := slices.ContainsFunc(current.config.Routes, func(r *settings.Route) bool { return r.Webhook != nil })
-		if err := current.startupFault(webhooks); err != nil {
+		if err := p.member.startupFault(p.member.joined.Load(), hasWebhooks(p.Gateway.Config())); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
@@ -51,7 +80,7 @@ func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probeTimeout)
 	defer cancel()
-	switch err := g.current.Load().probe(ctx); {
+	switch err := p.probe(ctx); {
 	case errors.Is(err, store.ErrPartly): // without this gateway, the requests for the other groups would fail too (E6)
 		_, _ = io.WriteString(w, "ready, but not for the slots of "+err.Error()+"\n")
 	case errors.Is(err, store.ErrFull):
@@ -66,7 +95,7 @@ func (g *Gateway) readiness(w http.ResponseWriter, r *http.Request) {
 }
 
 // storeMetrics asks the store at each scrape.
-type storeMetrics struct{ g *Gateway }
+type storeMetrics struct{ p *Process }
 
 func storeGauge(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc(metricPrefix+"store_"+name, help, nil, nil)
@@ -115,11 +144,11 @@ func (m storeMetrics) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
 	probed := make(chan error, 1)
-	go func() { probed <- m.g.current.Load().probe(ctx) }() // a slow status must not use up its time
-	status, _ := m.g.store.Status(ctx)                      // the probe shows the error
+	go func() { probed <- m.p.probe(ctx) }() // a slow status must not use up its time
+	status, _ := m.p.store.Status(ctx)       // the probe shows the error
 	collectStatus(to, status)
 	gone := status.DirectoryGone()
-	if m.g.ownDirGone != nil && m.g.ownDirGone() { // the socket is gone too, so the status may be missing
+	if m.p.host.StoreDirGone != nil && m.p.host.StoreDirGone() { // the socket is gone too, so the status may be missing
 		gone = store.Known(1)
 	}
 	if gone.Known {

@@ -1,4 +1,4 @@
-package gateway
+package process
 
 import (
 	"strings"
@@ -11,9 +11,9 @@ import (
 )
 
 // certificates returns the certificates that the gateway presents to clients, services and its store.
-func (g *Gateway) certificates() []*pemfile.Pair {
-	pairs := g.current.Load().config.Certificates()
-	if s, ok := store.As[store.Certified](g.store); ok && s.ClientCertificate() != nil {
+func (p *Process) certificates() []*pemfile.Pair {
+	pairs := p.Gateway.Config().Certificates()
+	if s, ok := store.As[store.Certified](p.store); ok && s.ClientCertificate() != nil {
 		pairs = append(pairs, s.ClientCertificate())
 	}
 	return pairs
@@ -25,9 +25,9 @@ type certificateWatch struct {
 	looks map[string]int // by problem
 }
 
-func (w *certificateWatch) look(g *Gateway) {
+func (w *certificateWatch) look(p *Process) {
 	looks := map[string]int{}
-	for _, pair := range g.certificates() {
+	for _, pair := range p.certificates() {
 		if err := pair.Problem(); err != nil {
 			problem := pair.File + ": " + err.Error()
 			looks[problem] = w.looks[problem] + 1
@@ -35,14 +35,14 @@ func (w *certificateWatch) look(g *Gateway) {
 	}
 	for problem, count := range looks {
 		if count == 2 {
-			g.log.Warn("A certificate has changed, but cannot be used now. New connections get the earlier one, until the next start", "reason", problem)
+			p.log.Warn("A certificate has changed, but cannot be used now. New connections get the earlier one, until the next start", "reason", problem)
 		}
 	}
 	w.looks = looks
 }
 
 // certificateMetrics shows when the certificates expire.
-type certificateMetrics struct{ g *Gateway }
+type certificateMetrics struct{ p *Process }
 
 var (
 	certificateExpiry = prometheus.NewDesc(metricPrefix+"certificate_expiry_timestamp_seconds",
@@ -60,7 +60,7 @@ func (certificateMetrics) Describe(to chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (m certificateMetrics) Collect(to chan<- prometheus.Metric) {
 	sent := map[string]bool{}
-	for _, pair := range m.g.certificates() {
+	for _, pair := range m.p.certificates() {
 		file := strings.ToValidUTF8(pair.File, "?")
 		if sent[file] {
 			continue

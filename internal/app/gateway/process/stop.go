@@ -1,11 +1,11 @@
-package gateway
+package process
 
 import (
 	"context"
 	"slices"
 	"time"
 
-	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 )
 
@@ -29,40 +29,41 @@ func LongestStop(delay, timeout time.Duration) time.Duration {
 }
 
 // leave turns unready, and serves on until the load balancers have noticed.
-func (s *server) leave(delay time.Duration) {
-	s.leaving.Store(true)
-	s.notify("STOPPING=1")
-	if delay > 0 && len(s.host.Interrupts) == 0 {
-		s.log.Info("Not ready, and stopping after stop-delay", "delay", delay.String())
+func (p *Process) leave(delay time.Duration) {
+	p.Gateway.WindDown(gateway.CloseConnections)
+	p.leaving.Store(true)
+	p.notify("STOPPING=1")
+	if delay > 0 && len(p.host.Interrupts) == 0 {
+		p.log.Info("Not ready, and stopping after stop-delay", "delay", delay.String())
 		select {
 		case <-time.After(delay):
-		case <-s.host.Interrupts:
+		case <-p.host.Interrupts:
 		}
 	}
 }
 
 // shutDown ends all work, and closes the ports.
-func (s *server) shutDown() error {
-	c := s.current.Load().config
+func (p *Process) shutDown() error {
+	c := p.Gateway.Config()
 	deadline, hasInbox := time.Now().Add(c.StopTimeout), HasInbox(c)
 	if !hasInbox {
-		s.closePorts()
+		p.closePorts()
 	}
-	s.stop()
-	s.log.Info("Stopping", "requests", s.requests.taken.Load())
-	defer s.abort()
+	p.Gateway.WindDown(gateway.BeginStop)
+	p.log.Info("Stopping", "requests", p.Gateway.Work().Requests)
+	defer p.Gateway.WindDown(gateway.Abort)
 	if hasInbox {
-		s.takeEvents(deadline.Add(-crossingTime)) // the last ones need this time to be stored
-		s.closePorts()
+		p.takeEvents(deadline.Add(-crossingTime)) // the last ones need this time to be stored
+		p.closePorts()
 	}
-	if !s.drain(time.Until(deadline)) {
-		s.log.Warn("Cancelling the running requests, because stop-timeout has passed. Find unknown outcomes with hapax ops list",
-			"operations", s.operations.taken.Load())
-		s.abort()
-		s.drain(recordTime)
+	if !p.drain(time.Until(deadline)) {
+		p.log.Warn("Cancelling the running requests, because stop-timeout has passed. Find unknown outcomes with hapax ops list",
+			"operations", p.Gateway.Work().Operations)
+		p.Gateway.WindDown(gateway.Abort)
+		p.drain(recordTime)
 	}
-	s.releaseStore()
-	return s.http.Close()
+	p.releaseStore()
+	return p.http.Close()
 }
 
 // HasInbox reports whether a restart must take care to refuse no webhook.
@@ -72,84 +73,77 @@ func HasInbox(c *settings.Gateway) bool {
 
 // takeEvents keeps the ports open while deliveries and operations delay the stop. Some senders, such as GitHub, never
 // send a refused event again. The next gateway delivers these events.
-func (s *server) takeEvents(deadline time.Time) {
+func (p *Process) takeEvents(deadline time.Time) {
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	defer cancel()
 	admitting, cancel := context.WithTimeout(ctx, admitTime)
 	defer cancel()
-	if await(admitting, func() bool { return s.deliveries.Running()+s.earlyAttempts.Load() == 0 }) || ctx.Err() != nil {
+	if p.awaitWork(admitting, func(w gateway.Work) bool { return w.Deliveries+w.EarlyAttempts == 0 }) || ctx.Err() != nil {
 		return
 	}
-	s.onlyEvents.Store(true)
-	s.log.Info("Still storing webhooks, until the running deliveries and operations have ended. Other requests get 503, except GET and HEAD")
-	await(ctx, func() bool { return s.deliveries.Running()+s.earlyAttempts.Load()+s.lateAttempts.Load() == 0 })
-}
-
-// runCounted lets a stop know of the attempt.
-func (x *exchange) runCounted() attempt.Outcome {
-	counter := &x.g.earlyAttempts
-	if x.g.stopping.Err() != nil {
-		counter = &x.g.lateAttempts
-	}
-	counter.Add(1)
-	defer counter.Add(-1)
-	return x.attempt.Run(x.body)
+	p.Gateway.WindDown(gateway.TakeOnlyEvents)
+	p.log.Info("Still storing webhooks, until the running deliveries and operations have ended. Other requests get 503, except GET and HEAD")
+	p.awaitWork(ctx, func(w gateway.Work) bool { return w.Deliveries+w.EarlyAttempts+w.LateAttempts == 0 })
 }
 
 // drain reports whether all requests, operations and deliveries have ended in time.
-func (s *server) drain(limit time.Duration) bool {
+func (p *Process) drain(limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	await(ctx, func() bool { return s.connections.taken.Load() == 0 || time.Since(s.closed) >= crossingTime })
-	s.http.SetKeepAlivesEnabled(false)
-	if !s.awaitOperations(ctx) {
+	await(ctx, func() bool { return p.Gateway.Work().Connections == 0 || time.Since(p.closed) >= crossingTime })
+	p.http.SetKeepAlivesEnabled(false)
+	if !p.awaitOperations(ctx) {
 		return false
 	}
-	s.releaseStore()
+	p.releaseStore()
 	// Shutdown would drop the first request of a connection without an answer, even if it has arrived.
 	arrived := await(ctx, func() bool {
-		s.http.SetKeepAlivesEnabled(false) // also closes connections that have been silent for 5 s
-		return s.freshConnections.Load() == 0
+		p.http.SetKeepAlivesEnabled(false) // also closes connections that have been silent for 5 s
+		return p.Gateway.Work().FreshConnections == 0
 	})
-	return arrived && s.awaitResponses(ctx) && s.awaitOperations(ctx)
+	return arrived && p.awaitResponses(ctx) && p.awaitOperations(ctx)
 }
 
 // awaitOperations waits until nothing needs the store. A response that is not stored would become an unknown outcome.
-func (s *server) awaitOperations(ctx context.Context) bool {
+func (p *Process) awaitOperations(ctx context.Context) bool {
 	idle := func() bool {
-		return await(ctx, func() bool { return s.storeUsers.taken.Load()+s.deliveries.Running() == 0 }) && s.runner.Drain(ctx) == nil
+		return p.awaitWork(ctx, func(w gateway.Work) bool { return w.StoreUsers+w.Deliveries == 0 }) && p.Gateway.Drain(ctx) == nil
 	}
-	if s.host.StopStore == nil || !idle() {
+	if p.host.StopStore == nil || !idle() {
 		return idle()
 	}
-	s.storeUsers.max.Store(0) // an operation that began now would lose its store halfway
+	p.Gateway.WindDown(gateway.RefuseStoreUsers) // an operation that began now would lose its store halfway
 	return idle()
 }
 
 // awaitResponses gives up downloads if they keep the next gateway out: systemd starts it only after this process has ended.
-func (s *server) awaitResponses(ctx context.Context) bool {
+func (p *Process) awaitResponses(ctx context.Context) bool {
 	ended := make(chan error, 1)
-	go func() { ended <- s.http.Shutdown(ctx) }()
-	for served := time.Now(); time.Since(served) < queueTime || s.requests.taken.Load() > s.downloads.Load(); {
+	go func() { ended <- p.http.Shutdown(ctx) }()
+	for served := time.Now(); time.Since(served) < queueTime || p.Gateway.Work().Requests > p.Gateway.Work().Downloads; {
 		select {
 		case err := <-ended:
 			return err == nil
 		case <-time.After(20 * time.Millisecond):
 		}
-		if s.host.Queued == nil || !s.host.Queued() {
+		if p.host.Queued == nil || !p.host.Queued() {
 			served = time.Now()
 		}
 	}
-	s.log.Warn("Ending GET requests, because new connections wait for the next gateway", "requests", s.downloads.Load())
+	p.log.Warn("Ending GET requests, because new connections wait for the next gateway", "requests", p.Gateway.Work().Downloads)
 	return true
 }
 
 // releaseStore lets the next gateway have the own store, and the admin port that it needs too.
-func (s *server) releaseStore() {
-	if s.host.StopStore != nil {
-		s.closeAdmin()
-		s.host.StopStore()
+func (p *Process) releaseStore() {
+	if p.host.StopStore != nil {
+		p.closeAdmin()
+		p.host.StopStore()
 	}
+}
+
+func (p *Process) awaitWork(ctx context.Context, ended func(gateway.Work) bool) bool {
+	return await(ctx, func() bool { return ended(p.Gateway.Work()) })
 }
 
 // await reports whether something has happened before ctx ended.

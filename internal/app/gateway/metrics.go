@@ -1,20 +1,17 @@
 package gateway
 
 import (
-	"io"
-	"net"
 	"net/http"
 	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
 // metrics have no label whose value a client can choose.
 type metrics struct {
-	registry           *prometheus.Registry
 	requests           *prometheus.CounterVec
 	seconds            *prometheus.HistogramVec
 	unprotected        *prometheus.CounterVec
@@ -24,18 +21,12 @@ type metrics struct {
 	refusedWebhooks    *prometheus.CounterVec
 	unmatchedSettings  *prometheus.GaugeVec
 	refusedConnections prometheus.Counter
-	reloads            *prometheus.CounterVec
-	reloadOK           prometheus.Gauge
 }
-
-// The results of a reload.
-const reloadApplied, reloadRefused = "ok", "refused"
 
 const metricPrefix = "hapax_gateway_"
 
-func newMetrics(g *Gateway) *metrics {
+func newMetrics(g *Gateway, to prometheus.Registerer) *metrics {
 	m := &metrics{
-		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "requests_total", Help: "Requests that have ended."},
 			[]string{"route", "outcome", "status"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
@@ -55,23 +46,12 @@ func newMetrics(g *Gateway) *metrics {
 		unmatchedSettings: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: metricPrefix + "inbox_unmatched_setting", Help: "1 if a setting has found a value in no event so far."},
 			[]string{"route", "setting"}),
 		refusedConnections: prometheus.NewCounter(prometheus.CounterOpts{Name: metricPrefix + "refused_connections_total", Help: "Connections over max-connections."}),
-		reloads: prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "config_reloads_total", Help: "Reloads, after SIGHUP or a change of a secret file."},
-			[]string{"result"}),
-		reloadOK: prometheus.NewGauge(prometheus.GaugeOpts{Name: metricPrefix + "config_reload_ok", Help: "0 while a refused configuration or secret file keeps the old settings in use."}),
 	}
-	m.reloadOK.Set(1)
-	m.reloads.WithLabelValues(reloadApplied)
-	m.reloads.WithLabelValues(reloadRefused)
-	m.registry.MustRegister(m.unprotected, m.refusedWebhooks, m.unmatchedSettings, m.reloads, m.reloadOK, certificateMetrics{g})
-	m.registry.MustRegister(m.requests, m.seconds, m.reconciled, m.deliveries, m.lostEvents, m.refusedConnections, storeMetrics{g}, inboxMetrics{g},
-		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "buffer_bytes", Help: "The memory that max-buffer-memory limits."},
+	to.MustRegister(m.unprotected, m.refusedWebhooks, m.unmatchedSettings, m.requests, m.seconds, m.reconciled, m.deliveries, m.lostEvents, m.refusedConnections)
+	to.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "buffer_bytes", Help: "The memory that max-buffer-memory limits."},
 		func() float64 { return float64(g.buffers.UsedBytes()) }))
-	m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: metricPrefix + "config_warnings", Help: "Ways in which a request can run again, be refused, or reach another service. The log and the console name them.",
-	}, func() float64 { return float64(len(g.member.view.Load().Warnings)) }))
 	for name, p := range map[string]*places{"connections": &g.connections, "requests": &g.requests, "operations": &g.operations} {
-		m.registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "open_" + name, Help: "The number that max-" + name + " limits."},
+		to.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "open_" + name, Help: "The number that max-" + name + " limits."},
 			func() float64 { return float64(p.taken.Load()) }))
 	}
 	return m
@@ -114,15 +94,10 @@ func (m *metrics) count(route, outcome string, status int, took time.Duration) {
 	m.seconds.WithLabelValues(route).Observe(took.Seconds())
 }
 
-// serveAdmin serves metrics and health checks on their own port, so that all paths belong to the service.
-func (g *Gateway) serveAdmin(l net.Listener) (stop func()) {
-	pages := http.NewServeMux()
-	pages.Handle("GET /metrics", promhttp.HandlerFor(g.metrics.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
-	pages.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "alive\n") })
-	pages.HandleFunc("GET /readyz", g.readiness)
-	const timeout = 10 * time.Second
-	srv := &http.Server{Handler: pages, ReadTimeout: timeout, WriteTimeout: timeout, MaxHeaderBytes: 8 << 10}
-	go func() { _ = srv.Serve(l) }()
-	g.log.Info("Metrics and health checks", "admin", "http://"+l.Addr().String())
-	return func() { _, _ = srv.Close(), l.Close() } // Serve may not have begun
+func (m *metrics) countDelivery(inboxName string, o inbox.Outcome) {
+	m.deliveries.WithLabelValues(inboxName, string(o)).Inc()
+}
+
+func (m *metrics) setLostEvents(inboxName string, events int) {
+	m.lostEvents.WithLabelValues(inboxName).Set(float64(events))
 }

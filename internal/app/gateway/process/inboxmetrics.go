@@ -1,4 +1,4 @@
-package gateway
+package process
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 )
 
 // inboxMetrics asks the store at each scrape. So all gateways on one store show the same numbers.
-type inboxMetrics struct{ g *Gateway }
+type inboxMetrics struct{ inboxes inbox.Store }
 
 func inboxDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(metricPrefix+"inbox_"+name, help, append([]string{"route"}, labels...), nil)
@@ -35,7 +35,7 @@ func (inboxMetrics) Describe(chan<- *prometheus.Desc) {}
 func (m inboxMetrics) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	all, _ := m.g.inboxes.Routes(ctx) // store_up shows a failure
+	all, _ := m.inboxes.Routes(ctx) // store_up shows a failure
 	for _, s := range all {
 		gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 			to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, append([]string{s.Route}, labels...)...)
@@ -55,12 +55,4 @@ func (m inboxMetrics) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(inboxDropped, prometheus.CounterValue, float64(s.Dropped), s.Route)
 		to <- prometheus.MustNewConstMetric(inboxEvicted, prometheus.CounterValue, float64(s.Evicted), s.Route)
 	}
-}
-
-func (m *metrics) countDelivery(inboxName string, o inbox.Outcome) {
-	m.deliveries.WithLabelValues(inboxName, string(o)).Inc()
-}
-
-func (m *metrics) setLostEvents(inboxName string, events int) {
-	m.lostEvents.WithLabelValues(inboxName).Set(float64(events))
 }

@@ -1,10 +1,12 @@
-package gateway
+package process
 
 import (
 	"cmp"
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/base/systemd"
@@ -13,9 +15,9 @@ import (
 // secretPause is the time between two checks of the secret files and the certificates.
 const secretPause = time.Second
 
-// reloader replaces the generation, after SIGHUP, for the reload socket, and when a secret file changes. One goroutine uses it.
+// reloader replaces the gateway's settings, after SIGHUP, for the reload socket, and when a secret file changes. One goroutine uses it.
 type reloader struct {
-	*server
+	*Process
 	secrets  settings.SecretWatch
 	renewals certificateWatch
 
@@ -23,6 +25,24 @@ type reloader struct {
 	// secret does not clear the error of a refused configuration file.
 	fileErr, secretErr error
 	status             string // what systemctl status shows
+
+	reloads *prometheus.CounterVec
+	ok      prometheus.Gauge
+}
+
+// The results of a reload.
+const reloadApplied, reloadRefused = "ok", "refused"
+
+func newReloader(p *Process) *reloader {
+	r := &reloader{Process: p}
+	r.reloads = prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "config_reloads_total", Help: "Reloads, after SIGHUP or a change of a secret file."},
+		[]string{"result"})
+	r.ok = prometheus.NewGauge(prometheus.GaugeOpts{Name: metricPrefix + "config_reload_ok", Help: "0 while a refused configuration or secret file keeps the old settings in use."})
+	r.ok.Set(1)
+	r.reloads.WithLabelValues(reloadApplied)
+	r.reloads.WithLabelValues(reloadRefused)
+	p.metrics.MustRegister(r.reloads, r.ok)
+	return r
 }
 
 func (r *reloader) run(ctx context.Context) {
@@ -32,7 +52,7 @@ func (r *reloader) run(ctx context.Context) {
 	}
 	var due <-chan time.Time
 	for {
-		if due == nil && (r.current.Load().config.HasSecretFiles() || len(r.certificates()) > 0) {
+		if due == nil && (r.Gateway.Config().HasSecretFiles() || len(r.certificates()) > 0) {
 			due = time.After(secretPause)
 		}
 		select {
@@ -50,13 +70,13 @@ func (r *reloader) run(ctx context.Context) {
 		case <-due:
 			due = nil
 			r.reloadSecrets()
-			r.renewals.look(r.Gateway)
+			r.renewals.look(r.Process)
 		}
 	}
 }
 
 func (r *reloader) reloadFile(cause string) {
-	next, err := r.current.Load().config.Reread()
+	next, err := r.Gateway.Config().Reread()
 	if err == nil {
 		err = r.apply(next)
 	}
@@ -68,7 +88,7 @@ func (r *reloader) reloadFile(cause string) {
 
 func (r *reloader) reloadSecrets() {
 	const cause = "a secret file has changed"
-	next, err := r.secrets.Look(r.current.Load().config)
+	next, err := r.secrets.Look(r.Gateway.Config())
 	if next != nil {
 		if refused := r.apply(next); refused != nil {
 			err, next = refused, nil
@@ -84,34 +104,23 @@ func (r *reloader) reloadSecrets() {
 	r.showState()
 }
 
-// apply replaces the running generation by one with the settings c. If it fails, nothing changes.
+// apply gives the gateway the settings c. If it fails, nothing changes.
 func (r *reloader) apply(c *settings.Gateway) error {
 	r.member.Lock()
 	defer r.member.Unlock()
-	previous := r.current.Load()
-	c, err := r.member.change(previous, c)
+	running := r.Gateway.Config()
+	c, err := r.member.change(running, c)
 	if err != nil {
 		return err
 	}
-	next, err := r.newGeneration(c)
+	err = r.Gateway.Reload(c, func() error {
+		if r.host.ResizeStore == nil || c.MaxStoreBytes == running.MaxStoreBytes {
+			return nil
+		}
+		return r.host.ResizeStore(c.MaxStoreBytes)
+	})
 	if err != nil {
 		return err
-	}
-	next.unplaced.Store(previous.unplaced.Load())
-	if !next.unplaced.Load() {
-		err = next.inboxSet.Open()
-	}
-	if err == nil && r.host.ResizeStore != nil && c.MaxStoreBytes != previous.config.MaxStoreBytes {
-		err = r.host.ResizeStore(c.MaxStoreBytes)
-	}
-	if err != nil {
-		next.retire()
-		return err
-	}
-	next.inherit(previous)
-	next.takeOver()
-	if !next.unplaced.Load() {
-		next.startBackground()
 	}
 	c.CloseIdleConnections() // those to the upstreams end by themselves, after a second
 	for _, warning := range c.Warnings {
@@ -123,12 +132,12 @@ func (r *reloader) apply(c *settings.Gateway) error {
 func (r *reloader) report(cause string, err error) {
 	r.showState()
 	if err != nil {
-		r.metrics.reloads.WithLabelValues(reloadRefused).Inc()
+		r.reloads.WithLabelValues(reloadRefused).Inc()
 		r.log.Error("Refused to reload. The old settings stay", "cause", cause, "reason", err)
 		return
 	}
-	r.metrics.reloads.WithLabelValues(reloadApplied).Inc()
-	r.log.Info("Reloaded", "cause", cause, "routes", len(r.current.Load().routes))
+	r.reloads.WithLabelValues(reloadApplied).Inc()
+	r.log.Info("Reloaded", "cause", cause, "routes", len(r.Gateway.Config().Routes))
 }
 
 // showState keeps a refusal in the metrics and in systemctl status until it is resolved.
@@ -137,7 +146,7 @@ func (r *reloader) showState() {
 	if err := cmp.Or(r.fileErr, r.secretErr); err != nil {
 		ok, status = 0, refusalText(err.Error())
 	}
-	r.metrics.reloadOK.Set(ok)
+	r.ok.Set(ok)
 	if status != r.status {
 		r.status = status
 		r.notify(systemd.Status(status))

@@ -1,0 +1,78 @@
+package gateway
+
+import (
+	"context"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+)
+
+// Work counts what a gateway is doing, so that a stop can wait for it.
+type Work struct {
+	Connections, FreshConnections int64 // all, and those whose first request has not arrived
+	Requests, Downloads           int64 // all, and the GET and HEAD requests that pass
+	StoreUsers, Deliveries        int64 // both still need the store
+	Operations                    int64
+	EarlyAttempts, LateAttempts   int64 // of requests, which began before and after BeginStop
+}
+
+// Work returns the counts. A store user can begin a delivery, so it is counted first.
+func (g *Gateway) Work() Work {
+	return Work{
+		g.connections.taken.Load(), g.freshConnections.Load(), g.requests.taken.Load(), g.downloads.Load(),
+		g.storeUsers.taken.Load(), g.deliveries.Running(), g.operations.taken.Load(), g.earlyAttempts.Load(), g.lateAttempts.Load(),
+	}
+}
+
+// Step is one step of a stop. It cannot be undone.
+type Step int
+
+// The steps, in their usual order. A stop takes only those that it needs.
+const (
+	CloseConnections Step = iota // after each response
+	BeginStop                    // end the work in the background
+	TakeOnlyEvents               // refuse requests, except GET, HEAD and the events of an inbox
+	RefuseStoreUsers             // refuse all that needs the store
+	Abort                        // cancel what still runs
+)
+
+// WindDown takes a step of a stop.
+func (g *Gateway) WindDown(step Step) {
+	switch step {
+	case CloseConnections:
+		g.leaving.Store(true)
+	case BeginStop:
+		g.stop()
+	case TakeOnlyEvents:
+		g.onlyEvents.Store(true)
+	case RefuseStoreUsers:
+		g.storeUsers.max.Store(0)
+	case Abort:
+		g.abort()
+	}
+}
+
+// Contexts returns the contexts that end with BeginStop and with Abort.
+func (g *Gateway) Contexts() (stopping, aborted context.Context) { return g.stopping, g.aborted }
+
+// Drain waits until no operation runs, and the store has all outcomes.
+func (g *Gateway) Drain(ctx context.Context) error { return g.runner.Drain(ctx) }
+
+// Go runs work that needs the store, so a stop waits for it.
+func (g *Gateway) Go(work func()) {
+	g.storeUsers.take()
+	go func() {
+		defer g.storeUsers.free()
+		work()
+	}()
+}
+
+// runCounted lets a stop know of the attempt.
+func (x *exchange) runCounted() attempt.Outcome {
+	counter := &x.g.earlyAttempts
+	if x.g.stopping.Err() != nil {
+		counter = &x.g.lateAttempts
+	}
+	counter.Add(1)
+	defer counter.Add(-1)
+	return x.attempt.Run(x.body)
+}
