@@ -12,7 +12,7 @@ import (
 //   - Queues whose deliveries hang leave places for the others.
 //   - If as many lanes hang as there are places, the next unknown one will probably hang too. Some places are then kept for proven queues.
 //   - A queue whose retries fail gets one at a time, with a pause. Each success pays for two more, which need not be due.
-//   - Queues whose deliveries crash the service come last after an outage. Those that are suspects go one at a time.
+//   - Queues whose deliveries crash the service come last after an outage. Those that are suspects take turns.
 //   - While nothing succeeds, one retry is taken early now and then. After an outage, each queue gets one.
 //   - That includes the queues that this gateway has forgotten or has never seen, for as long as such retries succeed.
 type health struct {
@@ -44,8 +44,9 @@ func (r recovery) lasts(now time.Time) bool { return r.credit > 0 && now.Before(
 
 // sighting is what a gateway knows about a delivery that runs.
 type sighting struct {
-	since time.Time // when it was first seen. Zero once it has marked its queue as hung
+	since time.Time // when it was first seen
 	own   bool      // this gateway will learn its outcome
+	hangs bool      // it has marked its queue as hung
 }
 
 type queueHealth struct {
@@ -214,14 +215,15 @@ func (h *health) see(now time.Time, w Work) {
 		seen, known := h.runs[run]
 		if !known {
 			h.ticks++
-			seen, q.served = sighting{now, slices.ContainsFunc(w.Deliveries, func(d Delivery) bool { return d.ID == run.ID })}, h.ticks
-		} else if !seen.since.IsZero() && now.Sub(seen.since) >= hangTime {
-			seen.since, q.hung = (time.Time{}), true
+			own := slices.ContainsFunc(w.Deliveries, func(d Delivery) bool { return d.ID == run.ID })
+			seen, q.served = sighting{since: now, own: own}, h.ticks
+		} else if !seen.hangs && now.Sub(seen.since) >= hangTime {
+			seen.hangs, q.hung = true, true
 			if !seen.own {
 				h.queue(now, run.Queue.afterHang()).hung = true
 			}
 		}
-		if seen.since.IsZero() {
+		if seen.hangs {
 			h.lastHang = now
 		}
 		runs[run] = seen

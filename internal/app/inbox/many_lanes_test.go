@@ -1,10 +1,8 @@
 package inbox_test
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -27,8 +25,7 @@ func newDefaultSimulation() *simulation {
 func (s *simulation) send(at time.Duration, target string, b behaviour) *event {
 	e := &event{id: fmt.Sprint(len(s.events)), lane: b, arrived: at, state: inbox.Waiting}
 	s.events[e.id], s.open = e, s.open+1
-	s.steps = append(s.steps, step{at, func() { s.store.Add(s.clock(), &inbox.Event{ID: e.id, Target: target}) }})
-	slices.SortStableFunc(s.steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+	s.at(at, func() { s.store.Add(s.clock(), &inbox.Event{ID: e.id, Target: target}) })
 	return e
 }
 

@@ -29,12 +29,18 @@ const (
 	crashes   behaviour = "crashes"
 	refuses   behaviour = "refuses" // the connection
 	isSilent  behaviour = "is silent"
+
+	// Only scenarios that a test has written use these.
+	crashesLate behaviour = "crashes late" // after lateCrash
+	isSlow      behaviour = "is slow"      // it accepts after slowAnswer
 )
 
 const (
 	retryAfter  = 20 * time.Second
 	restartTime = 2 * time.Second
 	dialTimeout = 3 * time.Second
+	lateCrash   = 3 * time.Second
+	slowAnswer  = 8 * time.Second
 	pollPause   = 250 * time.Millisecond
 	// soon allows for a poll, a first retry, and the other good events.
 	soon = 4 * time.Second
@@ -69,7 +75,7 @@ type event struct {
 	state                           inbox.State
 }
 
-func (e *event) good() bool { return e.lane == accepts || e.lane == stumbles }
+func (e *event) good() bool { return e.lane == accepts || e.lane == stumbles || e.lane == isSlow }
 
 type gateway struct {
 	*inbox.Pacer
@@ -202,18 +208,33 @@ func (s *simulation) serve(e *event) (r inbox.Result) {
 	case b == hangs:
 		r.Attempt.Took = s.MaxWait
 	case b == crashes:
-		s.crashedUntil, s.downTime = s.now+restartTime, s.downTime+restartTime
-		for _, c := range s.calls {
-			if c.result.Outcome != inbox.Unreachable {
-				c.end, c.result = s.now, inbox.Result{Outcome: inbox.Failed, Attempt: inbox.Attempt{At: c.result.Attempt.At, Took: s.now - c.began}}
-			}
-		}
+		s.crash()
+	case b == crashesLate:
+		r.Attempt.Took = s.MaxWait
+		s.at(s.now+lateCrash, s.crash)
+	case b == isSlow:
+		r.Outcome, r.Attempt.Status, r.Attempt.Took = inbox.Accepted, http.StatusOK, slowAnswer
 	case b == refuses:
 		r.Outcome = inbox.Unreachable
 	case b == isSilent:
 		r.Outcome, r.Attempt.Took = inbox.Unreachable, dialTimeout
 	}
 	return r
+}
+
+// crash breaks all deliveries, and the service refuses connections until it has restarted.
+func (s *simulation) crash() {
+	s.crashedUntil, s.downTime = s.now+restartTime, s.downTime+restartTime
+	for _, c := range s.calls {
+		if c.result.Outcome != inbox.Unreachable {
+			c.end, c.result = s.now, inbox.Result{Outcome: inbox.Failed, Attempt: inbox.Attempt{At: c.result.Attempt.At, Took: s.now - c.began}}
+		}
+	}
+}
+
+func (s *simulation) at(when time.Duration, do func()) {
+	s.steps = append(s.steps, step{when, do})
+	slices.SortStableFunc(s.steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
 }
 
 func (s *simulation) begin(g *gateway, d inbox.Delivery) {
