@@ -24,6 +24,13 @@ type entry struct {
 	value    string
 	deadline int64
 	kind     string
+	edited   bool // the string was changed in place, by APPEND or SETRANGE. An edited record may be evicted
+}
+
+// until returns e with another deadline.
+func (e entry) until(deadline int64) entry {
+	e.deadline = deadline
+	return e
 }
 
 // The kinds of values, named as TYPE does, except for strings.
@@ -79,7 +86,7 @@ func line(db int, name string, e entry) string {
 	if e.kind != aString {
 		return fmt.Sprintf("%d %s %d %s %s", db, name, e.deadline, e.kind, short(itemsOf(e.value)))
 	}
-	return fmt.Sprintf("%d %s %d %q", db, name, e.deadline, brief([]byte(e.value)))
+	return fmt.Sprintf("%d %s %d %q edited=%t", db, name, e.deadline, brief([]byte(e.value)), e.edited)
 }
 
 // equal compares two states, including expired keys.

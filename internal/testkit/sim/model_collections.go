@@ -74,7 +74,7 @@ func (c *call) hold(name, kind, packed string) {
 		return
 	}
 	e, _ := c.find(name)
-	c.put(name, entry{packed, e.deadline, kind})
+	c.put(name, entry{value: packed, deadline: e.deadline, kind: kind})
 }
 
 // reading returns a command that replies with something about the elements of the first key.

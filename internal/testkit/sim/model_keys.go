@@ -47,7 +47,7 @@ var keyCommands = map[string]func(c *call){
 	"PERSIST": func(c *call) {
 		e, had := c.find(c.args[1])
 		if had && e.deadline != 0 {
-			c.put(c.args[1], entry{value: e.value, kind: e.kind})
+			c.put(c.args[1], e.until(0))
 		}
 		c.flag(had && e.deadline != 0)
 	},
@@ -138,7 +138,7 @@ func modelExpire(c *call, deadline int64) {
 	case deadline <= c.now:
 		c.drop(c.args[1])
 	default:
-		c.put(c.args[1], entry{e.value, deadline, e.kind})
+		c.put(c.args[1], e.until(deadline))
 	}
 	c.int(1)
 }

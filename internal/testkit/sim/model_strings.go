@@ -27,7 +27,7 @@ var stringCommands = map[string]func(c *call){
 			v = append(v, 0)
 		}
 		copy(v[at:], b)
-		c.put(c.args[1], entry{value: string(v), deadline: e.deadline})
+		c.put(c.args[1], entry{value: string(v), deadline: e.deadline, edited: true})
 		c.int(int64(len(v)))
 	}),
 	"STRLEN": on(aString, func(c *call) {
@@ -111,7 +111,7 @@ func modelGetEx(c *call) {
 	if deadline != 0 && deadline <= c.now {
 		c.drop(c.args[1])
 	} else if deadline != e.deadline {
-		c.put(c.args[1], entry{e.value, deadline, e.kind})
+		c.put(c.args[1], e.until(deadline))
 	}
 }
 
@@ -151,7 +151,7 @@ func modelAppend(c *call) {
 	e, had := c.find(c.args[1])
 	v := e.value + c.args[2]
 	if !had || c.args[2] != "" {
-		c.put(c.args[1], entry{value: v, deadline: e.deadline})
+		c.put(c.args[1], entry{value: v, deadline: e.deadline, edited: had})
 	}
 	c.int(int64(len(v)))
 }

@@ -46,7 +46,6 @@ func (w *world) evict() {
 	w.eng.Store.SetEvictionPolicy(policies[w.rnd.IntN(len(policies))])
 	records := w.rnd.IntN(2) == 0
 	w.eng.Store.EvictRecords(records)
-	edited := w.editedRecords()
 	tx, now := w.eng.Store.NewTx(), w.now()
 	tx.Begin(now, 0)
 	done := tx.Evict(shard.Eviction{FreeBytes: 1 + w.rnd.Int64N(4000), LogBytes: 4 << 10, Samples: 5})
@@ -59,7 +58,7 @@ func (w *world) evict() {
 		for name, e := range st[db] {
 			_, there := got[db][name]
 			if _, live, _ := e.at(now); live && !there {
-				if !records && isRecord(e) && !edited[place{db, name}] {
+				if !records && isRecord(e) && !e.edited {
 					w.fail("the record %q was evicted", name)
 				}
 				c.drop(name)
@@ -81,25 +80,6 @@ func (w *world) evict() {
 func isRecord(e entry) bool {
 	_, isIdem := unpackIdem(e)
 	return isIdem || e.value == onceMark && e.deadline != 0
-}
-
-// editedRecords returns the records that a command such as SETRANGE has changed without breaking their format. The
-// model has no encodings, so the store must tell.
-func (w *world) editedRecords() map[place]bool {
-	edited, tx := map[place]bool{}, w.eng.Store.NewTx()
-	for db, entries := range w.history.now {
-		for name, e := range entries {
-			if isRecord(e) {
-				k := shard.MakeKey([]byte(name))
-				tx.Begin(0, db)
-				tx.LockKeys([]shard.Key{k})
-				v, _ := tx.Peek(&k)
-				edited[place{db, name}] = v.Raw
-				tx.End()
-			}
-		}
-	}
-	return edited
 }
 
 // startSnapshot starts a snapshot if none is running.

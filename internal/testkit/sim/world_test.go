@@ -383,7 +383,7 @@ func (w *world) contents() state {
 		for cursor := uint64(0); ; {
 			tx.Begin(0, db) // at T 0, no key has expired
 			cursor = tx.Scan(cursor, 1000, func(key []byte, v shard.Value) {
-				out[db][string(key)] = entry{bytesOf(tx, key, v), v.DeadlineMilli, kinds[v.Type]}
+				out[db][string(key)] = entry{bytesOf(tx, key, v), v.DeadlineMilli, kinds[v.Type], v.Raw}
 			})
 			tx.End()
 			if cursor == 0 {
