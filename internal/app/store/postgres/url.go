@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
 	"os"
@@ -127,10 +128,10 @@ func (t *Target) currentConfig() (*pgx.ConnConfig, error) {
 	if now.Database != t.config.Database || !slices.Equal(addresses(now), addresses(t.config)) {
 		return nil, errors.New("the service file now names another host or database, which may lack the records. Restart to use it")
 	}
-	c := t.config.Copy()
-	c.User, c.Password = now.User, now.Password
-	setHosts(c, hostsOf(now))
-	return c, nil
+	// The result must be based on now: pgx keeps the client certificate in a private field, and not in the hosts.
+	// The session's parameters and its timeout stay those of the start.
+	now.RuntimeParams, now.ConnectTimeout, now.DialFunc = maps.Clone(t.config.RuntimeParams), t.config.ConnectTimeout, t.config.DialFunc
+	return now, nil
 }
 
 // withoutURL returns the cause in an error of pgx, which quotes the URL.
