@@ -43,7 +43,8 @@ type exchange struct {
 
 	holdings
 
-	call trace.Span // of a request that passes, until the service answers
+	call       trace.Span         // of a request that passes, until the service answers
+	cancelCall context.CancelFunc // of a GET that passes
 
 	failed    error // why a request that passes got no response
 	usesStore bool  // it counts in storeUsers

@@ -105,6 +105,10 @@ func (rt *route) rewrite(p httputil.ProxyRequest) {
 func (rt *route) rewriteTraced(p *httputil.ProxyRequest) {
 	rt.rewrite(*p)
 	x := exchangeOf(p.In)
+	if p.In.Method == http.MethodGet { // for endStreamAtStop
+		ctx, cancel := context.WithCancel(p.Out.Context())
+		p.Out, x.cancelCall = p.Out.WithContext(ctx), cancel
+	}
 	x.call = x.g.beginCall(p.Out, rt.Upstream, p.Out.Header)
 }
 
@@ -151,8 +155,8 @@ func passFailed(_ http.ResponseWriter, r *http.Request, err error) {
 // endStreamAtStop keeps an event stream from delaying a stop. It has no end, and its client connects again.
 func (g *generation) endStreamAtStop(res *http.Response) error {
 	if strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") && res.Request.Method == http.MethodGet {
-		body := res.Body
-		forget := context.AfterFunc(g.stopping, func() { _ = body.Close() })
+		// Closing the body would not do: Go 1.27 then tries to drain it, while the proxy still reads.
+		forget := context.AfterFunc(g.stopping, exchangeOf(res.Request).cancelCall)
 		context.AfterFunc(res.Request.Context(), func() { forget() })
 	}
 	return nil
