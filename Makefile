@@ -155,7 +155,7 @@ release-parts: ## list those that a tag starts. Another job tests the very files
 weekly-parts: ## list the parts that block no release: the latest version of everything, C#, and all breaks
 	@printf '%s\n' $(call at_end,latest) test-csharp $(call in_parts,prove,10)
 
-test-go-at: ## the Go libraries and the PostgreSQL store with the versions of one end; END=oldest, newest or latest
+test-go-at: ## the Go libraries and the PostgreSQL store with the versions of one end, and make test with a newer Go; END=oldest, newest or latest
 	$(HAS_DEPS)
 	$(FEWER_GCS) tools/test-go-at.sh $(END)
 

@@ -3,8 +3,9 @@
 # test-go-at.sh across
 #
 # Runs the tests of the Go libraries and of the PostgreSQL store with the Go, PostgreSQL, go-redis and frameworks of one
-# end of versions.txt. END is oldest, newest or latest. The parts are libraries, frameworks, sql and postgres, and the
-# default is all of them. With "across", the oldest end retries the calls that the newest has stored, and the reverse.
+# end of versions.txt. END is oldest, newest or latest. The parts are libraries, frameworks, sql, postgres and tier1,
+# which is make test. The default is all of them, except that every commit has already run tier1 at the oldest end.
+# With "across", the oldest end retries the calls that the newest has stored, and the reverse.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
@@ -58,10 +59,11 @@ run_part() {
 	case $2 in
 	libraries) go_test "$1" . "${flags[@]}" -tags integration . ./audit/... ./dedup/... ./hapaxtest/... ./httpidem/... ./internal/clientkit/... ;;
 	frameworks) go_test "$1" httpidem/frameworks "${flags[@]}" -tags nomsgpack ./... ;;
+	tier1) GOFLAGS="$(go env GOFLAGS) -count=1" make test ;;
 	sql) go_test "$1" conformance "${flags[@]}" . ;;
 	postgres) go_test "$1" . "${flags[@]}" -tags integration ./internal/app/store/postgres/... ;;
 	*)
-		echo "tools/test-go-at.sh: the part \"$2\" is not libraries, frameworks, sql or postgres" >&2
+		echo "tools/test-go-at.sh: the part \"$2\" is not libraries, frameworks, sql, postgres or tier1" >&2
 		return 2
 		;;
 	esac
@@ -69,7 +71,10 @@ run_part() {
 
 at_one_end() {
 	local end=$1 parts=("${@:2}") part postgresql failed=()
-	[ ${#parts[@]} -gt 0 ] || parts=(libraries frameworks sql postgres)
+	if [ ${#parts[@]} -eq 0 ]; then
+		parts=(libraries frameworks sql postgres)
+		[ "$end" = oldest ] || parts+=(tier1)
+	fi
 	GOTOOLCHAIN=$(toolchain "$end")
 	postgresql=$(tools/runtime.sh "$end" postgresql)
 	export GOTOOLCHAIN PATH=$postgresql:$PATH
