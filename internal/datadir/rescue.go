@@ -38,9 +38,27 @@ func UnmarkRescueFailed(fsys vfs.FS, dir string) error {
 
 // failedRescue returns the refusal for a directory without a store that has these names, or nil.
 func failedRescue(dir string, names []string) error {
-	if !slices.Contains(names, RescueFailedName) || slices.Contains(names, RescueName) {
+	advice := AfterFailedRescue(dir, names)
+	if advice == "" {
 		return nil
 	}
 	return fmt.Errorf("%s has lost its store, and the file %s says that the rescue has failed. On an empty store, operations would run again. "+
-		"Nothing was changed. Restore a backup: see docs/operating/restore.md. To begin a new store, empty the directory", dir, RescueFailedName)
+		"Nothing was changed. %s. To begin a new store, empty the directory", dir, RescueFailedName, advice)
+}
+
+// AfterFailedRescue says what to do with a directory that has these names, or returns "" if no rescue has failed there.
+//
+// No tool may remove the marker. It also exists while a process still has the only copy and needs the directory for its
+// rescue, and no lock shows that process: v0.12 takes none, and a full disk may refuse the lock file.
+func AfterFailedRescue(dir string, names []string) string {
+	if !slices.Contains(names, RescueFailedName) || slices.Contains(names, RescueName) {
+		return ""
+	}
+	files := path.Join(dir, RescueFailedName)
+	if unfinished := RescueName + vfs.TempSuffix; slices.Contains(names, unfinished) {
+		files += " and " + path.Join(dir, unfinished)
+	}
+	return fmt.Sprintf("If the server or gateway of this directory still runs, it may have the only copy of the data, so do not stop it: "+
+		"see docs/operating/rescue.md. Restore a backup only as the last resort: when the process has exited and nothing can restart it, "+
+		"remove %s, and follow docs/operating/restore.md", files)
 }

@@ -100,6 +100,9 @@ func EmptyFor(fsys vfs.FS, dir string, id uint64) error {
 	if err != nil {
 		return err
 	}
+	if advice := datadir.AfterFailedRescue(dir, names); advice != "" {
+		return fmt.Errorf("%s: %w: it contains %s. %s", dir, ErrNotEmpty, datadir.RescueFailedName, advice)
+	}
 	for _, name := range names {
 		switch {
 		case name == datadir.SnapshotDir, name == datadir.ManifestName+vfs.TempSuffix, slices.Contains(mayBeThere, name):

@@ -94,3 +94,39 @@ func TestBackupSaysHowToGoOnAfterARescue(t *testing.T) {
 	succeeds(t, "backup", restored, backups, "--adopt")
 	require.Contains(t, succeeds(t, "backup", restored, backups), "generation 3")
 }
+
+// The marker is also there while the process still has the only copy. A restore would take the directory that its rescue needs.
+func TestRestoreSaysWhenToRemoveTheMarkerOfAFailedRescue(t *testing.T) {
+	t.Parallel()
+	dir, backups := filepath.Join(t.TempDir(), "data"), t.TempDir()
+	require.NoError(t, os.Mkdir(dir, 0o750))
+	s := onDisk(t, dir)
+	c := s.dial()
+	c.pay("early", "f", "receipt")
+	succeeds(t, "backup", dir, backups)
+	require.NoError(t, os.Rename(dir, dir+"-old"))
+	marker, unfinished := dir+"/RESCUE-FAILED", dir+"/rescue.hsnap.tmp"
+	require.NoError(t, os.MkdirAll(unfinished+"/in the way", 0o750))
+	require.Contains(t, c.do("SHUTDOWN", "SAVE"), "Errors trying to SHUTDOWN")
+
+	wantRefusal := func(files string) {
+		t.Helper()
+		for _, from := range []string{backups, savedWithout(t)} {
+			code, _, refusal := run(t, "restore", from, "--dir", dir)
+			require.Equal(t, exitFailure, code)
+			require.Contains(t, refusal, "still runs, it may have the only copy of the data")
+			require.Contains(t, refusal, "has exited and nothing can restart it, remove "+files+", and ")
+		}
+	}
+	wantRefusal(marker + " and " + unfinished)
+	require.NoError(t, os.RemoveAll(unfinished))
+	wantRefusal(marker)
+	s.Kill()
+	require.Contains(t, refusesToStart(t, "--dir", dir, "--port", "0"), "remove "+marker+", and ")
+
+	require.NoError(t, os.Remove(marker))
+	succeeds(t, "restore", backups, "--dir", dir)
+	s = onDisk(t, dir)
+	defer s.Stop()
+	require.Equal(t, "duplicate receipt", s.dial().retry("early"))
+}
