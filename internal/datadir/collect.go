@@ -25,6 +25,7 @@ type ResultFiles interface {
 	Note(files []results.Info)
 	Forget(id uint32)    // the file is about to be removed, so a failed read is no damage
 	CloseFile(id uint32) // it was removed, and an open file would keep its disk space
+	KeepNewestOpen()     // gives the descriptors of removed files to others
 }
 
 // Garbage is a kind of files that Collect may remove.
@@ -79,6 +80,7 @@ func (d *Dir) Collect(g Garbage) (removed int, err error) {
 	case g.kind == unfinished:
 		g.paths, err = d.unfinished()
 	}
+	closed := false
 	for _, name := range g.paths {
 		if failed := d.o.FS.Remove(name); failed == nil || errors.Is(failed, fs.ErrNotExist) {
 			removed++
@@ -87,7 +89,11 @@ func (d *Dir) Collect(g Garbage) (removed int, err error) {
 		}
 		if id, ok := results.ParseName(path.Base(name)); ok {
 			d.o.Results.CloseFile(id)
+			closed = true
 		}
+	}
+	if closed {
+		d.o.Results.KeepNewestOpen()
 	}
 	d.report(g.kind, removed, err)
 	return removed, err

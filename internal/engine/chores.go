@@ -35,7 +35,10 @@ func (e *Engine) Cron(nowMilli int64) {
 	}
 	e.do(&e.purging, func() { e.Purge.Step(nowMilli) })
 	if e.Store.UsesDisk() {
-		e.do(&e.checking, func() { e.results.CheckSome(nowMilli, e.Snapshots.Rules().CheckEveryMilli) })
+		e.do(&e.checking, func() {
+			e.results.Reopen(nowMilli)
+			e.results.CheckSome(nowMilli, e.Snapshots.Rules().CheckEveryMilli)
+		})
 		e.do(&e.repairing, func() { e.Repair.Step(nowMilli) })
 	}
 	e.Snapshots.Cron(nowMilli)

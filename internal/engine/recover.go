@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -89,8 +88,8 @@ func (r *recovery) settleResults(batches int64) {
 		e.opts.Logf("Completed records were moved to %s while they were loaded", e.results.Path())
 		e.Snapshots.Ask(cause.Loaded) // otherwise the next start would move them again
 	}
-	if e := r.e; e.opts.Results.OpenAtStart {
-		e.results.OpenNewest(slices.Collect(maps.Keys(e.Store.LiveBytes())))
+	if e := r.e; e.opts.Results.KeepsOpen {
+		e.results.KeepOpenFromNow(e.Store.LiveBytes)
 	}
 }
 

@@ -13,8 +13,8 @@ type ResultOptions struct {
 	// no result files. With 0, even the shortest records move.
 	AfterBytes int64
 	OpenFiles  int // how many descriptors reads may take. 0: results.MaxOpenFiles
-	// OpenAtStart opens the newest files after loading. If the directory is removed, a rescue can read only open files.
-	OpenAtStart bool
+	// KeepsOpen keeps the newest files open, even if nobody reads them. If the directory is removed, a rescue can read only open files.
+	KeepsOpen bool
 
 	withoutLog bool // OnDisk holds without Options.Log
 }

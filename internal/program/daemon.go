@@ -177,7 +177,7 @@ func (p *process) engineOptions(cfg *config.Config, clk *clock.Clock, log *logge
 		Warnf:         log.warning,
 		Rules:         tunablesWithin(cfg, p.memoryLimit).Checkpoint,
 		Results: engine.ResultOptions{
-			OnDisk: cfg.Bool("results-on-disk"), AfterBytes: cfg.Int("results-on-disk-after"), OpenFiles: readableFiles(), OpenAtStart: true,
+			OnDisk: cfg.Bool("results-on-disk"), AfterBytes: cfg.Int("results-on-disk-after"), OpenFiles: readableFiles(), KeepsOpen: true,
 		},
 		SyncReport: milliseconds(cfg.Int("sync-hang-report-ms")),
 		SyncFatal:  milliseconds(cfg.Int("sync-hang-fatal-ms")),

@@ -139,7 +139,8 @@ func (a *Appender) Sync() error {
 	if !a.created {
 		return nil
 	}
-	a.created = false // after an error, End removes the new files
+	a.set.KeepNewestOpen() // before a key depends on a new file
+	a.created = false      // after an error, End removes the new files
 	return a.set.o.FS.SyncDir(a.set.Path())
 }
 
@@ -215,6 +216,7 @@ func (a *Appender) sealRetired() (err error) {
 		err = cmp.Or(err, failed)
 		return failed == nil
 	})
+	a.set.KeepNewestOpen() // sealed files, and those whose records were copied, can give up their places
 	return err
 }
 

@@ -49,6 +49,10 @@ type Set struct {
 	diskFault                  atomic.Bool // see TakeDiskFault
 	check                      check
 
+	opening       sync.Mutex              // held during KeepNewestOpen
+	liveBytes     func() map[uint32]int64 // nil before KeepOpenFromNow
+	reopenedMilli int64
+
 	mu                sync.Mutex // never held during input or output
 	known             map[uint32]results.Info
 	damaged           map[uint32]bool // false for a file whose error may pass
@@ -64,8 +68,10 @@ func New(o Options) *Set {
 	dir := results.NewDir(o.FS, o.Dir)
 	dir.LimitOpenFiles(o.OpenFiles)
 	dir.KeepOpenWhile(o.DirGone)
-	return &Set{Dir: dir, o: o, known: map[uint32]results.Info{}, damaged: map[uint32]bool{},
+	s := &Set{Dir: dir, o: o, known: map[uint32]results.Info{}, damaged: map[uint32]bool{},
 		unsealed: map[uint32]bool{}, displaced: map[uint32]bool{}, hurried: map[uint32]bool{}, replaced: map[uint32]bool{}}
+	dir.ReplaceIf(s.isReplaceable)
+	return s
 }
 
 // IsDamage tells whether a file counts as damaged after e. An error of the disk may pass, so a standalone server,

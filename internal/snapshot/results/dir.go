@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"path"
-	"slices"
 	"sync"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
@@ -74,6 +73,8 @@ type Dir struct {
 	descriptors chan struct{} // has an element for each handle
 	gone        func() bool   // see KeepOpenWhile. It may be nil
 
+	replaceable func(id uint32) bool // see ReplaceIf. It may be nil
+
 	mu     sync.Mutex
 	open   map[uint32]*handle
 	closed bool
@@ -101,22 +102,6 @@ func (d *Dir) KeepOpenWhile(gone func() bool) { d.gone = gone }
 
 // mayReopen tells whether a file that is closed now can be opened again.
 func (d *Dir) mayReopen() bool { return d.gone == nil || !d.gone() }
-
-// OpenNewest opens those of these files that have the greatest numbers, as many as may stay open. Files that are open
-// remain so. It reports no error, because the first read of that file will.
-func (d *Dir) OpenNewest(ids []uint32) {
-	for _, id := range slices.Backward(slices.Sorted(slices.Values(ids))) {
-		d.mu.Lock()
-		full := d.full()
-		d.mu.Unlock()
-		if full {
-			return
-		}
-		if h, err := d.acquire(id); err == nil {
-			d.release(h)
-		}
-	}
-}
 
 // full tells whether no further file may stay open. mu is held.
 func (d *Dir) full() bool { return len(d.open) >= cap(d.descriptors)*2/3 }
@@ -155,29 +140,49 @@ func (d *Dir) acquire(id uint32) (*handle, error) {
 	if h != nil {
 		return h, nil
 	}
+	h, err := d.newHandle(d.openFile, id)
+	if err != nil {
+		return nil, err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.keep(id, h)
+	return h, nil
+}
+
+// newHandle waits for a descriptor, and opens a file. The caller is its only user.
+func (d *Dir) newHandle(open func(id uint32) (vfs.File, error), id uint32) (*handle, error) {
 	d.descriptors <- struct{}{}
-	f, err := d.openFile(id)
+	f, err := open(id)
 	if err != nil {
 		<-d.descriptors
 		return nil, err
 	}
 	vfs.PrepareCached(f)
-	h = &handle{f, 1}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.open[id] == nil && !d.full() && !d.closed {
-		d.open[id], h.users = h, 2
-	}
-	return h, nil
+	return &handle{f, 1}, nil
 }
 
-// openFile opens a file and checks its header.
+// keep lets h stay open, if a place is free. mu is held.
+func (d *Dir) keep(id uint32, h *handle) {
+	if d.open[id] == nil && !d.full() && !d.closed {
+		d.open[id] = h
+		h.users++
+	}
+}
+
+// openFile is openOnce, but closes the other files if the process has no descriptor left.
 func (d *Dir) openFile(id uint32) (vfs.File, error) {
-	f, err := d.fs.OpenRead(d.PathOf(id))
+	f, err := d.openOnce(id)
 	if vfs.IsBusy(err) && d.mayReopen() {
 		d.forgetAll()
-		f, err = d.fs.OpenRead(d.PathOf(id))
+		return d.openOnce(id)
 	}
+	return f, err
+}
+
+// openOnce opens a file and checks its header.
+func (d *Dir) openOnce(id uint32) (vfs.File, error) {
+	f, err := d.fs.OpenRead(d.PathOf(id))
 	if err != nil {
 		return nil, err
 	}

@@ -337,3 +337,51 @@ func TestNoErrorClosesAFileWhileTheDirectoryIsGone(t *testing.T) {
 		d.Close()
 	}
 }
+
+func TestANewerFileReplacesAnOpenOne(t *testing.T) {
+	record := samples()[0]
+	for name, c := range map[string]struct {
+		before   func(d *Dir) error
+		readable []uint32
+	}{
+		"the oldest": {func(*Dir) error { return nil }, []uint32{2, 3}},
+		"but not one that must stay": {func(d *Dir) error {
+			d.ReplaceIf(func(id uint32) bool { return id != 1 })
+			return nil
+		}, []uint32{1, 3}},
+		"nor one that has lost its name": {func(d *Dir) error { return os.Remove(d.PathOf(1)) }, []uint32{1, 3}},
+		"only if it can be opened":       {func(d *Dir) error { return os.Remove(d.PathOf(3)) }, []uint32{1, 2}},
+		"not while the directory is gone": {func(d *Dir) error {
+			d.KeepOpenWhile(func() bool { return true })
+			return nil
+		}, []uint32{1, 2}},
+	} {
+		d := NewDir(vfs.OS(), t.TempDir())
+		d.LimitOpenFiles(3) // two stay open
+		d.ReplaceIf(func(uint32) bool { return true })
+		refs := filesWith(t, d, record, 3)
+		d.OpenNewest([]uint32{1, 2})
+		require.NoError(t, c.before(d))
+		d.OpenNewest([]uint32{1, 2, 3})
+		require.Len(t, d.descriptors, 2, name)
+		require.NoError(t, os.RemoveAll(d.Path()))
+		var readable []uint32
+		for _, ref := range refs[1:] {
+			if _, err := d.Read(ref, record.Key); err == nil {
+				readable = append(readable, ref.File)
+			}
+		}
+		require.Equal(t, c.readable, readable, name)
+		d.Close()
+	}
+}
+
+func TestOpeningTheNewestFilesClosesNoneForLackOfDescriptors(t *testing.T) {
+	d, record := NewDir(&fewDescriptors{vfs.OS(), 1}, t.TempDir()), samples()[0]
+	defer d.Close()
+	refs := filesWith(t, d, record, 2)
+	d.OpenNewest([]uint32{1, 2})
+	require.NoError(t, os.RemoveAll(d.Path()))
+	_, err := d.Read(refs[2], record.Key)
+	require.NoError(t, err)
+}
