@@ -99,6 +99,7 @@ func (x *exchange) run() error {
 		}
 		o = x.runCounted()
 	}
+	rt.watchAttempt(&x.claim, x.caller, x.key, x.began, o)
 	x.err = o.Remark
 	if o.Ending != "" {
 		x.prepaid = nil

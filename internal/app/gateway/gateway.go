@@ -26,6 +26,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/watch"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/app/store"
@@ -40,6 +41,7 @@ type Gateway struct {
 	log      *slog.Logger
 	runner   operation.Runner
 	metrics  *metrics
+	watch    *watch.Watch
 	permits  permits
 	sweeper  *reconcile.Sweeper
 
@@ -90,6 +92,7 @@ func New(c *settings.Gateway, s store.Store, r Registry, m prometheus.Registerer
 	g.storeUsers.max.Store(math.MaxInt64)
 	g.budgets.open()
 	g.metrics = newMetrics(g, m)
+	g.watch = watch.New(log, g.metrics.countMissedRetry)
 	g.deliveries = delivery.NewManager(delivery.Host{
 		Store: g.inboxes, Values: s.Values(), GroupOf: g.runner.GroupOf, Log: log, Stopping: g.stopping, Aborted: g.aborted,
 		Buffers: &g.buffers, Writes: &g.writes, View: r.View, RefreshView: r.Renew,

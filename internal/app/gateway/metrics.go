@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/watch"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
@@ -15,6 +16,7 @@ type metrics struct {
 	requests           *prometheus.CounterVec
 	seconds            *prometheus.HistogramVec
 	unprotected        *prometheus.CounterVec
+	missedRetries      *prometheus.CounterVec
 	reconciled         *prometheus.CounterVec
 	deliveries         *prometheus.CounterVec
 	lostEvents         *prometheus.GaugeVec
@@ -34,6 +36,9 @@ func newMetrics(g *Gateway, to prometheus.Registerer) *metrics {
 		}, []string{"route"}),
 		unprotected: prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "unprotected_requests_total", Help: "Requests that have passed because their optional key was missing."},
 			[]string{"route", "reason"}),
+		missedRetries: prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "missed_retries_total",
+			Help: "Requests that have reached the service although the same request may already have taken effect. A count is only a suspicion."},
+			[]string{"route", "cause"}),
 		reconciled: prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "reconciler_answers_total", Help: "Calls of a reconciler."},
 			[]string{"route", "said"}),
 		deliveries: prometheus.NewCounterVec(prometheus.CounterOpts{Name: metricPrefix + "inbox_deliveries_total",
@@ -47,7 +52,7 @@ func newMetrics(g *Gateway, to prometheus.Registerer) *metrics {
 			[]string{"route", "setting"}),
 		refusedConnections: prometheus.NewCounter(prometheus.CounterOpts{Name: metricPrefix + "refused_connections_total", Help: "Connections over max-connections."}),
 	}
-	to.MustRegister(m.unprotected, m.refusedWebhooks, m.unmatchedSettings, m.requests, m.seconds, m.reconciled, m.deliveries, m.lostEvents, m.refusedConnections)
+	to.MustRegister(m.unprotected, m.missedRetries, m.refusedWebhooks, m.unmatchedSettings, m.requests, m.seconds, m.reconciled, m.deliveries, m.lostEvents, m.refusedConnections)
 	to.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: metricPrefix + "buffer_bytes", Help: "The memory that max-buffer-memory limits."},
 		func() float64 { return float64(g.buffers.UsedBytes()) }))
 	for name, p := range map[string]*places{"connections": &g.connections, "requests": &g.requests, "operations": &g.operations} {
@@ -74,6 +79,13 @@ func (m *metrics) begin(rt *route) {
 			m.unprotected.WithLabelValues(rt.name, reason)
 		}
 	}
+	if rt.WatchRetries {
+		m.missedRetries.WithLabelValues(rt.name, string(watch.Unprotected))
+	}
+	if rt.WatchRetries && rt.Scope != "" {
+		m.missedRetries.WithLabelValues(rt.name, string(watch.OtherCaller))
+		m.missedRetries.WithLabelValues(rt.name, string(watch.RecordLost))
+	}
 	if rt.Reconciler.URL != nil {
 		m.reconciled.WithLabelValues(rt.name, "unsure")
 	}
@@ -84,6 +96,10 @@ func (m *metrics) begin(rt *route) {
 		m.requests.WithLabelValues(rt.name, outcome, strconv.Itoa(status))
 		m.requests.WithLabelValues(rt.name, outcome, strconv.Itoa(http.StatusGatewayTimeout))
 	}
+}
+
+func (m *metrics) countMissedRetry(route string, cause watch.Cause) {
+	m.missedRetries.WithLabelValues(route, string(cause)).Inc()
 }
 
 func (m *metrics) count(route, outcome string, status int, took time.Duration) {

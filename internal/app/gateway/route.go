@@ -16,6 +16,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/gateway/watch"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
@@ -24,6 +25,7 @@ type route struct {
 	*settings.Route
 	name  string // in metrics
 	plain *httputil.ReverseProxy
+	watch *watch.Route // nil if its retries are not watched
 
 	// A route that protects has these.
 	stages     []stage
@@ -60,6 +62,7 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		g.notePreflight(exchangeOf(res.Request).request, res)
 		return g.endStreamAtStop(res)
 	}
+	g.watchRoute(rt)
 	if c.Mode == "" {
 		return rt, nil
 	}

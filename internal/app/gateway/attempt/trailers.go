@@ -25,6 +25,9 @@ func FoldTrailers(res *http.Response) {
 	res.Trailer = nil
 }
 
+// FoldedTrailer returns the value of a trailer after FoldTrailers, or "".
+func FoldedTrailer(h http.Header, name string) string { return h.Get(storedTrailer + name) }
+
 // UnfoldTrailers undoes FoldTrailers in the header of a response that is about to be sent.
 func UnfoldTrailers(h http.Header) {
 	for folded, values := range h {

@@ -37,6 +37,9 @@ func Of(res *http.Response, inBody bool) Status {
 	return Status{field("Grpc-Status"), percentDecoded(field("Grpc-Message")), alone}
 }
 
+// IsError is false for OK, and for the zero value.
+func (s Status) IsError() bool { return s.code != "" && s.code != "0" }
+
 // A frame of gRPC-Web or Connect has one byte of flags, four of length, and the content.
 const (
 	frameHeadBytes = 5

@@ -50,6 +50,7 @@ func (r *Route) finish(s *section, getenv func(string) string) {
 		s.fail("upstream-receipt", "needs hold or strict mode and upstream-probe, because the probe shows whether a server sends receipts")
 	}
 	r.StoreBody = r.StoreBody || !s.has("store-body")
+	r.WatchRetries = k&webhooks == 0 && (r.WatchRetries || !s.has("watch-retries"))
 	r.MaxWait = cmp.Or(r.MaxWait, 10*r.Timeout)
 	if r.MaxWait < r.Timeout {
 		s.fail("max-wait", "must be at least as long as timeout, %v", r.Timeout)

@@ -58,6 +58,8 @@ type Route struct {
 	Proxy       string // NoProxy, ProxyWithoutRetries, or "" if the user has not said
 	ErrorPage   string // HTML, or "" for none
 
+	WatchRetries bool // never with webhooks, which may come twice
+
 	Service                            string // the same in all gateways of one service. It may be empty
 	Mode, Prefix                       string
 	Lease, Retention, Timeout, MaxWait time.Duration
