@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/trace"
-
 	"github.com/hapaxkv/hapax/internal/app/fields"
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
@@ -43,11 +41,10 @@ type exchange struct {
 
 	holdings
 
-	call       trace.Span         // of a request that passes, until the service answers
-	cancelCall context.CancelFunc // of a GET that passes
-
-	failed    error // why a request that passes got no response
-	usesStore bool  // it counts in storeUsers
+	endCall    func(*http.Response) // ends the span of a request that passes
+	cancelCall context.CancelFunc   // of a GET that passes
+	failed     error                // why a request that passes got no response
+	usesStore  bool                 // it counts in storeUsers
 
 	outcome string
 	err     error
@@ -61,7 +58,7 @@ func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchan
 	x.conn, x.path = r.Context().Value(connKey{}).(*clientConn), upstream.PathOf(r.URL)
 	x.users.Store(1)
 	x.buffer, x.writeTurn, x.place = x.share(&g.buffers), x.share(&g.writes), x.share(&g.secondHalf)
-	x.request = r.WithContext(context.WithValue(g.beginRequest(r), exchangeKey{}, x))
+	x.request = r.WithContext(context.WithValue(g.tracer.beginRequest(r, g.config.TrustForwarded), exchangeKey{}, x))
 	x.response = responder{ResponseWriter: w, control: http.NewResponseController(w), g: g, request: x.request, conn: x.conn, upload: &x.upload, buffer: &x.buffer, asker: x}
 	g.cleanHeader(r)
 	if r.ContentLength != 0 && r.ProtoMajor == 1 { // net/http reads the body even of a refused request
@@ -86,12 +83,15 @@ func (x *exchange) report() {
 	if x.users.Add(-1) > 0 {
 		return
 	}
-	r, took, name := x.request, time.Since(x.began), ""
+	r, took, name, template := x.request, time.Since(x.began), "", ""
 	if x.route != nil {
-		name = x.route.name
+		name, template = x.route.name, x.route.Path
+	}
+	if x.statusURL != nil {
+		template = x.path
 	}
 	x.err = errors.Join(x.err, x.response.err)
-	x.endRequest()
+	x.g.tracer.endRequest(r, template, x.statusURL != nil, x.response.status, x.outcome, x.claim.ID)
 	x.g.metrics.count(name, x.outcome, x.response.status, took)
 	level := slog.LevelInfo
 	if x.response.status >= http.StatusInternalServerError || x.err != nil && x.outcome != "refused" {

@@ -52,7 +52,7 @@ type Gateway struct {
 	requests, connections places
 	budgets
 
-	tracer *tracer // nil unless traces are on
+	tracer tracer
 
 	// A stop looks at these: see Work and WindDown.
 	storeUsers       places       // operations and work in the background that still need the store
@@ -96,7 +96,7 @@ func New(c *settings.Gateway, s store.Store, r Registry, m prometheus.Registerer
 	g.deliveries = delivery.NewManager(delivery.Host{
 		Store: g.inboxes, Values: s.Values(), GroupOf: g.runner.GroupOf, Log: log, Stopping: g.stopping, Aborted: g.aborted,
 		Buffers: &g.buffers, Writes: &g.writes, View: r.View, RefreshView: r.Renew,
-		Trace: g.traceDelivery, CountDelivery: g.metrics.countDelivery, SetLostEvents: g.metrics.setLostEvents,
+		Trace: g.tracer.beginDelivery, CountDelivery: g.metrics.countDelivery, SetLostEvents: g.metrics.setLostEvents,
 	})
 	first, err := g.newGeneration(c)
 	if err != nil {

@@ -24,12 +24,12 @@ func (x *exchange) intake() error {
 	defer rt.inbox.Wake() // after an error too: the store may have the event
 	e := x.eventToStore()
 	x.g.noteLookups(rt, e.Order, e.Type)
-	x.addTraceToEvent(e)
+	x.g.tracer.addToEvent(x.request, e)
 	rt.inbox.NoteSize(len(e.Body))
-	_, span := x.g.beginStoreCall(x.request.Context(), "add")
+	_, span := x.g.tracer.beginStoreCall(x.request.Context(), "add")
 	known, err := x.add(ctx, e)
 	if endSpan(span, err) == nil && known != "" {
-		x.linkToFirstEvent(ctx, e.ID)
+		linkToFirstEvent(x.request, func() (inbox.Entry, *inbox.Event, error) { return x.g.inboxes.Get(ctx, rt.InboxName(), e.ID) })
 		err = x.takeDuplicate(ctx, e, known)
 	}
 	switch {

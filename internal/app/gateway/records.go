@@ -23,7 +23,7 @@ type records struct {
 // call counts as much as the largest response of the route. A new route assumes max-response.
 func (s records) read(ctx context.Context, name, key string, call func(context.Context) (operation.Record, error)) (got operation.Record, err error) {
 	const readsToLearn, copies = 48, 2
-	ctx, span := s.g.beginStoreCall(ctx, name)
+	ctx, span := s.g.tracer.beginStoreCall(ctx, name)
 	defer func() {
 		if span.IsRecording() && err == nil {
 			span.SetAttributes(attribute.String("hapax.record.state", string(got.Kind)))
@@ -75,25 +75,25 @@ func (s records) Look(ctx context.Context, q *operation.Request, a operation.Att
 
 // Renew implements operation.Store.
 func (s records) Renew(ctx context.Context, q *operation.Request, own operation.Record, lease time.Duration) error {
-	ctx, span := s.g.beginStoreCall(ctx, "renew")
+	ctx, span := s.g.tracer.beginStoreCall(ctx, "renew")
 	return endSpan(span, s.Store.Renew(ctx, q, own, lease))
 }
 
 // Complete implements operation.Store.
 func (s records) Complete(ctx context.Context, q *operation.Request, own operation.Record, result []byte) error {
 	s.rt.largestResult.Note(len(result))
-	ctx, span := s.g.beginStoreCall(ctx, "complete")
+	ctx, span := s.g.tracer.beginStoreCall(ctx, "complete")
 	return endSpan(span, s.Store.Complete(ctx, q, own, result))
 }
 
 // Release implements operation.Store.
 func (s records) Release(ctx context.Context, q *operation.Request, own operation.Record) error {
-	ctx, span := s.g.beginStoreCall(ctx, "release")
+	ctx, span := s.g.tracer.beginStoreCall(ctx, "release")
 	return endSpan(span, s.Store.Release(ctx, q, own))
 }
 
 // Resolve implements operation.Store.
 func (s records) Resolve(ctx context.Context, q *operation.Request, seen operation.Record, v operation.Verdict) error {
-	ctx, span := s.g.beginStoreCall(ctx, "resolve")
+	ctx, span := s.g.tracer.beginStoreCall(ctx, "resolve")
 	return endSpan(span, s.Store.Resolve(ctx, q, seen, v))
 }

@@ -58,9 +58,11 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 	}
 	rt.plain.ModifyResponse = func(res *http.Response) error {
 		delete(res.Trailer, outcomeHeader) // ReverseProxy would announce it
-		exchangeOf(res.Request).endPassedCall(res)
-		g.notePreflight(exchangeOf(res.Request).request, res)
-		return g.endStreamAtStop(res)
+		x := exchangeOf(res.Request)
+		x.endCall(res)
+		traceBody(x.request, res)
+		g.notePreflight(x.request, res)
+		return g.endEventsAtStop(res)
 	}
 	g.watchRoute(rt)
 	if c.Mode == "" {
@@ -70,7 +72,7 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		Probe: c.Probe, Receipt: c.Receipt, Timeout: c.Timeout, Log: g.log.With("route", rt.name), SignOfProxy: rt.attempts.SignOfProxy,
 	})
 	rt.attempts = attempt.Route{
-		Route: c, Name: rt.name, Operations: &rt.service, Once: once, Log: g.log, Stopping: g.stopping, Aborted: g.aborted, Rewrite: rt.rewrite, Trace: g.traceCall,
+		Route: c, Name: rt.name, Operations: &rt.service, Once: once, Log: g.log, Stopping: g.stopping, Aborted: g.aborted, Rewrite: rt.rewrite, Trace: g.tracer.beginCall,
 		ConnectPatience: attempt.ConnectPatience,
 	}
 	rt.stages = keyedStages
@@ -108,18 +110,18 @@ func (rt *route) rewrite(p httputil.ProxyRequest) {
 func (rt *route) rewriteTraced(p *httputil.ProxyRequest) {
 	rt.rewrite(*p)
 	x := exchangeOf(p.In)
-	if p.In.Method == http.MethodGet { // for endStreamAtStop
+	if p.In.Method == http.MethodGet { // for endEventsAtStop
 		ctx, cancel := context.WithCancel(p.Out.Context())
 		p.Out, x.cancelCall = p.Out.WithContext(ctx), cancel
 	}
-	x.call = x.g.beginCall(p.Out, rt.Upstream, p.Out.Header)
+	x.endCall = x.g.tracer.beginCall(p.Out, rt.Upstream)
 }
 
 func (rt *route) needsProtection(r *http.Request) bool {
 	return rt.Protects(r.Method) && (!rt.Optional || rt.mayHaveKey(r))
 }
 
-// pass streams a request to the service, and its response back.
+// pass forwards a request and its response, and holds neither in memory.
 func (x *exchange) pass() error {
 	r := x.request
 	switch last := lastHop(r); {
@@ -138,8 +140,8 @@ func (x *exchange) pass() error {
 
 func passFailed(_ http.ResponseWriter, r *http.Request, err error) {
 	x := exchangeOf(r)
-	if x.call != nil {
-		endCall(x.call, nil)
+	if x.endCall != nil {
+		x.endCall(nil)
 	}
 	cause, _ := errors.AsType[*net.OpError](err)
 	switch {
@@ -155,8 +157,8 @@ func passFailed(_ http.ResponseWriter, r *http.Request, err error) {
 	}
 }
 
-// endStreamAtStop keeps an event stream from delaying a stop. It has no end, and its client connects again.
-func (g *generation) endStreamAtStop(res *http.Response) error {
+// endEventsAtStop keeps server-sent events from delaying a stop. They have no end, and their client connects again.
+func (g *generation) endEventsAtStop(res *http.Response) error {
 	if strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") && res.Request.Method == http.MethodGet {
 		// Closing the body would not do: Go 1.27 then tries to drain it, while the proxy still reads.
 		forget := context.AfterFunc(g.stopping, exchangeOf(res.Request).cancelCall)

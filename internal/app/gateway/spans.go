@@ -40,7 +40,7 @@ type Traces struct {
 
 var standardMethods = strings.Split(usualMethods+", TRACE, CONNECT, QUERY", ", ")
 
-// tracer starts spans as the semantic conventions of OpenTelemetry describe them.
+// tracer starts spans as the semantic conventions of OpenTelemetry describe them. The zero value starts none.
 type tracer struct {
 	trace.Tracer
 	Traces
@@ -53,18 +53,15 @@ func (g *Gateway) Trace(t Traces) {
 		t.Methods = standardMethods
 	}
 	ofStore := append(serverAt(t.Store.Host, t.Store.Port), semconv.DBSystemNameKey.String(t.Store.System), semconv.DBNamespace(t.Store.Database))
-	g.tracer = &tracer{t.Provider.Tracer(tracerName, trace.WithSchemaURL(semconv.SchemaURL)), t, slices.Clip(ofStore)}
+	g.tracer = tracer{t.Provider.Tracer(tracerName, trace.WithSchemaURL(semconv.SchemaURL)), t, slices.Clip(ofStore)}
 }
 
 // noSpan does nothing.
 var noSpan = trace.SpanFromContext(context.Background())
 
-func spanOf(x *exchange) trace.Span { return trace.SpanFromContext(x.request.Context()) }
-
 // beginRequest returns the context of r, with the span of the request.
-func (g *generation) beginRequest(r *http.Request) context.Context {
-	t := g.tracer
-	if t == nil {
+func (t *tracer) beginRequest(r *http.Request, trustForwarded bool) context.Context {
+	if t.Tracer == nil {
 		return r.Context()
 	}
 	name, about := t.methodOf(r)
@@ -73,7 +70,7 @@ func (g *generation) beginRequest(r *http.Request) context.Context {
 	if r.TLS != nil {
 		scheme = "https"
 	}
-	if g.config.TrustForwarded { // these describe the request as its client has sent it
+	if trustForwarded { // these describe the request as its client has sent it
 		client, site = cmp.Or(firstItem(r, "X-Forwarded-For"), client), cmp.Or(firstItem(r, "X-Forwarded-Host"), site)
 		scheme = cmp.Or(firstItem(r, "X-Forwarded-Proto"), scheme)
 	}
@@ -85,7 +82,9 @@ func (g *generation) beginRequest(r *http.Request) context.Context {
 		about = append(about, semconv.UserAgentOriginal(spanText(agent)))
 	}
 	ctx, _ := t.Start(t.Propagator.Extract(r.Context(), traceHeaders(r.Header)), name, trace.WithSpanKind(trace.SpanKindServer), trace.WithAttributes(about...))
-	return caller.WithObserver(ctx, g.observeCall)
+	return caller.WithObserver(ctx, func(r *http.Request) func(*http.Response) { // of an auth service or an issuer
+		return t.beginCall(r, upstream.Service{URL: r.URL})
+	})
 }
 
 // methodOf returns the name of a span, and the attributes of the method.
@@ -134,25 +133,24 @@ func protocolVersion(major, minor int) attribute.KeyValue {
 }
 
 // endRequest ends the span of beginRequest. A 4xx is never an error of a server's span, not even for an unknown outcome.
-func (x *exchange) endRequest() {
-	span := spanOf(x)
+// template is the path of the route, or "". If the path that the client has sent has a key, template replaces it.
+func (t *tracer) endRequest(r *http.Request, template string, keyInPath bool, status int, outcome, operationID string) {
+	span := trace.SpanFromContext(r.Context())
 	if !span.IsRecording() {
 		return
 	}
-	if name, _ := x.g.tracer.methodOf(x.request); x.route != nil {
-		template := x.route.Path
-		if x.statusURL != nil { // the path that the client has sent ends with its key
-			template = x.path
-			span.SetAttributes(semconv.URLPath(x.path))
-		}
+	if keyInPath {
+		span.SetAttributes(semconv.URLPath(template))
+	}
+	if name, _ := t.methodOf(r); template != "" {
 		span.SetName(name + " " + template)
 		span.SetAttributes(semconv.HTTPRoute(template))
 	}
-	describe(span, x.outcome, x.claim.ID)
-	if _, alarms := alarming[x.outcome]; alarms && x.response.status < http.StatusBadRequest || x.outcome == "left" {
-		markFailed(span, x.outcome)
+	describe(span, outcome, operationID)
+	if _, alarms := alarming[outcome]; alarms && status < http.StatusBadRequest || outcome == "left" {
+		markFailed(span, outcome)
 	}
-	endHTTP(span, x.response.status, http.StatusInternalServerError)
+	endHTTP(span, status, http.StatusInternalServerError)
 }
 
 func describe(span trace.Span, outcome, operationID string) {
@@ -161,12 +159,12 @@ func describe(span trace.Span, outcome, operationID string) {
 	}
 }
 
-// traceDelivery starts a trace of its own, because a delivery can come days after its event.
-func (g *Gateway) traceDelivery(inboxName string, d inbox.Delivery, c *httpop.Claim) (end func(attempt.Kind, inbox.Outcome)) {
-	if g.tracer == nil {
+// beginDelivery starts a trace of its own, because a delivery can come days after its event.
+func (t *tracer) beginDelivery(inboxName string, d inbox.Delivery, c *httpop.Claim) (end func(attempt.Kind, inbox.Outcome)) {
+	if t.Tracer == nil {
 		return func(attempt.Kind, inbox.Outcome) {}
 	}
-	ctx, span := g.tracer.Start(c.Request.Context(), "process "+inboxName, trace.WithSpanKind(trace.SpanKindConsumer),
+	ctx, span := t.Start(c.Request.Context(), "process "+inboxName, trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithLinks(linkTo(d.Event)), trace.WithAttributes(
 			attribute.String("messaging.system", "hapax"), attribute.String("messaging.operation.name", "process"),
 			attribute.String("messaging.operation.type", "process"), attribute.String("messaging.destination.name", inboxName),
@@ -185,11 +183,10 @@ func (g *Gateway) traceDelivery(inboxName string, d inbox.Delivery, c *httpop.Cl
 	}
 }
 
-// beginCall starts the span of a request to another service, and names it in the header h as the parent.
-func (g *Gateway) beginCall(r *http.Request, to upstream.Service, h http.Header) trace.Span {
-	t := g.tracer
-	if t == nil {
-		return noSpan
+// beginCall starts the span of a request to another service, and names it in r as the parent. end takes nil if there was no response.
+func (t *tracer) beginCall(r *http.Request, to upstream.Service) (end func(*http.Response)) {
+	if t.Tracer == nil {
+		return func(*http.Response) {}
 	}
 	name, about := t.methodOf(r)
 	about = append(about, semconv.URLFull(to.Scheme()+"://"+to.URL.Host+upstream.PathOf(r.URL)))
@@ -199,41 +196,23 @@ func (g *Gateway) beginCall(r *http.Request, to upstream.Service, h http.Header)
 		about = append(about, semconv.ServerAddress(to.Socket), semconv.NetworkTransportUnix)
 	}
 	ctx, span := t.Start(r.Context(), name, trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(about...))
-	inject(ctx, t.Propagator, h)
-	return span
+	inject(ctx, t.Propagator, r.Header)
+	return func(res *http.Response) {
+		if res == nil {
+			markFailed(span, "no-response")
+			span.End()
+		} else if span.IsRecording() {
+			span.SetAttributes(protocolVersion(res.ProtoMajor, res.ProtoMinor))
+			endHTTP(span, res.StatusCode, http.StatusBadRequest)
+		}
+	}
 }
 
 var usualPorts = map[string]int{"http": 80, "https": 443}
 
-// observeCall traces a request to an auth service or an issuer.
-func (g *Gateway) observeCall(r *http.Request) (end func(*http.Response)) {
-	return g.traceCall(r, upstream.Service{URL: r.URL})
-}
-
-// traceCall is beginCall and endCall for other packages.
-func (g *Gateway) traceCall(r *http.Request, to upstream.Service) (end func(*http.Response)) {
-	if g.tracer == nil {
-		return func(*http.Response) {}
-	}
-	span := g.beginCall(r, to, r.Header)
-	return func(res *http.Response) { endCall(span, res) }
-}
-
-// endCall takes nil if there was no response.
-func endCall(span trace.Span, res *http.Response) {
-	if res == nil {
-		markFailed(span, "no-response")
-		span.End()
-	} else if span.IsRecording() {
-		span.SetAttributes(protocolVersion(res.ProtoMajor, res.ProtoMinor))
-		endHTTP(span, res.StatusCode, http.StatusBadRequest)
-	}
-}
-
-// endPassedCall is endCall for a response that is streamed. If its body breaks off, the request has failed.
-func (x *exchange) endPassedCall(res *http.Response) {
-	endCall(x.call, res)
-	if span := spanOf(x); span.IsRecording() && res.StatusCode >= http.StatusOK { // the body of a 101 is a connection
+// traceBody lets the span of r fail if the body of its response, which passes, breaks off.
+func traceBody(r *http.Request, res *http.Response) {
+	if span := trace.SpanFromContext(r.Context()); span.IsRecording() && res.StatusCode >= http.StatusOK { // the body of a 101 is a connection
 		res.Body = tracedBody{res.Body, span}
 	}
 }
@@ -245,7 +224,7 @@ type tracedBody struct {
 
 func (b tracedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if err != nil && err != io.EOF && !errors.Is(err, context.Canceled) { // a client may leave a stream at any time
+	if err != nil && err != io.EOF && !errors.Is(err, context.Canceled) { // a client may leave at any time
 		markFailed(b.request, "aborted")
 	}
 	return n, err
@@ -266,11 +245,11 @@ func markFailed(span trace.Span, errorType string) {
 }
 
 // beginStoreCall starts a span only within that of a request or a delivery, so work in the background makes none.
-func (g *Gateway) beginStoreCall(ctx context.Context, call string) (context.Context, trace.Span) {
-	if g.tracer == nil || !trace.SpanFromContext(ctx).IsRecording() {
+func (t *tracer) beginStoreCall(ctx context.Context, call string) (context.Context, trace.Span) {
+	if t.Tracer == nil || !trace.SpanFromContext(ctx).IsRecording() {
 		return ctx, noSpan
 	}
-	t, name := g.tracer, call
+	name := call
 	if t.Store.System == store.PostgreSQL { // the number of a server's database would only confuse, as with Redis
 		name += " " + t.Store.Database
 	}
@@ -317,17 +296,17 @@ func linkToFirstRequest(c *httpop.Claim) {
 	}
 }
 
-// addTraceToEvent lets the stored event name the span of its request.
-func (x *exchange) addTraceToEvent(e *inbox.Event) {
-	if x.g.tracer != nil {
-		inject(x.request.Context(), propagation.TraceContext{}, e.Header)
+// addToEvent lets the stored event name the span of its request.
+func (t *tracer) addToEvent(r *http.Request, e *inbox.Event) {
+	if t.Tracer != nil {
+		inject(r.Context(), propagation.TraceContext{}, e.Header)
 	}
 }
 
 // linkToFirstEvent is linkToFirstRequest for a duplicate in the inbox.
-func (x *exchange) linkToFirstEvent(ctx context.Context, id string) {
-	if span := spanOf(x); span.IsRecording() {
-		if _, first, _ := x.g.inboxes.Get(ctx, x.route.InboxName(), id); first != nil {
+func linkToFirstEvent(r *http.Request, get func() (inbox.Entry, *inbox.Event, error)) {
+	if span := trace.SpanFromContext(r.Context()); span.IsRecording() {
+		if _, first, _ := get(); first != nil {
 			span.AddLink(linkTo(first))
 		}
 	}
