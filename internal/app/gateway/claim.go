@@ -102,7 +102,7 @@ func (x *exchange) run() error {
 	rt.watchAttempt(&x.claim, x.caller, x.key, x.began, o)
 	x.err = o.Remark
 	if o.Ending != "" {
-		x.prepaid = nil
+		x.prepaid = prepayment{}
 	}
 	switch o.Kind {
 	case attempt.Replayed:

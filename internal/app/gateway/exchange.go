@@ -34,7 +34,7 @@ type exchange struct {
 	reading fields.Reading // that found the key
 	event   webhook.Event
 	claim   httpop.Claim
-	prepaid *allowance // has paid for a new key, which the request has not used yet
+	prepaid prepayment
 	attempt attempt.Attempt
 
 	statusURL *url.URL // as the client has sent it, if the request is for a status-path

@@ -115,7 +115,7 @@ func (x *exchange) nameOperation() error {
 		Request: r, Label: httpop.Label(r, rt.shownCaller(x.caller), x.key),
 	}
 	if rt.quota != nil {
-		rt.quota.charge(x)
+		rt.quota.charge(&x.claim, x.caller, &x.prepaid)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
 // quota limits the new keys of each caller of a route, for all gateways together.
@@ -84,25 +85,28 @@ func (a *allowance) take() bool {
 	return false
 }
 
-// refund gives back the key of a request that did not run. a may be nil.
-func (a *allowance) refund() {
-	if a != nil {
-		a.left.Add(1)
+// prepayment is the new key that a request has taken from an allowance, and has not used yet. The zero value has none.
+type prepayment struct{ from *allowance }
+
+// refund gives back the key of a request that did not run.
+func (p prepayment) refund() {
+	if p.from != nil {
+		p.from.left.Add(1)
 	}
 }
 
 // charge counts a request against its caller's quota. If the allowance has a key left, it takes it at once, before it
 // is known whether the request is new. Otherwise the claim charges the request, and only if it is new.
-func (q *quota) charge(x *exchange) {
-	if a := q.of(x.caller); a.take() {
-		x.prepaid = a
+func (q *quota) charge(c *httpop.Claim, caller string, paid *prepayment) {
+	if a := q.of(caller); a.take() {
+		paid.from = a
 	} else {
-		x.claim.Admit = func() error { return q.admit(x, a) }
+		c.Admit = func() error { return q.admit(c.Request.Context(), a, paid) }
 	}
 }
 
-func (q *quota) admit(x *exchange, a *allowance) error {
-	ctx, cancel := context.WithTimeout(x.request.Context(), x.route.service.Timeout)
+func (q *quota) admit(ctx context.Context, a *allowance, paid *prepayment) error {
+	ctx, cancel := context.WithTimeout(ctx, q.rt.service.Timeout)
 	defer cancel()
 	select {
 	case a.refilling <- struct{}{}:
@@ -115,7 +119,7 @@ func (q *quota) admit(x *exchange, a *allowance) error {
 			return err
 		}
 	}
-	x.prepaid = a
+	paid.from = a
 	return nil
 }
 
