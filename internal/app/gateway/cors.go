@@ -85,8 +85,8 @@ func isPreflight(r *http.Request) bool {
 	return r.Method == http.MethodOptions && r.Header[requestMethod] != nil
 }
 
-// notePreflight remembers the service's answer to a preflight that has passed.
-func (g *generation) notePreflight(r *http.Request, res *http.Response) {
+// note remembers the service's answer to a preflight that has passed.
+func (ps *permits) note(r *http.Request, res *http.Response) {
 	if !isPreflight(r) || res.StatusCode >= http.StatusInternalServerError {
 		return
 	}
@@ -94,24 +94,23 @@ func (g *generation) notePreflight(r *http.Request, res *http.Response) {
 	if p.origin { // a refusal may be due to the headers that this one client has asked for
 		p.asked = p.answered
 	}
-	g.permits.put(permitKeyOf(r, r.Header.Get(requestMethod)), p)
+	ps.put(permitKeyOf(r, r.Header.Get(requestMethod)), p)
 }
 
-// permitFor asks the service unless it has just answered. The browser may have cached its preflight, or
+// of asks the service, unless that has just answered or ask is nil. The browser may have cached its preflight, or
 // sent it to another gateway.
 //
 // A careless handler takes a preflight for a payment, so none is sent where the browser checks nothing. An earlier
 // answer still counts there, because a proxy that changes Host can make another origin look like the gateway's own.
-func (x *exchange) permitFor() permit {
-	g, r := x.g, x.request
+func (ps *permits) of(r *http.Request, ask func() *http.Response) permit {
 	key := permitKeyOf(r, r.Method)
-	p := g.permits.get(key)
-	if time.Since(p.asked) > permitFresh && needsCORS(r.Header) && !g.requests.over() && !g.operations.over() {
-		if res := x.sendPreflight(); res != nil {
+	p := ps.get(key)
+	if time.Since(p.asked) > permitFresh && needsCORS(r.Header) && ask != nil {
+		if res := ask(); res != nil {
 			p = permitIn(res, r.Header.Get("Origin"))
 		}
 		p.asked = time.Now()
-		g.permits.put(key, p)
+		ps.put(key, p)
 	}
 	if time.Since(p.answered) > permitKept {
 		return permit{}
@@ -120,23 +119,23 @@ func (x *exchange) permitFor() permit {
 }
 
 // sendPreflight returns nil if the service gives no answer. A 5xx may come from a proxy in front of a service that is down.
-func (x *exchange) sendPreflight() *http.Response {
-	r := x.request
-	found, err := x.g.config.Find(hostOf(r), x.path, http.MethodOptions)
-	if x.statusURL != nil {
-		found, err = x.route.Route, nil
+// own is the route of r, or nil.
+func (g *generation) sendPreflight(r *http.Request, path string, own *route, asksStatus bool) *http.Response {
+	found, err := g.config.Find(hostOf(r), path, http.MethodOptions)
+	if asksStatus {
+		found, err = own.Route, nil
 	}
 	if err != nil || found.Protects(http.MethodOptions) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), preflightTimeout)
 	defer cancel()
-	to, rt := *r.URL, x.g.routes[found]
+	to, rt := *r.URL, g.routes[found]
 	out := (&http.Request{Method: http.MethodOptions, URL: &to, Host: r.Host, Header: http.Header{
 		"Origin": r.Header["Origin"], requestMethod: {r.Method},
 	}}).WithContext(ctx)
 	for name := range r.Header {
-		if x.route != nil && x.route.isKeyHeader(name) {
+		if own != nil && own.isKeyHeader(name) {
 			out.Header.Set("Access-Control-Request-Headers", strings.ToLower(name))
 		}
 	}
@@ -152,15 +151,15 @@ func (x *exchange) sendPreflight() *http.Response {
 	return res
 }
 
-// shareWithOrigin sets the CORS headers of an error or a replay. Those that are stored with a replay
+// share sets the CORS headers of an error or a replay. Those that are stored with a replay
 // were meant for the origin of the first request.
-func (x *exchange) shareWithOrigin(h http.Header) {
-	origin := x.request.Header.Get("Origin")
-	if origin == "" || isPreflight(x.request) {
+func (ps *permits) share(h http.Header, r *http.Request, ask func() *http.Response) {
+	origin := r.Header.Get("Origin")
+	if origin == "" || isPreflight(r) {
 		return
 	}
 	h["Vary"] = append(slices.Clip(h["Vary"]), "Origin")
-	p, stored := x.permitFor(), h.Get(allowOrigin)
+	p, stored := ps.of(r, ask), h.Get(allowOrigin)
 	if !p.origin && (stored == origin || stored == "*") { // a proxy in front may answer the preflights
 		h[exposeHeaders] = append(slices.Clip(h[exposeHeaders]), ownExposed)
 		return

@@ -89,6 +89,15 @@ func (x *exchange) render(p httpop.Problem) {
 	x.response.status = status
 }
 
+// shareWithOrigin sets the CORS headers of an answer that the service has not just written. A busy gateway sends no preflight.
+func (x *exchange) shareWithOrigin(h http.Header) {
+	ask := func() *http.Response { return x.g.sendPreflight(x.request, x.path, x.route, x.statusURL != nil) }
+	if x.g.requests.over() || x.g.operations.over() {
+		ask = nil
+	}
+	x.g.permits.share(h, x.request, ask)
+}
+
 const usualMethods = "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS"
 
 // requiredHeaders maps a status to the name and the default value of a header that RFC 9110 requires with it.

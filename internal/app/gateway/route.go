@@ -61,7 +61,7 @@ func (g *generation) newRoute(c *settings.Route) (*route, error) {
 		x := exchangeOf(res.Request)
 		x.endCall(res)
 		traceBody(x.request, res)
-		g.notePreflight(x.request, res)
+		g.permits.note(x.request, res)
 		return g.endEventsAtStop(res)
 	}
 	g.watchRoute(rt)
