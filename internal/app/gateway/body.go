@@ -20,7 +20,10 @@ import (
 // upload is the body of a request. It may take any time, but must not stall.
 type upload struct {
 	io.ReadCloser // nil until the gateway begins to read
-	x             *exchange
+	conn          *clientConn
+	control       *http.ResponseController
+	timeout       time.Duration
+	http1         bool
 	ended         atomic.Bool
 	stalled       atomic.Bool
 	atEOF         bool
@@ -33,20 +36,13 @@ type upload struct {
 	detached bool // the body or the handler has ended
 }
 
-// beginUpload returns the body of the request.
-func (x *exchange) beginUpload() io.ReadCloser {
-	x.upload.ReadCloser, x.upload.x, x.upload.timeLeft = x.request.Body, x, x.g.config.ClientTimeout
-	if x.request.ProtoMajor == 1 {
-		x.conn.renewBytes.Store(1)
+// begin returns u as the reader of body. owedBytes must arrive in each timeout. With 0, any byte is enough.
+func (u *upload) begin(body io.ReadCloser, owedBytes int) *upload {
+	u.ReadCloser, u.owedBytes, u.timeLeft = body, owedBytes, u.timeout
+	if u.http1 {
+		u.conn.renewBytes.Store(int64(max(owedBytes, 1)))
 	}
-	return &x.upload
-}
-
-// pace demands paceBytes in each client-timeout. Call it before the first Read.
-func (u *upload) pace() {
-	if u.owedBytes = paceBytes; u.x.request.ProtoMajor == 1 {
-		u.x.conn.renewBytes.Store(paceBytes)
-	}
+	return u
 }
 
 // Read implements io.Reader. The transport may call it after the handler has returned.
@@ -60,11 +56,11 @@ func (u *upload) Read(p []byte) (int, error) {
 	u.setDeadline(deadline)
 	n, err := u.ReadCloser.Read(p)
 	if u.owedBytes > 0 && err == nil {
-		if u.owedBytes, u.timeLeft = u.owedBytes-n, time.Until(deadline); u.x.conn.renewed.Swap(false) || u.owedBytes <= 0 {
-			u.owedBytes, u.timeLeft = paceBytes, u.x.g.config.ClientTimeout
+		if u.owedBytes, u.timeLeft = u.owedBytes-n, time.Until(deadline); u.conn.renewed.Swap(false) || u.owedBytes <= 0 {
+			u.owedBytes, u.timeLeft = paceBytes, u.timeout
 		}
 	}
-	if u.x.request.ProtoMajor > 1 { // its deadline ends the body even while nothing is read
+	if !u.http1 { // its deadline ends the body even while nothing is read
 		u.setDeadline(time.Time{})
 	}
 	if err != nil { // with HTTP/1, a later deadline would cancel the request
@@ -80,16 +76,16 @@ func (u *upload) setDeadline(t time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if !u.detached {
-		_ = u.x.response.control.SetReadDeadline(t)
+		_ = u.control.SetReadDeadline(t)
 	}
 }
 
 func (u *upload) detach() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.x != nil && !u.detached {
+	if u.ReadCloser != nil && !u.detached {
 		u.detached = true
-		u.x.conn.renewBytes.Store(0)
+		u.conn.renewBytes.Store(0)
 	}
 }
 
@@ -97,9 +93,9 @@ func (u *upload) detach() {
 func (x *exchange) read() (err error) {
 	rt := x.route
 	r := x.request
-	x.owner = memory.Owner{Route: rt.owner.Route, Caller: x.caller}
+	x.shares.owner = memory.Owner{Route: rt.owner.Route, Caller: x.caller}
 	if r.ContentLength != 0 && r.ContentLength <= int64(rt.MaxBodyBytes) {
-		x.body, err = x.bufferBody()
+		x.body, err = x.shares.bufferBody(r.Context(), x.upload.begin(r.Body, paceBytes), int(r.ContentLength), rt.MaxBodyBytes)
 	}
 	switch {
 	case max(r.ContentLength, int64(len(x.body))) > int64(rt.MaxBodyBytes):
@@ -113,7 +109,7 @@ func (x *exchange) read() (err error) {
 		return refusal(problem("unreadable-body", http.StatusBadRequest, "The request's body could not be read", ""), err)
 	case tooDeep(r.Header, x.body, rt.MaxJSONDepth):
 		return refusal(problemDeep, nil)
-	case !x.takePlace():
+	case !x.shares.takePlace():
 		return refusal(problemBusy, errNoPlace)
 	}
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(x.body)), int64(len(x.body))

@@ -1,8 +1,8 @@
 package gateway
 
 import (
+	"context"
 	"errors"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -62,15 +62,17 @@ func (b *budgets) resize(c *settings.Gateway) {
 	b.secondHalf.SetMax(c.MaxOperations / 2)
 }
 
-// holdings is what one request has of the budgets.
-type holdings struct {
+// shares is what one request has of the budgets.
+type shares struct {
+	g                        *Gateway
 	owner                    memory.Owner
 	buffer, writeTurn, place memory.Share
 	counted, inFirstHalf     bool // in operations, and in firstHalf
 }
 
-func (x *exchange) share(of *memory.Budget) memory.Share {
-	return memory.Share{Budget: of, Owner: &x.owner}
+func (s *shares) open(g *Gateway) {
+	share := func(of *memory.Budget) memory.Share { return memory.Share{Budget: of, Owner: &s.owner} }
+	s.g, s.buffer, s.writeTurn, s.place = g, share(&g.buffers), share(&g.writes), share(&g.secondHalf)
 }
 
 // ownerName returns the name under which the route shares the budgets with other routes, if there are any.
@@ -82,49 +84,33 @@ func (g *generation) ownerName(rt *route) string {
 }
 
 // takePlace is called when the body has arrived, so that a slow upload holds no place.
-func (x *exchange) takePlace() bool {
-	g := x.g
-	if x.counted = true; !g.operations.take() {
+func (s *shares) takePlace() bool {
+	g := s.g
+	if s.counted = true; !g.operations.take() {
 		return false
 	}
-	if x.inFirstHalf = g.firstHalf.take(); x.inFirstHalf {
+	if s.inFirstHalf = g.firstHalf.take(); s.inFirstHalf {
 		return true
 	}
-	if g.firstHalf.free(); !x.place.GrowTo(g.stopping, memory.New, 1, 0) {
-		x.freePlace()
+	if g.firstHalf.free(); !s.place.GrowTo(g.stopping, memory.New, 1, 0) {
+		s.freePlace()
 	}
-	return x.counted
+	return s.counted
 }
 
-func (x *exchange) freePlace() {
-	if x.place.ShrinkTo(0); x.inFirstHalf {
-		x.g.firstHalf.free()
+func (s *shares) freePlace() {
+	if s.place.ShrinkTo(0); s.inFirstHalf {
+		s.g.firstHalf.free()
 	}
-	if x.counted {
-		x.g.operations.free()
+	if s.counted {
+		s.g.operations.free()
 	}
-	x.counted, x.inFirstHalf = false, false
-}
-
-// leave gives back what a protected request no longer needs when its response begins. A slow reader then holds no place,
-// and a stop can close the own store. A stopped timer can refer to x for seconds, so x must not refer to a body.
-func (x *exchange) leave() {
-	if x.usesStore {
-		x.usesStore, x.body, x.request.Body = false, nil, http.NoBody
-		x.freePlace()
-		x.g.storeUsers.free()
-	}
+	s.counted, s.inFirstHalf = false, false
 }
 
 // hold lets the buffer of a request that has not begun grow. It reports whether there was enough memory.
-func (x *exchange) hold(bytes int, patience time.Duration) bool {
-	return x.buffer.GrowTo(x.request.Context(), memory.New, memory.CostOf(bytes), patience)
-}
-
-// takeWriteTurn waits until the store may get an event of this size.
-func (x *exchange) takeWriteTurn(bytes int, patience time.Duration) (done func()) {
-	x.writeTurn.AwaitTurn(x.g.stopping, bytes, patience)
-	return func() { x.writeTurn.ShrinkTo(0) }
+func (s *shares) hold(ctx context.Context, bytes int, patience time.Duration) bool {
+	return s.buffer.GrowTo(ctx, memory.New, memory.CostOf(bytes), patience)
 }
 
 // parsers limits how many long bodies are compared at a time. JSON takes up to 20 times its size meanwhile.

@@ -87,14 +87,14 @@ func (x *exchange) run() error {
 		x.response.admitStream(rt, &x.claim)
 	}
 	addTraceToLabel(&x.claim)
-	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: &x.response, Question: x.event.Question, Buffer: &x.buffer, WriteTurn: &x.writeTurn}
+	x.attempt = attempt.Attempt{Route: &rt.attempts, Claim: &x.claim, Client: &x.response, Question: x.event.Question, Buffer: &x.shares.buffer, WriteTurn: &x.shares.writeTurn}
 	if rt.inbox != nil {
 		x.attempt.Confirm = rt.inbox.ConfirmRequest(x.claim.ID)
 	}
 	o := x.runCounted()
 	// A stored response must not wait in memory. If it does not fit into the budget, drop it, wait, and ask the store again.
-	if bytes := len(x.body) + o.StoredBytes; o.StoredBytes > memory.SmallBytes && !x.hold(bytes, 0) {
-		if !x.hold(bytes, bufferPatience) {
+	if bytes := len(x.body) + o.StoredBytes; o.StoredBytes > memory.SmallBytes && !x.shares.hold(x.request.Context(), bytes, 0) {
+		if !x.shares.hold(x.request.Context(), bytes, bufferPatience) {
 			return refusal(problemBusy, errNoMemory)
 		}
 		o = x.runCounted()
@@ -186,8 +186,8 @@ func (x *exchange) replay(s *stored.Response) error {
 
 // cleanUp is called after the stages of a protected request, also after a panic.
 func (x *exchange) cleanUp() {
-	defer x.buffer.ShrinkTo(0)
-	defer x.writeTurn.ShrinkTo(0)
+	defer x.shares.buffer.ShrinkTo(0)
+	defer x.shares.writeTurn.ShrinkTo(0)
 	x.prepaid.refund()
 	x.attempt.Close()
 }

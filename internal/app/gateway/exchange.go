@@ -21,8 +21,7 @@ type exchange struct {
 	g        *generation
 	response responder
 	request  *http.Request // its context has the exchange
-	conn     *clientConn
-	path     string // escaped, as the service gets it
+	path     string        // escaped, as the service gets it
 	upload   upload
 	route    *route // nil if there is none
 	began    time.Time
@@ -39,7 +38,7 @@ type exchange struct {
 
 	statusURL *url.URL // as the client has sent it, if the request is for a status-path
 
-	holdings
+	shares shares
 
 	endCall    func(*http.Response) // ends the span of a request that passes
 	cancelCall context.CancelFunc   // of a GET that passes
@@ -54,20 +53,32 @@ type exchange struct {
 type exchangeKey struct{}
 
 func (g *generation) newExchange(w http.ResponseWriter, r *http.Request) *exchange {
-	x := &exchange{g: g, began: time.Now(), outcome: "passed"}
-	x.conn, x.path = r.Context().Value(connKey{}).(*clientConn), upstream.PathOf(r.URL)
+	x := &exchange{g: g, began: time.Now(), outcome: "passed", path: upstream.PathOf(r.URL)}
+	conn, control := r.Context().Value(connKey{}).(*clientConn), http.NewResponseController(w)
+	g.noteUse(conn)
+	x.upload = upload{conn: conn, control: control, timeout: g.config.ClientTimeout, http1: r.ProtoMajor == 1}
 	x.users.Store(1)
-	x.buffer, x.writeTurn, x.place = x.share(&g.buffers), x.share(&g.writes), x.share(&g.secondHalf)
+	x.shares.open(g.Gateway)
 	x.request = r.WithContext(context.WithValue(g.tracer.beginRequest(r, g.config.TrustForwarded), exchangeKey{}, x))
-	x.response = responder{ResponseWriter: w, control: http.NewResponseController(w), g: g, request: x.request, conn: x.conn, upload: &x.upload, buffer: &x.buffer, asker: x}
+	x.response = responder{ResponseWriter: w, control: control, g: g, request: x.request, conn: conn, upload: &x.upload, buffer: &x.shares.buffer, asker: x}
 	g.cleanHeader(r)
 	if r.ContentLength != 0 && r.ProtoMajor == 1 { // net/http reads the body even of a refused request
-		_ = x.response.control.SetReadDeadline(x.began.Add(g.config.ClientTimeout))
+		_ = control.SetReadDeadline(x.began.Add(g.config.ClientTimeout))
 	}
 	return x
 }
 
 func exchangeOf(r *http.Request) *exchange { return r.Context().Value(exchangeKey{}).(*exchange) }
+
+// leave gives back what a protected request no longer needs when its response begins. A slow reader then holds no place,
+// and a stop can close the own store. A stopped timer can refer to x for seconds, so x must not refer to a body.
+func (x *exchange) leave() {
+	if x.usesStore {
+		x.usesStore, x.body, x.request.Body = false, nil, http.NoBody
+		x.shares.freePlace()
+		x.g.storeUsers.free()
+	}
+}
 
 // end is called when the handler returns.
 func (x *exchange) end() {

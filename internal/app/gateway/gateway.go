@@ -139,7 +139,6 @@ func (x *exchange) serve(stages ...stage) {
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := g.current.Load().newExchange(w, r)
-	g.noteUse(x.conn)
 	defer x.end()
 	defer g.requests.free()
 	x.serve(x.g.admit, x.g.dispatch)

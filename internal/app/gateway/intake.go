@@ -18,7 +18,8 @@ func (x *exchange) intake() error {
 	if !rt.Inbox.On || x.event.Synchronous {
 		return nil
 	}
-	defer x.takeWriteTurn(len(x.body), rt.Timeout)()
+	x.shares.writeTurn.AwaitTurn(x.g.stopping, len(x.body), rt.Timeout)
+	defer x.shares.writeTurn.ShrinkTo(0)
 	ctx, cancel := context.WithTimeout(x.g.aborted, storeTimeFor(len(x.body), rt.service.Timeout))
 	defer cancel()
 	defer rt.inbox.Wake() // after an error too: the store may have the event

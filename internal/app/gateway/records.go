@@ -37,7 +37,7 @@ func (s records) read(ctx context.Context, name, key string, call func(context.C
 	if bytes > memory.SmallBytes {
 		share := &memory.Share{Budget: &s.g.replies, Owner: &s.rt.owner}
 		if x, ok := ctx.Value(exchangeKey{}).(*exchange); ok {
-			share.Owner = &x.owner
+			share.Owner = &x.shares.owner
 		}
 		grow := func(patience time.Duration) bool { return share.GrowTo(ctx, memory.New, bytes*copies, patience) }
 		if !grow(0) && !s.isNew(ctx, key) && !grow(bufferPatience) {

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -46,24 +47,23 @@ func (a *arriving) readPart(size int, slow *atomic.Bool) {
 	a.parts, a.totalBytes = append(a.parts, part), a.totalBytes+len(part)
 }
 
-// bufferBody reads the body of x, but at most one byte more than max-body.
-func (x *exchange) bufferBody() ([]byte, error) {
+// bufferBody reads a body of this length, which is -1 if unknown. It reads at most one byte more than maxBytes.
+func (s *shares) bufferBody(ctx context.Context, body io.Reader, length, maxBytes int) ([]byte, error) {
 	const guessBytes = 1 << 20
-	a, expected := arriving{from: x.beginUpload(), mostBytes: x.route.MaxBodyBytes + 1}, min(guessBytes, x.route.MaxBodyBytes)
-	if length := int(x.request.ContentLength); length >= 0 {
+	a, expected := arriving{from: body, mostBytes: maxBytes + 1}, min(guessBytes, maxBytes)
+	if length >= 0 {
 		expected, a.mostBytes = length, length+1
 	}
-	x.upload.pace()
 	for a.open() && a.totalBytes <= memory.SmallBytes {
 		a.readPart(min(a.nextBytes(), memory.SmallBytes+1-a.totalBytes), nil)
 	}
 	if a.open() {
 		var fits bool
-		if a, fits = x.bufferLong(a, expected); !fits {
+		if a, fits = s.bufferLong(ctx, a, expected); !fits {
 			return nil, errNoMemory
 		}
 	}
-	if x.buffer.ShrinkTo(memory.CostOf(a.totalBytes)); a.err != nil && a.err != io.EOF {
+	if s.buffer.ShrinkTo(memory.CostOf(a.totalBytes)); a.err != nil && a.err != io.EOF {
 		return nil, a.err
 	}
 	if len(a.parts) == 1 {
@@ -76,44 +76,44 @@ func (x *exchange) bufferBody() ([]byte, error) {
 //
 // If all bodies grew step by step, a crowd would fill the budget with parts, and none could finish. If each kept
 // its announced length, clients that send nothing could take it all. So a body reserves its length only until it is slow.
-func (x *exchange) bufferLong(a arriving, expectedBytes int) (_ arriving, fits bool) {
+func (s *shares) bufferLong(ctx context.Context, a arriving, expectedBytes int) (_ arriving, fits bool) {
 	var allocated memory.Peak
 	var slow atomic.Bool
 	readOn := func(until *atomic.Bool) bool {
 		for a.open() && (until == nil || !until.Load()) {
 			size := a.nextBytes()
-			if allocated.Note(a.totalBytes + size); !x.hold(a.totalBytes+size, bufferPatience) {
+			if allocated.Note(a.totalBytes + size); !s.hold(ctx, a.totalBytes+size, bufferPatience) {
 				return false
 			}
 			a.readPart(size, until)
 		}
 		return true
 	}
-	if !x.hold(expectedBytes, bufferPatience) {
+	if !s.hold(ctx, expectedBytes, bufferPatience) {
 		return a, false
 	}
 	defer time.AfterFunc(slowAfter, func() {
-		x.buffer.ShrinkTo(memory.CostOf(allocated.Bytes()))
+		s.buffer.ShrinkTo(memory.CostOf(allocated.Bytes()))
 		slow.Store(true)
 	}).Stop()
 	if fits = readOn(&slow); !fits || !a.open() {
 		return a, fits
 	}
 
-	file, unread := x.g.newFile(&x.owner), io.LimitReader(a.from, int64(a.mostBytes-a.totalBytes))
+	file, unread := s.g.newFile(&s.owner), io.LimitReader(a.from, int64(a.mostBytes-a.totalBytes))
 	defer file.Close()
 	parts := a.parts
 	a.parts, a.totalBytes = nil, 0
 	rest, err := file.Append(&parts)
 	if err == nil {
-		x.buffer.ShrinkTo(0)
+		s.buffer.ShrinkTo(0)
 		rest, err = file.Append(unread)
 	} else {
 		rest = io.MultiReader(rest, unread)
 	}
-	x.g.noteFileError(err) // the rest of the body then arrives in memory
+	s.g.noteFileError(err) // the rest of the body then arrives in memory
 	a.from = file.Then(rest)
-	fits = x.hold(file.SizeBytes(), bufferPatience) && readOn(nil)
+	fits = s.hold(ctx, file.SizeBytes(), bufferPatience) && readOn(nil)
 	return a, fits
 }
 

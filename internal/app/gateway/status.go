@@ -51,13 +51,13 @@ func (g *generation) findStatusRoute(x *exchange, host string) bool {
 // answerStatus tells the caller what the store has under its key.
 func (x *exchange) answerStatus() error {
 	rt := x.route
-	x.owner = memory.Owner{Route: rt.owner.Route, Caller: x.caller}
+	x.shares.owner = memory.Owner{Route: rt.owner.Route, Caller: x.caller}
 	switch fault := x.g.storeFault(rt); {
 	case x.key == "":
 		return refusal(httpop.MissingKey.With("Put the key at the end of the path, as in "+x.path+"."), nil)
 	case fault != nil:
 		return failureOf(operation.Unavailable, fault)
-	case !x.takePlace():
+	case !x.shares.takePlace():
 		return refusal(problemBusy, errNoPlace)
 	}
 	x.claim = httpop.Claim{Service: &rt.service, Name: rt.service.NameOf(x.request, x.caller, x.key, nil), Request: x.request}
