@@ -1,6 +1,7 @@
 package results
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -121,8 +122,6 @@ type block struct {
 	stored   []byte // with its header
 	records  []byte
 	unpacker unpacker
-
-	usualBytes int // see readCached
 }
 
 // read reads and checks the block at offset.
@@ -131,6 +130,18 @@ func (b *block) read(f io.ReaderAt, file, offset uint32) error {
 		return err
 	}
 	return b.unpack(file, offset)
+}
+
+// readUsual is b.readStored for a single record, and asks for little more than the recent blocks had. Most blocks have a
+// quarter of firstReadBytes, and the rest would cost a second page from the disk, or a copy of memory that is not in the
+// processor's cache. But many with Quick have more than that.
+func (d *Dir) readUsual(b *block, f io.ReaderAt, offset uint32) error {
+	usualBytes := int(d.usualBytes.Load())
+	err := b.readStored(f, int64(offset), cmp.Or(usualBytes, firstReadBytes))
+	if err == nil {
+		d.usualBytes.Store(int32(min(max(len(b.stored)+len(b.stored)/8, usualBytes-usualBytes/64), 2*firstReadBytes)))
+	}
+	return err
 }
 
 // rawBytes returns the length of the records, as the header says.

@@ -1,7 +1,6 @@
 package results
 
 import (
-	"cmp"
 	"errors"
 	"io"
 
@@ -25,21 +24,11 @@ func (d *Dir) ReadCached(buf []byte, ref Ref, key []byte) (value []byte, ok bool
 	defer d.release(h)
 	b := blocks.Get().(*block)
 	defer blocks.Put(b)
-	if b.readCached(h, ref.Offset) != nil || b.rawBytes() > maxCachedBytes || b.unpack(ref.File, ref.Offset) != nil {
+	if d.readUsual(b, (*cachedFile)(h), ref.Offset) != nil || b.rawBytes() > maxCachedBytes || b.unpack(ref.File, ref.Offset) != nil {
 		return nil, false
 	}
 	value, err := valueIn(b.records, ref, key)
 	return append(buf[:0], value...), err == nil
-}
-
-// readCached is readStored, and asks for little more than the recent blocks had. Most have a quarter of firstReadBytes, and the
-// kernel would copy the rest from memory that is not in the processor's cache. But many with Quick have more than that.
-func (b *block) readCached(h *handle, offset uint32) error {
-	err := b.readStored((*cachedFile)(h), int64(offset), cmp.Or(b.usualBytes, firstReadBytes))
-	if err == nil {
-		b.usualBytes = min(max(len(b.stored)+len(b.stored)/8, b.usualBytes-b.usualBytes/64), 2*firstReadBytes)
-	}
-	return err
 }
 
 // cachedFile ends where the page cache has no more of it.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 )
@@ -72,6 +73,7 @@ type Dir struct {
 	path        string
 	descriptors chan struct{} // has an element for each handle
 	gone        func() bool   // see KeepOpenWhile. It may be nil
+	usualBytes  atomic.Int32  // see readUsual
 
 	replaceable func(id uint32) bool // see ReplaceIf. It may be nil
 
@@ -279,11 +281,13 @@ func (d *Dir) readBlock(b *block, id, offset uint32, ahead *readAhead, goesOn bo
 		return errorAt(id, -1, err)
 	}
 	defer d.release(h)
-	from := io.ReaderAt(h)
 	if ahead != nil {
-		ahead.file, from = h, ahead
+		ahead.file = h
+		err = b.read(ahead, id, offset)
+	} else if err = d.readUsual(b, h, offset); err == nil {
+		err = b.unpack(id, offset)
 	}
-	if err := b.read(from, id, offset); err != nil {
+	if err != nil {
 		d.forgetFailed(id)
 		return errorAt(id, int64(offset), err)
 	}
