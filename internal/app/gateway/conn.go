@@ -29,23 +29,19 @@ type clientConn struct {
 	renewed      atomic.Bool  // since upload has looked. Buffers can keep bytes from it that have arrived
 }
 
-type clientListener struct {
+// Listener is a port of a gateway. Its http.Server also needs ConnContext and ConnState.
+type Listener struct {
 	net.Listener
-	timeout time.Duration
-}
-
-// Listener returns port for the server of a gateway, which also needs ConnContext and ConnState.
-func Listener(port net.Listener, clientTimeout time.Duration) net.Listener {
-	return clientListener{port, clientTimeout}
+	ClientTimeout time.Duration
 }
 
 // Accept implements net.Listener.
-func (l clientListener) Accept() (net.Conn, error) {
+func (l Listener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &clientConn{Conn: c, timeout: l.timeout}, nil
+	return &clientConn{Conn: c, timeout: l.ClientTimeout}, nil
 }
 
 type connKey struct{}

@@ -54,7 +54,7 @@ type Gateway struct {
 
 	tracer tracer
 
-	// A stop looks at these: see Work and WindDown.
+	// A stop looks at these: see work.go.
 	storeUsers       places       // operations and work in the background that still need the store
 	freshConnections atomic.Int64 // whose first request has not arrived
 	downloads        atomic.Int64 // GET and HEAD requests that pass

@@ -73,7 +73,8 @@ func (g *Gateway) Reload(c *settings.Gateway, commit func() error) error {
 	if err != nil {
 		return err
 	}
-	if next.placed.Store(placed); placed {
+	next.placed.Store(placed)
+	if placed {
 		err = next.inboxSet.Open()
 	}
 	if err == nil {
@@ -84,7 +85,8 @@ func (g *Gateway) Reload(c *settings.Gateway, commit func() error) error {
 		return err
 	}
 	next.inherit(previous)
-	if next.takeOver(); placed {
+	next.takeOver()
+	if placed {
 		next.startBackground()
 	}
 	return nil

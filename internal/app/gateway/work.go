@@ -23,33 +23,22 @@ func (g *Gateway) Work() Work {
 	}
 }
 
-// Step is one step of a stop. It cannot be undone.
-type Step int
+// The steps of a stop follow, in their usual order. A stop takes only those that it needs, and none can be undone.
 
-// The steps, in their usual order. A stop takes only those that it needs.
-const (
-	CloseConnections Step = iota // after each response
-	BeginStop                    // end the work in the background
-	TakeOnlyEvents               // refuse requests, except GET, HEAD and the events of an inbox
-	RefuseStoreUsers             // refuse all that needs the store
-	Abort                        // cancel what still runs
-)
+// EndKeepAlives closes each connection after its response.
+func (g *Gateway) EndKeepAlives() { g.leaving.Store(true) }
 
-// WindDown takes a step of a stop.
-func (g *Gateway) WindDown(step Step) {
-	switch step {
-	case CloseConnections:
-		g.leaving.Store(true)
-	case BeginStop:
-		g.stop()
-	case TakeOnlyEvents:
-		g.onlyEvents.Store(true)
-	case RefuseStoreUsers:
-		g.storeUsers.max.Store(0)
-	case Abort:
-		g.abort()
-	}
-}
+// BeginStop ends the work in the background.
+func (g *Gateway) BeginStop() { g.stop() }
+
+// TakeOnlyEvents refuses all requests but GET, HEAD and the events of an inbox.
+func (g *Gateway) TakeOnlyEvents() { g.onlyEvents.Store(true) }
+
+// RefuseStoreUsers refuses all requests that need the store.
+func (g *Gateway) RefuseStoreUsers() { g.storeUsers.max.Store(0) }
+
+// Abort cancels what still runs.
+func (g *Gateway) Abort() { g.abort() }
 
 // Contexts returns the contexts that end with BeginStop and with Abort.
 func (g *Gateway) Contexts() (stopping, aborted context.Context) { return g.stopping, g.aborted }

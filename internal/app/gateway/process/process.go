@@ -173,7 +173,7 @@ func (p *Process) accept(failed chan<- error) {
 	c := p.Gateway.Config()
 	p.http = p.newServer()
 	for _, port := range p.host.Ports {
-		l, scheme := gateway.Listener(port, c.ClientTimeout), "http"
+		l, scheme := gateway.Listener{Listener: port, ClientTimeout: c.ClientTimeout}, "http"
 		if c.TLS != nil {
 			scheme = "https"
 			p.accepting.Go(func() { failed <- p.http.ServeTLS(l, "", "") })

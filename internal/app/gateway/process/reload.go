@@ -15,7 +15,8 @@ import (
 // secretPause is the time between two checks of the secret files and the certificates.
 const secretPause = time.Second
 
-// reloader replaces the gateway's settings, after SIGHUP, for the reload socket, and when a secret file changes. One goroutine uses it.
+// reloader replaces the gateway's settings, after SIGHUP, for the reload socket, and when a secret file changes.
+// One goroutine uses it.
 type reloader struct {
 	*Process
 	secrets  settings.SecretWatch

@@ -30,7 +30,7 @@ func LongestStop(delay, timeout time.Duration) time.Duration {
 
 // leave turns unready, and serves on until the load balancers have noticed.
 func (p *Process) leave(delay time.Duration) {
-	p.Gateway.WindDown(gateway.CloseConnections)
+	p.Gateway.EndKeepAlives()
 	p.leaving.Store(true)
 	p.notify("STOPPING=1")
 	if delay > 0 && len(p.host.Interrupts) == 0 {
@@ -49,9 +49,9 @@ func (p *Process) shutDown() error {
 	if !hasInbox {
 		p.closePorts()
 	}
-	p.Gateway.WindDown(gateway.BeginStop)
+	p.Gateway.BeginStop()
 	p.log.Info("Stopping", "requests", p.Gateway.Work().Requests)
-	defer p.Gateway.WindDown(gateway.Abort)
+	defer p.Gateway.Abort()
 	if hasInbox {
 		p.takeEvents(deadline.Add(-crossingTime)) // the last ones need this time to be stored
 		p.closePorts()
@@ -59,7 +59,7 @@ func (p *Process) shutDown() error {
 	if !p.drain(time.Until(deadline)) {
 		p.log.Warn("Cancelling the running requests, because stop-timeout has passed. Find unknown outcomes with hapax ops list",
 			"operations", p.Gateway.Work().Operations)
-		p.Gateway.WindDown(gateway.Abort)
+		p.Gateway.Abort()
 		p.drain(recordTime)
 	}
 	p.releaseStore()
@@ -81,7 +81,7 @@ func (p *Process) takeEvents(deadline time.Time) {
 	if p.awaitWork(admitting, func(w gateway.Work) bool { return w.Deliveries+w.EarlyAttempts == 0 }) || ctx.Err() != nil {
 		return
 	}
-	p.Gateway.WindDown(gateway.TakeOnlyEvents)
+	p.Gateway.TakeOnlyEvents()
 	p.log.Info("Still storing webhooks, until the running deliveries and operations have ended. Other requests get 503, except GET and HEAD")
 	p.awaitWork(ctx, func(w gateway.Work) bool { return w.Deliveries+w.EarlyAttempts+w.LateAttempts == 0 })
 }
@@ -112,7 +112,7 @@ func (p *Process) awaitOperations(ctx context.Context) bool {
 	if p.host.StopStore == nil || !idle() {
 		return idle()
 	}
-	p.Gateway.WindDown(gateway.RefuseStoreUsers) // an operation that began now would lose its store halfway
+	p.Gateway.RefuseStoreUsers() // an operation that began now would lose its store halfway
 	return idle()
 }
 
