@@ -50,7 +50,7 @@ var errAnswered = errors.New("the request is answered")
 func (x *exchange) fail(err error) {
 	if f, ok := errors.AsType[*failure](err); ok {
 		x.outcome, x.err = cmp.Or(f.outcome, x.outcome), errors.Join(x.err, f.cause())
-		x.noteRefusal(f)
+		x.g.noteRefusal(x.route, x.path, &x.event, f)
 		if x.response.is(stateStreaming) { // it is too late for an error
 			x.response.breakOff(nil)
 		} else if x.response.is(stateWaiting) {

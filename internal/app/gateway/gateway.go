@@ -202,7 +202,7 @@ func (g *generation) dispatch(x *exchange) error {
 		} else if g.onlyEvents.Load() {
 			return refusal(problemStopping, nil)
 		}
-		x.notePassed()
+		g.notePassed(x.route, x.request)
 		return x.pass()
 	case x.request.ProtoMajor == 1:
 		g.protect(x)

@@ -98,7 +98,7 @@ func (x *exchange) passBuffered(keyErr error) error {
 	if x.g.onlyEvents.Load() {
 		return refusal(problemStopping, nil)
 	}
-	x.noteUnprotected(keyErr)
+	x.g.noteUnprotected(x.route, x.request, keyErr)
 	withBody := *x.request
 	x.leave()
 	x.route.plain.ServeHTTP(&x.response, &withBody)

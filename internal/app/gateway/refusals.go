@@ -36,18 +36,17 @@ func (g *Gateway) intakeLog(rt *route) *intakelog.Writer {
 	return w.(*intakelog.Writer)
 }
 
-// noteRefusal counts a request that an inbox has not taken. Errors of the service are no refusals.
-func (x *exchange) noteRefusal(f *failure) {
-	rt := x.route
-	if rt == nil || !rt.Inbox.On || f.outcome != "refused" && (x.event.Key == "" || x.event.Synchronous) {
+// noteRefusal counts a request that an inbox has not taken. Errors of the service are no refusals. rt may be nil.
+func (g *Gateway) noteRefusal(rt *route, path string, e *webhook.Event, f *failure) {
+	if rt == nil || !rt.Inbox.On || f.outcome != "refused" && (e.Key == "" || e.Synchronous) {
 		return
 	}
 	reason := f.problem.Title
 	if f.reason != nil && !errors.Is(f.reason, &f.problem) {
 		reason = withoutQuotes(f.reason.Error())
 	}
-	x.g.metrics.refusedWebhooks.WithLabelValues(rt.InboxName(), f.problem.Name).Inc()
-	x.g.intakeLog(rt).Refuse(f.problem.Status, f.problem.Name, reason, x.path)
+	g.metrics.refusedWebhooks.WithLabelValues(rt.InboxName(), f.problem.Name).Inc()
+	g.intakeLog(rt).Refuse(f.problem.Status, f.problem.Name, reason, path)
 }
 
 func orderBySetting(place webhook.Source) string   { return "order-by: " + place.String() }

@@ -17,18 +17,17 @@ const (
 )
 
 // notePassed is noteUnprotected for a request that passes without a look at its body.
-func (x *exchange) notePassed() {
-	if rt := x.route; rt.Protects(x.request.Method) {
-		_, _, err := rt.keyRule().Key(x.request, nil)
-		x.noteUnprotected(err)
+func (g *Gateway) notePassed(rt *route, r *http.Request) {
+	if rt.Protects(r.Method) {
+		_, _, err := rt.keyRule().Key(r, nil)
+		g.noteUnprotected(rt, r, err)
 	} else if rt.Scope != "" && len(rt.Methods) == 0 { // with a list, the user has chosen
-		x.warnOfMethod()
+		g.warnOfMethod(rt, r)
 	}
 }
 
 // warnOfMethod warns once if a client relies on a key with a method that the route does not protect (E4).
-func (x *exchange) warnOfMethod() {
-	rt, r := x.route, x.request
+func (g *Gateway) warnOfMethod(rt *route, r *http.Request) {
 	if r.Method != http.MethodPut && r.Method != http.MethodDelete {
 		return
 	}
@@ -36,7 +35,7 @@ func (x *exchange) warnOfMethod() {
 		return
 	}
 	rt.methodWarning.Do(func() { // the whole list, because [PUT] would leave POST unprotected
-		x.g.log.Warn("A "+r.Method+" has passed unprotected, although it has a key, so its retry runs again. To protect it, set methods: ["+
+		g.log.Warn("A "+r.Method+" has passed unprotected, although it has a key, so its retry runs again. To protect it, set methods: ["+
 			strings.Join(rt.KeyedMethods(), ", ")+", "+r.Method+"]. List each method that your clients send with a key",
 			"route", rt.name, "see", "https://github.com/hapaxkv/hapax/blob/main/docs/gateway-details.md#methods")
 	})
@@ -44,21 +43,21 @@ func (x *exchange) warnOfMethod() {
 
 // noteUnprotected counts a request that passes because its key is missing. If the client has sent a key in a place that
 // the route does not read, it relies on protection, so the first such request causes a warning (E4).
-func (x *exchange) noteUnprotected(keyErr error) {
-	rt, reason := x.route, reasonNoKey
+func (g *Gateway) noteUnprotected(rt *route, r *http.Request, keyErr error) {
+	reason := reasonNoKey
 	switch {
 	case errors.Is(keyErr, fields.ErrInArray):
 		reason = reasonKeyInArray
 		rt.arrayWarning.Do(func() {
-			x.g.log.Warn("A request has passed unprotected, although an element of its array has the key, so its retry runs again. "+
+			g.log.Warn("A request has passed unprotected, although an element of its array has the key, so its retry runs again. "+
 				"Let the client send each request with a key on its own, outside a batch", "route", rt.name, "key_from", rt.KeyFrom.String())
 		})
-	case rt.KeyFrom != nil && x.request.Header[httpop.KeyHeader] != nil:
+	case rt.KeyFrom != nil && r.Header[httpop.KeyHeader] != nil:
 		reason = reasonKeyInHeader
 		rt.headerWarning.Do(func() {
-			x.g.log.Warn("A request has passed unprotected, although it has the header "+httpop.KeyHeader+", so its retry runs again. "+
+			g.log.Warn("A request has passed unprotected, although it has the header "+httpop.KeyHeader+", so its retry runs again. "+
 				"To read that header too, set key-from: "+rt.KeyFrom.String()+"|header:"+httpop.KeyHeader, "route", rt.name)
 		})
 	}
-	x.g.metrics.unprotected.WithLabelValues(rt.name, reason).Inc()
+	g.metrics.unprotected.WithLabelValues(rt.name, reason).Inc()
 }
