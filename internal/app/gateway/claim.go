@@ -91,7 +91,10 @@ func (x *exchange) run() error {
 	if rt.inbox != nil {
 		x.attempt.Confirm = rt.inbox.ConfirmRequest(x.claim.ID)
 	}
-	o := x.runCounted()
+	o, joined := x.runOrJoin()
+	if joined != nil {
+		return x.follow(joined)
+	}
 	// A stored response must not wait in memory. If it does not fit into the budget, drop it, wait, and ask the store again.
 	if bytes := len(x.body) + o.StoredBytes; o.StoredBytes > memory.SmallBytes && !x.shares.hold(x.request.Context(), bytes, 0) {
 		if !x.shares.hold(x.request.Context(), bytes, bufferPatience) {
@@ -100,6 +103,7 @@ func (x *exchange) run() error {
 		o = x.runCounted()
 	}
 	rt.watchAttempt(&x.claim, x.caller, x.key, x.began, o)
+	x.response.tellFollowers(o)
 	x.err = o.Remark
 	if o.Ending != "" {
 		x.prepaid = prepayment{}
@@ -173,15 +177,19 @@ func (x *exchange) replay(s *stored.Response) error {
 	if x.response.is(stateLate) { // another attempt has finished while this one connected
 		return errAnswered
 	}
+	x.setReplayHeader(s.Header)
+	x.response.WriteHeader(s.Status)
+	_ = x.response.send(s.Body, 0)
+	return errAnswered
+}
+
+func (x *exchange) setReplayHeader(stored http.Header) {
 	h := x.response.Header()
-	maps.Copy(h, s.Header)
+	maps.Copy(h, stored)
 	x.claim.Profile.MarkReplay(h)
 	x.claim.Profile.Echo(h, x.request.Header)
 	x.shareWithOrigin(h)
 	attempt.UnfoldTrailers(h)
-	x.response.WriteHeader(s.Status)
-	_ = x.response.send(s.Body, 0)
-	return errAnswered
 }
 
 // cleanUp is called after the stages of a protected request, also after a panic.

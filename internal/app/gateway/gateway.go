@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/delivery"
+	"github.com/hapaxkv/hapax/internal/app/gateway/live"
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/watch"
@@ -43,6 +44,7 @@ type Gateway struct {
 	metrics  *metrics
 	watch    *watch.Watch
 	permits  permits
+	lobby    live.Lobby
 	sweeper  *reconcile.Sweeper
 
 	inboxes    inbox.Store

@@ -24,7 +24,7 @@ func (w *responder) relay(o attempt.Outcome, requestBytes int, readOn func([]byt
 	case o.State != operation.Recorded || o.Ending != operation.Finished:
 		w.breakOff(nil)
 	default:
-		body = append([]byte(nil), body[min(w.stream.file.SizeBytes(), len(body)):]...) // even an empty slice would keep all of body in memory
+		body = append([]byte(nil), body[min(w.stream.feed.SizeBytes(), len(body)):]...) // even an empty slice would keep all of body in memory
 		w.asker.leave()
 	}
 	if whole {

@@ -1,65 +1,37 @@
 package gateway
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
-	"sync/atomic"
+	"sync"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
+	"github.com/hapaxkv/hapax/internal/app/gateway/live"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
-const (
-	// streamPartBytes is small, because each open stream keeps two buffers of this size, and most events are shorter.
-	streamPartBytes = 4 << 10
+const streamsURL = "https://github.com/hapaxkv/hapax/blob/main/docs/gateway-streams.md"
 
-	streamsURL = "https://github.com/hapaxkv/hapax/blob/main/docs/gateway-streams.md"
-)
-
-// liveResponse is a response that the client gets while it arrives. The attempt appends it to a file, and another
-// goroutine sends that file. So a slow or absent client cannot delay the service, and the body needs no memory until
-// it is stored.
+// liveResponse is what a responder has on a route with stream.
 type liveResponse struct {
 	route *route
 	place *memory.Share // nil unless the response may be streamed
+	name  *live.Name    // nil without stream-join
 
-	file       *memory.File
-	readyBytes atomic.Int64  // of the file
-	grown      chan struct{} // wakes the sender. It is closed when the file grows no more
-
-	sent    chan struct{} // is closed when the sender has ended
-	sendErr error
-}
-
-// announce tells the sender what the file has. It never waits.
-func (l *liveResponse) announce() {
-	l.readyBytes.Store(int64(l.file.SizeBytes()))
-	select {
-	case l.grown <- struct{}{}:
-	default:
-	}
-}
-
-// sendTo sends the file while it grows. Nothing else may write to w until sent is closed.
-func (l *liveResponse) sendTo(w *responder) {
-	defer close(l.sent)
-	defer w.paceReader()()
-	sentBytes, part := int64(0), make([]byte, streamPartBytes)
-	for range l.grown {
-		n, err := io.CopyBuffer(w, io.NewSectionReader(l.file, sentBytes, l.readyBytes.Load()-sentBytes), part)
-		if sentBytes += n; err == nil {
-			err = w.FlushError()
-		}
-		if err != nil {
-			l.sendErr = err
-			return
-		}
-	}
+	// These are set in stateStreaming. Nothing else may write to the client while the sender runs.
+	feed     *live.Feed
+	reader   *live.Reader
+	withdraw func() // nil without stream-join
+	sender   sync.WaitGroup
+	sendErr  error
 }
 
 // Follow implements attempt.Client.
-func (w *responder) Follow(res *http.Response, body io.Reader) (again io.Reader, sizeBytes int) {
+func (w *responder) Follow(res *http.Response, body io.Reader, lapsed func() bool) (again io.Reader, sizeBytes int) {
 	l := &w.stream
 	if !w.request.ProtoAtLeast(1, 1) {
 		l.route.oldClientWarning.Do(func() {
@@ -72,23 +44,31 @@ func (w *responder) Follow(res *http.Response, body io.Reader) (again io.Reader,
 		return body, -1
 	}
 	w.warnIfUnframed(res)
-	l.file, l.grown, l.sent = w.g.newFile(w.buffer.Owner), make(chan struct{}, 1), make(chan struct{})
-	defer close(l.grown)
-	go l.sendTo(w)
+	l.feed, l.reader = live.NewFeed(w.g.newFile(w.buffer.Owner))
+	if l.name != nil {
+		l.withdraw = w.g.lobby.Publish(*l.name, l.feed, res.StatusCode, replayedHeader(res), lapsed)
+	}
 	maps.Copy(w.Header(), res.Header)
-	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the events back
-	w.WriteHeader(res.StatusCode)
-	l.announce() // the head does not wait for the first event
-
-	rest, err := l.file.AppendInParts(body, streamPartBytes, l.announce)
+	w.writeStreamHeader(res.StatusCode)
+	l.sender.Go(func() {
+		defer w.paceReader()()
+		l.sendErr = l.reader.Send(context.Background(), w)
+	})
+	again, sizeBytes, err := l.feed.Fill(body)
 	if w.g.noteFileError(err); err != nil {
 		w.err = fmt.Errorf("the rest of the stream was buffered: %w", err)
-		return l.file.Then(rest), -1
 	}
-	if _, end := rest.Read(nil); end != io.EOF { // a broken stream is not worth loading
-		return rest, 0
-	}
-	return l.file.Then(rest), l.file.SizeBytes()
+	return again, sizeBytes
+}
+
+func (w *responder) writeStreamHeader(status int) {
+	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the events back
+	w.WriteHeader(status)
+}
+
+// replayedHeader returns the headers that a retry may get, so no cookie.
+func replayedHeader(res *http.Response) http.Header {
+	return httpop.StoredHeader(res.Header, []string{"*"})
 }
 
 func (w *responder) warnIfUnframed(res *http.Response) {
@@ -100,22 +80,36 @@ func (w *responder) warnIfUnframed(res *http.Response) {
 	}
 }
 
+// tellFollowers lets the retries that have joined end. They do not wait for the first client.
+func (w *responder) tellFollowers(o attempt.Outcome) {
+	switch l := &w.stream; {
+	case l.withdraw == nil:
+	case o.IsReplayable():
+		l.feed.End(replayedHeader(o.Response))
+	default:
+		l.feed.End(nil)
+	}
+}
+
 // catchUp waits until the client of a stream has the whole file. It breaks the response off if that fails.
 func (w *responder) catchUp() {
-	if w.is(stateStreaming) {
-		if <-w.stream.sent; w.stream.sendErr != nil {
-			w.breakOff(nil)
-		}
+	if w.stream.sender.Wait(); w.stream.sendErr != nil {
+		w.breakOff(nil)
 	}
 }
 
 // closeStream frees what a stream holds. The client of a broken stream first gets all that has arrived.
 func (w *responder) closeStream() {
-	if w.is(stateStreaming) {
-		<-w.stream.sent
-		w.stream.file.Close()
+	l := &w.stream
+	if l.withdraw != nil {
+		l.feed.End(nil) // after a panic
+		l.withdraw()
 	}
-	if w.stream.place != nil {
-		w.stream.place.ShrinkTo(0)
+	if l.reader != nil {
+		l.sender.Wait()
+		l.reader.Close()
+	}
+	if l.place != nil {
+		l.place.ShrinkTo(0)
 	}
 }

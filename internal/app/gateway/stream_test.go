@@ -35,6 +35,8 @@ func newGenerator(t *testing.T) *generator {
 	s.service = newServiceWithHTTP2(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set(outcomeHeader, "done")
+		w.Header().Set("Content-Type", "text/event-stream")
+		w.Header().Set("Set-Cookie", "session=1")
 		for {
 			w.(http.Flusher).Flush()
 			part := crashPart

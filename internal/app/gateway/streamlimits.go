@@ -38,8 +38,7 @@ func (w *responder) takeStreamPlace() (refused error) {
 	if g.files.FreeBytes(*w.buffer.Owner) < g.config.MaxBufferBytes*filesPerBuffer/spareFilesDivisor {
 		return errFilesNearlyFull
 	}
-	// A missing directory is no reason to refuse, because waiting would not help. noteFileError reports it.
-	if freeBytes, err := vfs.OS().FreeBytes(os.TempDir()); err == nil && freeBytes < spareDiskResponses*int64(w.stream.route.MaxResponseBytes) {
+	if diskLacks(spareDiskResponses * int64(w.stream.route.MaxResponseBytes)) {
 		return errDiskNearlyFull
 	}
 	place := &memory.Share{Budget: &g.streams, Owner: w.buffer.Owner}
@@ -48,6 +47,14 @@ func (w *responder) takeStreamPlace() (refused error) {
 	}
 	w.stream.place = place
 	return nil
+}
+
+// diskLacks reports whether the disk of the temporary files has less free space. A missing directory is no reason to refuse,
+// because waiting would not help: noteFileError reports it. ramfs, and tmpfs with size=0, have no limit and report no blocks.
+func diskLacks(bytes int64) bool {
+	var disk syscall.Statfs_t
+	freeBytes, err := vfs.OS().FreeBytes(os.TempDir())
+	return err == nil && freeBytes < bytes && syscall.Statfs(os.TempDir(), &disk) == nil && disk.Blocks > 0
 }
 
 // mostStreams returns how many streams fit into a limit of open files, beside all that an embedded store may need.

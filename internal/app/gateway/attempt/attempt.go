@@ -59,7 +59,8 @@ type Client interface {
 	// AnswerLate is called from another goroutine when the route's timeout has passed, also during Follow. The attempt goes on.
 	AnswerLate()
 	// Follow is an upstream.Recorder that may also send the response to the client, but does not end it. Only a route with stream calls it.
-	Follow(res *http.Response, body io.Reader) (again io.Reader, sizeBytes int)
+	// lapsed reports, from any goroutine, whether the key may have had another owner.
+	Follow(res *http.Response, body io.Reader, lapsed func() bool) (again io.Reader, sizeBytes int)
 }
 
 // Attempt is one request. Set the exported fields, call Run, and always call Close.

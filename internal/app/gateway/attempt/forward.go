@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/live"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
@@ -45,7 +46,7 @@ func (a *Attempt) forward(body []byte) Outcome {
 	}
 	buffer := a.responseBuffer(len(body), o.Began.Add(rt.MaxWait))
 	if rt.Stream {
-		buffer.Record = a.record
+		buffer.Watch, buffer.Record = a.watch, a.record
 	}
 	p := &a.permit
 	if *p = (permit{Attempt: a, out: a.outgoing(ctx)}); a.op != nil {
@@ -78,7 +79,7 @@ func (a *Attempt) forward(body []byte) Outcome {
 		o.Kind, o.Ending = Unreachable, operation.NeverBegan
 	case errors.Is(o.Err, upstream.ErrNotBegun):
 		o.Kind, o.Ending = Declined, operation.NeverBegan
-	case errors.Is(context.Cause(ctx), errGivenUp):
+	case errors.Is(context.Cause(ctx), errGivenUp), errors.Is(o.Err, live.ErrSilent):
 		o.Kind, o.Ending = TimedOut, operation.Aborted
 	default:
 		o.Kind, o.Ending = Broken, operation.Aborted

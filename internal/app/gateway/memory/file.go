@@ -15,8 +15,18 @@ var ErrFull = errors.New("the budget for temporary files is used up")
 type File struct {
 	Disk *Share // if set, it limits the size
 
-	file      *os.File // nil before the first Append
+	file      *os.File // nil before Create
 	sizeBytes int
+}
+
+// Create makes the file, unless it exists. Append does that by itself.
+func (f *File) Create() (err error) {
+	if f.file == nil {
+		if f.file, err = os.CreateTemp("", "hapax-gateway-"); err == nil {
+			_ = os.Remove(f.file.Name()) // so that a crash leaves nothing behind
+		}
+	}
+	return err
 }
 
 // Append moves what r has to the file. No byte is lost if that fails: rest has what follows the bytes in the file.
@@ -27,11 +37,8 @@ func (f *File) Append(r io.Reader) (rest io.Reader, failure error) {
 
 // AppendInParts is Append with reads of at most partBytes. It calls grown when the bytes of a read are in the file.
 func (f *File) AppendInParts(r io.Reader, partBytes int, grown func()) (rest io.Reader, failure error) {
-	if f.file == nil {
-		if f.file, failure = os.CreateTemp("", "hapax-gateway-"); failure != nil {
-			return r, failure
-		}
-		_ = os.Remove(f.file.Name()) // so that a crash leaves nothing behind
+	if failure = f.Create(); failure != nil {
+		return r, failure
 	}
 	// io.Copy would lose the bytes that it has read and cannot write.
 	for part := make([]byte, partBytes); ; {

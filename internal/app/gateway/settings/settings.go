@@ -5,6 +5,7 @@ package settings
 
 import (
 	"crypto/tls"
+	"regexp"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
@@ -69,7 +70,9 @@ type Route struct {
 	ReconcileAfter                     time.Duration
 	ReconcileHeader, ReconcileSecret   string // the secret is empty if there is none
 	MaxBodyBytes, MaxResponseBytes     int
-	StoreBody, Stream                  bool
+	StoreBody, Stream, StreamJoin      bool
+	StreamEnd                          *regexp.Regexp // nil if each normal end counts
+	StreamIdle                         time.Duration  // 0 without a limit
 	MaxJSONDepth                       int
 
 	Scope          string

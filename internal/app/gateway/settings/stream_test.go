@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -23,4 +24,22 @@ func TestOnlyARouteWithAScopeStreams(t *testing.T) {
 		_, err := read(t, "routes:\n- {upstream: 'http://a', stream: true, "+kind+"}")
 		require.ErrorContains(t, err, "stream does not fit a route with")
 	}
+}
+
+func TestMistakesInTheSettingsOfAStream(t *testing.T) {
+	for settings, want := range map[string]string{
+		"stream-end: end":   "stream-end needs stream",
+		"stream-idle: 1s":   "stream-idle needs stream",
+		"stream-join: true": "stream-join needs stream",
+		"stream: true, stream-join: true, store-body: false": "that store-body: false keeps from it",
+		"stream: true, stream-end: '(end'":                   "missing closing )",
+		"stream: true, stream-end: 'end|'":                   "matches an empty line",
+		"stream: true, stream-end: 'data: [DONE]'":           `Write \[DONE\]`,
+	} {
+		_, err := read(t, "routes:\n- {upstream: 'http://a', scope: shared, "+settings+"}")
+		require.ErrorContains(t, err, want, settings)
+	}
+	g, err := read(t, "routes:\n- {upstream: 'http://a', scope: shared, stream: true, stream-idle: 5m}")
+	require.NoError(t, err)
+	require.Contains(t, strings.Join(g.Warnings, "\n"), "stream-idle has no effect")
 }

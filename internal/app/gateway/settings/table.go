@@ -122,6 +122,9 @@ func (r *Route) topics() []Topic {
 			{"new-keys", "about 60000/1m", "`QUOTA` of new keys for each caller, or off", quota(&r.NewKeys), keyed},
 			{"max-response", "1MB", "maximum `SIZE` of a response that can be replayed", size(&r.MaxResponseBytes, 4032<<10), guarded},
 			{"stream", "", "send a 2xx response without Content-Length while it arrives, and end it when it is stored", boolean(&r.Stream), keyed},
+			{"stream-end", "", "with stream: regular expression, as `PATTERN`, that one line of a whole stream matches. Without such a line, the stream counts as broken", one(&r.StreamEnd, endPattern), keyed},
+			{"stream-idle", "", "with stream: `TIME` of silence after which a stream breaks", duration(&r.StreamIdle, day), keyed},
+			{"stream-join", "", "with stream: let a retry follow the stream that runs at this gateway, from its first byte", boolean(&r.StreamJoin), keyed},
 			{"store-body", "", "store the body and the headers of a response. With false, a retry gets a 409 that names the original status (default true)", boolean(&r.StoreBody), guarded},
 		}},
 		{"Webhooks", []Setting{

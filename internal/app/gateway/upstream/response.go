@@ -21,6 +21,8 @@ type Buffer struct {
 	Reserve func(bytes int) bool
 	// Insist follows a failed Reserve, and takes the memory anyway. It may wait only if the whole body is in the file.
 	Insist func(bytes int, inFile bool)
+	// Watch, if set, may wrap the body before it is read.
+	Watch func(*http.Response)
 	// Record, if set, gets a body of unknown length first.
 	Record Recorder
 }
@@ -126,6 +128,9 @@ func (o *Once) read(c *connection, res *http.Response, b Buffer) (*http.Response
 	if res.StatusCode < http.StatusOK {
 		_, _ = res.Body.Close(), c.Close()
 		return nil, errors.New("the service switched protocols, although the request did not ask for it")
+	}
+	if b.Watch != nil {
+		b.Watch(res)
 	}
 	head, err := b.fill(c, res)
 	if err != nil {
