@@ -32,7 +32,8 @@ type Config struct {
 	// 403, and so does a scope whose last part between colons is <nil>. With <nil> elsewhere it runs, with one warning.
 	VerbatimScope bool
 	// SharedScope replaces Scope and lets all callers share their keys. A caller who knows or
-	// guesses another caller's key and request can then read the response.
+	// guesses another caller's key and request can then read the response. Use it only for forms
+	// whose key your server draws at random.
 	SharedScope bool
 
 	// Methods are the HTTP methods that need a key. Other requests pass through. Default: POST
@@ -241,7 +242,7 @@ func (c *Config) check() error {
 			errs = append(errs, fmt.Errorf("httpidem: "+format, args...))
 		}
 	}
-	refuse(c.Scope == nil && !c.SharedScope, "Config.Scope is required: return the caller's identity, or set SharedScope")
+	refuse(c.Scope == nil && !c.SharedScope, "Config.Scope is required: return the caller's identity")
 	refuse(c.Scope != nil && c.SharedScope, "Config.Scope and Config.SharedScope exclude each other")
 	refuse(c.PerRoute && c.Route == nil, "Config.PerRoute needs Config.Route")
 	refuse(!slices.Contains([]Profile{IETF, Stripe, ACP}, c.Profile), "Config.Profile is %q, not ietf, stripe or acp", c.Profile)

@@ -36,7 +36,8 @@ export interface HttpOptions<R> extends Settings {
   /**
    * The caller that authentication has proven, because two callers can use the same key. Without one, the request
    * gets 403, and if the function meets an outage, 503. If each host has its own users, return the host too.
-   * With `shared`, anybody who knows a key and its request can read the response.
+   * With `shared`, anybody who knows a key and its request can read the response, so use it only for forms whose
+   * key your server draws at random.
    * @example scope: (req) => req.user.id
    */
   scope: 'shared' | ((request: R) => Caller | Promise<Caller>);
@@ -182,7 +183,7 @@ export function checkHttpOptions<R>(options: HttpOptions<R>, strict = false): vo
   if (options !== undefined) checkNames(options, httpOptionNames, strict);
   refuse(
     options?.scope !== 'shared' && typeof options?.scope !== 'function',
-    "scope is required: a function that returns the caller, or 'shared'",
+    'scope is required: a function that returns the caller',
   );
   checkBooleans(options, 'verbatimScope', 'optional', 'canonicalJSON', 'perRoute', 'storeBody', 'noUpgradeMarks');
   for (const name of ['key', 'route', 'fingerprint', 'storeStatus', 'label', 'onError'] as const) {

@@ -140,7 +140,7 @@ class HttpOptions(Generic[App, ClientT]):
 
     def __post_init__(self) -> None:
         if self.caller is not SHARED and not callable(self.caller):
-            raise TypeError("caller must be a function that returns who has sent the request, or hapax.SHARED")
+            raise TypeError("caller must be a function that returns who has sent the request")
         if self.profile not in ("ietf", "stripe", "acp"):
             raise ValueError(f"profile must be 'ietf', 'stripe' or 'acp', not {self.profile!r}")
         if "{" in self.prefix or "}" in self.prefix:

@@ -45,7 +45,8 @@ def idempotent_route(client: AsyncClient, *, caller: Callable[..., Any] | Shared
     log has a warning for each of its routes.
 
     Args:
-        caller: A dependency that returns who has sent the request: text, an int or a UUID. Or `hapax.SHARED`.
+        caller: A dependency that returns who has sent the request: text, an int or a UUID. Or `hapax.SHARED`,
+            but only for forms whose key your server draws at random.
         options: Those of `hapax.asgi.IdempotencyMiddleware`. Their functions get the ASGI scope.
     """
     check_options(options, "idempotent_route()")
