@@ -183,6 +183,7 @@ func TestChartExplainsBadValues(t *testing.T) {
 		{"gateway-own", "externalStore.secret=postgres", "Set store: external"},
 		{"gateway-own", "gateway.config.listen=:80", "set gateway.service.port"},
 		{"gateway-own", "gateway.config.tls-key=/secrets/tls/tls.key", "Add the name of its Secret"},
+		{"gateway-one-node", "gateway.config.routes[0].error-page=/secrets/pages/error.html", "Add the name of its Secret"},
 		{"gateway-own", "gateway.env[0].name=HAPAX_STORE", "Remove it from gateway.env"},
 		{"gateway-postgres", "gateway.secrets={stripe}", "/secrets/old.stripe/signing-secret. Add"},
 		{"gateway-postgres", "externalStore.secret=", "needs externalStore.secret"},

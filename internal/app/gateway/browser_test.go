@@ -83,6 +83,8 @@ func TestANavigationGetsTheErrorPage(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(file, []byte("<p>Sorry: {error}\n"), 0o600))
 	g.logged("Reloaded")
+	require.NoError(t, os.WriteFile(file, []byte("Sorry, but this is no HTML\n"), 0o600))
+	g.logged("Refused to reload.*error-page")
 	s.Close()
 	g.do("GET /", "", navigates).is(t, 502, "<p>Sorry: upstream-unreachable")
 }
