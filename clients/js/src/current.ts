@@ -3,3 +3,6 @@ import type { Operation } from './attempt.js';
 
 /** Only `withOperation` of the tests sets this. In Node 20, an AsyncLocalStorage in use slows down every promise. */
 export const testOperation = new AsyncLocalStorage<Operation>();
+
+/** Is called when an operation begins. Only the adapter for NestJS sets this, while it watches a mutation. */
+export const onBegin = new AsyncLocalStorage<() => void>();

@@ -15,6 +15,7 @@ import { type Capture, Exchange, type NodeRequest } from './http/capture.js';
 import { Guard, operationOf } from './http/guard.js';
 import type { Placement } from './http/methods.js';
 import { type Ending, watchHandler } from './http/nest-handler.js';
+import { watchMutation } from './http/nest-mutation.js';
 import { toHeaderMap } from './http/node.js';
 import { checkHttpOptions, type HttpOptions } from './http/options.js';
 import { warnOnce } from './options.js';
@@ -45,6 +46,7 @@ const skipsOuter = (routeOrController: object): boolean => metadata.getMetadata(
  * An HttpException counts as the handler's response. After any other error that becomes a 5xx, the outcome is unknown.
  * On Fastify, protected responses are not compressed, and a replay does not pass `onSend` hooks again.
  * Unless `req.rawBody` is set, requests are compared by their parsed body, in which long numbers are rounded.
+ * It does not protect GraphQL, and warns once of each mutation that has a key but runs unprotected.
  *
  * @example
  * providers: [
@@ -79,6 +81,7 @@ export class IdempotencyInterceptor<R = AnyRequest> implements NestInterceptor {
   intercept(context: ExecutionContext, next: CallHandler): Observable<unknown> {
     if (this.isSkipped(context)) return next.handle();
     const placement = this.placementOf?.(context);
+    if (context.getType<string>() === 'graphql' && !placement) return watchMutation(context, next, this.guard.header);
     if (context.getType() !== 'http') {
       if (placement)
         warnOnce(`${placement.name} runs unprotected, because Idempotent is only for HTTP. Use client.run`);

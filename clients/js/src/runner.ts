@@ -1,6 +1,7 @@
 import { Attempt, type Host, type Refusal, whyUnavailable } from './attempt.js';
 import { writeCause } from './cause.js';
 import { type Clock, sleep, within } from './clock.js';
+import { onBegin } from './current.js';
 import { StoreUnavailableError } from './errors.js';
 import { detailsOf, type OperationOptions } from './settings.js';
 import { isEnding } from './shutdown.js';
@@ -42,6 +43,7 @@ export class Runner implements Host {
 
   /** Claims an operation. Waiting polls, because a blocking command would stop everything else on the connection. */
   begin(options: OperationOptions, callerLeft?: () => boolean): Promise<Attempt | Refusal> {
+    onBegin.getStore()?.();
     return this.track(this.#begin(options, this.clock.now() + options.waitMs, callerLeft));
   }
 

@@ -56,13 +56,14 @@ export const operationOf = (request: object): Operation | undefined =>
 export class Guard<R extends object> {
   readonly maxBodyBytes: number;
   readonly maxResponseBytes: number;
+  /** The name of the header with the key. */
+  readonly header: string;
   readonly cors = new CorsMemory();
   readonly #scopeReader: ScopeReader<R>;
   readonly #client: AnyClient;
   readonly #config: HttpOptions<R>;
   readonly #settings: Required<Settings>;
   readonly #profile: Profile;
-  readonly #header: string;
   readonly #optional: boolean;
   readonly #methods: Methods;
   readonly #fingerprintHeaders: string[];
@@ -76,7 +77,7 @@ export class Guard<R extends object> {
     this.#config = options;
     this.#settings = withSettings({ ...client.settings, prefix: 'httpidem:' }, options, httpOptionNames);
     this.#profile = options.profile ?? 'ietf';
-    this.#header = options.header ?? 'Idempotency-Key';
+    this.header = options.header ?? 'Idempotency-Key';
     this.#optional = options.optional ?? (this.#profile === 'stripe' && !options.key);
     this.#methods = new Methods(options.methods, this.#optional);
     this.#scopeReader = new ScopeReader(options, (error, request) => this.report(error, request));
@@ -94,7 +95,7 @@ export class Guard<R extends object> {
   }
 
   protects(incoming: Pick<Incoming<R>, 'method' | 'target' | 'header' | 'placement'>): boolean {
-    const hasHeader = () => incoming.header(this.#header.toLowerCase()).length > 0;
+    const hasHeader = () => incoming.header(this.header.toLowerCase()).length > 0;
     const need = this.#methods.needOf(incoming);
     if (need === 'required' || (need !== 'none' && (this.#config.key || hasHeader()))) return true;
     this.#methods.warnUnprotected(incoming, hasHeader);
@@ -137,7 +138,7 @@ export class Guard<R extends object> {
       return this.cors.apply(incoming, outer, over(outer, echo(this.#profile, incoming.header, answer)));
     } catch (error) {
       if (!(error instanceof Problem)) throw error;
-      const reply = echo(this.#profile, incoming.header, error.toReply(this.#profile, this.#header));
+      const reply = echo(this.#profile, incoming.header, error.toReply(this.#profile, this.header));
       return this.cors.apply(incoming, outer, over(outer, reply));
     }
   }
@@ -157,7 +158,7 @@ export class Guard<R extends object> {
     const { request, method, header, sentHeader = header } = incoming;
     const config = this.#config;
     let body = config.key && (await incoming.body(this.maxBodyBytes));
-    const key = body ? await this.#ownKey(incoming, body) : parseKey(header(this.#header.toLowerCase()), this.#profile);
+    const key = body ? await this.#ownKey(incoming, body) : parseKey(header(this.header.toLowerCase()), this.#profile);
     if (!key) return undefined;
     const caller = await this.#scopeReader.callerOf(incoming);
     body ??= await incoming.body(this.maxBodyBytes);
@@ -181,7 +182,7 @@ export class Guard<R extends object> {
       ]);
     const isChanged = (name: string) => String(header(name.toLowerCase())) !== String(sentHeader(name.toLowerCase()));
     // v0.3 read the headers as they were sent. Without a valid key there, it stored nothing.
-    const validSentKey = config.key ? undefined : validKey(sentHeader(this.#header.toLowerCase()));
+    const validSentKey = config.key ? undefined : validKey(sentHeader(this.header.toLowerCase()));
     const sentKey = validSentKey ?? key;
     const keyText = bytesOf(key).toString();
     const label = textFrom(
@@ -314,7 +315,7 @@ export class Guard<R extends object> {
       if (stores)
         return over(
           new Map([...outer, ...[...headers].filter(([name]) => corsHeaders.includes(name))]),
-          echo(this.#profile, (request as Marked)[running]?.header, problem.toReply(this.#profile, this.#header)),
+          echo(this.#profile, (request as Marked)[running]?.header, problem.toReply(this.#profile, this.header)),
         );
     }
     return undefined;
