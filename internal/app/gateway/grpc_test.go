@@ -51,6 +51,9 @@ func TestWhichCallsOfConnectAndGRPCWebRunAgain(t *testing.T) {
 		{"/hook", tooLarge, unary, "runs"},
 		{"/rules", exhausted("trying to send message larger than max (9 vs. 8)"), unary, "replayed"},
 		{"/rules", exhausted("bandwidth exhausted"), unary, "refused"},
+		{"/rules", exhausted("max buffer size (8) exceeded"), unary, "replayed"},
+		{"/rules", exhausted("content length (8) exceeded"), unary, "runs"}, // Vanguard says that only of a request
+		{"/plain", exhausted("max buffer size (8) exceeded"), unary, "runs"},
 
 		{"/plain", limited, web, "replayed"},
 		{"/rules", limited, web, "runs"},
@@ -59,6 +62,7 @@ func TestWhichCallsOfConnectAndGRPCWebRunAgain(t *testing.T) {
 		{"/rules", frame(0x80, "Grpc-Status:16"), web, "runs"},
 		{"/rules", frame(0x80, "grpc-status: 8\r\ngrpc-message: message%20too%20large\r\n"), web, "replayed"},
 		{"/rules", frame(0x80, "grpc-status: 8\r\ngrpc-message: too%20many%20pings\r\n"), web, "refused"},
+		{"/rules", frame(0x80, "grpc-status: 8\r\ngrpc-message: max buffer size (8) exceeded\r\n"), web, "replayed"},
 		{"/rules", frame(0x80, "grpc-status: 14\r\n"), web, "replayed"},
 		{"/lease", frame(0x80, "grpc-status: 14\r\n"), web, "runs"},
 		{"/rules", frame(0, "") + limited, web, "replayed"},

@@ -64,12 +64,15 @@ func ofConnect(res *http.Response) Status {
 // without grpc-rules too.
 var tooLargeToSend = regexp.MustCompile(`message size \d+ (exceeds sendMaxBytes|is larger than configured writeMaxBytes) \d+`)
 
+// tooLargeToTranscode matches the text of grpc-go, which a transcoder passes on, and that of Vanguard.
+var tooLargeToTranscode = regexp.MustCompile(`trying to send message larger than max|` + bufferFull)
+
 // ResponseTooLarge reports whether a 429 is how a Connect service says that it cannot send its response. The handler has
-// run by then. With grpcRules, the text of grpc-go counts too, which a transcoder passes on.
+// run by then. With grpcRules, the texts of a transcoder count too.
 func ResponseTooLarge(res *http.Response, grpcRules bool) bool {
 	if res.StatusCode != http.StatusTooManyRequests {
 		return false
 	}
 	message := ofConnect(res).message
-	return tooLargeToSend.MatchString(message) || grpcRules && strings.Contains(message, "trying to send message larger than max")
+	return tooLargeToSend.MatchString(message) || grpcRules && tooLargeToTranscode.MatchString(message)
 }

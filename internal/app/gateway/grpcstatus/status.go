@@ -66,9 +66,12 @@ func percentDecoded(message string) string {
 	return cmp.Or(decoded, message)
 }
 
+// bufferFull is the text of the transcoder Vanguard. It is the same for a request and for a response.
+const bufferFull = `max buffer size \(\d+\) exceeded`
+
 // aboutSize matches what gRPC's libraries say about a message that is too long. That may be the
 // response, after the call has taken effect.
-var aboutSize = regexp.MustCompile(`(?i)message.*(large|size)`)
+var aboutSize = regexp.MustCompile(`(?is)message.*(large|size)|` + bufferFull)
 
 // RunsAgain reports whether a retry of this call runs. The HTTP status of gRPC is always 200, so the
 // rules for 401, 403, 429 and 5xx apply to the codes that stand for them.
@@ -86,7 +89,7 @@ func (s Status) RunsAgain(leaseMode bool) bool {
 
 // aboutReset matches what gRPC's libraries say about a stream that was reset. They make RESOURCE_EXHAUSTED and
 // PERMISSION_DENIED of some resets, and a proxy that is built on them passes that on.
-var aboutReset = regexp.MustCompile(`(?i)rst.stream|goaway|enhance.your.calm|too.many.pings|bandwidth.*exhausted`)
+var aboutReset = regexp.MustCompile(`(?is)(^|[^a-z])rst.stream|goaway|enhance.your.calm|too.many.pings|bandwidth.*exhausted`)
 
 // Doubt says why a status may not be the service's own word. It returns "" if there is no such reason.
 func (s Status) Doubt() string {
