@@ -117,6 +117,25 @@ func TestGatewayWithConnect(t *testing.T) {
 	}
 }
 
+// Connect's Python client gzips each request, with the time in gzip's header.
+func TestRetriesOfConnectInPython(t *testing.T) {
+	t.Parallel()
+	dir, p := t.TempDir(), startConnectGo(t)
+	python := filepath.Join(dir, "bin", "python")
+	harness.OutputOf(t, nil, testserver.Need(t, "python3"), "-m", "venv", dir)
+	harness.OutputOf(t, nil, python, "-m", "pip", "install", "--quiet", "--no-compile", "connectrpc==0.13.0")
+	for rules, retry := range map[string]string{"true": "paid", "false": "refused"} {
+		gateway := harness.StartGateway(t, "--upstream", p.url, "--scope", "shared", "--grpc-rules="+rules)
+		printed := harness.OutputOf(t, nil, python, "-B", "python/gateway_connect.py", gateway.URL(), rules)
+		for _, call := range []string{"CONNECT-Pay", "CONNECT-Watch", "GRPC_WEB-Pay", "GRPC_WEB-Watch"} {
+			harness.WantText(t, "grpc-rules: "+rules, printed, call+": paid, "+retry+", refused")
+			harness.WantEqual(t, 1, p.runs(rules+"-"+call))
+		}
+		conflicts := func() int { return strings.Count(gateway.Log.String(), "outcome=conflict") }
+		harness.WaitFor(t, func() bool { return conflicts() == strings.Count(printed, "refused") }, "a refusal is not key-reused")
+	}
+}
+
 func tryConnect(t *testing.T, p connectPair) {
 	start := func(flags ...string) string {
 		return harness.StartGateway(t, append(flags, "--upstream", p.url, "--scope", "shared")...).URL()

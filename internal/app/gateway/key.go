@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/hapaxkv/hapax/internal/app/fields"
+	"github.com/hapaxkv/hapax/internal/app/gateway/gziptime"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
 
@@ -113,6 +114,12 @@ func (x *exchange) nameOperation() error {
 	x.claim = httpop.Claim{
 		Service: &rt.service, Name: rt.service.NameOf(compared, x.caller, x.key, comparedBody),
 		Request: r, Label: httpop.Label(r, rt.shownCaller(x.caller), x.key),
+	}
+	if rt.GRPCRules {
+		if zeroed := gziptime.Zeroed(r.Header, comparedBody); zeroed != nil { // v0.12 compared the time too
+			x.claim.FormerFingerprint = x.claim.Fingerprint
+			x.claim.Fingerprint = rt.service.NameOf(compared, x.caller, x.key, zeroed).Fingerprint
+		}
 	}
 	if rt.quota != nil {
 		rt.quota.charge(&x.claim, x.caller, &x.prepaid)

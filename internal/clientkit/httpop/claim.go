@@ -45,6 +45,8 @@ type Claim struct {
 	Taken  bool   // the store has said that another request began the operation
 	hops   int    // redirects that lead to ID
 	waiter string // of the last call of Begin
+
+	usesFormer bool // the record has FormerFingerprint
 }
 
 // Begin claims the operation. It may change the ID. The error is that of Admit.
@@ -54,11 +56,7 @@ func (c *Claim) Begin() (op *operation.Operation, refused error) {
 		refused, err = c.prepare()
 	}
 	for followed := true; followed && err == nil && refused == nil; {
-		q := c.operation(c.ID)
-		q.Waiter = c.waiter
-		op = c.Runner.Begin(c.Request.Context(), q)
-		c.Taken, c.waiter = c.Taken || op.Known, op.Waiter
-		if op.Outcome != operation.KeyReused {
+		if op = c.beginWithEitherFingerprint(); op.Outcome != operation.KeyReused {
 			break
 		}
 		followed, err = c.followRedirect()
@@ -68,6 +66,28 @@ func (c *Claim) Begin() (op *operation.Operation, refused error) {
 		op = &operation.Operation{Outcome: operation.Unavailable, Err: err}
 	}
 	return op, refused
+}
+
+// beginWithEitherFingerprint tries the other fingerprint after a conflict, and keeps the one that fits. Both are whole
+// claims of one key, so the store grants it only once, whatever becomes of the record between them.
+func (c *Claim) beginWithEitherFingerprint() *operation.Operation {
+	op := c.beginOnce()
+	if op.Outcome != operation.KeyReused || c.FormerFingerprint == "" {
+		return op
+	}
+	c.usesFormer = !c.usesFormer
+	if op = c.beginOnce(); op.Outcome == operation.KeyReused {
+		c.usesFormer = false // the operation after a redirect may be new
+	}
+	return op
+}
+
+func (c *Claim) beginOnce() *operation.Operation {
+	q := c.operation(c.ID)
+	q.Waiter = c.waiter
+	op := c.Runner.Begin(c.Request.Context(), q)
+	c.Taken, c.waiter = c.Taken || op.Known, op.Waiter
+	return op
 }
 
 // Operation returns the request to the store for an id, without a fingerprint.
@@ -82,6 +102,9 @@ func (s *Service) Operation(id string, earlier compat.HTTP) *operation.Request {
 func (c *Claim) operation(id string) *operation.Request {
 	q := c.Operation(id, compat.HTTP{Copies: c.Copies, FirstFingerprint: c.first})
 	q.Fingerprint, q.Label = c.Fingerprint, c.Label
+	if c.usesFormer {
+		q.Fingerprint = c.FormerFingerprint
+	}
 	if c.NoWait {
 		q.Wait = 0
 	}

@@ -30,6 +30,9 @@ type Name struct {
 	ID, Fingerprint string
 	Older           compat.Older
 	first           string // see compat.HTTP
+
+	// FormerFingerprint, if set, is the fingerprint that an earlier release gave to this request. A record may have either.
+	FormerFingerprint string
 }
 
 // NameOf returns the name of a request. The caller is empty if all callers share their keys.
