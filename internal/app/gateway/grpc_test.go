@@ -18,7 +18,7 @@ func TestWhichCallsOfConnectAndGRPCWebRunAgain(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		status, _ := strconv.Atoi(r.Header.Get("Status"))
 		w.Header()["Content-Type"], w.Header()[outcomeHeader] = r.Header["Type"], r.Header["Say"]
-		w.Header()["Grpc-Status"] = r.Header["Code"]
+		w.Header()["Grpc-Status"], w.Header()["Grpc-Message"] = r.Header["Code"], r.Header["Message"]
 		w.WriteHeader(status)
 		w.Write(body)
 	})
@@ -32,6 +32,9 @@ func TestWhichCallsOfConnectAndGRPCWebRunAgain(t *testing.T) {
 	exhausted := func(message string) string { return fmt.Sprintf(`{"code":"resource_exhausted","message":%q}`, message) }
 	frame := func(flags byte, content string) string {
 		return string(binary.BigEndian.AppendUint32([]byte{flags}, uint32(len(content)))) + content
+	}
+	grpc := func(message string) []string {
+		return []string{"Status: 200", "Type: application/grpc", "Code: 8", "Message: " + message}
 	}
 	unary, web := []string{"Status: 429", "Type: application/json"}, []string{"Status: 200", "Type: application/grpc-web+proto"}
 	tooLarge, limited := exhausted("message size 9 exceeds sendMaxBytes 8"), frame(0x80, "grpc-status: 8\r\ngrpc-message: 100%\r\n")
@@ -54,6 +57,12 @@ func TestWhichCallsOfConnectAndGRPCWebRunAgain(t *testing.T) {
 		{"/rules", exhausted("max buffer size (8) exceeded"), unary, "replayed"},
 		{"/rules", exhausted("content length (8) exceeded"), unary, "runs"}, // Vanguard says that only of a request
 		{"/plain", exhausted("max buffer size (8) exceeded"), unary, "runs"},
+		{"/rules", `{"code":8,"message":"max buffer size (8) exceeded","details":[]}`, unary, "replayed"},
+		{"/rules", `{"code":8,"message":"the quota is used up","details":[]}`, unary, "runs"},
+
+		{"/plain", "", grpc("the quota is used up"), "runs"},
+		{"/plain", "", grpc("cannot send the message:%0Ait is too large"), "replayed"},
+		{"/plain", "", grpc("max buffer size (8) exceeded"), "replayed"},
 
 		{"/plain", limited, web, "replayed"},
 		{"/rules", limited, web, "runs"},

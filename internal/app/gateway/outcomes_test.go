@@ -108,8 +108,6 @@ func TestAnErrorThatMayBeAProxysFreesNoKey(t *testing.T) {
 		{"/grpc", 200, grpc("8", "the quota is used up"), freed},
 		{"/grpc", 200, grpc("8", "finish%20your%20first%20stream"), freed}, {"/grpc", 200, grpc("7", "Received%20RST_STREAM"), unknown},
 		{"/grpc", 200, grpc("7", "RST_STREAM"), unknown}, {"/grpc", 200, grpc("8", "bandwidth%0Ais exhausted"), unknown},
-		{"/grpc", 200, grpc("8", "cannot send the message:%0Ait is too large"), stored},
-		{"/grpc", 200, grpc("8", "max buffer size (4096) exceeded"), stored},
 	} {
 		send := func(headers ...string) answer {
 			key := fmt.Sprint("k", i)

@@ -73,6 +73,14 @@ func ResponseTooLarge(res *http.Response, grpcRules bool) bool {
 	if res.StatusCode != http.StatusTooManyRequests {
 		return false
 	}
-	message := ofConnect(res).message
-	return tooLargeToSend.MatchString(message) || grpcRules && tooLargeToTranscode.MatchString(message)
+	return tooLargeToSend.MatchString(ofConnect(res).message) || grpcRules && tooLargeToTranscode.MatchString(transcodedMessage(res))
+}
+
+// transcodedMessage returns the message of an error in JSON. Its code is a name for a client of Connect, but a number
+// for a client of REST.
+func transcodedMessage(res *http.Response) string {
+	var e struct{ Message string }
+	body, _ := upstream.Whole(res)
+	_ = json.Unmarshal(body, &e) // any other body has no message
+	return e.Message
 }
