@@ -15,6 +15,7 @@ var failures = map[operation.FailureKind]string{
 	operation.FailedByTimeout:  "the service did not answer within max-wait",
 	operation.FailedConnection: "the connection to the service broke before a complete response",
 	operation.FailedByShutdown: "the gateway shut down before the service answered",
+	operation.FailedAfterHold:  "the lease ended, so the gateway held the request's body back, and the service answered with an error",
 }
 
 // NoteFailure takes the value under operation.FailureKey. It ignores anything but a note about this unknown attempt.

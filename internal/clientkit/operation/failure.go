@@ -19,6 +19,7 @@ const (
 	FailedByTimeout  FailureKind = "timeout"    // the gateway has stopped waiting for the service
 	FailedConnection FailureKind = "connection" // the gateway's connection to the service broke
 	FailedByShutdown FailureKind = "shutdown"   // the gateway was stopped first
+	FailedAfterHold  FailureKind = "held-body"  // the service has sent an error after the gateway had held the body back
 )
 
 // Failure is what an attempt tells the operator about its unknown outcome. A store has it as JSON at FailureKey.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/grpcstatus"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
@@ -39,6 +40,9 @@ func (rt *Route) ending(c *httpop.Claim, res *http.Response) (_ operation.Ending
 		return operation.Aborted, stored.Aborted, errors.New("the header " + OutcomeHeader + " is not done, nothing-done or unknown")
 	}
 	how, why := rt.endingByStatus(c, res)
+	if causedByDelay(res, how, rt.GRPCRules) {
+		return operation.Aborted, stored.Aborted, errDelayed
+	}
 	if rt.Mode != settings.Hold { // lease mode runs again after any failure, and strict mode never does
 		return how, why, nil
 	}
@@ -53,6 +57,27 @@ func (rt *Route) ending(c *httpop.Claim, res *http.Response) (_ operation.Ending
 			"For a proxy, see %s", doubt, recipesURL)
 	}
 	return how, why, remark
+}
+
+var errDelayed = errors.New("the outcome is unknown, because the service sent this error after the gateway had held the request's body back. " +
+	"The lease had ended, so check the connection to the store")
+
+// causedByDelay reports whether the gateway may have caused an error, by holding the request's body back (E10).
+func causedByDelay(res *http.Response, how operation.Ending, grpcRules bool) bool {
+	switch upstream.DelayOf(res) {
+	case upstream.HeldBack: // the error is no result. But it can release the key, because the body never follows
+		return how == operation.Finished && (res.StatusCode >= http.StatusBadRequest || grpcstatus.Of(res, grpcRules).Failed())
+	case upstream.SentLate: // the body may have crossed this on the wire
+		return res.StatusCode == http.StatusRequestTimeout
+	}
+	return false
+}
+
+// isError reports whether the head of a response shows anything but a success.
+func (rt *Route) isError(res *http.Response) bool {
+	word := Said(res.Header)
+	return res.StatusCode/100 != 2 || res.Header["Grpc-Status"] != nil || slices.Contains(rt.NothingDoneOn, res.StatusCode) ||
+		word != "" && word != operation.Finished
 }
 
 const recipesURL = "https://github.com/hapaxkv/hapax/blob/main/docs/proxies.md"

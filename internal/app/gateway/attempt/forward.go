@@ -93,7 +93,7 @@ func (a *Attempt) forward(body []byte) Outcome {
 func (a *Attempt) responseBuffer(requestBytes int, giveUpAt time.Time) upstream.Buffer {
 	rt := a.Route
 	return upstream.Buffer{
-		WholeBytes: rt.MaxResponseBytes,
+		WholeBytes: rt.MaxResponseBytes, IsError: rt.isError,
 		Reserve: func(bytes int) bool {
 			if left := time.Until(giveUpAt); a.giveUp.Stop() {
 				defer a.giveUp.Reset(left)

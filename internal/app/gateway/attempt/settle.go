@@ -60,6 +60,8 @@ func (rt *Route) explain(op *operation.Operation, o Outcome) {
 	case o.Ending != operation.Aborted:
 	case res != nil && Said(res.Header) == operation.Aborted:
 		op.Explain(operation.FailedAsDeclared, strconv.Itoa(res.StatusCode))
+	case errors.Is(o.Remark, errDelayed):
+		op.Explain(operation.FailedAfterHold, strconv.Itoa(res.StatusCode))
 	case res != nil:
 		op.Explain(operation.FailedWithStatus, strconv.Itoa(res.StatusCode))
 	case o.Kind == TimedOut:

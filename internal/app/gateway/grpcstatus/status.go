@@ -73,6 +73,9 @@ const bufferFull = `max buffer size \(\d+\) exceeded`
 // response, after the call has taken effect.
 var aboutSize = regexp.MustCompile(`(?is)message.*(large|size)|` + bufferFull)
 
+// Failed reports whether the call has a status other than OK.
+func (s Status) Failed() bool { return s.code != "" && s.code != "0" }
+
 // RunsAgain reports whether a retry of this call runs. The HTTP status of gRPC is always 200, so the
 // rules for 401, 403, 429 and 5xx apply to the codes that stand for them.
 func (s Status) RunsAgain(leaseMode bool) bool {

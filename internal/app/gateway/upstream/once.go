@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -60,9 +59,6 @@ func NewOnce(s Service, options Options) *Once {
 	t := s.transport(true)
 	t.ExpectContinueTimeout = receiptTimeout
 	t.HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: StreamWindowBytes}
-	t.DialContext = func(ctx context.Context, _, hostPort string) (net.Conn, error) {
-		return ctx.Value(wireKey{}).(*wire).dial(ctx, s.Socket, hostPort)
-	}
 	k := &knowledge{logged: map[summary]bool{}, findings: findings{unwanted: options.Receipt != nil && !*options.Receipt}}
 	return &Once{service: s, options: options, transport: t, probeTimeout: probeTimeout, knowledge: k}
 }
@@ -182,10 +178,9 @@ func (o *Once) offer(c *connection, r *http.Request, body []byte, lease Lease) (
 	out, unsent, heard := outgoing(r, body, c.receipts)
 	out.Close = c.single // if the gateway closed first, it would run out of ports in TIME_WAIT
 	asked, before := c.receipts && len(body) > 0, c.wire.beginRequest(lease)
-	var held *heldBody
-	if asked || len(body) > shortBodyBytes || c.http2 && len(body) > 0 { // any other body leaves together with the head
-		held = holdBody(r.Context(), unsent, lease, c)
-		out.Body = held
+	if asked || len(body) > shortBodyBytes || c.wire.http2 && len(body) > 0 { // any other body leaves together with the head
+		c.body = holdBody(r.Context(), unsent, lease, c.wire)
+		out.Body = c.body
 	}
 	res, err := c.RoundTrip(out)
 	if err == nil {
@@ -203,7 +198,7 @@ func (o *Once) offer(c *connection, r *http.Request, body []byte, lease Lease) (
 	switch {
 	case c.wire.lapsed.Load():
 		return nil, leaseLapsed, errLapsed
-	case held != nil && held.refused.Load() && sentBytes > 0:
+	case c.body != nil && c.body.refused.Load() && sentBytes > 0:
 		return nil, mayHaveBegun, err
 	}
 	v, err := o.judge(c, r, err, sentBytes, failedRequest{

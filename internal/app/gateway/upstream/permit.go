@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"sync"
 	"sync/atomic"
 )
 
@@ -35,39 +37,107 @@ var errLapsed = errors.New("the lease has ended")
 // shortBodyBytes fit into a socket's buffer and a window of HTTP/2, so that no write waits for the service to read.
 const shortBodyBytes = 16 << 10
 
+// Delay says what the end of a lease has done to the body of a request.
+type Delay int
+
+const (
+	OnTime   Delay = iota
+	SentLate       // the body has left after a renewal
+	HeldBack       // the service has answered without the whole body
+)
+
 // heldBody is a request's body that is sent only while the lease is live. The head is out by then, and a server such as
 // gunicorn has called the handler. So only a renewal can save the request: a new claim could run it twice.
+//
+// A service may tire of waiting, and answer with an error that releases the key. Its handler can still be reading. So
+// a late body does not leave while a response is arriving, and never after an error.
 type heldBody struct {
-	unsent     *bytes.Reader
-	lease      Lease
-	connection *connection
-	open       context.Context // ends with the request, or with Close
-	stop       context.CancelFunc
-	refused    atomic.Bool
+	lease   Lease
+	wire    *wire
+	open    context.Context // ends with the request, or with Close
+	stop    context.CancelFunc
+	refused atomic.Bool // Read has failed
+
+	mu               sync.Mutex
+	unsent           *bytes.Reader
+	late             bool // the lease has lapsed before the last byte left
+	answered, failed bool // the head of the response has arrived; it shows an error
 }
 
-func holdBody(ctx context.Context, unsent *bytes.Reader, lease Lease, c *connection) *heldBody {
+func holdBody(ctx context.Context, unsent *bytes.Reader, lease Lease, w *wire) *heldBody {
 	open, stop := context.WithCancel(ctx)
-	return &heldBody{unsent: unsent, lease: lease, connection: c, open: open, stop: stop}
+	return &heldBody{unsent: unsent, lease: lease, wire: w, open: open, stop: stop}
 }
+
+var errAnswering = errors.New("the service has begun to answer")
 
 // Read implements io.Reader.
-func (b *heldBody) Read(p []byte) (int, error) {
-	leftBytes := b.unsent.Len()
-	if leftBytes == 0 {
-		return b.unsent.Read(p)
+func (b *heldBody) Read(p []byte) (n int, err error) {
+	if b.unsent.Len() == 0 { // only this goroutine changes it
+		return 0, io.EOF
 	}
-	if err := b.lease.AwaitLease(b.open); err != nil {
-		b.refused.Store(true)
-		if !b.connection.http2 { // which resets the stream by itself
-			b.connection.wire.abort()
+	for try := 0; err == nil; try++ {
+		if err = b.lease.AwaitLease(b.open); err != nil {
+			break
 		}
-		return 0, fmt.Errorf("%w, so the request's body was held back: %w", errLapsed, err)
+		if n, ok := b.take(p); ok {
+			return n, nil
+		}
+		if err = pause(b.open, try); b.wire.closed.Load() {
+			err = errAnswering
+		}
 	}
-	if b.unsent.Size() > shortBodyBytes && leftBytes > 1 { // this write may wait, so keep a byte for a check after it
+	if b.delay(); b.wire.sealed.Load() {
+		<-b.open.Done() // net/http would close the connection, and cut the error off
+	}
+	b.refused.Store(true)
+	if !b.wire.http2 { // which resets the stream by itself
+		b.wire.endWithReset() // after an orderly close, gunicorn gives its handler a short body without an error
+		_ = b.wire.Close()
+	}
+	return 0, fmt.Errorf("%w, so the request's body was held back: %w", errLapsed, err)
+}
+
+// take reads from the body, unless it must wait for the service.
+func (b *heldBody) take(p []byte) (n int, ok bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.noteLapse(); b.late && (b.failed || !b.answered && (!b.wire.quiet() || b.wire.heads.begun())) {
+		return 0, false
+	}
+	if leftBytes := b.unsent.Len(); b.unsent.Size() > shortBodyBytes && leftBytes > 1 { // this write may wait, so keep a byte for a check after it
 		p = p[:min(len(p), leftBytes-1)]
 	}
-	return b.unsent.Read(p)
+	n, _ = b.unsent.Read(p)
+	return n, true
+}
+
+// noteLapse needs mu. The lease forgets its lapse when the operation ends, so the body must remember it.
+func (b *heldBody) noteLapse() {
+	b.late = b.late || b.unsent.Len() > 0 && b.lease.Lapsed()
+	if b.late && b.failed && b.unsent.Len() > 0 && !b.wire.http2 && !b.wire.sealed.Swap(true) { // TLS must not announce an orderly close
+		b.wire.endWithReset()
+	}
+}
+
+// noteHead is called when the head of the response is complete.
+func (b *heldBody) noteHead(failed bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.answered, b.failed = true, failed
+	b.noteLapse()
+}
+
+func (b *heldBody) delay() Delay {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch b.noteLapse(); {
+	case !b.late:
+		return OnTime
+	case b.unsent.Len() == 0:
+		return SentLate
+	}
+	return HeldBack
 }
 
 // Close ends a Read that waits.

@@ -2,9 +2,7 @@ package upstream
 
 import (
 	"context"
-	"crypto/tls"
 	"net/http"
-	"net/http/httptrace"
 	"time"
 )
 
@@ -17,7 +15,7 @@ type connection struct {
 	single     bool        // it carries only one request
 	announces  bool        // its server is Node
 	afterProbe bool        // its next request follows a probe
-	http2      bool
+	body       *heldBody   // of the request that it carries, or nil
 }
 
 // Close also closes the socket, which net/http cannot do.
@@ -30,11 +28,8 @@ type wireKey struct{}
 
 // dial returns a new connection that is reserved for one request.
 func (o *Once) dial(ctx context.Context) (_ *connection, err error) {
-	c := &connection{wire: &wire{held: true, firstRead: make(chan error, 1)}, http2: o.service.URL.Scheme == "h2c"}
-	ctx = httptrace.WithClientTrace(untraced{ctx}, &httptrace.ClientTrace{
-		TLSHandshakeDone: func(state tls.ConnectionState, _ error) { c.http2 = state.NegotiatedProtocol == "h2" },
-	})
-	c.ClientConn, err = o.transport.NewClientConn(context.WithValue(ctx, wireKey{}, c.wire), o.service.Scheme(), o.service.hostPort())
+	c := &connection{wire: &wire{held: true, firstRead: make(chan error, 1)}}
+	c.ClientConn, err = o.transport.NewClientConn(context.WithValue(untraced{ctx}, wireKey{}, c.wire), o.service.Scheme(), o.service.hostPort())
 	if err != nil {
 		_ = c.wire.release()
 		return nil, err

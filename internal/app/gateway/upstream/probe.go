@@ -36,9 +36,9 @@ func (o *Once) connect(r *http.Request, hasBody bool) (*connection, error) {
 	o.note(func(f *findings) {
 		s, muted, knocks = f.known(time.Now()), f.muted(time.Now()), f.needsKnock(time.Now())
 	})
-	if c.http2 && muted {
+	if c.wire.http2 && muted {
 		return c, nil
-	} else if c.http2 {
+	} else if c.wire.http2 {
 		return o.awaitSettings(c, r)
 	}
 	if knocks {
@@ -96,7 +96,7 @@ func (o *Once) greet(c *connection, r *http.Request) (*server, error) {
 	defer c.Close()
 	question, tell := greeting, recognize
 	switch wanted := o.options.Receipt; {
-	case c.http2:
+	case c.wire.http2:
 		return otherServer, nil
 	case wanted != nil && *wanted:
 		question, tell = receiptGreeting, recognizeByReceipt

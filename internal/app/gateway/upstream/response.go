@@ -25,6 +25,8 @@ type Buffer struct {
 	Watch func(*http.Response)
 	// Record, if set, gets a body of unknown length first.
 	Record Recorder
+	// IsError reports whether the head of a response shows an error. A body that is held back never follows one.
+	IsError func(*http.Response) bool
 }
 
 // Recorder may read a body, or its start, without holding it in memory. again has the body from its first byte, or
@@ -86,6 +88,7 @@ type buffered struct {
 	start      []byte
 	rest       io.ReadCloser // nil if start is the whole body
 	connection io.Closer     // of rest
+	delay      Delay
 }
 
 func (b *buffered) Read(p []byte) (int, error) {
@@ -115,6 +118,9 @@ func Whole(res *http.Response) (body []byte, whole bool) {
 	return nil, false
 }
 
+// DelayOf returns what became of the request's body, for a response from Send.
+func DelayOf(res *http.Response) Delay { return res.Body.(*buffered).delay }
+
 // Take removes what is in memory from the body of a response from Send, so that res does not keep it alive.
 // If that is not the whole body, res.Body has the rest.
 func Take(res *http.Response) (start []byte, whole bool) {
@@ -129,10 +135,17 @@ func (o *Once) read(c *connection, res *http.Response, b Buffer) (*http.Response
 		_, _ = res.Body.Close(), c.Close()
 		return nil, errors.New("the service switched protocols, although the request did not ask for it")
 	}
+	held, delay := c.body, OnTime
+	if held != nil {
+		held.noteHead(b.IsError != nil && b.IsError(res))
+	}
 	if b.Watch != nil {
 		b.Watch(res)
 	}
 	head, err := b.fill(c, res)
+	if held != nil {
+		c.body, delay = nil, held.delay()
+	}
 	if err != nil {
 		_, _ = res.Body.Close(), c.Close()
 		if c.receipts && c.wire.reset.Load() {
@@ -141,15 +154,15 @@ func (o *Once) read(c *connection, res *http.Response, b Buffer) (*http.Response
 		if res.StatusCode < http.StatusBadRequest || !c.wire.reset.Load() {
 			return nil, fmt.Errorf("the response broke off: %w", err)
 		}
-		return refusalIn(res, head), nil
+		return refusalIn(res, head, delay), nil
 	}
 	if len(head) > b.WholeBytes {
-		res.Body = &buffered{head, res.Body, c}
+		res.Body = &buffered{head, res.Body, c, delay}
 		return res, nil
 	}
 	_ = res.Body.Close()
-	res.Body, res.ContentLength = &buffered{start: head}, int64(len(head))
-	if res.Close || c.single {
+	res.Body, res.ContentLength = &buffered{start: head, delay: delay}, int64(len(head))
+	if res.Close || c.single || delay == HeldBack {
 		_ = c.Close()
 	} else {
 		o.keep(c)
@@ -160,14 +173,14 @@ func (o *Once) read(c *connection, res *http.Response, b Buffer) (*http.Response
 // refusalIn returns an error response after which the service has reset the connection. It does so by closing
 // with a part of the request unread, and its kernel then drops what it has not sent. The status is the
 // answer all the same. A body that is known to be incomplete is left out.
-func refusalIn(res *http.Response, body []byte) *http.Response {
+func refusalIn(res *http.Response, body []byte, delay Delay) *http.Response {
 	if res.ContentLength >= 0 || len(res.TransferEncoding) > 0 || res.ProtoMajor > 1 {
 		body = nil
 		for _, name := range []string{"Content-Length", "Content-Type", "Content-Encoding"} {
 			delete(res.Header, name)
 		}
 	}
-	res.Body, res.ContentLength, res.Trailer = &buffered{start: body}, int64(len(body)), nil
+	res.Body, res.ContentLength, res.Trailer = &buffered{start: body, delay: delay}, int64(len(body)), nil
 	return res
 }
 

@@ -16,6 +16,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
 	"net/url"
@@ -67,14 +68,48 @@ func (s Service) transport(http2 bool) *http.Transport {
 	protocols.SetHTTP1(!http2 || s.URL.Scheme != "h2c")
 	protocols.SetHTTP2(http2)
 	protocols.SetUnencryptedHTTP2(http2 && s.URL.Scheme == "h2c")
-	return &http.Transport{
-		Protocols: &protocols, TLSClientConfig: s.TLS.Clone(), TLSHandshakeTimeout: connectTimeout,
+	t := &http.Transport{
+		Protocols: &protocols, TLSClientConfig: cmp.Or(s.TLS.Clone(), new(tls.Config)),
 		DisableCompression: true, MaxResponseHeaderBytes: maxHeaderBytes, ExpectContinueTimeout: continueTimeout,
-		DialContext: func(ctx context.Context, _, hostPort string) (net.Conn, error) {
-			return new(wire).dial(ctx, s.Socket, hostPort)
-		},
 	}
+	t.DialContext = func(ctx context.Context, _, hostPort string) (net.Conn, error) { return s.dial(ctx, t, hostPort) }
+	t.DialTLSContext = t.DialContext
+	return t
 }
+
+// dial connects the wire in ctx, or a new one. It also makes the handshake of TLS, because heads must be above that.
+func (s Service) dial(ctx context.Context, t *http.Transport, hostPort string) (net.Conn, error) {
+	w, ok := ctx.Value(wireKey{}).(*wire)
+	if !ok {
+		w = new(wire)
+	}
+	w.http2 = t.Protocols.UnencryptedHTTP2()
+	c, err := w.dial(ctx, s.Socket, hostPort)
+	if err == nil && s.URL.Scheme == "https" {
+		c, err = handshake(ctx, w, t.TLSClientConfig.Clone(), hostPort) // net/http has listed its protocols there
+	}
+	if err != nil || w.http2 || t.DisableKeepAlives { // heads would hide CloseWrite from an upgrade
+		return c, err
+	}
+	w.heads.Conn, w.heads.wire = c, w
+	return &w.heads, nil
+}
+
+func handshake(ctx context.Context, w *wire, config *tls.Config, hostPort string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, connectTimeout, errSlowHandshake)
+	defer cancel()
+	host, _, _ := net.SplitHostPort(hostPort)
+	config.ServerName = cmp.Or(config.ServerName, host)
+	c := tls.Client(w, config)
+	if err := c.HandshakeContext(ctx); err != nil {
+		_ = w.Close()
+		return nil, cmp.Or(context.Cause(ctx), err)
+	}
+	w.http2 = c.ConnectionState().NegotiatedProtocol == "h2"
+	return c, nil
+}
+
+var errSlowHandshake = errors.New("net/http: TLS handshake timeout") // the words of net/http, which people search for
 
 // Plain is the transport for requests that the gateway does not protect.
 type Plain struct{ usual, upgrades *http.Transport }

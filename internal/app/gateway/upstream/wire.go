@@ -14,12 +14,15 @@ import (
 // wire is a connection to the service. It counts the bytes that the kernel has accepted.
 type wire struct {
 	net.Conn
-	unix bool
-	held bool // Close leaves the socket open until release, so that ending can examine it
+	unix  bool
+	http2 bool
+	heads heads // only with HTTP/1
+	held  bool  // Close leaves the socket open until release, so that ending can examine it
 
 	firstRead chan error // if set, it gets the result of the first read
 
 	closed atomic.Bool // by the gateway
+	sealed atomic.Bool // no write can begin, but the response can still be read
 	lapsed atomic.Bool // it has done so in place of a write, because of the lease
 	eof    atomic.Bool // the service has closed the connection
 	reset  atomic.Bool // it has done so without reading everything
@@ -63,7 +66,7 @@ func dialSocket(ctx context.Context, socket string) (net.Conn, error) {
 func (w *wire) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed.Load() {
+	if w.closed.Load() || w.sealed.Load() {
 		return 0, net.ErrClosed
 	}
 	if w.lease != nil && w.lease.Lapsed() {
@@ -126,16 +129,16 @@ func (w *wire) Close() error {
 	return w.Conn.Close()
 }
 
-// abort is Close with a reset. After an orderly close, gunicorn gives its handler a short body without an error.
-func (w *wire) abort() {
+// endWithReset makes the kernel reset the connection when it is closed.
+func (w *wire) endWithReset() {
 	if tcp, ok := w.Conn.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
 	}
-	_ = w.Close()
 }
 
 // beginRequest makes the next write depend on the lease, and returns the count of bytes so far.
 func (w *wire) beginRequest(lease Lease) (writtenBytes int64) {
+	w.heads.await()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lease = lease
