@@ -8,9 +8,15 @@ import (
 
 // heads is a connection with HTTP/1, above TLS if it has that. It follows the heads of a response while they arrive,
 // because net/http tells of a head only when it is complete.
+//
+// It also ends the connection after a 5xx. uvicorn closes it after an exception, without notice, so the next request
+// would be lost, and another caller's key blocked (E6). net/http may pool a connection before it returns the response.
+// Only Connection: close prevents that, so heads adds this header. The end is a reset: after an orderly close the
+// gateway's port would stay in TIME_WAIT, and a flood of errors would use up all ports.
 type heads struct {
 	net.Conn
-	wire *wire
+	wire  *wire
+	ahead []byte // what Read returns first
 
 	mu      sync.Mutex
 	awaited bool   // a request is out, and the status line of its final response has not ended
@@ -33,27 +39,37 @@ func (h *heads) begun() bool {
 
 // Read implements net.Conn.
 func (h *heads) Read(p []byte) (int, error) {
+	if len(h.ahead) > 0 {
+		n := copy(p, h.ahead)
+		h.ahead = h.ahead[n:]
+		return n, nil
+	}
 	n, err := h.Conn.Read(p)
-	h.follow(p[:n])
+	if end, serverError := h.follow(p[:n]); serverError {
+		h.wire.endWithReset()
+		h.ahead = append([]byte("Connection: close\r\n"), p[end:n]...)
+		return end, nil // only TLS returns an error with bytes, and it repeats that error
+	}
 	return n, err
 }
 
-// follow takes the bytes that have arrived.
-func (h *heads) follow(p []byte) {
+// follow takes the bytes that have arrived, and reports whether the status line of a 5xx ends in them, and where.
+func (h *heads) follow(p []byte) (end int, serverError bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for line := range bytes.Lines(p) {
 		if !h.awaited {
 			break
 		}
-		h.start = append(h.start, line...)
+		h.start, end = append(h.start, line...), end+len(line)
 		_, status, _ := bytes.Cut(h.start, []byte(" "))
 		switch {
 		case line[len(line)-1] != '\n':
 		case !bytes.HasPrefix(status, []byte("1")):
-			h.awaited = false
+			h.awaited, serverError = false, bytes.HasPrefix(status, []byte("5"))
 		case bytes.HasSuffix(h.start, []byte("\n\r\n")), bytes.HasSuffix(h.start, []byte("\n\n")):
 			h.start = h.start[:0]
 		}
 	}
+	return end, serverError
 }

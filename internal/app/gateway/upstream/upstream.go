@@ -19,6 +19,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"time"
 )
@@ -134,5 +135,11 @@ func (p *Plain) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Header["Upgrade"] != nil { // HTTP/2 has no Upgrade
 		return p.upgrades.RoundTrip(r)
 	}
-	return p.usual.RoundTrip(r)
+	return p.usual.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: awaitResponse})))
+}
+
+func awaitResponse(got httptrace.GotConnInfo) {
+	if h, ok := got.Conn.(*heads); ok {
+		h.await()
+	}
 }
