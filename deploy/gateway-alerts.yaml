@@ -169,6 +169,15 @@ groups:
         annotations:
           summary: "With the routes or the store of {{ $labels.instance }}, a retry can run again, be refused or reach another service. Its log and the console say why."
           runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/running-the-gateway.md#changes-that-hide-records
+      - alert: HapaxGatewayMissedRetry
+        # A count is only a suspicion, so send this alert to a ticket queue or a chat, and page nobody. It leaves out the
+        # cause unprotected, because a service behind a pass route may handle keys itself.
+        expr: sum by (job, route, cause) (increase(hapax_gateway_missed_retries_total{cause=~"other-caller|record-lost"}[1h])) > 0
+        labels:
+          severity: info
+        annotations:
+          summary: "Requests to {{ $labels.route }} may have run twice ({{ $labels.cause }}). The gateway's log has their ids. Check them in your ledger."
+          runbook_url: https://github.com/hapaxkv/hapax/blob/main/docs/operating/missed-retries.md
       - alert: HapaxGatewayOverloaded
         expr: |
           sum by (job, instance) (rate(hapax_gateway_requests_total{outcome="refused", status="503"}[3m]))

@@ -51,6 +51,22 @@ tests:
           - {labels: '{alertname="HapaxInboxDeliveryHangs"}', value: 1}
           - {labels: '{alertname="HapaxInboxBlocked"}', value: 1}
           - {labels: '{alertname="HapaxInboxSettingMatchesNothing"}', value: 1}
+  - name: one missed retry is reported for an hour, and pages nobody
+    interval: 1m
+    input_series:
+      - {series: 'hapax_gateway_missed_retries_total{job="g", route="/a", cause="other-caller"}', values: '0x5 1x70'}
+      - {series: 'hapax_gateway_missed_retries_total{job="g", route="/a", cause="record-lost"}', values: '0x75'}
+      - {series: 'hapax_gateway_missed_retries_total{job="g", route="/b", cause="record-lost"}', values: '0x5 1x70'}
+      - {series: 'hapax_gateway_missed_retries_total{job="g", route="/b", cause="unprotected"}', values: '0+1x75'}
+    promql_expr_test:
+      - expr: count by (alertname, severity, route, cause) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="HapaxGatewayMissedRetry", severity="info", route="/a", cause="other-caller"}', value: 1}
+          - {labels: '{alertname="HapaxGatewayMissedRetry", severity="info", route="/b", cause="record-lost"}', value: 1}
+      - expr: *firing
+        eval_time: 70m
+        exp_samples: []
   - name: short troubles wake nobody
     interval: 1m
     input_series:
