@@ -100,6 +100,7 @@ func TestGatewayInTheREADME(t *testing.T) {
 	t.Cleanup(func() {
 		keyboard.Close()
 		shell.Wait()
+		harness.WantNoWatchWarning(t, out.String()+log.String())
 		if t.Failed() {
 			t.Logf("output:\n%s\nlog:\n%s", out.String(), log.String())
 		}

@@ -146,7 +146,11 @@ func CleanEnv(extra ...string) []string {
 }
 
 func (s *Server) Cleanup() {
+	if !s.Ended() && servesAt.MatchString(s.Log.String()) {
+		time.Sleep(30 * time.Millisecond) // a gateway writes its log 10 ms late. If it is slower, only a check is lost
+	}
 	s.Kill()
+	WantNoWatchWarning(s.T, s.Log.String())
 	if s.T.Failed() {
 		s.T.Logf("what the server on %s printed:\n%s", s.Addr, Tail(s.Log.String(), 60))
 	}

@@ -1,0 +1,16 @@
+"""Starts one instance with boto3, which makes its own key and retries. The argument is a port on 127.0.0.1."""
+
+import sys
+
+import boto3
+from botocore.config import Config
+
+ec2 = boto3.client(
+    "ec2",
+    endpoint_url=f"http://127.0.0.1:{sys.argv[1]}",
+    region_name="eu-west-1",
+    aws_access_key_id="shop",
+    aws_secret_access_key="secret",
+    config=Config(proxies={}),
+)
+ec2.run_instances(ImageId="ami-1", MinCount=1, MaxCount=1)
