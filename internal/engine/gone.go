@@ -31,7 +31,7 @@ func (e *Engine) CheckDir() error {
 	}
 	gone := log.CheckPlace()
 	switch changed := e.loggedGone.Swap(gone) != gone; {
-	case gone && e.opts.Cluster != nil && (e.Group() == nil || !e.Group().OnlyVoter()):
+	case gone && !e.commitsAlone():
 		e.journal.Fail(fmt.Errorf("%s: %w", e.opts.Dir, vfs.ErrGone))
 	case !changed:
 	case !gone:
@@ -44,6 +44,15 @@ func (e *Engine) CheckDir() error {
 		return vfs.ErrGone
 	}
 	return nil
+}
+
+// NeedsRescue tells whether this process may have the only copy of the data, because the directory is gone. Like CheckDir,
+// it may wait for the disk.
+func (e *Engine) NeedsRescue() bool { return e.commitsAlone() && e.CheckDir() != nil }
+
+// commitsAlone tells whether a write can be acknowledged before any other node has it.
+func (e *Engine) commitsAlone() bool {
+	return e.opts.Cluster == nil || e.Group() != nil && e.Group().OnlyVoter()
 }
 
 // watchDir is the part of Cron that calls CheckDir.

@@ -260,7 +260,7 @@ const farewell = time.Second
 // has it applied its last entries.
 func (n *Node) Leave() {
 	g := n.group()
-	if g != nil && g.OnlyVoter() && n.eng.CheckDir() != nil {
+	if g != nil && n.eng.NeedsRescue() {
 		const elections = 10
 		n.await(elections*time.Duration(n.o.TimeoutMilli)*time.Millisecond, func() bool { return g.Leads() || n.eng.Err() != nil })
 	}

@@ -65,7 +65,7 @@ func (s *Server) tryStop() bool {
 		s.opts.Cluster.Leave()
 	}
 	// If the data directory was emptied, a rescue file keeps the only copy, and keeps the next start from serving an empty store.
-	if !s.savesAtStop(mode) && s.needsRescue() {
+	if !s.savesAtStop(mode) && s.eng.NeedsRescue() {
 		mode = command.ShutdownMode{Save: true, Force: true}
 	}
 	if !s.savesAtStop(mode) {
@@ -79,9 +79,9 @@ func (s *Server) tryStop() bool {
 		return true
 	}
 	s.logf(loglevel.Notice, "Saving the final snapshot before exiting.%s", s.quickerStop())
-	rescues := s.needsRescue()
+	rescues := s.eng.NeedsRescue()
 	err := s.lastSnapshot(mode)
-	if !rescues && s.needsRescue() { // the directory has gone meanwhile, and that snapshot with it
+	if !rescues && s.eng.NeedsRescue() { // the directory has gone meanwhile, and that snapshot with it
 		err = s.lastSnapshot(mode)
 	}
 	switch {
@@ -118,18 +118,12 @@ func (s *Server) quickerStop() string {
 	return " It rewrites all data, which can take long. The log has every write, so you can skip it: set shutdown-on-sigterm nosave"
 }
 
-// needsRescue tells whether the data directory is gone, and no other node is sure to have the data.
-func (s *Server) needsRescue() bool {
-	g := s.eng.Group()
-	return (s.opts.Cluster == nil || g != nil && g.OnlyVoter()) && s.eng.CheckDir() != nil
-}
-
 // withoutSave tells whether the requests so far give up the final snapshot.
 func (s *Server) withoutSave(r *stopRequest) bool {
 	s.stops.mu.Lock()
 	noSave, discards := r.mode.NoSave, r.discards
 	s.stops.mu.Unlock()
-	return discards || noSave && !s.needsRescue()
+	return discards || noSave && !s.eng.NeedsRescue()
 }
 
 // pauseBetweenScripts pauses all connections when no script is suspended, or when giveUp returns true.

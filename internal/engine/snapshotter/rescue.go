@@ -157,7 +157,7 @@ func (r *run) logRescue(name string) {
 // mayRescue returns an error unless the snapshot is for SAVE or a shutdown, and dir is a directory without a store. A node
 // that leaves its data to other voters writes nothing, because it must start again with an empty directory.
 func (r *run) mayRescue(dir string) error {
-	if g := r.o.Journal.Group(); r.cause != cause.Save && r.cause != cause.Shutdown && r.cause != cause.Exit || g != nil && !g.OnlyVoter() {
+	if r.cause != cause.Save && r.cause != cause.Shutdown && r.cause != cause.Exit || !r.o.NeedsRescue() {
 		return vfs.ErrGone
 	}
 	fsys := r.o.UnguardedFS

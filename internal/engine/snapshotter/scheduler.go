@@ -46,7 +46,8 @@ type Options struct {
 	Mover   *mover.Mover
 
 	CheckDir    func() error  // returns an error if the data directory is gone
-	UnguardedFS vfs.FS        // can write to its path even then
+	NeedsRescue func() bool   // tells whether this process then has the only copy
+	UnguardedFS vfs.FS        // can write to the directory's path even then
 	RescueDir   func() string // returns that path
 
 	Rules          Rules
