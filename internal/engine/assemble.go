@@ -55,7 +55,7 @@ func assemble(e *Engine, claimed bool) {
 	e.upkeep = newLoadUpkeep(e)
 	e.Snapshots = snapshotter.New(snapshotter.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results,
 		Disk: e.disk, Mover: e.Mover, Rules: o.Rules, MoveAfterBytes: o.Results.AfterBytes, Loading: e.Loading, Inline: o.Inline,
-		CheckDir: e.CheckDir, NeedsRescue: e.NeedsRescue, UnguardedFS: e.unguardedFS, RescueDir: o.rescueDir, Logf: o.Logf, Warnf: o.Warnf})
+		CheckDir: e.CheckDir, NeedsRescue: e.NeedsRescue, UnguardedFS: e.unguardedFS, RescueDir: o.RescueDir, Logf: o.Logf, Warnf: o.Warnf})
 
 	transfers := transfer.Options{Store: e.Store, Clock: e.Clock, Journal: e.journal, Dir: e.dir, Results: e.results, Mover: e.Mover,
 		Snapshots: e.Snapshots, Damaged: func() bool { return e.Repair.Damaged() }, Stopped: e.isEnding, Inline: o.Inline, Warnf: o.Warnf}

@@ -151,6 +151,9 @@ func Open(o Options) (*Engine, error) {
 	if o.Warnf == nil {
 		o.Warnf = o.Logf
 	}
+	if o.RescueDir == nil {
+		o.RescueDir = func() string { return o.Dir }
+	}
 	store := shard.NewStore(shard.Options{Shards: o.Shards, Databases: o.Databases, Tiny: o.Inline, QueueFromBytes: o.queueFromBytes()})
 	e := &Engine{Store: store, Clock: o.Clock, opts: o, unguardedFS: o.FS}
 	if o.FreeingFiles > 0 {

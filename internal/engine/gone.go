@@ -62,10 +62,3 @@ func (e *Engine) watchDir() {
 		e.do(&e.watching, func() { _ = e.CheckDir() }) // DirGone has the answer
 	}
 }
-
-func (o *Options) rescueDir() string {
-	if o.RescueDir == nil {
-		return o.Dir
-	}
-	return o.RescueDir()
-}

@@ -44,6 +44,14 @@ func (w *world) putRecord(key string, r claim.Record) (value string) {
 	return value
 }
 
+// rescue writes the rescue file of a stop, and returns its error.
+func (w *world) rescue(exits bool) error {
+	_, err := w.eng.Snapshots.StartRescue(exits)
+	require.NoError(w.t, err)
+	w.eng.Snapshots.Await()
+	return w.eng.Snapshots.Status().LastErr
+}
+
 // lackSpaceOnce fails the next attempt at a rescue file, but would let a shorter one succeed.
 func (w *world) lackSpaceOnce(at vfstest.Op) {
 	w.fs.Inject(vfstest.Fault{Op: at, Path: datadir.RescueName, Err: syscall.ENOSPC})
@@ -75,7 +83,7 @@ func TestAShortRescueLeavesOutOnlyResults(t *testing.T) {
 			}
 		})
 		w.lackSpaceOnce(at)
-		require.NoError(t, w.eng.Snapshots.Take(cause.Exit))
+		require.NoError(t, w.rescue(true))
 		require.Contains(t, w.log.text(), "has all 34 keys")
 		require.Contains(t, w.log.text(), "lacks the results of 10 operations, which did not fit")
 		for _, value := range whole {
@@ -90,17 +98,20 @@ func TestAShortRescueReplacesNoFile(t *testing.T) {
 	require.NoError(t, w.eng.Snapshots.Take(cause.Save))
 	saved := rescueIn(t, dir)
 	w.lackSpaceOnce(vfstest.OpWrite)
-	require.ErrorContains(t, w.eng.Snapshots.Take(cause.Exit), "The earlier rescue.hsnap stays")
+	require.ErrorContains(t, w.rescue(true), "The earlier rescue.hsnap stays")
 	require.True(t, saved == rescueIn(t, dir))
 }
 
 func TestAServerThatKeepsRunningGivesUpNoResult(t *testing.T) {
 	t.Parallel()
 	w, dir := worldToRescue(t, func(*world) {})
-	for _, why := range []cause.Cause{cause.Save, cause.Shutdown} {
+	for _, save := range []func() error{
+		func() error { return w.eng.Snapshots.Take(cause.Save) },
+		func() error { return w.rescue(false) },
+	} {
 		require.NoFileExists(t, filepath.Join(dir, datadir.RescueFailedName))
 		w.lackSpaceOnce(vfstest.OpWrite)
-		require.ErrorContains(t, w.eng.Snapshots.Take(why), "A rescue needs about")
+		require.ErrorContains(t, save(), "A rescue needs about")
 	}
 	_, refusal := datadir.Identify(vfs.OS(), dir)
 	require.ErrorContains(t, refusal, "Restore a backup", "a supervisor kills a server that refuses to stop")
@@ -112,7 +123,7 @@ func TestARescueFileOverrulesTheMarker(t *testing.T) {
 	t.Parallel()
 	w, dir := worldToRescue(t, func(*world) {})
 	w.fs.Inject(vfstest.Fault{Op: vfstest.OpRemove, Path: datadir.RescueFailedName, Err: syscall.EIO})
-	require.NoError(t, w.eng.Snapshots.Take(cause.Exit))
+	require.NoError(t, w.rescue(true))
 	require.FileExists(t, filepath.Join(dir, datadir.RescueFailedName))
 	_, refusal := datadir.Identify(vfs.OS(), dir)
 	require.ErrorContains(t, refusal, "restore "+dir+"/rescue.hsnap")
@@ -134,7 +145,7 @@ func TestAMarkerThatDoesNotFitIsCreatedAtClose(t *testing.T) {
 	w, dir := worldToRescue(t, func(*world) {})
 	w.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.RescueFailedName, Err: syscall.ENOSPC})
 	w.fs.Inject(vfstest.Fault{Op: vfstest.OpCreate, Path: datadir.RescueName, Err: syscall.ENOSPC, Sticky: true})
-	require.ErrorContains(t, w.eng.Snapshots.Take(cause.Exit), "Nothing is saved")
+	require.ErrorContains(t, w.rescue(true), "Nothing is saved")
 	require.NoFileExists(t, filepath.Join(dir, datadir.RescueFailedName))
 	require.NoError(t, w.eng.Close())
 	require.FileExists(t, filepath.Join(dir, datadir.RescueFailedName))

@@ -158,3 +158,44 @@ func TestASignalDoesNotForceARescueThatFails(t *testing.T) {
 	l.end(l.srv.Stop(command.ShutdownMode{}))
 	l.wantRescued()
 }
+
+func TestThePlanOfAStop(t *testing.T) {
+	type mode = command.ShutdownMode
+	var (
+		exit           = stopPlan{}
+		snapshot       = stopPlan{writes: true}
+		forcedSnapshot = stopPlan{writes: true, exits: true}
+		rescue         = stopPlan{writes: true, rescues: true}
+		forcedRescue   = stopPlan{writes: true, rescues: true, exits: true}
+	)
+	for name, c := range map[string]struct {
+		request      stopRequest
+		hasSaveRules bool
+		there, gone  stopPlan
+	}{
+		"plain":                        {stopRequest{}, false, exit, forcedRescue},
+		"save rules":                   {stopRequest{}, true, snapshot, rescue},
+		"save rules and force":         {stopRequest{mode: mode{Force: true}}, true, forcedSnapshot, forcedRescue},
+		"save":                         {stopRequest{mode: mode{Save: true}}, false, snapshot, rescue},
+		"a signal with nosave":         {stopRequest{mode: mode{NoSave: true}, noSave: true}, true, exit, forcedRescue},
+		"save, and then such a signal": {stopRequest{mode: mode{Save: true}, noSave: true}, false, exit, rescue},
+		"SHUTDOWN NOSAVE":              {stopRequest{mode: mode{NoSave: true}, noSave: true, discards: true}, true, exit, exit},
+	} {
+		require.Equal(t, c.there, c.request.plan(false, c.hasSaveRules, false), name)
+		require.Equal(t, c.gone, c.request.plan(false, c.hasSaveRules, true), name)
+		require.Equal(t, exit, c.request.plan(true, c.hasSaveRules, true), "%s, while loading", name)
+	}
+}
+
+func TestTheDirectoryComesBackBeforeTheRescueBegins(t *testing.T) {
+	l := serveDoomed(t, false)
+	l.vanish()
+	l.fs.Inject(vfstest.Fault{Op: vfstest.OpList, Path: "data", Before: func() {
+		if err := errors.Join(os.Remove("data"), os.Rename("away", "data")); err != nil {
+			t.Error(err)
+		}
+	}})
+	l.end(l.srv.Stop(command.ShutdownMode{}))
+	require.NoFileExists(t, "data/"+datadir.RescueName)
+	require.FileExists(t, "data/"+datadir.SnapshotRef{ID: 1}.File())
+}

@@ -11,7 +11,6 @@ const (
 	Save
 	BgSave
 	Shutdown // the process waits for it, so it does not pause
-	Exit     // like Shutdown, but the process exits even if it fails
 	Rule
 
 	// The log or the disk needs one.
@@ -51,7 +50,6 @@ var causes = [...]struct {
 	Save:     {ForUser, "SAVE"},
 	BgSave:   {ForUser, "BGSAVE"},
 	Shutdown: {ForUser, "SHUTDOWN"},
-	Exit:     {ForUser, "SHUTDOWN"},
 	Rule:     {ForUser, "save rule"},
 	Rewrite:  {ForUpkeep, "BGREWRITEAOF"},
 	Growth:   {ForUpkeep, "log growth"},

@@ -61,7 +61,7 @@ func (s *Scheduler) Request(why cause.Cause) (number int64, err error) {
 	defer s.mu.Unlock()
 	switch {
 	case why == cause.Rewrite || !s.activity().admitsSaves():
-		return s.start(why, false)
+		return s.start(why, false, nil)
 	case why == cause.BgSave && s.requests.has(why):
 		return 0, ErrRunning
 	}
@@ -106,7 +106,7 @@ func (s *Scheduler) startScheduled() {
 	}
 	why := slices.Min(q.scheduled)
 	q.scheduled = nil
-	if _, err := s.start(why, false); err != nil {
+	if _, err := s.start(why, false, nil); err != nil {
 		s.o.Warnf("The scheduled snapshot could not begin: %v", err)
 		q.refused, q.promised = err, 0
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
 
-// While the data directory is gone, SAVE and a final snapshot write a rescue file into a new directory at its path. It is a
+// While the data directory is gone, SAVE and a stop write a rescue file into a new directory at its path. It is a
 // snapshot with all values, and no manifest names it. So the store stays as it is, and a start refuses that directory
 // until the file is restored.
 
@@ -34,6 +34,7 @@ const (
 
 // rescue is what a run knows about one attempt at its rescue file.
 type rescue struct {
+	exits    bool // see StartRescue
 	cache    *results.Cache
 	omission omission
 	omitted  int64 // records
@@ -47,10 +48,27 @@ func RescueBytes(store *shard.Store) int64 {
 	return store.Memory().UnpackedBytes()/4*5 + store.Placement().OnDiskBytes + framingBytes
 }
 
-// writeRescue does all steps of such a run.
+// StartRescue is Start for the rescue file of a stop. exits says that the process exits even if the rescue fails. Only then
+// may the file omit results.
+func (s *Scheduler) StartRescue(exits bool) (number int64, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.start(cause.Shutdown, false, &rescue{exits: exits})
+}
+
+// saveOrRescue is the first step of SAVE. The command cannot choose, because an event loop must not wait for the disk.
+func (r *run) saveOrRescue() error {
+	if !r.o.NeedsRescue() {
+		return r.begin()
+	}
+	r.rescue = &rescue{}
+	return r.writeRescue()
+}
+
+// writeRescue does all steps of a rescue.
 func (r *run) writeRescue() error {
 	fsys, dir := r.o.UnguardedFS, r.o.RescueDir()
-	if err := r.mayRescue(dir); err != nil {
+	if err := checkRescueDir(fsys, dir); err != nil {
 		return err
 	}
 	r.s.mu.Lock() // INFO reads the plan
@@ -91,9 +109,9 @@ func (s *Scheduler) RetryRescueMarker() {
 // have the only copy of these results.
 func (r *run) writeWhatFits(dir string) error {
 	for omit := omitNothing; ; omit++ {
-		r.rescue = &rescue{cache: r.o.Results.NewCache(), omission: omit}
+		r.rescue = &rescue{exits: r.rescue.exits, cache: r.o.Results.NewCache(), omission: omit}
 		err := vfs.Replace(r.o.UnguardedFS, path.Join(dir, datadir.RescueName), r.fillRescue)
-		if !vfs.IsNoSpace(err) || r.cause != cause.Exit || omit == omitAll || !datadir.LacksRescue(r.o.UnguardedFS, dir) {
+		if !vfs.IsNoSpace(err) || !r.rescue.exits || omit == omitAll || !datadir.LacksRescue(r.o.UnguardedFS, dir) {
 			return err
 		}
 		r.o.Warnf("The rescue file does not fit on the disk. Trying again with fewer results")
@@ -130,7 +148,7 @@ func (r *run) explainRescue(dir string, err error) error {
 		err = fmt.Errorf("%w. A rescue needs about %d bytes", err, RescueBytes(r.o.Store))
 	}
 	switch {
-	case r.cause != cause.Exit:
+	case !r.rescue.exits:
 		return err
 	case datadir.LacksRescue(r.o.UnguardedFS, dir):
 		return fmt.Errorf("%w. Nothing is saved, so restore a backup. See docs/operating/restore.md", err)
@@ -154,13 +172,8 @@ func (r *run) logRescue(name string) {
 	}
 }
 
-// mayRescue returns an error unless the snapshot is for SAVE or a shutdown, and dir is a directory without a store. A node
-// that leaves its data to other voters writes nothing, because it must start again with an empty directory.
-func (r *run) mayRescue(dir string) error {
-	if r.cause != cause.Save && r.cause != cause.Shutdown && r.cause != cause.Exit || !r.o.NeedsRescue() {
-		return vfs.ErrGone
-	}
-	fsys := r.o.UnguardedFS
+// checkRescueDir returns an error unless dir is a directory without a store.
+func checkRescueDir(fsys vfs.FS, dir string) error {
 	if _, err := fsys.List(dir); err != nil {
 		return fmt.Errorf("%w, and a save needs an empty directory in its place: %v. %s", vfs.ErrGone, err, alarm.DirectoryGoneAdvice)
 	}

@@ -72,7 +72,7 @@ type run struct {
 	logFrom       journal.LSN  // where that log begins
 	round         *mover.Round // during step 0
 	removedFiles  bool         // result files, in step 7
-	rescue        *rescue      // nil unless the data directory is gone
+	rescue        *rescue      // nil unless it writes a rescue file
 
 	cancelled    atomic.Bool
 	keysDone     atomic.Int64
@@ -105,9 +105,9 @@ type run struct {
 	needed     journal.LSN  // the first record of the log that is not in the snapshot
 }
 
-func newRun(s *Scheduler, p plan, automatic bool) *run {
+func newRun(s *Scheduler, p plan, automatic bool, rescue *rescue) *run {
 	o := &s.o
-	r := &run{plan: p, s: s, o: o, automatic: automatic, over: make(chan struct{}), release: func() {},
+	r := &run{plan: p, s: s, o: o, automatic: automatic, rescue: rescue, over: make(chan struct{}), release: func() {},
 		startT: o.Clock.NowMilli(), startNano: o.Clock.MonoNano(), purgesAtBegin: o.Store.PurgeRequests()}
 	for db := range o.Store.Databases() {
 		r.keysTotal += o.Store.DBStats(db).Keys
@@ -116,13 +116,18 @@ func newRun(s *Scheduler, p plan, automatic bool) *run {
 		r.throttle = throttleFor(p.cause, o.Clock, o.Mover.SeesStorm)
 	}
 	r.step = r.begin
+	if rescue != nil {
+		r.step = r.writeRescue
+	} else if p.cause == cause.Save {
+		r.step = r.saveOrRescue
+	}
 	return r
 }
 
 // throttleFor decides how a snapshot pauses. If nobody waits for the snapshot, it pauses longer during a storm of retries.
 func throttleFor(why cause.Cause, c *clock.Clock, storm func() bool) throttle.Throttle {
 	switch why {
-	case cause.Shutdown, cause.Exit:
+	case cause.Shutdown:
 		return throttle.Throttle{}
 	case cause.Growth, cause.Expired:
 		return throttle.New(c).Yielding(storm)
@@ -170,8 +175,8 @@ func (r *run) once() (done bool) {
 
 func (r *run) begin() error {
 	o := r.o
-	if o.CheckDir() != nil {
-		return r.writeRescue()
+	if err := o.CheckDir(); err != nil {
+		return err
 	}
 	if saved := r.s.Saved; saved.SizeBytes() > 0 {
 		saved.Yield(o.Disk.Budget().Grant(budget.Checkpoint) < o.Disk.CheckpointBytes())

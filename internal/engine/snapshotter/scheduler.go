@@ -131,11 +131,11 @@ func (s *Scheduler) SetRules(r Rules) {
 func (s *Scheduler) Start(why cause.Cause) (number int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.start(why, false)
+	return s.start(why, false, nil)
 }
 
 // start is called with mu held. A node ends its snapshot before it loads again, so none may start after that.
-func (s *Scheduler) start(why cause.Cause, automatic bool) (number int64, err error) {
+func (s *Scheduler) start(why cause.Cause, automatic bool, rescue *rescue) (number int64, err error) {
 	if err := s.o.Journal.Err(); err != nil {
 		return 0, err
 	}
@@ -146,7 +146,7 @@ func (s *Scheduler) start(why cause.Cause, automatic bool) (number int64, err er
 	case s.run != nil, s.conversion != nil && (why == cause.Rewrite || s.planner.saves(why, olderNodes)):
 		return 0, ErrRunning
 	}
-	r := newRun(s, s.planner.begin(why, s.sizes(), olderNodes), automatic)
+	r := newRun(s, s.planner.begin(why, s.sizes(), olderNodes), automatic, rescue)
 	s.run, r.logFrom, r.logBytes = r, s.needed, s.o.Journal.BytesFrom(s.needed)
 	if s.conversion != nil {
 		r.checkpoint = true // also in an empty store, or it would count as the newest save
@@ -188,7 +188,7 @@ func (s *Scheduler) Cron(nowMilli int64) {
 		return
 	}
 	if why := s.planner.next(s.situation(nowMilli, last)); why != cause.None {
-		_, _ = s.start(why, true) // it fails only if the store is closing, loading or has failed
+		_, _ = s.start(why, true, nil) // it fails only if the store is closing, loading or has failed
 	}
 }
 
