@@ -100,6 +100,7 @@ func (c *checkout) wantCharges(n int64) {
 	c.t.Helper()
 	harness.WantEqual(c.t, n, c.charges.Load())
 	harness.WantEqual(c.t, false, strings.Contains(c.shop.Log.String(), "got a preflight"))
+	harness.WantEqual(c.t, false, strings.Contains(c.gateway.Log.String(), "missed-retries.md"))
 }
 
 // Chromium sends the Sec-Fetch headers to localhost, but not to other hosts without TLS.
