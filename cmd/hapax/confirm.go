@@ -22,6 +22,10 @@ type changeReport struct {
 	Applied  int             `json:"applied"`  // those of them whose change the store has confirmed
 	Failed   []changeFailure `json:"failed,omitempty"`
 	Error    string          `json:"error,omitempty"`
+
+	// Only erase --caller has these.
+	Unlabelled    *int64   `json:"unlabelled,omitempty"`
+	OtherPrefixes []string `json:"other_prefixes,omitempty"`
 }
 
 type changeFailure struct {

@@ -13,10 +13,10 @@ import (
 
 func inboxDowngrade(where *storeFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "downgrade", Short: "Let gateways of v0.4 deliver the waiting events", SuggestFor: []string{"rollback"},
-		Long: `Let gateways of v0.4 deliver the waiting events.
+		Use: "downgrade", Short: "Prepare the waiting events for a rollback, if the changelog asks for it", SuggestFor: []string{"rollback"},
+		Long: `Prepare the waiting events for a rollback, if the changelog asks for it.
 
-That release does not find the events that a later gateway has stored or tried. If you go back to it,
+The first release with an inbox does not find the events that a later gateway has stored or tried. If you go back to it,
 run this command after the last later gateway has stopped. You can run it again at any time.
 
 The events keep their order and the times of their retries. A later gateway still delivers them, but

@@ -67,8 +67,8 @@ func TestTheToolsAgreeOnTheirFlags(t *testing.T) {
 	for _, tool := range []*cobra.Command{opsCommand(), inboxCommand(), clusterCommand()} {
 		for _, cmd := range tool.Commands() {
 			for flag, companions := range map[string][]string{"yes": {"dry-run", "json"}, "since": {"until", "older", "state", "json"}} {
-				if flag == "since" && cmd.Name() == "find" { // it selects by a key, and its period only makes the search quicker
-					continue
+				if flag == "since" && cmd.Name() == "find" { // it selects by a key or a caller, in any state
+					companions = []string{"until", "json"}
 				}
 				for _, companion := range companions {
 					require.False(t, cmd.Flag(flag) != nil && cmd.Flag(companion) == nil, "%s lacks --%s", cmd.CommandPath(), companion)

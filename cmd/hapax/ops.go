@@ -92,7 +92,7 @@ func opsList(where *storeFlags) *cobra.Command {
 
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	filter, since := addFilterWithoutSince(cmd), addSince(cmd, "operations that began")
+	filter, period := addFilterWithoutPeriod(cmd), addPeriod(cmd, "operations that began")
 	var state string
 	singleFlag(cmd, "state", "only operations in this `STATE`: unknown, lapsed or running", func(text string) (err error) {
 		state, err = openState(text)
@@ -102,18 +102,18 @@ func opsList(where *storeFlags) *cobra.Command {
 	cmd.Flags().BoolVar(&asCSV, "csv", false, "print a file of decisions to fill in, for resolve-many")
 	cmd.MarkFlagsMutuallyExclusive("json", "csv")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if asCSV && since.IsDate {
-			return usageError("with --csv, --since needs a time with a zone, such as 2027-01-15T08:00Z, because the file is for decisions")
+		if err := checkExact(*period, asCSV); err != nil && (asJSON || asCSV) {
+			return err
 		}
-		filter.Since = since.Time
+		filter.Since, filter.Until = period.Since.Time, period.Until.Time
 		if err := filter.Validate(); err != nil {
 			return exitError{exitUsage, err}
 		}
 		return withOperations(cmd, where, func(ctx context.Context, c ops.Store, _ *open.Target) error {
 			progress := newProgress(cmd.ErrOrStderr())
 			var note string
-			filter.Since, note = startOfList(since.WithLag(ctx, c, false), asJSON || asCSV)
-			defer printNote(cmd, note)
+			filter.Since, note = startOfList(period.Since.WithLag(ctx, c, false), asJSON || asCSV)
+			defer printNote(cmd, strings.TrimSpace(note+" "+period.Until.Note()))
 			found, err := ops.List(ctx, c, *filter, progress.searching)
 			progress.clear()
 			found = slices.DeleteFunc(found, func(o ops.Operation) bool { return state != "" && o.State.String() != state })
@@ -138,7 +138,8 @@ func opsList(where *storeFlags) *cobra.Command {
 }
 
 const listLagHelp = `If the store's clock is behind, the table begins that much before --since. --json and --csv only warn of it,
-because decisions are made from them, and a wider period could release payments that were made.`
+because decisions are made from them, and a wider period could release payments that were made.
+For the same reason, they need an age in days or less, or a time with a zone. Only --json takes a date for --since.`
 
 // startOfList returns where a list begins by the store's clock, and what the person must know about that.
 func startOfList(since ops.Since, forDecisions bool) (_ time.Time, note string) {

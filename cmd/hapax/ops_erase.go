@@ -26,7 +26,9 @@ the old group to delete its copy. If a group may still have a copy, or does not 
 ` + selectorHelp + `
 
 With --caller and no --idempotency-key, it erases all operations of that caller.
-` + callerLimits
+` + callerLimits + `
+It names the other prefixes under which your user can see that caller, and counts the responses without a label, such as
+those that were created after a restore. --json has them as other_prefixes and unlabelled. The exit code ignores both.`
 
 const callerLimits = `The search finds a caller by the default label, under one --prefix. It does not find operations with a label of your
 own, those of Run, or those that were stored without a label. Erase these by their keys.
@@ -53,6 +55,10 @@ func opsErase(where *storeFlags) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%w\nNothing was changed", err)
 			}
+			if erasesCaller(cmd, args) {
+				f.report.Unlabelled, f.report.OtherPrefixes = &b.Unlabelled, b.OtherPrefixes
+				defer printLeftBehind(cmd, b) // below the result, which would otherwise look complete
+			}
 			showErasure(cmd.OutOrStdout(), b)
 			return erasing.run(cmd, f, c, target, b)
 		})
@@ -60,10 +66,15 @@ func opsErase(where *storeFlags) *cobra.Command {
 	return f.withJSON(cmd)
 }
 
+// erasesCaller reports whether the command line selects all operations of a caller. An empty --idempotency-key, as from
+// an unset variable of a script, must not do that.
+func erasesCaller(cmd *cobra.Command, args []string) bool {
+	return len(args) == 0 && !cmd.Flags().Changed("idempotency-key")
+}
+
 // erasePlanner checks the command line.
 func (s *selector) erasePlanner(cmd *cobra.Command, args []string) (func(context.Context, ops.Store) (*ops.Batch, error), error) {
-	// An empty --idempotency-key, as from an unset variable of a script, must not select all operations.
-	if len(args) > 0 || cmd.Flags().Changed("idempotency-key") {
+	if !erasesCaller(cmd, args) {
 		key, err := s.key(cmd, args)
 		return func(ctx context.Context, c ops.Store) (*ops.Batch, error) {
 			o, err := s.look(ctx, c, key)
@@ -85,6 +96,16 @@ func (s *selector) erasePlanner(cmd *cobra.Command, args []string) (func(context
 		defer progress.clear()
 		return ops.PlanEraseCaller(ctx, c, s.Request, progress.searching, progress.counting("Checking"))
 	}, nil
+}
+
+// printLeftBehind says where a caller may have responses that the batch does not erase.
+func printLeftBehind(cmd *cobra.Command, b *ops.Batch) {
+	for _, prefix := range b.OtherPrefixes {
+		cmd.PrintErrf("Warning: this caller also has operations under another prefix. To erase them, run the command again with --prefix %s\n", ops.QuoteKey(prefix))
+	}
+	if note := ops.UnlabelledNote(b.Unlabelled, ops.EraseEachID); note != "" {
+		cmd.PrintErrln("Warning: responses of this caller may remain.", note)
+	}
 }
 
 func showErasure(out io.Writer, b *ops.Batch) {

@@ -17,17 +17,36 @@ var filterFlags = []string{"route", "since", "until", "older", "label", "match"}
 
 // addFilter adds the flags of a command that changes what it selects.
 func addFilter(cmd *cobra.Command) *ops.Filter {
-	f := addFilterWithoutSince(cmd)
+	f := addFilterWithoutPeriod(cmd)
+	singleFlag(cmd, "until", "only operations that began before this `TIME`", intoMoment(&f.Until))
 	singleFlag(cmd, "since", "only operations that began at this `TIME` or later, such as 2027-01-15T08:00Z, 2h or 3d", intoMoment(&f.Since))
 	return f
 }
 
-// addSince adds --since to a command that only shows what it selects.
-func addSince(cmd *cobra.Command, what string) *ops.Since {
-	since := &ops.Since{}
-	singleFlag(cmd, "since", "only "+what+" at this `TIME` or later, such as 2h, 3d, 2027-01-15T08:00Z, or 2027-01-15 in UTC",
-		func(text string) (err error) { *since, err = ops.ParseSince(text, time.Now()); return err })
-	return since
+// addPeriod adds --since and --until to a command that only shows what it selects.
+func addPeriod(cmd *cobra.Command, what string) *ops.Period {
+	p, now := &ops.Period{}, time.Now()
+	singleFlag(cmd, "since", "only "+what+" at this `TIME` or later, such as 2h, 1w, yesterday, 2027-01-15 or '2027-01-15 20:00', in UTC",
+		func(text string) (err error) { p.Since, err = ops.ParseSince(text, now); return err })
+	singleFlag(cmd, "until", "only "+what+" before this `TIME`. A day includes that whole day",
+		func(text string) (err error) { p.Until, err = ops.ParseUntil(text, now); return err })
+	return p
+}
+
+// checkExact refuses a period whose zone is a guess, for a list from which decisions are made. Scripts give --json a date.
+func checkExact(p ops.Period, asCSV bool) error {
+	const refusal = "with %s, %s needs a time with a zone, such as 2027-01-15T08:00Z, or an age such as 7d, because the list is for decisions"
+	format := "--json"
+	if asCSV {
+		format = "--csv"
+	}
+	switch {
+	case p.Since.Informal != "", p.Since.IsDate && asCSV:
+		return usageError(refusal, format, "--since")
+	case p.Until.Informal != "":
+		return usageError(refusal, format, "--until")
+	}
+	return nil
 }
 
 // printNote prints a remark about a result, if there is one.
@@ -55,11 +74,10 @@ func noneOpen(cmd *cobra.Command) string {
 	return "No open operations found. The filters were: " + strings.Join(given, ", ") + ". To see all, leave them out."
 }
 
-func addFilterWithoutSince(cmd *cobra.Command) *ops.Filter {
+func addFilterWithoutPeriod(cmd *cobra.Command) *ops.Filter {
 	f := &ops.Filter{}
 	singleFlag(cmd, "route", "only HTTP requests with this `ROUTE` in their label, such as 'POST /payments' or '/orders/*/refunds'",
 		func(text string) (err error) { f.Route, err = ops.ParseRoute(text); return err })
-	singleFlag(cmd, "until", "only operations that began before this `TIME`", intoMoment(&f.Until))
 	singleFlag(cmd, "older", "only operations that began at least this `TIME` ago, such as 90s, 5m or 7d", intoSpan(&f.Older))
 	singleFlag(cmd, "match", "only keys that match this `PATTERN`, such as 'httpidem:*'", func(text string) error { f.Match = text; return nil })
 	singleFlag(cmd, "label", "only operations whose label contains this `TEXT`", func(text string) error { f.Label = text; return nil })

@@ -24,27 +24,30 @@ A webhook that an inbox has stored is shown with its state there, if your user m
 
 The store reads the label of every record, which takes time in a large store. It counts the records that it cannot check.
 With --since, the store skips older records, which is much quicker. On a terminal, a long search shows each match at once.
-HTTP requests with a custom or erased label slow the search down, and so does a server of v0.6 or older. In strict mode,
-it can miss a long key, if the operation also has a Stripe account, a route with a pattern, or a caller shown as sha256:.
+HTTP requests with a custom or erased label slow the search down. In strict mode, it can miss a long key, if the
+operation also has a Stripe account, a route with a pattern, or a caller shown as sha256:.
 A completed record of IDEM, as in strict mode, stores no time: its age_ms in --json counts from the last use of the key.
---since cannot skip such a record, so it is shown even if it is older. A server of v0.10 or older skips nothing.
+Such a record is shown whatever --since and --until say.
 If the store's clock is behind, the search begins that much before --since, and says so.
 Finding nothing is no proof that the operation did not run.
 
 With --caller, it lists that caller's operations under all prefixes, the newest first, and those without a time last.
 For a gateway with --scope authorization, give that header's whole value, such as 'Bearer abc', or its SHA-256 in hex.
 It misses operations with an erased or custom label, unless you give KEY too, and reads no inbox. --json then has
-began_at, only the status of each response, and "more": true if --limit has left out older operations.`
+began_at, only the status of each response, and "more": true if --limit has left out older operations of the period.
+
+A record that 'resolve --create' has made after a restore has no label, so it shows no caller and no key. The search
+counts such records if they have a response, in --json as "unlabelled". Use 'hapax ops show ID' for them.`
 
 func opsFind(where *storeFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "find [KEY] [--caller CALLER]", Short: "Find operations by the client's key or by their caller, also finished ones", Long: findHelp, Args: cobra.MaximumNArgs(1),
 		Example: "  hapax ops find 8e03978e\n  hapax ops find order-7 --since 1d\n  hapax ops find order-7 --match 'hapax:*' --json\n" +
-			"  hapax ops find --caller acct_17 --since 2027-01-15",
+			"  hapax ops find --caller acct_17 --since 2027-01-15\n  hapax ops find --caller acct_17 --since yesterday --until yesterday",
 		SuggestFor: []string{"search"}, ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var q inboxops.Query
-	since := addSince(cmd, "operations that began and webhooks that arrived")
+	period := addPeriod(cmd, "operations that began and webhooks that arrived")
 	textFlag(cmd, &q.Match, "match", "read only records whose keys match this `PATTERN`, such as 'httpidem:*', and no inbox")
 	cmd.Flags().StringVar(&q.Caller, "caller", "", "only the operations of this `CALLER`") // the warning of textFlag would print it
 	cmd.Flags().IntVar(&q.Limit, "limit", ops.DefaultLimit, "with --caller: show only the newest `N` operations")
@@ -62,31 +65,34 @@ func opsFind(where *storeFlags) *cobra.Command {
 		case len(args) > 0:
 			q.Key = args[0]
 		}
+		if err := period.Validate(); err != nil {
+			return exitError{exitUsage, err}
+		}
 		return withStore(cmd, where, func(_ context.Context, s store.Store, _ *open.Target) error {
-			return findAndPrint(cmd, s, q, *since, *asJSON)
+			return findAndPrint(cmd, s, q, *period, *asJSON)
 		})
 	}
 	return cmd
 }
 
-func findAndPrint(cmd *cobra.Command, s store.Store, q inboxops.Query, since ops.Since, asJSON bool) error {
+func findAndPrint(cmd *cobra.Command, s store.Store, q inboxops.Query, period ops.Period, asJSON bool) error {
 	progress := newProgress(cmd.ErrOrStderr())
-	since = since.WithLag(cmd.Context(), s.Operations(), true)
-	q.Since = since.InStore()
+	period.Since = period.Since.WithLag(cmd.Context(), s.Operations(), true)
+	q.Since, q.Until = period.Since.InStore(), period.Until.Time
 	report := progress.searching
 	if !asJSON && isTerminal(cmd.ErrOrStderr()) {
 		report = preview(progress, &q)
 	}
 	found, err := inboxops.FindKey(cmd.Context(), s, q, report)
 	progress.clear()
-	defer printFindNotes(cmd, found, since) // below the table, where they are seen
+	defer printFindNotes(cmd, found, period) // below the table, where they are seen
 	if q.Caller != "" && len(found.Operations) > 0 && !asJSON {
 		defer cmd.PrintErrln(ops.OnlyRetained)
 	}
 	if err != nil {
 		err = fmt.Errorf("the search is incomplete: %w", err)
 	} else if len(found.Operations)+len(found.Events) == 0 {
-		err = cmp.Or(found.Unusable, nothingFound(q.Query, since.Time))
+		err = cmp.Or(found.Unusable, nothingFound(q.Query, period))
 	}
 	switch {
 	case asJSON:
@@ -97,19 +103,20 @@ func findAndPrint(cmd *cobra.Command, s store.Store, q inboxops.Query, since ops
 	return errors.Join(err, printFound(cmd.OutOrStdout(), found))
 }
 
-func printFindNotes(cmd *cobra.Command, found inboxops.Found, since ops.Since) {
+func printFindNotes(cmd *cobra.Command, found inboxops.Found, period ops.Period) {
 	printNote(cmd, found.Caveat())
 	if found.Unchecked > 0 {
 		cmd.PrintErrln("'hapax ops show --caller CALLER --idempotency-key KEY' needs no label.")
 	}
+	printNote(cmd, ops.UnlabelledNote(found.Unlabelled, ops.ShowEachID))
 	printNote(cmd, found.TimelessNote())
-	printNote(cmd, since.Note())
+	printNote(cmd, period.Note())
 	if found.More {
 		cmd.PrintErrln("This caller has older operations too. To see them, raise --limit.")
 	}
 }
 
-func nothingFound(q ops.Query, since time.Time) error {
+func nothingFound(q ops.Query, period ops.Period) error {
 	what, advice := "this key", ops.NoProof
 	if q.Caller != "" {
 		what, advice = "this caller", ops.CallerLimits+"\n"+advice
@@ -120,8 +127,8 @@ func nothingFound(q ops.Query, since time.Time) error {
 	if q.Match != "" {
 		what += " among those that match " + ops.QuoteKey(q.Match)
 	}
-	if !since.IsZero() {
-		advice = ops.Period(since) + " To search all records, leave out --since.\n" + advice
+	if !period.IsZero() {
+		advice = period.Covered() + " To search all records, leave out --since and --until.\n" + advice
 	}
 	return exitError{exitNotFound, fmt.Errorf("no record shows %s\n%s", what, advice)}
 }

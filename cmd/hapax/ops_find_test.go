@@ -27,6 +27,11 @@ func TestWrongSearchesAreRefused(t *testing.T) {
 		"find k --limit 5": "--limit needs --caller",
 		"find --caller sk_1 --caller sk_2 --limit 0":       "at least 1",
 		"find k --since 2027-02-30":                        "or a date",
+		"find k --since today --until yesterday":           "must be after its start",
+		"list --csv --since 1w":                            "with --csv, --since needs a time with a zone",
+		"list --json --since yesterday":                    "with --json, --since needs a time with a zone",
+		"list --json --until 2027-01-15":                   "with --json, --until needs a time with a zone",
+		"resolve-many --did-not-happen --until today":      "a time with a zone",
 		"list --csv --since 2027-01-15":                    "a time with a zone",
 		"resolve-many --did-not-happen --since 2027-01-15": "a time with a zone",
 	} {

@@ -48,6 +48,8 @@ func TestConsolePictures(t *testing.T) {
 	b.open(c.Base)
 	b.pictures(dir, "locked")
 	b.open(c.Link)
+	// The README's picture outlives this release.
+	b.eval(`(document.adoptedStyleSheets = [new CSSStyleSheet()])[0].replaceSync("#version { display: none }")`)
 	time.Sleep(62 * time.Second) // the width of the charts
 	b.pictures(dir, "overview")
 	b.follow("#health a")
@@ -72,9 +74,21 @@ func TestConsolePictures(t *testing.T) {
 	b.pictures(dir, "reopen")
 	b.open(c.PageOf("order:7"))
 	b.pictures(dir, "not-found")
+	picturesOfSupport(b, dir)
 	picturesOfTrouble(b, dir)
 	picturesOfTheInbox(b, dir)
 	picturesOfGroups(b, dir)
+}
+
+func picturesOfSupport(b browser, dir string) {
+	b.openCustomersDay()
+	b.pictures(dir, "customer")
+	customer := b.eval("location")
+	b.followOldest()
+	b.pictures(dir, "error-response")
+	b.open(customer)
+	b.search("order-4")
+	b.pictures(dir, "kept-caller")
 }
 
 func picturesOfGroups(b browser, dir string) {

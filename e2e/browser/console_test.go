@@ -57,6 +57,7 @@ func TestConsoleInBrowser(t *testing.T) {
 	window := sharedBrowser(t)
 	for name, story := range map[string]func(*testing.T, browser){
 		"from the link to a resolved payment": consoleResolves, "hostile text": consoleKeepsText,
+		"a customer's day":               consoleAnswersACustomer,
 		"inbox":                          consoleInbox,
 		"groups":                         consoleShowsGroups,
 		"read-only demo":                 consoleReadOnly,

@@ -3,6 +3,7 @@ package tools
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -61,4 +62,39 @@ func TestOpsErasesAndNothingRunsAgain(t *testing.T) {
 			t.Errorf("%q still has %q", key, value)
 		}
 	}
+}
+
+func TestFindAndEraseSayWhatTheyMissAfterARestore(t *testing.T) {
+	t.Parallel()
+	g := harness.NewGroups(t, []int{1, 1}).Spread()
+	o := harness.OperatorAt(t, "redis+cluster://"+g.All[0].Addrs()[0])
+	rdb := redis.NewClusterClient(&redis.ClusterOptions{Addrs: g.All[0].Addrs(), ReadTimeout: harness.WireTimeout})
+	defer rdb.Close()
+	c := client.New(rdb)
+	const each = 6 // enough for both groups
+	id := func(n int) string { return fmt.Sprintf("%064x", n) }
+	for n := range each {
+		o.Want(0, "", "resolve", id(n), "--happened", "--create", "--status", "201", "--body", "an address", "--yes")
+		for _, prefix := range []string{"httpidem:", "refunds:"} {
+			key := prefix + "{" + id(each+n) + "}"
+			claim, err := c.DedupClaimWith(t.Context(), key, time.Hour, client.ClaimOptions{Hold: true, Label: fmt.Sprint("acct_17 POST /pay k", n)})
+			harness.WantEqual(t, nil, err)
+			harness.WantEqual(t, nil, c.DedupAcceptResult(t.Context(), key, claim.Token, []byte("r")))
+		}
+	}
+	var got struct {
+		Operations                     []harness.Shown
+		Unchecked, Unlabelled, Applied int
+		OtherPrefixes                  []string `json:"other_prefixes"`
+	}
+	o.JSON(&got, "find", "--caller", "acct_17", "--since", "yesterday", "--until", "2100-01-01")
+	harness.WantEqual(t, [3]int{2 * each, 0, each}, [3]int{len(got.Operations), got.Unchecked, got.Unlabelled})
+	harness.WantText(t, "find", o.Want(3, "without a label: 6.", "find", "--caller", "acct_17", "--until", "1w"), `The end "1w" was read in UTC`)
+	o.Want(0, "includes that whole day", "list", "--since", "yesterday", "--until", "today")
+
+	o.JSON(&got, "erase", "--caller", "acct_17", "--yes")
+	harness.WantEqual(t, "6 6 [refunds:]", fmt.Sprint(got.Applied, got.Unlabelled, got.OtherPrefixes))
+	harness.WantText(t, "erase", o.Want(3, "again with --prefix refunds:", "erase", "--caller", "acct_17", "--yes"), "'hapax ops erase ID'")
+	o.Want(0, "Erased 1 of 1", "erase", id(0), "--yes")
+	o.Want(0, "without a label: 5.", "erase", "--caller", "acct_17", "--prefix", "refunds:", "--yes")
 }

@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -27,17 +26,17 @@ func (c *Console) submitSearch(w http.ResponseWriter, r *http.Request) {
 	q := questionOf(r.PostForm)
 	q.caller = strings.TrimSpace(r.PostForm.Get("caller"))
 	if earlier := r.PostForm.Get("same-caller"); earlier != "" && q.caller == "" {
-		q.caller = c.searches.callerOf(earlier)
+		q.caller, q.IsKept = c.searches.callerOf(earlier), true
 		if !q.ByCaller() { // otherwise the operations of all callers would pass for this one's
 			c.say(w, http.StatusConflict, notice{neutral, "Another search has taken the place of yours.", "Go back, and type the caller again.", ""})
 			return
 		}
 	}
-	next := url.Values{"find": {q.Text}, "since": {q.Since}}
-	if since, err := q.since(); err == nil && q.ByCaller() { // the next page explains the error
-		next.Set("search", strconv.Itoa(c.searches.start(q, since)))
+	id := 0
+	if period, err := q.period(); err == nil && q.ByCaller() { // the next page explains the error
+		id = c.searches.start(q, period)
 	}
-	http.Redirect(w, r, "/operations?"+next.Encode(), http.StatusSeeOther)
+	http.Redirect(w, r, q.link(id), http.StatusSeeOther)
 }
 
 // callerOf returns the caller of the search with this id, or "" if another search has replaced it.
@@ -54,8 +53,8 @@ func (s *searches) callerOf(id string) string {
 func (l *listing) ID() string { return strconv.Itoa(l.id) }
 
 // searchCaller shows its rows only at the end, because any step may find newer ones.
-func (s *searches) searchCaller(ctx context.Context, q question, since time.Time, update func(func(*listing))) error {
-	query := inboxops.Query{Query: ops.Query{Caller: q.caller, Key: q.Text, Since: since, Limit: maxRows}}
+func (s *searches) searchCaller(ctx context.Context, caller string, query inboxops.Query, update func(func(*listing))) error {
+	query.Caller, query.Limit = caller, maxRows
 	found, err := inboxops.FindKey(ctx, s.store, query, func(p ops.Progress) {
 		update(func(l *listing) { l.Percent, l.Total = p.Percent, p.Total })
 	})
@@ -71,6 +70,9 @@ func (s *searches) searchCaller(ctx context.Context, q question, since time.Time
 
 // ByCaller reports whether the search is for the operations of one caller.
 func (q question) ByCaller() bool { return q.caller != "" }
+
+// WithoutCaller returns the address of the same search for all callers.
+func (q question) WithoutCaller() string { return q.link(0) }
 
 // CallerLimits is for the template.
 func (*listing) CallerLimits() string { return ops.CallerLimits }

@@ -2,8 +2,10 @@ package console
 
 import (
 	"fmt"
+	"html"
 	"net/http"
 	"net/url"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -42,4 +44,33 @@ func TestSupportFindsACallerThatIsASecret(t *testing.T) {
 	v.do("persist", record("order-7"))
 	search("order-7", "", "send PEXPIRE")
 	require.NotContains(t, v.await(operationLink(record("order-7")), "send PEXPIRE"), "retention has ended")
+}
+
+func TestAKeptCallerDoesNotHideTheNextCustomer(t *testing.T) {
+	v := newVisit(t, Options{ReadOnly: true})
+	v.paid("ann", "order-1", "ann POST /pay order-1", []byte("r"))
+	v.paid("bob", "order-2", "bob POST /pay order-2", []byte("r"))
+	require.NotContains(t, v.search(url.Values{"caller": {"ann"}, "find": {"order-2"}}), "without-caller", "the person has just typed it")
+	page := v.search(url.Values{"same-caller": {"1"}, "find": {"order-2"}, "since": {"1w"}})
+	require.Contains(t, page, "Nothing was found for the caller of your last search.")
+	link := regexp.MustCompile(`id="without-caller" href="([^"]+)"`).FindStringSubmatch(page)[1]
+	page = v.await(html.UnescapeString(link), ", as of")
+	require.Contains(t, page, ">1 found")
+	require.Contains(t, page, "1w&#34; was read in UTC")
+}
+
+func TestASearchHasAnEndAndCountsRecordsWithoutALabel(t *testing.T) {
+	v := newVisit(t, Options{ReadOnly: true})
+	v.paid("ann", "order-1", "ann POST /pay order-1", []byte("r"))
+	require.NotContains(t, v.search(url.Values{"caller": {"ann"}}), "without a label")
+	created := v.look(v.paid("ann", "order-2", "", []byte("r")))
+	for until, want := range map[string]string{"2100-01-01": ">1 found", "1w": ">0 found"} {
+		page := v.search(url.Values{"caller": {"ann"}, "until": {until}})
+		require.Contains(t, page, want)
+		require.Contains(t, page, "Stored responses without a label: 1.")
+		require.Contains(t, v.search(url.Values{"find": {"order-1"}, "until": {until}}), want)
+	}
+	require.Contains(t, v.search(url.Values{"find": {"order-2"}}), "Stored responses without a label: 1.")
+	require.Contains(t, v.search(url.Values{"find": {created.ID()}}), ">1 found")
+	v.await("/operations?since=today&until=1w", "must be after its start")
 }

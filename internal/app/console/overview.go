@@ -21,6 +21,7 @@ type overview struct {
 	Records string
 	Backup  string
 	Server  string
+	Version string
 }
 
 func (c *Console) overview(w http.ResponseWriter, _ *http.Request) {
@@ -55,7 +56,7 @@ func (c *Console) overview(w http.ResponseWriter, _ *http.Request) {
 		}
 		o.Server = "Up for " + span(s.Uptime)
 		if s.Version != "unknown" {
-			o.Server += " with Hapax " + s.Version
+			o.Version = s.Version
 		}
 	}
 	// During an outage, the charts show what came before it.

@@ -29,7 +29,7 @@ var (
 	// invisible characters, which could reorder or hide what a person reads.
 	templates = template.Must(template.New("").Funcs(template.FuncMap{
 		"line": termtext.Line, "lines": termtext.Lines, "key": ops.QuoteKey, "title": titleOf, "shortKey": shortKey, "link": operationLink,
-		"span": span, "moment": moment, "count": count[int], "tone": toneOf, "odd": func(i int) bool { return i%2 == 1 },
+		"span": span, "moment": moment, "count": count[int], "badge": badgeOf, "odd": func(i int) bool { return i%2 == 1 },
 		"operations": func(n int) string { return counted(int64(n), "operation", "operations") },
 		"atCode":     func(text string) []string { return strings.Split(text, "`") },
 		"events":     func(n int) string { return counted(int64(n), "event", "events") },
@@ -79,16 +79,6 @@ const (
 	bad     tone = "bad"
 	neutral tone = "neutral"
 )
-
-func toneOf(s ops.State) tone {
-	switch s {
-	case ops.Done:
-		return good
-	case ops.Unknown, ops.Lapsed:
-		return warn
-	}
-	return neutral
-}
 
 // notice tells a person what is so, and what to do.
 type notice struct {

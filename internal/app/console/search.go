@@ -39,27 +39,46 @@ type question struct {
 	Text  string // of the search box
 	Label string // or a text in the labels of open operations, as in the links of earlier releases
 	Since string // a time, a date or an age, as for --since
+	Until string
 
+	IsKept bool   // the caller is that of the last search, so the person may have forgotten it
 	caller string // private, so that no template can print it
 }
 
 func questionOf(form url.Values) question {
-	return question{Label: strings.TrimSpace(form.Get("label")), Text: strings.TrimSpace(form.Get("find")), Since: strings.TrimSpace(form.Get("since"))}
+	field := func(name string) string { return strings.TrimSpace(form.Get(name)) }
+	return question{Label: field("label"), Text: field("find"), Since: field("since"), Until: field("until")}
 }
 
-// since returns the start of the period, or the zero time for a search of all records.
-func (q question) since() (ops.Since, error) {
-	if q.Since == "" {
-		return ops.Since{}, nil
+// link returns the address of the results of the search with this id. With the id 0, it starts a search without a caller.
+func (q question) link(id int) string {
+	form := url.Values{"find": {q.Text}, "since": {q.Since}, "until": {q.Until}}
+	if q.Label != "" {
+		form.Set("label", q.Label)
 	}
-	return ops.ParseSince(q.Since, time.Now())
+	if id != 0 {
+		form.Set("search", strconv.Itoa(id))
+	}
+	return "/operations?" + form.Encode()
+}
+
+func (q question) period() (p ops.Period, err error) {
+	now := time.Now()
+	if q.Since != "" {
+		p.Since, err = ops.ParseSince(q.Since, now)
+	}
+	if q.Until != "" && err == nil {
+		p.Until, err = ops.ParseUntil(q.Until, now)
+	}
+	return p, cmp.Or(err, p.Validate())
 }
 
 // listing is the state of a search.
 type listing struct {
 	question
-	Caveat             string // about the records that could not be checked, or have no time
-	Rows               []row  // the named ones, and then the oldest. For a caller: the newest
+	Caveat             string  // about the records that could not be checked, or have no time
+	Unlabelled         *notice // about the records that may be anybody's
+	Rows               []row   // the named ones, and then the oldest. For a caller: the newest
 	Events             []inboxops.Event
 	Total, Percent     int
 	Unchecked, Running bool
@@ -67,10 +86,10 @@ type listing struct {
 	Began              time.Time
 	Problem            *notice
 
-	id   int
-	from ops.Since       // the start of the period
-	seen map[string]bool // the keys of all rows, also of those that are not shown
-	err  error
+	id     int
+	within ops.Period
+	seen   map[string]bool // the keys of all rows, also of those that are not shown
+	err    error
 }
 
 // searches runs one search at a time, for all browsers. Only a person starts one, never the script.
@@ -85,7 +104,7 @@ type searches struct {
 }
 
 // start begins a search unless the same one is running. It returns its id when it has ended, or after pageWait.
-func (s *searches) start(q question, since ops.Since) int {
+func (s *searches) start(q question, period ops.Period) int {
 	s.mu.Lock()
 	l := s.now
 	if l.question != q || !l.Running {
@@ -93,7 +112,7 @@ func (s *searches) start(q question, since ops.Since) int {
 			s.stop(errAbandoned)
 		}
 		ctx, stop := context.WithCancelCause(context.Background())
-		s.now = listing{question: q, Running: true, Began: time.Now(), id: l.id + 1, from: since}
+		s.now = listing{question: q, Running: true, Began: time.Now(), id: l.id + 1, within: period}
 		s.stop, s.done, s.idle = stop, make(chan struct{}), time.AfterFunc(abandonAfter, func() { stop(errAbandoned) })
 		go s.run(ctx, s.now, s.done)
 	}
@@ -117,21 +136,22 @@ func (s *searches) run(ctx context.Context, fresh listing, done chan struct{}) {
 	}
 	err := patiently(ctx, s.store, func() error {
 		update(func(l *listing) { *l = fresh })
-		from := fresh.from.WithLag(ctx, s.store.Operations(), fresh.Text != "" || fresh.ByCaller())
-		update(func(l *listing) { l.from = from })
+		since := fresh.within.Since.WithLag(ctx, s.store.Operations(), fresh.Text != "" || fresh.ByCaller())
+		update(func(l *listing) { l.within.Since = since })
+		query := inboxops.Query{Query: ops.Query{Key: fresh.Text, Since: since.InStore(), Until: fresh.within.Until.Time}}
 		if fresh.ByCaller() {
-			return s.searchCaller(ctx, fresh.question, from.InStore(), update)
+			return s.searchCaller(ctx, fresh.caller, query, update)
 		}
-		return s.search(ctx, fresh.question, from.InStore(), update)
+		return s.search(ctx, fresh.question, query, update)
 	})
 	update(func(l *listing) { l.Running, l.err = false, err })
 }
 
 // search takes the quick steps first, so that their rows are shown while it reads all records.
-func (s *searches) search(ctx context.Context, q question, since time.Time, update func(func(*listing))) error {
-	named := slices.DeleteFunc(ops.LookByText(ctx, s.store.Operations(), q.Text), func(o ops.Operation) bool { return o.BeganBefore(since) })
+func (s *searches) search(ctx context.Context, q question, query inboxops.Query, update func(func(*listing))) error {
+	named := slices.DeleteFunc(ops.LookByText(ctx, s.store.Operations(), q.Text), query.Excludes)
 	update(func(l *listing) { l.add(named, true) })
-	_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: cmp.Or(q.Text, q.Label), Since: since}, func(p ops.Progress) {
+	_, err := ops.List(ctx, s.store.Operations(), ops.Filter{Label: cmp.Or(q.Text, q.Label), Since: query.Since, Until: query.Until}, func(p ops.Progress) {
 		update(func(l *listing) {
 			l.add(p.New, false)
 			if q.Text == "" {
@@ -142,7 +162,6 @@ func (s *searches) search(ctx context.Context, q question, since time.Time, upda
 	if err != nil || q.Text == "" {
 		return err
 	}
-	query := inboxops.Query{Query: ops.Query{Key: q.Text, Since: since}}
 	query.OnOperation = func(o ops.Operation) { update(func(l *listing) { l.add([]ops.Operation{o}, true) }) }
 	query.OnEvent = func(e inboxops.Event) { update(func(l *listing) { l.addEvent(e) }) }
 	found, err := inboxops.FindKey(ctx, s.store, query, func(p ops.Progress) {
@@ -159,6 +178,10 @@ func (s *searches) search(ctx context.Context, q question, since time.Time, upda
 // noteGaps takes what a search could not check or show.
 func (l *listing) noteGaps(found inboxops.Found) {
 	l.Caveat, l.Unchecked = strings.TrimSpace(found.TimelessNote()+" "+found.Caveat()), found.Unchecked > 0
+	if found.Unlabelled > 0 && (l.ByCaller() || len(l.Rows) == 0) { // for a key that was found, the caveat is enough
+		note := ops.UnlabelledNote(found.Unlabelled, "search for each id, without a caller and a period")
+		l.Unlabelled = &notice{warn, "This search may miss payments.", note, ""}
+	}
 	if found.Unusable != nil {
 		l.Problem = new(unusable(found.Unusable))
 	}
@@ -168,10 +191,7 @@ func (*listing) NoProof() string { return ops.NoProof }
 
 // Period says which period was searched, or returns "" if there is none.
 func (l *listing) Period() string {
-	if l.from.Time.IsZero() {
-		return ""
-	}
-	return strings.TrimSpace(ops.Period(l.from.Time) + " " + l.from.Note())
+	return strings.TrimSpace(l.within.Covered() + " " + l.within.Note())
 }
 
 // addEvent counts an event, and shows it in the order of the search. At its end, the search sorts the events.
@@ -230,7 +250,7 @@ func (s *searches) state(id int, q question) listing {
 func (c *Console) list(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	q := questionOf(query)
-	since, err := q.since()
+	period, err := q.period()
 	if err != nil {
 		l := listing{question: q, Problem: &notice{warn, "Nothing was searched.", "Correct the period, or leave it empty.", err.Error()}}
 		c.page(w, http.StatusBadRequest, "operations", frame{Title: "Operations", Tab: "operations", Body: &l})
@@ -238,14 +258,13 @@ func (c *Console) list(w http.ResponseWriter, r *http.Request) {
 	}
 	id, err := strconv.Atoi(query.Get("search"))
 	if err != nil {
-		id = c.searches.start(q, since)
+		id = c.searches.start(q, period)
 	}
 	l := c.searches.state(id, q)
 	f := frame{Title: "Operations", Tab: "operations", Body: &l}
 	switch {
 	case l.Running:
-		same := url.Values{"search": {strconv.Itoa(id)}, "label": {q.Label}, "find": {q.Text}, "since": {q.Since}}
-		f.Poll, f.PollMilli = "/operations?"+same.Encode(), progressEvery.Milliseconds()
+		f.Poll, f.PollMilli = q.link(id), progressEvery.Milliseconds()
 	case errors.Is(l.err, errAbandoned):
 		l.Problem = &notice{neutral, "The search was stopped.", "Its page was not in view, or another search has begun. Search again.", ""}
 	case l.err != nil:

@@ -10,7 +10,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/store"
 )
 
-// Query says what FindKey searches for. For an event, Since is compared with its arrival.
+// Query says what FindKey searches for. For an event, the period is compared with its arrival.
 type Query struct {
 	ops.Query
 	OnEvent func(Event) // if set, it gets each matching event as soon as it is found
@@ -62,7 +62,7 @@ func findKey(ctx context.Context, s store.Store, q Query, report func(ops.Progre
 			report(ops.Progress{Percent: 99, Total: len(found.Operations) + len(found.Events)})
 		}
 	}
-	err = each(ctx, s.Inbox(), Selection{Filter: inbox.Filter{Since: q.Since}}, 0, afterPage, func(e Event) bool {
+	err = each(ctx, s.Inbox(), Selection{Filter: inbox.Filter{Since: q.Since, Before: q.Until}}, 0, afterPage, func(e Event) bool {
 		if isNamed(e.Entry, key) || ops.HasWords(e.SenderID, key) {
 			found.Events = append(found.Events, e)
 			if q.OnEvent != nil {

@@ -51,6 +51,10 @@ type Batch struct {
 	// Named has the operations that a file with Create says have happened, also those that need no change.
 	Named []Operation
 
+	// These say what PlanEraseCaller has seen, and leaves alone.
+	Unlabelled    int64    // as in Found
+	OtherPrefixes []string // under which the caller has operations too, sorted
+
 	erases bool
 }
 

@@ -15,7 +15,7 @@ import (
 const OnlyRetained = "Operations whose retention has ended are missing, by default after 24 hours."
 
 // CallerLimits tells a person what FindCaller cannot find.
-const CallerLimits = OnlyRetained + " A search by caller misses operations with an erased or custom label, unless you give their key too. " +
+const CallerLimits = OnlyRetained + " A search by caller misses operations with an erased or custom label, and those that were created after a restore, unless you give their key too. " +
 	"Operations of a library's run have no caller. With the scope authorization, the caller is that header's whole value, such as 'Bearer abc'."
 
 // DefaultLimit is how many operations FindCaller returns unless the query has a Limit.
@@ -56,15 +56,16 @@ func FindCaller(ctx context.Context, c Store, q Query, report func(Progress)) (F
 
 func (q Query) callerSearch(unchecked *atomic.Int64) *Search {
 	names := callerNames(q.Caller)
-	s := &Search{Ended: true, Sieve: sieveForCallers(names), ToleratesDenied: true, newest: cmp.Or(q.Limit, DefaultLimit)}
+	s := &Search{Ended: true, Sieve: sieveForCallers(names), ToleratesDenied: anyKey, newest: cmp.Or(q.Limit, DefaultLimit)}
 	if q.Key != "" { // far fewer records have the key
 		s.Sieve = sieveForKey(q.Key)
 	}
 	s.Match, s.Sieve.Since = q.Match, q.Since
 	s.Wants = func(o Operation) bool {
+		s.countUnlabelled(o)
 		match := sameKey
 		switch {
-		case !o.HTTP(), o.BeganBefore(q.Since):
+		case !o.HTTP(), q.Excludes(o):
 			return false
 		case o.State == "":
 			match = hiddenKey
@@ -95,6 +96,7 @@ func newerFirst(a, b Operation) int {
 // abridged returns o with only as much of its result as Summary needs.
 func (o Operation) abridged() Operation {
 	if r := o.Response(); r != nil {
+		o.wasGRPC = o.IsGRPC()
 		o.Result = (&stored.Response{Status: r.Status, Reason: r.Reason}).Encode()
 	} else if o.Result != nil && o.Kind() != KindMark {
 		o.Result = []byte{}

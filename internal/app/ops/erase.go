@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 )
@@ -39,14 +41,10 @@ func Unreadable(key string, lookErr error) (_ Operation, ok bool) {
 var ErrUnreadable = errors.New("the record is unreadable")
 
 // PlanEraseCaller plans to erase the operations under r.Prefix whose default label names r.Caller. It reads
-// all records under that prefix.
+// the records under all prefixes, to tell what the plan leaves behind.
 func PlanEraseCaller(ctx context.Context, c Store, r Request, searching func(Progress), checking Report) (*Batch, error) {
-	names := callerNames(r.Caller)
-	s := &Search{Ended: true, Sieve: sieveForCallers(names), report: searching, Wants: func(o Operation) bool {
-		return o.State == "" || slices.ContainsFunc(names, o.isOfCaller)
-	}}
-	s.Match = literalPattern.Replace(cmp.Or(r.Prefix, digest.DefaultPrefix)) + "{*}"
-	found, err := s.run(ctx, c)
+	b := &Batch{erases: true}
+	found, err := b.searchToErase(ctx, c, r, searching)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +65,32 @@ func PlanEraseCaller(ctx context.Context, c Store, r Request, searching func(Pro
 		return now.whyNotErasable()
 	})
 	gone := func(it Item) bool { return errors.Is(it.Err, ErrNotFound) }
-	return (&Batch{erases: true}).with(slices.DeleteFunc(items, gone)), err
+	return b.with(slices.DeleteFunc(items, gone)), err
+}
+
+// searchToErase returns the caller's operations and the damaged records under r.Prefix. It notes in b what else it sees.
+func (b *Batch) searchToErase(ctx context.Context, c Store, r Request, report func(Progress)) ([]Operation, error) {
+	names, start := callerNames(r.Caller), cmp.Or(r.Prefix, digest.DefaultPrefix)+"{"
+	isElsewhere := func(key string) bool { return !strings.HasPrefix(key, start) }
+	var mu sync.Mutex
+	others := map[string]bool{}
+	s := &Search{Filter: Filter{Match: "*{*}"}, Ended: true, Sieve: sieveForCallers(names), ToleratesDenied: isElsewhere, report: report}
+	s.Wants = func(o Operation) bool {
+		s.countUnlabelled(o)
+		isOfCaller := slices.ContainsFunc(names, o.isOfCaller)
+		if !isElsewhere(o.Key) {
+			return isOfCaller || o.State == ""
+		}
+		if isOfCaller && o.HTTP() {
+			mu.Lock()
+			defer mu.Unlock()
+			others[o.Key[:strings.LastIndexByte(o.Key, '{')]] = true
+		}
+		return false
+	}
+	found, err := s.run(ctx, c)
+	b.Unlabelled, b.OtherPrefixes = s.unlabelled.Load(), slices.Sorted(maps.Keys(others))
+	return found, err
 }
 
 var literalPattern = strings.NewReplacer(`\`, `\\`, "[", `\[`, "?", `\?`, "*", `\*`)

@@ -24,7 +24,7 @@ func (f Filter) Validate() error {
 	case f.Older < 0:
 		return errors.New("the age must not be negative")
 	case !f.Until.IsZero() && !f.Until.After(f.Since):
-		return errors.New("the end of the period must be after its start")
+		return errEmptyPeriod
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ type Query struct {
 	Key   string    // that the client sent
 	Match string    // a pattern of Redis for the keys of the records, or "" for all
 	Since time.Time // leaves out the operations that are known to have begun earlier
+	Until time.Time // if it is set, leaves out those that are known to have begun then or later
 
 	Caller string // for FindCaller. It may be a secret, so never print it
 	Limit  int    // for FindCaller, or 0 for DefaultLimit
@@ -29,20 +30,26 @@ type Query struct {
 	OnOperation func(Operation)
 }
 
-// Period tells a person which period a search with this Since has covered.
-func Period(since time.Time) string {
-	return "Only operations that began and webhooks that arrived at " + since.UTC().Format(time.RFC3339) + " or later were searched."
+// Excludes reports whether the operation is known to have begun outside the period of q.
+func (q Query) Excludes(o Operation) bool {
+	return o.hasTime() && (o.Began.Before(q.Since) || !q.Until.IsZero() && !o.Began.Before(q.Until))
 }
 
 // Found is the result of FindKey or FindCaller.
 type Found struct {
 	Operations []Operation `json:"operations"`     // of FindKey: the oldest first, with their results
 	Unchecked  int64       `json:"unchecked"`      // records that may have the key, but do not show it
-	Timeless   int         `json:"-"`              // how many of the operations may have begun before Query.Since
+	Timeless   int         `json:"-"`              // how many of the operations may have begun outside the period
 	SawInbox   bool        `json:"-"`              // the store has records of KindInbox
 	Damage     error       `json:"-"`              // why the first of the unchecked records with a damaged file cannot be read, or nil
 	Unusable   error       `json:"-"`              // the ErrUnusable of a record that the query names, or nil
 	More       bool        `json:"more,omitempty"` // Query.Limit has left out older operations
+
+	// Unlabelled counts the HTTP records with a result and no label. The time of a created record is that of its creation,
+	// so they count whatever the period. A store may skip those from before Query.Since: their payments are older still.
+	Unlabelled int64 `json:"unlabelled"`
+
+	hasEnd bool // the query has an Until
 }
 
 // Caveat explains Unchecked to a person, or returns "".
@@ -62,7 +69,11 @@ func (f Found) TimelessNote() string {
 	if f.Timeless == 0 {
 		return ""
 	}
-	return fmt.Sprintf("Operations that are shown, but may be older than the period: %d. A completed record of IDEM, as in strict mode, has no time.", f.Timeless)
+	where := "older than"
+	if f.hasEnd {
+		where = "outside"
+	}
+	return fmt.Sprintf("Operations that are shown, but may be %s the period: %d. A completed record of IDEM, as in strict mode, has no time.", where, f.Timeless)
 }
 
 // FindKey finds the operations of all callers, in any state, by the key that a client sent. There is no index, so the
@@ -70,13 +81,16 @@ func (f Found) TimelessNote() string {
 func FindKey(ctx context.Context, c Store, q Query, report func(Progress)) (Found, error) {
 	q.Key = Request{IdempotencyKey: q.Key}.operation().Key
 	var unchecked atomic.Int64
-	s := &Search{Filter: Filter{Match: q.Match}, Ended: true, Sieve: sieveForKey(q.Key), ToleratesDenied: true}
+	s := &Search{Filter: Filter{Match: q.Match}, Ended: true, Sieve: sieveForKey(q.Key), ToleratesDenied: anyKey}
 	s.Sieve.Since = q.Since
 	s.Wants = func(o Operation) bool {
-		if o.isUpgradeMark() || o.BeganBefore(q.Since) {
+		match := o.matchKey(q.Key)
+		if match == hiddenKey {
+			s.countUnlabelled(o)
+		}
+		if o.isUpgradeMark() || q.Excludes(o) {
 			return false
 		}
-		match := o.matchKey(q.Key)
 		if match == hiddenKey {
 			unchecked.Add(1)
 		}
@@ -114,7 +128,7 @@ func unusableWithKey(ctx context.Context, c Store, key string) error {
 
 // summary returns the result of a search that has run, still without its operations.
 func (s *Search) summary(unchecked int64) Found {
-	found := Found{Operations: []Operation{}, Unchecked: unchecked, SawInbox: s.sawInbox.Load(), More: s.dropped > 0}
+	found := Found{Operations: []Operation{}, Unchecked: unchecked, Unlabelled: s.unlabelled.Load(), SawInbox: s.sawInbox.Load(), More: s.dropped > 0}
 	if damage := s.damage.Load(); damage != nil {
 		found.Damage = *damage
 	}
@@ -123,6 +137,7 @@ func (s *Search) summary(unchecked int64) Found {
 
 // read adds the candidates that still exist.
 func (f *Found) read(ctx context.Context, c Store, q Query, candidates []Operation) error {
+	f.hasEnd = !q.Until.IsZero()
 	for _, candidate := range candidates {
 		o, err := q.look(ctx, c, candidate.Key)
 		if errors.Is(err, ErrNotFound) {
@@ -134,7 +149,7 @@ func (f *Found) read(ctx context.Context, c Store, q Query, candidates []Operati
 			o = o.abridged()
 		}
 		f.Operations = append(f.Operations, o)
-		if !q.Since.IsZero() && !o.hasTime() {
+		if (f.hasEnd || !q.Since.IsZero()) && !o.hasTime() {
 			f.Timeless++
 		}
 	}
@@ -148,7 +163,7 @@ func (q Query) look(ctx context.Context, c Store, record string) (Operation, err
 	switch {
 	case err != nil:
 		return Operation{}, err
-	case o.BeganBefore(q.Since):
+	case q.Excludes(o):
 		return Operation{}, ErrNotFound
 	case o.hasIDOf(q.Key):
 		o.wholeKey = q.Key
@@ -171,9 +186,6 @@ func (q Query) announce(ctx context.Context, c Store, candidates []Operation) {
 // hasTime reports whether it is known when the operation began. A completed record of IDEM has no time, and a record
 // that cannot be read has only its key.
 func (o Operation) hasTime() bool { return o.State != "" && o.Milestone() != "" }
-
-// BeganBefore reports whether the operation is known to have begun before t.
-func (o Operation) BeganBefore(t time.Time) bool { return o.hasTime() && o.Began.Before(t) }
 
 // Summary says in a word what retries get, or returns "". The state alone does not tell, because a stored error is done too.
 func (o Operation) Summary() string {

@@ -85,6 +85,9 @@ type Sieve struct {
 
 const traceMark = "trace="
 
+// httpKeys is a pattern for the keys of HTTP requests and webhooks.
+var httpKeys = "*{" + strings.Repeat("?", 64) + "}"
+
 // sieveForKey returns the prefilter for a search by key. It passes the records of inboxes, and every record for which
 // matchKey returns sameKey or hiddenKey.
 func sieveForKey(key string) *Sieve {
@@ -103,7 +106,7 @@ func sieveForKey(key string) *Sieve {
 	const mostComparedBytes = 48 // the server limits the size of a regular expression
 	start := (key + " ")[:min(len(key)+1, mostComparedBytes)]
 	return &Sieve{
-		Words: words, Keys: "*{" + strings.Repeat("?", 64) + "}",
+		Words: words, Keys: httpKeys,
 		OtherLabels: "^(?:" + request + "|" + webhook + ")" + departingFrom(start, traceMark),
 	}
 }
@@ -132,8 +135,10 @@ func departingFrom(texts ...string) string {
 }
 
 // sieveForCallers returns the prefilter for a search by caller. It passes every record for which isOfCaller is true
-// with one of these names.
-func sieveForCallers(names []string) *Sieve { return &Sieve{Words: names, IsSecret: true} }
+// with one of these names, and the HTTP records without a label.
+func sieveForCallers(names []string) *Sieve {
+	return &Sieve{Words: names, Keys: httpKeys, OtherLabels: "(?s)^.", IsSecret: true}
+}
 
 // hasIDOf reports whether the record's id was computed from this key. That finds a key which a long caller or path has
 // pushed out of the label. It fails if the id depends on something that the label lacks: a route's pattern, a Stripe

@@ -44,8 +44,9 @@ type Search struct {
 	Wants func(Operation) bool
 	// Sieve, if set, lets a store leave out records before Wants sees them. It needs Ended, and excludes Older.
 	Sieve *Sieve
-	// ToleratesDenied treats a record that the user may not read like a damaged one: Wants gets only its key.
-	ToleratesDenied bool
+	// ToleratesDenied, if set, selects the keys that the user need not be allowed to read. A forbidden one is then like a
+	// damaged one: Wants gets only its key.
+	ToleratesDenied func(key string) bool
 
 	newest   int // if it is not 0, the search keeps only so many operations
 	report   func(Progress)
@@ -53,11 +54,15 @@ type Search struct {
 	sawInbox atomic.Bool
 	damage   atomic.Pointer[error]
 
+	unlabelled atomic.Int64
+
 	mu               sync.Mutex
 	found            map[string]Operation // a scan may return a key twice
 	scans, slotsDone int                  // of all scans together
 	dropped          int                  // by dropOlder
 }
+
+func anyKey(string) bool { return true }
 
 // Skips is true for the key of one of Hapax's own records. A store need not read such a record.
 func (s *Search) Skips(key string) bool {

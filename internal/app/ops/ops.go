@@ -87,6 +87,7 @@ type Operation struct {
 	// Failure is nil unless the outcome is unknown, and the attempt has said why.
 	Failure *operation.Failure
 
+	HasResult    bool // it has a result of its own, even if a scan has not read it
 	IsIdem       bool // it is a record of IDEM, which cannot be erased
 	IsRow        bool // it is a row of a table, which does not have the time at which it ended
 	HasThreeKeys bool // it has the layout of the first releases of httpidem, whose results must be HTTP responses
@@ -95,6 +96,7 @@ type Operation struct {
 	wholeKey string // that the client sent, if the label lacks it and a search has found it out
 
 	isAbridged bool // Result has at most the status of a response
+	wasGRPC    bool // IsGRPC, before the result was abridged
 }
 
 // WithVersion returns o with its Version set. The version is a digest of the record's secrets and its total lifetime.
@@ -121,6 +123,16 @@ func (o Operation) ID() string {
 func (o *Operation) Response() *stored.Response {
 	response, _ := stored.Decode(o.Result)
 	return response
+}
+
+// IsGRPC reports whether the result is a response of gRPC or a stream of Connect. Even their errors have the status 200.
+func (o Operation) IsGRPC() bool {
+	r := o.Response()
+	if r == nil {
+		return false
+	}
+	contentType := r.Header.Get("Content-Type")
+	return o.wasGRPC || strings.HasPrefix(contentType, "application/grpc") || strings.HasPrefix(contentType, "application/connect+")
 }
 
 // WhyNotKept explains a stored response that only says that the operation is done. label is the operation's.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/termtext"
-	"github.com/hapaxkv/hapax/internal/base/timetext"
 )
 
 // Since is the start of the period of a search that a person reads. Never select operations for a decision with it:
@@ -16,18 +15,8 @@ type Since struct {
 	Time   time.Time     // as the person has given it, or zero for all records
 	IsDate bool          // the person has given no time of day and no zone
 	Lag    time.Duration // how far the store's clock may have been behind ours at that time
-}
 
-// ParseSince reads a time, an age or a date. A date begins in UTC, the zone of all times that our tools print.
-func ParseSince(text string, now time.Time) (Since, error) {
-	if day, err := time.Parse(time.DateOnly, text); err == nil {
-		return Since{Time: day, IsDate: true}, nil
-	}
-	t, err := timetext.ParseTimeOrAge(text, now)
-	if err != nil {
-		return Since{}, fmt.Errorf("%w, or a date, such as 2027-01-15", err)
-	}
-	return Since{Time: t}, nil
+	Informal string // what the person has typed, if only a search accepts it, such as "yesterday"
 }
 
 // Lagger is a Store with a clock of its own, which follows a forward step of the wall clock only slowly (I10).
@@ -60,8 +49,10 @@ func (s Since) InStore() time.Time { return s.Time.Add(-s.Lag) }
 // Note tells a person how the period was read, or returns "" if that is obvious.
 func (s Since) Note() string {
 	var notes []string
-	if s.IsDate {
-		notes = append(notes, "The date was read in UTC, as "+s.Time.Format(time.RFC3339)+".")
+	if s.Informal != "" {
+		notes = append(notes, fmt.Sprintf("The start %q was read in UTC, as %s.", s.Informal, inUTC(s.Time)))
+	} else if s.IsDate {
+		notes = append(notes, "The date was read in UTC, as "+inUTC(s.Time)+".")
 	}
 	if s.Lag > 0 {
 		notes = append(notes, fmt.Sprintf("The store's clock is behind this machine's, so the search began %s earlier. "+

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/hapaxkv/hapax/internal/base/subject"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/sqltable"
 )
@@ -30,6 +31,7 @@ type Row struct {
 	Age, TTL         time.Duration
 	LeaseLeft        time.Duration // negative after the end of the lease
 	Result           []byte        // only of Get
+	HasOwnResult     bool          // it has a result, and that is not the mark of a migration
 
 	name, state, token                 string
 	leaseMilli, expiresMilli, nowMilli int64
@@ -42,10 +44,11 @@ func (t *Table) postgres(text string) string {
 	return strings.NewReplacer("{table}", t.text.table, "{now}", now, "{floor}", leastFence(now)).Replace(text)
 }
 
-const selectRows = `SELECT key, state, token, fingerprint, fence, lease_until_ms, expires_at_ms, {now}, result IS NOT NULL`
+const selectRows = `SELECT key, state, token, fingerprint, fence, lease_until_ms, expires_at_ms, {now}, result IS NOT NULL,
+  coalesce(result <> '` + subject.MovedResult + `', false) AS has_own_result`
 
 func (r *Row) fields() []any {
-	return []any{&r.name, &r.state, &r.token, &r.Fingerprint, &r.Fence, &r.leaseMilli, &r.expiresMilli, &r.nowMilli, &r.hasResult}
+	return []any{&r.name, &r.state, &r.token, &r.Fingerprint, &r.Fence, &r.leaseMilli, &r.expiresMilli, &r.nowMilli, &r.hasResult, &r.HasOwnResult}
 }
 
 // strictSlackMilli is how far apart two readings of the clock in one statement may be.
@@ -71,7 +74,7 @@ func (r *Row) derive() {
 		r.Kind = operation.Unknown
 	}
 	if r.Kind != operation.Done {
-		r.Result = nil
+		r.Result, r.HasOwnResult = nil, false
 	}
 }
 

@@ -33,7 +33,7 @@ func fromIdem(key string, r hapax.IdemRecordWithTokens) record {
 		Began: time.Now().Add(-r.Age), IsIdem: true,
 	}
 	if r.State == hapax.Completed {
-		o.State = ops.Done
+		o.State, o.HasResult = ops.Done, true
 	}
 	return record{Operation: o.WithVersion(r.Owner, r.Fingerprint, 0), owner: r.Owner, fingerprint: r.Fingerprint}
 }
@@ -41,7 +41,7 @@ func fromIdem(key string, r hapax.IdemRecordWithTokens) record {
 func fromDedup(key string, r hapax.InfoWithTokens) record {
 	o := ops.Operation{
 		Key: key, Mode: ops.Lease, State: ops.Lapsed, Label: r.Label, Age: r.Age, Lease: r.Lease, TTL: r.TTL, Fence: r.Fence,
-		Began: beganAt(r.Info),
+		Began: beganAt(r.Info), HasResult: r.HasResult,
 	}
 	if r.Hold {
 		o.Mode = ops.Hold

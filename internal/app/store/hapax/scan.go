@@ -138,7 +138,7 @@ func readAll(ctx context.Context, s *ops.Search, pipe redis.Pipeliner, command s
 		case s.Ended && unreadable(err):
 			s.NoteDamage(err)
 			all = append(all, ops.Operation{Key: o.Key})
-		case s.ToleratesDenied && redis.IsPermissionError(err):
+		case redis.IsPermissionError(err) && s.ToleratesDenied != nil && s.ToleratesDenied(o.Key):
 			all = append(all, ops.Operation{Key: o.Key})
 		case !noRecord(err):
 			return nil, err

@@ -30,6 +30,7 @@ type operations struct {
 func fromRow(r sqlstore.Row) ops.Operation {
 	o := ops.Operation{
 		Key: r.Key, Mode: ops.Mode(r.Mode), Label: r.Label, Age: r.Age, Began: r.Began, TTL: r.TTL, Fence: r.Fence, Result: r.Result, IsRow: true,
+		HasResult: r.HasOwnResult,
 	}
 	switch {
 	case r.Kind != operation.Running:

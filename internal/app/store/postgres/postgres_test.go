@@ -367,6 +367,19 @@ func operator(s *scene) {
 	require.True(s, erased.Label == "" && erased.Result == nil && erased.Reconciler == nil, "%+v", erased)
 	require.Nil(s, s.begin(p, operation.Hold, odd, operation.Replay).Result)
 	s.end(alive, operation.Finished, []byte("paid"))
+
+	// Of the rows without a label, only the first counts. The second is the erased mark of a migration.
+	s.exec(`INSERT INTO hapax_httpidem (key, state, token, fence, lease_until_ms, expires_at_ms, fingerprint, result) VALUES
+('shop:' || repeat('a', 64), 'accepted', 't', 1, 1, 9e12, '', 'paid'), ('shop:' || repeat('b', 64), 'accepted', 't', 1, 1, 9e12, '', 'hapax-httpidem-moved-v1')`)
+	plan, err = ops.PlanEraseCaller(ctx, p.Operations(), ops.Request{Caller: "ann"}, nil, nil)
+	require.NoError(s, err)
+	require.Equal(s, []any{0, int64(1), []string{"shop:"}}, []any{len(plan.Ready), plan.Unlabelled, plan.OtherPrefixes})
+	for want, until := range []time.Time{time.Now().Add(-time.Hour), time.Now().Add(time.Hour)} {
+		found, err := ops.FindCaller(ctx, p.Operations(), ops.Query{Caller: "ann", Until: until}, nil)
+		require.NoError(s, err)
+		require.Len(s, found.Operations, want)
+		require.EqualValues(s, 1, found.Unlabelled)
+	}
 }
 
 func lostReplies(s *scene) {
