@@ -3,10 +3,12 @@ package deploy
 import (
 	"context"
 	"errors"
+	"html"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -43,11 +45,13 @@ func TestShippedUsersOnOneNode(t *testing.T) {
 	app.Want(`"hello"`, "ECHO hello")
 	harness.WantText(t, "ROLE", app.Do("ROLE"), "master")
 	harness.Dial(t, s).Want("[]", "ACL LOG")
+	roles{t, "redis", s}.useSupportsConsole(s)
 
 	for user, commands := range map[string][]string{
 		"gateway":  {"GET hapax:a", "DEDUP hapax:a INFO", "IDEM hapax:a INFO", "DEL httpidem:a", "CONFIG GET *", "CLUSTER FAILOVER"},
 		"app":      {"GET hapax-inbox:a", "DEDUP other:a INFO", "SET hapax-gateways:a 1", "DEL hapax:a", "SENTINEL FAILOVER mymaster", "CLIENT TRACKING ON BCAST"},
 		"operator": {"FLUSHALL"},
+		"support":  {"GET session:a", "SET hapax-gateways:a 1", "SET hapax:a 1", "DELEX httpidem:a", "ZREM hapax-inbox:a b", "CONFIG GET *", "ACL LIST", "SHUTDOWN"},
 		"monitor":  {"GET hapax:a", "DEDUP SCAN 0", "CONFIG GET *", "CLUSTER FAILOVER"},
 	} {
 		w := harness.Dial(t, s)
@@ -61,8 +65,10 @@ func TestShippedUsersOnOneNode(t *testing.T) {
 func TestShippedUsersOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	c := harness.NewCluster(t, harness.WithShippedUsers(t)...)
-	roles{t, "redis+sentinel", c.Leader().Next().Server}.useAll()
+	r := roles{t, "redis+sentinel", c.Leader().Next().Server}
+	r.useAll()
 	wantNothingDenied(t, c.Nodes)
+	r.useSupportsConsole(c.Nodes[0].Server, c.Nodes[1].Server, c.Nodes[2].Server)
 }
 
 func TestShippedUsersOnGroups(t *testing.T) {
@@ -73,6 +79,7 @@ func TestShippedUsersOnGroups(t *testing.T) {
 	g.AwaitAll()
 	r.useAll()
 	wantNothingDenied(t, g.Nodes())
+	r.useSupportsConsole(g.Nodes()[0].Server, g.Nodes()[1].Server)
 }
 
 func wantNothingDenied(t *testing.T, nodes []*harness.ClusterNode) {
@@ -212,5 +219,33 @@ func (r roles) useConsole() {
 		harness.WantEqual(r.t, nil, err)
 		response.Body.Close()
 		harness.WantEqual(r.t, http.StatusOK, response.StatusCode)
+	}
+}
+
+// useSupportsConsole reads what the other roles have left.
+func (r roles) useSupportsConsole(nodes ...*harness.Server) {
+	console := harness.StartConsole(r.t, nil, "--read-only", "--store", r.url("support"))
+	follow := func(page, path string, texts ...string) {
+		link := regexp.MustCompile(`href="(` + path + `\?[^"]+)"`).FindStringSubmatch(page)[1]
+		console.Await(r.t, html.UnescapeString(link), texts...)
+	}
+	console.Await(r.t, "/", "Up for")
+	for _, key := range []string{"payhold", "paylease", "paystrict"} {
+		follow(console.Await(r.t, "/operations?since=1w&find="+key, "done · 200", ", as of"), "/operations/show", "200 OK")
+	}
+	console.Await(r.t, "/operations", " open, as of")
+	console.Await(r.t, "/operations?find=evt_2", "/inbox/event", ", as of")
+	console.Await(r.t, "/inbox?state=dead", "Delivered")
+	follow(console.Await(r.t, "/inbox?state=delivered&type=bug", "evt_2"), "/inbox/event", "Stripe-Signature")
+	r.tool("support", "ops").Want(3, "no record shows this caller", "find", "--caller", "nobody")
+
+	// The search also tries its text as the key of a record, which this user may not read.
+	guess := regexp.MustCompile(`^"(pay(hold|lease|strict)|evt_2)`)
+	for _, node := range nodes {
+		for _, denied := range strings.Split(harness.Dial(r.t, node).Do("ACL", "LOG", "1000"), `"object" `)[1:] {
+			if !guess.MatchString(denied) {
+				r.t.Errorf("support lacks the permission for %s", denied)
+			}
+		}
 	}
 }

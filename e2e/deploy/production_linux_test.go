@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
@@ -45,11 +46,14 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 	s.follow("Start the server and the gateway")
 	stopPaying := s.payments.begin()
 
-	config := first.local.Replace(harness.FencedBlocks(s.follow("Alerts"), "yaml")[0].Text)
+	alerts := s.follow("Alerts")
+	config := first.local.Replace(harness.FencedBlocks(alerts, "yaml")[0].Text)
 	harness.OutputOf(t, nil, testserver.Need(t, "promtool"), "check", "config", harness.CreateFile(t, s.archive+"/prometheus.yaml", config))
 	targets := regexp.MustCompile(`127[\d.]+:\d+`).FindAllString(config, -1)
 	harness.WaitForPage(t, "http://"+targets[3]+"/metrics", "hapax_gateway_store_up 1")
 	wantNoAlert(t, targets[0])
+	s.payments.awaitMore()
+	s.askSupport(alerts)
 
 	s3 := harness.StartS3(t)
 	harness.CreateFile(t, first.root+"/etc/hapax/rclone.conf", s3.Config)
@@ -62,13 +66,13 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 	if today {
 		s.wantTailIn(s3)
 	}
-	for _, step := range []string{"Three nodes", "Upgrade"} {
-		s.follow(step)
-		s.payments.awaitMore()
-	}
+	threeNodes := s.follow("Three nodes")
+	s.payments.awaitMore()
+	s.follow("Upgrade")
+	s.payments.awaitMore()
 	backedUp := s.payments.acknowledged()
 	first.awaitNextGeneration(s3)
-	_, rollback, _ := strings.Cut(string(harness.Read(t, "../docs/operating/upgrading.md")), "\n### To v0.7")
+	_, rollback, _ := strings.Cut(string(harness.Read(t, "../CHANGELOG.md")), "\n### Rolling back to v0.7")
 	first.run(s.archive, harness.FencedBlocks(rollback, "sh")[0].Text) // the older programs may be those of v0.7
 	s.follow("Roll back")
 	s.payments.awaitMore()
@@ -80,6 +84,13 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 	harness.WantText(t, "the audit file", string(harness.Read(t, first.root+"/var/log/hapax/audit.jsonl")), `"user":"gateway"`)
 
 	first.systemctl("stop", followUnit)
+	first.systemctl("stop", "hapax")
+	s.askSupport(threeNodes)
+	connect, _, _ := strings.Cut(harness.Runbook(t, "sh")[0].Text, "\n")
+	harness.WaitFor(t, func() bool { // the others may still be electing a leader
+		return strings.Contains(s.machines[1].run(s.archive, "("+connect+"; ./hapax ops find "+paymentKey(0, 0)+" || true)"), "done")
+	}, "the URL of stuck.md needs the first node")
+	first.systemctl("start", "hapax")
 	harness.WantEqual(t, nil, os.RemoveAll(first.root+"/var/lib/hapax-backup"))
 	harness.WantText(t, "the last step", s.follow("Restore"), "(restore.md)")
 	s.restore("If the data is lost")
@@ -91,6 +102,18 @@ func goToProduction(t *testing.T, olderHapax, olderServer string) {
 		s3.AwaitGeneration(first.units[followUnit].Log, "")
 		first.systemctl("stop", followUnit)
 	}
+}
+
+// askSupport starts the console with the command of a section, and finds a payment in it. It takes today's program.
+func (s *site) askSupport(section string) {
+	m, command := s.machines[0], strings.TrimSpace(harness.FencedBlocks(section, "console")[0].Text)
+	harness.WantText(s.t, "the console's user", command, "//support@")
+	script := strings.Replace(strings.TrimPrefix(command, "$ "), " hapax console", " exec ./hapax console --listen 127.0.0.1:0", 1)
+	cmd := exec.Command("bash", "-c", m.local.Replace(script))
+	cmd.Dir, cmd.Env = s.archive, harness.CleanEnv()
+	console := harness.StartConsoleWith(s.t, cmd)
+	console.Await(s.t, "/operations?find="+paymentKey(0, 0), "done · 200", "Read-only")
+	harness.WantEqual(s.t, nil, console.Stop())
 }
 
 const followUnit = "hapax-follow.service"

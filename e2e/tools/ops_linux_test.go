@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -58,9 +59,10 @@ func TestOpsRunbook(t *testing.T) {
 
 	var seen harness.Shown
 	o.JSON(&seen, ofCustomer("show", "order-2")...)
+	storeURL := regexp.MustCompile(`'rediss\+sentinel://operator@\S+'`) // TestProductionAsThePageSays uses it as it is
 	script := "VERSION=" + seen.Version + "\n"
 	for _, b := range harness.Runbook(t, "sh") {
-		script += strings.ReplaceAll(b.Text, "operator@localhost:6379", "oncall@"+s.Addr) + "\n" // the narrower user is enough
+		script += storeURL.ReplaceAllString(b.Text, "redis://oncall@"+s.Addr) + "\n" // the narrower user is enough
 	}
 	if !strings.Contains(script, "HAPAX_STORE=redis://oncall@"+s.Addr) {
 		t.Fatalf("the commands would not use the server of this test:\n%s", script)
