@@ -56,6 +56,18 @@ func TestStreamsLeaveDescriptorsForTheStore(t *testing.T) {
 	harness.WantEqual(t, 1, m.Runs("more"))
 }
 
+func TestStreamsWorkOnADiskThatReportsNoBlocks(t *testing.T) {
+	t.Parallel()
+	testserver.NeedRoot(t)
+	for kind, options := range map[string]string{"ramfs": "defaults", "tmpfs": "size=0"} {
+		dir := t.TempDir()
+		harness.WantEqual(t, nil, harness.RunSystem("mount", "-t", kind, "-o", options, kind, dir))
+		t.Cleanup(func() { harness.WantEqual(t, nil, harness.RunSystem("umount", dir)) })
+		m, g := startStreamingUnder(t, "env", "TMPDIR="+dir)
+		endTogether(m, openStreams(t, g, 1, 0))
+	}
+}
+
 func TestStreamsAreRefusedWhileTheirDiskIsNearlyFull(t *testing.T) {
 	t.Parallel()
 	dir, enlarge := harness.SmallDisk(t)

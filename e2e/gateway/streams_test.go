@@ -160,3 +160,32 @@ func TestStreamsBetweenTwoNginx(t *testing.T) {
 	harness.OpenStream(t, harness.WebClient, "http://127.0.0.1:"+plain, "old").WantEnd()
 	g.AwaitLog("set proxy_http_version 1.1")
 }
+
+func TestNginxSendsARetryToTheGatewayOfItsStream(t *testing.T) {
+	t.Parallel()
+	m, store, port, dir := harness.StartModel(t, nil), testserver.StartPaced(t), testserver.FreePort(t), t.TempDir()
+	one, two := startStreaming(t, m, "--store", store.Addr, "--stream-join"), startStreaming(t, m, "--store", store.Addr, "--stream-join")
+	file := harness.SaveFile(t, "nginx.conf", fmt.Sprintf(`daemon off; master_process off; pid nginx.pid; events {}
+		http {
+			access_log off; client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
+			%s
+			server { listen 127.0.0.1:%s; %s }
+		}`, harness.GuideBlock(t, "gateway-streams.md", "nginx", 1, "10.0.0.1:8080", one.Addr, "10.0.0.2:8080", two.Addr),
+		port, harness.GuideBlock(t, "gateway-streams.md", "nginx", 0, "127.0.0.1:8080", "gateways")))
+	nginx := harness.StartWebProgram(t, dir, port, testserver.Need(t, "nginx"), "-p", dir, "-e", "stderr", "-c", file)
+	for i := range 60 {
+		key := fmt.Sprint("key-", i)
+		openStream(t, nginx, key).Body.Close()
+		retry := openStream(t, nginx, key)
+		m.Finish(key)
+		retry.WantEnd()
+		harness.WantEqual(t, 1, m.Runs(key))
+	}
+	one.AwaitLog("outcome=joined")
+	two.AwaitLog("outcome=joined")
+
+	first := openStream(t, one, "elsewhere")
+	harness.WantPost(t, two.URL(), "elsewhere", http.StatusConflict)
+	m.Finish("elsewhere")
+	first.WantEnd()
+}
