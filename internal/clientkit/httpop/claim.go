@@ -45,6 +45,7 @@ type Claim struct {
 	Taken  bool   // the store has said that another request began the operation
 	hops   int    // redirects that lead to ID
 	waiter string // of the last call of Begin
+	now    bool   // during BeginNow
 
 	usesFormer bool // the record has FormerFingerprint
 }
@@ -90,6 +91,13 @@ func (c *Claim) beginOnce() *operation.Operation {
 	return op
 }
 
+// BeginNow is Begin, but waits for no other attempt or owner, and asks no reconciler. It claims also if the client has left.
+func (c *Claim) BeginNow() (op *operation.Operation, refused error) {
+	defer func(r *http.Request) { c.Request, c.now = r, false }(c.Request)
+	c.Request, c.now = c.Request.WithContext(context.WithoutCancel(c.Request.Context())), true
+	return c.Begin()
+}
+
 // Operation returns the request to the store for an id, without a fingerprint.
 func (s *Service) Operation(id string, earlier compat.HTTP) *operation.Request {
 	q := &operation.Request{Terms: s.Terms, Key: digest.RecordKey(s.Prefix, id), Store: s.Store(earlier), Origin: s.Origin, Log: s.Log}
@@ -110,6 +118,11 @@ func (c *Claim) operation(id string) *operation.Request {
 	}
 	if c.Stopping != nil {
 		q.Stopping = c.Stopping(c.Request)
+	}
+	if c.now {
+		ended, end := context.WithCancel(context.Background())
+		end()
+		q.Wait, q.Reconcile, q.Stopping = 0, nil, ended
 	}
 	return q
 }

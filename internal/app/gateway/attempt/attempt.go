@@ -77,7 +77,7 @@ type Attempt struct {
 	Buffer, WriteTurn *memory.Share
 
 	op       *operation.Operation // from the grant until the operation is settled or released
-	permit   permit
+	call     call                 // only during Run
 	response *http.Response
 	cancel   func(error) // ends the request to the service
 	giveUp   *time.Timer // calls cancel after max-wait
@@ -114,56 +114,7 @@ type Outcome struct {
 	Response *http.Response
 	Began    time.Time // of the call to the service
 	Took     time.Duration
-}
-
-// Run makes the attempt with this body. It may be called again after Replayed.
-func (a *Attempt) Run(body []byte) Outcome {
-	for connectFirst := a.Client == nil && a.Route.Mode != settings.Lease; ; connectFirst = false { // see permit.go
-		if !connectFirst {
-			if o := a.claim(); a.op == nil {
-				return o
-			}
-		}
-		o := a.forward(body)
-		if a.op != nil {
-			return a.settle(o, len(body))
-		}
-		if o.State != operation.InProgress && o.State != operation.OutcomeUnknown {
-			return o
-		}
-		a.Close() // without the connection, the claim may wait and ask the reconciler
-	}
-}
-
-// claim sets a.op, or returns why not.
-func (a *Attempt) claim() Outcome {
-	op, refused := a.Claim.Begin()
-	switch {
-	case refused != nil:
-		return Outcome{Kind: Refused, Err: refused}
-	case op.Outcome == operation.Run:
-		return a.take(op)
-	case op.Outcome != operation.Replay:
-		return Outcome{Kind: Denied, State: op.Outcome, Err: op.Err}
-	}
-	s, err := httpop.Replay(op.Result)
-	if err != nil {
-		return Outcome{Kind: Denied, State: operation.Unavailable, Err: err}
-	}
-	return Outcome{Kind: Replayed, State: op.Outcome, Stored: s, StoredBytes: len(op.Result)}
-}
-
-// take sets a.op, unless Confirm objects.
-func (a *Attempt) take(op *operation.Operation) Outcome {
-	if a.Confirm != nil {
-		op.Keep(func(error) {}) // otherwise a slow Confirm would use up each lease
-		if err := a.Confirm(); err != nil {
-			_, _ = op.End(operation.NeverBegan, nil) // the runner goes on trying
-			return Outcome{Kind: Refused, Err: err}
-		}
-	}
-	a.op = op
-	return Outcome{}
+	delay    upstream.Delay
 }
 
 // ReadOn reads the rest of a response that is too long to store. max-wait limits each call, not the time between two.
@@ -175,6 +126,7 @@ func (a *Attempt) ReadOn(p []byte) (int, error) {
 
 // Close ends the call to the service. After a panic in Run, it also settles the operation.
 func (a *Attempt) Close() {
+	a.endCall(a.call.Body) // Run may begin another one
 	if a.op != nil {
 		_, _ = a.op.End(operation.Aborted, nil) // the runner goes on trying
 	}

@@ -28,7 +28,7 @@ func Said(h http.Header) operation.Ending {
 // ending decides from the service's response how the operation has ended. The header Hapax-Outcome decides if it is
 // there. Otherwise unknown-on and nothing-done-on do, and last the rules for statuses. If the response is not
 // stored, strict mode stores the reason why instead.
-func (rt *Route) ending(c *httpop.Claim, res *http.Response) (_ operation.Ending, why stored.Reason, remark error) {
+func (rt *Route) ending(c *httpop.Claim, res *http.Response, delay upstream.Delay) (_ operation.Ending, why stored.Reason, remark error) {
 	switch status, word := res.StatusCode, Said(res.Header); {
 	case word == operation.Finished:
 		return operation.Finished, 0, nil
@@ -40,7 +40,7 @@ func (rt *Route) ending(c *httpop.Claim, res *http.Response) (_ operation.Ending
 		return operation.Aborted, stored.Aborted, errors.New("the header " + OutcomeHeader + " is not done, nothing-done or unknown")
 	}
 	how, why := rt.endingByStatus(c, res)
-	if causedByDelay(res, how, rt.GRPCRules) {
+	if causedByDelay(delay, res, how, rt.GRPCRules) {
 		return operation.Aborted, stored.Aborted, errDelayed
 	}
 	if rt.Mode != settings.Hold { // lease mode runs again after any failure, and strict mode never does
@@ -63,8 +63,8 @@ var errDelayed = errors.New("the outcome is unknown, because the service sent th
 	"The lease had ended, so check the connection to the store")
 
 // causedByDelay reports whether the gateway may have caused an error, by holding the request's body back (E10).
-func causedByDelay(res *http.Response, how operation.Ending, grpcRules bool) bool {
-	switch upstream.DelayOf(res) {
+func causedByDelay(delay upstream.Delay, res *http.Response, how operation.Ending, grpcRules bool) bool {
+	switch delay {
 	case upstream.HeldBack: // the error is no result. But it can release the key, because the body never follows
 		return how == operation.Finished && (res.StatusCode >= http.StatusBadRequest || grpcstatus.Of(res, grpcRules).Failed())
 	case upstream.SentLate: // the body may have crossed this on the wire

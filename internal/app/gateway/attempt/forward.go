@@ -3,13 +3,16 @@ package attempt
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"net/http/httputil"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/live"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
+	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -21,65 +24,83 @@ const ResponsePatience = 8 * time.Second
 
 var errGivenUp = errors.New("max-wait has passed")
 
-// forward sends the request, once the store has granted it. It waits for the service's answer, also after the client
-// has left or has got 504. Without an answer it sets the ending: only the code that sends knows that a request never began.
-func (a *Attempt) forward(body []byte) Outcome {
-	rt, o := a.Route, Outcome{Began: time.Now()}
+// call is the call of an attempt to the service. It goes on after the client has left or has got 504.
+type call struct {
+	upstream.Call
+	began    time.Time
+	stopLate func()               // of the route's timeout, or nil
+	endSpan  func(*http.Response) // nil until the first grant
+}
+
+// beginCall makes the request for the service, and starts the route's timeout and max-wait.
+func (a *Attempt) beginCall() {
+	rt, c := a.Route, &a.call
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.Claim.Request.Context()))
 	forget := context.AfterFunc(rt.Aborted, func() { cancel(nil) })
 	a.cancel = func(cause error) {
 		forget()
 		cancel(cause)
 	}
-	a.giveUp = time.AfterFunc(rt.MaxWait, func() { cancel(errGivenUp) })
+	c.began, a.giveUp = time.Now(), time.AfterFunc(rt.MaxWait, func() { cancel(errGivenUp) })
 	if rt.Timeout < rt.MaxWait && a.Client != nil {
-		answered := make(chan struct{})
-		late := time.AfterFunc(rt.Timeout, func() {
-			defer close(answered)
-			a.Client.AnswerLate()
-		})
-		defer func() {
-			if !late.Stop() {
-				<-answered
-			}
-		}()
+		c.stopLate = after(rt.Timeout, a.Client.AnswerLate)
 	}
-	buffer := a.responseBuffer(len(body), o.Began.Add(rt.MaxWait))
+	c.Once, c.Request, c.Waits = rt.Once, a.outgoing(ctx), a.Client != nil
+	c.Buffer = a.responseBuffer(len(c.Body), c.began.Add(rt.MaxWait))
 	if rt.Stream {
-		buffer.Watch, buffer.Record = a.watch, a.record
+		c.Buffer.Watch, c.Buffer.Record = a.watch, a.record
 	}
-	p := &a.permit
-	if *p = (permit{Attempt: a, out: a.outgoing(ctx)}); a.op != nil {
-		p.use()
+}
+
+// useClaim lets the request name the operation that the store has granted, and renews its lease.
+func (a *Attempt) useClaim() {
+	rt, c := a.Route, &a.call
+	if c.Request == nil {
+		a.beginCall()
+	} else {
+		c.Request.Header = maps.Clone(c.Request.Header) // the connection of an earlier try may still read it
 	}
-	defer func() {
-		p.stopTimer()
-		*p = permit{} // it refers to a stored response
-	}()
-	send := rt.Once.Send
-	if a.Client == nil {
-		send = rt.Once.SendNow
-	}
-	if a.response, o.Err = send(p.out, body, buffer, p); p.endSpan != nil {
-		p.endSpan(a.response)
-	}
-	switch o.Took = time.Since(o.Began); {
-	case o.Err == nil:
-		removeHopByHop(a.response.Header)
-		rt.warnOfProxy(p.out, a.response)
-		o.Kind, o.Response = Answered, a.response
-	case errors.Is(o.Err, errNotGranted):
-		return p.denied
-	case errors.Is(o.Err, upstream.ErrNotBegun) && errors.Is(context.Cause(ctx), operation.ErrOwnershipLost):
-		if p.op != nil {
-			_ = p.Yield() // a stale token needs no call
+	cancel := a.cancel
+	a.op.Keep(func(stale error) {
+		// Until another attempt has taken over, the answer is worth storing. To hang up at the end of the lease
+		// would not stop most services, and would make a second run certain.
+		if stale != nil && rt.Mode == settings.Lease {
+			cancel(operation.ErrOwnershipLost)
 		}
-		return Outcome{Kind: Denied, State: operation.InProgress} // Run claims again
-	case errors.Is(o.Err, upstream.ErrUnreachable):
+	})
+	c.Request.Header[OperationHeader], c.Request.Header[FenceHeader] = []string{a.Claim.ID}, []string{strconv.FormatInt(a.op.Fence, 10)}
+	if c.endSpan == nil {
+		c.endSpan = rt.Trace(c.Request, rt.Upstream)
+	}
+}
+
+// endCall keeps only this body, for another call. The rest of a long response can be read until Close.
+func (a *Attempt) endCall(body []byte) {
+	c := a.call
+	a.call = call{Call: upstream.Call{Body: body}}
+	if c.Close(); c.endSpan != nil {
+		c.endSpan(c.Response)
+	}
+	if c.stopLate != nil {
+		c.stopLate()
+	}
+}
+
+// outcomeOfCall ends the call. Without an answer it sets the ending: only the code that sends knows that a request never began.
+func (a *Attempt) outcomeOfCall() Outcome {
+	defer a.endCall(nil)
+	c := &a.call
+	o := Outcome{Err: c.Err, Response: c.Response, Began: c.began, Took: time.Since(c.began), delay: c.Delay}
+	switch {
+	case c.Verdict == upstream.Answered:
+		o.Kind, a.response = Answered, c.Response
+		removeHopByHop(c.Response.Header)
+		a.Route.warnOfProxy(c.Request, c.Response)
+	case c.Verdict == upstream.NotSent:
 		o.Kind, o.Ending = Unreachable, operation.NeverBegan
-	case errors.Is(o.Err, upstream.ErrNotBegun):
+	case c.Verdict == upstream.NotBegun:
 		o.Kind, o.Ending = Declined, operation.NeverBegan
-	case errors.Is(context.Cause(ctx), errGivenUp), errors.Is(o.Err, live.ErrSilent):
+	case errors.Is(context.Cause(c.Request.Context()), errGivenUp), errors.Is(o.Err, live.ErrSilent):
 		o.Kind, o.Ending = TimedOut, operation.Aborted
 	default:
 		o.Kind, o.Ending = Broken, operation.Aborted

@@ -12,16 +12,18 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
-// settle ends the operation as the outcome of forward says.
+// settle ends the operation as the outcome of its call says. An attempt without a claim has nothing to end.
 func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
 	rt, op, res := a.Route, a.op, o.Response
 	if a.op = nil; res == nil {
-		rt.explain(op, o)
-		o.State, o.Remark = op.End(o.Ending, nil)
+		if op != nil {
+			rt.explain(op, o)
+			o.State, o.Remark = op.End(o.Ending, nil)
+		}
 		return o
 	}
 	var why stored.Reason
-	o.Ending, why, o.Remark = rt.ending(a.Claim, res)
+	o.Ending, why, o.Remark = rt.ending(a.Claim, res, o.delay)
 	body, whole := upstream.Whole(res)
 	if whole {
 		if word := Said(res.Trailer); word != "" && word != o.Ending {

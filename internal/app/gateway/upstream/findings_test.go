@@ -10,18 +10,18 @@ import (
 func TestVerdict(t *testing.T) {
 	for name, c := range map[string]struct {
 		failedRequest
-		want verdict
+		want Verdict
 	}{
-		"nothing was written":             {failedRequest{}, notSent},
-		"declined":                        {failedRequest{written: true, declined: true, heard: true}, notBegun},
-		"closed before it arrived":        {failedRequest{written: true, ending: endedBefore}, notSent},
-		"answered before it arrived":      {failedRequest{written: true, heard: true, ending: endedBefore}, mayHaveBegun},
-		"closed after the body":           {failedRequest{written: true, ending: endedByClose}, mayHaveBegun},
-		"reset after the body":            {failedRequest{written: true, ending: endedByReset}, mayHaveBegun},
+		"nothing was written":             {failedRequest{}, NotSent},
+		"declined":                        {failedRequest{written: true, declined: true, heard: true}, NotBegun},
+		"closed before it arrived":        {failedRequest{written: true, ending: endedBefore}, NotSent},
+		"answered before it arrived":      {failedRequest{written: true, heard: true, ending: endedBefore}, MayHaveBegun},
+		"closed after the body":           {failedRequest{written: true, ending: endedByClose}, MayHaveBegun},
+		"reset after the body":            {failedRequest{written: true, ending: endedByReset}, MayHaveBegun},
 		"closed without a receipt":        {failedRequest{written: true, withheld: true, ending: endedByClose}, receiptMissing},
 		"reset without a receipt":         {failedRequest{written: true, withheld: true, ending: endedByReset}, receiptMissing},
-		"silence":                         {failedRequest{written: true, withheld: true}, mayHaveBegun},
-		"a receipt, but no time to go on": {failedRequest{written: true, withheld: true, heard: true, ending: endedByReset}, mayHaveBegun},
+		"silence":                         {failedRequest{written: true, withheld: true}, MayHaveBegun},
+		"a receipt, but no time to go on": {failedRequest{written: true, withheld: true, heard: true, ending: endedByReset}, MayHaveBegun},
 	} {
 		require.Equal(t, c.want, c.verdict(), name)
 	}

@@ -15,7 +15,6 @@ type connection struct {
 	single     bool        // it carries only one request
 	announces  bool        // its server is Node
 	afterProbe bool        // its next request follows a probe
-	body       *heldBody   // of the request that it carries, or nil
 }
 
 // Close also closes the socket, which net/http cannot do.
@@ -41,15 +40,20 @@ func (o *Once) dial(ctx context.Context) (_ *connection, err error) {
 	return c, nil
 }
 
-// reuse returns an idle connection that is reserved for one request, or nil.
-func (o *Once) reuse() *connection {
-	for c := o.takeIdle(); c != nil; c = o.takeIdle() {
-		if c.expiry.Stop() && c.wire.quiet() && c.Reserve() == nil {
-			return c
-		}
-		_ = c.Close()
+// Reuse takes an idle connection if there is one, and reports whether it has. It never waits.
+func (c *Call) Reuse() bool {
+	allowed := c.failures == 0 && c.Request.Context().Err() == nil
+	if c.Once.note(func(f *findings) { allowed = allowed && !f.needsUnusedConnection(len(c.Body) > 0) }); !allowed {
+		return false
 	}
-	return nil
+	for conn := c.Once.takeIdle(); conn != nil; conn = c.Once.takeIdle() {
+		if conn.expiry.Stop() && conn.wire.quiet() && conn.Reserve() == nil {
+			c.connection, c.Verdict = conn, Connected
+			return true
+		}
+		_ = conn.Close()
+	}
+	return false
 }
 
 func (o *Once) takeIdle() *connection {

@@ -27,6 +27,9 @@ var errSilent = errors.New("the probe timed out")
 
 // connect returns a new connection that is reserved for r. If the server allows it, the connection has answered a probe.
 func (o *Once) connect(r *http.Request, hasBody bool) (*connection, error) {
+	if err := context.Cause(r.Context()); err != nil {
+		return nil, err
+	}
 	c, err := o.dial(r.Context())
 	if err != nil || !o.options.Probe {
 		return c, err

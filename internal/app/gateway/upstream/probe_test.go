@@ -194,7 +194,7 @@ func writing(text string) func(*fake, net.Conn) {
 func requireUnknown(t *testing.T, err error) {
 	t.Helper()
 	require.Error(t, err)
-	require.NotErrorIs(t, err, ErrNotBegun)
+	require.NotErrorIs(t, err, errNotBegun)
 }
 
 func TestWhatIsSentAgain(t *testing.T) {
@@ -276,7 +276,7 @@ func TestAForwarderWithoutAServiceGetsNoRequest(t *testing.T) {
 	}
 	f := newFake(t, false, down)
 	f.once.options.Timeout = 0
-	require.ErrorIs(t, send(f.once, "a"), ErrNotBegun)
+	require.ErrorIs(t, send(f.once, "a"), errNotBegun)
 	require.Zero(t, f.runs.Load())
 
 	f = newFake(t, false, after(func(f *fake, _ net.Conn) {
@@ -299,7 +299,7 @@ func TestAProxyShowsThatItIsUpAfterAPause(t *testing.T) {
 	var down behaviour = closing
 	f.usual.Store(&down)
 	f.once.options.Timeout = 0
-	require.ErrorIs(t, sendAfterPause(), ErrNotBegun)
+	require.ErrorIs(t, sendAfterPause(), errNotBegun)
 }
 
 func TestAServiceThatIgnoresProbesStillGetsRequests(t *testing.T) {
@@ -483,7 +483,7 @@ func TestHTTP2WaitsForTheServersSettings(t *testing.T) {
 	}()
 	o := onceFor("h2c", l)
 	o.options, o.probeTimeout = Options{Probe: true, Log: slog.New(slog.DiscardHandler)}, time.Hour
-	require.ErrorIs(t, send(o, "a"), ErrNotBegun)
+	require.ErrorIs(t, send(o, "a"), errNotBegun)
 }
 
 func TestARequestWaitsForAServiceThatStarts(t *testing.T) {

@@ -88,7 +88,6 @@ type buffered struct {
 	start      []byte
 	rest       io.ReadCloser // nil if start is the whole body
 	connection io.Closer     // of rest
-	delay      Delay
 }
 
 func (b *buffered) Read(p []byte) (int, error) {
@@ -110,7 +109,7 @@ func (b *buffered) Close() error {
 	return errors.Join(b.rest.Close(), b.connection.Close())
 }
 
-// Whole returns the body of a response from Send, unless that is longer than WholeBytes.
+// Whole returns the body of a response of a Call, unless that is longer than WholeBytes.
 func Whole(res *http.Response) (body []byte, whole bool) {
 	if b, ok := res.Body.(*buffered); ok && b.rest == nil {
 		return b.start, true
@@ -118,10 +117,7 @@ func Whole(res *http.Response) (body []byte, whole bool) {
 	return nil, false
 }
 
-// DelayOf returns what became of the request's body, for a response from Send.
-func DelayOf(res *http.Response) Delay { return res.Body.(*buffered).delay }
-
-// Take removes what is in memory from the body of a response from Send, so that res does not keep it alive.
+// Take removes what is in memory from the body of a response of a Call, so that res does not keep it alive.
 // If that is not the whole body, res.Body has the rest.
 func Take(res *http.Response) (start []byte, whole bool) {
 	b := res.Body.(*buffered)
@@ -129,58 +125,59 @@ func Take(res *http.Response) (start []byte, whole bool) {
 	return start, b.rest == nil
 }
 
-// read reads the body of res as b says, and then gives up c.
-func (o *Once) read(c *connection, res *http.Response, b Buffer) (*http.Response, error) {
+// read reads the body of res as c.Buffer says, and sets c.Response. held may be nil.
+func (c *Call) read(res *http.Response, held *heldBody) (Verdict, error) {
+	b, conn := c.Buffer, c.connection
 	if res.StatusCode < http.StatusOK {
-		_, _ = res.Body.Close(), c.Close()
-		return nil, errors.New("the service switched protocols, although the request did not ask for it")
+		_ = res.Body.Close()
+		return MayHaveBegun, errors.New("the service switched protocols, although the request did not ask for it")
 	}
-	held, delay := c.body, OnTime
 	if held != nil {
 		held.noteHead(b.IsError != nil && b.IsError(res))
 	}
 	if b.Watch != nil {
 		b.Watch(res)
 	}
-	head, err := b.fill(c, res)
+	head, err := b.fill(conn, res)
 	if held != nil {
-		c.body, delay = nil, held.delay()
+		c.Delay = held.delay()
 	}
-	if err != nil {
-		_, _ = res.Body.Close(), c.Close()
-		if c.receipts && c.wire.reset.Load() {
-			o.note((*findings).lostAnswer)
+	switch {
+	case err != nil:
+		_, _ = res.Body.Close(), conn.Close()
+		if conn.receipts && conn.wire.reset.Load() {
+			c.Once.note((*findings).lostAnswer)
 		}
-		if res.StatusCode < http.StatusBadRequest || !c.wire.reset.Load() {
-			return nil, fmt.Errorf("the response broke off: %w", err)
+		if res.StatusCode < http.StatusBadRequest || !conn.wire.reset.Load() {
+			return MayHaveBegun, fmt.Errorf("the response broke off: %w", err)
 		}
-		return refusalIn(res, head, delay), nil
+		res = refusalIn(res, head)
+	case len(head) > b.WholeBytes:
+		res.Body = &buffered{head, res.Body, conn}
+	default:
+		_ = res.Body.Close()
+		res.Body, res.ContentLength = &buffered{start: head}, int64(len(head))
+		if res.Close || conn.single || c.Delay == HeldBack {
+			_ = conn.Close()
+		} else {
+			c.Once.keep(conn)
+		}
 	}
-	if len(head) > b.WholeBytes {
-		res.Body = &buffered{head, res.Body, c, delay}
-		return res, nil
-	}
-	_ = res.Body.Close()
-	res.Body, res.ContentLength = &buffered{start: head, delay: delay}, int64(len(head))
-	if res.Close || c.single || delay == HeldBack {
-		_ = c.Close()
-	} else {
-		o.keep(c)
-	}
-	return res, nil
+	c.Response = res
+	return Answered, nil
 }
 
 // refusalIn returns an error response after which the service has reset the connection. It does so by closing
 // with a part of the request unread, and its kernel then drops what it has not sent. The status is the
 // answer all the same. A body that is known to be incomplete is left out.
-func refusalIn(res *http.Response, body []byte, delay Delay) *http.Response {
+func refusalIn(res *http.Response, body []byte) *http.Response {
 	if res.ContentLength >= 0 || len(res.TransferEncoding) > 0 || res.ProtoMajor > 1 {
 		body = nil
 		for _, name := range []string{"Content-Length", "Content-Type", "Content-Encoding"} {
 			delete(res.Header, name)
 		}
 	}
-	res.Body, res.ContentLength, res.Trailer = &buffered{start: body, delay: delay}, int64(len(body)), nil
+	res.Body, res.ContentLength, res.Trailer = &buffered{start: body}, int64(len(body)), nil
 	return res
 }
 

@@ -27,7 +27,7 @@ func TestASocketThatIsShutDownMayStillRunTheRequest(t *testing.T) {
 	_, _ = io.WriteString(w, "POST / HTTP/1.1\r\nHost: a\r\n\r\n")
 	_, _ = peer.CloseRead(), peer.CloseWrite()
 	_, _ = io.WriteString(w, "more")
-	require.Equal(t, mayHaveBegun, failedRequest{written: true, ending: w.ending(io.EOF, w.writtenBytes())}.verdict())
+	require.Equal(t, MayHaveBegun, failedRequest{written: true, ending: w.ending(io.EOF, w.closeAndCount())}.verdict())
 	_, err = http.ReadRequest(bufio.NewReader(peer))
 	require.NoError(t, err)
 }

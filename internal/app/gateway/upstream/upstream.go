@@ -1,7 +1,7 @@
 // Package upstream sends requests to the service behind the gateway.
 //
-// [Once] never sends a request again that the service may have begun, and its error tells whether that
-// is so. It assumes that a service with HTTP/2 is honest when it says that it has not begun a stream.
+// A [Call] sends a request once for each Offer, and its [Verdict] tells whether the service may have begun the
+// request. It assumes that a service with HTTP/2 is honest when it says that it has not begun a stream.
 //
 // A listen queue or a port forwarder accepts connections that no worker ever reads. Two proofs cover that.
 // The probe is a harmless request that a new connection must answer first. It assumes nothing. The receipt

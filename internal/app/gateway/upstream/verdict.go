@@ -26,30 +26,34 @@ type failedRequest struct {
 	ending   ending
 }
 
-type verdict int
+// Verdict says where a Call stands after a step. The last four exported ones end it.
+type Verdict int
 
 const (
-	mayHaveBegun   verdict = iota
-	notSent                // no byte of it has reached the service
-	leaseLapsed            // as notSent, but the service is not at fault
-	notBegun               // whatever the server is
-	receiptMissing         // not begun, if the server that got it sends receipts. See Once.confirm
+	Unconnected  Verdict = iota // the service has not begun the request, and another try is due
+	Connected                   // Offer may follow
+	Lapsed                      // as Unconnected, but the cause is the end of the lease, and not the service
+	NotSent                     // no byte of it has reached the service, so the request cannot be the cause
+	NotBegun                    // it has provably had no effect, whatever the server is
+	MayHaveBegun                // there is no whole response, and no such proof
+	Answered
+	receiptMissing // NotBegun, if the server that got it sends receipts. See Once.confirm
 )
 
-func (f failedRequest) verdict() verdict {
+func (f failedRequest) verdict() Verdict {
 	switch {
 	case !f.written:
-		return notSent
+		return NotSent
 	case f.declined:
-		return notBegun
+		return NotBegun
 	case f.heard:
-		return mayHaveBegun
+		return MayHaveBegun
 	case f.ending == endedBefore:
-		return notSent
+		return NotSent
 	case f.withheld && f.ending != endedOtherwise: // silence proves nothing
 		return receiptMissing
 	}
-	return mayHaveBegun
+	return MayHaveBegun
 }
 
 // streamError has the fields of the private type of net/http, whose method As accepts such a type.

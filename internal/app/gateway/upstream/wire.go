@@ -152,16 +152,12 @@ func (w *wire) release() error {
 	return w.Conn.Close()
 }
 
-func (w *wire) writtenBytes() int64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.bytes
-}
-
 // closeAndCount returns the final count: no write can succeed after it.
 func (w *wire) closeAndCount() int64 {
 	_ = w.Close()
-	return w.writtenBytes()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.bytes
 }
 
 // ending examines a connection that net/http has given up with err. It has written sentBytes for the request.

@@ -16,9 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// scripted is a permit whose lease gives the answers of a test.
+// scripted is a lease that gives the answers of a test.
 type scripted struct {
-	granted
 	lapsed func() bool
 	stale  func() bool
 	yields int
@@ -26,13 +25,7 @@ type scripted struct {
 
 var errStale = errors.New("stale")
 
-func (p *scripted) Connected() (Lease, error) { return p, nil }
-func (p *scripted) Lapsed() bool              { return p.lapsed != nil && p.lapsed() }
-
-func (p *scripted) Yield() error {
-	p.yields++
-	return nil
-}
+func (p *scripted) Lapsed() bool { return p.lapsed != nil && p.lapsed() }
 
 func (p *scripted) AwaitLease(context.Context) error {
 	if p.stale != nil && p.stale() {
@@ -41,14 +34,14 @@ func (p *scripted) AwaitLease(context.Context) error {
 	return nil
 }
 
-func (p *scripted) send(o *Once, bodyBytes int) error {
+func (p *scripted) send(o *Once, bodyBytes int) (err error) {
 	r, _ := http.NewRequest(http.MethodPost, "http://"+o.service.URL.Host, nil)
 	r.ContentLength = int64(bodyBytes)
-	_, err := o.SendNow(r, make([]byte, bodyBytes), Buffer{WholeBytes: 1 << 10}, p)
+	p.yields, err = drive(&Call{Once: o, Request: r, Body: make([]byte, bodyBytes), Buffer: Buffer{WholeBytes: 1 << 10}}, p)
 	return err
 }
 
-// The lease ends between Send's own check and the write of net/http's goroutine. That is no failure of the service, so
+// The lease ends between Offer's own check and the write of net/http's goroutine. That is no failure of the service, so
 // it may happen more often than minTries.
 func TestTheHeadIsCheckedAtItsWrite(t *testing.T) {
 	var runs, checks atomic.Int64
@@ -80,10 +73,11 @@ func TestABodyIsCheckedIfTheReceiptNeverComes(t *testing.T) {
 	c.receipts = true
 	r, _ := http.NewRequest(http.MethodPost, "http://service", nil)
 	r.ContentLength = 1
-	_, v, err := o.offer(c, r, []byte("a"), &scripted{stale: func() bool { return !<-headRead }})
+	call := Call{Once: o, Request: r, Body: []byte("a"), connection: c}
+	call.Offer(&scripted{stale: func() bool { return !<-headRead }})
 	require.ErrorIs(t, <-bodyRead, syscall.ECONNRESET, "a handler must not take the end for an empty body")
-	require.ErrorIs(t, err, errStale)
-	require.Equal(t, mayHaveBegun, v)
+	require.ErrorIs(t, call.Err, errStale)
+	require.Equal(t, MayHaveBegun, call.Verdict)
 }
 
 // The service reads slowly, and the lease is lost meanwhile.
@@ -103,7 +97,7 @@ func TestTheEndOfALongBodyIsChecked(t *testing.T) {
 		p := &scripted{stale: func() bool { return checks.Add(1) > 1 && !<-begun }}
 		err := p.send(onceFor(scheme, s.Listener), shortBodyBytes+1)
 		require.ErrorIs(t, err, errStale, scheme)
-		require.NotErrorIs(t, err, ErrNotBegun, scheme)
+		require.NotErrorIs(t, err, errNotBegun, scheme)
 		require.Error(t, <-read, scheme)
 		require.Zero(t, p.yields, scheme)
 		s.Close()

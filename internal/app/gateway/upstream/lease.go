@@ -14,17 +14,7 @@ import (
 // wait can outlast a lease, even that of a goroutine for its processor. So the checks do not follow each wait, but stand
 // where the bytes leave: in wire.Write for the head, and in heldBody.Read for a body that follows later.
 
-// Permit is the right to send a request.
-type Permit interface {
-	// Connecting is called before each new connection, which can take seconds.
-	Connecting()
-	// Connected is called before each try. After an error, Send closes the connection and returns that error.
-	Connected() (Lease, error)
-	// Yield is called if the lease has lapsed before the head was sent. Send returns its error, or tries again.
-	Yield() error
-}
-
-// Lease limits a permit in time. Its methods are called from the connection's goroutines, also after Send has returned.
+// Lease is the right to send a request. Its methods are called from the connection's goroutines, also after Offer has returned.
 type Lease interface {
 	// Lapsed reports whether the key may have had another owner since the grant.
 	Lapsed() bool
