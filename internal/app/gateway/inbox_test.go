@@ -231,8 +231,8 @@ func TestABacklogWaitsForItsServiceInOrder(t *testing.T) {
 	until(t, func() bool { return strings.Contains(g.scrape(), "inbox_lost_events") })
 	metrics = g.scrape()
 	for _, name := range regexp.MustCompile(`hapax_gateway_[a-z_]+`).FindAllString(string(alerts), -1) {
-		// The others need a backup or a certificate, which the test in e2e has.
-		if !strings.HasPrefix(name, "hapax_gateway_store_backup_") && !strings.HasPrefix(name, "hapax_gateway_certificate_") {
+		// The others need a backup, a certificate or a route with a scope, which the test in e2e has.
+		if !regexp.MustCompile(`^hapax_gateway_(store_backup|certificate|missed_retries)_`).MatchString(name) {
 			require.Regexp(t, `(?m)^`+name+`[ {]`, metrics)
 		}
 	}
