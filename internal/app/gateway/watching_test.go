@@ -343,7 +343,9 @@ func TestAKeyThatNoRouteProtects(t *testing.T) {
   - {upstream: UPSTREAM, pass: true}
   - {upstream: UPSTREAM, path: /pay, scope: shared, methods: [POST], key-header: PayPal-Request-Id}`)
 	key := "Idempotency-Key: " + uuid(1)
-	g.do("POST /v2/pay", "", key, "Status: 401").is(t, 401, "")
+	for _, status := range []int{401, 307, 308, 308} {
+		g.do("POST /v2/pay", "", key, fmt.Sprint("Status: ", status)).is(t, status, "")
+	}
 	g.requireNothingMissed()
 
 	g.do("POST /v2/pay", "", key).is(t, 200, "")

@@ -48,8 +48,12 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return res, err
 }
 
-// isAccepted knows that gRPC refuses a call with 200 and a header.
+// isAccepted reports whether the service may have done the work. With 307 or 308, it asks for the same request at another
+// address, which a route may protect. gRPC refuses a call with 200 and a header.
 func isAccepted(res *http.Response) bool {
+	if res.StatusCode == http.StatusTemporaryRedirect || res.StatusCode == http.StatusPermanentRedirect {
+		return false
+	}
 	code := res.Header.Get("Grpc-Status")
 	return res.StatusCode >= http.StatusOK && res.StatusCode < http.StatusBadRequest && (code == "" || code == "0")
 }
