@@ -101,7 +101,8 @@ func (q *quota) charge(c *httpop.Claim, caller string, paid *prepayment) {
 	if a := q.of(caller); a.take() {
 		paid.from = a
 	} else {
-		c.Admit = func() error { return q.admit(c.Request.Context(), a, paid) }
+		ctx := c.Request.Context() // runOrJoin may give the claim another one, which ends earlier
+		c.Admit = func() error { return q.admit(ctx, a, paid) }
 	}
 }
 
