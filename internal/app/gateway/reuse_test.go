@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -50,6 +51,25 @@ func TestAConnectionIsNotUsedAgainAfterAServerError(t *testing.T) {
 				if err := <-ended; !secure { // TLS reports its own end first
 					require.ErrorIs(t, err, syscall.ECONNRESET, "after an orderly close, the gateway's port stays in TIME_WAIT")
 				}
+			}
+		}
+	}
+}
+
+func TestAServerErrorLosesTheHeadersThatItsConnectionHeaderNames(t *testing.T) {
+	t.Parallel()
+	padding := strings.Repeat("a", 10_000) // so that the head takes several reads
+	for _, secure := range []bool{false, true} {
+		s := unstartedService(t, func(w http.ResponseWriter, r *http.Request) {
+			_ = dropping(w, r, "HTTP/1.1 503 No\r\nConnection: keep-alive, X-First\r\nX-Kept: "+padding+
+				"\r\nconnection: x-second\r\nX-First: 1\r\nX-Second: 2\r\nContent-Length: 20\r\n\r\nConnection: X-Kept\r\n")
+		})
+		g := start(t, s, oneRoute(shared+startWithTLS(t, s, secure)))
+		for _, method := range []string{"POST", "POST", "PUT"} { // the second is a replay, and a PUT passes
+			got := g.do(method+" /", "a", "Idempotency-Key: k").is(t, 503, "")
+			require.Equal(t, padding, got.header.Get("X-Kept"), method)
+			for _, name := range []string{"Connection", "X-First", "X-Second"} {
+				require.NotContains(t, got.header, name, method)
 			}
 		}
 	}

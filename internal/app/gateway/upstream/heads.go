@@ -1,8 +1,11 @@
 package upstream
 
 import (
+	"bufio"
 	"bytes"
 	"net"
+	"net/http"
+	"net/textproto"
 	"sync"
 )
 
@@ -19,8 +22,9 @@ type heads struct {
 	ahead []byte // what Read returns first
 
 	mu      sync.Mutex
-	awaited bool   // a request is out, and the status line of its final response has not ended
-	start   []byte // of the head that is arriving. A complete 1xx is removed
+	awaited bool          // a request is out, and the status line of its final response has not ended
+	start   []byte        // of the head that is arriving. A complete 1xx is removed
+	fields  *bytes.Buffer // what has followed the status line of a 5xx, until restoreConnection
 }
 
 // await is called before a request is sent.
@@ -57,6 +61,9 @@ func (h *heads) Read(p []byte) (int, error) {
 func (h *heads) follow(p []byte) (end int, serverError bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.fields != nil {
+		h.fields.Write(p)
+	}
 	for line := range bytes.Lines(p) {
 		if !h.awaited {
 			break
@@ -71,5 +78,25 @@ func (h *heads) follow(p []byte) (end int, serverError bool) {
 			h.start = h.start[:0]
 		}
 	}
+	if serverError {
+		h.fields = bytes.NewBuffer(bytes.Clone(p[end:]))
+	}
 	return end, serverError
+}
+
+// restoreConnection gives a 5xx the service's own header Connection, which net/http has removed with the added one. It
+// names the headers that a proxy must not pass on. Call it before the body is read.
+func (h *heads) restoreConnection(res *http.Response) {
+	if res.StatusCode/100 != 5 { // its connection may already carry another request
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.fields == nil {
+		return
+	}
+	if sent, _ := textproto.NewReader(bufio.NewReader(h.fields)).ReadMIMEHeader(); sent["Connection"] != nil {
+		res.Header["Connection"] = sent["Connection"]
+	}
+	h.fields = nil
 }

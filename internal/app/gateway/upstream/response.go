@@ -132,6 +132,7 @@ func (c *Call) read(res *http.Response, held *heldBody) (Verdict, error) {
 		_ = res.Body.Close()
 		return MayHaveBegun, errors.New("the service switched protocols, although the request did not ask for it")
 	}
+	conn.wire.heads.restoreConnection(res)
 	if held != nil {
 		held.noteHead(b.IsError != nil && b.IsError(res))
 	}

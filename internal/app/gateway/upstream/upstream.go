@@ -135,11 +135,15 @@ func (p *Plain) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Header["Upgrade"] != nil { // HTTP/2 has no Upgrade
 		return p.upgrades.RoundTrip(r)
 	}
-	return p.usual.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: awaitResponse})))
-}
-
-func awaitResponse(got httptrace.GotConnInfo) {
-	if h, ok := got.Conn.(*heads); ok {
-		h.await()
+	var h *heads // nil with HTTP/2
+	awaitResponse := func(got httptrace.GotConnInfo) {
+		if h, _ = got.Conn.(*heads); h != nil {
+			h.await()
+		}
 	}
+	res, err := p.usual.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{GotConn: awaitResponse})))
+	if err == nil && h != nil {
+		h.restoreConnection(res)
+	}
+	return res, err
 }
