@@ -103,7 +103,7 @@ func printLeftBehind(cmd *cobra.Command, b *ops.Batch) {
 	for _, prefix := range b.OtherPrefixes {
 		cmd.PrintErrf("Warning: this caller also has operations under another prefix. To erase them, run the command again with --prefix %s\n", ops.QuoteKey(prefix))
 	}
-	if note := ops.UnlabelledNote(b.Unlabelled, ops.EraseEachID); note != "" {
+	if note := ops.UnlabelledNote(b.Unlabelled, showByID); note != "" {
 		cmd.PrintErrln("Warning: responses of this caller may remain.", note)
 	}
 }

@@ -103,12 +103,14 @@ func findAndPrint(cmd *cobra.Command, s store.Store, q inboxops.Query, period op
 	return errors.Join(err, printFound(cmd.OutOrStdout(), found))
 }
 
+const showByID = "run 'hapax ops show ID'"
+
 func printFindNotes(cmd *cobra.Command, found inboxops.Found, period ops.Period) {
 	printNote(cmd, found.Caveat())
 	if found.Unchecked > 0 {
 		cmd.PrintErrln("'hapax ops show --caller CALLER --idempotency-key KEY' needs no label.")
 	}
-	printNote(cmd, ops.UnlabelledNote(found.Unlabelled, ops.ShowEachID))
+	printNote(cmd, ops.UnlabelledNote(found.Unlabelled, showByID))
 	printNote(cmd, found.TimelessNote())
 	printNote(cmd, period.Note())
 	if found.More {

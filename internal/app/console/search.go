@@ -179,7 +179,7 @@ func (s *searches) search(ctx context.Context, q question, query inboxops.Query,
 func (l *listing) noteGaps(found inboxops.Found) {
 	l.Caveat, l.Unchecked = strings.TrimSpace(found.TimelessNote()+" "+found.Caveat()), found.Unchecked > 0
 	if found.Unlabelled > 0 && (l.ByCaller() || len(l.Rows) == 0) { // for a key that was found, the caveat is enough
-		note := ops.UnlabelledNote(found.Unlabelled, "search for each id, without a caller and a period")
+		note := ops.UnlabelledNote(found.Unlabelled, "search for its id, without a caller or a period")
 		l.Unlabelled = &notice{warn, "This search may miss payments.", note, ""}
 	}
 	if found.Unusable != nil {

@@ -11,19 +11,14 @@ func (s *Search) countUnlabelled(o Operation) {
 	}
 }
 
-// UnlabelledNote tells a person that a search cannot see into n records, and what to do. It returns
-// "" if there are none.
-func UnlabelledNote(n int64, advice string) string {
+// UnlabelledNote tells a person that a search cannot see into n records, and what to do. toSee says how this person
+// looks at an operation by its id. It returns "" if there are no such records.
+func UnlabelledNote(n int64, toSee string) string {
 	if n == 0 {
 		return ""
 	}
 	return fmt.Sprintf("Stored responses without a label: %d. Records that were created after a restore have none, so they may be "+
-		"any customer's, from any time. Take this customer's operation ids from your ledger, and %s.", n, advice)
+		"any customer's, from any time. Take this customer's operation ids from your ledger. To see one, %s. "+
+		"To erase one, run 'hapax ops erase ID', with --prefix if its route has its own. "+
+		"Never erase all ids of the restore's ran.csv, because other customers would lose their responses.", n, toSee)
 }
-
-// These are the advice of UnlabelledNote.
-const (
-	ShowEachID  = "run 'hapax ops show ID' for each"
-	EraseEachID = "run 'hapax ops erase ID' for each, with --prefix if the route has its own. " +
-		"Never erase all ids of the restore's ran.csv, because other customers would lose their responses"
-)
