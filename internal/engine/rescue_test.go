@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -152,4 +153,25 @@ func TestAMarkerThatDoesNotFitIsCreatedAtClose(t *testing.T) {
 
 	require.NoError(t, os.Remove(filepath.Join(dir, datadir.RescueFailedName)))
 	require.NoError(t, w.open(), "a new store begins in the emptied directory")
+}
+
+// A restore would replace the placeholder with the backup's record, which still has the erased data.
+func TestAShortRescueKeepsErasedRecordsWhole(t *testing.T) {
+	t.Parallel()
+	erased := func(letter byte) claim.Record {
+		return claim.Record{State: claim.Accepted, Options: claim.Options{Fingerprint: bytes.Repeat([]byte{letter}, claim.MaxFingerprintBytes)}}
+	}
+	var onDisk, inMemory string
+	w, dir := worldToRescue(t, func(w *world) {
+		onDisk = w.putRecord("erased on disk", erased('d'))
+		w.putRecord("short result", claim.Record{State: claim.Accepted, HasResult: true, Result: make([]byte, 100)})
+		w.move(nil)
+		require.Equal(t, 12, w.recordsOnDisk())
+		inMemory = w.putRecord("erased in memory", erased('m'))
+	})
+	w.lackSpaceOnce(vfstest.OpWrite)
+	require.NoError(t, w.rescue(true))
+	require.Contains(t, w.log.text(), "lacks the results of 11 operations, which did not fit")
+	require.Contains(t, rescueIn(t, dir), onDisk)
+	require.Contains(t, rescueIn(t, dir), inMemory)
 }

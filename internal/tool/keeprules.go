@@ -62,7 +62,7 @@ func (a *keyRecord) isMark() bool { return a.subject.Kind() == subject.KindMark 
 
 // isErased reports whether a has the form that DEDUP ERASE writes.
 func (a *keyRecord) isErased() bool {
-	return a.dedup != nil && a.state != attemptOpen && !a.dedup.HasResult && len(a.dedup.Label) == 0
+	return a.dedup != nil && a.state != attemptOpen && a.dedup.IsErased()
 }
 
 func (a *keyRecord) sameOwner(b *keyRecord) bool { return bytes.Equal(a.owner, b.owner) }

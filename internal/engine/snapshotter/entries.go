@@ -43,8 +43,8 @@ func (r *run) entry(db int, key []byte, v shard.Value) {
 	switch {
 	case v.OnDisk == results.None:
 		o.TMilli = r.walk.BeganMilli(r.startT)
-		if r.rescue != nil {
-			o.Value = r.rescue.shorten(key, v)
+		if r.rescue != nil && v.IsRecord() {
+			o.Value = r.rescue.shorten(key, v.Bytes)
 		}
 	case r.checkpoint:
 		o.Type, o.Value = results.EntryType, r.walk.EncodedRef()

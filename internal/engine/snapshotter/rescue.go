@@ -14,6 +14,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/base/vfs"
 	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/idem/claim"
 	"github.com/hapaxkv/hapax/internal/shard"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
 )
@@ -23,7 +24,7 @@ import (
 // until the file is restored.
 
 // omission says which results a rescue file leaves out to fit on its disk. Their keys get placeholders, so their
-// operations do not run again (I15). Open records and all other values stay whole.
+// operations do not run again (I15). Open and erased records, and all other values, stay whole.
 type omission uint8
 
 const (
@@ -199,19 +200,24 @@ func (c *rescue) standIn(kind results.Kind, recordBytes int) []byte {
 	return placeholder
 }
 
-// shorten returns what the file gets for a value in memory.
-func (c *rescue) shorten(key []byte, v shard.Value) []byte {
-	if c.omits(key) && v.IsRecord() {
-		if placeholder := c.standIn(results.Summarize(key, v.Bytes, math.MaxInt64).Kind, len(v.Bytes)); placeholder != nil {
-			return placeholder
-		}
+// shorten returns what the file gets for a record. An erased one stays whole, or restore --results-from would bring its
+// data back.
+func (c *rescue) shorten(key, record []byte) []byte {
+	if !c.omits(key) {
+		return record
 	}
-	return v.Bytes
+	if r, err := claim.Decode(record); err == nil && r.IsErased() {
+		return record
+	}
+	if placeholder := c.standIn(results.Summarize(key, record, math.MaxInt64).Kind, len(record)); placeholder != nil {
+		return placeholder
+	}
+	return record
 }
 
 // read returns a record, or a placeholder if it is lost or left out. Its key must stay, or its operation would run again (I15).
 func (c *rescue) read(ref results.Ref, key []byte) ([]byte, error) {
-	if c.omits(key) {
+	if mayBeErased := ref.Kind == results.Dedup && ref.ValueBytes <= claim.MaxErasedBytes; c.omits(key) && !mayBeErased {
 		if placeholder := c.standIn(ref.Kind, int(ref.ValueBytes)); placeholder != nil {
 			return placeholder, nil
 		}
@@ -221,5 +227,5 @@ func (c *rescue) read(ref results.Ref, key []byte) ([]byte, error) {
 		c.lost++
 		return results.Placeholder(ref.Kind), nil
 	}
-	return value, err
+	return c.shorten(key, value), err
 }

@@ -20,7 +20,7 @@ func Erase(s *Stored, r *Record) (Erasing, error) {
 		return 0, err
 	case r.State == Claimed:
 		return EraseOpen, nil
-	case !r.HasResult && len(r.Label) == 0:
+	case r.IsErased():
 		return EraseDone, nil
 	}
 	*r = r.Erased()
@@ -32,6 +32,12 @@ func (r Record) Erased() Record {
 	r.HasResult, r.Result, r.Label = false, nil, nil
 	return r
 }
+
+// IsErased tells whether r has nothing that ERASE would remove.
+func (r *Record) IsErased() bool { return !r.HasResult && len(r.Label) == 0 }
+
+// MaxErasedBytes is the greatest size of such a record.
+const MaxErasedBytes = textsAt + MaxFingerprintBytes + MaxAttemptBytes
 
 // Salvaged returns what takes the place of an accepted record of which only these times are known. The caller
 // adds a random token. Without a fingerprint, every claim is a duplicate. A conflict would be less safe, because it
