@@ -80,9 +80,11 @@ func (s *doomedShop) inbox(args ...string) string {
 	return output
 }
 
-func (s *doomedShop) sendEvent() {
+func (s *doomedShop) sendEvent() { s.send(doomedEvent) }
+
+func (s *doomedShop) send(event string) {
 	harness.OutputOf(s.t, nil, "env", "SECRET="+harness.WebhookSecret, harness.HapaxProgram(s.t), "inbox", "send", s.gateway.URL()+"/hook",
-		"--webhook", "stripe", "--secret-env", "SECRET", "--body-file", harness.CreateFile(s.t, s.t.TempDir()+"/event", doomedEvent))
+		"--webhook", "stripe", "--secret-env", "SECRET", "--body-file", harness.CreateFile(s.t, s.t.TempDir()+"/event", event))
 }
 
 // loseAndStop puts a small disk in the place of the directory. The old files are not on it, so its free space is exact.
@@ -133,6 +135,37 @@ func TestARescueWithoutSpaceForTheInbox(t *testing.T) {
 		s.inbox("drop", "evt_1", "--yes")
 		s.sendEvent()
 		s.awaitDelivery()
+	})
+}
+
+// The backup has all responses and the first webhook, but not the payment and the webhook after it.
+func TestARescueWithoutSpaceTakesItsResultsFromABackup(t *testing.T) {
+	eachDoomedShop(t, func(t *testing.T, s *doomedShop) {
+		backups := t.TempDir()
+		harness.MustRun(t, "backup", s.dir, backups)
+		payLate := func() int {
+			return harness.Exchange(http.MethodPost, s.gateway.URL()+"/pay", "late", http.Header{"Idempotency-Key": {"late"}}).Status
+		}
+		harness.WantEqual(t, http.StatusOK, payLate())
+		lateEvent := `{"id":"evt_2","type":"paid"}`
+		s.send(lateEvent)
+		s.loseAndStop(128 << 10)
+
+		output := harness.MustRun(t, "restore", s.dir+"/rescue.hsnap", "--dir", s.dir+"-new", "--results-from", backups)
+		harness.WantText(t, "restore", output, fmt.Sprintf("took %d results", doomedPayments+1))
+		harness.WantText(t, "restore", output, "missing results: 2.")
+		s.dir += "-new"
+		s.start()
+		s.payAll(http.StatusOK)
+		harness.WantEqual(t, http.StatusServiceUnavailable, payLate())
+		harness.WantEqual(t, 1, s.service.RunsOf("late"))
+		s.inbox("resume", "/hook")
+		s.awaitDelivery()
+
+		harness.WaitFor(t, func() bool { return strings.Contains(s.inbox("list", "--json"), "BADRECORD") }, "the lost webhook is not listed")
+		s.inbox("drop", "evt_2", "--yes")
+		s.send(lateEvent)
+		harness.WaitFor(t, func() bool { return s.service.RunsOf(lateEvent) == 1 }, "the resent webhook is lost")
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 	"github.com/hapaxkv/hapax/internal/engine/snapshotter"
 	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/wal/journal"
 	"github.com/hapaxkv/hapax/internal/wal/op"
 )
@@ -67,6 +68,14 @@ func (a *Amendment) Record(db int, key []byte) (record []byte, deadlineMilli int
 	}
 	record, _ = a.e.Store.CopyRecord(db, key, v.DeadlineMilli)
 	return record, v.DeadlineMilli, true
+}
+
+// Placeholder returns the kind and the deadline of the placeholder under a key, or results.None.
+func (a *Amendment) Placeholder(db int, key []byte) (kind results.Kind, deadlineMilli int64) {
+	if kind, deadlineMilli = a.e.Store.Placeholder(db, key); deadlineMilli != 0 && deadlineMilli <= a.NowMilli {
+		return results.None, 0
+	}
+	return kind, deadlineMilli
 }
 
 // Put stores a string. writtenMilli is when it was first written.

@@ -222,6 +222,16 @@ func (s *Store) CopyRecord(db int, key []byte, deadlineMilli int64) (value []byt
 	return value, nil
 }
 
+// Placeholder returns the kind and the deadline of the placeholder under a key, or results.None. It never needs the disk.
+func (s *Store) Placeholder(db int, key []byte) (kind results.Kind, deadlineMilli int64) {
+	s.atRecord(db, key, func(_ *keyspace, _ *Key, _ *cell, x *entry) {
+		if _, onDisk := x.ref(); !onDisk {
+			kind, deadlineMilli = results.PlaceholderKind(x.value), x.deadline()
+		}
+	})
+	return kind, deadlineMilli
+}
+
 // Restore is the reverse of Adopt. It puts value into memory if the key still has this reference, and value fits it (I15).
 func (s *Store) Restore(db int, key []byte, ref results.Ref, value []byte) {
 	if !ref.Fits(key, value) {

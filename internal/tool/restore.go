@@ -38,26 +38,45 @@ type Restored struct {
 //
 // Files that an interrupted restore of the same snapshot left are allowed in dir.
 func Restore(t *Target, to vfs.FS, dir string, drill bool) (Restored, error) {
-	var missing missingCounter
-	info, err := t.readSnapshot(t.Path, func(*snapshot.Info) snapshot.Sink { return &missing })
+	checked, err := t.CheckSnapshot()
 	if err != nil {
 		return Restored{}, err
 	}
-	if info.Checkpoint {
-		return Restored{}, fmt.Errorf("%s: %w", t.Path, errCheckpoint)
+	return checked, t.RestoreChecked(checked.Info, to, dir, drill)
+}
+
+// CheckSnapshot does step 1 of Restore.
+func (t *Target) CheckSnapshot() (Restored, error) {
+	var missing missingCounter
+	info, err := t.readSnapshot(t.Path, func(*snapshot.Info) snapshot.Sink { return &missing })
+	if err == nil && info.Checkpoint {
+		err = fmt.Errorf("%s: %w", t.Path, errCheckpoint)
 	}
-	_, err = NewStore(to, dir, info.ID, func(copied string) (snapshot.Info, error) {
-		if err := copyFile(t.FS, t.Path, to, copied, t.progress("copy of "+path.Base(t.Path))); err != nil {
+	return Restored{info, missing.placeholders}, err
+}
+
+// RestoreChecked does the other steps.
+func (t *Target) RestoreChecked(info snapshot.Info, to vfs.FS, dir string, drill bool) error {
+	_, err := NewStore(to, dir, info.ID, func(copied string) (snapshot.Info, error) {
+		if err := t.CopySnapshot(info, to, copied); err != nil {
 			return info, err
-		}
-		if again, err := t.verify(to, copied); err != nil {
-			return info, fmt.Errorf("the copy cannot be read back: %w", err)
-		} else if again != info {
-			return info, fmt.Errorf("the copy in %s differs from the original: did the file change during the copy?", copied)
 		}
 		return info, datadir.Restored{UpToMilli: info.LastT, Drill: drill}.Write(to, dir)
 	})
-	return Restored{info, missing.placeholders}, err
+	return err
+}
+
+// CopySnapshot does step 3. info is that of CheckSnapshot.
+func (t *Target) CopySnapshot(info snapshot.Info, to vfs.FS, copied string) error {
+	if err := copyFile(t.FS, t.Path, to, copied, t.progress("copy of "+path.Base(t.Path))); err != nil {
+		return err
+	}
+	if again, err := t.verify(to, copied); err != nil {
+		return fmt.Errorf("the copy cannot be read back: %w", err)
+	} else if again != info {
+		return fmt.Errorf("the copy in %s differs from the original: did the file change during the copy?", copied)
+	}
+	return nil
 }
 
 // NewStore creates a data directory in dir, which has one snapshot. write gets the name of its file

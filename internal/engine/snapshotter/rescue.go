@@ -161,7 +161,7 @@ func (r *run) explainRescue(dir string, err error) error {
 func (r *run) logRescue(name string) {
 	r.o.Warnf("%s has all %d keys. When the server has stopped, give this file to %s restore", name, r.info.Keys, progname.Server())
 	const lacks = "%s lacks the results of %d operations, which %s. Their keys answer BADRECORD after a restore, " +
-		"so they do not run twice. Keep your earlier backups"
+		"so they do not run twice. Keep your earlier backups, and give them to restore with --results-from"
 	if r.rescue.lost > 0 {
 		r.o.Warnf(lacks, name, r.rescue.lost, "were in the lost directory")
 	}

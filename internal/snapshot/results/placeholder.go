@@ -19,6 +19,15 @@ func Placeholder(kind Kind) []byte {
 }
 
 // IsPlaceholder tells whether value is one.
-func IsPlaceholder(value []byte) bool {
-	return string(value) == idem.Magic+placeholderText || string(value) == claim.Magic+placeholderText
+func IsPlaceholder(value []byte) bool { return PlaceholderKind(value) != None }
+
+// PlaceholderKind returns the kind of the record that value stands for, or None if it is no placeholder.
+func PlaceholderKind(value []byte) Kind {
+	switch string(value) {
+	case idem.Magic + placeholderText:
+		return Idem
+	case claim.Magic + placeholderText:
+		return Dedup
+	}
+	return None
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"path"
 	"syscall"
 	"testing"
 
@@ -8,7 +9,11 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
 	"github.com/hapaxkv/hapax/internal/datadir"
+	"github.com/hapaxkv/hapax/internal/engine/cause"
+	"github.com/hapaxkv/hapax/internal/shard"
+	"github.com/hapaxkv/hapax/internal/snapshot/results"
 	"github.com/hapaxkv/hapax/internal/testkit/testsize"
+	"github.com/hapaxkv/hapax/internal/tool"
 )
 
 // threeStates returns a directory with generations 1 and 2, a store that has gone on, and the results of all three.
@@ -120,6 +125,43 @@ func TestPowerCutDuringRestore(t *testing.T) {
 				}
 				require.Equal(t, want, startOn(t, after, withResults).results(want))
 			}
+		}
+	}
+}
+
+// The rescue file lacks all three results. The backup has two in result files, and one in its log.
+func TestPowerCutWhileResultsAreTakenFromABackup(t *testing.T) {
+	t.Parallel()
+	s, d := withTwoFiles(t), newDirectory()
+	_, want := s.backUp(d, Options{})
+	for key := range want {
+		s.on(key, func(tx *shard.Tx, k *shard.Key) {
+			v, _ := tx.PeekHead(k)
+			require.NoError(t, tx.Put(k, shard.Value{Bytes: results.Placeholder(results.Idem), DeadlineMilli: v.DeadlineMilli}))
+		})
+	}
+	require.NoError(t, s.Snapshots.Take(cause.Save))
+	saved := names(t, s.fs, dataDir, datadir.SnapshotDir)
+	rescue := &tool.Target{FS: s.fs, Path: path.Join(dataDir, datadir.SnapshotDir, saved[len(saved)-1])}
+	checked, err := rescue.CheckSnapshot()
+	require.NoError(t, err)
+	require.EqualValues(t, 3, checked.MissingResults)
+
+	for changes, finished := 0, false; !finished; changes++ {
+		fs := vfstest.NewMem()
+		halting := vfstest.NewFaulty(fs)
+		halting.HaltAfter(changes)
+		_, err := d.RestoreAndFill(rescue, checked.Info, FillOptions{FS: halting, Dir: dataDir})
+		finished = err == nil
+		for seed := range testsize.Of(2, 50) {
+			after := fs.Crash(uint64(changes<<16 + seed))
+			if m, err := datadir.ReadManifest(after, dataDir); m == nil {
+				found, _ := datadir.HasStore(after, dataDir)
+				require.False(t, finished || err == nil && found)
+				_, err = d.RestoreAndFill(rescue, checked.Info, FillOptions{FS: after, Dir: dataDir})
+				require.NoError(t, err)
+			}
+			require.Equal(t, want, startOn(t, after, withResults).results(want))
 		}
 	}
 }

@@ -34,6 +34,10 @@ With --keep-operations, the store also gets the later records of IDEM, DEDUP and
 their operations do not run again. That needs about as much memory as the server.
 See docs/operating/restore.md.
 
+A rescue file, or the file of a SAVE, can lack results. --results-from takes them from a
+backup directory, and changes no other key. That can need more memory than the server.
+See docs/operating/rescue.md.
+
 It reads RDB files of Redis and Valkey, with all databases, times to live and functions.
 Hapax has no arrays and no types of modules. If the file has some, restore lists them and
 makes no directory. With --skip-unknown it leaves them out.`,
@@ -47,20 +51,21 @@ makes no directory. With --skip-unknown it leaves them out.`,
 			c.flags.BoolVar(&o.Tail, "tail", false, "with --generation: add the later records that backup --follow has copied")
 			c.flags.Func("until", "point-in-time recovery: leave out the writes from this `TIME` on, such as 2027-01-15T08:00:10.250Z, or 2h for two hours ago", moment(&o.UntilMilli))
 			keep := c.flags.Bool("keep-operations", false, "with --until: keep the records of later operations, so that they do not run again")
-			c.flags.BoolVar(&o.FullLists, "full-lists", false, "with --until: print each list of operations and webhooks whole, and not only its first 20 lines")
+			resultsFrom := c.flags.String("results-from", "", "with a snapshot: take the results that it lacks from this backup `directory`")
+			c.flags.BoolVar(&o.FullLists, "full-lists", false, "with --until or --results-from: print each list of operations and webhooks whole, and not only its first 20 lines")
 			c.flags.BoolVar(&o.AllowLoss, "allow-loss", false, "go on if a result file is damaged in a backup directory, or its tail has a gap")
 			c.flags.BoolVar(&o.Drill, "drill", false, "make a store for a test, which cannot replace the real backups or meet the real groups")
 			return func() error {
 				if *keep {
 					o.Keep = &backup.KeepOptions{NowMilli: time.Now().UnixMilli(), MaxMemoryBytes: c.p.MemoryLimit.DataBytes()}
 				}
-				return hostpath.ExplainStoreOwner(c.restore(*dir, *skip, o), c.p.path(*dir))
+				return hostpath.ExplainStoreOwner(c.restore(*dir, *resultsFrom, *skip, o), c.p.path(*dir))
 			}
 		},
 	}
 }
 
-func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) error {
+func (c *call) restore(dir, resultsFrom string, skipUnknown bool, o backup.RestoreOptions) error {
 	if dir == "" {
 		return usageError{errors.New("--dir is missing")}
 	}
@@ -77,14 +82,16 @@ func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) er
 	}
 	dir = filepath.ToSlash(c.p.path(dir))
 	switch {
+	case resultsFrom != "" && (hostpath.IsDir(c.path) || tool.IsRDB(vfs.ReadOnly(), c.path)):
+		return usageError{fmt.Errorf("--results-from needs a snapshot to restore, such as rescue.hsnap, and %s is none", c.path)}
 	case isBackupDir(c.path):
 		o.FS, o.Dir = vfs.KeepingOwners(), dir
 		return c.restoreGeneration(o)
 	case hostpath.IsDir(c.path):
 		return fmt.Errorf("%s is a directory; give the one snapshot file to restore, or a directory that %s backup has written", c.path, progname.Server())
-	case o.Generation != 0:
+	case o.Generation != 0 && resultsFrom == "":
 		return usageError{fmt.Errorf("--generation needs a backup directory, and %s is none", c.path)}
-	case o.Tail:
+	case o.Tail && resultsFrom == "":
 		return usageError{fmt.Errorf("--tail needs a backup directory, and %s is none", c.path)}
 	case o.UntilMilli != 0:
 		return usageError{fmt.Errorf("--until needs a backup directory, and %s is none", c.path)}
@@ -92,14 +99,28 @@ func (c *call) restore(dir string, skipUnknown bool, o backup.RestoreOptions) er
 	if tool.IsRDB(vfs.ReadOnly(), c.path) {
 		return c.restoreRDB(dir, skipUnknown, o.Drill)
 	}
-	info, err := tool.Restore(c.target(), vfs.KeepingOwners(), dir, o.Drill)
+	return c.restoreSnapshot(dir, resultsFrom, o)
+}
+
+// restoreSnapshot looks at the backup resultsFrom only if a result is missing, so that one command fits every rescue.
+func (c *call) restoreSnapshot(dir, resultsFrom string, o backup.RestoreOptions) error {
+	info, err := c.target().CheckSnapshot()
+	var filled *backup.Filled
+	switch {
+	case err != nil:
+	case resultsFrom != "" && info.MissingResults > 0:
+		filled, err = c.restoreAndFill(info.Info, dir, resultsFrom, o)
+	default:
+		err = c.target().RestoreChecked(info.Info, vfs.KeepingOwners(), dir, o.Drill)
+	}
 	if err != nil {
 		return wrongPath(err)
 	}
 	fmt.Fprintf(c.p.Stdout, "%s: restored %d keys as of record %d from %s\n", dir, info.Keys, info.LastLSN, c.path)
-	if info.MissingResults > 0 {
-		fmt.Fprintf(c.p.Stdout, "WARNING: missing results: %d. Their keys answer BADRECORD, so their operations cannot run again. %s check %s --json lists them. "+
-			"Copy your backups aside, because they may have these results. See docs/operating/rescue.md#if-results-are-missing\n", info.MissingResults, progname.Server(), dir)
+	if filled != nil {
+		c.printFilled(filled, dir, resultsFrom)
+	} else if info.MissingResults > 0 {
+		c.warnOfMissingResults(info.MissingResults, dir, "To take them from a backup, restore into an empty directory with --results-from")
 		fmt.Fprintln(c.p.Stdout, lostWebhooksNote)
 	}
 	c.printRepairTimes(info.LastT, info.LastT)
