@@ -1,12 +1,9 @@
 package deploy
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +16,6 @@ import (
 const (
 	saveServer, saveGateway = "A server", "One gateway"
 	restoreTheFile          = "2. Restore the file"
-	resultsAreMissing       = "If results are missing"
 	startAndBackUp          = "3. Start, and make a backup"
 )
 
@@ -164,53 +160,26 @@ func serverToRescue(t *testing.T, settings ...string) *rescue {
 	return r
 }
 
-// loseAResult loses that of "early" with the directory, and follows the page until it has to choose a source. An empty
+// loseAResult loses that of "early" with the directory, and does step 1. The backup lacks the payment "late". An empty
 // result file stands for one of the older files of a large store, which the server does not keep open.
-func (r *rescue) loseAResult() (backupIsBetter bool) {
+func (r *rescue) loseAResult() {
+	r.host.systemctl("stop", followUnit)
+	r.payments.pay("late")
 	r.run("truncate -s 0 $DATA/results/*01.*")
 	r.remove("$DATA", serverUnit)
 	r.wantRefusal(r.withFreeBytes("2 * BYTES - 1", saveServer), " -ge ", serverUnit)
 	r.do(saveServer)
 	harness.WantEqual(r.t, 0, r.host.units[serverUnit].Wait())
-	restored := r.do(restoreTheFile)
-	harness.WantText(r.t, "restore", restored, "WARNING: missing results: 1.")
-	checked, _, _ := strings.Cut(r.do(resultsAreMissing), "\n")
-	return r.recordIn(checked) >= r.recordIn(restored)
 }
 
-func (r *rescue) recordIn(output string) int {
-	r.t.Helper()
-	found := regexp.MustCompile(`record (\d+)`).FindStringSubmatch(output)
-	if found == nil {
-		r.t.Fatalf("no record number in %q", output)
-	}
-	number, _ := strconv.Atoi(found[1])
-	return number
-}
-
+// Only the mirror has the backups.
 func TestRescueAServerWhoseBackupIsBehind(t *testing.T) {
 	t.Parallel()
 	r := serverToRescue(t)
-	r.host.systemctl("stop", followUnit)
-	r.payments.pay("late")
-	harness.WantEqual(t, false, r.loseAResult())
-	r.finish("late")
-	harness.WantEqual(t, false, r.payments.try("early"))
-	r.copyTheMissingRecord()
-	r.payments.pay("early")
-}
-
-// copyTheMissingRecord follows failures.md, with the backups that were copied aside.
-func (r *rescue) copyTheMissingRecord() {
-	var report struct {
-		Missing []struct{ Key string } `json:"missing_results"`
-	}
-	harness.WantEqual(r.t, nil, json.Unmarshal([]byte(r.run("hapax server check $DATA --json")), &report))
-	harness.WantEqual(r.t, 1, len(report.Missing))
-	kept, _ := filepath.Glob(r.host.root + "/var/lib/hapax-kept-*")
-	harness.WantEqual(r.t, 1, len(kept))
-	dir := r.t.TempDir()
-	harness.MustRun(r.t, "restore", kept[0], "--dir", dir, "--drill")
-	drill := "cli -p " + harness.Start(r.t, dir).Port + " -e" // in this order, it gets no login
-	r.run("key='" + report.Missing[0].Key + "'\n" + harness.GuideBlock(r.t, "operating/failures.md", "sh", 1, "cli -e -p 6380", drill))
+	r.loseAResult()
+	r.run("rm -r /var/lib/hapax-backup")
+	restored := r.do(restoreTheFile)
+	harness.WantText(t, "restore", restored, "took 1 results")
+	harness.WantEqual(t, false, strings.Contains(restored, "WARNING"))
+	r.finish("early", "late")
 }

@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -22,15 +23,25 @@ func TestRescueAGatewayThatHasStopped(t *testing.T) {
 	r.finish("early", "late")
 }
 
-func TestRescueAServerWhoseBackupHasEveryWrite(t *testing.T) {
+// This follows failures.md.
+func TestCopyAMissingRecordByHand(t *testing.T) {
 	r := serverToRescue(t)
-	r.payments.pay("late")
-	r.host.systemctl("stop", gatewayUnit) // or it could write after the backup has caught up
-	r.host.systemctl("stop", followUnit)
-	harness.WantEqual(t, true, r.loseAResult())
-	r.restore("If the data is lost")
-	r.payments.wantReplays([]string{"early", "late"})
-	r.host.units[followUnit].AwaitLog("this store now continues the backups")
+	r.loseAResult()
+	restored := r.run(strings.Replace(r.block(restoreTheFile), "--results-from /var/lib/hapax-backup", "", 1))
+	harness.WantText(t, "restore", restored, "WARNING: missing results: 1.")
+	dir := t.TempDir()
+	harness.MustRun(t, "restore", r.host.root+"/var/lib/hapax-backup", "--dir", dir, "--drill")
+	r.finish("late")
+	harness.WantEqual(t, false, r.payments.try("early"))
+
+	var report struct {
+		Missing []struct{ Key string } `json:"missing_results"`
+	}
+	harness.WantEqual(t, nil, json.Unmarshal([]byte(r.run("hapax server check $DATA --json")), &report))
+	harness.WantEqual(t, 1, len(report.Missing))
+	drill := "cli -p " + harness.Start(t, dir).Port + " -e" // in this order, it gets no login
+	r.run("key='" + report.Missing[0].Key + "'\n" + harness.GuideBlock(t, "operating/failures.md", "sh", 1, "cli -e -p 6380", drill))
+	r.payments.pay("early")
 }
 
 func TestRescueTheOnlyNodeOfAGroup(t *testing.T) {
