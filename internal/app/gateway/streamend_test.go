@@ -63,6 +63,7 @@ func TestWhichResponsesNeedALastLine(t *testing.T) {
 		"200": breaks, "201 Hapax-Outcome done": breaks, "200 Content-Encoding identity": breaks,
 		"200 Content-Type Text/Event-Stream;charset=utf-8": breaks, "200 Content-Type application/x-ndjson": breaks,
 		"200 Content-Type application/jsonl": breaks, "200 Content-Length 4": 502,
+		"200 Content-Encoding none": breaks, "200 Content-Encoding UTF-8": breaks, "200 Content-Encoding none,GZIP": 200,
 		"200 Content-Type application/json": 200, "200 Content-Encoding br": 200, "204": 204, "400": 400,
 		"200 Hapax-Outcome nothing-done": 200, "200 Hapax-Outcome unknown": 200,
 	} {

@@ -27,9 +27,12 @@ func (a *Attempt) watch(res *http.Response) {
 
 var typesWithLines = []string{"text/event-stream", "application/x-ndjson", "application/jsonl"}
 
+// compressions lists the real codings, because services also send labels such as none, to stop a proxy from compressing.
+var compressions = []string{"gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress", "dcb", "dcz"}
+
 func hasLines(h http.Header) bool {
 	kind, _, _ := strings.Cut(strings.ToLower(h.Get("Content-Type")), ";")
-	compressed := slices.ContainsFunc(Listed(h, "Content-Encoding"), func(coding string) bool { return coding != "identity" })
+	compressed := slices.ContainsFunc(Listed(h, "Content-Encoding"), func(coding string) bool { return slices.Contains(compressions, coding) })
 	return slices.Contains(typesWithLines, strings.TrimSpace(kind)) && !compressed
 }
 
