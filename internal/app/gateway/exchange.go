@@ -80,6 +80,8 @@ func (x *exchange) leave() {
 	}
 }
 
+func (x *exchange) dropBody() { x.body = nil }
+
 // end is called when the handler returns.
 func (x *exchange) end() {
 	x.upload.detach()

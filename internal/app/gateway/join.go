@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"errors"
-	"net/http"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/live"
@@ -24,7 +23,6 @@ func (x *exchange) runOrJoin() (o attempt.Outcome, joined *live.Reader) {
 		joined, woken := x.g.lobby.JoinOr(x.request.Context(), *w.stream.name, func(waiting context.Context) {
 			defer func() { x.claim.Request = x.request }()
 			x.claim.Request = x.request.WithContext(waiting)
-			x.claim.Request.Body = http.NoBody // this copy must not keep the prompt in memory
 			o = x.runCounted()
 		})
 		if !woken || o.Kind != attempt.Denied || !w.is(stateWaiting) {

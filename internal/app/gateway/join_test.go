@@ -63,19 +63,20 @@ func TestARetryJoinsTheRunningStream(t *testing.T) {
 
 func TestOnlyTheSameRequestOfTheSameCallerJoins(t *testing.T) {
 	withStreams(t, "scope: authorization, stream: true, stream-join: true, timeout: 1h, wait: 0s", func(t *testing.T, s *generator, g *running) {
-		begin := func(caller string) *http.Response {
-			r, _ := http.NewRequest(http.MethodPost, g.url+"/pay", strings.NewReader("amount=1"))
+		begin := func(caller, body string) *http.Response {
+			r, _ := http.NewRequest(http.MethodPost, g.url+"/pay", strings.NewReader(body))
 			r.Header = http.Header{"Idempotency-Key": {"k"}, "Authorization": {caller}}
 			res, err := g.client.Do(r)
 			require.NoError(t, err)
+			t.Cleanup(func() { res.Body.Close() })
 			return res
 		}
-		alice := begin("alice")
+		alice := begin("alice", "amount=1")
 		s.deliver(t, alice, "for alice")
-		g.do("POST /pay", "amount=2", "Idempotency-Key: k", "Authorization: alice").is(t, 422, "key-reused")
+		require.Equal(t, 422, begin("alice", "amount=2").StatusCode)
 		host := strings.TrimPrefix(g.url, "http://")
 		g.raw("POST /pay HTTP/1.0\r\nHost: "+host+"\r\nIdempotency-Key: k\r\nAuthorization: alice\r\nContent-Length: 8\r\n\r\namount=1").is(t, 409, "in-progress")
-		bob, retry := begin("bob"), begin("alice")
+		bob, retry := begin("bob", "amount=1"), begin("alice", "amount=1")
 		require.EqualValues(t, 2, s.runs.Load())
 		s.send(endPart, endPart)
 		requireEnd(t, bob, "")

@@ -31,7 +31,8 @@ type responder struct {
 	buffer  *memory.Share
 	asker   interface {
 		render(httpop.Problem)
-		leave() // the request needs the store no more
+		dropBody() // the attempt sends it no second time
+		leave()    // the request needs the store no more
 	}
 	state  atomic.Int32 // the timer of the route's timeout races with the head of a stream
 	stream liveResponse

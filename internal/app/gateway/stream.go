@@ -33,6 +33,7 @@ type liveResponse struct {
 // Follow implements attempt.Client.
 func (w *responder) Follow(res *http.Response, body io.Reader, lapsed func() bool) (again io.Reader, sizeBytes int) {
 	l := &w.stream
+	w.asker.dropBody()
 	if !w.request.ProtoAtLeast(1, 1) {
 		l.route.oldClientWarning.Do(func() {
 			w.g.log.Warn("A stream is buffered, because its client uses HTTP/1.0, in which half a stream would look whole. "+

@@ -343,3 +343,52 @@ func TestNewStreamsAreRefusedWhileRunningOnesCanStillGrow(t *testing.T) {
 		requireEnd(t, g.beginStream("new"), "") // after a claim, this other request would get 422
 	})
 }
+
+// It is not parallel, because it measures the heap.
+func TestOpenStreamsAndTheirFollowersHoldNoPrompt(t *testing.T) {
+	const streams = 4
+	for _, protocol := range []string{"HTTP1", "HTTP2"} {
+		s := newGenerator(t)
+		g := startOn(t, newStore(t), map[string]string{"HTTP1": s.URL, "HTTP2": s.h2cURL()}[protocol], oneRoute(joinable))
+		if protocol == "HTTP2" {
+			g.useHTTP2()
+		}
+		prompt := strings.Repeat("x", 1<<20)
+		before := liveBytes()
+		var open []*http.Response
+		for i := range 2 * streams {
+			res, err := g.post(fmt.Sprint(i%streams), strings.NewReader(prompt))
+			require.NoError(t, err)
+			open = append(open, res)
+		}
+		require.Zero(t, g.buffers.UsedBytes())
+		liveBytes() // the pools of net/http lose their buffers only in the second collection
+		require.Less(t, liveBytes()-before, streams*len(prompt)/2, "something still refers to the prompts, with "+protocol)
+		s.send(endPart, endPart, endPart, endPart)
+		for _, res := range open {
+			requireEnd(t, res, "")
+		}
+	}
+}
+
+func TestAPromptThatIsReadAfterTheHeadArrivesWholeAndIsThenFreed(t *testing.T) {
+	t.Parallel()
+	read, end := make(chan struct{}), make(chan struct{})
+	s := newServiceWithHTTP2(t, func(w http.ResponseWriter, r *http.Request) {
+		w.(http.Flusher).Flush()
+		<-read
+		prompt, _ := io.ReadAll(r.Body)
+		fmt.Fprint(w, strings.Count(string(prompt), longText))
+		w.(http.Flusher).Flush()
+		<-end
+	})
+	g := startOn(t, newStore(t), s.h2cURL(), oneRoute(streamed+", max-body: 5MB"))
+	res, err := g.post("k", strings.NewReader(strings.Repeat(longText, 4))) // more than the service's window
+	require.NoError(t, err)
+	held := g.buffers.UsedBytes()
+	close(read)
+	until(t, func() bool { return g.buffers.UsedBytes() == 0 })
+	close(end)
+	require.NotZero(t, held, "the prompt was still in memory")
+	answerOf(res, nil).is(t, 200, "4")
+}

@@ -76,11 +76,12 @@ type Attempt struct {
 	// Buffer holds the memory of the request's body and of the response. WriteTurn is a share of what may be on its way to the store.
 	Buffer, WriteTurn *memory.Share
 
-	op       *operation.Operation // from the grant until the operation is settled or released
-	call     call                 // only during Run
-	response *http.Response
-	cancel   func(error) // ends the request to the service
-	giveUp   *time.Timer // calls cancel after max-wait
+	op        *operation.Operation // from the grant until the operation is settled or released
+	call      call                 // only during Run
+	bodyBytes int                  // of the request, while Buffer holds them
+	response  *http.Response
+	cancel    func(error) // ends the request to the service
+	giveUp    *time.Timer // calls cancel after max-wait
 }
 
 // Kind says how far an attempt has come.

@@ -46,7 +46,7 @@ func (a *Attempt) beginCall() {
 		c.stopLate = after(rt.Timeout, a.Client.AnswerLate)
 	}
 	c.Once, c.Request, c.Waits = rt.Once, a.outgoing(ctx), a.Client != nil
-	c.Buffer = a.responseBuffer(len(c.Body), c.began.Add(rt.MaxWait))
+	c.Buffer = a.responseBuffer(c.began.Add(rt.MaxWait))
 	if rt.Stream {
 		c.Buffer.Watch, c.Buffer.Record = a.watch, a.record
 	}
@@ -111,7 +111,7 @@ func (a *Attempt) outcomeOfCall() Outcome {
 // responseBuffer lets a long response wait for memory. The wait does not count against max-wait, because the service
 // has answered. After it, the response overdraws the budget, because the operation must end. But it stays in its file
 // until the store can take it, so only a few do so at a time. A stop ends both waits.
-func (a *Attempt) responseBuffer(requestBytes int, giveUpAt time.Time) upstream.Buffer {
+func (a *Attempt) responseBuffer(giveUpAt time.Time) upstream.Buffer {
 	rt := a.Route
 	return upstream.Buffer{
 		WholeBytes: rt.MaxResponseBytes, IsError: rt.isError,
@@ -119,13 +119,13 @@ func (a *Attempt) responseBuffer(requestBytes int, giveUpAt time.Time) upstream.
 			if left := time.Until(giveUpAt); a.giveUp.Stop() {
 				defer a.giveUp.Reset(left)
 			}
-			return a.Buffer.GrowTo(rt.Stopping, memory.Begun, memory.CostOf(requestBytes+bytes), ResponsePatience)
+			return a.Buffer.GrowTo(rt.Stopping, memory.Begun, memory.CostOf(a.bodyBytes+bytes), ResponsePatience)
 		},
 		Insist: func(bytes int, inFile bool) {
 			if inFile {
 				a.WriteTurn.AwaitTurn(rt.Stopping, bytes, rt.MaxWait)
 			}
-			a.Buffer.Force(memory.CostOf(requestBytes + bytes))
+			a.Buffer.Force(memory.CostOf(a.bodyBytes + bytes))
 		},
 	}
 }

@@ -17,8 +17,8 @@ import (
 // service. The usual order is claim, connect, offer, settle. No key is released without proof that nothing has begun (E1).
 func (a *Attempt) Run(body []byte) Outcome {
 	defer a.endCall(nil) // a stopped timer can refer to a for seconds
-	c, requestBytes := &a.call, len(body)
-	c.Body = body
+	c := &a.call
+	c.Body, a.bodyBytes = body, len(body)
 	if a.Client == nil && a.Route.Mode != settings.Lease { // see connect
 		a.beginCall()
 	}
@@ -48,7 +48,7 @@ func (a *Attempt) Run(body []byte) Outcome {
 			_ = a.release() // another attempt has taken over, and a stale token needs no call
 			a.Close()
 		default:
-			return a.settle(a.outcomeOfCall(), requestBytes)
+			return a.settle(a.outcomeOfCall())
 		}
 	}
 }

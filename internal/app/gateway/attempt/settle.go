@@ -13,7 +13,7 @@ import (
 )
 
 // settle ends the operation as the outcome of its call says. An attempt without a claim has nothing to end.
-func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
+func (a *Attempt) settle(o Outcome) Outcome {
 	rt, op, res := a.Route, a.op, o.Response
 	if a.op = nil; res == nil {
 		if op != nil {
@@ -29,7 +29,7 @@ func (a *Attempt) settle(o Outcome, requestBytes int) Outcome {
 		if word := Said(res.Trailer); word != "" && word != o.Ending {
 			o.Remark = errors.Join(o.Remark, errOutcomeInTrailer)
 		}
-		a.Buffer.ShrinkTo(memory.CostOf(requestBytes + len(body)))
+		a.Buffer.ShrinkTo(memory.CostOf(a.bodyBytes + len(body)))
 		FoldTrailers(res)
 		a.WriteTurn.AwaitTurn(rt.Stopping, len(body), rt.Timeout)
 	}

@@ -42,7 +42,29 @@ func (a *Attempt) record(res *http.Response, body io.Reader) (again io.Reader, s
 		return body, -1
 	}
 	removeHopByHop(res.Header)
-	return a.Client.Follow(res, body, a.op.Lapsed)
+	freer := &bodyFreer{body, a}
+	freer.tryToFree()
+	defer func() { freer.attempt = nil }() // from now on, the buffer may hold the response
+	return a.Client.Follow(res, freer, a.op.Lapsed)
+}
+
+// bodyFreer reads a stream, and gives back the memory of the request's body, which a stream would hold for minutes (E6).
+// It tries again before each read, because a service can send its head before it has read that body.
+type bodyFreer struct {
+	io.Reader
+	attempt *Attempt // nil if there is nothing more to do
+}
+
+func (f *bodyFreer) Read(p []byte) (int, error) {
+	f.tryToFree()
+	return f.Reader.Read(p)
+}
+
+func (f *bodyFreer) tryToFree() {
+	if a := f.attempt; a != nil && a.call.DropBody() {
+		a.Buffer.ShrinkTo(0)
+		a.bodyBytes, f.attempt = 0, nil
+	}
 }
 
 // mayStream reports whether the head shows that the response will be stored, and that the gateway can hold its end

@@ -37,6 +37,7 @@ type Call struct {
 	Err      error          // with NotSent, NotBegun and MayHaveBegun
 
 	connection   *connection // with Connected
+	held         *heldBody   // of the try that has got a head, or nil
 	failures     int
 	firstFailure time.Time
 	declined     bool // a try has ended as NotBegun
@@ -86,6 +87,9 @@ func (c *Call) send(lease Lease) (_ Verdict, err error) {
 	if asked || len(c.Body) > shortBodyBytes || conn.wire.http2 && len(c.Body) > 0 { // any other body leaves together with the head
 		held = holdBody(r.Context(), unsent, lease, conn.wire)
 		out.Body = held
+		if c.Buffer.Record != nil && conn.wire.http2 { // HTTP/2 keeps a copy of its largest frame, up to 512 KB, as long as the stream is open
+			held.mostReadBytes = shortBodyBytes
+		}
 	}
 	before := conn.wire.beginRequest(lease)
 	res, err := conn.RoundTrip(out)
@@ -97,7 +101,8 @@ func (c *Call) send(lease Lease) (_ Verdict, err error) {
 			return NotBegun, errors.New("the service has refused Expect: 100-continue")
 		}
 		conn.afterProbe, res.Request = false, c.Request
-		return c.read(res, held)
+		c.held = held
+		return c.read(res)
 	}
 	sentBytes := conn.wire.closeAndCount() - before
 	switch {
@@ -157,6 +162,13 @@ func (c *Call) backOff(err error, leastTries int) {
 	default:
 		c.Verdict, c.Err = NotSent, fmt.Errorf("%s: %w", inbox.NotBegunAnswer, err)
 	}
+}
+
+// DropBody lets the request's body leave memory as soon as it is sent, and reports whether it has. A short one counts as
+// gone. Only Buffer.Record may call it: after the head of a response, no other try needs the body.
+func (c *Call) DropBody() (gone bool) {
+	c.Body = nil
+	return c.held == nil || c.held.sent()
 }
 
 // Close closes the connection, unless Offer has used it up.

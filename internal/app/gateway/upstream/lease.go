@@ -50,6 +50,7 @@ type heldBody struct {
 
 	mu               sync.Mutex
 	unsent           *bytes.Reader
+	mostReadBytes    int  // 0 without a limit
 	late             bool // the lease has lapsed before the last byte left
 	answered, failed bool // the head of the response has arrived; it shows an error
 }
@@ -98,7 +99,12 @@ func (b *heldBody) take(p []byte) (n int, ok bool) {
 	if leftBytes := b.unsent.Len(); b.unsent.Size() > shortBodyBytes && leftBytes > 1 { // this write may wait, so keep a byte for a check after it
 		p = p[:min(len(p), leftBytes-1)]
 	}
-	n, _ = b.unsent.Read(p)
+	if b.mostReadBytes > 0 {
+		p = p[:min(len(p), b.mostReadBytes)]
+	}
+	if n, _ = b.unsent.Read(p); b.unsent.Len() == 0 {
+		b.unsent.Reset(nil) // net/http keeps this reader until the response ends
+	}
 	return n, true
 }
 
@@ -128,6 +134,12 @@ func (b *heldBody) delay() Delay {
 		return SentLate
 	}
 	return HeldBack
+}
+
+func (b *heldBody) sent() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.unsent.Len() == 0
 }
 
 // Close ends a Read that waits.

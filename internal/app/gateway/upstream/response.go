@@ -126,8 +126,8 @@ func Take(res *http.Response) (start []byte, whole bool) {
 }
 
 // read reads the body of res as c.Buffer says, and sets c.Response. held may be nil.
-func (c *Call) read(res *http.Response, held *heldBody) (Verdict, error) {
-	b, conn := c.Buffer, c.connection
+func (c *Call) read(res *http.Response) (Verdict, error) {
+	b, conn, held := c.Buffer, c.connection, c.held
 	if res.StatusCode < http.StatusOK {
 		_ = res.Body.Close()
 		return MayHaveBegun, errors.New("the service switched protocols, although the request did not ask for it")
