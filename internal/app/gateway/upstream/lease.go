@@ -89,11 +89,12 @@ func (b *heldBody) Read(p []byte) (n int, err error) {
 	return 0, fmt.Errorf("%w, so the request's body was held back: %w", errLapsed, err)
 }
 
-// take reads from the body, unless it must wait for the service.
+// take reads from the body, unless it must wait for the service or the lease.
 func (b *heldBody) take(p []byte) (n int, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.noteLapse(); b.late && (b.failed || !b.answered && (!b.wire.quiet() || b.wire.heads.begun())) {
+	wasLate := b.late // otherwise the lease may have ended since AwaitLease, as in a pause of the process
+	if b.noteLapse(); b.late && (!wasLate || b.failed || !b.answered && (!b.wire.quiet() || b.wire.heads.begun())) {
 		return 0, false
 	}
 	if leftBytes := b.unsent.Len(); b.unsent.Size() > shortBodyBytes && leftBytes > 1 { // this write may wait, so keep a byte for a check after it

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -102,4 +103,15 @@ func TestTheEndOfALongBodyIsChecked(t *testing.T) {
 		require.Zero(t, p.yields, scheme)
 		s.Close()
 	}
+}
+
+// The process is paused right after AwaitLease has returned, and loses its key.
+func TestABodyWaitsAgainIfTheLeaseHasJustEnded(t *testing.T) {
+	waits := 0
+	lease := &scripted{lapsed: func() bool { return true }, stale: func() bool { waits++; return waits > 1 }}
+	body := holdBody(t.Context(), bytes.NewReader([]byte("a")), lease, &wire{http2: true})
+	body.answered = true // so it does not look at the socket
+	n, err := body.Read(make([]byte, 1))
+	require.Zero(t, n)
+	require.ErrorIs(t, err, errStale)
 }
