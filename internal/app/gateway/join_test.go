@@ -165,6 +165,22 @@ func TestARetryWaitsIfThereIsNothingToJoin(t *testing.T) {
 	requireEnd(t, first, "")
 }
 
+func TestNobodyJoinsAfterALostLease(t *testing.T) {
+	t.Parallel()
+	s := newGenerator(t)
+	g := start(t, s.service, oneRoute(joinable+", wait: 0s, lease: 3s"))
+	first := g.beginStream("k")
+	record := digest.RecordKey(digest.DefaultPrefix, s.last.Load().Header.Get(operationHeader))
+	require.EqualValues(t, 1, g.store.Redis().(*redis.Client).Del(t.Context(), record).Val())
+	until(t, func() bool { // until the next renewal has failed
+		retry := g.beginStream("k")
+		defer retry.Body.Close()
+		return retry.Header["Idempotency-Replayed"] == nil
+	})
+	first.Body.Close()
+	s.send(endPart, endPart)
+}
+
 func TestAFollowerGoesWhenItStallsButNotInASilence(t *testing.T) {
 	t.Parallel()
 	s := newGenerator(t)
