@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/base/vfs/vfstest"
+	"github.com/hapaxkv/hapax/internal/datadir"
 	"github.com/hapaxkv/hapax/internal/engine/cause"
 )
 
@@ -74,8 +75,9 @@ func TestAnOlderFileTakesThePlaceOfARemovedOne(t *testing.T) {
 	w.del(0, keyInFile(5))
 	w.del(0, keyInFile(6))
 	w.commit()
-	w.checkpoints(1)
-	require.Len(t, w.eng.results.All(), 4)
+	removed, err := w.eng.dir.Collect(datadir.UnusedResults)
+	require.NoError(t, err)
+	require.Equal(t, 2, removed)
 	require.Equal(t, []int{1, 2, 3, 4}, w.rescued(t))
 }
 
