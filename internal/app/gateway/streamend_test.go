@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,6 +10,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
 const (
@@ -35,6 +39,9 @@ func TestAStreamWithoutItsLastLineIsBroken(t *testing.T) {
 				requireBreak(t, res, "data: say data: [DONE]\n\n")
 				g.payWhenEnded("half").is(t, want.status, want.retry)
 				g.logged("no line matches stream-end")
+				if mode == "hold" {
+					require.Contains(t, g.whyUnknown(), "no line matched stream-end")
+				}
 			})
 		})
 	}
@@ -89,6 +96,20 @@ func TestASilentStreamBreaks(t *testing.T) {
 		requireBreak(t, g.beginStream("k"), "")
 		g.payWhenEnded("k").is(t, 409, "outcome-unknown")
 		g.logged("sent nothing for stream-idle")
+		require.Contains(t, g.whyUnknown(), "sent nothing for stream-idle")
 		g.raw("POST /pay HTTP/1.0\r\nIdempotency-Key: old\r\nContent-Length: 0\r\n\r\n").is(t, 504, "no-answer")
 	})
+}
+
+// whyUnknown waits for the store's only note of a failure, and returns what 'hapax ops show' makes of it.
+func (g *running) whyUnknown() string {
+	ctx, rdb := g.t.Context(), g.store.Redis()
+	var notes []string
+	until(g.t, func() bool {
+		notes = rdb.Keys(ctx, operation.FailureKey("*")).Val()
+		return len(notes) > 0
+	})
+	o := ops.Operation{State: ops.Unknown}
+	require.NoError(g.t, json.Unmarshal([]byte(rdb.Get(ctx, notes[0]).Val()), &o.Failure))
+	return o.WhyUnknown()
 }

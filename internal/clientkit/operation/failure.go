@@ -13,13 +13,15 @@ import (
 type FailureKind string
 
 const (
-	FailedWithError  FailureKind = "error"      // the work has failed or panicked
-	FailedAsDeclared FailureKind = "declared"   // the work has said that it cannot tell
-	FailedWithStatus FailureKind = "status"     // the response does not tell
-	FailedByTimeout  FailureKind = "timeout"    // the gateway has stopped waiting for the service
-	FailedConnection FailureKind = "connection" // the gateway's connection to the service broke
-	FailedByShutdown FailureKind = "shutdown"   // the gateway was stopped first
-	FailedAfterHold  FailureKind = "held-body"  // the service has sent an error after the gateway had held the body back
+	FailedWithError  FailureKind = "error"       // the work has failed or panicked
+	FailedAsDeclared FailureKind = "declared"    // the work has said that it cannot tell
+	FailedWithStatus FailureKind = "status"      // the response does not tell
+	FailedByTimeout  FailureKind = "timeout"     // the gateway has stopped waiting for the service
+	FailedConnection FailureKind = "connection"  // the gateway's connection to the service broke
+	FailedByShutdown FailureKind = "shutdown"    // the gateway was stopped first
+	FailedAfterHold  FailureKind = "held-body"   // the service has sent an error after the gateway had held the body back
+	FailedBySilence  FailureKind = "stream-idle" // the service has fallen silent in the middle of a stream
+	FailedWithoutEnd FailureKind = "stream-end"  // the service has ended a stream before its last line
 )
 
 // Failure is what an attempt tells the operator about its unknown outcome. A store has it as JSON at FailureKey.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/live"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
@@ -66,6 +67,10 @@ func (rt *Route) explain(op *operation.Operation, o Outcome) {
 		op.Explain(operation.FailedAfterHold, strconv.Itoa(res.StatusCode))
 	case res != nil:
 		op.Explain(operation.FailedWithStatus, strconv.Itoa(res.StatusCode))
+	case errors.Is(o.Err, live.ErrSilent):
+		op.Explain(operation.FailedBySilence, "")
+	case errors.Is(o.Err, live.ErrNoEnd):
+		op.Explain(operation.FailedWithoutEnd, "")
 	case o.Kind == TimedOut:
 		op.Explain(operation.FailedByTimeout, "")
 	case rt.Aborted.Err() != nil:
