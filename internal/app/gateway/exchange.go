@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -14,7 +15,13 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/webhook"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
+	"github.com/hapaxkv/hapax/internal/clientkit/leader"
 )
+
+// badRecordCauses is for the log, because the store's error does not say why it cannot read a record.
+const badRecordCauses = "The result may be missing since a rescue, or the record is of another mode, or has lost its expiry. " +
+	"Run hapax ops show with the id of the operation, and do not delete the key. " +
+	"See https://github.com/hapaxkv/hapax/blob/main/docs/operating/rescue.md#if-results-are-missing"
 
 // exchange is one request. It has what the stages learn about the request, and what the log says about it.
 type exchange struct {
@@ -102,6 +109,9 @@ func (x *exchange) report() {
 	}
 	if x.statusURL != nil {
 		template = x.path
+	}
+	if x.claim.ID != "" && leader.HasCode(x.err, "BADRECORD") {
+		x.err = fmt.Errorf("%w. %s", x.err, badRecordCauses)
 	}
 	x.err = errors.Join(x.err, x.response.err)
 	x.g.tracer.endRequest(r, template, x.statusURL != nil, x.response.status, x.outcome, x.claim.ID)
