@@ -283,7 +283,7 @@ func (c *creation) surveyLog() error {
 		}
 	}
 	if lost.Count(placeholders) > 0 {
-		c.Damaged = append(c.Damaged, Damage{File: placeholders, Reason: "records were unreadable when SAVE wrote the file from which this store was restored"})
+		c.Damaged = append(c.Damaged, Damage{File: placeholders, Reason: lackedResults})
 	}
 	for i := range c.Damaged {
 		c.Damaged[i].Cost = lost.Describe(c.Damaged[i].File)

@@ -25,6 +25,12 @@ type Damage struct {
 	GoodCopy     string // its intact copy in the backup directory, or ""
 }
 
+// IsOfPlaceholders reports whether d stands for results that were missing before the store was restored. No file is
+// damaged then, and there is nothing to repair.
+func (d Damage) IsOfPlaceholders() bool { return d.File == placeholders && d.Reason == lackedResults }
+
+const lackedResults = "results were already missing from the rescue or SAVE from which this store was restored"
+
 // survey finds the files from which the most complete backup can be made. It only reads.
 type survey struct {
 	from    *source

@@ -263,6 +263,11 @@ func shareNote(dir, name string) error { return os.Chmod(filepath.Join(dir, name
 
 func printBackup(w io.Writer, o *backupOptions, made *backup.Created) {
 	for _, d := range made.Damaged {
+		if d.IsOfPlaceholders() {
+			fmt.Fprintf(w, "note: %s: %s. The backup has their keys, so their operations cannot run again. "+
+				"Nothing needs repair, and this note ends after they expire\n", d.Reason, d.Cost)
+			continue
+		}
 		cost := "The backup has every record nevertheless"
 		if d.Cost != "" {
 			cost = d.Cost + ". The backup has their keys, so their operations cannot run again"

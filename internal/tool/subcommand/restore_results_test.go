@@ -173,6 +173,29 @@ func lackingResults(t *testing.T, payments int, late func(c client)) (file, dest
 	return file, dest
 }
 
+func TestABackupCallsMissingResultsNoDamage(t *testing.T) {
+	t.Parallel()
+	file, _ := lackingResults(t, 2, nil)
+	dir, dest := t.TempDir(), t.TempDir()
+	succeeds(t, "restore", file, "--dir", dir)
+	c := onDisk(t, dir).dial()
+	for range 2 {
+		out := succeeds(t, "backup", dir, dest)
+		require.Regexp(t, `note: results were already missing .*: 2 records .* Nothing needs repair`, out)
+		require.NotContains(t, out, "DAMAGED")
+		require.Equal(t, "+OK", c.do("SAVE"))
+	}
+
+	for _, key := range []string{"k0", "k1"} {
+		require.Equal(t, "1", c.do("PEXPIRE", key, "1"))
+	}
+	for c.do("EXISTS", "k0", "k1") != "0" {
+		c.nextMilli()
+	}
+	require.Equal(t, "+OK", c.do("SAVE"))
+	require.NotContains(t, succeeds(t, "backup", dir, dest), "missing")
+}
+
 // The newest generation has only placeholders if it was made after the results were lost.
 func TestResultsFromAnEarlierGeneration(t *testing.T) {
 	t.Parallel()
