@@ -27,12 +27,18 @@ the old group to delete its copy. If a group may still have a copy, or does not 
 
 With --caller and no --idempotency-key, it erases all operations of that caller.
 ` + callerLimits + `
+` + callerLength + `
 It names the other prefixes under which your user can see that caller, and counts the responses without a label, such as
 those that were created after a restore. --json has them as other_prefixes and unlabelled. The exit code ignores both.`
 
 const callerLimits = `The search finds a caller by the default label, under one --prefix. It does not find operations with a label of your
 own, those of Run, or those that were stored without a label. Erase these by their keys.
-If the gateway has --scope authorization, give the whole value of that header: --caller 'Bearer abc'.`
+It also omits those whose result was lost in a rescue. They have nothing left to erase, but older backups may have it.
+If the gateway has --scope authorization, give the whole value of that header: --caller 'Bearer abc'.
+` + ops.SeveralClaims
+
+const callerLength = `A label has room for a caller of 503 bytes, or 86 in strict mode, or for the digest of any. The search can miss the
+operations of a longer caller. Name each of them by its id, or by the caller and its key.`
 
 var erasing = action{"Erasing", "Erased", "run the command again"}
 
@@ -102,6 +108,9 @@ func (s *selector) erasePlanner(cmd *cobra.Command, args []string) (func(context
 func printLeftBehind(cmd *cobra.Command, b *ops.Batch) {
 	for _, prefix := range b.OtherPrefixes {
 		cmd.PrintErrf("Warning: this caller also has operations under another prefix. To erase them, run the command again with --prefix %s\n", ops.QuoteKey(prefix))
+	}
+	if b.CallerNote != "" {
+		cmd.PrintErrln("Warning: responses of this caller may remain.", b.CallerNote)
 	}
 	if note := ops.UnlabelledNote(b.Unlabelled, showByID); note != "" {
 		cmd.PrintErrln("Warning: responses of this caller may remain.", note)

@@ -35,6 +35,8 @@ With --caller, it lists that caller's operations under all prefixes, the newest 
 For a gateway with --scope authorization, give that header's whole value, such as 'Bearer abc', or its SHA-256 in hex.
 It misses operations with an erased or custom label, unless you give KEY too, and reads no inbox. --json then has
 began_at, only the status of each response, and "more": true if --limit has left out older operations of the period.
+` + ops.SeveralClaims + `
+` + callerLength + `
 
 A record that 'resolve --create' has made after a restore has no label, so it shows no caller and no key. The search
 counts such records if they have a response, in --json as "unlabelled". Use 'hapax ops show ID' for them.`
@@ -111,6 +113,7 @@ func printFindNotes(cmd *cobra.Command, found inboxops.Found, period ops.Period)
 		cmd.PrintErrln("'hapax ops show --caller CALLER --idempotency-key KEY' needs no label.")
 	}
 	printNote(cmd, ops.UnlabelledNote(found.Unlabelled, showByID))
+	printNote(cmd, found.CallerNote)
 	printNote(cmd, found.TimelessNote())
 	printNote(cmd, period.Note())
 	if found.More {

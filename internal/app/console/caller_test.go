@@ -74,3 +74,9 @@ func TestASearchHasAnEndAndCountsRecordsWithoutALabel(t *testing.T) {
 	require.Contains(t, v.search(url.Values{"find": {created.ID()}}), ">1 found")
 	v.await("/operations?since=today&until=1w", "must be after its start")
 }
+
+func TestASearchWarnsOfACallerThatIsTooLong(t *testing.T) {
+	v := newVisit(t, Options{ReadOnly: true})
+	next := v.send("/operations", url.Values{"caller": {fmt.Sprintf("%0600d", 0)}}).Header().Get("Location")
+	require.Contains(t, v.await(next, "This caller has 600 bytes"), "sub=ann,org_id=acme")
+}

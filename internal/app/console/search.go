@@ -78,7 +78,8 @@ type listing struct {
 	question
 	Caveat             string  // about the records that could not be checked, or have no time
 	Unlabelled         *notice // about the records that may be anybody's
-	Rows               []row   // the named ones, and then the oldest. For a caller: the newest
+	LongCaller         *notice
+	Rows               []row // the named ones, and then the oldest. For a caller: the newest
 	Events             []inboxops.Event
 	Total, Percent     int
 	Unchecked, Running bool
@@ -181,6 +182,9 @@ func (l *listing) noteGaps(found inboxops.Found) {
 	if found.Unlabelled > 0 && (l.ByCaller() || len(l.Rows) == 0) { // for a key that was found, the caveat is enough
 		note := ops.UnlabelledNote(found.Unlabelled, "search for its id, without a caller or a period")
 		l.Unlabelled = &notice{warn, "This search may miss payments.", note, ""}
+	}
+	if found.CallerNote != "" {
+		l.LongCaller = &notice{warn, "This search may miss payments.", found.CallerNote, ""}
 	}
 	if found.Unusable != nil {
 		l.Problem = new(unusable(found.Unusable))

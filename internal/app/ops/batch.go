@@ -53,6 +53,7 @@ type Batch struct {
 
 	// These say what PlanEraseCaller has seen, and leaves alone.
 	Unlabelled    int64    // as in Found
+	CallerNote    string   // as in Found
 	OtherPrefixes []string // under which the caller has operations too, sorted
 
 	erases bool

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 
+	"github.com/hapaxkv/hapax/internal/base/subject"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
@@ -16,7 +18,30 @@ const OnlyRetained = "Operations whose retention has ended are missing, by defau
 
 // CallerLimits tells a person what FindCaller cannot find.
 const CallerLimits = OnlyRetained + " A search by caller misses operations with an erased or custom label, and those that were created after a restore, unless you give their key too. " +
-	"Operations of a library's run have no caller. With the scope authorization, the caller is that header's whole value, such as 'Bearer abc'."
+	"It also omits those whose result was lost in a rescue. " +
+	"Operations of a library's run have no caller. With the scope authorization, the caller is that header's whole value, such as 'Bearer abc'. " + SeveralClaims
+
+// SeveralClaims tells a person how to write the caller of a scope such as jwt:sub,org_id.
+const SeveralClaims = "With several claims, give all in the scope's order, as 'hapax ops list' prints them: sub=ann,org_id=acme.\n" +
+	"In a value, write a space as %20, a comma as %2C and % as %25."
+
+// A label shows its caller only if the method and the start of the path fit behind it.
+const (
+	maxCallerBytes       = subject.MaxLabelBytes - len(" DELETE /")
+	maxStrictCallerBytes = subject.MaxOwnerLabelBytes - len(" DELETE /")
+)
+
+// longCallerNote warns if a search may have missed operations because their labels were cut, or returns "". found is
+// what it has found. A label that has the caller as a digest proves that the length does not matter.
+func longCallerNote(caller string, found []Operation) string {
+	digests := slices.DeleteFunc(callerNames(caller), func(name string) bool { return name == caller })
+	hasDigest := slices.ContainsFunc(found, func(o Operation) bool { return slices.ContainsFunc(digests, o.isOfCaller) })
+	if len(caller) <= maxStrictCallerBytes || hasDigest || len(caller) <= maxCallerBytes && len(found) > 0 {
+		return ""
+	}
+	return fmt.Sprintf("This caller has %d bytes, but a label has room for only %d, or %d in strict mode. Unless the label has the caller as a digest, "+
+		"the search misses the operations of a longer one. Name each by its id, or by the caller and its key.", len(caller), maxCallerBytes, maxStrictCallerBytes)
+}
 
 // DefaultLimit is how many operations FindCaller returns unless the query has a Limit.
 const DefaultLimit = 1000
@@ -40,6 +65,9 @@ func FindCaller(ctx context.Context, c Store, q Query, report func(Progress)) (F
 	s.report = report
 	candidates, err := s.run(ctx, c)
 	found := s.summary(unchecked.Load())
+	if q.Key == "" {
+		found.CallerNote = longCallerNote(q.Caller, candidates)
+	}
 	if err == nil && q.Key != "" && q.Match == "" {
 		// This needs no label. It guesses the prefix, so the user may lack the permission, and its errors do not count.
 		o, lookErr := Find(ctx, c, Request{Caller: q.Caller, IdempotencyKey: q.Key})

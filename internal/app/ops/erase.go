@@ -90,6 +90,7 @@ func (b *Batch) searchToErase(ctx context.Context, c Store, r Request, report fu
 	}
 	found, err := s.run(ctx, c)
 	b.Unlabelled, b.OtherPrefixes = s.unlabelled.Load(), slices.Sorted(maps.Keys(others))
+	b.CallerNote = longCallerNote(r.Caller, found)
 	return found, err
 }
 

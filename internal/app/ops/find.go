@@ -14,7 +14,8 @@ import (
 
 // NoProof is what a person must be told when FindKey has found nothing.
 const NoProof = "This is no proof that the operation did not run. Its record may have expired, or may have been reopened. " +
-	"A search also omits a record that has lost its expiry, as after PERSIST. To check that, give the caller and the key."
+	"A search also omits a record whose result was lost in a rescue, and one that has lost its expiry, as after PERSIST. " +
+	"To check that, give the caller and the key."
 
 // Query says what FindKey or FindCaller searches for.
 type Query struct {
@@ -48,6 +49,8 @@ type Found struct {
 	// Unlabelled counts the HTTP records with a result and no label. The time of a created record is that of its creation,
 	// so they count whatever the period. A store may skip those from before Query.Since: their payments are older still.
 	Unlabelled int64 `json:"unlabelled"`
+
+	CallerNote string `json:"-"` // says that the caller may be too long for a label, or is ""
 
 	hasEnd bool // the query has an Until
 }

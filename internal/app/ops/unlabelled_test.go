@@ -3,6 +3,7 @@ package ops_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,4 +86,26 @@ func TestErasingNamesTheOtherPrefixesOfACaller(t *testing.T) {
 		_, err = ops.PlanEraseCaller(ctx, c, ops.Request{Caller: "ann", Prefix: "forbidden:"}, nil, nil)
 		require.ErrorContains(t, err, "NOPERM")
 	}
+}
+
+func TestASearchWarnsOfACallerThatNoLabelCanShow(t *testing.T) {
+	b, ctx := newDiskBench(t), t.Context()
+	c := b.through(&scans{}).Operations()
+	want := func(caller, shown string, count int, warns bool) {
+		t.Helper()
+		b.finished("p:", shown+" DELETE /pay k", "r")
+		found, err := ops.FindCaller(ctx, c, ops.Query{Caller: caller}, nil)
+		require.NoError(t, err)
+		batch, err := ops.PlanEraseCaller(ctx, c, ops.Request{Caller: caller, Prefix: "p:"}, nil, nil)
+		require.NoError(t, err)
+		require.Equal(t, []int{count, count}, []int{len(found.Operations), len(batch.Ready)})
+		require.Equal(t, found.CallerNote, batch.CallerNote)
+		require.Equal(t, warns, strings.Contains(found.CallerNote, "room for only 503, or 86 in strict mode"))
+	}
+	fits, tooLong, token := strings.Repeat("a", 503), strings.Repeat("a", 504), strings.Repeat("t", 900)
+	want(fits, fits, 1, false)
+	want(tooLong, tooLong, 0, true)
+	want(token, "sha256:"+digest.OfCaller(token), 1, false)
+	want(fits[:86], "bob", 0, false)
+	want(fits[:87], "eve", 0, true) // its records may be those of strict mode
 }

@@ -78,6 +78,9 @@ func (r Record) ID() string {
 	return id
 }
 
+// MaxLabelBytes is the space for a label in any record but one of IDEM.
+const MaxLabelBytes = 512
+
 // MaxOwnerLabelBytes is the space for a label in the owner of an IDEM record, which has no other place for one.
 const MaxOwnerLabelBytes = 95
 
@@ -91,7 +94,7 @@ func (r Record) maxLabelBytes() int {
 	if r.IsIdem {
 		return MaxOwnerLabelBytes
 	}
-	return 512
+	return MaxLabelBytes
 }
 
 // MayBeCut reports whether the label is long enough to have been truncated. A truncated label can be a few bytes below
