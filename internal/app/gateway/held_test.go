@@ -168,7 +168,7 @@ func TestAnErrorIsNotStoredIfTheLeaseStaysAway(t *testing.T) {
 // In each answer, the service reads the body at the bar.
 func TestABodyThatIsHeldBackLeavesWhenTheLeaseReturns(t *testing.T) {
 	t.Parallel()
-	const rest = "Content-Length: 4\r\n\r\nlate"
+	const rest = "Connection: close\r\nContent-Length: 4\r\n\r\nlate" // nobody would answer a retry on this connection
 	for name, c := range map[string]struct {
 		answer string
 		status int
