@@ -281,10 +281,13 @@ func (d *Dir) readBlock(b *block, id, offset uint32, ahead *readAhead, goesOn bo
 		return errorAt(id, -1, err)
 	}
 	defer d.release(h)
+	from := io.ReaderAt(h)
 	if ahead != nil {
-		ahead.file = h
-		err = b.read(ahead, id, offset)
-	} else if err = d.readUsual(b, h, offset); err == nil {
+		ahead.file, from = h, ahead
+	}
+	if goesOn {
+		err = b.read(from, id, offset)
+	} else if err = d.readUsual(b, from, offset); err == nil {
 		err = b.unpack(id, offset)
 	}
 	if err != nil {
