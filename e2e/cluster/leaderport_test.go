@@ -222,19 +222,26 @@ func TestLeaderPortMaxClients(t *testing.T) {
 	t.Parallel()
 	leader := harness.NewLeaderPortCluster(t, harness.LeaderPort).Leader()
 	through := leader.Next()
+	// A relayed connection keeps its place until both of its ends are closed, and INFO does not show that.
+	admitted := func() (next *harness.Wire) {
+		harness.WaitFor(t, func() bool {
+			next = through.ToLeader()
+			served := harness.AskOn(next.Conn, "PING") == "+PONG"
+			if !served {
+				next.Close()
+			}
+			return served
+		}, "the place of a closed connection stays taken")
+		return next
+	}
 	for _, n := range []*harness.ClusterNode{leader, through} {
 		operator := harness.Dial(t, n.Server)
 		harness.WaitFor(t, func() bool { return operator.InfoInt("connected_clients") == 1 }, "earlier clients stay")
 		operator.Want("+OK", "CONFIG SET maxclients 2")
-		first := through.ToLeader()
-		first.Want("+PONG", "PING")
+		first := admitted()
 		harness.WantText(t, "one client too many", through.ToLeader().Closed(), "-ERR max number of clients reached")
 		first.Close()
-		harness.WaitFor(t, func() bool {
-			next := through.ToLeader()
-			defer next.Close()
-			return harness.AskOn(next.Conn, "PING") == "+PONG"
-		}, "the place of a closed connection stays taken")
+		admitted().Close()
 		operator.Want("+OK", "CONFIG SET maxclients 100")
 	}
 }
