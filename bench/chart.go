@@ -19,7 +19,9 @@ type panel struct {
 
 var panels = []panel{
 	{pageRow{groupLasting, rowHold, "New operations a second"}, metricRate, thousands},
-	{pageRow{groupReplays, "old", "Old replays a second"}, metricRate, thousands},
+	{pageRow{groupReplays, "recent", "Recent replays a second"}, metricRate, thousands},
+	{pageRow{groupReplays, rowOldCached, "Old replays a second, cached"}, metricRate, thousands},
+	{pageRow{groupReplays, rowOldFromDisk, "Old replays a second, from disk"}, metricRate, thousands},
 	{pageRow{groupLasting, "greatest under load", "Peak memory"}, metricRSS, func(bytes float64) string { return number(bytes/(1<<20)) + " MB" }},
 	{pageRow{groupCrash, rowCrash, "Restart after a crash"}, metricSeconds, func(seconds float64) string { return fmt.Sprintf("%.1f s", seconds) }},
 }
@@ -47,7 +49,7 @@ func (r *Report) chart() string {
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1f2328">
 <!-- make bench writes this file from %s. -->
 <rect width="100%%" height="100%%" rx="6" fill="#fff"/>
-`, marginPx+2*panelWidthPx, marginPx+2*panelHeightPx, resultFile)
+`, marginPx+2*panelWidthPx, marginPx+(len(panels)+1)/2*panelHeightPx, resultFile)
 	for i, p := range panels {
 		fmt.Fprintf(&b, "<g transform=\"translate(%d %d)\">\n%s</g>\n", marginPx+i%2*panelWidthPx, marginPx+i/2*panelHeightPx, p.render(r))
 	}

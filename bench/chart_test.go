@@ -9,7 +9,7 @@ import (
 func TestPageChartIsToScale(t *testing.T) {
 	measured := Group{Name: groupReplays}
 	for server, rate := range map[string]float64{hapax: 25_000, reference: 50_000, kvrocks: 90_000} {
-		measured.Rows = append(measured.Rows, Row{Name: "old", Server: server, Metrics: summarize([]figures{{metricRate: rate}})})
+		measured.Rows = append(measured.Rows, Row{Name: rowOldCached, Server: server, Metrics: summarize([]figures{{metricRate: rate}})})
 	}
 	var svg struct {
 		Panels []struct {
@@ -26,8 +26,8 @@ func TestPageChartIsToScale(t *testing.T) {
 	if err := xml.Unmarshal([]byte(r.chart()), &svg); err != nil {
 		t.Fatal(err)
 	}
-	const want = "{[Old replays a second higher is better] [{[Hapax 25.0k] {115}} {[Redis 50.0k] {230}} {[Valkey not measured] {0}}]}"
-	if got := fmt.Sprint(svg.Panels[1]); got != want {
+	const want = "{[Old replays a second, cached higher is better] [{[Hapax 25.0k] {115}} {[Redis 50.0k] {230}} {[Valkey not measured] {0}}]}"
+	if got := fmt.Sprint(svg.Panels[2]); got != want {
 		t.Error(got)
 	}
 }

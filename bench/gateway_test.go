@@ -38,7 +38,7 @@ func testInboxRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := r.report.Groups[0].Rows
-	metrics := []string{metricKept, metricKept, metricP50}
+	metrics := []string{metricKept, metricKept, metricCPU, metricP50}
 	if postgresBin() != "" {
 		metrics = append(metrics, metricKept, metricCPU, metricKept)
 	}

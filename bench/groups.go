@@ -21,6 +21,7 @@ const (
 	groupCrash       = "Crash under load"
 	groupOrdinary    = "Ordinary load"
 	groupReplication = "Replication"
+	groupPipelined   = "Pipelined loads"
 	groupReplays     = "Replays"
 	groupSizes       = "Record sizes"
 	groupLarge       = "Large store"
@@ -131,6 +132,8 @@ func allGroups(o options) []group {
 			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients, appendfsync always, default rules for rewriting the log. "+
 				"pause: the longest wait of another client. written: to files, since the start. The start finds the files in the page cache",
 				wholeBatches(o.keys), responseBytes)},
+		{name: groupPipelined, alone: pipelinedRows(o), asked: true,
+			note: "As the lasting loads, with 16 requests in each pipeline"},
 		{name: groupCrash, alone: crashRows(o), asked: true,
 			note: fmt.Sprintf("%d pipelined operations with %d bytes of JSON, 50 clients, appendfsync always, default rules for rewriting the log. "+
 				"SIGKILL follows the last reply. The page cache stays as the server has left it", 3*wholeBatches(o.keys), responseBytes)},
@@ -141,7 +144,7 @@ func allGroups(o options) []group {
 			note: fmt.Sprintf("%d operations a second during %d checkpoints of %d MB and, on Hapax, a backup. pause: the maximum latency of an operation. "+
 				"checkpoint_pause: the same before the backup", ordinaryPerSecond, measuredCheckpoints, o.checkpointMB)},
 		{name: groupReplays, contests: replayRows(), asked: true,
-			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients. Result files are in the page cache. A server is frozen between its turns",
+			note: fmt.Sprintf("%d operations with %d bytes of JSON, 50 clients. Result files are in the page cache, unless the row says otherwise. A server is frozen between its turns",
 				3*wholeBatches(o.keys), responseBytes)},
 		{name: groupReplication, contests: replicationRows(), asked: true,
 			note: fmt.Sprintf("Operations with %d bytes of JSON, 50 clients. Two of three servers sync each write. With Redis, WAITAOF 1 1 0 ends each batch. "+

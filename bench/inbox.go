@@ -55,12 +55,15 @@ func inboxRows(o options) []measurement {
 			return run(b)
 		}
 	}
-	accepted := func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(false) }
-	delivered := func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(true) }
+	accepted := func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(false, nil) }
+	delivered := func(b *inboxRun) ([][]figures, error) { return b.besideSynchronous(true, nil) }
+	alsoWider := func(b *inboxRun) ([][]figures, error) {
+		return b.besideSynchronous(true, nil, []string{"--concurrency=64"})
+	}
 	withMarks := func(b *inboxRun) ([][]figures, error) { b.upgradeMarks = true; return delivered(b) }
 	return []measurement{
 		rows(accepted, "accepted, service down (goal: kept 1)"),
-		rows(delivered, "accepted and delivered (goal: kept 0.6)"),
+		rows(alsoWider, "accepted and delivered (goal: kept 0.6)", "accepted and delivered, 64 at once"),
 		rows((*inboxRun).delay, "from the 200 to the delivery (goal: p50 10 ms)"),
 		rows(onPostgres(accepted), "PostgreSQL: accepted, service down"),
 		rows(onPostgres(delivered), "PostgreSQL: accepted and delivered"),
@@ -92,7 +95,7 @@ func (b *inboxRun) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 // start runs a gateway in a new directory.
-func (b *inboxRun) start(inbox, serviceUp bool) (*process, error) {
+func (b *inboxRun) start(inbox, serviceUp bool, flags ...string) (*process, error) {
 	dir, err := leftovers.tempDir()
 	if err != nil {
 		return nil, err
@@ -121,7 +124,7 @@ func (b *inboxRun) start(inbox, serviceUp bool) (*process, error) {
 	if inbox {
 		line = append(line, "--inbox", fmt.Sprint("--upgrade-marks=", b.upgradeMarks))
 	}
-	p, err := startProxyIn(dir, append(line, b.flags...)...)
+	p, err := startProxyIn(dir, slices.Concat(line, b.flags, flags)...)
 	if db != nil {
 		b.databases[p] = db
 	}
@@ -129,32 +132,38 @@ func (b *inboxRun) start(inbox, serviceUp bool) (*process, error) {
 }
 
 // besideSynchronous measures a route without an inbox and one with it, in turns. With delivered, the time
-// ends when the service has all events.
-func (b *inboxRun) besideSynchronous(delivered bool) ([][]figures, error) {
+// ends when the service has all events. Each set of flags gets a gateway with an inbox, and a row.
+func (b *inboxRun) besideSynchronous(delivered bool, flagSets ...[]string) ([][]figures, error) {
 	direct, err := b.start(false, true)
 	if err != nil {
 		return nil, err
 	}
 	defer direct.stop()
-	p, err := b.start(true, delivered)
-	if err != nil {
-		return nil, err
+	gateways := make([]*process, len(flagSets))
+	for i, flags := range flagSets {
+		if gateways[i], err = b.start(true, delivered, flags...); err != nil {
+			return nil, err
+		}
+		defer gateways[i].stop()
 	}
-	defer p.stop()
-	var all []figures
-	for _, duration := range b.httpDurations() {
+	rows := make([][]figures, len(gateways))
+	for turn, duration := range b.httpDurations() {
 		quiet, err := b.drive(direct, duration, false)
 		if err != nil {
 			return nil, err
 		}
-		f, err := b.drive(p, duration, delivered)
-		if err != nil {
-			return nil, err
+		for i, p := range gateways {
+			f, err := b.drive(p, duration, delivered)
+			if err != nil {
+				return nil, err
+			}
+			f[metricQuietRate], f[metricKept] = quiet[metricRate], f[metricRate]/quiet[metricRate]
+			if turn > 0 { // the first is a warm-up
+				rows[i] = append(rows[i], f)
+			}
 		}
-		f[metricQuietRate], f[metricKept] = quiet[metricRate], f[metricRate]/quiet[metricRate]
-		all = append(all, f)
 	}
-	return [][]figures{all[1:]}, nil
+	return rows, nil
 }
 
 // delay sends single events to a quiet gateway. A delivery that begins before the sender has its 200 counts as 0.

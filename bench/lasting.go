@@ -16,14 +16,11 @@ const (
 
 // lasting makes the rows whose loads have o.keys operations each. Only Hapax has a hold mode, so the others have one
 // load, whose figures stand beside both modes.
-type lasting struct {
-	options
-	pipelined map[string][]figures // by server, the runs of growing that wait for the row of hold mode
-}
+type lasting struct{ options }
 
 func lastingRows(o options) []measurement {
-	l := &lasting{o, map[string][]figures{}}
-	return []measurement{l.unpipelined(), l.growing(), l.pipelinedHold(), l.onNodes("three nodes P16", 16)}
+	l := &lasting{o}
+	return []measurement{l.unpipelined(), l.growing(), l.onNodes("three nodes P16", 16)}
 }
 
 // unpipelined runs Hapax's three loads in one turn, so that a slow spell of the machine also hits Redis and Valkey.
@@ -44,15 +41,17 @@ func (l *lasting) unpipelined() measurement {
 	}}
 }
 
-func (l *lasting) pipelinedHold() measurement {
-	return measurement{[]row{{name: "hold P16"}}, func(c contender) ([][]figures, error) {
-		if runs := l.pipelined[c.name]; len(runs) > 0 && !c.isHapax() {
-			l.pipelined[c.name] = runs[1:]
-			return [][]figures{runs[:1]}, nil
+// pipelinedRows run both modes of Hapax in one turn, as unpipelined does.
+func pipelinedRows(o options) []measurement {
+	l := &lasting{o}
+	return []measurement{{[]row{{name: "hold P16"}, {name: "IDEM P16"}}, func(c contender) ([][]figures, error) {
+		idem, err := l.fromEmpty(c, false, 16)
+		if err != nil || !c.isHapax() {
+			return [][]figures{{idem}, {idem}}, err
 		}
-		f, err := l.fromEmpty(c, c.isHapax(), 16)
-		return [][]figures{{f}}, err
-	}}
+		hold, err := l.fromEmpty(c, true, 16)
+		return [][]figures{{hold}, {idem}}, err
+	}}}
 }
 
 func (l *lasting) fromEmpty(c contender, hold bool, pipeline int) (figures, error) {
@@ -99,8 +98,7 @@ const quietPolls = 48
 
 // The rows of growing.
 const (
-	firstThird = iota
-	otherThirds
+	otherThirds = iota
 	underLoad
 	afterLoad
 	atRest
@@ -109,7 +107,7 @@ const (
 
 // growing goes on to three times the operations, and then measures the store.
 func (l *lasting) growing() measurement {
-	rows := []row{firstThird: {name: "IDEM P16"}, otherThirds: {name: "IDEM P16, twice as many more"}, underLoad: {name: "greatest under load"},
+	rows := []row{otherThirds: {name: "IDEM P16, twice as many more"}, underLoad: {name: "greatest under load"},
 		afterLoad: {name: "after the load"}, atRest: {name: "at rest"}, startAfterKill: {name: "start after SIGKILL"}}
 	return measurement{rows, func(c contender) ([][]figures, error) {
 		p, err := start(c, keeping...)
@@ -121,15 +119,14 @@ func (l *lasting) growing() measurement {
 		ctx, loaded := context.WithCancel(context.Background())
 		defer loaded()
 		largestDisk := largest(ctx, 4*l.poll(), p.disk)
-		for i, row := range []int{firstThird, otherThirds} {
-			paid, err := p.payWatched(all, (1+i)*wholeBatches(l.keys), 16)
+		for _, thirds := range []int{1, 2} { // pipelinedRows has the figures of the first third
+			paid, err := p.payWatched(all, thirds*wholeBatches(l.keys), 16)
 			if err != nil {
 				return nil, err
 			}
-			results[row] = []figures{paid}
+			results[otherThirds] = []figures{paid}
 		}
 		loaded()
-		l.pipelined[c.name] = append(l.pipelined[c.name], results[firstThird]...)
 		if c.name == floor {
 			return results, nil // it keeps nothing
 		}

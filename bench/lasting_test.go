@@ -8,10 +8,12 @@ import (
 // Each server has the rows that it can take part in, once for each run.
 func TestLastingRows(t *testing.T) {
 	t.Parallel()
-	r := tiny(t, groupLasting)
+	r := tiny(t, "")
 	r.runs = 2
-	if err := r.runAll(); err != nil {
-		t.Fatal(err)
+	for _, r.only = range []string{groupLasting, groupPipelined} {
+		if err := r.runAll(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	var all []string
 	for _, c := range slices.Concat(r.all, r.peers) {
@@ -26,6 +28,7 @@ func TestLastingRows(t *testing.T) {
 		{rowHold, metricRate, all},
 		{rowHoldWithoutURing, metricRate, all},
 		{"IDEM P16", metricCPU, all},
+		{"IDEM P16, twice as many more", metricCPU, all},
 		{"hold P16", metricRate, all},
 		{"greatest under load", metricDisk, stores},
 		{"at rest", metricRSS, stores},
@@ -34,6 +37,7 @@ func TestLastingRows(t *testing.T) {
 		{"three nodes P16", metricFollowerCPU, all[:1]},
 	} {
 		g := r.report.find(pageRow{group: groupLasting, name: want.row})
+		g.Rows = append(g.Rows, r.report.find(pageRow{group: groupPipelined, name: want.row}).Rows...)
 		if !slices.Equal(g.servers(), want.servers) {
 			t.Errorf("%s has figures of %q, want %q", want.row, g.servers(), want.servers)
 		}

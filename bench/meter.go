@@ -13,6 +13,7 @@ import (
 type meter struct {
 	p       *process
 	cpu, gc float64 // microseconds
+	read    float64 // bytes, from the disk
 	after   figures
 	err     error
 }
@@ -23,6 +24,7 @@ func (m *meter) begin() {
 	gc, _, err := m.p.goRuntime()
 	cpu, cpuErr := m.p.cpuMicro()
 	m.gc, m.cpu, m.err = gc, cpu, errors.Join(err, cpuErr)
+	m.read, _ = m.p.ioBytes("read_bytes") // end handles the error
 }
 
 // end is called while the server is still under load.
@@ -32,6 +34,9 @@ func (m *meter) end() {
 	rss, rssErr := m.p.resident()
 	m.err = errors.Join(m.err, err, gcErr, rssErr)
 	m.after = figures{metricCPU: cpu - m.cpu, metricRSS: rss}
+	if read, err := m.p.ioBytes("read_bytes"); err == nil { // not every kernel counts them
+		m.after[metricRead] = read - m.read
+	}
 	if m.p.isHapax() {
 		m.after[metricGoHeap] = heap
 		m.after[metricGCShare] = 100 * (gc - m.gc) / max(cpu-m.cpu, 1)
@@ -44,6 +49,9 @@ func (m *meter) figures(requests int64) (figures, error) {
 		return nil, m.err
 	}
 	m.after[metricCPU] /= float64(requests)
+	if _, counted := m.after[metricRead]; counted {
+		m.after[metricRead] /= float64(requests)
+	}
 	return m.after, nil
 }
 

@@ -77,8 +77,8 @@ var pageTables = []pageTable{
 		{groupLasting, rowIdem, "`IDEM`"},
 		{groupLasting, rowHold, "hold mode"},
 		{groupLasting, rowHoldWithoutURing, "hold mode without io_uring"},
-		{groupLasting, "IDEM P16", "`IDEM`, pipelined"},
-		{groupLasting, "hold P16", "hold mode, pipelined"},
+		{groupPipelined, "IDEM P16", "`IDEM`, pipelined"},
+		{groupPipelined, "hold P16", "hold mode, pipelined"},
 		{groupLasting, "IDEM P16, twice as many more", "`IDEM`, pipelined, on to three million"},
 	}},
 	{"replaced", []column{pauseColumn, {metricCheckpointPause, "maximum before the backup, ms"}, p99RatioColumn, {metricElections, "elections"}}, []pageRow{
@@ -87,9 +87,10 @@ var pageTables = []pageTable{
 		{groupReplaced, rowThreeNodes, "three nodes"},
 		{groupReplaced, rowThreeNodes + freeingSlowly, "three nodes, `free-files-slowly`"},
 	}},
-	{"replays", []column{rateColumn, cpuColumn, p99Column}, []pageRow{
+	{"replays", []column{rateColumn, cpuColumn, p99Column, {metricRead, "read from the disk, bytes"}}, []pageRow{
 		{groupReplays, "recent", "recent results"},
-		{groupReplays, "old", "old results"},
+		{groupReplays, rowOldCached, "old results, from the page cache"},
+		{groupReplays, rowOldFromDisk, "old results, from the disk"},
 		{groupReplays, "old, after a burst", "old results, after a burst"},
 	}},
 	{"store", []column{{metricRSS, "resident memory, MB"}, {metricDisk, "files, MB"}, {metricWritten, "written to disk, MB"}, {metricSeconds, "seconds"}}, []pageRow{
@@ -141,6 +142,7 @@ var pageTables = []pageTable{
 		{groupInbox, "accepted, service down (goal: kept 1)", "accepted while the service is down"},
 		{groupInbox, "PostgreSQL: accepted, service down", "accepted while the service is down, on PostgreSQL"},
 		{groupInbox, "accepted and delivered (goal: kept 0.6)", "accepted and delivered"},
+		{groupInbox, "accepted and delivered, 64 at once", "the same with `concurrency: 64`"},
 		{groupInbox, "PostgreSQL: accepted and delivered", "accepted and delivered, on PostgreSQL"},
 		{groupInbox, "PostgreSQL: accepted and delivered, with marks", "the same with `upgrade-marks`"},
 		{groupInbox, "from the 200 to the delivery (goal: p50 10 ms)", "from the 200 to the delivery"},

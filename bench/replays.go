@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"syscall"
@@ -12,14 +14,21 @@ import (
 // The rows of replayRows, in the order in which they are measured.
 const (
 	oldAfterBurst = iota
-	oldAtRest
+	oldCached
+	oldFromDisk
 	recent
+)
+
+const (
+	rowOldCached   = "old, from the page cache"
+	rowOldFromDisk = "old, from the disk"
 )
 
 // replayRows ask for random ones of three times o.keys operations, which Hapax has in result files by then. Then they ask
 // for a few more that were stored just before.
 func replayRows() []contest {
-	return []contest{{[]row{oldAfterBurst: {name: "old, after a burst"}, oldAtRest: {name: "old"}, recent: {name: "recent"}}, (*run).replaysInTurns}}
+	return []contest{{[]row{oldAfterBurst: {name: "old, after a burst"}, oldCached: {name: rowOldCached},
+		oldFromDisk: {name: rowOldFromDisk}, recent: {name: "recent"}}, (*run).replaysInTurns}}
 }
 
 // replayer is a server with its operations.
@@ -27,6 +36,20 @@ type replayer struct {
 	*process
 	all   payments
 	first uint64 // replays ask for the operations from this one on
+}
+
+// Hapax reads about a page from the disk for a replay that misses the page cache.
+const (
+	mostCachedReadBytes = 4096 / 20
+	leastDiskReadBytes  = 4096 * 3 / 4
+)
+
+// wrongState says why a turn of Hapax has measured something else than its row's name says, or returns nil.
+func wrongState(row int, f figures) error {
+	if readBytes := f[metricRead]; row == oldCached && readBytes > mostCachedReadBytes || row == oldFromDisk && readBytes < leastDiskReadBytes {
+		return fmt.Errorf("a replay has read %.0f bytes from the disk", readBytes)
+	}
+	return nil
 }
 
 func (r *run) replaysInTurns() (names []string, results [][][]figures, err error) {
@@ -55,7 +78,7 @@ func (r *run) replaysInTurns() (names []string, results [][][]figures, err error
 		s.freeze()
 	}
 	results = make([][][]figures, recent+1)
-	for row, prepare := range []func(*replayer, options) error{oldAfterBurst: nil, oldAtRest: (*replayer).comeToRest, recent: (*replayer).storeMore} {
+	for row, prepare := range []func(*replayer, options) error{oldAfterBurst: nil, oldCached: (*replayer).comeToRest, recent: (*replayer).storeMore} {
 		for _, s := range servers {
 			if prepare != nil {
 				s.thaw()
@@ -66,9 +89,17 @@ func (r *run) replaysInTurns() (names []string, results [][][]figures, err error
 				return nil, nil, fmt.Errorf("%s: %w", s.name, err)
 			}
 		}
-		results[row], err = r.inTurns(names, func(n int) (figures, error) { return servers[n].replay(r.units(6)) })
+		results[row], err = r.inTurns(names, func(n int) (figures, error) { return servers[n].replay(r.units(6), row == oldFromDisk) })
 		if err != nil {
 			return nil, nil, err
+		}
+		for n, s := range servers {
+			for _, f := range results[row][n] {
+				if reason := wrongState(row, f); reason != nil && s.isHapax() {
+					fmt.Fprintf(r.progress, "%q is not measured for %s: %v\n", replayRows()[0].rows[row].name, s.name, reason)
+					results[row][n] = nil
+				}
+			}
 		}
 	}
 	return names, results, nil
@@ -93,9 +124,13 @@ func (s *replayer) storeMore(o options) error {
 	return err
 }
 
-// replay asks a frozen server for the results of random operations.
-func (s *replayer) replay(duration time.Duration) (figures, error) {
-	if err := s.cacheFiles(); err != nil {
+// replay asks a frozen server for the results of random operations. It first puts the server's files into the page
+// cache, or takes them out.
+func (s *replayer) replay(duration time.Duration, fromDisk bool) (_ figures, err error) {
+	if fromDisk {
+		stop := s.keepFilesUncached()
+		defer func() { err = errors.Join(err, stop()) }()
+	} else if err := s.cacheFiles(); err != nil {
 		return nil, err
 	}
 	s.thaw()
@@ -108,5 +143,28 @@ func (s *replayer) replay(duration time.Duration) (figures, error) {
 			return s.all.pairs[n%responses].Begin.Append(b, n), completed
 		}
 	}}}})
-	return figures{metricRate: f[metricRate], metricCPU: f[metricCPU], metricP99: f[metricP99]}, err
+	return figures{metricRate: f[metricRate], metricCPU: f[metricCPU], metricP99: f[metricP99], metricRead: f[metricRead]}, err
+}
+
+// keepFilesUncached drops the server's files from the page cache, now and until stop is called. Once would not do,
+// because the replays of one turn read a third of the files.
+func (p *process) keepFilesUncached() (stop func() error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	err, ended := p.eachFile(uncache), make(chan struct{})
+	go func() {
+		defer close(ended)
+		for err == nil {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(250 * time.Millisecond):
+				err = p.eachFile(uncache)
+			}
+		}
+	}()
+	return func() error {
+		cancel()
+		<-ended
+		return err
+	}
 }

@@ -116,6 +116,7 @@ const (
 	metricGoHeap      = "go_heap"  // the part of it that is the Go heap
 	metricGCShare     = "gc_share" // the garbage collector's part of the CPU
 	metricDisk        = "disk"     // size of all files
+	metricRead        = "read"     // bytes from the disk, per request
 	metricWritten     = "written"  // bytes of keys and values
 
 	metricCheckpointPause = "checkpoint_pause" // the longest latency during checkpoints
@@ -145,6 +146,7 @@ var metrics = []struct{ name, unit string }{
 	{metricGoHeap, "MB"},
 	{metricGCShare, "%"},
 	{metricDisk, "MB"},
+	{metricRead, "B"},
 	{metricWritten, "MB"},
 	{metricValue, ""},
 }

@@ -147,8 +147,11 @@ func (p *process) settleFor(polls int, o options) (figures, error) {
 }
 
 // written is how much the server and its ended children have written to files.
-func (p *process) written() (float64, error) {
-	_, text, _ := strings.Cut(fileText(fmt.Sprintf("/proc/%d/io", p.pid)), "\nwrite_bytes: ")
+func (p *process) written() (float64, error) { return p.ioBytes("write_bytes") }
+
+// ioBytes returns a counter of proc_pid_io(5).
+func (p *process) ioBytes(name string) (float64, error) {
+	_, text, _ := strings.Cut(fileText(fmt.Sprintf("/proc/%d/io", p.pid)), "\n"+name+": ")
 	text, _, _ = strings.Cut(text, "\n")
 	return strconv.ParseFloat(text, 64)
 }

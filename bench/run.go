@@ -217,7 +217,7 @@ func (r *run) runAlone(g group, m measurement) error {
 		all = slices.DeleteFunc(slices.Clone(all), func(c contender) bool { return !c.isHapax() })
 	}
 	switch g.name {
-	case groupLasting:
+	case groupLasting, groupPipelined:
 		all, runs = slices.Concat(all, r.peers), r.runs
 	case groupMoves, groupCrash:
 		runs = r.runs

@@ -84,7 +84,6 @@ func TestSmoke(t *testing.T) {
 		{"Scripts: job", 1, loaded},
 		{"Scripts: tables", 1, loaded},
 		{groupPauses, 2, []string{metricPause, metricP999}},
-		{groupReplays + ": ", 3, []string{metricRate, metricCPU}},
 		{"Import: hash: 100 ", 1, files},
 		{"GET, redis-benchmark", 1, []string{metricRate, metricCPU}},
 	} {

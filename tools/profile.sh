@@ -16,7 +16,7 @@ go build -trimpath -pgo=off -tags profile -o "$server" ./cmd/server
 go -C bench build -o "$PROFILES/bench" .
 run() { "$PROFILES/bench" -hapax "$server" -before "$server" -reps 1 -runs 1 -keys "${3:-200000}" -only "$1" -seconds "$2" >/dev/null; }
 run 'Lasting loads: IDEM P16' 0.5 150000
-run 'Lasting loads: hold P16' 0.5 400000
+run 'Pipelined loads' 0.5 300000
 run 'Lasting loads: hold, no pipeline' 0.5 30000
 run 'Lasting loads: three nodes P16' 0.5 100000
 run 'Replication: no pipeline, full' 0.1
