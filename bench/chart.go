@@ -20,8 +20,8 @@ type panel struct {
 var panels = []panel{
 	{pageRow{groupLasting, rowHold, "New operations a second"}, metricRate, thousands},
 	{pageRow{groupReplays, "recent", "Recent replays a second"}, metricRate, thousands},
-	{pageRow{groupReplays, rowOldCached, "Old replays a second, cached"}, metricRate, thousands},
-	{pageRow{groupReplays, rowOldFromDisk, "Old replays a second, from disk"}, metricRate, thousands},
+	{pageRow{groupReplays, rowOldCached, "Old replays a second, cache"}, metricRate, thousands},
+	{pageRow{groupReplays, rowOldFromDisk, "Old replays a second, disk"}, metricRate, thousands},
 	{pageRow{groupLasting, "greatest under load", "Peak memory"}, metricRSS, func(bytes float64) string { return number(bytes/(1<<20)) + " MB" }},
 	{pageRow{groupCrash, rowCrash, "Restart after a crash"}, metricSeconds, func(seconds float64) string { return fmt.Sprintf("%.1f s", seconds) }},
 }

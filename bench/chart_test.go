@@ -26,7 +26,7 @@ func TestPageChartIsToScale(t *testing.T) {
 	if err := xml.Unmarshal([]byte(r.chart()), &svg); err != nil {
 		t.Fatal(err)
 	}
-	const want = "{[Old replays a second, cached higher is better] [{[Hapax 25.0k] {115}} {[Redis 50.0k] {230}} {[Valkey not measured] {0}}]}"
+	const want = "{[Old replays a second, cache higher is better] [{[Hapax 25.0k] {115}} {[Redis 50.0k] {230}} {[Valkey not measured] {0}}]}"
 	if got := fmt.Sprint(svg.Panels[2]); got != want {
 		t.Error(got)
 	}
