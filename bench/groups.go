@@ -21,6 +21,7 @@ const (
 	groupCrash       = "Crash under load"
 	groupOrdinary    = "Ordinary load"
 	groupReplication = "Replication"
+	groupFilling     = "Filling"
 	groupPipelined   = "Pipelined loads"
 	groupReplays     = "Replays"
 	groupSizes       = "Record sizes"
@@ -173,6 +174,8 @@ func allGroups(o options) []group {
 				"Others: from the start of the process to its first PONG", o.keys, o.elements())},
 		{name: groupSizes, alone: sizeMeasurements(o), asked: true, ours: true,
 			note: fmt.Sprintf("%d records, or a twentieth as many events of %d bytes. bytes: growth of used_memory for each, after all results have moved to disk", o.keys, eventBytes)},
+		{name: groupFilling, alone: fillingRows(o), asked: true, ours: true,
+			note: fmt.Sprintf("%d records of the gateway with small results, appendfsync always. cpu: for each record", o.records)},
 		{name: groupLarge, asked: true, ours: true,
 			note: "Records of the gateway with small results, appendfsync always. All processes run on the same machine and disk"},
 	}

@@ -21,7 +21,6 @@ type largeStep func(*largeStore) (map[string]float64, error)
 
 // The names of the lines.
 const (
-	lineFill       = "filling at full speed, s"
 	lineMemory     = "resident memory, MB"
 	lineFiles      = "files, MB"
 	lineCrash      = "start after SIGKILL at the end of the filling, s"
@@ -33,7 +32,7 @@ const (
 	lineNode       = "a new node gets the store, s"
 )
 
-var largeLines = []string{lineFill, lineMemory, lineFiles, lineCrash, lineStart, lineCheckpoint, lineBackup, lineNode, lineFind, lineFindSince}
+var largeLines = []string{lineMemory, lineFiles, lineCrash, lineStart, lineCheckpoint, lineBackup, lineNode, lineFind, lineFindSince}
 
 // largeStepLimit ends a step that hangs, so that the later steps still get their figures.
 const largeStepLimit = 8 * time.Minute
@@ -44,8 +43,7 @@ type largeStore struct {
 	records int  // that it shall have
 	last    bool // it does not grow any more
 	stored  uint64
-	took    time.Duration // to store them
-	recent  time.Time     // when the filling came to the newest 3% of the records
+	recent  time.Time // when the filling came to the newest 3% of the records
 	tell    func(format string, args ...any)
 }
 
@@ -99,12 +97,12 @@ func (s *largeStore) fill() (map[string]float64, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.stored, s.took = s.stored+uint64(n), s.took+time.Since(began)
+		s.stored += uint64(n)
 		diskBytes, _ := s.p.disk()
 		s.tell("%s records, %.0f a second, %.1f µs of CPU each, %.1f GB of files",
 			short(float64(s.stored)), float64(n)/time.Since(began).Seconds(), serverMicro/float64(n), diskBytes/(1<<30))
 	}
-	return map[string]float64{lineFill: s.took.Seconds()}, nil
+	return nil, nil // fillingRows has the figures, from several runs
 }
 
 // crash follows the filling at once, so the start has a log to replay.

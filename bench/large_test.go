@@ -34,3 +34,17 @@ func TestEachUseHasItsSize(t *testing.T) {
 		}
 	}
 }
+
+func TestFillingHasItsThreeRows(t *testing.T) {
+	t.Parallel()
+	r := tiny(t, groupFilling)
+	r.records, r.runs, r.seconds = 5000, 2, 0.005
+	if err := r.runAll(); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{rowFirstTenth, rowLastTenth, rowAllTenths} {
+		if rows := r.report.find(pageRow{group: groupFilling, name: name}).Rows; len(rows) != 1 || len(rows[0].Metrics[metricCPU].All) != r.runs {
+			t.Errorf("%s: %+v", name, rows)
+		}
+	}
+}

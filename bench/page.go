@@ -100,6 +100,11 @@ var pageTables = []pageTable{
 		{groupLasting, "start after SIGKILL", "start after SIGKILL at rest"},
 		{groupCrash, rowCrash, "start after SIGKILL under load"},
 	}},
+	{"filling", []column{{metricSeconds, "seconds"}, {metricCPU, "CPU for a record, µs"}}, []pageRow{
+		{groupFilling, rowFirstTenth, "the first 3 million"},
+		{groupFilling, rowLastTenth, "the last 3 million"},
+		{groupFilling, rowAllTenths, "all 30 million"},
+	}},
 	{"replication", []column{rateColumn, {metricLeaderCPU, "the leader's CPU, µs"}, {metricFollowerCPU, "a follower's CPU, µs"}, {metricP50, "p50, ms"}, p99Column, pauseColumn},
 		replicationPageRows},
 	{"cpu", []column{cpuColumn, rateColumn}, []pageRow{

@@ -134,7 +134,7 @@ func (r *run) add(g group, w row, servers []string, results [][]figures) {
 }
 
 func (r *run) runGroup(g group) error {
-	if g.name == groupLarge && r.wants(g, row{name: lineFill}) {
+	if g.name == groupLarge && r.wants(g, row{name: lineMemory}) {
 		return r.runLarge(g)
 	}
 	for _, m := range g.alone {
@@ -219,7 +219,7 @@ func (r *run) runAlone(g group, m measurement) error {
 	switch g.name {
 	case groupLasting, groupPipelined:
 		all, runs = slices.Concat(all, r.peers), r.runs
-	case groupMoves, groupCrash:
+	case groupMoves, groupCrash, groupFilling:
 		runs = r.runs
 	}
 	var servers []string
