@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/warning"
 )
 
 const (
@@ -43,7 +43,7 @@ type budgets struct {
 
 	streams memory.Budget // counts streams, for their file descriptors
 
-	noFiles sync.Once // for the warning
+	fileWarning warning.Once
 }
 
 func (b *budgets) open() {

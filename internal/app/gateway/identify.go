@@ -70,10 +70,10 @@ func (rt *route) warnOfMissingID(log *slog.Logger, caller string) {
 	if !missing || rt.VerbatimScope {
 		return
 	}
-	rt.callerWarning.Do(func() {
+	if rt.callerWarning.Raise() {
 		log.Warn("A caller has "+lost+" in place of its id, so callers without an id can get each other's responses. "+
 			"Let your login name no caller if the id is missing. If the caller is right, set verbatim-scope: true", "route", rt.name)
-	})
+	}
 }
 
 // challenge asks for credentials in this header. It names an error only if some were sent (RFC 6750, section 3.1).

@@ -16,6 +16,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/reconcile"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/gateway/warning"
 	"github.com/hapaxkv/hapax/internal/app/gateway/watch"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 )
@@ -43,11 +44,11 @@ type route struct {
 	inbox *delivery.Inbox // nil without webhooks
 
 	secretCaller  bool // the name of the caller's header suggests a credential
-	callerWarning sync.Once
+	callerWarning warning.Once
 
-	arrayWarning, headerWarning, methodWarning sync.Once // of a key that the route does not read
+	arrayWarning, headerWarning, methodWarning warning.Once // of a key that the route does not read
 
-	oldClientWarning, unframedWarning sync.Once // of a stream whose end is only the end of its connection
+	oldClientWarning, unframedWarning warning.Once // of a stream whose end is only the end of its connection
 }
 
 func (g *generation) newRoute(c *settings.Route) (*route, error) {

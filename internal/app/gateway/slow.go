@@ -122,10 +122,8 @@ func (g *Gateway) newFile(owner *memory.Owner) *memory.File {
 }
 
 func (g *Gateway) noteFileError(err error) {
-	if err != nil && !errors.Is(err, memory.ErrFull) {
-		g.noFiles.Do(func() {
-			g.log.Warn("Cannot write a temporary file, so slow clients hold memory that others need, and streams are buffered. Set TMPDIR to a directory with free space", "reason", err)
-		})
+	if err != nil && !errors.Is(err, memory.ErrFull) && g.fileWarning.Raise() {
+		g.log.Warn("Cannot write a temporary file, so slow clients hold memory that others need, and streams are buffered. Set TMPDIR to a directory with free space", "reason", err)
 	}
 }
 

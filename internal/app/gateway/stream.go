@@ -35,10 +35,10 @@ func (w *responder) Follow(res *http.Response, body io.Reader, lapsed func() boo
 	l := &w.stream
 	w.asker.dropBody()
 	if !w.request.ProtoAtLeast(1, 1) {
-		l.route.oldClientWarning.Do(func() {
+		if l.route.oldClientWarning.Raise() {
 			w.g.log.Warn("A stream is buffered, because its client uses HTTP/1.0, in which half a stream would look whole. "+
 				"If nginx is in front of the gateway, set proxy_http_version 1.1", "route", l.route.name, "see", streamsURL)
-		})
+		}
 		return body, -1
 	}
 	if l.place == nil && w.takeStreamPlace() != nil || !w.state.CompareAndSwap(stateWaiting, stateStreaming) {
@@ -73,11 +73,9 @@ func replayedHeader(res *http.Response) http.Header {
 }
 
 func (w *responder) warnIfUnframed(res *http.Response) {
-	if rt := w.stream.route; res.ProtoMajor == 1 && len(res.TransferEncoding) == 0 {
-		rt.unframedWarning.Do(func() {
-			w.g.log.Warn("The service ends a stream by closing its connection. If it crashes, half a stream is stored as the whole response. "+
-				"Let it use chunked encoding or HTTP/2", "route", rt.name, "see", streamsURL)
-		})
+	if rt := w.stream.route; res.ProtoMajor == 1 && len(res.TransferEncoding) == 0 && rt.unframedWarning.Raise() {
+		w.g.log.Warn("The service ends a stream by closing its connection. If it crashes, half a stream is stored as the whole response. "+
+			"Let it use chunked encoding or HTTP/2", "route", rt.name, "see", streamsURL)
 	}
 }
 

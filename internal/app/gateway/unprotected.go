@@ -34,11 +34,11 @@ func (g *Gateway) warnOfMethod(rt *route, r *http.Request) {
 	if key, _, _ := rt.keyRule().Key(r, nil); key == "" && r.Header[rt.KeyHeader] == nil && r.Header[httpop.KeyHeader] == nil {
 		return
 	}
-	rt.methodWarning.Do(func() { // the whole list, because [PUT] would leave POST unprotected
+	if rt.methodWarning.Raise() { // the whole list, because [PUT] would leave POST unprotected
 		g.log.Warn("A "+r.Method+" has passed unprotected, although it has a key, so its retry runs again. To protect it, set methods: ["+
 			strings.Join(rt.KeyedMethods(), ", ")+", "+r.Method+"]. List each method that your clients send with a key",
 			"route", rt.name, "see", "https://github.com/hapaxkv/hapax/blob/main/docs/gateway-details.md#methods")
-	})
+	}
 }
 
 // noteUnprotected counts a request that passes because its key is missing. If the client has sent a key in a place that
@@ -48,16 +48,16 @@ func (g *Gateway) noteUnprotected(rt *route, r *http.Request, keyErr error) {
 	switch {
 	case errors.Is(keyErr, fields.ErrInArray):
 		reason = reasonKeyInArray
-		rt.arrayWarning.Do(func() {
+		if rt.arrayWarning.Raise() {
 			g.log.Warn("A request has passed unprotected, although an element of its array has the key, so its retry runs again. "+
 				"Let the client send each request with a key on its own, outside a batch", "route", rt.name, "key_from", rt.KeyFrom.String())
-		})
+		}
 	case rt.KeyFrom != nil && r.Header[httpop.KeyHeader] != nil:
 		reason = reasonKeyInHeader
-		rt.headerWarning.Do(func() {
+		if rt.headerWarning.Raise() {
 			g.log.Warn("A request has passed unprotected, although it has the header "+httpop.KeyHeader+", so its retry runs again. "+
 				"To read that header too, set key-from: "+rt.KeyFrom.String()+"|header:"+httpop.KeyHeader, "route", rt.name)
-		})
+		}
 	}
 	g.metrics.unprotected.WithLabelValues(rt.name, reason).Inc()
 }

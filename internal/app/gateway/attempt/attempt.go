@@ -12,12 +12,12 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
-	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/gateway/warning"
 	"github.com/hapaxkv/hapax/internal/clientkit/httpop"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
@@ -51,7 +51,7 @@ type Route struct {
 	// Trace begins the span of a call. end takes nil if there was no response.
 	Trace func(*http.Request, upstream.Service) (end func(*http.Response))
 
-	warnedOfProxy atomic.Bool
+	proxyWarning warning.Once
 }
 
 // Client is somebody who waits for an attempt.

@@ -80,10 +80,10 @@ func (rt *Route) SignOfProxy(h http.Header) string {
 func (rt *Route) warnOfProxy(r *http.Request, res *http.Response) {
 	method := r.Method
 	repeatable := method == http.MethodPut || method == http.MethodDelete || r.ContentLength == 0
-	if !repeatable || rt.Mode == settings.Lease || rt.Proxy == settings.ProxyWithoutRetries || rt.warnedOfProxy.Load() {
+	if !repeatable || rt.Mode == settings.Lease || rt.Proxy == settings.ProxyWithoutRetries || rt.proxyWarning.Raised() {
 		return
 	}
-	if sign := rt.SignOfProxy(res.Header); sign != "" && !rt.warnedOfProxy.Swap(true) {
+	if sign := rt.SignOfProxy(res.Header); sign != "" && rt.proxyWarning.Raise() {
 		rt.Log.Warn("A proxy is between the gateway and the service. By default, some proxies send a failed PUT, DELETE or request without a body again. "+
 			"Check that its retries are off, and then set upstream-proxy: no-retries. If the server runs your code itself, set upstream-proxy: none",
 			"route", rt.Name, "header", sign, "see", recipesURL)

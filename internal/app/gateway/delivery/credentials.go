@@ -49,12 +49,12 @@ func (in *Inbox) warnOfCredentials(e *inbox.Event, sent *http.Request, status in
 	if !isRefusal(status) || e.Header[SealedHeader] == nil || sent.Header["Authorization"] != nil {
 		return
 	}
-	in.credentialsWarning.Do(func() {
+	if in.credentialsWarning.Raise() {
 		in.host.Log.Warn("The service refuses a delivery that lacks the sender's header Authorization. "+
 			"The inbox keeps only basic authentication, and only while the route lists a secret that has verified the event. "+
 			"If the service demands that header, give it to the route in upstream-secret-env or upstream-secret-file",
 			"route", in.name, "event", e.ID, "status", status)
-	})
+	}
 }
 
 // isRefusal includes more than 401 and 403, because a login can also redirect, or hide the path.
@@ -67,10 +67,10 @@ func (in *Inbox) warnOfLostProof(d inbox.Delivery, status int) {
 	if !isRefusal(status) || !in.route.Webhook.HasLostProof(d.Event.Secret, time.Since(d.Received)) {
 		return
 	}
-	in.proofWarning.Do(func() {
+	if in.proofWarning.Raise() {
 		in.host.Log.Warn("The service refuses a delivery. The inbox cannot renew this sender's signature or JWT, so a service that checks it refuses late events. "+
 			"If the service does, let it check the credentials of upstream-secret-env instead", "route", in.name, "event", d.ID, "status", status)
-	})
+	}
 }
 
 // withoutLogin keeps the sender's basic authentication out of the store, if the service quotes it in its answer.

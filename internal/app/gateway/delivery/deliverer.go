@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/warning"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
@@ -31,8 +32,8 @@ type deliverer struct {
 	started sync.Once
 	retired context.Context
 
-	idle    atomic.Bool // no delivery runs, so it leaves the polls to the poller
-	failing atomic.Bool // the last call to the store has failed
+	idle    atomic.Bool  // no delivery runs, so it leaves the polls to the poller
+	failing warning.Once // the last call to the store has failed
 
 	// Only the goroutine uses these.
 	turn    inbox.Turn // has the reports that the store has not confirmed
@@ -75,7 +76,7 @@ func (d *deliverer) run() {
 	defer timer.Stop()
 	for stopping != nil || len(d.holding) > 0 {
 		woken := d.woken
-		if d.failing.Load() || d.full {
+		if d.failing.Raised() || d.full {
 			woken = nil
 		}
 		select {
@@ -86,7 +87,7 @@ func (d *deliverer) run() {
 			d.report(e)
 		case <-stopping:
 			stopping = nil
-			if len(d.holding)+len(d.turn.Reports) == 0 && !d.failing.Load() {
+			if len(d.holding)+len(d.turn.Reports) == 0 && !d.failing.Raised() {
 				return
 			}
 		}
@@ -159,10 +160,9 @@ func (d *deliverer) takeTurn() (next time.Duration, running int) {
 	t.Number, t.Holding = max(t.Number+1, began.UnixMicro()), slices.Collect(maps.Keys(d.holding))
 	t.Limits = d.limits()
 	work, err := d.in.host.Store.Exchange(ctx, d.in.name, *t)
-	wasFailing := d.failing.Swap(err != nil)
-	if err != nil && !wasFailing {
+	if err != nil && d.failing.Raise() {
 		d.log.Warn("Deliveries wait for the store", "reason", err)
-	} else if err == nil && wasFailing {
+	} else if err == nil && d.failing.Clear() {
 		d.log.Info("Deliveries go on, because the store answers again")
 	}
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/memory"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
+	"github.com/hapaxkv/hapax/internal/app/gateway/warning"
 	"github.com/hapaxkv/hapax/internal/app/inbox"
 	"github.com/hapaxkv/hapax/internal/app/routing"
 	"github.com/hapaxkv/hapax/internal/app/routing/registry"
@@ -120,8 +121,8 @@ type Inbox struct {
 
 	largestEvent       memory.Peak
 	goneSecrets        sync.Map // a secretVerdict for each pair of an inbox and a secret that the route lacks
-	credentialsWarning sync.Once
-	proofWarning       sync.Once
+	credentialsWarning warning.Once
+	proofWarning       warning.Once
 }
 
 // Name returns the name of the inbox in the store.

@@ -77,7 +77,7 @@ func (p *poller) poll(ctx context.Context, batch []*Inbox) {
 		return
 	}
 	for _, in := range batch {
-		if err != nil || in.deliverer.failing.Load() || slices.Contains(backlogged, in.name) {
+		if err != nil || in.deliverer.failing.Raised() || slices.Contains(backlogged, in.name) {
 			signal(in.deliverer.polled)
 		}
 	}

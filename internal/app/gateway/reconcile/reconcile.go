@@ -14,13 +14,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/attempt"
 	"github.com/hapaxkv/hapax/internal/app/gateway/settings"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
+	"github.com/hapaxkv/hapax/internal/app/gateway/warning"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
 )
 
@@ -37,7 +37,7 @@ type Reconciler struct {
 	count      func(answer string)
 	retries    *atomic.Int64 // that wait for an answer
 	maxRetries int64
-	warning    sync.Once
+	warning    warning.Once
 }
 
 // New lets retries that wait for a reconciler take a quarter of max-operations, in equal shares for the
@@ -77,11 +77,9 @@ func (rc *Reconciler) Ask(ctx context.Context, id string, seen operation.Record)
 	if err != nil {
 		return rc.report(ctx, id, operation.Verdict{}, err)
 	}
-	if !certain {
-		rc.warning.Do(func() {
-			rc.Log.Warn("Asking the reconciler about an attempt that does not name this service. If another service has begun it, it can run twice. "+
-				"Give each service its own prefix, and set service on all gateways", "route", rc.Name, "operation", id)
-		})
+	if !certain && rc.warning.Raise() {
+		rc.Log.Warn("Asking the reconciler about an attempt that does not name this service. If another service has begun it, it can run twice. "+
+			"Give each service its own prefix, and set service on all gateways", "route", rc.Name, "operation", id)
 	}
 	return rc.verdict(ctx, id, seen)
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hapaxkv/hapax/internal/app/gateway/warning"
 	"github.com/hapaxkv/hapax/internal/app/store"
 	"github.com/hapaxkv/hapax/internal/clientkit/compat"
 	"github.com/hapaxkv/hapax/internal/clientkit/operation"
@@ -39,7 +40,7 @@ type Sweeper struct {
 	reconcilers atomic.Pointer[[]*Reconciler]
 	replaced    chan struct{}
 	running     sync.WaitGroup
-	failing     atomic.Bool // the log has said so
+	failing     warning.Once
 }
 
 // NewSweeper returns a sweeper without reconcilers.
@@ -136,7 +137,9 @@ func (s *Sweeper) reconcilerOf(u store.Unknown) (_ *Reconciler, id string) {
 
 // note warns once for each series of errors of the store.
 func (s *Sweeper) note(ctx context.Context, err error) {
-	if failed := s.failing.Swap(err != nil); err != nil && !failed && ctx.Err() == nil {
+	if err == nil {
+		s.failing.Clear()
+	} else if s.failing.Raise() && ctx.Err() == nil {
 		s.log.Warn("Cannot reconcile in the background. Retries still ask the reconciler", "reason", err)
 	}
 }

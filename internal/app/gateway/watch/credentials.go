@@ -12,10 +12,10 @@ import (
 
 // warnOfCredentials warns once if a retry is likely to have another header Authorization, and so another caller.
 func (rt *Route) warnOfCredentials(authorization string, now time.Time) {
-	if rt.warnedOfCredentials.Load() {
+	if rt.credentialsWarning.Raised() {
 		return
 	}
-	if kind := changing(authorization, now); kind != "" && !rt.warnedOfCredentials.Swap(true) {
+	if kind := changing(authorization, now); kind != "" && rt.credentialsWarning.Raise() {
 		rt.watch.log.Warn("A request's Authorization header has "+kind+". With scope: authorization, a retry with another value "+
 			"is another caller, and runs again. Name the caller with scope: jwt:CLAIM, auth:URL or header:NAME",
 			"route", rt.Name, "see", Runbook+"#"+string(OtherCaller))

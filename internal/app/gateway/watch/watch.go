@@ -10,8 +10,9 @@ import (
 	"hash/maphash"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/hapaxkv/hapax/internal/app/gateway/warning"
 )
 
 // Cause says why a retry was missed. It is a label in the metrics, and a heading in the runbook.
@@ -55,8 +56,8 @@ type Route struct {
 	watch *Watch
 	Settings
 
-	warnedOfCredentials atomic.Bool
-	warnedPaths         pathSet
+	credentialsWarning warning.Once
+	warnedPaths        pathSet
 }
 
 // Settings is what the watch must know of a route.
