@@ -51,7 +51,7 @@ func (g *running) watchLines() (lines []string) {
 	g.log.Info(mark)
 	g.logged(mark)
 	for line := range strings.Lines(g.out.String()) {
-		if strings.Contains(line, "/missed-retries.md") {
+		if strings.Contains(line, "/docs/operating/missed-retries.md") {
 			lines = append(lines, line)
 		}
 	}

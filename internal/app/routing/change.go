@@ -42,6 +42,15 @@ func (e Effect) String() string {
 	}[e]
 }
 
+// Precaution returns what the operator must do before such a change, as a sentence to append to another, or "". It is no
+// part of Change.Text, on which the codes depend.
+func (e Effect) Precaution() string {
+	if e < mayRunAgain {
+		return ""
+	}
+	return ". Clients of stuck operations are still retrying, so first follow docs/operating/missed-retries.md#change-a-scope-or-a-prefix"
+}
+
 // effectOf returns the effect of a changed entry of Place.Naming. That may be an entry of a later release.
 func effectOf(name, was, now string) Effect {
 	switch name {

@@ -133,7 +133,7 @@ func (d *document) warnings(s service, rank int64) (all []string) {
 		if !s.alone && !slices.ContainsFunc(s.routes, func(p routing.Place) bool { return p.Service != "" }) {
 			advice += ". If two services share this store, give each its own name in the setting service"
 		}
-		all = append(all, fmt.Sprintf("A change of the routes %v. Now %s. %s", c.Effect, c.Text, advice))
+		all = append(all, fmt.Sprintf("A change of the routes %v. Now %s%s. %s", c.Effect, c.Text, c.Effect.Precaution(), advice))
 	}
 	for _, p := range s.routes {
 		if p.Naming != nil && !s.alone {

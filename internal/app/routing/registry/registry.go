@@ -202,6 +202,7 @@ func Compare(running, next Config) (refused error) {
 	return refusal(unique(s.unconfirmed(s.routes.FatesOf(running.Layout())...)))
 }
 
+// refusal takes the changes with the worst effect first.
 func refusal(changes []routing.Change) error {
 	var texts, codes []string
 	for i, c := range changes {
@@ -216,8 +217,8 @@ func refusal(changes []routing.Change) error {
 	if codes == nil {
 		return nil
 	}
-	return fmt.Errorf("%s. Undo that, or add this at the top of the file: confirm-change: [%s]",
-		strings.Join(texts, "; "), strings.Join(codes, ", "))
+	return fmt.Errorf("%s%s. Undo the change, or add this at the top of the file: confirm-change: [%s]",
+		strings.Join(texts, "; "), changes[0].Effect.Precaution(), strings.Join(codes, ", "))
 }
 
 // Renew checks the store's id again, and keeps the gateway's entry alive.

@@ -180,6 +180,28 @@ func TestAReloadRefusesAChangeUnlessItIsConfirmed(t *testing.T) {
 	}
 }
 
+// The codes are those of v0.13, which users have in their files.
+func TestAChangeThatRunsRetriesAgainPointsToTheStepsForStuckOperations(t *testing.T) {
+	for _, c := range []struct {
+		after, code string
+		points      bool
+	}{
+		{"{path: /pay, scope: authorization}", "change-5914182d", true},
+		{"{path: /pay, scope: shared, prefix: 'new:'}", "change-0ab4029a", true},
+		{"{path: /pay, scope: shared, mode: lease}", "change-816790cf", false},
+	} {
+		m := newMemory()
+		g := start(t, m, payments)
+		refused := g.reload(c.after)
+		require.Error(t, refused)
+		g.stop()
+		for _, text := range []string{refused.Error(), start(t, m, c.after).warnings()} {
+			require.Equal(t, c.points, strings.Contains(text, "missed-retries.md#change-a-scope-or-a-prefix"), text)
+			require.Contains(t, text, c.code)
+		}
+	}
+}
+
 func TestAnotherServiceIsNoChange(t *testing.T) {
 	for _, pair := range [][2]string{
 		{"{scope: shared, service: a, prefix: 'a:'}", "{scope: authorization, service: b, prefix: 'b:'}"},
