@@ -10,8 +10,6 @@ import (
 	"maps"
 	"net/http"
 	"time"
-
-	"github.com/hapaxkv/hapax/internal/app/inbox"
 )
 
 const (
@@ -20,6 +18,8 @@ const (
 	maxPatience = 5 * time.Second
 	// minTries is how often a request is offered in any case to a service that accepts connections.
 	minTries = 3
+	// notBegunText begins the error of NotSent and NotBegun. The inbox stores it and knows it by these words, so keep them.
+	notBegunText = "the service has not begun the request"
 )
 
 // Call takes one request to the service, in two steps: Reuse or Connect, and then Offer. Each step sets Verdict.
@@ -43,8 +43,11 @@ type Call struct {
 	declined     bool // a try has ended as NotBegun
 }
 
-// Connect opens a connection, or gives up. That can take seconds.
+// Connect waits for a connection that rests, opens a new one, or gives up. That can take seconds.
 func (c *Call) Connect() {
+	if c.reuseAfterRest() {
+		return
+	}
 	for c.Verdict == Unconnected || c.Verdict == Lapsed {
 		conn, err := c.Once.connect(c.Request, len(c.Body) > 0)
 		c.connection, c.Verdict = conn, Connected
@@ -158,9 +161,9 @@ func (c *Call) backOff(err error, leastTries int) {
 	case !(overdue && c.failures >= leastTries) && !permanent(err) && pause(c.Request.Context(), c.failures-1) == nil:
 		c.Verdict = Unconnected
 	case c.declined:
-		c.Verdict, c.Err = NotBegun, fmt.Errorf("%s: %w", inbox.NotBegunAnswer, err)
+		c.Verdict, c.Err = NotBegun, fmt.Errorf("%s: %w", notBegunText, err)
 	default:
-		c.Verdict, c.Err = NotSent, fmt.Errorf("%s: %w", inbox.NotBegunAnswer, err)
+		c.Verdict, c.Err = NotSent, fmt.Errorf("%s: %w", notBegunText, err)
 	}
 }
 
@@ -180,8 +183,12 @@ func (c *Call) Close() {
 
 // pause waits before another try, longer after each one.
 func pause(ctx context.Context, earlierPauses int) error {
+	return sleep(ctx, 10*time.Millisecond<<min(earlierPauses, 4))
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
-	case <-time.After(10 * time.Millisecond << min(earlierPauses, 4)):
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

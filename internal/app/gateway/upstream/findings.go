@@ -21,6 +21,7 @@ type findings struct {
 	answeredAt, greetedAt time.Time
 	mutedUntil            time.Time // the service is up, but does not answer probes
 	limitedUntil          time.Time // it counts them in a rate limit
+	sheddingUntil         time.Time // it answers 503, perhaps from a rate limit that counts them too
 	downSince, failedAt   time.Time // the first and the last failure since an answer
 }
 
@@ -36,6 +37,7 @@ const (
 const (
 	mutedTime     = time.Minute
 	limitedTime   = time.Hour
+	sheddingTime  = time.Second
 	greetingLasts = time.Hour
 )
 
@@ -75,6 +77,7 @@ func (f *findings) plan(s *server, hasBody bool, now time.Time) plan {
 	case s == node && f.announces(): // and so does the announcement
 		p.announces = true
 	case p.probe == nil, f.muted(now), p.probe == pathProbe && now.Before(f.limitedUntil):
+	case f.habit == keepsOpen && p.probe == pathProbe && now.Before(f.sheddingUntil):
 	case f.habit == keepsOpen:
 		p.probes = 1
 	case f.habit == closes && !f.paused(now):
@@ -95,6 +98,11 @@ func (f *findings) announces() bool { return f.server == node && f.habit == keep
 func (f *findings) needsUnusedConnection(hasBody bool) bool {
 	return hasBody && f.trustsReceipts() && f.server.dropsReused
 }
+
+// awaitsRest reports whether a request should wait for a connection that rests, and not open another one. The path probe
+// of a new connection may count in a rate limit, and a server with one thread reads no other connection while the first
+// is open. Node, Go and proxies have neither problem.
+func (f *findings) awaitsRest() bool { return f.server == nil || f.server.probe == pathProbe }
 
 // greeted notes the server that has answered the greeting.
 func (f *findings) greeted(s *server) {
@@ -126,6 +134,11 @@ func (f *findings) answered(a answer, afterProbe bool, now time.Time) {
 	f.answeredAt, f.downSince = now, time.Time{}
 	if afterProbe && a.status == http.StatusTooManyRequests {
 		f.limit(now)
+	}
+	// Each 503 ends its connection, and the probe of the next one would take the next token of a rate limit. A 503 without
+	// a probe begins no pause: it may come from a service that is stopping, and then the next connection needs its probe.
+	if a.status == http.StatusServiceUnavailable && (afterProbe || now.Before(f.sheddingUntil)) {
+		f.sheddingUntil = now.Add(sheddingTime)
 	}
 	if a.asked && !f.distrusted && f.showsAnotherServer(a) {
 		f.distrusted, f.stale = true, true
@@ -176,7 +189,8 @@ func (f *findings) failed(now time.Time) {
 	if f.downSince.IsZero() || now.Sub(f.failedAt) > maxPatience {
 		f.downSince = now
 	}
-	f.stale, f.habit, f.failedAt, f.mutedUntil = true, habitUnknown, now, time.Time{}
+	f.stale, f.habit, f.failedAt = true, habitUnknown, now
+	f.mutedUntil, f.sheddingUntil = time.Time{}, time.Time{}
 }
 
 // downFor reports whether all tries have failed for this long.

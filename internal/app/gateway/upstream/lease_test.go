@@ -48,7 +48,7 @@ func TestTheHeadIsCheckedAtItsWrite(t *testing.T) {
 	var runs, checks atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { runs.Add(1) }))
 	p := &scripted{lapsed: func() bool { return checks.Add(1)%2 == 0 && checks.Load() <= 10 }}
-	require.NoError(t, p.send(onceFor("http", s.Listener), 1))
+	require.NoError(t, p.send(onceFor(t, "http", s.Listener), 1))
 	s.Close()
 	require.Equal(t, 5, p.yields)
 	require.EqualValues(t, 1, runs.Load())
@@ -67,7 +67,7 @@ func TestABodyIsCheckedIfTheReceiptNeverComes(t *testing.T) {
 		c.Close()
 		bodyRead <- err
 	}()
-	o := onceFor("http", l)
+	o := onceFor(t, "http", l)
 	o.transport.ExpectContinueTimeout = time.Millisecond
 	c, err := o.dial(t.Context())
 	require.NoError(t, err)
@@ -96,7 +96,7 @@ func TestTheEndOfALongBodyIsChecked(t *testing.T) {
 		s.Start()
 		var checks atomic.Int64
 		p := &scripted{stale: func() bool { return checks.Add(1) > 1 && !<-begun }}
-		err := p.send(onceFor(scheme, s.Listener), shortBodyBytes+1)
+		err := p.send(onceFor(t, scheme, s.Listener), shortBodyBytes+1)
 		require.ErrorIs(t, err, errStale, scheme)
 		require.NotErrorIs(t, err, errNotBegun, scheme)
 		require.Error(t, <-read, scheme)

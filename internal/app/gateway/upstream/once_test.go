@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -20,62 +19,9 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-func send(o *Once, body string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // as max-wait does
-	defer cancel()
-	return sendWith(ctx, o, body)
-}
-
-func sendWith(ctx context.Context, o *Once, body string) error {
-	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+o.service.URL.Host, nil)
-	r.Header.Set("Idempotency-Key", "k")
-	r.ContentLength = int64(len(body))
-	_, err := drive(&Call{Once: o, Request: r, Body: []byte(body), Buffer: Buffer{WholeBytes: 1 << 10}, Waits: true}, granted{})
-	return err
-}
-
-// drive puts these into the error of a request that has provably had no effect.
-var (
-	errNotBegun    = errors.New("not begun")
-	errUnreachable = fmt.Errorf("%w, and not sent", errNotBegun)
-)
-
-// drive takes the steps of a call until it ends, as package attempt does.
-func drive(c *Call, lease Lease) (lapses int, _ error) {
-	defer c.Close()
-	for {
-		switch c.Verdict {
-		case Lapsed:
-			lapses++
-			fallthrough
-		case Unconnected:
-			if !c.Reuse() {
-				c.Connect()
-			}
-		case Connected:
-			c.Offer(lease)
-		case NotSent:
-			return lapses, errors.Join(errUnreachable, c.Err)
-		case NotBegun:
-			return lapses, errors.Join(errNotBegun, c.Err)
-		default:
-			return lapses, c.Err
-		}
-	}
-}
-
-type granted struct{}
-
-func (granted) Lapsed() bool                     { return false }
-func (granted) AwaitLease(context.Context) error { return nil }
-
-func onceFor(scheme string, l net.Listener) *Once {
-	return NewOnce(Service{URL: &url.URL{Scheme: scheme, Host: l.Addr().String()}}, Options{})
-}
-
 func TestARefusedConnectionHasBegunNothing(t *testing.T) {
 	nobody := &url.URL{Scheme: "http", Host: "127.0.0.1:" + testserver.FreePort(t)}
-	require.ErrorIs(t, send(NewOnce(Service{URL: nobody}, Options{}), "a"), errUnreachable)
+	require.ErrorIs(t, send(newOnce(t, Service{URL: nobody}, Options{}), "a"), errUnreachable)
 }
 
 func TestAnIdleConnectionThatTheServiceClosedIsNoFailure(t *testing.T) {
@@ -87,7 +33,7 @@ func TestAnIdleConnectionThatTheServiceClosedIsNoFailure(t *testing.T) {
 	}
 	s.Start()
 	defer s.Close()
-	o := onceFor("http", s.Listener)
+	o := onceFor(t, "http", s.Listener)
 	for range 200 {
 		require.NoError(t, send(o, ""))
 		require.NoError(t, send(o, "a"))
@@ -114,7 +60,7 @@ func TestARefusedCertificateHasBegunNothing(t *testing.T) {
 		}
 	}()
 	service := Service{URL: &url.URL{Scheme: "https", Host: l.Addr().String()}, TLS: certified.Client().Transport.(*http.Transport).TLSClientConfig}
-	err = send(NewOnce(service, Options{}), "a")
+	err = send(newOnce(t, service, Options{}), "a")
 	require.ErrorIs(t, err, errUnreachable)
 	require.ErrorContains(t, err, "certificate required")
 }
@@ -208,7 +154,7 @@ func TestHTTP2RepeatsOnlyWhatTheServiceHasDeclined(t *testing.T) {
 					})
 				}
 			}()
-			err = send(onceFor("h2c", l), body)
+			err = send(onceFor(t, "h2c", l), body)
 			require.Equal(t, c.ok, err == nil, "%s: %v", name, err)
 			require.Equal(t, c.notBegun, errors.Is(err, errNotBegun), "%s: %v", name, err)
 			require.NotErrorIs(t, err, errUnreachable, name)

@@ -3,6 +3,8 @@ package upstream
 import (
 	"context"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -11,6 +13,7 @@ type connection struct {
 	*http.ClientConn
 	wire       *wire
 	expiry     *time.Timer // runs while the connection is idle
+	restsUntil time.Time   // it gets no request before. See restAfter
 	receipts   bool        // its server is expected to send 100 before it calls a handler
 	single     bool        // it carries only one request
 	announces  bool        // its server is Node
@@ -42,40 +45,101 @@ func (o *Once) dial(ctx context.Context) (_ *connection, err error) {
 
 // Reuse takes an idle connection if there is one, and reports whether it has. It never waits.
 func (c *Call) Reuse() bool {
-	allowed := c.failures == 0 && c.Request.Context().Err() == nil
-	if c.Once.note(func(f *findings) { allowed = allowed && !f.needsUnusedConnection(len(c.Body) > 0) }); !allowed {
+	if !c.mayReuse() {
 		return false
 	}
 	for conn := c.Once.takeIdle(); conn != nil; conn = c.Once.takeIdle() {
-		if conn.expiry.Stop() && conn.wire.quiet() && conn.Reserve() == nil {
-			c.connection, c.Verdict = conn, Connected
+		if c.adopt(conn) {
 			return true
+		}
+	}
+	return false
+}
+
+// reuseAfterRest is Reuse for a connection that still rests. It waits for at most restTime.
+func (c *Call) reuseAfterRest() bool {
+	var awaits bool
+	c.Once.note(func(f *findings) { awaits = f.awaitsRest() })
+	for awaits && c.mayReuse() {
+		conn := c.Once.takeOldest()
+		if conn == nil {
+			break
+		}
+		if conn.wire.quiet() && sleep(c.Request.Context(), time.Until(conn.restsUntil)) == nil {
+			return c.adopt(conn)
 		}
 		_ = conn.Close()
 	}
 	return false
 }
 
+func (c *Call) mayReuse() bool {
+	allowed := c.failures == 0 && c.Request.Context().Err() == nil
+	c.Once.note(func(f *findings) { allowed = allowed && !f.needsUnusedConnection(len(c.Body) > 0) })
+	return allowed
+}
+
+// adopt reserves a connection from the pool for c, or closes it if it has expired or the service has closed it.
+func (c *Call) adopt(conn *connection) bool {
+	if conn.expiry.Stop() && conn.wire.quiet() && conn.Reserve() == nil {
+		c.connection, c.Verdict = conn, Connected
+		return true
+	}
+	_ = conn.Close()
+	return false
+}
+
+// takeIdle removes the connection that was used last, among those that do not rest.
 func (o *Once) takeIdle() *connection {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	last := len(o.idle) - 1
-	if last < 0 {
+	now := time.Now()
+	for i, c := range slices.Backward(o.idle) {
+		if !now.Before(c.restsUntil) {
+			o.idle = slices.Delete(o.idle, i, i+1)
+			return c
+		}
+	}
+	return nil
+}
+
+// takeOldest removes the connection whose rest ends first, if all rest.
+func (o *Once) takeOldest() *connection {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.idle) == 0 {
 		return nil
 	}
-	c := o.idle[last]
-	o.idle[last], o.idle = nil, o.idle[:last]
+	c := o.idle[0]
+	o.idle = slices.Delete(o.idle, 0, 1)
 	return c
 }
 
-// keep puts c into the pool. The pool never has more connections than requests have run at the same time.
-func (o *Once) keep(c *connection) {
+// keep puts c into the pool. Its rest counts as idle time, as it does for the service. The pool never has more
+// connections than have run or rested at the same time.
+func (o *Once) keep(c *connection, rest time.Duration) {
 	if c.expiry == nil {
 		c.expiry = time.AfterFunc(idleTime, func() { _ = c.Close() })
 	} else {
 		c.expiry.Reset(idleTime)
 	}
+	c.restsUntil = time.Now().Add(rest)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.idle = append(o.idle, c)
+}
+
+const restTime = 100 * time.Millisecond
+
+// restAfter returns how long the connection of res gets no other request. llama.cpp announces keep-alive, and closes after
+// each stream. The next request would be lost, and another caller's key blocked (E6). After the rest, that close has
+// arrived. To close or to probe the connection instead would cost a probe for each stream, which a rate limit may count.
+//
+// The type decides, because many servers send every response in chunks. HTTP/2 says by itself what it has not begun.
+func restAfter(res *http.Response) time.Duration {
+	kind, _, _ := strings.Cut(res.Header.Get("Content-Type"), ";")
+	if res.ProtoMajor == 1 && strings.EqualFold(strings.TrimSpace(kind), "text/event-stream") {
+		return restTime
+	}
+	return 0
 }

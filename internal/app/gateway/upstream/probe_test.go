@@ -1,10 +1,7 @@
 package upstream
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -23,179 +20,6 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
-
-// fake is a server whose behaviour a test can replace.
-type fake struct {
-	net.Listener
-	once                             *Once
-	log                              bytes.Buffer
-	next                             chan behaviour // for one payment each
-	usual                            atomic.Pointer[behaviour]
-	runs, probes, greetings, expects atomic.Int64
-}
-
-// behaviour handles a request, and reports whether the connection stays open.
-type behaviour func(f *fake, c net.Conn, r *http.Request) bool
-
-// newFake uses TLS if secure is set.
-func newFake(t *testing.T, secure bool, usual behaviour) *fake {
-	l, err := net.Listen("tcp", "127.0.0.1:"+testserver.FreePort(t))
-	require.NoError(t, err)
-	t.Cleanup(func() { l.Close() })
-	service := Service{URL: &url.URL{Scheme: "http", Host: l.Addr().String()}}
-	if secure {
-		certified := httptest.NewTLSServer(nil)
-		certified.Close()
-		l = tls.NewListener(l, certified.TLS)
-		service.URL.Scheme, service.TLS = "https", certified.Client().Transport.(*http.Transport).TLSClientConfig
-	}
-	return fakeOn(l, service, usual)
-}
-
-func newFakeOnSocket(t *testing.T, usual behaviour) *fake {
-	l, service := listenOnSocket(t)
-	return fakeOn(l, service, usual)
-}
-
-func listenOnSocket(t *testing.T) (*net.UnixListener, Service) {
-	dir := testserver.SocketDir(t)
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: dir + "/s"})
-	require.NoError(t, err)
-	t.Cleanup(func() { l.Close() })
-	return l, Service{URL: &url.URL{Scheme: "http", Host: "localhost"}, Socket: dir + "/s"}
-}
-
-func fakeOn(l net.Listener, service Service, usual behaviour) *fake {
-	f := &fake{Listener: l, next: make(chan behaviour, 1)}
-	f.usual.Store(&usual)
-	f.once = NewOnce(service, Options{
-		Probe: true, Timeout: time.Hour, Log: slog.New(slog.NewTextHandler(&f.log, nil)),
-		SignOfProxy: func(h http.Header) string { return h.Get("Via") },
-	})
-	go func() {
-		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			go f.serve(c)
-		}
-	}()
-	return f
-}
-
-func (f *fake) serve(c net.Conn) {
-	defer c.Close()
-	for in := bufio.NewReader(c); ; {
-		r, err := readRequest(in)
-		if err != nil {
-			return
-		}
-		b := *f.usual.Load()
-		if isGreeting(r) {
-			f.greetings.Add(1)
-		} else if r.Method == http.MethodOptions {
-			f.probes.Add(1)
-		} else if len(f.next) > 0 {
-			b = <-f.next
-		}
-		if !b(f, c, r) {
-			return
-		}
-	}
-}
-
-// readRequest also reads the greeting, which net/http refuses.
-func readRequest(in *bufio.Reader) (*http.Request, error) {
-	if _, err := in.Peek(1); err != nil {
-		return nil, err
-	}
-	if head, _ := in.Peek(in.Buffered()); bytes.Contains(head, []byte("content-length: hapax-probe")) {
-		_, _ = in.Discard(len(head))
-		in = bufio.NewReader(bytes.NewReader(bytes.ReplaceAll(head, []byte("content-length"), []byte("Greeting"))))
-	}
-	return http.ReadRequest(in)
-}
-
-func isGreeting(r *http.Request) bool { return r.Header["Greeting"] != nil }
-
-// How real servers refuse the greeting. TestGatewayChangesNoAnswer has the servers themselves.
-const (
-	badRequest      = "HTTP/1.1 400 Bad Request\r\n"
-	gunicornRefusal = badRequest + "\r\n<h1><p>Bad Request</p></h1>"
-	pumaRefusal     = "HTTP/1.1 100 Continue\r\n\r\n" + badRequest + "\r\n"
-	nodeRefusal     = badRequest + "Connection: close\r\n\r\n"
-	goRefusal       = badRequest + "\r\n400 Bad Request"
-	proxyRefusal    = badRequest + "Via: 1.1 edge\r\n\r\n"
-	uvicornRefusal  = badRequest + "Server: uvicorn\r\n\r\n"
-)
-
-// serving answers with these header lines, and with a receipt if it is eager.
-func serving(refusal string, eager, staysOpen bool, lines string) behaviour {
-	return func(f *fake, c net.Conn, r *http.Request) bool {
-		if isGreeting(r) {
-			fmt.Fprint(c, refusal)
-			return false
-		}
-		if r.Header.Get("Expect") == "hapax-probe" && refusal == nodeRefusal && eager {
-			fmt.Fprint(c, "HTTP/1.1 417 Expectation Failed\r\nContent-Length: 0\r\n\r\n")
-			return staysOpen
-		}
-		if r.Header.Get("Expect") == "100-continue" {
-			f.expects.Add(1)
-		}
-		if r.Header["Expect"] != nil && (eager || r.ContentLength > 0) {
-			fmt.Fprint(c, "HTTP/1.1 100 Continue\r\n\r\n")
-		}
-		if _, err := io.ReadAll(r.Body); err == nil && r.Method == http.MethodPost {
-			f.runs.Add(1)
-		}
-		fmt.Fprintf(c, "HTTP/1.1 200 OK\r\n%sContent-Length: 0\r\n\r\n", lines)
-		return staysOpen
-	}
-}
-
-var (
-	likeGunicorn = serving(gunicornRefusal, true, false, "Server: gunicorn\r\nConnection: close\r\n")
-	likeNode     = serving(nodeRefusal, true, true, "Date: today\r\n")
-	likeGo       = serving(goRefusal, false, true, "Date: today\r\n")
-	likeUWSGI    = serving("", false, false, "")
-	likePuma     = serving(pumaRefusal, true, true, "")
-	likeUvicorn  = serving(uvicornRefusal, true, true, "Server: uvicorn\r\n")
-	likeProxy    = serving(proxyRefusal, true, true, "Server: gunicorn\r\n")
-)
-
-func closing(*fake, net.Conn, *http.Request) bool { return false }
-
-func resetting(_ *fake, c net.Conn, _ *http.Request) bool {
-	if secure, ok := c.(*tls.Conn); ok {
-		c = secure.NetConn()
-	}
-	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0)
-	}
-	_ = c.Close()
-	return false
-}
-
-func silent(_ *fake, c net.Conn, _ *http.Request) bool {
-	_, _ = io.Copy(io.Discard, c)
-	return false
-}
-
-// after does something first.
-func after(first func(*fake, net.Conn), b behaviour) behaviour {
-	return func(f *fake, c net.Conn, r *http.Request) bool {
-		first(f, c)
-		return b(f, c, r)
-	}
-}
-
-func writing(text string) func(*fake, net.Conn) {
-	return func(_ *fake, c net.Conn) { fmt.Fprint(c, text) }
-}
-
-func requireUnknown(t *testing.T, err error) {
-	t.Helper()
-	require.Error(t, err)
-	require.NotErrorIs(t, err, errNotBegun)
-}
 
 func TestWhatIsSentAgain(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -389,7 +213,7 @@ func TestWhoGetsExpect(t *testing.T) {
 	} {
 		f := newFake(t, false, c.usual)
 		f.once.options.Receipt = c.receipt
-		f.once = NewOnce(f.once.service, f.once.options)
+		f.once = newOnce(t, f.once.service, f.once.options)
 		require.NoError(t, send(f.once, "a"), name)
 		var asked atomic.Bool
 		f.next <- func(_ *fake, _ net.Conn, r *http.Request) bool {
@@ -407,7 +231,7 @@ func TestWhoGetsExpect(t *testing.T) {
 func TestAReloadAppliesAnotherChoiceOfReceipts(t *testing.T) {
 	f := newFake(t, false, likeGunicorn)
 	for _, receipt := range []*bool{nil, new(false), new(false), nil} {
-		next, before := NewOnce(f.once.service, Options{Probe: true, Receipt: receipt, Log: f.once.options.Log}), f.expects.Load()
+		next, before := newOnce(t, f.once.service, Options{Probe: true, Receipt: receipt, Log: f.once.options.Log}), f.expects.Load()
 		next.LearnFrom(f.once)
 		f.once = next
 		require.NoError(t, send(next, "a"))
@@ -464,7 +288,7 @@ func TestHTTP2NeedsNoProbeAndHasNoReceipts(t *testing.T) {
 			s.Start()
 		}
 		defer s.Close()
-		o := NewOnce(service, Options{Probe: true, Receipt: new(true), Log: slog.New(slog.DiscardHandler)})
+		o := newOnce(t, service, Options{Probe: true, Receipt: new(true), Log: slog.New(slog.DiscardHandler)})
 		requireUnknown(t, send(o, "a"))
 		require.EqualValues(t, 1, requests.Load(), scheme)
 	}
@@ -481,14 +305,14 @@ func TestHTTP2WaitsForTheServersSettings(t *testing.T) {
 			c.Close()
 		}
 	}()
-	o := onceFor("h2c", l)
+	o := onceFor(t, "h2c", l)
 	o.options, o.probeTimeout = Options{Probe: true, Log: slog.New(slog.DiscardHandler)}, time.Hour
 	require.ErrorIs(t, send(o, "a"), errNotBegun)
 }
 
 func TestARequestWaitsForAServiceThatStarts(t *testing.T) {
 	address := "127.0.0.1:" + testserver.FreePort(t)
-	o := NewOnce(Service{URL: &url.URL{Scheme: "http", Host: address}}, Options{Timeout: time.Hour})
+	o := newOnce(t, Service{URL: &url.URL{Scheme: "http", Host: address}}, Options{Timeout: time.Hour})
 	dial := o.transport.DialContext
 	o.transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		c, err := dial(ctx, network, address)

@@ -161,7 +161,7 @@ func (c *Call) read(res *http.Response) (Verdict, error) {
 		if res.Close || conn.single || c.Delay == HeldBack {
 			_ = conn.Close()
 		} else {
-			c.Once.keep(conn)
+			c.Once.keep(conn, restAfter(res))
 		}
 	}
 	c.Response = res

@@ -1,0 +1,118 @@
+package upstream
+
+import (
+	"context"
+	"io"
+	"net"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// inBubble runs a test with a fake on the clock of synctest. A connection that is still open at the end fails the test.
+func inBubble(t *testing.T, usual behaviour, test func(*testing.T, *fake)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		l, service := listenOnSocket(t)
+		f, changes := unstartedFake(t, l, service, usual), new(signal)
+		var dialing sync.Mutex
+		dial := f.once.transport.DialContext
+		f.once.transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
+			dialing.Lock()
+			defer dialing.Unlock()
+			if f.down.Load() {
+				return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+			}
+			c, err := dial(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			far, err := l.AcceptUnix()
+			if err != nil {
+				return nil, err
+			}
+			w := ctx.Value(wireKey{}).(*wire)
+			w.Conn = bubbleConn{w.Conn.(*net.UnixConn), changes}
+			go f.serve(bubbleConn{far, changes})
+			return c, nil
+		}
+		test(t, f)
+		time.Sleep(idleTime)
+		synctest.Wait()
+		if n := f.open.Load(); n != 0 {
+			t.Errorf("%d connections are still open", n)
+		}
+	})
+}
+
+// bubbleConn is a real socket, because wire asks the kernel about it. But Read waits on a channel, because a bubble's
+// clock stands still while a goroutine waits for a socket. A Unix socket has delivered its bytes when Write returns.
+type bubbleConn struct {
+	*net.UnixConn
+	changes *signal
+}
+
+func (c bubbleConn) Read(p []byte) (n int, err error) {
+	raw, _ := c.SyscallConn()
+	for {
+		changed := c.changes.next()
+		if closed := raw.Read(func(fd uintptr) bool { n, err = syscall.Read(int(fd), p); return true }); closed != nil {
+			return 0, closed
+		}
+		switch {
+		case err == syscall.EAGAIN:
+			<-changed
+		case err != nil:
+			return 0, err
+		case n == 0 && len(p) > 0:
+			return 0, io.EOF
+		default:
+			return n, nil
+		}
+	}
+}
+
+// Write sends small parts, so that the reader is awake before the socket's buffer is full.
+func (c bubbleConn) Write(p []byte) (written int, err error) {
+	for n := 0; written < len(p) && err == nil; written += n {
+		n, err = c.UnixConn.Write(p[written:min(len(p), written+4<<10)])
+		c.changes.raise()
+	}
+	return written, err
+}
+
+func (c bubbleConn) Close() error {
+	defer c.changes.raise()
+	return c.UnixConn.Close()
+}
+
+func (c bubbleConn) SetDeadline(at time.Time) error {
+	defer c.changes.raise()
+	return c.UnixConn.SetDeadline(at)
+}
+
+// signal wakes all who wait for the next change.
+type signal struct {
+	mu      sync.Mutex
+	changed chan struct{}
+}
+
+func (s *signal) next() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.changed == nil {
+		s.changed = make(chan struct{})
+	}
+	return s.changed
+}
+
+func (s *signal) raise() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.changed != nil {
+		close(s.changed)
+		s.changed = nil
+	}
+}
