@@ -29,39 +29,51 @@ operation also has a Stripe account, a route with a pattern, or a caller shown a
 A completed record of IDEM, as in strict mode, stores no time: its age_ms in --json counts from the last use of the key.
 Such a record is shown whatever --since and --until say.
 If the store's clock is behind, the search begins that much before --since, and says so.
-Finding nothing is no proof that the operation did not run.
+Finding nothing is no proof that the operation did not run. Its record may have expired.
+` + ops.SearchLimits + `
 
 With --caller, it lists that caller's operations under all prefixes, the newest first, and those without a time last.
-For a gateway with --scope authorization, give that header's whole value, such as 'Bearer abc', or its SHA-256 in hex.
-It misses operations with an erased or custom label, unless you give KEY too, and reads no inbox. --json then has
-began_at, only the status of each response, and "more": true if --limit has left out older operations of the period.
+It reads no inbox. --json then has began_at, only the status of each response, and "more": true if --limit has left out
+older operations of the period.
+` + ops.CallerLimits + `
 ` + ops.SeveralClaims + `
 ` + callerLength + `
+
+With --claim, it does the same for all callers that have this one of several claims, such as a user in all organisations.
 
 A record that 'resolve --create' has made after a restore has no label, so it shows no caller and no key. The search
 counts such records if they have a response, in --json as "unlabelled". Use 'hapax ops show ID' for them.`
 
 func opsFind(where *storeFlags) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "find [KEY] [--caller CALLER]", Short: "Find operations by the client's key or by their caller, also finished ones", Long: findHelp, Args: cobra.MaximumNArgs(1),
+		Use: "find [KEY] [--caller CALLER | --claim CLAIM]", Short: "Find operations by the client's key or by their caller, also finished ones", Long: findHelp, Args: cobra.MaximumNArgs(1),
 		Example: "  hapax ops find 8e03978e\n  hapax ops find order-7 --since 1d\n  hapax ops find order-7 --match 'hapax:*' --json\n" +
-			"  hapax ops find --caller acct_17 --since 2027-01-15\n  hapax ops find --caller acct_17 --since yesterday --until yesterday",
+			"  hapax ops find --caller acct_17 --since 2027-01-15\n  hapax ops find --caller acct_17 --since yesterday --until yesterday\n" +
+			"  hapax ops find --claim sub=ann",
 		SuggestFor: []string{"search"}, ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var q inboxops.Query
 	period := addPeriod(cmd, "operations that began and webhooks that arrived")
 	textFlag(cmd, &q.Match, "match", "read only records whose keys match this `PATTERN`, such as 'httpidem:*', and no inbox")
 	cmd.Flags().StringVar(&q.Caller, "caller", "", "only the operations of this `CALLER`") // the warning of textFlag would print it
-	cmd.Flags().IntVar(&q.Limit, "limit", ops.DefaultLimit, "with --caller: show only the newest `N` operations")
+	claim := cmd.Flags().String("claim", "", "only the operations of the callers with this `CLAIM`, such as sub=ann or org_id=acme")
+	cmd.Flags().IntVar(&q.Limit, "limit", ops.DefaultLimit, "with --caller or --claim: show only the newest `N` operations")
 	asJSON := cmd.Flags().Bool("json", false, "print a JSON object")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if q.OrClaim = cmd.Flags().Changed("claim"); q.OrClaim {
+			q.Caller = *claim
+		}
 		switch {
+		case q.OrClaim && cmd.Flags().Changed("caller"):
+			return usageError("give --caller or --claim, but not both")
+		case q.OrClaim && !ops.IsClaim(*claim):
+			return exitError{exitUsage, errors.New("--claim takes one claim with its value, such as sub=ann. For all claims of a caller, use --caller\n" + ops.ClaimEscapes)}
 		case cmd.Flags().Changed("caller") && strings.TrimSpace(q.Caller) == "":
 			return usageError("--caller must not be empty")
 		case len(args) == 0 && q.Caller == "":
-			return usageError("say what to find: give a KEY, --caller, or both")
+			return usageError("say what to find: give a KEY, --caller, or both. For one of several claims, use --claim")
 		case cmd.Flags().Changed("limit") && (q.Caller == "" || q.Limit < 1):
-			return usageError("--limit needs --caller, and must be at least 1")
+			return usageError("--limit needs --caller or --claim, and must be at least 1")
 		case len(args) > 0 && strings.Trim(args[0], ` "`) == "":
 			return usageError("KEY must not be empty")
 		case len(args) > 0:
@@ -117,17 +129,22 @@ func printFindNotes(cmd *cobra.Command, found inboxops.Found, period ops.Period)
 	printNote(cmd, found.TimelessNote())
 	printNote(cmd, period.Note())
 	if found.More {
-		cmd.PrintErrln("This caller has older operations too. To see them, raise --limit.")
+		cmd.PrintErrln("There are older operations too. To see them, raise --limit.")
 	}
 }
 
 func nothingFound(q ops.Query, period ops.Period) error {
-	what, advice := "this key", ops.NoProof
-	if q.Caller != "" {
-		what, advice = "this caller", ops.CallerLimits+"\n"+advice
-		if q.Key != "" {
-			what += " with this key"
-		}
+	what, advice := "this key", ops.NoProof+"\n'hapax ops find --help' says what else a search misses."
+	switch {
+	case q.OrClaim:
+		what, advice = "this claim", "If the scope has only one claim, give its value as --caller.\n"+advice
+	case ops.IsClaim(q.Caller):
+		what, advice = "this caller", "To search for one of several claims, use --claim.\n"+advice
+	case q.Caller != "":
+		what = "this caller"
+	}
+	if q.Caller != "" && q.Key != "" {
+		what += " with this key"
 	}
 	if q.Match != "" {
 		what += " among those that match " + ops.QuoteKey(q.Match)

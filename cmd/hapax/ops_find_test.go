@@ -22,9 +22,14 @@ func TestOnlyATableGetsAWiderPeriod(t *testing.T) {
 
 func TestWrongSearchesAreRefused(t *testing.T) {
 	for line, want := range map[string]string{
-		"find":             "give a KEY, --caller, or both",
-		"find k --caller=": "--caller must not be empty",
-		"find k --limit 5": "--limit needs --caller",
+		"find":                                             "give a KEY, --caller, or both",
+		"find k --caller=":                                 "--caller must not be empty",
+		"find --claim sub=sk_1 --caller sk_2":              "not both",
+		"find --claim sk_1":                                "such as sub=ann",
+		"find --claim sub=":                                "such as sub=ann",
+		"find --claim sub=sk_1,org_id=a":                   "use --caller",
+		"erase --claim sub=ann":                            "--claim",
+		"find k --limit 5":                                 "--limit needs --caller",
 		"find --caller sk_1 --caller sk_2 --limit 0":       "at least 1",
 		"find k --since 2027-02-30":                        "or a date",
 		"find k --since today --until yesterday":           "must be after its start",
@@ -42,5 +47,17 @@ func TestWrongSearchesAreRefused(t *testing.T) {
 		require.Equal(t, exitUsage, execute(t.Context(), root), line)
 		require.Contains(t, stderr.String(), want, line)
 		require.NotContains(t, stderr.String(), "sk_", line)
+	}
+}
+
+func TestAnEmptyResultIsShortAndNoProof(t *testing.T) {
+	for hint, q := range map[string]ops.Query{
+		"this key\n": {Key: "k"}, "this caller\n": {Caller: "ann"}, "use --claim": {Caller: "sub=ann"}, "as --caller": {Caller: "sub=ann", OrClaim: true},
+	} {
+		text := nothingFound(q, ops.Period{}).Error()
+		for _, want := range []string{hint, "no proof", "retention", "find --help"} {
+			require.Contains(t, text, want)
+		}
+		require.Less(t, len(strings.Fields(text)), 55, text)
 	}
 }

@@ -52,15 +52,16 @@ func (s *searches) callerOf(id string) string {
 // ID lets the form refer to the caller of this search.
 func (l *listing) ID() string { return strconv.Itoa(l.id) }
 
-// searchCaller shows its rows only at the end, because any step may find newer ones.
+// searchCaller takes a whole caller or one of its claims. It shows its rows only at the end, because any step may find newer ones.
 func (s *searches) searchCaller(ctx context.Context, caller string, query inboxops.Query, update func(func(*listing))) error {
-	query.Caller, query.Limit = caller, maxRows
+	query.Caller, query.OrClaim, query.Limit = caller, true, maxRows
 	found, err := inboxops.FindKey(ctx, s.store, query, func(p ops.Progress) {
 		update(func(l *listing) { l.Percent, l.Total = p.Percent, p.Total })
 	})
 	update(func(l *listing) {
 		for _, o := range found.Operations {
 			l.Rows = append(l.Rows, row{Operation: o, since: time.Now().Add(-o.Age)})
+			l.ByClaim = l.ByClaim || o.HasClaim(caller)
 		}
 		l.Total, l.More = len(l.Rows), found.More
 		l.noteGaps(found)
@@ -74,5 +75,13 @@ func (q question) ByCaller() bool { return q.caller != "" }
 // WithoutCaller returns the address of the same search for all callers.
 func (q question) WithoutCaller() string { return q.link(0) }
 
-// CallerLimits is for the template.
-func (*listing) CallerLimits() string { return ops.CallerLimits }
+// OnlyRetained is for the template.
+func (*listing) OnlyRetained() string { return ops.OnlyRetained }
+
+// Limits returns paragraphs on what the search misses.
+func (l *listing) Limits() []string {
+	if l.ByCaller() {
+		return []string{ops.SearchLimits, ops.CallerLimits, ops.SeveralClaims}
+	}
+	return []string{ops.SearchLimits}
+}

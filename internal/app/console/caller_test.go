@@ -80,3 +80,21 @@ func TestASearchWarnsOfACallerThatIsTooLong(t *testing.T) {
 	next := v.send("/operations", url.Values{"caller": {fmt.Sprintf("%0600d", 0)}}).Header().Get("Location")
 	require.Contains(t, v.await(next, "This caller has 600 bytes"), "sub=ann,org_id=acme")
 }
+
+func TestTheHeadingSaysWhetherACallerOrAClaimHasMatched(t *testing.T) {
+	v := newVisit(t, Options{ReadOnly: true})
+	for _, caller := range []string{"sub=ann,org_id=acme", "sub=ann,org_id=beta", "sub=bob,org_id=acme", "cn=carl"} {
+		v.paid(caller, "order-1", caller+" POST /pay order-1", []byte("r"))
+	}
+	for typed, want := range map[string][2]string{
+		"sub=ann":             {"all callers with this claim", ">2 found"},
+		"org_id=beta":         {"all callers with this claim", ">1 found"},
+		"sub=ann,org_id=acme": {"this caller", ">1 found"},
+		"cn=carl":             {"this caller", ">1 found"},
+		"ann":                 {"this caller", "no proof"},
+	} {
+		page := v.search(url.Values{"caller": {typed}})
+		require.Contains(t, page, "data-live>Operations of "+want[0], typed)
+		require.Contains(t, page, want[1], typed)
+	}
+}

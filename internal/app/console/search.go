@@ -84,6 +84,7 @@ type listing struct {
 	Total, Percent     int
 	Unchecked, Running bool
 	More               bool // the caller has older operations too
+	ByClaim            bool // the text of the field has matched one claim of a caller, so the rows can have several callers
 	Began              time.Time
 	Problem            *notice
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/hapaxkv/hapax/internal/base/subject"
@@ -16,14 +17,22 @@ import (
 // OnlyRetained keeps a person from taking a caller's list for all that the caller has ever done.
 const OnlyRetained = "Operations whose retention has ended are missing, by default after 24 hours."
 
-// CallerLimits tells a person what FindCaller cannot find.
-const CallerLimits = OnlyRetained + " A search by caller misses operations with an erased or custom label, and those that were created after a restore, unless you give their key too. " +
-	"It also omits those whose result was lost in a rescue. " +
-	"Operations of a library's run have no caller. With the scope authorization, the caller is that header's whole value, such as 'Bearer abc'. " + SeveralClaims
+// CallerLimits tells a person what only FindCaller cannot find.
+const CallerLimits = `A search by caller misses operations with an erased or custom label, and those that were created after a restore,
+unless you give their key too. Operations of a library's run have no caller.
+With the scope authorization, the caller is that header's whole value, such as 'Bearer abc', or its SHA-256 in hex.`
 
 // SeveralClaims tells a person how to write the caller of a scope such as jwt:sub,org_id.
-const SeveralClaims = "With several claims, give all in the scope's order, as 'hapax ops list' prints them: sub=ann,org_id=acme.\n" +
-	"In a value, write a space as %20, a comma as %2C and % as %25."
+const SeveralClaims = "With several claims, the caller has all in the scope's order, as 'hapax ops list' prints them: sub=ann,org_id=acme.\n" + ClaimEscapes
+
+// ClaimEscapes tells a person how to write the value of a claim.
+const ClaimEscapes = "In a value, write a space as %20, a comma as %2C and % as %25."
+
+// IsClaim reports whether text has the form of one claim of a caller, such as sub=ann.
+func IsClaim(text string) bool {
+	name, value, _ := strings.Cut(text, "=")
+	return name != "" && value != "" && !strings.ContainsAny(text, ", ")
+}
 
 // A label shows its caller only if the method and the start of the path fit behind it.
 const (
@@ -97,7 +106,7 @@ func (q Query) callerSearch(unchecked *atomic.Int64) *Search {
 			return false
 		case o.State == "":
 			match = hiddenKey
-		case !slices.ContainsFunc(names, o.isOfCaller):
+		case !slices.ContainsFunc(names, o.isOfCaller) && (!q.OrClaim || !o.HasClaim(q.Caller)):
 			return false
 		case q.Key != "":
 			match = o.matchKey(q.Key)

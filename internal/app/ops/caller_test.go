@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/hapaxkv/hapax/internal/app/ops"
+	"github.com/hapaxkv/hapax/internal/base/subject"
 	"github.com/hapaxkv/hapax/internal/clientkit/digest"
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
@@ -58,6 +59,40 @@ func TestACallersOperationsComeNewestFirst(t *testing.T) {
 				require.NoError(t, err)
 				require.Regexp(t, `"response":\{"status":201\}.*"began_at":"20`, string(text))
 			}
+		}
+	}
+}
+
+func TestOnlyASearchForAClaimMatchesAPartOfACaller(t *testing.T) {
+	b, ctx := newDiskBench(t), t.Context()
+	paid := func(label string) string { return b.finished("httpidem:", label, "receipt") }
+	annAtAcme, annAtBeta := paid("sub=ann,org_id=acme POST /pay k1"), paid("sub=ann,org_id=beta POST /pay k2")
+	bobAtAcme := paid("sub=bob,org_id=acme POST /pay sub=ann")
+	const cutIn = "sub=ann,org_id="
+	longOrg := strings.Repeat("o", subject.MaxLabelBytes-len(cutIn))
+	cut := paid(cutIn + longOrg)
+	for _, label := range []string{
+		"sub=anna,org_id=acme2 POST /pay k1", "sub=ann%20lee,org_id=x POST /pay k1", "sub=x%2Csub=ann,org_id=x POST /pay k1",
+		"act.sub=ann,org_id=x POST /pay k1", "bob POST /sub=ann,x k1", "sub=ann,org_id=acme is my own label",
+	} {
+		paid(label)
+	}
+	for _, hook := range []*scans{{}, {oldServer: true}} {
+		for q, want := range map[*ops.Query][]string{
+			{Caller: "sub=ann", OrClaim: true}:             {annAtAcme, annAtBeta, cut},
+			{Caller: "org_id=acme", OrClaim: true}:         {annAtAcme, bobAtAcme},
+			{Caller: "sub=ann", OrClaim: true, Key: "k2"}:  {annAtBeta},
+			{Caller: "sub=ann,org_id=acme", OrClaim: true}: {annAtAcme},
+			{Caller: "org_id=" + longOrg, OrClaim: true}:   nil, // the claim may be longer
+			{Caller: "sub=ann"}:                            nil,
+		} {
+			found, err := ops.FindCaller(ctx, b.through(hook).Operations(), *q, nil)
+			require.NoError(t, err)
+			var keys []string
+			for _, o := range found.Operations {
+				keys = append(keys, o.Key)
+			}
+			require.ElementsMatch(t, want, keys, "%+v", q)
 		}
 	}
 }

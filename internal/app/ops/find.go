@@ -12,10 +12,12 @@ import (
 	"github.com/hapaxkv/hapax/internal/clientkit/stored"
 )
 
-// NoProof is what a person must be told when FindKey has found nothing.
-const NoProof = "This is no proof that the operation did not run. Its record may have expired, or may have been reopened. " +
-	"A search also omits a record whose result was lost in a rescue, and one that has lost its expiry, as after PERSIST. " +
-	"To check that, give the caller and the key."
+// NoProof is what a person must be told when a search has found nothing.
+const NoProof = "This is no proof that the operation did not run. " + OnlyRetained
+
+// SearchLimits tells a person what else FindKey and FindCaller cannot find.
+const SearchLimits = `A search omits an operation that was reopened. It also omits a record whose result was lost in a rescue, and one that
+has lost its expiry, as after PERSIST. To check these two, give the caller and the key.`
 
 // Query says what FindKey or FindCaller searches for.
 type Query struct {
@@ -26,6 +28,8 @@ type Query struct {
 
 	Caller string // for FindCaller. It may be a secret, so never print it
 	Limit  int    // for FindCaller, or 0 for DefaultLimit
+	// OrClaim lets a Caller such as sub=ann also match the callers that have this claim, such as sub=ann,org_id=acme.
+	OrClaim bool
 
 	// OnOperation, if set, gets each match as soon as it is found, one call at a time.
 	OnOperation func(Operation)

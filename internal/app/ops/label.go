@@ -134,8 +134,8 @@ func departingFrom(texts ...string) string {
 	return "(?:" + choices + ")"
 }
 
-// sieveForCallers returns the prefilter for a search by caller. It passes every record for which isOfCaller is true
-// with one of these names, and the HTTP records without a label.
+// sieveForCallers returns the prefilter for a search by caller. It passes every record for which isOfCaller or HasClaim
+// is true with one of these names, and the HTTP records without a label.
 func sieveForCallers(names []string) *Sieve {
 	return &Sieve{Words: names, Keys: httpKeys, OtherLabels: "(?s)^.", IsSecret: true}
 }
@@ -173,6 +173,20 @@ var afterCaller = regexp.MustCompile(`^ ([A-Z][A-Z_-]* /|@[0-9a-f]{32} )`)
 func (o *Operation) isOfCaller(caller string) bool {
 	rest, ok := strings.CutPrefix(o.Label, caller)
 	return ok && afterCaller.MatchString(rest)
+}
+
+// HasClaim reports whether the record's caller has several claims, and this one among them, such as sub=ann. Such a caller
+// has no space, and a comma only between its claims.
+func (o *Operation) HasClaim(claim string) bool {
+	caller, _, isWhole := strings.Cut(o.Label, " ")
+	claims := strings.Split(caller, ",")
+	if len(claims) == 1 || !IsClaim(claim) || !o.isOfCaller(caller) && !o.record().MayBeCut() {
+		return false
+	}
+	if !isWhole { // the label ends within the last claim
+		claims = claims[:len(claims)-1]
+	}
+	return slices.Contains(claims, claim)
 }
 
 // methodAndPath returns the request's method and path from the label. The path is empty unless the label has all of it.
