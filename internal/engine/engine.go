@@ -261,7 +261,7 @@ func (e *Engine) noteEnd(l *wal.Log) error {
 	m.ReachLSN, m.ReachT = l.Synced(), max(m.ReachT, e.journal.ReachedMilli())
 	err := e.dir.Publish(m)
 	if errors.Is(err, vfs.ErrGone) {
-		e.opts.Warnf("The data directory %s is still gone. Before the next start, move it back, or restore the file of a SAVE or a backup. "+
+		e.opts.Warnf("The data directory %s is still gone. Before the next start, move it back, or follow docs/operating/rescue.md. "+
 			"Otherwise operations can run again", e.opts.Dir)
 		return nil
 	}

@@ -107,7 +107,7 @@ func TestNothingIsWrittenToAPathThatHasLostItsStore(t *testing.T) {
 			c.do("BGREWRITEAOF")
 			r.await("(BGREWRITEAOF) failed")
 			require.Zero(t, r.stop())
-			require.Contains(t, r.stdout.String(), "is still gone")
+			require.Regexp(t, `is still gone\. [^.]* follow docs/operating/rescue.md`, r.stdout.String())
 			require.Equal(t, before, contentOf(t, dir))
 		})
 	}

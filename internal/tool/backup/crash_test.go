@@ -129,12 +129,9 @@ func TestPowerCutDuringRestore(t *testing.T) {
 	}
 }
 
-// The rescue file lacks all three results. The backup has two in result files, and one in its log.
-func TestPowerCutWhileResultsAreTakenFromABackup(t *testing.T) {
-	t.Parallel()
-	s, d := withTwoFiles(t), newDirectory()
-	_, want := s.backUp(d, Options{})
-	for key := range want {
+// rescueWithout saves a snapshot that has placeholders for these results.
+func (s *server) rescueWithout(t *testing.T, lost map[string]string) (*tool.Target, tool.Restored) {
+	for key := range lost {
 		s.on(key, func(tx *shard.Tx, k *shard.Key) {
 			v, _ := tx.PeekHead(k)
 			require.NoError(t, tx.Put(k, shard.Value{Bytes: results.Placeholder(results.Idem), DeadlineMilli: v.DeadlineMilli}))
@@ -145,6 +142,15 @@ func TestPowerCutWhileResultsAreTakenFromABackup(t *testing.T) {
 	rescue := &tool.Target{FS: s.fs, Path: path.Join(dataDir, datadir.SnapshotDir, saved[len(saved)-1])}
 	checked, err := rescue.CheckSnapshot()
 	require.NoError(t, err)
+	return rescue, checked
+}
+
+// The rescue file lacks all three results. The backup has two in result files, and one in its log.
+func TestPowerCutWhileResultsAreTakenFromABackup(t *testing.T) {
+	t.Parallel()
+	s, d := withTwoFiles(t), newDirectory()
+	_, want := s.backUp(d, Options{})
+	rescue, checked := s.rescueWithout(t, want)
 	require.EqualValues(t, 3, checked.MissingResults)
 
 	for changes, finished := 0, false; !finished; changes++ {

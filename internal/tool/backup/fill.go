@@ -36,6 +36,9 @@ type Filled struct {
 	tool.Filled
 	Generation int
 	Tail       Continued
+	LacksTail  bool // as in Restored
+	// TailFrom is the later generation at which the tail begins, if that of Generation was pruned. Otherwise it is 0.
+	TailFrom int
 }
 
 // RestoreAndFill is tool.Restore for a snapshot with placeholders, which it replaces with records of d. info is that of
@@ -49,6 +52,10 @@ func (d *Directory) RestoreAndFill(from *tool.Target, info snapshot.Info, o Fill
 	if err == nil && o.Generation == 0 {
 		g, err = d.committedStart(g, readableOf(all))
 	}
+	if err != nil {
+		return nil, err
+	}
+	tails, err := d.tails()
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +74,11 @@ func (d *Directory) RestoreAndFill(from *tool.Target, info snapshot.Info, o Fill
 	if err != nil {
 		return nil, errors.Join(err, r.giveUp())
 	}
-	return &Filled{filled, g.Number, past.tail}, nil
+	done = &Filled{Filled: filled, Generation: g.Number, Tail: past.tail, LacksTail: tails.lacksTail(g)}
+	if next := tails.prunedAfter(g, readableOf(all)); next != nil { // that gap is no damage
+		done.TailFrom, done.Tail.Gap = next.Number, nil
+	}
+	return done, nil
 }
 
 func (r *restore) fill(from *tool.Target, info snapshot.Info, past *past, o FillOptions) (filled tool.Filled, err error) {

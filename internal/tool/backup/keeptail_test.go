@@ -154,6 +154,23 @@ func TestTailOfAPrunedGenerationCannotBeAskedFor(t *testing.T) {
 	requireRestored(t, w.d, RestoreOptions{Generation: 1, Tail: true, AllowLoss: true}, map[string]string{})
 }
 
+func TestAPrunedTailIsNoDamageForTheResultsOfARescue(t *testing.T) {
+	t.Parallel()
+	w := start(t).follow(newDirectory(), Options{})
+	w.hours(3)
+	rescue, checked := w.rescueWithout(t, w.paid)
+	filled, err := w.d.RestoreAndFill(rescue, checked.Info, FillOptions{FS: vfstest.NewMem(), Dir: dataDir, Generation: 1})
+	require.NoError(t, err)
+	require.Nil(t, filled.Tail.Gap)
+	require.Equal(t, 3, filled.TailFrom)
+
+	require.NoError(t, w.d.FS.Remove(path.Join(destDir, partsIn(t, w.d)[0].name())))
+	filled, err = w.d.RestoreAndFill(rescue, checked.Info, FillOptions{FS: vfstest.NewMem(), Dir: dataDir, Generation: 3})
+	require.NoError(t, err)
+	require.True(t, filled.Tail.Gap != nil || filled.LacksTail, "a part that is lost is no pruning")
+	require.Zero(t, filled.TailFrom)
+}
+
 func TestPowerCutWhileJoiningParts(t *testing.T) {
 	t.Parallel()
 	w := start(t).follow(newDirectory(), withTail)

@@ -124,7 +124,9 @@ func (c *call) restoreSnapshot(dir, resultsFrom string, o backup.RestoreOptions)
 		fmt.Fprintln(c.p.Stdout, lostWebhooksNote)
 	}
 	c.printRepairTimes(info.LastT, info.LastT)
-	fmt.Fprintf(c.p.Stdout, "the store %s\n", backup.LossAfter(info.LastT))
+	// The file of a rescue, or of any other stop, has every write.
+	fmt.Fprintf(c.p.Stdout, "the store has the data up to %s. If the old store accepted writes after this file was saved, "+
+		"those operations can run again, and those events of an inbox are lost\n", backup.TimeText(info.LastT))
 	slots, err := c.target().SlotsIn(c.path)
 	c.printNextSteps(slots.Group(), o.Drill)
 	return err

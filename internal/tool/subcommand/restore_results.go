@@ -44,7 +44,7 @@ func (c *call) printFilled(f *backup.Filled, dir, resultsFrom string) {
 	if f.Missing.Count == 0 {
 		return
 	}
-	c.warnOfMissingResults(int64(f.Missing.Count), dir, "The backup has no completed record of these operations")
+	c.warnOfMissingResults(int64(f.Missing.Count), dir, whyResultsAreMissing(f, resultsFrom))
 	for _, line := range f.Missing.Lines {
 		fmt.Fprintf(w, "  %s\n", line)
 	}
@@ -52,6 +52,20 @@ func (c *call) printFilled(f *backup.Filled, dir, resultsFrom string) {
 		fmt.Fprintf(w, "  and %d more\n", more)
 	}
 	fmt.Fprintln(w, lostWebhooksNote)
+}
+
+// whyResultsAreMissing also says where else they may be.
+func whyResultsAreMissing(f *backup.Filled, resultsFrom string) string {
+	switch {
+	case f.TailFrom != 0:
+		return fmt.Sprintf("The tail after generation %d was pruned, so try a later --generation. The tail begins with generation %d", f.Generation, f.TailFrom)
+	case f.LacksTail:
+		return fmt.Sprintf("Generation %d had a tail, but its parts are missing. If this is a copy, copy the hidden directory %s too, and restore again. "+
+			"Otherwise try a later --generation", f.Generation, backup.TailDir)
+	case f.Taken == 0 && len(f.Damaged) == 0 && f.Tail.Gap == nil:
+		return fmt.Sprintf("No record of the backup fits. Check that %s is a backup of this store and group, or try an earlier --generation", resultsFrom)
+	}
+	return "The backup has no completed record of these operations"
 }
 
 func (c *call) warnOfMissingResults(n int64, dir, advice string) {

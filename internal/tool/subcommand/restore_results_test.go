@@ -11,6 +11,7 @@ import (
 
 	"github.com/hapaxkv/hapax/internal/base/subject"
 	"github.com/hapaxkv/hapax/internal/snapshot/results"
+	"github.com/hapaxkv/hapax/internal/tool/backup"
 )
 
 // loseResults does to these keys what a rescue without space does, and returns the file. It stops the server.
@@ -207,6 +208,25 @@ func TestResultsFromAnEarlierGeneration(t *testing.T) {
 	out = succeeds(t, "restore", file, "--dir", t.TempDir(), "--results-from", dest, "--generation", "1")
 	require.Contains(t, out, "took 25 results from generation 1 ")
 	require.NotContains(t, out, "WARNING")
+}
+
+func TestResultsFromTheBackupOfAnotherStore(t *testing.T) {
+	t.Parallel()
+	file, _ := lackingResults(t, 1, nil)
+	other := followed(t, func(c client) { c.do("SET", "in", "the tail") })
+	require.Contains(t, succeeds(t, "restore", file, "--dir", t.TempDir(), "--results-from", other), "No record of the backup fits. Check that "+other)
+}
+
+func TestResultsFromACopyWithoutItsTail(t *testing.T) {
+	t.Parallel()
+	dir, dest := t.TempDir(), t.TempDir()
+	s := onDisk(t, dir, "--results-on-disk-after", "0")
+	c := s.dial()
+	backUpInto["a result file and the tail"](t, s, dir, dest, func() { c.pay("early", "f", "receipt") }, func() { c.pay("late", "f", "receipt") })
+	file := loseResults(t, s, dir, map[string]results.Kind{"early": results.Dedup, "late": results.Dedup})
+	require.NotContains(t, succeeds(t, "restore", file, "--dir", t.TempDir(), "--results-from", dest), "WARNING")
+	require.NoError(t, os.RemoveAll(filepath.Join(dest, backup.TailDir)))
+	require.Regexp(t, `WARNING: missing results: 1\. .* copy the hidden directory \.tail too`, succeeds(t, "restore", file, "--dir", t.TempDir(), "--results-from", dest))
 }
 
 func TestAFlushInTheBackupEndsItsRecords(t *testing.T) {
