@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -17,12 +16,10 @@ import (
 	"github.com/hapaxkv/hapax/internal/testkit/testserver"
 )
 
-// patternOf returns the page's stream-end for an API.
-func patternOf(t *testing.T, api string) string {
-	return regexp.MustCompile(api + `  +(.*)`).FindStringSubmatch(harness.GuideBlock(t, streamsPage, "text", 0))[1]
+// startWithFormat starts the page's gateway for an API.
+func startWithFormat(t *testing.T, upstream string, a api) *harness.WebProgram {
+	return startStreamsPage(t, upstream, "stream-format: openai", "stream-format: "+a.format)
 }
-
-const pagePattern = `^data: \[DONE\]$|^event: response\.(completed|incomplete|failed)$`
 
 func event(kind, fields string) string {
 	return fmt.Sprintf("event: %s\ndata: {\"type\":%q%s}\n\n", kind, kind, fields)
@@ -30,26 +27,26 @@ func event(kind, fields string) string {
 
 // api is the form in which a provider streams.
 type api struct {
-	contentType, opening string
-	token                func(textAsJSON string) string
-	endings              []string
+	format, contentType, opening string
+	token                        func(textAsJSON string) string
+	endings                      []string
 }
 
 var apis = map[string]api{
 	"OpenAI's chat completions": {
-		"text/event-stream", "",
+		"openai", "text/event-stream", "",
 		func(text string) string {
 			return `data: {"choices":[{"index":0,"delta":{"content":` + text + "}}]}\n\n"
 		},
 		[]string{"data: [DONE]\n\n"},
 	},
 	"OpenAI's Responses": {
-		"text/event-stream", event("response.created", `,"response":{}`),
+		"openai", "text/event-stream", event("response.created", `,"response":{}`),
 		func(text string) string { return event("response.output_text.delta", `,"delta":`+text) },
 		[]string{event("response.completed", `,"response":{}`), event("response.incomplete", `,"response":{}`), event("response.failed", `,"response":{}`)},
 	},
 	"Anthropic's messages": {
-		"text/event-stream",
+		"anthropic", "text/event-stream",
 		event("message_start", `,"message":{"id":"m","type":"message","role":"assistant","model":"m","content":[],"usage":{"input_tokens":1,"output_tokens":1}}`) +
 			event("content_block_start", `,"index":0,"content_block":{"type":"text","text":""}`) + event("ping", ""),
 		func(text string) string {
@@ -58,7 +55,7 @@ var apis = map[string]api{
 		[]string{event("content_block_stop", `,"index":0`) + event("message_stop", "")},
 	},
 	"Ollama": {
-		"application/x-ndjson", "",
+		"ollama", "application/x-ndjson", "",
 		func(text string) string {
 			return `{"message":{"content":` + text + `,"tool_calls":[{"function":{"arguments":{"done":true,"task":7}}}]},"done":false}` + "\n"
 		},
@@ -70,7 +67,7 @@ var apis = map[string]api{
 }
 
 // Each model is asked to recite all endings, and its service then ends the stream with or without a real one.
-func TestThePatternsMatchEachEndingAndNoText(t *testing.T) {
+func TestTheFormatsMatchEachEndingAndNoText(t *testing.T) {
 	t.Parallel()
 	recital := "\n"
 	for _, a := range apis {
@@ -84,7 +81,7 @@ func TestThePatternsMatchEachEndingAndNoText(t *testing.T) {
 			io.WriteString(w, a.opening+a.token(`"data: [DONE]"`)+a.token(`"\"done\":true,\"done_reason\""`)+a.token(string(text))+string(ending))
 		}))
 		t.Cleanup(echo.Close)
-		g := startStreamsPage(t, echo.URL, pagePattern, patternOf(t, name))
+		g := startWithFormat(t, echo.URL, a)
 		for i, ending := range append(a.endings, "") {
 			got := harness.Exchange(http.MethodPost, g.URL(), ending, http.Header{"Idempotency-Key": {fmt.Sprint(i)}, "Authorization": {"Bearer a"}})
 			if (got.Status == http.StatusOK) != (ending != "") {
@@ -101,10 +98,7 @@ func TestSDKsAgainstTheirOwnForms(t *testing.T) {
 client = OpenAI(base_url="http://127.0.0.1:8080/v1")
 for event in client.responses.create(model="m", input="x" * 1_400_000, stream=True, extra_headers={"Idempotency-Key": "message-7"}):
     print(getattr(event, "delta", ""), end="", flush=True)`
-	for name, c := range map[string]struct {
-		sdk     pageProgram
-		pattern string
-	}{"OpenAI's Responses": {responses, pagePattern}, "Anthropic's messages": {pythonSDK(t, 1), patternOf(t, "Anthropic's messages")}} {
+	for name, sdk := range map[string]pageProgram{"OpenAI's Responses": responses, "Anthropic's messages": pythonSDK(t, 1)} {
 		a, endings := apis[name], make(chan string, 1)
 		var posts atomic.Int64
 		model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -125,10 +119,10 @@ for event in client.responses.create(model="m", input="x" * 1_400_000, stream=Tr
 			}
 		}))
 		t.Cleanup(model.Close)
-		g := startStreamsPage(t, model.URL, pagePattern, c.pattern)
+		g := startWithFormat(t, model.URL, a)
 		for key, ending := range map[string]string{"whole": a.endings[0], "half": ""} {
-			_, first := c.sdk.begin(g.Addr, key)
-			_, follower := c.sdk.begin(g.Addr, key)
+			_, first := sdk.begin(g.Addr, key)
+			_, follower := sdk.begin(g.Addr, key)
 			endings <- ending
 			for _, end := range []func() (string, bool){first, follower} {
 				if rest, ok := end(); rest != " world" || ok != (ending != "") {
@@ -146,7 +140,7 @@ func TestSSEStarletteEndsHalfAStreamNormallyAtSIGTERM(t *testing.T) {
 	source, _ := filepath.Abs("python/gateway_sse.py")
 	port := testserver.FreePort(t)
 	service := harness.StartWebProgram(t, t.TempDir(), port, sdk.command[0], source, port)
-	with, without := startStreamsPage(t, service.URL()), startStreamsPage(t, service.URL(), "stream-end:", "#")
+	with, without := startStreamsPage(t, service.URL()), startStreamsPage(t, service.URL(), "stream-format:", "#")
 	_, checked := sdk.begin(with.Addr, "k")
 	_, unchecked := sdk.begin(without.Addr, "k")
 	service.Signal(syscall.SIGTERM)

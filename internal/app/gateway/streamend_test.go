@@ -47,6 +47,29 @@ func TestAStreamWithoutItsLastLineIsBroken(t *testing.T) {
 	}
 }
 
+func TestAnErrorEventIsStoredExceptInLeaseMode(t *testing.T) {
+	t.Parallel()
+	const errorEvent = `data: {"error":{"message":"context size exceeded"}}` + "\n\n"
+	for _, mode := range []string{"hold", "strict", "lease"} {
+		t.Run(mode, func(t *testing.T) {
+			withStreams(t, streamed+", stream-format: openai, wait: 0s, mode: "+mode, func(t *testing.T, s *generator, g *running) {
+				res := g.beginStream("k")
+				s.send(errorEvent, endPart, errorEvent+lastLine, endPart)
+				if mode != "lease" {
+					requireEnd(t, res, errorEvent)
+					requireEnd(t, g.beginStream("k"), errorEvent)
+					return
+				}
+				requireBreak(t, res, errorEvent)
+				g.logged("an error event, which lease mode does not store")
+				g.payWhenEnded("k").is(t, 200, lastLine)
+				requireEnd(t, g.beginStream("k"), errorEvent+lastLine)
+				require.EqualValues(t, 2, s.runs.Load())
+			})
+		})
+	}
+}
+
 // newDescribedService answers as the header Answer says: a status, and then pairs of a header and its value.
 func newDescribedService(t *testing.T, body string) *service {
 	return newServiceWithHTTP2(t, func(w http.ResponseWriter, r *http.Request) {

@@ -17,7 +17,7 @@ var failures = map[operation.FailureKind]string{
 	operation.FailedByShutdown: "the gateway shut down before the service answered",
 	operation.FailedAfterHold:  "the lease ended, so the gateway held the request's body back, and the service answered with an error",
 	operation.FailedBySilence:  "the service began a stream, and then sent nothing for stream-idle",
-	operation.FailedWithoutEnd: "the service ended its stream, but no line matched stream-end",
+	operation.FailedWithoutEnd: "the service ended its stream, but no line matched stream-end or stream-format",
 }
 
 // NoteFailure takes the value under operation.FailureKey. It ignores anything but a note about this unknown attempt.

@@ -20,8 +20,8 @@ func (a *Attempt) watch(res *http.Response) {
 	if rt.StreamIdle > 0 && mayStream(res) {
 		res.Body = live.LimitSilence(res.Body, rt.StreamIdle, a.cancel)
 	}
-	if rt.StreamEnd != nil && promisesBody(res) && hasLines(res.Header) && a.Claim.Request.Method != http.MethodHead {
-		res.Body = live.RequireLine(res.Body, res.ContentLength, rt.StreamEnd)
+	if !rt.StreamEndings.IsZero() && promisesBody(res) && hasLines(res.Header) && a.Claim.Request.Method != http.MethodHead {
+		res.Body = live.RequireEnd(res.Body, res.ContentLength, rt.StreamEndings)
 	}
 }
 

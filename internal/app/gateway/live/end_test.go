@@ -1,11 +1,9 @@
 package live
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -21,41 +19,47 @@ type parts struct {
 
 func (r parts) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(len(p), r.sizeBytes)]) }
 
-// FuzzRequireLine compares the matcher with a search in the whole body, however that body is cut into reads.
-func FuzzRequireLine(f *testing.F) {
-	long := strings.Repeat("x", matchedBytes)
-	for _, body := range []string{
-		"", "end", "en", "a\nend\n", "a\rend\rb", "a\r\nend\r\n", "a end\n", "e\nnd\n", "ends\n\n", "\xff\nend",
-		long + "end\n", long + "\nend", long[4:] + "stop", long[3:] + "stop", "stop" + long,
-	} {
-		for flags := range uint8(4) {
-			f.Add([]byte(body), uint16(flags)*700, flags)
-		}
+func patternOf(t testing.TB, text string) *Pattern {
+	p, err := NewPattern(regexp.MustCompile(text))
+	require.NoError(t, err)
+	return p
+}
+
+// endOf returns the error with which a stream ends. It must not depend on how the stream is cut into reads.
+func endOf(t *testing.T, stream string, endings Endings) error {
+	t.Helper()
+	var ends []error
+	for _, partBytes := range []int{1, 7, 1 << 20} {
+		var got strings.Builder
+		body := RequireEnd(io.NopCloser(parts{strings.NewReader(stream), partBytes}), -1, endings)
+		_, err := io.CopyBuffer(&got, body, make([]byte, len(stream)+1))
+		require.Equal(t, stream, got.String())
+		ends = append(ends, err)
+		require.Equal(t, ends[0], err, "in reads of %d bytes", partBytes)
 	}
-	pattern := regexp.MustCompile(`^end$|stop`)
-	f.Fuzz(func(t *testing.T, body []byte, partBytes uint16, flags uint8) {
-		lines := bytes.Split(bytes.ReplaceAll(body, []byte("\r"), []byte("\n")), []byte("\n"))
-		whole := slices.ContainsFunc(lines, func(line []byte) bool { return pattern.Match(line[:min(len(line), 4096)]) })
-		from, lengthBytes, want := io.Reader(parts{bytes.NewReader(body), int(partBytes) + 1}), int64(-1), body
-		if flags&1 != 0 {
-			from = iotest.DataErrReader(from)
-		}
-		if flags&2 != 0 {
-			lengthBytes = int64(len(body))
-		}
-		got, err := io.ReadAll(RequireLine(io.NopCloser(from), lengthBytes, pattern))
-		if whole {
-			require.NoError(t, err)
-		} else if require.ErrorIs(t, err, ErrNoEnd); lengthBytes > 0 {
-			want = body[:len(body)-1]
-		}
-		require.Equal(t, string(want), string(got))
-	})
+	return ends[0]
 }
 
 func TestABreakAfterTheLastLineIsStillABreak(t *testing.T) {
 	reset := errors.New("reset")
 	body := io.NopCloser(io.MultiReader(strings.NewReader("end\n"), iotest.ErrReader(reset)))
-	_, err := io.ReadAll(RequireLine(body, -1, regexp.MustCompile("end")))
+	_, err := io.ReadAll(RequireEnd(body, -1, Endings{Pattern: patternOf(t, "end")}))
 	require.ErrorIs(t, err, reset)
+}
+
+func TestEitherAPatternOrAFormatEndsAStream(t *testing.T) {
+	// Neither the flag nor the open \Q may reach the format.
+	both := Endings{Pattern: patternOf(t, `(?i)^bye\Q.`), Formats: []Format{Formats["openai"], Formats["ollama"]}}
+	for stream, want := range map[string]error{
+		"BYE.\n": nil, "data: [DONE]\n": nil, `{"done":true}`: nil, "data: {\"error\":\"full\"}\nbye.": nil,
+		"byes\n": ErrNoEnd, "data: [done]\n": ErrNoEnd, "event: message_stop\ndata: {}\n": ErrNoEnd, `data: {"error":"full"}`: ErrErrorEvent,
+	} {
+		require.Equal(t, want, endOf(t, stream, both), stream)
+	}
+}
+
+func TestARouteWithAPatternOrAFormatHasEndings(t *testing.T) {
+	require.True(t, Endings{StoresErrors: true}.IsZero())
+	require.False(t, Endings{Pattern: patternOf(t, "end")}.IsZero())
+	require.False(t, Endings{Formats: []Format{Formats["ollama"]}}.IsZero())
 }

@@ -47,6 +47,7 @@ type section struct {
 type entry struct {
 	where string // a file and a line, or "" for a flag
 	texts []string
+	node  *yaml.Node // nil for a flag
 }
 
 // Read returns the configuration, or all its mistakes. It reads the files that it names, but does not
@@ -208,7 +209,7 @@ func (s *section) addMapping(file string, node *yaml.Node, nested string) (inner
 		case !slices.ContainsFunc(s.table, func(setting Setting) bool { return setting.Name == name }):
 			s.failAt(where, fmt.Sprintf("%q is no setting here%s. %s", name, hint(name), s.advice(name, nested)))
 		default:
-			s.given[name] = entry{where, scalars(value)}
+			s.given[name] = entry{where, scalars(value), value}
 		}
 	}
 	return inner

@@ -46,7 +46,7 @@ var examples = map[string]string{
 	"audience": "payments; " + withJWT, "clock-skew": "1m; " + withJWT, "auth-header": "X-User-Id; scope: auth:http://a/check",
 	"profile": "stripe", "key-header": "X-Request-Id", "optional": "true", "compare-headers": "[Api-Version]", "new-keys": "1000/1h",
 	"key-from": "body:requestId", "null-is-missing": "true; key-from: body:requestId", "compare-except": "[body:sentAt]", "status-path": "/operations; scope: authorization",
-	"stream-end": `'^event: message_stop$'; stream: true`, "stream-idle": "1m; stream: true", "stream-join": "true; stream: true",
+	"stream-format": "[openai, anthropic]; stream: true", "stream-end": `'^event: done$'; stream: true`, "stream-idle": "1m; stream: true", "stream-join": "true; stream: true",
 	"max-response": "2MB", "store-body": "false", "verbatim-scope": "true", "upstream-proxy": "none", "error-page": "error.html",
 
 	"webhook": "stripe", "secret-env": "[OLD_SECRET, NEW_SECRET]", "secret-file": "webhook.secret", "tolerance": "10m", "id": "body:event.id",

@@ -5,10 +5,10 @@ package settings
 
 import (
 	"crypto/tls"
-	"regexp"
 	"time"
 
 	"github.com/hapaxkv/hapax/internal/app/gateway/caller"
+	"github.com/hapaxkv/hapax/internal/app/gateway/live"
 	"github.com/hapaxkv/hapax/internal/app/gateway/upstream"
 	"github.com/hapaxkv/hapax/internal/app/pemfile"
 	"github.com/hapaxkv/hapax/internal/app/routing"
@@ -71,8 +71,8 @@ type Route struct {
 	ReconcileHeader, ReconcileSecret   string // the secret is empty if there is none
 	MaxBodyBytes, MaxResponseBytes     int
 	StoreBody, Stream, StreamJoin      bool
-	StreamEnd                          *regexp.Regexp // nil if each normal end counts
-	StreamIdle                         time.Duration  // 0 without a limit
+	StreamEndings                      live.Endings  // zero if each normal end counts
+	StreamIdle                         time.Duration // 0 without a limit
 	MaxJSONDepth                       int
 
 	Scope          string
