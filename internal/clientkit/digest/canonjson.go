@@ -94,12 +94,12 @@ func (p *jsonParser) array(out []byte, depth int) (_ []byte, ok bool) {
 
 // member is the position of a name and its value in the output.
 type member struct {
-	name     []uint16 // in UTF-16, the sort key
+	name     []byte // without escapes
 	from, to int
 }
 
 func (p *jsonParser) object(out []byte, depth int) ([]byte, bool) {
-	var members []member
+	members := make([]member, 0, 8) // most objects then need no allocation
 	start := len(out) + 1
 	for p.rest[0] != '}' {
 		if out = append(out, p.take(1)...); p.rest[0] == '}' { // after the brace or a comma
@@ -113,7 +113,7 @@ func (p *jsonParser) object(out []byte, depth int) ([]byte, bool) {
 		if !ok {
 			return nil, false
 		}
-		members = append(members, member{utf16.Encode([]rune(string(name))), from, len(out)})
+		members = append(members, member{name, from, len(out)})
 	}
 	out, ok := p.sorted(out, start, members)
 	return append(out, p.take(1)...), ok
@@ -123,7 +123,7 @@ func (p *jsonParser) object(out []byte, depth int) ([]byte, bool) {
 // a name occurs twice. Most objects are already sorted and are not copied. An unsorted object
 // inside others is copied once per level, which takes time but no additional memory.
 func (p *jsonParser) sorted(out []byte, start int, members []member) (ordered []byte, ok bool) {
-	byName := func(a, b member) int { return slices.Compare(a.name, b.name) }
+	byName := func(a, b member) int { return compareAsUTF16(a.name, b.name) }
 	if !slices.IsSortedFunc(members, byName) {
 		slices.SortFunc(members, byName)
 		p.unsorted = append(p.unsorted[:0], out[start:]...)
@@ -141,6 +141,18 @@ func (p *jsonParser) sorted(out []byte, start int, members []member) (ordered []
 		}
 	}
 	return out, true
+}
+
+// compareAsUTF16 orders two texts in valid UTF-8 by their UTF-16 code units. That is the order of their bytes, except
+// that U+E000 to U+FFFF follow the characters that need a surrogate pair.
+func compareAsUTF16(a, b []byte) int {
+	rank := func(c byte) int {
+		if c == 0xee || c == 0xef { // only those characters begin so
+			return int(c) + 0x100
+		}
+		return int(c)
+	}
+	return slices.CompareFunc(a, b, func(x, y byte) int { return rank(x) - rank(y) })
 }
 
 // text reads a string and returns its decoded value. It refuses half of a surrogate pair.

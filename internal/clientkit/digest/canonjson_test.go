@@ -2,11 +2,14 @@ package digest
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"math"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
+	"unicode/utf16"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -40,6 +43,24 @@ func TestCanonicalJSON(t *testing.T) {
 		got, ok := CanonicalJSON([]byte(test.in))
 		assert.True(t, ok, test.in)
 		assert.Equal(t, test.want, string(got), test.in)
+	}
+}
+
+// The characters are those at which UTF-8 or UTF-16 changes its length or its first byte.
+func TestNamesAreOrderedAsInUTF16(t *testing.T) {
+	edges := []rune{0, 'a', 0x7f, 0x80, 0xee, 0xef, 0x7ff, 0x800, 0xd7ff, 0xe000, 0xefff, 0xf000, 0xffff, 0x10000, 0x3ffff, 0x40000, 0x10ffff}
+	names := [][]rune{{}}
+	for _, first := range edges {
+		names = append(names, []rune{first})
+		for _, second := range edges {
+			names = append(names, []rune{first, second})
+		}
+	}
+	for _, a := range names {
+		for _, b := range names {
+			want, got := slices.Compare(utf16.Encode(a), utf16.Encode(b)), compareAsUTF16([]byte(string(a)), []byte(string(b)))
+			require.Equal(t, want, cmp.Compare(got, 0), "%U and %U", a, b)
+		}
 	}
 }
 

@@ -13,13 +13,15 @@ import (
 // two different lists never give the hash the same bytes.
 type Digest struct {
 	h       hash.Hash
-	scratch []byte // for strings and counts, because a hash accepts only bytes
+	scratch []byte    // for strings and counts, because a hash accepts only bytes
+	short   [128]byte // holds scratch until a string is longer
 }
 
 // New begins a digest. Each kind has its own domain, so that digests of different kinds are never
 // equal. If the input of a digest changes, the number in its domain must change too.
 func New(domain string) *Digest {
-	d := &Digest{sha256.New(), make([]byte, 0, 128)}
+	d := &Digest{h: sha256.New()}
+	d.scratch = d.short[:0]
 	d.Text(domain)
 	return d
 }
@@ -44,7 +46,11 @@ func (d *Digest) Count(n int) {
 }
 
 // Hex returns the digest as 64 lower-case hexadecimal digits.
-func (d *Digest) Hex() string { return hex.EncodeToString(d.h.Sum(d.scratch[:0])) }
+func (d *Digest) Hex() string {
+	var digits [2 * sha256.Size]byte
+	hex.Encode(digits[:], d.h.Sum(d.scratch[:0]))
+	return string(digits[:])
+}
 
 // Of returns the digest of a domain and some parts.
 func Of(domain string, parts ...string) string {

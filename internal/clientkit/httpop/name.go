@@ -56,11 +56,10 @@ func (c *Naming) NameOf(r *http.Request, caller, key string, body []byte) (n Nam
 
 // Label returns the text that tells people what an operation is. Each store cuts it to its own limit.
 func Label(r *http.Request, caller, key string) string {
-	label := r.Method + " " + r.URL.EscapedPath() + " " + key
-	if caller == "" {
-		return label
+	if caller != "" {
+		caller += " "
 	}
-	return caller + " " + label
+	return caller + r.Method + " " + r.URL.EscapedPath() + " " + key
 }
 
 // CanonicalNames sorts header names and removes duplicates, so that the order in a
@@ -86,14 +85,14 @@ func (c *Naming) fingerprint(r *http.Request, body []byte) (current, older strin
 	if c.OwnFingerprint != nil {
 		return digest.Of(ownFingerprintDomain, string(c.OwnFingerprint(r, body))), ""
 	}
-	sent, boundary := sentURL(r), boundaryOf(r.Header.Get("Content-Type"))
-	if len(boundary) > 0 || !sameQuery(sent.RawQuery, r.URL.RawQuery) {
-		older = c.digestRequest(r, body, sent.EscapedPath(), r.URL.RawQuery, nil)
+	sent, kind := sentURL(r), kindOf(r.Header.Get("Content-Type"))
+	if len(kind.boundary) > 0 || !sameQuery(sent.RawQuery, r.URL.RawQuery) {
+		older = c.digestRequest(r, body, sent.EscapedPath(), r.URL.RawQuery, bodyKind{isJSON: kind.isJSON})
 	}
-	return c.digestRequest(r, body, sent.EscapedPath(), sent.RawQuery, boundary), older
+	return c.digestRequest(r, body, sent.EscapedPath(), sent.RawQuery, kind), older
 }
 
-func (c *Naming) digestRequest(r *http.Request, body []byte, sentPath, sentQuery string, boundary []byte) string {
+func (c *Naming) digestRequest(r *http.Request, body []byte, sentPath, sentQuery string, kind bodyKind) string {
 	d := digest.New(fingerprintDomain)
 	d.Text(r.Method)
 	d.Text(c.route(r))
@@ -116,7 +115,7 @@ func (c *Naming) digestRequest(r *http.Request, body []byte, sentPath, sentQuery
 			d.Text(v)
 		}
 	}
-	c.addBody(d, r, body, boundary)
+	c.addBody(d, body, kind)
 	return d.Hex()
 }
 
@@ -124,6 +123,9 @@ func (c *Naming) digestRequest(r *http.Request, body []byte, sentPath, sentQuery
 // r.URL. For example, http.StripPrefix can give two services the same path, and without the
 // query two payments would look the same.
 func sentURL(r *http.Request) *url.URL {
+	if r.URL.RawQuery == "" && strings.HasPrefix(r.RequestURI, "/") && r.RequestURI == r.URL.EscapedPath() {
+		return r.URL
+	}
 	sent, err := url.ParseRequestURI(r.RequestURI)
 	if err != nil { // the program created this request itself, so there is no sent URL
 		return r.URL
@@ -160,6 +162,9 @@ func addQuery(d *digest.Digest, raw string) {
 	}
 	d.Text("sorted")
 	d.Count(len(values))
+	if len(values) == 0 { // the usual case, which needs no iterator
+		return
+	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		d.Text(name)
 		d.Count(len(values[name]))
@@ -173,15 +178,15 @@ func addQuery(d *digest.Digest, raw string) {
 // is set and the form is unambiguous. Multipart bodies are added without their boundary, and
 // all others as they are. It does not check whether the body is valid: that is the handler's
 // task.
-func (c *Naming) addBody(d *digest.Digest, r *http.Request, body, boundary []byte) {
-	if c.CanonicalJSON && isJSON(r.Header.Get("Content-Type")) && addJSON(d, body) {
+func (c *Naming) addBody(d *digest.Digest, body []byte, kind bodyKind) {
+	if c.CanonicalJSON && kind.isJSON && addJSON(d, body) {
 		return
 	}
-	if n := countDelimiters(body, boundary); n > 0 {
+	if n := countDelimiters(body, kind.boundary); n > 0 {
 		d.Text("multipart")
 		d.Count(n + 1)
 		for range n {
-			part, rest, _ := bytes.Cut(body, boundary)
+			part, rest, _ := bytes.Cut(body, kind.boundary)
 			d.Bytes(part)
 			body = rest
 		}
@@ -216,13 +221,22 @@ func addJSON(d *digest.Digest, body []byte) bool {
 	return ok
 }
 
-// boundaryOf returns the boundary of a multipart type, or nil for other types.
-func boundaryOf(contentType string) []byte {
+// bodyKind is what the Content-Type says about a body.
+type bodyKind struct {
+	isJSON   bool
+	boundary []byte // nil unless the type is multipart
+}
+
+func kindOf(contentType string) (k bodyKind) {
 	t, params, err := mime.ParseMediaType(contentType)
-	if err != nil || !strings.HasPrefix(t, "multipart/") {
-		return nil
+	if err != nil {
+		return k
 	}
-	return []byte(params["boundary"])
+	if strings.HasPrefix(t, "multipart/") {
+		k.boundary = []byte(params["boundary"])
+	}
+	k.isJSON = t == "application/json" || strings.HasSuffix(t, "+json")
+	return k
 }
 
 // countDelimiters returns how often boundary is in body. It returns 0 when one of these
@@ -246,9 +260,4 @@ func countDelimiters(body, boundary []byte) int {
 		n++
 		body = after
 	}
-}
-
-func isJSON(contentType string) bool {
-	t, _, err := mime.ParseMediaType(contentType)
-	return err == nil && (t == "application/json" || strings.HasSuffix(t, "+json"))
 }

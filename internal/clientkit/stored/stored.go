@@ -5,7 +5,6 @@ package stored
 import (
 	"encoding/binary"
 	"errors"
-	"maps"
 	"net/http"
 	"net/textproto"
 	"slices"
@@ -77,7 +76,12 @@ func (s *Response) Encode() []byte {
 	out = append(out, storedVersion, kindResponse)
 	out = binary.AppendUvarint(out, uint64(s.Status))
 	out = binary.AppendUvarint(out, uint64(len(s.Header)))
-	for _, name := range slices.Sorted(maps.Keys(s.Header)) {
+	names := make([]string, 0, 8) // slices.Sorted would allocate three times
+	for name := range s.Header {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	for _, name := range names {
 		out = appendText(out, name)
 		out = binary.AppendUvarint(out, uint64(len(s.Header[name])))
 		for _, v := range s.Header[name] {
